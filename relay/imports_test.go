@@ -59,7 +59,8 @@ var thirdParty = map[string][]string{
 }
 
 // outside are trees that nothing ships from.
-var outside = []string{library + "/bench", library + "/examples", library + "/dev", daemon + "/librarytest", daemon + "/consumertest", daemon + "/consumersim", daemon + "/crashtest"}
+var outside = []string{library + "/bench", library + "/examples", library + "/dev", daemon + "/librarytest", daemon + "/consumertest", daemon + "/consumersim", daemon + "/crashtest",
+	daemon + "/internal/tests", daemon + "/internal/tier"}
 
 type listed struct {
 	ImportPath string
