@@ -31,7 +31,7 @@ func rejectMarks(r *rig) (allow func()) {
 	drop := "DROP TRIGGER no_marks"
 	switch r.server {
 	case onPostgres:
-		r.exec("CREATE FUNCTION no_marks() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN RAISE 'no marks'; END$$")
+		r.exec("CREATE OR REPLACE FUNCTION no_marks() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN RAISE 'no marks'; END$$")
 		r.exec(trigger + "EXECUTE FUNCTION no_marks()")
 		drop += " ON outbox_events"
 	case onSQLite:
