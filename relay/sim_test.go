@@ -11,13 +11,14 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tier"
 	"github.com/postrider/postrider/relay/relaytest"
 )
 
 // TestSimulation runs whole relays in virtual time against a fake table and a fake cluster, with faults
 // drawn from a seed, and holds the promises afterwards.
 //
-//	POSTRIDER_SIM_SEEDS   how many seeds; defaults to 300, 50 with -race, at most 60 with -short
+//	POSTRIDER_SIM_SEEDS   how many seeds; defaults to 60 (10 with -race), five times that in the full tier
 //	POSTRIDER_SIM_START   the first; defaults to 1
 //	POSTRIDER_SIM_SEED    only this one
 //	POSTRIDER_SIM_LOG     set: the relays' logs on stderr
@@ -41,7 +42,11 @@ func TestSimulation_LanesAtLeastOnce(t *testing.T) {
 
 // runSeeds runs a world for each seed.
 func runSeeds(t *testing.T, scenarioOf func(seed uint64) scenario) {
-	start, n := number("POSTRIDER_SIM_START", 1), number("POSTRIDER_SIM_SEEDS", usualSeeds)
+	seeds := tier.Pick[uint64](60, 300)
+	if tier.Race() {
+		seeds /= 6 // each takes ten times as long
+	}
+	start, n := number("POSTRIDER_SIM_START", 1), number("POSTRIDER_SIM_SEEDS", seeds)
 	if testing.Short() {
 		n = min(n, 60)
 	}

@@ -17,15 +17,16 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/relay/internal/tier"
 )
 
 // TestSimulation runs whole consumers in virtual time, with faults drawn from a seed.
 //
-//	POSTRIDER_SIM_SEEDS   how many seeds; defaults to 150, 40 with -short
+//	POSTRIDER_SIM_SEEDS   how many seeds; defaults to 20, 150 in the full tier
 //	POSTRIDER_SIM_START   the first; defaults to 1
 //	POSTRIDER_SIM_SEED    only this one
 func TestSimulation(t *testing.T) {
-	start, n := environment("POSTRIDER_SIM_START", 1), environment("POSTRIDER_SIM_SEEDS", 150)
+	start, n := environment("POSTRIDER_SIM_START", 1), environment("POSTRIDER_SIM_SEEDS", tier.Pick[uint64](20, 150))
 	if testing.Short() {
 		n = min(n, 40)
 	}

@@ -18,7 +18,7 @@ import (
 // Most of these tests wait, for a broker or for a time to run out, so more of them run side by side than there are
 // processors. -parallel changes it.
 func TestMain(m *testing.M) {
-	if err := flag.Set("test.parallel", "4"); err != nil {
+	if err := flag.Set("test.parallel", "8"); err != nil {
 		panic(err)
 	}
 	goleak.VerifyTestMain(m)

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tier"
 	"github.com/postrider/postrider/relay/relaytest"
 )
 
@@ -33,7 +34,7 @@ type stormKey struct {
 // is there, and first occurrences are in order.
 func TestPromise_P3_StormOfFaults(t *testing.T) {
 	t.Parallel()
-	for seed := range uint64(4) {
+	for seed := range tier.Pick[uint64](1, 4) {
 		t.Run(fmt.Sprint(seed), func(t *testing.T) {
 			t.Parallel()
 			storm(t, seed)

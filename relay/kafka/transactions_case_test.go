@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tier"
 )
 
 // openSink opens a sink with the settings of tests.
@@ -94,6 +95,7 @@ func writeOwn(ctx context.Context, s *Transactions, g *running, topic string, wr
 // TestCase_P11_TimedOut: a relay stands still in a transaction until brokers have ended it (transaction.timeout.ms).
 // It takes a new id by itself; what it had sent is seen once.
 func TestCase_P11_TimedOut(t *testing.T) {
+	tier.Full(t)
 	both(t, func(t *testing.T, seed string) {
 		topic := newTopic(t, seed, 1, nil)
 		g := newLanes(t, seed, 1)

@@ -16,6 +16,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tier"
 )
 
 // swift are settings under which a client gives up soon.
@@ -226,7 +227,7 @@ func TestTransactions_NewEpochInTheMiddle(t *testing.T) {
 func TestPromise_P4_NoDoublesWhateverIsLost(t *testing.T) {
 	eachForm(t, func(t *testing.T, lanes laneMaker) {
 		both(t, func(t *testing.T, seed string) {
-			for n := range uint64(3) {
+			for n := range tier.Pick[uint64](1, 3) {
 				t.Run(fmt.Sprint(n), func(t *testing.T) {
 					t.Parallel()
 					losses(t, seed, lanes, n)

@@ -20,11 +20,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tier"
 )
 
 // Servers whose global settings differ: this changes them, so it needs servers that nobody else uses. They
 // are named by variables of their own, or started for this test.
 func TestOpen_servers_with_other_defaults(t *testing.T) {
+	tier.Full(t)
 	alone(t)
 	for _, v := range []flavour{
 		{"mysql", "POSTRIDER_TEST_MYSQL_ALONE", mysqlServer.dialect}, {"mariadb", "POSTRIDER_TEST_MARIADB_ALONE",

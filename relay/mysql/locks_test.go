@@ -15,13 +15,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tier"
 )
 
 // Four services insert in their servers' default isolation while three relays claim (or share lanes), mark and retry,
 // and retention deletes what was sent: no service may meet a deadlock or wait for a lock in vain.
 func TestCase_C04_writers_meet_no_deadlock(t *testing.T) {
 	lasting := 20 * time.Second
-	if testing.Short() {
+	if testing.Short() || !tier.IsFull() {
 		lasting = 3 * time.Second
 	}
 	onBoth(t, func(t *testing.T, v flavour) {
@@ -30,6 +31,9 @@ func TestCase_C04_writers_meet_no_deadlock(t *testing.T) {
 				continue
 			}
 			t.Run(k.name, func(t *testing.T) {
+				if k.name != "own" {
+					tier.Full(t)
+				}
 				if k.name == "own" {
 					c04(t, v, k, relay.ClaimRows, lasting)
 				} else {

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tier"
 )
 
 // effort is what a statement cost the server, whatever plan it chose: rows looked at and rows sorted.
@@ -70,7 +71,7 @@ func (f *table) fill(t *testing.T, n int, state relay.State, change string) {
 // the statistics know of any.
 func TestCase_C17_reads_stay_cheap(t *testing.T) {
 	sent, backlog := 60_000, 20_000
-	if testing.Short() {
+	if testing.Short() || !tier.IsFull() {
 		sent, backlog = 6_000, 4_000
 	}
 	onBoth(t, func(t *testing.T, v flavour) {

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tier"
 	"github.com/postrider/postrider/relay/relaytest"
 )
 
@@ -80,16 +81,23 @@ func kinds(v flavour) []kind {
 			FailedIsNew: true, JSONPayload: true, NormalizesPayload: v == mysqlServer}, all},
 		{"article-postgres", articlePostgresDDL, article, relaytest.Traits{NoMessageKey: true, NoTopic: true,
 			NoReceipt:   true,
-			TextPayload: true, LastErrorMax: 300}, nil},
+			TextPayload: true, LastErrorMax: 300}, all},
 		{"deleted", deletedDDL, deleted, relaytest.Traits{NoMessageKey: true, NoTopic: true, NoHeaders: true,
 			NoLastError: true,
-			NoReceipt:   true, NoStatus: true, NullPayload: true}, []relay.ClaimMode{relay.ClaimSingle}},
+			NoReceipt:   true, NoStatus: true, NullPayload: true}, []relay.ClaimMode{relay.ClaimSingle, relay.ClaimLanes}},
 	}
 }
 
-// variant is the kind without the cases with thousands of rows: article-mysql stands for tables that are mapped in these,
-// in more claim modes.
-const variant = "article-postgres"
+// harness selects what this tier runs. Outside the full tier, mapped tables run under lanes only and without
+// the cases that need thousands of rows.
+func (k kind) harness(t *testing.T, table func(*testing.T) relaytest.Table) relaytest.Harness {
+	h := relaytest.Harness{Claims: k.claims, Traits: k.traits, Table: table}
+	if k.name != "own" {
+		h.Claims = tier.Subset(t, h.Claims, relay.ClaimLanes)
+		h.Variant = !tier.IsFull()
+	}
+	return h
+}
 
 func TestStore_Conformance(t *testing.T) {
 	onBoth(t, func(t *testing.T, v flavour) {
@@ -97,8 +105,16 @@ func TestStore_Conformance(t *testing.T) {
 		for _, k := range kinds(v) {
 			t.Run(k.name, func(t *testing.T) {
 				t.Parallel()
+				// The default tier runs each shape on one server, and the product's table on both.
+				if k.name != "own" && (k.name == "article-mysql") != (v == mysqlServer) {
+					tier.Full(t)
+				}
 				p := &tables{t: t, flavour: v, kind: k}
-				relaytest.RunStore(t, relaytest.Harness{Claims: k.claims, Traits: k.traits, Variant: k.name == variant, Table: p.get})
+				h := k.harness(t, p.get)
+				if k.name == "own" && v == mariadbServer {
+					h.Claims = tier.Subset(t, h.Claims, relay.ClaimLanes)
+				}
+				relaytest.RunStore(t, h)
 			})
 		}
 	})

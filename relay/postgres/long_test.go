@@ -8,12 +8,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tier"
 )
 
 // TestCase_C17_LongTransaction: a transaction that has drawn an id and stays open for hours, and another that
 // only holds an old snapshot, keep the gap and the dead versions of rows alive. Polls after ten thousand
 // events cost what the first ones did, and the late row still comes.
 func TestCase_C17_LongTransaction(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	conn := s.conn()

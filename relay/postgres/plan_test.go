@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tier"
 )
 
 // plan runs a statement on a session of the store, takes back what it did, and returns its plan and the pages it touched.
@@ -35,6 +36,7 @@ func plan(t *testing.T, st *Store, sql string, args ...any) (text string, pages 
 // TestCase_C17_Plans: with 200,000 sent rows, their dead versions kept by an old snapshot, and no statistics or fresh ones,
 // every statement of the hot path goes by an index and touches few pages.
 func TestCase_C17_Plans(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	eachServer(t, func(t *testing.T, url string) {
 		for _, c := range []struct {
@@ -124,6 +126,7 @@ func requireFewPages(t *testing.T, s *space, table relay.Table) {
 // TestCase_C17_BacklogOfOneCommit: statistics were made while a backlog was written and not yet committed, so they tell of few
 // rows. A read goes along the key all the same, and does not collect and sort the whole backlog each time.
 func TestCase_C17_BacklogOfOneCommit(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	eachServer(t, func(t *testing.T, url string) {
 		s := newSpace(t, url, ownDDL())

@@ -1,10 +1,11 @@
 package postgres
 
 import (
-	"os"
+	"strings"
 	"testing"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tier"
 	"github.com/postrider/postrider/relay/relaytest"
 )
 
@@ -55,8 +56,7 @@ func mapped(name string, change func(*relay.Columns), states relay.States) relay
 	return relay.Table{Name: name, Columns: c, States: states}
 }
 
-// shapes are the tables that the suite runs on: the product's own and the article's on every server, where their
-// statements may be planned in different ways (the article's with thousands of rows on the newest only), the others on one of them, in turn.
+// shapes are the tables that the suite runs on.
 func shapes() []shape {
 	pending := mapped(`"Outbox.Event"`, func(c *relay.Columns) {
 		c.NextRetryAt, c.MessageKey, c.LastError, c.UpdatedAt = "next_retry_at|next_retry_time", "message_key", "last_error", "updated_at"
@@ -70,49 +70,55 @@ func shapes() []shape {
 	all := []relay.ClaimMode{relay.ClaimSingle, relay.ClaimRows, relay.ClaimLanes}
 	return []shape{
 		{name: "own", ddl: ownDDL(), table: ownTable(), traits: ownTraits, claims: all},
-		{name: "ahead", ddl: aheadDDL + ownDDL(), table: ownTable(), traits: ownTraits, once: true, variant: true},
+		{name: "ahead", ddl: aheadDDL + ownDDL(), table: ownTable(), traits: ownTraits, claims: all, variant: true},
 		{name: "pooled", ddl: ownDDL(), table: ownTable(), traits: pooledTraits, claims: []relay.ClaimMode{relay.ClaimRows, relay.ClaimLanes}, through: "POSTRIDER_TEST_PGBOUNCER", variant: true},
-		{name: "article", ddl: articleDDL, table: articleTable(), claims: all, traits: relaytest.Traits{
+		{name: "article", newest: true, ddl: articleDDL, table: articleTable(), claims: all, traits: relaytest.Traits{
 			NoMessageKey: true, NoTopic: true, NoLastError: true, NoReceipt: true, HeadersJSON: true,
 			NormalizesHeaders: true, NormalizesPayload: true, JSONPayload: true,
 		}},
-		{name: "pending", once: true, variant: true, newest: true, ddl: pendingDDL, table: pending, zone: "Asia/Kolkata", traits: relaytest.Traits{
+		{name: "pending", claims: all, variant: true, newest: true, ddl: pendingDDL, table: pending, zone: "Asia/Kolkata", traits: relaytest.Traits{
 			FailedIsNew: true, NoHeaders: true, NoReceipt: true, NoSentAt: true, JSONPayload: true, LastErrorMax: 300,
 		}},
-		{name: "enum", once: true, ddl: enumDDL, table: mapped("outbox_events", func(*relay.Columns) {}, relay.States{
+		{name: "enum", claims: all, ddl: enumDDL, table: mapped("outbox_events", func(*relay.Columns) {}, relay.States{
 			New: "new", Sending: "sending", Sent: "sent", Failed: "failed", Dead: "dead",
 		}), traits: relaytest.Traits{NoMessageKey: true, NoTopic: true, NoReceipt: true, TextPayload: true, NullPayload: true}},
-		{name: "plain", once: true, newest: true, ddl: plainDDL, table: plain, claims: []relay.ClaimMode{relay.ClaimSingle}, traits: relaytest.Traits{
+		{name: "plain", newest: true, ddl: plainDDL, table: plain, claims: []relay.ClaimMode{relay.ClaimSingle, relay.ClaimLanes}, traits: relaytest.Traits{
 			NoStatus: true, NoSentAt: true, NoMessageKey: true, NoTopic: true, NoHeaders: true, NoLastError: true, NoReceipt: true, NullPayload: true,
 		}},
-		{name: "partitioned", once: true, variant: true, ddl: partitionedDDL, table: mapped("outbox_events", func(*relay.Columns) {}, articleStates), traits: relaytest.Traits{
+		{name: "partitioned", claims: all, variant: true, ddl: partitionedDDL, table: mapped("outbox_events", func(*relay.Columns) {}, articleStates), traits: relaytest.Traits{
 			NoMessageKey: true, NoTopic: true, HeadersJSON: true, NormalizesPayload: true, JSONPayload: true, NullPayload: true,
 		}},
 	}
 }
 
+// The default tier runs the product's table in every claim mode and the other shapes under lanes, each on
+// one server. The full tier runs every combination.
 func TestStore_Conformance(t *testing.T) {
 	t.Parallel()
 	for _, sh := range shapes() {
 		t.Run(sh.name, func(t *testing.T) {
 			t.Parallel()
-			if sh.through != "" {
-				server(t, sh.through)
+			for i, variable := range servers {
+				t.Run(strings.TrimPrefix(variable, "POSTRIDER_TEST_"), func(t *testing.T) {
+					t.Parallel()
+					newest := i > 0
+					if sh.through != "" {
+						server(t, sh.through)
+						if newest {
+							t.Skip("PgBouncer is connected to the oldest server only")
+						}
+					}
+					if newest != sh.newest {
+						tier.Full(t)
+					}
+					h := sh.harness(server(t, variable))
+					if sh.name != "own" {
+						h.Claims = tier.Subset(t, h.Claims, relay.ClaimLanes)
+						h.Variant = tier.Pick(true, h.Variant)
+					}
+					relaytest.RunStore(t, h)
+				})
 			}
-			if sh.through != "" || sh.once {
-				variable := servers[0]
-				if sh.newest {
-					variable = servers[1]
-				}
-				relaytest.RunStore(t, sh.harness(server(t, variable)))
-				return
-			}
-			eachServer(t, func(t *testing.T, url string) {
-				sh := sh
-				// Thousands of rows of a mapped table are looked at on one server, those of the product's own on each.
-				sh.variant = sh.name == "article" && url != os.Getenv(servers[1])
-				relaytest.RunStore(t, sh.harness(url))
-			})
 		})
 	}
 }

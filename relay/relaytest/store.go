@@ -2,6 +2,8 @@ package relaytest
 
 import (
 	"context"
+	"os"
+	"strconv"
 	"testing"
 	"time"
 
@@ -23,7 +25,7 @@ type Harness struct {
 	// Traits say what the layout can hold, so that the suite skips what it cannot.
 	Traits Traits
 	// Variant says that the layout differs from another one, which the suite runs on too, in what does not depend on how
-	// many rows there are: the cases with thousands of them are left out.
+	// many rows there are: the cases with thousands of them are skipped.
 	Variant bool
 }
 
@@ -128,10 +130,15 @@ func RunStore(t *testing.T, h Harness) {
 		t.Run(string(claim), func(t *testing.T) {
 			t.Parallel()
 			for _, c := range storeCases() {
-				if c.skip != nil && c.skip(h.Traits) || c.only != "" && c.only != claim || c.except == claim || c.many && h.Variant {
-					continue
-				}
 				t.Run(c.name, func(t *testing.T) {
+					switch {
+					case c.only != "" && c.only != claim, c.except == claim:
+						t.Skip("does not apply to this claim mode")
+					case c.skip != nil && c.skip(h.Traits):
+						t.Skip("does not apply to this table (Harness.Traits)")
+					case c.many && h.Variant:
+						t.Skip("needs thousands of rows (Harness.Variant)")
+					}
 					t.Parallel()
 					c.run(newBed(t, h, claim))
 				})
@@ -140,8 +147,20 @@ func RunStore(t *testing.T, h Harness) {
 	}
 }
 
-// storeCase is one test of the suite. Cases that a layout cannot run are left out, not skipped: what
-// a harness declares is the place to look for them.
+// seed returns POSTRIDER_TEST_SEED, or a fresh seed if that is not set.
+func (b *bed) seed() uint64 {
+	seed := uint64(time.Now().UnixNano())
+	if text := os.Getenv("POSTRIDER_TEST_SEED"); text != "" {
+		var err error
+		if seed, err = strconv.ParseUint(text, 10, 64); err != nil {
+			b.Fatalf("POSTRIDER_TEST_SEED must be an unsigned integer: %v", err)
+		}
+	}
+	b.Logf("replay with POSTRIDER_TEST_SEED=%d", seed)
+	return seed
+}
+
+// storeCase is one test of the suite.
 type storeCase struct {
 	name   string
 	run    func(*bed)

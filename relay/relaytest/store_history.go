@@ -20,8 +20,7 @@ func historyCases() []storeCase {
 // historyRandom lets writers commit and roll back at random while a reader fetches, fails, hands back
 // and settles. Each key has one writer, so its events have an order: the number in the event's id.
 func historyRandom(b *bed) {
-	seed := uint64(time.Now().UnixNano())
-	b.Logf("seed %d", seed)
+	seed := b.seed()
 	writers, each := 4, 60
 	if b.h.Traits.OneWriter {
 		writers, each = 2, 25

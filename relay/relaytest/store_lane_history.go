@@ -47,8 +47,7 @@ type lowReport struct {
 // settle, and while lanes move between them or lie idle. A lane moves as the relay moves it: what was in
 // flight is settled, the other relay is told the position and loads the gates.
 func laneHistory(b *bed) {
-	seed := uint64(time.Now().UnixNano())
-	b.Logf("seed %d", seed)
+	seed := b.seed()
 	h := &laneHistoryRun{
 		bed: b, rnd: rand.New(rand.NewPCG(seed, 99)), first: map[string]string{}, seen: map[string]*relay.Event{},
 		sent: map[string]bool{}, markAt: map[string]int{}, committed: map[string]string{}, writing: true,

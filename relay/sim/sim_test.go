@@ -9,16 +9,18 @@ import (
 	"strconv"
 	"testing"
 	"testing/synctest"
+
+	"github.com/postrider/postrider/relay/internal/tier"
 )
 
 // TestSimulation runs whole relays in virtual time, with faults drawn from a seed, and holds the promises afterwards.
 //
-//	POSTRIDER_SIM_SEEDS   how many seeds; defaults to 300, 60 with -short
+//	POSTRIDER_SIM_SEEDS   how many seeds; defaults to 30, 300 in the full tier
 //	POSTRIDER_SIM_START   the first; defaults to 1
 //	POSTRIDER_SIM_SEED    only this one
 //	POSTRIDER_SIM_LOG     set: everything that happens on stderr
 func TestSimulation(t *testing.T) {
-	start, n := number("POSTRIDER_SIM_START", 1), number("POSTRIDER_SIM_SEEDS", 300)
+	start, n := number("POSTRIDER_SIM_START", 1), number("POSTRIDER_SIM_SEEDS", tier.Pick[uint64](30, 300))
 	if testing.Short() {
 		n = min(n, 60)
 	}
@@ -32,6 +34,7 @@ func TestSimulation(t *testing.T) {
 //
 //	POSTRIDER_SIM_FRESH   how many; defaults to 50, 0 for none
 func TestSimulation_Fresh(t *testing.T) {
+	tier.Full(t)
 	n := number("POSTRIDER_SIM_FRESH", 50)
 	if n == 0 || testing.Short() || number("POSTRIDER_SIM_SEED", 0) != 0 {
 		t.Skip("no fresh seeds with -short, POSTRIDER_SIM_FRESH=0 or POSTRIDER_SIM_SEED")

@@ -13,6 +13,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tier"
 	"github.com/postrider/postrider/relay/relaytest"
 	"github.com/postrider/postrider/schema"
 )
@@ -76,36 +77,41 @@ func kinds() []kind {
 		{"own", schema.Print(outbox.SQLite), ownTable(), relaytest.Traits{OneWriter: true, NullPayload: true,
 			HeadersJSON: true, NulKeys: true}, all},
 		{"article-postgres", articlePostgresDDL, article, relaytest.Traits{
-			OneWriter: true, NoMessageKey: true, NoTopic: true, NoLastError: true, NoReceipt: true}, nil},
+			OneWriter: true, NoMessageKey: true, NoTopic: true, NoLastError: true, NoReceipt: true}, all},
 		{"article-mysql", articleMySQLDDL, mysql, relaytest.Traits{
 			OneWriter: true, NoHeaders: true, NoLastError: true, NoReceipt: true, FailedIsNew: true}, all},
 		{"deleted", deletedDDL, deleted, relaytest.Traits{
 			OneWriter: true, NoMessageKey: true, NoTopic: true, NoHeaders: true, NoLastError: true, NoReceipt: true, NoStatus: true, NullPayload: true},
-			[]relay.ClaimMode{relay.ClaimSingle}},
+			[]relay.ClaimMode{relay.ClaimSingle, relay.ClaimLanes}},
 	}
 }
 
-// variant is the kind without the cases with thousands of rows: article-mysql stands for tables that are mapped in these,
-// in more claim modes.
-const variant = "article-postgres"
+// harness selects what this tier runs. Outside the full tier, mapped tables run under lanes only and without
+// the cases that need thousands of rows.
+func (k kind) harness(t *testing.T, table func(*testing.T) relaytest.Table) relaytest.Harness {
+	h := relaytest.Harness{Claims: k.claims, Traits: k.traits, Table: table}
+	if k.name != "own" {
+		h.Claims = tier.Subset(t, h.Claims, relay.ClaimLanes)
+		h.Variant = !tier.IsFull()
+	}
+	return h
+}
 
 func TestStore_Conformance(t *testing.T) {
 	t.Parallel()
-	tried := kinds()
-	if underDetector {
-		tried = tried[:1]
-	}
-	for _, k := range tried {
+	for _, k := range kinds() {
 		t.Run(k.name, func(t *testing.T) {
 			t.Parallel()
-			relaytest.RunStore(t, relaytest.Harness{Claims: k.claims, Traits: k.traits, Variant: k.name == variant,
-				Table: func(t *testing.T) relaytest.Table {
-					path, db := newFile(t, k.ddl)
-					// The layout is only asked for the real names of columns.
-					l, err := newLayout(t.Context(), db, relay.StoreOptions{Table: k.table, Claim: relay.ClaimSingle})
-					require.NoError(t, err)
-					return &file{t: t, kind: k, path: path, db: db, l: l}
-				}})
+			if tier.Race() && k.name != "own" {
+				t.Skip("too slow under the race detector")
+			}
+			relaytest.RunStore(t, k.harness(t, func(t *testing.T) relaytest.Table {
+				path, db := newFile(t, k.ddl)
+				// The layout is only asked for the real names of columns.
+				l, err := newLayout(t.Context(), db, relay.StoreOptions{Table: k.table, Claim: relay.ClaimSingle})
+				require.NoError(t, err)
+				return &file{t: t, kind: k, path: path, db: db, l: l}
+			}))
 		})
 	}
 }

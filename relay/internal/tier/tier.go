@@ -2,7 +2,11 @@
 package tier
 
 import (
+	"cmp"
 	"os"
+	"runtime/debug"
+	"slices"
+	"strconv"
 	"testing"
 )
 
@@ -10,6 +14,46 @@ const variable = "POSTRIDER_TEST_TIER"
 
 // IsFull reports whether the full tier is running.
 func IsFull() bool { return os.Getenv(variable) == "full" }
+
+// Seed returns the base seed for randomized tests: POSTRIDER_TEST_SEED, or 1 if that is not set.
+// dev/test draws a fresh one for the full tier.
+func Seed(t testing.TB) uint64 {
+	t.Helper()
+	seed, err := strconv.ParseUint(cmp.Or(os.Getenv("POSTRIDER_TEST_SEED"), "1"), 10, 64)
+	if err != nil {
+		t.Fatalf("POSTRIDER_TEST_SEED must be an unsigned integer: %v", err)
+	}
+	return seed
+}
+
+// Race reports whether the test was built with -race. It avoids build tags, which would hide files from the linter.
+func Race() bool {
+	info, ok := debug.ReadBuildInfo()
+	return ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "-race", Value: "true"})
+}
+
+// Pick returns full in the full tier and usual in the others.
+func Pick[T any](usual, full T) T {
+	if IsFull() {
+		return full
+	}
+	return usual
+}
+
+// Subset returns the elements of all to test in this tier: every one in the full tier, otherwise those
+// in usual. Each omitted element is reported as a skipped subtest.
+func Subset[T ~string](t *testing.T, all []T, usual ...T) []T {
+	t.Helper()
+	var kept []T
+	for _, v := range all {
+		if IsFull() || slices.Contains(usual, v) {
+			kept = append(kept, v)
+		} else {
+			t.Run(string(v), func(t *testing.T) { Full(t) })
+		}
+	}
+	return kept
+}
 
 // Full skips the test outside the full tier.
 func Full(t testing.TB) {

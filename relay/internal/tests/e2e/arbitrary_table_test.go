@@ -122,7 +122,7 @@ func fillArbitrarily(r *rig, random *rand.Rand, article bool) (want map[string][
 // Whatever the table holds, each key's unsent events are published once and in order, up to the first that blocks it.
 func TestArbitraryTable_DueEventsArePublishedOnceInOrder(t *testing.T) {
 	t.Parallel()
-	first := uint64(1)
+	first := tier.Seed(t)
 	for i, claim := range []string{"lanes", "single", "rows", "lanes"} {
 		for _, shape := range []string{"own", "article"} {
 			seed := first + uint64(i)
