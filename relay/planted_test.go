@@ -1,10 +1,8 @@
 package relay_test
 
 import (
-	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"regexp"
 	"strings"
 	"testing"
@@ -12,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/relay/internal/tests/mutation"
 	"github.com/postrider/postrider/relay/relaytest"
 )
 
@@ -131,19 +130,14 @@ var promise = regexp.MustCompile(`(P\d+[^:\n]{0,8}: [a-z]+|Run did not end|a cle
 
 // simulate runs one seed and says what it found; "" for nothing.
 func simulate(t *testing.T, bin, test string, seed int) string {
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, bin, "-test.run", test)
-	cmd.Env = append(os.Environ(), fmt.Sprintf("POSTRIDER_SIM_SEED=%d", seed))
-	out, err := cmd.CombinedOutput()
-	switch {
-	case err == nil:
+	env := []string{fmt.Sprintf("POSTRIDER_SIM_SEED=%d", seed)}
+	out, caught, err := mutation.Run(t.Context(), time.Minute, env, bin, "-test.run", test)
+	require.NoError(t, err, "seed %d", seed)
+	if !caught {
 		return ""
-	case ctx.Err() != nil:
-		return "no end: time stands still"
 	}
-	if what := promise.FindString(string(out)); what != "" {
+	if what := promise.FindString(out); what != "" {
 		return what
 	}
-	return "failed: " + string(out[:min(len(out), 300)])
+	return "failed: " + out[:min(len(out), 300)]
 }

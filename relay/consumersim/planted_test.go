@@ -3,10 +3,8 @@
 package consumersim
 
 import (
-	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"strings"
@@ -15,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/relay/internal/tests/mutation"
 	"github.com/postrider/postrider/relay/relaytest"
 )
 
@@ -99,16 +98,14 @@ var promise = regexp.MustCompile(`(P5|K0[35]): [^\n]{0,70}|does not end|ended by
 
 // search runs a block of seeds and says what was found; "" for nothing.
 func search(t *testing.T, bin string, start, n int) string {
-	ctx, cancel := context.WithTimeout(t.Context(), 2*time.Minute)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, bin, "-test.run", "TestSimulation$", "-test.failfast")
-	cmd.Env = append(os.Environ(), fmt.Sprintf("POSTRIDER_SIM_START=%d", start), fmt.Sprintf("POSTRIDER_SIM_SEEDS=%d", n))
-	out, err := cmd.CombinedOutput()
-	if err == nil {
+	env := []string{fmt.Sprintf("POSTRIDER_SIM_START=%d", start), fmt.Sprintf("POSTRIDER_SIM_SEEDS=%d", n)}
+	out, caught, err := mutation.Run(t.Context(), 2*time.Minute, env, bin, "-test.run", "TestSimulation$", "-test.failfast")
+	require.NoError(t, err, "seeds from %d", start)
+	if !caught {
 		return ""
 	}
-	if found := promise.FindString(string(out)); found != "" {
+	if found := promise.FindString(out); found != "" {
 		return found
 	}
-	return "another failure: " + string(out[:min(len(out), 200)])
+	return "another failure: " + out[:min(len(out), 200)]
 }

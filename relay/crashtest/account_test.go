@@ -9,14 +9,26 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"testing"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/tier"
 )
 
 // reportFile, when set, asks for all cases and for an account of them.
 var reportFile = os.Getenv("POSTRIDER_CRASH_REPORT")
 
-// long says that every case is to run, not only those of each run.
+// long reports whether the run writes the report, for which the chain runs longer.
 func long() bool { return reportFile != "" }
+
+// fullUnless skips a case outside the full tier unless it is one of the representative ones.
+// Asking for a report or for a duration also selects every case.
+func fullUnless(t *testing.T, representative bool) {
+	t.Helper()
+	if !representative && !long() && os.Getenv("POSTRIDER_CRASH") == "" {
+		tier.Full(t)
+	}
+}
 
 // account gathers what the cases came to. TestMain writes it when all have ended.
 var account accounts

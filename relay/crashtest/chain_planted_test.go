@@ -4,7 +4,6 @@ package crashtest
 
 import (
 	"os"
-	"os/exec"
 	"strings"
 	"testing"
 )
@@ -44,9 +43,7 @@ func TestPlantedBugs_Chain(t *testing.T) {
 			continue
 		}
 		t.Run(bug.name, func(t *testing.T) {
-			cmd := exec.Command(bug.compile(t, "test", "-c", "./crashtest"), "-test.run", bug.seenBy, "-test.v")
-			cmd.Env = append(os.Environ(), "POSTRIDER_PLANTED=")
-			mustFail(t, cmd)
+			mustFail(t, bug.compile(t, "test", "-c", "./crashtest"), bug.seenBy)
 		})
 	}
 }

@@ -25,6 +25,7 @@ func TestChain(t *testing.T) {
 	t.Parallel()
 	for number, s := range []server{postgres, mysqlServer} {
 		t.Run(s.name, func(t *testing.T) {
+			fullUnless(t, false)
 			t.Parallel()
 			lasts, seed := chaosOptions(t)
 			switch {

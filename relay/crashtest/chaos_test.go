@@ -24,23 +24,22 @@ type chaosRun struct {
 	server server
 	claim  relay.ClaimMode
 	relays int
-	short  bool // part of the short run
 }
 
 func (c chaosRun) name() string { return c.server.name + "-" + string(c.claim) }
 
 var chaosRuns = []chaosRun{
-	{postgres, relay.ClaimSingle, 2, true},
-	{postgres, relay.ClaimLanes, 3, true},
-	{mysqlServer, relay.ClaimLanes, 3, false},
-	{mariadb, relay.ClaimLanes, 3, false},
-	{postgres, relay.ClaimRows, 3, true},
-	{mariadb, relay.ClaimRows, 3, true},
-	{mysqlServer, relay.ClaimSingle, 2, false},
-	{mysqlServer, relay.ClaimRows, 3, false},
-	{mariadb, relay.ClaimSingle, 2, false},
-	{postgresNewest, relay.ClaimSingle, 2, false},
-	{postgresNewest, relay.ClaimRows, 3, false},
+	{postgres, relay.ClaimSingle, 2},
+	{postgres, relay.ClaimLanes, 3},
+	{mysqlServer, relay.ClaimLanes, 3},
+	{mariadb, relay.ClaimLanes, 3},
+	{postgres, relay.ClaimRows, 3},
+	{mariadb, relay.ClaimRows, 3},
+	{mysqlServer, relay.ClaimSingle, 2},
+	{mysqlServer, relay.ClaimRows, 3},
+	{mariadb, relay.ClaimSingle, 2},
+	{postgresNewest, relay.ClaimSingle, 2},
+	{postgresNewest, relay.ClaimRows, 3},
 }
 
 // TestChaos torments relays, Kafka and databases while services write, heals everything, and compares
@@ -49,15 +48,10 @@ func TestChaos(t *testing.T) {
 	long, seed := chaosOptions(t)
 	names := []string{"kafka"}
 	for _, c := range chaosRuns {
-		if c.short || long > 0 {
-			names = append(names, c.server.name)
-		}
+		names = append(names, c.server.name)
 	}
 	s := private(t, unique(names)...)
 	for _, c := range chaosRuns {
-		if !c.short && long == 0 {
-			continue
-		}
 		t.Run(c.name(), func(t *testing.T) {
 			replay := fmt.Sprintf("POSTRIDER_CRASH_SEED=%d", seed)
 			if long > 0 {

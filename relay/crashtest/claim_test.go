@@ -35,6 +35,7 @@ func onDatabases(t *testing.T, test func(t *testing.T, s server)) {
 	t.Helper()
 	for _, s := range []server{postgres, mysqlServer, mariadb} {
 		t.Run(s.name, func(t *testing.T) {
+			fullUnless(t, s == postgres)
 			t.Parallel()
 			test(t, s)
 		})

@@ -19,7 +19,7 @@ const clusterVariable = "POSTRIDER_TEST_KAFKA_CLUSTER"
 // blow is something that happens to a cluster of three brokers while relays work.
 type blow struct {
 	name  string
-	short bool // part of every run
+	short bool // part of the combined case
 	falls func(t *testing.T, s *servers, w *world)
 }
 
@@ -97,11 +97,11 @@ type clusterCase struct {
 	blows    []blow
 }
 
-// clusterCases are the short blows together or, in a long run, each for itself with both deliveries.
+// clusterCases are each fault alone with both deliveries and, outside the report, the short faults combined.
 func clusterCases() (cases []clusterCase) {
 	if !long() {
 		short := slices.DeleteFunc(slices.Clone(blows), func(b blow) bool { return !b.short })
-		return []clusterCase{{exactlyOnce, short}}
+		cases = append(cases, clusterCase{exactlyOnce, short})
 	}
 	for _, delivery := range []string{exactlyOnce, atLeastOnce} {
 		for _, b := range blows {

@@ -14,8 +14,9 @@
 // TestChain puts producers before the relays and a consumer group (inbox/consumer) behind them, each part a process of
 // its own, strikes them all, and compares the ledger with what took effect in the consumers' database (CheckChain).
 //
+//	POSTRIDER_TEST_TIER=full    all cases, including chaos, the cluster and the chain
 //	POSTRIDER_CRASH_REPORT=FILE all cases of the matrix, and an account of them
-//	POSTRIDER_CRASH=10m         how long each database is tormented, and each chain; all databases, not the short three
+//	POSTRIDER_CRASH=10m         how long each database is tormented, and each chain
 //	POSTRIDER_CRASH_SEED=7      draw the faults from this seed
 //	POSTRIDER_CRASH_BINARY=FILE test this binary instead of building one
 //	POSTRIDER_CRASH_OLDER=FILE  let this older binary work beside the one under test (TestFleet_Older)

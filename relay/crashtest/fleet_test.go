@@ -42,10 +42,8 @@ func TestFleet_Deploy(t *testing.T) {
 		to := kind{relay.ClaimLanes, exactlyOnce}
 		for _, s := range []server{postgres, mysqlServer, mariadb} {
 			number++
-			if !long() && s != postgres {
-				continue
-			}
 			t.Run(fmt.Sprintf("%s/%s to %s", s.name, from, to), func(t *testing.T) {
+				fullUnless(t, s == postgres && from.claim == relay.ClaimRows)
 				t.Parallel()
 				w := sharedWorld(t, s, settings{claim: from.claim, delivery: from.delivery, relays: 2, batch: 20, claimTimeout: time.Minute})
 				r, longest := w.rolled(t, to.set, from.set)

@@ -42,7 +42,7 @@ func matrix() (cases []matrixCase) {
 					if p.once && delivery == atLeastOnce {
 						continue
 					}
-					short := delivery == exactlyOnce && (p.mark || s == postgres && !freeze) || p.much && s == postgres
+					short := delivery == exactlyOnce && (p.mark && s == mysqlServer || s == postgres && !freeze) || p.much && s == postgres
 					cases = append(cases, matrixCase{s, delivery, p, freeze, short})
 				}
 			}
@@ -65,10 +65,8 @@ var matrixSection = section{
 func TestMatrix(t *testing.T) {
 	t.Parallel()
 	for i, c := range matrix() {
-		if !c.short && !long() {
-			continue
-		}
 		t.Run(c.name(), func(t *testing.T) {
+			fullUnless(t, c.short)
 			t.Parallel()
 			w := sharedWorld(t, c.server, settings{claim: relay.ClaimLanes, relays: 3, delivery: c.delivery})
 			defer func() { w.struck() }()

@@ -14,11 +14,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tier"
 )
 
 // TestCase_C16_BigEvents: a backlog of 320 MB in events of 2 MB, 500 rows a batch and a Kafka that is slow,
 // does not take the relay's memory beyond 256 MiB.
 func TestCase_C16_BigEvents(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	binary := filepath.Join(t.TempDir(), "postrider") // the race detector's memory is not the relay's
 	require.NoError(t, buildRelay(binary))

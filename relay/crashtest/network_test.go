@@ -39,10 +39,8 @@ func TestNetwork(t *testing.T) {
 	t.Parallel()
 	for i, delivery := range []string{exactlyOnce, atLeastOnce} {
 		for j, s := range []server{postgres, mysqlServer, mariadb} {
-			if !long() && (s != postgres || delivery != exactlyOnce) {
-				continue
-			}
 			t.Run(s.name+"/"+delivery, func(t *testing.T) {
+				fullUnless(t, false)
 				t.Parallel()
 				w := sharedWorld(t, s, settings{claim: relay.ClaimLanes, relays: 2, delivery: delivery, batch: 20,
 					env: []string{"POSTRIDER_RELAY_RETRY_MAX_ATTEMPTS=2"}})

@@ -70,6 +70,7 @@ func TestCase_P08_OutageCostsNothing(t *testing.T) {
 	t.Parallel()
 	for _, s := range []server{postgres, mysqlServer, mariadb} {
 		t.Run(s.name, func(t *testing.T) {
+			fullUnless(t, s == postgres)
 			t.Parallel()
 			w, tr := outageWorld(t, s)
 			kafka := w.relays[0].kafka

@@ -10,9 +10,11 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/relay/internal/tests/mutation"
 	"github.com/postrider/postrider/relay/relaytest"
 )
 
@@ -87,22 +89,25 @@ func TestPlantedBugs(t *testing.T) {
 			continue
 		}
 		t.Run(bug.name, func(t *testing.T) {
-			cmd := exec.Command(self, "-test.run", cmp.Or(os.Getenv("POSTRIDER_PLANTED_RUN"), bug.seenBy), "-test.v")
-			cmd.Env = append(os.Environ(), "POSTRIDER_CRASH_BINARY="+bug.build(t), "POSTRIDER_PLANTED=")
-			mustFail(t, cmd)
+			mustFail(t, self, cmp.Or(os.Getenv("POSTRIDER_PLANTED_RUN"), bug.seenBy), "POSTRIDER_CRASH_BINARY="+bug.build(t))
 		})
 	}
 }
 
 // mustFail runs tests that must see a bug.
-func mustFail(t *testing.T, cmd *exec.Cmd) {
+func mustFail(t *testing.T, bin, tests string, env ...string) {
 	t.Helper()
-	out, err := cmd.CombinedOutput()
-	if err == nil {
+	for _, variable := range []string{kafkaVariable, postgres.variable, mysqlServer.variable, mariadb.variable} {
+		shared(t, variable) // a failure for lack of a server must not count
+	}
+	env = append(env, "POSTRIDER_PLANTED=", "POSTRIDER_TEST_TIER=full")
+	out, caught, err := mutation.Run(t.Context(), 15*time.Minute, env, bin, "-test.run", tests, "-test.v")
+	require.NoError(t, err)
+	if !caught {
 		t.Errorf("nothing sees it:\n%s", out)
 		return
 	}
-	t.Logf("seen:\n%s", findings(string(out)))
+	t.Logf("seen:\n%s", findings(out))
 }
 
 // findings are the lines that tell what was seen.

@@ -23,6 +23,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay/internal/tier"
 )
 
 // server is one kind of database.
@@ -76,6 +77,7 @@ func root() string {
 // one checkout take turns.
 func private(t *testing.T, names ...string) *servers {
 	t.Helper()
+	fullUnless(t, false)
 	switch {
 	case os.Geteuid() != 0:
 		lacks(t, "killing servers needs servers of its own, which dev/servers starts as root only")
@@ -147,7 +149,7 @@ var relayBinary = sync.OnceValues(func() (string, error) {
 	}
 	builtIn = dir
 	file := filepath.Join(dir, "postrider")
-	if raceDetector {
+	if tier.Race() {
 		return file, buildRelay(file, "-race")
 	}
 	return file, buildRelay(file)

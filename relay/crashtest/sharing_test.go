@@ -5,7 +5,6 @@ package crashtest
 import (
 	"fmt"
 	"math/rand/v2"
-	"os"
 	"syscall"
 	"testing"
 	"time"
@@ -20,17 +19,15 @@ import (
 func (w *world) exact() bool { return w.settings.delivery == exactlyOnce }
 
 // sharing runs a test with relays that share lanes: on PostgreSQL in both kinds of delivery, elsewhere in
-// transactions, where POSTRIDER_CRASH asks for a long run.
+// transactions.
 func sharing(t *testing.T, relays int, test func(t *testing.T, w *world)) {
 	t.Helper()
 	for _, c := range []struct {
 		server
 		delivery string
 	}{{postgres, atLeastOnce}, {postgres, exactlyOnce}, {mysqlServer, exactlyOnce}, {mariadb, exactlyOnce}} {
-		if c.name != postgres.name && os.Getenv("POSTRIDER_CRASH") == "" {
-			continue
-		}
 		t.Run(c.name+"/lanes/"+c.delivery, func(t *testing.T) {
+			fullUnless(t, c.server == postgres && c.delivery == exactlyOnce)
 			t.Parallel()
 			test(t, sharedWorld(t, c.server, settings{claim: relay.ClaimLanes, relays: relays, delivery: c.delivery}))
 		})

@@ -41,11 +41,9 @@ func TestTakeOver_Times(t *testing.T) {
 			{"frozen", func(p *process) { p.signal(syscall.SIGSTOP) }, 2 * sessionTimeout},
 			{"stopped", func(p *process) { p.signal(syscall.SIGTERM) }, sessionTimeout - time.Second},
 		} {
-			if !long() && delivery != exactlyOnce {
-				continue
-			}
 			number++
 			t.Run(delivery+"/"+c.what, func(t *testing.T) {
+				fullUnless(t, delivery == exactlyOnce)
 				t.Parallel()
 				w := sharedWorld(t, postgres, settings{claim: relay.ClaimLanes, relays: 2, delivery: delivery})
 				w.start(t)

@@ -234,6 +234,7 @@ func onEvery(t *testing.T, test func(t *testing.T, s server, mode relay.ClaimMod
 	for _, s := range []server{postgres, mysqlServer, mariadb} {
 		for _, mode := range []relay.ClaimMode{relay.ClaimSingle, relay.ClaimRows} {
 			t.Run(s.name+"-"+string(mode), func(t *testing.T) {
+				fullUnless(t, s == postgres && mode == relay.ClaimSingle || s == mysqlServer && mode == relay.ClaimRows)
 				t.Parallel()
 				test(t, s, mode)
 			})

@@ -3,10 +3,8 @@
 package sim
 
 import (
-	"context"
 	"fmt"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"regexp"
 	"slices"
@@ -17,6 +15,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/relay/internal/tests/mutation"
 	"github.com/postrider/postrider/relay/relaytest"
 )
 
@@ -131,26 +130,21 @@ var (
 
 // search runs a block of seeds and says what the first of them that failed has found; "" for nothing.
 func search(t *testing.T, bin string, start, n int) (seed int, found string) {
-	ctx, cancel := context.WithTimeout(t.Context(), 5*time.Minute)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, bin, "-test.run", "TestSimulation$")
-	cmd.Env = append(os.Environ(), fmt.Sprintf("POSTRIDER_SIM_START=%d", start), fmt.Sprintf("POSTRIDER_SIM_SEEDS=%d", n), "POSTRIDER_SIM_QUIET=1")
-	out, err := cmd.CombinedOutput()
-	if err == nil {
+	env := []string{fmt.Sprintf("POSTRIDER_SIM_START=%d", start), fmt.Sprintf("POSTRIDER_SIM_SEEDS=%d", n), "POSTRIDER_SIM_QUIET=1"}
+	out, caught, err := mutation.Run(t.Context(), 5*time.Minute, env, bin, "-test.run", "TestSimulation$")
+	require.NoError(t, err, "seeds from %d", start)
+	if !caught {
 		return 0, ""
 	}
-	if ctx.Err() != nil {
-		return start, "no end: time stands still"
-	}
 	seeds := map[int]string{}
-	for _, part := range strings.Split(string(out), "    --- FAIL")[1:] {
+	for _, part := range strings.Split(out, "    --- FAIL")[1:] {
 		if m := failedSeed.FindStringSubmatch("--- FAIL" + part); m != nil {
 			n, _ := strconv.Atoi(m[1])
 			seeds[n] = names.ReplaceAllString(promise.FindString(part), "$1 …")
 		}
 	}
 	if len(seeds) == 0 {
-		return start, "failed: " + string(out[:min(len(out), 300)])
+		return start, "failed: " + out[:min(len(out), 300)]
 	}
 	numbers := make([]int, 0, len(seeds))
 	for n := range seeds {

@@ -23,6 +23,7 @@ type store struct {
 	p    *process
 	life context.Context
 	kill context.CancelFunc
+	spin livelock
 }
 
 // SingleWriter lets the relay write marks side by side, as it does on servers.
@@ -122,6 +123,7 @@ func (s *store) StillBlocking(ctx context.Context, rows []relay.RowID) ([]relay.
 }
 
 func (s *store) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
+	s.spin.poll()
 	return call(ctx, s, "Fetch", func(ctx context.Context) (relay.Fetched, error) { return s.Store.Fetch(ctx, f) }, nil)
 }
 
