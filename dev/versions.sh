@@ -45,3 +45,8 @@ CONNECT_PORT=18083
 
 # Checks that dev/test runs besides the tests.
 GOLANGCI_LINT_VERSION=v2.15.0
+GOTESTSUM_VERSION=v1.13.0
+APIDIFF_VERSION=v0.0.0-20261211212107-2c960c75c82f
+
+# The last release, whose Go API must keep working.
+RELEASED_COMMIT=6cf61d8

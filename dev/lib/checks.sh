@@ -63,20 +63,26 @@ check_format() {
 
 # check_tidy holds that a module builds by itself too, without the workspace that we work in.
 check_tidy() { (cd "$1" && GOWORK=off go mod tidy -diff); }
-check_lint() { in_all "$1" "$LINT" run --config "$ROOT/.golangci.yml" --build-tags "$VIRTUAL_TAG" --allow-parallel-runners; }
 
-# build_lint puts golangci-lint of our version into the cache. The go command builds it, from the
-# module proxy that this machine uses, and with the Go release that the code is built with.
-build_lint() { [[ -x $LINT ]] || with_lock "$LINT.lock" build_missing_lint; }
+# check_lint type-checks, vets and lints a module, tests included. A file that build constraints hide from the
+# linter is a failure; that is checked on Linux, where CI runs.
+check_lint() {
+    local hidden
+    in_all "$1" tool golangci-lint run --config "$ROOT/.golangci.yml" --build-tags "$VIRTUAL_TAG" \
+        --allow-parallel-runners --show-stats=false || return 1
+    [[ $(go env GOOS) == linux ]] || return 0
+    # shellcheck disable=SC2016  # a Go template
+    hidden=$(in_all "$1" go list -tags "$VIRTUAL_TAG" -f '{{range .IgnoredGoFiles}}{{$.Dir}}/{{.}} {{end}}') || return 1
+    [[ -z $hidden ]] || { printf 'not linted; add their build tags to check_lint:\n%s\n' "$hidden" && return 1; }
+}
 
-build_missing_lint() {
-    local log=$LINT.log module=github.com/golangci/golangci-lint/v2/cmd/golangci-lint
-    [[ ! -x $LINT ]] || return 0
-    if ! (cd / && GOWORK=off GOFLAGS='' GOBIN=$LINT.part \
-        twice go install "$module@$GOLANGCI_LINT_VERSION") >"$log" 2>&1; then
-        tail -n 20 "$log" >&2
-        die "cannot build golangci-lint $GOLANGCI_LINT_VERSION: see $log"
-    fi
-    mv "$LINT.part/golangci-lint" "$LINT"
-    rmdir "$LINT.part"
+run_checks() {
+    local module
+    stage gofmt check_format
+    [[ $TIER != quick ]] || return 0
+    for module in "${WORKSPACE_MODULES[@]}" "${OUTSIDE_MODULES[@]}"; do
+        stage "go mod tidy .${module#"$ROOT"}" check_tidy "$module"
+    done
+    for module in "$ROOT" "${OUTSIDE_MODULES[@]}"; do stage "golangci-lint .${module#"$ROOT"}" check_lint "$module"; done
+    for module in "${RELEASED_MODULES[@]}"; do stage "apidiff $module" check_api "$module"; done
 }

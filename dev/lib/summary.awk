@@ -1,0 +1,30 @@
+# Reads go test -json logs and prints what gotestsum does not: skips grouped by reason, and every race
+# report (with parallel tests, go test may attribute one to a test that passed).
+
+function field(name, text) {
+    if (!match($0, "\"" name "\":\"([^\"\\\\]|\\\\.)*\"")) return ""
+    text = substr($0, RSTART + length(name) + 4, RLENGTH - length(name) - 5)
+    sub(/\\n$/, "", text)
+    gsub(/\\"/, "\"", text)
+    return text
+}
+
+/"Action":"output"/ {
+    pkg = field("Package")
+    line = field("Output")
+    if (line ~ /^WARNING: DATA RACE/) racing[pkg] = 1
+    if (racing[pkg]) races[pkg] = races[pkg] line "\n"
+    if (line ~ /^==========/) racing[pkg] = 0
+    if (sub(/^ +[^ ]+\.go:[0-9]+: /, "", line)) last[pkg, field("Test")] = line
+}
+
+/"Action":"skip".*"Test":/ {
+    reason = last[field("Package"), field("Test")]
+    skips[reason == "" ? "no reason given" : reason]++
+}
+
+END {
+    for (reason in skips) printf "%5d skipped: %s\n", skips[reason], reason | "sort -rn"
+    close("sort -rn")
+    for (pkg in races) printf "\n%s:\n%s", pkg, races[pkg]
+}

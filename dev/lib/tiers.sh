@@ -1,0 +1,78 @@
+# shellcheck shell=bash disable=SC2034  # TEST_FLAGS is read by gotest.sh
+#
+# What each tier runs. Within a package, tests select their own cases through relay/internal/tier.
+
+# The simulations need this tag, which lets franz-go's locks block in virtual time. Other tests are
+# built without it, as the product is.
+VIRTUAL_TAG=synctests
+
+# Package filters for run_tests.
+simulated() { tests_mention "$1" "^//go:build.*$VIRTUAL_TAG"; }
+real_time() { ! simulated "$1"; }
+concurrent() { [[ ${1#"$ROOT"} =~ ^/(relay|relay/kafka|inbox/consumer|.*/consumertest)$ ]]; }
+ordinary() { real_time "$1" && ! concurrent "$1"; }
+reduced_under_race() { [[ ${1#"$ROOT"} =~ ^/relay(/sqlite)?$ ]]; }
+has_big_tables() { tests_mention "$1" POSTRIDER_TEST_BIG; }
+has_mutations() { tests_mention "$1" '^func TestPlantedBugs'; }
+
+use_seed() {
+    export POSTRIDER_TEST_SEED=${POSTRIDER_TEST_SEED:-$1}
+    [[ $POSTRIDER_TEST_SEED =~ ^[1-9][0-9]*$ ]] || die 'POSTRIDER_TEST_SEED must be a positive integer'
+    export RAPID_SEED=${RAPID_SEED:-$POSTRIDER_TEST_SEED}
+    export POSTRIDER_CRASH_SEED=${POSTRIDER_CRASH_SEED:-$POSTRIDER_TEST_SEED}
+    export POSTRIDER_SIM_START=${POSTRIDER_SIM_START:-$POSTRIDER_TEST_SEED}
+}
+
+tier_quick() {
+    use_seed 1
+    unset CI "${TEST_VARIABLES[@]}" # with CI=true a test fails when its server is missing
+    TEST_FLAGS=(-short -timeout 10m)
+    run_tests tests real_time -p 3 -parallel 8
+    run_tests simulations simulated -tags "$VIRTUAL_TAG"
+}
+
+# Most tests wait for a server or a timer, so more run at once than there are cores. The counts are fixed
+# because the servers' connection limits do not grow with the machine.
+tier_default() {
+    use_seed 1
+    TEST_FLAGS=(-vet=off -timeout 15m) # golangci-lint runs vet
+    run_tests tests ordinary -p 2 -parallel 8
+    run_tests race concurrent -p 2 -parallel 8 "${RACE[@]}"
+    run_tests simulations simulated -tags "$VIRTUAL_TAG"
+}
+
+tier_full() {
+    use_seed $((RANDOM * 32768 + RANDOM + 1))
+    say "replay with POSTRIDER_TEST_SEED=$POSTRIDER_TEST_SEED"
+    TEST_FLAGS=(-vet=off -timeout 3h -p 2)
+    if is_selected relay/crashtest && [[ -z ${POSTRIDER_CRASH_OLDER:-} ]]; then
+        export POSTRIDER_CRASH_OLDER=$WORK/postrider-released
+        stage 'build the release' in_release relay go build -o "$POSTRIDER_CRASH_OLDER" ./cmd/postrider
+    fi
+    run_tests race real_time -parallel 4 "${RACE[@]}"
+    POSTRIDER_SIM_SEEDS=20 POSTRIDER_SIM_FRESH=0 run_tests simulations-race simulated -tags "$VIRTUAL_TAG" "${RACE[@]}"
+    # The runs above use fresh seeds; these cover the fixed ones.
+    POSTRIDER_SIM_START=1 run_tests tests reduced_under_race
+    POSTRIDER_SIM_START=1 run_tests simulations simulated -tags "$VIRTUAL_TAG"
+
+    if [[ " ${USER_FLAGS[*]}" =~ \ --?run[\ =] ]]; then
+        say 'skipped because of -run: big tables, broker kill, mutations, fuzzing'
+        return
+    fi
+    POSTRIDER_TEST_BIG=1 run_tests big-tables has_big_tables -p 1 -run '^TestCase_C17_'
+    if is_selected relay/kafka && ((EUID == 0)) && debian; then run_broker_kill; fi
+    POSTRIDER_PLANTED=${POSTRIDER_PLANTED:-1} POSTRIDER_CRASH_SEED=1 \
+        run_tests mutations has_mutations -p 1 -tags "$VIRTUAL_TAG" -run '^TestPlantedBugs'
+    run_fuzzers
+}
+
+is_selected() { [[ " ${SELECTED[*]} " == *" $ROOT/$1 "* ]]; }
+kills_broker() { tests_mention "$1" POSTRIDER_TEST_KAFKA_TO_KILL; }
+
+# run_broker_kill gives the test that kills Kafka a broker of its own.
+run_broker_kill() {
+    local instance=kill-$$
+    POSTRIDER_DEV_INSTANCE=$instance stage 'start a spare broker' "$DEV_DIR/servers" up kafka
+    POSTRIDER_TEST_KAFKA_TO_KILL=$instance run_tests broker-kill kills_broker -run 'BrokerKilled$'
+    if POSTRIDER_DEV_INSTANCE=$instance quietly "$DEV_DIR/servers" wipe; then rm -rf "${INSTANCES_DIR:?}/$instance"; fi
+}

@@ -1,3 +1,0 @@
-module example.com/outcomes
-
-go 1.25.0

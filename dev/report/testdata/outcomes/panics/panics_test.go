@@ -1,5 +1,0 @@
-package panics
-
-import "testing"
-
-func TestPanics(t *testing.T) { panic("gone wrong") }
