@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
 // layout is the table as the relay uses it: expressions ready for SQL, each quoted. An expression of a
@@ -85,7 +87,7 @@ func newLayout(ctx context.Context, db *sql.DB, o relay.StoreOptions) (*layout, 
 			return nil, err
 		}
 	}
-	l.key = keyExpr(l.cols)
+	l.key = sqlstore.KeyExpr(&l.cols, text)
 	l.eventID = text(l.cols.EventID)
 	if l.cols.EventID == "" {
 		l.eventID = text(l.cols.ID)
@@ -104,91 +106,13 @@ func missingTable(name string, near []string) error {
 		Fix: "run postrider schema apply, or set outbox.table"}
 }
 
-// resolve finds the columns. id and payload must be there; a column that is named and not optional too.
 func (l *layout) resolve(want relay.Columns) error {
 	l.cols = want
-	var left, lacks, keys []string
-	for _, f := range fields(&l.cols) {
-		spec, optional := strings.CutSuffix(*f.column, "?")
-		if spec == "" {
-			*f.column = ""
-			continue
-		}
-		name, ok := l.firstOf(spec)
-		switch {
-		case ok:
-		case optional:
-			left = append(left, f.name)
-		default:
-			lacks, keys = append(lacks, orList(spec)+" for "+f.name), append(keys, "outbox.columns."+f.name)
-		}
-		*f.column = name
-	}
-	if len(lacks) > 0 {
-		return &relay.SetupError{Kind: relay.SetupUsage, Thing: fmt.Sprintf("table %s", l.table),
-			Reason: fmt.Sprintf("has no column %s (it has %s)", strings.Join(lacks, ", "), l.catalog.columnNames()),
-			Fix:    "set " + strings.Join(keys, ", ") + ", or write \"-\" there if the table has none"}
-	}
-	if len(left) > 0 {
-		l.notices = append(l.notices,
-			"the table has no columns for "+strings.Join(left, ", ")+": what they hold is not kept")
-	}
-	if l.cols.ID == "" || l.cols.Payload == "" {
-		return usage("outbox.columns", "id and payload are not both set", "name the columns that hold them")
-	}
-	return nil
-}
-
-func (l *layout) firstOf(spec string) (string, bool) {
-	for _, name := range strings.Split(spec, "|") {
-		if c, ok := l.catalog.column(name); ok {
-			return c.name, true
-		}
-	}
-	return "", false
-}
-
-func orList(spec string) string {
-	names := strings.Split(spec, "|")
-	for i := range names {
-		names[i] = fmt.Sprintf("%q", names[i])
-	}
-	return strings.Join(names, " or ")
-}
-
-type field struct {
-	name   string
-	column *string
-}
-
-// fields lists the logical columns by their names in the configuration.
-func fields(c *relay.Columns) []field {
-	return []field{
-		{"id", &c.ID}, {"event_id", &c.EventID}, {"aggregate_type", &c.AggregateType},
-		{"aggregate_id", &c.AggregateID}, {"event_type", &c.EventType}, {"topic", &c.Topic},
-		{"message_key", &c.MessageKey}, {"payload", &c.Payload}, {"headers", &c.Headers},
-		{"status", &c.Status}, {"retry_count", &c.RetryCount}, {"next_retry_at", &c.NextRetryAt},
-		{"last_error", &c.LastError}, {"created_at", &c.CreatedAt}, {"updated_at", &c.UpdatedAt},
-		{"sent_at", &c.SentAt}, {"kafka_topic", &c.KafkaTopic}, {"kafka_partition", &c.KafkaPartition},
-		{"kafka_offset", &c.KafkaOffset},
-	}
-}
-
-// keyExpr is the ordering key as text: message_key, else aggregate_id, else NULL.
-func keyExpr(c relay.Columns) string {
-	if c.MessageKey == "" {
-		return text(c.AggregateID)
-	}
-	if c.AggregateID == "" {
-		return text(c.MessageKey)
-	}
-	return "coalesce(" + text(c.MessageKey) + ", " + text(c.AggregateID) + ")"
+	return sqlstore.Resolver{
+		Table: l.table, Columns: l.catalog.columnNames(),
+		Find: func(name string) string { c, _ := l.catalog.column(name); return c.name },
+	}.Resolve(&l.cols, &l.notices)
 }
 
 // claimColumn carries the claim's time: updated_at, else next_retry_at.
-func (l *layout) claimColumn() string {
-	if l.cols.UpdatedAt != "" {
-		return l.cols.UpdatedAt
-	}
-	return l.cols.NextRetryAt
-}
+func (l *layout) claimColumn() string { return cmp.Or(l.cols.UpdatedAt, l.cols.NextRetryAt) }

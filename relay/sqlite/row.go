@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
 // eventColumns is the select list that eventRow scans.
@@ -70,40 +71,8 @@ func (r *eventRow) event(l *layout) relay.Event {
 
 // state puts the table's word into the relay's. A word that it does not know comes back as it is.
 func (l *layout) state(word string, retries int) relay.State {
-	switch {
-	case l.cols.Status == "" && retries > 0:
-		return relay.StateFailed
-	case l.cols.Status == "":
-		return relay.StateNew
-	case word == l.states.New && l.sameWord() && retries > 0:
-		return relay.StateFailed
-	case word == l.states.New:
-		return relay.StateNew
-	case word == l.states.Failed:
-		return relay.StateFailed
-	case word == l.states.Dead:
-		return relay.StateDead
-	case word == l.states.Sent:
-		return relay.StateSent
-	case word == l.states.Sending && word != "":
-		return relay.StateSending
-	default:
-		return relay.State(word)
-	}
+	return sqlstore.StateOf(&l.cols, l.states, word, retries, func(a, b string) bool { return a == b })
 }
 
 // word puts the relay's state into the table's.
-func (l *layout) word(s relay.State) string {
-	switch s {
-	case relay.StateSending:
-		return l.states.Sending
-	case relay.StateSent:
-		return l.states.Sent
-	case relay.StateFailed:
-		return l.states.Failed
-	case relay.StateDead:
-		return l.states.Dead
-	default:
-		return l.states.New
-	}
-}
+func (l *layout) word(s relay.State) string { return sqlstore.Word(l.states, s) }
