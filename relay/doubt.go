@@ -12,6 +12,8 @@ type doubt struct {
 	kind   doubtKind
 	topic  string // doubtAway: the destination that does not answer
 	failed bool   // doubtAway: the row is FAILED in the table, and is doubtFailed when the wait is over
+
+	claimed bool // doubtFailed: another relay has claimed the row; it is due when the claim expires
 }
 
 // doubt is what a row in doubt of an earlier run, or of another relay, means for its key.
@@ -19,7 +21,7 @@ func (d *Doubt) doubt() doubt {
 	if d.State == StateDead {
 		return doubt{row: d.Row, kind: doubtDead}
 	}
-	return doubt{row: d.Row, kind: doubtFailed}
+	return doubt{row: d.Row, kind: doubtFailed, claimed: d.State == StateSending}
 }
 
 type doubtKind int
@@ -152,7 +154,7 @@ func (g *gate) held(n int) []RowID {
 			}
 		}
 	}
-	return rows
+	return g.appendBarriers(rows, n)
 }
 
 // mustAsk says whether there are rows of which only the table knows what they are.
@@ -178,6 +180,7 @@ func (g *gate) answer(asked, still []RowID) {
 	if len(gone) == 0 {
 		return
 	}
+	g.liftBarriers(gone)
 	for key := range g.keys {
 		g.drop(key, func(d *doubt) bool {
 			_, busy := g.busy[d.row]
@@ -232,7 +235,7 @@ func (d *doubt) inTable() bool { return d.kind == doubtFailed || d.kind == doubt
 // later ones were read, so the order of reading does not tell. Ids made of digits do; others have no
 // order that shows, and belong to Stores that find NEW rows by their state wherever they are.
 func olderOf(a, b RowID) RowID {
-	if digits(a) && digits(b) && (len(b) < len(a) || len(b) == len(a) && b < a) {
+	if numeric(a) && numeric(b) && compareRows(b, a) < 0 {
 		return b
 	}
 	return a

@@ -5,7 +5,7 @@ import (
 )
 
 // RowID names one row of the outbox in the form its Store gave it (decimal digits, uuid text, …).
-// It is opaque to the relay: compared for equality, handed back, never parsed.
+// The relay takes decimal integers as the order of a key's rows; any other id is only compared for equality.
 type RowID string
 
 // State is what a row's status column says, in the relay's own words. Other vocabularies are
@@ -15,7 +15,7 @@ type State string
 // The states of an event's row.
 const (
 	StateNew     State = "NEW"     // committed, never attempted (or released unsent)
-	StateSending State = "SENDING" // claimed by a relay (claim: rows only)
+	StateSending State = "SENDING" // claimed by a relay with claim: rows, or by other software
 	StateSent    State = "SENT"    // acknowledged by all in-sync replicas
 	StateFailed  State = "FAILED"  // attempted, will be attempted again at next_retry_at
 	StateDead    State = "DEAD"    // given up or refused for good; waits for a person
@@ -57,6 +57,7 @@ type Event struct {
 	read   uint64    // position in the order of reading
 	readAt time.Time // when it was read, by the relay's clock: for latencies only
 	given  bool      // its share of the budget was given back
+	behind bool      // an older row of its key blocks it; see gate_barriers.go
 	lane   int32     // claim: lanes; else the flow
 }
 

@@ -3,6 +3,7 @@ package relay
 import (
 	"slices"
 	"sync"
+	"sync/atomic"
 )
 
 // gate keeps each key in order: while one event of a key is in doubt, later ones of that key wait and
@@ -32,6 +33,9 @@ type gate struct {
 	owed     map[RowID]struct{}   // busy rows whose answer is late
 	owing    map[int32]int        // how many of them, by lane
 	landed   chan struct{}        // closed when a lane has no busy row any more, then made anew
+
+	barriers  map[string][]Doubt // by key, oldest first; see gate_barriers.go
+	reclaimed atomic.Int64       // expired claims settled since the poller last reported them
 }
 
 // keyState is what the gate knows of one key.
@@ -50,6 +54,7 @@ func newGate(onDead string, lanes int32, opened func()) *gate {
 		keys:     map[string]*keyState{},
 		busy:     map[RowID]struct{}{},
 		unsure:   map[RowID]struct{}{},
+		barriers: map[string][]Doubt{},
 		opened:   opened,
 		lanes:    lanes,
 		flying:   make([]int, lanes),
@@ -183,6 +188,9 @@ func (g *gate) passes(e *Event) bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	k := g.keys[*e.Key]
+	if e.behind && !k.shut {
+		return false
+	}
 	return !k.shut || len(k.doubts) > 0 && k.doubts[0].row == e.Row && k.doubts[0].kind != doubtPending
 }
 
@@ -242,6 +250,9 @@ func (g *gate) settled(e *Event, s State) {
 		g.handBack(e)
 		return
 	}
+	if e.State == StateSending && e.Claim == "" {
+		g.reclaimed.Add(1)
+	}
 	g.release(e, func(k *keyState) {
 		if s == StateSent || s == StateDead && g.skipDead {
 			k.drop(func(d *doubt) bool { return d.row == e.Row })
@@ -274,6 +285,7 @@ func (g *gate) release(e *Event, change func(*keyState)) {
 	}
 	k := g.keys[*e.Key]
 	k.busy--
+	g.dropBarrier(*e.Key, e.Row)
 	if k.shut {
 		change(k)
 		g.blocked = nil
@@ -321,11 +333,17 @@ func (g *gate) forget(key string, k *keyState) {
 	}
 }
 
-// size is the number of shut keys.
+// size is the number of shut keys, with the idle ones that have a barrier.
 func (g *gate) size() int {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	return g.shut
+	n := g.shut
+	for key := range g.barriers {
+		if g.keys[key] == nil {
+			n++
+		}
+	}
+	return n
 }
 
 // quiet says whether nothing is under way: no row is read and not settled, and no key is about to have

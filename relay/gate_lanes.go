@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"maps"
 	"slices"
 )
 
@@ -102,6 +103,7 @@ func (g *gate) forgetAll(lanes []int32) {
 		k := g.keys[key]
 		return (k == nil || k.busy == 0) && slices.Contains(lanes, LaneOf(key, g.lanes))
 	}
+	maps.DeleteFunc(g.barriers, func(key string, _ []Doubt) bool { return slices.Contains(lanes, LaneOf(key, g.lanes)) })
 	g.reopened = slices.DeleteFunc(g.reopened, gone)
 	g.waits = slices.DeleteFunc(g.waits, func(w wait) bool { return gone(w.key) })
 	for key, k := range g.keys {

@@ -189,10 +189,8 @@ func (w *owner) read(ctx context.Context, lanes []TakenLane) error {
 		return err
 	}
 	own := w.own()
-	added := map[int32]bool{}
 	for _, l := range lanes {
 		own = append(own, OwnLane{Lane: l.Lane, Low: l.Low})
-		added[l.Lane] = true
 	}
 	w.stale = true // until all of this has come about
 	if err := w.store.Own(ctx, own); err != nil {
@@ -202,9 +200,7 @@ func (w *owner) read(ctx context.Context, lanes []TakenLane) error {
 	if err != nil {
 		return err
 	}
-	w.gate.load(slices.DeleteFunc(slices.Clone(ds), func(d Doubt) bool { return !added[LaneOf(d.Key, w.n)] }))
-	// Reading may begin anew behind rows of the other lanes that it has not come to, and that are judged already.
-	w.gate.told(slices.DeleteFunc(ds, func(d Doubt) bool { return added[LaneOf(d.Key, w.n)] }))
+	w.gate.expect(ds)
 	w.stale = false
 	w.mu.Lock()
 	defer w.mu.Unlock()

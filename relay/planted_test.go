@@ -36,7 +36,7 @@ var plantedBugs = []planted{
 	{"cursor by the largest id", []change{{"relaytest/fake_fetch.go", "p.next.gaps[gap] = true", "_ = gap"}}},
 	{"retry of only the failed record of a key", []change{{"gate.go",
 		"return !k.shut || len(k.doubts) > 0 && k.doubts[0].row == e.Row && k.doubts[0].kind != doubtPending", "return true || k.shut"}}},
-	{"gate not loaded at restart", []change{{"relay.go", "	r.gate.load(ds)\n", "	_ = ds\n"}}},
+	{"gate not loaded at restart", []change{{"relay.go", "	r.gate.expect(ds)\n", "	_ = ds\n"}}},
 	{"handBack forgets to reopen", []change{{"gate.go", "	g.close(k, e.Row)\n	g.open(*e.Key, k)\n", "	if g.close(k, e.Row); len(k.doubts) == 0 && k.busy == 0 {\n		k.shut = false\n		g.shut--\n	}\n"}}},
 	{"mark without the claim's condition", []change{{"relaytest/fake_store.go", "r := s.db.row(o.Row)", "r := s.db.event(o.EventID)"}, {"relaytest/fake_store.go",
 		`if r == nil || !s.applies(r, o) || o.Claim != "" && r.token != o.Claim {`, "if r == nil {"}}},
@@ -66,7 +66,7 @@ var plantedBugs = []planted{
 	{"released heads are never asked about", []change{{"poller.go", "		p.gate.answer(held, still)\n", "		_ = still\n"}}},
 
 	{"lanes: what the last owner had sent is not marked", []change{{"owner.go", "n, err := w.markSent(ctx, lanes[i].Sent)", "n, err := w.markSent(ctx, nil)"}}},
-	{"lanes: gates stay open when a lane is taken", []change{{"owner.go", "	w.gate.load(slices.DeleteFunc(slices.Clone(ds),", "	_ = (slices.DeleteFunc(slices.Clone(ds),"}, {"owner.go", "	w.gate.told(slices", "	_ = (slices"}}},
+	{"lanes: gates stay open when a lane is taken", []change{{"owner.go", "	w.gate.expect(ds)", "	_ = ds"}}},
 	{"lanes: the low end of a lane that is not read", []change{{"owner.go", "	if !mine {\n", "	if !mine && lane < 0 {\n"}, {"owner.go", `low != "" && before == after`, `low != "" && before <= after`}}},
 	{"lanes: flights of an earlier time are not awaited", []change{{"owner.go", "if err := w.settleDown(ctx, numbers); err != nil {", "if err := ctx.Err(); err != nil {"}}},
 	{"lanes: foreign rows are sent", []change{{"poller.go", "		if p.owner.has(e) {\n", "		if true || p.owner.has(e) {\n"}, {"sender.go", "!s.owner.has(e) || !s.gate.passes(e)", "!s.gate.passes(e)"},

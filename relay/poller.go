@@ -68,10 +68,7 @@ func (p *poller) read(ctx context.Context, limit int, maxBytes int64) ([]*Event,
 		return nil, err
 	}
 	p.trouble.reset()
-	if got.Reclaimed > 0 {
-		p.log.Warn("took over rows whose claim had expired", "rows", got.Reclaimed)
-		p.hooks.Reclaimed(got.Reclaimed)
-	}
+	p.reportReclaimed(got.Reclaimed)
 	p.more = got.More
 	if len(evs) > 0 {
 		p.rests = 0
@@ -90,6 +87,13 @@ func (p *poller) fetch(ctx context.Context, f Fetch, now time.Time) (got Fetched
 	}
 	p.gate.snapshot(&f)
 	got, err = p.store.Fetch(ctx, f)
+	if err == nil {
+		p.gate.expect(got.Doubts)
+		if p.gate.unexpected(got.Events) {
+			// Someone else made it due, perhaps with older rows of its key that a scan by retry time has yet to return.
+			_, err = p.reloadDoubts(ctx)
+		}
+	}
 	if err != nil {
 		p.gate.restore(f.Reopened)
 		return got, nil, cmp.Or(context.Cause(ctx), err)
@@ -103,7 +107,7 @@ func (p *poller) fetch(ctx context.Context, f Fetch, now time.Time) (got Fetched
 			evs = append(evs, e)
 		}
 	}
-	p.gate.told(got.Doubts)
+	p.gate.applyBarriers(evs, !got.More)
 	p.spread.assign(got.More, now)
 	p.gate.take(evs)
 	return got, evs, nil

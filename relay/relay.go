@@ -46,7 +46,8 @@ type Options struct {
 	// waits for answers of the time before. Defaults to 30 s.
 	DrainTimeout time.Duration
 	// UntilDrained ends Run once nothing is due and nothing is in flight. Events that wait for a
-	// destination that does not answer count as in flight, those that wait for their next attempt do not.
+	// destination that does not answer or for another relay's claim count as in flight, those that wait for their next
+	// attempt do not.
 	UntilDrained bool
 
 	Hooks  Hooks        // defaults to none
@@ -301,10 +302,15 @@ func (r *Relay) mostDoubts() int {
 // readDoubts lists the rows in doubt. More than the bound is a person's to solve.
 func readDoubts(ctx context.Context, store Store, most int) ([]Doubt, error) {
 	ds, err := store.Doubts(ctx, most+1)
+	// Claims expire without an operator, so they do not count against the bound.
+	for limit := most + 1; err == nil && len(ds) == limit && len(ds)-countClaims(ds) <= most; {
+		limit *= 2
+		ds, err = store.Doubts(ctx, limit)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("read the events in doubt: %w", err)
 	}
-	if len(ds) > most {
+	if len(ds)-countClaims(ds) > most {
 		return nil, &SetupError{Kind: SetupConflict, Thing: "outbox",
 			Reason: fmt.Sprintf("more than %d events are FAILED or DEAD and block their keys", most),
 			Fix:    "retry or discard them (postrider events list --status DEAD), or set relay.retry.on_dead: skip"}
@@ -321,7 +327,7 @@ func (r *Relay) loadDoubts(ctx context.Context) error {
 		}
 		return err
 	}
-	r.gate.load(ds)
+	r.gate.expect(ds)
 	return nil
 }
 
@@ -350,7 +356,7 @@ func (r *Relay) read(ctx, asking context.Context) error {
 			r.status.polled()
 		}
 		if len(evs) == 0 {
-			if r.o.UntilDrained && idleBefore && !r.poller.more && r.nothingLeft() {
+			if r.o.UntilDrained && idleBefore && !r.poller.more && r.nothingLeft() && !r.poller.claimsOutstanding(ctx) {
 				return nil
 			}
 			r.poller.rest(ctx)

@@ -14,7 +14,7 @@ type Fetch struct {
 	// Busy lists rows that were returned before and are not settled yet: they must not come again.
 	Busy []RowID
 	// Blocked lists the keys whose gates are closed. Rows of these keys must not come, except the row
-	// named as Head once it is due (a FAILED row whose time has come).
+	// named as Head once it is due (a FAILED row whose time has come, or a SENDING row whose claim has expired).
 	Blocked []Blocked
 	// Reopened lists the gates that have opened since the last Fetch. Rows of these keys from Head on
 	// (inclusive) that are still NEW were passed over or handed back: they are due again, oldest
@@ -39,28 +39,31 @@ type Fetched struct {
 	Events []*Event
 	// More says that the limits, not the table, ended the answer: read on without a pause.
 	More bool
-	// Reclaimed counts SENDING rows taken over because their claim was older than the claim timeout.
+	// Reclaimed counts SENDING rows claimed again because their claim had expired (ClaimRows only).
 	Reclaimed int
 	// Doubts are rows that block their key (see Store.Doubts), due or not, and whose key is not in Blocked: a relay
-	// that had lost the lane and did not know it yet has judged them. They are told with the first answer that
+	// that had lost the lane and did not know it yet has judged them, or other software has claimed them.
+	// They are told with the first answer that
 	// brings a later row of their key, at the latest, without DueIn; rows that are Busy or among Events are not. With
-	// ClaimRows, which keeps no order between relays, there are none.
+	// ClaimRows, which keeps no order between relays, a Store need not report any.
 	Doubts []Doubt
 }
 
-// Doubt is a FAILED or DEAD row that blocks its key.
+// Doubt is a FAILED, DEAD or SENDING row that blocks the later rows of its key.
 type Doubt struct {
 	Row   RowID
 	Key   string
 	State State
 	DueIn time.Duration // FAILED: until next_retry_at by the database clock, 0 when due
+	// Keyless is set for a SENDING row without a key. It blocks nothing, but the outbox is not drained.
+	Keyless bool
 }
 
 // UnsettledRow is a row that does not say that it was sent or discarded.
 type UnsettledRow struct {
 	Row     RowID
 	EventID string
-	State   State // StateNew, StateFailed or StateDead
+	State   State // StateNew, StateSending, StateFailed or StateDead
 }
 
 // Store is what the Poller needs of a database. Methods are called from several goroutines: one Fetch at a time, and
@@ -76,15 +79,16 @@ type Store interface {
 	// at once, and the operator is warned. It is also closed when the Store has to be opened anew, since another
 	// table has the name now.
 	Acquire(ctx context.Context, standby func(holder string)) (lost <-chan struct{}, err error)
-	// Doubts lists the FAILED rows and, when DEAD rows block (on_dead: hold), the DEAD ones that were
+	// Doubts lists the FAILED and SENDING rows and, when DEAD rows block (on_dead: hold), the DEAD ones that were
 	// not discarded, oldest first, at most limit; with ClaimLanes those of its own lanes. Called at start,
-	// after Acquire, and after Own.
+	// after Acquire, after Own, and between two Fetches. Of rows without a key it lists only the SENDING ones.
 	Doubts(ctx context.Context, limit int) ([]Doubt, error)
-	// StillBlocking returns those of rows that still block their key: FAILED, or DEAD and not discarded.
+	// StillBlocking returns those of rows that still block their key: FAILED, SENDING, or DEAD and not discarded.
 	// The rest were sent, discarded, deleted or made NEW by a person.
 	StillBlocking(ctx context.Context, rows []RowID) ([]RowID, error)
-	// Fetch returns due events: NEW rows, FAILED rows whose next_retry_at has come, and with ClaimRows
-	// SENDING rows whose claim is older than the claim timeout. With ClaimRows the answer's rows have
+	// Fetch returns due events: NEW rows, FAILED rows whose next_retry_at has come or is NULL, and SENDING rows
+	// whose claim has expired: its time is NULL, or further than the claim timeout from now. Without ClaimRows
+	// these come as StateSending with no Claim, and are settled from that state. With ClaimRows the answer's rows have
 	// been claimed in a transaction that has ended. No row lock or transaction outlives the call.
 	Fetch(ctx context.Context, f Fetch) (Fetched, error)
 	// Settle writes outcomes in one set-based statement for all and returns those rows that no longer
@@ -92,7 +96,7 @@ type Store interface {
 	// everything was written: were a later event of a key FAILED and an earlier one NEW, the next relay would hold the
 	// earlier behind the later. Calling again with the same outcomes is safe.
 	//
-	// With ClaimLanes, StateSent applies to rows that are NEW, FAILED, or DEAD and not discarded, whatever they
+	// With ClaimLanes, StateSent applies to rows that are NEW, SENDING, FAILED, or DEAD and not discarded, whatever they
 	// were read as: that Kafka has the record is the newer truth than a verdict of a relay which did not know yet
 	// that it had lost the lane. What a person discarded stays discarded.
 	Settle(ctx context.Context, outs []Outcome) (lost []RowID, err error)

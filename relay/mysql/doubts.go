@@ -15,8 +15,11 @@ func (s *Store) Doubts(ctx context.Context, limit int) ([]relay.Doubt, error) {
 	ctx, cancel := s.bound(ctx)
 	defer cancel()
 	l := s.layout()
-	if l.cols.Status == "" || l.key == "NULL" || s.laneless() {
+	if l.cols.Status == "" || s.laneless() {
 		return nil, nil
+	}
+	if _, err := s.hasUntimed(ctx, true); err != nil {
+		return nil, fmt.Errorf("look for failed events without a retry time: %w", err)
 	}
 	conn, err := s.primary(ctx)
 	if err != nil {
@@ -28,6 +31,11 @@ func (s *Store) Doubts(ctx context.Context, limit int) ([]relay.Doubt, error) {
 		var dead []relay.Doubt
 		dead, err = s.doubts(ctx, conn, relay.StateDead, l.deadWhere(), limit)
 		out = append(out, dead...)
+	}
+	if err == nil && l.hasClaims() {
+		var claimed []relay.Doubt
+		claimed, err = s.doubts(ctx, conn, relay.StateSending, l.claimedWhere(), limit)
+		out = append(out, claimed...)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("read events in doubt: %w", err)
@@ -60,8 +68,11 @@ func (s *Store) primary(ctx context.Context) (*sql.Conn, error) {
 func (s *Store) doubts(ctx context.Context, q querier, state relay.State, where string, limit int) ([]relay.Doubt, error) {
 	l := s.layout()
 	next := col(l.cols.NextRetryAt)
+	if state != relay.StateSending {
+		where += " AND " + l.key + " IS NOT NULL"
+	}
 	rows, err := q.QueryContext(ctx, fmt.Sprintf(
-		"SELECT %[1]s, %[2]s, COALESCE(GREATEST(TIMESTAMPDIFF(MICROSECOND, NOW(6), %[3]s), 0), 0) FROM %[4]s%[5]s WHERE %[6]s AND %[2]s IS NOT NULL%[8]s ORDER BY %[1]s LIMIT %[7]d",
+		"SELECT %[1]s, %[2]s, COALESCE(GREATEST(TIMESTAMPDIFF(MICROSECOND, NOW(6), %[3]s), 0), 0) FROM %[4]s%[5]s WHERE %[6]s%[8]s ORDER BY %[1]s LIMIT %[7]d",
 		col(l.cols.ID), l.key, next, l.table, l.plan.statusIndex, where, limit, s.inLanes()))
 	if err != nil {
 		return nil, err
@@ -70,12 +81,13 @@ func (s *Store) doubts(ctx context.Context, q querier, state relay.State, where 
 	var out []relay.Doubt
 	for rows.Next() {
 		var id string
+		var key sql.NullString
 		var micros int64
 		d := relay.Doubt{State: state}
-		if err := rows.Scan(&id, &d.Key, &micros); err != nil {
+		if err := rows.Scan(&id, &key, &micros); err != nil {
 			return nil, err
 		}
-		d.Row = relay.RowID(id)
+		d.Row, d.Key, d.Keyless = relay.RowID(id), key.String, !key.Valid
 		if state == relay.StateFailed {
 			d.DueIn = time.Duration(micros) * time.Microsecond
 		}
@@ -84,7 +96,7 @@ func (s *Store) doubts(ctx context.Context, q querier, state relay.State, where 
 	return out, rows.Err()
 }
 
-// StillBlocking returns those of rows that are FAILED, or DEAD and not discarded.
+// StillBlocking returns those of rows that are FAILED, claimed, or DEAD and not discarded.
 func (s *Store) StillBlocking(ctx context.Context, rows []relay.RowID) ([]relay.RowID, error) {
 	if len(rows) == 0 {
 		return nil, nil
@@ -100,7 +112,7 @@ func (s *Store) StillBlocking(ctx context.Context, rows []relay.RowID) ([]relay.
 		}
 		numbers[i] = n
 	}
-	where := l.blockingWhere()
+	where := l.blockingWhere() + " OR " + l.claimedWhere()
 	if l.cols.Status == "" {
 		where = "TRUE"
 	}

@@ -29,13 +29,14 @@ func (s *Store) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error)
 		return relay.Fetched{}, fmt.Errorf("read events: %w", err)
 	}
 	var got relay.Fetched
-	if s.layout().claim == relay.ClaimRows {
+	r.untimed, err = s.hasUntimed(ctx, false)
+	if err == nil && s.layout().claim == relay.ClaimRows {
 		err = s.inTx(ctx, func(tx *sql.Tx) error {
 			r.rows, r.horizon = nil, math.MaxUint64
 			got, err = s.claimRows(ctx, tx, r)
 			return err
 		})
-	} else {
+	} else if err == nil {
 		got, err = s.readRows(ctx, r)
 	}
 	if number(err) == errNoIndex { // the index was dropped, perhaps for a better one
@@ -62,6 +63,8 @@ type read struct {
 	busy   []uint64 // ascending
 	parked map[uint64]parked
 	began  time.Time
+
+	untimed bool // the table has FAILED rows without a time
 
 	start uint64 // new rows are looked at above it
 	end   uint64 // and up to here; 0 for all

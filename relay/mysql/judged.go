@@ -116,5 +116,9 @@ func (s *Store) judgedSQL() string {
 	if l.onDead != relay.OnDeadSkip {
 		doubt(relay.StateDead, l.deadWhere())
 	}
+	if l.hasClaims() { // few at any time, and a row of any age may be claimed
+		parts = append(parts, fmt.Sprintf("SELECT '%s', %s, %s FROM %s%s WHERE %s AND %s IS NOT NULL%s",
+			relay.StateSending, id, l.key, l.table, l.plan.statusIndex, l.claimedWhere(), l.key, s.inLanes()))
+	}
 	return "(" + strings.Join(parts, ") UNION ALL (") + ")"
 }

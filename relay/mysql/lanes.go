@@ -89,8 +89,8 @@ func (s *Store) unsettled(ctx context.Context, numbers []uint64) (out []relay.Un
 		retries = "COALESCE(" + col(l.cols.RetryCount) + ", 0)"
 	}
 	id := col(l.cols.ID)
-	rows, err := s.db.QueryContext(ctx, fmt.Sprintf("SELECT %s, %s, %s, %s FROM %s%s WHERE %s IN (%s) AND (%s OR %s OR %s)",
-		id, l.eventID(), word, retries, l.table, l.force(l.uniqueIndex()), id, l.list(numbers), l.status(l.states.New), l.status(l.states.Failed), l.deadWhere()))
+	rows, err := s.db.QueryContext(ctx, fmt.Sprintf("SELECT %s, %s, %s, %s FROM %s%s WHERE %s IN (%s) AND (%s OR %s OR %s OR %s)",
+		id, l.eventID(), word, retries, l.table, l.force(l.uniqueIndex()), id, l.list(numbers), l.status(l.states.New), l.status(l.states.Failed), l.claimedWhere(), l.deadWhere()))
 	if err != nil {
 		return nil, err
 	}

@@ -90,6 +90,7 @@ func (l *layout) encode(outs []relay.Outcome) (string, error) {
 }
 
 func decimal(s string) bool {
+	s = strings.TrimPrefix(s, "-")
 	return s != "" && strings.Trim(s, "0123456789") == ""
 }
 
@@ -139,8 +140,8 @@ func (l *layout) markWhere() string {
 		where = append(where, fmt.Sprintf("%s = CAST(d.claim AS DATETIME(6))", was(l.claimColumn())))
 	case l.cols.NextRetryAt != "":
 		// A row was due when it was read. One that says FAILED already, and was FAILED then, is told by
-		// its new time.
-		where = append(where, fmt.Sprintf("(%s IS NULL OR %s <= NOW(6))", next, next))
+		// its new time. An expired claim (1) is due whatever that column says.
+		where = append(where, fmt.Sprintf("(%s IS NULL OR %s <= NOW(6) OR d.was = 1)", next, next))
 	}
 	if len(where) == 0 {
 		return "TRUE"
@@ -159,7 +160,11 @@ func (l *layout) sentWhere() string {
 	if l.cols.LastError != "" {
 		dead += fmt.Sprintf(" AND COALESCE(%s, '') NOT LIKE 'discarded:%%'", was(l.cols.LastError))
 	}
-	return fmt.Sprintf("(%s IN (%s, %s) OR %s)", status, quote(l.states.New), quote(l.states.Failed), dead)
+	open := quote(l.states.New) + ", " + quote(l.states.Failed)
+	if l.hasClaims() {
+		open += ", " + quote(l.states.Sending)
+	}
+	return fmt.Sprintf("(%s IN (%s) OR %s)", status, open, dead)
 }
 
 // wordOf turns a number of markStates into the table's word.
@@ -209,7 +214,7 @@ func (l *layout) otherSets() []string {
 		// A claimed row that goes back unsent is again what it was before the claim.
 		a.set(l.cols.Status, "IF(%s AND %s, %s, %s)", released, l.wasFailed(), quote(l.states.Failed), l.wordOf("d.state"))
 	}
-	a.set(l.cols.RetryCount, "%s + d.attempt", was(l.cols.RetryCount))
+	a.set(l.cols.RetryCount, "COALESCE(%s, 0) + d.attempt", was(l.cols.RetryCount))
 	rest := "NULL"
 	if !l.nullNRA {
 		rest = was(l.cols.NextRetryAt)

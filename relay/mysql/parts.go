@@ -24,12 +24,24 @@ type part struct {
 func (s *Store) parts(r *read) []part {
 	l, p := s.layout(), &s.layout().plan
 	var parts []part
-	if l.claim == relay.ClaimRows {
+	if l.hasClaims() {
 		parts = append(parts, part{where: l.abandonedWhere(s.claimTimeout.Microseconds()), filter: r.tried,
 			index: p.statusIndex, sort: true})
 	}
 	if p.retry != "" {
 		parts = append(parts, part{where: p.retry, filter: r.tried, index: p.retryIndex, sort: true})
+	}
+	if r.untimed && p.untimed != "" {
+		parts = append(parts, part{where: p.untimed, filter: r.tried, index: p.statusIndex, sort: true})
+	}
+	if r.end > 0 { // new rows beyond it are not read yet, and later rows of their keys must not overtake them
+		within := fmt.Sprintf("%s <= %s OR %s IS NULL", col(l.cols.ID), l.digits(r.end), l.key)
+		if len(r.fetch.Blocked) > 0 {
+			within += fmt.Sprintf(" OR %s IN (%s)", col(l.cols.ID), s.keys.heads)
+		}
+		for i := range parts {
+			parts[i].filter += " AND (" + within + ")"
+		}
 	}
 	fresh := part{where: p.fresh, filter: r.fresh, index: p.freshIndex, sort: p.sorted}
 	if r.start > 0 || r.end > 0 {
@@ -50,6 +62,9 @@ func (s *Store) window(r *read) string {
 	l := s.layout()
 	id := col(l.cols.ID)
 	where := fmt.Sprintf("%s > %s", id, l.digits(r.start))
+	if r.start == 0 { // the lowest possible id is a row too
+		where = "TRUE"
+	}
 	if r.end > 0 {
 		where += fmt.Sprintf(" AND %s <= %s", id, l.digits(r.end))
 	}

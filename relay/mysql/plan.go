@@ -2,6 +2,7 @@ package mysql
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/postrider/postrider/relay"
@@ -13,6 +14,7 @@ type plan struct {
 	line         string // what freshIndex alone tells of fresh: new rows, due or not
 	freshIndex   string // FORCE INDEX (…), or ""
 	retryIndex   string
+	untimed      string // WHERE of FAILED rows without a time; "" where there can be none
 	statusIndex  string // for any other question about states
 	sorted       bool   // freshIndex gives the rows of a state but not in order
 }
@@ -37,6 +39,9 @@ func (l *layout) choosePlan() {
 	p.retryIndex = l.force(first(byTime, l.find(l.cols.NextRetryAt), byStatus, l.find(l.cols.Status)))
 	due := next + " <= NOW(6)"
 	p.line = isNew
+	if l.nullNRA && !l.sameWord() {
+		p.untimed = l.status(l.states.Failed) + " AND " + next + " IS NULL"
+	}
 	switch {
 	case l.nullNRA && byTime != "" && l.inOrder(byTime) && (byStatus == "" || l.sameWord()):
 		// New rows have no time and stand in order at the head of the index; those with one come beside.
@@ -205,12 +210,28 @@ func (l *layout) blockingWhere() string {
 	return "(" + l.failedWhere() + ") OR (" + l.deadWhere() + ")"
 }
 
+// hasClaims reports whether the status column has a value of its own for claimed rows.
+func (l *layout) hasClaims() bool {
+	s := l.states
+	return l.cols.Status != "" && !slices.Contains([]string{"", s.New, s.Failed, s.Sent, s.Dead}, s.Sending)
+}
+
+// claimedWhere are the rows claimed by any relay.
+func (l *layout) claimedWhere() string {
+	if !l.hasClaims() {
+		return "FALSE"
+	}
+	return l.status(l.states.Sending)
+}
+
 // abandonedWhere are claimed rows whose claim is older than the timeout. In a zone with summer time the
 // local clock jumps: a claim is old when both the local times and the instants say so. What the
-// column's precision cut from the claim's time is given to it.
+// column's precision cut from the claim's time is given to it. A claim without a time, or more than the timeout in the
+// future, counts as expired: it might never expire otherwise.
 func (l *layout) abandonedWhere(timeoutMicros int64) string {
 	claim := col(l.claimColumn())
 	micros := timeoutMicros + l.roundUp(l.claimColumn())
-	return fmt.Sprintf("%[1]s AND %[2]s <= NOW(6) - INTERVAL %[3]d MICROSECOND AND UNIX_TIMESTAMP(%[2]s) <= UNIX_TIMESTAMP(NOW(6)) - %[4]d.%06[5]d",
-		l.status(l.states.Sending), claim, micros, micros/1e6, micros%1e6)
+	span, cutoff := fmt.Sprintf("INTERVAL %d MICROSECOND", micros), fmt.Sprintf("UNIX_TIMESTAMP(NOW(6)) - %d.%06d", micros/1e6, micros%1e6)
+	return fmt.Sprintf("%[1]s AND (%[2]s IS NULL OR %[2]s <= NOW(6) - %[3]s AND COALESCE(UNIX_TIMESTAMP(%[2]s), 0) <= %[4]s"+
+		" OR %[2]s > NOW(6) + %[3]s AND %[2]s > FROM_UNIXTIME(%[4]s) + %[3]s + %[3]s)", l.claimedWhere(), claim, span, cutoff)
 }

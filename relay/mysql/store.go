@@ -40,6 +40,8 @@ type Store struct {
 	// judgedFrom is the first row that another relay may have judged since the last look; 0 for any.
 	judgedFrom uint64
 
+	untimed untimed
+
 	mu     sync.Mutex
 	owner  *owner // holds the owner's lock; nil without
 	parked map[uint64]parked

@@ -27,6 +27,7 @@ type choice struct {
 	done, appeared, keep spans // ready ids: looked at, found, found and still to be returned
 	readyDone            bool  // all that was ready was looked at, and is taken or not ready any more
 	passed, later        []record
+	unindexed            []record
 	doubts               []record // of keys whose gates are open
 	replayed             int64    // reopened keys are read below this id
 	replayDone           bool
@@ -48,7 +49,7 @@ func (e *engine) choose(t *tracker, f relay.Fetch, busy []int64, first round, go
 	defer e.mu.Unlock()
 	c := &choice{
 		limit: f.Limit, bytes: f.MaxBytes, laned: first.lanes != nil, busy: busy, heads: e.gate.heads, track: t, now: got.now,
-		taken: map[int64]bool{}, bound: math.MaxInt64, cursor: t.cursor, window: e.window, replayDone: first.replay == nil,
+		taken: map[int64]bool{}, bound: math.MaxInt64, replayed: math.MinInt64, cursor: t.cursor, window: e.window, replayDone: first.replay == nil,
 		more: first.forward == nil && !f.HeadsOnly,
 	}
 	if more.locks != nil && second.locks {
@@ -158,6 +159,14 @@ func (c *choice) passes(r record) bool {
 	return !closed || head == r.id && r.state != relay.StateNew
 }
 
+func (c *choice) isHead(r record) bool {
+	if r.key == nil {
+		return false
+	}
+	head, closed := c.heads[*r.key]
+	return closed && head == r.id
+}
+
 func (c *choice) isBusy(id int64) bool {
 	_, busy := slices.BinarySearch(c.busy, id)
 	return busy
@@ -179,6 +188,10 @@ func (c *choice) common(r record) (candidate bool) {
 		return false
 	case r.kind == kindDoubt:
 		c.doubt(r)
+		return false
+	case r.kind == kindUnindexed:
+		c.doubt(r)
+		c.unindexed = append(c.unindexed, r)
 		return false
 	case r.kind == kindLater:
 		if c.later = append(c.later, r); r.state == relay.StateFailed {
@@ -252,13 +265,15 @@ func (c *choice) dueCandidates(due []record, headsOnly bool) (out []record) {
 		if c.isBusy(r.id) || !c.passes(r) {
 			continue
 		}
-		isHead := r.key != nil && c.heads[*r.key] == r.id
+		isHead := c.isHead(r)
 		if headsOnly && !isHead || !isHead && r.id > c.track.cursor {
 			continue
 		}
-		if from, yes := c.replaying(r); yes && r.state == relay.StateNew && r.id >= from {
+		// Older rows of an open key may still be among those to be read again.
+		if from, yes := c.replaying(r); yes && r.id >= from || !c.readyDone && !isHead && r.key != nil {
 			continue
 		}
+		r.retry = true
 		out = append(out, r)
 	}
 	return out
@@ -288,11 +303,11 @@ func (c *choice) takeReplay(got answers, ask *replayAsk) {
 			candidates = append(candidates, r)
 		}
 	}
-	c.replayed = got.replayed + 1
+	c.replayed = successor(got.replayed)
+	c.replayDone = got.replayed >= ask.to
 	if rest := c.takeShare(candidates, rows, bytes); len(rest) > 0 {
-		c.replayed = rest[0].id
+		c.replayed, c.replayDone = rest[0].id, false
 	}
-	c.replayDone = c.replayed > ask.to
 }
 
 // takeForward takes new events in the order of id and moves the cursor over what it has seen.
@@ -329,7 +344,7 @@ func (c *choice) takeForward(forward []record, ask *forwardAsk, end bool) {
 func (c *choice) suitedWindow(forward []record, ask *forwardAsk, end bool) int {
 	due := 0
 	for i := range forward {
-		if k := forward[i].kind; k != kindOther && k != kindDoubt {
+		if k := forward[i].kind; k != kindOther && k != kindDoubt && k != kindUnindexed {
 			due++
 		}
 	}

@@ -103,7 +103,7 @@ func (d *decoder) event(r *record, raw [][]byte, fields []pgconn.FieldDescriptio
 	if !e.CreatedAt.IsZero() {
 		e.Age = max(0, d.now.Sub(e.CreatedAt))
 	}
-	if d.claimed || r.state == relay.StateSending {
+	if d.claimed {
 		token, err := d.instant(raw[atToken], fields[atToken])
 		if err != nil {
 			return fmt.Errorf("read the claim: %w", err)

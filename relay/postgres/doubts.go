@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/postrider/postrider/relay"
 )
@@ -39,12 +40,7 @@ func (l *layout) blocks() string {
 }
 
 // inDoubt is blocks in a form that an index can serve.
-func (l *layout) inDoubt() string {
-	if l.own {
-		return fmt.Sprintf("%s IS NOT NULL AND %s", l.col(l.cols.NextRetryAt, "timestamptz"), l.blocks())
-	}
-	return l.blocks()
-}
+func (l *layout) inDoubt() string { return l.indexed(l.blocks()) }
 
 // Doubts implements relay.Store.
 func (s *Store) Doubts(ctx context.Context, limit int) ([]relay.Doubt, error) {
@@ -61,22 +57,20 @@ func (s *Store) Doubts(ctx context.Context, limit int) ([]relay.Doubt, error) {
 		mine, args = " AND "+l.inLane(2), append(args, only)
 	}
 	id := l.col(l.cols.ID, "int8")
-	query := fmt.Sprintf(`SELECT %s::int8, %s, %s = %s,
+	query := fmt.Sprintf(`SELECT %s::int8, %s, %s,
 			CASE WHEN %s IN ('infinity', '-infinity') THEN 0 ELSE coalesce(greatest(extract(epoch FROM %s - statement_timestamp()), 0), 0) END::float8
-		FROM %s t WHERE %s AND %s IS NOT NULL%s ORDER BY %s + 0 LIMIT $1::int8`,
-		id, l.key(), l.status(), l.dead, l.col(l.cols.NextRetryAt, "timestamptz"), l.instant(l.cols.NextRetryAt),
-		l.table, l.inDoubt(), l.key(), mine, id)
+		FROM %s t WHERE %s AND (%s IS NOT NULL OR %s)%s ORDER BY %s + 0 LIMIT $1::int8`,
+		id, l.key(), l.stateName(), l.col(l.cols.NextRetryAt, "timestamptz"), l.instant(l.cols.NextRetryAt),
+		l.table, l.indexed(l.blocksOrClaimed()), l.key(), l.claimed(), mine, id)
 	var out []relay.Doubt
 	err := s.db.tx(ctx, stmt{sql: query, args: args, read: func(rows pgx.Rows) (err error) {
 		out, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (d relay.Doubt, err error) {
 			var id int64
-			var dead bool
+			var key pgtype.Text
 			var wait float64
-			err = row.Scan(&id, &d.Key, &dead, &wait)
-			d.Row, d.State = rowID(id), relay.StateFailed
-			if dead {
-				d.State = relay.StateDead
-			} else {
+			err = row.Scan(&id, &key, &d.State, &wait)
+			d.Row, d.Key, d.Keyless = rowID(id), key.String, !key.Valid
+			if d.State == relay.StateFailed {
 				d.DueIn = time.Duration(wait * float64(time.Second))
 			}
 			return d, err
@@ -100,7 +94,7 @@ func (s *Store) StillBlocking(ctx context.Context, rows []relay.RowID) ([]relay.
 	}
 	id := l.col(l.cols.ID, "int8")
 	query := fmt.Sprintf("SELECT %s::int8 FROM %s t WHERE %s = ANY ($1::int8[]) AND %s",
-		id, l.table, id, byID(fmt.Sprintf("%s OR %s = %s AND NOT %s", l.isFailed(), l.status(), l.dead, l.discarded())))
+		id, l.table, id, byID(l.blocksOrClaimed()))
 	var still []relay.RowID
 	err := s.db.tx(ctx, stmt{sql: query, args: []any{parseRows(rows)}, read: func(rs pgx.Rows) error {
 		ids, err := pgx.CollectRows(rs, pgx.RowTo[int64])

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"maps"
+	"math"
 	"slices"
 	"strconv"
 	"sync"
@@ -14,10 +15,11 @@ import (
 
 // Bounds of one Fetch.
 const (
-	minWindow   = 500    // rows that one read forward looks at, at least
-	maxWindow   = 20_000 // and at most, when they hold little that is due
-	filterKeys  = 1_000  // closed keys that are named in a statement
-	exactDueFor = 30 * time.Second
+	minWindow    = 500    // rows that one read forward looks at, at least
+	maxWindow    = 20_000 // and at most, when they hold little that is due
+	filterKeys   = 1_000  // closed keys that are named in a statement
+	exactDueFor  = 30 * time.Second
+	recheckEvery = time.Second // of blocking rows that no index finds
 )
 
 // bounds are those that tests make small.
@@ -72,6 +74,7 @@ type engine struct {
 	skipForward bool
 	big         bool // an oversize event of the forward read was passed by: it goes first
 	exactDue    time.Time
+	dueFlowing  bool // see dueAsk.flowing
 	gate        gateView
 	found       int64 // rows that a sweep had to find
 }
@@ -98,7 +101,7 @@ func (g *gateView) update(list []relay.Blocked) {
 	}
 }
 
-// parseRow gives the id of a row that this package named, and 0, which no row has, for anything else.
+// parseRow gives the id of a row that this package named, and 0 for anything else.
 func parseRow(r relay.RowID) int64 {
 	id, err := strconv.ParseInt(string(r), 10, 64)
 	if err != nil {
@@ -161,11 +164,12 @@ func (e *engine) plan(f relay.Fetch, busy []int64, now time.Time) (*tracker, rou
 	}
 	t.gates(e.gate.heads, reopened)
 	t.wakeDelayed(now)
+	t.includeNonPositive()
 
 	ask := round{limit: f.Limit, looks: f.Limit, bytes: f.MaxBytes, lanes: e.lanes.filter(), due: e.askDue(busy, now), gapless: e.gapless}
 	if f.HeadsOnly {
 		ask.headsOnly = true
-		if e.delays {
+		if len(t.ready) > 0 {
 			ask.lookup = e.firstSpans(t.ready.both(ofIDs(slices.Collect(maps.Values(e.gate.heads)))))
 		}
 		return t, ask
@@ -197,7 +201,7 @@ func (e *engine) plan(f relay.Fetch, busy []int64, now time.Time) (*tracker, rou
 // askDue asks for a page of due rows; once a page was full of rows that may not come, the database is
 // told which ones may.
 func (e *engine) askDue(busy []int64, now time.Time) *dueAsk {
-	ask := &dueAsk{page: e.bounds.due, exact: now.Before(e.exactDue)}
+	ask := &dueAsk{page: e.bounds.due, flowing: e.dueFlowing, exact: now.Before(e.exactDue)}
 	if ask.exact {
 		ask.blocked, ask.busy = allKeys(e.gate.list), busy
 		for _, head := range e.gate.heads {
@@ -286,7 +290,18 @@ func (e *engine) commit(t *tracker, c *choice) relay.Fetched {
 			t.delay(r.id, c.now.Add(r.wait))
 		}
 	}
+	for _, r := range c.unindexed {
+		// Rechecks go before new events, so they are spaced by the number of reads they take.
+		t.delay(r.id, c.now.Add(recheckEvery+time.Duration(t.delayed.Len()/c.limit)*recheckEvery/10))
+		if r.key != nil {
+			t.pass(*r.key, r.id) // the saved position must not move past it
+		}
+	}
+	e.dueFlowing = slices.ContainsFunc(c.picks, func(r record) bool { return r.retry })
 	t.replayedTo(c.replayed)
+	if c.replayDone && c.replayed == math.MaxInt64 { // no id lies beyond to say so
+		clear(t.replay)
+	}
 	t.cursor = c.cursor
 	t.addGaps(c.holders, c.fresh)
 	slices.SortFunc(c.picks, lower)
@@ -294,16 +309,16 @@ func (e *engine) commit(t *tracker, c *choice) relay.Fetched {
 	for i := range c.picks {
 		r := &c.picks[i]
 		if !e.claims {
-			t.out[r.id] = taken{attempts: int32(r.event.RetryCount), retry: r.state == relay.StateFailed}
+			t.out[r.id] = taken{attempts: int32(r.event.RetryCount), retry: r.retry && r.state != relay.StateNew}
 		}
-		if r.state == relay.StateSending {
+		if e.claims && r.state == relay.StateSending {
 			got.Reclaimed++
 		}
 		got.Events = append(got.Events, r.event)
 	}
 	for _, r := range c.doubts {
-		state := relay.StateFailed
-		if r.state != relay.StateFailed {
+		state := r.state
+		if state == relay.StateNew { // scans have no code for DEAD
 			state = relay.StateDead
 		}
 		got.Doubts = append(got.Doubts, relay.Doubt{Row: rowID(r.id), Key: *r.key, State: state})

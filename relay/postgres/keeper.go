@@ -185,9 +185,9 @@ func (k *keeper) lowestNew(ctx context.Context, lanes []bool) (cursor int64, ear
 	if err != nil {
 		return 0, nil, fmt.Errorf("look for the first new event: %w", err)
 	}
-	cursor = *last
+	cursor = max(*last, 0)
 	if low != nil {
-		cursor = min(cursor, *low-1)
+		cursor = min(cursor, max(*low, 1)-1)
 	}
 	return cursor, view.names(), nil
 }
@@ -300,7 +300,7 @@ func (l *layout) overdue() string {
 		return l.isNew()
 	}
 	next := l.col(l.cols.NextRetryAt, "timestamptz")
-	return fmt.Sprintf("(%s IS NULL OR %s = 'infinity') AND %s", next, next, l.open())
+	return fmt.Sprintf("(%s IS NULL OR %s = 'infinity') AND (%s OR %s)", next, next, l.open(), l.claimed())
 }
 
 // candidates reads one portion: by the index of the status where there is one, else by primary key, from the

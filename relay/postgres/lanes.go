@@ -216,7 +216,7 @@ func (s *Store) Unsettled(ctx context.Context, rows []relay.RowID) ([]relay.Unse
 	l := s.layout
 	state := "''"
 	if l.cols.Status != "" {
-		state = fmt.Sprintf("CASE WHEN %s = %s THEN '%s' WHEN %s THEN '%s' ELSE '%s' END", l.status(), l.dead, relay.StateDead, l.isFailed(), relay.StateFailed, relay.StateNew)
+		state = l.stateName()
 	}
 	id := l.col(l.cols.ID, "int8")
 	query := fmt.Sprintf("SELECT %s::int8, %s, %s FROM %s t WHERE %s = ANY ($1::int8[]) AND %s",

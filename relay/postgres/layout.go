@@ -207,16 +207,6 @@ func (l *layout) itsTime() string {
 	return fmt.Sprintf("(%s IS NULL OR %s <= %s OR %s = 'infinity')", c, c, l.now(l.cols.NextRetryAt), c)
 }
 
-// abandoned is the condition for a claim older than the claim timeout.
-func (l *layout) abandoned() string {
-	if l.sending == "" {
-		return "FALSE"
-	}
-	c := l.claimColumn()
-	return fmt.Sprintf("(%s = %s AND %s <= %s)", l.status(), l.sending, l.col(c, "timestamptz"),
-		l.local(c, "(statement_timestamp() - interval '"+l.timeout+"')"))
-}
-
 // attempts is retry_count, 0 where there is none.
 func (l *layout) attempts() string {
 	if l.cols.RetryCount == "" {

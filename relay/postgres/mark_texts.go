@@ -89,7 +89,7 @@ func (l *layout) unsettled() string {
 	if l.cols.Status == "" {
 		return "TRUE"
 	}
-	return fmt.Sprintf("%s OR %s = %s AND NOT %s", l.open(), l.status(), l.dead, l.discarded())
+	return fmt.Sprintf("%s OR %s OR %s = %s AND NOT %s", l.open(), l.claimed(), l.status(), l.dead, l.discarded())
 }
 
 // updateQuery marks rows. No indexed column of the product's own table changes when an event that never

@@ -241,7 +241,8 @@ func (r *reader) askDue(q round, a *answers, now time.Time) []stmt {
 			recs, _, err := r.decoder(q).records(rows)
 			a.due = append(a.due, recs...)
 			a.dueFull = a.dueFull || len(recs) >= ask.page
-			if p != nil {
+			// While rows keep coming there is no pause, or a small batch size would set the rate.
+			if p != nil && (len(recs) == 0 || !ask.flowing) {
 				p.ran(now, time.Since(now))
 			}
 			return err
@@ -261,11 +262,8 @@ func (r *reader) askDoubts(q round, a *answers) stmt {
 	args := []any{q.doubts.busy, q.doubts.blocked, q.doubts.limit}
 	return stmt{sql: r.texts(q).doubts, args: q.inLanes(args), read: func(rows pgx.Rows) (err error) {
 		a.doubts, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (rec record, err error) {
-			var dead bool
-			err = row.Scan(&rec.id, &rec.key, &dead)
-			if rec.kind, rec.state = kindDoubt, relay.StateFailed; dead {
-				rec.state = relay.StateDead
-			}
+			rec.kind = kindDoubt
+			err = row.Scan(&rec.id, &rec.key, &rec.state)
 			return rec, err
 		})
 		return err

@@ -10,11 +10,12 @@ import (
 type kind int8
 
 const (
-	kindOther kind = iota // finished, claimed by somebody, or of a state that is not ours
-	kindDue               // NEW or FAILED and its time has come
-	kindLater             // NEW, and its next_retry_at has not come
-	kindOver              // due, but beyond the limits of the statement: its columns were left out
-	kindDoubt             // blocks its key: FAILED and its time has not come, or DEAD
+	kindOther     kind = iota // finished, claimed by somebody, or of a state that is not ours
+	kindDue                   // NEW or FAILED and its time has come
+	kindLater                 // NEW, and its next_retry_at has not come
+	kindOver                  // due, but beyond the limits of the statement: its columns were left out
+	kindDoubt                 // blocks its key: FAILED and its time has not come, DEAD, or claimed
+	kindUnindexed             // as kindDoubt, but the retry index will not find it
 )
 
 // record is one row as a statement returned it.
@@ -25,6 +26,7 @@ type record struct {
 	key   *string
 	wait  time.Duration // kindLater: until it is due
 	size  int64
+	retry bool         // found by the index of due rows
 	late  bool         // found by the second round
 	event *relay.Event // kindDue, and only where the statement was asked for content
 }
@@ -55,6 +57,8 @@ type round struct {
 // dueAsk asks for rows whose next_retry_at has come, oldest first.
 type dueAsk struct {
 	page int
+	// flowing: the last answer had rows from this question.
+	flowing bool
 	// exact leaves out in the database what may not come, for when more is due than one answer holds.
 	exact   bool
 	blocked []string

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"cmp"
+	"math"
 	"slices"
 )
 
@@ -11,12 +12,15 @@ type span struct{ lo, hi int64 }
 // spans is a set of ids as ascending ranges that neither overlap nor touch.
 type spans []span
 
+// successor is id + 1 without overflow.
+func successor(id int64) int64 { return min(id, math.MaxInt64-1) + 1 }
+
 // newSpans makes a set of ranges in any order.
 func newSpans(all []span) spans {
 	slices.SortFunc(all, func(a, b span) int { return cmp.Compare(a.lo, b.lo) })
 	var out spans
 	for _, s := range all {
-		if n := len(out); n > 0 && s.lo <= out[n-1].hi+1 {
+		if n := len(out); n > 0 && s.lo <= successor(out[n-1].hi) {
 			out[n-1].hi = max(out[n-1].hi, s.hi)
 			continue
 		}
@@ -32,7 +36,7 @@ func (s spans) union(t spans) spans {
 		return t
 	case len(t) == 0:
 		return s
-	case t[0].lo > s[len(s)-1].hi+1: // the usual case: newer ids
+	case t[0].lo > successor(s[len(s)-1].hi): // the usual case: newer ids
 		return append(slices.Clip(s), t...)
 	}
 	return newSpans(slices.Concat(s, t))
@@ -47,6 +51,14 @@ func (s spans) index(id int64) int {
 func (s spans) has(id int64) bool {
 	i := s.index(id)
 	return i < len(s) && s[i].lo <= id
+}
+
+// firstPositive is the lowest id above 0, or the highest possible id if there is none.
+func (s spans) firstPositive() int64 {
+	if i := s.index(1); i < len(s) {
+		return max(s[i].lo, 1)
+	}
+	return math.MaxInt64
 }
 
 // ofIDs makes a set of single ids in any order.
@@ -81,13 +93,14 @@ func (s spans) minus(t spans) spans {
 		for len(t) > 0 && t[0].hi < r.lo {
 			t = t[1:]
 		}
+		covered := false
 		for i := 0; i < len(t) && t[i].lo <= r.hi; i++ {
 			if t[i].lo > r.lo {
 				out = append(out, span{r.lo, t[i].lo - 1})
 			}
-			r.lo = t[i].hi + 1
+			r.lo, covered = successor(t[i].hi), t[i].hi >= r.hi
 		}
-		if r.lo <= r.hi {
+		if !covered {
 			out = append(out, r)
 		}
 	}
@@ -125,7 +138,7 @@ func (s spans) coarse(n int) spans {
 func missing(after int64, ids []int64) spans {
 	var out spans
 	for _, id := range ids {
-		if id > after+1 {
+		if id > successor(after) {
 			out = append(out, span{after + 1, id - 1})
 		}
 		after = max(after, id)

@@ -50,21 +50,18 @@ func newStatements(l *layout, laned bool) *statements {
 		return " AND " + l.inLane(param)
 	}
 	forward := func(blocked string, param int) string {
-		return l.limited(l.scan(blocked, 0, lane(param))+fmt.Sprintf(" FROM %s t WHERE %s > $1::int8 ORDER BY %s LIMIT $4::int8", l.table, id, id), "id", 2, 3)
+		return l.limited(l.scan(blocked, lane(param))+fmt.Sprintf(" FROM %s t WHERE %s > $1::int8 ORDER BY %s LIMIT $4::int8", l.table, id, id), "id", 2, 3)
 	}
 	if c, _ := l.catalog.column(l.cols.Payload); c.kind != "json" && c.kind != "jsonb" && l.claim != relay.ClaimRows {
-		s.plain = l.capped(l.scan("", 0, lane(4))+fmt.Sprintf(" FROM %s t WHERE %s > $1::int8 ORDER BY %s LIMIT $3::int8", l.table, id, id), 2)
+		s.plain = l.capped(l.scan("", lane(4))+fmt.Sprintf(" FROM %s t WHERE %s > $1::int8 ORDER BY %s LIMIT $3::int8", l.table, id, id), 2)
 	}
 	s.forward = forward("", 5)
 	s.forwardBlocked = forward("$5::text[]", 6)
-	open, looks := l.open(), 3
-	if l.tells() {
-		open = fmt.Sprintf("(%s OR %s)", open, l.blocks())
-	}
+	open, looks := l.pending(), 3
 	if laned { // rows of others have appeared, whatever they are
 		open, looks = fmt.Sprintf("(%s OR NOT %s)", open, lane(5)), 6
 	}
-	s.lookup = l.limited(l.scan("", 0, lane(5))+fmt.Sprintf(` FROM unnest($1::int8[], $2::int8[]) g(lo, hi) CROSS JOIN LATERAL
+	s.lookup = l.limited(l.scan("", lane(5))+fmt.Sprintf(` FROM unnest($1::int8[], $2::int8[]) g(lo, hi) CROSS JOIN LATERAL
 		(SELECT t.* FROM %s t WHERE %s BETWEEN g.lo AND g.hi AND %s ORDER BY %s LIMIT $%d::int8 + 1) t ORDER BY %s LIMIT $%d::int8 + 1`,
 		l.table, id, byID(open), id, looks, id, looks), "id", 3, 4)
 	s.replay = l.replay(id)
@@ -77,8 +74,8 @@ func newStatements(l *layout, laned bool) *statements {
 	if l.cols.Status == "" {
 		return s
 	}
-	s.doubts = fmt.Sprintf("SELECT %s::int8, %s, %s = %s FROM %s t WHERE %s AND %s IS NOT NULL AND NOT %s AND NOT %s%s LIMIT $3::int8",
-		id, l.key(), l.status(), l.dead, l.table, l.inDoubt(), l.key(), among(id, "$1::int8[]"), among(l.key(), "$2::text[]"), only(4))
+	s.doubts = fmt.Sprintf("SELECT %s::int8, %s, %s FROM %s t WHERE %s AND %s IS NOT NULL AND NOT %s AND NOT %s%s LIMIT $3::int8",
+		id, l.key(), l.stateName(), l.table, l.indexed(l.blocksOrClaimed()), l.key(), among(id, "$1::int8[]"), among(l.key(), "$2::text[]"), only(4))
 	l.dueQueries(s, id, only)
 	if l.claim == relay.ClaimRows {
 		s.claim = l.claimQuery(id)
@@ -97,9 +94,9 @@ func among(value, array string) string {
 }
 
 // scan is the select list of a read without FROM: one row of the table, what it is and what it weighs.
-// Rows of the closed keys count as rows without content; abandoned claims are of the kind given; rows for
+// Rows of the closed keys count as rows without content; rows for
 // which mine does not hold are nobody's. "" leaves a condition out.
-func (l *layout) scan(blocked string, abandoned int, mine string) string {
+func (l *layout) scan(blocked string, mine string) string {
 	tried := "FALSE"
 	switch {
 	case l.failedIsNew():
@@ -119,15 +116,13 @@ func (l *layout) scan(blocked string, abandoned int, mine string) string {
 	if !l.failedIsNew() && l.cols.Status != "" {
 		kind += fmt.Sprintf(" WHEN %s AND %s THEN 1", tried, l.itsTime())
 	}
-	if abandoned > 0 {
-		kind += fmt.Sprintf(" WHEN %s THEN %d", l.abandoned(), abandoned)
-	}
+	kind += fmt.Sprintf(" WHEN %s THEN 1 WHEN %s THEN 5", l.abandoned(), l.unindexed())
 	if l.tells() {
-		kind += fmt.Sprintf(" WHEN %s THEN 4", l.blocks())
+		kind += fmt.Sprintf(" WHEN %s THEN 4", l.blocksOrClaimed())
 	}
 	kind += " ELSE 0 END"
 	state := fmt.Sprintf("CASE WHEN %s THEN 1 ELSE 0 END", tried)
-	if l.cols.Status != "" && l.sending != "" {
+	if l.hasClaims() {
 		state = fmt.Sprintf("CASE WHEN %s THEN 1 WHEN %s = %s THEN 2 ELSE 0 END", tried, l.status(), l.sending)
 	}
 	return fmt.Sprintf("SELECT %s::int8 AS id, %s AS kind, %s AS st, %s AS size, %s", l.col(l.cols.ID, "int8"), kind, state, l.size(false), l.values())
@@ -198,13 +193,10 @@ func (l *layout) content(take string) string {
 // replay reads the NEW rows of some keys, and what blocks them, in a window of ids. Its last row, of kind 9, names the last id that
 // was looked at.
 func (l *layout) replay(id string) string {
-	open := l.isNew()
-	if l.tells() {
-		open = fmt.Sprintf("(%s OR %s)", open, l.blocks())
-	}
+	open := l.pending()
 	window := fmt.Sprintf(`(SELECT CASE WHEN count(*) < $5::int8 THEN $2::int8 ELSE max(x.id) END AS hi
 		FROM (SELECT %s AS id FROM %s t WHERE %s BETWEEN $1::int8 AND $2::int8 ORDER BY %s LIMIT $5::int8) x)`, id, l.table, id, id)
-	read := l.limited(l.scan("", 0, "")+fmt.Sprintf(" FROM %s t WHERE %s BETWEEN $1::int8 AND (SELECT w.hi FROM w) AND %s AND %s ORDER BY %s LIMIT $3::int8 + 1",
+	read := l.limited(l.scan("", "")+fmt.Sprintf(" FROM %s t WHERE %s BETWEEN $1::int8 AND (SELECT w.hi FROM w) AND %s AND %s ORDER BY %s LIMIT $3::int8 + 1",
 		l.table, id, byID(open), among(l.key(), "$6::text[]"), id), "id", 3, 4)
 	payload := "NULL::text"
 	if c, _ := l.catalog.column(l.cols.Payload); c.kind == "bytea" {
@@ -224,7 +216,7 @@ func (l *layout) dueQueries(s *statements, id string, mine func(param int) strin
 	at := l.col(l.cols.NextRetryAt, "timestamptz")
 	exactly := fmt.Sprintf(" AND (NOT %s OR %s) AND NOT %s", among(l.key(), "$4::text[]"), among(id, "$5::int8[]"), among(id, "$6::int8[]"))
 	queries := func(where, order string) (all, exact string) {
-		scan := strings.Replace(l.scan("", 1, ""), "SELECT ", "SELECT "+order+" AS at, ", 1)
+		scan := strings.Replace(l.scan("", ""), "SELECT ", "SELECT "+order+" AS at, ", 1)
 		query := func(where string) string {
 			return l.limited(fmt.Sprintf("%s FROM %s t WHERE %s ORDER BY %s, %s LIMIT $1::int8", scan, l.table, where, order, id), "at, id", 2, 3)
 		}
@@ -234,8 +226,13 @@ func (l *layout) dueQueries(s *statements, id string, mine func(param int) strin
 		s.due, s.dueExact = queries(fmt.Sprintf("%s <= %s AND (%s OR %s)", at, l.now(l.cols.NextRetryAt), l.open(), l.abandoned()), at)
 		return
 	}
-	if l.sending != "" {
-		s.reclaim, s.reclaimExact = queries(l.abandoned(), l.col(l.claimColumn(), "timestamptz"))
+	// Failed rows without a time are asked for with the expired claims, which keeps the retries a plain index range.
+	leftover := l.abandoned()
+	if c, _ := l.catalog.column(l.cols.NextRetryAt); !c.notNull && !l.failedIsNew() {
+		leftover = fmt.Sprintf("(%s OR %s AND %s IS NULL)", leftover, l.isFailed(), at)
+	}
+	if leftover != "FALSE" {
+		s.reclaim, s.reclaimExact = queries(leftover, id+" + 0")
 	}
 	if l.failedIsNew() {
 		if c, _ := l.catalog.column(l.cols.NextRetryAt); c.notNull || c.fallback {

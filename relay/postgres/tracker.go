@@ -39,6 +39,8 @@ type tracker struct {
 	replay  map[string]stretch
 	delayed delays
 
+	nonPositive bool // see includeNonPositive
+
 	// settled rows may still be called busy by a Fetch that began before its caller knew of the mark.
 	settled map[int64]taken
 }
@@ -84,6 +86,14 @@ func (t *tracker) before(cursor int64) *tracker {
 	return b
 }
 
+// includeNonPositive has the ids up to 0 read once. Cursors and saved positions start above them.
+func (t *tracker) includeNonPositive() {
+	if !t.nonPositive {
+		t.nonPositive = true
+		t.ready = t.ready.union(spans{{math.MinInt64, 0}})
+	}
+}
+
 // handedBack moves rows that were returned and are neither busy nor settled any more to ready.
 func (t *tracker) handedBack(busy []int64) {
 	var back []int64
@@ -118,7 +128,10 @@ func (t *tracker) adopt(busy []int64) (out int) {
 // gates brings passed and replay in line with the gates: what is closed waits, what is open is read.
 func (t *tracker) gates(closed map[string]int64, reopened []int64) {
 	for key, rest := range t.replay {
-		if _, c := closed[key]; c {
+		if head, c := closed[key]; c {
+			if head >= rest.from && head <= t.cursor { // the replay would have come to it, and the retry index may not
+				t.ready = t.ready.union(spans{{head, head}})
+			}
 			delete(t.replay, key)
 			begin(t.passed, key, rest)
 		}
@@ -152,7 +165,7 @@ func (t *tracker) forget(set *laneSet) {
 
 // replayFrom is the first id that a reopened key still has to be read from.
 func (t *tracker) replayFrom() int64 {
-	from := t.cursor + 1
+	from := successor(t.cursor)
 	for _, rest := range t.replay {
 		from = min(from, rest.from)
 	}
@@ -262,7 +275,7 @@ func (t *tracker) wakeDelayed(now time.Time) {
 }
 
 // low is the lowest id that may still have to be returned.
-func (t *tracker) low() int64 { return min(t.unpassed(), t.firstPassed()) }
+func (t *tracker) low() int64 { return max(min(t.unpassed(), t.firstPassed()), 1) }
 
 // firstPassed is the lowest id that is passed over because its key waits.
 func (t *tracker) firstPassed() int64 {
@@ -286,7 +299,7 @@ func (t *tracker) ends() (low int64, waits []int64) {
 	if len(waits) > maxWaits {
 		low, waits = waits[maxWaits], waits[:maxWaits]
 	}
-	return low, waits
+	return max(low, 1), waits
 }
 
 // unpassed is low for what is not passed over because its key waits.
@@ -295,10 +308,7 @@ func (t *tracker) unpassed() int64 {
 	for _, g := range t.gaps {
 		low = min(low, g.ids[0].lo)
 	}
-	if len(t.ready) > 0 {
-		low = min(low, t.ready[0].lo)
-	}
-	return low
+	return max(min(low, t.ready.firstPositive()), 1)
 }
 
 // there is unpassed for rows that are there: a transaction may keep a gap open for hours.
@@ -307,9 +317,7 @@ func (t *tracker) there() int64 {
 	for _, g := range t.waiting {
 		ready = ready.minus(g.ids)
 	}
-	if len(ready) > 0 {
-		low = min(low, ready[0].lo)
-	}
+	low = min(low, ready.firstPositive())
 	for id, row := range t.out {
 		if !row.retry {
 			low = min(low, id)

@@ -91,13 +91,13 @@ func (p *pick) due(r *fakeRow) bool {
 	case relay.StateFailed:
 		due = !r.due.After(p.s.db.now())
 	case relay.StateSending:
-		due = p.s.o.Claim == relay.ClaimRows && p.abandoned(r)
+		due = p.abandoned(r)
 	}
 	return due && p.s.mine(r) // last: it hashes the key
 }
 
 func (p *pick) abandoned(r *fakeRow) bool {
-	return r.state == relay.StateSending && p.s.db.now().Sub(r.claimed) > p.s.o.ClaimTimeout
+	return r.state == relay.StateSending && p.s.db.now().Sub(r.claimed).Abs() > p.s.o.ClaimTimeout
 }
 
 func (p *pick) isHead(r *fakeRow) bool {
@@ -261,7 +261,7 @@ func (p *pick) doubts(evs []*relay.Event) (ds []relay.Doubt) {
 	}
 	for _, r := range p.s.db.rows {
 		key := r.key()
-		if key == nil || r.id >= last[*key] || p.s.o.Claim == relay.ClaimRows || !p.s.blocks(r) || p.busy[r.rowID()] || p.shut(r) ||
+		if key == nil || r.id >= last[*key] || p.s.o.Claim == relay.ClaimRows || !p.s.blocksOrClaimed(r) || p.busy[r.rowID()] || p.shut(r) ||
 			slices.ContainsFunc(evs, func(e *relay.Event) bool { return e.Row == r.rowID() }) {
 			continue
 		}

@@ -188,21 +188,28 @@ func (s *FakeStore) Doubts(ctx context.Context, limit int) ([]relay.Doubt, error
 	defer s.db.mu.Unlock()
 	var out []relay.Doubt
 	for _, r := range s.db.rows {
-		if r.key() != nil && s.blocks(r) && s.mine(r) && len(out) < limit {
+		if (r.key() != nil && s.blocks(r) || r.state == relay.StateSending) && s.mine(r) && len(out) < limit {
 			out = append(out, s.doubt(r))
 		}
 	}
 	return out, f.After
 }
 
-// doubt tells of a row that has a key and holds it.
+// doubt describes a blocking or claimed row.
 func (s *FakeStore) doubt(r *fakeRow) relay.Doubt {
+	if r.key() == nil {
+		return relay.Doubt{Row: r.rowID(), State: r.state, Keyless: true}
+	}
 	return relay.Doubt{Row: r.rowID(), Key: *r.key(), State: r.state, DueIn: max(0, r.due.Sub(s.db.now()))}
 }
 
 // blocks says whether a row holds its key.
 func (s *FakeStore) blocks(r *fakeRow) bool {
 	return r.state == relay.StateFailed || r.state == relay.StateDead && s.o.OnDead != relay.OnDeadSkip && !r.discarded()
+}
+
+func (s *FakeStore) blocksOrClaimed(r *fakeRow) bool {
+	return s.blocks(r) || r.state == relay.StateSending
 }
 
 func (r *fakeRow) discarded() bool { return strings.HasPrefix(r.lastError, "discarded:") }
@@ -224,7 +231,7 @@ func (s *FakeStore) StillBlocking(ctx context.Context, rows []relay.RowID) ([]re
 	defer s.db.mu.Unlock()
 	still := slices.DeleteFunc(slices.Clone(rows), func(id relay.RowID) bool {
 		r := s.db.row(id)
-		return r == nil || !s.blocks(r)
+		return r == nil || !s.blocksOrClaimed(r)
 	})
 	return still, f.After
 }
@@ -282,7 +289,7 @@ func (s *FakeStore) applies(r *fakeRow, o *relay.Outcome) bool {
 }
 
 func (r *fakeRow) unsettled() bool {
-	return r.state == relay.StateNew || r.state == relay.StateFailed || r.state == relay.StateDead && !r.discarded()
+	return r.state == relay.StateNew || r.state == relay.StateSending || r.state == relay.StateFailed || r.state == relay.StateDead && !r.discarded()
 }
 
 func clean(text string) string { return strings.ReplaceAll(text, "\x00", "") }

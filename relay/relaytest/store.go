@@ -174,7 +174,7 @@ func storeCases() []storeCase {
 	var all []storeCase
 	for _, group := range [][]storeCase{
 		fetchCases(), limitCases(), gateCases(), settleCases(), claimCases(), contentCases(),
-		ownerCases(), peerCases(), adminCases(), historyCases(), laneCases(), laneMarkCases(), laneWaitCases(), laneVerdictCases(),
+		ownerCases(), peerCases(), adminCases(), historyCases(), laneCases(), laneMarkCases(), laneWaitCases(), laneVerdictCases(), leftoverCases(),
 	} {
 		all = append(all, group...)
 	}

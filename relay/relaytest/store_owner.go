@@ -91,6 +91,9 @@ func (b *bed) failures(c *client) {
 	require.Len(b, c.fetch(), 6)
 	c.settle(c.outcome("e00002", relay.StateDead), c.outcome("e00004", relay.StateFailed),
 		c.outcome("e00001", relay.StateFailed), c.outcome("e00006", relay.StateDead), c.outcome("e00003", relay.StateSent))
+	if b.claim == relay.ClaimRows { // a claim blocks its key too
+		c.settle(c.outcome("e00005", relay.StateNew))
+	}
 }
 
 func ownerDoubts(b *bed) {

@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -10,7 +11,7 @@ import (
 	"github.com/postrider/postrider/relay"
 )
 
-// StillBlocking returns those of rows that are FAILED, or DEAD and not discarded.
+// StillBlocking returns those of rows that are FAILED, claimed, or DEAD and not discarded.
 func (s *Store) StillBlocking(ctx context.Context, rows []relay.RowID) ([]relay.RowID, error) {
 	ctx, cancel := s.bound(ctx)
 	defer cancel()
@@ -24,7 +25,7 @@ func (s *Store) StillBlocking(ctx context.Context, rows []relay.RowID) ([]relay.
 	}
 	l := *s.layout()
 	l.own = false // rows that a person edited count too, whatever else their columns say
-	where := "(" + l.blockingWhere() + ")"
+	where := "(" + l.blockingWhere() + " OR " + l.claimedWhere() + ")"
 	if l.cols.Status == "" {
 		where = "1"
 	}
@@ -59,7 +60,15 @@ func (s *Store) Doubts(ctx context.Context, limit int) ([]relay.Doubt, error) {
 	if l.cols.Status == "" || s.laneless() {
 		return nil, nil
 	}
+	if _, err := s.reindex(ctx, true); err != nil {
+		return nil, fmt.Errorf("look for events without a retry time: %w", err)
+	}
 	var out []relay.Doubt
+	if l.hasClaims() {
+		if err := s.doubts(ctx, relay.StateSending, l.claimedWhere(), limit, &out); err != nil {
+			return nil, fmt.Errorf("read claimed events: %w", err)
+		}
+	}
 	states := []relay.State{relay.StateFailed, relay.StateDead}
 	if l.onDead == relay.OnDeadSkip {
 		states = states[:1]
@@ -69,33 +78,34 @@ func (s *Store) Doubts(ctx context.Context, limit int) ([]relay.Doubt, error) {
 		if state == relay.StateDead {
 			where = l.deadWhere()
 		}
-		if err := s.doubts(ctx, state, where, limit, &out); err != nil {
+		if err := s.doubts(ctx, state, "("+where+") AND "+l.key+" IS NOT NULL", limit, &out); err != nil {
 			return nil, fmt.Errorf("read events in doubt: %w", err)
 		}
 	}
 	slices.SortFunc(out, func(a, b relay.Doubt) int {
 		x, _ := rowid(a.Row)
 		y, _ := rowid(b.Row)
-		return int(min(max(x-y, -1), 1))
+		return cmp.Compare(x, y)
 	})
 	return out[:min(len(out), limit)], nil
 }
 
 func (s *Store) doubts(ctx context.Context, state relay.State, where string, limit int, out *[]relay.Doubt) error {
 	l := s.layout()
-	rows, err := s.read.QueryContext(ctx, fmt.Sprintf("SELECT rowid, %s, coalesce(%s, 0) - %s FROM %s WHERE (%s) AND %s IS NOT NULL%s ORDER BY rowid LIMIT %d",
-		l.key, columnMillis(col(l.cols.NextRetryAt)), now, l.rest, where, l.key, s.inLanes(), limit))
+	rows, err := s.read.QueryContext(ctx, fmt.Sprintf("SELECT rowid, %s, coalesce(%s, 0) - %s FROM %s WHERE %s%s ORDER BY rowid LIMIT %d",
+		l.key, columnMillis(col(l.cols.NextRetryAt)), now, l.rest, where, s.inLanes(), limit))
 	if err != nil {
 		return err
 	}
 	defer rows.Close()
 	for rows.Next() {
 		var n, wait int64
+		var key sql.NullString
 		d := relay.Doubt{State: state}
-		if err := rows.Scan(&n, &d.Key, &wait); err != nil {
+		if err := rows.Scan(&n, &key, &wait); err != nil {
 			return err
 		}
-		d.Row = rowID(n)
+		d.Row, d.Key, d.Keyless = rowID(n), key.String, !key.Valid
 		if state == relay.StateFailed {
 			d.DueIn = max(0, time.Duration(wait)*time.Millisecond)
 		}

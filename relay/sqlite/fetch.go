@@ -38,9 +38,19 @@ func (s *Store) readOrClaim(ctx context.Context, f relay.Fetch) (got relay.Fetch
 			}
 			return err
 		})
+		if err == nil {
+			var changed bool
+			if changed, err = s.reindex(ctx, false); changed { // the answer may have skipped an older row of a key
+				s.judgedFrom = 0
+				return relay.Fetched{More: true}, nil
+			}
+		}
 		if err == nil { // they have been told
 			s.judgedFrom = from
 		}
+		return got, err
+	}
+	if _, err := s.reindex(ctx, false); err != nil {
 		return got, err
 	}
 	due := false
@@ -100,11 +110,12 @@ func (s *Store) fetch(ctx context.Context, tx *sql.Tx, p *picker, f relay.Fetch)
 			return relay.Fetched{}, err
 		}
 	}
-	got.More, s.cut = got.More || cut != 0, cut
-	if s.layout().claim == relay.ClaimRows {
-		if err := s.claim(ctx, tx, &got); err != nil {
-			return relay.Fetched{}, err
-		}
+	got.More, s.cut = got.More || cut != 0 || len(got.Events) < len(p.ids), cut
+	if s.layout().claim != relay.ClaimRows {
+		return got, nil
+	}
+	if err := s.claim(ctx, tx, &got); err != nil {
+		return relay.Fetched{}, err
 	}
 	for i := range got.Events {
 		if n, _ := rowid(got.Events[i].Row); p.abandoned[n] {

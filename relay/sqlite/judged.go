@@ -29,13 +29,16 @@ func (s *Store) judged(ctx context.Context, tx *sql.Tx, p *picker) (ds []relay.D
 			return nil, from, err
 		}
 	}
-	for _, state := range []relay.State{relay.StateFailed, relay.StateDead} {
+	for _, state := range []relay.State{relay.StateFailed, relay.StateDead, relay.StateSending} {
 		where := l.judgedWhere(state)
 		if where == "" {
 			continue
 		}
-		rows, err := tx.QueryContext(ctx, fmt.Sprintf("SELECT rowid, %s FROM %s WHERE %s AND rowid >= %d AND %s IS NOT NULL%s",
-			l.key, l.rest, where, from, l.key, s.inLanes()))
+		if from != 0 && state != relay.StateSending { // a row of any age may be claimed
+			where += fmt.Sprintf(" AND rowid >= %d", from)
+		}
+		rows, err := tx.QueryContext(ctx, fmt.Sprintf("SELECT rowid, %s FROM %s WHERE %s AND %s IS NOT NULL%s",
+			l.key, l.rest, where, l.key, s.inLanes()))
 		if err != nil {
 			return nil, from, err
 		}
@@ -50,6 +53,10 @@ func (s *Store) judged(ctx context.Context, tx *sql.Tx, p *picker) (ds []relay.D
 // index.
 func (l *layout) judgedWhere(state relay.State) string {
 	switch {
+	case state == relay.StateSending && l.hasClaims():
+		return l.claimedWhere()
+	case state == relay.StateSending:
+		return ""
 	case state == relay.StateFailed && l.own:
 		return l.failedWhere() + " AND " + col(l.cols.NextRetryAt) + " < " + lit(never)
 	case state == relay.StateFailed:

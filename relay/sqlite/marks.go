@@ -93,7 +93,11 @@ func (l *layout) unsettled() string {
 	if l.cols.LastError != "" {
 		given = fmt.Sprintf(" AND coalesce(%s, '') NOT LIKE 'discarded:%%'", col(l.cols.LastError))
 	}
-	return fmt.Sprintf("(%s OR %s OR %s%s)", l.status(l.states.New), l.status(l.states.Failed), l.status(l.states.Dead), given)
+	open := l.status(l.states.New) + " OR " + l.status(l.states.Failed)
+	if l.hasClaims() {
+		open += " OR " + l.status(l.states.Sending)
+	}
+	return fmt.Sprintf("(%s OR %s%s)", open, l.status(l.states.Dead), given)
 }
 
 // asRead is the condition of a row's state and claim, in parts.
@@ -106,8 +110,8 @@ func (l *layout) asRead() (where []string) {
 		where = append(where, fmt.Sprintf("CAST(t.%s AS TEXT) = %s", col(l.claimColumn()), given(markClaim)))
 	case l.cols.NextRetryAt != "":
 		// A row was due when it was read. One that says FAILED already, and was FAILED then, is told by
-		// its new time.
-		where = append(where, fmt.Sprintf("(%s IS NULL OR %s)", col(l.cols.NextRetryAt), l.due()))
+		// its new time. An expired claim is due whatever that column says.
+		where = append(where, fmt.Sprintf("(%s IS NULL OR %s OR %s)", col(l.cols.NextRetryAt), l.due(), l.claimedWhere()))
 	}
 	return where
 }
@@ -138,7 +142,7 @@ func (l *layout) sets() []string {
 		// A claimed row that goes back unsent is again what it was before the claim.
 		set(l.cols.Status, "iif(%s = 'N' AND %s, %s, %s)", kind, l.wasFailed(), lit(l.states.Failed), given(markState))
 	}
-	set(l.cols.RetryCount, "%s + %s", col(l.cols.RetryCount), given(markAttempt))
+	set(l.cols.RetryCount, "%s + %s", l.retries(), given(markAttempt))
 	if l.cols.NextRetryAt != "" {
 		was := col(l.cols.NextRetryAt)
 		rest, dead := "NULL", "NULL"

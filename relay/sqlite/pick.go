@@ -90,24 +90,23 @@ func (p *picker) first(id int64) bool {
 	return true
 }
 
-// pick finds rows whose next attempt is due, abandoned ones, and then new ones in order.
+// pick finds abandoned rows, those whose next attempt is due, and then new ones in order.
 func (s *Store) pick(ctx context.Context, tx *sql.Tx, p *picker, f relay.Fetch) error {
 	l := s.layout()
+	if where := l.abandonedWhere(s.claimTimeout.Milliseconds()); where != "" {
+		if err := s.scan(ctx, tx, l.rest, where, p, nil); err != nil {
+			return err
+		}
+		for _, id := range p.ids {
+			p.abandoned[id] = true
+		}
+	}
 	if f.HeadsOnly {
 		return s.pickHeads(ctx, tx, p)
 	}
 	if where := l.retryWhere(); where != "" {
 		if err := s.scan(ctx, tx, l.rest, where, p, nil); err != nil {
 			return err
-		}
-	}
-	if where := l.abandonedWhere(s.claimTimeout.Milliseconds()); where != "" {
-		before := len(p.ids)
-		if err := s.scan(ctx, tx, l.rest, where, p, nil); err != nil {
-			return err
-		}
-		for _, id := range p.ids[before:] {
-			p.abandoned[id] = true
 		}
 	}
 	return s.scan(ctx, tx, l.fresh, l.freshWhere(), p, func() bool { return len(f.Reopened) > 0 })

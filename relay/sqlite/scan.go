@@ -4,9 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
 	"strings"
-
-	"github.com/postrider/postrider/relay"
 )
 
 // now is SQLite's clock in milliseconds since 1970; it does not move within a statement.
@@ -72,7 +71,7 @@ func (l *layout) retryWhere() string {
 	case l.sameWord() || l.cols.Status == "":
 		return ""
 	default:
-		return l.status(l.states.Failed) + " AND " + col(l.cols.NextRetryAt) + " IS NOT NULL AND " + l.due()
+		return l.marked(l.states.Failed) + " AND " + l.due()
 	}
 }
 
@@ -121,21 +120,34 @@ func (l *layout) discardedWhere() string {
 	return fmt.Sprintf("%s AND %s LIKE 'discarded:%%'", l.marked(l.states.Dead), col(l.cols.LastError))
 }
 
-// abandonedWhere are claimed rows whose claim is older than the timeout, given in milliseconds. A
-// column of whole seconds may say up to a second less than the time of the claim.
-func (l *layout) abandonedWhere(timeoutMillis int64) string {
-	if l.claim != relay.ClaimRows {
-		return ""
+// hasClaims reports whether the status column has a value of its own for claimed rows.
+func (l *layout) hasClaims() bool {
+	s := l.states
+	return l.cols.Status != "" && !slices.Contains([]string{"", s.New, s.Failed, s.Sent, s.Dead}, s.Sending)
+}
+
+// claimedWhere are the rows claimed by any relay.
+func (l *layout) claimedWhere() string {
+	switch {
+	case !l.hasClaims():
+		return "0"
+	case l.own: // the part of the retry index without the dead rows
+		return l.marked(l.states.Sending) + " AND " + col(l.cols.NextRetryAt) + " < " + lit(never)
 	}
-	if l.own { // claimed rows have the claim's time as next_retry_at too, for its index
-		return fmt.Sprintf("%s AND %s <= %s", l.marked(l.states.Sending), col(l.cols.NextRetryAt),
-			clock{}.at("'now'", lit(fmt.Sprintf("-%.3f seconds", float64(timeoutMillis)/1000))))
+	return l.status(l.states.Sending)
+}
+
+// abandonedWhere are claimed rows whose claim is older than the timeout, given in milliseconds; "" for a table without
+// claims. A column of whole seconds may say up to a second less than the time of the claim. A claim without a readable
+// time, or more than the timeout in the future, counts as expired: it might never expire otherwise.
+func (l *layout) abandonedWhere(timeoutMillis int64) string {
+	if !l.hasClaims() {
+		return ""
 	}
 	if l.clocks[l.claimColumn()].kind == clockSeconds {
 		timeoutMillis += 999
 	}
-	return fmt.Sprintf("%s AND coalesce(%s, 0) <= %s - %d",
-		l.status(l.states.Sending), columnMillis(col(l.claimColumn())), now, timeoutMillis)
+	return fmt.Sprintf("%s AND abs(coalesce(%s, 0) - %s) >= %d", l.claimedWhere(), columnMillis(col(l.claimColumn())), now, timeoutMillis)
 }
 
 // chooseScans looks for an index that gives new rows in order without a sort and without walking over

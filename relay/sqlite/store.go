@@ -41,6 +41,8 @@ type Store struct {
 	// judgedFrom is the first row that another relay may have judged since the last look; 0 for any.
 	judgedFrom int64
 
+	indexCheck indexCheck
+
 	mu     sync.Mutex
 	owner  *sql.DB // holds the owner's lock; nil without
 	parked map[int64]parked
