@@ -18,6 +18,7 @@ type catalog struct {
 	columns      []column
 	indexes      []index
 	checks       []string // clauses of CHECK constraints
+	preserved    []string // ON UPDATE CURRENT_TIMESTAMP columns that updates must leave unchanged
 }
 
 type column struct {
