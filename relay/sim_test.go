@@ -19,7 +19,7 @@ import (
 // drawn from a seed, and holds the promises afterwards.
 //
 //	POSTRIDER_SIM_SEEDS   how many seeds; defaults to 60 (10 with -race), five times that in the full tier
-//	POSTRIDER_SIM_START   the first; defaults to 1
+//	POSTRIDER_SIM_START   the first; defaults to POSTRIDER_TEST_SEED, or 1
 //	POSTRIDER_SIM_SEED    only this one
 //	POSTRIDER_SIM_LOG     set: the relays' logs on stderr
 func TestSimulation(t *testing.T) {
@@ -46,7 +46,7 @@ func runSeeds(t *testing.T, scenarioOf func(seed uint64) scenario) {
 	if tier.Race() {
 		seeds /= 6 // each takes ten times as long
 	}
-	start, n := number("POSTRIDER_SIM_START", 1), number("POSTRIDER_SIM_SEEDS", seeds)
+	start, n := number("POSTRIDER_SIM_START", tier.Seed(t)), number("POSTRIDER_SIM_SEEDS", seeds)
 	if testing.Short() {
 		n = min(n, 60)
 	}

@@ -19,8 +19,6 @@ use_seed() {
     export POSTRIDER_TEST_SEED=${POSTRIDER_TEST_SEED:-$1}
     [[ $POSTRIDER_TEST_SEED =~ ^[1-9][0-9]*$ ]] || die 'POSTRIDER_TEST_SEED must be a positive integer'
     export RAPID_SEED=${RAPID_SEED:-$POSTRIDER_TEST_SEED}
-    export POSTRIDER_CRASH_SEED=${POSTRIDER_CRASH_SEED:-$POSTRIDER_TEST_SEED}
-    export POSTRIDER_SIM_START=${POSTRIDER_SIM_START:-$POSTRIDER_TEST_SEED}
 }
 
 tier_quick() {
@@ -36,7 +34,7 @@ tier_quick() {
 tier_default() {
     use_seed 1
     TEST_FLAGS=(-vet=off -timeout 15m) # golangci-lint runs vet
-    run_tests tests ordinary -p 2 -parallel 8
+    run_tests tests ordinary -p 3 -parallel 8
     run_tests race concurrent -p 2 -parallel 8 "${RACE[@]}"
     run_tests simulations simulated -tags "$VIRTUAL_TAG"
 }
@@ -45,28 +43,29 @@ tier_full() {
     use_seed $((RANDOM * 32768 + RANDOM + 1))
     say "replay with POSTRIDER_TEST_SEED=$POSTRIDER_TEST_SEED"
     TEST_FLAGS=(-vet=off -timeout 3h -p 2)
-    if is_selected relay/crashtest && [[ -z ${POSTRIDER_CRASH_OLDER:-} ]]; then
-        export POSTRIDER_CRASH_OLDER=$WORK/postrider-released
-        stage 'build the release' in_release relay go build -o "$POSTRIDER_CRASH_OLDER" ./cmd/postrider
-    fi
     run_tests race real_time -parallel 4 "${RACE[@]}"
     POSTRIDER_SIM_SEEDS=20 POSTRIDER_SIM_FRESH=0 run_tests simulations-race simulated -tags "$VIRTUAL_TAG" "${RACE[@]}"
     # The runs above use fresh seeds; these cover the fixed ones.
-    POSTRIDER_SIM_START=1 run_tests tests reduced_under_race
-    POSTRIDER_SIM_START=1 run_tests simulations simulated -tags "$VIRTUAL_TAG"
+    POSTRIDER_TEST_SEED=1 run_tests tests reduced_under_race
+    POSTRIDER_TEST_SEED=1 run_tests simulations simulated -tags "$VIRTUAL_TAG"
 
     if [[ " ${USER_FLAGS[*]}" =~ \ --?run[\ =] ]]; then
-        say 'skipped because of -run: big tables, broker kill, mutations, fuzzing'
+        say 'skipped because of -run: big tables, mixed fleet, broker kill, mutations, fuzzing'
         return
     fi
     POSTRIDER_TEST_BIG=1 run_tests big-tables has_big_tables -p 1 -run '^TestCase_C17_'
+    if is_selected relay/crashtest; then
+        stage 'build the release' in_release relay go build -o "$WORK/released" ./cmd/postrider
+        POSTRIDER_CRASH_OLDER=$WORK/released run_tests mixed-fleet runs_older_relay -run '^TestFleet_Older$'
+    fi
     if is_selected relay/kafka && ((EUID == 0)) && debian; then run_broker_kill; fi
-    POSTRIDER_PLANTED=${POSTRIDER_PLANTED:-1} POSTRIDER_CRASH_SEED=1 \
+    POSTRIDER_PLANTED=${POSTRIDER_PLANTED:-1} POSTRIDER_TEST_SEED=1 \
         run_tests mutations has_mutations -p 1 -tags "$VIRTUAL_TAG" -run '^TestPlantedBugs'
     run_fuzzers
 }
 
 is_selected() { [[ " ${SELECTED[*]} " == *" $ROOT/$1 "* ]]; }
+runs_older_relay() { tests_mention "$1" POSTRIDER_CRASH_OLDER; }
 kills_broker() { tests_mention "$1" POSTRIDER_TEST_KAFKA_TO_KILL; }
 
 # run_broker_kill gives the test that kills Kafka a broker of its own.

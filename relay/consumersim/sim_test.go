@@ -23,10 +23,10 @@ import (
 // TestSimulation runs whole consumers in virtual time, with faults drawn from a seed.
 //
 //	POSTRIDER_SIM_SEEDS   how many seeds; defaults to 20, 150 in the full tier
-//	POSTRIDER_SIM_START   the first; defaults to 1
+//	POSTRIDER_SIM_START   the first; defaults to POSTRIDER_TEST_SEED, or 1
 //	POSTRIDER_SIM_SEED    only this one
 func TestSimulation(t *testing.T) {
-	start, n := environment("POSTRIDER_SIM_START", 1), environment("POSTRIDER_SIM_SEEDS", tier.Pick[uint64](20, 150))
+	start, n := environment("POSTRIDER_SIM_START", tier.Seed(t)), environment("POSTRIDER_SIM_SEEDS", tier.Pick[uint64](20, 150))
 	if testing.Short() {
 		n = min(n, 40)
 	}

@@ -17,6 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tier"
 )
 
 // chaosRun is one database under torment.
@@ -74,7 +75,7 @@ func chaosOptions(t *testing.T) (long time.Duration, seed uint64) {
 		long, err = time.ParseDuration(text)
 		require.NoError(t, err, "POSTRIDER_CRASH is a duration such as 10m")
 	}
-	seed = rand.Uint64N(1_000_000)
+	seed = tier.Seed(t)
 	if text := os.Getenv("POSTRIDER_CRASH_SEED"); text != "" {
 		seed, err = strconv.ParseUint(text, 10, 64)
 		require.NoError(t, err, "POSTRIDER_CRASH_SEED is a number")

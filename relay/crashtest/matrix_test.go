@@ -19,7 +19,7 @@ type matrixCase struct {
 	delivery string
 	point    killPoint
 	freeze   bool
-	short    bool // part of every run
+	short    bool // runs in the default tier
 }
 
 func (c matrixCase) name() string {
@@ -33,7 +33,7 @@ func (c matrixCase) strike() string {
 	return "kill"
 }
 
-// matrix lists all cases. Each run has every point, and not in every way.
+// matrix lists all cases.
 func matrix() (cases []matrixCase) {
 	for _, s := range []server{postgres, mysqlServer, mariadb} {
 		for _, delivery := range []string{exactlyOnce, atLeastOnce} {
@@ -42,7 +42,8 @@ func matrix() (cases []matrixCase) {
 					if p.once && delivery == atLeastOnce {
 						continue
 					}
-					short := delivery == exactlyOnce && (p.mark && s == mysqlServer || s == postgres && !freeze) || p.much && s == postgres
+					short := s == postgres && p.much && (delivery == exactlyOnce || !freeze) ||
+						s == mysqlServer && p.mark && delivery == exactlyOnce && freeze
 					cases = append(cases, matrixCase{s, delivery, p, freeze, short})
 				}
 			}

@@ -16,11 +16,11 @@ import (
 // TestSimulation runs whole relays in virtual time, with faults drawn from a seed, and holds the promises afterwards.
 //
 //	POSTRIDER_SIM_SEEDS   how many seeds; defaults to 30, 300 in the full tier
-//	POSTRIDER_SIM_START   the first; defaults to 1
+//	POSTRIDER_SIM_START   the first; defaults to POSTRIDER_TEST_SEED, or 1
 //	POSTRIDER_SIM_SEED    only this one
 //	POSTRIDER_SIM_LOG     set: everything that happens on stderr
 func TestSimulation(t *testing.T) {
-	start, n := number("POSTRIDER_SIM_START", 1), number("POSTRIDER_SIM_SEEDS", tier.Pick[uint64](30, 300))
+	start, n := number("POSTRIDER_SIM_START", tier.Seed(t)), number("POSTRIDER_SIM_SEEDS", tier.Pick[uint64](30, 300))
 	if testing.Short() {
 		n = min(n, 60)
 	}
