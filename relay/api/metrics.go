@@ -44,8 +44,10 @@ type Metrics struct {
 	fenced    prometheus.Counter
 	rebalance prometheus.Counter
 	takeover  prometheus.Histogram
+	kafkaUp   prometheus.Gauge
 
 	counts *cachedCounts
+	probed sync.Once // registers kafkaUp
 }
 
 // NewMetrics registers everything with a registry of its own. version and revision label
@@ -66,7 +68,9 @@ func NewMetrics(version, revision string) *Metrics {
 		fenced:    counter("outbox_fenced_total", "Lanes lost without having been given up: the session had ended or a newer owner stood in the way."),
 		rebalance: counter("outbox_rebalances_total", "Times that the group of relays has begun to share its lanes out anew."),
 		takeover:  histogram("outbox_takeover_seconds", "Time from the assignment of lanes to this relay until it works on them."),
-		counts:    &cachedCounts{},
+		kafkaUp: prometheus.NewGauge(prometheus.GaugeOpts{Name: "outbox_kafka_up",
+			Help: "1 if at least one Kafka broker answered the latest probe, otherwise 0."}),
+		counts: &cachedCounts{},
 	}
 	info := prometheus.NewGauge(prometheus.GaugeOpts{Name: "outbox_build_info",
 		Help:        "Always 1; the labels say which build runs.",
@@ -121,6 +125,19 @@ func (m *Metrics) Rebalanced() { m.rebalance.Inc() }
 // TookOver is called when lanes that were assigned to this relay are open.
 func (m *Metrics) TookOver(_ int, took time.Duration) { m.takeover.Observe(took.Seconds()) }
 
+// SetKafkaUp sets outbox_kafka_up. The gauge is absent until the first call.
+func (m *Metrics) SetKafkaUp(up bool) {
+	m.kafkaUp.Set(oneIf(up))
+	m.probed.Do(func() { m.registry.MustRegister(m.kafkaUp) })
+}
+
+func oneIf(b bool) float64 {
+	if b {
+		return 1
+	}
+	return 0
+}
+
 var _ relay.Hooks = (*Metrics)(nil)
 
 // Watch makes the gauges of table and relay follow c and status from now on; either may be replaced
@@ -167,6 +184,7 @@ func desc(name, help string, labels ...string) *prometheus.Desc {
 }
 
 var (
+	descDatabase  = desc("outbox_database_up", "1 if the latest count of the outbox table succeeded, otherwise 0.")
 	descPending   = desc("outbox_pending_count", "Events waiting to be sent (NEW and SENDING); counting stops at 10,000.")
 	descFailed    = desc("outbox_failed_count", "Events that failed and will be sent again; counting stops at 10,000.")
 	descDead      = desc("outbox_dead_count", "Events given up that wait for a person; counting stops at 10,000.")
@@ -182,7 +200,7 @@ var (
 
 // Describe implements prometheus.Collector.
 func (c *cachedCounts) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descPending, descFailed, descDead, descTruncated, descAge, descBlocked,
+	for _, d := range []*prometheus.Desc{descDatabase, descPending, descFailed, descDead, descTruncated, descAge, descBlocked,
 		descFlight, descBytes, descLate, descSwept, descSource} {
 		ch <- d
 	}
@@ -194,7 +212,9 @@ func (c *cachedCounts) Collect(ch chan<- prometheus.Metric) {
 	gauge := func(d *prometheus.Desc, v float64, labels ...string) {
 		ch <- prometheus.MustNewConstMetric(d, prometheus.GaugeValue, v, labels...)
 	}
-	if n, ok := c.get(); ok {
+	n, up := c.get()
+	gauge(descDatabase, oneIf(up))
+	if up {
 		gauge(descPending, float64(n.New.Value+n.Sending.Value))
 		gauge(descFailed, float64(n.Failed.Value))
 		gauge(descDead, float64(n.Dead.Value))
@@ -222,11 +242,7 @@ func (c *cachedCounts) Collect(ch chan<- prometheus.Metric) {
 		}
 	}
 	for _, name := range []string{"starting", "standby", "polling"} {
-		on := 0.0
-		if name == state {
-			on = 1
-		}
-		gauge(descSource, on, name)
+		gauge(descSource, oneIf(name == state), name)
 	}
 }
 

@@ -82,7 +82,9 @@ func Run(ctx context.Context, o Options) error {
 	if a.cfg.Relay.Claim == relay.ClaimRows {
 		a.log.Info("relay.claim is rows: events of a key may overtake each other where several relays work on the table, and after a crash; lanes and single keep their order")
 	}
+	stopProbe := a.startKafkaProbe(ctx)
 	err = a.loop(ctx)
+	stopProbe()
 	if !unhook() {
 		<-told // a line that has begun is over before the last one, and before the caller goes on
 	}
@@ -146,6 +148,9 @@ func (a *app) once(ctx context.Context) error {
 	for _, n := range store.Notices() {
 		a.log.Info("about the table", "notice", n)
 	}
+	// The backlog must be visible while openFlows waits for Kafka.
+	a.metrics.Watch(store, nil, a.log)
+	defer a.metrics.Watch(nil, nil, a.log)
 	o := a.relayOptions(store)
 	flows, err := a.openFlows(ctx, store, &o)
 	if err != nil {
@@ -166,7 +171,6 @@ func (a *app) once(ctx context.Context) error {
 	a.metrics.Watch(store, status, a.log)
 	a.server.Follow(status, "")
 	defer a.server.Follow(nil, "stopped")
-	defer a.metrics.Watch(nil, nil, a.log)
 	a.o.Notify("READY=1")
 	return r.Run(ctx)
 }

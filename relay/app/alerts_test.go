@@ -1,0 +1,122 @@
+package app_test
+
+import (
+	"os"
+	"regexp"
+	"slices"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay/demo/broker"
+	"github.com/postrider/postrider/relay/internal/tier"
+)
+
+// documentedAlerts returns the expressions in a README's alert table.
+func documentedAlerts(t *testing.T, readme string) (expressions []string) {
+	t.Helper()
+	text, err := os.ReadFile("../../" + readme)
+	require.NoError(t, err)
+	for _, row := range regexp.MustCompile("(?m)^\\| `(.+?)` \\| \\d+m \\|").FindAllSubmatch(text, -1) {
+		expressions = append(expressions, string(row[1]))
+	}
+	require.NotEmpty(t, expressions)
+	return expressions
+}
+
+// alertSyntax is the part of PromQL that the READMEs use.
+var alertSyntax = regexp.MustCompile(`^(?:absent\((\w+)\)|(\w+) (>|==) (\d+))$`)
+
+// fires evaluates an alert on one scrape. As in PromQL, a comparison with a missing series does not fire.
+func fires(t require.TestingT, expression, scrape string) (metric string, firing bool) {
+	m := alertSyntax.FindStringSubmatch(expression)
+	require.NotNil(t, m, "unsupported expression %s", expression)
+	metric = m[1] + m[2]
+	samples := regexp.MustCompile(`(?m)^`+metric+`(?:\{.*\})? (\S+)$`).FindAllStringSubmatch(scrape, -1)
+	if m[1] != "" {
+		return metric, len(samples) == 0
+	}
+	threshold, err := strconv.ParseFloat(m[4], 64)
+	require.NoError(t, err)
+	return metric, slices.ContainsFunc(samples, func(sample []string) bool {
+		value, err := strconv.ParseFloat(sample[1], 64)
+		require.NoError(t, err)
+		return m[3] == ">" && value > threshold || m[3] == "==" && value == threshold
+	})
+}
+
+// awaitAlerts waits until the documented alerts on these metrics fire, and no others.
+func (r *rig) awaitAlerts(want ...string) {
+	r.Helper()
+	alerts := documentedAlerts(r.T, "README.md")
+	require.EventuallyWithT(r, func(t *assert.CollectT) {
+		_, scrape := r.get("/metrics")
+		var got []string
+		for _, alert := range alerts {
+			if metric, firing := fires(t, alert, scrape); firing {
+				got = append(got, metric)
+			}
+		}
+		require.ElementsMatch(t, want, got)
+	}, time.Minute, 100*time.Millisecond)
+}
+
+func TestAlerts_SameInBothReadmes(t *testing.T) {
+	t.Parallel()
+	require.Equal(t, documentedAlerts(t, "README.md"), documentedAlerts(t, "README.zh-CN.md"))
+}
+
+func TestAlerts_KafkaDownAtStart(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.cfg["kafka.bootstrap.servers"] = closedPort(t)
+	r.write(2)
+	_, err := r.db.ExecContext(t.Context(), `UPDATE outbox_events SET created_at = '2020-01-01T00:00:00.000Z';
+		UPDATE outbox_events SET status = 'DEAD', next_retry_at = '9999-12-31T23:59:59.999Z' WHERE id = 2`)
+	require.NoError(t, err)
+	end := r.start()
+	r.awaitAlerts("outbox_kafka_up", "outbox_oldest_pending_age_seconds", "outbox_dead_count")
+	require.NoError(t, end())
+	r.awaitAlerts("outbox_build_info")
+}
+
+func TestAlerts_DatabaseDownAtStart(t *testing.T) {
+	t.Parallel()
+	r := newRig(t)
+	r.kafka("")
+	r.cfg["database.url"] = "postgres://app@" + closedPort(t) + "/shop"
+	r.start()
+	r.awaitAlerts("outbox_database_up")
+}
+
+func TestAlerts_OutagesOnAnIdleOutbox(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	kafka, err := broker.Start(t.Context(), broker.Options{Listen: "127.0.0.1:0", Topics: []string{"orders"}, Partitions: 1})
+	require.NoError(t, err)
+	t.Cleanup(kafka.Close)
+	active, standby := newRig(t), newRig(t)
+	for i, r := range []*rig{active, standby} {
+		r.cfg["database.url"], r.cfg["kafka.bootstrap.servers"] = active.url, kafka.Addr()
+		r.cfg["relay.claim"], r.cfg["relay.name"] = "single", "relay-"+strconv.Itoa(i)
+		r.start()
+		state := regexp.MustCompile(`state="` + []string{"polling", "standby"}[i] + `"} 1`)
+		r.until(state.String(), func() bool { _, scrape := r.get("/metrics"); return state.MatchString(scrape) })
+	}
+	both := func(want ...string) {
+		t.Helper()
+		active.awaitAlerts(want...)
+		standby.awaitAlerts(want...)
+	}
+	both()
+	kafka.Stop()
+	both("outbox_kafka_up")
+	require.NoError(t, kafka.Resume(t.Context()))
+	both()
+	_, err = active.db.ExecContext(t.Context(), "ALTER TABLE outbox_events RENAME TO unreadable")
+	require.NoError(t, err)
+	both("outbox_database_up")
+}

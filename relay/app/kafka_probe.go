@@ -1,0 +1,90 @@
+package app
+
+import (
+	"context"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/kafka"
+)
+
+const (
+	probeInterval = 5 * time.Second
+	probeTimeout  = 10 * time.Second
+)
+
+// startKafkaProbe keeps outbox_kafka_up current until stop is called. The producers cannot tell: an idle or
+// standby relay sends nothing.
+func (a *app) startKafkaProbe(ctx context.Context) (stop func()) {
+	if a.cfg.HTTP.Listen == config.Off {
+		return func() {}
+	}
+	a.metrics.SetKafkaUp(false)
+	ctx, cancel := context.WithCancel(ctx)
+	var wg sync.WaitGroup
+	wg.Go(func() {
+		err := a.withKafkaClient(ctx, func(client *kgo.Client) error {
+			for {
+				up := anyBrokerAnswers(ctx, client) || discoverBrokers(ctx, client) && anyBrokerAnswers(ctx, client)
+				if ctx.Err() != nil {
+					return nil
+				}
+				a.metrics.SetKafkaUp(up)
+				sleep(ctx, probeInterval)
+			}
+		})
+		if err != nil {
+			a.log.Warn("cannot probe Kafka; outbox_kafka_up stays 0", "error", err.Error())
+		}
+	})
+	return func() {
+		cancel()
+		wg.Wait()
+	}
+}
+
+// withKafkaClient calls f with a client that shares no connection with the producers.
+func (a *app) withKafkaClient(ctx context.Context, f func(*kgo.Client) error) error {
+	cluster, err := kafka.NewCluster(a.kafka, kafka.Options{})
+	if err != nil {
+		return err
+	}
+	defer cluster.Close()
+	client, err := cluster.Client(kgo.WithContext(ctx), kgo.DisableClientMetrics())
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	return f(client)
+}
+
+func discoverBrokers(ctx context.Context, client *kgo.Client) bool {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	request := kmsg.NewPtrMetadataRequest()
+	request.Topics = []kmsg.MetadataRequestTopic{} // nil would list every topic
+	_, err := request.RequestWith(ctx, client)
+	return err == nil
+}
+
+// anyBrokerAnswers asks the advertised addresses in parallel, so that one silent broker does not use up the timeout.
+func anyBrokerAnswers(ctx context.Context, client *kgo.Client) bool {
+	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+	defer cancel()
+	var answered atomic.Bool
+	var wg sync.WaitGroup
+	for _, broker := range client.DiscoveredBrokers() {
+		wg.Go(func() {
+			if _, err := broker.Request(ctx, kmsg.NewPtrApiVersionsRequest()); err == nil {
+				answered.Store(true)
+			}
+		})
+	}
+	wg.Wait()
+	return answered.Load()
+}
