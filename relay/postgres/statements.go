@@ -98,11 +98,8 @@ func among(value, array string) string {
 // which mine does not hold are nobody's. "" leaves a condition out.
 func (l *layout) scan(blocked string, mine string) string {
 	tried := "FALSE"
-	switch {
-	case l.failedIsNew():
-		tried = l.attempts() + " > 0"
-	case l.cols.Status != "":
-		tried = l.status() + " = " + l.failed
+	if l.cols.Status != "" {
+		tried = l.isFailed()
 	}
 	fresh := "1"
 	if blocked != "" {
