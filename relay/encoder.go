@@ -2,10 +2,12 @@ package relay
 
 import (
 	"bytes"
+	"encoding/hex"
 	"encoding/json"
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 )
 
 // Envelope says what the record's value is.
@@ -103,6 +105,9 @@ func envelope(e *Event) ([]byte, *Failure) {
 	field := func(lead, name, value string) {
 		b.WriteString(lead)
 		b.WriteString(`"` + name + `":`)
+		if !utf8.ValidString(value) { // replacement characters would make different binary ids equal
+			value = `\x` + hex.EncodeToString([]byte(value))
+		}
 		text, _ := json.Marshal(value) // a string always encodes
 		b.Write(text)
 	}

@@ -15,7 +15,7 @@ func (l *layout) sentSQL(where string) string {
 	if l.delete {
 		return "DELETE t FROM " + l.joined() + " WHERE " + where
 	}
-	return "UPDATE " + l.joined() + " SET " + strings.Join(l.sentSets(), ", ") + " WHERE " + where
+	return "UPDATE " + l.joined() + " SET " + l.keepTimes(strings.Join(l.sentSets(), ", ")) + " WHERE " + where
 }
 
 // otherSQL is empty when nothing can be written to a row that was not sent.
@@ -23,7 +23,7 @@ func (l *layout) otherSQL() string {
 	if len(l.written()) == 0 {
 		return ""
 	}
-	return "UPDATE " + l.joined() + " SET " + strings.Join(l.otherSets(), ", ") + " WHERE " + l.markWhere()
+	return "UPDATE " + l.joined() + " SET " + l.keepTimes(strings.Join(l.otherSets(), ", ")) + " WHERE " + l.markWhere()
 }
 
 // joined is the outcomes as a table, and the rows by primary key, as far as they still are the event's. The order is
@@ -56,13 +56,13 @@ func (l *layout) encode(outs []relay.Outcome) (string, error) {
 	b = append(b, '[')
 	for i := range outs {
 		o := &outs[i]
-		if !decimal(string(o.Row)) {
-			return "", fmt.Errorf("row %q is no number", o.Row)
+		if _, err := l.rowNumber(o.Row); err != nil {
+			return "", err
 		}
 		if i > 0 {
 			b = append(b, ',')
 		}
-		b = append(append(b, '['), o.Row...)
+		b = appendText(append(b, '['), string(o.Row)) // as a JSON number, MySQL wraps an id above 2^63 to a negative one
 		from := o.From
 		if from == relay.StateDead { // that a row is DEAD does not say that it was not given up since: see sentWhere
 			from = relay.StateNew
@@ -87,11 +87,6 @@ func (l *layout) encode(outs []relay.Outcome) (string, error) {
 		b = append(b, ']')
 	}
 	return string(append(b, ']')), nil
-}
-
-func decimal(s string) bool {
-	s = strings.TrimPrefix(s, "-")
-	return s != "" && strings.Trim(s, "0123456789") == ""
 }
 
 func appendNumbers(b []byte, ns ...int64) []byte {

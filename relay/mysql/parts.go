@@ -167,9 +167,8 @@ func (s *Store) claimRows(ctx context.Context, tx *sql.Tx, r *read) (relay.Fetch
 		}
 		got.Events = append(got.Events, &f.event)
 	}
-	_, err := tx.ExecContext(ctx, fmt.Sprintf("UPDATE %s SET %s = %s, %s = %s WHERE %s IN (%s)", l.table,
-		col(l.cols.Status), quote(l.states.Sending),
-		col(l.claimColumn()), quote(token), col(l.cols.ID), l.list(numbers)))
+	sets := l.keepTimes(l.status(l.states.Sending) + ", " + col(l.claimColumn()) + " = " + quote(token))
+	_, err := tx.ExecContext(ctx, fmt.Sprintf("UPDATE %s SET %s WHERE %s IN (%s)", l.table, sets, col(l.cols.ID), l.list(numbers)))
 	return got, err
 }
 

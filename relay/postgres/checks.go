@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
 // newLayout checks the table against the configuration. Every problem is a *relay.SetupError.
@@ -81,14 +82,14 @@ var columnTypes = map[string][]string{
 }
 
 func (l *layout) checkTypes() error {
-	for _, f := range fields(&l.cols) {
-		want := columnTypes[f.name]
-		c, ok := l.catalog.column(*f.column)
+	for _, f := range sqlstore.Fields(&l.cols) {
+		want := columnTypes[f.Name]
+		c, ok := l.catalog.column(*f.Column)
 		if !ok || want == nil || slices.Contains(want, c.kind) {
 			continue
 		}
-		return l.usage(fmt.Sprintf("column %q (%s) is of type %s, which cannot be used", c.name, f.name, c.sqlType),
-			fmt.Sprintf("map a column of type %s with outbox.columns.%s", strings.Join(want, ", "), f.name))
+		return l.usage(fmt.Sprintf("column %q (%s) is of type %s, which cannot be used", c.name, f.Name, c.sqlType),
+			fmt.Sprintf("map a column of type %s with outbox.columns.%s", strings.Join(want, ", "), f.Name))
 	}
 	l.lastError = maxLastError
 	if c, ok := l.catalog.column(l.cols.LastError); ok && c.maxChars() > 0 {
@@ -262,8 +263,8 @@ func (l *layout) written() []string {
 
 func (l *layout) checkRights(readOnly bool) error {
 	var read, write []string
-	for _, f := range fields(&l.cols) {
-		if c, ok := l.catalog.column(*f.column); ok && !c.canSelect {
+	for _, f := range sqlstore.Fields(&l.cols) {
+		if c, ok := l.catalog.column(*f.Column); ok && !c.canSelect {
 			read = append(read, quote(c.name))
 		}
 	}

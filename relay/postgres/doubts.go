@@ -69,7 +69,7 @@ func (s *Store) Doubts(ctx context.Context, limit int) ([]relay.Doubt, error) {
 			var key pgtype.Text
 			var wait float64
 			err = row.Scan(&id, &key, &d.State, &wait)
-			d.Row, d.Key, d.Keyless = rowID(id), key.String, !key.Valid
+			d.Row, d.Key, d.Keyless = rowID(id), l.binary.key.decode(key.String), !key.Valid
 			if d.State == relay.StateFailed {
 				d.DueIn = time.Duration(wait * float64(time.Second))
 			}

@@ -11,12 +11,14 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
 // laneSet is the lanes that a store reads. It does not change once it is made.
 type laneSet struct {
 	mine []bool           // by lane
 	lows map[int32]string // by lane of its own, where its reading began
+	keys hexText
 }
 
 // newLaneSet takes lanes that were checked (StoreOptions.OwnedLanes).
@@ -40,7 +42,7 @@ func (s *laneSet) filter() []bool {
 }
 
 func (s *laneSet) has(key string) bool {
-	return s == nil || s.mine[relay.LaneOf(key, int32(len(s.mine)))]
+	return s == nil || s.mine[relay.LaneOf(s.keys.decode(key), int32(len(s.mine)))]
 }
 
 // added gives the positions of lanes that are not in before, or began elsewhere there.
@@ -55,12 +57,7 @@ func (s *laneSet) added(before *laneSet) (lows []string) {
 
 // inLane is the condition for rows of the lanes that a bool[] parameter names; see relay.LaneOf.
 func (l *layout) inLane(param int) string {
-	text := "coalesce(" + l.key() + ", " + l.text(l.cols.ID) + ")"
-	encoding := "UTF8"
-	if l.catalog.encoding == "SQL_ASCII" { // there is no conversion: the relay sees the bytes as they are stored
-		encoding = l.catalog.encoding
-	}
-	sum := "sha256(convert_to(" + text + ", '" + encoding + "'))"
+	sum := "sha256(coalesce(" + sqlstore.KeyExpr(&l.cols, l.bytes) + ", " + l.bytes(l.cols.ID) + "))"
 	return fmt.Sprintf("($%d::bool[])[1 + ('x' || encode(substr(%s, 1, 4), 'hex'))::bit(32)::int8 %% %d]", param, sum, l.lanes)
 }
 
@@ -70,6 +67,7 @@ func (s *Store) Own(ctx context.Context, lanes []relay.OwnLane) error {
 		return err
 	}
 	set := newLaneSet(s.options.Lanes, lanes)
+	set.keys = s.layout.binary.key
 	s.started.Lock()
 	defer s.started.Unlock()
 	before := s.engine.owned()
@@ -228,7 +226,7 @@ func (s *Store) Unsettled(ctx context.Context, rows []relay.RowID) ([]relay.Unse
 				var id int64
 				var state string
 				err = row.Scan(&id, &u.EventID, &state)
-				u.Row, u.State = rowID(id), relay.State(state)
+				u.Row, u.State, u.EventID = rowID(id), relay.State(state), l.binary.eventID.decode(u.EventID)
 				return u, err
 			})
 			out = append(out, found...)

@@ -2,10 +2,9 @@ package postgres
 
 import (
 	"fmt"
-	"slices"
-	"strings"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
 // layout is the table as the relay uses it: columns found, types known, expressions ready for SQL.
@@ -26,29 +25,13 @@ type layout struct {
 	gapless     bool // ids do not come from a sequence in order
 	statusIndex bool // an index starts with the status
 	lastError   int  // most characters of last_error
+	binary      binaryFields
 	notices     []string
+	warnings    []string
 }
 
 // maxLastError bounds what is kept in an unlimited last_error column.
 const maxLastError = 4000
-
-type field struct {
-	name   string
-	column *string
-}
-
-// fields lists the logical columns by their names in the configuration.
-func fields(c *relay.Columns) []field {
-	return []field{
-		{"id", &c.ID}, {"event_id", &c.EventID}, {"aggregate_type", &c.AggregateType},
-		{"aggregate_id", &c.AggregateID}, {"event_type", &c.EventType}, {"topic", &c.Topic},
-		{"message_key", &c.MessageKey}, {"payload", &c.Payload}, {"headers", &c.Headers},
-		{"status", &c.Status}, {"retry_count", &c.RetryCount}, {"next_retry_at", &c.NextRetryAt},
-		{"last_error", &c.LastError}, {"created_at", &c.CreatedAt}, {"updated_at", &c.UpdatedAt},
-		{"sent_at", &c.SentAt}, {"kafka_topic", &c.KafkaTopic}, {"kafka_partition", &c.KafkaPartition},
-		{"kafka_offset", &c.KafkaOffset},
-	}
-}
 
 func (l *layout) thing() string { return "table " + l.table }
 
@@ -60,38 +43,13 @@ func (l *layout) notice(format string, args ...any) {
 	l.notices = append(l.notices, fmt.Sprintf(format, args...))
 }
 
-// resolve finds the columns: the first that exists of alternatives, none where it is optional.
 func (l *layout) resolve() error {
-	var left, lacks, keys []string
-	for _, f := range fields(&l.cols) {
-		spec, optional := strings.CutSuffix(*f.column, "?")
-		*f.column = ""
-		if spec == "" {
-			continue
-		}
-		names := strings.Split(spec, "|")
-		i := slices.IndexFunc(names, func(name string) bool { _, ok := l.catalog.column(name); return ok })
-		switch {
-		case i >= 0:
-			*f.column = names[i]
-		case optional:
-			left = append(left, f.name)
-		default:
-			lacks = append(lacks, strings.Join(names, " or ")+" for "+f.name)
-			keys = append(keys, "outbox.columns."+f.name)
-		}
-	}
-	if len(lacks) > 0 {
-		return l.usage(fmt.Sprintf("has no column %s (it has %s)", strings.Join(lacks, ", "), l.catalog.columnNames()),
-			fmt.Sprintf("set %s, or write \"-\" there if the table has none", strings.Join(keys, ", ")))
-	}
-	if len(left) > 0 {
-		l.notice("%s has no columns for %s: what they hold is not kept", l.thing(), strings.Join(left, ", "))
-	}
-	if l.cols.ID == "" || l.cols.Payload == "" {
-		return l.usage("the columns of id and payload are not both named", "set outbox.columns.id and outbox.columns.payload")
-	}
-	return nil
+	err := sqlstore.Resolver{
+		Table: l.table, Columns: l.catalog.columnNames(),
+		Find: func(name string) string { c, _ := l.catalog.column(name); return c.name },
+	}.Resolve(&l.cols, &l.notices)
+	l.findBinaryFields()
+	return err
 }
 
 // col is the quoted column of the alias t, NULL of the type when the table has none.
@@ -119,13 +77,10 @@ func (l *layout) payload() string {
 
 // key is the ordering key.
 func (l *layout) key() string {
-	switch {
-	case l.cols.MessageKey == "":
-		return l.text(l.cols.AggregateID)
-	case l.cols.AggregateID == "":
-		return l.text(l.cols.MessageKey)
+	if l.binary.key {
+		return sqlstore.KeyExpr(&l.cols, l.bytes) + "::text"
 	}
-	return "coalesce(" + l.text(l.cols.MessageKey) + ", " + l.text(l.cols.AggregateID) + ")"
+	return sqlstore.KeyExpr(&l.cols, l.text)
 }
 
 func (l *layout) naive(name string) bool {
@@ -242,6 +197,9 @@ func (l *layout) size(exact bool) string {
 func (l *layout) eventID() string {
 	if l.cols.EventID == "" {
 		return l.text(l.cols.ID)
+	}
+	if l.binary.eventID { // marks compare an empty id as ''
+		return "coalesce(nullif(" + l.bytes(l.cols.EventID) + ", '')::text, '')"
 	}
 	return l.text(l.cols.EventID)
 }

@@ -127,7 +127,7 @@ func (s *Store) Notices() []string {
 }
 
 // Warnings are facts that a person should change, to be logged once at the start.
-func (s *Store) Warnings() []string { return s.keeper.warnings }
+func (s *Store) Warnings() []string { return slices.Concat(s.layout.warnings, s.keeper.warnings) }
 
 // SweepFound counts new rows below the cursor that only the slow sweep found. Rows that a person makes new by
 // SQL are among them; otherwise it stays 0, and anything else is a bug.
@@ -148,11 +148,11 @@ func (s *Store) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error)
 	if err := s.begin(ctx); err != nil {
 		return relay.Fetched{}, err
 	}
-	got, err := s.engine.fetch(ctx, f, s.databaseNow())
+	got, err := s.engine.fetch(ctx, s.layout.hexFetch(f), s.databaseNow())
 	if err != nil {
 		s.owner.suspect()
 	}
-	return got, err
+	return s.layout.rawFetched(got), err
 }
 
 // begin places the cursor before the first read.

@@ -26,6 +26,7 @@ const (
 	markTopic
 	markPartition
 	markOffset
+	markEventHex
 )
 
 func (l *layout) encode(outs []relay.Outcome) (string, error) {
@@ -33,6 +34,9 @@ func (l *layout) encode(outs []relay.Outcome) (string, error) {
 	for i, o := range outs {
 		n, _ := rowid(o.Row)
 		row := []any{n, l.word(o.From), l.word(o.State), "N", o.Claim, o.EventID, 0, "+0 seconds", nil, nil, nil, nil}
+		if l.guarded {
+			row = append(row, fmt.Sprintf("%X", o.EventID)) // JSON cannot carry a binary id
+		}
 		if o.Attempt {
 			row[markAttempt] = 1
 		}
@@ -125,7 +129,8 @@ func (l *layout) guard() []string {
 	if event == "" {
 		event = l.cols.ID
 	}
-	return []string{fmt.Sprintf("CAST(t.%s AS TEXT) = %s", col(event), given(markEvent))}
+	// hex() does not match the text of a UTF-16 database.
+	return []string{fmt.Sprintf("(CAST(t.%[1]s AS TEXT) = %[2]s OR hex(t.%[1]s) = %[3]s)", col(event), given(markEvent), given(markEventHex))}
 }
 
 // sets are the assignments of an outcome, for the columns that the table has.
