@@ -76,6 +76,7 @@ func main() {
 			"  inbox      events a second that a consumer applies, beside the article's consumer, without the inbox, and the raw loop\n"+
 			"  inbox-memory  peak memory of a consumer that starts on a backlog of a million, in a process of its own (inbox-alone)\n"+
 			"  flat       what an event costs with a small and a large backlog, and above many sent rows; what a restart reads\n"+
+			"  quota      both deliveries under a producer_byte_rate quota of 1 MiB/s: speed, and records written per event\n"+
 			"  latency    from commit to readable at a steady rate\n"+
 			"  writer     what an event adds to a transaction\n"+
 			"  marks      rows marked a second on the own table and on others\n"+
@@ -120,7 +121,7 @@ func run(ctx context.Context, s settings, what []string) error {
 	}
 	measures := map[string]func(context.Context, settings) error{
 		"drain": drain, "latency": latency, "writer": writerCost, "marks": marks, "memory": memory, "idle": idle,
-		"debezium": debeziumBeside, "lanes": lanesBeside, "flat": flat,
+		"debezium": debeziumBeside, "lanes": lanesBeside, "flat": flat, "quota": quota,
 		"inbox": inboxBeside, "inbox-memory": inboxMemory, "inbox-alone": inboxAlone,
 	}
 	for _, name := range what {

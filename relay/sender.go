@@ -44,8 +44,13 @@ func newSender(o Options, sink Sink, w *owner, g *gate, b *budget, s *settler, s
 // run sends what comes until the queue has ended, then waits for late answers, then closes the sink.
 // Events that come after reading has ended are handed back.
 func (s *sender) run(reading, hard context.Context) {
+	var last int64
 	for {
-		evs, open := s.queue.take(s.o.Batch, s.o.BatchBytes)
+		evs, open := s.queue.take(s.o.Batch, s.writeBytes(last))
+		last = 0
+		for _, e := range evs {
+			last += e.Size()
+		}
 		switch {
 		case !open:
 			s.finish(hard)
@@ -64,6 +69,15 @@ func (s *sender) run(reading, hard context.Context) {
 		}
 		s.digGraves(hard)
 	}
+}
+
+// writeBytes limits the next Write, given the size of the last. A sink may ask for less than BatchBytes, as Kafka's do
+// under a quota or on a slow link.
+func (s *sender) writeBytes(last int64) int64 {
+	if sized, ok := s.sink.(interface{ NextWriteBytes(last int64) int64 }); ok {
+		return min(s.o.BatchBytes, sized.NextWriteBytes(last))
+	}
+	return s.o.BatchBytes
 }
 
 // finish waits for what is late and closes the sink.

@@ -12,21 +12,22 @@ import (
 
 // newClient makes a client whose producer has an id of its own.
 func (s *Sink) newClient() (*client, error) {
-	c, err := kgo.NewClient(s.clientOptions()...)
+	seeds := s.network.seeds()
+	c, err := kgo.NewClient(append(s.clientOptions(), kgo.SeedBrokers(seeds...))...)
 	if err != nil {
 		return nil, err
 	}
-	return &client{Client: c}, nil
+	return &client{Client: c, seeds: seeds}, nil
 }
 
 func (s *Sink) clientOptions() []kgo.Opt {
 	c := &s.cfg
 	opts := []kgo.Opt{
-		kgo.SeedBrokers(c.Seeds...),
+		kgo.SeedBrokers(s.network.seeds()...),
 		kgo.ClientID(c.ClientID),
 		kgo.SoftwareNameAndVersion("postrider", "1"),
 		kgo.WithLogger(clientLog{s.opts.Logger}),
-		kgo.WithHooks(&s.trouble),
+		kgo.WithHooks(&s.trouble, s.network, &s.throttle, &s.produces),
 		kgo.Dialer(s.dial),
 
 		kgo.RequiredAcks(kgo.AllISRAcks()),
@@ -49,6 +50,9 @@ func (s *Sink) clientOptions() []kgo.Opt {
 		kgo.MetadataMaxAge(c.metadataMaxAge),
 		kgo.MetadataMinAge(250 * time.Millisecond),
 		kgo.ConnIdleTimeout(c.connIdle),
+	}
+	if limit := int32(c.MaxRequestSize); limit > 0 {
+		opts = append(opts, kgo.BrokerMaxWriteBytes(limit), kgo.ProducerBatchMaxBytes(limit))
 	}
 	if !c.telemetry {
 		opts = append(opts, kgo.DisableClientMetrics())

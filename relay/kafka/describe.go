@@ -44,6 +44,7 @@ func (s *Sink) layout(ctx context.Context, names []string) (map[string]*topicInf
 	if err != nil {
 		return nil, err
 	}
+	s.network.learn(resp.Brokers)
 	s.brokers.Store(int32(len(resp.Brokers)))
 	found := make(map[string]*topicInfo, len(names))
 	for _, rt := range resp.Topics {
@@ -165,7 +166,7 @@ func (s *Sink) create(ctx context.Context, found map[string]*topicInfo) (map[str
 }
 
 func (s *Sink) awaitCreated(ctx context.Context, found map[string]*topicInfo, waiting []string) error {
-	ctx, cancel := context.WithTimeout(ctx, createWait)
+	ctx, cancel := context.WithTimeout(ctx, s.stretch(createWait))
 	defer cancel()
 	for pause := 10 * time.Millisecond; len(waiting) > 0; pause = min(2*pause, 250*time.Millisecond) {
 		fresh, err := s.layout(ctx, waiting)

@@ -46,6 +46,7 @@ func (s *silent) note(address string) {
 // when the lanes' offsets cannot be read, and would keep a core busy until the broker is back.
 func (s *Sink) dial(ctx context.Context, network, address string) (net.Conn, error) {
 	limit, began := s.silent.limit(address, s.cfg.dialTimeout), time.Now()
+	limit = min(s.stretch(limit), s.cfg.dialTimeout)
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
 	conn, err := s.connect(ctx, network, address)
@@ -56,6 +57,7 @@ func (s *Sink) dial(ctx context.Context, network, address string) (net.Conn, err
 		_ = rest(ctx, s.cfg.backoff(1))
 		return nil, err
 	}
+	conn = s.produces.extend(conn)
 	if !s.cfg.usesTLS() {
 		return conn, nil
 	}

@@ -15,7 +15,7 @@ import (
 // of a member whose lanes' offsets cannot be read, would else keep a core busy until the broker is back.
 func TestDial_RefusalsAreSpaced(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &Sink{cfg: parsed(t, properties("a:1", "retry.backoff.ms", "100")), opts: Options{
+		s := &Sink{network: newNetwork(nil), cfg: parsed(t, properties("a:1", "retry.backoff.ms", "100")), opts: Options{
 			Dial: func(context.Context, string, string) (net.Conn, error) { return nil, syscall.ECONNREFUSED },
 		}}
 		began := time.Now()
@@ -38,7 +38,7 @@ func TestDial_RefusalsAreSpaced(t *testing.T) {
 // after a while it has its whole time again.
 func TestDial_SilentBroker(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		s := &Sink{cfg: parsed(t, properties("a:1", "socket.connection.setup.timeout.ms", "5000")), opts: Options{
+		s := &Sink{network: newNetwork(nil), cfg: parsed(t, properties("a:1", "socket.connection.setup.timeout.ms", "5000")), opts: Options{
 			Dial: func(ctx context.Context, _, _ string) (net.Conn, error) {
 				<-ctx.Done()
 				return nil, ctx.Err()

@@ -233,7 +233,7 @@ func (s *Sink) verdict(t *topicInfo, size int, err error) *relay.Failure {
 	}
 	limit := s.limit(s.topics.latest(t))
 	if size <= limit.bytes {
-		ctx, cancel := context.WithTimeout(context.Background(), s.opts.Patience)
+		ctx, cancel := s.step(context.Background(), s.opts.Patience)
 		defer cancel()
 		if t := s.topics.load(ctx, []string{t.name})[0]; t.failure == nil {
 			limit = s.limit(t)
@@ -244,6 +244,10 @@ func (s *Sink) verdict(t *topicInfo, size int, err error) *relay.Failure {
 	}
 	failure := s.failure(t.name, err)
 	failure.Text = fmt.Sprintf("topic %s: record is %d bytes, more than the broker takes", t.name, size)
+	if own := s.cfg.MaxRequestSize; own > 0 && size > own-1024 { // the client library refused it
+		failure.Text = fmt.Sprintf("topic %s: record is %d bytes, and with its request header exceeds the client limit %d (max.request.size)", t.name, size, own)
+		failure.Hint = "raise max.request.size, or make the event smaller; then postrider events retry"
+	}
 	return failure
 }
 
@@ -280,7 +284,7 @@ func (s *Sink) doubt(f *flight, err error, failure *relay.Failure) {
 	if failure.Class != relay.ClassRelay {
 		return
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), s.opts.Patience)
+	ctx, cancel := s.step(context.Background(), s.opts.Patience)
 	defer cancel()
 	if _, _, err := f.client.ProducerID(ctx); err != nil && ctx.Err() == nil {
 		s.renew(f.client, "the producer id was refused: "+err.Error())

@@ -6,6 +6,7 @@ import (
 	"encoding/hex"
 	"fmt"
 	"log/slog"
+	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -212,7 +213,7 @@ func (g *Group) takePart(ctx context.Context) (anew bool, err error) {
 // leave gives up membership. A rebalance under way may keep the client waiting as long as it likes, and Close with it:
 // then its connections are cut, and the coordinator is told by another one.
 func (g *Group) leave(ctx context.Context, client *kgo.Client, cutOff func()) {
-	leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
+	leaving, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.lend.stretch(2*time.Second))
 	defer cancel()
 	if client.LeaveGroupContext(leaving) != nil {
 		id, _ := client.GroupMetadata()
@@ -229,7 +230,7 @@ func (g *Group) leaveAs(ctx context.Context, id string) {
 	if cfg := &g.lend.cfg; id == "" || cfg.InstanceID != "" || cfg.consumerProtocol {
 		return
 	}
-	within, cancel := context.WithTimeout(ctx, time.Second)
+	within, cancel := context.WithTimeout(ctx, g.lend.stretch(time.Second))
 	defer cancel()
 	req := kmsg.NewPtrLeaveGroupRequest()
 	req.Group, req.MemberID = g.topic, id
@@ -262,6 +263,7 @@ func (g *Group) announceReturn(ctx context.Context) {
 func (g *Group) memberOptions() []kgo.Opt {
 	cfg := &g.lend.cfg
 	opts := []kgo.Opt{
+		kgo.SeedBrokers(slices.Concat(cfg.Seeds, g.lend.network.seeds())...), // it may outlive every broker known now
 		kgo.ClientID(g.runID),
 		kgo.ConsumerGroup(g.topic),
 		kgo.ConsumeTopics(g.topic),
@@ -271,7 +273,7 @@ func (g *Group) memberOptions() []kgo.Opt {
 		kgo.RebalanceTimeout(g.o.GiveTimeout + 10*time.Second),
 		kgo.HeartbeatInterval(min(heartbeat, g.o.SessionTimeout/4)),
 		// A coordinator that is silent must be noticed before the session is over.
-		kgo.RequestTimeoutOverhead(g.o.SessionTimeout / 4),
+		kgo.RequestTimeoutOverhead(g.o.SessionTimeout/4 + min(g.lend.stretch(0), g.o.SessionTimeout/2)),
 		kgo.OnPartitionsAssigned(func(_ context.Context, c *kgo.Client, m map[string][]int32) { g.assigned(c, m[g.topic]) }),
 		kgo.OnPartitionsRevoked(func(ctx context.Context, c *kgo.Client, m map[string][]int32) { g.revoked(ctx, c, m[g.topic]) }),
 		kgo.OnPartitionsLost(func(context.Context, *kgo.Client, map[string][]int32) { g.lost() }),

@@ -42,7 +42,7 @@ func (s *Sink) Health() Health {
 		}
 		silent := now.Sub(time.Unix(0, since))
 		h.Oldest = max(h.Oldest, silent)
-		if silent > s.opts.Patience && !slices.Contains(h.Topics, to.topic) && len(h.Topics) < 10 {
+		if silent > s.roundTimeout(time.Unix(0, since), s.opts.Patience, 0) && !slices.Contains(h.Topics, to.topic) && len(h.Topics) < 10 {
 			h.Topics = append(h.Topics, to.topic)
 		}
 	}
@@ -72,7 +72,7 @@ func (t *trouble) OnBrokerConnect(meta kgo.BrokerMetadata, _ time.Duration, _ ne
 	if errors.Is(err, context.Canceled) || errors.Is(err, kgo.ErrClientClosed) {
 		return // ended from this side
 	}
-	addr := net.JoinHostPort(meta.Host, portText(meta.Port))
+	addr := hostPort(meta.Host, meta.Port)
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if err == nil {

@@ -68,6 +68,11 @@ func DescribeLanes(ctx context.Context, cfg Config, outbox string) ([]LaneStatus
 		return nil, err
 	}
 	defer func() { _ = s.Close(context.WithoutCancel(ctx)) }()
+	if err := s.patiently(ctx, s.reach); err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithTimeout(ctx, s.stretch(cfg.requestTimeout))
+	defer cancel()
 	topic := relay.ControlTopic(outbox)
 	adm := kadm.NewClient(s.current().Client)
 	ends, err := adm.ListEndOffsets(ctx, topic)

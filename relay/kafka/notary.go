@@ -43,7 +43,7 @@ const noteTakes = 3 * time.Second
 // note commits what pick asks for, as the member that it names; pick is called with g.mu held, and nothing is done when
 // it asks for nothing. With an error it is not known whether the note was taken.
 func (g *Group) note(ctx context.Context, pick func() (member, map[int32]committed)) error {
-	within, cancel := context.WithTimeout(ctx, noteTakes)
+	within, cancel := g.lend.step(ctx, noteTakes)
 	defer cancel()
 	select {
 	case g.notary.turn <- struct{}{}:
@@ -68,7 +68,7 @@ func (g *Group) note(ctx context.Context, pick func() (member, map[int32]committ
 	err := g.write(within, m, todo)
 	if err != nil {
 		g.startOver(ctx, err)
-		soon, cancel := context.WithTimeout(context.WithoutCancel(ctx), lastTry)
+		soon, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.lend.stretch(lastTry))
 		defer cancel()
 		_ = g.settleNote(soon) // the next note, or the next owner, sees to it otherwise
 		return fmt.Errorf("note the lanes' positions: %w", err)

@@ -168,7 +168,7 @@ func (g *Group) with(ctx context.Context, lanes []int32, f func(m member) error)
 		longest = 5 * time.Second
 		again   = 20 * time.Millisecond // an epoch moves without a word
 	)
-	within, cancel := context.WithTimeout(ctx, longest)
+	within, cancel := context.WithTimeout(ctx, g.lend.stretch(longest))
 	defer cancel()
 	for {
 		g.mu.Lock()

@@ -70,7 +70,7 @@ const firstPatience = 2 * time.Second
 
 // asked bounds the wait for one answer of a take-over.
 func (g *Group) asked(ctx context.Context, ask func(context.Context) error) error {
-	within, cancel := context.WithTimeout(ctx, g.patience)
+	within, cancel := g.lend.step(ctx, g.patience)
 	defer cancel()
 	return ask(within)
 }

@@ -209,7 +209,7 @@ func (a *planner) recheck(ctx context.Context, p *plan) {
 	}
 	for _, f := range p.flights {
 		if f != nil {
-			f.limit = min(p.limit.bytes, maxBatch)
+			f.limit = a.s.cfg.batchLimit(p.limit.bytes, t.name, "")
 		}
 	}
 }

@@ -18,7 +18,7 @@ type Config struct {
 	Mechanism   string   // sasl.mechanism in force; empty without SASL
 	InstanceID  string   // group.instance.id; empty for a member that leaves the group when it stops
 
-	// MaxRequestSize is max.request.size in bytes: no record larger than it is sent. 0 when it is not
+	// MaxRequestSize is max.request.size in bytes: no larger Produce request is sent. 0 when it is not
 	// set: then each topic's own max.message.bytes is the limit.
 	MaxRequestSize int
 	// BufferMemory is buffer.memory in bytes: while records of earlier writes that were not answered
@@ -40,6 +40,8 @@ type Config struct {
 
 	tls  tlsSettings
 	sasl saslSettings
+
+	network *network // shared by copies of the Config
 }
 
 // Problem is a property that cannot be used as it stands.
@@ -76,6 +78,7 @@ func Parse(props map[string]string) (Config, []Problem, []Notice) {
 		p.property(name, strings.TrimSpace(props[name]))
 	}
 	p.finish()
+	p.cfg.network = newNetwork(p.cfg.Seeds)
 	slices.SortStableFunc(p.problems, func(a, b Problem) int { return strings.Compare(a.Property, b.Property) })
 	return p.cfg, p.problems, p.notices
 }

@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -23,8 +24,8 @@ var _ relay.Sink = (*Sink)(nil)
 // Options is what a Sink may be told beside its Config. The zero value works.
 type Options struct {
 	// Patience is how long Write waits for a partition that does not answer, and for topics to be
-	// looked up. Write takes at most five times as long, answers or not. Transactions wait up to four times as long
-	// where nothing is answered any sooner. Defaults to 1 s.
+	// looked up. Write takes at most five times as long, answers or not. A cluster that is measured to be slow
+	// gets up to request.timeout.ms more, and pauses imposed by a quota do not count. Defaults to 1 s.
 	Patience time.Duration
 	// UnknownTopicGrace is the Grace of failures for topics that do not exist. Defaults to 1 minute;
 	// negative for none.
@@ -38,6 +39,9 @@ type Options struct {
 	// Dial replaces the network, for brokers in the same process and for tests. It is called with a
 	// context that bounds the attempt.
 	Dial func(ctx context.Context, network, address string) (net.Conn, error)
+	// OnThrottle, if set, is called with each pause that a broker imposes for a quota. It may be called
+	// concurrently and must not block.
+	OnThrottle func(pause time.Duration)
 }
 
 // CreateTopics says how topics are created. A field that is 0 beside one that is not leaves the number
@@ -77,6 +81,13 @@ type Sink struct {
 	silent  silent
 	settle  func(*kgo.Record, error) // s.settled, bound once
 
+	network  *network
+	probes   probes
+	throttle throttle
+	window   window
+	produces produceWatch
+	overrun  peak // of steps, beyond their usual timeout
+
 	turn chan struct{} // holds one token while a Write runs
 	stop chan struct{} // closed when Close begins
 
@@ -105,6 +116,7 @@ type target struct {
 type client struct {
 	*kgo.Client
 	flights int
+	seeds   []string
 }
 
 // NewSink makes a sink. It connects when it is first used. Errors are those of a Config that did not
@@ -115,6 +127,11 @@ func NewSink(cfg Config, opts Options) (*Sink, error) {
 		turn: make(chan struct{}, 1), stop: make(chan struct{}),
 		clients: map[*client]bool{}, busy: map[target]*flight{}, suspect: map[string]bool{},
 	}
+	if s.network = cfg.network; s.network == nil || !slices.Equal(s.network.bootstrap, cfg.Seeds) {
+		s.network = newNetwork(cfg.Seeds)
+	}
+	s.probes.running = map[string]bool{}
+	s.throttle.s, s.produces.network = s, s.network
 	s.settle = s.settled
 	s.topics = newTopics(s)
 	if len(cfg.Seeds) == 0 {
@@ -141,6 +158,7 @@ func (s *Sink) Write(ctx context.Context, recs []relay.Record, report func(i int
 	select {
 	case s.turn <- struct{}{}:
 		defer func() { <-s.turn }()
+		s.throttle.wait(ctx, s.stop)
 	case <-s.stop:
 		return
 	case <-ctx.Done():

@@ -46,3 +46,14 @@ func nullable(b []byte) int {
 func varint(n int) int {
 	return (bits.Len64(uint64(n)<<1|1) + 6) / 7
 }
+
+// requestOverhead bounds what a Produce request adds to one batch, apart from the topic, client and transactional ids.
+const requestOverhead = 80
+
+// batchLimit lowers a limit on a batch so that its request fits max.request.size.
+func (c *Config) batchLimit(limit int, topic, transactionalID string) int {
+	if c.MaxRequestSize > 0 {
+		limit = min(limit, c.MaxRequestSize-requestOverhead-len(topic)-len(c.ClientID)-len(transactionalID))
+	}
+	return min(limit, maxBatch)
+}

@@ -52,7 +52,7 @@ func (g *Group) lookForStrangers() {
 // fenceStrangers ends open transactions of runs that are no members, whether they were ever noted as owners or not:
 // a relay that died before it was noted may have left one.
 func (g *Group) fenceStrangers(ctx context.Context) error {
-	ctx, cancel := context.WithTimeout(ctx, strangersTake)
+	ctx, cancel := context.WithTimeout(ctx, g.lend.stretch(strangersTake))
 	defer cancel()
 	noted, err := g.offsetFetch(ctx, allLanes(g.o.Lanes), false)
 	if err != nil {

@@ -128,6 +128,7 @@ func (ts *topics) expire(name string) {
 func (ts *topics) load(ctx context.Context, names []string) []*topicInfo {
 	loaded, err := ts.s.describe(ctx, names)
 	if err != nil {
+		ts.s.probe() //nolint:contextcheck // outlives the lookup
 		failure := ts.s.failure(strings.Join(names, ", "), err)
 		loaded = loaded[:0]
 		for _, name := range names {

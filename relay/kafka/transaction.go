@@ -160,7 +160,7 @@ func (x *transaction) giveUp(ctx context.Context, err error) (ending, error) {
 
 // within bounds one step.
 func (x *transaction) within(ctx context.Context) (context.Context, context.CancelFunc) {
-	return context.WithTimeout(ctx, max(3*x.b.t.base.opts.Patience, x.patience().now))
+	return x.b.s.step(ctx, max(3*x.b.s.opts.Patience, x.patience().now))
 }
 
 // begin opens the transaction and adds all its partitions to it in one request. Were each broker to add its own
@@ -169,7 +169,7 @@ func (x *transaction) within(ctx context.Context) (context.Context, context.Canc
 func (x *transaction) begin(ctx context.Context) (err error) {
 	ctx, cancel := x.within(ctx)
 	defer cancel()
-	if x.client, x.id, err = x.slot.open(ctx); err != nil {
+	if x.client, x.id, err = x.slot.open(ctx, x.b.t.timeoutFor(x.b.bytes.Load())); err != nil {
 		return err
 	}
 	x.b.open.Store(x.id)

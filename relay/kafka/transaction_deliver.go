@@ -32,7 +32,7 @@ func (s *share) leader() int32 {
 // ErrClientClosed.
 func (x *transaction) deliver(ctx context.Context, shares []*share) (silent bool, err error) {
 	for n := x.launch(shares); n > 0; n = x.launch(shares) {
-		if !x.await(ctx, n) {
+		if !x.await(ctx, n, shares) {
 			x.slot.close()
 			<-x.landed
 			return true, kgo.ErrClientClosed
@@ -95,21 +95,34 @@ func (s *share) next() int {
 }
 
 // await returns false when patience, or the sink, has ended before all n records of a round were answered.
-func (x *transaction) await(ctx context.Context, n int) bool {
-	p, began := x.patience(), time.Now()
-	x.waited = p.now
-	timer := time.NewTimer(p.now)
-	defer timer.Stop()
-	select {
-	case <-x.landed:
-		p.answered(time.Since(began))
-		x.slot.met = true
-		return true
-	case <-timer.C:
-		p.ended(x.left.Load() < int64(n))
-	case <-ctx.Done():
+func (x *transaction) await(ctx context.Context, n int, shares []*share) bool {
+	s, p, began := x.b.s, x.patience(), time.Now()
+	var bytes int64
+	for _, sh := range shares {
+		for _, y := range sh.todo[sh.sent-sh.round : sh.sent] {
+			bytes += int64(y.size)
+		}
 	}
-	return false
+	throttled := s.throttle.after(began)
+	answered := s.awaitRound(ctx, x.landed, func() time.Duration {
+		x.waited = s.roundTimeout(began, p.now, bytes)
+		return x.waited - time.Since(began)
+	})
+	took := time.Since(began)
+	if !answered {
+		congested := s.congested(began)
+		if congested {
+			s.window.timedOut(bytes, took)
+		}
+		p.ended(x.left.Load() < int64(n), congested)
+		return false
+	}
+	p.answered(took - throttled)
+	x.slot.met = true
+	if x.notes == nil { // progress records are too small to measure the link by
+		s.window.transferred(bytes, took, s.stretch(0))
+	}
+	return true
 }
 
 // patience is that with the next round. A client's first has to connect, too.

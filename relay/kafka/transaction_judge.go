@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"bytes"
-	"context"
 	"errors"
 	"fmt"
 	"slices"
@@ -60,7 +59,7 @@ func (b *batch) shrink(s *share, bad []*sending) {
 	for _, y := range bad {
 		size += y.size + inBatch
 	}
-	ctx, cancel := context.WithTimeout(b.t.life, b.s.opts.Patience)
+	ctx, cancel := b.s.step(b.t.life, b.s.opts.Patience)
 	defer cancel()
 	p := b.at[bad[0].index].plan
 	p.limit.bytes = size / 2
@@ -103,7 +102,7 @@ func (b *batch) narrow(s *slot, suspects []int) {
 		b.search = time.Now()
 	}
 	todo, before := halves(nil, suspects), b.waiting.Load()
-	for len(todo) > 0 && b.t.life.Err() == nil && b.hopeless(errNothingThrough) == nil {
+	for len(todo) > 0 && b.t.life.Err() == nil { // halving ends by itself, however long a slow cluster takes over it
 		if time.Since(b.search) > b.s.opts.Patience && b.waiting.Load() < before {
 			b.putOff(slices.Concat(todo...))
 			return

@@ -79,10 +79,11 @@ func (x *transaction) noteKey() string {
 // their own behind it.
 func (x *transaction) progress(control string) (notes []sending) {
 	rows := x.rows()
+	limit := x.b.s.cfg.batchLimit(maxNote, control, x.id) - noteOverhead - len(x.id)
 	now := time.Now()
 	headers := []kgo.RecordHeader{{Key: inTransaction, Value: []byte(x.id)}}
 	for _, lane := range x.noteLanes() {
-		for n, part := range inParts(rows[lane]) {
+		for n, part := range inParts(rows[lane], limit) {
 			key := x.noteKey()
 			if n > 0 {
 				key = fmt.Sprintf("%s/%d", key, n)
@@ -120,20 +121,23 @@ func (x *transaction) rows() map[int32][]relay.SentRow {
 	return rows
 }
 
+// noteOverhead bounds the framing, key and header name of a progress record, in bytes.
+const noteOverhead = 256
+
 // rowNumbers is what the numbers of a row take in a progress record, at most, in bytes.
 const rowNumbers = 40
 
-// inParts cuts rows so that each part fits a progress record.
-func inParts(rows []relay.SentRow) (parts [][]relay.SentRow) {
+// inParts cuts rows so that each part fits a progress record of limit bytes.
+func inParts(rows []relay.SentRow, limit int) (parts [][]relay.SentRow) {
 	first, size := 0, 0
 	for i := range rows {
 		n := rowNumbers + len(rows[i].Row)
 		if i == first || rows[i].Receipt.Topic != rows[i-1].Receipt.Topic {
 			n += len(rows[i].Receipt.Topic)
 		}
-		if size+n > maxNote-1024 {
+		if i > first && size+n > limit {
 			parts = append(parts, rows[first:i])
-			first, size = i, 0
+			first, size = i, len(rows[i].Receipt.Topic)
 		}
 		size += n
 	}

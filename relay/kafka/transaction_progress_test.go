@@ -20,7 +20,7 @@ func TestInParts(t *testing.T) {
 				Receipt: relay.Receipt{Topic: fmt.Sprintf("%0200d", i%topics), Partition: 1 << 30, Offset: 1 << 60}})
 		}
 		var all []relay.SentRow
-		parts := inParts(rows)
+		parts := inParts(rows, maxNote-1024)
 		require.Greater(t, len(parts), 1)
 		for _, part := range parts {
 			require.Less(t, len(encodeProgress(part)), maxNote)
@@ -28,7 +28,7 @@ func TestInParts(t *testing.T) {
 		}
 		require.Equal(t, rows, all)
 	}
-	require.Len(t, inParts(nil), 1, "a transaction without rows has a record too")
+	require.Len(t, inParts(nil, maxNote), 1, "a transaction without rows has a record too")
 }
 
 // A lane with more rows than one progress record takes.

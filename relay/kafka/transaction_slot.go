@@ -15,10 +15,11 @@ import (
 // committed. Its progress records are named after it, so that the next transaction of the slot replaces them: not
 // before their rows are marked.
 type slot struct {
-	t      *Transactions
-	number int       // among those of the flow
-	ended  time.Time // of its last transaction; the flow's own
-	met    bool      // the client has had answers for records; the flow's own
+	t       *Transactions
+	number  int           // among those of the flow
+	ended   time.Time     // of its last transaction; the flow's own
+	met     bool          // the client has had answers for records; the flow's own
+	timeout time.Duration // of the client's transactions; the flow's own
 
 	mu     sync.Mutex
 	client *kgo.Client
@@ -29,19 +30,55 @@ type slot struct {
 // transactionTimeout is how long brokers let a transaction stay open when its relay says nothing more.
 const transactionTimeout = 15 * time.Second
 
+// timeoutFor returns the transaction timeout for a Write of so many bytes. It has few values, since changing it takes a
+// new client. The largest is the brokers' default transaction.max.timeout.ms.
+func (t *Transactions) timeoutFor(bytes int64) time.Duration {
+	s := t.base
+	acks := max(t.patience.now, t.patienceFirst.now) - t.patience.least
+	transfer := min(s.window.transferTime(bytes)/3, s.cfg.requestTimeout)
+	t.delay.record(s.throttle.longest.get() + s.stepTimeout(0) + acks + transfer)
+	switch delay := t.delay.get(); {
+	case delay <= transactionTimeout/5:
+		return transactionTimeout
+	case delay <= 30*time.Second:
+		return time.Minute
+	case delay <= 2*time.Minute:
+		return 5 * time.Minute
+	}
+	return 15 * time.Minute
+}
+
+// preferConnected swaps a slot without a client for an idle one that has one, where connecting is slow.
+func (t *Transactions) preferConnected(s *slot) *slot {
+	if t.base.network.delay(1, 0) < 250*time.Millisecond {
+		return s
+	}
+	for n := len(t.idle); n > 0 && !s.connected(); n-- {
+		t.idle <- s
+		s = <-t.idle
+	}
+	return s
+}
+
+func (s *slot) connected() bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.client != nil
+}
+
 // open returns the slot's client, or makes one under a new transactional id.
-func (s *slot) open(ctx context.Context) (c *kgo.Client, id string, err error) {
+func (s *slot) open(ctx context.Context, timeout time.Duration) (c *kgo.Client, id string, err error) {
 	base := s.t.base.current()
 	s.mu.Lock()
 	c, id, old := s.client, s.id, s.base
 	s.mu.Unlock()
-	if c != nil && old == base {
+	if c != nil && old == base && s.timeout == timeout {
 		return c, id, nil
 	}
 	s.close()
-	s.met = false
+	s.met, s.timeout = false, timeout
 	id = s.t.nextID()
-	if c, err = kgo.NewClient(s.t.clientOptions(id)...); err != nil {
+	if c, err = kgo.NewClient(s.t.clientOptions(id, timeout)...); err != nil {
 		return nil, "", fmt.Errorf("make a transactional client: %w", err)
 	}
 	if !s.keep(c, id, base) {
@@ -84,21 +121,24 @@ func (t *Transactions) nextID() string {
 	return fmt.Sprintf("%s/%s/%d/%d", group, t.g.run(), t.flow, t.number)
 }
 
-func (t *Transactions) clientOptions(id string) []kgo.Opt {
+func (t *Transactions) clientOptions(id string, timeout time.Duration) []kgo.Opt {
 	// Partitions are added to a transaction in one request, in the version that is for clients.
 	versions := kversion.Stable()
 	versions.SetMaxKeyVersion(int16(kmsg.AddPartitionsToTxn), 3)
-	return append(t.base.clientOptions(),
+	opts := t.base.clientOptions()
+	if timeout == transactionTimeout {
+		opts = append(opts, t.overhead())
+	}
+	return append(opts,
 		kgo.TransactionalID(id),
-		kgo.TransactionTimeout(transactionTimeout),
+		kgo.TransactionTimeout(timeout),
 		kgo.MaxVersions(versions),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ConcurrentTransactionsBackoff(5*time.Millisecond),
-		t.overhead(),
 	)
 }
 
 // overhead: a connection that swallows must be given up long before a transaction times out.
 func (t *Transactions) overhead() kgo.Opt {
-	return kgo.RequestTimeoutOverhead(min(3*time.Second, t.base.cfg.requestTimeout/2))
+	return kgo.RequestTimeoutOverhead(min(t.base.stepTimeout(3*time.Second), t.base.cfg.requestTimeout/2))
 }

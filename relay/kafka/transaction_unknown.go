@@ -33,7 +33,7 @@ func (t *Transactions) resolve(ctx context.Context, x *transaction, cause error)
 }
 
 func (t *Transactions) ask(ctx context.Context, x *transaction) (there bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, t.base.cfg.requestTimeout)
+	ctx, cancel := t.base.step(ctx, t.base.cfg.requestTimeout)
 	defer cancel()
 	if err := t.takeOver(ctx, x.id); err != nil {
 		return false, err
@@ -78,7 +78,7 @@ func (t *Transactions) fenceLater(id string) {
 	go func() {
 		defer t.base.calls.Done()
 		defer func() { <-t.fences }()
-		ctx, cancel := context.WithTimeout(t.life, 2*transactionTimeout)
+		ctx, cancel := context.WithTimeout(t.life, t.base.stretch(2*transactionTimeout))
 		defer cancel()
 		for try := 1; ctx.Err() == nil; try++ {
 			if t.takeOver(ctx, id) == nil {

@@ -40,12 +40,14 @@ type spot struct {
 
 // run brings the batch to its end: all is reported when it returns, unless the sink was closed.
 func (b *batch) run(ctx context.Context) {
+	b.s.throttle.wait(ctx, b.t.stop)
 	b.plan(ctx)
 	if len(b.left) == 0 {
 		return
 	}
 	select {
 	case s := <-b.t.idle:
+		s = b.t.preferConnected(s)
 		b.moved.Store(time.Now().UnixNano())
 		if !b.send(ctx, s) {
 			b.t.idle <- s
@@ -58,7 +60,7 @@ func (b *batch) run(ctx context.Context) {
 
 // plan checks each record and finds its partition, or reports it.
 func (b *batch) plan(ctx context.Context) {
-	ctx, cancel := context.WithTimeout(ctx, b.s.opts.Patience)
+	ctx, cancel := b.s.step(ctx, b.s.opts.Patience)
 	defer cancel()
 	b.lookUp(ctx)
 	b.left = make([]int, 0, len(b.recs))
@@ -176,7 +178,7 @@ func (b *batch) leaveForeign() {
 func (b *batch) hopeless(err error) *relay.Failure {
 	f := b.t.failure(err)
 	patience := b.s.opts.Patience
-	if f.Class == relay.ClassRelay || time.Since(time.Unix(0, b.moved.Load())) > 5*patience {
+	if f.Class == relay.ClassRelay || time.Since(time.Unix(0, b.moved.Load())) > b.s.stretch(5*patience) {
 		return f
 	}
 	return nil

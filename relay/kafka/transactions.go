@@ -72,6 +72,7 @@ type Transactions struct {
 	idle chan *slot // those whose last transaction is marked, the one that waited longest first
 
 	patience, patienceFirst patience // the Write's that has the turn
+	delay                   peak     // that a slow cluster adds to a transaction
 
 	fences chan struct{} // holds one token for each transaction that is being ended beside
 
@@ -110,7 +111,7 @@ func newTransactions(cfg Config, o Options, g lanes, flow int) (*Transactions, e
 		turn: make(chan struct{}, 1), stop: make(chan struct{}), idle: make(chan *slot, unmarked),
 		fences: make(chan struct{}, maxFences), silent: map[target]silence{},
 	}
-	t.patience = patience{least: base.opts.Patience, now: base.opts.Patience}
+	t.patience = patience{least: base.opts.Patience, now: base.opts.Patience, most: cfg.requestTimeout}
 	t.patienceFirst = t.patience
 	t.life, t.end = context.WithCancel(context.Background())
 	for n := range unmarked {
@@ -245,7 +246,7 @@ func (t *Transactions) Health() Health {
 	if t.now != nil {
 		h.Bytes = t.now.bytes.Load()
 		moved := t.now.moved.Load()
-		if stuck := now.Sub(time.Unix(0, moved)); moved > 0 && stuck > t.base.opts.Patience {
+		if stuck := now.Sub(time.Unix(0, moved)); moved > 0 && stuck > t.base.roundTimeout(time.Unix(0, moved), t.base.opts.Patience, h.Bytes) {
 			h.Oldest = max(h.Oldest, stuck)
 			for _, topic := range t.now.names {
 				add(topic)

@@ -33,7 +33,7 @@ func (w *write) rejectAll(f *relay.Failure) {
 // plan checks each record and puts it on the flight to its partition, or reports it.
 func (w *write) plan(ctx context.Context) {
 	s := w.s
-	ctx, cancel := context.WithTimeout(ctx, s.opts.Patience) // bounds all that is looked up
+	ctx, cancel := s.step(ctx, s.opts.Patience) // bounds all that is looked up
 	defer cancel()
 	if left := s.unanswered(); left > s.cfg.BufferMemory {
 		w.rejectAll(&relay.Failure{Class: relay.ClassUnavailable, Code: CodeBufferFull,
@@ -69,7 +69,7 @@ func (w *write) assign(ctx context.Context, r *relay.Record) (*flight, *relay.Fa
 	}
 	f := p.flights[partition]
 	if f == nil {
-		f = &flight{w: w, to: target{r.Topic, partition}, topic: p.topic, limit: min(p.limit.bytes, maxBatch)}
+		f = &flight{w: w, to: target{r.Topic, partition}, topic: p.topic, limit: w.s.cfg.batchLimit(p.limit.bytes, r.Topic, "")}
 		p.flights[partition] = f
 		w.flights = append(w.flights, f)
 	}
@@ -148,29 +148,23 @@ func (w *write) launch() {
 }
 
 // wait returns when all flights have ended, or those that have not have been silent for longer than the
-// sink's patience, or ctx has ended, or after five times the patience.
+// sink's patience, or ctx has ended, or after five times the patience. See roundTimeout for a slow cluster.
 func (w *write) wait(ctx context.Context) {
-	patience := w.s.opts.Patience
-	until := time.Now().Add(5 * patience)
-	timer := time.NewTimer(patience)
-	defer timer.Stop()
-	for {
-		select {
-		case <-w.done:
-			return
-		case <-ctx.Done():
-			return
-		case <-timer.C:
-		}
-		next := w.lastLaunch().Add(patience)
-		if next.After(until) {
-			next = until
-		}
-		rest := time.Until(next)
-		if rest <= 0 {
-			return
-		}
-		timer.Reset(rest)
+	s, began := w.s, time.Now()
+	var bytes int64
+	for _, f := range w.flights {
+		bytes += f.bytes
+	}
+	answered := s.awaitRound(ctx, w.done, func() time.Duration {
+		last := w.lastLaunch()
+		return min(s.roundTimeout(last, s.opts.Patience, bytes)-time.Since(last),
+			s.roundTimeout(began, 5*s.opts.Patience, bytes)-time.Since(began))
+	})
+	switch {
+	case answered:
+		s.window.transferred(bytes, time.Since(began), s.stretch(0))
+	case s.congested(began):
+		s.window.timedOut(bytes, time.Since(began))
 	}
 }
 
@@ -181,6 +175,9 @@ func (w *write) lastLaunch() time.Time {
 		if !f.ended.Load() {
 			last = max(last, f.since.Load())
 		}
+	}
+	if last == 0 { // all have just ended
+		return time.Now()
 	}
 	return time.Unix(0, last)
 }
