@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -19,6 +20,7 @@ type reader struct {
 	topic string
 	id    kadm.TopicID
 	lead  map[int32]int32 // the broker of each partition
+	bytes int32           // to ask for in one fetch
 }
 
 // Bounds of reading.
@@ -29,7 +31,7 @@ const (
 )
 
 func newReader(ctx context.Context, c *kgo.Client, topic string) (*reader, error) {
-	r := &reader{c: c, topic: topic}
+	r := &reader{c: c, topic: topic, bytes: fetchBytes}
 	return r, r.layout(ctx)
 }
 
@@ -120,6 +122,9 @@ func (r *reader) read(ctx context.Context, partition int32, e extent, each func(
 			return fmt.Errorf("read partition %d of topic %s: %w", partition, r.topic, err)
 		default:
 			tries++
+			if errors.Is(err, os.ErrDeadlineExceeded) { // the link may be too slow for so much
+				r.bytes = max(r.bytes/8, 16<<10)
+			}
 			if err := rest(ctx, fetchPause); err != nil {
 				return err
 			}
@@ -140,7 +145,7 @@ func (r *reader) read(ctx context.Context, partition int32, e extent, each func(
 }
 
 func passing(err error) bool {
-	return kerr.IsRetriable(err) || kgo.IsRetryableBrokerErr(err) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errShort)
+	return errors.Is(err, os.ErrDeadlineExceeded) || kerr.IsRetriable(err) || kgo.IsRetryableBrokerErr(err) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errShort)
 }
 
 var errShort = errors.New("the broker did not answer for the partition")
@@ -148,11 +153,11 @@ var errShort = errors.New("the broker did not answer for the partition")
 // fetch asks the partition's broker once. next is where to go on, over what is not returned.
 func (r *reader) fetch(ctx context.Context, partition int32, from int64) (got []*kgo.Record, next int64, err error) {
 	req := kmsg.NewPtrFetchRequest()
-	req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.IsolationLevel = 500, 1, fetchBytes, 1
+	req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.IsolationLevel = 500, 1, r.bytes, 1
 	rt := kmsg.NewFetchRequestTopic()
 	rt.Topic, rt.TopicID = r.topic, r.id
 	rp := kmsg.NewFetchRequestTopicPartition()
-	rp.Partition, rp.FetchOffset, rp.PartitionMaxBytes = partition, from, fetchBytes
+	rp.Partition, rp.FetchOffset, rp.PartitionMaxBytes = partition, from, r.bytes
 	rt.Partitions = append(rt.Partitions, rp)
 	req.Topics = append(req.Topics, rt)
 	answer, err := r.c.Broker(int(r.lead[partition])).RetriableRequest(ctx, req)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -25,11 +26,24 @@ func (t *Topic) transactionalID() string { return t.name + ".postrider" }
 type writer struct {
 	topic string
 	c     *kgo.Client
+
+	throttledUntil atomic.Int64 // Unix nanoseconds
+}
+
+// OnBrokerThrottle implements kgo.HookBrokerThrottle.
+func (w *writer) OnBrokerThrottle(_ kgo.BrokerMetadata, pause time.Duration, _ bool) {
+	for end := time.Now().Add(pause).UnixNano(); ; {
+		if old := w.throttledUntil.Load(); old >= end || w.throttledUntil.CompareAndSwap(old, end) {
+			return
+		}
+	}
 }
 
 // begin takes the transactional id over: what an earlier owner has open is aborted, and it cannot commit any more.
 func (t *Topic) begin(ctx context.Context) (*writer, error) {
+	w := &writer{topic: t.name}
 	c, err := t.clients.Client(
+		kgo.WithHooks(w),
 		kgo.TransactionalID(t.transactionalID()), kgo.TransactionTimeout(transactionTimeout),
 		kgo.RecordPartitioner(partitioner{audits: t.name}), kgo.ProducerLinger(0),
 		kgo.UnknownTopicRetries(20), // a topic just made may be known to one broker and not to another
@@ -37,7 +51,7 @@ func (t *Topic) begin(ctx context.Context) (*writer, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make a Kafka client: %w", err)
 	}
-	w := &writer{topic: t.name, c: c}
+	w.c = c
 	if _, _, err := c.ProducerID(ctx); err != nil {
 		w.close()
 		return nil, fmt.Errorf("begin transaction: %w", because(ctx, err))
@@ -64,6 +78,10 @@ func (w *writer) commit(ctx context.Context, recs []*kgo.Record) error {
 // produce begins a transaction and hands the records over. All of them must be acknowledged: the client would commit
 // what the broker took.
 func (w *writer) produce(ctx context.Context, recs []*kgo.Record) error {
+	// A quota's pause is spent between transactions, where it counts against no timeout.
+	if err := rest(ctx, time.Until(time.Unix(0, w.throttledUntil.Load()))); err != nil {
+		return err
+	}
 	if err := w.c.BeginTransaction(); err != nil {
 		return fmt.Errorf("begin transaction: %w", err)
 	}
