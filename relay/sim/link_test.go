@@ -39,6 +39,15 @@ func (l *link) dial(ctx context.Context, network, address string) (net.Conn, err
 	if err := l.pass(ctx.Done()); err != nil || l.w.isDown(address) {
 		return nil, refused(address)
 	}
+	var takes time.Duration
+	if l.w.blackHole.Load() == address {
+		takes = time.Hour
+	} else if l.w.isSlow() {
+		takes = l.w.handshake
+	}
+	if !sleepOr(takes, ctx.Done()) {
+		return nil, &net.OpError{Op: "dial", Net: network, Err: ctx.Err()}
+	}
 	inner, err := l.w.net.DialContext(ctx, network, address)
 	if err != nil {
 		return nil, refused(address)

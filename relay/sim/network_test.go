@@ -61,6 +61,8 @@ type conn struct {
 
 type question struct {
 	key      int16
+	version  int16
+	throttle time.Duration
 	commit   []byte // the request, of an EndTxn whose answer will not arrive
 	fate     fate
 	answered chan struct{}
@@ -103,6 +105,10 @@ func (c *conn) Write(b []byte) (int, error) {
 	}
 	key, id := int16(binary.BigEndian.Uint16(b[4:])), int32(binary.BigEndian.Uint32(b[8:]))
 	q := question{key: key, fate: c.l.w.fateOf(c.l.name, key), answered: make(chan struct{})}
+	c.l.w.slowDown(&q, c.address, b)
+	if c.l.w.blackHole.Load() == c.address {
+		q.fate.request = silent
+	}
 	if key == int16(kmsg.EndTxn) && (q.fate.answer == lost || q.fate.answer == half) && c.l.w.strangers > 0 {
 		q.commit = append([]byte(nil), b...)
 	}
@@ -253,7 +259,7 @@ func (c *conn) next() error {
 	case half:
 		c.in, c.broken = frame[:len(frame)/2], true
 	default:
-		c.in = frame
+		c.in = q.throttled(frame)
 	}
 	return nil
 }

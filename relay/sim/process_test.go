@@ -82,7 +82,11 @@ func (p *process) connect(ctx context.Context, inner *sqlite.Store, o *relay.Opt
 	for i := range seeds {
 		seeds[i] = brokerAddress(i)
 	}
-	cfg, problems, _ := kafka.Parse(w.groupProperties(o.Name, map[string]string{"bootstrap.servers": strings.Join(seeds, ","), "request.timeout.ms": "4000"}))
+	props := w.groupProperties(o.Name, map[string]string{"bootstrap.servers": strings.Join(seeds, ","), "request.timeout.ms": "4000"})
+	for _, p := range w.properties {
+		props[p[0]] = p[1]
+	}
+	cfg, problems, _ := kafka.Parse(props)
 	require.Empty(w.t, problems)
 	ko := kafka.Options{Logger: o.Logger, Dial: p.link.dial}
 	table, err := inner.Identity(ctx)

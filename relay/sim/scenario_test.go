@@ -20,6 +20,9 @@ type scenario struct {
 	seed  uint64
 	story story
 
+	slowness
+	properties [][2]string // of the Kafka client, replacing the usual ones
+
 	atLeastOnce   bool
 	consumer      bool // group.protocol
 	static        bool // relays have a group.instance.id
@@ -94,6 +97,7 @@ func newScenario(seed uint64) scenario {
 	s.longOpen = s.draw("long open").sometimes(0.3)
 	s.drawStory()
 	s.drawMembership()
+	s.drawThrottling()
 	s.spreadFrom = s.draw("spread").pick(0, 2, 10)
 	return s
 }

@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -35,6 +36,9 @@ type world struct {
 	care     *kgo.Client    // see keepAlive
 	rest     sync.WaitGroup // processes that were killed
 	linger   sync.WaitGroup // connections that nobody but the cluster has any more
+
+	traffic   traffic
+	blackHole atomic.Value // the address of a broker whose machine has vanished
 
 	mu       sync.Mutex
 	failures int
