@@ -42,6 +42,7 @@ type Metrics struct {
 	reclaimed prometheus.Counter
 	owned     prometheus.Gauge
 	fenced    prometheus.Counter
+	throttle  prometheus.Counter
 	rebalance prometheus.Counter
 	takeover  prometheus.Histogram
 	kafkaUp   prometheus.Gauge
@@ -66,6 +67,7 @@ func NewMetrics(version, revision string) *Metrics {
 		owned: prometheus.NewGauge(prometheus.GaugeOpts{Name: "outbox_lanes_owned",
 			Help: "Lanes that this relay works on; 0 with other claim modes than lanes."}),
 		fenced:    counter("outbox_fenced_total", "Lanes lost without having been given up: the session had ended or a newer owner stood in the way."),
+		throttle:  counter("outbox_kafka_throttle_seconds_total", "Sum of the pauses that Kafka imposed on the relay's producers for exceeding a quota."),
 		rebalance: counter("outbox_rebalances_total", "Times that the group of relays has begun to share its lanes out anew."),
 		takeover:  histogram("outbox_takeover_seconds", "Time from the assignment of lanes to this relay until it works on them."),
 		kafkaUp: prometheus.NewGauge(prometheus.GaugeOpts{Name: "outbox_kafka_up",
@@ -76,7 +78,7 @@ func NewMetrics(version, revision string) *Metrics {
 		Help:        "Always 1; the labels say which build runs.",
 		ConstLabels: prometheus.Labels{"version": version, "revision": revision, "goversion": runtime.Version()}})
 	info.Set(1)
-	m.registry.MustRegister(m.success, m.failure, m.publish, m.produce, m.lost, m.reclaimed, m.owned, m.fenced, m.rebalance, m.takeover, info, m.counts)
+	m.registry.MustRegister(m.success, m.failure, m.publish, m.produce, m.lost, m.reclaimed, m.owned, m.fenced, m.throttle, m.rebalance, m.takeover, info, m.counts)
 	return m
 }
 
@@ -118,6 +120,9 @@ func (m *Metrics) LanesOwned(n int) { m.owned.Set(float64(n)) }
 
 // Fenced implements relay.Hooks.
 func (m *Metrics) Fenced(lanes int) { m.fenced.Add(float64(lanes)) }
+
+// Throttled is called with each pause that a broker imposes for a quota.
+func (m *Metrics) Throttled(pause time.Duration) { m.throttle.Add(pause.Seconds()) }
 
 // Rebalanced is called when the relays' group has begun to share its lanes out anew.
 func (m *Metrics) Rebalanced() { m.rebalance.Inc() }

@@ -176,7 +176,7 @@ func (a *app) once(ctx context.Context) error {
 }
 
 func (a *app) sinkOptions() kafka.Options {
-	return kafka.Options{Logger: a.log, UnknownTopicGrace: a.unknownTopicGrace(), CreateTopics: a.createTopics()}
+	return kafka.Options{Logger: a.log, UnknownTopicGrace: a.unknownTopicGrace(), CreateTopics: a.createTopics(), OnThrottle: a.metrics.Throttled}
 }
 
 // unknownTopicGrace turns 0 into what the sink takes for none.

@@ -2,10 +2,12 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"sync"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/kversion"
@@ -30,8 +32,11 @@ type slot struct {
 // transactionTimeout is how long brokers let a transaction stay open when its relay says nothing more.
 const transactionTimeout = 15 * time.Second
 
+// maxTransactionTimeout is the brokers' default transaction.max.timeout.ms.
+const maxTransactionTimeout = 15 * time.Minute
+
 // timeoutFor returns the transaction timeout for a Write of so many bytes. It has few values, since changing it takes a
-// new client. The largest is the brokers' default transaction.max.timeout.ms.
+// new client.
 func (t *Transactions) timeoutFor(bytes int64) time.Duration {
 	s := t.base
 	acks := max(t.patience.now, t.patienceFirst.now) - t.patience.least
@@ -41,11 +46,11 @@ func (t *Transactions) timeoutFor(bytes int64) time.Duration {
 	case delay <= transactionTimeout/5:
 		return transactionTimeout
 	case delay <= 30*time.Second:
-		return time.Minute
+		return min(time.Minute, t.maxTimeout)
 	case delay <= 2*time.Minute:
-		return 5 * time.Minute
+		return min(5*time.Minute, t.maxTimeout)
 	}
-	return 15 * time.Minute
+	return t.maxTimeout
 }
 
 // preferConnected swaps a slot without a client for an idle one that has one, where connecting is slow.
@@ -86,6 +91,10 @@ func (s *slot) open(ctx context.Context, timeout time.Duration) (c *kgo.Client, 
 		return nil, "", kgo.ErrClientClosed
 	}
 	if _, _, err := c.ProducerID(ctx); err != nil {
+		if errors.Is(err, kerr.InvalidTransactionTimeout) && timeout > transactionTimeout {
+			s.t.maxTimeout = max(timeout/2, transactionTimeout)
+			return s.open(ctx, s.t.maxTimeout)
+		}
 		return nil, "", fmt.Errorf("take the transactional id %s: %w", id, err)
 	}
 	return c, id, nil

@@ -71,8 +71,9 @@ type Transactions struct {
 	end  context.CancelFunc
 	idle chan *slot // those whose last transaction is marked, the one that waited longest first
 
-	patience, patienceFirst patience // the Write's that has the turn
-	delay                   peak     // that a slow cluster adds to a transaction
+	patience, patienceFirst patience      // the Write's that has the turn
+	delay                   peak          // that a slow cluster adds to a transaction
+	maxTimeout              time.Duration // of a transaction; lowered when brokers reject it
 
 	fences chan struct{} // holds one token for each transaction that is being ended beside
 
@@ -107,7 +108,7 @@ func newTransactions(cfg Config, o Options, g lanes, flow int) (*Transactions, e
 		return nil, err
 	}
 	t := &Transactions{
-		base: base, g: g, flow: flow,
+		base: base, g: g, flow: flow, maxTimeout: maxTransactionTimeout,
 		turn: make(chan struct{}, 1), stop: make(chan struct{}), idle: make(chan *slot, unmarked),
 		fences: make(chan struct{}, maxFences), silent: map[target]silence{},
 	}

@@ -34,8 +34,6 @@ func askLanes(ctx context.Context, cfg *config.Config) (lanes []laneDocument, si
 	if len(problems) > 0 {
 		return none, "Kafka is not named: give --bootstrap-servers, or kafka.bootstrap.servers in the configuration"
 	}
-	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
-	defer cancel()
 	known, err := kafka.DescribeLanes(ctx, props, cfg.Outbox.Name)
 	var missing *kafka.NoControlTopicError
 	switch {
