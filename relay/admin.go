@@ -18,12 +18,29 @@ type Counts struct {
 	// Dead counts the events that wait for a person: not those that one has discarded.
 	Dead Count
 	// OldestPendingAge is the age, by the database clock, of the oldest event that is neither SENT nor DEAD.
+	// New events that are scheduled for later do not count.
 	OldestPendingAge time.Duration
 	// BlockedKeys counts keys with a FAILED or blocking DEAD row.
 	BlockedKeys Count
 }
 
-// Filter selects events. Zero fields do not filter.
+// States that only a Filter or an EventRow uses.
+const (
+	// StateAbandoned selects the SENDING rows whose claim has expired. Their state is StateSending.
+	StateAbandoned State = "ABANDONED"
+	// StateUnknown is the state of a row whose status is NULL or none of Table.States. Such a row is never sent.
+	StateUnknown State = "UNKNOWN"
+)
+
+// UnknownCounter is an optional interface of an Admin.
+type UnknownCounter interface {
+	// CountUnknown counts rows in StateUnknown, up to 1,000. Without an index on the status, each call reads a
+	// limited part of a large table, and repeated calls cover all of it; the count is then not exact.
+	CountUnknown(ctx context.Context) (Count, error)
+}
+
+// Filter selects events. Zero fields do not filter. Filtering on a column that the table lacks is a
+// *SetupError of kind SetupUsage.
 type Filter struct {
 	States        []State // StateDead are those that wait for a person, StateDiscarded the others
 	EventIDs      []string
@@ -57,13 +74,14 @@ type Admin interface {
 	List(ctx context.Context, f Filter) ([]EventRow, error)
 	// Get returns one row by event id with its payload; found is false when there is none.
 	Get(ctx context.Context, eventID string) (row EventRow, found bool, err error)
-	// Retry makes FAILED and DEAD rows of the filter due now: FAILED with next_retry_at = now and
+	// Retry makes FAILED, DEAD and abandoned rows of the filter due now: FAILED with next_retry_at = now and
 	// retry_count 0. Rows in other states are not touched: skipped counts them, but for those that were sent
 	// where the filter has neither states nor event ids. A discarded row comes back
 	// only when EventIDs names it. dryRun changes nothing.
 	Retry(ctx context.Context, f Filter, dryRun bool) (done, skipped int64, err error)
 	// Discard gives up DEAD rows: they stay DEAD with "discarded: reason" before their last error and no
 	// longer block their key. A table without a last_error column loses the row instead.
+	// Abandoned rows are discarded too if the filter selects them by event id or by state.
 	Discard(ctx context.Context, f Filter, reason string, dryRun bool) (done, skipped int64, err error)
 	// KeepsDiscarded says whether Discard keeps rows: whether the table has a last_error column.
 	KeepsDiscarded() bool

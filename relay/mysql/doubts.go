@@ -127,7 +127,7 @@ func (s *Store) StillBlocking(ctx context.Context, rows []relay.RowID) ([]relay.
 		return nil, fmt.Errorf("look at blocked rows: %w", err)
 	}
 	defer found.Close()
-	held := s.parkedRows()
+	held := s.parked.Snapshot()
 	var out []relay.RowID
 	for found.Next() {
 		var id string

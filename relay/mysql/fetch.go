@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
 // Fetch returns due events in the order of their ids. Without claims it is one statement, so one
@@ -61,7 +62,7 @@ type read struct {
 	fresh  string   // filter of new rows
 	tried  string   // filter of rows that were tried before
 	busy   []uint64 // ascending
-	parked map[uint64]parked
+	parked map[uint64]sqlstore.Retry
 	began  time.Time
 
 	untimed bool // the table has FAILED rows without a time
@@ -75,7 +76,7 @@ type read struct {
 }
 
 func (s *Store) newRead(f relay.Fetch) (*read, error) {
-	r := &read{fetch: f, limit: max(f.Limit, 1), parked: s.parkedRows(), began: time.Now(), horizon: math.MaxUint64}
+	r := &read{fetch: f, limit: max(f.Limit, 1), parked: s.parked.Snapshot(), began: time.Now(), horizon: math.MaxUint64}
 	r.busy = make([]uint64, 0, len(f.Busy)+len(r.parked))
 	for _, id := range f.Busy {
 		n, err := s.layout().rowNumber(id)
@@ -85,7 +86,7 @@ func (s *Store) newRead(f relay.Fetch) (*read, error) {
 		r.busy = append(r.busy, n)
 	}
 	for n, p := range r.parked {
-		if p.dead || r.began.Before(p.due) {
+		if p.Dead || r.began.Before(p.Due) {
 			r.busy = append(r.busy, n)
 		}
 	}
@@ -153,7 +154,7 @@ func (s *Store) parkedHeads(blocked []relay.Blocked, r *read) string {
 	var heads []uint64
 	for _, b := range blocked {
 		n, _ := s.layout().rowNumber(b.Head) // was read a moment ago
-		if r.parked[n].attempts > 0 {
+		if r.parked[n].Attempts > 0 {
 			heads = append(heads, n)
 		}
 	}

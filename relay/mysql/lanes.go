@@ -95,7 +95,7 @@ func (s *Store) unsettled(ctx context.Context, numbers []uint64) (out []relay.Un
 		return nil, err
 	}
 	defer rows.Close()
-	held := s.parkedRows()
+	held := s.parked.Snapshot()
 	for rows.Next() {
 		var row, event, state string
 		var attempts int
@@ -106,8 +106,8 @@ func (s *Store) unsettled(ctx context.Context, numbers []uint64) (out []relay.Un
 		if err != nil {
 			return nil, err
 		}
-		u := relay.UnsettledRow{Row: relay.RowID(row), EventID: event, State: l.state(state, max(attempts, held[n].attempts))}
-		if held[n].dead {
+		u := relay.UnsettledRow{Row: relay.RowID(row), EventID: event, State: l.state(state, max(attempts, held[n].Attempts))}
+		if held[n].Dead {
 			u.State = relay.StateDead
 		}
 		out = append(out, u)

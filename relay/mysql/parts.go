@@ -209,7 +209,7 @@ func (s *Store) collect(ctx context.Context, q querier, query string, r *read) e
 			part, count, bytes = row.part, 0, 0
 		}
 		if held, ok := r.parked[f.number]; ok {
-			f.event.State, f.event.RetryCount = relay.StateFailed, max(f.event.RetryCount, held.attempts)
+			f.event.State, f.event.RetryCount = relay.StateFailed, max(f.event.RetryCount, held.Attempts)
 		}
 		size := f.event.Size()
 		count, bytes, all = count+1, bytes+size, all+size

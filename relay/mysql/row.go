@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"context"
 	"database/sql"
 	"fmt"
 	"strconv"
@@ -113,4 +114,26 @@ func moment(text string) (time.Time, error) {
 		return time.Time{}, nil
 	}
 	return time.Unix(seconds, nanos).UTC(), nil
+}
+
+// numbers runs a query of one id a row.
+func (l *layout) numbers(ctx context.Context, q querier, query string, args ...any) ([]uint64, error) {
+	rows, err := q.QueryContext(ctx, query, args...)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	var out []uint64
+	for rows.Next() {
+		var id string
+		if err := rows.Scan(&id); err != nil {
+			return nil, err
+		}
+		n, err := l.rowNumber(relay.RowID(id))
+		if err != nil {
+			return nil, err
+		}
+		out = append(out, n)
+	}
+	return out, rows.Err()
 }

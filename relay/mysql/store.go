@@ -11,6 +11,7 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
 var (
@@ -42,9 +43,11 @@ type Store struct {
 
 	untimed untimed
 
-	mu     sync.Mutex
-	owner  *owner // holds the owner's lock; nil without
-	parked map[uint64]parked
+	mu    sync.Mutex
+	owner *owner // holds the owner's lock; nil without
+
+	parked  sqlstore.Retries[uint64]
+	unknown sqlstore.UnknownScan
 }
 
 // cut is a row that did not fit, how many rows that Fetch asked for to see it, and whether the next one
@@ -63,7 +66,7 @@ func Open(ctx context.Context, o relay.StoreOptions) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{
-		config: config, options: o, parked: map[uint64]parked{},
+		config: config, options: o,
 		timeout: o.StatementTimeout, claimTimeout: o.ClaimTimeout,
 	}
 	if s.timeout <= 0 {

@@ -349,12 +349,9 @@ func (f *table) park(t *testing.T, eventID string, d time.Duration) {
 	n, err := f.l.rowNumber(r.ID)
 	require.NoError(t, err)
 	for _, s := range f.stores {
-		s.mu.Lock()
-		if p, held := s.parked[n]; held {
-			p.due = time.Now().Add(d)
-			s.parked[n] = p
+		if p, held := s.parked.Get(n); held {
+			s.parked.Record(n, &relay.Outcome{Row: p.Row, State: p.State(), RetryAfter: d}, false)
 		}
-		s.mu.Unlock()
 	}
 }
 

@@ -10,10 +10,11 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
 // discardedPrefix begins the last_error of a dead row that was given up.
-const discardedPrefix = "discarded:"
+const discardedPrefix = sqlstore.DiscardedPrefix
 
 // discarded is the condition for it.
 func (l *layout) discarded() string {
@@ -38,9 +39,6 @@ func (l *layout) blocks() string {
 	}
 	return fmt.Sprintf("(%s OR %s = %s AND NOT %s)", l.isFailed(), l.status(), l.dead, l.discarded())
 }
-
-// inDoubt is blocks in a form that an index can serve.
-func (l *layout) inDoubt() string { return l.indexed(l.blocks()) }
 
 // Doubts implements relay.Store.
 func (s *Store) Doubts(ctx context.Context, limit int) ([]relay.Doubt, error) {
@@ -89,12 +87,14 @@ func (s *Store) StillBlocking(ctx context.Context, rows []relay.RowID) ([]relay.
 		return nil, nil
 	}
 	l := s.layout
-	if l.cols.Status == "" {
-		return slices.DeleteFunc(slices.Clone(rows), func(r relay.RowID) bool { return !s.reader.memory.has(parseRow(r)) }), nil
+	blocks := byID(l.blocksOrClaimed())
+	if l.cols.Status == "" { // a remembered row blocks until it is deleted
+		blocks = "TRUE"
+		rows = slices.DeleteFunc(slices.Clone(rows), func(r relay.RowID) bool { return !s.reader.memory.has(parseRow(r)) })
 	}
 	id := l.col(l.cols.ID, "int8")
 	query := fmt.Sprintf("SELECT %s::int8 FROM %s t WHERE %s = ANY ($1::int8[]) AND %s",
-		id, l.table, id, byID(l.blocksOrClaimed()))
+		id, l.table, id, blocks)
 	var still []relay.RowID
 	err := s.db.tx(ctx, stmt{sql: query, args: []any{parseRows(rows)}, read: func(rs pgx.Rows) error {
 		ids, err := pgx.CollectRows(rs, pgx.RowTo[int64])

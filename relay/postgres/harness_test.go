@@ -460,3 +460,10 @@ func (tt *testTable) Edit(t *testing.T, eventID string, e relaytest.Edit) {
 	}
 	change(fmt.Sprintf("UPDATE %s SET %s WHERE %s = $1", sh.table.Name, strings.Join(set, ", "), quote(c.EventID)))
 }
+
+func text(s *string) string {
+	if s == nil {
+		return ""
+	}
+	return *s
+}

@@ -244,12 +244,10 @@ func (s *Store) Unsettled(ctx context.Context, rows []relay.RowID) ([]relay.Unse
 
 // tell fills in the states that the table does not know.
 func (m *memory) tell(rows []relay.UnsettledRow) {
-	m.mu.Lock()
-	defer m.mu.Unlock()
 	for i := range rows {
 		rows[i].State = relay.StateNew
-		if r, ok := m.rows[parseRow(rows[i].Row)]; ok {
-			rows[i].State = r.state
+		if r, ok := m.Get(parseRow(rows[i].Row)); ok {
+			rows[i].State = r.State()
 		}
 	}
 }

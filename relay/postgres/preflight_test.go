@@ -126,7 +126,7 @@ func TestOpen_Table(t *testing.T) {
 		"missing column": {"ALTER TABLE outbox_events DROP COLUMN retry_count", nil, relay.SetupUsage,
 			[]string{"retry_count", "outbox.columns.retry_count", "event_id"}},
 		"missing columns": {"ALTER TABLE outbox_events DROP COLUMN topic, DROP COLUMN last_error", nil, relay.SetupUsage,
-			[]string{"has no column topic for topic, last_error for last_error (it has ", "set outbox.columns.topic, outbox.columns.last_error, or"}},
+			[]string{`has no column "topic" for topic, "last_error" for last_error (it has `, "set outbox.columns.topic, outbox.columns.last_error, or"}},
 		"no next_retry_at": {"ALTER TABLE outbox_events DROP COLUMN next_retry_at", func(o *relay.StoreOptions) { o.Table.Columns.NextRetryAt = "next_retry_at?" },
 			relay.SetupUsage, []string{"ADD COLUMN next_retry_at"}},
 		"payload type": {"ALTER TABLE outbox_events DROP COLUMN payload, ADD COLUMN payload xml", nil, relay.SetupUsage, []string{"payload", "xml", "bytea"}},

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
 var (
@@ -29,7 +30,8 @@ type Store struct {
 	keeper  *keeper
 	owner   owner
 
-	unsure unsure
+	unsure  unsure
+	unknown sqlstore.UnknownScan
 
 	started   sync.Mutex
 	beginning bool // the cursor is placed

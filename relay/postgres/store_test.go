@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
 // write inserts plain events of the given ids, key "k" unless "id:key" says another.
@@ -480,7 +481,7 @@ func TestCase_C13_IDsBeginAnew(t *testing.T) {
 				require.Len(t, lost, 3)
 			}
 			if m := st.reader.memory; m != nil {
-				require.Empty(t, m.rows, "of another event")
+				require.Empty(t, m.Snapshot(), "of another event")
 			}
 			require.Equal(t, []string{"new1", "new2", "new3"}, names(s.fetch(opened())))
 		})
@@ -494,7 +495,7 @@ func TestStore_CountsBehindAGap(t *testing.T) {
 	const bound = 10
 	exec(t, s.conn(), "BEGIN; INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type) VALUES ('open', 'order', 'k', 'T')")
 	exec(t, s.conn(), fmt.Sprintf(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, status)
-		SELECT 'sent' || g, 'order', 'k', 'T', 'SENT' FROM generate_series(1, %d) g`, bound*newScanFactor))
+		SELECT 'sent' || g, 'order', 'k', 'T', 'SENT' FROM generate_series(1, %d) g`, bound*sqlstore.WindowFactor))
 	st := s.open()
 	require.Empty(t, s.fetch(st))
 	exec(t, s.conn(), `INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, created_at)

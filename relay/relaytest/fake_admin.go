@@ -25,7 +25,7 @@ func (s *FakeStore) Counts(ctx context.Context, bound int) (relay.Counts, error)
 		if key := r.key(); key != nil && s.blocks(r) {
 			keys[*key] = true
 		}
-		if r.state != relay.StateDead {
+		if r.state != relay.StateDead && (r.state != relay.StateNew || !r.due.After(s.db.now())) {
 			c.OldestPendingAge = max(c.OldestPendingAge, s.db.now().Sub(r.created))
 		}
 	}
@@ -73,7 +73,7 @@ func (s *FakeStore) Get(ctx context.Context, eventID string) (relay.EventRow, bo
 // Retry implements relay.Admin.
 func (s *FakeStore) Retry(ctx context.Context, f relay.Filter, dryRun bool) (done, skipped int64, err error) {
 	return s.act(ctx, "Retry", f, dryRun, func(r *fakeRow) bool {
-		return r.state == relay.StateFailed || r.state == relay.StateDead && (!r.discarded() || len(f.EventIDs) > 0)
+		return s.claimExpired(r) || r.state == relay.StateFailed || r.state == relay.StateDead && (!r.discarded() || len(f.EventIDs) > 0)
 	}, func(r *fakeRow) {
 		s.db.put(r, relay.StateFailed)
 		r.attempts, r.due = 0, s.db.now()
@@ -83,8 +83,11 @@ func (s *FakeStore) Retry(ctx context.Context, f relay.Filter, dryRun bool) (don
 // Discard implements relay.Admin.
 func (s *FakeStore) Discard(ctx context.Context, f relay.Filter, reason string, dryRun bool) (done, skipped int64, err error) {
 	return s.act(ctx, "Discard", f, dryRun, func(r *fakeRow) bool {
-		return r.state == relay.StateDead && !r.discarded()
+		return r.state == relay.StateDead && !r.discarded() || s.claimExpired(r) && len(f.EventIDs)+len(f.States) > 0
 	}, func(r *fakeRow) {
+		if r.state != relay.StateDead {
+			s.db.put(r, relay.StateDead)
+		}
 		r.lastError = clean("discarded: " + reason + " | " + r.lastError)
 	})
 }
@@ -138,9 +141,11 @@ func (s *FakeStore) matches(r *fakeRow, f relay.Filter) bool {
 	if k := r.key(); k != nil {
 		key = *k
 	}
-	return (len(f.States) == 0 || slices.Contains(f.States, r.shown())) &&
+	return (len(f.States) == 0 || slices.Contains(f.States, r.shown()) || slices.Contains(f.States, relay.StateAbandoned) && s.claimExpired(r)) &&
 		(len(f.EventIDs) == 0 || slices.Contains(f.EventIDs, r.EventID)) &&
 		is(f.Type, r.Type) && is(f.AggregateType, r.AggregateType) && is(f.Key, key) && is(f.Topic, r.Topic) &&
 		(f.Since == time.Duration(0) || s.db.now().Sub(r.created) <= f.Since) &&
 		strings.Contains(r.lastError, f.Error)
 }
+
+func (s *FakeStore) claimExpired(r *fakeRow) bool { return (&pick{s: s}).abandoned(r) }

@@ -21,7 +21,7 @@ func adminCases() []storeCase {
 	for i := range all {
 		all[i].skip = func(tr Traits) bool { return tr.NoStatus }
 	}
-	return all
+	return append(all, untidyAdminCases()...)
 }
 
 func adminCounts(b *bed) {
@@ -33,6 +33,7 @@ func adminCounts(b *bed) {
 		Dead: relay.Count{Exact: true}, BlockedKeys: relay.Count{Exact: true},
 	}, counts, "an empty table")
 	b.failures(c) // two failed, two dead, one sent, one read and not settled
+	c.fetch()     // with claim: rows, this claims the unsettled one
 	b.commit(events("n", 10, "x", "y")...)
 	counts, err = c.Counts(b.ctx, 1000)
 	require.NoError(b, err)
@@ -85,7 +86,9 @@ func adminList(b *bed) {
 	require.Equal(b, []string{"e00003", "e00004"}, b.list(c, relay.Filter{Limit: 2, After: b.row("e00002").ID}))
 	_, err := c.List(b.ctx, relay.Filter{After: "e00002"})
 	require.ErrorContains(b, err, `row "e00002" is not one of this table`, "and not the first page again")
-	require.Len(b, b.list(c, relay.Filter{Since: time.Hour}), 7)
+	if c.hasCreatedAt("other") {
+		require.Len(b, b.list(c, relay.Filter{Since: time.Hour}), 7)
+	}
 	require.Empty(b, b.list(c, relay.Filter{Key: "nobody"}))
 	require.Empty(b, b.list(c, relay.Filter{Type: "' OR 1=1 --"}))
 	if !b.h.Traits.NoTopic {

@@ -56,10 +56,10 @@ func millis(timeValue string) string {
 }
 
 // columnMillis reads a column in whatever form a value has, in milliseconds since 1970; NULL when it
-// is NULL or cannot be read as a time.
+// is NULL or cannot be read as a time. A TEXT column stores epoch numbers as text.
 func columnMillis(col string) string {
-	return fmt.Sprintf(`CASE typeof(%[1]s) WHEN 'text' THEN %[2]s
-WHEN 'null' THEN NULL ELSE CAST(CASE WHEN abs(%[1]s) > 100000000000 THEN %[1]s ELSE %[1]s * 1000 END AS INTEGER) END`,
+	return fmt.Sprintf(`CASE WHEN typeof(%[1]s) = 'text' AND CAST(%[1]s AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN %[2]s
+ELSE CAST(CASE WHEN abs(%[1]s) > 100000000000 THEN %[1]s ELSE %[1]s * 1000 END AS INTEGER) END`,
 		col, millis(col))
 }
 

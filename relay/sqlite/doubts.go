@@ -34,7 +34,7 @@ func (s *Store) StillBlocking(ctx context.Context, rows []relay.RowID) ([]relay.
 	if err != nil {
 		return nil, fmt.Errorf("look at blocked rows: %w", err)
 	}
-	held := s.parkedRows()
+	held := s.parked.Snapshot()
 	var out []relay.RowID
 	for _, n := range still {
 		if _, ok := held[n]; ok || l.cols.Status != "" {

@@ -143,7 +143,7 @@ func (s *Store) load(ctx context.Context, tx *sql.Tx, p *picker, ids []int64, ma
 		}
 		e := r.event(s.layout())
 		if held, ok := p.parked[r.row]; ok {
-			e.State, e.RetryCount = relay.StateFailed, max(e.RetryCount, held.attempts)
+			e.State, e.RetryCount = relay.StateFailed, max(e.RetryCount, held.Attempts)
 		}
 		bytes += e.Size()
 		if maxBytes > 0 && bytes > maxBytes && len(got.Events) > 0 {

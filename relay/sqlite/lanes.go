@@ -106,7 +106,7 @@ func (s *Store) unsettled(ctx context.Context, ids []int64) (out []relay.Unsettl
 		return nil, err
 	}
 	defer rows.Close()
-	held := s.parkedRows()
+	held := s.parked.Snapshot()
 	for rows.Next() {
 		var n int64
 		var word string
@@ -115,8 +115,8 @@ func (s *Store) unsettled(ctx context.Context, ids []int64) (out []relay.Unsettl
 		if err := rows.Scan(&n, &u.EventID, &word, &retries); err != nil {
 			return nil, err
 		}
-		u.Row, u.State = rowID(n), l.state(word, max(retries, held[n].attempts))
-		if held[n].dead {
+		u.Row, u.State = rowID(n), l.state(word, max(retries, held[n].Attempts))
+		if held[n].Dead {
 			u.State = relay.StateDead
 		}
 		out = append(out, u)

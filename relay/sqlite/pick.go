@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
 // picker collects the rows of one Fetch.
@@ -16,7 +17,7 @@ type picker struct {
 	busy      map[int64]struct{}
 	heads     map[string]int64 // by blocked key
 	headsOnly bool
-	parked    map[int64]parked
+	parked    map[int64]sqlstore.Retry
 	now       time.Time
 
 	ids       []int64
@@ -27,7 +28,7 @@ type picker struct {
 
 func (s *Store) newPicker(f relay.Fetch) (*picker, error) {
 	p := &picker{
-		limit: max(f.Limit, 1), headsOnly: f.HeadsOnly, parked: s.parkedRows(), now: time.Now(),
+		limit: max(f.Limit, 1), headsOnly: f.HeadsOnly, parked: s.parked.Snapshot(), now: time.Now(),
 		busy: make(map[int64]struct{}, len(f.Busy)), heads: make(map[string]int64, len(f.Blocked)),
 		abandoned: map[int64]bool{}, keys: map[int64]sql.NullString{},
 	}
@@ -68,9 +69,9 @@ func (p *picker) look(id int64, key sql.NullString, failed bool) verdict {
 	switch r := p.parked[id]; {
 	case busy && shut: // it comes again when its key reopens
 		return isBlocked
-	case busy, r.dead, p.now.Before(r.due):
+	case busy, r.Dead, p.now.Before(r.Due):
 		return isBusy
-	case shut && (head != id || !failed && r.attempts == 0), p.headsOnly && !shut:
+	case shut && (head != id || !failed && r.Attempts == 0), p.headsOnly && !shut:
 		return isBlocked
 	}
 	return take

@@ -34,10 +34,12 @@ func (l *layout) due() string {
 	if l.cols.NextRetryAt == "" {
 		return "1"
 	}
-	if l.own { // fixed width text, compared in the index
-		return fmt.Sprintf("%s <= %s", col(l.cols.NextRetryAt), clock{}.at("'now'", ""))
+	next := col(l.cols.NextRetryAt)
+	due := fmt.Sprintf("coalesce(%s, 0) <= %s", columnMillis(next), now)
+	if l.own { // the relay's own format compares as text, which is cheaper than parsing it
+		return fmt.Sprintf("iif(%[1]s GLOB '????-??-??T??:??:??.???Z', %[1]s <= %s, %s)", next, clock{}.at("'now'", ""), due)
 	}
-	return fmt.Sprintf("coalesce(%s, 0) <= %s", columnMillis(col(l.cols.NextRetryAt)), now)
+	return due
 }
 
 // sameWord says that a failed row goes back to the word of new ones, with a time.
@@ -70,6 +72,8 @@ func (l *layout) retryWhere() string {
 		return l.status(l.states.New) + " AND " + col(l.cols.NextRetryAt) + " IS NOT NULL AND " + l.due()
 	case l.sameWord() || l.cols.Status == "":
 		return ""
+	case l.own: // the range keeps the index scan away from dead rows
+		return l.marked(l.states.Failed) + " AND " + col(l.cols.NextRetryAt) + " < " + lit(never) + " AND " + l.due()
 	default:
 		return l.marked(l.states.Failed) + " AND " + l.due()
 	}
@@ -110,14 +114,6 @@ func (l *layout) deadWhere() string {
 		return l.marked(l.states.Dead)
 	}
 	return fmt.Sprintf("%s AND coalesce(%s, '') NOT LIKE 'discarded:%%'", l.marked(l.states.Dead), col(l.cols.LastError))
-}
-
-// discardedWhere are the other DEAD rows.
-func (l *layout) discardedWhere() string {
-	if l.cols.Status == "" || l.cols.LastError == "" {
-		return "0"
-	}
-	return fmt.Sprintf("%s AND %s LIKE 'discarded:%%'", l.marked(l.states.Dead), col(l.cols.LastError))
 }
 
 // hasClaims reports whether the status column has a value of its own for claimed rows.

@@ -16,6 +16,7 @@ import (
 	lib "modernc.org/sqlite/lib"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
 var (
@@ -43,9 +44,11 @@ type Store struct {
 
 	indexCheck indexCheck
 
-	mu     sync.Mutex
-	owner  *sql.DB // holds the owner's lock; nil without
-	parked map[int64]parked
+	mu    sync.Mutex
+	owner *sql.DB // holds the owner's lock; nil without
+
+	parked  sqlstore.Retries[int64]
+	unknown sqlstore.UnknownScan
 }
 
 // Open opens the file and checks the table. It makes no file and no table; it switches the file to
@@ -56,7 +59,7 @@ func Open(ctx context.Context, o relay.StoreOptions) (*Store, error) {
 		return nil, err
 	}
 	s := &Store{
-		loc: loc, relay: o.Relay, options: o, parked: map[int64]parked{},
+		loc: loc, relay: o.Relay, options: o,
 		timeout: o.StatementTimeout, claimTimeout: o.ClaimTimeout,
 	}
 	if s.timeout <= 0 {

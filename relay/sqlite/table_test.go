@@ -81,8 +81,8 @@ func TestCase_C17_reads_use_the_small_indexes(t *testing.T) {
 		require.Contains(t, l.fresh, "outbox_events_new_idx")
 		require.Contains(t, l.rest, "outbox_events_retry_idx")
 		for from, wheres := range map[string][]string{
-			l.fresh: {l.freshWhere(), l.stateWhere(relay.StateNew)},
-			l.rest: {l.retryWhere(), l.failedWhere(), l.deadWhere(), l.blockingWhere(), l.stateWhere(relay.StateSending),
+			l.fresh: {l.freshWhere(), l.status(l.states.New)},
+			l.rest: {l.retryWhere(), l.failedWhere(), l.deadWhere(), l.blockingWhere(), l.claimedWhere(),
 				"(" + l.failedWhere() + ") OR (" + l.deadWhere() + ")"},
 		} {
 			if claim == relay.ClaimRows && from == l.rest {

@@ -90,7 +90,7 @@ func (s *Store) firstRow(ctx context.Context, fallback int64, from string) (int6
 func (s *Store) reindexRange(ctx context.Context, from, to int64) (bool, error) {
 	l := s.layout()
 	status, next, st := col(l.cols.Status), col(l.cols.NextRetryAt), l.states
-	wrong := fmt.Sprintf("CASE WHEN %[1]s IS NULL THEN %[2]s IN (%[3]s, %[4]s) WHEN %[1]s = %[5]s THEN %[2]s IN (%[3]s, %[6]s) END",
+	wrong := fmt.Sprintf("CASE WHEN %[1]s IS NULL THEN %[2]s IN (%[3]s, %[4]s) WHEN %[1]s >= %[5]s THEN %[2]s IN (%[3]s, %[6]s) END",
 		next, status, lit(st.Failed)+", "+lit(st.Sending), lit(st.Dead), lit(never), lit(st.New))
 	ids, err := numbers(ctx, s.read, fmt.Sprintf("SELECT rowid FROM %s WHERE rowid BETWEEN ? AND ? AND %s", l.table, wrong), from, to)
 	if err != nil || len(ids) == 0 {

@@ -27,7 +27,8 @@ const whyDeleted = " (the table has no last_error column to keep it as discarded
 // act is a verb that changes events.
 type act struct {
 	verb, did, takes string
-	states           []relay.State // what takes says
+	states           []relay.State // apart from abandoned rows
+	anyAbandoned     bool          // abandoned rows need not be selected by id or state
 	flags            eventFlags
 	dryRun           bool
 	yes              bool
@@ -38,9 +39,9 @@ type act struct {
 
 func eventsRetryCommand(c *cli) *cobra.Command {
 	a := &act{
-		verb: "retry", did: "made due now", takes: "FAILED and DEAD events", states: []relay.State{relay.StateFailed, relay.StateDead},
+		verb: "retry", did: "made due now", takes: "FAILED and DEAD events, and SENDING events whose claim has expired", states: []relay.State{relay.StateFailed, relay.StateDead},
 		eligible: func(r *relay.EventRow) bool { return r.State == relay.StateFailed || r.State == relay.StateDead },
-		loses:    func(relay.Admin) bool { return false },
+		loses:    func(relay.Admin) bool { return false }, anyAbandoned: true,
 		do: func(ctx context.Context, s relay.Admin, f relay.Filter, dry bool) (int64, int64, error) {
 			return s.Retry(ctx, f, dry)
 		},
@@ -48,8 +49,8 @@ func eventsRetryCommand(c *cli) *cobra.Command {
 	return a.command(c, &cobra.Command{
 		Use:   "retry [EVENT_ID…]",
 		Short: "Send FAILED and DEAD events again, now",
-		Long: "retry makes FAILED and DEAD events due now, with their attempts counted anew. Events in other states\n" +
-			"are left alone: what is being sent is never sent twice.",
+		Long: "retry makes FAILED and DEAD events due now, and resets their attempts. It also takes SENDING events\n" +
+			"whose claim is older than relay.claim_timeout. Events in other states are skipped.",
 		Example: "  postrider events retry 0198c0de-0000-7000-8000-000000000001\n  postrider events retry --status DEAD --topic orders --yes",
 	})
 }
@@ -57,7 +58,7 @@ func eventsRetryCommand(c *cli) *cobra.Command {
 func eventsDiscardCommand(c *cli) *cobra.Command {
 	var reason string
 	a := &act{
-		verb: "discard", did: "discarded", takes: "DEAD events", states: []relay.State{relay.StateDead},
+		verb: "discard", did: "discarded", takes: "DEAD events, and SENDING events whose claim has expired", states: []relay.State{relay.StateDead},
 		eligible: func(r *relay.EventRow) bool { return r.State == relay.StateDead && !r.Discarded },
 		loses:    func(s relay.Admin) bool { return !s.KeepsDiscarded() },
 		do: func(ctx context.Context, s relay.Admin, f relay.Filter, dry bool) (int64, int64, error) {
@@ -69,7 +70,8 @@ func eventsDiscardCommand(c *cli) *cobra.Command {
 		Short: "Give up DEAD events so that they no longer hold their keys",
 		Long: "discard gives up DEAD events: they are never sent, and later events of their keys go on. The rows stay,\n" +
 			"marked as discarded with the reason. A table without a last_error column loses the rows instead: then it\n" +
-			"asks first, also for named events, and logs what goes.",
+			"asks first, also for named events, and logs what goes.\n" +
+			"A SENDING event whose claim has expired is discarded only if you select it by id or with --status.",
 		Example: "  postrider events discard 0198c0de-0000-7000-8000-000000000001 --reason 'order was a test'",
 	})
 	cmd.Flags().StringVar(&reason, "reason", "", "why, kept in last_error (required)")
@@ -96,6 +98,7 @@ func (a *act) command(c *cli, cmd *cobra.Command) *cobra.Command {
 			return err
 		}
 		return c.withStore(cmd.Context(), func(cfg *config.Config, store app.Store) error {
+			c.warnStatusCollisions(cfg.Table().States, filter.States)
 			return a.run(cmd.Context(), c, cfg, store, filter)
 		})
 	}
@@ -149,9 +152,14 @@ func (a *act) carryOut(ctx context.Context, c *cli, cfg *config.Config, store re
 	if !loses && (a.yes || len(filter.EventIDs) > 0) {
 		return a.change(ctx, store, filter)
 	}
+	abandoned := slices.Contains(filter.States, relay.StateSending) || slices.Contains(filter.States, relay.StateAbandoned) ||
+		len(filter.States) == 0 && (a.anyAbandoned || len(filter.EventIDs) > 0)
 	filter.States = slices.DeleteFunc(slices.Clone(a.states), func(st relay.State) bool {
 		return len(filter.States) > 0 && !slices.Contains(filter.States, st)
 	})
+	if abandoned {
+		filter.States = append(filter.States, relay.StateAbandoned)
+	}
 	rows, err := store.List(ctx, filter)
 	if err != nil {
 		return 0, fmt.Errorf("look at the events to %s: %w", a.verb, err)
@@ -203,13 +211,17 @@ func (a *act) leftAlone(ctx context.Context, store relay.Admin, filter relay.Fil
 	if err != nil {
 		return nil, fmt.Errorf("look at the named events: %w", err)
 	}
+	abandoned, err := store.List(ctx, relay.Filter{EventIDs: filter.EventIDs, States: []relay.State{relay.StateAbandoned}, Limit: filter.Limit})
+	if err != nil {
+		return nil, fmt.Errorf("look at the named events: %w", err)
+	}
 	for _, id := range filter.EventIDs {
 		is := func(r relay.EventRow) bool { return r.ID == id }
 		i := slices.IndexFunc(rows, is)
 		switch {
 		case i < 0:
 			problems = append(problems, notInTable(id))
-		case !a.eligible(&rows[i]):
+		case !a.eligible(&rows[i]) && !slices.ContainsFunc(abandoned, is):
 			problems = append(problems, alone(&rows[i], a.verb+" takes "+a.takes))
 		case !slices.ContainsFunc(meant, is):
 			problems = append(problems, alone(&rows[i], "the flags beside its name do not mean it"))

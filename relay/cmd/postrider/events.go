@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 	"unicode/utf8"
@@ -33,7 +34,7 @@ type eventFlags struct {
 
 func (f *eventFlags) register(cmd *cobra.Command, limit int) {
 	fl := cmd.Flags()
-	fl.StringSliceVar(&f.status, "status", nil, "states: NEW, SENDING, SENT, FAILED, DEAD (waits for a person), DISCARDED")
+	fl.StringSliceVar(&f.status, "status", nil, "states: "+filterStateNames)
 	fl.StringVar(&f.filter.Type, "type", "", "event type")
 	fl.StringVar(&f.filter.AggregateType, "aggregate-type", "", "aggregate type")
 	fl.StringVar(&f.filter.Key, "key", "", "message key, else aggregate id")
@@ -45,17 +46,12 @@ func (f *eventFlags) register(cmd *cobra.Command, limit int) {
 
 // read checks the flags; ids are the command's arguments.
 func (f *eventFlags) read(ids []string) (relay.Filter, error) {
-	known := []relay.State{relay.StateNew, relay.StateSending, relay.StateSent, relay.StateFailed, relay.StateDead, relay.StateDiscarded}
 	out := f.filter
 	out.EventIDs, out.After = ids, relay.RowID(f.after)
 	for _, word := range f.status {
-		state := relay.State(strings.ToUpper(word))
-		ok := false
-		for _, k := range known {
-			ok = ok || k == state
-		}
-		if !ok {
-			return out, &usageError{thing: "--status " + word, reason: "unknown state", next: "use NEW, SENDING, SENT, FAILED, DEAD or DISCARDED"}
+		state := relay.State(strings.ToUpper(strings.TrimSpace(word)))
+		if !slices.Contains(filterStates, state) {
+			return out, &usageError{thing: "--status " + word, reason: "unknown state", next: "use " + filterStateNames}
 		}
 		out.States = append(out.States, state)
 	}
@@ -137,7 +133,8 @@ func eventsListCommand(c *cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return c.lookStore(cmd.Context(), func(_ *config.Config, store app.Store) error {
+			return c.lookStore(cmd.Context(), func(cfg *config.Config, store app.Store) error {
+				c.warnStatusCollisions(cfg.Table().States, filter.States)
 				rows, err := store.List(cmd.Context(), filter)
 				if err != nil {
 					return err
@@ -171,6 +168,9 @@ func (c *cli) printEvents(rows []relay.EventRow, limit int) error {
 func shown(r *relay.EventRow) string {
 	if r.Discarded {
 		return r.Status + " (discarded)"
+	}
+	if r.State == relay.StateUnknown { // quoted, so that padding shows
+		return fmt.Sprintf("%q (unknown)", r.Status)
 	}
 	return r.Status
 }

@@ -59,7 +59,7 @@ func (r Resolver) Resolve(cols *relay.Columns, notices *[]string) error {
 					return err
 				}
 			}
-			missing = append(missing, strings.Join(names, " or ")+" for "+f.Name)
+			missing = append(missing, `"`+strings.Join(names, `" or "`)+`" for `+f.Name)
 			keys = append(keys, "outbox.columns."+f.Name)
 		}
 	}

@@ -1,0 +1,132 @@
+package sqlstore
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// batchRows bounds the rows that one transaction changes.
+const batchRows = 1_000
+
+var errNoStatus = errors.New("the table has no status column: delete a row to discard it, or restart the relay to retry it")
+
+// Retry implements relay.Admin.
+func (a *Admin) Retry(ctx context.Context, f relay.Filter, dryRun bool) (done, skipped int64, err error) {
+	c := &a.Columns
+	states := []relay.State{relay.StateFailed, relay.StateDead, relay.StateAbandoned}
+	if len(f.EventIDs) > 0 {
+		states = append(states, relay.StateDiscarded)
+	}
+	set := fmt.Sprintf("%s = 0, %s = %s", a.Quote(c.RetryCount), a.Quote(c.NextRetryAt), a.Clock(c.NextRetryAt))
+	return a.change(ctx, f, states, a.update(a.States.Failed, set), dryRun)
+}
+
+// Discard implements relay.Admin.
+func (a *Admin) Discard(ctx context.Context, f relay.Filter, reason string, dryRun bool) (done, skipped int64, err error) {
+	states := []relay.State{relay.StateDead}
+	if len(f.EventIDs) > 0 || len(f.States) > 0 { // a broad filter must not drop events that would still be delivered
+		states = append(states, relay.StateAbandoned)
+	}
+	if a.Columns.LastError == "" {
+		return a.change(ctx, f, states, "DELETE FROM "+a.Table, dryRun)
+	}
+	set := a.Quote(a.Columns.LastError) + " = " + a.PrependError(DiscardedPrefix+" "+reason)
+	if a.Never != "" {
+		set += ", " + a.Quote(a.Columns.NextRetryAt) + " = " + a.Never
+	}
+	return a.change(ctx, f, states, a.update(a.States.Dead, set), dryRun)
+}
+
+func (a *Admin) update(status, set string) string {
+	if c := a.Columns.UpdatedAt; c != "" {
+		set += ", " + a.Quote(c) + " = " + a.Clock(c)
+	}
+	set = a.Quote(a.Columns.Status) + " = " + status + ", " + set
+	if a.ExtraSet != nil {
+		set = a.ExtraSet(set)
+	}
+	return "UPDATE " + a.Table + " SET " + set
+}
+
+// change applies an UPDATE or DELETE to those rows of the filter that are in one of the states.
+func (a *Admin) change(ctx context.Context, f relay.Filter, states []relay.State, statement string, dryRun bool) (done, skipped int64, err error) {
+	if a.Columns.Status == "" {
+		return 0, 0, errNoStatus
+	}
+	if skipped, err = a.skipped(ctx, f, states); err != nil {
+		return 0, 0, during("count skipped events", err)
+	}
+	// Rows are selected without locks, so the statement checks their state again.
+	eligible := a.is(states...)
+	if len(f.States) > 0 {
+		eligible += " AND " + a.is(f.States...)
+	}
+	done, err = a.Batches(ctx, f, states, func(ids []string) (int64, error) {
+		if dryRun {
+			return int64(len(ids)), nil
+		}
+		return a.Exec(ctx, statement+" WHERE "+a.rowIn(ids)+" AND "+opaque(eligible))
+	})
+	return done, skipped, during("change events", err)
+}
+
+// Batches pages by row id through those rows of the filter that are in one of the states. apply returns how
+// many rows of a batch it handled; Batches returns the sum, and stops at f.Limit if that is set.
+func (a *Admin) Batches(ctx context.Context, f relay.Filter, states []relay.State, apply func(ids []string) (int64, error)) (done int64, err error) {
+	for limit := f.Limit; limit <= 0 || done < int64(limit); {
+		f.Limit = batchRows
+		if limit > 0 {
+			f.Limit = min(batchRows, limit-int(done))
+		}
+		from, args, err := a.page(ctx, f, states...)
+		if err != nil {
+			return done, err
+		}
+		ids, err := a.ids(ctx, from, args...)
+		if err != nil || len(ids) == 0 {
+			return done, err
+		}
+		n, err := apply(ids)
+		if err != nil {
+			return done, err
+		}
+		if done += n; len(ids) < f.Limit {
+			break
+		}
+		f.After = relay.RowID(ids[len(ids)-1])
+	}
+	return done, nil
+}
+
+// skipped counts the filter's rows in other states. Unless the filter names ids or states it counts pending
+// rows only, because no index would keep it from reading every sent row.
+func (a *Admin) skipped(ctx context.Context, f relay.Filter, eligible []relay.State) (total int64, err error) {
+	where, args, err := a.where(f)
+	if err != nil {
+		return 0, err
+	}
+	where += " AND NOT (" + opaque(a.is(eligible...)) + ")"
+	if len(f.EventIDs) > 0 {
+		ids, err := a.ids(ctx, fmt.Sprintf("%s WHERE %s LIMIT %d", a.Table, where, maxCounted), args...)
+		return int64(len(ids)), err
+	}
+	states := []relay.State{relay.StateNew, relay.StateSending}
+	if len(f.States) > 0 {
+		states = slices.Compact(slices.Sorted(slices.Values(f.States)))
+	}
+	for _, s := range states {
+		if slices.Contains(eligible, s) {
+			continue
+		}
+		n, _, err := a.count(ctx, s, maxCounted, where, args...)
+		if err != nil {
+			return 0, err
+		}
+		total += n.Value
+	}
+	return total, nil
+}

@@ -1,0 +1,129 @@
+package sqlstore
+
+import (
+	"context"
+	"database/sql"
+	"strconv"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// Admin implements relay.Admin. A store builds one for each call; it is not safe for concurrent use.
+type Admin struct {
+	Dialect
+	Indexes
+	Columns  relay.Columns // resolved
+	States   relay.States  // as SQL literals; "" for a state that the column cannot hold
+	SkipDead bool          // dead rows do not block their key
+	// Remembered lists the failed and dead rows of a table without a status column.
+	Remembered map[relay.State][]string
+
+	// Query and Exec run one statement, within the statement timeout. Exec returns the number of rows changed.
+	Query func(ctx context.Context, query string, args ...any) ([]Row, error)
+	Exec  func(ctx context.Context, query string, args ...any) (int64, error)
+
+	rare string // cached by rareSource
+}
+
+// Dialect holds the SQL fragments that differ by database. Its functions take unquoted column names.
+type Dialect struct {
+	Name    string // the table, quoted
+	Table   string // the same as a FROM item; an alias, if any, is t
+	Row     string // the integer behind relay.RowID
+	Key     string // the ordering key
+	Payload string
+	Now     string // in microseconds since 1970
+
+	Due       string                  // condition: next_retry_at is not in the future
+	Failed    string                  // condition: holds for every failed row, and an index may serve it
+	Abandoned string                  // condition: the row is claimed and the claim has expired
+	Never     string                  // next_retry_at of a dead row; "" leaves it unchanged
+	ExtraSet  func(set string) string // optional: completes the SET list of an UPDATE
+	Contains  string                  // the function (text, substring) that returns a position
+
+	Param    func(n int) string // nil for "?"
+	Quote    func(column string) string
+	Text     func(column string) string // NULL for ""
+	Micros   func(column string) string // a time in microseconds since 1970; NULL if it is not finite
+	Clock    func(column string) string // the current time as the column stores it
+	Since    func(d time.Duration) string
+	EventIDs func(ids []string, bind func(any) string) string
+	// PrependError is last_error with the note in front, cut to fit the column.
+	PrependError func(note string) string
+}
+
+// Indexes says how to find rows without reading the sent ones. Sources are FROM items with any index hint.
+type Indexes struct {
+	NewSource  string // for new rows
+	RareSource string // for claimed, failed and dead rows
+	RareOrder  string // ORDER BY for RareSource; defaults to Dialect.Row
+	// StatusSource has an index ordered by status over all rows; "" if there is none.
+	StatusSource string
+	// StatusChecked means that a constraint rules out unknown status values.
+	StatusChecked bool
+	// Window returns a source of the limited range of rows in which the backlog starts. It stands in for an
+	// empty NewSource, and finds the rows that Partial leaves out.
+	Window func(ctx context.Context, rows int) string
+	// Partial is the predicate of RareSource's index, if it has one. Star then selects all columns and Dialect.Row.
+	Partial, Star string
+}
+
+// Row is a result row, with each value as text.
+type Row []sql.NullString
+
+func (r Row) int(i int) int64 {
+	n, _ := strconv.ParseInt(r[i].String, 10, 64) // NULL is 0
+	return n
+}
+
+func (r Row) time(i int) time.Time {
+	if !r[i].Valid {
+		return time.Time{}
+	}
+	return time.UnixMicro(r.int(i)).UTC()
+}
+
+// ScanRow reads a row of the given width with a driver's Scan method.
+func ScanRow(width int, scan func(...any) error) (Row, error) {
+	row, dest := make(Row, width), make([]any, width)
+	for i := range row {
+		dest[i] = &row[i]
+	}
+	return row, scan(dest...)
+}
+
+// Querier returns Admin.Query for a database/sql pool. bound applies the statement timeout.
+func Querier(db *sql.DB, bound func(context.Context) (context.Context, context.CancelFunc)) func(context.Context, string, ...any) ([]Row, error) {
+	return func(ctx context.Context, query string, args ...any) (out []Row, err error) {
+		ctx, cancel := bound(ctx)
+		defer cancel()
+		rows, err := db.QueryContext(ctx, query, args...)
+		if err != nil {
+			return nil, err
+		}
+		defer rows.Close()
+		columns, err := rows.Columns()
+		if err != nil {
+			return nil, err
+		}
+		for rows.Next() {
+			row, err := ScanRow(len(columns), rows.Scan)
+			if err != nil {
+				return nil, err
+			}
+			out = append(out, row)
+		}
+		return out, rows.Err()
+	}
+}
+
+// Literals quotes the status values that are set.
+func Literals(s relay.States, quote func(string) string) relay.States {
+	for _, word := range []*string{&s.New, &s.Sending, &s.Sent, &s.Failed, &s.Dead} {
+		if *word != "" {
+			*word = quote(*word)
+		}
+	}
+	return s
+}
