@@ -60,7 +60,7 @@ var docs = map[string]string{
 	"relay.retry.max_attempts":               "The attempts after which an event is dead.",
 	"relay.retry.on_dead":                    "hold: later events of its key wait until a person decides. skip: they go on.",
 	"relay.retry.dead_letter_topic":          "A topic that gets a copy of each dead event. Empty: none.",
-	"relay.claim_timeout":                    "claim: rows only: the age from which a claim counts as abandoned.",
+	"relay.claim_timeout":                    "The age at which a row that any relay left in SENDING is reclaimed.",
 	"relay.after_send":                       "mark: rows stay, marked as sent. delete: rows are deleted.",
 	"relay.shutdown_timeout":                 "The longest that a relay takes to end after SIGTERM.",
 	"relay.unknown_topic_grace":              "How long an event waits for its topic to be created before it is dead.",

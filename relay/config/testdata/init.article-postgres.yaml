@@ -120,7 +120,7 @@ relay:
     #on_dead: hold
     # A topic that gets a copy of each dead event. Empty: none.
     #dead_letter_topic: ""
-  # claim: rows only: the age from which a claim counts as abandoned.
+  # The age at which a row that any relay left in SENDING is reclaimed.
   #claim_timeout: 1m
   # mark: rows stay, marked as sent. delete: rows are deleted.
   #after_send: mark
