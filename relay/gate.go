@@ -279,6 +279,11 @@ func (g *gate) release(e *Event, change func(*keyState)) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	delete(g.busy, e.Row)
+	g.releaseKey(e, change)
+}
+
+// releaseKey must be called with the lock held.
+func (g *gate) releaseKey(e *Event, change func(*keyState)) {
 	defer g.down(e)
 	if e.Key == nil {
 		return

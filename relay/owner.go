@@ -26,6 +26,7 @@ type owner struct {
 	status *status
 	// patience bounds the wait for what was in flight when a lane was lost that comes back.
 	patience time.Duration
+	unmarked *unmarked
 
 	// reading holds a token while a Fetch is under way and until its rows are known to be busy, and while
 	// the lanes change: no Fetch sees half of a change, and no change overlooks rows that were just read.
@@ -42,11 +43,13 @@ type owner struct {
 
 func newOwner(o Options, g *gate, wake func(), most int, st *status) *owner {
 	store, _ := o.Store.(LaneStore)
-	return &owner{
+	w := &owner{
 		n: o.LaneCount, flows: int32(len(o.Flows)), store: store, group: o.Lanes, gate: g, wake: wake, hooks: o.Hooks, log: o.Logger, most: most,
 		status: st, patience: o.DrainTimeout,
 		reading: make(chan struct{}, 1), mine: map[int32]string{}, since: time.Now(),
 	}
+	w.unmarked = newUnmarked(o, w, g)
+	return w
 }
 
 // place gives an event its lane; without lanes, its flow, for which a cheaper hash will do.
@@ -147,7 +150,7 @@ func (w *owner) Take(ctx context.Context, lanes []TakenLane) error {
 // adopt marks what earlier owners of the lanes had sent, counts it, and reads the lanes.
 func (w *owner) adopt(ctx context.Context, lanes []TakenLane) (marked int, err error) {
 	for i := range lanes {
-		n, err := w.markSent(ctx, lanes[i].Sent)
+		n, err := w.markSent(ctx, lanes[i].Lane, lanes[i].Sent)
 		if err != nil {
 			return marked, fmt.Errorf("mark what lane %d had sent: %w", lanes[i].Lane, err)
 		}
@@ -224,7 +227,7 @@ func (w *owner) own() []OwnLane {
 }
 
 // markSent marks rows that an earlier owner had sent and perhaps not marked, and counts them.
-func (w *owner) markSent(ctx context.Context, sent []SentRow) (marked int, err error) {
+func (w *owner) markSent(ctx context.Context, lane int32, sent []SentRow) (marked int, err error) {
 	const most = 2000 // rows a statement
 	for part := range slices.Chunk(sent, most) {
 		by := make(map[RowID]*SentRow, len(part))
@@ -246,10 +249,12 @@ func (w *owner) markSent(ctx context.Context, sent []SentRow) (marked int, err e
 			continue
 		}
 		w.logRevived(outs)
-		if _, err := w.store.Settle(ctx, outs); err != nil {
+		result, err := writeMarks(ctx, w.store, outs)
+		if err != nil {
 			return marked, err
 		}
-		marked += len(outs)
+		w.unmarked.inherit(lane, outs, result.rejected)
+		marked += len(outs) - len(result.rejected)
 	}
 	return marked, nil
 }

@@ -44,7 +44,7 @@ var plantedBugs = []planted{
 		{"verdict.go", "blameless := f.Class == ClassUnavailable || f.Class == ClassRelay", "blameless := false"},
 		{"verdict.go", "if f.Class != ClassRetriable && f.Class != ClassPermanent {", "if f.Class == ClassHeld {"}}},
 	{"late answers do not gate their key", []change{{"late.go", "	s.gate.pend(e)\n", ""}}},
-	{"unknown settle taken for done", []change{{"settler.go", "		w.repeated = true\n", "		if w.repeated = true; true {\n			return nil, nil\n		}\n"}}},
+	{"unknown settle taken for done", []change{{"settler.go", "		w.repeated = true\n", "		if w.repeated = true; true {\n			return markResult{}, nil\n		}\n"}}},
 	{"application clock for next_retry_at", []change{{"relaytest/fake_store.go",
 		"r.due, r.lastError = s.db.now().Add(o.RetryAfter), clean(o.LastError)", "r.due, r.lastError = time.Now().Add(o.RetryAfter), clean(o.LastError)"}}},
 
@@ -65,7 +65,7 @@ var plantedBugs = []planted{
 	{"copies without an answer are forgotten", []change{{"graves.go", "		if !done {\n", "		if !done && b == nil {\n"}}},
 	{"released heads are never asked about", []change{{"poller.go", "		p.gate.answer(held, still)\n", "		_ = still\n"}}},
 
-	{"lanes: what the last owner had sent is not marked", []change{{"owner.go", "n, err := w.markSent(ctx, lanes[i].Sent)", "n, err := w.markSent(ctx, nil)"}}},
+	{"lanes: what the last owner had sent is not marked", []change{{"owner.go", "n, err := w.markSent(ctx, lanes[i].Lane, lanes[i].Sent)", "n, err := w.markSent(ctx, lanes[i].Lane, nil)"}}},
 	{"lanes: gates stay open when a lane is taken", []change{{"owner.go", "	w.gate.expect(ds)", "	_ = ds"}}},
 	{"lanes: the low end of a lane that is not read", []change{{"owner.go", "	if !mine {\n", "	if !mine && lane < 0 {\n"}, {"owner.go", `low != "" && before == after`, `low != "" && before <= after`}}},
 	{"lanes: flights of an earlier time are not awaited", []change{{"owner.go", "if err := w.settleDown(ctx, numbers); err != nil {", "if err := ctx.Err(); err != nil {"}}},

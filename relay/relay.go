@@ -48,6 +48,7 @@ type Options struct {
 	// UntilDrained ends Run once nothing is due and nothing is in flight. Events that wait for a
 	// destination that does not answer or for another relay's claim count as in flight, those that wait for their next
 	// attempt do not.
+	// If rows cannot be marked and nothing has moved for DrainTimeout, Run returns a SetupError that names them.
 	UntilDrained bool
 
 	Hooks  Hooks        // defaults to none
@@ -334,6 +335,9 @@ func (r *Relay) loadDoubts(ctx context.Context) error {
 // read hands events to the senders until ctx ends or, with UntilDrained, nothing is left to do.
 func (r *Relay) read(ctx, asking context.Context) error {
 	for ctx.Err() == nil {
+		if err := r.awaitMarks(ctx); err != nil || ctx.Err() != nil {
+			return err
+		}
 		limit, bytes, ok := r.budget.wait(ctx, r.status.tick)
 		if !ok {
 			return nil

@@ -40,11 +40,17 @@ func (all settlers) of(flow int) *settler { return all[flow%len(all)] }
 
 // run returns when all have.
 func (all settlers) run(ctx context.Context) {
-	var wg sync.WaitGroup
+	retrying, stop := context.WithCancel(ctx)
+	var retries, wg sync.WaitGroup
+	unmarked := all[0].owner.unmarked
+	retries.Go(func() { unmarked.run(retrying) })
 	for _, s := range all {
 		wg.Go(func() { s.run(ctx) })
 	}
 	wg.Wait()
+	stop()
+	retries.Wait()
+	unmarked.finish(ctx)
 }
 
 func (all settlers) end() {
@@ -145,7 +151,7 @@ func (s *settler) run(ctx context.Context) {
 
 func (s *settler) settle(ctx context.Context, batch []settling) {
 	w := writing{batch: batch}
-	lost, err := s.write(ctx, &w)
+	result, err := s.write(ctx, &w)
 	if batch = w.batch; len(batch) == 0 {
 		return
 	}
@@ -153,22 +159,30 @@ func (s *settler) settle(ctx context.Context, batch []settling) {
 		s.left = true
 		s.log.Warn("stopped before all marks were written: those events will be sent again",
 			"events", len(batch), "error", err.Error())
+	} else {
+		s.owner.unmarked.adopt(batch, result.rejected)
 	}
 	if err != nil || ctx.Err() != nil {
 		// The gates stay as they are: not all of these rows are done, and nothing is read any more.
 		s.budget.giveAll(batch)
 		return
 	}
-	gone := make(map[RowID]bool, len(lost))
-	for _, row := range lost {
+	gone := make(map[RowID]bool, len(result.lost))
+	for _, row := range result.lost {
 		gone[row] = true
 	}
 	if len(gone) > 0 && !w.repeated { // else it was most probably our own mark, whose reply was lost
 		s.hooks.Lost(len(gone))
+		for row := range result.rejected {
+			delete(gone, row)
+		}
 		s.sayLost(batch, gone)
 	}
 	for i := range batch {
 		e, out := batch[i].event, &batch[i].out
+		if result.rejected[e.Row].err != nil {
+			continue
+		}
 		s.note(out)
 		if gone[e.Row] {
 			s.gate.lost(e, out.State)
@@ -262,17 +276,17 @@ func (s *settler) pick(w *writing) {
 	}
 }
 
-// write calls the store until it succeeds. Outcomes are kept meanwhile: Kafka has acknowledged.
-func (s *settler) write(ctx context.Context, w *writing) ([]RowID, error) {
+// write calls the store until the database answers. Outcomes are kept meanwhile: Kafka has acknowledged.
+func (s *settler) write(ctx context.Context, w *writing) (markResult, error) {
 	for ctx.Err() == nil {
 		if s.pick(w); len(w.outs) == 0 {
-			return nil, nil
+			return markResult{}, nil
 		}
-		lost, err := s.store.Settle(ctx, w.outs)
+		result, err := writeMarks(ctx, s.store, w.outs)
 		if err == nil {
 			s.trouble.reset()
 			s.status.marked()
-			return lost, nil
+			return result, nil
 		}
 		w.repeated = true
 		if ctx.Err() != nil {
@@ -289,16 +303,16 @@ func (s *settler) write(ctx context.Context, w *writing) ([]RowID, error) {
 }
 
 // writeLast makes the one try that is left when ctx has ended.
-func (s *settler) writeLast(ctx context.Context, w *writing) ([]RowID, error) {
+func (s *settler) writeLast(ctx context.Context, w *writing) (markResult, error) {
 	s.pick(w)
 	if errors.Is(context.Cause(ctx), ErrOwnershipLost) {
 		// That Kafka has a record stays true whoever owns the table now; verdicts are the new owner's.
 		w.outs = slices.DeleteFunc(w.outs, func(o Outcome) bool { return o.State != StateSent })
 	}
 	if len(w.outs) == 0 {
-		return nil, context.Cause(ctx)
+		return markResult{}, context.Cause(ctx)
 	}
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 	defer cancel()
-	return s.store.Settle(last, w.outs)
+	return writeMarks(last, s.store, w.outs)
 }

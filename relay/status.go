@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"fmt"
 	"sync"
 	"time"
 )
@@ -22,6 +23,11 @@ type Status struct {
 
 	// Trouble is the last failure and when it happened; cleared by the next success of its kind.
 	DatabaseTrouble, KafkaTrouble string
+
+	// Unmarked counts rows whose mark the table has rejected. Only the mark is retried.
+	Unmarked int
+	// UnmarkedDetail names the first few of those rows, each with its cause.
+	UnmarkedDetail string
 }
 
 // Status returns the relay's state now.
@@ -30,6 +36,9 @@ func (r *Relay) Status() Status {
 	s.PollInterval = r.o.PollInterval
 	s.InFlight, s.FlightBytes = r.budget.load()
 	s.BlockedKeys = r.gate.size()
+	if s.Unmarked, s.UnmarkedDetail = r.owner.unmarked.describe(); s.Unmarked >= maxUnmarked {
+		s.DatabaseTrouble = fmt.Sprintf("reading is paused because %d rows cannot be marked", s.Unmarked)
+	}
 	return s
 }
 

@@ -94,7 +94,11 @@ type Store interface {
 	// Settle writes outcomes in one set-based statement for all and returns those rows that no longer
 	// were as read (lost claims, edits by others): they were left alone. An error means that nothing or
 	// everything was written: were a later event of a key FAILED and an earlier one NEW, the next relay would hold the
-	// earlier behind the later. Calling again with the same outcomes is safe.
+	// earlier behind the later. Calling again with the same outcomes is safe. (One exception: where a PostgreSQL trigger
+	// or policy silently defeats some marks, the others are written and the error tells the relay which.)
+	//
+	// A published event whose row is returned as lost but is still unsettled is not read again. The relay repeats its
+	// mark from the row's current state, with no Claim. This needs a LaneStore, in any claim mode.
 	//
 	// With ClaimLanes, StateSent applies to rows that are NEW, SENDING, FAILED, or DEAD and not discarded, whatever they
 	// were read as: that Kafka has the record is the newer truth than a verdict of a relay which did not know yet

@@ -205,13 +205,16 @@ type RelayStatus struct {
 	LastAck         *time.Time `json:"last_ack,omitempty"`
 	DatabaseTrouble string     `json:"database_trouble,omitempty"`
 	KafkaTrouble    string     `json:"kafka_trouble,omitempty"`
+	UnmarkedEvents  int        `json:"unmarked_events,omitempty"`
+	UnmarkedDetail  string     `json:"unmarked_detail,omitempty"`
 }
 
 // Status describes the relay of this process.
 func (s *Server) Status() RelayStatus {
 	st, running, state, _ := s.look()
 	out := RelayStatus{State: state, StandbyFor: st.StandbyFor, InFlightEvents: st.InFlight, InFlightBytes: st.FlightBytes,
-		LateRecords: st.Late, BlockedKeys: st.BlockedKeys, DatabaseTrouble: st.DatabaseTrouble, KafkaTrouble: st.KafkaTrouble}
+		LateRecords: st.Late, BlockedKeys: st.BlockedKeys, DatabaseTrouble: st.DatabaseTrouble, KafkaTrouble: st.KafkaTrouble,
+		UnmarkedEvents: st.Unmarked, UnmarkedDetail: st.UnmarkedDetail}
 	if running {
 		out.State = "polling"
 		if !st.Active {

@@ -132,7 +132,7 @@ func (l *layout) markWhere() string {
 	next := was(l.cols.NextRetryAt)
 	switch {
 	case l.claim == relay.ClaimRows:
-		where = append(where, fmt.Sprintf("%s = CAST(d.claim AS DATETIME(6))", was(l.claimColumn())))
+		where = append(where, fmt.Sprintf("IF(LENGTH(d.claim) = 0, d.state = 2, %s = CAST(d.claim AS DATETIME(6)))", was(l.claimColumn())))
 	case l.cols.NextRetryAt != "":
 		// A row was due when it was read. One that says FAILED already, and was FAILED then, is told by
 		// its new time. An expired claim (1) is due whatever that column says.

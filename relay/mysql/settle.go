@@ -28,7 +28,7 @@ func (s *Store) Settle(ctx context.Context, outs []relay.Outcome) ([]relay.RowID
 		return nil, nil
 	}
 	whole := true
-	err = s.inTx(ctx, func(tx *sql.Tx) error {
+	err = s.markTx(ctx, outs, func(tx *sql.Tx) error {
 		for _, m := range marks {
 			n, err := m.run(ctx, tx)
 			if err != nil {
@@ -42,7 +42,7 @@ func (s *Store) Settle(ctx context.Context, outs []relay.Outcome) ([]relay.RowID
 	})
 	var lost []relay.RowID
 	if err == errPartly { //nolint:errorlint // nothing wraps it
-		lost, err = s.settlePartly(ctx, marks)
+		lost, err = s.settlePartly(ctx, outs, marks)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("mark events: %w", err)
@@ -55,8 +55,8 @@ func (s *Store) Settle(ctx context.Context, outs []relay.Outcome) ([]relay.RowID
 var errPartly = fmt.Errorf("not every row is as it was read")
 
 // settlePartly finds out which rows still are as read, under locks, and marks those.
-func (s *Store) settlePartly(ctx context.Context, marks []marking) (lost []relay.RowID, err error) {
-	err = s.inTx(ctx, func(tx *sql.Tx) error {
+func (s *Store) settlePartly(ctx context.Context, outs []relay.Outcome, marks []marking) (lost []relay.RowID, err error) {
+	err = s.markTx(ctx, outs, func(tx *sql.Tx) error {
 		lost = nil
 		for _, m := range marks {
 			if m.layout.claim == relay.ClaimLanes && m.outs[0].State == relay.StateSent {
@@ -118,6 +118,9 @@ func (m *marking) run(ctx context.Context, tx *sql.Tx) (int64, error) {
 	if err != nil || n < int64(len(m.outs)) {
 		return n, err
 	}
+	if err := m.verify(ctx, tx); err != nil {
+		return n, err
+	}
 	return n, m.clearErrors(ctx, tx)
 }
 
@@ -143,18 +146,15 @@ func (m *marking) clearErrors(ctx context.Context, tx *sql.Tx) error {
 	if !c.nullable {
 		none = "''"
 	}
-	_, err := tx.ExecContext(ctx, fmt.Sprintf("UPDATE %s SET %[2]s = %[3]s WHERE %[4]s IN (%[5]s) AND %[2]s IS NOT NULL",
-		l.table, col(c.name), none, col(l.cols.ID), l.list(failed)))
+	_, err := tx.ExecContext(ctx, fmt.Sprintf("UPDATE %s SET %[3]s WHERE %[4]s IN (%[5]s) AND %[2]s IS NOT NULL",
+		l.table, col(c.name), l.keepTimes(col(c.name)+" = "+none), col(l.cols.ID), l.list(failed)))
 	return err
 }
 
 // hit locks the rows and names those that are as read. (MySQL does not lock through a JSON table.)
 func (m *marking) hit(ctx context.Context, tx *sql.Tx) (map[relay.RowID]struct{}, error) {
 	l := m.layout
-	asked := make([]uint64, len(m.outs))
-	for i := range m.outs {
-		asked[i], _ = l.rowNumber(m.outs[i].Row)
-	}
+	asked := l.outcomeRows(m.outs)
 	id := col(l.cols.ID)
 	if _, err := l.numbers(ctx, tx, fmt.Sprintf("SELECT %[1]s FROM %[2]s WHERE %[1]s IN (%[3]s) FOR UPDATE", id,
 		l.table, l.list(asked))); err != nil {

@@ -14,6 +14,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/markerr"
 )
 
 // marks are outcomes as arrays of parameters.
@@ -117,42 +118,64 @@ func (s *Store) Settle(ctx context.Context, outs []relay.Outcome) (lost []relay.
 	if len(outs) == 0 {
 		return nil, nil
 	}
-	done, lost, err := s.settle(ctx, outs)
+	outs = s.layout.hexOutcomes(outs)
+	done, lost, rejected, err := s.settle(ctx, outs)
 	if err != nil {
-		s.owner.suspect()
-		s.unsure.add(outs)
+		if rejection := s.rejection(ctx, outs, err); rejection != nil {
+			err = rejection
+		} else {
+			s.owner.suspect()
+			s.unsure.add(outs)
+		}
 		return nil, fmt.Errorf("settle %d events: %w", len(outs), err)
 	}
 	s.engine.settled(done, s.databaseNow())
+	if len(rejected) > 0 {
+		return lost, &markerr.RejectedError{Err: markerr.ErrNoEffect, Rows: rowNames(rejected), RestWritten: true}
+	}
 	return lost, nil
 }
 
 // settle writes outcomes and tells those that the rows show from those that they do not.
-func (s *Store) settle(ctx context.Context, outs []relay.Outcome) (done []relay.Outcome, lost []relay.RowID, err error) {
+func (s *Store) settle(ctx context.Context, outs []relay.Outcome) (done []relay.Outcome, lost []relay.RowID, rejected []int64, err error) {
 	var applied []int64
+	var h hazards
 	if s.fresh(outs) {
 		var all bool
-		if all, err = s.markFresh(ctx, outs); all || err != nil {
-			return outs, nil, err
+		switch all, err = s.markFresh(ctx, outs, &h); {
+		case err != nil, all && !h.triggers:
+			return outs, nil, nil, err
+		case all:
+			applied = idsExcept(outs, nil)
+		default:
+			applied, err = s.shown(ctx, outs)
 		}
-		applied, err = s.shown(ctx, outs)
 	} else {
-		applied, err = s.mark(ctx, outs)
-	}
-	if err != nil {
-		return nil, nil, err
+		applied, err = s.mark(ctx, outs, &h)
 	}
 	slices.Sort(applied)
+	if err == nil && h != (hazards{}) {
+		rejected, err = s.ineffective(ctx, outs, applied, h)
+	}
+	if err != nil {
+		return nil, nil, nil, err
+	}
 	done = make([]relay.Outcome, 0, len(outs))
 	s.unsure.remove(outs)
 	for i := range outs {
-		if _, ok := slices.BinarySearch(applied, parseRow(outs[i].Row)); ok {
+		switch id := parseRow(outs[i].Row); {
+		case hasID(rejected, id):
+			s.engine.ignoreAttempts(id)
+		case hasID(applied, id):
 			done = append(done, outs[i])
-		} else {
+		default:
 			lost = append(lost, outs[i].Row)
+			if outs[i].State == relay.StateSent {
+				s.engine.ignoreAttempts(id)
+			}
 		}
 	}
-	return done, lost, nil
+	return done, lost, rejected, nil
 }
 
 // fresh says that the cheapest statement serves: events were sent, and their rows' state says all.
@@ -170,9 +193,9 @@ func (s *Store) fresh(outs []relay.Outcome) bool {
 }
 
 // markFresh marks events as sent, and says whether that was all of them.
-func (s *Store) markFresh(ctx context.Context, outs []relay.Outcome) (all bool, err error) {
+func (s *Store) markFresh(ctx context.Context, outs []relay.Outcome, h *hazards) (all bool, err error) {
 	var marked int64
-	err = s.db.tx(ctx, stmt{sql: s.marks.fresh, args: s.receipts(outs), done: func(tag pgconn.CommandTag) { marked = tag.RowsAffected() }})
+	err = s.markTx(ctx, h, stmt{sql: s.marks.fresh, args: s.receipts(outs), done: func(tag pgconn.CommandTag) { marked = tag.RowsAffected() }})
 	return marked == int64(len(outs)), err
 }
 
@@ -223,9 +246,9 @@ func (s *Store) shown(ctx context.Context, outs []relay.Outcome) (ids []int64, e
 }
 
 // mark writes outcomes and returns the ids of rows that show them.
-func (s *Store) mark(ctx context.Context, outs []relay.Outcome) (applied []int64, err error) {
+func (s *Store) mark(ctx context.Context, outs []relay.Outcome, h *hazards) (applied []int64, err error) {
 	if s.reader.memory != nil {
-		return s.markInMemory(ctx, outs)
+		return s.markInMemory(ctx, outs, h)
 	}
 	groups := [2][]relay.Outcome{nil, outs} // deleted, updated
 	if s.layout.delete {
@@ -267,7 +290,7 @@ func (s *Store) mark(ctx context.Context, outs []relay.Outcome) (applied []int64
 	}
 	first := stmts[0].read
 	stmts[0].read = func(rows pgx.Rows) error { applied = applied[:0]; return first(rows) } // of the last try only
-	err = s.db.tx(ctx, stmts...)
+	err = s.markTx(ctx, h, stmts...)
 	return applied, err
 }
 
@@ -286,7 +309,7 @@ func (s *Store) statement(m *marks, deleted bool) (text string, args []any) {
 }
 
 // markInMemory deletes sent rows and remembers the rest.
-func (s *Store) markInMemory(ctx context.Context, outs []relay.Outcome) (applied []int64, err error) {
+func (s *Store) markInMemory(ctx context.Context, outs []relay.Outcome, h *hazards) (applied []int64, err error) {
 	var gone, stay []relay.Outcome
 	for _, o := range outs {
 		if o.State == relay.StateSent {
@@ -302,7 +325,7 @@ func (s *Store) markInMemory(ctx context.Context, outs []relay.Outcome) (applied
 			return err
 		}
 	}
-	err = s.db.tx(ctx, stmt{sql: s.marks.delete, args: eventsOf(gone), read: into(&deleted)},
+	err = s.markTx(ctx, h, stmt{sql: s.marks.delete, args: eventsOf(gone), read: into(&deleted)},
 		stmt{sql: s.marks.applied, args: eventsOf(stay), read: into(&there)})
 	if err != nil {
 		return nil, err

@@ -54,7 +54,7 @@ var plantedBugs = []planted{
 	{"carried progress dropped with the commit", []change{{"kafka/carried.go", "func(l *laneLog, i int) { l.carried[i].open = false }", "func(l *laneLog, i int) { l.carried = slices.Delete(l.carried, i, i+1) }"}}},
 	{"carried progress not read at a take-over", []change{{"kafka/takeover.go", "Low: n.note.Low, Sent: listed}", "Low: n.note.Low, Sent: listed[:0]}"}}},
 	{"take-over reads from the end", []change{{"kafka/takeover.go", "span{lane, n.offset, ends[i], func", "span{lane, ends[i], ends[i], func"}}},
-	{"what the last owner had sent is not marked", []change{{"owner.go", "n, err := w.markSent(ctx, lanes[i].Sent)", "n, err := w.markSent(ctx, nil)"}}},
+	{"what the last owner had sent is not marked", []change{{"owner.go", "n, err := w.markSent(ctx, lanes[i].Lane, lanes[i].Sent)", "n, err := w.markSent(ctx, lanes[i].Lane, nil)"}}},
 	{"offsets read while a transaction may change them", []change{{"kafka/takeover.go", "now, err := g.positions(ctx, lanes, true)", "now, err := g.positions(ctx, lanes, false)"}}},
 	{"dead owners are not fenced", []change{{"kafka/takeover.go", "		if present.has(n) {\n", "		if true || present.has(n) {\n"}}},
 	{"records are sent before the owner is noted, and strangers not looked for", []change{

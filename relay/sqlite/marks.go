@@ -111,7 +111,7 @@ func (l *layout) asRead() (where []string) {
 	}
 	switch {
 	case l.claim == relay.ClaimRows:
-		where = append(where, fmt.Sprintf("CAST(t.%s AS TEXT) = %s", col(l.claimColumn()), given(markClaim)))
+		where = append(where, fmt.Sprintf("(CAST(t.%s AS TEXT) = %[2]s OR %[2]s = '' AND %[3]s = 'S')", col(l.claimColumn()), given(markClaim), given(markKind)))
 	case l.cols.NextRetryAt != "":
 		// A row was due when it was read. One that says FAILED already, and was FAILED then, is told by
 		// its new time. An expired claim is due whatever that column says.

@@ -26,16 +26,23 @@ func (s *Store) Settle(ctx context.Context, outs []relay.Outcome) ([]relay.RowID
 		return nil, fmt.Errorf("mark events: %w", err)
 	}
 	defer func() { _ = tx.Rollback() }()
+	triggers, err := s.layout().hasTriggers(ctx, tx)
+	if err != nil {
+		return nil, fmt.Errorf("mark events: %w", err)
+	}
 	var lost []relay.RowID
 	for _, m := range marks {
 		missed, err := s.mark(ctx, tx, m)
+		if err == nil && triggers {
+			err = s.layout().verify(ctx, tx, m.outs, missed)
+		}
 		if err != nil {
-			return nil, fmt.Errorf("mark events: %w", err)
+			return nil, settleError(err, triggers)
 		}
 		lost = append(lost, missed...)
 	}
 	if err := tx.Commit(); err != nil {
-		return nil, fmt.Errorf("mark events: %w", err)
+		return nil, settleError(err, triggers)
 	}
 	s.park(outs, lost)
 	return lost, nil

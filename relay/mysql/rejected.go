@@ -1,0 +1,118 @@
+package mysql
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+
+	driver "github.com/go-sql-driver/mysql"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/markerr"
+)
+
+// rejections are the server errors that a row, a trigger or a privilege causes.
+var rejections = []uint16{
+	1022, 1048, 1062, 1169, 1216, 1217, 1451, 1452, 1586, 1761, 1762, 3819, 4025, // constraints
+	1118, 1264, 1265, 1292, 1364, 1365, 1366, 1406, 1411, 1526, 1690, 3140, 3141, // values
+	1136, 1172, 1242, 1305, 1329, 1339, 1442, 1449, 1643, 1644, // triggers
+	errNoTableRight, errNoColumnRight, 1370,
+}
+
+// markTx is inTx for marks. A rejection is not retried and casts no doubt on the connections.
+func (s *Store) markTx(ctx context.Context, outs []relay.Outcome, f func(*sql.Tx) error) error {
+	return s.inTx(ctx, func(tx *sql.Tx) error {
+		err := f(tx)
+		code := number(err)
+		switch {
+		case code == errLockWait:
+			return s.layout().lockedRows(ctx, tx, outs, err)
+		case code == errNoTable || code == errNoColumn:
+			// If the outbox itself can be read, the missing object is a trigger's.
+			l := s.layout()
+			if _, probe := l.numbers(ctx, tx, fmt.Sprintf("SELECT %s FROM %s LIMIT 0", col(l.cols.ID), l.table)); probe != nil {
+				return err
+			}
+		case !slices.Contains(rejections, code) && !signaled(err):
+			return err
+		}
+		return &markerr.RejectedError{Err: err}
+	})
+}
+
+// signaled reports whether a trigger raised err, with whatever error number.
+func signaled(err error) bool {
+	var e *driver.MySQLError
+	return errors.As(err, &e) && string(e.SQLState[:2]) == "45"
+}
+
+// lockedRows turns a lock wait timeout into a rejection. It names no rows if the lock is one that a trigger needs.
+func (l *layout) lockedRows(ctx context.Context, tx *sql.Tx, outs []relay.Outcome, timeout error) error {
+	query := fmt.Sprintf("SELECT %[1]s FROM %[2]s%[3]s WHERE %[1]s IN (%[4]s)", col(l.cols.ID), l.table, l.force(l.uniqueIndex()), l.list(l.outcomeRows(outs)))
+	free, err := l.numbers(ctx, tx, query+" FOR UPDATE SKIP LOCKED")
+	if err != nil {
+		return timeout
+	}
+	all, err := l.numbers(ctx, tx, query)
+	if err != nil {
+		return timeout
+	}
+	slices.Sort(free)
+	return l.reject(markerr.ErrLocked, slices.DeleteFunc(all, func(n uint64) bool {
+		_, found := slices.BinarySearch(free, n)
+		return found
+	}))
+}
+
+// verify rejects rows whose status a trigger has restored. It always runs, since the row count does not show this and
+// MySQL hides triggers from users without the TRIGGER privilege. A trigger cannot silently undo a DELETE.
+func (m *marking) verify(ctx context.Context, tx *sql.Tx) error {
+	l := m.layout
+	sent := m.outs[0].State == relay.StateSent
+	if l.cols.Status == "" || sent && l.delete {
+		return nil
+	}
+	id := col(l.cols.ID)
+	var query string
+	var args []any
+	if sent {
+		rows := l.outcomeRows(m.outs)
+		where := fmt.Sprintf("%s IN (%s)", id, l.list(rows))
+		if first, last := rows[0], rows[len(rows)-1]; last-first < 8*uint64(len(rows)) {
+			// One range scan is cheaper than a lookup for each row.
+			where = fmt.Sprintf("%[1]s BETWEEN %[2]s AND %[3]s AND %[1]s + 0 IN (%[4]s)", id, l.digits(first), l.digits(last), l.list(rows))
+		}
+		query = fmt.Sprintf("SELECT %s FROM %s t%s WHERE %s AND %s", id, l.table, l.force(l.uniqueIndex()), where, l.sentWhere())
+	} else {
+		text, err := l.encode(m.outs)
+		if err != nil {
+			return err
+		}
+		query = fmt.Sprintf("SELECT t.%s FROM %s WHERE d.state <> 0 AND %[3]s <> %[4]s AND %[3]s = %[5]s",
+			id, l.joined(), was(l.cols.Status), l.wordOf("d.state"), l.wordOf("d.was"))
+		args = []any{text}
+	}
+	restored, err := l.numbers(ctx, tx, query, args...)
+	if err != nil || len(restored) == 0 {
+		return err
+	}
+	return l.reject(markerr.ErrNoEffect, restored)
+}
+
+func (l *layout) reject(cause error, rows []uint64) error {
+	rejected := &markerr.RejectedError{Err: cause}
+	for _, n := range rows {
+		rejected.Rows = append(rejected.Rows, l.digits(n))
+	}
+	return rejected
+}
+
+func (l *layout) outcomeRows(outs []relay.Outcome) []uint64 {
+	rows := make([]uint64, len(outs))
+	for i := range outs {
+		rows[i], _ = l.rowNumber(outs[i].Row)
+	}
+	return rows
+}

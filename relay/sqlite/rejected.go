@@ -1,0 +1,61 @@
+package sqlite
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+
+	sqlite "modernc.org/sqlite"
+	sqlite3 "modernc.org/sqlite/lib"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/markerr"
+)
+
+// settleError tells errors that a row or a trigger causes from those of the database file.
+func settleError(err error, triggers bool) error {
+	var e *sqlite.Error
+	if errors.As(err, &e) {
+		switch code := e.Code() & 0xff; {
+		case code == sqlite3.SQLITE_CONSTRAINT, code == sqlite3.SQLITE_TOOBIG, code == sqlite3.SQLITE_MISMATCH,
+			code == sqlite3.SQLITE_ERROR && triggers:
+			err = &markerr.RejectedError{Err: err}
+		}
+	}
+	return fmt.Errorf("mark events: %w", err)
+}
+
+// hasTriggers is asked in each transaction, since a trigger may be added at any time.
+func (l *layout) hasTriggers(ctx context.Context, tx *sql.Tx) (has bool, err error) {
+	err = tx.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE type = 'trigger' AND tbl_name = ? COLLATE NOCASE)",
+		l.catalog.name).Scan(&has)
+	return has, err
+}
+
+// verify rejects rows whose mark a trigger has skipped or undone.
+func (l *layout) verify(ctx context.Context, tx *sql.Tx, outs []relay.Outcome, lost []relay.RowID) error {
+	missed := make([]int64, len(lost))
+	for i, row := range lost {
+		missed[i], _ = rowid(row)
+	}
+	undone := "0"
+	if l.cols.Status != "" {
+		undone = fmt.Sprintf("%[1]s <> 'N' AND t.%[2]s <> %[3]s AND t.%[2]s = %[4]s", given(markKind), col(l.cols.Status), given(markState), given(markFrom))
+	}
+	text, err := l.encode(outs)
+	if err != nil {
+		return err
+	}
+	ids, err := numbers(ctx, tx, fmt.Sprintf(
+		"SELECT t.rowid FROM (%s) CROSS JOIN %s AS t WHERE t.rowid = %s AND CASE WHEN t.rowid IN (%s) THEN %s WHEN %s = 'S' THEN %s ELSE %s END",
+		outcomes, l.table, given(markRow), list(missed), l.markWhere(), given(markKind), l.unsettled(), undone), text)
+	if err != nil || len(ids) == 0 {
+		return err
+	}
+	rejected := &markerr.RejectedError{Err: markerr.ErrNoEffect}
+	for _, id := range ids {
+		rejected.Rows = append(rejected.Rows, string(rowID(id)))
+	}
+	return rejected
+}

@@ -1,0 +1,299 @@
+package relay
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	// maxUnmarked is the number of rejected marks at which reading stops. Events in flight may still add to it.
+	maxUnmarked = 10_000
+	// unmarkedBatch is the number of marks retried at a time.
+	unmarkedBatch = 2000
+
+	firstMarkRetry   = 250 * time.Millisecond
+	longestMarkRetry = 5 * time.Second
+)
+
+// unmarkedRow is an outcome that the table has rejected.
+type unmarkedRow struct {
+	out   Outcome
+	lane  int32
+	cause error
+	// event is set for outcomes other than SENT. It stays in flight at the gate, which keeps its key blocked.
+	event *Event
+	// release is Result.Marked. It is called once the row is marked or its progress is saved elsewhere.
+	release []func()
+	tried   uint64 // the last round that singled the row out; 0 for none
+}
+
+// unmarked retries rejected marks apart from the settlers, and keeps their rows from being read again meanwhile.
+type unmarked struct {
+	store Store
+	owner *owner
+	gate  *gate
+	log   *slog.Logger
+
+	added   chan struct{} // buffered 1; wakes run
+	changed chan struct{} // buffered 1; wakes whoever saves the progress
+
+	mu        sync.Mutex
+	rows      map[RowID]*unmarkedRow
+	versions  map[int32]uint64 // by lane; counts changes of its published rows
+	round     uint64
+	changedAt time.Time
+}
+
+func newUnmarked(o Options, w *owner, g *gate) *unmarked {
+	return &unmarked{
+		store: o.Store, owner: w, gate: g, log: o.Logger, added: make(chan struct{}, 1), changed: make(chan struct{}, 1),
+		rows: map[RowID]*unmarkedRow{}, versions: map[int32]uint64{}, round: 1,
+	}
+}
+
+func notify(c chan struct{}) {
+	select {
+	case c <- struct{}{}:
+	default:
+	}
+}
+
+// adopt takes over the rejected outcomes of a settler's batch.
+func (u *unmarked) adopt(batch []settling, rejected map[RowID]rejection) {
+	if len(rejected) == 0 {
+		return
+	}
+	var rows []*unmarkedRow
+	var published []*Event
+	for _, b := range batch {
+		if rejected[b.out.Row].err == nil {
+			continue
+		}
+		r := &unmarkedRow{out: b.out, lane: b.event.lane}
+		if b.marked != nil {
+			r.release = []func(){b.marked}
+		}
+		if b.out.State == StateSent {
+			published = append(published, b.event)
+		} else {
+			e := *b.event
+			e.Payload, e.Headers = nil, nil // no longer covered by the budget
+			r.event = &e
+		}
+		rows = append(rows, r)
+	}
+	u.add(rows, rejected) // first, so that a lane is not handed over without them
+	for _, e := range published {
+		u.gate.published(e)
+	}
+}
+
+// inherit takes over what a lane's earlier owner published and the table still rejects.
+func (u *unmarked) inherit(lane int32, outs []Outcome, rejected map[RowID]rejection) {
+	var rows []*unmarkedRow
+	for _, o := range outs {
+		if rejected[o.Row].err != nil {
+			rows = append(rows, &unmarkedRow{out: o, lane: lane})
+		}
+	}
+	u.add(rows, rejected)
+}
+
+func (u *unmarked) add(rows []*unmarkedRow, rejected map[RowID]rejection) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for _, r := range rows {
+		u.reject(r, rejected[r.out.Row])
+		if known := u.rows[r.out.Row]; known != nil {
+			r.release = append(r.release, known.release...)
+		}
+		u.gate.exclude(r.out.Row)
+		u.rows[r.out.Row] = r
+		u.touch(r)
+		notify(u.added)
+	}
+	u.logRejected(rows)
+}
+
+// reject records a failed attempt. The caller holds the lock, as for touch and remove.
+func (u *unmarked) reject(r *unmarkedRow, why rejection) {
+	if !why.untried {
+		r.tried = u.round
+	}
+	if !why.untried || r.cause == nil {
+		r.cause = why.err
+	}
+	if why.state != "" {
+		// The record is in Kafka, whatever has become of the claim or of the state that was read.
+		r.out.From, r.out.Claim = why.state, ""
+	}
+}
+
+func (u *unmarked) touch(r *unmarkedRow) {
+	u.changedAt = time.Now()
+	if r.event == nil {
+		u.versions[r.lane]++
+		notify(u.changed)
+	}
+}
+
+func (u *unmarked) remove(r *unmarkedRow) {
+	delete(u.rows, r.out.Row)
+	u.touch(r)
+	r.releaseSink()
+}
+
+func (r *unmarkedRow) releaseSink() {
+	for _, release := range r.release {
+		release()
+	}
+	r.release = nil
+}
+
+func (u *unmarked) count() int {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	return len(u.rows)
+}
+
+// run retries until ctx ends.
+func (u *unmarked) run(ctx context.Context) {
+	for ctx.Err() == nil {
+		select {
+		case <-u.added:
+			u.retryAll(ctx)
+		case <-ctx.Done():
+		}
+	}
+}
+
+// finish makes a last attempt for published events, after run has returned.
+func (u *unmarked) finish(ctx context.Context) {
+	u.handBack(func(*Event) bool { return true })
+	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
+	defer cancel()
+	for u.retry(last) > 0 {
+	}
+	u.logRemaining("stopping with published events that are not marked")
+}
+
+func (u *unmarked) retryAll(ctx context.Context) {
+	backoff := pause{first: firstMarkRetry, longest: longestMarkRetry}
+	due, logged := time.Now(), time.Now()
+	for u.count() > 0 {
+		select {
+		case <-time.After(firstMarkRetry): // a revoked lane must not wait for the backoff
+		case <-ctx.Done():
+			return
+		}
+		u.handBack(func(e *Event) bool { return !u.owner.has(e) })
+		if time.Now().Before(due) {
+			continue
+		}
+		if u.retry(ctx) > 0 {
+			backoff.reset()
+		}
+		due = time.Now().Add(backoff.next())
+		if time.Since(logged) > time.Minute {
+			logged = time.Now()
+			u.logRemaining("rows still cannot be marked")
+		}
+	}
+}
+
+// handBack abandons the outcomes of unpublished events: whoever reads them next makes another attempt.
+func (u *unmarked) handBack(match func(*Event) bool) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for _, r := range u.rows {
+		if r.event != nil && match(r.event) {
+			u.remove(r)
+			u.gate.handBack(r.event)
+		}
+	}
+}
+
+// next returns the rows that have waited longest for an attempt of their own.
+func (u *unmarked) next() (rows []*unmarkedRow, outs []Outcome) {
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	u.round++
+	rows = slices.SortedFunc(maps.Values(u.rows), func(a, b *unmarkedRow) int {
+		return cmp.Or(cmp.Compare(a.tried, b.tried), compareRows(a.out.Row, b.out.Row))
+	})
+	rows = rows[:min(len(rows), unmarkedBatch)]
+	for _, r := range rows {
+		outs = append(outs, r.out)
+	}
+	return rows, outs
+}
+
+// retry makes one attempt and returns the number of rows that need no other.
+func (u *unmarked) retry(ctx context.Context) (done int) {
+	rows, outs := u.next()
+	result, err := writeMarks(ctx, u.store, outs)
+	if err != nil {
+		if ctx.Err() == nil {
+			u.log.Warn("rejected marks could not be retried", "events", len(outs), "error", err.Error())
+		}
+		return 0
+	}
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	for _, r := range rows {
+		if u.rows[r.out.Row] != r {
+			continue // replaced by a takeover meanwhile
+		}
+		if why := result.rejected[r.out.Row]; why.err != nil {
+			u.reject(r, why)
+			continue
+		}
+		done++
+		u.remove(r)
+		switch {
+		case r.event == nil:
+			u.gate.include(r.out.Row)
+		case slices.Contains(result.lost, r.out.Row):
+			u.gate.lost(r.event, r.out.State)
+		default:
+			u.gate.settled(r.event, r.out.State)
+		}
+	}
+	if done > 0 {
+		u.log.Info("rejected marks resolved", "events", done, "remaining", len(u.rows))
+	}
+	return done
+}
+
+// UnmarkedChanged signals that Unmarked has a new answer for some lane.
+func (w *owner) UnmarkedChanged() <-chan struct{} { return w.unmarked.changed }
+
+// Unmarked lists a lane's published events whose marks were rejected, for Lanes that can pass them on in TakenLane.Sent.
+// version changes with the list. Calling saved lets the sink forget the transactions that published them.
+func (w *owner) Unmarked(lane int32) (sent []SentRow, version uint64, saved func()) {
+	u := w.unmarked
+	u.mu.Lock()
+	defer u.mu.Unlock()
+	var rows []*unmarkedRow
+	for _, r := range u.rows {
+		if r.lane == lane && r.event == nil {
+			rows = append(rows, r)
+			sent = append(sent, SentRow{Row: r.out.Row, Event: HashEvent(r.out.EventID), Receipt: r.out.Receipt})
+		}
+	}
+	slices.SortFunc(sent, func(a, b SentRow) int { return compareRows(a.Row, b.Row) })
+	return sent, u.versions[lane], func() {
+		u.mu.Lock()
+		defer u.mu.Unlock()
+		for _, r := range rows {
+			if u.rows[r.out.Row] == r {
+				r.releaseSink()
+			}
+		}
+	}
+}
