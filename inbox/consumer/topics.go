@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/postrider/postrider/internal/copytopic"
 )
 
 // CreateTopics says how the group's own topics are made: the dead-letter topic and the retry topics.
@@ -119,7 +121,8 @@ func (c *Consumer) ownTopics() (own []string) {
 func (c *Consumer) tellMissing(name string, own bool) {
 	means, remedy := "nothing is read from it until it is there", "kafka-topics.sh --create --topic "+name
 	if own {
-		means, remedy = "an event that fails cannot be moved there, and holds its key until it is there", remedy+" …, or set Options.CreateTopics"
+		means, remedy = "an event that fails cannot be moved there, and holds its key until it is there",
+			fmt.Sprintf("%s --config max.message.bytes=%d …, or set Options.CreateTopics", remedy, copytopic.MaxBytes)
 	}
 	if c.problem(problemTopic(name), fmt.Errorf("it does not exist: %s; make it: %s", means, remedy)) {
 		c.o.Logger.Warn("a topic does not exist", "group", c.o.Group, "topic", name, "meaning", means, "next", remedy)
@@ -127,26 +130,12 @@ func (c *Consumer) tellMissing(name string, own bool) {
 }
 
 func (c *Consumer) create(ctx context.Context, name string) error {
-	request := kmsg.NewPtrCreateTopicsRequest()
-	request.TimeoutMillis = int32(lookTimeout.Milliseconds())
-	t := kmsg.NewCreateTopicsRequestTopic()
-	t.Topic, t.NumPartitions, t.ReplicationFactor = name, c.o.CreateTopics.Partitions, c.o.CreateTopics.ReplicationFactor
-	request.Topics = append(request.Topics, t)
-	response, err := request.RequestWith(ctx, c.client.Load())
-	if err != nil {
-		return err
-	}
-	for _, made := range response.Topics {
-		switch err := kerr.ErrorForCode(made.ErrorCode); {
-		case err == nil:
-			c.o.Logger.Info("topic created", "group", c.o.Group, "topic", name)
-		case errors.Is(err, kerr.TopicAlreadyExists): // the broker that was asked does not know of it yet
-		default:
-			if made.ErrorMessage != nil {
-				err = fmt.Errorf("%w: %s", err, *made.ErrorMessage)
-			}
-			return fmt.Errorf("make topic %s: %w", name, err)
-		}
+	err := copytopic.Create(ctx, c.client.Load(), name, c.o.CreateTopics.Partitions, c.o.CreateTopics.ReplicationFactor)
+	switch {
+	case err == nil:
+		c.o.Logger.Info("topic created", "group", c.o.Group, "topic", name)
+	case !errors.Is(err, kerr.TopicAlreadyExists): // it may exist before every broker knows of it
+		return fmt.Errorf("make topic %s: %w", name, err)
 	}
 	return nil
 }

@@ -51,6 +51,7 @@ func (a *app) openFlows(ctx context.Context, store Store, o *relay.Options) (flo
 	if err != nil {
 		return flows, err
 	}
+	a.createDeadLetterTopic(ctx)
 	for _, f := range flows[0].CheckTopics(ctx, a.knownTopics()) {
 		if f.Minor {
 			a.log.Info("about the topics", "topic", f.Topic, "notice", f.Problem)

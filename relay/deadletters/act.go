@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/internal/copytopic"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -191,12 +192,10 @@ func (r *reader) shown(ctx context.Context) {
 
 // ensure makes a group's replay topic with as many partitions as the dead-letter topic has, unless it is there.
 func (t *Topic) ensure(ctx context.Context, topic string, partitions int) error {
-	deletes := "delete"
-	adm := kadm.NewClient(t.c)
 	if t.known(ctx, topic) {
 		return t.keepsAll(ctx, topic)
 	}
-	_, err := adm.CreateTopic(ctx, int32(partitions), -1, map[string]*string{"cleanup.policy": &deletes}, topic)
+	err := copytopic.Create(ctx, t.c, topic, int32(partitions), -1)
 	switch {
 	case err == nil:
 		return t.await(ctx, topic)

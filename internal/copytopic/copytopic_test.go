@@ -1,0 +1,36 @@
+package copytopic
+
+import (
+	"context"
+	"strconv"
+	"testing"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
+)
+
+// cappedCluster refuses a max.message.bytes above its cap.
+type cappedCluster struct{ cap, requested int }
+
+func (c *cappedCluster) Request(_ context.Context, r kmsg.Request) (kmsg.Response, error) {
+	c.requested = 0
+	for _, config := range r.(*kmsg.CreateTopicsRequest).Topics[0].Configs {
+		if config.Name == "max.message.bytes" {
+			c.requested, _ = strconv.Atoi(*config.Value)
+		}
+	}
+	topics := make([]kmsg.CreateTopicsResponseTopic, 1)
+	if c.requested > c.cap {
+		topics[0].ErrorCode = kerr.PolicyViolation.Code
+	}
+	return &kmsg.CreateTopicsResponse{Topics: topics}, nil
+}
+
+func TestCreate_StaysWithinClusterPolicy(t *testing.T) {
+	for limit, want := range map[int]int{1 << 30: MaxBytes, 8 << 20: 8 << 20, 1 << 20: 0} {
+		cluster := &cappedCluster{cap: limit}
+		if err := Create(t.Context(), cluster, "g.dead", 1, 1); err != nil || cluster.requested != want {
+			t.Errorf("cap %d: created with %d, error %v; want %d", limit, cluster.requested, err, want)
+		}
+	}
+}
