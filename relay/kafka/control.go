@@ -17,6 +17,9 @@ func (g *Group) prepare(ctx context.Context) error {
 		within, cancel := context.WithTimeout(ctx, g.lend.cfg.requestTimeout)
 		err := g.checkControl(within)
 		cancel()
+		if err == nil {
+			err = g.checkOrigin(ctx, false)
+		}
 		if forbidden(err) && relay.AsSetup(err) == nil {
 			err = g.setup(err)
 		}
@@ -50,6 +53,11 @@ func (g *Group) checkControl(ctx context.Context) error {
 	g.mu.Lock()
 	g.topicID = t.ID
 	g.mu.Unlock()
+	if g.o.Server != nil {
+		if _, err := g.refreshOrigin(ctx); err != nil {
+			return err
+		}
+	}
 	left, err := g.offsetFetch(ctx, allLanes(g.o.Lanes), false)
 	if err != nil {
 		return err
@@ -78,20 +86,19 @@ func (g *Group) readable(l left) error {
 		return unreadable(l.lane, "", fmt.Errorf("%w: format %d, and this one reads %d", errNewer, n.Format, noteFormat))
 	case n.Table == "" || n.Table == g.o.Table:
 		return nil
+	case g.sameOrigin(n): // the database was recreated in place
+		return nil
 	}
-	return &relay.SetupError{Kind: relay.SetupConflict, Thing: "outbox.name " + g.o.Name,
-		Reason: fmt.Sprintf("belongs to %s (relay %s); this relay is on %s", n.Table, n.Relay, g.o.Table),
-		Fix: g.lend.fill("give this outbox a name of its own (outbox.name); but if it is the same table, after pg_upgrade or a move to another server: "+
-			"stop its relays and run kafka-consumer-groups.sh --bootstrap-server {servers} --group '{topic}' --topic '{topic}' --reset-offsets --to-earliest --execute", g.topic)}
+	return g.boundElsewhere(fmt.Sprintf("belongs to %s (relay %s); this relay is on %s", n.Table, n.Relay, g.o.Table))
 }
 
 // unreadable is the account of what was left of a lane and must not be guessed at.
 func unreadable(lane int32, where string, err error) error {
 	if !errors.Is(err, errNewer) {
-		return fmt.Errorf("lane %d, %s: %w", lane, where, err)
+		return fmt.Errorf("lane %d, %s: %w; %s", lane, where, err, hintReset)
 	}
 	return &relay.SetupError{Kind: relay.SetupConflict, Thing: fmt.Sprintf("progress of lane %d", lane), Reason: err.Error(), Err: err,
-		Fix: "run that version until all it sent is marked, or use it here"}
+		Fix: "run that version until all it sent is marked, or use it here; if another program wrote to the control topic, " + hintReset}
 }
 
 // controlTopic looks the topic up and makes it when it is missing.

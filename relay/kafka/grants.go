@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"errors"
-	"fmt"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -52,7 +51,7 @@ func (g *Group) setup(err error) *relay.SetupError {
 		e.Reason, e.Fix = "another relay has come with the same id and has this one's place", "give each relay an id of its own, or let only one run"
 	case errors.Is(err, kerr.InconsistentGroupProtocol):
 		e.Kind, e.Reason = relay.SetupConflict, "its members share the lanes out in a way that this relay does not know: they are no relays, or of another version"
-		e.Fix = g.lend.fill("see who they are: kafka-consumer-groups.sh --bootstrap-server {servers} --describe --group '{topic}' --members --verbose; stop them, or choose another outbox.name", g.topic)
+		e.Fix = "postrider lanes reset --dry-run lists them; stop them, or choose another outbox.name"
 	case errors.Is(err, kerr.GroupMaxSizeReached):
 		e.Kind, e.Reason, e.Fix = relay.SetupConflict, "it has as many members as the brokers allow (group.max.size)", "run fewer relays, or raise it"
 	case errors.Is(err, kerr.InvalidSessionTimeout):
@@ -60,8 +59,7 @@ func (g *Group) setup(err error) *relay.SetupError {
 		e.Fix = "choose a value between group.min.session.timeout.ms (6 s unless changed) and group.max.session.timeout.ms"
 	case errors.Is(err, kerr.InvalidReplicationFactor):
 		e.Thing, e.Reason = "topic "+g.topic, "cannot be made: "+err.Error()
-		e.Fix = g.lend.fill("make it by hand: kafka-topics.sh --bootstrap-server {servers} --create --topic '{topic}' --partitions "+fmt.Sprint(g.o.Lanes)+
-			" --replication-factor {replicas} --config cleanup.policy=compact", g.topic)
+		e.Fix = "set relay.create_topics (partitions and replication_factor) with no more replicas than brokers, for the relay or once for postrider lanes reset"
 	}
 	return e
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/position"
 )
 
 var _ relay.Lanes = (*Group)(nil)
@@ -37,6 +38,8 @@ type GroupOptions struct {
 	Hooks GroupHooks
 	// GiveTimeout bounds how long lanes that another relay is to have may be in flight. Defaults to 30 s.
 	GiveTimeout time.Duration
+	// Server tells database servers apart where Table cannot: see the Server method of mysql.Store. Optional.
+	Server position.Server
 }
 
 // GroupHooks lets metrics hang on what happens in the group. They are called one after the other and must not block.
@@ -98,6 +101,7 @@ type Group struct {
 	patience time.Duration
 
 	mu      sync.Mutex
+	origins origins
 	topicID [16]byte
 	client  *kgo.Client // the member, once a callback has named it
 	id      string
@@ -192,6 +196,7 @@ func (g *Group) takePart(ctx context.Context) (anew bool, err error) {
 	var workers sync.WaitGroup
 	workers.Go(func() { g.openAll(working) })
 	workers.Go(func() { g.endStrangers(working) })
+	workers.Go(func() { g.watchOrigin(working) })
 	watch := make(chan bool, 1)
 	go func() { watch <- g.watchControl(working) }()
 	select {

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"slices"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/position"
 )
 
 // laneLog is where a lane's progress records stand in its partition of the control topic.
@@ -37,6 +39,8 @@ type note struct {
 	Low    string `json:"low,omitempty"`
 	At     int64  `json:"at,omitempty"` // of the last transaction, Unix milliseconds by the relay's clock, for people only
 
+	Origin *position.Origin `json:"origin,omitempty"`
+
 	Sent    []carried `json:"sent,omitempty"`
 	damaged error
 }
@@ -58,7 +62,7 @@ func (g *Group) metadata(lane int32) string {
 
 // noteOf is called with g.mu held.
 func (g *Group) noteOf(lane int32) string {
-	n := note{Format: noteFormat, Relay: g.o.Relay, Run: g.runID, Flows: g.o.Flows, Table: g.o.Table, Low: g.lows[lane]}
+	n := note{Format: noteFormat, Relay: g.o.Relay, Run: g.runID, Flows: g.o.Flows, Table: g.o.Table, Low: g.lows[lane], Origin: g.origins.current}
 	if g.lend.cfg.InstanceID != "" {
 		n.Member = g.id
 	}

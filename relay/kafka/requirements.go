@@ -103,11 +103,7 @@ func (g *Group) checkTopic(ctx context.Context, t kadm.TopicDetail) error {
 	if n := int32(len(t.Partitions)); n != g.o.Lanes {
 		return &relay.SetupError{Kind: relay.SetupConflict, Thing: "topic " + g.topic,
 			Reason: fmt.Sprintf("has %d partitions, and relay.lanes is %d: the number of lanes is fixed by the topic", n, g.o.Lanes),
-			Fix:    fmt.Sprintf("set relay.lanes: %d, or choose another outbox.name", n)}
-	}
-	refused := func(reason, settings string) error {
-		return &relay.SetupError{Kind: relay.SetupConflict, Thing: "topic " + g.topic, Reason: reason,
-			Fix: g.lend.fill("kafka-configs.sh --bootstrap-server {servers} --alter --entity-type topics --entity-name '{topic}' --add-config "+settings, g.topic)}
+			Fix:    fmt.Sprintf("set relay.lanes: %d, or to change the number, %s", n, hintReset)}
 	}
 	found, err := g.lend.describe(ctx, []string{g.topic})
 	if err != nil {
@@ -117,21 +113,30 @@ func (g *Group) checkTopic(ctx context.Context, t kadm.TopicDetail) error {
 	if info.failure != nil {
 		return fmt.Errorf("look the control topic up: %w", info.failure)
 	}
-	switch {
-	case info.configErr != nil:
-	case info.policy != "compact":
-		return refused("holds the lanes' progress, which must not be deleted by age, and its cleanup.policy is "+info.policy, "cleanup.policy=compact")
-	case info.maxBytes < leastBytes:
-		return refused(fmt.Sprintf("its max.message.bytes is %d, and progress records take up to %d", info.maxBytes, leastBytes), fmt.Sprintf("max.message.bytes=%d", leastBytes))
-	case info.minISR > info.replication:
-		return refused(fmt.Sprintf("min.insync.replicas is %d with %d replicas: no record can be acknowledged", info.minISR, info.replication),
-			fmt.Sprintf("min.insync.replicas=%d", max(1, info.replication-1)))
+	if reason, name, value := badSetting(info); name != "" {
+		return &relay.SetupError{Kind: relay.SetupConflict, Thing: "topic " + g.topic, Reason: reason,
+			Fix: fmt.Sprintf("set %s=%s on the topic, or %s", name, value, hintReset)}
 	}
 	info.policy = "" // is as it should be
 	for _, f := range g.lend.check(info) {
 		g.log.Warn("about the control topic", "topic", f.Topic, "problem", f.Problem, "advice", f.Advice)
 	}
 	return nil
+}
+
+// badSetting finds a setting of the control topic that relays cannot work with, and a value that they can.
+func badSetting(info *topicInfo) (reason, name, value string) {
+	switch {
+	case info.configErr != nil:
+	case info.policy != "compact":
+		return "holds the lanes' progress, which must not be deleted by age, and its cleanup.policy is " + info.policy, "cleanup.policy", "compact"
+	case info.maxBytes < leastBytes:
+		return fmt.Sprintf("its max.message.bytes is %d, and progress records take up to %d", info.maxBytes, leastBytes), "max.message.bytes", fmt.Sprint(leastBytes)
+	case info.minISR > info.replication:
+		return fmt.Sprintf("min.insync.replicas is %d with %d replicas: no record can be acknowledged", info.minISR, info.replication),
+			"min.insync.replicas", fmt.Sprint(max(1, info.replication-1))
+	}
+	return "", "", ""
 }
 
 // leastBytes is what the control topic must take in one batch.

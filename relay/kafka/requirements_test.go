@@ -66,7 +66,8 @@ func TestGroup_TableMoved(t *testing.T) {
 	err := <-refused.done
 	refused.done <- nil
 	require.ErrorContains(t, err, "pg_upgrade")
-	require.ErrorContains(t, err, "--bootstrap-server "+seed+" --group 'shop.postrider' --topic 'shop.postrider' --reset-offsets --to-earliest")
+	require.ErrorContains(t, err, "postrider lanes reset")
+	// Resetting the offsets with Kafka's own tools works too.
 	client, err := kgo.NewClient(kgo.SeedBrokers(seed))
 	require.NoError(t, err)
 	defer client.Close()
@@ -126,7 +127,7 @@ func TestGroup_Requirements(t *testing.T) {
 	}
 	old := kversion.Stable()
 	old.SetMaxKeyVersion(int16(kmsg.ConsumerGroupHeartbeat), 0)
-	const alter = "kafka-configs.sh --bootstrap-server {seed} --alter --entity-type topics --entity-name 'shop.postrider' --add-config "
+	const orReset = " on the topic, or " + hintReset
 	for name, c := range map[string]struct {
 		opts   []kfake.Opt
 		before func(*testing.T, *kfake.Cluster)
@@ -140,15 +141,15 @@ func TestGroup_Requirements(t *testing.T) {
 		"transaction.max.timeout.ms": {opts: []kfake.Opt{kfake.BrokerConfigs(map[string]string{"transaction.max.timeout.ms": "10000"})}, kind: relay.SetupUsage,
 			want: "relay.delivery: exactly-once asks for transactions of up to 15s, and the brokers allow less (transaction.max.timeout.ms); raise transaction.max.timeout.ms of the brokers, or write delivery: at-least-once"},
 		"lanes": {before: topic(3, map[string]string{"cleanup.policy": "compact"}), kind: relay.SetupConflict,
-			want: "topic shop.postrider: has 3 partitions, and relay.lanes is 2: the number of lanes is fixed by the topic; set relay.lanes: 3, or choose another outbox.name"},
+			want: "topic shop.postrider: has 3 partitions, and relay.lanes is 2: the number of lanes is fixed by the topic; set relay.lanes: 3, or to change the number, " + hintReset},
 		"cleanup.policy": {before: topic(2, nil), kind: relay.SetupConflict,
-			want: "topic shop.postrider: holds the lanes' progress, which must not be deleted by age, and its cleanup.policy is delete; " + alter + "cleanup.policy=compact"},
+			want: "topic shop.postrider: holds the lanes' progress, which must not be deleted by age, and its cleanup.policy is delete; set cleanup.policy=compact" + orReset},
 		"cleanup.policy, both": {before: topic(2, map[string]string{"cleanup.policy": "compact,delete"}), kind: relay.SetupConflict,
-			want: "topic shop.postrider: holds the lanes' progress, which must not be deleted by age, and its cleanup.policy is compact,delete; " + alter + "cleanup.policy=compact"},
+			want: "topic shop.postrider: holds the lanes' progress, which must not be deleted by age, and its cleanup.policy is compact,delete; set cleanup.policy=compact" + orReset},
 		"max.message.bytes": {before: topic(2, map[string]string{"cleanup.policy": "compact", "max.message.bytes": "100000"}), kind: relay.SetupConflict,
-			want: "topic shop.postrider: its max.message.bytes is 100000, and progress records take up to 278528; " + alter + "max.message.bytes=278528"},
+			want: "topic shop.postrider: its max.message.bytes is 100000, and progress records take up to 278528; set max.message.bytes=278528" + orReset},
 		"min.insync.replicas": {before: topic(2, map[string]string{"cleanup.policy": "compact", "min.insync.replicas": "2"}), kind: relay.SetupConflict,
-			want: "topic shop.postrider: min.insync.replicas is 2 with 1 replicas: no record can be acknowledged; " + alter + "min.insync.replicas=1"},
+			want: "topic shop.postrider: min.insync.replicas is 2 with 1 replicas: no record can be acknowledged; set min.insync.replicas=1" + orReset},
 		"group.protocol, brokers too old": {opts: []kfake.Opt{kfake.MaxVersions(old)}, props: []string{"group.protocol", "consumer"}, kind: relay.SetupUsage,
 			want: "kafka.group.protocol: consumer is not possible: broker 0 does not know it; write group.protocol: classic, or have Kafka 4.0 or later on all brokers, with the feature group.version=1 and consumer among group.coordinator.rebalance.protocols"},
 		"group.protocol, switched off": {before: func(_ *testing.T, k *kfake.Cluster) {
@@ -161,7 +162,7 @@ func TestGroup_Requirements(t *testing.T) {
 			until(t, 20*time.Second, "a stranger is a member", func() bool { _, gen := c.GroupMetadata(); return gen > 0 })
 		}, kind: relay.SetupConflict,
 			want: "group shop.postrider: its members share the lanes out in a way that this relay does not know: they are no relays, or of another version; " +
-				"see who they are: kafka-consumer-groups.sh --bootstrap-server {seed} --describe --group 'shop.postrider' --members --verbose; stop them, or choose another outbox.name"},
+				"postrider lanes reset --dry-run lists them; stop them, or choose another outbox.name"},
 		"session": {opts: []kfake.Opt{kfake.BrokerConfigs(map[string]string{"group.min.session.timeout.ms": "12000"})}, kind: relay.SetupUsage,
 			want: "relay.session_timeout: 10s is not within what the brokers allow; choose a value between group.min.session.timeout.ms (6 s unless changed) and group.max.session.timeout.ms"},
 	} {

@@ -59,6 +59,7 @@ func newRoot(c *cli) *cobra.Command {
 		runCommand(c),
 		statusCommand(c),
 		eventsCommand(c),
+		lanesCommand(c),
 		deadLettersCommand(c),
 		inboxCommand(c),
 		schemaCommand(c),

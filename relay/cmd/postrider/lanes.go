@@ -1,0 +1,72 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/postrider/postrider/relay/app"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/ops"
+)
+
+func lanesCommand(c *cli) *cobra.Command {
+	var yes, dryRun bool
+	reset := &cobra.Command{
+		Use:   "reset",
+		Short: "Bind outbox.name to this database, change the lane count, or repair the control topic",
+		Long: "reset makes the control topic and the consumer group of outbox.name match this configuration: its database, its\n" +
+			"table and relay.lanes. Events that are in Kafka but not yet marked are marked first, so they are not sent again.\n" +
+			"All relays must be stopped. If the command is interrupted, run it again.",
+		Example: "  postrider lanes reset -c postrider.yaml --dry-run\n  postrider lanes reset -c postrider.yaml --set relay.lanes=32 --yes",
+		Args:    args(cobra.NoArgs),
+		RunE:    func(cmd *cobra.Command, _ []string) error { return c.resetLanes(cmd.Context(), yes, dryRun) },
+	}
+	reset.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
+	reset.Flags().BoolVar(&dryRun, "dry-run", false, "show what would be done, change nothing")
+	cmd := &cobra.Command{Use: "lanes", Short: "Manage the lanes that relays share", Example: reset.Example}
+	cmd.AddCommand(reset)
+	return cmd
+}
+
+func (c *cli) resetLanes(ctx context.Context, yes, dryRun bool) error {
+	if _, err := c.outputFormat("table", "json"); err != nil {
+		return err
+	}
+	cfg, err := c.loadConfig(needKafka)
+	if err != nil {
+		return err
+	}
+	if !yes && !dryRun {
+		if err := c.confirm(ctx, fmt.Sprintf("bind outbox %s to this database with %s", cfg.Outbox.Name, number(cfg.Relay.Lanes, "lane"))); err != nil {
+			return err
+		}
+	}
+	res, err := ops.ResetLanes(ctx, cfg, func(cfg *config.Config) (ops.LaneStore, error) {
+		store, err := app.OpenStore(ctx, cfg)
+		if err != nil {
+			return nil, err
+		}
+		return store.(ops.LaneStore), nil
+	}, c.logger(cfg), dryRun)
+	if err != nil {
+		return because(ctx, err)
+	}
+	if res.Unreadable > 0 {
+		c.talk("warning: some progress is unreadable; if a relay wrote it, the unmarked events that it listed will be sent again")
+	}
+	return c.print(res, func(t *table) {
+		t.row("outbox", res.Outbox)
+		t.row("table", res.Table)
+		t.row("previous table", cmp.Or(res.PreviousTable, "none"))
+		t.row("lanes", fmt.Sprintf("%d (previously %d)", res.Lanes, res.PreviousLanes))
+		t.row("unreadable progress", res.Unreadable)
+		if dryRun {
+			t.row("dry run", number(res.Unmarked, "event")+" would be marked as sent; nothing was changed")
+			return
+		}
+		t.row("marked as sent", res.Unmarked)
+	})
+}

@@ -1,0 +1,129 @@
+// Package ops implements operators' tasks as plain functions, which the command line only presents.
+package ops
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"slices"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/position"
+	"github.com/postrider/postrider/relay/kafka"
+)
+
+// LaneStore is what ResetLanes needs of an outbox table.
+type LaneStore interface {
+	relay.LaneStore
+	Identity(ctx context.Context) (string, error)
+}
+
+// LanesReset is the result of ResetLanes.
+type LanesReset struct {
+	Outbox        string `json:"outbox"`
+	Table         string `json:"table"`
+	PreviousTable string `json:"previous_table"` // empty if the name was not bound
+	Lanes         int32  `json:"lanes"`
+	PreviousLanes int32  `json:"previous_lanes"` // 0 if there was no control topic
+	Unmarked      int    `json:"unmarked"`       // events in Kafka that the table did not show as sent
+	Unreadable    int    `json:"unreadable"`     // damaged progress entries
+	DryRun        bool   `json:"dry_run"`
+}
+
+// ResetLanes binds outbox.name to the configured table and lane count. It first marks the events that Kafka has
+// committed, so it can be interrupted and repeated. open is called once.
+func ResetLanes(ctx context.Context, cfg *config.Config, open func(*config.Config) (LaneStore, error), log *slog.Logger, dryRun bool) (LanesReset, error) {
+	res := LanesReset{Outbox: cfg.Outbox.Name, Lanes: int32(cfg.Relay.Lanes), DryRun: dryRun}
+	// Under a name that no relay can have, the table's lock excludes them all.
+	exclusive := *cfg
+	exclusive.Outbox.Name, exclusive.Relay.Claim = "lanes reset", relay.ClaimLanes
+	store, err := open(&exclusive)
+	if err != nil {
+		return res, err
+	}
+	defer func() { _ = store.Close() }()
+	if err := lockTable(ctx, store, cfg); err != nil {
+		return res, err
+	}
+	if res.Table, err = store.Identity(ctx); err != nil {
+		return res, err
+	}
+	properties, _, _ := kafka.Parse(cfg.Kafka.Reveal()) // checked when the configuration was loaded
+	group, err := kafka.NewGroup(properties, kafka.Options{Logger: log}, kafka.GroupOptions{
+		Name: res.Outbox, Relay: cfg.Relay.Name, Table: res.Table, Lanes: res.Lanes, Server: position.ServerOf(store),
+		SessionTimeout: cfg.Relay.SessionTimeout, Replication: int16(max(cfg.Relay.CreateTopics.ReplicationFactor, 0)),
+	})
+	if err != nil {
+		return res, err
+	}
+	defer func() { _ = group.Close(ctx) }()
+	err = group.Reset(ctx, dryRun, func(state kafka.GroupState) error {
+		res.PreviousTable, res.PreviousLanes, res.Unreadable = state.Table, state.Lanes, state.Unreadable
+		marks, err := missingMarks(ctx, store, state.Sent)
+		if res.Unmarked = len(marks); err != nil || dryRun {
+			return err
+		}
+		return mark(ctx, store, marks, state.Sent)
+	})
+	return res, err
+}
+
+// lockTable keeps relays on standby until the store is closed. It fails if one is running.
+func lockTable(ctx context.Context, store LaneStore, cfg *config.Config) error {
+	ctx, refuse := context.WithCancelCause(ctx)
+	defer refuse(nil)
+	_, err := store.Acquire(ctx, func(string) {
+		refuse(&relay.SetupError{Kind: relay.SetupConflict, Thing: "table " + cfg.Outbox.Table, Reason: "a relay is running on it",
+			Fix: "stop all relays (postrider status lists them), then repeat the command"})
+	})
+	if ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return err
+}
+
+// missingMarks returns a mark for each sent event that the table does not show as sent. A row that now holds
+// another event is left alone.
+func missingMarks(ctx context.Context, store LaneStore, sent []relay.SentRow) ([]relay.Outcome, error) {
+	type event struct {
+		row  relay.RowID
+		hash uint64
+	}
+	receipts := make(map[event]relay.Receipt, len(sent))
+	rows := make([]relay.RowID, len(sent))
+	for i, s := range sent {
+		rows[i], receipts[event{s.Row, s.Event}] = s.Row, s.Receipt
+	}
+	slices.Sort(rows)
+	unsettled, err := store.Unsettled(ctx, slices.Compact(rows))
+	if err != nil {
+		return nil, err
+	}
+	var marks []relay.Outcome
+	for _, u := range unsettled {
+		if receipt, ok := receipts[event{u.Row, relay.HashEvent(u.EventID)}]; ok {
+			marks = append(marks, relay.Outcome{Row: u.Row, EventID: u.EventID, From: u.State, State: relay.StateSent, Receipt: receipt})
+		}
+	}
+	return marks, nil
+}
+
+// mark writes the marks and reads them back, since a trigger or a row security policy can drop one silently.
+func mark(ctx context.Context, store LaneStore, marks []relay.Outcome, sent []relay.SentRow) error {
+	const perStatement = 2000
+	refused := &relay.SetupError{Kind: relay.SetupConflict, Thing: "lanes not reset",
+		Fix: "remove the lock, constraint, trigger or policy that prevents the update, then repeat the command"}
+	for part := range slices.Chunk(marks, perStatement) {
+		if _, err := store.Settle(ctx, part); err != nil {
+			refused.Reason, refused.Err = "events that are in Kafka cannot be marked as sent: "+err.Error(), err
+			return refused
+		}
+	}
+	left, err := missingMarks(ctx, store, sent)
+	if err != nil || len(left) == 0 {
+		return err
+	}
+	refused.Reason = fmt.Sprintf("%d events that are in Kafka cannot be marked as sent, such as row %s", len(left), left[0].Row)
+	return refused
+}

@@ -1,0 +1,99 @@
+package mysql
+
+import (
+	"context"
+	"crypto/sha256"
+	"database/sql"
+	"errors"
+	"fmt"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/position"
+)
+
+// Server returns the value for kafka.GroupOptions.Server.
+func (s *Store) Server() position.Server { return originServer{s} }
+
+type originServer struct{ s *Store }
+
+// name identifies the server, or the cluster if several of its nodes can take writes.
+func (o originServer) name(ctx context.Context) (name string, cluster bool, err error) {
+	rows, err := o.s.db.QueryContext(ctx, `SHOW GLOBAL VARIABLES WHERE Variable_name IN
+		('server_uuid', 'server_id', 'hostname', 'port', 'datadir', 'group_replication_group_name', 'wsrep_on')`)
+	if err != nil {
+		return "", false, err
+	}
+	defer rows.Close()
+	v := map[string]string{}
+	for rows.Next() {
+		var key string
+		var value sql.NullString
+		if err := rows.Scan(&key, &value); err != nil {
+			return "", false, err
+		}
+		v[key] = value.String
+	}
+	if err := rows.Err(); err != nil {
+		return "", false, err
+	}
+	if v["wsrep_on"] == "ON" {
+		err := o.s.db.QueryRowContext(ctx, "SHOW GLOBAL STATUS LIKE 'wsrep_cluster_state_uuid'").Scan(new(string), &name)
+		return name, true, err
+	}
+	if group := v["group_replication_group_name"]; group != "" {
+		return group, true, nil
+	}
+	// MariaDB has no UUID, and a copied data directory keeps MySQL's.
+	return fmt.Sprintln(v["server_uuid"], v["server_id"], v["hostname"], v["port"], v["datadir"]), false, nil
+}
+
+func (o originServer) Origin(ctx context.Context) (origin position.Origin, err error) {
+	name, _, err := o.name(ctx)
+	if err != nil {
+		return origin, err
+	}
+	l := o.s.layout()
+	sum := sha256.Sum256(fmt.Appendln(nil, name, l.catalog.schema, l.catalog.name))
+	origin.Server = fmt.Sprintf("%x", sum[:8])
+	if err := o.s.db.QueryRowContext(ctx, "SELECT "+demoted).Scan(&origin.Down); err != nil {
+		return origin, err
+	}
+	if o.s.options.Table.AfterSend == "delete" {
+		return origin, nil // even the oldest row is recent, so a replica may lack it and reuse its id
+	}
+	var event sql.NullString
+	err = o.s.db.QueryRowContext(ctx, fmt.Sprintf("SELECT %[1]s, %[2]s FROM %[3]s ORDER BY %[1]s LIMIT 1", col(l.cols.ID), l.eventID(), l.table)).Scan(&origin.Row, &event)
+	if errors.Is(err, sql.ErrNoRows) {
+		return origin, nil
+	}
+	origin.Event = relay.HashEvent(event.String)
+	return origin, err
+}
+
+func (o originServer) Contradicts(ctx context.Context, other position.Origin) (bool, error) {
+	l := o.s.layout()
+	n, err := l.rowNumber(relay.RowID(other.Row))
+	if err != nil {
+		return false, nil // no row is named, or none that this table can have
+	}
+	var event sql.NullString
+	err = o.s.db.QueryRowContext(ctx, fmt.Sprintf("SELECT %s FROM %s WHERE %s = %s", l.eventID(), l.table, col(l.cols.ID), l.digits(n))).Scan(&event)
+	if errors.Is(err, sql.ErrNoRows) {
+		return false, nil
+	}
+	return err == nil && relay.HashEvent(event.String) != other.Event, err
+}
+
+func (o originServer) Shared(ctx context.Context) (bool, error) {
+	if _, cluster, err := o.name(ctx); err != nil || cluster {
+		return cluster, err // named locks are local to a node
+	}
+	conn, err := o.s.db.Conn(ctx)
+	if err != nil {
+		return false, err
+	}
+	defer func() { _ = conn.Close() }()
+	lock := o.s.tableLock()
+	users, _, err := lock.users(ctx, conn)
+	return len(users) > 1, err
+}
