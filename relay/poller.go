@@ -41,6 +41,8 @@ type poller struct {
 	overLimit bool
 	swept     int64 // what the Store's sweeps had found
 	trouble   pause
+
+	rescanTurn *int // owner.turns at the last rescan
 }
 
 func newPoller(o Options, w *owner, g *gate, s *spread, wake chan struct{}) *poller {

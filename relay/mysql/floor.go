@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/position"
 )
 
 // floor keeps reads short while the oldest new rows all belong to blocked keys or to other relays' lanes: a hot key
@@ -23,6 +25,9 @@ type floor struct {
 	end   uint64    // of the last read, if it found something: the next one looks there too
 	below uint64    // how far the look below row has come
 	next  time.Time // when it goes on
+
+	anchor   position.Anchor
+	anchored uint64 // its row
 }
 
 const (
@@ -40,6 +45,39 @@ func (f *floor) lower(row uint64) {
 	if row < f.row {
 		f.row, f.near, f.end = row, false, 0
 	}
+}
+
+// checkFloor reports whether the floor was valid during the read that has just ended, and drops it if not.
+func (s *Store) checkFloor(ctx context.Context) (bool, error) {
+	f, l := &s.floor, s.layout()
+	if f.row == 0 {
+		return true, nil
+	}
+	table := position.Table{Name: l.table, ID: col(l.cols.ID), EventID: l.eventID(), Pending: l.plan.line}
+	switch holds, err := f.anchor.Holds(ctx, s.db, table); {
+	case err != nil:
+		return false, err
+	case !holds:
+		s.forgetFloor()
+		return false, nil
+	case f.row > f.anchored:
+		from := max(f.anchored, f.row-min(f.row, position.AnchorReach))
+		if err := f.anchor.Move(ctx, s.db, table, l.digits(from), l.digits(f.row)); err != nil {
+			return false, err
+		}
+		f.anchored = f.row
+	}
+	return true, nil
+}
+
+// Rescan makes the following calls of Fetch start at the oldest pending row. It must not run during a Fetch.
+func (s *Store) Rescan(context.Context) error {
+	s.forgetFloor()
+	return nil
+}
+
+func (s *Store) forgetFloor() {
+	s.floor, s.judgedFrom = floor{}, 0
 }
 
 // lowerFloor goes to what may have been handed back. The relay names the keys that have reopened. Of rows without a key it

@@ -100,6 +100,9 @@ func (s *Store) readRows(ctx context.Context, r *read) (relay.Fetched, error) {
 			break
 		}
 	}
+	if valid, err := s.checkFloor(ctx); !valid {
+		return relay.Fetched{More: true}, err
+	}
 	taken, more := s.fit(r)
 	got := relay.Fetched{More: more || r.end > 0}
 	var err error

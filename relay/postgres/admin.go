@@ -15,7 +15,10 @@ import (
 
 // Counts implements relay.Admin.
 func (s *Store) Counts(ctx context.Context, bound int) (relay.Counts, error) {
-	return s.admin().Counts(ctx, bound)
+	sure := true
+	counts, err := s.adminWith(&sure).Counts(ctx, bound)
+	counts.New.Exact = counts.New.Exact && sure
+	return counts, err
 }
 
 // CountUnknown implements relay.UnknownCounter.
@@ -53,7 +56,10 @@ func (s *Store) Discard(ctx context.Context, f relay.Filter, reason string, dryR
 func (s *Store) KeepsDiscarded() bool { return s.layout.cols.LastError != "" }
 
 // admin describes the table to the shared admin code.
-func (s *Store) admin() *sqlstore.Admin {
+func (s *Store) admin() *sqlstore.Admin { return s.adminWith(new(bool)) }
+
+// adminWith also reports whether the window of the backlog is known to start low enough; see lowEnd.
+func (s *Store) adminWith(sure *bool) *sqlstore.Admin {
 	l := s.layout
 	a := &sqlstore.Admin{
 		Dialect: l.dialect(), Columns: l.cols, SkipDead: l.onDead != relay.OnDeadHold,
@@ -76,7 +82,7 @@ func (s *Store) admin() *sqlstore.Admin {
 	var once sync.Once
 	var low int64
 	a.Window = func(ctx context.Context, rows int) string {
-		once.Do(func() { low = s.lowEnd(ctx) })
+		once.Do(func() { low, *sure = s.lowEnd(ctx) })
 		return fmt.Sprintf("(SELECT * FROM %s WHERE %s >= %d ORDER BY %[2]s LIMIT %[4]d) t", a.Table, a.Row, low, rows)
 	}
 	if l.own || l.statusIndex {

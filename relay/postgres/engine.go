@@ -380,7 +380,7 @@ func (e *engine) reset(cursor int64, early []string) {
 func (e *engine) stepBack(cursor int64) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	e.tracker, e.early = e.tracker.before(cursor), nil
+	e.tracker = e.tracker.before(min(cursor, e.tracker.cursor))
 }
 
 func (e *engine) cursor() int64 {

@@ -31,6 +31,7 @@ type keeper struct {
 	saves    atomic.Bool // the cursor table is there and may be written
 	warnings []string
 
+	mu         sync.Mutex // guards this group
 	saved      int64
 	savedLanes []int32 // claim: lanes
 	savedAt    time.Time
@@ -40,6 +41,7 @@ type keeper struct {
 	at         int64         // the sweep has come down to here; 0: at the top
 	resting    time.Time
 	seen       atomic.Int64 // the sequence's last value
+	ahead      bool         // the cursor was beyond it
 
 	stopOnce sync.Once
 	cancel   context.CancelFunc
@@ -60,10 +62,15 @@ func (k *keeper) cursorTableName() string {
 // start places the cursor: everything up to it is settled, or belongs to one of the transactions that are
 // named.
 func (k *keeper) start(ctx context.Context) (cursor int64, early []string, err error) {
+	if err := k.store.watchTable(ctx); err != nil {
+		return 0, nil, err
+	}
 	l := k.store.layout
 	switch {
 	case l.own:
-		cursor, err = k.savedCursor(ctx)
+		if cursor, err = k.savedCursor(ctx); err == nil {
+			cursor, err = k.validate(ctx, cursor, nil, nil)
+		}
 		return cursor, nil, err
 	case l.statusIndex:
 		return k.lowestNew(ctx, nil)
@@ -71,7 +78,7 @@ func (k *keeper) start(ctx context.Context) (cursor int64, early []string, err e
 	return 0, nil, nil // reading forward past what is done is cheaper than a scan of the whole
 }
 
-// savedCursor is where the last relay of this name was. What it did not know of came later, with higher ids.
+// savedCursor is where the last relay of this name was. It is not validated.
 func (k *keeper) savedCursor(ctx context.Context) (int64, error) {
 	readable, err := k.mayKeep(ctx)
 	if err != nil || !readable {
@@ -86,18 +93,7 @@ func (k *keeper) savedCursor(ctx context.Context) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	low = max(low, below)
-	last, err := k.lastValue(ctx)
-	if err != nil {
-		return 0, err
-	}
-	if last != nil && low > *last+1 {
-		return k.stepBack(ctx, *last)
-	}
-	if k.store.options.Claim != relay.ClaimLanes {
-		k.saved = low
-	}
-	return max(low-1, 0), nil
+	return max(low, below, 1) - 1, nil
 }
 
 // mayKeep finds out whether the cursor can be read, and whether it can be kept.
@@ -140,7 +136,7 @@ func (k *keeper) lastValue(ctx context.Context) (last *int64, err error) {
 		return nil, nil
 	}
 	err = k.store.query(ctx, `SELECT CASE WHEN has_sequence_privilege($1::oid, 'SELECT') OR has_sequence_privilege($1::oid, 'USAGE')
-		THEN pg_sequence_last_value($1::oid) END`, []any{s.oid}, &last)
+		THEN coalesce(pg_sequence_last_value($1::oid), 0) END`, []any{s.oid}, &last)
 	if err != nil {
 		return nil, fmt.Errorf("read the sequence: %w", err)
 	}
@@ -220,12 +216,16 @@ func (k *keeper) stop() {
 		<-k.done
 		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 		defer cancel()
+		k.mu.Lock()
+		defer k.mu.Unlock()
 		k.save(ctx)
 	})
 }
 
 // step is bounded work. Its errors are those of a database that does not answer, which the reading reports.
 func (k *keeper) step(ctx context.Context) {
+	k.mu.Lock()
+	defer k.mu.Unlock()
 	if time.Since(k.savedAt) >= saveEvery {
 		k.save(ctx)
 	}
@@ -353,38 +353,17 @@ func (k *keeper) unknown(recs []record) []record {
 	return k.store.engine.unknown(recs, k.store.databaseNow())
 }
 
-// stepBack finds where to read from when the sequence is at last and has been further: the table was emptied and counts
-// from the beginning again, or a replica took over that lacks the last ids. Events have been written since then, and some
-// are NEW again. They are above a long run of settled rows, if there is one; what is below is for the sweep.
-func (k *keeper) stepBack(ctx context.Context, last int64) (cursor int64, err error) {
-	l := k.store.layout
-	id := l.col(l.cols.ID, "int8")
-	query := fmt.Sprintf(`SELECT min(x.id), min(x.id) FILTER (WHERE x.fresh), count(*) FROM
-		(SELECT %s::int8 AS id, %s AS fresh FROM %s t WHERE %s <= $1::int8 ORDER BY %s DESC LIMIT %d) x`, id, l.isNew(), l.table, id, id, k.long)
-	for {
-		var first, fresh *int64
-		var n int
-		if err := k.store.query(ctx, query, []any{last}, &first, &fresh, &n); err != nil {
-			return 0, fmt.Errorf("look for the first new event: %w", err)
-		}
-		switch {
-		case n < k.long:
-			return 0, nil
-		case fresh == nil:
-			return *first - 1, nil
-		}
-		last = *fresh - 1
-	}
-}
-
 // restarted notices that the sequence has stepped back.
 func (k *keeper) restarted(ctx context.Context) bool {
+	before := k.store.engine.cursor()
 	last, err := k.lastValue(ctx)
 	if err != nil || last == nil {
 		return false
 	}
 	if *last >= k.seen.Load() {
-		k.seen.Store(*last)
+		if k.followSequence(ctx, before, *last) == nil {
+			k.seen.Store(*last)
+		}
 		return false
 	}
 	cursor, err := k.stepBack(ctx, *last)
@@ -392,13 +371,18 @@ func (k *keeper) restarted(ctx context.Context) bool {
 		return true // the next step looks again
 	}
 	k.seen.Store(*last)
+	k.rewind(ctx, cursor)
+	return true
+}
+
+// rewind moves the cursor back, here and in the saved positions.
+func (k *keeper) rewind(ctx context.Context, cursor int64) {
 	k.forget(ctx, cursor)
 	k.store.engine.stepBack(cursor)
 	if m := k.store.reader.memory; m != nil {
 		m.forget(cursor)
 	}
 	k.at = cursor
-	return true
 }
 
 func (k *keeper) rows(ctx context.Context, sql string, args ...any) (recs []record, err error) {

@@ -3,6 +3,7 @@ package postgres
 import (
 	"context"
 	"fmt"
+	"maps"
 	"math"
 	"slices"
 	"strconv"
@@ -47,12 +48,17 @@ func (s *laneSet) has(key string) bool {
 
 // added gives the positions of lanes that are not in before, or began elsewhere there.
 func (s *laneSet) added(before *laneSet) (lows []string) {
+	return slices.Collect(maps.Values(s.without(before).lows))
+}
+
+func (s *laneSet) without(before *laneSet) *laneSet {
+	var lanes []relay.OwnLane
 	for lane, low := range s.lows {
 		if was, had := before.lows[lane]; !had || was != low {
-			lows = append(lows, low)
+			lanes = append(lanes, relay.OwnLane{Lane: lane, Low: low})
 		}
 	}
-	return lows
+	return newLaneSet(int32(len(s.mine)), lanes)
 }
 
 // inLane is the condition for rows of the lanes that a bool[] parameter names; see relay.LaneOf.
@@ -135,6 +141,9 @@ type beginning struct {
 
 // startLanes places the cursor for lanes that are new, as start does for a whole table.
 func (k *keeper) startLanes(ctx context.Context, set *laneSet, lows []string) (b beginning, err error) {
+	if err := k.store.watchTable(ctx); err != nil {
+		return b, err
+	}
 	l := k.store.layout
 	switch {
 	case !l.own && l.statusIndex:
@@ -162,20 +171,19 @@ func (k *keeper) startLanes(ctx context.Context, set *laneSet, lows []string) (b
 			low, waits = min(low, from), append(waits, more...)
 		}
 	}
-	last, err := k.lastValue(ctx)
-	if err != nil {
-		return b, err
-	}
-	if last != nil && low > *last+1 {
-		if low, err = k.stepBack(ctx, *last); err != nil {
-			return b, err
-		}
-	}
 	if low, b.waits, err = k.waiting(ctx, set, low, waits); err != nil {
 		return b, err
 	}
-	b.cursor = max(low-1, 0)
-	return b, nil
+	b.cursor, err = k.validate(ctx, max(low, 1)-1, set.without(k.store.engine.owned()).filter(), func(due []record) []record {
+		return slices.DeleteFunc(due, func(r record) bool {
+			if r.key == nil {
+				return false
+			}
+			first, waits := b.waits[*r.key]
+			return waits && r.id >= first
+		})
+	})
+	return b, err
 }
 
 // waiting finds out which keys the rows below low are of that the last owners named. A row that is gone does not

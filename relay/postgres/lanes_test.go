@@ -208,6 +208,7 @@ func TestLanes_TableEmptied(t *testing.T) {
 	t.Parallel()
 	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	s.write("a", "b", "c")
+	exec(t, s.conn(), "UPDATE outbox_events SET status = 'SENT' WHERE id < 3")
 	exec(t, s.conn(), "INSERT INTO outbox_cursor (name, low_id) VALUES ('"+s.open().keeper.name()+"', 3)")
 	st := s.openLanes(ownTable())
 	require.Equal(t, []string{"c"}, names(s.fetch(st)))
@@ -226,7 +227,7 @@ func TestLanes_TableEmptied(t *testing.T) {
 }
 
 // TestLanes_Restored: the lanes' low ends, which Kafka keeps, are ahead of a database that came from a backup or lost
-// its last commits. What is new there is read all the same: at once where the ids begin anew, else by the sweep.
+// its last commits. What is new there is read at once and in order.
 func TestLanes_Restored(t *testing.T) {
 	t.Parallel()
 	ahead := ownedLanes(0, testLanes)
@@ -243,20 +244,7 @@ func TestLanes_Restored(t *testing.T) {
 		t.Parallel()
 		s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 		s.write("a", "b", "c", "d", "e", "f", "g", "h", "i")
-		st := s.openLanes(ownTable(), ahead...)
-		st.keeper.pause = 0
-		evs := s.fetch(st)
-		require.Equal(t, []string{"h", "i"}, names(evs))
-		s.settle(st, relay.StateSent, evs...)
-		var got []string
-		until(t, "what is below the low end", func() bool {
-			found := s.fetch(st)
-			got = append(got, names(found)...)
-			s.settle(st, relay.StateSent, found...)
-			return len(got) >= 7
-		})
-		require.ElementsMatch(t, []string{"a", "b", "c", "d", "e", "f", "g"}, got)
-		require.EqualValues(t, 7, st.SweepFound())
+		require.Equal(t, []string{"a", "b", "c", "d", "e", "f", "g", "h", "i"}, names(s.fetch(s.openLanes(ownTable(), ahead...))))
 	})
 }
 

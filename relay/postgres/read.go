@@ -24,6 +24,8 @@ type reader struct {
 	memory *memory // nil where the table keeps states itself
 	clock  *clock
 
+	sentinel sentinel
+
 	reclaim, seldom pace
 	// swell is how much larger JSON came out of the server than it is stored, as far as seen: values that
 	// are stored compressed are weighed by it.
@@ -125,8 +127,15 @@ func (r *reader) read(ctx context.Context, q round) (answers, error) {
 	if q.locks {
 		stmts = append(stmts, r.askLocks(&a.locks))
 	}
+	watched := q.forward != nil && r.sentinel.sql != ""
+	if watched {
+		stmts = append(stmts, r.sentinel.check(q.forward.after))
+	}
 	if err := r.db.tx(ctx, stmts...); err != nil {
 		return answers{}, fmt.Errorf("read due events: %w", err)
+	}
+	if watched && r.sentinel.tripped && !r.sentinel.muted {
+		return answers{}, errTableChanged
 	}
 	if f := q.forward; f != nil && r.plain(q) && holdsOver(a.forward) {
 		r.weighing = weighReads

@@ -56,7 +56,7 @@ func (s *Store) readOrClaim(ctx context.Context, f relay.Fetch) (got relay.Fetch
 	due := false
 	err = s.inTx(ctx, s.read, f, func(tx *sql.Tx, p *picker) error {
 		p.limit = 1
-		err := s.pick(ctx, tx, p, f)
+		err := s.pickAboveFloor(ctx, tx, p, f)
 		due = len(p.ids) > 0
 		return err
 	})
@@ -88,7 +88,7 @@ func (s *Store) inTx(ctx context.Context, db *sql.DB, f relay.Fetch, do func(*sq
 }
 
 func (s *Store) fetch(ctx context.Context, tx *sql.Tx, p *picker, f relay.Fetch) (relay.Fetched, error) {
-	if err := s.pick(ctx, tx, p, f); err != nil {
+	if err := s.pickAboveFloor(ctx, tx, p, f); err != nil {
 		return relay.Fetched{}, err
 	}
 	slices.Sort(p.ids)

@@ -1,6 +1,14 @@
 package sqlite
 
-import "time"
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/position"
+)
 
 // floor keeps reads short while the oldest new rows all belong to blocked keys or to other relays' lanes: a hot key
 // that waits for a person may have a million rows in front of everyone else's. It remembers a row below which the
@@ -9,6 +17,9 @@ import "time"
 type floor struct {
 	row   int64 // scans begin above; 0 for the beginning
 	until time.Time
+
+	anchor   position.Anchor
+	anchored int64 // its row
 }
 
 const (
@@ -18,6 +29,37 @@ const (
 	floorShare = 20
 	floorPause = time.Second
 )
+
+// pickAboveFloor is pick with a floor that is valid in the transaction's snapshot.
+func (s *Store) pickAboveFloor(ctx context.Context, tx *sql.Tx, p *picker, fetch relay.Fetch) error {
+	f, l := &s.floor, s.layout()
+	table := position.Table{Name: l.table, ID: "rowid", EventID: l.eventID, Pending: l.unsettled()}
+	if f.row == 0 {
+		*f = floor{}
+	} else if holds, err := f.anchor.Holds(ctx, tx, table); err != nil {
+		return err
+	} else if !holds {
+		s.forgetFloor()
+	}
+	if err := s.pick(ctx, tx, p, fetch); err != nil || f.row <= f.anchored {
+		return err
+	}
+	if err := f.anchor.Move(ctx, tx, table, fmt.Sprint(max(f.anchored, f.row-position.AnchorReach)), fmt.Sprint(f.row)); err != nil {
+		return err
+	}
+	f.anchored = f.row
+	return nil
+}
+
+// Rescan makes the following calls of Fetch start at the oldest pending row. It must not run during a Fetch.
+func (s *Store) Rescan(context.Context) error {
+	s.forgetFloor()
+	return nil
+}
+
+func (s *Store) forgetFloor() {
+	s.floor, s.judgedFrom = floor{}, 0
+}
 
 // start says where a scan begins. Reopened keys have rows below, so the floor goes.
 func (f *floor) start(reopened bool, now time.Time) int64 {

@@ -62,7 +62,7 @@ func (c *cli) status(ctx context.Context, cfg *config.Config, store relay.Admin)
 	doc.Lanes, silent = askLanes(ctx, cfg)
 	doc.Silent = text(silent)
 	if len(doc.Lanes) > 0 {
-		addLag(ctx, store, doc.Lanes, n.OldestPendingAge)
+		addLag(ctx, store, doc.Lanes, n)
 	}
 	doc.Source = map[string]any{"kind": cfg.Relay.Source, "claim": string(cfg.Relay.Claim)}
 	relays, reason := askRelay(ctx, cfg.HTTP.Listen)

@@ -163,12 +163,19 @@ const (
 )
 
 // addLag says how many events of each lane wait, and for how long the oldest does. It looks at the oldest events from
-// where reading begins, so that the table's history is left alone. oldest is the age of the oldest of all.
-func addLag(ctx context.Context, store relay.Admin, lanes []laneDocument, oldest time.Duration) {
+// where reading begins, so that the table's history is left alone. counts are those of the whole table.
+func addLag(ctx context.Context, store relay.Admin, lanes []laneDocument, counts relay.Counts) {
 	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
 	defer cancel()
-	rows, err := store.List(ctx, relay.Filter{States: []relay.State{relay.StateNew, relay.StateSending, relay.StateFailed},
-		After: before(lanes), Limit: lagBound})
+	filter := relay.Filter{States: []relay.State{relay.StateNew, relay.StateSending, relay.StateFailed}, After: before(lanes), Limit: lagBound}
+	rows, err := store.List(ctx, filter)
+	if err == nil && filter.After != "" && int64(len(rows)) < min(counts.New.Value, lagBound) {
+		// The rest have just been sent, or lie below the lanes' positions.
+		filter.After = ""
+		if all, err := store.List(ctx, filter); err == nil {
+			rows = all
+		}
+	}
 	if err != nil {
 		return
 	}
@@ -189,7 +196,7 @@ func addLag(ctx context.Context, store relay.Admin, lanes []laneDocument, oldest
 		l := &lanes[relay.LaneOf(key, int32(len(lanes)))]
 		l.Waiting.Value++
 		if at := rows[i].CreatedAt; !at.IsZero() {
-			l.OldestWaitingAge = max(l.OldestWaitingAge, (oldest - at.Sub(first)).Seconds())
+			l.OldestWaitingAge = max(l.OldestWaitingAge, (counts.OldestPendingAge - at.Sub(first)).Seconds())
 		}
 	}
 }

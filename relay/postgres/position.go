@@ -1,0 +1,204 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// A position claims that no row below it is pending. Truncating, recreating or restoring the table breaks that claim
+// from the top down, so a fixed number of rows below the position is enough to test it. The test needs nothing but
+// the rows, and therefore works for positions that any version saved.
+const (
+	checkRows  = 10_000          // rows below a position that are checked before it is used
+	chunkRows  = 100_000         // rows per statement when the history is searched
+	searchTime = 3 * time.Second // limit of that search for a count
+)
+
+// chunk describes the highest rows up to some id.
+type chunk struct {
+	rows        int
+	first, last int64  // 0 without rows
+	pending     *int64 // the lowest pending row
+}
+
+// chunkUpTo summarizes the last limit rows with an id from 1 to upTo.
+func (s *Store) chunkUpTo(ctx context.Context, upTo int64, limit int) (c chunk, err error) {
+	l := s.layout
+	err = s.query(ctx, fmt.Sprintf(`SELECT count(*), coalesce(min(x.id), 0), coalesce(max(x.id), 0), min(x.id) FILTER (WHERE x.pending)
+		FROM (SELECT %[1]s::int8 AS id, (%[2]s OR %[3]s) AS pending FROM %[4]s t WHERE %[1]s <= $1::int8 ORDER BY %[1]s DESC LIMIT %[5]d) x WHERE x.id > 0`,
+		l.col(l.cols.ID, "int8"), l.isNew(), l.overdue(), l.table, limit), []any{upTo}, &c.rows, &c.first, &c.last, &c.pending)
+	if err != nil {
+		return c, fmt.Errorf("check the rows below the read position: %w", err)
+	}
+	return c, nil
+}
+
+// dueIn lists the due rows of a chunk that only the cursor can find. Nil lanes means all lanes.
+func (k *keeper) dueIn(ctx context.Context, c chunk, lanes []bool) ([]record, error) {
+	if c.pending == nil {
+		return nil, nil
+	}
+	l := k.store.layout
+	where, args := byID(l.overdue()+" AND "+l.itsTime()), []any{*c.pending, c.last}
+	if lanes != nil {
+		where, args = where+" AND "+l.inLane(3), append(args, lanes)
+	}
+	due, err := k.rows(ctx, fmt.Sprintf("SELECT %[1]s::int8, %[2]s FROM %[3]s t WHERE %[1]s BETWEEN $1::int8 AND $2::int8 AND %[4]s ORDER BY %[1]s",
+		l.col(l.cols.ID, "int8"), l.key(), l.table, where), args...)
+	if err != nil {
+		return nil, fmt.Errorf("check the rows below the read position: %w", err)
+	}
+	return due, nil
+}
+
+// validate returns the cursor, or a lower one if the table contradicts it. unexplained, if not nil, drops the due
+// rows that the caller expects below the cursor.
+func (k *keeper) validate(ctx context.Context, cursor int64, lanes []bool, unexplained func([]record) []record) (int64, error) {
+	if cursor <= 0 {
+		return cursor, nil
+	}
+	c, err := k.store.chunkUpTo(ctx, cursor, checkRows)
+	if err != nil {
+		return 0, err
+	}
+	due, err := k.dueIn(ctx, c, lanes)
+	if err != nil {
+		return 0, err
+	}
+	if unexplained != nil {
+		due = unexplained(due)
+	}
+	if len(due) > 0 {
+		return k.stepBack(ctx, due[0].id-1)
+	}
+	// Ids above the last row may be issued again, and moving back over them costs nothing.
+	return c.last, nil
+}
+
+// stepBack finds a cursor to replace a stale one: the start of the first long run of settled rows from upTo down.
+// Anything below that is left to the sweep.
+func (k *keeper) stepBack(ctx context.Context, upTo int64) (int64, error) {
+	for {
+		c, err := k.store.chunkUpTo(ctx, upTo, k.long)
+		switch {
+		case err != nil || c.rows < k.long:
+			return 0, err
+		case c.pending == nil:
+			return c.first - 1, nil
+		}
+		upTo = *c.pending - 1
+	}
+}
+
+// revalidate checks the cursor of a running store. It must not run during a read.
+func (k *keeper) revalidate(ctx context.Context, busy []int64) error {
+	k.mu.Lock()
+	defer k.mu.Unlock()
+	s := k.store
+	if err := s.reader.sentinel.place(ctx, s); err != nil {
+		return err
+	}
+	lanes, cursor, _ := s.engine.sweepView()
+	valid, err := k.validate(ctx, cursor, lanes.filter(), func(due []record) []record {
+		return slices.DeleteFunc(k.unknown(due), func(r record) bool {
+			_, inFlight := slices.BinarySearch(busy, r.id) // it may have been marked since the query
+			return inFlight
+		})
+	})
+	if err != nil {
+		return err
+	}
+	if valid < cursor {
+		k.rewind(ctx, valid)
+	}
+	s.reader.sentinel.tripped = false
+	return nil
+}
+
+// followSequence has newly issued ids looked up while they fall below the cursor, which a row with an explicit id
+// can pull ahead of the sequence. cursor must have been read before last.
+func (k *keeper) followSequence(ctx context.Context, cursor, last int64) error {
+	s, seen := k.store, k.seen.Load()
+	if (k.ahead || cursor > last) && last > seen && !s.layout.gapless {
+		if seen == 0 {
+			seen = max(last-chunkRows, 0)
+		}
+		var writers *lockView
+		if err := s.db.tx(ctx, s.reader.askLocks(&writers)); err != nil {
+			return err
+		}
+		s.engine.lookAt(spans{{seen + 1, last}}, writers.names())
+	}
+	k.ahead = cursor > last
+	return nil
+}
+
+// lookAt has ids below the cursor read now, and again as the transactions that may hold them end.
+func (e *engine) lookAt(ids spans, holders []string) {
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	ids = ids.upTo(e.tracker.cursor)
+	e.tracker.ready = e.tracker.ready.union(ids)
+	e.tracker.addGaps(holders, ids)
+}
+
+// Rescan makes the following calls of Fetch return due rows below the read position too, such as one that an
+// operator set back to NEW. Without an index on the status it reads the whole table. It must not run during a Fetch
+// or while events are in flight.
+func (s *Store) Rescan(ctx context.Context) error {
+	lanes, upTo, _ := s.engine.sweepView()
+	if lanes.none() || s.layout.gapless {
+		return nil
+	}
+	var lowest int64
+	if s.layout.statusIndex {
+		var err error
+		if lowest, _, err = s.keeper.lowestNew(ctx, lanes.filter()); err != nil {
+			return err
+		}
+	}
+	var missed []record
+	for upTo > lowest {
+		c, err := s.chunkUpTo(ctx, upTo, chunkRows)
+		if err != nil {
+			return err
+		}
+		due, err := s.keeper.dueIn(ctx, c, lanes.filter())
+		if err != nil {
+			return err
+		}
+		if due = s.keeper.unknown(due); len(due) > 0 {
+			missed = due
+		}
+		upTo = c.first - 1
+	}
+	if len(missed) > 0 {
+		s.engine.stepBack(missed[0].id - 1)
+	}
+	return nil
+}
+
+// lowestPending lowers the id from which pending rows are counted to the first one below it. A relay counts for
+// every scrape and has its sweep, so it stops at the first chunk without any. sure is false if time ran out.
+func (s *Store) lowestPending(ctx context.Context, low int64) (_ int64, sure bool, err error) {
+	began := time.Now()
+	for upTo := max(low, 1) - 1; upTo > 0; {
+		if time.Since(began) > searchTime {
+			return low, false, nil
+		}
+		c, err := s.chunkUpTo(ctx, upTo, chunkRows)
+		if err != nil {
+			return 0, false, err
+		}
+		if c.pending != nil {
+			low = *c.pending
+		}
+		if c.rows < chunkRows || c.pending == nil && !s.options.ReadOnly {
+			break
+		}
+		upTo = c.first - 1
+	}
+	return low, true, nil
+}

@@ -1,0 +1,33 @@
+package relay
+
+import "context"
+
+// rescanner is a Store whose reads start at a position, and that can be asked to look below it.
+type rescanner interface {
+	Rescan(ctx context.Context) error
+}
+
+// rescanned reports whether the last read covered the rows below the store's position too. If not, it arranges for
+// the next one to do so. That can take a pass over the table, so it is done once for each set of lanes.
+func (p *poller) rescanned(ctx context.Context) bool {
+	store, ok := p.store.(rescanner)
+	if !ok || p.owner.idle() {
+		return true
+	}
+	p.owner.reading <- struct{}{}
+	defer func() { <-p.owner.reading }()
+	turn, _ := p.owner.turn(0)
+	if p.rescanTurn != nil && *p.rescanTurn == turn {
+		return true
+	}
+	asking, end := p.owner.fetching(ctx)
+	defer end(nil)
+	if err := store.Rescan(asking); err != nil {
+		if ctx.Err() == nil {
+			p.log.Warn("cannot check for events below the read position; retrying", "error", err.Error())
+		}
+		return false
+	}
+	p.rescanTurn, p.more = &turn, true
+	return false
+}
