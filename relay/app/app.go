@@ -151,6 +151,7 @@ func (a *app) once(ctx context.Context) error {
 	// The backlog must be visible while openFlows waits for Kafka.
 	a.metrics.Watch(store, nil, a.log)
 	defer a.metrics.Watch(nil, nil, a.log)
+	defer a.watchTimeZone(ctx, store)()
 	o := a.relayOptions(store)
 	flows, err := a.openFlows(ctx, store, &o)
 	if err != nil {

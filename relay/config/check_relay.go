@@ -178,8 +178,11 @@ func (c *checker) states() {
 // claims checks what the ways of claiming and settling ask of the table.
 func (c *checker) claims() {
 	t, rows := c.Outbox.Columns, c.Relay.Claim == relay.ClaimRows
-	if t.Status == "" && c.Relay.AfterSend == "mark" {
-		c.bad("relay.after_send", "a table without a status column keeps no mark", "write after_send: delete, or name outbox.columns.status")
+	// The store refuses a table whose only state is a sent time, with statements that fit the rows in it.
+	onlySentTime := t.SentAt != "" && t.RetryCount == "" && t.NextRetryAt == ""
+	if t.Status == "" && c.Relay.AfterSend == "mark" && !onlySentTime {
+		c.bad("relay.after_send", "a table without a status column keeps no mark",
+			"name outbox.columns.status, or, only if no row in the table has been published yet, write after_send: delete")
 	}
 	switch {
 	case !rows:

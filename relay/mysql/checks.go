@@ -9,6 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
 var (
@@ -20,31 +21,23 @@ var (
 
 func isBinary(dataType string) bool { return slices.Contains(binaryTypes, dataType) }
 
-// checkMode refuses combinations that could lose track of an event.
-func (l *layout) checkMode() error {
-	if c, ok := l.catalog.column(l.cols.NextRetryAt); ok {
-		l.nullNRA = c.nullable
+func (l *layout) sharedChecks(ctx context.Context, db *sql.DB, o relay.StoreOptions) *sqlstore.Checks {
+	shared := &sqlstore.Checks{
+		Table: l.table, Cols: &l.cols, Options: o, TimeType: "DATETIME(6)", Quote: col, Literal: quote, Exists: sqlstore.Exists(ctx, db),
+		Text: func(name string) string {
+			if c, _ := l.catalog.column(name); c.dataType == "bit" {
+				return "CAST(" + col(name) + " + 0 AS CHAR)"
+			}
+			return "CAST(" + col(name) + " AS CHAR)"
+		},
 	}
-	if l.cols.Status == "" {
-		if !l.delete {
-			return usage("outbox.columns.status", "the table has no status column, so a sent row cannot be told from a new one",
-				"set relay.after_send: delete, or add the column")
+	for _, c := range l.catalog.columns {
+		shared.Columns = append(shared.Columns, sqlstore.TableColumn{Name: c.name, Nullable: c.nullable})
+		if c.onUpdate {
+			shared.KeepTimes += ", " + col(c.name) + " = " + col(c.name)
 		}
-		if l.claim == relay.ClaimRows {
-			return usage("relay.claim", "rows needs a status column to write SENDING to", "use claim: lanes")
-		}
-		l.notices = append(l.notices, "the table has no status column: what a row cannot say of failed and dead events is remembered only while the relay runs")
-		return nil
 	}
-	if l.cols.NextRetryAt == "" {
-		return usage("outbox.columns.next_retry_at", "the table has a status but no time for the next attempt",
-			"ALTER TABLE "+l.table+" ADD COLUMN next_retry_at DATETIME(6)")
-	}
-	if l.cols.RetryCount == "" {
-		return usage("outbox.columns.retry_count", "the table has a status but no count of attempts",
-			"ALTER TABLE "+l.table+" ADD COLUMN retry_count INT NOT NULL DEFAULT 0")
-	}
-	return nil
+	return shared
 }
 
 // checkTypes wants columns that can hold what the relay reads and writes.
@@ -88,16 +81,20 @@ func (l *layout) checkTypes() error {
 }
 
 // checkIDs wants an id that grows with the order of writing and belongs to one row.
-func (l *layout) checkIDs() error {
+func (l *layout) checkIDs(shared *sqlstore.Checks) error {
 	thing := fmt.Sprintf("column %s of table %s", col(l.cols.ID), l.table)
 	c, _ := l.catalog.column(l.cols.ID)
 	if !slices.Contains(intTypes, c.dataType) {
-		fix := "map an AUTO_INCREMENT column with outbox.columns.id"
-		if l.cols.EventID == "" || l.cols.EventID == c.name {
-			fix += ", and this one with outbox.columns.event_id"
+		generated := ""
+		if i := slices.IndexFunc(l.catalog.columns, func(c column) bool { return c.autoIncrement }); i >= 0 {
+			generated = l.catalog.columns[i].name
 		}
-		return usage(thing, fmt.Sprintf("is %s, which does not tell in which order rows were written", c.fullType),
-			fix+"; adding one rewrites the table and locks it meanwhile")
+		// Adding an AUTO_INCREMENT column in one step would number the rows in primary key order.
+		return shared.UnorderedID(c.fullType, generated, func(column, orderBy string) string {
+			return fmt.Sprintf("ALTER TABLE %[1]s ADD COLUMN %[2]s BIGINT; "+
+				"UPDATE %[1]s t JOIN (SELECT %[4]s AS id, ROW_NUMBER() OVER (ORDER BY %[3]s, %[4]s) AS n FROM %[1]s) o ON t.%[4]s = o.id SET t.%[2]s = o.n%[5]s; "+
+				"ALTER TABLE %[1]s MODIFY %[2]s BIGINT NOT NULL AUTO_INCREMENT UNIQUE", l.table, column, orderBy, col(c.name), shared.KeepTimes)
+		})
 	}
 	l.unsigned = strings.Contains(c.fullType, "unsigned")
 	if !l.catalog.unique(l.cols.ID) {
@@ -112,40 +109,17 @@ func (l *layout) checkIDs() error {
 	return nil
 }
 
-// checkStates wants a status column that takes every word that would be written.
-func (l *layout) checkStates(ctx context.Context, db *sql.DB) error {
-	if l.cols.Status == "" {
-		return nil
-	}
-	words := []struct{ state, word string }{{"new", l.states.New}, {"failed", l.states.Failed}, {"dead", l.states.Dead}}
-	if !l.delete {
-		words = append(words, struct{ state, word string }{"sent", l.states.Sent})
-	}
-	if l.claim == relay.ClaimRows {
-		words = append(words, struct{ state, word string }{"sending", l.states.Sending})
-	}
+func (l *layout) checkStates(ctx context.Context, db *sql.DB, shared *sqlstore.Checks) error {
 	c, _ := l.catalog.column(l.cols.Status)
-	for _, w := range words {
-		why := ""
+	return shared.States(func(_ relay.State, value string) (string, error) {
 		switch {
-		case w.word == "":
-			return usage("outbox.states."+w.state, "is empty", "set the word that the table uses")
-		case c.dataType == "enum" && !slices.ContainsFunc(enumWords(c.fullType), func(e string) bool { return strings.EqualFold(e, w.word) }):
-			why = "is " + c.fullType
-		case slices.Contains(intTypes, c.dataType) && strings.Trim(w.word, "0123456789") != "":
-			why = "is " + c.fullType
-		case slices.Contains(textTypes, c.dataType) && int64(utf8.RuneCountInString(w.word)) > c.length:
-			why = "is " + c.fullType
-		default:
-			why = l.refusedByCheck(ctx, db, w.word)
+		case c.dataType == "enum" && !slices.ContainsFunc(enumWords(c.fullType), func(e string) bool { return strings.EqualFold(e, value) }),
+			slices.Contains(intTypes, c.dataType) && strings.Trim(value, "0123456789") != "",
+			slices.Contains(textTypes, c.dataType) && int64(utf8.RuneCountInString(value)) > c.length:
+			return "it is " + c.fullType, nil
 		}
-		if why != "" {
-			return usage(fmt.Sprintf("column %s of table %s", col(c.name), l.table),
-				fmt.Sprintf("%s and does not take %q", why, w.word),
-				"set outbox.states."+w.state+" to a word that the table knows, or extend the column")
-		}
-	}
-	return nil
+		return l.refusedByCheck(ctx, db, value), nil
+	})
 }
 
 // refusedByCheck asks the server itself to evaluate the CHECKs for a word. A clause that speaks of
@@ -160,7 +134,7 @@ func (l *layout) refusedByCheck(ctx context.Context, db *sql.DB, word string) st
 		err := db.QueryRowContext(ctx, fmt.Sprintf("SELECT (%s) FROM (SELECT %s COLLATE %s AS %s) t", clause,
 			quote(word), collation, col(l.cols.Status))).Scan(&ok)
 		if err == nil && ok.Valid && !ok.Bool {
-			return "has CHECK (" + clause + ")"
+			return "it has CHECK (" + clause + ")"
 		}
 	}
 	return ""
@@ -230,19 +204,7 @@ func (l *layout) checkRights(ctx context.Context, db *sql.DB, s server) error {
 			return fmt.Errorf("try to mark rows of %s: %w", l.table, err)
 		}
 	}
-	return nil
+	return l.checkAutoUpdates(ctx, db, s)
 }
 
-// written lists the columns that marks write.
-func (l *layout) written() []string {
-	var names []string
-	for _, name := range []string{
-		l.cols.Status, l.cols.RetryCount, l.cols.NextRetryAt, l.cols.LastError, l.cols.UpdatedAt, l.cols.SentAt,
-		l.cols.KafkaTopic, l.cols.KafkaPartition, l.cols.KafkaOffset,
-	} {
-		if name != "" {
-			names = append(names, name)
-		}
-	}
-	return names
-}
+func (l *layout) written() []string { return sqlstore.Written(&l.cols) }

@@ -1,6 +1,38 @@
 package mysql
 
-import "strings"
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/postrider/postrider/relay/internal/sqlstore"
+)
+
+// Warnings are problems with the table that an operator should fix; logged at start.
+func (s *Store) Warnings() []string { return s.layout().warnings }
+
+// checkAutoUpdates finds the columns for keepTimes. updated_at and unmapped columns are meant to change.
+func (l *layout) checkAutoUpdates(ctx context.Context, db *sql.DB, s server) error {
+	for _, name := range []string{l.cols.CreatedAt, l.cols.NextRetryAt, l.cols.SentAt} {
+		if c, _ := l.catalog.column(name); !c.onUpdate || len(l.written()) == 0 {
+			continue
+		}
+		_, err := db.ExecContext(ctx, fmt.Sprintf("UPDATE %s SET %[2]s = %[2]s WHERE 1 = 0", l.table, col(name)))
+		switch {
+		case err == nil:
+			l.catalog.preserved = append(l.catalog.preserved, name)
+		case number(err) == errNoColumnRight:
+			l.warnings = append(l.warnings, fmt.Sprintf("column %q is ON UPDATE CURRENT_TIMESTAMP, and keeping its value needs a privilege: GRANT UPDATE (%s) ON %s TO %s",
+				name, col(name), l.table, s.user))
+		default:
+			return fmt.Errorf("try to mark rows of %s: %w", l.table, err)
+		}
+	}
+	return nil
+}
 
 // keepTimes extends the assignments of an UPDATE so that ON UPDATE CURRENT_TIMESTAMP does not overwrite
 // a time that the relay reads. Assigning a column to itself turns the automatic update off.
@@ -11,4 +43,52 @@ func (l *layout) keepTimes(sets string) string {
 		}
 	}
 	return sets
+}
+
+// losslessCharsets hold all of Unicode. Binary and JSON columns have no character set.
+var losslessCharsets = []string{"", "binary", "utf8mb4", "utf16", "utf16le", "utf32", "gb18030"}
+
+// checkCharsets warns of published columns in which a non-strict writer stores "?" for some characters.
+func (l *layout) checkCharsets(ctx context.Context, db *sql.DB) {
+	bodies := []string{l.cols.Payload, l.cols.Headers}
+	names := []string{l.cols.MessageKey, l.cols.AggregateID, l.cols.AggregateType, l.cols.EventType}
+	for _, c := range l.catalog.columns {
+		// ASCII is a deliberate choice for identifiers.
+		atRisk := slices.Contains(bodies, c.name) || slices.Contains(names, c.name) && c.charset != "ascii"
+		if atRisk && slices.Contains(textTypes, c.dataType) && !slices.Contains(losslessCharsets, c.charset) {
+			l.warnings = append(l.warnings, fmt.Sprintf(`column %q has character set %s: a writer without strict sql_mode stores "?" for characters `+
+				"outside it, such as emoji; convert it to utf8mb4%s", c.name, c.charset, l.convertColumn(ctx, db, c)))
+		}
+	}
+}
+
+// convertColumn completes the warning with the statement to run, unless the user may not see its
+// definition. MODIFY drops every attribute that it does not repeat.
+func (l *layout) convertColumn(ctx context.Context, db *sql.DB, c column) string {
+	var name, create string
+	if db.QueryRowContext(ctx, "SHOW CREATE TABLE "+l.table).Scan(&name, &create) != nil {
+		return ""
+	}
+	head := col(c.name) + " " + c.fullType
+	attributes := regexp.MustCompile(`(?m)^ +` + regexp.QuoteMeta(head) + `(?: CHARACTER SET \w+)?(?: COLLATE \w+)?(.*?),?$`).FindStringSubmatch(create)
+	if attributes == nil {
+		return ""
+	}
+	if head += " CHARACTER SET utf8mb4"; !c.anyCase {
+		head += " COLLATE utf8mb4_bin"
+	}
+	return ", which rewrites the table: ALTER TABLE " + l.table + " MODIFY " + head + attributes[1]
+}
+
+// CheckTimeZone returns a warning if the newest rows seem to be written in another time zone. previous is the
+// marker that the last call returned, or "".
+func (s *Store) CheckTimeZone(ctx context.Context, previous string) (warning, marker string, err error) {
+	ctx, cancel := s.bound(ctx)
+	defer cancel()
+	l := s.layout()
+	return sqlstore.ZoneCheck{
+		Table: l.table, ID: col(l.cols.ID), Cols: l.cols, UTCOnly: l.own, Quote: col,
+		Ahead: func(name string) string { return "TIMESTAMPDIFF(SECOND, NOW(), " + col(name) + ")" },
+		Scan:  func(query string, dest ...any) error { return s.db.QueryRowContext(ctx, query).Scan(dest...) },
+	}.Run(previous)
 }

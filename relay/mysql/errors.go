@@ -87,7 +87,12 @@ func setup(err error, c *driver.Config) error {
 		}
 	case errNoDatabaseRight:
 		e.Reason = fmt.Sprintf("%s may not use database %q", login, c.DBName)
-		e.Fix = fmt.Sprintf("GRANT SELECT, UPDATE ON %s.* TO %s", ident(c.DBName), quote(c.User))
+		account := quote(c.User)
+		if _, rest, ok := strings.Cut(reason(err), "'@'"); ok { // without a host, GRANT means '%'
+			host, _, _ := strings.Cut(rest, "'")
+			account += "@" + quote(host)
+		}
+		e.Fix = fmt.Sprintf("GRANT SELECT, UPDATE ON %s.* TO %s", ident(c.DBName), account)
 	case errUnknownDatabase:
 		e.Kind, e.Reason, e.Fix = relay.SetupNotFound, fmt.Sprintf("has no database %q", c.DBName), "correct the name at the end of database.url"
 	case errHostBlocked, errHostNotAllowed:

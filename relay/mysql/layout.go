@@ -30,6 +30,7 @@ type layout struct {
 	gate     string // the key, or a digest of a long one
 	plan     plan
 	notices  []string
+	warnings []string
 	catalog  catalog
 }
 
@@ -43,12 +44,13 @@ func newLayout(ctx context.Context, db *sql.DB, s server, o relay.StoreOptions) 
 		table: c.table(), states: o.Table.States, own: o.Table.Own, delete: o.Table.AfterSend == "delete",
 		claim: o.Claim, onDead: o.OnDead, catalog: c, notices: slices.Clone(s.notices),
 	}
+	shared := l.sharedChecks(ctx, db, o)
 	for _, check := range []func() error{
 		func() error { return l.resolve(ctx, db, s, o.Table.Columns) },
-		l.checkMode,
+		func() error { return shared.Mode(&l.notices) },
 		l.checkTypes,
-		l.checkIDs,
-		func() error { return l.checkStates(ctx, db) },
+		func() error { return l.checkIDs(shared) },
+		func() error { return l.checkStates(ctx, db, shared) },
 		func() error {
 			if o.ReadOnly {
 				return nil
@@ -60,8 +62,12 @@ func newLayout(ctx context.Context, db *sql.DB, s server, o relay.StoreOptions) 
 			return nil, err
 		}
 	}
+	if c, ok := l.catalog.column(l.cols.NextRetryAt); ok {
+		l.nullNRA = c.nullable
+	}
 	l.key = sqlstore.KeyExpr(&l.cols, l.bytesOf)
 	l.gate = fmt.Sprintf("IF(LENGTH(%[1]s) > %[2]d, UNHEX(SHA2(%[1]s, 224)), %[1]s)", l.key, maxGateKey)
+	l.checkCharsets(ctx, db)
 	l.choosePlan()
 	return l, nil
 }

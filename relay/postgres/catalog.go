@@ -130,8 +130,9 @@ func readCatalog(ctx context.Context, conn *pgx.Conn, name string) (*catalog, er
 		Scan(&oid, &c.user, &c.zone, &c.recovery, &c.readOnly, &c.database, &c.encoding)
 	var pg *pgconn.PgError
 	if errors.As(err, &pg) && pg.Code == codePrivilege {
+		parts, _ := outbox.SplitTable(name)
 		return nil, &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + quoted, Reason: pg.Message,
-			Fix: fmt.Sprintf("GRANT USAGE ON SCHEMA %s TO the user of database.url", quote(strings.Split(name, ".")[0])), Err: err}
+			Fix: fmt.Sprintf("GRANT USAGE ON SCHEMA %s TO %s", quote(parts[0]), quote(conn.Config().User)), Err: err}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("look for table %s: %w", quoted, err)

@@ -30,14 +30,16 @@ func newLayout(ctx context.Context, conn *pgx.Conn, o relay.StoreOptions) (*layo
 	if o.Table.TimeZone != "" {
 		l.zone = o.Table.TimeZone
 	}
+	shared := l.sharedChecks(ctx, conn, o)
 	for _, check := range []func() error{
 		l.checkServer,
 		l.resolve,
 		l.checkTypes,
-		l.checkMode,
-		func() error { return l.checkStates(ctx, conn, o.Table.States) },
-		func() error { return l.checkIDs(ctx, conn) },
 		func() error { return l.checkRights(o.ReadOnly) },
+		func() error { return l.checkStates(ctx, conn, shared) },
+		func() error { return l.checkRowSecurity(ctx, conn, o.ReadOnly) },
+		func() error { return shared.Mode(&l.notices) },
+		func() error { return l.checkIDs(ctx, conn, shared) },
 		l.checkOwn,
 		func() error { return l.checkZone(ctx, conn) },
 	} {
@@ -60,8 +62,6 @@ func (l *layout) checkServer() error {
 			Fix:    fmt.Sprintf("ALTER ROLE %s SET default_transaction_read_only = off", quote(c.user))}
 	case c.kind != "r" && c.kind != "p":
 		return l.usage("is not a table", "set outbox.table to the table itself, not to a view of it")
-	case c.rowSecurity:
-		l.notice("%s has row security that applies to user %q: rows that its policies hide are not relayed", l.thing(), c.user)
 	}
 	return nil
 }
@@ -101,66 +101,40 @@ func (l *layout) checkTypes() error {
 	return nil
 }
 
-// checkMode refuses combinations that could lose track of an event.
-func (l *layout) checkMode() error {
-	if l.cols.Status == "" {
-		switch {
-		case !l.delete:
-			return l.usage("has no status column, so a sent row cannot be told from a new one", "set relay.after_send: delete, or add the column")
-		case l.claim == relay.ClaimRows:
-			return l.usage("has no status column to write a claim to", "use the default of relay.claim")
+func (l *layout) sharedChecks(ctx context.Context, conn *pgx.Conn, o relay.StoreOptions) *sqlstore.Checks {
+	shared := &sqlstore.Checks{
+		Table: l.table, Cols: &l.cols, Options: o, TimeType: "timestamptz", Quote: quote, Literal: lit,
+		Text: func(name string) string { return quote(name) + "::text" },
+		Exists: func(query string) (found bool, err error) {
+			err = conn.QueryRow(ctx, "SELECT EXISTS ("+query+")").Scan(&found)
+			return found, err
+		},
+	}
+	for _, c := range l.catalog.columns {
+		if c.canSelect {
+			shared.Columns = append(shared.Columns, sqlstore.TableColumn{Name: c.name, Nullable: !c.notNull})
 		}
-		l.notice("%s has no status column: failed and dead events are remembered only while the relay runs", l.thing())
-		return nil
 	}
-	if l.cols.NextRetryAt == "" {
-		return l.usage("has a status, but no column for the time of the next attempt",
-			fmt.Sprintf("ALTER TABLE %s ADD COLUMN next_retry_at timestamptz; then set outbox.columns.next_retry_at", l.table))
-	}
-	if l.cols.RetryCount == "" {
-		return l.usage("has a status, but no column for the number of attempts",
-			fmt.Sprintf("ALTER TABLE %s ADD COLUMN retry_count int NOT NULL DEFAULT 0; then set outbox.columns.retry_count", l.table))
-	}
-	return nil
+	return shared
 }
 
-// checkStates makes typed literals of the words and sees to it that the column takes them.
-func (l *layout) checkStates(ctx context.Context, conn *pgx.Conn, s relay.States) error {
-	if l.cols.Status == "" {
-		return nil
-	}
+// checkStates builds typed literals of the status values that the column accepts.
+func (l *layout) checkStates(ctx context.Context, conn *pgx.Conn, shared *sqlstore.Checks) error {
 	c, _ := l.catalog.column(l.cols.Status)
-	for _, w := range []struct {
-		name, word string
-		literal    *string
-		needed     bool
-	}{
-		{"new", s.New, &l.new, true},
-		{"sending", s.Sending, &l.sending, l.claim == relay.ClaimRows},
-		{"sent", s.Sent, &l.sent, !l.delete},
-		{"failed", s.Failed, &l.failed, true},
-		{"dead", s.Dead, &l.dead, true},
-	} {
-		reason, err := l.refusal(ctx, conn, c, w.word)
-		if err != nil {
-			return fmt.Errorf("check the state words of table %s: %w", l.table, err)
-		}
-		switch {
-		case reason == "":
-			*w.literal = lit(w.word) + "::" + c.sqlType
-		case w.needed:
-			return l.usage(fmt.Sprintf("column %q does not take %q: %s", c.name, w.word, reason),
-				fmt.Sprintf("set outbox.states.%s to a word that the column takes, or extend the column", w.name))
-		}
+	literals := map[relay.State]*string{
+		relay.StateNew: &l.new, relay.StateSending: &l.sending, relay.StateSent: &l.sent, relay.StateFailed: &l.failed, relay.StateDead: &l.dead,
 	}
-	return nil
+	return shared.States(func(state relay.State, value string) (string, error) {
+		reason, err := l.refusal(ctx, conn, c, value)
+		if reason == "" {
+			*literals[state] = lit(value) + "::" + c.sqlType
+		}
+		return reason, err
+	})
 }
 
 // refusal says why the status column cannot hold a word, "" when it can.
 func (l *layout) refusal(ctx context.Context, conn *pgx.Conn, c column, word string) (string, error) {
-	if word == "" {
-		return "the word is empty", nil
-	}
 	if len(c.enum) > 0 && !slices.Contains(c.enum, word) {
 		return "its type has " + strings.Join(c.enum, ", "), nil
 	}
@@ -185,17 +159,18 @@ func (l *layout) refusal(ctx context.Context, conn *pgx.Conn, c column, word str
 
 // checkIDs sees to it that ids give an order, and finds out whether ids that are missing can be known to be
 // pending: only when one sequence hands them out one by one.
-func (l *layout) checkIDs(ctx context.Context, conn *pgx.Conn) error {
+func (l *layout) checkIDs(ctx context.Context, conn *pgx.Conn, shared *sqlstore.Checks) error {
 	id, _ := l.catalog.column(l.cols.ID)
 	if id.kind != "int8" && id.kind != "int4" && id.kind != "int2" {
-		return l.usage(fmt.Sprintf("column %q (id) is of type %s, which does not tell the order of events within a key", id.name, id.sqlType),
-			"add a column and map it, which rewrites the table and locks it meanwhile: ALTER TABLE "+l.table+
-				" ADD COLUMN seq bigint GENERATED ALWAYS AS IDENTITY UNIQUE; outbox.columns.id: seq"+l.asEventID(id.name))
+		generated := ""
+		if i := slices.IndexFunc(l.catalog.columns, func(c column) bool { return c.identity != "" }); i >= 0 {
+			generated = l.catalog.columns[i].name
+		}
+		return shared.UnorderedID(id.sqlType, generated, l.numberRows)
 	}
 	ordered := func(x index) bool { return len(x.columns) > 0 && x.columns[0] == id.name && !x.partial }
 	if !slices.ContainsFunc(l.catalog.indexes, ordered) {
-		return l.usage(fmt.Sprintf("column %q (id) has no index", id.name),
-			fmt.Sprintf("CREATE UNIQUE INDEX CONCURRENTLY ON %s (%s)", l.table, quote(id.name)))
+		return l.usage(fmt.Sprintf("column %q (id) has no index", id.name), l.createIndex("UNIQUE INDEX", id.name))
 	}
 	l.statusIndex = l.cols.Status != "" && slices.ContainsFunc(l.catalog.indexes, func(x index) bool {
 		return x.columns[0] == l.cols.Status && !x.partial
@@ -206,12 +181,26 @@ func (l *layout) checkIDs(ctx context.Context, conn *pgx.Conn) error {
 	return l.chooseScan(id)
 }
 
-// asEventID advises to map a column as the event's id where the table has none of its own.
-func (l *layout) asEventID(column string) string {
-	if l.cols.EventID != "" && l.cols.EventID != column {
-		return ""
+// numberRows returns the statements that add an identity column. Adding it in one step would number the rows in
+// storage order, which updates and vacuum change.
+func (l *layout) numberRows(column, orderBy string) string {
+	return fmt.Sprintf("ALTER TABLE %[1]s ADD COLUMN %[2]s bigint; "+
+		"UPDATE %[1]s t SET %[2]s = o.n FROM (SELECT %[4]s AS id, row_number() OVER (ORDER BY %[3]s NULLS FIRST, ctid) AS n FROM %[1]s) o WHERE t.%[4]s = o.id; "+
+		"ALTER TABLE %[1]s ALTER %[2]s SET NOT NULL, ALTER %[2]s ADD GENERATED ALWAYS AS IDENTITY; "+
+		"SELECT setval(pg_get_serial_sequence(%[5]s, '%[2]s'), max(%[2]s)) FROM %[1]s; %[6]s",
+		l.table, column, orderBy, quote(l.cols.ID), lit(l.table), strings.Replace(l.createIndex("UNIQUE INDEX", column), " CONCURRENTLY", "", 1))
+}
+
+// createIndex returns a statement to recommend. A partitioned table allows neither CONCURRENTLY nor a unique
+// index without its partition key.
+func (l *layout) createIndex(kind string, columns ...string) string {
+	if kind += " CONCURRENTLY"; l.catalog.kind == "p" {
+		kind = "INDEX"
 	}
-	return ", outbox.columns.event_id: " + column
+	for i := range columns {
+		columns[i] = quote(columns[i])
+	}
+	return fmt.Sprintf("CREATE %s ON %s (%s)", kind, l.table, strings.Join(columns, ", "))
 }
 
 // chooseScan decides between the cursor with gaps and the scan by index.
@@ -227,17 +216,18 @@ func (l *layout) chooseScan(id column) error {
 		why = fmt.Sprintf("sequence %s does not count up one by one", s.named)
 	}
 	l.gapless = why != ""
-	onStatus := fmt.Sprintf("CREATE INDEX CONCURRENTLY ON %s (%s, %s)", l.table, quote(l.cols.Status), quote(id.name))
 	switch {
+	case l.gapless && l.cols.Status == "": // every row is new
+		l.notice("%s: new rows are found by the index of %q, because %s", l.thing(), id.name, why)
 	case l.gapless && !l.statusIndex:
-		return l.usage(why+", and there is no index to find new rows by", onStatus)
+		return l.usage(why+", and there is no index to find new rows by", l.createIndex("INDEX", l.cols.Status, id.name))
 	case l.gapless:
 		l.notice("%s: new rows are found by the index of %q, because %s", l.thing(), l.cols.Status, why)
 	case l.own:
 		l.notice("%s: new rows are found by a cursor over %q that remembers ids not committed yet", l.thing(), id.name)
 	case !l.statusIndex && l.cols.Status != "":
 		l.notice("%s has no index that begins with %q: retries are looked for seldom; %s", l.thing(), l.cols.Status,
-			fmt.Sprintf("CREATE INDEX CONCURRENTLY ON %s (%s, %s, %s)", l.table, quote(l.cols.Status), quote(l.cols.NextRetryAt), quote(id.name)))
+			l.createIndex("INDEX", l.cols.Status, l.cols.NextRetryAt, id.name))
 	case l.cols.Status == "":
 		l.notice("%s: new rows are found by a cursor over %q, and by a look below it each second", l.thing(), id.name)
 	default:
@@ -245,20 +235,6 @@ func (l *layout) chooseScan(id column) error {
 			l.thing(), id.name, l.cols.Status)
 	}
 	return nil
-}
-
-// written lists the columns that settling and claiming set.
-func (l *layout) written() []string {
-	var out []string
-	for _, name := range []string{
-		l.cols.Status, l.cols.RetryCount, l.cols.NextRetryAt, l.cols.LastError, l.cols.UpdatedAt, l.cols.SentAt,
-		l.cols.KafkaTopic, l.cols.KafkaPartition, l.cols.KafkaOffset,
-	} {
-		if name != "" {
-			out = append(out, name)
-		}
-	}
-	return out
 }
 
 func (l *layout) checkRights(readOnly bool) error {
@@ -269,7 +245,7 @@ func (l *layout) checkRights(readOnly bool) error {
 		}
 	}
 	if l.cols.Status != "" {
-		for _, name := range l.written() {
+		for _, name := range sqlstore.Written(&l.cols) {
 			if c, _ := l.catalog.column(name); !c.canUpdate {
 				write = append(write, quote(name))
 			}
@@ -300,16 +276,17 @@ func (l *layout) checkOwn() error {
 	retry := func(x index) bool { return len(x.columns) > 0 && x.columns[0] == l.cols.NextRetryAt }
 	if !slices.ContainsFunc(l.catalog.indexes, retry) {
 		return l.usage(fmt.Sprintf("has no index that begins with %q, by which failed rows are found", l.cols.NextRetryAt),
-			"run postrider schema apply, or map the table without preset postrider")
+			"restore the index that postrider schema apply created: "+
+				l.createIndex("INDEX", l.cols.NextRetryAt, l.cols.ID)+" WHERE "+quote(l.cols.NextRetryAt)+" IS NOT NULL")
 	}
 	if c, _ := l.catalog.column(l.cols.NextRetryAt); c.notNull {
 		return l.usage(fmt.Sprintf("column %q is NOT NULL; in the product's own table it is NULL until an event fails", c.name),
-			"run postrider schema apply in a fresh schema, or use preset article-postgres")
+			"set outbox.preset: article-postgres")
 	}
 	return nil
 }
 
-// checkZone looks whether times without zone make sense in the zone that is taken for theirs.
+// checkZone checks that the server knows the zone of zoneless time columns.
 func (l *layout) checkZone(ctx context.Context, conn *pgx.Conn) error {
 	if !l.naive(l.cols.CreatedAt) && !l.naive(l.cols.NextRetryAt) {
 		return nil
@@ -324,18 +301,27 @@ func (l *layout) checkZone(ctx context.Context, conn *pgx.Conn) error {
 	if err != nil {
 		return fmt.Errorf("look up time zone: %w", err)
 	}
-	l.notice("%s has times without zone: they are taken as %s", l.thing(), l.zone)
-	if l.cols.CreatedAt == "" {
-		return nil
-	}
-	var ahead *bool
-	query := fmt.Sprintf("SELECT %s > statement_timestamp() + interval '2 minutes' FROM %s t ORDER BY %s DESC LIMIT 1",
-		l.instant(l.cols.CreatedAt), l.table, l.col(l.cols.ID, "int8"))
-	if err := conn.QueryRow(ctx, query).Scan(&ahead); err != nil && !errors.Is(err, pgx.ErrNoRows) {
-		return fmt.Errorf("look at the newest row: %w", err)
-	}
-	if ahead != nil && *ahead {
-		l.notice("%s: the newest row was created in the future if %q is in %s; set outbox.time_zone to the zone that the service writes in", l.thing(), l.cols.CreatedAt, l.zone)
-	}
+	l.notice("%s has times without zone: they are taken as %s (outbox.time_zone)", l.thing(), l.zone)
 	return nil
+}
+
+// CheckTimeZone returns a warning if the newest rows seem to be written in another time zone. previous is the
+// marker that the last call returned, or "".
+func (s *Store) CheckTimeZone(ctx context.Context, previous string) (warning, marker string, err error) {
+	l := s.layout
+	if !l.naive(l.cols.CreatedAt) && !l.naive(l.cols.NextRetryAt) {
+		return "", "", nil
+	}
+	return sqlstore.ZoneCheck{
+		Table: l.table, ID: quote(l.cols.ID), Cols: l.cols, Quote: quote,
+		Ahead: func(name string) string {
+			return "(extract(epoch FROM " + l.instant(name) + ") - extract(epoch FROM statement_timestamp()))::float8"
+		},
+		Scan: func(query string, dest ...any) error {
+			return s.db.tx(ctx, stmt{sql: query, read: func(rows pgx.Rows) error {
+				_, err := pgx.ForEachRow(rows, dest, func() error { return nil })
+				return err
+			}})
+		},
+	}.Run(previous)
 }

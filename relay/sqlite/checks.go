@@ -8,33 +8,17 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
-// checkMode refuses combinations that could lose track of an event.
-func (l *layout) checkMode() error {
-	if c, ok := l.catalog.column(l.cols.NextRetryAt); ok {
-		l.nullNRA = !c.notNull
+func (l *layout) sharedChecks(ctx context.Context, db *sql.DB, o relay.StoreOptions) *sqlstore.Checks {
+	shared := &sqlstore.Checks{
+		Table: l.table, Cols: &l.cols, Options: o, TimeType: "TEXT", Quote: col, Literal: lit, Text: text, Exists: sqlstore.Exists(ctx, db),
 	}
-	if l.cols.Status == "" {
-		if !l.delete {
-			return usage("outbox.columns.status", "the table has no status column, so a sent row cannot be told from a new one",
-				"set relay.after_send: delete, or add the column")
-		}
-		if l.claim == relay.ClaimRows {
-			return usage("relay.claim", "rows needs a status column to write SENDING to", "use claim: lanes")
-		}
-		l.notices = append(l.notices, "the table has no status column: what a row cannot say of failed and dead events is remembered only while the relay runs")
-		return nil
+	for _, c := range l.catalog.columns {
+		shared.Columns = append(shared.Columns, sqlstore.TableColumn{Name: c.name, Nullable: !c.notNull})
 	}
-	if l.cols.NextRetryAt == "" {
-		return usage("outbox.columns.next_retry_at", "the table has a status but no time for the next attempt",
-			"add a column, for example: ALTER TABLE "+l.table+" ADD COLUMN next_retry_at TEXT")
-	}
-	if l.cols.RetryCount == "" {
-		return usage("outbox.columns.retry_count", "the table has a status but no count of attempts",
-			"add a column, for example: ALTER TABLE "+l.table+" ADD COLUMN retry_count INTEGER NOT NULL DEFAULT 0")
-	}
-	return nil
+	return shared
 }
 
 // checkIDs sees to it that the row's number gives the order of writing and means one row for good
@@ -44,7 +28,7 @@ func (l *layout) checkIDs() error {
 	has, declared, auto := l.catalog.rowids()
 	if !has {
 		return usage(thing, "is WITHOUT ROWID, so nothing says in which order its rows were written",
-			"use a table with INTEGER PRIMARY KEY AUTOINCREMENT")
+			"copy the rows, ordered by their creation time, to a table with INTEGER PRIMARY KEY AUTOINCREMENT")
 	}
 	id, _ := l.catalog.column(l.cols.ID)
 	rowid := declared && id.pk > 0
@@ -64,42 +48,18 @@ func (l *layout) checkIDs() error {
 	return nil
 }
 
-// checkStates asks SQLite itself whether the column's CHECK lets the words pass that would be written.
-func (l *layout) checkStates(ctx context.Context, db *sql.DB) error {
-	if l.cols.Status == "" {
-		return nil
-	}
-	words := map[string]string{"new": l.states.New, "failed": l.states.Failed, "dead": l.states.Dead}
-	if !l.delete {
-		words["sent"] = l.states.Sent
-	}
-	if l.claim == relay.ClaimRows {
-		words["sending"] = l.states.Sending
-	}
-	checks := checkClauses(l.catalog.create)
-	for _, state := range []string{"new", "sending", "sent", "failed", "dead"} {
-		word, used := words[state]
-		if !used {
-			continue
-		}
-		if word == "" {
-			return usage("outbox.states."+state, "is empty", "set the word that the table uses")
-		}
-		for _, check := range checks {
+// checkStates has SQLite evaluate the table's CHECKs. One that refers to other columns fails and is skipped.
+func (l *layout) checkStates(ctx context.Context, db *sql.DB, shared *sqlstore.Checks) error {
+	return shared.States(func(_ relay.State, value string) (string, error) {
+		for _, check := range checkClauses(l.catalog.create) {
 			var ok sql.NullBool
-			query := fmt.Sprintf("SELECT (%s) FROM (SELECT %s AS %s)", check, lit(word), col(l.cols.Status))
-			if err := db.QueryRowContext(ctx, query).Scan(&ok); err != nil {
-				continue // the clause speaks of other columns too
-			}
-			if ok.Valid && !ok.Bool {
-				return usage(fmt.Sprintf("table %s", l.table),
-					fmt.Sprintf("does not allow %q in column %q: CHECK (%s)", word, l.cols.Status,
-						strings.TrimSpace(check)),
-					"set outbox.states."+state+" to a word that the table knows, or extend the CHECK")
+			query := fmt.Sprintf("SELECT (%s) FROM (SELECT %s AS %s)", check, lit(value), col(l.cols.Status))
+			if db.QueryRowContext(ctx, query).Scan(&ok) == nil && ok.Valid && !ok.Bool {
+				return "it has CHECK (" + strings.TrimSpace(check) + ")", nil
 			}
 		}
-	}
-	return nil
+		return "", nil
+	})
 }
 
 // checkClauses finds the expressions of the CHECKs in a CREATE TABLE statement.
@@ -183,4 +143,17 @@ func affinityIsNumeric(declared string) bool {
 		}
 	}
 	return declared != ""
+}
+
+// CheckTimeZone returns a warning if the newest rows seem to be written in another time zone. previous is the
+// marker that the last call returned, or "".
+func (s *Store) CheckTimeZone(ctx context.Context, previous string) (warning, marker string, err error) {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	l := s.layout()
+	return sqlstore.ZoneCheck{
+		Table: l.table, ID: "rowid", Cols: l.cols, UTCOnly: true, Quote: col,
+		Ahead: func(name string) string { return "(" + columnMillis(col(name)) + " - " + now + ") / 1000" },
+		Scan:  func(query string, dest ...any) error { return s.read.QueryRowContext(ctx, query).Scan(dest...) },
+	}.Run(previous)
 }

@@ -75,17 +75,21 @@ func newLayout(ctx context.Context, db *sql.DB, o relay.StoreOptions) (*layout, 
 		return nil, usage("outbox.time_zone", fmt.Sprintf("%q: SQLite's clock knows UTC only", z),
 			"leave it empty, and write times in UTC")
 	}
+	shared := l.sharedChecks(ctx, db, o)
 	for _, check := range []func() error{
 		func() error { return l.resolve(o.Table.Columns) },
-		l.checkMode,
+		func() error { return shared.Mode(&l.notices) },
 		l.checkIDs,
-		func() error { return l.checkStates(ctx, db) },
+		func() error { return l.checkStates(ctx, db, shared) },
 		func() error { return l.readClocks(ctx, db) },
 		l.checkPayload,
 	} {
 		if err := check(); err != nil {
 			return nil, err
 		}
+	}
+	if c, ok := l.catalog.column(l.cols.NextRetryAt); ok {
+		l.nullNRA = !c.notNull
 	}
 	l.key = sqlstore.KeyExpr(&l.cols, text)
 	l.eventID = text(l.cols.EventID)

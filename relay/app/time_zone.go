@@ -1,0 +1,35 @@
+package app
+
+import (
+	"context"
+	"time"
+)
+
+const zoneCheckInterval = 5 * time.Second
+
+// watchTimeZone warns once if the table's times seem to be in another zone. It keeps checking, because
+// the first rows may arrive after the start.
+func (a *app) watchTimeZone(ctx context.Context, store Store) (stop func()) {
+	checker, ok := store.(interface {
+		CheckTimeZone(ctx context.Context, previous string) (warning, marker string, err error)
+	})
+	if !ok {
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		for previous := ""; ctx.Err() == nil; sleep(ctx, zoneCheckInterval) {
+			warning, marker, err := checker.CheckTimeZone(ctx, previous)
+			if err != nil { // the poller reports database errors
+				a.log.Debug("time zone check failed", "error", err)
+			} else if warning != "" {
+				a.log.Warn("about the table", "warning", warning)
+				return
+			}
+			previous = marker
+		}
+	}()
+	return func() { cancel(); <-done }
+}
