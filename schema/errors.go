@@ -1,6 +1,7 @@
 package schema
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -120,5 +121,5 @@ func (c catalogue) explainMySQL(ctx context.Context, err error) error {
 	if before, _, denied := strings.Cut(err.Error(), " command denied"); denied {
 		right = before[strings.LastIndex(before, " ")+1:]
 	}
-	return c.lacks(right, needed, c.dialect.QuoteIdent(database)+".*", "'"+name+"'@'"+host+"'", err)
+	return c.lacks(right, needed, c.dialect.QuoteIdent(cmp.Or(c.at.schema, database))+".*", "'"+name+"'@'"+host+"'", err)
 }

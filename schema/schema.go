@@ -147,18 +147,26 @@ func (s step) statements() []string {
 // Print returns the SQL of every version of the parts in order, ready for the database's own client or
 // another migration tool. An unknown dialect or part gives an empty text.
 func Print(d outbox.Dialect, parts ...Part) string {
-	steps, err := stepsOf(d, parts...)
+	text, _ := Layout{}.Print(d, parts...)
+	return text
+}
+
+// Print is like the function [Print] for this layout, but reports invalid arguments.
+func (l Layout) Print(d outbox.Dialect, parts ...Part) (string, error) {
+	all, err := l.catalogues(d, parts)
 	if err != nil {
-		return ""
+		return "", err
 	}
-	var b strings.Builder
-	for i, s := range steps {
-		if i > 0 {
-			b.WriteByte('\n')
+	var texts []string
+	for _, c := range all {
+		if c.at.schema != "" {
+			texts = append(texts, c.createSchema()+";\n")
 		}
-		b.WriteString(s.text)
+		for _, s := range c.steps {
+			texts = append(texts, c.relocate(s.text))
+		}
 	}
-	return b.String()
+	return strings.Join(texts, "\n"), nil
 }
 
 // Latest returns the newest version that this program knows of the parts, 0 for an unknown dialect or

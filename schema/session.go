@@ -27,6 +27,8 @@ type catalogue struct {
 	dialect outbox.Dialect
 	parts   chosen
 	conn    querier
+	at      location
+	steps   []step
 }
 
 // tables lists the tables that an installation on this database has.
@@ -45,13 +47,20 @@ func (c catalogue) columns(ctx context.Context, name string) ([]string, error) {
 	// PostgreSQL's information_schema hides what the user has no right on; its catalogue does not.
 	query := `SELECT attname FROM pg_catalog.pg_attribute
 		WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped`
+	args := []any{c.quoted(name)}
 	switch c.dialect {
 	case outbox.MySQL, outbox.MariaDB:
 		query = `SELECT COLUMN_NAME FROM information_schema.COLUMNS WHERE TABLE_SCHEMA = DATABASE() AND TABLE_NAME = ?`
+		args = []any{c.at.name(name)}
+		if c.at.schema != "" {
+			query, args = strings.Replace(query, "DATABASE()", "?", 1), []any{c.at.schema, c.at.name(name)}
+		}
 	case outbox.SQLite:
 		query = `SELECT name FROM pragma_table_info(?)`
+		args = []any{c.at.name(name)}
 	}
-	rows, err := c.conn.QueryContext(ctx, query, name)
+	name = c.at.label(name)
+	rows, err := c.conn.QueryContext(ctx, query, args...)
 	if err != nil {
 		return nil, fmt.Errorf("read columns of %s: %w", name, err)
 	}
@@ -76,7 +85,7 @@ func (c catalogue) noted(ctx context.Context) ([]int, error) {
 	if err != nil || len(columns) == 0 {
 		return nil, err
 	}
-	rows, err := c.conn.QueryContext(ctx, "SELECT version FROM "+versionTable+" ORDER BY version")
+	rows, err := c.conn.QueryContext(ctx, "SELECT version FROM "+c.quoted(versionTable)+" ORDER BY version")
 	if err != nil {
 		return nil, fmt.Errorf("read versions from %s: %w", versionTable, err)
 	}
@@ -102,12 +111,12 @@ type session struct {
 	close  func() // releases the lock; rolls back what was not committed
 }
 
-func open(ctx context.Context, db *sql.DB, d outbox.Dialect, parts chosen) (*session, error) {
+func open(ctx context.Context, db *sql.DB, d outbox.Dialect) (*session, error) {
 	conn, err := db.Conn(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("connect: %w", err)
 	}
-	s := &session{catalogue: catalogue{d, parts, conn}}
+	s := &session{catalogue: catalogue{dialect: d, conn: conn}}
 	switch d {
 	case outbox.Postgres:
 		err = s.lockPostgres(ctx, conn)

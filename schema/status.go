@@ -26,33 +26,47 @@ func (s State) Complete() bool { return s.Installed >= s.Latest && len(s.Missing
 
 // Status compares the database with the newest version of the parts. It changes nothing.
 func Status(ctx context.Context, db *sql.DB, d outbox.Dialect, parts ...Part) (State, error) {
-	steps, err := stepsOf(d, parts...)
+	return Layout{}.Status(ctx, db, d, parts...)
+}
+
+// Status is like the function [Status] for this layout.
+func (l Layout) Status(ctx context.Context, db *sql.DB, d outbox.Dialect, parts ...Part) (State, error) {
+	all, err := l.catalogues(d, parts)
 	if err != nil {
 		return State{}, err
 	}
-	c := catalogue{d, parts, db}
 	state := State{Latest: Latest(d, parts...), Missing: []string{}}
+	for _, c := range all {
+		c.conn = db
+		if err := c.addStatus(ctx, &state); err != nil {
+			return State{}, fmt.Errorf("read schema status: %w", c.explain(ctx, err))
+		}
+	}
+	return state, nil
+}
+
+func (c catalogue) addStatus(ctx context.Context, state *State) error {
 	for _, t := range c.tables() {
 		have, err := c.columns(ctx, t.name)
 		if err != nil {
-			return State{}, fmt.Errorf("read schema status: %w", err)
+			return err
 		}
 		if len(have) == 0 {
-			state.Missing = append(state.Missing, t.name)
+			state.Missing = append(state.Missing, c.at.label(t.name))
 			continue
 		}
 		for _, column := range t.missing(have) {
-			state.Missing = append(state.Missing, t.name+"."+column)
+			state.Missing = append(state.Missing, c.at.label(t.name)+"."+column)
 		}
 	}
 	noted, err := c.noted(ctx)
 	if err != nil {
-		return State{}, fmt.Errorf("read schema status: %w", c.explain(ctx, err))
+		return err
 	}
 	for _, version := range noted {
-		if version > Latest(d) || slices.ContainsFunc(steps, func(s step) bool { return s.version == version }) {
-			state.Installed = version
+		if version > Latest(c.dialect) || slices.ContainsFunc(c.steps, func(s step) bool { return s.version == version }) {
+			state.Installed = max(state.Installed, version)
 		}
 	}
-	return state, nil
+	return nil
 }

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -67,11 +68,14 @@ func schemaPrint(c *cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			d, err := c.dialect(dialect)
+			d, layout, err := c.printTarget(dialect, only)
 			if err != nil {
 				return err
 			}
-			text := schema.Print(d, only...)
+			text, err := layout.Print(d, only...)
+			if err != nil {
+				return err
+			}
 			if format == "json" {
 				return printJSON(c.out, map[string]any{"dialect": d, "version": schema.Latest(d, only...), "sql": text})
 			}
@@ -90,16 +94,54 @@ func dialectFlag(cmd *cobra.Command, dialect *string) {
 		cobra.FixedCompletions([]string{"postgres", "mysql", "mariadb", "sqlite"}, cobra.ShellCompDirectiveNoFileComp))
 }
 
-// dialect returns the named dialect, or that of the configured database.
-func (c *cli) dialect(name string) (outbox.Dialect, error) {
-	if name != "" {
-		return parseDialect(name)
+// printTarget returns the named dialect, or that of the configured database, and the configured layout.
+func (c *cli) printTarget(name string, only []schema.Part) (d outbox.Dialect, layout schema.Layout, err error) {
+	var need []string
+	if name == "" {
+		need = []string{needDatabase}
+	} else if d, err = parseDialect(name); err != nil {
+		return d, layout, err
 	}
+	loaded, err := c.load(need...)
+	if err == nil && name == "" {
+		d, err = urlDialect(loaded)
+	}
+	if err == nil {
+		layout, err = c.schemaLayout(loaded, d, only)
+	}
+	return d, layout, err
+}
+
+// schemaLayout returns where outbox.table puts the outbox. A mapped table belongs to the application.
+func (c *cli) schemaLayout(loaded *config.Loaded, d outbox.Dialect, only []schema.Part) (schema.Layout, error) {
+	if slices.Contains(only, schema.Inbox) {
+		return schema.Layout{}, nil
+	}
+	table := loaded.Table()
+	if !table.Own {
+		c.talk("table %q is mapped (outbox.preset, columns or states); schema commands cover only Postrider's own tables, under their default names", table.Name)
+		return schema.Layout{}, nil
+	}
+	layout := schema.Layout{OutboxTable: table.Name}
+	if err := layout.Validate(d); err != nil {
+		return layout, &usageError{thing: "outbox.table", reason: err.Error(), next: "choose another name"}
+	}
+	return layout, nil
+}
+
+// schemaTarget connects to the database and returns the configured layout.
+func (c *cli) schemaTarget(ctx context.Context, mode app.FileMode, only []schema.Part) (db *sql.DB, d outbox.Dialect, layout schema.Layout, err error) {
 	loaded, err := c.load(needDatabase)
-	if err != nil {
-		return "", err
+	if err == nil {
+		d, err = urlDialect(loaded)
 	}
-	return urlDialect(loaded)
+	if err == nil {
+		layout, err = c.schemaLayout(loaded, d, only)
+	}
+	if err == nil {
+		db, d, err = connectDatabase(ctx, loaded, mode)
+	}
+	return db, d, layout, err
 }
 
 func parseDialect(name string) (outbox.Dialect, error) {
@@ -129,12 +171,12 @@ func schemaApply(c *cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			db, d, err := c.database(cmd.Context(), app.CreateFile)
+			db, d, layout, err := c.schemaTarget(cmd.Context(), app.CreateFile, only)
 			if err != nil {
 				return err
 			}
 			defer db.Close()
-			applied, err := schema.Apply(cmd.Context(), db, d, only...)
+			applied, err := layout.Apply(cmd.Context(), db, d, only...)
 			if err != nil {
 				return because(cmd.Context(), schemaError(err))
 			}
@@ -166,12 +208,12 @@ func schemaStatus(c *cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			db, d, err := c.database(cmd.Context(), app.ExistingFile)
+			db, d, layout, err := c.schemaTarget(cmd.Context(), app.ExistingFile, only)
 			if err != nil {
 				return err
 			}
 			defer db.Close()
-			state, err := schema.Status(cmd.Context(), db, d, only...)
+			state, err := layout.Status(cmd.Context(), db, d, only...)
 			if err != nil {
 				return because(cmd.Context(), schemaError(err))
 			}
@@ -203,6 +245,10 @@ func (c *cli) database(ctx context.Context, mode app.FileMode) (*sql.DB, outbox.
 	if err != nil {
 		return nil, "", err
 	}
+	return connectDatabase(ctx, loaded, mode)
+}
+
+func connectDatabase(ctx context.Context, loaded *config.Loaded, mode app.FileMode) (*sql.DB, outbox.Dialect, error) {
 	d, err := urlDialect(loaded)
 	if err != nil {
 		return nil, "", err
