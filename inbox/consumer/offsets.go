@@ -137,6 +137,7 @@ func (p *partition) overtaken() {
 				if start, err = p.c.lostAt(p.at, start, b); err != nil {
 					return
 				}
+				p.rewind(start)
 			}
 			p.c.client.Load().SetOffsets(map[string]map[int32]kgo.EpochOffset{p.at.topic: {p.at.partition: {Epoch: -1, Offset: start}}})
 			p.goOn()
@@ -155,6 +156,9 @@ func (p *partition) overtaken() {
 func (p *partition) expected() int64 {
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if p.order.stale > 0 && p.order.stale == p.order.open() {
+		return p.order.resume
+	}
 	if n := len(p.order.items); n > p.order.head {
 		return p.order.items[n-1].offset + 1
 	}

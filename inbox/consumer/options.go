@@ -42,14 +42,16 @@ const (
 	Latest
 )
 
-// OffsetLost says what happens when the group's committed offset no longer exists in the partition.
+// OffsetLost says what happens when the group's committed offset no longer exists in the partition, or the log is
+// truncated below what was already read.
 type OffsetLost int
 
 // The policies for lost offsets.
 const (
 	// StopOnLoss ends Run with an error that counts the records that are gone.
 	StopOnLoss OffsetLost = iota
-	// ContinueOnLoss logs the same and goes on with the oldest record there is.
+	// ContinueOnLoss logs the same and goes on with the oldest record there is, or at the point of truncation
+	// if the broker reports one.
 	ContinueOnLoss
 )
 

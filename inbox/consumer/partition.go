@@ -298,14 +298,14 @@ func (p *partition) progress() (kgo.EpochOffset, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	offset, seen := p.order.offset()
-	return kgo.EpochOffset{Epoch: p.epoch, Offset: offset}, seen && offset > p.committed
+	return kgo.EpochOffset{Epoch: p.epoch, Offset: offset}, seen && offset != p.committed
 }
 
 // noteCommitted tells that the group has the offset.
 func (p *partition) noteCommitted(offset int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.committed = max(p.committed, offset)
+	p.committed = offset
 }
 
 // lag returns how many records are not done, as far as is known.

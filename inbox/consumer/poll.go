@@ -50,6 +50,7 @@ func (c *Consumer) settlePoll() {
 // distribute hands out what a poll found. ended is why the poll did not wait longer, nil when it could have: the client
 // reports it like an error of reading.
 func (c *Consumer) distribute(fetches kgo.Fetches, ended error) {
+	fetches.EachError(c.checkTruncation) // first: this poll may already hold records from after the truncation
 	var fresh []*partition
 	fetches.EachPartition(func(f kgo.FetchTopicPartition) {
 		at := topicPartition{f.Topic, f.Partition}
@@ -61,6 +62,7 @@ func (c *Consumer) distribute(fetches kgo.Fetches, ended error) {
 		switch {
 		case f.Err == nil:
 			c.solve(problemFetch(at))
+		case errors.As(f.Err, new(*kgo.ErrDataLoss)): // handled above
 		case errors.Is(f.Err, kgo.ErrClientClosed), ended != nil && errors.Is(f.Err, ended):
 		default:
 			c.refused(at, p, f.Err)

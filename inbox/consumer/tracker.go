@@ -6,9 +6,12 @@ type tracker struct {
 	items []*item
 	head  int // items before it are done and gone
 	next  int64
+
+	stale  int   // items at the front that were read before the last rewind
+	resume int64 // where reading resumed; stale items do not move next beyond it
 }
 
-// add notes an item that is about to be handled. Offsets grow.
+// add notes an item that is about to be handled. Offsets grow, except after a rewind.
 func (t *tracker) add(it *item) {
 	t.items = append(t.items, it)
 	if t.next < 0 {
@@ -21,6 +24,10 @@ func (t *tracker) settle() (freed int) {
 	for t.head < len(t.items) && t.items[t.head].done {
 		it := t.items[t.head]
 		t.next = it.offset + 1
+		if t.stale > 0 {
+			t.stale--
+			t.next = min(t.next, t.resume)
+		}
 		freed += it.cost
 		t.items[t.head] = nil
 		t.head++
@@ -30,6 +37,14 @@ func (t *tracker) settle() (freed int) {
 		t.head = 0
 	}
 	return freed
+}
+
+// rewind records that reading resumes at an earlier offset. Items that were already read are still handled.
+func (t *tracker) rewind(to int64) {
+	if t.stale > 0 {
+		to = min(to, t.resume)
+	}
+	t.next, t.resume, t.stale = min(t.next, to), to, t.open()
 }
 
 // offset returns where the group would go on, false while nothing was seen.
