@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/sqlitebusy"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -85,7 +86,7 @@ func (k *BusinessKey) Apply(ctx context.Context, tx outbox.Tx, _ Record, handle 
 	err = handle(ctx)
 	duplicate := err != nil && k.isDuplicate(err)
 	if err != nil && !duplicate {
-		return true, err
+		return true, sqlitebusy.Explain(err)
 	}
 	if duplicate {
 		if _, err := tx.ExecContext(ctx, "ROLLBACK TO SAVEPOINT "+savepoint); err != nil {

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/sqlitebusy"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -28,7 +29,7 @@ func explain(d outbox.Dialect, err error, tables ...string) error {
 		}
 		return fmt.Errorf("%w; make it, or name the one that is there", err)
 	}
-	return err
+	return sqlitebusy.Explain(err)
 }
 
 // isOne reports whether an error is of PostgreSQL and has this SQLSTATE or, of another database, one of these texts.

@@ -5,6 +5,8 @@ import (
 	"database/sql"
 	"errors"
 	"strings"
+
+	"github.com/postrider/postrider/internal/sqlitebusy"
 )
 
 // Exec executes a statement of the business and writes the events, in one round trip on PostgreSQL: the INSERT
@@ -41,7 +43,7 @@ func (w *Writer) Exec(ctx context.Context, tx Tx, events []Event, query string, 
 	}
 	result, err := tx.ExecContext(ctx, query, args...)
 	if err != nil {
-		return nil, err
+		return nil, sqlitebusy.Explain(err)
 	}
 	if err := w.insert(ctx, tx, rows); err != nil {
 		return nil, err

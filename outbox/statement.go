@@ -4,6 +4,8 @@ import (
 	"context"
 	"errors"
 	"fmt"
+
+	"github.com/postrider/postrider/internal/sqlitebusy"
 )
 
 // Statement is one INSERT into the outbox table that is yet to be sent.
@@ -49,7 +51,7 @@ func (s Statement) Err(err error) error {
 	if dup := s.table.duplicate(err, s.rows); dup != nil {
 		err = dup
 	}
-	return fmt.Errorf("insert into %s: %w", s.table.name, err)
+	return fmt.Errorf("insert into %s: %w", s.table.name, sqlitebusy.Explain(err))
 }
 
 // ErrAmong is Err for a statement that was sent together with others, whose error it may be: it says which duplicate it
