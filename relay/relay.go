@@ -360,7 +360,7 @@ func (r *Relay) read(ctx, asking context.Context) error {
 			r.status.polled()
 		}
 		if len(evs) == 0 {
-			if r.o.UntilDrained && idleBefore && !r.poller.more && r.nothingLeft() && !r.poller.claimsOutstanding(ctx) {
+			if r.o.UntilDrained && idleBefore && !r.poller.more && r.nothingLeft() && r.poller.rescanned(ctx) && !r.poller.claimsOutstanding(ctx) {
 				return nil
 			}
 			r.poller.rest(ctx)

@@ -6,6 +6,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/position"
 	"github.com/postrider/postrider/relay/kafka"
 )
 
@@ -78,6 +79,7 @@ func (a *app) newGroup(ctx context.Context, store Store) (*kafka.Group, error) {
 	o := kafka.GroupOptions{
 		Name: a.cfg.Outbox.Name, Relay: c.Name, Table: table, Lanes: int32(c.Lanes), SessionTimeout: c.SessionTimeout,
 		GiveTimeout: c.ShutdownTimeout, Replication: int16(max(c.CreateTopics.ReplicationFactor, 0)), Hooks: a.metrics,
+		Server: position.ServerOf(store),
 	}
 	if c.Delivery == config.ExactlyOnce {
 		o.Flows = min(c.Flows, c.Lanes)

@@ -150,7 +150,7 @@ func (s *Store) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error)
 	if err := s.begin(ctx); err != nil {
 		return relay.Fetched{}, err
 	}
-	got, err := s.engine.fetch(ctx, s.layout.hexFetch(f), s.databaseNow())
+	got, err := s.fetchValidated(ctx, s.layout.hexFetch(f))
 	if err != nil {
 		s.owner.suspect()
 	}
