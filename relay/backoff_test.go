@@ -23,16 +23,16 @@ func TestBackoff_Default(t *testing.T) {
 	require.False(t, more)
 }
 
-// TestBackoff_Schedule is the second article's: 1 min, 5 min, 30 min, 2 h, then dead.
+// TestBackoff_Schedule is the second article's: 10s, 30s, 1m, 5m, 30m, then dead.
 func TestBackoff_Schedule(t *testing.T) {
 	t.Parallel()
-	b := Backoff{Schedule: []time.Duration{time.Minute, 5 * time.Minute, 30 * time.Minute, 2 * time.Hour}, MaxAttempts: 2, Jitter: 1}
+	b := Backoff{Schedule: []time.Duration{10 * time.Second, 30 * time.Second, time.Minute, 5 * time.Minute, 30 * time.Minute}, MaxAttempts: 2, Jitter: 1}
 	for i, want := range b.Schedule {
 		got, more := b.Next(i+1, 0.99)
 		require.True(t, more, "attempt %d: MaxAttempts does not cut a schedule", i+1)
 		require.Equal(t, want, got, "attempt %d: steps are kept to", i+1)
 	}
-	_, more := b.Next(5, 0)
+	_, more := b.Next(len(b.Schedule)+1, 0)
 	require.False(t, more)
 }
 

@@ -46,9 +46,9 @@ const (
 	articleMySQL = `CREATE TABLE outbox_event (
 		id ID, event_id VARCHAR(64) NOT NULL UNIQUE, aggregate_type VARCHAR(64) NOT NULL, aggregate_id VARCHAR(64) NOT NULL,
 		event_type VARCHAR(128) NOT NULL, topic VARCHAR(128) NOT NULL, message_key VARCHAR(128) DEFAULT NULL, payload JSON NOT NULL,
-		status VARCHAR(32) NOT NULL DEFAULT 'PENDING', retry_count INT NOT NULL DEFAULT 0, next_retry_time TIME DEFAULT NULL,
+		status VARCHAR(32) NOT NULL DEFAULT 'PENDING', retry_count INT NOT NULL DEFAULT 0, next_retry_at TIME DEFAULT NULL,
 		sent_at TIME DEFAULT NULL, created_at TIME NOT NULL DEFAULT CURRENT_TIMESTAMP, updated_at TIME NOT NULL DEFAULT CURRENT_TIMESTAMP);
-	CREATE INDEX idx_publish_scan ON outbox_event (status, next_retry_time, id)`
+	CREATE INDEX idx_publish_scan ON outbox_event (status, next_retry_at, id)`
 )
 
 var wordsOf = map[outbox.Dialect]*strings.Replacer{

@@ -56,7 +56,7 @@ var docs = map[string]string{
 	"relay.retry.backoff.factor":             "",
 	"relay.retry.backoff.max":                "",
 	"relay.retry.backoff.jitter":             "",
-	"relay.retry.schedule":                   "In place of backoff and max_attempts: the waits, then dead. For example [1m, 5m, 30m, 2h].",
+	"relay.retry.schedule":                   "In place of backoff and max_attempts: the waits, then dead. For example [10s, 30s, 1m, 5m, 30m].",
 	"relay.retry.max_attempts":               "The attempts after which an event is dead.",
 	"relay.retry.on_dead":                    "hold: later events of its key wait until a person decides. skip: they go on.",
 	"relay.retry.dead_letter_topic":          "A topic that gets a copy of each dead event. Empty: none.",

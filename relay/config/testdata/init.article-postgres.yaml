@@ -112,7 +112,7 @@ relay:
       #factor: 2
       #max: 5m
       #jitter: 0.2
-    # In place of backoff and max_attempts: the waits, then dead. For example [1m, 5m, 30m, 2h].
+    # In place of backoff and max_attempts: the waits, then dead. For example [10s, 30s, 1m, 5m, 30m].
     #schedule: []
     # The attempts after which an event is dead.
     #max_attempts: 16
