@@ -198,6 +198,7 @@ var (
 	descBlocked   = desc("outbox_blocked_keys", "Keys whose later events wait for one in doubt.")
 	descFlight    = desc("outbox_in_flight_events", "Events read and not yet settled.")
 	descBytes     = desc("outbox_in_flight_bytes", "Bytes of events read and not yet settled.")
+	descUnmarked  = desc("outbox_unmarked_events", "Rows whose mark the table has rejected; only the mark is retried. Reading pauses at 10,000.")
 	descLate      = desc("outbox_late_records", "Records whose acknowledgement is overdue.")
 	descSwept     = desc("outbox_sweep_found_total", "Events that only the slow sweep of the table found. Rows that a person makes NEW by SQL are among them; else it stays 0, and anything else is a bug.")
 	descSource    = desc("outbox_source_state", "1 for the state the source is in.", "state")
@@ -206,7 +207,7 @@ var (
 // Describe implements prometheus.Collector.
 func (c *cachedCounts) Describe(ch chan<- *prometheus.Desc) {
 	for _, d := range []*prometheus.Desc{descDatabase, descPending, descFailed, descDead, descTruncated, descAge, descBlocked,
-		descFlight, descBytes, descLate, descSwept, descSource} {
+		descFlight, descBytes, descLate, descUnmarked, descSwept, descSource} {
 		ch <- d
 	}
 }
@@ -239,6 +240,7 @@ func (c *cachedCounts) Collect(ch chan<- prometheus.Metric) {
 		gauge(descFlight, float64(s.InFlight))
 		gauge(descBytes, float64(s.FlightBytes))
 		gauge(descLate, float64(s.Late))
+		gauge(descUnmarked, float64(s.Unmarked))
 		switch {
 		case s.Active:
 			state = "polling"

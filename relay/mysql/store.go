@@ -11,6 +11,7 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/markerr"
 	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
@@ -191,7 +192,7 @@ func (s *Store) inTx(ctx context.Context, f func(*sql.Tx) error) error {
 		}
 		return tx.Commit()
 	})
-	if err != nil {
+	if err != nil && markerr.AsRejected(err) == nil {
 		s.suspect()
 	}
 	return err
