@@ -28,6 +28,7 @@ type rig struct {
 	seen  counter
 	start time.Time
 	lives int
+	wrap  func(*relaytest.FakeStore) relay.Store // optional
 
 	relays int  // that runAll starts
 	exact  bool // with lanes: in transactions
@@ -80,6 +81,9 @@ func (r *rig) run() *life {
 	so.OnDead, so.Claim = o.OnDead, o.Claim
 	l := &life{store: r.db.Open(so), done: make(chan error, 1)}
 	o.Store = l.store
+	if r.wrap != nil {
+		o.Store = r.wrap(l.store)
+	}
 	l.produce(r, &o)
 	l.Relay = relay.New(o)
 	ctx, cancel := context.WithCancel(context.Background())

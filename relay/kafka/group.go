@@ -93,6 +93,9 @@ type Group struct {
 	fatal  chan error    // buffered 1
 	notary notary
 
+	saving chan struct{}       // holds a token while unmarked rows are saved
+	saved  map[int32]savedRows // guarded by saving
+
 	refusedSince time.Time // the first of the refusals in a row for which there is no remedy
 	refusedAt    time.Time // the last of them; both are the client's management loop's alone
 
@@ -138,6 +141,7 @@ func NewGroup(cfg Config, opts Options, o GroupOptions) (*Group, error) {
 		logs: map[int32]*laneLog{}, lows: map[int32]string{}, changed: make(chan struct{}),
 		wrote: map[int32]committed{}, noting: map[int32]bool{}, fenced: map[string]bool{}, former: map[string]note{},
 	}
+	g.saving, g.saved = make(chan struct{}, 1), map[int32]savedRows{}
 	g.notary = notary{id: g.topic + "/" + g.runID + "/notes", turn: make(chan struct{}, 1)}
 	return g, nil
 }
@@ -196,6 +200,7 @@ func (g *Group) takePart(ctx context.Context) (anew bool, err error) {
 	var workers sync.WaitGroup
 	workers.Go(func() { g.openAll(working) })
 	workers.Go(func() { g.endStrangers(working) })
+	workers.Go(func() { g.keepUnmarked(working) })
 	workers.Go(func() { g.watchOrigin(working) })
 	watch := make(chan bool, 1)
 	go func() { watch <- g.watchControl(working) }()

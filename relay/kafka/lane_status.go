@@ -32,6 +32,9 @@ type LaneStatus struct {
 	Unmarked int64 `json:"unmarked"`
 	// ProgressAt is when the newest transaction of the lane was noted, by its relay's clock; none before the owner's first.
 	ProgressAt *time.Time `json:"progress_at,omitempty"`
+	// UnmarkedEvents counts published events whose mark the table has rejected. UnmarkedRow is the oldest of their rows.
+	UnmarkedEvents int         `json:"unmarked_events,omitempty"`
+	UnmarkedRow    relay.RowID `json:"unmarked_row,omitempty"`
 
 	member string // noted by a static member, see present.has
 }
@@ -113,6 +116,7 @@ func addNotes(ctx context.Context, adm *kadm.Client, topic string, lanes []LaneS
 		n := parseNote(&o.Metadata)
 		l.Progress, l.Low, l.Last, l.Run, l.member = o.At, n.Low, n.Relay, n.Run, n.Member
 		l.Unmarked = int64(len(n.Sent)) + max(l.End-l.Progress, 0)/2 // each record has a mark of the broker's behind it
+		l.UnmarkedEvents, l.UnmarkedRow = n.Unmarked.Events, n.Unmarked.Oldest
 		if n.At > 0 {
 			at := time.UnixMilli(n.At).UTC()
 			l.ProgressAt = &at

@@ -167,6 +167,7 @@ func (g *Group) give(ctx context.Context, lanes []int32) {
 	g.calls <- struct{}{}
 	g.keeper.Give(ctx, lanes)
 	<-g.calls
+	g.trySaveUnmarked(ctx, lanes)
 	g.noteChanges(ctx, lanes)
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -16,6 +16,8 @@ type laneLog struct {
 	next    int64     // behind the last that is known
 	carried []carried // likewise, of transactions without a record
 	at      time.Time // of the last transaction's progress
+
+	unmarked unmarkedSummary
 }
 
 // committed is what the group has noted of a lane.
@@ -40,6 +42,8 @@ type note struct {
 	At     int64  `json:"at,omitempty"` // of the last transaction, Unix milliseconds by the relay's clock, for people only
 
 	Origin *position.Origin `json:"origin,omitempty"`
+
+	Unmarked unmarkedSummary `json:"unmarked,omitzero"`
 
 	Sent    []carried `json:"sent,omitempty"`
 	damaged error
@@ -67,7 +71,7 @@ func (g *Group) noteOf(lane int32) string {
 		n.Member = g.id
 	}
 	if l := g.logs[lane]; l != nil {
-		n.Sent = l.carried
+		n.Sent, n.Unmarked = l.carried, l.unmarked
 		if !l.at.IsZero() {
 			n.At = l.at.UnixMilli()
 		}

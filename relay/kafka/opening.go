@@ -174,7 +174,9 @@ func (g *Group) take(ctx context.Context, taken []relay.TakenLane, ends []int64,
 	}
 	g.mu.Unlock()
 	g.keepLows(lanes)
-	err = g.noteOwner(ctx, lanes, m)
+	if err = g.saveInherited(ctx, lanes); err == nil {
+		err = g.noteOwner(ctx, lanes, m)
+	}
 	g.mu.Lock()
 	var gone, back []int32
 	since := time.Now()

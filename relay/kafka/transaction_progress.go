@@ -239,7 +239,8 @@ func (x *transaction) commitOffsets(ctx context.Context, m member) error {
 	}
 	g, todo := x.b.t.g, make(map[int32]committed, len(x.lanes))
 	for _, lane := range x.lanes {
-		todo[lane] = committed{g.from(lane), g.metadata(lane)}
+		metadata := g.metadata(lane) // before the offset: unmarked rows move from the metadata into records
+		todo[lane] = committed{g.from(lane), metadata}
 	}
 	topic, topicID := g.control()
 	if err := addOffsets(ctx, x.client, x.id, producer{id, epoch}, m, topic, topicID, todo); err != nil {

@@ -129,6 +129,9 @@ func (s *store) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error)
 
 func (s *store) Settle(ctx context.Context, outs []relay.Outcome) ([]relay.RowID, error) {
 	s.p.w.standStill(s.p, outs)
+	if s.p.w.rejectsMark(outs) {
+		return nil, errConstraint
+	}
 	return call(ctx, s, "Settle", func(ctx context.Context) ([]relay.RowID, error) { return s.Store.Settle(ctx, outs) },
 		func(ctx context.Context) { _, _ = s.Store.Settle(ctx, outs[:len(outs)/2]) })
 }

@@ -79,6 +79,9 @@ func (c *cli) status(ctx context.Context, cfg *config.Config, store relay.Admin)
 		}
 		for _, r := range relays {
 			t.row("relay", r["state"], relayLine(r))
+			if detail, there := r["unmarked_detail"]; there {
+				t.row("unmarked", r["unmarked_events"], fmt.Sprint("cannot mark ", detail))
+			}
 		}
 		if len(doc.Lanes) > 0 {
 			n, line := shares(doc.Lanes)

@@ -116,6 +116,8 @@ func unmarked(l *laneDocument, now time.Time) string {
 	}
 	what := "about " + number(int(l.Unmarked), "transaction")
 	switch {
+	case l.UnmarkedEvents > 0:
+		return fmt.Sprintf("%s cannot be marked (oldest: row %s)", number(l.UnmarkedEvents, "published event"), l.UnmarkedRow)
 	case l.Unmarked == 0:
 		return ""
 	case l.Relay == "":
