@@ -19,12 +19,14 @@ const (
 // mayImport holds, for each package, the packages of the project it may import: those to its right in
 // ARCHITECTURE.md. A package that is missing here fails the test: it needs a place in the drawing.
 var mayImport = map[string][]string{
-	library + "/outbox":                     {},
+	library + "/internal/copytopic":         {},
+	library + "/internal/sqlitebusy":        {},
+	library + "/outbox":                     {library + "/internal/sqlitebusy"},
 	library + "/outbox/outboxpgx":           {library + "/outbox"},
 	library + "/outbox/outboxtest":          {library + "/outbox"},
-	library + "/inbox":                      {library + "/outbox"},
+	library + "/inbox":                      {library + "/outbox", library + "/internal/sqlitebusy"},
 	library + "/inbox/inboxpgx":             {library + "/outbox", library + "/outbox/outboxpgx", library + "/inbox"},
-	library + "/inbox/consumer":             {library + "/outbox", library + "/inbox"},
+	library + "/inbox/consumer":             {library + "/outbox", library + "/inbox", library + "/internal/copytopic"},
 	library + "/inbox/consumer/consumerpgx": {library + "/inbox/consumer"},
 	library + "/schema":                     {library + "/outbox"},
 	library + "/inbox/observe":              {library + "/inbox/consumer"},
@@ -39,13 +41,13 @@ var mayImport = map[string][]string{
 	daemon + "/config":    {daemon, library + "/outbox", library + "/schema"},
 	daemon + "/api":       {daemon},
 	daemon + "/app": {daemon + "/internal/position", daemon, daemon + "/postgres", daemon + "/mysql", daemon + "/sqlite", daemon + "/kafka",
-		daemon + "/config", daemon + "/api", library + "/outbox", library + "/schema"},
+		daemon + "/config", daemon + "/api", library + "/outbox", library + "/schema", library + "/internal/copytopic"},
 	daemon + "/demo/broker": {},
 	daemon + "/demo": {daemon, daemon + "/demo/broker", daemon + "/sqlite", daemon + "/kafka", daemon + "/api",
 		library + "/outbox", library + "/inbox", library + "/schema"},
 	daemon + "/internal/markerr":  {},
 	daemon + "/internal/sqlstore": {daemon, library + "/outbox"},
-	daemon + "/deadletters":       {daemon, library + "/inbox/consumer"},
+	daemon + "/deadletters":       {daemon, library + "/inbox/consumer", library + "/internal/copytopic"},
 	daemon + "/internal/position": {},
 	daemon + "/internal/ops":      {daemon, daemon + "/config", daemon + "/kafka", daemon + "/internal/position"},
 	daemon + "/cmd/postrider": {daemon, daemon + "/internal/ops", daemon + "/app", daemon + "/config", daemon + "/deadletters", daemon + "/demo", daemon + "/kafka",
@@ -55,6 +57,7 @@ var mayImport = map[string][]string{
 // thirdParty holds the modules that a package of the library may use. The library's users have their
 // own versions of drivers: what it does not need it does not name.
 var thirdParty = map[string][]string{
+	library + "/internal/copytopic":         {"github.com/twmb/franz-go"},
 	library + "/inbox/observe":              {"github.com/prometheus/client_golang/prometheus", "go.opentelemetry.io/otel"},
 	library + "/outbox/outboxpgx":           {"github.com/jackc/pgx/v5"},
 	library + "/inbox/inboxpgx":             {"github.com/jackc/pgx/v5"},
