@@ -54,11 +54,12 @@ func (g *gate) unexpected(evs []*Event) bool {
 }
 
 // applyBarriers flags the events that are behind a barrier and closes the keys that have reached theirs. It runs
-// before take. exhausted means that the store has no further due events.
-func (g *gate) applyBarriers(evs []*Event, exhausted bool) {
+// before take. exhausted means that the store has no further due events. It reports whether a key closed.
+func (g *gate) applyBarriers(evs []*Event, exhausted bool) bool {
 	waitedFor, idle := g.reachedBarriers(evs, exhausted)
 	g.told(waitedFor) // checked against the table at once, since events wait
 	g.load(idle)
+	return len(waitedFor)+len(idle) > 0
 }
 
 func (g *gate) reachedBarriers(evs []*Event, exhausted bool) (waitedFor, idle []Doubt) {

@@ -109,8 +109,10 @@ func (p *poller) fetch(ctx context.Context, f Fetch, now time.Time) (got Fetched
 			evs = append(evs, e)
 		}
 	}
-	p.gate.applyBarriers(evs, !got.More)
 	p.spread.assign(got.More, now)
+	if p.gate.applyBarriers(evs, !got.More) {
+		got.More = true // the new heads may be due
+	}
 	p.gate.take(evs)
 	return got, evs, nil
 }
@@ -126,7 +128,7 @@ func (p *poller) noteSwept() {
 	}
 	if found := s.SweepFound(); found > p.swept {
 		p.log.Error("a sweep of the table found events that reading had missed, they are sent now",
-			"events", found-p.swept, "hint", "unless a person made rows NEW by SQL this is a bug of the relay: please report it")
+			"events", found-p.swept, "hint", "unless the status of these rows was changed by SQL this is a bug of the relay: please report it")
 		p.swept = found
 	}
 }

@@ -66,6 +66,9 @@ func (e *engine) choose(t *tracker, f relay.Fetch, busy []int64, first round, go
 	c.picks = make([]record, 0, min(c.limit, len(ready)+len(got.due)+len(got.replay)+len(forward)))
 	held := c.takeReady(ready)
 	due := c.dueCandidates(got.due, f.HeadsOnly)
+	if e.claims {
+		oldestFirstByKey(due)
+	}
 	// What may not come now can fill the page, and the limits of the answer too: retries would never get through it.
 	full := got.dueFull || slices.ContainsFunc(due, func(r record) bool { return r.kind == kindOver })
 	c.tooManyDue = full && !first.due.exact
@@ -277,6 +280,22 @@ func (c *choice) dueCandidates(due []record, headsOnly bool) (out []record) {
 		out = append(out, r)
 	}
 	return out
+}
+
+// oldestFirstByKey gives each key's places in a list ordered by retry time to its rows in id order. It is for rows
+// that are about to be claimed, of which only the id is used.
+func oldestFirstByKey(due []record) {
+	ids := map[string][]int64{}
+	for _, r := range slices.SortedFunc(slices.Values(due), lower) {
+		if r.key != nil {
+			ids[*r.key] = append(ids[*r.key], r.id)
+		}
+	}
+	for i, r := range due {
+		if r.key != nil {
+			due[i].id, ids[*r.key] = ids[*r.key][0], ids[*r.key][1:]
+		}
+	}
 }
 
 // takeShare takes rows while no more than rows and bytes of the answer go to them, and returns the rest.
