@@ -46,9 +46,11 @@ type Metrics struct {
 	rebalance prometheus.Counter
 	takeover  prometheus.Histogram
 	kafkaUp   prometheus.Gauge
+	unknown   prometheus.Gauge
 
-	counts *cachedCounts
-	probed sync.Once // registers kafkaUp
+	counts  *cachedCounts
+	probed  sync.Once // registers kafkaUp
+	checked sync.Once // registers unknown
 }
 
 // NewMetrics registers everything with a registry of its own. version and revision label
@@ -72,6 +74,8 @@ func NewMetrics(version, revision string) *Metrics {
 		takeover:  histogram("outbox_takeover_seconds", "Time from the assignment of lanes to this relay until it works on them."),
 		kafkaUp: prometheus.NewGauge(prometheus.GaugeOpts{Name: "outbox_kafka_up",
 			Help: "1 if at least one Kafka broker answered the latest probe, otherwise 0."}),
+		unknown: prometheus.NewGauge(prometheus.GaugeOpts{Name: "outbox_unknown_status_count",
+			Help: "Rows that are never sent because their status is NULL or not in outbox.states; counting stops at 1,000."}),
 		counts: &cachedCounts{},
 	}
 	info := prometheus.NewGauge(prometheus.GaugeOpts{Name: "outbox_build_info",
@@ -134,6 +138,12 @@ func (m *Metrics) TookOver(_ int, took time.Duration) { m.takeover.Observe(took.
 func (m *Metrics) SetKafkaUp(up bool) {
 	m.kafkaUp.Set(oneIf(up))
 	m.probed.Do(func() { m.registry.MustRegister(m.kafkaUp) })
+}
+
+// SetUnknownStatus sets outbox_unknown_status_count. The gauge is absent until the first call.
+func (m *Metrics) SetUnknownStatus(rows int64) {
+	m.unknown.Set(float64(rows))
+	m.checked.Do(func() { m.registry.MustRegister(m.unknown) })
 }
 
 func oneIf(b bool) float64 {

@@ -35,6 +35,8 @@ type app struct {
 	metrics *api.Metrics
 	server  *api.Server
 	kafka   kafka.Config
+
+	unknownStatus int64 // rows at the latest check of watchUnknownStatus
 }
 
 // Run relays until ctx ends, then drains and returns nil. With UntilDrained it also returns nil once
@@ -92,6 +94,9 @@ func Run(ctx context.Context, o Options) error {
 		why := "it was told to"
 		if ctx.Err() == nil {
 			why = "nothing is left to send"
+			if a.unknownStatus > 0 {
+				why = fmt.Sprintf("nothing is due, but rows with an unknown status remain: %d", a.unknownStatus)
+			}
 		}
 		a.log.Info("postrider stopped", "because", why)
 	}
@@ -152,6 +157,7 @@ func (a *app) once(ctx context.Context) error {
 	a.metrics.Watch(store, nil, a.log)
 	defer a.metrics.Watch(nil, nil, a.log)
 	defer a.watchTimeZone(ctx, store)()
+	defer a.watchUnknownStatus(ctx, store)()
 	o := a.relayOptions(store)
 	flows, err := a.openFlows(ctx, store, &o)
 	if err != nil {

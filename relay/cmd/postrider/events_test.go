@@ -313,7 +313,7 @@ func TestEvents_BadFlags(t *testing.T) {
 	d := newDesk(t)
 	for _, c := range []struct{ args, want string }{
 		{"events retry", "names no events"},
-		{"events list --status GONE", "--status GONE: unknown state; use NEW, SENDING, SENT, FAILED, DEAD or DISCARDED"},
+		{"events list --status GONE", "--status GONE: unknown state; use NEW, SENDING, SENT, FAILED, DEAD, DISCARDED"},
 		{"events list --limit 0", "--limit: must be at least 1"},
 		{"events discard x", "--reason: is missing; say why"},
 		{"events show", "needs an argument"},

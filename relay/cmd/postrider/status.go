@@ -25,6 +25,7 @@ type statusDocument struct {
 		Sending          relay.Count `json:"sending"`
 		Failed           relay.Count `json:"failed"`
 		Dead             relay.Count `json:"dead"`
+		UnknownStatus    relay.Count `json:"unknown_status"`
 		BlockedKeys      relay.Count `json:"blocked_keys"`
 		OldestPendingAge float64     `json:"oldest_pending_age_seconds"`
 	} `json:"outbox"`
@@ -56,6 +57,11 @@ func (c *cli) status(ctx context.Context, cfg *config.Config, store relay.Admin)
 		return err
 	}
 	var doc statusDocument
+	if counter, ok := store.(relay.UnknownCounter); ok {
+		if doc.Outbox.UnknownStatus, err = counter.CountUnknown(ctx); err != nil {
+			c.talk("warning: %v", err) // the other figures are still useful
+		}
+	}
 	doc.Outbox.New, doc.Outbox.Sending, doc.Outbox.Failed, doc.Outbox.Dead = n.New, n.Sending, n.Failed, n.Dead
 	doc.Outbox.BlockedKeys, doc.Outbox.OldestPendingAge = n.BlockedKeys, n.OldestPendingAge.Seconds()
 	var silent string
@@ -72,6 +78,12 @@ func (c *cli) status(ctx context.Context, cfg *config.Config, store relay.Admin)
 		t.row("sending", count(n.Sending), claimed(cfg.Relay.Claim))
 		t.row("failed", count(n.Failed), "will be sent again")
 		t.row("dead", count(n.Dead), "wait for a person: postrider events list --status DEAD")
+		switch u := doc.Outbox.UnknownStatus; {
+		case u.Value > 0:
+			t.row("unknown status", count(u), "never sent: postrider events list --status UNKNOWN")
+		case !u.Exact:
+			t.row("unknown status", count(u), "not all rows were checked")
+		}
 		t.row("oldest", age(n.OldestPendingAge), "of those that wait, are being sent or failed")
 		t.row("blocked keys", count(n.BlockedKeys), "later events of a key in doubt wait")
 		if len(relays) == 0 {

@@ -183,6 +183,9 @@ func addLag(ctx context.Context, store relay.Admin, lanes []laneDocument, counts
 	}
 	var first time.Time
 	for i := range rows {
+		if r := &rows[i]; r.State == relay.StateNew && r.NextRetryAt.After(r.CreatedAt.Add(r.Age)) {
+			r.CreatedAt = time.Time{} // scheduled for later, so not part of the age
+		}
 		if at := rows[i].CreatedAt; !at.IsZero() && (first.IsZero() || at.Before(first)) {
 			first = at
 		}

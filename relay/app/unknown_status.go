@@ -1,0 +1,51 @@
+package app
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+)
+
+const unknownStatusInterval = 30 * time.Second
+
+// watchUnknownStatus reports rows with an unknown status until stop is called. No scan of the relay sees them.
+func (a *app) watchUnknownStatus(ctx context.Context, store Store) (stop func()) {
+	counter, ok := store.(relay.UnknownCounter)
+	if !ok {
+		return func() {}
+	}
+	ctx, cancel := context.WithCancel(ctx)
+	failing := false
+	check := func() {
+		n, err := counter.CountUnknown(ctx)
+		if err != nil && !failing && ctx.Err() == nil {
+			a.log.Warn("cannot check for rows with an unknown status", "error", err.Error())
+		}
+		if failing = err != nil; failing {
+			return
+		}
+		if n.Value > 0 && n.Value != a.unknownStatus {
+			a.log.Warn("rows with an unknown status are not sent", "rows", n.Value, "exact", n.Exact,
+				"fix", "run postrider events list --status UNKNOWN, then correct the rows or outbox.states")
+		}
+		a.unknownStatus = n.Value
+		a.metrics.SetUnknownStatus(n.Value)
+	}
+	var first time.Duration
+	if a.o.UntilDrained { // a short run could end before a check in the background does
+		check()
+		first = unknownStatusInterval
+	}
+	var running sync.WaitGroup
+	running.Go(func() {
+		for sleep(ctx, first); ctx.Err() == nil; sleep(ctx, unknownStatusInterval) {
+			check()
+		}
+	})
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
