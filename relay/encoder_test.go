@@ -167,3 +167,12 @@ func TestTraceID(t *testing.T) {
 		require.Equal(t, want, traceID(e), text)
 	}
 }
+
+func TestEncoder_EnvelopeWritesBinaryIDsAsHex(t *testing.T) {
+	t.Parallel()
+	e := order()
+	e.AggregateID = "\xff\x00"
+	rec, failure := (&Encoder{Envelope: EnvelopeJSON}).Encode(e, toOrders(e))
+	require.Nil(t, failure)
+	require.Contains(t, string(rec.Value), `"aggregateId":"\\xff00"`)
+}

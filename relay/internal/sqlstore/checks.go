@@ -64,6 +64,11 @@ func (c *Checks) Mode(notices *[]string) error {
 		return err
 	case sent != "":
 		fix := "stop the previous publisher and add a status that keeps those rows sent: " + c.addColumns(sent)
+		if statusName.MatchString(column) {
+			fix = "name that column in outbox.columns.status and its values in outbox.states, or " + fix
+		} else if !sentFlagName.MatchString(column) {
+			fix += " (if the column is set on insert, map it as created_at instead)"
+		}
 		return tableUsage(c.Table, fmt.Sprintf("has no status column mapped, so rows that column %q records as sent would be published again", column), fix)
 	case !c.deletes():
 		return tableUsage(c.Table, "has no status column, so a sent row cannot be told from a new one",

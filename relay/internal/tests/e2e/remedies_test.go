@@ -32,6 +32,9 @@ func (r *rig) legacyTable(columns string) {
 			r.set("outbox.columns."+f.Name, "-")
 		}
 	}
+	if !strings.Contains(columns, "event_id") {
+		r.set("outbox.columns.event_id", "id")
+	}
 }
 
 const (
