@@ -96,7 +96,7 @@ func (l *layout) dialect(claimTimeout time.Duration) sqlstore.Dialect {
 		EventIDs: func(ids []string, bind func(any) string) string {
 			params := make([]string, len(ids))
 			for i, id := range ids {
-				params[i] = bind(id)
+				params[i] = fmt.Sprintf("%s, x'%x'", bind(id), id) // any column may hold a BLOB, which never equals text
 			}
 			return l.eventColumn() + " IN (" + strings.Join(params, ", ") + ")"
 		},
