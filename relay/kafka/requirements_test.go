@@ -207,7 +207,7 @@ func TestGroup_NewerVersion(t *testing.T) {
 			mine := o
 			mine.Relay = "b"
 			setup := refusal(t, parsed(t, properties(seed)), mine)
-			require.Equal(t, c.want, setup.Error())
+			require.Equal(t, c.want+"; if another program wrote to the control topic, "+hintReset, setup.Error())
 			require.Equal(t, relay.SetupConflict, setup.Kind)
 		})
 	}

@@ -167,18 +167,22 @@ func (g *Group) readState(ctx context.Context, final bool) (state GroupState, en
 		return state, nil, err
 	}
 	var newer error
-	add := func(lane int32, rows []relay.SentRow, err error, byRelay bool) {
+	add := func(l left, rows []relay.SentRow, err error, byRelay bool) {
+		if l.note.Table != g.o.Table {
+			// An event id that is only the row's id matches any table. Marking on that evidence could lose an event.
+			rows = slices.DeleteFunc(rows, func(r relay.SentRow) bool { return r.Event == relay.HashEvent(string(r.Row)) })
+		}
 		state.Sent = append(state.Sent, rows...)
 		if err != nil {
 			state.Unreadable++
 		}
 		if byRelay && errors.Is(err, errNewer) {
-			newer = &relay.SetupError{Kind: relay.SetupConflict, Thing: fmt.Sprintf("progress of lane %d", lane), Reason: err.Error(), Err: err,
+			newer = &relay.SetupError{Kind: relay.SetupConflict, Thing: fmt.Sprintf("progress of lane %d", l.lane), Reason: err.Error(), Err: err,
 				Fix: "reset the lanes with that version"}
 		}
 	}
 	for _, lane := range lanes {
-		var l left
+		l := left{lane: lane}
 		if i := slices.IndexFunc(offsets, func(l left) bool { return l.lane == lane }); i >= 0 {
 			l = offsets[i]
 		}
@@ -189,14 +193,14 @@ func (g *Group) readState(ctx context.Context, final bool) (state GroupState, en
 		if l.note.Format > noteFormat {
 			err = errNewer
 		}
-		add(lane, rows, err, true)
+		add(l, rows, err, true)
 		from := l.offset
 		if l.note.Format == 0 { // the offset has expired, or another tool has overwritten it
 			from = 0
 		}
 		err = g.readCommitted(ctx, lane, from, ends[lane].offset, func(r *kgo.Record) {
 			rows, err := decodeProgress(r.Value)
-			add(lane, rows, err, r.Attrs.IsTransactional())
+			add(l, rows, err, r.Attrs.IsTransactional())
 		})
 		if err != nil {
 			return state, nil, err

@@ -100,7 +100,7 @@ func TestLanesReset_MarksWhatAKilledRelayCommitted(t *testing.T) {
 			r.set("relay.lanes", "3")
 			r.set("relay.session_timeout", "6s")
 			r.ownTable()
-			r.exec("ALTER TABLE outbox_events ADD CONSTRAINT no_marks CHECK (status <> 'SENT')")
+			r.exec("ALTER TABLE outbox_events ADD CONSTRAINT no_marks CHECK (sent_at IS NULL)")
 			want := r.insert(200, 7)
 			relay := r.startBinary(b, "run")
 			r.await("the records", func() bool { return len(r.records()) == 200 })
