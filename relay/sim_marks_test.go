@@ -1,6 +1,7 @@
 package relay_test
 
 import (
+	"slices"
 	"time"
 
 	"github.com/postrider/postrider/relay"
@@ -18,4 +19,23 @@ func (w *world) rejectsMark(outs []relay.Outcome) bool {
 		}
 	}
 	return false
+}
+
+// noteRejected allows one duplicate for each lane owner that could not mark a published event: the fake group does not
+// tell the next owner.
+func (s *session) noteRejected(outs []relay.Outcome) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.hurt = s.hurt || s.stopping
+	w := s.w
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for _, o := range outs {
+		if o.State == relay.StateSent && !slices.Contains(w.unmarked[o.EventID], s.name) {
+			w.unmarked[o.EventID] = append(w.unmarked[o.EventID], s.name)
+			if w.lanes > 0 {
+				w.excused[o.EventID]++
+			}
+		}
+	}
 }

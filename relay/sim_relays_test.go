@@ -194,9 +194,7 @@ func (s *session) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, erro
 // Settle keeps account of what is in flight.
 func (s *session) Settle(ctx context.Context, outs []relay.Outcome) ([]relay.RowID, error) {
 	if s.w.rejectsMark(outs) {
-		s.mu.Lock()
-		defer s.mu.Unlock()
-		s.hurt = s.hurt || s.stopping
+		s.noteRejected(outs)
 		return nil, errConstraint
 	}
 	began := time.Now()

@@ -119,7 +119,7 @@ func (w *world) checkVerdict(o relay.Outcome) {
 	}
 	for other, c := range w.ledger {
 		row, there := w.db.Row(other)
-		if there && c.key == this.key && c.seq < this.seq && row.State == relay.StateNew {
+		if there && c.key == this.key && c.seq < this.seq && row.State == relay.StateNew && w.unmarked[other] == nil {
 			w.fail("P3: event %s of key %s is marked %s while %s is NEW", o.EventID, c.key, o.State, other)
 		}
 	}

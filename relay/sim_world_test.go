@@ -31,12 +31,13 @@ type world struct {
 	asked     map[string]int    // answers that a record of the event was asked for
 	verdicts  map[string]int    // that the event was told
 	wasDead   map[string]bool
-	givenUp   map[string]bool    // discarded by a person
-	sent      map[string]bool    // were seen SENT in the table
-	deleted   map[string]bool    // by a person
-	excused   map[string]int     // doubles that a crash accounts for
-	unsettled map[string]int     // settles of unknown outcome
-	judged    map[string]judging // the last mark of a verdict, by event id
+	givenUp   map[string]bool     // discarded by a person
+	sent      map[string]bool     // were seen SENT in the table
+	deleted   map[string]bool     // by a person
+	unmarked  map[string][]string // published events whose mark was rejected, and the relays that tried
+	excused   map[string]int      // doubles that a crash accounts for
+	unsettled map[string]int      // settles of unknown outcome
+	judged    map[string]judging  // the last mark of a verdict, by event id
 	calls     int
 }
 
@@ -64,7 +65,8 @@ func newWorld(t *testing.T, s scenario) *world {
 	w := &world{
 		scenario: s, t: t, start: time.Now(), db: relaytest.NewFakeDB(), kafka: relaytest.NewFakeKafka(s.partitions),
 		locks: map[string]chan struct{}{}, ledger: map[string]commit{}, asked: map[string]int{}, verdicts: map[string]int{},
-		wasDead: map[string]bool{}, givenUp: map[string]bool{}, sent: map[string]bool{}, deleted: map[string]bool{}, excused: map[string]int{}, unsettled: map[string]int{}, judged: map[string]judging{},
+		unmarked: map[string][]string{},
+		wasDead:  map[string]bool{}, givenUp: map[string]bool{}, sent: map[string]bool{}, deleted: map[string]bool{}, excused: map[string]int{}, unsettled: map[string]int{}, judged: map[string]judging{},
 	}
 	w.db.Skew = s.skew
 	if s.lanes > 0 {

@@ -174,7 +174,8 @@ func (g *Group) take(ctx context.Context, taken []relay.TakenLane, ends []int64,
 	}
 	g.mu.Unlock()
 	g.keepLows(lanes)
-	if err = g.saveInherited(ctx, lanes); err == nil {
+	// Inherited rows are saved before the offset moves past the progress that lists them.
+	if err = g.saveUnmarked(ctx, lanes); err == nil {
 		err = g.noteOwner(ctx, lanes, m)
 	}
 	g.mu.Lock()

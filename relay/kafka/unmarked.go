@@ -73,15 +73,6 @@ func (g *Group) trySaveUnmarked(ctx context.Context, lanes []int32) {
 	}
 }
 
-// saveInherited must succeed before a new owner commits an offset past its predecessor's progress.
-func (g *Group) saveInherited(ctx context.Context, lanes []int32) error {
-	err := g.saveUnmarked(ctx, lanes)
-	if g.o.Flows == 0 && forbidden(err) {
-		return nil // at-least-once delivery does not require Write on the control topic; keepUnmarked warns
-	}
-	return err
-}
-
 func (g *Group) saveUnmarked(ctx context.Context, lanes []int32) error {
 	keeper, ok := g.keeper.(unmarkedKeeper)
 	if !ok {
