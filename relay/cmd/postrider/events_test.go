@@ -154,8 +154,8 @@ func TestEvents_DeadEventIsExplainedAndRepaired(t *testing.T) {
 	code, out, errOut = d.do(t, "events", "discard", "bad", "e-2", "ghost", "--reason", "a test")
 	require.Equal(t, exitConflict, code, "a named event that was left alone is no success")
 	require.Contains(t, out, "0 events discarded, 2 left alone")
-	require.Contains(t, errOut, "postrider: event bad: is DEAD (discarded) and was left alone; discard takes DEAD events\n"+
-		"postrider: event e-2: is SENT and was left alone; discard takes DEAD events\n"+
+	require.Contains(t, errOut, "postrider: event bad: is DEAD (discarded) and was left alone; discard takes DEAD events, and SENDING events whose claim has expired\n"+
+		"postrider: event e-2: is SENT and was left alone; discard takes DEAD events, and SENDING events whose claim has expired\n"+
 		"postrider: event ghost: is not in the table; see postrider events list")
 	code, out, _ = d.do(t, "events", "retry", "--status", "DEAD", "--yes")
 	require.Zero(t, code)
