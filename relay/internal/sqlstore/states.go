@@ -21,11 +21,25 @@ const maxCounted = 10_000
 
 // is returns the condition that a row is in one of the states.
 func (a *Admin) is(states ...relay.State) string {
-	conditions := make([]string, len(states))
-	for i, s := range states {
-		conditions[i] = a.condition(s)
+	var conditions, words []string
+	for _, s := range states {
+		conditions = append(conditions, a.condition(s))
+		switch s {
+		case relay.StateAbandoned:
+			s = relay.StateSending
+		case relay.StateDiscarded:
+			s = relay.StateDead
+		}
+		if word := Word(a.States, s); word != "" {
+			words = append(words, word)
+		}
 	}
-	return "(" + strings.Join(conditions, " OR ") + ")"
+	condition := "(" + strings.Join(conditions, " OR ") + ")"
+	if len(words) < 2 || a.StatusSource == "" || slices.Contains(states, relay.StateUnknown) {
+		return condition
+	}
+	// Without bitmap scans, PostgreSQL uses an index for IN but not for OR.
+	return "(" + a.Quote(a.Columns.Status) + " IN (" + strings.Join(words, ", ") + ") AND " + condition + ")"
 }
 
 func (a *Admin) condition(s relay.State) string {

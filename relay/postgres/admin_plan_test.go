@@ -1,0 +1,37 @@
+package postgres
+
+import (
+	"context"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
+)
+
+func TestAdmin_UsesTheStatusIndex(t *testing.T) {
+	t.Parallel()
+	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+	exec(t, s.conn(), `INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, status)
+		SELECT 'e' || g, 'order', 'k', 'T', 'SENT' FROM generate_series(1, 10000) g;
+		CREATE INDEX ON outbox_events (status, next_retry_at, id); ANALYZE outbox_events`)
+	a := s.open().admin()
+	query := a.Query
+	a.Query = func(ctx context.Context, sql string, args ...any) ([]sqlstore.Row, error) {
+		plan, err := query(ctx, "EXPLAIN (ANALYZE, TIMING OFF) "+sql, args...)
+		require.NoError(t, err)
+		for _, line := range plan {
+			require.NotRegexp(t, `Rows Removed by Filter: \d{5}`, line[0].String, sql)
+		}
+		return query(ctx, sql, args...)
+	}
+	_, err := a.Counts(t.Context(), 100)
+	require.NoError(t, err)
+	_, _, err = a.Retry(t.Context(), relay.Filter{Key: "k"}, true)
+	require.NoError(t, err)
+	for _, states := range [][]relay.State{{relay.StateFailed, relay.StateDead}, {relay.StateUnknown}} {
+		_, err = a.List(t.Context(), relay.Filter{States: states})
+		require.NoError(t, err)
+	}
+}
