@@ -290,13 +290,18 @@ func (e *engine) commit(t *tracker, c *choice) relay.Fetched {
 			t.delay(r.id, c.now.Add(r.wait))
 		}
 	}
+	var pinned []int64
 	for _, r := range c.unindexed {
 		// Rechecks go before new events, so they are spaced by the number of reads they take.
 		t.delay(r.id, c.now.Add(recheckEvery+time.Duration(t.delayed.Len()/c.limit)*recheckEvery/10))
-		if r.key != nil {
-			t.pass(*r.key, r.id) // the saved position must not move past it
+		// The saved position must not move past it. Passing a row of an open key would restart its replay forever.
+		if c.isHead(r) || !c.passes(r) {
+			t.pass(*r.key, r.id)
+		} else {
+			pinned = append(pinned, r.id)
 		}
 	}
+	t.pinned = t.pinned.minus(c.done).union(ofIDs(pinned))
 	e.dueFlowing = slices.ContainsFunc(c.picks, func(r record) bool { return r.retry })
 	t.replayedTo(c.replayed)
 	if c.replayDone && c.replayed == math.MaxInt64 { // no id lies beyond to say so

@@ -38,6 +38,7 @@ type tracker struct {
 	passed  map[string]stretch
 	replay  map[string]stretch
 	delayed delays
+	pinned  spans // blocking rows of open keys that no index finds; they are in delayed too
 
 	nonPositive bool // see includeNonPositive
 
@@ -67,7 +68,7 @@ func newTracker(cursor int64) *tracker {
 func (t *tracker) before(cursor int64) *tracker {
 	b := newTracker(cursor)
 	b.maxGaps, b.out = t.maxGaps, maps.Clone(t.out)
-	b.ready = t.ready.upTo(cursor)
+	b.ready, b.pinned = t.ready.upTo(cursor), t.pinned.upTo(cursor)
 	for _, groups := range [][]gapGroup{t.gaps, t.waiting} {
 		for _, g := range groups {
 			b.addGaps(g.holders, g.ids.upTo(cursor))
@@ -317,7 +318,7 @@ func (t *tracker) there() int64 {
 	for _, g := range t.waiting {
 		ready = ready.minus(g.ids)
 	}
-	low = min(low, ready.firstPositive())
+	low = min(low, ready.firstPositive(), t.pinned.firstPositive())
 	for id, row := range t.out {
 		if !row.retry {
 			low = min(low, id)
@@ -336,7 +337,7 @@ func (t *tracker) wait(key string, rest stretch) {
 // knows says that the row, which is due, is in one of the tracker's places, so that a sweep need not bring
 // it.
 func (t *tracker) knows(id int64, key *string, now time.Time) bool {
-	if id > t.cursor || t.ready.has(id) {
+	if id > t.cursor || t.ready.has(id) || t.pinned.has(id) {
 		return true
 	}
 	if _, busy := t.out[id]; busy {
