@@ -64,8 +64,8 @@ var plantedBugs = []planted{
 	{"generation read when it is sent", []change{{"kafka/offsets.go", "		m := g.membership()\n		wait, mine", "		m := g.membership()\n		if g.client != nil {\n			m.id, m.generation = g.client.GroupMetadata()\n		}\n		wait, mine"}}},
 	{"offsets committed without a membership", []change{{"kafka/positions.go", "req.MemberID, req.Generation = m.id, m.generation\n", "req.MemberID, req.Generation = \"\", -1\n"}}},
 	{"lanes kept after a new member id", []change{{"kafka/membership.go", "if g.id != \"\" && id != g.id {", "if g.id != \"\" && id == \"\" {"}}},
-	{"gates stay open when a lane is taken", []change{{"owner.go", "	w.gate.load(slices.DeleteFunc(slices.Clone(ds),", "	_ = (slices.DeleteFunc(slices.Clone(ds),"}, {"owner.go", "	w.gate.told(slices", "	_ = (slices"},
-		{"poller.go", "	p.gate.told(got.Doubts)", "	_ = got.Doubts"}}},
+	{"gates stay open when a lane is taken", []change{{"owner.go", "	w.gate.expect(ds)", "	_ = ds"},
+		{"poller.go", "	p.gate.expect(got.Doubts)", "	_ = got.Doubts"}}},
 	{"attempts counted during an outage", []change{
 		{"verdict.go", "blameless := f.Class == ClassUnavailable || f.Class == ClassRelay", "blameless := false"},
 		{"verdict.go", "if f.Class != ClassRetriable && f.Class != ClassPermanent {", "if f.Class == ClassHeld {"}}},
