@@ -204,10 +204,12 @@ func TestCase_C06_times_of_whole_seconds(t *testing.T) {
 		// The claim may have been made at the very end of the second that it says.
 		_, err = db.ExecContext(t.Context(), "UPDATE outbox_event SET updated_at = NOW() - INTERVAL 3 SECOND")
 		require.NoError(t, err)
-		var micros int
-		require.NoError(t, db.QueryRowContext(t.Context(), "SELECT MICROSECOND(NOW(6))").Scan(&micros))
-		if micros < 800_000 {
-			require.Empty(t, fetch(t, s, relay.Fetch{}), "3.0 to 3.9 s old by its text, 2.0 s at least")
+		var claimed, now int64
+		require.NoError(t, db.QueryRowContext(t.Context(), "SELECT UNIX_TIMESTAMP(updated_at) FROM outbox_event").Scan(&claimed))
+		got := fetch(t, s, relay.Fetch{})
+		require.NoError(t, db.QueryRowContext(t.Context(), "SELECT UNIX_TIMESTAMP()").Scan(&now))
+		if now == claimed+3 { // the read ended within the same second
+			require.Empty(t, got, "3.0 to 3.9 s old by its text, 2.0 s at least")
 		}
 		_, err = db.ExecContext(t.Context(), "UPDATE outbox_event SET updated_at = NOW() - INTERVAL 5 SECOND")
 		require.NoError(t, err)
