@@ -59,7 +59,7 @@ var plantedBugs = []planted{
 		"TestKill_AfterReading/postgres-single"},
 	{"a claim is forgotten when the end comes", []change{{"relay.go", "if r.o.Claim != ClaimRows {", "if true || r.o.Claim != ClaimRows {"}},
 		"TestCase_C09_TermInTheClaim"},
-	{"what a take-over finds sent is not marked", []change{{"owner.go", "n, err := w.markSent(ctx, lanes[i].Sent)", "n, err := w.markSent(ctx, nil)"}},
+	{"what a take-over finds sent is not marked", []change{{"owner.go", "n, err := w.markSent(ctx, lanes[i].Lane, lanes[i].Sent)", "n, err := w.markSent(ctx, lanes[i].Lane, nil)"}},
 		"TestMatrix/postgres/exactly-once/kill/ended"},
 	{"open transactions of the dead stay open", []change{{"kafka/takeover.go",
 		`if run == "" || run == g.runID {`, `if true || run == "" || run == g.runID {`}},
