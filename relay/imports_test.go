@@ -32,7 +32,6 @@ var mayImport = map[string][]string{
 	library + "/inbox/observe":              {library + "/inbox/consumer"},
 
 	daemon:                {daemon + "/internal/markerr", library + "/outbox"},
-	daemon + "/sim":       {},
 	daemon + "/relaytest": {daemon, library + "/outbox", library + "/schema"},
 	daemon + "/postgres":  {daemon + "/internal/markerr", daemon, daemon + "/internal/sqlstore", library + "/outbox", library + "/schema"},
 	daemon + "/mysql":     {daemon + "/internal/markerr", daemon + "/internal/position", daemon, daemon + "/internal/sqlstore", library + "/outbox", library + "/schema"},
@@ -66,7 +65,7 @@ var thirdParty = map[string][]string{
 }
 
 // outside are trees that nothing ships from.
-var outside = []string{library + "/bench", library + "/examples", library + "/dev", daemon + "/librarytest", daemon + "/consumertest", daemon + "/consumersim", daemon + "/crashtest",
+var outside = []string{library + "/bench", library + "/examples", library + "/dev", daemon + "/crashtest",
 	daemon + "/internal/tests", daemon + "/internal/tier"}
 
 type listed struct {

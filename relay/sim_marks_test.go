@@ -8,7 +8,7 @@ import (
 )
 
 // rejectsMark reports whether the table rejects one of the outcomes now. In a third of the worlds it rejects a few events
-// for part of the run. The fake group cannot keep their progress over a takeover: relay/sim covers exactly-once.
+// for part of the run. The fake group cannot keep their progress over a takeover: relay/internal/tests/sim covers exactly-once.
 func (w *world) rejectsMark(outs []relay.Outcome) bool {
 	if w.draw("rejected marks").IntN(3) > 0 || w.lanes > 0 && !w.plain {
 		return false

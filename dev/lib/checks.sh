@@ -73,6 +73,8 @@ check_lint() {
     [[ $(go env GOOS) == linux ]] || return 0
     # shellcheck disable=SC2016  # a Go template
     hidden=$(in_all "$1" go list -tags "$VIRTUAL_TAG" -f '{{range .IgnoredGoFiles}}{{$.Dir}}/{{.}} {{end}}') || return 1
+    # Fallbacks for other operating systems cannot be linted in the same run.
+    hidden=$(xargs -r grep -LE '^//go:build (!linux|!unix|windows)$' <<<"$hidden") || true
     [[ -z $hidden ]] || { printf 'not linted; add their build tags to check_lint:\n%s\n' "$hidden" && return 1; }
 }
 

@@ -54,7 +54,7 @@ tier_full() {
         return
     fi
     POSTRIDER_TEST_BIG=1 run_tests big-tables has_big_tables -p 1 -run '^TestCase_C17_'
-    if is_selected relay/crashtest; then
+    if is_selected relay/internal/tests/crash; then
         stage 'build the release' in_release relay go build -o "$WORK/released" ./cmd/postrider
         POSTRIDER_CRASH_OLDER=$WORK/released run_tests mixed-fleet runs_older_relay -run '^TestFleet_Older$'
     fi
