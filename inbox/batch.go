@@ -48,7 +48,7 @@ func (b *Inbox) distinct(records []Record) ([]string, error) {
 	ids := make([]string, 0, len(records))
 	for i := range records {
 		if err := b.checkID(records[i].EventID); err != nil {
-			return nil, fmt.Errorf("%w: that of record %d %w", ErrEventID, i, err)
+			return nil, fmt.Errorf("%w: the id of record %d %w", ErrEventID, i, err)
 		}
 		ids = append(ids, records[i].EventID)
 	}
@@ -114,7 +114,7 @@ func (b *Inbox) takeAll(ctx context.Context, tx outbox.Tx, ids []string) (bool, 
 	case slices.ContainsFunc(ids, func(id string) bool { return b.table.isDuplicate(err, b.group, id) }):
 		return false, nil
 	}
-	return false, fmt.Errorf("note %d events in %s: %w", len(ids), b.table.name, b.explain(err))
+	return false, fmt.Errorf("record %d events in %s: %w", len(ids), b.table.name, b.explain(err))
 }
 
 func (b *Inbox) takeReturning(
@@ -127,7 +127,7 @@ func (b *Inbox) takeReturning(
 	case b.table.lacksKey(err):
 		return b.noKey(err)
 	default:
-		return fmt.Errorf("note %d events in %s: %w", len(ids), b.table.name, b.explain(err))
+		return fmt.Errorf("record %d events in %s: %w", len(ids), b.table.name, b.explain(err))
 	}
 	for _, id := range fresh {
 		taken[id] = true

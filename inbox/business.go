@@ -60,9 +60,9 @@ func NewBusinessKey(dialect outbox.Dialect, options BusinessKeyOptions) *Busines
 	}
 	switch {
 	case dialect == outbox.SQLite && len(options.Columns) == 0:
-		errs = append(errs, errors.New("BusinessKeyOptions.Columns: SQLite names the columns of a key, not the key: list them"))
+		errs = append(errs, errors.New("BusinessKeyOptions.Columns: is required on SQLite, whose errors do not name the constraint; list the key's columns"))
 	case dialect != outbox.SQLite && options.Constraint == "":
-		errs = append(errs, errors.New("BusinessKeyOptions.Constraint: is empty: name the unique key"))
+		errs = append(errs, errors.New("BusinessKeyOptions.Constraint: is empty; set it to the name of the unique key"))
 	}
 	if err := errors.Join(errs...); err != nil {
 		k.err = fmt.Errorf("configure business key: %w", err)
@@ -90,7 +90,7 @@ func (k *BusinessKey) Apply(ctx context.Context, tx outbox.Tx, _ Record, handle 
 	}
 	if duplicate {
 		if _, err := tx.ExecContext(ctx, "ROLLBACK TO SAVEPOINT "+savepoint); err != nil {
-			return false, fmt.Errorf("undo a repetition in %s: %w", k.options.Table, err)
+			return false, fmt.Errorf("roll back a duplicate in %s: %w", k.options.Table, err)
 		}
 	}
 	if _, err := tx.ExecContext(ctx, "RELEASE SAVEPOINT "+savepoint); err != nil {
@@ -158,7 +158,7 @@ func (k *BusinessKey) Check(ctx context.Context, db Querier) error {
 	case err != nil:
 		return fmt.Errorf("check business key of %s: %w", k.options.Table, explain(k.dialect, err, k.options.Table))
 	case len(found) == 0:
-		return fmt.Errorf("%w: %s has no unique key %s that holds at once", ErrNoUniqueKey, k.options.Table, k.options.Constraint)
+		return fmt.Errorf("%w: %s has no unique key %s that is checked immediately", ErrNoUniqueKey, k.options.Table, k.options.Constraint)
 	}
 	return nil
 }

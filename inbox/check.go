@@ -113,7 +113,7 @@ func texts(ctx context.Context, db Querier, query string, args ...any) ([]string
 
 // noKey names the remedy; cause may be nil.
 func (b *Inbox) noKey(cause error) error {
-	err := fmt.Errorf("%w: give %s a primary key of exactly (%s), not extended by a partition column",
+	err := fmt.Errorf("%w: %s needs a primary key of exactly (%s), with no additional partition column",
 		ErrNoUniqueKey, b.table.name, strings.Join(b.table.key(), ", "))
 	if cause != nil {
 		err = fmt.Errorf("%w: %w", err, cause)

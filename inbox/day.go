@@ -8,7 +8,7 @@ import (
 )
 
 // errNoDay continues "it ...".
-var errNoDay = errors.New("is no UUID of version 7, whose time says the event's day (Options.Columns.EventDay)")
+var errNoDay = errors.New("is not a version 7 UUID, which Options.Columns.EventDay needs to determine the event's day")
 
 // timeOfID reads the time, to the millisecond and in UTC, that begins a UUID of version 7, such as
 // outbox.NewID makes. It is the only time that an event has wherever and however often it is delivered: a

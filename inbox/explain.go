@@ -17,7 +17,7 @@ func explain(d outbox.Dialect, err error, tables ...string) error {
 	catalog := strings.Contains(text, "information_schema") || strings.Contains(text, "pg_catalog")
 	missing := isOne(err, "42P01", "Error 1146", "no such table")
 	if isOne(err, "42601", "Error 1064", "syntax error", "unrecognized token", "missing named argument") || missing && catalog {
-		return fmt.Errorf("%w; the statement is written for %s: is that the dialect of this database?", err, d)
+		return fmt.Errorf("%w; the statement is written for %s: check that the dialect matches the database", err, d)
 	}
 	for _, name := range tables {
 		parts, invalid := outbox.SplitTable(name)
@@ -25,9 +25,9 @@ func explain(d outbox.Dialect, err error, tables ...string) error {
 			continue
 		}
 		if slices.Contains([]string{ownTable, ownHorizon, ownMarks}, parts[len(parts)-1]) {
-			return fmt.Errorf("%w; make it: postrider schema apply --only inbox; or, if it is in another schema, name it with that", err)
+			return fmt.Errorf("%w; create it with postrider schema apply --only inbox, or qualify its name if it is in another schema", err)
 		}
-		return fmt.Errorf("%w; make it, or name the one that is there", err)
+		return fmt.Errorf("%w; create it, or configure the name of an existing table", err)
 	}
 	return sqlitebusy.Explain(err)
 }

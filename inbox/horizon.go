@@ -13,7 +13,7 @@ import (
 // ErrBeforeHorizon is what errors.Is finds when a record is older than what the inbox still remembers, so
 // that nothing tells whether its event was applied. The note is not made. Repeating the call cannot help: a
 // person compares with the database and decides.
-var ErrBeforeHorizon = errors.New("event is from before the inbox's horizon")
+var ErrBeforeHorizon = errors.New("event is older than the inbox's horizon")
 
 const (
 	// MinAge is the least age at which Prune deletes a note.
@@ -113,8 +113,8 @@ func (b *Inbox) refuseOld(ctx context.Context, tx outbox.Tx, r Record) error {
 	if rows == 0 {
 		return nil
 	}
-	return fmt.Errorf("%w: %s is %s old, and what group %s applied then is pruned from %s: see in the database whether it was applied, "+
-		"or let such events pass (Options.ApplyBeforeHorizon)", ErrBeforeHorizon, r.place(), age.Round(time.Minute), b.group, b.table.name)
+	return fmt.Errorf("%w: %s is %s old, and group %s's rows of that age were pruned from %s; "+
+		"check in the database whether it was applied, or set Options.ApplyBeforeHorizon to apply such events", ErrBeforeHorizon, r.place(), age.Round(time.Minute), b.group, b.table.name)
 }
 
 // horizonGroup is whose horizon holds for this inbox.

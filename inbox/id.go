@@ -53,7 +53,7 @@ func (s IDSource) Err() error {
 	switch s.Missing {
 	case "", RefuseMissingID, IDFromPosition, PassMissingID:
 	default:
-		errs = append(errs, fmt.Errorf("IDSource.Missing: %q is none of %s, %s, %s", s.Missing, RefuseMissingID, IDFromPosition, PassMissingID))
+		errs = append(errs, fmt.Errorf("IDSource.Missing: %q is not one of %s, %s, %s", s.Missing, RefuseMissingID, IDFromPosition, PassMissingID))
 	}
 	if err := checkPath(s.Path); err != nil {
 		errs = append(errs, fmt.Errorf("IDSource.Path: %w", err))
@@ -116,7 +116,7 @@ func places(headers []string, path string) string {
 		all = append(all, path+" of the JSON value")
 	}
 	if len(all) == 0 {
-		return "any place, for IDSource names none"
+		return "any location, because IDSource specifies none"
 	}
 	return strings.Join(all, " or ")
 }

@@ -42,12 +42,12 @@ func TestIDSource_ID(t *testing.T) {
 
 		{"nowhere", IDSource{}, value(`{"id":1}`), "", "the record at orders/3 offset 71 has none in the headers event_id, id, ce_id or eventId of the JSON value"},
 		{"a tombstone", IDSource{Path: "meta.id"}, Record{}, "", "the record has none in the headers event_id, id, ce_id or meta.id of the JSON value"},
-		{"not looked for", IDSource{Headers: []string{}, Path: "-"}, value(`{"eventId":"v"}`), "", "IDSource names none"},
+		{"not looked for", IDSource{Headers: []string{}, Path: "-"}, value(`{"eventId":"v"}`), "", "IDSource specifies none"},
 		{"null", IDSource{}, value(`{"eventId":null}`), "", "has none"},
-		{"an object", IDSource{}, value(`{"eventId":{"secret":1}}`), "", "eventId in the value is neither text nor a number"},
-		{"a word", IDSource{}, value(`{"eventId":nul}`), "", "is neither text nor a number"},
-		{"no end", IDSource{}, value(`{"eventId":"secret`), "", "does not end"},
-		{"half a pair", IDSource{}, value(`{"eventId":"\ud800"}`), "", "half a surrogate pair"},
+		{"an object", IDSource{}, value(`{"eventId":{"secret":1}}`), "", "eventId in the value is neither a string nor a number"},
+		{"a word", IDSource{}, value(`{"eventId":nul}`), "", "is neither a string nor a number"},
+		{"no end", IDSource{}, value(`{"eventId":"secret`), "", "is unterminated"},
+		{"half a pair", IDSource{}, value(`{"eventId":"\ud800"}`), "", "unpaired surrogate"},
 		{"not UTF-8", IDSource{}, value("{\"eventId\":\"\xff\"}"), "", "not UTF-8"},
 		{"no JSON", IDSource{}, value("\x00\x00\x00\x00\x07avro"), "", "has none"},
 

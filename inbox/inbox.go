@@ -16,11 +16,11 @@ var ErrEventID = errors.New("event id cannot be recorded")
 
 // ErrForeignGroup is what errors.Is finds when another group has taken the event in a table whose
 // key is the event id alone (Options.EventIDAlone).
-var ErrForeignGroup = errors.New("event was taken by another consumer group")
+var ErrForeignGroup = errors.New("event was already recorded by another consumer group")
 
 // ErrNoUniqueKey is what errors.Is finds when the unique key that a fence relies on is not there, so that
 // the database would not notice a repetition.
-var ErrNoUniqueKey = errors.New("no unique key to tell a repetition by")
+var ErrNoUniqueKey = errors.New("no unique key to detect duplicates")
 
 // Inbox remembers for one consumer group which events it has applied. It holds no connection and is
 // safe for use by many goroutines.
@@ -108,11 +108,11 @@ func (b *Inbox) take(ctx context.Context, tx outbox.Tx, eventID string) (bool, e
 	case b.table.lacksKey(err):
 		return false, b.noKey(err)
 	default:
-		return false, fmt.Errorf("note event in %s: %w", b.table.name, b.explain(err))
+		return false, fmt.Errorf("record event in %s: %w", b.table.name, b.explain(err))
 	}
 	rows, err := result.RowsAffected()
 	if err != nil {
-		return false, fmt.Errorf("note event in %s: read rows affected: %w", b.table.name, err)
+		return false, fmt.Errorf("record event in %s: read rows affected: %w", b.table.name, err)
 	}
 	if rows == 0 && b.checkOwn != "" {
 		return false, b.ensureOwn(ctx, tx, eventID)
@@ -129,7 +129,7 @@ func (b *Inbox) ensureOwn(ctx context.Context, tx outbox.Tx, eventID string) err
 	if rows, err := result.RowsAffected(); err != nil || rows > 0 {
 		return err
 	}
-	return fmt.Errorf("%w: the key of %s is %s alone, so it serves one group; make it (%s, %s)",
+	return fmt.Errorf("%w: the key of %s is only %s, which supports a single group; change it to (%s, %s)",
 		ErrForeignGroup, b.table.name, b.table.eventID, b.table.group, b.table.eventID)
 }
 
@@ -141,7 +141,7 @@ func checkText(s string, max int) error {
 	case !utf8.ValidString(s) || strings.ContainsRune(s, 0):
 		return errors.New("is not UTF-8 text")
 	case len(s) > max && utf8.RuneCountInString(s) > max:
-		return fmt.Errorf("has %d characters and the column takes %d", utf8.RuneCountInString(s), max)
+		return fmt.Errorf("has %d characters, but the column allows %d", utf8.RuneCountInString(s), max)
 	}
 	return nil
 }

@@ -98,7 +98,7 @@ func TestNew_ReportsEveryProblem(t *testing.T) {
 	if err == nil {
 		t.Fatal("no error")
 	}
-	for _, want := range []string{"oracle", "256 characters", "a..b", "EventIDAlone", "both group and event id", "filled already"} {
+	for _, want := range []string{"oracle", "256 characters", "a..b", "EventIDAlone", "both group and event id", "already set"} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("no %q in: %v", want, err)
 		}

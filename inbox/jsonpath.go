@@ -15,7 +15,7 @@ func checkPath(path string) error {
 	}
 	for name := range strings.SplitSeq(path, ".") {
 		if name == "" {
-			return errors.New("has an empty name: write names separated by single dots, such as meta.id")
+			return errors.New("has an empty name; separate names with single dots, as in meta.id")
 		}
 	}
 	return nil
@@ -33,7 +33,7 @@ func textAt(value []byte, path string) (string, error) {
 	}
 	end := skipValue(value, i)
 	if end < 0 {
-		return "", errors.New("does not end")
+		return "", errors.New("is unterminated")
 	}
 	raw := value[i:end]
 	switch {
@@ -44,7 +44,7 @@ func textAt(value []byte, path string) (string, error) {
 	case (raw[0] == '-' || '0' <= raw[0] && raw[0] <= '9') && json.Valid(raw):
 		return string(raw), nil
 	}
-	return "", errors.New("is neither text nor a number")
+	return "", errors.New("is neither a string nor a number")
 }
 
 // unquote refuses what would make one text of different ones.
@@ -57,10 +57,10 @@ func unquote(raw []byte) (string, error) {
 	}
 	var text string
 	if err := json.Unmarshal(raw, &text); err != nil {
-		return "", errors.New("has an escape that JSON does not know")
+		return "", errors.New("has an invalid JSON escape sequence")
 	}
 	if strings.ContainsRune(text, utf8.RuneError) && !bytes.ContainsRune(raw, utf8.RuneError) {
-		return "", errors.New("has half a surrogate pair")
+		return "", errors.New("has an unpaired surrogate")
 	}
 	return text, nil
 }

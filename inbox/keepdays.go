@@ -87,7 +87,7 @@ func (b *Inbox) KeepDays(ctx context.Context, db *sql.DB, options KeepOptions) (
 	}
 	kept, err := b.keepDays(ctx, db, options)
 	if err != nil {
-		return kept, fmt.Errorf("keep days of %s: %w", b.table.name, b.explain(err))
+		return kept, fmt.Errorf("maintain daily partitions of %s: %w", b.table.name, b.explain(err))
 	}
 	return kept, nil
 }
@@ -117,7 +117,7 @@ func (b *Inbox) keepDays(ctx context.Context, db *sql.DB, options KeepOptions) (
 	}
 	kept.Horizon = now.Add(-options.OlderThan).Truncate(day)
 	if _, err := db.ExecContext(ctx, statements.raise, everyGroup, b.horizon.stamp(kept.Horizon)); err != nil {
-		return kept, fmt.Errorf("note the horizon in %s: %w", b.horizon.name, err)
+		return kept, fmt.Errorf("record the horizon in %s: %w", b.horizon.name, err)
 	}
 	move := b.keepMySQL
 	if b.table.dialect == outbox.Postgres {
@@ -179,7 +179,7 @@ func parseDays(names []string, prefix string, others ...string) (days []time.Tim
 		case own && err == nil:
 			days = append(days, d)
 		case !slices.Contains(others, name):
-			return nil, fmt.Errorf("partition %s is not one of those that this makes: %sYYYYMMDD, %s", name, prefix, strings.Join(others, ", "))
+			return nil, fmt.Errorf("unexpected partition %s; KeepDays manages only %sYYYYMMDD, %s", name, prefix, strings.Join(others, ", "))
 		}
 	}
 	return days, nil

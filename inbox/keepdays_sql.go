@@ -101,16 +101,16 @@ func (b *Inbox) keepMySQL(ctx context.Context, db *sql.DB, first, last time.Time
 	}
 	defer func() { _ = conn.Close() }()
 	if _, err := conn.ExecContext(ctx, "SET SESSION lock_wait_timeout = 2"); err != nil {
-		return c, fmt.Errorf("limit the wait for the table's lock: %w", err)
+		return c, fmt.Errorf("set the lock timeout: %w", err)
 	}
 	defer func() { _, _ = conn.ExecContext(context.WithoutCancel(ctx), "SET SESSION lock_wait_timeout = DEFAULT") }()
 	const lock = "CONCAT('postrider_', LEFT(SHA2(CONCAT('days ', DATABASE(), ' ', ?), 256), 40))"
 	var got sql.NullInt64
 	if err := conn.QueryRowContext(ctx, "SELECT GET_LOCK("+lock+", 2)", b.table.name).Scan(&got); err != nil {
-		return c, fmt.Errorf("take turns with others: %w", err)
+		return c, fmt.Errorf("acquire the maintenance lock: %w", err)
 	}
 	if got.Int64 != 1 {
-		return c, errors.New("another session is at it")
+		return c, errors.New("another session is maintaining the partitions")
 	}
 	defer func() {
 		_, _ = conn.ExecContext(context.WithoutCancel(ctx), "SELECT RELEASE_LOCK("+lock+")", b.table.name)

@@ -126,17 +126,17 @@ func (o Options) check(d outbox.Dialect, group string) error {
 		}
 	}
 	if o.EventIDAlone && d != outbox.Postgres {
-		errs = append(errs, errors.New("Options.EventIDAlone: only PostgreSQL tells whose an event is; make group and event id the key"))
+		errs = append(errs, errors.New("Options.EventIDAlone: only PostgreSQL can report which group recorded an event; use group and event id as the key"))
 	}
 	if o.Columns.EventDay != "" && (d == outbox.SQLite || o.EventIDAlone) {
-		errs = append(errs, errors.New("Options.Columns.EventDay: not on SQLite, which has no partitions, nor with EventIDAlone"))
+		errs = append(errs, errors.New("Options.Columns.EventDay: cannot be used on SQLite, which has no partitions, or with EventIDAlone"))
 	}
 	if o.Columns.ConsumerGroup == o.Columns.EventID {
-		errs = append(errs, fmt.Errorf("Options.Columns: %q is both group and event id", o.Columns.EventID))
+		errs = append(errs, fmt.Errorf("Options.Columns: %q is used for both group and event id", o.Columns.EventID))
 	}
 	for _, column := range []string{o.Columns.ConsumerGroup, o.Columns.EventID} {
 		if _, twice := o.Set[column]; twice {
-			errs = append(errs, fmt.Errorf("Options.Set: column %q is filled already", column))
+			errs = append(errs, fmt.Errorf("Options.Set: column %q is already set", column))
 		}
 	}
 	return errors.Join(errs...)

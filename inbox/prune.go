@@ -52,11 +52,10 @@ func CheckRetention(olderThan, topicRetention, longestReplay time.Duration) erro
 	needed := topicRetention + longestReplay
 	switch {
 	case topicRetention < 0:
-		return fmt.Errorf("notes that are %s old are still needed: a topic keeps its records for ever, and each may come again: "+
-			"keep the notes, or use a watermark", olderThan)
+		return fmt.Errorf("inbox rows that are %s old are still needed: a topic has unlimited retention, so any record can be redelivered; "+
+			"keep the rows, or use a watermark", olderThan)
 	case olderThan < needed:
-		return fmt.Errorf("notes that are %s old are still needed: a topic keeps its records for %s and replays reach %s further; "+
-			"keep notes for %s", olderThan, topicRetention, longestReplay, needed)
+		return fmt.Errorf("inbox rows that are %s old are still needed: topic retention is %s and replays add %s; keep rows for %s", olderThan, topicRetention, longestReplay, needed)
 	}
 	return nil
 }
@@ -122,11 +121,11 @@ func (b *Inbox) pruner(db *sql.DB, options PruneOptions) (*pruner, error) {
 		return nil, err
 	}
 	if b.horizon.name == "" {
-		return nil, errors.New("without a note of the horizon an old event would pass for a new one: make the table inbox_horizon " +
-			"(postrider schema apply --only inbox) and name it in Options.HorizonTable")
+		return nil, errors.New("pruning needs a horizon table, or old events would be treated as new; " +
+			"create inbox_horizon (postrider schema apply --only inbox) and set Options.HorizonTable")
 	}
 	if b.table.day != "" {
-		return nil, errors.New("the days of a table with Options.Columns.EventDay go as a whole: call KeepDays")
+		return nil, errors.New("a table with Options.Columns.EventDay is pruned by dropping daily partitions; call KeepDays")
 	}
 	statements, err := b.pruneSQL()
 	return &pruner{Inbox: b, db: db, options: options, sql: statements}, err
@@ -147,7 +146,7 @@ func (p *pruner) run(ctx context.Context) error {
 	}
 	end, horizon := noted.Add(-p.options.OlderThan), utcNow.Add(-p.options.OlderThan)
 	if _, err := p.db.ExecContext(ctx, p.sql.raise, p.group, p.horizon.stamp(horizon)); err != nil {
-		return fmt.Errorf("note the horizon in %s: %w", p.horizon.name, err)
+		return fmt.Errorf("record the horizon in %s: %w", p.horizon.name, err)
 	}
 	p.done.Horizon = horizon
 	begin, err := p.begin(ctx, end)
@@ -169,12 +168,12 @@ func (p *pruner) begin(ctx context.Context, end time.Time) (time.Time, error) {
 	for _, query := range []string{p.sql.reached, p.sql.oldest} {
 		var text sql.NullString
 		if err := p.db.QueryRowContext(ctx, query, p.group).Scan(&text); err != nil {
-			return time.Time{}, fmt.Errorf("find the oldest note: %w", err)
+			return time.Time{}, fmt.Errorf("find the oldest inbox row: %w", err)
 		}
 		if text.Valid {
 			at, err := time.Parse(time.RFC3339Nano, text.String)
 			if err != nil {
-				return time.Time{}, fmt.Errorf("find the oldest note: %w", err)
+				return time.Time{}, fmt.Errorf("find the oldest inbox row: %w", err)
 			}
 			return at, nil
 		}
@@ -224,11 +223,11 @@ func (p *pruner) walk(ctx context.Context, begin, end time.Time) (reached time.T
 func (p *pruner) delete(ctx context.Context, from, until time.Time, most int64) (int64, error) {
 	result, err := p.db.ExecContext(ctx, p.sql.remove, p.group, p.horizon.stamp(from), p.horizon.stamp(until), most)
 	if err != nil {
-		return 0, fmt.Errorf("delete notes: %w", err)
+		return 0, fmt.Errorf("delete inbox rows: %w", err)
 	}
 	n, err := result.RowsAffected()
 	if err != nil {
-		return 0, fmt.Errorf("delete notes: read rows affected: %w", err)
+		return 0, fmt.Errorf("delete inbox rows: read rows affected: %w", err)
 	}
 	p.done.Notes += n
 	return n, nil

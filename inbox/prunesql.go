@@ -26,7 +26,7 @@ func (b *Inbox) pruneSQL() (pruneSQL, error) {
 		return b.postgresPrune(clock), nil
 	case outbox.SQLite:
 		if mapped {
-			return pruneSQL{}, fmt.Errorf("column %s is filled by %s, and only times as the product's own table has them compare as text",
+			return pruneSQL{}, fmt.Errorf("column %s is set by %s, but only the standard inbox table's timestamp format can be compared as text",
 				b.table.processedAt, clock)
 		}
 		return b.sqlitePrune(), nil

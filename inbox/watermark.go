@@ -79,7 +79,7 @@ func NewWatermark(dialect outbox.Dialect, group string, options WatermarkOptions
 		}
 	}
 	if options.VersionHeader != "" && options.VersionPath != "" {
-		errs = append(errs, errors.New("WatermarkOptions: VersionHeader and VersionPath are both given: a version has one place"))
+		errs = append(errs, errors.New("WatermarkOptions: VersionHeader and VersionPath are both set; set only one"))
 	}
 	if err := checkPath(options.VersionPath); err != nil {
 		errs = append(errs, fmt.Errorf("WatermarkOptions.VersionPath: %w", err))
@@ -160,7 +160,7 @@ func (w *Watermark) version(r Record) (int64, error) {
 	}
 	version, parse := strconv.ParseInt(text, 10, 64)
 	if err != nil || parse != nil {
-		return 0, fmt.Errorf("%w: what %s has in %s is no whole number of 64 bits", ErrVersion, r.place(), where)
+		return 0, fmt.Errorf("%w: %s has a value in %s that is not a 64-bit integer", ErrVersion, r.place(), where)
 	}
 	return version, nil
 }
@@ -187,18 +187,18 @@ func (w *Watermark) move(ctx context.Context, tx outbox.Tx, stream, key string, 
 	}
 	result, err := tx.ExecContext(ctx, w.upsert, args...)
 	if err != nil {
-		return false, fmt.Errorf("note version in %s: %w", w.options.Table, explain(w.dialect, err, w.options.Table))
+		return false, fmt.Errorf("record version in %s: %w", w.options.Table, explain(w.dialect, err, w.options.Table))
 	}
 	if mysql {
 		answer, err := result.LastInsertId()
 		if err != nil {
-			return false, fmt.Errorf("note version in %s: read insert id: %w", w.options.Table, err)
+			return false, fmt.Errorf("record version in %s: read insert id: %w", w.options.Table, err)
 		}
 		return answer != 2, nil
 	}
 	rows, err := result.RowsAffected()
 	if err != nil {
-		return false, fmt.Errorf("note version in %s: read rows affected: %w", w.options.Table, err)
+		return false, fmt.Errorf("record version in %s: read rows affected: %w", w.options.Table, err)
 	}
 	return rows > 0, nil
 }
@@ -223,7 +223,7 @@ func (w *Watermark) Check(ctx context.Context, db Querier) error {
 		if found {
 			return nil
 		}
-		return fmt.Errorf("%w: give %s the primary key (consumer_group, stream, record_key)", ErrNoUniqueKey, w.options.Table)
+		return fmt.Errorf("%w: %s needs the primary key (consumer_group, stream, record_key)", ErrNoUniqueKey, w.options.Table)
 	}
 	return nil
 }

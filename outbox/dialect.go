@@ -113,5 +113,5 @@ func cutIdent(s string) (ident, after string, err error) {
 			return b.String(), s[i+1:], nil
 		}
 	}
-	return "", "", fmt.Errorf("has a quote that does not end")
+	return "", "", fmt.Errorf("has an unterminated quote")
 }

@@ -43,7 +43,7 @@ func (t *table) headers(own map[string]string, traceparent, tracestate string) (
 	text := encodeHeaders(own, size)
 	if len(text) > maxHeaderBytes {
 		return nil, t.fault(headersField, -1, fmt.Sprintf("have %d bytes and the limit is %d", len(text), maxHeaderBytes),
-			"carry less, or move it to the payload")
+			"shorten the headers, or move data to the payload")
 	}
 	return text, nil
 }
@@ -85,11 +85,11 @@ func (t *table) header(name, value string) *ValidationError {
 	}
 	switch {
 	case name == "":
-		return fault(-1, "the name is empty", "name it, or leave it out")
+		return fault(-1, "the name is empty", "set a name, or remove the header")
 	case !utf8.ValidString(name) || strings.ContainsFunc(name, unicode.IsControl):
 		return fault(-1, "the name is not printable UTF-8 text", "rename it")
 	case reserved[name]:
-		return fault(-1, "the name is the relay's, which fills it from the row", "rename it, or set the event's field")
+		return fault(-1, "the name is reserved for a header that the relay sets from the row", "rename it, or set the event's field")
 	}
 	if i := invalidUTF8([]byte(value)); i >= 0 {
 		return fault(i, "the value is not valid UTF-8", "encode binary values, for example in base64")

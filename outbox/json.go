@@ -41,7 +41,7 @@ func (s *jsonScan) fail(offset int, reason, fix string) int {
 
 func (s *jsonScan) invalid(offset int, what string) int {
 	if offset >= len(s.text) {
-		what = "it ends too early"
+		what = "unexpected end of input"
 	}
 	return s.fail(offset, "not valid JSON: "+what, s.limits.notJSON)
 }
@@ -68,7 +68,7 @@ func (s *jsonScan) value(i, depth int) int {
 		return s.str(i)
 	case c == '{' || c == '[':
 		if depth > s.limits.depth {
-			return s.fail(i, fmt.Sprintf("nested deeper than the %d levels that %s takes", s.limits.depth, s.limits.column), s.limits.instead)
+			return s.fail(i, fmt.Sprintf("nested deeper than the %d levels that %s allows", s.limits.depth, s.limits.column), s.limits.instead)
 		}
 		if c == '{' {
 			return s.object(i, depth)
@@ -83,13 +83,13 @@ func (s *jsonScan) value(i, depth int) int {
 	case c == 'n':
 		return s.word(i, "null")
 	}
-	return s.invalid(i, "a value must begin here")
+	return s.invalid(i, "expected a value")
 }
 
 func (s *jsonScan) word(i int, word string) int {
 	for k := range len(word) {
 		if s.at(i+k) != word[k] {
-			return s.invalid(i+k, "a value must begin here")
+			return s.invalid(i+k, "expected a value")
 		}
 	}
 	return i + len(word)
@@ -111,7 +111,7 @@ func (s *jsonScan) array(i, depth int) int {
 		case ']':
 			return i + 1
 		default:
-			return s.invalid(i, "a comma or ] is missing")
+			return s.invalid(i, "expected a comma or ]")
 		}
 	}
 }
@@ -123,13 +123,13 @@ func (s *jsonScan) object(i, depth int) int {
 	}
 	for {
 		if s.at(i) != '"' {
-			return s.invalid(i, "a name in double quotes is missing")
+			return s.invalid(i, "expected a name in double quotes")
 		}
 		if i = s.str(i); i < 0 {
 			return i
 		}
 		if i = s.space(i); s.at(i) != ':' {
-			return s.invalid(i, "a colon is missing")
+			return s.invalid(i, "expected a colon")
 		}
 		if i = s.value(s.space(i+1), depth+1); i < 0 {
 			return i
@@ -141,7 +141,7 @@ func (s *jsonScan) object(i, depth int) int {
 		case '}':
 			return i + 1
 		default:
-			return s.invalid(i, "a comma or } is missing")
+			return s.invalid(i, "expected a comma or }")
 		}
 	}
 }
@@ -168,7 +168,7 @@ func (s *jsonScan) str(i int) int {
 				return i
 			}
 		case c < 0x20:
-			return s.invalid(i, "a control character stands unescaped in a string")
+			return s.invalid(i, "unescaped control character in a string")
 		default:
 			r, size := utf8.DecodeRune(s.text[i:])
 			if r == utf8.RuneError && size == 1 {
@@ -191,7 +191,7 @@ func (s *jsonScan) escape(i int) int {
 	}
 	r := s.hex(i + 2)
 	if r < 0 {
-		return s.invalid(i+2, "four hexadecimal digits are missing")
+		return s.invalid(i+2, "expected four hexadecimal digits")
 	}
 	switch {
 	case r == 0 && s.limits.noNUL:
@@ -265,7 +265,7 @@ func (s *jsonScan) digits(i int) int {
 		i++
 	}
 	if i == start {
-		return s.invalid(i, "a digit is missing")
+		return s.invalid(i, "expected a digit")
 	}
 	return i
 }

@@ -88,7 +88,7 @@ func checkNumeric(literal []byte) string {
 	}
 	d := readDecimal(literal, nil)
 	if len(d.digits) > 0 && d.power > maxPower || d.scale > maxScale || d.power >= maxExponent {
-		return "number out of the range that jsonb takes"
+		return "number out of range for jsonb"
 	}
 	return ""
 }
@@ -113,7 +113,7 @@ func checkDouble(literal []byte) string {
 	a := readDecimal(literal, digits[:0])
 	f, err := strconv.ParseFloat(string(literal), 64)
 	if err != nil || a.scale < -308 { // its parser refuses the exponent even of a zero
-		return "number out of the range that MySQL's JSON type takes"
+		return "number out of range for MySQL's JSON type"
 	}
 	b := readDecimal(strconv.AppendFloat(kept[:0], f, 'e', -1, 64), keptDigits[:0])
 	if !bytes.Equal(a.digits, b.digits) || len(a.digits) > 0 && a.power != b.power {

@@ -168,7 +168,7 @@ func (o Options) check(d Dialect) error {
 		errs = append(errs, fmt.Errorf("Options.Table: %w", err))
 	}
 	if o.Columns.Payload == Omit {
-		errs = append(errs, errors.New("Options.Columns.Payload: a table without a payload column cannot be an outbox"))
+		errs = append(errs, errors.New("Options.Columns.Payload: a payload column is required"))
 	}
 	oneOf := func(field string, got ColumnType, allowed ...ColumnType) {
 		for _, a := range allowed {
@@ -176,19 +176,19 @@ func (o Options) check(d Dialect) error {
 				return
 			}
 		}
-		errs = append(errs, fmt.Errorf("Options.%s: %q is not possible here, use one of %q", field, got, allowed))
+		errs = append(errs, fmt.Errorf("Options.%s: %q is not supported; use one of %q", field, got, allowed))
 	}
 	oneOf("PayloadType", o.PayloadType, Bytes, Text, JSON, JSONB)
 	oneOf("HeadersType", o.HeadersType, Bytes, Text, JSON, JSONB)
 	oneOf("EventIDType", o.EventIDType, Text, UUID, UUIDBytes)
 	oneOf("KeyType", o.KeyType, Text, Bytes)
 	if d != Postgres && (o.PayloadType == JSONB || o.HeadersType == JSONB) {
-		errs = append(errs, fmt.Errorf("Options: jsonb is PostgreSQL's, use json on %s", d))
+		errs = append(errs, fmt.Errorf("Options: jsonb requires PostgreSQL; use json on %s", d))
 	}
 	seen := map[string]bool{}
 	for _, name := range o.columnNames() {
 		if seen[name] {
-			errs = append(errs, fmt.Errorf("Options: column %q is filled twice", name))
+			errs = append(errs, fmt.Errorf("Options: column %q is set twice", name))
 		}
 		seen[name] = true
 	}

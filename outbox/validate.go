@@ -87,14 +87,14 @@ func (t *table) names(e *Event, r *row) *ValidationError {
 
 func (t *table) checkName(f field, value string, max int) *ValidationError {
 	if value == "" {
-		return t.fault(f, -1, "is empty", "set it, or map the column to \"-\" where the table has none")
+		return t.fault(f, -1, "is empty", "set it, or map the column to \"-\" if the table has none")
 	}
 	for i, c := range value {
 		switch {
 		case c == utf8.RuneError && invalidAt(value, i):
-			return t.fault(f, i, "not valid UTF-8", "names are UTF-8 text")
+			return t.fault(f, i, "not valid UTF-8", "use UTF-8 text")
 		case unicode.IsControl(c):
-			return t.fault(f, i, fmt.Sprintf("control character %U", c), "names are printable text")
+			return t.fault(f, i, fmt.Sprintf("control character %U", c), "use printable characters")
 		}
 	}
 	return t.length(f, value, max)
@@ -106,7 +106,7 @@ func (t *table) length(f field, value string, max int) *ValidationError {
 		return nil
 	}
 	if n := utf8.RuneCountInString(value); n > max {
-		return t.fault(f, -1, fmt.Sprintf("has %d characters and the column takes %d", n, max),
+		return t.fault(f, -1, fmt.Sprintf("has %d characters, but the column allows %d", n, max),
 			"shorten it, or widen the column and set Options.Lengths")
 	}
 	return nil
@@ -138,7 +138,7 @@ func (t *table) uuid(r *row) *ValidationError {
 	raw, err := hex.DecodeString(strings.ReplaceAll(r.id, "-", ""))
 	if err != nil || len(raw) != 16 || len(r.id) != 36 ||
 		r.id[8] != '-' || r.id[13] != '-' || r.id[18] != '-' || r.id[23] != '-' {
-		return t.fault(idField, -1, "is not a UUID, which the column takes alone", "leave it empty, or use outbox.NewID")
+		return t.fault(idField, -1, "is not a UUID, which the column requires", "leave it empty, or use outbox.NewID")
 	}
 	r.id = strings.ToLower(r.id) // the form in which the database gives it back
 	r.args[idField] = r.id
@@ -153,11 +153,11 @@ func (t *table) uuid(r *row) *ValidationError {
 func (t *table) absent(f field, given, required bool) (done bool, fault *ValidationError) {
 	switch {
 	case given && !t.has(f):
-		return true, t.fault(f, -1, "the table has no column for it", "leave it empty, or name the column in Options.Columns")
+		return true, t.fault(f, -1, "the table has no column for it", "leave it empty, or map the column in Options.Columns")
 	case given:
 		return false, nil
 	case required && t.has(f):
-		return true, t.fault(f, -1, "is missing and the column takes no NULL", "set it")
+		return true, t.fault(f, -1, "is missing, but the column is NOT NULL", "set it")
 	}
 	return true, nil
 }
@@ -168,19 +168,19 @@ func (t *table) topic(topic string) (any, *ValidationError) {
 	if done {
 		return nil, fault
 	}
-	const rule = "Kafka takes 1 to 249 of the characters a-z A-Z 0-9 . _ - and neither . nor .. alone"
+	const rule = "Kafka allows 1 to 249 of the characters a-z A-Z 0-9 . _ - except the names . and .."
 	if topic == "." || topic == ".." {
-		return nil, t.fault(topicField, -1, "is not a topic name", rule)
+		return nil, t.fault(topicField, -1, "is not a valid topic name", rule)
 	}
 	for i := range len(topic) {
 		c := topic[i]
 		if 'a' <= c && c <= 'z' || 'A' <= c && c <= 'Z' || '0' <= c && c <= '9' || c == '.' || c == '_' || c == '-' {
 			continue
 		}
-		return nil, t.fault(topicField, i, "is not a topic name", rule)
+		return nil, t.fault(topicField, i, "is not a valid topic name", rule)
 	}
 	if len(topic) > 249 {
-		return nil, t.fault(topicField, -1, fmt.Sprintf("is not a topic name: has %d characters", len(topic)), rule)
+		return nil, t.fault(topicField, -1, fmt.Sprintf("is not a valid topic name: has %d characters", len(topic)), rule)
 	}
 	return topic, t.length(topicField, topic, t.Lengths.Topic)
 }
@@ -200,7 +200,7 @@ func (t *table) key(key []byte) (any, *ValidationError) {
 		return string(key), t.length(keyField, string(key), t.Lengths.MessageKey)
 	}
 	if max := t.Lengths.MessageKey; max >= 0 && len(key) > max {
-		return nil, t.fault(keyField, -1, fmt.Sprintf("has %d bytes and the column takes %d", len(key), max),
+		return nil, t.fault(keyField, -1, fmt.Sprintf("has %d bytes, but the column allows %d", len(key), max),
 			"shorten it, or widen the column and set Options.Lengths")
 	}
 	return key, nil
@@ -213,7 +213,7 @@ func (t *table) payload(payload []byte) (any, *ValidationError) {
 	}
 	if max := t.MaxPayloadBytes; max >= 0 && len(payload) > max {
 		return nil, t.fault(payloadField, -1, fmt.Sprintf("has %d bytes and the limit is %d", len(payload), max),
-			"send less, or raise Options.MaxPayloadBytes and the limits of the database and the topic")
+			"reduce the payload, or raise Options.MaxPayloadBytes and the database and topic limits")
 	}
 	switch t.PayloadType {
 	case Text:

@@ -37,7 +37,7 @@ func TestWriter_Write_RefusesBeforeTheStatement(t *testing.T) {
 		{
 			"no JSON", Postgres, Options{PayloadType: JSON, Columns: Columns{Payload: "body"}},
 			func(e *Event) { e.Payload = []byte(`{"a":secret}`) },
-			` (id e-71): Payload, column body, byte 5: not valid JSON: a value must begin here; use bytea or text for other formats`,
+			` (id e-71): Payload, column body, byte 5: not valid JSON: expected a value; use bytea or text for other formats`,
 		},
 		{
 			"broken text", MySQL, Options{PayloadType: Text},
@@ -47,64 +47,64 @@ func TestWriter_Write_RefusesBeforeTheStatement(t *testing.T) {
 		{
 			"payload too large", SQLite, Options{MaxPayloadBytes: 7},
 			func(e *Event) { e.Payload = []byte("12345678") },
-			` (id e-71): Payload, column payload: has 8 bytes and the limit is 7; send less, or raise Options.MaxPayloadBytes and the limits of the database and the topic`,
+			` (id e-71): Payload, column payload: has 8 bytes and the limit is 7; reduce the payload, or raise Options.MaxPayloadBytes and the database and topic limits`,
 		},
 		{
 			"payload required", Postgres, ArticlePostgres(), func(e *Event) { e.Payload = nil },
-			` (id e-71): Payload, column payload: is missing and the column takes no NULL; set it`,
+			` (id e-71): Payload, column payload: is missing, but the column is NOT NULL; set it`,
 		},
 		{
 			"topic required", MySQL, ArticleMySQL(), func(*Event) {},
-			` (id e-71): Topic, column topic: is missing and the column takes no NULL; set it`,
+			` (id e-71): Topic, column topic: is missing, but the column is NOT NULL; set it`,
 		},
 		{
 			"no topic column", Postgres, ArticlePostgres(), func(e *Event) { e.Topic = "orders" },
-			` (id e-71): Topic: the table has no column for it; leave it empty, or name the column in Options.Columns`,
+			` (id e-71): Topic: the table has no column for it; leave it empty, or map the column in Options.Columns`,
 		},
 		{
 			"no key column", Postgres, ArticlePostgres(), func(e *Event) { e.Key = []byte{} },
-			` (id e-71): Key: the table has no column for it; leave it empty, or name the column in Options.Columns`,
+			` (id e-71): Key: the table has no column for it; leave it empty, or map the column in Options.Columns`,
 		},
 		{
 			"no headers column", Postgres, Debezium(),
 			func(e *Event) { e.ID, e.Headers = "0190a0b0-0000-7000-8000-00000000000A", map[string]string{"a": "b"} },
-			` (id 0190a0b0-0000-7000-8000-00000000000a): Headers: the table has no column for it; leave it empty, or name the column in Options.Columns`,
+			` (id 0190a0b0-0000-7000-8000-00000000000a): Headers: the table has no column for it; leave it empty, or map the column in Options.Columns`,
 		},
 		{
 			"no UUID", Postgres, Debezium(), func(*Event) {},
-			`: ID, column id: is not a UUID, which the column takes alone; leave it empty, or use outbox.NewID`,
+			`: ID, column id: is not a UUID, which the column requires; leave it empty, or use outbox.NewID`,
 		},
 		{
 			"empty name", Postgres, Options{}, func(e *Event) { e.AggregateID = "" },
-			` (id e-71): AggregateID, column aggregate_id: is empty; set it, or map the column to "-" where the table has none`,
+			` (id e-71): AggregateID, column aggregate_id: is empty; set it, or map the column to "-" if the table has none`,
 		},
 		{
 			"long name in characters", Postgres, Options{}, func(e *Event) { e.Type = strings.Repeat("é", 256) },
-			` (id e-71): Type, column event_type: has 256 characters and the column takes 255; shorten it, or widen the column and set Options.Lengths`,
+			` (id e-71): Type, column event_type: has 256 characters, but the column allows 255; shorten it, or widen the column and set Options.Lengths`,
 		},
 		{
 			"long id", Postgres, Options{}, func(e *Event) { e.ID = strings.Repeat("x", 65) },
-			`: ID, column event_id: has 65 characters and the column takes 64; shorten it, or widen the column and set Options.Lengths`,
+			`: ID, column event_id: has 65 characters, but the column allows 64; shorten it, or widen the column and set Options.Lengths`,
 		},
 		{
 			"control character", Postgres, Options{}, func(e *Event) { e.AggregateType = "Or\nder" },
-			` (id e-71): AggregateType, column aggregate_type, byte 2: control character U+000A; names are printable text`,
+			` (id e-71): AggregateType, column aggregate_type, byte 2: control character U+000A; use printable characters`,
 		},
 		{
 			"broken name", Postgres, Options{}, func(e *Event) { e.AggregateType = "Or\xffder" },
-			` (id e-71): AggregateType, column aggregate_type, byte 2: not valid UTF-8; names are UTF-8 text`,
+			` (id e-71): AggregateType, column aggregate_type, byte 2: not valid UTF-8; use UTF-8 text`,
 		},
 		{
 			"topic character", Postgres, Options{}, func(e *Event) { e.Topic = "orders/new" },
-			` (id e-71): Topic, column topic, byte 6: is not a topic name; Kafka takes 1 to 249 of the characters a-z A-Z 0-9 . _ - and neither . nor .. alone`,
+			` (id e-71): Topic, column topic, byte 6: is not a valid topic name; Kafka allows 1 to 249 of the characters a-z A-Z 0-9 . _ - except the names . and ..`,
 		},
 		{
 			"topic of dots", Postgres, Options{}, func(e *Event) { e.Topic = ".." },
-			` (id e-71): Topic, column topic: is not a topic name; Kafka takes 1 to 249 of the characters a-z A-Z 0-9 . _ - and neither . nor .. alone`,
+			` (id e-71): Topic, column topic: is not a valid topic name; Kafka allows 1 to 249 of the characters a-z A-Z 0-9 . _ - except the names . and ..`,
 		},
 		{
 			"topic length of the table", MySQL, ArticleMySQL(), func(e *Event) { e.Topic = strings.Repeat("t", 129) },
-			` (id e-71): Topic, column topic: has 129 characters and the column takes 128; shorten it, or widen the column and set Options.Lengths`,
+			` (id e-71): Topic, column topic: has 129 characters, but the column allows 128; shorten it, or widen the column and set Options.Lengths`,
 		},
 		{
 			"NUL in a key", SQLite, Options{}, func(e *Event) { e.Key = []byte("a\x00") },
@@ -112,15 +112,15 @@ func TestWriter_Write_RefusesBeforeTheStatement(t *testing.T) {
 		},
 		{
 			"long binary key", Postgres, Options{KeyType: Bytes, Lengths: Lengths{MessageKey: 4}}, func(e *Event) { e.Key = []byte("12345") },
-			` (id e-71): Key, column message_key: has 5 bytes and the column takes 4; shorten it, or widen the column and set Options.Lengths`,
+			` (id e-71): Key, column message_key: has 5 bytes, but the column allows 4; shorten it, or widen the column and set Options.Lengths`,
 		},
 		{
 			"empty header name", Postgres, Options{}, func(e *Event) { e.Headers = map[string]string{"": "x"} },
-			` (id e-71): Headers[""], column headers: the name is empty; name it, or leave it out`,
+			` (id e-71): Headers[""], column headers: the name is empty; set a name, or remove the header`,
 		},
 		{
 			"reserved header", Postgres, Options{}, func(e *Event) { e.Headers = map[string]string{"event_id": "x"} },
-			` (id e-71): Headers["event_id"], column headers: the name is the relay's, which fills it from the row; rename it, or set the event's field`,
+			` (id e-71): Headers["event_id"], column headers: the name is reserved for a header that the relay sets from the row; rename it, or set the event's field`,
 		},
 		{
 			"binary header", Postgres, Options{}, func(e *Event) { e.Headers = map[string]string{"sig": "secret\xfe"} },
@@ -132,7 +132,7 @@ func TestWriter_Write_RefusesBeforeTheStatement(t *testing.T) {
 		},
 		{
 			"large headers", Postgres, Options{}, func(e *Event) { e.Headers = map[string]string{"sig": strings.Repeat("x", 65536)} },
-			` (id e-71): Headers, column headers: have 65546 bytes and the limit is 65535; carry less, or move it to the payload`,
+			` (id e-71): Headers, column headers: have 65546 bytes and the limit is 65535; shorten the headers, or move data to the payload`,
 		},
 	} {
 		t.Run(c.name, func(t *testing.T) {

@@ -87,7 +87,7 @@ func (w *Writer) rows(ctx context.Context, events []Event) ([]row, error) {
 		rows[i] = r
 	}
 	if id, twice := repeatedID(rows); twice {
-		return nil, fmt.Errorf("write events: the same id twice in one call: %w", &DuplicateError{EventIDs: []string{id}})
+		return nil, fmt.Errorf("write events: duplicate id in one call: %w", &DuplicateError{EventIDs: []string{id}})
 	}
 	return rows, nil
 }

@@ -213,7 +213,7 @@ func TestNew_ReportsEveryProblem(t *testing.T) {
 	if err == nil {
 		t.Fatal("no error")
 	}
-	for _, want := range []string{"oracle", "a.b.c", "PayloadType", "EventIDType", `"event_id" is filled twice`, `"payload" is filled twice`} {
+	for _, want := range []string{"oracle", "a.b.c", "PayloadType", "EventIDType", `"event_id" is set twice`, `"payload" is set twice`} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("no %q in: %v", want, err)
 		}

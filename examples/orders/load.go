@@ -18,12 +18,12 @@ import (
 func runLoad(ctx context.Context, o app.Options, args []string, out, errOut io.Writer) error {
 	flags := flag.NewFlagSet("load", flag.ContinueOnError)
 	flags.SetOutput(errOut)
-	rate := flags.Int("rate", 200, "orders a second")
-	duration := flags.Duration("for", 30*time.Second, "how long orders are placed")
-	patience := flags.Duration("patience", 30*time.Second, "how long the effects of the last orders are awaited")
+	rate := flags.Int("rate", 200, "orders per second")
+	duration := flags.Duration("for", 30*time.Second, "how long to place orders")
+	patience := flags.Duration("patience", 30*time.Second, "how long to wait for the effects of the last orders")
 	asJSON := flags.Bool("json", false, "print the result as JSON")
 	flags.Usage = func() {
-		fmt.Fprint(errOut, "usage: orders load [flags], beside orders all with the same ORDERS_DATABASE_URL and ORDERS_LISTEN\n")
+		fmt.Fprint(errOut, "usage: orders load [flags]\nRun it alongside orders all, with the same ORDERS_DATABASE_URL and ORDERS_LISTEN.\n")
 		flags.PrintDefaults()
 	}
 	if err := flags.Parse(args); errors.Is(err, flag.ErrHelp) {
@@ -32,7 +32,7 @@ func runLoad(ctx context.Context, o app.Options, args []string, out, errOut io.W
 		return errFlags
 	}
 	if o.DatabaseURL == "" {
-		return errors.New("load looks for the effects in the database: set ORDERS_DATABASE_URL here and for orders all (sqlite:DIRECTORY will do)")
+		return errors.New("load needs access to the services' databases; set ORDERS_DATABASE_URL here and for orders all (for example sqlite:DIRECTORY)")
 	}
 	set, err := database.Open(o.DatabaseURL)
 	if err != nil {
@@ -47,13 +47,13 @@ func runLoad(ctx context.Context, o app.Options, args []string, out, errOut io.W
 		err = json.NewEncoder(out).Encode(r)
 	} else {
 		fmt.Fprintf(out, `%d orders placed, %d refused, %d seen by all five services
-until all five show an order, in ms           p50      p99      max
+latency to all five services, in ms           p50      p99      max
 from the request (before the commit)     %8.1f %8.1f %8.1f
-from the answer (after the commit)       %8.1f %8.1f %8.1f
+from the response (after the commit)     %8.1f %8.1f %8.1f
 `, r.Placed, r.Refused, r.Seen, r.FromRequest.P50, r.FromRequest.P99, r.FromRequest.Max, r.FromAnswer.P50, r.FromAnswer.P99, r.FromAnswer.Max)
 	}
 	if err == nil && (r.Seen < r.Placed || r.Refused > 0) {
-		err = fmt.Errorf("%d of %d orders were not seen everywhere, %d were refused", r.Placed-r.Seen, r.Placed, r.Refused)
+		err = fmt.Errorf("%d of %d orders did not reach every service, %d were refused", r.Placed-r.Seen, r.Placed, r.Refused)
 	}
 	return err
 }

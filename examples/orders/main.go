@@ -19,21 +19,21 @@ import (
 
 const usage = `usage: orders all | serve | consume NAME | load
 
-  all            the order service, the services behind it and the relay, until it is told to stop
-  serve          the order service alone
-  consume NAME   one of inventory, points, risk, fulfilment, search
-  load           places orders at a rate and tells when their effects are visible: load -help
+  all            run the order service, the downstream services and the relay until interrupted
+  serve          run only the order service
+  consume NAME   run one downstream service: inventory, points, risk, fulfilment, search
+  load           place orders at a fixed rate and report end-to-end latency (see load -help)
 
-The environment says where things are:
-  ORDERS_DATABASE_URL   postgres://…, mysql://…, mariadb://…, sqlite:DIRECTORY; empty: SQLite in a new directory
-  ORDERS_KAFKA          bootstrap servers, with an ORDERS_DATABASE_URL; empty: a Kafka in this process, with SQLite
-  ORDERS_KAFKA_LISTEN   where that Kafka listens; a free port
-  ORDERS_LISTEN         where HTTP is served, 127.0.0.1:8090
-  ORDERS_METRICS_LISTEN where consume serves metrics and readiness; nowhere (all: where the orders are)
-  ORDERS_STAGE          the configuration, 1 to 3 (stage/ explains them)
-  ORDERS_RELAY          off: all leaves the relay to postrider run
-  ORDERS_RELAY_LISTEN   where the relay serves metrics and health; a free port
-  ORDERS_TOPIC, ORDERS_GROUP_PREFIX, ORDERS_OUTBOX   names, for several examples on one cluster
+Environment:
+  ORDERS_DATABASE_URL   postgres://…, mysql://…, mariadb://…, sqlite:DIRECTORY (default: SQLite in a new directory)
+  ORDERS_KAFKA          bootstrap servers; requires ORDERS_DATABASE_URL (default: embedded Kafka, SQLite only)
+  ORDERS_KAFKA_LISTEN   address of the embedded Kafka (default: a free port)
+  ORDERS_LISTEN         HTTP address (default: 127.0.0.1:8090)
+  ORDERS_METRICS_LISTEN metrics and readiness address of "consume" (default: off; "all" uses ORDERS_LISTEN)
+  ORDERS_STAGE          configuration stage, 1 to 3 (see stage/)
+  ORDERS_RELAY          set to off to run "all" without a relay and use postrider run instead
+  ORDERS_RELAY_LISTEN   metrics and health address of the relay (default: a free port)
+  ORDERS_TOPIC, ORDERS_GROUP_PREFIX, ORDERS_OUTBOX   override these names to run several examples on one cluster
 `
 
 func main() {
@@ -50,7 +50,7 @@ func main() {
 
 var (
 	errUsage = errors.New("usage")
-	errFlags = errors.New("flags of a verb")
+	errFlags = errors.New("invalid flags")
 )
 
 // run executes one command line and returns the exit code: 0, 1 for a failure, 2 for usage.

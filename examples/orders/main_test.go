@@ -52,7 +52,7 @@ type lines struct {
 }
 
 func (l *lines) Write(text []byte) (int, error) {
-	if _, rest, found := strings.Cut(string(text), `msg="orders are taken" http=`); found && !l.told {
+	if _, rest, found := strings.Cut(string(text), `msg="accepting orders" http=`); found && !l.told {
 		l.told = true
 		address, _, _ := strings.Cut(rest, " ")
 		l.seen <- address

@@ -133,7 +133,7 @@ func (c *Consumer) swiftly(ctx context.Context, tx *sql.Tx, entries []entry) err
 	}
 	fresh, err := taker.Take(ctx, tx, records)
 	if err != nil {
-		return trouble("tell which events are new", err)
+		return trouble("deduplicate events", err)
 	}
 	for i := range entries {
 		e := &entries[i]

@@ -59,8 +59,8 @@ func (c *Consumer) newClient() (*kgo.Client, error) {
 	if blocks, _ := client.OptValue(kgo.BlockRebalanceOnPoll).(bool); blocks {
 		cutOff()
 		client.CloseAllowingRebalance()
-		return nil, fmt.Errorf("set up consumer %s: Options.Kafka has kgo.BlockRebalanceOnPoll, with which polls and rebalances wait for "+
-			"each other; leave it out: a rebalance waits for running handlers anyway (Options.RevokeTimeout)", c.o.Group)
+		return nil, fmt.Errorf("set up consumer %s: kgo.BlockRebalanceOnPoll would deadlock polls and rebalances; "+
+			"remove it from Options.Kafka (rebalances already wait for running handlers, up to Options.RevokeTimeout)", c.o.Group)
 	}
 	return client, nil
 }
@@ -105,13 +105,13 @@ func (c *Consumer) awaitTables(ctx context.Context) error {
 			c.solve(problemDatabase)
 			return nil
 		}
-		says := "the database is away; waiting for it"
+		says := "database unavailable; retrying"
 		if !c.reachable(ctx) {
 			answered = 0
 		} else if answered++; answered == tableChecks || errors.Is(err, inbox.ErrNoUniqueKey) {
 			return err
 		} else {
-			says = "the database refuses what a consumer needs of it; asking again"
+			says = "database rejected the consumer's startup check; retrying"
 		}
 		if c.problem(problemDatabase, err) {
 			c.o.Logger.Error(says, "group", c.o.Group, "error", err)
@@ -139,8 +139,8 @@ func (c *Consumer) checkTables(ctx context.Context) error {
 		return nil
 	}
 	if _, err := c.loadParked(ctx, ""); err != nil {
-		return fmt.Errorf("%w; if it is not there: postrider schema apply --only inbox, or its name with its schema in Options.ParkedTable; "+
-			"the policy Hold needs none", err)
+		return fmt.Errorf("%w; if the table is missing, run postrider schema apply --only inbox, or set "+
+			"Options.ParkedTable to its schema-qualified name (the Hold policy does not need it)", err)
 	}
 	return nil
 }

@@ -92,7 +92,7 @@ func (c *Consumer) committed(ctx context.Context, offsets map[string]map[int32]k
 		c.solve(problemOffsets)
 	case ctx.Err() != nil && errors.Is(err, context.Canceled): // stopping: the last commit comes
 	case c.problem(problemOffsets, fmt.Errorf("commit offsets: %w", err)):
-		c.o.Logger.Warn("offsets not committed, tried again with the next; what is applied stays applied",
+		c.o.Logger.Warn("offset commit failed; retrying with the next commit, applied events are unaffected",
 			"group", c.o.Group, "error", err)
 	}
 }

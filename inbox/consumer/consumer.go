@@ -73,7 +73,7 @@ func (c *Consumer) Run(ctx context.Context) error {
 		return c.err
 	}
 	if !c.start() {
-		return errors.New("run consumer: it has run already")
+		return errors.New("run consumer: Run can be called only once")
 	}
 	defer c.cut()
 	if err := c.awaitTables(ctx); err != nil || ctx.Err() != nil {
@@ -85,7 +85,7 @@ func (c *Consumer) Run(ctx context.Context) error {
 	}
 	defer c.cutOff()
 	c.client.Store(client)
-	c.o.Logger.Info("consumer starts", "group", c.o.Group, "topics", c.o.Topics, "on_failure", c.o.OnFailure.String())
+	c.o.Logger.Info("consumer starting", "group", c.o.Group, "topics", c.o.Topics, "on_failure", c.o.OnFailure.String())
 	defer remind(joinPatience, c.tellWaiting)()
 	reading, stop := context.WithCancel(ctx)
 	defer stop()

@@ -27,12 +27,12 @@ func (c *Consumer) failed(p *partition, j *job, err error, took time.Duration) {
 	case passing && it.attempt < c.o.Retry.Attempts:
 		it.due = now.Add(c.o.Retry.wait(it.attempt))
 		c.o.Hooks.handled(c.o.Group, j.event.Topic, ResultRetry, took)
-		c.logAttempt(p, j, tried).Warn("event failed, tried again", "error", err)
+		c.logAttempt(p, j, tried).Warn("event failed; retrying", "error", err)
 	case c.o.holds():
 		it.due = now.Add(c.o.Retry.wait(it.attempt))
 		c.o.Hooks.handled(c.o.Group, j.event.Topic, ResultRetry, took)
 		if c.problem(problemHeld(p.at), holding(j, class, err)) || it.attempt == c.o.Retry.Attempts {
-			c.logAttempt(p, j, tried).Error("event failed and is held; its key waits for it", "class", class, "error", err)
+			c.logAttempt(p, j, tried).Error("event failed and is held; its key is blocked", "class", class, "error", err)
 		}
 	default:
 		next, more := p.source.next(c.o.RetryTopics)
@@ -78,7 +78,7 @@ func (c *Consumer) giveUp(p *partition, j *job, l *letter) {
 			return
 		}
 		if c.problem(problemLetters(p.at), err) {
-			c.log(j.event).Error("event cannot be moved on; its key waits until it can be", "to", l.record.Topic, "error", err)
+			c.log(j.event).Error("cannot forward failed event; its key is blocked until the write succeeds", "to", l.record.Topic, "error", err)
 		}
 		return
 	}
@@ -86,7 +86,7 @@ func (c *Consumer) giveUp(p *partition, j *job, l *letter) {
 	log := c.logAttempt(p, j, j.past+j.item.attempt)
 	if l.record.Topic != c.o.DeadLetterTopic {
 		c.o.Hooks.handled(c.o.Group, j.event.Topic, ResultRetry, l.took)
-		log.Warn("event failed, tried again later", "to", l.record.Topic, "class", l.class, "error", l.cause)
+		log.Warn("event failed; moved to a retry topic", "to", l.record.Topic, "class", l.class, "error", l.cause)
 		return
 	}
 	c.o.Hooks.handled(c.o.Group, j.event.Topic, ResultDead, l.took)
@@ -97,6 +97,6 @@ func (c *Consumer) giveUp(p *partition, j *job, l *letter) {
 
 // holding says which event is held and why.
 func holding(j *job, class Class, err error) error {
-	return fmt.Errorf("event %s at %s-%d offset %d is held after %d attempts (%s): %w; later events of its key wait",
+	return fmt.Errorf("event %s at %s-%d offset %d is held after %d attempts (%s): %w; later events of its key are blocked",
 		j.id, j.event.Topic, j.event.Partition, j.event.Offset, j.past+j.item.attempt, class, err)
 }

@@ -103,7 +103,7 @@ func (c *Consumer) write(ctx context.Context, l *letter) error {
 	case err := <-l.answer:
 		l.answer = nil
 		if err != nil {
-			l.last = fmt.Errorf("write to %s: %w; check that the topic exists, takes records of this size and may be written by this user",
+			l.last = fmt.Errorf("write to %s: %w; check that the topic exists, accepts records of this size and is writable by this user",
 				l.record.Topic, err)
 			return l.last
 		}
@@ -113,7 +113,7 @@ func (c *Consumer) write(ctx context.Context, l *letter) error {
 		if l.last != nil {
 			return l.last // more telling than silence
 		}
-		return fmt.Errorf("write to %s: no answer yet", l.record.Topic)
+		return fmt.Errorf("write to %s: no response yet", l.record.Topic)
 	case <-ctx.Done():
 		return ctx.Err()
 	}

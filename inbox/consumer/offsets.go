@@ -42,7 +42,7 @@ func (c *Consumer) begin(ctx context.Context, from map[string]map[int32]kgo.Offs
 		return nil, ctx.Err()
 	}
 	if unknown != nil {
-		c.o.Logger.Warn("not all partitions say where they begin and end; they are read once they can be", "group", c.o.Group, "error", unknown)
+		c.o.Logger.Warn("cannot list the offsets of some partitions; they will be read once available", "group", c.o.Group, "error", unknown)
 	}
 	read := sync.OnceValues(func() (map[string]bool, error) { return c.topicsRead(ctx) })
 	var skipping []string
@@ -69,7 +69,7 @@ func (c *Consumer) begin(ctx context.Context, from map[string]map[int32]kgo.Offs
 					break
 				}
 				if !told { // once the group has an offset of the topic it would read the whole past of this one
-					return nil, fmt.Errorf("begin with the latest of %s: %w", at, unknown)
+					return nil, fmt.Errorf("find the latest offset of %s: %w", at, unknown)
 				}
 				start = b.stable
 				skipping = append(skipping, fmt.Sprintf("%s from offset %d", at, start))
@@ -91,8 +91,8 @@ func (c *Consumer) begin(ctx context.Context, from map[string]map[int32]kgo.Offs
 	}
 	if len(skipping) > 0 {
 		slices.Sort(skipping)
-		c.o.Logger.Warn("the group is new to these partitions and begins with what is written from now on, as Options.Start says; "+
-			"what they hold is never read by it", "group", c.o.Group, "partitions", skipping)
+		c.o.Logger.Warn("no committed offsets; starting at the latest offset (Options.Start), so this group "+
+			"will never read the existing records", "group", c.o.Group, "partitions", skipping)
 	}
 	return from, nil
 }
@@ -111,15 +111,15 @@ func (p *partition) begin(start, committed, end int64) {
 func (c *Consumer) lostAt(at topicPartition, offset int64, b bounds) (int64, error) {
 	err := fmt.Errorf("%s: offset %d no longer exists, oldest is %d: %d messages are gone", at, offset, b.start, b.start-offset)
 	if offset > b.end {
-		err = fmt.Errorf("%s: offset %d does not exist, the partition ends at %d: it was truncated or made anew", at, offset, b.end)
+		err = fmt.Errorf("%s: offset %d does not exist, the partition ends at %d: it was truncated or recreated", at, offset, b.end)
 	}
 	if c.o.OffsetLost == ContinueOnLoss {
-		c.o.Logger.Error("the group's offset is lost; going on with the oldest record", "group", c.o.Group, "topic", at.topic,
+		c.o.Logger.Error("the group's offset is lost; continuing from the oldest record", "group", c.o.Group, "topic", at.topic,
 			"partition", at.partition, "offset", offset, "oldest", b.start, "error", err)
 		return b.start, nil
 	}
-	err = fmt.Errorf("read as group %s: %w; set Options.OffsetLost to ContinueOnLoss to go on with the oldest, "+
-		"or set the group's offset with Kafka's own tools", c.o.Group, err)
+	err = fmt.Errorf("read as group %s: %w\nset Options.OffsetLost to ContinueOnLoss to continue from the "+
+		"oldest record, or reset the group's offset with Kafka's tools", c.o.Group, err)
 	c.fail(err)
 	return 0, err
 }
@@ -143,7 +143,7 @@ func (p *partition) overtaken() {
 			p.goOn()
 			return
 		}
-		p.log.Error("asking for the oldest record failed", "error", err)
+		p.log.Error("cannot look up the oldest offset", "error", err)
 		select {
 		case <-p.shut:
 			return

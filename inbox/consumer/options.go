@@ -228,43 +228,43 @@ func (o Options) check() error {
 		}
 	}
 	bad(handlers == 0, "Options.Handler is nil")
-	bad(handlers > 1, "Options.Handler, BatchHandler and StatementHandler: %d of them are set, and an event has one handler", handlers)
-	bad(o.Pipeline != nil && o.StatementHandler == nil, "Options.Pipeline sends the statements of Options.StatementHandler, which is nil")
+	bad(handlers > 1, "Options.Handler, BatchHandler and StatementHandler: %d of them are set; set only one", handlers)
+	bad(o.Pipeline != nil && o.StatementHandler == nil, "Options.Pipeline requires Options.StatementHandler, which is nil")
 	_, err := outbox.ParseDialect(string(o.Dialect))
 	bad(err != nil, "Options.Dialect: %w", err)
 	_, err = outbox.SplitTable(o.ParkedTable)
 	bad(err != nil, "Options.ParkedTable: %w", err)
-	bad(o.Concurrency < 0 || o.MaxConcurrency < 0, "Options.Concurrency and MaxConcurrency: %d and %d are not above 0", o.Concurrency, o.MaxConcurrency)
-	bad(o.Batch < 0 || o.Batch > maxBatch, "Options.Batch: %d is not within 1 and %d", o.Batch, maxBatch)
-	bad(o.PipelineDepth < 0 || o.PipelineDepth > maxBatch, "Options.PipelineDepth: %d is not within 1 and %d", o.PipelineDepth, maxBatch)
+	bad(o.Concurrency < 0 || o.MaxConcurrency < 0, "Options.Concurrency and MaxConcurrency: must not be negative, got %d and %d", o.Concurrency, o.MaxConcurrency)
+	bad(o.Batch < 0 || o.Batch > maxBatch, "Options.Batch: %d is not between 1 and %d", o.Batch, maxBatch)
+	bad(o.PipelineDepth < 0 || o.PipelineDepth > maxBatch, "Options.PipelineDepth: %d is not between 1 and %d", o.PipelineDepth, maxBatch)
 	bad(o.MaxBufferedBytes < minBufferedBytes, "Options.MaxBufferedBytes: %d is below 1 MiB", o.MaxBufferedBytes)
 	bad(o.Retry.Attempts < 1 || o.Retry.Factor < 1 || o.Retry.Jitter < 0 || o.Retry.Jitter > 1 || o.Retry.Initial < 0 || o.Retry.Max < o.Retry.Initial,
-		"Options.Retry: attempts and factor are at least 1, jitter within 0 and 1, and the longest wait is not below the first")
+		"Options.Retry: attempts and factor must be at least 1, jitter between 0 and 1, and the maximum delay at least the initial delay")
 	err = o.ID.Err()
 	bad(err != nil, "Options.ID: %w", err)
-	bad(o.OnFailure < Park || o.OnFailure > Skip, "Options.OnFailure: %d is no policy", int(o.OnFailure))
-	bad(o.OnFailure == Hold && len(o.RetryTopics) > 0, "Options.RetryTopics: the policy hold keeps a failing event in its place")
+	bad(o.OnFailure < Park || o.OnFailure > Skip, "Options.OnFailure: unknown policy %d", int(o.OnFailure))
+	bad(o.OnFailure == Hold && len(o.RetryTopics) > 0, "Options.RetryTopics: cannot be used with the Hold policy, which retries a failed event in place")
 	own := []string{o.DeadLetterTopic}
 	for i, r := range o.RetryTopics {
 		bad(r.Delay <= 0, "Options.RetryTopics: %s has no delay", r.Topic)
-		bad(i > 0 && r.Delay < o.RetryTopics[i-1].Delay, "Options.RetryTopics: the delay of %s is below the one before it", r.Topic)
+		bad(i > 0 && r.Delay < o.RetryTopics[i-1].Delay, "Options.RetryTopics: the delay of %s is shorter than the previous topic's", r.Topic)
 		own = append(own, r.Topic)
 	}
 	for _, t := range append(slices.Clone(own), o.replayTopic()) {
-		bad(slices.Contains(o.Topics, t), "Options.Topics: %s is where this group's own failed events go", t)
+		bad(slices.Contains(o.Topics, t), "Options.Topics: %s is reserved for this group's failed events", t)
 	}
 	used := append(slices.Clone(own), o.replayTopic())
 	if o.holds() {
 		used = own[1:]
 	}
 	for _, t := range used {
-		bad(!legalTopic(t), "Options.Group: %q, where failed events go, is no name for a topic (letters, digits, '.', '_', '-', at most 249): "+
-			"change the group, name the dead-letter and retry topics if it is one of them, or hold failed events (OnFailure)", t)
+		bad(!legalTopic(t), "Options.Group: %q is not a valid topic name for failed events (up to 249 letters, digits, '.', '_' or '-'); "+
+			"rename the group, set the name explicitly if it is a dead-letter or retry topic, or set OnFailure to Hold", t)
 	}
 	slices.Sort(own)
-	bad(len(slices.Compact(own)) != 1+len(o.RetryTopics), "Options.RetryTopics: a topic is named twice")
+	bad(len(slices.Compact(own)) != 1+len(o.RetryTopics), "Options.RetryTopics: a topic is listed twice")
 	for _, d := range []time.Duration{o.RevokeTimeout, o.HandlerTimeout, o.SlowHandler, o.CommitInterval, o.ShutdownTimeout, o.InboxRetention} {
-		bad(d < 0, "Options: a time is negative: %s", d)
+		bad(d < 0, "Options: negative duration %s", d)
 	}
 	return errors.Join(errs...)
 }

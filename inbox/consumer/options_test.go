@@ -20,7 +20,7 @@ func TestRun_ReportsEveryProblemOfTheOptions(t *testing.T) {
 		t.Fatal("no error")
 	}
 	for _, want := range []string{"Group is empty", "Topics is empty", "DB is nil", "Handler is nil", "oracle", "5000", "below 1 MiB",
-		"policy hold", "below the one before", "x has no delay", "negative"} {
+		"Hold policy", "shorter than the previous", "x has no delay", "negative"} {
 		if !strings.Contains(err.Error(), want) {
 			t.Errorf("no %q in: %v", want, err)
 		}

@@ -106,7 +106,7 @@ func (c *Consumer) standingOf(ctx context.Context, p *partition, j *job) (standi
 		if err == nil || errors.Is(err, sql.ErrNoRows) {
 			return err == nil, nil
 		}
-		return false, trouble("look event up in "+c.o.ParkedTable, err)
+		return false, trouble("look up event in "+c.o.ParkedTable, err)
 	}
 	if !j.back {
 		if found, err := exists(c.parked.own, c.o.Group, j.id); err != nil || found {
@@ -174,7 +174,7 @@ func (c *Consumer) occupy(ctx context.Context, tx *sql.Tx, j *job) error {
 	_, err := tx.ExecContext(ctx, c.parked.insert, c.o.Group, j.id, j.event.Topic,
 		sql.NullString{String: key, Valid: key != ""}, j.event.Partition, j.event.Offset)
 	if err != nil {
-		return trouble("note parked event in "+c.o.ParkedTable, err)
+		return trouble("record parked event in "+c.o.ParkedTable, err)
 	}
 	return nil
 }
@@ -189,7 +189,7 @@ func (c *Consumer) isApplied(ctx context.Context, tx *sql.Tx, j *job) (bool, err
 	}
 	fresh, err := c.fence.Apply(ctx, tx, j.record, func(context.Context) error { return nil })
 	if err != nil && !inbox.Refused(err) {
-		return false, trouble("tell whether the event is applied", err)
+		return false, trouble("check whether the event was applied", err)
 	}
 	if _, err := tx.ExecContext(ctx, "ROLLBACK TO SAVEPOINT "+savepoint); err != nil {
 		return false, trouble("roll back to savepoint", err)
@@ -203,7 +203,7 @@ func (c *Consumer) unpark(ctx context.Context, tx *sql.Tx, j *job) error {
 		return err
 	}
 	if _, err := tx.ExecContext(ctx, c.parked.remove, c.o.Group, j.id); err != nil {
-		return trouble("end parking in "+c.o.ParkedTable, err)
+		return trouble("remove parked event from "+c.o.ParkedTable, err)
 	}
 	return nil
 }
@@ -217,7 +217,7 @@ func (c *Consumer) forgo(ctx context.Context, tx *sql.Tx, j *job) error {
 	}
 	_, err := table.Apply(ctx, tx, j.record, func(context.Context) error { return nil })
 	if err != nil && !inbox.Refused(err) {
-		return trouble("note the discarded event", err)
+		return trouble("record discarded event", err)
 	}
 	return nil
 }

@@ -73,7 +73,7 @@ func (c *Consumer) inOneGo(ctx context.Context, all ...whole) (committed int, er
 		return err
 	})
 	if err != nil {
-		c.log(first).Debug("not applied in one round trip; now step by step", "transactions", len(all), "committed", committed, "error", err)
+		c.log(first).Debug("pipeline failed; falling back to individual statements", "transactions", len(all), "committed", committed, "error", err)
 	}
 	return committed, err
 }

@@ -79,7 +79,7 @@ func (c *Consumer) refused(at topicPartition, p *partition, err error) {
 	switch {
 	case errors.As(err, &session):
 		if !c.has(problemGroup) { // OnGroupManageError is not told of heartbeats that fail for long (KIP-848)
-			c.o.Logger.Warn("the group does not answer", "group", c.o.Group, "error", err)
+			c.o.Logger.Warn("consumer group unavailable", "group", c.o.Group, "error", err)
 		}
 		return
 	case p == nil && at.partition >= 0: // it has gone
@@ -93,7 +93,7 @@ func (c *Consumer) refused(at topicPartition, p *partition, err error) {
 		p.goOn()
 	}
 	if c.problem(problemFetch(at), fmt.Errorf("read %s: %w", at, err)) {
-		c.o.Logger.Error("reading failed", "group", c.o.Group, "topic", at.topic, "partition", at.partition, "error", err)
+		c.o.Logger.Error("fetch failed", "group", c.o.Group, "topic", at.topic, "partition", at.partition, "error", err)
 	}
 }
 

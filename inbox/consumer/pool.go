@@ -35,7 +35,7 @@ func (w *poolWatch) sees(closed int64, every time.Duration) bool {
 
 func (c *Consumer) watchPool(w *poolWatch) {
 	if w.sees(c.o.DB.Stats().MaxIdleClosed, c.o.CommitInterval) {
-		c.o.Logger.Warn("the pool closes idle connections and opens new ones all the time",
-			"group", c.o.Group, "next", "db.SetMaxIdleConns: as many as Options.MaxConcurrency", "max_concurrency", c.o.MaxConcurrency)
+		c.o.Logger.Warn("the database pool keeps closing and reopening idle connections",
+			"group", c.o.Group, "next", "call db.SetMaxIdleConns with the value of Options.MaxConcurrency", "max_concurrency", c.o.MaxConcurrency)
 	}
 }

@@ -21,8 +21,9 @@ func (c *Consumer) tellWaiting() {
 	waits := !c.joined && c.problems[problemKafka] == nil
 	c.mu.Unlock()
 	if waits {
-		c.o.Logger.Info("waiting for partitions", "group", c.o.Group, "meaning", "the group waits for its other members; one that ended without "+
-			"leaving, as in a crash, counts until its session is over: 45 s, unless Options.Kafka has a kgo.SessionTimeout")
+		c.o.Logger.Info("waiting for partitions", "group", c.o.Group, "meaning", "the group is waiting for its other members; "+
+			"one that crashed or exited without leaving counts until its session times out (45s, "+
+			"unless Options.Kafka sets kgo.SessionTimeout)")
 	}
 }
 
@@ -73,7 +74,7 @@ func (p *partition) load() {
 			return
 		}
 		if p.c.problem(problemDatabase, err) {
-			p.log.Error("the partition waits for the database", "error", err)
+			p.log.Error("partition is waiting for the database", "error", err)
 		}
 		select {
 		case <-p.shut:
@@ -109,7 +110,7 @@ func (c *Consumer) lost(_ context.Context, _ *kgo.Client, gone map[string][]int3
 	if len(leaving) == 0 {
 		return
 	}
-	c.o.Logger.Warn("partitions lost: the group went on without this member", "group", c.o.Group, "partitions", placesOf(leaving))
+	c.o.Logger.Warn("partitions lost: this member was removed from the group", "group", c.o.Group, "partitions", placesOf(leaving))
 	c.settlePoll()
 	c.quiesce(leaving, 0)
 	c.forget(leaving)
@@ -121,7 +122,7 @@ type groupHook struct{ c *Consumer }
 // OnGroupManageError implements kgo.HookGroupManageError. The client calls it between OnPartitionsLost and the next join.
 func (h groupHook) OnGroupManageError(err error) {
 	if h.c.problem(problemGroup, fmt.Errorf("not a member: %w", err)) {
-		h.c.o.Logger.Warn("not a member of the group; joining it anew", "group", h.c.o.Group, "error", err)
+		h.c.o.Logger.Warn("not a member of the group; rejoining", "group", h.c.o.Group, "error", err)
 	}
 }
 
@@ -174,10 +175,10 @@ func (c *Consumer) quiesce(leaving []*partition, patience time.Duration) {
 			}
 			p.cancel()
 			if patience > 0 {
-				p.log.Warn("a handler was cut off: it ran on when the partition had to go", "after", patience)
+				p.log.Warn("handler canceled: partition revocation timed out", "after", patience)
 			}
 			if !within(idle, cutTimeout) {
-				p.log.Error("a handler does not end although its context has; its transaction cannot commit", "after", cutTimeout)
+				p.log.Error("handler still running after its context was canceled; its transaction cannot commit", "after", cutTimeout)
 			}
 		})
 	}

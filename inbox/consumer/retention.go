@@ -22,7 +22,7 @@ import (
 // DescribeConfigs on the topics; a topic that cannot be read is an error that names it.
 func TopicRetention(ctx context.Context, client *kgo.Client, topics ...string) (time.Duration, error) {
 	if len(topics) == 0 {
-		return 0, errors.New("read retention of topics: none is named")
+		return 0, errors.New("read retention of topics: no topics given")
 	}
 	request := kmsg.NewPtrDescribeConfigsRequest()
 	for _, topic := range topics {
@@ -68,7 +68,7 @@ func retentionOf(topic *kmsg.DescribeConfigsResponseResource) (time.Duration, er
 		ms, err := strconv.ParseInt(values[name], 10, 64)
 		switch {
 		case err != nil:
-			return 0, fmt.Errorf("the cluster says %q for %s", values[name], name)
+			return 0, fmt.Errorf("the cluster returned invalid value %q for %s", values[name], name)
 		case ms < 0 || ms > int64(forEver/time.Millisecond):
 			return -1, nil
 		}
@@ -90,11 +90,11 @@ func (c *Consumer) compareRetention(ctx context.Context) {
 	switch {
 	case ctx.Err() != nil:
 	case err != nil:
-		log.Warn("the inbox's retention cannot be compared with the topics'", "error", err)
+		log.Warn("cannot compare inbox retention with topic retention", "error", err)
 	case kept < 0:
-		log.Warn("notes in the inbox are deleted, while a topic keeps records for ever: one that is read again is applied again")
+		log.Warn("inbox rows are pruned but a topic has unlimited retention; a redelivered record could be applied twice")
 	case kept > c.o.InboxRetention:
-		log.Warn("notes in the inbox are deleted before the records are: one that is read again is applied again",
+		log.Warn("inbox retention is shorter than topic retention; a redelivered record could be applied twice",
 			"topic_retention", kept, "setting", "Options.InboxRetention")
 	}
 }

@@ -21,7 +21,7 @@ type Statement struct {
 // an event, so it does nothing else. Errors mean what they mean from a Handler.
 type StatementHandler func(ctx context.Context, e Event) ([]Statement, error)
 
-var errNoChange = errors.New("it changed no row, and must")
+var errNoChange = errors.New("changed no rows, expected at least one")
 
 // each is the handler that executes the statements one after the other.
 func (h StatementHandler) each(ctx context.Context, tx *sql.Tx, e Event) error {

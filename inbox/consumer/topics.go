@@ -39,8 +39,8 @@ func (c *Consumer) awaitTopics(ctx context.Context) {
 		case ctx.Err() != nil:
 			return
 		case err != nil:
-			if c.problem(problemKafka, fmt.Errorf("ask Kafka for the topics: %w", err)) {
-				c.o.Logger.Error("Kafka does not answer; check the seed brokers, TLS and SASL in Options.Kafka; waiting for it", "group", c.o.Group, "error", err)
+			if c.problem(problemKafka, fmt.Errorf("fetch topic metadata from Kafka: %w", err)) {
+				c.o.Logger.Error("Kafka unavailable, retrying; check the seed brokers, TLS and SASL in Options.Kafka", "group", c.o.Group, "error", err)
 			}
 		default:
 			c.solve(problemKafka)
@@ -86,7 +86,7 @@ func (c *Consumer) lookAtTopics(ctx context.Context) (missing int, made bool, er
 		if err := c.create(ctx, name); err == nil {
 			made = true
 		} else if c.problem(problemTopic(name), err) {
-			c.o.Logger.Error("a topic of the group's own could not be made", "group", c.o.Group, "topic", name, "error", err)
+			c.o.Logger.Error("cannot create a topic for the group's failed events", "group", c.o.Group, "topic", name, "error", err)
 		}
 	}
 	return missing, made, nil
@@ -119,13 +119,13 @@ func (c *Consumer) ownTopics() (own []string) {
 }
 
 func (c *Consumer) tellMissing(name string, own bool) {
-	means, remedy := "nothing is read from it until it is there", "kafka-topics.sh --create --topic "+name
+	means, remedy := "nothing is consumed from it until it is created", "kafka-topics.sh --create --topic "+name
 	if own {
-		means, remedy = "an event that fails cannot be moved there, and holds its key until it is there",
+		means, remedy = "failed events cannot be moved to it and block their keys until it is created",
 			fmt.Sprintf("%s --config max.message.bytes=%d …, or set Options.CreateTopics", remedy, copytopic.MaxBytes)
 	}
-	if c.problem(problemTopic(name), fmt.Errorf("it does not exist: %s; make it: %s", means, remedy)) {
-		c.o.Logger.Warn("a topic does not exist", "group", c.o.Group, "topic", name, "meaning", means, "next", remedy)
+	if c.problem(problemTopic(name), fmt.Errorf("does not exist: %s; create it: %s", means, remedy)) {
+		c.o.Logger.Warn("topic does not exist", "group", c.o.Group, "topic", name, "meaning", means, "next", remedy)
 	}
 }
 
@@ -135,7 +135,7 @@ func (c *Consumer) create(ctx context.Context, name string) error {
 	case err == nil:
 		c.o.Logger.Info("topic created", "group", c.o.Group, "topic", name)
 	case !errors.Is(err, kerr.TopicAlreadyExists): // it may exist before every broker knows of it
-		return fmt.Errorf("make topic %s: %w", name, err)
+		return fmt.Errorf("create topic %s: %w", name, err)
 	}
 	return nil
 }

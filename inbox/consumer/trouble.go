@@ -66,7 +66,7 @@ func atCommit(err error) error {
 	text := err.Error()
 	switch {
 	case errors.Is(err, sql.ErrTxDone):
-		return fmt.Errorf("the handler ended the transaction, which is not its own: %w", err)
+		return fmt.Errorf("the handler ended the transaction; leave commit and rollback to the consumer: %w", err)
 	case errors.As(err, &state) && refusal.MatchString(state.SQLState()), strings.Contains(text, "constraint failed"):
 		return fmt.Errorf("commit transaction: %w", err)
 	case rolledBack.MatchString(text):

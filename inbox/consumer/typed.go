@@ -44,9 +44,9 @@ func sanitise(err error) string {
 		return fmt.Sprintf("not JSON (at byte %d)", e.Offset)
 	case *json.UnmarshalTypeError:
 		kind, _, _ := strings.Cut(e.Value, " ") // "number 1.5" holds the value
-		return fmt.Sprintf("field %q: a JSON %s does not fit %s", e.Field, kind, e.Type)
+		return fmt.Sprintf("field %q: cannot decode a JSON %s into %s", e.Field, kind, e.Type)
 	}
-	return "the payload does not fit the type"
+	return "cannot decode the payload into the handler's type"
 }
 
 // Unknown says what happens to an event of a type that no handler is registered for.

@@ -120,7 +120,7 @@ func (c *Consumer) guarded(ctx context.Context, tx *transaction, j *job) (fresh 
 	if err == nil || inbox.Refused(err) || failure != nil && errors.Is(err, failure) {
 		return fresh, err
 	}
-	return false, trouble("tell whether the event is new", err)
+	return false, trouble("deduplicate event", err)
 }
 
 // call runs the handler for one event.
@@ -139,12 +139,12 @@ func (c *Consumer) call(ctx context.Context, tx *sql.Tx, e Event) error {
 func (c *Consumer) guard(ctx context.Context, e Event, handle func(context.Context) error) (err error) {
 	if c.o.HandlerTimeout > 0 {
 		var cancel context.CancelFunc
-		cause := fmt.Errorf("handler ran longer than Options.HandlerTimeout, %s: %w", c.o.HandlerTimeout, context.DeadlineExceeded)
+		cause := fmt.Errorf("handler ran longer than Options.HandlerTimeout (%s): %w", c.o.HandlerTimeout, context.DeadlineExceeded)
 		ctx, cancel = context.WithTimeoutCause(ctx, c.o.HandlerTimeout, cause)
 		defer cancel()
 	}
 	defer remind(c.o.SlowHandler, func() {
-		c.log(e).Warn("handler still runs; its partition's later events of other keys go on, a rebalance would wait for it",
+		c.log(e).Warn("slow handler; other keys in its partition continue, but a rebalance would wait for it",
 			"after", c.o.SlowHandler, "rebalance_waits", c.o.RevokeTimeout, "setting", "Options.SlowHandler, RevokeTimeout, HandlerTimeout")
 	})()
 	defer func() {
@@ -202,8 +202,8 @@ func (c *Consumer) conclude(p *partition, j *job, fresh bool, err error, took ti
 		it.trouble++
 		it.due = time.Now().Add(c.o.Retry.pause(it.trouble))
 		c.o.Hooks.handled(c.o.Group, j.event.Topic, ResultRetry, took)
-		if c.problem(problemDatabase, fmt.Errorf("the database does not take events: %w", err)) {
-			c.log(j.event).Error("database trouble; the event is tried again until it passes", "error", err)
+		if c.problem(problemDatabase, fmt.Errorf("cannot apply events to the database: %w", err)) {
+			c.log(j.event).Error("database error; retrying the event until it succeeds", "error", err)
 		}
 	default:
 		c.failed(p, j, err, took)

@@ -22,9 +22,9 @@ func Diff(got []outbox.Event, want ...outbox.Event) string {
 	}
 	switch {
 	case len(got) > len(want):
-		return fmt.Sprintf("%d events, want %d; the first one too many is %s", len(got), len(want), name(got[len(want)]))
+		return fmt.Sprintf("%d events, want %d; the first extra event is %s", len(got), len(want), name(got[len(want)]))
 	case len(got) < len(want):
-		return fmt.Sprintf("%d events, want %d; the first one missing is %s", len(got), len(want), name(want[len(got)]))
+		return fmt.Sprintf("%d events, want %d; the first missing event is %s", len(got), len(want), name(want[len(got)]))
 	}
 	return ""
 }

@@ -51,10 +51,10 @@ func TestDiff(t *testing.T) {
 	if len(traced.Headers) != 3 {
 		t.Error("the event was changed")
 	}
-	if diff := Diff([]outbox.Event{base, base}, base); !strings.Contains(diff, "2 events, want 1; the first one too many is OrderCreated of Order o-71") {
+	if diff := Diff([]outbox.Event{base, base}, base); !strings.Contains(diff, "2 events, want 1; the first extra event is OrderCreated of Order o-71") {
 		t.Error(diff)
 	}
-	if diff := Diff(nil, base); !strings.Contains(diff, "0 events, want 1; the first one missing") {
+	if diff := Diff(nil, base); !strings.Contains(diff, "0 events, want 1; the first missing event") {
 		t.Error(diff)
 	}
 	if diff := Diff(nil); diff != "" {

@@ -30,7 +30,7 @@ type owner struct {
 }
 
 // errAway is why nothing is read for a moment: until the table is ours again, others may have taken it.
-var errAway = errors.New("the session that keeps relays of another claim mode away from the table has ended, it is being taken anew")
+var errAway = errors.New("advisory lock lost, reacquiring")
 
 // suspect has the owner's session looked at at once: what broke another of this relay's connections may have ended
 // that one, and until that is known two relays may be at work. Idle sessions are let go, since they may be on a server

@@ -50,7 +50,7 @@ func ident(name string) string { return outbox.MySQL.QuoteIdent(name) }
 func readCatalog(ctx context.Context, db *sql.DB, s server, spec string) (catalog, error) {
 	parts, err := outbox.SplitTable(spec)
 	if err != nil {
-		return catalog{}, usage("outbox.table", err.Error(), "write the table's name as the database spells it")
+		return catalog{}, usage("outbox.table", err.Error(), "use the table name exactly as it appears in the database")
 	}
 	c := catalog{schema: s.database, name: parts[len(parts)-1]}
 	if len(parts) == 2 {
@@ -62,10 +62,10 @@ func readCatalog(ctx context.Context, db *sql.DB, s server, spec string) (catalo
 	case errNoTable, errUnknownDatabase:
 		return c, c.missing(ctx, db)
 	case errNoTableRight, errNoColumnRight, errNoDatabaseRight:
-		return c, c.right(s, "may not be read", "SELECT, UPDATE", err)
+		return c, c.right(s, "read access denied", "SELECT, UPDATE", err)
 	}
 	if err != nil {
-		return c, fmt.Errorf("look at table %s: %w", c.table(), err)
+		return c, fmt.Errorf("inspect table %s: %w", c.table(), err)
 	}
 	for _, read := range []func(context.Context, *sql.DB) error{c.readKind, c.readColumns, c.readIndexes, c.readChecks} {
 		if err := read(ctx, db); err != nil {
@@ -85,7 +85,7 @@ func (c *catalog) right(s server, reason, rights string, err error) error {
 
 func (c *catalog) missing(ctx context.Context, db *sql.DB) error {
 	e := &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + c.table(), Reason: "does not exist",
-		Fix: "run postrider schema apply, or set outbox.table"}
+		Fix: "run postrider schema apply\nor set outbox.table"}
 	rows, err := db.QueryContext(ctx, `SELECT table_name FROM information_schema.tables WHERE table_schema = ?
 ORDER BY table_name LIKE '%outbox%' DESC, table_name LIMIT 8`, c.schema)
 	if err != nil {
@@ -115,11 +115,11 @@ func (c *catalog) readKind(ctx context.Context, db *sql.DB) error {
 	case errors.Is(err, sql.ErrNoRows): // lower_case_table_names may differ: the table was readable a moment ago
 		return c.readRealName(ctx, db)
 	case err != nil:
-		return fmt.Errorf("look at table %s: %w", c.table(), err)
+		return fmt.Errorf("inspect table %s: %w", c.table(), err)
 	case kind != "BASE TABLE":
-		return usage("table "+c.table(), "is a "+strings.ToLower(kind), "name the table behind it")
+		return usage("table "+c.table(), "is a "+strings.ToLower(kind), "set outbox.table to the underlying table")
 	case engine.String != "InnoDB":
-		return usage("table "+c.table(), fmt.Sprintf("uses the engine %s, which does not roll back: events of failed transactions would be sent", engine.String),
+		return usage("table "+c.table(), fmt.Sprintf("uses the non-transactional engine %s, so events of rolled-back transactions would be sent", engine.String),
 			"ALTER TABLE "+c.table()+" ENGINE = InnoDB")
 	}
 	return nil
@@ -130,7 +130,7 @@ func (c *catalog) readRealName(ctx context.Context, db *sql.DB) error {
 	err := db.QueryRowContext(ctx, "SELECT table_schema, table_name FROM information_schema.tables WHERE lower(table_schema) = lower(?) AND lower(table_name) = lower(?)",
 		c.schema, c.name).Scan(&schema, &name)
 	if err != nil || schema == c.schema && name == c.name {
-		return fmt.Errorf("look at table %s: the catalogue does not show it", c.table())
+		return fmt.Errorf("inspect table %s: not found in information_schema", c.table())
 	}
 	c.schema, c.name = schema, name
 	return c.readKind(ctx, db)
@@ -208,7 +208,7 @@ WHERE tc.table_schema = ? AND tc.table_name = ? AND tc.constraint_type = 'CHECK'
 	for rows.Next() {
 		var clause string
 		if err := rows.Scan(&clause); err != nil {
-			return fmt.Errorf("list checks of %s: %w", c.table(), err)
+			return fmt.Errorf("list check constraints of %s: %w", c.table(), err)
 		}
 		// MySQL shows the quotes of its literals with backslashes.
 		c.checks = append(c.checks, strings.ReplaceAll(clause, `\'`, `'`))

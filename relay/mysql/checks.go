@@ -67,14 +67,14 @@ func (l *layout) checkTypes() error {
 		c, ok := l.catalog.column(want.column)
 		if ok && !slices.Contains(want.types, c.dataType) {
 			return usage(fmt.Sprintf("column %s of table %s", col(c.name), l.table),
-				fmt.Sprintf("is %s and outbox.columns.%s needs %s", c.fullType, want.field, want.what),
+				fmt.Sprintf("is %s, but outbox.columns.%s needs %s", c.fullType, want.field, want.what),
 				"map another column, or change its type")
 		}
 	}
 	for _, name := range []string{l.cols.Payload, l.cols.Headers} {
 		if c, _ := l.catalog.column(name); c.dataType == "json" {
 			l.notices = append(l.notices, fmt.Sprintf(
-				"column %q is JSON: the server rewrites what services store (order of names, spaces, numbers), and that text is what is sent", c.name))
+				"column %q is JSON: the server normalizes key order, whitespace and numbers, and the normalized text is published", c.name))
 		}
 	}
 	return nil
@@ -98,13 +98,13 @@ func (l *layout) checkIDs(shared *sqlstore.Checks) error {
 	}
 	l.unsigned = strings.Contains(c.fullType, "unsigned")
 	if !l.catalog.unique(l.cols.ID) {
-		return usage(thing, "has no unique index of its own, so a mark could meet two rows or lock others",
+		return usage(thing, "has no single-column unique index, so a status update could match two rows or lock unrelated ones",
 			"ALTER TABLE "+l.table+" ADD UNIQUE ("+col(c.name)+")")
 	}
 	if l.cols.EventID == "" {
-		l.notices = append(l.notices, "no event id column is mapped: the row's id is the event's id")
+		l.notices = append(l.notices, "no event id column is mapped; using the row id as the event id")
 	} else if !l.catalog.unique(l.cols.EventID) {
-		l.notices = append(l.notices, fmt.Sprintf("column %q has no unique index: nothing keeps a service from writing an event twice", l.cols.EventID))
+		l.notices = append(l.notices, fmt.Sprintf("column %q has no unique index, so a service can insert the same event twice", l.cols.EventID))
 	}
 	return nil
 }
@@ -116,7 +116,7 @@ func (l *layout) checkStates(ctx context.Context, db *sql.DB, shared *sqlstore.C
 		case c.dataType == "enum" && !slices.ContainsFunc(enumWords(c.fullType), func(e string) bool { return strings.EqualFold(e, value) }),
 			slices.Contains(intTypes, c.dataType) && strings.Trim(value, "0123456789") != "",
 			slices.Contains(textTypes, c.dataType) && int64(utf8.RuneCountInString(value)) > c.length:
-			return "it is " + c.fullType, nil
+			return "its type is " + c.fullType, nil
 		}
 		return l.refusedByCheck(ctx, db, value), nil
 	})
@@ -192,16 +192,16 @@ func (l *layout) checkRights(ctx context.Context, db *sql.DB, s server) error {
 		_, err := db.ExecContext(ctx, statements[right])
 		switch number(err) {
 		case errNoTableRight, errNoColumnRight:
-			return l.catalog.right(s, fmt.Sprintf("user %s may not %s its rows", s.user, right), right, err)
+			return l.catalog.right(s, fmt.Sprintf("user %s lacks the %s privilege", s.user, right), right, err)
 		case errReadOnlyServer:
 			return errDemoted
 		case errReadOnlyTx:
 			return &relay.SetupError{Kind: relay.SetupUsage, Thing: "server", Reason: "is read-only: " + reason(err),
 				Err: err,
-				Fix: "point database.url at the primary, or make the user's transaction_read_only OFF"}
+				Fix: "point database.url at the primary\nor set transaction_read_only to OFF for this user"}
 		}
 		if err != nil {
-			return fmt.Errorf("try to mark rows of %s: %w", l.table, err)
+			return fmt.Errorf("check write access to %s: %w", l.table, err)
 		}
 	}
 	return l.checkAutoUpdates(ctx, db, s)

@@ -28,7 +28,7 @@ func (l *layout) checkAutoUpdates(ctx context.Context, db *sql.DB, s server) err
 			l.warnings = append(l.warnings, fmt.Sprintf("column %q is ON UPDATE CURRENT_TIMESTAMP, and keeping its value needs a privilege: GRANT UPDATE (%s) ON %s TO %s",
 				name, col(name), l.table, s.user))
 		default:
-			return fmt.Errorf("try to mark rows of %s: %w", l.table, err)
+			return fmt.Errorf("check write access to %s: %w", l.table, err)
 		}
 	}
 	return nil

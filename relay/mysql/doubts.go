@@ -19,11 +19,11 @@ func (s *Store) Doubts(ctx context.Context, limit int) ([]relay.Doubt, error) {
 		return nil, nil
 	}
 	if _, err := s.hasUntimed(ctx, true); err != nil {
-		return nil, fmt.Errorf("look for failed events without a retry time: %w", err)
+		return nil, fmt.Errorf("find failed events without a retry time: %w", err)
 	}
 	conn, err := s.primary(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("read events in doubt: %w", err)
+		return nil, fmt.Errorf("read blocking events: %w", err)
 	}
 	defer conn.Close()
 	out, err := s.doubts(ctx, conn, relay.StateFailed, l.failedWhere(), limit)
@@ -38,7 +38,7 @@ func (s *Store) Doubts(ctx context.Context, limit int) ([]relay.Doubt, error) {
 		out = append(out, claimed...)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read events in doubt: %w", err)
+		return nil, fmt.Errorf("read blocking events: %w", err)
 	}
 	slices.SortFunc(out, func(a, b relay.Doubt) int {
 		x, _ := l.rowNumber(a.Row)
@@ -108,7 +108,7 @@ func (s *Store) StillBlocking(ctx context.Context, rows []relay.RowID) ([]relay.
 	for i, row := range rows {
 		n, err := l.rowNumber(row)
 		if err != nil {
-			return nil, fmt.Errorf("look at blocked rows: %w", err)
+			return nil, fmt.Errorf("check blocked rows: %w", err)
 		}
 		numbers[i] = n
 	}
@@ -118,13 +118,13 @@ func (s *Store) StillBlocking(ctx context.Context, rows []relay.RowID) ([]relay.
 	}
 	conn, err := s.primary(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("look at blocked rows: %w", err)
+		return nil, fmt.Errorf("check blocked rows: %w", err)
 	}
 	defer conn.Close()
 	found, err := conn.QueryContext(ctx, fmt.Sprintf("SELECT %[1]s FROM %[2]s WHERE %[1]s IN (%[3]s) AND (%[4]s)",
 		col(l.cols.ID), l.table, l.list(numbers), where))
 	if err != nil {
-		return nil, fmt.Errorf("look at blocked rows: %w", err)
+		return nil, fmt.Errorf("check blocked rows: %w", err)
 	}
 	defer found.Close()
 	held := s.parked.Snapshot()
@@ -132,11 +132,11 @@ func (s *Store) StillBlocking(ctx context.Context, rows []relay.RowID) ([]relay.
 	for found.Next() {
 		var id string
 		if err := found.Scan(&id); err != nil {
-			return nil, fmt.Errorf("look at blocked rows: %w", err)
+			return nil, fmt.Errorf("check blocked rows: %w", err)
 		}
 		n, err := l.rowNumber(relay.RowID(id))
 		if err != nil {
-			return nil, fmt.Errorf("look at blocked rows: %w", err)
+			return nil, fmt.Errorf("check blocked rows: %w", err)
 		}
 		if _, parked := held[n]; parked || l.cols.Status != "" {
 			out = append(out, relay.RowID(id))

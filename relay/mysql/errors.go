@@ -80,13 +80,13 @@ func setup(err error, c *driver.Config) error {
 	var netErr net.Error
 	switch number(err) {
 	case errAccessDenied:
-		e.Reason = login + " is not let in: wrong user or password"
-		e.Fix = "check database.user and database.password, or what database.url has in their place"
+		e.Reason = login + " was denied access: wrong user or password"
+		e.Fix = "check database.user and database.password, or the credentials in database.url"
 		if c.Passwd == "" {
-			e.Reason, e.Fix = login+" is not let in without a password, and none was given", "set POSTRIDER_DATABASE_PASSWORD"
+			e.Reason, e.Fix = login+" was denied access: no password was given", "set POSTRIDER_DATABASE_PASSWORD"
 		}
 	case errNoDatabaseRight:
-		e.Reason = fmt.Sprintf("%s may not use database %q", login, c.DBName)
+		e.Reason = fmt.Sprintf("%s was denied access to database %q", login, c.DBName)
 		account := quote(c.User)
 		if _, rest, ok := strings.Cut(reason(err), "'@'"); ok { // without a host, GRANT means '%'
 			host, _, _ := strings.Cut(rest, "'")
@@ -94,27 +94,27 @@ func setup(err error, c *driver.Config) error {
 		}
 		e.Fix = fmt.Sprintf("GRANT SELECT, UPDATE ON %s.* TO %s", ident(c.DBName), account)
 	case errUnknownDatabase:
-		e.Kind, e.Reason, e.Fix = relay.SetupNotFound, fmt.Sprintf("has no database %q", c.DBName), "correct the name at the end of database.url"
+		e.Kind, e.Reason, e.Fix = relay.SetupNotFound, fmt.Sprintf("has no database %q", c.DBName), "correct the database name in database.url"
 	case errHostBlocked, errHostNotAllowed:
-		e.Reason, e.Fix = "does not let this host in", "create the user for this host, or run mysqladmin flush-hosts"
+		e.Reason, e.Fix = "rejects connections from this host", "create the user for this host\nor run mysqladmin flush-hosts"
 	case errPasswordExpired:
 		e.Reason, e.Fix = "the password of "+login+" has expired", "ALTER USER … IDENTIFIED BY …"
 	case errTLSRequired:
-		e.Kind, e.Reason, e.Fix = relay.SetupUsage, "takes encrypted connections only", "add tls=true to database.url"
+		e.Kind, e.Reason, e.Fix = relay.SetupUsage, "requires an encrypted connection", "add tls=true to database.url"
 	case errTooManyConnections:
 		e.Kind, e.Reason, e.Fix = relay.SetupUnreachable, "has too many connections", "raise max_connections"
 	case errReadOnlyServer: // so it is while a replica takes over
-		e.Kind, e.Reason, e.Fix = relay.SetupUnreachable, "is read-only: "+reason(err), "wait until it has taken over, or point database.url at the primary"
+		e.Kind, e.Reason, e.Fix = relay.SetupUnreachable, "is read-only: "+reason(err), "wait for the failover to finish\nor point database.url at the primary"
 	case errReadOnlyTx:
 		e.Kind, e.Reason, e.Fix = relay.SetupUsage, "is read-only", "point database.url at the primary"
 	case 0:
 		switch {
 		case errors.Is(err, driver.ErrNoTLS):
-			e.Kind, e.Reason, e.Fix = relay.SetupUsage, "does not speak TLS", "enable it on the server, or set tls=preferred in database.url"
+			e.Kind, e.Reason, e.Fix = relay.SetupUsage, "does not support TLS", "enable TLS on the server\nor set tls=preferred in database.url"
 		case isTLS(err):
-			e.Kind, e.Reason, e.Fix = relay.SetupUsage, "its certificate is refused: "+reason(err), "name the authority with tls_ca, or the certificate's name with tls_server_name"
+			e.Kind, e.Reason, e.Fix = relay.SetupUsage, "certificate verification failed: "+reason(err), "set tls_ca to the CA certificate\nor set tls_server_name to the name in the server's certificate"
 		case errors.Is(err, context.DeadlineExceeded), errors.As(err, &netErr), errors.Is(err, driver.ErrInvalidConn), strings.Contains(err.Error(), "bad connection"):
-			e.Kind, e.Reason, e.Fix = relay.SetupUnreachable, "does not answer: "+reason(err), "start it, or correct host and port in database.url"
+			e.Kind, e.Reason, e.Fix = relay.SetupUnreachable, "is unreachable: "+reason(err), "start the server\nor correct the host and port in database.url"
 		default:
 			return err
 		}
@@ -130,8 +130,8 @@ func lockRefused(err error) error {
 	if !strings.Contains(err.Error(), "pxc_strict_mode") {
 		return err
 	}
-	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "server", Reason: "forbids the locks by which relays share a table: " + reason(err), Err: err,
-		Fix: "SET GLOBAL pxc_strict_mode = MASTER on each node, and let database.url name one of them"}
+	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "server", Reason: "does not allow the advisory locks that coordinate relays: " + reason(err), Err: err,
+		Fix: "SET GLOBAL pxc_strict_mode = MASTER on each node, and point database.url at a single node"}
 }
 
 func isTLS(err error) bool {

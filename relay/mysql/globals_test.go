@@ -129,7 +129,7 @@ func TestOpen_servers_with_other_defaults(t *testing.T) {
 					set(t, "require_secure_transport", "1")
 					u := *u
 					u.RawQuery = "tls=false"
-					refused(t, u.String(), ownTable(), relay.SetupUsage, "encrypted connections only")
+					refused(t, u.String(), ownTable(), relay.SetupUsage, "requires an encrypted connection")
 					u.RawQuery = ""
 					openStore(t, u.String(), ownTable())
 				})

@@ -14,7 +14,7 @@ import (
 func (s *Store) Identity(ctx context.Context) (string, error) {
 	var database string
 	if err := s.db.QueryRowContext(ctx, "SELECT DATABASE()").Scan(&database); err != nil {
-		return "", fmt.Errorf("ask which table this is: %w", err)
+		return "", fmt.Errorf("identify the table: %w", err)
 	}
 	id := fmt.Sprintf("MySQL database %s, table %s", database, s.table.Load().table)
 	var made string
@@ -25,5 +25,5 @@ func (s *Store) Identity(ctx context.Context) (string, error) {
 	if errors.Is(err, sql.ErrNoRows) || slices.Contains([]uint16{errNoTable, errNoColumn, errNoTableRight, errNoColumnRight}, number(err)) {
 		return id, nil // another's table
 	}
-	return "", fmt.Errorf("ask which table this is: %w", err)
+	return "", fmt.Errorf("identify the table: %w", err)
 }

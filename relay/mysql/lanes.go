@@ -61,7 +61,7 @@ func (s *Store) Unsettled(ctx context.Context, rows []relay.RowID) ([]relay.Unse
 	for i, row := range rows {
 		n, err := s.layout().rowNumber(row)
 		if err != nil {
-			return nil, fmt.Errorf("look at rows that may be unsettled: %w", err)
+			return nil, fmt.Errorf("check for unsettled rows: %w", err)
 		}
 		numbers[i] = n
 	}
@@ -70,7 +70,7 @@ func (s *Store) Unsettled(ctx context.Context, rows []relay.RowID) ([]relay.Unse
 	for part := range slices.Chunk(numbers, maxLooked) {
 		found, err := s.unsettled(ctx, part)
 		if err != nil {
-			return nil, fmt.Errorf("look at rows that may be unsettled: %w", err)
+			return nil, fmt.Errorf("check for unsettled rows: %w", err)
 		}
 		out = append(out, found...)
 	}

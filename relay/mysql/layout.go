@@ -81,7 +81,7 @@ func (l *layout) resolve(ctx context.Context, db *sql.DB, s server, want relay.C
 			if n := number(readable(ctx, db, "SELECT "+ident(name)+" FROM "+l.table+" LIMIT 0")); n != errNoColumnRight && n != errNoTableRight {
 				return nil
 			}
-			return l.catalog.right(s, fmt.Sprintf("user %s may not read column %q", s.user, name), "SELECT, UPDATE", nil)
+			return l.catalog.right(s, fmt.Sprintf("user %s lacks the SELECT privilege on column %q", s.user, name), "SELECT, UPDATE", nil)
 		},
 	}.Resolve(&l.cols, &l.notices)
 }

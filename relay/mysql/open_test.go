@@ -46,7 +46,7 @@ func TestOpen_server_faults(t *testing.T) {
 			return u.String()
 		}
 		e := refused(t, with(func(u *url.URL) { u.Host = "127.0.0.1:1" }), ownTable(), relay.SetupUnreachable,
-			"127.0.0.1:1", "does not answer")
+			"127.0.0.1:1", "is unreachable")
 		require.Error(t, e.Unwrap())
 		refused(t, with(func(u *url.URL) { u.Path = "/no_such_database" }), ownTable(), relay.SetupNotFound,
 			`"no_such_database"`)
@@ -56,9 +56,9 @@ func TestOpen_server_faults(t *testing.T) {
 		refused(t, with(func(u *url.URL) { u.User = url.UserPassword("nobody_here", secret) }), ownTable(),
 			relay.SetupPermission, "nobody_here")
 		// MySQL makes itself a certificate that nobody signed; MariaDB 10.11 speaks no TLS unless told to.
-		want := "certificate is refused"
+		want := "certificate verification failed"
 		if v == mariadbServer {
-			want = "does not speak TLS"
+			want = "does not support TLS"
 		}
 		refused(t, with(func(u *url.URL) { u.RawQuery = "tls=true" }), ownTable(), relay.SetupUsage, want)
 		for _, ok := range []string{"tls=preferred", "tls=false", ""} {
@@ -89,15 +89,15 @@ func TestOpen_table_faults(t *testing.T) {
 				`no column "dest" for topic, "k" for message_key (it has`},
 			{"no payload", "", func(t *relay.Table) { t.Columns.Payload = "" }, relay.SetupUsage, "id and payload"},
 			{"uuid as id", "", func(t *relay.Table) { t.Columns.ID = "event_id" }, relay.SetupUsage,
-				"in which order rows were written"},
+				"does not reflect insertion order"},
 			{"id without an index", "CREATE TABLE x_noindex (id BIGINT, n BIGINT AUTO_INCREMENT PRIMARY KEY, payload TEXT)",
-				bare("x_noindex"), relay.SetupUsage, "no unique index"},
+				bare("x_noindex"), relay.SetupUsage, "no single-column unique index"},
 			{"payload is a number", "CREATE TABLE x_number (id BIGINT AUTO_INCREMENT PRIMARY KEY, payload DOUBLE)",
 				bare("x_number"), relay.SetupUsage, "needs JSON, text or a blob"},
 			{"time is text", "CREATE TABLE x_time (" + columns + ", status VARCHAR(9), retry_count INT, next_retry_at VARCHAR(30))",
 				small("x_time"), relay.SetupUsage, "needs DATETIME or TIMESTAMP"},
 			{"no time", "CREATE TABLE x_notime (" + columns + ", status VARCHAR(9), retry_count INT)",
-				func(t *relay.Table) { small("x_notime")(t); t.Columns.NextRetryAt = "" }, relay.SetupUsage, "no time for the next attempt"},
+				func(t *relay.Table) { small("x_notime")(t); t.Columns.NextRetryAt = "" }, relay.SetupUsage, "no column for the next retry time"},
 			{"enum", "CREATE TABLE x_enum (" + columns + ", status ENUM('NEW','SENT','FAILED','DEAD'), retry_count INT, next_retry_at DATETIME(6), updated_at DATETIME(6))",
 				small("x_enum"), relay.SetupUsage, `does not allow "SENDING"`},
 			{"check", "CREATE TABLE x_check (" + columns + ", status VARCHAR(9) CHECK (status IN ('NEW','SENDING','SENT','FAILED')), retry_count INT, next_retry_at DATETIME(6), updated_at DATETIME(6))",
@@ -108,9 +108,9 @@ func TestOpen_table_faults(t *testing.T) {
 			{"view", "CREATE VIEW x_view AS SELECT * FROM outbox_events", func(t *relay.Table) { t.Name = "x_view" },
 				relay.SetupUsage, "is a view"},
 			{"no transactions", "CREATE TABLE x_isam (" + columns + ") ENGINE = MyISAM", bare("x_isam"),
-				relay.SetupUsage, "does not roll back"},
+				relay.SetupUsage, "non-transactional engine"},
 			{"no such zone", "", func(t *relay.Table) { t.Own, t.TimeZone = false, "Mars/Olympus" }, relay.SetupUsage,
-				"is not a zone"},
+				"unknown time zone"},
 		} {
 			if c.ddl != "" {
 				_, err := db.ExecContext(t.Context(), c.ddl)
@@ -151,7 +151,7 @@ func TestOpen_locked_table(t *testing.T) {
 		require.NoError(t, err)
 		_, err = Open(t.Context(), relay.StoreOptions{URL: dsn, Table: ownTable(), StatementTimeout: time.Second})
 		require.Equal(t, relay.SetupUnreachable, relay.AsSetup(err).Kind)
-		require.ErrorContains(t, err, `table "outbox_events": did not answer within 1s, though its server had; wait for the ALTER TABLE or LOCK TABLES that has it`)
+		require.ErrorContains(t, err, `table "outbox_events": query timed out after 1s, although the server is reachable; wait for the blocking ALTER TABLE or LOCK TABLES to finish`)
 	})
 }
 
@@ -167,7 +167,7 @@ func TestOpen_rights(t *testing.T) {
 		t.Cleanup(func() { _, _ = db.ExecContext(context.Background(), "DROP USER "+name+"@'%'") })
 		u.User = url.UserPassword(name, secret)
 
-		e := refused(t, u.String(), ownTable(), relay.SetupPermission, "may not use database")
+		e := refused(t, u.String(), ownTable(), relay.SetupPermission, "was denied access to database")
 		require.NotContains(t, e.Unwrap().Error(), secret)
 		_, err = db.ExecContext(t.Context(), "GRANT SELECT (id) ON outbox_events TO "+name+"@'%'") // lets it into the database
 		require.NoError(t, err)
@@ -276,8 +276,8 @@ KEY due (status, next_retry_at, aggregate_id DESC))`)
 				Status: "status", RetryCount: "retry_count", NextRetryAt: "next_retry_at", UpdatedAt: "updated_at?", SentAt: "sent_at?"}}
 		notices := strings.Join(openStore(t, dsn, table).Notices(), "\n")
 		require.Contains(t, notices, "no columns for updated_at, sent_at")
-		require.Contains(t, notices, "no index gives new rows in order")
-		require.Contains(t, notices, "the row's id is the event's id")
+		require.Contains(t, notices, "no index returns new rows in order")
+		require.Contains(t, notices, "using the row id as the event id")
 		require.Equal(t, v == mysqlServer, strings.Contains(notices, `column "payload" is JSON`), notices)
 	})
 }

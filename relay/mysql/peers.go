@@ -66,7 +66,7 @@ func (l *tableLock) users(ctx context.Context, conn *sql.Conn) (users []user, fr
 		err = errDemoted
 	}
 	if err != nil {
-		return nil, 0, fmt.Errorf("look who has the table: %w", err)
+		return nil, 0, fmt.Errorf("list the table's lock holders: %w", err)
 	}
 	note := func(mode relay.ClaimMode, at sql.NullInt64, peer bool) {
 		if at.Valid {
@@ -97,7 +97,7 @@ func (l *tableLock) try(ctx context.Context, conn *sql.Conn) (name string, other
 		return "", nil, err
 	}
 	if _, err := conn.ExecContext(ctx, "DO RELEASE_LOCK("+quote(l.guard())+")"); err != nil {
-		return "", nil, fmt.Errorf("release the guard: %w", err)
+		return "", nil, fmt.Errorf("release the guard lock: %w", err)
 	}
 	return name, other, nil
 }
@@ -158,7 +158,7 @@ WHERE processlist_id = ? AND attr_name = 'program_name'`, u.session).Scan(&name)
 	}
 	switch {
 	case u.peer:
-		who += fmt.Sprintf(", as one of %d relays, which is the most", maxPeers)
+		who += fmt.Sprintf(", one of %d relays (the maximum)", maxPeers)
 	case u.mode == l.claim && l.claim == relay.ClaimLanes:
 		who += ", " + l.unlike
 	}

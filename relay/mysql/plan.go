@@ -65,7 +65,7 @@ func (l *layout) choosePlan() {
 		if !l.sameWord() {
 			p.retry = l.status(l.states.Failed) + " AND " + due
 		}
-		l.notices = append(l.notices, fmt.Sprintf("no index gives new rows in order, so each read sorts the backlog: CREATE INDEX outbox_new ON %s (%s, %s)",
+		l.notices = append(l.notices, fmt.Sprintf("no index returns new rows in order, so each read sorts the backlog: CREATE INDEX outbox_new ON %s (%s, %s)",
 			l.table, col(l.cols.Status), col(l.cols.ID)))
 	}
 }

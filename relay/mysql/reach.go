@@ -58,7 +58,7 @@ var sslRequest = []byte{0, 0, 0, 8, 4, 210, 22, 47}
 // silence asks a server that took the connection and did not greet whether it is a PostgreSQL.
 func silence(ctx context.Context, err error, c *driver.Config) error {
 	e := &relay.SetupError{Kind: relay.SetupUnreachable, Thing: "server " + c.Addr, Err: err,
-		Reason: "takes the connection, but does not greet as MySQL does", Fix: "check that host and port in database.url are MySQL's"}
+		Reason: "accepted the connection but sent no MySQL handshake", Fix: "check that the host and port in database.url belong to a MySQL server"}
 	conn, dialErr := (&net.Dialer{Timeout: time.Second}).DialContext(ctx, c.Net, c.Addr)
 	if dialErr != nil {
 		return e
@@ -72,8 +72,8 @@ func silence(ctx context.Context, err error, c *driver.Config) error {
 	n, _ := conn.Read(answer)
 	switch {
 	case n == 1 && (answer[0] == 'S' || answer[0] == 'N'):
-		e.Kind, e.Reason = relay.SetupUsage, "PostgreSQL answers there, not MySQL"
-		e.Fix = "correct host and port in database.url, or write it as postgres://…"
+		e.Kind, e.Reason = relay.SetupUsage, "the server is PostgreSQL, not MySQL"
+		e.Fix = "correct the host and port in database.url\nor use a postgres://… URL"
 	case n > 1:
 		return setup(err, c) // it greets now
 	}

@@ -102,12 +102,12 @@ func moment(text string) (time.Time, error) {
 	whole, fraction, _ := strings.Cut(text, ".")
 	seconds, err := strconv.ParseInt(whole, 10, 64)
 	if err != nil {
-		return time.Time{}, fmt.Errorf("read time %q: %w", text, err)
+		return time.Time{}, fmt.Errorf("parse time %q: %w", text, err)
 	}
 	var nanos int64
 	if fraction != "" {
 		if nanos, err = strconv.ParseInt((fraction + "000000000")[:9], 10, 64); err != nil {
-			return time.Time{}, fmt.Errorf("read time %q: %w", text, err)
+			return time.Time{}, fmt.Errorf("parse time %q: %w", text, err)
 		}
 	}
 	if seconds == 0 && nanos == 0 {

@@ -47,7 +47,7 @@ func probe(ctx context.Context, c *driver.Config) (server, error) {
 	err = db.QueryRowContext(greet, "SELECT VERSION(), DATABASE(), CURRENT_USER(), @@GLOBAL.sql_mode, @@GLOBAL.log_bin, @@SESSION.binlog_format").
 		Scan(&s.version, &s.database, &user, &mode, &binlog, &format)
 	if err != nil {
-		return s, unreached(ctx, fmt.Errorf("look at the server: %w", err), c)
+		return s, unreached(ctx, fmt.Errorf("read server settings: %w", err), c)
 	}
 	s.mariadb = strings.Contains(s.version, "MariaDB")
 	s.user = grantee(user)
@@ -55,11 +55,11 @@ func probe(ctx context.Context, c *driver.Config) (server, error) {
 		return s, err
 	}
 	if binlog && format == "STATEMENT" {
-		return s, usage("server", "writes its binary log in STATEMENT format, in which READ COMMITTED sessions cannot write", "SET GLOBAL binlog_format = 'ROW'")
+		return s, usage("server", "binlog_format is STATEMENT, which does not allow writes at READ COMMITTED", "SET GLOBAL binlog_format = 'ROW'")
 	}
 	var isolation string
 	if err := db.QueryRowContext(ctx, "SELECT @@GLOBAL."+s.isolationVariable()).Scan(&isolation); err != nil {
-		return s, fmt.Errorf("look at the server: %w", err)
+		return s, fmt.Errorf("read server settings: %w", err)
 	}
 	s.note(mode, isolation)
 	s.noteCluster(ctx, db)
@@ -69,7 +69,7 @@ func probe(ctx context.Context, c *driver.Config) (server, error) {
 // note tells of defaults that do not touch the relay, but those who write events.
 func (s *server) note(mode, isolation string) {
 	if !strings.Contains(mode, "STRICT_ALL_TABLES") && !strings.Contains(mode, "STRICT_TRANS_TABLES") {
-		s.notices = append(s.notices, "the server is not in STRICT mode: it may cut what services write without an error; the relay's own sessions are strict")
+		s.notices = append(s.notices, "the server is not in STRICT mode and may silently truncate what services write; the relay's own sessions are strict")
 	}
 	if isolation == "SERIALIZABLE" {
 		s.notices = append(s.notices, "the server's default isolation is SERIALIZABLE; the relay's own sessions are READ COMMITTED")
@@ -108,7 +108,7 @@ func parseVersion(v string) (major, minor, patch int) {
 func (s *server) noteCluster(ctx context.Context, db *sql.DB) {
 	var name, value string
 	if err := db.QueryRowContext(ctx, "SHOW VARIABLES LIKE 'wsrep_on'").Scan(&name, &value); err == nil && value == "ON" {
-		s.notices = append(s.notices, "the server is a Galera node: the owner's lock holds on this node only, so point all relays at one node")
+		s.notices = append(s.notices, "the server is a Galera node: advisory locks are local to each node, so point all relays at the same one")
 	}
 }
 
@@ -118,7 +118,7 @@ const demoted = "(FIND_IN_SET(@@GLOBAL.read_only, '0,OFF') = 0 OR @@GLOBAL.innod
 
 // errDemoted is why an answer is not used. It is worth waiting, since a switch-over may be under way.
 var errDemoted = &relay.SetupError{Kind: relay.SetupUnreachable, Thing: "server", Reason: "is read-only (read_only or innodb_read_only), so it is not the primary",
-	Fix: "point database.url at the primary, for reads and writes alike"}
+	Fix: "point database.url at the primary for both reads and writes"}
 
 // onPrimary returns errDemoted where the server takes no writes.
 func onPrimary(ctx context.Context, q interface {
@@ -126,7 +126,7 @@ func onPrimary(ctx context.Context, q interface {
 }) error {
 	var elsewhere bool
 	if err := q.QueryRowContext(ctx, "SELECT "+demoted).Scan(&elsewhere); err != nil {
-		return fmt.Errorf("look whether the server takes writes: %w", err)
+		return fmt.Errorf("check whether the server is writable: %w", err)
 	}
 	if elsewhere {
 		return errDemoted
@@ -185,7 +185,7 @@ func (s *server) zone(ctx context.Context, c *driver.Config, t relay.Table) erro
 	name := t.TimeZone
 	utc := strings.EqualFold(name, "UTC") || strings.EqualFold(name, "Etc/UTC")
 	if t.Own && name != "" && !utc {
-		s.notices = append(s.notices, "outbox.time_zone has no effect: the product's own table keeps its times in UTC")
+		s.notices = append(s.notices, "outbox.time_zone has no effect: the standard outbox table stores times in UTC")
 	}
 	if t.Own || utc {
 		c.Params["time_zone"] = "'+00:00'"
@@ -196,8 +196,8 @@ func (s *server) zone(ctx context.Context, c *driver.Config, t relay.Table) erro
 	}
 	loc, err := time.LoadLocation(name)
 	if err != nil {
-		return usage("outbox.time_zone", fmt.Sprintf("%q is not a zone", name),
-			"use a name like Asia/Shanghai, or leave it empty for the server's own")
+		return usage("outbox.time_zone", fmt.Sprintf("unknown time zone %q", name),
+			"use a name such as Asia/Shanghai\nor leave it empty to use the server's time zone")
 	}
 	connector, err := driver.NewConnector(c)
 	if err != nil {
@@ -216,8 +216,8 @@ func (s *server) zone(ctx context.Context, c *driver.Config, t relay.Table) erro
 	}
 	offset, fixed := fixedOffset(loc)
 	if !fixed {
-		return usage("outbox.time_zone", fmt.Sprintf("the server does not know %q, and its offset changes over the year", name),
-			"load the zones: mysql_tzinfo_to_sql /usr/share/zoneinfo | mysql mysql")
+		return usage("outbox.time_zone", fmt.Sprintf("time zone %q is not loaded on the server and has no fixed UTC offset", name),
+			"load the time zone tables: mysql_tzinfo_to_sql /usr/share/zoneinfo | mysql mysql")
 	}
 	c.Params["time_zone"] = "'" + offset + "'"
 	return nil

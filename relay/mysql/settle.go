@@ -52,7 +52,7 @@ func (s *Store) Settle(ctx context.Context, outs []relay.Outcome) ([]relay.RowID
 }
 
 // errPartly gives up a transaction in which not every row was as read.
-var errPartly = fmt.Errorf("not every row is as it was read")
+var errPartly = fmt.Errorf("some rows changed after they were read")
 
 // settlePartly finds out which rows still are as read, under locks, and marks those.
 func (s *Store) settlePartly(ctx context.Context, outs []relay.Outcome, marks []marking) (lost []relay.RowID, err error) {

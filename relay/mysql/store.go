@@ -81,7 +81,7 @@ func Open(ctx context.Context, o relay.StoreOptions) (*Store, error) {
 		s.options.Claim = relay.ClaimSingle
 	}
 	if o.Claim == relay.ClaimLanes && o.Lanes < 1 {
-		return nil, usage("relay.lanes", fmt.Sprintf("%d is below 1", o.Lanes), "set it to the number of partitions of the control topic")
+		return nil, usage("relay.lanes", fmt.Sprintf("must be at least 1, got %d", o.Lanes), "set it to the number of partitions of the control topic")
 	}
 	s.lanes.Store(&[]int32{})
 	bounded, cancel := s.bound(ctx)
@@ -93,8 +93,8 @@ func Open(ctx context.Context, o relay.StoreOptions) (*Store, error) {
 		}
 		if s.db != nil && tookTooLong(err) { // the server has answered before
 			return nil, &relay.SetupError{Kind: relay.SetupUnreachable, Thing: fmt.Sprintf("table %q", o.Table.Name), Err: err,
-				Reason: fmt.Sprintf("did not answer within %s, though its server had", s.timeout),
-				Fix:    "wait for the ALTER TABLE or LOCK TABLES that has it; SHOW PROCESSLIST tells which"}
+				Reason: fmt.Sprintf("query timed out after %s, although the server is reachable", s.timeout),
+				Fix:    "wait for the blocking ALTER TABLE or LOCK TABLES to finish; find it with SHOW PROCESSLIST"}
 		}
 		return nil, setup(err, config)
 	}

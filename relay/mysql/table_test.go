@@ -187,7 +187,7 @@ VALUES (?, 'o', ?, 't', 'orders', '{}', NULL)`, id, id)
 		require.NoError(t, db.QueryRowContext(t.Context(), "SELECT CONVERT_TZ('2026-01-01', 'Europe/Berlin', 'UTC')").Scan(&known))
 		if !known.Valid {
 			table.TimeZone = "Europe/Berlin"
-			refused(t, dsn, table, relay.SetupUsage, "does not know", "mysql_tzinfo_to_sql")
+			refused(t, dsn, table, relay.SetupUsage, "is not loaded on the server", "mysql_tzinfo_to_sql")
 		}
 	})
 }

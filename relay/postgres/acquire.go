@@ -59,7 +59,7 @@ const lockedByOthers = `l.locktype = 'advisory' AND l.objsubid = 2 AND l.granted
 	AND (l.objid <> $2 OR NOT $4::bool)`
 
 // errReplaced is why a store has to be opened anew: what it knows of its table is another's.
-var errReplaced = errors.New("the table was replaced by another of its name")
+var errReplaced = errors.New("the table was replaced by another with the same name")
 
 // try takes the lock if nobody has the table beside whom this relay may not work. The server goes through both
 // statements without waiting for the relay, so the guard is held for a moment, whatever becomes of the relay.
@@ -77,11 +77,11 @@ func (l *tableLock) try(ctx context.Context, conn *pgx.Conn) (got bool, err erro
 	results := conn.SendBatch(ctx, &batch)
 	defer func() { _ = results.Close() }()
 	if _, err := results.Exec(); err != nil {
-		return false, fmt.Errorf("guard the table's locks: %w", err)
+		return false, fmt.Errorf("acquire the table's guard lock: %w", err)
 	}
 	var replaced bool
 	if err := results.QueryRow().Scan(&replaced, &got); err != nil {
-		return false, fmt.Errorf("take the table's lock: %w", err)
+		return false, fmt.Errorf("acquire the table's advisory lock: %w", err)
 	}
 	if replaced {
 		return false, errReplaced

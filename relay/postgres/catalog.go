@@ -120,7 +120,7 @@ func readCatalog(ctx context.Context, conn *pgx.Conn, name string) (*catalog, er
 	quoted, err := outbox.Postgres.QuoteTable(name)
 	if err != nil {
 		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "outbox.table", Reason: err.Error(),
-			Fix: "write it as table or schema.table, parts with dots in double quotes"}
+			Fix: "use table or schema.table, and double-quote any part that contains a dot"}
 	}
 	c := &catalog{}
 	var oid *uint32
@@ -135,7 +135,7 @@ func readCatalog(ctx context.Context, conn *pgx.Conn, name string) (*catalog, er
 			Fix: fmt.Sprintf("GRANT USAGE ON SCHEMA %s TO %s", quote(parts[0]), quote(conn.Config().User)), Err: err}
 	}
 	if err != nil {
-		return nil, fmt.Errorf("look for table %s: %w", quoted, err)
+		return nil, fmt.Errorf("look up table %s: %w", quoted, err)
 	}
 	if oid == nil {
 		return nil, missingTable(ctx, conn, name, quoted)
@@ -145,7 +145,7 @@ func readCatalog(ctx context.Context, conn *pgx.Conn, name string) (*catalog, er
 		c.readTable, c.readColumns, c.readIndexes, c.readChecks,
 	} {
 		if err := part(ctx, conn); err != nil {
-			return nil, fmt.Errorf("read the catalogue of table %s: %w", quoted, err)
+			return nil, fmt.Errorf("inspect table %s: %w", quoted, err)
 		}
 	}
 	return c, nil
@@ -231,7 +231,7 @@ func missingTable(ctx context.Context, conn *pgx.Conn, name, quoted string) erro
 	parts, _ := outbox.SplitTable(name)
 	last := parts[len(parts)-1]
 	e := &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + quoted, Reason: "does not exist",
-		Fix: "run postrider schema apply, or set outbox.table"}
+		Fix: "run postrider schema apply\nor set outbox.table"}
 	rows, err := conn.Query(ctx, `SELECT n.nspname || '.' || t.relname FROM pg_class t JOIN pg_namespace n ON n.oid = t.relnamespace
 		WHERE t.relkind IN ('r', 'p') AND n.nspname NOT IN ('pg_catalog', 'information_schema')
 			AND (lower(t.relname) = lower($1::text) OR t.relname ILIKE '%outbox%') AND t.relname <> 'outbox_cursor'

@@ -61,7 +61,7 @@ func (l *layout) checkServer() error {
 			Reason: fmt.Sprintf("transactions of user %q are read-only by default (default_transaction_read_only = on)", c.user),
 			Fix:    fmt.Sprintf("ALTER ROLE %s SET default_transaction_read_only = off", quote(c.user))}
 	case c.kind != "r" && c.kind != "p":
-		return l.usage("is not a table", "set outbox.table to the table itself, not to a view of it")
+		return l.usage("is not a table", "set outbox.table to the underlying table, not a view")
 	}
 	return nil
 }
@@ -88,7 +88,7 @@ func (l *layout) checkTypes() error {
 		if !ok || want == nil || slices.Contains(want, c.kind) {
 			continue
 		}
-		return l.usage(fmt.Sprintf("column %q (%s) is of type %s, which cannot be used", c.name, f.Name, c.sqlType),
+		return l.usage(fmt.Sprintf("column %q (%s) has unsupported type %s", c.name, f.Name, c.sqlType),
 			fmt.Sprintf("map a column of type %s with outbox.columns.%s", strings.Join(want, ", "), f.Name))
 	}
 	l.lastError = maxLastError
@@ -96,7 +96,7 @@ func (l *layout) checkTypes() error {
 		l.lastError = min(c.maxChars(), maxLastError)
 	}
 	if c, _ := l.catalog.column(l.cols.Payload); c.kind == "jsonb" {
-		l.notice("column %q is jsonb, which normalises what is written to it: records carry the database's text of the payload, not the service's bytes", c.name)
+		l.notice("column %q is jsonb: the server normalizes payloads, and the normalized text is published instead of the original bytes", c.name)
 	}
 	return nil
 }
@@ -136,10 +136,10 @@ func (l *layout) checkStates(ctx context.Context, conn *pgx.Conn, shared *sqlsto
 // refusal says why the status column cannot hold a word, "" when it can.
 func (l *layout) refusal(ctx context.Context, conn *pgx.Conn, c column, word string) (string, error) {
 	if len(c.enum) > 0 && !slices.Contains(c.enum, word) {
-		return "its type has " + strings.Join(c.enum, ", "), nil
+		return "its enum values are " + strings.Join(c.enum, ", "), nil
 	}
 	if n := c.maxChars(); n > 0 && utf8.RuneCountInString(word) > n {
-		return fmt.Sprintf("it is longer than %s", c.sqlType), nil
+		return fmt.Sprintf("it is too long for %s", c.sqlType), nil
 	}
 	for _, k := range l.catalog.checks {
 		if k.column != c.name {
@@ -211,27 +211,27 @@ func (l *layout) chooseScan(id column) error {
 	case s == nil:
 		why = "its ids do not come from a sequence"
 	case s.cache != 1:
-		why = fmt.Sprintf("sequence %s has CACHE %d, so that ids are not handed out in order", s.named, s.cache)
+		why = fmt.Sprintf("sequence %s has CACHE %d, so ids are not allocated in order", s.named, s.cache)
 	case s.increment != 1 || s.cycle:
-		why = fmt.Sprintf("sequence %s does not count up one by one", s.named)
+		why = fmt.Sprintf("sequence %s cycles or has an increment other than 1", s.named)
 	}
 	l.gapless = why != ""
 	switch {
 	case l.gapless && l.cols.Status == "": // every row is new
-		l.notice("%s: new rows are found by the index of %q, because %s", l.thing(), id.name, why)
+		l.notice("%s: finding new rows with the index on %q, because %s", l.thing(), id.name, why)
 	case l.gapless && !l.statusIndex:
-		return l.usage(why+", and there is no index to find new rows by", l.createIndex("INDEX", l.cols.Status, id.name))
+		return l.usage(why+", and there is no index for finding new rows", l.createIndex("INDEX", l.cols.Status, id.name))
 	case l.gapless:
-		l.notice("%s: new rows are found by the index of %q, because %s", l.thing(), l.cols.Status, why)
+		l.notice("%s: finding new rows with the index on %q, because %s", l.thing(), l.cols.Status, why)
 	case l.own:
-		l.notice("%s: new rows are found by a cursor over %q that remembers ids not committed yet", l.thing(), id.name)
+		l.notice("%s: finding new rows with a cursor over %q that tracks uncommitted ids", l.thing(), id.name)
 	case !l.statusIndex && l.cols.Status != "":
-		l.notice("%s has no index that begins with %q: retries are looked for seldom; %s", l.thing(), l.cols.Status,
+		l.notice("%s has no index that begins with %q, so retries are polled less often; %s", l.thing(), l.cols.Status,
 			l.createIndex("INDEX", l.cols.Status, l.cols.NextRetryAt, id.name))
 	case l.cols.Status == "":
-		l.notice("%s: new rows are found by a cursor over %q, and by a look below it each second", l.thing(), id.name)
+		l.notice("%s: finding new rows with a cursor over %q and a scan below the cursor every second", l.thing(), id.name)
 	default:
-		l.notice("%s: new rows are found by a cursor over %q; rows that appear below it, or that a person makes new, by a look at %q each second",
+		l.notice("%s: finding new rows with a cursor over %q; rows that appear below it or are reset by an operator are found by scanning %q every second",
 			l.thing(), id.name, l.cols.Status)
 	}
 	return nil
@@ -253,7 +253,7 @@ func (l *layout) checkRights(readOnly bool) error {
 	}
 	grant := func(right string) error {
 		return &relay.SetupError{Kind: relay.SetupPermission, Thing: l.thing(),
-			Reason: fmt.Sprintf("user %q lacks the right to %s", l.catalog.user, right),
+			Reason: fmt.Sprintf("user %q lacks the %s privilege", l.catalog.user, right),
 			Fix:    fmt.Sprintf("GRANT %s ON %s TO %s", right, l.table, quote(l.catalog.user))}
 	}
 	switch {
@@ -275,12 +275,12 @@ func (l *layout) checkOwn() error {
 	}
 	retry := func(x index) bool { return len(x.columns) > 0 && x.columns[0] == l.cols.NextRetryAt }
 	if !slices.ContainsFunc(l.catalog.indexes, retry) {
-		return l.usage(fmt.Sprintf("has no index that begins with %q, by which failed rows are found", l.cols.NextRetryAt),
+		return l.usage(fmt.Sprintf("has no index that begins with %q, which is needed to find failed rows", l.cols.NextRetryAt),
 			"restore the index that postrider schema apply created: "+
 				l.createIndex("INDEX", l.cols.NextRetryAt, l.cols.ID)+" WHERE "+quote(l.cols.NextRetryAt)+" IS NOT NULL")
 	}
 	if c, _ := l.catalog.column(l.cols.NextRetryAt); c.notNull {
-		return l.usage(fmt.Sprintf("column %q is NOT NULL; in the product's own table it is NULL until an event fails", c.name),
+		return l.usage(fmt.Sprintf("column %q is NOT NULL, but the standard outbox table leaves it NULL until an event fails", c.name),
 			"set outbox.preset: article-postgres")
 	}
 	return nil
@@ -295,13 +295,13 @@ func (l *layout) checkZone(ctx context.Context, conn *pgx.Conn) error {
 	err := conn.QueryRow(ctx, "SELECT (statement_timestamp() AT TIME ZONE $1::text)::timestamp", l.zone).Scan(&at)
 	var pg *pgconn.PgError
 	if errors.As(err, &pg) {
-		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "outbox.time_zone", Reason: fmt.Sprintf("the server knows no zone %q", l.zone),
-			Fix: "use a name of pg_timezone_names, for example Europe/Berlin"}
+		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "outbox.time_zone", Reason: fmt.Sprintf("the server does not recognize time zone %q", l.zone),
+			Fix: "use a name from pg_timezone_names, such as Europe/Berlin"}
 	}
 	if err != nil {
 		return fmt.Errorf("look up time zone: %w", err)
 	}
-	l.notice("%s has times without zone: they are taken as %s (outbox.time_zone)", l.thing(), l.zone)
+	l.notice("%s has timestamps without a time zone; interpreting them as %s (outbox.time_zone)", l.thing(), l.zone)
 	return nil
 }
 

@@ -111,7 +111,7 @@ func probe(ctx context.Context, config *pgx.ConnConfig, o relay.StoreOptions) (c
 func newPool(ctx context.Context, base *pgx.ConnConfig, o relay.StoreOptions, pooled bool) (*pgxpool.Pool, error) {
 	config, err := pgxpool.ParseConfig("")
 	if err != nil {
-		return nil, fmt.Errorf("make the pool's configuration: %w", err)
+		return nil, fmt.Errorf("configure the connection pool: %w", err)
 	}
 	config.ConnConfig = base.Copy()
 	config.MaxConns = poolSize
@@ -126,7 +126,7 @@ func newPool(ctx context.Context, base *pgx.ConnConfig, o relay.StoreOptions, po
 	}
 	pool, err := pgxpool.NewWithConfig(ctx, config)
 	if err != nil {
-		return nil, fmt.Errorf("make the pool: %w", err)
+		return nil, fmt.Errorf("create the connection pool: %w", err)
 	}
 	return pool, nil
 }
@@ -155,22 +155,22 @@ func connectError(config *pgx.ConnConfig, err error) error {
 	case errors.As(err, &pg):
 		serverRefusal(e, config, pg)
 	case anotherServer(err):
-		e.Kind, e.Reason, e.Fix = relay.SetupUsage, "another kind of server answers there, not PostgreSQL", "correct host and port in database.url"
+		e.Kind, e.Reason, e.Fix = relay.SetupUsage, "the server is not PostgreSQL", "correct the host and port in database.url"
 	case strings.Contains(err.Error(), "server refused TLS connection"):
-		e.Kind, e.Reason = relay.SetupUsage, "the server does not offer TLS, which database.url asks for"
-		e.Fix = "set ssl = on in the server's postgresql.conf, or sslmode=disable in database.url if the network is trusted"
+		e.Kind, e.Reason = relay.SetupUsage, "the server does not support TLS, which database.url requires"
+		e.Fix = "set ssl = on in the server's postgresql.conf\nor set sslmode=disable in database.url if the network is trusted"
 	case errors.As(err, &unknown), errors.As(err, &name), errors.As(err, &invalid), errors.As(err, &alert):
 		e.Kind, e.Reason = relay.SetupUsage, "TLS: "+tlsReason(err)
-		e.Fix = "give the server's CA with sslrootcert=FILE in database.url, and the name that its certificate has"
+		e.Fix = "set sslrootcert=FILE in database.url to the server's CA, and use the host name in its certificate"
 	case errors.As(err, &dns):
-		e.Reason, e.Fix = fmt.Sprintf("the name %q is not known", dns.Name), "check the host in database.url"
+		e.Reason, e.Fix = fmt.Sprintf("cannot resolve host %q", dns.Name), "check the host in database.url"
 	case errors.Is(err, context.Canceled):
 		return err
 	case silent(err):
-		e.Reason = "takes the connection, but does not answer as PostgreSQL does"
-		e.Fix = "check that host and port in database.url are PostgreSQL's"
+		e.Reason = "accepted the connection but sent no PostgreSQL handshake"
+		e.Fix = "check that the host and port in database.url belong to a PostgreSQL server"
 	default:
-		e.Reason, e.Fix = "does not answer: "+dialReason(err), "check host and port in database.url, and that the server runs"
+		e.Reason, e.Fix = "is unreachable: "+dialReason(err), "check that the server is running\ncheck the host and port in database.url"
 	}
 	return e
 }
@@ -193,29 +193,29 @@ func silent(err error) bool {
 
 // replicaAnswers: worth waiting for, since so it is while a replica takes over.
 func replicaAnswers(e *relay.SetupError) {
-	e.Reason, e.Fix = "only a read-only replica answers", "wait until it has taken over, or name the primary in database.url"
+	e.Reason, e.Fix = "only a read-only replica is reachable", "wait for the failover to finish\nor point database.url at the primary"
 }
 
 func serverRefusal(e *relay.SetupError, config *pgx.ConnConfig, pg *pgconn.PgError) {
 	switch pg.Code {
 	case codeInvalidPassword:
-		e.Kind, e.Reason = relay.SetupPermission, fmt.Sprintf("user %q is not let in: wrong user or password", config.User)
-		e.Fix = "check database.user and database.password, or what database.url has in their place"
+		e.Kind, e.Reason = relay.SetupPermission, fmt.Sprintf("user %q was denied access: wrong user or password", config.User)
+		e.Fix = "check database.user and database.password, or the credentials in database.url"
 		if config.Password == "" {
-			e.Reason = fmt.Sprintf("user %q is not let in without a password, and none was given", config.User)
+			e.Reason = fmt.Sprintf("user %q was denied access: no password was given", config.User)
 			e.Fix = "set POSTRIDER_DATABASE_PASSWORD"
 		}
 	case codeInvalidAuth:
 		e.Kind, e.Reason = relay.SetupPermission, pg.Message
-		e.Fix = "add the user to the server's pg_hba.conf, or correct the user in database.url"
+		e.Fix = "add the user to the server's pg_hba.conf\nor correct the user in database.url"
 	case codeNoDatabase:
-		e.Kind, e.Reason, e.Fix = relay.SetupNotFound, pg.Message, "correct the database in database.url, or create it"
+		e.Kind, e.Reason, e.Fix = relay.SetupNotFound, pg.Message, "correct the database name in database.url\nor create the database"
 	case codeUndefinedSetting, codeInvalidValue: // what the driver does not know goes to the server as a setting
-		e.Kind, e.Reason, e.Fix = relay.SetupUsage, pg.Message, "correct the option behind the ? of database.url, or remove it"
+		e.Kind, e.Reason, e.Fix = relay.SetupUsage, pg.Message, "correct or remove the query parameter in database.url"
 	case codeNotSupported: // default_transaction_isolation = serializable on a replica
 		replicaAnswers(e)
 	case codeTooManyConns:
-		e.Reason, e.Fix = pg.Message, "raise max_connections, or close idle sessions; the relay needs up to 6 connections"
+		e.Reason, e.Fix = pg.Message, "raise max_connections (the relay needs up to 6 connections)\nor close idle sessions"
 	case codeCannotConnectNow:
 		e.Reason, e.Fix = pg.Message, "wait until the server has started"
 	default:
@@ -243,7 +243,7 @@ func dialReason(err error) string {
 		return op.Error()
 	}
 	if errors.Is(err, context.DeadlineExceeded) {
-		return "no answer in time"
+		return "timed out"
 	}
 	var c *pgconn.ConnectError
 	if errors.As(err, &c) && c.Unwrap() != nil {

@@ -76,7 +76,7 @@ func (s *Store) Doubts(ctx context.Context, limit int) ([]relay.Doubt, error) {
 		return err
 	}})
 	if err != nil {
-		return nil, fmt.Errorf("list rows in doubt: %w", err)
+		return nil, fmt.Errorf("list blocking events: %w", err)
 	}
 	return out, nil
 }
@@ -105,7 +105,7 @@ func (s *Store) StillBlocking(ctx context.Context, rows []relay.RowID) ([]relay.
 		return err
 	}})
 	if err != nil {
-		return nil, fmt.Errorf("look at rows in doubt: %w", err)
+		return nil, fmt.Errorf("check blocking events: %w", err)
 	}
 	return still, nil
 }

@@ -13,7 +13,7 @@ func (s *Store) Identity(ctx context.Context) (string, error) {
 		(SELECT quote_ident(n.nspname) || '.' || quote_ident(c.relname) FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = $1)`,
 		[]any{s.layout.catalog.oid}, &system, &database, &table)
 	if err != nil {
-		return "", fmt.Errorf("ask which table this is: %w", err)
+		return "", fmt.Errorf("identify the table: %w", err)
 	}
 	return fmt.Sprintf("PostgreSQL %s, database %s, table %s", system, database, table), nil
 }

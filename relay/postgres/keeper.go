@@ -109,7 +109,7 @@ func (k *keeper) cursorRights(ctx context.Context) (readable, writable bool, err
 		coalesce(has_table_privilege(to_regclass($1::text), 'INSERT') AND has_table_privilege(to_regclass($1::text), 'UPDATE'), false)`,
 		[]any{k.cursorTableName()}, &readable, &writable)
 	if err != nil {
-		return false, false, fmt.Errorf("look for the cursor: %w", err)
+		return false, false, fmt.Errorf("look up the cursor: %w", err)
 	}
 	return readable, writable, nil
 }
@@ -123,7 +123,7 @@ func (k *keeper) noteRights(ctx context.Context) error {
 	if err != nil || readable && writable {
 		return err
 	}
-	k.warnings = append(k.warnings, fmt.Sprintf("user %q may not read and write %s, so each start reads through the rows that were sent; "+
+	k.warnings = append(k.warnings, fmt.Sprintf("user %q lacks read or write access to %s, so every start rescans sent rows; "+
 		"GRANT SELECT, INSERT, UPDATE ON %s TO %s (if it does not exist: postrider schema apply)",
 		k.store.layout.catalog.user, cursorTable, k.cursorTableName(), quote(k.store.layout.catalog.user)))
 	return nil
@@ -164,14 +164,14 @@ func (k *keeper) lowestNew(ctx context.Context, lanes []bool) (cursor int64, ear
 	id := l.col(l.cols.ID, "int8")
 	var last, low *int64
 	if err := k.store.query(ctx, fmt.Sprintf("SELECT max(%s)::int8 FROM %s t", id, l.table), nil, &last); err != nil {
-		return 0, nil, fmt.Errorf("look for the last event: %w", err)
+		return 0, nil, fmt.Errorf("find the last event: %w", err)
 	}
 	if last == nil {
 		return 0, nil, nil
 	}
 	var view *lockView
 	if err := k.store.db.tx(ctx, k.store.reader.askLocks(&view)); err != nil {
-		return 0, nil, fmt.Errorf("look for open transactions: %w", err)
+		return 0, nil, fmt.Errorf("list open transactions: %w", err)
 	}
 	where, args := l.isNew(), []any(nil)
 	if lanes != nil {
@@ -179,7 +179,7 @@ func (k *keeper) lowestNew(ctx context.Context, lanes []bool) (cursor int64, ear
 	}
 	err = k.store.query(ctx, fmt.Sprintf("SELECT min(x.id)::int8 FROM (SELECT %s AS id FROM %s t WHERE %s OFFSET 0) x", id, l.table, where), args, &low)
 	if err != nil {
-		return 0, nil, fmt.Errorf("look for the first new event: %w", err)
+		return 0, nil, fmt.Errorf("find the first new event: %w", err)
 	}
 	cursor = max(*last, 0)
 	if low != nil {

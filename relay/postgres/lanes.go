@@ -84,7 +84,7 @@ func (s *Store) Own(ctx context.Context, lanes []relay.OwnLane) error {
 	}
 	begin, err := s.keeper.startLanes(ctx, set, added)
 	if err != nil {
-		return fmt.Errorf("own lanes: %w", err)
+		return fmt.Errorf("assign lanes: %w", err)
 	}
 	s.engine.ownMore(set, begin, s.layout.own && !before.none())
 	if !s.beginning {
@@ -197,7 +197,7 @@ func (k *keeper) waiting(ctx context.Context, set *laneSet, low int64, ids []int
 	id := l.col(l.cols.ID, "int8")
 	found, err := k.rows(ctx, fmt.Sprintf("SELECT %s::int8, %s FROM %s t WHERE %s = ANY ($1::int8[])", id, l.key(), l.table, id), ids)
 	if err != nil {
-		return 0, nil, fmt.Errorf("look at rows that waited: %w", err)
+		return 0, nil, fmt.Errorf("recheck waiting rows: %w", err)
 	}
 	for _, r := range ofIDs(ids).minus(ofIDs(idsOf(found))) {
 		low = min(low, r.lo)
@@ -241,7 +241,7 @@ func (s *Store) Unsettled(ctx context.Context, rows []relay.RowID) ([]relay.Unse
 			return err
 		}})
 		if err != nil {
-			return nil, fmt.Errorf("look at rows that may be unsettled: %w", err)
+			return nil, fmt.Errorf("check for unsettled rows: %w", err)
 		}
 	}
 	if m := s.reader.memory; m != nil {

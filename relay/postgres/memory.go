@@ -14,7 +14,7 @@ type memory struct{ sqlstore.Retries[int64] }
 func newMemory() *memory { return &memory{} }
 
 // settle notes outcomes other than SENT.
-func (m *memory) settle(outs []relay.Outcome, _ time.Time) {
+func (m *memory) settle(outs []relay.Outcome) {
 	for i := range outs {
 		m.Record(parseRow(outs[i].Row), &outs[i], false)
 	}

@@ -41,7 +41,7 @@ func (pooledSession) IsClosed() bool              { return false }
 func (pooledSession) Close(context.Context) error { return nil }
 
 // errAway is why nothing is read for a moment: until the table is ours again, others may have taken it.
-var errAway = errors.New("the session that keeps relays of another claim mode away from the table has ended, it is being taken anew")
+var errAway = errors.New("advisory lock lost, reacquiring")
 
 // suspect has the session looked at at once: what broke another of this relay's connections may have ended this
 // one, and until that is known two relays may be at work.

@@ -268,13 +268,13 @@ func TestCase_C12_Pooler(t *testing.T) {
 	e := refused(t, s.options(through))
 	require.Equal(t, relay.SetupUsage, e.Kind)
 	require.Contains(t, e.Error(), "pooler")
-	require.Contains(t, e.Error(), "direct connection")
+	require.Contains(t, e.Error(), "connect directly")
 	require.Contains(t, e.Error(), "claim: lanes")
 
 	for _, claim := range []relay.ClaimMode{relay.ClaimRows, relay.ClaimLanes} {
 		st := s.open(through, func(o *relay.StoreOptions) { o.Claim, o.Lanes = claim, testLanes })
 		require.Contains(t, strings.Join(st.Notices(), "\n"), "pooler", claim)
-		require.Contains(t, strings.Join(st.Warnings(), "\n"), "stop all relays before either is changed", claim)
+		require.Contains(t, strings.Join(st.Warnings(), "\n"), "stop all relays before changing either", claim)
 	}
 }
 
@@ -321,7 +321,7 @@ func TestOpen_Notices(t *testing.T) {
 	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), articleDDL)
 	exec(t, s.conn(), `INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, created_at) VALUES ('e', 'o', 'k', 'T', '{}', now() + interval '8 hours')`)
 	all := strings.Join(s.open(func(o *relay.StoreOptions) { o.Table = articleTable() }).Notices(), "\n")
-	for _, want := range []string{"jsonb", "updated_at", "kafka_offset", "cursor", "time_zone", "without zone"} {
+	for _, want := range []string{"jsonb", "updated_at", "kafka_offset", "cursor", "time_zone", "without a time zone"} {
 		require.Contains(t, all, want)
 	}
 }

@@ -43,7 +43,7 @@ func (w *sentinel) place(ctx context.Context, s *Store) error {
 	err := s.query(ctx, "SELECT EXISTS (SELECT FROM pg_class WHERE oid = $1 AND relkind IN ('r', 'p') AND has_table_privilege(oid, 'SELECT'))",
 		[]any{l.catalog.oid}, &system)
 	if err != nil {
-		return fmt.Errorf("look for the last event: %w", err)
+		return fmt.Errorf("find the last event: %w", err)
 	}
 	id, xmin := l.col(l.cols.ID, "int8"), "'unknown'::text"
 	if system {
@@ -55,7 +55,7 @@ func (w *sentinel) place(ctx context.Context, s *Store) error {
 		UNION ALL (SELECT '', %[2]s WHERE %[3]s = $1::int8) UNION ALL (SELECT '', %[2]s WHERE %[3]s > $1::int8 ORDER BY %[3]s DESC LIMIT 1)`,
 		l.catalog.oid, row, id)
 	if err := s.db.tx(ctx, next.check(0)); err != nil {
-		return fmt.Errorf("look for the last event: %w", err)
+		return fmt.Errorf("find the last event: %w", err)
 	}
 	next.tripped = w.tripped
 	*w = next

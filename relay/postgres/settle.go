@@ -6,7 +6,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"time"
 	"unicode/utf8"
 
 	"github.com/jackc/pgx/v5"
@@ -335,7 +334,7 @@ func (s *Store) markInMemory(ctx context.Context, outs []relay.Outcome, h *hazar
 		_, ok := slices.BinarySearch(there, parseRow(o.Row))
 		return !ok
 	})
-	s.reader.memory.settle(append(gone, stay...), time.Now())
+	s.reader.memory.settle(append(gone, stay...))
 	return append(deleted, there...), nil
 }
 

@@ -67,7 +67,7 @@ func withDefaults(o relay.StoreOptions) relay.StoreOptions {
 func Open(ctx context.Context, o relay.StoreOptions) (*Store, error) {
 	o = withDefaults(o)
 	if o.Claim == relay.ClaimLanes && o.Lanes < 1 {
-		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "relay.lanes", Reason: fmt.Sprintf("%d is below 1", o.Lanes),
+		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "relay.lanes", Reason: fmt.Sprintf("must be at least 1, got %d", o.Lanes),
 			Fix: "set it to the number of partitions of the control topic"}
 	}
 	config, err := connConfig(o)
@@ -81,8 +81,8 @@ func Open(ctx context.Context, o relay.StoreOptions) (*Store, error) {
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	if pooled && o.Claim == relay.ClaimSingle && !o.ReadOnly {
 		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "database.url",
-			Reason: "the connection goes through a pooler, where the lock that makes this relay the only one of its table does not hold",
-			Fix:    "give a direct connection to PostgreSQL, or set relay.claim: lanes"}
+			Reason: "the connection goes through a pooler, which cannot hold the advisory lock that gives this relay exclusive use of the table",
+			Fix:    "connect directly to PostgreSQL\nor set relay.claim: lanes"}
 	}
 	looking, cancel := context.WithTimeout(ctx, o.StatementTimeout+grace)
 	defer cancel()
@@ -108,8 +108,8 @@ func Open(ctx context.Context, o relay.StoreOptions) (*Store, error) {
 	}
 	s.keeper = newKeeper(s)
 	if pooled && !o.ReadOnly {
-		s.keeper.warnings = append(s.keeper.warnings, "the connection goes through a pooler, where no lock keeps relays of another relay.claim or outbox.name "+
-			"away from this table: stop all relays before either is changed, or give a direct connection to PostgreSQL")
+		s.keeper.warnings = append(s.keeper.warnings, "the connection goes through a pooler, so no advisory lock excludes relays with a different relay.claim or outbox.name; "+
+			"stop all relays before changing either, or connect directly to PostgreSQL")
 	}
 	if err := s.keeper.noteRights(ctx); err != nil {
 		s.db.close()
@@ -123,7 +123,7 @@ func Open(ctx context.Context, o relay.StoreOptions) (*Store, error) {
 func (s *Store) Notices() []string {
 	out := slices.Clone(s.layout.notices)
 	if s.db.pooled {
-		out = append(out, "the connection goes through a pooler: statements are not prepared, and each transaction brings its own settings")
+		out = append(out, "the connection goes through a pooler: prepared statements are disabled and settings are applied per transaction")
 	}
 	return out
 }
@@ -138,7 +138,7 @@ func (s *Store) SweepFound() int64 { return s.engine.sweepFound() }
 // Fetch implements relay.Store.
 func (s *Store) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
 	if f.Limit < 1 {
-		return relay.Fetched{}, fmt.Errorf("fetch: limit %d is below 1", f.Limit)
+		return relay.Fetched{}, fmt.Errorf("fetch: limit must be at least 1, got %d", f.Limit)
 	}
 	s.unsure.keep(f.Busy)
 	if s.engine.owned().none() {

@@ -610,7 +610,7 @@ func TestStore_SilentServer(t *testing.T) {
 	}()
 	select {
 	case err := <-ended:
-		require.ErrorContains(t, err, "the server has not answered for 1s")
+		require.ErrorContains(t, err, "no response from the server for 1s")
 	case <-time.After(20 * time.Second):
 		require.Fail(t, "the read waits for a server that is gone")
 	}

@@ -78,7 +78,7 @@ func (d *db) once(ctx context.Context, stmts []stmt) error {
 	err := d.send(ctx, &batch, stmts, func() { silent.Reset(d.patience) })
 	if !silent.Stop() && err != nil {
 		d.pool.Reset()
-		return fmt.Errorf("the server has not answered for %s", d.patience)
+		return fmt.Errorf("no response from the server for %s", d.patience)
 	}
 	return err
 }

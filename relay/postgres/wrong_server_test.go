@@ -22,7 +22,7 @@ func TestOpen_AnotherServer(t *testing.T) {
 		for _, mode := range []string{"", "?sslmode=disable", "?sslmode=prefer"} {
 			e := refused(t, relay.StoreOptions{URL: fmt.Sprintf("postgres://app:hunter2@%s/shop%s", u.Host, mode), Name: "n", Relay: "r", Table: ownTable()})
 			require.Equal(t, relay.SetupUsage, e.Kind)
-			require.Contains(t, e.Error(), u.Host+": another kind of server answers there, not PostgreSQL")
+			require.Contains(t, e.Error(), u.Host+": the server is not PostgreSQL")
 			require.NotContains(t, e.Error(), "hunter2")
 		}
 	}
@@ -50,7 +50,7 @@ func TestStore_ReplicaAnswers(t *testing.T) {
 	gate.heal()
 	e := refused(t, s.options())
 	require.Equal(t, relay.SetupUnreachable, e.Kind)
-	require.Contains(t, e.Error(), "only a read-only replica answers")
+	require.Contains(t, e.Error(), "only a read-only replica is reachable")
 	until(t, "the pool to refuse the replica", func() bool {
 		_, err := st.Fetch(t.Context(), relay.Fetch{Limit: 1, MaxBytes: 1})
 		require.Error(t, err)

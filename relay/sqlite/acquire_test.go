@@ -109,7 +109,7 @@ func TestOpen_without_rights(t *testing.T) {
 	out, err := cmd.CombinedOutput()
 	require.NoError(t, err, string(out))
 	require.Contains(t, string(out), "cannot be written")
-	require.Contains(t, string(out), "give the relay's user the right")
+	require.Contains(t, string(out), "write permission on the file and its directory")
 }
 
 func TestOpen_locked(t *testing.T) {

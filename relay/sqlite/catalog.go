@@ -36,11 +36,11 @@ type index struct {
 func readCatalog(ctx context.Context, db *sql.DB, spec string) (c catalog, found bool, near []string, err error) {
 	parts, err := outbox.SplitTable(spec)
 	if err != nil {
-		return c, false, nil, usage("outbox.table", err.Error(), "write the table's name as the database spells it")
+		return c, false, nil, usage("outbox.table", err.Error(), "use the table name exactly as it appears in the database")
 	}
 	if len(parts) == 2 && !strings.EqualFold(parts[0], "main") {
-		return c, false, nil, usage("outbox.table", fmt.Sprintf("schema %q is not this file's", parts[0]),
-			"name the table alone: an attached database is not seen by the relay")
+		return c, false, nil, usage("outbox.table", fmt.Sprintf("schema %q is not in this database file", parts[0]),
+			"use an unqualified table name; the relay cannot see attached databases")
 	}
 	want := parts[len(parts)-1]
 	rows, err := db.QueryContext(ctx, `SELECT type, name, coalesce(sql, '') FROM sqlite_master WHERE type IN ('table', 'view') ORDER BY name`)
@@ -56,7 +56,7 @@ func readCatalog(ctx context.Context, db *sql.DB, spec string) (c catalog, found
 		near = append(near, name)
 		if strings.EqualFold(name, want) {
 			if kind == "view" {
-				return c, false, nil, usage(fmt.Sprintf("table %q", name), "is a view", "name the table behind it")
+				return c, false, nil, usage(fmt.Sprintf("table %q", name), "is a view", "set outbox.table to the underlying table")
 			}
 			c.name, c.create, found = name, create, true
 		}

@@ -27,7 +27,7 @@ func (l *layout) checkIDs() error {
 	thing := fmt.Sprintf("table %s", l.table)
 	has, declared, auto := l.catalog.rowids()
 	if !has {
-		return usage(thing, "is WITHOUT ROWID, so nothing says in which order its rows were written",
+		return usage(thing, "is WITHOUT ROWID, so the insertion order of its rows is unknown",
 			"copy the rows, ordered by their creation time, to a table with INTEGER PRIMARY KEY AUTOINCREMENT")
 	}
 	id, _ := l.catalog.column(l.cols.ID)
@@ -41,10 +41,10 @@ func (l *layout) checkIDs() error {
 		event = l.cols.ID
 	}
 	if event == "" || !l.catalog.unique(event) {
-		return usage(thing, "hands out the ids of deleted rows again and has no unique event id, so a consumer would take a new event for one it has seen",
-			"map a unique column with outbox.columns.event_id, or create the table with INTEGER PRIMARY KEY AUTOINCREMENT")
+		return usage(thing, "reuses the ids of deleted rows and has no unique event id, so consumers would mistake new events for duplicates",
+			"map a unique column with outbox.columns.event_id\nor create the table with INTEGER PRIMARY KEY AUTOINCREMENT")
 	}
-	l.notices = append(l.notices, fmt.Sprintf("ids of table %s can be reused after deletes: events are told apart by %q", l.table, event))
+	l.notices = append(l.notices, fmt.Sprintf("ids of table %s can be reused after deletes; identifying events by %q", l.table, event))
 	return nil
 }
 
@@ -119,7 +119,7 @@ func (l *layout) readClocks(ctx context.Context, db *sql.DB) error {
 			"SELECT CAST(%[1]s AS TEXT) FROM (SELECT %[1]s FROM %[2]s ORDER BY rowid DESC LIMIT 100) WHERE %[1]s IS NOT NULL LIMIT 1",
 			col(name), l.table)).Scan(&sample)
 		if err != nil && !errors.Is(err, sql.ErrNoRows) {
-			return fmt.Errorf("look at column %q: %w", name, err)
+			return fmt.Errorf("inspect column %q: %w", name, err)
 		}
 		l.clocks[name] = guessClock(c, sample)
 	}
@@ -130,7 +130,7 @@ func (l *layout) readClocks(ctx context.Context, db *sql.DB) error {
 func (l *layout) checkPayload() error {
 	if c, _ := l.catalog.column(l.cols.Payload); affinityIsNumeric(c.declared) {
 		l.notices = append(l.notices, fmt.Sprintf(
-			"column %q is declared %s, which SQLite stores as a number where it can: a payload that is a bare number may change its digits", c.name, c.declared))
+			"column %q is declared %s, which has numeric affinity: SQLite may alter the digits of a payload that is a bare number", c.name, c.declared))
 	}
 	return nil
 }

@@ -19,7 +19,7 @@ func (s *Store) StillBlocking(ctx context.Context, rows []relay.RowID) ([]relay.
 	for i, r := range rows {
 		n, err := rowid(r)
 		if err != nil {
-			return nil, fmt.Errorf("look at blocked rows: %w", err)
+			return nil, fmt.Errorf("check blocked rows: %w", err)
 		}
 		ids[i] = n
 	}
@@ -32,7 +32,7 @@ func (s *Store) StillBlocking(ctx context.Context, rows []relay.RowID) ([]relay.
 	still, err := numbers(ctx, s.read, fmt.Sprintf("SELECT rowid FROM %s WHERE rowid IN (%s) AND %s", l.table,
 		list(ids), where))
 	if err != nil {
-		return nil, fmt.Errorf("look at blocked rows: %w", err)
+		return nil, fmt.Errorf("check blocked rows: %w", err)
 	}
 	held := s.parked.Snapshot()
 	var out []relay.RowID
@@ -61,7 +61,7 @@ func (s *Store) Doubts(ctx context.Context, limit int) ([]relay.Doubt, error) {
 		return nil, nil
 	}
 	if _, err := s.reindex(ctx, true); err != nil {
-		return nil, fmt.Errorf("look for events without a retry time: %w", err)
+		return nil, fmt.Errorf("find events without a retry time: %w", err)
 	}
 	var out []relay.Doubt
 	if l.hasClaims() {
@@ -79,7 +79,7 @@ func (s *Store) Doubts(ctx context.Context, limit int) ([]relay.Doubt, error) {
 			where = l.deadWhere()
 		}
 		if err := s.doubts(ctx, state, "("+where+") AND "+l.key+" IS NOT NULL", limit, &out); err != nil {
-			return nil, fmt.Errorf("read events in doubt: %w", err)
+			return nil, fmt.Errorf("read blocking events: %w", err)
 		}
 	}
 	slices.SortFunc(out, func(a, b relay.Doubt) int {

@@ -10,7 +10,7 @@ import (
 func (s *Store) Identity(context.Context) (string, error) {
 	path, err := filepath.Abs(s.loc.path)
 	if err != nil {
-		return "", fmt.Errorf("ask which table this is: %w", err)
+		return "", fmt.Errorf("identify the table: %w", err)
 	}
 	return fmt.Sprintf("SQLite %s, table %s", path, s.table.Load().table), nil
 }

@@ -27,7 +27,7 @@ var laneDriver = sync.OnceValue(func() string {
 			key, isText := args[0].(string)
 			n, isNumber := args[1].(int64)
 			if !isText || !isNumber {
-				return nil, fmt.Errorf("postrider_lane(%T, %T): want a text and a number", args[0], args[1])
+				return nil, fmt.Errorf("postrider_lane(%T, %T): want a string and a number", args[0], args[1])
 			}
 			return int64(relay.LaneOf(key, int32(n))), nil
 		},
@@ -81,7 +81,7 @@ func (s *Store) Unsettled(ctx context.Context, rows []relay.RowID) ([]relay.Unse
 	for i, row := range rows {
 		n, err := rowid(row)
 		if err != nil {
-			return nil, fmt.Errorf("look at rows that may be unsettled: %w", err)
+			return nil, fmt.Errorf("check for unsettled rows: %w", err)
 		}
 		ids[i] = n
 	}
@@ -89,7 +89,7 @@ func (s *Store) Unsettled(ctx context.Context, rows []relay.RowID) ([]relay.Unse
 	for part := range slices.Chunk(ids, maxLooked) {
 		found, err := s.unsettled(ctx, part)
 		if err != nil {
-			return nil, fmt.Errorf("look at rows that may be unsettled: %w", err)
+			return nil, fmt.Errorf("check for unsettled rows: %w", err)
 		}
 		out = append(out, found...)
 	}

@@ -72,7 +72,7 @@ func newLayout(ctx context.Context, db *sql.DB, o relay.StoreOptions) (*layout, 
 		delete: o.Table.AfterSend == "delete", claim: o.Claim, onDead: o.OnDead, catalog: c,
 	}
 	if z := o.Table.TimeZone; z != "" && !strings.EqualFold(z, "UTC") && !strings.EqualFold(z, "Etc/UTC") {
-		return nil, usage("outbox.time_zone", fmt.Sprintf("%q: SQLite's clock knows UTC only", z),
+		return nil, usage("outbox.time_zone", fmt.Sprintf("cannot use %q: SQLite supports only UTC", z),
 			"leave it empty, and write times in UTC")
 	}
 	shared := l.sharedChecks(ctx, db, o)
@@ -107,7 +107,7 @@ func missingTable(name string, near []string) error {
 		reason += " (the file has no tables)"
 	}
 	return &relay.SetupError{Kind: relay.SetupNotFound, Thing: fmt.Sprintf("table %q", name), Reason: reason,
-		Fix: "run postrider schema apply, or set outbox.table"}
+		Fix: "run postrider schema apply\nor set outbox.table"}
 }
 
 func (l *layout) resolve(want relay.Columns) error {

@@ -175,7 +175,7 @@ func (l *layout) chooseScans(ctx context.Context, db *sql.DB) error {
 	}
 	if l.fresh == l.table && l.cols.Status != "" {
 		l.notices = append(l.notices, fmt.Sprintf(
-			"no index gives new rows in order, so each read looks at more rows than it returns: CREATE INDEX %s ON %s (%s) WHERE %s",
+			"no index returns new rows in order, so each read scans extra rows: CREATE INDEX %s ON %s (%s) WHERE %s",
 			col(l.catalog.name+"_postrider_new"), l.table, col(l.cols.Status), l.status(l.states.New)))
 	}
 	return nil

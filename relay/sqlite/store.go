@@ -73,7 +73,7 @@ func Open(ctx context.Context, o relay.StoreOptions) (*Store, error) {
 		s.options.Claim = relay.ClaimSingle
 	}
 	if o.Claim == relay.ClaimLanes && o.Lanes < 1 {
-		return nil, usage("relay.lanes", fmt.Sprintf("%d is below 1", o.Lanes), "set it to the number of partitions of the control topic")
+		return nil, usage("relay.lanes", fmt.Sprintf("must be at least 1, got %d", o.Lanes), "set it to the number of partitions of the control topic")
 	}
 	s.lanes.Store(&[]int32{})
 	ctx, cancel := s.bound(ctx)
@@ -197,22 +197,22 @@ func (s *Store) setup(err error) error {
 	}
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		e.Kind, e.Reason, e.Fix = relay.SetupNotFound, "does not exist", "start the service first, or run postrider schema apply"
+		e.Kind, e.Reason, e.Fix = relay.SetupNotFound, "does not exist", "start the service first\nor run postrider schema apply"
 		if _, dirErr := os.Stat(filepath.Dir(s.loc.path)); errors.Is(dirErr, os.ErrNotExist) {
 			e.Reason, e.Fix = "its directory does not exist", "correct database.url"
 		}
 	case errors.Is(err, os.ErrPermission), code == lib.SQLITE_PERM, code == lib.SQLITE_AUTH:
-		e.Kind, e.Reason, e.Fix = relay.SetupPermission, "cannot be opened", "give the relay's user the right to read and write it and its directory"
+		e.Kind, e.Reason, e.Fix = relay.SetupPermission, "cannot be opened", "give the relay's user read and write permission on the file and its directory"
 	case code == lib.SQLITE_READONLY, code == lib.SQLITE_CANTOPEN:
 		e.Kind, e.Reason = relay.SetupPermission, "cannot be written"
-		e.Fix = "give the relay's user the right to write the file and its directory (the log stands beside the file)"
+		e.Fix = "give the relay's user write permission on the file and its directory, which holds the write-ahead log"
 	case code == lib.SQLITE_NOTADB:
 		e.Kind, e.Reason, e.Fix = relay.SetupUsage, "is not a SQLite database", "correct database.url"
 	case code == lib.SQLITE_CORRUPT:
-		e.Kind, e.Reason, e.Fix = relay.SetupUsage, "is damaged", "run PRAGMA integrity_check, restore it from a backup"
+		e.Kind, e.Reason, e.Fix = relay.SetupUsage, "is corrupt", "run PRAGMA integrity_check\nrestore the file from a backup"
 	case code == lib.SQLITE_BUSY, code == lib.SQLITE_LOCKED:
 		e.Kind, e.Reason = relay.SetupConflict, "is locked by another process"
-		e.Fix = "wait for it to end its transaction, or raise busy_timeout in database.url"
+		e.Fix = "wait for that process to finish its transaction\nor raise busy_timeout in database.url"
 	default:
 		return fmt.Errorf("open %s: %w", s.loc.path, err)
 	}

@@ -186,7 +186,7 @@ func TestOpen_faults(t *testing.T) {
 		{"missing columns", "sqlite:" + path, func(t *relay.Table) { t.Columns.Topic, t.Columns.MessageKey = "dest", "k" },
 			relay.SetupUsage, `no column "dest" for topic, "k" for message_key (it has`},
 		{"time zone", "sqlite:" + path, func(t *relay.Table) { t.TimeZone = "Asia/Shanghai" }, relay.SetupUsage,
-			"UTC only"},
+			"supports only UTC"},
 		{"word that the CHECK refuses", "sqlite:" + path, func(t *relay.Table) { t.States.Dead = "GIVEN UP" },
 			relay.SetupUsage, `does not allow "GIVEN UP"`},
 		{"no status", "sqlite:" + path, func(t *relay.Table) { t.Columns.Status = "" }, relay.SetupUsage,

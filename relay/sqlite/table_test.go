@@ -32,11 +32,11 @@ func TestCase_C13_reused_ids(t *testing.T) {
 		{"plain key, event id not unique", "CREATE TABLE o (id INTEGER PRIMARY KEY, event_id TEXT" + rest,
 			"no unique event id", ""},
 		{"plain key, unique event id", "CREATE TABLE o (id INTEGER PRIMARY KEY, event_id TEXT UNIQUE" + rest, "",
-			`told apart by "event_id"`},
+			`identifying events by "event_id"`},
 		{"autoincrement only in a comment", "CREATE TABLE o (id INTEGER PRIMARY KEY /* AUTOINCREMENT */" + rest,
 			"no unique event id", ""},
 		{"autoincrement", "CREATE TABLE o (id INTEGER PRIMARY KEY AUTOINCREMENT" + rest, "", ""},
-		{"uuid as key", "CREATE TABLE o (id TEXT PRIMARY KEY" + rest, "", `told apart by "id"`},
+		{"uuid as key", "CREATE TABLE o (id TEXT PRIMARY KEY" + rest, "", `identifying events by "id"`},
 		{"without rowid", "CREATE TABLE o (id TEXT PRIMARY KEY" + rest + " WITHOUT ROWID", "WITHOUT ROWID", ""},
 	} {
 		t.Run(c.name, func(t *testing.T) {
@@ -123,7 +123,7 @@ func TestStore_Fetch_after_its_index_was_dropped(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, got.More)
 	require.Equal(t, []string{"a-1"}, ids(fetch(t, s, relay.Fetch{})))
-	require.Contains(t, strings.Join(s.Notices(), "\n"), "no index gives new rows in order")
+	require.Contains(t, strings.Join(s.Notices(), "\n"), "no index returns new rows in order")
 }
 
 // Services that write while the relay reads and marks meet no "database is locked".

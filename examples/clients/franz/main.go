@@ -128,7 +128,7 @@ func (p *points) handle(ctx context.Context, r *kgo.Record) error {
 		case try == 5 || ctx.Err() != nil:
 			return fmt.Errorf("apply event %s: %w", event.EventID, err)
 		}
-		log.Printf("apply event %s, again in %ds: %v", event.EventID, try, err)
+		log.Printf("apply event %s, retrying in %ds: %v", event.EventID, try, err)
 		pause(ctx, time.Duration(try)*time.Second)
 	}
 }

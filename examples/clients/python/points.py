@@ -115,12 +115,12 @@ class Points:
             if self.db.execute(NOTE, (GROUP, event_id)).rowcount == 0 or given_up:
                 return
             if self.db.execute(TOO_OLD, (GROUP, message.timestamp()[1] / 1000)).fetchone():
-                raise BadEvent("from before the inbox's horizon")
+                raise BadEvent("older than the inbox's horizon")
             try:
                 order = json.loads(message.value())
                 user = order["userId"]
                 if not isinstance(user, str):
-                    raise TypeError("userId is no text")
+                    raise TypeError("userId is not a string")
             except (TypeError, ValueError, KeyError) as e:
                 raise BadEvent(f"payload: {e!r}") from e
             self.db.execute(EFFECT, (user,))
@@ -153,7 +153,7 @@ class Points:
         )
         self.producer.flush(30)
         if answers != [None]:
-            raise RuntimeError(f"write dead letter: {answers or 'no answer'}")
+            raise RuntimeError(f"write dead letter: {answers or 'no response'}")
 
     def database(self):
         if self.db is None:

@@ -122,7 +122,7 @@ func (p *points) handle(ctx context.Context, m *sarama.ConsumerMessage) error {
 		case try == 5 || inbox.Refused(err) || ctx.Err() != nil:
 			return fmt.Errorf("apply event %s at %s[%d]@%d: %w", event.EventID, m.Topic, m.Partition, m.Offset, err)
 		}
-		log.Printf("apply event %s, again in %ds: %v", event.EventID, try, err)
+		log.Printf("apply event %s, retrying in %ds: %v", event.EventID, try, err)
 		select {
 		case <-time.After(time.Duration(try) * time.Second):
 		case <-ctx.Done():

@@ -101,7 +101,7 @@ func (o Options) withDefaults() Options {
 func All(ctx context.Context, o Options) error {
 	o = o.withDefaults()
 	if o.DatabaseURL == "" && o.Kafka != "" {
-		return errors.New("ORDERS_KAFKA remembers the database that was there before: set ORDERS_DATABASE_URL too (sqlite:DIRECTORY will do)")
+		return errors.New("ORDERS_KAFKA keeps state from earlier runs, which a temporary database would not match; set ORDERS_DATABASE_URL too (for example sqlite:DIRECTORY)")
 	}
 	set, done, err := o.databases()
 	if err != nil {
@@ -109,7 +109,7 @@ func All(ctx context.Context, o Options) error {
 	}
 	defer done()
 	if o.Kafka == "" && set.Directory() == "" {
-		return errors.New("a Kafka in this process would forget what the database server remembers as sent: set ORDERS_KAFKA too")
+		return errors.New("the embedded Kafka would lose events that the database server records as sent; set ORDERS_KAFKA too")
 	}
 	var embedded *broker.Broker
 	if o.Kafka == "" {
@@ -145,7 +145,7 @@ func Serve(ctx context.Context, o Options) error {
 // Consume runs one of the services behind it.
 func Consume(ctx context.Context, o Options, name string) error {
 	if o.DatabaseURL == "" || o.Kafka == "" {
-		return errors.New("a consumer by itself needs ORDERS_DATABASE_URL and ORDERS_KAFKA: what another process embeds it cannot reach; or run orders all")
+		return errors.New("a standalone consumer cannot reach another process's embedded database or Kafka; set ORDERS_DATABASE_URL and ORDERS_KAFKA, or run orders all")
 	}
 	o = o.withDefaults()
 	set, done, err := o.databases()
@@ -174,7 +174,7 @@ func (o Options) databases() (set *database.Set, done func(), err error) {
 	if url == "" {
 		dir, err := os.MkdirTemp("", "orders-*")
 		if err != nil {
-			return nil, nil, fmt.Errorf("make a directory for SQLite: %w", err)
+			return nil, nil, fmt.Errorf("create a directory for SQLite: %w", err)
 		}
 		url, remove = "sqlite:"+dir, func() { _ = os.RemoveAll(dir) }
 	}
@@ -203,7 +203,7 @@ func (o Options) serve(ctx context.Context, set *database.Set, embedded *broker.
 		return err
 	}
 	a := Addresses{HTTP: ln.Addr().String(), Kafka: o.Kafka, Directory: set.Directory()}
-	o.Logger.Info("orders are taken", "http", a.HTTP, "kafka", a.Kafka, "directory", a.Directory, "stage", o.Stage)
+	o.Logger.Info("accepting orders", "http", a.HTTP, "kafka", a.Kafka, "directory", a.Directory, "stage", o.Stage)
 
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { s.Collect(ctx); return nil })

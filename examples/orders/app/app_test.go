@@ -229,7 +229,7 @@ func TestAll_Stages(t *testing.T) {
 func TestAll_SaysWhatIsWrong(t *testing.T) {
 	t.Parallel()
 	o := app.Options{Listen: "127.0.0.1:0", Stage: 4}
-	require.ErrorContains(t, app.All(t.Context(), o), "there is no stage 4")
+	require.ErrorContains(t, app.All(t.Context(), o), "unknown stage 4")
 	require.ErrorContains(t, app.Serve(t.Context(), app.Options{DatabaseURL: "oracle://app:secret@host"}), "must begin with postgres://")
 	require.ErrorContains(t, app.Consume(t.Context(), app.Options{}, "points"), "ORDERS_DATABASE_URL and ORDERS_KAFKA")
 	require.ErrorContains(t, app.All(t.Context(), app.Options{DatabaseURL: "postgres://app@localhost/shop"}), "set ORDERS_KAFKA too")

@@ -126,7 +126,7 @@ func (o Options) ensureTopics(ctx context.Context, brokers []kgo.Opt, topics ...
 		made, err := admin.CreateTopics(ctx, partitions, -1, nil, topics...)
 		for _, t := range made.Sorted() {
 			if t.Err != nil && !errors.Is(t.Err, kerr.TopicAlreadyExists) {
-				return fmt.Errorf("make topic %s: %w", t.Topic, t.Err)
+				return fmt.Errorf("create topic %s: %w", t.Topic, t.Err)
 			}
 		}
 		var known kadm.TopicDetails // the brokers learn of a new topic a moment later
@@ -137,7 +137,7 @@ func (o Options) ensureTopics(ctx context.Context, brokers []kgo.Opt, topics ...
 			return nil
 		}
 		if err != nil {
-			o.Logger.Warn("Kafka does not answer yet", "error", err.Error())
+			o.Logger.Warn("waiting for Kafka", "error", err.Error())
 		}
 		select {
 		case <-ctx.Done():

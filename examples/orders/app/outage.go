@@ -14,7 +14,7 @@ import (
 // stops it. A nil carrier is always there.
 type carrier struct{ down atomic.Bool }
 
-var errCarrier = errors.New("the carrier does not answer")
+var errCarrier = errors.New("the carrier is unavailable")
 
 // behind returns a handler that fails while the carrier is away. The error says nothing about the event, so it is
 // worth another attempt.

@@ -30,8 +30,8 @@ func (o Options) routes(ctx context.Context, set *database.Set, s *shop.Shop, em
 	mux.HandleFunc("GET /effects", func(w http.ResponseWriter, r *http.Request) {
 		all, err := counts(r.Context())
 		if err != nil {
-			o.Logger.Error("effects cannot be counted", "error", err.Error())
-			shop.Reply(w, http.StatusServiceUnavailable, map[string]string{"error": "the database does not answer"})
+			o.Logger.Error("cannot count effects", "error", err.Error())
+			shop.Reply(w, http.StatusServiceUnavailable, map[string]string{"error": "the database is unavailable"})
 			return
 		}
 		shop.Reply(w, http.StatusOK, all)
@@ -53,7 +53,7 @@ func (o Options) routes(ctx context.Context, set *database.Set, s *shop.Shop, em
 				shop.Reply(w, http.StatusServiceUnavailable, map[string]string{"error": err.Error()})
 				return
 			}
-			o.Logger.Warn("the embedded Kafka was switched by a request", "up", embedded.Up())
+			o.Logger.Warn("embedded Kafka toggled by an HTTP request", "up", embedded.Up())
 			shop.Reply(w, http.StatusOK, map[string]bool{"up": embedded.Up()})
 		})
 	}

@@ -17,7 +17,7 @@ import (
 // errURL leaves the URL out, which may hold a password.
 var errURL = errors.New("the URL must begin with postgres://, mysql://, mariadb:// or sqlite: and a directory")
 
-var errOptions = errors.New("a mysql:// or mariadb:// URL may have the option tls here (true, skip-verify, preferred, false), and no other")
+var errOptions = errors.New("a mysql:// or mariadb:// URL supports only the option tls (true, skip-verify, preferred, false)")
 
 func dialectOf(raw string) (outbox.Dialect, error) {
 	scheme, rest, _ := strings.Cut(raw, ":")

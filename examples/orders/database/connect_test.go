@@ -15,6 +15,6 @@ func TestConnection_Options(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, source, "tls=true")
 	_, _, err = database.Connection("mariadb://app:secret@db/shop?tls_ca=ca.pem")
-	require.ErrorContains(t, err, "no other")
+	require.ErrorContains(t, err, "supports only the option tls")
 	require.NotContains(t, err.Error(), "secret")
 }

@@ -49,7 +49,7 @@ func New(name string, d outbox.Dialect) (*Service, error) {
 	case "search":
 		return search(s), nil
 	}
-	return nil, fmt.Errorf("there is no service %q; there are %v", name, Names())
+	return nil, fmt.Errorf("unknown service %q; use one of %v", name, Names())
 }
 
 // Open returns a service and its database, in which it makes its tables where they are missing.

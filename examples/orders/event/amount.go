@@ -27,7 +27,7 @@ var (
 func ParseAmount(text string) (Amount, error) {
 	whole, cents, pointed := strings.Cut(text, ".")
 	if !digits(whole) || len(whole) > maxWhole || pointed && !digits(cents) || len(cents) > 2 {
-		return 0, fmt.Errorf("amount %.20q is not a decimal number such as 99.90, with at most %d digits before the point and 2 behind",
+		return 0, fmt.Errorf("amount %.20q is not a decimal number such as 99.90, with at most %d digits before the point and 2 after it",
 			text, maxWhole)
 	}
 	n, err := strconv.ParseInt(whole+(cents + "00")[:2], 10, 64)
@@ -67,7 +67,7 @@ func (a *Amount) Scan(value any) (err error) {
 	case []byte:
 		*a, err = ParseAmount(string(v))
 	default:
-		err = fmt.Errorf("read amount: the driver gave a %T, and money is read as text only", value)
+		err = fmt.Errorf("read amount: the driver returned %T, want text", value)
 	}
 	return err
 }

@@ -38,5 +38,5 @@ func TestAmount_Refuses(t *testing.T) {
 		}
 		require.Error(t, json.Unmarshal([]byte(`{"a":`+text+`}`), &body), text)
 	}
-	require.ErrorContains(t, new(event.Amount).Scan(1.5), "as text only")
+	require.ErrorContains(t, new(event.Amount).Scan(1.5), "want text")
 }

@@ -43,7 +43,7 @@ const maxInFlight = 256
 // seen or the patience is over.
 func Run(ctx context.Context, o Options) (Result, error) {
 	if o.Rate <= 0 || o.For <= 0 || o.Patience <= 0 {
-		return Result{}, errors.New("load: rate, duration and patience must be more than 0")
+		return Result{}, errors.New("load: -rate, -for and -patience must be positive")
 	}
 	w, err := newWatch(ctx, o.Database)
 	if err != nil {

@@ -95,7 +95,7 @@ func (w *watch) look(ctx context.Context, i int, t table) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if err != nil && ctx.Err() == nil {
-		w.err = fmt.Errorf("look at the effects of %s: %w", t.service.Name, err)
+		w.err = fmt.Errorf("read the effects of %s: %w", t.service.Name, err)
 		return
 	}
 	for _, no := range found {

@@ -74,7 +74,7 @@ func (s *Shop) serveCancel(w http.ResponseWriter, r *http.Request) {
 // refuse answers with the error. What the database says is for the log, not for buyers.
 func (s *Shop) refuse(w http.ResponseWriter, err error) {
 	code, text := http.StatusServiceUnavailable,
-		"it is not known whether this was done: repeat it, and with the same Idempotency-Key no order is placed twice"
+		"the outcome of the request is unknown; retry with the same Idempotency-Key to avoid a duplicate order"
 	var wrong *RequestError
 	switch {
 	case errors.As(err, &wrong):

@@ -55,9 +55,9 @@ func (e *RequestError) Error() string { return e.Problem }
 
 // The other refusals.
 var (
-	ErrNotFound  = errors.New("there is no such order")
+	ErrNotFound  = errors.New("order not found")
 	ErrKeyReused = errors.New("the Idempotency-Key was used for another request")
-	ErrTooLate   = errors.New("the order's payment has failed, there is nothing to cancel")
+	ErrTooLate   = errors.New("cannot cancel an order whose payment has failed")
 )
 
 // check tells what is wrong, and puts the items into the form in which they are stored: each SKU once, in
@@ -71,13 +71,13 @@ func (r *Request) check() error {
 	}
 	wrong(r.UserID <= 0, "userId must be positive")
 	wrong(r.Amount <= 0, "amount must be more than 0, such as \"99.90\"")
-	wrong(len(r.Currency) != 3 || strings.Trim(r.Currency, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") != "", "currency must be three capitals, such as EUR")
-	wrong(len(r.Items) == 0 || len(r.Items) > maxItems, "items must be 1 to %d", maxItems)
+	wrong(len(r.Currency) != 3 || strings.Trim(r.Currency, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") != "", "currency must be three uppercase letters, such as EUR")
+	wrong(len(r.Items) == 0 || len(r.Items) > maxItems, "items must have 1 to %d entries", maxItems)
 	for i, item := range r.Items {
 		// MySQL takes "TEA" and "TEA " for one article, the others do not.
 		spaced := strings.TrimSpace(item.SKU) != item.SKU
 		wrong(item.SKU == "" || utf8.RuneCountInString(item.SKU) > maxText || strings.ContainsRune(item.SKU, 0) || spaced,
-			"items[%d].sku must have 1 to %d characters, and no space around them", i, maxText)
+			"items[%d].sku must have 1 to %d characters and no leading or trailing spaces", i, maxText)
 		wrong(item.Quantity <= 0 || item.Quantity > maxQuantity, "items[%d].quantity must be 1 to %d", i, maxQuantity)
 	}
 	if problems != nil {

@@ -28,7 +28,7 @@ func (s *Shop) Collect(ctx context.Context) {
 	for ctx.Err() == nil {
 		more, err := s.collect(ctx)
 		if err != nil && ctx.Err() == nil {
-			s.log.Warn("payments wait for the database", "error", err.Error())
+			s.log.Warn("payments delayed by a database error", "error", err.Error())
 		}
 		if more && err == nil {
 			continue

@@ -247,8 +247,8 @@ func TestShop_RefusesWhatIsWrong(t *testing.T) {
 		`{`: "read request",
 		`{"userId": 1, "amount": 1.005, "currency": "EUR", "items": [{"sku": "A", "quantity": 1}]}`: "amount",
 		`{"userId": 1, "amount": 1e2, "currency": "EUR", "items": [{"sku": "A", "quantity": 1}]}`:   "amount",
-		`{"items": []}`: "userId must be positive; amount must be more than 0, such as \"99.90\"; currency must be three capitals, such as EUR; items must be 1 to 100",
-		`{"userId": 1, "amount": 1, "currency": "EUR", "items": [{"sku": "", "quantity": 0}]}`:                                    "items[0].sku must have 1 to 64 characters, and no space around them; items[0].quantity must be 1 to 10000",
+		`{"items": []}`: "userId must be positive; amount must be more than 0, such as \"99.90\"; currency must be three uppercase letters, such as EUR; items must have 1 to 100 entries",
+		`{"userId": 1, "amount": 1, "currency": "EUR", "items": [{"sku": "", "quantity": 0}]}`:                                    "items[0].sku must have 1 to 64 characters and no leading or trailing spaces; items[0].quantity must be 1 to 10000",
 		`{"userId": 1, "amount": 1, "currency": "EUR", "items": [{"sku": "TEA", "quantity": 1}, {"sku": "TEA ", "quantity": 1}]}`: "items[1].sku",
 	} {
 		code, answer := s.do(t, "POST", "/orders", "k", body)

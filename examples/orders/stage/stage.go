@@ -67,7 +67,7 @@ func Relay(number int, settings map[string]string) (*config.Config, error) {
 
 func read(number int, name string) ([]byte, error) {
 	if number < 1 || number > len(directories) {
-		return nil, fmt.Errorf("there is no stage %d, only 1 to %d", number, len(directories))
+		return nil, fmt.Errorf("unknown stage %d; use 1 to %d", number, len(directories))
 	}
 	return files.ReadFile(directories[number-1] + "/" + name)
 }

@@ -34,7 +34,7 @@ func TestStages(t *testing.T) {
 	require.Equal(t, stage.Consumers{Batch: 1, Concurrency: 4, Attempts: 3, RetryTopics: []time.Duration{5 * time.Second, time.Minute}, OnFailure: "park"}, c)
 
 	_, err = stage.Read(0)
-	require.ErrorContains(t, err, "there is no stage 0, only 1 to 3")
+	require.ErrorContains(t, err, "unknown stage 0; use 1 to 3")
 	_, err = stage.Relay(1, map[string]string{"relay.btach": "1"})
 	require.ErrorContains(t, err, "relay.batch")
 }

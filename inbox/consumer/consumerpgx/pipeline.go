@@ -47,7 +47,7 @@ func Pipeline(ctx context.Context, conn *sql.Conn, transactions [][]consumer.Sta
 	return committed, err
 }
 
-func notPgx(conn any) error { return fmt.Errorf("a connection is %T and not pgx's own", conn) }
+func notPgx(conn any) error { return fmt.Errorf("expected a pgx connection, got %T", conn) }
 
 func looks(transaction []consumer.Statement) bool {
 	return slices.ContainsFunc(transaction, func(s consumer.Statement) bool { return s.MustChange })
@@ -102,7 +102,7 @@ func queue(batch *pgx.Batch, statements []consumer.Statement) {
 		}
 		queued.Exec(func(tag pgconn.CommandTag) error {
 			if tag.RowsAffected() == 0 {
-				return fmt.Errorf("statement %d of %d changed no row, and must", i+1, len(statements))
+				return fmt.Errorf("statement %d of %d changed no rows, expected at least one", i+1, len(statements))
 			}
 			return nil
 		})

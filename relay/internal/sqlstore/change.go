@@ -71,7 +71,7 @@ func (a *Admin) change(ctx context.Context, f relay.Filter, states []relay.State
 		}
 		return a.Exec(ctx, statement+" WHERE "+a.rowIn(ids)+" AND "+opaque(eligible))
 	})
-	return done, skipped, during("change events", err)
+	return done, skipped, during("update events", err)
 }
 
 // Batches pages by row id through those rows of the filter that are in one of the states. apply returns how

@@ -52,9 +52,9 @@ func (c *Checks) Mode(notices *[]string) error {
 	switch {
 	case c.Cols.Status == "":
 	case c.Cols.NextRetryAt == "":
-		return tableUsage(c.Table, "has a status but no time for the next attempt", "map such a column, or add it: "+c.addColumns(""))
+		return tableUsage(c.Table, "has a status column but no column for the next retry time", "map an existing column, or add one: "+c.addColumns(""))
 	case c.Cols.RetryCount == "":
-		return tableUsage(c.Table, "has a status but no count of attempts", "map such a column, or add it: "+c.addColumns(""))
+		return tableUsage(c.Table, "has a status column but no retry count column", "map an existing column, or add one: "+c.addColumns(""))
 	default:
 		return nil
 	}
@@ -63,17 +63,17 @@ func (c *Checks) Mode(notices *[]string) error {
 	case err != nil:
 		return err
 	case sent != "":
-		fix := "stop the previous publisher and add a status that keeps those rows sent: " + c.addColumns(sent)
+		fix := "stop the previous publisher and add a status column that marks those rows as sent: " + c.addColumns(sent)
 		if statusName.MatchString(column) {
-			fix = "name that column in outbox.columns.status and its values in outbox.states, or " + fix
+			fix = "set outbox.columns.status to that column and outbox.states to its values\nor " + fix
 		} else if !sentFlagName.MatchString(column) {
 			fix += " (if the column is set on insert, map it as created_at instead)"
 		}
 		return tableUsage(c.Table, fmt.Sprintf("has no status column mapped, so rows that column %q records as sent would be published again", column), fix)
 	case !c.deletes():
-		return tableUsage(c.Table, "has no status column, so a sent row cannot be told from a new one",
-			"if no row in it has been published yet, set relay.after_send: delete, which publishes and deletes every row; "+
-				"otherwise add a status column, mark the published rows as sent and name it in outbox.columns.status")
+		return tableUsage(c.Table, "has no status column to distinguish sent rows from new ones",
+			"if no row has been published yet, set relay.after_send: delete, which publishes and deletes every row\n"+
+				"otherwise add a status column, mark the published rows as sent and set outbox.columns.status")
 	case c.Options.Claim == relay.ClaimRows:
 		return tableUsage(c.Table, "has no status column to write a claim to", "set relay.claim: lanes")
 	}
@@ -151,11 +151,11 @@ func (c *Checks) UnorderedID(idType, generated string, number func(column, order
 		if backlog, err := c.hasRow(unsent); err != nil {
 			return err
 		} else if backlog {
-			fix = "name the column that records the backlog's order in outbox.columns.created_at, or let the previous publisher " +
-				"finish the backlog, and start again to get the statements that number the rows"
+			fix = "set outbox.columns.created_at to the column that records the backlog's order, or let the previous publisher finish the backlog; " +
+				"then restart to get the statements that number the rows"
 		}
 	}
-	return tableUsage(c.Table, fmt.Sprintf("id column %q is %s, which does not tell in which order rows were written", c.Cols.ID, idType), fix)
+	return tableUsage(c.Table, fmt.Sprintf("id column %q is %s, which does not reflect insertion order", c.Cols.ID, idType), fix)
 }
 
 // Written lists the columns that marks and claims write.

@@ -65,7 +65,7 @@ func (r Resolver) Resolve(cols *relay.Columns, notices *[]string) error {
 	}
 	if len(missing) > 0 {
 		return tableUsage(r.Table, fmt.Sprintf("has no column %s (it has %s)", strings.Join(missing, ", "), r.Columns),
-			"set "+strings.Join(keys, ", ")+`, or write "-" there if the table has none`)
+			"set "+strings.Join(keys, ", ")+`; use "-" for a column that the table does not have`)
 	}
 	if cols.ID == "" || cols.Payload == "" {
 		return tableUsage(r.Table, "id and payload must both be mapped", "set outbox.columns.id and outbox.columns.payload")

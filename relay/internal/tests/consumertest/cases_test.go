@@ -219,9 +219,9 @@ func longHandler(t *testing.T, w *world) {
 	require.Equal(t, int32(1), calls.Load())
 	require.Len(t, w.effects(""), 60)
 	require.Len(t, r.Status(), 2, "nothing was lost on the way")
-	require.Contains(t, w.log.String(), "handler still runs")
+	require.Contains(t, w.log.String(), "slow handler")
 	require.Contains(t, w.log.String(), "SlowHandler")
-	require.NotContains(t, w.log.String(), "cut off")
+	require.NotContains(t, w.log.String(), "handler canceled")
 }
 
 // TestConsumer_AnErrorThatHidesTheDatabaseCostsNoAttempt holds that a handler's own error counts for the

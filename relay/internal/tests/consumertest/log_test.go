@@ -77,7 +77,7 @@ func TestConsumer_LogHasAPanicsStackOnce(t *testing.T) {
 		w.await("dead", func() bool { return w.committed(w.topic, 0) == 4 })
 		require.Len(t, w.lines("stack="), 1)
 		require.Len(t, w.lines("handler panicked: out of cheese", "log_test.go", "attempt=1"), 1, "where it was")
-		require.Len(t, w.lines("event failed, tried again", "out of cheese"), 2)
+		require.Len(t, w.lines("event failed; retrying", "out of cheese"), 2)
 		require.Len(t, w.lines("event is dead", "out of cheese", "attempt=3"), 1)
 		require.GreaterOrEqual(t, calls.Load(), int32(3))
 	}
@@ -97,8 +97,8 @@ func TestConsumer_LogFollowsAnEventThroughRetryTopics(t *testing.T) {
 	w.await("the last line", func() bool {
 		return of("e-0-0", "level=INFO", "event handled after retries", "attempt=5", "from=g.retry.1") == 1
 	})
-	for attempt, says := range []string{"tried again", "tried again", "tried again later", "tried again"} {
-		words := []string{"event failed, " + says, fmt.Sprintf("attempt=%d ", attempt+1), "topic=orders partition=0 offset=0"}
+	for attempt, says := range []string{"retrying", "retrying", "moved to a retry topic", "retrying"} {
+		words := []string{"event failed; " + says, fmt.Sprintf("attempt=%d ", attempt+1), "topic=orders partition=0 offset=0"}
 		if attempt > 2 {
 			words = append(words, "from=g.retry.1")
 		}

@@ -174,13 +174,13 @@ func TestCase_K10_InboxForgetsBeforeTheTopic(t *testing.T) {
 	w := small(t, 1)
 	w.start(func(o *consumer.Options) { o.InboxRetention = 24 * time.Hour }) // the topic's default is a week and a segment
 	w.await("the warning", func() bool {
-		return strings.Contains(w.log.String(), "notes in the inbox are deleted before the records are")
+		return strings.Contains(w.log.String(), "inbox retention is shorter than topic retention")
 	})
 	fine := small(t, 1)
 	fine.start(func(o *consumer.Options) { o.InboxRetention = 30 * 24 * time.Hour })
 	fine.produce(fine.events(0, 0, 1, "a")...)
 	fine.await("an event", func() bool { return fine.committed(fine.topic, 0) == 1 })
-	require.NotContains(t, fine.log.String(), "notes in the inbox")
+	require.NotContains(t, fine.log.String(), "could be applied twice")
 }
 
 func (w *world) deleteBefore(topic string, partition int32, offset int64) {

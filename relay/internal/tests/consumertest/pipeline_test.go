@@ -212,7 +212,7 @@ func TestConsumer_StatementHandler(t *testing.T) {
 				}
 				letters := w.read("g.dead")
 				require.Len(t, letters, 2*(5+25), "what failed, and what came after it")
-				require.Contains(t, w.log.String(), "statement 2 of 2: it changed no row, and must")
+				require.Contains(t, w.log.String(), "statement 2 of 2: changed no rows, expected at least one")
 				if s.dialect == outbox.Postgres {
 					require.Positive(t, inOneGo.Load())
 				}
@@ -230,5 +230,5 @@ func TestConsumer_PipelineOfAnotherDriver(t *testing.T) {
 		o.Pipeline = consumerpgx.Pipeline
 	})
 	<-r.done
-	require.ErrorContains(t, r.err, "use Options.Pipeline with Options.DB: a connection is *sqlite.conn and not pgx's own")
+	require.ErrorContains(t, r.err, "use Options.Pipeline with Options.DB: expected a pgx connection, got *sqlite.conn")
 }

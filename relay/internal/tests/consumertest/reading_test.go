@@ -54,7 +54,7 @@ func TestConsumer_ABrokenBatchTakesNothingWithIt(t *testing.T) {
 	r := w.start(func(o *consumer.Options) { spoil(o, 1) })
 	w.await("end", func() bool { return w.committed(w.topic, 0) == 9 })
 	require.Equal(t, []string{"0", "1", "2", "3", "4", mark, "6", "7", "8"}, w.effects("a"))
-	require.Len(t, w.lines("reading failed"), 1)
+	require.Len(t, w.lines("fetch failed"), 1)
 	require.NoError(t, r.Ready())
 }
 

@@ -126,8 +126,8 @@ func TestCase_K03_SlowHandlerIsCutOff(t *testing.T) {
 			return max(len(w.effects("a")), len(w.effects("b"))) == 5
 		})
 		require.Equal(t, int32(1), cut.Load())
-		require.Contains(t, w.log.String(), "a handler was cut off")
-		require.NotContains(t, w.log.String(), "does not end although")
+		require.Contains(t, w.log.String(), "handler canceled")
+		require.NotContains(t, w.log.String(), "handler still running")
 		require.NoError(t, first.end())
 		w.await("the rest", func() bool { return len(w.effects("")) == 10 })
 	})
@@ -249,5 +249,5 @@ func TestConsumer_RefusesToBlockRebalances(t *testing.T) {
 	w := small(t, 1)
 	r := w.start(func(o *consumer.Options) { o.Kafka = append(o.Kafka, kgo.BlockRebalanceOnPoll()) })
 	<-r.done
-	require.ErrorContains(t, r.err, "Options.Kafka has kgo.BlockRebalanceOnPoll")
+	require.ErrorContains(t, r.err, "kgo.BlockRebalanceOnPoll would deadlock")
 }

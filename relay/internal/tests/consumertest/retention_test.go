@@ -71,7 +71,7 @@ func TestTopicRetention(t *testing.T) {
 	_, err = consumer.TopicRetention(t.Context(), client)
 	require.Error(t, err)
 	// What Prune makes of it.
-	require.ErrorContains(t, inbox.CheckRetention(48*time.Hour, retention(day), 36*time.Hour), "keep notes for 60h10m0s")
+	require.ErrorContains(t, inbox.CheckRetention(48*time.Hour, retention(day), 36*time.Hour), "keep rows for 60h10m0s")
 }
 
 // TestConsumer_RecordsFromBeforeTheHorizon: an event whose note may have been pruned goes to the dead letters,
@@ -94,6 +94,6 @@ func TestConsumer_RecordsFromBeforeTheHorizon(t *testing.T) {
 		letters := w.read(w.group + ".dead")
 		require.Len(t, letters, 1)
 		require.Equal(t, "permanent", header(letters[0], "postrider_dead_class"))
-		require.Contains(t, header(letters[0], "postrider_dead_reason"), "event is from before the inbox's horizon")
+		require.Contains(t, header(letters[0], "postrider_dead_reason"), "event is older than the inbox's horizon")
 	}
 }

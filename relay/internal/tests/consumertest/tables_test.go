@@ -19,9 +19,9 @@ func TestConsumer_MissingTable(t *testing.T) {
 		err = consumer.New(w.options(nil)).Run(t.Context())
 		require.ErrorContains(t, err, table)
 		require.ErrorContains(t, err, "postrider schema apply --only inbox")
-		require.NotContains(t, w.log.String(), "the database is away")
+		require.NotContains(t, w.log.String(), "database unavailable")
 	}
 	w := small(t, 1)
 	err := consumer.New(w.options(func(o *consumer.Options) { o.Dialect = outbox.MySQL })).Run(t.Context())
-	require.ErrorContains(t, err, "is that the dialect of this database?")
+	require.ErrorContains(t, err, "check that the dialect matches the database")
 }

@@ -118,9 +118,9 @@ func TestConsumer_GroupNamesTopics(t *testing.T) {
 	t.Parallel()
 	w := small(t, 1)
 	o := w.options(func(o *consumer.Options) { o.Group = "orders/points" })
-	require.ErrorContains(t, consumer.New(o).Run(t.Context()), `"orders/points.dead", where failed events go, is no name for a topic`)
+	require.ErrorContains(t, consumer.New(o).Run(t.Context()), `"orders/points.dead" is not a valid topic name for failed events`)
 	o.DeadLetterTopic = "grave"
-	require.ErrorContains(t, consumer.New(o).Run(t.Context()), `"orders/points.replay", where failed events go, is no name for a topic`)
+	require.ErrorContains(t, consumer.New(o).Run(t.Context()), `"orders/points.replay" is not a valid topic name for failed events`)
 }
 
 // TestConsumer_GroupThatHoldsHasNoTopics: the name of a topic that is never written is nobody's trouble.

@@ -106,7 +106,7 @@ func (c *chain) told() (n told) {
 		n.absorbed += p.said(absorbed)
 		n.failed += p.said(handlerMsg)
 		n.panicked += p.said(panicMsg)
-		n.moved += p.said("event failed, tried again later")
+		n.moved += p.said("event failed; moved to a retry topic")
 		n.dead += p.said("event is dead")
 	}
 	return n

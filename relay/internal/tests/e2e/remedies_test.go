@@ -61,6 +61,7 @@ func (r *rig) refusedStart() string {
 // followAdvice runs the statements and applies the settings in the last line of log that contains subject.
 func (r *rig) followAdvice(log, subject string) {
 	r.t.Helper()
+	log = strings.ReplaceAll(log, "\n  ", "; ") // remedies are indented below their cause
 	lines := slices.DeleteFunc(strings.Split(log, "\n"), func(line string) bool { return !strings.Contains(line, subject) })
 	require.NotEmpty(r.t, lines, "no line about %s", subject)
 	advice := lines[len(lines)-1]
@@ -147,10 +148,10 @@ func TestRemedy_NumbersBacklogInCreationOrder(t *testing.T) {
 		const insert = "INSERT INTO outbox_events (id, status, created_at) VALUES "
 		r.exec(insert + "('b', 'NEW', '2024-01-04'), ('c', 'NEW', '2024-01-02'), ('d', 'SENT', '2024-01-01'), ('e', 'NEW', '2024-01-03')")
 		r.set("outbox.columns.created_at", "-")
-		r.followAdvice(r.refusedStart(), "next attempt")
+		r.followAdvice(r.refusedStart(), "next retry time")
 		require.NotContains(t, r.refusedStart(), "ALTER TABLE", "nothing records the backlog's order")
 		r.set("outbox.columns.created_at", "created_at")
-		r.followAdvice(r.refusedStart(), "in which order")
+		r.followAdvice(r.refusedStart(), "insertion order")
 		r.exec(insert + "('a', 'NEW', '2024-01-05')")
 		r.drainLog()
 		require.Equal(t, map[string][]string{"k": {"c", "e", "b", "a"}}, r.published())

@@ -149,12 +149,12 @@ func TestInbox_KeepDays(t *testing.T) {
 		_, err = box.Prune(t.Context(), b.DB, inbox.PruneOptions{OlderThan: day})
 		require.ErrorContains(t, err, "KeepDays")
 		_, err = box.KeepDays(t.Context(), b.DB, inbox.KeepOptions{OlderThan: day, TopicRetention: 7 * day})
-		require.ErrorContains(t, err, "notes that are 24h0m0s old are still needed")
+		require.ErrorContains(t, err, "inbox rows that are 24h0m0s old are still needed")
 
 		for _, id := range []string{"e-71", "550e8400-e29b-41d4-a716-446655440000", strings.Repeat("x", 36), "ffffffff-ffff-7fff-8fff-ffffffffffff"} {
 			_, err = deliver(t.Context(), b.DB, box, inbox.Record{EventID: id}, idle)
 			require.ErrorIs(t, err, inbox.ErrEventID, id)
-			require.ErrorContains(t, err, "UUID of version 7")
+			require.ErrorContains(t, err, "version 7 UUID")
 		}
 		require.True(t, apply(outbox.NewID()))
 	}, outbox.Postgres, outbox.MySQL, outbox.MariaDB)
@@ -172,7 +172,7 @@ func TestInbox_DayTable_ForeignKeyOfTime(t *testing.T) {
 		require.ErrorContains(t, err, "exactly (consumer_group, event_id, event_day)")
 	}, outbox.Postgres, outbox.MySQL, outbox.MariaDB)
 	err := inbox.New(outbox.SQLite, "inventory", inbox.DayOptions()).Err()
-	require.ErrorContains(t, err, "not on SQLite")
+	require.ErrorContains(t, err, "cannot be used on SQLite")
 	require.Empty(t, inbox.DayTable(outbox.SQLite))
 }
 

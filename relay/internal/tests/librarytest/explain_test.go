@@ -14,7 +14,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 )
 
-const nextStep = "make it: postrider schema apply --only inbox"
+const nextStep = "create it with postrider schema apply --only inbox"
 
 // TestInbox_AMissingTableIsNamedWithTheNextStep: the driver says that it is missing, not how it is made.
 func TestInbox_AMissingTableIsNamedWithTheNextStep(t *testing.T) {
@@ -43,7 +43,7 @@ func TestInbox_AMissingTableIsNamedWithTheNextStep(t *testing.T) {
 			require.ErrorContains(t, err, "inbox_", what)
 		}
 		other := inbox.New(b.dialect, "points", inbox.Options{Table: "seen"}).Check(t.Context(), b.DB)
-		require.ErrorContains(t, other, "make it, or name the one that is there")
+		require.ErrorContains(t, other, "create it, or configure the name of an existing table")
 	})
 }
 
@@ -80,7 +80,7 @@ func TestInbox_AnotherDatabasesDialectIsSuspected(t *testing.T) {
 				require.NoError(t, err, d)
 				continue
 			}
-			require.ErrorContains(t, err, "the statement is written for "+string(d)+": is that the dialect of this database?")
+			require.ErrorContains(t, err, "the statement is written for "+string(d)+": check that the dialect matches the database")
 		}
 	})
 }

@@ -231,8 +231,8 @@ func TestInbox_Prune_Refuses(t *testing.T) {
 	}{
 		{inbox.PruneOptions{}, "OlderThan: 0s is less than 1h0m0s"},
 		{inbox.PruneOptions{OlderThan: 8 * day, TopicRetention: 7 * day, LongestReplay: 2 * day},
-			"notes that are 192h0m0s old are still needed: a topic keeps its records for 168h0m0s and replays reach 48h0m0s further; keep notes for 216h0m0s"},
-		{inbox.PruneOptions{OlderThan: 8 * day, TopicRetention: -1}, "keeps its records for ever"},
+			"inbox rows that are 192h0m0s old are still needed: topic retention is 168h0m0s and replays add 48h0m0s; keep rows for 216h0m0s"},
+		{inbox.PruneOptions{OlderThan: 8 * day, TopicRetention: -1}, "has unlimited retention"},
 		{inbox.PruneOptions{OlderThan: 8 * day, Batch: -1}, "negative"},
 	} {
 		pruned, err := box.Prune(t.Context(), b.DB, c.options)
