@@ -422,7 +422,8 @@ func (e *engine) sweptUp(recs []record, epoch int) {
 		return
 	}
 	e.tracker.ready = e.tracker.ready.union(ofIDs(idsOf(recs)))
-	if !e.claims { // with claims other relays hand rows back without telling
+	// With claims other relays hand rows back unannounced. While reads look below the cursor, the sweep only came first.
+	if !e.claims && !e.gapless && e.early == nil {
 		e.found += int64(len(recs))
 	}
 }
