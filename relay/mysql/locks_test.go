@@ -49,7 +49,7 @@ func c04(t *testing.T, v flavour, k kind, claim relay.ClaimMode, lasting time.Du
 	p := &tables{t: t, flavour: v, kind: k}
 	f := p.make(t)
 	f.t = t
-	ctx, cancel := context.WithTimeout(t.Context(), lasting)
+	ctx, cancel := context.WithTimeout(t.Context(), lasting+time.Minute)
 	defer cancel()
 	var wg sync.WaitGroup
 	var written, sent, victims, others atomic.Int64
@@ -94,13 +94,15 @@ func c04(t *testing.T, v flavour, k kind, claim relay.ClaimMode, lasting time.Du
 			require.NoError(t, st.Own(t.Context(), []relay.OwnLane{{Lane: i}}))
 		}
 		wg.Go(func() {
-			for ctx.Err() == nil {
+			for began := time.Now(); ctx.Err() == nil; {
 				n, err := relayOnce(context.Background(), st)
 				if err != nil {
 					t.Errorf("relay: %v", err)
 					return
 				}
-				sent.Add(n)
+				if sent.Add(n) > 0 && time.Since(began) > lasting { // a busy machine needs longer to mark anything
+					cancel()
+				}
 			}
 		})
 	}

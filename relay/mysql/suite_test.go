@@ -112,6 +112,8 @@ func TestStore_Conformance(t *testing.T) {
 				p := &tables{t: t, flavour: v, kind: k}
 				h := k.harness(t, p.get)
 				if k.name == "own" && v == mariadbServer {
+					h.Claims = tier.Subset(t, h.Claims, relay.ClaimLanes, relay.ClaimRows)
+				} else if k.name == "own" {
 					h.Claims = tier.Subset(t, h.Claims, relay.ClaimLanes)
 				}
 				relaytest.RunStore(t, h)

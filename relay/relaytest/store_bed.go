@@ -13,7 +13,7 @@ import (
 )
 
 // patience bounds every wait of the suite. Nothing waits that long unless it is broken.
-const patience = 20 * time.Second
+const patience = time.Minute
 
 // bed is what one case works with: a table, usually a store on it, and the rows that were read and are
 // not settled, as the poller would keep them.

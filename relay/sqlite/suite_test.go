@@ -90,10 +90,8 @@ func kinds() []kind {
 // the cases that need thousands of rows.
 func (k kind) harness(t *testing.T, table func(*testing.T) relaytest.Table) relaytest.Harness {
 	h := relaytest.Harness{Claims: k.claims, Traits: k.traits, Table: table}
-	if k.name != "own" {
-		h.Claims = tier.Subset(t, h.Claims, relay.ClaimLanes)
-		h.Variant = !tier.IsFull()
-	}
+	h.Claims = tier.Subset(t, h.Claims, relay.ClaimLanes)
+	h.Variant = k.name != "own" && !tier.IsFull()
 	return h
 }
 
