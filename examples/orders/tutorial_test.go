@@ -51,7 +51,6 @@ func TestTutorial_EveryCommand(t *testing.T) {
 			want = all[i+1].text
 		}
 		switch b.kind {
-		case "sh clone": // done
 		case "sh terminal 1":
 			r.start(b.text)
 		case "sh":

@@ -15,10 +15,10 @@ import (
 	"github.com/postrider/postrider/relay/internal/tier"
 )
 
-// documentedAlerts returns the expressions in a README's alert table.
-func documentedAlerts(t *testing.T, readme string) (expressions []string) {
+// documentedAlerts returns the expressions in the manual's alert table.
+func documentedAlerts(t *testing.T) (expressions []string) {
 	t.Helper()
-	text, err := os.ReadFile("../../" + readme)
+	text, err := os.ReadFile("../../docs/operations.md")
 	require.NoError(t, err)
 	for _, row := range regexp.MustCompile("(?m)^\\| `(.+?)` \\| \\d+m \\|").FindAllSubmatch(text, -1) {
 		expressions = append(expressions, string(row[1]))
@@ -27,7 +27,7 @@ func documentedAlerts(t *testing.T, readme string) (expressions []string) {
 	return expressions
 }
 
-// alertSyntax is the part of PromQL that the READMEs use.
+// alertSyntax is the part of PromQL that the alert table uses.
 var alertSyntax = regexp.MustCompile(`^(?:absent\((\w+)\)|(\w+) (>|==) (\d+))$`)
 
 // fires evaluates an alert on one scrape. As in PromQL, a comparison with a missing series does not fire.
@@ -51,7 +51,7 @@ func fires(t require.TestingT, expression, scrape string) (metric string, firing
 // awaitAlerts waits until the documented alerts on these metrics fire, and no others.
 func (r *rig) awaitAlerts(want ...string) {
 	r.Helper()
-	alerts := documentedAlerts(r.T, "README.md")
+	alerts := documentedAlerts(r.T)
 	require.EventuallyWithT(r, func(t *assert.CollectT) {
 		_, scrape := r.get("/metrics")
 		var got []string
@@ -62,11 +62,6 @@ func (r *rig) awaitAlerts(want ...string) {
 		}
 		require.ElementsMatch(t, want, got)
 	}, time.Minute, 100*time.Millisecond)
-}
-
-func TestAlerts_SameInBothReadmes(t *testing.T) {
-	t.Parallel()
-	require.Equal(t, documentedAlerts(t, "README.md"), documentedAlerts(t, "README.zh-CN.md"))
 }
 
 func TestAlerts_KafkaDownAtStart(t *testing.T) {

@@ -19,7 +19,6 @@ type chainLine struct {
 	lasts    time.Duration
 	crashtest.Report
 	letters int
-	blows   string
 	told    told
 }
 
@@ -30,28 +29,16 @@ func (a *accounts) chain(l chainLine) {
 }
 
 const chainsHead = `
-## The whole chain
+## Producer to consumer
 
-Two producers, three relays that send exactly once and six consumers of one group (inbox/consumer, with retry topics
-and dead letters), each a process of its own, on one database server: the producers have a database there and the
-consumers another. All the while a blow follows the other within a second: kill -9, an orderly stop, a pause longer
-than the session, ways to Kafka or the database that are cut, swallow everything, bring no answers or are slow. Handlers
-fail and panic, before and after they have written; some events are poison until a person replays them. When all is
-quiet again, the producers' ledger is compared with the topics and with the effects that the handlers wrote.
+Two producers, three exactly-once relays and six consumers run as separate processes. About once a second, one is killed,
+stopped, frozen or given a network fault. Handlers fail and panic, and some events fail until they are replayed.
+The ledger is then compared with the handlers' writes. TestPlantedBugs_Chain checks that this catches consumer mutations.
 
     POSTRIDER_CRASH=10m go test ./relay/internal/tests/crash -count=1 -timeout 0 -run TestChain
 
-- **doubled**, **lost**: events of the ledger that took effect more than once, or never. **absorbed**: repetitions that
-  the inbox dropped. **other findings**: a phantom, a balance that is off, a letter of what was not to die, an offset
-  short of the end, or anything that is not as promised in the outbox and the topics.
-
-Bugs planted in the consumer (TestPlantedBugs_Chain) are seen by a storm of twelve seconds: the note outside of the
-handler's transaction and offsets committed before it, as events that never took effect; repetitions that are not told,
-as events that did twice; events of a key side by side, and later events that do not wait for what is parked, as keys
-out of order.
-
-| database | for | events | rolled back | doubled | lost | out of order | other findings | absorbed | failed / panicked | retry topics / letters |
-|---|---:|---:|---:|---:|---:|---:|---:|---:|---:|---:|
+| Database | Duration | Events | Rolled back | Applied twice | Lost | Out of order | Other violations | Duplicates skipped | Failures / panics | Retry / dead-letter records |
+|---|--:|--:|--:|--:|--:|--:|--:|--:|--:|--:|
 `
 
 func writeChains(b *strings.Builder, chains []chainLine) {
@@ -68,9 +55,5 @@ func writeChains(b *strings.Builder, chains []chainLine) {
 		twice, lost, order := found[crashtest.OnceInEffect], found[crashtest.NoLoss], found[crashtest.Ordered]
 		fmt.Fprintf(b, "| %s | %s | %d | %d | %d | %d | %d | %d | %d | %d / %d | %d / %d |\n", c.database, c.lasts, c.Committed, c.RolledBack,
 			twice, lost, order, len(c.Findings)-twice-lost-order, c.told.absorbed, c.told.failed, c.told.panicked, c.told.moved, c.letters)
-	}
-	b.WriteString("\n")
-	for _, c := range chains {
-		fmt.Fprintf(b, "- %s: %s\n", c.database, c.blows)
 	}
 }

@@ -81,7 +81,7 @@ func runChain(t *testing.T, s server, number int, seed uint64, lasts time.Durati
 	told := c.told()
 	t.Logf("seed %d, %s of %s; quiet after %s: %s\nin the consumers: %s", seed, time.Since(began).Round(time.Second), blows,
 		took.Round(100*time.Millisecond), report, told)
-	account.chain(chainLine{number, s.name, lasts, report, len(history.Letters), blows.String(), told})
+	account.chain(chainLine{number, s.name, lasts, report, len(history.Letters), told})
 	require.Empty(t, report.Findings)
 	require.Greater(t, report.Committed, 50, "there was too little traffic for the result to mean anything")
 	require.Positive(t, report.RolledBack)

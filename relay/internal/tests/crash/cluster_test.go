@@ -52,10 +52,8 @@ var blows = []blow{
 
 var clusterSection = section{
 	title: "Three brokers",
-	about: "Two relays share the lanes on a cluster of three brokers with three replicas of everything, two of which must be in\n" +
-		"sync, and 24 keys are written to all the while.",
-	columns: []string{"delivery", "blow"},
-	took:    "caught up after, at most",
+	about: "With three replicas and min.insync.replicas=2, one broker is killed, leaders move, and all brokers " +
+		"are restarted in turn or killed at once.",
 }
 
 // TestCluster lets two relays with lanes work on three brokers, with three replicas of everything, while brokers
@@ -63,7 +61,7 @@ var clusterSection = section{
 func TestCluster(t *testing.T) {
 	db := shared(t, postgres.variable)
 	s := private(t, "kafka-cluster")
-	for i, c := range clusterCases() {
+	for _, c := range clusterCases() {
 		t.Run(c.delivery+"/"+c.name(), func(t *testing.T) {
 			s.must(t, "up", "kafka-cluster") // whatever the last case left
 			w := newWorld(t, postgres, db, s.addr[clusterVariable], settings{
@@ -87,7 +85,7 @@ func TestCluster(t *testing.T) {
 				require.True(t, r.alive(), "%s ended:\n%s", r.name, r.tail(10))
 			}
 			r := w.over(t, tr, crashtest.Rules{Ordered: true, MaxDoubles: c.doubles(w)})
-			account.add(line{clusterSection, i, []string{c.delivery, c.name()}, r, w.uncommitted(t), longest})
+			account.add(line{clusterSection, c.delivery, r, w.uncommitted(t), longest})
 		})
 	}
 }

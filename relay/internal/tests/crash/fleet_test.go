@@ -15,11 +15,8 @@ import (
 )
 
 var fleetSection = section{
-	title: "Fleets of two kinds",
-	about: "Two relays under traffic are restarted one after the other with another configuration, and then back, as deployments\n" +
-		"do; meanwhile both kinds are at work, or the newcomer waits.",
-	columns: []string{"database", "from", "to"},
-	took:    "longest until caught up",
+	title: "Rolling deploys",
+	about: "Two relays under load are restarted in turn with another claim or delivery mode, and back.",
 }
 
 // kind is how a fleet is configured.
@@ -38,11 +35,9 @@ func (k kind) env() []string {
 // differ in delivery; a relay of another claim mode waits until the last of those that are at work is gone.
 func TestFleet_Deploy(t *testing.T) {
 	t.Parallel()
-	number := 0
 	for _, from := range []kind{{relay.ClaimLanes, atLeastOnce}, {relay.ClaimSingle, atLeastOnce}, {relay.ClaimRows, atLeastOnce}} {
 		to := kind{relay.ClaimLanes, exactlyOnce}
 		for _, s := range []server{postgres, mysqlServer, mariadb} {
-			number++
 			t.Run(fmt.Sprintf("%s/%s to %s", s.name, from, to), func(t *testing.T) {
 				fullUnless(t, s == postgres && from.claim == relay.ClaimRows)
 				t.Parallel()
@@ -51,7 +46,7 @@ func TestFleet_Deploy(t *testing.T) {
 				if from.claim == relay.ClaimRows {
 					require.Positive(t, w.relays[0].said("another relay owns the table"), "lanes were at work beside claims of rows")
 				}
-				account.add(line{fleetSection, number, []string{s.name, from.String(), to.String()}, r, w.uncommitted(t), longest})
+				account.add(line{fleetSection, "mixed modes", r, w.uncommitted(t), longest})
 			})
 		}
 	}
@@ -72,7 +67,7 @@ func TestFleet_Older(t *testing.T) {
 				r.binary = older
 			}
 			r, longest := w.rolled(t, func(p *process) { p.binary = "" }, func(p *process) { p.binary = older })
-			account.add(line{fleetSection, 1000, []string{postgres.name, "older build, " + delivery, "this build"}, r, w.uncommitted(t), longest})
+			account.add(line{fleetSection, "older build, " + delivery, r, w.uncommitted(t), longest})
 		})
 	}
 }

@@ -54,11 +54,9 @@ func matrix() (cases []matrixCase) {
 }
 
 var matrixSection = section{
-	title: "A relay falls",
-	about: "One relay with all lanes is brought to a point of its work with 30 events under way, and killed there, or frozen\n" +
-		"for longer than its session. Another one takes over; one that was frozen then goes on where it was.",
-	columns: []string{"database", "delivery", "strike", "point"},
-	took:    "taken over after",
+	title: "Kill points",
+	about: "A relay is killed, or frozen past its session, at each step of reading, sending, committing, " +
+		"marking, revocation and takeover. Another relay takes over, and a frozen one then resumes.",
 }
 
 // TestMatrix ends a relay, or stops it for longer than its session, at each point of its work. Another takes its
@@ -66,7 +64,7 @@ var matrixSection = section{
 // to its record, and what stands twice is what was in flight: nothing at all with exactly-once.
 func TestMatrix(t *testing.T) {
 	t.Parallel()
-	for i, c := range matrix() {
+	for _, c := range matrix() {
 		t.Run(c.name(), func(t *testing.T) {
 			fullUnless(t, c.short)
 			t.Parallel()
@@ -75,13 +73,13 @@ func TestMatrix(t *testing.T) {
 			w.relays[0].start(t)
 			w.commit(t, len(keys), keys...)
 			w.drained(t, 60*time.Second)
-			w.falls(t, i, c)
+			w.falls(t, c)
 		})
 	}
 }
 
 // falls takes a relay to its point, strikes it there and holds what comes of it.
-func (w *world) falls(t *testing.T, number int, c matrixCase) {
+func (w *world) falls(t *testing.T, c matrixCase) {
 	t.Helper()
 	fallen := c.point.reach(t, w)
 	heir := w.relays[1]
@@ -125,7 +123,7 @@ func (w *world) falls(t *testing.T, number int, c matrixCase) {
 		}
 	}
 	r := w.check(t, nil, crashtest.Rules{Ordered: true, MaxDoubles: doubles})
-	account.add(line{matrixSection, number, []string{c.server.name, c.delivery, c.strike(), c.point.name}, r, w.uncommitted(t), took})
+	account.add(line{matrixSection, c.delivery, r, w.uncommitted(t), took})
 	require.Empty(t, r.Findings, r.String())
 	// A busy machine is slow, but it does not wait for a transaction's timeout, or a lock's.
 	require.Less(t, took, 3*sessionTimeout)

@@ -26,11 +26,9 @@ var networkFaults = []fault{
 }
 
 var networkSection = section{
-	title: "Networks",
-	about: "Two relays share the lanes. The way of one of them to Kafka or to the database swallows everything for longer than\n" +
-		"its session (hole), brings no answers (mute), is slow, or is cut over and over (cut), each after the other.",
-	columns: []string{"database", "delivery"},
-	took:    "caught up after, at most",
+	title: "Network faults",
+	about: "One of two relays has its link to Kafka or the database blackholed, stripped of responses, slowed or" +
+		" repeatedly cut.",
 }
 
 // TestNetwork cuts, delays and black-holes either side of two relays with lanes, while services write. What a relay
@@ -38,8 +36,8 @@ var networkSection = section{
 // exactly-once.
 func TestNetwork(t *testing.T) {
 	t.Parallel()
-	for i, delivery := range []string{exactlyOnce, atLeastOnce} {
-		for j, s := range []server{postgres, mysqlServer, mariadb} {
+	for _, delivery := range []string{exactlyOnce, atLeastOnce} {
+		for _, s := range []server{postgres, mysqlServer, mariadb} {
 			t.Run(s.name+"/"+delivery, func(t *testing.T) {
 				fullUnless(t, false)
 				t.Parallel()
@@ -68,7 +66,7 @@ func TestNetwork(t *testing.T) {
 					doubles = len(networkFaults) * (3 + int(w.settings.partitions)*len(w.topics.names)) * w.settings.batch
 				}
 				r := w.over(t, tr, crashtest.Rules{Ordered: true, MaxDoubles: doubles})
-				account.add(line{networkSection, 3*i + j, []string{s.name, delivery}, r, w.uncommitted(t), longest})
+				account.add(line{networkSection, delivery, r, w.uncommitted(t), longest})
 			})
 		}
 	}

@@ -15,11 +15,8 @@ import (
 )
 
 var timesSection = section{
-	title: "Times",
-	about: "Two relays share the lanes, and one of them goes: what is written to 24 keys at that moment is sent by the other.\n" +
-		"A clean stop costs no session.",
-	columns: []string{"delivery", "what"},
-	took:    "all sent after",
+	title: "Failover",
+	about: "One of two relays is stopped, killed or frozen while 24 keys are being written.",
 }
 
 // TestTakeOver_Times: the lanes of a relay that is killed, or frozen, are another's within the session timeout and a
@@ -31,7 +28,6 @@ func TestTakeOver_Times(t *testing.T) {
 	for i := range 24 {
 		many = append(many, fmt.Sprint("key-", i))
 	}
-	number := 0
 	for _, delivery := range []string{exactlyOnce, atLeastOnce} {
 		for _, c := range []struct {
 			what   string
@@ -42,7 +38,6 @@ func TestTakeOver_Times(t *testing.T) {
 			{"frozen", func(p *process) { p.signal(syscall.SIGSTOP) }, 2 * sessionTimeout},
 			{"stopped", func(p *process) { p.signal(syscall.SIGTERM) }, sessionTimeout - time.Second},
 		} {
-			number++
 			t.Run(delivery+"/"+c.what, func(t *testing.T) {
 				fullUnless(t, delivery == exactlyOnce)
 				t.Parallel()
@@ -67,7 +62,7 @@ func TestTakeOver_Times(t *testing.T) {
 					doubles = len(many)
 				}
 				r := w.good(t, crashtest.Rules{Ordered: true, MaxDoubles: doubles})
-				account.add(line{timesSection, number, []string{delivery, c.what}, r, w.uncommitted(t), took})
+				account.add(line{timesSection, delivery + ", " + c.what, r, w.uncommitted(t), took})
 				t.Logf("all sent %s after one of two relays was %s", took.Round(time.Millisecond), c.what)
 				require.Less(t, took, c.most)
 			})

@@ -47,9 +47,9 @@ func TestSQLite_BeginImmediateAvoidsBusyErrors(t *testing.T) {
 	}
 	require.NoError(t, tx.Rollback())
 
-	readme, err := os.ReadFile("../../../../README.md")
+	page, err := os.ReadFile("../../../../docs/writer.md")
 	require.NoError(t, err)
-	db := open(string(regexp.MustCompile("\\?_txlock=[^`]+").Find(readme)))
+	db := open(string(regexp.MustCompile("\\?_txlock=[^`]+").Find(page)))
 	r.start("run")
 	r.awaitCount("status = 'SENT'", 1)
 	written := 0

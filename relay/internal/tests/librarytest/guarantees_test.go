@@ -90,9 +90,9 @@ func problems(page string, k known) (found []string) {
 		last := strings.TrimSpace(cells[len(cells)-1])
 		switch {
 		case !inTable:
-			inTable, held = true, last == "Held by"
-			if !held && section != "In short" {
-				at("the table has no last column \"Held by\"")
+			inTable, held = true, last == "Tests"
+			if !held && section != "Summary" {
+				at("the table has no last column \"Tests\"")
 			}
 		case strings.HasPrefix(last, "---"):
 		case held:
@@ -124,14 +124,14 @@ func TestGuarantees_Problems(t *testing.T) {
 	k := known{map[string]bool{"TestA": true}, map[string]bool{"a case": true}}
 	var good strings.Builder
 	for p := 1; p <= promised; p++ {
-		fmt.Fprintf(&good, "## P%d It holds\n\n| What | Held by |\n|---|---|\n| this | `TestA`, `TestA/a case` |\n\n", p)
+		fmt.Fprintf(&good, "## P%d It holds\n\n| What | Tests |\n|---|---|\n| this | `TestA`, `TestA/a case` |\n\n", p)
 	}
 	require.Empty(t, problems(good.String(), k))
 	for change, want := range map[[2]string]string{
 		{"`TestA`, `TestA/a case`", "-"}:    `no test holds "this"`,
 		{"`TestA`", "`TestB`"}:              "there is no TestB",
 		{"`TestA/a case`", "`TestA/other`"}: "there is no TestA/other",
-		{"Held by", "Because"}:              "no last column",
+		{"Tests", "Because"}:                "no last column",
 		{"P3", "Q3"}:                        "nothing is said of P3",
 	} {
 		found := problems(strings.Replace(good.String(), change[0], change[1], 1), k)

@@ -1,0 +1,78 @@
+package librarytest
+
+import (
+	"io/fs"
+	"os"
+	"path"
+	"regexp"
+	"strings"
+	"testing"
+	"testing/fstest"
+
+	"github.com/stretchr/testify/require"
+)
+
+var (
+	codeBlock   = regexp.MustCompile("(?ms)^```.*?^```")
+	codeSpan    = regexp.MustCompile("`[^`\n]*`")
+	linkTarget  = regexp.MustCompile(`\]\(([^):\s]+)\)`) // without a colon, so not a URL
+	heading     = regexp.MustCompile(`(?m)^#+ (.+)$`)
+	punctuation = regexp.MustCompile(`[^\pL\pN _-]`)
+)
+
+// resolves reports whether a link on page leads to a file and, if it has an anchor, to a heading as GitHub names it.
+func resolves(root fs.FS, page, link string) bool {
+	file, anchor, _ := strings.Cut(link, "#")
+	if file != "" {
+		page = path.Join(path.Dir(page), file)
+	}
+	if anchor == "" {
+		_, err := fs.Stat(root, page)
+		return err == nil
+	}
+	text, err := fs.ReadFile(root, page)
+	if err != nil {
+		return false
+	}
+	for _, m := range heading.FindAllStringSubmatch(codeBlock.ReplaceAllString(string(text), ""), -1) {
+		if anchor == strings.ReplaceAll(punctuation.ReplaceAllString(strings.ToLower(m[1]), ""), " ", "-") {
+			return true
+		}
+	}
+	return false
+}
+
+func brokenLinks(t *testing.T, root fs.FS) (broken []string) {
+	t.Helper()
+	var pages []string
+	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "examples/*/*.md"} {
+		matches, err := fs.Glob(root, pattern)
+		require.NoError(t, err)
+		pages = append(pages, matches...)
+	}
+	require.NotEmpty(t, pages)
+	for _, page := range pages {
+		text, err := fs.ReadFile(root, page)
+		require.NoError(t, err)
+		prose := codeSpan.ReplaceAllString(codeBlock.ReplaceAllString(string(text), ""), "")
+		for _, m := range linkTarget.FindAllStringSubmatch(prose, -1) {
+			if !resolves(root, page, m[1]) {
+				broken = append(broken, page+": "+m[1])
+			}
+		}
+	}
+	return broken
+}
+
+func TestDocs_LinksResolve(t *testing.T) {
+	t.Parallel()
+	require.Empty(t, brokenLinks(t, os.DirFS(repository())))
+}
+
+func TestDocs_BrokenLinksAreFound(t *testing.T) {
+	t.Parallel()
+	require.Equal(t, []string{"a.md: gone.md", "a.md: docs/b.md#comment"}, brokenLinks(t, fstest.MapFS{
+		"a.md":      {Data: []byte("[x](gone.md) [x](docs/b.md#comment) [x](docs/b.md#one-name) `f[T](v)`")},
+		"docs/b.md": {Data: []byte("## One, `name`\n```\n# comment\n```\n[x](../a.md) [x](#one-name)")},
+	}))
+}
