@@ -11,6 +11,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/dburl"
 )
 
 // checker judges values that could be read: alone, then against each other.
@@ -61,7 +62,7 @@ func (c *checker) choice(path, value string, known []string, missing map[string]
 		return
 	}
 	if advice, ok := missing[value]; ok {
-		c.bad(path, "this version does not have "+value, advice)
+		c.bad(path, "this version does not support "+value, advice)
 		return
 	}
 	last := len(known) - 1
@@ -72,18 +73,18 @@ func (c *checker) choice(path, value string, known []string, missing map[string]
 	if near := Nearest(value, known); near != "" && near != value {
 		next = "did you mean " + near + "?"
 	}
-	c.bad(path, show(value)+" is not known", next)
+	c.bad(path, show(value)+" is not recognized", next)
 }
 
 func within[T int | float64 | Size](c *checker, path string, value, low, high T) {
 	if value < low || value > high {
-		c.bad(path, fmt.Sprintf("%v is out of range", value), fmt.Sprintf("write %v to %v", low, high))
+		c.bad(path, fmt.Sprintf("%v is out of range", value), fmt.Sprintf("use %v to %v", low, high))
 	}
 }
 
 func (c *checker) duration(path string, value, low, high time.Duration) {
 	if value < low || value > high {
-		c.bad(path, formatDuration(value)+" is out of range", "write "+formatDuration(low)+" to "+formatDuration(high))
+		c.bad(path, formatDuration(value)+" is out of range", "use "+formatDuration(low)+" to "+formatDuration(high))
 	}
 }
 
@@ -95,7 +96,7 @@ func (c *checker) masks() {
 	}
 	for path, value := range secrets {
 		if value.Reveal() == masked {
-			c.bad(path, "is the mask that `postrider config print` shows for a secret", "write the secret itself")
+			c.bad(path, "is the redacted value from `postrider config print`", "set the real secret")
 		}
 	}
 }
@@ -107,18 +108,23 @@ func (c *checker) database() {
 	}
 	u, reason := parseDatabaseURL(url)
 	if reason != "" {
-		c.bad("database.url", reason, "")
+		cause, remedy, _ := strings.Cut(reason, "; ")
+		c.bad("database.url", cause, remedy)
 		return
+	}
+	_, notices, _ := dburl.Normalize(url)
+	for _, notice := range notices {
+		c.Notices = append(c.Notices, "database.url: "+notice)
 	}
 	if u.Scheme == "sqlite" {
 		for path, set := range map[string]bool{"database.user": c.Database.User != "", "database.password": !c.Database.Password.Empty()} {
 			if set {
-				c.bad(path, "SQLite has no users", "leave it out")
+				c.bad(path, "SQLite has no users", "remove it")
 			}
 		}
 	}
 	if !c.Database.Password.Empty() && c.Database.User == "" && u.User.Username() == "" && u.Scheme != "sqlite" {
-		c.bad("database.password", "has no user", "set database.user, or put the user into database.url")
+		c.bad("database.password", "has no user", "set database.user, or add the user to database.url")
 	}
 }
 
@@ -133,7 +139,11 @@ func (c *checker) kafka(judge func(map[string]string) error) {
 			if setup.Thing == "kafka.bootstrap.servers" && c.Kafka["bootstrap.servers"].Empty() {
 				continue // whether it is needed, required decides
 			}
-			c.bad(join("kafka", showKey(strings.TrimPrefix(setup.Thing, "kafka."))), setup.Reason, setup.Fix)
+			name, fix := strings.TrimPrefix(setup.Thing, "kafka."), setup.Fix
+			if meant := kafkaSynonyms[plainName(name)]; meant != "" {
+				fix = "did you mean " + meant + "?"
+			}
+			c.bad(join("kafka", showKey(name)), setup.Reason, fix)
 			continue
 		}
 		c.bad("kafka", err.Error(), "")
@@ -158,10 +168,10 @@ func flatten(err error) []error {
 
 func (c *checker) outbox() {
 	c.choice("outbox.preset", c.Outbox.Preset, Presets(), map[string]string{
-		"debezium": "its table has no column that tells the order; add one and map the table with outbox.table and outbox.columns",
+		"debezium": "its table has no ordering column; add one and map the table with outbox.table and outbox.columns",
 	})
 	if reason := topicTrouble(c.Outbox.Name); reason != "" {
-		c.bad("outbox.name", "names a control topic and "+reason, "")
+		c.bad("outbox.name", "must be usable in a topic name: "+reason, "")
 	} else if len(c.Outbox.Name) > 200 {
 		c.bad("outbox.name", "is longer than 200 characters", "")
 	}
@@ -170,7 +180,7 @@ func (c *checker) outbox() {
 	}
 	if zone := c.Outbox.TimeZone; zone != "" {
 		if _, err := time.LoadLocation(zone); err != nil || zone == "Local" {
-			c.bad("outbox.time_zone", show(zone)+" is not a zone of the IANA database", "write for example UTC or Asia/Shanghai")
+			c.bad("outbox.time_zone", show(zone)+" is not an IANA time zone", "use a value such as UTC or Asia/Shanghai")
 		}
 	}
 }
@@ -191,13 +201,13 @@ func topicTrouble(name string) string {
 
 func (c *checker) record() {
 	c.choice("record.profile", c.Record.Profile, []string{"postrider"}, map[string]string{
-		"debezium":               "write profile: postrider",
-		"cloudevents-binary":     "write profile: postrider",
-		"cloudevents-structured": "write profile: postrider",
+		"debezium":               "use profile: postrider",
+		"cloudevents-binary":     "use profile: postrider",
+		"cloudevents-structured": "use profile: postrider",
 	})
 	c.choice("record.envelope", string(c.Record.Envelope), []string{string(relay.EnvelopeNone), string(relay.EnvelopeJSON)}, nil)
 	if c.Record.ContentType == "" {
-		c.bad("record.content_type", "is empty", "write for example "+relay.DefaultContentType)
+		c.bad("record.content_type", "is empty", "use a value such as "+relay.DefaultContentType)
 	}
 	for i, name := range c.Record.Headers.Deny {
 		if name == "" {
@@ -215,7 +225,7 @@ func (c *checker) output() {
 	_, port, err := net.SplitHostPort(c.HTTP.Listen)
 	n, numErr := strconv.Atoi(port)
 	if err != nil || numErr != nil || n < 0 || n > 65535 {
-		c.bad("http.listen", show(c.HTTP.Listen)+" is not an address", "write host:port, for example 127.0.0.1:8080 or :8080, or off")
+		c.bad("http.listen", show(c.HTTP.Listen)+" is not an address", "use host:port, for example 127.0.0.1:8080 or :8080, or off")
 	}
 }
 

@@ -12,17 +12,17 @@ import (
 
 func (c *checker) relay() {
 	r := &c.Relay
-	c.choice("relay.source", r.Source, []string{"poll"}, map[string]string{"tail": "write source: poll"})
+	c.choice("relay.source", r.Source, []string{"poll"}, map[string]string{"tail": "use source: poll"})
 	c.choice("relay.claim", string(r.Claim), []string{string(relay.ClaimSingle), string(relay.ClaimLanes), string(relay.ClaimRows)}, nil)
 	within(c, "relay.lanes", r.Lanes, 1, 1000)
 	within(c, "relay.flows", r.Flows, 1, 16)
 	c.duration("relay.session_timeout", r.SessionTimeout, time.Second, 30*time.Minute)
 	c.choice("relay.delivery", r.Delivery, []string{AtLeastOnce, ExactlyOnce}, nil)
 	if r.Delivery == ExactlyOnce && r.Claim != relay.ClaimLanes {
-		c.bad("relay.delivery", "exactly-once needs relays that Kafka can fence, which claim: "+string(r.Claim)+" does not give", "write claim: lanes, or delivery: at-least-once")
+		c.bad("relay.delivery", "exactly-once requires producer fencing, which claim: "+string(r.Claim)+" does not provide", "use claim: lanes, or delivery: at-least-once")
 	}
 	c.group()
-	c.choice("relay.after_send", r.AfterSend, []string{"mark", "delete"}, map[string]string{"leave": "write after_send: mark or delete"})
+	c.choice("relay.after_send", r.AfterSend, []string{"mark", "delete"}, map[string]string{"leave": "use after_send: mark or delete"})
 	within(c, "relay.batch", r.Batch, 1, 100_000)
 	within(c, "relay.batch_bytes", r.BatchBytes, KiB, GiB)
 	c.duration("relay.poll_interval", r.PollInterval, time.Millisecond, time.Hour)
@@ -30,7 +30,7 @@ func (c *checker) relay() {
 	c.duration("relay.shutdown_timeout", r.ShutdownTimeout, time.Second, time.Hour)
 	c.duration("relay.unknown_topic_grace", r.UnknownTopicGrace, 0, 24*time.Hour)
 	if len(r.Name) > 64 || strings.ContainsFunc(r.Name, func(x rune) bool { return x < 0x20 }) {
-		c.bad("relay.name", "is longer than 64 bytes or holds control characters", "give it a short plain name")
+		c.bad("relay.name", "is longer than 64 bytes or contains control characters", "use a short, printable name")
 	}
 	if t := r.CreateTopics; t.Wanted() {
 		c.orDefault("relay.create_topics.partitions", t.Partitions, 10_000)
@@ -42,11 +42,11 @@ func (c *checker) relay() {
 func (c *checker) group() {
 	for _, name := range []string{"group.protocol", "group.instance.id"} {
 		if !c.Kafka[name].Empty() && c.Relay.Claim != relay.ClaimLanes {
-			c.bad("kafka."+name, "is about relays that share lanes, and relay.claim is "+string(c.Relay.Claim), "write claim: lanes, or remove it")
+			c.bad("kafka."+name, "applies only to lanes mode, but relay.claim is "+string(c.Relay.Claim), "use claim: lanes, or remove it")
 		}
 	}
 	if strings.EqualFold(c.Kafka["group.protocol"].Reveal(), "consumer") && c.Origin("relay.session_timeout").given() {
-		c.bad("relay.session_timeout", "has no effect with kafka.group.protocol: consumer: the brokers decide (group.consumer.session.timeout.ms, 45s unless changed)", "remove it")
+		c.bad("relay.session_timeout", "has no effect with kafka.group.protocol: consumer: the brokers set it (group.consumer.session.timeout.ms, 45s by default)", "remove it")
 	}
 }
 
@@ -54,9 +54,9 @@ func (c *checker) group() {
 func (c *checker) orDefault(path string, value, high int) {
 	switch {
 	case value == 0:
-		c.bad(path, "is not set, but the other number of relay.create_topics is", "set both; -1 is the broker's default")
+		c.bad(path, "is required to create topics", "set both partitions and replication_factor; -1 is the broker's default")
 	case value != -1 && (value < 1 || value > high):
-		c.bad(path, fmt.Sprintf("%d is out of range", value), fmt.Sprintf("write 1 to %d, or -1 for the broker's default", high))
+		c.bad(path, fmt.Sprintf("%d is out of range", value), fmt.Sprintf("use 1 to %d, or -1 for the broker's default", high))
 	}
 }
 
@@ -67,7 +67,7 @@ func (c *checker) retry() {
 	if reason := topicTrouble(r.DeadLetterTopic); r.DeadLetterTopic != "" && reason != "" {
 		c.bad("relay.retry.dead_letter_topic", reason, "")
 	} else if strings.Contains(r.DeadLetterTopic, "$") {
-		c.bad("relay.retry.dead_letter_topic", "is one topic, not a template", "write its name")
+		c.bad("relay.retry.dead_letter_topic", "cannot be a template", "use a fixed topic name")
 	}
 	within(c, "relay.retry.max_attempts", r.MaxAttempts, 1, 1_000_000)
 	b := &r.Backoff
@@ -93,19 +93,19 @@ func (c *checker) schedule() {
 	}
 	for _, name := range []string{"initial", "factor", "max", "jitter"} {
 		if path := "relay.retry.backoff." + name; c.Origin(path).given() {
-			c.bad(path, "stands beside relay.retry.schedule, which takes the place of backoff", "keep one of them")
+			c.bad(path, "conflicts with relay.retry.schedule, which replaces backoff", "keep one of them")
 		}
 	}
 	attempts := len(r.Schedule) + 1
 	if c.Origin("relay.retry.max_attempts").given() && r.MaxAttempts != attempts {
-		c.bad("relay.retry.max_attempts", fmt.Sprintf("contradicts relay.retry.schedule: after its %d waits an event is dead at attempt %d", len(r.Schedule), attempts), "leave it out")
+		c.bad("relay.retry.max_attempts", fmt.Sprintf("conflicts with relay.retry.schedule: after %d retries an event becomes DEAD at attempt %d", len(r.Schedule), attempts), "remove it")
 	}
 	if r.MaxAttempts != attempts {
 		r.MaxAttempts = attempts
 		c.Origins["relay.retry.max_attempts"] = c.Origin("relay.retry.schedule")
 	}
 	if len(r.Schedule) > 100 {
-		c.bad("relay.retry.schedule", "has more than 100 waits", "use relay.retry.backoff")
+		c.bad("relay.retry.schedule", "has more than 100 delays", "use relay.retry.backoff")
 		return
 	}
 	for i, wait := range r.Schedule {
@@ -121,17 +121,17 @@ func (c *checker) columns() {
 		path, column := "outbox.columns."+name, v.Field(i).String()
 		for alternative := range strings.SplitSeq(strings.TrimSuffix(column, "?"), "|") {
 			if column != "" && (alternative == "" || strings.ContainsAny(alternative, "\x00\n\r?")) {
-				c.bad(path, "is not a column name", `write a name, "first|second", or "name?" for a column that may be missing`)
+				c.bad(path, "is not a column name", `use a name, "first|second", or "name?" for a column that may be missing`)
 			}
 		}
 		if column == "" {
 			if slices.Contains([]string{"id", "event_id", "payload"}, name) {
-				c.bad(path, "is needed", "name the column that holds it")
+				c.bad(path, "is required", "set it to the column's name")
 			}
 			continue
 		}
 		if other := users[column]; other != "" && (written(name) || written(other)) {
-			c.bad(path, fmt.Sprintf("is the same column as outbox.columns.%s, and the relay writes to it", other), "name another column, or - for none")
+			c.bad(path, fmt.Sprintf("is the same column as outbox.columns.%s, and the relay writes to it", other), "use another column, or - for none")
 		}
 		users[column] = name
 	}
@@ -161,14 +161,14 @@ func (c *checker) states() {
 		other := users[state.word]
 		switch {
 		case state.word == "" && state.name != "sending":
-			c.bad(path, "is needed for a table with a status column", "write the table's word for it")
+			c.bad(path, "is required for a table with a status column", "set it to the status value that the table uses")
 		case state.word == "":
 		case other == "new" && state.name == "failed":
 			if c.Outbox.Columns.NextRetryAt == "" {
-				c.bad(path, "is the same word as outbox.states.new, which only outbox.columns.next_retry_at can tell apart", "name that column or another word")
+				c.bad(path, "has the same value as outbox.states.new, which requires outbox.columns.next_retry_at", "map that column or use another value")
 			}
 		case other != "":
-			c.bad(path, fmt.Sprintf("is the same word as outbox.states.%s", other), "each state needs its own word; only failed may be that of new")
+			c.bad(path, fmt.Sprintf("has the same value as outbox.states.%s", other), "use distinct values; only failed may equal new")
 		default:
 			users[state.word] = state.name
 		}
@@ -181,16 +181,16 @@ func (c *checker) claims() {
 	// The store refuses a table whose only state is a sent time, with statements that fit the rows in it.
 	onlySentTime := t.SentAt != "" && t.RetryCount == "" && t.NextRetryAt == ""
 	if t.Status == "" && c.Relay.AfterSend == "mark" && !onlySentTime {
-		c.bad("relay.after_send", "a table without a status column keeps no mark",
-			"name outbox.columns.status, or, only if no row in the table has been published yet, write after_send: delete")
+		c.bad("relay.after_send", "cannot mark rows as sent without a status column",
+			"set outbox.columns.status, or, only if no row in the table has been published yet, use after_send: delete")
 	}
 	switch {
 	case !rows:
 	case t.Status == "":
-		c.bad("relay.claim", "claim: rows needs a status column", "write claim: lanes, or name outbox.columns.status")
+		c.bad("relay.claim", "claim: rows needs a status column", "use claim: lanes, or set outbox.columns.status")
 	case c.Outbox.States.Sending == "":
-		c.bad("relay.claim", "claim: rows needs outbox.states.sending", "write the table's word for it, or claim: lanes")
+		c.bad("relay.claim", "claim: rows needs outbox.states.sending", "set it, or use claim: lanes")
 	case t.UpdatedAt == "" && t.NextRetryAt == "":
-		c.bad("relay.claim", "claim: rows needs outbox.columns.updated_at or next_retry_at to tell abandoned claims", "name one of them, or write claim: lanes")
+		c.bad("relay.claim", "claim: rows needs outbox.columns.updated_at or next_retry_at to detect abandoned claims", "set one of them, or use claim: lanes")
 	}
 }

@@ -15,13 +15,13 @@ func (c *checker) templates() {
 	for i, r := range c.Routes {
 		path := fmt.Sprintf("routes[%d]", i)
 		if r.Topic == "" && !c.unread[path+".topic"] {
-			c.bad(path, "has no topic", "write topic: NAME beside match")
+			c.bad(path, "has no topic", "add topic: NAME to the route")
 		} else {
 			c.template(path+".topic", r.Topic, true)
 		}
 		c.template(path+".key", r.Key, false)
 		if r.Partition != nil && *r.Partition < 0 {
-			c.bad(path+".partition", "cannot be negative", "leave it out to let the key decide")
+			c.bad(path+".partition", "cannot be negative", "remove it to partition by key")
 		}
 		first, again := seen[r.Match]
 		switch {
@@ -72,7 +72,7 @@ func (c *checker) variable(path, name string) bool {
 		return false
 	}
 	if column == "" {
-		c.bad(path, "uses ${"+name+"}, but the table has no such column", "name outbox.columns."+name+" or write the topic without it")
+		c.bad(path, "uses ${"+name+"}, but the table has no such column", "set outbox.columns."+name+" or remove the variable")
 		return false
 	}
 	return true

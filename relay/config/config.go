@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/dburl"
 )
 
 // Config is the whole configuration after presets and defaults. The keys of the file are the snake
@@ -22,8 +23,8 @@ type Config struct {
 
 // Database says where the outbox table is.
 type Database struct {
-	// URL is postgres://, mysql://, mariadb:// or sqlite:file. Use Config.DatabaseURL, which puts in
-	// User and Password.
+	// URL is postgres://, mysql://, mariadb:// or sqlite:file, or a JDBC, SQLAlchemy, libpq or Go MySQL
+	// connection string. Config.DatabaseURL translates it and adds User and Password.
 	URL Secret
 	// User and Password replace those of URL; they need no percent-encoding.
 	User     string
@@ -176,6 +177,9 @@ func Default() Config {
 func (c *Config) DatabaseURL() string {
 	raw := c.Database.URL.Reveal()
 	u, reason := parseDatabaseURL(raw)
+	if normalized, _, err := dburl.Normalize(raw); err == nil {
+		raw = normalized
+	}
 	if reason != "" || u.Scheme == "sqlite" || (c.Database.User == "" && c.Database.Password.Empty()) {
 		return raw
 	}

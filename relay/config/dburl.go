@@ -4,47 +4,39 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/postrider/postrider/relay/internal/dburl"
 )
-
-var databaseSchemes = []string{"postgres", "postgresql", "mysql", "mariadb", "sqlite"}
-
-const encodeHint = "the user or password holds characters that must be percent-encoded in a URL; " +
-	"encode them, or leave both out and set database.user and database.password, which take any characters"
 
 // parseDatabaseURL checks a database URL. The reason never holds any part of the value, since a URL
 // that cannot be read may have its password anywhere.
 func parseDatabaseURL(raw string) (u *url.URL, reason string) {
-	scheme, rest, found := strings.Cut(raw, ":")
-	switch {
-	case !found || strings.ContainsAny(scheme, "=/@ "):
-		return nil, "is not a URL; write postgres://user@host:5432/name, mysql://, mariadb:// or sqlite:file.db"
-	case !slices.Contains(databaseSchemes, scheme):
-		return nil, "has a scheme that is not known; use postgres, mysql, mariadb or sqlite"
-	case scheme == "sqlite":
+	raw, _, err := dburl.Normalize(raw)
+	if err != nil {
+		return nil, err.Error()
+	}
+	scheme, rest, _ := strings.Cut(raw, ":")
+	if scheme == "sqlite" {
 		if strings.TrimPrefix(rest, "//") == "" {
-			return nil, "names no file; write sqlite:file.db"
+			return nil, "has no file name; use sqlite:file.db"
 		}
 		if strings.Contains(rest, ":memory:") {
-			return nil, "is a database in memory, which nobody else can write to; write sqlite:file.db"
+			return nil, "an in-memory database cannot be shared with the application; use sqlite:file.db"
 		}
-		return &url.URL{Scheme: scheme, Opaque: rest}, ""
-	case !strings.HasPrefix(rest, "//"):
-		return nil, "lacks the slashes behind the scheme; write " + scheme + "://user@host/name"
+		file, query, _ := strings.Cut(rest, "?")
+		return &url.URL{Scheme: scheme, Opaque: file, RawQuery: query}, ""
 	}
-	u, err := url.Parse(raw)
+	u, err = url.Parse(raw)
 	if err != nil && !strings.Contains(rest, "@") {
-		return nil, "has a host or port that cannot be read; write " + scheme + "://user@host:port/name"
+		return nil, "has an invalid host or port; use " + scheme + "://user@host:port/name"
 	}
 	if err != nil {
 		// What net/url says quotes the value. With an @ it is nearly always the password that broke it.
-		return nil, encodeHint
+		return nil, dburl.ErrEncoding.Error()
 	}
 	// A # ? or / in the password ends the authority early, and what follows still holds the @.
 	if u.Fragment != "" || (u.User == nil && strings.Contains(u.Path+u.RawQuery, "@")) {
-		return nil, encodeHint
-	}
-	if u.Opaque != "" {
-		return nil, "cannot be read; write " + scheme + "://user@host/name"
+		return nil, dburl.ErrEncoding.Error()
 	}
 	return u, ""
 }
@@ -72,9 +64,6 @@ func showDatabaseURL(raw string) string {
 	if reason != "" {
 		return masked
 	}
-	if u.Scheme == "sqlite" {
-		return raw
-	}
 	c := *u
 	if c.User != nil {
 		c.User = url.User(c.User.Username())
@@ -96,6 +85,6 @@ func soundsSecret(name string) bool {
 	if strings.HasSuffix(name, ".location") || strings.HasSuffix(name, ".type") {
 		return false
 	}
-	return slices.ContainsFunc([]string{"pass", "secret", "token", "jaas", "key", "credential", "assertion"},
+	return slices.ContainsFunc([]string{"pass", "pwd", "pragma", "secret", "token", "jaas", "key", "credential", "assertion"},
 		func(word string) bool { return strings.Contains(name, word) })
 }

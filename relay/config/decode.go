@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/duration"
 )
 
 // decoder moves the merged sources into the Config, whose types decide how text is read. What cannot
@@ -15,6 +17,8 @@ type decoder struct {
 	problems Problems
 	origins  map[string]Origin
 	notices  []string
+	environ  []string
+	hints    map[string]string // by key: the likely remedy if its value is invalid
 }
 
 func (d *decoder) add(n *node, path, reason, next string) {
@@ -81,7 +85,7 @@ func (d *decoder) decode(path string, n *node, v reflect.Value) {
 
 // nothing tells of a single value that is missing: it may be there, and be a comment to YAML.
 func (d *decoder) nothing(n *node, path string) {
-	d.notices = append(d.notices, fmt.Sprintf("%s: %s: has no value and keeps its default; one that begins with # or & needs quotes", n.origin, path))
+	d.notices = append(d.notices, fmt.Sprintf("%s: %s: has no value, using the default; quote a value that begins with # or &", n.origin, path))
 }
 
 // optional says whether the key names something that a table may lack: "-" or nothing takes it away.
@@ -95,7 +99,11 @@ func (d *decoder) text(path string, n *node, set func(string) error) {
 		d.add(n, path, "must be a single value, not "+n.kind.String(), "")
 		return
 	}
-	if err := set(n.text); err != nil {
+	text, ok := d.expand(path, n)
+	if !ok {
+		return
+	}
+	if err := set(text); err != nil {
 		d.add(n, path, err.Error(), "")
 		return
 	}
@@ -106,7 +114,7 @@ func parseInto[T any](to *T, what, example string, parse func(string) (T, error)
 	return func(s string) error {
 		value, err := parse(s)
 		if err != nil {
-			return fmt.Errorf("%s is not %s; write for example %s", show(s), what, example)
+			return fmt.Errorf("%s is not %s; use a value such as %s", show(s), what, example)
 		}
 		*to = value
 		return nil
@@ -114,15 +122,15 @@ func parseInto[T any](to *T, what, example string, parse func(string) (T, error)
 }
 
 func readDuration(s string, to *time.Duration) error {
-	value, err := time.ParseDuration(s)
+	value, err := duration.Parse(s)
 	if err == nil {
 		*to = value
 		return nil
 	}
 	if _, bare := strconv.ParseFloat(s, 64); bare == nil {
-		return fmt.Errorf("%s has no unit; write for example %sms, %ss or %sm", show(s), s, s, s)
+		return fmt.Errorf("%s has no unit; use a value such as %sms, %ss or %sm", show(s), s, s, s)
 	}
-	return fmt.Errorf("%s is not a duration; write for example 500ms, 30s or 1h30m", show(s))
+	return fmt.Errorf("%s is not a duration; use a value such as 500ms, 30s, 1h30m or 7d", show(s))
 }
 
 func readFloat(s string) (float64, error) {
@@ -157,18 +165,27 @@ func (d *decoder) fields(path string, n *node, v reflect.Value) {
 func (d *decoder) unknown(path string, f field, known []string) {
 	full := join(path, showKey(f.key))
 	p := Problem{Where: f.origin, Key: full, Reason: "unknown key"}
+	if len(d.problems) > 10*maxProblems { // will not be listed; suggestions are slow
+		d.problems = append(d.problems, p)
+		return
+	}
 	if reason, next := laterKey(full); reason != "" {
 		p.Reason, p.Next = reason, next
 	} else if near := nearestKey(path, f.key, known); near != "" {
 		p.Next = "did you mean " + near + "?"
+	} else if near := nearestPath(full); near != "" && strings.Contains(f.key, ".") {
+		p.Next = "did you mean " + near + "?"
 	} else {
-		p.Next = "known here: " + strings.Join(known, ", ")
+		p.Next = "valid keys: " + strings.Join(known, ", ")
 	}
 	d.problems = append(d.problems, p)
 }
 
 // nearestKey looks for a key like this one beside it, then for one of the same name elsewhere.
 func nearestKey(path, key string, known []string) string {
+	if meant := keySynonyms[plainName(key)]; meant != "" {
+		return meant
+	}
 	if near := Nearest(key, known); near != "" {
 		return join(path, near)
 	}
@@ -187,9 +204,10 @@ func (d *decoder) list(path string, n *node, v reflect.Value) {
 	switch {
 	case n.kind == kindScalar && v.Type().Elem().Kind() != reflect.Struct:
 		items = nil
-		for part := range strings.SplitSeq(n.text, ",") {
+		text, _ := d.expand(path, n)
+		for part := range strings.SplitSeq(text, ",") {
 			if part = strings.TrimSpace(part); part != "" {
-				items = append(items, &node{kind: kindScalar, origin: n.origin, text: part})
+				items = append(items, &node{kind: kindScalar, origin: n.origin, text: part, expanded: true})
 			}
 		}
 	case n.kind != kindList:
@@ -221,7 +239,7 @@ func (d *decoder) properties(path string, n *node, to *Properties) {
 		at := join(path, showKey(f.key))
 		value := f.value
 		if value.kind == kindMapping {
-			d.add(value, at, "must be a single value, not a mapping", "write property names whole, with dots: bootstrap.servers: …")
+			d.add(value, at, "must be a single value, not a mapping", "use dotted property names: bootstrap.servers: …")
 			continue
 		}
 		if value.kind == kindList {
@@ -235,7 +253,8 @@ func (d *decoder) properties(path string, n *node, to *Properties) {
 			value = &node{kind: kindScalar, origin: value.origin, text: strings.Join(parts, ",")}
 		}
 		if value.kind == kindScalar {
-			(*to)[f.key] = NewSecret(value.text)
+			text, _ := d.expand(at, value)
+			(*to)[f.key] = NewSecret(text)
 		} else {
 			d.nothing(value, at)
 		}

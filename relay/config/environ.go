@@ -86,7 +86,7 @@ func (e *environment) sort(name string, known map[string]key) {
 
 func (e *environment) assign(name string, k key) {
 	if _, both := e.values[name+"_FILE"]; both && k.secret() {
-		e.bad(name+"_FILE", k.String(), "stands beside "+name, "set one of them")
+		e.bad(name+"_FILE", k.String(), "conflicts with "+name, "set one of them")
 		return
 	}
 	e.assignments = append(e.assignments, assignment{key: k, value: e.values[name], origin: e.origin(name)})
@@ -100,7 +100,7 @@ func (e *environment) fromFile(name, base string, k key) {
 	value, reason := readSecret(e.values[name])
 	if reason != "" {
 		// The variable's value is not repeated: it may be the secret itself, put into the wrong one.
-		e.bad(name, k.String(), "the file that it names "+reason, "")
+		e.bad(name, k.String(), "the file "+reason, "")
 		return
 	}
 	e.assignments = append(e.assignments, assignment{key: k, value: value, origin: e.origin(name)})
@@ -134,7 +134,7 @@ func fileTrouble(err error) string {
 	case errors.Is(err, fs.ErrNotExist):
 		return "does not exist"
 	case errors.Is(err, fs.ErrPermission):
-		return "may not be read by this user"
+		return "is not readable: permission denied"
 	default:
 		return "cannot be read"
 	}
@@ -167,7 +167,7 @@ func (e *environment) unknown(name string, known map[string]key) {
 	for path := range later {
 		variable := key{path: strings.Split(path, ".")}.variable()
 		if name == variable || strings.HasPrefix(name, variable+"_") {
-			e.bad(name, path, notYet, "unset it: "+later[path])
+			e.bad(name, path, notYet, later[path])
 			return
 		}
 	}
@@ -185,7 +185,7 @@ func (e *environment) unknown(name string, known map[string]key) {
 	case near != "":
 		e.bad(name, "", "unknown variable", "did you mean "+near+"?")
 	case slices.Contains(sections, section) || Nearest(section, sections) != "":
-		e.bad(name, "", "unknown variable", "`postrider config init` lists the keys; a key's variable is "+environPrefix+" and its path in capitals with underscores")
+		e.bad(name, "", "unknown variable", "`postrider config init` lists the keys; variable names are "+environPrefix+" plus the key in upper case with underscores")
 	default:
 		e.notices = append(e.notices, name+": not a setting, ignored")
 	}

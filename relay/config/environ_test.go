@@ -23,15 +23,15 @@ func TestLoad_EnvironProblems(t *testing.T) {
 	for variable, want := range map[string]string{
 		"POSTRIDER_RELAY_BACTH=5":                               "POSTRIDER_RELAY_BACTH: unknown variable; did you mean POSTRIDER_RELAY_BATCH?",
 		"POSTRIDER_RELY_BATCH=5":                                "POSTRIDER_RELY_BATCH: unknown variable; did you mean POSTRIDER_RELAY_BATCH?",
-		"POSTRIDER_HTTP_PORT=9090":                              "POSTRIDER_HTTP_PORT: unknown variable; `postrider config init` lists the keys; a key's variable is POSTRIDER_ and its path in capitals with underscores",
-		"POSTRIDER_RELAY_BATCH=x":                               `POSTRIDER_RELAY_BATCH: relay.batch: "x" is not a whole number; write for example 2000`,
+		"POSTRIDER_HTTP_PORT=9090":                              "POSTRIDER_HTTP_PORT: unknown variable; `postrider config init` lists the keys; variable names are POSTRIDER_ plus the key in upper case with underscores",
+		"POSTRIDER_RELAY_BATCH=x":                               `POSTRIDER_RELAY_BATCH: relay.batch: "x" is not a whole number; use a value such as 2000`,
 		"POSTRIDER_RELAY=fast":                                  "POSTRIDER_RELAY: relay: must be a mapping of keys, not a single value",
-		"POSTRIDER_RELAY={batch: [}":                            "POSTRIDER_RELAY: relay: is not valid YAML: could not find '{' character corresponding to '}'; quote a value that begins with a special character or holds \": \" or \" #\"",
+		"POSTRIDER_RELAY={batch: [}":                            "POSTRIDER_RELAY: relay: is not valid YAML: could not find '{' character corresponding to '}'; quote a value that begins with a special character or contains \": \" or \" #\"",
 		"POSTRIDER_RELAY={bacth: 1}":                            "POSTRIDER_RELAY: relay.bacth: unknown key; did you mean relay.batch?",
-		"POSTRIDER_ROUTES=[{topic: 'a b'}]":                     `POSTRIDER_ROUTES: routes[0].topic: topic "a b" holds ' ', Kafka allows letters, digits, '.', '_' and '-'`,
+		"POSTRIDER_ROUTES=[{topic: 'a b'}]":                     `POSTRIDER_ROUTES: routes[0].topic: topic "a b" contains ' '; Kafka allows only letters, digits, '.', '_' and '-'`,
 		"POSTRIDER_RELAY_BATCH_FILE=/x":                         "POSTRIDER_RELAY_BATCH_FILE: relay.batch: only secrets are read from files; set POSTRIDER_RELAY_BATCH",
-		"POSTRIDER_DATABASE_URL_FILE=/none/such":                "POSTRIDER_DATABASE_URL_FILE: database.url: the file that it names does not exist",
-		"POSTRIDER_KAFKA_SASL_JAAS_CONFIG_FILE=" + os.TempDir(): "POSTRIDER_KAFKA_SASL_JAAS_CONFIG_FILE: kafka.sasl.jaas.config: the file that it names cannot be read",
+		"POSTRIDER_DATABASE_URL_FILE=/none/such":                "POSTRIDER_DATABASE_URL_FILE: database.url: the file does not exist",
+		"POSTRIDER_KAFKA_SASL_JAAS_CONFIG_FILE=" + os.TempDir(): "POSTRIDER_KAFKA_SASL_JAAS_CONFIG_FILE: kafka.sasl.jaas.config: the file cannot be read",
 		"POSTRIDER_KAFKA=localhost:9092":                        "POSTRIDER_KAFKA: kafka: must be a mapping of Java property names, not a single value",
 	} {
 		_, got := load(t, "", config.Options{Environ: []string{variable}})
@@ -96,10 +96,10 @@ func TestLoad_SecretFiles(t *testing.T) {
 		strings.Repeat("x", 300<<10): "is larger than 256 KiB",
 	} {
 		_, got := load(t, "", config.Options{Environ: []string{"POSTRIDER_DATABASE_URL_FILE=" + secretFile(t, content)}, Require: []string{"database.url"}})
-		require.Contains(t, got, "POSTRIDER_DATABASE_URL_FILE: database.url: the file that it names "+reason)
+		require.Contains(t, got, "POSTRIDER_DATABASE_URL_FILE: database.url: the file "+reason)
 	}
 	_, got := load(t, "", config.Options{Environ: []string{"POSTRIDER_DATABASE_URL_FILE=/x", "POSTRIDER_DATABASE_URL=postgres://h"}})
-	require.Equal(t, "POSTRIDER_DATABASE_URL_FILE: database.url: stands beside POSTRIDER_DATABASE_URL; set one of them", got)
+	require.Equal(t, "POSTRIDER_DATABASE_URL_FILE: database.url: conflicts with POSTRIDER_DATABASE_URL; set one of them", got)
 	_, got = load(t, "", config.Options{Environ: []string{"POSTRIDER_KAFKA_SASL_PASSWORD_FILE=/x", "POSTRIDER_KAFKA_SASL_PASSWORD=y"}})
-	require.Equal(t, "POSTRIDER_KAFKA_SASL_PASSWORD_FILE: kafka.sasl.password: stands beside POSTRIDER_KAFKA_SASL_PASSWORD; set one of them", got)
+	require.Equal(t, "POSTRIDER_KAFKA_SASL_PASSWORD_FILE: kafka.sasl.password: conflicts with POSTRIDER_KAFKA_SASL_PASSWORD; set one of them", got)
 }

@@ -78,12 +78,12 @@ func property(name string) key {
 // later names what the product's configuration has and this version has not. It is refused, never
 // passed over: who asks for it would rely on it.
 var later = map[string]string{
-	"retention": "leave it out and delete old rows yourself",
-	"tracing":   "leave it out; traceparent headers pass through untouched",
-	"http.auth": "leave it out and keep http.listen on 127.0.0.1 or behind a proxy that asks who it is",
+	"retention": "remove it and delete old rows yourself",
+	"tracing":   "remove it; traceparent headers pass through untouched",
+	"http.auth": "remove it and keep http.listen on 127.0.0.1 or behind an authenticating proxy",
 }
 
-const notYet = "this version does not have it"
+const notYet = "this version does not support it"
 
 func laterKey(path string) (reason, next string) {
 	for name, advice := range later {

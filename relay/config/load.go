@@ -47,13 +47,14 @@ type Loaded struct {
 }
 
 // Load reads the sources, the file below the environment below the flags. Its error is Problems with
-// everything that is wrong, or a *relay.SetupError when there is no file to read.
+// what is wrong (the first 50), or a *relay.SetupError when there is no file to read.
 func Load(o Options) (*Loaded, error) {
 	root := &node{kind: kindMapping}
 	var problems Problems
+	var text []byte
 	if o.File != "" {
-		text, err := readFile(o)
-		if err != nil {
+		var err error
+		if text, err = readFile(o); err != nil {
 			return nil, err
 		}
 		if problems = loadFile(root, o.File, text); root.fields == nil && len(problems) > 0 {
@@ -68,8 +69,8 @@ func Load(o Options) (*Loaded, error) {
 	}
 
 	l := &Loaded{Config: Default(), Origins: map[string]Origin{}, Notices: env.notices}
-	applyPreset(l, root)
-	d := decoder{origins: l.Origins}
+	d := decoder{origins: l.Origins, environ: o.Environ, hints: map[string]string{}}
+	applyPreset(l, root, &d)
 	d.decode("", root, reflect.ValueOf(&l.Config).Elem())
 	if l.Relay.Name == "" {
 		l.Relay.Name = o.Hostname
@@ -82,7 +83,12 @@ func Load(o Options) (*Loaded, error) {
 	problems = append(problems, d.problems...)
 	problems = append(problems, check(l, o, problems)...)
 	if len(problems) > 0 {
-		return nil, problems.sorted()
+		for i, p := range problems {
+			if hint := d.hints[p.Key]; hint != "" {
+				problems[i].Next = hint
+			}
+		}
+		return nil, explainLookalikes(problems, text).sorted().capped()
 	}
 	return l, nil
 }
@@ -97,12 +103,12 @@ func (l *Loaded) preferURL() {
 	from := l.Origin("database.url")
 	if old := l.Origin("database.user"); l.Database.User != "" && u.User.Username() != "" && old.rank < from.rank {
 		l.Database.User = ""
-		l.Notices = append(l.Notices, old.String()+": passed over, since "+from.Source+" names a user")
+		l.Notices = append(l.Notices, old.String()+": ignored because "+from.Source+" includes a user")
 	}
 	_, has := u.User.Password()
 	if old := l.Origin("database.password"); !l.Database.Password.Empty() && has && old.rank < from.rank {
 		l.Database.Password = Secret{}
-		l.Notices = append(l.Notices, old.String()+": passed over, since "+from.Source+" holds a password")
+		l.Notices = append(l.Notices, old.String()+": ignored because "+from.Source+" includes a password")
 	}
 }
 
@@ -135,16 +141,16 @@ func readFile(o Options) ([]byte, error) {
 	if err != nil {
 		return nil, fileError(o.File, err)
 	}
-	return text, nil
+	return fromUTF16(text), nil
 }
 
 func fileError(name string, err error) error {
 	e := &relay.SetupError{Kind: relay.SetupUsage, Thing: "configuration file " + name, Reason: fileTrouble(err)}
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		e.Kind, e.Fix = relay.SetupNotFound, "make one with: postrider config init "+name
+		e.Kind, e.Fix = relay.SetupNotFound, "create one with: postrider config init "+name
 	case errors.Is(err, os.ErrPermission):
-		e.Kind, e.Fix = relay.SetupPermission, "let this user read it"
+		e.Kind, e.Fix = relay.SetupPermission, "grant this user read access"
 	}
 	return e
 }
@@ -157,10 +163,10 @@ func loadFile(root *node, name string, text []byte) Problems {
 	n := r.read(text)
 	switch n.kind {
 	case kindMapping:
-		*root = *n
+		*root = *r.nestDotted(n, reflect.TypeFor[Config](), "")
 	case kindNull: // an empty file, or one that was reported
 	default:
-		r.add(n.origin, "", "must hold a mapping of keys, not "+n.kind.String(), "see postrider config init")
+		r.add(n.origin, "", "must contain a mapping of keys, not "+n.kind.String(), "see postrider config init")
 	}
 	return r.problems
 }
@@ -207,9 +213,9 @@ func assign(root *node, a assignment) (problems Problems) {
 	value := &node{kind: kindScalar, origin: a.origin, text: withoutLineEnd(a.value), quoted: true}
 	if !a.key.single() {
 		r := &reader{source: a.origin.Source, rank: a.origin.rank}
-		if value = r.read([]byte(a.value)); len(r.problems) > 0 {
+		if value = r.nestDotted(r.read([]byte(a.value)), a.key.typ, a.key.String()); len(r.problems) > 0 {
 			for _, p := range r.problems {
-				p.Key = strings.TrimSuffix(join(a.key.String(), p.Key), ".")
+				p.Key = strings.TrimSuffix(join(a.key.String(), strings.TrimPrefix(p.Key, a.key.String()+".")), ".")
 				problems = append(problems, p)
 			}
 			return problems
@@ -230,7 +236,7 @@ func assign(root *node, a assignment) (problems Problems) {
 
 // applyPreset starts the outbox section from the preset that the sources name; an unknown name is
 // left to check.
-func applyPreset(l *Loaded, root *node) {
+func applyPreset(l *Loaded, root *node, d *decoder) {
 	outbox := root.get("outbox")
 	if outbox == nil {
 		return
@@ -239,7 +245,8 @@ func applyPreset(l *Loaded, root *node) {
 	if named == nil || named.kind != kindScalar {
 		return
 	}
-	p, ok := presets[named.text]
+	name, _ := d.expand("outbox.preset", named)
+	p, ok := presets[name]
 	if !ok {
 		return
 	}
@@ -247,7 +254,7 @@ func applyPreset(l *Loaded, root *node) {
 	origins := map[string]Origin{}
 	for _, k := range allKeys {
 		if path := k.String(); path == "outbox.table" || optional(path) {
-			origins[path] = Origin{Source: "preset " + named.text, rank: rankPreset}
+			origins[path] = Origin{Source: "preset " + name, rank: rankPreset}
 		}
 	}
 	maps.Copy(l.Origins, origins)

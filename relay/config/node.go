@@ -4,12 +4,13 @@ import "slices"
 
 // node is a value on its way to the Config, whatever source it came from.
 type node struct {
-	kind   nodeKind
-	origin Origin
-	text   string  // scalar
-	quoted bool    // scalar: written in quotes, so that "null" and "~" are text
-	items  []*node // list
-	fields []field // mapping
+	kind     nodeKind
+	origin   Origin
+	text     string  // scalar
+	quoted   bool    // scalar: written in quotes, so that "null" and "~" are text
+	expanded bool    // scalar: ${env:NAME} has been replaced already
+	items    []*node // list
+	fields   []field // mapping
 }
 
 type nodeKind int

@@ -210,5 +210,5 @@ func quote(s string) string {
 	if bare.MatchString(s) && !reserved.MatchString(s) {
 		return s
 	}
-	return strconv.QuoteToGraphic(s)
+	return strconv.QuoteToGraphic(envReference.ReplaceAllString(s, "$$$0"))
 }

@@ -91,3 +91,16 @@ func (ps Problems) sorted() Problems {
 	})
 	return slices.Compact(ps)
 }
+
+const maxProblems = 50
+
+// capped keeps the wrong file from filling the terminal.
+func (ps Problems) capped() Problems {
+	if len(ps) <= maxProblems+1 {
+		return ps
+	}
+	return append(ps[:maxProblems], Problem{
+		Reason: fmt.Sprintf("%d more problems not shown", len(ps)-maxProblems),
+		Next:   "check that this is a Postrider configuration file",
+	})
+}

@@ -131,7 +131,7 @@ func TestCase_F01_BrokenURL(t *testing.T) {
 			"flag":        {Flags: []config.Flag{{Name: "--database-url", Key: "database.url", Value: raw}}},
 		} {
 			_, got := load(t, "", o)
-			require.Contains(t, got, "database.url: the user or password holds characters that must be percent-encoded in a URL", "%s %s", name, raw)
+			require.Contains(t, got, "database.url: special characters in the user or password must be percent-encoded", "%s %s", name, raw)
 			require.Contains(t, got, "set database.user and database.password", name)
 			require.NotContains(t, got, "S3cr3t", name)
 			require.NotContains(t, got, "app", name)
@@ -140,10 +140,10 @@ func TestCase_F01_BrokenURL(t *testing.T) {
 	}
 	// Other forms of connection strings, and the secret in the wrong place.
 	for _, o := range []config.Options{
-		{Environ: []string{"POSTRIDER_DATABASE_URL=host=db user=app password=S3cr3t"}},
-		{Environ: []string{"POSTRIDER_DATABASE_URL=app:S3cr3t@tcp(db:3306)/shop"}},
+		{Environ: []string{"POSTRIDER_DATABASE_URL=host=db user=app password='S3cr3t"}},
+		{Environ: []string{"POSTRIDER_DATABASE_URL=app:S3cr3t@tcp(db:3306/shop"}},
 		{Environ: []string{"POSTRIDER_DATABASE_URL=S3cr3t"}},
-		{Environ: []string{"POSTRIDER_DATABASE_URL=jdbc:postgresql://db/shop?password=S3cr3t"}},
+		{Environ: []string{"POSTRIDER_DATABASE_URL=jdbc:postgresql://db/shop;password=S3cr3t"}},
 		{Environ: []string{"POSTRIDER_DATABASE_URL=postgres:S3cr3t"}},
 		{Environ: []string{"POSTRIDER_DATABASE_URL=postgres://db:S3cr3t/shop"}},
 		{Environ: []string{"POSTRIDER_DATABASE_URL_FILE=postgres://app:S3cr3t@db/shop"}},
@@ -218,8 +218,8 @@ func TestLoad_PasswordOfTheStrongerPlace(t *testing.T) {
 		require.Empty(t, problems)
 		require.Equal(t, want, l.DatabaseURL())
 		if strings.Contains(want, "typed") {
-			require.Equal(t, []string{"POSTRIDER_DATABASE_USER: passed over, since --database-url names a user",
-				"POSTRIDER_DATABASE_PASSWORD: passed over, since --database-url holds a password"}, l.Notices)
+			require.Equal(t, []string{"POSTRIDER_DATABASE_USER: ignored because --database-url includes a user",
+				"POSTRIDER_DATABASE_PASSWORD: ignored because --database-url includes a password"}, l.Notices)
 		}
 	}
 	l, problems := load(t, "database: {url: 'postgres://app:weaker@db/shop'}\n", config.Options{Environ: variable})

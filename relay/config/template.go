@@ -11,68 +11,61 @@ import (
 // docs says what each key is for, as `postrider config init` prints it above the key. Every key has
 // a line here.
 var docs = map[string]string{
-	"database":          "Where the outbox table is.",
-	"database.url":      "postgres://user@host:5432/name, mysql://user@host:3306/name, mariadb://…, sqlite:file.db",
-	"database.user":     "The user. It replaces one in the URL, unless the URL comes from a stronger place.",
-	"database.password": "The password; any characters. It replaces one in the URL, unless the URL comes from a stronger place:\nflags win over variables, and variables over this file. Better kept out of it:\nPOSTRIDER_DATABASE_PASSWORD, or a file named by POSTRIDER_DATABASE_PASSWORD_FILE.",
-
-	"kafka": "The properties of the Java client, by their own names. As variables: sasl.jaas.config is\nPOSTRIDER_KAFKA_SASL_JAAS_CONFIG, or a file named by POSTRIDER_KAFKA_SASL_JAAS_CONFIG_FILE.",
-
-	"outbox":           "How the table looks.",
-	"outbox.name":      "The group of relays that work on this table together.",
-	"outbox.preset":    "A known table: " + strings.Join(Presets(), ", ") + ".",
-	"outbox.table":     "The table, with its schema if need be: billing.outbox_events.",
-	"outbox.columns":   "The table's names for the columns. - stands for a column that the table does not have, \"a|b\"\nfor the first of two that exists, \"a?\" for one that may be missing.",
-	"outbox.states":    "The table's words in the status column. failed may be the word of new: then next_retry_at tells.",
-	"outbox.time_zone": "The zone of time columns without zone, such as UTC or Asia/Shanghai. Empty: the session's\nown, which is what the service's NOW() used.",
-
-	"routes": "The topic of events whose row names none; the first route that matches decides. For example:\n" +
+	"database":          "The database that contains the outbox table.",
+	"database.url":      "postgres://user@host:5432/name, mysql://user@host:3306/name, mariadb://… or sqlite:file.db.\nJDBC, SQLAlchemy, libpq and Go MySQL connection strings also work.",
+	"database.user":     "Overrides the user in the URL, unless the URL's source has higher precedence.",
+	"database.password": "Overrides the password in the same way, and needs no percent-encoding.\nPrefer POSTRIDER_DATABASE_PASSWORD or POSTRIDER_DATABASE_PASSWORD_FILE.",
+	"kafka":             "Kafka client properties, named as in the Java client. For secrets such as sasl.jaas.config, use\nPOSTRIDER_KAFKA_SASL_JAAS_CONFIG or POSTRIDER_KAFKA_SASL_JAAS_CONFIG_FILE.",
+	"outbox":            "The outbox table.",
+	"outbox.name":       "Shared by all relays of this table. Each outbox on a Kafka cluster needs its own name.",
+	"outbox.preset":     "Table layout: " + strings.Join(Presets(), ", ") + ".",
+	"outbox.table":      "Table name, optionally with a schema: billing.outbox_events.",
+	"outbox.columns":    "Column names. Use - for an absent column, \"a|b\" for the first that exists, \"a?\" for an optional one.",
+	"outbox.states":     "Values of the status column. failed may equal new if the table has next_retry_at.",
+	"outbox.time_zone":  "Time zone of timestamp columns that store none, such as Asia/Shanghai. Empty: the session's.",
+	"routes": "Topics for events whose row has none. The first matching route applies. For example:\n" +
 		"  - {match: {aggregate_type: Order}, topic: orders}\n" +
 		"  - {match: {event_type: UserDeleted}, topic: \"users-${event_type}\", key: \"${aggregate_id}\", partition: 0}",
-	"topic": "The topic of events that match no route. Variables: ${" + strings.Join(relay.TemplateVariables, "}, ${") + "}.",
-
-	"record":              "How a record looks.",
-	"record.profile":      "The names of the headers; postrider is the only profile so far.",
-	"record.envelope":     "none: the value is the payload's bytes. json: {eventId, eventType, aggregateId, occurredAt, payload}.",
-	"record.content_type": "The content-type header of events whose row names none.",
-	"record.headers":      "",
-	"record.headers.deny": "Row headers that never leave, such as [authorization, cookie].",
-
-	"relay":                 "How events are read, sent and marked.",
-	"relay.name":            "The relay's name in locks and logs. Empty: the host's name.",
-	"relay.source":          "poll is the only source so far.",
-	"relay.claim":           "lanes: any number of relays share the keys by a consumer group; keys keep their order.\nsingle: one relay at a time, others stand by; keys keep their order. Kafka needs no group for it.\nrows: any number of relays, a claim is written to each row; no order between relays, nor after a crash.",
-	"relay.lanes":           "claim: lanes only: into how many lanes the keys fall, for good: the control topic <outbox.name>.postrider has as many partitions.",
-	"relay.flows":           "How many flows send side by side, each its own share of the keys. While few events come, one sends them all.",
-	"relay.session_timeout": "claim: lanes only: how long a relay that is silent keeps its lanes. Brokers refuse less than 6s unless told otherwise.\nWith kafka.group.protocol: consumer the brokers decide.",
-	"relay.delivery":        "exactly-once: readers of committed records (isolation.level=read_committed) see each once. Needs claim: lanes and Kafka 4.\nat-least-once: after a crash some events come twice, with the same id. The default with claim: single and rows.",
-	"relay.batch":           "The most events, and bytes of events, that are read at once.",
-
-	"relay.batch_bytes":                      "",
-	"relay.poll_interval":                    "The sleep when nothing is due. While there is work there is none.",
-	"relay.retry":                            "What happens to an event that Kafka refuses. An outage of Kafka uses up no attempts.",
-	"relay.retry.backoff":                    "The wait grows from initial by factor up to max; jitter is the share of it that is random.",
-	"relay.retry.backoff.initial":            "",
-	"relay.retry.backoff.factor":             "",
-	"relay.retry.backoff.max":                "",
-	"relay.retry.backoff.jitter":             "",
-	"relay.retry.schedule":                   "In place of backoff and max_attempts: the waits, then dead. For example [10s, 30s, 1m, 5m, 30m].",
-	"relay.retry.max_attempts":               "The attempts after which an event is dead.",
-	"relay.retry.on_dead":                    "hold: later events of its key wait until a person decides. skip: they go on.",
-	"relay.retry.dead_letter_topic":          "A topic that gets a copy of each dead event. Empty: none.",
-	"relay.claim_timeout":                    "The age at which a row that any relay left in SENDING is reclaimed.",
-	"relay.after_send":                       "mark: rows stay, marked as sent. delete: rows are deleted.",
-	"relay.shutdown_timeout":                 "The longest that a relay takes to end after SIGTERM.",
-	"relay.unknown_topic_grace":              "How long an event waits for its topic to be created before it is dead.",
-	"relay.create_topics":                    "Create topics that do not exist. 0: never; -1: as the broker's defaults say.",
-	"relay.create_topics.partitions":         "",
-	"relay.create_topics.replication_factor": "",
-
-	"http":        "",
-	"http.listen": "Health, metrics and API; off switches them off. There is no authentication: keep it away from strangers.",
-	"log":         "",
-	"log.level":   "debug, info, warn, error",
-	"log.format":  "json, text; auto is text on a terminal and json elsewhere.",
+	"topic":                                  "Topic for events that match no route. Variables: ${" + strings.Join(relay.TemplateVariables, "}, ${") + "}.",
+	"record":                                 "The Kafka record format.",
+	"record.profile":                         "Header naming scheme. Only postrider is supported.",
+	"record.envelope":                        "none: the value is the payload. json: {eventId, eventType, aggregateId, occurredAt, payload}.",
+	"record.content_type":                    "Default content-type header.",
+	"record.headers":                         "",
+	"record.headers.deny":                    "Headers that are never published, such as [authorization, cookie].",
+	"relay":                                  "Polling, publishing and retries.",
+	"relay.name":                             "This instance's name in locks and logs. Empty: the host name.",
+	"relay.source":                           "Only poll is supported.",
+	"relay.claim":                            "lanes: relays share the keys through a consumer group; ordered per key.\nsingle: one active relay, others on standby; ordered per key; needs no consumer group.\nrows: relays claim individual rows; unordered across relays and after a crash.",
+	"relay.lanes":                            "Number of lanes in lanes mode. Fixed once the control topic <outbox.name>.postrider exists.",
+	"relay.flows":                            "Concurrent publishing pipelines, each with a share of the keys. Light traffic uses one.",
+	"relay.session_timeout":                  "How long an unresponsive relay keeps its lanes. Brokers require at least 6s by default.\nWith kafka.group.protocol: consumer, the brokers set it instead.",
+	"relay.delivery":                         "exactly-once: read_committed consumers see each event once. Requires lanes mode and Kafka 4.\nat-least-once: a crash can cause duplicates with the same ID. The default in single and rows modes.",
+	"relay.batch":                            "Maximum events per read.",
+	"relay.batch_bytes":                      "Maximum bytes per read.",
+	"relay.poll_interval":                    "Delay between polls while idle.",
+	"relay.retry":                            "Retries of events that Kafka rejects. A Kafka outage does not count as an attempt.",
+	"relay.retry.backoff":                    "",
+	"relay.retry.backoff.initial":            "Delay before the first retry.",
+	"relay.retry.backoff.factor":             "Multiplier for each further retry.",
+	"relay.retry.backoff.max":                "Maximum delay.",
+	"relay.retry.backoff.jitter":             "Random fraction of the delay, 0 to 1.",
+	"relay.retry.schedule":                   "Fixed retry delays, such as [10s, 5m, 1d]. Replaces backoff and max_attempts.",
+	"relay.retry.max_attempts":               "Attempts before an event becomes DEAD.",
+	"relay.retry.on_dead":                    "hold: a dead event blocks its key until an operator resolves it. skip: later events continue.",
+	"relay.retry.dead_letter_topic":          "Topic that receives a copy of each dead event. Empty: none.",
+	"relay.claim_timeout":                    "Age at which a row left in SENDING is reclaimed.",
+	"relay.after_send":                       "mark: keep published rows as SENT. delete: delete them.",
+	"relay.shutdown_timeout":                 "Maximum time to shut down after SIGTERM.",
+	"relay.unknown_topic_grace":              "How long an event waits for a missing topic before it becomes DEAD.",
+	"relay.create_topics":                    "Set both values to create missing topics.",
+	"relay.create_topics.partitions":         "Partitions of created topics. 0: create no topics. -1: the broker's default.",
+	"relay.create_topics.replication_factor": "Replicas of created topics; required with partitions. -1: the broker's default.",
+	"http":                                   "",
+	"http.listen":                            "Address for health checks, metrics and the API, or off. Unauthenticated: do not expose it publicly.",
+	"log":                                    "",
+	"log.level":                              "debug, info, warn or error.",
+	"log.format":                             "json, text or auto (text on a terminal, otherwise json).",
 }
 
 // Template returns a commented configuration file that starts from a preset: what must be set is
@@ -81,7 +74,7 @@ var docs = map[string]string{
 func Template(presetName string) (string, error) {
 	p, ok := presets[presetName]
 	if !ok {
-		return "", fmt.Errorf("preset %s is not known; use %s", show(presetName), strings.Join(Presets(), ", "))
+		return "", fmt.Errorf("preset %s is not recognized; use %s", show(presetName), strings.Join(Presets(), ", "))
 	}
 	c := Default()
 	c.Outbox.Preset = presetName
@@ -95,9 +88,9 @@ func Template(presetName string) (string, error) {
 		t.set["database.url"] = "mysql://app@localhost:3306/app"
 	}
 	c.Kafka = Properties{"bootstrap.servers": NewSecret("localhost:9092")}
-	t.lines("# Postrider's configuration. A key that stands behind a # has the value shown there.\n" +
-		"# Every key is also a variable, relay.poll_interval is POSTRIDER_RELAY_POLL_INTERVAL, and a flag:\n" +
-		"# --set relay.poll_interval=1s. Flags win over variables, variables over this file.\n")
+	t.lines("# Postrider configuration. Commented-out keys show their defaults.\n" +
+		"# Flags (--set relay.poll_interval=1s) override variables (POSTRIDER_RELAY_POLL_INTERVAL),\n" +
+		"# which override this file. In a value, ${env:NAME} reads an environment variable.\n")
 	t.mapping(tree(reflect.ValueOf(c), ""), "", 0)
 	return t.b.String(), nil
 }

@@ -82,7 +82,7 @@ func (r *reader) read(text []byte) *node {
 		r.anchors = map[string]*node{}
 		return r.convert(docs[0].Body, "", 0)
 	default:
-		r.add(r.origin(docs[1].Body.GetToken()), "", "a second document begins here", "keep one document a file")
+		r.add(r.origin(docs[1].Body.GetToken()), "", "a second document begins here", "use one YAML document per file")
 		return nothing
 	}
 }
@@ -97,7 +97,7 @@ func (r *reader) plain(text []byte) bool {
 			return false
 		}
 		if (c < 0x20 && c != '\n' && c != '\t') || c == 0x7f {
-			r.add(r.at(line, column), "", fmt.Sprintf("holds the control character U+%04X", c), `write it as an escape in double quotes, e.g. "\x07"`)
+			r.add(r.at(line, column), "", fmt.Sprintf("contains the control character U+%04X", c), `write it as an escape in double quotes, e.g. "\x07"`)
 			return false
 		}
 		i += size
@@ -143,9 +143,9 @@ func (r *reader) syntax(err error) {
 			reason += ": " + m
 		}
 	}
-	next := "quote a value that begins with a special character or holds \": \" or \" #\""
+	next := "quote a value that begins with a special character or contains \": \" or \" #\""
 	if strings.Contains(reason, "\t") || strings.Contains(reason, "tab character") {
-		reason, next = "is not valid YAML: found a tab where none may be", "indent with spaces"
+		reason, next = "is not valid YAML: unexpected tab", "indent with spaces"
 	}
 	r.add(where, "", reason, next)
 }
@@ -193,11 +193,11 @@ func (r *reader) convert(n ast.Node, path string, depth int) *node {
 		}
 		r.add(out.origin, path, "refers to an anchor that is not defined above", "")
 	case *ast.TagNode:
-		r.add(out.origin, path, "has a YAML tag", "write the plain value")
+		r.add(out.origin, path, "has a YAML tag", "use the plain value")
 	case ast.ScalarNode: // numbers and booleans: their text decides, in the type of the key
 		out.kind, out.text = kindScalar, n.GetToken().Value
 	default:
-		r.add(out.origin, path, "is written in a form of YAML that is not used here", "write a plain value, list or mapping")
+		r.add(out.origin, path, "uses unsupported YAML syntax", "use a plain value, list or mapping")
 	}
 	return out
 }
@@ -205,6 +205,7 @@ func (r *reader) convert(n ast.Node, path string, depth int) *node {
 // mapping fills out with the fields, reports keys that stand twice, and merges "<<".
 func (r *reader) mapping(out *node, values []*ast.MappingValueNode, path string, depth int) {
 	var merged []*node
+	seen := map[string]bool{}
 	for _, v := range values {
 		where := r.origin(v.Key.GetToken())
 		if v.Key.IsMergeKey() {
@@ -217,10 +218,11 @@ func (r *reader) mapping(out *node, values []*ast.MappingValueNode, path string,
 			continue
 		}
 		key := tokenText(name)
-		if old := out.get(key); old != nil {
-			r.add(where, join(path, showKey(key)), "stands twice in this mapping", "keep one")
+		if seen[key] {
+			r.add(where, join(path, showKey(key)), "duplicate key", "keep one")
 			continue
 		}
+		seen[key] = true
 		value := r.convert(v.Value, join(path, showKey(key)), depth+1)
 		if value.kind == kindNull {
 			value.origin = where

@@ -14,6 +14,8 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/dburl"
+	"github.com/postrider/postrider/relay/internal/duration"
 )
 
 const urlForm = "use mysql://user:password@host:3306/database or mariadb://…, with percent-encoding for special characters in the password (# is %23, @ is %40, / is %2F, % is %25)"
@@ -21,24 +23,29 @@ const urlForm = "use mysql://user:password@host:3306/database or mariadb://…, 
 // parseURL reads database.url into the driver's configuration. Its errors never show the URL, which
 // holds the password.
 //
-// Options: tls (preferred, the default; true, skip-verify, false), tls_ca, tls_cert, tls_key (files),
+// Options: tls (preferred, the default; true, verify-ca, skip-verify, false), tls_ca, tls_cert, tls_key (files),
 // tls_server_name, socket (a Unix socket's path instead of a host), connect_timeout (defaults to 5s).
 func parseURL(raw string) (*driver.Config, error) {
+	raw, _, err := dburl.Normalize(raw)
+	if err != nil {
+		cause, remedy, _ := strings.Cut(err.Error(), "; ")
+		return nil, usage("database.url", cause, remedy)
+	}
 	u, err := url.Parse(raw)
 	bad := func(reason string) error { return usage("database.url", reason, urlForm) }
 	switch {
 	case err != nil:
-		return nil, bad("is not a URL: a name or password may hold characters that must be percent-encoded")
+		return nil, bad("is not a valid URL: special characters in the user or password must be percent-encoded")
 	case u.Scheme != "mysql" && u.Scheme != "mariadb":
 		return nil, bad("does not begin with mysql:// or mariadb://")
 	case u.Fragment != "" || strings.Contains(raw, "#"):
-		return nil, bad("contains a bare #: the password contains characters that must be percent-encoded")
+		return nil, bad("contains #, which must be percent-encoded")
 	case u.User == nil || u.User.Username() == "":
-		return nil, bad("names no user")
+		return nil, usage("database.url", "has no user", "set database.user, or add the user to the URL")
 	}
 	database := strings.TrimPrefix(u.Path, "/")
 	if database == "" || strings.Contains(database, "/") {
-		return nil, bad("does not end in one database name")
+		return nil, bad("must end in a database name")
 	}
 	c := driver.NewConfig()
 	c.User = u.User.Username()
@@ -52,13 +59,13 @@ func parseURL(raw string) (*driver.Config, error) {
 	c.Logger = &driver.NopLogger{} // what goes wrong is in the errors
 	values, err := url.ParseQuery(u.RawQuery)
 	if err != nil {
-		return nil, bad("has options that are not percent-encoded text")
+		return nil, bad("has invalid percent-encoding in its parameters")
 	}
 	if err := setOptions(c, values); err != nil {
 		return nil, err
 	}
 	if c.Net == "tcp" && u.Hostname() == "" {
-		return nil, bad("names no host")
+		return nil, bad("has no host")
 	}
 	return c, nil
 }
@@ -68,17 +75,17 @@ var urlOptions = []string{"tls", "tls_ca", "tls_cert", "tls_key", "tls_server_na
 func setOptions(c *driver.Config, values url.Values) error {
 	for name := range values {
 		if !slices.Contains(urlOptions, name) {
-			return usage("database.url", fmt.Sprintf("option %q is not known", name), "use "+strings.Join(urlOptions, ", "))
+			return usage("database.url", fmt.Sprintf("option %q is not recognized", name), "remove it, or use "+strings.Join(urlOptions, ", "))
 		}
 	}
 	if path := values.Get("socket"); path != "" {
 		c.Net, c.Addr = "unix", path
 	}
 	if text := values.Get("connect_timeout"); text != "" {
-		d, err := time.ParseDuration(text)
+		d, err := duration.Parse(text)
 		if err != nil || d <= 0 || d > 10*time.Minute {
 			return usage("database.url", fmt.Sprintf("connect_timeout=%q is not a duration up to 10m", text),
-				"write it like connect_timeout=5s")
+				"use a value such as connect_timeout=5s")
 		}
 		c.Timeout = d
 	}
@@ -96,18 +103,21 @@ func setTLS(c *driver.Config, values url.Values) error {
 		}
 	}
 	switch mode {
-	case "true", "skip-verify", "preferred", "false":
+	case "true", "verify-ca", "skip-verify", "preferred", "false":
 	default:
-		return usage("database.url", fmt.Sprintf("tls=%q is not known", mode),
-			"use tls=preferred, true, skip-verify or false")
+		return usage("database.url", fmt.Sprintf("tls=%q is not recognized", mode),
+			"use tls=preferred, true, verify-ca, skip-verify or false")
+	}
+	if mode == "verify-ca" && values.Get("tls_ca") == "" {
+		mode = "true" // anyone can get a certificate from a public CA, so the name must be checked
 	}
 	if files == "" {
 		c.TLSConfig = mode
 		return nil
 	}
 	if mode == "false" || mode == "preferred" && values.Get("tls_ca")+values.Get("tls_server_name") != "" {
-		return usage("database.url", "tls="+mode+" verifies no certificate, which contradicts the other tls options",
-			"leave tls out, or the others")
+		return usage("database.url", "tls="+mode+" does not verify certificates, which conflicts with the other TLS options",
+			"remove either tls or the other TLS options")
 	}
 	host, _, _ := net.SplitHostPort(c.Addr)
 	t := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: host, InsecureSkipVerify: mode != "true"} //nolint:gosec // only where the operator says so
@@ -117,23 +127,38 @@ func setTLS(c *driver.Config, values url.Values) error {
 	if path := values.Get("tls_ca"); path != "" {
 		pem, err := os.ReadFile(path)
 		if err != nil {
-			return usage("database.url", fmt.Sprintf("tls_ca: %v", err), "name a readable PEM file")
+			return usage("database.url", fmt.Sprintf("tls_ca: %v", err), "use a readable PEM file")
 		}
 		t.RootCAs = x509.NewCertPool()
 		if !t.RootCAs.AppendCertsFromPEM(pem) {
-			return usage("database.url", fmt.Sprintf("tls_ca: %s holds no certificate", path),
-				"name a PEM file of the authority")
+			return usage("database.url", fmt.Sprintf("tls_ca: %s contains no certificate", path),
+				"use the CA certificate in PEM format")
 		}
 	}
 	if cert, key := values.Get("tls_cert"), values.Get("tls_key"); cert != "" || key != "" {
 		pair, err := tls.LoadX509KeyPair(cert, key)
 		if err != nil {
 			return usage("database.url", fmt.Sprintf("tls_cert and tls_key: %v", err),
-				"name a certificate and its key as PEM files")
+				"use a matching certificate and key in PEM format")
 		}
 		t.Certificates = []tls.Certificate{pair}
 	}
+	if mode == "verify-ca" {
+		t.VerifyConnection = func(s tls.ConnectionState) error { return verifyChain(s.PeerCertificates, t.RootCAs) }
+	}
 	c.TLS = t
+	return nil
+}
+
+// verifyChain checks the issuer but not the host name, which MySQL's generated certificates lack.
+func verifyChain(chain []*x509.Certificate, roots *x509.CertPool) error {
+	o := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
+	for _, cert := range chain[1:] {
+		o.Intermediates.AddCert(cert)
+	}
+	if _, err := chain[0].Verify(o); err != nil {
+		return &tls.CertificateVerificationError{UnverifiedCertificates: chain, Err: err}
+	}
 	return nil
 }
 

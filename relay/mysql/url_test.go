@@ -41,7 +41,7 @@ func TestCase_F01_errors_never_show_the_password(t *testing.T) {
 		"mysql://app:hunter2@db.example/shop?tls_ca=/nowhere.pem",
 		"mysql://app:hunter2@db.example/shop?connect_timeout=soon",
 		"postgres://app:hunter2@db.example/shop",
-		"app:hunter2@tcp(db.example:3306)/shop",
+		"app:hunter2@tcp(db.example:3306/shop",
 		"",
 	} {
 		_, err := parseURL(raw)

@@ -7,16 +7,24 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/dburl"
 )
 
 // parseURL reads database.url. Its errors never hold a part of it: what is wrong with a URL is often its
 // password.
 func parseURL(text string) (*pgx.ConnConfig, error) {
+	if text != "" && !dburl.IsKeywords(text) { // pgx reads these itself
+		var err error
+		if text, _, err = dburl.Normalize(text); err != nil {
+			cause, remedy, _ := strings.Cut(err.Error(), "; ")
+			return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "database.url", Reason: cause, Fix: remedy}
+		}
+	}
 	isURL := strings.HasPrefix(text, "postgres://") || strings.HasPrefix(text, "postgresql://")
 	if isURL && !unambiguous(text) {
 		return nil, &relay.SetupError{
 			Kind: relay.SetupUsage, Thing: "database.url",
-			Reason: "is not a valid URL: characters of the user or password with a meaning in URLs must be percent-encoded",
+			Reason: "is not a valid URL: special characters in the user or password must be percent-encoded",
 			Fix:    "write % as %25, @ as %40, / as %2F, # as %23, ? as %3F, : as %3A, > as %3E and so on",
 		}
 	}
@@ -24,8 +32,8 @@ func parseURL(text string) (*pgx.ConnConfig, error) {
 	if err != nil {
 		return nil, &relay.SetupError{
 			Kind: relay.SetupUsage, Thing: "database.url",
-			Reason: "cannot be read as the address of a PostgreSQL server",
-			Fix:    "write it as postgres://user:password@host:5432/database?sslmode=require, special characters percent-encoded",
+			Reason: "is not a valid PostgreSQL connection string, or a TLS file in it is unreadable",
+			Fix:    "use postgres://user:password@host:5432/database?sslmode=require, special characters percent-encoded",
 		}
 	}
 	return config, nil

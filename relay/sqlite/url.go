@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/dburl"
+	"github.com/postrider/postrider/relay/internal/duration"
 )
 
 // location is what a database.url says: the file and how to open it.
@@ -25,21 +27,22 @@ const urlForm = `use sqlite:file.db or sqlite:///var/lib/app/file.db, with perce
 // errors.
 func parseURL(raw string) (location, error) {
 	loc := location{busyTimeout: 10 * time.Second, synchronous: "NORMAL"}
+	raw, _, err := dburl.Normalize(raw)
 	rest, ok := strings.CutPrefix(raw, "sqlite:")
-	if !ok {
+	if err != nil || !ok {
 		return loc, usage("database.url", "is not a SQLite URL", urlForm)
 	}
 	rest = strings.TrimPrefix(rest, "//") // sqlite:///abs and sqlite://rel
 	name, query, _ := strings.Cut(rest, "?")
 	path, err := url.PathUnescape(name)
 	if err != nil || strings.ContainsRune(path, 0) {
-		return loc, usage("database.url", "the file's name is not percent-encoded text", urlForm)
+		return loc, usage("database.url", "has invalid percent-encoding in the file name", urlForm)
 	}
 	if path == "" || strings.Contains(path, ":memory:") {
-		return loc, usage("database.url", "names no file: a database in memory cannot be shared with the service", urlForm)
+		return loc, usage("database.url", "must name a file: an in-memory database cannot be shared with the application", urlForm)
 	}
 	if path, err = filepath.Abs(path); err != nil {
-		return loc, fmt.Errorf("find the database's file: %w", err)
+		return loc, fmt.Errorf("resolve database path: %w", err)
 	}
 	if real, err := filepath.EvalSymlinks(path); err == nil {
 		path = real // one file, one lock, whatever it is called
@@ -47,7 +50,7 @@ func parseURL(raw string) (location, error) {
 	loc.path = path
 	values, err := url.ParseQuery(query)
 	if err != nil {
-		return loc, usage("database.url", "its options are not percent-encoded text", urlForm)
+		return loc, usage("database.url", "has invalid percent-encoding in its parameters", urlForm)
 	}
 	return loc, loc.setOptions(values)
 }
@@ -62,19 +65,19 @@ func (l *location) setOptions(values url.Values) error {
 		value := values.Get(name)
 		switch name {
 		case "busy_timeout":
-			d, err := time.ParseDuration(value)
+			d, err := duration.Parse(value)
 			if err != nil || d < 0 || d > 10*time.Minute {
 				return usage("database.url", fmt.Sprintf("busy_timeout=%q is not a duration up to 10m", value),
-					"write it like busy_timeout=5s")
+					"use a value such as busy_timeout=5s")
 			}
 			l.busyTimeout = d
 		case "synchronous":
 			l.synchronous = strings.ToUpper(value)
 			if l.synchronous != "NORMAL" && l.synchronous != "FULL" && l.synchronous != "EXTRA" {
-				return usage("database.url", fmt.Sprintf("synchronous=%q is not known", value), "use normal, full or extra")
+				return usage("database.url", fmt.Sprintf("synchronous=%q is not recognized", value), "use normal, full or extra")
 			}
 		default:
-			return usage("database.url", fmt.Sprintf("option %q is not known", name), "use busy_timeout or synchronous")
+			return usage("database.url", fmt.Sprintf("option %q is not recognized", name), "use busy_timeout or synchronous")
 		}
 	}
 	return nil

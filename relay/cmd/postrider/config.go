@@ -17,10 +17,10 @@ import (
 func configCommand(c *cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "config",
-		Short: "Print, validate and begin a configuration",
-		Long: "A configuration comes from a YAML file (-c), from POSTRIDER_ variables and from flags.\n" +
-			"Flags win over variables, variables over the file. Secrets can also be in files of their\n" +
-			"own, named by POSTRIDER_DATABASE_URL_FILE and the like.",
+		Short: "Create, validate and print the configuration",
+		Long: "Settings come from a YAML file (-c), POSTRIDER_ environment variables and flags.\n" +
+			"Flags override variables, which override the file. To read a secret from a file, add\n" +
+			"_FILE to its variable, as in POSTRIDER_DATABASE_URL_FILE.",
 		Example: "  postrider config init postrider.yaml\n  postrider config validate -c postrider.yaml\n  postrider config print -c postrider.yaml --origin",
 	}
 	cmd.AddCommand(configPrint(c), configValidate(c), configInit(c))
@@ -31,8 +31,8 @@ func configPrint(c *cli) *cobra.Command {
 	var origin bool
 	cmd := &cobra.Command{
 		Use:     "print",
-		Short:   "Print the configuration in effect, secrets masked",
-		Long:    "Prints every key with the value in effect: presets and defaults are filled in. The forms of\n-o are yaml (default), json and table.",
+		Short:   "Print the effective configuration with secrets redacted",
+		Long:    "Prints every key with its effective value, including presets and defaults.\nOutput formats (-o): yaml (default), json and table.",
 		Example: "  postrider config print -c postrider.yaml\n  POSTRIDER_RELAY_BATCH=500 postrider config print --origin -o table",
 		Args:    args(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
@@ -47,7 +47,7 @@ func configPrint(c *cli) *cobra.Command {
 			return printConfig(c.out, loaded, format, origin)
 		},
 	}
-	cmd.Flags().BoolVar(&origin, "origin", false, "say where each value came from")
+	cmd.Flags().BoolVar(&origin, "origin", false, "show where each value came from")
 	return cmd
 }
 
@@ -95,8 +95,8 @@ func configValidate(c *cli) *cobra.Command {
 	return &cobra.Command{
 		Use:   "validate",
 		Short: "Check the configuration that `run` would use",
-		Long: "Checks file, variables and flags without connecting to anything and reports every problem\n" +
-			"with its place. Exit code 3 when there is one.",
+		Long: "Checks the file, variables and flags without connecting to anything and reports problems\n" +
+			"with their locations. Exits with code 3 if it finds any.",
 		Example: "  postrider config validate -c postrider.yaml\n  postrider config validate -c postrider.yaml -o json",
 		Args:    args(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
@@ -141,9 +141,9 @@ func configInit(c *cli) *cobra.Command {
 	var preset string
 	cmd := &cobra.Command{
 		Use:   "init [FILE]",
-		Short: "Write a commented configuration to begin with",
-		Long: "Writes a file with what must be set and every other key as a comment with its default.\n" +
-			"Without FILE it goes to stdout. A file that exists is never overwritten.",
+		Short: "Generate a commented configuration file",
+		Long: "Writes a file with the required keys set and all other keys commented out at their defaults.\n" +
+			"Writes to stdout if FILE is omitted or -. Never overwrites an existing file.",
 		Example: "  postrider config init postrider.yaml\n  postrider config init --preset article-mysql > postrider.yaml",
 		Args:    args(cobra.MaximumNArgs(1)),
 		RunE: func(_ *cobra.Command, files []string) error {
@@ -151,7 +151,7 @@ func configInit(c *cli) *cobra.Command {
 			if err != nil {
 				return &usageError{thing: "--preset", reason: err.Error()}
 			}
-			if len(files) == 0 {
+			if len(files) == 0 || files[0] == "-" {
 				_, err = io.WriteString(c.out, text)
 				return err
 			}
@@ -162,7 +162,7 @@ func configInit(c *cli) *cobra.Command {
 			return nil
 		},
 	}
-	cmd.Flags().StringVar(&preset, "preset", config.DefaultPreset, "the table to start from")
+	cmd.Flags().StringVar(&preset, "preset", config.DefaultPreset, "table layout to start from")
 	_ = cmd.RegisterFlagCompletionFunc("preset", cobra.FixedCompletions(config.Presets(), cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }
@@ -172,11 +172,11 @@ func writeNew(name, text string) error {
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	switch {
 	case errors.Is(err, os.ErrExist):
-		return &relay.SetupError{Kind: relay.SetupConflict, Thing: name, Reason: "exists already", Fix: "name another file, or remove it"}
+		return &relay.SetupError{Kind: relay.SetupConflict, Thing: name, Reason: "already exists", Fix: "choose another name, or remove the file"}
 	case errors.Is(err, os.ErrPermission):
-		return &relay.SetupError{Kind: relay.SetupPermission, Thing: name, Reason: "this user may not write here", Fix: "name a file elsewhere"}
+		return &relay.SetupError{Kind: relay.SetupPermission, Thing: name, Reason: "permission denied", Fix: "choose another path"}
 	case errors.Is(err, os.ErrNotExist):
-		return &relay.SetupError{Kind: relay.SetupNotFound, Thing: name, Reason: "its directory does not exist", Fix: "make it, or name a file elsewhere"}
+		return &relay.SetupError{Kind: relay.SetupNotFound, Thing: name, Reason: "its directory does not exist", Fix: "create it, or choose another path"}
 	case err != nil:
 		return fmt.Errorf("write %s: %w", name, err)
 	}

@@ -20,8 +20,8 @@ type configFlags struct {
 func (f *configFlags) register(flags *pflag.FlagSet) {
 	flags.StringVarP(&f.file, "config", "c", "", "configuration file; - is stdin (POSTRIDER_CONFIG)")
 	flags.StringArrayVar(&f.set, "set", nil, "set one key: --set relay.batch=500; may be repeated")
-	flags.StringVar(&f.databaseURL, "database-url", "", "database.url; a password in it wins over the variables, but keep passwords in POSTRIDER_DATABASE_PASSWORD or a file named by POSTRIDER_DATABASE_PASSWORD_FILE, since others see command lines")
-	flags.StringVar(&f.bootstrapServers, "bootstrap-servers", "", "kafka.bootstrap.servers")
+	flags.StringVar(&f.databaseURL, "database-url", "", "database URL (database.url); other users can see command lines, so put the password in POSTRIDER_DATABASE_PASSWORD or POSTRIDER_DATABASE_PASSWORD_FILE")
+	flags.StringVar(&f.bootstrapServers, "bootstrap-servers", "", "Kafka brokers as host:port,... (kafka.bootstrap.servers)")
 }
 
 // keys that a verb may need.
@@ -67,7 +67,7 @@ func (c *cli) configOptions() (config.Options, error) {
 	for _, entry := range f.set {
 		key, value, ok := strings.Cut(entry, "=")
 		if !ok || key == "" {
-			return o, &usageError{thing: "--set", reason: "has no key and value", next: "write --set KEY=VALUE, for example --set relay.batch=500"}
+			return o, &usageError{thing: "--set", reason: "expects a key and a value", next: "use --set KEY=VALUE, for example --set relay.batch=500"}
 		}
 		o.Flags = append(o.Flags, config.Flag{Name: "--set " + key, Key: key, Value: value})
 	}

@@ -1,0 +1,68 @@
+package config
+
+import (
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+var (
+	envReference = regexp.MustCompile(`\$?\$\{env:([A-Za-z_]\w*)(:-[^}]*)?\}`)
+	// placeholder matches what shells, Compose and Spring expand.
+	placeholder = regexp.MustCompile(`\$\{([A-Za-z_][\w.]*)(?::[^}]*)?\}|^\$([A-Z_][A-Z0-9_]*)$`)
+)
+
+// expand returns a scalar's text with ${env:NAME} replaced. Only the file is expanded, and only
+// after parsing, so a variable's content is never read as YAML or expanded again.
+func (d *decoder) expand(path string, n *node) (text string, ok bool) {
+	if n.expanded {
+		return n.text, true
+	}
+	if n.origin.rank != rankFile {
+		d.warnLiteral(path, n, n.text)
+		return n.text, true
+	}
+	d.warnLiteral(path, n, envReference.ReplaceAllString(n.text, " "))
+	ok = true
+	text = envReference.ReplaceAllStringFunc(n.text, func(ref string) string {
+		if strings.HasPrefix(ref, "$$") {
+			return ref[1:]
+		}
+		m := envReference.FindStringSubmatch(ref)
+		if value := withoutLineEnd(d.getenv(m[1])); value != "" {
+			return value
+		}
+		if m[2] == "" {
+			ok = false
+			d.add(n, path, "environment variable "+m[1]+" is unset or empty", "set it, or add a default: ${env:"+m[1]+":-value}")
+		}
+		return strings.TrimPrefix(m[2], ":-")
+	})
+	return text, ok
+}
+
+func (d *decoder) getenv(name string) string {
+	for _, entry := range slices.Backward(d.environ) {
+		if value, ok := strings.CutPrefix(entry, name+"="); ok {
+			return value
+		}
+	}
+	return ""
+}
+
+// warnLiteral warns about a placeholder that is not expanded. It could be a real password, so it is
+// neither an error nor quoted unless it is clearly a variable's name.
+func (d *decoder) warnLiteral(path string, n *node, text string) {
+	m := placeholder.FindStringSubmatch(text)
+	if m == nil || path == "topic" || strings.HasPrefix(path, "routes[") {
+		return
+	}
+	name := m[1] + m[2]
+	if d.getenv(name) == "" && (m[0] != text || m[1] != strings.ToUpper(name)) {
+		name = "NAME"
+	}
+	hint := "to read an environment variable, use ${env:" + name + "} in the configuration file"
+	d.notices = append(d.notices, fmt.Sprintf("%s: %s: placeholder is used literally; %s", n.origin, path, hint))
+	d.hints[path] = hint
+}
