@@ -5,6 +5,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/postrider/postrider/relay"
 )
 
 var (
@@ -55,7 +57,7 @@ func (d *decoder) getenv(name string) string {
 // neither an error nor quoted unless it is clearly a variable's name.
 func (d *decoder) warnLiteral(path string, n *node, text string) {
 	m := placeholder.FindStringSubmatch(text)
-	if m == nil || path == "topic" || strings.HasPrefix(path, "routes[") {
+	if m == nil || slices.Contains(relay.TemplateVariables, m[1]) || path == "topic" || strings.HasPrefix(path, "routes[") {
 		return
 	}
 	name := m[1] + m[2]

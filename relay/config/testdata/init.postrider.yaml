@@ -1,33 +1,32 @@
-# Postrider's configuration. A key that stands behind a # has the value shown there.
-# Every key is also a variable, relay.poll_interval is POSTRIDER_RELAY_POLL_INTERVAL, and a flag:
-# --set relay.poll_interval=1s. Flags win over variables, variables over this file.
+# Postrider configuration. Commented-out keys show their defaults.
+# Flags (--set relay.poll_interval=1s) override variables (POSTRIDER_RELAY_POLL_INTERVAL),
+# which override this file. In a value, ${env:NAME} reads an environment variable.
 
-# Where the outbox table is.
+# The database that contains the outbox table.
 database:
-  # postgres://user@host:5432/name, mysql://user@host:3306/name, mariadb://…, sqlite:file.db
+  # postgres://user@host:5432/name, mysql://user@host:3306/name, mariadb://… or sqlite:file.db.
+  # JDBC, SQLAlchemy, libpq and Go MySQL connection strings also work.
   url: postgres://app@localhost:5432/app
-  # The user. It replaces one in the URL, unless the URL comes from a stronger place.
+  # Overrides the user in the URL, unless the URL's source has higher precedence.
   #user: ""
-  # The password; any characters. It replaces one in the URL, unless the URL comes from a stronger place:
-  # flags win over variables, and variables over this file. Better kept out of it:
-  # POSTRIDER_DATABASE_PASSWORD, or a file named by POSTRIDER_DATABASE_PASSWORD_FILE.
+  # Overrides the password in the same way, and needs no percent-encoding.
+  # Prefer POSTRIDER_DATABASE_PASSWORD or POSTRIDER_DATABASE_PASSWORD_FILE.
   #password: ""
 
-# The properties of the Java client, by their own names. As variables: sasl.jaas.config is
-# POSTRIDER_KAFKA_SASL_JAAS_CONFIG, or a file named by POSTRIDER_KAFKA_SASL_JAAS_CONFIG_FILE.
+# Kafka client properties, named as in the Java client. For secrets such as sasl.jaas.config, use
+# POSTRIDER_KAFKA_SASL_JAAS_CONFIG or POSTRIDER_KAFKA_SASL_JAAS_CONFIG_FILE.
 kafka:
   bootstrap.servers: localhost:9092
 
-# How the table looks.
+# The outbox table.
 outbox:
-  # The group of relays that work on this table together.
+  # Shared by all relays of this table. Each outbox on a Kafka cluster needs its own name.
   #name: outbox
-  # A known table: article-mysql, article-postgres, postrider.
+  # Table layout: article-mysql, article-postgres, postrider.
   preset: postrider
-  # The table, with its schema if need be: billing.outbox_events.
+  # Table name, optionally with a schema: billing.outbox_events.
   #table: outbox_events
-  # The table's names for the columns. - stands for a column that the table does not have, "a|b"
-  # for the first of two that exists, "a?" for one that may be missing.
+  # Column names. Use - for an absent column, "a|b" for the first that exists, "a?" for an optional one.
   columns:
     #id: id
     #event_id: event_id
@@ -48,97 +47,102 @@ outbox:
     #kafka_topic: kafka_topic
     #kafka_partition: kafka_partition
     #kafka_offset: kafka_offset
-  # The table's words in the status column. failed may be the word of new: then next_retry_at tells.
+  # Values of the status column. failed may equal new if the table has next_retry_at.
   states:
     #new: NEW
     #sending: SENDING
     #sent: SENT
     #failed: FAILED
     #dead: DEAD
-  # The zone of time columns without zone, such as UTC or Asia/Shanghai. Empty: the session's
-  # own, which is what the service's NOW() used.
+  # Time zone of timestamp columns that store none, such as Asia/Shanghai. Empty: the session's.
   #time_zone: ""
 
-# The topic of events whose row names none; the first route that matches decides. For example:
+# Topics for events whose row has none. The first matching route applies. For example:
 #   - {match: {aggregate_type: Order}, topic: orders}
 #   - {match: {event_type: UserDeleted}, topic: "users-${event_type}", key: "${aggregate_id}", partition: 0}
 #routes: []
 
-# The topic of events that match no route. Variables: ${aggregate_type}, ${aggregate_id}, ${event_type}, ${message_key}.
+# Topic for events that match no route. Variables: ${aggregate_type}, ${aggregate_id}, ${event_type}, ${message_key}.
 #topic: "${aggregate_type}-events"
 
-# How a record looks.
+# The Kafka record format.
 record:
-  # The names of the headers; postrider is the only profile so far.
+  # Header naming scheme. Only postrider is supported.
   #profile: postrider
-  # none: the value is the payload's bytes. json: {eventId, eventType, aggregateId, occurredAt, payload}.
+  # none: the value is the payload. json: {eventId, eventType, aggregateId, occurredAt, payload}.
   #envelope: none
-  # The content-type header of events whose row names none.
+  # Default content-type header.
   #content_type: application/json
   headers:
-    # Row headers that never leave, such as [authorization, cookie].
+    # Headers that are never published, such as [authorization, cookie].
     #deny: []
 
-# How events are read, sent and marked.
+# Polling, publishing and retries.
 relay:
-  # The relay's name in locks and logs. Empty: the host's name.
+  # This instance's name in locks and logs. Empty: the host name.
   #name: ""
-  # poll is the only source so far.
+  # Only poll is supported.
   #source: poll
-  # lanes: any number of relays share the keys by a consumer group; keys keep their order.
-  # single: one relay at a time, others stand by; keys keep their order. Kafka needs no group for it.
-  # rows: any number of relays, a claim is written to each row; no order between relays, nor after a crash.
+  # lanes: relays share the keys through a consumer group; ordered per key.
+  # single: one active relay, others on standby; ordered per key; needs no consumer group.
+  # rows: relays claim individual rows; unordered across relays and after a crash.
   #claim: lanes
-  # claim: lanes only: into how many lanes the keys fall, for good: the control topic <outbox.name>.postrider has as many partitions.
+  # Number of lanes in lanes mode. Fixed once the control topic <outbox.name>.postrider exists.
   #lanes: 16
-  # How many flows send side by side, each its own share of the keys. While few events come, one sends them all.
+  # Concurrent publishing pipelines, each with a share of the keys. Light traffic uses one.
   #flows: 2
-  # claim: lanes only: how long a relay that is silent keeps its lanes. Brokers refuse less than 6s unless told otherwise.
-  # With kafka.group.protocol: consumer the brokers decide.
+  # How long an unresponsive relay keeps its lanes. Brokers require at least 6s by default.
+  # With kafka.group.protocol: consumer, the brokers set it instead.
   #session_timeout: 10s
-  # exactly-once: readers of committed records (isolation.level=read_committed) see each once. Needs claim: lanes and Kafka 4.
-  # at-least-once: after a crash some events come twice, with the same id. The default with claim: single and rows.
+  # exactly-once: read_committed consumers see each event once. Requires lanes mode and Kafka 4.
+  # at-least-once: a crash can cause duplicates with the same ID. The default in single and rows modes.
   #delivery: exactly-once
-  # The most events, and bytes of events, that are read at once.
+  # Maximum events per read.
   #batch: 3000
+  # Maximum bytes per read.
   #batch_bytes: 8MiB
-  # The sleep when nothing is due. While there is work there is none.
+  # Delay between polls while idle.
   #poll_interval: 500ms
-  # What happens to an event that Kafka refuses. An outage of Kafka uses up no attempts.
+  # Retries of events that Kafka rejects. A Kafka outage does not count as an attempt.
   retry:
-    # The wait grows from initial by factor up to max; jitter is the share of it that is random.
     backoff:
+      # Delay before the first retry.
       #initial: 1s
+      # Multiplier for each further retry.
       #factor: 2
+      # Maximum delay.
       #max: 5m
+      # Random fraction of the delay, 0 to 1.
       #jitter: 0.2
-    # In place of backoff and max_attempts: the waits, then dead. For example [10s, 30s, 1m, 5m, 30m].
+    # Fixed retry delays, such as [10s, 5m, 1d]. Replaces backoff and max_attempts.
     #schedule: []
-    # The attempts after which an event is dead.
+    # Attempts before an event becomes DEAD.
     #max_attempts: 16
-    # hold: later events of its key wait until a person decides. skip: they go on.
+    # hold: a dead event blocks its key until an operator resolves it. skip: later events continue.
     #on_dead: hold
-    # A topic that gets a copy of each dead event. Empty: none.
+    # Topic that receives a copy of each dead event. Empty: none.
     #dead_letter_topic: ""
-  # The age at which a row that any relay left in SENDING is reclaimed.
+  # Age at which a row left in SENDING is reclaimed.
   #claim_timeout: 1m
-  # mark: rows stay, marked as sent. delete: rows are deleted.
+  # mark: keep published rows as SENT. delete: delete them.
   #after_send: mark
-  # The longest that a relay takes to end after SIGTERM.
+  # Maximum time to shut down after SIGTERM.
   #shutdown_timeout: 30s
-  # How long an event waits for its topic to be created before it is dead.
+  # How long an event waits for a missing topic before it becomes DEAD.
   #unknown_topic_grace: 5m
-  # Create topics that do not exist. 0: never; -1: as the broker's defaults say.
+  # Set both values to create missing topics.
   create_topics:
+    # Partitions of created topics. 0: create no topics. -1: the broker's default.
     #partitions: 0
+    # Replicas of created topics; required with partitions. -1: the broker's default.
     #replication_factor: 0
 
 http:
-  # Health, metrics and API; off switches them off. There is no authentication: keep it away from strangers.
+  # Address for health checks, metrics and the API, or off. Unauthenticated: do not expose it publicly.
   #listen: "127.0.0.1:8080"
 
 log:
-  # debug, info, warn, error
+  # debug, info, warn or error.
   #level: info
-  # json, text; auto is text on a terminal and json elsewhere.
+  # json, text or auto (text on a terminal, otherwise json).
   #format: auto
