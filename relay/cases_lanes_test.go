@@ -347,7 +347,7 @@ func TestCase_C10_LanesReturn(t *testing.T) {
 		}
 		time.Sleep(rigSession + r.opts.DrainTimeout + 5*time.Second)
 		require.ElementsMatch(t, light, r.arrived("t"))
-		require.Contains(t, r.log.String(), "answers of an earlier time are outstanding")
+		require.Contains(t, r.log.String(), "events from a previous lane assignment are still unacknowledged")
 		time.Sleep(5 * time.Minute)
 		for key := range light {
 			ids := r.ofKey("dark", fmt.Sprintf("d%d", key))
@@ -379,7 +379,7 @@ func TestRelay_SilentDatabase(t *testing.T) {
 		r.commit(many("e", 8, "a", "b", "c", "d", "e", "f", "g", "h")...)
 		time.Sleep(3 * time.Second)
 		require.NotEmpty(t, r.arrived("t"))
-		require.Contains(t, r.log.String(), "the database did not answer while lanes were to go")
+		require.Contains(t, r.log.String(), "the database did not respond during a lane handover")
 		r.kill(cutOff)
 		r.end(healthy)
 	})

@@ -336,7 +336,7 @@ func lateAnswer(r *rig, fails bool) {
 	} else {
 		require.Equal(r, 1, r.seen.count(&r.seen.lost))
 		require.LessOrEqual(r, len(r.arrived("t")), 2)
-		require.Equal(r, 1, strings.Count(r.log.String(), "the row had changed"), "one warning")
+		require.Equal(r, 1, strings.Count(r.log.String(), "row not updated: it changed"), "one warning")
 	}
 	if r.group == nil {
 		require.Equal(r, 1, r.seen.count(&r.seen.reclaimed))
@@ -522,7 +522,7 @@ func TestCase_D01(t *testing.T) {
 		time.Sleep(500 * time.Millisecond)
 		require.Len(t, r.arrived("t"), 1000)
 		require.Equal(t, relay.StateDead, r.state("bad7-x").State)
-		require.Equal(t, "[permanent] ROW_MALFORMED: headers: invalid JSON at 14 (repair the row, then postrider events retry)", r.state("bad7-x").LastError)
+		require.Equal(t, "[permanent] ROW_MALFORMED: headers: invalid JSON at 14 (fix the row, then run postrider events retry)", r.state("bad7-x").LastError)
 		r.commit("a-more")
 		time.Sleep(500 * time.Millisecond)
 		require.Len(t, r.arrived("t"), 1001)

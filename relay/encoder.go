@@ -98,7 +98,7 @@ func contains(names []string, name string) bool {
 func envelope(e *Event) ([]byte, *Failure) {
 	if !json.Valid(e.Payload) {
 		return nil, &Failure{Class: ClassPermanent, Code: "PAYLOAD_NOT_JSON",
-			Text: "the payload is not JSON and cannot stand inside envelope: json",
+			Text: "the payload is not JSON, which record.envelope: json requires",
 			Hint: "set record.envelope: none, or write JSON payloads"}
 	}
 	b := bytes.NewBuffer(make([]byte, 0, len(e.Payload)+192))

@@ -115,10 +115,10 @@ func (s *sender) buried(g grave, f *Failure) {
 		s.report(dead.event, f, StateFailed)
 		s.gate.fail(dead.event, false)
 		dead.out.State, dead.out.Attempt, dead.out.RetryAfter = StateFailed, false, graveRetry
-		dead.out.LastError += " (waits for the dead-letter topic " + s.o.DeadLetterTopic + ": " + f.Code + ")"
+		dead.out.LastError += " (waiting for the dead-letter topic " + s.o.DeadLetterTopic + ": " + f.Code + ")"
 	default:
 		dead.out.LastError += " (no copy in the dead-letter topic " + s.o.DeadLetterTopic + ": " + f.Code + ")"
-		s.o.Logger.Error("the dead-letter topic did not take an event; its row keeps it",
+		s.o.Logger.Error("cannot write to the dead-letter topic; the event remains in its outbox row",
 			append(eventAttrs(dead.event, dead.event.RetryCount), "topic", s.o.DeadLetterTopic, "error", f.Error())...)
 	}
 	s.settle.push([]settling{dead})

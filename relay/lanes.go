@@ -73,12 +73,12 @@ type OwnLane struct {
 // order.
 func (o *StoreOptions) OwnedLanes(lanes []OwnLane) ([]int32, error) {
 	if o.Claim != ClaimLanes {
-		return nil, fmt.Errorf("own lanes: the store was opened with claim: %s", o.Claim)
+		return nil, fmt.Errorf("cannot acquire lanes: the store was opened with claim: %s", o.Claim)
 	}
 	numbers := make([]int32, len(lanes))
 	for i, l := range lanes {
 		if l.Lane < 0 || l.Lane >= o.Lanes || slices.Contains(numbers[:i], l.Lane) {
-			return nil, fmt.Errorf("own lanes: %d is not one of %d lanes, or named twice", l.Lane, o.Lanes)
+			return nil, fmt.Errorf("cannot acquire lanes: lane %d is out of range for %d lanes, or is listed twice", l.Lane, o.Lanes)
 		}
 		numbers[i] = l.Lane
 	}

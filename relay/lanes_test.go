@@ -35,7 +35,7 @@ func TestStoreOptions_OwnedLanes(t *testing.T) {
 	require.Equal(t, []int32{0, 3}, got)
 	for _, bad := range [][]OwnLane{{{Lane: 4}}, {{Lane: -1}}, {{Lane: 1}, {Lane: 1}}} {
 		_, err := o.OwnedLanes(bad)
-		require.ErrorContains(t, err, "is not one of 4 lanes, or named twice")
+		require.ErrorContains(t, err, "is out of range for 4 lanes, or is listed twice")
 	}
 	o.Claim = ClaimSingle
 	_, err = o.OwnedLanes(nil)

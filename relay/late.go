@@ -121,7 +121,7 @@ func (s *sender) dropLate() {
 		return
 	}
 	s.status.late(0)
-	s.o.Logger.Warn("stopped with records whose fate is unknown: they will be sent again", "records", len(left))
+	s.o.Logger.Warn("stopped with unacknowledged records; they will be sent again", "records", len(left))
 	for _, e := range left {
 		s.handBack(e)
 	}

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -113,7 +114,7 @@ type SetupError struct {
 	Kind   SetupKind
 	Thing  string // "table \"public\".\"outbox_events\"", "kafka.bootstrap.servers", …
 	Reason string
-	Fix    string // a statement or an action
+	Fix    string // a statement or an action; several are separated by newlines
 	Err    error  // the driver's error, redacted; may be nil
 }
 
@@ -121,7 +122,7 @@ type SetupError struct {
 func (e *SetupError) Error() string {
 	s := e.Thing + ": " + e.Reason
 	if e.Fix != "" {
-		s += "; " + e.Fix
+		s += "; " + strings.ReplaceAll(e.Fix, "\n", "; ")
 	}
 	return s
 }

@@ -140,7 +140,7 @@ func (w *owner) Take(ctx context.Context, lanes []TakenLane) error {
 	if marked > 0 {
 		said = append(said, "marked", marked) // events that the owner before had sent and not marked
 	}
-	w.log.Info("lanes taken over", append(said, lasted(began)...)...)
+	w.log.Info("lanes assigned", append(said, lasted(began)...)...)
 	w.hooks.Reclaimed(marked)
 	w.hooks.LanesOwned(len(w.lanes()))
 	w.wake()
@@ -152,7 +152,7 @@ func (w *owner) adopt(ctx context.Context, lanes []TakenLane) (marked int, err e
 	for i := range lanes {
 		n, err := w.markSent(ctx, lanes[i].Lane, lanes[i].Sent)
 		if err != nil {
-			return marked, fmt.Errorf("mark what lane %d had sent: %w", lanes[i].Lane, err)
+			return marked, fmt.Errorf("mark the events already sent on lane %d: %w", lanes[i].Lane, err)
 		}
 		marked += n
 	}
@@ -171,9 +171,9 @@ func (w *owner) settleDown(ctx context.Context, lanes []int32) error {
 	}
 	late, others := w.gate.aloft(lanes)
 	if ctx.Err() != nil || others > 0 {
-		return fmt.Errorf("wait for %d events of an earlier time that have no outcome, up to %s: %w", late+others, w.patience, err)
+		return fmt.Errorf("wait for %d in-flight events from a previous assignment (timeout %s): %w", late+others, w.patience, err)
 	}
-	w.log.Warn("lanes are taken while answers of an earlier time are outstanding: the keys of these events wait for them",
+	w.log.Warn("events from a previous lane assignment are still unacknowledged; their keys are blocked until Kafka responds",
 		"lanes", lanes, "events", late, "waited", w.patience.String())
 	return nil
 }
@@ -283,10 +283,10 @@ func (w *owner) Give(ctx context.Context, lanes []int32) {
 	began := time.Now()
 	w.drop(lanes)
 	if err := w.gate.lanesIdle(ctx, lanes); err != nil {
-		w.log.Warn("lanes are given up with events in flight", "lanes", lanes, "took", time.Since(began).String())
+		w.log.Warn("releasing lanes with events still in flight", "lanes", lanes, "took", time.Since(began).String())
 		return
 	}
-	w.log.Info("lanes given up", append([]any{"lanes", lanes}, lasted(began)...)...)
+	w.log.Info("lanes released", append([]any{"lanes", lanes}, lasted(began)...)...)
 }
 
 // Lose implements LaneKeeper.
@@ -294,7 +294,7 @@ func (w *owner) Lose(lanes []int32) {
 	if len(lanes) == 0 {
 		return
 	}
-	w.log.Warn("lanes lost: another relay may have them", "lanes", lanes)
+	w.log.Warn("lanes lost; another relay may own them now", "lanes", lanes)
 	w.hooks.Fenced(len(lanes))
 	w.drop(lanes)
 }
@@ -318,7 +318,7 @@ func (w *owner) drop(lanes []int32) {
 // fetchPatience is how long a change of lanes waits for a Fetch: the other relay's database may well answer.
 const fetchPatience = time.Second
 
-var errCutShort = errors.New("the database did not answer while lanes were to go to another relay")
+var errCutShort = errors.New("the database did not respond during a lane handover")
 
 // fetching gives a Fetch a context that a change of lanes can end.
 func (w *owner) fetching(ctx context.Context) (context.Context, context.CancelCauseFunc) {

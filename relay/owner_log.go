@@ -13,12 +13,12 @@ func (w *owner) logRevived(outs []Outcome) {
 		}
 		if n++; n <= most {
 			r := &outs[i].Receipt
-			w.log.Warn("event was marked DEAD by a relay that had lost its lane, but it had been sent: marked SENT",
+			w.log.Warn("event marked SENT: it was published, but a previous owner of its lane had marked it DEAD",
 				"event_id", outs[i].EventID, "topic", r.Topic, "partition", r.Partition, "offset", r.Offset)
 		}
 	}
 	if n > most {
-		w.log.Warn("more events that were marked DEAD had been sent: marked SENT", "events", n-most)
+		w.log.Warn("more published events changed from DEAD to SENT", "events", n-most)
 	}
 }
 

@@ -66,7 +66,7 @@ func TestRelay_ModeSwitch(t *testing.T) {
 			old, held = fresh, string(r.opts.Claim)
 		}
 		r.end(old...)
-		require.Contains(t, r.log.String(), "another relay owns the table, and this one may not work beside it")
+		require.Contains(t, r.log.String(), "another relay owns the table with incompatible settings")
 	})
 }
 
@@ -84,7 +84,7 @@ func TestRelay_StandbyForOthers(t *testing.T) {
 			second := r.runAll()
 			time.Sleep(150 * time.Second)
 			log := r.log.String()
-			require.Equal(t, warned, strings.Count(log, "and this one may not work beside it"), "%s: %s", claim, log)
+			require.Equal(t, warned, strings.Count(log, "with incompatible settings"), "%s: %s", claim, log)
 			if warned > 0 {
 				require.Contains(t, log, "stop those relays, or give this one the same relay.claim, outbox.name and relay.lanes")
 				require.Contains(t, log, `"own_claim":"rows"`)
@@ -93,7 +93,7 @@ func TestRelay_StandbyForOthers(t *testing.T) {
 			}
 			r.end(first...)
 			time.Sleep(150 * time.Second)
-			require.Equal(t, warned, strings.Count(r.log.String(), "and this one may not work beside it"), "not once it works")
+			require.Equal(t, warned, strings.Count(r.log.String(), "with incompatible settings"), "not once it works")
 			r.end(second...)
 		})
 	}
@@ -144,9 +144,9 @@ func TestRelay_SweepFound(t *testing.T) {
 		require.NotContains(t, log.String(), "sweep")
 		s.found.Store(3)
 		time.Sleep(10 * time.Second)
-		require.Contains(t, log.String(), `a sweep of the table found events that reading had missed, they are sent now","events":3`)
+		require.Contains(t, log.String(), `a table sweep found events that polling had missed; sending them now","events":3`)
 		cancel()
 		require.NoError(t, <-done)
-		require.Equal(t, 1, strings.Count(log.String(), "a sweep of the table"))
+		require.Equal(t, 1, strings.Count(log.String(), "a table sweep"))
 	})
 }

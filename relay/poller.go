@@ -127,8 +127,8 @@ func (p *poller) noteSwept() {
 		return
 	}
 	if found := s.SweepFound(); found > p.swept {
-		p.log.Error("a sweep of the table found events that reading had missed, they are sent now",
-			"events", found-p.swept, "hint", "unless the status of these rows was changed by SQL this is a bug of the relay: please report it")
+		p.log.Error("a table sweep found events that polling had missed; sending them now",
+			"events", found-p.swept, "hint", "unless the status of these rows was changed with SQL, this is a bug in the relay; please report it")
 		p.swept = found
 	}
 }
@@ -189,8 +189,8 @@ func (p *poller) checkHeads(ctx context.Context, now time.Time) error {
 func (p *poller) tooMany() bool {
 	over := p.gate.size() >= p.maxKeys
 	if over && !p.overLimit {
-		p.log.Error("too many keys are blocked by events in doubt; new events wait",
-			"blocked_keys", p.maxKeys, "hint", "see postrider events list --status FAILED,DEAD; retry or discard them, or set relay.retry.on_dead: skip")
+		p.log.Error("too many keys are blocked by failed or dead events; new events are delayed",
+			"blocked_keys", p.maxKeys, "hint", "list them with postrider events list --status FAILED,DEAD, then retry or discard them; or set relay.retry.on_dead: skip")
 	}
 	p.overLimit = over
 	return over

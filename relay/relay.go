@@ -242,7 +242,7 @@ func (r *Relay) keepLanes(settled context.Context, stopReading func()) error {
 	}
 	defer stopReading()
 	if err := r.o.Lanes.Run(settled, r.owner); err != nil {
-		return fmt.Errorf("share the lanes: %w", err)
+		return fmt.Errorf("join the lane group: %w", err)
 	}
 	return nil
 }
@@ -309,12 +309,12 @@ func readDoubts(ctx context.Context, store Store, most int) ([]Doubt, error) {
 		ds, err = store.Doubts(ctx, limit)
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the events in doubt: %w", err)
+		return nil, fmt.Errorf("read the blocking events: %w", err)
 	}
 	if len(ds)-countClaims(ds) > most {
 		return nil, &SetupError{Kind: SetupConflict, Thing: "outbox",
 			Reason: fmt.Sprintf("more than %d events are FAILED or DEAD and block their keys", most),
-			Fix:    "retry or discard them (postrider events list --status DEAD), or set relay.retry.on_dead: skip"}
+			Fix:    "retry or discard them (postrider events list --status DEAD)\nor set relay.retry.on_dead: skip"}
 	}
 	return ds, nil
 }
@@ -350,7 +350,7 @@ func (r *Relay) read(ctx, asking context.Context) error {
 				return nil
 			}
 			r.status.trouble(err)
-			r.o.Logger.Warn("events cannot be read, trying again", "error", err.Error())
+			r.o.Logger.Warn("cannot read events; retrying", "error", err.Error())
 			r.poller.backOff(ctx)
 			continue
 		}

@@ -152,7 +152,7 @@ func TestPromise_P10(t *testing.T) {
 		ls := r.runAll()
 		time.Sleep(time.Minute)
 		r.end(ls...)
-		require.Contains(t, r.log.String(), "event is dead")
+		require.Contains(t, r.log.String(), "event is DEAD")
 		require.NotContains(t, r.log.String(), "secret")
 		for _, row := range r.db.Pending() {
 			require.NotContains(t, row.LastError, "secret")
@@ -375,7 +375,7 @@ func TestRelay_StoppedWithMarksUnwritten(t *testing.T) {
 		r.commit("K-2")
 		time.Sleep(time.Second)
 		r.end(l)
-		require.Contains(t, r.log.String(), "stopped before all marks were written")
+		require.Contains(t, r.log.String(), "stopped before all rows were marked")
 		require.Equal(t, relay.StateNew, r.state("K-1").State)
 		require.Equal(t, relay.StateNew, r.state("K-2").State)
 	})
@@ -475,8 +475,8 @@ func TestRelay_Grace(t *testing.T) {
 		r.end(l)
 		text := r.log.String()
 		require.Contains(t, text, `"msg":"relaying"`)
-		require.Regexp(t, `"msg":"event is dead, a person must act","event_id":"N-1",.*"retry_count":1,"class":"permanent"`, text)
-		require.Regexp(t, `events wait at no cost","event_id":"[^"]*",.*"retry_count":0,"class":"unavailable".*"dead_after":"1m0s"`, text)
+		require.Regexp(t, `"msg":"event is DEAD; an operator must retry or discard it","event_id":"N-1",.*"retry_count":1,"class":"permanent"`, text)
+		require.Regexp(t, `cannot publish: no topic; its events become DEAD if this lasts 1m0s","event_id":"[^"]*",.*"retry_count":0,"class":"unavailable".*"dead_after":"1m0s"`, text)
 		require.Regexp(t, `"msg":"event sent after failures","event_id":"K-1"`, text)
 	})
 }

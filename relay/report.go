@@ -28,7 +28,7 @@ func (s *sender) reportSent(e *Event, r Receipt, now, started time.Time) {
 func (s *sender) report(e *Event, f *Failure, next State) {
 	s.o.Hooks.Failed(e, f, next)
 	first := s.status.failed(f)
-	level, message := slog.LevelWarn, "event failed, will be sent again"
+	level, message := slog.LevelWarn, "event failed; it will be retried"
 	class, tries := f.Class, e.RetryCount
 	if next == StateDead || f.Class == ClassRetriable {
 		tries++ // as the table is about to say
@@ -37,12 +37,15 @@ func (s *sender) report(e *Event, f *Failure, next State) {
 	}
 	switch {
 	case next == StateDead:
-		level, message = slog.LevelError, "event is dead, a person must act"
+		level, message = slog.LevelError, "event is DEAD; an operator must retry or discard it"
 	case next == StateNew || f.Class != ClassRetriable:
 		if !first {
 			return // one line for an outage or a missing topic, not one an event and a try
 		}
-		message = "the destination does not take records, events wait at no cost"
+		message = "cannot publish: " + f.Text + "; events wait and are retried without using up attempts"
+		if f.Class == ClassPermanent && f.Grace > 0 {
+			message = "cannot publish: " + f.Text + "; its events become DEAD if this lasts " + f.Grace.String()
+		}
 	}
 	attrs := append(eventAttrs(e, tries), "class", string(class), "code", f.Code, "error", f.Text, "hint", f.Hint)
 	if next != StateDead && f.Class == ClassPermanent && f.Grace > 0 {

@@ -83,12 +83,12 @@ func illegalTopic(name string) string {
 	case name == "." || name == "..":
 		return "is reserved"
 	case strings.HasSuffix(name, controlSuffix):
-		return "is a control topic of relays, where no event may go"
+		return "is a relay control topic and cannot receive events"
 	}
 	for _, c := range name {
 		ok := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9' || c == '.' || c == '_' || c == '-'
 		if !ok {
-			return fmt.Sprintf("holds %q, Kafka allows letters, digits, '.', '_' and '-'", c)
+			return fmt.Sprintf("contains %q; Kafka allows only letters, digits, '.', '_' and '-'", c)
 		}
 	}
 	return ""

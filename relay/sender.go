@@ -87,7 +87,7 @@ func (s *sender) finish(hard context.Context) {
 	closing, cancel := context.WithTimeout(context.WithoutCancel(hard), 2*time.Second)
 	defer cancel()
 	if err := s.sink.Close(closing); err != nil {
-		s.o.Logger.Warn("close the Kafka client", "error", err.Error())
+		s.o.Logger.Warn("cannot close the Kafka client", "error", err.Error())
 	}
 	s.dropLate()
 	s.dropGraves()
@@ -168,7 +168,7 @@ func (s *sender) claimAged(e *Event) bool {
 func (s *sender) record(e *Event) (Record, *Failure) {
 	if e.Malformed != nil {
 		return Record{}, &Failure{Class: ClassPermanent, Code: "ROW_MALFORMED", Text: e.Malformed.Error(),
-			Hint: "repair the row, then postrider events retry"}
+			Hint: "fix the row, then run postrider events retry"}
 	}
 	d, failure := s.o.Router.Route(e)
 	if failure != nil {

@@ -157,7 +157,7 @@ func (s *settler) settle(ctx context.Context, batch []settling) {
 	}
 	if err != nil {
 		s.left = true
-		s.log.Warn("stopped before all marks were written: those events will be sent again",
+		s.log.Warn("stopped before all rows were marked; their events will be sent again",
 			"events", len(batch), "error", err.Error())
 	} else {
 		s.owner.unmarked.adopt(batch, result.rejected)
@@ -211,16 +211,16 @@ func (s *settler) sayLost(batch []settling, gone map[RowID]bool) {
 			others++
 		default:
 			if changed++; changed <= mostNamed {
-				s.log.Warn("the row had changed since it was read and was left as it is",
+				s.log.Warn("row not updated: it changed after it was read",
 					append(eventAttrs(e, e.RetryCount), "row", string(e.Row), "outcome", string(out.State))...)
 			}
 		}
 	}
 	if changed > mostNamed {
-		s.log.Warn("more rows had changed since they were read and were left as they are", "events", changed-mostNamed)
+		s.log.Warn("more rows not updated: they changed after they were read", "events", changed-mostNamed)
 	}
 	if others > 0 {
-		s.log.Info("rows of lanes that another relay has by now were left to it", "events", others)
+		s.log.Info("skipped marking rows whose lanes now belong to another relay", "events", others)
 	}
 }
 
@@ -293,7 +293,7 @@ func (s *settler) write(ctx context.Context, w *writing) (markResult, error) {
 			break
 		}
 		s.status.trouble(err)
-		s.log.Warn("marks could not be written, trying again", "events", len(w.outs), "error", err.Error())
+		s.log.Warn("cannot mark rows; retrying", "events", len(w.outs), "error", err.Error())
 		select {
 		case <-time.After(s.trouble.next()):
 		case <-ctx.Done():

@@ -18,7 +18,7 @@ func (r *Relay) tellStandby(ctx context.Context, reminding *sync.WaitGroup, hold
 		return
 	}
 	warn := func() {
-		r.o.Logger.Warn("another relay owns the table, and this one may not work beside it: it sends nothing until that one stops", "holder", holder,
+		r.o.Logger.Warn("another relay owns the table with incompatible settings; this relay sends nothing until that one stops", "holder", holder,
 			"own_claim", string(r.o.Claim), "next", "stop those relays, or give this one the same relay.claim, outbox.name and relay.lanes")
 	}
 	warn()

@@ -64,14 +64,14 @@ func (a *Act) refuse(no *refusals, l *Letter) {
 	switch {
 	case a.Do == Discarded:
 	case l.Group != "" && a.ToOrigin:
-		no.add(name(l), "was given up by group "+l.Group+": its topic "+l.Topic+" has other readers, who would get it again",
-			"leave out --to-origin: it goes to the group alone")
+		no.add(name(l), "was dead-lettered by group "+l.Group+": its topic "+l.Topic+" has other consumers, which would receive it again",
+			"omit --to-origin to replay it to that group only")
 	case l.Group != "" || l.Topic != "" && a.ToOrigin:
 	case l.Topic == "":
-		no.add(name(l), "does not say where it comes from", "discard it, or write the event anew")
+		no.add(name(l), "has no source topic", "discard it\nor publish the event again")
 	default:
-		no.add(name(l), "is a copy of an event that the relay gave up",
-			"postrider events retry "+l.EventID+" sends the event itself; --to-origin writes this copy to "+l.Topic+" and leaves its row as it is")
+		no.add(name(l), "is a copy of an event that the relay marked DEAD",
+			"run postrider events retry "+l.EventID+" to send the original event\nor use --to-origin to write this copy to "+l.Topic+" and leave its row unchanged")
 	}
 }
 
@@ -202,10 +202,10 @@ func (t *Topic) ensure(ctx context.Context, topic string, partitions int) error 
 	case errors.Is(err, kerr.TopicAlreadyExists):
 		return cmp.Or(t.await(ctx, topic), t.keepsAll(ctx, topic))
 	case errors.Is(err, kerr.TopicAuthorizationFailed), errors.Is(err, kerr.ClusterAuthorizationFailed):
-		return &relay.SetupError{Kind: relay.SetupPermission, Thing: "topic " + topic, Reason: "does not exist, and this user may not make it",
-			Fix: fmt.Sprintf("make it with %d partitions and cleanup.policy=delete, or grant Create on it", partitions), Err: err}
+		return &relay.SetupError{Kind: relay.SetupPermission, Thing: "topic " + topic, Reason: "does not exist, and this user is not authorized to create it",
+			Fix: fmt.Sprintf("create it with %d partitions and cleanup.policy=delete\nor grant Create on it", partitions), Err: err}
 	}
-	return fmt.Errorf("make topic %s: %w", topic, err)
+	return fmt.Errorf("create topic %s: %w", topic, err)
 }
 
 // keepsAll refuses a compacted replay topic, which loses all events of a key but the last when the group is away for long.
@@ -216,7 +216,7 @@ func (t *Topic) keepsAll(ctx context.Context, topic string) error {
 		for _, c := range of.Configs {
 			if c.Key == "cleanup.policy" && strings.Contains(c.MaybeValue(), "compact") {
 				return &relay.SetupError{Kind: relay.SetupConflict, Thing: "topic " + topic,
-					Reason: "is compacted, so of the events of a key only the last might reach the group", Fix: "set its cleanup.policy to delete"}
+					Reason: "is compacted, so the group might receive only the last event of each key", Fix: "set its cleanup.policy to delete"}
 			}
 		}
 	}
@@ -229,7 +229,7 @@ const createWait = 30 * time.Second
 func (t *Topic) await(ctx context.Context, topic string) error {
 	for began := time.Now(); !t.known(ctx, topic); {
 		if time.Since(began) > createWait {
-			return fmt.Errorf("make topic %s: the brokers do not know it after %s, though it was made: try again", topic, createWait)
+			return fmt.Errorf("topic %s was created, but is still missing from the brokers' metadata after %s; try again", topic, createWait)
 		}
 		if err := rest(ctx, 100*time.Millisecond); err != nil {
 			return err

@@ -23,31 +23,31 @@ func (t *Topic) explain(err error) error {
 	}
 	switch {
 	case errors.Is(err, kerr.UnknownTopicOrPartition) && other:
-		e.Kind, e.Reason, e.Fix = relay.SetupNotFound, "does not exist", "make it, then try again"
+		e.Kind, e.Reason, e.Fix = relay.SetupNotFound, "does not exist", "create it, then try again"
 	case errors.Is(err, kerr.UnknownTopicOrPartition), errors.Is(err, kerr.UnknownTopicID):
 		e.Kind, e.Reason = relay.SetupNotFound, "does not exist"
-		e.Fix = "either no event has died yet and nobody made it (a consumer needs it before the first one dies: kafka-topics.sh --create --topic NAME, or its Options.CreateTopics), or the consumer names another: --group NAME, or --topic NAME"
+		e.Fix = "if no event has been dead-lettered yet, create it before the consumer needs it: kafka-topics.sh --create --topic NAME, or the consumer's Options.CreateTopics\nif the consumer uses a different topic, pass --group NAME or --topic NAME"
 	case errors.Is(err, kerr.InvalidTopicException):
-		e.Kind, e.Reason, e.Fix = relay.SetupUsage, "cannot exist: a topic has letters, digits, dots, _ and - in its name", "correct --group or --topic"
+		e.Kind, e.Reason, e.Fix = relay.SetupUsage, "invalid name: only letters, digits, '.', '_' and '-' are allowed", "correct --group or --topic"
 	case errors.Is(err, kerr.MessageTooLarge) && other:
-		e.Kind, e.Thing = relay.SetupConflict, "letter "+write.letter
-		e.Reason = "is larger than topic " + write.topic + " takes (" + kerr.MessageTooLarge.Message + ")"
-		e.Fix = "raise max.message.bytes of that topic to the dead-letter topic's, or discard the letter"
+		e.Kind, e.Thing = relay.SetupConflict, "dead-letter record "+write.letter
+		e.Reason = "is larger than topic " + write.topic + " allows (" + kerr.MessageTooLarge.Message + ")"
+		e.Fix = "raise max.message.bytes of that topic to match the dead-letter topic\nor discard the record"
 	case errors.Is(err, kerr.TopicAuthorizationFailed) && other:
-		e.Kind, e.Reason = relay.SetupPermission, "may not be written by this user ("+kerr.TopicAuthorizationFailed.Message+")"
+		e.Kind, e.Reason = relay.SetupPermission, "this user is not authorized to write to it ("+kerr.TopicAuthorizationFailed.Message+")"
 		e.Fix = "grant Write on it"
 	case errors.Is(err, kerr.TopicAuthorizationFailed):
-		e.Kind, e.Reason = relay.SetupPermission, "may not be used by this user ("+kerr.TopicAuthorizationFailed.Message+")"
-		e.Fix = "grant Read on it to look; to replay and discard, Write on it, and Write and Create on the topic that it is replayed to"
+		e.Kind, e.Reason = relay.SetupPermission, "this user is not authorized to use it ("+kerr.TopicAuthorizationFailed.Message+")"
+		e.Fix = "to view records, grant Read on it\nto replay or discard, also grant Write on it, and Write and Create on the destination topic"
 	case errors.Is(err, kerr.TransactionalIDAuthorizationFailed):
 		e.Kind, e.Thing = relay.SetupPermission, "transactional id "+t.transactionalID()
-		e.Reason = "may not be used by this user (" + kerr.TransactionalIDAuthorizationFailed.Message + ")"
+		e.Reason = "this user is not authorized to use it (" + kerr.TransactionalIDAuthorizationFailed.Message + ")"
 		e.Fix = "grant Write on it"
 	case isFenced(err):
-		e.Kind, e.Reason = relay.SetupConflict, "somebody else began to replay or discard its letters"
-		e.Fix = "look what is left with postrider deadletters list, then try again"
+		e.Kind, e.Reason = relay.SetupConflict, "another process started replaying or discarding its records"
+		e.Fix = "check what remains with postrider deadletters list, then try again"
 	case errors.Is(err, kerr.InvalidRecord):
-		e.Kind, e.Reason = relay.SetupConflict, "does not take records without a key: it is compacted"
+		e.Kind, e.Reason = relay.SetupConflict, "is compacted and rejects records without a key"
 		e.Fix = "set its cleanup.policy to delete"
 	default:
 		return err
@@ -61,8 +61,8 @@ func isFenced(err error) bool {
 }
 
 func notThere(topic, id string) error {
-	return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "letter " + id, Reason: "is not in " + topic,
-		Fix: "see postrider deadletters list; the topic's retention takes old ones away"}
+	return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "dead-letter record " + id, Reason: "is not in " + topic,
+		Fix: "check postrider deadletters list; old records expire with the topic's retention"}
 }
 
 // refusals are the reasons why nothing was done, of which the first ones are told.
@@ -90,7 +90,7 @@ func (r *refusals) err() error {
 
 // name is how a letter is called in what people read.
 func name(l *Letter) string {
-	parts := []string{"letter", l.Position.String()}
+	parts := []string{"dead-letter record", l.Position.String()}
 	if l.EventID != "" {
 		parts = append(parts, "(event "+l.EventID+")")
 	}

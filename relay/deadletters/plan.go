@@ -147,7 +147,7 @@ func note(seen map[string]*Letter, ids []string, l *Letter) {
 
 func tooMany(topic string) error {
 	return &relay.SetupError{Kind: relay.SetupConflict, Thing: "dead-letter topic " + topic,
-		Reason: fmt.Sprintf("has more than %d open letters", maxOpen), Fix: "take them key by key, with --key"}
+		Reason: fmt.Sprintf("has more than %d open records", maxOpen), Fix: "process one key at a time with --key"}
 }
 
 // leftAlone says why a letter that was named is not acted on; nil if it is. other has the name too, and is not what else is
@@ -157,8 +157,8 @@ func (t *Topic) leftAlone(ctx context.Context, r *reader, parts map[int32]extent
 	case l == nil && other == nil:
 		return notThere(t.name, id)
 	case l == nil:
-		return &relay.SetupError{Kind: relay.SetupConflict, Thing: name(other), Reason: "was left alone",
-			Fix: "the flags beside its name do not mean it"}
+		return &relay.SetupError{Kind: relay.SetupConflict, Thing: name(other), Reason: "skipped because it does not match the filter flags",
+			Fix: "remove or correct the filter flags"}
 	case l.State != Open:
 		return t.alreadyClosed(ctx, r, parts, l)
 	}
@@ -166,9 +166,9 @@ func (t *Topic) leftAlone(ctx context.Context, r *reader, parts map[int32]extent
 }
 
 func (t *Topic) alreadyClosed(ctx context.Context, r *reader, parts map[int32]extent, l *Letter) error {
-	e := &relay.SetupError{Kind: relay.SetupConflict, Thing: name(l), Reason: "was " + string(l.State) + " already and was left alone"}
+	e := &relay.SetupError{Kind: relay.SetupConflict, Thing: name(l), Reason: "skipped, already " + string(l.State)}
 	if r.audited(ctx, l, parts) == nil && l.By != "" {
-		e.Reason = fmt.Sprintf("was %s already, at %s by %s, and was left alone", l.State, l.At.Format("2006-01-02 15:04:05Z"), l.By)
+		e.Reason = fmt.Sprintf("skipped, already %s at %s by %s", l.State, l.At.Format("2006-01-02 15:04:05Z"), l.By)
 	}
 	return e
 }
@@ -218,8 +218,8 @@ func (t *Topic) inOrder(ctx context.Context, r *reader, all []stub, withEarlier 
 			}
 			earlier, later = read(found[0]), read(found[1])
 		}
-		no.add(name(&later), "would go before an earlier event of its key: "+name(&earlier)+" is open too",
-			"replay that one as well (--with-earlier takes all that come before), or discard it")
+		no.add(name(&later), "would be replayed before an earlier event with the same key: "+name(&earlier)+" is also open",
+			"replay that one as well (--with-earlier includes all earlier records)\nor discard it")
 	}
 	return no.err()
 }

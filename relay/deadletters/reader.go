@@ -91,14 +91,14 @@ func (r *reader) extents(ctx context.Context,
 		err = ends.Error()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the ends of topic %s: %w", r.topic, err)
+		return nil, fmt.Errorf("read the end offsets of topic %s: %w", r.topic, err)
 	}
 	starts, err := adm.ListStartOffsets(ctx, r.topic)
 	if err == nil {
 		err = starts.Error()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read the starts of topic %s: %w", r.topic, err)
+		return nil, fmt.Errorf("read the start offsets of topic %s: %w", r.topic, err)
 	}
 	all := make(map[int32]extent, len(r.lead))
 	ends.Each(func(o kadm.ListedOffset) {
@@ -148,7 +148,7 @@ func passing(err error) bool {
 	return errors.Is(err, os.ErrDeadlineExceeded) || kerr.IsRetriable(err) || kgo.IsRetryableBrokerErr(err) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errShort)
 }
 
-var errShort = errors.New("the broker did not answer for the partition")
+var errShort = errors.New("the broker returned no result for the partition")
 
 // fetch asks the partition's broker once. next is where to go on, over what is not returned.
 func (r *reader) fetch(ctx context.Context, partition int32, from int64) (got []*kgo.Record, next int64, err error) {

@@ -64,12 +64,12 @@ func TestRun_Rights(t *testing.T) {
 		list   string // what the error says; empty: none
 		replay string
 	}{
-		{nil, "may not be used by this user (TOPIC_AUTHORIZATION_FAILED); grant Read on it to look", "grant Read on it to look"},
-		{[]kfake.ACL{allow(topic, "points.dead", kmsg.ACLOperationRead)}, "", "transactional id points.dead.postrider: may not be used by this user"},
+		{nil, "this user is not authorized to use it (TOPIC_AUTHORIZATION_FAILED); to view records, grant Read on it", "to view records, grant Read on it"},
+		{[]kfake.ACL{allow(topic, "points.dead", kmsg.ACLOperationRead)}, "", "transactional id points.dead.postrider: this user is not authorized to use it"},
 		{[]kfake.ACL{
 			allow(topic, "points.dead", kmsg.ACLOperationRead), allow(topic, "points.dead", kmsg.ACLOperationWrite),
 			allow(kmsg.ACLResourceTypeTransactionalId, "points.dead.postrider", kmsg.ACLOperationWrite),
-		}, "", "topic points.replay: does not exist, and this user may not make it"},
+		}, "", "topic points.replay: does not exist, and this user is not authorized to create it"},
 		{[]kfake.ACL{
 			allow(topic, "points.dead", kmsg.ACLOperationRead), allow(topic, "points.dead", kmsg.ACLOperationWrite),
 			allow(kmsg.ACLResourceTypeTransactionalId, "points.dead.postrider", kmsg.ACLOperationWrite),

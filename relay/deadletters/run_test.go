@@ -57,7 +57,7 @@ func TestRun_ReplaysOnce(t *testing.T) {
 		require.Zero(t, again.Done)
 		require.Len(t, again.Absent, 2)
 		require.Equal(t, relay.SetupConflict, relay.AsSetup(again.Absent[0]).Kind)
-		require.Regexp(t, `was replayed already, at 20.* by ann, and was left alone`, again.Absent[0].Error())
+		require.Regexp(t, `skipped, already replayed at 20.* by ann`, again.Absent[0].Error())
 		require.Equal(t, relay.SetupNotFound, relay.AsSetup(again.Absent[1]).Kind)
 
 		require.Equal(t, 1, x.act(t, Act{Do: Replayed}).Done)
@@ -86,7 +86,7 @@ func TestRun_Seen(t *testing.T) {
 	res := x.act(t, Act{Do: Replayed, Filter: Filter{IDs: []string{"b"}, Class: "panic"}})
 	require.Zero(t, res.Done)
 	require.Equal(t, relay.SetupConflict, relay.AsSetup(res.Absent[0]).Kind)
-	require.Regexp(t, `^letter \d:\d \(event b\): was left alone; the flags beside its name do not mean it$`, res.Absent[0].Error())
+	require.Regexp(t, `^dead-letter record \d:\d \(event b\): skipped because it does not match the filter flags; remove or correct the filter flags$`, res.Absent[0].Error())
 }
 
 // TestRun_TwoAtOnce: however many people replay the same letters at the same time, each goes once.
@@ -162,10 +162,10 @@ func TestRun_EarlierOfItsKey(t *testing.T) {
 	pick := func(ids ...string) Act { return Act{Do: Replayed, Filter: Filter{IDs: ids}} }
 	_, err := x.Run(t.Context(), pick("c"))
 	require.Equal(t, relay.SetupConflict, relay.AsSetup(err).Kind)
-	require.Regexp(t, `^letter \d:2 \(event c\): would go before an earlier event of its key: letter \d:0 \(event a\) is open too; `+
+	require.Regexp(t, `^dead-letter record \d:2 \(event c\): would be replayed before an earlier event with the same key: dead-letter record \d:0 \(event a\) is also open; `+
 		`replay that one as well \(--with-earlier`, err.Error())
 	_, err = x.Run(t.Context(), pick("a", "c"))
-	require.ErrorContains(t, err, "(event b) is open too")
+	require.ErrorContains(t, err, "(event b) is also open")
 	require.Equal(t, 1, x.act(t, pick("other")).Done, "other keys do not matter")
 	require.Equal(t, 1, x.act(t, pick("a")).Done)
 	require.Equal(t, 1, x.act(t, Act{Do: Discarded, Filter: Filter{IDs: []string{"b"}}}).Done)
@@ -207,7 +207,7 @@ func TestRun_OrderOfTheOrigin(t *testing.T) {
 	x.dead(t, "between", "ORD-2", origin(4, 5)...)
 	x.dead(t, "1st", "ORD-1", origin(4, 10)...)
 	_, err := x.Run(t.Context(), Act{Do: Replayed, Filter: Filter{IDs: []string{"2nd"}}})
-	require.ErrorContains(t, err, "(event 1st) is open too")
+	require.ErrorContains(t, err, "(event 1st) is also open")
 	require.Equal(t, 3, x.act(t, Act{Do: Replayed}).Done)
 	require.Equal(t, []string{"1st", "between", "2nd"}, eventIDs(committed(t, x, x.group+".replay")))
 }
@@ -248,7 +248,7 @@ func TestRun_LettersOfTheRelay(t *testing.T) {
 	x.dead(t, "a", "ORD-1", consumer.HeaderGroup, "", consumer.HeaderTopic, x.group+".orders", headerCode, "MESSAGE_TOO_LARGE")
 	_, err = x.Run(t.Context(), Act{Do: Replayed})
 	require.Equal(t, relay.SetupConflict, relay.AsSetup(err).Kind)
-	require.ErrorContains(t, err, "is a copy of an event that the relay gave up; postrider events retry a sends the event itself")
+	require.ErrorContains(t, err, "is a copy of an event that the relay marked DEAD; run postrider events retry a to send the original event")
 	require.Equal(t, 1, x.act(t, Act{Do: Replayed, ToOrigin: true}).Done)
 	got := committed(t, x, x.group+".orders")
 	require.Equal(t, []string{"a"}, eventIDs(got))
@@ -256,7 +256,7 @@ func TestRun_LettersOfTheRelay(t *testing.T) {
 
 	x.dead(t, "b", "ORD-1")
 	_, err = x.Run(t.Context(), Act{Do: Replayed, ToOrigin: true})
-	require.ErrorContains(t, err, "has other readers")
+	require.ErrorContains(t, err, "has other consumers")
 	require.Equal(t, []string{"b"}, x.ids(t, Filter{}))
 }
 

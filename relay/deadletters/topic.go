@@ -38,7 +38,7 @@ type Topic struct {
 func New(clients Clients, name string) (*Topic, error) {
 	c, err := clients.Client()
 	if err != nil {
-		return nil, fmt.Errorf("make a Kafka client: %w", err)
+		return nil, fmt.Errorf("create a Kafka client: %w", err)
 	}
 	return &Topic{name: name, clients: clients, c: c}, nil
 }

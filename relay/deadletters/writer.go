@@ -49,7 +49,7 @@ func (t *Topic) begin(ctx context.Context) (*writer, error) {
 		kgo.UnknownTopicRetries(20), // a topic just made may be known to one broker and not to another
 	)
 	if err != nil {
-		return nil, fmt.Errorf("make a Kafka client: %w", err)
+		return nil, fmt.Errorf("create a Kafka client: %w", err)
 	}
 	w.c = c
 	if _, _, err := c.ProducerID(ctx); err != nil {
@@ -71,8 +71,7 @@ func (w *writer) commit(ctx context.Context, recs []*kgo.Record) error {
 		return nil
 	}
 	// Also one who was overtaken may have been so after the commit.
-	return fmt.Errorf("commit transaction: %w; it is not known whether its letters are done: "+
-		"postrider deadletters list tells, and to try again is safe", because(ctx, err))
+	return fmt.Errorf("commit transaction: %w; the outcome is unknown: check postrider deadletters list; it is safe to try again", because(ctx, err))
 }
 
 // produce begins a transaction and hands the records over. All of them must be acknowledged: the client would commit
@@ -106,7 +105,7 @@ func (w *writer) produce(ctx context.Context, recs []*kgo.Record) error {
 	select {
 	case <-done:
 	case <-within.Done():
-		return fmt.Errorf("write letters: the broker does not answer: %w", context.Cause(within))
+		return fmt.Errorf("write records: the broker is not responding: %w", context.Cause(within))
 	}
 	mu.Lock()
 	defer mu.Unlock()

@@ -57,7 +57,7 @@ func TestCase_P04_ForbiddenTopic(t *testing.T) {
 				f := results[i].Failure
 				require.Equal(t, relay.ClassUnavailable, f.Class, "no attempt is used up")
 				require.Equal(t, "TOPIC_AUTHORIZATION_FAILED", f.Code)
-				require.Equal(t, "allow it: kafka-acls.sh --bootstrap-server "+seed+" --add --allow-principal 'User:app' --operation Write --operation Describe --topic '"+forbidden+"'", f.Hint)
+				require.Equal(t, "add the ACL: kafka-acls.sh --bootstrap-server "+seed+" --add --allow-principal 'User:app' --operation Write --operation Describe --topic '"+forbidden+"'", f.Hint)
 			}
 		}
 		allow(t, seed, kadm.OpDescribe, forbidden)
@@ -78,7 +78,7 @@ func TestCase_P04_IdempotentWriteForbidden(t *testing.T) {
 	setup := relay.AsSetup(s.Ping(t.Context()))
 	require.NotNil(t, setup)
 	require.Equal(t, relay.SetupPermission, setup.Kind)
-	require.Contains(t, setup.Error(), "User:app may not write with an idempotent producer (CLUSTER_AUTHORIZATION_FAILED)")
+	require.Contains(t, setup.Error(), "User:app is not authorized to use an idempotent producer (CLUSTER_AUTHORIZATION_FAILED)")
 	require.Contains(t, setup.Fix, "--allow-principal 'User:app' --operation IdempotentWrite --cluster")
 
 	for range 3 {
@@ -105,10 +105,10 @@ func TestSink_DescribeConfigsForbidden(t *testing.T) {
 	for _, f := range findings {
 		text += f.String() + "\n"
 	}
-	require.Contains(t, text, "topic orders.a: its configuration cannot be read (TOPIC_AUTHORIZATION_FAILED): Kafka's default of 1048588 is taken for max.message.bytes; allow it: kafka-acls.sh --bootstrap-server "+k.ListenAddrs()[0]+" --add --allow-principal 'User:app' --operation DescribeConfigs --topic 'orders.a'")
+	require.Contains(t, text, "topic orders.a: cannot read the topic configuration (TOPIC_AUTHORIZATION_FAILED); assuming Kafka's default max.message.bytes of 1048588; add the ACL: kafka-acls.sh --bootstrap-server "+k.ListenAddrs()[0]+" --add --allow-principal 'User:app' --operation DescribeConfigs --topic 'orders.a'")
 	require.Contains(t, text, "topic hidden: Not authorized")
 	require.Contains(t, text, "(TOPIC_AUTHORIZATION_FAILED)")
-	require.Contains(t, text, "topic orders.missing: it does not exist")
+	require.Contains(t, text, "topic orders.missing: does not exist")
 	big := record("orders.a", "k", string(make([]byte, 1<<20+100)))
 	f := send(t, s, big)[0].Failure
 	require.Equal(t, "MESSAGE_TOO_LARGE", f.Code)

@@ -76,8 +76,8 @@ func (g *Group) controlGone(ctx context.Context) bool {
 // surrender lets go of all lanes while this relay is still the group's member for them, so that no other begins before
 // what was in flight has come down: what was noted in the topic that is gone can tell it of nothing.
 func (g *Group) surrender(ctx context.Context) {
-	g.log.Warn("the control topic was deleted: the lanes are shared out anew with a new one, which the relay makes unless it is there; "+
-		"events that a relay had sent and not marked when it died are sent again, since their progress is gone with the old topic", "topic", g.topic)
+	g.log.Warn("the control topic was deleted; recreating it if needed and reassigning the lanes. "+
+		"Its progress records are lost, so events that a crashed relay had sent but not marked will be sent again", "topic", g.topic)
 	g.mu.Lock()
 	lanes := sorted(g.own)
 	clear(g.own)
@@ -99,5 +99,5 @@ func (g *Group) forget() {
 	clear(g.wrote)
 	g.notify()
 	g.mu.Unlock()
-	g.lend.renew(g.lend.current(), "the control topic "+g.topic+" is to be looked up anew")
+	g.lend.renew(g.lend.current(), "the control topic "+g.topic+" needs a metadata refresh")
 }

@@ -69,7 +69,7 @@ func controlDeleted(t *testing.T, p groupPlace, remade bool) {
 		var missing *NoControlTopicError
 		if errors.As(err, &missing) { // unless they were faster
 			require.Equal(t, 2, missing.Relays)
-			require.ErrorContains(t, err, "was deleted under the relays that share lanes by it (2 run)")
+			require.ErrorContains(t, err, "was deleted while in use (running relays: 2)")
 		}
 	}
 	known := func(g *running) bool {
@@ -87,7 +87,7 @@ func controlDeleted(t *testing.T, p groupPlace, remade bool) {
 func TestDescribeLanes_NoTopic(t *testing.T) {
 	t.Parallel()
 	_, err := DescribeLanes(t.Context(), parsed(t, properties(cluster(t).ListenAddrs()[0])), "shop")
-	require.EqualError(t, err, "the cluster has no topic shop.postrider: no relay has shared this outbox by lanes yet, or the topic was deleted; the first relay makes it")
+	require.EqualError(t, err, "control topic shop.postrider does not exist: no relay has run this outbox with claim: lanes yet, or the topic was deleted; the first relay to start creates it")
 }
 
 // TestTransactions_AsksInADeletedTopic: what became of a transaction cannot be found out in a topic that is gone. It is taken

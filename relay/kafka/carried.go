@@ -116,7 +116,7 @@ func (g *Group) carryNoMore() {
 	defer g.mu.Unlock()
 	if !g.recordsOnly {
 		g.recordsOnly = true
-		g.log.Info("the brokers take little metadata with an offset (offset.metadata.max.bytes): progress goes into records, which takes small transactions longer", "group", g.topic)
+		g.log.Info("offset.metadata.max.bytes on the brokers is too small; writing progress records instead, which slows small transactions", "group", g.topic)
 	}
 }
 

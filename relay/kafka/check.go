@@ -51,7 +51,7 @@ func (s *Sink) CheckTopics(ctx context.Context, names []string) []Finding {
 	if err != nil {
 		setup := s.unreachable(ctx, err)
 		return append(findings, Finding{Topic: legal[0], Severe: true,
-			Problem: "it cannot be looked up: " + setup.Thing + ": " + setup.Reason, Advice: setup.Fix})
+			Problem: "metadata lookup failed: " + setup.Thing + ": " + setup.Reason, Advice: strings.ReplaceAll(setup.Fix, "\n", "; ")})
 	}
 	s.topics.remember(found)
 	alone := s.brokers.Load() == 1
@@ -59,7 +59,7 @@ func (s *Sink) CheckTopics(ctx context.Context, names []string) []Finding {
 		findings = append(findings, s.check(t)...)
 		if alone && t.failure == nil {
 			findings = append(findings, Finding{Topic: t.name, Minor: true,
-				Problem: "it has one replica, as every topic of a cluster with one broker: what the broker loses is lost, acknowledged records too"})
+				Problem: "only one replica, because the cluster has one broker; losing the broker loses even acknowledged records"})
 			alone = false // one says it for all
 		}
 	}
@@ -83,29 +83,29 @@ func (s *Sink) check(t *topicInfo) []Finding {
 	switch {
 	case s.brokers.Load() == 1: // it cannot have more replicas
 	case t.replication == 1:
-		add("it has one replica: its records are lost with that broker, acknowledged ones too",
-			"give it three: kafka-reassign-partitions.sh, or create it with --replication-factor 3")
+		add("only one replica; losing its broker loses even acknowledged records",
+			"raise the replication factor to 3 with kafka-reassign-partitions.sh, or create the topic with --replication-factor 3")
 	case t.minISR == 1:
-		add(fmt.Sprintf("min.insync.replicas is 1 with %d replicas: an acknowledged record may be in one place only", t.replication),
-			"ask for two: "+alter("min.insync.replicas=2"))
+		add(fmt.Sprintf("min.insync.replicas is 1 with %d replicas: an acknowledged record may exist on only one broker", t.replication),
+			"raise it to 2: "+alter("min.insync.replicas=2"))
 	case t.minISR == t.replication:
-		add(fmt.Sprintf("min.insync.replicas is %d with as many replicas: one broker down stops all writing", t.minISR),
-			"add a replica, or: "+alter(fmt.Sprintf("min.insync.replicas=%d", t.minISR-1)))
+		add(fmt.Sprintf("min.insync.replicas is %d, equal to the replication factor: one broker outage stops all writes", t.minISR),
+			"add a replica, or run: "+alter(fmt.Sprintf("min.insync.replicas=%d", t.minISR-1)))
 	}
 	if t.minISR > t.replication {
 		out = append(out, Finding{Topic: t.name, Severe: true, Advice: s.fill(alter(fmt.Sprintf("min.insync.replicas=%d", max(1, t.replication-1))), t.name),
 			Problem: fmt.Sprintf("min.insync.replicas is %d with %d replicas: no record can be acknowledged", t.minISR, t.replication)})
 	}
 	if own := s.cfg.MaxRequestSize; own > t.maxBytes {
-		add(fmt.Sprintf("max.message.bytes is %d, below the client's max.request.size of %d: records in between are refused", t.maxBytes, own),
+		add(fmt.Sprintf("max.message.bytes is %d, below the client's max.request.size of %d: records between the two sizes are rejected", t.maxBytes, own),
 			alter(fmt.Sprintf("max.message.bytes=%d", own)))
 	}
 	if t.compacted() {
-		add("it is compacted (cleanup.policy): records without a key are refused, and of each key only the last is kept", "")
+		add("compacted (cleanup.policy): records without a key are rejected, and only the latest record per key is kept", "")
 	}
 	if t.configErr != nil {
-		add(fmt.Sprintf("its configuration cannot be read (%s): Kafka's default of %d is taken for max.message.bytes", codeOf(t.configErr), defaultMax),
-			"allow it: kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' --operation DescribeConfigs --topic '{topic}'")
+		add(fmt.Sprintf("cannot read the topic configuration (%s); assuming Kafka's default max.message.bytes of %d", codeOf(t.configErr), defaultMax),
+			"add the ACL: kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' --operation DescribeConfigs --topic '{topic}'")
 	}
 	return out
 }

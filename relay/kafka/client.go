@@ -164,10 +164,10 @@ func (s *Sink) renew(c *client, why string) bool {
 	}
 	fresh, err := s.newClient()
 	if err != nil {
-		s.opts.Logger.Warn("renew the Kafka client", "error", err.Error())
+		s.opts.Logger.Warn("cannot recreate the Kafka client", "error", err.Error())
 		return false
 	}
-	s.opts.Logger.Info("starting over with a new Kafka client", "reason", why)
+	s.opts.Logger.Info("recreating the Kafka client", "reason", why)
 	s.client, s.renewed = fresh, time.Now()
 	s.clients[fresh] = true
 	clear(s.suspect)

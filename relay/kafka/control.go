@@ -26,7 +26,7 @@ func (g *Group) prepare(ctx context.Context) error {
 		if err == nil || relay.AsSetup(err) != nil {
 			return err
 		}
-		g.log.Warn("the control topic cannot be looked at yet", "topic", g.topic, "error", err.Error())
+		g.log.Warn("cannot check the control topic yet", "topic", g.topic, "error", err.Error())
 		if rest(ctx, pause) != nil {
 			return nil
 		}
@@ -83,7 +83,7 @@ func (g *Group) readable(l left) error {
 	n := l.note
 	switch {
 	case n.Format > noteFormat:
-		return unreadable(l.lane, "", fmt.Errorf("%w: format %d, and this one reads %d", errNewer, n.Format, noteFormat))
+		return unreadable(l.lane, "", fmt.Errorf("%w: format %d, but this version reads format %d", errNewer, n.Format, noteFormat))
 	case n.Table == "" || n.Table == g.o.Table:
 		return nil
 	case g.sameOrigin(n): // the database was recreated in place
@@ -98,7 +98,7 @@ func unreadable(lane int32, where string, err error) error {
 		return fmt.Errorf("lane %d, %s: %w; %s", lane, where, err, hintReset)
 	}
 	return &relay.SetupError{Kind: relay.SetupConflict, Thing: fmt.Sprintf("progress of lane %d", lane), Reason: err.Error(), Err: err,
-		Fix: "run that version until all it sent is marked, or use it here; if another program wrote to the control topic, " + hintReset}
+		Fix: "run that version until all events it sent are marked, or upgrade this relay to it\nif another program wrote to the control topic, " + hintReset}
 }
 
 // controlTopic looks the topic up and makes it when it is missing.
@@ -108,7 +108,7 @@ func (g *Group) controlTopic(ctx context.Context) (kadm.TopicDetail, error) {
 	for {
 		ts, err := adm.ListTopics(ctx, g.topic)
 		if err != nil {
-			return kadm.TopicDetail{}, fmt.Errorf("look the control topic up: %w", err)
+			return kadm.TopicDetail{}, fmt.Errorf("look up the control topic: %w", err)
 		}
 		t := ts[g.topic]
 		switch {
@@ -122,7 +122,7 @@ func (g *Group) controlTopic(ctx context.Context) (kadm.TopicDetail, error) {
 			return kadm.TopicDetail{}, g.setup(t.Err)
 		}
 		if err := rest(ctx, firstPause); err != nil {
-			return kadm.TopicDetail{}, fmt.Errorf("look the control topic up: %w", err)
+			return kadm.TopicDetail{}, fmt.Errorf("look up the control topic: %w", err)
 		}
 	}
 }

@@ -69,7 +69,7 @@ func (s *Sink) layout(ctx context.Context, names []string) (map[string]*topicInf
 	}
 	for _, name := range names {
 		if found[name] == nil {
-			return nil, fmt.Errorf("look up topic %s: the broker's answer leaves it out", name)
+			return nil, fmt.Errorf("look up topic %s: missing from the broker's response", name)
 		}
 	}
 	return found, nil
@@ -78,7 +78,7 @@ func (s *Sink) layout(ctx context.Context, names []string) (map[string]*topicInf
 func (s *Sink) topicFailure(name string, err error) *relay.Failure {
 	f := s.failure(name, err)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
-		f.Text = "topic " + name + ": it does not exist"
+		f.Text = "topic " + name + ": does not exist"
 	}
 	return f
 }
@@ -189,16 +189,16 @@ func (s *Sink) awaitCreated(ctx context.Context, found map[string]*topicInfo, wa
 func badName(name string) string {
 	switch {
 	case name == "":
-		return "it has no name"
+		return "the name is empty"
 	case name == "." || name == "..":
 		return `"." and ".." are not allowed`
 	case len(name) > 249:
-		return fmt.Sprintf("its name has %d characters, at most 249 are allowed", len(name))
+		return fmt.Sprintf("the name has %d characters; at most 249 are allowed", len(name))
 	}
 	for _, c := range []byte(name) {
 		letter := c >= 'a' && c <= 'z' || c >= 'A' && c <= 'Z' || c >= '0' && c <= '9'
 		if !letter && c != '.' && c != '_' && c != '-' {
-			return fmt.Sprintf("its name holds %q", c)
+			return fmt.Sprintf("the name contains %q", c)
 		}
 	}
 	return ""

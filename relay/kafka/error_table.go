@@ -23,29 +23,29 @@ type placement struct {
 }
 
 const (
-	hintCluster      = "the cluster takes records again once it has recovered"
-	hintProducer     = "the producer starts over with a new id by itself"
-	hintTopicACL     = "allow it: kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' --operation Write --operation Describe --topic '{topic}'"
-	hintCreate       = "create it: kafka-topics.sh --bootstrap-server {servers} --create --topic '{topic}' --partitions 12 --replication-factor {replicas}, or let the relay do it with relay.create_topics; once it is there, postrider events retry for events that are DEAD by then"
-	hintLimit        = "raise max.message.bytes of the topic, or make the event smaller; then postrider events retry"
-	hintTransactions = "allow it: kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' --operation Write --operation Describe --transactional-id '{topic}' --resource-pattern-type prefixed"
-	hintGroup        = "allow it: kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' --operation Read --group '{topic}'"
-	hintControl      = "allow it: kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' --operation Read --operation Write --operation Create --topic '{topic}'"
-	hintLanes        = "the control topic was deleted: relays make it anew by themselves, with a partition for each lane, and share the lanes out again"
-	hintForeign      = "this answer does not belong to writing records: look into the broker's log"
+	hintCluster      = "publishing resumes when the cluster recovers"
+	hintProducer     = "the producer restarts automatically with a new producer id"
+	hintTopicACL     = "add the ACL: kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' --operation Write --operation Describe --topic '{topic}'"
+	hintCreate       = "create it: kafka-topics.sh --bootstrap-server {servers} --create --topic '{topic}' --partitions 12 --replication-factor {replicas}, or set relay.create_topics; then run postrider events retry for any events that are already DEAD"
+	hintLimit        = "raise the topic's max.message.bytes, or make the event smaller; then run postrider events retry"
+	hintTransactions = "add the ACL: kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' --operation Write --operation Describe --transactional-id '{topic}' --resource-pattern-type prefixed"
+	hintGroup        = "add the ACL: kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' --operation Read --group '{topic}'"
+	hintControl      = "add the ACL: kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' --operation Read --operation Write --operation Create --topic '{topic}'"
+	hintLanes        = "the control topic was deleted; the relays automatically recreate it with one partition per lane and reassign the lanes"
+	hintForeign      = "unexpected error for a produce request; check the broker's log"
 )
 
 var (
 	clusterTrouble  = placement{class: relay.ClassUnavailable, hint: hintCluster}
 	producerRestart = placement{class: relay.ClassUnavailable, hint: hintProducer}
 	relayTrouble    = placement{class: relay.ClassRelay, hint: "check the kafka section of the configuration"}
-	topicTrouble    = placement{class: relay.ClassRelay, topical: true, hint: "check the topic's configuration, and the kafka section of the relay's"}
+	topicTrouble    = placement{class: relay.ClassRelay, topical: true, hint: "check the topic's configuration and the kafka section of the relay's configuration"}
 	topicDenied     = placement{class: relay.ClassUnavailable, hint: hintTopicACL}
-	clusterDenied   = placement{class: relay.ClassRelay, hint: "allow it: kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' --operation IdempotentWrite --cluster"}
+	clusterDenied   = placement{class: relay.ClassRelay, hint: "add the ACL: kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' --operation IdempotentWrite --cluster"}
 	missingTopic    = placement{class: relay.ClassPermanent, grace: true, hint: hintCreate}
 	tooLarge        = placement{class: relay.ClassPermanent, batch: true, hint: hintLimit}
-	badRecord       = placement{class: relay.ClassPermanent, batch: true, hint: "the broker's log says what is wrong with the record"}
-	mayPass         = placement{class: relay.ClassRetriable, batch: true, hint: "the broker's log says what went wrong"}
+	badRecord       = placement{class: relay.ClassPermanent, batch: true, hint: "check the broker's log for why the record was rejected"}
+	mayPass         = placement{class: relay.ClassRetriable, batch: true, hint: "check the broker's log for the cause"}
 	// foreign codes answer other requests than those the relay makes. Should one come all the same, it
 	// says nothing about the record.
 	foreign = placement{class: relay.ClassUnavailable, hint: hintForeign}
@@ -66,8 +66,8 @@ var placements = map[*kerr.Error]placement{
 	kerr.UnknownTopicOrPartition:  missingTopic,
 	kerr.InvalidTopicException:    {class: relay.ClassPermanent, hint: "topic names have 1 to 249 letters, digits, '.', '_' or '-'"},
 	kerr.TopicAuthorizationFailed: topicDenied,
-	kerr.UnknownTopicID:           {class: relay.ClassUnavailable, hint: "the topic was deleted and created again; the relay looks it up anew"},
-	kerr.InconsistentTopicID:      {class: relay.ClassUnavailable, hint: "the topic was deleted and created again; the relay looks it up anew"},
+	kerr.UnknownTopicID:           {class: relay.ClassUnavailable, hint: "the topic was deleted and recreated; the relay refreshes its metadata automatically"},
+	kerr.InconsistentTopicID:      {class: relay.ClassUnavailable, hint: "the topic was deleted and recreated; the relay refreshes its metadata automatically"},
 
 	// Trouble of the cluster, which passes.
 	kerr.LeaderNotAvailable:           clusterTrouble,
@@ -80,10 +80,10 @@ var placements = map[*kerr.Error]placement{
 	kerr.CoordinatorLoadInProgress:    clusterTrouble,
 	kerr.CoordinatorNotAvailable:      clusterTrouble,
 	kerr.NotCoordinator:               clusterTrouble,
-	kerr.NotEnoughReplicas:            {class: relay.ClassUnavailable, hint: "fewer replicas are in sync than min.insync.replicas asks for: bring brokers back"},
-	kerr.NotEnoughReplicasAfterAppend: {class: relay.ClassUnavailable, hint: "fewer replicas are in sync than min.insync.replicas asks for: bring brokers back"},
+	kerr.NotEnoughReplicas:            {class: relay.ClassUnavailable, hint: "fewer replicas are in sync than min.insync.replicas requires; restore the unavailable brokers"},
+	kerr.NotEnoughReplicasAfterAppend: {class: relay.ClassUnavailable, hint: "fewer replicas are in sync than min.insync.replicas requires; restore the unavailable brokers"},
 	kerr.NotController:                clusterTrouble,
-	kerr.KafkaStorageError:            {class: relay.ClassUnavailable, hint: "a disk of the broker fails: look into its log"},
+	kerr.KafkaStorageError:            {class: relay.ClassUnavailable, hint: "the broker has a disk error; check its log"},
 	kerr.LogDirNotFound:               clusterTrouble,
 	kerr.ReassignmentInProgress:       clusterTrouble,
 	kerr.ListenerNotFound:             clusterTrouble,
@@ -94,7 +94,7 @@ var placements = map[*kerr.Error]placement{
 	kerr.PreferredLeaderNotAvailable:  clusterTrouble,
 	kerr.EligibleLeadersNotAvailable:  clusterTrouble,
 	kerr.ElectionNotNeeded:            clusterTrouble,
-	kerr.ThrottlingQuotaExceeded:      {class: relay.ClassUnavailable, hint: "the client's quota is used up: raise it, or wait"},
+	kerr.ThrottlingQuotaExceeded:      {class: relay.ClassUnavailable, hint: "the client exceeded its quota; raise the quota, or wait"},
 	kerr.NewLeaderElected:             clusterTrouble,
 	kerr.RebootstrapRequired:          clusterTrouble,
 	kerr.OperationNotAttempted:        clusterTrouble,
@@ -118,19 +118,19 @@ var placements = map[*kerr.Error]placement{
 	kerr.TransactionalIDAuthorizationFailed: clusterDenied,
 	kerr.SaslAuthenticationFailed:           {class: relay.ClassRelay, hint: "check sasl.mechanism, user and password"},
 	kerr.UnsupportedSaslMechanism:           {class: relay.ClassRelay, hint: "set sasl.mechanism to one that the broker's listener offers"},
-	kerr.IllegalSaslState:                   {class: relay.ClassRelay, hint: "the listener expects another login: check security.protocol and sasl.mechanism"},
-	kerr.UnsupportedVersion:                 {class: relay.ClassRelay, hint: "the broker does not know this version of the protocol: is it Kafka, and which version?"},
+	kerr.IllegalSaslState:                   {class: relay.ClassRelay, hint: "the listener expects a different authentication method; check security.protocol and sasl.mechanism"},
+	kerr.UnsupportedVersion:                 {class: relay.ClassRelay, hint: "the broker does not support this protocol version; check that it runs a supported version of Kafka"},
 	kerr.InvalidRequiredAcks:                topicTrouble,
-	kerr.InvalidRequest:                     {class: relay.ClassRelay, topical: true, hint: "the broker does not understand the request: is it Kafka, and which version?"},
-	kerr.InvalidTimestamp:                   {class: relay.ClassRelay, topical: true, hint: "records carry this host's time: compare its clock with the brokers', and see the topic's message.timestamp settings"},
+	kerr.InvalidRequest:                     {class: relay.ClassRelay, topical: true, hint: "the broker rejected the request as invalid; check that it runs a supported version of Kafka"},
+	kerr.InvalidTimestamp:                   {class: relay.ClassRelay, topical: true, hint: "record timestamps come from this host; compare its clock with the brokers' clocks, and check the topic's message.timestamp settings"},
 	kerr.UnsupportedCompressionType:         {class: relay.ClassRelay, topical: true, hint: "choose another compression.type"},
-	kerr.PolicyViolation:                    {class: relay.ClassRelay, topical: true, hint: "a policy of the cluster forbids it: ask its operators"},
+	kerr.PolicyViolation:                    {class: relay.ClassRelay, topical: true, hint: "a cluster policy rejected the request; contact the cluster's operators"},
 	kerr.SecurityDisabled:                   relayTrouble,
-	kerr.MismatchedEndpointType:             {class: relay.ClassRelay, hint: "bootstrap.servers names a controller: name brokers"},
-	kerr.UnsupportedEndpointType:            {class: relay.ClassRelay, hint: "bootstrap.servers names a controller: name brokers"},
+	kerr.MismatchedEndpointType:             {class: relay.ClassRelay, hint: "bootstrap.servers points to a controller; list brokers instead"},
+	kerr.UnsupportedEndpointType:            {class: relay.ClassRelay, hint: "bootstrap.servers points to a controller; list brokers instead"},
 	kerr.PrincipalDeserializationFailure:    relayTrouble,
 	kerr.InvalidPrincipalType:               relayTrouble,
-	kerr.InconsistentClusterID:              {class: relay.ClassRelay, hint: "bootstrap.servers name brokers of two clusters"},
+	kerr.InconsistentClusterID:              {class: relay.ClassRelay, hint: "bootstrap.servers lists brokers from different clusters"},
 	kerr.DelegationTokenAuthDisabled:        relayTrouble,
 	kerr.DelegationTokenNotFound:            relayTrouble,
 	kerr.DelegationTokenOwnerMismatch:       relayTrouble,
@@ -141,7 +141,7 @@ var placements = map[*kerr.Error]placement{
 	// Creating a topic by choice.
 	kerr.TopicAlreadyExists:       clusterTrouble, // somebody else was faster: it is there
 	kerr.InvalidPartitions:        topicTrouble,
-	kerr.InvalidReplicationFactor: {class: relay.ClassRelay, topical: true, hint: "the cluster has fewer brokers than the topics to create ask for"},
+	kerr.InvalidReplicationFactor: {class: relay.ClassRelay, topical: true, hint: "the replication factor for new topics exceeds the number of brokers"},
 	kerr.InvalidReplicaAssignment: topicTrouble,
 	kerr.InvalidConfig:            topicTrouble,
 

@@ -110,10 +110,10 @@ type topicLimit struct {
 
 func (s *Sink) limit(t *topicInfo) topicLimit {
 	if own := s.cfg.MaxRequestSize; own > 0 && own < t.maxBytes {
-		return topicLimit{own, "client limit", "max.request.size", "raise max.request.size, or make the event smaller; then postrider events retry"}
+		return topicLimit{own, "client limit", "max.request.size", "raise max.request.size, or make the event smaller; then run postrider events retry"}
 	}
 	if t.maxBytes > maxRecord {
-		return topicLimit{maxRecord, "client limit", "100 MiB a request", "make the event smaller"}
+		return topicLimit{maxRecord, "client limit", "100 MiB per request", "make the event smaller"}
 	}
 	return topicLimit{t.maxBytes, "topic limit", "max.message.bytes", hintLimit}
 }

@@ -111,7 +111,7 @@ func TestSink_FailureFillsItsHint(t *testing.T) {
 	t.Parallel()
 	s := open(t, parsed(t, properties("a:1", "security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "PLAIN", "sasl.username", "app", "sasl.password", "hidden")), Options{})
 	f := s.failure("orders", kerr.TopicAuthorizationFailed)
-	require.Equal(t, "allow it: kafka-acls.sh --bootstrap-server a:1 --add --allow-principal 'User:app' --operation Write --operation Describe --topic 'orders'", f.Hint)
+	require.Equal(t, "add the ACL: kafka-acls.sh --bootstrap-server a:1 --add --allow-principal 'User:app' --operation Write --operation Describe --topic 'orders'", f.Hint)
 	require.NotContains(t, f.Error(), "hidden")
 	require.Zero(t, f.Grace)
 	f = s.failure("orders", kerr.UnknownTopicOrPartition)

@@ -243,10 +243,10 @@ func (s *Sink) verdict(t *topicInfo, size int, err error) *relay.Failure {
 		return tooLargeFor(t.name, size, limit)
 	}
 	failure := s.failure(t.name, err)
-	failure.Text = fmt.Sprintf("topic %s: record is %d bytes, more than the broker takes", t.name, size)
+	failure.Text = fmt.Sprintf("topic %s: record is %d bytes, which exceeds the broker's limit", t.name, size)
 	if own := s.cfg.MaxRequestSize; own > 0 && size > own-1024 { // the client library refused it
 		failure.Text = fmt.Sprintf("topic %s: record is %d bytes, and with its request header exceeds the client limit %d (max.request.size)", t.name, size, own)
-		failure.Hint = "raise max.request.size, or make the event smaller; then postrider events retry"
+		failure.Hint = "raise max.request.size, or make the event smaller; then run postrider events retry"
 	}
 	return failure
 }
@@ -287,7 +287,7 @@ func (s *Sink) doubt(f *flight, err error, failure *relay.Failure) {
 	ctx, cancel := s.step(context.Background(), s.opts.Patience)
 	defer cancel()
 	if _, _, err := f.client.ProducerID(ctx); err != nil && ctx.Err() == nil {
-		s.renew(f.client, "the producer id was refused: "+err.Error())
+		s.renew(f.client, "the producer id was rejected: "+err.Error())
 	}
 }
 
@@ -310,5 +310,5 @@ func (f *flight) finish() {
 
 // held is the failure of a record behind a refused one of its key.
 func held(topic string) *relay.Failure {
-	return &relay.Failure{Class: relay.ClassHeld, Code: CodeHeld, Text: "topic " + topic + ": an earlier record of the same key was refused"}
+	return &relay.Failure{Class: relay.ClassHeld, Code: CodeHeld, Text: "topic " + topic + ": an earlier record with the same key was rejected"}
 }

@@ -38,27 +38,27 @@ func (g *Group) setup(err error) *relay.SetupError {
 		e.Kind, e.Fix = relay.SetupPermission, g.lend.grant(g.topic, err)
 		switch {
 		case errors.Is(err, kerr.TransactionalIDAuthorizationFailed):
-			e.Thing, e.Reason = "transactional ids "+g.topic+"/…", who+" may not use them"
+			e.Thing, e.Reason = "transactional ids "+g.topic+"/…", who+" is not authorized to use them"
 		case errors.Is(err, kerr.GroupAuthorizationFailed):
-			e.Reason = who + " may not take part in it"
+			e.Reason = who + " is not authorized to join it"
 		default:
-			e.Thing, e.Reason = "topic "+g.topic, who+" may not make, read or write the control topic of the lanes"
+			e.Thing, e.Reason = "topic "+g.topic, who+" is not authorized to create, read or write the control topic"
 		}
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
-		e.Kind, e.Reason = relay.SetupPermission, "the login as "+strings.TrimPrefix(who, "User:")+" is refused (SASL_AUTHENTICATION_FAILED)"
+		e.Kind, e.Reason = relay.SetupPermission, "authentication as "+strings.TrimPrefix(who, "User:")+" failed (SASL_AUTHENTICATION_FAILED)"
 	case errors.Is(err, kerr.FencedInstanceID):
 		e.Kind, e.Thing = relay.SetupConflict, "kafka.group.instance.id "+g.lend.cfg.InstanceID
-		e.Reason, e.Fix = "another relay has come with the same id and has this one's place", "give each relay an id of its own, or let only one run"
+		e.Reason, e.Fix = "another relay joined with the same id and replaced this one", "give each relay a unique id\nor run only one relay"
 	case errors.Is(err, kerr.InconsistentGroupProtocol):
-		e.Kind, e.Reason = relay.SetupConflict, "its members share the lanes out in a way that this relay does not know: they are no relays, or of another version"
-		e.Fix = "postrider lanes reset --dry-run lists them; stop them, or choose another outbox.name"
+		e.Kind, e.Reason = relay.SetupConflict, "its members use an unknown assignment protocol; they are not relays, or run a different version"
+		e.Fix = "list them with postrider lanes reset --dry-run, then stop them\nor choose another outbox.name"
 	case errors.Is(err, kerr.GroupMaxSizeReached):
-		e.Kind, e.Reason, e.Fix = relay.SetupConflict, "it has as many members as the brokers allow (group.max.size)", "run fewer relays, or raise it"
+		e.Kind, e.Reason, e.Fix = relay.SetupConflict, "has reached the brokers' member limit (group.max.size)", "run fewer relays\nor raise group.max.size"
 	case errors.Is(err, kerr.InvalidSessionTimeout):
-		e.Thing, e.Reason = "relay.session_timeout", g.o.SessionTimeout.String()+" is not within what the brokers allow"
-		e.Fix = "choose a value between group.min.session.timeout.ms (6 s unless changed) and group.max.session.timeout.ms"
+		e.Thing, e.Reason = "relay.session_timeout", g.o.SessionTimeout.String()+" is outside the range the brokers allow"
+		e.Fix = "choose a value between group.min.session.timeout.ms (6s by default) and group.max.session.timeout.ms"
 	case errors.Is(err, kerr.InvalidReplicationFactor):
-		e.Thing, e.Reason = "topic "+g.topic, "cannot be made: "+err.Error()
+		e.Thing, e.Reason = "topic "+g.topic, "cannot be created: "+err.Error()
 		e.Fix = "set relay.create_topics (partitions and replication_factor) with no more replicas than brokers, for the relay or once for postrider lanes reset"
 	}
 	return e

@@ -80,7 +80,7 @@ func (r *running) refusedOr(t *testing.T, ok func() bool) error {
 	}
 }
 
-var grantForm = regexp.MustCompile(`^allow it: kafka-acls\.sh --bootstrap-server \S+ --add --allow-principal '([^']+)'((?: --operation \w+)+) --(topic|group|transactional-id) '([^']+)'( --resource-pattern-type prefixed)?$`)
+var grantForm = regexp.MustCompile(`^add the ACL: kafka-acls\.sh --bootstrap-server \S+ --add --allow-principal '([^']+)'((?: --operation \w+)+) --(topic|group|transactional-id) '([^']+)'( --resource-pattern-type prefixed)?$`)
 
 // grant does what a command of kafka-acls.sh says.
 func grant(t *testing.T, seed, hint string) {

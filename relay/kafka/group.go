@@ -193,7 +193,7 @@ func (g *Group) takePart(ctx context.Context) (anew bool, err error) {
 	defer cutOff()
 	client, err := kgo.NewClient(append(append(g.lend.clientOptions(), g.memberOptions()...), kgo.WithContext(life))...)
 	if err != nil {
-		return false, fmt.Errorf("make the group's client: %w", err)
+		return false, fmt.Errorf("create the group client: %w", err)
 	}
 	client.PauseFetchTopics(g.topic)
 	working, stop := context.WithCancel(context.WithoutCancel(ctx))
@@ -248,7 +248,7 @@ func (g *Group) leaveAs(ctx context.Context, id string) {
 	member.MemberID = id
 	req.Members = append(req.Members, member)
 	if _, err := req.RequestWith(within, g.lend.current().Client); err != nil {
-		g.log.Debug("the group was not told that this relay leaves", "error", err.Error())
+		g.log.Debug("cannot notify the group that this relay is leaving", "error", err.Error())
 	}
 }
 
@@ -266,7 +266,7 @@ func (g *Group) announceReturn(ctx context.Context) {
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	req.Group, req.MemberID, req.InstanceID, req.MemberEpoch = g.topic, id, &cfg.InstanceID, -2
 	if _, err := req.RequestWith(ctx, g.lend.current().Client); err != nil {
-		g.log.Debug("the group was not told of the stop", "error", err.Error())
+		g.log.Debug("cannot notify the group of the shutdown", "error", err.Error())
 	}
 }
 

@@ -345,7 +345,7 @@ func TestGroup_StaticTwice(t *testing.T) {
 			setup := relay.AsSetup(err)
 			require.NotNil(t, setup, "%v", err)
 			require.Equal(t, relay.SetupConflict, setup.Kind)
-			require.Equal(t, "kafka.group.instance.id one: another relay has come with the same id and has this one's place; give each relay an id of its own, or let only one run", err.Error())
+			require.Equal(t, "kafka.group.instance.id one: another relay joined with the same id and replaced this one; give each relay a unique id; or run only one relay", err.Error())
 		case <-time.After(20 * time.Second):
 			t.Fatal("the older goes on")
 		}

@@ -74,7 +74,7 @@ func jaasWords(line string) ([]string, error) {
 		case '"', '\'':
 			word, n, ok := quoted(line[i:])
 			if !ok {
-				return nil, errors.New("has a quote that is not closed")
+				return nil, errors.New("has an unclosed quote")
 			}
 			words = append(words, word)
 			i += n

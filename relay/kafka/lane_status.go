@@ -48,9 +48,9 @@ type NoControlTopicError struct {
 
 func (e *NoControlTopicError) Error() string {
 	if e.Relays == 0 {
-		return fmt.Sprintf("the cluster has no topic %s: no relay has shared this outbox by lanes yet, or the topic was deleted; the first relay makes it", e.Topic)
+		return fmt.Sprintf("control topic %s does not exist: no relay has run this outbox with claim: lanes yet, or the topic was deleted; the first relay to start creates it", e.Topic)
 	}
-	return fmt.Sprintf("topic %s was deleted under the relays that share lanes by it (%d run): they make it anew by themselves within seconds; if they do not, their logs say why",
+	return fmt.Sprintf("control topic %s was deleted while in use (running relays: %d); they recreate it within seconds; if they do not, check their logs",
 		e.Topic, e.Relays)
 }
 
@@ -89,7 +89,7 @@ func DescribeLanes(ctx context.Context, cfg Config, outbox string) ([]LaneStatus
 		case errors.Is(end.Err, kerr.UnknownTopicOrPartition):
 			return nil, noControlTopic(ctx, s.current().Client, topic)
 		case end.Err != nil:
-			return nil, fmt.Errorf("look the lanes up: %w", end.Err)
+			return nil, fmt.Errorf("look up the lanes: %w", end.Err)
 		}
 		lanes = append(lanes, LaneStatus{Lane: lane, Progress: -1, End: end.Offset})
 	}
@@ -105,7 +105,7 @@ func DescribeLanes(ctx context.Context, cfg Config, outbox string) ([]LaneStatus
 func addNotes(ctx context.Context, adm *kadm.Client, topic string, lanes []LaneStatus) error {
 	noted, err := adm.FetchOffsets(ctx, topic)
 	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
-		return fmt.Errorf("read the lanes' positions: %w", err)
+		return fmt.Errorf("read lane positions: %w", err)
 	}
 	for i := range lanes {
 		l := &lanes[i]

@@ -19,7 +19,7 @@ type member struct {
 }
 
 // errNotOwner: a lane is not this relay's.
-var errNotOwner = errors.New("the lane is not this relay's")
+var errNotOwner = errors.New("this relay does not own the lane")
 
 // present are the group's members.
 type present []presentMember
@@ -107,7 +107,7 @@ func describeConsumers(ctx context.Context, c *kgo.Client, group string) (presen
 func lacking(ctx context.Context, c *kgo.Client, key kmsg.Key, version int16) (broker string, err error) {
 	all, err := kadm.NewClient(c).ApiVersions(ctx)
 	if err != nil {
-		return "", fmt.Errorf("ask the brokers for their versions: %w", err)
+		return "", fmt.Errorf("fetch the brokers' API versions: %w", err)
 	}
 	for _, v := range all {
 		if most, known := v.KeyMaxVersion(int16(key)); v.Err == nil && (!known || most < version) {

@@ -18,17 +18,17 @@ type manageHook struct{ g *Group }
 func (h manageHook) OnGroupManageError(err error) {
 	var e *kerr.Error
 	if errors.Is(err, kerr.UnreleasedInstanceID) {
-		h.g.log.Warn("another member has this relay's group.instance.id: waiting until it stops, or until its session is over", "instance", h.g.lend.cfg.InstanceID)
+		h.g.log.Warn("another member has this relay's group.instance.id; waiting until it stops or its session expires", "instance", h.g.lend.cfg.InstanceID)
 		return
 	}
 	if !errors.As(err, &e) || e.Retriable || errors.Is(err, kerr.UnknownMemberID) || errors.Is(err, kerr.IllegalGeneration) || errors.Is(err, kerr.RebalanceInProgress) ||
 		errors.Is(err, kerr.FencedMemberEpoch) || errors.Is(err, kerr.StaleMemberEpoch) {
-		h.g.log.Debug("the group's management starts over", "error", err.Error())
+		h.g.log.Debug("restarting the group session", "error", err.Error())
 		return
 	}
 	refusal := h.g.setup(e)
 	if refusal.Fix == "" && h.g.bears(time.Now()) {
-		h.g.log.Warn("the group's coordinator refuses this relay, which joins anew", "error", refusal.Error())
+		h.g.log.Warn("the group coordinator rejected this relay; rejoining", "error", refusal.Error())
 		return
 	}
 	h.g.fail(refusal)

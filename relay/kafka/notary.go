@@ -48,12 +48,12 @@ func (g *Group) note(ctx context.Context, pick func() (member, map[int32]committ
 	select {
 	case g.notary.turn <- struct{}{}:
 	case <-within.Done():
-		return fmt.Errorf("note the lanes' positions: %w", within.Err())
+		return fmt.Errorf("commit lane positions: %w", within.Err())
 	}
 	defer func() { <-g.notary.turn }()
 	if err := g.settleNote(within); err != nil {
 		g.startOver(ctx, err)
-		return fmt.Errorf("note the lanes' positions: %w", err)
+		return fmt.Errorf("commit lane positions: %w", err)
 	}
 	g.mu.Lock()
 	m, todo := pick()
@@ -71,7 +71,7 @@ func (g *Group) note(ctx context.Context, pick func() (member, map[int32]committ
 		soon, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.lend.stretch(lastTry))
 		defer cancel()
 		_ = g.settleNote(soon) // the next note, or the next owner, sees to it otherwise
-		return fmt.Errorf("note the lanes' positions: %w", err)
+		return fmt.Errorf("commit lane positions: %w", err)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()

@@ -16,16 +16,16 @@ import (
 func setEndpoint(c *Config, v string) error {
 	u, err := url.Parse(v)
 	if err != nil {
-		return errors.New("is not an address") // the parser's text would repeat it, user and password included
+		return errors.New("is not a valid URL") // the parser's text would repeat it, user and password included
 	}
 	switch {
 	case u.Scheme == "file" && u.Path != "":
 	case (u.Scheme == "https" || u.Scheme == "http") && u.Host != "":
 		if u.User != nil {
-			return errors.New("holds a user or password; set sasl.oauthbearer.client.credentials.client.id and .client.secret")
+			return errors.New("must not contain a user or password; set sasl.oauthbearer.client.credentials.client.id and .client.secret")
 		}
 	default:
-		return errors.New("is neither file:///path nor an http or https address")
+		return errors.New("must be file:///path or an http or https URL")
 	}
 	c.sasl.endpoint = v
 	return nil
@@ -86,14 +86,14 @@ func (o *oauthServer) fetch(ctx context.Context) (string, time.Duration, error) 
 		return "", 0, err
 	}
 	if resp.StatusCode/100 != 2 {
-		return "", 0, fmt.Errorf("it answered %s", resp.Status) // its body may repeat what was sent
+		return "", 0, fmt.Errorf("the server returned %s", resp.Status) // its body may repeat what was sent
 	}
 	var answer struct {
 		AccessToken string  `json:"access_token"`
 		ExpiresIn   float64 `json:"expires_in"`
 	}
 	if err := json.Unmarshal(body, &answer); err != nil || answer.AccessToken == "" {
-		return "", 0, errors.New("its answer holds no access_token")
+		return "", 0, errors.New("the response has no access_token")
 	}
 	return answer.AccessToken, time.Duration(answer.ExpiresIn * float64(time.Second)), nil
 }

@@ -44,7 +44,7 @@ func TestOAuth_TokenFromPropertyAndFile(t *testing.T) {
 	require.Contains(t, first, "Bearer two", "a renewed file is used for the next connection")
 	require.NoError(t, os.WriteFile(path, nil, 0o600))
 	_, err = login(t, cfg)
-	require.ErrorContains(t, err, "holds no token")
+	require.ErrorContains(t, err, "contains no token")
 }
 
 func TestOAuth_ClientCredentials(t *testing.T) {
@@ -82,7 +82,7 @@ func TestOAuth_ClientCredentials(t *testing.T) {
 
 	status = http.StatusUnauthorized
 	_, err := fetch(t.Context())
-	require.ErrorContains(t, err, "fetch a token from the OAuth server: it answered 401")
+	require.ErrorContains(t, err, "fetch a token from the OAuth server: the server returned 401")
 	require.NotContains(t, err.Error(), "s%cr/t")
 }
 

@@ -155,7 +155,7 @@ func (g *Group) noteChanges(ctx context.Context, lanes []int32) {
 	})
 	if err != nil {
 		g.doubt(err)
-		g.log.Debug("the lanes' positions were not noted", "error", err.Error())
+		g.log.Debug("cannot commit lane positions", "error", err.Error())
 	}
 }
 
@@ -202,7 +202,7 @@ func (g *Group) with(ctx context.Context, lanes []int32, f func(m member) error)
 				return ctx.Err()
 			}
 			g.forgive(m)
-			return errors.New("the group does not come to rest")
+			return errors.New("the group is still rebalancing")
 		}
 	}
 }

@@ -25,7 +25,7 @@ func (g *Group) openAll(ctx context.Context) {
 			began := time.Now()
 			if err := g.open(attempt, lanes, m); err != nil && attempt.Err() == nil {
 				lanes = slices.DeleteFunc(slices.Clone(lanes), g.owns)
-				g.log.Warn("lanes could not be taken over, trying again", "lanes", lanes, "error", err.Error())
+				g.log.Warn("cannot take over lanes; retrying", "lanes", lanes, "error", err.Error())
 				g.doubt(err)
 				again = true
 				if time.Since(began) >= g.patience { // what did not answer may only be slow

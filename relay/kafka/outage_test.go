@@ -127,7 +127,7 @@ func TestSink_WaitingRecordsGoOutWhenTheClusterReturns(t *testing.T) {
 		p := begin(t.Context(), s, record(topic, "k", "1"), record(topic, "k", "2"))
 		require.Zero(t, p.reported())
 		require.Eventually(t, func() bool { return s.Health().Trouble != nil && s.Health().Stalled() }, 20*time.Second, 10*time.Millisecond)
-		require.Contains(t, s.Health().Trouble.Error(), "the connection is refused")
+		require.Contains(t, s.Health().Trouble.Error(), "connection refused; start the broker")
 		require.Equal(t, []string{topic}, s.Health().Topics)
 		// Long enough for the pauses between attempts to be at their longest.
 		select {

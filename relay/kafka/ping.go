@@ -110,13 +110,13 @@ func (s *Sink) advertised(ctx context.Context, c *client) *relay.SetupError {
 	if last == nil {
 		return nil
 	}
-	addr := "the cluster names"
+	addr := "advertised by the cluster"
 	if at, err := s.trouble.last(); err != nil {
 		addr, last = at, err
 	}
 	setup := s.diagnose(addr, last)
-	setup.Reason = "the cluster answers at " + strings.Join(s.cfg.Seeds, ",") + ", and gives its brokers an address that cannot be used from here: " + setup.Reason
-	setup.Fix = "set advertised.listeners of the brokers to an address that this host reaches"
+	setup.Reason = "the cluster is reachable at " + strings.Join(s.cfg.Seeds, ",") + ", but advertises a broker address that cannot be used from this host: " + setup.Reason
+	setup.Fix = "set advertised.listeners on the brokers to an address that this host can reach"
 	return setup
 }
 
@@ -141,17 +141,17 @@ func (s *Sink) diagnose(addr string, err error) *relay.SetupError {
 	var dns *net.DNSError
 	switch {
 	case errors.As(err, &dns):
-		e.Reason, e.Fix = "the name "+dns.Name+" is not known here", "check bootstrap.servers, and advertised.listeners of the brokers"
+		e.Reason, e.Fix = "host name "+dns.Name+" cannot be resolved", "check bootstrap.servers and the brokers' advertised.listeners"
 	case isRefused(err):
-		e.Reason, e.Fix = "the connection is refused: nothing listens there", "start the broker, or correct bootstrap.servers"
+		e.Reason, e.Fix = "connection refused", "start the broker\nor correct bootstrap.servers"
 	case errors.Is(err, syscall.EHOSTUNREACH), errors.Is(err, syscall.ENETUNREACH):
-		e.Reason, e.Fix = "there is no route to the host", "check the network, or correct bootstrap.servers"
+		e.Reason, e.Fix = "no route to host", "check the network\nor correct bootstrap.servers"
 	case isClosed(err):
-		e.Reason, e.Fix = "it closes the connection at once", s.protocolHint()
+		e.Reason, e.Fix = "closed the connection immediately", s.protocolHint()
 	case isContext(err), isTimeout(err):
-		e.Reason, e.Fix = "it does not answer in time", "check the network and firewalls, and that the port is a broker's"
+		e.Reason, e.Fix = "timed out waiting for a response", "check the network and firewalls\ncheck that the port belongs to a Kafka broker"
 	default:
-		e.Reason, e.Fix = err.Error(), "check that the port in bootstrap.servers is a Kafka broker's"
+		e.Reason, e.Fix = err.Error(), "check that the port in bootstrap.servers belongs to a Kafka broker"
 	}
 	return e
 }
@@ -159,13 +159,13 @@ func (s *Sink) diagnose(addr string, err error) *relay.SetupError {
 func (s *Sink) protocolHint() string {
 	switch s.cfg.Protocol {
 	case "PLAINTEXT":
-		return "its listener may want TLS or a login: set security.protocol to SSL, SASL_PLAINTEXT or SASL_SSL"
+		return "if the listener requires TLS or SASL, set security.protocol to SSL, SASL_PLAINTEXT or SASL_SSL"
 	case "SASL_PLAINTEXT":
-		return "check sasl.mechanism, user and password; or its listener wants TLS: set security.protocol to SASL_SSL"
+		return "check sasl.mechanism, user and password\nif the listener requires TLS, set security.protocol to SASL_SSL"
 	case "SASL_SSL":
-		return "check sasl.mechanism, user and password; or its listener does not speak TLS: compare security.protocol with the broker's listeners"
+		return "check sasl.mechanism, user and password\nthe listener may not use TLS: compare security.protocol with the broker's listeners"
 	}
-	return "its listener may not speak TLS: compare security.protocol with the broker's listeners"
+	return "the listener may not use TLS: compare security.protocol with the broker's listeners"
 }
 
 func (s *Sink) diagnoseTLS(e *relay.SetupError, err error) bool {
@@ -180,15 +180,15 @@ func (s *Sink) diagnoseTLS(e *relay.SetupError, err error) bool {
 	case errors.As(err, &own):
 		e.Thing, e.Reason = "kafka."+own.property, own.err.Error()
 	case errors.As(err, &host):
-		e.Reason, e.Fix = "its certificate is for another name: "+host.Error(), "use the name in the certificate in bootstrap.servers and advertised.listeners"
+		e.Reason, e.Fix = "its certificate does not match the host name: "+host.Error(), "use the certificate's host name in bootstrap.servers and advertised.listeners"
 	case errors.As(err, &unknown):
-		e.Reason, e.Fix = "its certificate is signed by an authority that is not trusted", "set ssl.truststore.location to the authority's PEM file"
+		e.Reason, e.Fix = "its certificate is signed by an untrusted CA", "set ssl.truststore.location to the CA's PEM file"
 	case errors.As(err, &invalid):
-		e.Reason, e.Fix = "its certificate is not valid: "+invalid.Error(), "renew the broker's certificate, or correct this host's clock"
+		e.Reason, e.Fix = "its certificate is not valid: "+invalid.Error(), "renew the broker's certificate\nor correct this host's clock"
 	case errors.As(err, &remote) && remote.Op == "remote error": // what the other side's TLS says
-		e.Reason, e.Fix = "it refuses the TLS handshake: "+remote.Err.Error(), "the listener may want a client certificate: set ssl.keystore.location"
+		e.Reason, e.Fix = "rejected the TLS handshake: "+remote.Err.Error(), "if the listener requires a client certificate, set ssl.keystore.location"
 	case errors.As(err, &header):
-		e.Reason, e.Fix = "it does not speak TLS", "set security.protocol to PLAINTEXT or SASL_PLAINTEXT, or name the port of a TLS listener"
+		e.Reason, e.Fix = "the listener does not use TLS", "set security.protocol to PLAINTEXT or SASL_PLAINTEXT\nor use the port of a TLS listener"
 	default:
 		e.Kind = relay.SetupUnreachable
 		return false
@@ -206,9 +206,9 @@ func (s *Sink) diagnoseBroker(e *relay.SetupError, err error) bool {
 	e.Fix = s.fill(p.hint, "")
 	switch {
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
-		e.Kind, e.Reason = relay.SetupPermission, fmt.Sprintf("the login as %s is refused (%s)", strings.TrimPrefix(s.cfg.Principal(), "User:"), broker.Message)
+		e.Kind, e.Reason = relay.SetupPermission, fmt.Sprintf("authentication as %s failed (%s)", strings.TrimPrefix(s.cfg.Principal(), "User:"), broker.Message)
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):
-		e.Kind, e.Reason = relay.SetupPermission, fmt.Sprintf("%s may not write with an idempotent producer (%s)", s.cfg.Principal(), broker.Message)
+		e.Kind, e.Reason = relay.SetupPermission, fmt.Sprintf("%s is not authorized to use an idempotent producer (%s)", s.cfg.Principal(), broker.Message)
 	case p.class == relay.ClassRelay:
 		e.Kind = relay.SetupUsage
 	}

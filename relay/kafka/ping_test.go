@@ -88,23 +88,23 @@ func TestSink_PingNamesWhatIsWrong(t *testing.T) {
 		kind       relay.SetupKind
 		says       []string
 	}{
-		{"nothing listens", gone.Addr().String(), nil, relay.SetupUnreachable, []string{gone.Addr().String(), "the connection is refused", "start the broker"}},
-		{"no such name", "no-such-host.invalid:9092", nil, relay.SetupUnreachable, []string{"the name no-such-host.invalid is not known here"}},
-		{"web server", web.Listener.Addr().String(), nil, relay.SetupUsage, []string{"a web server answers there, not Kafka", "bootstrap.servers"}},
-		{"web server, TLS wanted", web.Listener.Addr().String(), []string{"security.protocol", "SSL"}, relay.SetupUsage, []string{"a web server answers there"}},
-		{"PostgreSQL", server(t, false, "E\x00\x00\x00\x8fSFATAL\x00VFATAL\x00C0A000\x00"), nil, relay.SetupUsage, []string{"a PostgreSQL server answers there"}},
-		{"MySQL", server(t, true, "J\x00\x00\x00\x0a9.7.4\x00\x10\x00\x00\x00abcdefgh"), nil, relay.SetupUsage, []string{"a MySQL or MariaDB server answers there"}},
-		{"silence", server(t, true, ""), []string{"request.timeout.ms", "1000"}, relay.SetupUnreachable, []string{"does not answer in time"}},
-		{"TLS listener, PLAINTEXT client", secured, nil, relay.SetupUsage, []string{"it speaks TLS", "security.protocol to SSL"}},
+		{"nothing listens", gone.Addr().String(), nil, relay.SetupUnreachable, []string{gone.Addr().String(), "connection refused", "start the broker"}},
+		{"no such name", "no-such-host.invalid:9092", nil, relay.SetupUnreachable, []string{"host name no-such-host.invalid cannot be resolved"}},
+		{"web server", web.Listener.Addr().String(), nil, relay.SetupUsage, []string{"this is a web server, not Kafka", "bootstrap.servers"}},
+		{"web server, TLS wanted", web.Listener.Addr().String(), []string{"security.protocol", "SSL"}, relay.SetupUsage, []string{"this is a web server"}},
+		{"PostgreSQL", server(t, false, "E\x00\x00\x00\x8fSFATAL\x00VFATAL\x00C0A000\x00"), nil, relay.SetupUsage, []string{"this is a PostgreSQL server"}},
+		{"MySQL", server(t, true, "J\x00\x00\x00\x0a9.7.4\x00\x10\x00\x00\x00abcdefgh"), nil, relay.SetupUsage, []string{"this is a MySQL or MariaDB server"}},
+		{"silence", server(t, true, ""), []string{"request.timeout.ms", "1000"}, relay.SetupUnreachable, []string{"timed out waiting for a response"}},
+		{"TLS listener, PLAINTEXT client", secured, nil, relay.SetupUsage, []string{"the listener requires TLS", "security.protocol to SSL"}},
 		{"plain listener, TLS client", open, []string{"security.protocol", "SSL", "request.timeout.ms", "1500"}, relay.SetupUsage, []string{"TLS", "security.protocol"}},
-		{"unknown authority", secured, []string{"security.protocol", "SSL", "ssl.truststore.certificates", certPEM(other.cert)}, relay.SetupUsage, []string{"an authority that is not trusted", "ssl.truststore.location"}},
-		{"another host's certificate", misnamed, []string{"security.protocol", "SSL", "ssl.truststore.certificates", trusting}, relay.SetupUsage, []string{"certificate is for another name"}},
+		{"unknown authority", secured, []string{"security.protocol", "SSL", "ssl.truststore.certificates", certPEM(other.cert)}, relay.SetupUsage, []string{"an untrusted CA", "ssl.truststore.location"}},
+		{"another host's certificate", misnamed, []string{"security.protocol", "SSL", "ssl.truststore.certificates", trusting}, relay.SetupUsage, []string{"certificate does not match the host name"}},
 		{"expired certificate", expired, []string{"security.protocol", "SSL", "ssl.truststore.certificates", trusting}, relay.SetupUsage, []string{"certificate is not valid"}},
-		{"client certificate missing", mutual, []string{"security.protocol", "SSL", "ssl.truststore.certificates", trusting}, relay.SetupUsage, []string{"refuses the TLS handshake", "ssl.keystore.location"}},
-		{"wrong password", login, scram, relay.SetupPermission, []string{"the login as app is refused", "SASL_AUTHENTICATION_FAILED", "password"}},
-		{"wrong password, PLAIN", login, []string{"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "PLAIN", "sasl.username", "plain", "sasl.password", "wrong"}, relay.SetupPermission, []string{"the login as plain is refused"}},
+		{"client certificate missing", mutual, []string{"security.protocol", "SSL", "ssl.truststore.certificates", trusting}, relay.SetupUsage, []string{"rejected the TLS handshake", "ssl.keystore.location"}},
+		{"wrong password", login, scram, relay.SetupPermission, []string{"authentication as app failed", "SASL_AUTHENTICATION_FAILED", "password"}},
+		{"wrong password, PLAIN", login, []string{"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "PLAIN", "sasl.username", "plain", "sasl.password", "wrong"}, relay.SetupPermission, []string{"authentication as plain failed"}},
 		{"mechanism not offered", login, append(scram[:0:0], "security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "OAUTHBEARER", "sasl.oauthbearer.token", "wrong"), relay.SetupUsage, []string{"UNSUPPORTED_SASL_MECHANISM", "sasl.mechanism"}},
-		{"login missing", login, nil, relay.SetupUsage, []string{"it is a Kafka listener that wants a login", "security.protocol to SASL_PLAINTEXT"}},
+		{"login missing", login, nil, relay.SetupUsage, []string{"this Kafka listener requires SASL", "security.protocol to SASL_PLAINTEXT"}},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
@@ -131,7 +131,7 @@ func TestSink_PingNamesAnAdvertisedAddressThatCannotBeUsed(t *testing.T) {
 	}
 	setup := ping(t, Options{Dial: dial}, properties("seed.example:9092"))
 	require.Equal(t, relay.SetupUnreachable, setup.Kind)
-	require.Contains(t, setup.Error(), "the cluster answers at seed.example:9092, and gives its brokers an address that cannot be used from here: the name kafka is not known here; set advertised.listeners")
+	require.Contains(t, setup.Error(), "the cluster is reachable at seed.example:9092, but advertises a broker address that cannot be used from this host: host name kafka cannot be resolved; set advertised.listeners")
 }
 
 func TestSink_PingWaitsForACluster(t *testing.T) {

@@ -37,7 +37,7 @@ type (
 	}
 )
 
-var errKeyPassword = errors.New("ssl.key.password does not open the key")
+var errKeyPassword = errors.New("cannot decrypt the key with ssl.key.password")
 
 // decryptPKCS8 returns the key's DER form.
 func decryptPKCS8(der []byte, password string) ([]byte, error) {
@@ -65,7 +65,7 @@ func decryptPKCS8(der []byte, password string) ([]byte, error) {
 		return nil, err
 	}
 	if len(enc.Data) == 0 || len(enc.Data)%block.BlockSize() != 0 {
-		return nil, errors.New("read the encrypted key: its length is wrong")
+		return nil, errors.New("read the encrypted key: invalid length")
 	}
 	plain := make([]byte, len(enc.Data))
 	cipher.NewCBCDecrypter(block, iv).CryptBlocks(plain, enc.Data)
@@ -94,7 +94,7 @@ func (a algorithm) open(newHash func() hash.Hash, kdf pbkdf2Params, password str
 		return nil, nil, fmt.Errorf("the key's cipher %s is not supported", a.ID)
 	}
 	if kdf.Iterations < 1 || kdf.Iterations > 10_000_000 {
-		return nil, nil, fmt.Errorf("read the encrypted key: %d iterations", kdf.Iterations)
+		return nil, nil, fmt.Errorf("read the encrypted key: unsupported iteration count %d", kdf.Iterations)
 	}
 	var iv []byte
 	if _, err := asn1.Unmarshal(a.Params.FullBytes, &iv); err != nil {
@@ -102,7 +102,7 @@ func (a algorithm) open(newHash func() hash.Hash, kdf pbkdf2Params, password str
 	}
 	key, err := pbkdf2.Key(newHash, password, kdf.Salt, kdf.Iterations, length)
 	if err != nil {
-		return nil, nil, fmt.Errorf("derive the key's key: %w", err)
+		return nil, nil, fmt.Errorf("derive the decryption key: %w", err)
 	}
 	newBlock := aes.NewCipher
 	if a.ID.String() == "1.2.840.113549.3.7" {
@@ -113,7 +113,7 @@ func (a algorithm) open(newHash func() hash.Hash, kdf pbkdf2Params, password str
 		return nil, nil, err
 	}
 	if len(iv) != block.BlockSize() {
-		return nil, nil, errors.New("read the encrypted key: its initial vector has the wrong length")
+		return nil, nil, errors.New("read the encrypted key: invalid initialization vector length")
 	}
 	return block, iv, nil
 }

@@ -72,7 +72,7 @@ func (a *planner) newPlan(t *topicInfo) *plan {
 	}
 	if p.topic.failure == nil && s.suspect[t.name] {
 		p.topic = &topicInfo{name: t.name, at: t.at, failure: &relay.Failure{Class: relay.ClassUnavailable,
-			Code: kerr.UnknownTopicID.Message, Text: "topic " + t.name + ": it was deleted and created again, and is being looked up anew"}}
+			Code: kerr.UnknownTopicID.Message, Text: "topic " + t.name + ": deleted and recreated; refreshing its metadata"}}
 	}
 	return p
 }
@@ -88,7 +88,7 @@ func (s *Sink) renewFor(known []*topicInfo) {
 	}
 	s.mu.Unlock()
 	if back != "" {
-		s.renew(c, "topic "+back+" is there again")
+		s.renew(c, "topic "+back+" was recreated")
 	}
 }
 
@@ -157,7 +157,7 @@ func (a *planner) choose(ctx context.Context, p *plan, r *relay.Record) (int32, 
 		if n < 0 || n >= partitions {
 			return 0, &relay.Failure{Class: relay.ClassPermanent, Code: CodePartitionOutOfRange,
 				Text: fmt.Sprintf("topic %s: partition %d does not exist, the topic has %d (0 to %d)", r.Topic, n, partitions, partitions-1),
-				Hint: "correct the route's partition, or add partitions; then postrider events retry"}
+				Hint: "correct the route's partition, or add partitions; then run postrider events retry"}
 		}
 		return n, a.closed(p, n)
 	case r.Key != nil:
@@ -172,7 +172,7 @@ func (*planner) closed(p *plan, partition int32) *relay.Failure {
 		return nil
 	}
 	return &relay.Failure{Class: relay.ClassUnavailable, Code: relay.CodePartitionBusy, Hint: hintCluster,
-		Text: fmt.Sprintf("topic %s: partition %d still owes an answer for earlier records", p.topic.name, partition)}
+		Text: fmt.Sprintf("topic %s: partition %d has not yet acknowledged earlier records", p.topic.name, partition)}
 }
 
 // chooseKeyless stays with a partition for a batch's worth and then takes the next that owes nothing.

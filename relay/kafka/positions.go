@@ -19,7 +19,7 @@ type left struct {
 }
 
 // errUnstable: a transaction of an earlier owner may still commit.
-var errUnstable = errors.New("an earlier owner's transaction is still open")
+var errUnstable = errors.New("a previous owner's transaction is still open")
 
 // offsetFetch asks what is noted of lanes. With stable it is an error that a transaction is open which would
 // change it: none that an earlier owner began can do so after a stable answer, because the generation it
@@ -35,7 +35,7 @@ func (g *Group) offsetFetch(ctx context.Context, lanes []int32, stable bool) ([]
 	req.Groups, req.RequireStable = append(req.Groups, rg), stable
 	resp, err := req.RequestWith(ctx, g.lend.current().Client)
 	if err != nil {
-		return nil, fmt.Errorf("read the lanes' positions: %w", err)
+		return nil, fmt.Errorf("read lane positions: %w", err)
 	}
 	var out []left
 	for _, rg := range resp.Groups {
@@ -58,7 +58,7 @@ func offsetError(err error) error {
 	if errors.Is(err, kerr.UnstableOffsetCommit) {
 		return errUnstable
 	}
-	return fmt.Errorf("read the lanes' positions: %w", err)
+	return fmt.Errorf("read lane positions: %w", err)
 }
 
 // commitOffsets commits positions as a member, outside of transactions.
@@ -118,7 +118,7 @@ func addOffsets(ctx context.Context, c *kgo.Client, id string, p producer, m mem
 	}
 }
 
-var errNoLane = errors.New("the broker's answer names no lane")
+var errNoLane = errors.New("the broker's response contains no lanes")
 
 // firstError is the answer's gravest: one that is not to be waited for, if there is one.
 func firstError(resp *kmsg.TxnOffsetCommitResponse) (first error) {

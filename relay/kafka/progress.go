@@ -76,8 +76,8 @@ func decimal(s string) (n int64, ok bool) {
 }
 
 var (
-	errProgress = errors.New("the progress record is damaged")
-	errNewer    = errors.New("a newer version of the relay wrote it")
+	errProgress = errors.New("the progress record is corrupt")
+	errNewer    = errors.New("written by a newer version of the relay")
 )
 
 func decodeProgress(b []byte) (sent []relay.SentRow, err error) {
@@ -85,7 +85,7 @@ func decodeProgress(b []byte) (sent []relay.SentRow, err error) {
 	case len(b) == 0 || b[0] == 0:
 		return nil, errProgress
 	case b[0] > progressVersion:
-		return nil, fmt.Errorf("%w: format %d, and this one reads %d", errNewer, b[0], progressVersion)
+		return nil, fmt.Errorf("%w: format %d, but this version reads format %d", errNewer, b[0], progressVersion)
 	}
 	r := reading{b: b[1:]}
 	names := make([]string, 0, 4)

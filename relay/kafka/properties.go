@@ -136,13 +136,13 @@ func (p *parser) unknown(name string) {
 		p.problem(name, "is not a Kafka client property", fmt.Sprintf("did you mean %s?", near))
 		return
 	}
-	p.problem(name, "is not a Kafka client property", "remove it, or look its name up in the Java client's documentation")
+	p.problem(name, "is not a Kafka client property", "remove it, or check its name in the Java client's documentation")
 }
 
 // finish checks what no property shows alone.
 func (p *parser) finish() {
 	if len(p.cfg.Seeds) == 0 && p.given["bootstrap.servers"] == "" {
-		p.problem("bootstrap.servers", "is missing", "name at least one broker, as host:port")
+		p.problem("bootstrap.servers", "is missing", "list at least one broker as host:port")
 	}
 	if p.cfg.retryBackoff > p.cfg.retryBackoffMax {
 		p.cfg.retryBackoffMax = p.cfg.retryBackoff

@@ -95,19 +95,19 @@ func TestParse_ReportsEveryProblemAtOnce(t *testing.T) {
 	})
 	text := reasons(problems)
 	for _, want := range []string{
-		"acks: only all or -1 is allowed: a record that only some replicas have can be lost with their leader",
+		"acks: only all or -1 is allowed: a partly replicated record can be lost if the leader fails",
 		"acsk: is not a Kafka client property; did you mean acks?",
 		"batch.sise: is not a Kafka client property; did you mean batch.size?",
-		"enable.idempotence: only true is allowed: without it a resent batch is written twice",
+		"enable.idempotence: only true is allowed: without it, a retried batch can be written twice",
 		"lingerMs: is not a Kafka client property; did you mean linger.ms?",
-		"group.id: is a consumer's setting, and the relay only produces; remove it",
-		"transactional.id: the relay names its producers itself",
+		"group.id: is a consumer setting and does not apply to the relay's producer; remove it",
+		"transactional.id: the relay generates its own transactional ids",
 		`request.timeout.ms: "soon" is not a whole number`,
 		"max.request.size: 5 is not between 1024 and",
 		`compression.type: "rar" is not one of none, gzip, snappy, lz4, zstd`,
 		"zzz.completely.new: is not a Kafka client property; remove it",
 		`bootstrap.servers: "broker", "other:99999", ":1": not host:port`,
-		`ssl.keystore.type: "JKS" stores cannot be read here, only PEM; convert it: keytool -importkeystore`,
+		`ssl.keystore.type: "JKS" stores are not supported, only PEM; convert it: keytool -importkeystore`,
 		"max.in.flight.requests.per.connection: 6 is not between 1 and 5",
 	} {
 		require.Contains(t, text, want)
@@ -116,7 +116,7 @@ func TestParse_ReportsEveryProblemAtOnce(t *testing.T) {
 	require.IsIncreasing(t, names(problems))
 
 	_, problems, _ = Parse(nil)
-	require.Equal(t, "bootstrap.servers: is missing; name at least one broker, as host:port", reasons(problems))
+	require.Equal(t, "bootstrap.servers: is missing; list at least one broker as host:port", reasons(problems))
 }
 
 func names(problems []Problem) []string {
@@ -137,7 +137,7 @@ func TestParse_NoticesWhatHasNoEffect(t *testing.T) {
 		require.Contains(t, n.Text, "has no effect")
 		text += n.String() + "\n"
 	}
-	require.Contains(t, text, "linger.ms: has no effect: the relay hands over whole batches")
+	require.Contains(t, text, "linger.ms: has no effect: the relay sends complete batches")
 	require.Contains(t, text, "ssl.truststore.location: has no effect: security.protocol is PLAINTEXT, without TLS")
 	require.Contains(t, text, "sasl.password: has no effect: security.protocol is PLAINTEXT, without SASL")
 	require.Len(t, notices, 6)
@@ -278,16 +278,16 @@ func FuzzParse(f *testing.F) {
 func TestParse_SASLNeedsItsParts(t *testing.T) {
 	t.Parallel()
 	for want, more := range map[string][]string{
-		"sasl.mechanism: is missing beside security.protocol=SASL_SSL":                   {"security.protocol", "SASL_SSL"},
-		"sasl.username: is missing beside sasl.mechanism=PLAIN":                          {"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "PLAIN"},
-		"sasl.password: is missing beside sasl.username":                                 {"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "PLAIN", "sasl.username", "a"},
-		"sasl.mechanism: GSSAPI (Kerberos) is not supported":                             {"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "GSSAPI"},
-		"sasl.oauthbearer.token.endpoint.url: is missing":                                {"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "OAUTHBEARER"},
-		"the client's id or secret for the OAuth server is missing":                      {"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "OAUTHBEARER", "sasl.oauthbearer.token.endpoint.url", "https://idp/token"},
-		"sasl.oauthbearer.token.endpoint.url: open /nowhere: no such file":               {"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "OAUTHBEARER", "sasl.oauthbearer.token.endpoint.url", "file:///nowhere"},
-		"sasl.oauthbearer.token.endpoint.url: holds a user or password":                  {"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "OAUTHBEARER", "sasl.oauthbearer.token.endpoint.url", "https://u:p@idp/token"},
-		"sasl.jaas.config: names x.ScramLoginModule, and sasl.mechanism PLAIN needs Pla": {"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "PLAIN", "sasl.jaas.config", `x.ScramLoginModule required username="a" password="b";`},
-		"sasl.login.callback.handler.class: no class can be loaded":                      {"sasl.login.callback.handler.class", "software.amazon.msk.auth.iam.IAMClientCallbackHandler"},
+		"sasl.mechanism: is required with security.protocol=SASL_SSL":                      {"security.protocol", "SASL_SSL"},
+		"sasl.username: is required with sasl.mechanism=PLAIN":                             {"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "PLAIN"},
+		"sasl.password: is required with sasl.username":                                    {"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "PLAIN", "sasl.username", "a"},
+		"sasl.mechanism: GSSAPI (Kerberos) is not supported":                               {"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "GSSAPI"},
+		"sasl.oauthbearer.token.endpoint.url: is missing":                                  {"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "OAUTHBEARER"},
+		"the OAuth client id or secret is missing":                                         {"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "OAUTHBEARER", "sasl.oauthbearer.token.endpoint.url", "https://idp/token"},
+		"sasl.oauthbearer.token.endpoint.url: open /nowhere: no such file":                 {"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "OAUTHBEARER", "sasl.oauthbearer.token.endpoint.url", "file:///nowhere"},
+		"sasl.oauthbearer.token.endpoint.url: must not contain a user or password":         {"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "OAUTHBEARER", "sasl.oauthbearer.token.endpoint.url", "https://u:p@idp/token"},
+		"sasl.jaas.config: uses x.ScramLoginModule, but sasl.mechanism PLAIN requires Pla": {"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "PLAIN", "sasl.jaas.config", `x.ScramLoginModule required username="a" password="b";`},
+		"sasl.login.callback.handler.class: Java classes cannot be loaded":                 {"sasl.login.callback.handler.class", "software.amazon.msk.auth.iam.IAMClientCallbackHandler"},
 	} {
 		_, problems, _ := Parse(properties("a:1", more...))
 		require.Contains(t, reasons(problems), want)

@@ -100,7 +100,7 @@ func level(codec string, least, most int64) func(*Config, string) error {
 
 func setClientID(c *Config, v string) error {
 	if v == "" || len(v) > 256 {
-		return errors.New("must have 1 to 256 bytes")
+		return errors.New("must be 1 to 256 bytes long")
 	}
 	c.ClientID = v
 	return nil

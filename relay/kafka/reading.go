@@ -92,7 +92,7 @@ func (g *Group) awaitStable(ctx context.Context, spans []span) (map[int32]end, e
 	}
 }
 
-var errNoAnswer = errors.New("the broker did not say")
+var errNoAnswer = errors.New("no result from the broker")
 
 // ends asks where the partitions of lanes end. With an error, those that answered are returned all the same.
 func (g *Group) ends(ctx context.Context, lanes []int32, isolation int8) (map[int32]end, error) {
@@ -138,7 +138,7 @@ func (g *Group) edges(ctx context.Context, lanes []int32, edge int64, isolation 
 	}
 	silent := slices.DeleteFunc(slices.Clone(lanes), func(lane int32) bool { _, ok := found[lane]; return ok })
 	if len(silent) > 0 {
-		return found, fmt.Errorf("read where the partitions of lanes %v begin or end: %w", silent, why)
+		return found, fmt.Errorf("list the offsets of lanes %v: %w", silent, why)
 	}
 	return found, nil
 }

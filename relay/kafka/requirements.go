@@ -26,7 +26,7 @@ func (g *Group) checkTransactions(ctx context.Context) error {
 	c := g.lend.current().Client
 	versions, err := kmsg.NewPtrApiVersionsRequest().RequestWith(ctx, c)
 	if err != nil {
-		return fmt.Errorf("ask for the cluster's features: %w", err)
+		return fmt.Errorf("fetch the cluster's features: %w", err)
 	}
 	level := int16(0)
 	for _, f := range versions.FinalizedFeatures {
@@ -36,18 +36,18 @@ func (g *Group) checkTransactions(ctx context.Context) error {
 	}
 	if level < transactionVersion {
 		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "relay.delivery",
-			Reason: fmt.Sprintf("exactly-once needs the cluster's feature transaction.version to be %d, and it is %d", transactionVersion, level),
-			Fix: g.lend.fill("kafka-features.sh --bootstrap-server {servers} upgrade --feature transaction.version=2 (brokers of Kafka 4.0 or later), "+
-				"or write delivery: at-least-once", g.topic)}
+			Reason: fmt.Sprintf("exactly-once requires the cluster feature transaction.version to be %d, but it is %d", transactionVersion, level),
+			Fix: g.lend.fill("run kafka-features.sh --bootstrap-server {servers} upgrade --feature transaction.version=2 (requires Kafka 4.0 or later)\n"+
+				"or set delivery: at-least-once", g.topic)}
 	}
 	err = g.beginNotes(ctx)
 	switch {
 	case errors.Is(err, kerr.InvalidTransactionTimeout):
 		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "relay.delivery", Err: err,
-			Reason: fmt.Sprintf("exactly-once asks for transactions of up to %s, and the brokers allow less (transaction.max.timeout.ms)", transactionTimeout),
-			Fix:    "raise transaction.max.timeout.ms of the brokers, or write delivery: at-least-once"}
+			Reason: fmt.Sprintf("exactly-once requires a transaction timeout of %s, which exceeds the brokers' transaction.max.timeout.ms", transactionTimeout),
+			Fix:    "raise transaction.max.timeout.ms on the brokers\nor set delivery: at-least-once"}
 	case err != nil:
-		return fmt.Errorf("ask for a transactional id: %w", err)
+		return fmt.Errorf("initialize a transactional id: %w", err)
 	}
 	return nil
 }
@@ -60,27 +60,27 @@ func (g *Group) checkProtocol(ctx context.Context) error {
 	}
 	c := g.lend.current().Client
 	refused := func(reason string) error {
-		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "kafka.group.protocol", Reason: "consumer is not possible: " + reason,
-			Fix: "write group.protocol: classic, or have Kafka 4.0 or later on all brokers, with the feature group.version=1 and consumer among group.coordinator.rebalance.protocols"}
+		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "kafka.group.protocol", Reason: "the consumer protocol is unavailable: " + reason,
+			Fix: "set group.protocol: classic\nor run Kafka 4.0 or later on all brokers, with the feature group.version=1 and consumer in group.coordinator.rebalance.protocols"}
 	}
 	old, err := lacking(ctx, c, kmsg.ConsumerGroupHeartbeat, 1)
 	switch {
 	case err != nil:
 		return err
 	case old != "":
-		return refused("broker " + old + " does not know it")
+		return refused("broker " + old + " does not support it")
 	}
 	req := kmsg.NewPtrConsumerGroupHeartbeatRequest()
 	req.Group, req.MemberID, req.MemberEpoch = g.topic, "check", -1
 	resp, err := req.RequestWith(ctx, c)
 	if err != nil {
-		return fmt.Errorf("ask for the group's protocol: %w", err)
+		return fmt.Errorf("check the group protocol: %w", err)
 	}
 	switch err := kerr.ErrorForCode(resp.ErrorCode); {
 	case errors.Is(err, kerr.UnsupportedVersion):
-		return refused("it is switched off at the brokers")
+		return refused("it is disabled on the brokers")
 	case forbidden(err), kerr.IsRetriable(err):
-		return fmt.Errorf("ask for the group's protocol: %w", err)
+		return fmt.Errorf("check the group protocol: %w", err)
 	}
 	return nil
 }
@@ -102,24 +102,24 @@ func (g *Group) checkRights(t kadm.TopicDetail) error {
 func (g *Group) checkTopic(ctx context.Context, t kadm.TopicDetail) error {
 	if n := int32(len(t.Partitions)); n != g.o.Lanes {
 		return &relay.SetupError{Kind: relay.SetupConflict, Thing: "topic " + g.topic,
-			Reason: fmt.Sprintf("has %d partitions, and relay.lanes is %d: the number of lanes is fixed by the topic", n, g.o.Lanes),
-			Fix:    fmt.Sprintf("set relay.lanes: %d, or to change the number, %s", n, hintReset)}
+			Reason: fmt.Sprintf("has %d partitions, but relay.lanes is %d; the two must match", n, g.o.Lanes),
+			Fix:    fmt.Sprintf("set relay.lanes: %d\nor, to change the number of lanes, %s", n, hintReset)}
 	}
 	found, err := g.lend.describe(ctx, []string{g.topic})
 	if err != nil {
-		return fmt.Errorf("look the control topic up: %w", err)
+		return fmt.Errorf("look up the control topic: %w", err)
 	}
 	info := found[0]
 	if info.failure != nil {
-		return fmt.Errorf("look the control topic up: %w", info.failure)
+		return fmt.Errorf("look up the control topic: %w", info.failure)
 	}
 	if reason, name, value := badSetting(info); name != "" {
 		return &relay.SetupError{Kind: relay.SetupConflict, Thing: "topic " + g.topic, Reason: reason,
-			Fix: fmt.Sprintf("set %s=%s on the topic, or %s", name, value, hintReset)}
+			Fix: fmt.Sprintf("set %s=%s on the topic\nor %s", name, value, hintReset)}
 	}
 	info.policy = "" // is as it should be
 	for _, f := range g.lend.check(info) {
-		g.log.Warn("about the control topic", "topic", f.Topic, "problem", f.Problem, "advice", f.Advice)
+		g.log.Warn("control topic configuration problem", "topic", f.Topic, "problem", f.Problem, "advice", f.Advice)
 	}
 	return nil
 }
@@ -129,9 +129,9 @@ func badSetting(info *topicInfo) (reason, name, value string) {
 	switch {
 	case info.configErr != nil:
 	case info.policy != "compact":
-		return "holds the lanes' progress, which must not be deleted by age, and its cleanup.policy is " + info.policy, "cleanup.policy", "compact"
+		return "stores lane progress, which must not expire, but its cleanup.policy is " + info.policy, "cleanup.policy", "compact"
 	case info.maxBytes < leastBytes:
-		return fmt.Sprintf("its max.message.bytes is %d, and progress records take up to %d", info.maxBytes, leastBytes), "max.message.bytes", fmt.Sprint(leastBytes)
+		return fmt.Sprintf("its max.message.bytes is %d, but progress records need up to %d", info.maxBytes, leastBytes), "max.message.bytes", fmt.Sprint(leastBytes)
 	case info.minISR > info.replication:
 		return fmt.Sprintf("min.insync.replicas is %d with %d replicas: no record can be acknowledged", info.minISR, info.replication),
 			"min.insync.replicas", fmt.Sprint(max(1, info.replication-1))

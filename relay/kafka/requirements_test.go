@@ -31,7 +31,7 @@ func TestGroup_Refused(t *testing.T) {
 		want   []string
 	}{
 		"another table": {func(o *GroupOptions) { o.Table = "mysql://other/x outbox_event" },
-			[]string{"outbox.name shop", "postgres://db/app outbox_events", "mysql://other/x outbox_event", "a name of its own"}},
+			[]string{"outbox.name shop", "postgres://db/app outbox_events", "mysql://other/x outbox_event", "a unique outbox.name"}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			other := o
@@ -127,7 +127,7 @@ func TestGroup_Requirements(t *testing.T) {
 	}
 	old := kversion.Stable()
 	old.SetMaxKeyVersion(int16(kmsg.ConsumerGroupHeartbeat), 0)
-	const orReset = " on the topic, or " + hintReset
+	const orReset = " on the topic; or " + hintReset
 	for name, c := range map[string]struct {
 		opts   []kfake.Opt
 		before func(*testing.T, *kfake.Cluster)
@@ -136,35 +136,35 @@ func TestGroup_Requirements(t *testing.T) {
 		want   string
 	}{
 		"transaction.version": {before: oldTransactions, kind: relay.SetupUsage,
-			want: "relay.delivery: exactly-once needs the cluster's feature transaction.version to be 2, and it is 1; kafka-features.sh --bootstrap-server {seed} upgrade " +
-				"--feature transaction.version=2 (brokers of Kafka 4.0 or later), or write delivery: at-least-once"},
+			want: "relay.delivery: exactly-once requires the cluster feature transaction.version to be 2, but it is 1; run kafka-features.sh --bootstrap-server {seed} upgrade " +
+				"--feature transaction.version=2 (requires Kafka 4.0 or later); or set delivery: at-least-once"},
 		"transaction.max.timeout.ms": {opts: []kfake.Opt{kfake.BrokerConfigs(map[string]string{"transaction.max.timeout.ms": "10000"})}, kind: relay.SetupUsage,
-			want: "relay.delivery: exactly-once asks for transactions of up to 15s, and the brokers allow less (transaction.max.timeout.ms); raise transaction.max.timeout.ms of the brokers, or write delivery: at-least-once"},
+			want: "relay.delivery: exactly-once requires a transaction timeout of 15s, which exceeds the brokers' transaction.max.timeout.ms; raise transaction.max.timeout.ms on the brokers; or set delivery: at-least-once"},
 		"lanes": {before: topic(3, map[string]string{"cleanup.policy": "compact"}), kind: relay.SetupConflict,
-			want: "topic shop.postrider: has 3 partitions, and relay.lanes is 2: the number of lanes is fixed by the topic; set relay.lanes: 3, or to change the number, " + hintReset},
+			want: "topic shop.postrider: has 3 partitions, but relay.lanes is 2; the two must match; set relay.lanes: 3; or, to change the number of lanes, " + hintReset},
 		"cleanup.policy": {before: topic(2, nil), kind: relay.SetupConflict,
-			want: "topic shop.postrider: holds the lanes' progress, which must not be deleted by age, and its cleanup.policy is delete; set cleanup.policy=compact" + orReset},
+			want: "topic shop.postrider: stores lane progress, which must not expire, but its cleanup.policy is delete; set cleanup.policy=compact" + orReset},
 		"cleanup.policy, both": {before: topic(2, map[string]string{"cleanup.policy": "compact,delete"}), kind: relay.SetupConflict,
-			want: "topic shop.postrider: holds the lanes' progress, which must not be deleted by age, and its cleanup.policy is compact,delete; set cleanup.policy=compact" + orReset},
+			want: "topic shop.postrider: stores lane progress, which must not expire, but its cleanup.policy is compact,delete; set cleanup.policy=compact" + orReset},
 		"max.message.bytes": {before: topic(2, map[string]string{"cleanup.policy": "compact", "max.message.bytes": "100000"}), kind: relay.SetupConflict,
-			want: "topic shop.postrider: its max.message.bytes is 100000, and progress records take up to 278528; set max.message.bytes=278528" + orReset},
+			want: "topic shop.postrider: its max.message.bytes is 100000, but progress records need up to 278528; set max.message.bytes=278528" + orReset},
 		"min.insync.replicas": {before: topic(2, map[string]string{"cleanup.policy": "compact", "min.insync.replicas": "2"}), kind: relay.SetupConflict,
 			want: "topic shop.postrider: min.insync.replicas is 2 with 1 replicas: no record can be acknowledged; set min.insync.replicas=1" + orReset},
 		"group.protocol, brokers too old": {opts: []kfake.Opt{kfake.MaxVersions(old)}, props: []string{"group.protocol", "consumer"}, kind: relay.SetupUsage,
-			want: "kafka.group.protocol: consumer is not possible: broker 0 does not know it; write group.protocol: classic, or have Kafka 4.0 or later on all brokers, with the feature group.version=1 and consumer among group.coordinator.rebalance.protocols"},
+			want: "kafka.group.protocol: the consumer protocol is unavailable: broker 0 does not support it; set group.protocol: classic; or run Kafka 4.0 or later on all brokers, with the feature group.version=1 and consumer in group.coordinator.rebalance.protocols"},
 		"group.protocol, switched off": {before: func(_ *testing.T, k *kfake.Cluster) {
 			k.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.ConsumerGroupHeartbeat}, Err: kerr.UnsupportedVersion, TopLevel: true, Count: -1})
 		}, props: []string{"group.protocol", "consumer"}, kind: relay.SetupUsage,
-			want: "kafka.group.protocol: consumer is not possible: it is switched off at the brokers; write group.protocol: classic, or have Kafka 4.0 or later on all brokers, with the feature group.version=1 and consumer among group.coordinator.rebalance.protocols"},
+			want: "kafka.group.protocol: the consumer protocol is unavailable: it is disabled on the brokers; set group.protocol: classic; or run Kafka 4.0 or later on all brokers, with the feature group.version=1 and consumer in group.coordinator.rebalance.protocols"},
 		"another assignor": {before: func(t *testing.T, k *kfake.Cluster) {
 			createTopic(t, k.ListenAddrs()[0], "shop.postrider", 2, map[string]string{"cleanup.policy": "compact"})
 			c := plainClient(t, k.ListenAddrs()[0], kgo.ConsumerGroup("shop.postrider"), kgo.ConsumeTopics("shop.postrider"), kgo.Balancers(kgo.RangeBalancer()))
 			until(t, 20*time.Second, "a stranger is a member", func() bool { _, gen := c.GroupMetadata(); return gen > 0 })
 		}, kind: relay.SetupConflict,
-			want: "group shop.postrider: its members share the lanes out in a way that this relay does not know: they are no relays, or of another version; " +
-				"postrider lanes reset --dry-run lists them; stop them, or choose another outbox.name"},
+			want: "group shop.postrider: its members use an unknown assignment protocol; they are not relays, or run a different version; " +
+				"list them with postrider lanes reset --dry-run, then stop them; or choose another outbox.name"},
 		"session": {opts: []kfake.Opt{kfake.BrokerConfigs(map[string]string{"group.min.session.timeout.ms": "12000"})}, kind: relay.SetupUsage,
-			want: "relay.session_timeout: 10s is not within what the brokers allow; choose a value between group.min.session.timeout.ms (6 s unless changed) and group.max.session.timeout.ms"},
+			want: "relay.session_timeout: 10s is outside the range the brokers allow; choose a value between group.min.session.timeout.ms (6s by default) and group.max.session.timeout.ms"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
@@ -193,11 +193,11 @@ func TestGroup_NewerVersion(t *testing.T) {
 			_, err := admin(t, seed).CommitOffsets(t.Context(), "shop.postrider", kadm.Offsets{"shop.postrider": {1: {
 				Topic: "shop.postrider", Partition: 1, At: 0, LeaderEpoch: -1, Metadata: `{"format":2,"relay":"b","table":"t"}`}}})
 			require.NoError(t, err)
-		}, "progress of lane 1: a newer version of the relay wrote it: format 2, and this one reads 1; run that version until all it sent is marked, or use it here"},
+		}, "progress of lane 1: written by a newer version of the relay: format 2, but this version reads format 1; run that version until all events it sent are marked, or upgrade this relay to it"},
 		"a progress record": {func(t *testing.T, seed string) {
 			c := plainClient(t, seed, kgo.RecordPartitioner(kgo.ManualPartitioner()))
 			require.NoError(t, c.ProduceSync(t.Context(), &kgo.Record{Topic: "shop.postrider", Partition: 0, Key: []byte("0/0"), Value: []byte{7, 0, 0}}).FirstErr())
-		}, "progress of lane 0: a newer version of the relay wrote it: format 7, and this one reads 1; run that version until all it sent is marked, or use it here"},
+		}, "progress of lane 0: written by a newer version of the relay: format 7, but this version reads format 1; run that version until all events it sent are marked, or upgrade this relay to it"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

@@ -138,7 +138,7 @@ func (g *Group) lookUpControl(ctx context.Context) ([]kmsg.MetadataResponseTopic
 	case errors.Is(err, kerr.UnknownTopicOrPartition):
 		return nil, nil
 	case err != nil:
-		return nil, fmt.Errorf("look the control topic up: %w", err)
+		return nil, fmt.Errorf("look up the control topic: %w", err)
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -287,10 +287,10 @@ func (g *Group) repairSettings(ctx context.Context) error {
 	return g.retry(ctx, func() error {
 		found, err := g.lend.describe(ctx, []string{g.topic})
 		if err != nil {
-			return fmt.Errorf("look the control topic up: %w", err)
+			return fmt.Errorf("look up the control topic: %w", err)
 		}
 		if found[0].failure != nil {
-			return fmt.Errorf("look the control topic up: %w", found[0].failure)
+			return fmt.Errorf("look up the control topic: %w", found[0].failure)
 		}
 		_, name, value := badSetting(found[0])
 		if name == "" {

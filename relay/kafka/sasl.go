@@ -36,7 +36,7 @@ func loginHandler(_ *Config, v string) error {
 	if v == javaOAuthHandler || v == strings.Replace(javaOAuthHandler, ".oauthbearer.", ".oauthbearer.secured.", 1) {
 		return nil
 	}
-	return fmt.Errorf("no class can be loaded; only %s is known, whose work is done here", javaOAuthHandler)
+	return fmt.Errorf("Java classes cannot be loaded; only %s is accepted, because its behavior is built in", javaOAuthHandler)
 }
 
 func mechanism(c *Config, v string) error {
@@ -61,21 +61,21 @@ func (p *parser) finishSASL() {
 	switch {
 	case p.cfg.Mechanism == "":
 		if p.given["sasl.mechanism"] == "" {
-			p.problem("sasl.mechanism", "is missing beside security.protocol="+p.cfg.Protocol, "name PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER")
+			p.problem("sasl.mechanism", "is required with security.protocol="+p.cfg.Protocol, "set it to PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER")
 		}
 	case p.cfg.Mechanism == "OAUTHBEARER":
 		p.finishOAuth()
 	case s.username == "" && p.given["sasl.jaas.config"] == "":
-		p.problem("sasl.username", "is missing beside sasl.mechanism="+p.cfg.Mechanism, "set sasl.username and sasl.password, or sasl.jaas.config")
+		p.problem("sasl.username", "is required with sasl.mechanism="+p.cfg.Mechanism, "set sasl.username and sasl.password, or sasl.jaas.config")
 	case s.password.Empty() && p.given["sasl.jaas.config"] == "":
-		p.problem("sasl.password", "is missing beside sasl.username", "")
+		p.problem("sasl.password", "is required with sasl.username", "")
 	}
 	want := map[string]string{"PLAIN": "PlainLoginModule", "OAUTHBEARER": "OAuthBearerLoginModule"}[p.cfg.Mechanism]
 	if want == "" {
 		want = "ScramLoginModule"
 	}
 	if s.module != "" && p.cfg.Mechanism != "" && !strings.HasSuffix(s.module, "."+want) {
-		p.problem("sasl.jaas.config", fmt.Sprintf("names %s, and sasl.mechanism %s needs %s", s.module, p.cfg.Mechanism, want), "")
+		p.problem("sasl.jaas.config", fmt.Sprintf("uses %s, but sasl.mechanism %s requires %s", s.module, p.cfg.Mechanism, want), "")
 	}
 }
 
@@ -84,13 +84,13 @@ func (p *parser) finishOAuth() {
 	switch {
 	case !s.token.Empty():
 	case s.endpoint == "":
-		p.problem("sasl.oauthbearer.token.endpoint.url", "is missing beside sasl.mechanism=OAUTHBEARER", "name file:///path or the OAuth server's address, or set sasl.oauthbearer.token")
+		p.problem("sasl.oauthbearer.token.endpoint.url", "is required with sasl.mechanism=OAUTHBEARER", "set it to file:///path or the OAuth server's URL, or set sasl.oauthbearer.token")
 	case s.tokenFile() != "":
 		if _, err := readToken(s.tokenFile()); err != nil {
 			p.problem("sasl.oauthbearer.token.endpoint.url", err.Error(), "")
 		}
 	case s.clientID == "" || s.clientSecret.Empty():
-		p.problem("sasl.oauthbearer.client.credentials.client.id", "the client's id or secret for the OAuth server is missing", "set sasl.oauthbearer.client.credentials.client.id and .client.secret, or clientId and clientSecret in sasl.jaas.config")
+		p.problem("sasl.oauthbearer.client.credentials.client.id", "the OAuth client id or secret is missing", "set sasl.oauthbearer.client.credentials.client.id and .client.secret, or clientId and clientSecret in sasl.jaas.config")
 	}
 }
 
@@ -145,7 +145,7 @@ func readToken(path string) (string, error) {
 	}
 	token := strings.TrimSpace(string(data))
 	if token == "" {
-		return "", fmt.Errorf("%s holds no token", path)
+		return "", fmt.Errorf("%s contains no token", path)
 	}
 	return token, nil
 }

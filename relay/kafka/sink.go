@@ -135,11 +135,11 @@ func NewSink(cfg Config, opts Options) (*Sink, error) {
 	s.settle = s.settled
 	s.topics = newTopics(s)
 	if len(cfg.Seeds) == 0 {
-		return nil, errors.New("make a Kafka client: bootstrap.servers is missing")
+		return nil, errors.New("create a Kafka client: bootstrap.servers is missing")
 	}
 	c, err := s.newClient()
 	if err != nil {
-		return nil, fmt.Errorf("make a Kafka client: %w", err)
+		return nil, fmt.Errorf("create a Kafka client: %w", err)
 	}
 	s.client = c
 	s.clients[c] = true
@@ -216,7 +216,7 @@ func (s *Sink) drop(ctx context.Context) error {
 	}
 	s.calls.Wait()
 	if left > 0 {
-		return fmt.Errorf("close the Kafka client: up to %d records are not answered: %w", left, context.Cause(ctx))
+		return fmt.Errorf("close the Kafka client: up to %d records are unacknowledged: %w", left, context.Cause(ctx))
 	}
 	return nil
 }

@@ -56,7 +56,7 @@ func (s *Sink) speaksTLS(ctx context.Context, addr string) bool {
 }
 
 func speaksTLS(addr string) *relay.SetupError {
-	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "kafka broker " + addr, Reason: "it speaks TLS",
+	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "kafka broker " + addr, Reason: "the listener requires TLS",
 		Fix: "set security.protocol to SSL or SASL_SSL"}
 }
 
@@ -66,11 +66,11 @@ func (s *Sink) recognise(addr string, b []byte) *relay.SetupError {
 		Fix: "correct the port in bootstrap.servers"}
 	switch {
 	case bytes.HasPrefix(b, []byte("HTTP/")):
-		e.Reason = "a web server answers there, not Kafka"
+		e.Reason = "this is a web server, not Kafka"
 	case len(b) >= 5 && b[0] == 'E' && b[1] == 0 && b[2] == 0:
-		e.Reason = "a PostgreSQL server answers there, not Kafka"
+		e.Reason = "this is a PostgreSQL server, not Kafka"
 	case len(b) >= 5 && b[3] == 0 && (b[4] == 10 || b[4] == 0xff) && b[2] == 0:
-		e.Reason = "a MySQL or MariaDB server answers there, not Kafka"
+		e.Reason = "this is a MySQL or MariaDB server, not Kafka"
 	case len(b) >= 3 && b[0] == 0x15 && b[1] == 3:
 		if s.cfg.usesTLS() {
 			return nil
@@ -79,9 +79,9 @@ func (s *Sink) recognise(addr string, b []byte) *relay.SetupError {
 	case len(b) >= 8 && binary.BigEndian.Uint32(b[4:8]) == 7 && b[0] == 0:
 		switch {
 		case s.cfg.usesTLS():
-			e.Reason, e.Fix = "it is a Kafka listener without TLS", "set security.protocol to PLAINTEXT or SASL_PLAINTEXT, or name the port of a TLS listener"
+			e.Reason, e.Fix = "this is a Kafka listener without TLS", "set security.protocol to PLAINTEXT or SASL_PLAINTEXT\nor use the port of a TLS listener"
 		case !s.cfg.usesSASL():
-			e.Reason, e.Fix = "it is a Kafka listener that wants a login, or a controller's", "set security.protocol to SASL_PLAINTEXT, or name a broker's port in bootstrap.servers"
+			e.Reason, e.Fix = "this Kafka listener requires SASL or belongs to a controller", "set security.protocol to SASL_PLAINTEXT\nor use a broker's port in bootstrap.servers"
 		default:
 			return nil
 		}

@@ -26,7 +26,7 @@ func (g *Group) endStrangers(ctx context.Context) {
 			if err == nil {
 				break
 			}
-			g.log.Debug("transactions of relays that are gone could not be looked for, trying again", "error", err.Error())
+			g.log.Debug("cannot list the transactions of relays that left the group; retrying", "error", err.Error())
 			_ = rest(ctx, pause)
 		}
 	}

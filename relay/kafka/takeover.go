@@ -27,7 +27,7 @@ const patientFor = time.Second
 // answer are left out, and err tells of them beside what is returned of the others.
 func (g *Group) barrier(ctx context.Context, lanes []int32) (taken []relay.TakenLane, ends []int64, err error) {
 	if err := g.asked(ctx, g.beginNotes); err != nil {
-		return nil, nil, fmt.Errorf("take a transactional id: %w", err)
+		return nil, nil, fmt.Errorf("initialize a transactional id: %w", err)
 	}
 	noted, err := g.settled(ctx, lanes)
 	if err != nil {
@@ -46,7 +46,7 @@ func (g *Group) barrier(ctx context.Context, lanes []int32) (taken []relay.Taken
 		n := noted[lane]
 		listed, err := n.note.sent()
 		if err != nil {
-			damaged[i] = unreadable(lane, "the metadata of its offset", err)
+			damaged[i] = unreadable(lane, "offset metadata", err)
 		}
 		taken[i], ends[i] = relay.TakenLane{Lane: lane, Low: n.note.Low, Sent: listed}, logEnds[lane].offset
 		if n.offset >= 0 {
@@ -188,9 +188,9 @@ func (g *Group) fence(ctx context.Context, run string) error {
 		}
 	}
 	if open > 0 {
-		g.log.Info("ended the open transactions of a relay that is gone", "run", run, "transactions", open)
+		g.log.Info("ended the open transactions of a relay that left the group", "run", run, "transactions", open)
 	} else {
-		g.log.Debug("a relay that is gone left no transaction open", "run", run, "transactional_ids", len(ids))
+		g.log.Debug("a relay that left the group had no open transactions", "run", run, "transactional_ids", len(ids))
 	}
 	return nil
 }

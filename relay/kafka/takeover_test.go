@@ -222,7 +222,7 @@ func TestGroup_TakeOverPastSilence(t *testing.T) {
 			until(t, 40*time.Second, "what answers is open", func() bool { return all.has("b") == lanes-leads })
 			if leads > 0 {
 				until(t, 20*time.Second, "what does not is told of", func() bool {
-					return log.has(fmt.Sprintf("lanes could not be taken over, trying again\" lanes=%v", held))
+					return log.has(fmt.Sprintf("cannot take over lanes; retrying\" lanes=%v", held))
 				})
 			}
 			wire.set(linkUp, "")

@@ -44,7 +44,7 @@ func (t *tlsSettings) setVersions(v string) error {
 	for name := range strings.SplitSeq(v, ",") {
 		version, ok := known[strings.TrimSpace(name)]
 		if !ok {
-			return fmt.Errorf("%q is neither TLSv1.2 nor TLSv1.3; older versions are not safe", strings.TrimSpace(name))
+			return fmt.Errorf("%q is neither TLSv1.2 nor TLSv1.3; older versions are insecure", strings.TrimSpace(name))
 		}
 		if t.least == 0 || version < t.least {
 			t.least = version
@@ -63,7 +63,7 @@ func (t *tlsSettings) setCiphers(v string) error {
 			}
 		}
 		if id == 0 {
-			return fmt.Errorf("%q is not a cipher suite that is safe and known here", strings.TrimSpace(name))
+			return fmt.Errorf("%q is an unknown or insecure cipher suite", strings.TrimSpace(name))
 		}
 		t.ciphers = append(t.ciphers, id)
 	}
@@ -136,7 +136,7 @@ func (t *tlsSettings) roots() (*x509.CertPool, error) {
 	}
 	pool := x509.NewCertPool()
 	if !pool.AppendCertsFromPEM(data) {
-		return nil, &propertyError{property, errors.New("holds no certificate")}
+		return nil, &propertyError{property, errors.New("contains no certificate")}
 	}
 	return pool, nil
 }
@@ -156,9 +156,9 @@ func (t *tlsSettings) certificate() (*tls.Certificate, error) {
 	case len(key) == 0 && len(chain) == 0:
 		return nil, nil
 	case len(key) == 0:
-		return nil, &propertyError{"ssl.keystore.key", errors.New("is missing beside ssl.keystore.certificate.chain")}
+		return nil, &propertyError{"ssl.keystore.key", errors.New("is required with ssl.keystore.certificate.chain")}
 	case len(chain) == 0:
-		return nil, &propertyError{"ssl.keystore.certificate.chain", errors.New("is missing beside ssl.keystore.key")}
+		return nil, &propertyError{"ssl.keystore.certificate.chain", errors.New("is required with ssl.keystore.key")}
 	}
 	key, err := t.decrypted(key)
 	if err != nil {
@@ -180,10 +180,10 @@ func (t *tlsSettings) decrypted(data []byte) ([]byte, error) {
 		case block == nil:
 			return data, nil // not encrypted; X509KeyPair says what is wrong with it, if anything is
 		case block.Headers["DEK-Info"] != "":
-			return nil, errors.New("the key is encrypted in the old OpenSSL way; convert it: openssl pkcs8 -topk8 -in KEY.pem -out NEW.pem")
+			return nil, errors.New("the key uses legacy OpenSSL encryption; convert it: openssl pkcs8 -topk8 -in KEY.pem -out NEW.pem")
 		case block.Type == "ENCRYPTED PRIVATE KEY":
 			if t.keyPassword.Empty() {
-				return nil, errors.New("the key is encrypted, set ssl.key.password")
+				return nil, errors.New("the key is encrypted; set ssl.key.password")
 			}
 			der, err := decryptPKCS8(block.Bytes, t.keyPassword.Reveal())
 			if err != nil {
@@ -202,7 +202,7 @@ func storeType(_ *Config, v string) error {
 	if strings.EqualFold(v, "PEM") {
 		return nil
 	}
-	return fmt.Errorf("%q stores cannot be read here, only PEM; %s", v, toPEM)
+	return fmt.Errorf("%q stores are not supported, only PEM; %s", v, toPEM)
 }
 
 func readPEM(path string) ([]byte, error) {
@@ -214,9 +214,9 @@ func readPEM(path string) ([]byte, error) {
 	case bytes.Contains(data, []byte("-----BEGIN ")):
 		return data, nil
 	case bytes.HasPrefix(data, []byte{0xfe, 0xed, 0xfe, 0xed}):
-		return nil, fmt.Errorf("%s is a JKS store, and only PEM can be read; %s", path, toPEM)
+		return nil, fmt.Errorf("%s is a JKS store, but only PEM is supported; %s", path, toPEM)
 	case len(data) > 1 && data[0] == 0x30 && data[1]&0x80 != 0:
-		return nil, fmt.Errorf("%s looks like a PKCS12 store, and only PEM can be read; convert it: openssl pkcs12 -in %s -nodes -out STORE.pem", path, path)
+		return nil, fmt.Errorf("%s looks like a PKCS12 store, but only PEM is supported; convert it: openssl pkcs12 -in %s -nodes -out STORE.pem", path, path)
 	}
 	return nil, fmt.Errorf("%s is not a PEM file", path)
 }

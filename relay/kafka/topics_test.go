@@ -21,10 +21,10 @@ func TestSink_MissingTopicIsNoticedOnceItExists(t *testing.T) {
 		f := send(t, s, record(name, "k", "v"))[0].Failure
 		require.Equal(t, relay.ClassPermanent, f.Class)
 		require.Equal(t, time.Hour, f.Grace)
-		require.Equal(t, "topic "+name+": it does not exist", f.Text)
+		require.Equal(t, "topic "+name+": does not exist", f.Text)
 		require.Contains(t, f.Hint, "kafka-topics.sh --bootstrap-server "+seed+" --create --topic '"+name+"' --partitions 12 --replication-factor ")
 		require.NotContains(t, f.Hint, "{")
-		require.Contains(t, f.Hint, "or let the relay do it with relay.create_topics; once it is there, postrider events retry for events that are DEAD by then")
+		require.Contains(t, f.Hint, "or set relay.create_topics; then run postrider events retry for any events that are already DEAD")
 		createTopic(t, seed, name, 1, nil)
 		require.Eventually(t, func() bool { return send(t, s, record(name, "k", "v"))[0].Failure == nil }, 20*time.Second, 20*time.Millisecond)
 	})
@@ -186,26 +186,26 @@ func TestSink_CheckTopics(t *testing.T) {
 	}
 	require.Empty(t, got["good"])
 	for name, want := range map[string]string{
-		"single":     "it has one replica: its records are lost with that broker",
+		"single":     "only one replica; losing its broker loses even acknowledged records",
 		"weak":       "min.insync.replicas is 1 with 3 replicas",
-		"brittle":    "min.insync.replicas is 3 with as many replicas: one broker down stops all writing",
+		"brittle":    "min.insync.replicas is 3, equal to the replication factor: one broker outage stops all writes",
 		"impossible": "min.insync.replicas is 3 with 2 replicas: no record can be acknowledged",
 		"small":      "max.message.bytes is 1000, below the client's max.request.size of 5000",
-		"compacted":  "it is compacted (cleanup.policy)",
-		"missing":    "it does not exist (UNKNOWN_TOPIC_OR_PARTITION)",
-		"not legal":  "its name holds ' '",
+		"compacted":  "compacted (cleanup.policy)",
+		"missing":    "does not exist (UNKNOWN_TOPIC_OR_PARTITION)",
+		"not legal":  "the name contains ' '",
 	} {
 		require.Len(t, got[name], 1, name)
 		require.Contains(t, got[name][0].Problem, want)
 		require.Equal(t, name == "impossible" || name == "missing" || name == "not legal", got[name][0].Severe, name)
 	}
-	require.Equal(t, "ask for two: kafka-configs.sh --bootstrap-server "+seed+" --alter --entity-type topics --entity-name 'weak' --add-config min.insync.replicas=2", got["weak"][0].Advice)
+	require.Equal(t, "raise it to 2: kafka-configs.sh --bootstrap-server "+seed+" --alter --entity-type topics --entity-name 'weak' --add-config min.insync.replicas=2", got["weak"][0].Advice)
 
 	k.Close()
 	down := open(t, parsed(t, properties(seed, "request.timeout.ms", "1000")), Options{}).CheckTopics(t.Context(), []string{"good"})
 	require.Len(t, down, 1)
 	require.True(t, down[0].Severe)
-	require.Contains(t, down[0].Problem, "it cannot be looked up: kafka broker "+seed)
+	require.Contains(t, down[0].Problem, "metadata lookup failed: kafka broker "+seed)
 }
 
 func TestBadName_IsKafkasRule(t *testing.T) {

@@ -123,7 +123,7 @@ func (x *transaction) run(ctx context.Context, probe bool) (ending, error) {
 	return x.commit(ctx)
 }
 
-var errTornApart = errors.New("the producer was given a new epoch in the middle of the transaction")
+var errTornApart = errors.New("the producer epoch changed during the transaction")
 
 // whole is an error unless all that was acknowledged is of the transaction that is about to be committed. After some
 // refusals the library takes a new producer epoch and sends the refused records again by itself: brokers have aborted then
@@ -255,7 +255,7 @@ func (x *transaction) abort(ctx context.Context) {
 	err := x.client.EndTransaction(within, kgo.TryAbort)
 	x.slot.ended = time.Now()
 	if err != nil {
-		x.b.t.base.opts.Logger.Debug("a transaction was not aborted as told, starting over with a new one", "transactional_id", x.id, "error", err.Error())
+		x.b.t.base.opts.Logger.Debug("cannot abort a transaction; starting a new one", "transactional_id", x.id, "error", err.Error())
 		x.slot.close()
 		x.b.t.fenceLater(x.id)
 	}

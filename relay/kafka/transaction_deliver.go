@@ -70,7 +70,7 @@ func (x *transaction) produce(y *sending) {
 }
 
 // errUnanswered stands at a record that was handed over.
-var errUnanswered = errors.New("no answer yet")
+var errUnanswered = errors.New("no response yet")
 
 // answered is the library's callback for one record.
 func answered(r *kgo.Record, err error) {

@@ -29,7 +29,7 @@ func (b *batch) judge(x *transaction) (suspects []int, shrunk bool) {
 		case errors.Is(bad[0].err, kgo.ErrClientClosed):
 			b.t.fellSilent(s.to)
 			b.refuseShare(s, &relay.Failure{Class: relay.ClassUnavailable, Code: kerr.RequestTimedOut.Message, Hint: hintCluster,
-				Text: fmt.Sprintf("topic %s: partition %d did not answer within %s", s.to.topic, s.to.partition, x.waited)})
+				Text: fmt.Sprintf("topic %s: partition %d did not respond within %s", s.to.topic, s.to.partition, x.waited)})
 		case !placedBatch(bad[0].err):
 			if b.s.doubtTopic(s.to.topic, bad[0].err) {
 				x.slot.close() // the client must not trust its memory of the topic
@@ -133,7 +133,7 @@ func (b *batch) putOff(suspects []int) {
 			keys[key] = true
 		}
 		b.tell(i, relay.Result{Failure: &relay.Failure{Class: relay.ClassUnavailable, Code: CodeSuspect,
-			Text: "topic " + r.Topic + ": records were refused together, and the search for those to blame goes on"}})
+			Text: "topic " + r.Topic + ": a batch was rejected; still isolating the records that caused it"}})
 	}
 }
 

@@ -38,9 +38,9 @@ func (x *transaction) note(ctx context.Context) error {
 		last.todo = append(last.todo, y)
 	}
 	if silent, err := x.deliver(ctx, shares); silent {
-		return fmt.Errorf("note progress in %s: %w", control, context.DeadlineExceeded)
+		return fmt.Errorf("write progress to %s: %w", control, context.DeadlineExceeded)
 	} else if err != nil {
-		return fmt.Errorf("note progress in %s: %w", control, err)
+		return fmt.Errorf("write progress to %s: %w", control, err)
 	}
 	if x.noted = len(x.lanes) > 0; x.noted {
 		for n := range x.notes {

@@ -84,7 +84,7 @@ func (s *slot) open(ctx context.Context, timeout time.Duration) (c *kgo.Client, 
 	s.met, s.timeout = false, timeout
 	id = s.t.nextID()
 	if c, err = kgo.NewClient(s.t.clientOptions(id, timeout)...); err != nil {
-		return nil, "", fmt.Errorf("make a transactional client: %w", err)
+		return nil, "", fmt.Errorf("create a transactional client: %w", err)
 	}
 	if !s.keep(c, id, base) {
 		c.Close()
@@ -95,7 +95,7 @@ func (s *slot) open(ctx context.Context, timeout time.Duration) (c *kgo.Client, 
 			s.t.maxTimeout = max(timeout/2, transactionTimeout)
 			return s.open(ctx, s.t.maxTimeout)
 		}
-		return nil, "", fmt.Errorf("take the transactional id %s: %w", id, err)
+		return nil, "", fmt.Errorf("initialize transactional id %s: %w", id, err)
 	}
 	return c, id, nil
 }

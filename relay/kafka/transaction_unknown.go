@@ -14,16 +14,16 @@ import (
 // what is committed, or it is not. It asks until it knows or ctx ends.
 func (t *Transactions) resolve(ctx context.Context, x *transaction, cause error) (there, known bool) {
 	log, id := t.base.opts.Logger, x.id
-	log.Info("it is not known whether a transaction was committed, asking", "transactional_id", id, "error", cause.Error())
+	log.Info("transaction commit outcome unknown; checking", "transactional_id", id, "error", cause.Error())
 	quiet := time.Now().Add(5 * t.base.opts.Patience)
 	for try := 1; ctx.Err() == nil; try++ {
 		there, err := t.ask(ctx, x)
 		if err == nil {
-			log.Info("found out what became of the transaction", "transactional_id", id, "committed", there)
+			log.Info("transaction commit outcome resolved", "transactional_id", id, "committed", there)
 			return there, true
 		}
 		if time.Now().After(quiet) {
-			log.Warn("it cannot be found out whether a transaction was committed: its flow waits for that", "transactional_id", id,
+			log.Warn("cannot determine whether a transaction was committed; its flow is paused until the outcome is known", "transactional_id", id,
 				"error", err.Error(), "hint", t.failure(err).Hint)
 			quiet = time.Now().Add(time.Minute)
 		}
@@ -42,7 +42,7 @@ func (t *Transactions) ask(ctx context.Context, x *transaction) (there bool, err
 		return t.g.committedList(ctx, x.lanes, x.carried)
 	}
 	if _, id := t.g.control(); id != x.noteID {
-		t.base.opts.Logger.Warn("nobody can tell any more whether a transaction was committed, since the control topic was deleted: its events are sent again",
+		t.base.opts.Logger.Warn("transaction commit outcome lost because the control topic was deleted; its events will be sent again",
 			"transactional_id", x.id, "events", len(x.data))
 		return false, nil
 	}
@@ -57,7 +57,7 @@ func (t *Transactions) ask(ctx context.Context, x *transaction) (there bool, err
 func (t *Transactions) takeOver(ctx context.Context, id string) error {
 	c, err := kgo.NewClient(append(t.base.clientOptions(), t.overhead())...)
 	if err != nil {
-		return fmt.Errorf("make a Kafka client: %w", err)
+		return fmt.Errorf("create a Kafka client: %w", err)
 	}
 	defer c.Close()
 	_, err = initProducer(ctx, c, id)

@@ -142,8 +142,8 @@ func (b *batch) send(ctx context.Context, s *slot) (taken bool) {
 }
 
 var (
-	errNothingThrough = errors.New("the brokers refuse the records together and take each of them alone")
-	errUnsettled      = errors.New("the group's membership is not settled")
+	errNothingThrough = errors.New("the brokers reject the records as a batch but accept them individually")
+	errUnsettled      = errors.New("the group is rebalancing")
 )
 
 func (b *batch) pause(ctx context.Context, tries int) {
@@ -168,7 +168,7 @@ func (b *batch) leaveForeign() {
 		}
 		if !own {
 			b.tell(i, relay.Result{Failure: &relay.Failure{Class: relay.ClassFenced, Code: CodeFenced,
-				Text: fmt.Sprintf("lane %d went to another relay", r.Lane)}})
+				Text: fmt.Sprintf("lane %d was reassigned to another relay", r.Lane)}})
 		}
 	}
 	b.left = slices.DeleteFunc(b.left, func(i int) bool { return b.told[i] })
@@ -211,7 +211,7 @@ func (t *Transactions) failure(err error) *relay.Failure {
 	case forbidden(err):
 		f.Class, f.Hint = relay.ClassRelay, t.base.grant(control, err)
 	case errors.Is(err, errUnsettled):
-		f.Class, f.Hint = relay.ClassUnavailable, "the lanes are shared out anew by themselves"
+		f.Class, f.Hint = relay.ClassUnavailable, "the lanes are reassigned automatically"
 	case f.Class == relay.ClassPermanent, f.Class == relay.ClassRetriable:
 		f.Class, f.Grace = relay.ClassUnavailable, 0 // it is no record's
 	}

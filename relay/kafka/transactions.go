@@ -218,7 +218,7 @@ func (t *Transactions) Close(ctx context.Context) error {
 	}
 	_ = t.base.Close(t.life) // waits for all that may report
 	if left > 0 {
-		return fmt.Errorf("close the Kafka client: up to %d records are not answered: %w", left, context.Cause(ctx))
+		return fmt.Errorf("close the Kafka client: up to %d records are unacknowledged: %w", left, context.Cause(ctx))
 	}
 	return nil
 }

@@ -39,7 +39,7 @@ func TestTransactions_CloseOnTheWay(t *testing.T) {
 				defer cancel()
 				started := time.Now()
 				err := s.Close(ctx)
-				require.ErrorContains(t, err, "1 records are not answered")
+				require.ErrorContains(t, err, "1 records are unacknowledged")
 				require.Less(t, time.Since(started), 5*time.Second)
 				p := <-written
 				require.Zero(t, p.reported(), "%v", p.results)

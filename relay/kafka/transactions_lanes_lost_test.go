@@ -149,7 +149,7 @@ func TestTransactions_GroupDoesNotRest(t *testing.T) {
 	f := sendTx(t, s, row("t", "k", "v", 0))[0].Failure
 	require.Less(t, time.Since(started), 5*time.Second)
 	require.Equal(t, relay.ClassUnavailable, f.Class)
-	require.Contains(t, f.Text, "the group's membership is not settled")
+	require.Contains(t, f.Text, "the group is rebalancing")
 	require.Empty(t, readCommitted(t, seed, "t")[0])
 }
 

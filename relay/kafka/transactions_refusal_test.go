@@ -178,7 +178,7 @@ func TestTransactions_SilentPartition(t *testing.T) {
 			continue
 		}
 		require.Equal(t, relay.ClassUnavailable, results[i].Failure.Class)
-		require.Contains(t, results[i].Failure.Text, "topic hole: partition 0 did not answer within 2s")
+		require.Contains(t, results[i].Failure.Text, "topic hole: partition 0 did not respond within 2s")
 	}
 	mark(results)
 	require.Equal(t, []string{"hole"}, s.Health().Topics)

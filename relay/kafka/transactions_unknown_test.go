@@ -83,7 +83,7 @@ func TestTransactions_SaysWhatItWaitsFor(t *testing.T) {
 	written := make(chan *pending)
 	go func() { written <- begin(t.Context(), s, row("a", "k", "1", 0)) }()
 	until(t, 20*time.Second, "it is told of", func() bool {
-		return log.has("level=WARN msg=\"it cannot be found out") && log.has("--operation Write --operation Describe --transactional-id")
+		return log.has("level=WARN msg=\"cannot determine whether") && log.has("--operation Write --operation Describe --transactional-id")
 	})
 	denied.Remove()
 	require.Equal(t, relay.ClassUnavailable, (<-written).result(0).Failure.Class, "it was not committed")

@@ -37,7 +37,7 @@ func (w *write) plan(ctx context.Context) {
 	defer cancel()
 	if left := s.unanswered(); left > s.cfg.BufferMemory {
 		w.rejectAll(&relay.Failure{Class: relay.ClassUnavailable, Code: CodeBufferFull,
-			Text: fmt.Sprintf("records that wait for an answer hold %d bytes, the limit is %d (buffer.memory)", left, s.cfg.BufferMemory),
+			Text: fmt.Sprintf("unacknowledged records use %d bytes; the limit is %d (buffer.memory)", left, s.cfg.BufferMemory),
 			Hint: hintCluster})
 		return
 	}

@@ -59,7 +59,7 @@ func TestCase_C08_LateAcknowledgement(t *testing.T) {
 		slow.kafka.heal()
 		w.topics.holds(t, len(keys)+2)
 		slow.counts(t, "outbox_lost_claims_total", 1)
-		require.Equal(t, 1, slow.said("the row had changed since it was read and was left as it is"))
+		require.Equal(t, 1, slow.said("row not updated: it changed after it was read"))
 		_, after := w.db.read(t)
 		require.Equal(t, before, after)
 		w.terminated(t)

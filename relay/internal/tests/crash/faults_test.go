@@ -206,7 +206,7 @@ func (m *tormentor) allowed() int {
 
 // takeovers are the log's messages about rows that may be sent again, and the field with their number.
 var takeovers = map[string]string{
-	"took over rows whose claim had expired":                                 "rows",
-	"stopped with records whose fate is unknown: they will be sent again":    "records",
-	"stopped before all marks were written: those events will be sent again": "events",
+	"took over rows whose claim had expired":                               "rows",
+	"stopped with unacknowledged records; they will be sent again":         "records",
+	"stopped before all rows were marked; their events will be sent again": "events",
 }
