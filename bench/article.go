@@ -76,7 +76,7 @@ func newArticleRelay(ctx context.Context, s settings) (_ *articleRelay, done fun
 			b.close()
 		}
 	}()
-	topic, remove, err := newTopic(ctx, s.kafka, "article")
+	topic, remove, err := newTopic(ctx, s.kafka, baseline)
 	if err != nil {
 		return nil, nil, err
 	}
@@ -87,7 +87,7 @@ func newArticleRelay(ctx context.Context, s settings) (_ *articleRelay, done fun
 	}
 	b.atClose(func(context.Context) { r.cl.Close() })
 	if _, err := b.db.ExecContext(ctx, r.create); err != nil {
-		return nil, nil, fmt.Errorf("create the article's table: %w", err)
+		return nil, nil, fmt.Errorf("create the baseline table: %w", err)
 	}
 	if err := r.stock(ctx, b, s, topic); err != nil {
 		return nil, nil, err

@@ -100,7 +100,7 @@ func (t articleTable) stock(ctx context.Context, b *bed, s settings, topic strin
 	const chunk = 1000 // where MySQL and MariaDB end a recursive query
 	for from := 1; from <= s.events; from += chunk {
 		if _, err := b.db.ExecContext(ctx, t.insert, from, min(from+chunk-1, s.events), s.keys, topic, body); err != nil {
-			return fmt.Errorf("fill the article's table: %w", err)
+			return fmt.Errorf("fill the baseline table: %w", err)
 		}
 	}
 	return nil

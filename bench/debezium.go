@@ -42,7 +42,7 @@ func debeziumBeside(ctx context.Context, s settings) error {
 	if s.connect == "" {
 		return fmt.Errorf("no worker of Kafka Connect: run dev/servers up connect and set POSTRIDER_TEST_CONNECT (dev/servers env prints it), or -connect")
 	}
-	cs := slices.DeleteFunc(contenders(s), func(c *contender) bool { return c.name == "article" || c.name == single })
+	cs := slices.DeleteFunc(contenders(s), func(c *contender) bool { return c.name == baseline || c.name == single })
 	if err := race(ctx, s, cs); err != nil {
 		return err
 	}

@@ -27,7 +27,7 @@ type contender struct {
 // contenders are in the order of their turns. Debezium is among them when there is a worker of Kafka Connect.
 func contenders(s settings) []*contender {
 	cs := []*contender{
-		{name: "article", rate: articleRate},
+		{name: baseline, rate: articleRate},
 		{name: "ceiling", events: s.events, run: whole(ceiling)},
 	}
 	for _, delivery := range []string{single, config.AtLeastOnce, config.ExactlyOnce} {
@@ -61,10 +61,10 @@ func drain(ctx context.Context, s settings) error {
 	if err := race(ctx, s, cs); err != nil {
 		return err
 	}
-	fmt.Printf("\n%-16s %10s %10s %10s %17s\n", "", "events/s", "of ceiling", "x article", "x debezium tuned")
+	fmt.Printf("\n%-16s %10s %10s %16s %17s\n", "", "events/s", "of ceiling", "x row-at-a-time", "x debezium tuned")
 	for _, c := range cs {
-		fmt.Printf("%-16s %10.0f %10s %10s %17s\n", c.name, median(c.rates),
-			c.times("%.2f", cs, "ceiling"), c.times("%.0f", cs, "article"), c.times("%.1f", cs, tunedDebezium))
+		fmt.Printf("%-16s %10.0f %10s %16s %17s\n", c.name, median(c.rates),
+			c.times("%.2f", cs, "ceiling"), c.times("%.0f", cs, baseline), c.times("%.1f", cs, tunedDebezium))
 	}
 	if named(cs, tunedDebezium) != nil {
 		fmt.Println(aboutDebezium)

@@ -48,7 +48,7 @@ func inboxBeside(ctx context.Context, s settings) error {
 	}
 	one := max(1, s.events/10) // one event a transaction is about so much slower
 	cs := []*contender{
-		readerOf("article", topic, s.article, articleReader),
+		readerOf(baseline, topic, s.article, articleReader),
 		readerOf("raw, one", topic, one, rawReader(1)),
 		readerOf("raw, batches", topic, s.events, rawReader(s.batch)),
 	}
@@ -71,14 +71,14 @@ func inboxBeside(ctx context.Context, s settings) error {
 	if err := race(ctx, s, cs); err != nil {
 		return err
 	}
-	fmt.Printf("\n%-30s %10s %10s %8s %16s\n", "", "events/s", "x article", "of raw", "inbox costs x")
+	fmt.Printf("\n%-30s %10s %16s %8s %16s\n", "", "events/s", "x row-at-a-time", "of raw", "inbox costs x")
 	for _, c := range cs {
 		way, _, _ := strings.Cut(strings.TrimPrefix(c.name, "raw, "), ",")
 		cost := ""
 		if free := named(cs, c.name+", no inbox"); free != nil {
 			cost = free.times("%.2f", cs, c.name)
 		}
-		fmt.Printf("%-30s %10.0f %10s %8s %16s\n", c.name, median(c.rates), c.times("%.1f", cs, "article"), c.times("%.2f", cs, "raw, "+way), cost)
+		fmt.Printf("%-30s %10.0f %16s %8s %16s\n", c.name, median(c.rates), c.times("%.1f", cs, baseline), c.times("%.2f", cs, "raw, "+way), cost)
 	}
 	return nil
 }

@@ -24,7 +24,7 @@ func lanesBeside(ctx context.Context, s settings) error {
 			return err
 		}
 	}
-	fmt.Printf("%-28s %10s %10s   %-28s %s\n", "one of two", "its lanes", "within", "longest wait in other lanes", "doubles")
+	fmt.Printf("%-28s %10s %10s   %-28s %s\n", "one of two", "its lanes", "within", "longest wait in other lanes", "duplicates")
 	for _, end := range endings(c.Relay.SessionTimeout) {
 		if s.only != "" && s.only != end.name {
 			continue

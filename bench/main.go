@@ -1,7 +1,7 @@
 // Command bench measures the relay beside what it could be at best and what it replaces, in one run on
 // one real database and one real Kafka, so that the ratios hold on any machine:
 //
-//	article         the relays of articles in our words, on the articles' tables: claim some, send one, wait, mark one
+//	row-at-a-time   a typical hand-written poller on its own table: claim some, send one, wait, mark one
 //	ceiling         raw driver and raw producer: read, produce, mark in sets; no rule, no order, no failure
 //	single          postrider with claim: single, at least once
 //	at-least-once   postrider with claim: lanes
@@ -22,6 +22,9 @@ import (
 	"syscall"
 	"time"
 )
+
+// baseline names the row-at-a-time poller and consumer in the output.
+const baseline = "row-at-a-time"
 
 type settings struct {
 	database string // URL
@@ -54,8 +57,9 @@ func main() {
 	flag.IntVar(&s.events, "events", 200_000, "events to drain")
 	flag.IntVar(&s.size, "size", 300, "payload bytes an event")
 	flag.IntVar(&s.keys, "keys", 10_000, "distinct keys")
-	flag.IntVar(&s.article, "article-events", 1_500, "drain: events that the article's relay sends at each of three places; inbox: events that its consumer applies; both are slow")
-	flag.BoolVar(&s.plans, "plans", false, "drain: show how the database finds what the article's relay claims")
+	flag.IntVar(&s.article, "baseline-events", 1_500, "drain: events the row-at-a-time poller sends at each of three points in the backlog; inbox: events the row-at-a-time consumer applies")
+	flag.IntVar(&s.article, "article-events", s.article, "alias of -baseline-events")
+	flag.BoolVar(&s.plans, "plans", false, "drain: show the query plan of the row-at-a-time poller's claim")
 	flag.IntVar(&s.rounds, "rounds", 3, "rounds; the median is shown")
 	flag.IntVar(&s.rate, "rate", 500, "latency: transactions a second")
 	flag.IntVar(&s.backlog, "backlog", 3_000_000, "flat: events of the largest backlog")
@@ -63,21 +67,22 @@ func main() {
 	flag.IntVar(&s.batch, "batch", 100, "inbox: events a transaction, where it is more than one")
 	flag.IntVar(&s.handlers, "handlers", 32, "inbox: handlers side by side")
 	flag.StringVar(&s.topic, "topic", "", "inbox-alone: a topic that inbox-memory has filled")
-	flag.StringVar(&s.only, "only", "", "lanes: just this ending; inbox: just this contender, as it is shown; drain: just this contender: article, ceiling, single, at-least-once, exactly-once, debezium, debezium tuned")
-	flag.StringVar(&s.delivery, "delivery", "", "latency, lanes, flat, idle, memory: at-least-once or exactly-once, with claim: lanes, or single; empty: the product's defaults")
+	flag.StringVar(&s.only, "only", "", "lanes: just this ending; inbox: just this contender, as it is shown; drain: just this contender: row-at-a-time, ceiling, single, at-least-once, exactly-once, debezium, debezium tuned")
+	flag.StringVar(&s.delivery, "delivery", "", "latency, wake, lanes, flat, idle, memory: at-least-once or exactly-once, with claim: lanes, or single; empty: the product's defaults")
 	flag.DurationVar(&s.away, "away", 0, "put a network with this round trip before the database, as between two machines: 500us")
 	flag.StringVar(&s.profile, "cpuprofile", "", "write a CPU profile of the run to this file")
-	flag.IntVar(&s.seconds, "seconds", 20, "latency, inbox-memory: how long")
+	flag.IntVar(&s.seconds, "seconds", 20, "latency, wake, inbox-memory: how long")
 	flag.Usage = func() {
 		fmt.Fprintf(os.Stderr, "usage: go run ./bench [flags] MEASURE…\n\n"+
-			"  drain      events a second of a backlog, beside the article's relay, the ceiling and, where Connect is up, Debezium\n"+
+			"  drain      events a second of a backlog, compared with a row-at-a-time poller, the ceiling and, where Connect is up, Debezium\n"+
 			"  debezium   the same backlog and the same traffic for Debezium, the ceiling and both deliveries\n"+
 			"  lanes      two relays beside one: drain, and how long lanes stand still when one of two is killed, frozen, stopped\n"+
-			"  inbox      events a second that a consumer applies, beside the article's consumer, without the inbox, and the raw loop\n"+
+			"  inbox      events a second that a consumer applies, compared with a row-at-a-time consumer, without the inbox, and the raw loop\n"+
 			"  inbox-memory  peak memory of a consumer that starts on a backlog of a million, in a process of its own (inbox-alone)\n"+
 			"  flat       what an event costs with a small and a large backlog, and above many sent rows; what a restart reads\n"+
 			"  quota      both deliveries under a producer_byte_rate quota of 1 MiB/s: speed, and records written per event\n"+
 			"  latency    from commit to readable at a steady rate\n"+
+			"  wake       latency of an embedded relay at one event a second, with and without Wake\n"+
 			"  writer     what an event adds to a transaction\n"+
 			"  marks      rows marked a second on the own table and on others\n"+
 			"  memory     peak memory of a big backlog and of big events\n"+
@@ -86,6 +91,9 @@ func main() {
 		flag.PrintDefaults()
 	}
 	flag.Parse()
+	if s.only == "article" { // its former name
+		s.only = baseline
+	}
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	if err := run(ctx, s, flag.Args()); err != nil {
@@ -121,7 +129,7 @@ func run(ctx context.Context, s settings, what []string) error {
 	}
 	measures := map[string]func(context.Context, settings) error{
 		"drain": drain, "latency": latency, "writer": writerCost, "marks": marks, "memory": memory, "idle": idle,
-		"debezium": debeziumBeside, "lanes": lanesBeside, "flat": flat, "quota": quota,
+		"debezium": debeziumBeside, "lanes": lanesBeside, "flat": flat, "quota": quota, "wake": wake,
 		"inbox": inboxBeside, "inbox-memory": inboxMemory, "inbox-alone": inboxAlone,
 	}
 	for _, name := range what {

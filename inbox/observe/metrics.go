@@ -50,7 +50,7 @@ func NewMetrics() *Metrics {
 			Name: "inbox_processed_total", Help: "Attempts to apply events, by result: ok, duplicate, retry, dead.",
 		}, []string{"group", "topic", "result"}),
 		duration: prometheus.NewHistogramVec(prometheus.HistogramOpts{
-			Name: "inbox_process_duration_seconds", Help: "Time of handler and transaction, each attempt.",
+			Name: "inbox_process_duration_seconds", Help: "Duration of each attempt, including the handler and its transaction.",
 			Buckets:                        []float64{.0005, .001, .0025, .005, .01, .025, .05, .1, .25, .5, 1, 2.5, 5, 10, 30},
 			NativeHistogramBucketFactor:    1.1,
 			NativeHistogramMaxBucketNumber: 100, NativeHistogramMinResetDuration: time.Hour,
@@ -59,7 +59,7 @@ func NewMetrics() *Metrics {
 			Name: "inbox_dead_letter_total", Help: "Events written to the dead-letter topic, by class of failure.",
 		}, []string{"group", "topic", "class"}),
 		lag: prometheus.NewDesc("inbox_consumer_lag",
-			"Records between the offset that may be committed and the end of the partition.", []string{"group", "topic", "partition"}, nil),
+			"Records between the committable offset and the end of the partition.", []string{"group", "topic", "partition"}, nil),
 		lags: map[lagKey]lagValue{}, clock: time.Now,
 	}
 }
@@ -113,7 +113,7 @@ func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 func Register(r prometheus.Registerer) (*Metrics, error) {
 	m := NewMetrics()
 	if err := r.Register(m); err != nil {
-		return nil, fmt.Errorf("register the inbox's metrics: %w", err)
+		return nil, fmt.Errorf("register inbox metrics: %w", err)
 	}
 	return m, nil
 }

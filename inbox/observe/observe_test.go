@@ -112,7 +112,7 @@ func TestMetrics_NamesAndLabels(t *testing.T) {
 	m, err := Register(registry)
 	require.NoError(t, err)
 	_, err = Register(registry)
-	require.ErrorContains(t, err, "register the inbox's metrics")
+	require.ErrorContains(t, err, "register inbox metrics")
 	h := m.Hooks()
 	h.Handled("points", "orders", consumer.ResultOK, 3*time.Millisecond)
 	h.Handled("points", "orders", consumer.ResultDuplicate, time.Millisecond)
@@ -122,7 +122,7 @@ func TestMetrics_NamesAndLabels(t *testing.T) {
 	h.Lag("points", "orders", 1, 0)
 	h.Lag("points", "orders", 0, 7)
 	require.NoError(t, testutil.GatherAndCompare(registry, strings.NewReader(`
-# HELP inbox_consumer_lag Records between the offset that may be committed and the end of the partition.
+# HELP inbox_consumer_lag Records between the committable offset and the end of the partition.
 # TYPE inbox_consumer_lag gauge
 inbox_consumer_lag{group="points",partition="0",topic="orders"} 7
 inbox_consumer_lag{group="points",partition="1",topic="orders"} 0

@@ -146,7 +146,7 @@ func TestServer_AddressInUse(t *testing.T) {
 	setup = relay.AsSetup(err)
 	require.NotNil(t, setup)
 	require.Equal(t, relay.SetupUsage, setup.Kind, "an address of another machine is nobody's conflict")
-	require.Contains(t, setup.Fix, "an address of this machine")
+	require.Contains(t, setup.Fix, "a local address")
 }
 
 // TestServer_Status is the document that postrider status asks for.

@@ -45,12 +45,10 @@ type Metrics struct {
 	throttle  prometheus.Counter
 	rebalance prometheus.Counter
 	takeover  prometheus.Histogram
-	kafkaUp   prometheus.Gauge
-	unknown   prometheus.Gauge
+	kafkaUp   *prometheus.GaugeVec // a vector without labels is absent until it is set
+	unknown   *prometheus.GaugeVec
 
-	counts  *cachedCounts
-	probed  sync.Once // registers kafkaUp
-	checked sync.Once // registers unknown
+	counts *cachedCounts
 }
 
 // NewMetrics registers everything with a registry of its own. version and revision label
@@ -60,31 +58,34 @@ func NewMetrics(version, revision string) *Metrics {
 		registry: prometheus.NewRegistry(),
 		success:  counter("outbox_publish_success_total", "Events acknowledged by all in-sync replicas."),
 		failure: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "outbox_publish_failure_total",
-			Help: "Events not acknowledged, by Kafka error name and whether they will be sent again."},
+			Help: "Failed publish attempts, by error name and whether the event will be retried."},
 			[]string{"reason", "retriable"}),
 		publish:   histogram("outbox_publish_latency_seconds", "Time from the event's commit, by the database clock, to Kafka's acknowledgement."),
 		produce:   histogram("outbox_produce_latency_seconds", "Time from sending a record to Kafka's acknowledgement."),
-		lost:      counter("outbox_lost_claims_total", "Marks left out because the row had changed since it was read."),
-		reclaimed: counter("outbox_reclaimed_total", "Rows taken over: their claim was older than the claim timeout, or the last owner of their lane had sent and not marked them."),
+		lost:      counter("outbox_lost_claims_total", "Status updates skipped because the row changed after it was read."),
+		reclaimed: counter("outbox_reclaimed_total", "Rows recovered because their claim expired, or because the lane's previous owner published them without marking them."),
 		owned: prometheus.NewGauge(prometheus.GaugeOpts{Name: "outbox_lanes_owned",
-			Help: "Lanes that this relay works on; 0 with other claim modes than lanes."}),
-		fenced:    counter("outbox_fenced_total", "Lanes lost without having been given up: the session had ended or a newer owner stood in the way."),
+			Help: "Lanes assigned to this relay; 0 unless relay.claim is lanes."}),
+		fenced:    counter("outbox_fenced_total", "Lanes lost because the group session expired or a newer owner fenced this relay."),
 		throttle:  counter("outbox_kafka_throttle_seconds_total", "Sum of the pauses that Kafka imposed on the relay's producers for exceeding a quota."),
-		rebalance: counter("outbox_rebalances_total", "Times that the group of relays has begun to share its lanes out anew."),
-		takeover:  histogram("outbox_takeover_seconds", "Time from the assignment of lanes to this relay until it works on them."),
-		kafkaUp: prometheus.NewGauge(prometheus.GaugeOpts{Name: "outbox_kafka_up",
-			Help: "1 if at least one Kafka broker answered the latest probe, otherwise 0."}),
-		unknown: prometheus.NewGauge(prometheus.GaugeOpts{Name: "outbox_unknown_status_count",
-			Help: "Rows that are never sent because their status is NULL or not in outbox.states; counting stops at 1,000."}),
+		rebalance: counter("outbox_rebalances_total", "Rebalances of the relay group."),
+		takeover:  histogram("outbox_takeover_seconds", "Time from lane assignment until the relay is ready to publish."),
+		kafkaUp: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "outbox_kafka_up",
+			Help: "1 if at least one Kafka broker answered the latest probe, otherwise 0."}, nil),
+		unknown: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "outbox_unknown_status_count",
+			Help: "Rows that are never sent because their status is NULL or not in outbox.states; counting stops at 1,000."}, nil),
 		counts: &cachedCounts{},
 	}
 	info := prometheus.NewGauge(prometheus.GaugeOpts{Name: "outbox_build_info",
-		Help:        "Always 1; the labels say which build runs.",
+		Help:        "Always 1; the labels identify the build.",
 		ConstLabels: prometheus.Labels{"version": version, "revision": revision, "goversion": runtime.Version()}})
 	info.Set(1)
-	m.registry.MustRegister(m.success, m.failure, m.publish, m.produce, m.lost, m.reclaimed, m.owned, m.fenced, m.throttle, m.rebalance, m.takeover, info, m.counts)
+	m.registry.MustRegister(m.success, m.failure, m.publish, m.produce, m.lost, m.reclaimed, m.owned, m.fenced, m.throttle, m.rebalance, m.takeover, m.kafkaUp, m.unknown, info, m.counts)
 	return m
 }
+
+// Collector returns all the metrics, for registration with another registry.
+func (m *Metrics) Collector() prometheus.Collector { return m.registry }
 
 func counter(name, help string) prometheus.Counter {
 	return prometheus.NewCounter(prometheus.CounterOpts{Name: name, Help: help})
@@ -136,14 +137,12 @@ func (m *Metrics) TookOver(_ int, took time.Duration) { m.takeover.Observe(took.
 
 // SetKafkaUp sets outbox_kafka_up. The gauge is absent until the first call.
 func (m *Metrics) SetKafkaUp(up bool) {
-	m.kafkaUp.Set(oneIf(up))
-	m.probed.Do(func() { m.registry.MustRegister(m.kafkaUp) })
+	m.kafkaUp.WithLabelValues().Set(oneIf(up))
 }
 
 // SetUnknownStatus sets outbox_unknown_status_count. The gauge is absent until the first call.
 func (m *Metrics) SetUnknownStatus(rows int64) {
-	m.unknown.Set(float64(rows))
-	m.checked.Do(func() { m.registry.MustRegister(m.unknown) })
+	m.unknown.WithLabelValues().Set(float64(rows))
 }
 
 func oneIf(b bool) float64 {
@@ -201,17 +200,17 @@ func desc(name, help string, labels ...string) *prometheus.Desc {
 var (
 	descDatabase  = desc("outbox_database_up", "1 if the latest count of the outbox table succeeded, otherwise 0.")
 	descPending   = desc("outbox_pending_count", "Events waiting to be sent (NEW and SENDING); counting stops at 10,000.")
-	descFailed    = desc("outbox_failed_count", "Events that failed and will be sent again; counting stops at 10,000.")
-	descDead      = desc("outbox_dead_count", "Events given up that wait for a person; counting stops at 10,000.")
-	descTruncated = desc("outbox_counts_truncated", "1 when a count stopped at its bound, by state.", "state")
+	descFailed    = desc("outbox_failed_count", "FAILED events awaiting a retry; counting stops at 10,000.")
+	descDead      = desc("outbox_dead_count", "DEAD events that an operator must retry or discard; counting stops at 10,000.")
+	descTruncated = desc("outbox_counts_truncated", "1 if the count for a state (pending, failed or dead) reached its limit.", "state")
 	descAge       = desc("outbox_oldest_pending_age_seconds", "Age, by the database clock, of the oldest event that is neither SENT nor DEAD.")
-	descBlocked   = desc("outbox_blocked_keys", "Keys whose later events wait for one in doubt.")
+	descBlocked   = desc("outbox_blocked_keys", "Keys blocked by a failed, dead or claimed event.")
 	descFlight    = desc("outbox_in_flight_events", "Events read and not yet settled.")
 	descBytes     = desc("outbox_in_flight_bytes", "Bytes of events read and not yet settled.")
-	descUnmarked  = desc("outbox_unmarked_events", "Rows whose mark the table has rejected; only the mark is retried. Reading pauses at 10,000.")
+	descUnmarked  = desc("outbox_unmarked_events", "Rows whose status update the database rejected; only the update is retried. Reading pauses at 10,000.")
 	descLate      = desc("outbox_late_records", "Records whose acknowledgement is overdue.")
-	descSwept     = desc("outbox_sweep_found_total", "Events that only the slow sweep of the table found. Rows that a person makes NEW by SQL are among them; else it stays 0, and anything else is a bug.")
-	descSource    = desc("outbox_source_state", "1 for the state the source is in.", "state")
+	descSwept     = desc("outbox_sweep_found_total", "Events missed by polling and found by the background sweep. Indicates a bug unless rows were reset to NEW with SQL.")
+	descSource    = desc("outbox_source_state", "1 for the relay's current state (starting, standby or polling), otherwise 0.", "state")
 )
 
 // Describe implements prometheus.Collector.
@@ -285,7 +284,7 @@ func (c *cachedCounts) get() (relay.Counts, bool) {
 	defer cancel()
 	n, err := c.counter.Counts(ctx, countBound)
 	if err != nil && !errors.Is(err, context.Canceled) {
-		c.log.Warn("rows could not be counted for metrics", "error", err.Error())
+		c.log.Warn("cannot count the backlog for metrics", "error", err.Error())
 	}
 	c.last, c.lastOK, c.at = n, err == nil, time.Now()
 	return c.last, c.lastOK

@@ -64,7 +64,7 @@ func Listen(ctx context.Context, addr string, m *Metrics, log *slog.Logger) (*Se
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug)}
 	go func() {
 		if err := s.http.Serve(ln); err != nil && !errors.Is(err, http.ErrServerClosed) {
-			log.Error("the HTTP server ended", "error", err.Error())
+			log.Error("HTTP server failed", "error", err.Error())
 		}
 	}()
 	return s, nil
@@ -72,13 +72,13 @@ func Listen(ctx context.Context, addr string, m *Metrics, log *slog.Logger) (*Se
 
 func listenError(addr string, err error) error {
 	e := &relay.SetupError{Kind: relay.SetupConflict, Thing: "http.listen " + addr, Reason: err.Error(), Err: err,
-		Fix: "if another relay runs here, give this one an address of its own, such as --set http.listen=127.0.0.1:8081, or --set http.listen=off"}
+		Fix: "choose a free port with --set http.listen=127.0.0.1:8081, or disable HTTP with --set http.listen=off"}
 	var noHost *net.DNSError
 	switch {
 	case errors.Is(err, fs.ErrPermission):
-		e.Kind, e.Fix = relay.SetupPermission, "name a port from 1024 on"
+		e.Kind, e.Fix = relay.SetupPermission, "use port 1024 or higher"
 	case errors.Is(err, syscall.EADDRNOTAVAIL), errors.As(err, &noHost):
-		e.Kind, e.Fix = relay.SetupUsage, "name an address of this machine, such as 127.0.0.1:8080, or :8080 for all that it has"
+		e.Kind, e.Fix = relay.SetupUsage, "use a local address such as 127.0.0.1:8080, or :8080 for all interfaces"
 	}
 	return e
 }
@@ -135,7 +135,7 @@ type check struct {
 func (s *Server) live() []check {
 	st, running, _, since := s.look()
 	if still := time.Since(latest(st.LastTick, since)); running && st.Active && still > tickWithin+st.PollInterval {
-		return []check{{"loop", fmt.Errorf("the reading loop has not turned for %s", still.Round(time.Second))}}
+		return []check{{"loop", fmt.Errorf("the polling loop has been stalled for %s", still.Round(time.Second))}}
 	}
 	return []check{{name: "loop"}}
 }
@@ -155,7 +155,7 @@ func (s *Server) ready() []check {
 	case st.DatabaseTrouble != "":
 		return []check{{"database", errors.New(st.DatabaseTrouble)}}
 	case st.InFlight == 0 && silent > pollWithin+st.PollInterval:
-		return []check{{"database", fmt.Errorf("no answer for %s", silent.Round(time.Second))}}
+		return []check{{"database", fmt.Errorf("no successful poll for %s", silent.Round(time.Second))}}
 	}
 	return []check{{name: "database"}}
 }

@@ -36,29 +36,44 @@ type app struct {
 	server  *api.Server
 	kafka   kafka.Config
 
+	wake           wakeups
+	metricsExposed bool // by the listener or a service's registry
+
 	unknownStatus int64 // rows at the latest check of watchUnknownStatus
 }
 
 // Run relays until ctx ends, then drains and returns nil. With UntilDrained it also returns nil once
 // nothing is due. It waits for a database or a Kafka that does not answer; what waiting cannot cure is
-// returned, as a *relay.SetupError where a person must act.
+// returned, as a *relay.SetupError where an operator must act.
+//
+// Run is for a process that only relays: it tunes the garbage collector. Inside a service, use [Embed].
 func Run(ctx context.Context, o Options) error {
+	tuning, done := context.WithCancel(context.WithoutCancel(ctx))
+	var tuned sync.WaitGroup
+	tuned.Go(func() { tuneMemory(tuning) })
+	defer tuned.Wait()
+	defer done()
+	return newApp(o).run(ctx)
+}
+
+func newApp(o Options) *app {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	if o.Notify == nil {
 		o.Notify = func(string) {}
 	}
-	a := &app{o: o, cfg: o.Config, log: o.Logger.With("relay", o.Config.Relay.Name)}
+	return &app{
+		o: o, cfg: o.Config, log: o.Logger.With("relay", o.Config.Relay.Name),
+		metrics: api.NewMetrics(o.Version, o.Revision), metricsExposed: o.Config.HTTP.Listen != config.Off,
+	}
+}
+
+func (a *app) run(ctx context.Context) error {
+	o := a.o
 	if err := a.parseKafka(); err != nil {
 		return err
 	}
-	tuning, done := context.WithCancel(context.WithoutCancel(ctx))
-	var tuned sync.WaitGroup
-	tuned.Go(func() { tuneMemory(tuning) })
-	defer tuned.Wait()
-	defer done()
-	a.metrics = api.NewMetrics(o.Version, o.Revision)
 	server, err := api.Listen(ctx, o.Config.HTTP.Listen, a.metrics, a.log)
 	if err != nil {
 		return err
@@ -70,7 +85,7 @@ func Run(ctx context.Context, o Options) error {
 	told := make(chan struct{})
 	unhook := context.AfterFunc(ctx, func() {
 		defer close(told)
-		a.log.Info("postrider stops: what is in flight is awaited", "at_most", a.cfg.Relay.ShutdownTimeout.String())
+		a.log.Info("shutting down; draining in-flight events", "at_most", a.cfg.Relay.ShutdownTimeout.String())
 		stopping()
 	})
 	// HTTP goes last, so that health stays truthful while the relay drains.
@@ -79,10 +94,10 @@ func Run(ctx context.Context, o Options) error {
 		defer cancel()
 		_ = server.Close(closing)
 	}()
-	a.log.Info("postrider starts", "version", o.Version, "http", server.Addr(), "outbox", a.cfg.Outbox.Name,
+	a.log.Info("postrider starting", "version", o.Version, "http", server.Addr(), "outbox", a.cfg.Outbox.Name,
 		"table", a.cfg.Outbox.Table, "claim", string(a.cfg.Relay.Claim), "delivery", a.cfg.Relay.Delivery)
 	if a.cfg.Relay.Claim == relay.ClaimRows {
-		a.log.Info("relay.claim is rows: events of a key may overtake each other where several relays work on the table, and after a crash; lanes and single keep their order")
+		a.log.Info("relay.claim is rows: per-key order is not guaranteed with several relays or after a crash; use lanes or single to preserve it")
 	}
 	stopProbe := a.startKafkaProbe(ctx)
 	err = a.loop(ctx)
@@ -91,7 +106,7 @@ func Run(ctx context.Context, o Options) error {
 		<-told // a line that has begun is over before the last one, and before the caller goes on
 	}
 	if err == nil {
-		why := "it was told to"
+		why := "shutdown requested"
 		if ctx.Err() == nil {
 			why = "nothing is left to send"
 			if a.unknownStatus > 0 {
@@ -106,13 +121,17 @@ func Run(ctx context.Context, o Options) error {
 func (a *app) parseKafka() error {
 	cfg, problems, notices := kafka.Parse(a.cfg.Kafka.Reveal())
 	for _, n := range notices {
-		a.log.Info("kafka property without effect", "property", n.Property, "reason", n.Text)
+		a.log.Info("Kafka property ignored", "property", n.Property, "reason", n.Text)
 	}
+	a.kafka = cfg
+	return kafkaErrors(problems)
+}
+
+func kafkaErrors(problems []kafka.Problem) error {
 	errs := make([]error, len(problems))
 	for i, p := range problems {
 		errs[i] = &relay.SetupError{Kind: relay.SetupUsage, Thing: "kafka." + p.Property, Reason: p.Reason, Fix: p.Fix}
 	}
-	a.kafka = cfg
 	return errors.Join(errs...)
 }
 
@@ -131,9 +150,9 @@ func (a *app) loop(ctx context.Context) error {
 		case setup != nil && setup.Kind != relay.SetupUnreachable:
 			return err
 		case errors.Is(err, relay.ErrOwnershipLost):
-			a.log.Warn("ownership of the table was lost (its database session ended, or another table has its name now), starting over")
+			a.log.Warn("outbox table lock lost (the database session ended or the table was replaced); restarting the relay")
 		default:
-			a.log.Warn("the relay could not take up its work, starting over", "error", err.Error())
+			a.log.Warn("relay failed; restarting", "error", err.Error())
 		}
 		sleep(ctx, firstWait)
 	}
@@ -147,11 +166,11 @@ func (a *app) once(ctx context.Context) error {
 	}
 	if w, ok := store.(interface{ Warnings() []string }); ok {
 		for _, n := range w.Warnings() {
-			a.log.Warn("about the table", "warning", n)
+			a.log.Warn("outbox table warning", "warning", n)
 		}
 	}
 	for _, n := range store.Notices() {
-		a.log.Info("about the table", "notice", n)
+		a.log.Info("outbox table notice", "notice", n)
 	}
 	// The backlog must be visible while openFlows waits for Kafka.
 	a.metrics.Watch(store, nil, a.log)
@@ -165,6 +184,7 @@ func (a *app) once(ctx context.Context) error {
 		return err
 	}
 	r := relay.New(o)
+	defer a.wake.forward(ctx, r.Wake, r.Status)()
 	// Connections that fail have no record to tell of it: the sinks' own word fills in.
 	status := func() relay.Status {
 		s := r.Status()

@@ -187,8 +187,8 @@ func (r *rig) notified() []string {
 // get asks the relay's HTTP server, whose address the log tells; code is 0 when nobody answers.
 func (r *rig) get(path string) (code int, body string) {
 	r.Helper()
-	r.until("the first line", func() bool { return len(r.lines("postrider starts")) > 0 })
-	starts := r.lines("postrider starts")
+	r.until("the first line", func() bool { return len(r.lines("postrider starting")) > 0 })
+	starts := r.lines("postrider starting")
 	url := fmt.Sprintf("http://%s%s", starts[len(starts)-1]["http"], path)
 	req, err := http.NewRequestWithContext(context.WithoutCancel(r.Context()), http.MethodGet, url, nil)
 	require.NoError(r, err)
@@ -339,7 +339,7 @@ func TestRun_WaitsForKafka(t *testing.T) {
 	require.Equal(t, 3, r.count("NEW"))
 	r.kafka(addr)
 	r.until("the events", func() bool { return r.count("SENT") == 3 })
-	require.Len(t, r.lines("Kafka answers"), 1)
+	require.Len(t, r.lines("connected to Kafka"), 1)
 	require.NoError(t, end())
 	require.Equal(t, []string{"STATUS=waiting for Kafka", "STATUS=", "READY=1", "STOPPING=1"}, slices.Compact(r.notified()))
 }
@@ -443,7 +443,7 @@ func TestRun_HealthWhileStopping(t *testing.T) {
 	done := make(chan error, 1)
 	go func() { done <- end() }()
 	r.until("the word", func() bool { return slices.Contains(r.notified(), "STOPPING=1") })
-	require.Equal(t, "30s", r.lines("postrider stops: what is in flight is awaited")[0]["at_most"], "nobody wonders why it takes its time")
+	require.Equal(t, "30s", r.lines("shutting down; draining in-flight events")[0]["at_most"], "nobody wonders why it takes its time")
 	code, _ := r.get("/livez")
 	require.Equal(t, http.StatusOK, code)
 	require.Equal(t, 1, r.count("NEW"))
@@ -480,7 +480,7 @@ func TestRun_LogFields(t *testing.T) {
 	for field, value := range want {
 		require.Equal(t, value, sent[0][field], field)
 	}
-	dead := r.lines("event is dead, a person must act")
+	dead := r.lines("event is DEAD; an operator must retry or discard it")
 	require.Len(t, dead, 1)
 	require.Equal(t, "e-2", dead[0]["event_id"])
 	require.Equal(t, trace, dead[0]["trace_id"])
@@ -518,7 +518,7 @@ func TestRun_Standby(t *testing.T) {
 	require.NoError(t, endFirst())
 	first.write(1)
 	first.until("the take-over", func() bool { return first.count("SENT") == 2 })
-	require.Equal(t, "it was told to", first.lines("postrider stopped")[0]["because"])
+	require.Equal(t, "shutdown requested", first.lines("postrider stopped")[0]["because"])
 	require.Len(t, second.lines("the table is free, taking over"), 1)
 	require.Len(t, second.lines("relaying"), 1)
 	require.NoError(t, endSecond())
@@ -532,7 +532,7 @@ func TestRun_RowsGiveOrderUp(t *testing.T) {
 	r.cfg["relay.claim"] = "rows"
 	r.opts.UntilDrained = true
 	require.NoError(t, r.run())
-	require.Len(t, r.lines("relay.claim is rows: events of a key may overtake each other where several relays work on the table, and after a crash; lanes and single keep their order"), 1)
+	require.Len(t, r.lines("relay.claim is rows: per-key order is not guaranteed with several relays or after a crash; use lanes or single to preserve it"), 1)
 }
 
 // TestRun_TwoWithOneInstance: of two relays with one group.instance.id the newer works on, and the older ends as a
@@ -553,7 +553,7 @@ func TestRun_TwoWithOneInstance(t *testing.T) {
 	setup := relay.AsSetup(err)
 	require.NotNil(t, setup, "%v", err)
 	require.Equal(t, relay.SetupConflict, setup.Kind)
-	require.Contains(t, err.Error(), "kafka.group.instance.id till: another relay has come with the same id")
+	require.Contains(t, err.Error(), "kafka.group.instance.id till: another relay joined with the same id")
 	older.write(1)
 	older.until("the newer's work", func() bool { return older.count("SENT") == 2 })
 	require.NoError(t, end())

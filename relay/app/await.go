@@ -30,7 +30,7 @@ const (
 func await[T any](ctx context.Context, a *app, what string, open func() (T, error)) (T, error) {
 	var none T
 	wait, said := firstWait, ""
-	silent := a.address(what) + " has not answered yet; check that host and port are those of " + what
+	silent := a.address(what) + " has not answered yet; check the host and port"
 	a.showWait(what, silent)
 	warned := make(chan struct{})
 	slow := time.AfterFunc(slowAnswer, func() {
@@ -45,7 +45,7 @@ func await[T any](ctx context.Context, a *app, what string, open func() (T, erro
 		}
 		if err == nil {
 			if told {
-				a.log.Info(what + " answers")
+				a.log.Info("connected to " + what)
 				a.o.Notify("STATUS=") // the service manager shows the last word until there is another
 			}
 			return got, nil
@@ -75,7 +75,7 @@ func (a *app) address(what string) string {
 	}
 	u, err := url.Parse(a.cfg.DatabaseURL())
 	if err != nil || u.Host == "" {
-		return "it"
+		return theDatabase
 	}
 	return u.Host
 }

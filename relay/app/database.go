@@ -44,17 +44,17 @@ func openSQLite(ctx context.Context, raw string, mode FileMode) (*sql.DB, error)
 	escaped, _, _ := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(raw, "sqlite:"), "//"), "?")
 	path, err := url.PathUnescape(escaped)
 	if err != nil || path == "" {
-		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "database.url", Reason: "cannot be used for SQLite",
-			Fix: "check the file's name, where % is written %25"}
+		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "database.url", Reason: "invalid SQLite path",
+			Fix: "check the file name; write % as %25"}
 	}
 	missing := &relay.SetupError{Kind: relay.SetupNotFound, Thing: "database file " + path, Reason: "does not exist"}
 	if _, err := os.Stat(path); errors.Is(err, os.ErrNotExist) {
 		if _, err := os.Stat(filepath.Dir(path)); err != nil {
-			missing.Reason, missing.Fix = "its directory does not exist", "make it, or correct database.url"
+			missing.Reason, missing.Fix = "its directory does not exist", "create the directory, or correct database.url"
 			return nil, missing
 		}
 		if mode == ExistingFile {
-			missing.Fix = "postrider schema apply makes it"
+			missing.Fix = "create it with: postrider schema apply"
 			return nil, missing
 		}
 	}
@@ -66,7 +66,7 @@ func openSQLite(ctx context.Context, raw string, mode FileMode) (*sql.DB, error)
 	}
 	if err != nil {
 		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "database file " + path, Reason: err.Error(),
-			Fix: "let this user read and write the file and its directory, and check that it is a SQLite database", Err: err}
+			Fix: "check that it is a SQLite database and that this user can read and write the file and its directory", Err: err}
 	}
 	return db, nil
 }

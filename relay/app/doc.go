@@ -1,4 +1,6 @@
 // Package app composes the relay from a configuration: it opens the store, the Kafka client and the
 // HTTP server, waits for servers that do not answer yet, and closes everything in reverse order. It
 // holds no rule of its own about events, and never touches signals or flags.
+//
+// Use [Embed] to run the relay inside a Go service, and [Run] for a process that only relays.
 package app

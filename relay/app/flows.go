@@ -55,10 +55,10 @@ func (a *app) openFlows(ctx context.Context, store Store, o *relay.Options) (flo
 	a.createDeadLetterTopic(ctx)
 	for _, f := range flows[0].CheckTopics(ctx, a.knownTopics()) {
 		if f.Minor {
-			a.log.Info("about the topics", "topic", f.Topic, "notice", f.Problem)
+			a.log.Info("topic notice", "topic", f.Topic, "notice", f.Problem)
 			continue
 		}
-		a.log.Warn("about a topic", "topic", f.Topic, "problem", f.Problem, "advice", f.Advice)
+		a.log.Warn("topic warning", "topic", f.Topic, "problem", f.Problem, "advice", f.Advice)
 	}
 	return flows, nil
 }
@@ -86,7 +86,7 @@ func (a *app) newGroup(ctx context.Context, store Store) (*kafka.Group, error) {
 	}
 	group, err := kafka.NewGroup(a.kafka, kafka.Options{Logger: a.log}, o)
 	if err != nil {
-		return nil, fmt.Errorf("set up the group of lanes: %w", err)
+		return nil, fmt.Errorf("set up the lane consumer group: %w", err)
 	}
 	return group, nil
 }

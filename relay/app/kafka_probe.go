@@ -9,7 +9,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/kafka"
 )
 
@@ -21,7 +20,7 @@ const (
 // startKafkaProbe keeps outbox_kafka_up current until stop is called. The producers cannot tell: an idle or
 // standby relay sends nothing.
 func (a *app) startKafkaProbe(ctx context.Context) (stop func()) {
-	if a.cfg.HTTP.Listen == config.Off {
+	if !a.metricsExposed {
 		return func() {}
 	}
 	a.metrics.SetKafkaUp(false)

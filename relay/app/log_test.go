@@ -30,7 +30,7 @@ func TestRun_NoLineAfterItsEnd(t *testing.T) {
 		lines := log.Lines()
 		time.Sleep(time.Hour)
 		require.Equal(t, lines, log.Lines())
-		require.Equal(t, []string{"postrider stops: what is in flight is awaited", "postrider stopped"}, lines[len(lines)-2:])
+		require.Equal(t, []string{"shutting down; draining in-flight events", "postrider stopped"}, lines[len(lines)-2:])
 	})
 }
 
@@ -42,9 +42,9 @@ func TestAwait_NoLineAfterTheAnswer(t *testing.T) {
 		want []string
 	}{
 		{slowAnswer - 1, nil, nil},
-		{slowAnswer + 1, nil, []string{"waiting for the database", "the database answers"}},
+		{slowAnswer + 1, nil, []string{"waiting for the database", "connected to the database"}},
 		{slowAnswer + 1, errors.New("no such table"), []string{"waiting for the database"}},
-		{1, &relay.SetupError{Kind: relay.SetupUnreachable}, []string{"waiting for the database", "the database answers"}},
+		{1, &relay.SetupError{Kind: relay.SetupUnreachable}, []string{"waiting for the database", "connected to the database"}},
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			var log relaytest.SlowLog

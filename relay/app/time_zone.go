@@ -25,7 +25,7 @@ func (a *app) watchTimeZone(ctx context.Context, store Store) (stop func()) {
 			if err != nil { // the poller reports database errors
 				a.log.Debug("time zone check failed", "error", err)
 			} else if warning != "" {
-				a.log.Warn("about the table", "warning", warning)
+				a.log.Warn("outbox table warning", "warning", warning)
 				return
 			}
 			previous = marker

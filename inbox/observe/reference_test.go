@@ -1,0 +1,49 @@
+package observe_test
+
+import (
+	"flag"
+	"fmt"
+	"os"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/inbox/observe"
+)
+
+var update = flag.Bool("update", false, "regenerate this package's table in docs/reference/metrics.md")
+
+func TestMetricsReference(t *testing.T) {
+	m := observe.NewMetrics()
+	m.Hooks().Handled("points", "orders", "ok", 0)
+	m.Hooks().DeadLettered("points", "orders", "permanent")
+	m.Hooks().Lag("points", "orders", 0, 0)
+	registry := prometheus.NewPedanticRegistry()
+	registry.MustRegister(m)
+	families, err := registry.Gather()
+	require.NoError(t, err)
+	described := make(chan *prometheus.Desc, 1000)
+	registry.Describe(described)
+	require.Len(t, families, len(described), "give every metric a sample above")
+
+	var table strings.Builder
+	for _, f := range families {
+		var labels []string
+		for _, l := range f.GetMetric()[0].GetLabel() {
+			labels = append(labels, l.GetName())
+		}
+		fmt.Fprintf(&table, "| `%s` | %s | %s | %s |\n", f.GetName(), strings.ToLower(f.GetType().String()), strings.Join(labels, ", "), f.GetHelp())
+	}
+	const path = "../../docs/reference/metrics.md"
+	page, err := os.ReadFile(path)
+	require.NoError(t, err)
+	rows := regexp.MustCompile("(?m)(^\\| `inbox_.*\n)+")
+	if *update {
+		page = rows.ReplaceAllLiteral(page, []byte(table.String()))
+		require.NoError(t, os.WriteFile(path, page, 0o644))
+	}
+	require.Equal(t, table.String(), string(rows.Find(page)), "run: go test ./inbox/observe -run MetricsReference -update")
+}

@@ -1,0 +1,142 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"os"
+	"runtime/debug"
+	"slices"
+	"sync/atomic"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/kafka"
+)
+
+// EmbedOptions configures a relay that runs inside a service. Settings or File must set database.url and
+// kafka.bootstrap.servers. POSTRIDER_* environment variables are not read.
+type EmbedOptions struct {
+	// Settings holds configuration keys and values, as for postrider --set. They override File.
+	Settings map[string]string
+	// File is the path of an optional YAML configuration file.
+	File string
+	// Logger defaults to slog.Default(). The keys log.level and log.format have no effect.
+	Logger *slog.Logger
+	// Registerer, if not nil, holds the relay's metrics for the duration of Run. Every metric has an
+	// "outbox" label with the value of outbox.name.
+	Registerer prometheus.Registerer
+}
+
+// Embedded is a relay inside a service. Unlike [Run], it leaves the garbage collector alone, and opens no
+// listener unless http.listen is set. Create one with [Embed].
+type Embedded struct {
+	options    Options
+	registerer prometheus.Registerer
+	wake       wakeups
+	running    atomic.Bool
+}
+
+// Embed validates the configuration and returns a relay that has not connected yet. All invalid settings are
+// reported together, as [config.Problems].
+func Embed(o EmbedOptions) (*Embedded, error) {
+	var flags []config.Flag
+	for _, key := range slices.Sorted(maps.Keys(o.Settings)) { // a section sorts before the keys that refine it
+		flags = append(flags, config.Flag{Name: "Settings", Key: key, Value: o.Settings[key]})
+	}
+	host, _ := os.Hostname() // only the default of relay.name
+	loaded, err := config.Load(config.Options{
+		File: o.File, Flags: flags, Hostname: host,
+		CheckKafka: func(properties map[string]string) error {
+			_, problems, _ := kafka.Parse(properties)
+			return kafkaErrors(problems)
+		},
+	})
+	if err != nil {
+		return nil, err
+	}
+	if err := requireServers(&loaded.Config); err != nil {
+		return nil, err
+	}
+	if _, set := loaded.Origins["http.listen"]; !set {
+		loaded.HTTP.Listen = config.Off
+	}
+	if o.Logger == nil {
+		o.Logger = slog.Default()
+	}
+	for _, notice := range loaded.Notices {
+		o.Logger.Info("configuration notice", "notice", notice)
+	}
+	return &Embedded{
+		options:    Options{Config: &loaded.Config, Logger: o.Logger, Version: moduleVersion()},
+		registerer: o.Registerer,
+		wake:       make(wakeups, 1),
+	}, nil
+}
+
+// requireServers replaces config.Options.Require, whose remedy is an environment variable that Embed does not read.
+func requireServers(c *config.Config) error {
+	var problems config.Problems
+	require := func(key string, value config.Secret) {
+		if value.Empty() {
+			problems = append(problems, config.Problem{Key: key, Reason: "is not set", Next: "set it in EmbedOptions.Settings or in the configuration file"})
+		}
+	}
+	require("database.url", c.Database.URL)
+	require("kafka.bootstrap.servers", c.Kafka["bootstrap.servers"])
+	if len(problems) > 0 {
+		return problems
+	}
+	return nil
+}
+
+// Run relays until ctx is canceled, then drains in-flight events and returns nil. It waits out database and
+// Kafka outages, so an error means that an operator must act. Run may be called again after it has returned.
+func (e *Embedded) Run(ctx context.Context) error {
+	if !e.running.CompareAndSwap(false, true) {
+		return errors.New("the relay is already running; wait for Run to return before calling it again")
+	}
+	defer e.running.Store(false)
+	a := newApp(e.options)
+	a.wake = e.wake
+	if e.registerer != nil {
+		registerer := prometheus.WrapRegistererWith(prometheus.Labels{"outbox": a.cfg.Outbox.Name}, e.registerer)
+		if err := registerer.Register(a.metrics.Collector()); err != nil {
+			return registrationError(a.cfg.Outbox.Name, err)
+		}
+		defer registerer.Unregister(a.metrics.Collector())
+		a.metricsExposed = true
+	}
+	return a.run(ctx)
+}
+
+// Wake makes an idle relay poll now. Call it after committing a transaction that wrote events. It never blocks
+// and is safe to call from any goroutine, whether or not the relay is running. It affects latency only, and
+// does not reach relays in other processes.
+func (e *Embedded) Wake() { e.wake.signal() }
+
+func registrationError(outbox string, err error) error {
+	e := &relay.SetupError{Kind: relay.SetupConflict, Thing: fmt.Sprintf("metrics of outbox %q", outbox), Reason: err.Error(), Err: err,
+		Fix: "use another registry, or rename the relay's metrics with prometheus.WrapRegistererWithPrefix"}
+	if errors.As(err, new(prometheus.AlreadyRegisteredError)) {
+		e.Reason = "already registered by a running relay"
+		e.Fix = "give each outbox its own outbox.name, or wait for the previous Run to return"
+	}
+	return e
+}
+
+// moduleVersion is the version of the relay that the service was built with.
+func moduleVersion() string {
+	if info, ok := debug.ReadBuildInfo(); ok {
+		for _, dep := range info.Deps {
+			if dep.Path == "github.com/postrider/postrider/relay" {
+				return dep.Version
+			}
+		}
+	}
+	return "(devel)"
+}

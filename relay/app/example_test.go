@@ -1,0 +1,85 @@
+package app_test
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"log/slog"
+	"os"
+	"path/filepath"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay/app"
+	"github.com/postrider/postrider/schema"
+)
+
+// An event travels from a transaction through the embedded relay to a consumer. SQLite and an in-process
+// Kafka replace the real servers.
+func ExampleEmbed() {
+	ctx, stop := context.WithTimeout(context.Background(), time.Minute)
+	defer stop()
+	dir, err := os.MkdirTemp("", "shop")
+	check(err)
+	defer func() { _ = os.RemoveAll(dir) }()
+	databaseURL := "sqlite:" + filepath.Join(dir, "shop.db")
+	db, err := app.OpenDatabase(ctx, databaseURL, app.CreateFile)
+	check(err)
+	defer func() { _ = db.Close() }()
+	_, err = schema.Apply(ctx, db, outbox.SQLite)
+	check(err)
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "Order-events"))
+	check(err)
+	defer cluster.Close()
+	brokers := cluster.ListenAddrs()[0]
+	logger := slog.New(slog.DiscardHandler)
+
+	// Start the relay.
+	relay, err := app.Embed(app.EmbedOptions{
+		Settings: map[string]string{
+			"database.url":            databaseURL,
+			"kafka.bootstrap.servers": brokers,
+			"outbox.name":             "shop",
+		},
+		Logger:     logger,
+		Registerer: prometheus.NewRegistry(),
+	})
+	check(err)
+	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() error { return relay.Run(ctx) })
+
+	// Write an event, commit, and wake the relay.
+	tx, err := db.BeginTx(ctx, nil)
+	check(err)
+	check(outbox.New(outbox.SQLite, outbox.Options{}).Write(ctx, tx, outbox.Event{
+		AggregateType: "Order", AggregateID: "ORD-1", Type: "OrderCreated", Payload: []byte(`{"amount":1250}`),
+	}))
+	check(tx.Commit())
+	relay.Wake()
+
+	// Consume it, as another service would.
+	inventory := consumer.New(consumer.Options{
+		Group: "inventory", Topics: []string{"Order-events"}, Kafka: []kgo.Opt{kgo.SeedBrokers(brokers)},
+		DB: db, Dialect: outbox.SQLite, Logger: logger,
+		Handler: func(_ context.Context, _ *sql.Tx, e consumer.Event) error {
+			fmt.Println(e.Type, e.AggregateID, string(e.Payload))
+			stop()
+			return nil
+		},
+	})
+	group.Go(func() error { return inventory.Run(ctx) })
+	check(group.Wait())
+	// Output: OrderCreated ORD-1 {"amount":1250}
+}
+
+func check(err error) {
+	if err != nil {
+		panic(err)
+	}
+}

@@ -1,0 +1,51 @@
+package app
+
+import (
+	"context"
+	"sync"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// Minimum intervals between wakeups. Without them a busy service would cause a query per commit and, while reads
+// fail, defeat the poller's backoff and log a warning per commit.
+const (
+	wakeInterval        = 2 * time.Millisecond
+	failingWakeInterval = time.Second
+)
+
+// wakeups coalesces commit notifications in a buffer of one. It outlives the relay.Relay, which is replaced on reconnect.
+type wakeups chan struct{}
+
+func (w wakeups) signal() {
+	select {
+	case w <- struct{}{}:
+	default:
+	}
+}
+
+// forward calls wake after each signal until stop is called.
+func (w wakeups) forward(ctx context.Context, wake func(), status func() relay.Status) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var running sync.WaitGroup
+	running.Go(func() {
+		for ctx.Err() == nil {
+			select {
+			case <-ctx.Done():
+				return
+			case <-w:
+			}
+			wake()
+			if status().DatabaseTrouble != "" {
+				sleep(ctx, failingWakeInterval)
+			} else {
+				sleep(ctx, wakeInterval)
+			}
+		}
+	})
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}

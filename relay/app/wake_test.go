@@ -1,0 +1,31 @@
+package app
+
+import (
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay"
+)
+
+func TestWakeups_AreCoalescedButNotLost(t *testing.T) {
+	for failure, interval := range map[string]time.Duration{"": wakeInterval, "permission denied": failingWakeInterval} {
+		synctest.Test(t, func(t *testing.T) {
+			var calls atomic.Int32
+			w := make(wakeups, 1)
+			defer w.forward(t.Context(), func() { calls.Add(1) }, func() relay.Status { return relay.Status{DatabaseTrouble: failure} })()
+			for range 100 {
+				w.signal()
+				synctest.Wait()
+				require.EqualValues(t, 1, calls.Load())
+			}
+			time.Sleep(interval - 1)
+			require.EqualValues(t, 1, calls.Load())
+			time.Sleep(time.Minute)
+			require.EqualValues(t, 2, calls.Load())
+		})
+	}
+}
