@@ -37,7 +37,7 @@ func OpenDatabase(ctx context.Context, raw string, mode FileMode) (*sql.DB, erro
 	case "sqlite":
 		return openSQLite(ctx, raw, mode)
 	}
-	return nil, unknownScheme(scheme)
+	return nil, unknownScheme()
 }
 
 func openSQLite(ctx context.Context, raw string, mode FileMode) (*sql.DB, error) {

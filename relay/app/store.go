@@ -2,7 +2,6 @@ package app
 
 import (
 	"context"
-	"fmt"
 	"strings"
 
 	"github.com/postrider/postrider/relay"
@@ -51,12 +50,13 @@ func openStore(ctx context.Context, cfg *config.Config, readOnly bool) (Store, e
 	case "sqlite":
 		return opened(sqlite.Open(ctx, o))
 	}
-	return nil, unknownScheme(scheme)
+	return nil, unknownScheme()
 }
 
-func unknownScheme(scheme string) error {
+// unknownScheme quotes nothing: in a malformed URL, the text before the first colon can hold a password.
+func unknownScheme() error {
 	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "database.url",
-		Reason: fmt.Sprintf("unknown scheme %q", scheme), Fix: "use postgres://, mysql://, mariadb:// or sqlite:"}
+		Reason: "invalid or unsupported URL", Fix: "use postgres://, mysql://, mariadb:// or sqlite:"}
 }
 
 // opened keeps a nil *Store from becoming a Store that is not nil.
