@@ -62,9 +62,13 @@ func (c catalogue) plan(ctx context.Context) ([]step, error) {
 		return nil, err
 	}
 	if known := Latest(c.dialect); len(noted) > 0 && noted[len(noted)-1] > known {
-		return nil, fmt.Errorf("the database has version %d and this program knows %d: use a newer program", noted[len(noted)-1], known)
+		return nil, fmt.Errorf("the database has version %d of the schema, but this build supports up to %d: upgrade Postrider", noted[len(noted)-1], known)
 	}
-	return c.pending(ctx, c.steps, noted)
+	steps, err := c.pending(ctx, c.steps, noted)
+	if err != nil {
+		return nil, err
+	}
+	return steps, c.checkPayload(ctx)
 }
 
 func (c catalogue) run(ctx context.Context, steps []step) error {
@@ -183,7 +187,7 @@ func (c catalogue) mayCreate(ctx context.Context) error {
 	}
 	if !may.Valid && !mayAddSchema {
 		return &PermissionError{User: user, Right: "CREATE", On: "database " + c.dialect.QuoteIdent(database),
-			Fix: "let an administrator run: CREATE SCHEMA " + c.dialect.QuoteIdent(schema.String) + " AUTHORIZATION " + c.dialect.QuoteIdent(user)}
+			Fix: "ask an administrator to run: CREATE SCHEMA " + c.dialect.QuoteIdent(schema.String) + " AUTHORIZATION " + c.dialect.QuoteIdent(user)}
 	}
 	if may.Valid && !may.Bool {
 		return c.lacks("CREATE", "CREATE", "schema "+c.dialect.QuoteIdent(schema.String), user, nil)

@@ -44,12 +44,12 @@ type ConflictError struct {
 
 // Error names the table, what it lacks and the two ways out.
 func (e *ConflictError) Error() string {
-	keep := "relay it by mapping (outbox.preset, outbox.columns)"
+	keep := "outbox.preset or outbox.columns"
 	if strings.HasPrefix(e.Table, "inbox_") {
-		keep = "use it by mapping (inbox.Options)"
+		keep = "inbox.Options"
 	}
-	return fmt.Sprintf("table %s exists and is not Postrider's, it lacks %s: keep it and %s, "+
-		"or apply the schema in another schema or database", e.Table, strings.Join(e.Missing, ", "), keep)
+	return fmt.Sprintf("table %s exists and is not Postrider's (missing columns: %s)\nto use it, map it with %s\n"+
+		"to create a new table, choose another schema or database", e.Table, strings.Join(e.Missing, ", "), keep)
 }
 
 // IncompleteError says that a table of ours has lost columns, which Apply does not add again by itself:
@@ -73,7 +73,7 @@ func (c catalogue) lacks(right, grant, on, user string, err error) error {
 	}
 	return &PermissionError{
 		User: user, Right: right, On: on, Err: err,
-		Fix: fmt.Sprintf("let an administrator run: GRANT %s ON %s TO %s", grant, on, grantee),
+		Fix: fmt.Sprintf("ask an administrator to run: GRANT %s ON %s TO %s", grant, on, grantee),
 	}
 }
 
@@ -85,13 +85,13 @@ func (c catalogue) explain(ctx context.Context, err error) error {
 	case errors.As(err, &pg) && pg.SQLState() == "25006":
 		return fmt.Errorf("the server or the session is read-only, connect to the primary: %w", err)
 	case errors.As(err, &pg) && pg.SQLState() == "42501":
-		return &PermissionError{User: "of this connection", Right: "a right", On: deniedOn(text), Err: err,
-			Fix: "run it as the owner of the tables, who alone may change them"}
+		return &PermissionError{User: "of this connection", Right: "a privilege", On: deniedOn(text), Err: err,
+			Fix: "connect as the owner of the tables"}
 	case strings.Contains(text, "Error 1142"), strings.Contains(text, "Error 1044"):
 		return c.explainMySQL(ctx, err)
 	case strings.Contains(text, "readonly database"), strings.Contains(text, "unable to open database file"):
 		return &PermissionError{Right: "write access", On: "the database file", Err: err,
-			Fix: "make the file and its folder writable, and open it without mode=ro"}
+			Fix: "make the file and its directory writable, and open it without mode=ro"}
 	}
 	return err
 }

@@ -12,12 +12,17 @@ import (
 	"github.com/postrider/postrider/outbox"
 )
 
-// Layout says where the tables are. The package-level functions use the zero value.
+// Layout says where the tables are and how payloads are stored. The package-level functions use the zero value.
 type Layout struct {
 	// OutboxTable is written like outbox.Options.Table and defaults to outbox_events. If it names a schema (a
 	// database on MySQL and MariaDB), that schema is created if necessary and also holds the outbox's bookkeeping
 	// tables. The inbox always stays in the connection's current schema, where consumers look for it.
 	OutboxTable string
+
+	// Payload is the type of the outbox's payload column: outbox.Bytes, Text, JSON or, on PostgreSQL, JSONB.
+	// Give writers the same outbox.Options.PayloadType. Apply returns a *PayloadError if the table exists with
+	// another type; Status does not compare types. Empty means Bytes for a new table and any type for an existing one.
+	Payload outbox.ColumnType
 }
 
 const defaultOutbox = "outbox_events"
@@ -25,10 +30,10 @@ const defaultOutbox = "outbox_events"
 // location is a parsed Layout. Empty fields stand for the defaults.
 type location struct{ schema, outbox string }
 
-// Validate reports whether the database can hold the outbox under that name.
+// Validate reports whether the database can hold the outbox under that name and with that payload type.
 func (l Layout) Validate(d outbox.Dialect) error {
 	_, err := l.locate(d)
-	return err
+	return cmp.Or(err, l.validatePayload(d))
 }
 
 func (l Layout) locate(d outbox.Dialect) (at location, err error) {
@@ -75,6 +80,10 @@ func (l Layout) catalogues(d outbox.Dialect, parts chosen) ([]catalogue, error) 
 	all := []catalogue{{dialect: d, parts: parts}}
 	var err error
 	if parts.has(Outbox) {
+		if err := l.validatePayload(d); err != nil {
+			return nil, err
+		}
+		all[0].payload = l.Payload
 		if all[0].at, err = l.locate(d); err != nil {
 			return nil, err
 		}
@@ -86,6 +95,9 @@ func (l Layout) catalogues(d outbox.Dialect, parts chosen) ([]catalogue, error) 
 	for i := range all {
 		if all[i].steps, err = stepsOf(d, all[i].parts...); err != nil {
 			return nil, err
+		}
+		for j, s := range all[i].steps {
+			all[i].steps[j].text = all[i].retypePayload(s.text)
 		}
 	}
 	return all, nil

@@ -17,7 +17,7 @@ func incomplete(d outbox.Dialect, steps []step, table string, missing []string) 
 		definition := definitionOf(steps, table, column)
 		if !addable(d, definition) {
 			e.Fix = []string{fmt.Sprintf("ALTER TABLE %s RENAME TO %s_old", table, table),
-				"postrider schema apply, then copy over the rows that matter, since none can get the column " + column + " by itself"}
+				"postrider schema apply, then copy the rows you need (column " + column + " cannot be added to existing rows)"}
 			return e
 		}
 		e.Fix = append(e.Fix, fmt.Sprintf("ALTER TABLE %s ADD COLUMN %s %s", table, column, definition))

@@ -91,7 +91,7 @@ func TestStep_Statements(t *testing.T) {
 func TestPermissionError_Error(t *testing.T) {
 	t.Parallel()
 	err := catalogue{dialect: outbox.Postgres}.lacks("CREATE", "CREATE", `schema "public"`, "App", nil)
-	want := `user App lacks CREATE on schema "public": let an administrator run: GRANT CREATE ON schema "public" TO "App"`
+	want := `user App lacks CREATE on schema "public": ask an administrator to run: GRANT CREATE ON schema "public" TO "App"`
 	if err.Error() != want {
 		t.Errorf("got  %s\nwant %s", err, want)
 	}
@@ -128,7 +128,7 @@ func TestIncomplete_EveryColumn(t *testing.T) {
 		}
 	}
 	want := "table outbox_events lacks created_at: run ALTER TABLE outbox_events RENAME TO outbox_events_old; postrider schema apply, " +
-		"then copy over the rows that matter, since none can get the column created_at by itself"
+		"then copy the rows you need (column created_at cannot be added to existing rows)"
 	if got := incomplete(outbox.SQLite, steps, "outbox_events", []string{"created_at"}).Error(); got != want {
 		t.Error(got)
 	}

@@ -28,6 +28,7 @@ type catalogue struct {
 	parts   chosen
 	conn    querier
 	at      location
+	payload outbox.ColumnType // as in Layout
 	steps   []step
 }
 
@@ -160,13 +161,13 @@ func (s *session) lockMySQL(ctx context.Context, conn *sql.Conn) error {
 		return err
 	}
 	if !database.Valid {
-		return errors.New("no database is selected: name one in the URL")
+		return errors.New("no database is selected: add its name to the URL")
 	}
 	var got sql.NullInt64
 	const name = "CONCAT('postrider_', LEFT(SHA2(DATABASE(), 256), 40))" // at most 64 characters
 	err := conn.QueryRowContext(ctx, "SELECT GET_LOCK("+name+", ?)", int(lockWait.Seconds())).Scan(&got)
 	if err != nil && strings.Contains(err.Error(), "pxc_strict_mode") {
-		return fmt.Errorf("%w: SET GLOBAL pxc_strict_mode = MASTER allows it, where all write to one node", err)
+		return fmt.Errorf("%w: if all clients write to one node, run SET GLOBAL pxc_strict_mode = MASTER", err)
 	}
 	if err != nil {
 		return err

@@ -21,7 +21,7 @@ import (
 func schemaCommand(c *cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "schema",
-		Short: "Print or apply the tables, or compare them with the database",
+		Short: "Print, apply or check the database schema",
 		Example: "  postrider schema print --dialect postgres | psql shop\n  postrider schema apply -c postrider.yaml\n" +
 			"  postrider schema status --database-url postgres://app@localhost:5432/shop",
 	}
@@ -32,7 +32,7 @@ func schemaCommand(c *cli) *cobra.Command {
 // onlyFlag lets a database have one half: a consumer's has no outbox, a service's may have no inbox. The
 // function it returns gives the chosen parts, none for both.
 func onlyFlag(cmd *cobra.Command) func() ([]schema.Part, error) {
-	only := cmd.Flags().String("only", "", "outbox or inbox: the tables of one half; by default both")
+	only := cmd.Flags().String("only", "", "limit to the outbox or inbox tables (default: both)")
 	_ = cmd.RegisterFlagCompletionFunc("only",
 		cobra.FixedCompletions([]string{string(schema.Outbox), string(schema.Inbox)}, cobra.ShellCompDirectiveNoFileComp))
 	return func() ([]schema.Part, error) {
@@ -41,21 +41,46 @@ func onlyFlag(cmd *cobra.Command) func() ([]schema.Part, error) {
 		}
 		part, err := schema.ParsePart(*only)
 		if err != nil {
-			return nil, &usageError{thing: "--only", reason: "no such half", next: "use outbox or inbox"}
+			return nil, &usageError{thing: "--only", reason: "unknown value", next: "use outbox or inbox"}
 		}
 		return []schema.Part{part}, nil
 	}
 }
 
+func payloadFlag(cmd *cobra.Command, payload *string) {
+	cmd.Flags().StringVar(payload, "payload", "", "payload column type: bytes (default), json, jsonb or text")
+	_ = cmd.RegisterFlagCompletionFunc("payload",
+		cobra.FixedCompletions([]string{"bytes", "json", "jsonb", "text"}, cobra.ShellCompDirectiveNoFileComp))
+}
+
+// parsePayload reads --payload. It also accepts the databases' names for the types.
+func parsePayload(name string, d outbox.Dialect, only []schema.Part) (outbox.ColumnType, error) {
+	if name != "" && slices.Contains(only, schema.Inbox) {
+		return "", &usageError{thing: "--payload", reason: "the inbox has no payload column", next: "omit --payload or --only"}
+	}
+	payload := outbox.ColumnType(strings.ToLower(strings.TrimSpace(name)))
+	switch payload {
+	case "bytea", "blob", "longblob", "binary":
+		payload = outbox.Bytes
+	case "longtext":
+		payload = outbox.Text
+	}
+	if err := (schema.Layout{Payload: payload}).Validate(d); err != nil {
+		reason, next, _ := strings.Cut(err.Error(), "; ")
+		return "", &usageError{thing: "--payload", reason: reason, next: next}
+	}
+	return payload, nil
+}
+
 const dialects = "postgres, mysql, mariadb or sqlite"
 
 func schemaPrint(c *cli) *cobra.Command {
-	var dialect string
+	var dialect, payload string
 	var parts func() ([]schema.Part, error)
 	cmd := &cobra.Command{
 		Use:   "print",
-		Short: "Print the SQL of the tables",
-		Long:  "Prints the SQL for the database's own client or a migration tool. The dialect is that of\n--dialect, or of database.url.",
+		Short: "Print the SQL that creates the tables",
+		Long:  "Prints the SQL for a database client or migration tool. The dialect comes from\n--dialect or database.url.",
 		Example: "  postrider schema print --dialect mysql > V7__postrider.sql\n" +
 			"  postrider schema print --dialect postgres --only inbox | psql inventory",
 		Args: args(cobra.NoArgs),
@@ -68,7 +93,7 @@ func schemaPrint(c *cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			d, layout, err := c.printTarget(dialect, only)
+			d, layout, err := c.printTarget(dialect, payload, only)
 			if err != nil {
 				return err
 			}
@@ -84,18 +109,19 @@ func schemaPrint(c *cli) *cobra.Command {
 		},
 	}
 	dialectFlag(cmd, &dialect)
+	payloadFlag(cmd, &payload)
 	parts = onlyFlag(cmd)
 	return cmd
 }
 
 func dialectFlag(cmd *cobra.Command, dialect *string) {
-	cmd.Flags().StringVar(dialect, "dialect", "", dialects+"; by default what database.url says")
+	cmd.Flags().StringVar(dialect, "dialect", "", dialects+" (default: from database.url)")
 	_ = cmd.RegisterFlagCompletionFunc("dialect",
 		cobra.FixedCompletions([]string{"postgres", "mysql", "mariadb", "sqlite"}, cobra.ShellCompDirectiveNoFileComp))
 }
 
 // printTarget returns the named dialect, or that of the configured database, and the configured layout.
-func (c *cli) printTarget(name string, only []schema.Part) (d outbox.Dialect, layout schema.Layout, err error) {
+func (c *cli) printTarget(name, payload string, only []schema.Part) (d outbox.Dialect, layout schema.Layout, err error) {
 	var need []string
 	if name == "" {
 		need = []string{needDatabase}
@@ -107,22 +133,23 @@ func (c *cli) printTarget(name string, only []schema.Part) (d outbox.Dialect, la
 		d, err = urlDialect(loaded)
 	}
 	if err == nil {
-		layout, err = c.schemaLayout(loaded, d, only)
+		layout, err = c.schemaLayout(loaded, d, payload, only)
 	}
 	return d, layout, err
 }
 
 // schemaLayout returns where outbox.table puts the outbox. A mapped table belongs to the application.
-func (c *cli) schemaLayout(loaded *config.Loaded, d outbox.Dialect, only []schema.Part) (schema.Layout, error) {
-	if slices.Contains(only, schema.Inbox) {
-		return schema.Layout{}, nil
+func (c *cli) schemaLayout(loaded *config.Loaded, d outbox.Dialect, payload string, only []schema.Part) (schema.Layout, error) {
+	payloadType, err := parsePayload(payload, d, only)
+	if err != nil || slices.Contains(only, schema.Inbox) {
+		return schema.Layout{}, err
 	}
 	table := loaded.Table()
 	if !table.Own {
 		c.talk("table %q is mapped (outbox.preset, columns or states); schema commands cover only Postrider's own tables, under their default names", table.Name)
-		return schema.Layout{}, nil
+		return schema.Layout{Payload: payloadType}, nil
 	}
-	layout := schema.Layout{OutboxTable: table.Name}
+	layout := schema.Layout{OutboxTable: table.Name, Payload: payloadType}
 	if err := layout.Validate(d); err != nil {
 		return layout, &usageError{thing: "outbox.table", reason: err.Error(), next: "choose another name"}
 	}
@@ -130,13 +157,13 @@ func (c *cli) schemaLayout(loaded *config.Loaded, d outbox.Dialect, only []schem
 }
 
 // schemaTarget connects to the database and returns the configured layout.
-func (c *cli) schemaTarget(ctx context.Context, mode app.FileMode, only []schema.Part) (db *sql.DB, d outbox.Dialect, layout schema.Layout, err error) {
+func (c *cli) schemaTarget(ctx context.Context, mode app.FileMode, payload string, only []schema.Part) (db *sql.DB, d outbox.Dialect, layout schema.Layout, err error) {
 	loaded, err := c.load(needDatabase)
 	if err == nil {
 		d, err = urlDialect(loaded)
 	}
 	if err == nil {
-		layout, err = c.schemaLayout(loaded, d, only)
+		layout, err = c.schemaLayout(loaded, d, payload, only)
 	}
 	if err == nil {
 		db, d, err = connectDatabase(ctx, loaded, mode)
@@ -147,7 +174,7 @@ func (c *cli) schemaTarget(ctx context.Context, mode app.FileMode, only []schema
 func parseDialect(name string) (outbox.Dialect, error) {
 	d, err := outbox.ParseDialect(name)
 	if err != nil {
-		return "", &usageError{thing: "--dialect", reason: "no such dialect", next: "use " + dialects}
+		return "", &usageError{thing: "--dialect", reason: "unknown dialect", next: "use " + dialects}
 	}
 	return d, nil
 }
@@ -158,20 +185,22 @@ func urlDialect(cfg *config.Loaded) (outbox.Dialect, error) {
 }
 
 func schemaApply(c *cli) *cobra.Command {
+	var payload string
 	var parts func() ([]schema.Part, error)
 	cmd := &cobra.Command{
 		Use:   "apply",
-		Short: "Create the tables, or bring them up to date",
-		Long: "Brings the tables in database.url up to this version's, and makes those again that were dropped. It\n" +
-			"may run twice, and from several places at once. Where a right is missing it says which.",
-		Example: "  postrider schema apply -c postrider.yaml\n  postrider schema apply --database-url sqlite:inventory.db --only inbox",
-		Args:    args(cobra.NoArgs),
+		Short: "Create or upgrade the tables",
+		Long: "Creates missing tables in database.url and applies pending migrations. It is safe to run\n" +
+			"repeatedly or concurrently. It never changes the payload type of an existing table.",
+		Example: "  postrider schema apply -c postrider.yaml\n  postrider schema apply -c postrider.yaml --payload json\n" +
+			"  postrider schema apply --database-url sqlite:inventory.db --only inbox",
+		Args: args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			only, err := parts()
 			if err != nil {
 				return err
 			}
-			db, d, layout, err := c.schemaTarget(cmd.Context(), app.CreateFile, only)
+			db, d, layout, err := c.schemaTarget(cmd.Context(), app.CreateFile, payload, only)
 			if err != nil {
 				return err
 			}
@@ -192,6 +221,7 @@ func schemaApply(c *cli) *cobra.Command {
 		},
 	}
 	parts = onlyFlag(cmd)
+	payloadFlag(cmd, &payload)
 	return cmd
 }
 
@@ -199,8 +229,8 @@ func schemaStatus(c *cli) *cobra.Command {
 	var parts func() ([]schema.Part, error)
 	cmd := &cobra.Command{
 		Use:     "status",
-		Short:   "Compare the tables in the database with this version's",
-		Long:    "Says which version of the tables is installed and what is missing; it changes nothing.\nExit code 3 when something is missing.",
+		Short:   "Check whether the tables are up to date",
+		Long:    "Shows the installed schema version and any missing tables or columns, without changing them.\nExits with code 3 if the schema is incomplete.",
 		Example: "  postrider schema status -c postrider.yaml\n  postrider schema status --database-url mysql://app@localhost:3306/shop -o json",
 		Args:    args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -208,7 +238,7 @@ func schemaStatus(c *cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			db, d, layout, err := c.schemaTarget(cmd.Context(), app.ExistingFile, only)
+			db, d, layout, err := c.schemaTarget(cmd.Context(), app.ExistingFile, "", only)
 			if err != nil {
 				return err
 			}
@@ -231,7 +261,7 @@ func schemaStatus(c *cli) *cobra.Command {
 			for _, part := range only {
 				next += " --only " + string(part)
 			}
-			c.talk("something is missing; next: %s", next)
+			c.talk("the schema is incomplete; next: %s", next)
 			return withCode(exitFindings, nil)
 		},
 	}
@@ -265,7 +295,7 @@ func serverDialect(ctx context.Context, db *sql.DB) (outbox.Dialect, error) {
 	var version string
 	if err := db.QueryRowContext(ctx, "SELECT VERSION()").Scan(&version); err != nil {
 		_ = db.Close()
-		return "", fmt.Errorf("database: ask for its version: %w", err)
+		return "", fmt.Errorf("database: read server version: %w", err)
 	}
 	if strings.Contains(version, "MariaDB") {
 		return outbox.MariaDB, nil
@@ -278,13 +308,20 @@ func schemaError(err error) error {
 	var right *schema.PermissionError
 	var conflict *schema.ConflictError
 	var incomplete *schema.IncompleteError
+	var payload *schema.PayloadError
+	setup := func(kind relay.SetupKind, cause error) error {
+		reason, fix, _ := strings.Cut(cause.Error(), "\n")
+		return &relay.SetupError{Kind: kind, Thing: "schema", Reason: reason, Fix: fix, Err: cause}
+	}
 	switch {
 	case errors.As(err, &right):
-		return &relay.SetupError{Kind: relay.SetupPermission, Thing: "schema", Reason: right.Error(), Err: right}
+		return setup(relay.SetupPermission, right)
 	case errors.As(err, &conflict):
-		return &relay.SetupError{Kind: relay.SetupConflict, Thing: "schema", Reason: conflict.Error(), Err: conflict}
+		return setup(relay.SetupConflict, conflict)
 	case errors.As(err, &incomplete):
-		return &relay.SetupError{Kind: relay.SetupConflict, Thing: "schema", Reason: incomplete.Error(), Err: incomplete}
+		return setup(relay.SetupConflict, incomplete)
+	case errors.As(err, &payload):
+		return setup(relay.SetupConflict, payload)
 	default:
 		return fmt.Errorf("database: %s", strings.Join(strings.Fields(err.Error()), " "))
 	}

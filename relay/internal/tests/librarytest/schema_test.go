@@ -219,7 +219,7 @@ func TestApply_WithoutRights(t *testing.T) {
 		var denied *schema.PermissionError
 		require.ErrorAs(t, err, &denied)
 		if b.dialect == outbox.SQLite {
-			require.ErrorContains(t, err, "make the file and its folder writable")
+			require.ErrorContains(t, err, "make the file and its directory writable")
 			return
 		}
 		require.ErrorContains(t, err, "lacks CREATE on")
@@ -399,6 +399,6 @@ func TestApply_SaysWhatMayNotBeRead(t *testing.T) {
 		_, err := schema.Apply(t.Context(), b.openAs(t, url.UserPassword(user, "p"), url.Values{"search_path": {b.name}}), b.dialect)
 		var denied *schema.PermissionError
 		require.ErrorAs(t, err, &denied)
-		require.EqualError(t, denied, "user of this connection lacks a right on table postrider_schema: run it as the owner of the tables, who alone may change them")
+		require.EqualError(t, denied, "user of this connection lacks a privilege on table postrider_schema: connect as the owner of the tables")
 	})
 }
