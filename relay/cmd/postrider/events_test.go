@@ -317,7 +317,7 @@ func TestEvents_BadFlags(t *testing.T) {
 		{"events list --limit 0", "--limit: must be at least 1"},
 		{"events discard x", "--reason: is missing; say why"},
 		{"events show", "needs an argument"},
-		{"events retry --status DEAD --key= --yes", "--key: is empty; give it a value, or leave it out"},
+		{"events retry --status DEAD --key= --yes", "--key: is empty; pass a value or omit the flag"},
 		{"events retry --status= --type OrderCreated --yes", "--status: is empty"},
 		{"events discard --status DEAD --since -24h --reason old --yes", "--since: cannot be negative"},
 		{"inbox prune --group points --older-than 720h --topics=", "--topics: is empty"},

@@ -64,7 +64,7 @@ func (e *timeoutError) Error() string {
 	return fmt.Sprintf("--timeout: not done within %s; give it longer or look at what it waits for", e.limit)
 }
 
-// report prints err, one line a problem, and returns the exit code.
+// report prints each problem in err on one line, with its remedies indented below, and returns the exit code.
 func report(w io.Writer, err error) int {
 	if err == nil {
 		return exitDone
@@ -74,10 +74,49 @@ func report(w io.Writer, err error) int {
 	if errors.As(err, &coded) && coded.err == nil {
 		return code
 	}
-	for _, line := range strings.Split(strings.TrimRight(err.Error(), "\n"), "\n") {
-		fmt.Fprintln(w, "postrider: "+printable(line)) // it may name an event by the id that others gave it
+	message := strings.NewReplacer(remedyLayouts(err)...).Replace(err.Error())
+	for line := range strings.SplitSeq(strings.TrimRight(message, "\n"), "\n") {
+		if !strings.HasPrefix(line, remedyIndent) {
+			line = "postrider: " + line
+		}
+		fmt.Fprintln(w, printable(line)) // event ids are user data
 	}
 	return code
+}
+
+const remedyIndent = "  "
+
+// remedyLayouts returns a pair for each error in err's tree that has remedies: its message, and the same with one
+// remedy per line. Replacing text keeps the context that wrapping errors have added.
+func remedyLayouts(err error) (pairs []string) {
+	var cause, remedies string
+	var wrapped []error
+	switch e := err.(type) { //nolint:errorlint // visits every error of the tree itself
+	case *usageError:
+		cause, remedies = e.thing+": "+e.reason, e.next
+	case *relay.SetupError:
+		bare := *e
+		bare.Fix = ""
+		cause, remedies, wrapped = bare.Error(), e.Fix, []error{e.Err}
+	case config.Problem:
+		remedies, e.Next = e.Next, ""
+		cause = e.Error()
+	case config.Problems:
+		for _, p := range e {
+			wrapped = append(wrapped, p)
+		}
+	case interface{ Unwrap() error }:
+		wrapped = []error{e.Unwrap()}
+	case interface{ Unwrap() []error }:
+		wrapped = e.Unwrap()
+	}
+	if remedies != "" {
+		pairs = []string{err.Error(), cause + strings.ReplaceAll("\n"+remedies, "\n", "\n"+remedyIndent)}
+	}
+	for _, inner := range wrapped {
+		pairs = append(pairs, remedyLayouts(inner)...)
+	}
+	return pairs
 }
 
 // exitCode finds the code of the innermost error that states one.

@@ -21,7 +21,7 @@ func (c *cli) outputFormat(forms ...string) (string, error) {
 		return forms[0], nil
 	}
 	if !slices.Contains(forms, c.format) {
-		return "", &usageError{thing: "-o", reason: "no such form here", next: "use " + strings.Join(forms, ", ")}
+		return "", &usageError{thing: "-o", reason: "unsupported output format", next: "use " + strings.Join(forms, ", ")}
 	}
 	return c.format, nil
 }

@@ -111,7 +111,7 @@ func emptyFlag(cmd *cobra.Command) (err error) {
 	cmd.Flags().Visit(func(f *pflag.Flag) {
 		values, several := f.Value.(pflag.SliceValue)
 		if f.Value.String() == "" || several && len(values.GetSlice()) == 0 {
-			err = &usageError{thing: "--" + f.Name, reason: "is empty", next: "give it a value, or leave it out"}
+			err = &usageError{thing: "--" + f.Name, reason: "is empty", next: "pass a value or omit the flag"}
 		}
 	})
 	return err
