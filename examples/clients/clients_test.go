@@ -79,7 +79,7 @@ func TestClients_DeadReplayedAndDiscarded(t *testing.T) {
 			for _, id := range []string{"e-1", "e-large", "e-nul"} {
 				w.postrider(t, "deadletters", "discard", "--group", w.group, id, "--yes")
 			}
-			require.Equal(t, "1 letter replayed to "+w.group+".replay\n", w.postrider(t, "deadletters", "replay", "--group", w.group, "--all", "--yes"))
+			require.Equal(t, "1 record replayed to "+w.group+".replay\n", w.postrider(t, "deadletters", "replay", "--group", w.group, "--all", "--yes"))
 			require.Eventually(t, func() bool {
 				return w.applied(t) == 3 && w.count(t, `SELECT count(*) FROM inbox_events WHERE consumer_group = $1`, w.group) == 6
 			}, time.Minute, 50*time.Millisecond, "%s", client)

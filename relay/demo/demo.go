@@ -119,7 +119,7 @@ func start(ctx context.Context, o Options) (*Demo, error) {
 
 func (d *Demo) open(ctx context.Context) (err error) {
 	if d.dir, err = os.MkdirTemp(d.o.Dir, "postrider-demo-"); err != nil {
-		return fmt.Errorf("make a temporary folder: %w; set TMPDIR to a folder that can be written", err)
+		return fmt.Errorf("create a temporary directory: %w\n  set TMPDIR to a writable directory", err)
 	}
 	d.later(func() { _ = os.RemoveAll(d.dir) })
 	if d.broker, err = broker.Start(ctx, broker.Options{Topics: []string{topicName}, Partitions: partitions}); err != nil {
@@ -207,7 +207,7 @@ func (d *Demo) openRelay(ctx context.Context) error {
 	running, stop := context.WithCancel(context.WithoutCancel(ctx))
 	ended := d.spawn(func() error {
 		if err := d.relay.Run(running); err != nil {
-			return fmt.Errorf("the relay ended: %w", err)
+			return fmt.Errorf("relay stopped: %w", err)
 		}
 		return nil
 	})

@@ -127,7 +127,7 @@ func (d *Demo) Discard(ctx context.Context) error {
 	for i, row := range rows {
 		ids[i] = row.ID
 	}
-	if _, _, err := d.admin.Discard(ctx, relay.Filter{EventIDs: ids}, "given up in the demo", false); err != nil {
+	if _, _, err := d.admin.Discard(ctx, relay.Filter{EventIDs: ids}, "discarded in the demo", false); err != nil {
 		return fmt.Errorf("discard events: %w", err)
 	}
 	d.relay.Wake()

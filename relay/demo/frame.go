@@ -122,13 +122,13 @@ func heading(s *Snapshot, width, height int) []line {
 	}
 	first := "waiting for the first event"
 	if s.FirstEvent > 0 {
-		first = "first event delivered " + shortTime(s.FirstEvent) + " after the start"
+		first = "first event delivered " + shortTime(s.FirstEvent) + " after startup"
 	}
 	lines = append(lines,
 		line{{" order service -> outbox table -> relay -> Kafka -> consumers, in one process", dim}},
 		line{{" Kafka on " + s.Kafka + "; " + first, dim}})
 	if height >= 24 {
-		lines = append(lines, line{{" read along: " + kcatLine(s.Kafka), dim}})
+		lines = append(lines, line{{" consume with: " + kcatLine(s.Kafka), dim}})
 		inside := " " + lookLine(s.Program, s.Database)
 		if height >= 28 && len(inside) <= width {
 			lines = append(lines, line{{inside, dim}})
@@ -155,7 +155,7 @@ func numbers(s *Snapshot, width int) []line {
 	}
 	for _, c := range s.Consumers {
 		lines = append(lines, row(width, strings.ToUpper(c.Name), count(c.Applied, "applied", plain),
-			count(c.Skipped, "repeats skipped", plain), count(c.Behind, "behind", styleIf(c.Behind > 100, warn)),
+			count(c.Skipped, "deduplicated", plain), count(c.Behind, "behind", styleIf(c.Behind > 100, warn)),
 			count(c.Total, c.Unit, plain)))
 	}
 	promise := func(n int, word string) line {
@@ -165,7 +165,7 @@ func numbers(s *Snapshot, width int) []line {
 		}
 		return count(n, word, st)
 	}
-	return append(lines, row(width, "PROMISES", promise(s.Phantom, "phantom"), promise(s.Doubled, "doubled"),
+	return append(lines, row(width, "CHECKS", promise(s.Phantom, "phantom"), promise(s.Doubled, "duplicated"),
 		promise(s.OutOfOrder, "out of order"), line{{"so far", dim}}))
 }
 
@@ -184,7 +184,7 @@ func events(s *Snapshot, width, space int) []line {
 		text := ""
 		if n := len(s.Last) - 1 - i; n >= 0 {
 			e := &s.Last[n]
-			latency := "repeat"
+			latency := "duplicate"
 			if e.Latency > 0 {
 				latency = shortTime(e.Latency)
 			}

@@ -26,7 +26,7 @@ func (l *Lines) Watch(ctx context.Context, d *Demo) error {
 	if every <= 0 {
 		every = time.Second
 	}
-	l.print("Kafka on " + d.Kafka() + "; read along: " + kcatLine(d.Kafka()))
+	l.print("Kafka on " + d.Kafka() + "; consume with: " + kcatLine(d.Kafka()))
 	l.print(lookLine(d.o.Program, databaseURL(d.ordersPath())))
 	numbers, look := time.NewTicker(every), time.NewTicker(min(every, lookEvery))
 	defer numbers.Stop()
@@ -77,7 +77,7 @@ func summaryLine(s *Snapshot) string {
 	for _, c := range s.Consumers {
 		text += fmt.Sprintf(" | %s %d", c.Name, c.Applied)
 		if c.Skipped > 0 {
-			text += fmt.Sprintf(", %d repeats skipped", c.Skipped)
+			text += fmt.Sprintf(", %d deduplicated", c.Skipped)
 		}
 		if c.Behind > 0 {
 			text += fmt.Sprintf(", %d behind", c.Behind)
@@ -92,5 +92,5 @@ func summaryLine(s *Snapshot) string {
 
 // lookLine is the command that shows the outbox table from outside.
 func lookLine(program, database string) string {
-	return "look inside: " + program + " events list --database-url " + database
+	return "list events: " + program + " events list --database-url " + database
 }

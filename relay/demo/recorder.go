@@ -154,7 +154,7 @@ func (r *recorder) all() []Record {
 func (r *recorder) ends(ctx context.Context) (map[topicPartition]int64, error) {
 	listed, err := kadm.NewClient(r.client).ListCommittedOffsets(ctx)
 	if err != nil {
-		return nil, fmt.Errorf("ask for the ends of the topics: %w", err)
+		return nil, fmt.Errorf("list end offsets: %w", err)
 	}
 	ends := map[topicPartition]int64{}
 	listed.Each(func(o kadm.ListedOffset) {
@@ -162,7 +162,7 @@ func (r *recorder) ends(ctx context.Context) (map[topicPartition]int64, error) {
 			ends[topicPartition{o.Topic, o.Partition}] = o.Offset
 		}
 		if o.Err != nil {
-			err = fmt.Errorf("ask for the end of %s/%d: %w", o.Topic, o.Partition, o.Err)
+			err = fmt.Errorf("get the end offset of %s/%d: %w", o.Topic, o.Partition, o.Err)
 		}
 	})
 	return ends, err

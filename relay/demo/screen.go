@@ -30,7 +30,7 @@ const (
 
 	enter    = "\x1b[?1049h\x1b[?25l" // the other screen, no cursor
 	leave    = "\x1b[?25h\x1b[?1049l"
-	farewell = "Delivering what waits, then comparing the ledger, the topics and the consumers' tables ...\r\n"
+	farewell = "Draining the outbox, then verifying every event...\r\n"
 	// Terminals that know these show a frame all at once; the others ignore them.
 	beginFrame = "\x1b[?2026h"
 	endFrame   = "\x1b[?2026l"
@@ -50,7 +50,7 @@ func NewScreen(in, out *os.File, color bool) *Screen {
 		Raw: func() (func(), error) {
 			before, err := term.MakeRaw(int(in.Fd()))
 			if err != nil {
-				return nil, fmt.Errorf("take over the terminal: %w", err)
+				return nil, fmt.Errorf("put the terminal in raw mode: %w", err)
 			}
 			return func() { _ = term.Restore(int(in.Fd()), before) }, nil
 		},
@@ -134,7 +134,7 @@ func actAll(ctx context.Context, d *Demo, key byte, more <-chan byte) (quit bool
 			return true, ""
 		}
 		if err != nil {
-			note = "That did not work: " + err.Error()
+			note = "Error: " + err.Error()
 		}
 		select {
 		case key = <-more:

@@ -95,11 +95,11 @@ func TestScreen_Keys(t *testing.T) {
 		}
 		done <- s
 	}()
-	shown(`All is well`)
+	shown(`Running normally`)
 	tm.press("b")
 	shown(`The broker is down`)
 	tm.press("b")
-	shown(`Healed: the \d+ events`)
+	shown(`Recovered: the backlog of \d+ events`)
 	tm.press("p")
 	shown(`is DEAD: topic`)
 	tm.press("r")
@@ -110,7 +110,7 @@ func TestScreen_Keys(t *testing.T) {
 	tm.press("xp")     // keys that come together all count
 	shown(`is DEAD: topic`)
 	tm.press("d")
-	shown(`Given up`)
+	shown(`Discarded`)
 	tm.press("q")
 	s := <-done
 	require.False(t, s.Broken(), "%+v", s)

@@ -31,19 +31,19 @@ func tell(s *Snapshot) story {
 	f := &s.deeds
 	switch {
 	case !s.BrokerUp:
-		text := "The broker is down: connections break, new ones are refused. Orders go on as before, and their events wait in the outbox."
+		text := "The broker is down and refuses connections. Orders still commit, and their events wait in the outbox."
 		if down := s.at.Sub(f.brokerDown); down >= time.Second {
-			text = fmt.Sprintf("The broker has been down for %s. Orders go on as before: their events wait in the outbox, %s so far, none of them lost.",
+			text = fmt.Sprintf("The broker has been down for %s. Orders still commit, and their events wait in the outbox (%s so far).",
 				seconds(down), number(s.New+s.Failed))
 		}
-		return story{"outage", moodTrouble, text, "Press b to start the broker again."}
+		return story{"outage", moodTrouble, text, "Press b to restart the broker."}
 	case s.FirstEvent == 0:
-		return story{"start", moodCalm, "Starting: the first order is on its way.", ""}
+		return story{"start", moodCalm, "Starting: placing the first order.", ""}
 	case !f.brokerBack.IsZero() && f.healed.IsZero():
 		return story{"healing", moodHealing,
-			fmt.Sprintf("The broker is back. The relay finds it again and sends what waited, each order's events in their order: %s to go.",
+			fmt.Sprintf("The broker is back. The relay reconnects and sends the backlog, in order per key: %s to go.",
 				number(s.New+s.Failed)),
-			"Watch the oldest age fall."}
+			"Watch the outbox drain."}
 	case s.DeadEvent != nil:
 		return tellDead(s)
 	}
@@ -54,23 +54,23 @@ func tell(s *Snapshot) story {
 		return story{"stopped", moodCalm, "All orders are placed and their events delivered.", nextHint(f)}
 	}
 	return story{"calm", moodCalm,
-		"All is well: an event reaches Kafka a few milliseconds after its COMMIT, and a rolled back order leaves no trace.",
+		"Running normally: committed events reach Kafka within milliseconds, and rolled-back events are never sent.",
 		nextHint(f)}
 }
 
 func tellDead(s *Snapshot) story {
-	behind := "Nothing waits behind it yet"
+	behind := "No events are blocked yet"
 	switch s.Held {
 	case 0:
 	case 1:
-		behind = "One event of its order waits behind it"
+		behind = "1 later event is blocked"
 	default:
-		behind = fmt.Sprintf("%d events wait behind dead ones", s.Held)
+		behind = fmt.Sprintf("%d later events are blocked", s.Held)
 	}
 	return story{"dead", moodTrouble,
-		fmt.Sprintf("%s of %s is DEAD: %s. %s; every other order goes on.",
+		fmt.Sprintf("%s of %s is DEAD: %s. %s; other orders are unaffected.",
 			s.DeadEvent.Type, s.DeadEvent.Key, reason(s.DeadEvent.Error), behind),
-		"Press r to give it a legal topic and try again, or d to give it up."}
+		"Press r to fix its topic and retry, or d to discard it."}
 }
 
 // reason is the middle of a last_error: "[class] CODE: reason (hint)".
@@ -92,22 +92,22 @@ func tellRecent(s *Snapshot) (story, bool) {
 			newest, st = at, story{kind, moodHealing, text, nextHint(f)}
 		}
 	}
-	kept := "nothing lost, doubled or out of order"
+	kept := "nothing lost, duplicated or out of order"
 	if s.Phantom+s.Doubled+s.OutOfOrder > 0 {
-		kept = fmt.Sprintf("but %d phantom, %d doubled, %d out of order", s.Phantom, s.Doubled, s.OutOfOrder)
+		kept = fmt.Sprintf("but %d phantom, %d duplicated, %d out of order", s.Phantom, s.Doubled, s.OutOfOrder)
 	}
-	note(f.healed, "healed", fmt.Sprintf("Healed: the %s events that had waited were delivered within %s of the broker's return: %s.",
+	note(f.healed, "healed", fmt.Sprintf("Recovered: the backlog of %s events was delivered within %s of the restart: %s.",
 		number(f.waitedThen), seconds(f.healed.Sub(f.brokerBack)), kept))
-	note(f.repaired, "repaired", fmt.Sprintf("Repaired: %s got a legal topic and went out, and what waited behind followed in its order.",
+	note(f.repaired, "repaired", fmt.Sprintf("Repaired: %s got a valid topic, and the blocked events followed in order.",
 		plural(f.repairedCount, "dead event")))
-	note(f.discarded, "discarded", "Given up: the dead event stays in the table with its reason, and those behind it were sent.")
+	note(f.discarded, "discarded", "Discarded: the dead event stays in the table with its reason, and the events it blocked were sent.")
 	skipped := 0
 	for _, c := range s.Consumers {
 		skipped += c.Skipped
 	}
-	crash := "Both consumers crashed between database and offsets: Kafka delivers again what they have applied already."
+	crash := "Both consumers crashed before committing offsets, so Kafka redelivers events that they have already applied."
 	if skipped -= f.skippedBefore; skipped > 0 {
-		crash = fmt.Sprintf("Both consumers crashed between database and offsets, so Kafka delivered events again: their inboxes skipped %d, nothing was applied twice.", skipped)
+		crash = fmt.Sprintf("Both consumers crashed before committing offsets, so Kafka redelivered events. The inboxes skipped %d; nothing was applied twice.", skipped)
 	}
 	note(f.crashed, "crashed", crash)
 	return st, !newest.IsZero()
@@ -118,11 +118,11 @@ func nextHint(f *deeds) string {
 	case !f.broken:
 		return "Try b: stop the broker while orders keep coming."
 	case !f.poisoned:
-		return "Try p: poison an event and see whom it holds up."
+		return "Try p: write an event with an invalid topic and see what it blocks."
 	case f.crashed.IsZero():
 		return "Try c: crash the consumers before they commit their offsets."
 	}
-	return "Press q for the verdict on every event."
+	return "Press q to quit and verify every event."
 }
 
 // seconds is a duration for people.

@@ -81,7 +81,7 @@ func TestFrame_Golden(t *testing.T) {
 	golden(t, "outage-80x24.txt", screenText(outage(), 80, 24, ""))
 	golden(t, "poisoned-80x24.txt", screenText(poisoned(), 80, 24, ""))
 	golden(t, "poisoned-46x16.txt", screenText(poisoned(), 46, 16, ""))
-	golden(t, "note-80x24.txt", screenText(calm(), 80, 24, "That did not work: listen on 127.0.0.1:40123 again"))
+	golden(t, "note-80x24.txt", screenText(calm(), 80, 24, "Error: listen on 127.0.0.1:40123 again"))
 }
 
 // TestFrame_FitsEverySize: never more lines or columns than the terminal has, and the keys are there.
@@ -137,47 +137,47 @@ func TestTell(t *testing.T) {
 		hint   string
 	}{
 		"the first moment": {func(s *Snapshot) { s.FirstEvent = 0 }, "start", moodCalm, []string{"Starting"}, ""},
-		"calm":             {func(*Snapshot) {}, "calm", moodCalm, []string{"All is well"}, "Try b"},
+		"calm":             {func(*Snapshot) {}, "calm", moodCalm, []string{"Running normally"}, "Try b"},
 		"down": {func(s *Snapshot) { *s = *outage() }, "outage", moodTrouble,
 			[]string{"down for 7.0 s", "143 so far"}, "Press b"},
 		"just down": {func(s *Snapshot) {
 			s.BrokerUp, s.deeds = false, deeds{broken: true, brokerDown: ago(300 * time.Millisecond)}
-		}, "outage", moodTrouble, []string{"connections break"}, "Press b"},
+		}, "outage", moodTrouble, []string{"refuses connections"}, "Press b"},
 		"down, and somebody is dead: the broker comes first": {func(s *Snapshot) {
 			*s = *poisoned()
 			s.BrokerUp, s.deeds.brokerDown = false, ago(time.Second)
 		}, "outage", moodTrouble, nil, "Press b"},
 		"back, not yet delivered": {func(s *Snapshot) {
 			s.New, s.deeds = 87, deeds{broken: true, brokerBack: ago(time.Second), waitedThen: 143}
-		}, "healing", moodHealing, []string{"87 to go"}, "oldest age"},
+		}, "healing", moodHealing, []string{"87 to go"}, "outbox drain"},
 		"healed": {func(s *Snapshot) {
 			s.deeds = deeds{broken: true, brokerBack: ago(3 * time.Second), healed: ago(time.Second), waitedThen: 1143}
 		}, "healed", moodHealing, []string{"1,143 events", "within 2.0 s", "nothing lost"}, "Try p"},
 		"healed badly": {func(s *Snapshot) {
 			s.Doubled, s.deeds = 3, deeds{broken: true, brokerBack: ago(3 * time.Second), healed: ago(time.Second)}
-		}, "healed", moodHealing, []string{"3 doubled"}, "Try p"},
+		}, "healed", moodHealing, []string{"3 duplicated"}, "Try p"},
 		"healed long ago": {func(s *Snapshot) {
 			s.deeds = deeds{broken: true, brokerBack: ago(time.Minute), healed: ago(time.Minute)}
 		}, "calm", moodCalm, nil, "Try p"},
 		"dead": {func(s *Snapshot) { *s = *poisoned() }, "dead", moodTrouble,
-			[]string{`OrderCreated of ORD-10799 is DEAD: topic "Gift order-events" holds ' '`, "and '-'. 2 events wait behind"}, "Press r"},
+			[]string{`OrderCreated of ORD-10799 is DEAD: topic "Gift order-events" holds ' '`, "and '-'. 2 later events are blocked"}, "Press r"},
 		"dead, one behind": {func(s *Snapshot) { *s = *poisoned(); s.Held = 1 }, "dead", moodTrouble,
-			[]string{"One event of its order"}, "Press r"},
+			[]string{"1 later event"}, "Press r"},
 		"dead, none behind": {func(s *Snapshot) { *s = *poisoned(); s.Held = 0 }, "dead", moodTrouble,
-			[]string{"Nothing waits"}, "Press r"},
+			[]string{"No events are blocked"}, "Press r"},
 		"repaired": {func(s *Snapshot) {
 			s.deeds = deeds{broken: true, poisoned: true, repaired: ago(time.Second), repairedCount: 1}
 		}, "repaired", moodHealing, []string{"1 dead event got"}, "Try c"},
 		"discarded after a repair": {func(s *Snapshot) {
 			s.deeds = deeds{broken: true, poisoned: true, repaired: ago(5 * time.Second), discarded: ago(time.Second)}
-		}, "discarded", moodHealing, []string{"Given up"}, "Try c"},
+		}, "discarded", moodHealing, []string{"Discarded"}, "Try c"},
 		"crashed": {func(s *Snapshot) {
 			s.Consumers[0].Skipped, s.Consumers[1].Skipped = 20, 15
 			s.deeds = deeds{broken: true, poisoned: true, crashed: ago(time.Second), skippedBefore: 5}
 		}, "crashed", moodHealing, []string{"skipped 30"}, "Press q"},
 		"crashing": {func(s *Snapshot) {
 			s.deeds = deeds{broken: true, poisoned: true, crashed: ago(time.Second)}
-		}, "crashed", moodHealing, []string{"Kafka delivers again"}, "Press q"},
+		}, "crashed", moodHealing, []string{"Kafka redelivers"}, "Press q"},
 		"all placed": {func(s *Snapshot) { s.Stopped = true }, "stopped", moodCalm, []string{"All orders are placed"}, "Try b"},
 	}
 	for name, c := range cases {
@@ -220,7 +220,7 @@ func TestLines_ShowARun(t *testing.T) {
 	s, err := Run(t.Context(), Options{Orders: 20, Rate: 40, Dir: t.TempDir()}, &Lines{Out: &out, Every: 100 * time.Millisecond})
 	require.NoError(t, err)
 	require.False(t, s.Broken(), "%+v", s)
-	require.Regexp(t, `^Kafka on 127\.0\.0\.1:\d+; read along: kcat -C`, out.String())
+	require.Regexp(t, `^Kafka on 127\.0\.0\.1:\d+; consume with: kcat -C`, out.String())
 	require.Regexp(t, `orders \d+, \d+ rolled back \| outbox .* sent, oldest .* \| kafka \d+ delivered`, out.String())
 	require.Regexp(t, `last order-events/\d@\d+`, out.String())
 }

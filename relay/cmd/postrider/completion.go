@@ -8,7 +8,7 @@ func completionCommand(c *cli) *cobra.Command {
 	shells := []string{"bash", "zsh", "fish", "powershell"}
 	return &cobra.Command{
 		Use:   "completion bash|zsh|fish|powershell",
-		Short: "Print the script that completes commands and flags in your shell",
+		Short: "Print a shell completion script",
 		Example: "  source <(postrider completion bash)\n" +
 			"  postrider completion zsh > \"${fpath[1]}/_postrider\"\n" +
 			"  postrider completion fish > ~/.config/fish/completions/postrider.fish",

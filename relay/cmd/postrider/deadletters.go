@@ -11,15 +11,17 @@ import (
 
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/relay/deadletters"
+	"github.com/postrider/postrider/relay/internal/duration"
+	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/kafka"
 )
 
 func deadLettersCommand(c *cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "deadletters",
-		Short: "List, show, replay and discard what consumers gave up",
-		Long: "deadletters works on the dead-letter topic of a consumer group, <group>.dead unless --topic names it. A letter is\n" +
-			"open until it is replayed or discarded; the topic itself keeps the record of that. It needs Kafka and no database.",
+		Short: "List, show, replay and discard dead-letter records",
+		Long: "Manage a consumer group's dead-letter topic: <group>.dead, unless --topic is set. A record is open\n" +
+			"until it is replayed or discarded. That state is stored in the topic, so no database is needed.",
 		Example: "  postrider deadletters list --group points\n  postrider deadletters replay --group points --class permanent --yes",
 	}
 	cmd.AddCommand(lettersListCommand(c), lettersShowCommand(c), lettersReplayCommand(c), lettersDiscardCommand(c))
@@ -40,19 +42,19 @@ var letterClasses = []string{string(consumer.ClassPermanent), string(consumer.Cl
 
 func (f *letterFlags) registerTopic(cmd *cobra.Command) {
 	fl := cmd.Flags()
-	fl.StringVar(&f.group, "group", "", "consumer group whose letters are meant")
+	fl.StringVar(&f.group, "group", "", "consumer group")
 	fl.StringVar(&f.topic, "topic", "", "dead-letter topic (default <group>.dead)")
 }
 
 func (f *letterFlags) register(cmd *cobra.Command, limit int) {
 	f.registerTopic(cmd)
 	fl := cmd.Flags()
-	fl.StringVar(&f.filter.Type, "type", "", "event type")
-	fl.StringVar(&f.filter.Key, "key", "", "message key")
-	fl.StringVar(&f.filter.Topic, "origin", "", "topic where the event was read")
-	fl.StringVar(&f.filter.Class, "class", "", "why it was given up: "+strings.Join(letterClasses, ", "))
-	fl.DurationVar(&f.since, "since", 0, "written within this long, by the topic's time and this machine's clock")
-	fl.IntVar(&f.limit, "limit", limit, "at most so many letters")
+	fl.StringVar(&f.filter.Type, "type", "", "filter by event type")
+	fl.StringVar(&f.filter.Key, "key", "", "filter by message key")
+	fl.StringVar(&f.filter.Topic, "origin", "", "filter by original topic")
+	fl.StringVar(&f.filter.Class, "class", "", "filter by failure class: "+strings.Join(letterClasses, ", "))
+	fl.Var(duration.NewValue(&f.since, 0), "since", "maximum age by the local clock, such as 7d")
+	fl.IntVar(&f.limit, "limit", limit, "maximum number of records")
 }
 
 // read checks the flags; ids are the command's arguments.
@@ -60,16 +62,16 @@ func (f *letterFlags) read(ids []string) (deadletters.Filter, error) {
 	out := f.filter
 	out.IDs, out.Group = ids, f.group
 	if f.group == "" && f.topic == "" {
-		return out, &usageError{thing: "--group", reason: "is missing", next: "name the consumer group, or its dead-letter topic with --topic"}
+		return out, &usageError{thing: "--group", reason: "is required", next: "pass the consumer group, or use --topic for a dead-letter topic"}
 	}
 	if f.limit < 1 {
 		return out, &usageError{thing: "--limit", reason: "must be at least 1"}
 	}
 	if c := f.filter.Class; f.group != "" && c != "" && !slices.Contains(letterClasses, c) {
-		return out, &usageError{thing: "--class", reason: fmt.Sprintf("%q is no class", c), next: strings.Join(letterClasses, ", ")}
+		return out, &usageError{thing: "--class", reason: fmt.Sprintf("unknown class %q", c), next: "use " + strings.Join(letterClasses, ", ")}
 	}
 	if f.since < 0 {
-		return out, &usageError{thing: "--since", reason: "cannot be negative", next: "give a duration such as 24h"}
+		return out, &usageError{thing: "--since", reason: "cannot be negative", next: "use a duration such as 24h"}
 	}
 	if f.since > 0 {
 		out.Since = time.Now().Add(-f.since)
@@ -128,9 +130,9 @@ type letterDocument struct {
 
 func letterDoc(l *deadletters.Letter) letterDocument {
 	d := letterDocument{
-		Letter: l.Position.String(), EventID: text(l.EventID), EventType: text(l.Type), Group: text(l.Group), Topic: text(l.Topic),
-		Class: l.Class, Code: text(l.Code), Reason: text(l.Reason), Attempts: l.Attempts, First: moment(l.First), Last: moment(l.Last),
-		Written: moment(l.Time), Bytes: l.Size, Tombstone: l.Tombstone, State: string(l.State), By: text(l.By), At: moment(l.At),
+		Letter: l.Position.String(), EventID: ops.NullString(l.EventID), EventType: ops.NullString(l.Type), Group: ops.NullString(l.Group), Topic: ops.NullString(l.Topic),
+		Class: l.Class, Code: ops.NullString(l.Code), Reason: ops.NullString(l.Reason), Attempts: l.Attempts, First: ops.NullTime(l.First), Last: ops.NullTime(l.Last),
+		Written: ops.NullTime(l.Time), Bytes: l.Size, Tombstone: l.Tombstone, State: string(l.State), By: ops.NullString(l.By), At: ops.NullTime(l.At),
 	}
 	if l.Key != nil {
 		key := string(l.Key)
@@ -147,7 +149,7 @@ func lettersListCommand(c *cli) *cobra.Command {
 	var all bool
 	cmd := &cobra.Command{
 		Use:     "list",
-		Short:   "List open letters, oldest first, without payloads",
+		Short:   "List open dead-letter records, oldest first, without payloads",
 		Example: "  postrider deadletters list --group points\n  postrider deadletters list --topic points.dead --key ORD-10001 --all -o json",
 		Args:    args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -168,7 +170,7 @@ func lettersListCommand(c *cli) *cobra.Command {
 		},
 	}
 	f.register(cmd, 50)
-	cmd.Flags().BoolVar(&all, "all", false, "list those that were replayed or discarded too")
+	cmd.Flags().BoolVar(&all, "all", false, "include replayed and discarded records")
 	return cmd
 }
 
@@ -185,15 +187,15 @@ func (c *cli) printLetters(topic string, letters []deadletters.Letter, all int) 
 	switch {
 	case err != nil:
 	case all == 0:
-		c.talk("no letter in %s is meant; --all shows those that were replayed or discarded too, and records without the headers of a letter are none", topic)
+		c.talk("no matching records in %s (records without dead-letter headers are ignored)\n  --all includes replayed and discarded records", topic)
 	case all > len(letters):
-		c.talk("the oldest %d of %d shown; for more: --limit, or a filter", len(letters), all)
+		c.talk("showing the oldest %d of %d; raise --limit or add a filter", len(letters), all)
 	}
 	return err
 }
 
 func (c *cli) drawLetters(t *table, letters []deadletters.Letter) {
-	t.header("LETTER", "EVENT ID", "TYPE", "KEY", "CLASS", "TRIES", "LAST TRY", "STATE", "FROM", "REASON")
+	t.header("POSITION", "EVENT ID", "TYPE", "KEY", "CLASS", "ATTEMPTS", "LAST ATTEMPT", "STATE", "ORIGIN", "REASON")
 	for i := range letters {
 		l := &letters[i]
 		d := letterDoc(l)
@@ -228,7 +230,7 @@ func lettersShowCommand(c *cli) *cobra.Command {
 	var payload bool
 	cmd := &cobra.Command{
 		Use:     "show EVENT_ID | PARTITION:OFFSET",
-		Short:   "Show one letter: reason, attempts, origin, what became of it",
+		Short:   "Show a dead-letter record's error, attempts, origin and state",
 		Example: "  postrider deadletters show --group points 0198c0de-0000-7000-8000-000000000001\n  postrider deadletters show --group points 3:1207 --payload",
 		Args:    args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, ids []string) error {
@@ -246,7 +248,7 @@ func lettersShowCommand(c *cli) *cobra.Command {
 		},
 	}
 	f.registerTopic(cmd)
-	cmd.Flags().BoolVar(&payload, "payload", false, "print headers and the payload's bytes too: they may be confidential")
+	cmd.Flags().BoolVar(&payload, "payload", false, "include headers and payload, which may be sensitive")
 	return cmd
 }
 
@@ -265,24 +267,24 @@ func (c *cli) showLetter(found []deadletters.Full, payload bool) error {
 	}
 	err := c.print(doc, func(t *table) { drawLetter(t, l, payload) })
 	for i := range found[:len(found)-1] {
-		c.talk("the event died before: letter %s, %s", found[i].Position, found[i].State)
+		c.talk("earlier dead-letter record for this event: %s (%s)", found[i].Position, found[i].State)
 	}
 	return err
 }
 
 func drawLetter(t *table, l *deadletters.Full, payload bool) {
 	d := letterDoc(&l.Letter)
-	t.row("letter", d.Letter)
+	t.row("position", d.Letter)
 	t.row("event id", deref(d.EventID))
 	t.row("type", deref(d.EventType))
 	t.row("key", deref(d.Key))
 	t.row("group", deref(d.Group))
-	t.row("from", origin(&l.Letter))
+	t.row("origin", origin(&l.Letter))
 	t.row("class", d.Class)
 	t.row("reason", deref(d.Reason))
-	t.row("tries", d.Attempts)
-	t.row("first try", short(l.First))
-	t.row("last try", short(l.Last))
+	t.row("attempts", d.Attempts)
+	t.row("first attempt", short(l.First))
+	t.row("last attempt", short(l.Last))
 	t.row("written", short(l.Time))
 	state := d.State
 	if l.By != "" {

@@ -11,6 +11,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/relay/deadletters"
+	"github.com/postrider/postrider/relay/internal/ops"
 )
 
 // letterAct is a verb that closes letters.
@@ -25,15 +26,15 @@ func lettersReplayCommand(c *cli) *cobra.Command {
 	a := &letterAct{verb: "replay", act: deadletters.Act{Do: deadletters.Replayed}}
 	cmd := a.command(c, &cobra.Command{
 		Use:   "replay [EVENT_ID | PARTITION:OFFSET]…",
-		Short: "Give letters to their consumer group once more, in order",
-		Long: "replay writes the events of open letters to <group>.replay, which the group's consumers read beside their topics,\n" +
-			"and notes in the dead-letter topic, in the same transaction, who did it and when. Events of one key go in the order\n" +
-			"in which they came: one is refused while an earlier open one of its key is not chosen.",
+		Short: "Redeliver dead-letter records to their consumer group, in order",
+		Long: "Copy open dead-letter records to <group>.replay, which the group's consumers also read. The same\n" +
+			"transaction records who replayed them and when. To preserve order, a record is refused unless all\n" +
+			"earlier open records with its key are selected too (see --with-earlier).",
 		Example: "  postrider deadletters replay --group points 0198c0de-0000-7000-8000-000000000001\n" +
 			"  postrider deadletters replay --group points --class permanent --since 24h --yes",
 	})
-	cmd.Flags().BoolVar(&a.act.WithEarlier, "with-earlier", false, "take the earlier open letters of the same keys too")
-	cmd.Flags().BoolVar(&a.act.ToOrigin, "to-origin", false, "write copies of events that the relay gave up to their topics")
+	cmd.Flags().BoolVar(&a.act.WithEarlier, "with-earlier", false, "include earlier open records with the same keys")
+	cmd.Flags().BoolVar(&a.act.ToOrigin, "to-origin", false, "publish the relay's own dead-letter records to their original topics")
 	return cmd
 }
 
@@ -41,27 +42,30 @@ func lettersDiscardCommand(c *cli) *cobra.Command {
 	a := &letterAct{verb: "discard", act: deadletters.Act{Do: deadletters.Discarded}}
 	return a.command(c, &cobra.Command{
 		Use:   "discard [EVENT_ID | PARTITION:OFFSET]…",
-		Short: "Give letters up, so that they no longer hold their keys",
-		Long: "discard closes open letters for good: their events are never applied, and later events of their keys go on. The\n" +
-			"letters stay in the topic, with a note of who discarded them and when.",
+		Short: "Discard dead-letter records and unblock their keys",
+		Long: "Close dead-letter records permanently without applying their events, which unblocks their keys.\n" +
+			"The records stay in the topic, with an audit record of who discarded them and when.",
 		Example: "  postrider deadletters discard --group points 0198c0de-0000-7000-8000-000000000001\n" +
 			"  postrider deadletters discard --group points --type OrderTested --dry-run",
 	})
 }
 
 func (a *letterAct) command(c *cli, cmd *cobra.Command) *cobra.Command {
-	a.flags.register(cmd, mostChanged)
-	cmd.Flags().BoolVar(&a.act.DryRun, "dry-run", false, "say what would be done, change nothing")
-	cmd.Flags().BoolVar(&a.yes, "yes", false, "do not ask before changing more than the named letters")
-	cmd.Flags().StringVar(&a.act.By, "by", "", "who does it, for the audit record (default this user and machine)")
-	all := cmd.Flags().Bool("all", false, "every open letter of the topic")
+	a.flags.register(cmd, ops.DefaultLimit)
+	cmd.Flags().BoolVar(&a.act.DryRun, "dry-run", false, dryRunUsage)
+	cmd.Flags().BoolVar(&a.yes, "yes", false, yesUsage)
+	cmd.Flags().StringVar(&a.act.By, "by", "", "operator name for the audit record (default user@host)")
+	all := cmd.Flags().Bool("all", false, "select all open records")
 	cmd.RunE = func(cmd *cobra.Command, ids []string) error {
 		filter, err := a.flags.read(ids)
 		if err != nil {
 			return err
 		}
 		if !a.flags.selective(ids) && !*all {
-			return &usageError{thing: cmd.CommandPath(), reason: "names no letters", next: "give event ids, a filter such as --class permanent, or --all"}
+			return &usageError{thing: commandName(cmd), reason: "no records selected", next: "pass event ids, a filter such as --class permanent, or --all"}
+		}
+		if _, err := c.outputFormat("table", "json"); err != nil {
+			return err
 		}
 		if a.act.By == "" {
 			a.act.By = whoami()
@@ -96,10 +100,10 @@ func (a *letterAct) run(ctx context.Context, c *cli, topic *deadletters.Topic) e
 	}
 	printed := a.print(c, res)
 	if res.Beyond > 0 {
-		c.talk("%s left open, beyond --limit: repeat the command, or raise it", letters(res.Beyond))
+		c.talk("%s left open because of --limit; raise it or repeat the command", letters(res.Beyond))
 	}
 	if a.act.Do == deadletters.Replayed && !a.act.DryRun && err == nil && res.Behind > 0 {
-		c.talk("%s of later events still open: they hold their keys until they are replayed too (--class behind) or discarded", letters(res.Behind))
+		c.talk("keys are still blocked by %s for later events; replay or discard with --class behind", letters(res.Behind))
 	}
 	return errors.Join(append([]error{err, printed}, res.Absent...)...)
 }
@@ -131,7 +135,7 @@ func (a *letterAct) print(c *cli, res deadletters.Result) error {
 	})
 }
 
-func letters(n int) string { return number(n, "letter") }
+func letters(n int) string { return number(n, "record") }
 
 // whoami names the person at the keyboard, as far as the system knows.
 func whoami() string {

@@ -52,12 +52,12 @@ func TestDeadLetters_Walk(t *testing.T) {
 	require.Zero(t, code)
 	require.Contains(t, out, "orders[1]@7")
 	require.Contains(t, out, `no such account\x1b[2J`, "a reason cannot rewrite the terminal")
-	require.Contains(t, errOut, "the oldest 2 of 3 shown")
+	require.Contains(t, errOut, "showing the oldest 2 of 3")
 	require.NotContains(t, out, "secret")
 
 	code, out, _ = d.do(t, "deadletters", "show", "--group", "points", "a")
 	require.Zero(t, code)
-	require.Regexp(t, `(?m)^last try +2026-03-01 10:00:05Z$`, out)
+	require.Regexp(t, `(?m)^last attempt +2026-03-01 10:00:05Z$`, out)
 	require.NotContains(t, out, "secret", "payload and headers are shown only on demand")
 	code, out, _ = d.do(t, "deadletters", "show", "--group", "points", docs[0].Letter, "--payload")
 	require.Zero(t, code)
@@ -72,10 +72,10 @@ func TestDeadLetters_Walk(t *testing.T) {
 	require.Contains(t, errOut, "(event b): would go before an earlier event of its key")
 	code, _, errOut = d.do(t, "deadletters", "replay", "--group", "points", "--key", "ORD-1")
 	require.Equal(t, exitUsage, code)
-	require.Contains(t, errOut, "replay 2 letters: there is no terminal to ask at; add --yes")
+	require.Contains(t, errOut, "replay 2 records: confirmation required, but stdin is not a terminal\n  add --yes")
 	code, out, _ = d.do(t, "deadletters", "replay", "--group", "points", "b", "--with-earlier", "--dry-run")
 	require.Zero(t, code)
-	require.Regexp(t, `(?m)^LETTER +EVENT ID .*\n.* a +OrderCreated +ORD-1 +permanent .*\n.* b +OrderCreated +ORD-1 .*\n2 letters would be replayed to points.replay$`, out)
+	require.Regexp(t, `(?m)^POSITION +EVENT ID .*\n.* a +OrderCreated +ORD-1 +permanent .*\n.* b +OrderCreated +ORD-1 .*\n2 records would be replayed to points.replay$`, out)
 	code, out, _ = d.do(t, "deadletters", "replay", "--group", "points", "b", "--with-earlier", "--dry-run", "-o", "json")
 	require.Zero(t, code)
 	var dry actDocument
@@ -84,13 +84,13 @@ func TestDeadLetters_Walk(t *testing.T) {
 	require.Len(t, dry.Letters, 2)
 	require.Equal(t, []string{"points.replay"}, dry.Topics)
 	_, _, errOut = d.do(t, "deadletters", "replay", "--group", "points", "--all", "--limit", "1", "--dry-run")
-	require.Contains(t, errOut, "2 letters left open, beyond --limit")
+	require.Contains(t, errOut, "2 records left open because of --limit")
 	code, _, errOut = d.do(t, "deadletters", "replay", "--group", "points", "b", "--with-earlier")
 	require.Equal(t, exitUsage, code, "more than the named one is asked for")
-	require.Contains(t, errOut, "replay 2 letters: there is no terminal")
+	require.Contains(t, errOut, "replay 2 records: confirmation required")
 	code, out, errOut = d.do(t, "deadletters", "replay", "--group", "points", "b", "--with-earlier", "--yes", "--by", "ann")
 	require.Zero(t, code, errOut)
-	require.Equal(t, "2 letters replayed to points.replay\n", out)
+	require.Equal(t, "2 records replayed to points.replay\n", out)
 	code, out, errOut = d.do(t, "deadletters", "replay", "--group", "points", "b", "-o", "json")
 	require.Equal(t, exitConflict, code)
 	require.JSONEq(t, `{"done": 0, "topics": [], "dry_run": false}`, out)
@@ -98,21 +98,21 @@ func TestDeadLetters_Walk(t *testing.T) {
 
 	code, out, errOut = d.do(t, "deadletters", "discard", "--group", "points", "--all", "--yes")
 	require.Zero(t, code, errOut)
-	require.Equal(t, "1 letter discarded\n", out)
+	require.Equal(t, "1 record discarded\n", out)
 	code, out, _ = d.do(t, "deadletters", "list", "--group", "points", "-o", "json")
 	require.Zero(t, code)
 	require.JSONEq(t, "[]", out)
 	_, _, errOut = d.do(t, "deadletters", "list", "--group", "points")
-	require.Contains(t, errOut, "no letter in points.dead is meant; --all shows those that were replayed or discarded too")
+	require.Contains(t, errOut, "no matching records in points.dead")
 
 	// A topic that was named by mistake: points.replay has events, and no letters.
 	code, out, errOut = d.do(t, "deadletters", "list", "--topic", "points.replay", "-o", "json")
 	require.Zero(t, code, errOut)
 	require.JSONEq(t, "[]", out)
-	require.Contains(t, errOut, "records without the headers of a letter are none")
+	require.Contains(t, errOut, "records without dead-letter headers are ignored")
 	code, out, errOut = d.do(t, "deadletters", "discard", "--topic", "points.replay", "--all", "--yes")
 	require.Zero(t, code, errOut)
-	require.Equal(t, "0 letters discarded\n", out)
+	require.Equal(t, "0 records discarded\n", out)
 	code, out, _ = d.do(t, "deadletters", "list", "--group", "points", "--all")
 	require.Zero(t, code)
 	require.Contains(t, out, "discarded")
@@ -127,12 +127,12 @@ func TestDeadLetters_BadFlags(t *testing.T) {
 		code int
 		want string
 	}{
-		{"deadletters list", exitUsage, "--group: is missing; name the consumer group, or its dead-letter topic with --topic"},
+		{"deadletters list", exitUsage, "--group: is required\n  pass the consumer group, or use --topic for a dead-letter topic"},
 		{"deadletters list --group points --limit 0", exitUsage, "--limit: must be at least 1"},
 		{"deadletters list --group points --since -1h", exitUsage, "--since: cannot be negative"},
-		{"deadletters list --group points --class permament", exitUsage, "--class: \"permament\" is no class; permanent, retriable, panic, undecodable, no-id, behind"},
+		{"deadletters list --group points --class permament", exitUsage, "--class: unknown class \"permament\"\n  use permanent, retriable, panic, undecodable, no-id, behind"},
 		{"deadletters show --group points", exitUsage, "needs an argument"},
-		{"deadletters discard --group points", exitUsage, "names no letters; give event ids"},
+		{"deadletters discard --group points", exitUsage, "no records selected\n  pass event ids"},
 		{"deadletters list --group points", exitNotFound, "dead-letter topic points.dead: does not exist; either no event has died yet and nobody made it"},
 	} {
 		code, _, errOut := d.do(t, strings.Fields(c.args)...)

@@ -15,6 +15,7 @@ import (
 	"golang.org/x/term"
 
 	"github.com/postrider/postrider/relay/demo"
+	"github.com/postrider/postrider/relay/internal/duration"
 )
 
 // demoTime is how long the demo runs where nobody can tell it to stop.
@@ -24,14 +25,12 @@ func demoCommand(c *cli) *cobra.Command {
 	var o demo.Options
 	cmd := &cobra.Command{
 		Use:   "demo",
-		Short: "Show the whole pattern at work, in this process, without a server",
-		Long: "demo runs an order service on SQLite, the relay, an in-process Kafka on a port of 127.0.0.1,\n" +
-			"and two consumers with an inbox, all in a temporary folder that is removed at the end.\n" +
-			"One in eight of the service's transactions is rolled back after it has written its event.\n\n" +
-			"In a terminal it is a live view with keys that break things. Elsewhere it prints a line a\n" +
-			"second and, at the end, what became of every event: the database's ledger, the topics and the\n" +
-			"consumers' tables are compared. The exit code is 3 when a promise was broken or not everything\n" +
-			"was delivered in time.",
+		Short: "Run a self-contained demo that needs no servers",
+		Long: "Run an order service on SQLite, the relay, an in-process Kafka on 127.0.0.1 and two consumers with\n" +
+			"inboxes. One transaction in eight rolls back after writing its event. All files are temporary.\n\n" +
+			"A terminal shows a live view with keys that inject faults; otherwise one line is printed per second.\n" +
+			"At the end, the committed events are compared with the topics and the consumers' tables.\n" +
+			"The exit code is 3 if a check fails or delivery times out.",
 		Example: "  postrider demo\n" +
 			"  postrider demo --for 10s --orders 500 -o json\n" +
 			"  postrider demo --for 20s --break-broker --crash-consumers",
@@ -40,13 +39,13 @@ func demoCommand(c *cli) *cobra.Command {
 	}
 	flags := cmd.Flags()
 	flags.SortFlags = false
-	flags.DurationVar(&o.For, "for", 0, "end after this long; orders are placed in the first four fifths at most\n"+
+	flags.Var(duration.NewValue(&o.For, 0), "for", "run time; no orders are placed in the last fifth\n"+
 		"(default: until you quit; 10s without a terminal and without --orders)")
-	flags.IntVar(&o.Orders, "orders", 0, fmt.Sprintf("place this many orders, those rolled back included; at most %d", demo.MaxOrders))
-	flags.Float64Var(&o.Rate, "rate", 0, fmt.Sprintf("orders a second, negative for as fast as the database commits (default %d,\n"+
-		"or faster where --orders needs it)", demo.DefaultRate))
-	flags.BoolVar(&o.BreakBroker, "break-broker", false, "stop the broker for a while in the middle")
-	flags.BoolVar(&o.CrashConsumers, "crash-consumers", false, "crash the consumers once, between database and offsets")
+	flags.IntVar(&o.Orders, "orders", 0, fmt.Sprintf("number of orders, including rollbacks; at most %d", demo.MaxOrders))
+	flags.Float64Var(&o.Rate, "rate", 0, fmt.Sprintf("orders per second, negative for unlimited (default %d,\n"+
+		"or higher if --orders requires it)", demo.DefaultRate))
+	flags.BoolVar(&o.BreakBroker, "break-broker", false, "simulate a broker outage during the run")
+	flags.BoolVar(&o.CrashConsumers, "crash-consumers", false, "crash the consumers between the database commit and the offset commit")
 	return cmd
 }
 
@@ -89,7 +88,7 @@ func demoVerdict(ctx context.Context, s demo.Summary) error {
 	case s.Undelivered != "":
 		return withCode(exitFindings, errors.New(s.Undelivered))
 	case s.Broken():
-		return withCode(exitFindings, errors.New("a promise was broken, see the summary"))
+		return withCode(exitFindings, errors.New("a check failed; see the summary"))
 	case errors.As(context.Cause(ctx), &limit):
 		return limit
 	}
@@ -99,9 +98,9 @@ func demoVerdict(ctx context.Context, s demo.Summary) error {
 func checkDemo(o demo.Options) error {
 	switch {
 	case o.For < 0:
-		return &usageError{thing: "--for", reason: "cannot be negative", next: "give a duration such as 10s"}
+		return &usageError{thing: "--for", reason: "cannot be negative", next: "use a duration such as 10s"}
 	case o.Orders < 0 || o.Orders > demo.MaxOrders:
-		return &usageError{thing: "--orders", reason: "out of range", next: fmt.Sprintf("give 1 to %d", demo.MaxOrders)}
+		return &usageError{thing: "--orders", reason: "out of range", next: fmt.Sprintf("use 1 to %d", demo.MaxOrders)}
 	}
 	return nil
 }
@@ -136,20 +135,20 @@ func demoTable(t *table, s demo.Summary) {
 	t.row("events", fmt.Sprintf("%d committed, %d delivered, %d rolled back", s.EventsCommitted, s.EventsDelivered, s.EventsRolledBack))
 	t.row("missing", s.Missing)
 	t.row("phantom", s.Phantom)
-	t.row("doubled", s.Doubled)
-	t.row("applied twice", fmt.Sprintf("%d (%d repeats skipped by the inboxes)", s.AppliedTwice, s.DuplicatesSkipped))
+	t.row("duplicated", s.Doubled)
+	t.row("applied twice", fmt.Sprintf("%d (%d duplicates skipped by the inboxes)", s.AppliedTwice, s.DuplicatesSkipped))
 	t.row("out of order", s.OutOfOrder)
 	t.row("altered", s.Altered)
 	t.row("not applied", s.NotApplied)
-	t.row("in the table", fmt.Sprintf("%d waiting, %d dead with a reason", s.Waiting, s.Dead))
+	t.row("in the table", fmt.Sprintf("%d waiting, %d dead", s.Waiting, s.Dead))
 	t.row("latency", fmt.Sprintf("p50 %s, p99 %s, max %s from COMMIT to readable",
 		milliseconds(s.Latency.P50), milliseconds(s.Latency.P99), milliseconds(s.Latency.Max)))
-	t.row("first event", fmt.Sprintf("delivered %.0f ms after the start of the program", s.FirstEventMS))
-	verdict := "every promise was kept"
+	t.row("first event", fmt.Sprintf("delivered %.0f ms after startup", s.FirstEventMS))
+	verdict := "all checks passed"
 	if s.Broken() {
-		verdict = "NOT every promise was kept"
+		verdict = "FAILED"
 	}
-	t.row("verdict", verdict)
+	t.row("result", verdict)
 }
 
 // milliseconds keeps a tenth of small numbers.

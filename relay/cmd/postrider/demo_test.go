@@ -17,7 +17,7 @@ func TestDemoVerdict(t *testing.T) {
 
 	err := demoVerdict(ctx, demo.Summary{Doubled: 1})
 	require.Equal(t, exitFindings, exitCode(err))
-	require.ErrorContains(t, err, "a promise was broken")
+	require.ErrorContains(t, err, "a check failed")
 
 	err = demoVerdict(ctx, demo.Summary{Undelivered: "not everything was delivered in time"})
 	require.Equal(t, exitFindings, exitCode(err))

@@ -13,6 +13,8 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/duration"
+	"github.com/postrider/postrider/relay/internal/ops"
 )
 
 func eventsCommand(c *cli) *cobra.Command {
@@ -34,14 +36,14 @@ type eventFlags struct {
 
 func (f *eventFlags) register(cmd *cobra.Command, limit int) {
 	fl := cmd.Flags()
-	fl.StringSliceVar(&f.status, "status", nil, "states: "+filterStateNames)
-	fl.StringVar(&f.filter.Type, "type", "", "event type")
-	fl.StringVar(&f.filter.AggregateType, "aggregate-type", "", "aggregate type")
-	fl.StringVar(&f.filter.Key, "key", "", "message key, else aggregate id")
-	fl.StringVar(&f.filter.Topic, "topic", "", "topic named by the row")
-	fl.DurationVar(&f.filter.Since, "since", 0, "created within this long, by the database's clock")
-	fl.StringVar(&f.filter.Error, "error", "", "text in the last error")
-	fl.IntVar(&f.filter.Limit, "limit", limit, "at most so many events")
+	fl.StringSliceVar(&f.status, "status", nil, "filter by state: "+filterStateNames)
+	fl.StringVar(&f.filter.Type, "type", "", "filter by event type")
+	fl.StringVar(&f.filter.AggregateType, "aggregate-type", "", "filter by aggregate type")
+	fl.StringVar(&f.filter.Key, "key", "", "filter by message key, or aggregate id if there is no key")
+	fl.StringVar(&f.filter.Topic, "topic", "", "filter by the topic column")
+	fl.Var(duration.NewValue(&f.filter.Since, 0), "since", "maximum age by the database's clock, such as 7d")
+	fl.StringVar(&f.filter.Error, "error", "", "filter by text in the last error")
+	fl.IntVar(&f.filter.Limit, "limit", limit, "maximum number of events")
 }
 
 // read checks the flags; ids are the command's arguments.
@@ -59,7 +61,7 @@ func (f *eventFlags) read(ids []string) (relay.Filter, error) {
 		return out, &usageError{thing: "--limit", reason: "must be at least 1"}
 	}
 	if out.Since < 0 {
-		return out, &usageError{thing: "--since", reason: "cannot be negative", next: "give a duration such as 24h"}
+		return out, &usageError{thing: "--since", reason: "cannot be negative", next: "use a duration such as 24h"}
 	}
 	return out, nil
 }
@@ -68,57 +70,6 @@ func (f *eventFlags) read(ids []string) (relay.Filter, error) {
 func (f *eventFlags) selective(ids []string) bool {
 	x := f.filter
 	return len(ids) > 0 || len(f.status) > 0 || x.Type+x.AggregateType+x.Key+x.Topic+x.Error != "" || x.Since > 0
-}
-
-// eventDocument is one event in the names of the table's columns.
-type eventDocument struct {
-	ID             string  `json:"id"`
-	EventID        string  `json:"event_id"`
-	AggregateType  string  `json:"aggregate_type"`
-	AggregateID    string  `json:"aggregate_id"`
-	EventType      string  `json:"event_type"`
-	Topic          *string `json:"topic"`
-	MessageKey     *string `json:"message_key"`
-	Status         string  `json:"status"`
-	RetryCount     int     `json:"retry_count"`
-	NextRetryAt    *string `json:"next_retry_at"`
-	LastError      *string `json:"last_error"`
-	CreatedAt      *string `json:"created_at"`
-	UpdatedAt      *string `json:"updated_at"`
-	SentAt         *string `json:"sent_at"`
-	KafkaTopic     *string `json:"kafka_topic"`
-	KafkaPartition *int32  `json:"kafka_partition"`
-	KafkaOffset    *int64  `json:"kafka_offset"`
-	State          string  `json:"state"`
-	Discarded      bool    `json:"discarded"`
-}
-
-func document(r *relay.EventRow) eventDocument {
-	d := eventDocument{
-		ID: string(r.Row), EventID: r.ID, AggregateType: r.AggregateType, AggregateID: r.AggregateID, EventType: r.Type,
-		Topic: text(r.Topic), MessageKey: r.Key, Status: r.Status, RetryCount: r.RetryCount, LastError: text(r.LastError),
-		NextRetryAt: moment(r.NextRetryAt), CreatedAt: moment(r.CreatedAt), UpdatedAt: moment(r.UpdatedAt), SentAt: moment(r.SentAt),
-		State: string(r.State), Discarded: r.Discarded,
-	}
-	if r.Receipt != nil {
-		d.KafkaTopic, d.KafkaPartition, d.KafkaOffset = &r.Receipt.Topic, &r.Receipt.Partition, &r.Receipt.Offset
-	}
-	return d
-}
-
-func text(s string) *string {
-	if s == "" {
-		return nil
-	}
-	return &s
-}
-
-func moment(t time.Time) *string {
-	if t.IsZero() {
-		return nil
-	}
-	s := t.UTC().Format(time.RFC3339Nano)
-	return &s
 }
 
 func eventsListCommand(c *cli) *cobra.Command {
@@ -144,35 +95,25 @@ func eventsListCommand(c *cli) *cobra.Command {
 		},
 	}
 	f.register(cmd, 50)
-	cmd.Flags().StringVar(&f.after, "after", "", "only events after this row id, to page on")
+	cmd.Flags().StringVar(&f.after, "after", "", "start after this row id, for paging")
 	return cmd
 }
 
 func (c *cli) printEvents(rows []relay.EventRow, limit int) error {
-	docs := make([]eventDocument, len(rows))
+	docs := make([]ops.Event, len(rows))
 	for i := range rows {
-		docs[i] = document(&rows[i])
+		docs[i] = ops.EventOf(&rows[i])
 	}
 	err := c.print(docs, func(t *table) {
-		t.header("ROW", "EVENT ID", "TYPE", "KEY", "STATUS", "TRIES", "CREATED", "WHERE / LAST ERROR")
+		t.header("ROW", "EVENT ID", "TYPE", "KEY", "STATUS", "RETRIES", "CREATED", "RECEIPT / LAST ERROR")
 		for i, r := range rows {
-			t.row(r.Row, r.ID, r.Type, deref(r.Key), shown(&rows[i]), r.RetryCount, short(r.CreatedAt), c.whereOrError(&rows[i]))
+			t.row(r.Row, r.ID, r.Type, deref(r.Key), ops.StatusLabel(&rows[i]), r.RetryCount, short(r.CreatedAt), c.whereOrError(&rows[i]))
 		}
 	})
 	if err == nil && len(rows) == limit {
-		c.talk("%d shown; for more: --limit, or --after %s", limit, rows[limit-1].Row)
+		c.talk("showing the first %d; raise --limit or continue with --after %s", limit, rows[limit-1].Row)
 	}
 	return err
-}
-
-func shown(r *relay.EventRow) string {
-	if r.Discarded {
-		return r.Status + " (discarded)"
-	}
-	if r.State == relay.StateUnknown { // quoted, so that padding shows
-		return fmt.Sprintf("%q (unknown)", r.Status)
-	}
-	return r.Status
 }
 
 func receipt(r *relay.Receipt) string {
@@ -212,7 +153,7 @@ func eventsShowCommand(c *cli) *cobra.Command {
 	var payload bool
 	cmd := &cobra.Command{
 		Use:     "show EVENT_ID",
-		Short:   "Show one event: state, attempts, last error, receipt",
+		Short:   "Show an event's state, retries, last error and Kafka offset",
 		Example: "  postrider events show 0198c0de-0000-7000-8000-000000000001\n  postrider events show 0198c0de-0000-7000-8000-000000000001 --payload",
 		Args:    args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, ids []string) error {
@@ -221,7 +162,7 @@ func eventsShowCommand(c *cli) *cobra.Command {
 			})
 		},
 	}
-	cmd.Flags().BoolVar(&payload, "payload", false, "print the payload's bytes too: it may be confidential")
+	cmd.Flags().BoolVar(&payload, "payload", false, "include the payload, which may be sensitive")
 	return cmd
 }
 
@@ -246,18 +187,15 @@ func contentsOf(payload []byte) contents {
 }
 
 func (c *cli) showEvent(ctx context.Context, store relay.Admin, id string, payload bool) error {
-	row, found, err := store.Get(ctx, id)
+	row, err := ops.GetEvent(ctx, store, id)
 	if err != nil {
 		return err
 	}
-	if !found {
-		return notInTable(id)
-	}
 	doc := struct {
-		eventDocument
+		ops.Event
 		PayloadBytes int `json:"payload_bytes"`
 		contents
-	}{eventDocument: document(&row), PayloadBytes: len(row.Payload)}
+	}{Event: ops.EventOf(&row), PayloadBytes: len(row.Payload)}
 	if payload {
 		doc.contents = contentsOf(row.Payload)
 		for _, h := range row.Headers {
@@ -270,16 +208,16 @@ func (c *cli) showEvent(ctx context.Context, store relay.Admin, id string, paylo
 		t.row("type", row.Type)
 		t.row("aggregate", row.AggregateType+" "+row.AggregateID)
 		t.row("key", deref(row.Key))
-		t.row("topic of the row", deref(text(row.Topic)))
-		t.row("status", shown(&row))
-		t.row("tries", row.RetryCount)
+		t.row("topic column", deref(ops.NullString(row.Topic)))
+		t.row("status", ops.StatusLabel(&row))
+		t.row("retries", row.RetryCount)
 		t.row("next retry", short(row.NextRetryAt))
 		t.row("created", short(row.CreatedAt))
 		t.row("sent", short(row.SentAt))
 		if row.Receipt != nil {
 			t.row("receipt", receipt(row.Receipt))
 		}
-		t.row("last error", deref(text(row.LastError)))
+		t.row("last error", deref(ops.NullString(row.LastError)))
 		t.row("payload", fmt.Sprintf("%d bytes", len(row.Payload)))
 		if payload {
 			t.row("", string(row.Payload))

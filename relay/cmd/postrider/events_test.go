@@ -7,6 +7,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"io"
 	"log/slog"
 	"net"
 	"os"
@@ -22,6 +23,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -65,11 +67,11 @@ func (d *desk) do(t *testing.T, args ...string) (code int, out, errOut string) {
 	return code, stdout.String(), stderr.String()
 }
 
-func (d *desk) list(t *testing.T, args ...string) []eventDocument {
+func (d *desk) list(t *testing.T, args ...string) []ops.Event {
 	t.Helper()
 	code, out, errOut := d.do(t, append([]string{"events", "list", "-o", "json"}, args...)...)
 	require.Zero(t, code, errOut)
-	var docs []eventDocument
+	var docs []ops.Event
 	require.NoError(t, json.Unmarshal([]byte(out), &docs))
 	return docs
 }
@@ -100,7 +102,7 @@ func TestRun_UntilDrained(t *testing.T) {
 	}
 	code, out, _ = d.do(t, "status", "-o", "json")
 	require.Zero(t, code)
-	var doc statusDocument
+	var doc ops.Status
 	require.NoError(t, json.Unmarshal([]byte(out), &doc))
 	require.Zero(t, doc.Outbox.New.Value)
 	require.True(t, doc.Outbox.New.Exact)
@@ -138,28 +140,28 @@ func TestEvents_DeadEventIsExplainedAndRepaired(t *testing.T) {
 	require.NotContains(t, out, "{}", "a payload is shown only on demand")
 	code, _, errOut = d.do(t, "events", "show", "nobody")
 	require.Equal(t, exitNotFound, code)
-	require.Contains(t, errOut, "event nobody: is not in the table")
+	require.Contains(t, errOut, "event nobody: not found")
 	_, _, errOut = d.do(t, "events", "show", "1")
-	require.Contains(t, errOut, "event 1: is not in the table; give the EVENT ID of postrider events list, not the ROW")
+	require.Contains(t, errOut, "event 1: not found\n  use the EVENT ID column of postrider events list, not ROW")
 
 	code, _, errOut = d.do(t, "events", "discard", "--status", "DEAD", "--reason", "a test")
 	require.Equal(t, exitUsage, code)
-	require.Contains(t, errOut, "discard 1 event: there is no terminal to ask at; add --yes")
+	require.Contains(t, errOut, "discard 1 event: confirmation required, but stdin is not a terminal\n  add --yes")
 	code, out, _ = d.do(t, "events", "discard", "--status", "DEAD", "--reason", "a test", "--dry-run")
 	require.Zero(t, code)
-	require.Contains(t, out, "1 event would be discarded")
+	require.Contains(t, out, "1 would be discarded")
 	code, out, _ = d.do(t, "events", "discard", "bad", "--reason", "a test")
 	require.Zero(t, code)
-	require.Contains(t, out, "1 event discarded, 0 left alone")
+	require.Contains(t, out, "1 discarded, 0 skipped")
 	code, out, errOut = d.do(t, "events", "discard", "bad", "e-2", "ghost", "--reason", "a test")
 	require.Equal(t, exitConflict, code, "a named event that was left alone is no success")
-	require.Contains(t, out, "0 events discarded, 2 left alone")
-	require.Contains(t, errOut, "postrider: event bad: is DEAD (discarded) and was left alone; discard takes DEAD events, and SENDING events whose claim has expired\n"+
-		"postrider: event e-2: is SENT and was left alone; discard takes DEAD events, and SENDING events whose claim has expired\n"+
-		"postrider: event ghost: is not in the table; see postrider events list")
+	require.Contains(t, out, "0 discarded, 2 skipped")
+	require.Contains(t, errOut, "postrider: event bad: skipped because it is DEAD (discarded)\n  discard applies to DEAD events, and to SENDING events whose claim has expired\n"+
+		"postrider: event e-2: skipped because it is SENT\n  discard applies to DEAD events, and to SENDING events whose claim has expired\n"+
+		"postrider: event ghost: not found\n  check the id with postrider events list")
 	code, out, _ = d.do(t, "events", "retry", "--status", "DEAD", "--yes")
 	require.Zero(t, code)
-	require.Contains(t, out, "0 events made due now, 0 left alone", "what a person gave up comes back only by name")
+	require.Contains(t, out, "0 retried, 0 skipped", "what a person gave up comes back only by name")
 
 	code, _, errOut = d.do(t, "run", "--until-drained")
 	require.Zero(t, code, errOut)
@@ -187,15 +189,15 @@ func TestEvents_DiscardWithoutLastErrorDeletes(t *testing.T) {
 	}
 	code, out, errOut := d.do(t, mapped("events", "discard", "e-1", "--reason", "a test", "--dry-run")...)
 	require.Zero(t, code, errOut)
-	require.Contains(t, out, "1 event would be deleted (the table has no last_error column to keep it as discarded), 0 left alone")
+	require.Contains(t, out, "1 would be deleted (the table has no last_error column to record a discard), 0 skipped")
 	code, _, errOut = d.do(t, mapped("events", "discard", "e-1", "--reason", "a test")...)
 	require.Equal(t, exitUsage, code)
-	require.Contains(t, errOut, "delete 1 event (the table has no last_error column to keep it as discarded): there is no terminal to ask at; add --yes")
+	require.Contains(t, errOut, "delete 1 event (the table has no last_error column to record a discard): confirmation required, but stdin is not a terminal\n  add --yes")
 	require.Len(t, d.list(t), 2)
 	code, out, errOut = d.do(t, mapped("events", "discard", "e-1", "--reason", "a test", "--yes")...)
 	require.Zero(t, code, errOut)
-	require.Contains(t, out, "1 event deleted (the table has no last_error column to keep it as discarded)")
-	require.Regexp(t, `"WARN","msg":"event is deleted","event_id":"e-1","event_type":"OrderCreated","key":"ORD-1","topic":"orders"`, errOut)
+	require.Contains(t, out, "1 deleted (the table has no last_error column to record a discard)")
+	require.Regexp(t, `"WARN","msg":"deleting event","event_id":"e-1","event_type":"OrderCreated","key":"ORD-1","topic":"orders"`, errOut)
 	require.NotContains(t, errOut, "4111-secret")
 	require.Len(t, d.list(t), 1)
 }
@@ -208,18 +210,18 @@ func TestEvents_RetryTellsWhatItLeaves(t *testing.T) {
 	d.kill(t)
 	code, out, errOut := d.do(t, "events", "retry", "e-1", "e-2", "--key", "ORD-1")
 	require.Equal(t, exitConflict, code)
-	require.Contains(t, out, "1 event made due now")
-	require.Equal(t, "postrider: event e-2: is DEAD and was left alone; the flags beside its name do not mean it\n", errOut)
+	require.Contains(t, out, "1 retried")
+	require.Equal(t, "postrider: event e-2: skipped because it does not match the filters\n  select it by id alone\n", errOut)
 	code, out, errOut = d.do(t, "events", "retry", "--status", "DEAD", "--limit", "1", "--yes")
 	require.Zero(t, code)
-	require.Contains(t, out, "1 event made due now")
-	require.Contains(t, errOut, "there are more, beyond --limit 1")
+	require.Contains(t, out, "1 retried")
+	require.Contains(t, errOut, "more events match than --limit 1")
 	code, _, errOut = d.do(t, "events", "retry", "--status", "DEAD", "--limit", "1", "--yes")
 	require.Zero(t, code)
 	require.Empty(t, errOut)
 	code, out, _ = d.do(t, "events", "retry", "--status", "DEAD")
 	require.Zero(t, code, "nothing needs no yes")
-	require.Contains(t, out, "0 events made due now")
+	require.Contains(t, out, "0 retried")
 }
 
 // kill makes all events DEAD.
@@ -229,37 +231,33 @@ func (d *desk) kill(t *testing.T) {
 	require.NoError(t, err)
 }
 
-// lateDeath is a table in which more events die once somebody has looked at those that are to be acted on.
-type lateDeath struct {
-	relay.Admin
-	die func()
-}
-
-func (l lateDeath) List(ctx context.Context, f relay.Filter) ([]relay.EventRow, error) {
-	defer l.die()
-	return l.Admin.List(ctx, f)
-}
-
-// TestAct_OnlyWhatWasTold: what dies between the look and the act is not acted on with the rest.
-func TestAct_OnlyWhatWasTold(t *testing.T) {
+func TestDiscard_ChangesOnlyConfirmedEvents(t *testing.T) {
 	t.Parallel()
 	d := newDesk(t)
 	d.write(t, order(1, "orders"))
 	d.kill(t)
-	var out, errOut bytes.Buffer
-	c := &cli{out: &out, errOut: &errOut, config: configFlags{databaseURL: d.url}}
-	a := &act{verb: "discard", did: "discarded", states: []relay.State{relay.StateDead}, yes: true,
-		loses: func(relay.Admin) bool { return true },
-		do: func(ctx context.Context, s relay.Admin, f relay.Filter, dry bool) (int64, int64, error) {
-			return s.Discard(ctx, f, "a test", dry)
-		}}
-	require.NoError(t, c.withStore(t.Context(), func(cfg *config.Config, store app.Store) error {
-		late := lateDeath{store, func() { d.write(t, order(2, "orders")); d.kill(t) }}
-		return a.run(t.Context(), c, cfg, late, relay.Filter{States: []relay.State{relay.StateDead}, Limit: 10})
+	c := &cli{config: configFlags{databaseURL: d.url}, errOut: io.Discard}
+	require.NoError(t, c.withStore(t.Context(), func(_ *config.Config, store app.Store) error {
+		res, err := ops.Discard(t.Context(), store, relay.Filter{}, "a test", ops.RepairOptions{Confirm: func(n int, _ bool) error {
+			require.Equal(t, 1, n)
+			d.write(t, order(2, "orders"))
+			d.kill(t)
+			return nil
+		}})
+		require.EqualValues(t, 1, res.Done)
+		return err
 	}))
-	require.Contains(t, out.String(), "1 event deleted")
 	require.Equal(t, "e-2", d.list(t, "--status", "DEAD")[0].EventID)
-	require.Equal(t, 1, strings.Count(errOut.String(), "event is deleted"))
+}
+
+func TestEvents_BadOutputFormatChangesNothing(t *testing.T) {
+	t.Parallel()
+	d := newDesk(t)
+	d.write(t, order(1, "orders"))
+	d.kill(t)
+	code, _, _ := d.do(t, "events", "retry", "e-1", "-o", "yaml")
+	require.Equal(t, exitUsage, code)
+	require.Len(t, d.list(t, "--status", "DEAD", "--since", "7d"), 1)
 }
 
 // TestConfirm_EndsWithTheCommand: a signal or --timeout ends the question too.
@@ -301,7 +299,7 @@ func terminal(t *testing.T) *os.File {
 func TestTooSlow(t *testing.T) {
 	t.Parallel()
 	for _, err := range []error{context.DeadlineExceeded, &pgconn.PgError{Code: "57014"}} {
-		require.ErrorContains(t, tooSlow(fmt.Errorf("list events: %w", err)), "outbox table: did not answer in time; see whether somebody has it locked")
+		require.ErrorContains(t, tooSlow(fmt.Errorf("list events: %w", err)), "outbox table: query timed out")
 	}
 	require.NoError(t, tooSlow(nil))
 	require.Equal(t, context.Canceled, tooSlow(context.Canceled))
@@ -312,15 +310,15 @@ func TestEvents_BadFlags(t *testing.T) {
 	t.Parallel()
 	d := newDesk(t)
 	for _, c := range []struct{ args, want string }{
-		{"events retry", "names no events"},
-		{"events list --status GONE", "--status GONE: unknown state; use NEW, SENDING, SENT, FAILED, DEAD, DISCARDED"},
+		{"events retry", "no events selected"},
+		{"events list --status GONE", "--status GONE: unknown state\n  use NEW, SENDING, SENT, FAILED, DEAD, DISCARDED"},
 		{"events list --limit 0", "--limit: must be at least 1"},
-		{"events discard x", "--reason: is missing; say why"},
+		{"events discard x", "--reason: is required\n  say why"},
 		{"events show", "needs an argument"},
-		{"events retry --status DEAD --key= --yes", "--key: is empty; pass a value or omit the flag"},
+		{"events retry --status DEAD --key= --yes", "--key: is empty\n  pass a value or omit the flag"},
 		{"events retry --status= --type OrderCreated --yes", "--status: is empty"},
 		{"events discard --status DEAD --since -24h --reason old --yes", "--since: cannot be negative"},
-		{"inbox prune --group points --older-than 720h --topics=", "--topics: is empty"},
+		{"inbox prune --group points --older-than 30d --topics=", "--topics: is empty"},
 	} {
 		code, _, errOut := d.do(t, strings.Fields(c.args)...)
 		require.Equal(t, exitUsage, code, c.args)
@@ -338,7 +336,7 @@ func TestRun_WaitsForKafkaAndSaysSo(t *testing.T) {
 		"--bootstrap-servers", "127.0.0.1:1", "--set", "http.listen=127.0.0.1:0", "--timeout", "2s"}, strings.NewReader(""), &stdout, &stderr)
 	require.Equal(t, exitFailed, code)
 	require.Contains(t, stderr.String(), "waiting for Kafka")
-	require.Contains(t, stderr.String(), "--timeout: not done within 2s")
+	require.Contains(t, stderr.String(), "--timeout: timed out after 2s")
 }
 
 // TestLogger_Format: without a terminal the log is JSON unless told otherwise; a terminal gets text.
@@ -375,7 +373,7 @@ func TestRun_WithoutHTTP(t *testing.T) {
 	require.Contains(t, errOut, `"http":"off"`)
 	code, out, errOut := d.do(t, "status", "--set", "http.listen=off")
 	require.Zero(t, code, errOut)
-	require.Contains(t, out, "http.listen is off, so none can be asked")
+	require.Contains(t, out, "not queried because http.listen is off")
 
 	taken, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)

@@ -28,6 +28,26 @@ const (
 	exitPermission  = int(relay.SetupPermission)
 )
 
+// exitMeanings is the source of both the help text and the reference page.
+var exitMeanings = [...]string{
+	exitDone:        "success",
+	exitFailed:      "other failure, including --timeout",
+	exitUsage:       "invalid usage or configuration",
+	exitFindings:    "a check found problems",
+	exitNotFound:    "not found",
+	exitConflict:    "conflict with the current state",
+	exitUnreachable: "database or Kafka unreachable",
+	exitPermission:  "permission denied",
+}
+
+func exitCodeHelp() string {
+	help := "Exit codes:"
+	for code, meaning := range exitMeanings {
+		help += fmt.Sprintf("\n  %d  %s", code, meaning)
+	}
+	return help
+}
+
 // codeError is an error with an exit code of its own.
 type codeError struct {
 	code int
@@ -61,7 +81,7 @@ func (e *usageError) Error() string {
 type timeoutError struct{ limit time.Duration }
 
 func (e *timeoutError) Error() string {
-	return fmt.Sprintf("--timeout: not done within %s; give it longer or look at what it waits for", e.limit)
+	return fmt.Sprintf("--timeout: timed out after %s", e.limit)
 }
 
 // report prints each problem in err on one line, with its remedies indented below, and returns the exit code.
@@ -98,6 +118,8 @@ func remedyLayouts(err error) (pairs []string) {
 		bare := *e
 		bare.Fix = ""
 		cause, remedies, wrapped = bare.Error(), e.Fix, []error{e.Err}
+	case *timeoutError:
+		cause, remedies = e.Error(), "raise --timeout\ncheck that the database and Kafka are responding"
 	case config.Problem:
 		remedies, e.Next = e.Next, ""
 		cause = e.Error()
@@ -179,7 +201,7 @@ func flagError(cmd *cobra.Command, err error) error {
 		if thing == "" {
 			thing = "flags"
 		}
-		return &usageError{thing: thing, reason: "cannot be read", next: next}
+		return &usageError{thing: thing, reason: "invalid flag syntax", next: next}
 	}
 }
 
@@ -188,13 +210,23 @@ func kindOf(f *pflag.Flag) string {
 	switch kind := f.Value.Type(); kind {
 	case "float64":
 		return "number"
-	case "int":
+	case "bool":
+		return "boolean (true or false)"
+	case "int", "int64":
 		return "whole number"
 	case "duration":
-		return "duration such as 10s or 5m"
+		return "duration such as 10s, 5m or 7d"
 	default:
 		return kind
 	}
+}
+
+// commandName omits the program's name, which every error line starts with.
+func commandName(cmd *cobra.Command) string {
+	if !cmd.HasParent() {
+		return "first argument"
+	}
+	return strings.TrimPrefix(cmd.CommandPath(), "postrider ")
 }
 
 func dashed(name string) string {
@@ -218,7 +250,7 @@ func args(check cobra.PositionalArgs) cobra.PositionalArgs {
 		if check(cmd, args) == nil {
 			return nil
 		}
-		err := &usageError{thing: cmd.CommandPath(), reason: "does not take these arguments", next: "usage: " + cmd.UseLine()}
+		err := &usageError{thing: commandName(cmd), reason: "invalid arguments", next: "usage: " + cmd.UseLine()}
 		switch {
 		case len(args) == 0:
 			err.reason = "needs an argument"

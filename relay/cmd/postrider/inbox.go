@@ -14,15 +14,16 @@ import (
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/app"
+	"github.com/postrider/postrider/relay/internal/duration"
 	"github.com/postrider/postrider/relay/kafka"
 )
 
 func inboxCommand(c *cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "inbox",
-		Short:   "Keep a consumer's inbox small",
-		Long:    "inbox works on the inbox in database.url, which is a consumer's database here.",
-		Example: "  postrider inbox prune --group inventory --older-than 720h --database-url postgres://app@localhost/inventory",
+		Short:   "Maintain a consumer's inbox table",
+		Long:    "Maintain a consumer's inbox table. Set database.url to the consumer's database.",
+		Example: "  postrider inbox prune --group inventory --older-than 30d --database-url postgres://app@localhost/inventory",
 	}
 	cmd.AddCommand(inboxPruneCommand(c))
 	return cmd
@@ -39,35 +40,35 @@ func inboxPruneCommand(c *cli) *cobra.Command {
 	var p inboxPrune
 	cmd := &cobra.Command{
 		Use:   "prune",
-		Short: "Delete the notes of events that cannot come again",
-		Long: "prune deletes the group's rows of inbox_events that are older than asked for, a batch at a time, by the database's\n" +
-			"clock. A record from before them is refused by the inbox from then on, not taken for a new one. With --topics it\n" +
-			"asks Kafka how long these keep their records, and refuses an age below that and --replay.",
-		Example: "  postrider inbox prune --group inventory --older-than 720h --topics Order-events --replay 168h -c postrider.yaml\n" +
-			"  postrider inbox prune --group inventory --older-than 720h --database-url sqlite:inventory.db --limit 100000",
+		Short: "Delete inbox rows for events too old to be redelivered",
+		Long: "Delete a group's old inbox_events rows in batches. Age is measured by the database's clock.\n" +
+			"The inbox then rejects records older than the cutoff, because it can no longer deduplicate them.\n" +
+			"With --topics, --older-than must be at least the topics' retention plus --replay.",
+		Example: "  postrider inbox prune --group inventory --older-than 30d --topics Order-events --replay 7d -c postrider.yaml\n" +
+			"  postrider inbox prune --group inventory --older-than 30d --database-url sqlite:inventory.db --limit 100000",
 		Args: args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return p.run(cmd.Context(), c) },
 	}
 	fl := cmd.Flags()
-	fl.StringVar(&p.group, "group", "", "consumer group whose notes are meant")
-	fl.DurationVar(&p.options.OlderThan, "older-than", 0, "age at which a note goes, such as 720h")
-	fl.StringSliceVar(&p.topics, "topics", nil, "topics that the group reads, whose retention Kafka is asked for")
-	fl.DurationVar(&p.options.LongestReplay, "replay", 0, "how long after its retention a record may be given back")
-	fl.IntVar(&p.options.Batch, "batch", 1000, "notes that one statement deletes at most")
-	fl.Int64Var(&p.options.Limit, "limit", 0, "notes to delete at most; 0 is no limit")
+	fl.StringVar(&p.group, "group", "", "consumer group (required)")
+	fl.Var(duration.NewValue(&p.options.OlderThan, 0), "older-than", "minimum age of the rows to delete, such as 30d (required)")
+	fl.StringSliceVar(&p.topics, "topics", nil, "check --older-than against the retention of these topics")
+	fl.Var(duration.NewValue(&p.options.LongestReplay, 0), "replay", "how long past topic retention a record may be replayed")
+	fl.IntVar(&p.options.Batch, "batch", 1000, "maximum rows per DELETE statement")
+	fl.Int64Var(&p.options.Limit, "limit", 0, "maximum rows to delete (default no limit)")
 	return cmd
 }
 
 func (p *inboxPrune) check() error {
 	switch {
 	case p.group == "":
-		return &usageError{thing: "--group", reason: "is missing", next: "name the consumer group"}
+		return &usageError{thing: "--group", reason: "is required", next: "pass the consumer group"}
 	case p.options.OlderThan < inbox.MinAge:
-		return &usageError{thing: "--older-than", reason: fmt.Sprintf("must be at least %s", inbox.MinAge), next: "give a duration such as 720h"}
+		return &usageError{thing: "--older-than", reason: fmt.Sprintf("must be at least %s", inbox.MinAge), next: "use a duration such as 30d"}
 	case p.options.LongestReplay < 0:
 		return &usageError{thing: "--replay", reason: "cannot be negative"}
 	case p.options.LongestReplay > 0 && len(p.topics) == 0:
-		return &usageError{thing: "--replay", reason: "adds to the retention of topics, and none is named", next: "name them with --topics"}
+		return &usageError{thing: "--replay", reason: "requires --topics", next: "pass the topics that the group reads"}
 	case p.options.Batch < 1:
 		return &usageError{thing: "--batch", reason: "must be at least 1"}
 	case p.options.Limit < 0:
@@ -103,11 +104,11 @@ func (p *inboxPrune) run(ctx context.Context, c *cli) error {
 	}
 	result := map[string]any{"group": p.group, "notes": pruned.Notes, "horizon": pruned.Horizon.Format(time.RFC3339), "complete": pruned.Complete}
 	printing := c.print(result, func(t *table) {
-		t.row("deleted", pruned.Notes, "notes of group "+p.group)
-		t.row("horizon", pruned.Horizon.Format(time.RFC3339), "records from before it are refused")
+		t.row("deleted", pruned.Notes, "inbox rows of group "+p.group)
+		t.row("horizon", pruned.Horizon.Format(time.RFC3339), "older records are now rejected")
 	})
 	if err == nil && !pruned.Complete {
-		c.talk("older notes are left; run it again")
+		c.talk("old rows remain; run the command again")
 	}
 	return errors.Join(because(ctx, err), printing)
 }
@@ -134,7 +135,7 @@ func (p *inboxPrune) compare(ctx context.Context, c *cli) error {
 		defer client.Close()
 		p.options.TopicRetention, err = consumer.TopicRetention(ctx, client, p.topics...)
 		if errors.Is(err, kerr.UnknownTopicOrPartition) {
-			return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "--topics", Reason: err.Error(), Fix: "name topics that the group reads", Err: err}
+			return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "--topics", Reason: err.Error(), Fix: "pass the topics that the group reads", Err: err}
 		}
 		if err != nil {
 			return because(ctx, err)

@@ -47,7 +47,7 @@ func TestInboxPrune_AsksForTheRetention(t *testing.T) {
 	require.Contains(t, errOut, "--older-than: notes that are 204h0m0s old are still needed: a topic keeps its records for 169h0m0s and replays reach 48h0m0s further; keep notes for 217h0m0s (topics: orders)")
 	code, _, errOut = prune("--older-than", "204h", "--topics", "odrers")
 	require.Equal(t, exitNotFound, code, errOut)
-	require.Regexp(t, `^postrider: --topics: .*odrers.*; name topics that the group reads\n$`, errOut)
+	require.Regexp(t, `^postrider: --topics: .*odrers.*\n  pass the topics that the group reads\n$`, errOut)
 	code, out, errOut := prune("--older-than", "204h", "--replay", "24h", "-o", "json")
 	require.Equal(t, exitDone, code, errOut)
 	require.Contains(t, out, `"notes": 1`)
@@ -65,6 +65,6 @@ func TestUnusable_Rights(t *testing.T) {
 		"Error 1142 (42000): INSERT command denied to user 'app'@'%' for table 'inbox_events'"} {
 		err := unusable(errors.New(text))
 		require.Equal(t, exitPermission, exitCode(err))
-		require.ErrorContains(t, err, "; grant this user SELECT, INSERT, UPDATE and DELETE")
+		require.ErrorContains(t, err, "grant this user SELECT, INSERT, UPDATE and DELETE")
 	}
 }

@@ -17,15 +17,15 @@ func lanesCommand(c *cli) *cobra.Command {
 	reset := &cobra.Command{
 		Use:   "reset",
 		Short: "Bind outbox.name to this database, change the lane count, or repair the control topic",
-		Long: "reset makes the control topic and the consumer group of outbox.name match this configuration: its database, its\n" +
+		Long: "Make the control topic and the consumer group of outbox.name match this configuration: its database, its\n" +
 			"table and relay.lanes. Events that are in Kafka but not yet marked are marked first, so they are not sent again.\n" +
 			"All relays must be stopped. If the command is interrupted, run it again.",
 		Example: "  postrider lanes reset -c postrider.yaml --dry-run\n  postrider lanes reset -c postrider.yaml --set relay.lanes=32 --yes",
 		Args:    args(cobra.NoArgs),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return c.resetLanes(cmd.Context(), yes, dryRun) },
 	}
-	reset.Flags().BoolVar(&yes, "yes", false, "do not ask for confirmation")
-	reset.Flags().BoolVar(&dryRun, "dry-run", false, "show what would be done, change nothing")
+	reset.Flags().BoolVar(&yes, "yes", false, yesUsage)
+	reset.Flags().BoolVar(&dryRun, "dry-run", false, dryRunUsage)
 	cmd := &cobra.Command{Use: "lanes", Short: "Manage the lanes that relays share", Example: reset.Example}
 	cmd.AddCommand(reset)
 	return cmd

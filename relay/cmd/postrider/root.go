@@ -11,6 +11,8 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+
+	"github.com/postrider/postrider/relay/internal/duration"
 )
 
 // cli is what every verb shares: the streams, the environment and the flags of the root command.
@@ -31,11 +33,10 @@ type cli struct {
 func newRoot(c *cli) *cobra.Command {
 	root := &cobra.Command{
 		Use:   "postrider",
-		Short: "Bring committed outbox events to Kafka",
-		Long: "postrider reads the events that services write into an outbox table in their own\n" +
-			"transactions, writes them to Kafka and marks them.\n\n" +
-			"Exit codes: 0 done, 1 failed, 2 usage or configuration, 3 findings, 4 not found,\n" +
-			"5 conflict, 6 a server does not answer, 7 permission.",
+		Short: "Publish committed outbox events to Kafka",
+		Long: "Postrider publishes the events that your services commit to an outbox table to Kafka,\n" +
+			"then marks them as sent.\n\n" +
+			exitCodeHelp(),
 		Example:           "  postrider config init postrider.yaml\n  postrider schema apply -c postrider.yaml\n  postrider run -c postrider.yaml",
 		SilenceErrors:     true,
 		SilenceUsage:      true,
@@ -51,8 +52,8 @@ func newRoot(c *cli) *cobra.Command {
 	flags := root.PersistentFlags()
 	flags.SortFlags = false
 	c.config.register(flags)
-	flags.StringVarP(&c.format, "output", "o", "", "form of the data on stdout: table or json, and what the command adds")
-	flags.DurationVar(&c.timeout, "timeout", 0, "give up after this long; 0 is no limit")
+	flags.StringVarP(&c.format, "output", "o", "", "output format: table or json; some commands have others")
+	flags.Var(duration.NewValue(&c.timeout, 0), "timeout", "time limit for the command (default none)")
 
 	root.AddCommand(
 		demoCommand(c),
@@ -91,7 +92,7 @@ func group(cmd *cobra.Command) {
 		if len(args) == 0 {
 			return cmd.Help()
 		}
-		err := &usageError{thing: cmd.CommandPath(), reason: "unknown command", next: "see " + cmd.CommandPath() + " --help"}
+		err := &usageError{thing: commandName(cmd), reason: "unknown command", next: "see " + cmd.CommandPath() + " --help"}
 		if plainWord.MatchString(args[0]) { // anything else may be a URL with its password
 			err.thing = args[0]
 		}
@@ -120,7 +121,7 @@ func emptyFlag(cmd *cobra.Command) (err error) {
 // startTimer puts the limit of --timeout on the command's context.
 func (c *cli) startTimer(cmd *cobra.Command) error {
 	if c.timeout < 0 {
-		return &usageError{thing: "--timeout", reason: "cannot be negative", next: "give a duration such as 30s"}
+		return &usageError{thing: "--timeout", reason: "cannot be negative", next: "use a duration such as 30s"}
 	}
 	if c.timeout == 0 {
 		return nil

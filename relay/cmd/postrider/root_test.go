@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/config"
@@ -27,6 +28,12 @@ func TestCommands(t *testing.T) {
 			require.True(t, cmd.Runnable(), name)
 			require.True(t, cmd.Args != nil || strings.Contains(cmd.Use, "…"), "%s checks its arguments with args(), or takes any number", name)
 		}
+		cmd.LocalFlags().VisitAll(func(f *pflag.Flag) {
+			if f.Value.Type() == "duration" {
+				require.NoError(t, f.Value.Set("7d"), "%s --%s", name, f.Name)
+				require.Equal(t, "168h0m0s", f.Value.String())
+			}
+		})
 		for _, sub := range cmd.Commands() {
 			walk(sub)
 		}

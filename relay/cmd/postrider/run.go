@@ -17,10 +17,10 @@ func runCommand(c *cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "run",
 		Short: "Relay events from the outbox table to Kafka",
-		Long: "run reads committed events, writes them to Kafka and marks them, until it is told to stop.\n\n" +
-			"It waits for a database or a Kafka that does not answer yet. SIGTERM drains: what is in flight is\n" +
-			"awaited for relay.shutdown_timeout and marked, the rest is released; a second signal cuts.\n" +
-			"Health is at /livez and /readyz, metrics are at /metrics of http.listen.",
+		Long: "Publish committed events to Kafka and mark them as sent, until stopped.\n\n" +
+			"If the database or Kafka is unavailable at startup, the relay waits for it. On SIGTERM or SIGINT\n" +
+			"it drains in-flight events for up to relay.shutdown_timeout; a second signal exits immediately.\n" +
+			"/livez, /readyz and /metrics are served on http.listen.",
 		Example: "  postrider run -c postrider.yaml\n" +
 			"  postrider run --database-url postgres://app@localhost/shop --bootstrap-servers localhost:9092\n" +
 			"  postrider run -c postrider.yaml --until-drained --timeout 5m",
@@ -38,7 +38,7 @@ func runCommand(c *cli) *cobra.Command {
 			return because(cmd.Context(), err)
 		},
 	}
-	cmd.Flags().BoolVar(&untilDrained, "until-drained", false, "end with 0 once nothing is due and nothing is in flight")
+	cmd.Flags().BoolVar(&untilDrained, "until-drained", false, "exit once no events are due or in flight")
 	return cmd
 }
 
@@ -86,6 +86,6 @@ func tooSlow(err error) error {
 	if !errors.Is(err, context.DeadlineExceeded) && (!errors.As(err, &server) || server.SQLState() != canceled) {
 		return err
 	}
-	return &relay.SetupError{Thing: "outbox table", Reason: "did not answer in time", Err: err,
-		Fix: "see whether somebody has it locked (ALTER TABLE, LOCK TABLE); in a big one only event ids and the states FAILED and DEAD are found by index"}
+	return &relay.SetupError{Thing: "outbox table", Reason: "query timed out", Err: err,
+		Fix: "check for locks on the table (ALTER TABLE, LOCK TABLE)\non a large table, select by event id or --status FAILED,DEAD, which are indexed"}
 }

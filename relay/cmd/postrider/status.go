@@ -2,10 +2,8 @@ package main
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
-	"io"
-	"net/http"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -13,34 +11,15 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/ops"
 )
-
-// statusBound is where status stops counting rows.
-const statusBound = 10_000
-
-// statusDocument is the JSON that scripts rely on.
-type statusDocument struct {
-	Outbox struct {
-		New              relay.Count `json:"new"`
-		Sending          relay.Count `json:"sending"`
-		Failed           relay.Count `json:"failed"`
-		Dead             relay.Count `json:"dead"`
-		UnknownStatus    relay.Count `json:"unknown_status"`
-		BlockedKeys      relay.Count `json:"blocked_keys"`
-		OldestPendingAge float64     `json:"oldest_pending_age_seconds"`
-	} `json:"outbox"`
-	Relays []map[string]any `json:"relays"`
-	Lanes  []laneDocument   `json:"lanes"`
-	Silent *string          `json:"lanes_unknown"` // why nothing is known of lanes; null when it is
-	Source map[string]any   `json:"source"`
-}
 
 func statusCommand(c *cli) *cobra.Command {
 	return &cobra.Command{
 		Use:   "status",
-		Short: "Show the backlog, the oldest event, dead events and the relay",
-		Long: "status counts the table's events by state and asks the relay at http.listen how it fares.\n" +
-			"Counts stop at 10,000: a count over a big table would hurt the database.",
+		Short: "Show the backlog, dead events, relays and lanes",
+		Long: "Count unsent events by state, query the relay at http.listen, and list the lanes and their owners.\n" +
+			"Counts stop at 10,000 to limit the load on the database.",
 		Example: "  postrider status -c postrider.yaml\n  postrider status -c postrider.yaml -o json",
 		Args:    args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -52,40 +31,29 @@ func statusCommand(c *cli) *cobra.Command {
 }
 
 func (c *cli) status(ctx context.Context, cfg *config.Config, store relay.Admin) error {
-	n, err := store.Counts(ctx, statusBound)
+	doc, err := ops.ReadStatus(ctx, cfg, store)
 	if err != nil {
 		return err
 	}
-	var doc statusDocument
-	if counter, ok := store.(relay.UnknownCounter); ok {
-		if doc.Outbox.UnknownStatus, err = counter.CountUnknown(ctx); err != nil {
-			c.talk("warning: %v", err) // the other figures are still useful
-		}
+	if doc.Warning != nil {
+		c.talk("warning: %v", doc.Warning)
 	}
-	doc.Outbox.New, doc.Outbox.Sending, doc.Outbox.Failed, doc.Outbox.Dead = n.New, n.Sending, n.Failed, n.Dead
-	doc.Outbox.BlockedKeys, doc.Outbox.OldestPendingAge = n.BlockedKeys, n.OldestPendingAge.Seconds()
-	var silent string
-	doc.Lanes, silent = askLanes(ctx, cfg)
-	doc.Silent = text(silent)
-	if len(doc.Lanes) > 0 {
-		addLag(ctx, store, doc.Lanes, n)
-	}
-	doc.Source = map[string]any{"kind": cfg.Relay.Source, "claim": string(cfg.Relay.Claim)}
-	relays, reason := askRelay(ctx, cfg.HTTP.Listen)
+	relays, reason := ops.FetchRelays(ctx, cfg.HTTP.Listen)
 	doc.Relays = relays
+	n := doc.Outbox
 	return c.print(doc, func(t *table) {
 		t.row("waiting", count(n.New), "not sent yet")
 		t.row("sending", count(n.Sending), claimed(cfg.Relay.Claim))
-		t.row("failed", count(n.Failed), "will be sent again")
-		t.row("dead", count(n.Dead), "wait for a person: postrider events list --status DEAD")
+		t.row("failed", count(n.Failed), "will be retried")
+		t.row("dead", count(n.Dead), "need an operator: postrider events list --status DEAD")
 		switch u := doc.Outbox.UnknownStatus; {
 		case u.Value > 0:
 			t.row("unknown status", count(u), "never sent: postrider events list --status UNKNOWN")
 		case !u.Exact:
 			t.row("unknown status", count(u), "not all rows were checked")
 		}
-		t.row("oldest", age(n.OldestPendingAge), "of those that wait, are being sent or failed")
-		t.row("blocked keys", count(n.BlockedKeys), "later events of a key in doubt wait")
+		t.row("oldest", age(time.Duration(n.OldestPendingAge*float64(time.Second))), "age of the oldest waiting, sending or failed event")
+		t.row("blocked keys", count(n.BlockedKeys), "keys blocked by a failed or dead event")
 		if len(relays) == 0 {
 			t.row("relay", "none", reason)
 		}
@@ -104,8 +72,8 @@ func (c *cli) status(ctx context.Context, cfg *config.Config, store relay.Admin)
 			l := &doc.Lanes[i]
 			t.row(fmt.Sprint("lane ", l.Lane), names[i], laneLine(l, time.Now()))
 		}
-		if silent != "" {
-			t.row("lanes", "unknown", silent)
+		if doc.LanesUnknown != nil {
+			t.row("lanes", "unknown", strings.ReplaceAll(*doc.LanesUnknown, "\n", "; "))
 		}
 	})
 }
@@ -115,45 +83,19 @@ func claimed(mode relay.ClaimMode) string {
 	if mode == relay.ClaimRows {
 		return "claimed by a relay"
 	}
-	return "no rows are claimed with claim: " + string(mode) + ", the relay line says what is in flight"
+	return "not used with relay.claim=" + string(mode) + "; see the relay line for in-flight events"
 }
 
 func relayLine(r map[string]any) string {
-	line := fmt.Sprintf("%v in flight, %v answers overdue", r["in_flight_events"], r["late_records"])
+	line := fmt.Sprintf("%v in flight, %v acknowledgments overdue", r["in_flight_events"], r["late_records"])
 	for _, k := range []struct{ key, says string }{
-		{"standby_for", "stands by, as another has the table"}, {"database_trouble", "database"}, {"kafka_trouble", "Kafka"},
+		{"standby_for", "on standby, table in use"}, {"database_trouble", "database"}, {"kafka_trouble", "Kafka"},
 	} {
 		if v, there := r[k.key]; there {
-			line += fmt.Sprintf("; %s: %v", k.says, v)
+			line += "; " + k.says + ": " + strings.ReplaceAll(fmt.Sprint(v), "\n", "; ")
 		}
 	}
 	return line
-}
-
-// askRelay asks the relay of this configuration; none running is an answer, not an error.
-func askRelay(ctx context.Context, listen string) (relays []map[string]any, reason string) {
-	relays = []map[string]any{}
-	if listen == config.Off {
-		return relays, "http.listen is off, so none can be asked"
-	}
-	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
-	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+listen+"/api/v1/status", nil)
-	if err != nil {
-		return relays, err.Error()
-	}
-	resp, err := http.DefaultClient.Do(req)
-	if err != nil {
-		return relays, "nothing answers at http.listen " + listen
-	}
-	defer func() { _ = resp.Body.Close() }()
-	var body struct {
-		Relays []map[string]any `json:"relays"`
-	}
-	if err := json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&body); err != nil || resp.StatusCode != http.StatusOK {
-		return relays, "something else answers at http.listen " + listen
-	}
-	return body.Relays, ""
 }
 
 func count(c relay.Count) string {

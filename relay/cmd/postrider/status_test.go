@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/ops"
 )
 
 // TestStatus_Lanes: a person sees who has which lane, by which flow, and when it last got on; a script sees the same,
@@ -27,10 +28,10 @@ func TestStatus_Lanes(t *testing.T) {
 	require.Contains(t, out, "no relay has shared this outbox by lanes yet")
 	code, out, errOut = postrider(t, "status", "--database-url", d.url, "--set", "http.listen=off")
 	require.Zero(t, code, errOut)
-	require.Regexp(t, `(?m)^lanes +unknown +Kafka is not named: give --bootstrap-servers, or kafka.bootstrap.servers in the configuration$`, out)
+	require.Regexp(t, `(?m)^lanes +unknown +no Kafka brokers configured: pass --bootstrap-servers or set kafka.bootstrap.servers$`, out)
 
 	_, out, _ = postrider(t, "status", "--database-url", d.url, "-o", "json")
-	require.Contains(t, out, `"lanes_unknown": "Kafka is not named`, "no lanes is another thing than no answer")
+	require.Contains(t, out, `"lanes_unknown": "no Kafka brokers configured`, "no lanes is another thing than no answer")
 
 	listen := freePort(t)
 	ctx, stop := context.WithCancel(t.Context())
@@ -42,11 +43,11 @@ func TestStatus_Lanes(t *testing.T) {
 		ended <- fmt.Sprint(code, " ", log.String())
 	}()
 	d.write(t, order(1, "orders"), order(2, "orders"))
-	var doc statusDocument
+	var doc ops.Status
 	require.Eventually(t, func() bool {
 		code, out, errOut = d.do(t, append([]string{"status", "-o", "json"}, lanes...)...)
 		require.Zero(t, code, errOut)
-		doc = statusDocument{}
+		doc = ops.Status{}
 		require.NoError(t, json.Unmarshal([]byte(out), &doc))
 		noted := 0
 		for _, l := range doc.Lanes {
@@ -60,7 +61,7 @@ func TestStatus_Lanes(t *testing.T) {
 		return noted > 0 && doc.Outbox.New.Value == 0
 	}, 20*time.Second, 20*time.Millisecond)
 	require.Len(t, doc.Lanes, 4)
-	require.Nil(t, doc.Silent)
+	require.Nil(t, doc.LanesUnknown)
 	for i, l := range doc.Lanes {
 		require.EqualValues(t, i, l.Lane)
 		require.EqualValues(t, i%2, *l.Flow)
@@ -71,7 +72,7 @@ func TestStatus_Lanes(t *testing.T) {
 	require.Zero(t, code, errOut)
 	require.Regexp(t, `(?m)^relays +1 +till-1 4 lanes$`, out)
 	require.Regexp(t, `(?m)^lane 0 +till-1 +at 127\.0\.0\.1\S*, flow 0`, out)
-	require.Regexp(t, `(?m)^lane [0-3] +till-1 +at 127\.0\.0\.1\S*, flow [01], nothing waits, last progress [0-9.]+m?s ago$`, out)
+	require.Regexp(t, `(?m)^lane [0-3] +till-1 +at 127\.0\.0\.1\S*, flow [01], no backlog, last progress [0-9.]+m?s ago$`, out)
 
 	metrics := get(t, "http://"+listen+"/metrics")
 	for _, want := range []string{"outbox_lanes_owned 4", "outbox_fenced_total 0", "outbox_reclaimed_total 0", "outbox_takeover_seconds_count 1"} {
@@ -86,14 +87,14 @@ func TestStatus_Lanes(t *testing.T) {
 	require.Equal(t, 1, strings.Count(text, "lanes given up"))
 	code, out, errOut = d.do(t, append([]string{"status"}, lanes...)...)
 	require.Zero(t, code, errOut)
-	require.Regexp(t, `(?m)^relays +0 +4 lanes without a relay$`, out)
-	require.Regexp(t, `(?m)^lane 0 +nobody +.*last owner till-1$`, out)
+	require.Regexp(t, `(?m)^relays +0 +4 lanes unassigned$`, out)
+	require.Regexp(t, `(?m)^lane 0 +unassigned +.*last owner till-1$`, out)
 
 	for n := range 5 {
 		d.write(t, order(10+n, "orders")) // of two keys
 	}
 	_, out, errOut = d.do(t, append([]string{"status", "-o", "json"}, lanes...)...)
-	doc = statusDocument{}
+	doc = ops.Status{}
 	require.NoError(t, json.Unmarshal([]byte(out), &doc), errOut)
 	for key, n := range map[string]int64{"ORD-0": 3, "ORD-1": 2} {
 		l := doc.Lanes[relay.LaneOf(key, 4)]
@@ -101,7 +102,7 @@ func TestStatus_Lanes(t *testing.T) {
 		require.Less(t, l.OldestWaitingAge, 60.0)
 	}
 	_, out, _ = d.do(t, append([]string{"status"}, lanes...)...)
-	require.Regexp(t, `(?m)^lane `+fmt.Sprint(relay.LaneOf("ORD-0", 4))+` +nobody +3 waiting for up to \S+, `, out)
+	require.Regexp(t, `(?m)^lane `+fmt.Sprint(relay.LaneOf("ORD-0", 4))+` +unassigned +3 waiting \(oldest \S+\), `, out)
 }
 
 // freePort is an address where nobody listens.
@@ -126,23 +127,15 @@ func get(t *testing.T, url string) string {
 	return string(body)
 }
 
-// TestBefore: keys that wait are no part of where reading begins.
-func TestBefore(t *testing.T) {
-	t.Parallel()
-	lane := func(low string) (l laneDocument) { l.Low = low; return l }
-	require.Equal(t, relay.RowID("6"), before([]laneDocument{lane("12"), lane("7,a1,b2")}))
-	require.Empty(t, before([]laneDocument{lane("12"), lane("")}), "nobody knows")
-}
-
 // TestOwners: relays of one name are told apart by their runs.
 func TestOwners(t *testing.T) {
 	t.Parallel()
-	lane := func(name, run string) (l laneDocument) { l.Relay, l.Run = name, run; return l }
-	lanes := []laneDocument{lane("vm", "vm-1f"), lane("vm", "vm-2a"), lane("till", "till-3c"), lane("vm", "vm-1f"), lane("", "")}
-	require.Equal(t, []string{"vm-1f", "vm-2a", "till", "vm-1f", "nobody"}, owners(lanes))
+	lane := func(name, run string) (l ops.Lane) { l.Relay, l.Run = name, run; return l }
+	lanes := []ops.Lane{lane("vm", "vm-1f"), lane("vm", "vm-2a"), lane("till", "till-3c"), lane("vm", "vm-1f"), lane("", "")}
+	require.Equal(t, []string{"vm-1f", "vm-2a", "till", "vm-1f", "unassigned"}, owners(lanes))
 	n, line := shares(lanes)
 	require.Equal(t, 3, n)
-	require.Equal(t, "till 1 lane, vm-1f 2, vm-2a 1, 1 lane without a relay", line)
+	require.Equal(t, "till 1 lane, vm-1f 2, vm-2a 1, 1 lane unassigned", line)
 	n, line = shares(lanes[:1])
 	require.Equal(t, "1 vm 1 lane", fmt.Sprint(n, " ", line))
 }
@@ -161,11 +154,11 @@ func TestUnmarked(t *testing.T) {
 		{"a", 0, ago(time.Hour), ""},
 		{"a", 2, ago(time.Second), ""},
 		{"a", 2, nil, ""},
-		{"a", 2, ago(time.Minute), "about 2 transactions sent and not marked in the table: does the database take changes?"},
-		{"a", 11, ago(time.Second), "about 11 transactions sent and not marked in the table: does the database take changes?"},
+		{"a", 2, ago(time.Minute), "about 2 transactions published but not marked as sent (check that the database accepts writes)"},
+		{"a", 11, ago(time.Second), "about 11 transactions published but not marked as sent (check that the database accepts writes)"},
 		{"", 1, ago(time.Second), "about 1 transaction for the next owner to mark as sent"},
 	} {
-		var l laneDocument
+		var l ops.Lane
 		l.Relay, l.Unmarked, l.ProgressAt = c.relay, c.count, c.last
 		require.Equal(t, c.want, unmarked(&l, now))
 	}

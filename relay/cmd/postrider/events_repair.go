@@ -1,0 +1,108 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/spf13/cobra"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/app"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/ops"
+)
+
+const whyDeleted = " (the table has no last_error column to record a discard)"
+
+func eventsRetryCommand(c *cli) *cobra.Command {
+	return c.repairCommand("retried", ops.Retry, &cobra.Command{
+		Use:   "retry [EVENT_ID…]",
+		Short: "Retry FAILED and DEAD events now",
+		Long: "Retry FAILED and DEAD events now and reset their retry count. This includes SENDING events\n" +
+			"whose claim is older than relay.claim_timeout. Events in other states are skipped.",
+		Example: "  postrider events retry 0198c0de-0000-7000-8000-000000000001\n  postrider events retry --status DEAD --topic orders --yes",
+	})
+}
+
+func eventsDiscardCommand(c *cli) *cobra.Command {
+	var reason string
+	discard := func(ctx context.Context, store relay.Admin, f relay.Filter, o ops.RepairOptions) (ops.Repair, error) {
+		return ops.Discard(ctx, store, f, reason, o)
+	}
+	cmd := c.repairCommand("discarded", discard, &cobra.Command{
+		Use:   "discard [EVENT_ID…]",
+		Short: "Discard DEAD events and unblock their keys",
+		Long: "Discard DEAD events without sending them, which unblocks their keys. The rows are kept, with the\n" +
+			"reason. If the table has no last_error column, they are logged and deleted after confirmation.\n" +
+			"A SENDING event whose claim has expired is discarded only if you select it by id or with --status.",
+		Example: "  postrider events discard 0198c0de-0000-7000-8000-000000000001 --reason 'order was a test'",
+		PreRunE: func(*cobra.Command, []string) error {
+			if reason == "" {
+				return &usageError{thing: "--reason", reason: "is required", next: "say why the events are discarded; the text is stored in last_error"}
+			}
+			return nil
+		},
+	})
+	cmd.Flags().StringVar(&reason, "reason", "", "reason to store in last_error (required)")
+	return cmd
+}
+
+type repairFunc func(context.Context, relay.Admin, relay.Filter, ops.RepairOptions) (ops.Repair, error)
+
+// repairCommand adds what retry and discard share to cmd. outcome is the verb of the result line.
+func (c *cli) repairCommand(outcome string, repair repairFunc, cmd *cobra.Command) *cobra.Command {
+	var flags eventFlags
+	var options ops.RepairOptions
+	flags.register(cmd, ops.DefaultLimit)
+	cmd.Flags().BoolVar(&options.DryRun, "dry-run", false, dryRunUsage)
+	yes := cmd.Flags().Bool("yes", false, yesUsage)
+	cmd.RunE = func(cmd *cobra.Command, ids []string) error {
+		if !flags.selective(ids) {
+			return &usageError{thing: commandName(cmd), reason: "no events selected", next: "pass event ids or a filter such as --status DEAD"}
+		}
+		filter, err := flags.read(ids)
+		if err != nil {
+			return err
+		}
+		if _, err := c.outputFormat("table", "json"); err != nil {
+			return err
+		}
+		if !*yes {
+			options.Confirm = func(n int, deletes bool) error {
+				if deletes {
+					return c.confirm(cmd.Context(), "delete "+number(n, "event")+whyDeleted)
+				}
+				return c.confirm(cmd.Context(), cmd.Name()+" "+number(n, "event"))
+			}
+		}
+		return c.withStore(cmd.Context(), func(cfg *config.Config, store app.Store) error {
+			c.warnStatusCollisions(cfg.Table().States, filter.States)
+			options.Logger = c.logger(cfg)
+			res, err := repair(cmd.Context(), store, filter, options)
+			if err != nil && res.Done == 0 {
+				return err
+			}
+			printErr := c.print(res, func(t *table) { t.row(repairLine(res, outcome)) })
+			if res.More && err == nil {
+				c.talk("more events match than --limit %d; raise it or repeat the command", filter.Limit)
+			}
+			return errors.Join(err, printErr, errors.Join(res.Refused...))
+		})
+	}
+	return cmd
+}
+
+func repairLine(res ops.Repair, outcome string) string {
+	if res.Deletes {
+		outcome = "deleted" + whyDeleted
+	}
+	if res.DryRun {
+		outcome = "would be " + outcome
+	}
+	line := fmt.Sprintf("%d %s, %d skipped", res.Done, outcome, res.Skipped)
+	if res.Skipped > 0 {
+		line += " (not in an eligible state)"
+	}
+	return line
+}

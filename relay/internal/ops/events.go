@@ -1,0 +1,92 @@
+package ops
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// Event is the JSON form of an outbox row, without payload and headers.
+type Event struct {
+	ID             string  `json:"id"`
+	EventID        string  `json:"event_id"`
+	AggregateType  string  `json:"aggregate_type"`
+	AggregateID    string  `json:"aggregate_id"`
+	EventType      string  `json:"event_type"`
+	Topic          *string `json:"topic"`
+	MessageKey     *string `json:"message_key"`
+	Status         string  `json:"status"`
+	RetryCount     int     `json:"retry_count"`
+	NextRetryAt    *string `json:"next_retry_at"`
+	LastError      *string `json:"last_error"`
+	CreatedAt      *string `json:"created_at"`
+	UpdatedAt      *string `json:"updated_at"`
+	SentAt         *string `json:"sent_at"`
+	KafkaTopic     *string `json:"kafka_topic"`
+	KafkaPartition *int32  `json:"kafka_partition"`
+	KafkaOffset    *int64  `json:"kafka_offset"`
+	State          string  `json:"state"`
+	Discarded      bool    `json:"discarded"`
+}
+
+// EventOf converts a row to its JSON form.
+func EventOf(r *relay.EventRow) Event {
+	d := Event{
+		ID: string(r.Row), EventID: r.ID, AggregateType: r.AggregateType, AggregateID: r.AggregateID, EventType: r.Type,
+		Topic: NullString(r.Topic), MessageKey: r.Key, Status: r.Status, RetryCount: r.RetryCount, LastError: NullString(r.LastError),
+		NextRetryAt: NullTime(r.NextRetryAt), CreatedAt: NullTime(r.CreatedAt), UpdatedAt: NullTime(r.UpdatedAt), SentAt: NullTime(r.SentAt),
+		State: string(r.State), Discarded: r.Discarded,
+	}
+	if r.Receipt != nil {
+		d.KafkaTopic, d.KafkaPartition, d.KafkaOffset = &r.Receipt.Topic, &r.Receipt.Partition, &r.Receipt.Offset
+	}
+	return d
+}
+
+// NullString returns nil, which is null in JSON, for an empty string.
+func NullString(s string) *string {
+	if s == "" {
+		return nil
+	}
+	return &s
+}
+
+// NullTime formats t as RFC 3339 in UTC, or returns nil for the zero time.
+func NullTime(t time.Time) *string {
+	if t.IsZero() {
+		return nil
+	}
+	s := t.UTC().Format(time.RFC3339Nano)
+	return &s
+}
+
+// StatusLabel returns the status as the table spells it, and says if it is discarded or unknown.
+func StatusLabel(r *relay.EventRow) string {
+	if r.Discarded {
+		return r.Status + " (discarded)"
+	}
+	if r.State == relay.StateUnknown { // quoted, so that padding shows
+		return fmt.Sprintf("%q (unknown)", r.Status)
+	}
+	return r.Status
+}
+
+// GetEvent returns an event with its payload, or a relay.SetupNotFound error.
+func GetEvent(ctx context.Context, store relay.Admin, id string) (relay.EventRow, error) {
+	row, found, err := store.Get(ctx, id)
+	if err == nil && !found {
+		err = eventNotFound(id)
+	}
+	return row, err
+}
+
+func eventNotFound(id string) error {
+	fix := "check the id with postrider events list; sent events may have been pruned"
+	if _, err := strconv.Atoi(id); err == nil {
+		fix = "use the EVENT ID column of postrider events list, not ROW"
+	}
+	return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "event " + id, Reason: "not found", Fix: fix}
+}

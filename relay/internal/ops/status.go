@@ -1,0 +1,85 @@
+package ops
+
+import (
+	"context"
+	"encoding/json"
+	"io"
+	"net/http"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
+)
+
+// statusBound is where status stops counting rows.
+const statusBound = 10_000
+
+// Status describes an outbox. Its JSON form is public.
+type Status struct {
+	Outbox struct {
+		New              relay.Count `json:"new"`
+		Sending          relay.Count `json:"sending"`
+		Failed           relay.Count `json:"failed"`
+		Dead             relay.Count `json:"dead"`
+		UnknownStatus    relay.Count `json:"unknown_status"`
+		BlockedKeys      relay.Count `json:"blocked_keys"`
+		OldestPendingAge float64     `json:"oldest_pending_age_seconds"`
+	} `json:"outbox"`
+	Relays       []map[string]any `json:"relays"`
+	Lanes        []Lane           `json:"lanes"`
+	LanesUnknown *string          `json:"lanes_unknown"` // why the lanes could not be read, or null
+	Source       map[string]any   `json:"source"`
+
+	Warning error `json:"-"` // why UnknownStatus could not be counted
+}
+
+// ReadStatus reads the backlog from the table and the lanes from Kafka. Only the table must be available.
+// Relays is left empty: a relay adds its own state, other processes use FetchRelays.
+func ReadStatus(ctx context.Context, cfg *config.Config, store relay.Admin) (Status, error) {
+	n, err := store.Counts(ctx, statusBound)
+	if err != nil {
+		return Status{}, err
+	}
+	s := Status{Relays: []map[string]any{}, Lanes: []Lane{}, Source: map[string]any{"kind": cfg.Relay.Source, "claim": string(cfg.Relay.Claim)}}
+	s.Outbox.New, s.Outbox.Sending, s.Outbox.Failed, s.Outbox.Dead = n.New, n.Sending, n.Failed, n.Dead
+	s.Outbox.BlockedKeys, s.Outbox.OldestPendingAge = n.BlockedKeys, n.OldestPendingAge.Seconds()
+	if counter, ok := store.(relay.UnknownCounter); ok {
+		s.Outbox.UnknownStatus, s.Warning = counter.CountUnknown(ctx)
+	}
+	if cfg.Relay.Claim != relay.ClaimLanes {
+		return s, nil
+	}
+	if lanes, err := describeLanes(ctx, cfg); err != nil {
+		s.LanesUnknown = NullString(err.Error())
+	} else if len(lanes) > 0 {
+		addLag(ctx, store, lanes, n)
+		s.Lanes = lanes
+	}
+	return s, nil
+}
+
+// FetchRelays queries the relay that listens at the address. If there is none, it returns the reason.
+func FetchRelays(ctx context.Context, listen string) (relays []map[string]any, reason string) {
+	relays = []map[string]any{}
+	if listen == config.Off {
+		return relays, "not queried because http.listen is off"
+	}
+	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
+	defer cancel()
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+listen+"/api/v1/status", nil)
+	if err != nil {
+		return relays, err.Error()
+	}
+	resp, err := http.DefaultClient.Do(req)
+	if err != nil {
+		return relays, "no response from http.listen " + listen
+	}
+	defer func() { _ = resp.Body.Close() }()
+	var body struct {
+		Relays []map[string]any `json:"relays"`
+	}
+	if err := json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&body); err != nil || resp.StatusCode != http.StatusOK {
+		return relays, "unexpected response from http.listen " + listen
+	}
+	return body.Relays, ""
+}

@@ -1,0 +1,106 @@
+package ops
+
+import (
+	"context"
+	"errors"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/kafka"
+)
+
+// Lane is the owner, progress and backlog of one lane.
+type Lane struct {
+	kafka.LaneStatus
+	// Waiting counts the lane's share of the oldest unsent events. It is nil if the query fails or times out.
+	Waiting          *relay.Count `json:"waiting,omitempty"`
+	OldestWaitingAge float64      `json:"oldest_waiting_age_seconds"`
+}
+
+func describeLanes(ctx context.Context, cfg *config.Config) ([]Lane, error) {
+	props, problems, _ := kafka.Parse(cfg.Kafka.Reveal())
+	if len(problems) > 0 {
+		return nil, errors.New("no Kafka brokers configured: pass --bootstrap-servers or set kafka.bootstrap.servers")
+	}
+	known, err := kafka.DescribeLanes(ctx, props, cfg.Outbox.Name)
+	var missing *kafka.NoControlTopicError
+	switch {
+	case errors.As(err, &missing):
+		return nil, missing
+	case err != nil:
+		return nil, err
+	}
+	lanes := make([]Lane, len(known))
+	for i := range known {
+		lanes[i].LaneStatus = known[i]
+	}
+	return lanes, nil
+}
+
+// lagBound is how many waiting events are looked at for the lanes' lag, and lagTimeout how long that may take.
+const (
+	lagBound   = 2000
+	lagTimeout = 2 * time.Second
+)
+
+// addLag sets each lane's backlog and its age. It reads from the low watermark to avoid scanning sent rows.
+// counts are those of the whole table.
+func addLag(ctx context.Context, store relay.Admin, lanes []Lane, counts relay.Counts) {
+	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
+	defer cancel()
+	filter := relay.Filter{States: []relay.State{relay.StateNew, relay.StateSending, relay.StateFailed}, After: before(lanes), Limit: lagBound}
+	rows, err := store.List(ctx, filter)
+	if err == nil && filter.After != "" && int64(len(rows)) < min(counts.New.Value, lagBound) {
+		// The rest have just been sent, or lie below the lanes' positions.
+		filter.After = ""
+		if all, err := store.List(ctx, filter); err == nil {
+			rows = all
+		}
+	}
+	if err != nil {
+		return
+	}
+	var first time.Time
+	for i := range rows {
+		if r := &rows[i]; r.State == relay.StateNew && r.NextRetryAt.After(r.CreatedAt.Add(r.Age)) {
+			r.CreatedAt = time.Time{} // scheduled for later, so not part of the age
+		}
+		if at := rows[i].CreatedAt; !at.IsZero() && (first.IsZero() || at.Before(first)) {
+			first = at
+		}
+	}
+	for i := range lanes {
+		lanes[i].Waiting = &relay.Count{Exact: len(rows) < lagBound}
+	}
+	for i := range rows {
+		key := string(rows[i].Row)
+		if rows[i].Key != nil {
+			key = *rows[i].Key
+		}
+		l := &lanes[relay.LaneOf(key, int32(len(lanes)))]
+		l.Waiting.Value++
+		if at := rows[i].CreatedAt; !at.IsZero() {
+			l.OldestWaitingAge = max(l.OldestWaitingAge, (counts.OldestPendingAge - at.Sub(first)).Seconds())
+		}
+	}
+}
+
+// before returns the row just below the lowest watermark, or "" if a lane has none. Events of blocked keys can
+// lie below it (see relay.LaneStore's Low).
+func before(lanes []Lane) relay.RowID {
+	lowest := int64(0)
+	for i := range lanes {
+		digits, _, _ := strings.Cut(lanes[i].Low, ",")
+		low, err := strconv.ParseInt(digits, 10, 64)
+		if err != nil {
+			return ""
+		}
+		if i == 0 || low < lowest {
+			lowest = low
+		}
+	}
+	return relay.RowID(strconv.FormatInt(lowest-1, 10))
+}
