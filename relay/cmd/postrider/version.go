@@ -7,8 +7,8 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// version is set by the release build: -ldflags "-X main.version=v1.2.3".
-var version string
+// dev/release sets these with -ldflags -X. Other builds use what the Go tool recorded.
+var version, revision string
 
 // build is what `postrider version` says.
 type build struct {
@@ -20,7 +20,7 @@ type build struct {
 
 // buildInfo reads what the Go tool stamped into the binary.
 func buildInfo() build {
-	b := build{Version: version, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
+	b := build{Version: version, Revision: revision, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
 	info, ok := debug.ReadBuildInfo()
 	if b.Version == "" {
 		b.Version = "devel"

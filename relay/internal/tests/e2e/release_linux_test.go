@@ -1,0 +1,33 @@
+package e2e
+
+import (
+	"path/filepath"
+	"runtime"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay/internal/tier"
+)
+
+func TestRelease_UnpackedBinaryRelaysEvents(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	dir := t.TempDir()
+	r := newRig(t, onPostgres)
+	require.NoError(t, script(`dev/release -o "$1" v1.2.3-rc.1 "linux/$2"
+		cd "$1"; sha256sum -c postrider_1.2.3-rc.1_checksums.txt; tar -xzf ./*.tar.gz`, dir, runtime.GOARCH))
+	unpacked := filepath.Join(dir, "postrider_1.2.3-rc.1_linux_"+runtime.GOARCH)
+	require.FileExists(t, filepath.Join(unpacked, "LICENSE"))
+	run := func(args ...string) string {
+		p := r.startBinary(func() (string, error) { return filepath.Join(unpacked, "postrider"), nil }, args...)
+		require.Zero(t, p.wait(), "exit code of %v", args)
+		return p.stdout.String()
+	}
+
+	require.Regexp(t, `version +v1\.2\.3-rc\.1\nrevision +[0-9a-f]{40}`, run("version"))
+	run("schema", "apply")
+	want := r.insert(100, 7)
+	run("run", "--until-drained")
+	require.Equal(t, want, r.published())
+}
