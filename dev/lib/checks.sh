@@ -62,7 +62,7 @@ check_format() {
 }
 
 # check_tidy holds that a module builds by itself too, without the workspace that we work in.
-check_tidy() { (cd "$1" && GOWORK=off go mod tidy -diff); }
+check_tidy() { (cd "$1" && standalone go mod tidy -diff); }
 
 # check_lint type-checks, vets and lints a module, tests included. A file that build constraints hide from the
 # linter is a failure; that is checked on Linux, where CI runs.
@@ -82,6 +82,8 @@ run_checks() {
     local module
     stage gofmt check_format
     [[ $TIER != quick ]] || return 0
+    stage pin check_pin
+    stage 'go install, go get' check_install
     for module in "${WORKSPACE_MODULES[@]}" "${OUTSIDE_MODULES[@]}"; do
         stage "go mod tidy .${module#"$ROOT"}" check_tidy "$module"
     done

@@ -27,8 +27,8 @@ check_api() (
     local module changes old=$WORK/released.api
     cd "$ROOT/$1" || return 1
     export GOWORK=off
-    module=$(go list -m) && in_release "$1" tool apidiff -m -w "$old" "$module" || return 1
-    changes=$(tool apidiff -m -incompatible "$old" "$module" 2>&1) || changes+=$'\napidiff failed'
+    module=$(standalone go list -m) && in_release "$1" tool apidiff -m -w "$old" "$module" || return 1
+    changes=$(standalone tool apidiff -m -incompatible "$old" "$module" 2>&1) || changes+=$'\napidiff failed'
     changes=$(sed '/^Ignoring internal package/d' <<<"$changes")
     [[ -z $changes ]] || { printf '%s, compared with %s:\n%s\n' "$module" "$RELEASED_COMMIT" "$changes" && return 1; }
 )

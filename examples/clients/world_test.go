@@ -209,7 +209,7 @@ func (w *world) postrider(t *testing.T, args ...string) string {
 		command.path = filepath.Join(dir, "postrider")
 		build := exec.CommandContext(context.WithoutCancel(t.Context()), "go", "build", "-o", command.path, "./cmd/postrider")
 		build.Dir = "../../relay"
-		build.Env = append(os.Environ(), "GOWORK=off")
+		build.Env = append(os.Environ(), "GOWORK=auto") // use the checkout's library, not the pinned one
 		if out, err := build.CombinedOutput(); err != nil {
 			command.err = err.Error() + string(out)
 		}

@@ -3,7 +3,7 @@ module github.com/postrider/postrider/inbox/observe
 go 1.25.0
 
 require (
-	github.com/postrider/postrider v0.0.0
+	github.com/postrider/postrider v0.0.0-20261225022554-eddd25c150b2
 	github.com/prometheus/client_golang v1.23.2
 	github.com/stretchr/testify v1.11.1
 	go.opentelemetry.io/otel v1.43.0
@@ -35,5 +35,3 @@ require (
 	google.golang.org/protobuf v1.36.8 // indirect
 	gopkg.in/yaml.v3 v3.0.1 // indirect
 )
-
-replace github.com/postrider/postrider => ../../
