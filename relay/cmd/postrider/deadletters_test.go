@@ -65,11 +65,11 @@ func TestDeadLetters_Walk(t *testing.T) {
 	require.Regexp(t, `(?m)^header token +header-secret$`, out)
 	code, _, errOut = d.do(t, "deadletters", "show", "--group", "points", "ghost")
 	require.Equal(t, exitNotFound, code)
-	require.Contains(t, errOut, "letter ghost: is not in points.dead")
+	require.Contains(t, errOut, "dead-letter record ghost: is not in points.dead")
 
 	code, _, errOut = d.do(t, "deadletters", "replay", "--group", "points", "b")
 	require.Equal(t, exitConflict, code)
-	require.Contains(t, errOut, "(event b): would go before an earlier event of its key")
+	require.Contains(t, errOut, "(event b): would be replayed before an earlier event with the same key")
 	code, _, errOut = d.do(t, "deadletters", "replay", "--group", "points", "--key", "ORD-1")
 	require.Equal(t, exitUsage, code)
 	require.Contains(t, errOut, "replay 2 records: confirmation required, but stdin is not a terminal\n  add --yes")
@@ -94,7 +94,7 @@ func TestDeadLetters_Walk(t *testing.T) {
 	code, out, errOut = d.do(t, "deadletters", "replay", "--group", "points", "b", "-o", "json")
 	require.Equal(t, exitConflict, code)
 	require.JSONEq(t, `{"done": 0, "topics": [], "dry_run": false}`, out)
-	require.Regexp(t, `letter \S+ \(event b\): was replayed already, at \S+ \S+ by ann, and was left alone`, errOut)
+	require.Regexp(t, `dead-letter record \S+ \(event b\): skipped, already replayed at \S+ \S+ by ann`, errOut)
 
 	code, out, errOut = d.do(t, "deadletters", "discard", "--group", "points", "--all", "--yes")
 	require.Zero(t, code, errOut)
@@ -133,7 +133,7 @@ func TestDeadLetters_BadFlags(t *testing.T) {
 		{"deadletters list --group points --class permament", exitUsage, "--class: unknown class \"permament\"\n  use permanent, retriable, panic, undecodable, no-id, behind"},
 		{"deadletters show --group points", exitUsage, "needs an argument"},
 		{"deadletters discard --group points", exitUsage, "no records selected\n  pass event ids"},
-		{"deadletters list --group points", exitNotFound, "dead-letter topic points.dead: does not exist; either no event has died yet and nobody made it"},
+		{"deadletters list --group points", exitNotFound, "dead-letter topic points.dead: does not exist\n  if no event has been dead-lettered yet"},
 	} {
 		code, _, errOut := d.do(t, strings.Fields(c.args)...)
 		require.Equal(t, c.code, code, c.args)
@@ -144,5 +144,5 @@ func TestDeadLetters_BadFlags(t *testing.T) {
 	d.kafka = "127.0.0.1:1"
 	code, _, errOut = d.do(t, "deadletters", "list", "--group", "points")
 	require.Equal(t, exitUnreachable, code)
-	require.Contains(t, errOut, "kafka broker 127.0.0.1:1: the connection is refused")
+	require.Contains(t, errOut, "kafka broker 127.0.0.1:1: connection refused")
 }

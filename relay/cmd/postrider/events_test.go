@@ -380,5 +380,5 @@ func TestRun_WithoutHTTP(t *testing.T) {
 	defer taken.Close()
 	code, _, errOut = d.do(t, "run", "--until-drained", "--set", "http.listen="+taken.Addr().String())
 	require.Equal(t, exitConflict, code, errOut)
-	require.Contains(t, errOut, "give this one an address of its own, such as --set http.listen=127.0.0.1:8081, or --set http.listen=off")
+	require.Contains(t, errOut, "choose a free port with --set http.listen=127.0.0.1:8081, or disable HTTP with --set http.listen=off")
 }

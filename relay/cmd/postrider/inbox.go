@@ -116,6 +116,7 @@ func (p *inboxPrune) run(ctx context.Context, c *cli) error {
 // unusable says what a person does about the inbox's tables, if err does not yet.
 func unusable(err error) error {
 	e := &relay.SetupError{Kind: relay.SetupNotFound, Thing: "inbox", Reason: err.Error(), Err: err}
+	e.Reason, _, _ = strings.Cut(e.Reason, "; create it with") // the library's advice is for Go callers
 	switch {
 	case strings.Contains(e.Reason, "denied"): // on every server
 		e.Kind, e.Fix = relay.SetupPermission, "grant this user SELECT, INSERT, UPDATE and DELETE on the inbox's tables"

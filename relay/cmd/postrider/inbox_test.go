@@ -44,7 +44,7 @@ func TestInboxPrune_AsksForTheRetention(t *testing.T) {
 	}
 	code, _, errOut := prune("--older-than", "204h", "--replay", "48h")
 	require.Equal(t, exitUsage, code, errOut)
-	require.Contains(t, errOut, "--older-than: notes that are 204h0m0s old are still needed: a topic keeps its records for 169h0m0s and replays reach 48h0m0s further; keep notes for 217h0m0s (topics: orders)")
+	require.Contains(t, errOut, "--older-than: inbox rows that are 204h0m0s old are still needed: topic retention is 169h0m0s and replays add 48h0m0s; keep rows for 217h0m0s (topics: orders)")
 	code, _, errOut = prune("--older-than", "204h", "--topics", "odrers")
 	require.Equal(t, exitNotFound, code, errOut)
 	require.Regexp(t, `^postrider: --topics: .*odrers.*\n  pass the topics that the group reads\n$`, errOut)

@@ -148,8 +148,8 @@ func TestCase_F01_WrongPassword(t *testing.T) {
 			u.User = url.UserPassword("nobody_"+strings.ToLower(rand.Text()[:8]), password)
 			code, out, errOut := postrider(t, "schema", "status", "--database-url", u.String())
 			require.Equal(t, exitPermission, code, errOut)
-			require.Contains(t, errOut, fmt.Sprintf("%s: user %q is not let in: wrong user or password; check database.user", u.Host, u.User.Username()))
-			require.Equal(t, 1, strings.Count(errOut, "\n"), errOut)
+			require.Contains(t, errOut, fmt.Sprintf("%s: user %q was denied access: wrong user or password\n  check database.user", u.Host, u.User.Username()))
+			require.Equal(t, 1, strings.Count(errOut, "postrider: "), errOut)
 			for _, form := range []string{password, url.UserPassword("", password).String()[1:], "wr0ng"} {
 				require.NotContains(t, out+errOut, form)
 			}
@@ -173,14 +173,14 @@ func TestSchema_WrongPort(t *testing.T) {
 	kafka := testServer(t, "POSTRIDER_TEST_KAFKA")
 	const password = "hunter2"
 	for place, want := range map[string]string{
-		"mysql://app:hunter2@" + pg + "/x?connect_timeout=1s":      "server " + pg + ": PostgreSQL answers there, not MySQL; correct host and port in database.url, or write it as postgres://…",
-		"mysql://app:hunter2@" + kafka + "/x?connect_timeout=1s":   "server " + kafka + ": takes the connection, but does not greet as MySQL does; check that host and port",
-		"postgres://app:hunter2@" + my + "/x":                      "PostgreSQL at " + my + ": another kind of server answers there, not PostgreSQL; correct host and port",
-		"postgres://app:hunter2@" + kafka + "/x?connect_timeout=1": "PostgreSQL at " + kafka + ": takes the connection, but does not answer as PostgreSQL does; check that host and port",
-		"postgres://nobody@" + pg + "/x?passfile=/nonexistent":     `user "nobody" is not let in without a password, and none was given; set POSTRIDER_DATABASE_PASSWORD`,
-		"mysql://nobody@" + my + "/x":                              `user "nobody" is not let in without a password, and none was given; set POSTRIDER_DATABASE_PASSWORD`,
-		"postgres://nobody:hunter2@" + pg + "/x":                   `user "nobody" is not let in: wrong user or password; check database.user and database.password`,
-		"mysql://nobody:hunter2@" + my + "/x":                      `user "nobody" is not let in: wrong user or password; check database.user and database.password`,
+		"mysql://app:hunter2@" + pg + "/x?connect_timeout=1s":      "server " + pg + ": the server is PostgreSQL, not MySQL\n  correct the host and port in database.url\n  or use a postgres://… URL",
+		"mysql://app:hunter2@" + kafka + "/x?connect_timeout=1s":   "server " + kafka + ": accepted the connection but sent no MySQL handshake\n  check that the host and port",
+		"postgres://app:hunter2@" + my + "/x":                      "PostgreSQL at " + my + ": the server is not PostgreSQL\n  correct the host and port",
+		"postgres://app:hunter2@" + kafka + "/x?connect_timeout=1": "PostgreSQL at " + kafka + ": accepted the connection but sent no PostgreSQL handshake\n  check that the host and port",
+		"postgres://nobody@" + pg + "/x?passfile=/nonexistent":     "user \"nobody\" was denied access: no password was given\n  set POSTRIDER_DATABASE_PASSWORD",
+		"mysql://nobody@" + my + "/x":                              "user \"nobody\" was denied access: no password was given\n  set POSTRIDER_DATABASE_PASSWORD",
+		"postgres://nobody:hunter2@" + pg + "/x":                   "user \"nobody\" was denied access: wrong user or password\n  check database.user and database.password",
+		"mysql://nobody:hunter2@" + my + "/x":                      "user \"nobody\" was denied access: wrong user or password\n  check database.user and database.password",
 	} {
 		for _, verb := range [][]string{{"schema", "apply"}, {"status"}} {
 			t.Run(place+" "+verb[0], func(t *testing.T) {
@@ -188,7 +188,7 @@ func TestSchema_WrongPort(t *testing.T) {
 				code, _, errOut := postrider(t, append(verb, "--timeout", "30s", "--database-url", place)...)
 				require.Contains(t, []int{exitUsage, exitUnreachable, exitPermission}, code, errOut)
 				require.Contains(t, errOut, want)
-				require.Equal(t, 1, strings.Count(errOut, "\n"), errOut)
+				require.Equal(t, 1, strings.Count(errOut, "postrider: "), errOut)
 				require.NotContains(t, errOut, password)
 			})
 		}
@@ -205,7 +205,7 @@ func TestSchema_NoServer(t *testing.T) {
 	for scheme, kind := range map[string]string{"postgres": "PostgreSQL at", "mysql": "server", "mariadb": "server"} {
 		code, _, errOut := postrider(t, "schema", "apply", "--database-url", scheme+"://app:hunter2@"+closed+"/shop")
 		require.Equal(t, exitUnreachable, code, errOut)
-		require.Regexp(t, "^postrider: "+kind+" "+closed+": does not answer: .*connection refused; [^\n]*host and port in database.url[^\n]*\n$", errOut)
+		require.Regexp(t, "^postrider: "+kind+" "+closed+": is unreachable: .*connection refused\n(  .*\n)*  .*host and port in database.url.*\n(  .*\n)*$", errOut)
 	}
 }
 
@@ -228,7 +228,7 @@ func TestSchema_Timeout(t *testing.T) {
 		code, _, errOut := postrider(t, "schema", "apply", "--timeout", "100ms",
 			"--database-url", scheme+"://app@"+silent.Addr().String()+"/shop")
 		require.Equal(t, exitFailed, code, errOut)
-		require.Equal(t, "postrider: --timeout: not done within 100ms; give it longer or look at what it waits for\n", errOut)
+		require.Equal(t, "postrider: --timeout: timed out after 100ms\n  raise --timeout\n  check that the database and Kafka are responding\n", errOut)
 	}
 }
 
@@ -241,7 +241,7 @@ func TestSchemaError_ExitCodes(t *testing.T) {
 	} {
 		var out bytes.Buffer
 		require.Equal(t, code, report(&out, schemaError(err)))
-		require.Equal(t, 1, strings.Count(out.String(), "\n"), out.String())
+		require.Equal(t, 1, strings.Count(out.String(), "postrider: "), out.String())
 	}
 }
 
@@ -286,7 +286,7 @@ func TestStatus_NeedsToReadOnly(t *testing.T) {
 			execute(t, db, "GRANT UPDATE ON outbox_events TO "+user)
 			code, _, errOut = postrider(t, run...)
 			require.Zero(t, code, errOut)
-			require.Regexp(t, `"WARN","msg":"about the table","relay":"[^"]*","warning":"user \\"`+user+`\\" may not read and write outbox_cursor, .*GRANT SELECT, INSERT, UPDATE ON .*outbox_cursor`, errOut)
+			require.Regexp(t, `"WARN","msg":"outbox table warning","relay":"[^"]*","warning":"user \\"`+user+`\\" lacks read or write access to outbox_cursor, .*GRANT SELECT, INSERT, UPDATE ON .*outbox_cursor`, errOut)
 		})
 	}
 }

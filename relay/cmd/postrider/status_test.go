@@ -25,7 +25,7 @@ func TestStatus_Lanes(t *testing.T) {
 	lanes := []string{"--set", "relay.claim=lanes", "--set", "relay.delivery=exactly-once", "--set", "relay.lanes=4", "--set", "relay.name=till-1"}
 	code, out, errOut := d.do(t, append([]string{"status"}, lanes...)...)
 	require.Zero(t, code, errOut)
-	require.Contains(t, out, "no relay has shared this outbox by lanes yet")
+	require.Contains(t, out, "no relay has run this outbox with claim: lanes yet")
 	code, out, errOut = postrider(t, "status", "--database-url", d.url, "--set", "http.listen=off")
 	require.Zero(t, code, errOut)
 	require.Regexp(t, `(?m)^lanes +unknown +no Kafka brokers configured: pass --bootstrap-servers or set kafka.bootstrap.servers$`, out)
@@ -83,8 +83,8 @@ func TestStatus_Lanes(t *testing.T) {
 	stop()
 	text := <-ended
 	require.True(t, strings.HasPrefix(text, "0 "), text)
-	require.Equal(t, 1, strings.Count(text, "lanes taken over"), "a line for each change of who has lanes: %s", text)
-	require.Equal(t, 1, strings.Count(text, "lanes given up"))
+	require.Equal(t, 1, strings.Count(text, "lanes assigned"), "a line for each change of who has lanes: %s", text)
+	require.Equal(t, 1, strings.Count(text, "lanes released"))
 	code, out, errOut = d.do(t, append([]string{"status"}, lanes...)...)
 	require.Zero(t, code, errOut)
 	require.Regexp(t, `(?m)^relays +0 +4 lanes unassigned$`, out)
