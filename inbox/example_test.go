@@ -111,5 +111,5 @@ func ExampleCheckRetention() {
 	const day = 24 * time.Hour
 	fmt.Println(inbox.CheckRetention(7*day, 7*day, day))
 	// Output:
-	// notes that are 168h0m0s old are still needed: a topic keeps its records for 168h0m0s and replays reach 24h0m0s further; keep notes for 192h0m0s
+	// inbox rows that are 168h0m0s old are still needed: topic retention is 168h0m0s and replays add 24h0m0s; keep rows for 192h0m0s
 }

@@ -126,7 +126,7 @@ func TestOpen_Table(t *testing.T) {
 		"missing column": {"ALTER TABLE outbox_events DROP COLUMN retry_count", nil, relay.SetupUsage,
 			[]string{"retry_count", "outbox.columns.retry_count", "event_id"}},
 		"missing columns": {"ALTER TABLE outbox_events DROP COLUMN topic, DROP COLUMN last_error", nil, relay.SetupUsage,
-			[]string{`has no column "topic" for topic, "last_error" for last_error (it has `, "set outbox.columns.topic, outbox.columns.last_error, or"}},
+			[]string{`has no column "topic" for topic, "last_error" for last_error (it has `, `set outbox.columns.topic, outbox.columns.last_error; use "-"`}},
 		"no next_retry_at": {"ALTER TABLE outbox_events DROP COLUMN next_retry_at", func(o *relay.StoreOptions) { o.Table.Columns.NextRetryAt = "next_retry_at?" },
 			relay.SetupUsage, []string{"ADD COLUMN next_retry_at"}},
 		"payload type": {"ALTER TABLE outbox_events DROP COLUMN payload, ADD COLUMN payload xml", nil, relay.SetupUsage, []string{"payload", "xml", "bytea"}},
@@ -140,7 +140,7 @@ func TestOpen_Table(t *testing.T) {
 		"state against a CHECK": {"ALTER TABLE outbox_events ADD CHECK (status IN ('NEW', 'SENDING', 'SENT', 'FAILED', 'DEAD'))", func(o *relay.StoreOptions) { o.Table.States.Dead = "PARKED" }, relay.SetupUsage,
 			[]string{`"PARKED"`, "CHECK", "outbox.states.dead"}},
 		"state too long": {"ALTER TABLE outbox_events ALTER status TYPE varchar(16)", func(o *relay.StoreOptions) { o.Table.States.Failed = "FAILED_AND_TRIED_AGAIN" },
-			relay.SetupUsage, []string{"longer", "outbox.states.failed"}},
+			relay.SetupUsage, []string{"too long", "outbox.states.failed"}},
 		"state of no enum": {"CREATE TYPE st AS ENUM ('NEW', 'SENT', 'FAILED');" +
 			"ALTER TABLE outbox_events ALTER status DROP DEFAULT, ALTER status TYPE st USING status::st", nil, relay.SetupUsage, []string{`"DEAD"`, "NEW, SENT, FAILED"}},
 		"no word for claims": {"SELECT 1", func(o *relay.StoreOptions) { o.Claim, o.Table.States.Sending = relay.ClaimRows, "" }, relay.SetupUsage,

@@ -236,5 +236,5 @@ func TestAll_SaysWhatIsWrong(t *testing.T) {
 	require.ErrorContains(t, app.All(t.Context(), app.Options{Kafka: "localhost:9092"}), "set ORDERS_DATABASE_URL too")
 	e := start(t, app.Options{})
 	require.ErrorContains(t, app.Serve(t.Context(), app.Options{Listen: e.at.HTTP}), "set ORDERS_LISTEN")
-	require.ErrorContains(t, app.Consume(t.Context(), app.Options{DatabaseURL: "sqlite:" + t.TempDir(), Kafka: e.at.Kafka}, "nobody"), "no service \"nobody\"")
+	require.ErrorContains(t, app.Consume(t.Context(), app.Options{DatabaseURL: "sqlite:" + t.TempDir(), Kafka: e.at.Kafka}, "nobody"), "unknown service \"nobody\"")
 }

@@ -72,7 +72,7 @@ func TestConsumer_CreateTopicsSucceedsLater(t *testing.T) {
 		o.RetryTopics = []consumer.RetryTopic{{Delay: time.Millisecond}}
 		o.CreateTopics = &consumer.CreateTopics{Partitions: 1, ReplicationFactor: -1}
 	})
-	w.await("the refusal is told", func() bool { return r.Ready() != nil && strings.Contains(r.Ready().Error(), "make topic g.retry.1") })
+	w.await("the refusal is told", func() bool { return r.Ready() != nil && strings.Contains(r.Ready().Error(), "create topic g.retry.1") })
 	allowed.Store(true)
 	w.await("it came back", func() bool { return len(w.effects("a")) == 1 })
 	w.await("health", func() bool { return r.Ready() == nil })

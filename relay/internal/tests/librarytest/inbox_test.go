@@ -149,7 +149,7 @@ func TestInbox_ArticleTables(t *testing.T) {
 		require.False(t, fresh)
 		_, err = once("points")
 		require.ErrorIs(t, err, inbox.ErrForeignGroup, "another group's work must not be hidden")
-		require.ErrorContains(t, err, "make it (consumer_group, event_id)")
+		require.ErrorContains(t, err, "change it to (consumer_group, event_id)")
 	}, outbox.Postgres)
 	on(t, func(t *testing.T, b *base) {
 		b.exec(t, `CREATE TABLE consumed_event (id BIGINT PRIMARY KEY AUTO_INCREMENT, event_id VARCHAR(64) NOT NULL,
