@@ -9,9 +9,7 @@ VIRTUAL_TAG=synctests
 # Package filters for run_tests.
 simulated() { tests_mention "$1" "^//go:build.*$VIRTUAL_TAG"; }
 real_time() { ! simulated "$1"; }
-concurrent() { [[ ${1#"$ROOT"} =~ ^/(relay/kafka|inbox/consumer|.*/consumertest)$ ]]; }
-core() { [[ $1 == "$ROOT/relay" ]]; }
-ordinary() { real_time "$1" && ! concurrent "$1"; }
+concurrent() { [[ ${1#"$ROOT"} =~ ^/(relay|relay/kafka|inbox/consumer|.*/consumertest)$ ]]; }
 reduced_under_race() { [[ ${1#"$ROOT"} =~ ^/relay(/sqlite)?$ ]]; }
 has_big_tables() { tests_mention "$1" POSTRIDER_TEST_BIG; }
 has_mutations() { tests_mention "$1" '^func TestPlantedBugs'; }
@@ -35,10 +33,10 @@ tier_quick() {
 tier_default() {
     use_seed 1
     TEST_FLAGS=(-vet=off -timeout 15m) # golangci-lint runs vet
-    run_tests tests ordinary -p 3 -parallel 8
-    run_tests race concurrent -p 2 -parallel 8 "${RACE[@]}"
-    # The core's long scenarios ran above. They take minutes under the race detector, so that is left to the full tier.
-    run_tests race-core core -parallel 8 "${RACE[@]}" -skip '^Test(Case_|Promise_|Relay_MarksInOrder)'
+    run_tests tests real_time -p 3 -parallel 8
+    # The race detector is several times slower, so only the full tier applies it to everything.
+    run_tests race concurrent -p 2 -parallel 8 "${RACE[@]}" \
+        -run '^Test(Relay_|RejectedMark|Simulation$|.*Conformance|Consumer_)' -skip MarksInOrder
     run_tests simulations simulated -tags "$VIRTUAL_TAG"
 }
 

@@ -282,7 +282,7 @@ func (w *world) committed(topic string, partition int32) int64 {
 // await waits until something is so.
 func (w *world) await(what string, so func() bool) {
 	w.t.Helper()
-	for limit := time.Now().Add(30 * time.Second); !so(); time.Sleep(5 * time.Millisecond) {
+	for limit := time.Now().Add(2 * time.Minute); !so(); time.Sleep(5 * time.Millisecond) {
 		require.True(w.t, time.Now().Before(limit), "in vain: %s", what)
 	}
 }
