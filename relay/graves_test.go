@@ -87,7 +87,7 @@ func TestDeadLetter_Unavailable(t *testing.T) {
 		time.Sleep(20 * time.Second)
 		require.Equal(t, relay.StateFailed, r.state("bad-1").State)
 		require.Zero(t, r.state("bad-1").Attempts)
-		require.Contains(t, r.state("bad-1").LastError, "(waits for the dead-letter topic dead: NOT_ENOUGH_REPLICAS)")
+		require.Contains(t, r.state("bad-1").LastError, "(waiting for the dead-letter topic dead: NOT_ENOUGH_REPLICAS)")
 		require.Equal(t, []string{"good-1"}, r.arrived("t"))
 		back.Store(true)
 		time.Sleep(30 * time.Second)

@@ -95,16 +95,16 @@ func TestRouter_IllegalTopics(t *testing.T) {
 	for topic, why := range map[string]string{
 		".":                       "is reserved",
 		"..":                      "is reserved",
-		"a b":                     `holds ' '`,
+		"a b":                     `contains ' '`,
 		ControlTopic("outbox"):    "is a relay control topic",
 		ControlTopic("another"):   "is a relay control topic",
-		"größe":                   `holds 'ö'`,
-		"a/b":                     `holds '/'`,
-		"a\x00b":                  `holds '\x00'`,
-		"\xff":                    "holds",
+		"größe":                   `contains 'ö'`,
+		"a/b":                     `contains '/'`,
+		"a\x00b":                  `contains '\x00'`,
+		"\xff":                    "contains",
 		strings.Repeat("x", 250):  "longer than 249",
 		strings.Repeat("é", 200):  "longer than 249",
-		strings.Repeat("x ", 100): `holds ' '`,
+		strings.Repeat("x ", 100): `contains ' '`,
 	} {
 		_, failure := r.Route(&Event{Topic: topic})
 		require.NotNil(t, failure, topic)

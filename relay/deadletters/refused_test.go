@@ -31,7 +31,7 @@ func TestRun_TooLarge(t *testing.T) {
 	res, err := x.Run(t.Context(), Act{Do: Replayed, By: "ann"})
 	require.Equal(t, 1, res.Done)
 	require.Equal(t, relay.SetupConflict, relay.AsSetup(err).Kind)
-	require.ErrorContains(t, err, x.name+"-0-1: is larger than topic "+x.group+".replay takes")
+	require.ErrorContains(t, err, x.name+"-0-1: is larger than topic "+x.group+".replay allows")
 	require.Equal(t, []string{"large"}, x.ids(t, Filter{}))
 	require.Equal(t, []string{"fits"}, eventIDs(committed(t, x, x.group+replaySuffix)))
 }

@@ -282,7 +282,7 @@ func TestParse_SASLNeedsItsParts(t *testing.T) {
 		"sasl.username: is required with sasl.mechanism=PLAIN":                             {"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "PLAIN"},
 		"sasl.password: is required with sasl.username":                                    {"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "PLAIN", "sasl.username", "a"},
 		"sasl.mechanism: GSSAPI (Kerberos) is not supported":                               {"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "GSSAPI"},
-		"sasl.oauthbearer.token.endpoint.url: is missing":                                  {"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "OAUTHBEARER"},
+		"sasl.oauthbearer.token.endpoint.url: is required with":                            {"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "OAUTHBEARER"},
 		"the OAuth client id or secret is missing":                                         {"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "OAUTHBEARER", "sasl.oauthbearer.token.endpoint.url", "https://idp/token"},
 		"sasl.oauthbearer.token.endpoint.url: open /nowhere: no such file":                 {"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "OAUTHBEARER", "sasl.oauthbearer.token.endpoint.url", "file:///nowhere"},
 		"sasl.oauthbearer.token.endpoint.url: must not contain a user or password":         {"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "OAUTHBEARER", "sasl.oauthbearer.token.endpoint.url", "https://u:p@idp/token"},
