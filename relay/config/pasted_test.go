@@ -90,6 +90,8 @@ func TestLoad_ExplainsPastingMistakes(t *testing.T) {
 	}
 	for text, want := range map[string]string{
 		"relay.batch: 1\nrelay: {batch: 2}":   "relay.batch: duplicate key",
+		"```yaml\nlog: {}\n```":               "Markdown code fence",
+		"log:\r  levl: info\r":                "2:3: log.levl",
 		"rely.claim: rows":                    "did you mean relay.claim?",
 		"kafka.brokers: a:1":                  "did you mean bootstrap.servers?",
 		"relay:\n  batch\u00a0: 5":            "2:8: contains a no-break space (U+00A0)",

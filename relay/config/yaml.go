@@ -57,6 +57,13 @@ func (r *reader) read(text []byte) *node {
 	}
 	text = bytes.TrimPrefix(text, []byte("\ufeff"))
 	text = bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n"))
+	if !bytes.Contains(text, []byte("\n")) {
+		text = bytes.ReplaceAll(text, []byte("\r"), []byte("\n"))
+	}
+	if bytes.HasPrefix(bytes.TrimSpace(text), []byte("```")) {
+		r.add(nothing.origin, "", "starts with a Markdown code fence", "remove the ``` lines")
+		return nothing
+	}
 	if !r.plain(text) {
 		return nothing
 	}
