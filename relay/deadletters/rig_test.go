@@ -73,7 +73,7 @@ func newRig(t *testing.T, at seeds, partitions int32) *rig {
 	t.Helper()
 	x := &rig{group: fmt.Sprintf("%s-%d", strings.ToLower(strings.NewReplacer("/", "-", "_", "-").Replace(t.Name())), time.Now().UnixNano()), seeds: at}
 	var err error
-	x.c, err = at.Client(kgo.RecordPartitioner(partitioner{}))
+	x.c, err = at.Client(kgo.RecordPartitioner(partitioner{}), kgo.UnknownTopicRetries(-1)) // a busy broker learns of a new topic late
 	require.NoError(t, err)
 	t.Cleanup(x.c.Close)
 	_, err = kadm.NewClient(x.c).CreateTopic(t.Context(), partitions, 1, nil, TopicOf(x.group))
