@@ -48,7 +48,8 @@ type Metrics struct {
 	kafkaUp   *prometheus.GaugeVec // a vector without labels is absent until it is set
 	unknown   *prometheus.GaugeVec
 
-	counts *cachedCounts
+	counts    *cachedCounts
+	retention retentionMetrics
 }
 
 // NewMetrics registers everything with a registry of its own. version and revision label
@@ -80,6 +81,7 @@ func NewMetrics(version, revision string) *Metrics {
 		Help:        "Always 1; the labels identify the build.",
 		ConstLabels: prometheus.Labels{"version": version, "revision": revision, "goversion": runtime.Version()}})
 	info.Set(1)
+	m.retention = newRetentionMetrics(m.registry)
 	m.registry.MustRegister(m.success, m.failure, m.publish, m.produce, m.lost, m.reclaimed, m.owned, m.fenced, m.throttle, m.rebalance, m.takeover, m.kafkaUp, m.unknown, info, m.counts)
 	return m
 }

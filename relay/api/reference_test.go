@@ -27,6 +27,8 @@ func TestMetricsReference(t *testing.T) {
 	m.Watch(emptyTable{}, func() relay.Status { return relay.Status{} }, nil)
 	m.Failed(nil, &relay.Failure{}, relay.StateDead)
 	m.SetKafkaUp(true)
+	m.RetentionRan(true)
+	m.SetTableSize(0, true)
 	m.SetUnknownStatus(0)
 	registry := prometheus.NewPedanticRegistry()
 	registry.MustRegister(m.Collector())

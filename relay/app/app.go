@@ -177,6 +177,7 @@ func (a *app) once(ctx context.Context) error {
 	defer a.metrics.Watch(nil, nil, a.log)
 	defer a.watchTimeZone(ctx, store)()
 	defer a.watchUnknownStatus(ctx, store)()
+	defer a.startRetention(ctx, store)()
 	o := a.relayOptions(store)
 	flows, err := a.openFlows(ctx, store, &o)
 	if err != nil {

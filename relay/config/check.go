@@ -38,6 +38,7 @@ func check(l *Loaded, o Options, before Problems) Problems {
 	c.relay()
 	c.retry()
 	c.claims()
+	c.retention()
 	c.output()
 	c.required(o.Require)
 	return c.problems

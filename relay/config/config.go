@@ -10,15 +10,16 @@ import (
 // Config is the whole configuration after presets and defaults. The keys of the file are the snake
 // case of the field names: Relay.PollInterval is relay.poll_interval. Default states every default.
 type Config struct {
-	Database Database
-	Kafka    Properties // Java client property names, verbatim
-	Outbox   Outbox
-	Routes   []Route
-	Topic    string // template for events that neither name a topic nor match a route
-	Record   Record
-	Relay    Relay
-	HTTP     HTTP
-	Log      Log
+	Database  Database
+	Kafka     Properties // Java client property names, verbatim
+	Outbox    Outbox
+	Routes    []Route
+	Topic     string // template for events that neither name a topic nor match a route
+	Record    Record
+	Relay     Relay
+	Retention Retention
+	HTTP      HTTP
+	Log       Log
 }
 
 // Database says where the outbox table is.
@@ -165,8 +166,9 @@ func Default() Config {
 			ShutdownTimeout:   30 * time.Second,
 			UnknownTopicGrace: 5 * time.Minute,
 		},
-		HTTP: HTTP{Listen: "127.0.0.1:8080"},
-		Log:  Log{Level: "info", Format: "auto"},
+		Retention: Retention{Mode: "delete", Batch: 1000},
+		HTTP:      HTTP{Listen: "127.0.0.1:8080"},
+		Log:       Log{Level: "info", Format: "auto"},
 	}
 	presets[DefaultPreset].apply(&c.Outbox)
 	return c

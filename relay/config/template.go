@@ -61,6 +61,12 @@ var docs = map[string]string{
 	"relay.create_topics":                    "Set both values to create missing topics.",
 	"relay.create_topics.partitions":         "Partitions of created topics. 0: create no topics. -1: the broker's default.",
 	"relay.create_topics.replication_factor": "Replicas of created topics; required with partitions. -1: the broker's default.",
+	"retention":                              "Removal of old rows by the relays and by postrider prune.",
+	"retention.sent":                         "How long a row is kept after it was sent, such as 7d. 0: forever.",
+	"retention.dead":                         "How long a dead or discarded row is kept. A row that blocks its key is never removed. 0: forever.",
+	"retention.mode":                         "delete: delete rows in batches. archive: write them to archive_dir first. partition: drop whole partitions.",
+	"retention.batch":                        "Maximum rows per delete, up to 10000.",
+	"retention.archive_dir":                  "Directory for the files of archive mode.",
 	"http":                                   "",
 	"http.listen":                            "Address for health checks, metrics and the API, or off. Unauthenticated: do not expose it publicly.",
 	"log":                                    "",
@@ -83,6 +89,7 @@ func Template(presetName string) (string, error) {
 		"database.url":            "postgres://app@localhost:5432/app",
 		"kafka.bootstrap.servers": "localhost:9092",
 		"outbox.preset":           presetName,
+		"retention.sent":          "7d",
 	}}
 	if presetName == "article-mysql" {
 		t.set["database.url"] = "mysql://app@localhost:3306/app"

@@ -60,6 +60,7 @@ func newRoot(c *cli) *cobra.Command {
 		runCommand(c),
 		statusCommand(c),
 		eventsCommand(c),
+		pruneCommand(c),
 		lanesCommand(c),
 		deadLettersCommand(c),
 		inboxCommand(c),

@@ -73,6 +73,12 @@ relay:
   create_topics:
     partitions: 12                                # f.yaml:34:31
     replication_factor: -1                        # f.yaml:34:55
+retention:
+  sent: 0s                                        # default
+  dead: 0s                                        # default
+  mode: delete                                    # default
+  batch: 1000                                     # default
+  archive_dir: ""                                 # default
 http:
   listen: "127.0.0.1:8080"                        # default
 log:

@@ -73,6 +73,12 @@ relay:
   create_topics:
     partitions: 12
     replication_factor: -1
+retention:
+  sent: 0s
+  dead: 0s
+  mode: delete
+  batch: 1000
+  archive_dir: ""
 http:
   listen: "127.0.0.1:8080"
 log:

@@ -137,6 +137,19 @@ relay:
     # Replicas of created topics; required with partitions. -1: the broker's default.
     #replication_factor: 0
 
+# Removal of old rows by the relays and by postrider prune.
+retention:
+  # How long a row is kept after it was sent, such as 7d. 0: forever.
+  sent: "7d"
+  # How long a dead or discarded row is kept. A row that blocks its key is never removed. 0: forever.
+  #dead: 0s
+  # delete: delete rows in batches. archive: write them to archive_dir first. partition: drop whole partitions.
+  #mode: delete
+  # Maximum rows per delete, up to 10000.
+  #batch: 1000
+  # Directory for the files of archive mode.
+  #archive_dir: ""
+
 http:
   # Address for health checks, metrics and the API, or off. Unauthenticated: do not expose it publicly.
   #listen: "127.0.0.1:8080"

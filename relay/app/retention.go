@@ -1,0 +1,95 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/postrider/postrider/relay/internal/retention"
+)
+
+const (
+	retentionRetry    = 10 * time.Second
+	retentionReminder = 10 * time.Minute // between log lines for the same error
+	tableSizeInterval = 30 * time.Second
+)
+
+// startRetention prunes and measures the table until stop is called. Its failures never affect relaying.
+func (a *app) startRetention(ctx context.Context, store Store) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	job := retentionJob{app: a, store: store}
+	var wait time.Duration
+	if a.o.UntilDrained { // a short run could end before a pass in the background does
+		wait = job.step(ctx)
+	}
+	var running sync.WaitGroup
+	running.Go(func() {
+		for sleep(ctx, wait); ctx.Err() == nil; sleep(ctx, wait) {
+			wait = job.step(ctx)
+		}
+	})
+	if table, ok := store.(retention.Table); ok && a.metricsExposed {
+		running.Go(func() {
+			for ; ctx.Err() == nil; sleep(ctx, tableSizeInterval) {
+				size, err := table.TableBytes(ctx)
+				a.metrics.SetTableSize(size, err == nil)
+			}
+		})
+	}
+	return func() {
+		cancel()
+		running.Wait()
+	}
+}
+
+type retentionJob struct {
+	*app
+	store    Store
+	pruner   *retention.Pruner
+	failure  string
+	loggedAt time.Time
+}
+
+// step makes one pass and returns the time until the next.
+func (j *retentionJob) step(ctx context.Context) time.Duration {
+	if j.pruner == nil || j.pruner.Idle() { // the table may have been partitioned since
+		pruner, err := retention.New(ctx, j.cfg, j.store, j.log)
+		if err != nil {
+			return j.failed(ctx, err)
+		}
+		if j.pruner = pruner; pruner.Idle() {
+			return pruner.Interval()
+		}
+	}
+	result, err := j.pruner.Run(ctx, retention.Options{Background: true, Progress: j.metrics.Pruned})
+	if err != nil && !errors.Is(err, retention.ErrBusy) {
+		return j.failed(ctx, err)
+	}
+	j.metrics.RetentionRan(err == nil && !result.More)
+	if err == nil && j.failure != "" {
+		j.failure = ""
+		j.log.Info("retention recovered")
+	}
+	if result.Rows > 0 {
+		j.log.Debug("pruned expired rows", "rows", result.Rows)
+	}
+	if result.More {
+		return time.Second
+	}
+	return j.pruner.Interval()
+}
+
+func (j *retentionJob) failed(ctx context.Context, err error) time.Duration {
+	if ctx.Err() != nil {
+		return 0
+	}
+	if j.cfg.Retention.Sent > 0 || j.cfg.Retention.Dead > 0 || j.pruner != nil && !j.pruner.Idle() {
+		j.metrics.RetentionRan(false)
+	}
+	if err.Error() != j.failure || time.Since(j.loggedAt) > retentionReminder {
+		j.failure, j.loggedAt = err.Error(), time.Now()
+		j.log.Warn("retention failed; relaying continues", "error", j.failure)
+	}
+	return retentionRetry
+}

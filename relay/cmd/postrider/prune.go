@@ -1,0 +1,95 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/postrider/postrider/relay/app"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/retention"
+)
+
+func pruneCommand(c *cli) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "prune",
+		Short: "Remove rows that have outlived their retention",
+		Long: "Apply retention.sent and retention.dead to the whole table now. Pending events and dead events that\n" +
+			"block a key are never removed. It is safe to interrupt, and to run beside relays.",
+		Example: "  postrider prune --dry-run\n  postrider prune --set retention.sent=7d --yes",
+		Args:    args(cobra.NoArgs),
+	}
+	dryRun := cmd.Flags().Bool("dry-run", false, dryRunUsage)
+	yes := cmd.Flags().Bool("yes", false, yesUsage)
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if _, err := c.outputFormat("table", "json"); err != nil {
+			return err
+		}
+		// Pruning does not need the UPDATE privilege that withStore checks.
+		return c.lookStore(cmd.Context(), func(cfg *config.Config, store app.Store) error {
+			return c.pruneOutbox(cmd.Context(), cfg, store, *dryRun, *yes)
+		})
+	}
+	return cmd
+}
+
+func (c *cli) pruneOutbox(ctx context.Context, cfg *config.Config, store app.Store, dryRun, confirmed bool) error {
+	if cfg.Retention.Sent == 0 && cfg.Retention.Dead == 0 {
+		return &usageError{thing: "retention", reason: "is not configured", next: "set retention.sent or retention.dead, for example with --set retention.sent=7d"}
+	}
+	pruner, err := retention.New(ctx, cfg, store, c.logger(cfg))
+	if err != nil {
+		return err
+	}
+	action, outcome := "delete", "deleted"
+	if cfg.Retention.Mode == "archive" {
+		action, outcome = "archive and delete", "archived and deleted"
+	}
+	if dryRun {
+		outcome = "would be " + outcome
+	} else if !confirmed {
+		what := "expired rows"
+		if isTerminal(c.in) {
+			rows, err := c.prunePass(ctx, pruner, true, "found")
+			if err != nil {
+				return err
+			}
+			what = number(int(rows), "expired row")
+		}
+		if err := c.confirm(ctx, action+" "+what+" from "+cfg.Outbox.Table); err != nil {
+			return err
+		}
+	}
+	rows, err := c.prunePass(ctx, pruner, dryRun, outcome)
+	if err != nil && rows == 0 {
+		return err
+	}
+	result := map[string]any{"rows": rows, "mode": cfg.Retention.Mode, "dry_run": dryRun, "complete": err == nil}
+	return errors.Join(err, c.print(result, func(t *table) { t.row(number(int(rows), "row") + " " + outcome) }))
+}
+
+// prunePass waits for the retention lock and makes one pass, with progress on stderr.
+func (c *cli) prunePass(ctx context.Context, pruner *retention.Pruner, dryRun bool, outcome string) (rows int64, err error) {
+	reported := time.Now()
+	options := retention.Options{DryRun: dryRun, Progress: func(n int64) {
+		if rows += n; time.Since(reported) >= 2*time.Second {
+			reported = time.Now()
+			c.talk("%s %s so far", number(int(rows), "row"), outcome)
+		}
+	}}
+	for first := true; ; first = false {
+		if _, err = pruner.Run(ctx, options); !errors.Is(err, retention.ErrBusy) {
+			return rows, err
+		}
+		if first {
+			c.talk("%v; waiting", err)
+		}
+		select {
+		case <-ctx.Done():
+			return 0, context.Cause(ctx)
+		case <-time.After(300 * time.Millisecond):
+		}
+	}
+}

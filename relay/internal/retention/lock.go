@@ -1,0 +1,58 @@
+package retention
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"sync"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// ErrBusy means that another relay or command holds the table's retention lock.
+var ErrBusy = errors.New("another process is pruning this table")
+
+const (
+	pingInterval = 2 * time.Second
+	pingTimeout  = 10 * time.Second
+)
+
+// WithLock runs f under the table's retention lock, and cancels it if the lock is lost.
+func WithLock(ctx context.Context, table Table, f func(context.Context) error) error {
+	lock, err := table.LockRetention(ctx)
+	switch {
+	case relay.AsSetup(err) != nil:
+		return err
+	case err != nil:
+		return fmt.Errorf("take the retention lock: %w", err)
+	case lock == nil:
+		return ErrBusy
+	}
+	defer lock.Release()
+	var pinging sync.WaitGroup
+	defer pinging.Wait()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	pinging.Go(func() {
+		for pause(ctx, pingInterval) == nil {
+			bounded, done := context.WithTimeout(ctx, pingTimeout)
+			if err := lock.Ping(bounded); err != nil {
+				cancel(fmt.Errorf("lost the retention lock: %w", err))
+			}
+			done()
+		}
+	})
+	if err = f(ctx); err != nil && ctx.Err() != nil {
+		return context.Cause(ctx)
+	}
+	return err
+}
+
+func pause(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+	return ctx.Err()
+}

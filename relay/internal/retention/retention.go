@@ -1,0 +1,67 @@
+// Package retention removes settled outbox rows once they are old enough.
+package retention
+
+import (
+	"context"
+	"fmt"
+	"log/slog"
+	"time"
+
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
+)
+
+// Table is what retention needs from a store.
+type Table interface {
+	SQL() *sqlstore.Admin
+	// LockRetention returns nil if another process holds the lock.
+	LockRetention(ctx context.Context) (*sqlstore.Lock, error)
+	TableBytes(ctx context.Context) (int64, error)
+}
+
+// Policy says how long rows are kept.
+type Policy = sqlstore.Retention
+
+// Pruner applies a policy to a table. It is not safe for concurrent use.
+type Pruner struct {
+	Table  Table
+	Policy Policy
+	Batch  int
+	// BeforeDelete, if set, saves the rows of a.Table that match where, and returns their ids. Only those are deleted.
+	BeforeDelete func(ctx context.Context, a *sqlstore.Admin, where string) (ids []string, err error)
+	// Upkeep, if set, starts every pass, even with an empty policy. It returns the number of rows it removed.
+	Upkeep func(ctx context.Context, dryRun bool) (rows int64, err error)
+	// KeepRows leaves all removal to Upkeep.
+	KeepRows bool
+
+	head, sweep       string // the ids after which background passes resume
+	rewindAt, sweepAt time.Time
+}
+
+// New returns the pruner that the configuration describes.
+func New(ctx context.Context, cfg *config.Config, store any, log *slog.Logger) (*Pruner, error) {
+	table, ok := store.(Table)
+	if !ok {
+		return nil, fmt.Errorf("%T does not support retention", store)
+	}
+	r := cfg.Retention
+	p := &Pruner{Table: table, Policy: Policy{Sent: r.Sent, Dead: r.Dead}, Batch: r.Batch}
+	if r.Mode == "archive" || r.Mode == "partition" {
+		return nil, fmt.Errorf("retention.mode %s is not available", r.Mode)
+	}
+	return p, nil
+}
+
+// Idle reports whether a pass would have nothing to do.
+func (p *Pruner) Idle() bool { return p.Policy == Policy{} && p.Upkeep == nil }
+
+// Interval is the time between background passes: a tenth of the shortest retention, from a second to a minute.
+func (p *Pruner) Interval() time.Duration {
+	interval := time.Minute
+	for _, keep := range []time.Duration{p.Policy.Sent, p.Policy.Dead} {
+		if keep > 0 {
+			interval = min(interval, keep/10)
+		}
+	}
+	return max(interval, time.Second)
+}

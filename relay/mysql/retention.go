@@ -1,0 +1,61 @@
+package mysql
+
+import (
+	"context"
+	"errors"
+
+	driver "github.com/go-sql-driver/mysql"
+
+	"github.com/postrider/postrider/relay/internal/sqlstore"
+)
+
+// standardStates refines the server's SQLSTATEs, which do not tell a missing privilege from a syntax error.
+var standardStates = map[uint16]string{1142: "42501", 1217: "23503", 1451: "23503"}
+
+// SQL describes the table to the relay's retention code. It is not for use by applications.
+func (s *Store) SQL() *sqlstore.Admin {
+	a, l := s.admin(), s.layout()
+	id, _ := l.catalog.column(l.cols.ID)
+	a.Engine, a.ReusesIDs = "mysql", !id.autoIncrement // InnoDB's counter survives a restart
+	a.SQLState = func(err error) string {
+		var server *driver.MySQLError
+		if errors.As(err, &server) {
+			return standardStates[server.Number]
+		}
+		return ""
+	}
+	return a
+}
+
+// TableBytes returns InnoDB's estimate of the size of the table with its indexes.
+func (s *Store) TableBytes(ctx context.Context) (n int64, err error) {
+	ctx, cancel := s.bound(ctx)
+	defer cancel()
+	conn, err := s.db.Conn(ctx)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = conn.Close() }()
+	// MySQL caches sizes for a day. MariaDB does not, and skips this comment.
+	if _, err := conn.ExecContext(ctx, "/*!80003 SET SESSION information_schema_stats_expiry = 0 */"); err != nil {
+		return 0, err
+	}
+	c := &s.layout().catalog
+	err = conn.QueryRowContext(ctx, "SELECT COALESCE(data_length + index_length, 0) FROM information_schema.tables WHERE table_schema = ? AND table_name = ?",
+		c.schema, c.name).Scan(&n)
+	return n, err
+}
+
+// LockRetention takes the table's retention lock, or returns nil if it is held. It is not for use by applications.
+func (s *Store) LockRetention(ctx context.Context) (*sqlstore.Lock, error) {
+	session, err := s.lockSession(ctx)
+	if err != nil {
+		return nil, err
+	}
+	var got bool
+	if err := session.conn.QueryRowContext(ctx, "SELECT GET_LOCK(?, 0)", s.tableLock().base+"-retention").Scan(&got); err != nil || !got {
+		session.close()
+		return nil, err
+	}
+	return &sqlstore.Lock{Ping: session.conn.PingContext, Release: session.close}, nil
+}

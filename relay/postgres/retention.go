@@ -1,0 +1,77 @@
+package postgres
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/postrider/postrider/relay/internal/sqlstore"
+)
+
+// SQL describes the table to the relay's retention code. It is not for use by applications.
+func (s *Store) SQL() *sqlstore.Admin {
+	a := s.admin()
+	a.Engine, a.Instant, a.ReusesIDs = "postgres", s.layout.instant, s.layout.catalog.sequence == nil
+	a.SQLState = func(err error) string {
+		var pg *pgconn.PgError
+		if errors.As(err, &pg) {
+			return pg.Code
+		}
+		return ""
+	}
+	return a
+}
+
+// TableBytes returns the size of the table with its indexes and partitions.
+func (s *Store) TableBytes(ctx context.Context) (n int64, err error) {
+	err = s.query(ctx, `SELECT coalesce(sum(pg_total_relation_size(r)), 0)::int8
+		FROM (SELECT relid FROM pg_partition_tree($1::oid::regclass) UNION SELECT $1::oid::regclass) x(r)`, []any{s.layout.catalog.oid}, &n)
+	return n, err
+}
+
+// LockRetention takes the table's retention lock, or returns nil if it is held. It is not for use by applications.
+func (s *Store) LockRetention(ctx context.Context) (*sqlstore.Lock, error) {
+	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
+	defer cancel()
+	conn, err := pgx.ConnectConfig(ctx, s.config)
+	if err != nil {
+		return nil, unreached(ctx, s.config, err)
+	}
+	take, release := "SET idle_session_timeout = '20s'; SELECT pg_try_advisory_lock", "SELECT pg_advisory_unlock_all()"
+	if s.db.pooled {
+		// Only a transaction keeps its server connection. This one holds no snapshot, so it does not delay vacuum.
+		take = "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL idle_in_transaction_session_timeout = '20s'; SELECT pg_try_advisory_xact_lock"
+		release = "ROLLBACK"
+	}
+	lock := &sqlstore.Lock{Ping: conn.Ping, Release: func() {
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 500*time.Millisecond)
+		defer cancel()
+		_, _ = conn.Exec(ctx, release) // closing releases it too, but later
+		_ = conn.Close(ctx)
+	}}
+	results, err := conn.PgConn().Exec(ctx, fmt.Sprintf("%s(%d, %d)", take, int32(hash32("postrider retention")), int32(s.layout.catalog.oid))).ReadAll()
+	if err == nil && string(results[len(results)-1].Rows[0][0]) == "t" {
+		if err = s.checkSpareConnection(ctx); err == nil {
+			return lock, nil
+		}
+	}
+	lock.Release()
+	return nil, err
+}
+
+// checkSpareConnection keeps the lock from starving the relay of a pooler's only server connection.
+func (s *Store) checkSpareConnection(ctx context.Context) error {
+	if !s.db.pooled {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
+	defer cancel()
+	if err := s.query(ctx, "SELECT 1", nil, new(int)); err != nil {
+		return fmt.Errorf("the pooler provided no second server connection; raise its pool size: %w", err)
+	}
+	return nil
+}

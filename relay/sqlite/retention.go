@@ -1,0 +1,65 @@
+package sqlite
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"regexp"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
+)
+
+var autoincrementKey = regexp.MustCompile(`(?i)\bPRIMARY\s+KEY\s+AUTOINCREMENT\b`)
+
+// SQL describes the table to the relay's retention code. It is not for use by applications.
+func (s *Store) SQL() *sqlstore.Admin {
+	a := s.admin()
+	a.Engine, a.ReusesIDs = "sqlite", !autoincrementKey.MatchString(s.layout().catalog.create)
+	a.SQLState = func(error) string { return "" }
+	return a
+}
+
+// TableBytes returns the space in use in the whole database file. Measuring one table would read all of its pages.
+func (s *Store) TableBytes(ctx context.Context) (n int64, err error) {
+	err = s.read.QueryRowContext(ctx, "SELECT (page_count - freelist_count) * page_size FROM pragma_page_count, pragma_freelist_count, pragma_page_size").Scan(&n)
+	return n, err
+}
+
+// LockRetention takes the table's retention lock, or returns nil if it is held. It is not for use by applications.
+func (s *Store) LockRetention(ctx context.Context) (*sqlstore.Lock, error) {
+	if err := s.checkUnreferenced(ctx); err != nil {
+		return nil, err
+	}
+	db, err := sql.Open(laneDriver(), s.loc.dsn(s.lockPath()+"-retention", "rwc", 0))
+	if err != nil {
+		return nil, err
+	}
+	tx, err := db.BeginTx(context.WithoutCancel(ctx), nil)
+	if err != nil {
+		_ = db.Close()
+		if isBusyErr(err) {
+			return nil, nil
+		}
+		return nil, err
+	}
+	return &sqlstore.Lock{
+		Ping:    func(context.Context) error { return nil }, // a file lock lasts as long as the process
+		Release: func() { _, _ = tx.Rollback(), db.Close() },
+	}, nil
+}
+
+// checkUnreferenced prevents orphans: the relay's connections do not enforce foreign keys.
+func (s *Store) checkUnreferenced(ctx context.Context) error {
+	var child string
+	err := s.read.QueryRowContext(ctx, `SELECT m.name FROM sqlite_schema m, pragma_foreign_key_list(m.name) k
+		WHERE m.type = 'table' AND k."table" = ? COLLATE NOCASE`, s.layout().catalog.name).Scan(&child)
+	if errors.Is(err, sql.ErrNoRows) {
+		return nil
+	} else if err != nil {
+		return err
+	}
+	return &relay.SetupError{Kind: relay.SetupConflict, Thing: "table " + s.layout().table,
+		Reason: fmt.Sprintf("cannot delete expired rows: table %q references it", child), Fix: "drop the foreign key"}
+}
