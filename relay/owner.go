@@ -107,7 +107,7 @@ func (w *owner) waiting() bool {
 	lacking := int32(len(w.mine)) < w.n
 	w.mu.Unlock()
 	if !lacking {
-		return false
+		return w.n > 0 && !w.group.Settled() // the takeover has yet to retire the progress that it applied
 	}
 	settled := w.group.Settled()
 	w.mu.Lock()
@@ -253,6 +253,7 @@ func (w *owner) markSent(ctx context.Context, lane int32, sent []SentRow) (marke
 		if err != nil {
 			return marked, err
 		}
+		w.logRecovered(lane, outs, result.rejected)
 		w.unmarked.inherit(lane, outs, result.rejected)
 		marked += len(outs) - len(result.rejected)
 	}

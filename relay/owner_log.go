@@ -22,6 +22,21 @@ func (w *owner) logRevived(outs []Outcome) {
 	}
 }
 
+// logRecovered names rows that a takeover marked without publishing: an operator may have just reset one to resend it.
+func (w *owner) logRecovered(lane int32, outs []Outcome, rejected map[RowID]rejection) {
+	const most = 20
+	var ids []string
+	for i := range outs {
+		if len(ids) < most && rejected[outs[i].Row].err == nil {
+			ids = append(ids, outs[i].EventID)
+		}
+	}
+	if len(ids) > 0 {
+		w.log.Info("already published events marked SENT from saved progress", "lane", lane, "events", len(outs)-len(rejected),
+			"event_ids", ids, "hint", "if you had reset one of these rows to resend it, reset it again")
+	}
+}
+
 // lasted is for a line of the log: how long something took, when it is long enough to be of interest.
 func lasted(began time.Time) []any {
 	const least = 10 * time.Millisecond

@@ -163,6 +163,11 @@ func (s *settler) settle(ctx context.Context, batch []settling) {
 		s.owner.unmarked.adopt(batch, result.rejected)
 	}
 	if err != nil || ctx.Err() != nil {
+		for _, b := range batch {
+			if err == nil && b.marked != nil && result.rejected[b.out.Row].err == nil {
+				b.marked()
+			}
+		}
 		// The gates stay as they are: not all of these rows are done, and nothing is read any more.
 		s.budget.giveAll(batch)
 		return

@@ -206,6 +206,7 @@ func (g *Group) takePart(ctx context.Context) (anew bool, err error) {
 	go func() { watch <- g.watchControl(working) }()
 	select {
 	case <-ctx.Done():
+		g.finishTakeover(ctx)
 	case err = <-g.fatal:
 	case anew = <-watch:
 		watch <- anew

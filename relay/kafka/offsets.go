@@ -18,6 +18,7 @@ type laneLog struct {
 	at      time.Time // of the last transaction's progress
 
 	unmarked unmarkedSummary
+	stale    bool // the committed progress may list rows that are marked by now
 }
 
 // committed is what the group has noted of a lane.
@@ -117,6 +118,7 @@ func (g *Group) marked(lane int32, offset int64) {
 	g.atLog(lane, func(l *laneLog) {
 		if i, there := slices.BinarySearch(l.pending, offset); there {
 			l.pending = slices.Delete(l.pending, i, i+1)
+			l.stale = true
 		}
 	})
 }

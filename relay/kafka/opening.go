@@ -16,6 +16,8 @@ func (g *Group) openAll(ctx context.Context) {
 	const every = 5 * time.Second
 	tick := time.NewTicker(every)
 	defer tick.Stop()
+	retire := time.NewTicker(retireAfter)
+	defer retire.Stop()
 	pause := firstPause
 	g.patience = firstPatience
 	for ctx.Err() == nil {
@@ -42,6 +44,8 @@ func (g *Group) openAll(ctx context.Context) {
 			select {
 			case <-ctx.Done():
 			case <-g.work:
+			case <-retire.C:
+				g.retireProgress(ctx)
 			case <-tick.C:
 				own, quiet := g.ownLanes(every)
 				g.keepLows(own)

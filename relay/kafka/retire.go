@@ -1,0 +1,34 @@
+package kafka
+
+import (
+	"context"
+	"slices"
+	"time"
+)
+
+// retireAfter is how long a lane must be idle before its marked rows are removed from the committed progress. Until then a
+// takeover would mark such a row again, even if an operator has reset it. A busy lane's next transaction removes them.
+const retireAfter = 250 * time.Millisecond
+
+// retireProgress commits the idle lanes whose rows were marked since the last call. The periodic commit covers a failure.
+func (g *Group) retireProgress(ctx context.Context) {
+	_, idle := g.ownLanes(retireAfter)
+	idle = slices.DeleteFunc(idle, func(lane int32) bool {
+		var stale bool
+		g.atLog(lane, func(l *laneLog) { stale, l.stale = l.stale, false })
+		return !stale
+	})
+	if len(idle) > 0 {
+		g.noteChanges(ctx, idle)
+	}
+}
+
+// finishTakeover lets a takeover that has marked its rows retire their progress before the relay stops.
+func (g *Group) finishTakeover(ctx context.Context) {
+	g.mu.Lock()
+	lanes := sorted(g.late)
+	g.mu.Unlock()
+	within, cancel := context.WithTimeout(context.WithoutCancel(ctx), g.lend.stretch(lastTry))
+	defer cancel()
+	g.awaitOpening(within, lanes)
+}
