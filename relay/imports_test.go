@@ -47,7 +47,7 @@ var mayImport = map[string][]string{
 	daemon + "/internal/duration": {},
 	daemon + "/internal/dburl":    {},
 	daemon + "/internal/markerr":  {},
-	daemon + "/internal/sqlstore": {daemon, library + "/outbox"},
+	daemon + "/internal/sqlstore": {daemon, daemon + "/internal/markerr", library + "/outbox"},
 	daemon + "/deadletters":       {daemon, library + "/inbox/consumer", library + "/internal/copytopic"},
 	daemon + "/internal/position": {},
 	daemon + "/internal/ops":      {daemon, daemon + "/config", daemon + "/kafka", daemon + "/internal/position"},

@@ -42,7 +42,8 @@ type poller struct {
 	swept     int64 // what the Store's sweeps had found
 	trouble   pause
 
-	rescanTurn *int // owner.turns at the last rescan
+	claimsLogged map[string]time.Time // by row
+	rescanTurn   *int                 // owner.turns at the last rescan
 }
 
 func newPoller(o Options, w *owner, g *gate, s *spread, wake chan struct{}) *poller {
@@ -87,6 +88,7 @@ func (p *poller) fetch(ctx context.Context, f Fetch, now time.Time) (got Fetched
 	if err := p.owner.sync(ctx); err != nil {
 		return got, nil, err
 	}
+	excluded := p.owner.unmarked.excluded()
 	p.gate.snapshot(&f)
 	got, err = p.store.Fetch(ctx, f)
 	if err == nil {
@@ -110,8 +112,13 @@ func (p *poller) fetch(ctx context.Context, f Fetch, now time.Time) (got Fetched
 		}
 	}
 	p.spread.assign(got.More, now)
-	if p.gate.applyBarriers(evs, !got.More) {
+	if p.gate.applyBarriers(evs, !got.More && len(p.unclaimed()) == 0) {
 		got.More = true // the new heads may be due
+	}
+	if len(evs) > 0 && p.owner.unmarked.dropReused(ctx, excluded) {
+		for _, e := range evs {
+			e.behind = true // handed back, and read again after the skipped event
+		}
 	}
 	p.gate.take(evs)
 	return got, evs, nil

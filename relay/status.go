@@ -2,6 +2,7 @@ package relay
 
 import (
 	"fmt"
+	"strings"
 	"sync"
 	"time"
 )
@@ -24,7 +25,7 @@ type Status struct {
 	// Trouble is the last failure and when it happened; cleared by the next success of its kind.
 	DatabaseTrouble, KafkaTrouble string
 
-	// Unmarked counts rows whose mark the table has rejected. Only the mark is retried.
+	// Unmarked counts rows whose mark or claim the table has rejected. Only that update is retried.
 	Unmarked int
 	// UnmarkedDetail names the first few of those rows, each with its cause.
 	UnmarkedDetail string
@@ -38,6 +39,10 @@ func (r *Relay) Status() Status {
 	s.BlockedKeys = r.gate.size()
 	if s.Unmarked, s.UnmarkedDetail = r.owner.unmarked.describe(); s.Unmarked >= maxUnmarked {
 		s.DatabaseTrouble = fmt.Sprintf("reading is paused because %d rows cannot be marked", s.Unmarked)
+	}
+	if rows := r.poller.rejectedClaims(); len(rows) > 0 {
+		s.Unmarked += len(rows)
+		s.UnmarkedDetail = strings.TrimPrefix(s.UnmarkedDetail+"; "+describeClaims(rows), "; ")
 	}
 	return s
 }

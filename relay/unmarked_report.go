@@ -73,5 +73,5 @@ func (r *Relay) awaitMarks(ctx context.Context) error {
 		r.status.tick()
 		r.poller.sleep(ctx, firstMarkRetry)
 	}
-	return nil
+	return r.reportClaims()
 }

@@ -25,6 +25,7 @@ func (s *Store) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error)
 	}
 	ctx, cancel := s.bound(ctx)
 	defer cancel()
+	f, _ = s.claims.Begin(f)
 	r, err := s.newRead(f)
 	if err != nil {
 		return relay.Fetched{}, fmt.Errorf("read events: %w", err)
@@ -51,7 +52,7 @@ func (s *Store) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error)
 		s.floor.near = false // perhaps it took too long
 		return relay.Fetched{}, fmt.Errorf("read events: %w", err)
 	}
-	return got, nil
+	return s.claims.End(got), nil
 }
 
 // read is one Fetch at work.

@@ -146,35 +146,6 @@ func (s *Store) readParts(ctx context.Context, r *read) error {
 	return nil
 }
 
-// claimRows locks the rows of each part, passing over those that others hold, and writes SENDING and
-// the time of the claim, which is its token.
-func (s *Store) claimRows(ctx context.Context, tx *sql.Tx, r *read) (relay.Fetched, error) {
-	for n, p := range s.parts(r) {
-		if err := s.collect(ctx, tx, s.sql(n, p, r, " FOR UPDATE SKIP LOCKED"), r); err != nil {
-			return relay.Fetched{}, err
-		}
-	}
-	taken, more := s.fit(r)
-	got := relay.Fetched{More: more}
-	if len(taken) == 0 {
-		return got, nil
-	}
-	l, token := s.layout(), taken[len(taken)-1].stamp
-	numbers := make([]uint64, len(taken))
-	for i := range taken {
-		f := &taken[i]
-		numbers[i] = f.number
-		f.event.State, f.event.Claim = relay.StateSending, token
-		if f.part == 0 {
-			got.Reclaimed++
-		}
-		got.Events = append(got.Events, &f.event)
-	}
-	sets := l.keepTimes(l.status(l.states.Sending) + ", " + col(l.claimColumn()) + " = " + quote(token))
-	_, err := tx.ExecContext(ctx, fmt.Sprintf("UPDATE %s SET %s WHERE %s IN (%s)", l.table, sets, col(l.cols.ID), l.list(numbers)))
-	return got, err
-}
-
 // querier is what a statement runs on.
 type querier interface {
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)

@@ -49,6 +49,8 @@ type Store struct {
 
 	parked  sqlstore.Retries[uint64]
 	unknown sqlstore.UnknownScan
+
+	claims sqlstore.Claims
 }
 
 // cut is a row that did not fit, how many rows that Fetch asked for to see it, and whether the next one

@@ -15,6 +15,9 @@ import (
 
 // Counts implements relay.Admin.
 func (s *Store) Counts(ctx context.Context, bound int) (relay.Counts, error) {
+	if err := s.checkVisible(ctx, policyCheckEvery); err != nil {
+		return relay.Counts{}, err
+	}
 	sure := true
 	counts, err := s.adminWith(&sure).Counts(ctx, bound)
 	counts.New.Exact = counts.New.Exact && sure

@@ -27,6 +27,7 @@ type choice struct {
 	done, appeared, keep spans // ready ids: looked at, found, found and still to be returned
 	readyDone            bool  // all that was ready was looked at, and is taken or not ready any more
 	passed, later        []record
+	setAside             []int64
 	unindexed            []record
 	doubts               []record // of keys whose gates are open
 	replayed             int64    // reopened keys are read below this id
@@ -81,6 +82,9 @@ func (e *engine) choose(t *tracker, f relay.Fetch, busy []int64, first round, go
 	c.takeHeld(held)
 	if c.readyDone && first.forward != nil {
 		c.takeForward(forward, first.forward, got.forwardEnd)
+	}
+	if e.claims {
+		c.keepBusy(forward)
 	}
 	due = c.takeShare(due, f.Limit, f.MaxBytes)
 	c.more = c.more || !c.readyDone || !c.replayDone || len(due) > 0 || got.dueFull && len(c.picks) > 0 || c.tooManyDue
@@ -251,6 +255,15 @@ func (c *choice) keepReady(rs []record) {
 	c.readyDone = false
 }
 
+// keepBusy remembers new rows that the cursor passed because an earlier row with the same id is still busy.
+func (c *choice) keepBusy(forward []record) {
+	for _, r := range forward {
+		if r.id <= c.cursor && r.kind != kindOther && r.state == relay.StateNew && c.isBusy(r.id) {
+			c.keep = c.keep.union(spans{{r.id, r.id}})
+		}
+	}
+}
+
 // takeHeld takes rows that appeared where the replay of their key has already been.
 func (c *choice) takeHeld(held []record) {
 	for i, r := range held {
@@ -382,7 +395,9 @@ func (c *choice) claimed(got []record) {
 	slices.SortFunc(got, lower)
 	var left []int64
 	for _, r := range c.picks {
-		if _, ok := slices.BinarySearchFunc(got, r, lower); !ok && r.id <= c.cursor {
+		if r.setAside {
+			c.setAside = append(c.setAside, r.id)
+		} else if _, ok := slices.BinarySearchFunc(got, r, lower); !ok && r.id <= c.cursor {
 			left = append(left, r.id)
 		}
 	}

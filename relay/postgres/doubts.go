@@ -107,5 +107,10 @@ func (s *Store) StillBlocking(ctx context.Context, rows []relay.RowID) ([]relay.
 	if err != nil {
 		return nil, fmt.Errorf("check blocking events: %w", err)
 	}
+	if len(still) < len(rows) {
+		if err := s.checkVisible(ctx, 0); err != nil {
+			return nil, err
+		}
+	}
 	return still, nil
 }

@@ -290,7 +290,7 @@ func (e *engine) commit(t *tracker, c *choice) relay.Fetched {
 			t.delay(r.id, c.now.Add(r.wait))
 		}
 	}
-	var pinned []int64
+	pinned := c.setAside
 	for _, r := range c.unindexed {
 		// Rechecks go before new events, so they are spaced by the number of reads they take.
 		t.delay(r.id, c.now.Add(recheckEvery+time.Duration(t.delayed.Len()/c.limit)*recheckEvery/10))

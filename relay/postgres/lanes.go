@@ -244,6 +244,11 @@ func (s *Store) Unsettled(ctx context.Context, rows []relay.RowID) ([]relay.Unse
 			return nil, fmt.Errorf("check for unsettled rows: %w", err)
 		}
 	}
+	if len(out) < len(rows) {
+		if err := s.checkVisible(ctx, 0); err != nil {
+			return nil, err
+		}
+	}
 	if m := s.reader.memory; m != nil {
 		m.tell(out)
 	}

@@ -148,6 +148,9 @@ func (e *engine) lookAt(ids spans, holders []string) {
 // operator set back to NEW. Without an index on the status it reads the whole table. It must not run during a Fetch
 // or while events are in flight.
 func (s *Store) Rescan(ctx context.Context) error {
+	if err := s.checkVisible(ctx, 0); err != nil {
+		return err
+	}
 	lanes, upTo, _ := s.engine.sweepView()
 	if lanes.none() || s.layout.gapless {
 		return nil

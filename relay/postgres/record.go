@@ -20,15 +20,16 @@ const (
 
 // record is one row as a statement returned it.
 type record struct {
-	id    int64
-	kind  kind
-	state relay.State // of due rows
-	key   *string
-	wait  time.Duration // kindLater: until it is due
-	size  int64
-	retry bool         // found by the index of due rows
-	late  bool         // found by the second round
-	event *relay.Event // kindDue, and only where the statement was asked for content
+	id       int64
+	kind     kind
+	state    relay.State // of due rows
+	key      *string
+	wait     time.Duration // kindLater: until it is due
+	size     int64
+	retry    bool         // found by the index of due rows
+	setAside bool         // its claim failed and is retried later
+	late     bool         // found by the second round
+	event    *relay.Event // kindDue, and only where the statement was asked for content
 }
 
 // round is the questions that go to the server in one go, answered in the order of the fields, each in a

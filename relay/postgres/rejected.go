@@ -123,7 +123,7 @@ func (s *Store) skippedMarks(ctx context.Context, missed []relay.Outcome, h haza
 		}
 	}
 	// Where rows are routinely deleted under policies that were there at the start, an invisible row is a deleted one.
-	if !h.rowSecurity || l.delete && l.catalog.rowSecurity {
+	if !h.rowSecurity || l.delete && l.catalog.rowSecurity && s.checkVisible(ctx, 0) == nil {
 		return ids, nil
 	}
 	visible, err := s.queryIDs(ctx, l.visibleQuery(), eventsOf(missed)[0])

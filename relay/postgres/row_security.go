@@ -27,6 +27,11 @@ type access struct {
 	states        []string
 }
 
+const policiesQuery = `SELECT polname::text, polcmd::text, polpermissive,
+		coalesce(pg_get_expr(polqual, polrelid), ''), coalesce(pg_get_expr(polwithcheck, polrelid), '')
+		FROM pg_policy WHERE polrelid = $1::oid
+		AND EXISTS (SELECT FROM unnest(polroles) r WHERE CASE WHEN r = 0 THEN true ELSE pg_has_role(r, 'USAGE') END) ORDER BY 1`
+
 // policySample bounds the rows on which policies are tried at start.
 const policySample = 100_000
 
@@ -43,10 +48,11 @@ func (l *layout) checkRowSecurity(ctx context.Context, conn *pgx.Conn, readOnly 
 	if !l.catalog.rowSecurity {
 		return nil
 	}
-	rows, _ := conn.Query(ctx, `SELECT polname::text, polcmd::text, polpermissive,
-		coalesce(pg_get_expr(polqual, polrelid), ''), coalesce(pg_get_expr(polwithcheck, polrelid), '')
-		FROM pg_policy WHERE polrelid = $1::oid
-		AND EXISTS (SELECT FROM unnest(polroles) r WHERE CASE WHEN r = 0 THEN true ELSE pg_has_role(r, 'USAGE') END) ORDER BY 1`, l.catalog.oid)
+	return l.checkPolicies(ctx, conn, readOnly)
+}
+
+func (l *layout) checkPolicies(ctx context.Context, conn *pgx.Conn, readOnly bool) error {
+	rows, _ := conn.Query(ctx, policiesQuery, l.catalog.oid)
 	policies, err := pgx.CollectRows(rows, pgx.RowToStructByPos[policy])
 	if err != nil {
 		return fmt.Errorf("read the policies of table %s: %w", l.table, err)

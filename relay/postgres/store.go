@@ -38,6 +38,9 @@ type Store struct {
 
 	clock  clock
 	closed sync.Once
+
+	claims   sqlstore.Claims
+	policies policyWatch
 }
 
 // withDefaults fills in what StoreOptions promises.
@@ -100,7 +103,7 @@ func Open(ctx context.Context, o relay.StoreOptions) (*Store, error) {
 	}
 	s.reader = newReader(s.db, l, &s.clock)
 	s.engine = &engine{
-		rows: s.reader, claims: o.Claim == relay.ClaimRows, gapless: l.gapless,
+		rows: claimer{s.reader, s}, claims: o.Claim == relay.ClaimRows, gapless: l.gapless,
 		delays: !l.own, bounds: usualBounds, tracker: newTracker(0),
 	}
 	if o.Claim == relay.ClaimLanes {
@@ -150,11 +153,21 @@ func (s *Store) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error)
 	if err := s.begin(ctx); err != nil {
 		return relay.Fetched{}, err
 	}
-	got, err := s.fetchValidated(ctx, s.layout.hexFetch(f))
+	if err := s.checkVisible(ctx, policyCheckEvery); err != nil {
+		s.owner.suspect()
+		return relay.Fetched{}, err
+	}
+	if s.policies.changed.Swap(false) { // the cursor may have passed hidden rows
+		s.reader.sentinel.tripped = true
+	}
+	f, due := s.claims.Begin(s.layout.hexFetch(f))
+	s.engine.retryClaims(due)
+	got, err := s.fetchValidated(ctx, f)
 	if err != nil {
 		s.owner.suspect()
+		return relay.Fetched{}, err
 	}
-	return s.layout.rawFetched(got), err
+	return s.layout.rawFetched(s.claims.End(got)), nil
 }
 
 // begin places the cursor before the first read.

@@ -19,6 +19,7 @@ func (s *Store) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error)
 	}
 	ctx, cancel := s.bound(ctx)
 	defer cancel()
+	f, _ = s.claims.Begin(f)
 	got, err := s.readOrClaim(ctx, f)
 	if err != nil && strings.Contains(err.Error(), "no such index") { // dropped, perhaps for a better one
 		got, err = relay.Fetched{More: true}, s.look(ctx)
@@ -26,7 +27,7 @@ func (s *Store) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error)
 	if err != nil {
 		return relay.Fetched{}, fmt.Errorf("read events: %w", err)
 	}
-	return got, nil
+	return s.claims.End(got), nil
 }
 
 func (s *Store) readOrClaim(ctx context.Context, f relay.Fetch) (got relay.Fetched, err error) {
@@ -152,31 +153,4 @@ func (s *Store) load(ctx context.Context, tx *sql.Tx, p *picker, ids []int64, ma
 		got.Events = append(got.Events, &e)
 	}
 	return 0, rows.Err()
-}
-
-// claim writes SENDING and the time of the claim, which is its token.
-func (s *Store) claim(ctx context.Context, tx *sql.Tx, got *relay.Fetched) error {
-	l := s.layout()
-	ids := make([]int64, len(got.Events))
-	for i := range got.Events {
-		ids[i], _ = rowid(got.Events[i].Row)
-	}
-	var token string
-	var stamp any
-	at := l.clocks[l.claimColumn()].at("'now'", "")
-	if err := tx.QueryRowContext(ctx, fmt.Sprintf("SELECT %[1]s, CAST(%[1]s AS TEXT)", at)).Scan(&stamp, &token); err != nil {
-		return err
-	}
-	sets := fmt.Sprintf("%s = %s, %s = ?1", col(l.cols.Status), lit(l.states.Sending), col(l.claimColumn()))
-	if l.own {
-		sets += ", " + col(l.cols.NextRetryAt) + " = ?1" // where the index of abandoned rows looks
-	}
-	_, err := tx.ExecContext(ctx, fmt.Sprintf("UPDATE %s SET %s WHERE rowid IN (%s)", l.table, sets, list(ids)), stamp)
-	if err != nil {
-		return err
-	}
-	for i := range got.Events {
-		got.Events[i].State, got.Events[i].Claim = relay.StateSending, token
-	}
-	return nil
 }

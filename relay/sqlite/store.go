@@ -49,6 +49,8 @@ type Store struct {
 
 	parked  sqlstore.Retries[int64]
 	unknown sqlstore.UnknownScan
+
+	claims sqlstore.Claims
 }
 
 // Open opens the file and checks the table. It makes no file and no table; it switches the file to

@@ -1,0 +1,120 @@
+package postgres
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/markerr"
+)
+
+// Unclaimed tells the relay which due rows could not be claimed. Later rows of their keys wait.
+func (s *Store) Unclaimed() []markerr.Unclaimed { return s.claims.List() }
+
+// claimer is a reader that claims around rejected and locked rows.
+type claimer struct {
+	*reader
+	store *Store
+}
+
+// claim flags the picks that it sets aside.
+func (c claimer) claim(ctx context.Context, picks []record, limit int, bytes int64) (got []record, err error) {
+	s := c.store
+	names := make(map[relay.RowID]string, len(picks))
+	for _, p := range picks { // oldestFirstByKey may have paired an id with another row's event
+		names[p.event.Row] = s.layout.binary.eventID.decode(p.event.ID)
+	}
+	evs := make([]*relay.Event, len(picks))
+	for i, p := range picks {
+		row := rowID(p.id)
+		evs[i] = &relay.Event{Row: row, ID: names[row], Key: p.key}
+	}
+	full := false
+	err = s.claims.Claim(evs, func(part []*relay.Event) error {
+		if full {
+			return nil
+		}
+		recs, cut, err := c.claimPart(ctx, part, limit, bytes)
+		for _, r := range recs {
+			bytes -= r.size
+		}
+		got, full = append(got, recs...), cut || bytes <= 0 && len(recs) > 0
+		return err
+	})
+	if err != nil && len(got) == 0 { // committed claims must reach the relay
+		return nil, err
+	}
+	for i := range picks {
+		picks[i].setAside = s.claims.Holds(evs[i])
+	}
+	return got, nil
+}
+
+// claimPart claims in one statement. cut means that rows at the end were left, perhaps for their size.
+func (c claimer) claimPart(ctx context.Context, part []*relay.Event, limit int, bytes int64) (got []record, cut bool, err error) {
+	picks := make([]record, len(part))
+	for i, e := range part {
+		picks[i].id = parseRow(e.Row)
+	}
+	if got, err = c.reader.claim(ctx, picks, limit, bytes); err != nil {
+		if rejected := c.store.rejection(ctx, nil, err); rejected != nil {
+			return nil, false, rejected
+		}
+		return nil, false, err
+	}
+	if len(got) == len(part) {
+		return got, false, nil
+	}
+	slices.SortFunc(got, lower)
+	claimed, end := idsOf(got), len(part)
+	for len(got) > 0 && !hasID(claimed, picks[end-1].id) {
+		end--
+	}
+	if missed := slices.DeleteFunc(idsOf(picks[:end]), func(id int64) bool { return hasID(claimed, id) }); len(missed) > 0 {
+		got, err = c.keepOrder(ctx, part, got, missed)
+	}
+	return got, end < len(part), err
+}
+
+// keepOrder sets aside the missed rows that are still due, and releases the claims that would overtake them.
+// With an error it keeps all claims, which would otherwise have to expire.
+func (c claimer) keepOrder(ctx context.Context, part []*relay.Event, got []record, missed []int64) ([]record, error) {
+	s, l := c.store, c.layout
+	due, err := s.queryIDs(ctx, l.visibleQuery()+" AND "+byID(l.open()+" AND "+l.itsTime()+" OR "+l.abandoned()), missed)
+	if err != nil {
+		return got, fmt.Errorf("check unclaimed rows: %w", err)
+	}
+	skipped, free := map[relay.RowID]bool{}, map[relay.RowID]bool{}
+	for _, id := range due {
+		skipped[rowID(id)] = true
+	}
+	for _, e := range s.claims.Skip(part, skipped, markerr.ErrSkipped) {
+		free[e.Row] = true
+	}
+	var kept []record
+	var release []relay.Outcome
+	for _, r := range got {
+		if e := r.event; free[e.Row] {
+			kept = append(kept, r)
+		} else {
+			release = append(release, relay.Outcome{Row: e.Row, EventID: e.ID, Claim: e.Claim, From: e.State, State: relay.StateNew})
+		}
+	}
+	if len(release) > 0 {
+		if _, _, _, err := s.settle(ctx, release); err != nil {
+			return got, fmt.Errorf("release claims: %w", err)
+		}
+	}
+	return kept, nil
+}
+
+// retryClaims has rows that were set aside read again.
+func (e *engine) retryClaims(rows []relay.RowID) {
+	if len(rows) == 0 {
+		return
+	}
+	e.mu.Lock()
+	defer e.mu.Unlock()
+	e.tracker.ready = e.tracker.ready.union(ofIDs(parseRows(rows)).upTo(e.tracker.cursor))
+}

@@ -1,0 +1,79 @@
+package sqlite
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/markerr"
+)
+
+// Unclaimed tells the relay which due rows could not be claimed. Later rows of their keys wait.
+func (s *Store) Unclaimed() []markerr.Unclaimed { return s.claims.List() }
+
+// claim writes SENDING and the time of the claim, which is its token. It drops the events that it cannot claim.
+func (s *Store) claim(ctx context.Context, tx *sql.Tx, got *relay.Fetched) error {
+	l := s.layout()
+	var token string
+	var stamp any
+	var version int64
+	at := l.clocks[l.claimColumn()].at("'now'", "")
+	if err := tx.QueryRowContext(ctx, fmt.Sprintf("SELECT %[1]s, CAST(%[1]s AS TEXT), data_version FROM pragma_data_version", at)).Scan(&stamp, &token, &version); err != nil {
+		return err
+	}
+	sets := fmt.Sprintf("%s = %s, %s = ?1", col(l.cols.Status), lit(l.states.Sending), col(l.claimColumn()))
+	if l.own {
+		sets += ", " + col(l.cols.NextRetryAt) + " = ?1" // where the index of abandoned rows looks
+	}
+	update := func(evs []*relay.Event) error {
+		ids := make([]int64, len(evs))
+		for i, e := range evs {
+			ids[i], _ = rowid(e.Row)
+		}
+		_, err := tx.ExecContext(ctx, fmt.Sprintf("UPDATE %s SET %s WHERE rowid IN (%s)", l.table, sets, list(ids)), stamp)
+		return err
+	}
+	var claimed []*relay.Event
+	err := s.claims.Claim(got.Events, func(part []*relay.Event) error {
+		if _, err := tx.ExecContext(ctx, "SAVEPOINT claim"); err != nil { // RAISE(FAIL) keeps part of a statement
+			return err
+		}
+		err := update(part)
+		if err == nil {
+			claimed = append(claimed, part...)
+			return nil
+		}
+		rejected := markerr.AsRejected(settleError(err, true))
+		if rejected == nil {
+			return err
+		}
+		if _, err := tx.ExecContext(ctx, "ROLLBACK TO claim"); err != nil { // RAISE(ROLLBACK) has ended the transaction
+			if err := beginAgain(ctx, tx, version); err != nil {
+				return err
+			}
+			if err := update(claimed); err != nil {
+				return err
+			}
+		}
+		return rejected
+	})
+	for _, e := range claimed {
+		e.State, e.Claim = relay.StateSending, token
+	}
+	got.Events = claimed
+	return err
+}
+
+// beginAgain replaces a transaction that a trigger rolled back, provided that what it read is still current.
+func beginAgain(ctx context.Context, tx *sql.Tx, version int64) error {
+	if _, err := tx.ExecContext(ctx, "BEGIN IMMEDIATE"); err != nil {
+		return err
+	}
+	var now int64
+	if err := tx.QueryRowContext(ctx, "PRAGMA data_version").Scan(&now); err != nil || now == version {
+		return err
+	}
+	return errors.New("a trigger rolled back the claim")
+}
