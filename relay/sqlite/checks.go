@@ -33,6 +33,7 @@ func (l *layout) checkIDs() error {
 	id, _ := l.catalog.column(l.cols.ID)
 	rowid := declared && id.pk > 0
 	if auto {
+		l.guarded = l.cols.EventID != "" || !rowid // resetting sqlite_sequence or recreating the table reuses ids too
 		return nil
 	}
 	l.guarded = true

@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"strings"
 
 	sqlite "modernc.org/sqlite"
 	sqlite3 "modernc.org/sqlite/lib"
@@ -47,9 +48,10 @@ func (l *layout) verify(ctx context.Context, tx *sql.Tx, outs []relay.Outcome, l
 	if err != nil {
 		return err
 	}
+	sameEvent := strings.Join(append(l.guard(), "t.rowid = "+given(markRow)), " AND ")
 	ids, err := numbers(ctx, tx, fmt.Sprintf(
-		"SELECT t.rowid FROM (%s) CROSS JOIN %s AS t WHERE t.rowid = %s AND CASE WHEN t.rowid IN (%s) THEN %s WHEN %s = 'S' THEN %s ELSE %s END",
-		outcomes, l.table, given(markRow), list(missed), l.markWhere(), given(markKind), l.unsettled(), undone), text)
+		"SELECT t.rowid FROM (%s) CROSS JOIN %s AS t WHERE %s AND CASE WHEN t.rowid IN (%s) THEN %s WHEN %s = 'S' THEN %s ELSE %s END",
+		outcomes, l.table, sameEvent, list(missed), l.markWhere(), given(markKind), l.unsettled(), undone), text)
 	if err != nil || len(ids) == 0 {
 		return err
 	}
