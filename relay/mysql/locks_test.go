@@ -113,7 +113,7 @@ func c04(t *testing.T, v flavour, k kind, claim relay.ClaimMode, lasting time.Du
 			if err == nil && len(rows) > 0 {
 				err = again(context.Background(), func() error {
 					_, err := f.probe.db.ExecContext(context.Background(),
-						fmt.Sprintf("DELETE FROM %s WHERE %s IN (%s)", f.l.table, col(f.l.cols.ID), f.l.list(rows)))
+						fmt.Sprintf("DELETE t FROM %s t FORCE INDEX (PRIMARY) WHERE %s IN (%s)", f.l.table, col(f.l.cols.ID), f.l.list(rows)))
 					return err
 				})
 			}
