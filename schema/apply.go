@@ -68,6 +68,9 @@ func (c catalogue) plan(ctx context.Context) ([]step, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := c.checkPartitioned(ctx); err != nil {
+		return nil, err
+	}
 	return steps, c.checkPayload(ctx)
 }
 

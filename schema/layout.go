@@ -23,6 +23,11 @@ type Layout struct {
 	// Give writers the same outbox.Options.PayloadType. Apply returns a *PayloadError if the table exists with
 	// another type; Status does not compare types. Empty means Bytes for a new table and any type for an existing one.
 	Payload outbox.ColumnType
+
+	// Partitioned creates the outbox with partitions by id range, on PostgreSQL, MySQL and MariaDB. Event ids are then
+	// unique only within a partition on PostgreSQL, and unchecked on the others. The inbox is never partitioned.
+	// Apply fails with [ErrNotPartitioned] if a plain table exists. False accepts an existing table of either kind.
+	Partitioned bool
 }
 
 const defaultOutbox = "outbox_events"
@@ -69,7 +74,7 @@ func (l Layout) locate(d outbox.Dialect) (at location, err error) {
 	case !strings.EqualFold(parts[0], "main"):
 		return invalid("has a schema, which SQLite does not support")
 	}
-	return at, nil
+	return at, l.validatePartitioned(d, at)
 }
 
 // catalogues returns one catalogue for each schema that holds some of the parts. Each has its own version table.
@@ -83,7 +88,7 @@ func (l Layout) catalogues(d outbox.Dialect, parts chosen) ([]catalogue, error) 
 		if err := l.validatePayload(d); err != nil {
 			return nil, err
 		}
-		all[0].payload = l.Payload
+		all[0].payload, all[0].partitioned = l.Payload, l.Partitioned
 		if all[0].at, err = l.locate(d); err != nil {
 			return nil, err
 		}
@@ -97,7 +102,7 @@ func (l Layout) catalogues(d outbox.Dialect, parts chosen) ([]catalogue, error) 
 			return nil, err
 		}
 		for j, s := range all[i].steps {
-			all[i].steps[j].text = all[i].retypePayload(s.text)
+			all[i].steps[j].text = all[i].partition(all[i].retypePayload(s.text))
 		}
 	}
 	return all, nil
@@ -142,6 +147,9 @@ func (c catalogue) relocate(sql string) string {
 			return match
 		}
 		if suffix, ok := strings.CutPrefix(match, defaultOutbox+"_"); ok {
+			if partitionSuffix.MatchString(suffix) {
+				return c.quoted(c.dialect.QuoteIdent(c.at.name(defaultOutbox) + "_" + suffix))
+			}
 			return indexPrefix(c.at.name(defaultOutbox)) + "_" + suffix
 		}
 		return c.quoted(match)

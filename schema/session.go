@@ -30,6 +30,8 @@ type catalogue struct {
 	at      location
 	payload outbox.ColumnType // as in Layout
 	steps   []step
+
+	partitioned bool // as in Layout
 }
 
 // tables lists the tables that an installation on this database has.

@@ -47,8 +47,15 @@ func onlyFlag(cmd *cobra.Command) func() ([]schema.Part, error) {
 	}
 }
 
-func payloadFlag(cmd *cobra.Command, payload *string) {
-	cmd.Flags().StringVar(payload, "payload", "", "payload column type: bytes (default), json, jsonb or text")
+// layoutFlags are the options of a new outbox table.
+type layoutFlags struct {
+	payload     string
+	partitioned bool
+}
+
+func (f *layoutFlags) register(cmd *cobra.Command) {
+	cmd.Flags().BoolVar(&f.partitioned, "partitioned", false, "partition the outbox table, for retention.mode: partition (not on SQLite)")
+	cmd.Flags().StringVar(&f.payload, "payload", "", "payload column type: bytes (default), json, jsonb or text")
 	_ = cmd.RegisterFlagCompletionFunc("payload",
 		cobra.FixedCompletions([]string{"bytes", "json", "jsonb", "text"}, cobra.ShellCompDirectiveNoFileComp))
 }
@@ -75,7 +82,8 @@ func parsePayload(name string, d outbox.Dialect, only []schema.Part) (outbox.Col
 const dialects = "postgres, mysql, mariadb or sqlite"
 
 func schemaPrint(c *cli) *cobra.Command {
-	var dialect, payload string
+	var dialect string
+	var flags layoutFlags
 	var parts func() ([]schema.Part, error)
 	cmd := &cobra.Command{
 		Use:   "print",
@@ -93,7 +101,7 @@ func schemaPrint(c *cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			d, layout, err := c.printTarget(dialect, payload, only)
+			d, layout, err := c.printTarget(dialect, flags, only)
 			if err != nil {
 				return err
 			}
@@ -109,7 +117,7 @@ func schemaPrint(c *cli) *cobra.Command {
 		},
 	}
 	dialectFlag(cmd, &dialect)
-	payloadFlag(cmd, &payload)
+	flags.register(cmd)
 	parts = onlyFlag(cmd)
 	return cmd
 }
@@ -121,7 +129,7 @@ func dialectFlag(cmd *cobra.Command, dialect *string) {
 }
 
 // printTarget returns the named dialect, or that of the configured database, and the configured layout.
-func (c *cli) printTarget(name, payload string, only []schema.Part) (d outbox.Dialect, layout schema.Layout, err error) {
+func (c *cli) printTarget(name string, flags layoutFlags, only []schema.Part) (d outbox.Dialect, layout schema.Layout, err error) {
 	var need []string
 	if name == "" {
 		need = []string{needDatabase}
@@ -133,23 +141,30 @@ func (c *cli) printTarget(name, payload string, only []schema.Part) (d outbox.Di
 		d, err = urlDialect(loaded)
 	}
 	if err == nil {
-		layout, err = c.schemaLayout(loaded, d, payload, only)
+		layout, err = c.schemaLayout(loaded, d, flags, only)
 	}
 	return d, layout, err
 }
 
 // schemaLayout returns where outbox.table puts the outbox. A mapped table belongs to the application.
-func (c *cli) schemaLayout(loaded *config.Loaded, d outbox.Dialect, payload string, only []schema.Part) (schema.Layout, error) {
-	payloadType, err := parsePayload(payload, d, only)
+func (c *cli) schemaLayout(loaded *config.Loaded, d outbox.Dialect, flags layoutFlags, only []schema.Part) (schema.Layout, error) {
+	if flags.partitioned && slices.Contains(only, schema.Inbox) {
+		return schema.Layout{}, &usageError{thing: "--partitioned", reason: "a partitioned inbox could not detect duplicates", next: "omit --partitioned or --only"}
+	}
+	if err := (schema.Layout{Partitioned: flags.partitioned}).Validate(d); err != nil {
+		reason, next, _ := strings.Cut(err.Error(), "; ")
+		return schema.Layout{}, &usageError{thing: "--partitioned", reason: reason, next: next}
+	}
+	payloadType, err := parsePayload(flags.payload, d, only)
 	if err != nil || slices.Contains(only, schema.Inbox) {
 		return schema.Layout{}, err
 	}
 	table := loaded.Table()
 	if !table.Own {
 		c.talk("table %q is mapped (outbox.preset, columns or states); schema commands cover only Postrider's own tables, under their default names", table.Name)
-		return schema.Layout{Payload: payloadType}, nil
+		return schema.Layout{Payload: payloadType, Partitioned: flags.partitioned}, nil
 	}
-	layout := schema.Layout{OutboxTable: table.Name, Payload: payloadType}
+	layout := schema.Layout{OutboxTable: table.Name, Payload: payloadType, Partitioned: flags.partitioned}
 	if err := layout.Validate(d); err != nil {
 		return layout, &usageError{thing: "outbox.table", reason: err.Error(), next: "choose another name"}
 	}
@@ -157,13 +172,13 @@ func (c *cli) schemaLayout(loaded *config.Loaded, d outbox.Dialect, payload stri
 }
 
 // schemaTarget connects to the database and returns the configured layout.
-func (c *cli) schemaTarget(ctx context.Context, mode app.FileMode, payload string, only []schema.Part) (db *sql.DB, d outbox.Dialect, layout schema.Layout, err error) {
+func (c *cli) schemaTarget(ctx context.Context, mode app.FileMode, flags layoutFlags, only []schema.Part) (db *sql.DB, d outbox.Dialect, layout schema.Layout, err error) {
 	loaded, err := c.load(needDatabase)
 	if err == nil {
 		d, err = urlDialect(loaded)
 	}
 	if err == nil {
-		layout, err = c.schemaLayout(loaded, d, payload, only)
+		layout, err = c.schemaLayout(loaded, d, flags, only)
 	}
 	if err == nil {
 		db, d, err = connectDatabase(ctx, loaded, mode)
@@ -185,7 +200,7 @@ func urlDialect(cfg *config.Loaded) (outbox.Dialect, error) {
 }
 
 func schemaApply(c *cli) *cobra.Command {
-	var payload string
+	var flags layoutFlags
 	var parts func() ([]schema.Part, error)
 	cmd := &cobra.Command{
 		Use:   "apply",
@@ -200,7 +215,7 @@ func schemaApply(c *cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			db, d, layout, err := c.schemaTarget(cmd.Context(), app.CreateFile, payload, only)
+			db, d, layout, err := c.schemaTarget(cmd.Context(), app.CreateFile, flags, only)
 			if err != nil {
 				return err
 			}
@@ -212,6 +227,9 @@ func schemaApply(c *cli) *cobra.Command {
 			if len(applied) == 0 {
 				c.talk("the tables are up to date")
 			}
+			if layout.Partitioned && len(applied) > 0 {
+				c.talk("a partitioned outbox does not reject every repeated event id; see docs/partitions.md")
+			}
 			result := map[string]any{"dialect": d, "version": schema.Latest(d, only...), "applied": append([]string{}, applied...)}
 			return c.print(result, func(t *table) {
 				for _, name := range applied {
@@ -221,7 +239,7 @@ func schemaApply(c *cli) *cobra.Command {
 		},
 	}
 	parts = onlyFlag(cmd)
-	payloadFlag(cmd, &payload)
+	flags.register(cmd)
 	return cmd
 }
 
@@ -238,7 +256,7 @@ func schemaStatus(c *cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			db, d, layout, err := c.schemaTarget(cmd.Context(), app.ExistingFile, "", only)
+			db, d, layout, err := c.schemaTarget(cmd.Context(), app.ExistingFile, layoutFlags{}, only)
 			if err != nil {
 				return err
 			}
@@ -322,6 +340,8 @@ func schemaError(err error) error {
 		return setup(relay.SetupConflict, incomplete)
 	case errors.As(err, &payload):
 		return setup(relay.SetupConflict, payload)
+	case errors.Is(err, schema.ErrNotPartitioned):
+		return setup(relay.SetupConflict, errors.Unwrap(err))
 	default:
 		return fmt.Errorf("database: %s", strings.Join(strings.Fields(err.Error()), " "))
 	}
