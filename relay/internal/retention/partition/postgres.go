@@ -1,0 +1,218 @@
+package partition
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+)
+
+const (
+	settled = "status IN ('SENT', 'DEAD')"
+	// seal is the constraint that rejects retries and late inserts between the last check and the drop.
+	seal = "partition_is_being_dropped"
+)
+
+// postgres takes no lock that conflicts with an INSERT. It keeps no session state, so it works through PgBouncer.
+type postgres struct {
+	*Table
+	oid                     int64
+	schema, table           string
+	parent, sequence, owner string // quoted
+}
+
+func openPostgres(ctx context.Context, t *Table, name pgx.Identifier) (engine, error) {
+	t.micros, t.now, t.failed = "(extract(epoch FROM %s) * 1000000)::int8", "clock_timestamp()", "next_retry_at IS NOT NULL"
+	e := &postgres{Table: t, parent: name.Sanitize()}
+	return e, t.conn.QueryRowContext(ctx, `SELECT c.oid::int8, n.nspname, c.relname, c.relowner::regrole::text,
+		coalesce(pg_get_serial_sequence($1::text, 'id'), '')
+		FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = $1::text::regclass`, e.parent).
+		Scan(&e.oid, &e.schema, &e.table, &e.owner, &e.sequence)
+}
+
+func (e *postgres) name(n int64) string { return fmt.Sprintf("%s_p%d", e.table, n) }
+
+func (e *postgres) quoted(name string) string { return pgx.Identifier{e.schema, name}.Sanitize() }
+
+func (e *postgres) exclude(ctx context.Context) (func(), error) {
+	tx, err := e.db.BeginTx(ctx, &sql.TxOptions{Isolation: sql.LevelReadCommitted})
+	if err != nil {
+		return nil, err
+	}
+	release := func() { _ = tx.Rollback() }
+	err = e.poll(ctx, func() (got bool, err error) {
+		const class = 0x70617274 << 32 // "part"
+		err = tx.QueryRowContext(ctx, "SELECT pg_try_advisory_xact_lock($1::int8)", class|e.oid).Scan(&got)
+		return got, err
+	})
+	if err == nil {
+		_, err = tx.ExecContext(ctx, "SET LOCAL idle_in_transaction_session_timeout = 0")
+	}
+	if err != nil {
+		release()
+	}
+	if errors.Is(err, ErrBusy) {
+		err = errMaintained
+	}
+	return release, err
+}
+
+func (e *postgres) partitions(ctx context.Context) (all []Partition, err error) {
+	rows, err := e.conn.QueryContext(ctx, `SELECT c.relname, concat(pg_get_partkeydef(t.oid), ' ', pg_get_expr(c.relpartbound, c.oid)),
+			greatest(pg_stat_get_live_tuples(c.oid), c.reltuples::int8), coalesce(pg_total_relation_size(c.oid), 0),
+			k.oid IS NOT NULL, coalesce(i.inhdetachpending, false), i.inhrelid IS NULL, c.relnamespace = t.relnamespace
+		FROM pg_class t, pg_class c LEFT JOIN pg_inherits i ON i.inhrelid = c.oid
+			LEFT JOIN pg_constraint k ON k.conrelid = c.oid AND k.conname = $2
+		WHERE t.oid = $1::int8::oid AND t.relkind = 'p' AND (i.inhparent = t.oid OR i.inhrelid IS NULL AND k.oid IS NOT NULL)`, e.oid, seal)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var p Partition
+		var bounds string
+		var detaching, sameSchema, named bool
+		if err := rows.Scan(&p.Name, &bounds, &p.Rows, &p.Bytes, &p.sealed, &detaching, &p.detached, &sameSchema); err != nil {
+			return nil, err
+		}
+		p.FromID, named = e.firstID(p.Name)
+		switch ours := named && sameSchema; {
+		case p.detached && !ours: // left by another outbox
+			continue
+		case !ours, !p.detached && bounds != "RANGE (id) "+rangeOf(p.number()):
+			return nil, e.foreign(p.Name)
+		case detaching && !p.sealed: // an operator is taking it out
+			continue
+		case detaching, p.detached:
+			p.State = Dropping
+		}
+		p.source = e.quoted(p.Name)
+		all = append(all, p)
+	}
+	slices.SortFunc(all, func(a, b Partition) int { return cmp.Compare(a.FromID, b.FromID) })
+	return all, rows.Err()
+}
+
+func rangeOf(n int64) string {
+	return fmt.Sprintf("FOR VALUES FROM ('%d') TO ('%d')", n*width, (n+1)*width)
+}
+
+func (e *postgres) counter(ctx context.Context) (id int64, err error) {
+	if e.sequence == "" {
+		return 0, e.unsupported("has no sequence on id")
+	}
+	err = e.conn.QueryRowContext(ctx, "SELECT last_value FROM "+e.sequence).Scan(&id)
+	return id, err
+}
+
+func (e *postgres) advance(ctx context.Context, create []int64, active int64) error {
+	// A partitioned table has no storage parameters of its own to inherit.
+	var storage string
+	err := e.conn.QueryRowContext(ctx, `SELECT coalesce((SELECT ' WITH (' || string_agg(format('%I = %L', option_name, option_value), ', ') || ')'
+			FROM pg_options_to_table(c.reloptions)), '')
+		FROM pg_inherits i JOIN pg_class c ON c.oid = i.inhrelid WHERE i.inhparent = $1::int8::oid
+		ORDER BY length(c.relname) DESC, c.relname DESC LIMIT 1`, e.oid).Scan(&storage)
+	if err != nil {
+		return err
+	}
+	for _, n := range create {
+		if len(e.name(n)) > 63 {
+			return e.unsupported("has a name too long for a partition number")
+		}
+		// CREATE TABLE ... PARTITION OF would lock the parent exclusively.
+		name := e.quoted(e.name(n))
+		err := e.ddl(ctx, "CREATE TABLE "+name+" (LIKE "+e.parent+" INCLUDING ALL EXCLUDING IDENTITY EXCLUDING INDEXES, UNIQUE (event_id))"+storage,
+			"ALTER TABLE "+name+" OWNER TO "+e.owner,
+			"ALTER TABLE "+e.parent+" ATTACH PARTITION "+name+" "+rangeOf(n))
+		if err != nil {
+			return err
+		}
+	}
+	// Near the end of a range, writers could pass the new value between the check and setval, and ids would repeat.
+	const margin = width / 100
+	_, err = e.conn.ExecContext(ctx, "SELECT setval($1::text::regclass, $2::int8) FROM "+e.sequence+" WHERE last_value < $3::int8",
+		e.sequence, active*width, active*width-margin)
+	return err
+}
+
+func (e *postgres) drop(ctx context.Context, p Partition, expired string) (int64, error) {
+	if id, err := e.counter(ctx); err != nil || id/width <= p.number() {
+		return 0, cmp.Or(err, errChanged)
+	}
+	// An open transaction may have drawn an id in this range without having inserted it yet.
+	err := e.awaitTransactions(ctx, `SELECT virtualtransaction, coalesce(pid, 0) FROM pg_locks
+		WHERE database = (SELECT oid FROM pg_database WHERE datname = current_database())
+		AND relation IN ($1::text::regclass, $2::text::regclass, $3::text::regclass) AND pid IS DISTINCT FROM pg_backend_pid()`,
+		e.parent, e.sequence, p.source)
+	if err != nil {
+		return 0, err
+	}
+	if !p.sealed {
+		// Check first, since the seal would reject the marks of a pending row.
+		if _, err := e.countExpired(ctx, p.source+" t", expired); err != nil {
+			return 0, err
+		}
+		err := e.ddl(ctx, "SET LOCAL row_security = off", "SELECT FROM "+p.source+" LIMIT 0", // fails if a policy hides rows
+			"ALTER TABLE "+p.source+" ADD CONSTRAINT "+seal+" CHECK ("+settled+") NOT VALID")
+		if err != nil {
+			return 0, err
+		}
+	}
+	rows, err := e.countExpired(ctx, p.source+" t", expired)
+	if err != nil {
+		return 0, cmp.Or(e.reopen(ctx, p), err)
+	}
+	if err := e.detach(ctx, p); err != nil {
+		return 0, err
+	}
+	return rows, e.ddl(ctx, "DROP TABLE "+p.source)
+}
+
+func (e *postgres) detach(ctx context.Context, p Partition) error {
+	if p.detached {
+		return nil
+	}
+	how := " CONCURRENTLY"
+	if p.State == Dropping {
+		how = " FINALIZE"
+	}
+	// CONCURRENTLY cannot run in a transaction, so SET LOCAL lock_timeout is not available.
+	bounded, cancel := context.WithTimeout(ctx, max(e.Wait, DefaultWait))
+	defer cancel()
+	_, err := e.db.ExecContext(bounded, "ALTER TABLE "+e.parent+" DETACH PARTITION "+p.source+how)
+	if err != nil && bounded.Err() != nil && ctx.Err() == nil {
+		return errLockTimeout
+	}
+	return err
+}
+
+func (e *postgres) reopen(ctx context.Context, p Partition) error {
+	if p.State == Dropping { // only the seal identifies a detached partition
+		return nil
+	}
+	return e.ddl(ctx, "ALTER TABLE "+p.source+" DROP CONSTRAINT IF EXISTS "+seal)
+}
+
+// ddl runs statements as one implicit transaction in one round trip, so that a stalled client holds no lock.
+func (e *postgres) ddl(ctx context.Context, statements ...string) error {
+	return retryLock(ctx, func() error {
+		err := e.exec(ctx, fmt.Sprintf("SET LOCAL lock_timeout = %d; %s", lockTimeout.Milliseconds(), strings.Join(statements, "; ")))
+		if sqlState(err) == "55P03" {
+			return errLockTimeout
+		}
+		return err
+	})
+}
+
+func sqlState(err error) string {
+	var pg interface{ SQLState() string }
+	if errors.As(err, &pg) {
+		return pg.SQLState()
+	}
+	return ""
+}

@@ -1,0 +1,88 @@
+package partition
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+)
+
+const (
+	// DefaultWait is the initial value of Table.Wait.
+	DefaultWait = 3 * time.Second
+	// lockTimeout bounds a lock request that other sessions could queue behind.
+	lockTimeout  = 200 * time.Millisecond
+	lockAttempts = 3
+)
+
+// ErrBusy means that maintenance gave way to another session and can be repeated later.
+var ErrBusy = errors.New("busy")
+
+var (
+	errLockTimeout = fmt.Errorf("%w (lock timeout)", ErrBusy)
+	errMaintained  = fmt.Errorf("%w (another process is maintaining it)", ErrBusy)
+)
+
+// poll calls done until it returns true. It returns ErrBusy after t.Wait.
+func (t *Table) poll(ctx context.Context, done func() (bool, error)) error {
+	deadline := time.Now().Add(t.Wait)
+	for {
+		if ok, err := done(); ok || err != nil {
+			return err
+		}
+		if time.Now().After(deadline) {
+			return ErrBusy
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(150 * time.Millisecond): // INNODB_TRX is refreshed only after 100 ms without a read
+		}
+	}
+}
+
+// awaitTransactions waits, without a lock, until the transactions that a query lists now have ended.
+// The query returns a transaction key and a process id.
+func (t *Table) awaitTransactions(ctx context.Context, query string, args ...any) error {
+	var open map[string]int64
+	err := t.poll(ctx, func() (bool, error) {
+		rows, err := t.conn.QueryContext(ctx, query, args...)
+		if err != nil {
+			return false, err
+		}
+		defer rows.Close()
+		still := map[string]int64{}
+		for rows.Next() {
+			var key string
+			var pid int64
+			if err := rows.Scan(&key, &pid); err != nil {
+				return false, err
+			}
+			if _, known := open[key]; known || open == nil {
+				still[key] = pid
+			}
+		}
+		open = still
+		return len(open) == 0, rows.Err()
+	})
+	if errors.Is(err, ErrBusy) {
+		return fmt.Errorf("%w (pid %d)", err, slices.Min(slices.Collect(maps.Values(open))))
+	}
+	return err
+}
+
+// retryLock repeats an attempt that ends in a lock timeout, and lets the queue drain in between.
+func retryLock(ctx context.Context, attempt func() error) error {
+	for n := 1; ; n++ {
+		if err := attempt(); n == lockAttempts || !errors.Is(err, errLockTimeout) {
+			return err
+		}
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(2 * lockTimeout):
+		}
+	}
+}
