@@ -61,6 +61,7 @@ func newRoot(c *cli) *cobra.Command {
 		statusCommand(c),
 		eventsCommand(c),
 		pruneCommand(c),
+		partitionsCommand(c),
 		lanesCommand(c),
 		deadLettersCommand(c),
 		inboxCommand(c),

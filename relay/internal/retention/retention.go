@@ -46,7 +46,10 @@ func New(ctx context.Context, cfg *config.Config, store any, log *slog.Logger) (
 	}
 	r := cfg.Retention
 	p := &Pruner{Table: table, Policy: Policy{Sent: r.Sent, Dead: r.Dead}, Batch: r.Batch}
-	if r.Mode == "archive" || r.Mode == "partition" {
+	if r.Mode == "partition" {
+		p.Upkeep, p.KeepRows = partitionUpkeep(cfg, p, log), true
+	}
+	if r.Mode == "archive" {
 		return nil, fmt.Errorf("retention.mode %s is not available", r.Mode)
 	}
 	return p, nil
