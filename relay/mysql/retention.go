@@ -17,6 +17,19 @@ func (s *Store) SQL() *sqlstore.Admin {
 	a, l := s.admin(), s.layout()
 	id, _ := l.catalog.column(l.cols.ID)
 	a.Engine, a.ReusesIDs = "mysql", !id.autoIncrement // InnoDB's counter survives a restart
+	// With autocommit, a frozen process cannot keep row locks.
+	a.Exec = func(ctx context.Context, query string, args ...any) (n int64, err error) {
+		ctx, cancel := s.bound(ctx)
+		defer cancel()
+		err = again(ctx, func() error {
+			result, err := s.db.ExecContext(ctx, query, args...)
+			if err == nil {
+				n, err = result.RowsAffected()
+			}
+			return err
+		})
+		return n, err
+	}
 	a.SQLState = func(err error) string {
 		var server *driver.MySQLError
 		if errors.As(err, &server) {

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"time"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/sqlstore"
@@ -18,7 +19,36 @@ func (s *Store) SQL() *sqlstore.Admin {
 	a := s.admin()
 	a.Engine, a.ReusesIDs = "sqlite", !autoincrementKey.MatchString(s.layout().catalog.create)
 	a.SQLState = func(error) string { return "" }
+	a.Exec = func(ctx context.Context, query string, args ...any) (int64, error) {
+		ctx, cancel := s.bound(ctx)
+		defer cancel()
+		for {
+			if n, err := s.tryExec(ctx, query, args); !isBusyErr(err) || sleep(ctx, time.Millisecond) != nil {
+				return n, err
+			}
+		}
+	}
 	return a
+}
+
+// tryExec waits only briefly for the write lock, because that wait ignores ctx and occupies the connection for marks.
+func (s *Store) tryExec(ctx context.Context, query string, args []any) (int64, error) {
+	conn, err := s.write.Conn(ctx)
+	if err != nil {
+		return 0, err
+	}
+	defer func() {
+		_, _ = conn.ExecContext(context.WithoutCancel(ctx), fmt.Sprint("PRAGMA busy_timeout = ", s.loc.busyTimeout.Milliseconds()))
+		_ = conn.Close()
+	}()
+	if _, err := conn.ExecContext(ctx, "PRAGMA busy_timeout = 100"); err != nil {
+		return 0, err
+	}
+	result, err := conn.ExecContext(ctx, query, args...)
+	if err != nil {
+		return 0, err
+	}
+	return result.RowsAffected()
 }
 
 // TableBytes returns the space in use in the whole database file. Measuring one table would read all of its pages.
