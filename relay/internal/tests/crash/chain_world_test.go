@@ -37,6 +37,7 @@ type chain struct {
 func newChain(t testing.TB, s server) *chain {
 	t.Helper()
 	set := settings{
+		prune: true,
 		claim: relay.ClaimLanes, delivery: exactlyOnce, relays: chainRelays, batch: 20, partitions: 3, shutdownTimeout: 5 * time.Second,
 		env: []string{"POSTRIDER_RELAY_RETRY_MAX_ATTEMPTS=2"}, // an outage that counted as an attempt would soon be seen (case P08)
 	}

@@ -99,6 +99,7 @@ func unique(names []string) (once []string) {
 // says something.
 func chaosSettings(c chaosRun) settings {
 	s := settings{
+		prune: true,
 		claim: c.claim, relays: c.relays, batch: 20, partitions: 2,
 		claimTimeout: 3 * time.Second, shutdownTimeout: 5 * time.Second,
 		// An outage that counted as an attempt would soon be seen as a dead event (case P08).

@@ -26,6 +26,7 @@ type database struct {
 	dialect outbox.Dialect
 	server  string // the server's URL
 	name    string
+	pruned  bool // see recordDeletes
 }
 
 // newDatabase makes a database with the product's tables and those of the business: orders, the
@@ -165,7 +166,7 @@ func (d *database) next(ctx context.Context, tx *sql.Tx, key string) (n int64, e
 
 // count is the number of rows in any of the states; of all rows when none is given.
 func (d *database) count(ctx context.Context, states ...string) (n int, err error) {
-	query, args := "SELECT count(*) FROM outbox_events", []any{}
+	query, args := "SELECT count(*) FROM "+d.events(), []any{}
 	if len(states) > 0 {
 		query += " WHERE status IN (?" + strings.Repeat(", ?", len(states)-1) + ")"
 	}
@@ -253,7 +254,7 @@ func (d *database) read(t testing.TB) (ledger []crashtest.Entry, rows []crashtes
 	}
 	require.NoError(t, got.Err())
 	table, err := d.Query(`SELECT event_id, COALESCE(message_key, aggregate_id), status, retry_count,
-		COALESCE(last_error, ''), kafka_topic, kafka_partition, kafka_offset FROM outbox_events ORDER BY id`)
+		COALESCE(last_error, ''), kafka_topic, kafka_partition, kafka_offset FROM ` + d.events() + " ORDER BY id")
 	require.NoError(t, err)
 	defer table.Close()
 	for table.Next() {

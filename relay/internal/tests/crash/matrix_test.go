@@ -68,7 +68,8 @@ func TestMatrix(t *testing.T) {
 		t.Run(c.name(), func(t *testing.T) {
 			fullUnless(t, c.short)
 			t.Parallel()
-			w := sharedWorld(t, c.server, settings{claim: relay.ClaimLanes, relays: 3, delivery: c.delivery})
+			// The points inside a mark would mistake a delete for it.
+			w := sharedWorld(t, c.server, settings{claim: relay.ClaimLanes, relays: 3, delivery: c.delivery, prune: !c.point.mark})
 			defer func() { w.struck() }()
 			w.relays[0].start(t)
 			w.commit(t, len(keys), keys...)

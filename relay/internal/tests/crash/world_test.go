@@ -38,6 +38,7 @@ type settings struct {
 	partitions      int32
 	claimTimeout    time.Duration // defaults to 2 s
 	shutdownTimeout time.Duration // defaults to 10 s
+	prune           bool          // the relays delete sent rows after a second
 	env             []string      // beside or instead of what the world sets
 }
 
@@ -82,6 +83,10 @@ const (
 func newWorld(t testing.TB, s server, db, kafka string, set settings) *world {
 	t.Helper()
 	w := &world{db: newDatabase(t, s.dialect, db), settings: set.withDefaults(), struck: func() {}}
+	if set.prune {
+		w.db.recordDeletes(t)
+		w.settings.env = append([]string{"POSTRIDER_RETENTION_SENT=1s"}, set.env...)
+	}
 	set = w.settings
 	run := w.db.name[len("crash_"):]
 	w.types = []string{"A" + run, "B" + run}
