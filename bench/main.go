@@ -81,6 +81,9 @@ func main() {
 			"  inbox-memory  peak memory of a consumer that starts on a backlog of a million, in a process of its own (inbox-alone)\n"+
 			"  flat       what an event costs with a small and a large backlog, and above many sent rows; what a restart reads\n"+
 			"  quota      both deliveries under a producer_byte_rate quota of 1 MiB/s: speed, and records written per event\n"+
+			"  prune      rows deleted a second out of -events, compared with a raw DELETE loop\n"+
+			"  prune-load    table size and writer p99 at -rate for -seconds, with and without retention\n"+
+			"  prune-memory  peak memory of pruning -kept rows and a tenth as many\n"+
 			"  latency    from commit to readable at a steady rate\n"+
 			"  wake       latency of an embedded relay at one event a second, with and without Wake\n"+
 			"  writer     what an event adds to a transaction\n"+
@@ -130,6 +133,7 @@ func run(ctx context.Context, s settings, what []string) error {
 	measures := map[string]func(context.Context, settings) error{
 		"drain": drain, "latency": latency, "writer": writerCost, "marks": marks, "memory": memory, "idle": idle,
 		"debezium": debeziumBeside, "lanes": lanesBeside, "flat": flat, "quota": quota, "wake": wake,
+		"prune": pruneSpeed, "prune-load": pruneLoad, "prune-memory": pruneMemory,
 		"inbox": inboxBeside, "inbox-memory": inboxMemory, "inbox-alone": inboxAlone,
 	}
 	for _, name := range what {
