@@ -1,0 +1,100 @@
+package archive
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"strings"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// key returns a column's value in comparable form.
+func (r record) key(name string) sql.NullString {
+	if v := r.Values[name]; v != nil {
+		return sql.NullString{String: string(*v), Valid: true}
+	}
+	return sql.NullString{}
+}
+
+// lookUp returns the named columns of the existing rows that equal one of rows in the column by.
+func (t *table) lookUp(ctx context.Context, by string, names []string, rows []record) (map[sql.NullString]record, error) {
+	found := map[sql.NullString]record{}
+	key, ok := find(t.columns, by)
+	if !ok {
+		return found, nil
+	}
+	columns := make([]column, len(names))
+	for i, name := range names {
+		columns[i], _ = find(t.columns, name)
+	}
+	var args []any
+	params := make([]string, len(rows))
+	for i, r := range rows {
+		params[i] = t.bind(&args, key, r)
+	}
+	result, err := t.Query(ctx, fmt.Sprintf("SELECT %s, %s FROM %s WHERE %s IN (%s)",
+		t.Row, t.selectList(columns), t.Table, t.Quote(by), strings.Join(params, ", ")), args...)
+	for _, row := range result {
+		r := t.scan(columns, row[1:])
+		r.Row = row[0].String
+		found[r.key(by)] = r
+	}
+	return found, err
+}
+
+// insert sets the status in the INSERT itself, so that no relay ever sees the rows unsent.
+func (t *table) insert(ctx context.Context, columns []column, rows []record) error {
+	names := []string{t.Quote(t.Columns.Status)}
+	for _, c := range columns {
+		names = append(names, t.Quote(c.Name))
+	}
+	var args []any
+	tuples := make([]string, len(rows))
+	for i, r := range rows {
+		params := []string{t.States.Sent}
+		for _, c := range columns {
+			if r.State == relay.StateDead && c.Name == t.Columns.NextRetryAt && c.nullable {
+				r.Values[c.Name] = nil // keeps the row out of the retry index
+			}
+			params = append(params, t.bind(&args, c, r))
+		}
+		tuples[i] = "(" + strings.Join(params, ", ") + ")"
+	}
+	verb, values := "INSERT", "VALUES"
+	switch t.Engine {
+	case "postgres":
+		values = "OVERRIDING SYSTEM VALUE VALUES"
+	case "mysql": // TIMESTAMP values are in UTC. MariaDB executes the first comment and MySQL the second.
+		verb = "/*M! SET STATEMENT time_zone = '+00:00' FOR */ INSERT /*+ SET_VAR(time_zone = '+00:00') */"
+	case "sqlite": // overrides a table's ON CONFLICT REPLACE
+		verb = "INSERT OR ABORT"
+	}
+	_, err := t.Exec(ctx, fmt.Sprintf("%s INTO %s (%s) %s %s", verb, t.Name, strings.Join(names, ", "), values, strings.Join(tuples, ", ")), args...)
+	return err
+}
+
+// advanceSequence keeps PostgreSQL from giving writers an id that is about to be restored. The other databases
+// do that themselves.
+func (t *table) advanceSequence(ctx context.Context, id int64) error {
+	if t.Engine != "postgres" {
+		return nil
+	}
+	rows, err := t.Query(ctx, fmt.Sprintf(`SELECT coalesce(pg_get_serial_sequence($1::text, $2::text)::regclass::oid, (
+			SELECT min(s.seqrelid) FROM pg_attribute a JOIN pg_attrdef f ON (f.adrelid, f.adnum) = (a.attrelid, a.attnum)
+			JOIN pg_depend d ON d.classid = 'pg_attrdef'::regclass AND d.objid = f.oid JOIN pg_sequence s ON s.seqrelid = d.refobjid
+			WHERE a.attrelid = $1::text::regclass AND a.attname = $2::text))::text
+		WHERE coalesce((SELECT max(%s) FROM %s), 0) < %d`, t.Quote(t.Columns.ID), t.Name, id), t.Name, t.Columns.ID)
+	if err != nil || len(rows) == 0 || !rows[0][0].Valid {
+		return err
+	}
+	// Without the lock, writers could pass id between the check and setval, which would then move the sequence back.
+	block := fmt.Sprintf(`BEGIN
+		IF coalesce(pg_sequence_last_value(%[1]s), 0) < %[2]d THEN
+			SET LOCAL lock_timeout = '1s';
+			LOCK TABLE %[3]s IN SHARE ROW EXCLUSIVE MODE;
+			PERFORM setval(%[1]s, greatest(nextval(%[1]s), %[2]d));
+		END IF; END`, rows[0][0].String+"::oid::regclass", id, t.Name)
+	_, err = t.Exec(ctx, "DO '"+strings.ReplaceAll(block, "'", "''")+"'")
+	return err
+}
