@@ -65,6 +65,8 @@ func newRoot(c *cli) *cobra.Command {
 		lanesCommand(c),
 		deadLettersCommand(c),
 		inboxCommand(c),
+		archiveCommand(c),
+		planCommand(c),
 		schemaCommand(c),
 		configCommand(c),
 		versionCommand(c),

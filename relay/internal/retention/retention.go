@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/archive"
 	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
@@ -50,7 +51,9 @@ func New(ctx context.Context, cfg *config.Config, store any, log *slog.Logger) (
 		p.Upkeep, p.KeepRows = partitionUpkeep(cfg, p, log), true
 	}
 	if r.Mode == "archive" {
-		return nil, fmt.Errorf("retention.mode %s is not available", r.Mode)
+		p.BeforeDelete = func(ctx context.Context, a *sqlstore.Admin, where string) ([]string, error) {
+			return archive.Save(ctx, a, r.ArchiveDir, where)
+		}
 	}
 	return p, nil
 }

@@ -1,0 +1,137 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/postrider/postrider/relay/app"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/capacity"
+	"github.com/postrider/postrider/relay/internal/retention"
+)
+
+var planDatabases = map[string]string{
+	"postgres": "postgres", "postgresql": "postgres", "pg": "postgres",
+	"mysql": "mysql", "mariadb": "mariadb", "sqlite": "sqlite", "sqlite3": "sqlite",
+}
+
+func planCommand(c *cli) *cobra.Command {
+	cmd := &cobra.Command{
+		Use:   "plan",
+		Short: "Estimate table and Kafka size and recommend settings",
+		Long: "Estimate rows and bytes a day and the size of the table and of Kafka, and recommend a retention\n" +
+			"mode, a source and partitions. With --rate and --size, no configuration or server is needed.\n" +
+			"If either is omitted, it is measured from the newest rows of the configured table.",
+		Example: "  postrider plan --rate 2000/s --size 1KB --retention 7d\n  postrider plan -c postrider.yaml -o json",
+		Args:    args(cobra.NoArgs),
+	}
+	var in capacity.Input
+	quantities := []struct {
+		name, value, usage string
+		parse              func(string) (float64, error)
+		into               *float64
+	}{
+		{"rate", "", "average event rate, such as 2000/s or 5M/day", capacity.ParseRate, &in.Rate},
+		{"size", "", "average size of payload and headers, such as 1KB", capacity.ParseSize, &in.Size},
+		{"retention", "", "how long sent rows are kept (default retention.sent, or 7d)", capacity.ParsePeriod, &in.Retention},
+		{"kafka-retention", "7d", "how long Kafka keeps records", capacity.ParsePeriod, &in.KafkaRetention},
+		{"consumer-rate", "500/s", "rate at which a consumer handles one partition", capacity.ParseRate, &in.ConsumerRate},
+	}
+	flags := cmd.Flags()
+	for _, q := range quantities {
+		flags.String(q.name, q.value, q.usage)
+	}
+	flags.IntVar(&in.Replicas, "replication-factor", 3, "Kafka replication factor")
+	database := flags.String("database", "", "postgres, mysql, mariadb or sqlite (default from database.url, or postgres)")
+	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
+		if _, err := c.outputFormat("table", "json"); err != nil {
+			return err
+		}
+		for _, q := range quantities {
+			if text := flags.Lookup(q.name).Value.String(); text != "" {
+				var err error
+				if *q.into, err = q.parse(text); err != nil {
+					return &usageError{thing: "--" + q.name, reason: "invalid value", next: err.Error()}
+				}
+			}
+		}
+		if in.Replicas < 1 {
+			return &usageError{thing: "--replication-factor", reason: "must be at least 1"}
+		}
+		if in.Database = planDatabases[strings.ToLower(*database)]; in.Database == "" && *database != "" {
+			return &usageError{thing: "--database", reason: "unknown database", next: "use postgres, mysql, mariadb or sqlite"}
+		}
+		loaded, err := c.load()
+		if err != nil {
+			return err
+		}
+		cfg := &loaded.Config
+		scheme, _, _ := strings.Cut(cfg.DatabaseURL(), ":")
+		in.Database = cmp.Or(in.Database, planDatabases[scheme], "postgres")
+		in.Retention = cmp.Or(in.Retention, cfg.Retention.Sent.Seconds(), 7*86400)
+		if in.Rate > 0 && flags.Changed("size") {
+			return c.printPlan(in, nil)
+		}
+		if scheme == "" {
+			return &usageError{thing: "plan", reason: "needs a rate and a size", next: "pass both, as in --rate 2000/s --size 1KB, or set database.url to measure them"}
+		}
+		sample, err := sampleTable(cmd.Context(), cfg)
+		switch {
+		case err != nil:
+			return because(cmd.Context(), err)
+		case sample.Rows == 0:
+			return &usageError{thing: "plan", reason: "the table has no rows to measure", next: "pass --rate and --size"}
+		case in.Rate == 0 && cfg.Table().AfterSend == "delete":
+			return &usageError{thing: "plan", reason: "sent rows are deleted at once, so the table does not show the rate", next: "pass --rate"}
+		case in.Rate == 0 && sample.Seconds == 0:
+			return &usageError{thing: "plan", reason: "the table has no creation times", next: "pass --rate, or set outbox.columns.created_at"}
+		case in.Rate == 0:
+			in.Rate = sample.Rows / sample.Seconds
+			c.talk("rate measured over the last %s s (%s); pass --rate if that period is not typical", capacity.Count(sample.Seconds), number(int(sample.Rows), "row"))
+		}
+		if !flags.Changed("size") {
+			in.Size = sample.Size
+			if in.Database == planDatabases[scheme] {
+				in.RowBytes = sample.RowBytes()
+			}
+		}
+		return c.printPlan(in, sample)
+	}
+	return cmd
+}
+
+func sampleTable(ctx context.Context, cfg *config.Config) (*capacity.Sample, error) {
+	store, err := app.LookStore(ctx, cfg)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = store.Close() }()
+	live := store.(retention.Table)
+	size, err := live.TableBytes(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return capacity.Measure(ctx, live.SQL(), size)
+}
+
+func (c *cli) printPlan(in capacity.Input, sample *capacity.Sample) error {
+	figures := capacity.Plan(in)
+	formulas := map[string]string{}
+	doc := map[string]any{"input": in, "sample": sample, "formulas": formulas}
+	for _, f := range figures {
+		doc[f.Key], formulas[f.Key] = f.Value, f.Formula
+	}
+	return c.print(doc, func(t *table) {
+		t.header("ESTIMATE", "VALUE", "FORMULA")
+		for _, f := range figures {
+			if f.Key == "retention_mode" {
+				t.row("")
+				t.row("RECOMMENDATION")
+			}
+			t.row(f.Label, f.Text, f.Formula)
+		}
+	})
+}
