@@ -147,7 +147,7 @@ func (m *marking) clearErrors(ctx context.Context, tx *sql.Tx) error {
 		none = "''"
 	}
 	_, err := tx.ExecContext(ctx, fmt.Sprintf("UPDATE %s SET %[3]s WHERE %[4]s IN (%[5]s) AND %[2]s IS NOT NULL",
-		l.table, col(c.name), l.keepTimes(col(c.name)+" = "+none), col(l.cols.ID), l.list(failed)))
+		l.table+l.force(l.uniqueIndex()), col(c.name), l.keepTimes(col(c.name)+" = "+none), col(l.cols.ID), l.list(failed)))
 	return err
 }
 
@@ -157,7 +157,7 @@ func (m *marking) hit(ctx context.Context, tx *sql.Tx) (map[relay.RowID]struct{}
 	asked := l.outcomeRows(m.outs)
 	id := col(l.cols.ID)
 	if _, err := l.numbers(ctx, tx, fmt.Sprintf("SELECT %[1]s FROM %[2]s WHERE %[1]s IN (%[3]s) FOR UPDATE", id,
-		l.table, l.list(asked))); err != nil {
+		l.table+l.force(l.uniqueIndex()), l.list(asked))); err != nil {
 		return nil, err
 	}
 	text, err := l.encode(m.outs)
@@ -228,7 +228,7 @@ func (s *Store) lost(ctx context.Context, tx *sql.Tx, missed []relay.Outcome) ([
 	}
 	var found []uint64
 	if len(asked) > 0 {
-		query := fmt.Sprintf("SELECT %[1]s FROM %[2]s WHERE %[1]s IN (%[3]s)", col(l.cols.ID), l.table, l.list(asked))
+		query := fmt.Sprintf("SELECT %[1]s FROM %[2]s WHERE %[1]s IN (%[3]s)", col(l.cols.ID), l.table+l.force(l.uniqueIndex()), l.list(asked))
 		if !l.delete {
 			query += " AND " + l.status(l.states.Sent)
 		}
