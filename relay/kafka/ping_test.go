@@ -89,7 +89,7 @@ func TestSink_PingNamesWhatIsWrong(t *testing.T) {
 		says       []string
 	}{
 		{"nothing listens", gone.Addr().String(), nil, relay.SetupUnreachable, []string{gone.Addr().String(), "connection refused", "start the broker"}},
-		{"no such name", "no-such-host.invalid:9092", nil, relay.SetupUnreachable, []string{"host name no-such-host.invalid cannot be resolved"}},
+		{"no such name", "no-such-host..invalid:9092", nil, relay.SetupUnreachable, []string{"host name no-such-host..invalid cannot be resolved"}},
 		{"web server", web.Listener.Addr().String(), nil, relay.SetupUsage, []string{"this is a web server, not Kafka", "bootstrap.servers"}},
 		{"web server, TLS wanted", web.Listener.Addr().String(), []string{"security.protocol", "SSL"}, relay.SetupUsage, []string{"this is a web server"}},
 		{"PostgreSQL", server(t, false, "E\x00\x00\x00\x8fSFATAL\x00VFATAL\x00C0A000\x00"), nil, relay.SetupUsage, []string{"this is a PostgreSQL server"}},
