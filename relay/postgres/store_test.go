@@ -353,7 +353,7 @@ func TestStore_TableReplaced(t *testing.T) {
 // TestCase_C16_Memory: rows that are stored compressed do not flood the memory: what comes beyond the bound is
 // dropped as it comes, and weighed better the next time.
 func TestCase_C16_Memory(t *testing.T) {
-	t.Parallel()
+	// Not parallel: it measures the heap of the whole process.
 	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), articleDDL)
 	const n, size, budget = 60, 2 << 20, 8 << 20
 	exec(t, s.conn(), fmt.Sprintf(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload)
