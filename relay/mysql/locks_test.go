@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/markerr"
 	"github.com/postrider/postrider/relay/internal/tier"
 )
 
@@ -163,7 +164,11 @@ func relayOnce(ctx context.Context, st relay.Store) (marked int64, err error) {
 		}
 		outs = append(outs, o)
 	}
-	_, err = st.Settle(ctx, outs)
+	for range 6 { // the relay, not the store, retries the marks of locked rows
+		if _, err = st.Settle(ctx, outs); !errors.Is(err, markerr.ErrLocked) {
+			break
+		}
+	}
 	return int64(len(outs)), err
 }
 
