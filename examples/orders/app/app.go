@@ -182,6 +182,7 @@ func (o Options) databases() (set *database.Set, done func(), err error) {
 		remove()
 		return nil, nil, err
 	}
+	set.Partition = o.Stage == 3
 	return set, func() { set.Close(); remove() }, nil
 }
 

@@ -18,12 +18,16 @@ func (o Options) relay(ctx context.Context, set *database.Set) error {
 	if o.Outbox != "" {
 		settings["outbox.name"] = o.Outbox
 	}
-	cfg, err := stage.Relay(o.Stage, settings)
+	// The relay would wait for a table that is not there.
+	db, err := set.Of(ctx, shop.Service, "")
 	if err != nil {
 		return err
 	}
-	// The relay would wait for a table that is not there.
-	if _, err := set.Of(ctx, shop.Service, ""); err != nil {
+	if !db.Partitioned {
+		settings["retention.mode"] = "delete"
+	}
+	cfg, err := stage.Relay(o.Stage, settings)
+	if err != nil {
 		return err
 	}
 	if err := relay.Run(ctx, relay.Options{Config: cfg, Logger: o.Logger, Version: "example"}); err != nil {

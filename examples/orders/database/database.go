@@ -5,6 +5,7 @@ package database
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"os"
 	"strings"
@@ -21,6 +22,9 @@ const maxConns = 24
 // each service has tables of its own in it. With SQLite each service has a file of its own in a directory, since a
 // file has one writer at a time.
 type Set struct {
+	// Partition makes a new outbox table partitioned, except on SQLite. Set it before calling Of.
+	Partition bool
+
 	url     string
 	dialect outbox.Dialect
 
@@ -32,6 +36,8 @@ type Set struct {
 type DB struct {
 	*sql.DB
 	Dialect outbox.Dialect
+	// Partitioned reports that Set.Partition took effect.
+	Partitioned bool
 }
 
 // Open returns the databases at a URL: postgres://…, mysql://…, mariadb://…, or sqlite:DIRECTORY, which is made
@@ -78,13 +84,18 @@ func (s *Set) Of(ctx context.Context, service string, tables Tables) (*DB, error
 	if err != nil {
 		return nil, fmt.Errorf("open the database of %s: %w", service, err)
 	}
-	if _, err := schema.Apply(ctx, db.DB, db.Dialect); err != nil {
+	layout := schema.Layout{Partitioned: s.Partition && db.Dialect != outbox.SQLite}
+	if _, err = layout.Apply(ctx, db.DB, db.Dialect); errors.Is(err, schema.ErrNotPartitioned) {
+		layout.Partitioned = false // an earlier stage created the table
+		_, err = layout.Apply(ctx, db.DB, db.Dialect)
+	}
+	if err != nil {
 		return nil, fmt.Errorf("prepare the database of %s: %w", service, err)
 	}
 	if err := tables.apply(ctx, db); err != nil {
 		return nil, fmt.Errorf("prepare the tables of %s: %w", service, err)
 	}
-	return db, nil
+	return &DB{DB: db.DB, Dialect: db.Dialect, Partitioned: layout.Partitioned}, nil
 }
 
 func (s *Set) open(service string) (*DB, error) {
@@ -111,7 +122,7 @@ func (s *Set) open(service string) (*DB, error) {
 	}
 	pool.SetMaxOpenConns(limit)
 	pool.SetMaxIdleConns(limit)
-	db := &DB{pool, s.dialect}
+	db := &DB{DB: pool, Dialect: s.dialect}
 	s.opened[name] = db
 	return db, nil
 }

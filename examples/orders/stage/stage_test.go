@@ -15,7 +15,7 @@ import (
 // TestStages holds what each stage is about; that it runs is held where everything runs.
 func TestStages(t *testing.T) {
 	t.Parallel()
-	settings := map[string]string{"database.url": "sqlite:orders.db", "kafka.bootstrap.servers": "localhost:9092"}
+	settings := map[string]string{"database.url": "postgres://app@localhost/shop", "kafka.bootstrap.servers": "localhost:9092"}
 	// None claims row by row: a payment would overtake its order when a relay crashes.
 	claims := map[int]relay.ClaimMode{1: relay.ClaimSingle, 2: relay.ClaimSingle, 3: relay.ClaimLanes}
 	for number, claim := range claims {
@@ -23,6 +23,7 @@ func TestStages(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, claim, cfg.Relay.Claim)
 		require.Equal(t, number == 3, cfg.Relay.Delivery == config.ExactlyOnce)
+		require.Equal(t, number == 3, cfg.Retention.Mode == "partition")
 		require.Equal(t, number > 1, cfg.Relay.Retry.DeadLetterTopic != "")
 		c, err := stage.Read(number)
 		require.NoError(t, err)

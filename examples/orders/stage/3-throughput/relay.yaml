@@ -6,9 +6,8 @@
 # - Exactly once: each batch is a Kafka transaction. Needs Kafka 4 and consumers that read committed records only,
 #   as those of this example do. On an older cluster write delivery: at-least-once.
 # - Larger batches, and two of them on their way at once (flows).
-# - Where the articles go on to log tailing (CDC) and partitioned tables because polling costs too much: the relay reads
-#   by primary key and polls while there is work, so a poller does tens of thousands of events a second. Sent rows still
-#   have to be deleted in batches; see "Operate it" in the README.
+# - A partitioned outbox: relays start a partition each day and drop it a week later (docs/partitions.md). On SQLite, or
+#   with a table from an earlier stage, `orders all` switches to mode: delete.
 
 outbox:
   name: outbox
@@ -26,3 +25,8 @@ relay:
     on_dead: hold
     dead_letter_topic: order-events.dead
   create_topics: { partitions: 6, replication_factor: -1 }
+
+retention:
+  mode: partition
+  sent: 7d
+  dead: 30d
