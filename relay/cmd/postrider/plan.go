@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"strings"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -90,7 +91,7 @@ func planCommand(c *cli) *cobra.Command {
 			return &usageError{thing: "plan", reason: "the table has no creation times", next: "pass --rate, or set outbox.columns.created_at"}
 		case in.Rate == 0:
 			in.Rate = sample.Rows / sample.Seconds
-			c.talk("rate measured over the last %s s (%s); pass --rate if that period is not typical", capacity.Count(sample.Seconds), number(int(sample.Rows), "row"))
+			c.talk("rate measured over the last %s (%s); pass --rate if that period is not typical", time.Duration(sample.Seconds)*time.Second, number(int(sample.Rows), "row"))
 		}
 		if !flags.Changed("size") {
 			in.Size = sample.Size

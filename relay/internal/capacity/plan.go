@@ -4,6 +4,9 @@ package capacity
 import (
 	"fmt"
 	"math"
+	"time"
+
+	"github.com/postrider/postrider/relay/internal/retention/partition"
 )
 
 const (
@@ -73,8 +76,8 @@ func Plan(in Input) (figures []Figure) {
 	}
 	figures = append(figures, Figure{"retention_mode", "retention.mode", mode, mode, modeRule}, Figure{"source", "relay.source", source, source, sourceRule})
 	if mode == "partition" {
-		every := max(min(in.Retention/7, day), in.Retention/30, 1) // as the relays rotate them
-		add("table_partitions", "table partitions", math.Ceil(in.Retention/every-1e-9)+1, Count, "retention ÷ %s h each + the current one", Count(every/3600))
+		every := partition.Period(time.Duration(in.Retention) * time.Second).Seconds()
+		add("table_partitions", "table partitions", math.Ceil(in.Retention/every-1e-6)+1, Count, "retention ÷ %s h each + the current one", Count(every/3600))
 		add("peak_table_bytes", "table size before a drop", table+every*in.Rate*row, Bytes, "table size + one partition")
 	}
 	add("kafka_partitions", "Kafka partitions", max(3, math.Ceil(headroom*max(in.Rate/in.ConsumerRate, kafka/day/partitionThroughput))), Count,

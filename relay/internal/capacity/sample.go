@@ -20,7 +20,7 @@ type Sample struct {
 	Rows       float64 `json:"rows"`
 	Seconds    float64 `json:"seconds"` // from the oldest of them until now; 0 without creation times
 	Size       float64 `json:"event_bytes"`
-	TableRows  float64 `json:"table_rows"` // from statistics if it exceeds Rows; 0 if unknown
+	TableRows  float64 `json:"table_rows"` // from statistics for a large table; 0 if unknown
 	TableBytes float64 `json:"table_bytes"`
 }
 
@@ -63,6 +63,13 @@ func Measure(ctx context.Context, a *sqlstore.Admin, tableBytes int64) (*Sample,
 		&s.Rows, &oldest, &newest, &now); err != nil {
 		return nil, err
 	}
+	total := s.Rows
+	if total < rateRows {
+		// The sample reached the start of the table, where dead rows outlive their pruned neighbours.
+		if err := query("count(*), min(sampled)", created, int(total)-int(total)/10, &s.Rows, &oldest); err != nil {
+			return nil, err
+		}
+	}
 	if oldest > 0 {
 		s.Seconds = max(1, (max(now, newest)-oldest)/1e6)
 	}
@@ -76,7 +83,7 @@ func Measure(ctx context.Context, a *sqlstore.Admin, tableBytes int64) (*Sample,
 	if a.Engine == "sqlite" { // its size covers every table in the file
 		return s, nil
 	}
-	s.TableRows, s.TableBytes = s.Rows, float64(tableBytes)
+	s.TableRows, s.TableBytes = total, float64(tableBytes)
 	if s.Rows == rateRows {
 		n, err := estimateRows(ctx, a)
 		if err != nil {

@@ -62,9 +62,10 @@ func TestPlanEstimateMatchesMeasuredTables(t *testing.T) {
 				r.ownTable()
 				n := tier.Pick(4_000_000, 20_000_000) / (size + 400) // InnoDB grows a megabyte at a time
 				measured := r.fillAndMeasure(n, size)
-				live := r.capacityPlan("--retention", "1h")
+				r.exec("UPDATE outbox_events SET status = 'DEAD', created_at = '2020-01-01 00:00:00' WHERE id = 1")
+				live := r.capacityPlan("--retention", "4000s") // the newest nine tenths span an hour
 				require.EqualValues(t, size, live.Input.Size)
-				require.InEpsilon(t, float64(n)/3600, live.Input.Rate, 0.1)
+				require.InEpsilon(t, float64(n)/4000, live.Input.Rate, 0.1)
 
 				r.env = []string{}
 				offline := r.capacityPlan("--database", r.server, "--rate", fmt.Sprint(n, "/h"), "--size", fmt.Sprint(size), "--retention", "1h")
