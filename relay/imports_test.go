@@ -39,7 +39,7 @@ var mayImport = map[string][]string{
 	daemon + "/kafka":     {daemon + "/internal/position", daemon, library + "/outbox", library + "/schema"},
 	daemon + "/config":    {daemon + "/internal/dburl", daemon + "/internal/duration", daemon, library + "/outbox", library + "/schema"},
 	daemon + "/api":       {daemon},
-	daemon + "/app": {daemon + "/internal/position", daemon, daemon + "/postgres", daemon + "/mysql", daemon + "/sqlite", daemon + "/kafka",
+	daemon + "/app": {daemon + "/internal/retention", daemon + "/internal/position", daemon, daemon + "/postgres", daemon + "/mysql", daemon + "/sqlite", daemon + "/kafka",
 		daemon + "/config", daemon + "/api", library + "/outbox", library + "/schema", library + "/internal/copytopic"},
 	daemon + "/demo/broker": {},
 	daemon + "/demo": {daemon, daemon + "/demo/broker", daemon + "/sqlite", daemon + "/kafka", daemon + "/api",
@@ -51,8 +51,11 @@ var mayImport = map[string][]string{
 	daemon + "/deadletters":       {daemon, library + "/inbox/consumer", library + "/internal/copytopic"},
 	daemon + "/internal/position": {},
 	daemon + "/internal/ops":      {daemon, daemon + "/config", daemon + "/kafka", daemon + "/internal/position"},
-	daemon + "/cmd/postrider": {daemon + "/internal/duration", daemon, daemon + "/internal/ops", daemon + "/app", daemon + "/config", daemon + "/deadletters", daemon + "/demo", daemon + "/kafka",
+	daemon + "/cmd/postrider": {daemon + "/internal/retention", daemon + "/internal/retention/partition", daemon + "/internal/duration", daemon, daemon + "/internal/ops", daemon + "/app", daemon + "/config", daemon + "/deadletters", daemon + "/demo", daemon + "/kafka",
 		library + "/outbox", library + "/inbox", library + "/inbox/consumer", library + "/schema"},
+
+	daemon + "/internal/retention":           {library + "/outbox", daemon, daemon + "/config", daemon + "/internal/archive", daemon + "/internal/retention/partition", daemon + "/internal/sqlstore", daemon + "/mysql", daemon + "/postgres"},
+	daemon + "/internal/retention/partition": {library + "/outbox", daemon},
 }
 
 // thirdParty holds the modules that a package of the library may use. The library's users have their
