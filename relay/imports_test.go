@@ -51,11 +51,13 @@ var mayImport = map[string][]string{
 	daemon + "/deadletters":       {daemon, library + "/inbox/consumer", library + "/internal/copytopic"},
 	daemon + "/internal/position": {},
 	daemon + "/internal/ops":      {daemon, daemon + "/config", daemon + "/kafka", daemon + "/internal/position"},
-	daemon + "/cmd/postrider": {daemon + "/internal/retention", daemon + "/internal/retention/partition", daemon + "/internal/duration", daemon, daemon + "/internal/ops", daemon + "/app", daemon + "/config", daemon + "/deadletters", daemon + "/demo", daemon + "/kafka",
+	daemon + "/cmd/postrider": {daemon + "/internal/archive", daemon + "/internal/capacity", daemon + "/internal/retention", daemon + "/internal/retention/partition", daemon + "/internal/duration", daemon, daemon + "/internal/ops", daemon + "/app", daemon + "/config", daemon + "/deadletters", daemon + "/demo", daemon + "/kafka",
 		library + "/outbox", library + "/inbox", library + "/inbox/consumer", library + "/schema"},
 
 	daemon + "/internal/retention":           {library + "/outbox", daemon, daemon + "/config", daemon + "/internal/archive", daemon + "/internal/retention/partition", daemon + "/internal/sqlstore", daemon + "/mysql", daemon + "/postgres"},
 	daemon + "/internal/retention/partition": {library + "/outbox", daemon},
+	daemon + "/internal/archive":             {daemon, daemon + "/internal/sqlstore"},
+	daemon + "/internal/capacity":            {daemon + "/internal/duration", daemon + "/internal/retention/partition", daemon + "/internal/sqlstore"},
 }
 
 // thirdParty holds the modules that a package of the library may use. The library's users have their
