@@ -1,0 +1,78 @@
+// Package cdc defines what the relay needs from a database's change log. Its subpackages pgwal and binlog implement
+// it for PostgreSQL and for MySQL and MariaDB. It knows nothing of Kafka.
+package cdc
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// Options selects the table whose inserts are read.
+type Options struct {
+	URL    string // database.url; never logged
+	Name   string // outbox.name, from which slot and publication names derive
+	Table  relay.Table
+	Logger *slog.Logger
+}
+
+// Position is a point in the log to resume after. It is stored in Kafka, so its JSON form is permanent.
+type Position struct {
+	// Log is a transaction boundary, in a form that only the reader interprets.
+	Log string `json:"log"`
+	// Ordinal counts the events after that boundary that are already done.
+	Ordinal int64 `json:"ordinal,omitempty"`
+}
+
+// Change is one committed insert.
+type Change struct {
+	Event *relay.Event // with Malformed set if the row cannot become a record
+	After Position     // resumes right after this event; the same each time the event is read
+}
+
+// Batch is a run of changes in commit order. It may end inside a transaction.
+type Batch struct {
+	Changes []Change
+	After   Position // at or past the last change; it also advances while the outbox is idle
+	// CaughtUp means that everything committed before the stream was opened has now been returned.
+	CaughtUp bool
+}
+
+// ErrPositionLost means that the log no longer holds a position, or is not the log that it came from.
+var ErrPositionLost = errors.New("log position lost")
+
+// Log is the change log of one table. A missing setting or privilege is a *relay.SetupError whose Fix corrects it.
+type Log interface {
+	// Watch follows a disposable stream until ctx ends or the stream fails. It calls ready once it is streaming,
+	// and committed after each transaction that inserted into the table.
+	Watch(ctx context.Context, ready, committed func()) error
+	// Init starts retaining the log, in place of any earlier slot, and returns its current end. If snapshot is not
+	// nil, it receives the rows committed before that position, in bounded batches and the best order available.
+	Init(ctx context.Context, snapshot func([]*relay.Event) error) (Position, error)
+	// Open resumes after a position. The caller is the leader: a former leader's connection is displaced.
+	Open(ctx context.Context, after Position) (Stream, error)
+	// Lag reports how far a position is behind. It changes nothing.
+	Lag(ctx context.Context, at Position) (Lag, error)
+	// Drop stops retaining the log.
+	Drop(ctx context.Context) error
+	Close() error
+}
+
+// Stream reads ahead within a bounded buffer, and keeps its connection alive while Next is not called.
+type Stream interface {
+	// Next returns what is buffered, up to the limits, as soon as there is a change, and otherwise within a second.
+	// Anything that cannot be decoded is an error.
+	Next(ctx context.Context, maxEvents int, maxBytes int64) (Batch, error)
+	// Confirm lets the database discard the log before a position. It may be called during Next.
+	Confirm(Position)
+	Close() error
+}
+
+// Lag describes a position relative to the log.
+type Lag struct {
+	Slot          string // empty where the database has no slots
+	BehindBytes   int64
+	RetainedBytes int64
+}
