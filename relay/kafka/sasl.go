@@ -36,7 +36,7 @@ func loginHandler(_ *Config, v string) error {
 	if v == javaOAuthHandler || v == strings.Replace(javaOAuthHandler, ".oauthbearer.", ".oauthbearer.secured.", 1) {
 		return nil
 	}
-	return fmt.Errorf("Java classes cannot be loaded; only %s is accepted, because its behavior is built in", javaOAuthHandler)
+	return fmt.Errorf("cannot load Java classes; only %s is accepted, because its behavior is built in", javaOAuthHandler)
 }
 
 func mechanism(c *Config, v string) error {
