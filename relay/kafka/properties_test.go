@@ -287,7 +287,7 @@ func TestParse_SASLNeedsItsParts(t *testing.T) {
 		"sasl.oauthbearer.token.endpoint.url: open /nowhere: no such file":                 {"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "OAUTHBEARER", "sasl.oauthbearer.token.endpoint.url", "file:///nowhere"},
 		"sasl.oauthbearer.token.endpoint.url: must not contain a user or password":         {"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "OAUTHBEARER", "sasl.oauthbearer.token.endpoint.url", "https://u:p@idp/token"},
 		"sasl.jaas.config: uses x.ScramLoginModule, but sasl.mechanism PLAIN requires Pla": {"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "PLAIN", "sasl.jaas.config", `x.ScramLoginModule required username="a" password="b";`},
-		"sasl.login.callback.handler.class: Java classes cannot be loaded":                 {"sasl.login.callback.handler.class", "software.amazon.msk.auth.iam.IAMClientCallbackHandler"},
+		"sasl.login.callback.handler.class: cannot load Java classes":                      {"sasl.login.callback.handler.class", "software.amazon.msk.auth.iam.IAMClientCallbackHandler"},
 	} {
 		_, problems, _ := Parse(properties("a:1", more...))
 		require.Contains(t, reasons(problems), want)
