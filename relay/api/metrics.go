@@ -9,6 +9,7 @@ import (
 	"runtime"
 	"strconv"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -48,8 +49,9 @@ type Metrics struct {
 	kafkaUp   *prometheus.GaugeVec // a vector without labels is absent until it is set
 	unknown   *prometheus.GaugeVec
 
-	counts    *cachedCounts
-	retention retentionMetrics
+	counts      *cachedCounts
+	retention   retentionMetrics
+	retainedLog *prometheus.GaugeVec
 }
 
 // NewMetrics registers everything with a registry of its own. version and revision label
@@ -81,6 +83,7 @@ func NewMetrics(version, revision string) *Metrics {
 		Help:        "Always 1; the labels identify the build.",
 		ConstLabels: prometheus.Labels{"version": version, "revision": revision, "goversion": runtime.Version()}})
 	info.Set(1)
+	m.retainedLog = newRetainedLog(m.registry)
 	m.retention = newRetentionMetrics(m.registry)
 	m.registry.MustRegister(m.success, m.failure, m.publish, m.produce, m.lost, m.reclaimed, m.owned, m.fenced, m.throttle, m.rebalance, m.takeover, m.kafkaUp, m.unknown, info, m.counts)
 	return m
@@ -175,6 +178,8 @@ type cachedCounts struct {
 	lastOK  bool
 	at      time.Time
 	swept   int64 // by counters of before
+
+	source atomic.Pointer[sourceState] // not under mu, which is held while counting
 }
 
 // sweeper is a Counter that also knows what reading had missed.
@@ -212,7 +217,7 @@ var (
 	descUnmarked  = desc("outbox_unmarked_events", "Rows whose status update the database rejected; only the update is retried. Reading pauses at 10,000.")
 	descLate      = desc("outbox_late_records", "Records whose acknowledgement is overdue.")
 	descSwept     = desc("outbox_sweep_found_total", "Events missed by polling and found by the background sweep. Indicates a bug unless rows were reset to NEW with SQL.")
-	descSource    = desc("outbox_source_state", "1 for the relay's current state (starting, standby or polling), otherwise 0.", "state")
+	descSource    = desc("outbox_source_state", "1 for the relay's current state (starting, standby, polling, tailing, fallback, snapshot or lost), otherwise 0.", "state")
 )
 
 // Describe implements prometheus.Collector.
@@ -259,7 +264,8 @@ func (c *cachedCounts) Collect(ch chan<- prometheus.Metric) {
 			state = "standby"
 		}
 	}
-	for _, name := range []string{"starting", "standby", "polling"} {
+	state, _ = c.source.Load().refine(state)
+	for _, name := range []string{"starting", SourceStandby, "polling", SourceTailing, SourceFallback, SourceSnapshot, SourceLost} {
 		gauge(descSource, oneIf(name == state), name)
 	}
 }

@@ -29,6 +29,7 @@ func TestMetricsReference(t *testing.T) {
 	m.SetKafkaUp(true)
 	m.RetentionRan(true)
 	m.SetTableSize(0, true)
+	m.SetRetainedLog(0, true)
 	m.SetUnknownStatus(0)
 	registry := prometheus.NewPedanticRegistry()
 	registry.MustRegister(m.Collector())

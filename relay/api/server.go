@@ -53,7 +53,7 @@ func Listen(ctx context.Context, addr string, m *Metrics, log *slog.Logger) (*Se
 	if err != nil {
 		return nil, listenError(addr, err)
 	}
-	s := &Server{metrics: m, log: log, addr: ln.Addr().String(), since: time.Now(), state: "starting"}
+	s := &Server{log: log, addr: ln.Addr().String(), since: time.Now(), state: "starting"}
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{EnableOpenMetrics: true}))
 	mux.HandleFunc("GET /livez", s.probe(s.live))
@@ -207,6 +207,7 @@ type RelayStatus struct {
 	KafkaTrouble    string     `json:"kafka_trouble,omitempty"`
 	UnmarkedEvents  int        `json:"unmarked_events,omitempty"`
 	UnmarkedDetail  string     `json:"unmarked_detail,omitempty"`
+	SourceTrouble   string     `json:"source_trouble,omitempty"`
 }
 
 // Status describes the relay of this process.
@@ -220,6 +221,9 @@ func (s *Server) Status() RelayStatus {
 		if !st.Active {
 			out.State = "standby"
 		}
+	}
+	if s.metrics != nil {
+		out.State, out.SourceTrouble = s.metrics.counts.source.Load().refine(out.State)
 	}
 	if !st.LastPoll.IsZero() {
 		out.LastPoll = &st.LastPoll

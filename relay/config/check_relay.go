@@ -12,7 +12,7 @@ import (
 
 func (c *checker) relay() {
 	r := &c.Relay
-	c.choice("relay.source", r.Source, []string{"poll"}, map[string]string{"tail": "use source: poll"})
+	c.source()
 	c.choice("relay.claim", string(r.Claim), []string{string(relay.ClaimSingle), string(relay.ClaimLanes), string(relay.ClaimRows)}, nil)
 	within(c, "relay.lanes", r.Lanes, 1, 1000)
 	within(c, "relay.flows", r.Flows, 1, 16)
@@ -22,7 +22,6 @@ func (c *checker) relay() {
 		c.bad("relay.delivery", "exactly-once requires producer fencing, which claim: "+string(r.Claim)+" does not provide", "use claim: lanes, or delivery: at-least-once")
 	}
 	c.group()
-	c.choice("relay.after_send", r.AfterSend, []string{"mark", "delete"}, map[string]string{"leave": "use after_send: mark or delete"})
 	within(c, "relay.batch", r.Batch, 1, 100_000)
 	within(c, "relay.batch_bytes", r.BatchBytes, KiB, GiB)
 	c.duration("relay.poll_interval", r.PollInterval, time.Millisecond, time.Hour)

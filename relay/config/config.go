@@ -82,7 +82,7 @@ const (
 // Relay says how events are read, sent and settled.
 type Relay struct {
 	Name              string // shown in locks and logs; the host's name by default
-	Source            string // "poll"
+	Source            string // "poll" or SourceTail
 	Claim             relay.ClaimMode
 	Lanes             int           // claim: lanes: how many; fixed by the control topic once it exists
 	Flows             int           // how many send side by side, each its share of the keys
@@ -93,7 +93,8 @@ type Relay struct {
 	PollInterval      time.Duration // idle sleep
 	Retry             Retry
 	ClaimTimeout      time.Duration
-	AfterSend         string // "mark" or "delete"
+	AfterSend         string // "mark", "delete" or AfterSendLeave
+	Snapshot          string // SnapshotInitial, SnapshotNever, or empty if no choice was made
 	ShutdownTimeout   time.Duration
 	UnknownTopicGrace time.Duration
 	CreateTopics      CreateTopics

@@ -152,8 +152,6 @@ func deep(n int) string {
 func TestLoad_NotYet(t *testing.T) {
 	t.Parallel()
 	for yaml, key := range map[string]string{
-		"relay: {source: tail}":                     "relay.source",
-		"relay: {after_send: leave}":                "relay.after_send",
 		"record: {profile: debezium}":               "record.profile",
 		"record: {profile: cloudevents-binary}":     "record.profile",
 		"record: {profile: cloudevents-structured}": "record.profile",

@@ -89,7 +89,7 @@ func claimed(mode relay.ClaimMode) string {
 func relayLine(r map[string]any) string {
 	line := fmt.Sprintf("%v in flight, %v acknowledgments overdue", r["in_flight_events"], r["late_records"])
 	for _, k := range []struct{ key, says string }{
-		{"standby_for", "on standby, table in use"}, {"database_trouble", "database"}, {"kafka_trouble", "Kafka"},
+		{"standby_for", "on standby, table in use"}, {"database_trouble", "database"}, {"kafka_trouble", "Kafka"}, {"source_trouble", "log"},
 	} {
 		if v, there := r[k.key]; there {
 			line += "; " + k.says + ": " + strings.ReplaceAll(fmt.Sprint(v), "\n", "; ")

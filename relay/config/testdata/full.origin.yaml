@@ -68,6 +68,7 @@ relay:
     dead_letter_topic: billing.dead               # f.yaml:33:24
   claim_timeout: 1m                               # default
   after_send: mark                                # default
+  snapshot: ""                                    # default
   shutdown_timeout: 30s                           # default
   unknown_topic_grace: 5m                         # default
   create_topics:

@@ -68,6 +68,7 @@ relay:
     dead_letter_topic: billing.dead
   claim_timeout: 1m
   after_send: mark
+  snapshot: ""
   shutdown_timeout: 30s
   unknown_topic_grace: 5m
   create_topics:

@@ -81,7 +81,7 @@ record:
 relay:
   # This instance's name in locks and logs. Empty: the host name.
   #name: ""
-  # Only poll is supported.
+  # poll: query the table. tail: follow PostgreSQL's WAL or MySQL's binlog, which removes the idle delay.
   #source: poll
   # lanes: relays share the keys through a consumer group; ordered per key.
   # single: one active relay, others on standby; ordered per key; needs no consumer group.
@@ -125,7 +125,11 @@ relay:
   # Age at which a row left in SENDING is reclaimed.
   #claim_timeout: 1m
   # mark: keep published rows as SENT. delete: delete them.
+  # leave: publish from the log and never write to the table. Requires source: tail.
   #after_send: mark
+  # Existing rows at the first start with after_send: leave. initial: publish them. never: skip them.
+  # Empty: refuse to start if there are any.
+  #snapshot: ""
   # Maximum time to shut down after SIGTERM.
   #shutdown_timeout: 30s
   # How long an event waits for a missing topic before it becomes DEAD.
