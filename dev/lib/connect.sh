@@ -1,7 +1,7 @@
 # shellcheck shell=bash
 #
-# connect: Kafka Connect with Debezium's connector for PostgreSQL, which the benchmarks put beside the
-# relay. It takes half a minute and 2 GB, so it is there by choice only. One worker keeps its offsets in
+# connect: Kafka Connect with Debezium's PostgreSQL and MySQL connectors, for the benchmarks and the full
+# test tier. It takes half a minute and 2 GB, so it is there by choice only. One worker keeps its offsets in
 # a file; connectors are made over HTTP and gone when it stops. With CONNECT_EXACTLY_ONCE=1 it sends in
 # transactions, which Connect does in a distributed worker only: that one keeps everything in topics.
 
@@ -46,6 +46,7 @@ connect_properties() {
 bootstrap.servers=127.0.0.1:$(kafka_port)
 listeners=http://127.0.0.1:$(connect_port)
 plugin.path=$CONNECT_DIR/plugins
+plugin.discovery=service_load
 key.converter=org.apache.kafka.connect.storage.StringConverter
 value.converter=org.apache.kafka.connect.storage.StringConverter
 PROPERTIES

@@ -5,7 +5,7 @@
 
 NEWEST_TREE=$CACHE_DIR/$NEWEST_SUITE-tree
 KAFKA_DIR=$CACHE_DIR/kafka-$KAFKA_VERSION
-CONNECT_DIR=$CACHE_DIR/connect-$KAFKA_VERSION-debezium-$DEBEZIUM_VERSION
+CONNECT_DIR=$CACHE_DIR/connect-$KAFKA_VERSION-debezium-$DEBEZIUM_VERSION-postgres-mysql
 
 debian() { [[ -r /etc/debian_version && -x /usr/bin/apt-get ]]; }
 
@@ -129,7 +129,7 @@ kafka_jars() {
         "org.apache.logging.log4j:log4j-slf4j-impl:$LOG4J_VERSION"
 }
 
-# connect_jars_install fetches Kafka Connect and, as its plugin, Debezium's connector for PostgreSQL.
+# connect_jars_install fetches Kafka Connect and, as its plugin, Debezium's connectors for PostgreSQL and MySQL.
 connect_jars_install() {
     [[ -f $CONNECT_DIR/complete ]] || with_lock "$CONNECT_DIR.lock" jars_fetch "$CONNECT_DIR" connect_jars
 }
@@ -141,9 +141,10 @@ connect_jars() {
         "org.apache.kafka:connect-json:$KAFKA_VERSION" \
         "org.apache.kafka:connect-transforms:$KAFKA_VERSION" \
         "org.apache.logging.log4j:log4j-slf4j-impl:$LOG4J_VERSION" &&
-        maven_copy "$1/plugins/debezium-postgres" \
+        maven_copy "$1/plugins/debezium" \
             connect-api,kafka-clients,slf4j-api,jakarta.ws.rs-api,lz4-java,snappy-java,zstd-jni \
-            "io.debezium:debezium-connector-postgres:$DEBEZIUM_VERSION"
+            "io.debezium:debezium-connector-postgres:$DEBEZIUM_VERSION" \
+            "io.debezium:debezium-connector-mysql:$DEBEZIUM_VERSION"
 }
 
 # jars_fetch DIR COMMAND lets COMMAND fill a directory, which gets its name when it is whole.

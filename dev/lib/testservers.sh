@@ -31,6 +31,19 @@ provide_servers() {
     else
         say 'servers: none to start; that takes root on Debian, or Docker Compose and its engine'
     fi
+    [[ $TIER != full ]] || provide_connect
+}
+
+# provide_connect starts Kafka Connect if the tests use the Kafka of dev/servers, to which it writes.
+provide_connect() {
+    [[ -z ${POSTRIDER_TEST_CONNECT:-} ]] || return 0
+    if ((EUID == 0)) && debian && [[ $("$DEV_DIR/servers" env) == *"_KAFKA='${POSTRIDER_TEST_KAFKA:-}'"* ]]; then
+        "$DEV_DIR/servers" up connect || SERVERS_FAILED=1
+        adopt_environment "$("$DEV_DIR/servers" env)"
+        HOW_TO_STOP='dev/servers down'
+    else
+        say 'servers: no Kafka Connect, so the Debezium tests are skipped; set POSTRIDER_TEST_CONNECT'
+    fi
 }
 
 # missing_servers prints the variables that are not set.
