@@ -22,11 +22,16 @@ const (
 // DefaultContentType is the content-type header of events whose row names none.
 const DefaultContentType = "application/json"
 
-// Encoder turns an event into its record (profile postrider).
+// Encoder turns an event into its record.
 type Encoder struct {
 	Envelope    Envelope // defaults to EnvelopeNone
 	ContentType string   // defaults to DefaultContentType
 	DenyHeaders []string // row headers that never leave (credentials); names compare without case
+
+	Profile          string           // defaults to ProfilePostrider
+	AddHeaders       []HeaderTemplate // follow the profile's headers and replace row headers of the same name
+	TombstoneOnEmpty bool             // an empty or blank payload becomes a tombstone
+	CompactJSON      bool             // remove whitespace between JSON tokens
 }
 
 // identityHeaders are written from the row's columns; a row header of the same name, in any case, is
@@ -39,7 +44,7 @@ func (c *Encoder) Encode(e *Event, d Destination) (Record, *Failure) {
 	if d.Key != nil {
 		rec.Key = []byte(*d.Key)
 	}
-	if e.Payload == nil {
+	if e.Payload == nil || c.TombstoneOnEmpty && blank(e.Payload) {
 		return rec, nil
 	}
 	rec.Value = e.Payload
@@ -50,11 +55,14 @@ func (c *Encoder) Encode(e *Event, d Destination) (Record, *Failure) {
 		}
 		rec.Value = value
 	}
+	if c.CompactJSON {
+		rec.Value = compactJSON(rec.Value)
+	}
 	return rec, nil
 }
 
-func (c *Encoder) headers(e *Event) []Header {
-	hs := make([]Header, 0, 5+len(e.Headers))
+func (c *Encoder) postriderHeaders(e *Event) []Header {
+	hs := make([]Header, 0, 5+len(c.AddHeaders)+len(e.Headers))
 	own := [5]struct{ name, value string }{{"event_id", e.ID}, {"event_type", e.Type}, {"aggregate_type", e.AggregateType},
 		{"aggregate_id", e.AggregateID}, {"content-type", c.contentType(e)}}
 	size := 0
@@ -66,11 +74,6 @@ func (c *Encoder) headers(e *Event) []Header {
 		first := len(values)
 		values = append(values, own[i].value...)
 		hs = append(hs, Header{own[i].name, values[first:len(values):len(values)]})
-	}
-	for _, h := range e.Headers {
-		if !strings.EqualFold(h.Name, "content-type") && !contains(identityHeaders, h.Name) && !contains(c.DenyHeaders, h.Name) {
-			hs = append(hs, h)
-		}
 	}
 	return hs
 }

@@ -248,7 +248,7 @@ func (a *app) relayOptions(store relay.Store) relay.Options {
 	return relay.Options{
 		Name: c.Relay.Name, Store: store, Claim: c.Relay.Claim,
 		Router:          c.Router(),
-		Encode:          relay.Encoder{Envelope: c.Record.Envelope, ContentType: c.Record.ContentType, DenyHeaders: c.Record.Headers.Deny},
+		Encode:          c.Encoder(),
 		Retry:           c.Backoff(),
 		OnDead:          c.Relay.Retry.OnDead,
 		DeadLetterTopic: c.Relay.Retry.DeadLetterTopic,

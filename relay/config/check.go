@@ -168,9 +168,7 @@ func flatten(err error) []error {
 }
 
 func (c *checker) outbox() {
-	c.choice("outbox.preset", c.Outbox.Preset, Presets(), map[string]string{
-		"debezium": "its table has no ordering column; add one and map the table with outbox.table and outbox.columns",
-	})
+	c.choice("outbox.preset", c.Outbox.Preset, Presets(), nil)
 	if reason := topicTrouble(c.Outbox.Name); reason != "" {
 		c.bad("outbox.name", "must be usable in a topic name: "+reason, "")
 	} else if len(c.Outbox.Name) > 200 {
@@ -201,12 +199,14 @@ func topicTrouble(name string) string {
 }
 
 func (c *checker) record() {
-	c.choice("record.profile", c.Record.Profile, []string{"postrider"}, map[string]string{
-		"debezium":               "use profile: postrider",
+	c.choice("record.profile", c.Record.Profile, []string{relay.ProfilePostrider, relay.ProfileDebezium}, map[string]string{
 		"cloudevents-binary":     "use profile: postrider",
 		"cloudevents-structured": "use profile: postrider",
 	})
 	c.choice("record.envelope", string(c.Record.Envelope), []string{string(relay.EnvelopeNone), string(relay.EnvelopeJSON)}, nil)
+	c.choice("record.empty_payload", c.Record.EmptyPayload, []string{"keep", "tombstone"}, nil)
+	c.choice("record.json", c.Record.JSON, []string{"keep", "compact"}, nil)
+	c.addedHeaders()
 	if c.Record.ContentType == "" {
 		c.bad("record.content_type", "is empty", "use a value such as "+relay.DefaultContentType)
 	}

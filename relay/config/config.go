@@ -59,15 +59,19 @@ type Match struct {
 
 // Record says how a record looks.
 type Record struct {
-	Profile     string // "postrider"
+	Profile     string // relay.ProfilePostrider or relay.ProfileDebezium
 	Envelope    relay.Envelope
 	ContentType string // content-type header of events whose row names none
 	Headers     Headers
+
+	EmptyPayload string // "keep" or "tombstone"
+	JSON         string // "keep" or "compact"
 }
 
 // Headers rules over the row's headers.
 type Headers struct {
 	Deny []string // names that never leave; compared without case
+	Add  []Header
 }
 
 // The deliveries.
@@ -146,7 +150,7 @@ func Default() Config {
 	c := Config{
 		Topic:  relay.DefaultTopic,
 		Outbox: Outbox{Name: "outbox", Preset: DefaultPreset},
-		Record: Record{Profile: "postrider", Envelope: relay.EnvelopeNone, ContentType: relay.DefaultContentType},
+		Record: Record{Profile: "postrider", Envelope: relay.EnvelopeNone, ContentType: relay.DefaultContentType, EmptyPayload: "keep", JSON: "keep"},
 		Relay: Relay{
 			Source:       "poll",
 			Claim:        relay.ClaimLanes,

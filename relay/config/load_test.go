@@ -152,10 +152,8 @@ func deep(n int) string {
 func TestLoad_NotYet(t *testing.T) {
 	t.Parallel()
 	for yaml, key := range map[string]string{
-		"record: {profile: debezium}":               "record.profile",
 		"record: {profile: cloudevents-binary}":     "record.profile",
 		"record: {profile: cloudevents-structured}": "record.profile",
-		"outbox: {preset: debezium}":                "outbox.preset",
 		"tracing: {endpoint: x}":                    "tracing",
 		"http: {auth: {}}":                          "http.auth",
 	} {

@@ -10,6 +10,8 @@ import (
 // DefaultPreset is the product's own table, as `postrider schema apply` makes it.
 const DefaultPreset = "postrider"
 
+const debeziumPreset = "debezium"
+
 // preset is a known table. Columns that installations of it may lack are marked optional ("?").
 type preset struct {
 	table   string
@@ -39,6 +41,13 @@ var presets = map[string]preset{
 			KafkaTopic: "kafka_topic?", KafkaPartition: "kafka_partition?", KafkaOffset: "kafka_offset?",
 		},
 		states: relay.States{New: "NEW", Sending: "SENDING", Sent: "SENT", Failed: "FAILED", Dead: "DEAD"},
+	},
+	debeziumPreset: {
+		table: "outboxevent",
+		columns: relay.Columns{
+			ID: "id", EventID: "id", AggregateType: "aggregatetype", AggregateID: "aggregateid",
+			EventType: "type?", Payload: "payload",
+		},
 	},
 	"article-mysql": {
 		table: "outbox_event",

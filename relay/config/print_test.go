@@ -126,7 +126,7 @@ func TestTemplate(t *testing.T) {
 		}
 	}
 	_, err := config.Template("nothing")
-	require.ErrorContains(t, err, `preset "nothing" is not recognized; use article-mysql, article-postgres, postrider`)
+	require.ErrorContains(t, err, `preset "nothing" is not recognized; use article-mysql, article-postgres, debezium, postrider`)
 }
 
 func TestConfig_Table(t *testing.T) {

@@ -28,7 +28,10 @@ var docs = map[string]string{
 		"  - {match: {event_type: UserDeleted}, topic: \"users-${event_type}\", key: \"${aggregate_id}\", partition: 0}",
 	"topic":                                  "Topic for events that match no route. Variables: ${" + strings.Join(relay.TemplateVariables, "}, ${") + "}.",
 	"record":                                 "The Kafka record format.",
-	"record.profile":                         "Header naming scheme. Only postrider is supported.",
+	"record.profile":                         "postrider: headers event_id, event_type, aggregate_type, aggregate_id and content-type.\ndebezium: header id, and the default topic outbox.event.${aggregate_type}.",
+	"record.empty_payload":                   "keep: publish an empty or blank payload as it is. tombstone: publish a null value.",
+	"record.json":                            "keep: publish JSON as the database returns it. compact: remove whitespace between tokens.",
+	"record.headers.add":                     "Headers added to every record, such as [{name: eventType, value: \"${event_type}\"}].",
 	"record.envelope":                        "none: the value is the payload. json: {eventId, eventType, aggregateId, occurredAt, payload}.",
 	"record.content_type":                    "Default content-type header.",
 	"record.headers":                         "",
@@ -83,15 +86,19 @@ func Template(presetName string) (string, error) {
 	if !ok {
 		return "", fmt.Errorf("preset %s is not recognized; use %s", show(presetName), strings.Join(Presets(), ", "))
 	}
-	c := Default()
+	c := Loaded{Config: Default(), Origins: map[string]Origin{}}
 	c.Outbox.Preset = presetName
 	p.apply(&c.Outbox)
+	c.debeziumDefaults()
 	t := templateWriter{set: map[string]string{
 		"database.url":            "postgres://app@localhost:5432/app",
 		"kafka.bootstrap.servers": "localhost:9092",
 		"outbox.preset":           presetName,
 		"retention.sent":          "7d",
 	}}
+	if presetName == debeziumPreset {
+		delete(t.set, "retention.sent") // the table has no time column
+	}
 	if presetName == "article-mysql" {
 		t.set["database.url"] = "mysql://app@localhost:3306/app"
 	}
@@ -99,7 +106,7 @@ func Template(presetName string) (string, error) {
 	t.lines("# Postrider configuration. Commented-out keys show their defaults.\n" +
 		"# Flags (--set relay.poll_interval=1s) override variables (POSTRIDER_RELAY_POLL_INTERVAL),\n" +
 		"# which override this file. In a value, ${env:NAME} reads an environment variable.\n")
-	t.mapping(tree(reflect.ValueOf(c), ""), "", 0)
+	t.mapping(tree(reflect.ValueOf(c.Config), ""), "", 0)
 	return t.b.String(), nil
 }
 

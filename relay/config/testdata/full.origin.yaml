@@ -50,6 +50,9 @@ record:
   content_type: application/json                  # default
   headers:
     deny: [authorization, cookie]                 # f.yaml:25:19
+    add: []                                       # default
+  empty_payload: keep                             # default
+  json: keep                                      # default
 relay:
   name: host-1                                    # default
   source: poll                                    # default

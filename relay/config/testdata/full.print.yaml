@@ -50,6 +50,9 @@ record:
   content_type: application/json
   headers:
     deny: [authorization, cookie]
+    add: []
+  empty_payload: keep
+  json: keep
 relay:
   name: host-1
   source: poll

@@ -22,7 +22,7 @@ kafka:
 outbox:
   # Shared by all relays of this table. Each outbox on a Kafka cluster needs its own name.
   #name: outbox
-  # Table layout: article-mysql, article-postgres, postrider.
+  # Table layout: article-mysql, article-postgres, debezium, postrider.
   preset: article-mysql
   # Table name, optionally with a schema: billing.outbox_events.
   #table: outbox_event
@@ -67,7 +67,8 @@ outbox:
 
 # The Kafka record format.
 record:
-  # Header naming scheme. Only postrider is supported.
+  # postrider: headers event_id, event_type, aggregate_type, aggregate_id and content-type.
+  # debezium: header id, and the default topic outbox.event.${aggregate_type}.
   #profile: postrider
   # none: the value is the payload. json: {eventId, eventType, aggregateId, occurredAt, payload}.
   #envelope: none
@@ -76,6 +77,12 @@ record:
   headers:
     # Headers that are never published, such as [authorization, cookie].
     #deny: []
+    # Headers added to every record, such as [{name: eventType, value: "${event_type}"}].
+    #add: []
+  # keep: publish an empty or blank payload as it is. tombstone: publish a null value.
+  #empty_payload: keep
+  # keep: publish JSON as the database returns it. compact: remove whitespace between tokens.
+  #json: keep
 
 # Polling, publishing and retries.
 relay:

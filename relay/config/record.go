@@ -1,0 +1,64 @@
+package config
+
+import (
+	"fmt"
+	"slices"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// Header is a header added to every record.
+type Header struct {
+	Name  string
+	Value string // template
+}
+
+// Encoder returns the record format as the relay takes it. It panics on a template that Load would reject.
+func (c *Config) Encoder() relay.Encoder {
+	r := &c.Record
+	e := relay.Encoder{
+		Profile: r.Profile, Envelope: r.Envelope, ContentType: r.ContentType, DenyHeaders: r.Headers.Deny,
+		TombstoneOnEmpty: r.EmptyPayload == "tombstone", CompactJSON: r.JSON == "compact",
+	}
+	for _, h := range r.Headers.Add {
+		e.AddHeaders = append(e.AddHeaders, relay.HeaderTemplate{Name: h.Name, Value: relay.MustTemplate(h.Value)})
+	}
+	return e
+}
+
+// debeziumDefaults sets the keys that the debezium preset and profile imply, unless the user has set them.
+func (l *Loaded) debeziumDefaults() {
+	source := "profile debezium"
+	imply := func(path string, field *string, value string) {
+		if !l.Origin(path).given() {
+			*field, l.Origins[path] = value, Origin{Source: source, rank: rankPreset}
+		}
+	}
+	if l.Outbox.Preset == debeziumPreset {
+		source = "preset debezium"
+		imply("relay.source", &l.Relay.Source, "tail")
+		imply("relay.after_send", &l.Relay.AfterSend, "leave")
+		imply("record.profile", &l.Record.Profile, relay.ProfileDebezium)
+	}
+	if l.Outbox.Preset == debeziumPreset || l.Record.Profile == relay.ProfileDebezium {
+		imply("topic", &l.Topic, "outbox.event.${aggregate_type}")
+	}
+}
+
+func (c *checker) addedHeaders() {
+	taken := []string{"event_id", "event_type", "aggregate_type", "aggregate_id", "content-type"}
+	if c.Record.Profile == relay.ProfileDebezium {
+		taken = []string{"id"}
+	}
+	for i, h := range c.Record.Headers.Add {
+		path := fmt.Sprintf("record.headers.add[%d]", i)
+		switch {
+		case h.Name == "":
+			c.bad(path, "has no name", `use {name: eventType, value: "${event_type}"}`)
+		case slices.Contains(taken, h.Name):
+			c.bad(path+".name", "the record already has the header "+show(h.Name), "use another name")
+		}
+		taken = append(taken, h.Name)
+		c.template(path+".value", h.Value, false)
+	}
+}

@@ -1,0 +1,172 @@
+# Postrider configuration. Commented-out keys show their defaults.
+# Flags (--set relay.poll_interval=1s) override variables (POSTRIDER_RELAY_POLL_INTERVAL),
+# which override this file. In a value, ${env:NAME} reads an environment variable.
+
+# The database that contains the outbox table.
+database:
+  # postgres://user@host:5432/name, mysql://user@host:3306/name, mariadb://… or sqlite:file.db.
+  # JDBC, SQLAlchemy, libpq and Go MySQL connection strings also work.
+  url: postgres://app@localhost:5432/app
+  # Overrides the user in the URL, unless the URL's source has higher precedence.
+  #user: ""
+  # Overrides the password in the same way, and needs no percent-encoding.
+  # Prefer POSTRIDER_DATABASE_PASSWORD or POSTRIDER_DATABASE_PASSWORD_FILE.
+  #password: ""
+
+# Kafka client properties, named as in the Java client. For secrets such as sasl.jaas.config, use
+# POSTRIDER_KAFKA_SASL_JAAS_CONFIG or POSTRIDER_KAFKA_SASL_JAAS_CONFIG_FILE.
+kafka:
+  bootstrap.servers: localhost:9092
+
+# The outbox table.
+outbox:
+  # Shared by all relays of this table. Each outbox on a Kafka cluster needs its own name.
+  #name: outbox
+  # Table layout: article-mysql, article-postgres, debezium, postrider.
+  preset: debezium
+  # Table name, optionally with a schema: billing.outbox_events.
+  #table: outboxevent
+  # Column names. Use - for an absent column, "a|b" for the first that exists, "a?" for an optional one.
+  columns:
+    #id: id
+    #event_id: id
+    #aggregate_type: aggregatetype
+    #aggregate_id: aggregateid
+    #event_type: "type?"
+    #topic: "-"
+    #message_key: "-"
+    #payload: payload
+    #headers: "-"
+    #status: "-"
+    #retry_count: "-"
+    #next_retry_at: "-"
+    #last_error: "-"
+    #created_at: "-"
+    #updated_at: "-"
+    #sent_at: "-"
+    #kafka_topic: "-"
+    #kafka_partition: "-"
+    #kafka_offset: "-"
+  # Values of the status column. failed may equal new if the table has next_retry_at.
+  states:
+    #new: "-"
+    #sending: "-"
+    #sent: "-"
+    #failed: "-"
+    #dead: "-"
+  # Time zone of timestamp columns that store none, such as Asia/Shanghai. Empty: the session's.
+  #time_zone: ""
+
+# Topics for events whose row has none. The first matching route applies. For example:
+#   - {match: {aggregate_type: Order}, topic: orders}
+#   - {match: {event_type: UserDeleted}, topic: "users-${event_type}", key: "${aggregate_id}", partition: 0}
+#routes: []
+
+# Topic for events that match no route. Variables: ${aggregate_type}, ${aggregate_id}, ${event_type}, ${message_key}.
+#topic: "outbox.event.${aggregate_type}"
+
+# The Kafka record format.
+record:
+  # postrider: headers event_id, event_type, aggregate_type, aggregate_id and content-type.
+  # debezium: header id, and the default topic outbox.event.${aggregate_type}.
+  #profile: debezium
+  # none: the value is the payload. json: {eventId, eventType, aggregateId, occurredAt, payload}.
+  #envelope: none
+  # Default content-type header.
+  #content_type: application/json
+  headers:
+    # Headers that are never published, such as [authorization, cookie].
+    #deny: []
+    # Headers added to every record, such as [{name: eventType, value: "${event_type}"}].
+    #add: []
+  # keep: publish an empty or blank payload as it is. tombstone: publish a null value.
+  #empty_payload: keep
+  # keep: publish JSON as the database returns it. compact: remove whitespace between tokens.
+  #json: keep
+
+# Polling, publishing and retries.
+relay:
+  # This instance's name in locks and logs. Empty: the host name.
+  #name: ""
+  # poll: query the table. tail: follow PostgreSQL's WAL or MySQL's binlog, which removes the idle delay.
+  #source: tail
+  # lanes: relays share the keys through a consumer group; ordered per key.
+  # single: one active relay, others on standby; ordered per key; needs no consumer group.
+  # rows: relays claim individual rows; unordered across relays and after a crash.
+  #claim: lanes
+  # Number of lanes in lanes mode. Fixed once the control topic <outbox.name>.postrider exists.
+  #lanes: 16
+  # Concurrent publishing pipelines, each with a share of the keys. Light traffic uses one.
+  #flows: 2
+  # How long an unresponsive relay keeps its lanes. Brokers require at least 6s by default.
+  # With kafka.group.protocol: consumer, the brokers set it instead.
+  #session_timeout: 10s
+  # exactly-once: read_committed consumers see each event once. Requires lanes mode and Kafka 4.
+  # at-least-once: a crash can cause duplicates with the same ID. The default in single and rows modes.
+  #delivery: exactly-once
+  # Maximum events per read.
+  #batch: 3000
+  # Maximum bytes per read.
+  #batch_bytes: 8MiB
+  # Delay between polls while idle.
+  #poll_interval: 500ms
+  # Retries of events that Kafka rejects. A Kafka outage does not count as an attempt.
+  retry:
+    backoff:
+      # Delay before the first retry.
+      #initial: 1s
+      # Multiplier for each further retry.
+      #factor: 2
+      # Maximum delay.
+      #max: 5m
+      # Random fraction of the delay, 0 to 1.
+      #jitter: 0.2
+    # Fixed retry delays, such as [10s, 5m, 1d]. Replaces backoff and max_attempts.
+    #schedule: []
+    # Attempts before an event becomes DEAD.
+    #max_attempts: 16
+    # hold: a dead event blocks its key until an operator resolves it. skip: later events continue.
+    #on_dead: hold
+    # Topic that receives a copy of each dead event. Empty: none.
+    #dead_letter_topic: ""
+  # Age at which a row left in SENDING is reclaimed.
+  #claim_timeout: 1m
+  # mark: keep published rows as SENT. delete: delete them.
+  # leave: publish from the log and never write to the table. Requires source: tail.
+  #after_send: leave
+  # Existing rows at the first start with after_send: leave. initial: publish them. never: skip them.
+  # Empty: refuse to start if there are any.
+  #snapshot: ""
+  # Maximum time to shut down after SIGTERM.
+  #shutdown_timeout: 30s
+  # How long an event waits for a missing topic before it becomes DEAD.
+  #unknown_topic_grace: 5m
+  # Set both values to create missing topics.
+  create_topics:
+    # Partitions of created topics. 0: create no topics. -1: the broker's default.
+    #partitions: 0
+    # Replicas of created topics; required with partitions. -1: the broker's default.
+    #replication_factor: 0
+
+# Removal of old rows by the relays and by postrider prune.
+retention:
+  # How long a row is kept after it was sent, such as 7d. 0: forever.
+  #sent: 0s
+  # How long a dead or discarded row is kept. A row that blocks its key is never removed. 0: forever.
+  #dead: 0s
+  # delete: delete rows in batches. archive: write them to archive_dir first. partition: drop whole partitions.
+  #mode: delete
+  # Maximum rows per delete, up to 10000.
+  #batch: 1000
+  # Directory for the files of archive mode.
+  #archive_dir: ""
+
+http:
+  # Address for health checks, metrics and the API, or off. Unauthenticated: do not expose it publicly.
+  #listen: "127.0.0.1:8080"
+
+log:
+  # debug, info, warn or error.
+  #level: info
+  # json, text or auto (text on a terminal, otherwise json).
+  #format: auto

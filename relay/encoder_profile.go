@@ -1,0 +1,55 @@
+package relay
+
+import (
+	"bytes"
+	"encoding/json"
+	"slices"
+	"strings"
+)
+
+// The record profiles, which select the headers that identify an event.
+const (
+	ProfilePostrider = "postrider" // event_id, event_type, aggregate_type, aggregate_id and content-type
+	ProfileDebezium  = "debezium"  // id, as in Debezium's outbox event router
+)
+
+// HeaderTemplate is a header whose value is built from the event's columns.
+type HeaderTemplate struct {
+	Name  string
+	Value Template
+}
+
+// headers returns the profile's headers, then the configured ones, then the row's.
+func (c *Encoder) headers(e *Event) []Header {
+	var hs []Header
+	if c.Profile == ProfileDebezium {
+		hs = append(make([]Header, 0, 1+len(c.AddHeaders)+len(e.Headers)), Header{"id", []byte(e.ID)})
+	} else {
+		hs = c.postriderHeaders(e)
+	}
+	for _, h := range c.AddHeaders {
+		hs = append(hs, Header{h.Name, []byte(h.Value.Expand(e))})
+	}
+	own := hs
+	for _, h := range e.Headers {
+		taken := slices.ContainsFunc(own, func(o Header) bool { return strings.EqualFold(o.Name, h.Name) })
+		if !taken && !contains(identityHeaders, h.Name) && !contains(c.DenyHeaders, h.Name) {
+			hs = append(hs, h)
+		}
+	}
+	return hs
+}
+
+// blank follows Java's String.trim, which the event router uses.
+func blank(payload []byte) bool {
+	return !slices.ContainsFunc(payload, func(b byte) bool { return b > ' ' })
+}
+
+// compactJSON returns a value that is not JSON unchanged.
+func compactJSON(value []byte) []byte {
+	var b bytes.Buffer
+	if json.Compact(&b, value) != nil {
+		return value
+	}
+	return b.Bytes()
+}
