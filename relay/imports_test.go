@@ -33,7 +33,7 @@ var mayImport = map[string][]string{
 
 	daemon:                {daemon + "/internal/markerr", library + "/outbox"},
 	daemon + "/relaytest": {daemon, library + "/outbox", library + "/schema"},
-	daemon + "/postgres":  {daemon + "/internal/dburl", daemon + "/internal/markerr", daemon, daemon + "/internal/sqlstore", library + "/outbox", library + "/schema"},
+	daemon + "/postgres":  {daemon + "/internal/pgtable", daemon + "/internal/dburl", daemon + "/internal/markerr", daemon, daemon + "/internal/sqlstore", library + "/outbox", library + "/schema"},
 	daemon + "/mysql":     {daemon + "/internal/dburl", daemon + "/internal/duration", daemon + "/internal/markerr", daemon + "/internal/position", daemon, daemon + "/internal/sqlstore", library + "/outbox", library + "/schema"},
 	daemon + "/sqlite":    {daemon + "/internal/dburl", daemon + "/internal/duration", daemon + "/internal/markerr", daemon + "/internal/position", daemon, daemon + "/internal/sqlstore", library + "/outbox", library + "/schema"},
 	daemon + "/kafka":     {daemon + "/internal/position", daemon, library + "/outbox", library + "/schema"},
@@ -58,6 +58,8 @@ var mayImport = map[string][]string{
 	daemon + "/internal/retention/partition": {library + "/outbox", daemon},
 	daemon + "/internal/archive":             {daemon, daemon + "/internal/sqlstore"},
 	daemon + "/internal/capacity":            {daemon + "/internal/duration", daemon + "/internal/retention/partition", daemon + "/internal/sqlstore"},
+	daemon + "/internal/pgtable":             {daemon},
+	daemon + "/internal/cdc/pgwal":           {library + "/outbox", daemon, daemon + "/internal/cdc", daemon + "/internal/pgtable", daemon + "/internal/sqlstore", daemon + "/postgres"},
 }
 
 // thirdParty holds the modules that a package of the library may use. The library's users have their

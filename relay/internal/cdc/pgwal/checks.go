@@ -1,0 +1,169 @@
+package pgwal
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/pgtable"
+)
+
+func setupError(kind relay.SetupKind, reason, fix string) error {
+	return &relay.SetupError{Kind: kind, Thing: "relay.source: tail", Reason: reason, Fix: fix}
+}
+
+// combine merges setup errors, so that an operator can fix them all in one go. Any other error takes precedence.
+func combine(errs ...error) error {
+	var all error
+	for _, err := range errs {
+		switch first, next := relay.AsSetup(all), relay.AsSetup(err); {
+		case err == nil:
+		case next == nil:
+			return err
+		case first == nil:
+			all = err
+		default:
+			all = setupError(first.Kind, first.Reason+"; "+next.Reason, first.Fix+"\n"+next.Fix)
+		}
+	}
+	return all
+}
+
+func (l *walLog) inspect(ctx context.Context) (t *pgtable.Table, s *state, err error) {
+	if l.access.Pooled {
+		return nil, nil, setupError(relay.SetupUsage, "the connection goes through a pooler",
+			"point database.url directly at PostgreSQL\nor set relay.source: poll")
+	}
+	err = l.withConn(ctx, func(ctx context.Context, conn *pgx.Conn) error {
+		t, err = l.access.Describe(ctx, conn, l.options.Table)
+		return err
+	})
+	if err != nil {
+		return nil, nil, err
+	}
+	s, err = l.state(ctx, l.name)
+	return t, s, err
+}
+
+// checkServer verifies the settings and privileges that any stream needs.
+func (s *state) checkServer() error {
+	var errs []error
+	if s.walLevel != "logical" {
+		errs = append(errs, setupError(relay.SetupUsage, "wal_level is "+s.walLevel+" (restart PostgreSQL after changing it)",
+			"ALTER SYSTEM SET wal_level = logical"))
+	}
+	if !s.canReplicate {
+		errs = append(errs, setupError(relay.SetupPermission, "user "+s.user+" lacks the REPLICATION attribute",
+			"ALTER ROLE "+s.user+" REPLICATION"))
+	}
+	if s.anyStandby {
+		errs = append(errs, setupError(relay.SetupUsage,
+			"synchronous_standby_names contains *, so the relay would count as a standby and commits could wait for it",
+			"ALTER SYSTEM SET synchronous_standby_names = 'names_of_your_standbys'\nSELECT pg_reload_conf()"))
+	}
+	return combine(errs...)
+}
+
+// checkComplete verifies that every insert into the table reaches the stream.
+func (s *state) checkComplete() error {
+	switch {
+	case s.unlogged != "":
+		return setupError(relay.SetupUsage, "table "+s.unlogged+" is unlogged, so its rows are not in the WAL", "ALTER TABLE "+s.unlogged+" SET LOGGED")
+	case s.unpublished != "":
+		return setupError(relay.SetupUsage, "table "+s.unpublished+" is an inheritance child or foreign partition, whose rows are not published",
+			"use declarative partitioning with local partitions\nor set relay.source: poll")
+	}
+	return nil
+}
+
+// checkColumns refuses columns whose polled value cannot be derived from the stream.
+func (l *walLog) checkColumns(ctx context.Context, t *pgtable.Table) error {
+	var name, problem string
+	err := l.query(ctx, `SELECT attname::text, CASE WHEN attgenerated <> '' THEN 'is generated' ELSE 'has a type with its own cast to text' END
+		FROM pg_attribute JOIN pg_type y ON y.oid = atttypid WHERE attrelid = $1 AND attname = ANY ($2::text[]) AND (attgenerated <> '' OR EXISTS (
+			SELECT FROM pg_cast c WHERE castsource IN (y.oid, y.typbasetype) AND casttarget = 'text'::regtype
+				AND (castmethod = 'f' AND c.oid >= 16384 OR castsource = 'xml'::regtype)))`,
+		[]any{t.OID, columnNames(t.Columns)}, &name, &problem)
+	switch {
+	case errors.Is(err, pgx.ErrNoRows):
+		return nil
+	case err != nil:
+		return fmt.Errorf("inspect table %s: %w", t.Name, err)
+	}
+	return setupError(relay.SetupUsage, fmt.Sprintf("column %q %s and cannot be read from the WAL", name, problem),
+		"map another column in outbox.columns\nor set relay.after_send: mark")
+}
+
+// publish creates the publication if the server is ready for it. It must exist before the slot, because decoding
+// sees the catalog as it was at each change.
+func (l *walLog) publish(ctx context.Context, t *pgtable.Table, s *state) error {
+	if err := s.checkComplete(); err != nil {
+		return combine(s.checkServer(), err)
+	}
+	// Publishing updates or deletes would make them fail on a table without a primary key, and a column list
+	// would block ALTER TABLE.
+	statement := fmt.Sprintf("CREATE PUBLICATION %s FOR TABLE ONLY %s WITH (publish = 'insert', publish_via_partition_root = true)", l.name, t.Name)
+	switch {
+	case !s.publicationExists:
+	case !s.publicationUsable:
+		return combine(s.checkServer(), setupError(relay.SetupUsage,
+			fmt.Sprintf("publication %s must list table %s and publish all of its inserts", l.name, t.Name), "DROP PUBLICATION "+l.name+"\n"+statement))
+	case s.publication == "":
+		statement = fmt.Sprintf("ALTER PUBLICATION %s ADD TABLE ONLY %s", l.name, t.Name)
+	default:
+		return s.checkServer()
+	}
+	denied := setupError(relay.SetupPermission, fmt.Sprintf("table %s is not published, and user %s may not publish it", t.Name, t.User), statement)
+	if unready := s.checkServer(); unready != nil {
+		var allowed bool
+		err := l.query(ctx, "SELECT pg_has_role(relowner, 'usage') AND has_database_privilege(current_database(), 'create') FROM pg_class WHERE oid = $1",
+			[]any{t.OID}, &allowed)
+		if err == nil && !allowed {
+			return combine(unready, denied)
+		}
+		return unready
+	}
+	err := l.exec(ctx, statement)
+	switch code := sqlState(err); {
+	case code == codePrivilege:
+		return denied
+	case err != nil && code != codeDuplicateObject && code != codeUniqueViolation: // another relay may have been first
+		return fmt.Errorf("publish table %s: %w", t.Name, err)
+	}
+	after, err := l.state(ctx, l.name)
+	if err != nil {
+		return err
+	}
+	if *s = *after; s.publication == "" || !s.publicationUsable {
+		return fmt.Errorf("publication %s changed while it was being created", l.name)
+	}
+	return nil
+}
+
+// checkLimit reports a setting that limits the rows of a view, if it has been reached.
+func (l *walLog) checkLimit(ctx context.Context, setting, view string) error {
+	var limit, used int
+	if err := l.query(ctx, "SELECT current_setting($1)::int, count(*) FROM "+view, []any{setting}, &limit, &used); err != nil || used < limit {
+		return err
+	}
+	return setupError(relay.SetupUsage, fmt.Sprintf("%s is %d and none is free (restart PostgreSQL after raising it)", setting, limit),
+		fmt.Sprintf("ALTER SYSTEM SET %s = %d", setting, limit+10))
+}
+
+// explainLimits replaces an error with the exhausted limits that caused it, if there are any.
+func (l *walLog) explainLimits(ctx context.Context, err error) error {
+	var limit error
+	switch sqlState(err) {
+	case codeTooManyConns:
+		limit = l.checkLimit(ctx, "max_wal_senders", "pg_stat_replication")
+	case codeLimitExceeded, codePrerequisite:
+		limit = l.checkLimit(ctx, "max_replication_slots", "pg_replication_slots")
+	}
+	if relay.AsSetup(limit) != nil {
+		return limit
+	}
+	return err
+}

@@ -1,0 +1,125 @@
+package pgwal
+
+import (
+	"cmp"
+	"context"
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"github.com/jackc/pglogrepl"
+	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/postrider/postrider/relay/internal/cdc"
+	"github.com/postrider/postrider/relay/internal/pgtable"
+)
+
+// decoder follows transactions and table versions through pglogrepl's messages, and assigns positions.
+type decoder struct {
+	log   *walLog
+	table *pgtable.Table
+	from  position
+	out   *buffer
+
+	baseTypes map[uint32]uint32 // of domains
+	mapper    *mapper
+	commit    pglogrepl.LSN // of the current transaction; 0 between transactions
+	last      cdc.Position  // after its latest insert
+
+	tuple pglogrepl.TupleData
+	row   [][]byte
+}
+
+func newDecoder(l *walLog, t *pgtable.Table, from position, out *buffer) *decoder {
+	return &decoder{log: l, table: t, from: from, out: out, baseTypes: map[uint32]uint32{}}
+}
+
+func (d *decoder) keepalive(lsn pglogrepl.LSN) {
+	if d.commit == 0 {
+		d.out.advance(lsn)
+	}
+}
+
+func (d *decoder) message(ctx context.Context, x pglogrepl.XLogData) (err error) {
+	defer func() {
+		if r := recover(); r != nil { // pglogrepl does not check lengths
+			err = fmt.Errorf("invalid message at LSN %s: %v", x.WALStart, r)
+		}
+	}()
+	if pglogrepl.MessageType(x.WALData[0]) == pglogrepl.MessageTypeInsert {
+		return d.insert(ctx, x)
+	}
+	if pglogrepl.MessageType(x.WALData[0]) == pglogrepl.MessageTypeStreamAbort {
+		return nil // PostgreSQL 18 can send one although nothing was streamed
+	}
+	msg, err := pglogrepl.Parse(x.WALData)
+	if err != nil {
+		return fmt.Errorf("message %q at LSN %s: %w", x.WALData[0], x.WALStart, err)
+	}
+	switch msg := msg.(type) {
+	case *pglogrepl.BeginMessage:
+		d.commit, d.last = msg.FinalLSN, position{origin: d.from.origin, lsn: msg.FinalLSN}.encode()
+	case *pglogrepl.CommitMessage:
+		d.commit = 0
+		d.out.advance(msg.TransactionEndLSN)
+	case *pglogrepl.TypeMessage: // names the base type; an empty namespace is pg_catalog
+		if base, ok := pgtype.NewMap().TypeForName(msg.Name); ok && msg.Namespace == "" {
+			d.baseTypes[msg.DataType] = base.OID
+		}
+	case *pglogrepl.RelationMessage:
+		if msg.RelationID == d.table.OID {
+			return d.relation(msg)
+		}
+	}
+	return nil
+}
+
+func (d *decoder) relation(msg *pglogrepl.RelationMessage) error {
+	columns := make([]column, len(msg.Columns))
+	for i, c := range msg.Columns {
+		columns[i] = column{c.Name, cmp.Or(d.baseTypes[c.DataType], c.DataType)}
+	}
+	m, err := d.log.newMapper(d.table, columns)
+	if err != nil {
+		return err
+	}
+	previous := d.table.Columns
+	if d.mapper != nil {
+		previous = d.mapper.cols
+	}
+	if m.cols != previous {
+		d.log.options.Logger.Warn("the outbox table's mapped columns differ at this point in the WAL",
+			"lsn", d.commit.String(), "expected", columnNames(previous), "found", columnNames(m.cols))
+	}
+	d.mapper = m
+	return nil
+}
+
+func (d *decoder) insert(ctx context.Context, x pglogrepl.XLogData) error {
+	// InsertMessage.Decode would grow a new tuple for every row. The header is 'I', the relation and 'N'.
+	const header = 6
+	if binary.BigEndian.Uint32(x.WALData[1:]) != d.table.OID {
+		return nil
+	}
+	if d.commit == 0 || d.mapper == nil {
+		return errors.New("an insert arrived before its transaction or table description")
+	}
+	if d.last.Ordinal++; d.commit == d.from.lsn && d.last.Ordinal <= d.from.ordinal {
+		return nil
+	}
+	d.tuple.Columns, d.row = d.tuple.Columns[:0], d.row[:0]
+	if _, err := d.tuple.Decode(x.WALData[header:]); err != nil {
+		return fmt.Errorf("insert at LSN %s: %w", x.WALStart, err)
+	}
+	for i, c := range d.tuple.Columns {
+		if c.DataType != pglogrepl.TupleDataTypeText && c.DataType != pglogrepl.TupleDataTypeNull {
+			return fmt.Errorf("insert at LSN %s: the value of column %d is missing", x.WALStart, i+1)
+		}
+		d.row = append(d.row, c.Data)
+	}
+	e, err := d.mapper.event(ctx, d.row, x.ServerTime)
+	if e == nil {
+		return err
+	}
+	return d.out.add(ctx, cdc.Change{Event: e, After: d.last}, d.commit)
+}

@@ -1,0 +1,91 @@
+package pgwal
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/jackc/pglogrepl"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/cdc"
+)
+
+func (l *walLog) Init(ctx context.Context, snapshot func([]*relay.Event) error) (cdc.Position, error) {
+	t, s, err := l.inspect(ctx)
+	if err != nil {
+		return cdc.Position{}, err
+	}
+	if s.slotExists && s.otherTable != "" {
+		return cdc.Position{}, setupError(relay.SetupConflict,
+			fmt.Sprintf("replication slot %s serves table %s (if that outbox is still in use, choose another outbox.name instead)", l.name, s.otherTable),
+			fmt.Sprintf("ALTER PUBLICATION %s DROP TABLE %s", l.name, s.otherTable))
+	}
+	action := "NOEXPORT_SNAPSHOT"
+	if snapshot != nil {
+		action, err = "EXPORT_SNAPSHOT", l.checkSnapshot(ctx, t)
+	}
+	if err := combine(l.publish(ctx, t, s), l.checkColumns(ctx, t), err); err != nil {
+		return cdc.Position{}, err
+	}
+	c, err := l.connect(ctx, durableTimeouts)
+	if err != nil {
+		return cdc.Position{}, err
+	}
+	defer c.close()
+	if err := l.Drop(ctx); err != nil {
+		return cdc.Position{}, err
+	}
+	lsn, exported, err := l.createSlot(ctx, c, l.name, pglogrepl.CreateReplicationSlotOptions{SnapshotAction: action})
+	if err != nil {
+		return cdc.Position{}, err
+	}
+	if snapshot != nil {
+		// The slot stays after a failure: it may hold the only copy of rows that were deleted meanwhile.
+		if err := l.snapshot(ctx, t, exported, snapshot); err != nil {
+			return cdc.Position{}, fmt.Errorf("snapshot table %s: %w", t.Name, err)
+		}
+	}
+	return position{origin: s.origin, lsn: lsn}.encode(), nil
+}
+
+func (l *walLog) createSlot(ctx context.Context, c *session, name string, o pglogrepl.CreateReplicationSlotOptions) (lsn pglogrepl.LSN, snapshot string, err error) {
+	slow := time.AfterFunc(5*time.Second, func() {
+		l.options.Logger.Warn("creating the replication slot is waiting for open write transactions; see pg_stat_activity and pg_prepared_xacts", "slot", name)
+	})
+	defer slow.Stop()
+	o.Mode = pglogrepl.LogicalReplication
+	slot, err := pglogrepl.CreateReplicationSlot(ctx, c.conn, name, "pgoutput", o)
+	if err != nil {
+		return 0, "", l.explainLimits(ctx, fmt.Errorf("create replication slot %s: %w", name, err))
+	}
+	lsn, err = pglogrepl.ParseLSN(slot.ConsistentPoint)
+	return lsn, slot.SnapshotName, err
+}
+
+// Drop keeps the publication: it retains nothing, and the relay may lack the privilege to create it again.
+func (l *walLog) Drop(ctx context.Context) error {
+	err := l.displacing(ctx, func() error {
+		return l.exec(ctx, "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = $1 AND database = current_database()", l.name)
+	})
+	if err != nil && sqlState(err) != codeUndefinedObject {
+		return fmt.Errorf("drop replication slot %s: %w", l.name, err)
+	}
+	return nil
+}
+
+// displacing runs use, and if the durable slot is taken, ends its holder's session and tries again.
+func (l *walLog) displacing(ctx context.Context, use func() error) error {
+	for attempt := 0; ; attempt++ {
+		if err := use(); sqlState(err) != codeInUse || attempt == 3 {
+			return err
+		}
+		terminate := fmt.Sprintf("SELECT pg_terminate_backend(active_pid, 2000) FROM pg_replication_slots WHERE slot_name = '%s'", l.name)
+		if err := l.exec(ctx, terminate); sqlState(err) == codePrivilege {
+			// Worth waiting for: the server times a dead holder out.
+			return setupError(relay.SetupUnreachable, "replication slot "+l.name+" is held by another user's session", terminate)
+		} else if err != nil {
+			return err
+		}
+	}
+}

@@ -1,0 +1,102 @@
+package pgwal
+
+import (
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/pgtable"
+)
+
+const (
+	snapshotEvents = 2000
+	snapshotBytes  = 4 << 20
+)
+
+func snapshotQuery(t *pgtable.Table) (sql string, args [][]byte) {
+	names := columnNames(t.Columns)
+	for i := range names {
+		names[i] = quote(names[i])
+	}
+	sql = "SELECT " + strings.Join(names, ", ") + " FROM " + t.Name + " t"
+	if t.Columns.Status != "" {
+		sql += " WHERE " + quote(t.Columns.Status) + "::text IS DISTINCT FROM $1"
+		args = [][]byte{[]byte(t.States.Sent)}
+	}
+	// A table does not record commit order. Transaction and command ids come closest.
+	order := "age(t.xmin) DESC, t.cmin::text::int8, t.ctid"
+	if t.IntegerID {
+		order = "t." + quote(t.Columns.ID)
+	} else if t.Columns.CreatedAt != "" {
+		order = "t." + quote(t.Columns.CreatedAt) + " NULLS FIRST, " + order
+	}
+	return sql + " ORDER BY " + order, args
+}
+
+func (l *walLog) checkSnapshot(ctx context.Context, t *pgtable.Table) error {
+	var allowed bool
+	err := l.query(ctx, "SELECT has_table_privilege($1::oid, 'SELECT')", []any{t.OID}, &allowed)
+	if err == nil && !allowed {
+		err = setupError(relay.SetupPermission, "user "+t.User+" lacks the SELECT privilege for the snapshot", "GRANT SELECT ON "+t.Name+" TO "+t.User)
+	}
+	if t.RowSecurity {
+		return combine(err, setupError(relay.SetupPermission, "row security could hide rows from the snapshot", "ALTER ROLE "+t.User+" BYPASSRLS"))
+	}
+	return err
+}
+
+// snapshot reads the unsent rows that an exported snapshot sees. They arrive in the same text format as streamed rows.
+func (l *walLog) snapshot(ctx context.Context, t *pgtable.Table, exported string, emit func([]*relay.Event) error) error {
+	conn, err := l.dial(ctx, l.access.Config.Config.Copy())
+	if err != nil {
+		return err
+	}
+	defer closeConn(conn)
+	begin := fmt.Sprintf("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET TRANSACTION SNAPSHOT '%s'; SET LOCAL row_security = off", exported)
+	if err := conn.Exec(ctx, begin).Close(); err != nil {
+		return err
+	}
+	sql, args := snapshotQuery(t)
+	rows := conn.ExecParams(ctx, sql, args, nil, nil, nil)
+	var (
+		m     *mapper
+		batch []*relay.Event
+		size  int64
+	)
+	for rows.NextRow() {
+		if m == nil {
+			if m, err = l.newMapper(t, resultColumns(rows.FieldDescriptions())); err != nil {
+				return err
+			}
+		}
+		e, err := m.event(ctx, rows.Values(), time.Now())
+		if err != nil {
+			return err
+		}
+		if e == nil {
+			continue
+		}
+		if batch, size = append(batch, e), size+e.Size(); len(batch) == snapshotEvents || size >= snapshotBytes {
+			if err := emit(batch); err != nil {
+				return err
+			}
+			batch, size = nil, 0
+		}
+	}
+	if _, err := rows.Close(); err != nil || len(batch) == 0 {
+		return err
+	}
+	return emit(batch)
+}
+
+func resultColumns(fields []pgconn.FieldDescription) []column {
+	columns := make([]column, len(fields))
+	for i, f := range fields {
+		columns[i] = column{f.Name, f.DataTypeOID}
+	}
+	return columns
+}
