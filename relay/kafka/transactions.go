@@ -136,8 +136,7 @@ func (t *Transactions) CheckTopics(ctx context.Context, names []string) []Findin
 // transaction under way is brought to its end then, and reported. On a closed sink it returns without
 // reporting anything.
 func (t *Transactions) Write(ctx context.Context, recs []relay.Record, report func(i int, r relay.Result)) {
-	b := &batch{planner: planner{s: t.base, recs: recs, owes: t.owes}, t: t, report: report, at: make([]spot, len(recs)), told: make([]bool, len(recs))}
-	b.waiting.Store(int64(len(recs)))
+	b := t.newBatch(recs, report)
 	select {
 	case <-t.stop:
 		return
@@ -168,6 +167,12 @@ func (t *Transactions) Write(ctx context.Context, recs []relay.Record, report fu
 	case <-done:
 	case <-ctx.Done():
 	}
+}
+
+func (t *Transactions) newBatch(recs []relay.Record, report func(int, relay.Result)) *batch {
+	b := &batch{planner: planner{s: t.base, recs: recs, owes: t.owes}, t: t, report: report, at: make([]spot, len(recs)), told: make([]bool, len(recs))}
+	b.waiting.Store(int64(len(recs)))
+	return b
 }
 
 func (t *Transactions) under(b *batch) {

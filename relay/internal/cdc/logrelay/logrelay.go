@@ -1,0 +1,158 @@
+// Package logrelay publishes events straight from a change log, for after_send: leave. Events that Kafka rejects, and
+// later events of their keys, go to the parked table, which an ordinary relay serves. See docs/protocol.md.
+package logrelay
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/cdc"
+)
+
+// Parked is the table of events that could not be published straight from the log.
+type Parked interface {
+	// State returns the sequence number and start position of the last Park that took effect.
+	State(ctx context.Context) (seq int64, start string, err error)
+	// Park atomically stores seq and what fill adds and returns. It has no effect unless seq exceeds the stored one.
+	Park(ctx context.Context, seq int64, fill func(add func([]*relay.Event) error) (start string, err error)) error
+	// BlockedKeys lists up to limit keys whose next event must wait behind a parked one.
+	BlockedKeys(ctx context.Context, limit int) ([]string, error)
+}
+
+// Snapshot says what the first start does with existing rows.
+type Snapshot int
+
+// The snapshot choices.
+const (
+	SnapshotUnset Snapshot = iota // refuse to start if there are any
+	SnapshotInitial
+	SnapshotNever
+)
+
+// Options configures a Relay. All fields but Snapshot and OnDrained are required.
+type Options struct {
+	Log        cdc.Log
+	Parked     Parked
+	Router     relay.Router
+	Encode     relay.Encoder
+	Batch      int
+	BatchBytes int64
+	Snapshot   Snapshot
+	Hooks      relay.Hooks
+	Logger     *slog.Logger
+	// OnPhase is called when the leader starts a snapshot, and with false when it starts streaming.
+	OnPhase func(snapshot bool)
+	// OnParked is called after events were parked.
+	OnParked func()
+	// OnDrained, if set, is called instead of reading on once the log's backlog is published or parked.
+	OnDrained func()
+}
+
+// Status is the reader's health. It is zero on a standby.
+type Status struct {
+	Position                      *cdc.Position
+	InFlight                      int
+	LastAck                       time.Time
+	DatabaseTrouble, KafkaTrouble string
+}
+
+// Relay reads the log whenever it is the leader.
+type Relay struct {
+	o Options
+
+	mu     sync.Mutex
+	status Status
+}
+
+const (
+	// maxBatch keeps a checkpoint that parks a whole batch within the control topic's record size.
+	maxBatch   = 20_000
+	firstPause = 50 * time.Millisecond
+	maxPause   = 3 * time.Second
+)
+
+// New returns a relay that has not connected yet.
+func New(o Options) *Relay {
+	o.Batch = min(o.Batch, maxBatch)
+	return &Relay{o: o}
+}
+
+// Status may be called at any time.
+func (r *Relay) Status() Status {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	return r.status
+}
+
+func (r *Relay) update(change func(*Status)) {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	change(&r.status)
+}
+
+// Lead publishes until ctx or the term ends. It waits out outages, so an error means that an operator must act.
+func (r *Relay) Lead(ctx context.Context, term cdc.Term) error {
+	defer r.update(func(s *Status) { *s = Status{} })
+	for pause := firstPause; ; pause = min(2*pause, maxPause) {
+		s, began := &session{Relay: r, term: term}, time.Now()
+		err := s.run(ctx)
+		if fatal := operatorError(err); fatal != nil && ctx.Err() == nil {
+			// A deposed leader finds the log discarded by its successor. Only a commit proves that this is not the cause.
+			if s.stored == nil {
+				return fatal
+			}
+			if err = s.save(ctx, *s.stored); err == nil {
+				return fatal
+			}
+		}
+		if ctx.Err() != nil || errors.Is(err, cdc.ErrFenced) {
+			return nil
+		}
+		r.report(err)
+		if time.Since(began) > 2*maxPause {
+			pause = firstPause
+		}
+		if sleep(ctx, pause) != nil {
+			return nil
+		}
+	}
+}
+
+// operatorError returns nil for an error that retrying may cure.
+func operatorError(err error) error {
+	if errors.Is(err, cdc.ErrPositionLost) {
+		return &relay.SetupError{Kind: relay.SetupConflict, Thing: "change log", Reason: err.Error(), Err: err,
+			Fix: "stop all relays, then run postrider source reset, which explains what may be missing or duplicated"}
+	}
+	if setup := relay.AsSetup(err); setup != nil && setup.Kind != relay.SetupUnreachable {
+		return err
+	}
+	return nil
+}
+
+// report records a transient error, and logs it unless it is a repeat.
+func (r *Relay) report(err error) {
+	var repeated bool
+	r.update(func(s *Status) {
+		trouble := &s.DatabaseTrouble
+		if errors.As(err, new(*relay.Failure)) {
+			trouble = &s.KafkaTrouble
+		}
+		repeated, *trouble = *trouble == err.Error(), err.Error()
+	})
+	if !repeated {
+		r.o.Logger.Warn("cannot relay from the log; retrying", "error", err.Error())
+	}
+}
+
+func sleep(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+	return ctx.Err()
+}

@@ -1,0 +1,145 @@
+package logrelay
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/cdc"
+)
+
+// publish commits a batch, then parks the events that it left out. It returns the size of its last commit.
+func (s *session) publish(ctx context.Context, batch cdc.Batch) (size int64, err error) {
+	if len(batch.Changes) == 0 {
+		return 0, nil
+	}
+	defer s.update(func(t *Status) { t.InFlight = 0 })
+	if err := s.refreshBlocked(ctx, batch.Changes); err != nil {
+		return 0, err
+	}
+	for _, c := range batch.Changes {
+		size += c.Event.Size()
+	}
+	rejected := make([]bool, len(batch.Changes))
+	// During trouble the batch may have to shrink to fit a slow link, so it can take several commits.
+	for limit, pause := size, firstPause; ; {
+		part, bytes := prefix(batch, limit)
+		var outage *relay.Failure
+		switch err := s.commit(ctx, part, rejected); {
+		case err == nil:
+			batch.Changes, rejected = batch.Changes[len(part.Changes):], rejected[len(part.Changes):]
+			s.done, pause = part.After, firstPause
+			if len(batch.Changes) == 0 {
+				return bytes, nil
+			}
+		case errors.Is(err, errRejected):
+			continue
+		case errors.As(err, &outage):
+			s.report(outage)
+			s.o.Hooks.Failed(part.Changes[0].Event, outage, relay.StateNew)
+			if err := sleep(ctx, pause); err != nil {
+				return 0, err
+			}
+			pause = min(2*pause, maxPause)
+		default:
+			return 0, err
+		}
+		limit = s.term.NextWriteBytes(bytes)
+	}
+}
+
+// prefix returns the leading changes that fit the limit, and at least one.
+func prefix(batch cdc.Batch, limit int64) (_ cdc.Batch, size int64) {
+	for i, c := range batch.Changes {
+		next := size + c.Event.Size()
+		if i > 0 && next > limit {
+			return cdc.Batch{Changes: batch.Changes[:i], After: batch.Changes[i-1].After}, size
+		}
+		size = next
+	}
+	return batch, size
+}
+
+var errRejected = errors.New("the batch has newly rejected events")
+
+// commit makes one attempt. It flags the events that Kafka rejects, for the next attempt to leave out.
+func (s *session) commit(ctx context.Context, batch cdc.Batch, rejected []bool) error {
+	send, park := s.split(batch.Changes, rejected)
+	defer clear(s.records)
+	next := Checkpoint{Seq: s.stored.Seq, Position: new(batch.After)}
+	if len(park) > 0 {
+		next = Checkpoint{Seq: next.Seq + 1, Position: new(s.done), Count: len(batch.Changes), Park: park, Digest: digest(batch.Changes)}
+	}
+	began := time.Now()
+	results, err := s.term.Commit(ctx, s.records, next.encode())
+	if err != nil {
+		return err
+	}
+	for n, r := range results {
+		switch {
+		case r.Failure == nil:
+		case isRejection(r.Failure):
+			rejected[send[n]], err = true, errRejected
+		case err == nil:
+			err = r.Failure
+		}
+	}
+	if err != nil {
+		return err
+	}
+	s.stored = &next
+	now := time.Now()
+	for n, i := range send {
+		e, age := batch.Changes[i].Event, time.Duration(0)
+		if !e.CreatedAt.IsZero() {
+			age = now.Sub(e.CreatedAt)
+		}
+		s.o.Hooks.Sent(e, results[n].Receipt, age, now.Sub(began))
+	}
+	s.update(func(t *Status) { t.LastAck, t.KafkaTrouble = now, "" })
+	if len(park) == 0 {
+		return nil
+	}
+	return s.apply(ctx, batch.Changes)
+}
+
+// isRejection tells a rejected event from an outage. A forbidden topic uses no attempts, but must not stop the others.
+func isRejection(f *relay.Failure) bool {
+	return f.Class == relay.ClassPermanent || f.Class == relay.ClassRetriable || f.Code == "TOPIC_AUTHORIZATION_FAILED"
+}
+
+// split encodes what can be sent into s.records, and returns the indexes of the events to send and to park.
+func (s *session) split(changes []cdc.Change, rejected []bool) (send, park []int) {
+	s.records, send = s.records[:0], make([]int, 0, len(changes))
+	held := map[string]bool{}
+	for i, c := range changes {
+		e := c.Event
+		if e.State == relay.StateSent || e.State == relay.StateDead { // restored from an archive
+			continue
+		}
+		waits := e.Key != nil && (held[*e.Key] || s.blocked.keys[*e.Key])
+		if !waits && !rejected[i] && s.encode(e) {
+			send = append(send, i)
+			continue
+		}
+		park = append(park, i)
+		if e.Key != nil {
+			held[*e.Key] = true
+		}
+	}
+	return send, park
+}
+
+// encode appends the event's record if it has one. Otherwise the parked table's relay meets and records the failure.
+func (s *session) encode(e *relay.Event) bool {
+	destination, failure := s.o.Router.Route(e)
+	if failure != nil || e.Malformed != nil {
+		return false
+	}
+	record, failure := s.o.Encode.Encode(e, destination)
+	if failure == nil {
+		s.records = append(s.records, record)
+	}
+	return failure == nil
+}

@@ -1,0 +1,109 @@
+package logrelay
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/cdc"
+)
+
+// idleCheckpoint is how often a position that moved without events is committed, so that the log can be discarded.
+const idleCheckpoint = 5 * time.Second
+
+// session is one connection to the log. After any error a new session recovers from what is stored.
+type session struct {
+	*Relay
+	term    cdc.Term
+	stored  *Checkpoint  // the last one committed
+	done    cdc.Position // everything up to here is published or parked
+	blocked blockedKeys
+	records []relay.Record // reused between batches
+}
+
+// run never returns nil.
+func (s *session) run(ctx context.Context) error {
+	if err := s.locate(ctx); err != nil {
+		return err
+	}
+	s.done = *s.stored.Position
+	stream, err := s.o.Log.Open(ctx, s.done)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = stream.Close() }()
+	if err := s.replay(ctx, stream); err != nil {
+		return err
+	}
+	s.o.Logger.Info("relaying from the log", "position", s.done.Log)
+	s.o.OnPhase(false)
+	for size := int64(0); ctx.Err() == nil; {
+		batch, err := stream.Next(ctx, s.o.Batch, min(s.o.BatchBytes, s.term.NextWriteBytes(size)))
+		if err != nil {
+			return err
+		}
+		s.update(func(t *Status) { t.Position, t.InFlight, t.DatabaseTrouble = s.stored.Position, len(batch.Changes), "" })
+		if size, err = s.publish(ctx, batch); err != nil {
+			return err
+		}
+		s.done = batch.After
+		drained := batch.CaughtUp && s.o.OnDrained != nil
+		idle := len(batch.Changes) == 0 && (s.stored.Count > 0 || time.Since(s.stored.At).Abs() >= idleCheckpoint)
+		if (drained || idle) && s.done != *s.stored.Position {
+			if err := s.save(ctx, Checkpoint{Seq: s.stored.Seq, Position: &batch.After}); err != nil {
+				return err
+			}
+		}
+		stream.Confirm(*s.stored.Position)
+		if drained {
+			s.o.OnDrained()
+			<-ctx.Done()
+		}
+	}
+	return ctx.Err()
+}
+
+// replay rereads the last committed batch if it parks events, in case its leader died before parking them.
+func (s *session) replay(ctx context.Context, stream cdc.Stream) error {
+	var changes []cdc.Change
+	for len(changes) < s.stored.Count {
+		batch, err := stream.Next(ctx, s.stored.Count-len(changes), s.o.BatchBytes)
+		if err != nil {
+			return err
+		}
+		changes, s.done = append(changes, batch.Changes...), batch.After
+	}
+	if digest(changes) != s.stored.Digest {
+		return fmt.Errorf("%w: the events after the stored position are not those read before", cdc.ErrPositionLost)
+	}
+	return s.apply(ctx, changes)
+}
+
+// apply parks what the committed checkpoint lists. Any relay may repeat this at any time.
+func (s *session) apply(ctx context.Context, changes []cdc.Change) error {
+	events := make([]*relay.Event, len(s.stored.Park))
+	for n, i := range s.stored.Park {
+		events[n] = changes[i].Event
+	}
+	if err := s.park(ctx, s.stored.Seq, events); err != nil {
+		return err
+	}
+	s.blocked.add(events)
+	s.o.OnParked()
+	return nil
+}
+
+func (s *session) park(ctx context.Context, seq int64, events []*relay.Event) error {
+	return s.o.Parked.Park(ctx, seq, func(add func([]*relay.Event) error) (string, error) { return "", add(events) })
+}
+
+// save commits a checkpoint without records.
+func (s *session) save(ctx context.Context, c Checkpoint) error {
+	if _, err := s.term.Commit(ctx, nil, c.encode()); err != nil {
+		return err
+	}
+	s.stored = &c
+	s.update(func(t *Status) { t.KafkaTrouble = "" })
+	return nil
+}

@@ -1,0 +1,137 @@
+package logrelay
+
+import (
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/cdc"
+)
+
+var errSnapshotUnset = &relay.SetupError{Kind: relay.SetupUsage, Thing: "relay.snapshot",
+	Reason: "is not set, and the outbox table already has rows",
+	Fix:    "set relay.snapshot: initial to publish them first\nor set relay.snapshot: never to publish only new events"}
+
+// Reset restarts the log at its current end, for the next leader to adopt. No relay may be running. stored may be nil.
+func Reset(ctx context.Context, log cdc.Log, parked Parked, stored *Checkpoint, snapshot bool) (cdc.Position, error) {
+	seq, _, err := parked.State(ctx)
+	if err != nil {
+		return cdc.Position{}, err
+	}
+	if stored != nil {
+		seq = max(seq, stored.Seq)
+	}
+	choice := SnapshotNever
+	if snapshot {
+		choice = SnapshotInitial
+	}
+	return initialize(ctx, log, parked, seq+2, choice) // past any checkpoint whose commit was still in flight
+}
+
+// initialize stores the snapshot and its position in one database transaction, so an interrupted one publishes nothing.
+func initialize(ctx context.Context, log cdc.Log, parked Parked, seq int64, choice Snapshot) (start cdc.Position, err error) {
+	err = parked.Park(ctx, seq, func(add func([]*relay.Event) error) (_ string, err error) {
+		if start, err = log.Init(ctx, snapshotTo(add, choice)); err != nil {
+			return "", err
+		}
+		text, err := json.Marshal(start)
+		return string(text), err
+	})
+	return start, err
+}
+
+func snapshotTo(add func([]*relay.Event) error, choice Snapshot) func([]*relay.Event) error {
+	if choice == SnapshotNever {
+		return nil
+	}
+	return func(events []*relay.Event) error {
+		events = slices.DeleteFunc(events, func(e *relay.Event) bool { return e.State == relay.StateSent })
+		if len(events) > 0 && choice == SnapshotUnset {
+			return errSnapshotUnset
+		}
+		for _, e := range events {
+			if e.State == relay.StateDead && e.Malformed == nil {
+				e.Malformed = errors.New("the event was DEAD when the snapshot was taken")
+			}
+		}
+		return add(events)
+	}
+}
+
+// locate leaves a committed checkpoint with a position in s.stored.
+func (s *session) locate(ctx context.Context) error {
+	// The table is read first: it follows Kafka, so even a deposed leader never sees it ahead.
+	seq, start, err := s.o.Parked.State(ctx)
+	if err != nil {
+		return err
+	}
+	raw, err := s.term.Checkpoint(ctx)
+	if err != nil {
+		return err
+	}
+	if s.stored, err = ParseCheckpoint(raw); err != nil {
+		return err
+	}
+	switch c := s.stored; {
+	case start != "" && (c == nil || seq > c.Seq):
+		return s.adopt(ctx, seq, start)
+	case c == nil && seq == 0:
+		return s.firstStart(ctx, 0)
+	case c == nil:
+		return fmt.Errorf("%w: this outbox has been relayed before, but the control topic has no checkpoint; "+
+			"the topic was deleted, or outbox.name or the Kafka cluster has changed", cdc.ErrPositionLost)
+	case c.Position == nil:
+		return s.restart(ctx)
+	case seq > c.Seq:
+		return fmt.Errorf("%w: the checkpoint in Kafka is older than the parked table", cdc.ErrPositionLost)
+	case seq < c.Seq-1:
+		s.o.Logger.Warn("the parked table is older than the checkpoint; if it was restored or recreated, parked events may be missing")
+	}
+	return nil
+}
+
+// restart takes over an unfinished first start. Using up its sequence number keeps it from completing later.
+func (s *session) restart(ctx context.Context) error {
+	if err := s.park(ctx, s.stored.Seq+1, nil); err != nil {
+		return err
+	}
+	seq, start, err := s.o.Parked.State(ctx)
+	if err != nil {
+		return err
+	}
+	if start != "" {
+		return s.adopt(ctx, seq, start)
+	}
+	return s.firstStart(ctx, seq)
+}
+
+func (s *session) firstStart(ctx context.Context, seq int64) error {
+	if err := s.save(ctx, Checkpoint{Seq: seq}); err != nil {
+		return err
+	}
+	s.o.Logger.Info("no stored log position; starting at the end of the log", "snapshot", s.o.Snapshot == SnapshotInitial)
+	if s.o.Snapshot == SnapshotInitial {
+		s.o.OnPhase(true)
+	}
+	_, err := initialize(ctx, s.o.Log, s.o.Parked, seq+1, s.o.Snapshot)
+	if operatorError(err) != nil && s.save(ctx, *s.stored) == nil {
+		err = errors.Join(err, s.o.Log.Drop(ctx)) // an unused slot would fill the disk
+	}
+	if err != nil {
+		return err
+	}
+	s.o.OnParked()
+	return s.locate(ctx)
+}
+
+// adopt moves a start position from the table to Kafka. Applying the checkpoint then clears it in the table.
+func (s *session) adopt(ctx context.Context, seq int64, start string) error {
+	c := Checkpoint{Seq: seq + 1, Position: new(cdc.Position)}
+	if err := json.Unmarshal([]byte(start), c.Position); err != nil {
+		return fmt.Errorf("%w: the stored start position is corrupt: %w", cdc.ErrPositionLost, err)
+	}
+	return s.save(ctx, c)
+}

@@ -1,0 +1,71 @@
+package kafka
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"fmt"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// The log reader's checkpoint is a header on an empty progress record, which every release can read past. Unlike a
+// group offset, a compacted record does not expire.
+const (
+	checkpointLane int32 = 0
+	checkpointKey        = "checkpoint" // of the record and of its header
+)
+
+func checkpointRecord(topic, transactionalID string, checkpoint []byte) kgo.Record {
+	return kgo.Record{Topic: topic, Partition: checkpointLane, Timestamp: time.Now(), Key: []byte(checkpointKey), Value: encodeProgress(nil),
+		Headers: []kgo.RecordHeader{{Key: inTransaction, Value: []byte(transactionalID)}, {Key: checkpointKey, Value: checkpoint}}}
+}
+
+// ReadCheckpoint returns the last checkpoint committed with after_send: leave, or nil if there is none.
+func ReadCheckpoint(ctx context.Context, cfg Config, o Options, outbox string) ([]byte, error) {
+	g, err := NewGroup(cfg, o, GroupOptions{Name: outbox, Lanes: 1})
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = g.Close(context.WithoutCancel(ctx)) }()
+	if err := g.lend.patiently(ctx, g.lend.reach); err != nil {
+		return nil, err
+	}
+	ctx, cancel := g.lend.step(ctx, cfg.requestTimeout)
+	defer cancel()
+	topics, err := kadm.NewClient(g.lend.current().Client).ListTopics(ctx, g.topic)
+	if err == nil {
+		err = topics[g.topic].Err
+	}
+	switch {
+	case errors.Is(err, kerr.UnknownTopicOrPartition):
+		return nil, nil
+	case forbidden(err):
+		return nil, g.setup(err)
+	case err != nil:
+		return nil, fmt.Errorf("look up the control topic: %w", err)
+	}
+	g.topicID = topics[g.topic].ID
+	return g.lastCheckpoint(ctx, toTheStable) // an observer must not end other relays' transactions
+}
+
+// lastCheckpoint searches backwards in growing spans, because the uncompacted part of the partition can be long.
+func (g *Group) lastCheckpoint(ctx context.Context, isolation int8) (checkpoint []byte, err error) {
+	ends, err := g.ends(ctx, []int32{checkpointLane}, isolation)
+	for to, n := ends[checkpointLane].offset, int64(64); err == nil && checkpoint == nil && to > 0; to, n = to-n, 8*n {
+		err = g.readCommitted(ctx, checkpointLane, max(to-n, 0), to, func(r *kgo.Record) {
+			for _, h := range r.Headers {
+				if h.Key == checkpointKey {
+					checkpoint = bytes.Clone(h.Value)
+				}
+			}
+		})
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the log position: %w", err)
+	}
+	return checkpoint, nil
+}
