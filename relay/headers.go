@@ -22,10 +22,10 @@ func DecodeHeaders(text []byte) ([]Header, error) {
 		return headers, nil
 	}
 	if err := checkHeaders(text); err != nil {
-		return nil, err
+		return nil, &headersError{err, bytes.Clone(text)}
 	}
 	if trimmed[0] != '{' {
-		return nil, errors.New("headers: not a JSON object")
+		return nil, &headersError{errors.New("headers: not a JSON object"), bytes.Clone(text)}
 	}
 	dec := json.NewDecoder(bytes.NewReader(trimmed))
 	_, _ = dec.Token() // the text is valid JSON: from here on nothing fails
@@ -46,6 +46,14 @@ func DecodeHeaders(text []byte) ([]Header, error) {
 	}
 	return headers, nil
 }
+
+// headersError keeps the rejected text, because an event read from the log may have no other copy.
+type headersError struct {
+	error
+	text []byte
+}
+
+func (e *headersError) HeadersText() []byte { return e.text }
 
 // checkHeaders finds where text stops being JSON.
 func checkHeaders(text []byte) error {

@@ -6,6 +6,8 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/cdc/parked"
+	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/mysql"
 	"github.com/postrider/postrider/relay/postgres"
 	"github.com/postrider/postrider/relay/sqlite"
@@ -25,6 +27,7 @@ type Store interface {
 
 // OpenStore opens the configured table once and checks it. A server that does not answer is a
 // *relay.SetupError of kind SetupUnreachable; OpenStore does not wait for it.
+// With relay.after_send: leave it opens the table of parked events instead, and creates it if necessary.
 func OpenStore(ctx context.Context, cfg *config.Config) (Store, error) {
 	return openStore(ctx, cfg, false)
 }
@@ -35,13 +38,31 @@ func LookStore(ctx context.Context, cfg *config.Config) (Store, error) {
 }
 
 func openStore(ctx context.Context, cfg *config.Config, readOnly bool) (Store, error) {
-	url := cfg.DatabaseURL()
-	o := relay.StoreOptions{
-		URL: url, Name: cfg.Outbox.Name, Relay: cfg.Relay.Name, Table: cfg.Table(), Claim: cfg.Relay.Claim,
+	o := storeOptions(cfg, readOnly)
+	if cfg.LogOnly() {
+		return openParkedStore(ctx, o)
+	}
+	store, err := openTable(ctx, o)
+	if err != nil || readOnly {
+		return store, err
+	}
+	if err := parked.CheckReleased(ctx, store.(retention.Table).SQL()); err != nil {
+		_ = store.Close()
+		return nil, err
+	}
+	return store, nil
+}
+
+func storeOptions(cfg *config.Config, readOnly bool) relay.StoreOptions {
+	return relay.StoreOptions{
+		URL: cfg.DatabaseURL(), Name: cfg.Outbox.Name, Relay: cfg.Relay.Name, Table: cfg.Table(), Claim: cfg.Relay.Claim,
 		Lanes: int32(cfg.Relay.Lanes), ReadOnly: readOnly,
 		OnDead: cfg.Relay.Retry.OnDead, ClaimTimeout: cfg.Relay.ClaimTimeout,
 	}
-	scheme, _, _ := strings.Cut(url, ":")
+}
+
+func openTable(ctx context.Context, o relay.StoreOptions) (Store, error) {
+	scheme, _, _ := strings.Cut(o.URL, ":")
 	switch scheme {
 	case "postgres", "postgresql":
 		return opened(postgres.Open(ctx, o))

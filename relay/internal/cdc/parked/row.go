@@ -1,0 +1,91 @@
+package parked
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"strconv"
+	"unicode/utf16"
+	"unicode/utf8"
+
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+)
+
+const rowColumns = "event_id, aggregate_type, aggregate_id, event_type, topic, message_key, payload, headers, created_at"
+
+// rowValues returns the rowColumns from which a store reads the same event.
+func rowValues(d outbox.Dialect, e *relay.Event) []any {
+	var aggregateID, key, payload, created any // NULL
+	if e.AggregateID != "" {
+		aggregateID = []byte(e.AggregateID)
+	}
+	if e.Key != nil {
+		key = []byte(*e.Key)
+	}
+	if e.Payload != nil {
+		payload = e.Payload
+	}
+	if !e.CreatedAt.IsZero() {
+		created = e.CreatedAt.UTC()
+	}
+	return []any{[]byte(e.ID), []byte(e.AggregateType), aggregateID, []byte(e.Type), []byte(e.Topic), key, payload, headersValue(d, e), created}
+}
+
+// headersValue returns the headers column. That of a malformed event is no JSON object, so the relay marks the row
+// DEAD, and does so after each retry until an operator has corrected it.
+func headersValue(d outbox.Dialect, e *relay.Event) any {
+	var text []byte
+	var invalid interface{ HeadersText() []byte }
+	switch {
+	case errors.As(e.Malformed, &invalid):
+		text = invalid.HeadersText()
+	case e.Malformed != nil:
+		text = fmt.Appendf(nil, "malformed event: %+q %s", e.Malformed.Error(), encodeHeaders(e.Headers))
+	case len(e.Headers) == 0:
+		return nil
+	default:
+		text = encodeHeaders(e.Headers)
+	}
+	if d != outbox.Postgres {
+		return text
+	}
+	if !utf8.Valid(text) || bytes.IndexByte(text, 0) >= 0 { // a text column would reject it
+		return strconv.QuoteToASCII(string(text))
+	}
+	return string(text)
+}
+
+// encodeHeaders is the inverse of relay.DecodeHeaders.
+func encodeHeaders(headers []relay.Header) []byte {
+	text := []byte{'{'}
+	for i, h := range headers {
+		if i > 0 {
+			text = append(text, ',')
+		}
+		text = append(appendString(text, h.Name), ':')
+		if !utf8.Valid(h.Value) && json.Valid(h.Value) { // only a nested value keeps such bytes
+			text = append(text, h.Value...)
+		} else {
+			text = appendString(text, string(h.Value))
+		}
+	}
+	return append(text, '}')
+}
+
+// appendString writes a JSON string in ASCII, which every database encoding can store.
+func appendString(text []byte, s string) []byte {
+	text = append(text, '"')
+	for _, unit := range utf16.Encode([]rune(s)) {
+		switch {
+		case unit == '"' || unit == '\\':
+			text = append(text, '\\', byte(unit))
+		case unit < ' ' || unit > '~':
+			text = fmt.Appendf(text, `\u%04x`, unit)
+		default:
+			text = append(text, byte(unit))
+		}
+	}
+	return append(text, '"')
+}

@@ -1,0 +1,173 @@
+package parked
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"hash/crc32"
+	"strings"
+
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+)
+
+const (
+	eventsSuffix = "_parked"
+	stateSuffix  = "_parked_state"
+)
+
+// derive returns the parts of a name in the outbox table's schema. It fits PostgreSQL's 63 bytes.
+func derive(table, suffix string) []string {
+	parts, err := outbox.SplitTable(table)
+	if err != nil { // the configuration check reports it
+		parts = []string{table}
+	}
+	name := &parts[len(parts)-1]
+	if len(*name) > 48 {
+		*name = fmt.Sprintf("%s_%08x", strings.ToValidUTF8((*name)[:39], ""), crc32.ChecksumIEEE([]byte(*name)))
+	}
+	*name += suffix
+	return parts
+}
+
+func quoted(d outbox.Dialect, table, suffix string) string {
+	parts := derive(table, suffix)
+	for i := range parts {
+		parts[i] = d.QuoteIdent(parts[i])
+	}
+	return strings.Join(parts, ".")
+}
+
+// Mapping describes the parked table of an outbox table to a store.
+func Mapping(table string) relay.Table {
+	return relay.Table{
+		Name: quoted(outbox.Postgres, table, eventsSuffix), TimeZone: "UTC", AfterSend: "mark",
+		Columns: relay.Columns{
+			ID: "id", EventID: "event_id", AggregateType: "aggregate_type", AggregateID: "aggregate_id",
+			EventType: "event_type", Topic: "topic", MessageKey: "message_key", Payload: "payload",
+			Headers: "headers", Status: "status", RetryCount: "retry_count", NextRetryAt: "next_retry_at",
+			LastError: "last_error", CreatedAt: "created_at", UpdatedAt: "updated_at", SentAt: "sent_at",
+			KafkaTopic: "kafka_topic", KafkaPartition: "kafka_partition", KafkaOffset: "kafka_offset",
+		},
+		States: relay.States{New: "NEW", Sending: "SENDING", Sent: "SENT", Failed: "FAILED", Dead: "DEAD"},
+	}
+}
+
+// Everything that comes from an event is unbounded and unconstrained, so that no event can fail to be parked.
+const eventsDDL = `CREATE TABLE IF NOT EXISTS %[1]s (
+    id              BIGINT %[2]s PRIMARY KEY,
+    event_id        %[3]s NOT NULL,
+    aggregate_type  %[3]s,
+    aggregate_id    %[3]s,
+    event_type      %[3]s,
+    topic           %[3]s,
+    message_key     %[3]s,
+    payload         %[3]s,
+    headers         %[4]s,
+    status          VARCHAR(16) NOT NULL DEFAULT 'NEW',
+    retry_count     INTEGER NOT NULL DEFAULT 0,
+    next_retry_at   %[5]s,
+    last_error      TEXT,
+    created_at      %[5]s,
+    updated_at      %[5]s NOT NULL DEFAULT (%[6]s),
+    sent_at         %[5]s,
+    kafka_topic     VARCHAR(249),
+    kafka_partition INTEGER,
+    kafka_offset    BIGINT%[7]s
+)`
+
+const stateDDL = `CREATE TABLE IF NOT EXISTS %s (
+    id              INTEGER PRIMARY KEY,
+    seq             BIGINT NOT NULL,
+    start_position  TEXT NOT NULL
+)`
+
+func statements(d outbox.Dialect, table string) []string {
+	events, state := quoted(d, table, eventsSuffix), quoted(d, table, stateSuffix)
+	if d == outbox.Postgres {
+		index := derive(table, "_parked_status")
+		return []string{
+			fmt.Sprintf(eventsDDL, events, "GENERATED ALWAYS AS IDENTITY", "BYTEA", "TEXT", "TIMESTAMPTZ", "clock_timestamp()", ""),
+			fmt.Sprintf("CREATE INDEX IF NOT EXISTS %s ON %s (status, id)", d.QuoteIdent(index[len(index)-1]), events),
+			fmt.Sprintf(stateDDL, state),
+		}
+	}
+	const options = " ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin ROW_FORMAT = DYNAMIC"
+	const indexes = ",\n    KEY status_idx (status, id),\n    KEY retry_idx (next_retry_at, id),\n    KEY event_id_idx (event_id(64))"
+	return []string{
+		fmt.Sprintf(eventsDDL, events, "NOT NULL AUTO_INCREMENT", "LONGBLOB", "LONGBLOB", "DATETIME(6)", "UTC_TIMESTAMP(6)", indexes) + options,
+		fmt.Sprintf(stateDDL, state) + options,
+	}
+}
+
+// Print returns the SQL that creates the companion tables of an outbox table.
+func Print(d outbox.Dialect, table string) string {
+	return "-- For relay.after_send: leave. Events that wait to be sent or repaired, and the last batch that was parked.\n" +
+		strings.Join(statements(d, table), ";\n\n") + ";\n"
+}
+
+// existsQuery counts the tables of a derived name without causing an error in the server's log.
+func existsQuery(d outbox.Dialect, table, suffix string) (query string, args []any) {
+	if d == outbox.Postgres {
+		return "SELECT count(to_regclass($1::text))", []any{quoted(d, table, suffix)}
+	}
+	parts := append([]string{""}, derive(table, suffix)...)
+	return "SELECT COUNT(*) FROM information_schema.tables WHERE table_schema = COALESCE(NULLIF(?, ''), DATABASE()) AND table_name = ?",
+		[]any{parts[len(parts)-2], parts[len(parts)-1]}
+}
+
+// Missing lists the companion tables that do not exist.
+func (t *Table) Missing(ctx context.Context) (names []string, err error) {
+	for _, suffix := range []string{eventsSuffix, stateSuffix} {
+		query, args := existsQuery(t.dialect, t.options.Table.Name, suffix)
+		var n int
+		if err := t.within(ctx, func(ctx context.Context, tx *sql.Tx) error { return tx.QueryRowContext(ctx, query, args...).Scan(&n) }); err != nil {
+			return nil, fmt.Errorf("look up the parked table: %w", err)
+		}
+		if n == 0 {
+			names = append(names, strings.Join(derive(t.options.Table.Name, suffix), "."))
+		}
+	}
+	return names, nil
+}
+
+// Create creates the missing companion tables and returns their names. It may run concurrently.
+func (t *Table) Create(ctx context.Context) ([]string, error) {
+	missing, err := t.Missing(ctx)
+	if err != nil || len(missing) == 0 {
+		return nil, err
+	}
+	if _, err := t.Source(ctx); err != nil { // a mistyped outbox.table must leave nothing behind
+		return nil, err
+	}
+	ddl := statements(t.dialect, t.options.Table.Name)
+	if t.dialect == outbox.Postgres { // IF NOT EXISTS does not see a table that is being created
+		ddl = append([]string{"SELECT pg_advisory_xact_lock(hashtext('postrider parked'))"}, ddl...)
+	}
+	err = t.exec(ctx, ddl...)
+	if denied(err) {
+		return nil, &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + missing[0], Err: err,
+			Reason: "is missing or not accessible, and this user may not create it",
+			Fix:    "as a user who may, run with this configuration: postrider schema apply\n" + t.grants(ctx)}
+	}
+	if err != nil {
+		return nil, fmt.Errorf("create the parked table: %w", err)
+	}
+	return missing, nil
+}
+
+// CheckPrivileges fails now instead of when the first event is rejected.
+func (t *Table) CheckPrivileges(ctx context.Context) error {
+	err := t.exec(ctx,
+		fmt.Sprintf("INSERT INTO %[1]s (event_id) SELECT event_id FROM %[1]s WHERE 1 = 0", t.events),
+		fmt.Sprintf("INSERT INTO %[1]s SELECT * FROM %[1]s WHERE 1 = 0", t.state),
+		"UPDATE "+t.state+" SET seq = seq WHERE id = 0")
+	if denied(err) {
+		return &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + t.events, Reason: "this user may not park events", Fix: t.grants(ctx), Err: err}
+	}
+	return err
+}
+
+func (t *Table) grants(ctx context.Context) string {
+	return t.grant(ctx, "SELECT, INSERT, UPDATE, DELETE", t.events) + "\n" + t.grant(ctx, "SELECT, INSERT, UPDATE", t.state)
+}
