@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"log/slog"
+	"sync/atomic"
 	"time"
 )
 
@@ -29,6 +30,7 @@ type poller struct {
 	gate     *gate
 	spread   *spread
 	interval time.Duration // longest idle pause
+	override atomic.Int64  // replaces interval if positive
 	maxKeys  int           // closed keys from which new events are no longer read
 	log      *slog.Logger
 	hooks    Hooks
@@ -153,7 +155,14 @@ func (p *poller) rest(ctx context.Context) {
 func (p *poller) pause() time.Duration {
 	p.rests = min(p.rests+1, 1000)
 	doubled := min(max(p.rests-shortRests, 0), 20)
-	return min(minIdle<<doubled, p.interval)
+	return min(minIdle<<doubled, p.longestPause())
+}
+
+func (p *poller) longestPause() time.Duration {
+	if d := p.override.Load(); d > 0 {
+		return time.Duration(d)
+	}
+	return p.interval
 }
 
 // backOff waits after the database did not answer.

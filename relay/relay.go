@@ -140,6 +140,10 @@ func (r *Relay) Wake() {
 	}
 }
 
+// SetPollInterval replaces Options.PollInterval from the next pause on; zero restores it. It is for callers that
+// call Wake after every commit, and may be called during Run.
+func (r *Relay) SetPollInterval(d time.Duration) { r.poller.override.Store(int64(d)) }
+
 // Run relays until ctx ends, then drains: what is in flight is awaited up to DrainTimeout and marked,
 // what was read and not sent is released. It returns nil after a clean end (or when drained, with
 // UntilDrained), ErrOwnershipLost, or the error that makes going on senseless. The store and the sink

@@ -34,7 +34,7 @@ type Status struct {
 // Status returns the relay's state now.
 func (r *Relay) Status() Status {
 	s := r.status.copy()
-	s.PollInterval = r.o.PollInterval
+	s.PollInterval = r.poller.longestPause()
 	s.InFlight, s.FlightBytes = r.budget.load()
 	s.BlockedKeys = r.gate.size()
 	if s.Unmarked, s.UnmarkedDetail = r.owner.unmarked.describe(); s.Unmarked >= maxUnmarked {
