@@ -39,7 +39,7 @@ var mayImport = map[string][]string{
 	daemon + "/kafka":     {daemon + "/internal/position", daemon, library + "/outbox", library + "/schema"},
 	daemon + "/config":    {daemon + "/internal/dburl", daemon + "/internal/duration", daemon, library + "/outbox", library + "/schema"},
 	daemon + "/api":       {daemon},
-	daemon + "/app": {daemon + "/internal/retention", daemon + "/internal/position", daemon, daemon + "/postgres", daemon + "/mysql", daemon + "/sqlite", daemon + "/kafka",
+	daemon + "/app": {daemon + "/internal/cdc/source", daemon + "/internal/cdc/tail", daemon + "/internal/retention", daemon + "/internal/position", daemon, daemon + "/postgres", daemon + "/mysql", daemon + "/sqlite", daemon + "/kafka",
 		daemon + "/config", daemon + "/api", library + "/outbox", library + "/schema", library + "/internal/copytopic"},
 	daemon + "/demo/broker": {},
 	daemon + "/demo": {daemon, daemon + "/demo/broker", daemon + "/sqlite", daemon + "/kafka", daemon + "/api",
@@ -56,6 +56,8 @@ var mayImport = map[string][]string{
 
 	daemon + "/internal/retention":           {library + "/outbox", daemon, daemon + "/config", daemon + "/internal/archive", daemon + "/internal/retention/partition", daemon + "/internal/sqlstore", daemon + "/mysql", daemon + "/postgres"},
 	daemon + "/internal/retention/partition": {library + "/outbox", daemon},
+	daemon + "/internal/cdc/tail":            {daemon},
+	daemon + "/internal/cdc/source":          {daemon, daemon + "/config", daemon + "/internal/cdc", daemon + "/internal/cdc/binlog", daemon + "/internal/cdc/pgwal"},
 	daemon + "/internal/archive":             {daemon, daemon + "/internal/sqlstore"},
 	daemon + "/internal/capacity":            {daemon + "/internal/duration", daemon + "/internal/retention/partition", daemon + "/internal/sqlstore"},
 	daemon + "/internal/pgtable":             {daemon},

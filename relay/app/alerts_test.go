@@ -28,14 +28,14 @@ func documentedAlerts(t *testing.T) (expressions []string) {
 }
 
 // alertSyntax is the part of PromQL that the alert table uses.
-var alertSyntax = regexp.MustCompile(`^(?:absent\((\w+)\)|(\w+) (>|==) (\d+))$`)
+var alertSyntax = regexp.MustCompile(`^(?:absent\((\w+)\)|(\w+(?:\{.+\})?) (>|==) (\d+))$`)
 
 // fires evaluates an alert on one scrape. As in PromQL, a comparison with a missing series does not fire.
 func fires(t require.TestingT, expression, scrape string) (metric string, firing bool) {
 	m := alertSyntax.FindStringSubmatch(expression)
 	require.NotNil(t, m, "unsupported expression %s", expression)
 	metric = m[1] + m[2]
-	samples := regexp.MustCompile(`(?m)^`+metric+`(?:\{.*\})? (\S+)$`).FindAllStringSubmatch(scrape, -1)
+	samples := regexp.MustCompile(`(?m)^`+regexp.QuoteMeta(metric)+`(?:\{.*\})? (\S+)$`).FindAllStringSubmatch(scrape, -1)
 	if m[1] != "" {
 		return metric, len(samples) == 0
 	}

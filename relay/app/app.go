@@ -186,6 +186,7 @@ func (a *app) once(ctx context.Context) error {
 	}
 	r := relay.New(o)
 	defer a.wake.forward(ctx, r.Wake, r.Status)()
+	defer a.startTailing(ctx, store, r)()
 	// Connections that fail have no record to tell of it: the sinks' own word fills in.
 	status := func() relay.Status {
 		s := r.Status()
