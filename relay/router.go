@@ -106,7 +106,7 @@ type part struct {
 }
 
 // TemplateVariables are the names a Template may use.
-var TemplateVariables = []string{"aggregate_type", "aggregate_id", "event_type", "message_key"}
+var TemplateVariables = []string{"aggregate_type", "aggregate_id", "event_type", "message_key", "event_id"}
 
 // ParseTemplate reads a template such as "${aggregate_type}-events". Unknown variables and an
 // unclosed "${" are errors that name them.
@@ -181,6 +181,8 @@ func (t Template) Expand(e *Event) string {
 			b.WriteString(e.AggregateType)
 		case "aggregate_id":
 			b.WriteString(e.AggregateID)
+		case "event_id":
+			b.WriteString(e.ID)
 		case "event_type":
 			b.WriteString(e.Type)
 		case "message_key":

@@ -34,7 +34,7 @@ func TestParseTemplate(t *testing.T) {
 func TestParseTemplate_Errors(t *testing.T) {
 	t.Parallel()
 	_, err := ParseTemplate("x-${aggregat_type}")
-	require.EqualError(t, err, `template "x-${aggregat_type}": unknown variable ${aggregat_type}, use one of ${aggregate_type}, ${aggregate_id}, ${event_type}, ${message_key}`)
+	require.EqualError(t, err, `template "x-${aggregat_type}": unknown variable ${aggregat_type}, use one of ${aggregate_type}, ${aggregate_id}, ${event_type}, ${message_key}, ${event_id}`)
 	_, err = ParseTemplate("x-${event_type")
 	require.EqualError(t, err, `template "x-${event_type": "${" is not closed by "}"`)
 	require.Panics(t, func() { MustTemplate("${") })

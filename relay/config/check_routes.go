@@ -61,7 +61,7 @@ func (c *checker) variable(path, name string) bool {
 	t := c.Outbox.Columns
 	column, known := map[string]string{
 		"aggregate_type": t.AggregateType, "aggregate_id": t.AggregateID,
-		"event_type": t.EventType, "message_key": t.MessageKey + t.AggregateID,
+		"event_type": t.EventType, "message_key": t.MessageKey + t.AggregateID, "event_id": t.EventID,
 	}[name]
 	if !known {
 		next := "use ${" + strings.Join(relay.TemplateVariables, "}, ${") + "}"

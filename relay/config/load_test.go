@@ -85,7 +85,7 @@ func TestLoad_FileProblems(t *testing.T) {
 		"negative partition":         {"routes:\n- {topic: t, partition: -1}\n", "f.yaml:2:25: routes[0].partition: cannot be negative; remove it to partition by key"},
 		"partition no number":        {"routes:\n- {topic: t, partition: first}\n", `f.yaml:2:25: routes[0].partition: "first" is not a whole number`},
 		"unknown variable":           {"topic: ${agregate_type}-events\n", "f.yaml:1:8: topic: unknown variable ${agregate_type}; did you mean ${aggregate_type}?"},
-		"variable like nothing":      {"topic: a-${x}\n", "f.yaml:1:8: topic: unknown variable ${x}; use ${aggregate_type}, ${aggregate_id}, ${event_type}, ${message_key}"},
+		"variable like nothing":      {"topic: a-${x}\n", "f.yaml:1:8: topic: unknown variable ${x}; use ${aggregate_type}, ${aggregate_id}, ${event_type}, ${message_key}, ${event_id}"},
 		"unclosed variable":          {"topic: ${event_type\n", "f.yaml:1:8: topic: template \"${event_type\": \"${\" is not closed by \"}\""},
 		"letters no topic has":       {"topic: 'order events'\n", `f.yaml:1:8: topic: topic "order events" contains ' '; Kafka allows only letters, digits, '.', '_' and '-'`},
 		"variable without column":    {"topic: all\noutbox: {columns: {event_type: -}}\nroutes: [{topic: '${event_type}'}]\n", "f.yaml:3:18: routes[0].topic: uses ${event_type}, but the table has no such column; set outbox.columns.event_type or remove the variable"},

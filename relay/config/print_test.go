@@ -94,6 +94,9 @@ func TestLoaded_YAMLLoads(t *testing.T) {
 			if len(c.Record.Headers.Deny) == 0 {
 				c.Record.Headers.Deny = nil
 			}
+			if len(c.Record.Headers.Add) == 0 {
+				c.Record.Headers.Add = nil
+			}
 			if len(c.Relay.Retry.Schedule) == 0 {
 				c.Relay.Retry.Schedule = nil
 			}

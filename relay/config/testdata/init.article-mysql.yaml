@@ -62,7 +62,7 @@ outbox:
 #   - {match: {event_type: UserDeleted}, topic: "users-${event_type}", key: "${aggregate_id}", partition: 0}
 #routes: []
 
-# Topic for events that match no route. Variables: ${aggregate_type}, ${aggregate_id}, ${event_type}, ${message_key}.
+# Topic for events that match no route. Variables: ${aggregate_type}, ${aggregate_id}, ${event_type}, ${message_key}, ${event_id}.
 #topic: "${aggregate_type}-events"
 
 # The Kafka record format.
