@@ -138,18 +138,26 @@ func (c *cli) printFindings(problems config.Problems) error {
 }
 
 func configInit(c *cli) *cobra.Command {
-	var preset string
+	var preset, connector string
 	cmd := &cobra.Command{
 		Use:   "init [FILE]",
 		Short: "Generate a commented configuration file",
 		Long: "Writes a file with the required keys set and all other keys commented out at their defaults.\n" +
 			"Writes to stdout if FILE is omitted or -. Never overwrites an existing file.",
-		Example: "  postrider config init postrider.yaml\n  postrider config init --preset article-mysql > postrider.yaml",
+		Example: "  postrider config init postrider.yaml\n  postrider config init --preset article-mysql > postrider.yaml\n  postrider config init postrider.yaml --from-debezium connector.json",
 		Args:    args(cobra.MaximumNArgs(1)),
-		RunE: func(_ *cobra.Command, files []string) error {
+		RunE: func(cmd *cobra.Command, files []string) error {
 			text, err := config.Template(preset)
 			if err != nil {
 				return &usageError{thing: "--preset", reason: err.Error()}
+			}
+			if cmd.Flags().Changed("from-debezium") {
+				if cmd.Flags().Changed("preset") && preset != "debezium" {
+					return &usageError{thing: "--preset", reason: "conflicts with --from-debezium", next: "remove one of them"}
+				}
+				if text, err = c.fromDebezium(connector); err != nil {
+					return err
+				}
 			}
 			if len(files) == 0 || files[0] == "-" {
 				_, err = io.WriteString(c.out, text)
@@ -163,6 +171,7 @@ func configInit(c *cli) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&preset, "preset", config.DefaultPreset, "table layout to start from")
+	cmd.Flags().StringVar(&connector, "from-debezium", "", "translate a Debezium outbox connector (JSON or .properties; - is stdin)")
 	_ = cmd.RegisterFlagCompletionFunc("preset", cobra.FixedCompletions(config.Presets(), cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }

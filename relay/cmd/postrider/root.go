@@ -69,6 +69,7 @@ func newRoot(c *cli) *cobra.Command {
 		planCommand(c),
 		schemaCommand(c),
 		configCommand(c),
+		connectConfigCommand(c),
 		versionCommand(c),
 		completionCommand(c),
 	)
