@@ -172,6 +172,16 @@ func (a *app) once(ctx context.Context) error {
 	for _, n := range store.Notices() {
 		a.log.Info("outbox table notice", "notice", n)
 	}
+	reader, err := a.openLogReader(ctx)
+	if err != nil {
+		_ = store.Close()
+		return err
+	}
+	newRelay := relay.New
+	if reader != nil {
+		defer reader.close()
+		newRelay = reader.newRelay
+	}
 	// The backlog must be visible while openFlows waits for Kafka.
 	a.metrics.Watch(store, nil, a.log)
 	defer a.metrics.Watch(nil, nil, a.log)
@@ -184,12 +194,15 @@ func (a *app) once(ctx context.Context) error {
 		_ = store.Close()
 		return err
 	}
-	r := relay.New(o)
+	r := newRelay(o)
 	defer a.wake.forward(ctx, r.Wake, r.Status)()
 	defer a.startTailing(ctx, store, r)()
 	// Connections that fail have no record to tell of it: the sinks' own word fills in.
 	status := func() relay.Status {
 		s := r.Status()
+		if reader != nil {
+			reader.addStatus(&s)
+		}
 		for _, f := range flows {
 			if trouble := f.Health().Trouble; s.KafkaTrouble == "" && trouble != nil {
 				s.KafkaTrouble = trouble.Error()

@@ -23,6 +23,9 @@ type flow interface {
 func (a *app) openFlows(ctx context.Context, store Store, o *relay.Options) (flows []flow, err error) {
 	var group *kafka.Group
 	n := a.cfg.Relay.Flows
+	if a.cfg.LogOnly() {
+		n = 1 // see kafka.Group.Lead
+	}
 	if o.Claim == relay.ClaimLanes {
 		if group, err = a.newGroup(ctx, store); err != nil {
 			return nil, err

@@ -1,5 +1,7 @@
 package config
 
+import "github.com/postrider/postrider/relay"
+
 // Values of relay.source, relay.after_send and relay.snapshot that concern the database's change log.
 const (
 	SourceTail      = "tail"
@@ -22,6 +24,10 @@ func (c *checker) source() {
 	if c.LogOnly() && r.Source == "poll" {
 		c.bad("relay.after_send", "leave requires relay.source: tail, because polling cannot tell which rows were published",
 			"set relay.source: tail, or use after_send: mark or delete")
+	}
+	if c.LogOnly() && (r.Claim != relay.ClaimLanes || r.Delivery != ExactlyOnce) {
+		c.bad("relay.after_send", "leave requires relay.claim: lanes and relay.delivery: exactly-once, because the log position is committed in Kafka transactions",
+			"use those settings, or after_send: mark or delete")
 	}
 	if r.Snapshot == "" {
 		return

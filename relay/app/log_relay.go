@@ -1,0 +1,175 @@
+package app
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/api"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/cdc"
+	"github.com/postrider/postrider/relay/internal/cdc/logrelay"
+	"github.com/postrider/postrider/relay/internal/cdc/source"
+	"github.com/postrider/postrider/relay/kafka"
+)
+
+const retainedLogInterval = 5 * time.Second
+
+// logReader runs after_send: leave. It wraps the lane group of the parked table's relay, so the two start, fail, drain
+// and stop together.
+type logReader struct {
+	a       *app
+	log     cdc.Log
+	parked  logrelay.Parked
+	close   func()
+	engine  *logrelay.Relay
+	group   *kafka.Group
+	flow    *kafka.Transactions
+	stop    <-chan struct{} // closed when shutdown begins
+	drained atomic.Bool
+	standby atomic.Bool // another relay is known to read the log
+}
+
+// openLogReader returns nil in the marking modes.
+func (a *app) openLogReader(ctx context.Context) (*logReader, error) {
+	if !a.cfg.LogOnly() {
+		return nil, nil
+	}
+	return await(ctx, a, theDatabase, func() (*logReader, error) {
+		table, err := openParked(ctx, a.cfg)
+		if err != nil {
+			return nil, err
+		}
+		log, err := source.Open(ctx, source.Options(a.cfg, a.log))
+		if err != nil {
+			_ = table.Close()
+			return nil, err
+		}
+		return &logReader{a: a, log: log, parked: table, stop: ctx.Done(), close: func() { _, _ = log.Close(), table.Close() }}, nil
+	})
+}
+
+// newRelay returns the parked table's relay, which also runs the reader.
+func (l *logReader) newRelay(o relay.Options) *relay.Relay {
+	l.group, l.flow = o.Lanes.(*kafka.Group), o.Flows[0].(*kafka.Transactions) // the configuration allows nothing else
+	o.Lanes = l
+	r := relay.New(o)
+	options := logrelay.Options{
+		Log: l.log, Parked: l.parked, Router: o.Router, Encode: o.Encode, Batch: o.Batch, BatchBytes: o.BatchBytes,
+		Hooks: o.Hooks, Logger: o.Logger, OnParked: r.Wake, OnPhase: l.showPhase,
+	}
+	switch l.a.cfg.Relay.Snapshot {
+	case config.SnapshotInitial:
+		options.Snapshot = logrelay.SnapshotInitial
+	case config.SnapshotNever:
+		options.Snapshot = logrelay.SnapshotNever
+	}
+	if o.UntilDrained {
+		options.OnDrained = func() {
+			l.drained.Store(true)
+			r.Wake()
+		}
+	}
+	l.engine = logrelay.New(options)
+	return r
+}
+
+func (l *logReader) showPhase(snapshot bool) {
+	state := api.SourceTailing
+	if snapshot {
+		state = api.SourceSnapshot
+	}
+	l.a.metrics.SetSource(state, "")
+}
+
+// Settled implements relay.Lanes. It holds --until-drained back until the log is drained too.
+func (l *logReader) Settled() bool {
+	return l.group.Settled() && (!l.a.o.UntilDrained || l.drained.Load() || l.standby.Load())
+}
+
+// Run implements relay.Lanes.
+func (l *logReader) Run(ctx context.Context, keeper relay.LaneKeeper) error {
+	member, leave := context.WithCancel(ctx)
+	defer leave()
+	reading, stopReading := context.WithCancel(ctx)
+	defer stopReading()
+	ended := make(chan error, 1)
+	go func() { ended <- l.group.Run(member, keeper) }()
+	var failure error
+	var running sync.WaitGroup
+	running.Go(func() { l.watchRetainedLog(reading) })
+	running.Go(func() {
+		if failure = l.read(reading); failure != nil {
+			leave()
+		}
+	})
+	var err error
+	select {
+	case <-l.stop:
+		stopReading()
+		err = <-ended
+	case err = <-ended:
+		stopReading()
+	}
+	_ = l.flow.Close(reading) // ends the wait for a commit whose outcome is unknown
+	running.Wait()
+	return cmp.Or(failure, err)
+}
+
+func (l *logReader) read(ctx context.Context) error {
+	for ctx.Err() == nil {
+		l.a.metrics.SetSource(api.SourceStandby, "")
+		standby := sync.OnceFunc(func() {
+			l.a.log.Info("another relay reads the log; standing by")
+			l.standby.Store(true)
+		})
+		err := l.group.Lead(ctx, l.flow, standby, func(ctx context.Context, term cdc.Term) error {
+			l.drained.Store(false)
+			l.standby.Store(false)
+			return l.engine.Lead(ctx, term)
+		})
+		if errors.Is(err, cdc.ErrPositionLost) {
+			l.a.metrics.SetSource(api.SourceLost, err.Error())
+		}
+		if relay.AsSetup(err) != nil {
+			return err
+		}
+		sleep(ctx, firstWait)
+	}
+	return nil
+}
+
+func (l *logReader) watchRetainedLog(ctx context.Context) {
+	defer l.a.metrics.SetRetainedLog(0, false)
+	var position *cdc.Position
+	for pause := firstWait; l.a.metricsExposed && sleep(ctx, pause); {
+		// A Kafka outage ends the term just when the log starts to pile up, so the last position stays in use.
+		position = cmp.Or(l.engine.Status().Position, position)
+		if l.standby.Load() {
+			position = nil
+		}
+		if position == nil {
+			l.a.metrics.SetRetainedLog(0, false)
+			continue
+		}
+		within, cancel := context.WithTimeout(ctx, retainedLogInterval)
+		lag, err := l.log.Lag(within, *position)
+		cancel()
+		l.a.metrics.SetRetainedLog(lag.RetainedBytes, err == nil)
+		pause = retainedLogInterval
+	}
+}
+
+// addStatus merges the reader's health into that of the parked table's relay.
+func (l *logReader) addStatus(s *relay.Status) {
+	own := l.engine.Status()
+	s.InFlight += own.InFlight
+	s.DatabaseTrouble, s.KafkaTrouble = cmp.Or(own.DatabaseTrouble, s.DatabaseTrouble), cmp.Or(own.KafkaTrouble, s.KafkaTrouble)
+	if own.LastAck.After(s.LastAck) {
+		s.LastAck = own.LastAck
+	}
+}
