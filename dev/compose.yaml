@@ -41,7 +41,7 @@ services:
       MYSQL_DATABASE: postrider_test
     command: >-
       mysqld --max-connections=300 --mysqlx=OFF --server-id=1 --log-bin=binlog
-      --gtid-mode=ON --enforce-gtid-consistency=ON
+      --gtid-mode=ON --enforce-gtid-consistency=ON --binlog-row-metadata=FULL
     ports: ["127.0.0.1:${MYSQL_PORT}:3306"]
     healthcheck:
       <<: *check
@@ -52,7 +52,7 @@ services:
     environment:
       MARIADB_ALLOW_EMPTY_ROOT_PASSWORD: "yes"
       MARIADB_DATABASE: postrider_test
-    command: mariadbd --max-connections=300 --server-id=1 --log-bin=binlog --binlog-format=ROW
+    command: mariadbd --max-connections=300 --server-id=1 --log-bin=binlog --binlog-format=ROW --binlog-row-metadata=FULL
     ports: ["127.0.0.1:${MARIADB_PORT}:3306"]
     healthcheck:
       <<: *check

@@ -62,6 +62,7 @@ var mayImport = map[string][]string{
 	daemon + "/internal/capacity":            {daemon + "/internal/duration", daemon + "/internal/retention/partition", daemon + "/internal/sqlstore"},
 	daemon + "/internal/pgtable":             {daemon},
 	daemon + "/internal/cdc/pgwal":           {library + "/outbox", daemon, daemon + "/internal/cdc", daemon + "/internal/pgtable", daemon + "/internal/sqlstore", daemon + "/postgres"},
+	daemon + "/internal/cdc/binlog":          {daemon, daemon + "/internal/cdc", daemon + "/internal/sqlstore", daemon + "/mysql"},
 }
 
 // thirdParty holds the modules that a package of the library may use. The library's users have their

@@ -34,7 +34,7 @@ mysql_exec() {
         --init-file=/srv/postrider-init.sql --bind-address=127.0.0.1 --port="$(mysql_port)" \
         --socket=/srv/mysqld.sock --pid-file=/srv/mysqld.pid --mysqlx=OFF --max-connections=300 \
         --server-id=1 --log-bin=binlog --gtid-mode=ON --enforce-gtid-consistency=ON \
-        "${BINLOG_KEPT[@]}"
+        --binlog-row-metadata=FULL "${BINLOG_KEPT[@]}"
 }
 
 mysql_answers() {

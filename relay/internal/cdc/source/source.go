@@ -9,6 +9,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc"
+	"github.com/postrider/postrider/relay/internal/cdc/binlog"
 	"github.com/postrider/postrider/relay/internal/cdc/pgwal"
 )
 
@@ -25,6 +26,8 @@ func Open(ctx context.Context, o cdc.Options) (cdc.Log, error) {
 	switch scheme, _, _ := strings.Cut(o.URL, ":"); scheme {
 	case "postgres", "postgresql":
 		return pgwal.Open(ctx, o)
+	case "mysql", "mariadb":
+		return binlog.Open(ctx, o)
 	}
 	return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "relay.source",
 		Reason: "only PostgreSQL, MySQL and MariaDB have a change log to tail", Fix: "use source: poll"}

@@ -1,0 +1,248 @@
+package binlog
+
+import (
+	"bytes"
+	"cmp"
+	"context"
+	"database/sql"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	gomysql "github.com/go-mysql-org/go-mysql/mysql"
+	"github.com/go-mysql-org/go-mysql/replication"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
+)
+
+// The logical columns that make an event. Up to fieldKey, BINARY(16) is a UUID.
+const (
+	fieldID = iota
+	fieldEventID
+	fieldAggregateID
+	fieldKey
+	fieldAggregateType
+	fieldEventType
+	fieldTopic
+	fieldStatus
+	fieldRetries
+	fieldPayload
+	fieldHeaders
+	fieldCreatedAt
+	fieldCount
+)
+
+func fieldNames(c *relay.Columns) [fieldCount]*string {
+	return [...]*string{&c.ID, &c.EventID, &c.AggregateID, &c.MessageKey, &c.AggregateType, &c.EventType,
+		&c.Topic, &c.Status, &c.RetryCount, &c.Payload, &c.Headers, &c.CreatedAt}
+}
+
+// column is a mapped column as it was defined when the row was written.
+type column struct {
+	name    string
+	index   int
+	kind    byte
+	width   int // of BINARY(n), whose trailing zeros are not logged
+	uuid    bool
+	labels  []string // of an ENUM
+	charset *charset
+}
+
+// decoder turns row events into the events that polling would return.
+type decoder struct {
+	log        *log
+	definition []byte
+	columns    [fieldCount]*column
+	charsets   map[uint64]*charset // by collation id
+	instants   map[time.Time]int64
+	skew       time.Duration // the server's clock minus ours
+}
+
+func (l *log) newDecoder(ctx context.Context) (*decoder, error) {
+	var now float64
+	if err := l.table.DB.QueryRowContext(ctx, "SELECT @@timestamp").Scan(&now); err != nil {
+		return nil, fmt.Errorf("read the server's clock: %w", err)
+	}
+	return &decoder{log: l, charsets: map[uint64]*charset{}, instants: map[time.Time]int64{}, skew: time.Until(time.UnixMicro(int64(now * 1e6)))}, nil
+}
+
+// define maps columns by the names in the log, so that rows from before an ALTER TABLE decode correctly.
+func (d *decoder) define(ctx context.Context, gtid string, t *replication.TableMapEvent) (err error) {
+	names := t.ColumnNameString()
+	if len(names) == 0 {
+		return undecodable(gtid, "the rows have no column names: binlog_row_metadata was not FULL")
+	}
+	var cols relay.Columns
+	mapped := fieldNames(&cols)
+	for f, name := range fieldNames(&d.log.config.Columns) {
+		*mapped[f] = *name
+	}
+	resolver := sqlstore.Resolver{Table: d.log.table.Quoted, Columns: strings.Join(names, ", "), Find: func(want string) string {
+		if i := slices.IndexFunc(names, func(name string) bool { return strings.EqualFold(name, want) }); i >= 0 {
+			return names[i]
+		}
+		return ""
+	}}
+	if err := resolver.Resolve(&cols, new([]string)); err != nil {
+		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "table " + d.log.table.Quoted + " as logged at " + gtid, Reason: relay.AsSetup(err).Reason,
+			Fix: `in outbox.columns, map a renamed column as "new|old" and an added or dropped one as "name?"`}
+	}
+	cols.EventID = cmp.Or(cols.EventID, cols.ID)
+	collations, enumCollations, labels := t.CollationMap(), t.EnumSetCollationMap(), t.EnumStrValueMap()
+	for f, name := range mapped {
+		d.columns[f] = nil
+		if *name == "" {
+			continue
+		}
+		i := slices.Index(names, *name)
+		c := &column{name: *name, index: i, kind: t.ColumnType[i], labels: labels[i]}
+		if t.IsSetColumn(i) || c.kind == gomysql.MYSQL_TYPE_BIT {
+			return undecodable(gtid, fmt.Sprintf("column %q has an unsupported type", c.name))
+		}
+		if c.kind == gomysql.MYSQL_TYPE_STRING && collations[i] == binaryCollation {
+			c.width = int(t.ColumnMeta[i] & 0xff)
+			c.uuid = c.width == 16 && (f <= fieldKey || d.log.table.Types[c.name] == "uuid")
+		}
+		if c.charset, err = d.charset(ctx, cmp.Or(collations[i], enumCollations[i], binaryCollation)); err != nil {
+			return err
+		}
+		d.columns[f] = c
+	}
+	return nil
+}
+
+func (d *decoder) decode(ctx context.Context, gtid string, i insert) ([]relay.Event, error) {
+	if !bytes.Equal(d.definition, i.definition) {
+		if err := d.define(ctx, gtid, i.rows.Table); err != nil {
+			return nil, err
+		}
+		d.definition = bytes.Clone(i.definition)
+	}
+	images := rowImages(i.rows)
+	if i.rows.DecodeData(0, images) != nil { // the library's error quotes the rows
+		return nil, undecodable(gtid, "cannot decode the rows inserted into "+d.log.table.Quoted)
+	}
+	now := time.Now().Add(d.skew)
+	events := make([]relay.Event, len(i.rows.Rows))
+	for n, row := range i.rows.Rows {
+		for f, c := range d.columns {
+			if c != nil && f != fieldStatus && f != fieldRetries && slices.Contains(i.rows.SkippedColumns[n], c.index) {
+				return nil, undecodable(gtid, fmt.Sprintf("column %q was not logged: the writer's session must use binlog_row_image = FULL", c.name))
+			}
+		}
+		e, err := d.event(ctx, gtid, row, images)
+		if err != nil {
+			return nil, err
+		}
+		if !e.CreatedAt.IsZero() {
+			e.Age = max(0, now.Sub(e.CreatedAt))
+		}
+		events[n] = e
+	}
+	return events, nil
+}
+
+// event copies the values, so that a queued event does not keep unmapped columns in memory.
+func (d *decoder) event(ctx context.Context, gtid string, row []any, images []byte) (e relay.Event, err error) {
+	var text [fieldPayload]sql.NullString
+	var r sqlstore.LogRow
+	scratch := make([]byte, 0, 64)
+	for f, c := range d.columns[:fieldCreatedAt] {
+		switch {
+		case c == nil || row[c.index] == nil:
+		case f == fieldPayload:
+			r.Payload, err = c.text(ctx, []byte{}, gtid, row[c.index], images)
+		case f == fieldHeaders:
+			r.Headers, err = c.text(ctx, []byte{}, gtid, row[c.index], images)
+		default:
+			scratch, err = c.text(ctx, scratch[:0], gtid, row[c.index], images)
+			text[f] = sql.NullString{String: string(scratch), Valid: true}
+		}
+		if err != nil {
+			return e, err
+		}
+	}
+	r.ID, r.EventID, r.EventType, r.Topic = text[fieldID], text[fieldEventID], text[fieldEventType], text[fieldTopic]
+	r.AggregateType, r.AggregateID = text[fieldAggregateType], text[fieldAggregateID]
+	r.Key = cmp.Or(text[fieldKey], r.AggregateID)
+	r.Status = cmp.Or(text[fieldStatus], sql.NullString{String: d.log.config.States.New, Valid: true})
+	if r.Retries, err = strconv.Atoi(cmp.Or(text[fieldRetries].String, "0")); err != nil {
+		return e, undecodable(gtid, "retry_count is not an integer")
+	}
+	e, err = d.log.table.Event(r)
+	if c := d.columns[fieldCreatedAt]; err == nil && c != nil {
+		e.CreatedAt, err = d.instant(ctx, c, row[c.index])
+	}
+	return e, err
+}
+
+// text renders a value as SELECT would, using the empty buffer b.
+func (c *column) text(ctx context.Context, b []byte, gtid string, value any, images []byte) ([]byte, error) {
+	if c.kind == gomysql.MYSQL_TYPE_JSON {
+		document, _ := value.(string)
+		return appendJSON(b, cmp.Or(document, "null"), images), nil // the server reads an empty document as null
+	}
+	switch v := value.(type) {
+	case string:
+		b = append(b, v...)
+	case []byte:
+		b = append(b, v...)
+	case int64:
+		switch {
+		case c.labels == nil:
+			return strconv.AppendInt(b, v, 10), nil
+		case v > int64(len(c.labels)):
+			return nil, undecodable(gtid, fmt.Sprintf("column %q has no ENUM label %d", c.name, v))
+		case v > 0: // 0 is the empty string that a non-strict writer stores
+			b = append(b, c.labels[v-1]...)
+		}
+	case int8, int16, int32, uint8, uint16, uint32, uint64:
+		return fmt.Append(b, v), nil
+	default:
+		return nil, undecodable(gtid, fmt.Sprintf("column %q has an unsupported type", c.name))
+	}
+	for len(b) < c.width {
+		b = append(b, 0)
+	}
+	if c.uuid {
+		return formatUUID(b), nil
+	}
+	return c.charset.toUTF8(ctx, b)
+}
+
+func formatUUID(b []byte) []byte {
+	out := hex.AppendEncode(make([]byte, 0, 36), b[:4])
+	for _, part := range [...][]byte{b[4:6], b[6:8], b[8:10], b[10:]} {
+		out = hex.AppendEncode(append(out, '-'), part)
+	}
+	return out
+}
+
+// instant converts a time as UNIX_TIMESTAMP does. Only the server knows the rules of its zone, so it is
+// asked once per quarter of an hour, the unit in which offsets change.
+func (d *decoder) instant(ctx context.Context, c *column, value any) (time.Time, error) {
+	t, ok := value.(time.Time) // otherwise NULL, a zero date or before 1970
+	if !ok || c.kind == gomysql.MYSQL_TYPE_TIMESTAMP2 || c.kind == gomysql.MYSQL_TYPE_TIMESTAMP {
+		return t.UTC(), nil
+	}
+	probe := t.Truncate(15 * time.Minute).Add(time.Second) // the epoch itself would read as out of range
+	seconds, ok := d.instants[probe]
+	if !ok {
+		err := d.log.table.DB.QueryRowContext(ctx, "SELECT CAST(COALESCE(UNIX_TIMESTAMP(?), 0) AS SIGNED)", probe.Format(time.DateTime)).Scan(&seconds)
+		if err != nil {
+			return time.Time{}, fmt.Errorf("convert column %q to UTC: %w", c.name, err)
+		}
+		if len(d.instants) >= 1<<16 {
+			clear(d.instants)
+		}
+		d.instants[probe] = seconds
+	}
+	if t = time.Unix(seconds, 0).Add(t.Sub(probe)); seconds == 0 || t.Unix() == 0 {
+		return time.Time{}, nil
+	}
+	return t.UTC(), nil
+}

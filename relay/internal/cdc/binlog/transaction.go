@@ -1,0 +1,186 @@
+package binlog
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/go-mysql-org/go-mysql/replication"
+)
+
+type outcome int
+
+const (
+	pending outcome = iota
+	committed
+	rolledBack
+	xaPrepared
+	xaCommitted // the rows are in an earlier xaPrepared group
+)
+
+// insert is one row event on the outbox table.
+type insert struct {
+	rows       *replication.RowsEvent
+	definition []byte // the table map, to notice when it changes
+}
+
+// transaction is the group of events under one GTID.
+type transaction struct {
+	gtid, xid  string
+	start      coordinate
+	outcome    outcome
+	begun      bool // otherwise the group ends with its first statement
+	statement  bool // an insert was logged as SQL text
+	inserts    int
+	held       []insert // nil if they did not fit
+	size       int
+	savepoints map[string]int
+	undone     [][2]int // ranges of inserts
+}
+
+func (t *transaction) isUndone(i int) bool {
+	return slices.ContainsFunc(t.undone, func(r [2]int) bool { return r[0] <= i && i < r[1] })
+}
+
+// readTransaction reads one event group, and passes its inserts to each, if set, before their outcome is known.
+// It returns nil after an event between groups, such as a heartbeat.
+func (l *log) readTransaction(ctx context.Context, d *dump, each func(*transaction, insert) error) (*transaction, error) {
+	var t *transaction
+	var definition []byte
+	for {
+		e, err := d.next(ctx)
+		if err != nil {
+			return nil, err
+		}
+		if e.Header.EventType == replication.INCIDENT_EVENT {
+			return nil, lost("the server recorded an incident at %s: changes are missing from its binlog", d.at)
+		}
+		if next := begin(e, d.at); next != nil {
+			if t != nil {
+				return nil, undecodable(t.start.String(), "transaction "+t.gtid+" has no end")
+			}
+			t = next
+			continue
+		}
+		if t == nil {
+			if rows, ok := e.Event.(*replication.RowsEvent); ok && l.isOutbox(rows.Table) {
+				return nil, undecodable(d.at.String(), "found rows outside a transaction")
+			}
+			return nil, nil
+		}
+		switch body := e.Event.(type) {
+		case *replication.TableMapEvent:
+			if l.isOutbox(body) {
+				definition = e.RawData[replication.EventHeaderSize : len(e.RawData)-replication.BinlogChecksumLength]
+			}
+		case *replication.RowsEvent:
+			if body.Type() == replication.EnumRowsEventTypeInsert && l.isOutbox(body.Table) {
+				if each != nil {
+					err = each(t, insert{body, definition})
+				}
+				t.inserts++
+			}
+		case *replication.QueryEvent:
+			l.applyQuery(t, string(body.Schema), string(body.Query))
+		case *replication.ExecuteLoadQueryEvent: // the library does not extract its schema or text
+			t.statement = t.statement || l.insertsInto(l.table.Schema, string(e.RawData))
+		case *replication.XIDEvent:
+			t.outcome = committed
+		case *replication.RotateEvent: // the server crashed while writing the group
+			t.outcome = rolledBack
+		case *replication.GenericEvent:
+			err = t.applyOther(e.Header, body.Data)
+		}
+		if err != nil || t.outcome != pending {
+			return t, err
+		}
+	}
+}
+
+func (l *log) isOutbox(t *replication.TableMapEvent) bool {
+	return l.sameName(string(t.Table), l.table.Name) && l.sameName(string(t.Schema), l.table.Schema)
+}
+
+// begin returns the transaction that e starts, if any. An anonymous one has no gtid.
+func begin(e *replication.BinlogEvent, end coordinate) *transaction {
+	start := coordinate{end.file, end.offset - int64(e.Header.EventSize)}
+	switch body := e.Event.(type) {
+	case *replication.MariadbGTIDEvent:
+		return &transaction{start: start, gtid: body.GTID.String(), begun: !body.IsStandalone()}
+	case *replication.GtidTaggedLogEvent:
+		return &transaction{start: start, gtid: fmt.Sprintf("%s:%s:%d", formatUUID(body.SID), body.Tag, body.GNO)}
+	case *replication.GTIDEvent:
+		if body.GNO == 0 {
+			return &transaction{start: start}
+		}
+		return &transaction{start: start, gtid: fmt.Sprintf("%s:%d", formatUUID(body.SID), body.GNO)}
+	}
+	return nil
+}
+
+// applyQuery follows transaction control, which the server logs in a fixed spelling.
+func (l *log) applyQuery(t *transaction, schema, query string) {
+	var rest string
+	starts := func(prefix string) (ok bool) { rest, ok = strings.CutPrefix(query, prefix); return ok }
+	savepoint := func() string { return strings.ToLower(strings.Trim(rest, "`\"")) }
+	switch {
+	case query == "BEGIN", starts("XA START "):
+		t.begun = true
+	case query == "ROLLBACK":
+		t.outcome = rolledBack
+	case starts("XA END "):
+		t.xid = rest
+	case starts("XA COMMIT "):
+		t.xid, t.outcome = rest, xaCommitted
+	case starts("XA ROLLBACK "):
+		t.xid, t.outcome = rest, rolledBack
+	case query == "COMMIT", !t.begun:
+		t.outcome = committed
+	case starts("SAVEPOINT "):
+		if t.savepoints == nil {
+			t.savepoints = map[string]int{}
+		}
+		t.savepoints[savepoint()] = t.inserts
+	case starts("ROLLBACK TO "):
+		// Undone rows stay in the log if a non-transactional table was written too.
+		// A savepoint that precedes the first write may not be logged, and counts as 0.
+		if from := t.savepoints[savepoint()]; from < t.inserts {
+			t.undone = append(t.undone, [2]int{from, t.inserts})
+		}
+	default:
+		t.statement = t.statement || l.insertsInto(schema, query)
+	}
+}
+
+func (t *transaction) applyOther(h *replication.EventHeader, data []byte) error {
+	switch h.EventType {
+	case replication.XA_PREPARE_LOG_EVENT:
+		t.outcome = xaPrepared
+		if len(data) > 0 && data[0] != 0 { // ONE PHASE
+			t.outcome = committed
+		}
+	case replication.RAND_EVENT, replication.USER_VAR_EVENT, replication.APPEND_BLOCK_EVENT, replication.DELETE_FILE_EVENT,
+		replication.VIEW_CHANGE_EVENT, replication.TRANSACTION_CONTEXT_EVENT, replication.IGNORABLE_EVENT:
+	default:
+		if h.Flags&replication.LOG_EVENT_IGNORABLE_F == 0 {
+			return undecodable(t.start.String(), fmt.Sprintf("event type %d is not supported", h.EventType))
+		}
+	}
+	return nil
+}
+
+// insertPattern matches the head of an INSERT, REPLACE or LOAD DATA on the table, and captures its qualifier.
+func insertPattern(schema, table string) *regexp.Regexp {
+	name := func(s string) string {
+		return "[`\"]?" + strings.NewReplacer("`", "``?", `"`, `""?`).Replace(regexp.QuoteMeta(s)) + "[`\"]?"
+	}
+	const filler = `(?:\s|/\*.*?\*/|(?:--|#)[^\n]*\n|(?:low_priority|high_priority|delayed|ignore|into)\b)*`
+	return regexp.MustCompile(`(?is)\b(?:insert|replace|into table)\b` + filler + `(` + name(schema) + `\s*\.\s*)?` + name(table) + `(?:[\s(/]|\b(?:values?|set|select)\b)`)
+}
+
+func (l *log) insertsInto(schema, query string) bool {
+	match := l.insert.FindStringSubmatch(query)
+	return match != nil && (match[1] != "" || l.sameName(schema, l.table.Schema))
+}
