@@ -54,6 +54,7 @@ func (w *world) open(slot, life int) *process {
 	w.log.add(p.name, "starts")
 	go func() {
 		defer close(p.done)
+		defer p.startTailing(ctx, inner)()
 		p.err = p.relay.Run(ctx)
 		w.log.add(p.name, "has ended", p.err)
 	}()

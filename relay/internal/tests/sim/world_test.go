@@ -37,6 +37,7 @@ type world struct {
 	rest     sync.WaitGroup // processes that were killed
 	linger   sync.WaitGroup // connections that nobody but the cluster has any more
 
+	streams   sync.Map // channels of the relays that tail the log
 	traffic   traffic
 	blackHole atomic.Value // the address of a broker whose machine has vanished
 

@@ -44,6 +44,7 @@ func (w *world) transaction(service, i int) {
 	if r.IntN(6) == 0 {
 		return
 	}
+	w.logCommit(service, i)
 	require.NoError(w.t, tx.Commit())
 }
 
