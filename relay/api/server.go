@@ -53,7 +53,7 @@ func Listen(ctx context.Context, addr string, m *Metrics, log *slog.Logger) (*Se
 	if err != nil {
 		return nil, listenError(addr, err)
 	}
-	s := &Server{log: log, addr: ln.Addr().String(), since: time.Now(), state: "starting"}
+	s := &Server{metrics: m, log: log, addr: ln.Addr().String(), since: time.Now(), state: "starting"}
 	mux := http.NewServeMux()
 	mux.Handle("GET /metrics", promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{EnableOpenMetrics: true}))
 	mux.HandleFunc("GET /livez", s.probe(s.live))
