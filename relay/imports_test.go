@@ -51,7 +51,7 @@ var mayImport = map[string][]string{
 	daemon + "/deadletters":       {daemon, library + "/inbox/consumer", library + "/internal/copytopic"},
 	daemon + "/internal/position": {},
 	daemon + "/internal/ops":      {daemon, daemon + "/config", daemon + "/kafka", daemon + "/internal/position"},
-	daemon + "/cmd/postrider": {daemon + "/internal/archive", daemon + "/internal/capacity", daemon + "/internal/retention", daemon + "/internal/retention/partition", daemon + "/internal/duration", daemon, daemon + "/internal/ops", daemon + "/app", daemon + "/config", daemon + "/deadletters", daemon + "/demo", daemon + "/kafka",
+	daemon + "/cmd/postrider": {daemon + "/internal/debezium", daemon + "/internal/archive", daemon + "/internal/capacity", daemon + "/internal/retention", daemon + "/internal/retention/partition", daemon + "/internal/duration", daemon, daemon + "/internal/ops", daemon + "/app", daemon + "/config", daemon + "/deadletters", daemon + "/demo", daemon + "/kafka",
 		library + "/outbox", library + "/inbox", library + "/inbox/consumer", library + "/schema"},
 
 	daemon + "/internal/retention":           {library + "/outbox", daemon, daemon + "/config", daemon + "/internal/archive", daemon + "/internal/retention/partition", daemon + "/internal/sqlstore", daemon + "/mysql", daemon + "/postgres"},
@@ -59,6 +59,7 @@ var mayImport = map[string][]string{
 	daemon + "/internal/cdc/tail":            {daemon},
 	daemon + "/internal/cdc/source":          {daemon, daemon + "/config", daemon + "/internal/cdc", daemon + "/internal/cdc/binlog", daemon + "/internal/cdc/pgwal"},
 	daemon + "/internal/archive":             {daemon, daemon + "/internal/sqlstore"},
+	daemon + "/internal/debezium":            {daemon, daemon + "/config", library + "/outbox"},
 	daemon + "/internal/capacity":            {daemon + "/internal/duration", daemon + "/internal/retention/partition", daemon + "/internal/sqlstore"},
 	daemon + "/internal/pgtable":             {daemon},
 	daemon + "/internal/cdc/pgwal":           {library + "/outbox", daemon, daemon + "/internal/cdc", daemon + "/internal/pgtable", daemon + "/internal/sqlstore", daemon + "/postgres"},

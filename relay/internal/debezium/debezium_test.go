@@ -73,10 +73,12 @@ func TestImportNamesWhatItCannotTranslate(t *testing.T) {
 		"transforms.box.table.expand.json.payload=true":  differs,
 		"transforms.box.route.topic.regex=(a|b).*":       "OUTBOX_TOPIC",
 		"transforms.m.type=MaskField\ntransforms=box, m": differs,
-		"table.include.list=a.b,a.c":                     "OUTBOX_TABLE",
-		"database.user=${file:/secrets:user}":            "DATABASE_USER",
-		placement + "type:envelope":                      differs,
-		placement + "tenant:header,type:header":          differs + "tenant",
+		"name=订单":                               "outbox-[0-9a-f]{8}",
+		"table.include.list=a.OutboxEvent":      "ignores case",
+		"table.include.list=a.b,a.c":            "OUTBOX_TABLE",
+		"database.user=${file:/secrets:user}":   "DATABASE_USER",
+		placement + "type:envelope":             differs,
+		placement + "tenant:header,type:header": differs + "tenant",
 	} {
 		file, _, err := translate(fixture(t, "properties") + setting)
 		require.NoError(t, err)
@@ -89,7 +91,8 @@ func TestImportNamesWhatItCannotTranslate(t *testing.T) {
 func TestImportRejectsOtherFiles(t *testing.T) {
 	for text, want := range map[string]string{
 		"": "no connector.class", "[]": "one JSON object", "{\n\"a\": hunter2}": "line 2", `{"config": 1}`: "not an object",
-		"connector.class=MongoDbConnector": "other than", "connector.class=" + mysqlConnector: "no EventRouter",
+		`connector.class="PostgresConnector"`: "quotes",
+		"connector.class=MongoDbConnector":    "other than", "connector.class=" + mysqlConnector: "no EventRouter",
 	} {
 		_, _, err := translate(text)
 		require.ErrorContains(t, err, want)

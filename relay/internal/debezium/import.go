@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"hash/crc32"
 	"maps"
 	"net"
 	"net/url"
@@ -37,7 +38,8 @@ type importer struct {
 // translate. Neither contains secrets. If brokers is not empty, it overrides the connector's.
 func Import(settings map[string]string, brokers string) (file string, notes []string, err error) {
 	m := &importer{settings: maps.Clone(settings)}
-	switch strings.TrimSuffix(className(m.take("connector.class")), "Connector") {
+	class := className(m.take("connector.class"))
+	switch strings.TrimSuffix(class, "Connector") {
 	case "Postgres":
 		m.scheme = "postgres"
 	case "MySql":
@@ -47,6 +49,9 @@ func Import(settings map[string]string, brokers string) (file string, notes []st
 	case "":
 		return "", nil, errors.New("has no connector.class")
 	default:
+		if strings.ContainsAny(class, `"'`) {
+			return "", nil, errors.New("has quotes around connector.class, which Java properties treat as part of the value")
+		}
 		return "", nil, errors.New("has a connector.class other than Debezium's for PostgreSQL, MySQL or MariaDB")
 	}
 	if err := m.transforms(); err != nil {
@@ -56,8 +61,7 @@ func Import(settings map[string]string, brokers string) (file string, notes []st
 	m.database(database)
 	m.kafka(brokers)
 	m.line("outbox:\n  preset: debezium")
-	name := notTopicText.ReplaceAllString(cmp.Or(m.take("name"), m.settings["topic.prefix"], "outbox"), "-")
-	m.line("  name: %q\n  table: %q", name, table)
+	m.line("  name: %q\n  table: %q", m.name(), table)
 	m.record()
 	m.take("snapshot.mode")
 	m.line("relay:\n  snapshot: never # the connector has published the existing rows; if it never ran, use initial")
@@ -106,10 +110,22 @@ func (m *importer) required(key, fallback string, escape func(string) string) st
 	return escape(value)
 }
 
+func (m *importer) name() string {
+	name := cmp.Or(m.take("name"), m.settings["topic.prefix"], "outbox")
+	if notTopicText.MatchString(name) { // a hash keeps different connectors apart
+		name = fmt.Sprintf("outbox-%08x", crc32.ChecksumIEEE([]byte(name)))
+		m.note("name", "cannot be part of a topic name; outbox.name is "+name)
+	}
+	return name
+}
+
 func (m *importer) table() (database, table string) {
 	const key = "table.include.list"
 	pattern := strings.NewReplacer(`\.`, ".", "[.]", ".").Replace(strings.Trim(m.take(key, "table.whitelist"), "^$"))
 	parts := literalTable.FindStringSubmatch(pattern)
+	if parts != nil && pattern != strings.ToLower(pattern) {
+		m.note(key, "Debezium ignores case; check that the database spells the name this way")
+	}
 	switch {
 	case parts == nil:
 		return "", m.ask(key, "does not name exactly one table, and each outbox table needs its own configuration", "OUTBOX_TABLE")
