@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"math"
 	"os"
 	"slices"
 	"strconv"
@@ -95,10 +96,10 @@ func (r *restorer) file(ctx context.Context, path string) error {
 		return nil
 	}
 	defer func() { _ = f.Close() }()
-	var highest int64
+	lowest, highest := int64(math.MaxInt64), int64(0)
 	h, err := decode(f, func(row record) error {
 		id, _ := strconv.ParseInt(row.Row, 10, 64) // used on PostgreSQL, where it fits
-		highest = max(highest, id)
+		lowest, highest = min(lowest, id), max(highest, id)
 		return ctx.Err()
 	})
 	if ctx.Err() != nil {
@@ -111,6 +112,15 @@ func (r *restorer) file(ctx context.Context, path string) error {
 	if err != nil {
 		r.skipFile(path, err)
 		return nil
+	}
+	// A sequence that is advanced past the last partition would fail every writer.
+	for _, id := range []int64{min(lowest, highest), highest} {
+		if lacks, err := r.lacksPartition(ctx, id); err != nil {
+			return fmt.Errorf("check the partitions: %w", err)
+		} else if lacks {
+			r.skipFile(path, fmt.Errorf("table %s has no partition for id %d; restore into an unpartitioned table", r.Name, id))
+			return nil
+		}
 	}
 	if !slices.Contains(r.result.Tables, h.Table) {
 		r.result.Tables = append(r.result.Tables, h.Table)

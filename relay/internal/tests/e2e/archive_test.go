@@ -232,3 +232,33 @@ func TestArchiveSurvivesWriteErrorsAndKills(t *testing.T) {
 		require.Equal(t, want, r.allValues())
 	})
 }
+
+func TestArchiveRestoreSkipsIDsWithoutPartition(t *testing.T) {
+	t.Parallel()
+	eachDatabase(t, []string{onPostgres}, func(t *testing.T, source *rig) {
+		if source.server == onSQLite {
+			t.Skip("SQLite has no partitions")
+		}
+		source.ownTable()
+		source.archivable(3)
+		source.ok("prune", "--yes")
+		if source.isPostgres() {
+			source.exec("ALTER TABLE outbox_events ALTER id RESTART WITH 700000000001")
+		} else {
+			source.exec("ALTER TABLE outbox_events AUTO_INCREMENT = 700000000001")
+		}
+		source.archivable(3)
+		source.ok("prune", "--yes")
+
+		r := newRig(t, source.server)
+		r.ok("schema", "apply", "--partitioned")
+		require.NoError(t, os.Symlink(filepath.Join(source.dir, "archive"), filepath.Join(r.dir, "archive")))
+		for _, flags := range [][]string{{"--dry-run"}, nil} {
+			result := r.restoreArchive(1, flags...)
+			require.Equal(t, 3, result.Restored)
+			require.Contains(t, result.Problems[0].Reason, "no partition for id 7")
+		}
+		r.written = 100
+		r.insert(1, 1) // writers must still get ids that have a partition
+	})
+}
