@@ -10,6 +10,8 @@ VIRTUAL_TAG=synctests
 simulated() { tests_mention "$1" "^//go:build.*$VIRTUAL_TAG"; }
 real_time() { ! simulated "$1"; }
 concurrent() { [[ ${1#"$ROOT"} =~ ^/(relay|relay/kafka|inbox/consumer|.*/consumertest)$ ]]; }
+short_timeouts() { [[ $1 == "$ROOT/relay/kafka" ]]; }
+ordinary() { real_time "$1" && ! short_timeouts "$1"; }
 reduced_under_race() { [[ ${1#"$ROOT"} =~ ^/relay(/sqlite)?$ ]]; }
 has_big_tables() { tests_mention "$1" POSTRIDER_TEST_BIG; }
 has_mutations() { tests_mention "$1" '^func TestPlantedBugs'; }
@@ -33,7 +35,8 @@ tier_quick() {
 tier_default() {
     use_seed 1
     TEST_FLAGS=(-vet=off -timeout 15m) # golangci-lint runs vet
-    run_tests tests real_time -p 3 -parallel 8
+    run_tests tests ordinary -p 3 -parallel 8
+    run_tests kafka short_timeouts -parallel 12 # alone, so that other packages cannot starve its brokers
     # The race detector is several times slower, so only the full tier applies it to everything.
     run_tests race concurrent -p 2 -parallel 8 "${RACE[@]}" \
         -run '^Test(Relay_|RejectedMark|Simulation$|.*Conformance|Consumer_)' -skip MarksInOrder

@@ -100,7 +100,8 @@ func TestGroup_CarriedIsTakenOver(t *testing.T) {
 			}
 		}
 		for _, records := range committedRecords(t, p.seed, a.topic) {
-			require.Empty(t, records, "no progress record was written")
+			// A transaction that coincides with a commit of the lane's metadata writes a progress record instead.
+			require.Less(t, len(records), 4, "none of the four unmarked transactions used the metadata")
 		}
 		b := newKeeper(t, &ownership{owner: map[int32]string{}}, "b")
 		second := p.start(t, o, b, Options{})

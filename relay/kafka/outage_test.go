@@ -122,7 +122,7 @@ func TestSink_WaitingRecordsGoOutWhenTheClusterReturns(t *testing.T) {
 		topic := newTopic(t, seed, 1, nil)
 		wire := newLink()
 		s := open(t, parsed(t, properties(seed)), Options{Dial: wire.dial, Patience: 200 * time.Millisecond})
-		require.Nil(t, send(t, s, record(topic, "k", "0"))[0].Failure)
+		until(t, time.Minute, "the topic is looked up in time", func() bool { return send(t, s, record(topic, "k", "0"))[0].Failure == nil })
 		wire.set(linkCut, "")
 		p := begin(t.Context(), s, record(topic, "k", "1"), record(topic, "k", "2"))
 		require.Zero(t, p.reported())

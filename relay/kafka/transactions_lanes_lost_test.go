@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"fmt"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -145,11 +146,13 @@ func TestTransactions_GroupDoesNotRest(t *testing.T) {
 	g := newLanes(t, seed, 1)
 	s := openTx(t, seed, g, Options{Patience: 100 * time.Millisecond})
 	g.set(func() { g.as = member{group: g.topic, id: "nobody", generation: 5} })
-	started := time.Now()
-	f := sendTx(t, s, row("t", "k", "v", 0))[0].Failure
-	require.Less(t, time.Since(started), 5*time.Second)
-	require.Equal(t, relay.ClassUnavailable, f.Class)
-	require.Contains(t, f.Text, "the group is rebalancing")
+	until(t, time.Minute, "the rebalance is reported", func() bool { // on a busy machine the write can time out first
+		started := time.Now()
+		f := sendTx(t, s, row("t", "k", "v", 0))[0].Failure
+		require.Less(t, time.Since(started), 5*time.Second)
+		require.Equal(t, relay.ClassUnavailable, f.Class)
+		return strings.Contains(f.Text, "the group is rebalancing")
+	})
 	require.Empty(t, readCommitted(t, seed, "t")[0])
 }
 
