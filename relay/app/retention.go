@@ -6,6 +6,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/retention"
 )
 
@@ -54,7 +55,7 @@ type retentionJob struct {
 // step makes one pass and returns the time until the next.
 func (j *retentionJob) step(ctx context.Context) time.Duration {
 	if j.pruner == nil || j.pruner.Idle() { // the table may have been partitioned since
-		pruner, err := retention.New(ctx, j.cfg, j.store, j.log)
+		pruner, err := ops.NewPruner(ctx, j.cfg, j.store, j.log, !j.o.UntilDrained)
 		if err != nil {
 			return j.failed(ctx, err)
 		}

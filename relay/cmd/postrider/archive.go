@@ -54,6 +54,9 @@ func archiveRestoreCommand(c *cli) *cobra.Command {
 			open = c.lookStore
 		}
 		return open(cmd.Context(), func(cfg *config.Config, store app.Store) error {
+			if cfg.LogOnly() {
+				return errLogOnly(commandName(cmd))
+			}
 			res, err := archive.Restore(cmd.Context(), store.(retention.Table).SQL(), paths, options)
 			switch {
 			case err != nil:

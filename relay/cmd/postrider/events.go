@@ -157,8 +157,12 @@ func eventsShowCommand(c *cli) *cobra.Command {
 		Example: "  postrider events show 0198c0de-0000-7000-8000-000000000001\n  postrider events show 0198c0de-0000-7000-8000-000000000001 --payload",
 		Args:    args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, ids []string) error {
-			return c.lookStore(cmd.Context(), func(_ *config.Config, store app.Store) error {
-				return c.showEvent(cmd.Context(), store, ids[0], payload)
+			return c.lookStore(cmd.Context(), func(cfg *config.Config, store app.Store) error {
+				err := c.showEvent(cmd.Context(), store, ids[0], payload)
+				if setup := relay.AsSetup(err); setup != nil && setup.Kind == relay.SetupNotFound && cfg.LogOnly() {
+					setup.Fix = "with relay.after_send: leave, only parked events can be shown: postrider events list"
+				}
+				return err
 			})
 		},
 	}

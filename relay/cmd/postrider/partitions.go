@@ -30,6 +30,9 @@ func (c *cli) partitionsRunE(f func(context.Context, *config.Config, retention.T
 			return err
 		}
 		return c.lookStore(cmd.Context(), func(cfg *config.Config, store app.Store) error {
+			if cfg.LogOnly() {
+				return errLogOnly(commandName(cmd))
+			}
 			return f(cmd.Context(), cfg, store.(retention.Table))
 		})
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/retention"
 )
 
@@ -39,7 +40,7 @@ func (c *cli) pruneOutbox(ctx context.Context, cfg *config.Config, store app.Sto
 	if cfg.Retention.Sent == 0 && cfg.Retention.Dead == 0 {
 		return &usageError{thing: "retention", reason: "is not configured", next: "set retention.sent or retention.dead, for example with --set retention.sent=7d"}
 	}
-	pruner, err := retention.New(ctx, cfg, store, c.logger(cfg))
+	pruner, err := ops.NewPruner(ctx, cfg, store, c.logger(cfg), false)
 	if err != nil {
 		return err
 	}

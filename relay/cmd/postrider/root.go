@@ -63,6 +63,7 @@ func newRoot(c *cli) *cobra.Command {
 		pruneCommand(c),
 		partitionsCommand(c),
 		lanesCommand(c),
+		sourceCommand(c),
 		deadLettersCommand(c),
 		inboxCommand(c),
 		archiveCommand(c),

@@ -129,7 +129,7 @@ func dialectFlag(cmd *cobra.Command, dialect *string) {
 }
 
 // printTarget returns the named dialect, or that of the configured database, and the configured layout.
-func (c *cli) printTarget(name string, flags layoutFlags, only []schema.Part) (d outbox.Dialect, layout schema.Layout, err error) {
+func (c *cli) printTarget(name string, flags layoutFlags, only []schema.Part) (d outbox.Dialect, layout schemaPlan, err error) {
 	var need []string
 	if name == "" {
 		need = []string{needDatabase}
@@ -141,7 +141,7 @@ func (c *cli) printTarget(name string, flags layoutFlags, only []schema.Part) (d
 		d, err = urlDialect(loaded)
 	}
 	if err == nil {
-		layout, err = c.schemaLayout(loaded, d, flags, only)
+		layout, err = c.schemaPlan(loaded, d, flags, only)
 	}
 	return d, layout, err
 }
@@ -172,13 +172,13 @@ func (c *cli) schemaLayout(loaded *config.Loaded, d outbox.Dialect, flags layout
 }
 
 // schemaTarget connects to the database and returns the configured layout.
-func (c *cli) schemaTarget(ctx context.Context, mode app.FileMode, flags layoutFlags, only []schema.Part) (db *sql.DB, d outbox.Dialect, layout schema.Layout, err error) {
+func (c *cli) schemaTarget(ctx context.Context, mode app.FileMode, flags layoutFlags, only []schema.Part) (db *sql.DB, d outbox.Dialect, layout schemaPlan, err error) {
 	loaded, err := c.load(needDatabase)
 	if err == nil {
 		d, err = urlDialect(loaded)
 	}
 	if err == nil {
-		layout, err = c.schemaLayout(loaded, d, flags, only)
+		layout, err = c.schemaPlan(loaded, d, flags, only)
 	}
 	if err == nil {
 		db, d, err = connectDatabase(ctx, loaded, mode)
@@ -332,6 +332,8 @@ func schemaError(err error) error {
 		return &relay.SetupError{Kind: kind, Thing: "schema", Reason: reason, Fix: fix, Err: cause}
 	}
 	switch {
+	case relay.AsSetup(err) != nil:
+		return err
 	case errors.As(err, &right):
 		return setup(relay.SetupPermission, right)
 	case errors.As(err, &conflict):

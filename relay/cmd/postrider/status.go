@@ -42,7 +42,12 @@ func (c *cli) status(ctx context.Context, cfg *config.Config, store relay.Admin)
 	doc.Relays = relays
 	n := doc.Outbox
 	return c.print(doc, func(t *table) {
-		t.row("waiting", count(n.New), "not sent yet")
+		waiting := "not sent yet"
+		if doc.Log != nil {
+			drawSource(t, *doc.Log)
+			waiting = "parked and not sent yet; events in the log are not counted"
+		}
+		t.row("waiting", count(n.New), waiting)
 		t.row("sending", count(n.Sending), claimed(cfg.Relay.Claim))
 		t.row("failed", count(n.Failed), "will be retried")
 		t.row("dead", count(n.Dead), "need an operator: postrider events list --status DEAD")

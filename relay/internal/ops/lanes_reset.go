@@ -32,8 +32,15 @@ type LanesReset struct {
 }
 
 // ResetLanes binds outbox.name to the configured table and lane count. It first marks the events that Kafka has
-// committed, so it can be interrupted and repeated. open is called once.
+// committed, so it can be interrupted and repeated.
 func ResetLanes(ctx context.Context, cfg *config.Config, open func(*config.Config) (LaneStore, error), log *slog.Logger, dryRun bool) (LanesReset, error) {
+	if cfg.LogOnly() {
+		return resetLogOnlyLanes(ctx, cfg, open, log, dryRun)
+	}
+	return resetLanes(ctx, cfg, open, log, dryRun, false)
+}
+
+func resetLanes(ctx context.Context, cfg *config.Config, open func(*config.Config) (LaneStore, error), log *slog.Logger, dryRun, keepTopic bool) (LanesReset, error) {
 	res := LanesReset{Outbox: cfg.Outbox.Name, Lanes: int32(cfg.Relay.Lanes), DryRun: dryRun}
 	// Under a name that no relay can have, the table's lock excludes them all.
 	exclusive := *cfg
@@ -60,6 +67,9 @@ func ResetLanes(ctx context.Context, cfg *config.Config, open func(*config.Confi
 	defer func() { _ = group.Close(ctx) }()
 	err = group.Reset(ctx, dryRun, func(state kafka.GroupState) error {
 		res.PreviousTable, res.PreviousLanes, res.Unreadable = state.Table, state.Lanes, state.Unreadable
+		if keepTopic && state.Lanes > res.Lanes {
+			return errFewerLanes
+		}
 		marks, err := missingMarks(ctx, store, state.Sent)
 		if res.Unmarked = len(marks); err != nil || dryRun {
 			return err

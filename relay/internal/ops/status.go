@@ -30,7 +30,8 @@ type Status struct {
 	LanesUnknown *string          `json:"lanes_unknown"` // why the lanes could not be read, or null
 	Source       map[string]any   `json:"source"`
 
-	Warning error `json:"-"` // why UnknownStatus could not be counted
+	Log     *SourceStatus `json:"-"` // in log-only mode; also part of Source
+	Warning error         `json:"-"` // why UnknownStatus could not be counted
 }
 
 // ReadStatus reads the backlog from the table and the lanes from Kafka. Only the table must be available.
@@ -45,6 +46,9 @@ func ReadStatus(ctx context.Context, cfg *config.Config, store relay.Admin) (Sta
 	s.Outbox.BlockedKeys, s.Outbox.OldestPendingAge = n.BlockedKeys, n.OldestPendingAge.Seconds()
 	if counter, ok := store.(relay.UnknownCounter); ok {
 		s.Outbox.UnknownStatus, s.Warning = counter.CountUnknown(ctx)
+	}
+	if cfg.LogOnly() {
+		addSource(ctx, cfg, &s)
 	}
 	if cfg.Relay.Claim != relay.ClaimLanes {
 		return s, nil

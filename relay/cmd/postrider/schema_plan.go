@@ -1,0 +1,81 @@
+package main
+
+import (
+	"context"
+	"database/sql"
+	"slices"
+
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/cdc/parked"
+	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/schema"
+)
+
+// schemaPlan is the tables that a configuration needs: a layout, and in log-only mode the parked tables.
+type schemaPlan struct {
+	schema.Layout
+	logOnly    *config.Config // nil if no parked tables are needed
+	parkedOnly bool           // the outbox table is the application's
+}
+
+func (c *cli) schemaPlan(loaded *config.Loaded, d outbox.Dialect, flags layoutFlags, only []schema.Part) (p schemaPlan, err error) {
+	if loaded.LogOnly() && !slices.Contains(only, schema.Inbox) {
+		p.logOnly, p.parkedOnly = &loaded.Config, !loaded.Table().Own
+	}
+	switch {
+	case p.logOnly != nil && d == outbox.SQLite:
+		err = errLogOnly("--dialect sqlite")
+	case p.logOnly != nil && flags.partitioned:
+		err = errLogOnly("--partitioned")
+	case !p.parkedOnly:
+		p.Layout, err = c.schemaLayout(loaded, d, flags, only)
+	case flags.payload != "":
+		err = &usageError{thing: "--payload", reason: "the outbox table is mapped, so it is not created", next: "omit --payload"}
+	}
+	return p, err
+}
+
+func (p schemaPlan) Print(d outbox.Dialect, only ...schema.Part) (string, error) {
+	if p.parkedOnly {
+		return parked.Print(d, p.logOnly.Outbox.Table), nil
+	}
+	text, err := p.Layout.Print(d, only...)
+	if p.logOnly != nil {
+		text += "\n" + parked.Print(d, p.logOnly.Outbox.Table)
+	}
+	return text, err
+}
+
+func (p schemaPlan) Apply(ctx context.Context, db *sql.DB, d outbox.Dialect, only ...schema.Part) (applied []string, err error) {
+	if !p.parkedOnly {
+		if applied, err = p.Layout.Apply(ctx, db, d, only...); err != nil {
+			return nil, err
+		}
+	}
+	created, err := p.onParked(ctx, (*parked.Table).Create)
+	return append(applied, created...), err
+}
+
+func (p schemaPlan) Status(ctx context.Context, db *sql.DB, d outbox.Dialect, only ...schema.Part) (state schema.State, err error) {
+	if state.Missing = []string{}; !p.parkedOnly {
+		if state, err = p.Layout.Status(ctx, db, d, only...); err != nil {
+			return state, err
+		}
+	}
+	missing, err := p.onParked(ctx, (*parked.Table).Missing)
+	state.Missing = append(state.Missing, missing...)
+	return state, err
+}
+
+func (p schemaPlan) onParked(ctx context.Context, f func(*parked.Table, context.Context) ([]string, error)) ([]string, error) {
+	if p.logOnly == nil {
+		return nil, nil
+	}
+	table, err := ops.OpenParked(ctx, p.logOnly)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = table.Close() }()
+	return f(table, ctx)
+}

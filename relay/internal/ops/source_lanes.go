@@ -1,0 +1,41 @@
+package ops
+
+import (
+	"context"
+	"log/slog"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
+)
+
+var errFewerLanes = &relay.SetupError{Kind: relay.SetupConflict, Thing: "relay.lanes",
+	Reason: "cannot be lowered with relay.after_send: leave, because that deletes the control topic and the log position in it",
+	Fix:    "keep the lane count; in this mode it affects only parked events"}
+
+// resetLogOnlyLanes binds the lanes to the parked table. Before the first start it also marks what a polling relay
+// published but did not mark, which the snapshot would publish again.
+func resetLogOnlyLanes(ctx context.Context, cfg *config.Config, open func(*config.Config) (LaneStore, error), log *slog.Logger, dryRun bool) (res LanesReset, err error) {
+	table, err := OpenParked(ctx, cfg)
+	if err != nil {
+		return res, err
+	}
+	defer func() { _ = table.Close() }()
+	seq, _, err := table.State(ctx)
+	if err != nil {
+		return res, err
+	}
+	marking := *cfg
+	if marking.Relay.AfterSend, err = table.MarkingMode(ctx); err != nil {
+		return res, err
+	}
+	if seq > 0 || marking.Relay.AfterSend == "" {
+		return resetLanes(ctx, cfg, open, log, dryRun, seq > 0)
+	}
+	before, err := resetLanes(ctx, &marking, open, log, dryRun, false)
+	if err != nil || dryRun {
+		return before, err
+	}
+	res, err = resetLanes(ctx, cfg, open, log, false, false)
+	before.Table = res.Table
+	return before, err
+}

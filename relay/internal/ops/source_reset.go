@@ -1,0 +1,126 @@
+package ops
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/cdc"
+	"github.com/postrider/postrider/relay/internal/cdc/logrelay"
+	"github.com/postrider/postrider/relay/internal/cdc/parked"
+	"github.com/postrider/postrider/relay/kafka"
+)
+
+// SourceReset is the plan or the result of ResetSource.
+type SourceReset struct {
+	Previous   SourceStatus  `json:"previous"`
+	Position   *cdc.Position `json:"position"` // null until the reset is done
+	Snapshot   bool          `json:"snapshot"`
+	Missing    string        `json:"may_be_missing"`
+	Duplicated string        `json:"may_be_duplicated"`
+	DryRun     bool          `json:"dry_run"`
+}
+
+// ResetOptions control ResetSource.
+type ResetOptions struct {
+	Snapshot, DryRun bool
+	Confirm          func(SourceReset) error // optional; an error cancels the reset
+	Logger           *slog.Logger
+}
+
+// ResetSource moves the log position to the end of the log. Parked events are kept.
+func ResetSource(ctx context.Context, cfg *config.Config, o ResetOptions) (SourceReset, error) {
+	res := SourceReset{Snapshot: o.Snapshot, DryRun: o.DryRun}
+	s, err := openSource(ctx, cfg, o.Logger)
+	if err != nil {
+		return res, err
+	}
+	defer s.close()
+	if !o.DryRun {
+		if _, err := s.table.Create(ctx); err != nil {
+			return res, err
+		}
+		store, err := s.excludeRelays(ctx)
+		if err != nil {
+			return res, err
+		}
+		defer func() { _ = store.Close() }()
+		if err := s.table.CheckEntry(ctx, false); err != nil {
+			return res, err
+		}
+	}
+	if res.Previous, err = s.status(ctx); err != nil {
+		return res, err
+	}
+	if res.Missing, res.Duplicated = res.Previous.ResetRisks(o.Snapshot); o.DryRun {
+		return res, nil
+	}
+	if o.Confirm != nil {
+		if err := o.Confirm(res); err != nil {
+			return res, err
+		}
+	}
+	position, err := logrelay.Reset(ctx, s.log, s.table, res.Previous.checkpoint, o.Snapshot)
+	res.Position = &position
+	return res, err
+}
+
+// ResetRisks says which events a reset from this position may leave out, and which it may publish again.
+func (st SourceStatus) ResetRisks(snapshot bool) (missing, duplicated string) {
+	missing = "events committed between the previous position and the reset"
+	duplicated = "every published or parked event whose row is still in the table, unless it is marked as sent"
+	if st.State == PositionNone {
+		missing, duplicated = "events committed before the reset", "events that another program has published without marking their rows"
+	}
+	if !snapshot {
+		return "all " + missing, "none"
+	}
+	return missing + ", if their rows have been deleted", duplicated
+}
+
+// excludeRelays fails if a relay runs, and keeps relays on standby until the returned store is closed.
+func (s *logSource) excludeRelays(ctx context.Context) (parked.Store, error) {
+	if err := s.table.ExcludeMarking(ctx); err != nil {
+		return nil, err
+	}
+	store, err := s.table.Lock(ctx)
+	if err != nil {
+		return nil, err
+	}
+	if err := s.fence(ctx, store); err != nil {
+		_ = store.Close()
+		return nil, err
+	}
+	return store, nil
+}
+
+// fence waits for the group to be empty and ends its open transactions, after which the checkpoint is final.
+func (s *logSource) fence(ctx context.Context, store parked.Store) error {
+	table, err := store.Identity(ctx)
+	if err != nil {
+		return err
+	}
+	seq, _, err := s.table.State(ctx)
+	if err != nil {
+		return err
+	}
+	group, err := kafka.NewGroup(s.kafka, kafka.Options{Logger: s.logger}, kafka.GroupOptions{
+		Name: s.cfg.Outbox.Name, Relay: s.cfg.Relay.Name, Table: table, Lanes: int32(s.cfg.Relay.Lanes), SessionTimeout: s.cfg.Relay.SessionTimeout,
+	})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = group.Close(ctx) }()
+	fenced := errors.New("fenced") // stops Reset before it changes the lanes
+	err = group.Reset(ctx, false, func(state kafka.GroupState) error {
+		if seq == 0 && state.Table != "" && state.Table != table { // a marking relay may have left published rows unmarked
+			return s.conflict("is not in log-only mode; it belongs to "+state.Table, "to change that, first run: postrider lanes reset")
+		}
+		return fenced
+	})
+	if errors.Is(err, fenced) {
+		return nil
+	}
+	return err
+}
