@@ -79,11 +79,13 @@ func (s *state) checkComplete() error {
 	return nil
 }
 
-// checkColumns refuses columns whose polled value cannot be derived from the stream.
+// checkColumns refuses columns whose polled value cannot be derived from the stream: generated ones, nested domains
+// over bytea, and types whose cast to text differs from their output in ways that the mapper does not know.
 func (l *walLog) checkColumns(ctx context.Context, t *pgtable.Table) error {
 	var name, problem string
-	err := l.query(ctx, `SELECT attname::text, CASE WHEN attgenerated <> '' THEN 'is generated' ELSE 'has a type with its own cast to text' END
-		FROM pg_attribute JOIN pg_type y ON y.oid = atttypid WHERE attrelid = $1 AND attname = ANY ($2::text[]) AND (attgenerated <> '' OR EXISTS (
+	err := l.query(ctx, `SELECT attname::text, CASE WHEN attgenerated <> '' THEN 'is generated' ELSE 'has type ' || atttypid::regtype END
+		FROM pg_attribute JOIN pg_type y ON y.oid = atttypid WHERE attrelid = $1 AND attname = ANY ($2::text[]) AND (attgenerated <> ''
+			OR y.typoutput = 'byteaout'::regproc AND 'bytea'::regtype::oid NOT IN (y.oid, y.typbasetype) OR EXISTS (
 			SELECT FROM pg_cast c WHERE castsource IN (y.oid, y.typbasetype) AND casttarget = 'text'::regtype
 				AND (castmethod = 'f' AND c.oid >= 16384 OR castsource = 'xml'::regtype)))`,
 		[]any{t.OID, columnNames(t.Columns)}, &name, &problem)
@@ -121,6 +123,10 @@ func (l *walLog) publish(ctx context.Context, t *pgtable.Table, s *state) error 
 		var allowed bool
 		err := l.query(ctx, "SELECT pg_has_role(relowner, 'usage') AND has_database_privilege(current_database(), 'create') FROM pg_class WHERE oid = $1",
 			[]any{t.OID}, &allowed)
+		if s.walLevel != "logical" { // one restart should be enough
+			unready = combine(unready, l.checkLimit(ctx, "max_wal_senders", "pg_stat_replication"),
+				l.checkLimit(ctx, "max_replication_slots", "pg_replication_slots"))
+		}
 		if err == nil && !allowed {
 			return combine(unready, denied)
 		}
@@ -153,7 +159,7 @@ func (l *walLog) checkLimit(ctx context.Context, setting, view string) error {
 		fmt.Sprintf("ALTER SYSTEM SET %s = %d", setting, limit+10))
 }
 
-// explainLimits replaces an error with the exhausted limits that caused it, if there are any.
+// explainLimits replaces an error with the exhausted limit that caused it, if there is one.
 func (l *walLog) explainLimits(ctx context.Context, err error) error {
 	var limit error
 	switch sqlState(err) {

@@ -16,10 +16,8 @@ func (l *walLog) Init(ctx context.Context, snapshot func([]*relay.Event) error) 
 	if err != nil {
 		return cdc.Position{}, err
 	}
-	if s.slotExists && s.otherTable != "" {
-		return cdc.Position{}, setupError(relay.SetupConflict,
-			fmt.Sprintf("replication slot %s serves table %s (if that outbox is still in use, choose another outbox.name instead)", l.name, s.otherTable),
-			fmt.Sprintf("ALTER PUBLICATION %s DROP TABLE %s", l.name, s.otherTable))
+	if err := s.checkSlotOwner(); err != nil {
+		return cdc.Position{}, err
 	}
 	action := "NOEXPORT_SNAPSHOT"
 	if snapshot != nil {
@@ -41,7 +39,7 @@ func (l *walLog) Init(ctx context.Context, snapshot func([]*relay.Event) error) 
 		return cdc.Position{}, err
 	}
 	if snapshot != nil {
-		// The slot stays after a failure: it may hold the only copy of rows that were deleted meanwhile.
+		// After a failure only the caller knows whether it is still the leader and may drop the slot.
 		if err := l.snapshot(ctx, t, exported, snapshot); err != nil {
 			return cdc.Position{}, fmt.Errorf("snapshot table %s: %w", t.Name, err)
 		}
@@ -63,9 +61,26 @@ func (l *walLog) createSlot(ctx context.Context, c *session, name string, o pglo
 	return lsn, slot.SnapshotName, err
 }
 
+// checkSlotOwner protects the slot of another outbox with the same name in this database.
+func (s *state) checkSlotOwner() error {
+	if !s.slotExists || s.otherTable == "" {
+		return nil
+	}
+	return setupError(relay.SetupConflict,
+		fmt.Sprintf("replication slot %s serves table %s (if that outbox is still in use, choose another outbox.name instead)", s.slot, s.otherTable),
+		fmt.Sprintf("ALTER PUBLICATION %s DROP TABLE %s", s.slot, s.otherTable))
+}
+
 // Drop keeps the publication: it retains nothing, and the relay may lack the privilege to create it again.
 func (l *walLog) Drop(ctx context.Context) error {
-	err := l.displacing(ctx, func() error {
+	s, err := l.state(ctx, l.name)
+	if err != nil {
+		return err
+	}
+	if err := s.checkSlotOwner(); err != nil {
+		return err
+	}
+	err = l.displacing(ctx, func() error {
 		return l.exec(ctx, "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = $1 AND database = current_database()", l.name)
 	})
 	if err != nil && sqlState(err) != codeUndefinedObject {

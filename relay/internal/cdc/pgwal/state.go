@@ -52,7 +52,7 @@ SELECT (SELECT system_identifier FROM pg_control_system()) || '.' || ltrim(left(
 	p.oid IS NOT NULL,
 	coalesce(p.pubinsert AND NOT p.puballtables AND (p.pubviaroot OR t.relkind <> 'p')
 		AND to_jsonb(r)->>'prqual' IS NULL AND to_jsonb(r)->>'prattrs' IS NULL, false),
-	coalesce((SELECT min(prrelid::regclass::text) FROM pg_publication_rel WHERE prpubid = p.oid AND prrelid <> t.oid), ''),
+	coalesce((SELECT min(prrelid::regclass::text) FROM pg_publication_rel WHERE prpubid = p.oid AND prrelid IS DISTINCT FROM t.oid), ''),
 	s.slot_name IS NOT NULL, coalesce(s.wal_status = 'lost' OR to_jsonb(s)->>'invalidation_reason' IS NOT NULL, false),
 	coalesce(s.active_pid, 0), coalesce(s.confirmed_flush_lsn, '0/0')::text, coalesce(s.restart_lsn, '0/0')::text
 FROM pg_roles u
