@@ -97,9 +97,29 @@ func logLayout(ctx context.Context, c *driver.Config, s server, table relay.Tabl
 func (l *layout) logEvent(v sqlstore.LogRow) (relay.Event, error) {
 	r := eventRow{
 		row: v.ID.String, id: v.EventID, aggregateType: v.AggregateType, aggregateID: v.AggregateID, eventType: v.EventType,
-		topic: v.Topic, key: v.Key, status: v.Status, payload: v.Payload, headers: v.Headers, retries: v.Retries,
+		topic: v.Topic, key: v.Key, status: v.Status, payload: v.Payload, headers: v.Headers,
 	}
-	return r.event(l)
+	if l.state(v.Status.String, 0) == relay.StateDead && strings.HasPrefix(v.LastError, sqlstore.DiscardedPrefix) {
+		return relay.Event{State: relay.StateSent}, nil
+	}
+	return r.unmarkedEvent(l)
+}
+
+// unmarkedEvent returns an event that is either sent or new. A row that polling would hold back is malformed,
+// so that it is parked for an operator.
+func (r *eventRow) unmarkedEvent(l *layout) (relay.Event, error) {
+	e, err := r.event(l)
+	switch e.State {
+	case relay.StateSent:
+		return e, err
+	case relay.StateNew, relay.StateFailed, relay.StateSending:
+	case relay.StateDead:
+		e.Malformed = errors.New("the row is marked as dead in the outbox table")
+	default:
+		e.Malformed = fmt.Errorf("status %.40q is not in outbox.states", r.status.String)
+	}
+	e.State, e.RetryCount = relay.StateNew, 0
+	return e, err
 }
 
 // snapshotConfig lifts the time limits, because a snapshot is one query that is read at Kafka's pace.
@@ -146,7 +166,7 @@ func (l *layout) snapshot(ctx context.Context, c *driver.Config, opened func() e
 			return err
 		}
 		r.row = id.String
-		e, err := r.event(l)
+		e, err := r.unmarkedEvent(l)
 		if err != nil {
 			return err
 		}
@@ -160,13 +180,8 @@ func (l *layout) snapshot(ctx context.Context, c *driver.Config, opened func() e
 func (l *layout) snapshotQuery() string {
 	unsent := "TRUE"
 	if l.cols.Status != "" {
-		var words []string
-		for _, word := range []string{l.states.New, l.states.Sending, l.states.Failed, l.states.Dead} {
-			if word != "" {
-				words = append(words, quote(word))
-			}
-		}
-		unsent = col(l.cols.Status) + " IN (" + strings.Join(words, ", ") + ")"
+		unsent = fmt.Sprintf("(%s = %s OR %[1]s = %[3]s AND %s LIKE %s) IS NOT TRUE", "CAST("+col(l.cols.Status)+" AS CHAR)",
+			quote(l.states.Sent), quote(l.states.Dead), col(l.cols.LastError), quote(sqlstore.DiscardedPrefix+"%"))
 	} else if l.cols.SentAt != "" {
 		unsent = col(l.cols.SentAt) + " IS NULL"
 	}

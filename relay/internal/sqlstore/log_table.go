@@ -24,7 +24,7 @@ type LogTable struct {
 	Columns              relay.Columns     // resolved
 	Types                map[string]string // full column types by name
 
-	// Event maps a row, except for its times.
+	// Event maps a row, except for its times. A sent or discarded row has StateSent.
 	Event func(LogRow) (relay.Event, error)
 	// Snapshot opens a read view, calls opened, and then passes each unsent row to each.
 	Snapshot func(ctx context.Context, opened func() error, each func(*relay.Event) error) error
@@ -36,5 +36,5 @@ type LogTable struct {
 type LogRow struct {
 	ID, EventID, AggregateType, AggregateID, EventType, Topic, Key, Status sql.NullString
 	Payload, Headers                                                       []byte
-	Retries                                                                int
+	LastError                                                              string
 }

@@ -29,7 +29,7 @@ const (
 	fieldEventType
 	fieldTopic
 	fieldStatus
-	fieldRetries
+	fieldLastError
 	fieldPayload
 	fieldHeaders
 	fieldCreatedAt
@@ -38,7 +38,7 @@ const (
 
 func fieldNames(c *relay.Columns) [fieldCount]*string {
 	return [...]*string{&c.ID, &c.EventID, &c.AggregateID, &c.MessageKey, &c.AggregateType, &c.EventType,
-		&c.Topic, &c.Status, &c.RetryCount, &c.Payload, &c.Headers, &c.CreatedAt}
+		&c.Topic, &c.Status, &c.LastError, &c.Payload, &c.Headers, &c.CreatedAt}
 }
 
 // column is a mapped column as it was defined when the row was written.
@@ -130,7 +130,7 @@ func (d *decoder) decode(ctx context.Context, gtid string, i insert) ([]relay.Ev
 	events := make([]relay.Event, len(i.rows.Rows))
 	for n, row := range i.rows.Rows {
 		for f, c := range d.columns {
-			if c != nil && f != fieldStatus && f != fieldRetries && slices.Contains(i.rows.SkippedColumns[n], c.index) {
+			if c != nil && f != fieldStatus && f != fieldLastError && slices.Contains(i.rows.SkippedColumns[n], c.index) {
 				return nil, undecodable(gtid, fmt.Sprintf("column %q was not logged: the writer's session must use binlog_row_image = FULL", c.name))
 			}
 		}
@@ -170,9 +170,7 @@ func (d *decoder) event(ctx context.Context, gtid string, row []any, images []by
 	r.AggregateType, r.AggregateID = text[fieldAggregateType], text[fieldAggregateID]
 	r.Key = cmp.Or(text[fieldKey], r.AggregateID)
 	r.Status = cmp.Or(text[fieldStatus], sql.NullString{String: d.log.config.States.New, Valid: true})
-	if r.Retries, err = strconv.Atoi(cmp.Or(text[fieldRetries].String, "0")); err != nil {
-		return e, undecodable(gtid, "retry_count is not an integer")
-	}
+	r.LastError = text[fieldLastError].String
 	e, err = d.log.table.Event(r)
 	if c := d.columns[fieldCreatedAt]; err == nil && c != nil {
 		e.CreatedAt, err = d.instant(ctx, c, row[c.index])

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
 )
 
@@ -123,7 +124,7 @@ func (r *reader) publish(ctx context.Context, commit, t *transaction) error {
 		}
 		changes := make([]cdc.Change, 0, len(events))
 		for j := range events {
-			if after.Ordinal++; after.Ordinal > skip {
+			if after.Ordinal++; after.Ordinal > skip && events[j].State != relay.StateSent {
 				changes = append(changes, cdc.Change{Event: &events[j], After: after})
 			}
 		}
