@@ -52,7 +52,7 @@ services:
     environment:
       MARIADB_ALLOW_EMPTY_ROOT_PASSWORD: "yes"
       MARIADB_DATABASE: postrider_test
-    command: mariadbd --max-connections=300 --server-id=1 --log-bin=binlog --binlog-format=ROW --binlog-row-metadata=FULL
+    command: mariadbd --max-connections=300 --server-id=1 --log-bin=binlog --binlog-format=ROW --log-slave-updates --binlog-row-metadata=FULL
     ports: ["127.0.0.1:${MARIADB_PORT}:3306"]
     healthcheck:
       <<: *check

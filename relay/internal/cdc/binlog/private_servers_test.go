@@ -5,6 +5,7 @@ import (
 	"os"
 	"os/exec"
 	"regexp"
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -17,6 +18,7 @@ import (
 
 // privateServer starts a server that the test may reconfigure, and returns its URL.
 func privateServer(t *testing.T, instance, flavor string) string {
+	instance += "-" + strconv.Itoa(os.Getpid())
 	run := func(args ...string) string {
 		cmd := exec.CommandContext(context.Background(), "../../../../dev/servers", args...)
 		cmd.Env = append(os.Environ(), "POSTRIDER_DEV_INSTANCE="+instance, "POSTRIDER_DEV_PORT_OFFSET=")
@@ -24,8 +26,12 @@ func privateServer(t *testing.T, instance, flavor string) string {
 		require.NoError(t, err, "%s", out)
 		return string(out)
 	}
-	t.Cleanup(func() { run("wipe", flavor) })
-	run("wipe", flavor)
+	t.Cleanup(func() {
+		dir := regexp.MustCompile(`(?m)^instance \S+ in (\S+/` + instance + `)$`).FindStringSubmatch(run("status", flavor))
+		run("wipe", flavor)
+		require.NotNil(t, dir)
+		require.NoError(t, os.RemoveAll(dir[1])) // frees its ports
+	})
 	run("up", flavor)
 	address := regexp.MustCompile(flavor + `://[^']+`).FindString(run("env", flavor))
 	require.NotEmpty(t, address)
@@ -34,8 +40,8 @@ func privateServer(t *testing.T, instance, flavor string) string {
 
 func TestPrivateServers(t *testing.T) {
 	tier.Full(t)
-	if os.Geteuid() != 0 {
-		t.Skip("dev/servers needs root")
+	if _, err := os.Stat("/etc/debian_version"); err != nil || os.Geteuid() != 0 {
+		t.Skip("dev/servers needs root on Debian")
 	}
 	for _, flavor := range []string{"mariadb", "mysql"} {
 		t.Run(flavor, func(t *testing.T) {

@@ -40,7 +40,7 @@ func TestStream_publishes_nothing_that_was_rolled_back(t *testing.T) {
 		l, p := r.start()
 		late, never := prepare("late"), prepare("never")
 		r.exec("BEGIN", add("x"), "ROLLBACK",
-			"BEGIN", add("a"), "SAVEPOINT One", add("y"), "CREATE TEMPORARY TABLE tmp (n INT)", r.pick("DO 0", "INSERT INTO plain VALUES (1)"),
+			"BEGIN", add("a"), "SAVEPOINT Oné", add("y"), "CREATE TEMPORARY TABLE tmp (n INT)", r.pick("DO 0", "INSERT INTO plain VALUES (1)"),
 			"SAVEPOINT two", add("z"), "ROLLBACK TO one", add("b"), "COMMIT",
 			xa("START", "c"), add("c"), xa("END", "c"), xa("COMMIT", "c")+" ONE PHASE")
 		never.exec(xa("ROLLBACK", "never"))

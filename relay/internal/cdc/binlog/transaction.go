@@ -6,8 +6,11 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode"
+	"unicode/utf8"
 
 	"github.com/go-mysql-org/go-mysql/replication"
+	"golang.org/x/text/unicode/norm"
 )
 
 type outcome int
@@ -124,7 +127,6 @@ func begin(e *replication.BinlogEvent, end coordinate) *transaction {
 func (l *log) applyQuery(t *transaction, schema, query string) {
 	var rest string
 	starts := func(prefix string) (ok bool) { rest, ok = strings.CutPrefix(query, prefix); return ok }
-	savepoint := func() string { return strings.ToLower(strings.Trim(rest, "`\"")) }
 	switch {
 	case query == "BEGIN", starts("XA START "):
 		t.begun = true
@@ -142,16 +144,27 @@ func (l *log) applyQuery(t *transaction, schema, query string) {
 		if t.savepoints == nil {
 			t.savepoints = map[string]int{}
 		}
-		t.savepoints[savepoint()] = t.inserts
+		t.savepoints[savepointKey(rest)] = t.inserts
 	case starts("ROLLBACK TO "):
 		// Undone rows stay in the log if a non-transactional table was written too.
 		// A savepoint that precedes the first write may not be logged, and counts as 0.
-		if from := t.savepoints[savepoint()]; from < t.inserts {
+		if from := t.savepoints[savepointKey(rest)]; from < t.inserts {
 			t.undone = append(t.undone, [2]int{from, t.inserts})
 		}
 	default:
 		t.statement = t.statement || l.insertsInto(schema, query)
 	}
+}
+
+// savepointKey ignores case and accents, as the server does.
+func savepointKey(quoted string) string {
+	return strings.Map(func(r rune) rune {
+		base, _ := utf8.DecodeRuneInString(norm.NFD.String(string(r)))
+		if unicode.Is(unicode.Latin, base) {
+			r = base
+		}
+		return unicode.ToUpper(r)
+	}, strings.Trim(quoted, "`\""))
 }
 
 func (t *transaction) applyOther(h *replication.EventHeader, data []byte) error {
