@@ -42,7 +42,7 @@ func openParked(ctx context.Context, cfg *config.Config) (*parked.Table, error) 
 		err = table.ExcludeMarking(ctx)
 	}
 	if err == nil {
-		err = table.CheckEntry(ctx, cfg.Relay.Snapshot == config.SnapshotNever)
+		err = table.CheckEntry(ctx, cfg.Relay.Snapshot != config.SnapshotInitial)
 	}
 	if err != nil {
 		_ = table.Close()

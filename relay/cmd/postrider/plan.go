@@ -79,6 +79,9 @@ func planCommand(c *cli) *cobra.Command {
 		if scheme == "" {
 			return &usageError{thing: "plan", reason: "needs a rate and a size", next: "pass both, as in --rate 2000/s --size 1KB, or set database.url to measure them"}
 		}
+		if cfg.LogOnly() {
+			return &usageError{thing: "plan", reason: "cannot measure the table with relay.after_send: leave", next: "pass --rate and --size"}
+		}
 		sample, err := sampleTable(cmd.Context(), cfg)
 		switch {
 		case err != nil:

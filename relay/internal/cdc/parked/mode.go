@@ -111,7 +111,7 @@ func (t *Table) CheckEntry(ctx context.Context, skipsRows bool) error {
 	if err != nil || len(sent) == 0 {
 		return err
 	}
-	return t.conflict("has unsent events, which relay.snapshot: never would skip",
+	return t.conflict("has unsent events, which a start without a snapshot would skip",
 		"set relay.snapshot: initial, which does not republish sent rows\nto skip them anyway: postrider source reset --no-snapshot")
 }
 
