@@ -40,7 +40,7 @@ func (s *Store) List(ctx context.Context, f relay.Filter) ([]relay.EventRow, err
 
 // Get implements relay.Admin.
 func (s *Store) Get(ctx context.Context, eventID string) (relay.EventRow, bool, error) {
-	row, found, err := s.admin().Get(ctx, s.layout.binary.eventID.encode(eventID))
+	row, found, err := s.admin().Get(ctx, s.layout.binary.eventID.encodeSet(eventID))
 	s.layout.rawEvent(&row.Event)
 	return row, found, err
 }
