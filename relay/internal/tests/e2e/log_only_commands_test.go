@@ -53,7 +53,7 @@ func (r logOps) requirePublished(ids string) {
 
 // uuidTable creates a table without a status, and returns a function that inserts a row of some age.
 func (r logOps) uuidTable() (insert func(days int)) {
-	id, value := "BINARY(16)", "UNHEX(MD5(UUID()))"
+	id, value := "BINARY(16)", "UNHEX(REPLACE(UUID(), '-', ''))"
 	if r.isPostgres() {
 		id, value = "uuid", "gen_random_uuid()"
 	}
@@ -228,15 +228,15 @@ func TestLogOnlyRetentionKeepsUnpublishedRows(t *testing.T) {
 func TestRelayThatCannotCreateTheParkedTableSaysWhatToRun(t *testing.T) {
 	eachLogOps(t, nil, func(t *testing.T, r logOps) {
 		r.uuidTable()
-		create, drop := "CREATE USER %[1]s; CREATE USER %[1]s@localhost; GRANT SELECT ON outboxevent TO %[1]s, %[1]s@localhost", "DROP USER %[1]s, %[1]s@localhost"
+		create, drop := "CREATE USER %[1]s IDENTIFIED BY 'test'; GRANT SELECT ON outboxevent TO %[1]s", "DROP USER %[1]s"
 		if r.isPostgres() {
-			create, drop = "CREATE USER %[1]s; GRANT SELECT ON outboxevent TO %[1]s", "DROP OWNED BY %[1]s; DROP USER %[1]s"
+			create, drop = "CREATE USER %[1]s PASSWORD 'test'; GRANT SELECT ON outboxevent TO %[1]s", "DROP OWNED BY %[1]s; DROP USER %[1]s"
 		}
 		r.exec(fmt.Sprintf(create, r.name))
 		t.Cleanup(func() { r.exec(fmt.Sprintf(drop, r.name)) })
 		u, err := url.Parse(r.url)
 		require.NoError(t, err)
-		u.User = url.User(r.name)
+		u.User = url.UserPassword(r.name, "test")
 		r.set("database.url", u.String())
 		r.refuses("outboxevent_parked", "schema", "status")
 		advice := r.refuses("postrider schema apply", "run", "--until-drained")
