@@ -37,10 +37,11 @@ type settings struct {
 	rounds   int
 	rate     int // transactions a second, for latency
 	seconds  int
-	backlog  int // events of the largest backlog, for flat
-	kept     int // sent rows below, for flat
-	batch    int // inbox: events a transaction
-	handlers int // inbox: side by side
+	backlog  int    // events of the largest backlog, for flat
+	kept     int    // sent rows below, for flat
+	batch    int    // inbox: events a transaction
+	handlers int    // inbox: side by side
+	rates    string // tail-latency: comma-separated
 	topic    string
 	only     string
 	delivery string
@@ -62,20 +63,24 @@ func main() {
 	flag.BoolVar(&s.plans, "plans", false, "drain: show the query plan of the row-at-a-time poller's claim")
 	flag.IntVar(&s.rounds, "rounds", 3, "rounds; the median is shown")
 	flag.IntVar(&s.rate, "rate", 500, "latency: transactions a second")
+	flag.StringVar(&s.rates, "rates", "500,20,1", "tail-latency: transactions a second, comma-separated")
 	flag.IntVar(&s.backlog, "backlog", 3_000_000, "flat: events of the largest backlog")
 	flag.IntVar(&s.kept, "kept", 10_000_000, "flat: sent rows that are kept below")
 	flag.IntVar(&s.batch, "batch", 100, "inbox: events a transaction, where it is more than one")
 	flag.IntVar(&s.handlers, "handlers", 32, "inbox: handlers side by side")
 	flag.StringVar(&s.topic, "topic", "", "inbox-alone: a topic that inbox-memory has filled")
-	flag.StringVar(&s.only, "only", "", "lanes: just this ending; inbox: just this contender, as it is shown; drain: just this contender: row-at-a-time, ceiling, single, at-least-once, exactly-once, debezium, debezium tuned")
+	flag.StringVar(&s.only, "only", "", "tail-*: a comma-separated list of raw, debezium, leave, mark, mark-at-least-once, poll; lanes: just this ending; inbox: just this contender, as it is shown; drain: just this contender: row-at-a-time, ceiling, single, at-least-once, exactly-once, debezium, debezium tuned")
 	flag.StringVar(&s.delivery, "delivery", "", "latency, wake, lanes, flat, idle, memory: at-least-once or exactly-once, with claim: lanes, or single; empty: the product's defaults")
 	flag.DurationVar(&s.away, "away", 0, "put a network with this round trip before the database, as between two machines: 500us")
 	flag.StringVar(&s.profile, "cpuprofile", "", "write a CPU profile of the run to this file")
-	flag.IntVar(&s.seconds, "seconds", 20, "latency, wake, inbox-memory: how long")
+	flag.IntVar(&s.seconds, "seconds", 20, "latency, tail-latency, wake, inbox-memory: how long")
 	flag.Usage = func() {
 		fmt.Fprintf(os.Stderr, "usage: go run ./bench [flags] MEASURE…\n\n"+
 			"  drain      events a second of a backlog, compared with a row-at-a-time poller, the ceiling and, where Connect is up, Debezium\n"+
 			"  debezium   the same backlog and the same traffic for Debezium, the ceiling and both deliveries\n"+
+			"  tail-drain    speed and CPU on a backlog of -events: both tailing modes, tuned Debezium and a raw decode-and-produce loop\n"+
+			"  tail-latency  latency and CPU of both tailing modes and tuned Debezium at each of -rates\n"+
+			"  tail-memory   peak memory of both tailing modes for one transaction of -events\n"+
 			"  lanes      two relays beside one: drain, and how long lanes stand still when one of two is killed, frozen, stopped\n"+
 			"  inbox      events a second that a consumer applies, compared with a row-at-a-time consumer, without the inbox, and the raw loop\n"+
 			"  inbox-memory  peak memory of a consumer that starts on a backlog of a million, in a process of its own (inbox-alone)\n"+
@@ -133,6 +138,7 @@ func run(ctx context.Context, s settings, what []string) error {
 	measures := map[string]func(context.Context, settings) error{
 		"drain": drain, "latency": latency, "writer": writerCost, "marks": marks, "memory": memory, "idle": idle,
 		"debezium": debeziumBeside, "lanes": lanesBeside, "flat": flat, "quota": quota, "wake": wake,
+		"tail-drain": tailDrain, "tail-latency": tailLatency, "tail-memory": tailMemory,
 		"prune": pruneSpeed, "prune-load": pruneLoad, "prune-memory": pruneMemory,
 		"inbox": inboxBeside, "inbox-memory": inboxMemory, "inbox-alone": inboxAlone,
 	}

@@ -20,6 +20,9 @@ var program struct {
 
 // buildProgram builds the command line once and returns where it is.
 func buildProgram(ctx context.Context) (string, error) {
+	if path := os.Getenv("POSTRIDER_TEST_BINARY"); path != "" {
+		return path, nil
+	}
 	program.Lock()
 	defer program.Unlock()
 	if program.dir == "" {
@@ -55,12 +58,16 @@ type child struct {
 
 // startChild starts a relay on the bed, with the delivery of the settings and further variables of the environment.
 func startChild(ctx context.Context, b *bed, s settings, name string, env []string, args ...string) (*child, error) {
+	return startCommand(ctx, b, s, name, env, append([]string{"run"}, args...))
+}
+
+func startCommand(ctx context.Context, b *bed, s settings, name string, env, args []string) (*child, error) {
 	bin, err := buildProgram(ctx)
 	if err != nil {
 		return nil, err
 	}
 	c := productConfig(b, s)
-	cmd := exec.CommandContext(ctx, bin, append([]string{"run"}, args...)...)
+	cmd := exec.CommandContext(ctx, bin, args...)
 	cmd.Env = append(os.Environ(), "POSTRIDER_DATABASE_URL="+b.url, "POSTRIDER_KAFKA_BOOTSTRAP_SERVERS="+s.kafka,
 		"POSTRIDER_HTTP_LISTEN=127.0.0.1:0", "POSTRIDER_LOG_LEVEL=warn", "POSTRIDER_RELAY_NAME="+name,
 		"POSTRIDER_OUTBOX_NAME="+c.Outbox.Name, "POSTRIDER_RELAY_CLAIM="+string(c.Relay.Claim), "POSTRIDER_RELAY_DELIVERY="+c.Relay.Delivery)
@@ -116,8 +123,11 @@ func peakIn(status string) float64 {
 }
 
 // cpu is user and system time so far; /proc counts in hundredths of a second.
-func (c *child) cpu() time.Duration {
-	_, rest, _ := strings.Cut(c.proc("stat"), ") ")
+func (c *child) cpu() time.Duration { return cpuOf(c.cmd.Process.Pid) }
+
+func cpuOf(pid int) time.Duration {
+	stat, _ := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
+	_, rest, _ := strings.Cut(string(stat), ") ")
 	f := strings.Fields(rest)
 	if len(f) < 13 {
 		return 0

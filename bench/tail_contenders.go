@@ -1,0 +1,163 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/outbox"
+)
+
+// tailer is a contender that keeps its log position while it is stopped.
+type tailer interface {
+	start(ctx context.Context) (pid int, err error)
+	stop()
+}
+
+// relayModes are the settings that differ from the relay's defaults.
+var relayModes = map[string][]string{
+	"leave":              {"POSTRIDER_RELAY_SOURCE=tail", "POSTRIDER_RELAY_AFTER_SEND=leave", "POSTRIDER_RELAY_SNAPSHOT=never"},
+	"mark":               {"POSTRIDER_RELAY_SOURCE=tail"},
+	"mark-at-least-once": {"POSTRIDER_RELAY_SOURCE=tail", "POSTRIDER_RELAY_DELIVERY=at-least-once"},
+	"poll":               {"POSTRIDER_RELAY_SOURCE=poll"},
+}
+
+var debeziumIsWarm bool
+
+// selectTailers applies -only to the default contenders, and warms Debezium up if it is among them.
+func selectTailers(ctx context.Context, s settings, names ...string) ([]string, error) {
+	if s.only != "" {
+		names = strings.Fields(strings.ReplaceAll(s.only, ",", " "))
+	}
+	for _, name := range names {
+		if relayModes[name] == nil && name != "raw" && name != "debezium" {
+			return nil, fmt.Errorf("-only: unknown contender %q, see -help", name)
+		}
+	}
+	if debeziumIsWarm || !slices.Contains(names, "debezium") {
+		return names, nil
+	}
+	if s.connect == "" {
+		return nil, errors.New("no Kafka Connect worker: run dev/servers up connect and set -connect, or leave debezium out with -only")
+	}
+	debeziumIsWarm, s.events = true, min(s.events, 300_000)
+	return names, drainBacklog(ctx, s, []string{"debezium"}, func(string, usage) {})
+}
+
+// launch starts a contender and waits until it has published an event.
+func (b *tailBed) launch(ctx context.Context, name string) (t tailer, pid int, err error) {
+	switch name {
+	case "raw":
+		t = &rawTailer{b: b}
+	case "debezium":
+		t = &connectTailer{b: b}
+	default:
+		t = &relayTailer{b: b, env: relayModes[name]}
+	}
+	before, err := b.offsets(ctx, b.primer)
+	if err != nil {
+		return nil, 0, err
+	}
+	if pid, err = t.start(ctx); err != nil {
+		return nil, 0, fmt.Errorf("start %s: %w", name, err)
+	}
+	b.atClose(func(context.Context) { t.stop() })
+	for began := time.Now(); time.Since(began) < stallLimit; {
+		if err := b.insert(ctx, b.db, 1, b.s.size, 1, b.primer); err != nil {
+			return nil, 0, err
+		}
+		time.Sleep(250 * time.Millisecond)
+		if now, err := b.offsets(ctx, b.primer); err != nil || now > before {
+			return t, pid, err
+		}
+	}
+	return nil, 0, fmt.Errorf("%s published nothing in %s", name, stallLimit)
+}
+
+type relayTailer struct {
+	b     *tailBed
+	env   []string
+	child *child
+}
+
+func (t *relayTailer) start(ctx context.Context) (int, error) {
+	apply, err := startCommand(ctx, t.b.bed, t.b.s, "bench", t.env, []string{"schema", "apply"})
+	if err != nil {
+		return 0, err
+	}
+	if err := apply.wait(); err != nil {
+		return 0, fmt.Errorf("schema apply: %w", err)
+	}
+	if t.child, err = startChild(ctx, t.b.bed, t.b.s, "bench", t.env); err != nil {
+		return 0, err
+	}
+	return t.child.cmd.Process.Pid, nil
+}
+
+func (t *relayTailer) stop() {
+	if t.child != nil {
+		t.child.stop()
+		t.child = nil
+	}
+}
+
+// connectTailer is tuned Debezium.
+type connectTailer struct {
+	b       *tailBed
+	created bool
+}
+
+func (t *connectTailer) start(ctx context.Context) (int, error) {
+	b, w, d := t.b, worker{t.b.s.connect}, debezium{tunedDebezium, tuned}
+	u, err := url.Parse(w.url)
+	if err != nil {
+		return 0, err
+	}
+	pid := listenerPID(ctx, u.Host)
+	if t.created {
+		return pid, w.ask(ctx, http.MethodPut, "/connectors/"+b.name+"/resume", nil, nil)
+	}
+	config, err := d.connector(b.bed)
+	if err != nil {
+		return 0, err
+	}
+	if b.dialect != outbox.Postgres {
+		maps.Copy(config, map[string]string{
+			"connector.class":             "io.debezium.connector.mysql.MySqlConnector",
+			"database.server.id":          "770001",
+			"database.connectionTimeZone": "UTC",
+			"database.include.list":       b.name,
+			"table.include.list":          b.name + ".outbox_events",
+			"include.schema.changes":      "false",
+			"snapshot.locking.mode":       "none",
+
+			"schema.history.internal.kafka.bootstrap.servers":           b.s.kafka,
+			"schema.history.internal.kafka.topic":                       b.name + "-history",
+			"schema.history.internal.store.only.captured.databases.ddl": "true",
+			"schema.history.internal.store.only.captured.tables.ddl":    "true",
+			"schema.history.internal.skip.unparseable.ddl":              "true",
+		})
+	} else if err := d.begin(ctx, b.bed, b.s); err != nil {
+		return 0, err
+	}
+	t.created = true
+	b.atClose(func(ctx context.Context) { _ = w.remove(ctx, b.name) })
+	return pid, w.create(ctx, b.name, config)
+}
+
+// stop ignores errors: a connector that kept running fails the count of records.
+func (t *connectTailer) stop() {
+	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
+	defer cancel()
+	w := worker{t.b.s.connect}
+	_ = w.ask(ctx, http.MethodPut, "/connectors/"+t.b.name+"/stop", nil, nil)
+	for running := true; running; time.Sleep(100 * time.Millisecond) {
+		running, _ = w.running(ctx, t.b.name)
+	}
+}

@@ -1,0 +1,158 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/postrider/postrider/outbox"
+)
+
+// stallLimit is how long a contender may publish nothing.
+const stallLimit = 90 * time.Second
+
+// tailBed is a database and a topic on which all contenders are measured the same way, from outside.
+type tailBed struct {
+	*bed
+	s             settings
+	admin         *kadm.Client
+	topic, primer string // primer takes the events that show that a contender has started
+	brokerPID     int
+	created       time.Time
+}
+
+func newTailBed(ctx context.Context, s settings) (*tailBed, error) {
+	client, err := kgo.NewClient(kgo.SeedBrokers(s.kafka), kgo.MetadataMinAge(100*time.Millisecond))
+	if err != nil {
+		return nil, err
+	}
+	b := &tailBed{s: s, admin: kadm.NewClient(client), brokerPID: listenerPID(ctx, s.kafka), created: time.Now()}
+	if b.bed, err = newBed(ctx, s); err != nil {
+		client.Close()
+		return nil, err
+	}
+	b.topic, b.primer = b.name+"-events", b.name+"-primer"
+	b.atClose(b.cleanUp)
+	created, err := b.admin.CreateTopics(ctx, partitions, 1, nil, b.topic, b.primer)
+	if err := cmp.Or(err, created.Error()); err != nil {
+		b.close()
+		return nil, err
+	}
+	return b, nil
+}
+
+// cleanUp removes the topics, groups and slots that the contenders created for this database.
+func (b *tailBed) cleanUp(ctx context.Context) {
+	defer b.admin.Close()
+	topics, _ := b.admin.ListTopics(ctx)
+	for name := range topics {
+		if strings.HasPrefix(name, b.name) {
+			removeGroup(ctx, b.s.kafka, name)
+		}
+	}
+	if b.dialect == outbox.Postgres { // DROP DATABASE removes inactive slots
+		_, _ = b.db.ExecContext(ctx, "SELECT pg_terminate_backend(active_pid, 10000) FROM pg_replication_slots WHERE database = current_database()")
+	}
+}
+
+// listenerPID returns the local process that listens at host:port, or 0.
+func listenerPID(ctx context.Context, address string) (pid int) {
+	if host, port, _ := net.SplitHostPort(address); host == "localhost" || net.ParseIP(host).IsLoopback() {
+		out, _ := exec.CommandContext(ctx, "ss", "-Hltnp", "sport = :"+port).Output()
+		_, rest, _ := strings.Cut(string(out), "pid=")
+		number, _, _ := strings.Cut(rest, ",")
+		pid, _ = strconv.Atoi(number)
+	}
+	if pid == 0 {
+		fmt.Fprintf(os.Stderr, "bench: ss shows no local process at %s; its CPU time is reported as 0\n", address)
+	}
+	return pid
+}
+
+// usage is a reading of counters, or the difference between two.
+type usage struct {
+	events              int64
+	wall, relay, broker time.Duration
+}
+
+func (b *tailBed) sample(pid int, events int64) usage {
+	return usage{events, time.Since(b.created), cpuOf(pid), cpuOf(b.brokerPID)}
+}
+
+func (u usage) since(o usage) usage {
+	return usage{u.events - o.events, u.wall - o.wall, u.relay - o.relay, u.broker - o.broker}
+}
+
+func (u usage) rate() float64 { return float64(u.events) / u.wall.Seconds() }
+
+func (u usage) perEvent(d time.Duration) float64 {
+	return float64(d.Microseconds()) / float64(u.events)
+}
+
+// offsets sums a topic's last stable offsets, which also count transaction markers.
+func (b *tailBed) offsets(ctx context.Context, topic string) (sum int64, err error) {
+	ends, err := b.admin.ListCommittedOffsets(ctx, topic)
+	ends.Each(func(o kadm.ListedOffset) { sum += max(o.Offset, 0) })
+	return sum, err
+}
+
+// measure calls start and returns the cost of the last four fifths of the events, which leaves out start-up.
+func (b *tailBed) measure(ctx context.Context, start func() (pid int, err error)) (usage, error) {
+	base, err := b.offsets(ctx, b.topic)
+	if err != nil {
+		return usage{}, err
+	}
+	pid, err := start()
+	if err != nil {
+		return usage{}, err
+	}
+	n := int64(b.s.events)
+	var first usage
+	last := b.sample(pid, 0)
+	for still := time.Duration(0); last.events < n || still < time.Second; still = time.Since(b.created) - last.wall {
+		time.Sleep(25 * time.Millisecond)
+		sum, err := b.offsets(ctx, b.topic)
+		switch {
+		case err != nil:
+			return usage{}, err
+		case sum-base > last.events:
+			last = b.sample(pid, sum-base)
+		case still > stallLimit:
+			return usage{}, fmt.Errorf("stalled at %d of %d events", last.events, n)
+		}
+		if first.events == 0 && last.events >= n/5 {
+			first = last
+		}
+	}
+	if first == last {
+		return usage{}, fmt.Errorf("%d events are too few to time; raise -events", n)
+	}
+	u := last.since(first)
+	u.events = u.events * n / last.events // without the markers
+	return u, b.verifyAndTruncate(ctx)
+}
+
+func (b *tailBed) verifyAndTruncate(ctx context.Context) error {
+	got, err := records(ctx, b.s.kafka, b.topic)
+	if err != nil {
+		return err
+	}
+	if got != int64(b.s.events) {
+		return fmt.Errorf("%d records for %d events", got, b.s.events)
+	}
+	ends, err := b.admin.ListEndOffsets(ctx, b.topic)
+	if err != nil {
+		return err
+	}
+	_, err = b.admin.DeleteRecords(ctx, ends.Offsets())
+	return err
+}
