@@ -189,6 +189,10 @@ func (a *app) once(ctx context.Context) error {
 	defer a.watchUnknownStatus(ctx, store)()
 	defer a.startRetention(ctx, store)()
 	o := a.relayOptions(store)
+	if o.Encode, err = a.encoder(ctx); err != nil {
+		_ = store.Close()
+		return err
+	}
 	flows, err := a.openFlows(ctx, store, &o)
 	if err != nil {
 		_ = store.Close()
@@ -262,7 +266,6 @@ func (a *app) relayOptions(store relay.Store) relay.Options {
 	return relay.Options{
 		Name: c.Relay.Name, Store: store, Claim: c.Relay.Claim,
 		Router:          c.Router(),
-		Encode:          c.Encoder(),
 		Retry:           c.Backoff(),
 		OnDead:          c.Relay.Retry.OnDead,
 		DeadLetterTopic: c.Relay.Retry.DeadLetterTopic,

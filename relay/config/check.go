@@ -205,7 +205,7 @@ func (c *checker) record() {
 	})
 	c.choice("record.envelope", string(c.Record.Envelope), []string{string(relay.EnvelopeNone), string(relay.EnvelopeJSON)}, nil)
 	c.choice("record.empty_payload", c.Record.EmptyPayload, []string{"keep", "tombstone"}, nil)
-	c.choice("record.json", c.Record.JSON, []string{"keep", "compact"}, nil)
+	c.choice("record.json", c.Record.JSON, []string{"auto", "keep", "compact"}, nil)
 	c.addedHeaders()
 	if c.Record.ContentType == "" {
 		c.bad("record.content_type", "is empty", "use a value such as "+relay.DefaultContentType)

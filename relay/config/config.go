@@ -65,7 +65,7 @@ type Record struct {
 	Headers     Headers
 
 	EmptyPayload string // "keep" or "tombstone"
-	JSON         string // "keep" or "compact"
+	JSON         string // "auto", "keep" or "compact"
 }
 
 // Headers rules over the row's headers.
@@ -150,7 +150,7 @@ func Default() Config {
 	c := Config{
 		Topic:  relay.DefaultTopic,
 		Outbox: Outbox{Name: "outbox", Preset: DefaultPreset},
-		Record: Record{Profile: "postrider", Envelope: relay.EnvelopeNone, ContentType: relay.DefaultContentType, EmptyPayload: "keep", JSON: "keep"},
+		Record: Record{Profile: "postrider", Envelope: relay.EnvelopeNone, ContentType: relay.DefaultContentType, EmptyPayload: "keep", JSON: "auto"},
 		Relay: Relay{
 			Source:       "poll",
 			Claim:        relay.ClaimLanes,

@@ -30,7 +30,7 @@ var docs = map[string]string{
 	"record":                                 "The Kafka record format.",
 	"record.profile":                         "postrider: headers event_id, event_type, aggregate_type, aggregate_id and content-type.\ndebezium: header id, and the default topic outbox.event.${aggregate_type}.",
 	"record.empty_payload":                   "keep: publish an empty or blank payload as it is. tombstone: publish a null value.",
-	"record.json":                            "keep: publish JSON as the database returns it. compact: remove whitespace between tokens.",
+	"record.json":                            "keep: publish JSON as the database returns it. compact: remove whitespace between tokens.\nauto: compact for a MySQL JSON column with profile debezium, as Debezium does; otherwise keep.",
 	"record.headers.add":                     "Headers added to every record, such as [{name: eventType, value: \"${event_type}\"}].",
 	"record.envelope":                        "none: the value is the payload. json: {eventId, eventType, aggregateId, occurredAt, payload}.",
 	"record.content_type":                    "Default content-type header.",

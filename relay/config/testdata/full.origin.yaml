@@ -52,7 +52,7 @@ record:
     deny: [authorization, cookie]                 # f.yaml:25:19
     add: []                                       # default
   empty_payload: keep                             # default
-  json: keep                                      # default
+  json: auto                                      # default
 relay:
   name: host-1                                    # default
   source: poll                                    # default

@@ -52,7 +52,7 @@ record:
     deny: [authorization, cookie]
     add: []
   empty_payload: keep
-  json: keep
+  json: auto
 relay:
   name: host-1
   source: poll

@@ -82,7 +82,8 @@ record:
   # keep: publish an empty or blank payload as it is. tombstone: publish a null value.
   #empty_payload: keep
   # keep: publish JSON as the database returns it. compact: remove whitespace between tokens.
-  #json: keep
+  # auto: compact for a MySQL JSON column with profile debezium, as Debezium does; otherwise keep.
+  #json: auto
 
 # Polling, publishing and retries.
 relay:

@@ -136,8 +136,6 @@ func (m *importer) converters() {
 		m.line("  json: compact")
 		m.note(m.router+"table.expand.json.payload", differs+"value.converter rewrites the payload, dropping null fields and "+
 			"reformatting numbers; Postrider only removes whitespace")
-	} else if m.scheme == "mysql" {
-		m.note("record.json", "set it to compact if the payload column has type JSON, which the connector streams without spaces")
 	}
 }
 

@@ -103,7 +103,9 @@ func TestDebeziumConnectorForTheOwnTable(t *testing.T) {
 func TestDebeziumRecordsMatchTheEventRouter(t *testing.T) {
 	t.Parallel()
 	for column, payloads := range map[string][]string{
-		"json": {`'{"n":1,  "a": [true, null, 1.5, "订单 <&> 😀"], "big": 9007199254740993}'`, "NULL", "'{}'", "'null'", `'""'`},
+		// On MySQL, very large or small numbers and \u escapes are spelled differently: see docs/debezium.md.
+		"json": {`'{"n":1,  "a": [true, null, 1.5, "订单 <&> 😀"], "big": 9007199254740993}'`, "NULL", "'{}'", "'null'", `'""'`,
+			`'[19.90, 100.0, -0.25, 12345678.5]'`, `'["a/b\\n\\t"]'`},
 		"text": {`'{"n":  1}'`, "NULL", "''", "' \t\n'", "'\u00a0'"},
 	} {
 		t.Run(column, func(t *testing.T) {
@@ -114,9 +116,6 @@ func TestDebeziumRecordsMatchTheEventRouter(t *testing.T) {
 					"transforms.outbox.route.tombstone.on.empty.payload":  fmt.Sprint(column == "text"),
 				})
 				r.adoptConnector()
-				if column == "json" && !r.isPostgres() {
-					r.set("record.json", "compact")
-				}
 				n := 0
 				for _, key := range []string{"'a'", "'order-17'", "'ключ'", "'42'", "''", "NULL"} {
 					for _, payload := range payloads {

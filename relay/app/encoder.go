@@ -1,0 +1,48 @@
+package app
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/mysql"
+)
+
+// encoder resolves record.json: auto. MySQL prints a JSON column with spaces, whereas Debezium decodes it from the
+// binlog without them.
+func (a *app) encoder(ctx context.Context) (relay.Encoder, error) {
+	encoder, url := a.cfg.Encoder(), a.cfg.DatabaseURL()
+	if a.cfg.Record.JSON != "auto" || encoder.Profile != relay.ProfileDebezium || !strings.HasPrefix(url, "mysql:") {
+		return encoder, nil
+	}
+	parts, err := outbox.SplitTable(a.cfg.Outbox.Table)
+	if err != nil {
+		return encoder, err
+	}
+	schema, table := sql.NullString{String: parts[0], Valid: len(parts) > 1}, parts[len(parts)-1]
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	db, err := mysql.OpenDB(ctx, url)
+	if err != nil {
+		return encoder, err
+	}
+	defer func() { _ = db.Close() }()
+	for column := range strings.SplitSeq(strings.TrimSuffix(a.cfg.Outbox.Columns.Payload, "?"), "|") {
+		err := db.QueryRowContext(ctx, `SELECT data_type = 'json' FROM information_schema.columns
+			WHERE table_schema = COALESCE(?, DATABASE()) AND table_name = ? AND column_name = ?`,
+			schema, table, column).Scan(&encoder.CompactJSON)
+		if err == nil {
+			return encoder, nil
+		}
+		if !errors.Is(err, sql.ErrNoRows) {
+			return encoder, fmt.Errorf("read the payload column's type: %w", err)
+		}
+	}
+	return encoder, &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + a.cfg.Outbox.Table,
+		Reason: "does not exist or has no readable payload column", Fix: "check outbox.table, outbox.columns.payload and the SELECT privilege"}
+}
