@@ -2,6 +2,7 @@ package pgwal
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 	"time"
@@ -60,6 +61,9 @@ func (l *walLog) snapshot(ctx context.Context, t *pgtable.Table, exported string
 	if err := conn.Exec(ctx, begin).Close(); err != nil {
 		return err
 	}
+	if err := lockUnchanged(ctx, conn, t); err != nil {
+		return err
+	}
 	sql, args := snapshotQuery(t)
 	rows := conn.ExecParams(ctx, sql, args, nil, nil, nil)
 	var (
@@ -91,6 +95,17 @@ func (l *walLog) snapshot(ctx context.Context, t *pgtable.Table, exported string
 		return err
 	}
 	return emit(batch)
+}
+
+// lockUnchanged fails if the table was rewritten after the snapshot was taken, which would make it look empty.
+func lockUnchanged(ctx context.Context, conn *pgconn.PgConn, t *pgtable.Table) error {
+	results, err := conn.Exec(ctx, fmt.Sprintf(`LOCK TABLE %s IN ACCESS SHARE MODE; SELECT 1 FROM pg_class
+		WHERE oid IN (SELECT relid::oid FROM pg_partition_tree(%[2]d::oid) UNION SELECT %[2]d::oid) AND relfilenode <> pg_relation_filenode(oid)`,
+		t.Name, t.OID)).ReadAll()
+	if err == nil && len(results[len(results)-1].Rows) > 0 {
+		return errors.New("the table was rewritten or truncated as the snapshot began; try again")
+	}
+	return err
 }
 
 func resultColumns(fields []pgconn.FieldDescription) []column {

@@ -37,6 +37,7 @@ func TestPartitionsAreReadThroughTheRoot(t *testing.T) {
 		r.exec("CREATE UNLOGGED TABLE c PARTITION OF outbox FOR VALUES IN ('c')")
 		r.fix(r.failure(s), "unlogged")
 		r.open(at)
+		require.NoError(r, r.tryInit())
 	})
 }
 
@@ -249,5 +250,17 @@ func FuzzPositionRoundTrip(f *testing.F) {
 		again, err := parsePosition(p.encode())
 		require.NoError(t, err)
 		require.Equal(t, p, again)
+	})
+}
+
+func TestSnapshotOfARewrittenTableFails(t *testing.T) {
+	eachServer(t, plainTable+"; "+insert(1, 1), func(r *rig) {
+		l := r.log()
+		table, _, err := l.inspect(r.ctx)
+		require.NoError(r, err)
+		r.exec("BEGIN ISOLATION LEVEL REPEATABLE READ")
+		exported := r.value("pg_export_snapshot()")
+		r.execOn(r.connect(), "ALTER TABLE outbox ADD n serial")
+		require.ErrorContains(r, l.snapshot(r.ctx, table, exported, func([]*relay.Event) error { return nil }), "rewritten")
 	})
 }
