@@ -17,6 +17,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tier"
 )
 
 // farAway is a network whose answers take their time.
@@ -121,6 +122,7 @@ func TestGroup_TakeOverTime(t *testing.T) {
 // TestGroup_ManyRuns: however many runs of relays have come and gone, a lane's partition holds few records once it is
 // compacted, a list that is not marked is never among those that compaction took, and a take-over reads nothing else.
 func TestGroup_ManyRuns(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	const runs, flows, lanes = 12, 2, 4
 	run := func(t *testing.T, seed string, compact func()) {

@@ -144,7 +144,7 @@ func TestCase_C10_SilentPartitionOfTransactions(t *testing.T) {
 	t.Parallel()
 	k := cluster(t, kfake.SeedTopics(1, "hole", "open"))
 	seed := k.ListenAddrs()[0]
-	const relays, writes = 2, 20
+	relays, writes := 2, tier.Pick(3, 20)
 	var sinks []relay.Sink
 	for i := range relays {
 		s := openTx(t, seed, newLanes(t, seed, 2), Options{Patience: 3 * time.Second})

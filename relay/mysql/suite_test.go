@@ -115,6 +115,7 @@ func TestStore_Conformance(t *testing.T) {
 					h.Claims = tier.Subset(t, h.Claims, relay.ClaimLanes, relay.ClaimRows)
 				} else if k.name == "own" {
 					h.Claims = tier.Subset(t, h.Claims, relay.ClaimLanes)
+					h.Variant = !tier.IsFull()
 				}
 				relaytest.RunStore(t, h)
 			})

@@ -91,7 +91,7 @@ func shapes() []shape {
 	}
 }
 
-// The default tier runs the product's table in every claim mode and the other shapes under lanes, each on
+// The default tier runs the product's table under lanes and rows and the other shapes under lanes, each on
 // one server. The full tier runs every combination.
 func TestStore_Conformance(t *testing.T) {
 	t.Parallel()
@@ -115,6 +115,8 @@ func TestStore_Conformance(t *testing.T) {
 					if sh.name != "own" {
 						h.Claims = tier.Subset(t, h.Claims, relay.ClaimLanes)
 						h.Variant = tier.Pick(true, h.Variant)
+					} else {
+						h.Claims = tier.Subset(t, h.Claims, relay.ClaimLanes, relay.ClaimRows)
 					}
 					relaytest.RunStore(t, h)
 				})

@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay/internal/tier"
 )
 
 const day = 24 * time.Hour
@@ -148,6 +149,7 @@ func TestInbox_Prune_OneMoment(t *testing.T) {
 
 // TestInbox_Prune_WhileOldEventsComeAgain: at no moment of a Prune does an event that was applied pass for new.
 func TestInbox_Prune_WhileOldEventsComeAgain(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	onEvery(t, func(t *testing.T, b *base) {
 		if b.dialect == outbox.SQLite {

@@ -20,7 +20,7 @@ import (
 //	POSTRIDER_SIM_SEED    only this one
 //	POSTRIDER_SIM_LOG     set: everything that happens on stderr
 func TestSimulation(t *testing.T) {
-	start, n := number("POSTRIDER_SIM_START", tier.Seed(t)), number("POSTRIDER_SIM_SEEDS", tier.Pick[uint64](30, 300))
+	start, n := number("POSTRIDER_SIM_START", tier.Seed(t)), number("POSTRIDER_SIM_SEEDS", tier.Pick[uint64](15, 300))
 	if testing.Short() {
 		n = min(n, 60)
 	}
