@@ -6,7 +6,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/tier"
 )
@@ -82,18 +81,6 @@ func TestExistingRowsRequireASnapshotChoice(t *testing.T) {
 	w.snapshot, w.fatal = SnapshotNever, nil
 	w.lead(t.Context())
 	require.NoError(t, w.fatal)
-	require.Empty(t, w.parked)
-	require.Empty(t, w.published)
-}
-
-func TestRowsThatAreAlreadySentAreNotPublished(t *testing.T) {
-	w := newWorld(1)
-	for i := range 2 { // in the snapshot, then in the log
-		w.write(1)
-		w.log[i].State = relay.StateSent
-		w.lead(t.Context())
-	}
-	require.Equal(t, 2, w.confirmed)
 	require.Empty(t, w.parked)
 	require.Empty(t, w.published)
 }

@@ -115,9 +115,6 @@ func (s *session) split(changes []cdc.Change, rejected []bool) (send, park []int
 	held := map[string]bool{}
 	for i, c := range changes {
 		e := c.Event
-		if e.State == relay.StateSent || e.State == relay.StateDead { // restored from an archive
-			continue
-		}
 		waits := e.Key != nil && (held[*e.Key] || s.blocked.keys[*e.Key])
 		if !waits && !rejected[i] && s.encode(e) {
 			send = append(send, i)

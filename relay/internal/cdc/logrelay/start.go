@@ -5,7 +5,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
@@ -48,14 +47,8 @@ func snapshotTo(add func([]*relay.Event) error, choice Snapshot) func([]*relay.E
 		return nil
 	}
 	return func(events []*relay.Event) error {
-		events = slices.DeleteFunc(events, func(e *relay.Event) bool { return e.State == relay.StateSent })
 		if len(events) > 0 && choice == SnapshotUnset {
 			return errSnapshotUnset
-		}
-		for _, e := range events {
-			if e.State == relay.StateDead && e.Malformed == nil {
-				e.Malformed = errors.New("the event was DEAD when the snapshot was taken")
-			}
 		}
 		return add(events)
 	}

@@ -8,6 +8,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 const readingLog = "relaying from the log"
@@ -66,6 +69,9 @@ func (r *rig) limitRecords(bytes string) {
 func TestLogRelay_SnapshotThenLogWithoutWritingToTheOutbox(t *testing.T) {
 	eachLogRelay(t, []string{onPostgres}, func(t *testing.T, r *rig) {
 		r.ownTable()
+		const restored = `INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, status)
+			VALUES ('%s', 'Order', 'k0', 'OrderCreated', '{}', 'SENT')`
+		r.exec(fmt.Sprintf(restored, "in the snapshot"))
 		want := idHistory(r.insert(50, 5))
 		_, stderr, code := r.run("run", "--until-drained")
 		require.Equal(t, 2, code, stderr)
@@ -84,6 +90,7 @@ func TestLogRelay_SnapshotThenLogWithoutWritingToTheOutbox(t *testing.T) {
 
 		_, err := r.admin.DeleteGroup(t.Context(), r.name+".postrider") // as when its offsets expire
 		require.NoError(t, err)
+		r.exec(fmt.Sprintf(restored, "in the log"))
 		want.add(r.insert(2000, 5))
 		r.ok("run", "--until-drained")
 		require.EqualValues(t, want, r.published())
@@ -95,6 +102,7 @@ func TestLogRelay_RejectedEventBlocksOnlyItsKey(t *testing.T) {
 	eachLogRelay(t, []string{onMariaDB}, func(t *testing.T, r *rig) {
 		r.ownTable()
 		r.limitRecords("20000")
+		r.set("kafka.compression.type", "gzip") // leaves the size check to the broker
 		r.ok("run", "--until-drained")
 		want := idHistory(r.insert(6, 2))
 		want.add(r.insertOversized("k0"))
@@ -167,5 +175,61 @@ func TestLogRelay_SlotAdvancesWhileTheOutboxIsIdle(t *testing.T) {
 			require.NoError(t, r.db.QueryRow("SELECT confirmed_flush_lsn >= $1::pg_lsn FROM pg_replication_slots WHERE database = current_database()", end).Scan(&passed))
 			return passed
 		})
+	})
+}
+
+func TestLogRelay_ParksForAForbiddenOrMissingTopicButNotForAnOutage(t *testing.T) {
+	eachLogRelay(t, nil, func(t *testing.T, r *rig) {
+		cluster, err := kfake.NewCluster(kfake.SeedTopics(6, r.name, "forbidden"))
+		require.NoError(t, err)
+		t.Cleanup(cluster.Close)
+		r.set("kafka.bootstrap.servers", cluster.ListenAddrs()[0])
+		fake := *r
+		fake.brokers, fake.table = cluster.ListenAddrs()[0], "outbox_events_parked"
+		fake.admin = kadm.NewClient(fake.kafkaClient())
+		defer fake.admin.Close()
+		r.ownTable()
+		p := r.start("run")
+		p.awaitLog(readingLog)
+
+		outage := cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.NotEnoughReplicas, Count: -1})
+		want := idHistory(r.insert(100, 10))
+		p.awaitLog("cannot relay from the log")
+		status, body := p.get("/readyz")
+		require.Equal(t, http.StatusOK, status, body)
+		outage.Remove()
+		p.awaitMetric("outbox_publish_success_total 100")
+		require.Zero(t, fake.count("TRUE"))
+
+		cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Topic: "forbidden", Err: kerr.TopicAuthorizationFailed, Count: -1})
+		r.exec(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, topic)
+			VALUES ('a', 'Order', 'a', 'Created', '{}', 'forbidden'), ('b', 'Order', 'b', 'Created', '{}', 'missing')`)
+		want.add(r.insert(100, 10))
+		p.awaitMetric("outbox_publish_success_total 200")
+		fake.awaitCount("TRUE", 2)
+		require.Zero(t, p.stop())
+		require.EqualValues(t, want, fake.published())
+	})
+}
+
+func TestLogRelay_DrainsUnderAQuota(t *testing.T) {
+	eachLogRelay(t, nil, func(t *testing.T, r *rig) {
+		r.limitClient("producer_byte_rate", 30_000)
+		r.ownTable()
+		r.ok("run", "--until-drained")
+		want := r.insert(4000, 50)
+		_, stderr, code := r.run("run", "--until-drained")
+		require.Zero(t, code, stderr)
+		require.Contains(t, stderr, "throttled by a Kafka quota")
+		require.Equal(t, want, r.published())
+	})
+}
+
+func TestLogRelay_RefusesAtLeastOnce(t *testing.T) {
+	eachLogRelay(t, []string{onPostgres}, func(t *testing.T, r *rig) {
+		r.set("relay.delivery", "at-least-once")
+		_, stderr, code := r.run("run")
+		require.Equal(t, 2, code)
+		require.Contains(t, stderr, "relay.delivery: exactly-once")
 	})
 }
