@@ -7,6 +7,7 @@ import (
 	"github.com/postrider/postrider/examples/orders/database"
 	"github.com/postrider/postrider/examples/orders/shop"
 	"github.com/postrider/postrider/examples/orders/stage"
+	"github.com/postrider/postrider/outbox"
 	relay "github.com/postrider/postrider/relay/app"
 )
 
@@ -25,6 +26,9 @@ func (o Options) relay(ctx context.Context, set *database.Set) error {
 	}
 	if !db.Partitioned {
 		settings["retention.mode"] = "delete"
+	}
+	if db.Dialect == outbox.SQLite {
+		settings["relay.source"] = "poll"
 	}
 	cfg, err := stage.Relay(o.Stage, settings)
 	if err != nil {

@@ -24,6 +24,7 @@ func TestStages(t *testing.T) {
 		require.Equal(t, claim, cfg.Relay.Claim)
 		require.Equal(t, number == 3, cfg.Relay.Delivery == config.ExactlyOnce)
 		require.Equal(t, number == 3, cfg.Retention.Mode == "partition")
+		require.Equal(t, number == 3, cfg.Relay.Source == config.SourceTail)
 		require.Equal(t, number > 1, cfg.Relay.Retry.DeadLetterTopic != "")
 		c, err := stage.Read(number)
 		require.NoError(t, err)

@@ -8,11 +8,14 @@
 # - Larger batches, and two of them on their way at once (flows).
 # - A partitioned outbox: relays start a partition each day and drop it a week later (docs/partitions.md). On SQLite, or
 #   with a table from an earlier stage, `orders all` switches to mode: delete.
+# - Log tailing: each commit wakes the relay (docs/tailing.md). Without access to the log it warns and polls. On SQLite,
+#   `orders all` switches to source: poll.
 
 outbox:
   name: outbox
 
 relay:
+  source: tail
   claim: lanes
   lanes: 16
   flows: 2
