@@ -248,3 +248,31 @@ func TestRelayThatCannotCreateTheParkedTableSaysWhatToRun(t *testing.T) {
 		r.ok("events", "retry", "--status=DEAD", "--yes")
 	})
 }
+
+func TestModeChangesAfterAKillAndDuringWrites(t *testing.T) {
+	eachLogOps(t, nil, func(t *testing.T, r logOps) {
+		const mark, snapshot = "--set=relay.after_send=mark", "--set=relay.snapshot=initial"
+		r.set("relay.session_timeout", "6s")
+		r.ownTable()
+		r.exec("ALTER TABLE outbox_events ADD CONSTRAINT no_marks CHECK (sent_at IS NULL)")
+		want := r.insert(20, 3)
+		killed := r.start("run", mark)
+		r.await("the records", func() bool { return len(r.records()) == 20 })
+		killed.kill()
+		r.exec("ALTER TABLE outbox_events DROP CONSTRAINT no_marks")
+		r.refuses("lanes reset", "run", "--until-drained", snapshot)
+		require.EqualValues(t, 20, r.result("lanes", "reset", "--yes")["unmarked"])
+		want = followedBy(want, r.insert(20, 3))
+		r.drain(snapshot)
+
+		drop := r.start("source", "drop", "--yes")
+		r.await("the drop", func() bool {
+			want = followedBy(want, r.insert(3, 3))
+			return r.count("status = 'SENT'") >= 40
+		})
+		require.Zero(t, drop.wait())
+		r.ok("lanes", "reset", "--yes", mark)
+		r.drain(mark)
+		require.Equal(t, want, r.published())
+	})
+}
