@@ -200,7 +200,7 @@ func TestSourceResetRecoversALostPosition(t *testing.T) {
 }
 
 func TestLogOnlyRetentionKeepsUnpublishedRows(t *testing.T) {
-	eachLogOps(t, []string{onMySQL}, func(t *testing.T, r logOps) {
+	eachLogOps(t, nil, func(t *testing.T, r logOps) {
 		const keep = "--set=retention.sent=7d"
 		insert := r.uuidTable()
 		require.Equal(t, []any{"outboxevent_parked", "outboxevent_parked_state"}, r.result("schema", "apply")["applied"])
