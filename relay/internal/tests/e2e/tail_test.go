@@ -147,3 +147,24 @@ func TestTail_ScheduledRowsAndRetriesKeepTheRelayPolling(t *testing.T) {
 		require.Equal(t, []string{"NEW", "FAILED"}, r.published()["k"])
 	})
 }
+
+func TestTail_PartitionedTableInOtherClaimModes(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	for server, claim := range map[string]string{onPostgres: "rows", onPostgresNewest: "single", onMySQL: "single", onMariaDB: "rows"} {
+		t.Run(server, func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t, server)
+			r.ok("schema", "apply", "--partitioned")
+			r.set("relay.source", "tail")
+			r.set("relay.claim", claim)
+			r.set("log.level", "debug")
+			p := r.start("run")
+			p.awaitLog("the outbox is idle")
+			want := r.insert(10, 3)
+			p.awaitLog("(?s)the outbox is idle.*the outbox is idle")
+			require.NotContains(t, p.stderr.String(), "falling back")
+			require.Equal(t, want, r.published())
+		})
+	}
+}
