@@ -170,7 +170,9 @@ func (a *app) once(ctx context.Context) error {
 		}
 	}
 	for _, n := range store.Notices() {
-		a.log.Info("outbox table notice", "notice", n)
+		if !a.cfg.LogOnly() { // they would describe the parked table
+			a.log.Info("outbox table notice", "notice", n)
+		}
 	}
 	reader, err := a.openLogReader(ctx)
 	if err != nil {
