@@ -220,7 +220,11 @@ func (p *process) working() (w work, ok bool) {
 		return work{}, false
 	}
 	defer resp.Body.Close()
-	return w, json.NewDecoder(resp.Body).Decode(&w) == nil
+	var status struct{ Relays []work }
+	if err := json.NewDecoder(resp.Body).Decode(&status); err != nil || len(status.Relays) == 0 {
+		return work{}, false
+	}
+	return status.Relays[0], true
 }
 
 // get asks the running relay.
