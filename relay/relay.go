@@ -246,6 +246,9 @@ func (r *Relay) keepLanes(settled context.Context, stopReading func()) error {
 	}
 	defer stopReading()
 	if err := r.o.Lanes.Run(settled, r.owner); err != nil {
+		if AsSetup(err) != nil { // it names its own subject
+			return err
+		}
 		return fmt.Errorf("join the lane group: %w", err)
 	}
 	return nil

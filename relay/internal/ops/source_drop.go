@@ -50,6 +50,9 @@ func DropSource(ctx context.Context, cfg *config.Config, o DropOptions) (SourceD
 	if res.Previous, err = s.status(ctx); err != nil {
 		return res, err
 	}
+	if o.Delete && res.Previous.State == PositionNone {
+		return res, s.conflict("has no log position, so published rows cannot be told from the others", "delete them with SQL, or omit --delete-published")
+	}
 	if !o.Force && res.Previous.State != PositionNone {
 		if err := s.planDrop(ctx, store, o.Delete, &res); err != nil {
 			return res, err
@@ -122,7 +125,7 @@ func (s *logSource) planDrop(ctx context.Context, store parked.Store, deletes bo
 		res.Published, res.Rows = "delete", published
 	case table.Columns.Status != "" && s.cfg.Outbox.States.Sent != "":
 		res.Published, res.Rows = "mark", published
-	case mode != "" && published > 0:
+	case published > 0: // also if the table cannot be polled yet: it may get an integer id later
 		return s.conflict(fmt.Sprintf("the table has no status column, so polling would republish its published rows: %d", published),
 			"add --delete-published to delete them"+orForce)
 	}

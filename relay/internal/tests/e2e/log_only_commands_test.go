@@ -130,6 +130,23 @@ func TestModeChangesOnATableWithoutStatus(t *testing.T) {
 	})
 }
 
+func TestSourceDropGuardsATableThatCannotBePolledYet(t *testing.T) {
+	eachLogOps(t, nil, func(t *testing.T, r logOps) {
+		r.exec("CREATE TABLE outbox_events (event_id VARCHAR(36) PRIMARY KEY, aggregate_type TEXT, aggregate_id TEXT, event_type TEXT, payload TEXT)")
+		r.set("outbox.preset", "article-postgres")
+		r.set("outbox.columns.id", "event_id")
+		for _, column := range []string{"status", "retry_count", "next_retry_at"} {
+			r.set("outbox.columns."+column, "-")
+		}
+		r.insert(2, 1)
+		r.drain("--set=relay.snapshot=initial")
+		r.refuses("--delete-published", "source", "drop", "--yes")
+		r.ok("source", "drop", "--yes", "--force")
+		r.refuses("has no log position", "source", "drop", "--yes", "--delete-published")
+		require.Equal(t, 2, r.count("TRUE"))
+	})
+}
+
 func TestEventsCommandsRepairParkedEvents(t *testing.T) {
 	eachLogOps(t, nil, func(t *testing.T, r logOps) {
 		r.ownTable()
