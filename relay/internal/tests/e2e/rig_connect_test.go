@@ -10,13 +10,19 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 
 	"github.com/stretchr/testify/require"
 )
 
+// connectMu serializes requests: a standalone worker can deadlock if one connector is resumed while another is deleted.
+var connectMu sync.Mutex
+
 // connect calls Kafka Connect's REST API for the rig's connector.
 func (r *rig) connect(method, path string, body []byte) string {
 	r.t.Helper()
+	connectMu.Lock()
+	defer connectMu.Unlock()
 	req, err := http.NewRequest(method, address(r.t, "connect")+"/connectors/"+r.name+path, bytes.NewReader(body))
 	require.NoError(r.t, err)
 	req.Header.Set("Content-Type", "application/json")
