@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/tracing"
 	"github.com/postrider/postrider/relay/kafka"
 )
 
@@ -35,6 +36,7 @@ type app struct {
 	metrics *api.Metrics
 	server  *api.Server
 	kafka   kafka.Config
+	tracer  *tracing.Tracer // nil when tracing is off
 
 	wake           wakeups
 	metricsExposed bool // by the listener or a service's registry
@@ -53,7 +55,9 @@ func Run(ctx context.Context, o Options) error {
 	tuned.Go(func() { tuneMemory(tuning) })
 	defer tuned.Wait()
 	defer done()
-	return newApp(o).run(ctx)
+	a := newApp(o)
+	a.metrics.CollectRuntime()
+	return a.run(ctx)
 }
 
 func newApp(o Options) *app {
@@ -99,9 +103,13 @@ func (a *app) run(ctx context.Context) error {
 	if a.cfg.Relay.Claim == relay.ClaimRows {
 		a.log.Info("relay.claim is rows: per-key order is not guaranteed with several relays or after a crash; use lanes or single to preserve it")
 	}
+	a.tracer = tracing.Start(ctx, tracing.Options{
+		Endpoint: a.cfg.Tracing.Endpoint, Relay: a.cfg.Relay.Name, Outbox: a.cfg.Outbox.Name, Version: o.Version, Logger: a.log,
+	})
 	stopProbe := a.startKafkaProbe(ctx)
 	err = a.loop(ctx)
 	stopProbe()
+	a.tracer.Close()
 	if !unhook() {
 		<-told // a line that has begun is over before the last one, and before the caller goes on
 	}
@@ -179,7 +187,7 @@ func (a *app) once(ctx context.Context) error {
 		_ = store.Close()
 		return err
 	}
-	newRelay := relay.New
+	newRelay := a.newRelay
 	if reader != nil {
 		defer reader.close()
 		newRelay = reader.newRelay
@@ -221,6 +229,11 @@ func (a *app) once(ctx context.Context) error {
 	defer a.server.Follow(nil, "stopped")
 	a.o.Notify("READY=1")
 	return r.Run(ctx)
+}
+
+func (a *app) newRelay(o relay.Options) *relay.Relay {
+	o.Flows = a.tracer.Sinks(o.Flows)
+	return relay.New(o)
 }
 
 func (a *app) sinkOptions() kafka.Options {

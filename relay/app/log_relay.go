@@ -57,7 +57,7 @@ func (a *app) openLogReader(ctx context.Context) (*logReader, error) {
 func (l *logReader) newRelay(o relay.Options) *relay.Relay {
 	l.group, l.flow = o.Lanes.(*kafka.Group), o.Flows[0].(*kafka.Transactions) // the configuration allows nothing else
 	o.Lanes = l
-	r := relay.New(o)
+	r := l.a.newRelay(o)
 	options := logrelay.Options{
 		Log: l.log, Parked: l.parked, Router: o.Router, Encode: o.Encode, Batch: o.Batch, BatchBytes: o.BatchBytes,
 		Hooks: o.Hooks, Logger: o.Logger, OnParked: r.Wake, OnPhase: l.showPhase,
@@ -130,7 +130,7 @@ func (l *logReader) read(ctx context.Context) error {
 		err := l.group.Lead(ctx, l.flow, standby, func(ctx context.Context, term cdc.Term) error {
 			l.drained.Store(false)
 			l.standby.Store(false)
-			return l.engine.Lead(ctx, term)
+			return l.engine.Lead(ctx, l.a.tracer.Term(term))
 		})
 		if errors.Is(err, cdc.ErrPositionLost) {
 			l.a.metrics.SetSource(api.SourceLost, err.Error())

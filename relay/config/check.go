@@ -40,6 +40,7 @@ func check(l *Loaded, o Options, before Problems) Problems {
 	c.claims()
 	c.retention()
 	c.output()
+	c.tracing()
 	c.required(o.Require)
 	return c.problems
 }

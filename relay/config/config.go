@@ -20,6 +20,7 @@ type Config struct {
 	Retention Retention
 	HTTP      HTTP
 	Log       Log
+	Tracing   Tracing
 }
 
 // Database says where the outbox table is.

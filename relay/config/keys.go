@@ -78,7 +78,6 @@ func property(name string) key {
 // later names what the product's configuration has and this version has not. It is refused, never
 // passed over: who asks for it would rely on it.
 var later = map[string]string{
-	"tracing":   "remove it; traceparent headers pass through untouched",
 	"http.auth": "remove it and keep http.listen on 127.0.0.1 or behind an authenticating proxy",
 }
 

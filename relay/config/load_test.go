@@ -121,7 +121,7 @@ func TestLoad_FileProblems(t *testing.T) {
 		"merge of a value":     {"log:\n  <<: text\n", "f.yaml:2:7: log: merges something that is not a mapping"},
 		"deep flow":            {"log: " + strings.Repeat("[", 50_000), "f.yaml:1:26: is nested too deeply"},
 		"deep block":           {strings.Repeat("- ", 50_000), "f.yaml:1:41: is nested too deeply"},
-		"deep indentation":     {deep(30), "f.yaml:1:1: a: unknown key; valid keys: database, kafka, outbox, routes, topic, record, relay, retention, http, log\nf.yaml:22:23: " + strings.Repeat("a.", 20) + "a: is nested too deeply"},
+		"deep indentation":     {deep(30), "f.yaml:1:1: a: unknown key; valid keys: database, kafka, outbox, routes, topic, record, relay, retention, http, log, tracing\nf.yaml:22:23: " + strings.Repeat("a.", 20) + "a: is nested too deeply"},
 		"too large":            {"#" + strings.Repeat("x", 1<<20), "f.yaml:1:1: is larger than 256 KiB; is it the right file?"},
 		"value far too long":   {"log: {level: " + strings.Repeat("x", 100) + "}\n", "f.yaml:1:14: log.level: the value is not recognized; use debug, info, warn or error"},
 		"value with a URL":     {"log: {level: 'postgres://u:pw@h'}\n", "f.yaml:1:14: log.level: the value is not recognized; use debug, info, warn or error"},
@@ -154,7 +154,6 @@ func TestLoad_NotYet(t *testing.T) {
 	for yaml, key := range map[string]string{
 		"record: {profile: cloudevents-binary}":     "record.profile",
 		"record: {profile: cloudevents-structured}": "record.profile",
-		"tracing: {endpoint: x}":                    "tracing",
 		"http: {auth: {}}":                          "http.auth",
 	} {
 		_, got := load(t, yaml, config.Options{})
@@ -162,9 +161,9 @@ func TestLoad_NotYet(t *testing.T) {
 		require.Contains(t, got, "; ", yaml+": says what to do instead")
 		require.NotContains(t, got, "\n", yaml)
 	}
-	_, got := load(t, "", config.Options{Environ: []string{"POSTRIDER_TRACING_ENDPOINT=x"},
+	_, got := load(t, "", config.Options{Environ: []string{"POSTRIDER_HTTP_AUTH=x"},
 		Flags: []config.Flag{{Name: "--set http.auth", Key: "http.auth", Value: "x"}}})
-	require.Equal(t, "POSTRIDER_TRACING_ENDPOINT: tracing: this version does not support it; remove it; traceparent headers pass through untouched\n"+
+	require.Equal(t, "POSTRIDER_HTTP_AUTH: http.auth: this version does not support it; remove it and keep http.listen on 127.0.0.1 or behind an authenticating proxy\n"+
 		"--set http.auth: this version does not support it; remove it and keep http.listen on 127.0.0.1 or behind an authenticating proxy", got)
 }
 

@@ -76,6 +76,8 @@ var docs = map[string]string{
 	"log":                                    "",
 	"log.level":                              "debug, info, warn or error.",
 	"log.format":                             "json, text or auto (text on a terminal, otherwise json).",
+	"tracing":                                "",
+	"tracing.endpoint":                       "OTLP/HTTP collector, such as http://collector:4318. Overrides OTEL_EXPORTER_OTLP_ENDPOINT; with neither, tracing is off.",
 }
 
 // Template returns a commented configuration file that starts from a preset: what must be set is

@@ -88,3 +88,5 @@ http:
 log:
   level: debug                                    # f.yaml:35:14
   format: text                                    # f.yaml:35:29
+tracing:
+  endpoint: ""                                    # default

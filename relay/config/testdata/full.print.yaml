@@ -88,3 +88,5 @@ http:
 log:
   level: debug
   format: text
+tracing:
+  endpoint: ""

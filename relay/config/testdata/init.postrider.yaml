@@ -171,3 +171,7 @@ log:
   #level: info
   # json, text or auto (text on a terminal, otherwise json).
   #format: auto
+
+tracing:
+  # OTLP/HTTP collector, such as http://collector:4318. Overrides OTEL_EXPORTER_OTLP_ENDPOINT; with neither, tracing is off.
+  #endpoint: ""
