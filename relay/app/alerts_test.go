@@ -15,20 +15,24 @@ import (
 	"github.com/postrider/postrider/relay/internal/tier"
 )
 
-// documentedAlerts returns the expressions in the manual's alert table.
-func documentedAlerts(t *testing.T) (expressions []string) {
+// shippedAlerts returns the conditions in the shipped rules that one scrape of one relay can decide.
+// promtool tests the rest.
+func shippedAlerts(t *testing.T) (expressions []string) {
 	t.Helper()
-	text, err := os.ReadFile("../../docs/operations.md")
+	text, err := os.ReadFile("../../deploy/prometheus/alerts.yaml")
 	require.NoError(t, err)
-	for _, row := range regexp.MustCompile("(?m)^\\| `(.+?)` \\| \\d+m \\|").FindAllSubmatch(text, -1) {
-		expressions = append(expressions, string(row[1]))
+	text = regexp.MustCompile(`max by \(.+?\) \((\w+)\)`).ReplaceAll(text, []byte("$1"))
+	for _, line := range regexp.MustCompile(`(?m)^ +(?:expr:|or) (.+)$`).FindAllSubmatch(text, -1) {
+		if alertSyntax.Match(line[1]) {
+			expressions = append(expressions, string(line[1]))
+		}
 	}
 	require.NotEmpty(t, expressions)
 	return expressions
 }
 
-// alertSyntax is the part of PromQL that the alert table uses.
-var alertSyntax = regexp.MustCompile(`^(?:absent\((\w+)\)|(\w+(?:\{.+\})?) (>|==) (\d+))$`)
+// alertSyntax is the part of PromQL that fires can evaluate.
+var alertSyntax = regexp.MustCompile(`^(?:absent_over_time\((\w+)\[\w+\]\)|(\w+(?:\{.+\})?) (>|==) (\d+))$`)
 
 // fires evaluates an alert on one scrape. As in PromQL, a comparison with a missing series does not fire.
 func fires(t require.TestingT, expression, scrape string) (metric string, firing bool) {
@@ -48,15 +52,15 @@ func fires(t require.TestingT, expression, scrape string) (metric string, firing
 	})
 }
 
-// awaitAlerts waits until the documented alerts on these metrics fire, and no others.
+// awaitAlerts waits until the shipped alerts on these metrics fire, and no others.
 func (r *rig) awaitAlerts(want ...string) {
 	r.Helper()
-	alerts := documentedAlerts(r.T)
+	alerts := shippedAlerts(r.T)
 	require.EventuallyWithT(r, func(t *assert.CollectT) {
 		_, scrape := r.get("/metrics")
 		var got []string
 		for _, alert := range alerts {
-			if metric, firing := fires(t, alert, scrape); firing {
+			if metric, firing := fires(t, alert, scrape); firing && !slices.Contains(got, metric) {
 				got = append(got, metric)
 			}
 		}

@@ -1,0 +1,9 @@
+-- Privileges for a relay on the standard table, on MySQL or MariaDB. It can neither add events nor change their content.
+-- Run `postrider schema apply` as the owner and create the user postrider_relay first. Replace shop with your database.
+GRANT SELECT ON shop.outbox_events TO postrider_relay;
+GRANT SELECT ON shop.postrider_schema TO postrider_relay;
+GRANT UPDATE (status, retry_count, next_retry_at, last_error, updated_at, sent_at, kafka_topic, kafka_partition, kafka_offset, padding)
+    ON shop.outbox_events TO postrider_relay;
+
+-- For retention or after_send: delete, add:
+-- GRANT DELETE ON shop.outbox_events TO postrider_relay;

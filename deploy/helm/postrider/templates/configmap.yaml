@@ -1,0 +1,8 @@
+apiVersion: v1
+kind: ConfigMap
+metadata:
+  name: {{ include "postrider.name" . }}
+  labels: {{ include "postrider.labels" . }}
+data:
+  postrider.yaml: |
+    {{- toYaml .Values.config | nindent 4 }}

@@ -1,0 +1,206 @@
+# An outbox is identified by namespace, job and outbox; absent labels are ignored. See docs/deployment.md.
+# Every relay reports the whole table, so table gauges are aggregated with max.
+groups:
+  - name: postrider-relay
+    rules:
+      - alert: OutboxRelayDown
+        # Service discovery removes stopped relays, so `up` cannot report this.
+        expr: |-
+          group by (namespace, job, outbox) (last_over_time(outbox_build_info[1d]))
+          unless group by (namespace, job, outbox) (outbox_build_info)
+          or absent_over_time(outbox_build_info[1d])
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: No relay is running
+          runbook: docs/runbook.md#outboxrelaydown
+
+      - alert: OutboxInstanceDown
+        expr: up == 0 and on (namespace, job, instance) last_over_time(outbox_build_info[1d])
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A relay cannot be scraped
+          runbook: docs/runbook.md#outboxinstancedown
+
+      - alert: OutboxDatabaseDown
+        expr: outbox_database_up == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: A relay cannot query the outbox table
+          runbook: docs/runbook.md#outboxdatabasedown
+
+      - alert: OutboxKafkaDown
+        expr: outbox_kafka_up == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: A relay cannot reach any Kafka broker
+          runbook: docs/runbook.md#outboxkafkadown
+
+      - alert: OutboxBacklogHigh
+        # The gauge stops at 10,000: keep the threshold below that.
+        expr: max by (namespace, job, outbox) (outbox_pending_count) > 5000
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Over 5,000 events are pending
+          runbook: docs/runbook.md#outboxbackloghigh
+
+      - alert: OutboxEventsDelayed
+        expr: max by (namespace, job, outbox) (outbox_oldest_pending_age_seconds) > 60
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The oldest unsent event is over a minute old
+          runbook: docs/runbook.md#outboxeventsdelayed
+
+      - alert: OutboxEventsStuck
+        expr: max by (namespace, job, outbox) (outbox_oldest_pending_age_seconds) > 300
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: The oldest unsent event is over 5 minutes old
+          runbook: docs/runbook.md#outboxeventsstuck
+
+      - alert: OutboxFailedEvents
+        expr: max by (namespace, job, outbox) (outbox_failed_count) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: FAILED events are awaiting a retry
+          runbook: docs/runbook.md#outboxfailedevents
+
+      - alert: OutboxDeadEvents
+        expr: max by (namespace, job, outbox) (outbox_dead_count) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: DEAD events need an operator
+          runbook: docs/runbook.md#outboxdeadevents
+
+      - alert: OutboxFailureRateHigh
+        expr: |-
+          sum by (namespace, job, outbox) (rate(outbox_publish_failure_total[5m])) / (
+            sum by (namespace, job, outbox) (rate(outbox_publish_failure_total[5m]))
+            + sum by (namespace, job, outbox) (rate(outbox_publish_success_total[5m]))
+          ) > 0.05
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Over 5% of publish attempts fail
+          runbook: docs/runbook.md#outboxfailureratehigh
+
+      - alert: OutboxKafkaSlow
+        expr: |-
+          histogram_quantile(0.99,
+            sum by (namespace, job, outbox, le) (rate(outbox_produce_latency_seconds_bucket[5m]))
+          ) > 1
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: The p99 produce latency is over a second
+          runbook: docs/runbook.md#outboxkafkaslow
+
+      - alert: OutboxUnmarkedEvents
+        expr: max by (namespace, job, outbox) (outbox_unmarked_events) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: The table rejects status updates
+          runbook: docs/runbook.md#outboxunmarkedevents
+
+      - alert: OutboxUnknownStatus
+        expr: max by (namespace, job, outbox) (outbox_unknown_status_count) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: Rows with an unknown status are not being sent
+          runbook: docs/runbook.md#outboxunknownstatus
+
+      - alert: OutboxSweepFoundEvents
+        expr: sum by (namespace, job, outbox) (increase(outbox_sweep_found_total[1h])) > 0
+        labels: {severity: warning}
+        annotations:
+          summary: The sweep found events behind the cursor in the last hour
+          runbook: docs/runbook.md#outboxsweepfoundevents
+
+      - alert: OutboxTailFallback
+        expr: outbox_source_state{state="fallback"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: A relay cannot tail the log and is polling
+          runbook: docs/runbook.md#outboxtailfallback
+
+      - alert: OutboxRetainedLogHigh
+        expr: max by (namespace, job, outbox) (outbox_retained_log_bytes) > 1073741824
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: The relay still needs over 1 GiB of WAL or binlog
+          runbook: docs/runbook.md#outboxretainedloghigh
+
+      - alert: OutboxRetentionStalled
+        expr: time() - max by (namespace, job, outbox) (outbox_retention_last_success_timestamp_seconds) > 3600
+        for: 15m
+        labels: {severity: warning}
+        annotations:
+          summary: No retention pass has completed in the last hour
+          runbook: docs/runbook.md#outboxretentionstalled
+
+  - name: postrider-consumer
+    rules:
+      - alert: InboxDeadLetters
+        # The series begins at 1, so increase() alone would miss the first dead letter.
+        expr: |-
+          sum by (namespace, job, group, topic) (
+            increase(inbox_dead_letter_total[10m]) > 0
+            or (inbox_dead_letter_total > 0 unless last_over_time(inbox_dead_letter_total[5m] offset 10m))
+          )
+        labels: {severity: critical}
+        annotations:
+          summary: A consumer dead-lettered events in the last 10 minutes
+          runbook: docs/runbook.md#inboxdeadletters
+
+      - alert: InboxLagHigh
+        # Two members report the same partition just after a rebalance.
+        expr: |-
+          sum by (namespace, job, group, topic) (
+            max by (namespace, job, group, topic, partition) (inbox_consumer_lag)
+          ) > 10000
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: A consumer group is over 10,000 records behind
+          runbook: docs/runbook.md#inboxlaghigh
+
+      - alert: InboxStalled
+        # Events from retry and replay topics are counted under their original topic.
+        expr: |-
+          max by (namespace, job, group, topic) (inbox_consumer_lag{topic!~".+[.](retry[.][0-9]+|replay)"}) > 10
+          unless sum by (namespace, job, group, topic) (rate(inbox_processed_total{result!="retry"}[5m])) > 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: A consumer group has a backlog and completes no events
+          runbook: docs/runbook.md#inboxstalled
+
+      - alert: InboxRetryRateHigh
+        expr: |-
+          sum by (namespace, job, group, topic) (rate(inbox_processed_total{result="retry"}[10m]))
+          / sum by (namespace, job, group, topic) (rate(inbox_processed_total[10m])) > 0.5
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: Over half of a consumer group's attempts are retried
+          runbook: docs/runbook.md#inboxretryratehigh
+
+      - alert: InboxDuplicateRateHigh
+        expr: |-
+          sum by (namespace, job, group, topic) (rate(inbox_processed_total{result="duplicate"}[10m]))
+          / sum by (namespace, job, group, topic) (rate(inbox_processed_total[10m])) > 0.05
+        for: 30m
+        labels: {severity: warning}
+        annotations:
+          summary: Over 5% of a consumer group's events are duplicates
+          runbook: docs/runbook.md#inboxduplicateratehigh

@@ -1,0 +1,255 @@
+# promtool test rules alerts_test.yaml
+# Each check lists every firing alert, so an unexpected one fails it too. Samples are a minute apart.
+rule_files: [alerts.yaml]
+tests:
+  - name: no relay was ever scraped
+    interval: 1m
+    input_series: []
+    promql_expr_test:
+      - expr: &firing count without (alertstate, severity) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="OutboxRelayDown"}', value: 1}
+
+  - name: a running outbox does not hide stopped ones
+    interval: 1m
+    input_series:
+      - &relay {series: 'outbox_build_info{job="shop", instance="a"}', values: 1+0x90}
+      - {series: 'outbox_build_info{job="billing", instance="a"}', values: 1 1 stale}
+      - {series: 'outbox_build_info{job="shop", instance="a", outbox="embedded"}', values: 1 1 stale}
+      - {series: 'outbox_build_info{job="shop", instance="a", namespace="eu"}', values: 1 1 stale}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 2m, exp_samples: []}
+      - expr: *firing
+        eval_time: 60m
+        exp_samples:
+          - {labels: '{alertname="OutboxRelayDown", job="billing"}', value: 1}
+          - {labels: '{alertname="OutboxRelayDown", job="shop", outbox="embedded"}', value: 1}
+          - {labels: '{alertname="OutboxRelayDown", job="shop", namespace="eu"}', value: 1}
+
+  - name: a rolling upgrade is silent
+    interval: 1m
+    input_series:
+      - {series: 'outbox_build_info{job="shop", instance="a", version="1"}', values: 1 1 stale}
+      - {series: 'outbox_build_info{job="shop", instance="b", version="2"}', values: _ _ 1+0x20}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 10m, exp_samples: []}
+
+  - name: one of two relays stops
+    interval: 1m
+    input_series:
+      - *relay
+      - {series: 'outbox_build_info{job="shop", instance="b"}', values: 1 1 stale}
+      - {series: 'up{job="shop", instance="b"}', values: 1 1 0+0x20}
+      - {series: 'up{job="unrelated", instance="a"}', values: 0+0x90}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m, exp_samples: []}
+      - expr: *firing
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="OutboxInstanceDown", job="shop", instance="b"}', value: 1}
+
+  - name: outages name the relay and resolve
+    interval: 1m
+    input_series:
+      - *relay
+      - {series: 'outbox_database_up{job="shop", instance="a"}', values: 1+0x90}
+      - {series: 'outbox_database_up{job="shop", instance="b"}', values: 0+0x9 1}
+      - {series: 'outbox_kafka_up{job="shop", instance="a"}', values: 1+0x90}
+      - {series: 'outbox_kafka_up{job="shop", instance="b"}', values: 0+0x9 1}
+      - {series: 'outbox_source_state{job="shop", instance="b", state="fallback"}', values: 1+0x9 0}
+      - {series: 'outbox_source_state{job="shop", instance="a", state="standby"}', values: 1+0x90}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 0m, exp_samples: []}
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="OutboxDatabaseDown", job="shop", instance="b"}', value: 1}
+          - {labels: '{alertname="OutboxKafkaDown", job="shop", instance="b"}', value: 1}
+          - {labels: '{alertname="OutboxTailFallback", job="shop", instance="b", state="fallback"}', value: 1}
+      - {expr: *firing, eval_time: 11m, exp_samples: []}
+
+  - name: relays do not multiply the backlog
+    interval: 1m
+    input_series:
+      - *relay
+      - {series: 'outbox_pending_count{job="shop", instance="a"}', values: 10000+0x90}
+      - {series: 'outbox_pending_count{job="shop", instance="b"}', values: 10000+0x90}
+      - {series: 'outbox_pending_count{job="billing", instance="a"}', values: 4000+0x90}
+      - {series: 'outbox_pending_count{job="billing", instance="b"}', values: 4000+0x90}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 9m, exp_samples: []}
+      - expr: *firing
+        eval_time: 11m
+        exp_samples:
+          - {labels: '{alertname="OutboxBacklogHigh", job="shop"}', value: 1}
+
+  - name: an event ages
+    interval: 1m
+    input_series:
+      - *relay
+      - {series: 'outbox_oldest_pending_age_seconds{job="shop", instance="a"}', values: 0+30x90}
+      - {series: 'outbox_oldest_pending_age_seconds{job="shop", instance="b"}', values: 0+30x90}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m, exp_samples: []}
+      - expr: *firing
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="OutboxEventsDelayed", job="shop"}', value: 1}
+      - expr: *firing
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="OutboxEventsDelayed", job="shop"}', value: 1}
+          - {labels: '{alertname="OutboxEventsStuck", job="shop"}', value: 1}
+
+  - name: rows that need attention alert once per outbox
+    interval: 1m
+    input_series:
+      - *relay
+      - {series: 'outbox_failed_count{job="shop", instance="a"}', values: 1+0x9 0}
+      - {series: 'outbox_failed_count{job="shop", instance="b"}', values: 1+0x9 0}
+      - {series: 'outbox_dead_count{job="shop", instance="a"}', values: 1+0x9 0}
+      - {series: 'outbox_dead_count{job="shop", instance="b"}', values: 1+0x9 0}
+      - {series: 'outbox_unknown_status_count{job="shop", instance="a"}', values: 1+0x9 0}
+      - {series: 'outbox_unknown_status_count{job="shop", instance="b"}', values: 1+0x9 0}
+      - {series: 'outbox_unmarked_events{job="shop", instance="a"}', values: 1+0x9 0}
+      - {series: 'outbox_unmarked_events{job="shop", instance="b"}', values: 1+0x9 0}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 1m
+        exp_samples:
+          - {labels: '{alertname="OutboxDeadEvents", job="shop"}', value: 1}
+          - {labels: '{alertname="OutboxUnknownStatus", job="shop"}', value: 1}
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="OutboxDeadEvents", job="shop"}', value: 1}
+          - {labels: '{alertname="OutboxUnknownStatus", job="shop"}', value: 1}
+          - {labels: '{alertname="OutboxFailedEvents", job="shop"}', value: 1}
+          - {labels: '{alertname="OutboxUnmarkedEvents", job="shop"}', value: 1}
+      - {expr: *firing, eval_time: 11m, exp_samples: []}
+
+  - name: the failure rate covers all relays of an outbox
+    interval: 1m
+    input_series:
+      - *relay
+      - {series: 'outbox_publish_failure_total{job="shop", instance="a", reason="X"}', values: 0+10x90}
+      - {series: 'outbox_publish_failure_total{job="billing", instance="a", reason="X"}', values: 0+10x90}
+      - {series: 'outbox_publish_success_total{job="shop", instance="a"}', values: 0+0x90}
+      - {series: 'outbox_publish_success_total{job="billing", instance="b"}', values: 0+1000x90}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m, exp_samples: []}
+      - expr: *firing
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="OutboxFailureRateHigh", job="shop"}', value: 1}
+
+  - name: one outbox has a slow cluster
+    interval: 1m
+    input_series:
+      - *relay
+      - {series: 'outbox_produce_latency_seconds_bucket{job="shop", instance="a", le="0.5"}', values: 0+90x90}
+      - {series: 'outbox_produce_latency_seconds_bucket{job="shop", instance="a", le="5"}', values: 0+100x90}
+      - {series: 'outbox_produce_latency_seconds_bucket{job="shop", instance="a", le="+Inf"}', values: 0+100x90}
+      - {series: 'outbox_produce_latency_seconds_bucket{job="billing", instance="a", le="0.5"}', values: 0+100x90}
+      - {series: 'outbox_produce_latency_seconds_bucket{job="billing", instance="a", le="5"}', values: 0+100x90}
+      - {series: 'outbox_produce_latency_seconds_bucket{job="billing", instance="a", le="+Inf"}', values: 0+100x90}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="OutboxKafkaSlow", job="shop"}', value: 1}
+
+  - name: the sweep alert resolves without a restart
+    interval: 1m
+    input_series:
+      - *relay
+      - {series: 'outbox_sweep_found_total{job="shop", instance="a"}', values: 0 1+0x90}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="OutboxSweepFoundEvents", job="shop"}', value: 1}
+      - {expr: *firing, eval_time: 70m, exp_samples: []}
+
+  - name: the retained log grows
+    interval: 1m
+    input_series:
+      - *relay
+      - {series: 'outbox_retained_log_bytes{job="shop", instance="a"}', values: 0+100000000x90}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 15m, exp_samples: []}
+      - expr: *firing
+        eval_time: 25m
+        exp_samples:
+          - {labels: '{alertname="OutboxRetainedLogHigh", job="shop"}', value: 1}
+
+  - name: one pruning relay is enough
+    interval: 1m
+    input_series:
+      - *relay
+      - {series: 'outbox_retention_last_success_timestamp_seconds{job="shop", instance="a"}', values: 0+0x90}
+      - {series: 'outbox_retention_last_success_timestamp_seconds{job="billing", instance="a"}', values: 0+0x90}
+      - {series: 'outbox_retention_last_success_timestamp_seconds{job="billing", instance="b"}', values: 0+60x90}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 70m, exp_samples: []}
+      - expr: *firing
+        eval_time: 80m
+        exp_samples:
+          - {labels: '{alertname="OutboxRetentionStalled", job="shop"}', value: 1}
+
+  - name: the first and later dead letters alert, a missed scrape does not
+    interval: 1m
+    input_series:
+      - *relay
+      - {series: 'inbox_dead_letter_total{job="shop", instance="a", group="points", topic="orders"}', values: _ _ 1+0x12 stale 1+0x13 2+0x9}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{alertname="InboxDeadLetters", job="shop", group="points", topic="orders"}', value: 1}
+      - {expr: *firing, eval_time: 25m, exp_samples: []}
+      - expr: *firing
+        eval_time: 32m
+        exp_samples:
+          - {labels: '{alertname="InboxDeadLetters", job="shop", group="points", topic="orders"}', value: 1}
+
+  - name: a consumer has never succeeded
+    interval: 1m
+    input_series:
+      - *relay
+      - {series: 'inbox_consumer_lag{job="shop", instance="a", group="points", topic="orders", partition="0"}', values: 20000+0x90}
+      - {series: 'inbox_processed_total{job="shop", instance="a", group="points", topic="orders", result="retry"}', values: 0+5x90}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m, exp_samples: []}
+      - expr: *firing
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="InboxLagHigh", job="shop", group="points", topic="orders"}', value: 1}
+          - {labels: '{alertname="InboxStalled", job="shop", group="points", topic="orders"}', value: 1}
+          - {labels: '{alertname="InboxRetryRateHigh", job="shop", group="points", topic="orders"}', value: 1}
+
+  - name: skipping duplicates is progress, and retry topics may wait
+    interval: 1m
+    input_series:
+      - *relay
+      - {series: 'inbox_consumer_lag{job="shop", instance="a", group="points", topic="orders", partition="0"}', values: 6000+0x90}
+      - {series: 'inbox_consumer_lag{job="shop", instance="b", group="points", topic="orders", partition="0"}', values: 6000+0x90}
+      - {series: 'inbox_consumer_lag{job="shop", instance="a", group="points", topic="points.retry.1"}', values: 50+0x90}
+      - {series: 'inbox_processed_total{job="shop", instance="a", group="points", topic="orders", result="duplicate"}', values: 0+5x90}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 20m, exp_samples: []}
+      - expr: *firing
+        eval_time: 35m
+        exp_samples:
+          - {labels: '{alertname="InboxDuplicateRateHigh", job="shop", group="points", topic="orders"}', value: 1}
+
+  - name: a few retries and duplicates are normal
+    interval: 1m
+    input_series:
+      - *relay
+      - {series: 'inbox_processed_total{job="shop", instance="a", group="points", topic="orders", result="ok"}', values: 0+100x90}
+      - {series: 'inbox_processed_total{job="shop", instance="a", group="points", topic="orders", result="retry"}', values: 0+10x90}
+      - {series: 'inbox_processed_total{job="shop", instance="a", group="points", topic="orders", result="duplicate"}', values: 0+2x90}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 40m, exp_samples: []}

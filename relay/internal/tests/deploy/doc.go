@@ -1,0 +1,2 @@
+// Package deploy checks the alert rules and the dashboard in deploy/.
+package deploy

@@ -1,0 +1,128 @@
+package deploy
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/goccy/go-yaml"
+	"github.com/stretchr/testify/require"
+)
+
+const root = "../../../.."
+
+func read(t *testing.T, path string) string {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(root, path))
+	require.NoError(t, err)
+	return string(text)
+}
+
+// captures returns the first group of every match.
+func captures(pattern, text string) (found []string) {
+	for _, match := range regexp.MustCompile(pattern).FindAllStringSubmatch(text, -1) {
+		found = append(found, match[1])
+	}
+	return found
+}
+
+func promtool(t *testing.T, args ...string) {
+	t.Helper()
+	if _, err := exec.LookPath("promtool"); err != nil {
+		t.Skip("promtool is not installed")
+	}
+	cmd := exec.CommandContext(t.Context(), "promtool", args...)
+	cmd.Dir = filepath.Join(root, "deploy/prometheus")
+	out, err := cmd.CombinedOutput()
+	require.NoError(t, err, "%s", out)
+}
+
+type rule struct {
+	Alert, Expr string
+	Annotations map[string]string
+}
+
+func rules(t *testing.T) (all []rule) {
+	t.Helper()
+	var file struct{ Groups []struct{ Rules []rule } }
+	require.NoError(t, yaml.Unmarshal([]byte(read(t, "deploy/prometheus/alerts.yaml")), &file))
+	for _, group := range file.Groups {
+		all = append(all, group.Rules...)
+	}
+	require.NotEmpty(t, all)
+	return all
+}
+
+func dashboardQueries(t *testing.T) (queries []string) {
+	t.Helper()
+	var dashboard struct {
+		Panels []struct{ Targets []struct{ Expr string } }
+	}
+	require.NoError(t, json.Unmarshal([]byte(read(t, "deploy/grafana/postrider.json")), &dashboard))
+	for _, panel := range dashboard.Panels {
+		for _, target := range panel.Targets {
+			queries = append(queries, strings.ReplaceAll(target.Expr, "$__rate_interval", "1m"))
+		}
+	}
+	require.NotEmpty(t, queries)
+	return queries
+}
+
+func TestDeploy_RulesPassTheirUnitTests(t *testing.T) {
+	promtool(t, "check", "config", "prometheus.yml")
+	promtool(t, "test", "rules", "alerts_test.yaml")
+}
+
+func TestDeploy_EveryAlertHasATestAndARunbookSection(t *testing.T) {
+	var names []string
+	for _, r := range rules(t) {
+		names = append(names, r.Alert)
+		require.Equal(t, "docs/runbook.md#"+strings.ToLower(r.Alert), r.Annotations["runbook"])
+	}
+	require.Equal(t, names, captures(`(?m)^## (.+)`, read(t, "docs/runbook.md")))
+	require.Subset(t, captures(`alertname="(\w+)"`, read(t, "deploy/prometheus/alerts_test.yaml")), names)
+}
+
+func TestDeploy_DashboardQueriesParse(t *testing.T) {
+	lines := []string{"groups:", "- name: dashboard", "  rules:"}
+	for i, query := range dashboardQueries(t) {
+		lines = append(lines, fmt.Sprintf("  - {record: query%d, expr: %q}", i, query))
+	}
+	file := filepath.Join(t.TempDir(), "rules.yaml")
+	require.NoError(t, os.WriteFile(file, []byte(strings.Join(lines, "\n")), 0o600))
+	promtool(t, "check", "rules", file)
+}
+
+// The reference is generated from the collectors of both modules, and their tests keep it current.
+func TestDeploy_QueriesUseRealMetricsAndLabels(t *testing.T) {
+	labels := map[string][]string{}
+	row := regexp.MustCompile("(?m)^\\| `(\\w+)` \\| (\\w+) \\|(.*?)\\|")
+	for _, m := range row.FindAllStringSubmatch(read(t, "docs/reference/metrics.md"), -1) {
+		name, own := m[1], m[3]
+		if m[2] == "histogram" {
+			name, own = name+"_bucket", own+" le"
+		}
+		labels[name] = append(captures(`(\w+)`, own), "namespace", "job", "instance", "outbox")
+	}
+	queries := dashboardQueries(t)
+	for _, r := range rules(t) {
+		queries = append(queries, strings.Split(r.Expr, "\nunless ")...) // each side has its own labels
+	}
+	for _, query := range queries {
+		used := captures(`(\w+)(?:=|!=|=~|!~)"`, query)
+		for _, list := range captures(`\b(?:by|on) \((.+?)\)`, query) {
+			used = append(used, strings.Split(list, ", ")...)
+		}
+		metrics := captures(`\b((?:out|in)box_\w+)`, query)
+		require.NotEmpty(t, metrics, query)
+		for _, metric := range metrics {
+			require.Contains(t, labels, metric, query)
+			require.Subset(t, labels[metric], used, query)
+		}
+	}
+}
