@@ -15,15 +15,16 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/duration"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/retention"
 )
 
 func eventsCommand(c *cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "events",
-		Short:   "List, show, retry and discard events",
+		Short:   "List, show, retry, discard and replay events",
 		Example: "  postrider events list --status DEAD\n  postrider events retry --status DEAD --error MESSAGE_TOO_LARGE",
 	}
-	cmd.AddCommand(eventsListCommand(c), eventsShowCommand(c), eventsRetryCommand(c), eventsDiscardCommand(c))
+	cmd.AddCommand(eventsListCommand(c), eventsShowCommand(c), eventsRetryCommand(c), eventsDiscardCommand(c), eventsReplayCommand(c), eventsAuditCommand(c))
 	return cmd
 }
 
@@ -72,6 +73,17 @@ func (f *eventFlags) selective(ids []string) bool {
 	return len(ids) > 0 || len(f.status) > 0 || x.Type+x.AggregateType+x.Key+x.Topic+x.Error != "" || x.Since > 0
 }
 
+// slowFilter turns a statement timeout into an error that names the index for the filter.
+func slowFilter(ctx context.Context, err error, store app.Store, filter relay.Filter) error {
+	slow := relay.AsSetup(tooSlow(err))
+	if slow == nil || relay.AsSetup(err) != nil || ctx.Err() != nil {
+		return err
+	}
+	slow.Fix = strings.TrimSpace(slow.Fix + "\n" + store.(retention.Table).SQL().FilterAdvice(filter))
+	slow.Err = nil // or onStore would replace the advice with its own
+	return slow
+}
+
 func eventsListCommand(c *cli) *cobra.Command {
 	var f eventFlags
 	cmd := &cobra.Command{
@@ -88,7 +100,7 @@ func eventsListCommand(c *cli) *cobra.Command {
 				c.warnStatusCollisions(cfg.Table().States, filter.States)
 				rows, err := store.List(cmd.Context(), filter)
 				if err != nil {
-					return err
+					return slowFilter(cmd.Context(), err, store, filter)
 				}
 				return c.printEvents(rows, filter.Limit)
 			})
@@ -122,7 +134,7 @@ func receipt(r *relay.Receipt) string {
 
 // whereOrError keeps a line short at a terminal; elsewhere nothing is cut.
 func (c *cli) whereOrError(r *relay.EventRow) string {
-	if r.Receipt != nil {
+	if r.Receipt != nil && (r.State == relay.StateSent || r.LastError == "") { // a replay can fail
 		return receipt(r.Receipt)
 	}
 	return c.fit(r.LastError)

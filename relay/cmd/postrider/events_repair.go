@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,7 +17,7 @@ import (
 const whyDeleted = " (the table has no last_error column to record a discard)"
 
 func eventsRetryCommand(c *cli) *cobra.Command {
-	return c.repairCommand("retried", ops.Retry, &cobra.Command{
+	return c.repairCommand(repairVerb{outcome: "retried", run: ops.Retry}, &cobra.Command{
 		Use:   "retry [EVENT_ID…]",
 		Short: "Retry FAILED and DEAD events now",
 		Long: "Retry FAILED and DEAD events now and reset their retry count. This includes SENDING events\n" +
@@ -26,40 +27,51 @@ func eventsRetryCommand(c *cli) *cobra.Command {
 }
 
 func eventsDiscardCommand(c *cli) *cobra.Command {
-	var reason string
 	discard := func(ctx context.Context, store relay.Admin, f relay.Filter, o ops.RepairOptions) (ops.Repair, error) {
-		return ops.Discard(ctx, store, f, reason, o)
+		return ops.Discard(ctx, store, f, o.Audit.Reason, o)
 	}
-	cmd := c.repairCommand("discarded", discard, &cobra.Command{
+	cmd := c.repairCommand(repairVerb{outcome: "discarded", run: discard}, &cobra.Command{
 		Use:   "discard [EVENT_ID…]",
 		Short: "Discard DEAD events and unblock their keys",
 		Long: "Discard DEAD events without sending them, which unblocks their keys. The rows are kept, with the\n" +
 			"reason. If the table has no last_error column, they are logged and deleted after confirmation.\n" +
 			"A SENDING event whose claim has expired is discarded only if you select it by id or with --status.",
 		Example: "  postrider events discard 0198c0de-0000-7000-8000-000000000001 --reason 'order was a test'",
-		PreRunE: func(*cobra.Command, []string) error {
-			if reason == "" {
+		PreRunE: func(cmd *cobra.Command, _ []string) error {
+			if cmd.Flag("reason").Value.String() == "" {
 				return &usageError{thing: "--reason", reason: "is required", next: "say why the events are discarded; the text is stored in last_error"}
 			}
 			return nil
 		},
 	})
-	cmd.Flags().StringVar(&reason, "reason", "", "reason to store in last_error (required)")
+	cmd.Flag("reason").Usage = "reason to store in last_error and the audit table (required)"
 	return cmd
 }
 
-type repairFunc func(context.Context, relay.Admin, relay.Filter, ops.RepairOptions) (ops.Repair, error)
+// repairVerb is what differs between retry, discard and replay.
+type repairVerb struct {
+	outcome string // for the result line
+	run     func(context.Context, relay.Admin, relay.Filter, ops.RepairOptions) (ops.Repair, error)
 
-// repairCommand adds what retry and discard share to cmd. outcome is the verb of the result line.
-func (c *cli) repairCommand(outcome string, repair repairFunc, cmd *cobra.Command) *cobra.Command {
+	// Optional.
+	limit   int    // default of --limit
+	example string // a typical filter
+	check   func(*config.Config) error
+}
+
+// repairCommand adds what the repairs share to cmd.
+func (c *cli) repairCommand(verb repairVerb, cmd *cobra.Command) *cobra.Command {
 	var flags eventFlags
 	var options ops.RepairOptions
-	flags.register(cmd, ops.DefaultLimit)
+	flags.register(cmd, cmp.Or(verb.limit, ops.DefaultLimit))
+	options.Warn = func(text string) { c.talk("warning: %s", printable(text)) }
+	cmd.Flags().StringVar(&options.Audit.Reason, "reason", "", "reason to store in the audit table")
+	cmd.Flags().StringVar(&options.Audit.Actor, "actor", "", "name to store in the audit table (default user@host)")
 	cmd.Flags().BoolVar(&options.DryRun, "dry-run", false, dryRunUsage)
 	yes := cmd.Flags().Bool("yes", false, yesUsage)
 	cmd.RunE = func(cmd *cobra.Command, ids []string) error {
 		if !flags.selective(ids) {
-			return &usageError{thing: commandName(cmd), reason: "no events selected", next: "pass event ids or a filter such as --status DEAD"}
+			return &usageError{thing: commandName(cmd), reason: "no events selected", next: "pass event ids or a filter such as " + cmp.Or(verb.example, "--status DEAD")}
 		}
 		filter, err := flags.read(ids)
 		if err != nil {
@@ -76,15 +88,31 @@ func (c *cli) repairCommand(outcome string, repair repairFunc, cmd *cobra.Comman
 				return c.confirm(cmd.Context(), cmd.Name()+" "+number(n, "event"))
 			}
 		}
-		return c.withStore(cmd.Context(), func(cfg *config.Config, store app.Store) error {
-			c.warnStatusCollisions(cfg.Table().States, filter.States)
-			options.Logger = c.logger(cfg)
-			res, err := repair(cmd.Context(), store, filter, options)
-			if err != nil && res.Done == 0 {
-				return err
+		open := func(ctx context.Context, cfg *config.Config) (app.Store, error) {
+			if verb.check != nil {
+				if err := verb.check(cfg); err != nil {
+					return nil, err
+				}
 			}
-			printErr := c.print(res, func(t *table) { t.row(repairLine(res, outcome)) })
-			if res.More && err == nil {
+			if options.DryRun {
+				return app.LookStore(ctx, cfg)
+			}
+			return app.OpenStore(ctx, cfg)
+		}
+		return c.onStore(cmd.Context(), open, func(cfg *config.Config, store app.Store) error {
+			c.warnStatusCollisions(cfg.Table().States, filter.States)
+			options.Logger, options.Audit.Table = c.logger(cfg), cfg.Table().Name
+			res, err := verb.run(cmd.Context(), store, filter, options)
+			if err != nil && res.Done == 0 {
+				return slowFilter(cmd.Context(), err, store, filter)
+			}
+			printErr := c.print(res, func(t *table) { t.row(repairLine(res, verb.outcome)) })
+			switch {
+			case res.After != "":
+				c.talk("more events match; to continue, repeat the command with --after %s", res.After)
+			case res.More && res.DryRun:
+				c.talk("more events match than --limit %d; raise it to count them", filter.Limit)
+			case res.More && err == nil:
 				c.talk("more events match than --limit %d; raise it or repeat the command", filter.Limit)
 			}
 			return errors.Join(err, printErr, errors.Join(res.Refused...))

@@ -32,16 +32,19 @@ func schemaCommand(c *cli) *cobra.Command {
 // onlyFlag lets a database have one half: a consumer's has no outbox, a service's may have no inbox. The
 // function it returns gives the chosen parts, none for both.
 func onlyFlag(cmd *cobra.Command) func() ([]schema.Part, error) {
-	only := cmd.Flags().String("only", "", "limit to the outbox or inbox tables (default: both)")
+	only := cmd.Flags().String("only", "", "limit to the outbox, inbox or audit tables (default: all)")
 	_ = cmd.RegisterFlagCompletionFunc("only",
-		cobra.FixedCompletions([]string{string(schema.Outbox), string(schema.Inbox)}, cobra.ShellCompDirectiveNoFileComp))
+		cobra.FixedCompletions([]string{string(schema.Outbox), string(schema.Inbox), string(auditPart)}, cobra.ShellCompDirectiveNoFileComp))
 	return func() ([]schema.Part, error) {
 		if *only == "" {
 			return nil, nil
 		}
+		if *only == string(auditPart) {
+			return []schema.Part{auditPart}, nil
+		}
 		part, err := schema.ParsePart(*only)
 		if err != nil {
-			return nil, &usageError{thing: "--only", reason: "unknown value", next: "use outbox or inbox"}
+			return nil, &usageError{thing: "--only", reason: "unknown value", next: "use outbox or inbox\nuse audit for the audit table alone"}
 		}
 		return []schema.Part{part}, nil
 	}
@@ -129,7 +132,7 @@ func dialectFlag(cmd *cobra.Command, dialect *string) {
 }
 
 // printTarget returns the named dialect, or that of the configured database, and the configured layout.
-func (c *cli) printTarget(name string, flags layoutFlags, only []schema.Part) (d outbox.Dialect, layout schemaPlan, err error) {
+func (c *cli) printTarget(name string, flags layoutFlags, only []schema.Part) (d outbox.Dialect, layout auditedPlan, err error) {
 	var need []string
 	if name == "" {
 		need = []string{needDatabase}
@@ -141,7 +144,7 @@ func (c *cli) printTarget(name string, flags layoutFlags, only []schema.Part) (d
 		d, err = urlDialect(loaded)
 	}
 	if err == nil {
-		layout, err = c.schemaPlan(loaded, d, flags, only)
+		layout, err = c.auditedPlan(loaded, d, flags, only)
 	}
 	return d, layout, err
 }
@@ -172,13 +175,13 @@ func (c *cli) schemaLayout(loaded *config.Loaded, d outbox.Dialect, flags layout
 }
 
 // schemaTarget connects to the database and returns the configured layout.
-func (c *cli) schemaTarget(ctx context.Context, mode app.FileMode, flags layoutFlags, only []schema.Part) (db *sql.DB, d outbox.Dialect, layout schemaPlan, err error) {
+func (c *cli) schemaTarget(ctx context.Context, mode app.FileMode, flags layoutFlags, only []schema.Part) (db *sql.DB, d outbox.Dialect, layout auditedPlan, err error) {
 	loaded, err := c.load(needDatabase)
 	if err == nil {
 		d, err = urlDialect(loaded)
 	}
 	if err == nil {
-		layout, err = c.schemaPlan(loaded, d, flags, only)
+		layout, err = c.auditedPlan(loaded, d, flags, only)
 	}
 	if err == nil {
 		db, d, err = connectDatabase(ctx, loaded, mode)

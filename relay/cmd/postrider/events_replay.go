@@ -1,0 +1,79 @@
+package main
+
+import (
+	"context"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/capacity"
+	"github.com/postrider/postrider/relay/internal/duration"
+	"github.com/postrider/postrider/relay/internal/ops"
+)
+
+func eventsReplayCommand(c *cli) *cobra.Command {
+	var options ops.ReplayOptions
+	var rate, after string
+	replay := func(ctx context.Context, store relay.Admin, f relay.Filter, o ops.RepairOptions) (ops.Repair, error) {
+		if slices.ContainsFunc(f.States, func(s relay.State) bool { return s != relay.StateSent }) {
+			return ops.Repair{}, &usageError{thing: "--status", reason: "only SENT events can be replayed", next: "use postrider events retry for FAILED and DEAD events"}
+		}
+		f.After, options.RepairOptions, options.Progress = relay.RowID(after), o, c.replayProgress()
+		return ops.Replay(ctx, store, f, options)
+	}
+	cmd := c.repairCommand(repairVerb{outcome: "queued for replay", run: replay, limit: math.MaxInt, check: keepsSentEvents, example: "--since 1h"}, &cobra.Command{
+		Use:   "replay [EVENT_ID…]",
+		Short: "Publish SENT events again",
+		Long: "Queue SENT events for the relays to publish again, in order within each key. They keep their event ids\n" +
+			"and gain the header postrider_replay. The command pauses while 10,000 events are waiting.",
+		Example: "  postrider events replay --type OrderCreated --since 2h --dry-run\n" +
+			"  postrider events replay --since 2h --rate 500/s --reason 'topic was recreated' --yes",
+		PreRunE: func(*cobra.Command, []string) (err error) {
+			if options.Wait <= 0 {
+				return &usageError{thing: "--wait", reason: "must be positive", next: "use a duration such as 5m"}
+			}
+			if rate == "" {
+				return nil
+			}
+			if options.Rate, err = capacity.ParseRate(rate); err != nil || options.Rate <= 0 {
+				return &usageError{thing: "--rate", reason: "is not a positive rate", next: "use a rate such as 500/s"}
+			}
+			return nil
+		},
+	})
+	flags := cmd.Flags()
+	flags.Lookup("limit").DefValue = "all"
+	flags.Lookup("status").Usage = "SENT selects every sent event"
+	flags.StringVar(&rate, "rate", "", "maximum rate, such as 500/s (default unlimited)")
+	flags.StringVar(&after, "after", "", "start after this row id, to continue a replay")
+	flags.Var(duration.NewValue(&options.Wait, time.Minute), "wait", "longest pause for the relays to catch up")
+	flags.BoolVar(&options.NoHeader, "no-header", false, "do not add postrider_replay to the headers column")
+	return cmd
+}
+
+func keepsSentEvents(cfg *config.Config) error {
+	if cfg.LogOnly() || cfg.Table().AfterSend == "delete" {
+		return &usageError{thing: "events replay", reason: "sent events are recorded only with relay.after_send: mark",
+			next: "insert the events into the outbox again"}
+	}
+	return nil
+}
+
+// replayProgress prints a line at most every two seconds.
+func (c *cli) replayProgress() func(int64, int, bool) {
+	var last time.Time
+	return func(done int64, total int, waiting bool) {
+		if time.Since(last) < 2*time.Second || done == int64(total) {
+			return
+		}
+		if last = time.Now(); waiting {
+			c.talk("queued %d of %d; waiting for a relay to publish them", done, total)
+		} else {
+			c.talk("queued %d of %d", done, total)
+		}
+	}
+}

@@ -1,0 +1,83 @@
+package main
+
+import (
+	"context"
+	"database/sql"
+	"slices"
+
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/schema"
+)
+
+// auditPart is the --only value for the audit table, which package schema keeps apart from its numbered migrations.
+const auditPart schema.Part = "audit"
+
+const auditTableName = "outbox_audit"
+
+// auditedPlan adds the audit table to a plan. Unless it is asked for by name, its absence is no error,
+// so that deployment scripts keep passing on an older schema or without the CREATE privilege.
+type auditedPlan struct {
+	schemaPlan
+	audit *schema.Layout // nil if the plan creates no outbox
+	talk  func(format string, args ...any)
+}
+
+func (c *cli) auditedPlan(loaded *config.Loaded, d outbox.Dialect, flags layoutFlags, only []schema.Part) (p auditedPlan, err error) {
+	p.talk = c.talk
+	if !slices.Contains(only, auditPart) {
+		p.schemaPlan, err = c.schemaPlan(loaded, d, flags, only)
+	} else if flags != (layoutFlags{}) {
+		err = &usageError{thing: "--only audit", reason: "does not create an outbox table", next: "omit --payload and --partitioned"}
+	}
+	if !p.parkedOnly && !slices.Contains(only, schema.Inbox) {
+		p.audit = &schema.Layout{OutboxTable: loaded.Table().Name}
+	}
+	return p, err
+}
+
+func (p auditedPlan) Print(d outbox.Dialect, only ...schema.Part) (string, error) {
+	if slices.Contains(only, auditPart) {
+		return p.audit.PrintAudit(d)
+	}
+	text, err := p.schemaPlan.Print(d, only...)
+	if err != nil || p.audit == nil {
+		return text, err
+	}
+	audit, err := p.audit.PrintAudit(d)
+	return text + "\n" + audit, err
+}
+
+func (p auditedPlan) Apply(ctx context.Context, db *sql.DB, d outbox.Dialect, only ...schema.Part) (applied []string, err error) {
+	required := slices.Contains(only, auditPart)
+	if !required {
+		if applied, err = p.schemaPlan.Apply(ctx, db, d, only...); err != nil || p.audit == nil {
+			return applied, err
+		}
+	}
+	created, err := p.audit.ApplyAudit(ctx, db, d)
+	if created {
+		applied = append(applied, auditTableName)
+	}
+	if err != nil && !required && ctx.Err() == nil {
+		p.talk("warning: the optional audit table was not created: %s", printable(err.Error()))
+		return applied, nil
+	}
+	return applied, err
+}
+
+func (p auditedPlan) Status(ctx context.Context, db *sql.DB, d outbox.Dialect, only ...schema.Part) (schema.State, error) {
+	if slices.Contains(only, auditPart) {
+		if exists, err := p.audit.HasAudit(ctx, db, d); !exists {
+			return schema.State{Missing: []string{auditTableName}}, err
+		}
+		return schema.State{Missing: []string{}}, nil
+	}
+	state, err := p.schemaPlan.Status(ctx, db, d, only...)
+	if err == nil && p.audit != nil && state.Complete() {
+		if exists, _ := p.audit.HasAudit(ctx, db, d); !exists {
+			p.talk("repairs are not audited; to add the optional table, run: postrider schema apply --only audit")
+		}
+	}
+	return state, err
+}

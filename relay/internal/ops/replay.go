@@ -1,0 +1,174 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"math"
+	"slices"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
+)
+
+// replayBacklog is the number of blocking rows at which a replay pauses: a fifth of what a relay tolerates.
+// It counts the whole table, so it also bounds repeated and concurrent replays.
+const replayBacklog = 10_000
+
+// ReplayOptions control Replay.
+type ReplayOptions struct {
+	RepairOptions
+	Rate     float64       // events per second; 0 is unlimited
+	Wait     time.Duration // how long to wait for room in the backlog; 0 means one minute
+	NoHeader bool          // leave the headers column unchanged
+	// Progress, if set, is called after each batch and while waiting for a relay.
+	Progress func(done int64, total int, waiting bool)
+}
+
+// Replay queues the matching SENT events for the relays to publish again, oldest first. A filter without a limit
+// selects all matches. If events remain, because of an error or the limit, Repair.After says where to continue.
+func Replay(ctx context.Context, store relay.Admin, filter relay.Filter, o ReplayOptions) (res Repair, err error) {
+	r := repair{RepairOptions: o.RepairOptions, store: store, verb: "replay", expectsAudit: true,
+		states: []relay.State{relay.StateSent}, stateNames: "SENT"}
+	res.DryRun = o.DryRun
+	if a := r.sql(); a.Columns.Status == "" || a.States.Sent == "" {
+		return res, &relay.SetupError{Kind: relay.SetupUsage, Thing: "replay", Reason: "the table keeps no sent events", Fix: "write the events again"}
+	}
+	filter.States = r.states
+	ids, first, err := r.selectSent(ctx, filter, &res)
+	if err != nil || len(ids) == 0 {
+		return res, err
+	}
+	r.selection, res.OutOfOrder = auditSelection(filter, first), r.checkOrder(ctx, first, len(ids))
+	if o.DryRun {
+		res.Done = int64(len(ids))
+		return res, nil
+	}
+	if o.Confirm != nil && len(filter.EventIDs) == 0 {
+		if err := o.Confirm(len(ids), false); err != nil {
+			return res, err
+		}
+	}
+	if err := r.beginAudit(ctx); err != nil {
+		return res, err
+	}
+	err = o.requeue(ctx, r.sql(), ids, &res)
+	if err == nil && !res.More {
+		res.After = ""
+	}
+	r.endAudit(ctx, &res, err)
+	return res, err
+}
+
+// selectSent returns the row ids to replay, in order, and the first rows. Selecting them all in advance keeps a
+// slow replay from chasing new events or losing old ones as the --since window moves.
+func (r *repair) selectSent(ctx context.Context, filter relay.Filter, res *Repair) (ids []string, first []relay.EventRow, err error) {
+	limit, page := cmp.Or(filter.Limit, math.MaxInt), filter
+	page.Limit = repairBatch
+	chunks := slices.Collect(slices.Chunk(slices.Compact(slices.Sorted(slices.Values(filter.EventIDs))), repairBatch))
+	byID := len(chunks) > 0
+	if !byID {
+		chunks = [][]string{nil}
+	}
+	started := time.Now()
+	for _, chunk := range chunks {
+		page.EventIDs, page.After = chunk, ""
+		refused, err := r.refusals(ctx, page)
+		if err != nil {
+			return nil, nil, fmt.Errorf("look up events: %w", err)
+		}
+		for _, refusal := range refused {
+			if relay.AsSetup(refusal).Kind == relay.SetupConflict {
+				res.Skipped++
+			}
+		}
+		res.Refused = append(res.Refused, refused...)
+		for page.After = filter.After; byID || len(ids) <= limit; {
+			if filter.Since > 0 {
+				page.Since = filter.Since + time.Since(started)
+			}
+			rows, err := r.store.List(ctx, page)
+			if err != nil {
+				return nil, nil, err
+			}
+			ids = append(ids, repairRowIDs(rows)...)
+			if byID || first == nil {
+				first = append(first, rows...)
+				slices.SortFunc(first, func(a, b relay.EventRow) int { return sqlstore.CompareRowIDs(string(a.Row), string(b.Row)) })
+				first = first[:min(len(first), repairBatch, limit)]
+			}
+			if len(rows) < page.Limit {
+				break
+			}
+			page.After = rows[len(rows)-1].Row
+		}
+	}
+	if len(chunks) > 1 {
+		slices.SortFunc(ids, sqlstore.CompareRowIDs)
+	}
+	res.More = len(ids) > limit
+	return ids[:min(len(ids), limit)], first, nil
+}
+
+func (o *ReplayOptions) requeue(ctx context.Context, table *sqlstore.Admin, ids []string, res *Repair) error {
+	size, interval := repairBatch, time.Duration(0)
+	if o.Rate > 0 {
+		size = int(max(1, min(repairBatch, o.Rate/10)))
+		interval = time.Duration(float64(size) / o.Rate * float64(time.Second))
+	}
+	report := func(waiting bool) {
+		if o.Progress != nil {
+			o.Progress(res.Done, len(ids), waiting)
+		}
+	}
+	var next time.Time
+	for batch := range slices.Chunk(ids, size) {
+		if err := pauseReplay(ctx, time.Until(next)); err != nil {
+			return err
+		}
+		next = time.Now().Add(interval)
+		if err := o.awaitRoom(ctx, table, len(batch), report); err != nil {
+			return err
+		}
+		// An interrupt lets the batch finish, so that the count and the place to continue are exact.
+		n, err := table.Requeue(context.WithoutCancel(ctx), batch, !o.NoHeader)
+		if err != nil {
+			return fmt.Errorf("replay events: %w", err)
+		}
+		res.Done += n
+		res.Skipped += int64(len(batch)) - n
+		res.After = batch[len(batch)-1]
+		report(false)
+	}
+	return nil
+}
+
+func (o *ReplayOptions) awaitRoom(ctx context.Context, table *sqlstore.Admin, rows int, report func(waiting bool)) error {
+	wait := cmp.Or(o.Wait, time.Minute)
+	for deadline := time.Now().Add(wait); ; {
+		n, err := table.CountBlocking(ctx, replayBacklog)
+		switch {
+		case err != nil:
+			return fmt.Errorf("count waiting events: %w", err)
+		case n+rows <= replayBacklog:
+			return nil
+		case time.Now().After(deadline):
+			return &relay.SetupError{Kind: relay.SetupConflict, Thing: "replay",
+				Reason: fmt.Sprintf("stopped after waiting %s: at least %d events are still queued, failed or dead", wait, n),
+				Fix:    "check that a relay is running and can reach Kafka: postrider status\nretry or discard dead events"}
+		}
+		report(true)
+		if err := pauseReplay(ctx, 100*time.Millisecond); err != nil {
+			return err
+		}
+	}
+}
+
+func pauseReplay(ctx context.Context, d time.Duration) error {
+	select {
+	case <-ctx.Done():
+	case <-time.After(d):
+	}
+	return context.Cause(ctx)
+}

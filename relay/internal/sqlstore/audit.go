@@ -1,0 +1,103 @@
+package sqlstore
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"strings"
+
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+)
+
+// AuditEntry is a row of the audit table.
+type AuditEntry struct {
+	ID           string          `json:"id"`
+	StartedAt    string          `json:"started_at"`
+	Actor        string          `json:"actor"`
+	DatabaseUser string          `json:"database_user"`
+	Action       string          `json:"action"`
+	Table        string          `json:"table_name"`
+	Selection    json.RawMessage `json:"selection"`
+	Reason       string          `json:"reason"`
+	Events       int64           `json:"events"`
+	Outcome      string          `json:"outcome"`
+}
+
+// AuditLog reads and writes the audit table. A missing table or privilege is a *relay.SetupError.
+type AuditLog struct {
+	a    *Admin
+	name string
+}
+
+// AuditLog returns the audit table in the schema of the configured outbox.table.
+func (a *Admin) AuditLog(outboxTable string) AuditLog {
+	l := AuditLog{a, "outbox_audit"}
+	if parts, err := outbox.SplitTable(outboxTable); err == nil && len(parts) > 1 {
+		l.name = a.Quote(parts[0]) + "." + l.name
+	}
+	return l
+}
+
+// Insert adds an entry. The database supplies the time and its user.
+func (l AuditLog) Insert(ctx context.Context, e *AuditEntry) error {
+	values := "CURRENT_USER"
+	if l.a.Engine == "sqlite" {
+		values = "''"
+	}
+	var args []any
+	for _, v := range []string{e.ID, e.Actor, e.Action, e.Table, string(e.Selection), e.Reason} {
+		values += ", " + l.a.binder(&args)(strings.ToValidUTF8(v, "\uFFFD"))
+	}
+	_, err := l.a.Exec(ctx, "INSERT INTO "+l.name+" (database_user, id, actor, action, table_name, selection, reason) VALUES ("+values+")", args...)
+	return l.explain(err, "SELECT, INSERT, UPDATE")
+}
+
+// Update records how far a repair has got.
+func (l AuditLog) Update(ctx context.Context, id string, events int64, outcome string) error {
+	var args []any
+	bind := l.a.binder(&args)
+	query := fmt.Sprintf("UPDATE %s SET events = %d, outcome = %s WHERE id = %s", l.name, events, bind(outcome), bind(id))
+	_, err := l.a.Exec(ctx, query, args...)
+	return l.explain(err, "SELECT, INSERT, UPDATE")
+}
+
+// List returns the newest entries first.
+func (l AuditLog) List(ctx context.Context, limit int) ([]AuditEntry, error) {
+	started := map[string]string{
+		"postgres": `to_char(started_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')`,
+		"mysql":    `DATE_FORMAT(started_at, '%Y-%m-%dT%H:%i:%s.%fZ')`,
+		"sqlite":   "started_at",
+	}[l.a.Engine]
+	rows, err := l.a.Query(ctx, fmt.Sprintf(`SELECT id, %s, actor, database_user, action, table_name, selection, reason, events, outcome
+		FROM %s ORDER BY started_at DESC, id DESC LIMIT %d`, started, l.name, limit))
+	entries := make([]AuditEntry, len(rows))
+	for i, r := range rows {
+		entries[i] = AuditEntry{
+			ID: r[0].String, StartedAt: r[1].String, Actor: r[2].String, DatabaseUser: r[3].String, Action: r[4].String,
+			Table: r[5].String, Selection: json.RawMessage(r[6].String), Reason: r[7].String, Events: r.int(8), Outcome: r[9].String,
+		}
+	}
+	return entries, l.explain(err, "SELECT")
+}
+
+func (l AuditLog) explain(err error, privileges string) error {
+	if err == nil {
+		return nil
+	}
+	is := func(postgres, mysql, sqlite string) bool {
+		return l.a.SQLState(err) == postgres || strings.Contains(err.Error(), mysql) || strings.Contains(err.Error(), sqlite)
+	}
+	e := &relay.SetupError{Thing: "table " + l.name, Err: err}
+	switch {
+	case is("42P01", "(42S02)", "no such table"):
+		e.Kind, e.Reason, e.Fix = relay.SetupNotFound, "does not exist", "create it: postrider schema apply --only audit"
+	case is("42703", "(42S22)", "no column named"):
+		e.Kind, e.Reason, e.Fix = relay.SetupConflict, "is not Postrider's audit table", "rename it, then run: postrider schema apply --only audit"
+	case l.a.SQLState(err) == "42501":
+		e.Kind, e.Reason, e.Fix = relay.SetupPermission, "permission denied", "grant "+privileges+" on it to this user"
+	default:
+		return fmt.Errorf("table %s: %w", l.name, err)
+	}
+	return e
+}

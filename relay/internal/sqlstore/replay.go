@@ -1,0 +1,116 @@
+package sqlstore
+
+import (
+	"context"
+	"fmt"
+	"math/big"
+	"slices"
+	"strings"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// ReplayHeader marks the records of an event that an operator has replayed.
+const ReplayHeader = "postrider_replay"
+
+// binder returns a function that appends a value to args and returns its placeholder.
+func (a *Admin) binder(args *[]any) func(any) string {
+	return func(v any) string {
+		*args = append(*args, v)
+		if a.Param == nil {
+			return "?"
+		}
+		return a.Param(len(*args))
+	}
+}
+
+// Requeue makes those of the rows that are SENT due again, in one statement. They become FAILED rather than NEW,
+// because every read looks for due retries, while a NEW row behind the read position waits for a sweep.
+func (a *Admin) Requeue(ctx context.Context, ids []string, addHeader bool) (int64, error) {
+	c, attempts := &a.Columns, 0
+	if a.States.Failed == a.States.New {
+		attempts = 1 // only the count distinguishes the two states
+	}
+	set := fmt.Sprintf("%s = %d, %s = %s", a.Quote(c.RetryCount), attempts, a.Quote(c.NextRetryAt), a.Clock(c.NextRetryAt))
+	var args []any
+	if addHeader && c.Headers != "" {
+		rows, err := a.Query(ctx, fmt.Sprintf("SELECT %s, %s FROM %s WHERE %s", a.Row, a.Text(c.Headers), a.Table, a.rowIn(ids)))
+		if err != nil {
+			return 0, err
+		}
+		var cases []string
+		for _, r := range rows {
+			if text, changed := withReplayHeader(r[1].String); changed {
+				cases = append(cases, "WHEN "+r[0].String+" THEN "+a.binder(&args)(text))
+			}
+		}
+		if len(cases) > 0 {
+			set += fmt.Sprintf(", %s = CASE %s %s ELSE %[1]s END", a.Quote(c.Headers), a.Row, strings.Join(cases, " "))
+		}
+	}
+	return a.Exec(ctx, a.update(a.States.Failed, set)+" WHERE "+a.rowIn(ids)+" AND "+opaque(a.is(relay.StateSent)), args...)
+}
+
+// withReplayHeader edits the JSON as text, which preserves the order and spelling of the other headers.
+func withReplayHeader(text string) (string, bool) {
+	const member = `"` + ReplayHeader + `":"true"}`
+	headers, err := relay.DecodeHeaders([]byte(text))
+	switch {
+	case err != nil, slices.ContainsFunc(headers, func(h relay.Header) bool { return h.Name == ReplayHeader }):
+		return text, false
+	case len(headers) == 0:
+		return "{" + member, true
+	}
+	return text[:strings.LastIndexByte(text, '}')] + "," + member, true
+}
+
+// CountBlocking counts the rows that can block a key, up to bound.
+func (a *Admin) CountBlocking(ctx context.Context, bound int) (int, error) {
+	states := []relay.State{relay.StateFailed}
+	if !a.SkipDead {
+		states = append(states, relay.StateDead)
+	}
+	where := a.is(states...)
+	if a.Partial != "" {
+		where += " AND " + a.Partial
+	}
+	rows, err := a.Query(ctx, fmt.Sprintf("SELECT count(*) FROM (SELECT 1 AS one FROM %s WHERE %s LIMIT %d) x", a.RareSource, where, bound))
+	if err != nil {
+		return 0, err
+	}
+	return int(rows[0].int(0)), nil
+}
+
+// Overtaken returns those of the rows whose key has a newer SENT row. Without an index on the key, it reads
+// every row after the oldest of them.
+func (a *Admin) Overtaken(ctx context.Context, ids []string) (overtaken []string, err error) {
+	rows, err := a.Query(ctx, fmt.Sprintf("SELECT %s, %s FROM %s WHERE %s AND %[2]s IS NOT NULL ORDER BY 1", a.Row, a.Key, a.Table, a.rowIn(ids)))
+	if err != nil || len(rows) == 0 {
+		return nil, err
+	}
+	var args []any
+	keys := make([]string, len(rows))
+	for i, r := range rows {
+		keys[i] = a.binder(&args)(r[1].String)
+	}
+	sent, err := a.Query(ctx, fmt.Sprintf("SELECT %s, max(%s) FROM %s WHERE %[2]s > %[4]s AND %[1]s IN (%[5]s) AND %[6]s GROUP BY 1",
+		a.Key, a.Row, a.Table, rows[0][0].String, strings.Join(keys, ", "), opaque(a.is(relay.StateSent))), args...)
+	newest := map[string]string{}
+	for _, r := range sent {
+		newest[r[0].String] = r[1].String
+	}
+	for _, r := range rows {
+		if id, ok := newest[r[1].String]; ok && CompareRowIDs(id, r[0].String) > 0 {
+			overtaken = append(overtaken, r[0].String)
+		}
+	}
+	return overtaken, err
+}
+
+// CompareRowIDs orders row ids, which may be signed or unsigned 64-bit integers.
+func CompareRowIDs(a, b string) int {
+	var x, y big.Int
+	x.SetString(a, 10)
+	y.SetString(b, 10)
+	return x.Cmp(&y)
+}
