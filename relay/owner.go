@@ -245,6 +245,9 @@ func (w *owner) markSent(ctx context.Context, lane int32, sent []SentRow) (marke
 				outs = append(outs, Outcome{Row: u.Row, EventID: u.EventID, From: u.State, State: StateSent, Receipt: s.Receipt})
 			}
 		}
+		if outs, err = withoutReplayed(ctx, w.store, outs); err != nil {
+			return marked, err
+		}
 		if len(outs) == 0 {
 			continue
 		}

@@ -203,3 +203,19 @@ func TestReplayFilterAdviceIsValidSQL(t *testing.T) {
 		r.insert(1, 1)
 	})
 }
+
+// The killed relay's progress in Kafka still lists the rows, and its successor must not mark them as sent.
+func TestReplaySurvivesATakeover(t *testing.T) {
+	t.Parallel()
+	eachDatabase(t, nil, func(t *testing.T, r *rig) {
+		r.ownTable()
+		want := r.insert(3, 1)
+		p := r.start("run")
+		r.awaitCount("status = 'SENT'", 3)
+		p.kill()
+		r.eventsExits(0, "replay e1 e2 e3")
+		r.ok("run", "--until-drained")
+		appendEvents(want, want)
+		require.Equal(t, want, r.published())
+	})
+}
