@@ -159,7 +159,11 @@ func TestReplayAndOtherDryRunsNeedOnlySelect(t *testing.T) {
 			require.NoError(t, r.db.QueryRow("SELECT SUBSTRING_INDEX(USER(), '@', -1)").Scan(&host))
 			user = r.name + "@'" + host + "'"
 		}
-		r.exec("CREATE USER " + user)
+		if r.isPostgres() {
+			r.exec("CREATE USER " + user + " PASSWORD 'test'")
+		} else {
+			r.exec("CREATE USER " + user + " IDENTIFIED BY 'test'")
+		}
 		t.Cleanup(func() {
 			if r.isPostgres() {
 				r.exec("DROP OWNED BY " + user)
@@ -169,7 +173,7 @@ func TestReplayAndOtherDryRunsNeedOnlySelect(t *testing.T) {
 		r.exec("GRANT SELECT ON outbox_events TO " + user)
 		u, err := url.Parse(r.url)
 		require.NoError(t, err)
-		u.User = url.User(r.name)
+		u.User = url.UserPassword(r.name, "test")
 		r.set("database.url", u.String())
 		for _, command := range []string{"retry e1", "discard e1 --reason test", "replay e2"} {
 			require.Contains(t, r.eventsExits(0, command+" --dry-run"), "1 would be")
