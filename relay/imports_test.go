@@ -50,7 +50,7 @@ var mayImport = map[string][]string{
 	daemon + "/internal/sqlstore": {daemon, daemon + "/internal/markerr", library + "/outbox"},
 	daemon + "/deadletters":       {daemon, library + "/inbox/consumer", library + "/internal/copytopic"},
 	daemon + "/internal/position": {},
-	daemon + "/internal/ops":      {daemon + "/internal/cdc", daemon + "/internal/cdc/logrelay", daemon + "/internal/cdc/parked", daemon + "/internal/cdc/source", daemon + "/internal/retention", daemon, daemon + "/config", daemon + "/kafka", daemon + "/internal/position"},
+	daemon + "/internal/ops":      {daemon + "/internal/sqlstore", daemon + "/internal/cdc", daemon + "/internal/cdc/logrelay", daemon + "/internal/cdc/parked", daemon + "/internal/cdc/source", daemon + "/internal/retention", daemon, daemon + "/config", daemon + "/kafka", daemon + "/internal/position"},
 	daemon + "/cmd/postrider": {daemon + "/internal/cdc/parked", daemon + "/internal/debezium", daemon + "/internal/archive", daemon + "/internal/capacity", daemon + "/internal/retention", daemon + "/internal/retention/partition", daemon + "/internal/duration", daemon, daemon + "/internal/ops", daemon + "/app", daemon + "/config", daemon + "/deadletters", daemon + "/demo", daemon + "/kafka",
 		library + "/outbox", library + "/inbox", library + "/inbox/consumer", library + "/schema"},
 
