@@ -68,14 +68,20 @@ func (s *Sink) CheckTopics(ctx context.Context, names []string) []Finding {
 }
 
 // check judges one topic.
-func (s *Sink) check(t *topicInfo) []Finding {
+func (s *Sink) check(t *topicInfo) (out []Finding) {
+	s.inspect(t, func(_ string, f Finding) { out = append(out, f) })
+	return out
+}
+
+// inspect reports each problem of a topic with its finding id.
+func (s *Sink) inspect(t *topicInfo, report func(id string, f Finding)) {
 	if t.failure != nil {
-		return []Finding{{Topic: t.name, Severe: true, Advice: t.failure.Hint,
-			Problem: strings.TrimPrefix(t.failure.Text, "topic "+t.name+": ") + " (" + t.failure.Code + ")"}}
+		report(idTopic, Finding{Topic: t.name, Severe: true, Advice: t.failure.Hint,
+			Problem: strings.TrimPrefix(t.failure.Text, "topic "+t.name+": ") + " (" + t.failure.Code + ")"})
+		return
 	}
-	var out []Finding
-	add := func(problem, advice string) {
-		out = append(out, Finding{Topic: t.name, Problem: problem, Advice: s.fill(advice, t.name)})
+	add := func(id, problem, advice string) {
+		report(id, Finding{Topic: t.name, Problem: problem, Advice: s.fill(advice, t.name)})
 	}
 	alter := func(config string) string {
 		return "kafka-configs.sh --bootstrap-server {servers} --alter --entity-type topics --entity-name '{topic}' --add-config " + config
@@ -83,31 +89,30 @@ func (s *Sink) check(t *topicInfo) []Finding {
 	switch {
 	case s.brokers.Load() == 1: // it cannot have more replicas
 	case t.replication == 1:
-		add("only one replica; losing its broker loses even acknowledged records",
+		add(idReplication, "only one replica; losing its broker loses even acknowledged records",
 			"raise the replication factor to 3 with kafka-reassign-partitions.sh, or create the topic with --replication-factor 3")
 	case t.minISR == 1:
-		add(fmt.Sprintf("min.insync.replicas is 1 with %d replicas: an acknowledged record may exist on only one broker", t.replication),
+		add(idReplication, fmt.Sprintf("min.insync.replicas is 1 with %d replicas: an acknowledged record may exist on only one broker", t.replication),
 			"raise it to 2: "+alter("min.insync.replicas=2"))
 	case t.minISR == t.replication:
-		add(fmt.Sprintf("min.insync.replicas is %d, equal to the replication factor: one broker outage stops all writes", t.minISR),
+		add(idReplication, fmt.Sprintf("min.insync.replicas is %d, equal to the replication factor: one broker outage stops all writes", t.minISR),
 			"add a replica, or run: "+alter(fmt.Sprintf("min.insync.replicas=%d", t.minISR-1)))
 	}
 	if t.minISR > t.replication {
-		out = append(out, Finding{Topic: t.name, Severe: true, Advice: s.fill(alter(fmt.Sprintf("min.insync.replicas=%d", max(1, t.replication-1))), t.name),
+		report(idReplication, Finding{Topic: t.name, Severe: true, Advice: s.fill(alter(fmt.Sprintf("min.insync.replicas=%d", max(1, t.replication-1))), t.name),
 			Problem: fmt.Sprintf("min.insync.replicas is %d with %d replicas: no record can be acknowledged", t.minISR, t.replication)})
 	}
 	if own := s.cfg.MaxRequestSize; own > t.maxBytes {
-		add(fmt.Sprintf("max.message.bytes is %d, below the client's max.request.size of %d: records between the two sizes are rejected", t.maxBytes, own),
+		add(idSize, fmt.Sprintf("max.message.bytes is %d, below the client's max.request.size of %d: records between the two sizes are rejected", t.maxBytes, own),
 			alter(fmt.Sprintf("max.message.bytes=%d", own)))
 	}
 	if t.compacted() {
-		add("compacted (cleanup.policy): records without a key are rejected, and only the latest record per key is kept", "")
+		add(idCompacted, "compacted (cleanup.policy): records without a key are rejected, and only the latest record per key is kept", "")
 	}
 	if t.configErr != nil {
-		add(fmt.Sprintf("cannot read the topic configuration (%s); assuming Kafka's default max.message.bytes of %d", codeOf(t.configErr), defaultMax),
+		add(idACL, fmt.Sprintf("cannot read the topic configuration (%s); assuming Kafka's default max.message.bytes of %d", codeOf(t.configErr), defaultMax),
 			"add the ACL: kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' --operation DescribeConfigs --topic '{topic}'")
 	}
-	return out
 }
 
 func codeOf(err error) string {

@@ -23,6 +23,22 @@ func (g *Group) checkTransactions(ctx context.Context) error {
 	if g.o.Flows == 0 {
 		return nil
 	}
+	if err := g.checkTransactionVersion(ctx); err != nil {
+		return err
+	}
+	err := g.beginNotes(ctx)
+	switch {
+	case errors.Is(err, kerr.InvalidTransactionTimeout):
+		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "relay.delivery", Err: err,
+			Reason: fmt.Sprintf("exactly-once requires a transaction timeout of %s, which exceeds the brokers' transaction.max.timeout.ms", transactionTimeout),
+			Fix:    "raise transaction.max.timeout.ms on the brokers\nor set delivery: at-least-once"}
+	case err != nil:
+		return fmt.Errorf("initialize a transactional id: %w", err)
+	}
+	return nil
+}
+
+func (g *Group) checkTransactionVersion(ctx context.Context) error {
 	c := g.lend.current().Client
 	versions, err := kmsg.NewPtrApiVersionsRequest().RequestWith(ctx, c)
 	if err != nil {
@@ -39,15 +55,6 @@ func (g *Group) checkTransactions(ctx context.Context) error {
 			Reason: fmt.Sprintf("exactly-once requires the cluster feature transaction.version to be %d, but it is %d", transactionVersion, level),
 			Fix: g.lend.fill("run kafka-features.sh --bootstrap-server {servers} upgrade --feature transaction.version=2 (requires Kafka 4.0 or later)\n"+
 				"or set delivery: at-least-once", g.topic)}
-	}
-	err = g.beginNotes(ctx)
-	switch {
-	case errors.Is(err, kerr.InvalidTransactionTimeout):
-		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "relay.delivery", Err: err,
-			Reason: fmt.Sprintf("exactly-once requires a transaction timeout of %s, which exceeds the brokers' transaction.max.timeout.ms", transactionTimeout),
-			Fix:    "raise transaction.max.timeout.ms on the brokers\nor set delivery: at-least-once"}
-	case err != nil:
-		return fmt.Errorf("initialize a transactional id: %w", err)
 	}
 	return nil
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/preflight"
 	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
@@ -45,22 +46,20 @@ func newLayout(ctx context.Context, db *sql.DB, s server, o relay.StoreOptions) 
 		claim: o.Claim, onDead: o.OnDead, catalog: c, notices: slices.Clone(s.notices),
 	}
 	shared := l.sharedChecks(ctx, db, o)
-	for _, check := range []func() error{
-		func() error { return l.resolve(ctx, db, s, o.Table.Columns) },
-		func() error { return shared.Mode(&l.notices) },
-		l.checkTypes,
-		func() error { return l.checkIDs(shared) },
-		func() error { return l.checkStates(ctx, db, shared) },
-		func() error {
+	if err := preflight.Run(ctx, []preflight.Check{
+		{ID: "table.columns", Prerequisite: true, Run: func() error { return l.resolve(ctx, db, s, o.Table.Columns) }},
+		{ID: "table.mode", Run: func() error { return shared.Mode(&l.notices) }},
+		{ID: "table.types", Run: l.checkTypes},
+		{ID: "table.ids", Run: func() error { return l.checkIDs(shared) }},
+		{ID: "table.states", Run: func() error { return l.checkStates(ctx, db, shared) }},
+		{ID: "table.privileges", RelayOnly: true, Run: func() error {
 			if o.ReadOnly {
 				return nil
 			}
 			return l.checkRights(ctx, db, s)
-		},
-	} {
-		if err := check(); err != nil {
-			return nil, err
-		}
+		}},
+	}); err != nil {
+		return nil, err
 	}
 	if c, ok := l.catalog.column(l.cols.NextRetryAt); ok {
 		l.nullNRA = c.nullable

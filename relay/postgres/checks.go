@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/preflight"
 	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
@@ -31,21 +32,21 @@ func newLayout(ctx context.Context, conn *pgx.Conn, o relay.StoreOptions) (*layo
 		l.zone = o.Table.TimeZone
 	}
 	shared := l.sharedChecks(ctx, conn, o)
-	for _, check := range []func() error{
-		l.checkServer,
-		l.resolve,
-		l.checkTypes,
-		func() error { return l.checkRights(o.ReadOnly) },
-		func() error { return l.checkStates(ctx, conn, shared) },
-		func() error { return l.checkRowSecurity(ctx, conn, o.ReadOnly) },
-		func() error { return shared.Mode(&l.notices) },
-		func() error { return l.checkIDs(ctx, conn, shared) },
-		l.checkOwn,
-		func() error { return l.checkZone(ctx, conn) },
-	} {
-		if err := check(); err != nil {
-			return nil, err
-		}
+	if err := preflight.Run(ctx, []preflight.Check{
+		{ID: "database.server", RelayOnly: true, Run: l.checkServer},
+		{ID: "table.columns", Prerequisite: true, Run: l.resolve},
+		{ID: "table.types", Run: l.checkTypes},
+		{ID: "table.privileges", Run: func() error { return l.checkPrivilege("SELECT", o.ReadOnly) }},
+		{ID: "table.privileges", RelayOnly: true, Run: func() error { return l.checkPrivilege("UPDATE", o.ReadOnly) }},
+		{ID: "table.privileges", RelayOnly: true, Run: func() error { return l.checkPrivilege("DELETE", o.ReadOnly) }},
+		{ID: "table.states", Run: func() error { return l.checkStates(ctx, conn, shared) }},
+		{ID: "table.row-security", Run: func() error { return l.checkRowSecurity(ctx, conn, o.ReadOnly) }},
+		{ID: "table.mode", Run: func() error { return shared.Mode(&l.notices) }},
+		{ID: "table.ids", Run: func() error { return l.checkIDs(ctx, conn, shared) }},
+		{ID: "table.index", RelayOnly: true, Run: l.checkOwn},
+		{ID: "table.time-zone", Run: func() error { return l.checkZone(ctx, conn) }},
+	}); err != nil {
+		return nil, err
 	}
 	return l, nil
 }
@@ -237,7 +238,7 @@ func (l *layout) chooseScan(id column) error {
 	return nil
 }
 
-func (l *layout) checkRights(readOnly bool) error {
+func (l *layout) checkPrivilege(privilege string, readOnly bool) error {
 	var read, write []string
 	for _, f := range sqlstore.Fields(&l.cols) {
 		if c, ok := l.catalog.column(*f.Column); ok && !c.canSelect {
@@ -257,12 +258,12 @@ func (l *layout) checkRights(readOnly bool) error {
 			Fix:    fmt.Sprintf("GRANT %s ON %s TO %s", right, l.table, quote(l.catalog.user))}
 	}
 	switch {
-	case len(read) > 0:
+	case privilege == "SELECT" && len(read) > 0:
 		return grant("SELECT")
 	case readOnly:
-	case len(write) > 0:
+	case privilege == "UPDATE" && len(write) > 0:
 		return grant("UPDATE (" + strings.Join(write, ", ") + ")")
-	case l.delete && !l.catalog.canDelete:
+	case privilege == "DELETE" && l.delete && !l.catalog.canDelete:
 		return grant("DELETE")
 	}
 	return nil

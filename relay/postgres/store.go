@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/preflight"
 	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
@@ -83,9 +84,14 @@ func Open(ctx context.Context, o relay.StoreOptions) (*Store, error) {
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	if pooled && o.Claim == relay.ClaimSingle && !o.ReadOnly {
-		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "database.url",
+		refusal := &relay.SetupError{Kind: relay.SetupUsage, Thing: "database.url",
 			Reason: "the connection goes through a pooler, which cannot hold the advisory lock that gives this relay exclusive use of the table",
 			Fix:    "connect directly to PostgreSQL\nor set relay.claim: lanes"}
+		if err := preflight.Run(ctx, []preflight.Check{
+			{ID: "database.server", RelayOnly: true, Run: func() error { return refusal }},
+		}); err != nil {
+			return nil, err
+		}
 	}
 	looking, cancel := context.WithTimeout(ctx, o.StatementTimeout+grace)
 	defer cancel()

@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/preflight"
 	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
@@ -76,17 +77,15 @@ func newLayout(ctx context.Context, db *sql.DB, o relay.StoreOptions) (*layout, 
 			"leave it empty, and write times in UTC")
 	}
 	shared := l.sharedChecks(ctx, db, o)
-	for _, check := range []func() error{
-		func() error { return l.resolve(o.Table.Columns) },
-		func() error { return shared.Mode(&l.notices) },
-		l.checkIDs,
-		func() error { return l.checkStates(ctx, db, shared) },
-		func() error { return l.readClocks(ctx, db) },
-		l.checkPayload,
-	} {
-		if err := check(); err != nil {
-			return nil, err
-		}
+	if err := preflight.Run(ctx, []preflight.Check{
+		{ID: "table.columns", Prerequisite: true, Run: func() error { return l.resolve(o.Table.Columns) }},
+		{ID: "table.mode", Run: func() error { return shared.Mode(&l.notices) }},
+		{ID: "table.ids", Run: l.checkIDs},
+		{ID: "table.states", Run: func() error { return l.checkStates(ctx, db, shared) }},
+		{ID: "table.types", Run: func() error { return l.readClocks(ctx, db) }},
+		{ID: "table.types", Run: l.checkPayload},
+	}); err != nil {
+		return nil, err
 	}
 	if c, ok := l.catalog.column(l.cols.NextRetryAt); ok {
 		l.nullNRA = !c.notNull

@@ -16,6 +16,7 @@ import (
 	lib "modernc.org/sqlite/lib"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/preflight"
 	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
@@ -129,6 +130,10 @@ func (s *Store) layout() *layout { return s.table.Load() }
 
 // switchToWAL needs the file for itself for a moment, for which SQLite does not wait by itself.
 func (s *Store) switchToWAL(ctx context.Context) (mode string, err error) {
+	if preflight.Reporting(ctx) { // the journal mode is stored in the file
+		err = s.read.QueryRowContext(ctx, "PRAGMA journal_mode").Scan(&mode)
+		return mode, err
+	}
 	for began := time.Now(); ; {
 		err = s.write.QueryRowContext(ctx, "PRAGMA journal_mode = WAL").Scan(&mode)
 		if !isBusyErr(err) || time.Since(began) > s.loc.busyTimeout {

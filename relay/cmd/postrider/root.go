@@ -59,6 +59,7 @@ func newRoot(c *cli) *cobra.Command {
 		demoCommand(c),
 		runCommand(c),
 		statusCommand(c),
+		doctorCommand(c),
 		eventsCommand(c),
 		pruneCommand(c),
 		partitionsCommand(c),

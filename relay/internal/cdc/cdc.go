@@ -60,6 +60,12 @@ type Log interface {
 	Close() error
 }
 
+// Checker is implemented by the Log of every database.
+type Checker interface {
+	// Check verifies settings and privileges for Watch, or for Init and Open if durable. It creates nothing.
+	Check(ctx context.Context, durable bool) error
+}
+
 // Stream reads ahead within a bounded buffer, and keeps its connection alive while Next is not called.
 type Stream interface {
 	// Next returns what is buffered, up to the limits, as soon as there is a change, and otherwise within a second.

@@ -49,6 +49,9 @@ func (l *log) check(ctx context.Context, durable bool) error {
 	return &relay.SetupError{Kind: kind, Thing: "binlog", Reason: strings.Join(p.reasons, "; "), Fix: strings.Join(p.fixes, "\n")}
 }
 
+// Check implements cdc.Checker.
+func (l *log) Check(ctx context.Context, durable bool) error { return l.check(ctx, durable) }
+
 func (l *log) checkSettings(p *problems, settings map[string]string) {
 	set := func(name, value string) string {
 		if l.table.MariaDB {

@@ -99,9 +99,32 @@ func (l *walLog) checkColumns(ctx context.Context, t *pgtable.Table) error {
 		"map another column in outbox.columns\nor set relay.after_send: mark")
 }
 
+// Check implements cdc.Checker.
+func (l *walLog) Check(ctx context.Context, durable bool) error {
+	t, s, err := l.inspect(ctx)
+	if err != nil {
+		return err
+	}
+	err = l.preparePublication(ctx, t, s, true)
+	if durable {
+		err = combine(err, l.checkColumns(ctx, t))
+	}
+	if s.walLevel == "logical" && s.holder == 0 {
+		err = combine(err, l.checkLimit(ctx, "max_wal_senders", "pg_stat_replication"))
+		if !s.slotExists {
+			err = combine(err, l.checkLimit(ctx, "max_replication_slots", "pg_replication_slots"))
+		}
+	}
+	return err
+}
+
 // publish creates the publication if the server is ready for it. It must exist before the slot, because decoding
 // sees the catalog as it was at each change.
 func (l *walLog) publish(ctx context.Context, t *pgtable.Table, s *state) error {
+	return l.preparePublication(ctx, t, s, false)
+}
+
+func (l *walLog) preparePublication(ctx context.Context, t *pgtable.Table, s *state, dryRun bool) error {
 	if err := s.checkComplete(); err != nil {
 		return combine(s.checkServer(), err)
 	}
@@ -119,7 +142,7 @@ func (l *walLog) publish(ctx context.Context, t *pgtable.Table, s *state) error 
 		return s.checkServer()
 	}
 	denied := setupError(relay.SetupPermission, fmt.Sprintf("table %s is not published, and user %s may not publish it", t.Name, t.User), statement)
-	if unready := s.checkServer(); unready != nil {
+	if unready := s.checkServer(); unready != nil || dryRun {
 		var allowed bool
 		err := l.query(ctx, "SELECT pg_has_role(relowner, 'usage') AND has_database_privilege(current_database(), 'create') FROM pg_class WHERE oid = $1",
 			[]any{t.OID}, &allowed)

@@ -1,0 +1,105 @@
+package main
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/postrider/postrider/relay/app"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/duration"
+	"github.com/postrider/postrider/relay/internal/ops/doctor"
+	"github.com/postrider/postrider/relay/internal/preflight"
+)
+
+func doctorCommand(c *cli) *cobra.Command {
+	var o doctor.Options
+	cmd := &cobra.Command{
+		Use:   "doctor",
+		Short: "Diagnose the outbox, its database and Kafka",
+		Long: "Run the relay's startup checks, and look for stuck events, duplicates, ordering problems and growing tables.\n" +
+			"Nothing is changed. Use the relay's configuration, so that its privileges are the ones checked.\n" +
+			"Exits with 3 if there are findings, or 6 if a server is unreachable.",
+		Example: "  postrider doctor -c postrider.yaml\n  postrider doctor --inbox --database-url postgres://app@localhost/inventory",
+		Args:    args(cobra.NoArgs),
+		RunE:    func(cmd *cobra.Command, _ []string) error { return c.doctor(cmd.Context(), o) },
+	}
+	fl := cmd.Flags()
+	fl.Var(duration.NewValue(&o.MaxAge, time.Minute), "max-age", "report unsent events and open transactions older than this")
+	fl.StringSliceVar(&o.Ignore, "ignore", nil, "finding ids to report as notes")
+	fl.BoolVar(&o.InboxOnly, "inbox", false, "check a consumer's database instead of an outbox")
+	return cmd
+}
+
+func checkDoctorFlags(o doctor.Options) error {
+	if o.MaxAge < time.Second {
+		return &usageError{thing: "--max-age", reason: "must be at least 1s", next: "use a duration such as 5m"}
+	}
+	for i, id := range o.Ignore {
+		if o.Ignore[i] = strings.ToLower(strings.TrimSpace(id)); !slices.Contains(doctor.IDs(), o.Ignore[i]) {
+			err := &usageError{thing: "--ignore", reason: "unknown finding id", next: "use an id from the report, such as order.hot-key"}
+			if near := config.Nearest(id, doctor.IDs()); near != "" {
+				err.next = "did you mean " + near + "?"
+			}
+			return err
+		}
+	}
+	return nil
+}
+
+func (c *cli) doctor(ctx context.Context, o doctor.Options) (err error) {
+	if err := checkDoctorFlags(o); err != nil {
+		return err
+	}
+	if _, err := c.outputFormat("table", "json"); err != nil {
+		return err
+	}
+	if o.Config, err = c.loadConfig(); err != nil {
+		return err
+	}
+	o.Connect = func(ctx context.Context) (*sql.DB, error) {
+		return app.OpenDatabase(ctx, o.Config.DatabaseURL(), app.ExistingFile)
+	}
+	r, interrupted := doctor.Run(ctx, o)
+	if interrupted != nil {
+		r.Skip("interrupted before all checks had run", "*")
+	}
+	switch err := c.print(r, func(t *table) { drawDiagnosis(t, r) }); {
+	case err != nil:
+		return err
+	case interrupted != nil:
+		return because(ctx, interrupted)
+	case r.Unreachable:
+		return withCode(exitUnreachable, nil)
+	case len(r.Findings) > 0:
+		return withCode(exitFindings, nil)
+	case r.Failed:
+		return withCode(exitFailed, nil)
+	}
+	return nil
+}
+
+func drawDiagnosis(t *table, r *preflight.Report) {
+	for _, f := range r.Findings {
+		t.row(f.ID + ": " + f.Cause)
+		t.row("  evidence", f.Evidence)
+		label := "  fix"
+		for _, step := range f.Fix {
+			t.row(label, step)
+			label = ""
+		}
+		t.row("")
+	}
+	for _, n := range r.Notes {
+		t.row("note", n.ID+": "+n.Evidence)
+	}
+	for _, s := range r.Skipped {
+		t.row("skipped", s.ID+": "+s.Reason)
+	}
+	t.row(fmt.Sprintf("findings: %d, notes: %d, skipped: %d", len(r.Findings), len(r.Notes), len(r.Skipped)))
+}

@@ -1,0 +1,129 @@
+// Package doctor diagnoses an outbox, its database and its Kafka cluster without changing them.
+package doctor
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/preflight"
+)
+
+const (
+	sampleRows   = 1000
+	checkTimeout = 45 * time.Second // above the drivers' own limits, whose errors say more
+	day          = 24 * time.Hour
+)
+
+// Options configures Run.
+type Options struct {
+	Config    *config.Config
+	Connect   func(context.Context) (*sql.DB, error) // must not create the database
+	MaxAge    time.Duration                          // of an unsent event or an open transaction
+	InboxOnly bool
+	Ignore    []string // findings to report as notes
+}
+
+type doctor struct {
+	Options
+	*preflight.Report
+	dialect outbox.Dialect // MySQL for MariaDB too
+	db      *sql.DB
+	store   store            // nil if the table cannot be inspected
+	seen    []relay.EventRow // their topics are checked
+	relays  string           // what http.listen says
+	noRelay bool             // no lane has an owner
+}
+
+// Run runs every check that it can. It fails only if ctx ends.
+func Run(ctx context.Context, o Options) (*preflight.Report, error) {
+	d := &doctor{Options: o, Report: preflight.NewReport(), dialect: outbox.MySQL}
+	if url := o.Config.DatabaseURL(); strings.HasPrefix(url, "postgres") {
+		d.dialect = outbox.Postgres
+	} else if strings.HasPrefix(url, "sqlite") {
+		d.dialect = outbox.SQLite
+	}
+	connected := d.check(ctx, "database.connection", func(ctx context.Context) (err error) {
+		d.db, err = o.Connect(ctx)
+		return err
+	})
+	if connected {
+		defer func() { _ = d.db.Close() }()
+		d.check(ctx, "database.long-transaction", d.transactions)
+		d.check(ctx, "inbox.table", d.inbox)
+	} else {
+		d.Skip("cannot connect to the database", "database.*", "table.*", "log.*", "events.*", "duplicates.*", "order.*", "outbox.*", "inbox.*")
+	}
+	if !o.InboxOnly {
+		d.runningRelay(ctx)
+		if connected {
+			d.outbox(ctx)
+		}
+		d.check(ctx, "kafka.connection", d.kafka)
+		if connected && o.Config.LogOnly() {
+			d.check(ctx, "log.position", d.logPosition)
+		}
+	}
+	if d.store != nil {
+		_ = d.store.Close()
+	}
+	d.finish()
+	return d.Report, ctx.Err()
+}
+
+func (d *doctor) outbox(ctx context.Context) {
+	if d.dialect == outbox.Postgres {
+		d.check(ctx, "log.slot", d.slots)
+	}
+	d.check(ctx, "table.open", d.openStore)
+	if d.Config.Relay.Source == config.SourceTail {
+		d.check(ctx, "log.setup", d.logSetup)
+	}
+	if d.store == nil {
+		d.Skip("the table cannot be inspected yet", "table.*", "events.*", "duplicates.*", "order.*", "outbox.*")
+		return
+	}
+	d.check(ctx, "events.stalled", d.backlog)
+	d.check(ctx, "events.abandoned", d.abandoned)
+	d.check(ctx, "events.unknown-status", d.unknownStatus)
+	if d.Config.LogOnly() {
+		d.Skip("in log-only mode, only parked events are inspected", "table.time-zone", "events.postponed", "duplicates.event-id", "order.*", "outbox.*")
+		return
+	}
+	d.tableWarnings()
+	d.check(ctx, "table.mode", d.released)
+	d.check(ctx, "table.time-zone", d.timeZone)
+	d.check(ctx, "table.id-range", d.idRange)
+	d.check(ctx, "order.*", d.newestEvents)
+	d.check(ctx, "outbox.growing", d.growth)
+	d.check(ctx, "events.postponed", d.postponed)
+}
+
+func (d *doctor) check(ctx context.Context, id string, run func(context.Context) error) bool {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
+	defer cancel()
+	return ctx.Err() == nil && d.Record(id, run(ctx))
+}
+
+func (d *doctor) finish() {
+	for _, list := range [][]preflight.Finding{d.Findings, d.Notes} {
+		for i := range list {
+			list[i].Cause = cmp.Or(causes[list[i].ID], "the check failed")
+		}
+	}
+	kept := d.Findings[:0]
+	for _, f := range d.Findings {
+		if slices.Contains(d.Ignore, f.ID) {
+			d.Notes = append(d.Notes, f)
+		} else {
+			kept = append(kept, f)
+		}
+	}
+	d.Findings = kept
+}

@@ -1,0 +1,156 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/ops"
+)
+
+const (
+	fixMarks = "correct the trigger, constraint or privilege that rejects the update; the relay keeps trying"
+	fixRun   = "fix the other findings, then start a relay if none is running: postrider run"
+)
+
+func count(c relay.Count) string {
+	if c.Exact {
+		return fmt.Sprint(c.Value)
+	}
+	return fmt.Sprintf("%d+", c.Value)
+}
+
+func (d *doctor) runningRelay(ctx context.Context) {
+	if d.Config.Relay.Delivery != config.ExactlyOnce {
+		d.Note("duplicates.delivery", "relay.delivery is at-least-once: a crash or a lost acknowledgment resends events")
+	}
+	if d.Config.Relay.Claim == relay.ClaimRows {
+		d.Note("order.mode", "relay.claim is rows: several relays, or a crash, can reorder a key; lanes and single cannot")
+	}
+	relays, reason := ops.FetchRelays(ctx, d.Config.HTTP.Listen)
+	if d.relays = "relay: " + reason; len(relays) == 0 {
+		d.Skip(d.relays, "duplicates.unmarked")
+	}
+	for _, r := range relays {
+		d.relays += fmt.Sprint(r["state"])
+		for _, key := range []string{"standby_for", "database_trouble", "kafka_trouble", "source_trouble"} {
+			if detail, ok := r[key]; ok {
+				d.relays += fmt.Sprint(", ", detail)
+			}
+		}
+		if detail, ok := r["unmarked_detail"]; ok {
+			d.Add("duplicates.unmarked", fmt.Sprint("the relay cannot mark ", detail), fixMarks)
+		}
+	}
+}
+
+func (d *doctor) sample(ctx context.Context, state relay.State) ([]relay.EventRow, error) {
+	rows, err := d.store.List(ctx, relay.Filter{States: []relay.State{state}, Limit: sampleRows})
+	d.seen = append(d.seen, rows...)
+	return rows, err
+}
+
+func (d *doctor) backlog(ctx context.Context) error {
+	n, err := d.store.Counts(ctx, sampleRows)
+	if err != nil {
+		return err
+	}
+	if n.OldestPendingAge > d.MaxAge {
+		d.Add("events.stalled", fmt.Sprintf("the oldest unsent event is %s old; new: %s, sending: %s, failed: %s, blocked keys: %s; %s",
+			n.OldestPendingAge.Round(time.Second), count(n.New), count(n.Sending), count(n.Failed), count(n.BlockedKeys), d.relays), fixRun)
+	} else if !n.New.Exact && n.New.Value < sampleRows {
+		d.Skip("only part of the table was searched; an index on the status column would cover all of it", "events.stalled")
+	}
+	for _, s := range []struct {
+		id    string
+		state relay.State
+		count relay.Count
+	}{{"events.failed", relay.StateFailed, n.Failed}, {"events.dead", relay.StateDead, n.Dead}} {
+		if s.count.Value == 0 {
+			continue
+		}
+		rows, err := d.sample(ctx, s.state)
+		if err != nil {
+			return err
+		}
+		if i := slices.IndexFunc(rows, func(e relay.EventRow) bool {
+			return e.State == relay.StateDead || e.RetryCount > 0 // a manual retry resets the count
+		}); i >= 0 {
+			d.Add(s.id, fmt.Sprintf("%s %s, such as %.100q (attempts: %d, last error: %.300q)", count(s.count), s.state, rows[i].ID, rows[i].RetryCount, rows[i].LastError),
+				fmt.Sprintf("correct the cause, then run: postrider events retry --status %s", s.state))
+		}
+	}
+	return nil
+}
+
+func (d *doctor) abandoned(ctx context.Context) error {
+	rows, err := d.sample(ctx, relay.StateAbandoned)
+	if len(rows) > 0 {
+		d.Add("events.abandoned", fmt.Sprintf("claims older than relay.claim_timeout (%s): %s, such as event %.100q", d.Config.Relay.ClaimTimeout,
+			count(relay.Count{Value: int64(len(rows)), Exact: len(rows) < sampleRows}), rows[0].ID), "start a relay, which reclaims them: postrider run")
+	}
+	return err
+}
+
+func (d *doctor) unknownStatus(ctx context.Context) error {
+	n, err := d.store.CountUnknown(ctx)
+	if n.Value > 0 {
+		d.Add("events.unknown-status", "rows whose status is not in outbox.states: "+count(n),
+			"list them: postrider events list --status UNKNOWN\ncorrect the rows or outbox.states")
+	} else if err == nil && !n.Exact {
+		d.Skip("only part of the table was searched; an index on the status column would cover all of it", "events.unknown-status")
+	}
+	return err
+}
+
+// now returns the database's time.
+func (d *doctor) now(ctx context.Context) (time.Time, error) {
+	a := d.store.SQL()
+	rows, err := a.Query(ctx, "SELECT "+a.Now)
+	if err != nil {
+		return time.Time{}, err
+	}
+	micros, err := strconv.ParseInt(rows[0][0].String, 10, 64)
+	return time.UnixMicro(micros), err
+}
+
+// postponed looks for sampled events that wait longer than any retry would.
+func (d *doctor) postponed(ctx context.Context) error {
+	now, err := d.now(ctx)
+	if err != nil {
+		return err
+	}
+	retry := d.Config.Relay.Retry
+	limit := now.Add(2 * slices.Max(append([]time.Duration{day / 2, retry.Backoff.Max}, retry.Schedule...)))
+	var ids []string
+	for _, e := range d.seen {
+		if e.State == relay.StateNew || e.State == relay.StateFailed {
+			ids = append(ids, string(e.Row))
+		}
+	}
+	a := d.store.SQL()
+	column := a.Columns.NextRetryAt
+	if len(ids) == 0 || column == "" {
+		return nil
+	}
+	// Micros is NULL for infinity, and on MariaDB for times after 2038.
+	rows, err := a.Query(ctx, fmt.Sprintf("SELECT %[1]s, %[2]s FROM %[3]s WHERE %[1]s IN (%[4]s) AND %[2]s IS NOT NULL AND NOT (%[5]s) AND coalesce(%[6]s > %[7]d, TRUE) ORDER BY 1",
+		a.Row, a.Text(column), a.Table, strings.Join(ids, ", "), a.Due, a.Micros(column), limit.UnixMicro()))
+	if err != nil {
+		return err
+	}
+	ids = nil
+	for _, r := range rows {
+		ids = append(ids, r[0].String)
+	}
+	if len(ids) > 0 {
+		d.Add("events.postponed", fmt.Sprintf("%d of the sampled events, such as row %s, due at %s", len(ids), ids[0], rows[0][1].String),
+			fmt.Sprintf("unless the delay is intended: UPDATE %s AS t SET %s = %s WHERE %s IN (%s)", a.Name, a.Quote(column), a.Clock(column), a.Row, strings.Join(ids, ", ")))
+	}
+	return nil
+}

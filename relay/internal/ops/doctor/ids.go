@@ -1,0 +1,56 @@
+package doctor
+
+import (
+	"maps"
+	"slices"
+)
+
+// causes describes each finding. Scripts depend on the ids: never rename one.
+var causes = map[string]string{
+	"database.connection":       "cannot connect to the database",
+	"database.server":           "the relay cannot work through this connection",
+	"database.long-transaction": "an open transaction hides its events and delays cleanup",
+	"table.open":                "the outbox table cannot be opened",
+	"table.columns":             "a mapped column is missing or unreadable",
+	"table.types":               "a column has an unsupported type",
+	"table.privileges":          "the relay lacks access to a table",
+	"table.states":              "the status column does not fit outbox.states",
+	"table.row-security":        "row security hides events or prevents marks",
+	"table.mode":                "the table does not support the configured mode",
+	"table.ids":                 "rows cannot be read in insertion order",
+	"table.id-range":            "inserts will fail when the ids run out",
+	"table.index":               "the table lacks an index that the relay needs",
+	"table.time-zone":           "the table's times may be misread",
+	"table.warning":             "the table may alter or hide events",
+	"log.setup":                 "the change log cannot be read",
+	"log.slot":                  "an inactive replication slot retains WAL",
+	"log.position":              "the relay is not following the change log",
+	"kafka.connection":          "cannot connect to Kafka",
+	"kafka.topic":               "a topic is missing or unusable",
+	"kafka.replication":         "replication puts records or availability at risk",
+	"kafka.message-size":        "a topic rejects records that the relay may send",
+	"kafka.compacted":           "a topic keeps only the latest event of each key",
+	"kafka.acl":                 "an ACL is missing",
+	"kafka.control-topic":       "the control topic does not match this outbox",
+	"kafka.features":            "the brokers lack a required feature",
+	"events.stalled":            "events are not being published",
+	"events.abandoned":          "events are stuck in SENDING",
+	"events.failed":             "events have failed and are waiting for a retry",
+	"events.dead":               "dead events need an operator",
+	"events.postponed":          "events are not due until far in the future",
+	"events.unknown-status":     "rows with an unknown status are never sent",
+	"duplicates.delivery":       "consumers must deduplicate",
+	"duplicates.unmarked":       "published events cannot be marked and may be sent again",
+	"duplicates.event-id":       "the same event id was written more than once",
+	"duplicates.inbox-key":      "the inbox cannot detect duplicates",
+	"order.mode":                "this configuration does not guarantee order",
+	"order.unstable-key":        "events of one aggregate do not share a key",
+	"order.partition-changed":   "events of one key went to different partitions",
+	"order.hot-key":             "one key limits throughput to one lane and partition",
+	"outbox.growing":            "sent rows are accumulating",
+	"inbox.table":               "the inbox table is missing",
+	"inbox.growing":             "inbox rows are accumulating",
+}
+
+// IDs lists the finding ids in alphabetical order.
+func IDs() []string { return slices.Sorted(maps.Keys(causes)) }

@@ -1,0 +1,62 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/postrider/postrider/outbox"
+)
+
+// inboxSQL holds counting queries, and fragments of the query for old rows.
+var inboxSQL = map[outbox.Dialect]struct{ tables, uniqueKeys, daysAgo, order string }{
+	outbox.Postgres: {
+		tables: "SELECT count(*) FROM unnest(ARRAY['inbox_events', 'inbox_horizon']) t WHERE has_table_privilege(to_regclass(t), 'SELECT')",
+		uniqueKeys: `SELECT count(*) FROM pg_index JOIN pg_attribute ON attrelid = indrelid AND attnum = ANY (indkey)
+			WHERE indrelid = 'inbox_events'::regclass AND indisunique AND indisvalid AND attname = 'event_id'`,
+		daysAgo: "now() - interval '%d days'", // no order: BRIN cannot sort, and an unpruned table starts with its oldest rows
+	},
+	outbox.MySQL: {
+		tables: "SELECT count(*) FROM information_schema.tables WHERE table_schema = DATABASE() AND table_name IN ('inbox_events', 'inbox_horizon')",
+		uniqueKeys: `SELECT count(*) FROM information_schema.statistics
+			WHERE table_schema = DATABASE() AND table_name = 'inbox_events' AND non_unique = 0 AND column_name = 'event_id'`,
+		daysAgo: "UTC_TIMESTAMP() - INTERVAL %d DAY", order: "ORDER BY processed_at",
+	},
+	outbox.SQLite: {
+		tables:     "SELECT count(*) FROM sqlite_schema WHERE name IN ('inbox_events', 'inbox_horizon')",
+		uniqueKeys: `SELECT count(*) FROM pragma_index_list('inbox_events') i, pragma_index_info(i.name) c WHERE i."unique" AND c.name = 'event_id'`,
+		daysAgo:    "date('now', '-%d days')", order: "ORDER BY processed_at",
+	},
+}
+
+func (d *doctor) inbox(ctx context.Context) error {
+	q := inboxSQL[d.dialect]
+	var tables, keys int
+	if err := d.db.QueryRowContext(ctx, q.tables).Scan(&tables); err != nil {
+		return err
+	}
+	if tables < 2 {
+		const missing = "inbox_events or inbox_horizon is missing or unreadable"
+		if d.InboxOnly {
+			d.Add("inbox.table", missing, "postrider schema apply --only inbox\nor grant this user SELECT on both")
+		} else {
+			d.Skip(missing+"; run postrider doctor --inbox on each consumer's database", "inbox.growing", "duplicates.inbox-key")
+		}
+		return nil
+	}
+	if err := d.db.QueryRowContext(ctx, q.uniqueKeys).Scan(&keys); err != nil {
+		return err
+	}
+	if keys == 0 {
+		d.Add("duplicates.inbox-key", "no unique index of inbox_events includes event_id",
+			"delete any repeated rows, then run: CREATE UNIQUE INDEX inbox_events_key ON inbox_events (consumer_group, event_id)")
+	}
+	rows, err := d.query(ctx, fmt.Sprintf(`SELECT consumer_group, count(*) FROM (SELECT consumer_group, processed_at FROM inbox_events %s LIMIT %d) e
+		WHERE processed_at < %s AND consumer_group NOT IN (SELECT consumer_group FROM inbox_horizon WHERE updated_at > %s)
+		GROUP BY consumer_group HAVING count(*) >= %d ORDER BY 1`, q.order, 10*sampleRows, fmt.Sprintf(q.daysAgo, 30), fmt.Sprintf(q.daysAgo, 8), manyRows))
+	for _, r := range rows {
+		d.Add("inbox.growing", fmt.Sprintf("group %q has at least %s rows older than 30 days and was not pruned in the past week", r[0].String, r[1].String),
+			"run daily, with an age above the topics' retention: postrider inbox prune --older-than 30d --group '"+strings.ReplaceAll(r[0].String, "'", `'\''`)+"'")
+	}
+	return err
+}

@@ -1,0 +1,112 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// hotKeyEvents keeps a handful of test events from looking like a hot key.
+const hotKeyEvents = 200
+
+// newestEvents looks for duplicates and ordering problems in the newest rows.
+func (d *doctor) newestEvents(ctx context.Context) error {
+	a, filter := d.store.SQL(), relay.Filter{Limit: sampleRows}
+	start, err := a.Query(ctx, fmt.Sprintf("SELECT %s FROM %s ORDER BY %s DESC LIMIT 1 OFFSET %d", a.Row, a.Table, a.Row, sampleRows))
+	if err != nil {
+		return err
+	}
+	if len(start) > 0 {
+		filter.After = relay.RowID(start[0][0].String)
+	}
+	rows, err := d.store.List(ctx, filter)
+	if err != nil {
+		return err
+	}
+	d.seen = append(d.seen, rows...)
+	if a.Columns.KafkaOffset == "" || a.Columns.KafkaPartition == "" || d.Config.Relay.AfterSend == "delete" {
+		d.Skip("the table does not record where events were published", "order.partition-changed")
+	}
+	d.duplicateIDs(rows)
+	events := d.route(rows)
+	d.unstableKeys(events)
+	d.changedPartitions(events)
+	d.hotKey(events)
+	return nil
+}
+
+func (d *doctor) duplicateIDs(rows []relay.EventRow) {
+	first := map[string]relay.RowID{}
+	for _, e := range rows {
+		if row, ok := first[e.ID]; ok && e.ID != "" {
+			d.Add("duplicates.event-id", fmt.Sprintf("rows %s and %s both have event id %.100q", row, e.Row, e.ID),
+				"delete the repeated rows, or give them ids of their own if they are different events\nadd a unique index on the event id, or deduplicate in the service if the table is partitioned")
+			return
+		}
+		first[e.ID] = e.Row
+	}
+}
+
+// routed is an event with the topic and key of its record.
+type routed struct {
+	relay.EventRow
+	topic, key string
+}
+
+// route leaves out events whose partition does not depend on their key.
+func (d *doctor) route(rows []relay.EventRow) (events []routed) {
+	router := d.Config.Router()
+	for _, e := range rows {
+		if to, failure := router.Route(&e.Event); failure == nil && to.Partition == nil && !e.Discarded {
+			r := routed{EventRow: e, topic: to.Topic}
+			if to.Key != nil {
+				r.key = *to.Key
+			}
+			events = append(events, r)
+		}
+	}
+	return events
+}
+
+func (d *doctor) unstableKeys(events []routed) {
+	previous := map[[3]string]routed{}
+	for _, e := range events {
+		aggregate := [3]string{e.topic, e.AggregateType, e.AggregateID}
+		if p, ok := previous[aggregate]; ok && e.AggregateID != "" && p.key != e.key {
+			d.Add("order.unstable-key", fmt.Sprintf("events %.100q and %.100q of aggregate %.100q have the keys %.100q and %.100q", p.ID, e.ID, e.AggregateID, p.key, e.key),
+				"write one message key per aggregate, or leave it NULL to use the aggregate id")
+			return
+		}
+		previous[aggregate] = e
+	}
+}
+
+func (d *doctor) changedPartitions(events []routed) {
+	previous := map[[2]string]routed{}
+	for _, e := range events {
+		if e.Receipt == nil || e.key == "" || e.State != relay.StateSent {
+			continue
+		}
+		key := [2]string{e.topic + " " + e.Receipt.Topic, e.key}
+		if p, ok := previous[key]; ok && p.Receipt.Partition != e.Receipt.Partition {
+			d.Add("order.partition-changed", fmt.Sprintf("key %.100q: event %.100q went to partition %d and %.100q to partition %d", e.key, p.ID, p.Receipt.Partition, e.ID, e.Receipt.Partition),
+				"check that consumers applied these events in order\nbefore adding partitions or changing the partitioner, stop the relays and let consumers catch up")
+			return
+		}
+		previous[key] = e
+	}
+}
+
+func (d *doctor) hotKey(events []routed) {
+	counts := map[string]int{}
+	for _, e := range events {
+		counts[e.key]++
+	}
+	for key, n := range counts {
+		if key != "" && n >= hotKeyEvents && 2*n > len(events) {
+			d.Add("order.hot-key", fmt.Sprintf("key %.100q has %d of the newest %d events", key, n, len(events)),
+				"key events by the smallest unit that needs ordering, such as the order instead of the merchant")
+		}
+	}
+}

@@ -1,0 +1,211 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/cdc"
+	"github.com/postrider/postrider/relay/internal/cdc/parked"
+	"github.com/postrider/postrider/relay/internal/cdc/source"
+	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/position"
+	"github.com/postrider/postrider/relay/internal/preflight"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
+	"github.com/postrider/postrider/relay/kafka"
+	"github.com/postrider/postrider/relay/mysql"
+	"github.com/postrider/postrider/relay/postgres"
+	"github.com/postrider/postrider/relay/sqlite"
+)
+
+type store interface {
+	relay.UnknownCounter
+	Counts(ctx context.Context, bound int) (relay.Counts, error)
+	List(ctx context.Context, f relay.Filter) ([]relay.EventRow, error)
+	CheckTimeZone(ctx context.Context, previous string) (warning, marker string, err error)
+	Identity(ctx context.Context) (string, error)
+	TableBytes(ctx context.Context) (int64, error)
+	Notices() []string
+	SQL() *sqlstore.Admin
+	Close() error
+}
+
+// openStore opens the table with the relay's options, so that the same checks run.
+func (d *doctor) openStore(ctx context.Context) (err error) {
+	c := d.Config
+	o := relay.StoreOptions{URL: c.DatabaseURL(), Name: c.Outbox.Name, Relay: "doctor", Table: c.Table(), Claim: c.Relay.Claim,
+		Lanes: int32(c.Relay.Lanes), OnDead: c.Relay.Retry.OnDead, ClaimTimeout: c.Relay.ClaimTimeout}
+	if c.LogOnly() {
+		if exists, err := d.parkedTables(ctx); !exists {
+			return err
+		}
+		o.Table = parked.Mapping(o.Table.Name)
+	}
+	var s store
+	switch ctx := preflight.WithReport(ctx, d.Report); d.dialect {
+	case outbox.Postgres:
+		s, err = postgres.Open(ctx, o)
+	case outbox.SQLite:
+		s, err = sqlite.Open(ctx, o)
+	default:
+		s, err = mysql.Open(ctx, o)
+	}
+	if err == nil {
+		d.store = s
+	} else if setup := relay.AsSetup(err); setup != nil && setup.Kind == relay.SetupPermission {
+		d.Record("table.privileges", err)
+		return nil
+	}
+	return err
+}
+
+func (d *doctor) parkedTables(ctx context.Context) (exist bool, err error) {
+	table, err := ops.OpenParked(ctx, d.Config)
+	if err != nil {
+		return false, err
+	}
+	defer func() { _ = table.Close() }()
+	missing, err := table.Missing(ctx)
+	if err != nil {
+		return false, err
+	}
+	if len(missing) > 0 {
+		d.Add("table.open", "missing or not accessible: "+strings.Join(missing, ", "), "postrider schema apply")
+		return false, nil
+	}
+	d.Record("table.privileges", table.CheckPrivileges(ctx))
+	return true, nil
+}
+
+func (d *doctor) released(ctx context.Context) error { return parked.CheckReleased(ctx, d.store.SQL()) }
+
+// advice splits a store's warning or notice from the statement that it recommends.
+var advice = regexp.MustCompile(`^(.*?)[:;] ((CREATE|GRANT|ALTER) .*?)(?: \((if .*)\))?$`)
+
+func (d *doctor) tableWarnings() {
+	for _, notice := range d.store.Notices() {
+		if m := advice.FindStringSubmatch(notice); m != nil && m[3] == "CREATE" {
+			d.Add("table.index", m[1], m[2])
+		}
+	}
+	s, ok := d.store.(interface{ Warnings() []string })
+	if !ok {
+		return
+	}
+	for _, warning := range s.Warnings() {
+		switch m := advice.FindStringSubmatch(warning); {
+		case m == nil:
+			d.Note("table.warning", warning)
+		case m[3] == "GRANT":
+			d.Add("table.privileges", m[1], m[2]+"\n"+m[4])
+		default:
+			d.Add("table.warning", m[1], m[2])
+		}
+	}
+}
+
+func (d *doctor) timeZone(ctx context.Context) error {
+	warning, _, err := d.store.CheckTimeZone(ctx, "")
+	if warning != "" {
+		evidence, fix, _ := strings.Cut(warning, "; ")
+		d.Add("table.time-zone", evidence, fix)
+	}
+	return err
+}
+
+func (d *doctor) logSetup(ctx context.Context) error {
+	log, err := source.Open(ctx, source.Options(d.Config, nil))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = log.Close() }()
+	return log.(cdc.Checker).Check(ctx, d.Config.LogOnly())
+}
+
+func (d *doctor) logPosition(ctx context.Context) error {
+	if d.store == nil || d.found("kafka.connection", "kafka.acl") || len(d.Config.Kafka) == 0 {
+		d.Skip("needs both the parked table and Kafka", "log.position")
+		return nil
+	}
+	switch s, err := ops.ShowSource(ctx, d.Config); {
+	case err != nil:
+		return err
+	case s.State == ops.PositionLost:
+		d.Add("log.position", *s.Error, "stop all relays and choose a recovery: postrider source reset --help")
+	case s.State == ops.PositionNone:
+		d.Skip("no relay has stored a position yet; relay.snapshot is checked at the first start", "log.position")
+	case s.BehindBytes > maxLogBytes:
+		d.Add("log.position", fmt.Sprintf("the position is %d MiB behind; %s", s.BehindBytes>>20, d.relays), fixRun)
+	case d.noRelay && d.overdue(s.CommittedAt):
+		d.Add("log.position", fmt.Sprintf("no relay is running; the position is from %s and %d bytes behind", *s.CommittedAt, s.BehindBytes), fixRun)
+	default:
+		d.Skip(fmt.Sprintf("events in the log are not counted; the position is %d bytes behind; %s", s.BehindBytes, d.relays), "events.stalled")
+	}
+	return nil
+}
+
+func (d *doctor) overdue(timestamp *string) bool {
+	if timestamp == nil {
+		return false
+	}
+	at, err := time.Parse(time.RFC3339Nano, *timestamp)
+	return err == nil && time.Since(at) > d.MaxAge
+}
+
+func (d *doctor) kafka(ctx context.Context) error {
+	properties, problems, _ := kafka.Parse(d.Config.Kafka.Reveal())
+	if len(problems) > 0 { // loading the configuration rejects all others
+		d.Skip("kafka.bootstrap.servers is not set", "kafka.*")
+		return nil
+	}
+	c := d.Config.Relay
+	o := kafka.GroupOptions{Name: d.Config.Outbox.Name, Relay: c.Name, SessionTimeout: c.SessionTimeout}
+	if c.Claim == relay.ClaimLanes {
+		o.Lanes = int32(c.Lanes)
+		if c.Delivery == config.ExactlyOnce {
+			o.Flows = c.Flows
+		}
+		if d.store != nil {
+			if table, err := d.store.Identity(ctx); d.Record("table.open", err) {
+				o.Table, o.Server = table, position.ServerOf(d.store)
+			}
+		}
+	}
+	create := kafka.CreateTopics{Partitions: int32(c.CreateTopics.Partitions), ReplicationFactor: int16(c.CreateTopics.ReplicationFactor)}
+	group, err := kafka.NewGroup(properties, kafka.Options{CreateTopics: create}, o)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = group.Close(ctx) }()
+	group.Preflight(ctx, d.Report, d.topics())
+	if o.Lanes > 0 && !d.found("kafka.connection", "kafka.acl", "kafka.control-topic") {
+		d.Record("kafka.control-topic", d.lanes(ctx, properties))
+	}
+	return nil
+}
+
+// topics returns those that the configuration names and those that the sampled events are routed to.
+func (d *doctor) topics() (names []string) {
+	router := d.Config.Router()
+	for _, route := range append(router.Routes, relay.Route{Topic: router.Default}) {
+		if name, static := route.Topic.Static(); static {
+			names = append(names, name)
+		} else if len(d.seen) == 0 {
+			d.Skip("no events from which to resolve "+route.Topic.String(), "kafka.topic")
+		}
+	}
+	for i := range d.seen {
+		if to, failure := router.Route(&d.seen[i].Event); failure == nil && !d.seen[i].Discarded {
+			names = append(names, to.Topic)
+		}
+	}
+	names = append(names, d.Config.Relay.Retry.DeadLetterTopic)
+	slices.Sort(names)
+	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" })
+}

@@ -1,0 +1,74 @@
+// Package preflight runs startup checks, either up to the first failure or all of them for a report.
+package preflight
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// Finding is one observation. Its JSON form and its ids are public.
+type Finding struct {
+	ID       string   `json:"id"`
+	Cause    string   `json:"cause"`
+	Evidence string   `json:"evidence"`
+	Fix      []string `json:"fix"`
+}
+
+// Skipped is a check, or a family such as "events.*", that could not run in full.
+type Skipped struct {
+	ID     string `json:"id"`
+	Reason string `json:"reason"`
+}
+
+// Report collects the results of checks. It is not safe for concurrent use.
+type Report struct {
+	Findings []Finding `json:"findings"`
+	Notes    []Finding `json:"notes"` // need no action
+	Skipped  []Skipped `json:"skipped"`
+
+	Unreachable bool `json:"-"` // a server did not respond
+	Failed      bool `json:"-"` // a check ended with an unexpected error
+}
+
+// NewReport returns a report whose lists encode as empty arrays.
+func NewReport() *Report {
+	return &Report{Findings: []Finding{}, Notes: []Finding{}, Skipped: []Skipped{}}
+}
+
+// Add records a problem once. fix has one step per line.
+func (r *Report) Add(id, evidence, fix string) {
+	if !slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Evidence == evidence }) {
+		r.Findings = append(r.Findings, newFinding(id, evidence, fix))
+	}
+}
+
+// Note records a fact that needs no action.
+func (r *Report) Note(id, evidence string) { r.Notes = append(r.Notes, newFinding(id, evidence, "")) }
+
+func newFinding(id, evidence, fix string) Finding {
+	return Finding{ID: id, Evidence: evidence, Fix: strings.FieldsFunc(fix, func(r rune) bool { return r == '\n' })}
+}
+
+// Skip records checks that could not run.
+func (r *Report) Skip(reason string, ids ...string) {
+	for _, id := range ids {
+		if s := (Skipped{ID: id, Reason: reason}); !slices.Contains(r.Skipped, s) {
+			r.Skipped = append(r.Skipped, s)
+		}
+	}
+}
+
+// Record files a *relay.SetupError as a finding and any other error as a check that could not run.
+// It reports whether the check passed.
+func (r *Report) Record(id string, err error) bool {
+	if setup := relay.AsSetup(err); setup != nil {
+		r.Unreachable = r.Unreachable || setup.Kind == relay.SetupUnreachable
+		r.Add(id, setup.Thing+": "+setup.Reason, setup.Fix)
+	} else if err != nil {
+		r.Failed = true
+		r.Skip(err.Error(), id)
+	}
+	return err == nil
+}
