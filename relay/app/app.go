@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/encoder"
 	"github.com/postrider/postrider/relay/internal/tracing"
 	"github.com/postrider/postrider/relay/kafka"
 )
@@ -199,7 +200,7 @@ func (a *app) once(ctx context.Context) error {
 	defer a.watchUnknownStatus(ctx, store)()
 	defer a.startRetention(ctx, store)()
 	o := a.relayOptions(store)
-	if o.Encode, err = a.encoder(ctx); err != nil {
+	if o.Encode, err = encoder.New(ctx, a.cfg); err != nil {
 		_ = store.Close()
 		return err
 	}

@@ -104,7 +104,7 @@ func (t *Topic) run(ctx context.Context, act Act) (Result, error) {
 		return Result{}, err
 	}
 	if act.DryRun {
-		parts, err := r.committed(ctx)
+		parts, err := r.Committed(ctx)
 		if err != nil {
 			return Result{}, err
 		}
@@ -115,7 +115,7 @@ func (t *Topic) run(ctx context.Context, act Act) (Result, error) {
 		res, err := p.dry(ctx, r)
 		res.Seen = make(map[int32]int64, len(parts))
 		for partition, e := range parts {
-			res.Seen[partition] = e.to
+			res.Seen[partition] = e.To
 		}
 		return res, err
 	}
@@ -126,7 +126,7 @@ func (t *Topic) run(ctx context.Context, act Act) (Result, error) {
 	defer w.close()
 	// From here on nobody who began earlier can commit: what the topic now tells stays true, unless we are
 	// overtaken ourselves and cannot commit.
-	parts, err := r.settled(ctx)
+	parts, err := r.Settled(ctx)
 	if err != nil {
 		return Result{}, err
 	}
@@ -139,7 +139,7 @@ func (t *Topic) run(ctx context.Context, act Act) (Result, error) {
 		if !p.targets[name] {
 			continue
 		}
-		if err := t.ensure(ctx, name, len(r.lead)); err != nil {
+		if err := t.ensure(ctx, name, len(r.Leaders)); err != nil {
 			return res, err
 		}
 	}
@@ -187,7 +187,7 @@ func positions(stubs []stub) []Position {
 func (r *reader) shown(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, 5*time.Second)
 	defer cancel()
-	_, _ = r.settled(ctx)
+	_, _ = r.Settled(ctx)
 }
 
 // ensure makes a group's replay topic with as many partitions as the dead-letter topic has, unless it is there.

@@ -258,13 +258,13 @@ func (r *reader) fetchAll(ctx context.Context, at []Position) ([]*kgo.Record, er
 		places[p] = i
 		e, ok := spans[p.Partition]
 		if !ok {
-			e = extent{p.Offset, p.Offset + 1}
+			e = extent{From: p.Offset, To: p.Offset + 1}
 		}
-		spans[p.Partition] = extent{min(e.from, p.Offset), max(e.to, p.Offset+1)}
+		spans[p.Partition] = extent{From: min(e.From, p.Offset), To: max(e.To, p.Offset+1)}
 	}
 	found := make([]*kgo.Record, len(at))
 	for _, partition := range slices.Sorted(maps.Keys(spans)) {
-		err := r.read(ctx, partition, spans[partition], func(rec *kgo.Record) error {
+		err := r.Read(ctx, partition, spans[partition], func(rec *kgo.Record) error {
 			if i, ok := places[Position{rec.Partition, rec.Offset}]; ok {
 				found[i] = alone(rec)
 			}
@@ -276,7 +276,7 @@ func (r *reader) fetchAll(ctx context.Context, at []Position) ([]*kgo.Record, er
 	}
 	for i, rec := range found {
 		if rec == nil {
-			return nil, notThere(r.topic, at[i].String())
+			return nil, notThere(r.Topic, at[i].String())
 		}
 	}
 	return found, nil

@@ -2,193 +2,20 @@ package deadletters
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"os"
-	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/postrider/postrider/relay/internal/topicread"
 )
 
-// reader reads the topic's committed records, partition after partition, by single requests: so it ends where it was
-// told to, whatever aborted transactions or retention have left at the end.
-type reader struct {
-	c     *kgo.Client
-	topic string
-	id    kadm.TopicID
-	lead  map[int32]int32 // the broker of each partition
-	bytes int32           // to ask for in one fetch
-}
+// reader reads a dead-letter topic.
+type reader struct{ *topicread.Reader }
 
-// Bounds of reading.
-const (
-	fetchBytes = 4 << 20 // of one answer; a single larger record comes all the same
-	fetchTries = 20      // in a row without an answer
-	fetchPause = 250 * time.Millisecond
-)
+type extent = topicread.Extent
+
+var rest = topicread.Sleep
 
 func newReader(ctx context.Context, c *kgo.Client, topic string) (*reader, error) {
-	r := &reader{c: c, topic: topic, bytes: fetchBytes}
-	return r, r.layout(ctx)
-}
-
-// layout asks which broker leads which partition.
-func (r *reader) layout(ctx context.Context) error {
-	m, err := kadm.NewClient(r.c).Metadata(ctx, r.topic)
-	if err != nil {
-		return fmt.Errorf("look up topic %s: %w", r.topic, err)
-	}
-	t := m.Topics[r.topic]
-	if t.Err != nil {
-		return fmt.Errorf("look up topic %s: %w", r.topic, t.Err)
-	}
-	r.id, r.lead = t.ID, make(map[int32]int32, len(t.Partitions))
-	for _, p := range t.Partitions {
-		r.lead[p.Partition] = p.Leader
-	}
-	return nil
-}
-
-// extent is what a partition holds: offsets [from, to).
-type extent struct{ from, to int64 }
-
-// committed says what each partition holds of committed records, below the first open transaction.
-func (r *reader) committed(ctx context.Context) (map[int32]extent, error) {
-	return r.extents(ctx, (*kadm.Client).ListCommittedOffsets)
-}
-
-// settled waits until everything that the topic holds now is committed or aborted.
-func (r *reader) settled(ctx context.Context) (map[int32]extent, error) {
-	all, err := r.extents(ctx, (*kadm.Client).ListEndOffsets)
-	for err == nil {
-		var stable map[int32]extent
-		if stable, err = r.committed(ctx); err != nil {
-			break
-		}
-		open := false
-		for p, e := range all {
-			open = open || stable[p].to < e.to
-		}
-		if !open {
-			return all, nil
-		}
-		if rest(ctx, 20*time.Millisecond) != nil {
-			err = fmt.Errorf("wait for open transactions in topic %s: %w", r.topic, context.Cause(ctx))
-		}
-	}
-	return nil, err
-}
-
-func (r *reader) extents(ctx context.Context,
-	list func(*kadm.Client, context.Context, ...string) (kadm.ListedOffsets, error),
-) (map[int32]extent, error) {
-	adm := kadm.NewClient(r.c)
-	ends, err := list(adm, ctx, r.topic)
-	if err == nil {
-		err = ends.Error()
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read the end offsets of topic %s: %w", r.topic, err)
-	}
-	starts, err := adm.ListStartOffsets(ctx, r.topic)
-	if err == nil {
-		err = starts.Error()
-	}
-	if err != nil {
-		return nil, fmt.Errorf("read the start offsets of topic %s: %w", r.topic, err)
-	}
-	all := make(map[int32]extent, len(r.lead))
-	ends.Each(func(o kadm.ListedOffset) {
-		start, _ := starts.Lookup(r.topic, o.Partition)
-		all[o.Partition] = extent{start.Offset, o.Offset}
-	})
-	return all, nil
-}
-
-// read hands each committed record of a partition in [e.from, e.to) to each. The record's memory is the caller's only
-// while each runs, if it does not keep parts of it.
-func (r *reader) read(ctx context.Context, partition int32, e extent, each func(*kgo.Record) error) error {
-	for tries := 0; e.from < e.to; {
-		got, next, err := r.fetch(ctx, partition, e.from)
-		switch {
-		case err == nil:
-			tries = 0
-		case ctx.Err() != nil:
-			return context.Cause(ctx)
-		case tries >= fetchTries || !passing(err):
-			return fmt.Errorf("read partition %d of topic %s: %w", partition, r.topic, err)
-		default:
-			tries++
-			if errors.Is(err, os.ErrDeadlineExceeded) { // the link may be too slow for so much
-				r.bytes = max(r.bytes/8, 16<<10)
-			}
-			if err := rest(ctx, fetchPause); err != nil {
-				return err
-			}
-			_ = r.layout(ctx) // the next fetch tells what is wrong
-			continue
-		}
-		for _, rec := range got {
-			if rec.Offset >= e.to {
-				break
-			}
-			if err := each(rec); err != nil {
-				return err
-			}
-		}
-		e.from = next
-	}
-	return nil
-}
-
-func passing(err error) bool {
-	return errors.Is(err, os.ErrDeadlineExceeded) || kerr.IsRetriable(err) || kgo.IsRetryableBrokerErr(err) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errShort)
-}
-
-var errShort = errors.New("the broker returned no result for the partition")
-
-// fetch asks the partition's broker once. next is where to go on, over what is not returned.
-func (r *reader) fetch(ctx context.Context, partition int32, from int64) (got []*kgo.Record, next int64, err error) {
-	req := kmsg.NewPtrFetchRequest()
-	req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.IsolationLevel = 500, 1, r.bytes, 1
-	rt := kmsg.NewFetchRequestTopic()
-	rt.Topic, rt.TopicID = r.topic, r.id
-	rp := kmsg.NewFetchRequestTopicPartition()
-	rp.Partition, rp.FetchOffset, rp.PartitionMaxBytes = partition, from, r.bytes
-	rt.Partitions = append(rt.Partitions, rp)
-	req.Topics = append(req.Topics, rt)
-	answer, err := r.c.Broker(int(r.lead[partition])).RetriableRequest(ctx, req)
-	if err != nil {
-		return nil, from, err
-	}
-	resp := answer.(*kmsg.FetchResponse)
-	if err := kerr.ErrorForCode(resp.ErrorCode); err != nil {
-		return nil, from, err
-	}
-	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
-		return nil, from, errShort
-	}
-	part := &resp.Topics[0].Partitions[0]
-	if errors.Is(kerr.ErrorForCode(part.ErrorCode), kerr.OffsetOutOfRange) && part.LogStartOffset > from {
-		return nil, part.LogStartOffset, nil // retention was here
-	}
-	fetched, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{
-		Offset: from, IsolationLevel: kgo.ReadCommitted(), Topic: r.topic, Partition: partition,
-	}, part, kgo.DefaultDecompressor(), nil)
-	return fetched.Records, next, fetched.Err
-}
-
-// rest waits so long, or until ctx ends: then it returns why.
-func rest(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
+	r, err := topicread.New(ctx, c, topic)
+	return &reader{r}, err
 }

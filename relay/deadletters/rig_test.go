@@ -137,11 +137,11 @@ func committed(t *testing.T, x *rig, topic string) []*kgo.Record {
 	t.Helper()
 	r, err := newReader(t.Context(), x.c, topic)
 	require.NoError(t, err)
-	parts, err := r.settled(t.Context())
+	parts, err := r.Settled(t.Context())
 	require.NoError(t, err)
 	var recs []*kgo.Record
 	for p := range int32(len(parts)) {
-		require.NoError(t, r.read(t.Context(), p, parts[p], func(rec *kgo.Record) error {
+		require.NoError(t, r.Read(t.Context(), p, parts[p], func(rec *kgo.Record) error {
 			recs = append(recs, alone(rec))
 			return nil
 		}))

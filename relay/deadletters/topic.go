@@ -86,7 +86,7 @@ func (t *Topic) List(ctx context.Context, f Filter, limit int) (letters []Letter
 	if err != nil {
 		return nil, 0, t.explain(err)
 	}
-	parts, err := r.committed(ctx)
+	parts, err := r.Committed(ctx)
 	if err != nil {
 		return nil, 0, t.explain(err)
 	}
@@ -128,7 +128,7 @@ func (t *Topic) Get(ctx context.Context, id string) ([]Full, error) {
 	if err != nil {
 		return nil, t.explain(err)
 	}
-	parts, err := r.committed(ctx)
+	parts, err := r.Committed(ctx)
 	if err != nil {
 		return nil, t.explain(err)
 	}
@@ -171,7 +171,7 @@ type ledger map[int64]State
 func (r *reader) letters(ctx context.Context, parts map[int32]extent, each func(*Letter, *kgo.Record) error) error {
 	for _, partition := range slices.Sorted(maps.Keys(parts)) {
 		closed := ledger{}
-		err := r.read(ctx, partition, parts[partition], func(rec *kgo.Record) error {
+		err := r.Read(ctx, partition, parts[partition], func(rec *kgo.Record) error {
 			if a, ok := readAudit(rec); ok {
 				closed[a.of.Offset] = a.state
 			}
@@ -180,7 +180,7 @@ func (r *reader) letters(ctx context.Context, parts map[int32]extent, each func(
 		if err != nil {
 			return err
 		}
-		err = r.read(ctx, partition, parts[partition], func(rec *kgo.Record) error {
+		err = r.Read(ctx, partition, parts[partition], func(rec *kgo.Record) error {
 			if _, ok := readAudit(rec); ok || !dead(rec) {
 				return nil
 			}
@@ -205,8 +205,8 @@ func (r *reader) audited(ctx context.Context, l *Letter, parts map[int32]extent)
 	if l.State == Open {
 		return nil
 	}
-	after := extent{l.Position.Offset + 1, parts[l.Position.Partition].to}
-	err := r.read(ctx, l.Position.Partition, after, func(rec *kgo.Record) error {
+	after := extent{From: l.Position.Offset + 1, To: parts[l.Position.Partition].To}
+	err := r.Read(ctx, l.Position.Partition, after, func(rec *kgo.Record) error {
 		if a, ok := readAudit(rec); ok && a.of == l.Position {
 			l.By, l.At = a.by, a.at
 			return errEnough

@@ -61,6 +61,8 @@ func newRoot(c *cli) *cobra.Command {
 		statusCommand(c),
 		doctorCommand(c),
 		eventsCommand(c),
+		traceCommand(c),
+		verifyCommand(c),
 		pruneCommand(c),
 		partitionsCommand(c),
 		lanesCommand(c),

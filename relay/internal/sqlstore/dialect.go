@@ -29,6 +29,9 @@ type Admin struct {
 	Instant   func(column string) string // PostgreSQL: the column as timestamptz, which compares faster than Micros
 	SQLState  func(error) string
 
+	// Decode, if set, converts a scanned event from its SQL text to what the relay publishes.
+	Decode func(*relay.Event)
+
 	rare string // cached by rareSource
 }
 

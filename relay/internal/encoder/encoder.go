@@ -1,4 +1,5 @@
-package app
+// Package encoder builds the configured record encoder, for relays and for commands that check their records.
+package encoder
 
 import (
 	"context"
@@ -10,17 +11,18 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/mysql"
 )
 
-// encoder resolves record.json: auto. MySQL prints a JSON column with spaces, whereas Debezium decodes it from the
+// New resolves record.json: auto. MySQL prints a JSON column with spaces, whereas Debezium decodes it from the
 // binlog without them.
-func (a *app) encoder(ctx context.Context) (relay.Encoder, error) {
-	encoder, url := a.cfg.Encoder(), a.cfg.DatabaseURL()
-	if a.cfg.Record.JSON != "auto" || encoder.Profile != relay.ProfileDebezium || !strings.HasPrefix(url, "mysql:") {
+func New(ctx context.Context, cfg *config.Config) (relay.Encoder, error) {
+	encoder, url := cfg.Encoder(), cfg.DatabaseURL()
+	if cfg.Record.JSON != "auto" || encoder.Profile != relay.ProfileDebezium || !strings.HasPrefix(url, "mysql:") {
 		return encoder, nil
 	}
-	parts, err := outbox.SplitTable(a.cfg.Outbox.Table)
+	parts, err := outbox.SplitTable(cfg.Outbox.Table)
 	if err != nil {
 		return encoder, err
 	}
@@ -32,7 +34,7 @@ func (a *app) encoder(ctx context.Context) (relay.Encoder, error) {
 		return encoder, err
 	}
 	defer func() { _ = db.Close() }()
-	for column := range strings.SplitSeq(strings.TrimSuffix(a.cfg.Outbox.Columns.Payload, "?"), "|") {
+	for column := range strings.SplitSeq(strings.TrimSuffix(cfg.Outbox.Columns.Payload, "?"), "|") {
 		err := db.QueryRowContext(ctx, `SELECT data_type = 'json' FROM information_schema.columns
 			WHERE table_schema = COALESCE(?, DATABASE()) AND table_name = ? AND column_name = ?`,
 			schema, table, column).Scan(&encoder.CompactJSON)
@@ -43,6 +45,6 @@ func (a *app) encoder(ctx context.Context) (relay.Encoder, error) {
 			return encoder, fmt.Errorf("read the payload column's type: %w", err)
 		}
 	}
-	return encoder, &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + a.cfg.Outbox.Table,
+	return encoder, &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + cfg.Outbox.Table,
 		Reason: "does not exist or has no readable payload column", Fix: "check outbox.table, outbox.columns.payload and the SELECT privilege"}
 }

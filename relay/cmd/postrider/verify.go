@@ -1,0 +1,210 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/app"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/duration"
+	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/ops/verify"
+	"github.com/postrider/postrider/relay/internal/retention"
+	"github.com/postrider/postrider/relay/kafka"
+)
+
+type verifyFlags struct {
+	since, until, reason string
+	limit                int
+	repair, dryRun, yes  bool
+}
+
+func verifyCommand(c *cli) *cobra.Command {
+	var f verifyFlags
+	cmd := &cobra.Command{
+		Use:   "verify",
+		Short: "Compare sent events with their Kafka records",
+		Long: "Compare SENT rows with the committed records in Kafka, and list missing, duplicated, altered and\n" +
+			"out-of-order events. Expired and compacted records are not findings. Exits with 3 if there are findings.",
+		Example: "  postrider verify --since 24h\n  postrider verify --since 2026-03-01 --until 2026-03-02 --repair --dry-run",
+		Args:    args(cobra.NoArgs),
+		RunE:    func(cmd *cobra.Command, _ []string) error { return f.run(cmd.Context(), c) },
+	}
+	fl := cmd.Flags()
+	fl.StringVar(&f.since, "since", "", "check rows created from this age or time on, such as 24h or 2026-03-01T12:00:00Z (default all)")
+	fl.StringVar(&f.until, "until", "", "check rows created before this age or time")
+	fl.IntVar(&f.limit, "limit", 1000, "maximum findings of each kind to list, and events to repair")
+	fl.BoolVar(&f.repair, "repair", false, "queue the missing events to be sent again")
+	fl.StringVar(&f.reason, "reason", "verify --repair", "reason to store in the audit table")
+	fl.BoolVar(&f.dryRun, "dry-run", false, dryRunUsage)
+	fl.BoolVar(&f.yes, "yes", false, yesUsage)
+	return cmd
+}
+
+func parseBound(flag, text string) (verify.Bound, error) {
+	if text = strings.TrimSpace(text); text == "" {
+		return verify.Bound{}, nil
+	}
+	if text == "now" {
+		text = "0s"
+	}
+	if age, err := duration.Parse(text); err == nil && age >= 0 {
+		return verify.Bound{Age: max(age, 1)}, nil
+	}
+	for _, layout := range []string{time.RFC3339, "2006-01-02T15:04:05Z07", "2006-01-02T15:04:05", "2006-01-02T15:04Z07:00", "2006-01-02T15:04", time.DateOnly} {
+		if t, err := time.Parse(layout, strings.Replace(text, " ", "T", 1)); err == nil {
+			return verify.Bound{Time: t}, nil
+		}
+	}
+	return verify.Bound{}, &usageError{thing: flag, reason: "not an age or a time", next: "use a value such as 24h, 2026-03-01 or 2026-03-01T12:00:00+08:00"}
+}
+
+func (f *verifyFlags) run(ctx context.Context, c *cli) error {
+	since, errSince := parseBound("--since", f.since)
+	until, errUntil := parseBound("--until", f.until)
+	if err := errors.Join(errSince, errUntil); err != nil {
+		return err
+	}
+	if f.limit < 1 {
+		return &usageError{thing: "--limit", reason: "must be at least 1"}
+	}
+	return c.withChecker(ctx, func(cfg *config.Config, store app.Store, checker *verify.Checker) error {
+		outbox := store.(retention.Table).SQL()
+		report, err := checker.Verify(ctx, outbox, verify.Options{Since: since, Until: until, Limit: f.limit})
+		if err != nil {
+			return indexAdvice(ctx, err, outbox.Name, outbox.Columns.CreatedAt)
+		}
+		doc := struct {
+			verify.Report
+			Repair *ops.Repair `json:"repair,omitempty"`
+		}{Report: report}
+		if c.format != "json" { // the findings come before the confirmation
+			if err := c.print(nil, func(t *table) { drawReport(t, &report) }); err != nil {
+				return err
+			}
+		}
+		if f.repair && report.Totals.Missing > 0 {
+			doc.Repair, err = f.resend(ctx, c, cfg, store, &report)
+		}
+		if c.format == "json" {
+			err = errors.Join(err, printJSON(c.out, doc))
+		}
+		if err == nil && report.Totals != (verify.Totals{}) {
+			return withCode(exitFindings, nil)
+		}
+		return err
+	})
+}
+
+func (f *verifyFlags) resend(ctx context.Context, c *cli, cfg *config.Config, store app.Store, report *verify.Report) (*ops.Repair, error) {
+	if report.Totals.Missing > int64(f.limit) {
+		return nil, &usageError{thing: "--repair", reason: fmt.Sprintf("%d events are missing, more than --limit", report.Totals.Missing),
+			next: "raise --limit, or repair shorter ranges, oldest first"}
+	}
+	var filter relay.Filter
+	for _, missing := range report.Missing {
+		filter.EventIDs = append(filter.EventIDs, missing.EventID)
+	}
+	o := ops.ReplayOptions{RepairOptions: ops.RepairOptions{DryRun: true, Logger: c.logger(cfg), Audit: ops.Audit{Table: cfg.Table().Name, Reason: f.reason}}}
+	warned := map[string]bool{} // the real run repeats the dry run's warnings
+	o.Warn = func(text string) {
+		if !warned[text] {
+			c.talk("postrider: %s", printable(text))
+		}
+		warned[text] = true
+	}
+	res, err := ops.Replay(ctx, store, filter, o)
+	if err == nil && !f.dryRun && res.Done > 0 {
+		if !f.yes {
+			if err := c.confirm(ctx, "resend "+number(int(res.Done), "missing event")); err != nil {
+				return nil, err
+			}
+		}
+		if store, err = app.OpenStore(ctx, cfg); err != nil {
+			return nil, err
+		}
+		defer func() { _ = store.Close() }()
+		o.DryRun = false
+		res, err = ops.Replay(ctx, store, filter, o)
+	}
+	if err != nil && res.Done == 0 {
+		return nil, err
+	}
+	c.talk("%s", repairLine(res, "queued for a relay to resend"))
+	return &res, errors.Join(err, errors.Join(res.Refused...))
+}
+
+func drawReport(t *table, r *verify.Report) {
+	summary := fmt.Sprintf("%d checked", r.Checked)
+	for _, kind := range []struct {
+		name  string
+		total int64
+		list  []verify.Finding
+	}{
+		{"missing", r.Totals.Missing, r.Missing}, {"duplicated", r.Totals.Doubled, r.Doubled},
+		{"altered", r.Totals.Altered, r.Altered}, {"out of order", r.Totals.OutOfOrder, r.OutOfOrder},
+	} {
+		summary += fmt.Sprintf(", %d %s", kind.total, kind.name)
+		for _, f := range kind.list {
+			where := f.Topic
+			if len(f.Records) > 0 {
+				where = strings.Trim(fmt.Sprint(f.Records), "[]")
+			}
+			t.row(kind.name, f.EventID, where, f.Detail)
+		}
+		if more := kind.total - int64(len(kind.list)); more > 0 {
+			t.row(kind.name, fmt.Sprintf("and %d more; raise --limit to list them", more))
+		}
+	}
+	t.row(summary)
+	t.row(fmt.Sprintf("not findings: %d unsent, %d expired, %d compacted, %d replayed, %d unidentified", r.Unsent, r.Expired, r.Compacted, r.Replayed, r.Unidentified))
+	for _, note := range r.Notes {
+		t.row(note)
+	}
+}
+
+// withChecker opens the table read-only and prepares a Kafka client.
+func (c *cli) withChecker(ctx context.Context, do func(*config.Config, app.Store, *verify.Checker) error) error {
+	if _, err := c.outputFormat("table", "json"); err != nil {
+		return err
+	}
+	cfg, err := c.loadConfig(needKafka)
+	if err != nil {
+		return err
+	}
+	store, err := app.LookStore(ctx, cfg)
+	if err != nil {
+		return because(ctx, err)
+	}
+	defer func() { _ = store.Close() }()
+	props, _, _ := kafka.Parse(cfg.Kafka.Reveal()) // loadConfig has reported its problems
+	cluster, err := kafka.NewCluster(props, kafka.Options{Logger: c.logger(cfg)})
+	if err != nil {
+		return err
+	}
+	defer cluster.Close()
+	checker, err := verify.New(ctx, cfg, cluster)
+	if err != nil {
+		return because(ctx, err)
+	}
+	defer checker.Close()
+	return because(ctx, do(cfg, store, checker))
+}
+
+// indexAdvice names the index that would have avoided a statement timeout.
+func indexAdvice(ctx context.Context, err error, table, columns string) error {
+	if ctx.Err() != nil || relay.AsSetup(err) != nil {
+		return err
+	}
+	err = tooSlow(err)
+	if slow := relay.AsSetup(err); slow != nil && columns != "" {
+		slow.Fix = fmt.Sprintf("check for locks on the table\non a large table, create an index on %s (%s)", table, columns)
+	}
+	return err
+}

@@ -1,0 +1,128 @@
+// Package verify compares outbox rows with their Kafka records, for the trace and verify commands.
+package verify
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"hash/maphash"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/postrider/postrider/relay"
+)
+
+const replayHeader = "postrider_replay"
+
+var seed = maphash.MakeSeed()
+
+// Position is where a record is.
+type Position struct {
+	Topic     string `json:"topic"`
+	Partition int32  `json:"partition"`
+	Offset    int64  `json:"offset"`
+}
+
+// String returns topic[partition]@offset.
+func (p Position) String() string { return fmt.Sprintf("%s[%d]@%d", p.Topic, p.Partition, p.Offset) }
+
+// digest stands for a record's content. Zero is a null key or value.
+type digest struct{ Key, Value, Headers uint64 }
+
+func hash(b []byte) uint64 {
+	if b == nil {
+		return 0
+	}
+	return maphash.Bytes(seed, b) | 1
+}
+
+// differences names the parts in which two records differ.
+func (d digest) differences(other digest) (parts []string) {
+	if d.Key != other.Key {
+		parts = append(parts, "key")
+	}
+	if d.Value != other.Value {
+		parts = append(parts, "value")
+	}
+	if d.Headers != other.Headers {
+		parts = append(parts, "headers")
+	}
+	return parts
+}
+
+// entry summarizes a row or a record. Fields are exported for encoding/gob.
+type entry struct {
+	Group uint64 // what the entry is sorted by first: a hash of the event id, later of the key
+	IsRow bool
+	ID    string
+	At    Position // of a row: its receipt; without one, the expected partition or -1, and offset -1
+	Time  int64    // in milliseconds: created_at or the record's timestamp
+	Sum   digest
+
+	Replay bool   // an operator had it sent again
+	Seq    int64  // the row's rank in id order, from 1
+	RowKey uint64 // the key that the relay orders by, which a route may replace in the record
+	Found  bool   // At is where the row's first record is
+}
+
+// addHeader ignores order, which jsonb does not keep when a replay rewrites the row's headers.
+func (e *entry) addHeader(name string, value []byte) {
+	if strings.HasPrefix(name, replayHeader) {
+		e.Replay = true
+		return
+	}
+	e.Sum.Headers += maphash.Comparable(seed, [2]uint64{maphash.String(seed, name), maphash.Bytes(seed, value)})
+}
+
+// expected summarizes the record that a relay with this configuration builds from the row. It also returns its key.
+func (c *Checker) expected(row *relay.EventRow) (*entry, []byte, error) {
+	if row.Malformed != nil {
+		return nil, nil, row.Malformed
+	}
+	to, failure := c.router.Route(&row.Event)
+	if row.Receipt != nil && row.Receipt.Topic != "" { // routes may have changed since
+		to.Topic, failure = row.Receipt.Topic, nil
+	}
+	if failure != nil {
+		return nil, nil, errors.New(failure.Text)
+	}
+	record, failure := c.encoder.Encode(&row.Event, to)
+	if failure != nil {
+		return nil, nil, errors.New(failure.Text)
+	}
+	e := &entry{IsRow: true, ID: row.ID, At: Position{to.Topic, -1, -1}, Time: max(0, row.CreatedAt.UnixMilli()),
+		Sum: digest{Key: hash(record.Key), Value: hash(record.Value)}}
+	for _, h := range record.Headers {
+		e.addHeader(h.Name, h.Value)
+	}
+	if row.Key != nil {
+		e.RowKey = maphash.String(seed, *row.Key) | 1
+	}
+	if to.Partition != nil {
+		e.At.Partition = *to.Partition
+	}
+	if row.Receipt != nil && row.Receipt.Offset >= 0 {
+		e.At.Partition, e.At.Offset = row.Receipt.Partition, row.Receipt.Offset
+	}
+	return e, record.Key, nil
+}
+
+// observed summarizes a record. It accepts either profile's id header, so a change of profile does not look like loss.
+func (c *Checker) observed(r *kgo.Record) *entry {
+	e := &entry{At: Position{r.Topic, r.Partition, r.Offset}, Time: r.Timestamp.UnixMilli(), Sum: digest{Key: hash(r.Key), Value: hash(r.Value)}}
+	var own, debezium string
+	for _, h := range r.Headers {
+		e.addHeader(h.Key, h.Value)
+		switch h.Key {
+		case "event_id":
+			own = string(h.Value)
+		case "id":
+			debezium = string(h.Value)
+		}
+	}
+	if e.ID = cmp.Or(own, debezium); c.encoder.Profile == relay.ProfileDebezium {
+		e.ID = cmp.Or(debezium, own)
+	}
+	return e
+}

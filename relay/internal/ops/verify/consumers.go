@@ -1,0 +1,155 @@
+package verify
+
+import (
+	"cmp"
+	"context"
+	"database/sql"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/postrider/postrider/inbox"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/deadletters"
+)
+
+// Group is what one consumer group did with an event.
+type Group struct {
+	Group       string `json:"group"`
+	Committed   *int64 `json:"committed_offset"`
+	Passed      *bool  `json:"passed"`
+	DeadLetter  string `json:"dead_letter"` // none, open, replayed, discarded or unknown
+	Inbox       string `json:"inbox"`       // processed, absent or unknown
+	ProcessedAt string `json:"processed_at,omitempty"`
+}
+
+// Inbox is a consumer group's database, or why it could not be opened.
+type Inbox struct {
+	DB       *sql.DB
+	Postgres bool
+	Err      error
+}
+
+// traceConsumers adds the consumer groups. What fails here is listed as unseen: the rest is still useful.
+func (c *Checker) traceConsumers(ctx context.Context, traces []Trace, o TraceOptions) {
+	var sent []*Trace
+	var ids []string
+	for i := range traces {
+		if t := &traces[i]; t.Record.State != "unsent" {
+			sent, ids = append(sent, t), append(ids, t.EventID)
+		}
+	}
+	if len(sent) == 0 {
+		return
+	}
+	unseen := func(what string, err error) {
+		for _, t := range sent {
+			t.Unseen = append(t.Unseen, what+": "+err.Error())
+		}
+	}
+	limited, cancel := context.WithTimeout(ctx, searchLimit)
+	defer cancel()
+	named := slices.AppendSeq(slices.Clone(o.Groups), maps.Keys(o.Inboxes))
+	names := slices.Clone(named)
+	if len(o.Groups) == 0 {
+		listed, err := c.admin.ListGroups(limited)
+		if err != nil {
+			unseen("consumer groups", err)
+		}
+		names = append(names, listed.Groups()...)
+	}
+	slices.Sort(names)
+	names = slices.Compact(names)
+	offsets := c.admin.FetchManyOffsets(limited, names...)
+	for _, name := range names {
+		fetched := offsets[name]
+		if fetched.Err != nil {
+			unseen("offsets of group "+name, fetched.Err)
+		}
+		var dead map[string]string
+		for _, t := range sent {
+			at := cmp.Or(t.Record.Position, &Position{})
+			if len(fetched.Fetched[at.Topic]) == 0 && !slices.Contains(named, name) {
+				continue
+			}
+			var err error
+			if dead == nil {
+				if dead, err = c.deadLetters(ctx, name, ids); err != nil {
+					unseen("dead letters of group "+name, err)
+				}
+			}
+			g := Group{Group: name, DeadLetter: cmp.Or(dead[t.EventID], "unknown"), Inbox: "unknown"}
+			if offset, ok := fetched.Fetched.Lookup(at.Topic, at.Partition); ok && offset.Err == nil && offset.At >= 0 {
+				g.Committed, g.Passed = &offset.At, new(offset.At > at.Offset)
+			}
+			if box, ok := o.Inboxes[name]; !ok {
+				t.Unseen = append(t.Unseen, fmt.Sprintf("inbox of group %[1]s: pass --inbox %[1]s=URL", name))
+			} else if err := box.look(ctx, &g, t.EventID); err != nil {
+				t.Unseen = append(t.Unseen, fmt.Sprintf("inbox of group %s: %v", name, err))
+			}
+			t.Groups = append(t.Groups, g)
+		}
+	}
+	for _, t := range sent {
+		if len(t.Groups) == 0 {
+			t.Unseen = append(t.Unseen, "consumer groups: none found for this record; name one with --group")
+		}
+	}
+}
+
+// deadLetters returns the state of each event's newest dead-letter record. The map is never nil.
+func (c *Checker) deadLetters(ctx context.Context, group string, ids []string) (map[string]string, error) {
+	states := map[string]string{}
+	ctx, cancel := context.WithTimeout(ctx, searchLimit)
+	defer cancel()
+	topic, err := deadletters.New(c.cluster, deadletters.TopicOf(group))
+	if err != nil {
+		return states, err
+	}
+	defer topic.Close()
+	found, _, err := topic.List(ctx, deadletters.Filter{IDs: ids, States: []deadletters.State{deadletters.Open, deadletters.Replayed, deadletters.Discarded}}, 100*len(ids))
+	if setup := relay.AsSetup(err); setup != nil {
+		return states, fmt.Errorf("%s: %s", setup.Thing, setup.Reason) // its remedies are for another command
+	} else if err != nil {
+		return states, err
+	}
+	for _, id := range ids {
+		states[id] = "none"
+	}
+	for i := range found {
+		states[found[i].EventID] = string(found[i].State)
+	}
+	return states, nil
+}
+
+// look reads the event's row from the inbox layouts that the library has presets for.
+func (b Inbox) look(ctx context.Context, g *Group, id string) (failure error) {
+	if b.Err != nil {
+		return b.Err
+	}
+	ctx, cancel := context.WithTimeout(ctx, searchLimit)
+	defer cancel()
+	query := "SELECT count(*), max(%s) FROM %s WHERE %s = ? AND event_id = ?"
+	if b.Postgres {
+		query = "SELECT count(*), max(%s) FROM %s WHERE %s = $1 AND event_id = $2"
+	}
+	for _, layout := range []inbox.Options{{Table: "inbox_events"}, inbox.ArticlePostgres(), inbox.ArticleMySQL()} {
+		var n int
+		var at sql.NullString
+		err := b.DB.QueryRowContext(ctx, fmt.Sprintf(query, cmp.Or(layout.Columns.ProcessedAt, "processed_at"), layout.Table,
+			cmp.Or(layout.Columns.ConsumerGroup, "consumer_group")), g.Group, id).Scan(&n, &at)
+		switch {
+		case err != nil:
+			failure = cmp.Or(failure, err)
+		case n > 0:
+			g.Inbox, g.ProcessedAt = "processed", at.String
+			return nil
+		default:
+			g.Inbox = "absent"
+		}
+	}
+	if g.Inbox == "absent" {
+		return nil
+	}
+	return failure
+}

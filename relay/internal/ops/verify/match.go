@@ -1,0 +1,229 @@
+package verify
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// maxCopies bounds the records kept of one event.
+const maxCopies = 10
+
+// matcher joins rows and records by event id, then walks each key to check order and explain absent records.
+type matcher struct {
+	Report
+	topics      map[string]*topic
+	limit       int
+	unordered   bool
+	byID, byKey sorter
+}
+
+func newMatcher(topics map[string]*topic, limit, inMemory int) *matcher {
+	return &matcher{
+		Report: Report{Missing: []Finding{}, Doubled: []Finding{}, Altered: []Finding{}, OutOfOrder: []Finding{}, Notes: []string{}},
+		topics: topics, limit: limit, byID: sorter{compare: idOrder, limit: inMemory}, byKey: sorter{compare: keyOrder, limit: inMemory},
+	}
+}
+
+func (m *matcher) close() {
+	m.byID.close()
+	m.byKey.close()
+}
+
+func idOrder(a, b *entry) int {
+	if a.Group != b.Group {
+		return cmp.Compare(a.Group, b.Group)
+	}
+	// Rows come first, as records have no Seq yet.
+	return cmp.Or(strings.Compare(a.ID, b.ID), cmp.Compare(b.Seq, a.Seq), cmp.Compare(a.At.Partition, b.At.Partition), cmp.Compare(a.At.Offset, b.At.Offset))
+}
+
+func keyOrder(a, b *entry) int {
+	switch {
+	case a.Group != b.Group:
+		return cmp.Compare(a.Group, b.Group)
+	case a.IsRow == b.IsRow:
+		return cmp.Or(cmp.Compare(a.RowKey, b.RowKey), cmp.Compare(a.Seq, b.Seq))
+	case a.IsRow:
+		return 1
+	}
+	return -1
+}
+
+func (m *matcher) add(e *entry) error {
+	if e.ID == "" {
+		return m.addByKey(e)
+	}
+	e.Group = groupOf(e.At.Topic, e.ID)
+	return m.byID.add(e)
+}
+
+func (m *matcher) addByKey(e *entry) error {
+	e.Group = groupOf(e.At.Topic, e.Sum.Key)
+	return m.byKey.add(e)
+}
+
+func (m *matcher) report(list *[]Finding, total *int64, row *entry, detail string, records ...*entry) {
+	if *total++; len(*list) >= m.limit {
+		return
+	}
+	f := Finding{EventID: row.ID, Topic: row.At.Topic, Detail: detail}
+	for _, r := range records {
+		f.Records = append(f.Records, r.At)
+	}
+	*list = append(*list, f)
+}
+
+func (m *matcher) finish(ctx context.Context) error {
+	var rows, records []*entry
+	err := m.byID.drain(ctx, func(e *entry) error {
+		if len(rows) > 0 && (e.Group != rows[0].Group || e.ID != rows[0].ID) {
+			if err := m.join(rows, records); err != nil {
+				return err
+			}
+			rows, records = rows[:0], records[:0]
+		}
+		switch {
+		case e.IsRow:
+			rows = append(rows, e)
+		case len(rows) == 0 && m.topics[e.At.Topic].compacted: // its row is pruned or out of range, but it supersedes others
+			return m.addByKey(e)
+		case len(rows) > 0 && len(records) < len(rows)+maxCopies:
+			records = append(records, e)
+		}
+		return nil
+	})
+	if err == nil {
+		err = m.join(rows, records)
+	}
+	if err != nil {
+		return err
+	}
+	var k keyHistory
+	return m.byKey.drain(ctx, func(e *entry) error {
+		if e.Group != k.group {
+			k = keyHistory{group: e.Group}
+		}
+		return m.walk(ctx, &k, e)
+	})
+}
+
+// join matches the rows and records of one event id. A table without a unique index can have several such rows:
+// each but the last takes one equal record.
+func (m *matcher) join(rows, records []*entry) error {
+	for n, row := range slices.Backward(rows) {
+		own := records
+		if n > 0 {
+			own = nil
+			if i := slices.IndexFunc(records, func(r *entry) bool { return r.Sum == row.Sum }); i >= 0 {
+				own = []*entry{records[i]}
+				records = slices.Delete(records, i, i+1)
+			}
+		}
+		if len(own) > 0 {
+			m.compare(row, own)
+		}
+		if m.topics[row.At.Topic].compacted && (row.Found || row.Sum.Value == 0) {
+			successor := *row
+			successor.IsRow = false
+			if row.Found && own[len(own)-1].Replay { // it also supersedes later rows
+				successor = *own[len(own)-1]
+			}
+			if err := m.addByKey(&successor); err != nil {
+				return err
+			}
+		}
+		if err := m.addByKey(row); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func (m *matcher) compare(row *entry, records []*entry) {
+	row.Found, row.At, row.Replay = true, records[0].At, records[0].Replay
+	originals := 0
+	for _, r := range records {
+		if !r.Replay {
+			originals++
+		}
+	}
+	if originals < len(records) {
+		m.Replayed++
+	}
+	if originals > 1 {
+		m.report(&m.Doubled, &m.Totals.Doubled, row, "published more than once", records...)
+	}
+	if i := slices.IndexFunc(records, func(r *entry) bool { return r.Sum != row.Sum }); i >= 0 {
+		m.report(&m.Altered, &m.Totals.Altered, row, "differs in "+strings.Join(row.Sum.differences(records[i].Sum), ", "), records[i])
+	}
+}
+
+// keyHistory is what has been seen of one record key.
+type keyHistory struct {
+	group     uint64
+	lastSeq   int64  // the last row that supersedes earlier ones under compaction
+	other     *entry // the last record that has no place among the rows
+	anonymous *entry // the last record without an event id
+	previous  *entry // the preceding row that has a record
+}
+
+func later(a, b *entry) *entry {
+	if a == nil || b.At.Partition == a.At.Partition && b.At.Offset > a.At.Offset || b.At.Partition != a.At.Partition && b.Time > a.Time {
+		return b
+	}
+	return a
+}
+
+// mayFollow reports whether a record can be the row's own or a later one.
+func mayFollow(record, row *entry) bool {
+	if record == nil {
+		return false
+	}
+	if row.At.Offset >= 0 && row.At.Partition == record.At.Partition {
+		return record.At.Offset >= row.At.Offset
+	}
+	return record.Time+clockSkew >= row.Time
+}
+
+func (m *matcher) walk(ctx context.Context, k *keyHistory, e *entry) error {
+	if !e.IsRow {
+		if k.lastSeq = max(k.lastSeq, e.Seq); e.Seq == 0 {
+			k.other = later(k.other, e)
+		}
+		if e.ID == "" {
+			k.anonymous = later(k.anonymous, e)
+		}
+		return nil
+	}
+	previous := k.previous
+	ordered := !m.unordered && previous != nil && e.RowKey != 0 && previous.RowKey == e.RowKey && previous.At.Partition == e.At.Partition
+	if e.Found {
+		if e.Replay {
+			return nil
+		}
+		if k.previous = e; ordered && e.At.Offset < previous.At.Offset {
+			m.report(&m.OutOfOrder, &m.Totals.OutOfOrder, e, fmt.Sprintf("published before the older event %s at %s", previous.ID, previous.At), e)
+		}
+		return nil
+	}
+	t := m.topics[e.At.Topic]
+	expired, err := t.expired(ctx, e)
+	switch {
+	case err != nil:
+		return err
+	case expired && (e.At.Offset >= 0 || !ordered): // retention would have removed the key's older record first
+		m.Expired++
+	case t.compacted && (k.lastSeq >= e.Seq || mayFollow(k.other, e)):
+		m.Compacted++
+	case e.ID == "" || e.At.Offset < 0 && mayFollow(k.anonymous, e):
+		m.Unidentified++
+	case t.configErr != nil:
+		return t.configErr
+	default:
+		m.report(&m.Missing, &m.Totals.Missing, e, "marked as sent, but has no committed record")
+	}
+	return nil
+}

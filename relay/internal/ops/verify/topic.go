@@ -1,0 +1,186 @@
+package verify
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/encoder"
+	"github.com/postrider/postrider/relay/internal/topicread"
+	"github.com/postrider/postrider/relay/kafka"
+)
+
+// Rows carry the database's time and records the relay's.
+const (
+	clockSkew = int64(time.Minute / time.Millisecond)
+	zoneSkew  = int64(26 * time.Hour / time.Millisecond) // created_at may have been written in another zone
+)
+
+var errStop = errors.New("stop reading")
+
+// Checker reads events back from Kafka. It is not safe for concurrent use.
+type Checker struct {
+	cfg     *config.Config
+	router  relay.Router
+	encoder relay.Encoder
+	cluster *kafka.Cluster
+	client  *kgo.Client
+	admin   *kadm.Client
+	topics  map[string]*topic
+}
+
+// New does not contact Kafka yet. The caller closes the Checker.
+func New(ctx context.Context, cfg *config.Config, cluster *kafka.Cluster) (*Checker, error) {
+	enc, err := encoder.New(ctx, cfg)
+	if err != nil {
+		return nil, err
+	}
+	client, err := cluster.Client()
+	if err != nil {
+		return nil, err
+	}
+	return &Checker{cfg: cfg, router: cfg.Router(), encoder: enc, cluster: cluster, client: client,
+		admin: kadm.NewClient(client), topics: map[string]*topic{}}, nil
+}
+
+// Close closes the Kafka client.
+func (c *Checker) Close() { c.client.Close() }
+
+// topic is what is known about a topic. One that does not exist has no partitions.
+type topic struct {
+	*topicread.Reader
+	partitioner kgo.TopicPartitioner
+	compacted   bool
+	retention   int64 // milliseconds
+	configErr   error // matters only once a record is absent
+	extents     map[int32]topicread.Extent
+	oldest      map[int32]int64 // the time of a partition's first record, once looked up
+}
+
+func (t *topic) exists() bool { return len(t.Leaders) > 0 }
+
+func (c *Checker) topic(ctx context.Context, name string) (*topic, error) {
+	if t := c.topics[name]; t != nil {
+		return t, nil
+	}
+	reader, err := topicread.New(ctx, c.client, name)
+	if err != nil && !errors.Is(err, kerr.UnknownTopicOrPartition) {
+		return nil, kafkaError(ctx, name, err)
+	}
+	reader.Bytes = 256 << 10 // before decompression
+	t := &topic{Reader: reader, partitioner: kgo.StickyKeyPartitioner(nil).ForTopic(name)}
+	c.topics[name] = t
+	if !t.exists() {
+		return t, nil
+	}
+	described, err := c.admin.DescribeTopicConfigs(ctx, name)
+	for _, resource := range described {
+		err = errors.Join(err, resource.Err)
+		for _, setting := range resource.Configs {
+			switch setting.Key {
+			case "cleanup.policy":
+				t.compacted = strings.Contains(setting.MaybeValue(), "compact")
+			case "retention.ms":
+				t.retention, _ = strconv.ParseInt(setting.MaybeValue(), 10, 64)
+			}
+		}
+	}
+	t.configErr = kafkaError(ctx, name, err)
+	return t, nil
+}
+
+// place fills in the partition of a row without a receipt.
+func (t *topic) place(e *entry, key []byte) {
+	if e.At.Partition < 0 && key != nil && t.exists() {
+		e.At.Partition = int32(t.partitioner.Partition(&kgo.Record{Key: key}, len(t.Leaders)))
+	}
+}
+
+// settle fixes the offsets to read. It waits for open transactions, which hide the committed records behind them.
+func (t *topic) settle(ctx context.Context, limit time.Duration) (err error) {
+	if !t.exists() {
+		return nil
+	}
+	wait, cancel := context.WithTimeout(ctx, limit)
+	defer cancel()
+	t.oldest = map[int32]int64{}
+	if t.extents, err = t.Settled(wait); err != nil && wait.Err() != nil {
+		if _, err = t.Committed(ctx); err == nil {
+			return &relay.SetupError{Kind: relay.SetupConflict, Thing: "topic " + t.Topic, Reason: fmt.Sprintf("a transaction has been open for over %s and hides later records", limit),
+				Fix: "try again after it ends, or run kafka-transactions.sh find-hanging"}
+		}
+	}
+	return kafkaError(ctx, t.Topic, err)
+}
+
+// read visits the committed records from a time on, in one partition or, given -1, in all.
+func (c *Checker) read(ctx context.Context, t *topic, partition int32, since int64, visit func(*entry) error) error {
+	if !t.exists() {
+		return nil
+	}
+	starts, err := c.admin.ListOffsetsAfterMilli(ctx, max(0, since), t.Topic)
+	if err = errors.Join(err, starts.Error()); err != nil {
+		return kafkaError(ctx, t.Topic, err)
+	}
+	for p, extent := range t.extents {
+		if partition >= 0 && p != partition {
+			continue
+		}
+		extent.From = max(extent.From, starts[t.Topic][p].Offset)
+		if err := t.Read(ctx, p, extent, func(r *kgo.Record) error { return visit(c.observed(r)) }); err != nil {
+			return kafkaError(ctx, t.Topic, err)
+		}
+	}
+	return nil
+}
+
+// expired reports whether retention can explain that a row has no record.
+func (t *topic) expired(ctx context.Context, row *entry) (bool, error) {
+	if row.At.Offset >= 0 {
+		return row.At.Offset < t.extents[row.At.Partition].From, nil
+	}
+	for p, extent := range t.extents {
+		if extent.From == 0 {
+			continue
+		}
+		if t.retention > 0 && row.Time < time.Now().UnixMilli()-t.retention { // also if partitions were added since
+			return true, nil
+		}
+		if row.At.Partition >= 0 && p != row.At.Partition {
+			continue
+		}
+		if _, known := t.oldest[p]; !known {
+			t.oldest[p] = time.Now().UnixMilli()
+			err := t.Read(ctx, p, extent, func(r *kgo.Record) error {
+				t.oldest[p] = r.Timestamp.UnixMilli()
+				return errStop
+			})
+			if err != nil && !errors.Is(err, errStop) {
+				return false, kafkaError(ctx, t.Topic, err)
+			}
+		}
+		if row.Time <= t.oldest[p]+clockSkew {
+			return true, nil
+		}
+	}
+	return false, nil
+}
+
+func kafkaError(ctx context.Context, topic string, err error) error {
+	if err == nil || ctx.Err() != nil || errors.Is(err, errStop) || relay.AsSetup(err) != nil {
+		return err
+	}
+	if errors.Is(err, kerr.TopicAuthorizationFailed) {
+		return &relay.SetupError{Kind: relay.SetupPermission, Thing: "topic " + topic, Reason: "not authorized", Fix: "grant Read and DescribeConfigs on it"}
+	}
+	return &relay.SetupError{Kind: relay.SetupUnreachable, Thing: "Kafka", Reason: err.Error(), Fix: "check the brokers and try again"}
+}

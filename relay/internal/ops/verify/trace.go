@@ -1,0 +1,279 @@
+package verify
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"math/big"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/topicread"
+)
+
+// searchLimit bounds each search that has no index to use.
+const searchLimit = 15 * time.Second
+
+// TraceOptions say what to trace and where to look.
+type TraceOptions struct {
+	EventID string
+	Filter  relay.Filter // used without EventID
+	Topic   string       // to search if the event has no row
+	Groups  []string     // default: those with offsets in the topic
+	Inboxes map[string]Inbox
+}
+
+// Trace is one event's path from the table to its consumers.
+type Trace struct {
+	EventID string     `json:"event_id"`
+	Row     *ops.Event `json:"row"`
+	Waiting string     `json:"waiting,omitempty"`
+	Record  Record     `json:"record"`
+	Groups  []Group    `json:"groups"`
+	Unseen  []string   `json:"unseen"`
+}
+
+// Record is what Kafka holds of an event.
+type Record struct {
+	// State is identical, altered, found (there is no row to compare), missing, expired, compacted, unsent or unknown.
+	State string `json:"state"`
+	*Position
+	Differences []string `json:"differences,omitempty"`
+}
+
+// Trace follows events. If Kafka fails, it returns what the table says along with the error.
+func (c *Checker) Trace(ctx context.Context, store relay.Admin, o TraceOptions) ([]Trace, error) {
+	ids := []string{o.EventID}
+	if o.EventID == "" {
+		rows, err := store.List(ctx, o.Filter)
+		if err != nil {
+			return nil, err
+		}
+		if len(rows) == 0 {
+			return nil, c.notFound("key " + o.Filter.Key)
+		}
+		ids = nil
+		for i := range rows {
+			ids = append(ids, rows[i].ID)
+		}
+	}
+	var traces []Trace
+	kafkaErr := c.cluster.Reach(ctx)
+	for _, id := range ids {
+		row, found, err := store.Get(ctx, id)
+		if err != nil {
+			return nil, err
+		}
+		t := Trace{EventID: id, Record: Record{State: "unknown"}, Groups: []Group{}, Unseen: []string{}}
+		if found {
+			t.Row = new(ops.EventOf(&row))
+			if t.Waiting, err = c.whyWaiting(ctx, store, &row); err != nil {
+				t.Unseen = append(t.Unseen, "older events of the key: "+err.Error())
+			}
+			if kafkaErr == nil {
+				kafkaErr = c.traceRecord(ctx, &t, &row)
+			}
+		} else if o.EventID == "" { // deleted since it was listed
+			continue
+		} else if err := c.traceWithoutRow(ctx, &t, o.Topic, kafkaErr); err != nil {
+			return nil, err
+		}
+		if kafkaErr != nil {
+			t.Unseen = append(t.Unseen, "the record and its consumers: Kafka could not be read")
+		}
+		traces = append(traces, t)
+	}
+	if kafkaErr == nil {
+		c.traceConsumers(ctx, traces, o)
+	}
+	return traces, cmp.Or(kafkaErr, ctx.Err())
+}
+
+func (c *Checker) notFound(thing string) error {
+	why := "sent events may have been pruned"
+	if !c.keepsSentRows() {
+		why = "sent events are not visible with relay.after_send: " + c.cfg.Relay.AfterSend
+	}
+	return &relay.SetupError{Kind: relay.SetupNotFound, Thing: thing, Reason: "not found in the table",
+		Fix: "check postrider events list; " + why + "\nto search Kafka: postrider trace EVENT_ID --topic TOPIC"}
+}
+
+func (c *Checker) whyWaiting(ctx context.Context, store relay.Admin, row *relay.EventRow) (string, error) {
+	switch {
+	case row.State == relay.StateSent:
+		return "", nil
+	case row.Discarded:
+		return "discarded by an operator; it will not be sent", nil
+	case row.State == relay.StateDead:
+		return "dead; fix the cause and run postrider events retry, or postrider events discard", nil
+	case row.State == relay.StateUnknown:
+		return "its status is not in outbox.states, so no relay reads it", nil
+	case row.State == relay.StateSending:
+		return fmt.Sprintf("claimed by a relay; a claim expires after %s", c.cfg.Relay.ClaimTimeout), nil
+	}
+	if row.Key != nil && *row.Key != "" {
+		blocking := []relay.State{relay.StateFailed, relay.StateSending}
+		if c.cfg.Relay.Retry.OnDead != relay.OnDeadSkip {
+			blocking = append(blocking, relay.StateDead)
+		}
+		first, err := store.List(ctx, relay.Filter{Key: *row.Key, States: blocking, Limit: 1})
+		if err != nil {
+			return "", err
+		}
+		if len(first) > 0 && older(first[0].Row, row.Row) {
+			return fmt.Sprintf("blocked by the older event %s of its key, which is %s", first[0].ID, first[0].State), nil
+		}
+	}
+	now := time.Now()
+	if row.Age > 0 {
+		now = row.CreatedAt.Add(row.Age)
+	}
+	if row.NextRetryAt.After(now) {
+		return "not due until " + row.NextRetryAt.Format(time.RFC3339), nil
+	}
+	return "due, and waiting for a relay; if this lasts, see postrider status and the relay's log", nil
+}
+
+func older(a, b relay.RowID) bool {
+	x, okX := new(big.Int).SetString(string(a), 10)
+	y, okY := new(big.Int).SetString(string(b), 10)
+	return okX && okY && x.Cmp(y) < 0
+}
+
+func (c *Checker) traceWithoutRow(ctx context.Context, trace *Trace, name string, kafkaErr error) error {
+	if name == "" && !c.keepsSentRows() {
+		name, _ = c.router.Default.Static()
+	}
+	if name == "" {
+		return c.notFound("event " + trace.EventID)
+	}
+	if kafkaErr != nil {
+		return kafkaErr
+	}
+	t, err := c.topic(ctx, name)
+	if err != nil {
+		return err
+	}
+	got, _, err := c.find(ctx, t, &entry{ID: trace.EventID, At: Position{name, -1, -1}}, time.Now().Add(-10*time.Minute))
+	if err != nil {
+		return err
+	}
+	if got == nil {
+		return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "event " + trace.EventID, Reason: "not found in the table or in topic " + name, Fix: "check the id and --topic"}
+	}
+	trace.Record = Record{State: "found", Position: &got.At}
+	trace.Unseen = append(trace.Unseen, "the row: there is no sent row to compare the record with")
+	return nil
+}
+
+func (c *Checker) traceRecord(ctx context.Context, trace *Trace, row *relay.EventRow) error {
+	want, key, err := c.expected(row)
+	if err != nil {
+		trace.Unseen = append(trace.Unseen, "the record: the row cannot be encoded: "+err.Error())
+		return nil
+	}
+	t, err := c.topic(ctx, want.At.Topic)
+	if err != nil {
+		return err
+	}
+	if !t.exists() {
+		trace.Unseen = append(trace.Unseen, fmt.Sprintf("topic %q: it does not exist", t.Topic))
+	}
+	if row.State != relay.StateSent {
+		trace.Record.State = "unsent"
+		trace.Unseen = append(trace.Unseen, "the record: Kafka is only searched for rows marked as sent")
+		return nil
+	}
+	t.place(want, key)
+	got, history, err := c.find(ctx, t, want, cmp.Or(row.SentAt, row.UpdatedAt, row.CreatedAt))
+	if errors.Is(err, errSearchLimit) {
+		trace.Unseen = append(trace.Unseen, "the record: "+err.Error()+"; postrider verify has no such limit")
+		return nil
+	} else if err != nil {
+		return err
+	}
+	if got != nil {
+		trace.Record = Record{State: "identical", Position: &got.At, Differences: want.Sum.differences(got.Sum)}
+		if want.Sum != got.Sum {
+			trace.Record.State = "altered"
+		}
+		return nil
+	}
+	if want.At.Offset >= 0 {
+		trace.Record.Position = &want.At
+	}
+	expired, err := t.expired(ctx, want)
+	switch {
+	case err != nil:
+		return err
+	case expired:
+		trace.Record.State = "expired"
+	case t.compacted && (want.Sum.Value == 0 || mayFollow(history.other, want)):
+		trace.Record.State = "compacted"
+	case t.compacted && history.other == nil:
+		trace.Unseen = append(trace.Unseen, "the record: the compacted topic has none of this key, which a tombstone may have deleted")
+	case want.At.Offset < 0 && mayFollow(history.anonymous, want):
+		trace.Unseen = append(trace.Unseen, "the record: its key has records without an event_id or id header")
+	case t.configErr != nil:
+		return t.configErr
+	default:
+		trace.Record.State = "missing"
+	}
+	return nil
+}
+
+var errSearchLimit = fmt.Errorf("the search of the topic stopped after %s", searchLimit)
+
+// find looks for an event at its receipt or around the time it was sent, and only then in the rest of the topic.
+func (c *Checker) find(ctx context.Context, t *topic, want *entry, sent time.Time) (got *entry, k keyHistory, err error) {
+	if err := t.settle(ctx, searchLimit); err != nil {
+		return nil, k, err
+	}
+	search, cancel := context.WithTimeout(ctx, searchLimit)
+	defer cancel()
+	visit := func(e *entry) error {
+		if e.ID == want.ID {
+			got = e
+			return errStop
+		}
+		if e.Sum.Key == want.Sum.Key {
+			if k.other = later(k.other, e); e.ID == "" {
+				k.anonymous = later(k.anonymous, e)
+			}
+		}
+		return nil
+	}
+	switch at, extent := want.At, t.extents[want.At.Partition]; {
+	case at.Offset < 0:
+		for _, margin := range []int64{2000, clockSkew} {
+			err = c.read(search, t, at.Partition, sent.UnixMilli()-margin, func(e *entry) error {
+				if at.Partition >= 0 && e.Time > sent.UnixMilli()+margin {
+					return errStop
+				}
+				return visit(e)
+			})
+			if got != nil || err != nil && !errors.Is(err, errStop) {
+				break
+			}
+			err = nil
+		}
+	case at.Offset < extent.From:
+		return nil, k, nil
+	case at.Offset < extent.To:
+		err = t.Read(search, at.Partition, topicread.Extent{From: at.Offset, To: at.Offset + 1}, func(r *kgo.Record) error { return visit(c.observed(r)) })
+	}
+	if err == nil {
+		err = c.read(search, t, -1, want.Time-zoneSkew, visit)
+	}
+	switch {
+	case got != nil:
+		err = nil
+	case err != nil && search.Err() != nil && ctx.Err() == nil:
+		return nil, k, errSearchLimit
+	}
+	return got, k, kafkaError(ctx, t.Topic, err)
+}

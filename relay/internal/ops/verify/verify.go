@@ -1,0 +1,148 @@
+package verify
+
+import (
+	"context"
+	"fmt"
+	"hash/maphash"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
+)
+
+// Bound is one end of a range: a time, or an age by the database clock. The zero value is no bound.
+type Bound struct {
+	Time time.Time
+	Age  time.Duration
+}
+
+func (b Bound) at(now time.Time) time.Time {
+	if b.Age > 0 {
+		return now.Add(-b.Age)
+	}
+	return b.Time
+}
+
+// Options select the rows to verify.
+type Options struct {
+	Since, Until Bound
+	Limit        int // findings listed of each kind
+}
+
+// Finding is one event with a problem.
+type Finding struct {
+	EventID string     `json:"event_id"`
+	Topic   string     `json:"topic"`
+	Records []Position `json:"records,omitempty"`
+	Detail  string     `json:"detail"`
+}
+
+// Totals counts findings, including those that are not listed.
+type Totals struct {
+	Missing    int64 `json:"missing"`
+	Doubled    int64 `json:"doubled"`
+	Altered    int64 `json:"altered"`
+	OutOfOrder int64 `json:"out_of_order"`
+}
+
+// Report is the result of Verify.
+type Report struct {
+	Checked      int64     `json:"checked"`
+	Missing      []Finding `json:"missing"`
+	Doubled      []Finding `json:"doubled"`
+	Altered      []Finding `json:"altered"`
+	OutOfOrder   []Finding `json:"out_of_order"`
+	Totals       Totals    `json:"totals"`
+	Unsent       int64     `json:"unsent"`
+	Expired      int64     `json:"expired"`
+	Compacted    int64     `json:"compacted"`
+	Replayed     int64     `json:"replayed"`
+	Unidentified int64     `json:"unidentified"`
+	Notes        []string  `json:"notes"`
+}
+
+// keepsSentRows reports whether the table says which events were sent.
+func (c *Checker) keepsSentRows() bool { return !c.cfg.LogOnly() && c.cfg.Relay.AfterSend != "delete" }
+
+// Verify compares the SENT rows of a range with the committed records of their topics.
+func (c *Checker) Verify(ctx context.Context, table *sqlstore.Admin, o Options) (Report, error) {
+	if !c.keepsSentRows() {
+		return Report{}, &relay.SetupError{Kind: relay.SetupUsage, Thing: "verify",
+			Reason: "with relay.after_send: " + c.cfg.Relay.AfterSend + ", the table does not record which events were sent",
+			Fix:    "look for one event in Kafka with: postrider trace EVENT_ID --topic TOPIC"}
+	}
+	now, err := table.CurrentTime(ctx)
+	if err != nil {
+		return Report{}, err
+	}
+	since, until := o.Since.at(now), o.Until.at(now)
+	if !until.IsZero() && !since.Before(until) {
+		return Report{}, &relay.SetupError{Kind: relay.SetupUsage, Thing: "--since", Reason: "must be earlier than --until", Fix: "for example: --since 2h --until 1h"}
+	}
+	if err := c.cluster.Reach(ctx); err != nil {
+		return Report{}, err
+	}
+	report, err := c.pass(ctx, table, since, until, clockSkew, o.Limit)
+	if err == nil && report.Totals.Missing > 0 { // rule out a wrong clock, and expiry during the first pass
+		return c.pass(ctx, table, since, until, zoneSkew, o.Limit)
+	}
+	return report, err
+}
+
+// pass reads rows before records, so that every row it sees as SENT has its record below the end offsets.
+func (c *Checker) pass(ctx context.Context, table *sqlstore.Admin, since, until time.Time, margin int64, limit int) (Report, error) {
+	m := newMatcher(c.topics, limit, runEntries)
+	defer m.close()
+	if m.unordered = c.cfg.Relay.Claim == relay.ClaimRows; m.unordered {
+		m.Notes = append(m.Notes, "order was not checked: relay.claim: rows does not guarantee it")
+	}
+	earliest := map[*topic]int64{}
+	err := table.ScanEvents(ctx, since, until, func(row *relay.EventRow) error {
+		if row.State != relay.StateSent {
+			m.Unsent++
+			return nil
+		}
+		m.Checked++
+		e, key, err := c.expected(row)
+		if err != nil {
+			m.report(&m.Altered, &m.Totals.Altered, &entry{ID: row.ID}, "the row cannot be encoded: "+err.Error())
+			return nil
+		}
+		t, err := c.topic(ctx, e.At.Topic)
+		if err != nil {
+			return err
+		}
+		t.place(e, key)
+		if sent := row.SentAt.UnixMilli(); sent > 0 {
+			e.Time = min(e.Time, sent)
+		}
+		if first, ok := earliest[t]; !ok || e.Time < first {
+			earliest[t] = e.Time
+		}
+		e.Seq = m.Checked
+		return m.add(e)
+	})
+	if err != nil {
+		return Report{}, err
+	}
+	for t, first := range earliest {
+		if !t.exists() {
+			m.Notes = append(m.Notes, fmt.Sprintf("topic %q does not exist; check the routes and kafka.bootstrap.servers", t.Topic))
+		}
+		if err := t.settle(ctx, 90*time.Second); err != nil {
+			return Report{}, err
+		}
+		if err := c.read(ctx, t, -1, first-margin, m.add); err != nil {
+			return Report{}, err
+		}
+	}
+	err = m.finish(ctx)
+	if m.Unidentified > 0 {
+		m.Notes = append(m.Notes, "unidentified events could not be checked: their keys have records without an event_id or id header")
+	}
+	return m.Report, err
+}
+
+func groupOf[T comparable](topic string, v T) uint64 {
+	return maphash.String(seed, topic) + 3*maphash.Comparable(seed, v)
+}

@@ -1,0 +1,95 @@
+package sqlstore
+
+import (
+	"context"
+	"fmt"
+	"math/big"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+)
+
+const (
+	scanRows  = 4000
+	scanBytes = 4 << 20
+)
+
+// CurrentTime reads the database clock.
+func (a *Admin) CurrentTime(ctx context.Context) (time.Time, error) {
+	rows, err := a.Query(ctx, "SELECT "+a.Now)
+	if err != nil {
+		return time.Time{}, during("read the database clock", err)
+	}
+	return rows[0].time(0), nil
+}
+
+// ScanEvents visits, in id order and with payloads, the rows created in [since, until). A zero time is no bound.
+func (a *Admin) ScanEvents(ctx context.Context, since, until time.Time, visit func(*relay.EventRow) error) error {
+	after, last, err := a.idRange(ctx, since, until)
+	if err != nil || last == "" {
+		return during("find the range of rows", err)
+	}
+	for {
+		// Sizes come first, so that a run of large payloads cannot exhaust memory.
+		sizes, err := a.Query(ctx, fmt.Sprintf("SELECT octet_length(%s), octet_length(%s) FROM %s WHERE %s > %s AND %[4]s <= %[6]s ORDER BY %[4]s LIMIT %[7]d",
+			a.Payload, a.Text(a.Columns.Headers), a.Table, a.Row, after, last, scanRows))
+		if len(sizes) == 0 || err != nil {
+			return during("read events", err)
+		}
+		for len(sizes) > 0 {
+			n := 0
+			for bytes := int64(0); n < len(sizes) && bytes < scanBytes; n++ {
+				bytes += sizes[n].int(0) + sizes[n].int(1)
+			}
+			sizes = sizes[n:]
+			rows, err := a.events(ctx, relay.Filter{After: relay.RowID(after), Limit: n}, a.Payload)
+			if err != nil {
+				return during("read events", err)
+			}
+			for i := range rows {
+				row := &rows[i]
+				after = string(row.Row)
+				if row.CreatedAt.Before(since) || !until.IsZero() && !row.CreatedAt.Before(until) {
+					continue
+				}
+				if a.Decode != nil {
+					a.Decode(&row.Event)
+				}
+				if err := visit(row); err != nil {
+					return err
+				}
+			}
+		}
+	}
+}
+
+// idRange returns ids (after, last] that enclose the time range, or empty strings if it has no rows.
+func (a *Admin) idRange(ctx context.Context, since, until time.Time) (after, last string, err error) {
+	query := fmt.Sprintf("SELECT (SELECT min(%[1]s) FROM %[2]s), (SELECT max(%[1]s) FROM %[2]s)", a.Row, a.Table)
+	if !since.IsZero() || !until.IsZero() {
+		if a.Columns.CreatedAt == "" {
+			return "", "", tableUsage(a.Name, "cannot filter by created_at: the column is not mapped", "remove the filter, or set outbox.columns.created_at")
+		}
+		now, err := a.CurrentTime(ctx)
+		if err != nil {
+			return "", "", err
+		}
+		// "+ 0" keeps the planner from walking the primary key. The extra minute covers the clock's advance.
+		query = fmt.Sprintf("SELECT min(%[1]s + 0), max(%[1]s + 0) FROM %[2]s WHERE TRUE", a.Row, a.Table)
+		if !since.IsZero() {
+			query += " AND " + a.Since(max(0, now.Sub(since))+time.Minute)
+		}
+		if !until.IsZero() && now.Sub(until) > time.Minute {
+			query += " AND NOT (" + a.Since(now.Sub(until)-time.Minute) + ")"
+		}
+	}
+	rows, err := a.Query(ctx, query)
+	if err != nil || !rows[0][0].Valid {
+		return "", "", err
+	}
+	first, ok := new(big.Int).SetString(rows[0][0].String, 10)
+	if !ok {
+		return "", "", tableUsage(a.Name, "has row ids that are not integers", "set outbox.columns.id to an integer column")
+	}
+	return first.Sub(first, big.NewInt(1)).String(), rows[0][1].String, nil
+}
