@@ -1,0 +1,25 @@
+package main
+
+import (
+	"context"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/app"
+	"github.com/postrider/postrider/relay/config"
+)
+
+func TestSlowFilterNamesItsIndex(t *testing.T) {
+	t.Parallel()
+	url := "sqlite:" + filepath.Join(t.TempDir(), "shop.db")
+	code, _, errOut := postrider(t, "schema", "apply", "--database-url", url)
+	require.Equal(t, exitDone, code, errOut)
+	c := &cli{config: configFlags{databaseURL: url}}
+	err := c.lookStore(t.Context(), func(_ *config.Config, store app.Store) error {
+		return slowFilter(t.Context(), context.DeadlineExceeded, store, relay.Filter{Type: "OrderCreated"})
+	})
+	require.Regexp(t, `(?s)query timed out.*CREATE INDEX .*event_type`, err.Error())
+}
