@@ -66,7 +66,7 @@ func (c *cli) repairCommand(verb repairVerb, cmd *cobra.Command) *cobra.Command 
 	flags.register(cmd, cmp.Or(verb.limit, ops.DefaultLimit))
 	options.Warn = func(text string) { c.talk("warning: %s", printable(text)) }
 	cmd.Flags().StringVar(&options.Audit.Reason, "reason", "", "reason to store in the audit table")
-	cmd.Flags().StringVar(&options.Audit.Actor, "actor", "", "name to store in the audit table (default user@host)")
+	cmd.Flags().StringVar(&options.Audit.Actor, "by", "", "name to store in the audit table (default user@host)")
 	cmd.Flags().BoolVar(&options.DryRun, "dry-run", false, dryRunUsage)
 	yes := cmd.Flags().Bool("yes", false, yesUsage)
 	cmd.RunE = func(cmd *cobra.Command, ids []string) error {

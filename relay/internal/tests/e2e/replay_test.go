@@ -46,7 +46,7 @@ func TestReplayIsExplicitMarkedAndAudited(t *testing.T) {
 		r.eventsExits(2, "replay --status DEAD --yes")
 		r.eventsExits(2, "replay e1 --set relay.after_send=delete")
 		require.Contains(t, r.eventsExits(5, "retry e1 e2 e3 e4 e5"), "2 retried, 3 skipped")
-		require.Contains(t, r.eventsExits(5, "replay e5 e4 e3 e2 e1 --actor on-call --reason it's-lost"), "3 queued for replay, 2 skipped")
+		require.Contains(t, r.eventsExits(5, "replay e5 e4 e3 e2 e1 --by on-call --reason it's-lost"), "3 queued for replay, 2 skipped")
 		r.ok("run", "--until-drained")
 
 		var got []string
