@@ -54,6 +54,7 @@ type child struct {
 	name   string // relay.name
 	cmd    *exec.Cmd
 	exited chan error
+	stdout *strings.Builder // complete once the process has exited
 }
 
 // startChild starts a relay on the bed, with the delivery of the settings and further variables of the environment.
@@ -72,11 +73,12 @@ func startCommand(ctx context.Context, b *bed, s settings, name string, env, arg
 		"POSTRIDER_HTTP_LISTEN=127.0.0.1:0", "POSTRIDER_LOG_LEVEL=warn", "POSTRIDER_RELAY_NAME="+name,
 		"POSTRIDER_OUTBOX_NAME="+c.Outbox.Name, "POSTRIDER_RELAY_CLAIM="+string(c.Relay.Claim), "POSTRIDER_RELAY_DELIVERY="+c.Relay.Delivery)
 	cmd.Env = append(cmd.Env, env...)
-	cmd.Stderr = os.Stderr
+	stdout := &strings.Builder{}
+	cmd.Stdout, cmd.Stderr = stdout, os.Stderr
 	if err := cmd.Start(); err != nil {
 		return nil, err
 	}
-	ch := &child{name: name, cmd: cmd, exited: make(chan error, 1)}
+	ch := &child{name: name, cmd: cmd, exited: make(chan error, 1), stdout: stdout}
 	go func() { ch.exited <- cmd.Wait() }()
 	return ch, nil
 }
