@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"runtime/debug"
 	"strings"
 	"time"
 
@@ -73,6 +74,10 @@ func (f *verifyFlags) run(ctx context.Context, c *cli) error {
 	}
 	if f.limit < 1 {
 		return &usageError{thing: "--limit", reason: "must be at least 1"}
+	}
+	if c.getenv("GOGC")+c.getenv("GOMEMLIMIT") == "" { // the live heap is small, so the default collects too often
+		defer debug.SetGCPercent(debug.SetGCPercent(600))
+		defer debug.SetMemoryLimit(debug.SetMemoryLimit(80 << 20))
 	}
 	return c.withChecker(ctx, func(cfg *config.Config, store app.Store, checker *verify.Checker) error {
 		outbox := store.(retention.Table).SQL()
