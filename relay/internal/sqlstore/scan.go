@@ -1,17 +1,20 @@
 package sqlstore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"math/big"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"github.com/postrider/postrider/relay"
 )
 
 const (
-	scanRows  = 4000
-	scanBytes = 4 << 20
+	scanRows  = 1000
+	scanBytes = 2 << 20
 )
 
 // CurrentTime reads the database clock.
@@ -29,37 +32,66 @@ func (a *Admin) ScanEvents(ctx context.Context, since, until time.Time, visit fu
 	if err != nil || last == "" {
 		return during("find the range of rows", err)
 	}
+	// Pages are read ahead concurrently, and each is visited once the one before it is done.
+	g, reading := errgroup.WithContext(ctx)
+	g.SetLimit(3)
+	previous := make(chan struct{})
+	close(previous)
 	for {
 		// Sizes come first, so that a run of large payloads cannot exhaust memory.
-		sizes, err := a.Query(ctx, fmt.Sprintf("SELECT octet_length(%s), octet_length(%s) FROM %s WHERE %s > %s AND %[4]s <= %[6]s ORDER BY %[4]s LIMIT %[7]d",
-			a.Payload, a.Text(a.Columns.Headers), a.Table, a.Row, after, last, scanRows))
+		sizes, err := a.Query(reading, fmt.Sprintf("SELECT %[1]s, octet_length(%[2]s), octet_length(%[3]s) FROM %[4]s WHERE %[1]s > %[5]s AND %[1]s <= %[6]s ORDER BY 1 LIMIT %[7]d",
+			a.Row, a.Payload, a.Text(a.Columns.Headers), a.Table, after, last, scanRows))
 		if len(sizes) == 0 || err != nil {
-			return during("read events", err)
+			return cmp.Or(g.Wait(), during("read events", err))
 		}
 		for len(sizes) > 0 {
 			n := 0
 			for bytes := int64(0); n < len(sizes) && bytes < scanBytes; n++ {
-				bytes += sizes[n].int(0) + sizes[n].int(1)
+				bytes += sizes[n].int(1) + sizes[n].int(2)
 			}
-			sizes = sizes[n:]
-			rows, err := a.events(ctx, relay.Filter{After: relay.RowID(after), Limit: n}, a.Payload)
-			if err != nil {
-				return during("read events", err)
-			}
-			for i := range rows {
-				row := &rows[i]
-				after = string(row.Row)
-				if row.CreatedAt.Before(since) || !until.IsZero() && !row.CreatedAt.Before(until) {
-					continue
+			from, to, turn, done := after, sizes[n-1][0].String, previous, make(chan struct{})
+			after, sizes, previous = to, sizes[n:], done
+			g.Go(func() error {
+				rows, err := a.eventsBetween(reading, from, to, n)
+				if err != nil {
+					return during("read events", err)
 				}
-				if a.Decode != nil {
-					a.Decode(&row.Event)
+				select {
+				case <-turn:
+				case <-reading.Done():
+					return reading.Err()
 				}
-				if err := visit(row); err != nil {
-					return err
+				for i := range rows {
+					row := &rows[i]
+					if row.CreatedAt.Before(since) || !until.IsZero() && !row.CreatedAt.Before(until) {
+						continue
+					}
+					if a.Decode != nil {
+						a.Decode(&row.Event)
+					}
+					if err := visit(row); err != nil {
+						return err
+					}
 				}
-			}
+				close(done)
+				return nil
+			})
 		}
+	}
+}
+
+// eventsBetween reads the rows in (after, last]: n of them, unless some were committed or deleted meanwhile.
+// A filter without states leaves the Admin unchanged, so calls may overlap.
+func (a *Admin) eventsBetween(ctx context.Context, after, last string, n int) ([]relay.EventRow, error) {
+	for ; ; n *= 2 {
+		rows, err := a.events(ctx, relay.Filter{After: relay.RowID(after), Limit: n}, a.Payload)
+		if len(rows) == n && CompareRowIDs(string(rows[n-1].Row), last) < 0 {
+			continue
+		}
+		for len(rows) > 0 && CompareRowIDs(string(rows[len(rows)-1].Row), last) > 0 {
+			rows = rows[:len(rows)-1]
+		}
+		return rows, err
 	}
 }
 
