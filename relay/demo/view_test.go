@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"flag"
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
@@ -214,10 +215,20 @@ func TestWords(t *testing.T) {
 	require.Equal(t, []string{"a bc", "def", "toolongword", "x"}, wrap("a bc def toolongword x", 5))
 }
 
+// untilDelivered is an output that closes, and so ends the demo, once a delivery has been shown.
+type untilDelivered struct{ bytes.Buffer }
+
+func (w *untilDelivered) Write(p []byte) (int, error) {
+	if strings.Contains(w.String(), "last order-events") {
+		return 0, io.ErrClosedPipe
+	}
+	return w.Buffer.Write(p)
+}
+
 func TestLines_ShowARun(t *testing.T) {
 	t.Parallel()
-	var out bytes.Buffer
-	s, err := Run(t.Context(), Options{Orders: 20, Rate: 40, Dir: t.TempDir()}, &Lines{Out: &out, Every: 100 * time.Millisecond})
+	var out untilDelivered
+	s, err := Run(t.Context(), Options{Orders: 2000, Rate: 40, Dir: t.TempDir()}, &Lines{Out: &out, Every: 100 * time.Millisecond})
 	require.NoError(t, err)
 	require.False(t, s.Broken(), "%+v", s)
 	require.Regexp(t, `^Kafka on 127\.0\.0\.1:\d+; consume with: kcat -C`, out.String())
