@@ -26,6 +26,7 @@ type rejection struct {
 type markResult struct {
 	lost     []RowID             // as reported by the store
 	rejected map[RowID]rejection // to be retried, even if also lost
+	counted  []RowID             // their attempt is in the table: repeating the batch must not count it again
 }
 
 // isolation writes one batch of outcomes around the rows that the table rejects.
@@ -54,7 +55,9 @@ func (x *isolation) write(ctx context.Context, outs []Outcome) error {
 	lost, err := x.store.Settle(ctx, outs)
 	rejected := markerr.AsRejected(err)
 	if rejected == nil {
-		x.lost = append(x.lost, lost...)
+		if err == nil {
+			x.written(outs, lost)
+		}
 		return err
 	}
 	x.failures++
@@ -64,7 +67,7 @@ func (x *isolation) write(ctx context.Context, outs []Outcome) error {
 	rest := slices.DeleteFunc(slices.Clone(outs), func(o Outcome) bool { return x.rejected[o.Row].err != nil })
 	switch {
 	case rejected.RestWritten:
-		x.lost = append(x.lost, lost...)
+		x.written(rest, lost)
 		return nil
 	case len(rest) < len(outs):
 		return x.write(ctx, rest)
@@ -82,6 +85,15 @@ func (x *isolation) write(ctx context.Context, outs []Outcome) error {
 		}
 	}
 	return nil
+}
+
+func (x *isolation) written(outs []Outcome, lost []RowID) {
+	x.lost = append(x.lost, lost...)
+	for i := range outs {
+		if outs[i].Attempt {
+			x.counted = append(x.counted, outs[i].Row)
+		}
+	}
 }
 
 // exhausted is false until one row is isolated, so that every call makes progress.

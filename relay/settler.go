@@ -269,6 +269,7 @@ type writing struct {
 	batch    []settling
 	outs     []Outcome // of batch
 	repeated bool      // a try failed in a way that may have written some: rows of ours may be lost now
+	counted  []RowID   // markResult.counted of the failed tries
 }
 
 // pick takes out of w what is not this relay's to write any more. Every try begins with it: lanes move while a database
@@ -278,6 +279,7 @@ func (s *settler) pick(w *writing) {
 	w.outs = make([]Outcome, len(w.batch))
 	for i := range w.batch {
 		w.outs[i] = w.batch[i].out
+		w.outs[i].Attempt = w.outs[i].Attempt && !slices.Contains(w.counted, w.outs[i].Row)
 	}
 }
 
@@ -294,6 +296,7 @@ func (s *settler) write(ctx context.Context, w *writing) (markResult, error) {
 			return result, nil
 		}
 		w.repeated = true
+		w.counted = append(w.counted, result.counted...)
 		if ctx.Err() != nil {
 			break
 		}

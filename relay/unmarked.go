@@ -237,14 +237,17 @@ func (u *unmarked) next() (rows []*unmarkedRow, outs []Outcome) {
 func (u *unmarked) retry(ctx context.Context) (done int) {
 	rows, outs := u.next()
 	result, err := writeMarks(ctx, u.store, outs)
+	u.mu.Lock()
+	defer u.mu.Unlock()
 	if err != nil {
+		for _, r := range rows {
+			r.out.Attempt = r.out.Attempt && !slices.Contains(result.counted, r.out.Row)
+		}
 		if ctx.Err() == nil {
 			u.log.Warn("rejected marks could not be retried", "events", len(outs), "error", err.Error())
 		}
 		return 0
 	}
-	u.mu.Lock()
-	defer u.mu.Unlock()
 	for _, r := range rows {
 		if u.rows[r.out.Row] != r {
 			continue // replaced by a takeover meanwhile
