@@ -71,12 +71,12 @@ func TestLogRelay_SnapshotThenLogWithoutWritingToTheOutbox(t *testing.T) {
 		r.ownTable()
 		const restored = `INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, status)
 			VALUES ('%s', 'Order', 'k0', 'OrderCreated', '{}', 'SENT')`
-		r.exec(fmt.Sprintf(restored, "in the snapshot"))
 		want := idHistory(r.insert(50, 5))
 		_, stderr, code := r.run("run", "--until-drained")
 		require.Equal(t, 2, code, stderr)
 		require.Contains(t, stderr, "relay.snapshot: initial")
 
+		r.exec(fmt.Sprintf(restored, "in the snapshot"))
 		r.set("relay.snapshot", "initial")
 		p := r.start("run")
 		p.awaitLog(readingLog)
