@@ -39,7 +39,7 @@ tier_default() {
     run_tests kafka short_timeouts -parallel 12 # alone, so that other packages cannot starve its brokers
     # The race detector is several times slower, so only the full tier applies it to everything.
     run_tests race concurrent -p 2 -parallel 8 "${RACE[@]}" \
-        -run '^Test(Relay_|RejectedMark|Simulation$|.*Conformance|Consumer_)' -skip MarksInOrder
+        -run '^Test(Relay_|RejectedMark|Simulation$|Sink_Conformance|Consumer_)' -skip 'MarksInOrder|StatementHandler'
     run_tests simulations simulated -tags "$VIRTUAL_TAG"
 }
 

@@ -76,6 +76,7 @@ func (w *world) settles(t *testing.T, doubled int) {
 
 // TestKill_AfterReading: the events are read (and claimed), and nothing of them has reached Kafka.
 func TestKill_AfterReading(t *testing.T) {
+	fullUnless(t, false)
 	t.Parallel()
 	onEvery(t, func(t *testing.T, s server, mode relay.ClaimMode) {
 		w, r := killWorld(t, s, mode)
@@ -96,6 +97,7 @@ func TestKill_AfterReading(t *testing.T) {
 
 // TestKill_AfterSending: Kafka has the events, and the relay does not know it yet.
 func TestKill_AfterSending(t *testing.T) {
+	fullUnless(t, false)
 	t.Parallel()
 	onEvery(t, func(t *testing.T, s server, mode relay.ClaimMode) {
 		w, r := killWorld(t, s, mode)

@@ -66,7 +66,7 @@ func TestMatrix(t *testing.T) {
 	t.Parallel()
 	for _, c := range matrix() {
 		t.Run(c.name(), func(t *testing.T) {
-			fullUnless(t, c.short)
+			fullUnless(t, c.short && c.delivery == "exactly-once")
 			t.Parallel()
 			// The points inside a mark would mistake a delete for it.
 			w := sharedWorld(t, c.server, settings{claim: relay.ClaimLanes, relays: 3, delivery: c.delivery, prune: !c.point.mark})

@@ -23,6 +23,7 @@ var timesSection = section{
 // moment, those of one that stops in order at once. What a quiet machine takes is in the account; here are bounds for
 // a busy one.
 func TestTakeOver_Times(t *testing.T) {
+	fullUnless(t, false)
 	t.Parallel()
 	var many []string
 	for i := range 24 {

@@ -19,6 +19,7 @@ import (
 
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay/internal/tier"
 )
 
 // TestCase_W01_LostCommitReply cuts the reply to a COMMIT that the server has executed, and lets the
@@ -183,6 +184,7 @@ func TestCase_W02_NulInJSONB(t *testing.T) {
 // TestWriter_AgreesWithTheColumn holds the validation against the database itself: what the writer
 // takes the column takes too, and what it refuses the column refuses or alters.
 func TestWriter_AgreesWithTheColumn(t *testing.T) {
+	tier.Full(t)
 	t.Parallel()
 	nested := func(n int) string { return strings.Repeat("[", n) + strings.Repeat("]", n) }
 	payloads := []string{
