@@ -28,10 +28,11 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/tests/leak"
 	"github.com/postrider/postrider/schema"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m, leak.IgnoreFakeBroker()) }
 
 // patience bounds every wait. Nothing waits that long unless it is broken.
 const patience = 20 * time.Second

@@ -13,6 +13,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tests/leak"
 )
 
 // Most of these tests wait, for a broker or for a time to run out, so more of them run side by side than there are
@@ -21,7 +22,7 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", "8"); err != nil {
 		panic(err)
 	}
-	goleak.VerifyTestMain(m)
+	goleak.VerifyTestMain(m, leak.IgnoreFakeBroker())
 }
 
 // cluster starts an in-process Kafka.

@@ -24,10 +24,11 @@ import (
 
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay/internal/tests/leak"
 	"github.com/postrider/postrider/schema"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m, leak.IgnoreFakeBroker()) }
 
 // world is a Kafka with one topic and a database with the inbox and a table of effects.
 type world struct {
