@@ -13,6 +13,7 @@ import (
 
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tests/testtopic"
 )
 
 // TestRun_TooLarge: a letter that the group's topic does not take is named and stays open; it does not keep those before it
@@ -21,8 +22,7 @@ func TestRun_TooLarge(t *testing.T) {
 	t.Parallel()
 	x := newRig(t, realBroker(t), 1) // the one in the process takes any size
 	small := "1000"
-	_, err := kadm.NewClient(x.c).CreateTopic(t.Context(), 1, 1, map[string]*string{"max.message.bytes": &small}, x.group+replaySuffix)
-	require.NoError(t, err)
+	testtopic.Create(t, kadm.NewClient(x.c), x.group+replaySuffix, 1, map[string]*string{"max.message.bytes": &small})
 	x.dead(t, "fits", "ORD-1")
 	large := make([]byte, 2000)
 	_, _ = rand.Read(large) // does not compress
@@ -42,10 +42,9 @@ func TestRun_CompactedReplayTopic(t *testing.T) {
 	brokers(t, func(t *testing.T, at seeds) {
 		x := newRig(t, at, 1)
 		both := "delete,compact"
-		_, err := kadm.NewClient(x.c).CreateTopic(t.Context(), 1, 1, map[string]*string{"cleanup.policy": &both}, x.group+replaySuffix)
-		require.NoError(t, err)
+		testtopic.Create(t, kadm.NewClient(x.c), x.group+replaySuffix, 1, map[string]*string{"cleanup.policy": &both})
 		x.dead(t, "a", "ORD-1")
-		_, err = x.Run(t.Context(), Act{Do: Replayed, By: "ann"})
+		_, err := x.Run(t.Context(), Act{Do: Replayed, By: "ann"})
 		require.Equal(t, relay.SetupConflict, relay.AsSetup(err).Kind)
 		require.ErrorContains(t, err, "topic "+x.group+".replay: is compacted")
 		require.Equal(t, []string{"a"}, x.ids(t, Filter{}))

@@ -15,6 +15,7 @@ import (
 	"go.uber.org/goleak"
 
 	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/relay/internal/tests/testtopic"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -73,11 +74,10 @@ func newRig(t *testing.T, at seeds, partitions int32) *rig {
 	t.Helper()
 	x := &rig{group: fmt.Sprintf("%s-%d", strings.ToLower(strings.NewReplacer("/", "-", "_", "-").Replace(t.Name())), time.Now().UnixNano()), seeds: at}
 	var err error
-	x.c, err = at.Client(kgo.RecordPartitioner(partitioner{}), kgo.UnknownTopicRetries(-1)) // a busy broker learns of a new topic late
+	x.c, err = at.Client(kgo.RecordPartitioner(partitioner{}))
 	require.NoError(t, err)
 	t.Cleanup(x.c.Close)
-	_, err = kadm.NewClient(x.c).CreateTopic(t.Context(), partitions, 1, nil, TopicOf(x.group))
-	require.NoError(t, err)
+	testtopic.Create(t, kadm.NewClient(x.c), TopicOf(x.group), partitions, nil)
 	t.Cleanup(func() {
 		_, _ = kadm.NewClient(x.c).DeleteTopics(context.Background(), TopicOf(x.group), x.group+replaySuffix, x.group+".orders")
 	})

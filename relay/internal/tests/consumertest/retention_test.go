@@ -15,6 +15,7 @@ import (
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay/internal/tests/testtopic"
 )
 
 // TestTopicRetention asks a real cluster, whose defaults count too.
@@ -28,7 +29,7 @@ func TestTopicRetention(t *testing.T) {
 	default:
 		t.Skip("set POSTRIDER_TEST_KAFKA (dev/servers up)")
 	}
-	client, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(seed, ",")...), kgo.DisableClientMetrics(), kgo.UnknownTopicRetries(-1))
+	client, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(seed, ",")...), kgo.DisableClientMetrics(), kgo.MetadataMinAge(100*time.Millisecond))
 	require.NoError(t, err)
 	t.Cleanup(client.Close)
 	admin := kadm.NewClient(client)
@@ -39,9 +40,7 @@ func TestTopicRetention(t *testing.T) {
 		for i := 0; i < len(settings); i += 2 {
 			configs[settings[i]] = &settings[i+1]
 		}
-		response, err := admin.CreateTopic(t.Context(), 1, -1, configs, prefix+name)
-		require.NoError(t, err)
-		require.NoError(t, response.Err)
+		testtopic.Create(t, admin, prefix+name, 1, configs)
 		t.Cleanup(func() { _, _ = admin.DeleteTopics(context.Background(), prefix+name) })
 		return prefix + name
 	}

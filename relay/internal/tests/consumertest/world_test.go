@@ -25,6 +25,7 @@ import (
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/tests/leak"
+	"github.com/postrider/postrider/relay/internal/tests/testtopic"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -101,8 +102,7 @@ func whole(t testing.TB, s server, partitions int32) *world {
 		if i > 0 {
 			n = 1
 		}
-		_, err := w.admin.CreateTopic(t.Context(), n, 1, nil, topic)
-		require.NoError(t, err)
+		testtopic.Create(t, w.admin, topic, n, nil)
 	}
 	t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 10*time.Second)

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay/crashtest"
+	"github.com/postrider/postrider/relay/internal/tests/testtopic"
 )
 
 // topics are those of one test, reached without a proxy.
@@ -30,7 +31,7 @@ type topics struct {
 // newTopics creates topics that are deleted at the end.
 func newTopics(t testing.TB, addr string, partitions int32, names ...string) *topics {
 	t.Helper()
-	client, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(addr, ",")...))
+	client, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(addr, ",")...), kgo.MetadataMinAge(100*time.Millisecond))
 	require.NoError(t, err)
 	t.Cleanup(client.Close)
 	k := &topics{addr: addr, admin: kadm.NewClient(client)}
@@ -40,18 +41,11 @@ func newTopics(t testing.TB, addr string, partitions int32, names ...string) *to
 	return k
 }
 
-// create makes a topic with as many replicas as the cluster gives one by itself. Brokers answer that it is made before all
-// of its leaders know of it.
 func (k *topics) create(t testing.TB, partitions int32, name string) {
 	t.Helper()
-	_, err := k.admin.CreateTopic(t.Context(), partitions, -1, nil, name)
-	require.NoError(t, err)
+	testtopic.Create(t, k.admin, name, partitions, nil)
 	k.names = append(k.names, name)
 	k.delete(t, name)
-	eventually(t, time.Minute, func() bool {
-		ends, err := k.admin.ListEndOffsets(t.Context(), name)
-		return err == nil && ends.Error() == nil && len(ends[name]) == int(partitions)
-	}, func() string { return "the leaders of " + name + " do not know it" })
 }
 
 // delete removes a topic at the end.

@@ -29,13 +29,12 @@ func TestDeadLetters_LargeRecordIsParkedAndReplayed(t *testing.T) {
 	r.ownTable()
 	source, retry := r.name+".source", r.name+".retry.1"
 	t.Cleanup(func() {
-		_, _ = r.admin.DeleteTopics(context.Background(), source, retry, r.name+".dead", r.name+".replay")
+		_, _ = r.admin.DeleteTopics(context.Background(), retry, r.name+".dead", r.name+".replay")
 	})
-	_, err := r.admin.CreateTopic(t.Context(), 1, -1, map[string]*string{"max.message.bytes": kadm.StringPtr("5000000")}, source)
-	require.NoError(t, err)
+	r.createTopic(source, 1, map[string]*string{"max.message.bytes": kadm.StringPtr("5000000")})
 	record := &kgo.Record{Topic: source, Key: []byte("k"), Value: incompressible(4_999_850),
 		Headers: []kgo.RecordHeader{{Key: "event_id", Value: []byte("large")}}}
-	producer := r.kafkaClient(kgo.ProducerBatchMaxBytes(6<<20), kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.UnknownTopicRetries(-1))
+	producer := r.kafkaClient(kgo.ProducerBatchMaxBytes(6<<20), kgo.ProducerBatchCompression(kgo.NoCompression()))
 	defer producer.Close()
 	require.NoError(t, producer.ProduceSync(t.Context(), record).FirstErr())
 

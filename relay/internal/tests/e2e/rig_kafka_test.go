@@ -8,6 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/postrider/postrider/relay/internal/tests/testtopic"
 )
 
 func (r *rig) kafkaClient(opts ...kgo.Opt) *kgo.Client {
@@ -23,15 +25,21 @@ func (r *rig) connectKafka() {
 	r.t.Cleanup(func() {
 		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
 		defer cancel()
-		r.admin.DeleteTopics(ctx, r.name, r.name+".postrider")
+		r.admin.DeleteTopics(ctx, r.name+".postrider")
 		r.admin.DeleteGroup(ctx, r.name+".postrider")
 		r.admin.Close()
 	})
-	_, err := r.admin.CreateTopic(r.t.Context(), partitions, -1, nil, r.name)
-	require.NoError(r.t, err)
-	r.await("the topic's leaders", func() bool {
-		ends, err := r.admin.ListEndOffsets(r.t.Context(), r.name)
-		return err == nil && ends.Error() == nil && len(ends[r.name]) == partitions
+	r.createTopic(r.name, partitions, nil)
+}
+
+// createTopic creates a topic that is ready for use and is deleted with the test.
+func (r *rig) createTopic(name string, partitions int32, configs map[string]*string) {
+	r.t.Helper()
+	testtopic.Create(r.t, r.admin, name, partitions, configs)
+	r.t.Cleanup(func() {
+		ctx, cancel := context.WithTimeout(context.Background(), 30*time.Second)
+		defer cancel()
+		_, _ = r.admin.DeleteTopics(ctx, name)
 	})
 }
 

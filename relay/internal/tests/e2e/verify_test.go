@@ -109,14 +109,10 @@ func TestTraceFollowsAnEventToItsConsumers(t *testing.T) {
 		require.EqualValues(t, 2, r.verifyReport(0).Checked)
 
 		group, first := r.name+"-reader", r.records()[0]
-		t.Cleanup(func() {
-			_, _ = r.admin.DeleteGroup(context.Background(), group)
-			_, _ = r.admin.DeleteTopic(context.Background(), group+".dead")
-		})
+		t.Cleanup(func() { _, _ = r.admin.DeleteGroup(context.Background(), group) })
 		require.NoError(t, r.admin.CommitAllOffsets(t.Context(), group, kadm.OffsetsFromRecords(*first)))
 		r.exec("INSERT INTO inbox_events (consumer_group, event_id) VALUES ('" + group + "', 'e1')")
-		_, err := r.admin.CreateTopic(t.Context(), 1, -1, nil, group+".dead")
-		require.NoError(t, err)
+		r.createTopic(group+".dead", 1, nil)
 		producer := r.kafkaClient()
 		defer producer.Close()
 		require.NoError(t, producer.ProduceSync(t.Context(), &kgo.Record{Topic: group + ".dead", Value: []byte("secret"),
