@@ -24,9 +24,7 @@ func (a *app) startKafkaProbe(ctx context.Context) (stop func()) {
 		return func() {}
 	}
 	a.metrics.SetKafkaUp(false)
-	ctx, cancel := context.WithCancel(ctx)
-	var wg sync.WaitGroup
-	wg.Go(func() {
+	return background(ctx, func(ctx context.Context) {
 		err := a.withKafkaClient(ctx, func(client *kgo.Client) error {
 			for {
 				up := anyBrokerAnswers(ctx, client) || discoverBrokers(ctx, client) && anyBrokerAnswers(ctx, client)
@@ -41,10 +39,6 @@ func (a *app) startKafkaProbe(ctx context.Context) (stop func()) {
 			a.log.Warn("cannot probe Kafka; outbox_kafka_up stays 0", "error", err.Error())
 		}
 	})
-	return func() {
-		cancel()
-		wg.Wait()
-	}
 }
 
 // withKafkaClient calls f with a client that shares no connection with the producers.

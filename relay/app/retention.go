@@ -3,7 +3,6 @@ package app
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/ops"
@@ -18,30 +17,23 @@ const (
 
 // startRetention prunes and measures the table until stop is called. Its failures never affect relaying.
 func (a *app) startRetention(ctx context.Context, store Store) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
 	job := retentionJob{app: a, store: store}
 	var wait time.Duration
 	if a.o.UntilDrained { // a short run could end before a pass in the background does
 		wait = job.step(ctx)
 	}
-	var running sync.WaitGroup
-	running.Go(func() {
+	return background(ctx, func(ctx context.Context) {
 		for sleep(ctx, wait); ctx.Err() == nil; sleep(ctx, wait) {
 			wait = job.step(ctx)
 		}
-	})
-	if table, ok := store.(retention.Table); ok && a.metricsExposed {
-		running.Go(func() {
+	}, func(ctx context.Context) {
+		if table, ok := store.(retention.Table); ok && a.metricsExposed {
 			for ; ctx.Err() == nil; sleep(ctx, tableSizeInterval) {
 				size, err := table.TableBytes(ctx)
 				a.metrics.SetTableSize(size, err == nil)
 			}
-		})
-	}
-	return func() {
-		cancel()
-		running.Wait()
-	}
+		}
+	})
 }
 
 type retentionJob struct {

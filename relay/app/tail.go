@@ -2,7 +2,6 @@ package app
 
 import (
 	"context"
-	"sync"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/api"
@@ -17,15 +16,12 @@ func (a *app) startTailing(ctx context.Context, store Store, r *relay.Relay) (st
 	if a.cfg.Relay.Source != config.SourceTail || a.cfg.LogOnly() || a.o.UntilDrained {
 		return func() {}
 	}
-	ctx, cancel := context.WithCancel(ctx)
 	commits := make(wakeups, 1)
 	stopWaking := commits.forward(ctx, r.Wake, r.Status)
 	f := &tail.Follower{Watch: a.watchCommits, Counts: store.Counts, Poller: r, Wake: commits.signal, Report: a.reportTailing, Logger: a.log}
-	var running sync.WaitGroup
-	running.Go(func() { f.Run(ctx) })
+	stopFollowing := background(ctx, f.Run)
 	return func() {
-		cancel()
-		running.Wait()
+		stopFollowing()
 		stopWaking()
 		a.metrics.SetSource("", "")
 	}

@@ -16,10 +16,7 @@ func (a *app) watchTimeZone(ctx context.Context, store Store) (stop func()) {
 	if !ok {
 		return func() {}
 	}
-	ctx, cancel := context.WithCancel(ctx)
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
+	return background(ctx, func(ctx context.Context) {
 		for previous := ""; ctx.Err() == nil; sleep(ctx, zoneCheckInterval) {
 			warning, marker, err := checker.CheckTimeZone(ctx, previous)
 			if err != nil { // the poller reports database errors
@@ -30,6 +27,5 @@ func (a *app) watchTimeZone(ctx context.Context, store Store) (stop func()) {
 			}
 			previous = marker
 		}
-	}()
-	return func() { cancel(); <-done }
+	})
 }

@@ -2,7 +2,6 @@ package app
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/postrider/postrider/relay"
@@ -16,9 +15,8 @@ func (a *app) watchUnknownStatus(ctx context.Context, store Store) (stop func())
 	if !ok {
 		return func() {}
 	}
-	ctx, cancel := context.WithCancel(ctx)
 	failing := false
-	check := func() {
+	check := func(ctx context.Context) {
 		n, err := counter.CountUnknown(ctx)
 		if err != nil && !failing && ctx.Err() == nil {
 			a.log.Warn("cannot check for rows with an unknown status", "error", err.Error())
@@ -35,17 +33,12 @@ func (a *app) watchUnknownStatus(ctx context.Context, store Store) (stop func())
 	}
 	var first time.Duration
 	if a.o.UntilDrained { // a short run could end before a check in the background does
-		check()
+		check(ctx)
 		first = unknownStatusInterval
 	}
-	var running sync.WaitGroup
-	running.Go(func() {
+	return background(ctx, func(ctx context.Context) {
 		for sleep(ctx, first); ctx.Err() == nil; sleep(ctx, unknownStatusInterval) {
-			check()
+			check(ctx)
 		}
 	})
-	return func() {
-		cancel()
-		running.Wait()
-	}
 }

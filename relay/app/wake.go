@@ -2,7 +2,6 @@ package app
 
 import (
 	"context"
-	"sync"
 	"time"
 
 	"github.com/postrider/postrider/relay"
@@ -27,9 +26,7 @@ func (w wakeups) signal() {
 
 // forward calls wake after each signal until stop is called.
 func (w wakeups) forward(ctx context.Context, wake func(), status func() relay.Status) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	var running sync.WaitGroup
-	running.Go(func() {
+	return background(ctx, func(ctx context.Context) {
 		for ctx.Err() == nil {
 			select {
 			case <-ctx.Done():
@@ -44,8 +41,4 @@ func (w wakeups) forward(ctx context.Context, wake func(), status func() relay.S
 			}
 		}
 	})
-	return func() {
-		cancel()
-		running.Wait()
-	}
 }
