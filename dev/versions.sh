@@ -3,7 +3,7 @@
 # Every version and every port of the servers that the tests use, in one place. Docker Compose reads
 # this file too, so it holds nothing but NAME=value.
 
-# PostgreSQL: the oldest release the relay supports that Debian 12 carries, and the newest at hand.
+# PostgreSQL: the release that Debian 12 carries, and the newest at hand.
 POSTGRES_VERSION=15
 POSTGRES_NEWEST_VERSION=18
 
@@ -20,6 +20,13 @@ LOG4J_VERSION=2.26.1
 MAVEN_DEPENDENCY_PLUGIN_VERSION=3.11.0
 DEBEZIUM_VERSION=3.6.1.Final
 JAVA_VERSION=17
+
+# Older releases (lib/older.sh). The databases come from conda-forge.
+KAFKA_3_9_VERSION=3.9.1
+SLF4J_RELOAD4J_VERSION=1.7.36
+MYSQL_8_0_VERSION=8.0.33
+MYSQL_8_4_VERSION=8.4.2
+POSTGRES_13_VERSION=13.23
 
 # Where Docker Compose runs the servers (compose.yaml), MySQL and MariaDB are these images.
 MYSQL_IMAGE_VERSION=9

@@ -48,7 +48,7 @@ kafka_exec() {
 # broker_exec FLAG… becomes a broker; its files lie beside the data directory.
 broker_exec() {
     ulimit -n "$(ulimit -H -n)" || true # a file and a map for each segment of each test's topics
-    exec setsid "$(kafka_java_command)" "$@" \
+    exec setsid "$(kafka_java_command)" "$@" -Dlog4j.configuration=file:../log4j2.properties \
         -Dlog4j2.configurationFile="../log4j2.properties" -cp "$KAFKA_DIR/lib/*" \
         kafka.Kafka ../server.properties
 }
@@ -111,6 +111,15 @@ PROPERTIES
 }
 
 kafka_logging() {
+    if [[ -n $OLDER_KAFKA ]]; then # Kafka 3 uses log4j 1
+        cat <<'PROPERTIES'
+log4j.rootLogger = INFO, console
+log4j.appender.console = org.apache.log4j.ConsoleAppender
+log4j.appender.console.layout = org.apache.log4j.PatternLayout
+log4j.appender.console.layout.ConversionPattern = %d{ISO8601} %-5p %m (%c{1})%n
+PROPERTIES
+        return
+    fi
     cat <<'PROPERTIES'
 status = warn
 appender.console.type = Console

@@ -117,16 +117,35 @@ newest_tree_user() {
     awk -F: -v name="$1" '$1 == name { print $3 ":" $4 }' "$NEWEST_TREE/etc/passwd"
 }
 
+# conda_install DIR PACKAGE=VERSION installs a conda-forge package. Its files record their own path, so
+# the directory cannot be renamed into place.
+conda_install() { [[ -f $1/complete ]] || with_lock "$1.lock" conda_create "$@"; }
+
+conda_create() {
+    [[ ! -f $1/complete ]] || return 0
+    command -v micromamba >/dev/null ||
+        die "$2 comes from conda-forge: put micromamba on PATH (https://mamba.readthedocs.io)"
+    say "fetching $2"
+    rm -rf "$1"
+    twice micromamba create -y -r "$CACHE_DIR/micromamba" -p "$1" --override-channels -c conda-forge "$2" >"$1.log" 2>&1 || {
+        tail -n 20 "$1.log" >&2
+        die "cannot fetch $2: see $1.log"
+    }
+    touch "$1/complete"
+}
+
 # kafka_jars_install fetches Kafka and its tools.
 kafka_jars_install() {
     [[ -f $KAFKA_DIR/complete ]] || with_lock "$KAFKA_DIR.lock" jars_fetch "$KAFKA_DIR" kafka_jars
 }
 
 kafka_jars() {
+    local logging=org.apache.logging.log4j:log4j-slf4j-impl:$LOG4J_VERSION
+    [[ -z $OLDER_KAFKA ]] || logging=org.slf4j:slf4j-reload4j:$SLF4J_RELOAD4J_VERSION
     maven_copy "$1/lib" '' \
         "org.apache.kafka:kafka_$KAFKA_SCALA:$KAFKA_VERSION" \
         "org.apache.kafka:kafka-tools:$KAFKA_VERSION" \
-        "org.apache.logging.log4j:log4j-slf4j-impl:$LOG4J_VERSION"
+        "$logging"
 }
 
 # connect_jars_install fetches Kafka Connect and, as its plugin, Debezium's connectors for PostgreSQL and MySQL.

@@ -1,11 +1,16 @@
 # shellcheck shell=bash
 #
-# postgres: PostgreSQL from Debian, the oldest release that the relay supports. What both PostgreSQL
+# postgres: PostgreSQL from Debian, or an older release from conda-forge. What the PostgreSQL
 # servers share lies in postgres_common.sh.
 
 POSTGRES_BIN=/usr/lib/postgresql/$POSTGRES_VERSION/bin
+[[ -z $OLDER_POSTGRES ]] || POSTGRES_BIN=$CACHE_DIR/postgres-$OLDER_POSTGRES/bin
 
-postgres_install() { apt_install "postgresql-$POSTGRES_VERSION"; }
+postgres_install() {
+    apt_install "postgresql-$POSTGRES_VERSION" # an older release needs its user and psql
+    [[ -z $OLDER_POSTGRES ]] || conda_install "${POSTGRES_BIN%/bin}" "postgresql=$OLDER_POSTGRES"
+}
+
 postgres_port() { port "$POSTGRES_PORT"; }
 postgres_env() { echo "POSTRIDER_TEST_POSTGRES=$(postgres_url "$(postgres_port)")"; }
 postgres_version() { "$POSTGRES_BIN/postgres" --version; }
