@@ -22,16 +22,33 @@ type Table struct {
 	Own bool
 	// AfterSend says what becomes of a sent row: "mark" (default) or "delete".
 	AfterSend string
+	// EventIDPrefix is put before every event id, to keep the ids of different outboxes distinct.
+	EventIDPrefix string
+
+	// The remaining fields, like computed columns, take effect only in relays and stores opened by package app.
+
+	// OrderBy lists the columns that order the rows, separated by commas, or is "none".
+	OrderBy string
+	// Where restricts the relay to the rows in which each column has one of its values.
+	Where ColumnValues
+	// OnSent holds further columns to write when a row is marked as sent, with one value each.
+	OnSent ColumnValues
 }
+
+// ColumnValues is a JSON object that maps column names to arrays of strings and nulls: {"Version":["v1",null]}.
+// It is text so that Table is comparable.
+type ColumnValues string
 
 // Columns maps the logical columns to the table's. Empty means that the table has no such column.
 // A value may list alternatives separated by "|": the first that exists is taken ("next_retry_at|next_retry_time").
 // A trailing "?" makes a column optional: it is left out, with a notice, when the table lacks it.
+// docs/existing-tables.md describes composite ids and computed record fields.
 type Columns struct {
 	ID, EventID, AggregateType, AggregateID, EventType, Topic, MessageKey, Payload, Headers string
 	Status, RetryCount, NextRetryAt, LastError                                              string
 	CreatedAt, UpdatedAt, SentAt                                                            string
 	KafkaTopic, KafkaPartition, KafkaOffset                                                 string
+	ContentType                                                                             string
 }
 
 // States maps the relay's states to the table's words. Failed may equal New (the MySQL article: an

@@ -42,6 +42,11 @@ type Outbox struct {
 	Columns  relay.Columns
 	States   relay.States
 	TimeZone string // IANA name for time columns without zone; empty: the session's default
+
+	OrderBy       string // columns separated by commas, or "none"
+	EventIDPrefix string
+	Where         relay.ColumnValues
+	OnSent        relay.ColumnValues
 }
 
 // Route sends the events it matches to a topic; the first match decides.
@@ -204,7 +209,11 @@ func (c *Config) Table() relay.Table {
 		TimeZone: c.Outbox.TimeZone,
 		Own: c.Outbox.Preset == DefaultPreset &&
 			c.Outbox.Columns == own.columns && c.Outbox.States == own.states,
-		AfterSend: c.Relay.AfterSend,
+		AfterSend:     c.Relay.AfterSend,
+		EventIDPrefix: c.Outbox.EventIDPrefix,
+		OrderBy:       c.Outbox.OrderBy,
+		Where:         c.Outbox.Where,
+		OnSent:        c.Outbox.OnSent,
 	}
 }
 

@@ -1,0 +1,71 @@
+package mapping
+
+import (
+	"errors"
+	"slices"
+	"strings"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// Problem is an invalid configuration key.
+type Problem struct {
+	Key string
+	Err error
+}
+
+// Check returns the syntax errors in t.
+func Check(t relay.Table) []Problem {
+	_, problems := parse(t)
+	return problems
+}
+
+// parse returns a Mapping whose column names are still specifications.
+func parse(t relay.Table) (m *Mapping, problems []Problem) {
+	report := func(key string, err error) {
+		if err != nil {
+			problems = append(problems, Problem{"outbox." + key, err})
+		}
+	}
+	columns := func(key, list string) []string {
+		specs := split(list)
+		for i, spec := range specs {
+			s, err := parseSource(spec)
+			switch {
+			case err != nil:
+			case !s.plain():
+				err = errors.New("must name a column; only record fields can be JSON paths, functions or constants")
+			case slices.Contains(specs[:i], spec):
+				err = errors.New("names a column twice")
+			}
+			report(key, err)
+		}
+		return specs
+	}
+	m = &Mapping{Table: t, Columns: t.Columns, Pending: Values(t.States.New), Unordered: strings.EqualFold(t.OrderBy, "none")}
+	var err error
+	for _, c := range Logical(&m.Columns) {
+		key := "columns." + c.Name
+		switch f := slices.Index(fieldNames[:], c.Name); {
+		case *c.Column == "":
+		case f >= 0:
+			m.sources[f], err = parseSource(*c.Column)
+			report(key, err)
+		case c.Name == "id":
+			m.ID = columns(key, *c.Column)
+		case len(columns(key, *c.Column)) > 1:
+			report(key, errors.New("must name one column"))
+		}
+	}
+	if s := m.sources[EventID]; s != nil && s.op == opConstant {
+		report("columns.event_id", errors.New("cannot be a constant, because consumers discard repeated ids"))
+	}
+	if !m.Unordered {
+		m.OrderBy = columns("order_by", t.OrderBy)
+	}
+	m.Where, err = Conditions(t.Where)
+	report("where", err)
+	m.OnSent, err = assignments(t.OnSent)
+	report("on_sent", err)
+	return m, problems
+}
