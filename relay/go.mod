@@ -9,7 +9,7 @@ require (
 	github.com/jackc/pglogrepl v0.0.0-20251213150135-2e8d0df862c1
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/magiconair/properties v1.8.10
-	github.com/postrider/postrider v0.0.0-20261225033631-e339e81bbf9d
+	github.com/postrider/postrider v0.0.0-20261225053225-b8302bea9215
 	github.com/prometheus/client_golang v1.25.0
 	github.com/rogpeppe/go-internal v1.16.0
 	github.com/spf13/cobra v1.10.2
