@@ -54,7 +54,7 @@ type Store struct {
 	claims sqlstore.Claims
 }
 
-// Open opens the file and checks the table. It makes no file and no table; it switches the file to
+// Open opens the file and checks the table. It makes no file and no table; unless o.ReadOnly, it switches the file to
 // write-ahead logging. Problems that a person must solve are *relay.SetupError.
 func Open(ctx context.Context, o relay.StoreOptions) (*Store, error) {
 	loc, err := parseURL(o.URL)
@@ -102,6 +102,9 @@ func (s *Store) open(ctx context.Context) error {
 	}
 	s.read.SetMaxOpenConns(4)
 	s.read.SetMaxIdleConns(2)
+	if s.options.ReadOnly && !preflight.Reporting(ctx) {
+		return s.look(ctx)
+	}
 	mode, err := s.switchToWAL(ctx)
 	if err != nil {
 		return fmt.Errorf("switch to write-ahead logging: %w", err)
