@@ -57,7 +57,10 @@ func (l *walLog) snapshot(ctx context.Context, t *pgtable.Table, exported string
 		return err
 	}
 	defer closeConn(conn)
-	begin := fmt.Sprintf("BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET TRANSACTION SNAPSHOT '%s'; SET LOCAL row_security = off", exported)
+	begin := "BEGIN ISOLATION LEVEL REPEATABLE READ READ ONLY; SET LOCAL row_security = off"
+	if exported != "" { // a preview has no slot
+		begin += "; SET TRANSACTION SNAPSHOT '" + exported + "'"
+	}
 	if err := conn.Exec(ctx, begin).Close(); err != nil {
 		return err
 	}
