@@ -55,7 +55,7 @@ func openStore(ctx context.Context, cfg *config.Config, readOnly bool) (Store, e
 
 func storeOptions(cfg *config.Config, readOnly bool) relay.StoreOptions {
 	return relay.StoreOptions{
-		URL: cfg.DatabaseURL(), Name: cfg.Outbox.Name, Relay: cfg.Relay.Name, Table: cfg.Table(), Claim: cfg.Relay.Claim,
+		URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Relay: cfg.Relay.Name, Table: cfg.Table(), Claim: cfg.Relay.Claim,
 		Lanes: int32(cfg.Relay.Lanes), ReadOnly: readOnly,
 		OnDead: cfg.Relay.Retry.OnDead, ClaimTimeout: cfg.Relay.ClaimTimeout,
 	}

@@ -81,6 +81,7 @@ func Load(o Options) (*Loaded, error) {
 	}
 	l.Notices = append(l.Notices, d.notices...)
 	l.preferURL()
+	l.recordCredentialFiles(env)
 	problems = append(problems, d.problems...)
 	problems = append(problems, check(l, o, problems)...)
 	if len(problems) > 0 {

@@ -15,6 +15,7 @@ type Secret struct {
 	// A pointer, because fmt does not call methods on unexported fields of others' structs: there it
 	// would print a string, and prints an address.
 	value *string
+	file  string // where a database credential was read from, if from a file
 }
 
 // NewSecret wraps a value.

@@ -111,6 +111,9 @@ func setup(err error, c *driver.Config) error {
 		switch {
 		case errors.Is(err, driver.ErrNoTLS):
 			e.Kind, e.Reason, e.Fix = relay.SetupUsage, "does not support TLS", "enable TLS on the server\nor set tls=preferred in database.url"
+		case errors.Is(err, driver.ErrCleartextPassword):
+			e.Kind, e.Reason = relay.SetupUsage, "requests the password of "+login+" in clear text, which requires verified TLS"
+			e.Fix = "set tls=true in database.url, and tls_ca if the server's CA is private"
 		case isTLS(err):
 			e.Kind, e.Reason, e.Fix = relay.SetupUsage, "certificate verification failed: "+reason(err), "set tls_ca to the CA certificate\nor set tls_server_name to the name in the server's certificate"
 		case errors.Is(err, context.DeadlineExceeded), errors.As(err, &netErr), errors.Is(err, driver.ErrInvalidConn), strings.Contains(err.Error(), "bad connection"):

@@ -50,8 +50,12 @@ func OpenLogTable(ctx context.Context, url string, table relay.Table) (_ *sqlsto
 	}
 	t := &sqlstore.LogTable{
 		DB: db, MariaDB: s.mariadb, Account: s.user,
-		Net: c.Net, Addr: c.Addr, User: c.User, Password: c.Passwd, ConnectTimeout: c.Timeout,
-		TLS: c.TLS, TLSOptional: c.TLSConfig == "preferred",
+		Net: c.Net, Addr: c.Addr, ConnectTimeout: c.Timeout, TLSOptional: c.TLSConfig == "preferred",
+		Credentials: func() (string, string, *tls.Config) {
+			current := c.Clone()
+			refreshCredentials(current, url)
+			return current.User, current.Passwd, replicationTLS(current)
+		},
 		Schema: l.catalog.schema, Name: l.catalog.name, Quoted: l.table, Columns: l.cols, Types: map[string]string{},
 		Event: l.logEvent,
 		Snapshot: func(ctx context.Context, opened func() error, each func(*relay.Event) error) error {
@@ -64,14 +68,19 @@ func OpenLogTable(ctx context.Context, url string, table relay.Table) (_ *sqlsto
 			return true, nil
 		},
 	}
-	if c.TLS == nil && c.TLSConfig != "false" {
-		host, _, _ := net.SplitHostPort(c.Addr)
-		t.TLS = &tls.Config{MinVersion: tls.VersionTLS12, ServerName: host, InsecureSkipVerify: c.TLSConfig != "true"} //nolint:gosec // as the URL says
-	}
 	for _, column := range l.catalog.columns {
 		t.Types[column.name] = column.fullType
 	}
 	return t, nil
+}
+
+// replicationTLS spells out the modes that the SQL driver knows by name.
+func replicationTLS(c *driver.Config) *tls.Config {
+	if c.TLS != nil || c.TLSConfig == "false" {
+		return c.TLS
+	}
+	host, _, _ := net.SplitHostPort(c.Addr)
+	return &tls.Config{MinVersion: tls.VersionTLS12, ServerName: host, InsecureSkipVerify: c.TLSConfig != "true"} //nolint:gosec // as the URL says
 }
 
 // logLayout omits what only polling needs: an integer id, a status and write access.

@@ -1,6 +1,8 @@
 package mysql
 
 import (
+	"cmp"
+	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
@@ -26,19 +28,19 @@ const urlForm = "use mysql://user:password@host:3306/database or mariadb://…, 
 // Options: tls (preferred, the default; true, verify-ca, skip-verify, false), tls_ca, tls_cert, tls_key (files),
 // tls_server_name, socket (a Unix socket's path instead of a host), connect_timeout (defaults to 5s).
 func parseURL(raw string) (*driver.Config, error) {
-	raw, _, err := dburl.Normalize(raw)
+	normalized, _, err := dburl.Normalize(dburl.Refresh(raw))
 	if err != nil {
 		cause, remedy, _ := strings.Cut(err.Error(), "; ")
 		return nil, usage("database.url", cause, remedy)
 	}
-	u, err := url.Parse(raw)
+	u, err := url.Parse(normalized)
 	bad := func(reason string) error { return usage("database.url", reason, urlForm) }
 	switch {
 	case err != nil:
 		return nil, bad("is not a valid URL: special characters in the user or password must be percent-encoded")
 	case u.Scheme != "mysql" && u.Scheme != "mariadb":
 		return nil, bad("does not begin with mysql:// or mariadb://")
-	case u.Fragment != "" || strings.Contains(raw, "#"):
+	case u.Fragment != "" || strings.Contains(normalized, "#"):
 		return nil, bad("contains #, which must be percent-encoded")
 	case u.User == nil || u.User.Username() == "":
 		return nil, usage("database.url", "has no user", "set database.user, or add the user to the URL")
@@ -67,7 +69,17 @@ func parseURL(raw string) (*driver.Config, error) {
 	if c.Net == "tcp" && u.Hostname() == "" {
 		return nil, bad("has no host")
 	}
-	return c, nil
+	return c, c.Apply(driver.BeforeConnect(func(_ context.Context, c *driver.Config) error {
+		refreshCredentials(c, raw)
+		return nil
+	}))
+}
+
+// refreshCredentials picks up rotated password and certificate files.
+func refreshCredentials(c *driver.Config, raw string) {
+	if current, err := parseURL(raw); err == nil {
+		c.User, c.Passwd, c.TLS = current.User, current.Passwd, cmp.Or(current.TLS, c.TLS)
+	}
 }
 
 var urlOptions = []string{"tls", "tls_ca", "tls_cert", "tls_key", "tls_server_name", "socket", "connect_timeout"}
@@ -111,6 +123,8 @@ func setTLS(c *driver.Config, values url.Values) error {
 	if mode == "verify-ca" && values.Get("tls_ca") == "" {
 		mode = "true" // anyone can get a certificate from a public CA, so the name must be checked
 	}
+	// IAM, LDAP and PAM logins send the password itself, so the server must prove who it is.
+	c.AllowCleartextPasswords = mode == "true" || mode == "verify-ca"
 	if files == "" {
 		c.TLSConfig = mode
 		return nil

@@ -172,13 +172,21 @@ func (s *Store) lockSession(ctx context.Context) (*pgx.Conn, error) {
 	config := s.config.Copy()
 	for name, value := range map[string]string{
 		"tcp_keepalives_idle": "3", "tcp_keepalives_interval": "2", "tcp_keepalives_count": "3",
-		"tcp_user_timeout": "9000", "statement_timeout": strconv.FormatInt(lockTimeout.Milliseconds(), 10), "idle_session_timeout": "0",
+		"tcp_user_timeout": "9000", "statement_timeout": strconv.FormatInt(lockTimeout.Milliseconds(), 10),
 	} {
 		config.RuntimeParams[name] = value
 	}
 	conn, err := pgx.ConnectConfig(ctx, config)
 	if err != nil {
 		return nil, connectError(config, err)
+	}
+	if hasIdleSessionTimeout(conn.PgConn()) {
+		limited, cancel := context.WithTimeout(ctx, lockTimeout)
+		defer cancel()
+		if _, err := conn.Exec(limited, "SET idle_session_timeout = 0"); err != nil {
+			_ = conn.Close(limited)
+			return nil, connectError(config, err)
+		}
 	}
 	return conn, nil
 }

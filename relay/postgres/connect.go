@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -81,6 +82,13 @@ func connConfig(o relay.StoreOptions) (*pgx.ConnConfig, error) {
 		Enable: true, Idle: 5 * time.Second, Interval: 2 * time.Second, Count: 3,
 	}}
 	config.DialFunc = dialer.DialContext
+	// Credentials may have been rotated. pgx gives each connection its own copy of the configuration.
+	config.AfterNetConnect = func(_ context.Context, c *pgconn.Config, conn net.Conn) (net.Conn, error) {
+		if current, err := parseURL(o.URL); err == nil {
+			c.User, c.Password = current.User, cmp.Or(current.Password, c.Password)
+		}
+		return conn, nil
+	}
 	return config, nil
 }
 
@@ -92,6 +100,10 @@ func probe(ctx context.Context, config *pgx.ConnConfig, o relay.StoreOptions) (c
 	conn, err = pgx.ConnectConfig(ctx, config)
 	if err != nil {
 		return nil, false, unreached(ctx, config, err)
+	}
+	if err := checkVersion(conn.PgConn()); err != nil {
+		_ = conn.Close(ctx)
+		return nil, false, err
 	}
 	asking, cancel := context.WithTimeout(ctx, o.StatementTimeout+grace)
 	defer cancel()

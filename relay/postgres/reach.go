@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 
+	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/postrider/postrider/relay"
@@ -12,14 +13,20 @@ import (
 // OpenDB connects to database.url for work on tables rather than events. Why there is no connection it
 // says in Open's words, as a *relay.SetupError; a context that ended is returned as it is.
 func OpenDB(ctx context.Context, url string) (*sql.DB, error) {
-	config, err := connConfig(relay.StoreOptions{URL: url, Relay: "schema"})
+	o := withDefaults(relay.StoreOptions{URL: url, Relay: "schema"})
+	config, err := connConfig(o)
 	if err != nil {
 		return nil, err
 	}
-	db := stdlib.OpenDB(*config)
-	if err := db.PingContext(ctx); err != nil {
-		_ = db.Close()
-		return nil, unreached(ctx, config, err)
+	conn, pooled, err := probe(ctx, config, o)
+	if err != nil {
+		return nil, err
 	}
-	return db, nil
+	_ = conn.Close(ctx)
+	if pooled && config.DefaultQueryExecMode == pgx.QueryExecModeCacheStatement {
+		// Named statements would stay behind on the pooler's server connections. This mode uses none, and
+		// still encodes arguments by the server's parameter types.
+		config.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe
+	}
+	return stdlib.OpenDB(*config), nil
 }

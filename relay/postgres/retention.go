@@ -43,8 +43,9 @@ func (s *Store) LockRetention(ctx context.Context) (*sqlstore.Lock, error) {
 		return nil, unreached(ctx, s.config, err)
 	}
 	take, release := "SET idle_session_timeout = '20s'; SELECT pg_try_advisory_lock", "SELECT pg_advisory_unlock_all()"
-	if s.db.pooled {
-		// Only a transaction keeps its server connection. This one holds no snapshot, so it does not delay vacuum.
+	if s.db.pooled || !hasIdleSessionTimeout(conn.PgConn()) {
+		// Only a transaction keeps a pooler's server connection, or times out on PostgreSQL 13.
+		// This one holds no snapshot, so it does not delay vacuum.
 		take = "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL idle_in_transaction_session_timeout = '20s'; SELECT pg_try_advisory_xact_lock"
 		release = "ROLLBACK"
 	}

@@ -13,6 +13,7 @@ import (
 // parseURL reads database.url. Its errors never hold a part of it: what is wrong with a URL is often its
 // password.
 func parseURL(text string) (*pgx.ConnConfig, error) {
+	text = dburl.Refresh(text)
 	if text != "" && !dburl.IsKeywords(text) { // pgx reads these itself
 		var err error
 		if text, _, err = dburl.Normalize(text); err != nil {

@@ -54,6 +54,9 @@ func (c *conn) mysql() error {
 	} else if isNumber(timeout) {
 		c.set("connect_timeout", timeout+unit)
 	}
+	if allow := c.get("allowCleartextPasswords"); allow == "true" || allow == "1" {
+		c.take("allowCleartextPasswords") // implied by verified TLS, and refused without it
+	}
 	c.ignoreTimeZone("serverTimezone connectionTimeZone loc time_zone")
 	c.ignore(poolParams + `parseTime collation connectionCollation characterSetResults interpolateParams
 		multiStatements multipleStatements allowMultiQueries clientFoundRows useAffectedRows columnsWithAlias

@@ -27,7 +27,7 @@ func OpenPartitions(ctx context.Context, cfg *config.Config, table Table) (*part
 	case d == outbox.Postgres:
 		open = postgres.OpenDB
 	}
-	db, err := open(ctx, cfg.DatabaseURL())
+	db, err := open(ctx, cfg.StoreURL())
 	if err != nil {
 		return nil, err
 	}

@@ -15,10 +15,10 @@ type LogTable struct {
 	MariaDB bool
 	Account string // quoted for GRANT
 
-	Net, Addr, User, Password string
-	TLS                       *tls.Config
-	TLSOptional               bool
-	ConnectTimeout            time.Duration
+	Net, Addr      string
+	Credentials    func() (user, password string, _ *tls.Config) // call for each connection: they may be rotated
+	TLSOptional    bool
+	ConnectTimeout time.Duration
 
 	Schema, Name, Quoted string
 	Columns              relay.Columns     // resolved

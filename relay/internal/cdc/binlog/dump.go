@@ -52,7 +52,7 @@ func (l *log) dumpAfter(ctx context.Context, done gomysql.GTIDSet) (*dump, error
 func (l *log) dump(ctx context.Context, timeout time.Duration, start startFunc) (*dump, error) {
 	config := replication.BinlogSyncerConfig{
 		ServerID: rand.Uint32() | 1<<31, // clients with the same id disconnect each other
-		Flavor:   l.flavor, Host: l.table.Addr, User: l.table.User, Password: l.table.Password, TLSConfig: l.table.TLS,
+		Flavor:   l.flavor, Host: l.table.Addr,
 		Logger:          slog.New(slog.DiscardHandler), // the library logs its configuration, with the TLS key
 		HeartbeatPeriod: heartbeat, ReadTimeout: timeout, DisableRetrySync: true, VerifyChecksum: true,
 		ParseTime: true, RenderJSONAsMySQLText: true, DiscardGTIDSet: true, EventCacheCount: 32, PayloadDecoderConcurrency: 1,
@@ -63,6 +63,7 @@ func (l *log) dump(ctx context.Context, timeout time.Duration, start startFunc) 
 			return err
 		},
 	}
+	config.User, config.Password, config.TLSConfig = l.table.Credentials()
 	d, err := l.connect(ctx, config, start)
 	if err != nil && l.table.TLSOptional && strings.Contains(err.Error(), "does not support TLS") {
 		config.TLSConfig = nil

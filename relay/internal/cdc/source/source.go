@@ -18,7 +18,7 @@ func Options(cfg *config.Config, log *slog.Logger) cdc.Options {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
-	return cdc.Options{URL: cfg.DatabaseURL(), Name: cfg.Outbox.Name, Table: cfg.Table(), Logger: log}
+	return cdc.Options{URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Table: cfg.Table(), Logger: log}
 }
 
 // Open opens the change log of the database at o.URL.

@@ -1,0 +1,30 @@
+package config
+
+import (
+	"path/filepath"
+	"strings"
+
+	"github.com/postrider/postrider/relay/internal/dburl"
+)
+
+// StoreURL is DatabaseURL for Postrider's own stores. If the credentials came from files, it also
+// names those files, and each new connection reads them again. Other drivers need DatabaseURL.
+func (c *Config) StoreURL() string {
+	files := dburl.Files{Password: c.Database.Password.file}
+	if c.Database.Password.Empty() {
+		files.URLWithPassword = c.Database.URL.file
+	}
+	if c.Database.User == "" {
+		files.URLWithUser = c.Database.URL.file
+	}
+	return files.Attach(c.DatabaseURL())
+}
+
+// recordCredentialFiles records which of the database's secrets were read from files.
+func (l *Loaded) recordCredentialFiles(env *environment) {
+	for path, secret := range map[string]*Secret{"database.url": &l.Database.URL, "database.password": &l.Database.Password} {
+		if o := l.Origin(path); !secret.Empty() && o.rank == rankEnviron && strings.HasSuffix(o.Source, "_FILE") {
+			secret.file, _ = filepath.Abs(env.values[o.Source])
+		}
+	}
+}
