@@ -2,8 +2,6 @@ package config
 
 import (
 	"fmt"
-	"reflect"
-	"slices"
 	"strings"
 	"time"
 
@@ -109,87 +107,5 @@ func (c *checker) schedule() {
 	}
 	for i, wait := range r.Schedule {
 		c.duration(fmt.Sprintf("relay.retry.schedule[%d]", i), wait, time.Millisecond, 30*24*time.Hour)
-	}
-}
-
-// columns checks the names of the table's columns.
-func (c *checker) columns() {
-	v := reflect.ValueOf(c.Outbox.Columns)
-	users := map[string]string{}
-	for i, name := range keysOf(v.Type()) {
-		path, column := "outbox.columns."+name, v.Field(i).String()
-		for alternative := range strings.SplitSeq(strings.TrimSuffix(column, "?"), "|") {
-			if column != "" && (alternative == "" || strings.ContainsAny(alternative, "\x00\n\r?")) {
-				c.bad(path, "is not a column name", `use a name, "first|second", or "name?" for a column that may be missing`)
-			}
-		}
-		if column == "" {
-			if slices.Contains([]string{"id", "event_id", "payload"}, name) {
-				c.bad(path, "is required", "set it to the column's name")
-			}
-			continue
-		}
-		if other := users[column]; other != "" && (written(name) || written(other)) {
-			c.bad(path, fmt.Sprintf("is the same column as outbox.columns.%s, and the relay writes to it", other), "use another column, or - for none")
-		}
-		users[column] = name
-	}
-}
-
-// written says whether the relay writes to the column rather than only reads it.
-func written(column string) bool {
-	switch column {
-	case "status", "retry_count", "next_retry_at", "last_error", "updated_at", "sent_at",
-		"kafka_topic", "kafka_partition", "kafka_offset":
-		return true
-	}
-	return false
-}
-
-// states checks the words of the status column.
-func (c *checker) states() {
-	if c.Outbox.Columns.Status == "" {
-		return
-	}
-	s := c.Outbox.States
-	users := map[string]string{}
-	for _, state := range []struct{ name, word string }{
-		{"new", s.New}, {"sending", s.Sending}, {"sent", s.Sent}, {"failed", s.Failed}, {"dead", s.Dead},
-	} {
-		path := "outbox.states." + state.name
-		other := users[state.word]
-		switch {
-		case state.word == "" && state.name != "sending":
-			c.bad(path, "is required for a table with a status column", "set it to the status value that the table uses")
-		case state.word == "":
-		case other == "new" && state.name == "failed":
-			if c.Outbox.Columns.NextRetryAt == "" {
-				c.bad(path, "has the same value as outbox.states.new, which requires outbox.columns.next_retry_at", "map that column or use another value")
-			}
-		case other != "":
-			c.bad(path, fmt.Sprintf("has the same value as outbox.states.%s", other), "use distinct values; only failed may equal new")
-		default:
-			users[state.word] = state.name
-		}
-	}
-}
-
-// claims checks what the ways of claiming and settling ask of the table.
-func (c *checker) claims() {
-	t, rows := c.Outbox.Columns, c.Relay.Claim == relay.ClaimRows
-	// The store refuses a table whose only state is a sent time, with statements that fit the rows in it.
-	onlySentTime := t.SentAt != "" && t.RetryCount == "" && t.NextRetryAt == ""
-	if t.Status == "" && c.Relay.AfterSend == "mark" && !onlySentTime {
-		c.bad("relay.after_send", "cannot mark rows as sent without a status column",
-			"set outbox.columns.status, or, only if no row in the table has been published yet, use after_send: delete")
-	}
-	switch {
-	case !rows:
-	case t.Status == "":
-		c.bad("relay.claim", "claim: rows needs a status column", "use claim: lanes, or set outbox.columns.status")
-	case c.Outbox.States.Sending == "":
-		c.bad("relay.claim", "claim: rows needs outbox.states.sending", "set it, or use claim: lanes")
-	case t.UpdatedAt == "" && t.NextRetryAt == "":
-		c.bad("relay.claim", "claim: rows needs outbox.columns.updated_at or next_retry_at to detect abandoned claims", "set one of them, or use claim: lanes")
 	}
 }

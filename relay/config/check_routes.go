@@ -9,7 +9,13 @@ import (
 
 // templates checks routes and the default topic.
 func (c *checker) templates() {
-	c.template("topic", c.Topic, true)
+	switch {
+	case c.topicOnlyFromRow():
+	case c.Outbox.Columns.AggregateType == "" && !c.Origin("topic").given():
+		c.bad("topic", "uses ${aggregate_type} by default, but the table has no such column", "set topic to a topic name, or set outbox.columns.topic or outbox.columns.aggregate_type")
+	default:
+		c.template("topic", c.Topic, true)
+	}
 	catchAll := -1
 	seen := map[Match]int{}
 	for i, r := range c.Routes {

@@ -5,6 +5,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/dburl"
+	"github.com/postrider/postrider/relay/internal/mapping"
 )
 
 // Config is the whole configuration after presets and defaults. The keys of the file are the snake
@@ -181,7 +182,7 @@ func Default() Config {
 		HTTP:      HTTP{Listen: "127.0.0.1:8080"},
 		Log:       Log{Level: "info", Format: "auto"},
 	}
-	presets[DefaultPreset].apply(&c.Outbox)
+	c.Outbox.startFrom(mapping.Presets[DefaultPreset])
 	return c
 }
 
@@ -201,14 +202,14 @@ func (c *Config) DatabaseURL() string {
 
 // Table returns the outbox table as the relay takes it.
 func (c *Config) Table() relay.Table {
-	own := presets[DefaultPreset]
+	own := mapping.Presets[DefaultPreset]
 	return relay.Table{
 		Name:     c.Outbox.Table,
 		Columns:  c.Outbox.Columns,
 		States:   c.Outbox.States,
 		TimeZone: c.Outbox.TimeZone,
 		Own: c.Outbox.Preset == DefaultPreset &&
-			c.Outbox.Columns == own.columns && c.Outbox.States == own.states,
+			c.Outbox.Columns == own.Columns && c.Outbox.States == own.States,
 		AfterSend:     c.Relay.AfterSend,
 		EventIDPrefix: c.Outbox.EventIDPrefix,
 		OrderBy:       c.Outbox.OrderBy,
@@ -221,6 +222,10 @@ func (c *Config) Table() relay.Table {
 // be read panics.
 func (c *Config) Router() relay.Router {
 	r := relay.Router{Default: relay.MustTemplate(c.Topic)}
+	if c.topicOnlyFromRow() {
+		// Expands to nothing, so that a row without a topic is rejected and not sent to "-events".
+		r.Default = relay.MustTemplate("${aggregate_type}")
+	}
 	for _, route := range c.Routes {
 		r.Routes = append(r.Routes, relay.Route{
 			AggregateType: route.Match.AggregateType,
@@ -231,6 +236,10 @@ func (c *Config) Router() relay.Router {
 		})
 	}
 	return r
+}
+
+func (c *Config) topicOnlyFromRow() bool {
+	return c.Topic == relay.DefaultTopic && c.Outbox.Columns.AggregateType == "" && c.Outbox.Columns.Topic != ""
 }
 
 // Backoff returns the retry rule as the relay takes it, where 0 stands for the default jitter and a

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/duration"
 )
 
@@ -43,6 +44,9 @@ func (d *decoder) decode(path string, n *node, v reflect.Value) {
 	case *Properties:
 		d.properties(path, n, p)
 		return
+	case *relay.ColumnValues:
+		*p = d.columnValues(path, n)
+		return
 	case *Size:
 		d.text(path, n, parseInto(p, "a size", "8MiB or 1MB", ParseSize))
 		return
@@ -67,6 +71,10 @@ func (d *decoder) decode(path string, n *node, v reflect.Value) {
 	case reflect.Slice:
 		d.list(path, n, v)
 	case reflect.String:
+		if n.kind == kindList && commaSeparated(path) {
+			v.SetString(d.joined(path, n))
+			return
+		}
 		d.text(path, n, func(s string) error {
 			if optional(path) && s == "-" {
 				s = ""

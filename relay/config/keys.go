@@ -4,6 +4,8 @@ import (
 	"reflect"
 	"slices"
 	"strings"
+
+	"github.com/postrider/postrider/relay"
 )
 
 // key is one path of the configuration: a value, or a mapping or list of values.
@@ -30,7 +32,7 @@ func (k key) single() bool {
 	case reflect.Struct:
 		return k.secret()
 	default:
-		return true
+		return k.typ != reflect.TypeFor[relay.ColumnValues]()
 	}
 }
 

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/mapping"
 )
 
 // Flag is one key set on the command line.
@@ -72,7 +73,7 @@ func Load(o Options) (*Loaded, error) {
 	d := decoder{origins: l.Origins, environ: o.Environ, hints: map[string]string{}}
 	applyPreset(l, root, &d)
 	d.decode("", root, reflect.ValueOf(&l.Config).Elem())
-	l.debeziumDefaults()
+	l.presetDefaults()
 	if l.Relay.Name == "" {
 		l.Relay.Name = o.Hostname
 	}
@@ -213,7 +214,7 @@ func nearestPath(path string) string {
 // lists read as YAML.
 func assign(root *node, a assignment) (problems Problems) {
 	value := &node{kind: kindScalar, origin: a.origin, text: withoutLineEnd(a.value), quoted: true}
-	if !a.key.single() {
+	if !a.key.single() || commaSeparated(a.key.String()) && strings.HasPrefix(a.value, "[") {
 		r := &reader{source: a.origin.Source, rank: a.origin.rank}
 		if value = r.nestDotted(r.read([]byte(a.value)), a.key.typ, a.key.String()); len(r.problems) > 0 {
 			for _, p := range r.problems {
@@ -248,14 +249,14 @@ func applyPreset(l *Loaded, root *node, d *decoder) {
 		return
 	}
 	name, _ := d.expand("outbox.preset", named)
-	p, ok := presets[name]
+	p, ok := mapping.Presets[name]
 	if !ok {
 		return
 	}
-	p.apply(&l.Outbox)
+	l.Outbox.startFrom(p)
 	origins := map[string]Origin{}
 	for _, k := range allKeys {
-		if path := k.String(); path == "outbox.table" || optional(path) {
+		if path := k.String(); path == "outbox.table" || path == "outbox.on_sent" || optional(path) {
 			origins[path] = Origin{Source: "preset " + name, rank: rankPreset}
 		}
 	}

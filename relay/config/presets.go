@@ -3,8 +3,9 @@ package config
 import (
 	"maps"
 	"slices"
+	"strings"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/mapping"
 )
 
 // DefaultPreset is the product's own table, as `postrider schema apply` makes it.
@@ -12,60 +13,24 @@ const DefaultPreset = "postrider"
 
 const debeziumPreset = "debezium"
 
-// preset is a known table. Columns that installations of it may lack are marked optional ("?").
-type preset struct {
-	table   string
-	columns relay.Columns
-	states  relay.States
-}
-
-var presets = map[string]preset{
-	DefaultPreset: {
-		table: "outbox_events",
-		columns: relay.Columns{
-			ID: "id", EventID: "event_id", AggregateType: "aggregate_type", AggregateID: "aggregate_id",
-			EventType: "event_type", Topic: "topic", MessageKey: "message_key", Payload: "payload",
-			Headers: "headers", Status: "status", RetryCount: "retry_count", NextRetryAt: "next_retry_at",
-			LastError: "last_error", CreatedAt: "created_at", UpdatedAt: "updated_at", SentAt: "sent_at",
-			KafkaTopic: "kafka_topic", KafkaPartition: "kafka_partition", KafkaOffset: "kafka_offset",
-		},
-		states: relay.States{New: "NEW", Sending: "SENDING", Sent: "SENT", Failed: "FAILED", Dead: "DEAD"},
-	},
-	"article-postgres": {
-		table: "outbox_events",
-		columns: relay.Columns{
-			ID: "id", EventID: "event_id", AggregateType: "aggregate_type", AggregateID: "aggregate_id",
-			EventType: "event_type", Topic: "topic?", MessageKey: "message_key?", Payload: "payload",
-			Headers: "headers?", Status: "status", RetryCount: "retry_count", NextRetryAt: "next_retry_at",
-			LastError: "last_error?", CreatedAt: "created_at?", UpdatedAt: "updated_at?", SentAt: "sent_at?",
-			KafkaTopic: "kafka_topic?", KafkaPartition: "kafka_partition?", KafkaOffset: "kafka_offset?",
-		},
-		states: relay.States{New: "NEW", Sending: "SENDING", Sent: "SENT", Failed: "FAILED", Dead: "DEAD"},
-	},
-	debeziumPreset: {
-		table: "outboxevent",
-		columns: relay.Columns{
-			ID: "id", EventID: "id", AggregateType: "aggregatetype", AggregateID: "aggregateid",
-			EventType: "type?", Payload: "payload",
-		},
-	},
-	"article-mysql": {
-		table: "outbox_event",
-		columns: relay.Columns{
-			ID: "id", EventID: "event_id", AggregateType: "aggregate_type", AggregateID: "aggregate_id",
-			EventType: "event_type", Topic: "topic?", MessageKey: "message_key?", Payload: "payload",
-			Headers: "headers?", Status: "status", RetryCount: "retry_count",
-			NextRetryAt: "next_retry_at|next_retry_time", LastError: "last_error?",
-			CreatedAt: "created_at?", UpdatedAt: "updated_at", SentAt: "sent_at?",
-			KafkaTopic: "kafka_topic?", KafkaPartition: "kafka_partition?", KafkaOffset: "kafka_offset?",
-		},
-		states: relay.States{New: "PENDING", Sending: "PROCESSING", Sent: "SENT", Failed: "PENDING", Dead: "FAILED"},
-	},
-}
-
 // Presets lists the names that outbox.preset takes.
-func Presets() []string { return slices.Sorted(maps.Keys(presets)) }
+func Presets() []string { return slices.Sorted(maps.Keys(mapping.Presets)) }
 
-func (p preset) apply(o *Outbox) {
-	o.Table, o.Columns, o.States = p.table, p.columns, p.states
+func (o *Outbox) startFrom(p mapping.Preset) {
+	o.Table, o.Columns, o.States, o.OnSent = p.Name, p.Columns, p.States, p.OnSent
+}
+
+// presetDefaults sets the parts of the preset that depend on other keys.
+func (l *Loaded) presetDefaults() {
+	o := &l.Outbox
+	if name := mapping.Presets[o.Preset].PostgresName; name != "" && !l.Origin("outbox.table").given() && strings.HasPrefix(l.DatabaseURL(), "postgres") {
+		o.Table = name
+	}
+	if o.Preset == mapping.NoPreset && o.Columns.EventID == "" {
+		o.Columns.EventID = o.Columns.ID
+	}
+	if l.Relay.AfterSend != "mark" && !l.Origin("outbox.on_sent").given() {
+		o.OnSent = ""
+	}
+	l.debeziumDefaults()
 }

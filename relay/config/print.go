@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/postrider/postrider/relay"
 )
 
 // Entry is one value for people, secrets masked.
@@ -64,6 +66,8 @@ func plain(value any) any {
 	switch v := value.(type) {
 	case pairs:
 		return v.json()
+	case inline:
+		return pairs(v).json()
 	case []any:
 		list := make([]any, len(v))
 		for i, item := range v {
@@ -112,6 +116,8 @@ func shown(v reflect.Value, path string) any {
 		return out
 	case time.Duration:
 		return raw(formatDuration(x))
+	case relay.ColumnValues:
+		return showColumnValues(x)
 	case Size:
 		return raw(x.String())
 	case *int32:
@@ -169,7 +175,7 @@ func flat(p pairs, path string, visit func(path, value string)) {
 // flowText writes a value on one line, single values without quotes.
 func flowText(value any) string {
 	switch v := value.(type) {
-	case []any:
+	case []any, inline:
 		return flow(v)
 	case raw:
 		return string(v)
@@ -181,6 +187,10 @@ func flowText(value any) string {
 // flow writes a value as YAML on one line.
 func flow(value any) string {
 	switch v := value.(type) {
+	case nil:
+		return "null"
+	case inline:
+		return flow(pairs(v))
 	case pairs:
 		parts := make([]string, len(v))
 		for i, f := range v {

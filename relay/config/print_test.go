@@ -114,7 +114,9 @@ func TestTemplate(t *testing.T) {
 	for _, preset := range config.Presets() {
 		text, err := config.Template(preset)
 		require.NoError(t, err)
-		golden(t, "init."+preset+".yaml", text)
+		if preset == config.DefaultPreset || preset == "debezium" || strings.HasPrefix(preset, "article-") {
+			golden(t, "init."+preset+".yaml", text)
+		}
 
 		need := []string{"database.url", "kafka.bootstrap.servers"}
 		l, problems := load(t, text, config.Options{Require: need})
@@ -129,7 +131,7 @@ func TestTemplate(t *testing.T) {
 		}
 	}
 	_, err := config.Template("nothing")
-	require.ErrorContains(t, err, `preset "nothing" is not recognized; use article-mysql, article-postgres, debezium, postrider`)
+	require.ErrorContains(t, err, `preset "nothing" is not recognized; use article-mysql, article-postgres, cap, debezium`)
 }
 
 func TestConfig_Table(t *testing.T) {

@@ -6,23 +6,28 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/mapping"
 )
 
 // docs says what each key is for, as `postrider config init` prints it above the key. Every key has
 // a line here.
 var docs = map[string]string{
-	"database":          "The database that contains the outbox table.",
-	"database.url":      "postgres://user@host:5432/name, mysql://user@host:3306/name, mariadb://… or sqlite:file.db.\nJDBC, SQLAlchemy, libpq and Go MySQL connection strings also work.",
-	"database.user":     "Overrides the user in the URL, unless the URL's source has higher precedence.",
-	"database.password": "Overrides the password in the same way, and needs no percent-encoding.\nPrefer POSTRIDER_DATABASE_PASSWORD or POSTRIDER_DATABASE_PASSWORD_FILE.",
-	"kafka":             "Kafka client properties, named as in the Java client. For secrets such as sasl.jaas.config, use\nPOSTRIDER_KAFKA_SASL_JAAS_CONFIG or POSTRIDER_KAFKA_SASL_JAAS_CONFIG_FILE.",
-	"outbox":            "The outbox table.",
-	"outbox.name":       "Shared by all relays of this table. Each outbox on a Kafka cluster needs its own name.",
-	"outbox.preset":     "Table layout: " + strings.Join(Presets(), ", ") + ".",
-	"outbox.table":      "Table name, optionally with a schema: billing.outbox_events.",
-	"outbox.columns":    "Column names. Use - for an absent column, \"a|b\" for the first that exists, \"a?\" for an optional one.",
-	"outbox.states":     "Values of the status column. failed may equal new if the table has next_retry_at.",
-	"outbox.time_zone":  "Time zone of timestamp columns that store none, such as Asia/Shanghai. Empty: the session's.",
+	"database":               "The database that contains the outbox table.",
+	"database.url":           "postgres://user@host:5432/name, mysql://user@host:3306/name, mariadb://… or sqlite:file.db.\nJDBC, SQLAlchemy, libpq and Go MySQL connection strings also work.",
+	"database.user":          "Overrides the user in the URL, unless the URL's source has higher precedence.",
+	"database.password":      "Overrides the password in the same way, and needs no percent-encoding.\nPrefer POSTRIDER_DATABASE_PASSWORD or POSTRIDER_DATABASE_PASSWORD_FILE.",
+	"kafka":                  "Kafka client properties, named as in the Java client. For secrets such as sasl.jaas.config, use\nPOSTRIDER_KAFKA_SASL_JAAS_CONFIG or POSTRIDER_KAFKA_SASL_JAAS_CONFIG_FILE.",
+	"outbox":                 "The outbox table.",
+	"outbox.name":            "Shared by all relays of this table. Each outbox on a Kafka cluster needs its own name.",
+	"outbox.preset":          "Table layout: " + strings.Join(Presets(), ", ") + ".",
+	"outbox.table":           "Table name, optionally with a schema: billing.outbox_events.",
+	"outbox.columns":         "Column names. Use - for an absent column, \"a|b\" for the first that exists, \"a?\" for an optional one.\nid can list several columns. A record field can be a JSON path, such as body$.orderId, or a constant, such as =Order.",
+	"outbox.states":          "Values of the status column. new can list several, including null. sending, failed and dead are optional.",
+	"outbox.time_zone":       "Time zone of timestamp columns that store none, such as Asia/Shanghai. Empty: the session's.",
+	"outbox.order_by":        "Columns that order the events, or none. Empty: an integer id, otherwise created_at.",
+	"outbox.event_id_prefix": "Text put before every event ID. Set it if the IDs are numbers, which other outboxes also use.",
+	"outbox.where":           "Relay only the rows with these values, such as {tenant: [eu, us], deleted_at: null}.",
+	"outbox.on_sent":         "Further columns to set when a row is marked as sent, such as {expires_at: now + 24h}.",
 	"routes": "Topics for events whose row has none. The first matching route applies. For example:\n" +
 		"  - {match: {aggregate_type: Order}, topic: orders}\n" +
 		"  - {match: {event_type: UserDeleted}, topic: \"users-${event_type}\", key: \"${aggregate_id}\", partition: 0}",
@@ -84,14 +89,13 @@ var docs = map[string]string{
 // set, to examples; every other key stands as a comment with its default. It loads as it is. An
 // unknown preset is an error.
 func Template(presetName string) (string, error) {
-	p, ok := presets[presetName]
+	p, ok := mapping.Presets[presetName]
 	if !ok {
 		return "", fmt.Errorf("preset %s is not recognized; use %s", show(presetName), strings.Join(Presets(), ", "))
 	}
 	c := Loaded{Config: Default(), Origins: map[string]Origin{}}
 	c.Outbox.Preset = presetName
-	p.apply(&c.Outbox)
-	c.debeziumDefaults()
+	c.Outbox.startFrom(p)
 	t := templateWriter{set: map[string]string{
 		"database.url":            "postgres://app@localhost:5432/app",
 		"kafka.bootstrap.servers": "localhost:9092",
@@ -104,6 +108,15 @@ func Template(presetName string) (string, error) {
 	if presetName == "article-mysql" {
 		t.set["database.url"] = "mysql://app@localhost:3306/app"
 	}
+	if presetName == mapping.NoPreset {
+		t.set["outbox.table"], t.set["outbox.columns.id"] = p.Name, "id"
+		t.set["outbox.columns.payload"], t.set["outbox.columns.sent_at"] = "payload", "sent_at"
+	}
+	if p.Columns.AggregateType == "" && p.Columns.Topic == "" {
+		t.set["topic"] = "events"
+	}
+	c.Database.URL = NewSecret(t.set["database.url"])
+	c.presetDefaults()
 	c.Kafka = Properties{"bootstrap.servers": NewSecret("localhost:9092")}
 	t.lines("# Postrider configuration. Commented-out keys show their defaults.\n" +
 		"# Flags (--set relay.poll_interval=1s) override variables (POSTRIDER_RELAY_POLL_INTERVAL),\n" +

@@ -33,6 +33,7 @@ outbox:
     kafka_topic: "kafka_topic?"                   # preset article-mysql
     kafka_partition: "kafka_partition?"           # preset article-mysql
     kafka_offset: "kafka_offset?"                 # preset article-mysql
+    content_type: "-"                             # preset article-mysql
   states:
     new: PENDING                                  # preset article-mysql
     sending: PROCESSING                           # preset article-mysql
@@ -40,6 +41,10 @@ outbox:
     failed: PENDING                               # preset article-mysql
     dead: GIVEN_UP                                # f.yaml:14:11
   time_zone: Asia/Shanghai                        # f.yaml:15:14
+  order_by: ""                                    # default
+  event_id_prefix: ""                             # default
+  where: {}                                       # default
+  on_sent: {}                                     # preset article-mysql
 routes:                                           # f.yaml:17:3
   - {match: {aggregate_type: Order}, topic: orders}
   - {match: {event_type: UserDeleted}, topic: "users-${event_type}", key: "${aggregate_id}", partition: 0}

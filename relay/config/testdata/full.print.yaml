@@ -33,6 +33,7 @@ outbox:
     kafka_topic: "kafka_topic?"
     kafka_partition: "kafka_partition?"
     kafka_offset: "kafka_offset?"
+    content_type: "-"
   states:
     new: PENDING
     sending: PROCESSING
@@ -40,6 +41,10 @@ outbox:
     failed: PENDING
     dead: GIVEN_UP
   time_zone: Asia/Shanghai
+  order_by: ""
+  event_id_prefix: ""
+  where: {}
+  on_sent: {}
 routes:
   - {match: {aggregate_type: Order}, topic: orders}
   - {match: {event_type: UserDeleted}, topic: "users-${event_type}", key: "${aggregate_id}", partition: 0}

@@ -22,11 +22,12 @@ kafka:
 outbox:
   # Shared by all relays of this table. Each outbox on a Kafka cluster needs its own name.
   #name: outbox
-  # Table layout: article-mysql, article-postgres, debezium, postrider.
+  # Table layout: article-mysql, article-postgres, cap, debezium, eventuate, none, postrider, spring-modulith.
   preset: debezium
   # Table name, optionally with a schema: billing.outbox_events.
   #table: outboxevent
   # Column names. Use - for an absent column, "a|b" for the first that exists, "a?" for an optional one.
+  # id can list several columns. A record field can be a JSON path, such as body$.orderId, or a constant, such as =Order.
   columns:
     #id: id
     #event_id: id
@@ -47,7 +48,8 @@ outbox:
     #kafka_topic: "-"
     #kafka_partition: "-"
     #kafka_offset: "-"
-  # Values of the status column. failed may equal new if the table has next_retry_at.
+    #content_type: "-"
+  # Values of the status column. new can list several, including null. sending, failed and dead are optional.
   states:
     #new: "-"
     #sending: "-"
@@ -56,6 +58,14 @@ outbox:
     #dead: "-"
   # Time zone of timestamp columns that store none, such as Asia/Shanghai. Empty: the session's.
   #time_zone: ""
+  # Columns that order the events, or none. Empty: an integer id, otherwise created_at.
+  #order_by: ""
+  # Text put before every event ID. Set it if the IDs are numbers, which other outboxes also use.
+  #event_id_prefix: ""
+  # Relay only the rows with these values, such as {tenant: [eu, us], deleted_at: null}.
+  #where: {}
+  # Further columns to set when a row is marked as sent, such as {expires_at: now + 24h}.
+  #on_sent: {}
 
 # Topics for events whose row has none. The first matching route applies. For example:
 #   - {match: {aggregate_type: Order}, topic: orders}

@@ -25,7 +25,7 @@ func (m *Mapping) Fill(e *relay.Event, values [][]byte) {
 	e.AggregateType, e.AggregateID = string(r.field(AggregateType)), string(r.field(AggregateID))
 	e.Type, e.Topic, e.Key = string(r.field(EventType)), string(r.field(Topic)), r.key()
 	e.Payload = r.payload()
-	headers, err := relay.DecodeHeaders(r.field(Headers))
+	headers, err := r.headers()
 	if contentType := r.field(ContentType); len(contentType) > 0 {
 		headers = slices.DeleteFunc(headers, func(h relay.Header) bool { return strings.EqualFold(h.Name, "content-type") })
 		headers = append(headers, relay.Header{Name: "content-type", Value: bytes.Clone(contentType)})
@@ -69,7 +69,7 @@ func (r *row) field(f Field) []byte {
 	if r.m.sources[f] == nil {
 		return nil
 	}
-	value, err := r.eval(r.m.sources[f])
+	value, err := r.eval(r.m.sources[f], false)
 	r.fail(f, err)
 	return value
 }
@@ -83,14 +83,25 @@ func (r *row) key() *string {
 	return nil
 }
 
+// headers turns a JSON null in computed headers into a null value, as CAP does: its consumers would take the
+// text "null" for the name of a callback topic.
+func (r *row) headers() ([]relay.Header, error) {
+	text := r.field(Headers)
+	headers, err := relay.DecodeHeaders(text)
+	for i, h := range headers {
+		if string(h.Value) == "null" && !r.m.sources[Headers].plain() {
+			headers[i].Value = bytes.Clone(jsonpath.Value(bytes.TrimSpace(text)).Find(jsonpath.Path{{Name: h.Name}}).Text())
+		}
+	}
+	return headers, err
+}
+
 // payload keeps a JSON member as written. A missing member is an error, because a mistyped path must not
 // publish tombstones.
 func (r *row) payload() []byte {
 	s := r.m.sources[Payload]
-	value := r.field(Payload)
-	if value != nil && s.path != nil {
-		value, _ = r.find(s)
-	}
+	value, err := r.eval(s, true)
+	r.fail(Payload, err)
 	if value != nil || s.plain() {
 		return value
 	}
@@ -124,7 +135,8 @@ func (r *row) find(s *source) (jsonpath.Value, error) {
 // joinEscaper keeps different lists of values different once they are joined.
 var joinEscaper = strings.NewReplacer(`\`, `\\`, ":", `\:`)
 
-func (r *row) eval(s *source) ([]byte, error) {
+// eval returns nil for NULL or a missing value. With quoted, a JSON string keeps its quotes and escapes.
+func (r *row) eval(s *source, quoted bool) ([]byte, error) {
 	switch s.op {
 	case opConstant:
 		return []byte(s.text), nil
@@ -136,10 +148,13 @@ func (r *row) eval(s *source) ([]byte, error) {
 			return r.values[s.input], nil
 		}
 		member, err := r.find(s)
+		if quoted && string(member) != "null" {
+			return member, err
+		}
 		return member.Text(), err
 	case opCoalesce:
 		for _, arg := range s.args {
-			if value, err := r.eval(arg); len(value) > 0 || err != nil {
+			if value, err := r.eval(arg, quoted); len(value) > 0 || err != nil {
 				return value, err
 			}
 		}
@@ -147,7 +162,7 @@ func (r *row) eval(s *source) ([]byte, error) {
 	case opJoin:
 		parts := make([]string, len(s.args))
 		for i, arg := range s.args {
-			value, err := r.eval(arg)
+			value, err := r.eval(arg, false)
 			if value == nil {
 				return nil, err
 			}
@@ -155,7 +170,7 @@ func (r *row) eval(s *source) ([]byte, error) {
 		}
 		return []byte(strings.Join(parts, ":")), nil
 	}
-	value, err := r.eval(s.args[0])
+	value, err := r.eval(s.args[0], false)
 	switch {
 	case value == nil:
 	case s.op == opLastSegment:

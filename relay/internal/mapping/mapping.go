@@ -98,7 +98,7 @@ func Extended(t relay.Table) bool {
 		return markerOf(c, t.AfterSend) == ByNullTime
 	}
 	pending := Values(s.New)
-	return len(pending) != 1 || pending[0].Null || s.Failed == "" || s.Dead == "" || s.Failed == s.New && c.NextRetryAt == ""
+	return len(pending) != 1 || pending[0].Null || s.Sent == "" || s.Failed == "" || s.Dead == "" || s.Failed == s.New && c.NextRetryAt == ""
 }
 
 func markerOf(c relay.Columns, afterSend string) Marker {

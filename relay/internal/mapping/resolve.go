@@ -57,6 +57,7 @@ type resolver struct {
 	Catalog
 	missing, keys []string // required columns that the table lacks, and the keys that name them
 	omitted       []string // optional logical columns that it lacks
+	found         int
 	hidden        error
 }
 
@@ -133,6 +134,7 @@ func (r *resolver) column(key, spec string) string {
 	for _, name := range names {
 		// Names are often copied from SQL with their quotes.
 		if found := cmp.Or(r.Find(name), r.Find(strings.Trim(name, " \"`"))); found != "" {
+			r.found++
 			return found
 		}
 	}
