@@ -17,7 +17,7 @@ const debeziumPreset = "debezium"
 func Presets() []string { return slices.Sorted(maps.Keys(mapping.Presets)) }
 
 func (o *Outbox) startFrom(p mapping.Preset) {
-	o.Table, o.Columns, o.States, o.OnSent = p.Name, p.Columns, p.States, p.OnSent
+	o.Table, o.Columns, o.States, o.OrderBy, o.OnSent = p.Name, p.Columns, p.States, p.OrderBy, p.OnSent
 }
 
 // presetDefaults sets the parts of the preset that depend on other keys.

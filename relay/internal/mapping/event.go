@@ -18,13 +18,31 @@ import (
 // A field that cannot be read makes the event malformed; the other fields are still set.
 func (m *Mapping) Fill(e *relay.Event, values [][]byte) {
 	r := row{m: m, values: values}
-	e.ID = m.EventID(values)
-	if e.ID == "" {
-		r.fail(EventID, errors.New("is missing or empty"))
+	id, prefix := r.field(EventID), m.Table.EventIDPrefix
+	if len(id) == 0 {
+		if prefix = ""; !m.sources[EventID].plain() {
+			r.fail(EventID, errors.New("is missing or empty"))
+		}
 	}
-	e.AggregateType, e.AggregateID = string(r.field(AggregateType)), string(r.field(AggregateID))
-	e.Type, e.Topic, e.Key = string(r.field(EventType)), string(r.field(Topic)), r.key()
+	aggregateType, aggregateID, eventType, topic, key := r.field(AggregateType), r.field(AggregateID), r.field(EventType), r.field(Topic), r.key()
+	// One allocation holds all the strings.
+	all := prefix + string(id) + string(aggregateType) + string(aggregateID) + string(eventType) + string(topic) + string(key)
+	next := func(n int) (s string) {
+		s, all = all[:n], all[n:]
+		return s
+	}
+	e.ID, e.AggregateType, e.AggregateID = next(len(prefix)+len(id)), next(len(aggregateType)), next(len(aggregateID))
+	e.Type, e.Topic, e.Key = next(len(eventType)), next(len(topic)), nil
+	if key != nil {
+		e.Key = new(all)
+	}
 	e.Payload = r.payload()
+	if r.err != nil && e.Payload == nil {
+		// An event from the log may have no other copy.
+		if inputs := m.InputsOf(Payload); len(inputs) > 0 {
+			e.Payload = values[inputs[0]]
+		}
+	}
 	headers, err := r.headers()
 	if contentType := r.field(ContentType); len(contentType) > 0 {
 		headers = slices.DeleteFunc(headers, func(h relay.Header) bool { return strings.EqualFold(h.Name, "content-type") })
@@ -36,7 +54,10 @@ func (m *Mapping) Fill(e *relay.Event, values [][]byte) {
 // Key returns the key that Fill would set. It reads only the values at InputsOf(MessageKey, AggregateID).
 func (m *Mapping) Key(values [][]byte) *string {
 	r := row{m: m, values: values}
-	return r.key()
+	if key := r.key(); key != nil {
+		return new(string(key))
+	}
+	return nil
 }
 
 // EventID returns the id that Fill would set. It reads only the values at InputsOf(EventID).
@@ -74,13 +95,11 @@ func (r *row) field(f Field) []byte {
 	return value
 }
 
-func (r *row) key() *string {
-	for _, f := range [...]Field{MessageKey, AggregateID} {
-		if value := r.field(f); value != nil {
-			return new(string(value))
-		}
+func (r *row) key() []byte {
+	if key := r.field(MessageKey); key != nil {
+		return key
 	}
-	return nil
+	return r.field(AggregateID)
 }
 
 // headers turns a JSON null in computed headers into a null value, as CAP does: its consumers would take the

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"maps"
 	"slices"
+	"strings"
 
 	"github.com/postrider/postrider/relay"
 )
@@ -20,6 +21,7 @@ type Preset struct {
 	PostgresName string // if it differs
 	Columns      relay.Columns
 	States       relay.States
+	OrderBy      string
 	OnSent       relay.ColumnValues
 }
 
@@ -78,8 +80,9 @@ var Presets = map[string]Preset{
 			Headers:    "coalesce(Content$.Headers, Content$.headers)",
 			Status:     "StatusName", CreatedAt: "Added",
 		},
-		States: relay.States{New: "Scheduled, Failed", Sent: "Succeeded"},
-		OnSent: `{"ExpiresAt":["now + 24h"]}`,
+		States:  relay.States{New: "Scheduled, Failed", Sent: "Succeeded"},
+		OrderBy: "Added", // each application instance generates its own ids
+		OnSent:  `{"ExpiresAt":["now + 24h"]}`,
 	},
 	// The completion date is the marker because only version 2 of the schema has a status.
 	SpringModulith: {
@@ -115,4 +118,19 @@ func MatchingPresets(catalog Catalog) []string {
 		}
 	}
 	return slices.SortedFunc(maps.Keys(used), func(a, b string) int { return cmp.Or(used[b]-used[a], cmp.Compare(b, a)) })
+}
+
+// suggestPreset returns the first line of a remedy if the columns are those of a preset and another one fits.
+func suggestPreset(configured relay.Columns, catalog Catalog) string {
+	names := MatchingPresets(catalog)
+	unchanged := slices.ContainsFunc(slices.Collect(maps.Values(Presets)), func(p Preset) bool { return p.Columns == configured })
+	if len(names) == 0 || !unchanged {
+		return ""
+	}
+	name := names[0]
+	// The two article tables may differ only in their status values. MySQL quotes with backticks.
+	if name == "article-postgres" && strings.HasPrefix(catalog.Table, "`") && slices.Contains(names, "article-mysql") {
+		name = "article-mysql"
+	}
+	return "set outbox.preset: " + name + ", which matches the table's columns\nor "
 }

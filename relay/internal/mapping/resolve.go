@@ -38,19 +38,35 @@ func Resolve(t relay.Table, catalog Catalog) (*Mapping, error) {
 	}
 	r := resolver{Catalog: catalog}
 	r.resolve(m)
-	switch {
-	case r.hidden != nil:
-		return nil, r.hidden
-	case len(r.missing) > 0:
-		return nil, r.usage(fmt.Sprintf("has no column %s (it has %s)", strings.Join(r.missing, ", "), r.Columns),
-			"set "+strings.Join(slices.Compact(r.keys), ", ")+`; use "-" for a column that the table does not have`)
-	case len(m.ID) == 0 || !m.Has(Payload):
-		return nil, r.usage("id and payload must both be mapped", "set outbox.columns.id and outbox.columns.payload")
+	if err := r.finish(t.Columns, len(m.ID) > 0 && m.Has(Payload), &m.Notices); err != nil {
+		return nil, err
 	}
-	if len(r.omitted) > 0 {
-		m.Notices = []string{fmt.Sprintf("table %s has no columns for %s: these values are not stored", r.Table, strings.Join(r.omitted, ", "))}
+	if !m.Has(EventID) {
+		id := &source{op: opJoin}
+		for _, column := range m.ID {
+			id.args = append(id.args, &source{input: include(&m.Inputs, column)})
+		}
+		if len(id.args) == 1 {
+			id = id.args[0]
+		}
+		m.sources[EventID] = id
 	}
 	return m, nil
+}
+
+// Resolve is for stores that take only plain columns. It replaces each specification in cols with the column that
+// the table has, or with "", even if it returns an error.
+func (c Catalog) Resolve(cols *relay.Columns, notices *[]string) error {
+	r, configured := resolver{Catalog: c}, *cols
+	for _, logical := range Logical(cols) {
+		if *logical.Column == "" {
+			continue
+		}
+		if *logical.Column = r.column("columns."+logical.Name, *logical.Column); *logical.Column == "" {
+			r.omitted = append(r.omitted, logical.Name)
+		}
+	}
+	return r.finish(configured, cols.ID != "" && cols.Payload != "", notices)
 }
 
 type resolver struct {
@@ -59,6 +75,30 @@ type resolver struct {
 	omitted       []string // optional logical columns that it lacks
 	found         int
 	hidden        error
+}
+
+func (r *resolver) finish(configured relay.Columns, complete bool, notices *[]string) error {
+	switch {
+	case r.hidden != nil:
+		return r.hidden
+	case len(r.missing) > 0:
+		return r.usage(fmt.Sprintf("has no column %s (it has %s)", strings.Join(slices.Compact(r.missing), ", "), r.Columns),
+			suggestPreset(configured, r.Catalog)+"set "+strings.Join(slices.Compact(r.keys), ", ")+`; use "-" for a column that the table does not have`+
+				"\nor generate a mapping: postrider config init FILE --from-table NAME")
+	case !complete:
+		return r.usage("id and payload must both be mapped", "set outbox.columns.id and outbox.columns.payload")
+	case len(r.omitted) > 0:
+		*notices = append(*notices, fmt.Sprintf("table %s has no columns for %s: these values are not stored", r.Table, strings.Join(r.omitted, ", ")))
+	}
+	return nil
+}
+
+// include returns the index of a column in list, adding it if necessary, and -1 for "".
+func include(list *[]string, column string) int {
+	if column != "" && !slices.Contains(*list, column) {
+		*list = append(*list, column)
+	}
+	return slices.Index(*list, column)
 }
 
 func (r *resolver) usage(reason, fix string) error {
@@ -104,10 +144,7 @@ func (r *resolver) field(m *Mapping, f Field) (column string) {
 	s := m.sources[f]
 	s.eachColumn(func(c *source) {
 		column = r.column("columns."+f.String(), c.text)
-		if column != "" && !slices.Contains(m.Inputs, column) {
-			m.Inputs = append(m.Inputs, column)
-		}
-		c.input = slices.Index(m.Inputs, column)
+		c.input = include(&m.Inputs, column)
 	})
 	if s.op == opColumn && column == "" {
 		m.sources[f] = nil
@@ -120,9 +157,7 @@ func (r *resolver) field(m *Mapping, f Field) (column string) {
 
 func (r *resolver) columns(key string, specs []string) (names []string) {
 	for _, spec := range specs {
-		if name := r.column(key, spec); name != "" && !slices.Contains(names, name) {
-			names = append(names, name)
-		}
+		include(&names, r.column(key, spec))
 	}
 	return names
 }

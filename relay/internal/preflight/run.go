@@ -1,12 +1,18 @@
 package preflight
 
-import "context"
+import (
+	"context"
+
+	"github.com/postrider/postrider/relay"
+)
 
 // Check is one step of opening a store.
 type Check struct {
 	ID           string
 	Run          func() error
 	Prerequisite bool // the later checks cannot run if it fails
+	Mapping      bool // its failure is reported together with those of the other mapping checks
+	Partial      bool // it works even if some mapped columns are missing
 	RelayOnly    bool // the table can still be inspected if it fails
 }
 
@@ -20,7 +26,8 @@ func WithReport(ctx context.Context, r *Report) context.Context {
 // Reporting reports whether ctx came from WithReport. Nothing may be modified then.
 func Reporting(ctx context.Context) bool { return ctx.Value(reportKey{}) != nil }
 
-// Run stops at the first failure. Under WithReport it runs every check that it can, and returns a failure only if
+// Run returns the first failure, joined with the other mapping problems if it is one itself.
+// Under WithReport it runs every check that it can, and returns a failure only if
 // the table cannot be inspected.
 func Run(ctx context.Context, checks []Check) (failure error) {
 	r, _ := ctx.Value(reportKey{}).(*Report)
@@ -30,6 +37,11 @@ func Run(ctx context.Context, checks []Check) (failure error) {
 			continue
 		}
 		if r == nil {
+			for _, later := range checks[i+1:] {
+				if isUsage(err) && c.Mapping && later.Mapping && (later.Partial || !c.Prerequisite) {
+					err = Join(err, later.Run())
+				}
+			}
 			return err
 		}
 		r.Record(c.ID, err)
@@ -44,4 +56,26 @@ func Run(ctx context.Context, checks []Check) (failure error) {
 		}
 	}
 	return failure
+}
+
+func isUsage(err error) bool {
+	setup := relay.AsSetup(err)
+	return setup != nil && setup.Kind == relay.SetupUsage
+}
+
+// Join merges two usage errors about one table. If they are not both usage errors, it returns the first that is set.
+func Join(first, second error) error {
+	if first == nil {
+		return second
+	}
+	if !isUsage(first) || !isUsage(second) {
+		return first
+	}
+	joined, next := *relay.AsSetup(first), relay.AsSetup(second)
+	if joined.Reason += "; "; next.Thing != joined.Thing {
+		joined.Reason += next.Thing + " "
+	}
+	joined.Reason += next.Reason
+	joined.Fix += "\n" + next.Fix
+	return &joined
 }

@@ -1,0 +1,128 @@
+package mapping
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// DiscardedPrefix starts the last error of a dead row that an operator has discarded.
+const DiscardedPrefix = "discarded:"
+
+// Log maps the rows that a log reader sees, for one version of the table.
+type Log struct {
+	*Mapping
+	// Read lists the columns that Event takes. It starts with Inputs.
+	Read []string
+	// IgnoresCase, if set, reports whether the database compares a column's values without case.
+	IgnoresCase func(column string) bool
+
+	id, where         []int // indexes into Read
+	status, lastError int   // -1 if not mapped
+}
+
+// ResolveLog is Resolve without the columns that only marking needs, so that changes to them cannot stop a stream.
+func ResolveLog(t relay.Table, catalog Catalog) (*Log, error) {
+	c := &t.Columns
+	c.RetryCount, c.NextRetryAt, c.UpdatedAt, c.KafkaTopic, c.KafkaPartition, c.KafkaOffset, t.OnSent = "", "", "", "", "", "", ""
+	for _, spec := range []*string{&c.LastError, &c.SentAt} {
+		if *spec != "" {
+			*spec = strings.TrimSuffix(*spec, "?") + "?"
+		}
+	}
+	m, err := Resolve(t, catalog)
+	if err != nil {
+		return nil, err
+	}
+	l := &Log{Mapping: m, Read: slices.Clone(m.Inputs)}
+	for _, column := range m.ID {
+		l.id = append(l.id, include(&l.Read, column))
+	}
+	for _, condition := range m.Where {
+		l.where = append(l.where, include(&l.Read, condition.Column))
+	}
+	l.status, l.lastError = include(&l.Read, m.Columns.Status), include(&l.Read, m.Columns.LastError)
+	return l, nil
+}
+
+// Identifies reports whether Read[i] is part of an id, a key or a condition. MySQL's BINARY(16) is a UUID there.
+func (l *Log) Identifies(i int) bool {
+	return slices.Contains(slices.Concat(l.id, l.where, l.InputsOf(EventID, AggregateID, MessageKey)), i)
+}
+
+// Event sets all of e but its times, copying from values. It returns false for a row that is sent, discarded or
+// excluded by Where. A row that polling would hold back is malformed, so that it is parked for an operator.
+func (l *Log) Event(e *relay.Event, values [][]byte) bool {
+	for i, condition := range l.Where {
+		if !l.holds(values, l.where[i], condition.Values...) {
+			return false
+		}
+	}
+	is := func(state string) bool { return l.holds(values, l.status, Values(state)...) }
+	var held error
+	switch states := &l.Table.States; {
+	case l.status < 0 || l.holds(values, l.status, l.Pending...) || is(states.Failed) || is(states.Sending):
+	case is(states.Sent):
+		return false
+	case !is(states.Dead):
+		held = fmt.Errorf("status %.40q is not in outbox.states", values[l.status])
+	case l.lastError >= 0 && bytes.HasPrefix(values[l.lastError], []byte(DiscardedPrefix)):
+		return false
+	default:
+		held = errors.New("the row is marked as dead in the outbox table")
+	}
+	if l.Fill(e, values); held != nil {
+		e.Malformed = held
+	}
+	e.State, e.Payload, e.Row = relay.StateNew, bytes.Clone(e.Payload), relay.RowID(values[l.id[0]])
+	for _, i := range l.id[1:] {
+		e.Row = AppendRowID(e.Row, string(values[i]))
+	}
+	return true
+}
+
+// AppendRowID adds a further column's value to the row id of an event from the log.
+func AppendRowID(id relay.RowID, value string) relay.RowID {
+	return id + relay.RowID(":"+strconv.Quote(value))
+}
+
+// booleans holds the spellings of a flag that PostgreSQL accepts.
+var booleans = map[string]bool{"true": true, "t": true, "yes": true, "y": true, "on": true, "1": true,
+	"false": false, "f": false, "no": false, "n": false, "off": false, "0": false}
+
+func (l *Log) holds(values [][]byte, i int, wanted ...Value) bool {
+	return slices.ContainsFunc(wanted, func(want Value) bool {
+		switch got := string(values[i]); {
+		case want.Null || values[i] == nil:
+			return want.Null && values[i] == nil
+		case got == want.Text:
+			return true
+		case got == "true" || got == "false" || got == "1" || got == "0":
+			flag, ok := booleans[strings.ToLower(want.Text)]
+			return ok && flag == booleans[got]
+		default:
+			return strings.EqualFold(got, want.Text) && l.IgnoresCase != nil && l.IgnoresCase(l.Read[i])
+		}
+	})
+}
+
+// ParseTime reads a time that is stored as RFC 3339 text, or as seconds, milliseconds, microseconds or nanoseconds
+// since 1970. Anything else is the zero time.
+func ParseTime(text string) time.Time {
+	n, err := strconv.ParseInt(text, 10, 64)
+	if err != nil || n <= 0 {
+		t, _ := time.Parse(time.RFC3339Nano, text)
+		return t.UTC()
+	}
+	perSecond := int64(1)
+	for n/perSecond >= 1e11 {
+		perSecond *= 1000
+	}
+	return time.Unix(n/perSecond, n%perSecond*(1e9/perSecond)).UTC()
+}
