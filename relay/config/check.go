@@ -30,6 +30,10 @@ func check(l *Loaded, o Options, before Problems) Problems {
 	c.masks()
 	c.database()
 	c.kafka(o.CheckKafka)
+	if o.Incomplete {
+		c.required(o.Require)
+		return c.problems
+	}
 	c.outbox()
 	c.columns()
 	c.states()

@@ -32,6 +32,8 @@ type Options struct {
 	Hostname string
 	// Require lists keys that must be set ("database.url", "kafka.bootstrap.servers").
 	Require []string
+	// Incomplete validates only the connections and Require, for a configuration that is still being assembled.
+	Incomplete bool
 	// CheckKafka judges the kafka section, when there is one. Of the errors it joins, those that are
 	// *relay.SetupError with a Thing "kafka.NAME" are shown at the place of that property.
 	CheckKafka func(properties map[string]string) error
