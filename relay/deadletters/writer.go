@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/relay/internal/txnguard"
 )
 
 // transactionTimeout is how long a transaction may stay open when nobody ends it: readers of committed records wait for
@@ -26,6 +27,9 @@ func (t *Topic) transactionalID() string { return t.name + ".postrider" }
 type writer struct {
 	topic string
 	c     *kgo.Client
+	guard *txnguard.Guard // of c
+	stale bool            // c must not begin another transaction
+	owner *Topic
 
 	throttledUntil atomic.Int64 // Unix nanoseconds
 }
@@ -41,22 +45,50 @@ func (w *writer) OnBrokerThrottle(_ kgo.BrokerMetadata, pause time.Duration, _ b
 
 // begin takes the transactional id over: what an earlier owner has open is aborted, and it cannot commit any more.
 func (t *Topic) begin(ctx context.Context) (*writer, error) {
-	w := &writer{topic: t.name}
+	w := &writer{topic: t.name, owner: t}
+	if _, _, err := w.connect(ctx); err != nil {
+		return nil, err
+	}
+	return w, nil
+}
+
+// connect replaces the writer's client and returns the new producer.
+func (w *writer) connect(ctx context.Context) (id int64, epoch int16, err error) {
+	t, guard := w.owner, &txnguard.Guard{}
 	c, err := t.clients.Client(
-		kgo.WithHooks(w),
+		kgo.WithHooks(w, guard),
 		kgo.TransactionalID(t.transactionalID()), kgo.TransactionTimeout(transactionTimeout),
 		kgo.RecordPartitioner(partitioner{audits: t.name}), kgo.ProducerLinger(0),
 		kgo.UnknownTopicRetries(20), // a topic just made may be known to one broker and not to another
 	)
 	if err != nil {
-		return nil, fmt.Errorf("create a Kafka client: %w", err)
+		return 0, 0, fmt.Errorf("create a Kafka client: %w", err)
 	}
-	w.c = c
-	if _, _, err := c.ProducerID(ctx); err != nil {
+	if id, epoch, err = c.ProducerID(ctx); err != nil {
+		c.Close()
+		return 0, 0, fmt.Errorf("begin transaction: %w", because(ctx, err))
+	}
+	if w.c != nil {
 		w.close()
-		return nil, fmt.Errorf("begin transaction: %w", because(ctx, err))
 	}
-	return w, nil
+	w.c, w.guard, w.stale = c, guard, false
+	return id, epoch, nil
+}
+
+// renew moves to the next producer epoch. If one was skipped, another run may have acted on the same records.
+func (w *writer) renew(ctx context.Context) error {
+	lastID, lastEpoch := w.guard.Producer()
+	id, epoch, err := w.connect(ctx)
+	if err == nil && (id != lastID || epoch != lastEpoch+1) {
+		return fmt.Errorf("begin transaction: %w", kerr.ProducerFenced)
+	}
+	return err
+}
+
+func (w *writer) end(ctx context.Context, how kgo.TransactionEndTry) error {
+	err := w.c.EndTransaction(ctx, how)
+	w.stale = err == nil && !w.guard.Reusable(ctx, w.c, how)
+	return err
 }
 
 func (w *writer) close() { w.c.Close() }
@@ -66,7 +98,7 @@ func (w *writer) commit(ctx context.Context, recs []*kgo.Record) error {
 	if err := w.produce(ctx, recs); err != nil {
 		return w.abort(ctx, err)
 	}
-	err := w.c.EndTransaction(ctx, kgo.TryCommit)
+	err := w.end(ctx, kgo.TryCommit)
 	if err == nil {
 		return nil
 	}
@@ -81,7 +113,12 @@ func (w *writer) produce(ctx context.Context, recs []*kgo.Record) error {
 	if err := rest(ctx, time.Until(time.Unix(0, w.throttledUntil.Load()))); err != nil {
 		return err
 	}
-	if err := w.c.BeginTransaction(); err != nil {
+	if w.stale {
+		if err := w.renew(ctx); err != nil {
+			return err
+		}
+	}
+	if err := w.guard.Begin(ctx, w.c); err != nil {
 		return fmt.Errorf("begin transaction: %w", err)
 	}
 	within, cancel := context.WithTimeout(ctx, transactionTimeout/2)
@@ -128,7 +165,7 @@ func (w *writer) abort(ctx context.Context, why error) error {
 	defer cancel()
 	err := w.c.AbortBufferedRecords(ctx)
 	if err == nil {
-		err = w.c.EndTransaction(ctx, kgo.TryAbort)
+		err = w.end(ctx, kgo.TryAbort)
 	}
 	if err != nil && errors.Is(why, kerr.MessageTooLarge) {
 		return fmt.Errorf("abort transaction: %w", err)

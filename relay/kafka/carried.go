@@ -34,6 +34,11 @@ const (
 // worthCarrying says whether a transaction's rows are few enough, and all are rows: what became of copies for
 // the dead-letter topic could not be found out once their lane has gone to another relay.
 func (x *transaction) worthCarrying() bool {
+	// Under v1 the metadata proves nothing: a delayed commit can overwrite it, and Kafka 3 can return that of an
+	// uncommitted transaction (KAFKA-17507).
+	if x.b.t.g.protocol() == txnV1 {
+		return false
+	}
 	sizes := make(map[int32]int, len(x.lanes))
 	for n := range x.data {
 		r := &x.b.recs[x.data[n].index]

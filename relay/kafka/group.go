@@ -40,6 +40,9 @@ type GroupOptions struct {
 	GiveTimeout time.Duration
 	// Server tells database servers apart where Table cannot: see the Server method of mysql.Store. Optional.
 	Server position.Server
+	// TransactionsV1 selects the transaction protocol of Kafka 3 on any cluster, and accepts brokers on which
+	// exactly-once is untested. By default the cluster decides the protocol and must run Apache Kafka 3.7 or later.
+	TransactionsV1 bool
 }
 
 // GroupHooks lets metrics hang on what happens in the group. They are called one after the other and must not block.
@@ -126,6 +129,7 @@ type Group struct {
 
 	lists       uint64 // number of the last transaction that carried its progress
 	recordsOnly bool   // brokers take too little metadata for it
+	txnProtocol txnProtocol
 }
 
 // NewGroup makes a relay's part in the group. Nothing connects before Run.
@@ -147,7 +151,10 @@ func NewGroup(cfg Config, opts Options, o GroupOptions) (*Group, error) {
 }
 
 // Close ends a Group whose Run was never called; Run closes it itself.
-func (g *Group) Close(ctx context.Context) error { return g.lend.Close(ctx) }
+func (g *Group) Close(ctx context.Context) error {
+	g.notary.close()
+	return g.lend.Close(ctx)
+}
 
 // newRun names this run: the relay's name and a number that no other run has.
 func newRun(name string) string {
@@ -169,7 +176,7 @@ func (g *Group) Run(ctx context.Context, k relay.LaneKeeper) error {
 	defer func() {
 		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
 		defer cancel()
-		_ = g.lend.Close(closing)
+		_ = g.Close(closing)
 	}()
 	if ctx.Err() != nil {
 		return nil

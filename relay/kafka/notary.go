@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/postrider/postrider/relay/internal/txnguard"
 )
 
 // A notary notes what concerns lanes beside what their flows send: who has them, where reading may begin. With
@@ -23,12 +25,50 @@ import (
 //
 // What an earlier owner has on its way cannot come between either: each change of hands goes with a new generation,
 // under which the old one's commits are refused, and a take-over waits until none of them is pending (settled).
+//
+// Under transactions v1 a commit does not end the epoch, so the id is initialized again before each transaction.
 type notary struct {
 	id   string        // transactional id, this run's own
 	turn chan struct{} // holds a token while a note is written
 
 	settled  bool // nothing can come of an earlier note, and the producer may begin another
 	producer producer
+
+	v1      *kgo.Client     // limited to transactions v1; nil under v2
+	base    *client         // the group's client when v1 was created: they are replaced together
+	guard   *txnguard.Guard // observes v1 for as long as id is in use
+	retired int             // number of earlier ids
+}
+
+// notaryClient returns a client for the group's transaction protocol. The caller has the notary's turn.
+func (g *Group) notaryClient() (*kgo.Client, error) {
+	base, n := g.lend.current(), &g.notary
+	if g.protocol() != txnV1 {
+		return base.Client, nil
+	}
+	if n.guard == nil {
+		n.guard = &txnguard.Guard{}
+	}
+	if n.base != base {
+		c, err := kgo.NewClient(append(g.lend.clientOptions(), txnV1.versions(), kgo.WithHooks(n.guard))...)
+		if err != nil {
+			return nil, fmt.Errorf("create a Kafka client: %w", err)
+		}
+		if n.v1 != nil {
+			n.v1.Close()
+		}
+		n.v1, n.base = c, base
+	}
+	return n.v1, nil
+}
+
+func (n *notary) close() {
+	n.turn <- struct{}{}
+	defer func() { <-n.turn }()
+	if n.v1 != nil {
+		n.v1.Close()
+		n.v1, n.base = nil, nil
+	}
 }
 
 // producer is what a transactional id stands for at the moment.
@@ -98,11 +138,16 @@ func (g *Group) beginNotes(ctx context.Context) error {
 // settleNote makes sure that nothing can come of an earlier note any more. The caller has the notary's turn.
 func (g *Group) settleNote(ctx context.Context) (err error) {
 	n := &g.notary
-	if g.o.Flows > 0 && !n.settled {
+	for g.o.Flows > 0 && !n.settled {
 		if n.producer, err = initProducer(ctx, g.lend.current().Client, n.id); err != nil {
 			return err
 		}
-		n.settled = true
+		// A new epoch is not enough here: when Kafka 3 rejects a delayed TxnOffsetCommit, it also forgets the offsets
+		// that the same producer id has pending.
+		if n.settled = n.guard == nil || !n.guard.Unanswered(); !n.settled {
+			n.retired++
+			n.id, n.guard, n.base = fmt.Sprintf("%s/%s/notes/%d", g.topic, g.runID, n.retired), nil, nil
+		}
 	}
 	g.mu.Lock()
 	defer g.mu.Unlock()
@@ -112,19 +157,23 @@ func (g *Group) settleNote(ctx context.Context) (err error) {
 
 // write commits a note. Relays that send at least once carry nothing that a late commit could hide.
 func (g *Group) write(ctx context.Context, m member, todo map[int32]committed) error {
-	c, n := g.lend.current().Client, &g.notary
+	c, err := g.notaryClient()
+	if err != nil {
+		return err
+	}
+	n := &g.notary
 	topic, id := g.control()
 	if g.o.Flows == 0 {
 		return commitOffsets(ctx, c, m, topic, id, todo)
 	}
 	n.settled = false
-	if err := addOffsets(ctx, c, n.id, n.producer, m, topic, id, todo); err != nil {
+	if err := g.protocol().addOffsets(ctx, c, n.id, n.producer, m, topic, id, todo); err != nil {
 		return err
 	}
 	return n.commit(ctx, c)
 }
 
-// commit ends the transaction. The answer names the producer of the next one.
+// commit ends the transaction. Under v2 the response names the producer of the next one.
 func (n *notary) commit(ctx context.Context, c *kgo.Client) error {
 	req := kmsg.NewPtrEndTxnRequest()
 	req.TransactionalID, req.ProducerID, req.ProducerEpoch, req.Commit = n.id, n.producer.id, n.producer.epoch, true

@@ -91,7 +91,12 @@ func commitOffsets(ctx context.Context, c *kgo.Client, m member, topic string, t
 }
 
 // addOffsets makes positions part of a transaction, under the membership that owns the lanes: the broker fences here.
-func addOffsets(ctx context.Context, c *kgo.Client, id string, p producer, m member, topic string, topicID [16]byte, todo map[int32]committed) error {
+func (v txnProtocol) addOffsets(ctx context.Context, c *kgo.Client, id string, p producer, m member, topic string, topicID [16]byte, todo map[int32]committed) error {
+	if v == txnV1 {
+		if err := addGroup(ctx, c, id, p, m.group); err != nil {
+			return err
+		}
+	}
 	req := kmsg.NewPtrTxnOffsetCommitRequest()
 	req.TransactionalID, req.Group, req.ProducerID, req.ProducerEpoch = id, m.group, p.id, p.epoch
 	req.MemberID, req.Generation = m.id, m.generation
@@ -112,6 +117,21 @@ func addOffsets(ctx context.Context, c *kgo.Client, id string, p producer, m mem
 			return err
 		}
 		err = firstError(resp)
+		if !errors.Is(err, kerr.ConcurrentTransactions) || rest(ctx, 2*time.Millisecond) != nil {
+			return err
+		}
+	}
+}
+
+// addGroup adds the group's offsets partition to a transaction. Under v2 the brokers do that themselves.
+func addGroup(ctx context.Context, c *kgo.Client, id string, p producer, group string) error {
+	req := kmsg.NewPtrAddOffsetsToTxnRequest()
+	req.TransactionalID, req.Group, req.ProducerID, req.ProducerEpoch = id, group, p.id, p.epoch
+	for {
+		resp, err := req.RequestWith(ctx, c)
+		if err == nil {
+			err = kerr.ErrorForCode(resp.ErrorCode)
+		}
 		if !errors.Is(err, kerr.ConcurrentTransactions) || rest(ctx, 2*time.Millisecond) != nil {
 			return err
 		}

@@ -127,7 +127,10 @@ func (g *Group) preflightLanes(ctx context.Context, r *preflight.Report) {
 	}
 	admin := kadm.NewClient(g.lend.current().Client)
 	if g.o.Flows > 0 {
-		record(idFeatures, g.checkTransactionVersion(ctx))
+		record(idFeatures, g.chooseProtocol(ctx))
+		if g.protocol() == txnV1 {
+			g.preflightV1(ctx, r, admin)
+		}
 		// The coordinator is unavailable until the cluster's first transaction.
 		if err := admin.FindTxnCoordinators(ctx, g.notary.id).Error(); !kerr.IsRetriable(err) {
 			record(idACL, err)

@@ -13,17 +13,13 @@ import (
 	"github.com/postrider/postrider/relay"
 )
 
-// transactionVersion is what the cluster's feature transaction.version must be at least: with version 2 a record or a
-// commit that was sent under an earlier transaction can never become part of a later one (KIP-890).
-const transactionVersion = 2
-
 // checkTransactions finds out before the first event whether the cluster and this user's rights are up to
 // transactions. Delivery is never downgraded in silence.
 func (g *Group) checkTransactions(ctx context.Context) error {
 	if g.o.Flows == 0 {
 		return nil
 	}
-	if err := g.checkTransactionVersion(ctx); err != nil {
+	if err := g.chooseProtocol(ctx); err != nil {
 		return err
 	}
 	err := g.beginNotes(ctx)
@@ -34,27 +30,6 @@ func (g *Group) checkTransactions(ctx context.Context) error {
 			Fix:    "raise transaction.max.timeout.ms on the brokers\nor set delivery: at-least-once"}
 	case err != nil:
 		return fmt.Errorf("initialize a transactional id: %w", err)
-	}
-	return nil
-}
-
-func (g *Group) checkTransactionVersion(ctx context.Context) error {
-	c := g.lend.current().Client
-	versions, err := kmsg.NewPtrApiVersionsRequest().RequestWith(ctx, c)
-	if err != nil {
-		return fmt.Errorf("fetch the cluster's features: %w", err)
-	}
-	level := int16(0)
-	for _, f := range versions.FinalizedFeatures {
-		if f.Name == "transaction.version" {
-			level = f.MaxVersionLevel
-		}
-	}
-	if level < transactionVersion {
-		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "relay.delivery",
-			Reason: fmt.Sprintf("exactly-once requires the cluster feature transaction.version to be %d, but it is %d", transactionVersion, level),
-			Fix: g.lend.fill("run kafka-features.sh --bootstrap-server {servers} upgrade --feature transaction.version=2 (requires Kafka 4.0 or later)\n"+
-				"or set delivery: at-least-once", g.topic)}
 	}
 	return nil
 }

@@ -3,7 +3,6 @@ package kafka
 import (
 	"context"
 	"log/slog"
-	"strings"
 	"testing"
 	"time"
 
@@ -135,9 +134,6 @@ func TestGroup_Requirements(t *testing.T) {
 		kind   relay.SetupKind
 		want   string
 	}{
-		"transaction.version": {before: oldTransactions, kind: relay.SetupUsage,
-			want: "relay.delivery: exactly-once requires the cluster feature transaction.version to be 2, but it is 1; run kafka-features.sh --bootstrap-server {seed} upgrade " +
-				"--feature transaction.version=2 (requires Kafka 4.0 or later); or set delivery: at-least-once"},
 		"transaction.max.timeout.ms": {opts: []kfake.Opt{kfake.BrokerConfigs(map[string]string{"transaction.max.timeout.ms": "10000"})}, kind: relay.SetupUsage,
 			want: "relay.delivery: exactly-once requires a transaction timeout of 15s, which exceeds the brokers' transaction.max.timeout.ms; raise transaction.max.timeout.ms on the brokers; or set delivery: at-least-once"},
 		"lanes": {before: topic(3, map[string]string{"cleanup.policy": "compact"}), kind: relay.SetupConflict,
@@ -174,7 +170,7 @@ func TestGroup_Requirements(t *testing.T) {
 			}
 			seed := k.ListenAddrs()[0]
 			setup := refusal(t, parsed(t, properties(seed, c.props...)), GroupOptions{Name: "shop", Relay: "a", Table: "t", Lanes: 2, Flows: 1})
-			require.Equal(t, strings.ReplaceAll(c.want, "{seed}", seed), setup.Error())
+			require.Equal(t, c.want, setup.Error())
 			require.Equal(t, c.kind, setup.Kind)
 		})
 	}
@@ -224,21 +220,4 @@ func refusal(t *testing.T, cfg Config, o GroupOptions) *relay.SetupError {
 	setup := relay.AsSetup(err)
 	require.NotNil(t, setup, "%v", err)
 	return setup
-}
-
-// oldTransactions makes a cluster that has not been upgraded to transactions that are safe enough.
-func oldTransactions(t *testing.T, k *kfake.Cluster) {
-	versions, err := kmsg.NewPtrApiVersionsRequest().RequestWith(t.Context(), plainClient(t, k.ListenAddrs()[0]))
-	require.NoError(t, err)
-	for i, f := range versions.FinalizedFeatures {
-		if f.Name == "transaction.version" {
-			versions.FinalizedFeatures[i].MaxVersionLevel = 1
-		}
-	}
-	k.ControlKey(int16(kmsg.ApiVersions), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		k.KeepControl()
-		answer := *versions
-		answer.SetVersion(req.GetVersion())
-		return &answer, nil, true
-	})
 }

@@ -29,6 +29,8 @@ type transaction struct {
 	noted  bool      // the group was told of notes
 	noteID [16]byte  // the control topic's, when they were written
 
+	denied []string // topics that the coordinator refused to add under v1, for lack of an ACL
+
 	small   bool   // its progress is to be carried by the offsets' metadata
 	carried uint64 // its number there; 0 when its progress is in notes
 
@@ -165,7 +167,8 @@ func (x *transaction) within(ctx context.Context) (context.Context, context.Canc
 
 // begin opens the transaction and adds all its partitions to it in one request. Were each broker to add its own
 // with its first record, they would run into each other at the coordinator. A broker that is alone with the
-// records adds them itself, which saves the request.
+// records adds them itself, which saves the request. Under v1 the client library adds them too, but it would
+// fail every record if one topic is denied.
 func (x *transaction) begin(ctx context.Context) (err error) {
 	ctx, cancel := x.within(ctx)
 	defer cancel()
@@ -173,16 +176,13 @@ func (x *transaction) begin(ctx context.Context) (err error) {
 		return err
 	}
 	x.b.open.Store(x.id)
-	if err := x.client.BeginTransaction(); err != nil {
+	if err := x.slot.guard.Begin(ctx, x.client); err != nil {
 		return fmt.Errorf("begin a transaction: %w", err)
 	}
-	if x.small && x.oneLeader() && time.Since(x.slot.ended) > markersTake {
+	if x.b.t.g.protocol() != txnV1 && x.small && x.oneLeader() && time.Since(x.slot.ended) > markersTake {
 		return nil
 	}
-	id, epoch, err := x.client.ProducerID(ctx)
-	if err != nil {
-		return fmt.Errorf("begin a transaction: %w", err)
-	}
+	id, epoch := x.slot.guard.Producer()
 	req := kmsg.NewPtrAddPartitionsToTxnRequest()
 	req.TransactionalID, req.ProducerID, req.ProducerEpoch = x.id, id, epoch
 	topics := map[string][]int32{}
@@ -223,6 +223,9 @@ func (x *transaction) add(ctx context.Context, req *kmsg.AddPartitionsToTxnReque
 		var first error
 		for _, t := range resp.Topics {
 			for _, p := range t.Partitions {
+				if p.ErrorCode == kerr.TopicAuthorizationFailed.Code && x.b.t.g.protocol() == txnV1 {
+					x.denied = append(x.denied, t.Topic)
+				}
 				if err := kerr.ErrorForCode(p.ErrorCode); err != nil && (first == nil || errors.Is(err, kerr.ConcurrentTransactions)) {
 					first = err
 				}
@@ -247,14 +250,29 @@ func ofTheProducer(err error) bool {
 		errors.Is(err, kerr.CoordinatorLoadInProgress) || errors.Is(err, kerr.TransactionalIDAuthorizationFailed)
 }
 
-// abort ends the transaction so that nothing of it is seen, and keeps the client if that was confirmed.
+// end commits or aborts, and closes the client if its next transaction could be mistaken for this one.
+func (x *transaction) end(ctx context.Context, how kgo.TransactionEndTry) error {
+	s := x.slot
+	err := x.client.EndTransaction(ctx, how)
+	s.ended = time.Now()
+	if err != nil || s.guard.Reusable(ctx, x.client, how) {
+		return err
+	}
+	s.close()
+	// Brokers remember an id for days, so it is retired only if a request could still arrive for it. Either way it is
+	// initialized again, which also aborts a transaction that the library did not end because it had sent no records.
+	if s.keepID = !s.guard.Unanswered(); !s.keepID {
+		x.b.t.fenceLater(x.id)
+	}
+	return nil
+}
+
+// abort ends the transaction so that nothing of it is seen.
 func (x *transaction) abort(ctx context.Context) {
 	x.drop()
 	within, cancel := x.within(ctx)
 	defer cancel()
-	err := x.client.EndTransaction(within, kgo.TryAbort)
-	x.slot.ended = time.Now()
-	if err != nil {
+	if err := x.end(within, kgo.TryAbort); err != nil {
 		x.b.t.base.opts.Logger.Debug("cannot abort a transaction; starting a new one", "transactional_id", x.id, "error", err.Error())
 		x.slot.close()
 		x.b.t.fenceLater(x.id)
@@ -266,8 +284,7 @@ func (x *transaction) abort(ctx context.Context) {
 func (x *transaction) commit(ctx context.Context) (ending, error) {
 	within, cancel := x.within(ctx)
 	defer cancel()
-	err := x.client.EndTransaction(within, kgo.TryCommit)
-	x.slot.ended = time.Now()
+	err := x.end(within, kgo.TryCommit)
 	if err == nil {
 		x.keep()
 		return endCommitted, nil

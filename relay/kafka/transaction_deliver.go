@@ -3,8 +3,10 @@ package kafka
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
@@ -31,6 +33,9 @@ func (s *share) leader() int32 {
 // record. With silent set, something was not answered in time: the client was closed, and those records failed with
 // ErrClientClosed.
 func (x *transaction) deliver(ctx context.Context, shares []*share) (silent bool, err error) {
+	if err := x.failDenied(shares); err != nil {
+		return false, err
+	}
 	for n := x.launch(shares); n > 0; n = x.launch(shares) {
 		if !x.await(ctx, n, shares) {
 			x.slot.close()
@@ -42,6 +47,17 @@ func (x *transaction) deliver(ctx context.Context, shares []*share) (silent bool
 		}
 	}
 	return false, nil
+}
+
+// failDenied fails the first record for each partition of a denied topic, as its leader would.
+func (x *transaction) failDenied(shares []*share) (err error) {
+	for _, s := range shares {
+		if slices.Contains(x.denied, s.to.topic) {
+			err = kerr.TopicAuthorizationFailed
+			s.todo[0].err, s.sent, s.round = err, 1, 1
+		}
+	}
+	return err
 }
 
 // launch hands each partition's next batch to the client, and counts their records.

@@ -243,7 +243,7 @@ func (x *transaction) commitOffsets(ctx context.Context, m member) error {
 		todo[lane] = committed{g.from(lane), metadata}
 	}
 	topic, topicID := g.control()
-	if err := addOffsets(ctx, x.client, x.id, producer{id, epoch}, m, topic, topicID, todo); err != nil {
+	if err := g.protocol().addOffsets(ctx, x.client, x.id, producer{id, epoch}, m, topic, topicID, todo); err != nil {
 		return fmt.Errorf("commit offsets: %w", err)
 	}
 	return nil

@@ -9,8 +9,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
-	"github.com/twmb/franz-go/pkg/kversion"
+
+	"github.com/postrider/postrider/relay/internal/txnguard"
 )
 
 // A slot is a place for one transaction at a time, from its first record until the table shows what it
@@ -18,10 +18,12 @@ import (
 // before their rows are marked.
 type slot struct {
 	t       *Transactions
-	number  int           // among those of the flow
-	ended   time.Time     // of its last transaction; the flow's own
-	met     bool          // the client has had answers for records; the flow's own
-	timeout time.Duration // of the client's transactions; the flow's own
+	number  int             // among those of the flow
+	ended   time.Time       // of its last transaction; the flow's own
+	met     bool            // the client has had answers for records; the flow's own
+	timeout time.Duration   // of the client's transactions; the flow's own
+	guard   *txnguard.Guard // of the client; the flow's own
+	keepID  bool            // the next client takes over the last one's id; the flow's own
 
 	mu     sync.Mutex
 	client *kgo.Client
@@ -71,7 +73,7 @@ func (s *slot) connected() bool {
 	return s.client != nil
 }
 
-// open returns the slot's client, or makes one under a new transactional id.
+// open returns the slot's client, or creates one.
 func (s *slot) open(ctx context.Context, timeout time.Duration) (c *kgo.Client, id string, err error) {
 	base := s.t.base.current()
 	s.mu.Lock()
@@ -81,9 +83,11 @@ func (s *slot) open(ctx context.Context, timeout time.Duration) (c *kgo.Client, 
 		return c, id, nil
 	}
 	s.close()
-	s.met, s.timeout = false, timeout
-	id = s.t.nextID()
-	if c, err = kgo.NewClient(s.t.clientOptions(id, timeout)...); err != nil {
+	if !s.keepID {
+		id = s.t.nextID()
+	}
+	s.met, s.timeout, s.guard, s.keepID = false, timeout, &txnguard.Guard{}, false
+	if c, err = kgo.NewClient(append(s.t.clientOptions(id, timeout), kgo.WithHooks(s.guard))...); err != nil {
 		return nil, "", fmt.Errorf("create a transactional client: %w", err)
 	}
 	if !s.keep(c, id, base) {
@@ -131,9 +135,6 @@ func (t *Transactions) nextID() string {
 }
 
 func (t *Transactions) clientOptions(id string, timeout time.Duration) []kgo.Opt {
-	// Partitions are added to a transaction in one request, in the version that is for clients.
-	versions := kversion.Stable()
-	versions.SetMaxKeyVersion(int16(kmsg.AddPartitionsToTxn), 3)
 	opts := t.base.clientOptions()
 	if timeout == transactionTimeout {
 		opts = append(opts, t.overhead())
@@ -141,7 +142,7 @@ func (t *Transactions) clientOptions(id string, timeout time.Duration) []kgo.Opt
 	return append(opts,
 		kgo.TransactionalID(id),
 		kgo.TransactionTimeout(timeout),
-		kgo.MaxVersions(versions),
+		t.g.protocol().versions(),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ConcurrentTransactionsBackoff(5*time.Millisecond),
 	)

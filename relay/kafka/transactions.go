@@ -49,6 +49,7 @@ type lanes interface {
 	// readCommitted calls each for the records of the lane in [from, to), once the log is stable up to there.
 	readCommitted(ctx context.Context, lane int32, from, to int64, each func(*kgo.Record)) error
 	run() string
+	protocol() txnProtocol // chosen before any lane is assigned
 }
 
 // Transactions is a relay.Sink for one flow that sends exactly once: a Write is one Kafka transaction, with

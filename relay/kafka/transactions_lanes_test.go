@@ -51,7 +51,15 @@ func newLanes(t testing.TB, seed string, n int32) *testLanes {
 	for lane := range n {
 		l.reader.logs[lane], l.reader.own[lane] = &laneLog{}, true
 	}
+	require.NoError(t, l.reader.chooseProtocol(t.Context()))
 	return l
+}
+
+func needsV2(t testing.TB, g *Group) {
+	t.Helper()
+	if g.protocol() != txnV2 {
+		t.Skip("progress in offset metadata needs transactions v2")
+	}
 }
 
 type laneMaker func(t testing.TB, seed string, n int32) *testLanes
@@ -63,6 +71,7 @@ func eachForm(t *testing.T, f func(t *testing.T, lanes laneMaker)) {
 	t.Run("metadata", func(t *testing.T) {
 		f(t, func(t testing.TB, seed string, n int32) *testLanes {
 			l := newLanes(t, seed, n)
+			needsV2(t, l.reader)
 			l.carries = true
 			return l
 		})
@@ -134,6 +143,7 @@ func (l *testLanes) stale(m member) {
 
 func (l *testLanes) doubt(error)                 {}
 func (l *testLanes) control() (string, [16]byte) { return l.topic, l.id }
+func (l *testLanes) protocol() txnProtocol       { return l.reader.protocol() }
 func (l *testLanes) run() string                 { return l.name }
 
 func (l *testLanes) noted(lane int32, offset int64) {
