@@ -86,6 +86,7 @@ func (a *app) newGroup(ctx context.Context, store Store) (*kafka.Group, error) {
 	}
 	if c.Delivery == config.ExactlyOnce {
 		o.Flows = min(c.Flows, c.Lanes)
+		o.TransactionsV1 = c.TransactionProtocol == config.TransactionsV1
 	}
 	group, err := kafka.NewGroup(a.kafka, kafka.Options{Logger: a.log}, o)
 	if err != nil {

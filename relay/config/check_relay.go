@@ -16,6 +16,9 @@ func (c *checker) relay() {
 	within(c, "relay.flows", r.Flows, 1, 16)
 	c.duration("relay.session_timeout", r.SessionTimeout, time.Second, 30*time.Minute)
 	c.choice("relay.delivery", r.Delivery, []string{AtLeastOnce, ExactlyOnce}, nil)
+	if r.TransactionProtocol != "" { // a Relay built in Go may leave it out
+		c.choice("relay.transaction_protocol", r.TransactionProtocol, []string{"auto", TransactionsV1}, nil)
+	}
 	if r.Delivery == ExactlyOnce && r.Claim != relay.ClaimLanes {
 		c.bad("relay.delivery", "exactly-once requires producer fencing, which claim: "+string(r.Claim)+" does not provide", "use claim: lanes, or delivery: at-least-once")
 	}

@@ -86,9 +86,12 @@ const (
 	// AtLeastOnce: after a crash or an answer that was lost, some events come twice, with the same id.
 	AtLeastOnce = "at-least-once"
 	// ExactlyOnce: readers of committed records see each event once. Events go in transactions; needs claim:
-	// lanes and brokers with transaction.version 2 (Kafka 4.0).
+	// lanes and Apache Kafka 3.7 or later.
 	ExactlyOnce = "exactly-once"
 )
+
+// TransactionsV1 is the relay.transaction_protocol that allows exactly-once on untested brokers.
+const TransactionsV1 = "v1"
 
 // Relay says how events are read, sent and settled.
 type Relay struct {
@@ -109,6 +112,8 @@ type Relay struct {
 	ShutdownTimeout   time.Duration
 	UnknownTopicGrace time.Duration
 	CreateTopics      CreateTopics
+
+	TransactionProtocol string // "auto" or TransactionsV1
 }
 
 // Retry says how failed events are tried again. Either Backoff or Schedule is used.
@@ -177,6 +182,8 @@ func Default() Config {
 			AfterSend:         "mark",
 			ShutdownTimeout:   30 * time.Second,
 			UnknownTopicGrace: 5 * time.Minute,
+
+			TransactionProtocol: "auto",
 		},
 		Retention: Retention{Mode: "delete", Batch: 1000},
 		HTTP:      HTTP{Listen: "127.0.0.1:8080"},

@@ -84,6 +84,7 @@ func TestGroup_CarriedIsTakenOver(t *testing.T) {
 		o := GroupOptions{Name: groupName(t), Table: "t", Lanes: 2, Flows: 1}
 		a := p.start(t, o, newKeeper(t, all, "a"), Options{})
 		until(t, 20*time.Second, "a has all", func() bool { return a.owns(0) && a.owns(1) })
+		needsV2(t, a.Group)
 		topic := newTopic(t, p.seed, 2, nil)
 		s := openTx(t, p.seed, a.Group, Options{})
 		want := map[relay.RowID]relay.SentRow{}

@@ -243,6 +243,7 @@ func eachGroup(t *testing.T, f func(t *testing.T, p groupPlace)) {
 			if strings.HasPrefix(name, "real") {
 				p.seed = realKafka(t)
 				if p.consumer() {
+					needsConsumerProtocol(t, p.seed)
 					shortenSession(t, p.seed, p.name+".postrider")
 				}
 			} else {
@@ -251,6 +252,15 @@ func eachGroup(t *testing.T, f func(t *testing.T, p groupPlace)) {
 			}
 			f(t, p)
 		})
+	}
+}
+
+func needsConsumerProtocol(t *testing.T, seed string) {
+	t.Helper()
+	broker, err := lacking(t.Context(), plainClient(t, seed), kmsg.ConsumerGroupHeartbeat, 1)
+	require.NoError(t, err)
+	if broker != "" {
+		t.Skip("group.protocol: consumer needs Kafka 4")
 	}
 }
 

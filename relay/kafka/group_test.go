@@ -357,6 +357,7 @@ func TestGroup_StaticTwice(t *testing.T) {
 func TestGroup_MixedProtocols(t *testing.T) {
 	t.Parallel()
 	seed := realKafka(t)
+	needsConsumerProtocol(t, seed)
 	for name, protocols := range map[string][2]string{"to consumer": {"classic", "consumer"}, "to classic": {"consumer", "classic"}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()

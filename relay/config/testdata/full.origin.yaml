@@ -82,6 +82,7 @@ relay:
   create_topics:
     partitions: 12                                # f.yaml:34:31
     replication_factor: -1                        # f.yaml:34:55
+  transaction_protocol: auto                      # default
 retention:
   sent: 0s                                        # default
   dead: 0s                                        # default

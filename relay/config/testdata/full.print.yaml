@@ -82,6 +82,7 @@ relay:
   create_topics:
     partitions: 12
     replication_factor: -1
+  transaction_protocol: auto
 retention:
   sent: 0s
   dead: 0s

@@ -112,7 +112,7 @@ relay:
   # How long an unresponsive relay keeps its lanes. Brokers require at least 6s by default.
   # With kafka.group.protocol: consumer, the brokers set it instead.
   #session_timeout: 10s
-  # exactly-once: read_committed consumers see each event once. Requires lanes mode and Kafka 4.
+  # exactly-once: read_committed consumers see each event once. Requires lanes mode and Kafka 3.7 or later.
   # at-least-once: a crash can cause duplicates with the same ID. The default in single and rows modes.
   #delivery: exactly-once
   # Maximum events per read.
@@ -158,6 +158,9 @@ relay:
     #partitions: 0
     # Replicas of created topics; required with partitions. -1: the broker's default.
     #replication_factor: 0
+  # auto: exactly-once uses the newest protocol the cluster enables, and requires Apache Kafka 3.7 or later.
+  # v1: use the protocol of Kafka 3, and accept untested brokers such as Kafka 3.0 to 3.6 or Redpanda.
+  #transaction_protocol: auto
 
 # Removal of old rows by the relays and by postrider prune.
 retention:

@@ -170,6 +170,7 @@ func (d *doctor) kafka(ctx context.Context) error {
 		o.Lanes = int32(c.Lanes)
 		if c.Delivery == config.ExactlyOnce {
 			o.Flows = c.Flows
+			o.TransactionsV1 = c.TransactionProtocol == config.TransactionsV1
 		}
 		if d.store != nil {
 			if table, err := d.store.Identity(ctx); d.Record("table.open", err) {

@@ -136,11 +136,42 @@ func TestTransactionsV1_DeniedTopicFailsAlone(t *testing.T) {
 	t.Parallel()
 	k := cluster(t, kfake.SeedTopics(1, "denied"))
 	f := newV1Flow(t, k.ListenAddrs()[0])
-	k.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.AddPartitionsToTxn, kmsg.Produce}, Topic: "denied", Err: kerr.TopicAuthorizationFailed, Count: -1})
+	// kfake's own ACLs blame every topic in the request, which Kafka does not.
+	k.ControlKey(int16(kmsg.AddPartitionsToTxn), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		k.KeepControl()
+		resp, denied := req.ResponseKind().(*kmsg.AddPartitionsToTxnResponse), false
+		for _, topic := range req.(*kmsg.AddPartitionsToTxnRequest).Topics {
+			code := kerr.OperationNotAttempted.Code
+			if topic.Topic == "denied" {
+				code, denied = kerr.TopicAuthorizationFailed.Code, true
+			}
+			resp.Topics = append(resp.Topics, kmsg.AddPartitionsToTxnResponseTopic{Topic: topic.Topic,
+				Partitions: []kmsg.AddPartitionsToTxnResponseTopicPartition{{ErrorCode: code}}})
+		}
+		return resp, nil, denied
+	})
 	results := sendTx(t, f, row("denied", "a", "0", 0), row(f.topic, "b", "0", 0))
 	require.Equal(t, kerr.TopicAuthorizationFailed.Message, results[0].Failure.Code)
 	wellSent(t, results[1:])
 	inOrderCommitted(t, k.ListenAddrs()[0], f.topic, 1, 1)
+}
+
+func TestTransactionsV1_DeletedTopicFailsAlone(t *testing.T) {
+	both(t, func(t *testing.T, seed string) {
+		f, gone := newV1Flow(t, seed), newTopic(t, seed, 1, nil)
+		insist(t, f, row(gone, "a", "0", 0), row(f.topic, "b", "0", 0))
+		adm := admin(t, seed)
+		_, err := adm.DeleteTopic(t.Context(), gone)
+		require.NoError(t, err)
+		until(t, time.Minute, "the topic is gone", func() bool {
+			topics, err := adm.ListTopics(t.Context(), gone)
+			return err == nil && !topics.Has(gone)
+		})
+		results := sendTx(t, f, row(gone, "a", "1", 0), row(f.topic, "b", "1", 0))
+		require.Equal(t, kerr.UnknownTopicOrPartition.Message, results[0].Failure.Code)
+		wellSent(t, results[1:])
+		inOrderCommitted(t, seed, f.topic, 1, 2)
+	})
 }
 
 // A delayed watermark must not replace the one that the next transaction is about to commit.
