@@ -39,6 +39,7 @@ port = $1
 unix_socket_directories = ''
 max_connections = 200
 max_prepared_transactions = 20
+password_encryption = scram-sha-256
 wal_level = logical
 max_replication_slots = 20
 max_wal_senders = 20

@@ -33,6 +33,7 @@ const (
 	errDeadlock           = 1213
 	errReadOnlyServer     = 1290
 	errUnknownZone        = 1298
+	errPluginNotLoaded    = 1524
 	errReadOnlyTx         = 1792
 	errPasswordExpired    = 1862
 	errTooLong            = 3024
@@ -85,6 +86,9 @@ func setup(err error, c *driver.Config) error {
 		if c.Passwd == "" {
 			e.Reason, e.Fix = login+" was denied access: no password was given", "set POSTRIDER_DATABASE_PASSWORD"
 		}
+	case errPluginNotLoaded: // MySQL 8.4 also gives this answer for some unknown users
+		e.Reason = login + " was denied access: wrong user, or its authentication plugin is disabled"
+		e.Fix = "check database.user\nor run ALTER USER … IDENTIFIED WITH caching_sha2_password BY …"
 	case errNoDatabaseRight:
 		e.Reason = fmt.Sprintf("%s was denied access to database %q", login, c.DBName)
 		account := quote(c.User)

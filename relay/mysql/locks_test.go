@@ -261,7 +261,11 @@ func TestStore_Fetch_passes_over_held_rows(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, []string{"a-1", "c-1"}, ids(fetch(t, s, relay.Fetch{})))
 		require.NoError(t, tx.Rollback())
-		require.Equal(t, []string{"b-1"}, ids(fetch(t, s, relay.Fetch{})))
+		var got []string
+		for deadline := time.Now().Add(time.Minute); len(got) == 0 && time.Now().Before(deadline); {
+			got = ids(fetch(t, s, relay.Fetch{})) // a skipped row is retried after a backoff
+		}
+		require.Equal(t, []string{"b-1"}, got)
 	})
 }
 

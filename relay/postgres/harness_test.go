@@ -442,7 +442,7 @@ func (tt *testTable) Edit(t *testing.T, eventID string, e relaytest.Edit) {
 	if e.RetryCount != nil {
 		add(c.RetryCount, fmt.Sprint(*e.RetryCount))
 	}
-	interval := func(d time.Duration) string { return fmt.Sprintf("interval '%d microseconds'", d.Microseconds()) }
+	interval := func(d time.Duration) string { return fmt.Sprintf("interval '%f seconds'", d.Seconds()) }
 	if e.DueIn != nil {
 		add(c.NextRetryAt, tt.now()+" + "+interval(*e.DueIn))
 	}

@@ -31,6 +31,9 @@ func TestPartitions_ReadsAndMarksSkipClosedPartitions(t *testing.T) {
 				st.reader.sql.lookup:  {[]int64{start + 1}, []int64{start + 9}, 2000, 1 << 20},
 				st.marks.fresh:        st.receipts(sentTo("t", start+1, 100)),
 			} {
+				if query == st.marks.fresh && olderThan(conn.PgConn(), 14) {
+					continue // no partition pruning at run time for UPDATE
+				}
 				text, _ := plan(t, st, query, args...)
 				var scanned []string
 				for _, match := range executedScan.FindAllStringSubmatch(text, -1) {

@@ -260,8 +260,11 @@ func TestStore_LockLost(t *testing.T) {
 func endLockSession(t *testing.T, s *space, st *Store) {
 	t.Helper()
 	l := st.tableLock()
-	exec(t, s.conn(), fmt.Sprintf(`SELECT pg_terminate_backend(l.pid, 5000) FROM pg_locks l WHERE l.locktype = 'advisory' AND l.granted
-		AND l.classid = %d AND l.objid = %d`, l.table, l.peers))
+	exec(t, s.conn(), fmt.Sprintf(`DO $$ DECLARE holder int; BEGIN
+		FOR holder IN SELECT pid FROM pg_locks WHERE locktype = 'advisory' AND granted AND classid = %d AND objid = %d LOOP
+			PERFORM pg_terminate_backend(holder);
+			WHILE EXISTS (SELECT FROM pg_locks WHERE pid = holder) LOOP PERFORM pg_sleep(0.01); END LOOP;
+		END LOOP; END $$`, l.table, l.peers))
 }
 
 // TestStore_LockRetaken: relays that share a table go on when the session ends that keeps others away, once it is

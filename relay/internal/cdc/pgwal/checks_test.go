@@ -30,7 +30,11 @@ func TestIncompletePublicationsComeWithTheirFix(t *testing.T) {
 	eachServer(t, plainTable+"; ALTER TABLE outbox SET UNLOGGED", func(r *rig) {
 		r.fix(r.tryInit(), "unlogged")
 		require.NoError(r, r.tryInit())
-		for _, change := range []string{"SET (publish = 'update')", "SET TABLE outbox WHERE (k = 'a')", "SET TABLE outbox (id)"} {
+		changes := []string{"SET (publish = 'update')"}
+		if r.value("SELECT current_setting('server_version_num')") >= "150000" {
+			changes = append(changes, "SET TABLE outbox WHERE (k = 'a')", "SET TABLE outbox (id)")
+		}
+		for _, change := range changes {
 			r.exec("ALTER PUBLICATION $slot " + change)
 			r.fix(r.tryInit(), "all of its inserts")
 		}

@@ -92,15 +92,21 @@ func (l *walLog) Drop(ctx context.Context) error {
 // displacing runs use, and if the durable slot is taken, ends its holder's session and tries again.
 func (l *walLog) displacing(ctx context.Context, use func() error) error {
 	for attempt := 0; ; attempt++ {
-		if err := use(); sqlState(err) != codeInUse || attempt == 3 {
+		if err := use(); sqlState(err) != codeInUse || attempt == 8 {
 			return err
 		}
-		terminate := fmt.Sprintf("SELECT pg_terminate_backend(active_pid, 2000) FROM pg_replication_slots WHERE slot_name = '%s'", l.name)
+		terminate := fmt.Sprintf("SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots WHERE slot_name = '%s'", l.name)
 		if err := l.exec(ctx, terminate); sqlState(err) == codePrivilege {
 			// Worth waiting for: the server times a dead holder out.
 			return setupError(relay.SetupUnreachable, "replication slot "+l.name+" is held by another user's session", terminate)
 		} else if err != nil {
 			return err
+		}
+		// The holder takes a moment to exit, and PostgreSQL 13 cannot wait for that.
+		select {
+		case <-ctx.Done():
+			return ctx.Err()
+		case <-time.After(25 * time.Millisecond << attempt):
 		}
 	}
 }

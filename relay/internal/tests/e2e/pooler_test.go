@@ -44,7 +44,7 @@ func TestPooler_RelayAndOperatorCommands(t *testing.T) {
 	r.runTwice("run --until-drained", "status", "events list", "trace e1", "verify", "doctor", "plan --rate 10")
 	require.Equal(t, want, r.published())
 	r.set("retention.sent", "7d")
-	r.runTwice("prune")
+	r.runTwice("prune --yes")
 	r.set("retention.mode", "partition")
-	r.runTwice("prune")
+	r.runTwice("prune --yes")
 }
