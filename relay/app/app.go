@@ -130,9 +130,9 @@ func (a *app) run(ctx context.Context) error {
 func (a *app) parseKafka() error {
 	cfg, problems, notices := kafka.Parse(a.cfg.Kafka.Reveal())
 	for _, n := range notices {
-		a.log.Info("Kafka property ignored", "property", n.Property, "reason", n.Text)
+		a.log.Info("Kafka property ignored or adjusted", "property", n.Property, "reason", n.Text)
 	}
-	a.kafka = cfg
+	a.kafka = cfg.WithReload(a.cfg.Kafka.Reload, a.log)
 	return kafkaErrors(problems)
 }
 

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -12,6 +13,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/dburl"
+	"github.com/postrider/postrider/relay/internal/javaprops"
 )
 
 // checker judges values that could be read: alone, then against each other.
@@ -146,6 +148,14 @@ func (c *checker) kafka(judge func(map[string]string) error) {
 				continue // whether it is needed, required decides
 			}
 			name, fix := strings.TrimPrefix(setup.Thing, "kafka."), setup.Fix
+			if origin := c.Origin(join("kafka", showKey(name))); origin.rank == rankProperties {
+				if fix == javaprops.UnrelatedKeyFix {
+					c.Notices = append(c.Notices, origin.String()+": "+name+": not a Kafka client property, ignored")
+					delete(c.Kafka, name)
+					continue
+				}
+				fix = cmp.Or(fix, "a value in the kafka section overrides the file")
+			}
 			if meant := kafkaSynonyms[plainName(name)]; meant != "" {
 				fix = "did you mean " + meant + "?"
 			}
@@ -246,7 +256,7 @@ func (c *checker) required(paths []string) {
 		case path == "database.url":
 			missing = c.Database.URL.Empty()
 		}
-		if k, ok := findKey(path); missing && ok && !c.unread["kafka"] && !c.unread["database"] {
+		if k, ok := findKey(path); missing && ok && !c.unread["kafka"] && !c.unread["kafka_properties_file"] && !c.unread["database"] {
 			c.bad(path, "is not set", "set it in the file, as "+k.variable()+" or with --set "+path+"=…")
 		}
 	}

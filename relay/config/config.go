@@ -11,8 +11,11 @@ import (
 // Config is the whole configuration after presets and defaults. The keys of the file are the snake
 // case of the field names: Relay.PollInterval is relay.poll_interval. Default states every default.
 type Config struct {
-	Database  Database
-	Kafka     Properties // Java client property names, verbatim
+	Database Database
+	Kafka    Properties // Java client property names, verbatim
+	// KafkaPropertiesFile is a client.properties. Load has merged it into Kafka.
+	KafkaPropertiesFile string
+
 	Outbox    Outbox
 	Routes    []Route
 	Topic     string // template for events that neither name a topic nor match a route

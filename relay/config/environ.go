@@ -35,6 +35,8 @@ func readEnviron(environ []string) *environment {
 		// An empty variable is as good as none: that is what ${X:-} in a compose file gives.
 		if strings.HasPrefix(name, environPrefix) && value != "" {
 			e.values[name] = value
+		} else if name == property(hostCheck).variable() {
+			e.notices = append(e.notices, name+": empty variables are ignored; to disable the host name check, set it to none")
 		}
 	}
 	known := map[string]key{}

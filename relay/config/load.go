@@ -75,6 +75,7 @@ func Load(o Options) (*Loaded, error) {
 	d := decoder{origins: l.Origins, environ: o.Environ, hints: map[string]string{}}
 	applyPreset(l, root, &d)
 	d.decode("", root, reflect.ValueOf(&l.Config).Elem())
+	l.mergeKafkaFile(&d)
 	l.presetDefaults()
 	if l.Relay.Name == "" {
 		l.Relay.Name = o.Hostname

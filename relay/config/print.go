@@ -154,7 +154,8 @@ func sortedKeys(p Properties) []string {
 // showProperty masks what may be a secret by its name, or by content that looks like a login.
 func showProperty(name string, value Secret) string {
 	clear := value.Reveal()
-	if soundsSecret(name) || strings.Contains(strings.ToLower(clear), "password") || strings.ContainsAny(clear, "\n@") {
+	if soundsSecret(name) || strings.HasSuffix(name, ".user.info") || strings.HasSuffix(name, ".license") ||
+		strings.Contains(strings.ToLower(clear), "password") || strings.ContainsAny(clear, "\n@") {
 		return value.String()
 	}
 	return clear

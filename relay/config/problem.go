@@ -21,6 +21,7 @@ type Origin struct {
 const (
 	rankDefault = iota
 	rankPreset
+	rankProperties
 	rankFile
 	rankEnviron
 	rankFlag
@@ -35,7 +36,7 @@ func (o Origin) String() string {
 }
 
 // given says whether a person stated the value, rather than a default or a preset.
-func (o Origin) given() bool { return o.rank >= rankFile }
+func (o Origin) given() bool { return o.rank >= rankProperties }
 
 // Problem is one thing that is wrong with the configuration. No part of it holds a secret.
 type Problem struct {
@@ -79,10 +80,10 @@ func (ps Problems) Error() string {
 func (ps Problems) sorted() Problems {
 	slices.SortStableFunc(ps, func(a, b Problem) int {
 		ra, rb := a.Where.rank, b.Where.rank
-		if ra < rankFile {
+		if ra < rankProperties {
 			ra = rankFlag + 1
 		}
-		if rb < rankFile {
+		if rb < rankProperties {
 			rb = rankFlag + 1
 		}
 		return cmp.Or(cmp.Compare(ra, rb), cmp.Compare(a.Where.Line, b.Where.Line),

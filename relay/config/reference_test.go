@@ -71,6 +71,7 @@ func kafkaReference() string {
 			ignored = append(ignored, code(p.Name))
 		}
 	}
-	fmt.Fprintf(&b, "\nIgnored with a notice: %s.\n\nAny other property is an error.\n", strings.Join(ignored, ", "))
+	fmt.Fprintf(&b, "\nIgnored with a notice: %s.\n\nSo are the properties of schema registry clients and serializers. "+
+		"Any other property is an error, except [in a properties file](../kafka.md#using-a-clientproperties-file).\n", strings.Join(ignored, ", "))
 	return b.String()
 }

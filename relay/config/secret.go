@@ -15,7 +15,9 @@ type Secret struct {
 	// A pointer, because fmt does not call methods on unexported fields of others' structs: there it
 	// would print a string, and prints an address.
 	value *string
-	file  string // where a database credential was read from, if from a file
+	file  string // where the value was read from, if from a _FILE variable
+
+	properties *propertiesFile // or from kafka_properties_file
 }
 
 // NewSecret wraps a value.

@@ -20,11 +20,17 @@ func (c *Config) StoreURL() string {
 	return files.Attach(c.DatabaseURL())
 }
 
-// recordCredentialFiles records which of the database's secrets were read from files.
+// recordCredentialFiles records which secrets were read from files.
 func (l *Loaded) recordCredentialFiles(env *environment) {
-	for path, secret := range map[string]*Secret{"database.url": &l.Database.URL, "database.password": &l.Database.Password} {
+	withFile := func(path string, secret Secret) Secret {
 		if o := l.Origin(path); !secret.Empty() && o.rank == rankEnviron && strings.HasSuffix(o.Source, "_FILE") {
 			secret.file, _ = filepath.Abs(env.values[o.Source])
 		}
+		return secret
+	}
+	l.Database.URL = withFile("database.url", l.Database.URL)
+	l.Database.Password = withFile("database.password", l.Database.Password)
+	for name, secret := range l.Kafka {
+		l.Kafka[name] = withFile(join("kafka", name), secret)
 	}
 }

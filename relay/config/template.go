@@ -12,6 +12,8 @@ import (
 // docs says what each key is for, as `postrider config init` prints it above the key. Every key has
 // a line here.
 var docs = map[string]string{
+	"kafka_properties_file": "Path of a Java or librdkafka client.properties. The kafka section overrides it.",
+
 	"database":               "The database that contains the outbox table.",
 	"database.url":           "postgres://user@host:5432/name, mysql://user@host:3306/name, mariadb://… or sqlite:file.db.\nJDBC, SQLAlchemy, libpq and Go MySQL connection strings also work.",
 	"database.user":          "Overrides the user in the URL, unless the URL's source has higher precedence.",

@@ -126,29 +126,3 @@ func (g *Group) controlTopic(ctx context.Context) (kadm.TopicDetail, error) {
 		}
 	}
 }
-
-// createControl makes the topic: compacted, since only the newest records count, in segments small enough to be
-// compacted soon.
-func (g *Group) createControl(ctx context.Context, adm *kadm.Client) error {
-	replication := g.o.Replication
-	if replication == 0 {
-		replication = -1
-	}
-	settings := map[string]*string{
-		"cleanup.policy": kadm.StringPtr("compact"),
-		"segment.bytes":  kadm.StringPtr("16777216"),
-		"segment.ms":     kadm.StringPtr("3600000"),
-	}
-	answers, err := adm.CreateTopics(ctx, g.o.Lanes, replication, settings, g.topic)
-	if err != nil {
-		return fmt.Errorf("create the control topic: %w", err)
-	}
-	switch err := answers[g.topic].Err; {
-	case err == nil:
-		g.log.Info("control topic created", "topic", g.topic, "lanes", g.o.Lanes)
-	case errors.Is(err, kerr.TopicAlreadyExists), kerr.IsRetriable(err):
-	default:
-		return g.setup(err)
-	}
-	return nil
-}

@@ -155,8 +155,9 @@ func (s *Sink) create(ctx context.Context, found map[string]*topicInfo) (map[str
 	}
 	var waiting []string
 	for _, name := range missing {
-		if err := answers[name].Err; err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
+		if err := creationError(answers[name]); err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
 			found[name].failure = s.topicFailure(name, err)
+			found[name].failure.Text = fmt.Sprintf("topic %s: cannot be created: %s", name, err)
 			continue
 		}
 		s.opts.Logger.Info("topic created", "topic", name)

@@ -65,7 +65,7 @@ func (s *Sink) dial(ctx context.Context, network, address string) (net.Conn, err
 	if err != nil {
 		host = address
 	}
-	secured, err := s.cfg.tls.handshake(ctx, conn, host)
+	secured, err := s.cfg.credentials().tls.handshake(ctx, conn, host)
 	if err != nil {
 		_ = conn.Close()
 		return nil, err

@@ -53,11 +53,13 @@ func (s *saslSettings) jaasOption(name, value string) {
 		s.scope = value
 	default:
 		if extension, found := strings.CutPrefix(name, "extension_"); found {
-			if s.extensions == nil {
-				s.extensions = make(map[string]string)
-			}
-			s.extensions[extension] = value
+			s.setExtension(extension, value)
+			return
 		}
+		if s.options == nil {
+			s.options = make(map[string]Secret)
+		}
+		s.options[name] = NewSecret(value)
 	}
 }
 

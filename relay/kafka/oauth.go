@@ -1,16 +1,21 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
-	"encoding/json"
+	"crypto/tls"
 	"errors"
 	"fmt"
-	"io"
-	"net/http"
+	"maps"
 	"net/url"
+	"os"
+	"slices"
 	"strings"
-	"sync"
-	"time"
+
+	"github.com/twmb/franz-go/pkg/sasl"
+	"github.com/twmb/franz-go/pkg/sasl/oauth"
+
+	"github.com/postrider/postrider/relay/internal/kafkaauth"
 )
 
 func setEndpoint(c *Config, v string) error {
@@ -19,7 +24,11 @@ func setEndpoint(c *Config, v string) error {
 		return errors.New("is not a valid URL") // the parser's text would repeat it, user and password included
 	}
 	switch {
-	case u.Scheme == "file" && u.Path != "":
+	case u.Scheme == "file" && u.Path+u.Opaque != "":
+		c.sasl.tokenFile = cmp.Or(u.Opaque, u.Path)
+		if u.Host != "localhost" { // file://dir/token is a relative path
+			c.sasl.tokenFile = u.Host + c.sasl.tokenFile
+		}
 	case (u.Scheme == "https" || u.Scheme == "http") && u.Host != "":
 		if u.User != nil {
 			return errors.New("must not contain a user or password; set sasl.oauthbearer.client.credentials.client.id and .client.secret")
@@ -31,69 +40,113 @@ func setEndpoint(c *Config, v string) error {
 	return nil
 }
 
-// oauthServer fetches tokens by the client credentials grant and keeps one until shortly before it
-// ends.
-type oauthServer struct {
-	settings saslSettings
-
-	mu    sync.Mutex
-	value string
-	until time.Time
+func setExtensions(c *Config, v string) error {
+	for pair := range strings.SplitSeq(v, ",") {
+		name, value, found := strings.Cut(strings.TrimSpace(pair), "=")
+		if !found {
+			return errors.New("must be a comma-separated list of name=value")
+		}
+		c.sasl.setExtension(name, value)
+	}
+	return nil
 }
 
-// tokenMargin is how long before its end a token is no longer used.
-const tokenMargin = 30 * time.Second
-
-func (o *oauthServer) token(ctx context.Context) (string, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	if o.value != "" && time.Until(o.until) > tokenMargin {
-		return o.value, nil
+func (s *saslSettings) setExtension(name, value string) {
+	if s.extensions == nil {
+		s.extensions = make(map[string]string)
 	}
-	value, lifetime, err := o.fetch(ctx)
-	if err != nil {
-		return "", fmt.Errorf("fetch a token from the OAuth server: %w", err)
-	}
-	o.value, o.until = value, time.Now().Add(lifetime)
-	return value, nil
+	s.extensions[name] = value
 }
 
-func (o *oauthServer) fetch(ctx context.Context) (string, time.Duration, error) {
-	form := url.Values{"grant_type": {"client_credentials"}}
-	if o.settings.scope != "" {
-		form.Set("scope", o.settings.scope)
+func (p *parser) finishOAuth() {
+	s := &p.cfg.sasl
+	switch {
+	case !s.token.Empty():
+	case s.endpoint == "":
+		p.problem("sasl.oauthbearer.token.endpoint.url", "is required with sasl.mechanism=OAUTHBEARER", "set it to file:///path or the OAuth server's URL, or set sasl.oauthbearer.token")
+	case s.tokenFile != "":
+		if _, err := readToken(s.tokenFile); err != nil {
+			p.problem("sasl.oauthbearer.token.endpoint.url", err.Error(), "")
+		}
+	case s.clientID == "" || s.clientSecret.Empty():
+		p.problem("sasl.oauthbearer.client.credentials.client.id", "the OAuth client id or secret is missing", "set sasl.oauthbearer.client.credentials.client.id and .client.secret, or clientId and clientSecret in sasl.jaas.config")
+	default:
+		serverTLS := p.oauthTLS()
+		s.oauth = &kafkaauth.OAuth{URL: s.endpoint, Scope: s.scope, Client: s.oauthClient,
+			TLS: func() (*tls.Config, error) { return serverTLS.config("") }}
 	}
-	req, err := http.NewRequestWithContext(ctx, http.MethodPost, o.settings.endpoint, strings.NewReader(form.Encode()))
+}
+
+func (s *saslSettings) oauthClient() (id, secret string) {
+	if s.urlEncode {
+		return url.QueryEscape(s.clientID), url.QueryEscape(s.clientSecret.Reveal())
+	}
+	return s.clientID, s.clientSecret.Reveal()
+}
+
+// oauthTLS reads the ssl.* options of the JAAS line, which apply to the OAuth server only.
+func (p *parser) oauthTLS() *tlsSettings {
+	if strings.HasPrefix(p.cfg.sasl.endpoint, "http:") {
+		return &tlsSettings{verifyHost: true}
+	}
+	options := p.cfg.sasl.options
+	inner := parser{cfg: defaultConfig()}
+	inner.cfg.Protocol = "SSL"
+	for _, name := range slices.Sorted(maps.Keys(options)) {
+		if _, known := propertiesByName[name]; known && strings.HasPrefix(name, "ssl.") {
+			inner.given = map[string]string{name: options[name].Reveal()}
+			inner.property(name, inner.given[name])
+		}
+	}
+	inner.finishTLS()
+	for _, problem := range inner.problems {
+		p.problem("sasl.jaas.config", problem.Error(), "")
+	}
+	return &inner.cfg.tls
+}
+
+func (s *saslSettings) bearerToken(ctx context.Context, broker string) (string, error) {
+	switch {
+	case s.msk != nil:
+		return s.msk.Token(ctx, broker)
+	case s.oauth != nil:
+		return s.oauth.Token(ctx)
+	case !s.token.Empty():
+		return s.token.Reveal(), nil
+	}
+	return readToken(s.tokenFile)
+}
+
+func readToken(path string) (string, error) {
+	data, err := os.ReadFile(path)
 	if err != nil {
-		return "", 0, err
+		return "", err
 	}
-	id, secret := o.settings.clientID, o.settings.clientSecret.Reveal()
-	if o.settings.urlEncode {
-		id, secret = url.QueryEscape(id), url.QueryEscape(secret)
+	token := strings.TrimSpace(string(data))
+	if token == "" {
+		return "", fmt.Errorf("%s contains no token", path)
 	}
-	req.SetBasicAuth(id, secret)
-	req.Header.Set("Content-Type", "application/x-www-form-urlencoded")
-	req.Header.Set("Accept", "application/json")
-	// One request in many minutes: a connection kept open for it would be stale by then.
-	req.Close = true
-	resp, err := (&http.Client{Timeout: 10 * time.Second}).Do(req)
+	return token, nil
+}
+
+func (s *saslSettings) authenticateBearer(ctx context.Context, broker string) (sasl.Session, []byte, error) {
+	token, err := s.bearerToken(ctx, broker)
 	if err != nil {
-		return "", 0, err
+		return nil, nil, err
 	}
-	defer func() { _ = resp.Body.Close() }()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, 1<<20))
-	if err != nil {
-		return "", 0, err
+	session, message, err := oauth.Auth{Token: token, Extensions: s.extensions}.AsMechanism().Authenticate(ctx, broker)
+	return bearerSession{session, s.oauth}, message, err
+}
+
+// bearerSession keeps a rejected token from being reused until it expires.
+type bearerSession struct {
+	sasl.Session
+	source *kafkaauth.OAuth
+}
+
+func (b bearerSession) Challenge(response []byte) (bool, []byte, error) {
+	if len(response) > 0 && b.source != nil { // success is an empty response (RFC 7628)
+		b.source.Rejected()
 	}
-	if resp.StatusCode/100 != 2 {
-		return "", 0, fmt.Errorf("the server returned %s", resp.Status) // its body may repeat what was sent
-	}
-	var answer struct {
-		AccessToken string  `json:"access_token"`
-		ExpiresIn   float64 `json:"expires_in"`
-	}
-	if err := json.Unmarshal(body, &answer); err != nil || answer.AccessToken == "" {
-		return "", 0, errors.New("the response has no access_token")
-	}
-	return answer.AccessToken, time.Duration(answer.ExpiresIn * float64(time.Second)), nil
+	return b.Session.Challenge(response)
 }

@@ -34,6 +34,9 @@ func TestOAuth_TokenFromPropertyAndFile(t *testing.T) {
 	require.Contains(t, first, "pool=p1")
 
 	path := file(t, "token", "one\n")
+	for _, scheme := range []string{"file:", "file://localhost"} {
+		require.Equal(t, path, oauthConfig(t, "sasl.oauthbearer.token.endpoint.url", scheme+path).sasl.tokenFile)
+	}
 	cfg := oauthConfig(t, "sasl.oauthbearer.token.endpoint.url", "file://"+path)
 	first, err = login(t, cfg)
 	require.NoError(t, err)
@@ -49,7 +52,7 @@ func TestOAuth_TokenFromPropertyAndFile(t *testing.T) {
 
 func TestOAuth_ClientCredentials(t *testing.T) {
 	t.Parallel()
-	asked, expires, status := 0, "3600", http.StatusOK
+	asked, expires, status := 0, `"3599"`, http.StatusOK
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		asked++
 		id, secret, _ := r.BasicAuth()
@@ -64,25 +67,26 @@ func TestOAuth_ClientCredentials(t *testing.T) {
 	cfg := oauthConfig(t, "sasl.oauthbearer.token.endpoint.url", server.URL,
 		"sasl.oauthbearer.client.credentials.client.id", "client", "sasl.oauthbearer.client.credentials.client.secret", "s%cr/t", "sasl.oauthbearer.scope", "kafka")
 	require.Equal(t, "User:client", cfg.Principal())
-	fetch := cfg.sasl.tokens()
 	for range 3 {
-		token, err := fetch(t.Context())
+		first, err := login(t, cfg)
 		require.NoError(t, err)
-		require.Equal(t, "tx", token, "kept until shortly before it ends")
+		require.Contains(t, first, "Bearer tx\x01")
 	}
-	require.Equal(t, 1, asked)
+	require.Equal(t, 1, asked, "clients share one token")
 
-	expires = "10" // ends within the margin
-	fetch = cfg.sasl.tokens()
+	session, _, err := cfg.mechanism().Authenticate(t.Context(), "broker:9092")
+	require.NoError(t, err)
+	_, _, _ = session.Challenge([]byte(`{"status":"invalid_token"}`))
+	expires = "0.0"
 	for want := range 2 {
-		_, err := fetch(t.Context())
+		_, err := login(t, cfg)
 		require.NoError(t, err)
-		require.Equal(t, 2+want, asked)
+		require.Equal(t, 2+want, asked, "a rejected or expired token is replaced")
 	}
 
 	status = http.StatusUnauthorized
-	_, err := fetch(t.Context())
-	require.ErrorContains(t, err, "fetch a token from the OAuth server: the server returned 401")
+	_, err = login(t, cfg)
+	require.ErrorContains(t, err, "OAuth server: the token request returned 401")
 	require.NotContains(t, err.Error(), "s%cr/t")
 }
 
@@ -97,5 +101,21 @@ func TestOAuth_EncodesCredentialsWhenTold(t *testing.T) {
 	cfg := oauthConfig(t, "sasl.oauthbearer.token.endpoint.url", server.URL, "sasl.oauthbearer.header.urlencode", "true",
 		"sasl.jaas.config", `x.OAuthBearerLoginModule required clientId="c" clientSecret="s%cr/t";`)
 	_, err := login(t, cfg)
+	require.NoError(t, err)
+}
+
+func TestOAuth_TrustsTheCAOfTheJAASLine(t *testing.T) {
+	t.Parallel()
+	server := httptest.NewTLSServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_, _ = w.Write([]byte(`{"access_token": "t"}`))
+	}))
+	t.Cleanup(server.Close)
+	config := func(options string) Config {
+		return oauthConfig(t, "sasl.oauthbearer.token.endpoint.url", server.URL,
+			"sasl.jaas.config", `x.OAuthBearerLoginModule required clientId="c" clientSecret="s" `+options+";")
+	}
+	_, err := login(t, config(""))
+	require.Contains(t, new(Sink).diagnose("broker:9092", err).Fix, "ssl.truststore.location inside sasl.jaas.config")
+	_, err = login(t, config(`ssl.protocol="SSL" ssl.truststore.location="`+file(t, "ca.pem", certPEM(server.Certificate()))+`"`))
 	require.NoError(t, err)
 }

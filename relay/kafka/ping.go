@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/kafkaauth"
 )
 
 // Ping reports whether the cluster can be reached and lets this client write: nil, or a
@@ -84,7 +85,8 @@ func (s *Sink) unreachable(ctx context.Context, err error) *relay.SetupError {
 	}
 	setup := s.diagnose(addr, err)
 	var header tls.RecordHeaderError
-	if isRefused(err) || isName(err) || setup.Kind != relay.SetupUnreachable && !errors.As(err, &header) {
+	var credentials *kafkaauth.Error
+	if errors.As(err, &credentials) || isRefused(err) || isName(err) || setup.Kind != relay.SetupUnreachable && !errors.As(err, &header) {
 		return setup
 	}
 	// Something is there and does not behave like this cluster's broker: look what it is.
@@ -135,6 +137,13 @@ func producerAllowed(ctx context.Context, c *client) error {
 // diagnose puts an error into the words of a person's problem.
 func (s *Sink) diagnose(addr string, err error) *relay.SetupError {
 	e := &relay.SetupError{Kind: relay.SetupUnreachable, Thing: "kafka broker " + addr, Err: err}
+	if credentials, ok := errors.AsType[*kafkaauth.Error](err); ok {
+		e.Thing, e.Reason, e.Fix = credentials.Source, credentials.Err.Error(), credentials.Fix
+		if isCertificate(err) {
+			e.Kind = relay.SetupUsage
+		}
+		return e
+	}
 	if s.diagnoseTLS(e, err) || s.diagnoseBroker(e, err) {
 		return e
 	}
@@ -168,6 +177,8 @@ func (s *Sink) protocolHint() string {
 	return "the listener may not use TLS: compare security.protocol with the broker's listeners"
 }
 
+const skipHostCheck = "\nor set ssl.endpoint.identification.algorithm to none, which accepts any certificate from a trusted CA"
+
 func (s *Sink) diagnoseTLS(e *relay.SetupError, err error) bool {
 	var unknown x509.UnknownAuthorityError
 	var host x509.HostnameError
@@ -179,10 +190,13 @@ func (s *Sink) diagnoseTLS(e *relay.SetupError, err error) bool {
 	switch {
 	case errors.As(err, &own):
 		e.Thing, e.Reason = "kafka."+own.property, own.err.Error()
+	case errors.As(err, &host) && len(host.Certificate.DNSNames)+len(host.Certificate.IPAddresses) == 0:
+		e.Reason = fmt.Sprintf("its certificate has only a Common Name (%q) and no subject alternative name (SAN)", host.Certificate.Subject.CommonName)
+		e.Fix = "reissue the certificate with a SAN for " + host.Host + skipHostCheck
 	case errors.As(err, &host):
-		e.Reason, e.Fix = "its certificate does not match the host name: "+host.Error(), "use the certificate's host name in bootstrap.servers and advertised.listeners"
+		e.Reason, e.Fix = "its certificate does not match the host name: "+host.Error(), "use the certificate's host name in bootstrap.servers and advertised.listeners"+skipHostCheck
 	case errors.As(err, &unknown):
-		e.Reason, e.Fix = "its certificate is signed by an untrusted CA", "set ssl.truststore.location to the CA's PEM file"
+		e.Reason, e.Fix = "its certificate is signed by an untrusted CA", "set ssl.truststore.location to the CA's PEM file or a truststore that contains it"
 	case errors.As(err, &invalid):
 		e.Reason, e.Fix = "its certificate is not valid: "+invalid.Error(), "renew the broker's certificate\nor correct this host's clock"
 	case errors.As(err, &remote) && remote.Op == "remote error": // what the other side's TLS says
@@ -205,6 +219,9 @@ func (s *Sink) diagnoseBroker(e *relay.SetupError, err error) bool {
 	e.Reason = fmt.Sprintf("%s: %s", broker.Message, strings.TrimSuffix(broker.Description, "."))
 	e.Fix = s.fill(p.hint, "")
 	switch {
+	case errors.Is(err, kerr.SaslAuthenticationFailed) && s.cfg.sasl.msk != nil:
+		e.Kind, e.Reason = relay.SetupPermission, fmt.Sprintf("IAM authentication failed: %q", err)
+		e.Fix = "allow kafka-cluster:Connect in the IAM policy\ncheck the AWS credentials, the region and this host's clock"
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
 		e.Kind, e.Reason = relay.SetupPermission, fmt.Sprintf("authentication as %s failed (%s)", strings.TrimPrefix(s.cfg.Principal(), "User:"), broker.Message)
 	case errors.Is(err, kerr.ClusterAuthorizationFailed):

@@ -1,11 +1,14 @@
 package kafka
 
 import (
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/javaprops"
 )
 
 // Config is a checked set of Kafka client properties. Get one from Parse: the zero value names no
@@ -38,8 +41,9 @@ type Config struct {
 
 	consumerProtocol bool // group.protocol: consumer
 
-	tls  tlsSettings
-	sasl saslSettings
+	tls      tlsSettings
+	sasl     saslSettings
+	reloaded func() *Config // set by WithReload
 
 	network *network // shared by copies of the Config
 }
@@ -60,7 +64,7 @@ func (p Problem) Error() string {
 	return s
 }
 
-// Notice is a property that was accepted and has no effect here, with the reason.
+// Notice is a property that was accepted but has no effect or was adjusted, with the reason.
 type Notice struct {
 	Property string
 	Text     string
@@ -125,18 +129,25 @@ func (p *parser) property(name, value string) {
 		if prop.Secret {
 			value = p.given[name] // spaces belong to a secret
 		}
-		if err := prop.set(&p.cfg, value); err != nil {
+		err := prop.set(&p.cfg, value)
+		if _, adjusted := errors.AsType[adjustment](err); adjusted {
+			p.notices = append(p.notices, Notice{Property: name, Text: err.Error()})
+		} else if err != nil {
 			p.problem(name, err.Error(), "")
 		}
 	}
 }
 
 func (p *parser) unknown(name string) {
+	if slices.ContainsFunc(pluginPrefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) }) {
+		p.notices = append(p.notices, Notice{Property: name, Text: "has no effect: the relay uses no schema registry, serializers or plugins"})
+		return
+	}
 	if near := nearest(name); near != "" {
 		p.problem(name, "is not a Kafka client property", fmt.Sprintf("did you mean %s?", near))
 		return
 	}
-	p.problem(name, "is not a Kafka client property", "remove it, or check its name in the Java client's documentation")
+	p.problem(name, "is not a Kafka client property", javaprops.UnrelatedKeyFix)
 }
 
 // finish checks what no property shows alone.

@@ -50,7 +50,7 @@ func TestParse_AppliesJavaNames(t *testing.T) {
 	require.Equal(t, 2000000, cfg.MaxRequestSize)
 	require.EqualValues(t, 64<<20, cfg.BufferMemory)
 	require.Equal(t, "zstd", cfg.Compression)
-	require.Equal(t, 7, cfg.levels["zstd"])
+	require.Equal(t, codecLevel("zstd", 7), cfg.levels["zstd"])
 	require.Equal(t, 15*time.Second, cfg.requestTimeout)
 	require.Equal(t, 3*time.Second, cfg.dialTimeout)
 	require.Equal(t, 500*time.Millisecond, cfg.retryBackoffMax)
@@ -83,14 +83,13 @@ func TestParse_ReportsEveryProblemAtOnce(t *testing.T) {
 		"batch.sise":                            "1",
 		"enable.idempotence":                    "false",
 		"lingerMs":                              "5",
-		"group.id":                              "g",
 		"transactional.id":                      "x",
 		"request.timeout.ms":                    "soon",
 		"max.request.size":                      "5",
 		"compression.type":                      "rar",
 		"zzz.completely.new":                    "1",
 		"bootstrap.servers":                     "broker, other:99999, :1",
-		"ssl.keystore.type":                     "JKS",
+		"ssl.keystore.type":                     "PKCS11",
 		"max.in.flight.requests.per.connection": "6",
 	})
 	text := reasons(problems)
@@ -100,19 +99,18 @@ func TestParse_ReportsEveryProblemAtOnce(t *testing.T) {
 		"batch.sise: is not a Kafka client property; did you mean batch.size?",
 		"enable.idempotence: only true is allowed: without it, a retried batch can be written twice",
 		"lingerMs: is not a Kafka client property; did you mean linger.ms?",
-		"group.id: is a consumer setting and does not apply to the relay's producer; remove it",
 		"transactional.id: the relay generates its own transactional ids",
 		`request.timeout.ms: "soon" is not a whole number`,
 		"max.request.size: 5 is not between 1024 and",
 		`compression.type: "rar" is not one of none, gzip, snappy, lz4, zstd`,
 		"zzz.completely.new: is not a Kafka client property; remove it",
 		`bootstrap.servers: "broker", "other:99999", ":1": not host:port`,
-		`ssl.keystore.type: "JKS" stores are not supported, only PEM; convert it: keytool -importkeystore`,
+		`ssl.keystore.type: "PKCS11" is not one of JKS, PKCS12, PEM`,
 		"max.in.flight.requests.per.connection: 6 is not between 1 and 5",
 	} {
 		require.Contains(t, text, want)
 	}
-	require.Len(t, problems, 14)
+	require.Len(t, problems, 13)
 	require.IsIncreasing(t, names(problems))
 
 	_, problems, _ = Parse(nil)
@@ -287,7 +285,7 @@ func TestParse_SASLNeedsItsParts(t *testing.T) {
 		"sasl.oauthbearer.token.endpoint.url: open /nowhere: no such file":                 {"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "OAUTHBEARER", "sasl.oauthbearer.token.endpoint.url", "file:///nowhere"},
 		"sasl.oauthbearer.token.endpoint.url: must not contain a user or password":         {"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "OAUTHBEARER", "sasl.oauthbearer.token.endpoint.url", "https://u:p@idp/token"},
 		"sasl.jaas.config: uses x.ScramLoginModule, but sasl.mechanism PLAIN requires Pla": {"security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "PLAIN", "sasl.jaas.config", `x.ScramLoginModule required username="a" password="b";`},
-		"sasl.login.callback.handler.class: cannot load Java classes":                      {"sasl.login.callback.handler.class", "software.amazon.msk.auth.iam.IAMClientCallbackHandler"},
+		"sasl.login.callback.handler.class: cannot load Java classes":                      {"sasl.login.callback.handler.class", "com.example.Handler"},
 	} {
 		_, problems, _ := Parse(properties("a:1", more...))
 		require.Contains(t, reasons(problems), want)

@@ -50,8 +50,33 @@ var noEffectProperties = []Property{
 	noEffect("ssl.provider", "the relay uses Go's TLS implementation"),
 	noEffect("ssl.secure.random.implementation", "the relay uses Go's TLS implementation"),
 	noEffect("security.providers", "the relay uses Go's TLS implementation"),
-	hidden(noEffect("ssl.truststore.password", "PEM files have no store password")),
-	hidden(noEffect("ssl.keystore.password", "PEM files have no store password; use ssl.key.password for an encrypted key")),
+	noEffect("sasl.kerberos.service.name", "Kerberos is not used"),
+	noEffect("sasl.kerberos.kinit.cmd", "Kerberos is not used"),
+	noEffect("sasl.kerberos.min.time.before.relogin", "Kerberos is not used"),
+	noEffect("sasl.kerberos.ticket.renew.jitter", "Kerberos is not used"),
+	noEffect("sasl.kerberos.ticket.renew.window.factor", "Kerberos is not used"),
+	noEffect("session.timeout.ms", "relay.session_timeout applies"),
+	noEffect("heartbeat.interval.ms", "it is derived from relay.session_timeout"),
+	noEffect("sasl.oauthbearer.method", "sasl.oauthbearer.token.endpoint.url selects the source of tokens"),
+	noEffect("api.version.request", "protocol versions are always negotiated"),
+	noEffect("socket.keepalive.enable", "TCP keepalive is always on"),
+	noEffect("socket.timeout.ms", "request.timeout.ms bounds each request"),
+	noEffect("message.timeout.ms", "records never time out; their events stay in the table"),
+
+	consumers("allow.auto.create.topics"), consumers("auto.commit.interval.ms"), consumers("auto.offset.reset"),
+	consumers("check.crcs"), consumers("enable.auto.commit"), consumers("exclude.internal.topics"),
+	consumers("fetch.max.bytes"), consumers("fetch.max.wait.ms"), consumers("fetch.min.bytes"),
+	consumers("group.id"),
+	consumers("group.remote.assignor"), consumers("isolation.level"),
+	consumers("key.deserializer"), consumers("max.partition.fetch.bytes"), consumers("max.poll.interval.ms"),
+	consumers("max.poll.records"), consumers("partition.assignment.strategy"),
+	consumers("share.acknowledgement.mode"), consumers("share.acquire.mode"), consumers("value.deserializer"),
+}
+
+// pluginPrefixes begin the properties of schema registry clients, serializers and other Java plugins.
+var pluginPrefixes = []string{
+	"schema.registry.", "basic.auth.", "bearer.auth.", "confluent.", "apicurio.", "ksql.", "spring.json.", "avro.", "specific.",
+	"auto.register.schemas", "normalize.schemas", "use.latest.", "key.subject.", "value.subject.", "key.converter", "value.converter",
 }
 
 // refusedProperties would change what the relay promises, or belong to another program.
@@ -62,14 +87,8 @@ var refusedProperties = []Property{
 	refused("interceptor.classes", "Java classes cannot be loaded", "remove it"),
 	refused("config.providers", "Java classes cannot be loaded", "put secrets in environment variables or files (*_FILE)"),
 	refused("ssl.engine.factory.class", "Java classes cannot be loaded", "remove it"),
-	refused("sasl.client.callback.handler.class", "Java classes cannot be loaded", "remove it"),
 	refused("sasl.login.class", "Java classes cannot be loaded", "remove it"),
 	refused("sasl.oauthbearer.jwt.retriever.class", "Java classes cannot be loaded", "use sasl.oauthbearer.token.endpoint.url"),
-	refused("sasl.kerberos.service.name", "Kerberos (GSSAPI) is not supported", "use SCRAM, PLAIN, OAUTHBEARER or a client certificate"),
-	refused("sasl.kerberos.kinit.cmd", "Kerberos (GSSAPI) is not supported", "remove it"),
-	refused("sasl.kerberos.min.time.before.relogin", "Kerberos (GSSAPI) is not supported", "remove it"),
-	refused("sasl.kerberos.ticket.renew.jitter", "Kerberos (GSSAPI) is not supported", "remove it"),
-	refused("sasl.kerberos.ticket.renew.window.factor", "Kerberos (GSSAPI) is not supported", "remove it"),
 	refused("sasl.oauthbearer.assertion.algorithm", assertions, "use a client secret or a token file"),
 	refused("sasl.oauthbearer.assertion.claim.aud", assertions, "use a client secret or a token file"),
 	refused("sasl.oauthbearer.assertion.claim.exp.seconds", assertions, "use a client secret or a token file"),
@@ -82,18 +101,6 @@ var refusedProperties = []Property{
 	hidden(refused("sasl.oauthbearer.assertion.private.key.passphrase", assertions, "use a client secret or a token file")),
 	refused("sasl.oauthbearer.assertion.template.file", assertions, "use a client secret or a token file"),
 	refused("bootstrap.controllers", "controllers do not accept records", "list brokers in bootstrap.servers"),
-
-	refused("session.timeout.ms", "is set by relay.session_timeout, or by the brokers' group.consumer.session.timeout.ms with group.protocol: consumer", "remove it"),
-	refused("heartbeat.interval.ms", "is derived from relay.session_timeout, or set by the brokers' group.consumer.heartbeat.interval.ms with group.protocol: consumer", "remove it"),
-
-	consumers("allow.auto.create.topics"), consumers("auto.commit.interval.ms"), consumers("auto.offset.reset"),
-	consumers("check.crcs"), consumers("enable.auto.commit"), consumers("exclude.internal.topics"),
-	consumers("fetch.max.bytes"), consumers("fetch.max.wait.ms"), consumers("fetch.min.bytes"),
-	consumers("group.id"),
-	consumers("group.remote.assignor"), consumers("isolation.level"),
-	consumers("key.deserializer"), consumers("max.partition.fetch.bytes"), consumers("max.poll.interval.ms"),
-	consumers("max.poll.records"), consumers("partition.assignment.strategy"),
-	consumers("share.acknowledgement.mode"), consumers("share.acquire.mode"), consumers("value.deserializer"),
 }
 
 const assertions = "signed client assertions are not supported"
@@ -107,7 +114,7 @@ func refused(name, why, fix string) Property {
 }
 
 func consumers(name string) Property {
-	return refused(name, "is a consumer setting and does not apply to the relay's producer", "remove it")
+	return noEffect(name, "it is a consumer setting")
 }
 
 func hidden(p Property) Property {

@@ -53,6 +53,30 @@ func millis(least, most int64, set func(*Config, durationMS)) func(*Config, stri
 	return integer(least, most, func(c *Config, n int64) { set(c, time.Duration(n)*time.Millisecond) })
 }
 
+// adjustment is returned by a setter that accepted a value in a changed form. It becomes a Notice.
+type adjustment string
+
+func (a adjustment) Error() string { return string(a) }
+
+// clampedMillis is for values that Java accepts in a wider range. Negative means unlimited.
+func clampedMillis(least, most int64, set func(*Config, durationMS)) func(*Config, string) error {
+	return func(c *Config, v string) error {
+		n, err := strconv.ParseInt(v, 10, 64)
+		if err != nil {
+			return fmt.Errorf("%q is not a whole number", v)
+		}
+		used := min(max(n, least), most)
+		if n < 0 {
+			used = most
+		}
+		set(c, time.Duration(used)*time.Millisecond)
+		if used != n {
+			return adjustment(fmt.Sprintf("%d is outside the supported range; using %d", n, used))
+		}
+		return nil
+	}
+}
+
 func boolean(set func(*Config, bool)) func(*Config, string) error {
 	return func(c *Config, v string) error {
 		switch strings.ToLower(v) {
@@ -94,7 +118,7 @@ func level(codec string, least, most int64) func(*Config, string) error {
 		if c.levels == nil {
 			c.levels = make(map[string]int)
 		}
-		c.levels[codec] = int(n)
+		c.levels[codec] = codecLevel(codec, int(n))
 	})
 }
 

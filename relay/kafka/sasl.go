@@ -1,16 +1,17 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/sasl"
-	"github.com/twmb/franz-go/pkg/sasl/oauth"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
+
+	"github.com/postrider/postrider/relay/internal/kafkaauth"
 )
 
 // saslSettings is what the sasl.* properties say.
@@ -20,34 +21,46 @@ type saslSettings struct {
 	tokenAuth  bool   // SCRAM with a delegation token
 	module     string // the class that sasl.jaas.config names
 	token      Secret
-	endpoint   string // file:///path or an http address
+	endpoint   string // the OAuth server's URL
+	tokenFile  string
 	clientID   string
 	scope      string
 	urlEncode  bool
 	extensions map[string]string
 
 	clientSecret Secret
+	options      map[string]Secret // the remaining JAAS options
+	iamHandler   bool              // OAUTHBEARER tokens are signed with AWS credentials
+
+	// All clients of a Config share these, and so one token.
+	oauth *kafkaauth.OAuth
+	msk   *kafkaauth.MSK
 }
 
-const javaOAuthHandler = "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler"
+const mechanisms = "PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER or AWS_MSK_IAM"
 
-func loginHandler(_ *Config, v string) error {
-	// Older clients knew the same handler in a package named secured.
-	if v == javaOAuthHandler || v == strings.Replace(javaOAuthHandler, ".oauthbearer.", ".oauthbearer.secured.", 1) {
-		return nil
+func callbackHandler(c *Config, v string) error {
+	switch v {
+	case "org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginCallbackHandler",
+		"org.apache.kafka.common.security.oauthbearer.secured.OAuthBearerLoginCallbackHandler",
+		"software.amazon.msk.auth.iam.IAMClientCallbackHandler":
+	case "software.amazon.msk.auth.iam.IAMOAuthBearerLoginCallbackHandler":
+		c.sasl.iamHandler = true
+	default:
+		return errors.New("cannot load Java classes; only Kafka's OAuthBearerLoginCallbackHandler and the handlers of aws-msk-iam-auth are built in")
 	}
-	return fmt.Errorf("cannot load Java classes; only %s is accepted, because its behavior is built in", javaOAuthHandler)
+	return nil
 }
 
 func mechanism(c *Config, v string) error {
 	switch strings.ToUpper(v) {
-	case "PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER":
+	case "PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER", "AWS_MSK_IAM":
 		c.Mechanism = strings.ToUpper(v)
 		return nil
 	case "GSSAPI":
 		return errors.New("GSSAPI (Kerberos) is not supported; use SCRAM-SHA-512, SCRAM-SHA-256, PLAIN or OAUTHBEARER")
 	}
-	return fmt.Errorf("%q is not one of PLAIN, SCRAM-SHA-256, SCRAM-SHA-512, OAUTHBEARER", v)
+	return fmt.Errorf("%q is not one of %s", v, mechanisms)
 }
 
 // finishSASL checks that the mechanism has what it needs.
@@ -60,9 +73,11 @@ func (p *parser) finishSASL() {
 	s := &p.cfg.sasl
 	switch {
 	case p.cfg.Mechanism == "":
-		if p.given["sasl.mechanism"] == "" {
-			p.problem("sasl.mechanism", "is required with security.protocol="+p.cfg.Protocol, "set it to PLAIN, SCRAM-SHA-256, SCRAM-SHA-512 or OAUTHBEARER")
+		if p.given["sasl.mechanism"] == "" && p.given["sasl.mechanisms"] == "" {
+			p.problem("sasl.mechanism", "is required with security.protocol="+p.cfg.Protocol, "set it to "+mechanisms)
 		}
+	case p.cfg.Mechanism == "AWS_MSK_IAM", p.cfg.Mechanism == "OAUTHBEARER" && s.iamHandler:
+		s.msk = &kafkaauth.MSK{Option: func(name string) string { return s.options[name].Reveal() }}
 	case p.cfg.Mechanism == "OAUTHBEARER":
 		p.finishOAuth()
 	case s.username == "" && p.given["sasl.jaas.config"] == "":
@@ -70,7 +85,7 @@ func (p *parser) finishSASL() {
 	case s.password.Empty() && p.given["sasl.jaas.config"] == "":
 		p.problem("sasl.password", "is required with sasl.username", "")
 	}
-	want := map[string]string{"PLAIN": "PlainLoginModule", "OAUTHBEARER": "OAuthBearerLoginModule"}[p.cfg.Mechanism]
+	want := map[string]string{"PLAIN": "PlainLoginModule", "OAUTHBEARER": "OAuthBearerLoginModule", "AWS_MSK_IAM": "IAMLoginModule"}[p.cfg.Mechanism]
 	if want == "" {
 		want = "ScramLoginModule"
 	}
@@ -79,80 +94,41 @@ func (p *parser) finishSASL() {
 	}
 }
 
-func (p *parser) finishOAuth() {
-	s := &p.cfg.sasl
-	switch {
-	case !s.token.Empty():
-	case s.endpoint == "":
-		p.problem("sasl.oauthbearer.token.endpoint.url", "is required with sasl.mechanism=OAUTHBEARER", "set it to file:///path or the OAuth server's URL, or set sasl.oauthbearer.token")
-	case s.tokenFile() != "":
-		if _, err := readToken(s.tokenFile()); err != nil {
-			p.problem("sasl.oauthbearer.token.endpoint.url", err.Error(), "")
-		}
-	case s.clientID == "" || s.clientSecret.Empty():
-		p.problem("sasl.oauthbearer.client.credentials.client.id", "the OAuth client id or secret is missing", "set sasl.oauthbearer.client.credentials.client.id and .client.secret, or clientId and clientSecret in sasl.jaas.config")
-	}
-}
-
-// mechanism builds what the client logs in with; nil without SASL. http carries requests to an OAuth
-// server and lives as long as the sink.
+// mechanism returns nil without SASL.
 func (c *Config) mechanism() sasl.Mechanism {
 	if !c.usesSASL() {
 		return nil
 	}
-	s := c.sasl
-	switch c.Mechanism {
+	return authenticator{c}
+}
+
+// authenticator uses the credentials that are current at each authentication.
+type authenticator struct{ cfg *Config }
+
+func (a authenticator) Name() string { return a.cfg.Mechanism }
+
+func (a authenticator) Authenticate(ctx context.Context, broker string) (sasl.Session, []byte, error) {
+	s := &a.cfg.credentials().sasl
+	user := scram.Auth{User: s.username, Pass: s.password.Reveal(), IsToken: s.tokenAuth}
+	switch a.cfg.Mechanism {
 	case "PLAIN":
-		return plain.Auth{User: s.username, Pass: s.password.Reveal()}.AsMechanism()
+		return plain.Auth{User: user.User, Pass: user.Pass}.AsMechanism().Authenticate(ctx, broker)
 	case "SCRAM-SHA-256":
-		return scram.Auth{User: s.username, Pass: s.password.Reveal(), IsToken: s.tokenAuth}.AsSha256Mechanism()
+		return user.AsSha256Mechanism().Authenticate(ctx, broker)
 	case "SCRAM-SHA-512":
-		return scram.Auth{User: s.username, Pass: s.password.Reveal(), IsToken: s.tokenAuth}.AsSha512Mechanism()
+		return user.AsSha512Mechanism().Authenticate(ctx, broker)
+	case "AWS_MSK_IAM":
+		return s.msk.Authenticate(ctx, broker)
 	}
-	fetch := s.tokens()
-	return oauth.Oauth(func(ctx context.Context) (oauth.Auth, error) {
-		token, err := fetch(ctx)
-		if err != nil {
-			return oauth.Auth{}, err
-		}
-		return oauth.Auth{Token: token, Extensions: s.extensions}, nil
-	})
-}
-
-// tokens returns where bearer tokens come from.
-func (s saslSettings) tokens() func(context.Context) (string, error) {
-	switch {
-	case !s.token.Empty():
-		return func(context.Context) (string, error) { return s.token.Reveal(), nil }
-	case s.tokenFile() != "":
-		return func(context.Context) (string, error) { return readToken(s.tokenFile()) }
-	}
-	return (&oauthServer{settings: s}).token
-}
-
-func (s saslSettings) tokenFile() string {
-	path, found := strings.CutPrefix(s.endpoint, "file://")
-	if !found {
-		return ""
-	}
-	return path
-}
-
-func readToken(path string) (string, error) {
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return "", err
-	}
-	token := strings.TrimSpace(string(data))
-	if token == "" {
-		return "", fmt.Errorf("%s contains no token", path)
-	}
-	return token, nil
+	return s.authenticateBearer(ctx, broker)
 }
 
 // Principal is what brokers call this client in their ACLs, as far as the properties tell.
 func (c *Config) Principal() string {
+	c = c.credentials()
 	switch {
+	case c.sasl.msk != nil:
+		return "User:" + cmp.Or(c.sasl.options["awsRoleArn"].Reveal(), "<the IAM identity>")
 	case c.usesSASL() && c.Mechanism == "OAUTHBEARER":
 		if c.sasl.clientID != "" {
 			return "User:" + c.sasl.clientID
@@ -161,8 +137,8 @@ func (c *Config) Principal() string {
 	case c.usesSASL():
 		return "User:" + c.sasl.username
 	case c.usesTLS():
-		if cert, err := c.tls.certificate(); err == nil && cert != nil && cert.Leaf != nil {
-			return "User:" + cert.Leaf.Subject.String()
+		if certs, _ := c.tls.certificates(); len(certs) > 0 && certs[0].Leaf != nil {
+			return "User:" + certs[0].Leaf.Subject.String()
 		}
 	}
 	return "User:ANONYMOUS"

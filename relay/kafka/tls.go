@@ -1,23 +1,23 @@
 package kafka
 
 import (
-	"bytes"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"encoding/pem"
 	"errors"
 	"fmt"
 	"net"
-	"os"
+	"slices"
 	"strings"
 )
 
 // tlsSettings is what the ssl.* properties say.
 type tlsSettings struct {
-	trustFile, trustPEM string
-	keyFile, chainPEM   string
-	keyPEM, keyPassword Secret
+	trust      tlsSource
+	store      tlsSource // key and chain in one file
+	key, chain tlsSource
+
+	trustPassword, storePassword, keyPassword Secret
 
 	verifyHost bool
 	capped     bool // nothing newer than TLS 1.2
@@ -30,44 +30,48 @@ func (t *tlsSettings) setIdentification(v string) error {
 	switch strings.ToLower(v) {
 	case "https":
 		t.verifyHost = true
-	case "":
+	case "", "none":
 		t.verifyHost = false
 	default:
-		return fmt.Errorf("%q is neither https nor empty", v)
+		return fmt.Errorf("%q is neither https nor empty; to disable the host name check, use none", v)
 	}
 	return nil
 }
 
 func (t *tlsSettings) setVersions(v string) error {
-	known := map[string]uint16{"TLSv1.2": tls.VersionTLS12, "TLSv1.3": tls.VersionTLS13}
-	t.least, t.most = 0, 0
-	for name := range strings.SplitSeq(v, ",") {
-		version, ok := known[strings.TrimSpace(name)]
-		if !ok {
-			return fmt.Errorf("%q is neither TLSv1.2 nor TLSv1.3; older versions are insecure", strings.TrimSpace(name))
-		}
-		if t.least == 0 || version < t.least {
-			t.least = version
-		}
-		t.most = max(t.most, version)
+	versions, err := secureOnly(v, map[string]uint16{"TLSv1.2": tls.VersionTLS12, "TLSv1.3": tls.VersionTLS13})
+	if len(versions) == 0 {
+		return fmt.Errorf("%q includes neither TLSv1.2 nor TLSv1.3; older versions are insecure", v)
 	}
-	return nil
+	t.least, t.most = slices.Min(versions), slices.Max(versions)
+	return err
 }
 
-func (t *tlsSettings) setCiphers(v string) error {
-	for name := range strings.SplitSeq(v, ",") {
-		id := uint16(0)
-		for _, suite := range tls.CipherSuites() {
-			if suite.Name == strings.TrimSpace(name) {
-				id = suite.ID
-			}
-		}
-		if id == 0 {
-			return fmt.Errorf("%q is an unknown or insecure cipher suite", strings.TrimSpace(name))
-		}
-		t.ciphers = append(t.ciphers, id)
+func (t *tlsSettings) setCiphers(v string) (err error) {
+	known := map[string]uint16{}
+	for _, suite := range tls.CipherSuites() {
+		known[suite.Name] = suite.ID
 	}
-	return nil
+	if t.ciphers, err = secureOnly(v, known); len(t.ciphers) == 0 {
+		return fmt.Errorf("%q includes only unknown or insecure cipher suites", v)
+	}
+	return err
+}
+
+// secureOnly looks up a comma-separated list. Names that it skips are returned as an adjustment.
+func secureOnly(list string, secure map[string]uint16) (ids []uint16, err error) {
+	var skipped []string
+	for name := range strings.FieldsSeq(strings.ReplaceAll(list, ",", " ")) {
+		if id, ok := secure[name]; ok {
+			ids = append(ids, id)
+		} else {
+			skipped = append(skipped, name)
+		}
+	}
+	if len(skipped) > 0 {
+		err = adjustment(fmt.Sprintf("%q skipped as insecure or unsupported", strings.Join(skipped, ",")))
+	}
+	return ids, err
 }
 
 // config reads the files anew, so that a renewed key or authority is taken up with the next
@@ -85,12 +89,8 @@ func (t *tlsSettings) config(host string) (*tls.Config, error) {
 		return nil, err
 	}
 	cfg.RootCAs = roots
-	cert, err := t.certificate()
-	if err != nil {
+	if cfg.Certificates, err = t.certificates(); err != nil {
 		return nil, err
-	}
-	if cert != nil {
-		cfg.Certificates = []tls.Certificate{*cert}
 	}
 	if !t.verifyHost {
 		// The chain is still checked: only the name is left out.
@@ -120,106 +120,6 @@ type propertyError struct {
 
 func (e *propertyError) Error() string { return e.property + ": " + e.err.Error() }
 func (e *propertyError) Unwrap() error { return e.err }
-
-// roots returns nil for the system's own authorities.
-func (t *tlsSettings) roots() (*x509.CertPool, error) {
-	property, data := "ssl.truststore.certificates", []byte(t.trustPEM)
-	if t.trustFile != "" {
-		property = "ssl.truststore.location"
-		var err error
-		if data, err = readPEM(t.trustFile); err != nil {
-			return nil, &propertyError{property, err}
-		}
-	}
-	if len(data) == 0 {
-		return nil, nil
-	}
-	pool := x509.NewCertPool()
-	if !pool.AppendCertsFromPEM(data) {
-		return nil, &propertyError{property, errors.New("contains no certificate")}
-	}
-	return pool, nil
-}
-
-// certificate returns nil when this client has none.
-func (t *tlsSettings) certificate() (*tls.Certificate, error) {
-	property, key, chain := "ssl.keystore.key", []byte(t.keyPEM.Reveal()), []byte(t.chainPEM)
-	if t.keyFile != "" {
-		property = "ssl.keystore.location"
-		data, err := readPEM(t.keyFile)
-		if err != nil {
-			return nil, &propertyError{property, err}
-		}
-		key, chain = data, data
-	}
-	switch {
-	case len(key) == 0 && len(chain) == 0:
-		return nil, nil
-	case len(key) == 0:
-		return nil, &propertyError{"ssl.keystore.key", errors.New("is required with ssl.keystore.certificate.chain")}
-	case len(chain) == 0:
-		return nil, &propertyError{"ssl.keystore.certificate.chain", errors.New("is required with ssl.keystore.key")}
-	}
-	key, err := t.decrypted(key)
-	if err != nil {
-		return nil, &propertyError{property, err}
-	}
-	cert, err := tls.X509KeyPair(chain, key)
-	if err != nil {
-		return nil, &propertyError{property, err}
-	}
-	return &cert, nil
-}
-
-// decrypted returns data's private key in clear, as PEM.
-func (t *tlsSettings) decrypted(data []byte) ([]byte, error) {
-	for rest := data; ; {
-		var block *pem.Block
-		block, rest = pem.Decode(rest)
-		switch {
-		case block == nil:
-			return data, nil // not encrypted; X509KeyPair says what is wrong with it, if anything is
-		case block.Headers["DEK-Info"] != "":
-			return nil, errors.New("the key uses legacy OpenSSL encryption; convert it: openssl pkcs8 -topk8 -in KEY.pem -out NEW.pem")
-		case block.Type == "ENCRYPTED PRIVATE KEY":
-			if t.keyPassword.Empty() {
-				return nil, errors.New("the key is encrypted; set ssl.key.password")
-			}
-			der, err := decryptPKCS8(block.Bytes, t.keyPassword.Reveal())
-			if err != nil {
-				return nil, err
-			}
-			return pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}), nil
-		}
-	}
-}
-
-// toPEM tells how to turn Java's stores into what can be read here.
-const toPEM = "convert it: keytool -importkeystore -srckeystore STORE -destkeystore STORE.p12 -deststoretype PKCS12, " +
-	"then openssl pkcs12 -in STORE.p12 -nodes -out STORE.pem; set the type to PEM and the location to STORE.pem"
-
-func storeType(_ *Config, v string) error {
-	if strings.EqualFold(v, "PEM") {
-		return nil
-	}
-	return fmt.Errorf("%q stores are not supported, only PEM; %s", v, toPEM)
-}
-
-func readPEM(path string) ([]byte, error) {
-	data, err := os.ReadFile(path)
-	if err != nil {
-		return nil, err
-	}
-	switch {
-	case bytes.Contains(data, []byte("-----BEGIN ")):
-		return data, nil
-	case bytes.HasPrefix(data, []byte{0xfe, 0xed, 0xfe, 0xed}):
-		return nil, fmt.Errorf("%s is a JKS store, but only PEM is supported; %s", path, toPEM)
-	case len(data) > 1 && data[0] == 0x30 && data[1]&0x80 != 0:
-		return nil, fmt.Errorf("%s looks like a PKCS12 store, but only PEM is supported; convert it: openssl pkcs12 -in %s -nodes -out STORE.pem", path, path)
-	}
-	return nil, fmt.Errorf("%s is not a PEM file", path)
-}
 
 // handshake wraps a connection to host.
 func (t *tlsSettings) handshake(ctx context.Context, conn net.Conn, host string) (net.Conn, error) {

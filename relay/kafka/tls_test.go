@@ -12,6 +12,7 @@ import (
 	"net"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 	"time"
 
@@ -89,8 +90,11 @@ func TestSink_WritesOverTLSWithAClientCertificate(t *testing.T) {
 	seed := c.ListenAddrs()[0]
 	store := file(t, "store.pem", keyPEM(t, key)+certPEM(cert))
 	for name, more := range map[string][]string{
-		"files":  {"ssl.truststore.location", file(t, "ca.pem", certPEM(ca.cert)), "ssl.keystore.location", store},
-		"inline": {"ssl.truststore.certificates", certPEM(ca.cert), "ssl.keystore.key", keyPEM(t, key), "ssl.keystore.certificate.chain", certPEM(cert), "ssl.truststore.type", "PEM"},
+		"files":      {"ssl.truststore.location", file(t, "ca.pem", certPEM(ca.cert)), "ssl.keystore.location", store},
+		"inline":     {"ssl.truststore.certificates", certPEM(ca.cert), "ssl.keystore.key", keyPEM(t, key), "ssl.keystore.certificate.chain", certPEM(cert), "ssl.truststore.type", "PEM"},
+		"librdkafka": {"ssl.ca.location", filepath.Dir(file(t, "ca.pem", certPEM(ca.cert))), "ssl.key.location", store, "ssl.certificate.location", store},
+		"one line": {"ssl.ca.pem", strings.ReplaceAll(certPEM(cert)+certPEM(ca.cert), "\n", ""), "ssl.keystore.key", strings.ReplaceAll(keyPEM(t, key), "\n", " "),
+			"ssl.keystore.certificate.chain", strings.ReplaceAll(certPEM(cert), "\n", `\n`), "ssl.enabled.protocols", "TLSv1.2,TLSv1.1,TLSv1"},
 		"no name": {"ssl.truststore.certificates", certPEM(ca.cert), "ssl.keystore.location", store,
 			"ssl.endpoint.identification.algorithm", "", "ssl.enabled.protocols", "TLSv1.2"},
 	} {
@@ -135,27 +139,72 @@ func TestParse_KeysAndStores(t *testing.T) {
 		require.Equal(t, "User:CN=relay,O=Postrider Tests", cfg.Principal(), name)
 	}
 	for want, more := range map[string][]string{
-		"ssl.keystore.key: cannot decrypt the key with ssl.key.password":                   {"ssl.keystore.key", data("key-aes-256-cbc-hmacWithSHA256.pem"), "ssl.keystore.certificate.chain", chain, "ssl.key.password", "closed"},
-		"ssl.keystore.key: the key is encrypted; set ssl.key.password":                     {"ssl.keystore.key", data("key-aes-256-cbc-hmacWithSHA256.pem"), "ssl.keystore.certificate.chain", chain},
-		"ssl.keystore.key: the key's encryption is too old; convert it: openssl":           {"ssl.keystore.key", data("key-old-pbes1.pem"), "ssl.keystore.certificate.chain", chain, "ssl.key.password", "open sesame"},
-		"ssl.keystore.key: the key uses legacy OpenSSL encryption; convert":                {"ssl.keystore.key", data("key-old-openssl.pem"), "ssl.keystore.certificate.chain", chain, "ssl.key.password", "x"},
-		"ssl.keystore.certificate.chain: is required with ssl.keystore.key":                {"ssl.keystore.key", data("key-clear.pem")},
-		"ssl.keystore.key: is required with":                                               {"ssl.keystore.certificate.chain", chain},
-		"ssl.keystore.location: tls: ":                                                     {"ssl.keystore.location", filepath.Join("testdata", "cert.pem")},
-		"ssl.truststore.location: open /nowhere":                                           {"ssl.truststore.location", "/nowhere"},
-		"is a JKS store, but only PEM is supported; convert it: keytool":                   {"ssl.truststore.location", file(t, "t.jks", "\xfe\xed\xfe\xed\x00\x00")},
-		"looks like a PKCS12 store, but only PEM is supported; convert it: openssl pkcs12": {"ssl.truststore.location", file(t, "t.p12", "\x30\x82\x03\xc6")},
-		"is not a PEM file": {"ssl.truststore.location", file(t, "t.txt", "hello")},
-		"ssl.truststore.certificates: contains no certificate":                                 {"ssl.truststore.certificates", "-----BEGIN NOTHING-----"},
-		`ssl.truststore.type: "PKCS12" stores are not supported`:                               {"ssl.truststore.type", "PKCS12"},
-		`ssl.enabled.protocols: "TLSv1" is neither TLSv1.2 nor TLSv1.3`:                        {"ssl.enabled.protocols", "TLSv1,TLSv1.2"},
-		`ssl.cipher.suites: "TLS_RSA_WITH_RC4_128_SHA" is an unknown or insecure cipher suite`: {"ssl.cipher.suites", "TLS_ECDHE_RSA_WITH_AES_128_GCM_SHA256,TLS_RSA_WITH_RC4_128_SHA"},
-		`ssl.endpoint.identification.algorithm: "LDAPS" is neither https nor empty`:            {"ssl.endpoint.identification.algorithm", "LDAPS"},
-		`security.protocol: "TLS" is not one of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL`:      {"security.protocol", "TLS"},
+		"ssl.keystore.key: cannot decrypt the key with ssl.key.password":                               {"ssl.keystore.key", data("key-aes-256-cbc-hmacWithSHA256.pem"), "ssl.keystore.certificate.chain", chain, "ssl.key.password", "closed"},
+		"ssl.keystore.key: the key is encrypted; set ssl.key.password":                                 {"ssl.keystore.key", data("key-aes-256-cbc-hmacWithSHA256.pem"), "ssl.keystore.certificate.chain", chain},
+		"ssl.keystore.key: the key's encryption is too old; convert it: openssl":                       {"ssl.keystore.key", data("key-old-pbes1.pem"), "ssl.keystore.certificate.chain", chain, "ssl.key.password", "open sesame"},
+		"ssl.keystore.key: the key uses legacy OpenSSL encryption; convert":                            {"ssl.keystore.key", data("key-old-openssl.pem"), "ssl.keystore.certificate.chain", chain, "ssl.key.password", "x"},
+		"ssl.keystore.certificate.chain: is required with ssl.keystore.key":                            {"ssl.keystore.key", data("key-clear.pem")},
+		"ssl.keystore.key: is required with":                                                           {"ssl.keystore.certificate.chain", chain},
+		"ssl.keystore.location: tls: ":                                                                 {"ssl.keystore.location", filepath.Join("testdata", "cert.pem")},
+		"ssl.truststore.location: open /nowhere":                                                       {"ssl.truststore.location", "/nowhere"},
+		"is a damaged JKS store":                                                                       {"ssl.truststore.location", file(t, "t.jks", "\xfe\xed\xfe\xed\x00\x00")},
+		"if the file is intact, convert it: keytool":                                                   {"ssl.truststore.location", file(t, "t.p12", "\x30\x82\x03\xc6")},
+		"is not a PEM, JKS or PKCS12 file":                                                             {"ssl.truststore.location", file(t, "t.txt", "hello")},
+		"ssl.truststore.certificates: contains no certificate":                                         {"ssl.truststore.certificates", "-----BEGIN NOTHING-----"},
+		`ssl.enabled.protocols: "TLSv1" includes neither TLSv1.2 nor TLSv1.3`:                          {"ssl.enabled.protocols", "TLSv1"},
+		`ssl.cipher.suites: "TLS_RSA_WITH_RC4_128_SHA" includes only unknown or insecure cipher suite`: {"ssl.cipher.suites", "TLS_RSA_WITH_RC4_128_SHA"},
+		`ssl.endpoint.identification.algorithm: "LDAPS" is neither https nor empty`:                    {"ssl.endpoint.identification.algorithm", "LDAPS"},
+		`security.protocol: "TLS" is not one of PLAINTEXT, SSL, SASL_PLAINTEXT, SASL_SSL`:              {"security.protocol", "TLS"},
 	} {
 		_, problems, _ := Parse(properties("a:1", append([]string{"security.protocol", "SSL"}, more...)...))
 		require.Contains(t, reasons(problems), want)
 		require.NotContains(t, reasons(problems), "open sesame")
+	}
+}
+
+func TestTLS_CommonNameOnly(t *testing.T) {
+	t.Parallel()
+	ca := newAuthority(t)
+	seed := cluster(t, kfake.TLS(ca.server(t, x509.Certificate{Subject: pkix.Name{CommonName: "127.0.0.1"}, DNSNames: []string{}}))).ListenAddrs()[0]
+	props := properties(seed, "security.protocol", "SSL", "ssl.ca.pem", certPEM(ca.cert))
+	err := open(t, parsed(t, props), Options{}).Ping(t.Context())
+	require.ErrorContains(t, err, "reissue the certificate with a SAN for 127.0.0.1")
+	require.ErrorContains(t, err, "ssl.endpoint.identification.algorithm to none")
+	props["ssl.endpoint.identification.algorithm"] = "none"
+	require.NoError(t, open(t, parsed(t, props), Options{}).Ping(t.Context()))
+}
+
+func TestTLS_KeytoolStores(t *testing.T) {
+	t.Parallel()
+	const dir = "../internal/keystore/testdata/"
+	for _, c := range []struct{ trust, trustPassword, store, password, keyPassword, problem string }{
+		{"trust.jks", "store-secret", "client.jks", "store-secret", "key-secret", ""},
+		{"trust.jks", "", "legacy.p12", "store-secret", "store-secret", ""},
+		{"trust.p12", "store-secret", "client.p12", "store-secret", "store-secret", ""},
+		{"client.p12", "store-secret", "client.p12", "", "store-secret", ""},
+		{"client.jks", "", "client.jks", "", "key-secret", ""},
+		{"trust.jks", "wrong", "client.jks", "", "key-secret", "check ssl.truststore.password"},
+		{"trust.p12", "", "client.jks", "", "key-secret", "check ssl.truststore.password"},
+		{"ca.pem", "", "client.p12", "wrong", "wrong", "check ssl.keystore.password"},
+		{"ca.pem", "", "client.jks", "store-secret", "wrong", "check ssl.key.password"},
+		{"ca.pem", "", "trust.jks", "store-secret", "key-secret", "contains no private key"},
+		{"ca.pem", "", "trust.p12", "store-secret", "key-secret", "contains no private key"},
+	} {
+		cfg, problems, _ := Parse(properties("127.0.0.1:1", "security.protocol", "SSL", "ssl.keystore.type", "JKS",
+			"ssl.truststore.location", dir+c.trust, "ssl.truststore.password", c.trustPassword,
+			"ssl.keystore.location", dir+c.store, "ssl.keystore.password", c.password, "ssl.key.password", c.keyPassword))
+		if c.problem != "" {
+			require.Contains(t, reasons(problems), c.problem, c)
+			continue
+		}
+		require.Empty(t, problems, c)
+		loaded, err := cfg.tls.config("")
+		require.NoError(t, err)
+		leaf := loaded.Certificates[0].Leaf
+		require.Equal(t, "relay", leaf.Subject.CommonName)
+		require.Len(t, loaded.Certificates[0].Certificate, 2, "the leaf and its CA, once each")
+		_, err = leaf.Verify(x509.VerifyOptions{Roots: loaded.RootCAs, CurrentTime: leaf.NotBefore})
+		require.NoError(t, err, c)
 	}
 }
 

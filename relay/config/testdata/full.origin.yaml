@@ -9,6 +9,7 @@ kafka:
   security.protocol: SASL_SSL                     # f.yaml:5:22
   ssl.keystore.key: "********"                    # POSTRIDER_KAFKA_SSL_KEYSTORE_KEY_FILE
   ssl.truststore.location: /etc/ssl/ca.pem        # f.yaml:7:28
+kafka_properties_file: ""                         # default
 outbox:
   name: billing                                   # f.yaml:9:9
   preset: article-mysql                           # f.yaml:10:11

@@ -9,6 +9,7 @@ kafka:
   security.protocol: SASL_SSL
   ssl.keystore.key: "********"
   ssl.truststore.location: /etc/ssl/ca.pem
+kafka_properties_file: ""
 outbox:
   name: billing
   preset: article-mysql

@@ -18,6 +18,9 @@ database:
 kafka:
   bootstrap.servers: localhost:9092
 
+# Path of a Java or librdkafka client.properties. The kafka section overrides it.
+#kafka_properties_file: ""
+
 # The outbox table.
 outbox:
   # Shared by all relays of this table. Each outbox on a Kafka cluster needs its own name.

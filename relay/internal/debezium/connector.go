@@ -9,7 +9,7 @@ import (
 	"io"
 	"strings"
 
-	"github.com/magiconair/properties"
+	"github.com/postrider/postrider/relay/internal/javaprops"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
 )
@@ -54,13 +54,11 @@ func Read(r io.Reader) (map[string]string, error) {
 }
 
 func parseProperties(text []byte) (map[string]string, error) {
-	loader := properties.Loader{Encoding: properties.UTF8, DisableExpansion: true}
-	// The library does not continue a line across CRLF.
-	p, err := loader.LoadBytes(append(bytes.ReplaceAll(text, []byte("\r\n"), []byte("\n")), '\n'))
+	settings, err := javaprops.Parse(text)
 	if err != nil {
 		return nil, errors.New("is neither JSON nor Java properties")
 	}
-	return p.Map(), nil
+	return settings, nil
 }
 
 func parseJSON(text []byte) (map[string]string, error) {

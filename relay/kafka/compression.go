@@ -1,0 +1,19 @@
+package kafka
+
+import (
+	"github.com/klauspost/compress/zstd"
+	"github.com/pierrec/lz4/v4"
+)
+
+// codecLevel translates a level from the Java client's scale. franz-go silently ignores levels that its codecs lack.
+func codecLevel(codec string, level int) int {
+	switch {
+	case codec == "zstd":
+		return int(zstd.EncoderLevelFromZstd(level))
+	case codec == "lz4" && level == 9: // Java uses the fast compressor for its default level
+		return int(lz4.Fast)
+	case codec == "lz4":
+		return int(lz4.Level1) << ((level - 1) / 2)
+	}
+	return level
+}
