@@ -16,7 +16,7 @@ import (
 func (s *Store) SQL() *sqlstore.Admin {
 	a := s.admin()
 	a.Engine, a.Instant, a.ReusesIDs = "postgres", s.layout.instant, s.layout.catalog.sequence == nil
-	a.Decode = s.layout.rawEvent
+	a.Decode, a.Encode = s.layout.rawEvent, s.layout.hexFilter
 	a.SQLState = func(err error) string {
 		var pg *pgconn.PgError
 		if errors.As(err, &pg) {

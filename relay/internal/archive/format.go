@@ -10,7 +10,6 @@ import (
 	"fmt"
 	"io"
 	"math"
-	"regexp"
 	"strings"
 	"unicode/utf8"
 
@@ -97,15 +96,13 @@ func encode(w io.Writer, h header, rows source) error {
 	return buffer.Flush()
 }
 
-var integer = regexp.MustCompile(`^-?[0-9]{1,20}$`)
-
 func (r record) matches(h header) bool {
 	for _, c := range h.Columns {
 		if _, ok := r.Values[c.Name]; !ok {
 			return false
 		}
 	}
-	return len(r.Values) == len(h.Columns) && integer.MatchString(r.Row) && (r.State == relay.StateSent || r.State == relay.StateDead)
+	return len(r.Values) == len(h.Columns) && (r.State == relay.StateSent || r.State == relay.StateDead)
 }
 
 // decode calls each for every row. The checksum comes last, so the rows are trustworthy only once it has

@@ -1,27 +1,30 @@
 package archive
 
 import (
+	"cmp"
 	"context"
-	"database/sql"
 	"fmt"
 	"strings"
 
 	"github.com/postrider/postrider/relay"
 )
 
-// key returns a column's value in comparable form.
-func (r record) key(name string) sql.NullString {
-	if v := r.Values[name]; v != nil {
-		return sql.NullString{String: string(*v), Valid: true}
+// key returns the values of some columns in comparable form.
+func (r record) key(names []string) string {
+	var key strings.Builder
+	for _, name := range names {
+		if v := r.Values[name]; v != nil {
+			fmt.Fprintf(&key, "%d:%s", len(*v), *v)
+		}
+		key.WriteByte(',')
 	}
-	return sql.NullString{}
+	return key.String()
 }
 
-// lookUp returns the named columns of the existing rows that equal one of rows in the column by.
-func (t *table) lookUp(ctx context.Context, by string, names []string, rows []record) (map[sql.NullString]record, error) {
-	found := map[sql.NullString]record{}
-	key, ok := find(t.columns, by)
-	if !ok {
+// lookUp returns the named columns of the existing rows that equal one of rows in the columns by.
+func (t *table) lookUp(ctx context.Context, by, names []string, rows []record) (map[string]record, error) {
+	found := map[string]record{}
+	if len(by) == 0 {
 		return found, nil
 	}
 	columns := make([]column, len(names))
@@ -29,12 +32,20 @@ func (t *table) lookUp(ctx context.Context, by string, names []string, rows []re
 		columns[i], _ = find(t.columns, name)
 	}
 	var args []any
+	tuple := func(item func(column) string) string {
+		items := make([]string, len(by))
+		for i, name := range by {
+			c, _ := find(t.columns, name)
+			items[i] = item(c)
+		}
+		return "(" + strings.Join(items, ", ") + ")"
+	}
 	params := make([]string, len(rows))
 	for i, r := range rows {
-		params[i] = t.bind(&args, key, r)
+		params[i] = tuple(func(c column) string { return t.bind(&args, c, r) })
 	}
 	result, err := t.Query(ctx, fmt.Sprintf("SELECT %s, %s FROM %s WHERE %s IN (%s)",
-		t.Row, t.selectList(columns), t.Table, t.Quote(by), strings.Join(params, ", ")), args...)
+		t.Row, t.selectList(columns), t.Table, tuple(func(c column) string { return t.Quote(c.Name) }), strings.Join(params, ", ")), args...)
 	for _, row := range result {
 		r := t.scan(columns, row[1:])
 		r.Row = row[0].String
@@ -43,9 +54,13 @@ func (t *table) lookUp(ctx context.Context, by string, names []string, rows []re
 	return found, err
 }
 
-// insert sets the status in the INSERT itself, so that no relay ever sees the rows unsent.
+// marker returns the column that shows a row as sent.
+func (t *table) marker() string { return cmp.Or(t.Columns.Status, t.Columns.SentAt) }
+
+// insert sets the marker in the INSERT itself, so that no relay ever sees the rows unsent.
 func (t *table) insert(ctx context.Context, columns []column, rows []record) error {
-	names := []string{t.Quote(t.Columns.Status)}
+	marker, _ := find(t.columns, t.marker())
+	names := []string{t.Quote(marker.Name)}
 	for _, c := range columns {
 		names = append(names, t.Quote(c.Name))
 	}
@@ -53,6 +68,11 @@ func (t *table) insert(ctx context.Context, columns []column, rows []record) err
 	tuples := make([]string, len(rows))
 	for i, r := range rows {
 		params := []string{t.States.Sent}
+		if t.Columns.Status == "" {
+			if params[0] = t.Clock(marker.Name); r.Values[marker.Name] != nil {
+				params[0] = t.bind(&args, marker, r)
+			}
+		}
 		for _, c := range columns {
 			if r.State == relay.StateDead && c.Name == t.Columns.NextRetryAt && c.nullable {
 				r.Values[c.Name] = nil // keeps the row out of the retry index
@@ -77,7 +97,7 @@ func (t *table) insert(ctx context.Context, columns []column, rows []record) err
 // advanceSequence keeps PostgreSQL from giving writers an id that is about to be restored. The other databases
 // do that themselves.
 func (t *table) advanceSequence(ctx context.Context, id int64) error {
-	if t.Engine != "postgres" {
+	if t.Engine != "postgres" || !t.IntegerIDs() {
 		return nil
 	}
 	rows, err := t.Query(ctx, fmt.Sprintf(`SELECT coalesce(pg_get_serial_sequence($1::text, $2::text)::regclass::oid, (

@@ -15,6 +15,9 @@ var upperBound = regexp.MustCompile(`VALUES LESS THAN \(?(\w+)`)
 
 // lacksPartition reports whether the table is partitioned by id and has no partition for this one.
 func (t *table) lacksPartition(ctx context.Context, id int64) (bool, error) {
+	if !t.IntegerIDs() {
+		return false, nil
+	}
 	column := t.Quote(t.Columns.ID)
 	switch t.Engine {
 	case "postgres": // the planner then prunes every partition

@@ -2,6 +2,7 @@ package archive
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"math"
@@ -55,10 +56,10 @@ type restorer struct {
 // Restore inserts the rows of archive files, or of directories of them, as SENT. It never changes an existing row.
 // Unusable files and colliding rows are skipped and reported in the result, which is also valid after an error.
 func Restore(ctx context.Context, a *sqlstore.Admin, paths []string, o Options) (Result, error) {
-	if a.Columns.Status == "" || a.States.Sent == "" {
+	if !a.KeepsSent() {
 		return Result{}, &relay.SetupError{Kind: relay.SetupUsage, Thing: "table " + a.Name,
 			Reason: "cannot record rows as sent, so restored rows would be published again",
-			Fix:    "restore into a table with outbox.columns.status and outbox.states.sent"}
+			Fix:    "restore into a table with outbox.columns.status and outbox.states.sent, or with outbox.columns.sent_at"}
 	}
 	t, err := describe(ctx, a)
 	if err != nil {
@@ -98,7 +99,10 @@ func (r *restorer) file(ctx context.Context, path string) error {
 	defer func() { _ = f.Close() }()
 	lowest, highest := int64(math.MaxInt64), int64(0)
 	h, err := decode(f, func(row record) error {
-		id, _ := strconv.ParseInt(row.Row, 10, 64) // used on PostgreSQL, where it fits
+		id, err := strconv.ParseInt(row.Row, 10, 64) // used on PostgreSQL, where it fits
+		if r.IntegerIDs() && errors.Is(err, strconv.ErrSyntax) {
+			return errors.New("its row ids are not integers; check outbox.table and outbox.columns.id")
+		}
 		lowest, highest = min(lowest, id), max(highest, id)
 		return ctx.Err()
 	})
@@ -162,15 +166,17 @@ func (r *restorer) targets(h header) (columns []column, err error) {
 	if h.Engine != r.Engine {
 		return nil, fmt.Errorf("archived from %q; restore it into the same kind of database", h.Engine)
 	}
-	if _, ok := find(h.Columns, r.Columns.ID); !ok {
-		return nil, fmt.Errorf("has no column %q; check outbox.table and outbox.columns.id", r.Columns.ID)
+	for _, name := range r.IDColumns() {
+		if _, ok := find(h.Columns, name); !ok {
+			return nil, fmt.Errorf("has no column %q; check outbox.table and outbox.columns.id", name)
+		}
 	}
 	for _, archived := range h.Columns {
 		c, ok := find(r.columns, archived.Name)
 		if !ok {
 			return nil, fmt.Errorf("table %s has no column %q; add it, or check outbox.table", r.Name, archived.Name)
 		}
-		if !c.generated && c.Name != r.Columns.Status {
+		if !c.generated && c.Name != r.marker() {
 			columns = append(columns, c)
 		}
 	}
@@ -181,11 +187,12 @@ func (r *restorer) batch(ctx context.Context, path string, columns []column, row
 	if len(rows) == 0 {
 		return nil
 	}
-	id, eventID := r.Columns.ID, r.Columns.EventID
-	identity := []string{id, eventID}
-	if _, ok := rows[0].Values[eventID]; !ok || eventID == id {
-		eventID, identity = "", []string{id, r.Columns.Payload}
+	id, eventID := r.IDColumns(), []string{r.Columns.EventID}
+	content := eventID // tells apart two events with the same id
+	if _, ok := rows[0].Values[eventID[0]]; !ok || slices.Equal(eventID, id) {
+		eventID, content = nil, r.PayloadColumns()
 	}
+	identity := slices.Concat(id, content)
 	byID, err := r.lookUp(ctx, id, identity, rows)
 	if err != nil {
 		return err
@@ -205,7 +212,7 @@ func (r *restorer) batch(ctx context.Context, path string, columns []column, row
 		existing, idTaken := byID[row.key(id)]
 		other, eventTaken := byEventID[row.key(eventID)]
 		switch {
-		case idTaken && existing.key(identity[1]) == row.key(identity[1]):
+		case idTaken && existing.key(content) == row.key(content):
 			r.result.Present++
 		case row.State == relay.StateDead && !r.options.IncludeDead:
 			r.result.SkippedDead++

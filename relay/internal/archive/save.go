@@ -5,8 +5,8 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"regexp"
 	"strconv"
-	"strings"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/sqlstore"
@@ -23,16 +23,12 @@ func Save(ctx context.Context, a *sqlstore.Admin, dir, where string) (ids []stri
 	if err != nil || len(chunks) == 0 {
 		return nil, err
 	}
-	sent := "FALSE"
-	if a.Columns.Status != "" && a.States.Sent != "" {
-		sent = a.Quote(a.Columns.Status) + " = " + a.States.Sent
-	}
 	var readErr error
 	rows := func(emit func(record) error) error {
 		for _, chunk := range chunks {
 			var rows []sqlstore.Row
-			rows, readErr = a.Query(ctx, fmt.Sprintf("SELECT %s, CASE WHEN %s THEN 1 END, %s FROM %s WHERE %[1]s IN (%[5]s) AND (%[6]s)",
-				a.Row, sent, t.selectList(t.columns), a.Table, strings.Join(chunk, ","), where))
+			rows, readErr = a.Query(ctx, fmt.Sprintf("SELECT %s, CASE WHEN %s THEN 1 END, %s FROM %s WHERE %s AND (%s)",
+				a.Row, a.Sent(), t.selectList(t.columns), a.Table, a.RowIn(chunk), where))
 			if readErr != nil {
 				return readErr
 			}
@@ -51,12 +47,17 @@ func Save(ctx context.Context, a *sqlstore.Admin, dir, where string) (ids []stri
 		return nil
 	}
 	last := chunks[len(chunks)-1]
-	name := fmt.Sprintf("%020s-%020s", chunks[0][0], last[len(last)-1])
+	name := fmt.Sprintf("%020s-%020s", namePart(chunks[0][0]), namePart(last[len(last)-1]))
 	if err := (directory{dir, (*os.File).Sync}).write(name, header{Engine: a.Engine, Table: a.Name, Columns: t.columns}, rows); err != nil {
 		return nil, cmp.Or(readErr, fmt.Errorf("cannot write the archive, so the rows were kept: %w; check the free space and permissions of retention.archive_dir", err))
 	}
 	return ids, nil
 }
+
+var unsafeInName = regexp.MustCompile(`[^0-9A-Za-z-]`)
+
+// namePart makes a row id, which may be any text, fit into a file name.
+func namePart(id string) string { return fmt.Sprintf("%.40s", unsafeInName.ReplaceAllString(id, "_")) }
 
 // chunks groups the ids of the matching rows by the memory that reading them takes.
 func (t *table) chunks(ctx context.Context, where string) (chunks [][]string, err error) {

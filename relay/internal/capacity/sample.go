@@ -34,15 +34,11 @@ func (s *Sample) RowBytes() float64 {
 	return s.TableBytes / s.TableRows
 }
 
-// Measure reads a bounded number of rows through the primary key.
+// Measure samples a bounded number of the newest rows.
 func Measure(ctx context.Context, a *sqlstore.Admin, tableBytes int64) (*Sample, error) {
-	order := a.Row
-	if a.Engine == "postgres" { // Row may be a cast, which the index does not serve
-		order = a.Quote(a.Columns.ID)
-	}
 	query := func(outer, inner string, limit int, into ...*float64) error {
-		rows, err := a.Query(ctx, fmt.Sprintf("SELECT %s FROM (SELECT %s AS sampled FROM %s ORDER BY %s DESC LIMIT %d) s",
-			outer, inner, a.Table, order, limit))
+		rows, err := a.Query(ctx, fmt.Sprintf("SELECT %s FROM (SELECT %s AS sampled FROM %s ORDER BY %s LIMIT %d) s",
+			outer, inner, a.Table, a.NewestFirst(), limit))
 		if err != nil {
 			return fmt.Errorf("sample table %s: %w", a.Name, err)
 		}
@@ -73,11 +69,7 @@ func Measure(ctx context.Context, a *sqlstore.Admin, tableBytes int64) (*Sample,
 	if oldest > 0 {
 		s.Seconds = max(1, (max(now, newest)-oldest)/1e6)
 	}
-	size := "coalesce(octet_length(" + a.Payload + "), 0)"
-	if a.Columns.Headers != "" {
-		size += " + coalesce(octet_length(" + a.Text(a.Columns.Headers) + "), 0)"
-	}
-	if err := query("round(avg(sampled))", size, sizeRows, &s.Size); err != nil {
+	if err := query("round(avg(sampled))", a.EventSize(), sizeRows, &s.Size); err != nil {
 		return nil, err
 	}
 	if a.Engine == "sqlite" { // its size covers every table in the file

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/retention"
 )
 
 // Event is the JSON form of an outbox row, without payload and headers.
@@ -72,6 +73,17 @@ func StatusLabel(r *relay.EventRow) string {
 		return fmt.Sprintf("%q (unknown)", r.Status)
 	}
 	return r.Status
+}
+
+// NewestEvents lists events newest first, without payloads. f.After is the last row of the previous page.
+func NewestEvents(ctx context.Context, store relay.Admin, f relay.Filter) ([]relay.EventRow, error) {
+	return store.(retention.Table).SQL().Newest(ctx, f)
+}
+
+// Precedes reports whether row a comes before row b in sending order.
+func Precedes(ctx context.Context, store relay.Admin, a, b relay.RowID) (bool, error) {
+	ids, err := store.(retention.Table).SQL().Sorted(ctx, []string{string(a), string(b)})
+	return a != b && len(ids) == 2 && ids[0] == string(a), err
 }
 
 // GetEvent returns an event with its payload, or a relay.SetupNotFound error.

@@ -32,7 +32,7 @@ func Replay(ctx context.Context, store relay.Admin, filter relay.Filter, o Repla
 	r := repair{RepairOptions: o.RepairOptions, store: store, verb: "replay", expectsAudit: true,
 		states: []relay.State{relay.StateSent}, stateNames: "SENT"}
 	res.DryRun = o.DryRun
-	if a := r.sql(); a.Columns.Status == "" || a.States.Sent == "" {
+	if !r.sql().KeepsSent() {
 		return res, &relay.SetupError{Kind: relay.SetupUsage, Thing: "replay", Reason: "the table keeps no sent events", Fix: "write the events again"}
 	}
 	filter.States = r.states
@@ -95,8 +95,6 @@ func (r *repair) selectSent(ctx context.Context, filter relay.Filter, res *Repai
 			ids = append(ids, repairRowIDs(rows)...)
 			if byID || first == nil {
 				first = append(first, rows...)
-				slices.SortFunc(first, func(a, b relay.EventRow) int { return sqlstore.CompareRowIDs(string(a.Row), string(b.Row)) })
-				first = first[:min(len(first), repairBatch, limit)]
 			}
 			if len(rows) < page.Limit {
 				break
@@ -105,8 +103,16 @@ func (r *repair) selectSent(ctx context.Context, filter relay.Filter, res *Repai
 		}
 	}
 	if len(chunks) > 1 {
-		slices.SortFunc(ids, sqlstore.CompareRowIDs)
+		if ids, err = r.sql().Sorted(ctx, ids); err != nil {
+			return nil, nil, fmt.Errorf("sort events: %w", err)
+		}
+		rank := make(map[relay.RowID]int, len(ids))
+		for i, id := range ids {
+			rank[relay.RowID(id)] = i
+		}
+		slices.SortFunc(first, func(a, b relay.EventRow) int { return rank[a.Row] - rank[b.Row] })
 	}
+	first = first[:min(len(first), repairBatch, limit)]
 	res.More = len(ids) > limit
 	return ids[:min(len(ids), limit)], first, nil
 }

@@ -14,6 +14,8 @@ const (
 	// rereadRows is how many rows a background pass may read in vain, at the start of the table and again in the sweep.
 	rereadRows    = 10_000
 	sweepInterval = time.Minute
+	// restFactor is how much longer than a walk over the whole table the pause after it lasts.
+	restFactor = 10
 )
 
 // Options selects the kind of pass. By default it reads the whole table.
@@ -72,6 +74,9 @@ func (r *pass) prune(ctx context.Context) (err error) {
 		_, err = r.walk(ctx, r.expiry.Scan, "", never)
 		return err
 	}
+	if !r.admin.IntegerIDs() {
+		return r.pruneScattered(ctx)
+	}
 	if r.Policy.Dead > 0 {
 		if _, err := r.walk(ctx, r.expiry.ScanDead, "", never); err != nil || r.More {
 			return err
@@ -102,6 +107,21 @@ func (r *pass) pruneHead(ctx context.Context) error {
 		r.head, r.rewindAt = last, r.rewindAt.Add(2*passTime) // finish this walk before starting over
 	}
 	return err
+}
+
+// pruneScattered walks the whole table, because ids such as UUIDs say nothing about a row's age.
+func (r *pass) pruneScattered(ctx context.Context) error {
+	if r.began.Before(r.sweepAt) {
+		return nil
+	}
+	last, err := r.walk(ctx, r.expiry.Scan, r.sweep, func(sqlstore.Page) bool { return false })
+	if err != nil {
+		return err
+	}
+	if r.sweep, r.swept = last, r.swept+time.Since(r.began); !r.More {
+		r.sweepAt, r.swept = time.Now().Add(min(restFactor*r.swept, time.Hour)), 0
+	}
+	return nil
 }
 
 // advanceSweep continues a slow walk over the whole table, for expired rows whose ids are out of time order.

@@ -37,6 +37,7 @@ type Pruner struct {
 
 	head, sweep       string // the ids after which background passes resume
 	rewindAt, sweepAt time.Time
+	swept             time.Duration // spent on the current walk of pruneScattered
 }
 
 // New returns the pruner that the configuration describes.

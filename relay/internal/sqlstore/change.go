@@ -21,8 +21,11 @@ func (a *Admin) Retry(ctx context.Context, f relay.Filter, dryRun bool) (done, s
 	if len(f.EventIDs) > 0 {
 		states = append(states, relay.StateDiscarded)
 	}
+	if a.Mapped != nil {
+		return a.change(ctx, f, states, a.Mapped.Retry, dryRun)
+	}
 	set := fmt.Sprintf("%s = 0, %s = %s", a.Quote(c.RetryCount), a.Quote(c.NextRetryAt), a.Clock(c.NextRetryAt))
-	return a.change(ctx, f, states, a.update(a.States.Failed, set), dryRun)
+	return a.change(ctx, f, states, a.execute(a.update(a.States.Failed, set)), dryRun)
 }
 
 // Discard implements relay.Admin.
@@ -31,14 +34,19 @@ func (a *Admin) Discard(ctx context.Context, f relay.Filter, reason string, dryR
 	if len(f.EventIDs) > 0 || len(f.States) > 0 { // a broad filter must not drop events that would still be delivered
 		states = append(states, relay.StateAbandoned)
 	}
+	if a.Mapped != nil {
+		return a.change(ctx, f, states, func(ctx context.Context, ids []string, condition string) (int64, error) {
+			return a.Mapped.Discard(ctx, ids, condition, reason)
+		}, dryRun)
+	}
 	if a.Columns.LastError == "" {
-		return a.change(ctx, f, states, "DELETE FROM "+a.Table, dryRun)
+		return a.change(ctx, f, states, a.execute("DELETE FROM "+a.Table), dryRun)
 	}
 	set := a.Quote(a.Columns.LastError) + " = " + a.PrependError(DiscardedPrefix+" "+reason)
 	if a.Never != "" {
 		set += ", " + a.Quote(a.Columns.NextRetryAt) + " = " + a.Never
 	}
-	return a.change(ctx, f, states, a.update(a.States.Dead, set), dryRun)
+	return a.change(ctx, f, states, a.execute(a.update(a.States.Dead, set)), dryRun)
 }
 
 func (a *Admin) update(status, set string) string {
@@ -52,9 +60,19 @@ func (a *Admin) update(status, set string) string {
 	return "UPDATE " + a.Table + " SET " + set
 }
 
-// change applies an UPDATE or DELETE to those rows of the filter that are in one of the states.
-func (a *Admin) change(ctx context.Context, f relay.Filter, states []relay.State, statement string, dryRun bool) (done, skipped int64, err error) {
-	if a.Columns.Status == "" {
+// changeFunc changes the rows among ids that meet a condition, and returns their number.
+type changeFunc func(ctx context.Context, ids []string, condition string) (int64, error)
+
+// execute completes an UPDATE or DELETE.
+func (a *Admin) execute(statement string) changeFunc {
+	return func(ctx context.Context, ids []string, condition string) (int64, error) {
+		return a.Exec(ctx, statement+" WHERE "+a.RowIn(ids)+" AND "+condition)
+	}
+}
+
+// change applies a change to those rows of the filter that are in one of the states.
+func (a *Admin) change(ctx context.Context, f relay.Filter, states []relay.State, apply changeFunc, dryRun bool) (done, skipped int64, err error) {
+	if a.Columns.Status == "" && a.Mapped == nil {
 		return 0, 0, errNoStatus
 	}
 	if skipped, err = a.skipped(ctx, f, states); err != nil {
@@ -69,7 +87,7 @@ func (a *Admin) change(ctx context.Context, f relay.Filter, states []relay.State
 		if dryRun {
 			return int64(len(ids)), nil
 		}
-		return a.Exec(ctx, statement+" WHERE "+a.rowIn(ids)+" AND "+opaque(eligible))
+		return apply(ctx, ids, opaque(eligible))
 	})
 	return done, skipped, during("update events", err)
 }
@@ -77,6 +95,9 @@ func (a *Admin) change(ctx context.Context, f relay.Filter, states []relay.State
 // Batches pages by row id through those rows of the filter that are in one of the states. apply returns how
 // many rows of a batch it handled; Batches returns the sum, and stops at f.Limit if that is set.
 func (a *Admin) Batches(ctx context.Context, f relay.Filter, states []relay.State, apply func(ids []string) (int64, error)) (done int64, err error) {
+	if a.Mapped != nil {
+		return a.mappedBatches(ctx, f, states, apply)
+	}
 	for limit := f.Limit; limit <= 0 || done < int64(limit); {
 		f.Limit = batchRows
 		if limit > 0 {
@@ -102,14 +123,44 @@ func (a *Admin) Batches(ctx context.Context, f relay.Filter, states []relay.Stat
 	return done, nil
 }
 
+func (a *Admin) mappedBatches(ctx context.Context, f relay.Filter, states []relay.State, apply func(ids []string) (int64, error)) (done int64, err error) {
+	if len(f.States) == 0 {
+		f.States = states
+	}
+	var ids []string
+	flush := func() error {
+		n, err := apply(ids)
+		done, ids = done+n, nil
+		return err
+	}
+	err = a.walk(ctx, f, a.is(states...), func(row *relay.EventRow) error {
+		if ids = append(ids, string(row.Row)); len(ids) < batchRows {
+			return nil
+		}
+		return flush()
+	})
+	if err == nil && len(ids) > 0 {
+		err = flush()
+	}
+	return done, err
+}
+
 // skipped counts the filter's rows in other states. Unless the filter names ids or states it counts pending
 // rows only, because no index would keep it from reading every sent row.
 func (a *Admin) skipped(ctx context.Context, f relay.Filter, eligible []relay.State) (total int64, err error) {
+	ineligible := "NOT (" + opaque(a.is(eligible...)) + ")"
+	if a.Mapped != nil {
+		if f.Limit = maxCounted; len(f.EventIDs)+len(f.States) == 0 {
+			f.States = []relay.State{relay.StateNew}
+		}
+		err = a.walk(ctx, f, ineligible, func(*relay.EventRow) error { total++; return nil })
+		return total, err
+	}
 	where, args, err := a.where(f)
 	if err != nil {
 		return 0, err
 	}
-	where += " AND NOT (" + opaque(a.is(eligible...)) + ")"
+	where += " AND " + ineligible
 	if len(f.EventIDs) > 0 {
 		ids, err := a.ids(ctx, fmt.Sprintf("%s WHERE %s LIMIT %d", a.Table, where, maxCounted), args...)
 		return int64(len(ids)), err

@@ -30,6 +30,11 @@ func (a *Admin) Counts(ctx context.Context, bound int) (relay.Counts, error) {
 // count counts the rows in one state that meet a condition, and returns how long the oldest has been waiting.
 func (a *Admin) count(ctx context.Context, s relay.State, bound int, where string, args ...any) (relay.Count, time.Duration, error) {
 	from, _, err := a.source(ctx, s)
+	if err == nil && a.Mapped != nil {
+		var candidates string
+		candidates, err = a.Mapped.Candidates(ctx, relay.Filter{States: []relay.State{s}})
+		where += " AND " + candidates
+	}
 	if err != nil {
 		return relay.Count{}, 0, err
 	}
@@ -57,6 +62,10 @@ func (a *Admin) count(ctx context.Context, s relay.State, bound int, where strin
 }
 
 func (a *Admin) blockedKeys(ctx context.Context, bound int) (relay.Count, error) {
+	if a.Mapped != nil {
+		rows, keys, err := a.Mapped.CountBlocking(ctx, bound+1)
+		return relay.Count{Value: min(keys, int64(bound)), Exact: rows <= int64(bound)}, err
+	}
 	states := []relay.State{relay.StateFailed, relay.StateDead}
 	if a.SkipDead {
 		states = states[:1]

@@ -31,15 +31,21 @@ type Admin struct {
 
 	// Decode, if set, converts a scanned event from its SQL text to what the relay publishes.
 	Decode func(*relay.Event)
+	// Encode, if set, does the reverse for a filter.
+	Encode func(relay.Filter) relay.Filter
 
-	rare string // cached by rareSource
+	// Mapped, if set, replaces the SQL that assumes an integer id, a status column and plain record columns.
+	Mapped Mapped
+
+	rare       string // cached by rareSource
+	descending bool   // list the newest rows first
 }
 
 // Dialect holds the SQL fragments that differ by database. Its functions take unquoted column names.
 type Dialect struct {
 	Name    string // the table, quoted
 	Table   string // the same as a FROM item; an alias, if any, is t
-	Row     string // the integer behind relay.RowID
+	Row     string // relay.RowID: an integer, unless Admin.Mapped is set
 	Key     string // the ordering key
 	Payload string
 	Now     string // in microseconds since 1970

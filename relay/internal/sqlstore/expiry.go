@@ -40,7 +40,11 @@ func (a *Admin) Expiry(ctx context.Context, r Retention) (Expiry, error) {
 	if err := a.checkRetention(r); err != nil {
 		return Expiry{}, err
 	}
-	rows, err := a.Query(ctx, fmt.Sprintf("SELECT %s, (SELECT max(%s) FROM %s)", a.Now, a.Row, a.Table))
+	highest := "NULL"
+	if a.ReusesIDs {
+		highest = fmt.Sprintf("(SELECT max(%s) FROM %s)", a.idOrder(), a.Table)
+	}
+	rows, err := a.Query(ctx, "SELECT "+a.Now+", "+highest)
 	if err != nil {
 		return Expiry{}, during("read the database clock", err)
 	}
@@ -49,15 +53,17 @@ func (a *Admin) Expiry(ctx context.Context, r Retention) (Expiry, error) {
 	if r.Sent > 0 {
 		expired = a.is(relay.StateSent) + " AND " + a.before(now.Add(-r.Sent), c.SentAt, c.UpdatedAt, c.CreatedAt)
 	}
-	if r.Dead > 0 {
+	if cutoff := now.Add(-r.Dead); r.Dead > 0 && a.Mapped != nil {
+		expired += " OR " + a.Mapped.DeadBefore(cutoff, a.before(cutoff, c.UpdatedAt, c.CreatedAt))
+	} else if r.Dead > 0 {
 		unblocked := a.is(relay.StateDead, relay.StateDiscarded)
 		if !a.SkipDead {
 			unblocked += " AND (" + a.is(relay.StateDiscarded) + " OR " + a.Key + " IS NULL)"
 		}
-		expired += " OR " + unblocked + " AND " + a.before(now.Add(-r.Dead), c.UpdatedAt, c.CreatedAt)
+		expired += " OR " + unblocked + " AND " + a.before(cutoff, c.UpdatedAt, c.CreatedAt)
 	}
 	if a.ReusesIDs { // a new event must not get an id that the relays have passed
-		expired = "(" + expired + ") AND " + a.Row + " < " + cmp.Or(rows[0][1].String, "NULL")
+		expired = "(" + expired + ") AND " + a.idOrder() + " < " + cmp.Or(rows[0][1].String, "NULL")
 	}
 	return Expiry{a: a, expired: "(" + opaque(expired) + ")", old: a.before(now.Add(-r.Sent), c.CreatedAt, c.SentAt, c.UpdatedAt)}, nil
 }
@@ -65,6 +71,8 @@ func (a *Admin) Expiry(ctx context.Context, r Retention) (Expiry, error) {
 func (a *Admin) checkRetention(r Retention) error {
 	c, s := &a.Columns, a.States
 	switch {
+	case a.Mapped != nil && (r.Sent == 0 || !a.KeepsSent() || c.SentAt+c.UpdatedAt+c.CreatedAt != ""):
+		return nil // the companion table has the state and time of dead rows
 	case c.Status == "":
 		return tableUsage(a.Name, "has no status column, so it keeps no settled rows to prune", "remove retention.sent and retention.dead")
 	case r.Sent > 0 && c.SentAt+c.UpdatedAt+c.CreatedAt == "":
@@ -91,6 +99,9 @@ func (a *Admin) before(cutoff time.Time, columns ...string) string {
 			fmt.Fprintf(&cases, " WHEN %[1]s > %[2]s THEN %[1]s < %[3]s", read(c), literal(unset), literal(cutoff))
 		}
 	}
+	if cases.Len() == 0 {
+		return "NULL"
+	}
 	return "(CASE" + cases.String() + " END)"
 }
 
@@ -104,12 +115,19 @@ type Page struct {
 
 // Scan reads up to limit rows in id order, without locks. after is "" for the start of the table.
 func (e Expiry) Scan(ctx context.Context, after string, limit int) (Page, error) {
-	return e.scan(ctx, e.a.Table, "TRUE", e.a.Row, after, limit)
+	return e.scan(ctx, e.a.Table, "TRUE", e.a.idOrder(), after, limit)
 }
 
 // ScanDead is Scan over the expired dead rows that an index covers. Without such an index it finds none.
 func (e Expiry) ScanDead(ctx context.Context, after string, limit int) (Page, error) {
 	a := e.a
+	if a.Mapped != nil {
+		where, err := a.Mapped.Candidates(ctx, relay.Filter{States: []relay.State{relay.StateDiscarded}})
+		if err != nil {
+			return Page{}, err
+		}
+		return e.scan(ctx, a.Table, where+" AND "+e.expired, a.idOrder(), after, limit)
+	}
 	if a.StatusSource == "" && a.Partial == "" && a.RareSource == a.Table {
 		return Page{}, nil
 	}
@@ -119,10 +137,16 @@ func (e Expiry) ScanDead(ctx context.Context, after string, limit int) (Page, er
 
 func (e Expiry) scan(ctx context.Context, from, where, order, after string, limit int) (Page, error) {
 	var args []any
-	if after != "" {
+	if m := e.a.Mapped; after != "" && m != nil {
+		values := m.IDValues(after)
+		if values == nil {
+			return Page{}, e.a.notARow(relay.RowID(after))
+		}
+		where += " AND " + e.a.beyond(m.Shape().ID, values)
+	} else if after != "" {
 		where += " AND " + order + " > " + e.bind(&args, after)
 	}
-	rows, err := e.a.Query(ctx, fmt.Sprintf("SELECT %s, CASE WHEN %s THEN 'expired' WHEN %[3]s THEN 'old' WHEN NOT %[3]s THEN 'young' END FROM %s WHERE %s ORDER BY %s LIMIT %d",
+	rows, err := e.a.Query(ctx, fmt.Sprintf("SELECT %s AS postrider_row, CASE WHEN %s THEN 'expired' WHEN %[3]s THEN 'old' WHEN NOT %[3]s THEN 'young' END FROM %s WHERE %s ORDER BY %s LIMIT %d",
 		e.a.Row, e.expired, e.old, from, where, order, limit), args...)
 	p := Page{Rows: len(rows)}
 	var old, young bool
@@ -150,19 +174,22 @@ func (e Expiry) bind(args *[]any, id string) string {
 }
 
 // Where selects those of the rows that are still expired.
-func (e Expiry) Where(ids []string) string { return e.a.rowIn(ids) + " AND " + e.expired }
+func (e Expiry) Where(ids []string) string { return e.a.RowIn(ids) + " AND " + e.expired }
 
 // Delete deletes those of the rows that are still expired.
 func (e Expiry) Delete(ctx context.Context, ids []string) (int64, error) {
 	a, where := e.a, e.Where(ids)
 	var args []any
-	switch a.Engine {
-	case "postgres":
+	switch {
+	case a.Engine == "postgres" && a.Mapped == nil:
 		where, args = a.Row+" = ANY ($1::text::int8[]) AND "+e.expired, []any{"{" + strings.Join(ids, ",") + "}"}
-	case "mysql": // discourages a table scan, which would wait for uncommitted inserts
-		where += fmt.Sprintf(" ORDER BY %s LIMIT %d", a.Row, len(ids))
+	case a.Engine == "mysql": // discourages a table scan, which would wait for uncommitted inserts
+		where += fmt.Sprintf(" ORDER BY %s LIMIT %d", a.idOrder(), len(ids))
 	}
 	n, err := e.delete(ctx, where, args)
+	if n > 0 && a.Mapped != nil {
+		err = a.Mapped.Forget(ctx, ids)
+	}
 	if err != nil || n > 0 {
 		return n, err
 	}
@@ -175,10 +202,11 @@ func (e Expiry) Delete(ctx context.Context, ids []string) (int64, error) {
 }
 
 // DeleteNext deletes the expired rows among the count ids that follow after, without reading them first, and returns
-// the last id covered. It covers none on MySQL, where a range would also lock rows that writers and relays are using.
+// the last id covered. It covers none on MySQL, where a range would also lock rows that writers and relays are using,
+// or on a mapped table.
 func (e Expiry) DeleteNext(ctx context.Context, after string, count int) (deleted int64, last string, err error) {
 	from, overflow := strconv.ParseInt(after, 10, 64)
-	if e.a.Engine == "mysql" || overflow != nil || from > math.MaxInt64-int64(count) {
+	if e.a.Engine == "mysql" || e.a.Mapped != nil || overflow != nil || from > math.MaxInt64-int64(count) {
 		return 0, after, nil
 	}
 	last = strconv.FormatInt(from+int64(count), 10)

@@ -1,7 +1,6 @@
 package sqlstore
 
 import (
-	"fmt"
 	"math/big"
 	"strings"
 
@@ -11,13 +10,10 @@ import (
 // where turns a filter into a condition. A filter on an unmapped column is a usage error: ignoring it would
 // select too many rows, and matching nothing would hide the mistake.
 func (a *Admin) where(f relay.Filter) (condition string, args []any, err error) {
-	bind := func(v any) string {
-		args = append(args, v)
-		if a.Param == nil {
-			return "?"
-		}
-		return a.Param(len(args))
+	if a.Encode != nil {
+		f = a.Encode(f)
 	}
+	bind := a.binder(&args)
 	c, parts := &a.Columns, []string{"TRUE"}
 	for _, term := range []struct {
 		used         bool
@@ -36,8 +32,7 @@ func (a *Admin) where(f relay.Filter) (condition string, args []any, err error) 
 			continue
 		}
 		if term.column == "" {
-			return "", nil, tableUsage(a.Name, "cannot filter by "+term.name+": the column is not mapped",
-				"remove the filter, or set outbox.columns."+term.name)
+			return "", nil, NotMapped(a.Name, term.name)
 		}
 		parts = append(parts, term.sql())
 	}
@@ -47,9 +42,13 @@ func (a *Admin) where(f relay.Filter) (condition string, args []any, err error) 
 	if f.After != "" {
 		n, ok := new(big.Int).SetString(string(f.After), 10) // ids may be signed or unsigned
 		if !ok {
-			return "", nil, tableUsage(a.Name, fmt.Sprintf("row %q is not one of this table", string(f.After)), "use a row id, not an event id")
+			return "", nil, a.notARow(f.After)
 		}
-		parts = append(parts, a.Row+" > "+n.String())
+		op := " > "
+		if a.descending {
+			op = " < "
+		}
+		parts = append(parts, a.Row+op+n.String())
 	}
 	return strings.Join(parts, " AND "), args, nil
 }

@@ -10,6 +10,13 @@ import (
 
 // FilterAdvice says how to keep a filter from scanning the table, or returns "" if it needs no further index.
 func (a *Admin) FilterAdvice(f relay.Filter) string {
+	if a.Mapped != nil {
+		var columns []string
+		for _, c := range a.Mapped.Shape().Order {
+			columns = append(columns, a.Quote(c.Name))
+		}
+		return fmt.Sprintf("narrow the search with --since or --status, and index %s on (%s) or on the filtered column", a.Name, strings.Join(columns, ", "))
+	}
 	scans := func(s relay.State) bool {
 		return s == relay.StateSent || s == relay.StateNew || s == relay.StateUnknown
 	}

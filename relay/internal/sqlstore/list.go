@@ -14,13 +14,20 @@ const defaultListLimit = 50
 
 // List implements relay.Admin.
 func (a *Admin) List(ctx context.Context, f relay.Filter) ([]relay.EventRow, error) {
-	rows, err := a.events(ctx, f, "NULL")
+	rows, err := a.events(ctx, f, false)
 	return rows, during("list events", err)
+}
+
+// Newest is List in reverse order. f.After is the last row of the previous page.
+func (a *Admin) Newest(ctx context.Context, f relay.Filter) ([]relay.EventRow, error) {
+	reversed := *a
+	reversed.descending = true
+	return reversed.List(ctx, f)
 }
 
 // Get implements relay.Admin.
 func (a *Admin) Get(ctx context.Context, eventID string) (relay.EventRow, bool, error) {
-	rows, err := a.events(ctx, relay.Filter{EventIDs: []string{eventID}, Limit: 1}, a.Payload)
+	rows, err := a.events(ctx, relay.Filter{EventIDs: []string{eventID}, Limit: 1}, true)
 	if len(rows) == 0 {
 		return relay.EventRow{}, false, during("read event", err)
 	}
@@ -55,10 +62,13 @@ func (a *Admin) page(ctx context.Context, f relay.Filter, states ...relay.State)
 			return "", nil, err
 		}
 		if complete {
-			where = a.rowIn(ids) + " AND " + opaque(where)
+			where = a.RowIn(ids) + " AND " + opaque(where)
 		}
 	}
 	from, order, err := a.source(ctx, states...)
+	if a.descending {
+		order += " DESC"
+	}
 	return fmt.Sprintf("%s WHERE %s ORDER BY %s LIMIT %d", from, where, order, f.Limit), args, err
 }
 
@@ -69,14 +79,32 @@ func (a *Admin) micros(column string) string {
 	return a.Micros(column)
 }
 
-func (a *Admin) events(ctx context.Context, f relay.Filter, payload string) ([]relay.EventRow, error) {
+func (a *Admin) events(ctx context.Context, f relay.Filter, withPayload bool) (rows []relay.EventRow, err error) {
 	if f.Limit <= 0 {
 		f.Limit = defaultListLimit
+	}
+	if a.Mapped != nil {
+		err = a.Walk(ctx, f, func(row *relay.EventRow) error {
+			if !withPayload {
+				row.Payload = nil
+			}
+			rows = append(rows, *row)
+			return nil
+		})
+		return rows, err
 	}
 	from, args, err := a.page(ctx, f)
 	if err != nil {
 		return nil, err
 	}
+	if withPayload {
+		return a.eventsFrom(ctx, a.Payload, from, args...)
+	}
+	return a.eventsFrom(ctx, "NULL", from, args...)
+}
+
+// eventsFrom returns the rows of a query, given its text after FROM.
+func (a *Admin) eventsFrom(ctx context.Context, payload, from string, args ...any) ([]relay.EventRow, error) {
 	stateName := "CASE"
 	for _, s := range []relay.State{relay.StateNew, relay.StateFailed, relay.StateSending, relay.StateSent, relay.StateDead, relay.StateDiscarded} {
 		stateName += fmt.Sprintf(" WHEN %s THEN '%s'", a.is(s), s)
@@ -128,6 +156,9 @@ func (a *Admin) events(ctx context.Context, f relay.Filter, payload string) ([]r
 		}
 		if r[offset].Valid {
 			e.Receipt = &relay.Receipt{Topic: r[kafkaTopic].String, Partition: int32(r.int(partition)), Offset: r.int(offset)}
+		}
+		if a.Decode != nil {
+			a.Decode(&e.Event)
 		}
 		out = append(out, e)
 	}

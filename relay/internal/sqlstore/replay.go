@@ -27,6 +27,9 @@ func (a *Admin) binder(args *[]any) func(any) string {
 // Requeue makes those of the rows that are SENT due again, in one statement. They become FAILED rather than NEW,
 // because every read looks for due retries, while a NEW row behind the read position waits for a sweep.
 func (a *Admin) Requeue(ctx context.Context, ids []string, addHeader bool) (int64, error) {
+	if a.Mapped != nil {
+		return a.Mapped.Requeue(ctx, ids, opaque(a.Sent()), addHeader)
+	}
 	c, attempts := &a.Columns, 0
 	if a.States.Failed == a.States.New {
 		attempts = 1 // only the count distinguishes the two states
@@ -34,7 +37,7 @@ func (a *Admin) Requeue(ctx context.Context, ids []string, addHeader bool) (int6
 	set := fmt.Sprintf("%s = %d, %s = %s", a.Quote(c.RetryCount), attempts, a.Quote(c.NextRetryAt), a.Clock(c.NextRetryAt))
 	var args []any
 	if addHeader && c.Headers != "" {
-		rows, err := a.Query(ctx, fmt.Sprintf("SELECT %s, %s FROM %s WHERE %s", a.Row, a.Text(c.Headers), a.Table, a.rowIn(ids)))
+		rows, err := a.Query(ctx, fmt.Sprintf("SELECT %s, %s FROM %s WHERE %s", a.Row, a.Text(c.Headers), a.Table, a.RowIn(ids)))
 		if err != nil {
 			return 0, err
 		}
@@ -48,7 +51,7 @@ func (a *Admin) Requeue(ctx context.Context, ids []string, addHeader bool) (int6
 			set += fmt.Sprintf(", %s = CASE %s %s ELSE %[1]s END", a.Quote(c.Headers), a.Row, strings.Join(cases, " "))
 		}
 	}
-	return a.Exec(ctx, a.update(a.States.Failed, set)+" WHERE "+a.rowIn(ids)+" AND "+opaque(a.is(relay.StateSent)), args...)
+	return a.Exec(ctx, a.update(a.States.Failed, set)+" WHERE "+a.RowIn(ids)+" AND "+opaque(a.is(relay.StateSent)), args...)
 }
 
 // withReplayHeader edits the JSON as text, which preserves the order and spelling of the other headers.
@@ -66,6 +69,10 @@ func withReplayHeader(text string) (string, bool) {
 
 // CountBlocking counts the rows that can block a key, up to bound.
 func (a *Admin) CountBlocking(ctx context.Context, bound int) (int, error) {
+	if a.Mapped != nil {
+		rows, _, err := a.Mapped.CountBlocking(ctx, bound)
+		return int(rows), err
+	}
 	states := []relay.State{relay.StateFailed}
 	if !a.SkipDead {
 		states = append(states, relay.StateDead)
@@ -81,10 +88,13 @@ func (a *Admin) CountBlocking(ctx context.Context, bound int) (int, error) {
 	return int(rows[0].int(0)), nil
 }
 
-// Overtaken returns those of the rows whose key has a newer SENT row. Without an index on the key, it reads
-// every row after the oldest of them.
+// Overtaken returns those of the rows, given oldest first, whose key has a newer SENT row. Without an index
+// on the key, it reads every row after the oldest of them.
 func (a *Admin) Overtaken(ctx context.Context, ids []string) (overtaken []string, err error) {
-	rows, err := a.Query(ctx, fmt.Sprintf("SELECT %s, %s FROM %s WHERE %s AND %[2]s IS NOT NULL ORDER BY 1", a.Row, a.Key, a.Table, a.rowIn(ids)))
+	if a.Mapped != nil {
+		return a.mappedOvertaken(ctx, ids)
+	}
+	rows, err := a.Query(ctx, fmt.Sprintf("SELECT %s, %s FROM %s WHERE %s AND %[2]s IS NOT NULL ORDER BY 1", a.Row, a.Key, a.Table, a.RowIn(ids)))
 	if err != nil || len(rows) == 0 {
 		return nil, err
 	}
@@ -100,15 +110,51 @@ func (a *Admin) Overtaken(ctx context.Context, ids []string) (overtaken []string
 		newest[r[0].String] = r[1].String
 	}
 	for _, r := range rows {
-		if id, ok := newest[r[1].String]; ok && CompareRowIDs(id, r[0].String) > 0 {
+		if id, ok := newest[r[1].String]; ok && compareRowIDs(id, r[0].String) > 0 {
 			overtaken = append(overtaken, r[0].String)
 		}
 	}
 	return overtaken, err
 }
 
-// CompareRowIDs orders row ids, which may be signed or unsigned 64-bit integers.
-func CompareRowIDs(a, b string) int {
+func (a *Admin) mappedOvertaken(ctx context.Context, ids []string) ([]string, error) {
+	var f relay.Filter
+	late := map[relay.RowID]bool{}
+	passed := map[string][]relay.RowID{} // by key, the rows that the walk has reached
+	err := a.read(ctx, ids, func(e *relay.EventRow) error {
+		if e.Key == nil {
+			return nil
+		}
+		if late[e.Row] = false; f.After == "" {
+			f.After, f.Key, passed[*e.Key] = e.Row, *e.Key, []relay.RowID{e.Row}
+		} else if f.Key != *e.Key {
+			f.Key = ""
+		}
+		return nil
+	})
+	if err != nil || len(late) == 0 {
+		return nil, err
+	}
+	err = a.walk(ctx, f, "("+a.Sent()+" OR "+a.RowIn(ids)+")", func(e *relay.EventRow) error {
+		if e.Key == nil {
+			return nil
+		}
+		if e.State == relay.StateSent {
+			for _, id := range passed[*e.Key] {
+				late[id] = true
+			}
+			delete(passed, *e.Key)
+		}
+		if _, selected := late[e.Row]; selected {
+			passed[*e.Key] = append(passed[*e.Key], e.Row)
+		}
+		return nil
+	})
+	return slices.DeleteFunc(slices.Clone(ids), func(id string) bool { return !late[relay.RowID(id)] }), err
+}
+
+// compareRowIDs orders row ids, which may be signed or unsigned 64-bit integers.
+func compareRowIDs(a, b string) int {
 	var x, y big.Int
 	x.SetString(a, 10)
 	y.SetString(b, 10)

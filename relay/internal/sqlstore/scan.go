@@ -26,9 +26,25 @@ func (a *Admin) CurrentTime(ctx context.Context) (time.Time, error) {
 	return rows[0].time(0), nil
 }
 
-// ScanEvents visits, in id order and with payloads, the rows created in [since, until). A zero time is no bound.
+// ScanEvents visits, in sending order and with payloads, the rows created in [since, until). A zero time is no bound.
 func (a *Admin) ScanEvents(ctx context.Context, since, until time.Time, visit func(*relay.EventRow) error) error {
-	after, last, err := a.idRange(ctx, since, until)
+	if a.Columns.CreatedAt == "" && (!since.IsZero() || !until.IsZero()) {
+		return NotMapped(a.Name, "created_at")
+	}
+	created, err := a.createdAround(ctx, since, until)
+	if err != nil {
+		return err
+	}
+	inRange := func(row *relay.EventRow) error {
+		if row.CreatedAt.Before(since) || !until.IsZero() && !row.CreatedAt.Before(until) {
+			return nil
+		}
+		return visit(row)
+	}
+	if a.Mapped != nil {
+		return a.walk(ctx, relay.Filter{}, cmp.Or(created, "TRUE"), inRange)
+	}
+	after, last, err := a.idRange(ctx, created)
 	if err != nil || last == "" {
 		return during("find the range of rows", err)
 	}
@@ -62,14 +78,7 @@ func (a *Admin) ScanEvents(ctx context.Context, since, until time.Time, visit fu
 					return reading.Err()
 				}
 				for i := range rows {
-					row := &rows[i]
-					if row.CreatedAt.Before(since) || !until.IsZero() && !row.CreatedAt.Before(until) {
-						continue
-					}
-					if a.Decode != nil {
-						a.Decode(&row.Event)
-					}
-					if err := visit(row); err != nil {
+					if err := inRange(&rows[i]); err != nil {
 						return err
 					}
 				}
@@ -84,36 +93,46 @@ func (a *Admin) ScanEvents(ctx context.Context, since, until time.Time, visit fu
 // A filter without states leaves the Admin unchanged, so calls may overlap.
 func (a *Admin) eventsBetween(ctx context.Context, after, last string, n int) ([]relay.EventRow, error) {
 	for ; ; n *= 2 {
-		rows, err := a.events(ctx, relay.Filter{After: relay.RowID(after), Limit: n}, a.Payload)
-		if len(rows) == n && CompareRowIDs(string(rows[n-1].Row), last) < 0 {
+		rows, err := a.events(ctx, relay.Filter{After: relay.RowID(after), Limit: n}, true)
+		if len(rows) == n && compareRowIDs(string(rows[n-1].Row), last) < 0 {
 			continue
 		}
-		for len(rows) > 0 && CompareRowIDs(string(rows[len(rows)-1].Row), last) > 0 {
+		for len(rows) > 0 && compareRowIDs(string(rows[len(rows)-1].Row), last) > 0 {
 			rows = rows[:len(rows)-1]
 		}
 		return rows, err
 	}
 }
 
-// idRange returns ids (after, last] that enclose the time range, or empty strings if it has no rows.
-func (a *Admin) idRange(ctx context.Context, since, until time.Time) (after, last string, err error) {
+// createdAround returns a condition that holds for the time range and up to a minute on either side, or "" if the
+// range is unbounded. It uses literal times on a mapped table, where it is evaluated again for each page.
+func (a *Admin) createdAround(ctx context.Context, since, until time.Time) (string, error) {
+	if since.IsZero() && until.IsZero() {
+		return "", nil
+	}
+	now, err := a.CurrentTime(ctx)
+	if err != nil {
+		return "", err
+	}
+	from := func(t time.Time) string { return a.Since(max(0, now.Sub(t))) }
+	if a.Mapped != nil {
+		from = a.Mapped.CreatedFrom
+	}
+	condition := "TRUE"
+	if !since.IsZero() {
+		condition += " AND " + from(since.Add(-time.Minute))
+	}
+	if !until.IsZero() && now.Sub(until) > time.Minute {
+		condition += " AND NOT (" + from(until.Add(time.Minute)) + ")"
+	}
+	return condition, nil
+}
+
+// idRange returns ids (after, last] that enclose the rows meeting a condition, or empty strings if there are none.
+func (a *Admin) idRange(ctx context.Context, where string) (after, last string, err error) {
 	query := fmt.Sprintf("SELECT (SELECT min(%[1]s) FROM %[2]s), (SELECT max(%[1]s) FROM %[2]s)", a.Row, a.Table)
-	if !since.IsZero() || !until.IsZero() {
-		if a.Columns.CreatedAt == "" {
-			return "", "", tableUsage(a.Name, "cannot filter by created_at: the column is not mapped", "remove the filter, or set outbox.columns.created_at")
-		}
-		now, err := a.CurrentTime(ctx)
-		if err != nil {
-			return "", "", err
-		}
-		// "+ 0" keeps the planner from walking the primary key. The extra minute covers the clock's advance.
-		query = fmt.Sprintf("SELECT min(%[1]s + 0), max(%[1]s + 0) FROM %[2]s WHERE TRUE", a.Row, a.Table)
-		if !since.IsZero() {
-			query += " AND " + a.Since(max(0, now.Sub(since))+time.Minute)
-		}
-		if !until.IsZero() && now.Sub(until) > time.Minute {
-			query += " AND NOT (" + a.Since(now.Sub(until)-time.Minute) + ")"
-		}
+	if where != "" { // "+ 0" keeps the planner from walking the primary key
+		query = fmt.Sprintf("SELECT min(%[1]s + 0), max(%[1]s + 0) FROM %[2]s WHERE %[3]s", a.Row, a.Table, where)
 	}
 	rows, err := a.Query(ctx, query)
 	if err != nil || !rows[0][0].Valid {

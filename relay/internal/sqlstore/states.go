@@ -43,6 +43,9 @@ func (a *Admin) is(states ...relay.State) string {
 }
 
 func (a *Admin) condition(s relay.State) string {
+	if a.Mapped != nil {
+		return a.Mapped.State(s)
+	}
 	retried := "FALSE"
 	if a.Columns.RetryCount != "" {
 		retried = "(" + a.Failed + ") AND " + a.attempts() + " > 0"
@@ -52,9 +55,9 @@ func (a *Admin) condition(s relay.State) string {
 		case relay.StateNew:
 			return "NOT " + a.is(relay.StateFailed, relay.StateDead)
 		case relay.StateFailed:
-			return "(" + a.rowIn(a.Remembered[s]) + " OR " + retried + ") AND NOT " + a.is(relay.StateDead)
+			return "(" + a.RowIn(a.Remembered[s]) + " OR " + retried + ") AND NOT " + a.is(relay.StateDead)
 		}
-		return a.rowIn(a.Remembered[s])
+		return a.RowIn(a.Remembered[s])
 	}
 	status, words := a.Quote(a.Columns.Status), a.States
 	discarded := "coalesce(" + a.Text(a.Columns.LastError) + ", '') LIKE '" + DiscardedPrefix + "%'"
@@ -90,9 +93,13 @@ func (a *Admin) attempts() string {
 	return "coalesce(" + a.Quote(a.Columns.RetryCount) + ", 0)"
 }
 
-func (a *Admin) rowIn(ids []string) string {
+// RowIn is the condition that a row has one of the ids.
+func (a *Admin) RowIn(ids []string) string {
 	if len(ids) == 0 {
 		return "FALSE"
+	}
+	if a.Mapped != nil {
+		return a.Mapped.RowIn(ids)
 	}
 	return a.Row + " IN (" + strings.Join(ids, ", ") + ")"
 }
@@ -127,7 +134,7 @@ func (a *Admin) rareSource(ctx context.Context) (string, error) {
 	}
 	query := fmt.Sprintf("SELECT %s FROM %s WHERE %s", a.Star, a.RareSource, a.Partial)
 	if len(outside) > 0 {
-		query += fmt.Sprintf(" UNION ALL SELECT %s FROM %s WHERE %s AND NOT (%s)", a.Star, a.Table, a.rowIn(outside), a.Partial)
+		query += fmt.Sprintf(" UNION ALL SELECT %s FROM %s WHERE %s AND NOT (%s)", a.Star, a.Table, a.RowIn(outside), a.Partial)
 	}
 	a.rare = "(" + query + ") t"
 	return a.rare, nil

@@ -29,6 +29,12 @@ func (u *UnknownScan) Count(ctx context.Context, a *Admin) (relay.Count, error) 
 	return relay.Count{Value: int64(len(ids)), Exact: complete}, during("count rows with an unknown status", err)
 }
 
+// CountUnknown implements relay.UnknownCounter in one statement, which may scan the table.
+func (a *Admin) CountUnknown(ctx context.Context) (relay.Count, error) {
+	n, _, err := a.count(ctx, relay.StateUnknown, maxUnknown, "TRUE")
+	return n, during("count rows with an unknown status", err)
+}
+
 func (u *UnknownScan) find(ctx context.Context, a *Admin) (ids []string, complete bool, err error) {
 	if a.Columns.Status == "" || a.StatusChecked {
 		return nil, true, nil
@@ -67,7 +73,7 @@ func (u *UnknownScan) find(ctx context.Context, a *Admin) (ids []string, complet
 
 // windows returns the ranges to read in this call, as text after FROM, and whether they cover the table.
 func (u *UnknownScan) windows(ctx context.Context, a *Admin) (ranges []string, complete bool, err error) {
-	ranges = []string{a.Table + " WHERE " + a.rowIn(u.found)}
+	ranges = []string{a.Table + " WHERE " + a.RowIn(u.found)}
 	where, resumed := "TRUE", u.below != ""
 	for i := range 2 {
 		from := fmt.Sprintf("%s WHERE %s ORDER BY %s DESC", a.Table, where, a.Row)

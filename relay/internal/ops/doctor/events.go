@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/postrider/postrider/relay"
@@ -139,8 +138,8 @@ func (d *doctor) postponed(ctx context.Context) error {
 		return nil
 	}
 	// Micros is NULL for infinity, and on MariaDB for times after 2038.
-	rows, err := a.Query(ctx, fmt.Sprintf("SELECT %[1]s, %[2]s FROM %[3]s WHERE %[1]s IN (%[4]s) AND %[2]s IS NOT NULL AND NOT (%[5]s) AND coalesce(%[6]s > %[7]d, TRUE) ORDER BY 1",
-		a.Row, a.Text(column), a.Table, strings.Join(ids, ", "), a.Due, a.Micros(column), limit.UnixMicro()))
+	rows, err := a.Query(ctx, fmt.Sprintf("SELECT %[1]s, %[2]s FROM %[3]s WHERE %[4]s AND %[2]s IS NOT NULL AND NOT (%[5]s) AND coalesce(%[6]s > %[7]d, TRUE) ORDER BY 1",
+		a.Row, a.Text(column), a.Table, a.RowIn(ids), a.Due, a.Micros(column), limit.UnixMicro()))
 	if err != nil {
 		return err
 	}
@@ -150,7 +149,7 @@ func (d *doctor) postponed(ctx context.Context) error {
 	}
 	if len(ids) > 0 {
 		d.Add("events.postponed", fmt.Sprintf("%d of the sampled events, such as row %s, due at %s", len(ids), ids[0], rows[0][1].String),
-			fmt.Sprintf("unless the delay is intended: UPDATE %s AS t SET %s = %s WHERE %s IN (%s)", a.Name, a.Quote(column), a.Clock(column), a.Row, strings.Join(ids, ", ")))
+			fmt.Sprintf("unless the delay is intended: UPDATE %s AS t SET %s = %s WHERE %s", a.Name, a.Quote(column), a.Clock(column), a.RowIn(ids)))
 	}
 	return nil
 }

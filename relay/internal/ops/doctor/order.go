@@ -3,6 +3,7 @@ package doctor
 import (
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/postrider/postrider/relay"
 )
@@ -12,18 +13,12 @@ const hotKeyEvents = 200
 
 // newestEvents looks for duplicates and ordering problems in the newest rows.
 func (d *doctor) newestEvents(ctx context.Context) error {
-	a, filter := d.store.SQL(), relay.Filter{Limit: sampleRows}
-	start, err := a.Query(ctx, fmt.Sprintf("SELECT %s FROM %s ORDER BY %s DESC LIMIT 1 OFFSET %d", a.Row, a.Table, a.Row, sampleRows))
+	a := d.store.SQL()
+	rows, err := a.Newest(ctx, relay.Filter{Limit: sampleRows})
 	if err != nil {
 		return err
 	}
-	if len(start) > 0 {
-		filter.After = relay.RowID(start[0][0].String)
-	}
-	rows, err := d.store.List(ctx, filter)
-	if err != nil {
-		return err
-	}
+	slices.Reverse(rows)
 	d.seen = append(d.seen, rows...)
 	if a.Columns.KafkaOffset == "" || a.Columns.KafkaPartition == "" || d.Config.Relay.AfterSend == "delete" {
 		d.Skip("the table does not record where events were published", "order.partition-changed")

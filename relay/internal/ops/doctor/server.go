@@ -76,10 +76,10 @@ func (d *doctor) slots(ctx context.Context) error {
 
 // idRange also looks at the sequence, which stays 32-bit when a serial column is changed to bigint.
 func (d *doctor) idRange(ctx context.Context) error {
-	if d.dialect != outbox.Postgres {
+	a := d.store.SQL()
+	if d.dialect != outbox.Postgres || !a.IntegerIDs() {
 		return nil
 	}
-	a := d.store.SQL()
 	rows, err := a.Query(ctx, fmt.Sprintf(`SELECT seqrelid::regclass::text, used::text, most::text
 		FROM pg_sequence, pg_attribute, (SELECT max(%s) AS used FROM %s) u,
 			least(seqmax, CASE attlen WHEN 2 THEN 32767 WHEN 4 THEN 2147483647 END) most

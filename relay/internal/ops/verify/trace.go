@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"math/big"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -124,8 +123,12 @@ func (c *Checker) whyWaiting(ctx context.Context, store relay.Admin, row *relay.
 		if err != nil {
 			return "", err
 		}
-		if len(first) > 0 && older(first[0].Row, row.Row) {
-			return fmt.Sprintf("blocked by the older event %s of its key, which is %s", first[0].ID, first[0].State), nil
+		if len(first) > 0 {
+			if older, err := ops.Precedes(ctx, store, first[0].Row, row.Row); err != nil {
+				return "", err
+			} else if older {
+				return fmt.Sprintf("blocked by the older event %s of its key, which is %s", first[0].ID, first[0].State), nil
+			}
 		}
 	}
 	now := time.Now()
@@ -136,12 +139,6 @@ func (c *Checker) whyWaiting(ctx context.Context, store relay.Admin, row *relay.
 		return "not due until " + row.NextRetryAt.Format(time.RFC3339), nil
 	}
 	return "due, and waiting for a relay; if this lasts, see postrider status and the relay's log", nil
-}
-
-func older(a, b relay.RowID) bool {
-	x, okX := new(big.Int).SetString(string(a), 10)
-	y, okY := new(big.Int).SetString(string(b), 10)
-	return okX && okY && x.Cmp(y) < 0
 }
 
 func (c *Checker) traceWithoutRow(ctx context.Context, trace *Trace, name string, kafkaErr error) error {
