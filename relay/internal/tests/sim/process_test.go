@@ -94,7 +94,7 @@ func (p *process) connect(ctx context.Context, inner *sqlite.Store, o *relay.Opt
 	require.NoError(w.t, err)
 	g := kafka.GroupOptions{Name: outboxName, Relay: o.Name, Table: table, Lanes: w.lanes, SessionTimeout: w.session, GiveTimeout: w.drain}
 	if !w.atLeastOnce {
-		g.Flows = w.flows
+		g.Flows, g.TransactionsV1 = w.flows, w.txnV1
 	}
 	group, err := kafka.NewGroup(cfg, ko, g)
 	require.NoError(w.t, err)

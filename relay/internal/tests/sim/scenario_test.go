@@ -24,6 +24,7 @@ type scenario struct {
 	properties [][2]string // of the Kafka client, replacing the usual ones
 
 	atLeastOnce   bool
+	txnV1         bool // relay.transaction_protocol
 	consumer      bool // group.protocol
 	static        bool // relays have a group.instance.id
 	relays, flows int

@@ -44,6 +44,23 @@ func TestSimulation_Fresh(t *testing.T) {
 	runSeeds(t, start, n)
 }
 
+// TestSimulation_TransactionsV1 runs the same scenarios on the transaction protocol of Kafka 3.
+func TestSimulation_TransactionsV1(t *testing.T) {
+	tier.Full(t)
+	start := number("POSTRIDER_SIM_START", tier.Seed(t))
+	for n := range number("POSTRIDER_SIM_SEEDS", 50) {
+		s := newScenario(start + n)
+		if s.atLeastOnce {
+			continue
+		}
+		s.txnV1 = true
+		t.Run(strconv.FormatUint(s.seed, 10), func(t *testing.T) {
+			t.Parallel()
+			run(t, s)
+		})
+	}
+}
+
 func runSeeds(t *testing.T, start, n uint64) {
 	for seed := start; seed < start+n; seed++ {
 		t.Run(strconv.FormatUint(seed, 10), func(t *testing.T) {
