@@ -3,7 +3,7 @@
 # Added to stage 2:
 # - Any number of relays, in order: keys hash to lanes, and a lane is one relay's at a time. Start more of them with
 #   this very file.
-# - Exactly once: each batch is a Kafka transaction. Needs Kafka 4 and consumers that read committed records only,
+# - Exactly once: each batch is a Kafka transaction. Needs Kafka 3.7+ and consumers that read committed records only,
 #   as those of this example do. On an older cluster write delivery: at-least-once.
 # - Larger batches, and two of them on their way at once (flows).
 # - A partitioned outbox: relays start a partition each day and drop it a week later (docs/partitions.md). On SQLite, or
