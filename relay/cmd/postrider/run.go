@@ -10,22 +10,36 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/ops/preview"
 )
 
 func runCommand(c *cli) *cobra.Command {
-	var untilDrained bool
+	var untilDrained, dryRun bool
+	var bounds preview.Options
 	cmd := &cobra.Command{
 		Use:   "run",
 		Short: "Relay events from the outbox table to Kafka",
 		Long: "Publish committed events to Kafka and mark them as sent, until stopped.\n\n" +
 			"If the database or Kafka is unavailable at startup, the relay waits for it. On SIGTERM or SIGINT\n" +
 			"it drains in-flight events for up to relay.shutdown_timeout; a second signal exits immediately.\n" +
-			"/livez, /readyz and /metrics are served on http.listen.",
+			"/livez, /readyz and /metrics are served on http.listen.\n\n" +
+			"--dry-run shows the topic, key, header names and size of pending events, and exits with code 3 if any\n" +
+			"would be rejected. It needs only SELECT, changes nothing and does not contact Kafka.",
 		Example: "  postrider run -c postrider.yaml\n" +
 			"  postrider run --database-url postgres://app@localhost/shop --bootstrap-servers localhost:9092\n" +
-			"  postrider run -c postrider.yaml --until-drained --timeout 5m",
+			"  postrider run -c postrider.yaml --until-drained --timeout 5m\n" +
+			"  postrider run -c postrider.yaml --dry-run",
 		Args: args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			if dryRun {
+				if !cmd.Flags().Changed("scan") {
+					bounds.Scan = max(bounds.Scan, bounds.Limit)
+				}
+				return c.dryRun(cmd.Context(), bounds)
+			}
+			if cmd.Flags().Changed("limit") || cmd.Flags().Changed("scan") {
+				return &usageError{thing: "--limit and --scan", reason: "apply only to a preview", next: "add --dry-run"}
+			}
 			cfg, err := c.loadConfig(needKafka)
 			if err != nil {
 				return err
@@ -39,6 +53,9 @@ func runCommand(c *cli) *cobra.Command {
 		},
 	}
 	cmd.Flags().BoolVar(&untilDrained, "until-drained", false, "exit once no events are due or in flight")
+	cmd.Flags().BoolVar(&dryRun, "dry-run", false, "preview the pending events without sending or marking them")
+	cmd.Flags().IntVar(&bounds.Limit, "limit", 50, "with --dry-run: maximum number of events to list")
+	cmd.Flags().IntVar(&bounds.Scan, "scan", 10_000, "with --dry-run: maximum number of unsent rows to check")
 	return cmd
 }
 

@@ -1,0 +1,116 @@
+package preview
+
+import (
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/app"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/cdc"
+	"github.com/postrider/postrider/relay/internal/cdc/parked"
+	"github.com/postrider/postrider/relay/internal/cdc/source"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
+)
+
+// read passes up to Scan+1 rows to add.
+func (p *previewer) read(ctx context.Context) error {
+	if !p.cfg.LogOnly() {
+		return p.readStore(ctx)
+	}
+	table, err := parked.Open(ctx, relay.StoreOptions{URL: p.cfg.DatabaseURL(), Table: p.cfg.Table(), ReadOnly: true})
+	if err != nil {
+		return err
+	}
+	defer func() { _ = table.Close() }()
+	// MySQL denies access to a table that does not exist, unless the user may read the whole database.
+	missing, err := table.Missing(ctx)
+	var seq int64
+	if err == nil && len(missing) < 2 {
+		seq, _, err = table.State(ctx)
+	}
+	if err != nil {
+		return err
+	}
+	if seq == 0 {
+		return p.readSnapshot(ctx)
+	}
+	p.note("log-only mode has started, so only parked events are shown; postrider source show reports how much of the log is unread")
+	return p.readStore(ctx)
+}
+
+func (p *previewer) readStore(ctx context.Context) error {
+	store, err := app.LookStore(ctx, p.cfg)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = store.Close() }()
+	admin := store.(interface{ SQL() *sqlstore.Admin }).SQL()
+	if !p.cfg.LogOnly() {
+		if err := parked.CheckReleased(ctx, admin); err != nil {
+			return err
+		}
+		if err := p.noteTable(ctx, store); err != nil {
+			return err
+		}
+	}
+	if p.now, err = admin.CurrentTime(ctx); err != nil {
+		return err
+	}
+	unsent := relay.Filter{States: []relay.State{relay.StateNew, relay.StateSending, relay.StateFailed}, Limit: p.Scan + 1}
+	if p.cfg.Relay.Retry.OnDead != relay.OnDeadSkip {
+		unsent.States = append(unsent.States, relay.StateDead)
+	}
+	return admin.Walk(ctx, unsent, func(row *relay.EventRow) error {
+		p.add(row)
+		return nil
+	})
+}
+
+// noteTable reports what a relay would log about the table.
+func (p *previewer) noteTable(ctx context.Context, store app.Store) error {
+	if w, ok := store.(interface{ Warnings() []string }); ok {
+		p.note(w.Warnings()...)
+	}
+	p.note(store.Notices()...)
+	counter, ok := store.(relay.UnknownCounter)
+	if !ok {
+		return nil
+	}
+	unknown, err := counter.CountUnknown(ctx)
+	if unknown.Value > 0 {
+		p.note("some rows have a status that is not in outbox.states and would never be sent; see postrider events list --status UNKNOWN")
+	}
+	return err
+}
+
+func (p *previewer) readSnapshot(ctx context.Context) error {
+	log, err := source.Open(ctx, source.Options(p.cfg, nil))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = log.Close() }()
+	p.skipAll = p.cfg.Relay.Snapshot == config.SnapshotNever
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
+	enough := errors.New("scan limit reached")
+	err = log.(cdc.Previewer).PreviewSnapshot(ctx, func(e *relay.Event) error {
+		if p.add(&relay.EventRow{Event: *e}); p.scanned <= p.Scan {
+			return nil
+		}
+		cancel() // or the driver would read the rest of the result
+		return enough
+	})
+	switch {
+	case err != nil && !errors.Is(err, enough):
+		return fmt.Errorf("preview the snapshot: %w", err)
+	case p.scanned == 0:
+		p.note("events whose rows are deleted at once exist only in the log and cannot be previewed")
+	case p.skipAll:
+		p.note("relay.snapshot is never, so these rows would not be published; they show what new events will look like")
+	case p.cfg.Relay.Snapshot != config.SnapshotInitial:
+		p.note("the relay will not start until relay.snapshot is set: initial publishes these rows, never skips them")
+	}
+	return nil
+}
