@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgtype"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
@@ -18,6 +19,7 @@ const ceilingBatch = 2000
 
 type rawRow struct {
 	id        int64
+	uuid      pgtype.UUID
 	rec       *kgo.Record
 	partition int32
 	offset    int64
@@ -26,16 +28,20 @@ type rawRow struct {
 // ceiling is the raw driver and the raw producer with nothing between: read by primary key, produce
 // pipelined, mark in sets with the receipt, all three side by side. It keeps no promise but speed.
 func ceiling(ctx context.Context, b *bed, s settings, topic string, n int) error {
-	cl, err := producer(s.kafka)
-	if err != nil {
-		return err
-	}
-	defer cl.Close()
 	read, mark, closeBoth, err := rawDatabase(ctx, b)
 	if err != nil {
 		return err
 	}
 	defer closeBoth()
+	return rawLoop(ctx, s, topic, n, read, mark)
+}
+
+func rawLoop(ctx context.Context, s settings, topic string, n int, read readFunc, mark markFunc) error {
+	cl, err := producer(s.kafka)
+	if err != nil {
+		return err
+	}
+	defer cl.Close()
 	batches := make(chan []*rawRow, 1)
 	acked := make(chan []*rawRow, 2)
 	g, ctx := errgroup.WithContext(ctx)
