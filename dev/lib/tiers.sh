@@ -54,7 +54,7 @@ tier_full() {
     POSTRIDER_TEST_SEED=1 run_tests simulations simulated -tags "$VIRTUAL_TAG"
 
     if [[ " ${USER_FLAGS[*]}" =~ \ --?run[\ =] ]]; then
-        say 'skipped because of -run: big tables, mixed fleet, broker kill, mutations, fuzzing'
+        say 'skipped because of -run: big tables, mixed fleet, broker kill, older servers, mutations, fuzzing'
         return
     fi
     POSTRIDER_TEST_BIG=1 run_tests big-tables has_big_tables -p 1 -run '^TestCase_C17_'
@@ -63,6 +63,7 @@ tier_full() {
         POSTRIDER_CRASH_OLDER=$WORK/released run_tests mixed-fleet runs_older_relay -run '^TestFleet_Older$'
     fi
     if is_selected relay/kafka && ((EUID == 0)) && debian; then run_broker_kill; fi
+    run_compat
     POSTRIDER_PLANTED=${POSTRIDER_PLANTED:-1} POSTRIDER_TEST_SEED=1 \
         run_tests mutations has_mutations -p 1 -tags "$VIRTUAL_TAG" -run '^TestPlantedBugs'
     run_fuzzers
