@@ -41,6 +41,7 @@ type app struct {
 
 	wake           wakeups
 	metricsExposed bool // by the listener or a service's registry
+	loggedIn       bool // to the database, at least once
 
 	unknownStatus int64 // rows at the latest check of watchUnknownStatus
 }
@@ -156,6 +157,9 @@ func (a *app) loop(ctx context.Context) error {
 			return fmt.Errorf("stopped before the outbox was drained: %w", context.Cause(ctx))
 		case err == nil, ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, relay.ErrOwnershipLost)):
 			return nil
+		case a.awaitsRotation(err):
+			a.waits(theDatabase, err.Error())
+			sleep(ctx, longestWait)
 		case setup != nil && setup.Kind != relay.SetupUnreachable:
 			return err
 		case errors.Is(err, relay.ErrOwnershipLost):
@@ -173,6 +177,7 @@ func (a *app) once(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	a.loggedIn = true
 	if w, ok := store.(interface{ Warnings() []string }); ok {
 		for _, n := range w.Warnings() {
 			a.log.Warn("outbox table warning", "warning", n)
