@@ -34,8 +34,9 @@ type gate struct {
 	owing    map[int32]int        // how many of them, by lane
 	landed   chan struct{}        // closed when a lane has no busy row any more, then made anew
 
-	barriers  map[string][]Doubt // by key, oldest first; see gate_barriers.go
-	reclaimed atomic.Int64       // expired claims settled since the poller last reported them
+	barriers   map[string][]Doubt // by key, oldest first; see gate_barriers.go
+	opaqueRows bool               // numeric row ids do not give the order either
+	reclaimed  atomic.Int64       // expired claims settled since the poller last reported them
 }
 
 // keyState is what the gate knows of one key.

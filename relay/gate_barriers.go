@@ -27,7 +27,7 @@ func (g *gate) expect(ds []Doubt) {
 			k.doubts[k.find(d.Row)].claimed = d.State == StateSending
 			continue
 		}
-		if !numeric(d.Row) {
+		if g.opaqueRows || !numeric(d.Row) {
 			unordered = append(unordered, d)
 		} else if i, known := g.barrier(d.Key, d.Row); known {
 			g.barriers[d.Key][i] = d

@@ -122,6 +122,9 @@ func New(o Options) *Relay {
 	// Three batches: one being read, one in flight, one being marked.
 	r.budget = newBudget(3*o.Batch, 3*o.BatchBytes)
 	r.gate = newGate(o.OnDead, o.LaneCount, r.Wake)
+	if s, ok := o.Store.(interface{ OpaqueRows() bool }); ok {
+		r.gate.opaqueRows = s.OpaqueRows()
+	}
 	r.owner = newOwner(o, r.gate, r.Wake, r.mostDoubts(), &r.status)
 	r.spread = newSpread(o, r.gate, r.waiting)
 	r.poller = newPoller(o, r.owner, r.gate, r.spread, r.wake)

@@ -2,11 +2,13 @@ package app
 
 import (
 	"context"
+	"errors"
 	"strings"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
+	"github.com/postrider/postrider/relay/internal/mapped"
 	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/mysql"
 	"github.com/postrider/postrider/relay/postgres"
@@ -42,7 +44,10 @@ func openStore(ctx context.Context, cfg *config.Config, readOnly bool) (Store, e
 	if cfg.LogOnly() {
 		return openParkedStore(ctx, o)
 	}
-	store, err := openTable(ctx, o)
+	store, err := opened(mapped.OpenIfNeeded(ctx, o))
+	if errors.Is(err, mapped.ErrNotNeeded) {
+		store, err = openTable(ctx, o)
+	}
 	if err != nil || readOnly {
 		return store, err
 	}

@@ -110,16 +110,19 @@ func (l *layout) checkIDs(shared *sqlstore.Checks) error {
 }
 
 func (l *layout) checkStates(ctx context.Context, db *sql.DB, shared *sqlstore.Checks) error {
+	return shared.States(func(_ relay.State, value string) (string, error) { return l.refusal(ctx, db, value), nil })
+}
+
+// refusal returns why the status column rejects a value, or "".
+func (l *layout) refusal(ctx context.Context, db *sql.DB, value string) string {
 	c, _ := l.catalog.column(l.cols.Status)
-	return shared.States(func(_ relay.State, value string) (string, error) {
-		switch {
-		case c.dataType == "enum" && !slices.ContainsFunc(enumWords(c.fullType), func(e string) bool { return strings.EqualFold(e, value) }),
-			slices.Contains(intTypes, c.dataType) && strings.Trim(value, "0123456789") != "",
-			slices.Contains(textTypes, c.dataType) && int64(utf8.RuneCountInString(value)) > c.length:
-			return "its type is " + c.fullType, nil
-		}
-		return l.refusedByCheck(ctx, db, value), nil
-	})
+	switch {
+	case c.dataType == "enum" && !slices.ContainsFunc(enumWords(c.fullType), func(e string) bool { return strings.EqualFold(e, value) }),
+		(slices.Contains(intTypes, c.dataType) || c.dataType == "bit") && strings.Trim(strings.TrimPrefix(value, "-"), "0123456789") != "",
+		slices.Contains(textTypes, c.dataType) && int64(utf8.RuneCountInString(value)) > c.length:
+		return "its type is " + c.fullType
+	}
+	return l.refusedByCheck(ctx, db, value)
 }
 
 // refusedByCheck asks the server itself to evaluate the CHECKs for a word. A clause that speaks of

@@ -58,7 +58,7 @@ func (o originServer) Origin(ctx context.Context) (origin position.Origin, err e
 	if err := o.s.db.QueryRowContext(ctx, "SELECT "+demoted).Scan(&origin.Down); err != nil {
 		return origin, err
 	}
-	if o.s.options.Table.AfterSend == "delete" {
+	if o.s.options.Table.AfterSend == "delete" || l.cols.ID == "" { // see tableAccess for the latter
 		return origin, nil // even the oldest row is recent, so a replica may lack it and reuse its id
 	}
 	var event sql.NullString

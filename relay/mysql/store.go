@@ -64,6 +64,13 @@ type cut struct {
 // Open connects and checks the table. Problems that a person must solve are *relay.SetupError; one of
 // kind SetupUnreachable may pass by itself.
 func Open(ctx context.Context, o relay.StoreOptions) (*Store, error) {
+	return openWith(ctx, o, (*Store).look)
+}
+
+// inspection reads the table and sets the store's layout.
+type inspection func(*Store, context.Context) error
+
+func openWith(ctx context.Context, o relay.StoreOptions, look inspection) (*Store, error) {
 	config, err := parseURL(o.URL)
 	if err != nil {
 		return nil, err
@@ -88,7 +95,7 @@ func Open(ctx context.Context, o relay.StoreOptions) (*Store, error) {
 	s.lanes.Store(&[]int32{})
 	bounded, cancel := s.bound(ctx)
 	defer cancel()
-	if err := s.open(bounded, s.options); err != nil {
+	if err := s.open(bounded, s.options, look); err != nil {
 		_ = s.Close()
 		if ctx.Err() != nil { // nothing is known of the server then
 			return nil, err
@@ -103,7 +110,7 @@ func Open(ctx context.Context, o relay.StoreOptions) (*Store, error) {
 	return s, nil
 }
 
-func (s *Store) open(ctx context.Context, o relay.StoreOptions) error {
+func (s *Store) open(ctx context.Context, o relay.StoreOptions, look inspection) error {
 	var err error
 	if s.server, err = probe(ctx, s.config); err != nil {
 		return err
@@ -115,7 +122,7 @@ func (s *Store) open(ctx context.Context, o relay.StoreOptions) error {
 	if s.db, err = open(s.config); err != nil {
 		return err
 	}
-	if err := s.look(ctx); err != nil {
+	if err := look(s, ctx); err != nil {
 		return err
 	}
 	if c, _ := s.layout().catalog.column(s.layout().cols.CreatedAt); c.utc && o.Table.TimeZone == "" {

@@ -28,6 +28,8 @@ type layout struct {
 	binary      binaryFields
 	notices     []string
 	warnings    []string
+
+	mappedPending string // tableAccess only: the condition for unsent rows
 }
 
 // maxLastError bounds what is kept in an unlimited last_error column.

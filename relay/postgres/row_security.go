@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -94,6 +95,8 @@ func (r rowSecurity) needs() []access {
 	}
 	if r.cols.Status != "" { // an updated row must also stay visible
 		needs = append(needs, access{"update", "w", false, unsent}, access{"mark", "w", true, written}, access{"mark", "r", false, written})
+	} else if r.mappedPending != "" && !r.delete {
+		needs = append(needs, access{"update", "w", false, unsent})
 	}
 	return needs
 }
@@ -174,7 +177,7 @@ func (r rowSecurity) sample(state string) string {
 		}
 	}
 	return fmt.Sprintf("SELECT * FROM (SELECT %s, %s AS postrider_unsent FROM %s t ORDER BY %s DESC LIMIT %d) s WHERE postrider_unsent",
-		strings.Join(columns, ", "), r.open(), r.table, quote(r.cols.ID), policySample)
+		strings.Join(columns, ", "), cmp.Or(r.mappedPending, r.open()), r.table, quote(r.cols.ID), policySample)
 }
 
 // scanNode is a node of EXPLAIN's output.

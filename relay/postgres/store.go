@@ -84,11 +84,8 @@ func Open(ctx context.Context, o relay.StoreOptions) (*Store, error) {
 	}
 	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
 	if pooled && o.Claim == relay.ClaimSingle && !o.ReadOnly {
-		refusal := &relay.SetupError{Kind: relay.SetupUsage, Thing: "database.url",
-			Reason: "the connection goes through a pooler, which cannot hold the advisory lock that gives this relay exclusive use of the table",
-			Fix:    "connect directly to PostgreSQL\nor set relay.claim: lanes"}
 		if err := preflight.Run(ctx, []preflight.Check{
-			{ID: "database.server", RelayOnly: true, Run: func() error { return refusal }},
+			{ID: "database.server", RelayOnly: true, Run: poolerRefusal},
 		}); err != nil {
 			return nil, err
 		}
@@ -117,14 +114,22 @@ func Open(ctx context.Context, o relay.StoreOptions) (*Store, error) {
 	}
 	s.keeper = newKeeper(s)
 	if pooled && !o.ReadOnly {
-		s.keeper.warnings = append(s.keeper.warnings, "the connection goes through a pooler, so no advisory lock excludes relays with a different relay.claim or outbox.name; "+
-			"stop all relays before changing either, or connect directly to PostgreSQL")
+		s.keeper.warnings = append(s.keeper.warnings, poolerWarning)
 	}
 	if err := s.keeper.noteRights(ctx); err != nil {
 		s.db.close()
 		return nil, fmt.Errorf("open the table: %w", err)
 	}
 	return s, nil
+}
+
+const poolerWarning = "the connection goes through a pooler, so no advisory lock excludes relays with a different relay.claim or outbox.name; " +
+	"stop all relays before changing either, or connect directly to PostgreSQL"
+
+func poolerRefusal() error {
+	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "database.url",
+		Reason: "the connection goes through a pooler, which cannot hold the advisory lock that gives this relay exclusive use of the table",
+		Fix:    "connect directly to PostgreSQL\nor set relay.claim: lanes"}
 }
 
 // Notices are facts that a person should know of, to be logged once at the start: which way of reading was

@@ -59,8 +59,8 @@ func payload(name string) string {
 	return fmt.Sprintf("CASE typeof(%[1]s) WHEN 'blob' THEN iif(length(%[1]s) = 0, '', %[1]s) WHEN 'null' THEN NULL ELSE CAST(%[1]s AS TEXT) END", col(name))
 }
 
-// newLayout checks the table against the configuration. Every problem is a *relay.SetupError.
-func newLayout(ctx context.Context, db *sql.DB, o relay.StoreOptions) (*layout, error) {
+// findTable returns a layout without columns.
+func findTable(ctx context.Context, db *sql.DB, o relay.StoreOptions) (*layout, error) {
 	c, found, near, err := readCatalog(ctx, db, o.Table.Name)
 	if err != nil {
 		return nil, err
@@ -75,6 +75,15 @@ func newLayout(ctx context.Context, db *sql.DB, o relay.StoreOptions) (*layout, 
 	if z := o.Table.TimeZone; z != "" && !strings.EqualFold(z, "UTC") && !strings.EqualFold(z, "Etc/UTC") {
 		return nil, usage("outbox.time_zone", fmt.Sprintf("cannot use %q: SQLite supports only UTC", z),
 			"leave it empty, and write times in UTC")
+	}
+	return l, nil
+}
+
+// newLayout checks the table against the configuration. Every problem is a *relay.SetupError.
+func newLayout(ctx context.Context, db *sql.DB, o relay.StoreOptions) (*layout, error) {
+	l, err := findTable(ctx, db, o)
+	if err != nil {
+		return nil, err
 	}
 	shared := l.sharedChecks(ctx, db, o)
 	if err := preflight.Run(ctx, []preflight.Check{

@@ -57,6 +57,13 @@ type Store struct {
 // Open opens the file and checks the table. It makes no file and no table; unless o.ReadOnly, it switches the file to
 // write-ahead logging. Problems that a person must solve are *relay.SetupError.
 func Open(ctx context.Context, o relay.StoreOptions) (*Store, error) {
+	return openWith(ctx, o, (*Store).look)
+}
+
+// inspection reads the table and sets the store's layout.
+type inspection func(*Store, context.Context) error
+
+func openWith(ctx context.Context, o relay.StoreOptions, look inspection) (*Store, error) {
 	loc, err := parseURL(o.URL)
 	if err != nil {
 		return nil, err
@@ -81,14 +88,14 @@ func Open(ctx context.Context, o relay.StoreOptions) (*Store, error) {
 	s.lanes.Store(&[]int32{})
 	ctx, cancel := s.bound(ctx)
 	defer cancel()
-	if err := s.open(ctx); err != nil {
+	if err := s.open(ctx, look); err != nil {
 		_ = s.Close()
 		return nil, s.setup(err)
 	}
 	return s, nil
 }
 
-func (s *Store) open(ctx context.Context) error {
+func (s *Store) open(ctx context.Context, look inspection) error {
 	if _, err := os.Stat(s.loc.path); err != nil {
 		return err
 	}
@@ -103,13 +110,13 @@ func (s *Store) open(ctx context.Context) error {
 	s.read.SetMaxOpenConns(4)
 	s.read.SetMaxIdleConns(2)
 	if s.options.ReadOnly && !preflight.Reporting(ctx) {
-		return s.look(ctx)
+		return look(s, ctx)
 	}
 	mode, err := s.switchToWAL(ctx)
 	if err != nil {
 		return fmt.Errorf("switch to write-ahead logging: %w", err)
 	}
-	if err := s.look(ctx); err != nil {
+	if err := look(s, ctx); err != nil {
 		return err
 	}
 	if mode != "wal" {
@@ -155,8 +162,7 @@ func (s *Store) tryWrite(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = tx.Rollback() }()
-	_, err = tx.ExecContext(ctx, fmt.Sprintf("UPDATE %[1]s SET %[2]s = %[2]s WHERE rowid = -1", s.layout().table,
-		col(s.layout().cols.Payload)))
+	_, err = tx.ExecContext(ctx, "DELETE FROM "+s.layout().table+" WHERE 0")
 	return err
 }
 

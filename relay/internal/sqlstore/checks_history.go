@@ -51,6 +51,12 @@ func (c *Checks) history() (column, sent string, err error) {
 	return "", "", nil
 }
 
+// SentColumn returns a column that records some row as sent although no status is mapped, or "".
+func (c *Checks) SentColumn() (string, error) {
+	column, _, err := c.history()
+	return column, err
+}
+
 // hasTime is the condition that a time is set. Some writers store a zero time instead of NULL.
 func (c *Checks) hasTime(column string) (string, error) {
 	zero := fmt.Sprintf("substr(%s, 1, 4) IN ('', '0', '0000', '0001', '1000', '1969', '1970', '-inf')", c.Text(column))

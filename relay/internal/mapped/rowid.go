@@ -1,0 +1,135 @@
+package mapped
+
+import (
+	"fmt"
+	"strings"
+
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+)
+
+// A row id is the text of the key columns, joined by commas. Binary values are in hexadecimal. In text, "%" is written
+// as "%25", a comma as "%2C" and the empty string as "%". SQLite types values rather than columns, so there a blob
+// starts with "%x", and an integer outside an integer column with "%i".
+//
+// Row ids are stored in the companion table and in progress records: the format must not change.
+
+// idsPerStatement keeps a list within the memory limit of MySQL's range optimizer.
+const idsPerStatement = 4000
+
+var (
+	idUnescaper  = strings.NewReplacer("%2C", ",", "%25", "%")
+	arrayEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
+)
+
+// rowID is the expression for a row's relay.RowID.
+func (s *Store) rowID() string {
+	if s.Engine == outbox.MySQL {
+		return s.exact("CONCAT(" + join(s.m.ID, ", ',', ", s.idPart) + ")")
+	}
+	return s.exact(join(s.m.ID, " || ',' || ", s.idPart))
+}
+
+func (s *Store) idPart(column string) string {
+	c := s.col(column)
+	text := s.exact(s.asText(c))
+	escaped := fmt.Sprintf("coalesce(nullif(replace(replace(%s, '%%', '%%25'), ',', '%%2C'), ''), '%%')", text)
+	switch k := s.kind(column); {
+	case k == kindInteger:
+		return text
+	case s.Engine == outbox.SQLite:
+		return fmt.Sprintf("CASE typeof(%[1]s) WHEN 'blob' THEN '%%x' || hex(%[1]s) WHEN 'integer' THEN '%%i' || %[1]s WHEN 'text' THEN %[2]s END", c, escaped)
+	case k == kindUUID:
+		return text
+	case k == kindBinary:
+		escaped = "coalesce(nullif(" + s.pick("encode("+c+", 'hex')", "LOWER(HEX("+c+"))", "") + ", ''), '%')"
+	}
+	return "CASE WHEN " + c + " IS NOT NULL THEN " + escaped + " END"
+}
+
+// rowsIn is the condition for the given rows, in a form that the key's index serves. It ignores ids that this table
+// cannot have, such as those in progress records from before a change of the mapping.
+func (s *Store) rowsIn(rows []relay.RowID) string {
+	kinds := make([]kind, len(s.m.ID))
+	for i, column := range s.m.ID {
+		kinds[i] = s.kind(column)
+	}
+	keys := make([][]string, 0, len(rows))
+	for _, row := range rows {
+		key := strings.Split(string(row), ",")
+		valid := len(key) == len(kinds)
+		for i := 0; valid && i < len(key); i++ {
+			key[i], valid = s.idLiteral(kinds[i], key[i])
+		}
+		if valid {
+			keys = append(keys, key)
+		}
+	}
+	columns := "(" + join(s.m.ID, ", ", s.col) + ")"
+	values := func(i int) string { return join(keys, ",", func(key []string) string { return key[i] }) }
+	switch {
+	case len(keys) == 0:
+		return "FALSE"
+	case s.Engine == outbox.Postgres && len(kinds) == 1:
+		return columns + " = ANY (" + s.literal("{"+values(0)+"}") + ")"
+	case s.Engine == outbox.Postgres:
+		arrays := make([]string, len(kinds))
+		for i, column := range s.m.ID {
+			arrays[i] = s.literal("{"+values(i)+"}") + "::" + s.column(column).FullType + "[]"
+		}
+		return columns + " IN (SELECT * FROM unnest(" + strings.Join(arrays, ", ") + "))"
+	case len(kinds) == 1:
+		return columns + " IN (" + values(0) + ")"
+	}
+	tuples := join(keys, ",", func(key []string) string { return "(" + strings.Join(key, ",") + ")" })
+	if s.Engine == outbox.SQLite { // a bare VALUES list would not use the index
+		tuples = "SELECT * FROM (VALUES " + tuples + ")"
+	}
+	return columns + " IN (" + tuples + ")"
+}
+
+// idLiteral turns one part of a row id into a literal or, on PostgreSQL, an array element.
+func (s *Store) idLiteral(k kind, part string) (literal string, valid bool) {
+	const hexDigits = "0123456789abcdefABCDEF"
+	switch {
+	case s.Engine != outbox.SQLite, k == kindInteger && isInteger(part):
+	case strings.HasPrefix(part, "%x"):
+		k, part = kindBinary, part[2:]
+	case strings.HasPrefix(part, "%i"):
+		k, part = kindInteger, part[2:]
+	default:
+		k = kindText
+	}
+	if part == "%" {
+		part = ""
+	}
+	switch {
+	case k == kindInteger:
+		return part, isInteger(part)
+	case k == kindBinary:
+		return fmt.Sprintf(s.pick(`"\\x%s"`, "x'%s'", "x'%s'"), part), len(part)%2 == 0 && strings.Trim(part, hexDigits) == ""
+	case s.Engine != outbox.Postgres:
+		return s.literal(idUnescaper.Replace(part)), true
+	case k == kindUUID:
+		return part, len(part) == 36 && strings.Trim(part, hexDigits+"-") == ""
+	}
+	return `"` + arrayEscaper.Replace(idUnescaper.Replace(part)) + `"`, true
+}
+
+// tag is an expression that tells apart two events that had the same row id, as after TRUNCATE.
+func (s *Store) tag() string {
+	c := s.col(s.tagColumn)
+	switch k := s.kind(s.tagColumn); {
+	case s.tagColumn == "":
+		return "''"
+	case s.Engine == outbox.SQLite: // it has no hash function
+		c = fmt.Sprintf("length(%[1]s) || ':' || hex(substr(%[1]s, 1, 512))", c)
+	case k == kindInstant: // its text depends on the session
+		c = s.asText(s.pick(s.micros(s.tagColumn), "UNIX_TIMESTAMP("+c+")", ""))
+	case k == kindLocalTime, k == kindInteger, k == kindUUID:
+		c = s.asText(c)
+	default:
+		c = s.pick("encode(sha224(convert_to("+c+"::text, 'UTF8')), 'base64')", "SHA2("+c+", 224)", "")
+	}
+	return s.exact("coalesce(" + c + ", '')")
+}

@@ -1,0 +1,70 @@
+package sqlstore
+
+import (
+	"context"
+	"database/sql"
+)
+
+// ReadRows implements Access.Read for database/sql.
+func ReadRows(ctx context.Context, conn *sql.Conn, query string, each func([][]byte) error) error {
+	rows, err := conn.QueryContext(ctx, query)
+	if err != nil {
+		return err
+	}
+	defer rows.Close()
+	columns, err := rows.Columns()
+	if err != nil {
+		return err
+	}
+	values, dest := make([][]byte, len(columns)), make([]any, len(columns))
+	for i := range values {
+		dest[i] = (*rawValue)(&values[i])
+	}
+	for rows.Next() {
+		if err := rows.Scan(dest...); err != nil {
+			return err
+		}
+		if err := each(values); err != nil {
+			return err
+		}
+	}
+	return rows.Err()
+}
+
+// rawValue reuses its buffer. Unlike sql.RawBytes, it never turns an empty value into NULL.
+type rawValue []byte
+
+func (v *rawValue) Scan(src any) error {
+	if *v == nil {
+		*v = rawValue{}
+	}
+	switch src := src.(type) {
+	case nil:
+		*v = nil
+	case []byte:
+		*v = append((*v)[:0], src...)
+	default:
+		var text sql.NullString
+		if err := text.Scan(src); err != nil {
+			return err
+		}
+		*v = append((*v)[:0], text.String...)
+	}
+	return nil
+}
+
+// ExecAll runs statements and adds up the rows that they matched.
+func ExecAll(ctx context.Context, tx *sql.Tx, statements []string) (total int64, err error) {
+	for _, statement := range statements {
+		result, err := tx.ExecContext(ctx, statement)
+		if err != nil {
+			return 0, err
+		}
+		n, err := result.RowsAffected()
+		if err != nil {
+			return 0, err
+		}
+		total += n
+	}
+	return total, nil
+}
