@@ -18,21 +18,23 @@ const (
 	seal = "partition_is_being_dropped"
 )
 
-// postgres takes no lock that conflicts with an INSERT. It keeps no session state, so it works through PgBouncer.
+// postgres takes no lock that conflicts with an INSERT, except to detach on PostgreSQL 13.
+// It keeps no session state, so it works through PgBouncer.
 type postgres struct {
 	*Table
 	oid                     int64
 	schema, table           string
 	parent, sequence, owner string // quoted
+	concurrentDetach        bool
 }
 
 func openPostgres(ctx context.Context, t *Table, name pgx.Identifier) (engine, error) {
 	t.micros, t.now, t.failed = "(extract(epoch FROM %s) * 1000000)::int8", "clock_timestamp()", "next_retry_at IS NOT NULL"
 	e := &postgres{Table: t, parent: name.Sanitize()}
 	return e, t.conn.QueryRowContext(ctx, `SELECT c.oid::int8, n.nspname, c.relname, c.relowner::regrole::text,
-		coalesce(pg_get_serial_sequence($1::text, 'id'), '')
+		coalesce(pg_get_serial_sequence($1::text, 'id'), ''), current_setting('server_version_num')::int >= 140000
 		FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = $1::text::regclass`, e.parent).
-		Scan(&e.oid, &e.schema, &e.table, &e.owner, &e.sequence)
+		Scan(&e.oid, &e.schema, &e.table, &e.owner, &e.sequence, &e.concurrentDetach)
 }
 
 func (e *postgres) name(n int64) string { return fmt.Sprintf("%s_p%d", e.table, n) }
@@ -65,7 +67,7 @@ func (e *postgres) exclude(ctx context.Context) (func(), error) {
 func (e *postgres) partitions(ctx context.Context) (all []Partition, err error) {
 	rows, err := e.conn.QueryContext(ctx, `SELECT c.relname, concat(pg_get_partkeydef(t.oid), ' ', pg_get_expr(c.relpartbound, c.oid)),
 			greatest(pg_stat_get_live_tuples(c.oid), c.reltuples::int8), coalesce(pg_total_relation_size(c.oid), 0),
-			k.oid IS NOT NULL, coalesce(i.inhdetachpending, false), i.inhrelid IS NULL, c.relnamespace = t.relnamespace
+			k.oid IS NOT NULL, coalesce((to_jsonb(i)->>'inhdetachpending')::bool, false), i.inhrelid IS NULL, c.relnamespace = t.relnamespace
 		FROM pg_class t, pg_class c LEFT JOIN pg_inherits i ON i.inhrelid = c.oid
 			LEFT JOIN pg_constraint k ON k.conrelid = c.oid AND k.conname = $2
 		WHERE t.oid = $1::int8::oid AND t.relkind = 'p' AND (i.inhparent = t.oid OR i.inhrelid IS NULL AND k.oid IS NOT NULL)`, e.oid, seal)
@@ -177,6 +179,10 @@ func (e *postgres) detach(ctx context.Context, p Partition) error {
 	if p.detached {
 		return nil
 	}
+	detach := "ALTER TABLE " + e.parent + " DETACH PARTITION " + p.source
+	if !e.concurrentDetach {
+		return e.ddl(ctx, detach)
+	}
 	how := " CONCURRENTLY"
 	if p.State == Dropping {
 		how = " FINALIZE"
@@ -184,7 +190,7 @@ func (e *postgres) detach(ctx context.Context, p Partition) error {
 	// CONCURRENTLY cannot run in a transaction, so SET LOCAL lock_timeout is not available.
 	bounded, cancel := context.WithTimeout(ctx, max(e.Wait, DefaultWait))
 	defer cancel()
-	_, err := e.db.ExecContext(bounded, "ALTER TABLE "+e.parent+" DETACH PARTITION "+p.source+how)
+	_, err := e.db.ExecContext(bounded, detach+how)
 	if err != nil && bounded.Err() != nil && ctx.Err() == nil {
 		return errLockTimeout
 	}

@@ -255,11 +255,14 @@ func TestPartitions_InterruptedDropIsCompleted(t *testing.T) {
 			r := newRig(t, onPostgres)
 			r.expiredPartition()
 			r.exec("ALTER TABLE outbox_events_p0 ADD CONSTRAINT partition_is_being_dropped CHECK (status IN ('SENT', 'DEAD')) NOT VALID")
-			const detach = "ALTER TABLE outbox_events DETACH PARTITION outbox_events_p0 CONCURRENTLY"
+			const detach = "ALTER TABLE outbox_events DETACH PARTITION outbox_events_p0"
 			switch stage {
 			case "detaching":
+				if r.count("current_setting('server_version_num')::int < 140000") > 0 {
+					t.Skip("PostgreSQL 13 cannot detach concurrently")
+				}
 				long := r.holdTransaction("SELECT count(*) FROM outbox_events")
-				_, err := openDB(t, r.url+"&lock_timeout=50").Exec(detach)
+				_, err := openDB(t, r.url+"&lock_timeout=50").Exec(detach + " CONCURRENTLY")
 				require.ErrorContains(t, err, "lock timeout")
 				require.NoError(t, long.Commit())
 				require.Equal(t, "dropping", r.partitionStates()[0])
