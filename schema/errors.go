@@ -89,6 +89,11 @@ func (c catalogue) explain(ctx context.Context, err error) error {
 			Fix: "connect as the owner of the tables"}
 	case strings.Contains(text, "Error 1142"), strings.Contains(text, "Error 1044"):
 		return c.explainMySQL(ctx, err)
+	case strings.Contains(text, "Error 1064"): // syntax
+		var version string
+		if c.conn.QueryRowContext(ctx, "SELECT VERSION()").Scan(&version) == nil {
+			return fmt.Errorf("server version %s rejects the %s schema (MySQL 8.0.16 or MariaDB 10.6 is the minimum): %w", version, c.dialect, err)
+		}
 	case strings.Contains(text, "readonly database"), strings.Contains(text, "unable to open database file"):
 		return &PermissionError{Right: "write access", On: "the database file", Err: err,
 			Fix: "make the file and its directory writable, and open it without mode=ro"}
