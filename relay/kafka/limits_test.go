@@ -45,3 +45,17 @@ func TestMaxRequestSize_CountsTheRequestHeader(t *testing.T) {
 		require.Nil(t, results[3].Failure)
 	}
 }
+
+func TestTransactions_UseTheConfiguredTimeout(t *testing.T) {
+	t.Parallel()
+	k := cluster(t, kfake.SeedTopics(1, "t"))
+	seed := k.ListenAddrs()[0]
+	s := openTx(t, seed, newLanes(t, seed, 1), Options{Patience: time.Minute}, "transaction.timeout.ms", "600000")
+	require.Equal(t, 10*time.Minute, s.timeoutFor(0))
+
+	k.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.InitProducerID}, Err: kerr.InvalidTransactionTimeout, Count: -1,
+		When: func(r kmsg.Request) bool { return r.(*kmsg.InitProducerIDRequest).TransactionTimeoutMillis > 14_000 }})
+	all := &ownership{owner: map[int32]string{}}
+	startGroup(t, seed, GroupOptions{Name: "shop", Table: "t", Lanes: 1, Flows: 1}, newKeeper(t, all, "a"), Options{}, "transaction.timeout.ms", "14000")
+	until(t, time.Minute, "the lane, although the default timeout is refused", func() bool { return all.has("a") == 1 })
+}

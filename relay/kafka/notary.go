@@ -139,7 +139,7 @@ func (g *Group) beginNotes(ctx context.Context) error {
 func (g *Group) settleNote(ctx context.Context) (err error) {
 	n := &g.notary
 	for g.o.Flows > 0 && !n.settled {
-		if n.producer, err = initProducer(ctx, g.lend.current().Client, n.id); err != nil {
+		if n.producer, err = initProducer(ctx, g.lend.current().Client, n.id, g.lend.cfg.shortestTransaction()); err != nil {
 			return err
 		}
 		// A new epoch is not enough here: when Kafka 3 rejects a delayed TxnOffsetCommit, it also forgets the offsets

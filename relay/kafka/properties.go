@@ -39,7 +39,8 @@ type Config struct {
 	receiveBuffer   int
 	telemetry       bool
 
-	consumerProtocol bool // group.protocol: consumer
+	transactionTimeout time.Duration
+	consumerProtocol   bool // group.protocol: consumer
 
 	tls      tlsSettings
 	sasl     saslSettings
@@ -100,6 +101,8 @@ func defaultConfig() Config {
 		metadataMaxAge:  5 * time.Minute,
 		connIdle:        9 * time.Minute,
 		tls:             tlsSettings{verifyHost: true},
+
+		transactionTimeout: transactionTimeout,
 	}
 }
 

@@ -25,7 +25,6 @@ var noEffectProperties = []Property{
 	noEffect("auto.include.jmx.reporter", "metrics are at /metrics"),
 	noEffect("default.api.timeout.ms", "request.timeout.ms bounds each request"),
 	noEffect("client.rack", "only consumers choose a broker by rack"),
-	noEffect("transaction.timeout.ms", "the relay configures its own transactions"),
 	noEffect("transaction.two.phase.commit.enable", "the relay configures its own transactions"),
 	noEffect("sasl.login.refresh.buffer.seconds", "tokens are refreshed shortly before they expire"),
 	noEffect("sasl.login.refresh.min.period.seconds", "tokens are refreshed shortly before they expire"),

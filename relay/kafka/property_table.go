@@ -40,6 +40,8 @@ var appliedProperties = []Property{
 	applied("compression.zstd.level", "3", "1 (fastest) to 22 (smallest), mapped to the nearest of the encoder's four levels", level("zstd", -131072, 22)),
 	applied("request.timeout.ms", "20000", "how long to wait for a broker's response before reconnecting; the broker may spend half of it waiting for replica acknowledgements. It also limits how far the relay extends its own timeouts for a slow cluster",
 		millis(1000, 1_800_000, func(c *Config, d durationMS) { c.requestTimeout = d })),
+	applied("transaction.timeout.ms", "15000", "how long the open transaction of a crashed relay can block read_committed consumers; the relay extends it for a slow cluster",
+		clampedMillis(1000, 900_000, func(c *Config, d durationMS) { c.transactionTimeout = d })),
 	applied("socket.connection.setup.timeout.ms", "5000", "timeout for one connection attempt, including the TLS handshake",
 		millis(100, 120_000, func(c *Config, d durationMS) { c.dialTimeout = d })),
 	applied("retry.backoff.ms", "100", "initial delay before retrying a failed request",

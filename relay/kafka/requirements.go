@@ -26,8 +26,8 @@ func (g *Group) checkTransactions(ctx context.Context) error {
 	switch {
 	case errors.Is(err, kerr.InvalidTransactionTimeout):
 		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "relay.delivery", Err: err,
-			Reason: fmt.Sprintf("exactly-once requires a transaction timeout of %s, which exceeds the brokers' transaction.max.timeout.ms", transactionTimeout),
-			Fix:    "raise transaction.max.timeout.ms on the brokers\nor set delivery: at-least-once"}
+			Reason: fmt.Sprintf("the transaction timeout of %s exceeds the brokers' transaction.max.timeout.ms", g.lend.cfg.transactionTimeout),
+			Fix:    "lower kafka.transaction.timeout.ms\nor raise transaction.max.timeout.ms on the brokers\nor set delivery: at-least-once"}
 	case err != nil:
 		return fmt.Errorf("initialize a transactional id: %w", err)
 	}

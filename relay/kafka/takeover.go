@@ -174,7 +174,7 @@ func (g *Group) fence(ctx context.Context, run string) error {
 	all.SetLimit(16)
 	for _, id := range ids {
 		all.Go(func() error {
-			_, err := initProducer(ctx, c, id)
+			_, err := initProducer(ctx, c, id, g.lend.cfg.shortestTransaction())
 			return err
 		})
 	}
@@ -214,9 +214,9 @@ func (g *Group) listTransactions(ctx context.Context, prefix string, states ...s
 
 // initProducer takes a transactional id over, which ends its open transaction; when it returns, readers of committed
 // records pass.
-func initProducer(ctx context.Context, c *kgo.Client, id string) (producer, error) {
+func initProducer(ctx context.Context, c *kgo.Client, id string, timeout time.Duration) (producer, error) {
 	req := kmsg.NewPtrInitProducerIDRequest()
-	req.TransactionalID, req.TransactionTimeoutMillis = &id, int32(transactionTimeout.Milliseconds())
+	req.TransactionalID, req.TransactionTimeoutMillis = &id, int32(timeout.Milliseconds())
 	for {
 		resp, err := req.RequestWith(ctx, c)
 		if err != nil {

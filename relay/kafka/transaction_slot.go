@@ -31,11 +31,16 @@ type slot struct {
 	base   *client // the sink's own client when this one was made: a topic that was made anew ages both
 }
 
-// transactionTimeout is how long brokers let a transaction stay open when its relay says nothing more.
+// transactionTimeout is the default of transaction.timeout.ms.
 const transactionTimeout = 15 * time.Second
 
 // maxTransactionTimeout is the brokers' default transaction.max.timeout.ms.
 const maxTransactionTimeout = 15 * time.Minute
+
+// shortestTransaction is the timeout that brokers must accept. A longer one is lowered until they do.
+func (c *Config) shortestTransaction() time.Duration {
+	return min(c.transactionTimeout, transactionTimeout)
+}
 
 // timeoutFor returns the transaction timeout for a Write of so many bytes. It has few values, since changing it takes a
 // new client.
@@ -44,15 +49,16 @@ func (t *Transactions) timeoutFor(bytes int64) time.Duration {
 	acks := max(t.patience.now, t.patienceFirst.now) - t.patience.least
 	transfer := min(s.window.transferTime(bytes)/3, s.cfg.requestTimeout)
 	t.delay.record(s.throttle.longest.get() + s.stepTimeout(0) + acks + transfer)
+	needed := maxTransactionTimeout
 	switch delay := t.delay.get(); {
-	case delay <= transactionTimeout/5:
-		return transactionTimeout
+	case delay <= s.cfg.shortestTransaction()/5:
+		needed = 0
 	case delay <= 30*time.Second:
-		return min(time.Minute, t.maxTimeout)
+		needed = time.Minute
 	case delay <= 2*time.Minute:
-		return min(5*time.Minute, t.maxTimeout)
+		needed = 5 * time.Minute
 	}
-	return t.maxTimeout
+	return min(max(needed, s.cfg.transactionTimeout), t.maxTimeout)
 }
 
 // preferConnected swaps a slot without a client for an idle one that has one, where connecting is slow.
@@ -95,8 +101,8 @@ func (s *slot) open(ctx context.Context, timeout time.Duration) (c *kgo.Client, 
 		return nil, "", kgo.ErrClientClosed
 	}
 	if _, _, err := c.ProducerID(ctx); err != nil {
-		if errors.Is(err, kerr.InvalidTransactionTimeout) && timeout > transactionTimeout {
-			s.t.maxTimeout = max(timeout/2, transactionTimeout)
+		if least := s.t.base.cfg.shortestTransaction(); errors.Is(err, kerr.InvalidTransactionTimeout) && timeout > least {
+			s.t.maxTimeout = max(timeout/2, least)
 			return s.open(ctx, s.t.maxTimeout)
 		}
 		return nil, "", fmt.Errorf("initialize transactional id %s: %w", id, err)
@@ -136,7 +142,7 @@ func (t *Transactions) nextID() string {
 
 func (t *Transactions) clientOptions(id string, timeout time.Duration) []kgo.Opt {
 	opts := t.base.clientOptions()
-	if timeout == transactionTimeout {
+	if timeout <= transactionTimeout {
 		opts = append(opts, t.overhead())
 	}
 	return append(opts,

@@ -60,7 +60,7 @@ func (t *Transactions) takeOver(ctx context.Context, id string) error {
 		return fmt.Errorf("create a Kafka client: %w", err)
 	}
 	defer c.Close()
-	_, err = initProducer(ctx, c, id)
+	_, err = initProducer(ctx, c, id, t.base.cfg.shortestTransaction())
 	return err
 }
 

@@ -139,7 +139,7 @@ func TestTransactions_FencedThoughCommitted(t *testing.T) {
 						break
 					}
 				}
-				_, err := initProducer(ctx, plainClient(t, seed), id)
+				_, err := initProducer(ctx, plainClient(t, seed), id, transactionTimeout)
 				fenced <- err
 			}()
 			r := sendTx(t, s, row(topic, "k", "1", 0))
@@ -163,7 +163,7 @@ func TestTransactions_FencedBeforeItsEnd(t *testing.T) {
 			var once sync.Once
 			g.set(func() {
 				g.wait = func(ctx context.Context) (err error) {
-					once.Do(func() { _, err = initProducer(ctx, c, fmt.Sprintf("%s/%s/0/2", g.topic, g.name)) })
+					once.Do(func() { _, err = initProducer(ctx, c, fmt.Sprintf("%s/%s/0/2", g.topic, g.name), transactionTimeout) })
 					return err
 				}
 			})
