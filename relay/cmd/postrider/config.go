@@ -138,18 +138,25 @@ func (c *cli) printFindings(problems config.Problems) error {
 }
 
 func configInit(c *cli) *cobra.Command {
-	var preset, connector string
+	var preset, connector, tableName string
 	cmd := &cobra.Command{
 		Use:   "init [FILE]",
 		Short: "Generate a commented configuration file",
 		Long: "Writes a file with the required keys set and all other keys commented out at their defaults.\n" +
-			"Writes to stdout if FILE is omitted or -. Never overwrites an existing file.",
-		Example: "  postrider config init postrider.yaml\n  postrider config init --preset article-mysql > postrider.yaml\n  postrider config init postrider.yaml --from-debezium connector.json",
-		Args:    args(cobra.MaximumNArgs(1)),
+			"Writes to stdout if FILE is omitted or -. Never overwrites an existing file.\n\n" +
+			"With --from-table, inspects that table at database.url and writes its mapping, with the evidence\n" +
+			"for each value and the numbers of pending and sent rows. If the table is ambiguous, it writes\n" +
+			"nothing and names the keys to pass with --set. Keys that you set are copied, except secrets.",
+		Example: "  postrider config init postrider.yaml\n  postrider config init --preset article-mysql > postrider.yaml\n  postrider config init postrider.yaml --from-debezium connector.json\n" +
+			"  postrider config init postrider.yaml --from-table outbox --database-url postgres://relay@db/shop --set topic=orders",
+		Args: args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, files []string) error {
 			text, err := config.Template(preset)
 			if err != nil {
 				return &usageError{thing: "--preset", reason: err.Error()}
+			}
+			if cmd.Flags().Changed("from-table") {
+				return c.initFromTable(cmd, tableName, files)
 			}
 			if cmd.Flags().Changed("from-debezium") {
 				if cmd.Flags().Changed("preset") && preset != "debezium" {
@@ -172,6 +179,7 @@ func configInit(c *cli) *cobra.Command {
 	}
 	cmd.Flags().StringVar(&preset, "preset", config.DefaultPreset, "table layout to start from")
 	cmd.Flags().StringVar(&connector, "from-debezium", "", "translate a Debezium outbox connector (JSON or .properties; - is stdin)")
+	cmd.Flags().StringVar(&tableName, "from-table", "", "infer the mapping from this live table (NAME or SCHEMA.NAME)")
 	_ = cmd.RegisterFlagCompletionFunc("preset", cobra.FixedCompletions(config.Presets(), cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }

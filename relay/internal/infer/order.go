@@ -1,0 +1,146 @@
+package infer
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/postrider/postrider/outbox"
+)
+
+var (
+	timeValue = regexp.MustCompile(`^(\d{4}-\d\d-\d\d.*|\d{9,19}(\.\d+)?|0)$`)
+	timeName  = regexp.MustCompile(`(at|edon|senton|time|date|timestamp|ts|created)$|^date`)
+	// sortableID matches UUIDv7 and ULID, which start with a time in this century.
+	sortableID = regexp.MustCompile(`(?i)^(0[1-3][0-9a-f]{6}-[0-9a-f]{4}-7.{21}|0[1-3][0-9a-z]{24})$`)
+)
+
+// isTime also accepts times stored as text or as epoch integers.
+func isTime(c *column) bool {
+	if c.kind == timestamp {
+		return true
+	}
+	return c.kind&temporal != 0 && every(c.values, timeValue.MatchString) &&
+		(slices.ContainsFunc(c.forms, timeName.MatchString) || slices.ContainsFunc(c.values, func(v string) bool { return v != "0" }))
+}
+
+func isSerial(c *column) bool  { return c.serial }
+func isInteger(c *column) bool { return c.kind == integer }
+
+func listOf(columns []*column) string { return strings.Join(names(columns), ", ") }
+
+// listed returns the columns that a setting names.
+func (in *inference) listed(key string) (columns []*column) {
+	for name := range strings.SplitSeq(in.value(key), ",") {
+		if c := in.column(strings.TrimSpace(name)); c != nil {
+			columns = append(columns, c)
+		}
+	}
+	return columns
+}
+
+// writable is false for a column that the user orders by, since writing it would move the row.
+func (in *inference) writable(c *column) bool {
+	return !slices.Contains(in.listed("outbox.order_by"), c)
+}
+
+func (in *inference) identity() []*column {
+	switch serial := filter(in.columns, isSerial); {
+	case in.has(columnKeys + "id"):
+	case len(in.keys) > 0:
+		in.set(columnKeys+"id", listOf(in.keys[0]), "primary or unique key")
+	case len(serial) > 0:
+		in.set(columnKeys+"id", serial[0].name, "numbered by the database; the table has no unique key")
+	default:
+		in.ask("has no primary key and no unique key on NOT NULL columns", "add --set outbox.columns.id=COLUMN, naming columns that identify a row")
+	}
+	return in.listed(columnKeys + "id")
+}
+
+// insertTime finds a creation time under an unfamiliar or misleading name, such as MassTransit's SentTime.
+// In a table with no known marker, a nullable time could be the marker and is left alone.
+func (in *inference) insertTime(marked bool) *column {
+	found := in.free(func(c *column) bool {
+		always := setOnInsert(c) || marked && in.sampled > 0 && in.filled(c) && !sentAtRole.fits(c)
+		return isTime(c) && always && !benignRole.fits(c) && !unrelatedTimeRole.fits(c) && !dueRole.fits(c)
+	})
+	if len(found) != 1 || in.has(columnKeys+"created_at") {
+		return nil
+	}
+	return in.assign("created_at", found[0], "the only time that every insert sets")
+}
+
+// order returns the columns that best reflect the order of writing, or nil.
+func (in *inference) order(id []*column, created *column) ([]*column, string) {
+	serial := filter(in.columns, isSerial)
+	sequence, _ := sequenceRole.best(in.free(in.filled))
+	if version := in.column("version"); version != nil && isInteger(version) && in.numbersEvents(version) {
+		sequence = append(sequence, version)
+	}
+	numeric := len(id) > 0 && every(id, isInteger)
+	switch {
+	case in.has("outbox.order_by"):
+		return in.listed("outbox.order_by"), ""
+	case len(id) > 1 && id[0].sqlType == "xid8":
+		return id, "the primary key starts with the transaction id"
+	case len(serial) > 0:
+		return serial[:1], "numbered by the database"
+	case len(sequence) > 0 && in.numbersEvents(sequence[0]):
+		return sequence[:1], "a sequence number in a unique key"
+	case created != nil && len(sequence) > 0:
+		return []*column{created, sequence[0]}, "the creation time, with a sequence number to break ties"
+	case created != nil && numeric:
+		return []*column{created}, "the creation time; the application assigns the ids, possibly in blocks"
+	case created != nil:
+		return []*column{created}, "the creation time; the database numbers no column"
+	case len(sequence) > 0:
+		return sequence[:1], "named like a sequence number"
+	case numeric:
+		in.warn("the application assigns %s, and there is no creation time; events are in order only if it assigns ascending values", listOf(id))
+		return id, "an integer key"
+	case len(id) == 1 && in.sampled > 0 && every(id[0].values, sortableID.MatchString):
+		return id, "the sampled ids are UUIDv7 or ULID, which sort by time"
+	}
+	return nil, ""
+}
+
+// numbersEvents reports whether c is unique in the table, or within each aggregate.
+func (in *inference) numbersEvents(c *column) bool {
+	return slices.ContainsFunc(in.keys, func(key []*column) bool {
+		return slices.Contains(key, c) && every(key, func(k *column) bool { return k == c || aggregateIDRole.fits(k) || aggregateRole.fits(k) })
+	})
+}
+
+func (in *inference) timeZone(times ...*column) {
+	for _, c := range times {
+		if c != nil && c.kind == timestamp && in.dialect != outbox.SQLite && strings.Contains(fold(c.name+" "+c.initial), "utc") {
+			in.set("outbox.time_zone", "UTC", "the name or default of "+c.name)
+		}
+	}
+}
+
+func (in *inference) orderBy(ctx context.Context, id, order []*column, evidence string) {
+	switch {
+	case in.has("outbox.order_by"), len(id) == 0, order == nil && in.logOnly():
+	case order == nil:
+		in.ask("no column gives the order in which rows were written",
+			"add --set outbox.order_by=COLUMN, or --set outbox.order_by=none to publish in any order",
+			"or read the change log, which is in commit order: --set relay.source=tail --set relay.after_send=leave")
+	case len(id) == 1 && isInteger(id[0]) && slices.Equal(id, order): // the default
+	default:
+		in.set("outbox.order_by", listOf(order), evidence)
+		if len(order) == 1 && !every(id, isInteger) && in.tied(ctx, order[0]) {
+			in.warn("some rows have the same %s, so their order is unknown; log tailing (relay.after_send: leave) keeps commit order", order[0].name)
+		}
+	}
+}
+
+// tied reports whether rows of one key share a value of c, as far as a sample shows.
+func (in *inference) tied(ctx context.Context, c *column) bool {
+	key := cmp.Or(in.mapped("message_key"), in.mapped("aggregate_id"), c)
+	return len(in.query(ctx, fmt.Sprintf("SELECT 1 FROM (SELECT %s AS a, %s AS b FROM %s LIMIT %d) s GROUP BY a, b HAVING COUNT(*) > 1",
+		in.ref(c), in.asText(key), in.quoted(), 2*sampleRows))) > 0
+}

@@ -1,0 +1,204 @@
+package infer
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/postrider/postrider/outbox"
+)
+
+// Bounds of the data sample.
+const (
+	sampleRows  = 100 // from each end of the primary key
+	sampleChars = 32 << 10
+)
+
+// kind is a set of column type families.
+type kind uint
+
+const (
+	text kind = 1 << iota
+	integer
+	boolean
+	timestamp
+	uuid
+	document // json, jsonb
+	binary
+	other
+
+	scalar   = text | integer | uuid | binary
+	content  = text | document | binary
+	temporal = timestamp | integer | text
+)
+
+var typeNames = []struct {
+	pattern *regexp.Regexp
+	kind    kind
+}{
+	{regexp.MustCompile(`\[\]$`), other},
+	{regexp.MustCompile(`^enum|char|text|clob|^string|^xml|^$`), text},
+	{regexp.MustCompile(`^bool|^bit(\(1\))?$`), boolean},
+	{regexp.MustCompile(`^(tiny|small|medium|big)?int(eger|\d)?\b|^xid8|^(numeric|decimal)\(\d+(,0)?\)`), integer},
+	{regexp.MustCompile(`^timestamp|^date`), timestamp},
+	{regexp.MustCompile(`^uuid|^guid|^binary\(16\)`), uuid},
+	{regexp.MustCompile(`^json`), document},
+	{regexp.MustCompile(`bytea|blob|binary`), binary},
+}
+
+func kindOf(sqlType string) kind {
+	for _, t := range typeNames {
+		if t.pattern.MatchString(strings.ToLower(sqlType)) {
+			return t.kind
+		}
+	}
+	return other
+}
+
+type column struct {
+	name, sqlType, comment string
+	kind                   kind
+	nullable               bool
+	serial                 bool     // numbered by the database
+	initial                string   // the default, without quotes or casts
+	labels                 []string // the values that an enum or CHECK allows
+	forms                  []string // see nameForms
+	values                 []string // the sampled values that are neither NULL nor empty
+}
+
+// table is a live table. After a query has failed, err is set and later queries return no rows.
+type table struct {
+	db      *sql.DB
+	dialect outbox.Dialect
+	err     error
+
+	schema, name string
+	columns      []*column
+	keys         [][]*column // unique keys, the primary key first
+	predicates   []string    // of partial indexes
+	siblings     []string    // the tables of its schema
+	sampled      int
+}
+
+// query returns rows as text, with NULL as "".
+func (t *table) query(ctx context.Context, statement string, args ...any) (out [][]string) {
+	if t.err != nil {
+		return nil
+	}
+	rows, err := t.db.QueryContext(ctx, statement, args...)
+	if t.err = err; err != nil {
+		return nil
+	}
+	defer func() { _ = rows.Close() }()
+	names, _ := rows.Columns() // fails only on closed rows, which Err reports
+	targets := make([]any, len(names))
+	for i := range targets {
+		targets[i] = new(sql.NullString)
+	}
+	for rows.Next() {
+		if t.err = rows.Scan(targets...); t.err != nil {
+			return nil
+		}
+		row := make([]string, len(targets))
+		for i, target := range targets {
+			row[i] = target.(*sql.NullString).String
+		}
+		out = append(out, row)
+	}
+	t.err = rows.Err()
+	return out
+}
+
+// list returns the first column of a query's rows.
+func (t *table) list(ctx context.Context, statement string, args ...any) (out []string) {
+	for _, row := range t.query(ctx, statement, args...) {
+		out = append(out, row[0])
+	}
+	return out
+}
+
+func (t *table) quoted() string {
+	return t.dialect.QuoteIdent(t.schema) + "." + t.dialect.QuoteIdent(t.name)
+}
+
+// ref qualifies the column, so that ORDER BY does not take it for an output column.
+func (t *table) ref(c *column) string {
+	return t.dialect.QuoteIdent(t.name) + "." + t.dialect.QuoteIdent(c.name)
+}
+
+// asText is an expression for the column's value as a configuration file would spell it.
+func (t *table) asText(c *column) string {
+	switch {
+	case c.kind == binary:
+		return t.ref(c)
+	case t.dialect == outbox.Postgres, t.dialect == outbox.SQLite:
+		return "CAST(" + t.ref(c) + " AS text)"
+	case c.kind == boolean:
+		return "CONCAT(" + t.ref(c) + " + 0)"
+	}
+	return "CONCAT(" + t.ref(c) + ")"
+}
+
+func (t *table) column(name string) *column {
+	if i := indexName(names(t.columns), name); i >= 0 {
+		return t.columns[i]
+	}
+	return nil
+}
+
+// indexName prefers the exact spelling to one that differs in case.
+func indexName(names []string, name string) int {
+	if i := slices.Index(names, name); i >= 0 {
+		return i
+	}
+	return slices.IndexFunc(names, func(n string) bool { return strings.EqualFold(n, name) })
+}
+
+func names(columns []*column) (out []string) {
+	for _, c := range columns {
+		out = append(out, c.name)
+	}
+	return out
+}
+
+// sample reads rows from both ends of the key, where history and backlog usually are.
+func (t *table) sample(ctx context.Context) {
+	var cells []string
+	for _, c := range t.columns {
+		cells = append(cells, fmt.Sprintf("substr(%s, 1, %d)", t.asText(c), sampleChars))
+	}
+	read := func(order string, limit int) [][]string {
+		return t.query(ctx, fmt.Sprintf("SELECT %s FROM %s %s LIMIT %d", strings.Join(cells, ", "), t.quoted(), order, limit))
+	}
+	rows := read("", 2*sampleRows)
+	if len(rows) == 2*sampleRows && len(t.keys) > 0 {
+		order := "ORDER BY " + t.ref(t.keys[0][0])
+		rows = append(read(order, sampleRows), read(order+" DESC", sampleRows)...)
+	}
+	t.sampled = len(rows)
+	for _, row := range rows {
+		for i, value := range row {
+			if value != "" {
+				t.columns[i].values = append(t.columns[i].values, value)
+			}
+		}
+	}
+}
+
+// filled reports whether every row appears to have a value in c.
+func (t *table) filled(c *column) bool { return len(c.values) == t.sampled }
+
+func every[T any](items []T, ok func(T) bool) bool {
+	return !slices.ContainsFunc(items, func(item T) bool { return !ok(item) })
+}
+
+func filter[T any](items []T, keep func(T) bool) []T {
+	return slices.DeleteFunc(slices.Clone(items), func(item T) bool { return !keep(item) })
+}
+
+func distinct(values []string) []string { return slices.Compact(slices.Sorted(slices.Values(values))) }
+
+func repeats(values []string) bool { return len(distinct(values)) < len(values) }
