@@ -29,7 +29,7 @@ func Create(ctx context.Context, client kmsg.Requestor, name string, partitions 
 				kmsg.CreateTopicsRequestTopicConfig{Name: "max.message.bytes", Value: kmsg.StringPtr(strconv.Itoa(limit))})
 		}
 		err = create(ctx, client, topic)
-		if !errors.Is(err, kerr.PolicyViolation) && !errors.Is(err, kerr.InvalidConfig) {
+		if !errors.Is(err, kerr.PolicyViolation) && !errors.Is(err, kerr.InvalidConfig) && !errors.Is(err, kerr.InvalidRequest) {
 			break
 		}
 	}

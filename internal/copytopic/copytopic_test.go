@@ -10,7 +10,10 @@ import (
 )
 
 // cappedCluster refuses a max.message.bytes above its cap.
-type cappedCluster struct{ cap, requested int }
+type cappedCluster struct {
+	cap, requested int
+	refusal        *kerr.Error
+}
 
 func (c *cappedCluster) Request(_ context.Context, r kmsg.Request) (kmsg.Response, error) {
 	c.requested = 0
@@ -21,16 +24,18 @@ func (c *cappedCluster) Request(_ context.Context, r kmsg.Request) (kmsg.Respons
 	}
 	topics := make([]kmsg.CreateTopicsResponseTopic, 1)
 	if c.requested > c.cap {
-		topics[0].ErrorCode = kerr.PolicyViolation.Code
+		topics[0].ErrorCode = c.refusal.Code
 	}
 	return &kmsg.CreateTopicsResponse{Topics: topics}, nil
 }
 
 func TestCreate_StaysWithinClusterPolicy(t *testing.T) {
 	for limit, want := range map[int]int{1 << 30: MaxBytes, 8 << 20: 8 << 20, 1 << 20: 0} {
-		cluster := &cappedCluster{cap: limit}
-		if err := Create(t.Context(), cluster, "g.dead", 1, 1); err != nil || cluster.requested != want {
-			t.Errorf("cap %d: created with %d, error %v; want %d", limit, cluster.requested, err, want)
+		for _, refusal := range []*kerr.Error{kerr.PolicyViolation, kerr.InvalidConfig, kerr.InvalidRequest} {
+			cluster := &cappedCluster{cap: limit, refusal: refusal}
+			if err := Create(t.Context(), cluster, "g.dead", 1, 1); err != nil || cluster.requested != want {
+				t.Errorf("cap %d: created with %d, error %v; want %d", limit, cluster.requested, err, want)
+			}
 		}
 	}
 }

@@ -154,6 +154,9 @@ func (c *checker) kafka(judge func(map[string]string) error) {
 					delete(c.Kafka, name)
 					continue
 				}
+				if strings.IndexAny(c.Kafka[name].Reveal(), `"'`) == 0 {
+					fix = "remove the quotes, which are part of the value in a properties file"
+				}
 				fix = cmp.Or(fix, "a value in the kafka section overrides the file")
 			}
 			if meant := kafkaSynonyms[plainName(name)]; meant != "" {

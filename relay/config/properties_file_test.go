@@ -84,6 +84,7 @@ func TestPropertiesFile_Problems(t *testing.T) {
 	t.Parallel()
 	for text, want := range map[string]string{
 		"":                        "kafka_properties_file: the file is empty",
+		`acks="all"`:              "remove the quotes",
 		"\nacks=1":                "client.properties:2:1: kafka.acks: only all",
 		"security.protocl=SSL":    "did you mean security.protocol?",
 		"acks\u00a0=all":          "invisible",

@@ -87,9 +87,13 @@ func (s *Sink) fill(hint, topic string) string {
 	if !strings.Contains(hint, "{") {
 		return hint
 	}
+	var principal string
+	if strings.Contains(hint, "{principal}") {
+		principal = s.cfg.Principal() // may decrypt a keystore
+	}
 	replicas := min(max(s.brokers.Load(), 1), 3)
 	return strings.NewReplacer("{replicas}", strconv.Itoa(int(replicas)), "{servers}", strings.Join(s.cfg.Seeds, ","), "{topic}", topic,
-		"{principal}", s.cfg.Principal()).Replace(hint)
+		"{principal}", principal).Replace(hint)
 }
 
 // tooLargeFor tells the sizes that the broker's answer leaves out.
