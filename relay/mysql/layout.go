@@ -73,6 +73,10 @@ func newLayout(ctx context.Context, db *sql.DB, s server, o relay.StoreOptions) 
 
 func (l *layout) resolve(ctx context.Context, db *sql.DB, s server, want relay.Columns) error {
 	l.cols = want
+	return l.resolver(ctx, db, s).Resolve(&l.cols, &l.notices)
+}
+
+func (l *layout) resolver(ctx context.Context, db *sql.DB, s server) sqlstore.Resolver {
 	return sqlstore.Resolver{
 		Table: l.table, Columns: l.catalog.columnNames(),
 		Find: func(name string) string { c, _ := l.catalog.column(name); return c.name },
@@ -82,7 +86,7 @@ func (l *layout) resolve(ctx context.Context, db *sql.DB, s server, want relay.C
 			}
 			return l.catalog.right(s, fmt.Sprintf("user %s lacks the SELECT privilege on column %q", s.user, name), "SELECT, UPDATE", nil)
 		},
-	}.Resolve(&l.cols, &l.notices)
+	}
 }
 
 // col quotes the column's name, or gives NULL when the table has none.

@@ -1,7 +1,6 @@
 package mysql
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"database/sql"
@@ -15,6 +14,7 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/mapping"
 	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
@@ -37,11 +37,11 @@ func OpenLogTable(ctx context.Context, url string, table relay.Table) (_ *sqlsto
 	if err := s.zone(ctx, c, table); err != nil {
 		return nil, err
 	}
-	l, err := logLayout(ctx, c, s, table)
+	l, err := newLogLayout(ctx, c, s, table)
 	if err != nil {
 		return nil, err
 	}
-	if created, _ := l.catalog.column(l.cols.CreatedAt); created.utc && table.TimeZone == "" {
+	if created, _ := l.catalog.column(l.mapping.Columns.CreatedAt); created.utc && table.TimeZone == "" {
 		c.Params["time_zone"] = "'+00:00'"
 	}
 	db, err := open(c)
@@ -56,8 +56,8 @@ func OpenLogTable(ctx context.Context, url string, table relay.Table) (_ *sqlsto
 			refreshCredentials(current, url)
 			return current.User, current.Passwd, replicationTLS(current)
 		},
-		Schema: l.catalog.schema, Name: l.catalog.name, Quoted: l.table, Columns: l.cols, Types: map[string]string{},
-		Event: l.logEvent,
+		Schema: l.catalog.schema, Name: l.catalog.name, Quoted: l.table, Types: map[string]string{},
+		Mapping: l.mapping, Warnings: l.mapping.Warnings(l.isInteger),
 		Snapshot: func(ctx context.Context, opened func() error, each func(*relay.Event) error) error {
 			return l.snapshot(ctx, snapshotConfig(c, s), opened, each)
 		},
@@ -84,51 +84,40 @@ func replicationTLS(c *driver.Config) *tls.Config {
 }
 
 // logLayout omits what only polling needs: an integer id, a status and write access.
-func logLayout(ctx context.Context, c *driver.Config, s server, table relay.Table) (*layout, error) {
+type logLayout struct {
+	layout
+	mapping *mapping.Log
+}
+
+func newLogLayout(ctx context.Context, c *driver.Config, s server, table relay.Table) (*logLayout, error) {
 	db, err := open(c)
 	if err != nil {
 		return nil, err
 	}
 	defer db.Close()
-	l := &layout{states: table.States}
+	l := new(logLayout)
 	if l.catalog, err = readCatalog(ctx, db, s, table.Name); err != nil {
 		return nil, err
 	}
 	l.table = l.catalog.table()
-	if err := l.resolve(ctx, db, s, table.Columns); err != nil {
+	if l.mapping, err = mapping.ResolveLog(table, l.resolver(ctx, db, s)); err != nil {
 		return nil, err
 	}
-	l.cols.EventID = cmp.Or(l.cols.EventID, l.cols.ID)
-	l.key = sqlstore.KeyExpr(&l.cols, l.bytesOf)
+	l.mapping.IgnoresCase = func(name string) bool {
+		c, _ := l.catalog.column(name)
+		return c.anyCase || c.name == l.cols.Status || c.dataType == "uuid" || l.isUUID(name)
+	}
+	l.cols = l.mapping.Columns
+	if created, _ := l.catalog.column(l.cols.CreatedAt); !slices.Contains(timeTypes, created.dataType) {
+		l.cols.CreatedAt = "" // parsed in Go
+	}
+	l.cols.SentAt = "" // any type can be NULL
 	return l, l.checkTypes()
 }
 
-func (l *layout) logEvent(v sqlstore.LogRow) (relay.Event, error) {
-	r := eventRow{
-		row: v.ID.String, id: v.EventID, aggregateType: v.AggregateType, aggregateID: v.AggregateID, eventType: v.EventType,
-		topic: v.Topic, key: v.Key, status: v.Status, payload: v.Payload, headers: v.Headers,
-	}
-	if l.state(v.Status.String, 0) == relay.StateDead && strings.HasPrefix(v.LastError, sqlstore.DiscardedPrefix) {
-		return relay.Event{State: relay.StateSent}, nil
-	}
-	return r.unmarkedEvent(l)
-}
-
-// unmarkedEvent returns an event that is either sent or new. A row that polling would hold back is malformed,
-// so that it is parked for an operator.
-func (r *eventRow) unmarkedEvent(l *layout) (relay.Event, error) {
-	e, err := r.event(l)
-	switch e.State {
-	case relay.StateSent:
-		return e, err
-	case relay.StateNew, relay.StateFailed, relay.StateSending:
-	case relay.StateDead:
-		e.Malformed = errors.New("the row is marked as dead in the outbox table")
-	default:
-		e.Malformed = fmt.Errorf("status %.40q is not in outbox.states", r.status.String)
-	}
-	e.State, e.RetryCount = relay.StateNew, 0
-	return e, err
+func (l *layout) isInteger(name string) bool {
+	c, _ := l.catalog.column(name)
+	return slices.Contains(intTypes, c.dataType)
 }
 
 // snapshotConfig lifts the time limits, because a snapshot is one query that is read at Kafka's pace.
@@ -145,7 +134,7 @@ func snapshotConfig(c *driver.Config, s server) *driver.Config {
 	return c
 }
 
-func (l *layout) snapshot(ctx context.Context, c *driver.Config, opened func() error, each func(*relay.Event) error) error {
+func (l *logLayout) snapshot(ctx context.Context, c *driver.Config, opened func() error, each func(*relay.Event) error) error {
 	db, err := open(c)
 	if err != nil {
 		return err
@@ -167,17 +156,27 @@ func (l *layout) snapshot(ctx context.Context, c *driver.Config, opened func() e
 		return err
 	}
 	defer rows.Close()
-	r := newEventRow()
-	var id sql.NullString
-	r.dest[0], r.dest[1] = &id, new(any)
+	var created sql.NullString
+	var now float64
+	values, dest := make([][]byte, len(l.mapping.Read)), []any{&now, &created}
+	for i := range values {
+		dest = append(dest, &values[i])
+	}
 	for rows.Next() {
-		if err := rows.Scan(r.dest...); err != nil {
+		if err := rows.Scan(dest...); err != nil {
 			return err
 		}
-		r.row = id.String
-		e, err := r.unmarkedEvent(l)
-		if err != nil {
+		var e relay.Event
+		if !l.mapping.Event(&e, values) {
+			continue
+		}
+		if l.cols.CreatedAt == "" || !created.Valid {
+			e.CreatedAt = mapping.ParseTime(created.String)
+		} else if e.CreatedAt, err = moment(created.String); err != nil {
 			return err
+		}
+		if !e.CreatedAt.IsZero() {
+			e.Age = max(0, time.UnixMicro(int64(now*1e6)).Sub(e.CreatedAt))
 		}
 		if err := each(&e); err != nil {
 			return err
@@ -186,23 +185,39 @@ func (l *layout) snapshot(ctx context.Context, c *driver.Config, opened func() e
 	return rows.Err()
 }
 
-func (l *layout) snapshotQuery() string {
-	unsent := "TRUE"
-	if l.cols.Status != "" {
-		unsent = fmt.Sprintf("(%s = %s OR %[1]s = %[3]s AND %s LIKE %s) IS NOT TRUE", "CAST("+col(l.cols.Status)+" AS CHAR)",
-			quote(l.states.Sent), quote(l.states.Dead), col(l.cols.LastError), quote(sqlstore.DiscardedPrefix+"%"))
-	} else if l.cols.SentAt != "" {
-		unsent = col(l.cols.SentAt) + " IS NULL"
+func (l *logLayout) snapshotQuery() string {
+	m, unsent := l.mapping, "TRUE"
+	switch m.Marker {
+	case mapping.ByStatus:
+		unsent = fmt.Sprintf("(CAST(%s AS CHAR) = %s) IS NOT TRUE", col(m.Columns.Status), quote(m.Table.States.Sent))
+	case mapping.ByNullTime:
+		unsent = sqlstore.UnsetTime("CAST(" + col(m.Columns.SentAt) + " AS CHAR)")
 	}
-	list, id := l.textOf(l.cols.ID)+", "+l.eventColumns(true), l.table+"."+col(l.cols.ID)
-	order := id
-	if c, _ := l.catalog.column(l.cols.ID); !slices.Contains(intTypes, c.dataType) && l.cols.CreatedAt != "" {
-		order = col(l.cols.CreatedAt) + ", " + id
-		if l.catalog.unique(c.name) && !c.nullable {
-			// Sort the ids alone: a large JSON payload overflows MySQL's sort buffer.
-			return fmt.Sprintf("SELECT %s FROM (SELECT %s AS postrider_id FROM %s WHERE %s ORDER BY %s LIMIT 9223372036854775807) postrider_ids "+
-				"STRAIGHT_JOIN %[3]s ON %[2]s = postrider_id", list, id, l.table, unsent, order)
+	list := "UNIX_TIMESTAMP(NOW(6)), "
+	if l.cols.CreatedAt != "" {
+		list += instant(l.cols.CreatedAt)
+	} else {
+		list += col(m.Columns.CreatedAt)
+	}
+	for i, name := range m.Read {
+		if m.Identifies(i) {
+			list += ", " + l.textOf(name)
+		} else {
+			list += ", " + col(name)
 		}
+	}
+	columns, total := m.SnapshotOrder(l.isInteger)
+	if !total {
+		columns = append(columns, m.ID...)
+	}
+	for i, name := range columns {
+		columns[i] = l.table + "." + col(name)
+	}
+	order := strings.Join(columns, ", ")
+	if id, ok := l.catalog.column(m.Columns.ID); ok && len(columns) > 1 && l.catalog.unique(id.name) && !id.nullable {
+		// Sort the ids alone: a large JSON payload overflows MySQL's sort buffer.
+		return fmt.Sprintf("SELECT %s FROM (SELECT %s AS postrider_id FROM %s WHERE %s ORDER BY %s LIMIT 9223372036854775807) postrider_ids "+
+			"STRAIGHT_JOIN %[3]s ON %[3]s.%[2]s = postrider_id", list, col(id.name), l.table, unsent, order)
 	}
 	return fmt.Sprintf("SELECT %s FROM %s WHERE %s ORDER BY %s", list, l.table, unsent, order)
 }

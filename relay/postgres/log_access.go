@@ -3,11 +3,11 @@ package postgres
 import (
 	"cmp"
 	"context"
-	"slices"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/mapping"
 	"github.com/postrider/postrider/relay/internal/pgtable"
 )
 
@@ -34,24 +34,22 @@ func describeForLog(ctx context.Context, conn *pgx.Conn, table relay.Table) (*pg
 	if err != nil {
 		return nil, err
 	}
-	l := &layout{catalog: c, table: c.quoted(), cols: table.Columns, zone: cmp.Or(table.TimeZone, c.zone)}
-	for _, check := range []func() error{l.checkServer, l.resolve, l.checkTypes, func() error { return l.checkZone(ctx, conn) }} {
-		if err := check(); err != nil {
-			return nil, err
-		}
+	l := &layout{catalog: c, table: c.quoted(), zone: cmp.Or(table.TimeZone, c.zone)}
+	m, err := mapping.ResolveLog(table, mapping.Catalog{Table: l.table, Columns: c.columnNames(), Find: func(name string) string {
+		found, _ := c.column(name)
+		return found.name
+	}})
+	if err := cmp.Or(l.checkServer(), err); err != nil {
+		return nil, err
 	}
-	states := table.States
-	if status, _ := c.column(l.cols.Status); status.kind == "bool" { // "f", "no" and "0" all mean false
-		for _, word := range []*string{&states.New, &states.Sending, &states.Sent, &states.Failed, &states.Dead} {
-			// A value that is no boolean stays as it is, and matches no row.
-			if err := conn.QueryRow(ctx, "SELECT $1::text::bool::text", *word).Scan(word); conn.IsClosed() {
-				return nil, err
-			}
-		}
+	l.cols = relay.Columns{Payload: m.Columns.Payload, Headers: m.Columns.Headers}
+	if l.naive(m.Columns.CreatedAt) {
+		l.cols.CreatedAt = m.Columns.CreatedAt
 	}
-	id, _ := c.column(l.cols.ID)
+	if err := cmp.Or(l.checkTypes(), l.checkZone(ctx, conn)); err != nil {
+		return nil, err
+	}
 	return &pgtable.Table{
-		OID: c.oid, Name: l.table, User: quote(c.user), Columns: l.cols, States: states, Zone: l.zone,
-		IntegerID: slices.Contains([]string{"int2", "int4", "int8"}, id.kind), RowSecurity: c.rowSecurity,
+		OID: c.oid, Name: l.table, User: quote(c.user), Mapping: m, Zone: l.zone, Integer: l.isInteger, RowSecurity: c.rowSecurity,
 	}, nil
 }

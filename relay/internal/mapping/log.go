@@ -126,3 +126,20 @@ func ParseTime(text string) time.Time {
 	}
 	return time.Unix(n/perSecond, n%perSecond*(1e9/perSecond)).UTC()
 }
+
+// SnapshotOrder returns the columns that order a snapshot, and whether they leave no ties.
+func (l *Log) SnapshotOrder(integer func(column string) bool) (columns []string, total bool) {
+	columns = slices.Clone(l.OrderBy)
+	if !slices.ContainsFunc(l.ID, func(column string) bool { return !integer(column) }) {
+		return append(columns, l.ID...), true
+	}
+	if len(columns) == 0 {
+		include(&columns, l.Columns.CreatedAt)
+	}
+	return columns, false
+}
+
+// Warnings omits those about order, which comes from the log.
+func (l *Log) Warnings(integer func(column string) bool) []string {
+	return l.IDWarnings(integer, func(string) bool { return true })
+}

@@ -123,9 +123,9 @@ func (s *logSource) planDrop(ctx context.Context, store parked.Store, deletes bo
 		return s.conflict(fmt.Sprintf("the log holds unpublished events that polling would not find: %d", len(stranded)), hintDrain+orForce)
 	case deletes:
 		res.Published, res.Rows = "delete", published
-	case table.Columns.Status != "" && s.cfg.Outbox.States.Sent != "":
+	case table.CanMark():
 		res.Published, res.Rows = "mark", published
-	case published > 0: // also if the table cannot be polled yet: it may get an integer id later
+	case published > 0:
 		return s.conflict(fmt.Sprintf("the table has no status column, so polling would republish its published rows: %d", published),
 			"add --delete-published to delete them"+orForce)
 	}

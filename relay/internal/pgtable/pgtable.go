@@ -7,6 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/mapping"
 )
 
 // Access reaches a database as the store does.
@@ -22,11 +23,10 @@ type Access struct {
 // Table is an outbox table as the catalog describes it.
 type Table struct {
 	OID         uint32
-	Name        string        // quoted, with its schema
-	User        string        // the current role, quoted
-	Columns     relay.Columns // resolved
-	States      relay.States  // as the status column renders them
-	Zone        string        // of timestamps without a time zone
-	IntegerID   bool
+	Name        string // quoted, with its schema
+	User        string // the current role, quoted
+	Mapping     *mapping.Log
+	Zone        string // of timestamps without a time zone
+	Integer     func(column string) bool
 	RowSecurity bool // policies apply to User
 }

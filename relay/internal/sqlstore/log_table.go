@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/mapping"
 )
 
 // LogTable is what the MySQL store shares with the binlog reader, so that both connect and map rows alike.
@@ -21,20 +22,12 @@ type LogTable struct {
 	ConnectTimeout time.Duration
 
 	Schema, Name, Quoted string
-	Columns              relay.Columns     // resolved
+	Mapping              *mapping.Log
+	Warnings             []string
 	Types                map[string]string // full column types by name
 
-	// Event maps a row, except for its times. A sent or discarded row has StateSent.
-	Event func(LogRow) (relay.Event, error)
 	// Snapshot opens a read view, calls opened, and then passes each unsent row to each.
 	Snapshot func(ctx context.Context, opened func() error, each func(*relay.Event) error) error
 	// Demoted reports whether the server is read-only.
 	Demoted func(context.Context) (bool, error)
-}
-
-// LogRow holds column values as a SELECT would return them.
-type LogRow struct {
-	ID, EventID, AggregateType, AggregateID, EventType, Topic, Key, Status sql.NullString
-	Payload, Headers                                                       []byte
-	LastError                                                              string
 }

@@ -77,9 +77,8 @@ func (l *log) checkSettings(p *problems, settings map[string]string) {
 var decodableType = regexp.MustCompile(`^(enum\(|((tiny|small|medium|big|long|var)?(int|char|binary|text|blob)|json|uuid|decimal|date)(\([\d,]+\))?( unsigned)?$)`)
 
 func (l *log) checkColumns(p *problems) {
-	mapped := fieldNames(&l.table.Columns)
 	for name, columnType := range l.table.Types {
-		text := slices.ContainsFunc(mapped[:fieldCreatedAt], func(m *string) bool { return *m == name })
+		text := slices.Contains(l.table.Mapping.Read, name)
 		if text && !decodableType.MatchString(columnType) || strings.HasSuffix(columnType, "COMPRESSED*/") {
 			p.add(fmt.Sprintf("column %q is %s, which the relay cannot read from the log", name, columnType),
 				fmt.Sprintf("change column %q to a plain text, binary or integer type", name))

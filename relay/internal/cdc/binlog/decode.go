@@ -4,42 +4,18 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"database/sql"
 	"encoding/hex"
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	gomysql "github.com/go-mysql-org/go-mysql/mysql"
 	"github.com/go-mysql-org/go-mysql/replication"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/sqlstore"
+	"github.com/postrider/postrider/relay/internal/mapping"
 )
-
-// The logical columns that make an event. Up to fieldKey, BINARY(16) is a UUID.
-const (
-	fieldID = iota
-	fieldEventID
-	fieldAggregateID
-	fieldKey
-	fieldAggregateType
-	fieldEventType
-	fieldTopic
-	fieldStatus
-	fieldLastError
-	fieldPayload
-	fieldHeaders
-	fieldCreatedAt
-	fieldCount
-)
-
-func fieldNames(c *relay.Columns) [fieldCount]*string {
-	return [...]*string{&c.ID, &c.EventID, &c.AggregateID, &c.MessageKey, &c.AggregateType, &c.EventType,
-		&c.Topic, &c.Status, &c.LastError, &c.Payload, &c.Headers, &c.CreatedAt}
-}
 
 // column is a mapped column as it was defined when the row was written.
 type column struct {
@@ -50,13 +26,17 @@ type column struct {
 	uuid    bool
 	labels  []string // of an ENUM
 	charset *charset
+	buffer  []byte
 }
 
 // decoder turns row events into the events that polling would return.
 type decoder struct {
 	log        *log
 	definition []byte
-	columns    [fieldCount]*column
+	mapping    *mapping.Log
+	columns    []*column // of mapping.Read
+	createdAt  *column
+	values     [][]byte
 	charsets   map[uint64]*charset // by collation id
 	instants   map[time.Time]int64
 	skew       time.Duration // the server's clock minus ours
@@ -76,36 +56,26 @@ func (d *decoder) define(ctx context.Context, gtid string, t *replication.TableM
 	if len(names) == 0 {
 		return undecodable(gtid, "the rows have no column names: binlog_row_metadata was not FULL")
 	}
-	var cols relay.Columns
-	mapped := fieldNames(&cols)
-	for f, name := range fieldNames(&d.log.config.Columns) {
-		*mapped[f] = *name
-	}
-	resolver := sqlstore.Resolver{Table: d.log.table.Quoted, Columns: strings.Join(names, ", "), Find: func(want string) string {
-		if i := slices.IndexFunc(names, func(name string) bool { return strings.EqualFold(name, want) }); i >= 0 {
-			return names[i]
-		}
-		return ""
-	}}
-	if err := resolver.Resolve(&cols, new([]string)); err != nil {
+	m, err := mapping.ResolveLog(d.log.config, mapping.CatalogOf(d.log.table.Quoted, names))
+	if err != nil {
 		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "table " + d.log.table.Quoted + " as logged at " + gtid, Reason: relay.AsSetup(err).Reason,
 			Fix: `in outbox.columns, map a renamed column as "new|old" and an added or dropped one as "name?"`}
 	}
-	cols.EventID = cmp.Or(cols.EventID, cols.ID)
+	m.IgnoresCase = d.log.table.Mapping.IgnoresCase
+	d.mapping, d.columns, d.values, d.createdAt = m, make([]*column, len(m.Read)), make([][]byte, len(m.Read)), nil
+	if i := slices.Index(names, m.Columns.CreatedAt); i >= 0 {
+		d.createdAt = &column{name: names[i], index: i, kind: t.ColumnType[i]}
+	}
 	collations, enumCollations, labels := t.CollationMap(), t.EnumSetCollationMap(), t.EnumStrValueMap()
-	for f, name := range mapped {
-		d.columns[f] = nil
-		if *name == "" {
-			continue
-		}
-		i := slices.Index(names, *name)
-		c := &column{name: *name, index: i, kind: t.ColumnType[i], labels: labels[i]}
+	for f, name := range m.Read {
+		i := slices.Index(names, name)
+		c := &column{name: name, index: i, kind: t.ColumnType[i], labels: labels[i], buffer: make([]byte, 0, 4096)}
 		if t.IsSetColumn(i) || c.kind == gomysql.MYSQL_TYPE_BIT {
 			return undecodable(gtid, fmt.Sprintf("column %q has an unsupported type", c.name))
 		}
 		if c.kind == gomysql.MYSQL_TYPE_STRING && collations[i] == binaryCollation {
 			c.width = int(t.ColumnMeta[i] & 0xff)
-			c.uuid = c.width == 16 && (f <= fieldKey || d.log.table.Types[c.name] == "uuid")
+			c.uuid = c.width == 16 && (m.Identifies(f) || d.log.table.Types[c.name] == "uuid")
 		}
 		if c.charset, err = d.charset(ctx, cmp.Or(collations[i], enumCollations[i], binaryCollation)); err != nil {
 			return err
@@ -129,9 +99,10 @@ func (d *decoder) decode(ctx context.Context, gtid string, i insert) ([]relay.Ev
 	now := time.Now().Add(d.skew)
 	events := make([]relay.Event, len(i.rows.Rows))
 	for n, row := range i.rows.Rows {
-		for f, c := range d.columns {
-			if c != nil && f != fieldStatus && f != fieldLastError && slices.Contains(i.rows.SkippedColumns[n], c.index) {
-				return nil, undecodable(gtid, fmt.Sprintf("column %q was not logged: the writer's session must use binlog_row_image = FULL", c.name))
+		for _, skipped := range i.rows.SkippedColumns[n] {
+			name, c := i.rows.Table.ColumnNameString()[skipped], &d.mapping.Columns
+			if name == c.CreatedAt || name != c.Status && name != c.LastError && slices.Contains(d.mapping.Read, name) {
+				return nil, undecodable(gtid, fmt.Sprintf("column %q was not logged: the writer's session must use binlog_row_image = FULL", name))
 			}
 		}
 		e, err := d.event(ctx, gtid, row, images)
@@ -146,33 +117,24 @@ func (d *decoder) decode(ctx context.Context, gtid string, i insert) ([]relay.Ev
 	return events, nil
 }
 
-// event copies the values, so that a queued event does not keep unmapped columns in memory.
+// event gives a row that must not be published StateSent.
 func (d *decoder) event(ctx context.Context, gtid string, row []any, images []byte) (e relay.Event, err error) {
-	var text [fieldPayload]sql.NullString
-	var r sqlstore.LogRow
-	scratch := make([]byte, 0, 64)
-	for f, c := range d.columns[:fieldCreatedAt] {
+	m := d.mapping
+	for i, c := range d.columns {
 		switch {
-		case c == nil || row[c.index] == nil:
-		case f == fieldPayload:
-			r.Payload, err = c.text(ctx, []byte{}, gtid, row[c.index], images)
-		case f == fieldHeaders:
-			r.Headers, err = c.text(ctx, []byte{}, gtid, row[c.index], images)
+		case row[c.index] != nil:
+			if d.values[i], err = c.text(ctx, c.buffer, gtid, row[c.index], images); err != nil {
+				return e, err
+			}
+		case c.name == m.Columns.Status && len(m.Pending) > 0 && !m.Pending[0].Null: // a minimal row image omits defaults
+			d.values[i] = []byte(m.Pending[0].Text)
 		default:
-			scratch, err = c.text(ctx, scratch[:0], gtid, row[c.index], images)
-			text[f] = sql.NullString{String: string(scratch), Valid: true}
-		}
-		if err != nil {
-			return e, err
+			d.values[i] = nil
 		}
 	}
-	r.ID, r.EventID, r.EventType, r.Topic = text[fieldID], text[fieldEventID], text[fieldEventType], text[fieldTopic]
-	r.AggregateType, r.AggregateID = text[fieldAggregateType], text[fieldAggregateID]
-	r.Key = cmp.Or(text[fieldKey], r.AggregateID)
-	r.Status = cmp.Or(text[fieldStatus], sql.NullString{String: d.log.config.States.New, Valid: true})
-	r.LastError = text[fieldLastError].String
-	e, err = d.log.table.Event(r)
-	if c := d.columns[fieldCreatedAt]; err == nil && c != nil {
+	if !m.Event(&e, d.values) {
+		e.State = relay.StateSent
+	} else if c := d.createdAt; c != nil {
 		e.CreatedAt, err = d.instant(ctx, c, row[c.index])
 	}
 	return e, err
@@ -223,8 +185,14 @@ func formatUUID(b []byte) []byte {
 // instant converts a time as UNIX_TIMESTAMP does. Only the server knows the rules of its zone, so it is
 // asked once per quarter of an hour, the unit in which offsets change.
 func (d *decoder) instant(ctx context.Context, c *column, value any) (time.Time, error) {
-	t, ok := value.(time.Time) // otherwise NULL, a zero date or before 1970
-	if !ok || c.kind == gomysql.MYSQL_TYPE_TIMESTAMP2 || c.kind == gomysql.MYSQL_TYPE_TIMESTAMP {
+	t, ok := value.(time.Time)
+	if text, isText := value.([]byte); isText {
+		value = string(text)
+	}
+	if !ok { // NULL, a zero date, a date before 1970, or a column of another type
+		return mapping.ParseTime(fmt.Sprint(value)), nil
+	}
+	if c.kind == gomysql.MYSQL_TYPE_TIMESTAMP2 || c.kind == gomysql.MYSQL_TYPE_TIMESTAMP {
 		return t.UTC(), nil
 	}
 	probe := t.Truncate(15 * time.Minute).Add(time.Second) // the epoch itself would read as out of range

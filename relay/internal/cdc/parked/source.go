@@ -10,15 +10,16 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/mapping"
 	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
 // Source is the outbox table itself. Unlike a store, it accepts an id of any type.
 type Source struct {
-	Columns relay.Columns // resolved
-	t       *Table
-	name    string // quoted
-	types   map[string]string
+	*mapping.Mapping
+	t     *Table
+	name  string // quoted
+	types map[string]string
 }
 
 // Source resolves the outbox table's columns.
@@ -27,7 +28,7 @@ func (t *Table) Source(ctx context.Context) (*Source, error) {
 	if err != nil {
 		return nil, err
 	}
-	s := &Source{Columns: t.options.Table.Columns, t: t, name: name, types: map[string]string{}}
+	s := &Source{t: t, name: name, types: map[string]string{}}
 	var names []string
 	err = s.within(ctx, "SELECT", func(ctx context.Context, tx *sql.Tx) error {
 		rows, err := tx.QueryContext(ctx, "SELECT * FROM "+name+" WHERE 1 = 0")
@@ -47,19 +48,19 @@ func (t *Table) Source(ctx context.Context) (*Source, error) {
 	if err != nil {
 		return nil, err
 	}
-	find := func(want string) string {
-		if slices.Contains(names, want) {
-			return want
-		}
-		if i := slices.IndexFunc(names, func(n string) bool { return strings.EqualFold(n, want) }); i >= 0 {
-			return names[i]
-		}
+	// The record fields are the log reader's concern.
+	table := t.options.Table
+	c := table.Columns
+	table.Columns = relay.Columns{ID: c.ID, Payload: c.ID, Status: optional(c.Status), CreatedAt: optional(c.CreatedAt), SentAt: optional(c.SentAt)}
+	s.Mapping, err = mapping.Resolve(table, mapping.CatalogOf(name, names))
+	return s, err
+}
+
+func optional(spec string) string {
+	if spec == "" {
 		return ""
 	}
-	for _, f := range sqlstore.Fields(&s.Columns) { // the log reader decides which ones it needs
-		*f.Column = strings.TrimSuffix(*f.Column, "?") + "?"
-	}
-	return s, sqlstore.Resolver{Table: name, Columns: strings.Join(names, ", "), Find: find}.Resolve(&s.Columns, new([]string))
+	return strings.TrimSuffix(spec, "?") + "?"
 }
 
 // within runs f in the time zone of the table's columns, and explains its errors.
@@ -103,8 +104,10 @@ func (s *Source) setZone(ctx context.Context, tx *sql.Tx) error {
 }
 
 // HasTime reports whether rows can be selected by age.
-func (s *Source) HasTime() bool {
-	return slices.Contains([]string{"TIMESTAMP", "TIMESTAMPTZ", "DATETIME"}, s.types[s.Columns.CreatedAt])
+func (s *Source) HasTime() bool { return s.isTime(s.Columns.CreatedAt) }
+
+func (s *Source) isTime(column string) bool {
+	return slices.Contains([]string{"TIMESTAMP", "TIMESTAMPTZ", "DATETIME"}, s.types[column])
 }
 
 // Selection is a subset of the rows. Failed and dead rows from a marking mode are in none.
@@ -114,14 +117,18 @@ type Selection struct {
 }
 
 func (s *Source) where(p *params, sel Selection) string {
-	quote, states := s.t.dialect.QuoteIdent, s.t.options.Table.States
-	where := quote(s.Columns.ID) + " IS NOT NULL"
-	if s.Columns.Status != "" {
-		words := []any{states.New}
-		if sel.WithSent && states.Sent != "" {
-			words = append(words, states.Sent)
-		}
-		where += " AND " + quote(s.Columns.Status) + " IN (" + p.bind(words...) + ")"
+	quote := s.t.dialect.QuoteIdent
+	where := quote(s.ID[0]) + " IS NOT NULL"
+	for _, c := range s.Where {
+		where += " AND " + s.holds(p, c.Column, c.Values)
+	}
+	switch {
+	case s.Marker == mapping.ByStatus && sel.WithSent:
+		where += " AND " + s.holds(p, s.Columns.Status, slices.Concat(s.Pending, mapping.Values(s.Table.States.Sent)))
+	case s.Marker == mapping.ByStatus:
+		where += " AND " + s.holds(p, s.Columns.Status, s.Pending)
+	case s.Marker == mapping.ByNullTime && !sel.WithSent:
+		where += " AND " + sqlstore.UnsetTime("concat("+quote(s.Columns.SentAt)+")")
 	}
 	if sel.OlderThan > 0 {
 		where += fmt.Sprintf(" AND %s < CURRENT_TIMESTAMP - INTERVAL '%d' SECOND", quote(s.Columns.CreatedAt), int64(sel.OlderThan.Seconds()))
@@ -129,31 +136,29 @@ func (s *Source) where(p *params, sel Selection) string {
 	return where
 }
 
-// IDs returns up to limit ids of the selection in ascending order, after the given one unless that is nil.
-func (s *Source) IDs(ctx context.Context, sel Selection, after any, limit int) (ids []any, err error) {
-	p, id := params{dialect: s.t.dialect}, s.t.dialect.QuoteIdent(s.Columns.ID)
-	where := s.where(&p, sel)
-	if after != nil {
-		where += " AND " + id + " > " + p.bind(after)
+func (s *Source) holds(p *params, column string, values []mapping.Value) string {
+	condition := "FALSE"
+	for _, v := range values {
+		if condition += " OR " + s.t.dialect.QuoteIdent(column); v.Null {
+			condition += " IS NULL"
+		} else {
+			condition += " = " + s.bindText(p, column, v.Text)
+		}
 	}
-	err = s.within(ctx, "SELECT", func(ctx context.Context, tx *sql.Tx) error {
-		ids, err = column[any](ctx, tx, fmt.Sprintf("SELECT %[1]s FROM %[2]s WHERE %[3]s ORDER BY %[1]s LIMIT %[4]d", id, s.name, where, limit), p.args...)
-		return err
-	})
-	return ids, err
+	return "(" + condition + ")"
 }
 
-// RowIDs returns the forms that an id from IDs can take in an event.
-func RowIDs(id any) []relay.RowID {
-	raw, ok := id.([]byte)
-	if !ok {
-		return []relay.RowID{relay.RowID(fmt.Sprint(id)), relay.RowID(strings.TrimRight(fmt.Sprint(id), " "))}
+func (s *Source) bindText(p *params, column, text string) string {
+	// MySQL would convert the text "true" to 0.
+	if flag := slices.Index([]string{"false", "true"}, strings.ToLower(text)); flag >= 0 && strings.Contains(s.types[column], "INT") {
+		return p.bind(flag)
 	}
-	forms := []relay.RowID{relay.RowID(raw), relay.RowID(fmt.Sprintf(`\x%x`, raw))}
-	if len(raw) == 16 {
-		forms = append(forms, relay.RowID(fmt.Sprintf("%x-%x-%x-%x-%x", raw[:4], raw[4:6], raw[6:8], raw[8:10], raw[10:])))
-	}
-	return forms
+	return p.bind(text)
+}
+
+// CanMark reports whether MarkSent has a column to write.
+func (s *Source) CanMark() bool {
+	return s.Marker == mapping.ByStatus && s.Table.States.Sent != "" || s.Marker == mapping.ByNullTime && s.isTime(s.Columns.SentAt)
 }
 
 // Delete removes the rows that are still in the selection.
@@ -161,21 +166,24 @@ func (s *Source) Delete(ctx context.Context, sel Selection, ids []any) (int64, e
 	return s.change(ctx, "DELETE", "DELETE FROM "+s.name, &params{dialect: s.t.dialect}, sel, ids)
 }
 
-// MarkSent sets the status of the rows that are still in the selection.
+// MarkSent marks the rows that are still in the selection.
 func (s *Source) MarkSent(ctx context.Context, sel Selection, ids []any) (int64, error) {
 	p, quote := &params{dialect: s.t.dialect}, s.t.dialect.QuoteIdent
-	set := quote(s.Columns.Status) + " = " + p.bind(s.t.options.Table.States.Sent)
-	if s.Columns.SentAt != "" {
-		set += ", " + quote(s.Columns.SentAt) + " = CURRENT_TIMESTAMP"
+	var set []string
+	if c := s.Columns.Status; c != "" {
+		set = append(set, quote(c)+" = "+s.bindText(p, c, s.Table.States.Sent))
+	}
+	if s.isTime(s.Columns.SentAt) {
+		set = append(set, quote(s.Columns.SentAt)+" = CURRENT_TIMESTAMP")
 	}
 	if c := quote(s.Columns.CreatedAt); s.Columns.CreatedAt != "" && s.t.dialect != outbox.Postgres {
-		set += ", " + c + " = " + c // turns ON UPDATE CURRENT_TIMESTAMP off
+		set = append(set, c+" = "+c) // turns ON UPDATE CURRENT_TIMESTAMP off
 	}
-	return s.change(ctx, "UPDATE", "UPDATE "+s.name+" SET "+set, p, sel, ids)
+	return s.change(ctx, "UPDATE", "UPDATE "+s.name+" SET "+strings.Join(set, ", "), p, sel, ids)
 }
 
 func (s *Source) change(ctx context.Context, privilege, statement string, p *params, sel Selection, ids []any) (n int64, err error) {
-	statement += " WHERE " + s.t.dialect.QuoteIdent(s.Columns.ID) + " IN (" + p.bind(ids...) + ")"
+	statement += " WHERE " + s.hasID(p, ids)
 	statement += " AND CASE WHEN " + s.where(p, sel) + " THEN 1 ELSE 0 END = 1" // keeps the planner on the id's index
 	err = s.within(ctx, privilege, func(ctx context.Context, tx *sql.Tx) error {
 		result, err := tx.ExecContext(ctx, statement, p.args...)

@@ -88,7 +88,7 @@ func (l *walLog) checkColumns(ctx context.Context, t *pgtable.Table) error {
 			OR y.typoutput = 'byteaout'::regproc AND 'bytea'::regtype::oid NOT IN (y.oid, y.typbasetype) OR EXISTS (
 			SELECT FROM pg_cast c WHERE castsource IN (y.oid, y.typbasetype) AND casttarget = 'text'::regtype
 				AND (castmethod = 'f' AND c.oid >= 16384 OR castsource = 'xml'::regtype)))`,
-		[]any{t.OID, columnNames(t.Columns)}, &name, &problem)
+		[]any{t.OID, columnNames(t.Mapping)}, &name, &problem)
 	switch {
 	case errors.Is(err, pgx.ErrNoRows):
 		return nil

@@ -6,6 +6,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5/pgtype"
@@ -83,13 +84,13 @@ func (d *decoder) relation(msg *pglogrepl.RelationMessage) error {
 	if err != nil {
 		return err
 	}
-	previous := d.table.Columns
+	previous := d.table.Mapping
 	if d.mapper != nil {
-		previous = d.mapper.cols
+		previous = d.mapper.Log
 	}
-	if m.cols != previous {
+	if !slices.Equal(columnNames(m.Log), columnNames(previous)) {
 		d.log.options.Logger.Warn("the outbox table's mapped columns differ at this point in the WAL",
-			"lsn", d.commit.String(), "expected", columnNames(previous), "found", columnNames(m.cols))
+			"lsn", d.commit.String(), "expected", columnNames(previous), "found", columnNames(m.Log))
 	}
 	d.mapper = m
 	return nil

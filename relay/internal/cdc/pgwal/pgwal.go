@@ -61,7 +61,6 @@ func Open(ctx context.Context, o cdc.Options) (cdc.Log, error) {
 		return nil, fmt.Errorf("create the connection pool: %w", err)
 	}
 	o.Logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
-	o.Table.Columns = eventColumns(o.Table.Columns)
 	l := &walLog{options: o, access: access, pool: pool}
 	var database string
 	if err := l.query(ctx, "SELECT current_database()", nil, &database); err != nil {

@@ -4,13 +4,16 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/mapping"
 	"github.com/postrider/postrider/relay/internal/pgtable"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
 const (
@@ -19,23 +22,29 @@ const (
 )
 
 func snapshotQuery(t *pgtable.Table) (sql string, args [][]byte) {
-	names := columnNames(t.Columns)
+	m := t.Mapping
+	names := slices.Concat(columnNames(m), m.OrderBy)
 	for i := range names {
 		names[i] = quote(names[i])
 	}
 	sql = "SELECT " + strings.Join(names, ", ") + " FROM " + t.Name + " t"
-	if t.Columns.Status != "" {
-		sql += " WHERE " + quote(t.Columns.Status) + "::text IS DISTINCT FROM $1"
-		args = [][]byte{[]byte(t.States.Sent)}
+	switch m.Marker {
+	case mapping.ByStatus:
+		sql += " WHERE " + quote(m.Columns.Status) + "::text IS DISTINCT FROM $1"
+		args = [][]byte{[]byte(m.Table.States.Sent)}
+	case mapping.ByNullTime:
+		sql += " WHERE " + sqlstore.UnsetTime(quote(m.Columns.SentAt)+"::text")
 	}
-	// A table does not record commit order. Transaction and command ids come closest.
-	order := "age(t.xmin) DESC, t.cmin::text::int8, t.ctid"
-	if t.IntegerID {
-		order = "t." + quote(t.Columns.ID)
-	} else if t.Columns.CreatedAt != "" {
-		order = "t." + quote(t.Columns.CreatedAt) + " NULLS FIRST, " + order
+	order, total := m.SnapshotOrder(t.Integer)
+	for i, name := range order {
+		if order[i] = "t." + quote(name); !slices.Contains(m.ID, name) {
+			order[i] += " NULLS FIRST"
+		}
 	}
-	return sql + " ORDER BY " + order, args
+	if !total { // A table does not record commit order. Transaction and command ids come closest.
+		order = append(order, "age(t.xmin) DESC, t.cmin::text::int8, t.ctid")
+	}
+	return sql + " ORDER BY " + strings.Join(order, ", "), args
 }
 
 func (l *walLog) checkSnapshot(ctx context.Context, t *pgtable.Table) error {

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/postrider/postrider/relay/internal/mapping"
 )
 
 const maxCachedOffsets = 1 << 16
@@ -13,7 +15,7 @@ const maxCachedOffsets = 1 << 16
 type timeParser struct {
 	log     *walLog
 	zone    string
-	naive   bool
+	oid     uint32
 	plan    pgtype.ScanPlan
 	wall    pgtype.Timestamp
 	instant pgtype.Timestamptz
@@ -21,8 +23,8 @@ type timeParser struct {
 }
 
 func newTimeParser(l *walLog, zone string, oid uint32) *timeParser {
-	p := &timeParser{log: l, zone: zone, naive: oid == pgtype.TimestampOID, offsets: map[int64]time.Duration{}}
-	if p.naive {
+	p := &timeParser{log: l, zone: zone, oid: oid, offsets: map[int64]time.Duration{}}
+	if oid == pgtype.TimestampOID {
 		p.plan = pgtype.NewMap().PlanScan(oid, pgtype.TextFormatCode, &p.wall)
 	} else {
 		p.plan = pgtype.NewMap().PlanScan(pgtype.TimestamptzOID, pgtype.TextFormatCode, &p.instant)
@@ -34,9 +36,12 @@ func (p *timeParser) parse(ctx context.Context, raw []byte) (time.Time, error) {
 	if raw == nil {
 		return time.Time{}, nil
 	}
-	if !p.naive {
+	if p.oid == pgtype.TimestamptzOID {
 		err := p.plan.Scan(raw, &p.instant)
 		return p.instant.Time.UTC(), err
+	}
+	if p.oid != pgtype.TimestampOID {
+		return mapping.ParseTime(string(raw)), nil
 	}
 	if err := p.plan.Scan(raw, &p.wall); err != nil || p.wall.InfinityModifier != pgtype.Finite {
 		return time.Time{}, err
