@@ -43,6 +43,8 @@ type GroupOptions struct {
 	// TransactionsV1 selects the transaction protocol of Kafka 3 on any cluster, and accepts brokers on which
 	// exactly-once is untested. By default the cluster decides the protocol and must run Apache Kafka 3.7 or later.
 	TransactionsV1 bool
+	// EventIDPrefix is outbox.event_id_prefix. A reset needs it to recognize event ids that are only row ids.
+	EventIDPrefix string
 }
 
 // GroupHooks lets metrics hang on what happens in the group. They are called one after the other and must not block.

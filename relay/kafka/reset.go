@@ -170,7 +170,7 @@ func (g *Group) readState(ctx context.Context, final bool) (state GroupState, en
 	add := func(l left, rows []relay.SentRow, err error, byRelay bool) {
 		if l.note.Table != g.o.Table {
 			// An event id that is only the row's id matches any table. Marking on that evidence could lose an event.
-			rows = slices.DeleteFunc(rows, func(r relay.SentRow) bool { return r.Event == relay.HashEvent(string(r.Row)) })
+			rows = slices.DeleteFunc(rows, func(r relay.SentRow) bool { return r.Event == relay.HashEvent(g.o.EventIDPrefix+string(r.Row)) })
 		}
 		state.Sent = append(state.Sent, rows...)
 		if err != nil {

@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/mapping"
 )
 
 const routerPrefix = "transforms.outbox."
@@ -42,7 +43,7 @@ func Export(c *config.Config) (Connector, []string, error) {
 		// For a payload column of a text or JSON type.
 		"value.converter.delegate.converter.type": stringConverter,
 	}}
-	if err := errors.Join(x.source(), x.router()); err != nil {
+	if err := errors.Join(x.checkMapping(), x.source(), x.router()); err != nil {
 		return Connector{}, nil, err
 	}
 	columns := c.Outbox.Columns
@@ -50,8 +51,9 @@ func Export(c *config.Config) (Connector, []string, error) {
 	x.noteIf(columns.Topic != "", "a row's own topic is ignored; if every row has one, set route.by.field to that column and route.topic.replacement to "+routedByValue)
 	x.noteIf(columns.MessageKey != "" && columns.AggregateID != "", "a row's message_key is ignored; if every row has one, set table.field.event.key to that column")
 	x.noteIf(columns.Headers != "", "a row's headers are not published")
+	x.noteIf(c.Outbox.EventIDPrefix != "", "outbox.event_id_prefix is not translated; event ids lose their prefix")
 	x.noteIf(len(c.Routes) > 0, "routes are not translated; every event goes to the default topic")
-	x.noteIf(c.Record.Envelope == relay.EnvelopeJSON, "record.envelope is not translated; the value is the payload")
+	x.noteIf(c.Record.Envelope != relay.EnvelopeNone, "record.envelope is not translated; the value is the payload")
 	x.noteIf(c.Record.JSON == "compact", "record.json is not translated")
 	x.noteIf(c.Record.Profile != relay.ProfileDebezium, "records gain an id header and have no content-type header")
 	return Connector{Name: c.Outbox.Name, Config: x.settings}, x.notes, nil
@@ -61,6 +63,23 @@ func (x *exporter) noteIf(condition bool, note string) {
 	if condition {
 		x.notes = append(x.notes, note)
 	}
+}
+
+func (x *exporter) checkMapping() error {
+	var keys []string
+	for _, c := range mapping.Logical(&x.Outbox.Columns) {
+		if c.Name != "id" && mapping.Computed(*c.Column) {
+			keys = append(keys, "outbox.columns."+c.Name)
+		}
+	}
+	if x.Outbox.Where != "" {
+		keys = append(keys, "outbox.where")
+	}
+	if keys == nil {
+		return nil
+	}
+	return &relay.SetupError{Kind: relay.SetupUsage, Thing: strings.Join(keys, ", "),
+		Reason: "Debezium's event router reads only whole columns, of every row", Fix: "map plain columns and remove any row filter"}
 }
 
 func (x *exporter) source() error {

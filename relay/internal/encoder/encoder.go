@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/mapping"
 	"github.com/postrider/postrider/relay/mysql"
 )
 
@@ -20,6 +21,9 @@ import (
 func New(ctx context.Context, cfg *config.Config) (relay.Encoder, error) {
 	encoder, url := cfg.Encoder(), cfg.DatabaseURL()
 	if cfg.Record.JSON != "auto" || encoder.Profile != relay.ProfileDebezium || !strings.HasPrefix(url, "mysql:") {
+		return encoder, nil
+	}
+	if mapping.Computed(cfg.Outbox.Columns.Payload) { // Debezium has no equivalent
 		return encoder, nil
 	}
 	parts, err := outbox.SplitTable(cfg.Outbox.Table)

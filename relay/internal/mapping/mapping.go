@@ -87,7 +87,7 @@ func (m *Mapping) InputsOf(fields ...Field) (inputs []int) {
 func Extended(t relay.Table) bool {
 	c, s := t.Columns, t.States
 	for _, column := range Logical(&c) {
-		if source, err := parseSource(*column.Column); err == nil && !source.plain() {
+		if Computed(*column.Column) {
 			return true
 		}
 	}
@@ -99,6 +99,12 @@ func Extended(t relay.Table) bool {
 	}
 	pending := Values(s.New)
 	return len(pending) != 1 || pending[0].Null || s.Sent == "" || s.Failed == "" || s.Dead == "" || s.Failed == s.New && c.NextRetryAt == ""
+}
+
+// Computed reports whether a value of outbox.columns is more than one plain column.
+func Computed(text string) bool {
+	s, err := parseSource(text)
+	return err == nil && !s.plain()
 }
 
 func markerOf(c relay.Columns, afterSend string) Marker {

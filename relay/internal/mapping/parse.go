@@ -2,10 +2,17 @@ package mapping
 
 import (
 	"errors"
+	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 
 	"github.com/postrider/postrider/relay"
+)
+
+var (
+	ascending  = regexp.MustCompile(`(?i)\b\s+asc\b`)
+	descending = regexp.MustCompile(`(?i)\b\s+desc\b`)
 )
 
 // Problem is an invalid configuration key.
@@ -61,11 +68,22 @@ func parse(t relay.Table) (m *Mapping, problems []Problem) {
 		report("columns.event_id", errors.New("cannot be a constant, because consumers discard repeated ids"))
 	}
 	if !m.Unordered {
-		m.OrderBy = columns("order_by", t.OrderBy)
+		m.OrderBy = columns("order_by", ascending.ReplaceAllString(t.OrderBy, ""))
+	}
+	if descending.MatchString(t.OrderBy) {
+		report("order_by", errors.New("only ascending order is supported"))
 	}
 	m.Where, err = Conditions(t.Where)
 	report("where", err)
 	m.OnSent, err = assignments(t.OnSent)
 	report("on_sent", err)
+	for _, a := range m.OnSent {
+		name, optional := strings.CutSuffix(a.Column, "?")
+		for _, c := range Logical(&m.Columns) {
+			if !optional && strings.EqualFold(name, strings.TrimSuffix(*c.Column, "?")) {
+				report("on_sent", fmt.Errorf("cannot set column %q, which is mapped as outbox.columns.%s", name, c.Name))
+			}
+		}
+	}
 	return m, problems
 }

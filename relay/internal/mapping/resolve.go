@@ -136,7 +136,7 @@ func (r *resolver) resolve(m *Mapping) {
 		m.OnSent[i].Column = r.column("on_sent", a.Column)
 	}
 	m.Where = slices.DeleteFunc(m.Where, func(c Condition) bool { return c.Column == "" })
-	m.OnSent = slices.DeleteFunc(m.OnSent, func(a Assignment) bool { return a.Column == "" })
+	m.OnSent = slices.DeleteFunc(m.OnSent, func(a Assignment) bool { return a.Column == "" || a.Column == m.Columns.Status })
 }
 
 // field adds the columns of a record field to m.Inputs. It returns the column if the field is nothing else.

@@ -108,6 +108,9 @@ func cutCall(name, text string, depth int) (*source, string, error) {
 
 // checkColumn validates a column specification: "name", "first|second" or "name?".
 func checkColumn(spec string) error {
+	if strings.Contains(spec, "->") {
+		return errors.New("uses an SQL operator; write a JSON path as in payload$.orderId")
+	}
 	for name := range strings.SplitSeq(strings.TrimSuffix(spec, "?"), "|") {
 		if name == "" || strings.ContainsAny(name, "\x00\n\r?") {
 			return errors.New(`is not a column name; use a name, "first|second", or "name?" for a column that may be missing`)

@@ -60,6 +60,7 @@ func resetLanes(ctx context.Context, cfg *config.Config, open func(*config.Confi
 	group, err := kafka.NewGroup(properties, kafka.Options{Logger: log}, kafka.GroupOptions{
 		Name: res.Outbox, Relay: cfg.Relay.Name, Table: res.Table, Lanes: res.Lanes, Server: position.ServerOf(store),
 		SessionTimeout: cfg.Relay.SessionTimeout, Replication: int16(max(cfg.Relay.CreateTopics.ReplicationFactor, 0)),
+		EventIDPrefix: cfg.Outbox.EventIDPrefix,
 	})
 	if err != nil {
 		return res, err

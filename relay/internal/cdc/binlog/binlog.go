@@ -2,8 +2,10 @@
 package binlog
 
 import (
+	"cmp"
 	"context"
 	"fmt"
+	"log/slog"
 	"regexp"
 	"strings"
 
@@ -18,6 +20,7 @@ import (
 type log struct {
 	table    *sqlstore.LogTable
 	config   relay.Table
+	logger   *slog.Logger
 	flavor   string
 	foldCase bool // lower_case_table_names
 	insert   *regexp.Regexp
@@ -32,6 +35,7 @@ func Open(ctx context.Context, o cdc.Options) (cdc.Log, error) {
 		return nil, err
 	}
 	l := &log{table: t, config: o.Table, flavor: gomysql.MySQLFlavor, insert: insertPattern(t.Schema, t.Name), holdBytes: 16 << 20}
+	l.logger = cmp.Or(o.Logger, slog.New(slog.DiscardHandler))
 	if t.MariaDB {
 		l.flavor = gomysql.MariaDBFlavor
 	}

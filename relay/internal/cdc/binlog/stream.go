@@ -35,6 +35,9 @@ func (l *log) Open(ctx context.Context, after cdc.Position) (cdc.Stream, error) 
 	if err := l.check(ctx, true); err != nil {
 		return nil, err
 	}
+	for _, warning := range l.table.Warnings {
+		l.logger.Warn("outbox table warning", "warning", warning)
+	}
 	s := &stream{filled: make(chan struct{}, 1), drained: make(chan struct{}, 1), after: after}
 	r, err := l.newReader(ctx, p, s.push)
 	if err != nil {

@@ -37,6 +37,9 @@ func (l *walLog) Open(ctx context.Context, after cdc.Position) (cdc.Stream, erro
 	if err := cmp.Or(before.checkResume(from), combine(before.checkServer(), before.checkComplete(), l.checkColumns(ctx, t))); err != nil {
 		return nil, err
 	}
+	for _, warning := range t.Mapping.Warnings(t.Integer) {
+		l.options.Logger.Warn("outbox table warning", "warning", warning)
+	}
 	var c *session
 	if err := l.displacing(ctx, func() (err error) { c, err = l.resume(ctx, from); return err }); err != nil {
 		return nil, l.diagnose(ctx, from, err)

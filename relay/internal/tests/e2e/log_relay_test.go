@@ -24,16 +24,20 @@ func eachLogRelay(t *testing.T, always []string, f func(t *testing.T, r *rig)) {
 		}
 		r.set("relay.source", "tail")
 		r.set("relay.after_send", "leave")
-		if r.isPostgres() {
-			t.Cleanup(func() { // an active slot would keep the database from being dropped
-				r.await("the slot to be dropped", func() bool {
-					_, err := r.db.Exec("SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE database = current_database()")
-					return err == nil
-				})
-			})
-		}
+		r.dropSlotsAtEnd()
 		f(t, r)
 	})
+}
+
+func (r *rig) dropSlotsAtEnd() {
+	if r.isPostgres() {
+		r.t.Cleanup(func() { // an active slot would keep the database from being dropped
+			r.await("the slot to be dropped", func() bool {
+				_, err := r.db.Exec("SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE database = current_database()")
+				return err == nil
+			})
+		})
+	}
 }
 
 // idHistory holds the expected event ids by key.
