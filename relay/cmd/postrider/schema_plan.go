@@ -4,39 +4,57 @@ import (
 	"context"
 	"database/sql"
 	"slices"
+	"strings"
 
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
+	"github.com/postrider/postrider/relay/internal/mapped"
+	"github.com/postrider/postrider/relay/internal/mapping"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/schema"
 )
 
-// schemaPlan is the tables that a configuration needs: a layout, and in log-only mode the parked tables.
+// schemaPlan is the tables that a configuration needs: a layout or a mapped table's companion, and in log-only mode
+// the parked tables.
 type schemaPlan struct {
 	schema.Layout
-	logOnly    *config.Config // nil if no parked tables are needed
-	parkedOnly bool           // the outbox table is the application's
+	logOnly    *config.Config      // nil if no parked tables are needed
+	parkedOnly bool                // the outbox table is the application's
+	companion  *relay.StoreOptions // of the application's table, if that is polled
 }
 
 func (c *cli) schemaPlan(loaded *config.Loaded, d outbox.Dialect, flags layoutFlags, only []schema.Part) (p schemaPlan, err error) {
 	if loaded.LogOnly() && !slices.Contains(only, schema.Inbox) {
 		p.logOnly, p.parkedOnly = &loaded.Config, !loaded.Table().Own
+	} else if table := loaded.Table(); !table.Own && !slices.Contains(only, schema.Inbox) {
+		// Deployments with the article presets rely on these commands for the standard tables.
+		if mapping.Extended(table) || !strings.HasPrefix(loaded.Outbox.Preset, "article-") {
+			p.companion = &relay.StoreOptions{URL: loaded.StoreURL(), Name: loaded.Outbox.Name, Relay: "schema", Table: table, Claim: relay.ClaimLanes, Lanes: 1}
+		}
 	}
 	switch {
 	case p.logOnly != nil && d == outbox.SQLite:
 		err = errLogOnly("--dialect sqlite")
 	case p.logOnly != nil && flags.partitioned:
 		err = errLogOnly("--partitioned")
-	case !p.parkedOnly:
+	case !p.parkedOnly && p.companion == nil:
 		p.Layout, err = c.schemaLayout(loaded, d, flags, only)
 	case flags.payload != "":
 		err = &usageError{thing: "--payload", reason: "the outbox table is mapped, so it is not created", next: "omit --payload"}
+	case flags.partitioned:
+		err = &usageError{thing: "--partitioned", reason: "the outbox table is mapped, so it is not created", next: "omit --partitioned"}
+	case p.companion != nil && len(only) == 0:
+		c.talk("table %q is mapped and stays as it is; for the inbox tables, add --only inbox", p.companion.Table.Name)
 	}
 	return p, err
 }
 
 func (p schemaPlan) Print(d outbox.Dialect, only ...schema.Part) (string, error) {
+	if p.companion != nil {
+		return "-- The retry state of events that fail. The outbox table is not altered.\n" + mapped.CompanionDDL(d, p.companion.Table.Name) + ";\n", nil
+	}
 	if p.parkedOnly {
 		return parked.Print(d, p.logOnly.Outbox.Table), nil
 	}
@@ -48,6 +66,9 @@ func (p schemaPlan) Print(d outbox.Dialect, only ...schema.Part) (string, error)
 }
 
 func (p schemaPlan) Apply(ctx context.Context, db *sql.DB, d outbox.Dialect, only ...schema.Part) (applied []string, err error) {
+	if p.companion != nil {
+		return mapped.CreateCompanion(ctx, *p.companion)
+	}
 	if !p.parkedOnly {
 		if applied, err = p.Layout.Apply(ctx, db, d, only...); err != nil {
 			return nil, err
@@ -58,6 +79,10 @@ func (p schemaPlan) Apply(ctx context.Context, db *sql.DB, d outbox.Dialect, onl
 }
 
 func (p schemaPlan) Status(ctx context.Context, db *sql.DB, d outbox.Dialect, only ...schema.Part) (state schema.State, err error) {
+	if p.companion != nil {
+		missing, err := mapped.MissingCompanion(ctx, *p.companion)
+		return schema.State{Missing: append([]string{}, missing...)}, err
+	}
 	if state.Missing = []string{}; !p.parkedOnly {
 		if state, err = p.Layout.Status(ctx, db, d, only...); err != nil {
 			return state, err

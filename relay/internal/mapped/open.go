@@ -44,12 +44,7 @@ func open(ctx context.Context, o relay.StoreOptions, always bool) (_ *Store, err
 			_ = db.Close()
 		}
 	}()
-	catalog := db.Catalog()
-	s := &Store{
-		dialect: dialect{Catalog: catalog, literal: db.Literal, formats: map[string]timeFormat{}},
-		db:      db, options: o, states: o.Table.States, companion: CompanionName(catalog.Engine, catalog.Table),
-		notices: slices.Clone(catalog.Notices), warnings: catalog.Warnings, passRows: defaultPassRows,
-	}
+	s := newStore(db, o)
 	if err := s.findCompanion(ctx); err != nil {
 		return nil, err
 	}
@@ -61,6 +56,15 @@ func open(ctx context.Context, o relay.StoreOptions, always bool) (_ *Store, err
 		return nil, err
 	}
 	return s, nil
+}
+
+func newStore(db sqlstore.Access, o relay.StoreOptions) *Store {
+	catalog := db.Catalog()
+	return &Store{
+		dialect: dialect{Catalog: catalog, literal: db.Literal, formats: map[string]timeFormat{}},
+		db:      db, options: o, states: o.Table.States, companion: CompanionName(catalog.Engine, catalog.Table),
+		notices: slices.Clone(catalog.Notices), warnings: catalog.Warnings, passRows: defaultPassRows,
+	}
 }
 
 func connect(ctx context.Context, o relay.StoreOptions) (sqlstore.Access, error) {

@@ -35,6 +35,7 @@ type Store struct {
 	hasCompanion bool   // false only if read-only
 
 	notices, warnings []string
+	unknown           unknownCount
 
 	// Only Fetch, Own and Doubts use these, and never at the same time.
 	lanes     map[int32]bool

@@ -61,21 +61,38 @@ func (a *Admin) count(ctx context.Context, s relay.State, bound int, where strin
 	return relay.Count{Value: min(r.int(0), int64(bound)), Exact: r.int(0) <= int64(bound) && r.int(1) == 0}, age, nil
 }
 
+func (a *Admin) blockingStates() []relay.State {
+	if a.SkipDead {
+		return []relay.State{relay.StateFailed}
+	}
+	return []relay.State{relay.StateFailed, relay.StateDead}
+}
+
+// mappedBlocking returns up to bound ids of a mapped table's rows that can block a key.
+func (a *Admin) mappedBlocking(ctx context.Context, bound int) ([]string, error) {
+	states := a.blockingStates()
+	where, err := a.Mapped.Candidates(ctx, relay.Filter{States: states})
+	if err != nil {
+		return nil, err
+	}
+	return a.ids(ctx, fmt.Sprintf("%s WHERE %s AND %s LIMIT %d", a.Table, where, opaque(a.is(states...)), bound))
+}
+
 func (a *Admin) blockedKeys(ctx context.Context, bound int) (relay.Count, error) {
 	if a.Mapped != nil {
-		rows, keys, err := a.Mapped.CountBlocking(ctx, bound+1)
-		return relay.Count{Value: min(keys, int64(bound)), Exact: rows <= int64(bound)}, err
-	}
-	states := []relay.State{relay.StateFailed, relay.StateDead}
-	if a.SkipDead {
-		states = states[:1]
+		ids, err := a.mappedBlocking(ctx, bound+1)
+		if err != nil {
+			return relay.Count{}, err
+		}
+		keys, err := a.Mapped.CountKeys(ctx, ids)
+		return relay.Count{Value: int64(min(keys, bound)), Exact: len(ids) <= bound}, err
 	}
 	from, err := a.rareSource(ctx)
 	if err != nil {
 		return relay.Count{}, err
 	}
 	rows, err := a.Query(ctx, fmt.Sprintf("SELECT count(DISTINCT k), count(*) FROM (SELECT %[1]s AS k FROM %[2]s WHERE %[3]s AND %[1]s IS NOT NULL LIMIT %[4]d) x",
-		a.Key, from, a.is(states...), bound+1))
+		a.Key, from, a.is(a.blockingStates()...), bound+1))
 	if err != nil {
 		return relay.Count{}, err
 	}

@@ -122,7 +122,7 @@ func (e Expiry) Scan(ctx context.Context, after string, limit int) (Page, error)
 func (e Expiry) ScanDead(ctx context.Context, after string, limit int) (Page, error) {
 	a := e.a
 	if a.Mapped != nil {
-		where, err := a.Mapped.Candidates(ctx, relay.Filter{States: []relay.State{relay.StateDiscarded}})
+		where, err := a.Mapped.Candidates(ctx, relay.Filter{States: []relay.State{relay.StateDead, relay.StateDiscarded}})
 		if err != nil {
 			return Page{}, err
 		}
@@ -186,10 +186,11 @@ func (e Expiry) Delete(ctx context.Context, ids []string) (int64, error) {
 	case a.Engine == "mysql": // discourages a table scan, which would wait for uncommitted inserts
 		where += fmt.Sprintf(" ORDER BY %s LIMIT %d", a.idOrder(), len(ids))
 	}
-	n, err := e.delete(ctx, where, args)
-	if n > 0 && a.Mapped != nil {
-		err = a.Mapped.Forget(ctx, ids)
+	statement := "DELETE FROM " + a.Table + " WHERE " + where
+	if a.Mapped != nil {
+		statement = a.Mapped.Delete(ids, e.expired)
 	}
+	n, err := e.delete(ctx, statement, args)
 	if err != nil || n > 0 {
 		return n, err
 	}
@@ -212,12 +213,12 @@ func (e Expiry) DeleteNext(ctx context.Context, after string, count int) (delete
 	last = strconv.FormatInt(from+int64(count), 10)
 	var args []any
 	where := fmt.Sprintf("%[1]s > %[2]s AND %[1]s <= %[3]s AND %[4]s", e.a.Row, e.bind(&args, after), e.bind(&args, last), e.expired)
-	deleted, err = e.delete(ctx, where, args)
+	deleted, err = e.delete(ctx, "DELETE FROM "+e.a.Table+" WHERE "+where, args)
 	return deleted, last, err
 }
 
-func (e Expiry) delete(ctx context.Context, where string, args []any) (int64, error) {
-	n, err := e.a.Exec(ctx, "DELETE FROM "+e.a.Table+" WHERE "+where, args...)
+func (e Expiry) delete(ctx context.Context, statement string, args []any) (int64, error) {
+	n, err := e.a.Exec(ctx, statement, args...)
 	if err == nil {
 		return n, nil
 	}

@@ -21,7 +21,7 @@ type Mapped interface {
 	Candidates(ctx context.Context, f relay.Filter) (string, error)
 	// Read returns the rows that exist, with payloads, in any order.
 	Read(ctx context.Context, ids []string) ([]relay.EventRow, error)
-	CountBlocking(ctx context.Context, bound int) (rows, keys int64, err error)
+	CountKeys(ctx context.Context, ids []string) (int, error)
 
 	// These change the rows among ids that meet the condition, and return their number.
 	Retry(ctx context.Context, ids []string, condition string) (int64, error)
@@ -31,8 +31,8 @@ type Mapped interface {
 	// DeadBefore is the condition that a dead row blocks no key and last changed before the cutoff. rowIsOld
 	// decides the age of a row that the companion table does not know.
 	DeadBefore(cutoff time.Time, rowIsOld string) string
-	// Forget removes the failure records of those ids that no longer have a row.
-	Forget(ctx context.Context, ids []string) error
+	// Delete returns the statement that deletes the rows among ids that meet the condition.
+	Delete(ids []string, condition string) string
 }
 
 // Shape says how rows are identified and ordered.

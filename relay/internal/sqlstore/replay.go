@@ -70,14 +70,10 @@ func withReplayHeader(text string) (string, bool) {
 // CountBlocking counts the rows that can block a key, up to bound.
 func (a *Admin) CountBlocking(ctx context.Context, bound int) (int, error) {
 	if a.Mapped != nil {
-		rows, _, err := a.Mapped.CountBlocking(ctx, bound)
-		return int(rows), err
+		ids, err := a.mappedBlocking(ctx, bound)
+		return len(ids), err
 	}
-	states := []relay.State{relay.StateFailed}
-	if !a.SkipDead {
-		states = append(states, relay.StateDead)
-	}
-	where := a.is(states...)
+	where := a.is(a.blockingStates()...)
 	if a.Partial != "" {
 		where += " AND " + a.Partial
 	}

@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -14,6 +15,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
 	"github.com/postrider/postrider/relay/internal/cdc/source"
+	"github.com/postrider/postrider/relay/internal/mapped"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/position"
 	"github.com/postrider/postrider/relay/internal/preflight"
@@ -48,10 +50,12 @@ func (d *doctor) openStore(ctx context.Context) (err error) {
 		o.Table = parked.Mapping(o.Table.Name)
 	}
 	var s store
-	switch ctx := preflight.WithReport(ctx, d.Report); d.dialect {
-	case outbox.Postgres:
+	ctx = preflight.WithReport(ctx, d.Report)
+	switch s, err = mapped.OpenIfNeeded(ctx, o); {
+	case !errors.Is(err, mapped.ErrNotNeeded):
+	case d.dialect == outbox.Postgres:
 		s, err = postgres.Open(ctx, o)
-	case outbox.SQLite:
+	case d.dialect == outbox.SQLite:
 		s, err = sqlite.Open(ctx, o)
 	default:
 		s, err = mysql.Open(ctx, o)
@@ -86,7 +90,7 @@ func (d *doctor) parkedTables(ctx context.Context) (exist bool, err error) {
 func (d *doctor) released(ctx context.Context) error { return parked.CheckReleased(ctx, d.store.SQL()) }
 
 // advice splits a store's warning or notice from the statement that it recommends.
-var advice = regexp.MustCompile(`^(.*?)[:;] ((CREATE|GRANT|ALTER) .*?)(?: \((if .*)\))?$`)
+var advice = regexp.MustCompile(`^(.*?)[:;] (?:consider: )?((CREATE|GRANT|ALTER) .*?)(?: \((if .*)\))?$`)
 
 func (d *doctor) tableWarnings() {
 	for _, notice := range d.store.Notices() {
@@ -102,6 +106,8 @@ func (d *doctor) tableWarnings() {
 		switch m := advice.FindStringSubmatch(warning); {
 		case m == nil:
 			d.Note("table.warning", warning)
+		case strings.HasPrefix(m[2], "CREATE INDEX"):
+			d.Add("table.index", m[1], m[2])
 		case m[3] == "GRANT":
 			d.Add("table.privileges", m[1], m[2]+"\n"+m[4])
 		default:
