@@ -54,7 +54,7 @@ var mayImport = map[string][]string{
 	daemon + "/deadletters":       {daemon + "/internal/txnguard", daemon, library + "/inbox/consumer", daemon + "/internal/topicread", library + "/internal/copytopic"},
 	daemon + "/internal/position": {},
 	daemon + "/internal/ops":      {daemon + "/internal/sqlstore", daemon + "/internal/cdc", daemon + "/internal/cdc/logrelay", daemon + "/internal/cdc/parked", daemon + "/internal/cdc/source", daemon + "/internal/retention", daemon, daemon + "/config", daemon + "/kafka", daemon + "/internal/position"},
-	daemon + "/cmd/postrider": {daemon + "/internal/mapping", daemon + "/internal/mapped", daemon + "/internal/ops/preview", daemon + "/internal/ops/verify", daemon + "/internal/dburl", daemon + "/internal/ops/doctor", daemon + "/internal/preflight", daemon + "/internal/cdc/parked", daemon + "/internal/debezium", daemon + "/internal/archive", daemon + "/internal/capacity", daemon + "/internal/retention", daemon + "/internal/retention/partition", daemon + "/internal/duration", daemon, daemon + "/internal/ops", daemon + "/app", daemon + "/config", daemon + "/deadletters", daemon + "/demo", daemon + "/kafka",
+	daemon + "/cmd/postrider": {daemon + "/internal/infer", daemon + "/internal/mapping", daemon + "/internal/mapped", daemon + "/internal/ops/preview", daemon + "/internal/ops/verify", daemon + "/internal/dburl", daemon + "/internal/ops/doctor", daemon + "/internal/preflight", daemon + "/internal/cdc/parked", daemon + "/internal/debezium", daemon + "/internal/archive", daemon + "/internal/capacity", daemon + "/internal/retention", daemon + "/internal/retention/partition", daemon + "/internal/duration", daemon, daemon + "/internal/ops", daemon + "/app", daemon + "/config", daemon + "/deadletters", daemon + "/demo", daemon + "/kafka",
 		library + "/outbox", library + "/inbox", library + "/inbox/consumer", library + "/schema"},
 
 	daemon + "/internal/retention":           {library + "/outbox", daemon, daemon + "/config", daemon + "/internal/archive", daemon + "/internal/retention/partition", daemon + "/internal/sqlstore", daemon + "/mysql", daemon + "/postgres"},
@@ -65,6 +65,7 @@ var mayImport = map[string][]string{
 	daemon + "/internal/cdc/tail":            {daemon},
 	daemon + "/internal/cdc/source":          {daemon, daemon + "/config", daemon + "/internal/cdc", daemon + "/internal/cdc/binlog", daemon + "/internal/cdc/pgwal"},
 	daemon + "/internal/archive":             {daemon, daemon + "/internal/sqlstore"},
+	daemon + "/internal/infer":               {daemon, daemon + "/config", daemon + "/internal/mapping", library + "/internal/jsonpath", library + "/outbox"},
 	daemon + "/internal/debezium":            {daemon + "/internal/javaprops", daemon + "/internal/mapping", daemon, daemon + "/config", library + "/outbox"},
 	daemon + "/internal/capacity":            {daemon + "/internal/duration", daemon + "/internal/retention/partition", daemon + "/internal/sqlstore"},
 	daemon + "/internal/tracing":             {daemon, daemon + "/internal/cdc"},
