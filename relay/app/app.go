@@ -133,7 +133,10 @@ func (a *app) parseKafka() error {
 	for _, n := range notices {
 		a.log.Info("Kafka property ignored or adjusted", "property", n.Property, "reason", n.Text)
 	}
-	a.kafka = cfg.WithReload(a.cfg.Kafka.Reload, a.log)
+	if a.cfg.Kafka.Reloadable() {
+		cfg = cfg.WithReload(a.cfg.Kafka.Reload, a.log)
+	}
+	a.kafka = cfg
 	return kafkaErrors(problems)
 }
 

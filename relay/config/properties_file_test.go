@@ -78,6 +78,7 @@ func TestPropertiesFile_OtherSourcesWin(t *testing.T) {
 		`kafka: {sasl.mechanism: PLAIN, acks: ""}`, "POSTRIDER_KAFKA_BOOTSTRAP_SERVERS=b:1", "ID=relay")
 	require.Empty(t, problems)
 	require.Equal(t, map[string]string{"bootstrap.servers": "b:1", "sasl.mechanism": "PLAIN", "client.id": "relay"}, l.Kafka.Reveal())
+	require.False(t, l.Kafka.Reloadable())
 }
 
 func TestPropertiesFile_Problems(t *testing.T) {
@@ -122,6 +123,7 @@ func TestProperties_RotatedPasswordReachesNewConnections(t *testing.T) {
 		require.NoError(t, os.WriteFile(path, []byte(c.prefix+"old\n"), 0o600))
 		l, problems := loadProperties(t, base+c.properties, "", c.variable)
 		require.Empty(t, problems, name)
+		require.True(t, l.Kafka.Reloadable(), name)
 		rotated := path
 		if name == "properties file" {
 			rotated = l.KafkaPropertiesFile

@@ -13,7 +13,7 @@ func (p Properties) Reload() (map[string]string, error) {
 	for _, name := range sortedKeys(p) {
 		var err error
 		switch source := p[name]; {
-		case !strings.HasPrefix(name, "ssl.") && !strings.HasPrefix(name, "sasl."):
+		case !isCredential(name):
 		case source.file != "":
 			value, reason := readSecret(source.file)
 			if reason != "" {
@@ -38,4 +38,18 @@ func (p Properties) Reload() (map[string]string, error) {
 		}
 	}
 	return current, nil
+}
+
+// Reloadable reports whether Reload has any file to read.
+func (p Properties) Reloadable() bool {
+	for name, source := range p {
+		if isCredential(name) && (source.file != "" || source.properties != nil) {
+			return true
+		}
+	}
+	return false
+}
+
+func isCredential(name string) bool {
+	return strings.HasPrefix(name, "ssl.") || strings.HasPrefix(name, "sasl.")
 }

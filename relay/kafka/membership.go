@@ -27,8 +27,11 @@ func (h manageHook) OnGroupManageError(err error) {
 		return
 	}
 	refusal := h.g.setup(e)
-	// A rotated password may reach the brokers long before it reaches this relay's files.
-	if errors.Is(err, kerr.SaslAuthenticationFailed) || refusal.Fix == "" && h.g.bears(time.Now()) {
+	limit := time.Minute
+	if errors.Is(err, kerr.SaslAuthenticationFailed) && h.g.lend.cfg.reloaded != nil {
+		limit = rotationGrace
+	}
+	if refusal.Fix == "" && h.g.bears(time.Now(), limit) {
 		h.g.log.Warn("the group coordinator rejected this relay; rejoining", "error", refusal.Error())
 		return
 	}
@@ -37,14 +40,14 @@ func (h manageHook) OnGroupManageError(err error) {
 
 // bears tells whether a refusal that no person can be told a remedy for is still to be borne. A coordinator and a client that
 // disagree about where a member stands answer each other so once, for instance when the member's first answer bore no
-// epoch, and agree after the client has joined anew; and a broker may fail at one request.
-// Each relay of the group may meet the same. Only what comes again and again for a minute is there to stay.
-func (g *Group) bears(now time.Time) bool {
+// epoch, and agree after the client has joined anew; a broker may fail at one request, and one that cannot ask who may log
+// in refuses all. Each relay of the group may meet the same. Only what comes again and again until limit is there to stay.
+func (g *Group) bears(now time.Time, limit time.Duration) bool {
 	if now.Sub(g.refusedAt) > 10*time.Second {
 		g.refusedSince = now
 	}
 	g.refusedAt = now
-	return now.Sub(g.refusedSince) < time.Minute
+	return now.Sub(g.refusedSince) < limit
 }
 
 func (g *Group) fail(err error) {

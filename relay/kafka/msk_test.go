@@ -13,6 +13,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
 // isolateAWS confines the SDK to a made-up credentials file, whose path it returns, and a local STS.
@@ -92,4 +94,32 @@ func TestMSK_SignsABearerToken(t *testing.T) {
 	signed, err := base64.RawURLEncoding.DecodeString(token)
 	require.NoError(t, err)
 	require.Regexp(t, `Action=kafka-cluster%3AConnect.*DEFAULT%2F\d+%2Feu-west-1.*Signature=`, string(signed))
+}
+
+func TestMSK_AuthenticatesToABroker(t *testing.T) {
+	isolateAWS(t, http.NotFound)
+	broker := cluster(t)
+	broker.Control(func(request kmsg.Request) (kmsg.Response, error, bool) {
+		broker.KeepControl()
+		switch r := request.(type) {
+		case *kmsg.SASLHandshakeRequest:
+			return r.ResponseKind(), nil, r.Mechanism == "AWS_MSK_IAM"
+		case *kmsg.SASLAuthenticateRequest:
+			response := &kmsg.SASLAuthenticateResponse{Version: r.Version, SASLAuthBytes: []byte(`{"version":"2020_10_22"}`)}
+			if !strings.Contains(string(r.SASLAuthBytes), "DEFAULT/") {
+				response.ErrorCode, response.ErrorMessage = kerr.SaslAuthenticationFailed.Code, new("Access denied")
+			}
+			return response, nil, true
+		}
+		return nil, nil, false
+	})
+	ping := func(options string) error {
+		cfg := mskConfig(t, options)
+		cfg.Seeds, cfg.Protocol = broker.ListenAddrs(), "SASL_PLAINTEXT"
+		return open(t, cfg, Options{}).Ping(t.Context())
+	}
+	require.NoError(t, ping(""))
+	err := ping(`awsProfileName="relay"`)
+	require.ErrorContains(t, err, "Access denied")
+	require.ErrorContains(t, err, "kafka-cluster:Connect")
 }

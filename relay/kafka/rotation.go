@@ -4,7 +4,11 @@ import (
 	"log/slog"
 	"maps"
 	"sync"
+	"time"
 )
+
+// rotationGrace is how long a new password may take to reach the relay's files after the brokers have switched to it.
+const rotationGrace = 15 * time.Minute
 
 // WithReload returns a Config that calls properties before each connection and authentication, and uses the ssl.* and
 // sasl.* values it returns. Invalid values are logged, and the last valid ones stay in use. Other properties,

@@ -3,6 +3,7 @@ package kafka
 import (
 	"log/slog"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -24,8 +25,14 @@ func TestRotation_KeepsTheLastValidCredentials(t *testing.T) {
 
 func TestRotation_GroupWaitsForTheNewPassword(t *testing.T) {
 	t.Parallel()
-	g := &Group{lend: &Sink{}, log: slog.New(slog.DiscardHandler), fatal: make(chan error, 1),
-		refusedSince: time.Now().Add(-time.Hour), refusedAt: time.Now()}
-	manageHook{g}.OnGroupManageError(kerr.SaslAuthenticationFailed)
-	require.Empty(t, g.fatal)
+	synctest.Test(t, func(t *testing.T) {
+		cfg := new(Config).WithReload(func() (map[string]string, error) { return nil, nil }, nil)
+		g := &Group{lend: &Sink{cfg: cfg}, log: slog.New(slog.DiscardHandler), fatal: make(chan error, 1)}
+		for range rotationGrace/time.Second + 1 {
+			require.Empty(t, g.fatal)
+			manageHook{g}.OnGroupManageError(kerr.SaslAuthenticationFailed)
+			time.Sleep(time.Second)
+		}
+		require.Len(t, g.fatal, 1)
+	})
 }
