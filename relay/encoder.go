@@ -17,6 +17,8 @@ type Envelope string
 const (
 	EnvelopeNone Envelope = "none" // the payload's bytes as they are
 	EnvelopeJSON Envelope = "json" // {"eventId", "eventType", "aggregateId", "occurredAt", "payload"}
+
+	EnvelopeEventuate Envelope = "eventuate" // {"headers", "payload"}, with the payload as a string
 )
 
 // DefaultContentType is the content-type header of events whose row names none.
@@ -48,12 +50,15 @@ func (c *Encoder) Encode(e *Event, d Destination) (Record, *Failure) {
 		return rec, nil
 	}
 	rec.Value = e.Payload
-	if c.Envelope == EnvelopeJSON {
-		value, failure := envelope(e)
-		if failure != nil {
-			return Record{}, failure
-		}
-		rec.Value = value
+	var failure *Failure
+	switch c.Envelope {
+	case EnvelopeJSON:
+		rec.Value, failure = envelope(e)
+	case EnvelopeEventuate:
+		rec.Value, failure = c.eventuateEnvelope(e)
+	}
+	if failure != nil {
+		return Record{}, failure
 	}
 	if c.CompactJSON {
 		rec.Value = compactJSON(rec.Value)

@@ -221,7 +221,7 @@ func (c *checker) record() {
 		"cloudevents-binary":     "use profile: postrider",
 		"cloudevents-structured": "use profile: postrider",
 	})
-	c.choice("record.envelope", string(c.Record.Envelope), []string{string(relay.EnvelopeNone), string(relay.EnvelopeJSON)}, nil)
+	c.choice("record.envelope", string(c.Record.Envelope), []string{string(relay.EnvelopeNone), string(relay.EnvelopeJSON), string(relay.EnvelopeEventuate)}, nil)
 	c.choice("record.empty_payload", c.Record.EmptyPayload, []string{"keep", "tombstone"}, nil)
 	c.choice("record.json", c.Record.JSON, []string{"auto", "keep", "compact"}, nil)
 	c.addedHeaders()

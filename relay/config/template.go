@@ -39,7 +39,7 @@ var docs = map[string]string{
 	"record.empty_payload":                   "keep: publish an empty or blank payload as it is. tombstone: publish a null value.",
 	"record.json":                            "keep: publish JSON as the database returns it. compact: remove whitespace between tokens.\nauto: compact for a MySQL JSON column with profile debezium, as Debezium does; otherwise keep.",
 	"record.headers.add":                     "Headers added to every record, such as [{name: eventType, value: \"${event_type}\"}].",
-	"record.envelope":                        "none: the value is the payload. json: {eventId, eventType, aggregateId, occurredAt, payload}.",
+	"record.envelope":                        "none: the value is the payload. json: {eventId, eventType, aggregateId, occurredAt, payload}.\neventuate: {headers, payload}, for Eventuate Tram consumers.",
 	"record.content_type":                    "Default content-type header.",
 	"record.headers":                         "",
 	"record.headers.deny":                    "Headers that are never published, such as [authorization, cookie].",

@@ -82,9 +82,10 @@ func (l *layout) dialect(claimTimeout time.Duration) sqlstore.Dialect {
 		Since: func(d time.Duration) string {
 			return fmt.Sprintf("%s >= NOW(6) - INTERVAL %d MICROSECOND", col(l.cols.CreatedAt), d.Microseconds())
 		},
+		EventID: l.eventID(),
 		EventIDs: func(ids []string, bind func(any) string) string {
 			for _, id := range ids {
-				bind(id)
+				bind(strings.TrimPrefix(id, l.prefix))
 			}
 			return l.eventIs(len(ids))
 		},

@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -9,6 +10,8 @@ import (
 	"unicode/utf8"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/mapping"
+	"github.com/postrider/postrider/relay/internal/preflight"
 	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
@@ -23,7 +26,7 @@ func isBinary(dataType string) bool { return slices.Contains(binaryTypes, dataTy
 
 func (l *layout) sharedChecks(ctx context.Context, db *sql.DB, o relay.StoreOptions) *sqlstore.Checks {
 	shared := &sqlstore.Checks{
-		Table: l.table, Cols: &l.cols, Options: o, TimeType: "DATETIME(6)", Quote: col, Literal: quote, Exists: sqlstore.Exists(ctx, db),
+		Table: l.table, Cols: &l.cols, Options: o, Quote: col, Exists: sqlstore.Exists(ctx, db),
 		Text: func(name string) string {
 			if c, _ := l.catalog.column(name); c.dataType == "bit" {
 				return "CAST(" + col(name) + " + 0 AS CHAR)"
@@ -33,15 +36,12 @@ func (l *layout) sharedChecks(ctx context.Context, db *sql.DB, o relay.StoreOpti
 	}
 	for _, c := range l.catalog.columns {
 		shared.Columns = append(shared.Columns, sqlstore.TableColumn{Name: c.name, Nullable: c.nullable})
-		if c.onUpdate {
-			shared.KeepTimes += ", " + col(c.name) + " = " + col(c.name)
-		}
 	}
 	return shared
 }
 
 // checkTypes wants columns that can hold what the relay reads and writes.
-func (l *layout) checkTypes() error {
+func (l *layout) checkTypes() (problems error) {
 	body := slices.Concat(textTypes, binaryTypes, []string{"json"})
 	name := slices.Concat(intTypes, body, []string{"enum", "uuid", "decimal"})
 	for _, want := range []struct {
@@ -66,9 +66,9 @@ func (l *layout) checkTypes() error {
 	} {
 		c, ok := l.catalog.column(want.column)
 		if ok && !slices.Contains(want.types, c.dataType) {
-			return usage(fmt.Sprintf("column %s of table %s", col(c.name), l.table),
+			problems = preflight.Join(problems, usage(fmt.Sprintf("column %s of table %s", col(c.name), l.table),
 				fmt.Sprintf("is %s, but outbox.columns.%s needs %s", c.fullType, want.field, want.what),
-				"map another column, or change its type")
+				"map another column, or change its type"))
 		}
 	}
 	for _, name := range []string{l.cols.Payload, l.cols.Headers} {
@@ -77,7 +77,7 @@ func (l *layout) checkTypes() error {
 				"column %q is JSON: the server normalizes key order, whitespace and numbers, and the normalized text is published", c.name))
 		}
 	}
-	return nil
+	return problems
 }
 
 // checkIDs wants an id that grows with the order of writing and belongs to one row.
@@ -85,16 +85,13 @@ func (l *layout) checkIDs(shared *sqlstore.Checks) error {
 	thing := fmt.Sprintf("column %s of table %s", col(l.cols.ID), l.table)
 	c, _ := l.catalog.column(l.cols.ID)
 	if !slices.Contains(intTypes, c.dataType) {
-		generated := ""
-		if i := slices.IndexFunc(l.catalog.columns, func(c column) bool { return c.autoIncrement }); i >= 0 {
-			generated = l.catalog.columns[i].name
-		}
-		// Adding an AUTO_INCREMENT column in one step would number the rows in primary key order.
-		return shared.UnorderedID(c.fullType, generated, func(column, orderBy string) string {
-			return fmt.Sprintf("ALTER TABLE %[1]s ADD COLUMN %[2]s BIGINT; "+
-				"UPDATE %[1]s t JOIN (SELECT %[4]s AS id, ROW_NUMBER() OVER (ORDER BY %[3]s, %[4]s) AS n FROM %[1]s) o ON t.%[4]s = o.id SET t.%[2]s = o.n%[5]s; "+
-				"ALTER TABLE %[1]s MODIFY %[2]s BIGINT NOT NULL AUTO_INCREMENT UNIQUE", l.table, column, orderBy, col(c.name), shared.KeepTimes)
-		})
+		return shared.UnorderedID(c.fullType)
+	}
+	if !c.autoIncrement {
+		l.warnings = append(l.warnings, mapping.AssignedIDWarning(c.name))
+	}
+	if event := cmp.Or(l.cols.EventID, l.cols.ID); l.isInteger(event) {
+		l.warnings = append(l.warnings, mapping.NumericIDWarning(shared.Options.Table, event)...)
 	}
 	l.unsigned = strings.Contains(c.fullType, "unsigned")
 	if !l.catalog.unique(l.cols.ID) {

@@ -24,6 +24,7 @@ type layout struct {
 	own      bool
 	delete   bool // sent rows are deleted
 	claim    relay.ClaimMode
+	prefix   string // of event ids
 	onDead   string
 	unsigned bool // of id
 	nullNRA  bool // next_retry_at may be NULL
@@ -42,16 +43,16 @@ func newLayout(ctx context.Context, db *sql.DB, s server, o relay.StoreOptions) 
 		return nil, err
 	}
 	l := &layout{
-		table: c.table(), states: o.Table.States, own: o.Table.Own, delete: o.Table.AfterSend == "delete",
+		table: c.table(), states: o.Table.States, own: o.Table.Own, delete: o.Table.AfterSend == "delete", prefix: o.Table.EventIDPrefix,
 		claim: o.Claim, onDead: o.OnDead, catalog: c, notices: slices.Clone(s.notices),
 	}
 	shared := l.sharedChecks(ctx, db, o)
 	if err := preflight.Run(ctx, []preflight.Check{
-		{ID: "table.columns", Prerequisite: true, Run: func() error { return l.resolve(ctx, db, s, o.Table.Columns) }},
-		{ID: "table.mode", Run: func() error { return shared.Mode(&l.notices) }},
-		{ID: "table.types", Run: l.checkTypes},
-		{ID: "table.ids", Run: func() error { return l.checkIDs(shared) }},
-		{ID: "table.states", Run: func() error { return l.checkStates(ctx, db, shared) }},
+		{ID: "table.columns", Mapping: true, Prerequisite: true, Run: func() error { return l.resolve(ctx, db, s, o.Table.Columns) }},
+		{ID: "table.mode", Mapping: true, Run: func() error { return shared.Mode(&l.notices) }},
+		{ID: "table.types", Mapping: true, Partial: true, Run: l.checkTypes},
+		{ID: "table.ids", Mapping: true, Run: func() error { return l.checkIDs(shared) }},
+		{ID: "table.states", Mapping: true, Partial: true, Run: func() error { return l.checkStates(ctx, db, shared) }},
 		{ID: "table.privileges", RelayOnly: true, Run: func() error {
 			if o.ReadOnly {
 				return nil
@@ -135,10 +136,20 @@ func (l *layout) eventColumn() string {
 
 // eventID is its text, and eventIs a condition on it that its index serves.
 func (l *layout) eventID() string {
-	if l.cols.EventID != "" {
-		return l.textOf(l.cols.EventID)
+	if l.prefix == "" {
+		return l.storedEventID()
 	}
-	return col(l.cols.ID)
+	return l.prefixed(l.bytesOf(cmp.Or(l.cols.EventID, l.cols.ID)))
+}
+
+func (l *layout) storedEventID() string { return l.textOf(cmp.Or(l.cols.EventID, l.cols.ID)) }
+
+// prefixed writes the prefix in hex, because the driver would take a question mark in it for a parameter.
+func (l *layout) prefixed(bytes string) string {
+	if l.prefix == "" {
+		return bytes
+	}
+	return fmt.Sprintf("CONCAT(X'%x', %s)", l.prefix, bytes)
 }
 
 func (l *layout) eventIs(n int) string {

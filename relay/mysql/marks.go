@@ -44,7 +44,7 @@ func (l *layout) sameEvent() string {
 		return ""
 	}
 	event := strings.ReplaceAll(l.bytesOf(l.cols.EventID), col(l.cols.EventID), was(l.cols.EventID))
-	return " AND COALESCE(CRC32(" + event + "), 0) = d.event"
+	return " AND COALESCE(CRC32(" + l.prefixed(event) + "), 0) = d.event"
 }
 
 // The states in the JSON are numbers, so that no collation is asked whether two words are the same.

@@ -62,7 +62,7 @@ func (o originServer) Origin(ctx context.Context) (origin position.Origin, err e
 		return origin, nil // even the oldest row is recent, so a replica may lack it and reuse its id
 	}
 	var event sql.NullString
-	err = o.s.db.QueryRowContext(ctx, fmt.Sprintf("SELECT %[1]s, %[2]s FROM %[3]s ORDER BY %[1]s LIMIT 1", col(l.cols.ID), l.eventID(), l.table)).Scan(&origin.Row, &event)
+	err = o.s.db.QueryRowContext(ctx, fmt.Sprintf("SELECT %[1]s, %[2]s FROM %[3]s ORDER BY %[1]s LIMIT 1", col(l.cols.ID), l.storedEventID(), l.table)).Scan(&origin.Row, &event)
 	if errors.Is(err, sql.ErrNoRows) {
 		return origin, nil
 	}
@@ -77,7 +77,7 @@ func (o originServer) Contradicts(ctx context.Context, other position.Origin) (b
 		return false, nil // no row is named, or none that this table can have
 	}
 	var event sql.NullString
-	err = o.s.db.QueryRowContext(ctx, fmt.Sprintf("SELECT %s FROM %s WHERE %s = %s", l.eventID(), l.table, col(l.cols.ID), l.digits(n))).Scan(&event)
+	err = o.s.db.QueryRowContext(ctx, fmt.Sprintf("SELECT %s FROM %s WHERE %s = %s", l.storedEventID(), l.table, col(l.cols.ID), l.digits(n))).Scan(&event)
 	if errors.Is(err, sql.ErrNoRows) {
 		return false, nil
 	}

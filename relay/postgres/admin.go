@@ -115,9 +115,7 @@ func (l *layout) dialect() sqlstore.Dialect {
 		Since: func(d time.Duration) string {
 			return quote(l.cols.CreatedAt) + " >= " + l.local(l.cols.CreatedAt, fmt.Sprintf("(statement_timestamp() - %d * interval '1 microsecond')", d.Microseconds()))
 		},
-		EventIDs: func(ids []string, bind func(any) string) string {
-			return l.eventID() + " = ANY (" + bind(ids) + "::text[])"
-		},
+		EventID: l.eventID(), EventIDs: l.hasEventID,
 		PrependError: func(note string) string {
 			return fmt.Sprintf("left(concat_ws(': ', %s, nullif(%s, '')), %d)", lit(clip(note, maxLastError/2)), l.text(l.cols.LastError), l.lastError)
 		},

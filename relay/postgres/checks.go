@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/mapping"
 	"github.com/postrider/postrider/relay/internal/preflight"
 	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
@@ -25,7 +26,7 @@ func newLayout(ctx context.Context, conn *pgx.Conn, o relay.StoreOptions) (*layo
 	}
 	l := &layout{
 		catalog: c, table: c.quoted(), cols: o.Table.Columns, claim: o.Claim, lanes: o.Lanes, onDead: o.OnDead, own: o.Table.Own,
-		delete: o.Table.AfterSend == "delete", zone: c.zone,
+		delete: o.Table.AfterSend == "delete", prefix: o.Table.EventIDPrefix, zone: c.zone,
 		timeout: fmt.Sprintf("%d milliseconds", o.ClaimTimeout.Milliseconds()),
 	}
 	if o.Table.TimeZone != "" {
@@ -34,15 +35,15 @@ func newLayout(ctx context.Context, conn *pgx.Conn, o relay.StoreOptions) (*layo
 	shared := l.sharedChecks(ctx, conn, o)
 	if err := preflight.Run(ctx, []preflight.Check{
 		{ID: "database.server", RelayOnly: true, Run: l.checkServer},
-		{ID: "table.columns", Prerequisite: true, Run: l.resolve},
-		{ID: "table.types", Run: l.checkTypes},
+		{ID: "table.columns", Mapping: true, Prerequisite: true, Run: l.resolve},
+		{ID: "table.types", Mapping: true, Partial: true, Run: l.checkTypes},
 		{ID: "table.privileges", Run: func() error { return l.checkPrivilege("SELECT", o.ReadOnly) }},
 		{ID: "table.privileges", RelayOnly: true, Run: func() error { return l.checkPrivilege("UPDATE", o.ReadOnly) }},
 		{ID: "table.privileges", RelayOnly: true, Run: func() error { return l.checkPrivilege("DELETE", o.ReadOnly) }},
-		{ID: "table.states", Run: func() error { return l.checkStates(ctx, conn, shared) }},
+		{ID: "table.states", Mapping: true, Partial: true, Run: func() error { return l.checkStates(ctx, conn, shared) }},
 		{ID: "table.row-security", Run: func() error { return l.checkRowSecurity(ctx, conn, o.ReadOnly) }},
-		{ID: "table.mode", Run: func() error { return shared.Mode(&l.notices) }},
-		{ID: "table.ids", Run: func() error { return l.checkIDs(ctx, conn, shared) }},
+		{ID: "table.mode", Mapping: true, Run: func() error { return shared.Mode(&l.notices) }},
+		{ID: "table.ids", Mapping: true, Run: func() error { return l.checkIDs(ctx, conn, shared) }},
 		{ID: "table.index", RelayOnly: true, Run: l.checkOwn},
 		{ID: "table.time-zone", Run: func() error { return l.checkZone(ctx, conn) }},
 	}); err != nil {
@@ -82,15 +83,15 @@ var columnTypes = map[string][]string{
 	"kafka_offset":    {"int8"},
 }
 
-func (l *layout) checkTypes() error {
+func (l *layout) checkTypes() (problems error) {
 	for _, f := range sqlstore.Fields(&l.cols) {
 		want := columnTypes[f.Name]
 		c, ok := l.catalog.column(*f.Column)
 		if !ok || want == nil || slices.Contains(want, c.kind) {
 			continue
 		}
-		return l.usage(fmt.Sprintf("column %q (%s) has unsupported type %s", c.name, f.Name, c.sqlType),
-			fmt.Sprintf("map a column of type %s with outbox.columns.%s", strings.Join(want, ", "), f.Name))
+		problems = preflight.Join(problems, l.usage(fmt.Sprintf("column %q (%s) has unsupported type %s", c.name, f.Name, c.sqlType),
+			fmt.Sprintf("map a column of type %s with outbox.columns.%s", strings.Join(want, ", "), f.Name)))
 	}
 	l.lastError = maxLastError
 	if c, ok := l.catalog.column(l.cols.LastError); ok && c.maxChars() > 0 {
@@ -99,12 +100,12 @@ func (l *layout) checkTypes() error {
 	if c, _ := l.catalog.column(l.cols.Payload); c.kind == "jsonb" {
 		l.notice("column %q is jsonb: the server normalizes payloads, and the normalized text is published instead of the original bytes", c.name)
 	}
-	return nil
+	return problems
 }
 
 func (l *layout) sharedChecks(ctx context.Context, conn *pgx.Conn, o relay.StoreOptions) *sqlstore.Checks {
 	shared := &sqlstore.Checks{
-		Table: l.table, Cols: &l.cols, Options: o, TimeType: "timestamptz", Quote: quote, Literal: lit,
+		Table: l.table, Cols: &l.cols, Options: o, Quote: quote,
 		Text: func(name string) string { return quote(name) + "::text" },
 		Exists: func(query string) (found bool, err error) {
 			err = conn.QueryRow(ctx, "SELECT EXISTS ("+query+")").Scan(&found)
@@ -163,11 +164,10 @@ func (l *layout) refusal(ctx context.Context, conn *pgx.Conn, c column, word str
 func (l *layout) checkIDs(ctx context.Context, conn *pgx.Conn, shared *sqlstore.Checks) error {
 	id, _ := l.catalog.column(l.cols.ID)
 	if id.kind != "int8" && id.kind != "int4" && id.kind != "int2" {
-		generated := ""
-		if i := slices.IndexFunc(l.catalog.columns, func(c column) bool { return c.identity != "" }); i >= 0 {
-			generated = l.catalog.columns[i].name
-		}
-		return shared.UnorderedID(id.sqlType, generated, l.numberRows)
+		return shared.UnorderedID(id.sqlType)
+	}
+	if l.isInteger(l.eventColumn()) {
+		l.warnings = append(l.warnings, mapping.NumericIDWarning(shared.Options.Table, l.eventColumn())...)
 	}
 	ordered := func(x index) bool { return len(x.columns) > 0 && x.columns[0] == id.name && !x.partial }
 	if !slices.ContainsFunc(l.catalog.indexes, ordered) {
@@ -180,16 +180,6 @@ func (l *layout) checkIDs(ctx context.Context, conn *pgx.Conn, shared *sqlstore.
 		return fmt.Errorf("read the sequence of table %s: %w", l.table, err)
 	}
 	return l.chooseScan(id)
-}
-
-// numberRows returns the statements that add an identity column. Adding it in one step would number the rows in
-// storage order, which updates and vacuum change.
-func (l *layout) numberRows(column, orderBy string) string {
-	return fmt.Sprintf("ALTER TABLE %[1]s ADD COLUMN %[2]s bigint; "+
-		"UPDATE %[1]s t SET %[2]s = o.n FROM (SELECT %[4]s AS id, row_number() OVER (ORDER BY %[3]s NULLS FIRST, ctid) AS n FROM %[1]s) o WHERE t.%[4]s = o.id; "+
-		"ALTER TABLE %[1]s ALTER %[2]s SET NOT NULL, ALTER %[2]s ADD GENERATED ALWAYS AS IDENTITY; "+
-		"SELECT setval(pg_get_serial_sequence(%[5]s, '%[2]s'), max(%[2]s)) FROM %[1]s; %[6]s",
-		l.table, column, orderBy, quote(l.cols.ID), lit(l.table), strings.Replace(l.createIndex("UNIQUE INDEX", column), " CONCURRENTLY", "", 1))
 }
 
 // createIndex returns a statement to recommend. A partitioned table allows neither CONCURRENTLY nor a unique
@@ -216,7 +206,9 @@ func (l *layout) chooseScan(id column) error {
 	case s.increment != 1 || s.cycle:
 		why = fmt.Sprintf("sequence %s cycles or has an increment other than 1", s.named)
 	}
-	l.gapless = why != ""
+	if l.gapless = why != ""; l.gapless {
+		l.warnings = append(l.warnings, mapping.AssignedIDWarning(id.name))
+	}
 	switch {
 	case l.gapless && l.cols.Status == "": // every row is new
 		l.notice("%s: finding new rows with the index on %q, because %s", l.thing(), id.name, why)

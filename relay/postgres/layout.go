@@ -13,7 +13,8 @@ type layout struct {
 	table   string // quoted
 	cols    relay.Columns
 	claim   relay.ClaimMode
-	lanes   int32 // claim: lanes: how many there are
+	lanes   int32  // claim: lanes: how many there are
+	prefix  string // of event ids
 	onDead  string
 	own     bool
 	delete  bool   // sent rows are deleted
@@ -193,15 +194,4 @@ func (l *layout) size(exact bool) string {
 			l.text(l.cols.AggregateID), l.text(l.cols.EventType), l.text(l.cols.Topic), l.key())
 	}
 	return fmt.Sprintf("least(256::int8 + coalesce(%s, 0) + %s + %s, 2000000000)::int4", payload, headers, names)
-}
-
-// eventID is the event's id: the row's where the table has no other.
-func (l *layout) eventID() string {
-	if l.cols.EventID == "" {
-		return l.text(l.cols.ID)
-	}
-	if l.binary.eventID { // marks compare an empty id as ''
-		return "coalesce(nullif(" + l.bytes(l.cols.EventID) + ", '')::text, '')"
-	}
-	return l.text(l.cols.EventID)
 }

@@ -93,9 +93,11 @@ func (l *layout) dialect(claimTimeout time.Duration) sqlstore.Dialect {
 		Since: func(d time.Duration) string {
 			return fmt.Sprintf("%s >= %s - %d", columnMillis(col(l.cols.CreatedAt)), now, d.Milliseconds())
 		},
+		EventID: l.eventID,
 		EventIDs: func(ids []string, bind func(any) string) string {
 			params := make([]string, len(ids))
 			for i, id := range ids {
+				id = strings.TrimPrefix(id, l.prefix)
 				params[i] = fmt.Sprintf("%s, x'%x'", bind(id), id) // any column may hold a BLOB, which never equals text
 			}
 			return l.eventColumn() + " IN (" + strings.Join(params, ", ") + ")"

@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -8,12 +9,13 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/mapping"
 	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
 func (l *layout) sharedChecks(ctx context.Context, db *sql.DB, o relay.StoreOptions) *sqlstore.Checks {
 	shared := &sqlstore.Checks{
-		Table: l.table, Cols: &l.cols, Options: o, TimeType: "TEXT", Quote: col, Literal: lit, Text: text, Exists: sqlstore.Exists(ctx, db),
+		Table: l.table, Cols: &l.cols, Options: o, Quote: col, Text: text, Exists: sqlstore.Exists(ctx, db),
 	}
 	for _, c := range l.catalog.columns {
 		shared.Columns = append(shared.Columns, sqlstore.TableColumn{Name: c.name, Nullable: !c.notNull})
@@ -21,14 +23,20 @@ func (l *layout) sharedChecks(ctx context.Context, db *sql.DB, o relay.StoreOpti
 	return shared
 }
 
+// Warnings are problems with the table that an operator should fix.
+func (s *Store) Warnings() []string { return s.layout().warnings }
+
 // checkIDs sees to it that the row's number gives the order of writing and means one row for good
 // (case C13: SQLite hands out the number of a deleted last row again).
-func (l *layout) checkIDs() error {
+func (l *layout) checkIDs(table relay.Table) error {
 	thing := fmt.Sprintf("table %s", l.table)
 	has, declared, auto := l.catalog.rowids()
 	if !has {
 		return usage(thing, "is WITHOUT ROWID, so the insertion order of its rows is unknown",
-			"copy the rows, ordered by their creation time, to a table with INTEGER PRIMARY KEY AUTOINCREMENT")
+			"open the table with app.OpenStore, which orders it by its columns")
+	}
+	if event, _ := l.catalog.column(cmp.Or(l.cols.EventID, l.cols.ID)); strings.Contains(event.declared, "INT") {
+		l.warnings = mapping.NumericIDWarning(table, event.name)
 	}
 	id, _ := l.catalog.column(l.cols.ID)
 	rowid := declared && id.pk > 0

@@ -16,22 +16,24 @@ import (
 // layout is the table as the relay uses it: expressions ready for SQL, each quoted. An expression of a
 // column that the table lacks is "NULL".
 type layout struct {
-	table   string
-	cols    relay.Columns // resolved, "" where the table has none
-	states  relay.States
-	own     bool
-	delete  bool // sent rows are deleted
-	claim   relay.ClaimMode
-	onDead  string
-	guarded bool // ids may name another row later: marks are conditional on the event id too
-	clocks  map[string]clock
-	nullNRA bool // next_retry_at may be NULL
-	key     string
-	eventID string
-	fresh   string // FROM of new rows, in the order of rowid
-	rest    string // FROM of failed, dead and claimed rows
-	notices []string
-	catalog catalog
+	table    string
+	cols     relay.Columns // resolved, "" where the table has none
+	states   relay.States
+	own      bool
+	delete   bool // sent rows are deleted
+	claim    relay.ClaimMode
+	prefix   string // of event ids
+	onDead   string
+	guarded  bool // ids may name another row later: marks are conditional on the event id too
+	clocks   map[string]clock
+	nullNRA  bool // next_retry_at may be NULL
+	key      string
+	eventID  string
+	fresh    string // FROM of new rows, in the order of rowid
+	rest     string // FROM of failed, dead and claimed rows
+	notices  []string
+	warnings []string
+	catalog  catalog
 }
 
 // col quotes the column's name, or gives NULL when the table has none.
@@ -70,7 +72,7 @@ func findTable(ctx context.Context, db *sql.DB, o relay.StoreOptions) (*layout, 
 	}
 	l := &layout{
 		table: outbox.SQLite.QuoteIdent(c.name), states: o.Table.States, own: o.Table.Own,
-		delete: o.Table.AfterSend == "delete", claim: o.Claim, onDead: o.OnDead, catalog: c,
+		delete: o.Table.AfterSend == "delete", prefix: o.Table.EventIDPrefix, claim: o.Claim, onDead: o.OnDead, catalog: c,
 	}
 	if z := o.Table.TimeZone; z != "" && !strings.EqualFold(z, "UTC") && !strings.EqualFold(z, "Etc/UTC") {
 		return nil, usage("outbox.time_zone", fmt.Sprintf("cannot use %q: SQLite supports only UTC", z),
@@ -87,12 +89,12 @@ func newLayout(ctx context.Context, db *sql.DB, o relay.StoreOptions) (*layout, 
 	}
 	shared := l.sharedChecks(ctx, db, o)
 	if err := preflight.Run(ctx, []preflight.Check{
-		{ID: "table.columns", Prerequisite: true, Run: func() error { return l.resolve(o.Table.Columns) }},
-		{ID: "table.mode", Run: func() error { return shared.Mode(&l.notices) }},
-		{ID: "table.ids", Run: l.checkIDs},
-		{ID: "table.states", Run: func() error { return l.checkStates(ctx, db, shared) }},
-		{ID: "table.types", Run: func() error { return l.readClocks(ctx, db) }},
-		{ID: "table.types", Run: l.checkPayload},
+		{ID: "table.columns", Mapping: true, Prerequisite: true, Run: func() error { return l.resolve(o.Table.Columns) }},
+		{ID: "table.mode", Mapping: true, Run: func() error { return shared.Mode(&l.notices) }},
+		{ID: "table.ids", Mapping: true, Run: func() error { return l.checkIDs(o.Table) }},
+		{ID: "table.states", Mapping: true, Partial: true, Run: func() error { return l.checkStates(ctx, db, shared) }},
+		{ID: "table.types", Mapping: true, Partial: true, Run: func() error { return l.readClocks(ctx, db) }},
+		{ID: "table.types", Mapping: true, Partial: true, Run: l.checkPayload},
 	}); err != nil {
 		return nil, err
 	}
@@ -103,6 +105,9 @@ func newLayout(ctx context.Context, db *sql.DB, o relay.StoreOptions) (*layout, 
 	l.eventID = text(l.cols.EventID)
 	if l.cols.EventID == "" {
 		l.eventID = text(l.cols.ID)
+	}
+	if l.prefix != "" {
+		l.eventID = "(" + lit(l.prefix) + " || " + l.eventID + ")"
 	}
 	return l, l.chooseScans(ctx, db)
 }

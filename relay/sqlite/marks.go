@@ -33,9 +33,10 @@ func (l *layout) encode(outs []relay.Outcome) (string, error) {
 	rows := make([][]any, len(outs))
 	for i, o := range outs {
 		n, _ := rowid(o.Row)
-		row := []any{n, l.word(o.From), l.word(o.State), "N", o.Claim, o.EventID, 0, "+0 seconds", nil, nil, nil, nil}
+		event := strings.TrimPrefix(o.EventID, l.prefix)
+		row := []any{n, l.word(o.From), l.word(o.State), "N", o.Claim, event, 0, "+0 seconds", nil, nil, nil, nil}
 		if l.guarded {
-			row = append(row, fmt.Sprintf("%X", o.EventID)) // JSON cannot carry a binary id
+			row = append(row, fmt.Sprintf("%X", event)) // JSON cannot carry a binary id
 		}
 		if o.Attempt {
 			row[markAttempt] = 1

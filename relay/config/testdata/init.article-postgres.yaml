@@ -84,6 +84,7 @@ record:
   # debezium: header id, and the default topic outbox.event.${aggregate_type}.
   #profile: postrider
   # none: the value is the payload. json: {eventId, eventType, aggregateId, occurredAt, payload}.
+  # eventuate: {headers, payload}, for Eventuate Tram consumers.
   #envelope: none
   # Default content-type header.
   #content_type: application/json

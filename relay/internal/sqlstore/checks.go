@@ -6,21 +6,19 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/preflight"
 )
 
-// Checks holds the start-up checks that apply to every database. A remedy has the form
-// "explanation: STATEMENT; STATEMENT; then set key: value, key: value", and tests execute it.
+// Checks holds the start-up checks that apply to every database.
 type Checks struct {
-	Table    string // quoted
-	Cols     *relay.Columns
-	Options  relay.StoreOptions
-	Columns  []TableColumn
-	TimeType string // SQL type of a new time column
+	Table   string // quoted
+	Cols    *relay.Columns
+	Options relay.StoreOptions
+	Columns []TableColumn
 
-	Quote, Literal func(string) string
-	Text           func(column string) string // the column cast to text
-	Exists         func(query string) (bool, error)
-	KeepTimes      string // appended to the assignments of a recommended UPDATE
+	Quote  func(string) string
+	Text   func(column string) string // the column cast to text
+	Exists func(query string) (bool, error)
 }
 
 // TableColumn is a readable column of the table, mapped or not.
@@ -39,73 +37,48 @@ func (c *Checks) hasRow(where string) (bool, error) {
 	return found, nil
 }
 
-// freeName returns a name for a new column.
-func (c *Checks) freeName(name string) string {
-	for slices.ContainsFunc(c.Columns, func(t TableColumn) bool { return strings.EqualFold(t.Name, name) }) {
-		name = "relay_" + name
-	}
-	return name
+// unsupported is seen only by programs that open a database's store directly.
+func (c *Checks) unsupported(reason string) error {
+	return tableUsage(c.Table, reason, "open the table with app.OpenStore, which supports this")
 }
 
 // Mode refuses mappings and settings under which an event could be lost or sent again.
 func (c *Checks) Mode(notices *[]string) error {
-	switch {
+	switch t := c.Options.Table; {
+	case t.OrderBy != "" || t.Where != "" || t.OnSent != "" || c.Cols.ContentType != "":
+		return c.unsupported("is mapped with an order, a row filter, extra sent columns or a content type")
 	case c.Cols.Status == "":
 	case c.Cols.NextRetryAt == "":
-		return tableUsage(c.Table, "has a status column but no column for the next retry time", "map an existing column, or add one: "+c.addColumns(""))
+		return c.unsupported("has a status column but no column for the next retry time")
 	case c.Cols.RetryCount == "":
-		return tableUsage(c.Table, "has a status column but no retry count column", "map an existing column, or add one: "+c.addColumns(""))
+		return c.unsupported("has a status column but no retry count column")
 	default:
 		return nil
 	}
-	column, sent, err := c.history()
+	column, err := c.SentColumn()
 	switch {
 	case err != nil:
 		return err
-	case sent != "":
-		fix := "stop the previous publisher and add a status column that marks those rows as sent: " + c.addColumns(sent)
-		if statusName.MatchString(column) {
-			fix = "set outbox.columns.status to that column and outbox.states to its values\nor " + fix
-		} else if !sentFlagName.MatchString(column) {
-			fix += " (if the column is set on insert, map it as created_at instead)"
+	case column != "":
+		fix := "set outbox.columns.sent_at: " + column + ", relay.after_send: mark (if the column is set on insert, map it as created_at instead)"
+		if statusName.MatchString(column) || sentFlagName.MatchString(column) {
+			fix = "set outbox.columns.status: " + column + ", and outbox.states to its values\nor generate a mapping: postrider config init FILE --from-table NAME"
 		}
 		return tableUsage(c.Table, fmt.Sprintf("has no status column mapped, so rows that column %q records as sent would be published again", column), fix)
 	case !c.deletes():
 		return tableUsage(c.Table, "has no status column to distinguish sent rows from new ones",
 			"if no row has been published yet, set relay.after_send: delete, which publishes and deletes every row\n"+
-				"otherwise add a status column, mark the published rows as sent and set outbox.columns.status")
+				"otherwise set outbox.columns.status or outbox.columns.sent_at")
 	case c.Options.Claim == relay.ClaimRows:
 		return tableUsage(c.Table, "has no status column to write a claim to", "set relay.claim: lanes")
 	}
-	*notices = append(*notices, "table "+c.Table+" has no status column: failed and dead events are remembered only while the relay runs")
+	*notices = append(*notices, "table "+c.Table+" has no status column: failed and dead events are remembered only while the relay runs, until you run postrider schema apply")
 	return nil
-}
-
-// addColumns is the remedy that adds the missing state columns. Rows that match sent get the sent status.
-func (c *Checks) addColumns(sent string) string {
-	var statements, settings []string
-	add := func(field, definition string) string {
-		name := c.freeName(field)
-		statements = append(statements, fmt.Sprintf("ALTER TABLE %s ADD COLUMN %s %s", c.Table, name, definition))
-		settings = append(settings, "outbox.columns."+field+": "+name)
-		return name
-	}
-	if words := c.Options.Table.States; c.Cols.Status == "" {
-		name := add("status", "VARCHAR(64) NOT NULL DEFAULT "+c.Literal(words.New))
-		statements = append(statements, fmt.Sprintf("UPDATE %s SET %s = %s%s WHERE %s", c.Table, name, c.Literal(words.Sent), c.KeepTimes, sent))
-	}
-	if c.Cols.NextRetryAt == "" {
-		add("next_retry_at", c.TimeType)
-	}
-	if c.Cols.RetryCount == "" {
-		add("retry_count", "INTEGER NOT NULL DEFAULT 0")
-	}
-	return strings.Join(statements, "; ") + "; then set " + strings.Join(settings, ", ")
 }
 
 // States checks that the status column accepts each value that the relay writes. refusal is called for every
 // configured value, and returns why the column rejects it, or "".
-func (c *Checks) States(refusal func(state relay.State, value string) (string, error)) error {
+func (c *Checks) States(refusal func(state relay.State, value string) (string, error)) (problems error) {
 	if c.Cols.Status == "" {
 		return nil
 	}
@@ -119,43 +92,16 @@ func (c *Checks) States(refusal func(state relay.State, value string) (string, e
 		}
 		unused := state == relay.StateSent && c.deletes() || state == relay.StateSending && c.Options.Claim != relay.ClaimRows
 		if reason != "" && !unused {
-			return tableUsage(c.Table, fmt.Sprintf("column %q does not allow %q: %s", c.Cols.Status, value, reason),
-				"set outbox.states."+strings.ToLower(string(state))+" to the table's value for that state, or extend the column")
+			problems = preflight.Join(problems, tableUsage(c.Table, fmt.Sprintf("column %q does not allow %q: %s", c.Cols.Status, value, reason),
+				"set outbox.states."+strings.ToLower(string(state))+" to the table's value for that state, or extend the column"))
 		}
 	}
-	return nil
+	return problems
 }
 
-// UnorderedID is the error for an id column that is not an integer. generated names an existing auto-increment
-// column, if any. number returns the statements that add one, numbering the existing rows by a quoted column.
-func (c *Checks) UnorderedID(idType, generated string, number func(column, orderBy string) string) error {
-	column, fix := generated, "use the table's auto-increment column: set "
-	if generated == "" {
-		column = c.freeName("seq")
-		orderBy, caveat := c.Cols.CreatedAt, " (publish the backlog first if events of one key share a creation time)"
-		if orderBy == "" {
-			orderBy, caveat = c.Cols.ID, ""
-		}
-		fix = "stop the writers and number the rows, which rewrites the table and locks it" + caveat + ": " +
-			number(column, c.Quote(orderBy)) + "; then set "
-	}
-	fix += "outbox.columns.id: " + column
-	if c.Cols.EventID == "" || c.Cols.EventID == c.Cols.ID {
-		fix += ", outbox.columns.event_id: " + c.Cols.ID
-	}
-	if generated == "" && c.Cols.CreatedAt == "" {
-		unsent := "TRUE"
-		if c.Cols.Status != "" {
-			unsent = c.Text(c.Cols.Status) + " <> " + c.Literal(c.Options.Table.States.Sent)
-		}
-		if backlog, err := c.hasRow(unsent); err != nil {
-			return err
-		} else if backlog {
-			fix = "set outbox.columns.created_at to the column that records the backlog's order, or let the previous publisher finish the backlog; " +
-				"then restart to get the statements that number the rows"
-		}
-	}
-	return tableUsage(c.Table, fmt.Sprintf("id column %q is %s, which does not reflect insertion order", c.Cols.ID, idType), fix)
+// UnorderedID is the error for an id column that is not an integer.
+func (c *Checks) UnorderedID(idType string) error {
+	return c.unsupported(fmt.Sprintf("id column %q is %s, which does not reflect insertion order", c.Cols.ID, idType))
 }
 
 // Written lists the columns that marks and claims write.

@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"errors"
-	"fmt"
 	"regexp"
 	"slices"
 )
@@ -18,25 +17,22 @@ var (
 	statusName   = regexp.MustCompile(`(?i)^(status|state)$`)
 )
 
-// history looks for sent rows in a table without a mapped status, where every row would be published and
-// deleted. It returns the column that records them and a condition that selects them, or "" if there are none.
-func (c *Checks) history() (column, sent string, err error) {
+// SentColumn looks for sent rows in a table without a mapped status, where every row would be published and
+// deleted. It returns the column that records them, or "" if there are none.
+func (c *Checks) SentColumn() (string, error) {
+	hasTime := func(column string) string { return "NOT (" + UnsetTime(c.Text(column)) + ")" }
 	if c.Cols.SentAt != "" {
-		if sent, err = c.hasTime(c.Cols.SentAt); err != nil || !c.deletes() {
-			return c.Cols.SentAt, sent, err // such a table is meant to keep its rows, even if none is sent yet
-		}
-		if found, err := c.hasRow(sent); err != nil || found {
-			return c.Cols.SentAt, sent, err
+		if found, err := c.hasRow(hasTime(c.Cols.SentAt)); err != nil || found {
+			return c.Cols.SentAt, err
 		}
 	}
+	var sent string
 	for _, t := range c.Columns {
 		switch {
 		case slices.ContainsFunc(Fields(c.Cols), func(f Field) bool { return *f.Column == t.Name }):
 			continue
 		case sentTimeName.MatchString(t.Name) && t.Nullable:
-			if sent, err = c.hasTime(t.Name); err != nil {
-				return "", "", err
-			}
+			sent = hasTime(t.Name)
 		case sentFlagName.MatchString(t.Name):
 			sent = "lower(" + c.Text(t.Name) + ") NOT IN ('', '0', 'false', 'f', 'n', 'no')"
 		case statusName.MatchString(t.Name):
@@ -45,25 +41,10 @@ func (c *Checks) history() (column, sent string, err error) {
 			continue
 		}
 		if found, err := c.hasRow(sent); err != nil || found {
-			return t.Name, sent, err
+			return t.Name, err
 		}
 	}
-	return "", "", nil
-}
-
-// SentColumn returns a column that records some row as sent although no status is mapped, or "".
-func (c *Checks) SentColumn() (string, error) {
-	column, _, err := c.history()
-	return column, err
-}
-
-// hasTime is the condition that a time is set. Some writers store a zero time instead of NULL.
-func (c *Checks) hasTime(column string) (string, error) {
-	zero := fmt.Sprintf("substr(%s, 1, 4) IN ('', '0', '0000', '0001', '1000', '1969', '1970', '-inf')", c.Text(column))
-	if found, err := c.hasRow(zero); err != nil || found {
-		return "NOT (" + zero + ")", err
-	}
-	return c.Quote(column) + " IS NOT NULL", nil
+	return "", nil
 }
 
 // Exists implements Checks.Exists for database/sql.

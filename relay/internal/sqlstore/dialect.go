@@ -47,6 +47,7 @@ type Dialect struct {
 	Table   string // the same as a FROM item; an alias, if any, is t
 	Row     string // relay.RowID: an integer, unless Admin.Mapped is set
 	Key     string // the ordering key
+	EventID string // as text, with its prefix
 	Payload string
 	Now     string // in microseconds since 1970
 

@@ -118,7 +118,7 @@ func (a *Admin) eventsFrom(ctx context.Context, payload, from string, args ...an
 	at := func(column string) int { return add(a.micros(column)) }
 	c := &a.Columns
 	row, state, key, body, attempts, now := add(a.Row), add(stateName+" END"), add(a.Key), add(payload), add(a.attempts()), add(a.Now)
-	id, aggregateType, aggregateID, eventType := text(cmp.Or(c.EventID, c.ID)), text(c.AggregateType), text(c.AggregateID), text(c.EventType)
+	id, aggregateType, aggregateID, eventType := add(a.EventID), text(c.AggregateType), text(c.AggregateID), text(c.EventType)
 	topic, headers, status, lastError := text(c.Topic), text(c.Headers), text(c.Status), text(c.LastError)
 	created, next, updated, sent := at(c.CreatedAt), at(c.NextRetryAt), at(c.UpdatedAt), at(c.SentAt)
 	kafkaTopic, partition, offset := text(c.KafkaTopic), text(c.KafkaPartition), text(c.KafkaOffset)

@@ -8,10 +8,11 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/mapping"
 )
 
 // DiscardedPrefix starts the last_error of a dead row that an operator has discarded.
-const DiscardedPrefix = "discarded:"
+const DiscardedPrefix = mapping.DiscardedPrefix
 
 // WindowFactor is how many rows a count may read for each row it may count, where no index serves it.
 const WindowFactor = 20

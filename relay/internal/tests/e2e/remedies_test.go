@@ -128,9 +128,11 @@ func TestRemedy_KeepsHistory(t *testing.T) {
 				column := strings.Fields(c.column)[0]
 				r.exec(fmt.Sprintf("INSERT INTO outbox_events (event_id, %s) VALUES ('old', %s), ('e1', %[3]s), ('e2', %[3]s)", column, c.sent, c.unsent))
 				r.set("relay.after_send", c.afterSend)
-				r.followAdvice(r.refusedStart(), "published again")
-				r.followAdvice(r.drainLog(), "CREATE INDEX")
-				require.NotContains(t, r.drainLog(), "CREATE INDEX")
+				if c.afterSend == "delete" {
+					r.followAdvice(r.refusedStart(), "published again")
+				}
+				r.set("outbox.states", "{new: false, sent: true, sending: ~, failed: ~, dead: ~}")
+				r.drainLog()
 				require.Equal(t, map[string][]string{"k": {"e1", "e2"}}, r.published())
 				require.Equal(t, 1, r.count("event_id = 'old' AND "+column+" = "+c.sent))
 			})
@@ -138,7 +140,7 @@ func TestRemedy_KeepsHistory(t *testing.T) {
 	}
 }
 
-func TestRemedy_NumbersBacklogInCreationOrder(t *testing.T) {
+func TestRemedy_OrdersBacklogByCreationTime(t *testing.T) {
 	onlyOn(t, []string{onMySQL, onMariaDB, onPostgres}, func(t *testing.T, r *rig) {
 		created := "created_at DATETIME"
 		if !r.isPostgres() {
@@ -148,10 +150,8 @@ func TestRemedy_NumbersBacklogInCreationOrder(t *testing.T) {
 		const insert = "INSERT INTO outbox_events (id, status, created_at) VALUES "
 		r.exec(insert + "('b', 'NEW', '2024-01-04'), ('c', 'NEW', '2024-01-02'), ('d', 'SENT', '2024-01-01'), ('e', 'NEW', '2024-01-03')")
 		r.set("outbox.columns.created_at", "-")
-		r.followAdvice(r.refusedStart(), "next retry time")
-		require.NotContains(t, r.refusedStart(), "ALTER TABLE", "nothing records the backlog's order")
+		require.Contains(t, r.refusedStart(), "outbox.order_by", "nothing records the backlog's order")
 		r.set("outbox.columns.created_at", "created_at")
-		r.followAdvice(r.refusedStart(), "insertion order")
 		r.exec(insert + "('a', 'NEW', '2024-01-05')")
 		r.drainLog()
 		require.Equal(t, map[string][]string{"k": {"c", "e", "b", "a"}}, r.published())

@@ -1,0 +1,24 @@
+package relay
+
+import (
+	"encoding/json"
+	"unicode/utf8"
+)
+
+// eventuateEnvelope builds the value that Eventuate Tram's consumers read. They detect duplicates by the ID header,
+// which a row with a database-generated id lacks.
+func (c *Encoder) eventuateEnvelope(e *Event) ([]byte, *Failure) {
+	if !utf8.Valid(e.Payload) {
+		return nil, &Failure{Class: ClassPermanent, Code: "PAYLOAD_NOT_TEXT",
+			Text: "the payload is not UTF-8 text, which record.envelope: eventuate requires",
+			Hint: "set record.envelope: none, or write text payloads"}
+	}
+	headers := map[string]string{"ID": e.ID}
+	for _, h := range e.Headers {
+		if !contains(c.DenyHeaders, h.Name) && (h.Name != "ID" || len(h.Value) > 0) {
+			headers[h.Name] = string(h.Value)
+		}
+	}
+	value, _ := json.Marshal(map[string]any{"payload": string(e.Payload), "headers": headers}) // strings always encode
+	return value, nil
+}

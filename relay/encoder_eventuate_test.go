@@ -1,0 +1,19 @@
+package relay
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestEncoder_EventuateEnvelope(t *testing.T) {
+	c := Encoder{Envelope: EnvelopeEventuate, DenyHeaders: []string{"cookie"}}
+	e := Event{ID: "7", Payload: []byte(`{"n": 1}`), Headers: []Header{{"Cookie", []byte("x")}, {"PARTITION_ID", []byte("k")}}}
+	record, failure := c.Encode(&e, Destination{})
+	require.Nil(t, failure)
+	require.JSONEq(t, `{"payload": "{\"n\": 1}", "headers": {"ID": "7", "PARTITION_ID": "k"}}`, string(record.Value))
+
+	e.Payload = []byte{0xff}
+	_, failure = c.Encode(&e, Destination{})
+	require.Equal(t, "PAYLOAD_NOT_TEXT", failure.Code)
+}
