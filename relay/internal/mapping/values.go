@@ -40,7 +40,7 @@ type Assignment struct {
 // Values reads a comma-separated list of status values.
 func Values(list string) (values []Value) {
 	for _, text := range split(list) {
-		if text == Null {
+		if strings.EqualFold(text, Null) {
 			values = append(values, Value{Null: true})
 		} else {
 			values = append(values, Value{Text: text})
