@@ -63,7 +63,7 @@ func (c *cli) doctor(ctx context.Context, o doctor.Options) (err error) {
 		return err
 	}
 	o.Connect = func(ctx context.Context) (*sql.DB, error) {
-		return app.OpenDatabase(ctx, o.Config.DatabaseURL(), app.ExistingFile)
+		return app.OpenDatabase(ctx, o.Config.StoreURL(), app.ExistingFile)
 	}
 	r, interrupted := doctor.Run(ctx, o)
 	if interrupted != nil {

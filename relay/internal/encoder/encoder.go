@@ -19,7 +19,7 @@ import (
 // New resolves record.json: auto. MySQL prints a JSON column with spaces, whereas Debezium decodes it from the
 // binlog without them.
 func New(ctx context.Context, cfg *config.Config) (relay.Encoder, error) {
-	encoder, url := cfg.Encoder(), cfg.DatabaseURL()
+	encoder, url := cfg.Encoder(), cfg.StoreURL()
 	if cfg.Record.JSON != "auto" || encoder.Profile != relay.ProfileDebezium || !strings.HasPrefix(url, "mysql:") {
 		return encoder, nil
 	}

@@ -50,7 +50,7 @@ type logSource struct {
 
 // OpenParked connects to the parked table of the configured outbox table.
 func OpenParked(ctx context.Context, cfg *config.Config) (*parked.Table, error) {
-	return parked.Open(ctx, relay.StoreOptions{URL: cfg.DatabaseURL(), Relay: cfg.Relay.Name, Table: cfg.Table(), OnDead: cfg.Relay.Retry.OnDead})
+	return parked.Open(ctx, relay.StoreOptions{URL: cfg.StoreURL(), Relay: cfg.Relay.Name, Table: cfg.Table(), OnDead: cfg.Relay.Retry.OnDead})
 }
 
 func openSource(ctx context.Context, cfg *config.Config, logger *slog.Logger) (s *logSource, err error) {

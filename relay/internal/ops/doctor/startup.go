@@ -41,7 +41,7 @@ type store interface {
 // openStore opens the table with the relay's options, so that the same checks run.
 func (d *doctor) openStore(ctx context.Context) (err error) {
 	c := d.Config
-	o := relay.StoreOptions{URL: c.DatabaseURL(), Name: c.Outbox.Name, Relay: "doctor", Table: c.Table(), Claim: c.Relay.Claim,
+	o := relay.StoreOptions{URL: c.StoreURL(), Name: c.Outbox.Name, Relay: "doctor", Table: c.Table(), Claim: c.Relay.Claim,
 		Lanes: int32(c.Relay.Lanes), OnDead: c.Relay.Retry.OnDead, ClaimTimeout: c.Relay.ClaimTimeout}
 	if c.LogOnly() {
 		if exists, err := d.parkedTables(ctx); !exists {
