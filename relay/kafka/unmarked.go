@@ -119,7 +119,7 @@ func (g *Group) planSave(keeper unmarkedKeeper, lane int32) (s rowSave, needed b
 		return s, true // the next owner reads the committed progress, which this relay can no longer change
 	}
 	if len(rows) > 0 {
-		s.summary = unmarkedSummary{len(rows), rows[0].Row}
+		s.summary = unmarkedSummary{len(rows), relay.RowID(fmt.Sprintf("%.100s", rows[0].Row))} // a text id may not fit the metadata
 	}
 	for i, r := range rows {
 		s.records = append(s.records, &kgo.Record{Topic: g.topic, Partition: lane,

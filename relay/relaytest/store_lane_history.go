@@ -260,6 +260,8 @@ func (h *laneHistoryRun) checkLows() {
 	h.Helper()
 	if h.h.Traits.KeepsLow {
 		require.NotEmpty(h, h.reports)
+	} else if len(h.reports) == 0 {
+		return // without positions, row ids need not be numbers
 	}
 	for id, e := range h.seen {
 		row, err := strconv.ParseInt(string(e.Row), 10, 64)

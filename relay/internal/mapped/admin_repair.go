@@ -28,7 +28,7 @@ func (a adminTable) Discard(ctx context.Context, ids []string, condition, reason
 func (a adminTable) Requeue(ctx context.Context, ids []string, condition string, addHeader bool) (int64, error) {
 	sets := a.retryValues(relay.StateFailed)
 	if sets[a.m.Columns.Status] = a.statusValue(a.states.Failed); a.m.Marker == mapping.ByNullTime {
-		sets[a.m.Columns.SentAt] = "NULL"
+		sets[a.m.Columns.SentAt] = a.unsentTime()
 	}
 	for _, written := range a.m.OnSent {
 		if slices.Contains(a.m.Inputs, written.Column) {

@@ -39,8 +39,7 @@ func (s *Store) check(ctx context.Context, unresolved error) error {
 	}
 	valid := run("table.states", false, s.checkValues)
 	if run("table.privileges", false, s.checkRead) {
-		run("table.mode", false, s.checkMarker)
-		valid = run("table.types", false, s.checkTypes) && valid
+		valid = run("table.types", false, s.checkTypes) && run("table.mode", false, s.checkMarker) && valid
 		valid = run("table.ids", false, s.checkID) && valid
 	} else {
 		valid = false
@@ -108,9 +107,8 @@ func (s *Store) checkClaim(context.Context) error {
 func (s *Store) checkMarker(ctx context.Context) error {
 	c := &s.m.Columns
 	switch {
-	case s.m.Marker == mapping.ByNullTime && !s.column(c.SentAt).Nullable:
-		return s.usage(fmt.Sprintf("column %q is NOT NULL, so it cannot show that a row is unsent", c.SentAt),
-			"set outbox.columns.status, or set outbox.columns.sent_at to a nullable column")
+	case s.m.Marker == mapping.ByNullTime:
+		return s.findZeroTimes(ctx)
 	case s.m.Marker != mapping.ByExistence:
 		return nil
 	case !s.deletes():
@@ -130,6 +128,19 @@ func (s *Store) checkMarker(ctx context.Context) error {
 	}
 	return s.usage(fmt.Sprintf("rows that column %q records as sent would be published again", column),
 		"map it as outbox.columns.status\nor map it as outbox.columns.sent_at and set relay.after_send: mark")
+}
+
+// findZeroTimes sets zeroUnsent only where it is needed, because the wider condition cannot use an index as well.
+// Otherwise a row with a zero time is reported as unknown.
+func (s *Store) findZeroTimes(ctx context.Context) (err error) {
+	column := s.m.Columns.SentAt
+	if s.zeroUnsent = !s.column(column).Nullable; !s.zeroUnsent && !slices.ContainsFunc(s.Indexes, func(x sqlstore.Index) bool { return x.Partial }) {
+		_, s.zeroUnsent, err = s.scalar(ctx, "SELECT 1 FROM "+s.Table+" t WHERE "+s.isZeroTime(column)+" LIMIT 1")
+	}
+	if s.zeroUnsent {
+		s.notices = append(s.notices, fmt.Sprintf("rows with a zero time in column %q are taken as unsent", column))
+	}
+	return err
 }
 
 func (s *Store) timeColumns() []string {

@@ -40,6 +40,9 @@ func (s *Store) Doubts(ctx context.Context, limit int) (doubts []relay.Doubt, er
 			case r.Key == nil && r.State == relay.StateSending:
 				doubts = append(doubts, relay.Doubt{Row: id, State: r.State, Keyless: true})
 			case r.Key != nil && !s.OpaqueRows():
+				if r.State != relay.StateFailed {
+					r.dueIn = 0
+				}
 				doubts = append(doubts, relay.Doubt{Row: id, Key: *r.Key, State: r.State, DueIn: r.dueIn})
 			}
 		}

@@ -48,7 +48,11 @@ func (b *batch) fill(ctx context.Context) error {
 	if err := b.sweep(ctx); err != nil {
 		return fmt.Errorf("clean up table %s: %w", b.companion, err)
 	}
-	b.pass.reopen(b.request.Reopened)
+	b.mu.Lock()
+	failed := set(b.failed)
+	b.failed = nil
+	b.mu.Unlock()
+	b.pass.reopen(b.request.Reopened, failed)
 	if err := b.addHeads(ctx); err != nil || b.request.HeadsOnly {
 		return err
 	}

@@ -75,6 +75,9 @@ func (s *Store) markSent(outs []relay.Outcome, condition string) (statements []s
 func (s *Store) sentValues(outs []relay.Outcome) assignments {
 	c := &s.m.Columns
 	sets := assignments{c.Status: s.statusValue(s.states.Sent), c.SentAt: s.clock(c.SentAt)}
+	if s.column(c.LastError).Nullable {
+		sets[c.LastError] = "NULL"
+	}
 	receipt := func(column string, value func(relay.Receipt) string) {
 		if column != "" {
 			sets[column] = "CASE " + s.rowID() + join(outs, "", func(o relay.Outcome) string {

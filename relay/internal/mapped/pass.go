@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"time"
 
 	"github.com/postrider/postrider/relay"
@@ -67,15 +68,21 @@ func hashKey(key *string) uint64 {
 
 func (p *pass) finished() bool { return p.next == len(p.entries) }
 
-// reopen goes back to the rows of these keys that were skipped or may have been handed back.
-func (p *pass) reopen(reopened []relay.Blocked) {
-	if len(reopened) == 0 || p.finished() {
+// reopen goes back to the rows that were skipped or may have been handed back, for the reopened keys and those of
+// rows that have failed.
+func (p *pass) reopen(reopened []relay.Blocked, failed map[relay.RowID]bool) {
+	if len(reopened)+len(failed) == 0 || p.finished() {
 		return
 	}
 	keys := map[uint64]bool{0: true} // rows that were in flight when the pass began have no known key
 	for _, b := range reopened {
 		keys[hashKey(&b.Key)] = true
 		delete(p.held, hashKey(&b.Key))
+	}
+	for _, e := range p.entries {
+		if failed[e.row] {
+			keys[e.key] = true
+		}
 	}
 	for i := range p.entries {
 		if e := &p.entries[i]; e.visit != gone && e.visit != foreign && keys[e.key] {
@@ -109,7 +116,8 @@ func (s *Store) startPass(ctx context.Context, busy int) error {
 		}
 	}
 	if time.Since(p.keysSince) > keysLast {
-		known, p.keysSince = nil, began
+		maps.DeleteFunc(known, func(id relay.RowID, _ *entry) bool { return last.waiting[id] == nil || s.blocks(last.waiting[id]) })
+		p.keysSince = began
 	}
 	var waiting []relay.RowID
 	err := s.db.Read(ctx, s.listing(limit), func(values [][]byte) error {

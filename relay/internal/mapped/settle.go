@@ -84,6 +84,9 @@ func (s *Store) settleAny(ctx context.Context, outs []relay.Outcome) ([]relay.Ro
 	if _, err := s.db.Write(ctx, append(statements, s.recordFailures(t.retries)...)...); err != nil {
 		return nil, err
 	}
+	s.mu.Lock()
+	s.failed = append(s.failed, retriesIn(t.retries, relay.StateFailed)...)
+	s.mu.Unlock()
 	return t.lost, s.verify(ctx, t, markable)
 }
 

@@ -34,7 +34,11 @@ func (s *Store) markedAs(others ...string) string {
 	case mapping.ByExistence:
 		return s.selected()
 	case mapping.ByNullTime:
-		return s.selected() + " AND " + s.col(s.m.Columns.SentAt) + " IS NULL"
+		unsent := s.col(s.m.Columns.SentAt) + " IS NULL"
+		if s.zeroUnsent {
+			unsent = "(" + unsent + " OR " + s.isZeroTime(s.m.Columns.SentAt) + ")"
+		}
+		return s.selected() + " AND " + unsent
 	}
 	values := slices.Clone(s.m.Pending)
 	for _, state := range others {
@@ -49,7 +53,7 @@ func (s *Store) unsent() string { return s.markedAs(s.states.Sending, s.states.F
 // sent is the condition for rows that are marked as sent, whether selected or not.
 func (s *Store) sent() string {
 	if s.m.Marker == mapping.ByNullTime {
-		return s.col(s.m.Columns.SentAt) + " IS NOT NULL"
+		return "(NOT " + s.isZeroTime(s.m.Columns.SentAt) + ")"
 	}
 	return s.hasStatus(s.states.Sent)
 }
@@ -60,9 +64,13 @@ func (s *Store) state() string {
 	if len(s.ownValues(s.states.Dead)) > 0 { // so that resetting the status by SQL revives the event
 		dead = s.hasStatus(s.states.Dead)
 	}
+	failed := s.hasStatus(s.states.Failed)
+	if c := &s.m.Columns; len(s.ownValues(s.states.Failed)) == 0 && c.RetryCount != "" && c.NextRetryAt != "" {
+		failed = s.col(c.RetryCount) + " > 0" // other software is waiting to retry it, so it is not merely scheduled
+	}
 	return fmt.Sprintf("CASE WHEN %s THEN 'SENT' WHEN (%s) IS NOT TRUE THEN 'UNKNOWN' WHEN c.state = 'DISCARDED' THEN 'DISCARDED' WHEN %s THEN 'DEAD' "+
 		"WHEN %s THEN 'SENDING' WHEN c.state = 'FAILED' OR %s THEN 'FAILED' ELSE 'NEW' END",
-		s.sent(), s.unsent(), dead, s.hasStatus(s.states.Sending), s.hasStatus(s.states.Failed))
+		s.sent(), s.unsent(), dead, s.hasStatus(s.states.Sending), failed)
 }
 
 // due is the expression for the earliest time to send a row, in microseconds. NULL means at once. A row that other

@@ -8,6 +8,7 @@ package mapped
 import (
 	"context"
 	"strconv"
+	"sync"
 	"time"
 
 	"github.com/postrider/postrider/outbox"
@@ -27,15 +28,19 @@ type Store struct {
 	m       *mapping.Mapping
 	states  relay.States // as configured, without an unused value that the column cannot hold
 
-	order     []string // the order columns, then the tie-breakers
-	idIndex   string   // MySQL: the hint for lookups by row id
-	tagColumn string   // see tag
+	order      []string // the order columns, then the tie-breakers
+	idIndex    string   // MySQL: the hint for lookups by row id
+	zeroUnsent bool     // a zero sent_at also means unsent
+	tagColumn  string   // see tag
 
 	companion    string // quoted
 	hasCompanion bool   // false only if read-only
 
 	notices, warnings []string
 	unknown           unknownCount
+
+	mu     sync.Mutex
+	failed []relay.RowID // since the last Fetch
 
 	// Only Fetch, Own and Doubts use these, and never at the same time.
 	lanes     map[int32]bool

@@ -83,6 +83,29 @@ func (d *dialect) timeValue(column, micros string) string {
 // clock is the current time as the column stores it.
 func (d *dialect) clock(column string) string { return d.timeValue(column, d.now()) }
 
+// isZeroTime is the condition for what some writers store instead of NULL: 0, "", or a time up to 1970 in any zone.
+func (d *dialect) isZeroTime(column string) string {
+	switch c, k := d.col(column), d.kind(column); {
+	case k == kindInteger:
+		return "(" + c + " <= 0)"
+	case k == kindText, d.Engine == outbox.SQLite:
+		return "(substr(" + c + ", 1, 5) IN ('', '0', '0000-', '0001-', '1000-', '1900-', '1969-', '1970-'))"
+	default:
+		return "(" + c + " < '1970-01-03')"
+	}
+}
+
+// unsentTime is the value of sent_at that makes a row unsent again.
+func (s *Store) unsentTime() string {
+	switch column := s.m.Columns.SentAt; {
+	case s.column(column).Nullable:
+		return "NULL"
+	case s.kind(column) == kindInteger:
+		return "0"
+	}
+	return "'1970-01-02 00:00:00'" // valid for a MySQL TIMESTAMP in any zone
+}
+
 // learnFormat imitates a value of the column, or else of created_at. In an empty table it goes by the type.
 func (s *Store) learnFormat(ctx context.Context, column string) error {
 	var format timeFormat
@@ -98,7 +121,7 @@ func (s *Store) learnFormat(ctx context.Context, column string) error {
 		if s.column(source).Type != s.column(column).Type {
 			continue
 		}
-		sample, found, err := s.scalar(ctx, fmt.Sprintf("SELECT v FROM (SELECT %s AS v FROM %s t LIMIT %d) x WHERE length(v) > 8 LIMIT 1",
+		sample, found, err := s.scalar(ctx, fmt.Sprintf("SELECT v FROM (SELECT %s AS v FROM %s t LIMIT %d) x WHERE length(v) > 8 AND substr(v, 1, 1) <> '-' LIMIT 1",
 			s.asText(s.col(source)), s.Table, sampleRows))
 		if err != nil {
 			return err

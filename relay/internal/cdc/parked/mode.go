@@ -2,10 +2,12 @@ package parked
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/mapped"
 	"github.com/postrider/postrider/relay/internal/sqlstore"
 	"github.com/postrider/postrider/relay/mysql"
 	"github.com/postrider/postrider/relay/postgres"
@@ -22,6 +24,9 @@ type Store interface {
 func (t *Table) openAs(ctx context.Context, name string, table relay.Table) (Store, error) {
 	o := t.options
 	o.Name, o.Table, o.Claim, o.Lanes, o.ReadOnly = name, table, relay.ClaimLanes, 1, true
+	if store, err := mapped.OpenIfNeeded(ctx, o); !errors.Is(err, mapped.ErrNotNeeded) {
+		return store, err
+	}
 	if t.dialect == outbox.Postgres {
 		return postgres.Open(ctx, o)
 	}
