@@ -24,16 +24,11 @@ func (p *previewer) read(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = table.Close() }()
-	// MySQL denies access to a table that does not exist, unless the user may read the whole database.
-	missing, err := table.Missing(ctx)
-	var seq int64
-	if err == nil && len(missing) < 2 {
-		seq, _, err = table.State(ctx)
-	}
+	started, err := table.Started(ctx)
 	if err != nil {
 		return err
 	}
-	if seq == 0 {
+	if !started {
 		return p.readSnapshot(ctx)
 	}
 	p.note("log-only mode has started, so only parked events are shown; postrider source show reports how much of the log is unread")
