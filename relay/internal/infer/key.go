@@ -36,9 +36,14 @@ func (in *inference) key(payload, headers string) {
 	recurs := func(r role) func(*column) bool {
 		return func(c *column) bool { return r.fits(c) && in.filled(c) && repeats(c.values) }
 	}
+	correlation := in.free(recurs(correlationRole))
+	if len(correlation) == 1 && slices.ContainsFunc(in.columns, conversationRole.fits) {
+		in.assign("message_key", correlation[0], "it repeats, and beside a conversation id it identifies an entity, not a request")
+		return
+	}
 	for _, candidates := range [][]*column{
 		slices.Concat(in.free(isEntity), filter(top, isEntity), filter(top, recurs(bareIDRole))),
-		in.free(recurs(correlationRole)),
+		correlation,
 		slices.Concat(filter(nested, isEntity), filter(nested, recurs(bareIDRole))),
 	} {
 		if len(candidates) > 0 {

@@ -20,6 +20,11 @@ func setOnInsert(c *column) bool {
 	return (!c.nullable || c.initial != "") && !zeroTime.MatchString(c.initial) && !slices.ContainsFunc(c.values, zeroTime.MatchString)
 }
 
+// alwaysSet reports whether there are rows, and every sampled one has a time in c.
+func (t *table) alwaysSet(c *column) bool {
+	return t.sampled > 0 && t.filled(c) && !slices.ContainsFunc(c.values, zeroTime.MatchString)
+}
+
 // markers are the columns that record whether a row was sent.
 type markers struct{ status, sentAt *column }
 
@@ -80,7 +85,7 @@ func (in *inference) sentTime() {
 		in.assign("sent_at", indexed[0], "a partial index selects the rows where it is NULL")
 	}
 	in.pick("sent_at", sentAtRole, unset)
-	in.pick("sent_at", sendAtRole, func(c *column) bool { return unset(c) && (in.sampled == 0 || !in.filled(c)) })
+	in.pick("sent_at", sendAtRole, func(c *column) bool { return unset(c) && (!in.alwaysSet(c) || zeroTime.MatchString(c.initial)) })
 }
 
 // checkRivals asks if a second sent flag or sent time divides the rows differently from the chosen marker.
@@ -122,7 +127,7 @@ func (t *table) disagree(ctx context.Context, first, second string, sameForm boo
 // checkSentTime asks if the table's only time is set in every row, since inserts may be what sets it.
 func (in *inference) checkSentTime(m markers) {
 	c := m.sentAt
-	if m.status != nil || in.mapped("created_at") != nil || in.sampled == 0 || !in.filled(c) || in.indexedNull(c) || slices.ContainsFunc(c.values, zeroTime.MatchString) {
+	if m.status != nil || in.mapped("created_at") != nil || !in.alwaysSet(c) || in.indexedNull(c) {
 		return
 	}
 	in.ask("every sampled row has "+c.name+", which could be the time of sending or of writing",

@@ -64,7 +64,7 @@ func (in *inference) identity() []*column {
 // In a table with no known marker, a nullable time could be the marker and is left alone.
 func (in *inference) insertTime(marked bool) *column {
 	found := in.free(func(c *column) bool {
-		always := setOnInsert(c) || marked && in.sampled > 0 && in.filled(c) && !sentAtRole.fits(c)
+		always := setOnInsert(c) || marked && in.alwaysSet(c) && !sentAtRole.fits(c) && !sendAtRole.fits(c)
 		return isTime(c) && always && !benignRole.fits(c) && !unrelatedTimeRole.fits(c) && !dueRole.fits(c)
 	})
 	if len(found) != 1 || in.has(columnKeys+"created_at") {

@@ -70,7 +70,7 @@ func (in *inference) mayMark(c *column) bool {
 	case c.serial || slices.Contains(slices.Concat(in.keys...), c):
 		return false
 	case isTime(c) && !benignRole.fits(c):
-		return !setOnInsert(c) && !unrelatedTimeRole.fits(c) && !dueRole.fits(c)
+		return sentAtRole.fits(c) || sendAtRole.fits(c) || !setOnInsert(c) && !unrelatedTimeRole.fits(c) && !dueRole.fits(c)
 	case benignRole.fits(c):
 		return false
 	case c.labels != nil, len(c.values) > 0 && !in.filled(c) && !holdsJSON(c):
