@@ -48,3 +48,17 @@ func TestPooler_RelayAndOperatorCommands(t *testing.T) {
 	r.set("retention.mode", "partition")
 	r.runTwice("prune --yes")
 }
+
+func TestPooler_MappedTable(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	r := newRig(t, onPostgres)
+	r.usePooler()
+	r.ownTable()
+	r.set("outbox.columns.id", "event_id")
+	r.set("outbox.order_by", "id")
+	r.set("retention.sent", "7d")
+	want := r.insert(10, 2)
+	r.runTwice("schema apply", "run --until-drained", "status", "events list", "prune --yes")
+	require.Equal(t, want, r.published())
+}

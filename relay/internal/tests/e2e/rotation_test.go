@@ -122,3 +122,19 @@ func TestRotatedPassword_Passfile(t *testing.T) {
 	r.awaitCount("status = 'SENT'", 2)
 	require.Zero(t, p.stop())
 }
+
+func TestRotatedPassword_MappedTable(t *testing.T) {
+	t.Parallel()
+	eachDatabase(t, nil, func(t *testing.T, r *rig) {
+		a := r.passwordAccount()
+		r.set("outbox.columns.id", "event_id")
+		r.set("relay.claim", "single")      // reopens everything when its session ends
+		r.set("record.profile", "debezium") // its encoder has a connection of its own
+		p := r.start("run")
+		r.insert(1, 1)
+		r.awaitCount("status = 'SENT'", 1)
+		a.rotate(p)
+		r.insert(1, 1)
+		r.awaitCount("status = 'SENT'", 2)
+	})
+}
