@@ -23,6 +23,7 @@ type schemaPlan struct {
 	logOnly    *config.Config      // nil if no parked tables are needed
 	parkedOnly bool                // the outbox table is the application's
 	companion  *relay.StoreOptions // of the application's table, if that is polled
+	standard   bool                // the mapping starts from the standard table, which Apply creates if it is missing
 }
 
 func (c *cli) schemaPlan(loaded *config.Loaded, d outbox.Dialect, flags layoutFlags, only []schema.Part) (p schemaPlan, err error) {
@@ -32,6 +33,7 @@ func (c *cli) schemaPlan(loaded *config.Loaded, d outbox.Dialect, flags layoutFl
 		// Deployments with the article presets rely on these commands for the standard tables.
 		if mapping.Extended(table) || !strings.HasPrefix(loaded.Outbox.Preset, "article-") {
 			p.companion = &relay.StoreOptions{URL: loaded.StoreURL(), Name: loaded.Outbox.Name, Relay: "schema", Table: table, Claim: relay.ClaimLanes, Lanes: 1}
+			p.standard = loaded.Outbox.Preset == "postrider" && table.Name == mapping.Presets["postrider"].Name
 		}
 	}
 	switch {
@@ -46,7 +48,7 @@ func (c *cli) schemaPlan(loaded *config.Loaded, d outbox.Dialect, flags layoutFl
 	case flags.partitioned:
 		err = &usageError{thing: "--partitioned", reason: "the outbox table is mapped, so it is not created", next: "omit --partitioned"}
 	case p.companion != nil && len(only) == 0:
-		c.talk("table %q is mapped and stays as it is; for the inbox tables, add --only inbox", p.companion.Table.Name)
+		c.talk("table %q is mapped and is not altered; for the inbox tables, add --only inbox", p.companion.Table.Name)
 	}
 	return p, err
 }
@@ -67,7 +69,15 @@ func (p schemaPlan) Print(d outbox.Dialect, only ...schema.Part) (string, error)
 
 func (p schemaPlan) Apply(ctx context.Context, db *sql.DB, d outbox.Dialect, only ...schema.Part) (applied []string, err error) {
 	if p.companion != nil {
-		return mapped.CreateCompanion(ctx, *p.companion)
+		applied, err = mapped.CreateCompanion(ctx, *p.companion)
+		if setup := relay.AsSetup(err); !p.standard || setup == nil || setup.Kind != relay.SetupNotFound {
+			return applied, err
+		}
+		if applied, err = p.Layout.Apply(ctx, db, d, only...); err != nil {
+			return nil, err
+		}
+		created, err := mapped.CreateCompanion(ctx, *p.companion)
+		return append(applied, created...), err
 	}
 	if !p.parkedOnly {
 		if applied, err = p.Layout.Apply(ctx, db, d, only...); err != nil {

@@ -32,26 +32,37 @@ func (t *table) lookUp(ctx context.Context, by, names []string, rows []record) (
 		columns[i], _ = find(t.columns, name)
 	}
 	var args []any
-	tuple := func(item func(column) string) string {
-		items := make([]string, len(by))
-		for i, name := range by {
-			c, _ := find(t.columns, name)
-			items[i] = item(c)
-		}
-		return "(" + strings.Join(items, ", ") + ")"
-	}
-	params := make([]string, len(rows))
-	for i, r := range rows {
-		params[i] = tuple(func(c column) string { return t.bind(&args, c, r) })
-	}
-	result, err := t.Query(ctx, fmt.Sprintf("SELECT %s, %s FROM %s WHERE %s IN (%s)",
-		t.Row, t.selectList(columns), t.Table, tuple(func(c column) string { return t.Quote(c.Name) }), strings.Join(params, ", ")), args...)
+	where := t.matching(&args, by, rows)
+	result, err := t.Query(ctx, fmt.Sprintf("SELECT %s, %s FROM %s WHERE %s", t.Row, t.selectList(columns), t.Table, where), args...)
 	for _, row := range result {
 		r := t.scan(columns, row[1:])
 		r.Row = row[0].String
 		found[r.key(by)] = r
 	}
 	return found, err
+}
+
+// matching returns the condition that a row equals one of rows in the named columns.
+func (t *table) matching(args *[]any, names []string, rows []record) string {
+	each := func(separator string, render func(column) string) string {
+		items := make([]string, len(names))
+		for i, name := range names {
+			c, _ := find(t.columns, name)
+			items[i] = render(c)
+		}
+		return "(" + strings.Join(items, separator) + ")"
+	}
+	terms := make([]string, len(rows))
+	if t.Engine == "mysql" && len(names) > 1 { // MariaDB does not convert character sets in a list of tuples
+		for i, r := range rows {
+			terms[i] = each(" AND ", func(c column) string { return t.Quote(c.Name) + " = " + t.bind(args, c, r) })
+		}
+		return strings.Join(terms, " OR ")
+	}
+	for i, r := range rows {
+		terms[i] = each(", ", func(c column) string { return t.bind(args, c, r) })
+	}
+	return each(", ", func(c column) string { return t.Quote(c.Name) }) + " IN (" + strings.Join(terms, ", ") + ")"
 }
 
 // marker returns the column that shows a row as sent.

@@ -32,6 +32,7 @@ type Input struct {
 	Replicas       int     `json:"replication_factor"`
 	ConsumerRate   float64 `json:"consumer_events_per_second"`
 	RowBytes       float64 `json:"-"` // measured; 0 to estimate it from Size
+	Mapped         bool    `json:"-"` // the table is the application's
 }
 
 // Figure is one result and its derivation.
@@ -67,7 +68,9 @@ func Plan(in Input) (figures []Figure) {
 	if in.Database == "sqlite" {
 		modeRule, sourceRule = "SQLite has no partitions", "SQLite has no replication log"
 	} else {
-		if math.Round(rows) >= partitionRowsPerDay || table >= partitionTableBytes {
+		if in.Mapped {
+			modeRule = "Postrider does not partition mapped tables"
+		} else if math.Round(rows) >= partitionRowsPerDay || table >= partitionTableBytes {
 			mode = "partition"
 		}
 		if in.Rate >= tailRate {

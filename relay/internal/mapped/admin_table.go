@@ -28,7 +28,10 @@ func (a adminTable) Shape() sqlstore.Shape {
 	shape := sqlstore.Shape{
 		ID: a.sortColumns(a.m.ID), Order: a.sortColumns(a.order), Integer: a.integerID(),
 		KeepsSent: a.m.Marker == mapping.ByNullTime || len(a.ownValues(a.states.Sent)) > 0,
-		Size:      join(a.m.Inputs, " + ", func(column string) string { return "coalesce(octet_length(" + a.raw(column) + "), 0)" }),
+		Size:      "0",
+	}
+	for _, i := range a.m.InputsOf(mapping.Payload, mapping.Headers) {
+		shape.Size += " + coalesce(octet_length(" + a.raw(a.m.Inputs[i]) + "), 0)"
 	}
 	for _, i := range a.m.InputsOf(mapping.Payload) {
 		shape.Payload = append(shape.Payload, a.m.Inputs[i])

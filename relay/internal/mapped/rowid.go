@@ -2,6 +2,7 @@ package mapped
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/postrider/postrider/outbox"
@@ -80,12 +81,35 @@ func (s *Store) rowsIn(rows []relay.RowID) string {
 		return columns + " IN (SELECT * FROM unnest(" + strings.Join(arrays, ", ") + "))"
 	case len(kinds) == 1:
 		return columns + " IN (" + values(0) + ")"
+	case s.needsConversion(rows):
+		return "(" + join(keys, " OR ", func(key []string) string {
+			for i, column := range s.m.ID {
+				key[i] = s.col(column) + " = " + key[i]
+			}
+			return strings.Join(key, " AND ")
+		}) + ")"
 	}
 	tuples := join(keys, ",", func(key []string) string { return "(" + strings.Join(key, ",") + ")" })
 	if s.Engine == outbox.SQLite { // a bare VALUES list would not use the index
 		tuples = "SELECT * FROM (VALUES " + tuples + ")"
 	}
 	return columns + " IN (" + tuples + ")"
+}
+
+// needsConversion reports whether the ids have other bytes in the key's character set. MariaDB does not convert
+// the values in a list of tuples, and would find no rows.
+func (s *Store) needsConversion(rows []relay.RowID) bool {
+	return slices.ContainsFunc(s.m.ID, func(column string) bool {
+		switch s.column(column).Charset {
+		case "", "utf8mb4":
+			return false
+		case "ucs2", "utf16", "utf16le", "utf32":
+			return true
+		}
+		return slices.ContainsFunc(rows, func(row relay.RowID) bool {
+			return strings.ContainsFunc(string(row), func(r rune) bool { return r > '~' })
+		})
+	})
 }
 
 // idLiteral turns one part of a row id into a literal or, on PostgreSQL, an array element.

@@ -42,7 +42,7 @@ type Shape struct {
 	Integer   bool         // the id is one integer column
 	Payload   []string     // the columns that it is read from
 	KeepsSent bool
-	Size      string // expression: the bytes that Read loads for a row
+	Size      string // expression: the bytes of the columns behind payload and headers
 }
 
 // SortColumn is one term of an ORDER BY.

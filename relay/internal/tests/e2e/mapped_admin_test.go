@@ -276,8 +276,21 @@ func TestMappedAdminCommands(t *testing.T) {
 		require.Regexp(t, `"replayed": ?3`, r.ok("verify", "--since", "2024-01-01", "--until", "2024-02-01", "-o", "json"))
 		require.Contains(t, r.ok("trace", "--key", "k1"), "identical")
 		require.Regexp(t, `"event_bytes": ?3\d`, r.ok("plan", "--rate", "10", "-o", "json"))
-		require.Contains(t, exits(2, "prune", "--yes", "--set", "retention.mode=partition"), "retention.mode")
+		require.Contains(t, exits(2, "prune", "--yes", "--set", "retention.mode=partition", "--set", "retention.sent=1d"), "retention.mode")
 		r.ok("lanes", "reset", "--yes")
+	})
+}
+
+func TestMappedAdminSchemaNeedsTheTable(t *testing.T) {
+	t.Parallel()
+	eachDatabase(t, []string{onSQLite}, func(t *testing.T, r *rig) {
+		r.set("outbox.columns.topic", "-")
+		_, stderr, code := r.run("schema", "apply", "--set", "outbox.table=mistyped")
+		require.Equal(t, 4, code, stderr)
+		require.NotContains(t, stderr, "postrider schema apply")
+		r.ok("schema", "apply") // the standard table, read in another way
+		r.ok("schema", "status")
+		require.Zero(t, r.count("TRUE"))
 	})
 }
 
