@@ -34,6 +34,9 @@ func CreateCompanion(ctx context.Context, o relay.StoreOptions) ([]string, error
 // missing, it returns the name when report says so.
 func missingCompanion(ctx context.Context, o relay.StoreOptions, report func(*Store) (bool, error)) ([]string, error) {
 	db, err := connect(ctx, o)
+	if setup := relay.AsSetup(err); setup != nil { // the usual remedy for a missing table is this very command
+		setup.Fix = strings.Replace(setup.Fix, "run postrider schema apply", "create it with the application's migrations", 1)
+	}
 	if err != nil {
 		return nil, err
 	}
