@@ -86,6 +86,7 @@ func TestFromTable_PublicTablesRelayWithoutEdits(t *testing.T) {
 			}
 			t.Parallel()
 			r := newRig(t, p.Server)
+			r.dropSlotsAtEnd()
 			sent := p.create(r)
 			if strings.Contains(p.Row, "$topic") {
 				r.env = slices.DeleteFunc(r.env, func(v string) bool { return strings.HasPrefix(v, "POSTRIDER_TOPIC=") })
@@ -95,6 +96,21 @@ func TestFromTable_PublicTablesRelayWithoutEdits(t *testing.T) {
 				require.Equal(t, want, settings[key], "%s in\n%s", key, result.YAML)
 			}
 			require.Equal(t, []int64{6, sent, 0}, []int64{result.Pending, result.Sent, result.Other})
+
+			r.set("config", "postrider.yaml")
+			r.ok("schema", "apply")
+			r.drainLog()
+			got := map[string][]int{}
+			for _, record := range r.records() {
+				var value struct{ N int }
+				require.NoError(t, json.Unmarshal(record.Value, &value))
+				got[string(record.Key)] = append(got[string(record.Key)], value.N)
+			}
+			require.Equal(t, map[string][]int{"k1": {1, 3, 5}, "k0": {2, 4, 6}}, got)
+			if settings["after_send"] != "leave" {
+				after, _ := r.initFromTable("-", p.Table) // with the generated file as its input
+				require.Zero(t, after.Pending+after.Other)
+			}
 		})
 	}
 }
@@ -119,4 +135,15 @@ func TestFromTable_RecognizesOwnAndArticleTables(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestFromTable_MatchesTheWrittenMappings(t *testing.T) {
+	eachDesign(t, "", func(_ *testing.T, r *rig, d tableDesign) {
+		_, settings := r.initFromTable("postrider.yaml", d.Table)
+		r.set("config", "postrider.yaml")
+		r.ok("schema", "apply")
+		r.drainLog()
+		d.checkRecords(r, settings["event_id_prefix"], 6)
+		d.checkRows(r)
+	})
 }

@@ -254,7 +254,7 @@
   table: xxb
   columns: >
     bh bigint AUTO_INCREMENT PRIMARY KEY, ywh varchar(20) COMMENT '业务单号', nr text COMMENT '消息内容',
-    zt tinyint NOT NULL CHECK (zt IN (10, 20, 30)) COMMENT '状态 10:待发送 20:发送失败 30:已发送'
+    zt tinyint NOT NULL COMMENT '状态 10:待发送 20:发送失败 30:已发送' CHECK (zt IN (10, 20, 30))
   row: NULL, $key, $payload, 10
   want: {aggregate_id: ywh, sent: "30"}
 - name: nullable flag and a composite key
