@@ -304,7 +304,7 @@ func connectDatabase(ctx context.Context, loaded *config.Loaded, mode app.FileMo
 	if err != nil {
 		return nil, "", err
 	}
-	db, err := app.OpenDatabase(ctx, loaded.DatabaseURL(), mode)
+	db, err := app.OpenDatabase(ctx, loaded.StoreURL(), mode)
 	if err == nil && (d == outbox.MySQL || d == outbox.MariaDB) {
 		d, err = serverDialect(ctx, db)
 	}

@@ -19,7 +19,7 @@ func (p *previewer) read(ctx context.Context) error {
 	if !p.cfg.LogOnly() {
 		return p.readStore(ctx)
 	}
-	table, err := parked.Open(ctx, relay.StoreOptions{URL: p.cfg.DatabaseURL(), Table: p.cfg.Table(), ReadOnly: true})
+	table, err := parked.Open(ctx, relay.StoreOptions{URL: p.cfg.StoreURL(), Table: p.cfg.Table(), ReadOnly: true})
 	if err != nil {
 		return err
 	}
