@@ -143,7 +143,7 @@ func TestOpen_Table(t *testing.T) {
 			"ALTER TABLE outbox_events ALTER status DROP DEFAULT, ALTER status TYPE st USING status::st", nil, relay.SetupUsage, []string{`"DEAD"`, "NEW, SENT, FAILED"}},
 		"no word for claims": {"SELECT 1", func(o *relay.StoreOptions) { o.Claim, o.Table.States.Sending = relay.ClaimRows, "" }, relay.SetupUsage,
 			[]string{"outbox.states.sending"}},
-		"no status":     {"SELECT 1", func(o *relay.StoreOptions) { o.Table.Columns.Status = "" }, relay.SetupUsage, []string{`WHERE "sent_at" IS NOT NULL`}},
+		"no status":     {"SELECT 1", func(o *relay.StoreOptions) { o.Table.Columns.Status = "" }, relay.SetupUsage, []string{"no status column", "sent_at", "app.OpenStore"}},
 		"a view":        {"CREATE VIEW v AS SELECT * FROM outbox_events", func(o *relay.StoreOptions) { o.Table.Name = "v" }, relay.SetupUsage, []string{"not a table"}},
 		"a broken name": {"SELECT 1", func(o *relay.StoreOptions) { o.Table.Name = `a."b` }, relay.SetupUsage, []string{"outbox.table"}},
 		"unknown zone": {"ALTER TABLE outbox_events ALTER created_at TYPE timestamp", func(o *relay.StoreOptions) { o.Table.TimeZone = "Mars/Olympus" }, relay.SetupUsage,

@@ -47,6 +47,8 @@ func (c *Checks) Mode(notices *[]string) error {
 	switch t := c.Options.Table; {
 	case t.OrderBy != "" || t.Where != "" || t.OnSent != "" || c.Cols.ContentType != "":
 		return c.unsupported("is mapped with an order, a row filter, extra sent columns or a content type")
+	case c.Cols.Status == "" && c.Cols.SentAt != "" && !c.deletes():
+		return c.unsupported(fmt.Sprintf("has no status column, and marks sent rows only in column %q", c.Cols.SentAt))
 	case c.Cols.Status == "":
 	case c.Cols.NextRetryAt == "":
 		return c.unsupported("has a status column but no column for the next retry time")
