@@ -317,15 +317,15 @@ func TestSchema_OwnTableIsMadeForCheapMarks(t *testing.T) {
 		require.NoError(t, err)
 		require.NoError(t, w.Write(t.Context(), tx, events...))
 		require.NoError(t, tx.Commit())
-		_, err = conn.ExecContext(t.Context(), `UPDATE outbox_events SET status = 'SENT', updated_at = clock_timestamp(),
+		tx, err = conn.BeginTx(t.Context(), nil)
+		require.NoError(t, err)
+		defer func() { _ = tx.Rollback() }()
+		_, err = tx.ExecContext(t.Context(), `UPDATE outbox_events SET status = 'SENT', updated_at = clock_timestamp(),
 			sent_at = clock_timestamp(), kafka_topic = 'order-service-events', kafka_partition = 1, kafka_offset = id`)
 		require.NoError(t, err)
-		if _, err := conn.ExecContext(t.Context(), "SELECT pg_stat_force_next_flush()"); err != nil {
-			require.NoError(t, err)
-		}
 		var updates, hot int64
-		require.NoError(t, conn.QueryRowContext(t.Context(),
-			`SELECT n_tup_upd, n_tup_hot_upd FROM pg_stat_user_tables WHERE relid = 'outbox_events'::regclass`).Scan(&updates, &hot))
+		require.NoError(t, tx.QueryRowContext(t.Context(),
+			`SELECT n_tup_upd, n_tup_hot_upd FROM pg_stat_xact_user_tables WHERE relid = 'outbox_events'::regclass`).Scan(&updates, &hot))
 		require.EqualValues(t, n, updates)
 		require.GreaterOrEqual(t, hot, int64(n*98/100), "marks must be heap-only")
 	}, outbox.Postgres)
