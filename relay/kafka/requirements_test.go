@@ -135,7 +135,7 @@ func TestGroup_Requirements(t *testing.T) {
 		want   string
 	}{
 		"transaction.max.timeout.ms": {opts: []kfake.Opt{kfake.BrokerConfigs(map[string]string{"transaction.max.timeout.ms": "10000"})}, kind: relay.SetupUsage,
-			want: "relay.delivery: exactly-once requires a transaction timeout of 15s, which exceeds the brokers' transaction.max.timeout.ms; raise transaction.max.timeout.ms on the brokers; or set delivery: at-least-once"},
+			want: "relay.delivery: the transaction timeout of 15s exceeds the brokers' transaction.max.timeout.ms; lower kafka.transaction.timeout.ms; or raise transaction.max.timeout.ms on the brokers; or set delivery: at-least-once"},
 		"lanes": {before: topic(3, map[string]string{"cleanup.policy": "compact"}), kind: relay.SetupConflict,
 			want: "topic shop.postrider: has 3 partitions, but relay.lanes is 2; the two must match; set relay.lanes: 3; or, to change the number of lanes, " + hintReset},
 		"cleanup.policy": {before: topic(2, nil), kind: relay.SetupConflict,

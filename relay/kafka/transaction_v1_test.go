@@ -17,6 +17,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/tests/delay"
+	"github.com/postrider/postrider/relay/internal/tier"
 )
 
 // v1Flow is a flow with a single slot, so that each transaction follows the last on the same producer if it may.
@@ -74,6 +75,9 @@ func TestTransactionsV1_DelayedRequest(t *testing.T) {
 	} {
 		for _, idle := range []bool{false, true} {
 			t.Run(fmt.Sprint(c.name, "/idle=", idle), func(t *testing.T) {
+				if idle || c.key != kmsg.EndTxn {
+					tier.Full(t)
+				}
 				both(t, func(t *testing.T, seed string) {
 					f := newV1Flow(t, seed)
 					deliver := func() { assert.NoError(t, f.proxy.Deliver(t.Context())) }
@@ -157,6 +161,7 @@ func TestTransactionsV1_DeniedTopicFailsAlone(t *testing.T) {
 }
 
 func TestTransactionsV1_DeletedTopicFailsAlone(t *testing.T) {
+	tier.Full(t)
 	both(t, func(t *testing.T, seed string) {
 		f, gone := newV1Flow(t, seed), newTopic(t, seed, 1, nil)
 		insist(t, f, row(gone, "a", "0", 0), row(f.topic, "b", "0", 0))
