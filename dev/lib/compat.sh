@@ -6,10 +6,10 @@
 VERSION_NEUTRAL='^Test(Debezium|Deploy|Distant|Plan|Quota|Release|SQLite|TableContract|Upgrade)'
 
 # Package filters for run_tests.
-postgres_suites() { [[ ${1#"$ROOT"} =~ ^/relay/(postgres|internal/(mapped|cdc/pgwal|tests/librarytest))$ ]]; }
-mysql_suites() { [[ ${1#"$ROOT"} =~ ^/relay/(mysql|internal/(mapped|cdc/binlog|tests/librarytest))$ ]]; }
+postgres_suites() { [[ ${1#"$ROOT"} =~ ^/relay/(postgres|internal/(cdc/pgwal|tests/librarytest))$ ]]; }
+mysql_suites() { [[ ${1#"$ROOT"} =~ ^/relay/(mysql|internal/(cdc/binlog|tests/librarytest))$ ]]; }
 kafka_suites() { [[ ${1#"$ROOT"} =~ ^/relay/(kafka|deadletters|internal/tests/consumertest)$ ]]; }
-end_to_end() { [[ $1 == "$ROOT/relay/internal/tests/e2e" ]]; }
+database_matrices() { [[ ${1#"$ROOT"} =~ ^/relay/internal/(mapped|tests/e2e)$ ]]; }
 crash_suite() { [[ $1 == "$ROOT/relay/internal/tests/crash" ]]; }
 
 tier_compat() {
@@ -46,6 +46,6 @@ test_release() {
     done
     eval "$("$DEV_DIR/servers" env "$1")"
     POSTRIDER_TEST_TIER=default run_tests "$1" "${kind}_suites" -parallel 8
-    POSTRIDER_TEST_TIER=$e2e_tier run_tests "$1-e2e" end_to_end -parallel 4 -skip "$VERSION_NEUTRAL|./^sqlite\$"
+    POSTRIDER_TEST_TIER=$e2e_tier run_tests "$1-e2e" database_matrices -parallel 4 -skip "$VERSION_NEUTRAL|./^sqlite\$"
     [[ $kind != kafka ]] || POSTRIDER_TEST_TIER=full run_tests "$1-cluster" crash_suite -run '^TestCluster$'
 }
