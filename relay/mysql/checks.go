@@ -26,7 +26,7 @@ func isBinary(dataType string) bool { return slices.Contains(binaryTypes, dataTy
 
 func (l *layout) sharedChecks(ctx context.Context, db *sql.DB, o relay.StoreOptions) *sqlstore.Checks {
 	shared := &sqlstore.Checks{
-		Table: l.table, Cols: &l.cols, Options: o, Quote: col, Exists: sqlstore.Exists(ctx, db),
+		Table: l.table, Cols: &l.cols, Options: o, Exists: sqlstore.Exists(ctx, db),
 		Text: func(name string) string {
 			if c, _ := l.catalog.column(name); c.dataType == "bit" {
 				return "CAST(" + col(name) + " + 0 AS CHAR)"

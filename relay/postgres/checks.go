@@ -105,7 +105,7 @@ func (l *layout) checkTypes() (problems error) {
 
 func (l *layout) sharedChecks(ctx context.Context, conn *pgx.Conn, o relay.StoreOptions) *sqlstore.Checks {
 	shared := &sqlstore.Checks{
-		Table: l.table, Cols: &l.cols, Options: o, Quote: quote,
+		Table: l.table, Cols: &l.cols, Options: o,
 		Text: func(name string) string { return quote(name) + "::text" },
 		Exists: func(query string) (found bool, err error) {
 			err = conn.QueryRow(ctx, "SELECT EXISTS ("+query+")").Scan(&found)

@@ -15,7 +15,7 @@ import (
 
 func (l *layout) sharedChecks(ctx context.Context, db *sql.DB, o relay.StoreOptions) *sqlstore.Checks {
 	shared := &sqlstore.Checks{
-		Table: l.table, Cols: &l.cols, Options: o, Quote: col, Text: text, Exists: sqlstore.Exists(ctx, db),
+		Table: l.table, Cols: &l.cols, Options: o, Text: text, Exists: sqlstore.Exists(ctx, db),
 	}
 	for _, c := range l.catalog.columns {
 		shared.Columns = append(shared.Columns, sqlstore.TableColumn{Name: c.name, Nullable: !c.notNull})

@@ -35,7 +35,7 @@ func (s *Store) check(ctx context.Context, unresolved error) error {
 	}
 	run("table.mode", true, s.checkClaim)
 	if !run("table.columns", false, func(context.Context) error { return unresolved }) {
-		return joinProblems(problems...)
+		return preflight.Join(problems...)
 	}
 	valid := run("table.states", false, s.checkValues)
 	if run("table.privileges", false, s.checkRead) {
@@ -59,30 +59,7 @@ func (s *Store) check(ctx context.Context, unresolved error) error {
 	}
 	s.adviseIndex()
 	s.warnings = append(s.warnings, s.m.IDWarnings(func(c string) bool { return s.kind(c) == kindInteger }, func(c string) bool { return s.column(c).Generated })...)
-	return joinProblems(problems...)
-}
-
-// joinProblems merges setup errors into one, of the first one's kind. Any other error takes precedence, since it may pass.
-func joinProblems(problems ...error) error {
-	var joined *relay.SetupError
-	for _, err := range problems {
-		switch next := relay.AsSetup(err); {
-		case err == nil:
-		case next == nil:
-			return err
-		case joined == nil:
-			joined = new(*next)
-		default:
-			if joined.Reason += "; "; next.Thing != joined.Thing {
-				joined.Reason += next.Thing + ": "
-			}
-			joined.Reason, joined.Fix = joined.Reason+next.Reason, joined.Fix+"\n"+next.Fix
-		}
-	}
-	if joined == nil {
-		return nil
-	}
-	return joined
+	return preflight.Join(problems...)
 }
 
 func (s *Store) usage(reason, fix string) error {
@@ -115,7 +92,7 @@ func (s *Store) checkMarker(ctx context.Context) error {
 		return s.usage("has no column mapped that tells sent rows from new ones", "set outbox.columns.status or outbox.columns.sent_at\n"+
 			"or, if no row has been published yet, set relay.after_send: delete, which publishes and deletes every row")
 	}
-	shared := sqlstore.Checks{Table: s.Table + " t", Cols: c, Options: s.options, Quote: s.col, Text: s.raw,
+	shared := sqlstore.Checks{Table: s.Table + " t", Cols: c, Options: s.options, Text: s.raw,
 		Exists: func(query string) (bool, error) { _, found, err := s.scalar(ctx, query); return found, err }}
 	for _, column := range s.Columns {
 		if !slices.Contains(s.order, column.Name) && !slices.ContainsFunc(s.m.Where, func(w mapping.Condition) bool { return w.Column == column.Name }) {
@@ -178,7 +155,7 @@ func (s *Store) checkTypes(ctx context.Context) error {
 	if s.Engine == outbox.Postgres && slices.ContainsFunc(s.timeColumns(), func(column string) bool { return s.kind(column) == kindLocalTime }) {
 		s.notices = append(s.notices, fmt.Sprintf("table %s has timestamps without a time zone; interpreting them as %s (outbox.time_zone)", s.Table, s.Zone))
 	}
-	return joinProblems(problems...)
+	return preflight.Join(problems...)
 }
 
 // checkValues checks every configured value against its column.
@@ -209,7 +186,7 @@ func (s *Store) checkValues(ctx context.Context) error {
 			problems = append(problems, s.checkValue(ctx, "on_sent", a.Column, []mapping.Value{a.Value}))
 		}
 	}
-	return joinProblems(problems...)
+	return preflight.Join(problems...)
 }
 
 func (s *Store) checkValue(ctx context.Context, key, column string, values []mapping.Value) error {
@@ -274,7 +251,7 @@ func (s *Store) checkWrite(ctx context.Context) (err error) {
 		return err
 	}
 	list := join(slices.Sorted(maps.Keys(s.complete(sets))), ", ", func(column string) string { return s.quote(column) + " = " + s.quote(column) })
-	return joinProblems(err, s.checkPrivilege(ctx, "UPDATE", s.Table, "UPDATE "+s.Table+" SET "+list))
+	return preflight.Join(err, s.checkPrivilege(ctx, "UPDATE", s.Table, "UPDATE "+s.Table+" SET "+list))
 }
 
 // checkPrivilege has the server plan statements, which checks privileges but fires no trigger.

@@ -39,7 +39,9 @@ func Run(ctx context.Context, checks []Check) (failure error) {
 		if r == nil {
 			for _, later := range checks[i+1:] {
 				if isUsage(err) && c.Mapping && later.Mapping && (later.Partial || !c.Prerequisite) {
-					err = Join(err, later.Run())
+					if next := later.Run(); isUsage(next) {
+						err = Join(err, next)
+					}
 				}
 			}
 			return err
@@ -63,19 +65,25 @@ func isUsage(err error) bool {
 	return setup != nil && setup.Kind == relay.SetupUsage
 }
 
-// Join merges two usage errors about one table. If they are not both usage errors, it returns the first that is set.
-func Join(first, second error) error {
-	if first == nil {
-		return second
+// Join merges setup errors into one, of the first one's kind. Any other error takes precedence, since it may pass.
+func Join(problems ...error) error {
+	var joined *relay.SetupError
+	for _, err := range problems {
+		switch next := relay.AsSetup(err); {
+		case err == nil:
+		case next == nil:
+			return err
+		case joined == nil:
+			joined = new(*next)
+		default:
+			if joined.Reason += "; "; next.Thing != joined.Thing {
+				joined.Reason += next.Thing + ": "
+			}
+			joined.Reason, joined.Fix = joined.Reason+next.Reason, joined.Fix+"\n"+next.Fix
+		}
 	}
-	if !isUsage(first) || !isUsage(second) {
-		return first
+	if joined == nil {
+		return nil
 	}
-	joined, next := *relay.AsSetup(first), relay.AsSetup(second)
-	if joined.Reason += "; "; next.Thing != joined.Thing {
-		joined.Reason += next.Thing + " "
-	}
-	joined.Reason += next.Reason
-	joined.Fix += "\n" + next.Fix
-	return &joined
+	return joined
 }

@@ -16,7 +16,6 @@ type Checks struct {
 	Options relay.StoreOptions
 	Columns []TableColumn
 
-	Quote  func(string) string
 	Text   func(column string) string // the column cast to text
 	Exists func(query string) (bool, error)
 }
