@@ -86,6 +86,8 @@ func (a adminTable) amongFailed(ctx context.Context, states []relay.State) (stri
 		}
 		if word := sqlstore.Word(a.states, state); len(a.ownValues(word)) > 0 {
 			queries = append(queries, fmt.Sprintf("SELECT %s FROM %s t WHERE %s", a.rowID(), a.Table, a.hasStatus(word)))
+		} else if state == relay.StateFailed {
+			queries = append(queries, fmt.Sprintf("SELECT %s FROM %s t WHERE %s AND %s", a.rowID(), a.Table, a.markedAs(), a.markedFailed()))
 		}
 	}
 	var ids []relay.RowID

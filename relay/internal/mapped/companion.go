@@ -112,6 +112,9 @@ func (s *Store) sameEvent() string {
 	return fmt.Sprintf("c.row_id = %s AND (c.tag_column <> %s OR c.tag = %s)", s.rowID(), s.literal(s.tagColumn), s.tag())
 }
 
+// anyRetries is evaluated once per statement, and usually saves a lookup per row.
+func (s *Store) anyRetries() string { return "EXISTS (SELECT 1 FROM " + s.companion + ")" }
+
 // joined is the FROM item for the table with its companion. hint is "" or s.idIndex.
 func (s *Store) joined(hint string) string {
 	if !s.hasCompanion {
@@ -119,7 +122,7 @@ func (s *Store) joined(hint string) string {
 	}
 	// Statistics say that the companion is empty until long after many events have failed, so force the lookup.
 	if s.Engine == outbox.Postgres {
-		return s.Table + " t LEFT JOIN LATERAL (SELECT * FROM " + s.companion + " c WHERE " + s.sameEvent() + " LIMIT 1) c ON TRUE"
+		return s.Table + " t LEFT JOIN LATERAL (SELECT * FROM " + s.companion + " c WHERE " + s.anyRetries() + " AND " + s.sameEvent() + " LIMIT 1) c ON TRUE"
 	}
 	return s.Table + " t" + hint + " LEFT JOIN " + s.companion + " c" + s.pick("", " FORCE INDEX (PRIMARY)", "") + " ON " + s.sameEvent()
 }

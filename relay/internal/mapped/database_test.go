@@ -106,6 +106,7 @@ func (d *database) options(table relay.Table) relay.StoreOptions {
 func (d *database) tryOpen(o relay.StoreOptions) (*Store, error) {
 	s, err := Open(d.t.Context(), o)
 	if err == nil {
+		s.maxPause = 0 // it would make Fetched.More depend on the speed of the machine
 		d.t.Cleanup(func() { _ = s.Close() })
 	}
 	return s, err

@@ -53,6 +53,9 @@ func (b *batch) fill(ctx context.Context) error {
 	b.failed = nil
 	b.mu.Unlock()
 	b.pass.reopen(b.request.Reopened, failed)
+	if err := b.addLarge(ctx); err != nil {
+		return err
+	}
 	if err := b.addHeads(ctx); err != nil || b.request.HeadsOnly {
 		return err
 	}
@@ -90,6 +93,19 @@ func (b *batch) add(r *row) bool {
 	}
 	b.Events, b.bytes = append(b.Events, &r.Event), b.bytes+size
 	return true
+}
+
+// addLarge starts the batch with a row that needs most of it. Retries could otherwise keep it out of every batch.
+func (b *batch) addLarge(ctx context.Context) error {
+	e := b.pass.large
+	if b.pass.large = nil; e == nil || b.request.HeadsOnly || !b.needsLoad(e) {
+		return nil
+	}
+	rows, err := b.load(ctx, []relay.RowID{e.row})
+	if err == nil {
+		e.visit = b.visit(e, rows[0])
+	}
+	return err
 }
 
 // addHeads adds the due rows that block a key.
@@ -196,6 +212,9 @@ func (b *batch) visit(e *entry, r *row) visit {
 	case !b.owns(r.Row, r.Key):
 		return foreign
 	case !b.add(r):
+		if r.Size() > b.request.MaxBytes/2 {
+			p.large = e
+		}
 		return unvisited
 	}
 	return inFlight

@@ -63,7 +63,7 @@ func newStore(db sqlstore.Access, o relay.StoreOptions) *Store {
 	return &Store{
 		dialect: dialect{Catalog: catalog, literal: db.Literal, formats: map[string]timeFormat{}},
 		db:      db, options: o, states: o.Table.States, companion: CompanionName(catalog.Engine, catalog.Table),
-		notices: slices.Clone(catalog.Notices), warnings: catalog.Warnings, passRows: defaultPassRows,
+		notices: slices.Clone(catalog.Notices), warnings: catalog.Warnings, passRows: defaultPassRows, maxPause: defaultMaxPause,
 	}
 }
 
@@ -85,12 +85,7 @@ func (s *Store) resolve() (err error) {
 	for _, c := range s.Columns {
 		names = append(names, c.Name)
 	}
-	table, catalog := s.options.Table, mapping.CatalogOf(s.Table, names)
-	if s.m, err = mapping.Resolve(table, catalog); err == nil && !s.m.Has(mapping.EventID) {
-		table.Columns.EventID = table.Columns.ID
-		s.m, err = mapping.Resolve(table, catalog)
-	}
-	if err != nil {
+	if s.m, err = mapping.Resolve(s.options.Table, mapping.CatalogOf(s.Table, names)); err != nil {
 		return err
 	}
 	s.notices = append(s.notices, s.m.Notices...)

@@ -15,9 +15,9 @@ const (
 	defaultPassRows = 1 << 18
 
 	// After a listing that took longer than cheapListing, the next one waits for pauseFactor times as long.
-	cheapListing = 25 * time.Millisecond
-	pauseFactor  = 3
-	maxPause     = 5 * time.Second
+	cheapListing    = 25 * time.Millisecond
+	pauseFactor     = 3
+	defaultMaxPause = 5 * time.Second
 
 	// keysLast is how long the keys of waiting rows are remembered. An operator may edit them.
 	keysLast = 30 * time.Second
@@ -31,6 +31,7 @@ type pass struct {
 	entries     []entry
 	next        int
 	held        map[uint64]bool // keys whose remaining rows are skipped, because an earlier one was
+	large       *entry          // the last batch had no room for it
 	truncated   bool
 	anyInFlight bool      // among the visited entries
 	notBefore   time.Time // of the next pass
@@ -84,6 +85,9 @@ func (p *pass) reopen(reopened []relay.Blocked, failed map[relay.RowID]bool) {
 			keys[e.key] = true
 		}
 	}
+	if p.large != nil && p.large.key != 0 && keys[p.large.key] {
+		p.large = nil // older rows of its key go first
+	}
 	for i := range p.entries {
 		if e := &p.entries[i]; e.visit != gone && e.visit != foreign && keys[e.key] {
 			e.visit, p.next = unvisited, min(p.next, i)
@@ -122,7 +126,7 @@ func (s *Store) startPass(ctx context.Context, busy int) error {
 	var waiting []relay.RowID
 	err := s.db.Read(ctx, s.listing(limit), func(values [][]byte) error {
 		if values[0] == nil {
-			return errors.New("an unsent row has a NULL id; give it one or delete it")
+			return errors.New("an unsent row has an id that is NULL or of an unusable type; correct it or delete the row")
 		}
 		e := entry{row: relay.RowID(values[0]), tag: relay.HashEvent(string(values[1]))}
 		if was := known[e.row]; was != nil && was.tag == e.tag {
@@ -146,7 +150,7 @@ func (s *Store) startPass(ctx context.Context, busy int) error {
 	}
 	p.truncated = len(p.entries) == limit
 	if took := time.Since(began); took > cheapListing && !p.truncated {
-		p.notBefore = time.Now().Add(min(pauseFactor*took, maxPause))
+		p.notBefore = time.Now().Add(min(pauseFactor*took, s.maxPause))
 	}
 	s.pass = p
 	return nil

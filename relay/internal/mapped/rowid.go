@@ -11,7 +11,7 @@ import (
 
 // A row id is the text of the key columns, joined by commas. Binary values are in hexadecimal. In text, "%" is written
 // as "%25", a comma as "%2C" and the empty string as "%". SQLite types values rather than columns, so there a blob
-// starts with "%x", and an integer outside an integer column with "%i".
+// starts with "%x", an integer outside an integer column with "%i", and text inside one with "%t".
 //
 // Row ids are stored in the companion table and in progress records: the format must not change.
 
@@ -36,6 +36,8 @@ func (s *Store) idPart(column string) string {
 	text := s.exact(s.asText(c))
 	escaped := fmt.Sprintf("coalesce(nullif(replace(replace(%s, '%%', '%%25'), ',', '%%2C'), ''), '%%')", text)
 	switch k := s.kind(column); {
+	case k == kindInteger && s.Engine == outbox.SQLite:
+		return fmt.Sprintf("CASE typeof(%s) WHEN 'integer' THEN %s WHEN 'text' THEN '%%t' || %s END", c, text, escaped)
 	case k == kindInteger:
 		return text
 	case s.Engine == outbox.SQLite:
@@ -116,13 +118,13 @@ func (s *Store) needsConversion(rows []relay.RowID) bool {
 func (s *Store) idLiteral(k kind, part string) (literal string, valid bool) {
 	const hexDigits = "0123456789abcdefABCDEF"
 	switch {
-	case s.Engine != outbox.SQLite, k == kindInteger && isInteger(part):
+	case s.Engine != outbox.SQLite, k == kindInteger && !strings.HasPrefix(part, "%t"):
 	case strings.HasPrefix(part, "%x"):
 		k, part = kindBinary, part[2:]
 	case strings.HasPrefix(part, "%i"):
 		k, part = kindInteger, part[2:]
 	default:
-		k = kindText
+		k, part = kindText, strings.TrimPrefix(part, "%t")
 	}
 	if part == "%" {
 		part = ""

@@ -38,7 +38,8 @@ func (s *Store) separateEventID() bool {
 // settleNew marks events that were sent at the first attempt, without reading them first. It reports whether all of
 // them are marked now.
 func (s *Store) settleNew(ctx context.Context, outs []relay.Outcome) (done bool, err error) {
-	n, err := s.db.Write(ctx, s.markSent(outs, s.markedAs()+" AND "+s.storedState()+" IS NULL")...)
+	untracked := "(NOT " + s.anyRetries() + " OR " + s.storedState() + " IS NULL)"
+	n, err := s.db.Write(ctx, s.markSent(outs, s.markedAs()+" AND "+untracked)...)
 	if err != nil || n != int64(len(outs)) {
 		return false, err
 	}

@@ -53,9 +53,17 @@ func (s *Store) unsent() string { return s.markedAs(s.states.Sending, s.states.F
 // sent is the condition for rows that are marked as sent, whether selected or not.
 func (s *Store) sent() string {
 	if s.m.Marker == mapping.ByNullTime {
-		return "(NOT " + s.isZeroTime(s.m.Columns.SentAt) + ")"
+		return "(" + s.col(s.m.Columns.SentAt) + " IS NOT NULL AND NOT " + s.isZeroTime(s.m.Columns.SentAt) + ")"
 	}
 	return s.hasStatus(s.states.Sent)
+}
+
+// markedFailed is the condition under which the table itself shows an unsent row as failed, or FALSE.
+func (s *Store) markedFailed() string {
+	if c := &s.m.Columns; len(s.ownValues(s.states.Failed)) == 0 && c.RetryCount != "" && c.NextRetryAt != "" {
+		return s.col(c.RetryCount) + " > 0" // it waits for a retry, and is not merely scheduled
+	}
+	return s.hasStatus(s.states.Failed)
 }
 
 // state is the expression for a row's relay.State, including StateDiscarded and StateUnknown.
@@ -64,13 +72,9 @@ func (s *Store) state() string {
 	if len(s.ownValues(s.states.Dead)) > 0 { // so that resetting the status by SQL revives the event
 		dead = s.hasStatus(s.states.Dead)
 	}
-	failed := s.hasStatus(s.states.Failed)
-	if c := &s.m.Columns; len(s.ownValues(s.states.Failed)) == 0 && c.RetryCount != "" && c.NextRetryAt != "" {
-		failed = s.col(c.RetryCount) + " > 0" // other software is waiting to retry it, so it is not merely scheduled
-	}
 	return fmt.Sprintf("CASE WHEN %s THEN 'SENT' WHEN (%s) IS NOT TRUE THEN 'UNKNOWN' WHEN c.state = 'DISCARDED' THEN 'DISCARDED' WHEN %s THEN 'DEAD' "+
 		"WHEN %s THEN 'SENDING' WHEN c.state = 'FAILED' OR %s THEN 'FAILED' ELSE 'NEW' END",
-		s.sent(), s.unsent(), dead, s.hasStatus(s.states.Sending), failed)
+		s.sent(), s.unsent(), dead, s.hasStatus(s.states.Sending), s.markedFailed())
 }
 
 // due is the expression for the earliest time to send a row, in microseconds. NULL means at once. A row that other

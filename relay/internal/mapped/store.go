@@ -45,6 +45,7 @@ type Store struct {
 	// Only Fetch, Own and Doubts use these, and never at the same time.
 	lanes     map[int32]bool
 	pass      pass
+	maxPause  time.Duration
 	passRows  int
 	rowBytes  int64 // the average size in the last load
 	nextSweep time.Time

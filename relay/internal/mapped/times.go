@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
 // In SQL, every time is converted to and from microseconds since 1970.
@@ -89,7 +90,7 @@ func (d *dialect) isZeroTime(column string) string {
 	case k == kindInteger:
 		return "(" + c + " <= 0)"
 	case k == kindText, d.Engine == outbox.SQLite:
-		return "(substr(" + c + ", 1, 5) IN ('', '0', '0000-', '0001-', '1000-', '1900-', '1969-', '1970-'))"
+		return "(" + sqlstore.UnsetTime(c) + " AND " + c + " IS NOT NULL)"
 	default:
 		return "(" + c + " < '1970-01-03')"
 	}

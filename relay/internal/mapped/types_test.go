@@ -18,7 +18,7 @@ func TestRowIDs_OfAnyTypeAreFailedAndMarked(t *testing.T) {
 		for idType, ids := range map[string][]string{
 			d.pick("UUID", "BINARY(16)", "BLOB"):                   {d.pick("'"+uuid+"'", blob(uuid), blob(uuid))},
 			d.pick("BYTEA", "VARBINARY(20)", "BINARY"):             {blob("00ff2c"), blob("")},
-			d.pick("BIGINT", "BIGINT UNSIGNED", "BIGINT"):          {d.pick("-5", "18446744073709551615", "-5"), "9007199254740993", "9007199254740992"},
+			d.pick("BIGINT", "BIGINT UNSIGNED", "BIGINT"):          {d.pick("-5", "18446744073709551615", "'a,1'"), "9007199254740993", "9007199254740992"},
 			d.pick("NUMERIC(30)", "DECIMAL(30)", ""):               {"9007199254740993", "9007199254740992"},
 			d.pick("XID8", "CHAR(9) CHARACTER SET latin1", "UUID"): {"'12'", d.pick("'7'", "'é'", "'é'")},
 			"{time}": {"'2026-01-05 10:00:00.123456'"},

@@ -151,7 +151,7 @@ func (a *Admin) skipped(ctx context.Context, f relay.Filter, eligible []relay.St
 	ineligible := "NOT (" + opaque(a.is(eligible...)) + ")"
 	if a.Mapped != nil {
 		if f.Limit = maxCounted; len(f.EventIDs)+len(f.States) == 0 {
-			f.States = []relay.State{relay.StateNew}
+			f.States = []relay.State{relay.StateNew, relay.StateSending}
 		}
 		err = a.walk(ctx, f, ineligible, func(*relay.EventRow) error { total++; return nil })
 		return total, err
