@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay/internal/tier"
 )
 
 // messageTable has random text ids, the key inside the payload and a NULL time for unsent rows.
@@ -137,4 +139,14 @@ func TestMappedRecovery_ReplacedTableIsRelayed(t *testing.T) {
 		m.write(10, 2)
 		m.requireExactlyOnce()
 	})
+}
+
+func TestMappedRecovery_RestartBehindAPooler(t *testing.T) {
+	t.Parallel()
+	tier.Full(t)
+	m := newMessageTable(newRig(t, onPostgres))
+	m.usePooler()
+	m.write(10, 2)
+	m.runTwice("run --until-drained")
+	m.requireExactlyOnce()
 }
