@@ -2,6 +2,7 @@ package main
 
 import (
 	"io"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -87,6 +88,10 @@ func printInference(w io.Writer, result *infer.Result) error {
 	if err := t.flush(); err != nil {
 		return err
 	}
-	_, err := io.WriteString(w, "\n"+printable(result.Summary())+"\n")
+	footer := "\n"
+	if len(result.Unmapped) > 0 {
+		footer += "unused columns: " + printable(strings.Join(result.Unmapped, ", ")) + "\n"
+	}
+	_, err := io.WriteString(w, footer+printable(result.Summary())+"\n")
 	return err
 }

@@ -23,6 +23,9 @@ func (in *inference) keep(given *config.Loaded) {
 			if source == "default" || strings.HasPrefix(source, "preset ") || strings.HasPrefix(source, "profile ") {
 				continue
 			}
+			if prefix == "kafka." && source == given.KafkaPropertiesFile {
+				continue // a copy would override later edits of that file
+			}
 			if redacted(key, value) {
 				in.warn("%s holds a secret and was not copied; pass it to later commands too", key)
 				continue

@@ -172,7 +172,11 @@ func (in *inference) exclusions() {
 		switch flag := in.flagValues(c); {
 		case abandonedRole.fits(c) && c.nullable && c.initial == "":
 			where[c.name] = []any{nil}
-		case !excludedRole.fits(c) || flag == nil || c.initial == flag[1]:
+		case !excludedRole.fits(c):
+		case flag == nil || c.initial == flag[1]:
+			if !in.has("outbox.where") {
+				in.warn("%s may mark rows as deleted, but its values are unclear, so they will be published; set outbox.where to skip them", c.name)
+			}
 		case c.nullable:
 			where[c.name] = []any{flag[0], nil}
 		default:

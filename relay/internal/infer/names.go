@@ -1,6 +1,7 @@
 package infer
 
 import (
+	"cmp"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,6 +13,9 @@ var (
 	subject = regexp.MustCompile(`^(outbox|domain|integration|event|evt|message|msg|record|kafka|mq|task|job|entry|notification)(.+)`)
 	zone    = regexp.MustCompile(`^(gmt|utc)|(utc|millis|micros|nanos|seconds|msec|msc|ms|epoch|unix)+$`)
 )
+
+// abbreviations are the short words of legacy naming standards, as in TOPIC_NM.
+var abbreviations = map[string]string{"nm": "name", "cd": "code", "typ": "type", "tp": "type", "flg": "flag", "fl": "flag", "dttm": "datetime", "dtm": "datetime"}
 
 func words(name string) []string {
 	return strings.Fields(strings.ToLower(strings.Join(wordPattern.FindAllString(name, -1), " ")))
@@ -38,6 +42,9 @@ func nameForms(name, prefix string) []string {
 	forms, w := []string{fold(name)}, words(name)
 	if len(w) > 1 && (w[0] == prefix || len(w[0]) == 1) {
 		w = w[1:]
+	}
+	for i := 1; i < len(w); i++ {
+		w[i] = cmp.Or(abbreviations[w[i]], w[i])
 	}
 	for rest := strings.Join(w, ""); ; {
 		forms = append(forms, rest, zone.ReplaceAllString(rest, ""))
@@ -103,8 +110,8 @@ var (
 		`(outbox|`+sendVerbs+`|`+sentVerbs+`)(status|state) (status|state)(name|code|id|value|enum|flag)? (`+doneVerbs+`|current|tx|trans)(status|state) stage|phase|stat|sts`, `状态|^status`)
 	sentFlagRole    = newRole(text|integer|boolean, `(is|was|has|hasbeen|already)?(`+sentVerbs+`)`+toBroker+`(flag|yn|ind)? (is|was|has|hasbeen)?(`+doneVerbs+`|send|publish|sync)(flag|yn|ind)?`, `是否.*(发送|发布|投递|处理)`)
 	pendingFlagRole = newRole(text|integer|boolean, `(is)?(pending|new|(un|not)(`+sentVerbs+`|processed)|(needs?|to)(`+sendVerbs+`))`, "")
-	excludedRole    = newRole(text|integer|boolean, `(is|was)?(deleted?|del|blocked|quarantined|abandoned|cancell?ed|discarded|dead|deadletter(ed)?|poison(ed)?)(flag)?`, `逻辑删除|是否删除`)
-	abandonedRole   = newRole(timestamp, timeNames(`deleted|discarded|cancell?ed|dead|deadletter(ed)?|abandoned|quarantined|parked`), "")
+	excludedRole    = newRole(text|integer|boolean, `(is|was)?((soft|logic|logical)?(deleted?|del)|removed|blocked|quarantined|abandoned|cancel(l?ed)?|discarded|dead|deadletter(ed)?|poison(ed)?)(flag|yn|ind|mark)?`, `逻辑删除|是否删除`)
+	abandonedRole   = newRole(timestamp, timeNames(`deleted|del|removed|discarded|cancell?ed|dead|deadletter(ed)?|abandoned|quarantined|parked`), "")
 	sentAtRole      = newRole(temporal, timeNames(`(`+sentVerbs+`)`+toBroker)+timeNames(doneVerbs), `^(消息|实际)?(发送|发布|投递|处理)?(成功|完成)时间`)
 	// send_at is left out: it is as often the time at which to send.
 	sendAtRole  = newRole(temporal, `(`+sendVerbs+`)(date)?(time|timestamp|ts|dt)?`, `^(消息|实际)?(发送|发布|投递|处理)时间`)
@@ -129,8 +136,8 @@ var (
 	keyRole          = newRole(scalar, `(partition|partitioning)key keys? (ordering|sharding|shard|hash|group)key groupid`, `(分区|消息|分片)(键|key)`)
 	routingKeyRole   = newRole(text, `rout(e|ing)key`, `路由键`)
 	aggregateIDRole  = newRole(scalar, `(aggregate|agg)(root)?`+identifier+` (entity|stream|business|biz)`+identifier+` (object|resource|subject|model|eventable|reference|ref|saga)`+identifier, `(业务|聚合根?)(唯一)?(id|主键|键|单号|编号|标识)`)
-	aggregateRole    = newRole(text, `(aggregate|agg)(root)?(type|name)? (entity|stream|business|biz|object|resource|subject|model|eventable)type entity(name)?`, `(业务|聚合根?)类型`)
-	eventTypeRole    = newRole(text, `(event|evt)(type|name|typename) type(name)? name|kind|event (payload|body)type class(name)?|action|operation|tags?`, `(事件|消息)类型`)
+	aggregateRole    = newRole(text, `(aggregate|agg)(root)?(type|name|typename|typecode)? (entity|stream|business|biz|object|resource|subject|model|eventable)type(name|code)? entity(name)?`, `(业务|聚合根?)类型`)
+	eventTypeRole    = newRole(text, `(event|evt)(type|name|typename|typecode) type(name|code)? name|kind|event (payload|body)type class(name)?|action|operation|tags?`, `(事件|消息)类型`)
 	subjectRole      = newRole(text, `subject`, "")
 	conversationRole = newRole(scalar, `conversationid`, "")
 	correlationRole  = newRole(scalar, `correlationid`, "")

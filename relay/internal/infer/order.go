@@ -14,6 +14,7 @@ import (
 var (
 	timeValue = regexp.MustCompile(`^(\d{4}-\d\d-\d\d.*|\d{9,19}(\.\d+)?|0)$`)
 	timeName  = regexp.MustCompile(`(at|edon|senton|time|date|timestamp|ts|created)$|^date`)
+	timeAffix = regexp.MustCompile(`^(gmt|utc) | (utc|epoch|unix)$`)
 	// sortableID matches UUIDv7 and ULID, which start with a time in this century.
 	sortableID = regexp.MustCompile(`(?i)^(0[1-3][0-9a-f]{6}-[0-9a-f]{4}-7.{21}|0[1-3][0-9a-z]{24})$`)
 )
@@ -24,7 +25,8 @@ func isTime(c *column) bool {
 		return true
 	}
 	return c.kind&temporal != 0 && every(c.values, timeValue.MatchString) &&
-		(slices.ContainsFunc(c.forms, timeName.MatchString) || slices.ContainsFunc(c.values, func(v string) bool { return v != "0" }))
+		(slices.ContainsFunc(c.forms, timeName.MatchString) || createdRole.fits(c) || timeAffix.MatchString(strings.Join(words(c.name), " ")) ||
+			slices.ContainsFunc(c.values, func(v string) bool { return v != "0" }))
 }
 
 func isSerial(c *column) bool  { return c.serial }

@@ -124,9 +124,9 @@ func (in *inference) prefix(ctx context.Context, m *mapping.Mapping) {
 	}
 	for _, i := range m.InputsOf(mapping.EventID) {
 		c := in.column(m.Inputs[i])
-		counter := c.kind == integer && (c.serial || every(c.values, func(v string) bool { return len(v) < snowflakeDigits }))
+		// Any integer column gets a prefix, as the relay advises: snowflake ids repeat between services that share a worker id.
 		digits := len(c.values) > 0 && every(c.values, func(v string) bool { return len(v) < snowflakeDigits && number(v) > 0 })
-		if !counter && !digits && in.inUse(c) && (len(m.InputsOf(mapping.EventID)) == 1 || every(c.values, globalID.MatchString)) {
+		if !isInteger(c) && !digits && in.inUse(c) && (len(m.InputsOf(mapping.EventID)) == 1 || every(c.values, globalID.MatchString)) {
 			return
 		}
 	}
@@ -138,10 +138,10 @@ func (in *inference) prefix(ctx context.Context, m *mapping.Mapping) {
 		file := cmp.Or(in.list(ctx, "SELECT file FROM pragma_database_list")...)
 		scope, _, _ = strings.Cut(file[strings.LastIndexAny(file, `/\`)+1:], ".")
 	}
-	in.set("outbox.event_id_prefix", scope+"."+in.name+":", "the ids are unique only within this table; never change the prefix later")
+	in.set("outbox.event_id_prefix", scope+"."+in.name+":", "another table may use the same ids; never change the prefix later")
 }
 
-// snowflakeDigits is the length from which a number is taken for a generated global id, not a counter.
+// snowflakeDigits is the length from which a number in a text column is taken for a generated global id, not a counter.
 const snowflakeDigits = 17
 
 func (in *inference) topic() {
@@ -174,6 +174,6 @@ func (in *inference) defaultTopic(cfg *config.Loaded, m *mapping.Mapping) {
 		in.set("topic", cfg.Topic, "the default for rows that name no topic")
 		in.warn("events that name no topic go to %s; set topic if consumers read another", cfg.Topic)
 	default:
-		in.ask("its rows do not name a Kafka topic", "add --set topic=NAME")
+		in.ask("its rows do not name a Kafka topic", "add --set topic=NAME", "or, if a column holds the topic, add --set outbox.columns.topic=COLUMN")
 	}
 }
