@@ -118,10 +118,7 @@ func (a *app) run(ctx context.Context) error {
 	if err == nil {
 		why := "shutdown requested"
 		if ctx.Err() == nil {
-			why = "nothing is left to send"
-			if a.unknownStatus > 0 {
-				why = fmt.Sprintf("nothing is due, but rows with an unknown status remain: %d", a.unknownStatus)
-			}
+			why = a.drainedReason(ctx)
 		}
 		a.log.Info("postrider stopped", "because", why)
 	}
