@@ -1,6 +1,7 @@
 package deadletters
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -18,6 +19,14 @@ import (
 // transactionTimeout is how long a transaction may stay open when nobody ends it: readers of committed records wait for
 // it. Whoever acts on the topic next ends it sooner.
 const transactionTimeout = time.Minute
+
+// timeout prefers the transaction timeout that the clients were configured with, if any.
+func (t *Topic) timeout() time.Duration {
+	if c, ok := t.clients.(interface{ TransactionTimeout() time.Duration }); ok {
+		return cmp.Or(c.TransactionTimeout(), transactionTimeout)
+	}
+	return transactionTimeout
+}
 
 // transactionalID is one for all who act on the topic.
 func (t *Topic) transactionalID() string { return t.name + ".postrider" }
@@ -57,7 +66,7 @@ func (w *writer) connect(ctx context.Context) (id int64, epoch int16, err error)
 	t, guard := w.owner, &txnguard.Guard{}
 	c, err := t.clients.Client(
 		kgo.WithHooks(w, guard),
-		kgo.TransactionalID(t.transactionalID()), kgo.TransactionTimeout(transactionTimeout),
+		kgo.TransactionalID(t.transactionalID()), kgo.TransactionTimeout(t.timeout()),
 		kgo.RecordPartitioner(partitioner{audits: t.name}), kgo.ProducerLinger(0),
 		kgo.UnknownTopicRetries(20), // a topic just made may be known to one broker and not to another
 	)
@@ -121,7 +130,7 @@ func (w *writer) produce(ctx context.Context, recs []*kgo.Record) error {
 	if err := w.guard.Begin(ctx, w.c); err != nil {
 		return fmt.Errorf("begin transaction: %w", err)
 	}
-	within, cancel := context.WithTimeout(ctx, transactionTimeout/2)
+	within, cancel := context.WithTimeout(ctx, w.owner.timeout()/2)
 	defer cancel()
 	var mu sync.Mutex
 	var first error

@@ -2,6 +2,7 @@ package kafka
 
 import (
 	"context"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 )
@@ -26,6 +27,14 @@ func (c *Cluster) Reach(ctx context.Context) error { return c.base.patiently(ctx
 // Client makes a client. Options in more win over the properties. The caller closes it.
 func (c *Cluster) Client(more ...kgo.Opt) (*kgo.Client, error) {
 	return kgo.NewClient(append(c.base.clientOptions(), more...)...)
+}
+
+// TransactionTimeout returns transaction.timeout.ms, or 0 if the property is not set.
+func (c *Cluster) TransactionTimeout() time.Duration {
+	if !c.base.cfg.transactionTimeoutSet {
+		return 0
+	}
+	return c.base.cfg.transactionTimeout
 }
 
 // Close ends what Reach has opened. Clients are their callers' to close.

@@ -39,8 +39,9 @@ type Config struct {
 	receiveBuffer   int
 	telemetry       bool
 
-	transactionTimeout time.Duration
-	consumerProtocol   bool // group.protocol: consumer
+	transactionTimeout    time.Duration
+	transactionTimeoutSet bool
+	consumerProtocol      bool // group.protocol: consumer
 
 	tls      tlsSettings
 	sasl     saslSettings
