@@ -160,7 +160,9 @@ func (s *Sink) create(ctx context.Context, found map[string]*topicInfo) (map[str
 			found[name].failure.Text = fmt.Sprintf("topic %s: cannot be created: %s", name, err)
 			continue
 		}
-		s.opts.Logger.Info("topic created", "topic", name)
+		if answers[name].Err == nil {
+			s.opts.Logger.Info("topic created", "topic", name)
+		}
 		waiting = append(waiting, name)
 	}
 	return found, s.awaitCreated(ctx, found, waiting)
@@ -174,7 +176,13 @@ func (s *Sink) awaitCreated(ctx context.Context, found map[string]*topicInfo, wa
 		if err != nil {
 			return err
 		}
-		maps.Copy(found, fresh)
+		for name, t := range fresh {
+			if t.failure != nil && t.failure.Code == kerr.UnknownTopicOrPartition.Message { // this broker's metadata lags
+				t.failure = s.topicFailure(name, kerr.LeaderNotAvailable)
+				t.failure.Text, t.failure.Hint = "topic "+name+": was just created and is not ready yet", hintCreating
+			}
+			found[name] = t
+		}
 		waiting = slices.DeleteFunc(waiting, func(name string) bool { return fresh[name].failure == nil })
 		if len(waiting) == 0 {
 			return nil

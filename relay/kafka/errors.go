@@ -66,6 +66,9 @@ func isNetwork(err error) bool {
 // failure is the account of an error that a topic's records met.
 func (s *Sink) failure(topic string, err error) *relay.Failure {
 	p, code := place(err)
+	if p.hint == hintCreate && s.opts.CreateTopics != (CreateTopics{}) {
+		p.hint = hintCreating
+	}
 	f := &relay.Failure{Class: p.class, Code: code, Hint: s.fill(p.hint, topic)}
 	var broker *kerr.Error
 	if errors.As(err, &broker) {
