@@ -20,41 +20,61 @@ import (
 // the parked tables.
 type schemaPlan struct {
 	schema.Layout
-	logOnly    *config.Config      // nil if no parked tables are needed
-	parkedOnly bool                // the outbox table is the application's
-	companion  *relay.StoreOptions // of the application's table, if that is polled
-	standard   bool                // the mapping starts from the standard table, which Apply creates if it is missing
+	logOnly       *config.Config      // nil if no parked tables are needed
+	parkedOnly    bool                // the outbox table is the application's
+	companion     *relay.StoreOptions // of the application's table, if that is polled
+	companionOnly bool                // the configuration rules out the standard tables
 }
 
 func (c *cli) schemaPlan(loaded *config.Loaded, d outbox.Dialect, flags layoutFlags, only []schema.Part) (p schemaPlan, err error) {
 	if loaded.LogOnly() && !slices.Contains(only, schema.Inbox) {
 		p.logOnly, p.parkedOnly = &loaded.Config, !loaded.Table().Own
 	} else if table := loaded.Table(); !table.Own && !slices.Contains(only, schema.Inbox) {
-		// Deployments with the article presets rely on these commands for the standard tables.
-		if mapping.Extended(table) || !strings.HasPrefix(loaded.Outbox.Preset, "article-") {
-			p.companion = &relay.StoreOptions{URL: loaded.StoreURL(), Name: loaded.Outbox.Name, Relay: "schema", Table: table, Claim: relay.ClaimLanes, Lanes: 1}
-			p.standard = loaded.Outbox.Preset == "postrider" && table.Name == mapping.Presets["postrider"].Name
-		}
+		p.companion = &relay.StoreOptions{URL: loaded.StoreURL(), Name: loaded.Outbox.Name, Relay: "schema", Table: table, Claim: relay.ClaimLanes, Lanes: 1}
+		p.companionOnly = !basicMapping(loaded.Outbox.Preset, table)
 	}
 	switch {
 	case p.logOnly != nil && d == outbox.SQLite:
 		err = errLogOnly("--dialect sqlite")
 	case p.logOnly != nil && flags.partitioned:
 		err = errLogOnly("--partitioned")
-	case !p.parkedOnly && p.companion == nil:
+	case !p.parkedOnly && !p.companionOnly:
 		p.Layout, err = c.schemaLayout(loaded, d, flags, only)
 	case flags.payload != "":
 		err = &usageError{thing: "--payload", reason: "the outbox table is mapped, so it is not created", next: "omit --payload"}
 	case flags.partitioned:
 		err = &usageError{thing: "--partitioned", reason: "the outbox table is mapped, so it is not created", next: "omit --partitioned"}
-	case p.companion != nil && len(only) == 0:
+	case p.companionOnly && len(only) == 0:
 		c.talk("table %q is mapped and is not altered; for the inbox tables, add --only inbox", p.companion.Table.Name)
 	}
 	return p, err
 }
 
+// basicMapping reports whether a mapping uses only what the first release offered. Scripts rely on the schema
+// commands to give such a mapping the standard tables.
+func basicMapping(preset string, t relay.Table) bool {
+	return (preset == config.DefaultPreset || strings.HasPrefix(preset, "article-")) && t.EventIDPrefix == "" && !mapping.Extended(t)
+}
+
+// inspect completes the plan with what only the live table shows: a basic mapping also needs an integer id.
+func (p schemaPlan) inspect(ctx context.Context) (_ schemaPlan, err error) {
+	if p.companion != nil && !p.companionOnly {
+		p.companionOnly, err = mapped.LacksIntegerID(ctx, *p.companion)
+	}
+	return p, ignoreSetup(err)
+}
+
+// ignoreSetup drops the error of a table that is missing, unreadable or unlike its mapping, since the standard tables
+// do not depend on it.
+func ignoreSetup(err error) error {
+	if setup := relay.AsSetup(err); setup != nil && setup.Kind != relay.SetupUnreachable {
+		return nil
+	}
+	return err
+}
+
 func (p schemaPlan) Print(d outbox.Dialect, only ...schema.Part) (string, error) {
-	if p.companion != nil {
+	if p.companionOnly {
 		return "-- The retry state of events that fail. The outbox table is not altered.\n" + mapped.CompanionDDL(d, p.companion.Table.Name) + ";\n", nil
 	}
 	if p.parkedOnly {
@@ -68,28 +88,30 @@ func (p schemaPlan) Print(d outbox.Dialect, only ...schema.Part) (string, error)
 }
 
 func (p schemaPlan) Apply(ctx context.Context, db *sql.DB, d outbox.Dialect, only ...schema.Part) (applied []string, err error) {
-	if p.companion != nil {
-		applied, err = mapped.CreateCompanion(ctx, *p.companion)
-		if setup := relay.AsSetup(err); !p.standard || setup == nil || setup.Kind != relay.SetupNotFound {
-			return applied, err
-		}
-		if applied, err = p.Layout.Apply(ctx, db, d, only...); err != nil {
-			return nil, err
-		}
-		created, err := mapped.CreateCompanion(ctx, *p.companion)
-		return append(applied, created...), err
+	if p, err = p.inspect(ctx); err != nil {
+		return nil, err
+	}
+	if p.companionOnly {
+		return mapped.CreateCompanion(ctx, *p.companion)
 	}
 	if !p.parkedOnly {
 		if applied, err = p.Layout.Apply(ctx, db, d, only...); err != nil {
 			return nil, err
 		}
 	}
+	if p.companion != nil {
+		created, err := mapped.CreateCompanion(ctx, *p.companion)
+		return append(applied, created...), ignoreSetup(err)
+	}
 	created, err := p.onParked(ctx, (*parked.Table).Create)
 	return append(applied, created...), err
 }
 
 func (p schemaPlan) Status(ctx context.Context, db *sql.DB, d outbox.Dialect, only ...schema.Part) (state schema.State, err error) {
-	if p.companion != nil {
+	if p, err = p.inspect(ctx); err != nil {
+		return state, err
+	}
+	if p.companionOnly {
 		missing, err := mapped.MissingCompanion(ctx, *p.companion)
 		return schema.State{Missing: append([]string{}, missing...)}, err
 	}

@@ -5,9 +5,24 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/mapping"
 )
+
+// LacksIntegerID reports whether no single integer identifies the table's rows. SQLite's rowid counts as one.
+func LacksIntegerID(ctx context.Context, o relay.StoreOptions) (bool, error) {
+	db, err := connect(ctx, o)
+	if err != nil {
+		return false, err
+	}
+	defer func() { _ = db.Close() }()
+	s := newStore(db, o)
+	if err := s.resolve(); err != nil {
+		return false, err
+	}
+	return !s.integerID() && (s.Engine != outbox.SQLite || !s.RowIDs), nil
+}
 
 // MissingCompanion returns the name of the companion table if relays need it and it does not exist.
 func MissingCompanion(ctx context.Context, o relay.StoreOptions) ([]string, error) {

@@ -281,16 +281,26 @@ func TestMappedAdminCommands(t *testing.T) {
 	})
 }
 
-func TestMappedAdminSchemaNeedsTheTable(t *testing.T) {
+func TestSchemaKeepsStandardTablesForBasicMappings(t *testing.T) {
 	t.Parallel()
-	eachDatabase(t, []string{onSQLite}, func(t *testing.T, r *rig) {
-		r.set("outbox.columns.topic", "-")
-		_, stderr, code := r.run("schema", "apply", "--set", "outbox.table=mistyped")
+	eachDatabase(t, []string{onSQLite, onPostgres}, func(t *testing.T, r *rig) {
+		r.set("outbox.columns.retry_count", "-")
+		r.set("outbox.table", "later")
+		_, stderr, code := r.run("schema", "apply", "--set", "outbox.order_by=created_at")
 		require.Equal(t, 4, code, stderr)
 		require.NotContains(t, stderr, "postrider schema apply")
-		r.ok("schema", "apply") // the standard table, read in another way
+
+		require.Regexp(t, "(?s)outbox_events.*inbox_", r.ok("schema", "print"))
+		require.Contains(t, r.ok("schema", "apply"), "inbox")
 		r.ok("schema", "status")
-		require.Zero(t, r.count("TRUE"))
+		r.set("outbox.table", "outbox_events")
+		r.ok("schema", "status") // without the companion
+		if r.server == onPostgres {
+			stdout, stderr, code := r.run("schema", "status", "--set", "outbox.columns.id=event_id")
+			require.Equal(t, 3, code, stderr)
+			require.Contains(t, stdout, "outbox_events_postrider")
+		}
+		require.Contains(t, r.ok("schema", "apply"), "outbox_events_postrider")
 	})
 }
 
