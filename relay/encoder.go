@@ -34,6 +34,13 @@ type Encoder struct {
 	AddHeaders       []HeaderTemplate // follow the profile's headers and replace row headers of the same name
 	TombstoneOnEmpty bool             // an empty or blank payload becomes a tombstone
 	CompactJSON      bool             // remove whitespace between JSON tokens
+
+	// Validate and then Transform, if set, see every event but tombstones before the envelope is added. They are
+	// called concurrently, must not modify the event, and must not quote its payload in a Failure.
+	Validate func(*Event) *Failure
+	// Transform returns the payload to publish. It also applies to dead-letter records, which have no payload if
+	// either function fails.
+	Transform func(*Event) ([]byte, *Failure)
 }
 
 // identityHeaders are written from the row's columns; a row header of the same name, in any case, is
@@ -46,11 +53,14 @@ func (c *Encoder) Encode(e *Event, d Destination) (Record, *Failure) {
 	if d.Key != nil {
 		rec.Key = []byte(*d.Key)
 	}
-	if e.Payload == nil || c.TombstoneOnEmpty && blank(e.Payload) {
+	if c.tombstone(e) {
 		return rec, nil
 	}
+	e, failure := c.prepare(e)
+	if failure != nil {
+		return Record{}, failure
+	}
 	rec.Value = e.Payload
-	var failure *Failure
 	switch c.Envelope {
 	case EnvelopeJSON:
 		rec.Value, failure = envelope(e)

@@ -21,7 +21,7 @@ const graveRetry = 30 * time.Second
 // bury queues a dead event for the dead-letter topic, with the reason in headers.
 func (s *sender) bury(dead settling, f *Failure, topic string) {
 	e := dead.event
-	rec := Record{Topic: s.o.DeadLetterTopic, Headers: s.o.Encode.headers(e), Value: e.Payload}
+	rec := s.o.Encode.deadLetter(e, s.o.DeadLetterTopic)
 	if e.Key != nil {
 		rec.Key = []byte(*e.Key)
 	}
