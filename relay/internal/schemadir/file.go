@@ -1,0 +1,47 @@
+package schemadir
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+
+	"golang.org/x/text/encoding/unicode"
+	"golang.org/x/text/transform"
+)
+
+const (
+	maxFileBytes = 1 << 20
+	maxFileDepth = 128
+)
+
+func readFile(fsys fs.FS, name string) (any, error) {
+	info, err := fs.Stat(fsys, name)
+	if err != nil {
+		return nil, err
+	}
+	if !info.Mode().IsRegular() || info.Size() > maxFileBytes {
+		return nil, fmt.Errorf("is not a regular file of at most %d bytes", maxFileBytes)
+	}
+	text, err := fs.ReadFile(fsys, name)
+	if err != nil {
+		return nil, err
+	}
+	if text, _, err = transform.Bytes(unicode.BOMOverride(transform.Nop), text); err != nil {
+		return nil, err
+	}
+	line := func(offset int) int { return 1 + bytes.Count(text[:offset], []byte("\n")) }
+	if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(text, new(json.RawMessage))); ok {
+		return nil, fmt.Errorf("line %d: not valid JSON: %w", line(max(0, int(syntax.Offset)-1)), syntax)
+	}
+	d := decoder{text: string(text)}
+	doc := d.document()
+	switch {
+	case d.err != nil && d.at > 0:
+		return nil, fmt.Errorf("line %d: %w", line(d.at), d.err)
+	case d.deepest > maxFileDepth:
+		return nil, fmt.Errorf("is nested more than %d levels deep", maxFileDepth)
+	}
+	return doc, d.err
+}
