@@ -56,7 +56,12 @@ type ValidationError struct {
 	Reason string
 	// Fix says what to do about it.
 	Fix string
+	// Err is the error of the Transform that rejected the event, if one did.
+	Err error
 }
+
+// Unwrap returns Err.
+func (e *ValidationError) Unwrap() error { return e.Err }
 
 // Error reads: event 2 (id e-71): Payload, column payload, byte 10: U+0000 cannot be stored ...
 func (e *ValidationError) Error() string {

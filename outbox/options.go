@@ -107,6 +107,10 @@ type Options struct {
 	// stored in the headers traceparent and tracestate unless the event carries its own traceparent
 	// or the table has no headers column. Nil: none is stored.
 	TraceContext func(ctx context.Context) (traceparent, tracestate string)
+
+	// Transforms check or replace each payload, in order, before the INSERT. The packages
+	// relay/catalog and relay/protect provide them; put validation first.
+	Transforms []Transform
 }
 
 const defaultMaxPayloadBytes = 8 << 20
@@ -184,6 +188,11 @@ func (o Options) check(d Dialect) error {
 	oneOf("KeyType", o.KeyType, Text, Bytes)
 	if d != Postgres && (o.PayloadType == JSONB || o.HeadersType == JSONB) {
 		errs = append(errs, fmt.Errorf("Options: jsonb requires PostgreSQL; use json on %s", d))
+	}
+	for i, transform := range o.Transforms {
+		if transform == nil {
+			errs = append(errs, fmt.Errorf("Options.Transforms[%d] is nil", i))
+		}
 	}
 	seen := map[string]bool{}
 	for _, name := range o.columnNames() {

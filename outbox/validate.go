@@ -34,7 +34,11 @@ func (t *table) row(e *Event, traceparent, tracestate string) (r row, fault *Val
 	if r.args[keyField], fault = t.key(e.Key); fault != nil {
 		return r, fault
 	}
-	if r.args[payloadField], fault = t.payload(e.Payload); fault != nil {
+	payload, fault := t.transform(r.id, e)
+	if fault != nil {
+		return r, fault
+	}
+	if r.args[payloadField], fault = t.payload(payload); fault != nil {
 		return r, fault
 	}
 	headers, fault := t.headers(e.Headers, traceparent, tracestate)
@@ -42,7 +46,7 @@ func (t *table) row(e *Event, traceparent, tracestate string) (r row, fault *Val
 		return r, fault
 	}
 	r.args[headersField] = bind(headers, t.HeadersType)
-	r.bytes += len(e.Topic) + len(e.Key) + len(e.Payload) + len(headers)
+	r.bytes += len(e.Topic) + len(e.Key) + len(payload) + len(headers)
 	return r, nil
 }
 

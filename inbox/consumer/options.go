@@ -107,6 +107,11 @@ type Options struct {
 	// run. Defaults to 8.
 	PipelineDepth int
 
+	// Decrypt returns the payload that handlers receive; use protect.EncryptionKeys.Decrypt. It is
+	// called concurrently and must not modify its argument. Retry and dead-letter topics keep the
+	// original record. An error fails the event with ClassUndecodable. Tombstones are not passed to it.
+	Decrypt func(eventID string, payload []byte) ([]byte, error)
+
 	// ID says where records carry their event id, and what becomes of one without.
 	ID inbox.IDSource
 	// Inbox describes the inbox table; the zero value is the product's own.
@@ -199,6 +204,9 @@ func (o Options) withDefaults() Options {
 	}
 	if o.Logger == nil {
 		o.Logger = slog.Default()
+	}
+	if o.Decrypt != nil {
+		decrypter(o.Decrypt).wrap(&o)
 	}
 	return o
 }

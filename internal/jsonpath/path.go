@@ -19,14 +19,31 @@ type Step struct {
 	Name    string
 	Index   int
 	IsIndex bool
+	Any     bool // every member or element; set only by ParsePattern
 }
 
 // Path is a sequence of steps from the root. The empty path selects the whole document.
 type Path []Step
 
 // Parse reads a path such as $.a.b-c[0]["d.e"]. The forms ['d.e'] and ."d.e" are accepted too.
-func Parse(text string) (Path, error) {
-	path, rest, err := Cut(text)
+func Parse(text string) (Path, error) { return parse(text, cutStep) }
+
+// ParsePattern is Parse with the wildcards .* and [*]. Find does not expand them.
+func ParsePattern(text string) (Path, error) {
+	return parse(text, func(text string) (Step, string, bool) {
+		for _, wildcard := range []string{".*", "[*]"} {
+			if rest, ok := strings.CutPrefix(text, wildcard); ok {
+				return Step{Any: true}, rest, true
+			}
+		}
+		return cutStep(text)
+	})
+}
+
+type stepReader func(text string) (step Step, rest string, ok bool)
+
+func parse(text string, next stepReader) (Path, error) {
+	path, rest, err := cut(text, next)
 	if err == nil && rest != "" {
 		return nil, errors.New(`unexpected text after the JSON path; write a name with spaces or punctuation as ["name"]`)
 	}
@@ -34,7 +51,9 @@ func Parse(text string) (Path, error) {
 }
 
 // Cut reads the path at the start of text and returns what follows it.
-func Cut(text string) (path Path, rest string, err error) {
+func Cut(text string) (path Path, rest string, err error) { return cut(text, cutStep) }
+
+func cut(text string, next stepReader) (path Path, rest string, err error) {
 	rest, ok := strings.CutPrefix(text, "$")
 	if !ok || !utf8.ValidString(text) {
 		return nil, "", errors.New("a JSON path is UTF-8 text that starts with $")
@@ -44,7 +63,7 @@ func Cut(text string) (path Path, rest string, err error) {
 			return nil, "", fmt.Errorf("a JSON path can have at most %d steps", MaxSteps)
 		}
 		var step Step
-		if step, rest, ok = cutStep(rest); !ok {
+		if step, rest, ok = next(rest); !ok {
 			return nil, "", fmt.Errorf(`step %d of the JSON path is not .name, ["name"] or [index]`, len(path)+1)
 		}
 		path = append(path, step)
@@ -88,6 +107,8 @@ func (p Path) String() string {
 	text := "$"
 	for _, s := range p {
 		switch {
+		case s.Any:
+			text += "[*]"
 		case s.IsIndex:
 			text += "[" + strconv.Itoa(s.Index) + "]"
 		case s.Name != "" && strings.TrimLeftFunc(s.Name, plain) == "":

@@ -74,18 +74,25 @@ func skipSeparators(text []byte) []byte {
 
 // cutValue splits off the first value of text, which is the remainder of a valid object or array.
 func cutValue(text []byte) (Value, []byte) {
-	for i, depth := 0, 0; ; i++ {
+	n := End(text)
+	return text[:n:n], skipSeparators(text[n:])
+}
+
+// End returns the length of the first value of text, which must start with valid JSON.
+func End(text []byte) int {
+	for i, depth := 0, 0; i < len(text); i++ {
 		switch c := text[i]; {
 		case c == '"':
 			i += stringEnd(text[i:]) - 1
 		case c == '{' || c == '[':
 			depth++
 		case depth == 0 && (c <= ' ' || c == ',' || c == ':' || c == '}' || c == ']'):
-			return text[:i:i], skipSeparators(text[i:])
+			return i
 		case c == '}' || c == ']':
 			depth--
 		}
 	}
+	return len(text)
 }
 
 // stringEnd returns the length of the quoted string at the start of text, or of text if it is not closed.
