@@ -28,9 +28,10 @@ const DefaultContentType = "application/json"
 type Encoder struct {
 	Envelope    Envelope // defaults to EnvelopeNone
 	ContentType string   // defaults to DefaultContentType
-	DenyHeaders []string // row headers that never leave (credentials); names compare without case
+	DenyHeaders []string // row headers that never leave (credentials); case is ignored, and * at either end is a wildcard
 
 	Profile          string           // defaults to ProfilePostrider
+	Source           string           // the CloudEvents source attribute; defaults to /postrider
 	AddHeaders       []HeaderTemplate // follow the profile's headers and replace row headers of the same name
 	TombstoneOnEmpty bool             // an empty or blank payload becomes a tombstone
 	CompactJSON      bool             // remove whitespace between JSON tokens
@@ -54,7 +55,7 @@ func (c *Encoder) Encode(e *Event, d Destination) (Record, *Failure) {
 		rec.Key = []byte(*d.Key)
 	}
 	if c.tombstone(e) {
-		return rec, nil
+		return c.applyContentMode(rec)
 	}
 	e, failure := c.prepare(e)
 	if failure != nil {
@@ -73,7 +74,7 @@ func (c *Encoder) Encode(e *Event, d Destination) (Record, *Failure) {
 	if c.CompactJSON {
 		rec.Value = compactJSON(rec.Value)
 	}
-	return rec, nil
+	return c.applyContentMode(rec)
 }
 
 func (c *Encoder) postriderHeaders(e *Event) []Header {

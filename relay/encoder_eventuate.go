@@ -3,6 +3,8 @@ package relay
 import (
 	"encoding/json"
 	"unicode/utf8"
+
+	"github.com/postrider/postrider/relay/internal/credential"
 )
 
 // eventuateEnvelope builds the value that Eventuate Tram's consumers read. They detect duplicates by the ID header,
@@ -15,7 +17,7 @@ func (c *Encoder) eventuateEnvelope(e *Event) ([]byte, *Failure) {
 	}
 	headers := map[string]string{"ID": e.ID}
 	for _, h := range e.Headers {
-		if !contains(c.DenyHeaders, h.Name) && (h.Name != "ID" || len(h.Value) > 0) {
+		if !credential.Match(c.DenyHeaders, h.Name) && (h.Name != "ID" || len(h.Value) > 0) {
 			headers[h.Name] = string(h.Value)
 		}
 	}

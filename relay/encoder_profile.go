@@ -5,12 +5,17 @@ import (
 	"encoding/json"
 	"slices"
 	"strings"
+
+	"github.com/postrider/postrider/relay/internal/credential"
 )
 
 // The record profiles, which select the headers that identify an event.
 const (
 	ProfilePostrider = "postrider" // event_id, event_type, aggregate_type, aggregate_id and content-type
 	ProfileDebezium  = "debezium"  // id, as in Debezium's outbox event router
+
+	ProfileCloudEventsBinary     = "cloudevents-binary"     // as ProfilePostrider, with CloudEvents attributes in ce_ headers
+	ProfileCloudEventsStructured = "cloudevents-structured" // as ProfilePostrider, with a JSON CloudEvent as the value
 )
 
 // HeaderTemplate is a header whose value is built from the event's columns.
@@ -33,9 +38,12 @@ func (c *Encoder) headers(e *Event) []Header {
 	own := hs
 	for _, h := range e.Headers {
 		taken := slices.ContainsFunc(own, func(o Header) bool { return strings.EqualFold(o.Name, h.Name) })
-		if !taken && !contains(identityHeaders, h.Name) && !contains(c.DenyHeaders, h.Name) {
+		if !taken && !contains(identityHeaders, h.Name) && !credential.Match(c.DenyHeaders, h.Name) {
 			hs = append(hs, h)
 		}
+	}
+	if c.cloudEvents() {
+		return c.withAttributes(hs, e)
 	}
 	return hs
 }

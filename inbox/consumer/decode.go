@@ -48,11 +48,15 @@ func (c *Consumer) read(p *partition, it *item) *job {
 	e.Type = firstHeader(e, "event_type", "ce_type")
 	e.AggregateType, e.AggregateID = firstHeader(e, "aggregate_type"), firstHeader(e, "aggregate_id")
 	e.Attempt = j.past + it.attempt + 1
+	undecodable := unwrap(&e, c.o.ID)
 	j.record = inbox.Record{
 		Topic: e.Topic, Partition: e.Partition, Offset: e.Offset, Time: e.Time,
 		Key: e.Key, Value: e.Payload, Headers: e.Headers,
 	}
 	e.ID, j.broken = c.o.ID.ID(j.record)
+	if undecodable != nil {
+		j.broken = undecodable
+	}
 	if j.drop && j.id != "" { // it has left its payload behind, where the id may have been
 		e.ID = j.id
 	}

@@ -16,7 +16,7 @@ type Event struct {
 	AggregateType string // header aggregate_type
 	AggregateID   string // header aggregate_id
 	Key           []byte
-	Payload       []byte // nil: a tombstone
+	Payload       []byte // nil: a tombstone. With the relay's cloudevents-structured profile, the event's data
 	Headers       []Header
 
 	// Topic, Partition and Offset are where the event was first read, also when it comes back from a

@@ -51,6 +51,7 @@ type Metrics struct {
 
 	counts      *cachedCounts
 	retention   retentionMetrics
+	credentials *prometheus.CounterVec
 	retainedLog *prometheus.GaugeVec
 }
 
@@ -77,15 +78,19 @@ func NewMetrics(version, revision string) *Metrics {
 			Help: "1 if at least one Kafka broker answered the latest probe, otherwise 0."}, nil),
 		unknown: prometheus.NewGaugeVec(prometheus.GaugeOpts{Name: "outbox_unknown_status_count",
 			Help: "Rows that are never sent because their status is NULL or not in outbox.states; counting stops at 1,000."}, nil),
+		credentials: prometheus.NewCounterVec(prometheus.CounterOpts{Name: "outbox_credential_headers_total",
+			Help: "Headers of sent or dead events whose name suggests a credential, by whether record.headers.deny removed them."}, []string{"denied"}),
 		counts: &cachedCounts{},
 	}
 	info := prometheus.NewGauge(prometheus.GaugeOpts{Name: "outbox_build_info",
 		Help:        "Always 1; the labels identify the build.",
 		ConstLabels: prometheus.Labels{"version": version, "revision": revision, "goversion": runtime.Version()}})
 	info.Set(1)
+	m.credentials.WithLabelValues("false") // start at 0, so that increase() sees the first header
+	m.credentials.WithLabelValues("true")
 	m.retainedLog = newRetainedLog(m.registry)
 	m.retention = newRetentionMetrics(m.registry)
-	m.registry.MustRegister(m.success, m.failure, m.publish, m.produce, m.lost, m.reclaimed, m.owned, m.fenced, m.throttle, m.rebalance, m.takeover, m.kafkaUp, m.unknown, info, m.counts)
+	m.registry.MustRegister(m.success, m.failure, m.publish, m.produce, m.lost, m.reclaimed, m.owned, m.fenced, m.throttle, m.rebalance, m.takeover, m.kafkaUp, m.unknown, m.credentials, info, m.counts)
 	return m
 }
 
@@ -130,6 +135,11 @@ func (m *Metrics) LanesOwned(n int) { m.owned.Set(float64(n)) }
 
 // Fenced implements relay.Hooks.
 func (m *Metrics) Fenced(lanes int) { m.fenced.Add(float64(lanes)) }
+
+// CredentialHeader counts a header whose name suggests a credential.
+func (m *Metrics) CredentialHeader(denied bool) {
+	m.credentials.WithLabelValues(strconv.FormatBool(denied)).Inc()
+}
 
 // Throttled is called with each pause that a broker imposes for a quota.
 func (m *Metrics) Throttled(pause time.Duration) { m.throttle.Add(pause.Seconds()) }

@@ -297,7 +297,7 @@ func (a *app) relayOptions(store relay.Store) relay.Options {
 		DrainTimeout:    c.Relay.ShutdownTimeout,
 		UntilDrained:    a.o.UntilDrained,
 		SpreadFrom:      relay.SpreadFrom,
-		Hooks:           a.metrics,
+		Hooks:           &credentialHooks{Metrics: a.metrics, deny: c.Record.Headers.Deny, log: a.log},
 		Logger:          a.log,
 	}
 }

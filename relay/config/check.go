@@ -217,10 +217,8 @@ func topicTrouble(name string) string {
 }
 
 func (c *checker) record() {
-	c.choice("record.profile", c.Record.Profile, []string{relay.ProfilePostrider, relay.ProfileDebezium}, map[string]string{
-		"cloudevents-binary":     "use profile: postrider",
-		"cloudevents-structured": "use profile: postrider",
-	})
+	c.choice("record.profile", c.Record.Profile, []string{relay.ProfilePostrider, relay.ProfileDebezium, relay.ProfileCloudEventsBinary, relay.ProfileCloudEventsStructured}, nil)
+	c.cloudEvents()
 	c.choice("record.envelope", string(c.Record.Envelope), []string{string(relay.EnvelopeNone), string(relay.EnvelopeJSON), string(relay.EnvelopeEventuate)}, nil)
 	c.choice("record.empty_payload", c.Record.EmptyPayload, []string{"keep", "tombstone"}, nil)
 	c.choice("record.json", c.Record.JSON, []string{"auto", "keep", "compact"}, nil)

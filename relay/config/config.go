@@ -69,18 +69,19 @@ type Match struct {
 
 // Record says how a record looks.
 type Record struct {
-	Profile     string // relay.ProfilePostrider or relay.ProfileDebezium
+	Profile     string // one of the relay.Profile constants
 	Envelope    relay.Envelope
 	ContentType string // content-type header of events whose row names none
 	Headers     Headers
 
 	EmptyPayload string // "keep" or "tombstone"
 	JSON         string // "auto", "keep" or "compact"
+	Source       string // the CloudEvents source attribute; empty means "/" and Outbox.Name
 }
 
 // Headers rules over the row's headers.
 type Headers struct {
-	Deny []string // names that never leave; compared without case
+	Deny []string // names that never leave; case is ignored, and * at either end is a wildcard
 	Add  []Header
 }
 

@@ -151,9 +151,7 @@ func deep(n int) string {
 func TestLoad_NotYet(t *testing.T) {
 	t.Parallel()
 	for yaml, key := range map[string]string{
-		"record: {profile: cloudevents-binary}":     "record.profile",
-		"record: {profile: cloudevents-structured}": "record.profile",
-		"http: {auth: {}}":                          "http.auth",
+		"http: {auth: {}}": "http.auth",
 	} {
 		_, got := load(t, yaml, config.Options{})
 		require.Contains(t, got, key+": this version does not support ", yaml)

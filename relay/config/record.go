@@ -1,9 +1,11 @@
 package config
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 
+	"github.com/postrider/postrider/internal/cloudevents"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -19,6 +21,7 @@ func (c *Config) Encoder() relay.Encoder {
 	e := relay.Encoder{
 		Profile: r.Profile, Envelope: r.Envelope, ContentType: r.ContentType, DenyHeaders: r.Headers.Deny,
 		TombstoneOnEmpty: r.EmptyPayload == "tombstone", CompactJSON: r.JSON == "compact",
+		Source: cmp.Or(r.Source, "/"+c.Outbox.Name),
 	}
 	for _, h := range r.Headers.Add {
 		e.AddHeaders = append(e.AddHeaders, relay.HeaderTemplate{Name: h.Name, Value: relay.MustTemplate(h.Value)})
@@ -60,5 +63,35 @@ func (c *checker) addedHeaders() {
 		}
 		taken = append(taken, h.Name)
 		c.template(path+".value", h.Value, false)
+	}
+}
+
+func (c *checker) cloudEvents() {
+	r := &c.Record
+	if r.Profile != relay.ProfileCloudEventsBinary && r.Profile != relay.ProfileCloudEventsStructured {
+		return
+	}
+	if r.Envelope != relay.EnvelopeNone {
+		c.bad("record.envelope", "cannot be combined with record.profile: "+r.Profile, "use none")
+	}
+	if err := cloudevents.Check("source", r.Source); r.Source != "" && err != nil {
+		c.bad("record.source", err.Error(), "use a value such as /orders or urn:shop:orders")
+	}
+	if err := cloudevents.Check("datacontenttype", r.ContentType); r.ContentType != "" && err != nil {
+		c.bad("record.content_type", err.Error(), "use a value such as "+relay.DefaultContentType)
+	}
+	sample := &relay.Event{ID: "a", AggregateType: "a", AggregateID: "a", Type: "a", Key: new("a")}
+	for i, h := range r.Headers.Add {
+		name, ok := cloudevents.Attribute(h.Name)
+		value, err := relay.ParseTemplate(h.Value)
+		if !ok || err != nil { // addedHeaders reports a bad template
+			continue
+		}
+		path := fmt.Sprintf("record.headers.add[%d]", i)
+		if cloudevents.Reserved(name) {
+			c.bad(path, show(h.Name)+" is set by the relay", "remove it")
+		} else if err := cloudevents.Check(name, value.Expand(sample)); err != nil {
+			c.bad(path, show(h.Name)+" "+err.Error(), "correct or remove it")
+		}
 	}
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/credential"
 	"github.com/postrider/postrider/relay/internal/mapping"
 )
 
@@ -35,14 +36,15 @@ var docs = map[string]string{
 		"  - {match: {event_type: UserDeleted}, topic: \"users-${event_type}\", key: \"${aggregate_id}\", partition: 0}",
 	"topic":                                  "Topic for events that match no route. Variables: ${" + strings.Join(relay.TemplateVariables, "}, ${") + "}.",
 	"record":                                 "The Kafka record format.",
-	"record.profile":                         "postrider: headers event_id, event_type, aggregate_type, aggregate_id and content-type.\ndebezium: header id, and the default topic outbox.event.${aggregate_type}.",
+	"record.profile":                         "postrider: headers event_id, event_type, aggregate_type, aggregate_id and content-type.\ndebezium: header id, and the default topic outbox.event.${aggregate_type}.\ncloudevents-binary, cloudevents-structured: CloudEvents 1.0, with the attributes in ce_ headers or in the value.",
+	"record.source":                          "The CloudEvents source attribute, a URI reference. Empty: / followed by outbox.name.",
 	"record.empty_payload":                   "keep: publish an empty or blank payload as it is. tombstone: publish a null value.",
 	"record.json":                            "keep: publish JSON as the database returns it. compact: remove whitespace between tokens.\nauto: compact for a MySQL JSON column with profile debezium, as Debezium does; otherwise keep.",
 	"record.headers.add":                     "Headers added to every record, such as [{name: eventType, value: \"${event_type}\"}].",
 	"record.envelope":                        "none: the value is the payload. json: {eventId, eventType, aggregateId, occurredAt, payload}.\neventuate: {headers, payload}, for Eventuate Tram consumers.",
 	"record.content_type":                    "Default content-type header.",
 	"record.headers":                         "",
-	"record.headers.deny":                    "Headers that are never published, such as [authorization, cookie].",
+	"record.headers.deny":                    "Row headers that are never published. Case is ignored, and * at either end of a name is a wildcard.",
 	"relay":                                  "Polling, publishing and retries.",
 	"relay.name":                             "This instance's name in locks and logs. Empty: the host name.",
 	"relay.source":                           "poll: query the table. tail: follow PostgreSQL's WAL or MySQL's binlog, which removes the idle delay.",
@@ -149,6 +151,10 @@ func (t *templateWriter) mapping(p pairs, path string, depth int) {
 		if below, ok := f.value.(pairs); ok {
 			t.lines(indent + f.key + ":\n")
 			t.mapping(below, at, depth+1)
+			continue
+		}
+		if at == "record.headers.deny" {
+			t.lines(indent + f.key + ": " + credential.YAML() + "\n")
 			continue
 		}
 		if value, ok := t.set[at]; ok {

@@ -59,6 +59,7 @@ record:
     add: []                                       # default
   empty_payload: keep                             # default
   json: auto                                      # default
+  source: ""                                      # default
 relay:
   name: host-1                                    # default
   source: poll                                    # default

@@ -59,6 +59,7 @@ record:
     add: []
   empty_payload: keep
   json: auto
+  source: ""
 relay:
   name: host-1
   source: poll

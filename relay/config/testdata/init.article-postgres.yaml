@@ -82,6 +82,7 @@ outbox:
 record:
   # postrider: headers event_id, event_type, aggregate_type, aggregate_id and content-type.
   # debezium: header id, and the default topic outbox.event.${aggregate_type}.
+  # cloudevents-binary, cloudevents-structured: CloudEvents 1.0, with the attributes in ce_ headers or in the value.
   #profile: postrider
   # none: the value is the payload. json: {eventId, eventType, aggregateId, occurredAt, payload}.
   # eventuate: {headers, payload}, for Eventuate Tram consumers.
@@ -89,8 +90,8 @@ record:
   # Default content-type header.
   #content_type: application/json
   headers:
-    # Headers that are never published, such as [authorization, cookie].
-    #deny: []
+    # Row headers that are never published. Case is ignored, and * at either end of a name is a wildcard.
+    deny: [authorization, "*-authorization", "*_authorization", cookie, "*-cookie", "*_cookie", cookies, "*token", "*secret", "*password", "*passwd", "*credential", "*credentials", "*jwt", "*bearer", "*auth", "*authentication", "*api-key", "*api_key", "*apikey", "*access-key", "*access_key", "*accesskey", "*secret-key", "*secret_key", "*secretkey", "*private-key", "*private_key", "*privatekey"]
     # Headers added to every record, such as [{name: eventType, value: "${event_type}"}].
     #add: []
   # keep: publish an empty or blank payload as it is. tombstone: publish a null value.
@@ -98,6 +99,8 @@ record:
   # keep: publish JSON as the database returns it. compact: remove whitespace between tokens.
   # auto: compact for a MySQL JSON column with profile debezium, as Debezium does; otherwise keep.
   #json: auto
+  # The CloudEvents source attribute, a URI reference. Empty: / followed by outbox.name.
+  #source: ""
 
 # Polling, publishing and retries.
 relay:

@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/postrider/postrider/relay/internal/credential"
 )
 
 // differs marks the notes that consumers would notice.
@@ -49,9 +51,9 @@ func (m *importer) record() {
 	m.line("  columns:\n    id: %q\n    event_id: %q\n    aggregate_type: %q\n    aggregate_id: %q", row, id, route, key)
 	m.line("    event_type: %q\n    payload: %q", eventType, m.option("table.field.event.payload", "payload"))
 	m.line("topic: %q", m.topic())
-	m.line("record:\n  profile: debezium")
+	m.line("record:\n  profile: debezium\n  headers:\n    deny: %s", credential.YAML())
 	if len(headers) > 0 {
-		m.line("  headers:\n    add:\n      - %s", strings.Join(headers, "\n      - "))
+		m.line("    add:\n      - %s", strings.Join(headers, "\n      - "))
 	}
 	if m.enabled("route.tombstone.on.empty.payload") {
 		m.line("  empty_payload: tombstone")

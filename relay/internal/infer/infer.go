@@ -76,6 +76,7 @@ func (in *inference) run(ctx context.Context, given *config.Loaded) error {
 	}
 	in.consumers(ctx)
 	in.snapshot(ctx)
+	in.denyCredentials()
 	cfg, m, err := in.resolve(true)
 	if err == nil {
 		in.defaultTopic(cfg, m)

@@ -1,0 +1,73 @@
+package app
+
+import (
+	"fmt"
+	"log/slog"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/api"
+	"github.com/postrider/postrider/relay/internal/credential"
+)
+
+// Header names come from rows, so the number of names that are logged in an interval is limited too.
+const (
+	credentialWarnInterval = time.Hour
+	credentialWarnNames    = 20
+)
+
+// credentialHooks reports credential-like headers when their event is sent or dead, so retries do not count.
+type credentialHooks struct {
+	*api.Metrics
+	deny []string
+	log  *slog.Logger
+
+	mu     sync.Mutex
+	warned map[string]bool
+	since  time.Time
+}
+
+func (c *credentialHooks) Sent(e *relay.Event, r relay.Receipt, commitToAck, sendToAck time.Duration) {
+	c.inspect(e)
+	c.Metrics.Sent(e, r, commitToAck, sendToAck)
+}
+
+func (c *credentialHooks) Failed(e *relay.Event, f *relay.Failure, next relay.State) {
+	if next == relay.StateDead {
+		c.inspect(e)
+	}
+	c.Metrics.Failed(e, f, next)
+}
+
+func (c *credentialHooks) inspect(e *relay.Event) {
+	for _, h := range e.Headers {
+		if !credential.Is(h.Name) {
+			continue
+		}
+		denied := credential.Match(c.deny, h.Name)
+		if c.shouldWarn(h.Name) {
+			message := "header looks like a credential; stop writing it, or add it to record.headers.deny to keep it out of Kafka"
+			if denied {
+				message = "header looks like a credential; it is not published, but the application writes it to the outbox table"
+			}
+			c.log.Warn(message, "header", fmt.Sprintf("%.64s", h.Name), "event_id", e.ID, "event_type", e.Type)
+		}
+		c.CredentialHeader(denied)
+	}
+}
+
+func (c *credentialHooks) shouldWarn(name string) bool {
+	name = strings.ToLower(name)
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if time.Since(c.since) >= credentialWarnInterval {
+		c.warned, c.since = map[string]bool{}, time.Now()
+	}
+	if c.warned[name] || len(c.warned) == credentialWarnNames {
+		return false
+	}
+	c.warned[strings.Clone(name)] = true
+	return true
+}

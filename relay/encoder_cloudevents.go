@@ -1,0 +1,86 @@
+package relay
+
+import (
+	"cmp"
+	"encoding/hex"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/postrider/postrider/internal/cloudevents"
+)
+
+func (c *Encoder) cloudEvents() bool {
+	return c.Profile == ProfileCloudEventsBinary || c.Profile == ProfileCloudEventsStructured
+}
+
+// withAttributes adds the headers of binary mode. A ce_ header in hs overrides the attribute's default.
+func (c *Encoder) withAttributes(hs []Header, e *Event) []Header {
+	var created string
+	if !e.CreatedAt.IsZero() {
+		created = e.CreatedAt.UTC().Format(time.RFC3339Nano)
+	}
+	for i, h := range hs {
+		if name, ok := cloudevents.Attribute(h.Name); ok {
+			hs[i].Name = "ce_" + name
+		}
+	}
+	hs = slices.DeleteFunc(hs, func(h Header) bool {
+		name, ok := cloudevents.Attribute(h.Name)
+		return ok && (len(h.Value) == 0 || cloudevents.Reserved(name))
+	})
+	for _, attribute := range [...][2]string{
+		{"ce_specversion", "1.0"}, {"ce_id", e.ID}, {"ce_source", cmp.Or(c.Source, "/postrider")},
+		{"ce_type", cmp.Or(e.Type, e.AggregateType, "outbox.event")}, {"ce_subject", e.AggregateID},
+		{"ce_time", created}, {"ce_aggregatetype", e.AggregateType},
+		{"ce_traceparent", headerValue(hs, "traceparent")}, {"ce_tracestate", headerValue(hs, "tracestate")},
+	} {
+		name, value := attribute[0], attribute[1]
+		if value == "" || headerValue(hs, name) != "" {
+			continue
+		}
+		if !cloudevents.IsText(value) {
+			value = `\x` + hex.EncodeToString([]byte(value))
+		}
+		hs = append(hs, Header{name, []byte(value)})
+	}
+	return hs
+}
+
+func headerValue(hs []Header, name string) string {
+	if i := slices.IndexFunc(hs, func(h Header) bool { return h.Name == name }); i >= 0 {
+		return string(hs[i].Value)
+	}
+	return ""
+}
+
+// applyContentMode checks the attributes of a CloudEvents record and, in structured mode, moves them into the value.
+// A tombstone stays in binary mode, the only one that allows a null value.
+func (c *Encoder) applyContentMode(rec Record) (Record, *Failure) {
+	if !c.cloudEvents() {
+		return rec, nil
+	}
+	attributes := make(map[string]string, len(rec.Headers))
+	others := make([]Header, 0, len(rec.Headers))
+	for _, h := range rec.Headers {
+		name, ok := cloudevents.Attribute(h.Name)
+		if h.Name == "content-type" {
+			name = "datacontenttype"
+		} else if !ok {
+			others = append(others, h)
+			continue
+		}
+		attributes[name] = string(h.Value)
+		if err := cloudevents.Check(name, attributes[name]); err != nil {
+			return Record{}, &Failure{Class: ClassPermanent, Code: "INVALID_CLOUDEVENT",
+				Text: fmt.Sprintf("header %.64q %v", h.Name, err),
+				Hint: "correct the row's header, or add a ce_ header to record.headers.deny"}
+		}
+	}
+	if c.Profile == ProfileCloudEventsStructured && rec.Value != nil && !cloudevents.Structured(attributes["datacontenttype"]) {
+		rec.Value = cloudevents.Format(attributes, rec.Value)
+		rec.Headers = append(others, Header{"content-type", []byte(cloudevents.MediaType + "; charset=UTF-8")},
+			Header{cloudevents.WrappedHeader, []byte("true")})
+	}
+	return rec, nil
+}
