@@ -81,6 +81,8 @@ var mayImport = map[string][]string{
 	daemon + "/internal/schemadiff":          {daemon + "/internal/schemadir", library + "/internal/jsonpath"},
 	daemon + "/internal/kafkaauth":           {},
 	daemon + "/internal/keystore":            {},
+	daemon + "/internal/keyfile":             {},
+	daemon + "/protect":                      {daemon + "/internal/keyfile", library + "/internal/jsonpath"},
 	daemon + "/internal/mapped":              {library + "/outbox", daemon, daemon + "/internal/mapping", daemon + "/internal/markerr", daemon + "/internal/position", daemon + "/internal/preflight", daemon + "/internal/sqlstore", daemon + "/mysql", daemon + "/postgres", daemon + "/sqlite"},
 	daemon + "/internal/topicread":           {},
 	daemon + "/internal/encoder":             {daemon + "/catalog", daemon + "/internal/mapping", daemon, daemon + "/config", daemon + "/mysql", library + "/outbox"},

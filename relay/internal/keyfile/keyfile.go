@@ -1,0 +1,96 @@
+// Package keyfile reads, creates and rotates Tink keysets stored as cleartext JSON.
+package keyfile
+
+import (
+	"bytes"
+	"errors"
+	"fmt"
+	"os"
+
+	"github.com/tink-crypto/tink-go/v2/daead"
+	"github.com/tink-crypto/tink-go/v2/insecurecleartextkeyset"
+	"github.com/tink-crypto/tink-go/v2/keyset"
+	"github.com/tink-crypto/tink-go/v2/prf"
+	tinkpb "github.com/tink-crypto/tink-go/v2/proto/tink_go_proto"
+)
+
+// Kind is the purpose of a keyset, as the name of its Tink template.
+type Kind string
+
+// The kinds of keysets.
+const (
+	Encryption Kind = "AES256_SIV"
+	Hash       Kind = "HMAC_SHA256_PRF"
+)
+
+func (k Kind) template() *tinkpb.KeyTemplate {
+	if k == Hash {
+		return prf.HMACSHA256PRFKeyTemplate()
+	}
+	return daead.AESSIVKeyTemplate()
+}
+
+func (k Kind) matches(handle *keyset.Handle) bool {
+	for _, key := range handle.KeysetInfo().GetKeyInfo() {
+		if key.GetTypeUrl() != k.template().GetTypeUrl() {
+			return false
+		}
+	}
+	return true
+}
+
+// Key describes a key without its secret.
+type Key struct {
+	ID               uint32
+	Primary, Enabled bool
+}
+
+// Parse reads a keyset of the given kind.
+func Parse(data []byte, kind Kind) (*keyset.Handle, error) {
+	handle, err := parse(data)
+	if err == nil && !kind.matches(handle) {
+		return nil, fmt.Errorf("expected %s keys; encryption and hashing need separate files (see postrider keys create --help)", kind)
+	}
+	return handle, err
+}
+
+func parse(data []byte) (*keyset.Handle, error) {
+	data = bytes.TrimPrefix(data, []byte("\ufeff"))
+	handle, err := insecurecleartextkeyset.Read(keyset.NewJSONReader(bytes.NewReader(data)))
+	if err != nil { // not wrapped, because it could quote key material
+		return nil, errors.New("not a cleartext Tink JSON keyset with an enabled primary key; create one with postrider keys create")
+	}
+	return handle, nil
+}
+
+func read(file string) (*keyset.Handle, error) {
+	data, err := os.ReadFile(file)
+	if err != nil {
+		return nil, fmt.Errorf("read key file: %w", err)
+	}
+	handle, err := parse(data)
+	if err != nil {
+		return nil, fmt.Errorf("key file %s: %w", file, err)
+	}
+	return handle, nil
+}
+
+// List returns the keys of a file, oldest first.
+func List(file string) ([]Key, error) {
+	handle, err := read(file)
+	if err != nil {
+		return nil, err
+	}
+	return Keys(handle), nil
+}
+
+// Keys returns the keys of a keyset, oldest first.
+func Keys(handle *keyset.Handle) []Key {
+	info := handle.KeysetInfo()
+	var keys []Key
+	for _, key := range info.GetKeyInfo() {
+		id := key.GetKeyId()
+		keys = append(keys, Key{ID: id, Primary: id == info.GetPrimaryKeyId(), Enabled: key.GetStatus() == tinkpb.KeyStatusType_ENABLED})
+	}
+	return keys
+}

@@ -1,0 +1,89 @@
+package protect
+
+import (
+	"bytes"
+	"encoding/base64"
+	"encoding/binary"
+	"errors"
+	"fmt"
+
+	"github.com/tink-crypto/tink-go/v2/core/cryptofmt"
+
+	"github.com/postrider/postrider/internal/jsonpath"
+)
+
+// An encrypted value is an object, so that text typed by an end user is never mistaken for one.
+const marker = `"$encrypted"`
+
+func (k *EncryptionKeys) appendEncrypted(out []byte, eventID string, plain []byte) ([]byte, error) {
+	ciphertext, err := k.cipher.EncryptDeterministically(plain, []byte(eventID))
+	if err != nil {
+		return nil, err
+	}
+	out = append(out, `{`+marker+`:"`...)
+	return append(base64.StdEncoding.AppendEncode(out, ciphertext), `"}`...), nil
+}
+
+// Decrypt returns the payload with every encrypted field restored; use it as consumer.Options.Decrypt.
+// It needs no rules, and returns a payload without encrypted fields unchanged. It fails if a field was
+// altered, belongs to another event or needs a key that is not in the set.
+func (k *EncryptionKeys) Decrypt(eventID string, payload []byte) ([]byte, error) {
+	if !bytes.Contains(payload, []byte(marker)) {
+		return payload, nil
+	}
+	if err := jsonpath.CheckLimits(payload); err != nil {
+		return nil, fmt.Errorf("decrypt: %w", err)
+	}
+	if _, err := jsonpath.Read(payload); err != nil {
+		return nil, errors.New("decrypt: payload is not valid JSON")
+	}
+	out := make([]byte, 0, len(payload))
+	for {
+		// A brace inside a string cannot be followed by the marker in valid JSON.
+		i := bytes.IndexByte(payload, '{')
+		if i < 0 {
+			return append(out, payload...), nil
+		}
+		encoded, rest, ok := cutEncrypted(payload[i:])
+		if !ok {
+			out, payload = append(out, payload[:i+1]...), payload[i+1:]
+			continue
+		}
+		plain, err := k.decryptValue(eventID, encoded)
+		if err != nil {
+			return nil, fmt.Errorf("decrypt: %w", err)
+		}
+		out, payload = append(append(out, payload[:i]...), plain...), rest
+	}
+}
+
+func (k *EncryptionKeys) decryptValue(eventID string, encoded []byte) ([]byte, error) {
+	ciphertext, err := base64.StdEncoding.AppendDecode(nil, encoded)
+	if err != nil || len(ciphertext) < cryptofmt.TinkPrefixSize {
+		return nil, errors.New("an encrypted field is malformed")
+	}
+	plain, err := k.cipher.DecryptDeterministically(ciphertext, []byte(eventID))
+	if err == nil {
+		return jsonpath.Read(plain)
+	}
+	if id := binary.BigEndian.Uint32(ciphertext[1:]); !k.enabled[id] {
+		return nil, fmt.Errorf("key %d is missing or disabled; deploy the current key file", id)
+	}
+	return nil, errors.New("a field was altered or was encrypted for another event id")
+}
+
+// cutEncrypted splits off the encrypted value at the start of text. JSON columns may have added spaces.
+func cutEncrypted(text []byte) (encoded, rest []byte, ok bool) {
+	for _, token := range [...]string{"{", marker, ":"} {
+		if text, ok = bytes.CutPrefix(text, []byte(token)); !ok {
+			return nil, nil, false
+		}
+		text = skipSpace(text)
+	}
+	if text[0] != '"' {
+		return nil, nil, false
+	}
+	n := jsonpath.End(text)
+	rest, ok = bytes.CutPrefix(skipSpace(text[n:]), []byte("}"))
+	return jsonpath.Value(text[:n]).Text(), rest, ok
+}

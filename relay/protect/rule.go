@@ -1,0 +1,65 @@
+package protect
+
+import (
+	"errors"
+	"fmt"
+	"strings"
+
+	"github.com/postrider/postrider/internal/jsonpath"
+)
+
+// Rule lists the fields to protect in one event type. Paths are case-sensitive and look like
+// $.card.number, $.items[*].note, $.phones[0] or $["a.b"].*; the leading "$." is optional.
+//
+// All rules that match an event apply. If several actions select one field, the first of Drop, Mask,
+// Hash and Encrypt wins. Missing fields are ignored, and null stays null unless it is removed.
+type Rule struct {
+	EventType string   // an exact type, or "*" for every type
+	Keep      []string // if set, all other fields are removed, including those listed below
+	Drop      []string // removed
+	Mask      []string // replaced with "***"
+	Hash      []string // replaced with their HMAC-SHA256 in hexadecimal
+	Encrypt   []string // replaced with {"$encrypted":"<base64>"}
+}
+
+const everyType = "*"
+
+// Validate checks the event type and the paths. It needs no keys.
+func (r Rule) Validate() error {
+	_, err := r.compile()
+	return err
+}
+
+func (r Rule) compile() ([]selector, error) {
+	pattern := r.EventType != everyType && strings.Contains(r.EventType, "*")
+	if r.EventType == "" || pattern || r.EventType != strings.TrimSpace(r.EventType) {
+		return nil, fmt.Errorf(`event type %q is not valid; use an exact type, or "*" for every type`, r.EventType)
+	}
+	var selectors []selector
+	for a, paths := range [...][]string{keep: r.Keep, encrypt: r.Encrypt, hash: r.Hash, mask: r.Mask, drop: r.Drop} {
+		for _, text := range paths {
+			path, err := jsonpath.ParsePattern(rooted(text))
+			if err != nil {
+				return nil, fmt.Errorf("path %q: %w", text, err)
+			}
+			if len(path) == 0 && action(a) == drop {
+				return nil, errors.New("cannot drop the whole payload; use $.* to drop every field")
+			}
+			selectors = append(selectors, selector{path: path, action: action(a)})
+		}
+	}
+	if len(selectors) == 0 {
+		return nil, errors.New("no fields are listed; set keep, drop, mask, hash or encrypt")
+	}
+	return selectors, nil
+}
+
+func rooted(path string) string {
+	switch path = strings.TrimSpace(path); {
+	case strings.HasPrefix(path, "$"):
+		return path
+	case strings.HasPrefix(path, "["), strings.HasPrefix(path, "."):
+		return "$" + path
+	}
+	return "$." + path
+}

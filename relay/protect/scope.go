@@ -1,0 +1,73 @@
+package protect
+
+import (
+	"slices"
+
+	"github.com/postrider/postrider/internal/jsonpath"
+)
+
+// Actions are ordered by how much they hide.
+type action int
+
+const (
+	keep action = iota
+	encrypt
+	hash
+	mask
+	drop
+)
+
+type selector struct {
+	path   jsonpath.Path
+	action action
+}
+
+func (s selector) keeps() bool { return s.action == keep }
+
+// scope is what the rules say about one value of a payload.
+type scope struct {
+	selector            // the strongest one that ends at this value
+	below    []selector // those that continue into it
+	depth    int
+	filtered bool // children are dropped unless a keep path reaches them
+}
+
+// noIndex is the index of an object's member.
+const noIndex = -1
+
+func rootScope(selectors []selector) scope {
+	return newScope(slices.Clone(selectors), 0, slices.ContainsFunc(selectors, selector.keeps))
+}
+
+// newScope takes ownership of matches, the selectors whose first depth steps lead to the value.
+func newScope(matches []selector, depth int, filtered bool) scope {
+	s := scope{depth: depth, filtered: filtered}
+	if filtered && !slices.ContainsFunc(matches, selector.keeps) {
+		s.action = drop
+	}
+	for _, m := range matches {
+		switch {
+		case len(m.path) > depth:
+		case m.keeps():
+			s.filtered = false
+		case m.action > s.action:
+			s.selector = m
+		}
+	}
+	s.below = slices.DeleteFunc(matches, func(m selector) bool {
+		redundant := m.keeps() && !s.filtered || m.action == encrypt && s.action == encrypt
+		return len(m.path) == depth || redundant
+	})
+	return s
+}
+
+func (s scope) child(name []byte, index int) scope {
+	var matches []selector
+	for _, m := range s.below {
+		step := m.path[s.depth]
+		if step.Any || step.IsIndex && step.Index == index || !step.IsIndex && index == noIndex && step.Name == string(name) {
+			matches = append(matches, m)
+		}
+	}
+	return newScope(matches, s.depth+1, s.filtered)
+}
