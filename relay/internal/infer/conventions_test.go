@@ -60,3 +60,13 @@ func TestSnowflakeIDsGetAPrefix(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, "shop.outbox:", load(t, result.YAML).Outbox.EventIDPrefix)
 }
+
+func TestCAPMessageIDsAreKept(t *testing.T) {
+	t.Parallel()
+	result, err := fromSQL(t, "published", `CREATE TABLE published (Id BIGINT PRIMARY KEY, Version TEXT, Name TEXT, Content TEXT, Retries INT,
+		Added DATETIME, ExpiresAt DATETIME, StatusName TEXT)`)
+	require.NoError(t, err)
+	outbox := load(t, result.YAML).Outbox
+	require.Equal(t, "cap", outbox.Preset)
+	require.Empty(t, outbox.EventIDPrefix)
+}

@@ -11,13 +11,19 @@ import (
 // generated reports whether the database assigns a column's values in ascending order.
 func (m *Mapping) IDWarnings(integer, generated func(column string) bool) (warnings []string) {
 	inputs := m.InputsOf(EventID)
-	if i := slices.IndexFunc(inputs, func(i int) bool { return integer(m.Inputs[i]) }); i >= 0 {
+	if i := slices.IndexFunc(inputs, func(i int) bool { return integer(m.Inputs[i]) }); i >= 0 && !m.GlobalIDs() {
 		warnings = NumericIDWarning(m.Table, m.Inputs[inputs[i]])
 	}
 	if len(m.OrderBy) == 0 && !m.Unordered && len(m.ID) == 1 && integer(m.ID[0]) && !generated(m.ID[0]) {
 		warnings = append(warnings, AssignedIDWarning(m.ID[0]))
 	}
 	return warnings
+}
+
+// GlobalIDs reports whether the event ids are CAP's message ids, which its consumers rely on as unique across services.
+func (m *Mapping) GlobalIDs() bool {
+	c, preset := m.Table.Columns, Presets["cap"].Columns
+	return c.EventID == preset.EventID && c.Status == preset.Status && c.Headers == preset.Headers
 }
 
 // NumericIDWarning is for event ids that come from an integer column. It is empty if they have a prefix.
