@@ -15,6 +15,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/encoder"
 	"github.com/postrider/postrider/relay/kafka"
 )
 
@@ -61,6 +62,9 @@ func Embed(o EmbedOptions) (*Embedded, error) {
 	}
 	if err := requireServers(&loaded.Config); err != nil {
 		return nil, err
+	}
+	if problems := encoder.KeyProblems(loaded); len(problems) > 0 {
+		return nil, problems
 	}
 	if _, set := loaded.Origins["http.listen"]; !set {
 		loaded.HTTP.Listen = config.Off

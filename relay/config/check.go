@@ -41,6 +41,7 @@ func check(l *Loaded, o Options, before Problems) Problems {
 	c.states()
 	c.templates()
 	c.record()
+	c.fieldRules()
 	c.relay()
 	c.retry()
 	c.claims()

@@ -20,6 +20,7 @@ type Config struct {
 	Routes    []Route
 	Topic     string // template for events that neither name a topic nor match a route
 	Record    Record
+	Protect   Protect
 	Relay     Relay
 	Retention Retention
 	HTTP      HTTP

@@ -100,6 +100,9 @@ func TestLoaded_YAMLLoads(t *testing.T) {
 			if len(c.Relay.Retry.Schedule) == 0 {
 				c.Relay.Retry.Schedule = nil
 			}
+			if len(c.Protect.Rules) == 0 {
+				c.Protect.Rules = nil
+			}
 			if len(c.Kafka) == 0 {
 				c.Kafka = nil
 			}

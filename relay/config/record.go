@@ -16,6 +16,7 @@ type Header struct {
 }
 
 // Encoder returns the record format as the relay takes it. It panics on a template that Load would reject.
+// If protect.rules is set, the encoder rejects every payload until the caller replaces its Transform.
 func (c *Config) Encoder() relay.Encoder {
 	r := &c.Record
 	e := relay.Encoder{
@@ -25,6 +26,9 @@ func (c *Config) Encoder() relay.Encoder {
 	}
 	for _, h := range r.Headers.Add {
 		e.AddHeaders = append(e.AddHeaders, relay.HeaderTemplate{Name: h.Name, Value: relay.MustTemplate(h.Value)})
+	}
+	if len(c.Protect.Rules) > 0 {
+		e.Transform = rulesNotLoaded
 	}
 	return e
 }

@@ -17,6 +17,8 @@ import (
 // headerCode is of the relay's own letters, which have no group; the other headers are the consumer's.
 const headerCode = "postrider_dead_code"
 
+const headerWithheld = "postrider_dead_withheld"
+
 // Headers of an audit record, which has neither key nor value.
 const (
 	headerAction   = "postrider_dead_action" // a State
@@ -75,6 +77,7 @@ type Letter struct {
 	Key       []byte // nil: none
 	Size      int    // bytes of the payload
 	Tombstone bool   // no payload at all
+	Withheld  bool   // the relay left out a payload that it could not protect; the record cannot be replayed
 
 	Group           string // the consumer group that gave it up; empty: the relay did
 	Topic           string // where the event was read, or should have gone
@@ -99,7 +102,7 @@ func read(r *kgo.Record) Letter {
 		Position: Position{r.Partition, r.Offset}, Time: r.Timestamp.UTC(), Size: len(r.Value), Tombstone: r.Value == nil,
 		EventID: first(h, consumer.HeaderEventID, "event_id", "id", "ce_id"), Type: first(h, "event_type", "ce_type"),
 		Group: h[consumer.HeaderGroup], Topic: h[consumer.HeaderTopic], Class: h[consumer.HeaderClass], Code: h[headerCode], Reason: h[consumer.HeaderReason],
-		OriginPartition: -1, OriginOffset: -1, State: Open,
+		OriginPartition: -1, OriginOffset: -1, State: Open, Withheld: h[headerWithheld] != "" && len(r.Value) == 0,
 	}
 	if r.Key != nil {
 		l.Key = append([]byte{}, r.Key...)

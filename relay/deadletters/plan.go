@@ -26,6 +26,7 @@ type stub struct {
 	size      int32
 	picked    bool
 	behind    bool // parked behind another event of its key
+	withheld  bool
 }
 
 // compare orders the letters of one series as their events came. A letter that was retried for long may have been
@@ -87,7 +88,7 @@ func (t *Topic) choose(ctx context.Context, r *reader, parts map[int32]extent, a
 		if len(all) == maxOpen {
 			return tooMany(t.name)
 		}
-		s := stub{Position: l.Position, series: series(l), origin: l.OriginOffset, partition: l.OriginPartition, size: size(rec), behind: follows}
+		s := stub{Position: l.Position, series: series(l), origin: l.OriginOffset, partition: l.OriginPartition, size: size(rec), behind: follows, withheld: l.Withheld}
 		switch {
 		case selected && picked == act.most():
 			p.beyond++
@@ -117,6 +118,9 @@ func (t *Topic) choose(ctx context.Context, r *reader, parts map[int32]extent, a
 		if err := t.inOrder(ctx, r, all, act.WithEarlier); err != nil {
 			return nil, err
 		}
+		if err := refuseWithheld(all); err != nil {
+			return nil, err
+		}
 	}
 	for i := range all {
 		if all[i].behind && !all[i].picked {
@@ -125,6 +129,18 @@ func (t *Topic) choose(ctx context.Context, r *reader, parts map[int32]extent, a
 	}
 	p.stubs = keepOrder(slices.DeleteFunc(all, func(s stub) bool { return !s.picked }))
 	return p, nil
+}
+
+// refuseWithheld runs after inOrder, which can select further records.
+func refuseWithheld(all []stub) error {
+	var no refusals
+	for _, s := range all {
+		if s.picked && s.withheld {
+			no.add(name(&Letter{Position: s.Position}), "its payload was withheld because it could not be protected",
+				"fix the row or the field rules, run postrider events retry, then discard this record")
+		}
+	}
+	return no.err()
 }
 
 // size is about what a record has in a batch.

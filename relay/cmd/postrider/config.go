@@ -12,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/encoder"
 )
 
 func configCommand(c *cli) *cobra.Command {
@@ -106,6 +107,7 @@ func configValidate(c *cli) *cobra.Command {
 				return err
 			}
 			if loaded != nil {
+				problems = append(problems, encoder.KeyProblems(loaded)...)
 				for _, notice := range kafkaNotices(loaded) {
 					c.talk("postrider: %s", notice)
 				}

@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/deadletters"
 	"github.com/postrider/postrider/relay/internal/duration"
 	"github.com/postrider/postrider/relay/internal/ops"
@@ -93,14 +94,14 @@ func (f *letterFlags) topicName() string {
 }
 
 // withLetters opens the topic on the configured cluster once that answers.
-func (c *cli) withLetters(ctx context.Context, f *letterFlags, do func(*deadletters.Topic) error) error {
-	return c.withCluster(ctx, func(cluster *kafka.Cluster) error {
+func (c *cli) withLetters(ctx context.Context, f *letterFlags, do func(*config.Config, *deadletters.Topic) error) error {
+	return c.withCluster(ctx, func(cfg *config.Config, cluster *kafka.Cluster) error {
 		topic, err := deadletters.New(cluster, f.topicName())
 		if err != nil {
 			return err
 		}
 		defer topic.Close()
-		return because(ctx, do(topic))
+		return because(ctx, do(cfg, topic))
 	})
 }
 
@@ -123,6 +124,7 @@ type letterDocument struct {
 	Written   *string `json:"written_at"`
 	Bytes     int     `json:"payload_bytes"`
 	Tombstone bool    `json:"tombstone"`
+	Withheld  bool    `json:"withheld,omitempty"`
 	State     string  `json:"state"`
 	By        *string `json:"closed_by,omitempty"`
 	At        *string `json:"closed_at,omitempty"`
@@ -132,7 +134,7 @@ func letterDoc(l *deadletters.Letter) letterDocument {
 	d := letterDocument{
 		Letter: l.Position.String(), EventID: ops.NullString(l.EventID), EventType: ops.NullString(l.Type), Group: ops.NullString(l.Group), Topic: ops.NullString(l.Topic),
 		Class: l.Class, Code: ops.NullString(l.Code), Reason: ops.NullString(l.Reason), Attempts: l.Attempts, First: ops.NullTime(l.First), Last: ops.NullTime(l.Last),
-		Written: ops.NullTime(l.Time), Bytes: l.Size, Tombstone: l.Tombstone, State: string(l.State), By: ops.NullString(l.By), At: ops.NullTime(l.At),
+		Written: ops.NullTime(l.Time), Bytes: l.Size, Tombstone: l.Tombstone, Withheld: l.Withheld, State: string(l.State), By: ops.NullString(l.By), At: ops.NullTime(l.At),
 	}
 	if l.Key != nil {
 		key := string(l.Key)
@@ -160,7 +162,7 @@ func lettersListCommand(c *cli) *cobra.Command {
 			if all {
 				filter.States = []deadletters.State{deadletters.Open, deadletters.Replayed, deadletters.Discarded}
 			}
-			return c.withLetters(cmd.Context(), &f, func(topic *deadletters.Topic) error {
+			return c.withLetters(cmd.Context(), &f, func(_ *config.Config, topic *deadletters.Topic) error {
 				letters, n, err := topic.List(cmd.Context(), filter, f.limit)
 				if err != nil {
 					return err
@@ -238,12 +240,12 @@ func lettersShowCommand(c *cli) *cobra.Command {
 			if _, err := f.read(ids); err != nil {
 				return err
 			}
-			return c.withLetters(cmd.Context(), &f, func(topic *deadletters.Topic) error {
+			return c.withLetters(cmd.Context(), &f, func(cfg *config.Config, topic *deadletters.Topic) error {
 				found, err := topic.Get(cmd.Context(), ids[0])
 				if err != nil {
 					return err
 				}
-				return c.showLetter(found, payload)
+				return c.showLetter(cfg, found, payload)
 			})
 		},
 	}
@@ -253,26 +255,26 @@ func lettersShowCommand(c *cli) *cobra.Command {
 }
 
 // showLetter shows the newest of an event's letters, and names the others.
-func (c *cli) showLetter(found []deadletters.Full, payload bool) error {
+func (c *cli) showLetter(cfg *config.Config, found []deadletters.Full, payload bool) error {
 	l := &found[len(found)-1]
 	doc := struct {
 		letterDocument
 		contents
 	}{letterDocument: letterDoc(&l.Letter)}
 	if payload {
-		doc.contents = contentsOf(l.Payload)
+		doc.contents = contentsOf(ops.MaskDeadLetter(cfg, l))
 		for _, h := range l.Headers {
 			doc.Headers[h.Key] = string(h.Value)
 		}
 	}
-	err := c.print(doc, func(t *table) { drawLetter(t, l, payload) })
+	err := c.print(doc, func(t *table) { drawLetter(t, l, payload, doc.text) })
 	for i := range found[:len(found)-1] {
 		c.talk("earlier dead-letter record for this event: %s (%s)", found[i].Position, found[i].State)
 	}
 	return err
 }
 
-func drawLetter(t *table, l *deadletters.Full, payload bool) {
+func drawLetter(t *table, l *deadletters.Full, payload bool, text string) {
 	d := letterDoc(&l.Letter)
 	t.row("position", d.Letter)
 	t.row("event id", deref(d.EventID))
@@ -294,12 +296,14 @@ func drawLetter(t *table, l *deadletters.Full, payload bool) {
 	size := fmt.Sprintf("%d bytes", l.Size)
 	if l.Tombstone {
 		size = "none (tombstone)"
+	} else if l.Withheld {
+		size = "withheld"
 	}
 	t.row("payload", size)
 	if payload {
 		for _, h := range l.Headers {
 			t.row("header "+h.Key, string(h.Value))
 		}
-		t.row("", string(l.Payload))
+		t.row("", text)
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/deadletters"
 	"github.com/postrider/postrider/relay/internal/ops"
 )
@@ -71,7 +72,7 @@ func (a *letterAct) command(c *cli, cmd *cobra.Command) *cobra.Command {
 			a.act.By = whoami()
 		}
 		a.act.Filter, a.act.Limit = filter, a.flags.limit
-		return c.withLetters(cmd.Context(), &a.flags, func(topic *deadletters.Topic) error {
+		return c.withLetters(cmd.Context(), &a.flags, func(_ *config.Config, topic *deadletters.Topic) error {
 			return a.run(cmd.Context(), c, topic)
 		})
 	}

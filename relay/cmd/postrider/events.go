@@ -170,7 +170,7 @@ func eventsShowCommand(c *cli) *cobra.Command {
 		Args:    args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, ids []string) error {
 			return c.lookStore(cmd.Context(), func(cfg *config.Config, store app.Store) error {
-				err := c.showEvent(cmd.Context(), store, ids[0], payload)
+				err := c.showEvent(cmd.Context(), cfg, store, ids[0], payload)
 				if setup := relay.AsSetup(err); setup != nil && setup.Kind == relay.SetupNotFound && cfg.LogOnly() {
 					setup.Fix = "with relay.after_send: leave, only parked events can be shown: postrider events list"
 				}
@@ -187,22 +187,26 @@ type contents struct {
 	Headers map[string]string `json:"headers,omitzero"`
 	Payload *string           `json:"payload,omitempty"`
 	Base64  []byte            `json:"payload_base64,omitempty"`
+	Hidden  string            `json:"payload_hidden,omitempty"` // why it cannot be shown
+
+	text string // for table output
 }
 
-func contentsOf(payload []byte) contents {
-	c := contents{Headers: map[string]string{}}
+func contentsOf(payload []byte, hidden error) contents {
+	c := contents{Headers: map[string]string{}, text: string(payload)}
 	switch {
+	case hidden != nil:
+		c.Hidden, c.text = hidden.Error(), "not shown: "+hidden.Error()
 	case payload == nil: // a tombstone
 	case utf8.Valid(payload):
-		body := string(payload)
-		c.Payload = &body
+		c.Payload = new(c.text)
 	default:
 		c.Base64 = payload
 	}
 	return c
 }
 
-func (c *cli) showEvent(ctx context.Context, store relay.Admin, id string, payload bool) error {
+func (c *cli) showEvent(ctx context.Context, cfg *config.Config, store relay.Admin, id string, payload bool) error {
 	row, err := ops.GetEvent(ctx, store, id)
 	if err != nil {
 		return err
@@ -213,7 +217,7 @@ func (c *cli) showEvent(ctx context.Context, store relay.Admin, id string, paylo
 		contents
 	}{Event: ops.EventOf(&row), PayloadBytes: len(row.Payload)}
 	if payload {
-		doc.contents = contentsOf(row.Payload)
+		doc.contents = contentsOf(ops.MaskPayload(cfg, &row.Event))
 		for _, h := range row.Headers {
 			doc.Headers[h.Name] = string(h.Value)
 		}
@@ -236,7 +240,7 @@ func (c *cli) showEvent(ctx context.Context, store relay.Admin, id string, paylo
 		t.row("last error", deref(ops.NullString(row.LastError)))
 		t.row("payload", fmt.Sprintf("%d bytes", len(row.Payload)))
 		if payload {
-			t.row("", string(row.Payload))
+			t.row("", doc.text)
 		}
 	})
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/app"
+	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/duration"
 	"github.com/postrider/postrider/relay/kafka"
 )
@@ -128,7 +129,7 @@ func unusable(err error) error {
 
 // compare asks the configured cluster how long the topics keep their records.
 func (p *inboxPrune) compare(ctx context.Context, c *cli) error {
-	return c.withCluster(ctx, func(cluster *kafka.Cluster) error {
+	return c.withCluster(ctx, func(_ *config.Config, cluster *kafka.Cluster) error {
 		client, err := cluster.Client()
 		if err != nil {
 			return err

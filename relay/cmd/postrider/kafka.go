@@ -33,7 +33,7 @@ func kafkaNotices(cfg *config.Loaded) []string {
 }
 
 // withCluster works on the configured cluster, once that answers.
-func (c *cli) withCluster(ctx context.Context, do func(*kafka.Cluster) error) error {
+func (c *cli) withCluster(ctx context.Context, do func(*config.Config, *kafka.Cluster) error) error {
 	loaded, err := c.load(needKafka)
 	if err != nil {
 		return err
@@ -47,5 +47,5 @@ func (c *cli) withCluster(ctx context.Context, do func(*kafka.Cluster) error) er
 	if err := cluster.Reach(ctx); err != nil {
 		return because(ctx, err)
 	}
-	return do(cluster)
+	return do(&loaded.Config, cluster)
 }

@@ -59,11 +59,11 @@ func TestContents_AsTheyAre(t *testing.T) {
 		"":         `{"headers":{},"payload":""}`,
 		"\x00\xff": `{"headers":{},"payload_base64":"AP8="}`,
 	} {
-		got, err := json.Marshal(contentsOf([]byte(payload)))
+		got, err := json.Marshal(contentsOf([]byte(payload), nil))
 		require.NoError(t, err)
 		require.Equal(t, want, string(got))
 	}
-	got, err := json.Marshal(contentsOf(nil))
+	got, err := json.Marshal(contentsOf(nil, nil))
 	require.NoError(t, err)
 	require.JSONEq(t, `{"headers":{}}`, string(got))
 	got, err = json.Marshal(contents{})

@@ -73,6 +73,7 @@ func newRoot(c *cli) *cobra.Command {
 		planCommand(c),
 		schemaCommand(c),
 		configCommand(c),
+		keysCommand(c),
 		connectConfigCommand(c),
 		versionCommand(c),
 		completionCommand(c),

@@ -60,6 +60,10 @@ record:
   empty_payload: keep                             # default
   json: auto                                      # default
   source: ""                                      # default
+protect:
+  encryption_key_file: ""                         # default
+  hash_key_file: ""                               # default
+  rules: []                                       # default
 relay:
   name: host-1                                    # default
   source: poll                                    # default

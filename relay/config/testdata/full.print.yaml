@@ -60,6 +60,10 @@ record:
   empty_payload: keep
   json: auto
   source: ""
+protect:
+  encryption_key_file: ""
+  hash_key_file: ""
+  rules: []
 relay:
   name: host-1
   source: poll

@@ -102,6 +102,16 @@ record:
   # The CloudEvents source attribute, a URI reference. Empty: / followed by outbox.name.
   #source: ""
 
+# Field rules, applied before a payload is published or displayed.
+protect:
+  # Keys for encrypt rules, from postrider keys create.
+  #encryption_key_file: ""
+  # Key for hash rules, from postrider keys create --hash.
+  #hash_key_file: ""
+  # JSON paths to keep, drop, mask, hash or encrypt, per event type ("*" for all). For example:
+  #   - {event_type: OrderCreated, encrypt: [card.number], drop: ["items[*].note"]}
+  #rules: []
+
 # Polling, publishing and retries.
 relay:
   # This instance's name in locks and logs. Empty: the host name.

@@ -30,6 +30,10 @@ type exporter struct {
 
 // Export returns a connector for the configured table, without secrets, and notes on how it differs from the relay.
 func Export(c *config.Config) (Connector, []string, error) {
+	if len(c.Protect.Rules) > 0 {
+		return Connector{}, nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "protect.rules",
+			Reason: "Debezium would publish these fields in clear", Fix: "apply the rules in the writer and remove them here, or keep using the relay"}
+	}
 	x := &exporter{Config: c, settings: map[string]string{
 		"tasks.max":                "1",
 		"topic.prefix":             c.Outbox.Name,

@@ -16,10 +16,13 @@ import (
 	"github.com/postrider/postrider/relay/mysql"
 )
 
-// New resolves record.json: auto. MySQL prints a JSON column with spaces, whereas Debezium decodes it from the
-// binlog without them.
+// New adds the payload steps and resolves record.json: auto.
+// MySQL prints a JSON column with spaces, whereas Debezium decodes it from the binlog without them.
 func New(ctx context.Context, cfg *config.Config) (relay.Encoder, error) {
 	encoder, url := cfg.Encoder(), cfg.StoreURL()
+	if err := addRules(&encoder, cfg); err != nil {
+		return encoder, err
+	}
 	if cfg.Record.JSON != "auto" || encoder.Profile != relay.ProfileDebezium || !strings.HasPrefix(url, "mysql:") {
 		return encoder, nil
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/encoder"
 	"github.com/postrider/postrider/relay/internal/preflight"
 )
 
@@ -61,6 +62,8 @@ func Run(ctx context.Context, o Options) (*preflight.Report, error) {
 		d.Skip("cannot connect to the database", "database.*", "table.*", "log.*", "events.*", "duplicates.*", "order.*", "outbox.*", "inbox.*")
 	}
 	if !o.InboxOnly {
+		_, err := encoder.Protection(o.Config)
+		d.Record("protect.keys", err)
 		d.runningRelay(ctx)
 		if connected {
 			d.outbox(ctx)

@@ -10,6 +10,7 @@ var causes = map[string]string{
 	"database.connection":       "cannot connect to the database",
 	"database.server":           "the relay cannot work through this connection",
 	"database.long-transaction": "an open transaction hides its events and delays cleanup",
+	"protect.keys":              "a key file cannot be read",
 	"table.open":                "the outbox table cannot be opened",
 	"table.columns":             "a mapped column is missing or unreadable",
 	"table.types":               "a column has an unsupported type",

@@ -92,7 +92,7 @@ func (c *Checker) expected(row *relay.EventRow) (*entry, []byte, error) {
 		return nil, nil, errors.New(failure.Text)
 	}
 	e := &entry{IsRow: true, ID: row.ID, At: Position{to.Topic, -1, -1}, Time: max(0, row.CreatedAt.UnixMilli()),
-		Sum: digest{Key: hash(record.Key), Value: hash(record.Value)}}
+		Sum: digest{Key: hash(record.Key), Value: c.hashValue(row.ID, record.Value)}}
 	for _, h := range record.Headers {
 		e.addHeader(h.Name, h.Value)
 	}
@@ -110,7 +110,7 @@ func (c *Checker) expected(row *relay.EventRow) (*entry, []byte, error) {
 
 // observed summarizes a record. It accepts either profile's id header, so a change of profile does not look like loss.
 func (c *Checker) observed(r *kgo.Record) *entry {
-	e := &entry{At: Position{r.Topic, r.Partition, r.Offset}, Time: r.Timestamp.UnixMilli(), Sum: digest{Key: hash(r.Key), Value: hash(r.Value)}}
+	e := &entry{At: Position{r.Topic, r.Partition, r.Offset}, Time: r.Timestamp.UnixMilli(), Sum: digest{Key: hash(r.Key)}}
 	var own, debezium string
 	for _, h := range r.Headers {
 		e.addHeader(h.Key, h.Value)
@@ -124,5 +124,6 @@ func (c *Checker) observed(r *kgo.Record) *entry {
 	if e.ID = cmp.Or(own, debezium); c.encoder.Profile == relay.ProfileDebezium {
 		e.ID = cmp.Or(debezium, own)
 	}
+	e.Sum.Value = c.hashValue(e.ID, r.Value)
 	return e
 }

@@ -17,6 +17,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/encoder"
 	"github.com/postrider/postrider/relay/internal/topicread"
 	"github.com/postrider/postrider/relay/kafka"
+	"github.com/postrider/postrider/relay/protect"
 )
 
 // Rows carry the database's time and records the relay's.
@@ -32,6 +33,7 @@ type Checker struct {
 	cfg     *config.Config
 	router  relay.Router
 	encoder relay.Encoder
+	keys    *protect.EncryptionKeys // nil if none are configured
 	cluster *kafka.Cluster
 	client  *kgo.Client
 	admin   *kadm.Client
@@ -44,11 +46,16 @@ func New(ctx context.Context, cfg *config.Config, cluster *kafka.Cluster) (*Chec
 	if err != nil {
 		return nil, err
 	}
+	enc.Validate = nil // a schema may have changed since a row was sent
+	protection, err := encoder.Protection(cfg)
+	if err != nil {
+		return nil, err
+	}
 	client, err := cluster.Client()
 	if err != nil {
 		return nil, err
 	}
-	return &Checker{cfg: cfg, router: cfg.Router(), encoder: enc, cluster: cluster, client: client,
+	return &Checker{cfg: cfg, router: cfg.Router(), encoder: enc, keys: protection.EncryptionKeys, cluster: cluster, client: client,
 		admin: kadm.NewClient(client), topics: map[string]*topic{}}, nil
 }
 

@@ -1,0 +1,71 @@
+package encoder
+
+import (
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/protect"
+)
+
+// Protection reads the configured key files. An error is a *relay.SetupError that names the configuration key.
+func Protection(cfg *config.Config) (o protect.Options, err error) {
+	o.Rules = cfg.Protect.Rules
+	if file := cfg.Protect.EncryptionKeyFile; file != "" {
+		if o.EncryptionKeys, err = protect.LoadEncryptionKeys(file); err != nil {
+			return o, keyFileError("protect.encryption_key_file", "FILE", err)
+		}
+	}
+	if file := cfg.Protect.HashKeyFile; file != "" {
+		if o.HashKey, err = protect.LoadHashKey(file); err != nil {
+			return o, keyFileError("protect.hash_key_file", "--hash FILE", err)
+		}
+	}
+	return o, nil
+}
+
+// KeyProblems reports an unusable key file as a problem of the configuration.
+func KeyProblems(l *config.Loaded) config.Problems {
+	_, err := Protection(&l.Config)
+	if e := relay.AsSetup(err); e != nil {
+		return config.Problems{{Where: l.Origin(e.Thing), Key: e.Thing, Reason: e.Reason, Next: e.Fix}}
+	}
+	return nil
+}
+
+func keyFileError(key, args string, err error) error {
+	return &relay.SetupError{Kind: relay.SetupUsage, Thing: key, Reason: err.Error(),
+		Fix: "correct the path or restore the file; for a first key, run postrider keys create " + args}
+}
+
+// addRules must run after Validate is set.
+func addRules(encoder *relay.Encoder, cfg *config.Config) error {
+	o, err := Protection(cfg)
+	if err != nil {
+		return err
+	}
+	if validate := encoder.Validate; validate != nil && o.EncryptionKeys != nil {
+		// Schemas describe the plaintext of fields that the writer has encrypted.
+		encoder.Validate = func(e *relay.Event) *relay.Failure {
+			decrypted := *e
+			if payload, err := o.EncryptionKeys.Decrypt(e.ID, e.Payload); err == nil {
+				decrypted.Payload = payload
+			}
+			return validate(&decrypted)
+		}
+	}
+	if len(o.Rules) == 0 {
+		return nil
+	}
+	p, err := protect.New(o)
+	if err != nil {
+		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "protect.rules", Reason: err.Error()}
+	}
+	encoder.Transform = func(e *relay.Event) ([]byte, *relay.Failure) {
+		payload, err := p.Apply(e.ID, e.Type, e.Payload)
+		if err != nil {
+			return nil, &relay.Failure{Class: relay.ClassPermanent, Code: "PAYLOAD_NOT_PROTECTED", Text: err.Error(),
+				Hint: "fix the row or protect.rules, then run postrider events retry"}
+		}
+		return payload, nil
+	}
+	return nil
+}

@@ -1,0 +1,34 @@
+package mapping
+
+import (
+	"slices"
+	"strings"
+
+	"github.com/postrider/postrider/internal/jsonpath"
+)
+
+// CopiedPaths returns the parts of the payload that another field's source also reads, relative to the payload.
+// It ignores invalid sources.
+func CopiedPaths(payload, field string) (paths []jsonpath.Path) {
+	from, err := parseSource(payload)
+	if err != nil {
+		return nil
+	}
+	to, err := parseSource(field)
+	if err != nil {
+		return nil
+	}
+	from.eachColumn(func(p *source) {
+		to.eachColumn(func(f *source) {
+			if n := min(len(p.path), len(f.path)); shareColumn(p.text, f.text) && slices.Equal(p.path[:n], f.path[:n]) {
+				paths = append(paths, f.path[n:])
+			}
+		})
+	})
+	return paths
+}
+
+func shareColumn(a, b string) bool {
+	names := func(spec string) []string { return strings.Split(strings.ToLower(strings.TrimSuffix(spec, "?")), "|") }
+	return slices.ContainsFunc(names(a), func(name string) bool { return slices.Contains(names(b), name) })
+}

@@ -1,0 +1,81 @@
+package ops
+
+import (
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/postrider/postrider/internal/cloudevents"
+	"github.com/postrider/postrider/internal/jsonpath"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/deadletters"
+	"github.com/postrider/postrider/relay/protect"
+)
+
+// MaskPayload returns an event's payload for display, with every field of protect.rules masked. It needs no keys.
+// An error says why nothing may be shown, and never quotes the payload.
+func MaskPayload(cfg *config.Config, e *relay.Event) ([]byte, error) {
+	rules := displayRules(cfg, e.Type)
+	if len(rules) == 0 || len(e.Payload) == 0 {
+		return e.Payload, nil
+	}
+	if e.Malformed != nil { // the payload may be the whole column, in which the paths match nothing
+		return nil, errors.New("the row is malformed")
+	}
+	payload, together := e.Payload, len(rules)
+	if e.Type == "" { // one type's keep list must not reveal another type's fields
+		together = 1
+	}
+	for group := range slices.Chunk(rules, together) {
+		p, err := protect.New(protect.Options{Rules: group})
+		if err != nil {
+			return nil, err
+		}
+		if payload, err = p.Apply(e.ID, e.Type, payload); err != nil {
+			return nil, err
+		}
+	}
+	return payload, nil
+}
+
+// MaskDeadLetter is MaskPayload for a dead-letter record. If rules apply, the result has no envelope.
+func MaskDeadLetter(cfg *config.Config, l *deadletters.Full) ([]byte, error) {
+	if l.Withheld {
+		return nil, errors.New("the relay could not protect it; it remains in the database")
+	}
+	e := relay.Event{ID: l.EventID, Type: l.Type, Payload: l.Payload}
+	if len(displayRules(cfg, e.Type)) == 0 || len(e.Payload) == 0 {
+		return e.Payload, nil
+	}
+	if slices.ContainsFunc(l.Headers, func(h kgo.RecordHeader) bool { return h.Key == cloudevents.WrappedHeader }) {
+		event, err := cloudevents.Parse(e.Payload)
+		if err != nil {
+			return nil, errors.New("the value is not a CloudEvent")
+		}
+		e.Payload = event.Data
+	}
+	if envelope := cfg.Record.Envelope; envelope != relay.EnvelopeNone && l.Group != "" { // the relay's copies have none
+		value, _ := jsonpath.Read(e.Payload)
+		inner := value.Find(jsonpath.Path{{Name: "payload"}})
+		if inner == nil {
+			return nil, fmt.Errorf("the value does not match record.envelope: %s", envelope)
+		}
+		if e.Payload = inner; envelope == relay.EnvelopeEventuate {
+			e.Payload = inner.Text()
+		}
+	}
+	return MaskPayload(cfg, &e)
+}
+
+// displayRules returns the rules of an event type as masks. An event without a type gets all rules.
+func displayRules(cfg *config.Config, eventType string) (rules []protect.Rule) {
+	for _, r := range cfg.Protect.Rules {
+		if eventType == "" || r.EventType == "*" || r.EventType == eventType {
+			rules = append(rules, protect.Rule{EventType: "*", Keep: r.Keep, Mask: slices.Concat(r.Drop, r.Mask, r.Hash, r.Encrypt)})
+		}
+	}
+	return rules
+}
