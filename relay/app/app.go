@@ -83,6 +83,9 @@ func (a *app) run(ctx context.Context) error {
 	if _, err := encoder.Protection(a.cfg); err != nil { // before waiting for any server
 		return err
 	}
+	if _, err := encoder.Validator(a.cfg); err != nil {
+		return err
+	}
 	server, err := api.Listen(ctx, o.Config.HTTP.Listen, a.metrics, a.log)
 	if err != nil {
 		return err

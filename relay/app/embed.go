@@ -63,7 +63,7 @@ func Embed(o EmbedOptions) (*Embedded, error) {
 	if err := requireServers(&loaded.Config); err != nil {
 		return nil, err
 	}
-	if problems := encoder.KeyProblems(loaded); len(problems) > 0 {
+	if problems := append(encoder.CatalogProblems(loaded), encoder.KeyProblems(loaded)...); len(problems) > 0 {
 		return nil, problems
 	}
 	if _, set := loaded.Origins["http.listen"]; !set {

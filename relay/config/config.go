@@ -20,6 +20,7 @@ type Config struct {
 	Routes    []Route
 	Topic     string // template for events that neither name a topic nor match a route
 	Record    Record
+	Catalog   Catalog
 	Protect   Protect
 	Relay     Relay
 	Retention Retention

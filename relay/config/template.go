@@ -45,6 +45,8 @@ var docs = map[string]string{
 	"record.content_type":                    "Default content-type header.",
 	"record.headers":                         "",
 	"record.headers.deny":                    "Row headers that are never published. Case is ignored, and * at either end of a name is a wildcard.",
+	"catalog":                                "",
+	"catalog.dir":                            "Directory of JSON Schemas named <event_type>.json. Events that do not match their schema become DEAD.",
 	"protect":                                "Field rules, applied before a payload is published or displayed.",
 	"protect.encryption_key_file":            "Keys for encrypt rules, from postrider keys create.",
 	"protect.hash_key_file":                  "Key for hash rules, from postrider keys create --hash.",

@@ -107,6 +107,7 @@ func configValidate(c *cli) *cobra.Command {
 				return err
 			}
 			if loaded != nil {
+				problems = append(problems, encoder.CatalogProblems(loaded)...)
 				problems = append(problems, encoder.KeyProblems(loaded)...)
 				for _, notice := range kafkaNotices(loaded) {
 					c.talk("postrider: %s", notice)

@@ -73,6 +73,7 @@ func newRoot(c *cli) *cobra.Command {
 		planCommand(c),
 		schemaCommand(c),
 		configCommand(c),
+		catalogCommand(c),
 		keysCommand(c),
 		connectConfigCommand(c),
 		versionCommand(c),

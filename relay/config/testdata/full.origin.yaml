@@ -60,6 +60,8 @@ record:
   empty_payload: keep                             # default
   json: auto                                      # default
   source: ""                                      # default
+catalog:
+  dir: ""                                         # default
 protect:
   encryption_key_file: ""                         # default
   hash_key_file: ""                               # default

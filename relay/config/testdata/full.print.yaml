@@ -60,6 +60,8 @@ record:
   empty_payload: keep
   json: auto
   source: ""
+catalog:
+  dir: ""
 protect:
   encryption_key_file: ""
   hash_key_file: ""

@@ -102,6 +102,10 @@ record:
   # The CloudEvents source attribute, a URI reference. Empty: / followed by outbox.name.
   #source: ""
 
+catalog:
+  # Directory of JSON Schemas named <event_type>.json. Events that do not match their schema become DEAD.
+  #dir: ""
+
 # Field rules, applied before a payload is published or displayed.
 protect:
   # Keys for encrypt rules, from postrider keys create.

@@ -59,6 +59,7 @@ func Export(c *config.Config) (Connector, []string, error) {
 	x.noteIf(len(c.Routes) > 0, "routes are not translated; every event goes to the default topic")
 	x.noteIf(c.Record.Envelope != relay.EnvelopeNone, "record.envelope is not translated; the value is the payload")
 	x.noteIf(strings.HasPrefix(c.Record.Profile, "cloudevents"), "record.profile is not translated; records are not CloudEvents")
+	x.noteIf(c.Catalog.Dir != "", "catalog.dir is not translated; invalid events are published")
 	x.noteIf(c.Record.JSON == "compact", "record.json is not translated")
 	x.noteIf(c.Record.Profile != relay.ProfileDebezium, "records gain an id header and have no content-type header")
 	return Connector{Name: c.Outbox.Name, Config: x.settings}, x.notes, nil

@@ -20,6 +20,10 @@ import (
 // MySQL prints a JSON column with spaces, whereas Debezium decodes it from the binlog without them.
 func New(ctx context.Context, cfg *config.Config) (relay.Encoder, error) {
 	encoder, url := cfg.Encoder(), cfg.StoreURL()
+	var err error
+	if encoder.Validate, err = Validator(cfg); err != nil {
+		return encoder, err
+	}
 	if err := addRules(&encoder, cfg); err != nil {
 		return encoder, err
 	}

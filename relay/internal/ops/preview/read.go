@@ -16,23 +16,30 @@ import (
 
 // read passes up to Scan+1 rows to add.
 func (p *previewer) read(ctx context.Context) error {
-	if !p.cfg.LogOnly() {
-		return p.readStore(ctx)
-	}
-	table, err := parked.Open(ctx, relay.StoreOptions{URL: p.cfg.StoreURL(), Table: p.cfg.Table(), ReadOnly: true})
+	stored, err := hasStore(ctx, p.cfg)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = table.Close() }()
-	started, err := table.Started(ctx)
-	if err != nil {
-		return err
-	}
-	if !started {
+	if !stored {
 		return p.readSnapshot(ctx)
 	}
-	p.note("log-only mode has started, so only parked events are shown; postrider source show reports how much of the log is unread")
+	if p.cfg.LogOnly() {
+		p.note("log-only mode has started, so only parked events are shown; postrider source show reports how much of the log is unread")
+	}
 	return p.readStore(ctx)
+}
+
+// hasStore is false only in log-only mode before its first start.
+func hasStore(ctx context.Context, cfg *config.Config) (bool, error) {
+	if !cfg.LogOnly() {
+		return true, nil
+	}
+	table, err := parked.Open(ctx, relay.StoreOptions{URL: cfg.StoreURL(), Table: cfg.Table(), ReadOnly: true})
+	if err != nil {
+		return false, err
+	}
+	defer func() { _ = table.Close() }()
+	return table.Started(ctx)
 }
 
 func (p *previewer) readStore(ctx context.Context) error {
@@ -80,26 +87,38 @@ func (p *previewer) noteTable(ctx context.Context, store app.Store) error {
 	return err
 }
 
-func (p *previewer) readSnapshot(ctx context.Context) error {
-	log, err := source.Open(ctx, source.Options(p.cfg, nil))
+// walkSnapshot visits the rows that a snapshot would publish, until visit returns false.
+func walkSnapshot(ctx context.Context, cfg *config.Config, visit func(*relay.Event) bool) error {
+	log, err := source.Open(ctx, source.Options(cfg, nil))
 	if err != nil {
 		return err
 	}
 	defer func() { _ = log.Close() }()
-	p.skipAll = p.cfg.Relay.Snapshot == config.SnapshotNever
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
 	enough := errors.New("scan limit reached")
 	err = log.(cdc.Previewer).PreviewSnapshot(ctx, func(e *relay.Event) error {
-		if p.add(&relay.EventRow{Event: *e}); p.scanned <= p.Scan {
+		if visit(e) {
 			return nil
 		}
 		cancel() // or the driver would read the rest of the result
 		return enough
 	})
-	switch {
-	case err != nil && !errors.Is(err, enough):
+	if err != nil && !errors.Is(err, enough) {
 		return fmt.Errorf("preview the snapshot: %w", err)
+	}
+	return nil
+}
+
+func (p *previewer) readSnapshot(ctx context.Context) error {
+	p.skipAll = p.cfg.Relay.Snapshot == config.SnapshotNever
+	err := walkSnapshot(ctx, p.cfg, func(e *relay.Event) bool {
+		p.add(&relay.EventRow{Event: *e})
+		return p.scanned <= p.Scan
+	})
+	switch {
+	case err != nil:
+		return err
 	case p.scanned == 0:
 		p.note("events whose rows are deleted at once exist only in the log and cannot be previewed")
 	case p.skipAll:

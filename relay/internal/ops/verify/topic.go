@@ -42,11 +42,12 @@ type Checker struct {
 
 // New does not contact Kafka yet. The caller closes the Checker.
 func New(ctx context.Context, cfg *config.Config, cluster *kafka.Cluster) (*Checker, error) {
-	enc, err := encoder.New(ctx, cfg)
+	unvalidated := *cfg
+	unvalidated.Catalog.Dir = "" // a schema may have changed since a row was sent
+	enc, err := encoder.New(ctx, &unvalidated)
 	if err != nil {
 		return nil, err
 	}
-	enc.Validate = nil // a schema may have changed since a row was sent
 	protection, err := encoder.Protection(cfg)
 	if err != nil {
 		return nil, err

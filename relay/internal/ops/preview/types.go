@@ -1,0 +1,59 @@
+package preview
+
+import (
+	"context"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/app"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
+)
+
+// Types counts a sample of the outbox's events.
+type Types struct {
+	Events   map[string]map[string]int // by event type and topic
+	Scanned  int
+	Complete bool
+}
+
+// CountTypes reads up to scan of the newest rows, in any state. In log-only mode it reads the parked events and
+// then the rows that a snapshot would.
+func CountTypes(ctx context.Context, cfg *config.Config, scan int) (*Types, error) {
+	t, router := &Types{Events: map[string]map[string]int{}, Complete: true}, cfg.Router()
+	add := func(e *relay.Event, receipt *relay.Receipt) (more bool) {
+		if t.Complete = t.Scanned < scan; !t.Complete {
+			return false
+		}
+		to, _ := router.Route(e) // an invalid topic is listed too
+		if receipt != nil && receipt.Topic != "" {
+			to.Topic = receipt.Topic
+		}
+		if t.Events[e.Type] == nil {
+			t.Events[e.Type] = map[string]int{}
+		}
+		t.Events[e.Type][text(to.Topic)]++
+		t.Scanned++
+		return true
+	}
+	rows, err := newest(ctx, cfg, scan+1)
+	counted := map[string]bool{}
+	for i := range rows {
+		counted[rows[i].ID] = add(&rows[i].Event, rows[i].Receipt)
+	}
+	if err == nil && cfg.LogOnly() && t.Complete {
+		err = walkSnapshot(ctx, cfg, func(e *relay.Event) bool { return counted[e.ID] || add(e, nil) })
+	}
+	return t, err
+}
+
+func newest(ctx context.Context, cfg *config.Config, limit int) ([]relay.EventRow, error) {
+	if ok, err := hasStore(ctx, cfg); err != nil || !ok {
+		return nil, err
+	}
+	store, err := app.LookStore(ctx, cfg)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = store.Close() }()
+	return store.(interface{ SQL() *sqlstore.Admin }).SQL().Newest(ctx, relay.Filter{Limit: limit})
+}
