@@ -19,7 +19,7 @@ func Create(file string, kind Kind) (id uint32, err error) {
 	}
 	err = writeNew(file, func() (*keyset.Handle, error) { return handle, nil })
 	if errors.Is(err, fs.ErrExist) {
-		return 0, fmt.Errorf("%s already exists; to rotate its key, use postrider keys add", file)
+		return 0, fmt.Errorf("%s: %w", file, fs.ErrExist)
 	}
 	return handle.KeysetInfo().GetPrimaryKeyId(), err
 }

@@ -40,6 +40,8 @@ type previewer struct {
 	scanned int
 	topics  map[string]*Topic
 	blocked map[[sha256.Size]byte]blocker // hashed, because keys can be large
+
+	unmatched map[string]bool // event types of field rules that no event has had so far
 }
 
 // blocker is what an event imposes on the later events of its key.
@@ -54,7 +56,12 @@ func Run(ctx context.Context, cfg *config.Config, o Options) (_ *Report, err err
 	p := &previewer{
 		Options: o, cfg: cfg, router: cfg.Router(), maxBytes: cmp.Or(props.MaxRequestSize, recordsize.Max),
 		report: Report{Topics: []*Topic{}, Events: []Event{}, Rejected: []Event{}, Notes: []string{}},
-		topics: map[string]*Topic{}, blocked: map[[sha256.Size]byte]blocker{},
+		topics: map[string]*Topic{}, blocked: map[[sha256.Size]byte]blocker{}, unmatched: map[string]bool{},
+	}
+	for _, rule := range cfg.Protect.Rules {
+		if rule.EventType != "*" {
+			p.unmatched[rule.EventType] = true
+		}
 	}
 	if p.encoder, err = encoder.New(ctx, cfg); err != nil {
 		return nil, err
@@ -71,6 +78,9 @@ func Run(ctx context.Context, cfg *config.Config, o Options) (_ *Report, err err
 				name, t.MaxBytes, defaultTopicLimit))
 		}
 	}
+	if len(p.unmatched) > 0 && len(p.topics) > 0 {
+		p.note(fmt.Sprintf("no previewed event matches protect.rules for %q; check the spelling and case", slices.Sorted(maps.Keys(p.unmatched))))
+	}
 	return &p.report, nil
 }
 
@@ -85,6 +95,7 @@ func (p *previewer) add(row *relay.EventRow) {
 		p.block(row, Hold, "dead")
 		return
 	}
+	delete(p.unmatched, row.Type)
 	e, failure := p.describe(&row.Event)
 	e.Outcome, e.Reason = p.outcome(row, failure)
 	p.report.Totals.add(e.Outcome)

@@ -61,6 +61,8 @@ func TestFieldRules_PublishReplayAndVerifyAcrossARotation(t *testing.T) {
 		r.ownTable()
 		r.fieldRules()
 		r.insertPaid("e1", "k", sensitivePayload)
+		misspelled := r.dryRun(0, "--set", "protect.rules=[{event_type: paid, drop: cvv}, {event_type: Paid, drop: card}]")
+		require.Contains(t, strings.Join(misspelled.Notes, "\n"), `protect.rules for ["paid"]`)
 		r.requireRunMatches(r.dryRun(0))
 		r.rotateKey()
 		require.Equal(t, "identical", r.traceOf("e1").Record.State)
