@@ -31,6 +31,7 @@ type settings struct {
 	kafka    string // host:port
 	kafka3   string // host:port of a Kafka 3.x broker
 	connect  string // URL of a Kafka Connect worker with Debezium; empty: none
+	before   string // protect: an earlier relay binary
 	events   int
 	size     int // payload bytes
 	keys     int
@@ -57,6 +58,7 @@ func main() {
 	flag.StringVar(&s.kafka, "kafka", os.Getenv("POSTRIDER_TEST_KAFKA"), "Kafka host:port")
 	flag.StringVar(&s.kafka3, "kafka3", "", "kafka3: host:port of a Kafka 3.x broker")
 	flag.StringVar(&s.connect, "connect", os.Getenv("POSTRIDER_TEST_CONNECT"), "URL of a Kafka Connect worker with Debezium's connector; empty: none")
+	flag.StringVar(&s.before, "before", "", "protect: path of an earlier postrider binary to compare with")
 	flag.IntVar(&s.events, "events", 200_000, "events to drain")
 	flag.IntVar(&s.size, "size", 300, "payload bytes an event")
 	flag.IntVar(&s.keys, "keys", 10_000, "distinct keys")
@@ -72,7 +74,7 @@ func main() {
 	flag.IntVar(&s.handlers, "handlers", 32, "inbox: handlers side by side")
 	flag.StringVar(&s.topic, "topic", "", "inbox-alone: a topic that inbox-memory has filled")
 	flag.StringVar(&s.only, "only", "", "tail-*: a comma-separated list of raw, debezium, leave, mark, mark-at-least-once, poll; lanes: just this ending; inbox: just this contender, as it is shown; drain: just this contender: row-at-a-time, ceiling, single, at-least-once, exactly-once, debezium, debezium tuned")
-	flag.StringVar(&s.delivery, "delivery", "", "latency, wake, lanes, flat, uuid, idle, memory: at-least-once or exactly-once, with claim: lanes, or single; empty: the product's defaults")
+	flag.StringVar(&s.delivery, "delivery", "", "latency, wake, lanes, flat, uuid, protect, idle, memory: at-least-once or exactly-once, with claim: lanes, or single; empty: the product's defaults")
 	flag.DurationVar(&s.away, "away", 0, "put a network with this round trip before the database, as between two machines: 500us")
 	flag.StringVar(&s.profile, "cpuprofile", "", "write a CPU profile of the run to this file")
 	flag.IntVar(&s.seconds, "seconds", 20, "latency, tail-latency, wake, inbox-memory: how long")
@@ -80,6 +82,7 @@ func main() {
 		fmt.Fprintf(os.Stderr, "usage: go run ./bench [flags] MEASURE…\n\n"+
 			"  drain      events a second of a backlog, compared with a row-at-a-time poller, the ceiling and, where Connect is up, Debezium\n"+
 			"  uuid       drain of a table with a UUID key and a NULL-time marker, compared with a raw loop, at -events and a tenth as many\n"+
+			"  protect    drain with validation and one encrypted field, with both off, and by the binary at -before\n"+
 			"  kafka3     exactly-once drain on the broker at -kafka3, compared with the one at -kafka\n"+
 			"  debezium   the same backlog and the same traffic for Debezium, the ceiling and both deliveries\n"+
 			"  tail-drain    speed and CPU on a backlog of -events: both tailing modes, tuned Debezium and a raw decode-and-produce loop\n"+
@@ -143,7 +146,7 @@ func run(ctx context.Context, s settings, what []string) error {
 	measures := map[string]func(context.Context, settings) error{
 		"drain": drain, "latency": latency, "writer": writerCost, "marks": marks, "memory": memory, "idle": idle,
 		"debezium": debeziumBeside, "lanes": lanesBeside, "flat": flat, "quota": quota, "wake": wake, "ops": ops,
-		"uuid": uuidDrain, "kafka3": kafka3,
+		"uuid": uuidDrain, "kafka3": kafka3, "protect": protectCost,
 		"tail-drain": tailDrain, "tail-latency": tailLatency, "tail-memory": tailMemory,
 		"prune": pruneSpeed, "prune-load": pruneLoad, "prune-memory": pruneMemory,
 		"inbox": inboxBeside, "inbox-memory": inboxMemory, "inbox-alone": inboxAlone,

@@ -67,6 +67,10 @@ func startCommand(ctx context.Context, b *bed, s settings, name string, env, arg
 	if err != nil {
 		return nil, err
 	}
+	return startBinary(ctx, bin, b, s, name, env, args)
+}
+
+func startBinary(ctx context.Context, bin string, b *bed, s settings, name string, env, args []string) (*child, error) {
 	c := productConfig(b, s)
 	cmd := exec.CommandContext(ctx, bin, args...)
 	cmd.Env = append(os.Environ(), "POSTRIDER_DATABASE_URL="+b.url, "POSTRIDER_KAFKA_BOOTSTRAP_SERVERS="+s.kafka,
