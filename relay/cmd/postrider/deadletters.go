@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/deadletters"
+	"github.com/postrider/postrider/relay/internal/credential"
 	"github.com/postrider/postrider/relay/internal/duration"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/kafka"
@@ -263,8 +264,9 @@ func (c *cli) showLetter(cfg *config.Config, found []deadletters.Full, payload b
 	}{letterDocument: letterDoc(&l.Letter)}
 	if payload {
 		doc.contents = contentsOf(ops.MaskDeadLetter(cfg, l))
-		for _, h := range l.Headers {
-			doc.Headers[h.Key] = string(h.Value)
+		for i, h := range l.Headers {
+			shown := credential.Display(cfg.Record.Headers.Deny, h.Key, h.Value)
+			doc.Headers[h.Key], l.Headers[i].Value = shown, []byte(shown) // drawLetter reads l
 		}
 	}
 	err := c.print(doc, func(t *table) { drawLetter(t, l, payload, doc.text) })
