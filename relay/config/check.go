@@ -64,14 +64,9 @@ func (c *checker) bad(path, reason, next string) {
 	c.problems = append(c.problems, Problem{Where: where, Key: path, Reason: reason, Next: next})
 }
 
-// choice reports a value that is not one of those that this version knows. notYet holds, for those
-// that the product names and this version lacks, what to do instead.
-func (c *checker) choice(path, value string, known []string, missing map[string]string) {
+// choice rejects a value that is not one of known.
+func (c *checker) choice(path, value string, known []string) {
 	if slices.Contains(known, value) {
-		return
-	}
-	if advice, ok := missing[value]; ok {
-		c.bad(path, "this version does not support "+value, advice)
 		return
 	}
 	last := len(known) - 1
@@ -187,7 +182,7 @@ func flatten(err error) []error {
 }
 
 func (c *checker) outbox() {
-	c.choice("outbox.preset", c.Outbox.Preset, Presets(), nil)
+	c.choice("outbox.preset", c.Outbox.Preset, Presets())
 	if reason := topicTrouble(c.Outbox.Name); reason != "" {
 		c.bad("outbox.name", "must be usable in a topic name: "+reason, "")
 	} else if len(c.Outbox.Name) > 200 {
@@ -218,11 +213,11 @@ func topicTrouble(name string) string {
 }
 
 func (c *checker) record() {
-	c.choice("record.profile", c.Record.Profile, []string{relay.ProfilePostrider, relay.ProfileDebezium, relay.ProfileCloudEventsBinary, relay.ProfileCloudEventsStructured}, nil)
+	c.choice("record.profile", c.Record.Profile, []string{relay.ProfilePostrider, relay.ProfileDebezium, relay.ProfileCloudEventsBinary, relay.ProfileCloudEventsStructured})
 	c.cloudEvents()
-	c.choice("record.envelope", string(c.Record.Envelope), []string{string(relay.EnvelopeNone), string(relay.EnvelopeJSON), string(relay.EnvelopeEventuate)}, nil)
-	c.choice("record.empty_payload", c.Record.EmptyPayload, []string{"keep", "tombstone"}, nil)
-	c.choice("record.json", c.Record.JSON, []string{"auto", "keep", "compact"}, nil)
+	c.choice("record.envelope", string(c.Record.Envelope), []string{string(relay.EnvelopeNone), string(relay.EnvelopeJSON), string(relay.EnvelopeEventuate)})
+	c.choice("record.empty_payload", c.Record.EmptyPayload, []string{"keep", "tombstone"})
+	c.choice("record.json", c.Record.JSON, []string{"auto", "keep", "compact"})
 	c.addedHeaders()
 	if c.Record.ContentType == "" {
 		c.bad("record.content_type", "is empty", "use a value such as "+relay.DefaultContentType)
@@ -235,8 +230,8 @@ func (c *checker) record() {
 }
 
 func (c *checker) output() {
-	c.choice("log.level", c.Log.Level, []string{"debug", "info", "warn", "error"}, nil)
-	c.choice("log.format", c.Log.Format, []string{"auto", "json", "text"}, nil)
+	c.choice("log.level", c.Log.Level, []string{"debug", "info", "warn", "error"})
+	c.choice("log.format", c.Log.Format, []string{"auto", "json", "text"})
 	if c.HTTP.Listen == Off {
 		return
 	}

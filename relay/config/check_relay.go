@@ -11,13 +11,13 @@ import (
 func (c *checker) relay() {
 	r := &c.Relay
 	c.source()
-	c.choice("relay.claim", string(r.Claim), []string{string(relay.ClaimSingle), string(relay.ClaimLanes), string(relay.ClaimRows)}, nil)
+	c.choice("relay.claim", string(r.Claim), []string{string(relay.ClaimSingle), string(relay.ClaimLanes), string(relay.ClaimRows)})
 	within(c, "relay.lanes", r.Lanes, 1, 1000)
 	within(c, "relay.flows", r.Flows, 1, 16)
 	c.duration("relay.session_timeout", r.SessionTimeout, time.Second, 30*time.Minute)
-	c.choice("relay.delivery", r.Delivery, []string{AtLeastOnce, ExactlyOnce}, nil)
+	c.choice("relay.delivery", r.Delivery, []string{AtLeastOnce, ExactlyOnce})
 	if r.TransactionProtocol != "" { // a Relay built in Go may leave it out
-		c.choice("relay.transaction_protocol", r.TransactionProtocol, []string{"auto", TransactionsV1}, nil)
+		c.choice("relay.transaction_protocol", r.TransactionProtocol, []string{"auto", TransactionsV1})
 	}
 	if r.Delivery == ExactlyOnce && r.Claim != relay.ClaimLanes {
 		c.bad("relay.delivery", "exactly-once requires producer fencing, which claim: "+string(r.Claim)+" does not provide", "use claim: lanes, or delivery: at-least-once")
@@ -63,7 +63,7 @@ func (c *checker) orDefault(path string, value, high int) {
 func (c *checker) retry() {
 	const longest = 30 * 24 * time.Hour
 	r := &c.Relay.Retry
-	c.choice("relay.retry.on_dead", r.OnDead, []string{relay.OnDeadHold, relay.OnDeadSkip}, nil)
+	c.choice("relay.retry.on_dead", r.OnDead, []string{relay.OnDeadHold, relay.OnDeadSkip})
 	if reason := topicTrouble(r.DeadLetterTopic); r.DeadLetterTopic != "" && reason != "" {
 		c.bad("relay.retry.dead_letter_topic", reason, "")
 	} else if strings.Contains(r.DeadLetterTopic, "$") {

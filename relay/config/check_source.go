@@ -16,8 +16,8 @@ func (c *Config) LogOnly() bool { return c.Relay.AfterSend == AfterSendLeave }
 // source checks where events are read from and what becomes of their rows.
 func (c *checker) source() {
 	r := &c.Relay
-	c.choice("relay.source", r.Source, []string{"poll", SourceTail}, nil)
-	c.choice("relay.after_send", r.AfterSend, []string{"mark", "delete", AfterSendLeave}, nil)
+	c.choice("relay.source", r.Source, []string{"poll", SourceTail})
+	c.choice("relay.after_send", r.AfterSend, []string{"mark", "delete", AfterSendLeave})
 	if u, reason := parseDatabaseURL(c.Database.URL.Reveal()); reason == "" && u.Scheme == "sqlite" && r.Source == SourceTail {
 		c.bad("relay.source", "SQLite has no change log to tail", "use source: poll")
 	}
@@ -32,7 +32,7 @@ func (c *checker) source() {
 	if r.Snapshot == "" {
 		return
 	}
-	c.choice("relay.snapshot", r.Snapshot, []string{SnapshotInitial, SnapshotNever}, nil)
+	c.choice("relay.snapshot", r.Snapshot, []string{SnapshotInitial, SnapshotNever})
 	if !c.LogOnly() {
 		c.bad("relay.snapshot", "applies only to after_send: leave; the other modes publish every unsent row", "remove it")
 	}

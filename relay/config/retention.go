@@ -21,7 +21,7 @@ func (c *checker) retention() {
 			c.bad(path, formatDuration(keep)+" is out of range", "use at least 1s, or 0 to keep the rows")
 		}
 	}
-	c.choice("retention.mode", r.Mode, []string{"delete", "archive", "partition"}, nil)
+	c.choice("retention.mode", r.Mode, []string{"delete", "archive", "partition"})
 	within(c, "retention.batch", r.Batch, 1, 10_000)
 	switch {
 	case c.LogOnly() && (r.Mode == "archive" || r.Mode == "partition"):
