@@ -80,6 +80,13 @@ func TestValidate_NamesPathAndRuleButNoValue(t *testing.T) {
 	assert.NoError(t, c.Validate("Other", []byte("not JSON")))
 }
 
+func TestValidate_ReadsUnicodeEscapesInPatterns(t *testing.T) {
+	t.Parallel()
+	c := load(t, `{"pattern":"^[\\u4e00-\\u9fa5]+\\\\u0041$"}`)
+	assert.NoError(t, c.Validate("Order", []byte(`"订单\\u0041"`)))
+	assert.Error(t, c.Validate("Order", []byte(`"order\\u0041"`)))
+}
+
 func TestValidate_RefusesCostlyPayloads(t *testing.T) {
 	t.Parallel()
 	const branching = `"$defs":{"n":{"type":"array","anyOf":[{"items":{"$ref":"#/$defs/n"}},{"items":{"$ref":"#/$defs/n"}}]}}`
@@ -89,6 +96,8 @@ func TestValidate_RefusesCostlyPayloads(t *testing.T) {
 		"depth":       {`{}`, nest(jsonpath.MaxDepth + 1), `rule "payload"`, nest(jsonpath.MaxDepth)},
 		"values":      {`{}`, "[" + strings.Repeat("1,", 250_000) + "1]", "values", `[1]`},
 		"exponent":    {`{"minimum":0}`, "1e99999999999999999999", "exponent", `1e308`},
+		"pattern":     {`{"pattern":"a{1000}b"}`, `"` + strings.Repeat("a", 1<<20) + `"`, "steps", `1`},
+		"key pattern": {`{"patternProperties":{"a{1000}b":{}}}`, `{"` + strings.Repeat("a", 1<<20) + `":1}`, "steps", `{"a":1}`},
 		"exponential": {`{"$ref":"#/$defs/n",` + branching + `}`, nest(60), "steps", `[[]]`},
 		"negated":     {`{"not":{"$ref":"#/$defs/n"},` + branching + `}`, nest(60), "steps", `[1]`},
 	} {
@@ -132,7 +141,7 @@ func TestLoad_ReportsEveryBrokenFile(t *testing.T) {
 		"":                         "line 1: not valid JSON",
 		"{\n\"type\":\"object\",}": "line 2: not valid JSON",
 		"{\"a\":1,\n\"a\":2}":      "line 2: an object has a duplicate key",
-		`{"type":"text"}`:          "/type",
+		`{"type":"text"}`:          "invalid schema at '/type': value must be one of",
 		`{"pattern":"(?=a)"}`:      "/pattern",
 		`{"$ref":"#/nowhere"}`:     "not found",
 		`{"allOf":[{"$ref":"#"}]}`: "cycle",

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp/syntax"
 	"sync"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
@@ -13,10 +14,12 @@ import (
 
 // The cost of validation is counted in steps, not timed, so that the result does not depend on load.
 const (
-	maxSteps      = 1_000_000
-	bytesPerStep  = 16
-	levelsPerStep = 8 // every failed rule copies its path, so steps cost more in a deep payload
-	numberSteps   = 2 // numbers are parsed as exact fractions
+	maxSteps       = 1_000_000
+	bytesPerStep   = 16
+	levelsPerStep  = 8                    // every failed rule copies its path, so steps cost more in a deep payload
+	matchesPerStep = 128                  // a pattern may run each of its instructions on each byte
+	regexWork      = 100 * matchesPerStep // per byte of a string that format "regex" compiles
+	numberSteps    = 2                    // numbers are parsed as exact fractions
 )
 
 var (
@@ -64,6 +67,7 @@ func (v *validator) meter(s *jsonschema.Schema) {
 		choices = len(s.Enum.Values)
 		s.AllOf, s.Enum = append(s.AllOf, &jsonschema.Schema{DraftVersion: s.DraftVersion, Location: s.Location, Enum: s.Enum}), nil
 	}
+	textWork, keyWork := patternWork(s)
 	// The library's uniqueItems is quadratic for items that differ only in signs or nesting.
 	format, unique := s.Format, s.UniqueItems
 	s.Format, s.UniqueItems = &jsonschema.Format{}, false
@@ -75,12 +79,17 @@ func (v *validator) meter(s *jsonschema.Schema) {
 		switch value := value.(type) {
 		case map[string]any:
 			v.stepsLeft -= choices + len(value)*(1+len(s.PatternProperties))
+			if keyWork > 0 {
+				for key := range value {
+					v.stepsLeft -= len(key) * keyWork / matchesPerStep
+				}
+			}
 		case []any:
 			if v.stepsLeft -= choices + len(value); unique && !v.unique(value) {
 				return errNotUnique
 			}
 		case string:
-			v.stepsLeft -= (choices + len(value)) / bytesPerStep
+			v.stepsLeft -= (choices+len(value))/bytesPerStep + len(value)*textWork/matchesPerStep
 		case json.Number:
 			v.stepsLeft -= (1 + choices) * (numberSteps + len(value)/bytesPerStep)
 		}
@@ -92,6 +101,25 @@ func (v *validator) meter(s *jsonschema.Schema) {
 		}
 		return nil
 	}
+}
+
+// patternWork returns the number of instructions that s may run on each byte of a string and of a key.
+func patternWork(s *jsonschema.Schema) (text, key int) {
+	size := func(pattern jsonschema.Regexp) int {
+		parsed, _ := syntax.Parse(pattern.String(), syntax.Perl) // it has compiled before
+		program, _ := syntax.Compile(parsed.Simplify())
+		return len(program.Inst)
+	}
+	if s.Pattern != nil {
+		text = size(s.Pattern)
+	}
+	if s.Format != nil && s.Format.Name == "regex" {
+		text += regexWork
+	}
+	for pattern := range s.PatternProperties {
+		key += size(pattern)
+	}
+	return text, key
 }
 
 func (v *validator) unique(items []any) bool {

@@ -9,6 +9,7 @@ import (
 	"net/url"
 	"os"
 	"path"
+	"regexp"
 	"slices"
 	"strings"
 
@@ -124,15 +125,43 @@ func (d documents) Load(address string) (any, error) {
 	return nil, fs.ErrNotExist
 }
 
+var patternEscape = regexp.MustCompile(`\\(\\|u[[:xdigit:]]{4})`)
+
+// compilePattern adds JavaScript's \uXXXX to Go's syntax.
+func compilePattern(pattern string) (jsonschema.Regexp, error) {
+	return regexp.Compile(patternEscape.ReplaceAllStringFunc(pattern, func(escape string) string {
+		if code, ok := strings.CutPrefix(escape, `\u`); ok {
+			return `\x{` + code + "}"
+		}
+		return escape
+	}))
+}
+
+// schemaError reduces a tree of metaschema errors to its first leaf.
+func schemaError(file string, invalid *jsonschema.SchemaValidationError) error {
+	cause, ok := errors.AsType[*jsonschema.ValidationError](invalid.Err)
+	if !ok {
+		return invalid
+	}
+	for len(cause.Causes) > 0 {
+		cause = cause.Causes[0]
+	}
+	return fmt.Errorf("invalid schema %s %w", strings.TrimPrefix(invalid.URL, base+url.PathEscape(file)+"#"), cause)
+}
+
 func (d documents) compile(file string) (*Schema, error) {
 	c := jsonschema.NewCompiler()
 	c.DefaultDraft(jsonschema.Draft2020)
 	c.AssertFormat()
+	c.UseRegexpEngine(compilePattern)
 	c.UseLoader(d)
 	root, err := c.Compile(base + url.PathEscape(file))
 	if missing, ok := errors.AsType[*jsonschema.LoadURLError](err); ok {
 		return nil, fmt.Errorf("%q is not in the directory, and references are never fetched; copy it into a subdirectory",
 			strings.TrimPrefix(missing.URL, base))
+	}
+	if invalid, ok := errors.AsType[*jsonschema.SchemaValidationError](err); ok {
+		err = schemaError(file, invalid)
 	}
 	if err != nil {
 		return nil, errors.New(strings.Join(strings.Fields(strings.ReplaceAll(err.Error(), base, "")), " "))
