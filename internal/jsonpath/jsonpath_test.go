@@ -2,10 +2,10 @@ package jsonpath
 
 import (
 	"encoding/json"
+	"errors"
+	"slices"
 	"strings"
 	"testing"
-
-	"github.com/stretchr/testify/require"
 )
 
 const document = ` { "a" : {"b-c": [1.50, {"d.e": "x\"}]"}, null ], "n":12345678901234567890}, "\u952e": "", "k": 1, "k": { } } `
@@ -17,25 +17,34 @@ var selections = map[string]string{
 
 func TestFindKeepsTheBytes(t *testing.T) {
 	v, err := Read([]byte("\ufeff" + document))
-	require.NoError(t, err)
+	if err != nil {
+		t.Fatalf("Read: %v", err)
+	}
 	for text, want := range selections {
 		path, err := Parse(text)
-		require.NoError(t, err, text)
-		require.Equal(t, want, string(v.Find(path)), text)
+		if err != nil {
+			t.Fatalf("Parse(%q): %v", text, err)
+		}
+		if got := string(v.Find(path)); got != want {
+			t.Fatalf("%s selects %q, want %q", text, got, want)
+		}
 	}
 }
 
 func TestParseRejects(t *testing.T) {
 	for _, text := range []string{"", "a.b", "$.", "$..a", "$[", "$[-1]", "$[*]", "$[a]", `$["a]`, "$['a", "$.a b", "$" + strings.Repeat(".a", MaxSteps+1)} {
-		_, err := Parse(text)
-		require.Error(t, err, text)
+		if _, err := Parse(text); err == nil {
+			t.Fatalf("Parse accepts %q", text)
+		}
 	}
 }
 
 func TestNestingLimit(t *testing.T) {
 	for depth, want := range map[int]error{10_000: nil, 10_001: ErrInvalid} {
 		_, err := Read([]byte(strings.Repeat("[", depth) + strings.Repeat("]", depth)))
-		require.Equal(t, want, err)
+		if !errors.Is(err, want) {
+			t.Fatalf("depth %d: got %v, want %v", depth, err, want)
+		}
 	}
 }
 
@@ -50,8 +59,9 @@ func FuzzFind(f *testing.F) {
 			return
 		}
 		again, err := Parse(path.String())
-		require.NoError(t, err)
-		require.Equal(t, path, again)
+		if err != nil || !slices.Equal(path, again) {
+			t.Fatalf("%s parses as %s: %v", path, again, err)
+		}
 		v, err := Read(document)
 		if err != nil {
 			return
@@ -69,6 +79,8 @@ func FuzzFind(f *testing.F) {
 				want = nil
 			}
 		}
-		require.Equal(t, string(want), string(v.Find(path)))
+		if got := string(v.Find(path)); got != string(want) {
+			t.Fatalf("%s selects %q, want %q", path, got, want)
+		}
 	})
 }
