@@ -25,15 +25,15 @@ const (
 )
 
 // versions keeps a client on the protocol even if transaction.version is raised while it runs.
-func (p txnProtocol) versions() kgo.Opt {
-	v := kversion.Stable()
-	v.SetMaxKeyVersion(int16(kmsg.AddPartitionsToTxn), 3) // later versions are for brokers
-	if p == txnV1 {
-		v.SetMaxKeyVersion(int16(kmsg.Produce), 11)
-		v.SetMaxKeyVersion(int16(kmsg.EndTxn), 4)
-		v.SetMaxKeyVersion(int16(kmsg.TxnOffsetCommit), 4)
+func (v txnProtocol) versions() kgo.Opt {
+	limits := kversion.Stable()
+	limits.SetMaxKeyVersion(int16(kmsg.AddPartitionsToTxn), 3) // later versions are for brokers
+	if v == txnV1 {
+		limits.SetMaxKeyVersion(int16(kmsg.Produce), 11)
+		limits.SetMaxKeyVersion(int16(kmsg.EndTxn), 4)
+		limits.SetMaxKeyVersion(int16(kmsg.TxnOffsetCommit), 4)
 	}
-	return kgo.MaxVersions(v)
+	return kgo.MaxVersions(limits)
 }
 
 type apiVersion struct {

@@ -45,9 +45,10 @@ func members(c *column) (found []*column) {
 		}
 		m := &column{name: c.name + path, sqlType: memberType, kind: text, forms: nameForms(name, "")}
 		for _, raw := range byName[name] {
-			if raw[0] == '{' || raw[0] == '[' {
+			switch raw[0] {
+			case '{', '[':
 				m.kind = document
-			} else if raw[0] == 't' || raw[0] == 'f' {
+			case 't', 'f':
 				m.kind = boolean
 			}
 			if value := jsonpath.Value(raw).Text(); len(value) > 0 {

@@ -116,7 +116,7 @@ var (
 	// send_at is left out: it is as often the time at which to send.
 	sendAtRole  = newRole(temporal, `(`+sendVerbs+`)(date)?(time|timestamp|ts|dt)?`, `^(消息|实际)?(发送|发布|投递|处理)时间`)
 	createdRole = newRole(temporal, timeNames(`created?|creation|insert(ed|ion)?|add(ed)?|crt`)+`ctime `+timeNames(`enqueued|queued|stored|recorded|saved|written|logged`)+
-		timeNames(`occurr?ed|occur|occurrence|raised|happened|triggered|fired`)+`timestamp|time|ts|date|datetime|at`, `(创建|写入|发生|生成)时间|^creat`)
+		timeNames(`occur+ed|occur|occurrence|raised|happened|triggered|fired`)+`timestamp|time|ts|date|datetime|at`, `(创建|写入|发生|生成)时间|^creat`)
 	updatedRole = newRole(timestamp, timeNames(`(last)?(updated?|modified|modify|modification|changed)`)+`[mu]time`, `(更新|修改)时间`)
 	dueRole     = newRole(temporal, timeNames(`next(retry|attempt|try|run|send|exec|execute|execution|delivery)?`)+
 		timeNames(`available|visible|due|scheduled?(for)?|notbefore|delay(ed)?until|(retry|run|`+sendVerbs+`)after`)+`(retry|run)at`, `下一?次.*时间`)
