@@ -37,6 +37,7 @@ type app struct {
 	metrics *api.Metrics
 	server  *api.Server
 	kafka   kafka.Config
+	encoder relay.Encoder   // loaded once, so that a reconnect cannot pick up half-edited files
 	tracer  *tracing.Tracer // nil when tracing is off
 
 	wake           wakeups
@@ -80,10 +81,8 @@ func (a *app) run(ctx context.Context) error {
 	if err := a.parseKafka(); err != nil {
 		return err
 	}
-	if _, err := encoder.Protection(a.cfg); err != nil { // before waiting for any server
-		return err
-	}
-	if _, err := encoder.Validator(a.cfg); err != nil {
+	var err error
+	if a.encoder, err = encoder.Load(a.cfg); err != nil {
 		return err
 	}
 	server, err := api.Listen(ctx, o.Config.HTTP.Listen, a.metrics, a.log)
@@ -211,7 +210,7 @@ func (a *app) once(ctx context.Context) error {
 	defer a.watchUnknownStatus(ctx, store)()
 	defer a.startRetention(ctx, store)()
 	o := a.relayOptions(store)
-	if o.Encode, err = encoder.New(ctx, a.cfg); err != nil {
+	if o.Encode, err = encoder.Resolve(ctx, a.cfg, a.encoder); err != nil {
 		_ = store.Close()
 		return err
 	}

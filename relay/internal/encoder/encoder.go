@@ -16,17 +16,28 @@ import (
 	"github.com/postrider/postrider/relay/mysql"
 )
 
-// New adds the payload steps and resolves record.json: auto.
-// MySQL prints a JSON column with spaces, whereas Debezium decodes it from the binlog without them.
+// New is Load followed by Resolve.
 func New(ctx context.Context, cfg *config.Config) (relay.Encoder, error) {
-	encoder, url := cfg.Encoder(), cfg.StoreURL()
-	var err error
-	if encoder.Validate, err = Validator(cfg); err != nil {
+	encoder, err := Load(cfg)
+	if err != nil {
 		return encoder, err
 	}
-	if err := addRules(&encoder, cfg); err != nil {
-		return encoder, err
+	return Resolve(ctx, cfg, encoder)
+}
+
+// Load reads the schemas and key files. It needs no server.
+func Load(cfg *config.Config) (encoder relay.Encoder, err error) {
+	encoder = cfg.Encoder()
+	if encoder.Validate, err = Validator(cfg); err == nil {
+		err = addRules(&encoder, cfg)
 	}
+	return encoder, err
+}
+
+// Resolve applies record.json: auto.
+// MySQL prints a JSON column with spaces, whereas Debezium decodes it from the binlog without them.
+func Resolve(ctx context.Context, cfg *config.Config, encoder relay.Encoder) (relay.Encoder, error) {
+	url := cfg.StoreURL()
 	if cfg.Record.JSON != "auto" || encoder.Profile != relay.ProfileDebezium || !strings.HasPrefix(url, "mysql:") {
 		return encoder, nil
 	}
