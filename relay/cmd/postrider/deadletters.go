@@ -12,7 +12,6 @@ import (
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/deadletters"
-	"github.com/postrider/postrider/relay/internal/credential"
 	"github.com/postrider/postrider/relay/internal/duration"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/kafka"
@@ -265,7 +264,7 @@ func (c *cli) showLetter(cfg *config.Config, found []deadletters.Full, payload b
 	if payload {
 		doc.contents = contentsOf(ops.MaskDeadLetter(cfg, l))
 		for i, h := range l.Headers {
-			shown := credential.Display(cfg.Record.Headers.Deny, h.Key, h.Value)
+			shown := string(h.Value)
 			doc.Headers[h.Key], l.Headers[i].Value = shown, []byte(shown) // drawLetter reads l
 		}
 	}

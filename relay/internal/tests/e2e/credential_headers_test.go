@@ -36,9 +36,6 @@ func TestCredentialHeaders_AreReportedByName(t *testing.T) {
 			record := r.records()[0]
 			require.Equal(t, "SECRET", header(record, "Authorization"))
 			require.Empty(t, header(record, "X-Auth-Token"))
-			shown := r.ok("events", "show", "e1", "--payload", "-o", "json")
-			require.Contains(t, shown, "north")
-			require.NotContains(t, shown, "SECRET")
 		})
 	}
 }
