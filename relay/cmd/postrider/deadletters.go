@@ -263,9 +263,8 @@ func (c *cli) showLetter(cfg *config.Config, found []deadletters.Full, payload b
 	}{letterDocument: letterDoc(&l.Letter)}
 	if payload {
 		doc.contents = contentsOf(ops.MaskDeadLetter(cfg, l))
-		for i, h := range l.Headers {
-			shown := string(h.Value)
-			doc.Headers[h.Key], l.Headers[i].Value = shown, []byte(shown) // drawLetter reads l
+		for _, h := range l.Headers {
+			doc.Headers[h.Key] = string(h.Value)
 		}
 	}
 	err := c.print(doc, func(t *table) { drawLetter(t, l, payload, doc.text) })
