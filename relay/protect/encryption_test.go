@@ -108,9 +108,10 @@ func TestPythonExample_DecryptsAcrossARotation(t *testing.T) {
 		t.Skip("needs python3 with cryptography (Debian: python3-cryptography)")
 	}
 	file, created, _, promoted := rotate(t)
-	const payload = `{"name":"张伟","items":[{"to":{"zip":10115}},{"to":""}],"n":1}`
+	const payload = `{"name":"张伟","items":[{"to":{"n":[12345678901234567890.10,1e400]}},{"to":""}], "n":1.10,"s":"{\"$encrypted\":\"x\"}"}`
 	protected := apply(t, protector(t, created, "encrypt name"), payload)
 	protected = apply(t, protector(t, promoted, "encrypt items[*].to"), protected)
+	protected = strings.Replace(protected, `"$encrypted":`, ` "$encrypted": `, 1) // as a JSON column may store it
 	run := func(eventID string) (string, error) {
 		cmd := exec.CommandContext(t.Context(), pythons[i], "../../examples/clients/python/decrypt.py", file, eventID)
 		cmd.Stdin = strings.NewReader(protected)
@@ -119,7 +120,7 @@ func TestPythonExample_DecryptsAcrossARotation(t *testing.T) {
 	}
 	out, err := run("e-1")
 	require.NoError(t, err, out)
-	require.JSONEq(t, payload, out)
+	require.Equal(t, payload, out)
 	out, err = run("e-2")
 	require.Error(t, err)
 	require.Contains(t, out, "another event id")

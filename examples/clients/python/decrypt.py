@@ -5,12 +5,15 @@ Usage: python3 decrypt.py KEY_FILE EVENT_ID < payload.json
 
 import base64
 import json
+import re
 import sys
 from pathlib import Path
-from typing import Any
 
 from cryptography.exceptions import InvalidTag
 from cryptography.hazmat.primitives.ciphers.aead import AESSIV
+
+# This cannot match inside a JSON string, where quotes are escaped.
+ENCRYPTED = re.compile(rb'\{\s*"\$encrypted"\s*:\s*("[^"\\]*(?:\\.[^"\\]*)*")\s*\}')
 
 
 def load_keys(file: str) -> dict[bytes, bytes]:
@@ -24,28 +27,30 @@ def load_keys(file: str) -> dict[bytes, bytes]:
     return keys
 
 
-def decrypt(keys: dict[bytes, bytes], event_id: str, payload: bytes) -> Any:
-    """Parse a payload and restore its encrypted fields."""
+def decrypt(keys: dict[bytes, bytes], event_id: str, payload: bytes) -> bytes:
+    """Restore a payload's encrypted fields and keep all other bytes.
 
-    def restore(value: dict[str, Any]) -> Any:
-        if len(value) != 1 or not isinstance(value.get("$encrypted"), str):
-            return value
-        data = base64.b64decode(value["$encrypted"], validate=True)
+    To parse the result without rounding, use json.loads(result, parse_float=decimal.Decimal).
+    """
+
+    def restore(match: re.Match[bytes]) -> bytes:
+        data = base64.b64decode(json.loads(match[1]), validate=True)
         prefix, ciphertext = data[:5], data[5:]
         if prefix not in keys:
             raise ValueError(f"key {int.from_bytes(prefix[1:], 'big')} is missing or disabled")
         try:
-            return json.loads(AESSIV(keys[prefix]).decrypt(ciphertext, [event_id.encode()]))
+            return AESSIV(keys[prefix]).decrypt(ciphertext, [event_id.encode()])
         except InvalidTag:
             raise ValueError("a field was altered or was encrypted for another event id") from None
 
-    return json.loads(payload, object_hook=restore)
+    json.loads(payload, parse_int=str, parse_float=str)  # reject invalid JSON
+    return ENCRYPTED.sub(restore, payload)
 
 
 if __name__ == "__main__":
     if len(sys.argv) != 3:
         sys.exit(__doc__)
     try:
-        print(json.dumps(decrypt(load_keys(sys.argv[1]), sys.argv[2], sys.stdin.buffer.read())))
+        sys.stdout.buffer.write(decrypt(load_keys(sys.argv[1]), sys.argv[2], sys.stdin.buffer.read()))
     except (OSError, ValueError) as error:
         sys.exit(f"decrypt: {error}")
