@@ -27,6 +27,8 @@ type Act struct {
 	WithEarlier bool
 	// ToOrigin replays the relay's own letters to the topics where they should have gone.
 	ToOrigin bool
+	// FieldRules says that the relay has field rules. Its own copies are then not replayed, because they may predate a rule.
+	FieldRules bool
 	// Limit is how many letters the filter takes at most, the first in the topic. Defaults to 10 000.
 	Limit int
 	// DryRun counts, and changes nothing.
@@ -66,13 +68,37 @@ func (a *Act) refuse(no *refusals, l *Letter) {
 	case l.Group != "" && a.ToOrigin:
 		no.add(name(l), "was dead-lettered by group "+l.Group+": its topic "+l.Topic+" has other consumers, which would receive it again",
 			"omit --to-origin to replay it to that group only")
-	case l.Group != "" || l.Topic != "" && a.ToOrigin:
-	case l.Topic == "":
-		no.add(name(l), "has no source topic", "discard it\nor publish the event again")
+	case a.unpublishable(l) != "":
+		no.add(name(l), a.unpublishable(l), retryInstead)
+	case l.Group != "" || a.ToOrigin:
 	default:
 		no.add(name(l), "is a copy of an event that the relay marked DEAD",
 			"run postrider events retry "+l.EventID+" to send the original event\nor use --to-origin to write this copy to "+l.Topic+" and leave its row unchanged")
 	}
+}
+
+const retryInstead = "fix the cause (see postrider deadletters show), run postrider events retry, then discard this record"
+
+// unpublishable returns the reason why a copy written by the relay must not be replayed, or "".
+func (a *Act) unpublishable(l *Letter) string {
+	switch {
+	case l.Group != "":
+	case l.Code == "PAYLOAD_INVALID":
+		return "its event failed schema validation"
+	case l.Code == "INVALID_CLOUDEVENT":
+		return "its event is not a valid CloudEvent"
+	case l.Code == "PAYLOAD_NOT_PROTECTED":
+		return "the field rules could not process its payload"
+	case l.Code == "ROW_MALFORMED":
+		return "its outbox row is malformed"
+	case l.Withheld:
+		return "its payload was withheld"
+	case l.Topic == "":
+		return "its event was not routed to a topic"
+	case a.FieldRules:
+		return "may predate the current field rules, which a replay does not apply"
+	}
+	return ""
 }
 
 // Result is what an act did, or would do.

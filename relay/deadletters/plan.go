@@ -14,7 +14,7 @@ import (
 	"github.com/postrider/postrider/relay"
 )
 
-// maxOpen bounds the open letters that one command looks at, at some 60 bytes each.
+// maxOpen bounds the open letters that one command looks at, at some 70 bytes each.
 const maxOpen = 1_000_000
 
 // stub is what a plan keeps of an open letter.
@@ -25,8 +25,8 @@ type stub struct {
 	partition int32  // of the origin
 	size      int32
 	picked    bool
-	behind    bool // parked behind another event of its key
-	withheld  bool
+	behind    bool   // parked behind another event of its key
+	refusal   string // why it must not be replayed
 }
 
 // compare orders the letters of one series as their events came. A letter that was retried for long may have been
@@ -88,7 +88,7 @@ func (t *Topic) choose(ctx context.Context, r *reader, parts map[int32]extent, a
 		if len(all) == maxOpen {
 			return tooMany(t.name)
 		}
-		s := stub{Position: l.Position, series: series(l), origin: l.OriginOffset, partition: l.OriginPartition, size: size(rec), behind: follows, withheld: l.Withheld}
+		s := stub{Position: l.Position, series: series(l), origin: l.OriginOffset, partition: l.OriginPartition, size: size(rec), behind: follows, refusal: act.unpublishable(l)}
 		switch {
 		case selected && picked == act.most():
 			p.beyond++
@@ -118,7 +118,7 @@ func (t *Topic) choose(ctx context.Context, r *reader, parts map[int32]extent, a
 		if err := t.inOrder(ctx, r, all, act.WithEarlier); err != nil {
 			return nil, err
 		}
-		if err := refuseWithheld(all); err != nil {
+		if err := refuseUnpublishable(all); err != nil {
 			return nil, err
 		}
 	}
@@ -131,13 +131,12 @@ func (t *Topic) choose(ctx context.Context, r *reader, parts map[int32]extent, a
 	return p, nil
 }
 
-// refuseWithheld runs after inOrder, which can select further records.
-func refuseWithheld(all []stub) error {
+// refuseUnpublishable runs after inOrder, which can select further records.
+func refuseUnpublishable(all []stub) error {
 	var no refusals
 	for _, s := range all {
-		if s.picked && s.withheld {
-			no.add(name(&Letter{Position: s.Position}), "its payload was withheld because it could not be protected",
-				"fix the row or the field rules, run postrider events retry, then discard this record")
+		if s.picked && s.refusal != "" {
+			no.add(name(&Letter{Position: s.Position}), s.refusal, retryInstead)
 		}
 	}
 	return no.err()

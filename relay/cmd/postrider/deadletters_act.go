@@ -72,7 +72,8 @@ func (a *letterAct) command(c *cli, cmd *cobra.Command) *cobra.Command {
 			a.act.By = whoami()
 		}
 		a.act.Filter, a.act.Limit = filter, a.flags.limit
-		return c.withLetters(cmd.Context(), &a.flags, func(_ *config.Config, topic *deadletters.Topic) error {
+		return c.withLetters(cmd.Context(), &a.flags, func(cfg *config.Config, topic *deadletters.Topic) error {
+			a.act.FieldRules = len(cfg.Protect.Rules) > 0
 			return a.run(cmd.Context(), c, topic)
 		})
 	}

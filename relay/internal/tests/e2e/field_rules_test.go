@@ -136,10 +136,11 @@ func TestFieldRules_DeadLettersAreProtectedOrWithheld(t *testing.T) {
 		}
 		require.NotContains(t, r.ok("deadletters", "show", "--topic", dead, id, "--payload"), "SECRET")
 	}
-	for _, id := range []string{"truncated", "oversized"} {
+	for id, cause := range map[string]string{"truncated": "could not process", "oversized": "may predate", "malformed": "row is malformed"} {
 		_, stderr, code := r.run("deadletters", "replay", "--topic", dead, id, "--to-origin", "--with-earlier", "--yes")
 		require.NotZero(t, code)
-		require.Contains(t, stderr, "withheld")
+		require.Contains(t, stderr, cause)
+		require.Contains(t, stderr, "events retry")
 	}
 	r.ok("deadletters", "discard", "--topic", dead, "truncated", "--yes")
 	require.Empty(t, r.records())
