@@ -39,9 +39,13 @@ func catalogCommand(c *cli) *cobra.Command {
 func loadSchemas(key, dir string) (map[string]*schemadir.Schema, error) {
 	schemas, err := schemadir.Load(dir)
 	if err != nil {
-		return nil, &usageError{thing: key, reason: fmt.Sprintf("cannot load the schemas in %q", dir), next: err.Error()}
+		return nil, schemaDirError(key, dir, err)
 	}
 	return schemas, nil
+}
+
+func schemaDirError(key, dir string, err error) error {
+	return &usageError{thing: key, reason: fmt.Sprintf("cannot load the schemas in %q", dir), next: err.Error()}
 }
 
 type catalogEntry struct {

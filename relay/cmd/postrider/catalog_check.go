@@ -2,11 +2,13 @@ package main
 
 import (
 	"cmp"
+	"errors"
 	"strings"
 
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/relay/internal/schemadiff"
+	"github.com/postrider/postrider/relay/internal/schemadir"
 )
 
 var compatibilityModes = map[string][]schemadiff.Direction{
@@ -41,9 +43,11 @@ func catalogCheck(c *cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			before, err := loadSchemas("--against", against)
-			if err != nil {
-				return err
+			before, err := schemadir.Load(against)
+			if errors.Is(err, schemadir.ErrEmpty) {
+				c.talk("%q has no schemas, so every event type is new", against)
+			} else if err != nil {
+				return schemaDirError("--against", against, err)
 			}
 			return c.printChanges(schemadiff.Compare(before, after, directions...), allowUndecided)
 		},

@@ -30,6 +30,9 @@ type Schema struct {
 	Nodes []*jsonschema.Schema // Root and every subschema that it can reach
 }
 
+// ErrEmpty reports a directory without JSON files at any depth.
+var ErrEmpty = errors.New("no schemas found: expected files named <event_type>.json")
+
 // Load is LoadFS for a directory. Symbolic links must stay inside it.
 func Load(dir string) (map[string]*Schema, error) {
 	root, err := os.OpenRoot(dir)
@@ -45,6 +48,9 @@ func LoadFS(fsys fs.FS) (map[string]*Schema, error) {
 	docs := documents{}
 	if err := docs.read(fsys, "."); err != nil {
 		return nil, err
+	}
+	if len(docs) == 0 {
+		return nil, ErrEmpty
 	}
 	schemas := map[string]*Schema{}
 	var errs []error
