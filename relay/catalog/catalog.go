@@ -5,7 +5,6 @@
 package catalog
 
 import (
-	"encoding/json"
 	"errors"
 	"io/fs"
 
@@ -69,8 +68,9 @@ func decode(payload []byte) (value any, depth int, err error) {
 	if err := jsonpath.CheckLimits(payload); err != nil {
 		return nil, 0, err
 	}
-	if !json.Valid(payload) {
+	document, err := jsonpath.Read(payload)
+	if err != nil {
 		return nil, 0, errors.New("not valid JSON")
 	}
-	return schemadir.Decode(payload)
+	return schemadir.Decode(document)
 }

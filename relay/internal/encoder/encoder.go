@@ -28,8 +28,17 @@ func New(ctx context.Context, cfg *config.Config) (relay.Encoder, error) {
 // Load reads the schemas and key files. It needs no server.
 func Load(cfg *config.Config) (encoder relay.Encoder, err error) {
 	encoder = cfg.Encoder()
-	if encoder.Validate, err = Validator(cfg); err == nil {
-		err = addRules(&encoder, cfg)
+	schemas, err := Catalog(cfg)
+	if err != nil {
+		return encoder, err
+	}
+	o, err := Protection(cfg)
+	if err != nil {
+		return encoder, err
+	}
+	rules, err := addRules(&encoder, o)
+	if schemas != nil {
+		encoder.Validate = validator{schemas: schemas, keys: o.EncryptionKeys, rules: rules}.validate
 	}
 	return encoder, err
 }

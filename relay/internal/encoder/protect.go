@@ -36,28 +36,14 @@ func keyFileError(key, args string, err error) error {
 		Fix: "correct the path or restore the file; for a first key, run postrider keys create " + args}
 }
 
-// addRules must run after Validate is set.
-func addRules(encoder *relay.Encoder, cfg *config.Config) error {
-	o, err := Protection(cfg)
-	if err != nil {
-		return err
-	}
-	if validate := encoder.Validate; validate != nil && o.EncryptionKeys != nil {
-		// Schemas describe the plaintext of fields that the writer has encrypted.
-		encoder.Validate = func(e *relay.Event) *relay.Failure {
-			decrypted := *e
-			if payload, err := o.EncryptionKeys.Decrypt(e.ID, e.Payload); err == nil {
-				decrypted.Payload = payload
-			}
-			return validate(&decrypted)
-		}
-	}
+// addRules sets Transform and returns the compiled rules, or nil if there are none.
+func addRules(encoder *relay.Encoder, o protect.Options) (*protect.Protector, error) {
 	if len(o.Rules) == 0 {
-		return nil
+		return nil, nil
 	}
 	p, err := protect.New(o)
 	if err != nil {
-		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "protect.rules", Reason: err.Error()}
+		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "protect.rules", Reason: err.Error()}
 	}
 	encoder.Transform = func(e *relay.Event) ([]byte, *relay.Failure) {
 		payload, err := p.Apply(e.ID, e.Type, e.Payload)
@@ -67,5 +53,5 @@ func addRules(encoder *relay.Encoder, cfg *config.Config) error {
 		}
 		return payload, nil
 	}
-	return nil
+	return p, nil
 }

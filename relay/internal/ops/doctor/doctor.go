@@ -64,7 +64,7 @@ func Run(ctx context.Context, o Options) (*preflight.Report, error) {
 	if !o.InboxOnly {
 		_, err := encoder.Protection(o.Config)
 		d.Record("protect.keys", err)
-		_, err = encoder.Validator(o.Config)
+		_, err = encoder.Catalog(o.Config)
 		d.Record("catalog.schemas", err)
 		d.runningRelay(ctx)
 		if connected {
