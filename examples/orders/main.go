@@ -30,6 +30,7 @@ Environment:
   ORDERS_KAFKA_LISTEN   address of the embedded Kafka (default: a free port)
   ORDERS_LISTEN         HTTP address (default: 127.0.0.1:8090)
   ORDERS_METRICS_LISTEN metrics and readiness address of "consume" (default: off; "all" uses ORDERS_LISTEN)
+  ORDERS_KEY_FILE       encryption keys from "postrider keys create" (default: a public demo key)
   ORDERS_STAGE          configuration stage, 1 to 3 (see stage/)
   ORDERS_RELAY          set to off to run "all" without a relay and use postrider run instead
   ORDERS_RELAY_LISTEN   metrics and health address of the relay (default: a free port)
@@ -102,7 +103,7 @@ func options(getenv func(string) string, errOut io.Writer) (app.Options, error) 
 		DatabaseURL: getenv("ORDERS_DATABASE_URL"), Kafka: getenv("ORDERS_KAFKA"), KafkaListen: getenv("ORDERS_KAFKA_LISTEN"),
 		Listen:      getenv("ORDERS_LISTEN"),
 		RelayListen: getenv("ORDERS_RELAY_LISTEN"), MetricsListen: getenv("ORDERS_METRICS_LISTEN"), Topic: getenv("ORDERS_TOPIC"), GroupPrefix: getenv("ORDERS_GROUP_PREFIX"),
-		Outbox: getenv("ORDERS_OUTBOX"), NoRelay: getenv("ORDERS_RELAY") == "off",
+		Outbox: getenv("ORDERS_OUTBOX"), NoRelay: getenv("ORDERS_RELAY") == "off", KeyFile: getenv("ORDERS_KEY_FILE"),
 		Crash:  crash,
 		Logger: slog.New(slog.NewTextHandler(errOut, nil)),
 	}

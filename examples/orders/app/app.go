@@ -48,6 +48,8 @@ type Options struct {
 	Outbox string
 	// MetricsListen is where Consume serves /metrics and /readyz. Empty: nowhere. All serves them where the orders are.
 	MetricsListen string
+	// KeyFile holds the keys that encrypt phone numbers. Defaults to a public demo key.
+	KeyFile string
 	// Crash ends the process at once; with an embedded broker POST /crash calls it. Nil: there is no such path.
 	Crash func()
 	// Logger defaults to silence.
@@ -191,7 +193,7 @@ const stopTimeout = 10 * time.Second
 
 // serve answers HTTP and collects payments until ctx ends; embedded may be nil.
 func (o Options) serve(ctx context.Context, set *database.Set, embedded *broker.Broker) error {
-	s, err := shop.Open(ctx, shop.Options{Database: set, Topic: o.Topic, Logger: o.Logger})
+	s, err := shop.Open(ctx, shop.Options{Database: set, Topic: o.Topic, KeyFile: o.KeyFile, Logger: o.Logger})
 	if err != nil {
 		return err
 	}

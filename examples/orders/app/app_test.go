@@ -96,7 +96,7 @@ func (e *example) place(n int) {
 		if e.placed%5 == 0 {
 			amount = "10000.01"
 		}
-		body := fmt.Sprintf(`{"userId": %d, "amount": %q, "currency": "EUR", "items": [{"sku": "TEA-%d", "quantity": 2}, {"sku": "POT", "quantity": 1}]}`,
+		body := fmt.Sprintf(`{"userId": %d, "phone": "555-0100", "amount": %q, "currency": "EUR", "items": [{"sku": "TEA-%d", "quantity": 2}, {"sku": "POT", "quantity": 1}]}`,
 			1000+e.placed%3, amount, e.placed%4)
 		key := fmt.Sprintf("key-%d", e.placed)
 		code, answer := e.post("/orders", key, body)

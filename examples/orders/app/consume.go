@@ -60,6 +60,13 @@ func (o Options) consume(ctx context.Context, set *database.Set, name string) er
 	if db.Dialect == outbox.Postgres {
 		options.Pipeline = consumerpgx.Pipeline // an event is one round trip
 	}
+	if name == "fulfilment" { // the only service that needs the phone number
+		keys, err := event.Keys(o.KeyFile)
+		if err != nil {
+			return err
+		}
+		options.Decrypt = keys.Decrypt
+	}
 	if settings.OnFailure == "hold" {
 		options.OnFailure = consumer.Hold
 	}

@@ -60,6 +60,7 @@ func (e *example) audit(set *database.Set) error {
 			verdict = "REVIEW"
 		}
 		add("fulfilment", "%s %s", o.OrderNo, shipment)
+		add("contacts", "%s 555-0100", o.OrderNo)
 		add("risk", "%s %s %s", o.OrderNo, verdict, outcome)
 		add("search", "%s %s %s %d", o.OrderNo, o.Amount, o.Status, o.Version)
 		pieces := 3 // as place asks for
@@ -75,6 +76,7 @@ func (e *example) audit(set *database.Set) error {
 	}
 	queries := map[string][2]string{ // the service whose database it is, and the query
 		"fulfilment": {"fulfilment", `SELECT order_no, state FROM shipments`},
+		"contacts":   {"fulfilment", `SELECT order_no, phone FROM shipment_contacts`},
 		"risk":       {"risk", `SELECT order_no, verdict, outcome FROM risk_assessments`},
 		"search":     {"search", `SELECT order_no, amount, status, version FROM order_search`},
 		"inventory":  {"inventory", `SELECT order_no, SUM(quantity) FROM stock_movements GROUP BY order_no`},

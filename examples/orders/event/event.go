@@ -30,6 +30,7 @@ type Created struct {
 	EventType  string `json:"eventType"`
 	OrderNo    string `json:"orderNo"`
 	UserID     int64  `json:"userId"`
+	Phone      Secret `json:"phone,omitempty"`
 	Amount     Amount `json:"amount"`
 	Currency   string `json:"currency"`
 	Items      []Item `json:"items"`

@@ -27,6 +27,7 @@ const (
 	maxQuantity = 10_000
 	maxText     = 64 // characters of a SKU
 	maxKey      = 255
+	maxPhone    = 32
 )
 
 // Request is what a buyer asks for.
@@ -35,6 +36,7 @@ type Request struct {
 	Amount   event.Amount `json:"amount"`
 	Currency string       `json:"currency"`
 	Items    []event.Item `json:"items"`
+	Phone    string       `json:"phone,omitempty"` // optional, for the carrier
 }
 
 // Order is an order as it stands.
@@ -72,6 +74,7 @@ func (r *Request) check() error {
 	wrong(r.UserID <= 0, "userId must be positive")
 	wrong(r.Amount <= 0, "amount must be more than 0, such as \"99.90\"")
 	wrong(len(r.Currency) != 3 || strings.Trim(r.Currency, "ABCDEFGHIJKLMNOPQRSTUVWXYZ") != "", "currency must be three uppercase letters, such as EUR")
+	wrong(len(r.Phone) > maxPhone || strings.Trim(r.Phone, "0123456789 +-()./") != "", "phone must be a number of at most %d characters, such as +1 555 0100", maxPhone)
 	wrong(len(r.Items) == 0 || len(r.Items) > maxItems, "items must have 1 to %d entries", maxItems)
 	for i, item := range r.Items {
 		// MySQL takes "TEA" and "TEA " for one article, the others do not.
@@ -102,7 +105,9 @@ func merged(items []event.Item) []event.Item {
 
 // hash tells requests apart by what they ask for, however they are written.
 func (r *Request) hash() string {
-	text, _ := json.Marshal(r) // of numbers and text
+	public := *r
+	public.Phone = ""               // an unkeyed hash would reveal it to anyone who tries every number
+	text, _ := json.Marshal(public) // of numbers and text
 	sum := sha256.Sum256(text)
 	return hex.EncodeToString(sum[:])
 }

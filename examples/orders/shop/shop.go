@@ -30,6 +30,7 @@ type Options struct {
 	Database *database.Set
 	Topic    string       // defaults to event.DefaultTopic
 	Limit    event.Amount // the most that a payment may be; defaults to 10000.00
+	KeyFile  string       // defaults to the demo key
 	Logger   *slog.Logger // defaults to silence
 }
 
@@ -66,8 +67,12 @@ func Open(ctx context.Context, o Options) (*Shop, error) {
 	if err != nil {
 		return nil, err
 	}
+	transforms, err := event.Transforms(o.KeyFile)
+	if err != nil {
+		return nil, err
+	}
 	s := &Shop{
-		db: db, writer: outbox.New(db.Dialect, outbox.Options{}), topic: o.Topic, limit: o.Limit, log: o.Logger,
+		db: db, writer: outbox.New(db.Dialect, outbox.Options{Transforms: transforms}), topic: o.Topic, limit: o.Limit, log: o.Logger,
 		unpaid: make(chan struct{}, 1),
 	}
 	return s, s.writer.Err()
@@ -92,7 +97,7 @@ func (s *Shop) Place(ctx context.Context, key string, r Request) (orderNo string
 		}
 		return s.insertItems(ctx, tx, no, r.Items, s.event(id, no, event.OrderCreated, event.Created{
 			EventID: id, EventType: event.OrderCreated, OrderNo: no, UserID: r.UserID, Amount: r.Amount, Currency: r.Currency,
-			Items: r.Items, Version: 1, OccurredAt: now(),
+			Phone: event.Secret(r.Phone), Items: r.Items, Version: 1, OccurredAt: now(),
 		}))
 	})
 	if err != nil {
