@@ -1,0 +1,76 @@
+package consumertest
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kfake"
+
+	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/relay/protect"
+)
+
+func TestDecrypt_OnlyHandlersSeePlaintext(t *testing.T) {
+	t.Parallel()
+	const plain = `{"phone":"555-0100"}`
+	keys, err := protect.LoadEncryptionKeys("../../../protect/testdata/keys.json")
+	require.NoError(t, err)
+	rules, err := protect.New(protect.Options{EncryptionKeys: keys, Rules: []protect.Rule{{EventType: "*", Encrypt: []string{"phone"}}}})
+	require.NoError(t, err)
+	encrypted := func(id string) string {
+		payload, err := rules.Apply(id, "Changed", []byte(plain))
+		require.NoError(t, err)
+		return string(payload)
+	}
+	payloads := map[string]string{"good": encrypted("good"), "failing": encrypted("failing"), "copied": encrypted("good")}
+	failures := map[string]error{"failing": errors.New("carrier unavailable")}
+
+	for name, setHandler := range map[string]func(*world, *consumer.Options){
+		"single": func(w *world, o *consumer.Options) {
+			o.Handler = func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {
+				return errors.Join(w.apply(ctx, tx, e), failures[e.ID])
+			}
+		},
+		"batch": func(w *world, o *consumer.Options) {
+			o.BatchHandler = func(ctx context.Context, tx *sql.Tx, events []consumer.Event) (err error) {
+				for _, e := range events {
+					err = errors.Join(err, w.apply(ctx, tx, e), failures[e.ID])
+				}
+				return err
+			}
+		},
+		"statement": func(_ *world, o *consumer.Options) {
+			o.StatementHandler = func(_ context.Context, e consumer.Event) ([]consumer.Statement, error) {
+				const query = "INSERT INTO effects (event_id, record_key, value) VALUES (?, '', ?)"
+				return []consumer.Statement{{Query: query, Args: []any{e.ID, string(e.Payload)}}}, failures[e.ID]
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			const retry = "g.retry.1"
+			w := small(t, 1, kfake.SeedTopics(1, retry))
+			for id, payload := range payloads {
+				w.produce(w.event(0, id, id, payload))
+			}
+			w.start(func(o *consumer.Options) {
+				o.Handler, o.Decrypt, o.RetryTopics = nil, keys.Decrypt, []consumer.RetryTopic{{Delay: time.Millisecond}}
+				setHandler(w, o)
+			})
+			w.await("all events are finished", func() bool { return w.committed(w.topic, 0) == 3 && w.committed(retry, 0) == 1 })
+
+			require.Equal(t, []string{plain}, w.effects(""))
+			classes := map[string]string{}
+			for _, r := range append(w.read(retry), w.read(w.group+".dead")...) {
+				require.Equal(t, payloads[string(r.Key)], string(r.Value))
+				classes[string(r.Key)] = header(r, consumer.HeaderClass)
+			}
+			require.Equal(t, map[string]string{"failing": "retriable", "copied": "undecodable"}, classes)
+			require.NotContains(t, w.log.String(), "555-0100")
+		})
+	}
+}
