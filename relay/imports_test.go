@@ -85,6 +85,7 @@ var mayImport = map[string][]string{
 	daemon + "/protect":                      {daemon + "/internal/keyfile", library + "/internal/jsonpath"},
 	daemon + "/internal/mapped":              {library + "/outbox", daemon, daemon + "/internal/mapping", daemon + "/internal/markerr", daemon + "/internal/position", daemon + "/internal/preflight", daemon + "/internal/sqlstore", daemon + "/mysql", daemon + "/postgres", daemon + "/sqlite"},
 	daemon + "/internal/topicread":           {},
+	daemon + "/internal/console":             {daemon, daemon + "/api", daemon + "/config", daemon + "/deadletters", daemon + "/kafka", daemon + "/internal/access", daemon + "/internal/credential", daemon + "/internal/duration", daemon + "/internal/ops", daemon + "/internal/ops/doctor", daemon + "/internal/ops/verify", daemon + "/internal/preflight", daemon + "/internal/sqlstore"},
 	daemon + "/internal/encoder":             {daemon + "/protect", daemon + "/catalog", daemon + "/internal/mapping", daemon, daemon + "/config", daemon + "/mysql", library + "/outbox"},
 	daemon + "/internal/ops/verify":          {library + "/internal/cloudevents", daemon + "/protect", daemon, daemon + "/config", daemon + "/deadletters", daemon + "/kafka", daemon + "/internal/encoder", daemon + "/internal/ops", daemon + "/internal/sqlstore", daemon + "/internal/topicread", library + "/inbox"},
 	daemon + "/internal/pgtable":             {daemon + "/internal/mapping", daemon},

@@ -1,0 +1,60 @@
+// Package console serves the web console and its JSON API. It presents the results of package ops.
+package console
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"net/http"
+	"strings"
+	"sync"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
+)
+
+// Backend holds the connections that pages read from.
+type Backend struct {
+	Store relay.Admin
+}
+
+// Options configures a Server.
+type Options struct {
+	Config  *config.Config
+	Prefix  string // path under which the console is served, such as "/outbox"
+	Version string
+	Log     *slog.Logger
+	// Backend is called per request, because the console is served before the database is open.
+	Backend func(context.Context) (*Backend, error)
+}
+
+// Server is the console's handler. It expects request paths to include the prefix.
+type Server struct {
+	Options
+	mux       *http.ServeMux
+	templates sync.Map // templateKey to *template.Template
+}
+
+// New returns a console. It opens no connections.
+func New(o Options) *Server {
+	o.Prefix = strings.TrimSuffix("/"+strings.Trim(o.Prefix, "/"), "/")
+	o.Log = cmp.Or(o.Log, slog.New(slog.DiscardHandler))
+	s := &Server{Options: o, mux: http.NewServeMux()}
+	for _, rt := range routes {
+		s.mux.Handle(rt.Method+" "+s.Prefix+rt.Pattern, s.guard(rt, s.handler(rt)))
+	}
+	fallback := route{Pattern: "/", Role: Public, Handler: (*Server).notFound}
+	s.mux.Handle(s.Prefix+"/", s.guard(fallback, s.handler(fallback)))
+	return s
+}
+
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.mux.ServeHTTP(w, r) }
+
+// backend returns the connections, or an error that renders as "database unavailable".
+func (s *Server) backend(ctx context.Context) (*Backend, error) {
+	b, err := s.Backend(ctx)
+	if err != nil {
+		return nil, databaseDown(err)
+	}
+	return b, nil
+}
