@@ -58,11 +58,7 @@ func openSource(ctx context.Context, cfg *config.Config, logger *slog.Logger) (s
 		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "relay.after_send", Reason: "is " + cfg.Relay.AfterSend + ", which stores no log position",
 			Fix: "use the configuration that has relay.source: tail and relay.after_send: leave"}
 	}
-	current, err := cfg.Kafka.Reload() // retention calls this long after startup
-	if err != nil {
-		current = cfg.Kafka.Reveal()
-	}
-	properties, problems, _ := kafka.Parse(current)
+	properties, problems, _ := kafka.Parse(KafkaProperties(cfg))
 	if len(problems) > 0 {
 		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "kafka.bootstrap.servers", Reason: "is needed to read the log position",
 			Fix: "set it, or pass --bootstrap-servers"}

@@ -53,10 +53,10 @@ func ReadStatus(ctx context.Context, cfg *config.Config, store relay.Admin) (Sta
 	if cfg.Relay.Claim != relay.ClaimLanes {
 		return s, nil
 	}
-	if lanes, err := describeLanes(ctx, cfg); err != nil {
+	if lanes, err := DescribeLanes(ctx, cfg); err != nil {
 		s.LanesUnknown = NullString(err.Error())
 	} else if len(lanes) > 0 {
-		addLag(ctx, store, lanes, n)
+		AddLaneLag(ctx, store, lanes, n)
 		s.Lanes = lanes
 	}
 	return s, nil

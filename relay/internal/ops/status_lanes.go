@@ -20,8 +20,17 @@ type Lane struct {
 	OldestWaitingAge float64      `json:"oldest_waiting_age_seconds"`
 }
 
-func describeLanes(ctx context.Context, cfg *config.Config) ([]Lane, error) {
-	props, problems, _ := kafka.Parse(cfg.Kafka.Reveal())
+// KafkaProperties rereads the client properties, because credentials may have been rotated since startup.
+func KafkaProperties(cfg *config.Config) map[string]string {
+	if current, err := cfg.Kafka.Reload(); err == nil {
+		return current
+	}
+	return cfg.Kafka.Reveal()
+}
+
+// DescribeLanes reads the owner and progress of each lane from Kafka.
+func DescribeLanes(ctx context.Context, cfg *config.Config) ([]Lane, error) {
+	props, problems, _ := kafka.Parse(KafkaProperties(cfg))
 	if len(problems) > 0 {
 		return nil, errors.New("no Kafka brokers configured: pass --bootstrap-servers or set kafka.bootstrap.servers")
 	}
@@ -46,9 +55,9 @@ const (
 	lagTimeout = 2 * time.Second
 )
 
-// addLag sets each lane's backlog and its age. It reads from the low watermark to avoid scanning sent rows.
+// AddLaneLag sets each lane's backlog and its age. It reads from the low watermark to avoid scanning sent rows.
 // counts are those of the whole table.
-func addLag(ctx context.Context, store relay.Admin, lanes []Lane, counts relay.Counts) {
+func AddLaneLag(ctx context.Context, store relay.Admin, lanes []Lane, counts relay.Counts) {
 	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
 	defer cancel()
 	filter := relay.Filter{States: []relay.State{relay.StateNew, relay.StateSending, relay.StateFailed}, After: before(lanes), Limit: lagBound}

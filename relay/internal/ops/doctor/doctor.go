@@ -28,7 +28,8 @@ type Options struct {
 	Connect   func(context.Context) (*sql.DB, error) // must not create the database
 	MaxAge    time.Duration                          // of an unsent event or an open transaction
 	InboxOnly bool
-	Ignore    []string // findings to report as notes
+	Ignore    []string         // findings to report as notes
+	Relays    []map[string]any // as in /api/v1/status; fetched from http.listen if nil
 }
 
 type doctor struct {

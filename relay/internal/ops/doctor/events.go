@@ -31,7 +31,10 @@ func (d *doctor) runningRelay(ctx context.Context) {
 	if d.Config.Relay.Claim == relay.ClaimRows {
 		d.Note("order.mode", "relay.claim is rows: several relays, or a crash, can reorder a key; lanes and single cannot")
 	}
-	relays, reason := ops.FetchRelays(ctx, d.Config.HTTP.Listen)
+	relays, reason := d.Relays, ""
+	if relays == nil {
+		relays, reason = ops.FetchRelays(ctx, d.Config.HTTP.Listen)
+	}
 	if d.relays = "relay: " + reason; len(relays) == 0 {
 		d.Skip(d.relays, "duplicates.unmarked")
 	}

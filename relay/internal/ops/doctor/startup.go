@@ -165,7 +165,7 @@ func (d *doctor) overdue(timestamp *string) bool {
 }
 
 func (d *doctor) kafka(ctx context.Context) error {
-	properties, problems, _ := kafka.Parse(d.Config.Kafka.Reveal())
+	properties, problems, _ := kafka.Parse(ops.KafkaProperties(d.Config))
 	if len(problems) > 0 { // loading the configuration rejects all others
 		d.Skip("kafka.bootstrap.servers is not set", "kafka.*")
 		return nil

@@ -1,0 +1,141 @@
+package overview
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/topicread"
+)
+
+const (
+	maxGroups     = 1000 // whose offsets are fetched
+	maxLagRows    = 100
+	maxMarkers    = 32 // a lag up to this may consist of transaction markers alone
+	topicRows     = 200
+	topicsRefresh = 5 * time.Minute
+	lookupTimeout = 3 * time.Second // for lookups that only refine the result
+)
+
+// Consumers lists the groups that have committed offsets on the outbox's topics, largest lag first.
+type Consumers struct {
+	Groups  []GroupLag `json:"groups"`
+	Partial bool       `json:"partial"` // a limit was reached, or some offsets could not be read
+}
+
+// GroupLag is how far one group is behind on one topic.
+type GroupLag struct {
+	Group string `json:"group"`
+	State string `json:"state"` // as Kafka reports it; Empty means no members
+	Topic string `json:"topic"`
+	Lag   int64  `json:"lag"` // in offsets
+}
+
+// topics returns those that the configuration names, this relay has published to, or the newest rows are routed to.
+func (m *Monitor) topics(ctx context.Context) []string {
+	var names []string
+	router := m.o.Config.Router()
+	for _, route := range append(slices.Clip(router.Routes), relay.Route{Topic: router.Default}) {
+		if name, static := route.Topic.Static(); static {
+			names = append(names, name)
+		}
+	}
+	if time.Since(m.topicsRead) > topicsRefresh {
+		ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+		defer cancel()
+		_ = m.withStore(ctx, func(store relay.Admin) error { // the other topics are useful without the database
+			m.topicsRead = time.Now()
+			rows, err := ops.NewestEvents(ctx, store, relay.Filter{Limit: topicRows})
+			for i := range rows {
+				if to, failure := router.Route(&rows[i].Event); failure == nil {
+					names = append(names, to.Topic)
+				}
+			}
+			return err
+		})
+	}
+	return m.o.Traffic.mergeTopics(names)
+}
+
+func (m *Monitor) readConsumers(ctx context.Context) (out Consumers, err error) {
+	topics := m.topics(ctx)
+	err = m.withKafka(ctx, func(client *kgo.Client) (err error) {
+		out, err = consumerLag(ctx, client, topics)
+		return err
+	})
+	return out, err
+}
+
+func consumerLag(ctx context.Context, client *kgo.Client, topics []string) (Consumers, error) {
+	admin := kadm.NewClient(client)
+	listed, err := admin.ListGroups(ctx)
+	if err != nil && len(listed) == 0 {
+		return Consumers{}, fmt.Errorf("list consumer groups: %w", err)
+	}
+	out := Consumers{Groups: []GroupLag{}, Partial: err != nil || len(listed) > maxGroups || len(topics) >= maxTopics}
+	if len(listed) == 0 || len(topics) == 0 {
+		return out, nil
+	}
+	byTopic := map[string][]kadm.FetchOffsetsResponse{}
+	for _, group := range admin.FetchManyOffsets(ctx, listed.Groups()[:min(len(listed), maxGroups)]...) {
+		out.Partial = out.Partial || group.Err != nil
+		for topic := range group.Fetched {
+			if slices.Contains(topics, topic) {
+				byTopic[topic] = append(byTopic[topic], group)
+			}
+		}
+	}
+	probing, cancel := context.WithTimeout(ctx, lookupTimeout)
+	defer cancel()
+	for topic, groups := range byTopic {
+		var extents map[int32]topicread.Extent
+		reader, err := topicread.New(ctx, client, topic)
+		if err == nil {
+			extents, err = reader.Committed(ctx)
+		}
+		if err != nil {
+			out.Partial = true
+			continue
+		}
+		reader.Bytes = 16 << 10
+		for _, group := range groups {
+			lag := GroupLag{Group: group.Group, State: listed[group.Group].State, Topic: topic}
+			for partition, unread := range extents {
+				if offset, ok := group.Fetched.Lookup(topic, partition); ok && offset.Err != nil {
+					out.Partial = true
+				} else {
+					unread.From = max(unread.From, offset.At)
+					lag.Lag += partitionLag(probing, reader, partition, unread)
+				}
+			}
+			out.Groups = append(out.Groups, lag)
+		}
+	}
+	slices.SortFunc(out.Groups, func(a, b GroupLag) int {
+		return cmp.Or(cmp.Compare(b.Lag, a.Lag), cmp.Compare(a.Group, b.Group), cmp.Compare(a.Topic, b.Topic))
+	})
+	if len(out.Groups) > maxLagRows {
+		out.Groups, out.Partial = out.Groups[:maxLagRows], true
+	}
+	return out, nil
+}
+
+var errUnread = errors.New("unread record")
+
+// partitionLag returns 0 if only transaction markers are left. Many clients never commit past them, and would
+// otherwise always seem to be behind.
+func partitionLag(ctx context.Context, reader *topicread.Reader, partition int32, unread topicread.Extent) int64 {
+	lag := unread.To - unread.From
+	if lag <= maxMarkers && reader.Read(ctx, partition, unread, func(*kgo.Record) error { return errUnread }) == nil {
+		return 0
+	}
+	return lag
+}

@@ -1,0 +1,176 @@
+// Package overview samples the state of an outbox for any number of viewers, and assesses its health.
+package overview
+
+import (
+	"context"
+	"database/sql"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/api"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/preflight"
+)
+
+// Options configures a Monitor. All fields are required.
+type Options struct {
+	Config  *config.Config
+	Traffic *Traffic
+	Relay   func() api.RelayStatus
+	// Store returns the running relay's store, which knows where the unsent rows begin.
+	Store   func(context.Context) (relay.Admin, error)
+	Connect func(context.Context) (*sql.DB, error) // see doctor.Options
+}
+
+// Overview is the state of an outbox. Its JSON form is public. Parts that do not apply are nil.
+type Overview struct {
+	Health        Health                    `json:"health"`
+	Relay         api.RelayStatus           `json:"relay"`
+	History       []Point                   `json:"history"`
+	Backlog       *Sample[Backlog]          `json:"backlog"`
+	UnknownStatus *Sample[relay.Count]      `json:"unknown_status"`
+	Kafka         *Sample[struct{}]         `json:"kafka"`
+	Lanes         *Sample[Lanes]            `json:"lanes,omitempty"`
+	Log           *Sample[ops.SourceStatus] `json:"log,omitempty"`
+	Consumers     *Sample[Consumers]        `json:"consumers,omitempty"`
+	Doctor        *Sample[preflight.Report] `json:"doctor,omitempty"`
+}
+
+// Monitor holds the samples. It runs no query unless Totals or Details is being called.
+type Monitor struct {
+	o Options
+
+	backlog   sampler[Backlog]
+	unknown   sampler[relay.Count]
+	kafka     sampler[struct{}]
+	lanes     sampler[Lanes]
+	log       sampler[ops.SourceStatus]
+	consumers sampler[Consumers]
+	doctor    sampler[preflight.Report]
+
+	storeTurn  chan struct{} // the samplers use one of the relay's connections at a time
+	topicsRead time.Time     // used by the consumers query alone
+
+	mu      sync.Mutex // orders the start of queries with Close
+	ctx     context.Context
+	cancel  context.CancelFunc
+	queries sync.WaitGroup
+	reasons []Reason // at the last call of Details
+}
+
+// New returns an idle Monitor.
+func New(o Options) *Monitor {
+	const s = time.Second
+	m := &Monitor{o: o, storeTurn: make(chan struct{}, 1)}
+	m.ctx, m.cancel = context.WithCancel(context.Background())
+	m.backlog = sampler[Backlog]{interval: 3 * s, retry: 3 * s, timeout: 10 * s, query: m.readBacklog}
+	m.unknown = sampler[relay.Count]{interval: 60 * s, retry: 30 * s, timeout: 3 * s, query: m.countUnknown}
+	m.kafka = sampler[struct{}]{interval: 10 * s, retry: 3 * s, timeout: 10 * s, query: m.pingKafka}
+	m.lanes = sampler[Lanes]{interval: 15 * s, retry: 3 * s, timeout: 15 * s, query: m.readLanes}
+	m.log = sampler[ops.SourceStatus]{interval: 15 * s, retry: 10 * s, timeout: 15 * s, query: m.readLog}
+	m.consumers = sampler[Consumers]{interval: 15 * s, retry: 10 * s, timeout: 15 * s, query: m.readConsumers}
+	m.doctor = sampler[preflight.Report]{interval: 300 * s, retry: 30 * s, timeout: 120 * s, query: m.diagnose}
+	return m
+}
+
+// Close cancels the running queries and waits for them.
+func (m *Monitor) Close() {
+	m.mu.Lock()
+	m.cancel()
+	m.mu.Unlock()
+	m.queries.Wait()
+}
+
+// read returns the parts that health depends on.
+func (m *Monitor) read() Overview {
+	lanes, log := m.o.Config.Relay.Claim == relay.ClaimLanes, m.o.Config.LogOnly()
+	m.mu.Lock()
+	m.backlog.refresh(m.ctx, &m.queries)
+	m.unknown.refresh(m.ctx, &m.queries)
+	m.kafka.refresh(m.ctx, &m.queries)
+	if lanes {
+		m.lanes.refresh(m.ctx, &m.queries)
+	}
+	if log {
+		m.log.refresh(m.ctx, &m.queries)
+	}
+	m.mu.Unlock()
+
+	v := Overview{Backlog: m.backlog.await(), UnknownStatus: m.unknown.await(), Kafka: m.kafka.await(),
+		Relay: relayStatus(m.o.Relay()), History: m.o.Traffic.history()}
+	if lanes {
+		v.Lanes = m.lanes.await()
+	}
+	if log {
+		v.Log = m.log.await()
+	}
+	v.Health = assess(&v)
+	return v
+}
+
+// Details returns everything, including names and error texts.
+func (m *Monitor) Details() Overview {
+	v := m.read()
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	if !slices.EqualFunc(m.reasons, v.Health.Reasons, func(a, b Reason) bool { return a.Code == b.Code }) {
+		m.doctor.expire()
+	}
+	m.reasons = v.Health.Reasons
+	m.consumers.refresh(m.ctx, &m.queries)
+	m.doctor.refresh(m.ctx, &m.queries)
+	v.Consumers, v.Doctor = m.consumers.latest(), m.doctor.latest()
+	return v
+}
+
+// Totals returns only numbers and fixed words. It copies what may be shown, so a new field is private by default.
+func (m *Monitor) Totals() Overview {
+	v := m.read()
+	health := Health{Status: v.Health.Status, Reasons: []Reason{}}
+	for _, r := range v.Health.Reasons {
+		health.Reasons = append(health.Reasons, Reason{Code: r.Code, Severity: r.Severity})
+	}
+	r := v.Relay
+	return Overview{
+		Health: health, History: v.History,
+		Relay: api.RelayStatus{State: r.State, InFlightEvents: r.InFlightEvents, InFlightBytes: r.InFlightBytes,
+			LateRecords: r.LateRecords, BlockedKeys: r.BlockedKeys, UnmarkedEvents: r.UnmarkedEvents},
+		Backlog: redact(v.Backlog, whole), UnknownStatus: redact(v.UnknownStatus, whole), Kafka: redact(v.Kafka, whole),
+		Lanes: redact(v.Lanes, func(l Lanes) Lanes { return Lanes{Total: l.Total, Owned: l.Owned, RelayCount: l.RelayCount} }),
+		Log: redact(v.Log, func(s ops.SourceStatus) ops.SourceStatus {
+			return ops.SourceStatus{State: s.State, BehindBytes: s.BehindBytes, RetainedBytes: s.RetainedBytes}
+		}),
+	}
+}
+
+func whole[T any](v T) T { return v }
+
+func redact[T any](s *Sample[T], keep func(T) T) *Sample[T] {
+	if s == nil {
+		return nil
+	}
+	out := &Sample[T]{State: s.State, Age: s.Age, Stale: s.Stale}
+	if s.Value != nil {
+		out.Value = new(keep(*s.Value))
+	}
+	return out
+}
+
+// relayStatus reduces the state to one word. While a relay waits for a server, the state includes the error.
+func relayStatus(s api.RelayStatus) api.RelayStatus {
+	switch s.State {
+	case "polling", "stopped", api.SourceStandby, api.SourceTailing, api.SourceFallback, api.SourceSnapshot, api.SourceLost:
+		return s
+	}
+	if cause, ok := strings.CutPrefix(s.State, "waiting for Kafka: "); ok {
+		s.KafkaTrouble = cause
+	} else if cause, ok := strings.CutPrefix(s.State, "waiting for the database: "); ok {
+		s.DatabaseTrouble = cause
+	}
+	s.State = "starting"
+	return s
+}

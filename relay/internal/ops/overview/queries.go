@@ -1,0 +1,166 @@
+package overview
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/ops/doctor"
+	"github.com/postrider/postrider/relay/internal/preflight"
+	"github.com/postrider/postrider/relay/kafka"
+)
+
+const countBound = 10_000
+
+// Backlog counts the unsent events of the whole table; in log-only mode, of the parked table.
+type Backlog struct {
+	Pending          relay.Count `json:"pending"` // NEW, SENDING and FAILED
+	Failed           relay.Count `json:"failed"`
+	Dead             relay.Count `json:"dead"`
+	BlockedKeys      relay.Count `json:"blocked_keys"`
+	OldestPendingAge float64     `json:"oldest_pending_age_seconds"`
+
+	counts relay.Counts
+}
+
+// Lanes says which relays share the outbox.
+type Lanes struct {
+	Total      int        `json:"total"`
+	Owned      int        `json:"owned"`
+	RelayCount int        `json:"relay_count"`
+	Relays     []Owner    `json:"relays,omitempty"`
+	Lanes      []ops.Lane `json:"lanes,omitempty"`
+}
+
+// Owner is a relay that owns at least one lane.
+type Owner struct {
+	Name  string `json:"name"`
+	Host  string `json:"host"`
+	Lanes int    `json:"lanes"`
+}
+
+func (m *Monitor) withStore(ctx context.Context, f func(relay.Admin) error) error {
+	select {
+	case m.storeTurn <- struct{}{}:
+		defer func() { <-m.storeTurn }()
+	case <-ctx.Done():
+		return ctx.Err()
+	}
+	store, err := m.o.Store(ctx)
+	if err != nil {
+		return err
+	}
+	return f(store)
+}
+
+// withKafka connects for each query, so that no connection outlives the last viewer.
+func (m *Monitor) withKafka(ctx context.Context, f func(*kgo.Client) error) error {
+	properties, problems, _ := kafka.Parse(ops.KafkaProperties(m.o.Config))
+	if len(problems) > 0 {
+		return fmt.Errorf("kafka.%s: %s", problems[0].Property, problems[0].Reason)
+	}
+	cluster, err := kafka.NewCluster(properties, kafka.Options{})
+	if err != nil {
+		return err
+	}
+	defer cluster.Close()
+	client, err := cluster.Client(kgo.WithContext(ctx), kgo.DisableClientMetrics(), kgo.RetryTimeout(3*time.Second))
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	return f(client)
+}
+
+// pingKafka asks all bootstrap servers at once, so that a silent one does not use up the timeout.
+func (m *Monitor) pingKafka(ctx context.Context) (struct{}, error) {
+	return struct{}{}, m.withKafka(ctx, func(client *kgo.Client) (err error) {
+		seeds := client.SeedBrokers()
+		results := make(chan error, len(seeds))
+		for _, seed := range seeds {
+			m.queries.Go(func() {
+				_, err := seed.Request(ctx, kmsg.NewPtrApiVersionsRequest())
+				results <- err
+			})
+		}
+		for range seeds {
+			if err = <-results; err == nil {
+				break
+			}
+		}
+		return err
+	})
+}
+
+func (m *Monitor) readBacklog(ctx context.Context) (Backlog, error) {
+	var n relay.Counts
+	err := m.withStore(ctx, func(store relay.Admin) (err error) {
+		n, err = store.Counts(ctx, countBound)
+		return err
+	})
+	pending := relay.Count{Value: n.New.Value + n.Sending.Value + n.Failed.Value, Exact: n.New.Exact && n.Sending.Exact && n.Failed.Exact}
+	return Backlog{Pending: pending, Failed: n.Failed, Dead: n.Dead, BlockedKeys: n.BlockedKeys,
+		OldestPendingAge: n.OldestPendingAge.Seconds(), counts: n}, err
+}
+
+func (m *Monitor) countUnknown(ctx context.Context) (n relay.Count, err error) {
+	m.backlog.await() // the backlog gets the connection first
+	err = m.withStore(ctx, func(store relay.Admin) (err error) {
+		if counter, ok := store.(relay.UnknownCounter); ok {
+			n, err = counter.CountUnknown(ctx)
+		}
+		return err
+	})
+	return n, err
+}
+
+func (m *Monitor) readLanes(ctx context.Context) (Lanes, error) {
+	lanes, err := ops.DescribeLanes(ctx, m.o.Config)
+	if err != nil {
+		return Lanes{}, err
+	}
+	if backlog := m.backlog.await(); backlog.Value != nil && !backlog.Stale {
+		_ = m.withStore(ctx, func(store relay.Admin) error { // the owners are useful without the database
+			ops.AddLaneLag(ctx, store, lanes, backlog.Value.counts)
+			return nil
+		})
+	}
+	out := Lanes{Total: len(lanes), Lanes: lanes}
+	for _, l := range lanes {
+		if l.Relay == "" {
+			m.lanes.expire() // usually a rebalance, which is soon over
+			continue
+		}
+		i := slices.IndexFunc(out.Relays, func(o Owner) bool { return o.Name == l.Relay && o.Host == l.Host })
+		if i < 0 {
+			i, out.Relays = len(out.Relays), append(out.Relays, Owner{Name: l.Relay, Host: l.Host})
+		}
+		out.Relays[i].Lanes++
+		out.Owned++
+	}
+	slices.SortStableFunc(out.Relays, func(a, b Owner) int { return cmp.Compare(a.Name, b.Name) })
+	out.RelayCount = len(out.Relays)
+	return out, nil
+}
+
+func (m *Monitor) readLog(ctx context.Context) (ops.SourceStatus, error) {
+	return ops.ShowSource(ctx, m.o.Config)
+}
+
+func (m *Monitor) diagnose(ctx context.Context) (preflight.Report, error) {
+	o := doctor.Options{Config: m.o.Config, Connect: m.o.Connect, MaxAge: delayedAfter}
+	status, err := json.Marshal([]any{m.o.Relay()})
+	if err := cmp.Or(err, json.Unmarshal(status, &o.Relays)); err != nil {
+		return preflight.Report{}, err
+	}
+	report, err := doctor.Run(ctx, o)
+	return *report, err
+}

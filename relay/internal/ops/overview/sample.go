@@ -1,0 +1,135 @@
+package overview
+
+import (
+	"context"
+	"fmt"
+	"sync"
+	"time"
+)
+
+// The states of a Sample.
+const (
+	Loading = "loading"
+	OK      = "ok"
+	Failed  = "failed"
+)
+
+// Sample is the latest result of one query. Value is shared between viewers and must not be changed.
+type Sample[T any] struct {
+	State string  `json:"state"`
+	Age   float64 `json:"age_seconds"`
+	Stale bool    `json:"stale"` // left from an earlier visit; a refresh has started
+	Error string  `json:"error,omitempty"`
+	Value *T      `json:"value"` // nil unless State is OK
+}
+
+func (s *Sample[T]) pending() bool { return s != nil && (s.State == Loading || s.Stale) }
+
+func (s *Sample[T]) failed() bool { return s != nil && s.State == Failed }
+
+func (s *Sample[T]) value() *T {
+	if s == nil {
+		return nil
+	}
+	return s.Value
+}
+
+const (
+	// A query rests for restFactor times its duration, up to maxStretch intervals, so a slow server is asked less often.
+	restFactor = 50
+	maxStretch = 6
+	// firstWait lets quick queries fill the first view. It counts from the start of the query, not from each request.
+	firstWait = 150 * time.Millisecond
+)
+
+// sampler caches a query and runs at most one at a time, in the background and only on demand.
+type sampler[T any] struct {
+	interval time.Duration
+	retry    time.Duration // replaces interval after a failure or a call of expire
+	timeout  time.Duration
+	query    func(context.Context) (T, error)
+
+	mu             sync.Mutex
+	value          *T
+	err            error
+	started, ended time.Time
+	rest           time.Duration
+	expired        bool
+	running        chan struct{} // closed when the query ends; nil if there is none
+}
+
+func (s *sampler[T]) due() time.Time {
+	if s.err != nil || s.expired {
+		return s.ended.Add(max(s.retry, s.rest))
+	}
+	return s.ended.Add(max(s.interval, s.rest))
+}
+
+// expire brings the next refresh forward, because the value is probably outdated.
+func (s *sampler[T]) expire() {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.expired = true
+}
+
+// refresh starts the query if it is due.
+func (s *sampler[T]) refresh(ctx context.Context, queries *sync.WaitGroup) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.running != nil || ctx.Err() != nil || time.Now().Before(s.due()) {
+		return
+	}
+	s.running, s.started, s.expired = make(chan struct{}), time.Now(), false
+	queries.Go(func() {
+		value, err := s.run(ctx)
+		s.mu.Lock()
+		defer s.mu.Unlock()
+		s.value, s.err, s.ended, s.rest = nil, err, time.Now(), 0
+		if err == nil {
+			s.value, s.rest = &value, min(restFactor*s.ended.Sub(s.started), maxStretch*s.interval)
+		}
+		close(s.running)
+		s.running = nil
+	})
+}
+
+func (s *sampler[T]) run(ctx context.Context) (value T, err error) {
+	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	defer cancel()
+	defer func() {
+		if p := recover(); p != nil { // viewing a page must never stop the relay
+			err = fmt.Errorf("internal error: %v", p)
+		}
+	}()
+	if value, err = s.query(ctx); err != nil && ctx.Err() != nil {
+		err = fmt.Errorf("no response within %s: %w", s.timeout, err)
+	}
+	return value, err
+}
+
+func (s *sampler[T]) latest() *Sample[T] {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.ended.IsZero() {
+		return &Sample[T]{State: Loading}
+	}
+	out := &Sample[T]{State: OK, Value: s.value, Age: time.Since(s.ended).Round(time.Millisecond).Seconds(), Stale: time.Since(s.due()) > 2*s.timeout}
+	if s.err != nil {
+		out.State, out.Error = Failed, s.err.Error()
+	}
+	return out
+}
+
+// await is latest, but waits briefly if there is nothing current to show.
+func (s *sampler[T]) await() *Sample[T] {
+	s.mu.Lock()
+	running, limit := s.running, s.started.Add(firstWait)
+	s.mu.Unlock()
+	if running != nil && s.latest().pending() {
+		select {
+		case <-running:
+		case <-time.After(time.Until(limit)):
+		}
+	}
+	return s.latest()
+}
