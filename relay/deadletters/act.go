@@ -35,6 +35,8 @@ type Act struct {
 	DryRun bool
 	// Seen keeps an act to letters that a dry run could see: its Result.Seen. Nil: all.
 	Seen map[int32]int64
+	// Progress, if set, is called after each batch with the number of records done so far.
+	Progress func(done int)
 }
 
 // saw says whether a letter was there when the act was decided on.
@@ -173,6 +175,9 @@ func (t *Topic) run(ctx context.Context, act Act) (Result, error) {
 	for _, batch := range batches(p.stubs) {
 		done, err := w.act(ctx, r, batch, act)
 		res.Done += done
+		if act.Progress != nil {
+			act.Progress(res.Done)
+		}
 		if err != nil {
 			return res, err
 		}

@@ -37,10 +37,6 @@ type letterFlags struct {
 	limit        int
 }
 
-// letterClasses are those of a consumer's letters; the relay's own have others.
-var letterClasses = []string{string(consumer.ClassPermanent), string(consumer.ClassRetriable), string(consumer.ClassPanic),
-	string(consumer.ClassUndecodable), string(consumer.ClassNoID), string(consumer.ClassBehind)}
-
 func (f *letterFlags) registerTopic(cmd *cobra.Command) {
 	fl := cmd.Flags()
 	fl.StringVar(&f.group, "group", "", "consumer group")
@@ -53,7 +49,7 @@ func (f *letterFlags) register(cmd *cobra.Command, limit int) {
 	fl.StringVar(&f.filter.Type, "type", "", "filter by event type")
 	fl.StringVar(&f.filter.Key, "key", "", "filter by message key")
 	fl.StringVar(&f.filter.Topic, "origin", "", "filter by original topic")
-	fl.StringVar(&f.filter.Class, "class", "", "filter by failure class: "+strings.Join(letterClasses, ", "))
+	fl.StringVar(&f.filter.Class, "class", "", "filter by failure class: "+strings.Join(ops.DeadLetterClasses, ", "))
 	fl.Var(duration.NewValue(&f.since, 0), "since", "maximum age by the local clock, such as 7d")
 	fl.IntVar(&f.limit, "limit", limit, "maximum number of records")
 }
@@ -68,8 +64,8 @@ func (f *letterFlags) read(ids []string) (deadletters.Filter, error) {
 	if f.limit < 1 {
 		return out, &usageError{thing: "--limit", reason: "must be at least 1"}
 	}
-	if c := f.filter.Class; f.group != "" && c != "" && !slices.Contains(letterClasses, c) {
-		return out, &usageError{thing: "--class", reason: fmt.Sprintf("unknown class %q", c), next: "use " + strings.Join(letterClasses, ", ")}
+	if c := f.filter.Class; f.group != "" && c != "" && !slices.Contains(ops.DeadLetterClasses, c) {
+		return out, &usageError{thing: "--class", reason: fmt.Sprintf("unknown class %q", c), next: "use " + strings.Join(ops.DeadLetterClasses, ", ")}
 	}
 	if f.since < 0 {
 		return out, &usageError{thing: "--since", reason: "cannot be negative", next: "use a duration such as 24h"}
@@ -105,47 +101,6 @@ func (c *cli) withLetters(ctx context.Context, f *letterFlags, do func(*config.C
 	})
 }
 
-// letterDocument is one letter in the JSON that scripts rely on.
-type letterDocument struct {
-	Letter    string  `json:"letter"` // PARTITION:OFFSET in the dead-letter topic
-	EventID   *string `json:"event_id"`
-	EventType *string `json:"event_type"`
-	Key       *string `json:"message_key"`
-	Group     *string `json:"group"`
-	Topic     *string `json:"topic"`
-	Partition *int32  `json:"partition"`
-	Offset    *int64  `json:"offset"`
-	Class     string  `json:"class"`
-	Code      *string `json:"code,omitempty"`
-	Reason    *string `json:"reason"`
-	Attempts  int     `json:"attempts"`
-	First     *string `json:"first_attempt_at"`
-	Last      *string `json:"last_attempt_at"`
-	Written   *string `json:"written_at"`
-	Bytes     int     `json:"payload_bytes"`
-	Tombstone bool    `json:"tombstone"`
-	Withheld  bool    `json:"withheld,omitempty"`
-	State     string  `json:"state"`
-	By        *string `json:"closed_by,omitempty"`
-	At        *string `json:"closed_at,omitempty"`
-}
-
-func letterDoc(l *deadletters.Letter) letterDocument {
-	d := letterDocument{
-		Letter: l.Position.String(), EventID: ops.NullString(l.EventID), EventType: ops.NullString(l.Type), Group: ops.NullString(l.Group), Topic: ops.NullString(l.Topic),
-		Class: l.Class, Code: ops.NullString(l.Code), Reason: ops.NullString(l.Reason), Attempts: l.Attempts, First: ops.NullTime(l.First), Last: ops.NullTime(l.Last),
-		Written: ops.NullTime(l.Time), Bytes: l.Size, Tombstone: l.Tombstone, Withheld: l.Withheld, State: string(l.State), By: ops.NullString(l.By), At: ops.NullTime(l.At),
-	}
-	if l.Key != nil {
-		key := string(l.Key)
-		d.Key = &key
-	}
-	if l.OriginOffset >= 0 {
-		d.Partition, d.Offset = &l.OriginPartition, &l.OriginOffset
-	}
-	return d
-}
-
 func lettersListCommand(c *cli) *cobra.Command {
 	var f letterFlags
 	var all bool
@@ -176,16 +131,8 @@ func lettersListCommand(c *cli) *cobra.Command {
 	return cmd
 }
 
-func letterDocs(letters []deadletters.Letter) []letterDocument {
-	docs := make([]letterDocument, len(letters))
-	for i := range letters {
-		docs[i] = letterDoc(&letters[i])
-	}
-	return docs
-}
-
 func (c *cli) printLetters(topic string, letters []deadletters.Letter, all int) error {
-	err := c.print(letterDocs(letters), func(t *table) { c.drawLetters(t, letters) })
+	err := c.print(ops.DeadLettersOf(letters), func(t *table) { c.drawLetters(t, letters) })
 	switch {
 	case err != nil:
 	case all == 0:
@@ -200,7 +147,7 @@ func (c *cli) drawLetters(t *table, letters []deadletters.Letter) {
 	t.header("POSITION", "EVENT ID", "TYPE", "KEY", "CLASS", "ATTEMPTS", "LAST ATTEMPT", "STATE", "ORIGIN", "REASON")
 	for i := range letters {
 		l := &letters[i]
-		d := letterDoc(l)
+		d := ops.DeadLetterOf(l)
 		t.row(d.Letter, deref(d.EventID), deref(d.EventType), deref(d.Key), d.Class, d.Attempts, lastTry(l), d.State,
 			origin(l), c.fit(deref(d.Reason)))
 	}
@@ -258,9 +205,9 @@ func lettersShowCommand(c *cli) *cobra.Command {
 func (c *cli) showLetter(cfg *config.Config, found []deadletters.Full, payload bool) error {
 	l := &found[len(found)-1]
 	doc := struct {
-		letterDocument
+		ops.DeadLetter
 		contents
-	}{letterDocument: letterDoc(&l.Letter)}
+	}{DeadLetter: ops.DeadLetterOf(&l.Letter)}
 	if payload {
 		doc.contents = contentsOf(ops.MaskDeadLetter(cfg, l))
 		for _, h := range l.Headers {
@@ -275,7 +222,7 @@ func (c *cli) showLetter(cfg *config.Config, found []deadletters.Full, payload b
 }
 
 func drawLetter(t *table, l *deadletters.Full, payload bool, text string) {
-	d := letterDoc(&l.Letter)
+	d := ops.DeadLetterOf(&l.Letter)
 	t.row("position", d.Letter)
 	t.row("event id", deref(d.EventID))
 	t.row("type", deref(d.EventType))

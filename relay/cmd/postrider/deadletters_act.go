@@ -115,14 +115,14 @@ type actDocument struct {
 	Done    int              `json:"done"` // 0 in a dry run
 	Topics  []string         `json:"topics"`
 	DryRun  bool             `json:"dry_run"`
-	Letters []letterDocument `json:"letters,omitzero"` // a dry run's: what would be done
+	Letters []ops.DeadLetter `json:"letters,omitzero"` // a dry run's: what would be done
 }
 
 func (a *letterAct) print(c *cli, res deadletters.Result) error {
 	doc := actDocument{Done: res.Done, Topics: append([]string{}, res.Topics...), DryRun: a.act.DryRun}
 	line := letters(res.Done) + " "
 	if a.act.DryRun {
-		doc.Done, doc.Letters = 0, letterDocs(res.Letters)
+		doc.Done, doc.Letters = 0, ops.DeadLettersOf(res.Letters)
 		line += "would be "
 	}
 	line += string(a.act.Do)

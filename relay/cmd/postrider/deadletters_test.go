@@ -41,7 +41,7 @@ func TestDeadLetters_Walk(t *testing.T) {
 
 	code, out, errOut := d.do(t, "deadletters", "list", "--group", "points", "-o", "json")
 	require.Zero(t, code, errOut)
-	var docs []letterDocument
+	var docs []ops.DeadLetter
 	require.NoError(t, json.Unmarshal([]byte(out), &docs))
 	require.Len(t, docs, 3)
 	require.Equal(t, "a", *docs[0].EventID)

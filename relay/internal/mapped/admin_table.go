@@ -120,14 +120,14 @@ func (a adminTable) DeadBefore(cutoff time.Time, rowIsOld string) string {
 	return fmt.Sprintf("(%s OR %s) AND coalesce(%s < %d, %s)", a.State(relay.StateDiscarded), unblocked, a.withCompanion("c.updated_at"), cutoff.UnixMicro(), rowIsOld)
 }
 
-func (a adminTable) CountKeys(ctx context.Context, ids []string) (int, error) {
-	keys := map[string]bool{}
+func (a adminTable) CountKeys(ctx context.Context, ids []string) (map[string]int64, error) {
+	keys := map[string]int64{}
 	err := a.eachRow(ctx, asRowIDs(ids), keyFields, func(r *row) {
 		if r.Key != nil {
-			keys[*r.Key] = true
+			keys[*r.Key]++
 		}
 	})
-	return len(keys), err
+	return keys, err
 }
 
 func (a adminTable) Read(ctx context.Context, ids []string) (events []relay.EventRow, err error) {

@@ -85,7 +85,7 @@ func (a *Admin) blockedKeys(ctx context.Context, bound int) (relay.Count, error)
 			return relay.Count{}, err
 		}
 		keys, err := a.Mapped.CountKeys(ctx, ids)
-		return relay.Count{Value: int64(min(keys, bound)), Exact: len(ids) <= bound}, err
+		return relay.Count{Value: int64(min(len(keys), bound)), Exact: len(ids) <= bound}, err
 	}
 	from, err := a.rareSource(ctx)
 	if err != nil {

@@ -21,7 +21,8 @@ type Mapped interface {
 	Candidates(ctx context.Context, f relay.Filter) (string, error)
 	// Read returns the rows that exist, with payloads, in any order.
 	Read(ctx context.Context, ids []string) ([]relay.EventRow, error)
-	CountKeys(ctx context.Context, ids []string) (int, error)
+	// CountKeys returns how many of the rows each key has.
+	CountKeys(ctx context.Context, ids []string) (map[string]int64, error)
 
 	// These change the rows among ids that meet the condition, and return their number.
 	Retry(ctx context.Context, ids []string, condition string) (int64, error)

@@ -1,0 +1,69 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"maps"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
+)
+
+const topicSample = 1000
+
+// OutboxTopics returns a test for the outbox's topics: those that the configuration names, those of the newest
+// rows, and those given. Templates are not used as patterns, which could match other services' topics.
+// If the table cannot be read, the test still covers the rest.
+func OutboxTopics(ctx context.Context, cfg *config.Config, store relay.Admin, published ...string) (func(topic string) bool, error) {
+	router, topics := cfg.Router(), map[string]bool{}
+	for _, name := range published {
+		topics[name] = true
+	}
+	for _, route := range append([]relay.Route{{Topic: router.Default}}, router.Routes...) {
+		if name, ok := route.Topic.Static(); ok {
+			topics[name] = true
+		}
+	}
+	rows, err := NewestEvents(ctx, store, relay.Filter{Limit: topicSample})
+	for i := range rows {
+		if to, failure := router.Route(&rows[i].Event); failure == nil {
+			topics[to.Topic] = true
+		}
+	}
+	return func(topic string) bool { return topics[topic] }, err
+}
+
+// ConsumerGroup is a group with committed offsets in the outbox's topics.
+type ConsumerGroup struct {
+	Name    string
+	Topics  []string             // sorted; only the outbox's
+	Offsets kadm.OffsetResponses // in Topics
+}
+
+// ConsumerGroups returns, by name, the groups that read the outbox's topics and that this user may describe.
+// With an error, it returns those that it could read.
+func ConsumerGroups(ctx context.Context, admin *kadm.Client, isOutboxTopic func(string) bool) (groups []ConsumerGroup, err error) {
+	listed, err := admin.ListGroups(ctx)
+	names := listed.Groups()
+	offsets := admin.FetchManyOffsets(ctx, names...)
+	for _, name := range names {
+		o := offsets[name]
+		if !errors.Is(o.Err, kerr.GroupAuthorizationFailed) && !errors.Is(o.Err, kerr.GroupIDNotFound) {
+			err = cmp.Or(err, o.Err)
+		}
+		maps.DeleteFunc(o.Fetched, func(topic string, _ map[int32]kadm.OffsetResponse) bool { return !isOutboxTopic(topic) })
+		if len(o.Fetched) > 0 {
+			groups = append(groups, ConsumerGroup{name, slices.Sorted(maps.Keys(o.Fetched)), o.Fetched})
+		}
+	}
+	if err != nil {
+		err = fmt.Errorf("list consumer groups: %w", err)
+	}
+	return groups, err
+}

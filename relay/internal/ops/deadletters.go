@@ -1,0 +1,61 @@
+package ops
+
+import (
+	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/relay/deadletters"
+)
+
+// DeadLetterClasses are the failure classes of consumers' records; the relay's own have others.
+var DeadLetterClasses = []string{string(consumer.ClassPermanent), string(consumer.ClassRetriable), string(consumer.ClassPanic),
+	string(consumer.ClassUndecodable), string(consumer.ClassNoID), string(consumer.ClassBehind)}
+
+// DeadLetter is the public JSON form of a dead-letter record, without payload and headers.
+type DeadLetter struct {
+	Letter    string  `json:"letter"` // PARTITION:OFFSET in the dead-letter topic
+	EventID   *string `json:"event_id"`
+	EventType *string `json:"event_type"`
+	Key       *string `json:"message_key"`
+	Group     *string `json:"group"`
+	Topic     *string `json:"topic"`
+	Partition *int32  `json:"partition"`
+	Offset    *int64  `json:"offset"`
+	Class     string  `json:"class"`
+	Code      *string `json:"code,omitempty"`
+	Reason    *string `json:"reason"`
+	Attempts  int     `json:"attempts"`
+	First     *string `json:"first_attempt_at"`
+	Last      *string `json:"last_attempt_at"`
+	Written   *string `json:"written_at"`
+	Bytes     int     `json:"payload_bytes"`
+	Tombstone bool    `json:"tombstone"`
+	Withheld  bool    `json:"withheld,omitempty"`
+	State     string  `json:"state"`
+	By        *string `json:"closed_by,omitempty"`
+	At        *string `json:"closed_at,omitempty"`
+}
+
+// DeadLetterOf converts a record to its JSON form.
+func DeadLetterOf(l *deadletters.Letter) DeadLetter {
+	d := DeadLetter{
+		Letter: l.Position.String(), EventID: NullString(l.EventID), EventType: NullString(l.Type), Group: NullString(l.Group), Topic: NullString(l.Topic),
+		Class: l.Class, Code: NullString(l.Code), Reason: NullString(l.Reason), Attempts: l.Attempts, First: NullTime(l.First), Last: NullTime(l.Last),
+		Written: NullTime(l.Time), Bytes: l.Size, Tombstone: l.Tombstone, Withheld: l.Withheld, State: string(l.State), By: NullString(l.By), At: NullTime(l.At),
+	}
+	if l.Key != nil {
+		key := string(l.Key)
+		d.Key = &key
+	}
+	if l.OriginOffset >= 0 {
+		d.Partition, d.Offset = &l.OriginPartition, &l.OriginOffset
+	}
+	return d
+}
+
+// DeadLettersOf converts records to their JSON form.
+func DeadLettersOf(letters []deadletters.Letter) []DeadLetter {
+	docs := make([]DeadLetter, len(letters))
+	for i := range letters {
+		docs[i] = DeadLetterOf(&letters[i])
+	}
+	return docs
+}

@@ -1,0 +1,148 @@
+package ops
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/deadletters"
+)
+
+// deadLetterWindow bounds the records that one listing holds.
+const deadLetterWindow = 10_000
+
+// GroupDeadLetters gives access to those dead-letter records of a group that came from the outbox's topics.
+// The group may also read other services' topics, whose records stay out of reach.
+type GroupDeadLetters struct {
+	ConsumerGroup
+	Clients deadletters.Clients
+}
+
+// DeadLetterPage is part of a listing, oldest first.
+type DeadLetterPage struct {
+	Letters []DeadLetter `json:"letters"`
+	Total   relay.Count  `json:"total"`          // on this page and later ones
+	Origins []string     `json:"origins"`        // the topics that those came from
+	Next    string       `json:"next,omitempty"` // the cursor of the next page
+	NoTopic bool         `json:"topic_missing"`
+}
+
+func (g GroupDeadLetters) open() (*deadletters.Topic, error) {
+	return deadletters.New(g.Clients, deadletters.TopicOf(g.Name))
+}
+
+func (g GroupDeadLetters) covers(l *deadletters.Letter) bool {
+	return l.Group == g.Name && slices.Contains(g.Topics, l.Topic)
+}
+
+func (g GroupDeadLetters) narrow(f deadletters.Filter) deadletters.Filter {
+	if f.Group = g.Name; f.Topic == "" && len(g.Topics) == 1 {
+		f.Topic = g.Topics[0]
+	}
+	return f
+}
+
+// deadLetterCursor is a record's time, partition and offset: the order of a listing.
+type deadLetterCursor [3]int64
+
+const deadLetterCursorFormat = "%d:%d:%d"
+
+func (c deadLetterCursor) String() string {
+	return fmt.Sprintf(deadLetterCursorFormat, c[0], c[1], c[2])
+}
+
+// List returns up to limit records after a cursor, which is empty for the first page.
+func (g GroupDeadLetters) List(ctx context.Context, f deadletters.Filter, after string, limit int) (DeadLetterPage, error) {
+	page := DeadLetterPage{Letters: []DeadLetter{}, Origins: []string{}}
+	var last deadLetterCursor
+	if after != "" {
+		if _, err := fmt.Sscanf(after, deadLetterCursorFormat, &last[0], &last[1], &last[2]); err != nil || last.String() != after {
+			return page, &relay.SetupError{Kind: relay.SetupUsage, Thing: "after", Reason: "is not a cursor", Fix: "pass next from the previous page"}
+		}
+		f.Since = time.UnixMilli(last[0])
+	}
+	topic, err := g.open()
+	if err != nil {
+		return page, err
+	}
+	defer topic.Close()
+	letters, all, err := topic.List(ctx, g.narrow(f), deadLetterWindow)
+	page.NoTopic = errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.InvalidTopicException)
+	if err != nil && !page.NoTopic {
+		return page, err
+	}
+	for i := range letters {
+		l := &letters[i]
+		at := deadLetterCursor{l.Time.UnixMilli(), int64(l.Position.Partition), l.Position.Offset}
+		if after != "" && slices.Compare(at[:], last[:]) <= 0 {
+			continue
+		}
+		if len(page.Letters) < limit {
+			last = at
+		}
+		if g.covers(l) {
+			page.add(l, limit)
+		}
+	}
+	if page.Total.Exact = all == len(letters); !page.Total.Exact || page.Total.Value > int64(limit) {
+		page.Next = last.String()
+	}
+	return page, nil
+}
+
+func (p *DeadLetterPage) add(l *deadletters.Letter, limit int) {
+	p.Total.Value++
+	if len(p.Letters) < limit {
+		p.Letters = append(p.Letters, DeadLetterOf(l))
+	}
+	if !slices.Contains(p.Origins, l.Topic) {
+		p.Origins = append(p.Origins, l.Topic)
+	}
+}
+
+// Get returns the record at PARTITION:OFFSET, or the newest record of an event id.
+func (g GroupDeadLetters) Get(ctx context.Context, id string) (*deadletters.Full, error) {
+	topic, err := g.open()
+	if err != nil {
+		return nil, err
+	}
+	defer topic.Close()
+	found, err := topic.Get(ctx, id)
+	if setup := relay.AsSetup(err); err != nil && (setup == nil || setup.Kind != relay.SetupNotFound) {
+		return nil, err
+	}
+	for i := range slices.Backward(found) {
+		if g.covers(&found[i].Letter) {
+			return &found[i], nil
+		}
+	}
+	return nil, &relay.SetupError{Kind: relay.SetupNotFound, Thing: "dead-letter record " + id, Reason: "not found for group " + g.Name,
+		Fix: "check the group's list; old records expire with the topic's retention"}
+}
+
+// Restrict limits an act to the group and to one of the outbox's topics.
+func (g GroupDeadLetters) Restrict(cfg *config.Config, act deadletters.Act) (deadletters.Act, error) {
+	act.Filter, act.FieldRules = g.narrow(act.Filter), len(cfg.Protect.Rules) > 0
+	if !slices.Contains(g.Topics, act.Filter.Topic) {
+		return act, &relay.SetupError{Kind: relay.SetupUsage, Thing: "origin", Reason: "must be a topic of this outbox that the group reads",
+			Fix: "use " + strings.Join(g.Topics, " or ")}
+	}
+	return act, nil
+}
+
+// Run carries out an act that Restrict returned.
+func (g GroupDeadLetters) Run(ctx context.Context, act deadletters.Act) (deadletters.Result, error) {
+	topic, err := g.open()
+	if err != nil {
+		return deadletters.Result{}, err
+	}
+	defer topic.Close()
+	return topic.Run(ctx, act)
+}

@@ -1,0 +1,142 @@
+package ops
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/postrider/postrider/relay"
+)
+
+const (
+	failureSample = 1000 // rows read from each end
+	maxCauses     = 50
+	maxExamples   = 3
+)
+
+// Cause is a group of failed and dead events with the same kind of error.
+type Cause struct {
+	// Match, as relay.Filter.Error, selects the group among failed and dead events.
+	// It is empty for events without an error, which no filter selects.
+	Match    string      `json:"match,omitempty"`
+	Code     string      `json:"code,omitempty"` // empty if another program wrote the error
+	Topic    string      `json:"topic,omitempty"`
+	Message  string      `json:"message"` // of the oldest event
+	Remedy   string      `json:"remedy,omitempty"`
+	Failed   relay.Count `json:"failed"`
+	Dead     relay.Count `json:"dead"`
+	Examples []Event     `json:"examples"` // the oldest events
+}
+
+// FailureCauses groups failed and dead events by cause, largest group first. It reads the oldest and the newest
+// of them, so that one large incident does not hide the next, and reports whether the result is complete.
+func FailureCauses(ctx context.Context, store relay.Admin) (causes []Cause, complete bool, err error) {
+	f := relay.Filter{States: []relay.State{relay.StateFailed, relay.StateDead}, Limit: failureSample}
+	rows, err := store.List(ctx, f)
+	if err != nil {
+		return nil, false, err
+	}
+	if complete = len(rows) < failureSample; !complete {
+		newest, err := NewestEvents(ctx, store, f)
+		if err != nil {
+			return nil, false, err
+		}
+		seen := map[relay.RowID]bool{}
+		for i := range rows {
+			seen[rows[i].Row] = true
+		}
+		newest = slices.DeleteFunc(newest, func(r relay.EventRow) bool { return seen[r.Row] })
+		slices.Reverse(newest)
+		rows, complete = append(rows, newest...), len(newest) < failureSample
+	}
+	causes = groupByCause(rows, complete)
+	return causes[:min(len(causes), maxCauses)], complete && len(causes) <= maxCauses, nil
+}
+
+// groupByCause counts rows the way the filter selects them, by substring. A group therefore absorbs those whose
+// match contains its own.
+func groupByCause(rows []relay.EventRow, exact bool) []Cause {
+	found := map[string]Cause{}
+	for i := range slices.Backward(rows) {
+		c := parseCause(rows[i].LastError)
+		found[c.Match] = c
+	}
+	causes := []Cause{}
+	for _, match := range slices.SortedFunc(maps.Keys(found), func(a, b string) int { return len(a) - len(b) }) {
+		if slices.ContainsFunc(causes, func(c Cause) bool { return c.includes(match) }) {
+			continue
+		}
+		c := found[match]
+		c.Failed.Exact, c.Dead.Exact = exact, exact
+		for i := range rows {
+			if c.includes(rows[i].LastError) {
+				c.add(&rows[i])
+			}
+		}
+		causes = append(causes, c)
+	}
+	slices.SortFunc(causes, func(a, b Cause) int {
+		return cmp.Or(cmp.Compare(b.Dead.Value+b.Failed.Value, a.Dead.Value+a.Failed.Value), cmp.Compare(a.Match, b.Match))
+	})
+	return causes
+}
+
+func (c *Cause) includes(lastError string) bool {
+	if c.Match == "" {
+		return strings.TrimSpace(lastError) == ""
+	}
+	return strings.Contains(lastError, c.Match)
+}
+
+func (c *Cause) add(row *relay.EventRow) {
+	if row.State == relay.StateDead {
+		c.Dead.Value++
+	} else {
+		c.Failed.Value++
+	}
+	if len(c.Examples) < maxExamples {
+		c.Examples = append(c.Examples, EventOf(row))
+	}
+}
+
+var (
+	// relayError matches the start of relay.Failure.Error.
+	relayError = regexp.MustCompile(`^(\[[a-z]+\] ([A-Z0-9_]+):)(?: topic ([\w.-]+):)?`)
+	// foreignError matches the first line of another program's error, up to where ids and sizes make it unique.
+	foreignError = regexp.MustCompile(`^[^\r\n]{0,20}[^\r\n0-9]{0,180}`)
+)
+
+func parseCause(lastError string) Cause {
+	text := strings.TrimSpace(lastError)
+	m := relayError.FindStringSubmatch(text)
+	if m == nil {
+		return Cause{Match: strings.TrimSpace(foreignError.FindString(text)), Message: text}
+	}
+	c := Cause{Match: m[0], Code: m[2], Topic: m[3]}
+	c.Message, c.Remedy = cutHint(strings.TrimSpace(text[len(m[1]):]))
+	return c
+}
+
+// cutHint splits "text (hint)". Both parts may contain parentheses; a single word in them is not a hint.
+func cutHint(s string) (text, hint string) {
+	depth := 0
+	for i := len(s) - 1; i > 0; i-- {
+		switch s[i] {
+		case ')':
+			depth++
+		case '(':
+			depth--
+		}
+		if depth > 0 {
+			continue
+		}
+		if s[i-1] == ' ' && strings.Contains(s[i:], " ") {
+			return s[:i-1], s[i+1 : len(s)-1]
+		}
+		break
+	}
+	return s, ""
+}
