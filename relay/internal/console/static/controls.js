@@ -1,0 +1,63 @@
+// Keyboard shortcuts, menus and copy buttons. Every page works without them.
+
+const find = (selector) => document.querySelector(selector);
+
+async function copyCommand(button) {
+  const code = button.parentElement.querySelector("code");
+  getSelection().selectAllChildren(code);
+  // The clipboard API is missing on plain HTTP, except on localhost.
+  if (navigator.clipboard) await navigator.clipboard.writeText(code.textContent);
+  else if (!document.execCommand("copy")) return;
+  const label = (button.dataset.label ??= button.textContent);
+  button.textContent = button.dataset.copy;
+  setTimeout(() => (button.textContent = label), 1500);
+}
+
+document.addEventListener("click", ({ target }) => {
+  for (const menu of document.querySelectorAll(".menu[open]")) menu.open = menu.contains(target);
+  if (target.matches("[data-copy]")) copyCommand(target);
+});
+
+function moveRowFocus(step) {
+  const rows = [...document.querySelectorAll("main tbody tr:has(a)")].filter((row) => row.checkVisibility());
+  const current = rows.findIndex((row) => row.contains(document.activeElement));
+  rows[Math.max(current + step, 0)]?.querySelector("a").focus();
+}
+
+const shortcuts = {
+  "/": () => find('.filters input:is([type="search"], [type="text"], :not([type]))')?.focus(),
+  "?": () => find("#shortcuts").togglePopover(),
+  j: () => moveRowFocus(1),
+  k: () => moveRowFocus(-1),
+  n: () => find('a[rel="next"]')?.click(),
+};
+for (const link of document.querySelectorAll("[data-shortcut]")) {
+  shortcuts[`g ${link.dataset.shortcut}`] = () => link.click();
+}
+
+const enabled = find("#shortcuts-enabled");
+let previousKey = "";
+
+document.addEventListener("keydown", (event) => {
+  if (event.ctrlKey || event.metaKey || event.altKey || event.isComposing) return;
+  const typing = event.target.matches('input:not([type="checkbox"]), select, textarea');
+  if (event.key === "Escape") {
+    if (typing) event.target.blur();
+    const summary = find(".menu[open] summary");
+    summary?.focus();
+    summary?.click();
+  }
+  if (typing || !enabled?.checked) return;
+  const action = shortcuts[`${previousKey} ${event.key}`] ?? shortcuts[event.key];
+  previousKey = event.key;
+  if (action) {
+    event.preventDefault();
+    action();
+  }
+});
+
+// Single-key shortcuts interfere with speech input, so they can be turned off.
+if (enabled) {
+  enabled.checked = localStorage.getItem("postrider_shortcuts") !== "false";
+  enabled.addEventListener("change", () => localStorage.setItem("postrider_shortcuts", enabled.checked));
+}
