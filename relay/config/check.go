@@ -47,6 +47,7 @@ func check(l *Loaded, o Options, before Problems) Problems {
 	c.claims()
 	c.retention()
 	c.output()
+	c.console()
 	c.tracing()
 	c.required(o.Require)
 	return c.problems

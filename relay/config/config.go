@@ -151,11 +151,6 @@ func (c CreateTopics) Wanted() bool { return c != CreateTopics{} }
 // Off is an http.listen that switches HTTP off.
 const Off = "off"
 
-// HTTP is the listener for health, metrics, API and console.
-type HTTP struct {
-	Listen string // host:port, or Off
-}
-
 // Log says what is logged and how.
 type Log struct {
 	Level  string // debug, info, warn, error
@@ -192,7 +187,7 @@ func Default() Config {
 			TransactionProtocol: "auto",
 		},
 		Retention: Retention{Mode: "delete", Batch: 1000},
-		HTTP:      HTTP{Listen: "127.0.0.1:8080"},
+		HTTP:      HTTP{Listen: "127.0.0.1:8080", Auth: Auth{Proxy: AuthProxy{UserHeader: "X-Forwarded-User", Viewers: "viewer", Operators: "operator"}}},
 		Log:       Log{Level: "info", Format: "auto"},
 	}
 	c.Outbox.startFrom(mapping.Presets[DefaultPreset])

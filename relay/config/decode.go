@@ -177,9 +177,7 @@ func (d *decoder) unknown(path string, f field, known []string) {
 		d.problems = append(d.problems, p)
 		return
 	}
-	if reason, next := laterKey(full); reason != "" {
-		p.Reason, p.Next = reason, next
-	} else if near := nearestKey(path, f.key, known); near != "" {
+	if near := nearestKey(path, f.key, known); near != "" {
 		p.Next = "did you mean " + near + "?"
 	} else if near := nearestPath(full); near != "" && strings.Contains(f.key, ".") {
 		p.Next = "did you mean " + near + "?"

@@ -166,13 +166,6 @@ func foreign(name, value string) bool {
 // and left alone: it may belong to something else.
 func (e *environment) unknown(name string, known map[string]key) {
 	section, _, _ := strings.Cut(strings.TrimPrefix(name, environPrefix), "_")
-	for path := range later {
-		variable := key{path: strings.Split(path, ".")}.variable()
-		if name == variable || strings.HasPrefix(name, variable+"_") {
-			e.bad(name, path, notYet, later[path])
-			return
-		}
-	}
 	var names, sections []string
 	for variable, k := range known {
 		names = append(names, variable)

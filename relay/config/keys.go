@@ -76,20 +76,3 @@ func findKey(path string) (key, bool) {
 func property(name string) key {
 	return key{path: []string{"kafka", name}, typ: reflect.TypeFor[Secret]()}
 }
-
-// later names what the product's configuration has and this version has not. It is refused, never
-// passed over: who asks for it would rely on it.
-var later = map[string]string{
-	"http.auth": "remove it and keep http.listen on 127.0.0.1 or behind an authenticating proxy",
-}
-
-const notYet = "this version does not support it"
-
-func laterKey(path string) (reason, next string) {
-	for name, advice := range later {
-		if path == name || strings.HasPrefix(path, name+".") {
-			return notYet, advice
-		}
-	}
-	return "", ""
-}

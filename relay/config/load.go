@@ -186,9 +186,7 @@ func readFlags(flags []Flag) (out []assignment, problems Problems) {
 		k, ok := findKey(f.Key)
 		if !ok {
 			p := Problem{Where: origin, Key: shown, Reason: "unknown key"}
-			if reason, next := laterKey(f.Key); reason != "" {
-				p.Reason, p.Next = reason, next
-			} else if near := nearestPath(f.Key); near != "" {
+			if near := nearestPath(f.Key); near != "" {
 				p.Next = "did you mean " + near + "?"
 			} else {
 				p.Next = "`postrider config init` lists the keys"

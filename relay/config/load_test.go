@@ -146,24 +146,6 @@ func deep(n int) string {
 	return b.String()
 }
 
-// TestLoad_NotYet holds that what the product names and this version lacks is refused, never passed
-// over: above all delivery is never silently downgraded.
-func TestLoad_NotYet(t *testing.T) {
-	t.Parallel()
-	for yaml, key := range map[string]string{
-		"http: {auth: {}}": "http.auth",
-	} {
-		_, got := load(t, yaml, config.Options{})
-		require.Contains(t, got, key+": this version does not support ", yaml)
-		require.Contains(t, got, "; ", yaml+": says what to do instead")
-		require.NotContains(t, got, "\n", yaml)
-	}
-	_, got := load(t, "", config.Options{Environ: []string{"POSTRIDER_HTTP_AUTH=x"},
-		Flags: []config.Flag{{Name: "--set http.auth", Key: "http.auth", Value: "x"}}})
-	require.Equal(t, "POSTRIDER_HTTP_AUTH: http.auth: this version does not support it; remove it and keep http.listen on 127.0.0.1 or behind an authenticating proxy\n"+
-		"--set http.auth: this version does not support it; remove it and keep http.listen on 127.0.0.1 or behind an authenticating proxy", got)
-}
-
 // TestLoad_AllAtOnce holds that problems of every source come together, in the order of reading.
 func TestLoad_AllAtOnce(t *testing.T) {
 	t.Parallel()
