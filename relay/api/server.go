@@ -32,6 +32,7 @@ type Server struct {
 	metrics *Metrics
 	log     *slog.Logger
 	http    *http.Server
+	mux     *http.ServeMux
 	addr    string
 
 	mu     sync.Mutex
@@ -54,13 +55,19 @@ func Listen(ctx context.Context, addr string, m *Metrics, log *slog.Logger) (*Se
 		return nil, listenError(addr, err)
 	}
 	s := &Server{metrics: m, log: log, addr: ln.Addr().String(), since: time.Now(), state: "starting"}
-	mux := http.NewServeMux()
-	mux.Handle("GET /metrics", promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{EnableOpenMetrics: true}))
-	mux.HandleFunc("GET /livez", s.probe(s.live))
-	mux.HandleFunc("GET /healthz", s.probe(s.live))
-	mux.HandleFunc("GET /readyz", s.probe(s.ready))
-	mux.HandleFunc("GET /api/v1/status", s.serveStatus)
-	s.http = &http.Server{Handler: secured(mux), ReadTimeout: 5 * time.Second, WriteTimeout: 30 * time.Second, IdleTimeout: time.Minute,
+	s.mux = http.NewServeMux()
+	own := http.NewServeMux() // answers 405 on these paths, whatever is mounted
+	for path, h := range map[string]http.Handler{
+		"/metrics":       promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{EnableOpenMetrics: true}),
+		"/livez":         s.probe(s.live),
+		"/healthz":       s.probe(s.live),
+		"/readyz":        s.probe(s.ready),
+		"/api/v1/status": http.HandlerFunc(s.serveStatus),
+	} {
+		own.Handle("GET "+path, h)
+		s.mux.Handle(path, own)
+	}
+	s.http = &http.Server{Handler: secured(s.mux), ReadTimeout: 5 * time.Second, WriteTimeout: 30 * time.Second, IdleTimeout: time.Minute,
 		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug)}
 	go func() {
 		if err := s.http.Serve(ln); err != nil && !errors.Is(err, http.ErrServerClosed) {
@@ -81,6 +88,13 @@ func listenError(addr string, err error) error {
 		e.Kind, e.Fix = relay.SetupUsage, "use a local address such as 127.0.0.1:8080, or :8080 for all interfaces"
 	}
 	return e
+}
+
+// Mount serves h on every path that the server does not use itself. Call it at most once.
+func (s *Server) Mount(h http.Handler) {
+	if s.mux != nil {
+		s.mux.Handle("/", h)
+	}
 }
 
 // Addr is the address that is served, or Off.

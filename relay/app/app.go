@@ -105,6 +105,12 @@ func (a *app) run(ctx context.Context) error {
 		defer cancel()
 		_ = server.Close(closing)
 	}()
+	stopConsole, err := a.startConsole(ctx)
+	if err != nil {
+		unhook()
+		return err
+	}
+	defer stopConsole()
 	a.log.Info("postrider starting", "version", o.Version, "http", server.Addr(), "outbox", a.cfg.Outbox.Name,
 		"table", a.cfg.Outbox.Table, "claim", string(a.cfg.Relay.Claim), "delivery", a.cfg.Relay.Delivery)
 	if a.cfg.Relay.Claim == relay.ClaimRows {

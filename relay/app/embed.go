@@ -15,6 +15,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/access"
 	"github.com/postrider/postrider/relay/internal/encoder"
 	"github.com/postrider/postrider/relay/kafka"
 )
@@ -63,11 +64,11 @@ func Embed(o EmbedOptions) (*Embedded, error) {
 	if err := requireServers(&loaded.Config); err != nil {
 		return nil, err
 	}
-	if problems := append(encoder.CatalogProblems(loaded), encoder.KeyProblems(loaded)...); len(problems) > 0 {
-		return nil, problems
-	}
 	if _, set := loaded.Origins["http.listen"]; !set {
 		loaded.HTTP.Listen = config.Off
+	}
+	if problems := slices.Concat(encoder.CatalogProblems(loaded), encoder.KeyProblems(loaded), access.Problems(loaded)); len(problems) > 0 {
+		return nil, problems
 	}
 	if o.Logger == nil {
 		o.Logger = slog.Default()

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/demo/broker"
 	"github.com/postrider/postrider/relay/sqlite"
 	"github.com/postrider/postrider/schema"
@@ -51,6 +52,10 @@ type Options struct {
 	BreakBroker bool
 	// CrashConsumers kills every consumer once in the middle, between database and offsets.
 	CrashConsumers bool
+	// Poison starts the run with one extra order, whose first event becomes DEAD.
+	Poison bool
+	// Listen is the web console's host:port. If it is empty or "off", there is no console.
+	Listen string
 	// Logger gets what the relay says. Defaults to silence.
 	Logger *slog.Logger
 	// Program is how a shell starts this program, for the lines that say what to look at. Defaults to postrider.
@@ -86,6 +91,9 @@ type Demo struct {
 	recorder  *recorder
 	consumers []*consumer
 
+	metrics    *api.Metrics
+	consoleURL string
+
 	first  atomic.Int64 // nanoseconds from the process' start to the first delivered event
 	faults faults
 	rates  rates
@@ -108,7 +116,7 @@ func start(ctx context.Context, o Options) (*Demo, error) {
 	if o.settle <= 0 {
 		o.settle = settleTime
 	}
-	d := &Demo{o: o, started: time.Now(), book: newBook(), failing: make(chan struct{})}
+	d := &Demo{o: o, started: time.Now(), book: newBook(), metrics: api.NewMetrics("demo", ""), failing: make(chan struct{})}
 	d.rates.points = []ratePoint{{at: d.started}}
 	if err := d.open(ctx); err != nil {
 		d.close()
@@ -148,12 +156,17 @@ func (d *Demo) open(ctx context.Context) (err error) {
 			<-e
 		}
 	})
-	return nil
+	if d.o.Poison {
+		if err := d.Poison(ctx); err != nil {
+			return err
+		}
+	}
+	return d.openConsole(ctx)
 }
 
 func (d *Demo) openDatabases(ctx context.Context) (err error) {
 	path := d.ordersPath()
-	if d.orders, err = openDatabase(ctx, path, schema.Outbox, serviceTables); err != nil {
+	if d.orders, err = openDatabase(ctx, path, schema.Outbox, serviceTables+repairOnRetry); err != nil {
 		return err
 	}
 	d.later(func() { _ = d.orders.Close() })
@@ -193,9 +206,8 @@ func (d *Demo) openRelay(ctx context.Context) error {
 	}
 	ro := relay.Options{
 		Name: outboxName, Store: store, Claim: relay.ClaimLanes,
-		Router: relay.Router{Routes: []relay.Route{
-			{AggregateType: aggregateType, Topic: relay.MustTemplate(topicName)},
-		}, Default: relay.MustTemplate(relay.DefaultTopic)},
+		Router:       d.config().Router(),
+		Hooks:        d.metrics,
 		DrainTimeout: 3 * time.Second,
 		Logger:       d.o.Logger,
 	}

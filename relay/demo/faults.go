@@ -75,6 +75,12 @@ func (d *Demo) ToggleBroker(ctx context.Context) error {
 	return d.StartBroker(ctx)
 }
 
+// repairOnRetry gives a poisoned event a valid topic when it is retried. It stands in for the fix that an operator
+// would deploy first, so that a retry from the console or the command line succeeds.
+const repairOnRetry = `
+CREATE TRIGGER repair_on_retry AFTER UPDATE OF status ON outbox_events WHEN old.status = 'DEAD' AND new.status <> 'DEAD'
+BEGIN UPDATE outbox_events SET topic = '` + topicName + `' WHERE id = new.id; END;`
+
 // Poison places an order whose first event nobody can send: its topic's name is illegal.
 func (d *Demo) Poison(ctx context.Context) error {
 	if err := d.shop.poison(ctx); err != nil {
@@ -105,9 +111,6 @@ func (d *Demo) Repair(ctx context.Context) error {
 	ids := make([]string, len(rows))
 	for i, row := range rows {
 		ids[i] = row.ID
-		if _, err := d.orders.ExecContext(ctx, `UPDATE outbox_events SET topic = ? WHERE event_id = ?`, topicName, row.ID); err != nil {
-			return fmt.Errorf("repair event: %w", err)
-		}
 	}
 	if _, _, err := d.admin.Retry(ctx, relay.Filter{EventIDs: ids}, false); err != nil {
 		return fmt.Errorf("retry events: %w", err)

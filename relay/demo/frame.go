@@ -2,6 +2,7 @@ package demo
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 )
@@ -117,6 +118,11 @@ func heading(s *Snapshot, width, height int) []line {
 	clock := fmt.Sprintf("%02d:%02d ", int(s.Elapsed.Minutes()), int(s.Elapsed.Seconds())%60)
 	title := " Postrider demo"
 	lines := []line{{{pad(title, width-len(clock)), bold}, {clock, dim}}}
+	if s.ConsoleURL != "" { // wrapped, because a cut token is useless
+		for part := range slices.Chunk([]byte(" console: "+s.ConsoleURL), max(width, 1)) {
+			lines = append(lines, line{{string(part), plain}})
+		}
+	}
 	if height < 20 {
 		return lines
 	}

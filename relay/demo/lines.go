@@ -28,6 +28,9 @@ func (l *Lines) Watch(ctx context.Context, d *Demo) error {
 	}
 	l.print("Kafka on " + d.Kafka() + "; consume with: " + kcatLine(d.Kafka()))
 	l.print(lookLine(d.o.Program, databaseURL(d.ordersPath())))
+	if d.consoleURL != "" {
+		l.print("console: " + d.consoleURL)
+	}
 	numbers, look := time.NewTicker(every), time.NewTicker(min(every, lookEvery))
 	defer numbers.Stop()
 	defer look.Stop()

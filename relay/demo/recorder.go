@@ -11,6 +11,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
 // recorder reads every record of every topic from offset 0, as any reader with read_committed sees
@@ -103,8 +105,11 @@ func (r *recorder) note(rec *kgo.Record, now time.Time) {
 	latency, phantom := r.book.delivered(out.EventID, now)
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.records = append(r.records, out)
 	r.next[topicPartition{rec.Topic, rec.Partition}] = rec.Offset + 1
+	if header(rec, sqlstore.ReplayHeader) != "" && r.tally.has(out.EventID) {
+		return // a requested duplicate; the verdict still checks that the inboxes skip it
+	}
+	r.records = append(r.records, out)
 	if phantom {
 		r.phantom++
 	} else if r.tally.add(&out) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/access"
 	"github.com/postrider/postrider/relay/internal/encoder"
 )
 
@@ -109,6 +110,7 @@ func configValidate(c *cli) *cobra.Command {
 			if loaded != nil {
 				problems = append(problems, encoder.CatalogProblems(loaded)...)
 				problems = append(problems, encoder.KeyProblems(loaded)...)
+				problems = append(problems, access.Problems(loaded)...)
 				for _, notice := range kafkaNotices(loaded) {
 					c.talk("postrider: %s", notice)
 				}

@@ -29,6 +29,7 @@ func demoCommand(c *cli) *cobra.Command {
 		Long: "Run an order service on SQLite, the relay, an in-process Kafka on 127.0.0.1 and two consumers with\n" +
 			"inboxes. One transaction in eight rolls back after writing its event. All files are temporary.\n\n" +
 			"A terminal shows a live view with keys that inject faults; otherwise one line is printed per second.\n" +
+			"The printed address signs in to the web console.\n" +
 			"At the end, the committed events are compared with the topics and the consumers' tables.\n" +
 			"The exit code is 3 if a check fails or delivery times out.",
 		Example: "  postrider demo\n" +
@@ -46,6 +47,8 @@ func demoCommand(c *cli) *cobra.Command {
 		"or higher if --orders requires it)", demo.DefaultRate))
 	flags.BoolVar(&o.BreakBroker, "break-broker", false, "simulate a broker outage during the run")
 	flags.BoolVar(&o.CrashConsumers, "crash-consumers", false, "crash the consumers between the database commit and the offset commit")
+	flags.BoolVar(&o.Poison, "poison", false, "start with a dead event to repair in the console")
+	flags.StringVar(&o.Listen, "listen", "127.0.0.1:0", "address of the web console, or off; port 0 picks a free one")
 	return cmd
 }
 

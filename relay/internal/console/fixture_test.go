@@ -16,6 +16,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/access"
 	"github.com/postrider/postrider/relay/sqlite"
 	"github.com/postrider/postrider/schema"
 )
@@ -53,6 +54,8 @@ func newFixture(t *testing.T, configure ...func(*Options)) *fixture {
 		Table: cfg.Table(), Claim: cfg.Relay.Claim, Lanes: int32(cfg.Relay.Lanes), OnDead: cfg.Relay.Retry.OnDead, ClaimTimeout: cfg.Relay.ClaimTimeout})
 	f.must(err)
 	t.Cleanup(func() { _ = f.store.Close() })
+	o.Access, err = access.New(cfg, o.Log)
+	f.must(err)
 	f.server = New(o)
 	return f
 }
@@ -104,7 +107,7 @@ func (f *fixture) do(method, path, contentType, body string) response {
 	r.Header.Set("Content-Type", contentType)
 	maps.Copy(r.Header, f.header)
 	w := httptest.NewRecorder()
-	f.server.ServeHTTP(w, r)
+	f.server.mux.ServeHTTP(w, r) // past authentication, which access_test.go covers
 	return response{w, f.t}
 }
 

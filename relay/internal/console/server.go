@@ -11,6 +11,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/access"
 )
 
 // Backend holds the connections that pages read from.
@@ -22,6 +23,7 @@ type Backend struct {
 type Options struct {
 	Config  *config.Config
 	Prefix  string // path under which the console is served, such as "/outbox"
+	Access  *access.Control
 	Version string
 	Log     *slog.Logger
 	// Backend is called per request, because the console is served before the database is open.
@@ -47,8 +49,6 @@ func New(o Options) *Server {
 	s.mux.Handle(s.Prefix+"/", s.guard(fallback, s.handler(fallback)))
 	return s
 }
-
-func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) { s.mux.ServeHTTP(w, r) }
 
 // backend returns the connections, or an error that renders as "database unavailable".
 func (s *Server) backend(ctx context.Context) (*Backend, error) {

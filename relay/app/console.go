@@ -1,0 +1,97 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/access"
+	"github.com/postrider/postrider/relay/internal/console"
+)
+
+// startConsole mounts the console on the listener. It needs neither the database nor Kafka.
+func (a *app) startConsole(ctx context.Context) (stop func(), err error) {
+	if a.cfg.HTTP.Listen == config.Off {
+		return func() {}, nil
+	}
+	control, err := access.New(a.cfg, a.log)
+	if err != nil {
+		return nil, err
+	}
+	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	store := &consoleStore{open: func() (Store, error) { return OpenStore(ctx, a.cfg) }}
+	server := console.New(console.Options{
+		Config: a.cfg, Prefix: control.Prefix(), Access: control, Version: a.o.Version, Log: a.log, Backend: store.backend,
+	})
+	a.server.Mount(server)
+	return func() {
+		cancel()
+		store.close()
+	}, nil
+}
+
+// consoleStore is opened on first use. It has its own pool, so that pages cannot take the relay's connections.
+type consoleStore struct {
+	open func() (Store, error)
+
+	mu     sync.Mutex
+	latest *openAttempt
+	closed bool
+}
+
+// openAttempt is shared by concurrent requests and outlives them, so a slow open still completes.
+type openAttempt struct {
+	done  chan struct{}
+	store Store
+	err   error
+}
+
+func (c *consoleStore) backend(ctx context.Context) (*console.Backend, error) {
+	attempt := c.attempt()
+	if attempt == nil {
+		return nil, errors.New("the relay is shutting down")
+	}
+	select {
+	case <-attempt.done:
+		return &console.Backend{Store: attempt.store}, attempt.err
+	case <-time.After(slowAnswer):
+		return nil, errors.New("still connecting to the database")
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
+}
+
+// attempt returns the running or successful attempt, or starts one. After close it returns nil.
+func (c *consoleStore) attempt() *openAttempt {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	if c.latest != nil || c.closed {
+		return c.latest
+	}
+	attempt := &openAttempt{done: make(chan struct{})}
+	c.latest = attempt
+	go func() {
+		defer close(attempt.done)
+		if attempt.store, attempt.err = c.open(); attempt.err != nil {
+			c.mu.Lock()
+			defer c.mu.Unlock()
+			c.latest = nil
+		}
+	}()
+	return attempt
+}
+
+func (c *consoleStore) close() {
+	c.mu.Lock()
+	attempt := c.latest
+	c.latest, c.closed = nil, true
+	c.mu.Unlock()
+	if attempt == nil {
+		return
+	}
+	if <-attempt.done; attempt.err == nil {
+		_ = attempt.store.Close()
+	}
+}
