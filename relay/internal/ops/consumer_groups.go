@@ -42,6 +42,7 @@ func OutboxTopics(ctx context.Context, cfg *config.Config, store relay.Admin, pu
 // ConsumerGroup is a group with committed offsets in the outbox's topics.
 type ConsumerGroup struct {
 	Name    string
+	State   string
 	Topics  []string             // sorted; only the outbox's
 	Offsets kadm.OffsetResponses // in Topics
 }
@@ -59,7 +60,7 @@ func ConsumerGroups(ctx context.Context, admin *kadm.Client, isOutboxTopic func(
 		}
 		maps.DeleteFunc(o.Fetched, func(topic string, _ map[int32]kadm.OffsetResponse) bool { return !isOutboxTopic(topic) })
 		if len(o.Fetched) > 0 {
-			groups = append(groups, ConsumerGroup{name, slices.Sorted(maps.Keys(o.Fetched)), o.Fetched})
+			groups = append(groups, ConsumerGroup{name, listed[name].State, slices.Sorted(maps.Keys(o.Fetched)), o.Fetched})
 		}
 	}
 	if err != nil {
