@@ -6,12 +6,14 @@ import (
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/encoder"
+	"github.com/postrider/postrider/relay/internal/ops/overview"
 	"github.com/postrider/postrider/relay/internal/tracing"
 	"github.com/postrider/postrider/relay/kafka"
 )
@@ -39,6 +41,9 @@ type app struct {
 	kafka   kafka.Config
 	encoder relay.Encoder   // loaded once, so that a reconnect cannot pick up half-edited files
 	tracer  *tracing.Tracer // nil when tracing is off
+
+	traffic *overview.Traffic
+	store   atomic.Pointer[Store] // of the running relay
 
 	wake           wakeups
 	metricsExposed bool // by the listener or a service's registry
@@ -73,6 +78,7 @@ func newApp(o Options) *app {
 	return &app{
 		o: o, cfg: o.Config, log: o.Logger.With("relay", o.Config.Relay.Name),
 		metrics: api.NewMetrics(o.Version, o.Revision), metricsExposed: o.Config.HTTP.Listen != config.Off,
+		traffic: overview.NewTraffic(),
 	}
 }
 
@@ -212,6 +218,8 @@ func (a *app) once(ctx context.Context) error {
 	// The backlog must be visible while openFlows waits for Kafka.
 	a.metrics.Watch(store, nil, a.log)
 	defer a.metrics.Watch(nil, nil, a.log)
+	a.store.Store(&store)
+	defer a.store.Store(nil)
 	defer a.watchTimeZone(ctx, store)()
 	defer a.watchUnknownStatus(ctx, store)()
 	defer a.startRetention(ctx, store)()
@@ -308,7 +316,7 @@ func (a *app) relayOptions(store relay.Store) relay.Options {
 		DrainTimeout:    c.Relay.ShutdownTimeout,
 		UntilDrained:    a.o.UntilDrained,
 		SpreadFrom:      relay.SpreadFrom,
-		Hooks:           &credentialHooks{Metrics: a.metrics, deny: c.Record.Headers.Deny, log: a.log},
+		Hooks:           a.traffic.Hooks(&credentialHooks{Metrics: a.metrics, deny: c.Record.Headers.Deny, log: a.log}),
 		Logger:          a.log,
 	}
 }

@@ -2,13 +2,16 @@ package app
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/access"
 	"github.com/postrider/postrider/relay/internal/console"
+	"github.com/postrider/postrider/relay/internal/ops/overview"
 )
 
 // startConsole mounts the console on the listener. It needs neither the database nor Kafka.
@@ -22,14 +25,35 @@ func (a *app) startConsole(ctx context.Context) (stop func(), err error) {
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	store := &consoleStore{open: func() (Store, error) { return OpenStore(ctx, a.cfg) }}
+	monitor := a.newMonitor(store)
 	server := console.New(console.Options{
 		Config: a.cfg, Prefix: control.Prefix(), Access: control, Version: a.o.Version, Log: a.log, Backend: store.backend,
+		Overview: monitor,
 	})
 	a.server.Mount(server)
 	return func() {
 		cancel()
+		monitor.Close()
 		store.close()
 	}, nil
+}
+
+// newMonitor samples through the running relay's store, or through fallback while there is none.
+func (a *app) newMonitor(fallback *consoleStore) *overview.Monitor {
+	return overview.New(overview.Options{
+		Config: a.cfg, Traffic: a.traffic, Relay: a.server.Status,
+		Connect: func(ctx context.Context) (*sql.DB, error) { return OpenDatabase(ctx, a.cfg.StoreURL(), ExistingFile) },
+		Store: func(ctx context.Context) (relay.Admin, error) {
+			if store := a.store.Load(); store != nil {
+				return *store, nil
+			}
+			b, err := fallback.backend(ctx)
+			if err != nil {
+				return nil, err
+			}
+			return b.Store, nil
+		},
+	})
 }
 
 // consoleStore is opened on first use. It has its own pool, so that pages cannot take the relay's connections.

@@ -2,6 +2,7 @@ package demo
 
 import (
 	"context"
+	"database/sql"
 	"fmt"
 	"net"
 	"time"
@@ -12,6 +13,7 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/access"
 	"github.com/postrider/postrider/relay/internal/console"
+	"github.com/postrider/postrider/relay/internal/ops/overview"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -40,8 +42,14 @@ func (d *Demo) openConsole(ctx context.Context) error {
 	d.consoleURL = fmt.Sprintf("http://%s/sign-in?token=%s", browsable(listener.Addr()), control.Generate("demo", access.Operator))
 	d.metrics.Watch(d.admin, d.relay.Status, d.o.Logger)
 	listener.Follow(d.relay.Status, "")
+	monitor := overview.New(overview.Options{
+		Config: cfg, Traffic: d.traffic, Relay: listener.Status,
+		Store:   func(context.Context) (relay.Admin, error) { return d.admin, nil },
+		Connect: func(context.Context) (*sql.DB, error) { return openReader(d.ordersPath()) },
+	})
+	d.later(monitor.Close)
 	server := console.New(console.Options{
-		Config: cfg, Access: control, Log: d.o.Logger,
+		Config: cfg, Access: control, Log: d.o.Logger, Overview: monitor,
 		Backend: func(context.Context) (*console.Backend, error) { return &console.Backend{Store: d.admin}, nil },
 	})
 	listener.Mount(server)

@@ -16,6 +16,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/demo/broker"
+	"github.com/postrider/postrider/relay/internal/ops/overview"
 	"github.com/postrider/postrider/relay/sqlite"
 	"github.com/postrider/postrider/schema"
 )
@@ -92,6 +93,7 @@ type Demo struct {
 	consumers []*consumer
 
 	metrics    *api.Metrics
+	traffic    *overview.Traffic
 	consoleURL string
 
 	first  atomic.Int64 // nanoseconds from the process' start to the first delivered event
@@ -116,7 +118,7 @@ func start(ctx context.Context, o Options) (*Demo, error) {
 	if o.settle <= 0 {
 		o.settle = settleTime
 	}
-	d := &Demo{o: o, started: time.Now(), book: newBook(), metrics: api.NewMetrics("demo", ""), failing: make(chan struct{})}
+	d := &Demo{o: o, started: time.Now(), book: newBook(), metrics: api.NewMetrics("demo", ""), traffic: overview.NewTraffic(), failing: make(chan struct{})}
 	d.rates.points = []ratePoint{{at: d.started}}
 	if err := d.open(ctx); err != nil {
 		d.close()
@@ -207,7 +209,7 @@ func (d *Demo) openRelay(ctx context.Context) error {
 	ro := relay.Options{
 		Name: outboxName, Store: store, Claim: relay.ClaimLanes,
 		Router:       d.config().Router(),
-		Hooks:        d.metrics,
+		Hooks:        d.traffic.Hooks(d.metrics),
 		DrainTimeout: 3 * time.Second,
 		Logger:       d.o.Logger,
 	}

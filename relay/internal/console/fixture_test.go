@@ -15,8 +15,10 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/access"
+	"github.com/postrider/postrider/relay/internal/ops/overview"
 	"github.com/postrider/postrider/relay/sqlite"
 	"github.com/postrider/postrider/schema"
 )
@@ -27,6 +29,7 @@ type fixture struct {
 	db     *sql.DB
 	store  *sqlite.Store
 	server *Server
+	relay  api.RelayStatus
 	role   Role        // of the user "alice", who sends the requests
 	header http.Header // added to each request
 	down   error       // if set, the backend cannot be opened
@@ -56,6 +59,13 @@ func newFixture(t *testing.T, configure ...func(*Options)) *fixture {
 	t.Cleanup(func() { _ = f.store.Close() })
 	o.Access, err = access.New(cfg, o.Log)
 	f.must(err)
+	o.Overview = overview.New(overview.Options{
+		Config: cfg, Traffic: overview.NewTraffic(),
+		Relay:   func() api.RelayStatus { return f.relay },
+		Store:   func(context.Context) (relay.Admin, error) { return f.store, nil },
+		Connect: func(context.Context) (*sql.DB, error) { return sql.Open("sqlite", "file:"+path) },
+	})
+	t.Cleanup(o.Overview.Close)
 	f.server = New(o)
 	return f
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/access"
+	"github.com/postrider/postrider/relay/internal/ops/overview"
 )
 
 // Backend holds the connections that pages read from.
@@ -28,6 +29,8 @@ type Options struct {
 	Log     *slog.Logger
 	// Backend is called per request, because the console is served before the database is open.
 	Backend func(context.Context) (*Backend, error)
+
+	Overview *overview.Monitor
 }
 
 // Server is the console's handler. It expects request paths to include the prefix.

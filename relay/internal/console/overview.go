@@ -1,0 +1,44 @@
+package console
+
+import (
+	"net/http"
+	"slices"
+
+	"github.com/postrider/postrider/relay/internal/ops/overview"
+)
+
+func init() {
+	register(
+		route{http.MethodGet, "/{$}", Totals, asPage("overview", (*Server).showOverview)},
+		route{http.MethodGet, "/api/v1/overview", Totals, asJSON((*Server).readOverview)},
+	)
+}
+
+// readOverview never fails: each part reports its own error.
+func (s *Server) readOverview(r *http.Request) (overview.Overview, error) {
+	if identityFrom(r.Context()).Role < Viewer {
+		return s.Overview.Totals(), nil
+	}
+	return s.Overview.Details(), nil
+}
+
+type overviewPage struct {
+	overview.Overview
+	Charts    []chart
+	RelayName string
+}
+
+func (s *Server) showOverview(r *http.Request) (overviewPage, error) {
+	v, err := s.readOverview(r)
+	return overviewPage{Overview: v, Charts: trafficCharts(v.History, s.locale(r)), RelayName: s.Config.Relay.Name}, err
+}
+
+// Tone returns the CSS class of the health status.
+func (p overviewPage) Tone() string {
+	return map[string]string{overview.Healthy: "ok", overview.Checking: "info", overview.Warning: "warn", overview.Critical: "bad"}[p.Health.Status]
+}
+
+// Has reports whether code is one of the reasons for the health status.
+func (p overviewPage) Has(code string) bool {
+	return slices.ContainsFunc(p.Health.Reasons, func(r overview.Reason) bool { return r.Code == code })
+}
