@@ -25,7 +25,7 @@ func eventsAuditCommand(c *cli) *cobra.Command {
 				return &usageError{thing: "--limit", reason: "must be at least 1"}
 			}
 			return c.lookStore(cmd.Context(), func(cfg *config.Config, store app.Store) error {
-				entries, err := ops.AuditEntries(cmd.Context(), store, cfg.Table().Name, limit)
+				entries, err := ops.AuditEntries(cmd.Context(), store, cfg.Table().Name, "", limit)
 				if err != nil {
 					return err
 				}

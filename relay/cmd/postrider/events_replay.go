@@ -3,13 +3,11 @@ package main
 import (
 	"context"
 	"math"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/capacity"
 	"github.com/postrider/postrider/relay/internal/duration"
 	"github.com/postrider/postrider/relay/internal/ops"
@@ -19,13 +17,11 @@ func eventsReplayCommand(c *cli) *cobra.Command {
 	var options ops.ReplayOptions
 	var rate, after string
 	replay := func(ctx context.Context, store relay.Admin, f relay.Filter, o ops.RepairOptions) (ops.Repair, error) {
-		if slices.ContainsFunc(f.States, func(s relay.State) bool { return s != relay.StateSent }) {
-			return ops.Repair{}, &usageError{thing: "--status", reason: "only SENT events can be replayed", next: "use postrider events retry for FAILED and DEAD events"}
-		}
-		f.After, options.RepairOptions, options.Progress = relay.RowID(after), o, c.replayProgress()
+		o.Progress = c.replayProgress()
+		f.After, options.RepairOptions = relay.RowID(after), o
 		return ops.Replay(ctx, store, f, options)
 	}
-	cmd := c.repairCommand(repairVerb{outcome: "queued for replay", run: replay, limit: math.MaxInt, check: keepsSentEvents, example: "--since 1h"}, &cobra.Command{
+	cmd := c.repairCommand(repairVerb{outcome: "queued for replay", run: replay, limit: math.MaxInt, check: ops.CheckReplay, example: "--since 1h"}, &cobra.Command{
 		Use:   "replay [EVENT_ID…]",
 		Short: "Publish SENT events again",
 		Long: "Queue SENT events for the relays to publish again, in order within each key. They keep their event ids\n" +
@@ -53,14 +49,6 @@ func eventsReplayCommand(c *cli) *cobra.Command {
 	flags.Var(duration.NewValue(&options.Wait, time.Minute), "wait", "longest pause for the relays to catch up")
 	flags.BoolVar(&options.NoHeader, "no-header", false, "do not add postrider_replay to the headers column")
 	return cmd
-}
-
-func keepsSentEvents(cfg *config.Config) error {
-	if cfg.LogOnly() || cfg.Table().AfterSend == "delete" {
-		return &usageError{thing: "events replay", reason: "sent events are recorded only with relay.after_send: mark",
-			next: "insert the events into the outbox again"}
-	}
-	return nil
 }
 
 // replayProgress prints a line at most every two seconds.

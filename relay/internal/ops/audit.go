@@ -22,6 +22,9 @@ type Audit struct {
 	Reason string
 }
 
+// AuditEntry is a row of the audit table.
+type AuditEntry = sqlstore.AuditEntry
+
 // AuditSelection says which events a repair selected.
 type AuditSelection struct {
 	Filters  map[string]string `json:"filters"`
@@ -30,21 +33,13 @@ type AuditSelection struct {
 
 func auditSelection(f relay.Filter, first []relay.EventRow) AuditSelection {
 	s := AuditSelection{Filters: map[string]string{}, EventIDs: []string{}}
-	for name, value := range map[string]string{
-		"type": f.Type, "aggregate_type": f.AggregateType, "key": f.Key, "topic": f.Topic, "error": f.Error, "after": string(f.After),
-	} {
-		if value != "" {
-			s.Filters[name] = value
+	for name, values := range FilterValues(f) {
+		if name != "id" {
+			s.Filters[name] = values[0]
 		}
 	}
-	if f.Since > 0 {
-		s.Filters["since"] = f.Since.String()
-	}
-	for i, state := range f.States {
-		if i > 0 {
-			s.Filters["status"] += ","
-		}
-		s.Filters["status"] += string(state)
+	if f.After != "" {
+		s.Filters["after"] = string(f.After)
 	}
 	for i := range first {
 		s.EventIDs = append(s.EventIDs, first[i].ID)
@@ -52,40 +47,49 @@ func auditSelection(f relay.Filter, first []relay.EventRow) AuditSelection {
 	return s
 }
 
-// beginAudit writes the entry before the first change, so that a killed command still leaves one.
+// Audited calls act, which returns the number of events that it affected, and records it in the audit table.
+// If the table is missing or not writable, it calls warn, still calls act, and returns an empty id.
+func Audited(ctx context.Context, store relay.Admin, a Audit, action string, s AuditSelection, warn func(string), act func() (int64, error)) (id string, err error) {
+	r := repair{RepairOptions: RepairOptions{Audit: a, Warn: warn}, store: store, verb: action, selection: s, expectsAudit: true}
+	var res Repair
+	err = r.audited(ctx, &res, func() (err error) {
+		res.Done, err = act()
+		return err
+	})
+	return res.AuditID, err
+}
+
+// audited writes the entry before change runs, so that a killed command still leaves one, and completes it from res.
 // The table is optional: a repair goes ahead if it is missing or not writable by this user.
-func (r *repair) beginAudit(ctx context.Context) error {
+func (r *repair) audited(ctx context.Context, res *Repair, change func() error) error {
 	selection, err := json.Marshal(r.selection)
 	if err != nil {
 		return err
 	}
+	log := r.sql().AuditLog(r.Audit.Table)
 	entry := sqlstore.AuditEntry{ID: rand.Text(), Actor: cmp.Or(r.Audit.Actor, localActor()), Action: r.verb,
 		Table: r.Audit.Table, Selection: selection, Reason: r.Audit.Reason}
-	err = r.sql().AuditLog(r.Audit.Table).Insert(ctx, &entry)
-	switch setup := relay.AsSetup(err); {
-	case err == nil:
-		r.auditID = entry.ID
-	case setup == nil:
-		return err
-	case setup.Kind != relay.SetupNotFound || r.expectsAudit:
-		r.warn("this %s is not audited: %v", r.verb, err)
+	if err := log.Insert(ctx, &entry); err != nil {
+		setup := relay.AsSetup(err)
+		if setup == nil {
+			return err
+		}
+		if setup.Kind != relay.SetupNotFound || r.expectsAudit || r.Audit.Actor != "" {
+			r.warn("this %s is not audited: %v", r.verb, err)
+		}
+		return change()
 	}
-	return nil
-}
-
-func (r *repair) endAudit(ctx context.Context, res *Repair, failure error) {
-	if res.AuditID = r.auditID; r.auditID == "" {
-		return
-	}
-	outcome := "completed"
+	res.AuditID = entry.ID
+	outcome, failure := "completed", change()
 	if failure != nil {
 		outcome = "stopped"
 	}
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
 	defer cancel()
-	if err := r.sql().AuditLog(r.Audit.Table).Update(ctx, r.auditID, res.Done, outcome); err != nil {
-		r.warn("audit entry %s was not completed: %v", r.auditID, err)
+	if err := log.Update(ctx, entry.ID, res.Done, outcome); err != nil {
+		r.warn("audit entry %s was not completed: %v", entry.ID, err)
 	}
+	return failure
 }
 
 func localActor() string {
@@ -98,6 +102,7 @@ func localActor() string {
 }
 
 // AuditEntries returns the latest repairs in the schema of outboxTable, newest first.
-func AuditEntries(ctx context.Context, store relay.Admin, outboxTable string, limit int) ([]sqlstore.AuditEntry, error) {
-	return store.(retention.Table).SQL().AuditLog(outboxTable).List(ctx, limit)
+// after is empty or the id of the last entry of the previous page.
+func AuditEntries(ctx context.Context, store relay.Admin, outboxTable, after string, limit int) ([]AuditEntry, error) {
+	return store.(retention.Table).SQL().AuditLog(outboxTable).List(ctx, after, limit)
 }

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"log/slog"
 	"slices"
+	"time"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/retention"
@@ -18,6 +19,9 @@ const DefaultLimit = 10_000
 // repairBatch is the most events in one statement.
 const repairBatch = 1000
 
+// batchGrace is how long a statement may continue after its repair is canceled.
+const batchGrace = 3 * time.Second
+
 // RepairOptions control Retry, Discard and Replay.
 type RepairOptions struct {
 	DryRun bool
@@ -27,6 +31,8 @@ type RepairOptions struct {
 	Logger  *slog.Logger // records each deleted event; nil means slog.Default()
 	Warn    func(string) // optional; order warnings come before Confirm
 	Audit   Audit
+	// Progress, if set, is called after each batch of a Plan or a replay, and while a replay waits for a relay.
+	Progress func(done int64, total int, waiting bool)
 }
 
 // Repair is the result of Retry, Discard or Replay. After an error, Done counts the events changed before it.
@@ -46,25 +52,14 @@ type Repair struct {
 
 // Retry makes the matching FAILED, DEAD and abandoned events due now. An empty filter matches all of them.
 func Retry(ctx context.Context, store relay.Admin, filter relay.Filter, o RepairOptions) (Repair, error) {
-	r := repair{
-		RepairOptions: o, store: store, verb: "retry", apply: store.Retry, expectsAudit: o.Audit.Reason+o.Audit.Actor != "",
-		states: []relay.State{relay.StateFailed, relay.StateDead}, stateNames: "FAILED and DEAD", resends: true,
-	}
-	return r.run(ctx, filter)
+	return newRepair(store, "retry", o).run(ctx, filter)
 }
 
 // Discard unblocks the keys of the matching DEAD events, which are then never sent. An empty filter matches all of
 // them. Abandoned events must be selected by id or state.
 func Discard(ctx context.Context, store relay.Admin, filter relay.Filter, reason string, o RepairOptions) (Repair, error) {
 	o.Audit.Reason = reason
-	r := repair{
-		RepairOptions: o, store: store, verb: "discard",
-		states: []relay.State{relay.StateDead}, stateNames: "DEAD", deletes: !store.KeepsDiscarded(),
-		apply: func(ctx context.Context, f relay.Filter, dryRun bool) (int64, int64, error) {
-			return store.Discard(ctx, f, reason, dryRun)
-		},
-	}
-	return r.run(ctx, filter)
+	return newRepair(store, "discard", o).run(ctx, filter)
 }
 
 type repair struct {
@@ -78,7 +73,23 @@ type repair struct {
 
 	expectsAudit bool // warn if there is no audit table
 	selection    AuditSelection
-	auditID      string
+}
+
+func newRepair(store relay.Admin, verb string, o RepairOptions) *repair {
+	r := &repair{RepairOptions: o, store: store, verb: verb}
+	switch verb {
+	case "retry":
+		r.states, r.stateNames, r.resends = []relay.State{relay.StateFailed, relay.StateDead}, "FAILED and DEAD", true
+		r.apply, r.expectsAudit = store.Retry, o.Audit.Reason != ""
+	case "discard":
+		r.states, r.stateNames, r.deletes = []relay.State{relay.StateDead}, "DEAD", !store.KeepsDiscarded()
+		r.apply = func(ctx context.Context, f relay.Filter, dryRun bool) (int64, int64, error) {
+			return store.Discard(ctx, f, o.Audit.Reason, dryRun)
+		}
+	case "replay":
+		r.states, r.stateNames, r.expectsAudit = []relay.State{relay.StateSent}, "SENT", true
+	}
+	return r
 }
 
 func (r *repair) sql() *sqlstore.Admin { return r.store.(retention.Table).SQL() }
@@ -89,78 +100,104 @@ func (r *repair) warn(format string, args ...any) {
 	}
 }
 
-func (r *repair) run(ctx context.Context, filter relay.Filter) (res Repair, err error) {
+func (r *repair) run(ctx context.Context, filter relay.Filter) (Repair, error) {
+	p, err := r.count(ctx, filter)
+	res := p.Repair
+	if err != nil || r.DryRun || res.Done == 0 {
+		return res, err
+	}
+	res.Done = 0
+	if !r.deletes && (r.Confirm == nil || len(filter.EventIDs) > 0) {
+		err = r.audited(ctx, &res, func() (err error) {
+			res.Done, err = r.change(ctx, p.filter)
+			return err
+		})
+		return res, err
+	}
+	// Listing the events first ensures that only confirmed and logged ones change.
+	if err := r.list(ctx, p); err != nil {
+		return res, err
+	}
+	if r.Confirm != nil {
+		if err := r.Confirm(len(p.ids), r.deletes); err != nil {
+			return res, err
+		}
+	}
+	return p.Run(ctx, r.store, ReplayOptions{RepairOptions: r.RepairOptions})
+}
+
+// count starts the plan of a retry or discard. The plan is never nil.
+func (r *repair) count(ctx context.Context, filter relay.Filter) (p *Plan, err error) {
 	if filter.Limit < 1 {
 		filter.Limit = DefaultLimit
 	}
-	res = Repair{DryRun: r.DryRun, Deletes: r.deletes}
-	if res.Refused, err = r.refusals(ctx, filter); err != nil {
-		return res, fmt.Errorf("look up events: %w", err)
+	p = &Plan{Repair: Repair{DryRun: r.DryRun, Deletes: r.deletes}, verb: r.verb, filter: filter}
+	if p.Refused, err = r.refusals(ctx, filter); err != nil {
+		return p, fmt.Errorf("look up events: %w", err)
 	}
 	probe := filter
 	probe.Limit++ // to detect matches beyond the limit
 	matched, skipped, err := r.apply(ctx, probe, true)
 	if err != nil {
-		return res, fmt.Errorf("%s events: %w", r.verb, err)
+		return p, fmt.Errorf("%s events: %w", r.verb, err)
 	}
-	res.Skipped, res.More = skipped, matched > int64(filter.Limit)
-	if matched > 0 {
-		probe.States, probe.Limit = r.eligibleStates(filter), min(filter.Limit, repairBatch)
-		if r.resends && len(filter.EventIDs) > 0 && (len(filter.States) == 0 || slices.Contains(filter.States, relay.StateDiscarded)) {
-			probe.States = append(probe.States, relay.StateDiscarded)
-		}
-		first, err := r.store.List(ctx, probe)
-		if err != nil {
-			return res, err
-		}
-		r.selection = auditSelection(filter, first)
-		if r.resends {
-			res.OutOfOrder = r.checkOrder(ctx, first, min(int(matched), filter.Limit))
-		}
+	p.Skipped, p.More = skipped, matched > int64(filter.Limit)
+	if matched == 0 {
+		return p, nil
 	}
-	switch {
-	case r.DryRun || matched == 0:
-		res.Done = min(matched, int64(filter.Limit))
-	case r.deletes || r.Confirm != nil && len(filter.EventIDs) == 0:
-		res.Done, err = r.changeListed(ctx, filter)
-	default:
-		if err = r.beginAudit(ctx); err == nil {
-			res.Done, err = r.change(ctx, filter)
-		}
+	probe.States, probe.Limit = r.eligibleStates(filter), min(filter.Limit, repairBatch)
+	first, err := r.store.List(ctx, probe)
+	if err == nil {
+		r.describe(ctx, p, first, min(int(matched), filter.Limit))
 	}
-	r.endAudit(ctx, &res, err)
-	return res, err
+	return p, err
 }
 
-// changeListed lists the events first and changes them by id, so that only confirmed and logged events change.
-func (r *repair) changeListed(ctx context.Context, filter relay.Filter) (done int64, err error) {
-	filter.States = r.eligibleStates(filter)
-	rows, err := r.store.List(ctx, filter)
+// list completes a counted plan with the ids of its events.
+func (r *repair) list(ctx context.Context, p *Plan) error {
+	p.filter.States = r.eligibleStates(p.filter)
+	rows, err := r.store.List(ctx, p.filter)
 	if err != nil {
-		return 0, fmt.Errorf("list the events to %s: %w", r.verb, err)
+		return fmt.Errorf("list the events to %s: %w", r.verb, err)
 	}
-	if r.Confirm != nil {
-		if err := r.Confirm(len(rows), r.deletes); err != nil {
-			return 0, err
+	for i := range rows {
+		p.ids = append(p.ids, rows[i].ID)
+	}
+	p.Done = int64(len(rows))
+	return nil
+}
+
+// changeListed changes those events of the plan that still match its filter.
+func (r *repair) changeListed(ctx context.Context, p *Plan, res *Repair) error {
+	// A batch gets time to finish after a cancellation, so that the count is exact.
+	batchCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	defer context.AfterFunc(ctx, func() { time.AfterFunc(batchGrace, cancel) })()
+	byID := p.filter
+	byID.Since, byID.After = 0, "" // the window has moved since the events were listed
+	for batch := range slices.Chunk(p.ids, repairBatch) {
+		if err := context.Cause(ctx); err != nil {
+			return err
 		}
-	}
-	if err := r.beginAudit(ctx); err != nil {
-		return 0, err
-	}
-	for batch := range slices.Chunk(rows, repairBatch) {
-		byID := relay.Filter{States: filter.States, Limit: len(batch)}
-		for i := range batch {
-			byID.EventIDs = append(byID.EventIDs, batch[i].ID)
-			if r.deletes {
-				r.logDeletion(&batch[i])
+		byID.EventIDs, byID.Limit = batch, len(batch)
+		if r.deletes {
+			rows, err := r.store.List(ctx, byID)
+			if err != nil {
+				return err
+			}
+			for i := range rows {
+				r.logDeletion(&rows[i])
 			}
 		}
-		n, err := r.change(ctx, byID)
-		if done += n; err != nil {
-			return done, err
+		n, err := r.change(batchCtx, byID)
+		if res.Done += n; err != nil {
+			return err
+		}
+		if r.Progress != nil {
+			r.Progress(res.Done, len(p.ids), false)
 		}
 	}
-	return done, nil
+	return nil
 }
 
 // eligibleStates narrows the filter's states to those that the repair applies to.
@@ -171,6 +208,9 @@ func (r *repair) eligibleStates(filter relay.Filter) []relay.State {
 	if slices.Contains(filter.States, relay.StateSending) || slices.Contains(filter.States, relay.StateAbandoned) ||
 		len(filter.States) == 0 && (r.resends || len(filter.EventIDs) > 0) {
 		states = append(states, relay.StateAbandoned)
+	}
+	if r.resends && len(filter.EventIDs) > 0 && (len(filter.States) == 0 || slices.Contains(filter.States, relay.StateDiscarded)) {
+		states = append(states, relay.StateDiscarded)
 	}
 	return states
 }

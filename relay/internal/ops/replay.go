@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
@@ -22,43 +23,49 @@ type ReplayOptions struct {
 	Rate     float64       // events per second; 0 is unlimited
 	Wait     time.Duration // how long to wait for room in the backlog; 0 means one minute
 	NoHeader bool          // leave the headers column unchanged
-	// Progress, if set, is called after each batch and while waiting for a relay.
-	Progress func(done int64, total int, waiting bool)
 }
 
 // Replay queues the matching SENT events for the relays to publish again, oldest first. A filter without a limit
 // selects all matches. If events remain, because of an error or the limit, Repair.After says where to continue.
-func Replay(ctx context.Context, store relay.Admin, filter relay.Filter, o ReplayOptions) (res Repair, err error) {
-	r := repair{RepairOptions: o.RepairOptions, store: store, verb: "replay", expectsAudit: true,
-		states: []relay.State{relay.StateSent}, stateNames: "SENT"}
-	res.DryRun = o.DryRun
-	if !r.sql().KeepsSent() {
-		return res, &relay.SetupError{Kind: relay.SetupUsage, Thing: "replay", Reason: "the table keeps no sent events", Fix: "write the events again"}
-	}
-	filter.States = r.states
-	ids, first, err := r.selectSent(ctx, filter, &res)
-	if err != nil || len(ids) == 0 {
-		return res, err
-	}
-	r.selection, res.OutOfOrder = auditSelection(filter, first), r.checkOrder(ctx, first, len(ids))
-	if o.DryRun {
-		res.Done = int64(len(ids))
-		return res, nil
+func Replay(ctx context.Context, store relay.Admin, filter relay.Filter, o ReplayOptions) (Repair, error) {
+	p, err := newRepair(store, "replay", o.RepairOptions).planReplay(ctx, filter)
+	if err != nil || o.DryRun || p.Done == 0 {
+		return p.Repair, err
 	}
 	if o.Confirm != nil && len(filter.EventIDs) == 0 {
-		if err := o.Confirm(len(ids), false); err != nil {
-			return res, err
+		if err := o.Confirm(len(p.ids), false); err != nil {
+			return Repair{}, err
 		}
 	}
-	if err := r.beginAudit(ctx); err != nil {
-		return res, err
+	return p.Run(ctx, store, o)
+}
+
+// CheckReplay returns an error if the configuration keeps no record of sent events.
+func CheckReplay(cfg *config.Config) error {
+	if cfg.LogOnly() || cfg.Table().AfterSend == "delete" {
+		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "events replay", Reason: "sent events are recorded only with relay.after_send: mark",
+			Fix: "insert the events into the outbox again"}
 	}
-	err = o.requeue(ctx, r.sql(), ids, &res)
-	if err == nil && !res.More {
-		res.After = ""
+	return nil
+}
+
+// planReplay never returns a nil plan.
+func (r *repair) planReplay(ctx context.Context, filter relay.Filter) (*Plan, error) {
+	p := &Plan{Repair: Repair{DryRun: r.DryRun}, verb: r.verb, filter: filter}
+	switch {
+	case slices.ContainsFunc(filter.States, func(s relay.State) bool { return s != relay.StateSent }):
+		return p, &relay.SetupError{Kind: relay.SetupUsage, Thing: "replay", Reason: "only SENT events can be replayed", Fix: "use retry for FAILED and DEAD events"}
+	case !r.sql().KeepsSent():
+		return p, &relay.SetupError{Kind: relay.SetupUsage, Thing: "replay", Reason: "the table keeps no sent events", Fix: "write the events again"}
 	}
-	r.endAudit(ctx, &res, err)
-	return res, err
+	p.filter.States = r.states
+	ids, first, err := r.selectSent(ctx, p.filter, &p.Repair)
+	if err != nil || len(ids) == 0 {
+		return p, err
+	}
+	p.ids = ids
+	r.describe(ctx, p, first, len(ids))
+	return p, nil
 }
 
 // selectSent returns the row ids to replay, in order, and the first rows. Selecting them all in advance keeps a

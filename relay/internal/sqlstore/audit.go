@@ -62,15 +62,22 @@ func (l AuditLog) Update(ctx context.Context, id string, events int64, outcome s
 	return l.explain(err, "SELECT, INSERT, UPDATE")
 }
 
-// List returns the newest entries first.
-func (l AuditLog) List(ctx context.Context, limit int) ([]AuditEntry, error) {
+// List returns the newest entries first, starting after the entry with the id after if that is not empty.
+func (l AuditLog) List(ctx context.Context, after string, limit int) ([]AuditEntry, error) {
 	started := map[string]string{
 		"postgres": `to_char(started_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.US"Z"')`,
 		"mysql":    `DATE_FORMAT(started_at, '%Y-%m-%dT%H:%i:%s.%fZ')`,
 		"sqlite":   "started_at",
 	}[l.a.Engine]
+	var where string
+	var args []any
+	if after != "" {
+		bind := l.a.binder(&args)
+		at := func() string { return "(SELECT started_at FROM " + l.name + " WHERE id = " + bind(after) + ")" }
+		where = fmt.Sprintf("WHERE started_at <= %s AND (started_at < %s OR id < %s)", at(), at(), bind(after))
+	}
 	rows, err := l.a.Query(ctx, fmt.Sprintf(`SELECT id, %s, actor, database_user, action, table_name, selection, reason, events, outcome
-		FROM %s ORDER BY started_at DESC, id DESC LIMIT %d`, started, l.name, limit))
+		FROM %s %s ORDER BY started_at DESC, id DESC LIMIT %d`, started, l.name, where, limit), args...)
 	entries := make([]AuditEntry, len(rows))
 	for i, r := range rows {
 		entries[i] = AuditEntry{

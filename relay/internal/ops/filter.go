@@ -1,0 +1,116 @@
+package ops
+
+import (
+	"maps"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/duration"
+)
+
+// FilterStates are the states that a filter can select.
+var FilterStates = []relay.State{relay.StateNew, relay.StateSending, relay.StateSent, relay.StateFailed, relay.StateDead,
+	relay.StateDiscarded, relay.StateAbandoned, relay.StateUnknown}
+
+// FilterStateNames lists FilterStates for help and error messages.
+const FilterStateNames = "NEW, SENDING, SENT, FAILED, DEAD, DISCARDED, ABANDONED (expired claim) or UNKNOWN"
+
+var filterParameters = []string{"id", "status", "type", "aggregate_type", "key", "topic", "since", "error", "limit", "after"}
+
+func textFilters(f *relay.Filter) map[string]*string {
+	return map[string]*string{"type": &f.Type, "aggregate_type": &f.AggregateType, "key": &f.Key, "topic": &f.Topic, "error": &f.Error}
+}
+
+// ParseFilter reads a filter from query parameters, skipping empty values and the names in ignore.
+// Any other unknown name is an error, because dropping a misspelled filter would select more events.
+func ParseFilter(query url.Values, ignore ...string) (f relay.Filter, err error) {
+	for _, name := range slices.Sorted(maps.Keys(query)) {
+		switch {
+		case slices.Contains(ignore, name):
+			continue
+		case !slices.Contains(filterParameters, name):
+			return f, badFilter(strconv.Quote(name), "is unknown", "use "+strings.Join(filterParameters, ", "))
+		case len(query[name]) > 1 && name != "id" && name != "status":
+			return f, badFilter(name, "is given more than once", "only id and status can be repeated")
+		case len(query[name]) > repairBatch:
+			return f, badFilter(name, "has too many values", "pass at most "+strconv.Itoa(repairBatch))
+		}
+		for _, value := range query[name] {
+			if err := setFilter(&f, name, value); err != nil {
+				return f, err
+			}
+		}
+	}
+	return f, nil
+}
+
+func setFilter(f *relay.Filter, name, value string) (err error) {
+	if value == "" {
+		return nil
+	}
+	if !utf8.ValidString(value) || strings.ContainsRune(value, 0) {
+		return badFilter(name, "is not valid text", "use UTF-8 without NUL characters")
+	}
+	switch name {
+	case "id":
+		f.EventIDs = append(f.EventIDs, value)
+	case "after":
+		f.After = relay.RowID(value)
+	case "status":
+		for word := range strings.SplitSeq(value, ",") {
+			state := relay.State(strings.ToUpper(strings.TrimSpace(word)))
+			if !slices.Contains(FilterStates, state) {
+				return badFilter(name, "has the unknown state "+strconv.Quote(word), "use "+FilterStateNames)
+			}
+			if !slices.Contains(f.States, state) {
+				f.States = append(f.States, state)
+			}
+		}
+	case "since":
+		if f.Since, err = duration.Parse(strings.TrimSpace(value)); err != nil || f.Since <= 0 {
+			return badFilter(name, "is not a positive duration", "use a duration such as 30m, 24h or 7d")
+		}
+	case "limit":
+		if f.Limit, err = strconv.Atoi(strings.TrimSpace(value)); err != nil || f.Limit < 1 {
+			return badFilter(name, "is not a positive integer", "use a number such as 50")
+		}
+	default:
+		*textFilters(f)[name] = value
+	}
+	return nil
+}
+
+func badFilter(name, reason, fix string) error {
+	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "filter " + name, Reason: reason, Fix: fix}
+}
+
+// FilterValues is the inverse of ParseFilter, without the paging parameters limit and after.
+func FilterValues(f relay.Filter) url.Values {
+	query := url.Values{}
+	for name, value := range textFilters(&f) {
+		if *value != "" {
+			query.Set(name, *value)
+		}
+	}
+	for _, id := range f.EventIDs {
+		query.Add("id", id)
+	}
+	if f.Since > 0 {
+		query.Set("since", f.Since.String())
+	}
+	var states []string
+	for _, state := range f.States {
+		states = append(states, string(state))
+	}
+	if len(states) > 0 {
+		query.Set("status", strings.Join(states, ","))
+	}
+	return query
+}
+
+// Selective reports whether f has a condition. A filter without one matches every event.
+func Selective(f relay.Filter) bool { return len(FilterValues(f)) > 0 }

@@ -1,0 +1,63 @@
+package ops
+
+import (
+	"context"
+	"slices"
+
+	"github.com/postrider/postrider/relay"
+)
+
+const planSample = 10
+
+// Plan is a retry, discard or replay whose events are selected but not changed yet.
+type Plan struct {
+	Repair                  // Done is the number of events selected
+	Sample []relay.EventRow // the oldest few
+
+	verb      string
+	filter    relay.Filter
+	ids       []string // row ids for a replay, otherwise event ids
+	selection AuditSelection
+}
+
+// PlanRepair selects the events for verb, which is "retry", "discard" or "replay", and passes order warnings to warn.
+// It rejects an empty filter.
+func PlanRepair(ctx context.Context, store relay.Admin, verb string, filter relay.Filter, warn func(string)) (*Plan, error) {
+	if !Selective(filter) {
+		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: verb, Reason: "no events selected", Fix: "select events by id, status or another filter"}
+	}
+	r := newRepair(store, verb, RepairOptions{Warn: warn})
+	if verb == "replay" {
+		return r.planReplay(ctx, filter)
+	}
+	p, err := r.count(ctx, filter)
+	if err == nil && p.Done > 0 {
+		err = r.list(ctx, p)
+	}
+	return p, err
+}
+
+// describe fills in a plan of total events from the oldest of them.
+func (r *repair) describe(ctx context.Context, p *Plan, first []relay.EventRow, total int) {
+	r.selection = auditSelection(p.filter, first)
+	p.Done, p.selection, p.Sample = int64(total), r.selection, slices.Clone(first[:min(len(first), planSample)])
+	if r.verb != "discard" {
+		p.OutOfOrder = r.checkOrder(ctx, first, total)
+	}
+}
+
+// Run changes the selected events that are still eligible, and no others. It ignores o.DryRun and o.Confirm.
+func (p *Plan) Run(ctx context.Context, store relay.Admin, o ReplayOptions) (Repair, error) {
+	r, res := newRepair(store, p.verb, o.RepairOptions), p.Repair
+	r.selection, res.Done = p.selection, 0
+	err := r.audited(ctx, &res, func() error {
+		if p.verb == "replay" {
+			return o.requeue(ctx, r.sql(), p.ids, &res)
+		}
+		return r.changeListed(ctx, p, &res)
+	})
+	if err == nil && !res.More {
+		res.After = ""
+	}
+	return res, err
+}
