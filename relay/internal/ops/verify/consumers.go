@@ -82,16 +82,18 @@ func (c *Checker) traceConsumers(ctx context.Context, traces []Trace, o TraceOpt
 			if offset, ok := fetched.Fetched.Lookup(at.Topic, at.Partition); ok && offset.Err == nil && offset.At >= 0 {
 				g.Committed, g.Passed = &offset.At, new(offset.At > at.Offset)
 			}
-			if box, ok := o.Inboxes[name]; !ok {
+			if box, ok := o.Inboxes[name]; ok {
+				if err := box.look(ctx, &g, t.EventID); err != nil {
+					t.Unseen = append(t.Unseen, fmt.Sprintf("inbox of group %s: %v", name, err))
+				}
+			} else if o.flagHints {
 				t.Unseen = append(t.Unseen, fmt.Sprintf("inbox of group %[1]s: pass --inbox %[1]s=URL", name))
-			} else if err := box.look(ctx, &g, t.EventID); err != nil {
-				t.Unseen = append(t.Unseen, fmt.Sprintf("inbox of group %s: %v", name, err))
 			}
 			t.Groups = append(t.Groups, g)
 		}
 	}
 	for _, t := range sent {
-		if len(t.Groups) == 0 {
+		if len(t.Groups) == 0 && o.flagHints {
 			t.Unseen = append(t.Unseen, "consumer groups: none found for this record; name one with --group")
 		}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/topicread"
 )
@@ -24,6 +25,8 @@ type TraceOptions struct {
 	Topic   string       // to search if the event has no row
 	Groups  []string     // default: those with offsets in the topic
 	Inboxes map[string]Inbox
+
+	flagHints bool // name the flags that would show more
 }
 
 // Trace is one event's path from the table to its consumers.
@@ -42,6 +45,26 @@ type Record struct {
 	State string `json:"state"`
 	*Position
 	Differences []string `json:"differences,omitempty"`
+}
+
+// NewTrace returns the trace of an event of which nothing is known yet.
+func NewTrace(eventID string) Trace {
+	return Trace{EventID: eventID, Record: Record{State: "unknown"}, Groups: []Group{}, Unseen: []string{}}
+}
+
+// Follow is the Kafka half of Trace, for a caller that has read the row of o.EventID, or passes nil if there is none.
+// It gives no advice about command-line flags.
+func (c *Checker) Follow(ctx context.Context, row *relay.EventRow, o TraceOptions) (_ Trace, err error) {
+	traces := []Trace{NewTrace(o.EventID)}
+	if row != nil {
+		err = c.traceRecord(ctx, &traces[0], row)
+	} else {
+		err = c.traceWithoutRow(ctx, &traces[0], o.Topic, nil)
+	}
+	if err == nil {
+		c.traceConsumers(ctx, traces, o)
+	}
+	return traces[0], err
 }
 
 // Trace follows events. If Kafka fails, it returns what the table says along with the error.
@@ -67,11 +90,13 @@ func (c *Checker) Trace(ctx context.Context, store relay.Admin, o TraceOptions) 
 		if err != nil {
 			return nil, err
 		}
-		t := Trace{EventID: id, Record: Record{State: "unknown"}, Groups: []Group{}, Unseen: []string{}}
+		t := NewTrace(id)
 		if found {
 			t.Row = new(ops.EventOf(&row))
-			if t.Waiting, err = c.whyWaiting(ctx, store, &row); err != nil {
+			if waiting, err := ops.WhyWaiting(ctx, c.cfg, store, &row); err != nil {
 				t.Unseen = append(t.Unseen, "older events of the key: "+err.Error())
+			} else if waiting != nil {
+				t.Waiting = waiting.Message
 			}
 			if kafkaErr == nil {
 				kafkaErr = c.traceRecord(ctx, &t, &row)
@@ -87,6 +112,7 @@ func (c *Checker) Trace(ctx context.Context, store relay.Admin, o TraceOptions) 
 		traces = append(traces, t)
 	}
 	if kafkaErr == nil {
+		o.flagHints = true
 		c.traceConsumers(ctx, traces, o)
 	}
 	return traces, cmp.Or(kafkaErr, ctx.Err())
@@ -94,58 +120,23 @@ func (c *Checker) Trace(ctx context.Context, store relay.Admin, o TraceOptions) 
 
 func (c *Checker) notFound(thing string) error {
 	why := "sent events may have been pruned"
-	if !c.keepsSentRows() {
+	if !KeepsSentRows(c.cfg) {
 		why = "sent events are not visible with relay.after_send: " + c.cfg.Relay.AfterSend
 	}
 	return &relay.SetupError{Kind: relay.SetupNotFound, Thing: thing, Reason: "not found in the table",
 		Fix: "check postrider events list; " + why + "\nto search Kafka: postrider trace EVENT_ID --topic TOPIC"}
 }
 
-func (c *Checker) whyWaiting(ctx context.Context, store relay.Admin, row *relay.EventRow) (string, error) {
-	switch {
-	case row.State == relay.StateSent:
-		return "", nil
-	case row.Discarded:
-		return "discarded by an operator; it will not be sent", nil
-	case row.State == relay.StateDead:
-		return "dead; fix the cause and run postrider events retry, or postrider events discard", nil
-	case row.State == relay.StateUnknown:
-		return "its status is not in outbox.states, so no relay reads it", nil
-	case row.State == relay.StateSending:
-		return fmt.Sprintf("claimed by a relay; a claim expires after %s", c.cfg.Relay.ClaimTimeout), nil
+// DefaultTopic returns the topic to search for an event without a row, or "" if the user has to name one.
+func DefaultTopic(cfg *config.Config) (name string) {
+	if !KeepsSentRows(cfg) {
+		name, _ = cfg.Router().Default.Static()
 	}
-	if row.Key != nil && *row.Key != "" {
-		blocking := []relay.State{relay.StateFailed, relay.StateSending}
-		if c.cfg.Relay.Retry.OnDead != relay.OnDeadSkip {
-			blocking = append(blocking, relay.StateDead)
-		}
-		first, err := store.List(ctx, relay.Filter{Key: *row.Key, States: blocking, Limit: 1})
-		if err != nil {
-			return "", err
-		}
-		if len(first) > 0 {
-			if older, err := ops.Precedes(ctx, store, first[0].Row, row.Row); err != nil {
-				return "", err
-			} else if older {
-				return fmt.Sprintf("blocked by the older event %s of its key, which is %s", first[0].ID, first[0].State), nil
-			}
-		}
-	}
-	now := time.Now()
-	if row.Age > 0 {
-		now = row.CreatedAt.Add(row.Age)
-	}
-	if row.NextRetryAt.After(now) {
-		return "not due until " + row.NextRetryAt.Format(time.RFC3339), nil
-	}
-	return "due, and waiting for a relay; if this lasts, see postrider status and the relay's log", nil
+	return name
 }
 
 func (c *Checker) traceWithoutRow(ctx context.Context, trace *Trace, name string, kafkaErr error) error {
-	if name == "" && !c.keepsSentRows() {
-		name, _ = c.router.Default.Static()
-	}
-	if name == "" {
+	if name = cmp.Or(name, DefaultTopic(c.cfg)); name == "" {
 		return c.notFound("event " + trace.EventID)
 	}
 	if kafkaErr != nil {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
@@ -61,12 +62,12 @@ type Report struct {
 	Notes        []string  `json:"notes"`
 }
 
-// keepsSentRows reports whether the table says which events were sent.
-func (c *Checker) keepsSentRows() bool { return !c.cfg.LogOnly() && c.cfg.Relay.AfterSend != "delete" }
+// KeepsSentRows reports whether the table says which events were sent.
+func KeepsSentRows(cfg *config.Config) bool { return !cfg.LogOnly() && cfg.Relay.AfterSend != "delete" }
 
 // Verify compares the SENT rows of a range with the committed records of their topics.
 func (c *Checker) Verify(ctx context.Context, table *sqlstore.Admin, o Options) (Report, error) {
-	if !c.keepsSentRows() {
+	if !KeepsSentRows(c.cfg) {
 		return Report{}, &relay.SetupError{Kind: relay.SetupUsage, Thing: "verify",
 			Reason: "with relay.after_send: " + c.cfg.Relay.AfterSend + ", the table does not record which events were sent",
 			Fix:    "look for one event in Kafka with: postrider trace EVENT_ID --topic TOPIC"}

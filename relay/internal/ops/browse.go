@@ -1,0 +1,60 @@
+package ops
+
+import (
+	"context"
+	"errors"
+	"regexp"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/retention"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
+)
+
+// browseTime is when a search returns what it has, so that a slow database gives short pages instead of timeouts.
+const browseTime = 3 * time.Second
+
+// EventPage can be short, or empty, and still have a next page.
+type EventPage struct {
+	Events     []Event `json:"events"`
+	NextCursor *string `json:"next_cursor"`
+	Scanned    int     `json:"scanned"`
+}
+
+// BrowseEvents returns up to f.Limit events after a cursor, newest first. It examines at most scan rows.
+func BrowseEvents(ctx context.Context, store relay.Admin, f relay.Filter, cursor string, scan int) (EventPage, error) {
+	found, err := store.(retention.Table).SQL().Browse(ctx, f, sqlstore.Window{Cursor: cursor, Rows: scan, Until: time.Now().Add(browseTime)})
+	page := EventPage{Events: make([]Event, len(found.Rows)), NextCursor: NullString(found.Next), Scanned: found.Scanned}
+	for i := range found.Rows {
+		page.Events[i] = EventOf(&found.Rows[i])
+	}
+	return page, err
+}
+
+// FindEvent looks up an id as it was pasted: exactly, then without surrounding spaces and quotes.
+// It returns nil if there is no such event.
+func FindEvent(ctx context.Context, store relay.Admin, id string) (*relay.EventRow, error) {
+	row, found, err := store.Get(ctx, id)
+	switch {
+	case found:
+		return &row, nil
+	case err != nil && !isEncodingError(err):
+		return nil, err
+	}
+	if trimmed := strings.Trim(id, " \t\r\n\"'"); trimmed != id && trimmed != "" {
+		return FindEvent(ctx, store, trimmed)
+	}
+	return nil, nil
+}
+
+// isEncodingError reports whether the server rejected a value that its character set cannot hold.
+func isEncodingError(err error) bool {
+	var postgres interface{ SQLState() string }
+	if errors.As(err, &postgres) {
+		return postgres.SQLState() == "22021" || postgres.SQLState() == "22P05"
+	}
+	return mysqlEncodingError.MatchString(err.Error())
+}
+
+var mysqlEncodingError = regexp.MustCompile(`Error (1267|1300|3854|3988) `)

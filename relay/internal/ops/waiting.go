@@ -1,0 +1,66 @@
+package ops
+
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
+)
+
+// Waiting says why an event has not been sent.
+type Waiting struct {
+	// Reason is discarded, dead, unknown_status, claimed, blocked, not_due or due.
+	Reason    string `json:"reason"`
+	Message   string `json:"message"`
+	BlockedBy *Event `json:"blocked_by,omitempty"`
+}
+
+// WhyWaiting returns nil for an event that was sent.
+func WhyWaiting(ctx context.Context, cfg *config.Config, store relay.Admin, row *relay.EventRow) (*Waiting, error) {
+	switch {
+	case row.State == relay.StateSent:
+		return nil, nil
+	case row.Discarded:
+		return &Waiting{Reason: "discarded", Message: "discarded by an operator; it will not be sent"}, nil
+	case row.State == relay.StateDead:
+		return &Waiting{Reason: "dead", Message: "dead; fix the cause and run postrider events retry, or postrider events discard"}, nil
+	case row.State == relay.StateUnknown:
+		return &Waiting{Reason: "unknown_status", Message: "its status is not in outbox.states, so no relay reads it"}, nil
+	case row.State == relay.StateSending:
+		return &Waiting{Reason: "claimed", Message: fmt.Sprintf("claimed by a relay; a claim expires after %s", cfg.Relay.ClaimTimeout)}, nil
+	}
+	if older, err := blockingEvent(ctx, cfg, store, row); err != nil {
+		return nil, err
+	} else if older != nil {
+		return &Waiting{Reason: "blocked", BlockedBy: new(EventOf(older)),
+			Message: fmt.Sprintf("blocked by the older event %s of its key, which is %s", older.ID, older.State)}, nil
+	}
+	now := time.Now()
+	if row.Age > 0 {
+		now = row.CreatedAt.Add(row.Age)
+	}
+	if row.NextRetryAt.After(now) {
+		return &Waiting{Reason: "not_due", Message: "not due until " + row.NextRetryAt.Format(time.RFC3339)}, nil
+	}
+	return &Waiting{Reason: "due", Message: "due, and waiting for a relay; if this lasts, see postrider status and the relay's log"}, nil
+}
+
+func blockingEvent(ctx context.Context, cfg *config.Config, store relay.Admin, row *relay.EventRow) (*relay.EventRow, error) {
+	if row.Key == nil || *row.Key == "" {
+		return nil, nil
+	}
+	blocking := []relay.State{relay.StateFailed, relay.StateSending}
+	if cfg.Relay.Retry.OnDead != relay.OnDeadSkip {
+		blocking = append(blocking, relay.StateDead)
+	}
+	first, err := store.List(ctx, relay.Filter{Key: *row.Key, States: blocking, Limit: 1})
+	if err != nil || len(first) == 0 {
+		return nil, err
+	}
+	if older, err := Precedes(ctx, store, first[0].Row, row.Row); err != nil || !older {
+		return nil, err
+	}
+	return &first[0], nil
+}
