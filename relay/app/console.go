@@ -32,6 +32,7 @@ func (a *app) startConsole(ctx context.Context) (stop func(), err error) {
 	})
 	a.server.Mount(server)
 	return func() {
+		server.Close()
 		cancel()
 		monitor.Close()
 		store.close()

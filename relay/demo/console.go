@@ -52,6 +52,7 @@ func (d *Demo) openConsole(ctx context.Context) error {
 		Config: cfg, Access: control, Log: d.o.Logger, Overview: monitor,
 		Backend: func(context.Context) (*console.Backend, error) { return &console.Backend{Store: d.admin}, nil },
 	})
+	d.later(server.Close)
 	listener.Mount(server)
 	d.later(func() {
 		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)

@@ -38,6 +38,7 @@ type Server struct {
 	Options
 	mux       *http.ServeMux
 	templates sync.Map // templateKey to *template.Template
+	jobs      jobs
 }
 
 // New returns a console. It opens no connections.
@@ -52,6 +53,9 @@ func New(o Options) *Server {
 	s.mux.Handle(s.Prefix+"/", s.guard(fallback, s.handler(fallback)))
 	return s
 }
+
+// Close stops the running jobs. Call it before closing the backend, which they need to record their outcome.
+func (s *Server) Close() { s.jobs.close() }
 
 // backend returns the connections, or an error that renders as "database unavailable".
 func (s *Server) backend(ctx context.Context) (*Backend, error) {

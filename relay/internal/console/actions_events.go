@@ -1,0 +1,95 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/ops"
+)
+
+// maxPlanEvents bounds the ids that a plan keeps in the relay's memory.
+const maxPlanEvents = 50_000
+
+func eventPlanner(verb string) planner {
+	return func(s *Server, ctx context.Context, query url.Values) (*plan, error) {
+		filter, err := s.repairFilter(verb, query)
+		if err != nil {
+			return nil, err
+		}
+		b, err := s.backend(ctx)
+		if err != nil {
+			return nil, err
+		}
+		p := &plan{ids: filter.EventIDs}
+		warn := func(text string) { p.Warnings = append(p.Warnings, text) }
+		repair, err := ops.PlanRepair(ctx, b.Store, verb, filter, warn)
+		if ctx.Err() != nil { // even without an error, since the order check may have been cut short
+			return nil, problem(http.StatusServiceUnavailable, "action.timeout", verb)
+		}
+		if err != nil {
+			return nil, err
+		}
+		p.Count, p.Skipped, p.More, p.Deletes, p.OutOfOrder = repair.Done, repair.Skipped, repair.More, repair.Deletes, repair.OutOfOrder
+		for _, refusal := range repair.Refused {
+			warn(refusal.Error())
+		}
+		for _, row := range repair.Sample {
+			p.Sample = append(p.Sample, planItem{EventID: row.ID, Type: row.Type, Key: plainText(row.Key), Error: row.LastError})
+		}
+		if _, err := ops.AuditEntries(ctx, b.Store, s.Config.Table().Name, "", 1); p.Count > 0 && relay.AsSetup(err) != nil {
+			warn("this " + verb + " will not be audited: " + err.Error())
+		}
+		p.args = repairArgs(verb, query, filter, p.Count)
+		p.run = func(ctx context.Context, x execution) (outcome, error) { return s.runRepair(ctx, repair, x) }
+		return p, nil
+	}
+}
+
+func (s *Server) repairFilter(verb string, query url.Values) (relay.Filter, error) {
+	filter, err := ops.ParseFilter(query)
+	filter.Limit = cmp.Or(filter.Limit, ops.DefaultLimit)
+	switch {
+	case err != nil:
+	case filter.Limit > maxPlanEvents:
+		err = problem(http.StatusBadRequest, "action.limit_too_high", formatNumber(maxPlanEvents))
+	case verb == "replay":
+		err = ops.CheckReplay(s.Config)
+	case filter.After != "":
+		err = problem(http.StatusBadRequest, "action.after_not_supported")
+	}
+	return filter, err
+}
+
+// repairArgs limits the command to count events, so that running it later cannot change more than were shown.
+func repairArgs(verb string, query url.Values, filter relay.Filter, count int64) []string {
+	args := []string{"events", verb}
+	for _, name := range slices.Sorted(maps.Keys(query)) {
+		if name != "id" && name != "limit" {
+			args = append(args, "--"+strings.ReplaceAll(name, "_", "-"), strings.Join(query[name], ","))
+		}
+	}
+	if count != int64(len(filter.EventIDs)) {
+		args = append(args, "--limit", strconv.FormatInt(count, 10))
+	}
+	return args
+}
+
+func (s *Server) runRepair(ctx context.Context, repair *ops.Plan, x execution) (outcome, error) {
+	b, err := s.backend(ctx)
+	if err != nil {
+		return outcome{}, err
+	}
+	res, err := repair.Run(ctx, b.Store, ops.ReplayOptions{RepairOptions: ops.RepairOptions{
+		Audit:    ops.Audit{Table: s.Config.Table().Name, Actor: x.Actor, Reason: x.Reason},
+		Progress: func(done int64, _ int, waiting bool) { x.Progress(done, waiting) },
+		Logger:   s.Log, Warn: x.Warn,
+	}})
+	return outcome{Done: res.Done, AuditID: res.AuditID, After: res.After}, err
+}

@@ -1,0 +1,72 @@
+package console
+
+import (
+	"cmp"
+	"encoding/json"
+	"net/http"
+	"slices"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/ops"
+)
+
+const (
+	maxAuditPage  = 200
+	auditIDsShown = 3
+)
+
+func init() {
+	register(
+		route{"GET", "/audit", Viewer, asPage("audit", (*Server).listAudit)},
+		route{"GET", "/api/v1/audit", Viewer, asJSON((*Server).listAudit)},
+	)
+}
+
+type auditPage struct {
+	Enabled bool         `json:"enabled"` // the audit table exists
+	Entries []auditEntry `json:"entries"`
+	Next    string       `json:"next,omitempty"`
+	Jobs    []job        `json:"-"` // those that may need attention
+}
+
+type auditEntry struct {
+	ops.AuditEntry
+	Summary ops.AuditSelection `json:"-"`
+	MoreIDs bool               `json:"-"`
+}
+
+func (s *Server) listAudit(r *http.Request) (*auditPage, error) {
+	after := r.URL.Query().Get("after")
+	limit, err := strconv.Atoi(cmp.Or(r.URL.Query().Get("limit"), "50"))
+	if err != nil || limit < 1 || limit > maxAuditPage || !utf8.ValidString(after) || strings.ContainsRune(after, 0) {
+		return nil, problem(http.StatusBadRequest, "audit.invalid_request", maxAuditPage)
+	}
+	b, err := s.backend(r.Context())
+	if err != nil {
+		return nil, err
+	}
+	entries, err := ops.AuditEntries(r.Context(), b.Store, s.Config.Table().Name, after, limit+1)
+	if setup := relay.AsSetup(err); err != nil && (setup == nil || setup.Kind != relay.SetupNotFound) {
+		return nil, err
+	}
+	page := &auditPage{Enabled: err == nil, Entries: []auditEntry{}}
+	page.Jobs = slices.DeleteFunc(s.jobs.list(), func(j job) bool { return j.AuditID != "" && j.Remaining == "" })
+	if len(entries) > limit {
+		entries, page.Next = entries[:limit], entries[limit-1].ID
+	}
+	for _, stored := range entries {
+		e := auditEntry{AuditEntry: stored}
+		if json.Unmarshal(e.Selection, &e.Summary) != nil { // written by something else
+			e.Summary.Filters = map[string]string{"selection": string(e.Selection)}
+			e.Selection, _ = json.Marshal(e.Summary)
+		}
+		if e.MoreIDs = len(e.Summary.EventIDs) > auditIDsShown; e.MoreIDs {
+			e.Summary.EventIDs = e.Summary.EventIDs[:auditIDsShown]
+		}
+		page.Entries = append(page.Entries, e)
+	}
+	return page, nil
+}

@@ -1,0 +1,217 @@
+package console
+
+import (
+	"context"
+	"crypto/rand"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"net/http"
+	"net/url"
+	"slices"
+	"sync"
+	"time"
+)
+
+const (
+	planLifetime   = 15 * time.Minute
+	maxPlans       = 32
+	maxRunningJobs = 4
+	maxJobs        = 50
+	// jobShutdownWait keeps an unresponsive server from delaying the relay's exit.
+	jobShutdownWait = 5 * time.Second
+)
+
+const (
+	jobRunning   = "running"
+	jobCompleted = "completed"
+	jobCanceled  = "canceled"
+	jobFailed    = "failed"
+)
+
+// job is a confirmed plan, and has the plan's id.
+type job struct {
+	ID         string     `json:"id"`
+	Action     string     `json:"action"`
+	Filter     url.Values `json:"filter"`
+	Actor      string     `json:"actor"`
+	Reason     string     `json:"reason"`
+	Command    string     `json:"command"`
+	State      string     `json:"state"`
+	Total      int64      `json:"total"`
+	Done       int64      `json:"done"`
+	Skipped    int64      `json:"skipped"`
+	Waiting    bool       `json:"waiting"`
+	StartedAt  time.Time  `json:"started_at"`
+	FinishedAt time.Time  `json:"finished_at,omitzero"`
+	CanceledBy string     `json:"canceled_by,omitempty"`
+	AuditID    string     `json:"audit_id,omitempty"`
+	Warnings   []string   `json:"warnings,omitempty"`
+	Error      string     `json:"error,omitempty"`
+	Remaining  string     `json:"remaining,omitempty"` // the query that selects what the job did not reach
+	Sample     []planItem `json:"-"`
+
+	cancel context.CancelFunc
+}
+
+// jobs holds this process's plans and runs the confirmed ones, independently of any request.
+// Its methods return copies of jobs. The zero value is ready to use.
+type jobs struct {
+	mu      sync.Mutex
+	plans   []*plan // oldest first
+	started []*job  // oldest first
+	running int
+	closed  bool
+	wg      sync.WaitGroup
+}
+
+func (js *jobs) addPlan(p *plan) {
+	js.mu.Lock()
+	defer js.mu.Unlock()
+	p.ID, p.ExpiresAt = rand.Text(), time.Now().UTC().Add(planLifetime)
+	if js.plans = append(js.plans, p); len(js.plans) > maxPlans {
+		js.plans = slices.Delete(js.plans, 0, 1)
+	}
+	id := p.ID // so that the timer does not keep an evicted plan in memory
+	time.AfterFunc(planLifetime, func() {
+		js.locked(func() { js.plans = slices.DeleteFunc(js.plans, func(p *plan) bool { return p.ID == id }) })
+	})
+}
+
+// start runs a plan once. Starting it again returns the same job.
+func (js *jobs) start(id, actor, reason string, log *slog.Logger) (job, error) {
+	js.mu.Lock()
+	defer js.mu.Unlock()
+	if j := js.find(id); j != nil {
+		return *j, nil
+	}
+	i := slices.IndexFunc(js.plans, func(p *plan) bool { return p.ID == id })
+	switch {
+	case js.closed:
+		return job{}, problem(http.StatusServiceUnavailable, "job.shutting_down")
+	case i < 0:
+		return job{}, problem(http.StatusConflict, "job.plan_expired")
+	case js.running == maxRunningJobs:
+		return job{}, problem(http.StatusTooManyRequests, "job.too_many_jobs", maxRunningJobs)
+	}
+	p := js.plans[i]
+	js.plans = slices.Delete(js.plans, i, i+1)
+	if len(js.started) == maxJobs {
+		oldest := slices.IndexFunc(js.started, func(j *job) bool { return j.State != jobRunning })
+		js.started = slices.Delete(js.started, oldest, oldest+1)
+	}
+	ctx, cancel := context.WithCancel(context.Background())
+	j := &job{ID: id, Action: p.Action, Filter: p.Filter, Actor: actor, Reason: reason, Command: p.command(reason),
+		State: jobRunning, Total: p.Count, Sample: p.Sample, StartedAt: time.Now().UTC(), cancel: cancel}
+	js.started = append(js.started, j)
+	js.running++
+	js.wg.Go(func() {
+		defer cancel()
+		log := log.With("job", id, "action", p.Action, "actor", actor)
+		log.Info("console job started", "events", p.Count, "filter", p.Filter.Encode(), "reason", reason)
+		out, err := js.run(ctx, p, j)
+		end := js.finish(ctx, p, j, out, err)
+		log.Info("console job ended", "state", end.State, "events", end.Done, "remaining", end.Remaining, "canceled_by", end.CanceledBy, "error", end.Error)
+	})
+	return *j, nil
+}
+
+func (js *jobs) run(ctx context.Context, p *plan, j *job) (out outcome, err error) {
+	defer func() { // like a handler, a job must not take the relay down
+		if v := recover(); v != nil {
+			err = fmt.Errorf("internal error: %v", v)
+		}
+	}()
+	return p.run(ctx, execution{Actor: j.Actor, Reason: j.Reason,
+		Progress: func(done int64, waiting bool) { js.locked(func() { j.Done, j.Waiting = done, waiting }) },
+		Warn:     func(text string) { js.locked(func() { j.Warnings = append(j.Warnings, text) }) },
+	})
+}
+
+func (js *jobs) finish(ctx context.Context, p *plan, j *job, out outcome, err error) job {
+	js.mu.Lock()
+	defer js.mu.Unlock()
+	js.running--
+	j.Done, j.AuditID, j.Waiting, j.FinishedAt = max(j.Done, out.Done), out.AuditID, false, time.Now().UTC()
+	switch {
+	case err == nil:
+		j.State, j.Skipped, j.CanceledBy = jobCompleted, j.Total-j.Done, ""
+	case ctx.Err() != nil && errors.Is(err, context.Canceled):
+		j.State = jobCanceled
+	default:
+		j.State, j.Error = jobFailed, err.Error()
+	}
+	if err != nil || p.More {
+		rest := maps.Clone(p.Filter)
+		if out.After != "" {
+			rest.Set("after", out.After)
+		}
+		j.Remaining = rest.Encode()
+	}
+	return *j
+}
+
+func (js *jobs) locked(f func()) {
+	js.mu.Lock()
+	defer js.mu.Unlock()
+	f()
+}
+
+func (js *jobs) find(id string) *job {
+	for _, j := range js.started {
+		if j.ID == id {
+			return j
+		}
+	}
+	return nil
+}
+
+func (js *jobs) get(id string) (job, error) {
+	js.mu.Lock()
+	defer js.mu.Unlock()
+	if j := js.find(id); j != nil {
+		return *j, nil
+	}
+	return job{}, problem(http.StatusNotFound, "job.not_found")
+}
+
+// list returns the newest job first.
+func (js *jobs) list() []job {
+	js.mu.Lock()
+	defer js.mu.Unlock()
+	all := make([]job, 0, len(js.started))
+	for _, j := range slices.Backward(js.started) {
+		all = append(all, *j)
+	}
+	return all
+}
+
+func (js *jobs) cancel(id, actor string) (job, error) {
+	js.locked(func() {
+		if j := js.find(id); j != nil && j.State == jobRunning && j.CanceledBy == "" {
+			j.CanceledBy = actor
+			j.cancel()
+		}
+	})
+	return js.get(id)
+}
+
+// close cancels the running jobs and waits for them to complete their audit entries.
+func (js *jobs) close() {
+	js.locked(func() {
+		js.closed = true
+		for _, j := range js.started {
+			j.cancel()
+		}
+	})
+	done := make(chan struct{})
+	go func() {
+		js.wg.Wait()
+		close(done)
+	}()
+	select {
+	case <-done:
+	case <-time.After(jobShutdownWait):
+	}
+}
