@@ -1,0 +1,157 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"net/http"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/duration"
+	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/ops/verify"
+	"github.com/postrider/postrider/relay/kafka"
+)
+
+const (
+	// A page waits briefly for Kafka, shows the row, and then asks again with the longer limit.
+	pageTraceWait = time.Second
+	maxTraceWait  = 8 * time.Second
+	// blockerTimeout keeps a table without a status index from delaying the row.
+	blockerTimeout = 3 * time.Second
+)
+
+func init() {
+	register(
+		route{"GET", "/event", Viewer, asPage("event", (*Server).traceEvent)},
+		route{"GET", "/api/v1/event", Viewer, asJSON((*Server).traceEvent)},
+	)
+}
+
+type eventTrace struct {
+	verify.Trace
+	Wait         *ops.Waiting `json:"waiting_for,omitempty"`
+	PayloadBytes *int         `json:"payload_bytes"`
+	KafkaError   *errorView   `json:"kafka_error,omitempty"`
+
+	Pending bool         `json:"-"` // a longer wait for Kafka may show more
+	Live    bool         `json:"-"` // the trace is likely to change soon
+	FullURL string       `json:"-"` // this page with the longest wait
+	Repairs []repairLink `json:"-"`
+}
+
+// requestedEvent returns the row that the id parameter names, or nil. The id is not in the path because proxies
+// and browsers rewrite slashes and dots there.
+func (s *Server) requestedEvent(r *http.Request) (*Backend, *relay.EventRow, error) {
+	id := r.URL.Query().Get("id")
+	if id == "" {
+		return nil, nil, problem(http.StatusBadRequest, "event.id.invalid_request")
+	}
+	b, err := s.backend(r.Context())
+	if err != nil {
+		return nil, nil, err
+	}
+	row, err := ops.FindEvent(r.Context(), b.Store, id)
+	return b, row, err
+}
+
+func (s *Server) traceEvent(r *http.Request) (*eventTrace, error) {
+	b, row, err := s.requestedEvent(r)
+	if err != nil {
+		return nil, err
+	}
+	wait, err := s.traceWait(r, row != nil)
+	if err != nil {
+		return nil, err
+	}
+	query := r.URL.Query()
+	o := verify.TraceOptions{EventID: strings.TrimSpace(query.Get("id")), Topic: cmp.Or(strings.TrimSpace(query.Get("topic")), verify.DefaultTopic(s.Config))}
+	if row != nil {
+		o.EventID = row.ID
+	} else if o.Topic == "" {
+		return nil, problem(http.StatusNotFound, "event.row.not_found", clipText(200, o.EventID))
+	}
+	t := &eventTrace{Trace: verify.NewTrace(o.EventID), FullURL: s.url("/event", "id", o.EventID, "topic", query.Get("topic"), "wait", maxTraceWait)}
+	if row != nil && row.State != relay.StateSent {
+		t.Record.State = "unsent"
+	} else {
+		ctx, cancel := context.WithTimeout(r.Context(), wait)
+		defer cancel()
+		err := s.followEvent(ctx, &t.Trace, row, o)
+		if setup := relay.AsSetup(err); row == nil && setup != nil && setup.Kind == relay.SetupNotFound {
+			return nil, problem(http.StatusNotFound, "event.record.not_found", clipText(200, o.EventID), o.Topic)
+		}
+		if ctx.Err() != nil {
+			t.Pending = wait < maxTraceWait
+			t.KafkaError = s.describeError(r, &httpError{status: http.StatusServiceUnavailable, key: "event.kafka.timeout", args: []any{wait}, cause: err})
+		} else if err != nil {
+			t.KafkaError = s.describeError(r, kafkaDown(err))
+		}
+	}
+	if row != nil {
+		s.describeRow(r.Context(), b, t, row)
+	}
+	return t, nil
+}
+
+func (s *Server) traceWait(r *http.Request, hasRow bool) (time.Duration, error) {
+	if text := r.URL.Query().Get("wait"); text != "" {
+		wait, err := duration.Parse(text)
+		if err != nil || wait < time.Millisecond || wait > maxTraceWait {
+			return 0, problem(http.StatusBadRequest, "events.range.invalid_request", "wait", time.Millisecond, maxTraceWait)
+		}
+		return wait, nil
+	}
+	if hasRow && !s.isAPI(r) {
+		return pageTraceWait, nil
+	}
+	return maxTraceWait, nil
+}
+
+// followEvent fills in the record and its consumers.
+func (s *Server) followEvent(ctx context.Context, trace *verify.Trace, row *relay.EventRow, o verify.TraceOptions) error {
+	props, _, _ := kafka.Parse(s.Config.Kafka.Reveal()) // validated at startup
+	cluster, err := kafka.NewCluster(props, kafka.Options{Logger: slog.New(slog.DiscardHandler)})
+	if err != nil {
+		return err
+	}
+	defer cluster.Close()
+	if err := cluster.Reach(ctx); err != nil {
+		return err
+	}
+	checker, err := verify.New(ctx, s.Config, cluster)
+	if err != nil {
+		return err
+	}
+	defer checker.Close()
+	*trace, err = checker.Follow(ctx, row, o)
+	return err
+}
+
+func (s *Server) describeRow(ctx context.Context, b *Backend, t *eventTrace, row *relay.EventRow) {
+	if t.Row = new(ops.EventOf(row)); row.Payload != nil {
+		t.PayloadBytes = new(len(row.Payload))
+	}
+	ctx, cancel := context.WithTimeout(ctx, blockerTimeout)
+	defer cancel()
+	var err error
+	if t.Wait, err = ops.WhyWaiting(ctx, s.Config, b.Store, row); err != nil {
+		t.Unseen = append(t.Unseen, "older events of the key: "+err.Error())
+	} else if t.Wait != nil {
+		t.Waiting, t.Live = t.Wait.Message, !row.Discarded
+	} else { // consumers are about to read it
+		t.Live = t.Pending || time.Since(cmp.Or(row.SentAt, row.UpdatedAt)).Abs() < time.Minute
+	}
+	self, state := relay.Filter{EventIDs: []string{row.ID}}, row.State
+	if row.Discarded {
+		state = relay.StateDiscarded
+	} else if state == relay.StateSending {
+		expired, err := b.Store.List(ctx, relay.Filter{EventIDs: self.EventIDs, States: []relay.State{relay.StateAbandoned}})
+		if err == nil && len(expired) > 0 {
+			state = relay.StateAbandoned
+		}
+	}
+	t.Repairs = s.repairLinks(self, state)
+}

@@ -1,0 +1,45 @@
+package console
+
+import (
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"strings"
+
+	"github.com/postrider/postrider/relay/internal/ops"
+)
+
+func init() {
+	register(
+		route{"POST", "/event/reveal", Operator, asPage("event_reveal", (*Server).revealEvent)},
+		route{"POST", "/api/v1/event/reveal", Operator, asJSON((*Server).revealEvent)},
+	)
+}
+
+type revealedEvent struct {
+	EventID string `json:"event_id"`
+	*ops.Revealed
+}
+
+func (s *Server) revealEvent(r *http.Request) (*revealedEvent, error) {
+	body := struct{ Reason string }{r.FormValue("reason")}
+	if strings.HasPrefix(r.Header.Get("Content-Type"), "application/json") {
+		if err := json.NewDecoder(r.Body).Decode(&body); err != nil && !errors.Is(err, io.EOF) {
+			return nil, &httpError{status: http.StatusBadRequest, key: "error.invalid_request", cause: err}
+		}
+	}
+	b, row, err := s.requestedEvent(r)
+	if err != nil {
+		return nil, err
+	}
+	if row == nil {
+		return nil, problem(http.StatusNotFound, "event.row.not_found", clipText(200, r.URL.Query().Get("id")))
+	}
+	audit := ops.Audit{Table: s.Config.Table().Name, Actor: identityFrom(r.Context()).Name, Reason: clipText(500, body.Reason)}
+	revealed, err := ops.RevealEvent(r.Context(), s.Config, b.Store, audit, row)
+	if errors.Is(err, ops.ErrNotAudited) {
+		return nil, &httpError{status: http.StatusConflict, key: "reveal.not_audited", cause: err}
+	}
+	return &revealedEvent{row.ID, revealed}, err
+}

@@ -1,0 +1,132 @@
+package console
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"slices"
+	"strconv"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/ops/verify"
+)
+
+const (
+	defaultEventLimit, maxEventLimit = 50, 500
+	defaultEventScan, maxEventScan   = 20_000, 1_000_000 // rows examined for one page
+)
+
+func init() {
+	register(
+		route{"GET", "/events", Viewer, (*Server).eventsPage},
+		route{"GET", "/api/v1/events", Viewer, asJSON((*Server).listEvents)},
+	)
+}
+
+type eventList struct {
+	ops.EventPage
+	filter relay.Filter
+}
+
+func (s *Server) listEvents(r *http.Request) (list eventList, err error) {
+	query := r.URL.Query()
+	if list.filter, err = ops.ParseFilter(query, "cursor", "scan"); err != nil {
+		return list, err
+	}
+	if list.filter.After != "" {
+		return list, problem(http.StatusBadRequest, "events.after.invalid_request")
+	}
+	if list.filter.Limit = cmp.Or(list.filter.Limit, defaultEventLimit); list.filter.Limit > maxEventLimit {
+		return list, problem(http.StatusBadRequest, "events.range.invalid_request", "limit", 1, maxEventLimit)
+	}
+	scan, err := strconv.Atoi(cmp.Or(query.Get("scan"), strconv.Itoa(defaultEventScan)))
+	if err != nil || scan < 1 || scan > maxEventScan {
+		return list, problem(http.StatusBadRequest, "events.range.invalid_request", "scan", 1, maxEventScan)
+	}
+	b, err := s.backend(r.Context())
+	if err != nil {
+		return list, err
+	}
+	list.EventPage, err = ops.BrowseEvents(r.Context(), b.Store, list.filter, query.Get("cursor"), scan)
+	return list, err
+}
+
+type eventsView struct {
+	ops.EventPage
+	Invalid      *errorView // shown below the form, so that the filter can be corrected
+	Status       string
+	Statuses     []string
+	Filtered     bool
+	Short        bool // the scan ended before the page was full
+	First, Older string
+	AfterSend    string // set if the table keeps no sent events
+	Repairs      []repairLink
+}
+
+func (s *Server) eventsPage(w http.ResponseWriter, r *http.Request) {
+	ctx, cancel := context.WithTimeout(r.Context(), operationTimeout)
+	defer cancel()
+	list, err := s.listEvents(r.WithContext(ctx))
+	v, status := s.describeEventList(r, list), http.StatusOK
+	if err != nil {
+		v.Invalid = s.describeError(r, err)
+		if status = v.Invalid.Status; status != http.StatusBadRequest {
+			s.fail(w, r, err)
+			return
+		}
+	}
+	s.render(w, r, status, "events", v)
+}
+
+func (s *Server) describeEventList(r *http.Request, list eventList) eventsView {
+	query := ops.FilterValues(list.filter)
+	v := eventsView{EventPage: list.EventPage, Filtered: len(query) > 0, Status: cmp.Or(query.Get("status"), r.URL.Query().Get("status"))}
+	for _, state := range ops.FilterStates {
+		v.Statuses = append(v.Statuses, string(state))
+	}
+	if v.Statuses = append(v.Statuses, "FAILED,DEAD"); v.Status != "" && !slices.Contains(v.Statuses, v.Status) {
+		v.Statuses = append(v.Statuses, v.Status)
+	}
+	if !verify.KeepsSentRows(s.Config) {
+		v.AfterSend = s.Config.Relay.AfterSend
+	}
+	if v.Filtered && len(v.Events) > 0 {
+		v.Repairs = s.repairLinks(list.filter, list.filter.States...)
+	}
+	if list.filter.Limit != defaultEventLimit {
+		query.Set("limit", strconv.Itoa(list.filter.Limit))
+	}
+	if r.URL.Query().Get("cursor") != "" {
+		v.First = s.url("/events") + "?" + query.Encode()
+	}
+	if v.NextCursor != nil {
+		query.Set("cursor", *v.NextCursor)
+		if v.Short = len(v.Events) < list.filter.Limit; v.Short || v.Scanned > defaultEventScan {
+			query.Set("scan", strconv.Itoa(maxEventScan))
+		}
+		v.Older = s.url("/events") + "?" + query.Encode()
+	}
+	return v
+}
+
+type repairLink struct{ Verb, URL string }
+
+// repairLinks returns the actions that apply to the events of f, given their states. No states means any.
+func (s *Server) repairLinks(f relay.Filter, states ...relay.State) (links []repairLink) {
+	offer := func(verb string, to ...relay.State) {
+		if len(states) == 0 || slices.ContainsFunc(states, func(state relay.State) bool { return slices.Contains(to, state) }) {
+			links = append(links, repairLink{verb, s.url("/actions/"+verb) + "?" + ops.FilterValues(f).Encode()})
+		}
+	}
+	retriable := []relay.State{relay.StateFailed, relay.StateDead, relay.StateAbandoned}
+	if len(f.EventIDs) > 0 {
+		retriable = append(retriable, relay.StateDiscarded)
+	}
+	offer("retry", retriable...)
+	offer("discard", relay.StateDead, relay.StateAbandoned)
+	if verify.KeepsSentRows(s.Config) {
+		offer("replay", relay.StateSent)
+	}
+	return links
+}

@@ -1,0 +1,56 @@
+package console
+
+import (
+	"errors"
+	"fmt"
+	"html"
+	"regexp"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// urlIn returns the URL that the first group of pattern captures in a page.
+func (r response) urlIn(pattern string) string {
+	r.t.Helper()
+	match := regexp.MustCompile(pattern).FindStringSubmatch(r.Body.String())
+	require.NotNil(r.t, match, "%s not in %s", pattern, r.Body)
+	return html.UnescapeString(match[1])
+}
+
+func TestEventListKeepsItsFilterAcrossPages(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, func(o *Options) { o.Prefix = "/box" })
+	f.get("/box/events").want(200, "The outbox is empty")
+	for i := range 8 {
+		f.insert(fmt.Sprint("event-", i), columns{"message_key": fmt.Sprint("a&b ", i%2)})
+	}
+	const next = `rel="next" href="(.*?)"`
+	first := f.get("/box/events?key=a%26b+0&limit=2&type=").want(200, "event-6", "event-4").without("event-7", "event-2")
+	f.get(first.urlIn(next)).want(200, "event-2", "event-0", `/box/actions/retry?key=a%26b&#43;0"`).without("event-4", "event-1", `rel="next"`)
+
+	short := f.get("/box/events?type=Other&scan=3").want(200, "No match in the 3 rows").without("No events match")
+	f.get(short.urlIn(next)).want(200, "No older events")
+}
+
+func TestEventListOffersOnlyRepairsThatApply(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.insert("e1", columns{"status": "DEAD"})
+	f.get("/events").want(200).without("/actions/")
+	f.get("/events?status=dead").want(200, "/actions/retry?status=DEAD", "/actions/discard?").without("/actions/replay")
+	f.role = Viewer
+	f.get("/events?status=dead").want(200, ">e1<").without("/actions/")
+}
+
+func TestEventListExplainsErrors(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	for _, query := range []string{"status=lost", "limit=501", "scan=0", "cursor=x", "after=3", "typo=1"} {
+		f.get("/api/v1/events?"+query).want(400, `"invalid_request"`)
+	}
+	f.get("/events?since=soon&key=k1").want(400, `value="soon"`, `value="k1"`, "duration")
+	f.down = errors.New("connection refused")
+	f.get("/events").want(503, "Database unavailable")
+	f.get("/event?id=e1").want(503, "Database unavailable")
+}
