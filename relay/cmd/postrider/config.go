@@ -5,8 +5,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
-	"unicode/utf8"
 
 	"github.com/spf13/cobra"
 
@@ -14,6 +12,7 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/access"
 	"github.com/postrider/postrider/relay/internal/encoder"
+	"github.com/postrider/postrider/relay/internal/shellquote"
 )
 
 func configCommand(c *cli) *cobra.Command {
@@ -178,7 +177,7 @@ func configInit(c *cli) *cobra.Command {
 			if err := writeNew(files[0], text); err != nil {
 				return err
 			}
-			c.talk("wrote %s; next: set database.url and kafka in it, then postrider config validate -c %s", files[0], shellWord(files[0]))
+			c.talk("wrote %s; next: set database.url and kafka in it, then postrider config validate -c %s", files[0], shellquote.Word(files[0]))
 			return nil
 		},
 	}
@@ -205,13 +204,3 @@ func writeNew(name, text string) error {
 	_, err = f.WriteString(text)
 	return errors.Join(err, f.Close())
 }
-
-// shellWord writes a name so that a shell takes it as one word.
-func shellWord(name string) string {
-	if name != "" && !strings.ContainsFunc(name, func(r rune) bool { return !strings.ContainsRune(plainRunes, r) && r < utf8.RuneSelf }) {
-		return name
-	}
-	return "'" + strings.ReplaceAll(name, "'", `'\''`) + "'"
-}
-
-const plainRunes = "abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ0123456789-_./=+,:@%"

@@ -9,6 +9,7 @@ import (
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/infer"
+	"github.com/postrider/postrider/relay/internal/shellquote"
 )
 
 // initFromTable writes the configuration inferred from a live table to the file, or to stdout if there is none.
@@ -43,7 +44,7 @@ func (c *cli) initFromTable(cmd *cobra.Command, name string, files []string) err
 		c.talk("postrider: warning: %s", printable(warning))
 	}
 	if file != "" {
-		c.talk("wrote %s; next: postrider run --dry-run -c %[2]s, then postrider schema apply -c %[2]s", file, shellWord(file))
+		c.talk("wrote %s; next: postrider run --dry-run -c %[2]s, then postrider schema apply -c %[2]s", file, shellquote.Word(file))
 	}
 	return err
 }

@@ -16,6 +16,7 @@ import (
 
 	"github.com/postrider/postrider/relay/demo"
 	"github.com/postrider/postrider/relay/internal/duration"
+	"github.com/postrider/postrider/relay/internal/shellquote"
 )
 
 // demoTime is how long the demo runs where nobody can tell it to stop.
@@ -81,7 +82,7 @@ func startedAs(executable, arg0 string) string {
 	if strings.Contains(executable, "go-build") {
 		return "go run ./relay/cmd/postrider"
 	}
-	return shellWord(arg0)
+	return shellquote.Word(arg0)
 }
 
 // demoVerdict turns what became of the events into the command's end.

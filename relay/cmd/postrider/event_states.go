@@ -6,12 +6,8 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/ops"
 )
-
-var filterStates = []relay.State{relay.StateNew, relay.StateSending, relay.StateSent, relay.StateFailed, relay.StateDead,
-	relay.StateDiscarded, relay.StateAbandoned, relay.StateUnknown}
-
-const filterStateNames = "NEW, SENDING, SENT, FAILED, DEAD, DISCARDED, ABANDONED (expired claim) or UNKNOWN"
 
 // warnStatusCollisions points out each --status name that the table uses for another state, unless that state
 // is selected too. The flag keeps its meaning, so that a script does the same on every table.
@@ -19,7 +15,7 @@ func (c *cli) warnStatusCollisions(words relay.States, selected []relay.State) {
 	stored := map[relay.State]string{relay.StateNew: words.New, relay.StateSending: words.Sending,
 		relay.StateSent: words.Sent, relay.StateFailed: words.Failed, relay.StateDead: words.Dead}
 	for _, name := range selected {
-		for _, state := range filterStates {
+		for _, state := range ops.FilterStates {
 			if strings.EqualFold(stored[state], string(name)) && !slices.Contains(selected, state) && stored[state] != stored[name] {
 				fmt.Fprintf(c.errOut, "warning: this table's %s is --status %s; --status %s does not select rows whose status column reads %[1]s\n",
 					stored[state], state, name)

@@ -37,7 +37,7 @@ type eventFlags struct {
 
 func (f *eventFlags) register(cmd *cobra.Command, limit int) {
 	fl := cmd.Flags()
-	fl.StringSliceVar(&f.status, "status", nil, "filter by state: "+filterStateNames)
+	fl.StringSliceVar(&f.status, "status", nil, "filter by state: "+ops.FilterStateNames)
 	fl.StringVar(&f.filter.Type, "type", "", "filter by event type")
 	fl.StringVar(&f.filter.AggregateType, "aggregate-type", "", "filter by aggregate type")
 	fl.StringVar(&f.filter.Key, "key", "", "filter by message key, or aggregate id if there is no key")
@@ -53,8 +53,8 @@ func (f *eventFlags) read(ids []string) (relay.Filter, error) {
 	out.EventIDs, out.After = ids, relay.RowID(f.after)
 	for _, word := range f.status {
 		state := relay.State(strings.ToUpper(strings.TrimSpace(word)))
-		if !slices.Contains(filterStates, state) {
-			return out, &usageError{thing: "--status " + word, reason: "unknown state", next: "use " + filterStateNames}
+		if !slices.Contains(ops.FilterStates, state) {
+			return out, &usageError{thing: "--status " + word, reason: "unknown state", next: "use " + ops.FilterStateNames}
 		}
 		out.States = append(out.States, state)
 	}
@@ -69,8 +69,7 @@ func (f *eventFlags) read(ids []string) (relay.Filter, error) {
 
 // selective says whether anything narrows the choice.
 func (f *eventFlags) selective(ids []string) bool {
-	x := f.filter
-	return len(ids) > 0 || len(f.status) > 0 || x.Type+x.AggregateType+x.Key+x.Topic+x.Error != "" || x.Since > 0
+	return len(ids) > 0 || len(f.status) > 0 || ops.Selective(f.filter)
 }
 
 // slowFilter turns a statement timeout into an error that names the index for the filter.

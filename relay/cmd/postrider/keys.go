@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/keyfile"
+	"github.com/postrider/postrider/relay/internal/shellquote"
 )
 
 func keysCommand(c *cli) *cobra.Command {
@@ -25,7 +26,7 @@ func keysCommand(c *cli) *cobra.Command {
 	add := c.keyFileCommand("add FILE", "Start a rotation: add a key that only decrypts", "add keys.json", 1, func(a []string) error {
 		id, err := keyfile.Add(a[0])
 		if err == nil {
-			c.talk("deploy the file to every consumer and relay, then run: postrider keys promote %s %d", shellWord(a[0]), id)
+			c.talk("deploy the file to every consumer and relay, then run: postrider keys promote %s %d", shellquote.Word(a[0]), id)
 		}
 		return err
 	})
