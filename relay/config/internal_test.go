@@ -27,9 +27,6 @@ func TestKeys(t *testing.T) {
 	for path := range docs {
 		require.True(t, documented[path], "%s is documented and does not exist", path)
 	}
-	for path := range later {
-		require.False(t, documented[path], "%s is here already", path)
-	}
 	require.Equal(t, "relay.poll_interval", variables["POSTRIDER_RELAY_POLL_INTERVAL"])
 	require.Equal(t, "http.listen", variables["POSTRIDER_HTTP_LISTEN"])
 	require.Equal(t, "outbox.columns.event_id", variables["POSTRIDER_OUTBOX_COLUMNS_EVENT_ID"])

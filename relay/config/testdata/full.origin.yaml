@@ -99,6 +99,17 @@ retention:
   archive_dir: ""                                 # default
 http:
   listen: "127.0.0.1:8080"                        # default
+  path_prefix: ""                                 # default
+  allowed_hosts: ""                               # default
+  auth:
+    viewer_token_file: ""                         # default
+    operator_token_file: ""                       # default
+    proxy:
+      addresses: ""                               # default
+      user_header: X-Forwarded-User               # default
+      role_header: ""                             # default
+      viewers: viewer                             # default
+      operators: operator                         # default
 log:
   level: debug                                    # f.yaml:35:14
   format: text                                    # f.yaml:35:29

@@ -99,6 +99,17 @@ retention:
   archive_dir: ""
 http:
   listen: "127.0.0.1:8080"
+  path_prefix: ""
+  allowed_hosts: ""
+  auth:
+    viewer_token_file: ""
+    operator_token_file: ""
+    proxy:
+      addresses: ""
+      user_header: X-Forwarded-User
+      role_header: ""
+      viewers: viewer
+      operators: operator
 log:
   level: debug
   format: text

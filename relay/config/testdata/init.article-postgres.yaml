@@ -197,8 +197,30 @@ retention:
   #archive_dir: ""
 
 http:
-  # Address for health checks, metrics and the API, or off. Unauthenticated: do not expose it publicly.
+  # Address for health checks, metrics, the console and the API, or off. Health, metrics and status need no token.
   #listen: "127.0.0.1:8080"
+  # Path of the console behind a reverse proxy, such as /outbox. Health, metrics and status do not move.
+  #path_prefix: ""
+  # Host names that the console answers to, besides localhost and IP addresses. Accepts *.example.com and *.
+  #allowed_hosts: ""
+  # Access to the console and its API. Without it, they show only the overview's totals.
+  auth:
+    # Tokens for read-only access, one per line, optionally as name: token. Changes apply without a restart.
+    #viewer_token_file: ""
+    # Tokens that may also retry, discard and replay events.
+    #operator_token_file: ""
+    # An authenticating reverse proxy. It must overwrite both headers on every request.
+    proxy:
+      # IP addresses or CIDR ranges of the proxy. The headers are ignored from any other address.
+      #addresses: ""
+      # Header with the user's name, which the audit log records.
+      #user_header: X-Forwarded-User
+      # Header with comma-separated roles or groups, such as X-Forwarded-Groups. Without it, every user is a viewer.
+      #role_header: ""
+      # Values of role_header that grant the viewer role, or * for every user.
+      #viewers: viewer
+      # Values of role_header that grant the operator role, or * for every user.
+      #operators: operator
 
 log:
   # debug, info, warn or error.
