@@ -168,7 +168,9 @@ func (e *environment) unknown(name string, known map[string]key) {
 	section, _, _ := strings.Cut(strings.TrimPrefix(name, environPrefix), "_")
 	var names, sections []string
 	for variable, k := range known {
-		names = append(names, variable)
+		if k.String() != "http.auth" { // close to every short HTTP_ name, such as HTTP_PORT
+			names = append(names, variable)
+		}
 		if len(k.path) == 1 {
 			sections = append(sections, strings.ToUpper(k.path[0]))
 		}
