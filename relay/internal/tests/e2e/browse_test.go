@@ -1,0 +1,83 @@
+package e2e
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/ops"
+)
+
+// requireBrowsing checks that pages of any size add up to List in reverse. newest is the condition for the last row.
+func (r *rig) requireBrowsing(newest string) {
+	t, ctx := r.t, r.t.Context()
+	store, _ := r.adminStore()
+	all := r.listRows(store, relay.Filter{})
+	r.reject(store, relay.StateDead, all[1], all[4])
+	r.reject(store, relay.StateFailed, all[3])
+	filters := []relay.Filter{{}, {Key: "k1"}, {Type: "absent"}, {Error: "rejected"}, {Since: time.Hour}, {EventIDs: []string{all[0].ID, all[5].ID}},
+		{Key: "k0", States: []relay.State{relay.StateDead, relay.StateFailed}}, {States: []relay.State{relay.StateNew, relay.StateDead}}}
+	for _, state := range ops.FilterStates {
+		filters = append(filters, relay.Filter{States: []relay.State{state}})
+	}
+	for _, f := range filters {
+		var want []string
+		for _, row := range slices.Backward(r.listRows(store, f)) {
+			want = append(want, row.ID)
+		}
+		for limit, scan := range map[int]int{1: 100, 2: 3} {
+			var got []string
+			f.Limit = limit
+			for cursor := new(""); cursor != nil; {
+				page, err := ops.BrowseEvents(ctx, store, f, *cursor, scan)
+				require.NoError(t, err, "%+v", f)
+				require.LessOrEqual(t, page.Scanned, scan)
+				require.LessOrEqual(t, len(page.Events), limit)
+				for _, e := range page.Events {
+					got = append(got, e.EventID)
+				}
+				cursor = page.NextCursor
+			}
+			require.Equal(t, want, got, "%+v", f)
+		}
+	}
+
+	page, err := ops.BrowseEvents(ctx, store, relay.Filter{Limit: 1, States: []relay.State{relay.StateFailed}}, "", 1)
+	require.NoError(t, err)
+	require.Len(t, page.Events, 1, "failed events are found without scanning newer rows")
+
+	page, err = ops.BrowseEvents(ctx, store, relay.Filter{Limit: 1}, "", 100)
+	require.NoError(t, err)
+	r.exec("DELETE FROM " + r.table + " WHERE " + newest)
+	page, err = ops.BrowseEvents(ctx, store, relay.Filter{Limit: 1}, *page.NextCursor, 100)
+	require.NoError(t, err)
+	require.Equal(t, all[len(all)-2].ID, page.Events[0].EventID)
+
+	for _, id := range []string{all[len(all)-1].ID, "\xff", "a\x00b", "😀"} {
+		row, err := ops.FindEvent(ctx, store, id)
+		require.NoError(t, err, "%q", id)
+		require.Nil(t, row)
+	}
+}
+
+func TestBrowseOwnTable(t *testing.T) {
+	t.Parallel()
+	eachDatabase(t, []string{onSQLite, onPostgres}, func(_ *testing.T, r *rig) {
+		r.ownTable()
+		r.insert(11, 2)
+		r.exec("UPDATE outbox_events SET status = 'SENT' WHERE event_id = 'e1'")
+		r.requireBrowsing("event_id = 'e11'")
+	})
+}
+
+func TestBrowseMappedTable(t *testing.T) {
+	eachAdminLayout(t, []string{onSQLite}, func(_ *testing.T, r *rig, l adminLayout) {
+		r.fillBox(8)
+		r.exec("UPDATE box SET " + l.markSent + " WHERE n = 1")
+		r.exec("UPDATE box SET app = 'theirs' WHERE n = 3")
+		r.requireBrowsing("n = 8")
+	})
+}
