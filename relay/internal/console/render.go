@@ -46,7 +46,7 @@ func (s *Server) render(w http.ResponseWriter, r *http.Request, status int, page
 	v := view{Data: data, User: user, CanView: user.Role >= Viewer, CanOperate: user.Role >= Operator,
 		Query: r.URL.Query(), Self: r.URL.RequestURI(), Lang: l.String(), Theme: cmp.Or(preference(r, "theme"), "system")}
 	v.Section, _, _ = strings.Cut(strings.TrimPrefix(r.URL.Path, s.Prefix+"/"), "/")
-	if user.Role > Public {
+	if v.CanView {
 		v.Outbox, v.Version = s.Config.Outbox.Name, s.Version
 	}
 	if r.Method == http.MethodPost {

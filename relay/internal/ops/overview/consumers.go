@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"time"
 
@@ -17,7 +16,6 @@ import (
 )
 
 const (
-	maxGroups     = 1000 // whose offsets are fetched
 	maxLagRows    = 100
 	maxMarkers    = 32 // a lag up to this may consist of transaction markers alone
 	topicRows     = 200
@@ -39,8 +37,8 @@ type GroupLag struct {
 	Lag   int64  `json:"lag"` // in offsets
 }
 
-// topics returns those that the configuration names, this relay has published to, or the newest rows are routed to.
-func (m *Monitor) topics(ctx context.Context) []string {
+// Topics returns those that the configuration names, this relay has published to, or the newest rows are routed to.
+func (m *Monitor) Topics(ctx context.Context) []string {
 	var names []string
 	router := m.o.Config.Router()
 	for _, route := range append(slices.Clip(router.Routes), relay.Route{Topic: router.Default}) {
@@ -48,17 +46,21 @@ func (m *Monitor) topics(ctx context.Context) []string {
 			names = append(names, name)
 		}
 	}
-	if time.Since(m.topicsRead) > topicsRefresh {
+	if read := m.topicsRead.Load(); read == nil || time.Since(*read) > topicsRefresh {
 		ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 		defer cancel()
 		_ = m.withStore(ctx, func(store relay.Admin) error { // the other topics are useful without the database
-			m.topicsRead = time.Now()
+			if m.topicsRead.Load() != read { // another caller was first
+				return nil
+			}
 			rows, err := ops.NewestEvents(ctx, store, relay.Filter{Limit: topicRows})
 			for i := range rows {
 				if to, failure := router.Route(&rows[i].Event); failure == nil {
 					names = append(names, to.Topic)
 				}
 			}
+			m.o.Traffic.mergeTopics(names) // before other callers skip the query
+			m.topicsRead.Store(new(time.Now()))
 			return err
 		})
 	}
@@ -66,7 +68,7 @@ func (m *Monitor) topics(ctx context.Context) []string {
 }
 
 func (m *Monitor) readConsumers(ctx context.Context) (out Consumers, err error) {
-	topics := m.topics(ctx)
+	topics := m.Topics(ctx)
 	err = m.withKafka(ctx, func(client *kgo.Client) (err error) {
 		out, err = consumerLag(ctx, client, topics)
 		return err
@@ -75,22 +77,15 @@ func (m *Monitor) readConsumers(ctx context.Context) (out Consumers, err error) 
 }
 
 func consumerLag(ctx context.Context, client *kgo.Client, topics []string) (Consumers, error) {
-	admin := kadm.NewClient(client)
-	listed, err := admin.ListGroups(ctx)
-	if err != nil && len(listed) == 0 {
-		return Consumers{}, fmt.Errorf("list consumer groups: %w", err)
+	found, err := ops.ConsumerGroups(ctx, kadm.NewClient(client), func(topic string) bool { return slices.Contains(topics, topic) })
+	if err != nil && len(found) == 0 {
+		return Consumers{}, err
 	}
-	out := Consumers{Groups: []GroupLag{}, Partial: err != nil || len(listed) > maxGroups || len(topics) >= maxTopics}
-	if len(listed) == 0 || len(topics) == 0 {
-		return out, nil
-	}
-	byTopic := map[string][]kadm.FetchOffsetsResponse{}
-	for _, group := range admin.FetchManyOffsets(ctx, listed.Groups()[:min(len(listed), maxGroups)]...) {
-		out.Partial = out.Partial || group.Err != nil
-		for topic := range group.Fetched {
-			if slices.Contains(topics, topic) {
-				byTopic[topic] = append(byTopic[topic], group)
-			}
+	out := Consumers{Groups: []GroupLag{}, Partial: err != nil || len(topics) >= maxTopics}
+	byTopic := map[string][]ops.ConsumerGroup{}
+	for _, group := range found {
+		for _, topic := range group.Topics {
+			byTopic[topic] = append(byTopic[topic], group)
 		}
 	}
 	probing, cancel := context.WithTimeout(ctx, lookupTimeout)
@@ -107,9 +102,9 @@ func consumerLag(ctx context.Context, client *kgo.Client, topics []string) (Cons
 		}
 		reader.Bytes = 16 << 10
 		for _, group := range groups {
-			lag := GroupLag{Group: group.Group, State: listed[group.Group].State, Topic: topic}
+			lag := GroupLag{Group: group.Name, State: group.State, Topic: topic}
 			for partition, unread := range extents {
-				if offset, ok := group.Fetched.Lookup(topic, partition); ok && offset.Err != nil {
+				if offset, ok := group.Offsets.Lookup(topic, partition); ok && offset.Err != nil {
 					out.Partial = true
 				} else {
 					unread.From = max(unread.From, offset.At)

@@ -37,6 +37,8 @@ type Reason struct {
 	Detail   string `json:"detail,omitempty"`
 }
 
+func recent(t *time.Time) bool { return t != nil && time.Since(*t) < 10*time.Second }
+
 // assess ignores consumers and doctor, so that every viewer gets the same answer. A stale sample still reports its
 // problems, but is no proof of health.
 func assess(v *Overview) Health {
@@ -56,11 +58,15 @@ func assess(v *Overview) Health {
 	// Only an acknowledgement clears the last Kafka error, so it says nothing about an idle relay.
 	busy := backlog.Pending.Value > 0 || r.InFlightEvents > 0 || log.BehindBytes > 0
 	unmarked := r.UnmarkedEvents > 0 || slices.ContainsFunc(lanes.Lanes, func(l ops.Lane) bool { return l.UnmarkedEvents > 0 })
+	// The relay's own progress outweighs a failed sample: a count can time out, or a bootstrap server can be down.
+	polling, publishing := recent(r.LastPoll) && r.DatabaseTrouble == "", recent(r.LastAck)
 
-	check(v.Backlog.failed(), Critical, "database_down", cmp.Or(r.DatabaseTrouble, v.Backlog.Error))
-	check(v.Kafka.failed(), Critical, "kafka_down", v.Kafka.Error)
+	check(v.Backlog.failed() && !polling, Critical, "database_down", cmp.Or(r.DatabaseTrouble, v.Backlog.Error))
+	check(v.Kafka.failed() && !publishing, Critical, "kafka_down", v.Kafka.Error)
 	check(r.State == api.SourceLost || log.State == ops.PositionLost, Critical, "log_lost", *cmp.Or(log.Error, &r.SourceTrouble))
 	check(stuck, Critical, "events_stuck", "")
+	check(v.Backlog.failed() && polling, Warning, "backlog_unknown", v.Backlog.Error)
+	check(v.Kafka.failed() && publishing, Warning, "kafka_connect_errors", v.Kafka.Error)
 	check(reachable && !running, Warning, "relay_not_running", cmp.Or(r.DatabaseTrouble, r.KafkaTrouble))
 	check(running && !v.Backlog.failed() && r.DatabaseTrouble != "", Warning, "database_errors", r.DatabaseTrouble)
 	check(running && !v.Kafka.failed() && busy && r.KafkaTrouble != "", Warning, "kafka_errors", r.KafkaTrouble)

@@ -2,6 +2,7 @@ package overview
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -14,6 +15,7 @@ func fresh[T any]() *Sample[T] { return &Sample[T]{State: OK, Value: new(T)} }
 
 func TestHealth(t *testing.T) {
 	t.Parallel()
+	now := time.Now().Add(time.Hour) // recent however slowly the test runs
 	for i, c := range []struct {
 		want   string
 		change func(*Overview)
@@ -27,6 +29,8 @@ func TestHealth(t *testing.T) {
 		{"critical events_stuck dead_events", func(v *Overview) { v.Backlog.Value.OldestPendingAge, v.Backlog.Value.Dead.Value = 301, 1 }},
 		{"critical log_lost", func(v *Overview) { v.Log.Value.State = ops.PositionLost }},
 		{"warning failed_events events_delayed", func(v *Overview) { v.Backlog.Value.OldestPendingAge, v.Backlog.Value.Failed.Value = 61, 1 }},
+		{"warning backlog_unknown", func(v *Overview) { v.Backlog.State, v.Relay.LastPoll = Failed, &now }},
+		{"warning kafka_connect_errors", func(v *Overview) { v.Kafka.State, v.Relay.LastAck = Failed, &now }},
 		{"warning relay_not_running", func(v *Overview) { v.Relay.State = "stopped" }},
 		{"warning database_errors", func(v *Overview) { v.Relay.DatabaseTrouble = "read-only" }},
 		{"warning kafka_errors", func(v *Overview) { v.Relay.KafkaTrouble, v.Relay.InFlightEvents = "NOT_ENOUGH_REPLICAS", 1 }},

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/postrider/postrider/relay"
@@ -40,7 +41,7 @@ type Overview struct {
 	Doctor        *Sample[preflight.Report] `json:"doctor,omitempty"`
 }
 
-// Monitor holds the samples. It runs no query unless Totals or Details is being called.
+// Monitor holds the samples. It queries only on demand.
 type Monitor struct {
 	o Options
 
@@ -53,7 +54,7 @@ type Monitor struct {
 	doctor    sampler[preflight.Report]
 
 	storeTurn  chan struct{} // the samplers use one of the relay's connections at a time
-	topicsRead time.Time     // used by the consumers query alone
+	topicsRead atomic.Pointer[time.Time]
 
 	mu      sync.Mutex // orders the start of queries with Close
 	ctx     context.Context

@@ -40,6 +40,8 @@ const (
 	maxStretch = 6
 	// firstWait lets quick queries fill the first view. It counts from the start of the query, not from each request.
 	firstWait = 150 * time.Millisecond
+	// An open page asks more often than this, so a longer delay means that a viewer has just arrived.
+	unwatchedAfter = 3 * time.Second
 )
 
 // sampler caches a query and runs at most one at a time, in the background and only on demand.
@@ -84,7 +86,7 @@ func (s *sampler[T]) refresh(ctx context.Context, queries *sync.WaitGroup) {
 		value, err := s.run(ctx)
 		s.mu.Lock()
 		defer s.mu.Unlock()
-		s.value, s.err, s.ended, s.rest = nil, err, time.Now(), 0
+		s.value, s.err, s.ended, s.rest = nil, err, time.Now(), time.Since(s.started) // a short rest, so that recovery shows soon
 		if err == nil {
 			s.value, s.rest = &value, min(restFactor*s.ended.Sub(s.started), maxStretch*s.interval)
 		}
@@ -123,9 +125,9 @@ func (s *sampler[T]) latest() *Sample[T] {
 // await is latest, but waits briefly if there is nothing current to show.
 func (s *sampler[T]) await() *Sample[T] {
 	s.mu.Lock()
-	running, limit := s.running, s.started.Add(firstWait)
+	running, limit, overdue := s.running, s.started.Add(firstWait), s.started.Sub(s.due())
 	s.mu.Unlock()
-	if running != nil && s.latest().pending() {
+	if running != nil && overdue > unwatchedAfter {
 		select {
 		case <-running:
 		case <-time.After(time.Until(limit)):

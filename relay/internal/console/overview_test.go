@@ -1,0 +1,62 @@
+package console
+
+import (
+	"net/http"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay/api"
+	"github.com/postrider/postrider/relay/internal/ops/overview"
+)
+
+// awaitOverview polls the API until done returns true.
+func (f *fixture) awaitOverview(done func(*overview.Overview) bool) {
+	f.t.Helper()
+	for limit := time.Now().Add(3 * time.Minute); ; time.Sleep(20 * time.Millisecond) {
+		var v overview.Overview
+		got := f.get("/api/v1/overview").want(http.StatusOK)
+		if got.decode(&v); done(&v) {
+			return
+		}
+		require.True(f.t, time.Now().Before(limit), "timed out at %s", got.Body)
+	}
+}
+
+func TestOverview_TextsAreEscapedForViewersAndHiddenFromOthers(t *testing.T) {
+	t.Parallel()
+	const text = `private<img src=x>`
+	f := newFixture(t, func(o *Options) { o.Config.Relay.Name = "private-relay" })
+	f.relay = api.RelayStatus{State: "waiting for Kafka: " + text, StandbyFor: text, DatabaseTrouble: text, SourceTrouble: text, UnmarkedEvents: 1, UnmarkedDetail: text}
+	f.insert("private-id", columns{"status": "DEAD", "last_error": text})
+	f.awaitOverview(func(v *overview.Overview) bool {
+		return v.Backlog.Value != nil && v.Doctor.Value != nil && v.Kafka.State == overview.Failed
+	})
+	f.get("/").want(http.StatusOK, "private-relay", "private-id", "private&lt;img", "events.dead", "bootstrap.servers").without("<img src=x")
+
+	f.role = Totals
+	hidden := []string{"private", "events.dead", "bootstrap.servers", "consumers"}
+	f.get("/").want(http.StatusOK, "Unhealthy", "Kafka is unavailable", "There are dead events").without(hidden...)
+	f.get("/api/v1/overview").want(http.StatusOK, `"dead":{"value":1,`, `"dead_events"`).without(hidden...)
+}
+
+func TestOverview_ShowsNoCountsWhileTheTableCannotBeRead(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.exec("DROP TABLE outbox_events")
+	f.awaitOverview(func(v *overview.Overview) bool { return v.Backlog.State == overview.Failed })
+	f.get("/").want(http.StatusOK, "The database is unavailable", "Throughput").without(`class="value">0`, "Nothing is pending")
+	f.header.Set("Accept-Language", "zh")
+	f.get("/").want(http.StatusOK, "数据库不可用")
+}
+
+func TestOverview_ChartsScaleToThePeakAndLeaveGaps(t *testing.T) {
+	t.Parallel()
+	charts := trafficCharts([]overview.Point{{Sent: 3000, P50: new(.5)}, {}, {Sent: 1000, P50: new(1.0)}}, english)
+	require.Equal(t, "4,000", charts[0].Top)
+	require.Equal(t, "1,000", charts[0].Series[0].Latest)
+	require.Equal(t, "M560 50h0L580 200L600 150", charts[0].Series[0].Path)
+	require.Equal(t, "M560 100h0M600 0h0", charts[1].Series[0].Path)
+	require.True(t, trafficCharts(nil, english)[0].Empty)
+}
