@@ -1,4 +1,4 @@
-# A local trial stack: one broker, no TLS and a fixed password. See docs/deployment.md.
+# A local trial stack: one broker, no TLS and a fixed password and token. See docs/deployment.md.
 name: postrider
 
 x-postrider: &postrider
@@ -11,6 +11,8 @@ x-postrider: &postrider
     POSTRIDER_KAFKA_BOOTSTRAP_SERVERS: kafka:19092
     POSTRIDER_RELAY_CREATE_TOPICS_PARTITIONS: "8"
     POSTRIDER_RELAY_CREATE_TOPICS_REPLICATION_FACTOR: "1"
+    POSTRIDER_HTTP_AUTH_OPERATOR_TOKEN_FILE: /run/secrets/console
+  secrets: [console]
 
 services:
   schema:
@@ -22,6 +24,7 @@ services:
   relay:
     <<: *postrider
     deploy: {replicas: 2}
+    ports: ["127.0.0.1::8080"] # a free host port for each replica
     restart: unless-stopped
     stop_grace_period: 45s # longer than relay.shutdown_timeout
     depends_on:
@@ -83,6 +86,9 @@ configs:
     content: |
       apiVersion: 1
       providers: [{name: postrider, type: file, options: {path: /etc/grafana/dashboards}}]
+
+secrets:
+  console: {file: ./compose.token}
 
 volumes:
   postgres:

@@ -7,3 +7,7 @@ GRANT UPDATE (status, retry_count, next_retry_at, last_error, updated_at, sent_a
 
 -- For retention or after_send: delete, add:
 -- GRANT DELETE ON shop.outbox_events TO postrider_relay;
+
+-- For the console with http.auth, add these. A replay adds a header; audit entries can be completed but not deleted.
+-- GRANT UPDATE (headers) ON shop.outbox_events TO postrider_relay;
+-- GRANT SELECT, INSERT, UPDATE (events, outcome) ON shop.outbox_audit TO postrider_relay;

@@ -13,6 +13,12 @@ env: []
 volumes: []
 volumeMounts: []
 
+console:
+  # A Secret of token files, mounted at /etc/postrider-tokens. Name them in config, under http.auth.
+  tokenSecret: ""
+  # Creates a Service for an ingress or proxy.
+  service: false
+
 resources:
   requests: {cpu: 100m, memory: 256Mi}
 # Keep this above relay.shutdown_timeout.

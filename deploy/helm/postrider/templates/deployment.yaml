@@ -56,6 +56,9 @@ spec:
             capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: config, mountPath: /etc/postrider, readOnly: true}
+            {{- if .Values.console.tokenSecret }}
+            - {name: console-tokens, mountPath: /etc/postrider-tokens, readOnly: true}
+            {{- end }}
             {{- range .Values.volumeMounts }}
             - {{ toJson . }}
             {{- end }}
@@ -63,6 +66,11 @@ spec:
         - name: config
           configMap:
             name: {{ include "postrider.name" . }}
+        {{- with .Values.console.tokenSecret }}
+        - name: console-tokens
+          secret:
+            secretName: {{ quote . }}
+        {{- end }}
         {{- range .Values.volumes }}
         - {{ toJson . }}
         {{- end }}

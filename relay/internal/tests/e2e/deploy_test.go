@@ -78,6 +78,13 @@ func TestDeploy_RelayRunsWithOnlyTheShippedGrants(t *testing.T) {
 				require.Equal(t, 7, code, log)
 				r.exec(strings.ReplaceAll(grants, "-- GRANT", "GRANT"))
 				require.Equal(t, 10, r.pruned("--yes"))
+
+				r.exec("DELETE FROM outbox_events")
+				r.insert(1, 1)
+				r.addOperator()
+				p := r.start("run")
+				r.awaitCount("status = 'SENT'", 1)
+				p.replayAsOperator("e12")
 			})
 		})
 	}
@@ -90,6 +97,7 @@ func TestDeploy_ChartRendersTheDocumentedExample(t *testing.T) {
 	example, _, _ = strings.Cut(example, "```")
 	values := deployTempFile(t, "values.yaml", example)
 	deployTool(t, "helm", "lint", "--strict", "helm/postrider", "-f", values)
+	deployTool(t, "helm", "lint", "--strict", "helm/postrider", "-f", values, "--set", "console.tokenSecret=tokens,console.service=true")
 	out, _ := deployTool(t, "helm", "template", "shop", "helm/postrider", "-f", values, "--show-only", "templates/configmap.yaml")
 	var configMap struct{ Data map[string]string }
 	require.NoError(t, yaml.Unmarshal(out, &configMap))
@@ -111,6 +119,7 @@ func TestDeploy_ComposeConfiguresTheRelay(t *testing.T) {
 	for name, value := range project.Services["relay"].Environment {
 		r.env = append(r.env, name+"="+value)
 	}
+	r.set("http.auth.operator_token_file", deployTempFile(t, "token", deployFile(t, "compose.token")))
 	r.ok("config", "validate")
 	require.Contains(t, r.ok("config", "print"), "kafka:19092")
 }

@@ -1,0 +1,15 @@
+{{- if .Values.console.service }}
+apiVersion: v1
+kind: Service
+metadata:
+  name: {{ include "postrider.name" . }}
+  labels: {{ include "postrider.labels" . }}
+spec:
+  selector: {{ include "postrider.labels" . }}
+  # Only the pod that runs an action knows its progress.
+  sessionAffinity: ClientIP
+  # A database outage fails readiness, and the console must stay reachable to report it.
+  publishNotReadyAddresses: true
+  ports:
+    - {name: http, port: 8080, targetPort: http}
+{{- end }}
