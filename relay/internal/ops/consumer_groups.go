@@ -10,34 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
 )
-
-const topicSample = 1000
-
-// OutboxTopics returns a test for the outbox's topics: those that the configuration names, those of the newest
-// rows, and those given. Templates are not used as patterns, which could match other services' topics.
-// If the table cannot be read, the test still covers the rest.
-func OutboxTopics(ctx context.Context, cfg *config.Config, store relay.Admin, published ...string) (func(topic string) bool, error) {
-	router, topics := cfg.Router(), map[string]bool{}
-	for _, name := range published {
-		topics[name] = true
-	}
-	for _, route := range append([]relay.Route{{Topic: router.Default}}, router.Routes...) {
-		if name, ok := route.Topic.Static(); ok {
-			topics[name] = true
-		}
-	}
-	rows, err := NewestEvents(ctx, store, relay.Filter{Limit: topicSample})
-	for i := range rows {
-		if to, failure := router.Route(&rows[i].Event); failure == nil {
-			topics[to.Topic] = true
-		}
-	}
-	return func(topic string) bool { return topics[topic] }, err
-}
 
 // ConsumerGroup is a group with committed offsets in the outbox's topics.
 type ConsumerGroup struct {

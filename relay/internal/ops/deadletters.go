@@ -1,6 +1,12 @@
 package ops
 
 import (
+	"maps"
+	"net/url"
+	"slices"
+	"strconv"
+	"strings"
+
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/relay/deadletters"
 )
@@ -58,4 +64,28 @@ func DeadLettersOf(letters []deadletters.Letter) []DeadLetter {
 		docs[i] = DeadLetterOf(&letters[i])
 	}
 	return docs
+}
+
+// ParseDeadLetterFilter is ParseFilter for dead-letter records. The parameters are named as the command's flags.
+func ParseDeadLetterFilter(query url.Values, ignore ...string) (deadletters.Filter, error) {
+	known := append([]string{"id", "group", "type", "key", "origin", "class"}, ignore...)
+	f := deadletters.Filter{Group: query.Get("group"), Type: query.Get("type"), Key: query.Get("key"), Topic: query.Get("origin"),
+		Class: strings.ToLower(query.Get("class"))}
+	for _, name := range slices.Sorted(maps.Keys(query)) {
+		if !slices.Contains(known, name) {
+			return f, badFilter(strconv.Quote(name), "is unknown", "use "+strings.Join(known, ", "))
+		}
+		if len(query[name]) > 1 && name != "id" {
+			return f, badFilter(name, "is given more than once", "only id can be repeated")
+		}
+	}
+	for _, id := range query["id"] {
+		if id != "" {
+			f.IDs = append(f.IDs, strings.TrimSpace(id))
+		}
+	}
+	if f.Class != "" && !slices.Contains(DeadLetterClasses, f.Class) {
+		return f, badFilter("class", "has the unknown value "+strconv.Quote(f.Class), "use "+strings.Join(DeadLetterClasses, ", "))
+	}
+	return f, nil
 }

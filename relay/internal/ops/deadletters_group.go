@@ -8,7 +8,10 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sync/semaphore"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
@@ -22,20 +25,56 @@ const deadLetterWindow = 10_000
 // The group may also read other services' topics, whose records stay out of reach.
 type GroupDeadLetters struct {
 	ConsumerGroup
-	Clients deadletters.Clients
+	cfg *config.Config
+}
+
+// DeadLetterGroups finds the groups that read the outbox's topics. With an error, it returns those that it could read.
+func DeadLetterGroups(ctx context.Context, cfg *config.Config, topics []string) (groups []GroupDeadLetters, err error) {
+	cluster, err := OpenCluster(cfg)
+	if err != nil {
+		return nil, err
+	}
+	defer cluster.Close()
+	client, err := cluster.Client(kgo.WithContext(ctx), kgo.RetryTimeout(2*time.Second))
+	if err != nil {
+		return nil, err
+	}
+	defer client.Close()
+	found, err := ConsumerGroups(ctx, kadm.NewClient(client), func(topic string) bool { return slices.Contains(topics, topic) })
+	for _, g := range found {
+		groups = append(groups, GroupDeadLetters{g, cfg})
+	}
+	return groups, err
 }
 
 // DeadLetterPage is part of a listing, oldest first.
 type DeadLetterPage struct {
 	Letters []DeadLetter `json:"letters"`
 	Total   relay.Count  `json:"total"`          // on this page and later ones
-	Origins []string     `json:"origins"`        // the topics that those came from
+	Origins []string     `json:"-"`              // the topics that the open ones came from
 	Next    string       `json:"next,omitempty"` // the cursor of the next page
 	NoTopic bool         `json:"topic_missing"`
 }
 
-func (g GroupDeadLetters) open() (*deadletters.Topic, error) {
-	return deadletters.New(g.Clients, deadletters.TopicOf(g.Name))
+// deadLetterReaders bounds the fetch buffers in the process: every operation reads the whole topic.
+var deadLetterReaders = semaphore.NewWeighted(8)
+
+func (g GroupDeadLetters) withTopic(ctx context.Context, f func(*deadletters.Topic) error) error {
+	if err := deadLetterReaders.Acquire(ctx, 1); err != nil {
+		return err
+	}
+	defer deadLetterReaders.Release(1)
+	cluster, err := OpenCluster(g.cfg)
+	if err != nil {
+		return err
+	}
+	defer cluster.Close()
+	topic, err := deadletters.New(cluster, deadletters.TopicOf(g.Name))
+	if err != nil {
+		return err
+	}
+	defer topic.Close()
+	return f(topic)
 }
 
 func (g GroupDeadLetters) covers(l *deadletters.Letter) bool {
@@ -68,12 +107,12 @@ func (g GroupDeadLetters) List(ctx context.Context, f deadletters.Filter, after 
 		}
 		f.Since = time.UnixMilli(last[0])
 	}
-	topic, err := g.open()
-	if err != nil {
-		return page, err
-	}
-	defer topic.Close()
-	letters, all, err := topic.List(ctx, g.narrow(f), deadLetterWindow)
+	var letters []deadletters.Letter
+	var all int
+	err := g.withTopic(ctx, func(topic *deadletters.Topic) (err error) {
+		letters, all, err = topic.List(ctx, g.narrow(f), deadLetterWindow)
+		return err
+	})
 	page.NoTopic = errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.InvalidTopicException)
 	if err != nil && !page.NoTopic {
 		return page, err
@@ -102,19 +141,18 @@ func (p *DeadLetterPage) add(l *deadletters.Letter, limit int) {
 	if len(p.Letters) < limit {
 		p.Letters = append(p.Letters, DeadLetterOf(l))
 	}
-	if !slices.Contains(p.Origins, l.Topic) {
+	if l.State == deadletters.Open && !slices.Contains(p.Origins, l.Topic) {
 		p.Origins = append(p.Origins, l.Topic)
 	}
 }
 
 // Get returns the record at PARTITION:OFFSET, or the newest record of an event id.
 func (g GroupDeadLetters) Get(ctx context.Context, id string) (*deadletters.Full, error) {
-	topic, err := g.open()
-	if err != nil {
-		return nil, err
-	}
-	defer topic.Close()
-	found, err := topic.Get(ctx, id)
+	var found []deadletters.Full
+	err := g.withTopic(ctx, func(topic *deadletters.Topic) (err error) {
+		found, err = topic.Get(ctx, id)
+		return err
+	})
 	if setup := relay.AsSetup(err); err != nil && (setup == nil || setup.Kind != relay.SetupNotFound) {
 		return nil, err
 	}
@@ -128,8 +166,8 @@ func (g GroupDeadLetters) Get(ctx context.Context, id string) (*deadletters.Full
 }
 
 // Restrict limits an act to the group and to one of the outbox's topics.
-func (g GroupDeadLetters) Restrict(cfg *config.Config, act deadletters.Act) (deadletters.Act, error) {
-	act.Filter, act.FieldRules = g.narrow(act.Filter), len(cfg.Protect.Rules) > 0
+func (g GroupDeadLetters) Restrict(act deadletters.Act) (deadletters.Act, error) {
+	act.Filter, act.FieldRules = g.narrow(act.Filter), len(g.cfg.Protect.Rules) > 0
 	if !slices.Contains(g.Topics, act.Filter.Topic) {
 		return act, &relay.SetupError{Kind: relay.SetupUsage, Thing: "origin", Reason: "must be a topic of this outbox that the group reads",
 			Fix: "use " + strings.Join(g.Topics, " or ")}
@@ -139,10 +177,10 @@ func (g GroupDeadLetters) Restrict(cfg *config.Config, act deadletters.Act) (dea
 
 // Run carries out an act that Restrict returned.
 func (g GroupDeadLetters) Run(ctx context.Context, act deadletters.Act) (deadletters.Result, error) {
-	topic, err := g.open()
-	if err != nil {
-		return deadletters.Result{}, err
-	}
-	defer topic.Close()
-	return topic.Run(ctx, act)
+	var res deadletters.Result
+	err := g.withTopic(ctx, func(topic *deadletters.Topic) (err error) {
+		res, err = topic.Run(ctx, act)
+		return err
+	})
+	return res, err
 }

@@ -1,0 +1,103 @@
+package console
+
+import (
+	"context"
+	"errors"
+	"net/http"
+	"sync"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/deadletters"
+	"github.com/postrider/postrider/relay/internal/ops"
+)
+
+func init() {
+	register(
+		route{"GET", "/consumers", Viewer, asPage("consumers", (*Server).listConsumers)},
+		route{"GET", "/api/v1/consumers", Viewer, asJSON((*Server).listConsumers)},
+	)
+}
+
+// discoveryTimeout leaves time to read the groups that were found when one broker does not answer.
+const discoveryTimeout = 6 * time.Second
+
+type consumerList struct {
+	Groups []consumerSummary `json:"groups"`
+	Error  *errorView        `json:"kafka_error,omitempty"` // why groups may be missing
+}
+
+type consumerSummary struct {
+	Group   string          `json:"group"`
+	Topics  []string        `json:"topics"`
+	Open    *relay.Count    `json:"open"`
+	Oldest  *ops.DeadLetter `json:"oldest"`
+	NoTopic bool            `json:"topic_missing"`
+	Error   *errorView      `json:"kafka_error,omitempty"`
+}
+
+func (s *Server) listConsumers(r *http.Request) (*consumerList, error) {
+	groups, err := s.consumerGroups(r.Context())
+	list := &consumerList{Groups: make([]consumerSummary, len(groups))}
+	if err != nil {
+		if len(groups) == 0 {
+			return nil, kafkaDown(err)
+		}
+		list.Error = s.describeError(r, kafkaDown(err))
+	}
+	var wg sync.WaitGroup
+	for i, g := range groups {
+		wg.Go(func() { list.Groups[i] = s.summarizeConsumer(r, g) })
+	}
+	wg.Wait()
+	return list, nil
+}
+
+func (s *Server) summarizeConsumer(r *http.Request, g ops.GroupDeadLetters) consumerSummary {
+	c := consumerSummary{Group: g.Name, Topics: g.Topics}
+	page, err := g.List(r.Context(), deadletters.Filter{}, "", 1)
+	if err != nil {
+		c.Error = s.describeError(r, deadLetterError(err))
+		return c
+	}
+	if c.Open, c.NoTopic = &page.Total, page.NoTopic; len(page.Letters) > 0 {
+		c.Oldest = &page.Letters[0]
+	}
+	return c
+}
+
+// consumerGroups is the console's only way to a dead-letter topic, so a request cannot name an arbitrary one.
+// With an error, it returns the groups that it could read.
+func (s *Server) consumerGroups(ctx context.Context) ([]ops.GroupDeadLetters, error) {
+	topics := s.Overview.Topics(ctx)
+	ctx, cancel := context.WithTimeout(ctx, discoveryTimeout)
+	defer cancel()
+	return ops.DeadLetterGroups(ctx, s.Config, topics)
+}
+
+func (s *Server) consumerGroup(ctx context.Context, name string) (*ops.GroupDeadLetters, error) {
+	if name == "" {
+		return nil, problem(http.StatusBadRequest, "deadletters.missing_parameter", "group")
+	}
+	groups, err := s.consumerGroups(ctx)
+	for _, g := range groups {
+		if g.Name == name {
+			return &g, nil
+		}
+	}
+	if err != nil {
+		return nil, kafkaDown(err)
+	}
+	return nil, problem(http.StatusNotFound, "deadletters.unknown_group", clipText(200, name))
+}
+
+// deadLetterError keeps an error of the dead-letter topic from being attributed to the database.
+func deadLetterError(err error) error {
+	if setup := relay.AsSetup(err); setup != nil && setup.Kind != relay.SetupUnreachable {
+		return err
+	}
+	if errors.Is(err, context.DeadlineExceeded) {
+		return problem(http.StatusServiceUnavailable, "deadletters.timeout")
+	}
+	return kafkaDown(err)
+}

@@ -1,0 +1,71 @@
+package console
+
+import (
+	"net/http"
+	"slices"
+	"strings"
+
+	"github.com/postrider/postrider/relay/deadletters"
+	"github.com/postrider/postrider/relay/internal/ops"
+)
+
+func init() {
+	register(
+		route{"GET", "/deadletter", Viewer, asPage("deadletter", (*Server).showDeadLetter)},
+		route{"GET", "/api/v1/deadletter", Viewer, asJSON((*Server).showDeadLetter)},
+		route{"POST", "/deadletter/reveal", Operator, asPage("deadletter", (*Server).revealDeadLetter)},
+		route{"POST", "/api/v1/deadletter/reveal", Operator, asJSON((*Server).revealDeadLetter)},
+	)
+}
+
+type deadLetterDetail struct {
+	ops.DeadLetter
+	*ops.Revealed
+}
+
+// RemedyKey returns the message that says what to do about the record, or "".
+func (d *deadLetterDetail) RemedyKey() string {
+	if d.State != string(deadletters.Open) || !slices.Contains(ops.DeadLetterClasses, d.Class) {
+		return ""
+	}
+	return "deadletters.remedy." + d.Class
+}
+
+func (s *Server) requestedDeadLetter(r *http.Request) (*deadletters.Full, error) {
+	id := strings.TrimSpace(r.URL.Query().Get("id"))
+	if id == "" {
+		return nil, problem(http.StatusBadRequest, "deadletters.missing_parameter", "id")
+	}
+	g, err := s.consumerGroup(r.Context(), r.URL.Query().Get("group"))
+	if err != nil {
+		return nil, err
+	}
+	l, err := g.Get(r.Context(), id)
+	if err != nil {
+		return nil, deadLetterError(err)
+	}
+	return l, nil
+}
+
+func (s *Server) showDeadLetter(r *http.Request) (*deadLetterDetail, error) {
+	l, err := s.requestedDeadLetter(r)
+	if err != nil {
+		return nil, err
+	}
+	return &deadLetterDetail{DeadLetter: ops.DeadLetterOf(&l.Letter)}, nil
+}
+
+func (s *Server) revealDeadLetter(r *http.Request) (*deadLetterDetail, error) {
+	l, err := s.requestedDeadLetter(r)
+	if err != nil {
+		return nil, err
+	}
+	b, err := s.backend(r.Context())
+	if err != nil {
+		return nil, err
+	}
+	revealed, err := s.reveal(r, func(audit ops.Audit) (*ops.Revealed, error) {
+		return ops.RevealDeadLetter(r.Context(), s.Config, b.Store, audit, l)
+	})
+	return &deadLetterDetail{ops.DeadLetterOf(&l.Letter), revealed}, err
+}

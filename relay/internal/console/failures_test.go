@@ -1,0 +1,61 @@
+package console
+
+import (
+	"errors"
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay"
+)
+
+const hostileText = `"><img src=x onerror=alert(1)>&a=b`
+
+func TestFailureLinksSelectTheirGroup(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.get("/failures").want(200, "No failed or dead events")
+	f.get("/api/v1/failures").want(200, `"causes":[]`, `"blocked_keys":[]`)
+	const tooLarge = "[permanent] MESSAGE_TOO_LARGE: topic %s: record is %d bytes (raise the limit)"
+	f.insert("head", columns{"status": "DEAD", "message_key": "k", "last_error": fmt.Sprintf(tooLarge, "orders", 7)})
+	f.insert("second", columns{"status": "FAILED", "message_key": "k", "last_error": fmt.Sprintf(tooLarge, "orders", 8)})
+	f.insert("third", columns{"message_key": "k"})
+	f.insert("other-key", columns{"message_key": "K"})
+	f.insert("other-topic", columns{"status": "DEAD", "last_error": fmt.Sprintf(tooLarge, "orders2", 9)})
+	f.insert("given-up", columns{"status": "DEAD", "last_error": "discarded: " + fmt.Sprintf(tooLarge, "orders", 9)})
+	f.insert(hostileText, columns{"status": "DEAD", "last_error": hostileText})
+
+	page := f.get("/failures").want(200, "<dd>raise the limit</dd>", "&lt;img").without("<img src=x", "given-up")
+	f.get("/api/v1"+page.urlIn(`href="(/actions/retry\?error[^"]+)`)).want(200, `"count":2,`)
+	f.get("/api/v1"+page.urlIn(`href="(/actions/discard\?error[^"]+)`)).want(200, `"count":1,`)
+	f.get(page.urlIn(`href="(/events\?error[^"]+)`)).want(200, "id=head", "id=second").without("other-topic", "given-up")
+	var list failureList
+	f.get("/api/v1/failures").decode(&list)
+	require.Len(t, list.Causes, 3)
+	require.Len(t, list.Keys, 3)
+	require.Equal(t, "head", list.Keys[0].Head.EventID)
+	require.Equal(t, relay.Count{Value: 2, Exact: true}, list.Keys[0].Waiting)
+
+	f.role = Viewer
+	f.get("/failures").want(200).without("/actions/")
+	f.down = errors.New("refused")
+	f.get("/failures").want(503, "Database unavailable")
+}
+
+func TestSkippedEventWithoutAnErrorHasNoFilterAndBlocksNoKey(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, func(o *Options) { o.Config.Relay.Retry.OnDead = relay.OnDeadSkip })
+	f.insert("e1", columns{"status": "DEAD"})
+	f.get("/failures").want(200, "No error recorded", "No keys are blocked", "/event?id=e1").without("/actions/")
+}
+
+func TestLargeIncidentDoesNotHideANewCause(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.exec(`WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < 2100)
+		INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, status, next_retry_at, last_error)
+		SELECT i, 'order', i, 'Paid', x'7b7d', 'DEAD', '2999-01-01', '[permanent] OLD_CAUSE: x' FROM n`)
+	f.insert("new", columns{"status": "DEAD", "last_error": "[permanent] NEW_CAUSE: x"})
+	f.get("/api/v1/failures").want(200, "NEW_CAUSE", `{"value":1999,"exact":false}`, `"causes_complete":false`, `"blocked_keys_complete":false`)
+}
