@@ -95,7 +95,7 @@ func TestUnclearActionsAreRejected(t *testing.T) {
 	f.insert("e1", columns{"status": "DEAD"})
 	for _, verb := range []string{"retry", "discard", "replay"} {
 		for _, query := range []string{"", "limit=5", "after=1", "id=", "status=,", "status=ded", "since=0s", "since=1h&key=", "since=1h&kye=a",
-			"since=1h&key=a;b", "since=1h&key=%zz", "key=a&key=b", "key=%00", "since=1h&limit=0", "since=1h&limit=50001"} {
+			"since=1h&key=a;b", "since=1h&key=%zz", "key=a&key=b", "type=%00", "since=1h&limit=0", "since=1h&limit=50001"} {
 			f.get("/api/v1/actions/" + verb + "?" + query).want(400)
 		}
 	}

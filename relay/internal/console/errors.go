@@ -7,6 +7,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/ops"
 )
 
 // httpError is an error with a status and a translatable message.
@@ -44,6 +45,8 @@ func classifyError(err error) *httpError {
 		e.status, e.key = http.StatusRequestEntityTooLarge, "error.too_large"
 	case errors.Is(err, context.DeadlineExceeded):
 		e.key = "error.timeout"
+	case ops.IsEncodingError(err):
+		e.status, e.key = http.StatusBadRequest, "error.invalid_request"
 	case setup == nil:
 	case setup.Kind == relay.SetupUsage:
 		e.status, e.key = http.StatusBadRequest, "error.invalid_request"

@@ -70,10 +70,14 @@ func (s *Server) traceEvent(r *http.Request) (*eventTrace, error) {
 	o := verify.TraceOptions{EventID: strings.TrimSpace(query.Get("id")), Topic: cmp.Or(strings.TrimSpace(query.Get("topic")), verify.DefaultTopic(s.Config))}
 	if row != nil {
 		o.EventID = row.ID
+		// Live updates need the topic to keep following an event whose row is deleted once it is sent.
+		if to, failure := new(s.Config.Router()).Route(&row.Event); failure == nil {
+			o.Topic = to.Topic
+		}
 	} else if o.Topic == "" {
 		return nil, problem(http.StatusNotFound, "event.row.not_found", clipText(200, o.EventID))
 	}
-	t := &eventTrace{Trace: verify.NewTrace(o.EventID), FullURL: s.url("/event", "id", o.EventID, "topic", query.Get("topic"), "wait", maxTraceWait)}
+	t := &eventTrace{Trace: verify.NewTrace(o.EventID), FullURL: s.url("/event", "id", o.EventID, "topic", o.Topic, "wait", maxTraceWait)}
 	if row != nil && row.State != relay.StateSent {
 		t.Record.State = "unsent"
 	} else {

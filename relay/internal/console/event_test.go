@@ -31,7 +31,7 @@ func TestEventPageSaysWhyItWaits(t *testing.T) {
 	f.insert("discarded", columns{"status": "DEAD", "last_error": "discarded: obsolete"})
 	f.insert("not_due", columns{"status": "FAILED", "retry_count": 1})
 	f.insert("claimed", columns{"status": "SENDING"})
-	f.insert("due", nil)
+	f.insert("due", columns{"topic": "orders"})
 	for _, l := range []locale{english, chinese} {
 		f.header.Set("Accept-Language", l.String())
 		for _, reason := range []string{"dead", "blocked", "discarded", "not_due", "claimed", "due"} {
@@ -41,7 +41,7 @@ func TestEventPageSaysWhyItWaits(t *testing.T) {
 	}
 	f.get("/event?id=blocked").want(200, `href="/event?id=dead"`, "too large").without("/actions/")
 	f.get("/event?id=discarded").want(200, "/actions/retry?id=discarded").without("/actions/discard")
-	f.get("/event?id=+%22due%22%0A").want(200, "<h1>due</h1>")
+	f.get("/event?id=+%22due%22%0A").want(200, "<h1>due</h1>", `data-src="/event?id=due&amp;topic=orders`)
 	f.get("/api/v1/event?id=other").want(404, "pruned")
 }
 
@@ -65,6 +65,8 @@ func TestEventLinksWorkForAnyIDAndShowItAsText(t *testing.T) {
 		f.insert(id, columns{"status": "DEAD", "event_type": id, "topic": id, "last_error": id, "payload": id, "headers": `{"<img src=x":"<script>"}`})
 		list := f.get("/events?limit=1")
 		page := f.get(list.urlIn(`href="(/event\?.*?)"`))
+		f.get(page.urlIn(`href="(/actions/retry.*?)"`)).want(200, `name="plan"`)
+		f.get(page.urlIn(`href="(/events\?key.*?)"`)).want(200, `href="/event?`)
 		for _, r := range []response{list, page, f.post(page.urlIn(`action="(/event/reveal.*?)"`), nil)} {
 			r.want(200).without("<img src=x", "<script>")
 		}

@@ -39,7 +39,7 @@ func FindEvent(ctx context.Context, store relay.Admin, id string) (*relay.EventR
 	switch {
 	case found:
 		return &row, nil
-	case err != nil && !isEncodingError(err):
+	case err != nil && !IsEncodingError(err):
 		return nil, err
 	}
 	if trimmed := strings.Trim(id, " \t\r\n\"'"); trimmed != id && trimmed != "" {
@@ -48,8 +48,8 @@ func FindEvent(ctx context.Context, store relay.Admin, id string) (*relay.EventR
 	return nil, nil
 }
 
-// isEncodingError reports whether the server rejected a value that its character set cannot hold.
-func isEncodingError(err error) bool {
+// IsEncodingError reports whether the server rejected a value that its character set cannot hold.
+func IsEncodingError(err error) bool {
 	var postgres interface{ SQLState() string }
 	if errors.As(err, &postgres) {
 		return postgres.SQLState() == "22021" || postgres.SQLState() == "22P05"

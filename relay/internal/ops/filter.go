@@ -52,7 +52,8 @@ func setFilter(f *relay.Filter, name, value string) (err error) {
 	if value == "" {
 		return nil
 	}
-	if !utf8.ValidString(value) || strings.ContainsRune(value, 0) {
+	binary := name == "id" || name == "key" // their columns may hold any bytes
+	if !binary && (!utf8.ValidString(value) || strings.ContainsRune(value, 0)) {
 		return badFilter(name, "is not valid text", "use UTF-8 without NUL characters")
 	}
 	switch name {
