@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
-	"fmt"
 	"slices"
 	"time"
 
@@ -15,7 +14,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/doctor"
 	"github.com/postrider/postrider/relay/internal/preflight"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 const countBound = 10_000
@@ -63,11 +61,7 @@ func (m *Monitor) withStore(ctx context.Context, f func(relay.Admin) error) erro
 
 // withKafka connects for each query, so that no connection outlives the last viewer.
 func (m *Monitor) withKafka(ctx context.Context, f func(*kgo.Client) error) error {
-	properties, problems, _ := kafka.Parse(ops.KafkaProperties(m.o.Config))
-	if len(problems) > 0 {
-		return fmt.Errorf("kafka.%s: %s", problems[0].Property, problems[0].Reason)
-	}
-	cluster, err := kafka.NewCluster(properties, kafka.Options{})
+	cluster, err := ops.OpenCluster(m.o.Config)
 	if err != nil {
 		return err
 	}
