@@ -67,9 +67,9 @@ type execution struct {
 }
 
 type outcome struct {
-	Done    int64
-	AuditID string
-	After   string // where an unfinished replay continues
+	Done      int64
+	AuditID   string
+	Remaining string // the query for the events not reached, if it differs from the plan's
 }
 
 func (s *Server) planAction(r *http.Request) (*plan, error) {

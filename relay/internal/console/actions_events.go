@@ -47,7 +47,7 @@ func eventPlanner(verb string) planner {
 			warn("this " + verb + " will not be audited: " + err.Error())
 		}
 		p.args = repairArgs(verb, query, filter, p.Count)
-		p.run = func(ctx context.Context, x execution) (outcome, error) { return s.runRepair(ctx, repair, x) }
+		p.run = func(ctx context.Context, x execution) (outcome, error) { return s.runRepair(ctx, repair, query, x) }
 		return p, nil
 	}
 }
@@ -81,7 +81,7 @@ func repairArgs(verb string, query url.Values, filter relay.Filter, count int64)
 	return args
 }
 
-func (s *Server) runRepair(ctx context.Context, repair *ops.Plan, x execution) (outcome, error) {
+func (s *Server) runRepair(ctx context.Context, repair *ops.Plan, query url.Values, x execution) (outcome, error) {
 	b, err := s.backend(ctx)
 	if err != nil {
 		return outcome{}, err
@@ -89,7 +89,16 @@ func (s *Server) runRepair(ctx context.Context, repair *ops.Plan, x execution) (
 	res, err := repair.Run(ctx, b.Store, ops.ReplayOptions{RepairOptions: ops.RepairOptions{
 		Audit:    ops.Audit{Table: s.Config.Table().Name, Actor: x.Actor, Reason: x.Reason},
 		Progress: func(done int64, _ int, waiting bool) { x.Progress(done, waiting) },
-		Logger:   s.Log, Warn: x.Warn,
+		Logger:   s.Log, Warn: x.Warn, Grace: jobShutdownWait / 2,
 	}})
-	return outcome{Done: res.Done, AuditID: res.AuditID, After: res.After}, err
+	out := outcome{Done: res.Done, AuditID: res.AuditID}
+	if res.After != "" {
+		// The row replaces since as the lower bound: by the time a replay continues, that window has moved past some events.
+		rest := maps.Clone(query)
+		rest.Del("since")
+		rest.Set("after", res.After)
+		rest.Set("status", string(relay.StateSent))
+		out.Remaining = rest.Encode()
+	}
+	return out, err
 }

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"encoding/json"
 	"net/http"
-	"slices"
 	"strconv"
 	"strings"
 	"unicode/utf8"
@@ -29,11 +28,13 @@ type auditPage struct {
 	Enabled bool         `json:"enabled"` // the audit table exists
 	Entries []auditEntry `json:"entries"`
 	Next    string       `json:"next,omitempty"`
-	Jobs    []job        `json:"-"` // those that may need attention
+	Jobs    []job        `json:"-"` // running or unaudited
 }
 
 type auditEntry struct {
 	ops.AuditEntry
+	Label   string             `json:"-"` // the translated action
+	Job     string             `json:"-"`
 	Summary ops.AuditSelection `json:"-"`
 	MoreIDs bool               `json:"-"`
 }
@@ -53,12 +54,22 @@ func (s *Server) listAudit(r *http.Request) (*auditPage, error) {
 		return nil, err
 	}
 	page := &auditPage{Enabled: err == nil, Entries: []auditEntry{}}
-	page.Jobs = slices.DeleteFunc(s.jobs.list(), func(j job) bool { return j.AuditID != "" && j.Remaining == "" })
+	jobOfEntry := map[string]string{}
+	for _, j := range s.jobs.list() {
+		if j.AuditID == "" {
+			page.Jobs = append(page.Jobs, j)
+		} else {
+			jobOfEntry[j.AuditID] = j.ID
+		}
+	}
 	if len(entries) > limit {
 		entries, page.Next = entries[:limit], entries[limit-1].ID
 	}
 	for _, stored := range entries {
-		e := auditEntry{AuditEntry: stored}
+		e := auditEntry{AuditEntry: stored, Job: jobOfEntry[stored.ID], Label: stored.Action}
+		if label, ok := messages()["audit.action."+e.Action]; ok {
+			e.Label = label[s.locale(r)]
+		}
 		if json.Unmarshal(e.Selection, &e.Summary) != nil { // written by something else
 			e.Summary.Filters = map[string]string{"selection": string(e.Selection)}
 			e.Selection, _ = json.Marshal(e.Summary)

@@ -1,12 +1,12 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
 	"fmt"
 	"log/slog"
-	"maps"
 	"net/http"
 	"net/url"
 	"slices"
@@ -143,11 +143,7 @@ func (js *jobs) finish(ctx context.Context, p *plan, j *job, out outcome, err er
 		j.State, j.Error = jobFailed, err.Error()
 	}
 	if err != nil || p.More {
-		rest := maps.Clone(p.Filter)
-		if out.After != "" {
-			rest.Set("after", out.After)
-		}
-		j.Remaining = rest.Encode()
+		j.Remaining = cmp.Or(out.Remaining, p.Filter.Encode())
 	}
 	return *j
 }

@@ -19,9 +19,6 @@ const DefaultLimit = 10_000
 // repairBatch is the most events in one statement.
 const repairBatch = 1000
 
-// batchGrace is how long a statement may continue after its repair is canceled.
-const batchGrace = 3 * time.Second
-
 // RepairOptions control Retry, Discard and Replay.
 type RepairOptions struct {
 	DryRun bool
@@ -33,6 +30,21 @@ type RepairOptions struct {
 	Audit   Audit
 	// Progress, if set, is called after each batch of a Plan or a replay, and while a replay waits for a relay.
 	Progress func(done int64, total int, waiting bool)
+	// Grace limits how long a batch may continue after a cancellation; 0 leaves it to the statement timeout.
+	Grace time.Duration
+}
+
+// batchContext lets a batch finish after ctx is canceled, so that the count and the place to continue are exact.
+func (o *RepairOptions) batchContext(ctx context.Context) (context.Context, func()) {
+	batch, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	if o.Grace == 0 {
+		return batch, cancel
+	}
+	stop := context.AfterFunc(ctx, func() { time.AfterFunc(o.Grace, cancel) })
+	return batch, func() {
+		stop()
+		cancel()
+	}
 }
 
 // Repair is the result of Retry, Discard or Replay. After an error, Done counts the events changed before it.
@@ -123,6 +135,7 @@ func (r *repair) run(ctx context.Context, filter relay.Filter) (Repair, error) {
 			return res, err
 		}
 	}
+	r.Grace = cmp.Or(r.Grace, time.Second) // Ctrl-C must not wait for a locked row
 	return p.Run(ctx, r.store, ReplayOptions{RepairOptions: r.RepairOptions})
 }
 
@@ -169,10 +182,8 @@ func (r *repair) list(ctx context.Context, p *Plan) error {
 
 // changeListed changes those events of the plan that still match its filter.
 func (r *repair) changeListed(ctx context.Context, p *Plan, res *Repair) error {
-	// A batch gets time to finish after a cancellation, so that the count is exact.
-	batchCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	batchCtx, cancel := r.batchContext(ctx)
 	defer cancel()
-	defer context.AfterFunc(ctx, func() { time.AfterFunc(batchGrace, cancel) })()
 	byID := p.filter
 	byID.Since, byID.After = 0, "" // the window has moved since the events were listed
 	for batch := range slices.Chunk(p.ids, repairBatch) {

@@ -135,6 +135,8 @@ func (o *ReplayOptions) requeue(ctx context.Context, table *sqlstore.Admin, ids 
 			o.Progress(res.Done, len(ids), waiting)
 		}
 	}
+	batchCtx, cancel := o.batchContext(ctx)
+	defer cancel()
 	var next time.Time
 	for batch := range slices.Chunk(ids, size) {
 		if err := pauseReplay(ctx, time.Until(next)); err != nil {
@@ -144,8 +146,7 @@ func (o *ReplayOptions) requeue(ctx context.Context, table *sqlstore.Admin, ids 
 		if err := o.awaitRoom(ctx, table, len(batch), report); err != nil {
 			return err
 		}
-		// An interrupt lets the batch finish, so that the count and the place to continue are exact.
-		n, err := table.Requeue(context.WithoutCancel(ctx), batch, !o.NoHeader)
+		n, err := table.Requeue(batchCtx, batch, !o.NoHeader)
 		if err != nil {
 			return fmt.Errorf("replay events: %w", err)
 		}

@@ -133,6 +133,30 @@ func TestShutdownCompletesTheAuditEntryOfAConsoleJob(t *testing.T) {
 	require.Contains(t, api.stderr.String(), "after=10000")
 }
 
+func TestConsoleJobOnALockedRowCanBeCanceled(t *testing.T) {
+	tier.Full(t)
+	r := newRig(t, onPostgres)
+	r.ownTable()
+	r.insert(1, 1)
+	api := r.startActionsAPI()
+	r.awaitCount("status = 'SENT'", 1)
+	tx, err := r.db.BeginTx(t.Context(), nil)
+	require.NoError(t, err)
+	defer tx.Rollback()
+	_, err = tx.ExecContext(t.Context(), "SELECT 1 FROM outbox_events FOR UPDATE")
+	require.NoError(t, err)
+
+	id := api.call("GET", "actions/replay?id=e1", "").Plan
+	job := api.call("POST", "jobs", `{"plan": "`+id+`", "reason": "lost"}`)
+	r.awaitCount("EXISTS (SELECT 1 FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock')", 1)
+	r.await("the job", func() bool {
+		job = api.call("POST", "jobs/"+id+"/cancel", "")
+		return job.State != "running"
+	})
+	require.Equal(t, "canceled", job.State, job.Error)
+	require.Equal(t, "stopped", r.auditEntries()[0].Outcome)
+}
+
 func TestConsoleActionsOnAMappedTable(t *testing.T) {
 	tier.Full(t)
 	eachAdminLayout(t, nil, func(t *testing.T, r *rig, _ adminLayout) {
