@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"slices"
 	"time"
 
@@ -71,7 +72,10 @@ func (m *Monitor) withKafka(ctx context.Context, f func(*kgo.Client) error) erro
 		return err
 	}
 	defer client.Close()
-	return f(client)
+	if err = f(client); err != nil && ctx.Err() != nil { // the client would only say that it was closed
+		return fmt.Errorf("check that Kafka is running at %s", m.o.Config.Kafka.Reveal()["bootstrap.servers"])
+	}
+	return err
 }
 
 // pingKafka asks all bootstrap servers at once, so that a silent one does not use up the timeout.

@@ -2,27 +2,23 @@ package e2e
 
 import (
 	"encoding/json"
-	"io"
 	"net/http"
-	"os"
-	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kfake"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay/internal/ops/overview"
 	"github.com/postrider/postrider/relay/internal/tier"
 )
 
-// checkOverview publishes events, and compares what a viewer and an anonymous visitor see of them.
+// checkOverview publishes events, and compares what an operator and an anonymous visitor see of them.
 func checkOverview(t *testing.T, r *rig, before func(*process)) (v overview.Overview, page string) {
-	const token = "overview-test-token-0123456789"
-	file := filepath.Join(r.dir, "viewer.token")
-	require.NoError(t, os.WriteFile(file, []byte(token), 0o600))
-	p := r.start("run", "--set", "http.auth.viewer_token_file="+file, "--set", "relay.name=private-relay")
+	r.set("relay.name", "private-relay")
+	withoutAuth := slices.Clone(r.env)
+	r.addOperator()
+	p := r.start("run")
 	if before != nil {
 		before(p)
 	}
@@ -33,23 +29,12 @@ func checkOverview(t *testing.T, r *rig, before func(*process)) (v overview.Over
 		offsets := kadm.OffsetsFromRecords(*records[consumed-1])
 		r.await("the commit", func() bool { return r.admin.CommitAllOffsets(t.Context(), r.name+group, offsets) == nil })
 	}
-	get := func(path string) []byte {
-		request, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+p.awaitLog(`"http":"([\d.:]+)`)[1]+path, nil)
-		require.NoError(t, err)
-		request.Header.Set("Authorization", "Bearer "+token)
-		response, err := http.DefaultClient.Do(request)
-		require.NoError(t, err)
-		defer func() { _ = response.Body.Close() }()
-		body, err := io.ReadAll(response.Body)
-		require.NoError(t, err)
-		require.Equal(t, http.StatusOK, response.StatusCode, "%s", body)
-		return body
-	}
-	var body []byte
+	get := func(path string) string { return p.asOperator(http.MethodGet, path, "", http.StatusOK) }
+	var body string
 	defer func() { t.Logf("last overview: %s", body) }()
 	r.await("a healthy overview", func() bool {
 		v, body = overview.Overview{}, get("/api/v1/overview")
-		require.NoError(t, json.Unmarshal(body, &v))
+		require.NoError(t, json.Unmarshal([]byte(body), &v))
 		sent := 0.0
 		for _, point := range v.History {
 			sent += point.Sent * overview.Step.Seconds()
@@ -60,11 +45,12 @@ func checkOverview(t *testing.T, r *rig, before func(*process)) (v overview.Over
 	})
 	require.Equal(t, r.name+"-behind", v.Consumers.Value.Groups[0].Group)
 	require.GreaterOrEqual(t, v.Consumers.Value.Groups[0].Lag, int64(15))
-	page = string(get("/"))
+	page = get("/")
 	require.Contains(t, page, r.name+"-behind")
 	require.Zero(t, p.stop())
 
-	p = r.start("run", "--set", "relay.name=private-relay")
+	r.env = withoutAuth
+	p = r.start("run")
 	r.await("healthy totals", func() bool {
 		var totals overview.Overview
 		status, body := p.get("/api/v1/overview")
@@ -117,14 +103,7 @@ func TestConsoleOverview_WithoutLanes(t *testing.T) {
 
 func TestConsoleOverview_CountsAMappedTableWithoutKafka(t *testing.T) {
 	eachAdminLayout(t, nil, func(t *testing.T, r *rig, _ adminLayout) {
-		broker, err := kfake.NewCluster(kfake.NumBrokers(1))
-		require.NoError(t, err)
-		defer broker.Close()
-		broker.Control(func(kmsg.Request) (kmsg.Response, error, bool) {
-			broker.KeepControl()
-			return nil, io.EOF, true
-		})
-		r.set("kafka.bootstrap.servers", broker.ListenAddrs()[0])
+		r.set("kafka.bootstrap.servers", hangUpAddress(t))
 		r.ok("schema", "apply")
 		r.fillBox(7)
 		p := r.start("run")
