@@ -3,7 +3,6 @@ package console
 import (
 	"cmp"
 	"context"
-	"log/slog"
 	"net/http"
 	"strings"
 	"time"
@@ -12,7 +11,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/duration"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 const (
@@ -116,8 +114,7 @@ func (s *Server) traceWait(r *http.Request, hasRow bool) (time.Duration, error) 
 
 // followEvent fills in the record and its consumers.
 func (s *Server) followEvent(ctx context.Context, trace *verify.Trace, row *relay.EventRow, o verify.TraceOptions) error {
-	props, _, _ := kafka.Parse(s.Config.Kafka.Reveal()) // validated at startup
-	cluster, err := kafka.NewCluster(props, kafka.Options{Logger: slog.New(slog.DiscardHandler)})
+	cluster, err := ops.OpenCluster(s.Config)
 	if err != nil {
 		return err
 	}
