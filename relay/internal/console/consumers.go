@@ -60,7 +60,10 @@ func (s *Server) summarizeConsumer(r *http.Request, g ops.GroupDeadLetters) cons
 		c.Error = s.describeError(r, deadLetterError(err))
 		return c
 	}
-	if c.Open, c.NoTopic = &page.Total, page.NoTopic; len(page.Letters) > 0 {
+	if c.NoTopic = page.NoTopic; !c.NoTopic { // otherwise the count is unknown: the topic may have another name
+		c.Open = &page.Total
+	}
+	if len(page.Letters) > 0 {
 		c.Oldest = &page.Letters[0]
 	}
 	return c

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -120,8 +121,13 @@ func TestDeadLetterActionsChangeOnlyWhatWasCounted(t *testing.T) {
 	f.get("/api/v1/audit").want(200, "replay-letters", `["e1","e2"]`, "it's fixed")
 }
 
-func TestDeadLettersWithKafkaDown(t *testing.T) {
+func TestDeadLettersNeedKafkaButNoDatabase(t *testing.T) {
 	f := newDeadLetterFixture(t)
+	f.write("points", "orders", "e1", "k")
+	f.down = errors.New("refused")
+	f.get("/deadletter?group=points&id=e1").want(200)
+	f.post("/deadletter/reveal?group=points&id=e1", nil).want(503).without("teapot")
+	f.down = nil
 	f.kafka.Close()
 	f.get("/consumers").want(503, "Kafka unavailable")
 	f.get("/failures").want(200)

@@ -13,21 +13,10 @@ func init() {
 	)
 }
 
-type failureList struct {
-	Causes         []ops.Cause      `json:"causes"`
-	CausesComplete bool             `json:"causes_complete"`
-	Keys           []ops.BlockedKey `json:"blocked_keys"`
-	KeysComplete   bool             `json:"blocked_keys_complete"`
-}
-
-func (s *Server) listFailures(r *http.Request) (l failureList, err error) {
+func (s *Server) listFailures(r *http.Request) (ops.Failures, error) {
 	b, err := s.backend(r.Context())
 	if err != nil {
-		return l, err
+		return ops.Failures{}, err
 	}
-	if l.Causes, l.CausesComplete, err = ops.FailureCauses(r.Context(), b.Store); err != nil {
-		return l, err
-	}
-	l.Keys, l.KeysComplete, err = ops.BlockedKeys(r.Context(), b.Store)
-	return l, err
+	return ops.ReadFailures(r.Context(), b.Store)
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/retention"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
 const (
@@ -31,16 +33,34 @@ type Cause struct {
 	Examples []Event     `json:"examples"` // the oldest events
 }
 
-// FailureCauses groups failed and dead events by cause, largest group first. It reads the oldest and the newest
-// of them, so that one large incident does not hide the next, and reports whether the result is complete.
-func FailureCauses(ctx context.Context, store relay.Admin) (causes []Cause, complete bool, err error) {
-	f := relay.Filter{States: []relay.State{relay.StateFailed, relay.StateDead}, Limit: failureSample}
-	rows, err := store.List(ctx, f)
+// Failures describes the failed and dead events, from a bounded sample of them.
+type Failures struct {
+	Causes         []Cause      `json:"causes"` // largest first
+	CausesComplete bool         `json:"causes_complete"`
+	Keys           []BlockedKey `json:"blocked_keys"` // most waiting events first
+	KeysComplete   bool         `json:"blocked_keys_complete"`
+}
+
+var failedOrDead = relay.Filter{States: []relay.State{relay.StateFailed, relay.StateDead}, Limit: failureSample}
+
+// ReadFailures groups failed and dead events by cause and finds the keys that they block.
+func ReadFailures(ctx context.Context, store relay.Admin) (f Failures, err error) {
+	table := store.(retention.Table).SQL() // shared, because it caches where the backlog starts
+	oldest, err := table.List(ctx, failedOrDead)
 	if err != nil {
-		return nil, false, err
+		return f, err
 	}
+	if f.Causes, f.CausesComplete, err = failureCauses(ctx, table, oldest); err != nil {
+		return f, err
+	}
+	f.Keys, f.KeysComplete, err = blockedKeys(ctx, table, oldest)
+	return f, err
+}
+
+// failureCauses adds the newest rows to the oldest, so that one large incident does not hide the next.
+func failureCauses(ctx context.Context, table *sqlstore.Admin, rows []relay.EventRow) (causes []Cause, complete bool, err error) {
 	if complete = len(rows) < failureSample; !complete {
-		newest, err := NewestEvents(ctx, store, f)
+		newest, err := table.Newest(ctx, failedOrDead)
 		if err != nil {
 			return nil, false, err
 		}
@@ -86,7 +106,7 @@ func groupByCause(rows []relay.EventRow, exact bool) []Cause {
 
 func (c *Cause) includes(lastError string) bool {
 	if c.Match == "" {
-		return strings.TrimSpace(lastError) == ""
+		return !foreignError.MatchString(lastError)
 	}
 	return strings.Contains(lastError, c.Match)
 }
@@ -106,7 +126,8 @@ var (
 	// relayError matches the start of relay.Failure.Error.
 	relayError = regexp.MustCompile(`^(\[[a-z]+\] ([A-Z0-9_]+):)(?: topic ([\w.-]+):)?`)
 	// foreignError matches the first line of another program's error, up to where ids and sizes make it unique.
-	foreignError = regexp.MustCompile(`^[^\r\n]{0,20}[^\r\n0-9]{0,180}`)
+	// It leaves out NUL and invalid UTF-8, which a filter cannot hold.
+	foreignError = regexp.MustCompile(`[^\pZ\p{Cc}\x{FFFD}][^\p{Cc}\x{FFFD}]{0,19}[^\p{Cc}\x{FFFD}0-9]{0,180}`)
 )
 
 func parseCause(lastError string) Cause {

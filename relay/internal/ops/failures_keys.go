@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/retention"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
 const (
@@ -22,15 +22,12 @@ type BlockedKey struct {
 	Waiting relay.Count `json:"waiting"` // the key's other unsent events
 }
 
-// BlockedKeys returns the blocked keys with the most waiting events, and reports whether there are no others.
-func BlockedKeys(ctx context.Context, store relay.Admin) (keys []BlockedKey, complete bool, err error) {
-	table := store.(retention.Table).SQL()
-	f := relay.Filter{States: []relay.State{relay.StateFailed}, Limit: failureSample}
-	if !table.SkipDead {
-		f.States = append(f.States, relay.StateDead)
+// blockedKeys takes the oldest failed and dead rows.
+func blockedKeys(ctx context.Context, table *sqlstore.Admin, rows []relay.EventRow) (keys []BlockedKey, complete bool, err error) {
+	if table.SkipDead { // dead rows block nothing, and may fill the sample
+		rows, err = table.List(ctx, relay.Filter{States: []relay.State{relay.StateFailed}, Limit: failureSample})
 	}
 	keys = []BlockedKey{}
-	rows, err := store.List(ctx, f)
 	if err != nil || len(rows) == 0 {
 		return keys, err == nil, err
 	}

@@ -26,7 +26,7 @@ func TestParseCause(t *testing.T) {
 
 func FuzzCausesCountWhatTheirFilterSelects(f *testing.F) {
 	f.Add("[permanent] A: topic orders: x (do it)|[permanent] A: topic orders2: x|[permanent] AB: y")
-	f.Add("timeout|read timeout|timeout after 5 s||\xff|[relay] A: ) (")
+	f.Add("timeout|read timeout|timeout after 5 s||\xff|\x00boom\xff|[relay] A: ) (")
 	f.Fuzz(func(t *testing.T, texts string) {
 		var rows []relay.EventRow
 		for text := range strings.SplitSeq(texts, "|") {
@@ -36,11 +36,12 @@ func FuzzCausesCountWhatTheirFilterSelects(f *testing.F) {
 		for _, c := range groupByCause(rows, true) {
 			var selected int64
 			for i, row := range rows {
-				if strings.Contains(row.LastError, c.Match) && (c.Match != "" || strings.TrimSpace(row.LastError) == "") {
+				if strings.Contains(row.LastError, c.Match) && (c.Match != "" || parseCause(row.LastError).Match == "") {
 					covered[i] = true
 					selected++
 				}
 			}
+			require.NoError(t, setFilter(new(relay.Filter), "error", c.Match))
 			require.Positive(t, selected)
 			require.Equal(t, selected, c.Failed.Value)
 		}

@@ -45,15 +45,16 @@ func (r *rig) requireTwoBlockedKeys() {
 	t := r.t
 	r.start("run", "--set=topic="+r.name+"-missing", "--set=relay.unknown_topic_grace=1s")
 	store, _ := r.adminStore()
+	var found ops.Failures
 	r.await("two keys with two waiting events each", func() bool {
-		keys, _, err := ops.BlockedKeys(t.Context(), store)
+		var err error
+		found, err = ops.ReadFailures(t.Context(), store)
 		require.NoError(t, err)
-		two := relay.Count{Value: 2, Exact: true}
+		keys, two := found.Keys, relay.Count{Value: 2, Exact: true}
 		return len(keys) == 2 && keys[0].Waiting == two && keys[1].Waiting == two && keys[0].Head.State == "DEAD" && keys[1].Head.State == "DEAD"
 	})
-	causes, complete, err := ops.FailureCauses(t.Context(), store)
-	require.NoError(t, err)
-	require.True(t, complete)
+	causes := found.Causes
+	require.True(t, found.CausesComplete)
 	require.Len(t, causes, 1)
 	require.Contains(t, causes[0].Remedy, "create it")
 	require.Len(t, r.listRows(store, relay.Filter{States: []relay.State{relay.StateFailed, relay.StateDead}, Error: causes[0].Match}), 2)
