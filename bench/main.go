@@ -69,7 +69,7 @@ func main() {
 	flag.IntVar(&s.rate, "rate", 500, "latency: transactions a second")
 	flag.StringVar(&s.rates, "rates", "500,20,1", "tail-latency: transactions a second, comma-separated")
 	flag.IntVar(&s.backlog, "backlog", 3_000_000, "flat: events of the largest backlog")
-	flag.IntVar(&s.kept, "kept", 10_000_000, "flat, ops: sent rows that are kept below")
+	flag.IntVar(&s.kept, "kept", 10_000_000, "flat, ops, console-pages: sent rows that are kept below")
 	flag.IntVar(&s.batch, "batch", 100, "inbox: events a transaction, where it is more than one")
 	flag.IntVar(&s.handlers, "handlers", 32, "inbox: handlers side by side")
 	flag.StringVar(&s.topic, "topic", "", "inbox-alone: a topic that inbox-memory has filled")
@@ -97,6 +97,8 @@ func main() {
 			"  prune-load    table size and writer p99 at -rate for -seconds, with and without retention\n"+
 			"  prune-memory  peak memory of pruning -kept rows and a tenth as many\n"+
 			"  ops        status, trace and doctor on -kept rows and a tenth as many; verify of -events compared with their drain\n"+
+			"  console-pages  each page of the web console, uncached, on -kept rows and a tenth as many\n"+
+			"  console-drain  drain of -events with ten open overviews, compared with none\n"+
 			"  latency    from commit to readable at a steady rate\n"+
 			"  wake       latency of an embedded relay at one event a second, with and without Wake\n"+
 			"  writer     what an event adds to a transaction\n"+
@@ -147,6 +149,7 @@ func run(ctx context.Context, s settings, what []string) error {
 		"drain": drain, "latency": latency, "writer": writerCost, "marks": marks, "memory": memory, "idle": idle,
 		"debezium": debeziumBeside, "lanes": lanesBeside, "flat": flat, "quota": quota, "wake": wake, "ops": ops,
 		"uuid": uuidDrain, "kafka3": kafka3, "protect": protectCost,
+		"console-pages": consolePages, "console-drain": consoleDrain,
 		"tail-drain": tailDrain, "tail-latency": tailLatency, "tail-memory": tailMemory,
 		"prune": pruneSpeed, "prune-load": pruneLoad, "prune-memory": pruneMemory,
 		"inbox": inboxBeside, "inbox-memory": inboxMemory, "inbox-alone": inboxAlone,
