@@ -1,0 +1,102 @@
+package e2e
+
+import (
+	"bytes"
+	"context"
+	wire "encoding/binary"
+	"io"
+	"net"
+	"net/url"
+	"strconv"
+	"sync"
+
+	"github.com/stretchr/testify/require"
+)
+
+// tcpProxy gives one test an outage of a server that other tests are using.
+type tcpProxy struct {
+	net.Listener
+	mu     sync.Mutex
+	uptime context.Context // connections close when it ends
+	cut    context.CancelFunc
+}
+
+// proxyDatabase routes the commands started afterwards through a proxy.
+func (r *rig) proxyDatabase() *tcpProxy {
+	u, err := url.Parse(r.url)
+	require.NoError(r.t, err)
+	p := r.newTCPProxy(u.Host, func(client, server net.Conn) { io.Copy(client, server) })
+	u.Host = p.Addr().String()
+	r.set("database.url", u.String())
+	return p
+}
+
+// proxyKafka does the same for a single broker. It replaces the advertised port, or clients would connect directly.
+func (r *rig) proxyKafka() *tcpProxy {
+	brokers, err := r.admin.ListBrokers(r.t.Context())
+	require.NoError(r.t, err)
+	if len(brokers) != 1 {
+		r.t.Skip("the Kafka proxy needs a cluster of one broker")
+	}
+	host, port := brokers[0].Host, int(brokers[0].Port)
+	endpoint := func(port int) []byte { return wire.BigEndian.AppendUint32([]byte(host), uint32(port)) }
+	p := r.newTCPProxy(net.JoinHostPort(host, strconv.Itoa(port)), func(client, server net.Conn) {
+		for {
+			var frame bytes.Buffer
+			if _, err := io.CopyN(&frame, server, 4); err != nil {
+				return
+			}
+			if _, err := io.CopyN(&frame, server, int64(wire.BigEndian.Uint32(frame.Bytes()))); err != nil {
+				return
+			}
+			client.Write(bytes.ReplaceAll(frame.Bytes(), endpoint(port), endpoint(client.LocalAddr().(*net.TCPAddr).Port)))
+		}
+	})
+	r.set("kafka.bootstrap.servers", p.Addr().String())
+	return p
+}
+
+func (r *rig) newTCPProxy(target string, copyReplies func(client, server net.Conn)) *tcpProxy {
+	listener, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(r.t, err)
+	p := &tcpProxy{Listener: listener}
+	p.restore()
+	r.t.Cleanup(func() {
+		p.Close()
+		p.cut()
+	})
+	go func() {
+		for {
+			client, err := p.Accept()
+			if err != nil {
+				return
+			}
+			go p.forward(client, target, copyReplies)
+		}
+	}()
+	return p
+}
+
+func (p *tcpProxy) forward(client net.Conn, target string, copyReplies func(client, server net.Conn)) {
+	defer client.Close()
+	p.mu.Lock()
+	uptime := p.uptime
+	p.mu.Unlock()
+	server, err := new(net.Dialer).DialContext(uptime, "tcp", target)
+	if err != nil {
+		return
+	}
+	defer context.AfterFunc(uptime, func() { server.Close() })()
+	go func() {
+		io.Copy(server, client)
+		server.Close()
+	}()
+	copyReplies(client, server)
+}
+
+// restore ends the outage that cut began.
+func (p *tcpProxy) restore() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.uptime, p.cut = context.WithCancel(context.Background())
+}
