@@ -24,7 +24,10 @@ func (a *app) startConsole(ctx context.Context) (stop func(), err error) {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	store := &consoleStore{open: func() (Store, error) { return OpenStore(ctx, a.cfg) }}
+	store := &consoleStore{
+		open:           func() (Store, error) { return OpenStore(ctx, a.cfg) },
+		relayConnected: func() bool { return a.store.Load() != nil },
+	}
 	monitor := a.newMonitor(store)
 	server := console.New(console.Options{
 		Config: a.cfg, Prefix: control.Prefix(), Access: control, Version: a.o.Version, Log: a.log, Backend: store.backend,
@@ -59,7 +62,8 @@ func (a *app) newMonitor(fallback *consoleStore) *overview.Monitor {
 
 // consoleStore is opened on first use. It has its own pool, so that pages cannot take the relay's connections.
 type consoleStore struct {
-	open func() (Store, error)
+	open           func() (Store, error)
+	relayConnected func() bool
 
 	mu     sync.Mutex
 	latest *openAttempt
@@ -78,10 +82,14 @@ func (c *consoleStore) backend(ctx context.Context) (*console.Backend, error) {
 	if attempt == nil {
 		return nil, errors.New("the relay is shutting down")
 	}
+	var giveUp <-chan time.Time
+	if !c.relayConnected() { // otherwise the database is probably just slow
+		giveUp = time.After(slowAnswer)
+	}
 	select {
 	case <-attempt.done:
 		return &console.Backend{Store: attempt.store}, attempt.err
-	case <-time.After(slowAnswer):
+	case <-giveUp:
 		return nil, errors.New("still connecting to the database")
 	case <-ctx.Done():
 		return nil, ctx.Err()

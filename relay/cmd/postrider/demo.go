@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"strconv"
 	"strings"
 	"syscall"
 	"time"
@@ -60,6 +61,9 @@ func (c *cli) demo(ctx context.Context, o demo.Options) error {
 	}
 	if err := checkDemo(o); err != nil {
 		return err
+	}
+	if _, err := strconv.Atoi(o.Listen); err == nil {
+		o.Listen = "127.0.0.1:" + o.Listen
 	}
 	if executable, err := os.Executable(); err == nil {
 		o.Program = startedAs(executable, os.Args[0])
