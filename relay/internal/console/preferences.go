@@ -33,7 +33,7 @@ func (s *Server) setPreferences(w http.ResponseWriter, r *http.Request) {
 // returnURL returns target if it is a path within the console, and otherwise the overview's.
 func (s *Server) returnURL(target string) string {
 	u, err := url.Parse(target)
-	if err != nil || !strings.HasPrefix(target, s.Prefix+"/") || strings.HasPrefix(target, "//") ||
+	if err != nil || !strings.HasPrefix(target, s.Prefix+"/") || strings.HasPrefix(target, "//") || strings.HasPrefix(u.Path, "//") ||
 		slices.Contains(strings.Split(u.Path, "/"), "..") {
 		return s.url("/")
 	}
