@@ -33,6 +33,7 @@ async function reload(region) {
   const page = new DOMParser().parseFromString(await response.text(), "text/html");
   const next = page.getElementById(region.id);
   if (!next) throw new Error(`no #${region.id} in the response (HTTP ${response.status})`);
+  document.dispatchEvent(new CustomEvent("beforerefresh", { detail: next }));
   patch(region, next);
 }
 
