@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/tier"
 )
 
 // requireBrowsing checks that pages of any size add up to List in reverse. newest is the condition for the last row.
@@ -18,8 +19,11 @@ func (r *rig) requireBrowsing(newest string) {
 	all := r.listRows(store, relay.Filter{})
 	r.reject(store, relay.StateDead, all[1], all[4])
 	r.reject(store, relay.StateFailed, all[3])
-	filters := []relay.Filter{{}, {Key: "k1"}, {Type: "absent"}, {Error: "rejected"}, {Since: time.Hour}, {EventIDs: []string{all[0].ID, all[5].ID}},
+	filters := []relay.Filter{{}, {Key: "k1"}, {Type: "absent"}, {Since: time.Hour}, {EventIDs: []string{all[0].ID, all[5].ID}},
 		{Key: "k0", States: []relay.State{relay.StateDead, relay.StateFailed}}, {States: []relay.State{relay.StateNew, relay.StateDead}}}
+	if store.KeepsDiscarded() { // it has a last_error column
+		filters = append(filters, relay.Filter{Error: "rejected"})
+	}
 	for _, state := range ops.FilterStates {
 		filters = append(filters, relay.Filter{States: []relay.State{state}})
 	}
@@ -69,6 +73,15 @@ func TestBrowseOwnTable(t *testing.T) {
 		r.ownTable()
 		r.insert(11, 2)
 		r.exec("UPDATE outbox_events SET status = 'SENT' WHERE event_id = 'e1'")
+		r.requireBrowsing("event_id = 'e11'")
+	})
+}
+
+func TestBrowseArticleTable(t *testing.T) {
+	tier.Full(t)
+	onlyOn(t, []string{onPostgres, onMySQL}, func(_ *testing.T, r *rig) {
+		r.articleTable()
+		r.insert(11, 2)
 		r.requireBrowsing("event_id = 'e11'")
 	})
 }
