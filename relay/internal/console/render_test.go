@@ -33,7 +33,7 @@ func TestLinkedPagesKeepThePrefixAndShowOddValuesAsText(t *testing.T) {
 		for queue := []string{"/ops/outbox/events"}; len(queue) > 0; queue = queue[1:] {
 			page := f.get(queue[0]).without("<blink>", "%!", "ZgotmplZ")
 			body := page.Body.String()
-			if page.Code >= 400 && !strings.Contains(body, "Kafka") {
+			if page.Code >= 400 && !strings.Contains(body, "<h1>Kafka") { // the fixture has no broker
 				t.Errorf("%s: status %d", queue[0], page.Code)
 			}
 			if !utf8.ValidString(body) || strings.ContainsAny(tags.ReplaceAllString(body, ""), "\u202e\x1b") {
