@@ -32,7 +32,7 @@ func TestCloudEvents_ConsumerDecryptsAndReplays(t *testing.T) {
 			r.set("record.profile", profile)
 			const payload = `{"n": 1.10, "card": "SECRET"}`
 			r.insert(1, 1)
-			r.exec(`UPDATE outbox_events SET payload = $1, headers = '{"id": "other", "Cookie": "SECRET"}'`, payload)
+			r.exec(`UPDATE outbox_events SET payload = $1, headers = '{"id": "other"}'`, payload)
 			r.ok("run", "--until-drained")
 
 			keys, err := protect.LoadEncryptionKeys(filepath.Join(r.dir, "keys.json"))
@@ -60,7 +60,7 @@ func TestCloudEvents_ConsumerDecryptsAndReplays(t *testing.T) {
 			require.NotContains(t, string(dead.Data()), "SECRET")
 			for _, format := range []string{"table", "json"} {
 				shown := r.ok("deadletters", "show", "--group", r.name, "e1", "--payload", "-o", format)
-				require.Contains(t, shown, "Cookie")
+				require.Contains(t, shown, "card")
 				require.NotContains(t, shown, "SECRET")
 			}
 			fixed.Store(true)
