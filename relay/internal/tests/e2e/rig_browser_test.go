@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/chromedp/cdproto/log"
 	"github.com/chromedp/cdproto/network"
@@ -64,6 +65,9 @@ func (r *rig) newBrowser(base string, opts ...chromedp.ExecAllocatorOption) *bro
 			page, _ := try(b, chromedp.Evaluate[string](`location.href + "\n" + document.body.innerText`))
 			r.t.Logf("the browser shows %.4000s", page)
 		}
+		ctx, cancel := context.WithTimeout(b.ctx, 10*time.Second)
+		defer cancel()
+		chromedp.Cancel(ctx) // a killed Chromium leaves temporary files behind
 	})
 	return b
 }
