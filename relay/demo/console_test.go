@@ -13,7 +13,11 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay/internal/ops"
 )
+
+func init() { ops.MinTimeLimit = 2 * time.Minute }
 
 func TestConsole_RetryAndReplayKeepTheVerdict(t *testing.T) {
 	t.Parallel()

@@ -53,10 +53,10 @@ type plan struct {
 }
 
 type planItem struct {
-	EventID string `json:"event_id"`
-	Type    string `json:"event_type"`
-	Key     string `json:"key"`
-	Error   string `json:"error,omitempty"`
+	EventID string  `json:"event_id"`
+	Type    string  `json:"event_type"`
+	Key     *string `json:"key"`
+	Error   string  `json:"error,omitempty"`
 }
 
 // execution connects a running plan to its job.

@@ -69,7 +69,7 @@ func describeDeadLetterPlan(verb string, act deadletters.Act, found deadletters.
 		p.Warnings = append(p.Warnings, fmt.Sprintf("records of class behind stay open (%d) and keep their keys blocked; replay or discard them too", found.Behind))
 	}
 	for _, l := range found.Letters[:min(len(found.Letters), deadLetterSample)] {
-		p.Sample = append(p.Sample, planItem{EventID: l.EventID, Type: l.Type, Key: string(l.Key), Error: l.Reason})
+		p.Sample = append(p.Sample, planItem{EventID: l.EventID, Type: l.Type, Key: ops.DeadLetterOf(&l).Key, Error: l.Reason})
 	}
 	return p
 }

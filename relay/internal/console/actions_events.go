@@ -41,7 +41,7 @@ func eventPlanner(verb string) planner {
 			warn(refusal.Error())
 		}
 		for _, row := range repair.Sample {
-			p.Sample = append(p.Sample, planItem{EventID: row.ID, Type: row.Type, Key: plainText(row.Key), Error: row.LastError})
+			p.Sample = append(p.Sample, planItem{EventID: row.ID, Type: row.Type, Key: row.Key, Error: row.LastError})
 		}
 		if _, err := ops.AuditEntries(ctx, b.Store, s.Config.Table().Name, "", 1); p.Count > 0 && relay.AsSetup(err) != nil {
 			warn("this " + verb + " will not be audited: " + err.Error())
@@ -53,7 +53,11 @@ func eventPlanner(verb string) planner {
 }
 
 func (s *Server) repairFilter(verb string, query url.Values) (relay.Filter, error) {
-	filter, err := ops.ParseFilter(query)
+	var paging []string
+	if verb == "replay" {
+		paging = []string{"after"}
+	}
+	filter, err := ops.ParseFilter(query, paging...)
 	filter.Limit = cmp.Or(filter.Limit, ops.DefaultLimit)
 	switch {
 	case err != nil:
@@ -61,8 +65,6 @@ func (s *Server) repairFilter(verb string, query url.Values) (relay.Filter, erro
 		err = problem(http.StatusBadRequest, "action.limit_too_high", formatNumber(maxPlanEvents))
 	case verb == "replay":
 		err = ops.CheckReplay(s.Config)
-	case filter.After != "":
-		err = problem(http.StatusBadRequest, "action.after_not_supported")
 	}
 	return filter, err
 }

@@ -213,3 +213,13 @@ func TestAuditPagesNeitherSkipNorRepeat(t *testing.T) {
 	f.get("/audit?limit=2").want(200, "/audit?after=1&amp;limit=2", "not JSON")
 	f.get("/audit?limit=0").want(400)
 }
+
+func TestReplayByIDShowsInTheAuditLogAndTheTimeline(t *testing.T) {
+	f := newActionFixture(t)
+	f.insert("e1", columns{"status": "SENT"})
+	f.get("/event?id=e1").want(200).without("Replayed")
+	f.finish(f.plan("replay?id=e1"))
+	f.get("/audit").want(200, ">e1<").without("status=SENT")
+	f.get("/event?id=e1").want(200, "Replayed")
+	f.get("/api/v1/event?id=e1").want(200, `"replayed":true`)
+}

@@ -73,7 +73,7 @@ func (s *Server) summarizeConsumer(r *http.Request, g ops.GroupDeadLetters) cons
 // With an error, it returns the groups that it could read.
 func (s *Server) consumerGroups(ctx context.Context) ([]ops.GroupDeadLetters, error) {
 	topics := s.Overview.Topics(ctx)
-	ctx, cancel := context.WithTimeout(ctx, discoveryTimeout)
+	ctx, cancel := context.WithTimeout(ctx, ops.TimeLimit(discoveryTimeout))
 	defer cancel()
 	return ops.DeadLetterGroups(ctx, s.Config, topics)
 }

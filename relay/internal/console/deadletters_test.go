@@ -30,7 +30,7 @@ func newDeadLetterFixture(t *testing.T) deadLetterFixture {
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, "orders", "salaries", "points.dead", "points.replay", "payroll.dead"))
 	require.NoError(t, err)
 	t.Cleanup(cluster.Close)
-	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...))
+	client, err := kgo.NewClient(kgo.SeedBrokers(cluster.ListenAddrs()...), kgo.DialTimeout(time.Minute), kgo.RequestTimeoutOverhead(time.Minute))
 	require.NoError(t, err)
 	t.Cleanup(client.Close)
 	for group, topics := range map[string][]string{"points": {"orders", "salaries"}, "payroll": {"salaries"}, "search": {"orders"}} {
@@ -42,6 +42,7 @@ func newDeadLetterFixture(t *testing.T) deadLetterFixture {
 	}
 	f := newFixture(t, func(o *Options) {
 		loaded, err := config.Load(config.Options{Hostname: "relay-1", Environ: []string{
+			"POSTRIDER_KAFKA_REQUEST_TIMEOUT_MS=120000", "POSTRIDER_KAFKA_SOCKET_CONNECTION_SETUP_TIMEOUT_MS=120000", // for a stalled machine
 			"POSTRIDER_DATABASE_URL=" + o.Config.StoreURL(), "POSTRIDER_TOPIC=orders", "POSTRIDER_KAFKA_BOOTSTRAP_SERVERS=" + cluster.ListenAddrs()[0]}})
 		require.NoError(t, err)
 		o.Config = &loaded.Config

@@ -32,6 +32,7 @@ type eventTrace struct {
 	verify.Trace
 	Wait         *ops.Waiting `json:"waiting_for,omitempty"`
 	PayloadBytes *int         `json:"payload_bytes"`
+	Replayed     bool         `json:"replayed"`
 	KafkaError   *errorView   `json:"kafka_error,omitempty"`
 
 	Pending bool         `json:"-"` // a longer wait for Kafka may show more
@@ -135,7 +136,8 @@ func (s *Server) describeRow(ctx context.Context, b *Backend, t *eventTrace, row
 	if t.Row = new(ops.EventOf(row)); row.Payload != nil {
 		t.PayloadBytes = new(len(row.Payload))
 	}
-	ctx, cancel := context.WithTimeout(ctx, blockerTimeout)
+	t.Replayed = ops.Replayed(row)
+	ctx, cancel := context.WithTimeout(ctx, ops.TimeLimit(blockerTimeout))
 	defer cancel()
 	var err error
 	if t.Wait, err = ops.WhyWaiting(ctx, s.Config, b.Store, row); err != nil {

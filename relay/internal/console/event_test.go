@@ -107,3 +107,11 @@ func TestRevealBoundsAnyPayload(t *testing.T) {
 		require.Less(t, f.post("/event/reveal?id=e1", nil).want(200, want).without(`\x`).Body.Len(), 300<<10)
 	}
 }
+
+func TestRevealExplainsMalformedHeaders(t *testing.T) {
+	t.Parallel()
+	f := newRevealFixture(t)
+	f.insert("e1", columns{"headers": `["hunter2"]`})
+	f.post("/event/reveal?id=e1", nil).want(200, "The row is malformed").without("hunter2")
+	f.postJSON("/api/v1/event/reveal?id=e1", "").want(200, `"malformed":"headers`).without("hunter2")
+}

@@ -34,9 +34,6 @@ func (s *Server) listEvents(r *http.Request) (list eventList, err error) {
 	if list.filter, err = ops.ParseFilter(query, "cursor", "scan"); err != nil {
 		return list, err
 	}
-	if list.filter.After != "" {
-		return list, problem(http.StatusBadRequest, "events.after.invalid_request")
-	}
 	if list.filter.Limit = cmp.Or(list.filter.Limit, defaultEventLimit); list.filter.Limit > maxEventLimit {
 		return list, problem(http.StatusBadRequest, "events.range.invalid_request", "limit", 1, maxEventLimit)
 	}
@@ -57,6 +54,7 @@ type eventsView struct {
 	Invalid      *errorView // shown below the form, so that the filter can be corrected
 	Status       string
 	Statuses     []string
+	Unmapped     map[string]bool // filters that the form leaves out
 	Filtered     bool
 	Short        bool // the scan ended before the page was full
 	First, Older string
@@ -65,7 +63,7 @@ type eventsView struct {
 }
 
 func (s *Server) eventsPage(w http.ResponseWriter, r *http.Request) {
-	ctx, cancel := context.WithTimeout(r.Context(), operationTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), ops.TimeLimit(operationTimeout))
 	defer cancel()
 	list, err := s.listEvents(r.WithContext(ctx))
 	v, status := s.describeEventList(r, list), http.StatusOK
@@ -75,6 +73,9 @@ func (s *Server) eventsPage(w http.ResponseWriter, r *http.Request) {
 			s.fail(w, r, err)
 			return
 		}
+	}
+	if b, err := s.backend(ctx); err == nil {
+		v.Unmapped = ops.UnmappedFilters(ctx, b.Store)
 	}
 	s.render(w, r, status, "events", v)
 }

@@ -1,6 +1,7 @@
 package console
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"html"
@@ -8,6 +9,9 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/mapped"
 )
 
 // urlIn returns the URL that the first group of pattern captures in a page.
@@ -49,8 +53,48 @@ func TestEventListExplainsErrors(t *testing.T) {
 	for _, query := range []string{"status=lost", "limit=501", "scan=0", "cursor=x", "after=3", "typo=1"} {
 		f.get("/api/v1/events?"+query).want(400, `"invalid_request"`)
 	}
+	f.get("/api/v1/events?foo=1").want(400, "limit, cursor, scan").without("after")
+	f.get("/api/v1/actions/retry?foo=1").want(400).without("after")
+	f.get("/api/v1/actions/replay?foo=1").want(400, "after")
+	f.get("/event?id=nope").want(404, `name="id" value="nope"`, `name="topic"`)
 	f.get("/events?since=soon&key=k1").want(400, `value="soon"`, `value="k1"`, "duration")
 	f.down = errors.New("connection refused")
 	f.get("/events").want(503, "Database unavailable")
 	f.get("/event?id=e1").want(503, "Database unavailable")
+}
+
+func TestTopicFilterSaysWhatItMisses(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	const hint = "from a route or the default"
+	f.get("/events").want(200, `name="topic"`).without(hint)
+	f.get("/events?topic=orders").want(200, hint)
+	f.get("/actions/retry?topic=orders").want(200, hint)
+}
+
+func TestEventListOffersOnlyMappedFilters(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t, func(o *Options) { o.Config.Outbox.Columns.Topic, o.Config.Outbox.Columns.CreatedAt = "", "" })
+	cfg := f.server.Config
+	table := cfg.Table()
+	table.Where = `{"aggregate_type": ["order"]}` // needs the store for mapped tables
+	foreign, err := mapped.OpenIfNeeded(t.Context(), relay.StoreOptions{URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Table: table, Claim: relay.ClaimLanes, Lanes: 1, ReadOnly: true})
+	f.must(err)
+	defer func() { _ = foreign.Close() }()
+	for _, store := range []relay.Admin{f.store, foreign} {
+		f.server.Backend = func(context.Context) (*Backend, error) { return &Backend{Store: store}, nil }
+		f.get("/events").want(200, `name="key"`, `name="type"`, `name="error"`).without(`name="topic"`, `name="since"`)
+	}
+}
+
+func TestKeysLookTheSameOnEveryPage(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	for key, want := range map[string]string{"": `""`, " a": `" a"`, "a\nb": `"a\nb"`, "a  b": `"a \u0020b"`, "a b": "a b"} {
+		f.exec("DELETE FROM outbox_events")
+		f.insert("e1", columns{"status": "DEAD", "message_key": key, "aggregate_id": key})
+		for _, page := range []string{"/events", "/event?id=e1", "/failures", "/actions/retry?id=e1"} {
+			f.get(page).want(200, ">"+html.EscapeString(want)+"<")
+		}
+	}
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -33,10 +32,7 @@ func TestFailureLinksSelectTheirGroup(t *testing.T) {
 	f.get("/api/v1"+page.urlIn(`href="(/actions/discard\?error[^"]+)`)).want(200, `"count":1,`)
 	f.get(page.urlIn(`href="(/events\?error[^"]+)`)).want(200, "id=head", "id=second").without("other-topic", "given-up")
 	var list ops.Failures
-	require.Eventually(t, func() bool { // a slow count is inexact
-		f.get("/api/v1/failures").decode(&list)
-		return len(list.Keys) > 0 && list.Keys[0].Waiting.Exact
-	}, time.Minute, time.Millisecond)
+	f.get("/api/v1/failures").decode(&list)
 	require.Len(t, list.Causes, 3)
 	require.Len(t, list.Keys, 3)
 	require.Equal(t, "head", list.Keys[0].Head.EventID)

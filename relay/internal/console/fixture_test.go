@@ -12,16 +12,20 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/access"
+	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
 	"github.com/postrider/postrider/relay/sqlite"
 	"github.com/postrider/postrider/schema"
 )
+
+func init() { ops.MinTimeLimit = 2 * time.Minute }
 
 // fixture is a console over a SQLite outbox, without a relay or Kafka.
 type fixture struct {

@@ -21,6 +21,7 @@ func (s *Server) templateFuncs(l locale) template.FuncMap {
 		"static":   s.staticURL,
 		"lower":    func(v any) string { return strings.ToLower(plainText(v)) },
 		"clip":     clipText,
+		"name":     formatName,
 		"number":   formatNumber,
 		"bytes":    formatBytes,
 		"duration": l.formatDuration,
@@ -53,6 +54,19 @@ func clipText(limit int, v any) string {
 		if limit--; limit < 0 {
 			return text[:i] + "…"
 		}
+	}
+	return text
+}
+
+var nameEscapes = strings.NewReplacer(`\`, `\\`, `"`, `\"`, "\n", `\n`, "\r", `\r`, "\t", `\t`, "  ", ` \u0020`)
+
+// formatName clips an id, key or type, and quotes it if HTML would hide its white space. A nullable value is also
+// quoted if it is empty, to distinguish it from NULL.
+func formatName(limit int, v any) string {
+	text := clipText(limit, v)
+	nullable, _ := v.(*string)
+	if text != strings.Join(strings.Fields(text), " ") || nullable != nil && text == "" {
+		return `"` + nameEscapes.Replace(text) + `"`
 	}
 	return text
 }

@@ -23,6 +23,7 @@ type series struct {
 	Name   string // CSS class, and part of its message key
 	Latest string
 	Path   string
+	Dots   string // a path of the points that have no neighbor
 	value  func(*overview.Point) *float64
 }
 
@@ -31,10 +32,18 @@ func trafficCharts(history []overview.Point, l locale) []chart {
 		plot("throughput", history, 1, formatNumber,
 			series{Name: "sent", value: func(p *overview.Point) *float64 { return &p.Sent }},
 			series{Name: "failed", value: func(p *overview.Point) *float64 { return &p.Failed }}),
-		plot("latency", history, .01, l.formatDuration,
+		plot("latency", history, .01, l.formatLatency,
 			series{Name: "p50", value: func(p *overview.Point) *float64 { return p.P50 }},
 			series{Name: "p99", value: func(p *overview.Point) *float64 { return p.P99 }}),
 	}
+}
+
+// formatLatency stays in seconds, because whole minutes would mislabel the axis.
+func (l locale) formatLatency(v any) string {
+	if seconds, ok := indirect(v).(float64); ok && seconds >= 1 {
+		return l.translate("unit.seconds", formatNumber(seconds))
+	}
+	return l.formatDuration(v)
 }
 
 // plot draws the newest point at the right edge. The vertical axis reaches at least minTop.
@@ -51,20 +60,24 @@ func plot(name string, history []overview.Point, minTop float64, format func(any
 	span := min((time.Duration(len(history))*overview.Step).Truncate(time.Minute)+time.Minute, overview.Window)
 	step := chartWidth * overview.Step.Seconds() / span.Seconds()
 	for n, line := range lines {
-		var path []byte
+		var path, dots []byte
 		var previous *float64
 		for i := range history {
 			v := line.value(&history[i])
 			if v != nil {
+				x, y := int(chartWidth-step*float64(len(history)-1-i)), int(chartHeight*(1-*v/top))
 				segment := "L%d %d"
 				if previous == nil {
-					segment = "M%d %dh0" // a lone point shows as a dot
+					segment = "M%d %dh0"
+					if i == len(history)-1 || line.value(&history[i+1]) == nil {
+						dots = fmt.Appendf(dots, segment, x, y)
+					}
 				}
-				path = fmt.Appendf(path, segment, int(chartWidth-step*float64(len(history)-1-i)), int(chartHeight*(1-*v/top)))
+				path = fmt.Appendf(path, segment, x, y)
 			}
 			previous = v
 		}
-		lines[n].Path, lines[n].Latest = string(path), format(previous)
+		lines[n].Path, lines[n].Dots, lines[n].Latest = string(path), string(dots), format(previous)
 	}
 	return chart{Name: name, Top: format(top), Middle: format(top / 2), Span: span, Empty: peak == 0, Series: lines}
 }

@@ -2,6 +2,7 @@ package console
 
 import (
 	"net/http"
+	"strings"
 	"testing"
 	"time"
 
@@ -59,4 +60,20 @@ func TestOverview_ChartsScaleToThePeakAndLeaveGaps(t *testing.T) {
 	require.Equal(t, "M560 50h0L580 200L600 150", charts[0].Series[0].Path)
 	require.Equal(t, "M560 100h0M600 0h0", charts[1].Series[0].Path)
 	require.True(t, trafficCharts(nil, english)[0].Empty)
+}
+
+func TestOverview_LatencyChartHasExactLabelsAndMarksLonePoints(t *testing.T) {
+	t.Parallel()
+	c := trafficCharts([]overview.Point{{P50: new(100.0)}, {}, {P50: new(1.0)}, {P50: new(.5)}}, english)[1]
+	require.Equal(t, []string{"100 s", "50 s", "500 ms", "M540 0h0"}, []string{c.Top, c.Middle, c.Series[0].Latest, c.Series[0].Dots})
+}
+
+func TestOverview_StartsWithTheDocumentedSetupCommands(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.get("/").without(`id="setup"`)
+	f.role = Totals
+	commands := f.get("/").urlIn(`(?s)id="setup".*?<code>(.+?)</code>.*id="health"`)
+	const manual = "../../../docs/console.md"
+	require.Contains(t, sourceFiles(t, manual)[manual], strings.ReplaceAll(commands, "\n", "\n    "))
 }

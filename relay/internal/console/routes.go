@@ -5,6 +5,8 @@ import (
 	"net/http"
 	"strings"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/ops"
 )
 
 // operationTimeout limits the work behind one page or API response.
@@ -48,7 +50,7 @@ func asJSON[T any](op func(*Server, *http.Request) (T, error)) handler {
 
 // runOperation calls op with a timeout and writes the response if it fails.
 func runOperation[T any](s *Server, w http.ResponseWriter, r *http.Request, op func(*Server, *http.Request) (T, error)) (T, bool) {
-	ctx, cancel := context.WithTimeout(r.Context(), operationTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), ops.TimeLimit(operationTimeout))
 	defer cancel()
 	result, err := op(s, r.WithContext(ctx))
 	if err != nil {

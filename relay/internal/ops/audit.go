@@ -84,7 +84,7 @@ func (r *repair) audited(ctx context.Context, res *Repair, change func() error) 
 	if failure != nil {
 		outcome = "stopped"
 	}
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 10*time.Second)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), TimeLimit(10*time.Second))
 	defer cancel()
 	if err := log.Update(ctx, entry.ID, res.Done, outcome); err != nil {
 		r.warn("audit entry %s was not completed: %v", entry.ID, err)

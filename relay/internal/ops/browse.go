@@ -24,12 +24,25 @@ type EventPage struct {
 
 // BrowseEvents returns up to f.Limit events after a cursor, newest first. It examines at most scan rows.
 func BrowseEvents(ctx context.Context, store relay.Admin, f relay.Filter, cursor string, scan int) (EventPage, error) {
-	found, err := store.(retention.Table).SQL().Browse(ctx, f, sqlstore.Window{Cursor: cursor, Rows: scan, Until: time.Now().Add(browseTime)})
+	found, err := store.(retention.Table).SQL().Browse(ctx, f, sqlstore.Window{Cursor: cursor, Rows: scan, Until: time.Now().Add(TimeLimit(browseTime))})
 	page := EventPage{Events: make([]Event, len(found.Rows)), NextCursor: NullString(found.Next), Scanned: found.Scanned}
 	for i := range found.Rows {
 		page.Events[i] = EventOf(&found.Rows[i])
 	}
 	return page, err
+}
+
+// UnmappedFilters returns the set of filter parameters for which the table has no column.
+func UnmappedFilters(ctx context.Context, store relay.Admin) map[string]bool {
+	table := store.(retention.Table).SQL()
+	unmapped := map[string]bool{"since": table.Rejects(ctx, relay.Filter{Since: time.Hour})}
+	var probe relay.Filter
+	for name, field := range textFilters(&probe) {
+		*field = "x"
+		unmapped[name] = table.Rejects(ctx, probe)
+		*field = ""
+	}
+	return unmapped
 }
 
 // FindEvent looks up an id as it was pasted: exactly, then without surrounding spaces and quotes.

@@ -32,7 +32,7 @@ func blockedKeys(ctx context.Context, table *sqlstore.Admin, rows []relay.EventR
 		return keys, err == nil, err
 	}
 	// A backlog that is too slow to read only makes the counts inexact.
-	limited, cancel := context.WithTimeout(ctx, backlogTimeout)
+	limited, cancel := context.WithTimeout(ctx, TimeLimit(backlogTimeout))
 	defer cancel()
 	backlog, exact, err := table.BacklogByKey(limited)
 	if err != nil && limited.Err() == nil {

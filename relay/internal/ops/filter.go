@@ -19,21 +19,23 @@ var FilterStates = []relay.State{relay.StateNew, relay.StateSending, relay.State
 // FilterStateNames lists FilterStates for help and error messages.
 const FilterStateNames = "NEW, SENDING, SENT, FAILED, DEAD, DISCARDED, ABANDONED (expired claim) or UNKNOWN"
 
-var filterParameters = []string{"id", "status", "type", "aggregate_type", "key", "topic", "since", "error", "limit", "after"}
+var filterParameters = []string{"id", "status", "type", "aggregate_type", "key", "topic", "since", "error", "limit"}
 
 func textFilters(f *relay.Filter) map[string]*string {
 	return map[string]*string{"type": &f.Type, "aggregate_type": &f.AggregateType, "key": &f.Key, "topic": &f.Topic, "error": &f.Error}
 }
 
-// ParseFilter reads a filter from query parameters, skipping empty values and the names in ignore.
+// ParseFilter reads a filter from query parameters, skipping empty values. paging names the caller's other
+// parameters, of which only "after" is read.
 // Any other unknown name is an error, because dropping a misspelled filter would select more events.
-func ParseFilter(query url.Values, ignore ...string) (f relay.Filter, err error) {
+func ParseFilter(query url.Values, paging ...string) (f relay.Filter, err error) {
+	known := slices.Concat(filterParameters, paging)
 	for _, name := range slices.Sorted(maps.Keys(query)) {
 		switch {
-		case slices.Contains(ignore, name):
+		case slices.Contains(paging, name) && name != "after":
 			continue
-		case !slices.Contains(filterParameters, name):
-			return f, badFilter(strconv.Quote(name), "is unknown", "use "+strings.Join(filterParameters, ", "))
+		case !slices.Contains(known, name):
+			return f, badFilter(strconv.Quote(name), "is unknown", "use "+strings.Join(known, ", "))
 		case len(query[name]) > 1 && name != "id" && name != "status":
 			return f, badFilter(name, "is given more than once", "only id and status can be repeated")
 		case len(query[name]) > repairBatch:

@@ -15,7 +15,7 @@ func FuzzFilterSurvivesARoundTrip(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, raw string) {
 		query, _ := url.ParseQuery(raw)
-		want, err := ParseFilter(query)
+		want, err := ParseFilter(query, "after")
 		if err != nil {
 			require.Equal(t, relay.SetupUsage, relay.AsSetup(err).Kind)
 			return

@@ -14,7 +14,7 @@ const orderCheckTimeout = 3 * time.Second
 // checkOrder warns if events will arrive after newer ones of their key, and returns how many of first will.
 // first are the oldest of the total events selected.
 func (r *repair) checkOrder(ctx context.Context, first []relay.EventRow, total int) int {
-	limited, cancel := context.WithTimeout(ctx, orderCheckTimeout)
+	limited, cancel := context.WithTimeout(ctx, TimeLimit(orderCheckTimeout))
 	defer cancel()
 	ids := repairRowIDs(first)
 	late, err := r.sql().Overtaken(limited, ids)

@@ -40,6 +40,11 @@ func Replay(ctx context.Context, store relay.Admin, filter relay.Filter, o Repla
 	return p.Run(ctx, store, o)
 }
 
+// Replayed reports whether a row has the header that a replay adds.
+func Replayed(row *relay.EventRow) bool {
+	return slices.ContainsFunc(row.Headers, func(h relay.Header) bool { return h.Name == sqlstore.ReplayHeader })
+}
+
 // CheckReplay returns an error if the configuration keeps no record of sent events.
 func CheckReplay(cfg *config.Config) error {
 	if cfg.LogOnly() || cfg.Table().AfterSend == "delete" {
@@ -58,8 +63,8 @@ func (r *repair) planReplay(ctx context.Context, filter relay.Filter) (*Plan, er
 	case !r.sql().KeepsSent():
 		return p, &relay.SetupError{Kind: relay.SetupUsage, Thing: "replay", Reason: "the table keeps no sent events", Fix: "write the events again"}
 	}
-	p.filter.States = r.states
-	ids, first, err := r.selectSent(ctx, p.filter, &p.Repair)
+	filter.States = r.states // p.filter stays as requested, for the audit entry
+	ids, first, err := r.selectSent(ctx, filter, &p.Repair)
 	if err != nil || len(ids) == 0 {
 		return p, err
 	}

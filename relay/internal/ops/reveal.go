@@ -32,6 +32,7 @@ type Revealed struct {
 	Base64    []byte           `json:"payload_base64,omitempty"` // if it is not UTF-8
 	Hidden    string           `json:"payload_hidden,omitempty"` // why it cannot be shown
 	Headers   []RevealedHeader `json:"headers"`
+	Malformed string           `json:"malformed,omitempty"` // why headers or payload may be missing
 	Truncated bool             `json:"truncated"`
 	AuditID   string           `json:"audit_id,omitempty"`
 }
@@ -95,6 +96,9 @@ func RevealEvent(ctx context.Context, cfg *config.Config, store relay.Admin, aud
 	}
 	r := NewRevealed(MaskPayload(cfg, &row.Event))
 	r.AuditID = id
+	if row.Malformed != nil {
+		r.Malformed = row.Malformed.Error()
+	}
 	for _, h := range row.Headers {
 		r.AddHeader(cfg, h.Name, h.Value)
 	}

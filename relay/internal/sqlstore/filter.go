@@ -1,11 +1,24 @@
 package sqlstore
 
 import (
+	"context"
 	"math/big"
 	"strings"
 
 	"github.com/postrider/postrider/relay"
 )
+
+// Rejects reports whether the table cannot apply a filter. It reads no events.
+func (a *Admin) Rejects(ctx context.Context, f relay.Filter) bool {
+	var err error
+	if a.Mapped != nil {
+		_, err = a.Mapped.Candidates(ctx, f)
+	} else {
+		_, _, err = a.where(f)
+	}
+	setup := relay.AsSetup(err)
+	return setup != nil && setup.Kind == relay.SetupUsage
+}
 
 // where turns a filter into a condition. A filter on an unmapped column is a usage error: ignoring it would
 // select too many rows, and matching nothing would hide the mistake.

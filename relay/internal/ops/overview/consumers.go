@@ -47,7 +47,7 @@ func (m *Monitor) Topics(ctx context.Context) []string {
 		}
 	}
 	if read := m.topicsRead.Load(); read == nil || time.Since(*read) > topicsRefresh {
-		ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
+		ctx, cancel := context.WithTimeout(ctx, ops.TimeLimit(lookupTimeout))
 		defer cancel()
 		_ = m.withStore(ctx, func(store relay.Admin) error { // the other topics are useful without the database
 			if m.topicsRead.Load() != read { // another caller was first
@@ -88,7 +88,7 @@ func consumerLag(ctx context.Context, client *kgo.Client, topics []string) (Cons
 			byTopic[topic] = append(byTopic[topic], group)
 		}
 	}
-	probing, cancel := context.WithTimeout(ctx, lookupTimeout)
+	probing, cancel := context.WithTimeout(ctx, ops.TimeLimit(lookupTimeout))
 	defer cancel()
 	for topic, groups := range byTopic {
 		var extents map[int32]topicread.Extent

@@ -119,13 +119,23 @@ func (m *Monitor) Details() Overview {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !slices.EqualFunc(m.reasons, v.Health.Reasons, func(a, b Reason) bool { return a.Code == b.Code }) {
-		m.doctor.expire()
+		m.doctor.invalidate(!slices.Equal(outages(m.reasons), outages(v.Health.Reasons)))
 	}
 	m.reasons = v.Health.Reasons
 	m.consumers.refresh(m.ctx, &m.queries)
 	m.doctor.refresh(m.ctx, &m.queries)
 	v.Consumers, v.Doctor = m.consumers.latest(), m.doctor.latest()
 	return v
+}
+
+// outages returns the codes that mean a server or the relay is down.
+func outages(reasons []Reason) (codes []string) {
+	for _, r := range reasons {
+		if r.Code == "database_down" || r.Code == "kafka_down" || r.Code == "relay_not_running" {
+			codes = append(codes, r.Code)
+		}
+	}
+	return codes
 }
 
 // Totals returns only numbers and fixed words. It copies what may be shown, so a new field is private by default.

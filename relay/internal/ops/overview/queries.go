@@ -44,6 +44,8 @@ type Owner struct {
 	Name  string `json:"name"`
 	Host  string `json:"host"`
 	Lanes int    `json:"lanes"`
+
+	run string // distinguishes relays that share a name and a host
 }
 
 func (m *Monitor) withStore(ctx context.Context, f func(relay.Admin) error) error {
@@ -131,22 +133,29 @@ func (m *Monitor) readLanes(ctx context.Context) (Lanes, error) {
 			return nil
 		})
 	}
+	out := groupByOwner(lanes)
+	if out.Owned < out.Total {
+		m.lanes.expire() // usually a rebalance, which is soon over
+	}
+	return out, nil
+}
+
+func groupByOwner(lanes []ops.Lane) Lanes {
 	out := Lanes{Total: len(lanes), Lanes: lanes}
 	for _, l := range lanes {
 		if l.Relay == "" {
-			m.lanes.expire() // usually a rebalance, which is soon over
 			continue
 		}
-		i := slices.IndexFunc(out.Relays, func(o Owner) bool { return o.Name == l.Relay && o.Host == l.Host })
+		i := slices.IndexFunc(out.Relays, func(o Owner) bool { return o.run == l.Run && o.Host == l.Host })
 		if i < 0 {
-			i, out.Relays = len(out.Relays), append(out.Relays, Owner{Name: l.Relay, Host: l.Host})
+			i, out.Relays = len(out.Relays), append(out.Relays, Owner{Name: l.Relay, Host: l.Host, run: l.Run})
 		}
 		out.Relays[i].Lanes++
 		out.Owned++
 	}
 	slices.SortStableFunc(out.Relays, func(a, b Owner) int { return cmp.Compare(a.Name, b.Name) })
 	out.RelayCount = len(out.Relays)
-	return out, nil
+	return out
 }
 
 func (m *Monitor) readLog(ctx context.Context) (ops.SourceStatus, error) {

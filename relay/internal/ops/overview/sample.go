@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/ops"
 )
 
 // The states of a Sample.
@@ -18,7 +20,7 @@ const (
 type Sample[T any] struct {
 	State string  `json:"state"`
 	Age   float64 `json:"age_seconds"`
-	Stale bool    `json:"stale"` // left from an earlier visit; a refresh has started
+	Stale bool    `json:"stale"` // left from an earlier visit, or from before a change
 	Error string  `json:"error,omitempty"`
 	Value *T      `json:"value"` // nil unless State is OK
 }
@@ -42,6 +44,8 @@ const (
 	firstWait = 150 * time.Millisecond
 	// An open page asks more often than this, so a longer delay means that a viewer has just arrived.
 	unwatchedAfter = 3 * time.Second
+	// urgentRest keeps a flapping server from being queried continuously.
+	urgentRest = 5 * time.Second
 )
 
 // sampler caches a query and runs at most one at a time, in the background and only on demand.
@@ -51,16 +55,20 @@ type sampler[T any] struct {
 	timeout  time.Duration
 	query    func(context.Context) (T, error)
 
-	mu             sync.Mutex
-	value          *T
-	err            error
-	started, ended time.Time
-	rest           time.Duration
-	expired        bool
-	running        chan struct{} // closed when the query ends; nil if there is none
+	mu              sync.Mutex
+	value           *T
+	err             error
+	started, ended  time.Time
+	rest            time.Duration
+	expired, urgent bool
+	changes, seen   int           // calls of invalidate: in all, and before the query for value started
+	running         chan struct{} // closed when the query ends; nil if there is none
 }
 
 func (s *sampler[T]) due() time.Time {
+	if s.urgent {
+		return s.ended.Add(urgentRest)
+	}
 	if s.err != nil || s.expired {
 		return s.ended.Add(max(s.retry, s.rest))
 	}
@@ -74,6 +82,15 @@ func (s *sampler[T]) expire() {
 	s.expired = true
 }
 
+// invalidate expires the value and marks it stale, along with the result of a running query.
+// An urgent refresh does not wait out the rest that a slow query is given.
+func (s *sampler[T]) invalidate(urgent bool) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.changes++
+	s.expired, s.urgent = true, s.urgent || urgent
+}
+
 // refresh starts the query if it is due.
 func (s *sampler[T]) refresh(ctx context.Context, queries *sync.WaitGroup) {
 	s.mu.Lock()
@@ -81,7 +98,8 @@ func (s *sampler[T]) refresh(ctx context.Context, queries *sync.WaitGroup) {
 	if s.running != nil || ctx.Err() != nil || time.Now().Before(s.due()) {
 		return
 	}
-	s.running, s.started, s.expired = make(chan struct{}), time.Now(), false
+	s.running, s.started, s.expired, s.urgent = make(chan struct{}), time.Now(), false, false
+	changes := s.changes
 	queries.Go(func() {
 		value, err := s.run(ctx)
 		s.mu.Lock()
@@ -91,12 +109,12 @@ func (s *sampler[T]) refresh(ctx context.Context, queries *sync.WaitGroup) {
 			s.value, s.rest = &value, min(restFactor*s.ended.Sub(s.started), maxStretch*s.interval)
 		}
 		close(s.running)
-		s.running = nil
+		s.running, s.seen = nil, changes
 	})
 }
 
 func (s *sampler[T]) run(ctx context.Context) (value T, err error) {
-	ctx, cancel := context.WithTimeout(ctx, s.timeout)
+	ctx, cancel := context.WithTimeout(ctx, ops.TimeLimit(s.timeout))
 	defer cancel()
 	defer func() {
 		if p := recover(); p != nil { // viewing a page must never stop the relay
@@ -115,7 +133,8 @@ func (s *sampler[T]) latest() *Sample[T] {
 	if s.ended.IsZero() {
 		return &Sample[T]{State: Loading}
 	}
-	out := &Sample[T]{State: OK, Value: s.value, Age: time.Since(s.ended).Round(time.Millisecond).Seconds(), Stale: time.Since(s.due()) > 2*s.timeout}
+	out := &Sample[T]{State: OK, Value: s.value, Age: time.Since(s.ended).Round(time.Millisecond).Seconds(),
+		Stale: s.seen != s.changes || time.Since(s.due()) > 2*s.timeout}
 	if s.err != nil {
 		out.State, out.Error = Failed, s.err.Error()
 	}

@@ -90,3 +90,21 @@ func TestSampler_FailureDropsTheValueUntilRecovery(t *testing.T) {
 		})
 	}
 }
+
+func TestSampler_ResultFromBeforeARecoveryIsStaleAndSoonReplaced(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		calls := 0
+		s := &sampler[int]{interval: time.Hour, retry: time.Minute, timeout: time.Minute,
+			query: func(context.Context) (int, error) { time.Sleep(10 * time.Second); calls++; return calls, nil }}
+		var queries sync.WaitGroup
+		s.refresh(t.Context(), &queries)
+		s.invalidate(true)
+		queries.Wait()
+		time.Sleep(urgentRest)
+		s.refresh(t.Context(), &queries)
+		require.True(t, s.latest().Stale)
+		queries.Wait()
+		require.Equal(t, &Sample[int]{State: OK, Value: new(2)}, s.latest())
+	})
+}
