@@ -153,7 +153,7 @@ func timeElement(v any, label func(time.Time) string) template.HTML {
 }
 
 // escapeInvisible spells out control characters, bidirectional overrides and invalid UTF-8 in the text of a
-// rendered page, so that no value can hide or reorder text. Attributes are left alone: forms send them back.
+// rendered page, so that no value can hide or reorder text. Attributes are unchanged: forms send them back.
 // It relies on html/template having escaped every angle bracket that does not delimit a tag.
 func escapeInvisible(page []byte) []byte {
 	out := make([]byte, 0, len(page))

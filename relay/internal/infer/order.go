@@ -63,7 +63,7 @@ func (in *inference) identity() []*column {
 }
 
 // insertTime finds a creation time under an unfamiliar or misleading name, such as MassTransit's SentTime.
-// In a table with no known marker, a nullable time could be the marker and is left alone.
+// In a table with no known marker, a nullable time could be the marker and is skipped.
 func (in *inference) insertTime(marked bool) *column {
 	found := in.free(func(c *column) bool {
 		always := setOnInsert(c) || marked && in.alwaysSet(c) && !sentAtRole.fits(c) && !sendAtRole.fits(c)
