@@ -191,6 +191,8 @@ func (r *row) eval(s *source, quoted bool) ([]byte, error) {
 	}
 	value, err := r.eval(s.args[0], false)
 	switch {
+	case s.op == opPending:
+		value = pendingValue(s.text, value)
 	case value == nil:
 	case s.op == opLastSegment:
 		value, _, _ = bytes.Cut(value, []byte("?"))

@@ -51,6 +51,10 @@ func Resolve(t relay.Table, catalog Catalog) (*Mapping, error) {
 		}
 		m.sources[EventID] = id
 	}
+	if column := m.stabilizeID(); column != "" {
+		return nil, r.usage(fmt.Sprintf("the event id includes column %q, which changes when a row is marked as sent", column),
+			"set outbox.columns.event_id to unique columns that never change; outbox.columns.id can stay as it is")
+	}
 	return m, nil
 }
 

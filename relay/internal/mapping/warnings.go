@@ -7,7 +7,7 @@ import (
 	"github.com/postrider/postrider/relay"
 )
 
-// IDWarnings reports event ids that other outboxes may repeat, and an order that the application controls.
+// IDWarnings reports event ids that other outboxes may repeat or that retries change, and an order that the application controls.
 // generated reports whether the database assigns a column's values in ascending order.
 func (m *Mapping) IDWarnings(integer, generated func(column string) bool) (warnings []string) {
 	inputs := m.InputsOf(EventID)
@@ -17,7 +17,7 @@ func (m *Mapping) IDWarnings(integer, generated func(column string) bool) (warni
 	if len(m.OrderBy) == 0 && !m.Unordered && len(m.ID) == 1 && integer(m.ID[0]) && !generated(m.ID[0]) {
 		warnings = append(warnings, AssignedIDWarning(m.ID[0]))
 	}
-	return warnings
+	return append(warnings, m.retryIDWarning()...)
 }
 
 // GlobalIDs reports whether the event ids are CAP's message ids, which its consumers rely on as unique across services.
