@@ -66,7 +66,7 @@ var mayImport = map[string][]string{
 	daemon + "/internal/cdc/tail":            {daemon},
 	daemon + "/internal/cdc/source":          {daemon, daemon + "/config", daemon + "/internal/cdc", daemon + "/internal/cdc/binlog", daemon + "/internal/cdc/pgwal"},
 	daemon + "/internal/archive":             {daemon, daemon + "/internal/sqlstore"},
-	daemon + "/internal/infer":               {daemon + "/internal/credential", daemon, daemon + "/config", daemon + "/internal/mapping", library + "/internal/jsonpath", library + "/outbox"},
+	daemon + "/internal/infer":               {daemon + "/internal/shellquote", daemon + "/internal/credential", daemon, daemon + "/config", daemon + "/internal/mapping", library + "/internal/jsonpath", library + "/outbox"},
 	daemon + "/internal/debezium":            {daemon + "/internal/credential", daemon + "/internal/javaprops", daemon + "/internal/mapping", daemon, daemon + "/config", library + "/outbox"},
 	daemon + "/internal/capacity":            {daemon + "/internal/duration", daemon + "/internal/retention/partition", daemon + "/internal/sqlstore"},
 	daemon + "/internal/tracing":             {daemon, daemon + "/internal/cdc"},

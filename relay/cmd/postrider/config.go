@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/access"
 	"github.com/postrider/postrider/relay/internal/encoder"
+	"github.com/postrider/postrider/relay/internal/infer"
 	"github.com/postrider/postrider/relay/internal/shellquote"
 )
 
@@ -143,6 +144,7 @@ func (c *cli) printFindings(problems config.Problems) error {
 
 func configInit(c *cli) *cobra.Command {
 	var preset, connector, tableName string
+	var answers infer.Answers
 	cmd := &cobra.Command{
 		Use:   "init [FILE]",
 		Short: "Generate a commented configuration file",
@@ -150,7 +152,7 @@ func configInit(c *cli) *cobra.Command {
 			"Writes to stdout if FILE is omitted or -. Never overwrites an existing file.\n\n" +
 			"With --from-table, inspects that table at database.url and writes its mapping, with the evidence\n" +
 			"for each value and the numbers of pending and sent rows. If the table is ambiguous, it writes\n" +
-			"nothing and names the keys to pass with --set. Keys that you set are copied, except secrets.",
+			"nothing and names the flags that decide. Keys that you set are copied, except secrets.",
 		Example: "  postrider config init postrider.yaml\n  postrider config init --preset article-mysql > postrider.yaml\n  postrider config init postrider.yaml --from-debezium connector.json\n" +
 			"  postrider config init postrider.yaml --from-table outbox --database-url postgres://relay@db/shop --set topic=orders",
 		Args: args(cobra.MaximumNArgs(1)),
@@ -160,7 +162,10 @@ func configInit(c *cli) *cobra.Command {
 				return &usageError{thing: "--preset", reason: err.Error()}
 			}
 			if cmd.Flags().Changed("from-table") {
-				return c.initFromTable(cmd, tableName, files)
+				return c.initFromTable(cmd, tableName, answers, files)
+			}
+			if answers.ConfirmPending || answers.IgnoreColumns != nil {
+				return &usageError{thing: "--confirm-pending and --ignore-column", reason: "apply only to --from-table", next: "add --from-table NAME, or remove them"}
 			}
 			if cmd.Flags().Changed("from-debezium") {
 				if cmd.Flags().Changed("preset") && preset != "debezium" {
@@ -184,6 +189,7 @@ func configInit(c *cli) *cobra.Command {
 	cmd.Flags().StringVar(&preset, "preset", config.DefaultPreset, "table layout to start from")
 	cmd.Flags().StringVar(&connector, "from-debezium", "", "translate a Debezium outbox connector (JSON or .properties; - is stdin)")
 	cmd.Flags().StringVar(&tableName, "from-table", "", "infer the mapping from this live table (NAME or SCHEMA.NAME)")
+	answerFlags(cmd, &answers)
 	_ = cmd.RegisterFlagCompletionFunc("preset", cobra.FixedCompletions(config.Presets(), cobra.ShellCompDirectiveNoFileComp))
 	return cmd
 }

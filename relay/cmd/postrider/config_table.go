@@ -12,8 +12,14 @@ import (
 	"github.com/postrider/postrider/relay/internal/shellquote"
 )
 
+// answerFlags adds the flags that answer those questions of --from-table that no configuration key does.
+func answerFlags(cmd *cobra.Command, answers *infer.Answers) {
+	cmd.Flags().BoolVar(&answers.ConfirmPending, "confirm-pending", false, "with --from-table: all rows that look pending are to be published, however old")
+	cmd.Flags().StringArrayVar(&answers.IgnoreColumns, "ignore-column", nil, "with --from-table: this column says nothing about delivery (repeatable)")
+}
+
 // initFromTable writes the configuration inferred from a live table to the file, or to stdout if there is none.
-func (c *cli) initFromTable(cmd *cobra.Command, name string, files []string) error {
+func (c *cli) initFromTable(cmd *cobra.Command, name string, answers infer.Answers, files []string) error {
 	format, err := c.outputFormat("table", "json")
 	if err != nil {
 		return err
@@ -22,7 +28,7 @@ func (c *cli) initFromTable(cmd *cobra.Command, name string, files []string) err
 	if len(files) > 0 && files[0] != "-" {
 		file = files[0]
 	}
-	result, err := c.inferTable(cmd, name, file)
+	result, err := c.inferTable(cmd, name, answers, file)
 	if err != nil {
 		return err
 	}
@@ -49,7 +55,7 @@ func (c *cli) initFromTable(cmd *cobra.Command, name string, files []string) err
 	return err
 }
 
-func (c *cli) inferTable(cmd *cobra.Command, name, file string) (*infer.Result, error) {
+func (c *cli) inferTable(cmd *cobra.Command, name string, answers infer.Answers, file string) (*infer.Result, error) {
 	if cmd.Flags().Changed("from-debezium") {
 		return nil, &usageError{thing: "--from-table", reason: "conflicts with --from-debezium", next: "remove one of them"}
 	}
@@ -76,7 +82,7 @@ func (c *cli) inferTable(cmd *cobra.Command, name, file string) (*infer.Result, 
 		return nil, err
 	}
 	defer func() { _ = db.Close() }()
-	result, err := infer.FromTable(cmd.Context(), db, dialect, name, given)
+	result, err := infer.FromTable(cmd.Context(), db, dialect, name, given, answers)
 	return result, because(cmd.Context(), err)
 }
 

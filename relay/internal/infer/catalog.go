@@ -1,6 +1,7 @@
 package infer
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"regexp"
@@ -12,7 +13,7 @@ import (
 	"github.com/postrider/postrider/relay/config"
 )
 
-// catalog holds a database's catalog queries. All but tables take the schema and the table.
+// catalog holds a database's catalog queries. All but tables and now take the schema and the table.
 type catalog struct {
 	tables     string // schema, name, whether the name alone finds it
 	columns    string // name, type, nullable, serial, default, comment
@@ -20,6 +21,8 @@ type catalog struct {
 	checks     string // text that contains CHECK constraints
 	predicates string
 	readers    string // descriptions of what may read the table from the change log
+	neighbors  string // table and column, for the other tables of the schema
+	now        string
 }
 
 const pgTable = `format('%I.%I', $1::text, $2::text)::regclass`
@@ -41,6 +44,9 @@ var postgresCatalog = catalog{
 	predicates: `SELECT pg_get_expr(indpred, indrelid) FROM pg_index WHERE indpred IS NOT NULL AND indrelid = ` + pgTable,
 	readers: `SELECT 'publication ' || pubname FROM pg_publication_tables WHERE schemaname = $1 AND tablename = $2
 		UNION ALL SELECT 'replication slot ' || slot_name FROM pg_replication_slots WHERE database = current_database() AND plugin <> 'pgoutput'`,
+	neighbors: `SELECT relname, attname FROM pg_class c JOIN pg_namespace n ON n.oid = relnamespace JOIN pg_attribute ON attrelid = c.oid
+		WHERE nspname = $1 AND relname <> $2 AND relkind IN ('r', 'p') AND NOT relispartition AND attnum > 0 AND NOT attisdropped ORDER BY 1, attnum`,
+	now: `SELECT to_char(now(), 'YYYY-MM-DD HH24:MI:SS')`,
 }
 
 var mysqlCatalog = catalog{
@@ -52,6 +58,8 @@ var mysqlCatalog = catalog{
 		ORDER BY index_name <> 'PRIMARY', index_name, seq_in_index`,
 	checks: `SELECT CONCAT('CHECK ', check_clause) FROM information_schema.table_constraints JOIN information_schema.check_constraints USING (constraint_schema, constraint_name)
 		WHERE table_schema = ? AND table_name = ?`,
+	neighbors: `SELECT table_name, column_name FROM information_schema.columns WHERE table_schema = ? AND table_name <> ? ORDER BY 1, ordinal_position`,
+	now:       `SELECT CONCAT(NOW())`,
 }
 
 var sqliteCatalog = catalog{
@@ -62,6 +70,8 @@ var sqliteCatalog = catalog{
 		UNION ALL SELECT l.name, i.name, seqno FROM pragma_index_list(?2, ?1) l, pragma_index_info(l.name) i WHERE "unique" AND NOT partial ORDER BY 1, 3`,
 	checks:     `SELECT sql FROM sqlite_master WHERE type = 'table' AND name = ?2`,
 	predicates: `SELECT substr(sql, instr(upper(sql), 'WHERE')) FROM pragma_index_list(?2, ?1) JOIN sqlite_master USING (name) WHERE partial`,
+	neighbors:  `SELECT m.name, c.name FROM sqlite_master m, pragma_table_info(m.name, ?1) c WHERE m.type = 'table' AND m.name <> ?2 AND m.rootpage > 0 ORDER BY 1, cid`,
+	now:        `SELECT datetime()`,
 }
 
 func (t *table) catalog() catalog {
@@ -113,6 +123,7 @@ func inspect(ctx context.Context, db *sql.DB, dialect outbox.Dialect, name strin
 	}
 	t.keys = filter(t.keys, func(key []*column) bool { return every(key, func(c *column) bool { return c != nil && !c.nullable }) })
 	t.predicates = t.describe(ctx, t.catalog().predicates)
+	t.now = parseTime(cmp.Or(t.list(ctx, t.catalog().now)...))
 	t.sample(ctx)
 	return t, spelled
 }

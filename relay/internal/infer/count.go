@@ -1,14 +1,11 @@
 package infer
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strconv"
-	"strings"
 
-	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/mapping"
 )
@@ -65,28 +62,15 @@ func (in *inference) initial(c *column) string {
 
 // census counts the rows by status. It reads the whole table, because a value that a sample missed could be pending.
 func (in *inference) census(ctx context.Context, m markers, where []mapping.Condition) (all states) {
-	status, timed, conditions := "''", "0", "1 = 1"
+	status, timed := "''", "0"
 	if m.status != nil {
 		status = in.statusText(m.status)
 	}
 	if m.sentAt != nil {
 		timed = in.isSet(m.sentAt)
 	}
-	var args []any
-	for _, condition := range where {
-		c := in.column(condition.Column)
-		var marks []string
-		for _, value := range in.stored(c, condition.Values) {
-			mark := "?"
-			if args = append(args, value); in.dialect == outbox.Postgres {
-				mark = fmt.Sprint("$", len(args))
-			}
-			marks = append(marks, mark)
-		}
-		conditions += " AND " + in.statusText(c) + " IN (" + strings.Join(marks, ", ") + ")"
-	}
-	query := fmt.Sprintf("SELECT %s, COUNT(*), SUM(%s) FROM %s WHERE %s GROUP BY 1 ORDER BY 1 LIMIT %d", status, timed, in.quoted(), conditions, maxStates)
-	for _, row := range in.query(ctx, query, args...) {
+	query := fmt.Sprintf("SELECT %s, COUNT(*), SUM(%s) FROM %s WHERE %s GROUP BY 1 ORDER BY 1 LIMIT %d", status, timed, in.quoted(), in.selected(where), maxStates)
+	for _, row := range in.query(ctx, query) {
 		all = append(all, &state{value: row[0], rows: number(row[1]), timed: number(row[2])})
 	}
 	return all
@@ -122,7 +106,10 @@ func (in *inference) count(ctx context.Context, cfg *config.Loaded, m *mapping.M
 		}
 	}
 	if len(m.Where) > 0 {
-		in.Other = max(0, number(cmp.Or(in.list(ctx, "SELECT COUNT(*) FROM "+in.quoted())...))-in.Pending-in.Sent)
+		if outside := in.countRows(ctx, anyRow) - in.Pending - in.Sent - in.Other; outside > 0 {
+			in.Other += outside
+			in.warn("outbox.where leaves out %s, which will not be published", rowCount(outside))
+		}
 	}
 	if cfg.Relay.Snapshot == config.SnapshotNever {
 		in.Pending, in.Other = 0, in.Other+in.Pending

@@ -31,6 +31,7 @@ func (in *inference) keep(given *config.Loaded) {
 				continue
 			}
 			in.set(key, value, "given by "+strings.TrimSuffix(source, " "+key))
+			in.given[key] = true
 			in.reserve(key)
 		}
 	}

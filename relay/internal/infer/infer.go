@@ -45,16 +45,24 @@ type inference struct {
 	*table
 	Result
 	used      map[*column]bool
+	ignored   map[*column]bool
+	given     map[string]bool // the keys that the user set
+	confirmed bool            // see Answers.ConfirmPending
 	questions []error
+	undecided bool // a question is open on which rows are pending
+
+	presetColumns relay.Columns
 }
 
 // FromTable inspects the named table. Keys that the user set in given are kept, not inferred. If the table is
 // ambiguous, the error joins one *relay.SetupError for each decision that the user must make.
-func FromTable(ctx context.Context, db *sql.DB, dialect outbox.Dialect, name string, given *config.Loaded) (*Result, error) {
+func FromTable(ctx context.Context, db *sql.DB, dialect outbox.Dialect, name string, given *config.Loaded, answers Answers) (*Result, error) {
 	t, spelled := inspect(ctx, db, dialect, name)
-	in := &inference{table: t, Result: Result{Table: spelled, Warnings: []string{}}, used: map[*column]bool{}}
+	in := &inference{table: t, Result: Result{Table: spelled, Warnings: []string{}},
+		used: map[*column]bool{}, ignored: map[*column]bool{}, given: map[string]bool{}, confirmed: answers.ConfirmPending}
 	var err error
 	if t.err == nil {
+		in.ignore(answers.IgnoreColumns)
 		err = in.run(ctx, given)
 	}
 	switch {
@@ -74,13 +82,18 @@ func (in *inference) run(ctx context.Context, given *config.Loaded) error {
 	if !in.preset(ctx) {
 		in.custom(ctx)
 	}
-	in.consumers(ctx)
+	in.selection(ctx)
 	in.snapshot(ctx)
 	in.denyCredentials()
+	in.deletions()
 	cfg, m, err := in.resolve(true)
 	if err == nil {
 		in.defaultTopic(cfg, m)
 		in.prefix(ctx, m)
+		if !in.undecided {
+			in.checkSchedule(ctx, in.selected(m.Where))
+			in.checkBacklog(ctx, cfg, m)
+		}
 	}
 	if err := cmp.Or(errors.Join(in.questions...), err); err != nil {
 		return err
@@ -90,7 +103,7 @@ func (in *inference) run(ctx context.Context, given *config.Loaded) error {
 	}
 	in.count(ctx, cfg, m)
 	in.Unmapped = append([]string{}, names(in.unmapped(m))...)
-	in.YAML = in.header() + in.body()
+	in.YAML = in.header() + in.body() + in.footer(cfg)
 	return nil
 }
 
@@ -104,7 +117,10 @@ func (in *inference) custom(ctx context.Context) {
 	found := in.markers(ctx)
 	if found.any() {
 		in.receipts()
-		in.exclusions()
+	}
+	// A table that is partitioned by its marker has it in the key.
+	if stable := filter(id, func(c *column) bool { return c != found.status && c != found.sentAt }); stable != nil {
+		id = stable
 	}
 	if created == nil {
 		created = in.insertTime(found.any())
@@ -156,23 +172,25 @@ func (in *inference) has(key string) bool {
 	return slices.ContainsFunc(in.Settings, func(s Setting) bool { return s.Key == key })
 }
 
+func (in *inference) setting(key string) any {
+	for _, s := range in.Settings {
+		if s.Key == key {
+			return s.Value
+		}
+	}
+	return nil
+}
+
 // value returns the text of a setting, or "" if it is unset or "-".
 func (in *inference) value(key string) string {
-	for _, s := range in.Settings {
-		if text, _ := s.Value.(string); s.Key == key && text != "-" {
-			return text
-		}
+	if text, _ := in.setting(key).(string); text != "-" {
+		return text
 	}
 	return ""
 }
 
 func (in *inference) warn(format string, args ...any) {
 	in.Warnings = append(in.Warnings, fmt.Sprintf(format, args...))
-}
-
-// ask records a decision that the evidence cannot make.
-func (in *inference) ask(reason string, remedies ...string) {
-	in.questions = append(in.questions, &relay.SetupError{Kind: relay.SetupUsage, Thing: "table " + in.Table, Reason: reason, Fix: strings.Join(remedies, "\n")})
 }
 
 // free returns the columns that have no role yet and pass the test, if there is one.
@@ -187,7 +205,14 @@ func (in *inference) assign(field string, c *column, evidence string) *column {
 }
 
 // mapped returns the column of a field, or nil if the field is unset or computed.
-func (in *inference) mapped(field string) *column { return in.column(in.value(columnKeys + field)) }
+func (in *inference) mapped(field string) *column {
+	for _, l := range mapping.Logical(&in.presetColumns) {
+		if l.Name == field && *l.Column != "" {
+			return in.column(*l.Column)
+		}
+	}
+	return in.column(in.value(columnKeys + field))
+}
 
 // essential lists the fields for which a tie between columns is the user's to break.
 var essential = []string{"payload", "status", "sent_at", "topic", "message_key"}
@@ -205,6 +230,7 @@ func (in *inference) find(field string, r role, test func(*column) bool) (*colum
 	case len(found) == 0:
 		return nil, ""
 	case len(found) > 1 && slices.Contains(essential, field):
+		in.undecided = in.undecided || field == "status" || field == "sent_at"
 		in.ask(fmt.Sprintf("%s could be %s", field, strings.Join(names(found), " or ")), "add --set "+columnKeys+field+"=COLUMN")
 	case len(found) > 1:
 		evidence += "; " + strings.Join(names(found[1:]), ", ") + " would also fit"

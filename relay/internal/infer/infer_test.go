@@ -22,13 +22,20 @@ func fromSQL(t *testing.T, name, statements string, settings ...string) (*Result
 	_, err = db.ExecContext(t.Context(), statements)
 	require.NoError(t, err)
 	options := config.Options{Incomplete: true}
+	var answers Answers
 	for _, s := range settings {
-		key, value, _ := strings.Cut(s, "=")
-		options.Flags = append(options.Flags, config.Flag{Name: "--set " + key, Key: key, Value: value})
+		switch key, value, _ := strings.Cut(s, "="); key {
+		case "--confirm-pending":
+			answers.ConfirmPending = true
+		case "--ignore-column":
+			answers.IgnoreColumns = append(answers.IgnoreColumns, value)
+		default:
+			options.Flags = append(options.Flags, config.Flag{Name: "--set " + key, Key: key, Value: value})
+		}
 	}
 	given, err := config.Load(options)
 	require.NoError(t, err)
-	return FromTable(t.Context(), db, outbox.SQLite, name, given)
+	return FromTable(t.Context(), db, outbox.SQLite, name, given, answers)
 }
 
 // outboxWith returns SQL for a table with an id, a payload and the columns, and one row for each list of values.

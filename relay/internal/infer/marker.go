@@ -71,7 +71,6 @@ func (in *inference) markers(ctx context.Context) markers {
 	m := markers{in.mapped("status"), in.mapped("sent_at")}
 	if !chosen && m.any() {
 		in.checkRivals(ctx, m)
-		in.checkSentTime(m)
 	}
 	return m
 }
@@ -102,7 +101,7 @@ func (in *inference) checkRivals(ctx context.Context, m markers) {
 			continue
 		}
 		if in.disagree(ctx, first, second, chosen == m.sentAt || sentFlagRole.fits(chosen) && sentFlagRole.fits(c)) {
-			in.ask(fmt.Sprintf("%s and %s disagree on which rows were sent", chosen.name, c.name), "add --set "+columnKeys+field+"=COLUMN")
+			in.askFirst(fmt.Sprintf("%s and %s disagree on which rows were sent", chosen.name, c.name), "add --set "+columnKeys+field+"=COLUMN")
 		} else if statusRole.fits(chosen) && !in.has("outbox.on_sent") && !in.has("relay.after_send") && in.isFlag(c) {
 			in.set("outbox.on_sent", map[string]any{c.name: in.flagValues(c)[1]}, "a sent flag that agrees with "+chosen.name)
 		} else {
@@ -124,33 +123,30 @@ func (t *table) disagree(ctx context.Context, first, second string, sameForm boo
 	return false
 }
 
-// checkSentTime asks if the table's only time is set in every row, since inserts may be what sets it.
-func (in *inference) checkSentTime(m markers) {
-	c := m.sentAt
-	if m.status != nil || in.mapped("created_at") != nil || !in.alwaysSet(c) || in.indexedNull(c) {
-		return
-	}
-	in.ask("every sampled row has "+c.name+", which could be the time of sending or of writing",
-		"add --set outbox.columns.sent_at="+c.name+" or --set outbox.columns.created_at="+c.name)
-}
-
 // pending decides which rows are to be published.
 func (in *inference) pending(ctx context.Context, m markers, order []*column) {
 	switch {
 	case m.status != nil:
 		in.states(ctx, m, order)
 	case m.sentAt != nil:
+		in.checkSentTime(ctx, nil, m)
 		in.set("relay.after_send", "mark", "a row is pending until "+m.sentAt.name+" is set")
 	default:
 		in.unmarked(ctx, order)
 	}
 }
 
+// retries maps the columns that the relay writes after a failure.
 func (in *inference) retries() {
+	own := func(c *column) bool { return in.writable(c) && !in.copied(c) }
 	// A counter that starts above zero may count down.
-	in.pick("retry_count", attemptsRole, func(c *column) bool { return c.initial == "" || c.initial == "0" })
-	in.pick("next_retry_at", dueRole, func(c *column) bool { return isTime(c) && in.writable(c) })
-	in.pick("last_error", errorRole, nil)
+	in.pick("retry_count", attemptsRole, func(c *column) bool { return (c.initial == "" || c.initial == "0") && own(c) })
+	// Beside an entity, due_date and failure_reason are likely to be its own.
+	plain := in.entity() == nil || in.machinery()
+	in.pick("next_retry_at", dueRole, func(c *column) bool {
+		return isTime(c) && c.sqlType != "date" && own(c) && (plain || !strings.HasPrefix(c.forms[0], "due"))
+	})
+	in.pick("last_error", errorRole, func(c *column) bool { return own(c) && (plain || strings.HasPrefix(c.forms[0], "last")) })
 }
 
 // receipts maps the columns that record where an event landed, so that kafka_topic is not read as its destination.
@@ -162,44 +158,5 @@ func (in *inference) receipts() {
 		in.pick(field, newRole(text|integer, fold(field), ""), func(c *column) bool {
 			return c.nullable && (in.sampled == 0 || !in.filled(c) || in.column("topic") != nil)
 		})
-	}
-}
-
-// exclusions leaves out rows that the application has withdrawn.
-func (in *inference) exclusions() {
-	where := map[string]any{}
-	for _, c := range in.free(nil) {
-		switch flag := in.flagValues(c); {
-		case abandonedRole.fits(c) && c.nullable && c.initial == "":
-			where[c.name] = []any{nil}
-		case !excludedRole.fits(c):
-		case flag == nil || c.initial == flag[1]:
-			if !in.has("outbox.where") {
-				in.warn("%s may mark rows as deleted, but its values are unclear, so they will be published; set outbox.where to skip them", c.name)
-			}
-		case c.nullable:
-			where[c.name] = []any{flag[0], nil}
-		default:
-			where[c.name] = flag[0]
-		}
-	}
-	if len(where) > 0 {
-		in.set("outbox.where", where, "by these names, the other rows are deleted or abandoned")
-	}
-}
-
-// consumers asks which rows are meant for Kafka in a table that has a row for each listener.
-func (in *inference) consumers(ctx context.Context) {
-	for _, c := range in.free(func(c *column) bool { return consumerRole.fits(c) && !c.nullable }) {
-		if in.has("outbox.where") {
-			return
-		}
-		values := in.list(ctx, fmt.Sprintf("SELECT DISTINCT %s FROM %s ORDER BY 1 LIMIT 10", in.asText(c), in.quoted()))
-		if len(values) > 1 {
-			in.ask(fmt.Sprintf("has rows for several consumers (%s: %s), and the relay would take them all", c.name, strings.Join(values, ", ")),
-				"add --set 'outbox.where={"+c.name+": [VALUE]}' with the values whose rows belong in Kafka")
-		} else {
-			in.warn("rows of every %s will be published; set outbox.where before another consumer uses the table", c.name)
-		}
 	}
 }

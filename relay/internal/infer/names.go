@@ -111,7 +111,8 @@ var (
 	sentFlagRole    = newRole(text|integer|boolean, `(is|was|has|hasbeen|already)?(`+sentVerbs+`)`+toBroker+`(flag|yn|ind)? (is|was|has|hasbeen)?(`+doneVerbs+`|send|publish|sync)(flag|yn|ind)?`, `是否.*(发送|发布|投递|处理)`)
 	pendingFlagRole = newRole(text|integer|boolean, `(is)?(pending|new|(un|not)(`+sentVerbs+`|processed)|(needs?|to)(`+sendVerbs+`))`, "")
 	excludedRole    = newRole(text|integer|boolean, `(is|was)?((soft|logic|logical)?(deleted?|del)|removed|blocked|quarantined|abandoned|cancel(l?ed)?|discarded|dead|deadletter(ed)?|poison(ed)?)(flag|yn|ind|mark)?`, `逻辑删除|是否删除`)
-	abandonedRole   = newRole(timestamp, timeNames(`deleted|del|removed|discarded|cancell?ed|dead|deadletter(ed)?|abandoned|quarantined|parked`), "")
+	abandonedRole   = newRole(temporal, timeNames(`deleted|del|removed|discarded|cancell?ed|dead|deadletter(ed)?|abandoned|quarantined|parked`), "")
+	failedRole      = newRole(temporal|boolean, timeNames(`(last)?(failed|failure|errored)|(gave|given)up|rejected|skipped|ignored`)+`(is|has)(failed|error|skipped|ignored)`, "")
 	sentAtRole      = newRole(temporal, timeNames(`(`+sentVerbs+`)`+toBroker)+timeNames(doneVerbs), `^(消息|实际)?(发送|发布|投递|处理)?(成功|完成)时间`)
 	// send_at is left out: it is as often the time at which to send.
 	sendAtRole  = newRole(temporal, `(`+sendVerbs+`)(date)?(time|timestamp|ts|dt)?`, `^(消息|实际)?(发送|发布|投递|处理)时间`)
@@ -142,6 +143,9 @@ var (
 	conversationRole = newRole(scalar, `conversationid`, "")
 	correlationRole  = newRole(scalar, `correlationid`, "")
 	consumerRole     = newRole(text, `(listener|handler|consumer|subscriber)(id|name|group)?`, "")
+	queueRole        = newRole(text, `queue(name)?`, "")
+	transportRole    = newRole(text|integer, `(target|destination|delivery)?(broker|transport|sink|bus|publisher|dispatcher|queue|channel|connector)(name|type|kind)? (broker|transport|sink|queue)id `+
+		`(target|destination|dest)(system|service|type|kind) target|route|destination`, "")
 
 	headerKeyRole       = newRole(scalar, `.*(partition|kafka|ordering|message)key|key|partitionid (aggregate|entity)(root)?id`, "")
 	envelopeHeadersRole = newRole(document, `headers`, "")

@@ -44,9 +44,9 @@ func (in *inference) listed(key string) (columns []*column) {
 	return columns
 }
 
-// writable is false for a column that the user orders by, since writing it would move the row.
+// writable is false for a column that identifies or orders the rows.
 func (in *inference) writable(c *column) bool {
-	return !slices.Contains(in.listed("outbox.order_by"), c)
+	return !slices.Contains(slices.Concat(in.listed("outbox.order_by"), in.listed(columnKeys+"id")), c)
 }
 
 func (in *inference) identity() []*column {
@@ -131,7 +131,7 @@ func (in *inference) orderBy(ctx context.Context, id, order []*column, evidence 
 		in.ask("no column gives the order in which rows were written",
 			"add --set outbox.order_by=COLUMN, or --set outbox.order_by=none to publish in any order",
 			"or read the change log, which is in commit order: --set relay.source=tail --set relay.after_send=leave")
-	case len(id) == 1 && isInteger(id[0]) && slices.Equal(id, order): // the default
+	case len(id) == 1 && isInteger(id[0]) && slices.Equal(in.listed(columnKeys+"id"), order): // the default
 	default:
 		in.set("outbox.order_by", listOf(order), evidence)
 		if len(order) == 1 && !every(id, isInteger) && in.tied(ctx, order[0]) {

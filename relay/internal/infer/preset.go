@@ -25,6 +25,13 @@ func (in *inference) preset(ctx context.Context) bool {
 	if name == "" || name == mapping.NoPreset {
 		return false
 	}
+	if _, m, err := in.resolve(true); err == nil {
+		unused := in.unmapped(m)
+		for _, c := range in.columns {
+			in.used[c] = in.used[c] || !slices.Contains(unused, c)
+		}
+		in.presetColumns = m.Columns
+	}
 	c := mapping.Presets[name].Columns
 	if c.MessageKey+c.AggregateID+in.value(columnKeys+"aggregate_id") == "" {
 		in.key(c.Payload, c.Headers)

@@ -109,7 +109,7 @@ func (in *inference) eventID(id []*column) {
 		if slices.Contains(id, c) && c.kind == integer || !in.filled(c) || repeats(c.values) {
 			return false
 		}
-		return !c.nullable || in.sampled > 0
+		return !c.nullable || in.sampled > 0 || c.kind == uuid && c.initial != ""
 	})
 	in.set(columnKeys+"event_id", listOf(id), "the row's id; there is no separate event id")
 	if len(id) == 1 {
@@ -145,10 +145,14 @@ func (in *inference) prefix(ctx context.Context, m *mapping.Mapping) {
 const snowflakeDigits = 17
 
 func (in *inference) topic() {
-	c, evidence := in.find("topic", topicRole, func(c *column) bool { return in.inUse(c) || strings.Contains(c.forms[0], "topic") })
+	// A destination such as "kafka" is a system, not a topic.
+	usable := func(c *column) bool {
+		return in.inUse(c) && !slices.ContainsFunc(c.values, func(v string) bool { return strings.EqualFold(v, "kafka") })
+	}
+	c, evidence := in.find("topic", topicRole, func(c *column) bool { return usable(c) || strings.Contains(c.forms[0], "topic") })
 	if c == nil && !in.has("topic") {
 		// In CloudEvents, which has a source, the subject is an entity.
-		c, evidence = in.find("topic", channelRole, func(c *column) bool { return in.inUse(c) && (!subjectRole.fits(c) || in.column("source") == nil) })
+		c, evidence = in.find("topic", channelRole, func(c *column) bool { return usable(c) && (!subjectRole.fits(c) || in.column("source") == nil) })
 	}
 	switch {
 	case c == nil:

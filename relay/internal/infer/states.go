@@ -19,6 +19,7 @@ type state struct {
 	meaning     meaning
 	evidence    string
 	given       bool
+	assumed     bool // the table does not show the value
 }
 
 // learn sets the meaning unless better evidence has done so.
@@ -48,6 +49,8 @@ func (all states) with(meanings ...meaning) (found states) {
 
 func (all states) present() states { return filter(all, func(s *state) bool { return s.rows > 0 }) }
 
+func (all states) values() []string { return mapEach(all, func(s *state) string { return s.value }) }
+
 func (all states) String() string {
 	var parts []string
 	for _, s := range all {
@@ -65,7 +68,7 @@ var stateMeanings = []struct {
 func (in *inference) states(ctx context.Context, m markers, order []*column) {
 	all := in.census(ctx, m, nil)
 	if len(all) >= maxStates {
-		in.ask(m.status.name+" has too many values to be a delivery status", "add --set outbox.columns.status=COLUMN, or - for none")
+		in.askFirst(m.status.name+" has too many values to be a delivery status", "add --set outbox.columns.status=COLUMN, or - for none")
 		return
 	}
 	for _, key := range stateMeanings {
@@ -76,11 +79,12 @@ func (in *inference) states(ctx context.Context, m markers, order []*column) {
 		}
 	}
 	in.fromDefinition(&all, m.status)
-	if m.sentAt != nil {
+	if m.sentAt != nil && !in.checkSentTime(ctx, all, m) && !in.ambiguousTime(m.sentAt) {
 		in.fromSentTimes(all, m)
 	}
-	in.fromAge(ctx, all, m.status, order)
+	in.fromLayout(ctx, all, m.status, order)
 	in.assumeSent(&all, m)
+	in.checkStatus(ctx, all, m, order)
 	in.setStates(all, m.status)
 }
 
@@ -161,38 +165,33 @@ func (in *inference) fromSentTimes(all states, m markers) {
 	}
 	for _, s := range all.with(waiting) {
 		if s.timed > 0 && !s.given {
-			in.ask(fmt.Sprintf("%s = %s looks pending, but %s is set in %d of these rows", m.status.name, s.value, m.sentAt.name, s.timed),
-				"to publish them, add --set outbox.states.new="+s.value, "if "+m.sentAt.name+" decides, add --set outbox.columns.status=-")
+			in.askFirst(fmt.Sprintf("%s = %s looks pending, but %s is set in %d of these rows", m.status.name, s.value, m.sentAt.name, s.timed),
+				"to publish them, perhaps for the second time, add "+setFlag(stateKeys+"new", strings.Join(all.with(waiting).values(), ",")), "if "+m.sentAt.name+" decides, add --set outbox.columns.status=-")
 		}
 	}
 }
 
-// fromAge reads a column with two codes: a relay leaves sent rows behind it and pending rows ahead.
-func (in *inference) fromAge(ctx context.Context, all states, c *column, order []*column) {
-	if len(all.present()) != 2 || all.with(sent, confirmed) != nil || order == nil {
+// fromLayout reads two codes in the layouts that have a convention for them. Elsewhere the age of the rows proves
+// nothing: the code that older rows have may as well mean in progress, or failed.
+func (in *inference) fromLayout(ctx context.Context, all states, c *column, order []*column) {
+	codes := all.present()
+	if len(codes) != 2 || codes[0].value != "0" || codes[0].meaning > waiting || codes[1].meaning != unknown || all.with(sent, confirmed) != nil || order == nil {
 		return
 	}
-	end := func(direction string) *state {
-		return all.get(cmp.Or(in.list(ctx, fmt.Sprintf("SELECT %s FROM %s ORDER BY %s %s LIMIT 1", in.statusText(c), in.quoted(), in.ref(order[0]), direction))...))
-	}
-	oldest, newest := end("ASC"), end("DESC")
-	if oldest == newest || oldest.meaning != unknown || oldest.value == mapping.Null || strings.HasPrefix(oldest.value, "-") {
+	attempts, second := in.mapped("retry_count"), in.oneOf(c, codes[1].value)
+	var evidence string
+	switch {
+	case codes[1].value == "2" && slices.ContainsFunc(in.columns, func(o *column) bool { return o.forms[0] == "timessent" }):
+		evidence = "the codes of eShop's integration event log, which has TimesSent"
+	case codes[1].value == "1" && (strings.EqualFold(c.sqlType, "tinyint(1)") || c.kind == text) && attempts != nil && in.mapped("next_retry_at") != nil &&
+		in.countRows(ctx, and(second, in.ident(attempts)+" = 0")) > 0 && in.overtaken(ctx, order[0], in.oneOf(c, "0"), second, "ASC") == 0:
+		evidence = "a flag beside retry columns, set in older rows that never failed"
+	default:
 		return
 	}
-	// Mixed ages are tolerated only for the commonest convention.
-	if c.initial != "0" || oldest.value != "1" {
-		spans := fmt.Sprintf("(SELECT %s AS v, MIN(%s) AS lo, MAX(%[2]s) AS hi FROM %s GROUP BY 1)", in.statusText(c), in.ref(order[0]), in.quoted())
-		if order[0].kind&temporal == 0 || len(in.query(ctx, "SELECT COUNT(*) FROM "+spans+" s HAVING MAX(lo) >= MIN(hi)")) == 0 {
-			return
-		}
-	}
-	if newest.value == "0" && all.with(waiting) == nil {
-		newest.learn(waiting, "the lowest code, held by the newest row")
-	}
-	if newest.meaning == waiting {
-		oldest.learn(sent, "the only other value, held by the oldest row")
-		in.warn("only the age of the rows shows that %s = %s means sent; check outbox.states.sent", c.name, oldest.value)
-	}
+	codes[0].learn(waiting, evidence)
+	codes[1].learn(sent, evidence)
+	in.warn("only the table's layout shows that %s = %s means sent; check outbox.states.sent", c.name, codes[1].value)
 }
 
 var pastTense = regexp.MustCompile(sentVerbs + `|processed|completed`)
@@ -204,7 +203,7 @@ func (in *inference) assumeSent(all *states, m markers) {
 	if pending == nil || all.with(sent, confirmed) != nil {
 		return
 	}
-	if rest := all.with(unknown); len(m.status.labels) == 2 && len(rest) == 1 {
+	if rest := all.with(unknown); len(m.status.labels) == 2 && len(rest) == 1 && (in.isFlag(m.status) || in.machinery()) {
 		rest[0].learn(sent, "the only other allowed value")
 	}
 	like := pending[0].value
@@ -221,6 +220,7 @@ func (in *inference) assumeSent(all *states, m markers) {
 		word = strings.ToUpper(word[:1]) + word[1:]
 	}
 	all.get(word).learn(sent, "assumed: no row or constraint shows the value")
+	all.get(word).assumed = true
 	in.warn("no row has been sent yet, so the value %s is assumed; if the application expects another, set outbox.states.sent", word)
 }
 
@@ -239,11 +239,11 @@ func (in *inference) setStates(all states, c *column) {
 		remedies = append(remedies, "add --set outbox.states.new=VALUE for the rows to publish; separate several values with commas")
 	}
 	if done == nil {
-		remedies = append(remedies, "add --set outbox.states.sent=VALUE for the rows already published")
+		remedies = append(remedies, "add --set outbox.states.sent=VALUE for the rows already published; the relay writes it to each row that it sends")
 	}
 	if remedies != nil {
 		remedies = append(remedies, "if "+c.name+" is not about delivery, add --set outbox.columns.status=COLUMN, or - for none")
-		in.ask(fmt.Sprintf("cannot tell what the values of %s mean (%s)", c.name, all.present()), remedies...)
+		in.askFirst(fmt.Sprintf("cannot tell what the values of %s mean (%s)", c.name, all.present()), remedies...)
 		return
 	}
 	// Only states.new takes a list, so it receives the further values that need publishing.

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/postrider/postrider/outbox"
 )
@@ -81,34 +82,39 @@ type table struct {
 	predicates   []string    // of partial indexes
 	siblings     []string    // the tables of its schema
 	sampled      int
+	rows         [][]string // the sample
+	now          time.Time  // by the database's clock, in the session's zone
+}
+
+// each visits the rows of a query. The slice is reused.
+func (t *table) each(ctx context.Context, statement string, args []any, visit func([]sql.NullString)) {
+	if t.err != nil {
+		return
+	}
+	rows, err := t.db.QueryContext(ctx, statement, args...)
+	if t.err = err; err != nil {
+		return
+	}
+	defer func() { _ = rows.Close() }()
+	names, _ := rows.Columns() // fails only on closed rows, which Err reports
+	row, targets := make([]sql.NullString, len(names)), make([]any, len(names))
+	for i := range targets {
+		targets[i] = &row[i]
+	}
+	for rows.Next() {
+		if t.err = rows.Scan(targets...); t.err != nil {
+			return
+		}
+		visit(row)
+	}
+	t.err = rows.Err()
 }
 
 // query returns rows as text, with NULL as "".
 func (t *table) query(ctx context.Context, statement string, args ...any) (out [][]string) {
-	if t.err != nil {
-		return nil
-	}
-	rows, err := t.db.QueryContext(ctx, statement, args...)
-	if t.err = err; err != nil {
-		return nil
-	}
-	defer func() { _ = rows.Close() }()
-	names, _ := rows.Columns() // fails only on closed rows, which Err reports
-	targets := make([]any, len(names))
-	for i := range targets {
-		targets[i] = new(sql.NullString)
-	}
-	for rows.Next() {
-		if t.err = rows.Scan(targets...); t.err != nil {
-			return nil
-		}
-		row := make([]string, len(targets))
-		for i, target := range targets {
-			row[i] = target.(*sql.NullString).String
-		}
-		out = append(out, row)
-	}
-	t.err = rows.Err()
+	t.each(ctx, statement, args, func(row []sql.NullString) {
+		out = append(out, mapEach(row, func(cell sql.NullString) string { return cell.String }))
+	})
 	return out
 }
 
@@ -164,12 +170,13 @@ func names(columns []*column) (out []string) {
 	return out
 }
 
+func (t *table) cut(c *column) string {
+	return fmt.Sprintf("substr(%s, 1, %d)", t.asText(c), sampleChars)
+}
+
 // sample reads rows from both ends of the key, where history and backlog usually are.
 func (t *table) sample(ctx context.Context) {
-	var cells []string
-	for _, c := range t.columns {
-		cells = append(cells, fmt.Sprintf("substr(%s, 1, %d)", t.asText(c), sampleChars))
-	}
+	cells := mapEach(t.columns, t.cut)
 	read := func(order string, limit int) [][]string {
 		return t.query(ctx, fmt.Sprintf("SELECT %s FROM %s %s LIMIT %d", strings.Join(cells, ", "), t.quoted(), order, limit))
 	}
@@ -178,7 +185,7 @@ func (t *table) sample(ctx context.Context) {
 		order := "ORDER BY " + t.ref(t.keys[0][0])
 		rows = append(read(order, sampleRows), read(order+" DESC", sampleRows)...)
 	}
-	t.sampled = len(rows)
+	t.sampled, t.rows = len(rows), rows
 	for _, row := range rows {
 		for i, value := range row {
 			if value != "" {
@@ -196,7 +203,20 @@ func every[T any](items []T, ok func(T) bool) bool {
 }
 
 func filter[T any](items []T, keep func(T) bool) []T {
-	return slices.DeleteFunc(slices.Clone(items), func(item T) bool { return !keep(item) })
+	var kept []T // nil if there are none
+	for _, item := range items {
+		if keep(item) {
+			kept = append(kept, item)
+		}
+	}
+	return kept
+}
+
+func mapEach[T, U any](items []T, convert func(T) U) (out []U) {
+	for _, item := range items {
+		out = append(out, convert(item))
+	}
+	return out
 }
 
 func distinct(values []string) []string { return slices.Compact(slices.Sorted(slices.Values(values))) }

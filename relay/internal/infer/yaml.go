@@ -9,6 +9,8 @@ import (
 	"strconv"
 	"strings"
 	"unicode"
+
+	"github.com/postrider/postrider/relay/config"
 )
 
 // layout is the order of the keys in the file. A key takes the place of the last entry that it starts with.
@@ -69,9 +71,20 @@ func (in *inference) body() string {
 	return b.String()
 }
 
-// comment keeps names and values from the database on one line.
-func comment(text string) string {
-	return "# " + strings.Join(strings.FieldsFunc(strings.ToValidUTF8(text, "?"), func(r rune) bool { return !unicode.IsGraphic(r) }), " ") + "\n"
+// footer offers retention, which is never switched on for the user.
+func (in *inference) footer(cfg *config.Loaded) string {
+	if cfg.Relay.AfterSend != "mark" || slices.ContainsFunc(in.Settings, func(s Setting) bool { return strings.HasPrefix(s.Key, "retention.") }) {
+		return ""
+	}
+	return "\n# Sent rows are kept forever. This would DELETE those older than a week, existing history included;\n" +
+		"# postrider prune --dry-run counts them.\n# retention:\n#   sent: 7d\n"
+}
+
+func comment(text string) string { return "# " + oneLine(text) + "\n" }
+
+// oneLine keeps names and values from the database from starting a line of their own.
+func oneLine(text string) string {
+	return strings.Join(strings.FieldsFunc(strings.ToValidUTF8(text, "?"), func(r rune) bool { return !unicode.IsGraphic(r) }), " ")
 }
 
 var (

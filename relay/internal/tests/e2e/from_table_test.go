@@ -139,7 +139,11 @@ func TestFromTable_RecognizesOwnAndArticleTables(t *testing.T) {
 
 func TestFromTable_MatchesTheWrittenMappings(t *testing.T) {
 	eachDesign(t, "", func(_ *testing.T, r *rig, d tableDesign) {
-		_, settings := r.initFromTable("postrider.yaml", d.Table)
+		var asks []string
+		if d.After == "" {
+			asks = []string{"relay.after_send=delete"}
+		}
+		_, settings := r.initFromTable("postrider.yaml", d.Table, publicTable{Table: d.Table, Asks: asks}.answers(r)...)
 		r.set("config", "postrider.yaml")
 		r.ok("schema", "apply")
 		r.drainLog()

@@ -118,6 +118,7 @@
   columns: >
     "Id" uuid PRIMARY KEY, "ExtraProperties" text NOT NULL, "EventName" varchar(256) NOT NULL, "EventData" bytea NOT NULL, "CreationTime" timestamp NOT NULL
   row: $uuid, '{}', 'OrderPaid', $payload, $time
+  asks: [relay.after_send=delete]
   want: {after_send: delete, order_by: CreationTime, event_type: EventName}
 - name: goharvest
   server: postgres
@@ -126,6 +127,7 @@
     id bigserial PRIMARY KEY, create_time timestamptz NOT NULL, kafka_topic varchar(249) NOT NULL, kafka_key varchar(100) NOT NULL,
     kafka_value varchar(10000), kafka_header_keys text[] NOT NULL, kafka_header_values text[] NOT NULL, leader_id uuid
   row: DEFAULT, $time, '$topic', $key, $payload, '{}', '{}', NULL
+  asks: [relay.after_send=delete]
   want: {after_send: delete, topic: kafka_topic, message_key: kafka_key}
 - name: eShop
   server: postgres
@@ -180,6 +182,7 @@
   table: outbox
   columns: uuid text PRIMARY KEY, metadata jsonb NOT NULL, payload jsonb NOT NULL, type text NOT NULL, tenant_id text, epoch bigint NOT NULL, partition_key text, partition int NOT NULL
   row: $uuid, '{}', $payload, 'OrderPaid', 't1', $epoch000, $key, 3
+  asks: [relay.after_send=delete]
   want: {order_by: epoch, message_key: partition_key}
 - name: pgx-outbox
   server: postgres
@@ -210,6 +213,7 @@
     id int unsigned AUTO_INCREMENT PRIMARY KEY COMMENT '消息编号', biz_type varchar(30) NOT NULL, biz_id varchar(255) NOT NULL, topic varchar(255) NOT NULL,
     msg blob NOT NULL, created int unsigned NOT NULL DEFAULT 0, try_times int NOT NULL DEFAULT 0
   row: NULL, 'order', $key, '$topic', $payload, $epoch, 0
+  asks: [relay.after_send=delete]
   want: {after_send: delete, aggregate_id: biz_id, created_at: created}
 - name: codes explained in a comment
   server: mariadb
