@@ -168,15 +168,16 @@ func TestPlainTablesWithHistoryAskNothing(t *testing.T) {
 		sql    string
 		counts [3]int64
 	}{
-		"every state":     {timed("msg_key TEXT, status TEXT", "@1900, 'a', 'SENT'", "@900, 'z', 'FAILED'", "@800, 'a', 'CANCELLED'", "@3, 'a', 'NEW'", "@0, 'a', 'NEW'"), [3]int64{2, 1, 2}},
-		"entity column":   {timed("order_id INT, status TEXT", "@900, 1, 'SENT'", "@0, 1, 'NEW'"), [3]int64{1, 1, 0}},
-		"default status":  {timed("order_id INT, status TEXT DEFAULT 'PENDING'", "@900, 1, 'COMPLETED'", "@0, 1, 'PENDING'"), [3]int64{1, 1, 0}},
-		"payload status":  {timed("status TEXT", "@9, 'SENT'", "@0, 'PENDING'") + `UPDATE outbox SET payload = '{"status":"PENDING"}'`, [3]int64{1, 1, 0}},
-		"scheduled":       {timed("available_at DATETIME, sent BOOL", "@90, @-9, 0", "@0, @0, 1"), [3]int64{1, 1, 0}},
-		"unrelated table": {timed("sent BOOL", "@9, 1", "@0, 0") + "CREATE TABLE checkpoints (n INT)", [3]int64{1, 1, 0}},
-		"topic names":     {timed("topic TEXT, source TEXT, sent BOOL", "@0, 'webhooks', 'http', 0", "@0, 'email', 'grpc', 0"), [3]int64{2, 0, 0}},
-		"flag layout":     {timed("status TINYINT(1), try_count INT, next_retry_time DATETIME", "@9, 1, 0, @9", "@0, 0, 0, @0"), [3]int64{1, 1, 0}},
-		"acknowledged":    {timed("delivered_at DATETIME", "@9, '9999-12-31 23:59:59'", "@0, NULL"), [3]int64{1, 1, 0}},
+		"every state":       {timed("msg_key TEXT, status TEXT", "@1900, 'a', 'SENT'", "@900, 'z', 'FAILED'", "@800, 'a', 'CANCELLED'", "@3, 'a', 'NEW'", "@0, 'a', 'NEW'"), [3]int64{2, 1, 2}},
+		"entity column":     {timed("order_id INT, status TEXT", "@900, 1, 'SENT'", "@0, 1, 'NEW'"), [3]int64{1, 1, 0}},
+		"default status":    {timed("order_id INT, status TEXT DEFAULT 'PENDING'", "@900, 1, 'COMPLETED'", "@0, 1, 'PENDING'"), [3]int64{1, 1, 0}},
+		"payload status":    {timed("status TEXT", "@9, 'SENT'", "@0, 'PENDING'") + `UPDATE outbox SET payload = '{"status":"PENDING"}'`, [3]int64{1, 1, 0}},
+		"scheduled":         {timed("available_at DATETIME, sent BOOL", "@90, @-9, 0", "@0, @0, 1"), [3]int64{1, 1, 0}},
+		"unrelated table":   {timed("sent BOOL", "@9, 1", "@0, 0") + "CREATE TABLE checkpoints (n INT)", [3]int64{1, 1, 0}},
+		"own helper tables": {timed("sent BOOL", "@0, 0") + "CREATE TABLE postrider_schema (n); CREATE TABLE outbox_cursor (n); CREATE TABLE inbox_watermarks (n)", [3]int64{1, 0, 0}},
+		"topic names":       {timed("topic TEXT, source TEXT, sent BOOL", "@0, 'webhooks', 'http', 0", "@0, 'email', 'grpc', 0"), [3]int64{2, 0, 0}},
+		"flag layout":       {timed("status TINYINT(1), try_count INT, next_retry_time DATETIME", "@9, 1, 0, @9", "@0, 0, 0, @0"), [3]int64{1, 1, 0}},
+		"acknowledged":      {timed("delivered_at DATETIME", "@9, '9999-12-31 23:59:59'", "@0, NULL"), [3]int64{1, 1, 0}},
 	} {
 		result, err := fromSQL(t, "outbox", dated(c.sql), "topic=orders")
 		require.NoError(t, err, name)

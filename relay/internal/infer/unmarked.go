@@ -82,8 +82,11 @@ func (in *inference) reader(ctx context.Context) string {
 			found = append(found, row[0])
 		}
 	}
-	// An inbox holds positions in Kafka.
-	if found = filter(found, func(name string) bool { return !slices.Contains(words(name), "inbox") }); found != nil {
+	// An inbox holds positions in Kafka, and Postrider's own cursor only speeds up polling.
+	unrelated := func(name string) bool {
+		return slices.Contains(words(name), "inbox") || name == "outbox_cursor" && slices.Contains(in.siblings, "postrider_schema")
+	}
+	if found = slices.DeleteFunc(found, unrelated); len(found) > 0 {
 		return "table " + found[0] + " may hold a reader's position"
 	}
 	return ""
