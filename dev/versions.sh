@@ -55,5 +55,5 @@ GOLANGCI_LINT_VERSION=v2.15.0
 GOTESTSUM_VERSION=v1.13.0
 APIDIFF_VERSION=v0.0.0-20261211212107-2c960c75c82f
 
-# The last release, whose Go API must keep working.
-RELEASED_COMMIT=6cf61d8
+# The releases whose users must be able to upgrade, oldest first. The API check and the upgrade tests cover each.
+RELEASED_COMMITS=6cf61d8,66410a9

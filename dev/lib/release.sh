@@ -1,34 +1,54 @@
 # shellcheck shell=bash
 #
-# Comparison with the last release.
+# The earlier releases. A commit cannot change, so its source, binary and API are cached for good.
 
+IFS=, read -ra RELEASED <<<"$RELEASED_COMMITS"
 RELEASED_MODULES=(. relay inbox/observe)
-RELEASE_DIR=$CACHE_DIR/release-$RELEASED_COMMIT
 
-# Packages of the release that export nothing, and so may move or disappear.
+# Packages of a release that export nothing, and so may move or disappear.
 NOT_API=(dev relay/sim relay/consumersim relay/consumertest relay/librarytest)
 
-# in_release DIR COMMAND… runs a command in a cached copy of the release's source.
+release_dir() { echo "$CACHE_DIR/release-$1"; }
+
+# cached FILE COMMAND… has the command write to the path in its last argument, unless FILE exists.
+cached() { [[ -e $1 ]] || with_lock "$1.lock" fill_cache "$@"; }
+fill_cache() { [[ -e $1 ]] || { rm -rf "$1.part" && "${@:2}" "$1.part" && mv "$1.part" "$1"; }; }
+
+# in_release COMMIT DIR COMMAND… runs a command in the release's source.
 in_release() {
-    with_lock "$RELEASE_DIR.lock" unpack_release && (cd "$RELEASE_DIR/$1" && GOWORK=off "${@:2}")
+    local dir
+    dir=$(release_dir "$1")
+    cached "$dir" unpack_release "$1" && (cd "$dir/$2" && "${@:3}")
 }
 
 unpack_release() {
-    local part=$RELEASE_DIR.part
-    [[ ! -d $RELEASE_DIR ]] || return 0
-    git -C "$ROOT" cat-file -e "$RELEASED_COMMIT^{commit}" ||
-        die "cannot read the released commit $RELEASED_COMMIT; in a shallow clone, run git fetch --unshallow"
-    mkdir -p "$part" && git -C "$ROOT" archive "$RELEASED_COMMIT" | tar -x -C "$part" &&
-        (cd "$part" && rm -rf "${NOT_API[@]}") && mv "$part" "$RELEASE_DIR"
+    git -C "$ROOT" cat-file -e "$1^{commit}" ||
+        die "cannot read the released commit $1; in a shallow clone, run git fetch --unshallow"
+    mkdir -p "$2" && git -C "$ROOT" archive "$1" | tar -x -C "$2" && (cd "$2" && rm -rf "${NOT_API[@]}")
 }
 
-# check_api DIR fails if a module's API changed incompatibly. apidiff itself exits with 0 either way.
+# build_release COMMIT… puts each release's binary into its directory.
+build_release() {
+    local commit
+    for commit; do
+        in_release "$commit" relay/cmd/postrider cached "$(release_dir "$commit")/postrider" \
+            env GOWORK=auto go build -buildvcs=false -ldflags=-w -o || return 1
+    done
+}
+
+# export_api MODULE FILE describes the module in the current directory.
+export_api() { standalone tool apidiff -m -w "$2" "$1"; }
+
+# check_api DIR fails if a module's API is incompatible with any release. apidiff itself exits with 0 either way.
 check_api() (
-    local module changes old=$WORK/released.api
-    cd "$ROOT/$1" || return 1
-    export GOWORK=off
-    module=$(standalone go list -m) && in_release "$1" tool apidiff -m -w "$old" "$module" || return 1
-    changes=$(standalone tool apidiff -m -incompatible "$old" "$module" 2>&1) || changes+=$'\napidiff failed'
-    changes=$(sed '/^Ignoring internal package/d' <<<"$changes")
-    [[ -z $changes ]] || { printf '%s, compared with %s:\n%s\n' "$module" "$RELEASED_COMMIT" "$changes" && return 1; }
+    local module commit old changes new=$WORK/current.api failed=0
+    cd "$ROOT/$1" && module=$(GOWORK=off go list -m) && export_api "$module" "$new" || return 1
+    for commit in "${RELEASED[@]}"; do
+        old=$(release_dir "$commit")/$1/api-$APIDIFF_VERSION-$GO_VERSION
+        in_release "$commit" "$1" cached "$old" export_api "$module" || return 1
+        changes=$(tool apidiff -m -incompatible "$old" "$new" 2>&1) || changes+=$'\napidiff failed'
+        changes=$(sed '/^Ignoring internal package/d' <<<"$changes")
+        [[ -z $changes ]] || { printf '%s, compared with %s:\n%s\n' "$module" "$commit" "$changes" && failed=1; }
+    done
+    return "$failed"
 )

@@ -58,10 +58,7 @@ tier_full() {
         return
     fi
     POSTRIDER_TEST_BIG=1 run_tests big-tables has_big_tables -p 1 -run '^TestCase_C17_'
-    if is_selected relay/internal/tests/crash; then
-        stage 'build the release' in_release relay go build -o "$WORK/released" ./cmd/postrider
-        POSTRIDER_CRASH_OLDER=$WORK/released run_tests mixed-fleet runs_older_relay -run '^TestFleet_Older$'
-    fi
+    if is_selected relay/internal/tests/crash; then run_mixed_fleets; fi
     if is_selected relay/kafka && ((EUID == 0)) && debian; then run_broker_kill; fi
     run_compat
     POSTRIDER_PLANTED=${POSTRIDER_PLANTED:-1} POSTRIDER_TEST_SEED=1 \
@@ -72,6 +69,15 @@ tier_full() {
 is_selected() { [[ " ${SELECTED[*]} " == *" $ROOT/$1 "* ]]; }
 runs_older_relay() { tests_mention "$1" POSTRIDER_CRASH_OLDER; }
 kills_broker() { tests_mention "$1" POSTRIDER_TEST_KAFKA_TO_KILL; }
+
+run_mixed_fleets() {
+    local commit
+    for commit in "${RELEASED[@]}"; do
+        stage "build $commit" build_release "$commit"
+        POSTRIDER_CRASH_OLDER=$(release_dir "$commit")/postrider \
+            run_tests "mixed-fleet-$commit" runs_older_relay -run '^TestFleet_Older$'
+    done
+}
 
 # run_broker_kill gives the test that kills Kafka a broker of its own.
 run_broker_kill() {

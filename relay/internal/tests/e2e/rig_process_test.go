@@ -17,9 +17,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// releasedCommit is the release that upgrades are tested from.
-const releasedCommit = "6cf61d8"
-
 const checkout = "../../../.."
 
 var buildDir string
@@ -42,19 +39,6 @@ var current binary = sync.OnceValues(func() (string, error) {
 	}
 	path := filepath.Join(buildDir, "postrider")
 	return path, script(`go build -ldflags=-w -o "$1" ./relay/cmd/postrider`, path)
-})
-
-// released is cached between runs, since its source cannot change.
-var released binary = sync.OnceValues(func() (string, error) {
-	cache, err := os.UserCacheDir()
-	if err != nil {
-		return "", err
-	}
-	path := filepath.Join(cache, "postrider", "postrider-"+releasedCommit)
-	return path, script(`[ ! -x "$1" ] || exit 0
-		git archive -o "$2/released.tar" --prefix=released/ "$3"
-		cd "$2"; tar -xf released.tar; cd released
-		go build -buildvcs=false -o "$1.$$" ./relay/cmd/postrider; mv "$1.$$" "$1"`, path, buildDir, releasedCommit)
 })
 
 // script runs shell commands in the root of the checkout.
@@ -94,7 +78,12 @@ type process struct {
 }
 
 // start runs a command in the background.
-func (r *rig) start(args ...string) *process { return r.startBinary(current, args...) }
+func (r *rig) start(args ...string) *process {
+	if r.release != nil {
+		return r.startBinary(r.release.binary, args...)
+	}
+	return r.startBinary(current, args...)
+}
 
 func (r *rig) startBinary(b binary, args ...string) *process {
 	r.t.Helper()

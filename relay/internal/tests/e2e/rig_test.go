@@ -47,6 +47,8 @@ type rig struct {
 	admin   *kadm.Client
 	env     []string
 	written int // events that insert has written
+
+	release *release // whose binary runs the commands; nil for the checkout's
 }
 
 // eachDatabase runs f in parallel on the given servers, and on the other databases in the full tier.
@@ -129,9 +131,17 @@ func (r *rig) createDatabase() {
 // openDB connects to a database.url as an application would, without the relay's session settings.
 func openDB(t *testing.T, raw string) *sql.DB {
 	t.Helper()
+	db, err := sql.Open(dataSource(t, raw))
+	require.NoError(t, err)
+	t.Cleanup(func() { db.Close() })
+	return db
+}
+
+func dataSource(t *testing.T, raw string) (driver, dsn string) {
+	t.Helper()
 	u, err := url.Parse(raw)
 	require.NoError(t, err)
-	driver, dsn := "pgx", raw
+	driver, dsn = "pgx", raw
 	switch u.Scheme {
 	case "sqlite":
 		driver, dsn = "sqlite", "file:"+u.Path+"?_pragma=busy_timeout(60000)&_txlock=immediate"
@@ -142,10 +152,7 @@ func openDB(t *testing.T, raw string) *sql.DB {
 		c.MultiStatements = true
 		driver, dsn = "mysql", c.FormatDSN()
 	}
-	db, err := sql.Open(driver, dsn)
-	require.NoError(t, err)
-	t.Cleanup(func() { db.Close() })
-	return db
+	return driver, dsn
 }
 
 // ownTable creates Postrider's own tables.

@@ -1,0 +1,171 @@
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay/internal/tier"
+)
+
+// release is an earlier version that users upgrade from.
+type release struct {
+	commit string
+	dir    func() (string, error) // its source and binary
+}
+
+// releases lists those of dev/versions.sh, oldest first.
+var releases = func() (all []*release) {
+	commits, err := devReleased()
+	if err != nil {
+		panic(err)
+	}
+	for commit := range strings.FieldsSeq(commits) {
+		all = append(all, &release{commit, sync.OnceValues(func() (string, error) { return devReleased(commit) })})
+	}
+	return all
+}()
+
+// released is the binary of the oldest release.
+var released binary = releases[0].binary
+
+func devReleased(args ...string) (string, error) {
+	var stderr strings.Builder
+	cmd := exec.Command(checkout+"/dev/released", args...)
+	cmd.Stderr = &stderr
+	out, err := cmd.Output()
+	if err != nil {
+		return "", fmt.Errorf("%s: %w\n%s", cmd, err, &stderr)
+	}
+	return strings.TrimSpace(string(out)), nil
+}
+
+func (rel *release) binary() (string, error) {
+	dir, err := rel.dir()
+	return filepath.Join(dir, "postrider"), err
+}
+
+func (rel *release) path(t *testing.T, name string) string {
+	t.Helper()
+	dir, err := rel.dir()
+	require.NoError(t, err)
+	return filepath.Join(dir, name)
+}
+
+// file returns a file of the release's source, or "" if it has none of that name.
+func (rel *release) file(t *testing.T, name string) string {
+	t.Helper()
+	text, err := os.ReadFile(rel.path(t, name))
+	if !os.IsNotExist(err) {
+		require.NoError(t, err)
+	}
+	return string(text)
+}
+
+// has reports whether the release has a command. It also stands for the features that came with that command.
+func (rel *release) has(t *testing.T, command string) bool {
+	t.Helper()
+	r := &rig{t: t, dir: t.TempDir(), release: rel}
+	help, _, _ := r.run(append(strings.Fields(command), "--help")...)
+	return regexp.MustCompile(`(?m)^Usage:\n +postrider ` + command + `\b`).MatchString(help)
+}
+
+// eachRelease runs f in parallel for the releases that have a command.
+func eachRelease(t *testing.T, command string, f func(t *testing.T, rel *release)) {
+	t.Parallel()
+	found := false
+	for _, rel := range releases {
+		if rel.has(t, command) {
+			found = true
+			t.Run(rel.commit, func(t *testing.T) {
+				t.Parallel()
+				f(t, rel)
+			})
+		}
+	}
+	require.True(t, found, "no release has the command %q", command)
+}
+
+var (
+	everyDatabase = []string{onPostgres, onPostgresNewest, onMySQL, onMariaDB, onSQLite}
+	everyServer   = []string{onPostgres, onPostgresNewest, onMySQL, onMariaDB}
+)
+
+// on runs f with rigs whose commands use the release until upgrade is called. Servers that are not named in always
+// run in the full tier only.
+func (rel *release) on(t *testing.T, servers []string, always string, f func(t *testing.T, r *rig)) {
+	for _, server := range servers {
+		t.Run(server, func(t *testing.T) {
+			if !slices.Contains(strings.Fields(always), server) {
+				tier.Full(t)
+			}
+			t.Parallel()
+			r := newRig(t, server)
+			r.release = rel
+			r.set("relay.lanes", "2")
+			r.set("relay.session_timeout", "6s")
+			f(t, r)
+		})
+	}
+}
+
+// upgrade switches to the checkout's binary, which must give the same answers as the release to the given commands.
+// It may add fields.
+func (r *rig) upgrade(commands ...string) {
+	r.t.Helper()
+	var before []any
+	for _, command := range commands {
+		before = append(before, r.document(command))
+	}
+	r.release = nil
+	for i, command := range commands {
+		require.NotEmpty(r.t, before[i], "the release's answer to %s", command)
+		require.Subset(r.t, jsonValues(r.document(command)), jsonValues(before[i]), command)
+	}
+}
+
+// document returns a command's JSON output.
+func (r *rig) document(command string) (doc any) {
+	r.t.Helper()
+	decoder := json.NewDecoder(strings.NewReader(r.ok(append(strings.Fields(command), "-o", "json")...)))
+	decoder.UseNumber()
+	require.NoError(r.t, decoder.Decode(&doc), command)
+	return doc
+}
+
+// unstableField matches what changes between two calls: ages, sizes, and sentences, whose wording is not API.
+var unstableField = regexp.MustCompile(`(_seconds|behind_bytes|retained_bytes|\.bytes|\.message)$`)
+
+// jsonValues lists the scalars and array lengths of a document as "path = value".
+func jsonValues(doc any) (values []string) {
+	var walk func(path string, v any)
+	walk = func(path string, v any) {
+		switch v := v.(type) {
+		case map[string]any:
+			for key, member := range v {
+				walk(path+"."+key, member)
+			}
+		case []any:
+			values = append(values, fmt.Sprintf("len(%s) = %d", path, len(v)))
+			for i, item := range v {
+				walk(fmt.Sprintf("%s[%d]", path, i), item)
+			}
+		default:
+			if !unstableField.MatchString(path) {
+				values = append(values, fmt.Sprintf("%s = %#v", path, v))
+			}
+		}
+	}
+	walk("", doc)
+	slices.Sort(values)
+	return values
+}

@@ -1,0 +1,73 @@
+// Command service uses the library as an application does. The upgrade tests build it against each release.
+//
+//	service DIALECT DRIVER DSN write EVENT_ID:KEY...
+//	service DIALECT DRIVER DSN consume BROKERS TOPIC [EVENT_ID_TO_REJECT...]
+package main
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"log"
+	"os"
+	"os/signal"
+	"slices"
+	"strings"
+	"syscall"
+	"time"
+
+	_ "github.com/go-sql-driver/mysql"
+	_ "github.com/jackc/pgx/v5/stdlib"
+	"github.com/twmb/franz-go/pkg/kgo"
+	_ "modernc.org/sqlite"
+
+	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/outbox"
+)
+
+func main() {
+	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGTERM)
+	defer stop()
+	dialect, args := outbox.Dialect(os.Args[1]), os.Args[5:]
+	db, err := sql.Open(os.Args[2], os.Args[3])
+	if err == nil && os.Args[4] == "write" {
+		err = write(ctx, db, dialect, args)
+	} else if err == nil {
+		err = consume(ctx, db, dialect, args[0], args[1], args[2:])
+	}
+	if err != nil {
+		log.Fatal(err)
+	}
+}
+
+func write(ctx context.Context, db *sql.DB, dialect outbox.Dialect, events []string) error {
+	tx, err := db.BeginTx(ctx, nil)
+	if err != nil {
+		return err
+	}
+	for _, event := range events {
+		id, key, _ := strings.Cut(event, ":")
+		e := outbox.Event{ID: id, AggregateType: "Order", AggregateID: key, Type: "OrderCreated", Payload: []byte(`{"n": 1}`)}
+		if err := outbox.New(dialect, outbox.Options{}).Write(ctx, tx, e); err != nil {
+			return err
+		}
+	}
+	return tx.Commit()
+}
+
+// consume records each event in the table effects. The group is named like the topic.
+func consume(ctx context.Context, db *sql.DB, dialect outbox.Dialect, brokers, topic string, reject []string) error {
+	return consumer.New(consumer.Options{
+		Group: topic, Topics: []string{topic}, DB: db, Dialect: dialect,
+		Kafka:        []kgo.Opt{kgo.SeedBrokers(strings.Split(brokers, ",")...), kgo.MetadataMinAge(100 * time.Millisecond)},
+		CreateTopics: &consumer.CreateTopics{Partitions: 1, ReplicationFactor: -1},
+		Handler: func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {
+			if slices.Contains(reject, e.ID) {
+				return consumer.Permanent(errors.New("rejected"))
+			}
+			_, err := tx.ExecContext(ctx, fmt.Sprintf("INSERT INTO effects (event_id, message_key) VALUES ('%s', '%s')", e.ID, e.Key))
+			return err
+		},
+	}).Run(ctx)
+}

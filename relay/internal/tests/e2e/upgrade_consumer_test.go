@@ -1,0 +1,105 @@
+package e2e
+
+import (
+	"context"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+var serviceBinaries sync.Map // by the source that they are built against
+
+// startService runs testdata/service, built against the rig's release.
+func (r *rig) startService(args ...string) *process {
+	r.t.Helper()
+	source, path := ".", filepath.Join(buildDir, "service")
+	if r.release != nil {
+		source, path = r.release.path(r.t, ""), path+"-"+r.release.commit
+	}
+	build, _ := serviceBinaries.LoadOrStore(source, binary(sync.OnceValues(func() (string, error) {
+		program, err := filepath.Abs("testdata/service/main.go")
+		if err != nil {
+			return "", err
+		}
+		return path, script(`go -C "$1/relay" build -buildvcs=false -ldflags=-w -o "$2" "$3"`, source, path, program)
+	})))
+	driver, dsn := dataSource(r.t, r.url)
+	return r.startBinary(build.(binary), append([]string{string(dialectOfRig(r)), driver, dsn}, args...)...)
+}
+
+func (r *rig) createEffects() {
+	id := "SERIAL"
+	if r.server == onSQLite {
+		id = "INTEGER"
+	}
+	r.exec("CREATE TABLE effects (n " + id + " PRIMARY KEY, event_id TEXT, message_key TEXT)")
+}
+
+// awaitEffects waits until the service has applied as many events as want has, and compares them by key.
+func (r *rig) awaitEffects(want map[string][]string) {
+	r.t.Helper()
+	total := 0
+	for _, ids := range want {
+		total += len(ids)
+	}
+	var got map[string][]string
+	r.await("the consumer's effects", func() bool {
+		rows, err := r.db.Query("SELECT message_key, event_id FROM effects ORDER BY n")
+		require.NoError(r.t, err)
+		defer rows.Close()
+		n := 0
+		for got = map[string][]string{}; rows.Next(); n++ {
+			var key, id string
+			require.NoError(r.t, rows.Scan(&key, &id))
+			got[key] = append(got[key], id)
+		}
+		require.NoError(r.t, rows.Err())
+		return n >= total
+	})
+	require.Equal(r.t, want, got)
+}
+
+func TestUpgrade_ConsumerResumesInboxAndDeadLetters(t *testing.T) {
+	eachRelease(t, "deadletters list", func(t *testing.T, rel *release) {
+		rel.on(t, everyDatabase, rel.alwaysFor("", onPostgres), func(t *testing.T, r *rig) {
+			t.Cleanup(func() {
+				r.admin.DeleteTopics(context.Background(), r.name+".dead", r.name+".replay")
+				r.admin.DeleteGroup(context.Background(), r.name)
+			})
+			r.ownTable()
+			r.createEffects()
+			publish := func(events ...string) {
+				require.Zero(t, r.startService(append([]string{"write"}, events...)...).wait())
+				r.drainLog()
+			}
+			group := " --group " + r.name
+			awaitOpen := func(n int) {
+				r.await("the dead letters", func() bool {
+					out, _, _ := r.run(strings.Fields("deadletters list -o json" + group)...)
+					return strings.Count(out, `"event_id"`) == n
+				})
+			}
+			publish("e1:ok", "e2:dead", "e3:dead", "e4:discarded")
+			old := r.startService("consume", r.brokers, r.name, "e2", "e4")
+			r.awaitEffects(map[string][]string{"ok": {"e1"}})
+			awaitOpen(3)
+			r.ok(strings.Fields("deadletters discard e4 --yes" + group)...)
+			r.awaitCount("EXISTS (SELECT 1 FROM inbox_parked WHERE event_id = 'e4')", 0)
+			require.Zero(t, old.stop())
+
+			r.upgrade("deadletters list --all"+group, "deadletters show e2 --payload"+group)
+			r.exec("DELETE FROM outbox_events WHERE event_id = 'e1'")
+			publish("e1:ok", "e5:ok", "e6:dead", "e7:discarded")
+			r.startService("consume", r.brokers, r.name)
+			want := map[string][]string{"ok": {"e1", "e5"}, "discarded": {"e7"}}
+			awaitOpen(3)
+			r.awaitEffects(want)
+			r.ok(strings.Fields("deadletters replay --all --yes" + group)...)
+			want["dead"] = []string{"e2", "e3", "e6"}
+			r.awaitEffects(want)
+		})
+	})
+}
