@@ -62,14 +62,17 @@ func (c *checker) states() {
 	for _, state := range []struct{ name, list string }{
 		{"new", s.New}, {"sending", s.Sending}, {"sent", s.Sent}, {"failed", s.Failed}, {"dead", s.Dead},
 	} {
-		path, values := "outbox.states."+state.name, mapping.Values(state.list)
+		path, values := "outbox.states."+state.name, mapping.Single(state.list)
+		if state.name == "new" {
+			values = mapping.Pending(s)
+		}
 		switch {
 		case values == nil && state.name == "new":
 			c.bad(path, "is required for a table with a status column", "set it to the status of pending rows; for SQL NULL, use [null]")
 		case values == nil && state.name == "sent" && c.Relay.AfterSend == "mark":
 			c.bad(path, "is required for a table with a status column", "set it to the status value that the table uses")
-		case len(values) > 1 && state.name != "new":
-			c.bad(path, "must be a single value", "only outbox.states.new can list several")
+		case strings.Contains(state.list, ",") && state.name != "new":
+			c.Notices = append(c.Notices, path+" is one value that contains a comma; only outbox.states.new can list several")
 		}
 		for _, value := range values {
 			switch other := users[value]; {

@@ -29,8 +29,9 @@ type column struct {
 	length    int64 // characters, of text; 0 otherwise
 	precision int   // digits of seconds, of times
 	charset   string
-	utc       bool // its default is the time in UTC, whatever the session's zone
-	anyCase   bool // its collation does not tell A from a
+	fallback  string // its default, or ""
+	utc       bool   // its default is the time in UTC, whatever the session's zone
+	anyCase   bool   // its collation does not tell A from a
 
 	onUpdate      bool // ON UPDATE CURRENT_TIMESTAMP
 	autoIncrement bool
@@ -140,7 +141,7 @@ func (c *catalog) readColumns(ctx context.Context, db *sql.DB) error {
 	rows, err := db.QueryContext(ctx, `SELECT column_name, lower(data_type), column_type, is_nullable = 'YES',
 coalesce(character_maximum_length, 0), coalesce(datetime_precision, 0), coalesce(character_set_name, ''),
 coalesce(collation_name LIKE '%\_ci', FALSE), coalesce(lower(column_default) LIKE '%utc\_timestamp%', FALSE),
-lower(extra) LIKE '%on update%', lower(extra) LIKE '%auto_increment%'
+lower(extra) LIKE '%on update%', lower(extra) LIKE '%auto_increment%', coalesce(column_default, '')
 FROM information_schema.columns WHERE table_schema = ? AND table_name = ? ORDER BY ordinal_position`, c.schema, c.name)
 	if err != nil {
 		return fmt.Errorf("list columns of %s: %w", c.table(), err)
@@ -149,7 +150,7 @@ FROM information_schema.columns WHERE table_schema = ? AND table_name = ? ORDER 
 	for rows.Next() {
 		var col column
 		if err := rows.Scan(&col.name, &col.dataType, &col.fullType, &col.nullable, &col.length, &col.precision, &col.charset, &col.anyCase, &col.utc,
-			&col.onUpdate, &col.autoIncrement); err != nil {
+			&col.onUpdate, &col.autoIncrement, &col.fallback); err != nil {
 			return fmt.Errorf("list columns of %s: %w", c.table(), err)
 		}
 		c.columns = append(c.columns, col)

@@ -26,7 +26,7 @@ func isBinary(dataType string) bool { return slices.Contains(binaryTypes, dataTy
 
 func (l *layout) sharedChecks(ctx context.Context, db *sql.DB, o relay.StoreOptions) *sqlstore.Checks {
 	shared := &sqlstore.Checks{
-		Table: l.table, Cols: &l.cols, Options: o, Exists: sqlstore.Exists(ctx, db),
+		Table: l.table, Cols: &l.cols, Options: o, Exists: sqlstore.Exists(ctx, db), Denied: tableAccess{}.Denied,
 		Text: func(name string) string {
 			if c, _ := l.catalog.column(name); c.dataType == "bit" {
 				return "CAST(" + col(name) + " + 0 AS CHAR)"
@@ -35,7 +35,7 @@ func (l *layout) sharedChecks(ctx context.Context, db *sql.DB, o relay.StoreOpti
 		},
 	}
 	for _, c := range l.catalog.columns {
-		shared.Columns = append(shared.Columns, sqlstore.TableColumn{Name: c.name, Nullable: c.nullable})
+		shared.Columns = append(shared.Columns, sqlstore.Column{Name: c.name, Nullable: c.nullable, Default: c.fallback})
 	}
 	return shared
 }

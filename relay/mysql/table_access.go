@@ -37,7 +37,7 @@ func (a tableAccess) Catalog() sqlstore.Catalog {
 			c.length /= 4
 		}
 		out.Columns = append(out.Columns, sqlstore.Column{Name: c.name, Type: c.dataType, FullType: c.fullType, Nullable: c.nullable,
-			MaxChars: int(c.length), Charset: c.charset, AutoUpdate: c.onUpdate, Generated: c.autoIncrement})
+			Default: c.fallback, MaxChars: int(c.length), Charset: c.charset, AutoUpdate: c.onUpdate, Generated: c.autoIncrement})
 	}
 	for _, x := range l.catalog.indexes {
 		out.Indexes = append(out.Indexes, sqlstore.Index{Name: x.name, Columns: x.columns, Unique: x.unique})
@@ -93,7 +93,9 @@ func (a tableAccess) CheckValue(ctx context.Context, column, value string) (stri
 	return l.refusal(ctx, a.db, value), nil
 }
 
-func (tableAccess) CheckPolicies(context.Context, string, string) ([]string, error) { return nil, nil }
+func (tableAccess) CheckPolicies(context.Context, string, sqlstore.Unsent) ([]string, error) {
+	return nil, nil
+}
 
 func (a tableAccess) Ready(context.Context, bool) error {
 	if o := a.owned(); o != nil && o.away.Load() {

@@ -86,7 +86,7 @@ func (s *Store) adminWith(sure *bool) *sqlstore.Admin {
 	var low int64
 	a.Window = func(ctx context.Context, rows int) string {
 		once.Do(func() { low, *sure = s.lowEnd(ctx) })
-		return fmt.Sprintf("(SELECT * FROM %s WHERE %s >= %d ORDER BY %[2]s LIMIT %[4]d) t", a.Table, a.Row, low, rows)
+		return fmt.Sprintf("(SELECT %s FROM %s WHERE %s >= %d ORDER BY %[3]s LIMIT %[5]d) t", l.mappedColumns(), a.Table, a.Row, low, rows)
 	}
 	if l.own || l.statusIndex {
 		a.RareOrder = a.Row + " + 0" // keeps the planner from walking the primary key
@@ -94,7 +94,7 @@ func (s *Store) adminWith(sure *bool) *sqlstore.Admin {
 	if l.statusIndex {
 		a.NewSource, a.StatusSource = a.Table, a.Table
 	} else if l.own {
-		a.Partial, a.Star = quote(l.cols.NextRetryAt)+" IS NOT NULL", "*"
+		a.Partial, a.Star = quote(l.cols.NextRetryAt)+" IS NOT NULL", l.mappedColumns()
 	}
 	if m := s.reader.memory; m != nil {
 		a.Remembered = m.ByState()

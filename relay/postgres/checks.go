@@ -114,7 +114,7 @@ func (l *layout) sharedChecks(ctx context.Context, conn *pgx.Conn, o relay.Store
 	}
 	for _, c := range l.catalog.columns {
 		if c.canSelect {
-			shared.Columns = append(shared.Columns, sqlstore.TableColumn{Name: c.name, Nullable: !c.notNull})
+			shared.Columns = append(shared.Columns, sqlstore.Column{Name: c.name, Nullable: !c.notNull, Default: c.fallback})
 		}
 	}
 	return shared

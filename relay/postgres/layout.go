@@ -2,6 +2,8 @@ package postgres
 
 import (
 	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/sqlstore"
@@ -30,7 +32,7 @@ type layout struct {
 	notices     []string
 	warnings    []string
 
-	mappedPending string // tableAccess only: the condition for unsent rows
+	mapped *sqlstore.Unsent // tableAccess only
 }
 
 // maxLastError bounds what is kept in an unlimited last_error column.
@@ -61,6 +63,17 @@ func (l *layout) col(name, typ string) string {
 		return "NULL::" + typ
 	}
 	return "t." + quote(name)
+}
+
+// mappedColumns stands in for t.*, which needs the SELECT privilege on every column.
+func (l *layout) mappedColumns() string {
+	var list []string
+	for _, f := range sqlstore.Fields(&l.cols) {
+		if c := l.col(*f.Column, ""); *f.Column != "" && !slices.Contains(list, c) {
+			list = append(list, c)
+		}
+	}
+	return strings.Join(list, ", ")
 }
 
 func (l *layout) text(name string) string {

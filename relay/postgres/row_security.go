@@ -1,7 +1,6 @@
 package postgres
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -12,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
 // policy is a row security policy that applies to the relay's user.
@@ -25,7 +25,7 @@ type policy struct {
 type access struct {
 	verb, command string
 	newRow        bool // WITH CHECK applies
-	states        []string
+	states        []relay.State
 }
 
 const policiesQuery = `SELECT polname::text, polcmd::text, polpermissive,
@@ -79,23 +79,23 @@ func policyError(err error) bool {
 }
 
 func (r rowSecurity) needs() []access {
-	unsent := []string{r.new, r.failed}
+	unsent := []relay.State{relay.StateNew, relay.StateFailed}
 	if r.claim == relay.ClaimRows {
-		unsent = append(unsent, r.sending)
+		unsent = append(unsent, relay.StateSending)
 	}
 	needs := []access{{"read", "r", false, unsent}}
 	if r.readOnly {
 		return needs
 	}
-	written := append([]string{r.dead}, unsent[1:]...)
+	written := append([]relay.State{relay.StateDead}, unsent[1:]...)
 	if r.delete {
 		needs = append(needs, access{"delete", "d", false, unsent})
 	} else {
-		written = append(written, r.sent)
+		written = append(written, relay.StateSent)
 	}
 	if r.cols.Status != "" { // an updated row must also stay visible
 		needs = append(needs, access{"update", "w", false, unsent}, access{"mark", "w", true, written}, access{"mark", "r", false, written})
-	} else if r.mappedPending != "" && !r.delete {
+	} else if r.mapped != nil && !r.delete {
 		needs = append(needs, access{"update", "w", false, unsent})
 	}
 	return needs
@@ -129,13 +129,16 @@ func (r rowSecurity) denied(ctx context.Context) (string, error) {
 		for _, condition := range r.conditions(a) {
 			for _, state := range a.states {
 				status := ""
-				if state != "" {
-					status = state + " AS " + quote(r.cols.Status)
+				if r.cols.Status != "" {
+					status = r.written(state)[r.cols.Status] + " AS " + quote(r.cols.Status)
 				}
 				rejected, err := r.rejects(ctx, condition, "SELECT "+status)
 				if policyError(err) { // it refers to other columns
 					dependsOnRow = true
-					rejected, err = r.rejects(ctx, condition, r.sample(state))
+					if a.command == "r" && state == relay.StateNew { // the rows that it can see would pass
+						continue
+					}
+					rejected, err = r.rejectsRows(ctx, condition, state)
 				}
 				if err != nil && !policyError(err) {
 					return "", err
@@ -149,7 +152,7 @@ func (r rowSecurity) denied(ctx context.Context) (string, error) {
 	if !dependsOnRow {
 		return "", nil
 	}
-	if hidden, err := r.hidesRows(ctx); err != nil || hidden {
+	if hidden, err := r.hidesUnsent(ctx); err != nil || hidden {
 		return "read every event", err
 	}
 	r.warnings = append(r.warnings, fmt.Sprintf("%s: row security for user %q depends on row contents, and events that it hides later will not be relayed or counted",
@@ -163,52 +166,68 @@ func (r rowSecurity) rejects(ctx context.Context, condition, rows string) (rejec
 	return rejected, err
 }
 
-// sample selects recent unsent rows as they would be in the given state.
-func (r rowSecurity) sample(state string) string {
+// rewritesRows finds the triggers and generated columns that change a row after the relay has set its values.
+const rewritesRows = `SELECT EXISTS (SELECT FROM pg_trigger WHERE tgrelid = $1::oid AND tgtype & 19 = 19) -- BEFORE UPDATE FOR EACH ROW
+	OR EXISTS (SELECT FROM pg_attribute WHERE attrelid = $1::oid AND attgenerated <> '')`
+
+// rejectsRows tries a condition on recent unsent rows, as the relay would write them in a state. Where their values
+// cannot be predicted, it reports only a condition that fails whatever they are; a rejected mark is reported later.
+func (r rowSecurity) rejectsRows(ctx context.Context, condition string, state relay.State) (bool, error) {
+	if r.cols.Status == "" && state != relay.StateNew { // the row is the same in every state
+		return false, nil
+	}
+	values, id, recent := r.written(state), r.col(r.cols.ID, ""), "TRUE"
+	if r.mapped == nil && r.isInteger(r.cols.ID) { // LIMIT does not count hidden rows
+		recent = fmt.Sprintf("%[1]s > (SELECT max(%[1]s)::int8 - %[2]d FROM %[3]s t)", id, policySample, r.table)
+	}
+	rejected, err := r.rejects(ctx, condition, fmt.Sprintf(
+		"SELECT * FROM (SELECT %s, %s AS postrider_unsent FROM %s t WHERE %s ORDER BY %s DESC LIMIT %d) s WHERE postrider_unsent",
+		r.rowWith(values), r.unsent().Condition, r.table, recent, id, policySample))
+	if !rejected || state == relay.StateNew {
+		return rejected, err
+	}
+	var rewritten bool
+	if err := r.conn.QueryRow(ctx, rewritesRows, r.catalog.oid).Scan(&rewritten); err != nil {
+		return false, err
+	}
+	if topic := r.cols.KafkaTopic; !rewritten && (values[topic] == "" || !strings.Contains(condition, topic)) {
+		return true, nil
+	}
+	delete(values, r.cols.KafkaTopic)
+	return r.proves(ctx, "("+condition+") IS NOT TRUE", values)
+}
+
+// written returns the expressions that a mark assigns to columns, with examples for a receipt and an error.
+func (r rowSecurity) written(state relay.State) map[string]string {
+	c := &r.cols
+	values := map[string]string{c.Status: sqlstore.Word(relay.States{New: r.new, Sending: r.sending, Sent: r.sent, Failed: r.failed, Dead: r.dead}, state)}
+	switch state {
+	case relay.StateSent:
+		values[c.SentAt], values[c.NextRetryAt], values[c.LastError] = r.now(c.SentAt), r.cleared(c.NextRetryAt), r.cleared(c.LastError)
+		values[c.KafkaTopic], values[c.KafkaPartition], values[c.KafkaOffset] = "'topic'", "0", "1"
+	case relay.StateFailed:
+		values[c.RetryCount], values[c.NextRetryAt], values[c.LastError] = r.attempts()+" + 1", r.now(c.NextRetryAt), "'error'"
+	case relay.StateDead:
+		values[c.RetryCount], values[c.NextRetryAt], values[c.LastError] = r.attempts()+" + 1", r.never(), "'error'"
+	}
+	if state != relay.StateNew {
+		values[c.UpdatedAt] = r.now(c.UpdatedAt)
+	}
+	delete(values, "")
+	return values
+}
+
+// rowWith is a select list for the readable columns of alias t, with some replaced.
+func (r rowSecurity) rowWith(values map[string]string) string {
 	var columns []string
 	for _, c := range r.catalog.columns {
-		switch {
-		case c.name == r.cols.Status:
-			columns = append(columns, state+" AS "+quote(c.name))
-		case c.name == r.cols.SentAt && state != "" && state == r.sent:
-			columns = append(columns, r.now(c.name)+" AS "+quote(c.name))
-		case c.canSelect:
-			columns = append(columns, quote(c.name))
+		if value, ok := values[c.name]; ok {
+			columns = append(columns, fmt.Sprintf("(%s)::%s AS %s", value, c.sqlType, quote(c.name)))
+		} else if c.canSelect {
+			columns = append(columns, r.col(c.name, ""))
 		}
 	}
-	return fmt.Sprintf("SELECT * FROM (SELECT %s, %s AS postrider_unsent FROM %s t ORDER BY %s DESC LIMIT %d) s WHERE postrider_unsent",
-		strings.Join(columns, ", "), cmp.Or(r.mappedPending, r.open()), r.table, quote(r.cols.ID), policySample)
-}
-
-// scanNode is a node of EXPLAIN's output.
-type scanNode struct {
-	Relationship string  `json:"Parent Relationship"`
-	Removed      float64 `json:"Rows Removed by Filter"`
-	Rows         float64 `json:"Actual Rows"`
-	Loops        float64 `json:"Actual Loops"`
-	OneTime      string  `json:"One-Time Filter"`
-	Plans        []scanNode
-}
-
-func (n scanNode) filters() bool {
-	if n.Relationship == "InitPlan" || n.Relationship == "SubPlan" { // a policy's own subquery
-		return false
-	}
-	scanned := slices.ContainsFunc(n.Plans, func(c scanNode) bool { return c.Relationship == "Outer" && c.Loops > 0 })
-	return n.Removed > 0 || n.OneTime != "" && n.Loops > 0 && n.Rows == 0 && !scanned || slices.ContainsFunc(n.Plans, scanNode.filters)
-}
-
-// hidesRows reports whether a plain scan drops rows. Only EXPLAIN ANALYZE tells a hidden row from a missing one.
-func (r rowSecurity) hidesRows(ctx context.Context) (bool, error) {
-	var plans []struct{ Plan scanNode }
-	err := pgx.BeginFunc(ctx, r.conn, func(tx pgx.Tx) error {
-		if _, err := tx.Exec(ctx, `SET LOCAL enable_seqscan = on; SET LOCAL enable_indexscan = off; SET LOCAL enable_bitmapscan = off;
-			SET LOCAL enable_partition_pruning = off; SET LOCAL max_parallel_workers_per_gather = 0`); err != nil {
-			return err
-		}
-		return tx.QueryRow(ctx, fmt.Sprintf("EXPLAIN (ANALYZE, TIMING OFF, FORMAT JSON) SELECT FROM %s LIMIT %d", r.table, policySample)).Scan(&plans)
-	})
-	return len(plans) > 0 && plans[0].Plan.filters(), err
+	return strings.Join(columns, ", ")
 }
 
 // remedy opens this table to the relay's user and changes nothing for other users.

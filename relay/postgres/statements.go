@@ -62,8 +62,8 @@ func newStatements(l *layout, laned bool) *statements {
 		open, looks = fmt.Sprintf("(%s OR NOT %s)", open, lane(5)), 6
 	}
 	s.lookup = l.limited(l.scan("", lane(5))+fmt.Sprintf(` FROM unnest($1::int8[], $2::int8[]) g(lo, hi) CROSS JOIN LATERAL
-		(SELECT t.* FROM %s t WHERE %s BETWEEN g.lo AND g.hi AND %s ORDER BY %s LIMIT $%d::int8 + 1) t ORDER BY %s LIMIT $%d::int8 + 1`,
-		l.table, id, byID(open), id, looks, id, looks), "id", 3, 4)
+		(SELECT %s FROM %s t WHERE %s BETWEEN g.lo AND g.hi AND %s ORDER BY %s LIMIT $%d::int8 + 1) t ORDER BY %s LIMIT $%d::int8 + 1`,
+		l.mappedColumns(), l.table, id, byID(open), id, looks, id, looks), "id", 3, 4)
 	s.replay = l.replay(id)
 	s.below = fmt.Sprintf(`SELECT %s::int8 FROM %s t WHERE %s AND %s <= $1::int8 AND %s AND NOT %s
 		AND NOT %s%s ORDER BY %s + 0 LIMIT $4::int8`,
@@ -232,7 +232,7 @@ func (l *layout) dueQueries(s *statements, id string, mine func(param int) strin
 		s.reclaim, s.reclaimExact = queries(leftover, id+" + 0")
 	}
 	if l.failedIsNew() {
-		if c, _ := l.catalog.column(l.cols.NextRetryAt); c.notNull || c.fallback {
+		if c, _ := l.catalog.column(l.cols.NextRetryAt); c.notNull || c.fallback != "" {
 			return // new rows have a time too: these are tracked, and swept
 		}
 	}

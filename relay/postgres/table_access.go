@@ -56,7 +56,7 @@ func (a tableAccess) Catalog() sqlstore.Catalog {
 	out := sqlstore.Catalog{Engine: outbox.Postgres, Table: l.table, User: quote(l.catalog.user), Zone: l.zone}
 	for _, c := range l.catalog.columns {
 		out.Columns = append(out.Columns, sqlstore.Column{Name: c.name, Type: c.kind, FullType: c.sqlType, Nullable: !c.notNull, MaxChars: c.maxChars(),
-			Generated: c.identity != "" || c.fallback})
+			Default: c.fallback, Generated: c.identity != "" || c.fallback != ""})
 	}
 	for _, x := range l.catalog.indexes {
 		out.Indexes = append(out.Indexes, sqlstore.Index{Columns: x.columns, Unique: x.unique, Partial: x.partial})
@@ -151,8 +151,8 @@ func (a tableAccess) CheckValue(ctx context.Context, column, value string) (reas
 	return reason, err
 }
 
-func (a tableAccess) CheckPolicies(ctx context.Context, idColumn, pending string) ([]string, error) {
-	a.layout.cols.ID, a.layout.mappedPending = idColumn, pending
+func (a tableAccess) CheckPolicies(ctx context.Context, idColumn string, unsent sqlstore.Unsent) ([]string, error) {
+	a.layout.cols.ID, a.layout.mapped = idColumn, &unsent
 	err := a.withConn(ctx, func(ctx context.Context, conn *pgx.Conn) error {
 		return a.layout.checkRowSecurity(ctx, conn, a.options.ReadOnly)
 	})

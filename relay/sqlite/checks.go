@@ -18,7 +18,7 @@ func (l *layout) sharedChecks(ctx context.Context, db *sql.DB, o relay.StoreOpti
 		Table: l.table, Cols: &l.cols, Options: o, Text: text, Exists: sqlstore.Exists(ctx, db),
 	}
 	for _, c := range l.catalog.columns {
-		shared.Columns = append(shared.Columns, sqlstore.TableColumn{Name: c.name, Nullable: !c.notNull})
+		shared.Columns = append(shared.Columns, sqlstore.Column{Name: c.name, Nullable: !c.notNull, Default: c.fallback.String})
 	}
 	return shared
 }

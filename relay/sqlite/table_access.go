@@ -34,7 +34,7 @@ func (a tableAccess) Catalog() sqlstore.Catalog {
 	for _, c := range l.catalog.columns {
 		name, _, _ := strings.Cut(strings.ToLower(c.declared), "(")
 		out.Columns = append(out.Columns, sqlstore.Column{Name: c.name, Type: strings.TrimSpace(name), FullType: c.declared, Nullable: !c.notNull,
-			Generated: integerKey && c.pk > 0})
+			Default: c.fallback.String, Generated: integerKey && c.pk > 0})
 		if integerKey && c.pk > 0 {
 			out.Indexes = append(out.Indexes, sqlstore.Index{Columns: []string{c.name}, Unique: true})
 		}
@@ -97,7 +97,9 @@ func (a tableAccess) CheckValue(ctx context.Context, column, value string) (stri
 	return "", nil
 }
 
-func (tableAccess) Denied(error) bool                                               { return false }
-func (tableAccess) CheckServer(context.Context) error                               { return nil }
-func (tableAccess) CheckPolicies(context.Context, string, string) ([]string, error) { return nil, nil }
-func (tableAccess) Ready(context.Context, bool) error                               { return nil }
+func (tableAccess) Denied(error) bool                 { return false }
+func (tableAccess) CheckServer(context.Context) error { return nil }
+func (tableAccess) CheckPolicies(context.Context, string, sqlstore.Unsent) ([]string, error) {
+	return nil, nil
+}
+func (tableAccess) Ready(context.Context, bool) error { return nil }

@@ -24,6 +24,7 @@ type schemaPlan struct {
 	parkedOnly    bool                // the outbox table is the application's
 	companion     *relay.StoreOptions // of the application's table, if that is polled
 	companionOnly bool                // the configuration rules out the standard tables
+	mayBeBasic    bool                // the live table has the last word on companionOnly
 }
 
 func (c *cli) schemaPlan(loaded *config.Loaded, d outbox.Dialect, flags layoutFlags, only []schema.Part) (p schemaPlan, err error) {
@@ -31,7 +32,8 @@ func (c *cli) schemaPlan(loaded *config.Loaded, d outbox.Dialect, flags layoutFl
 		p.logOnly, p.parkedOnly = &loaded.Config, !loaded.Table().Own
 	} else if table := loaded.Table(); !table.Own && !slices.Contains(only, schema.Inbox) {
 		p.companion = &relay.StoreOptions{URL: loaded.StoreURL(), Name: loaded.Outbox.Name, Relay: "schema", Table: table, Claim: relay.ClaimLanes, Lanes: 1}
-		p.companionOnly = !basicMapping(loaded.Outbox.Preset, table)
+		p.mayBeBasic = basicPreset(loaded.Outbox.Preset) && table.EventIDPrefix == ""
+		p.companionOnly = !p.mayBeBasic || mapping.Extended(table)
 	}
 	switch {
 	case p.logOnly != nil && d == outbox.SQLite:
@@ -50,16 +52,20 @@ func (c *cli) schemaPlan(loaded *config.Loaded, d outbox.Dialect, flags layoutFl
 	return p, err
 }
 
-// basicMapping reports whether a mapping uses only what the first release offered. Scripts rely on the schema
-// commands to give such a mapping the standard tables.
-func basicMapping(preset string, t relay.Table) bool {
-	return (preset == config.DefaultPreset || strings.HasPrefix(preset, "article-")) && t.EventIDPrefix == "" && !mapping.Extended(t)
+// basicPreset reports whether the first release had a preset. Scripts rely on the schema commands to give a mapping
+// the standard tables if it uses only what that release offered.
+func basicPreset(preset string) bool {
+	return preset == config.DefaultPreset || strings.HasPrefix(preset, "article-")
 }
 
-// inspect completes the plan with what only the live table shows: a basic mapping also needs an integer id.
-func (p schemaPlan) inspect(ctx context.Context) (_ schemaPlan, err error) {
-	if p.companion != nil && !p.companionOnly {
-		p.companionOnly, err = mapped.LacksIntegerID(ctx, *p.companion)
+// inspect completes the plan with what only the live table shows.
+func (p schemaPlan) inspect(ctx context.Context) (schemaPlan, error) {
+	if !p.mayBeBasic {
+		return p, nil
+	}
+	basic, err := mapped.IsBasic(ctx, *p.companion)
+	if err == nil {
+		p.companionOnly = !basic
 	}
 	return p, ignoreSetup(err)
 }

@@ -96,7 +96,7 @@ func estimateRows(ctx context.Context, a *sqlstore.Admin) (float64, error) {
 	if a.Engine == "postgres" {
 		explain = "EXPLAIN (FORMAT JSON)"
 	}
-	rows, err := a.Query(ctx, explain+" SELECT * FROM "+a.Table)
+	rows, err := a.Query(ctx, explain+" SELECT 1 FROM "+a.Table)
 	if err != nil {
 		return 0, err
 	}

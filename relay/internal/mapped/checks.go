@@ -1,6 +1,7 @@
 package mapped
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -92,11 +93,12 @@ func (s *Store) checkMarker(ctx context.Context) error {
 		return s.usage("has no column mapped that tells sent rows from new ones", "set outbox.columns.status or outbox.columns.sent_at\n"+
 			"or, if no row has been published yet, set relay.after_send: delete, which publishes and deletes every row")
 	}
-	shared := sqlstore.Checks{Table: s.Table + " t", Cols: c, Options: s.options, Text: s.raw,
+	shared := sqlstore.Checks{Table: s.Table + " t", Cols: c, Options: s.options, Text: s.raw, Denied: s.db.Denied,
 		Exists: func(query string) (bool, error) { _, found, err := s.scalar(ctx, query); return found, err }}
 	for _, column := range s.Columns {
-		if !slices.Contains(s.order, column.Name) && !slices.ContainsFunc(s.m.Where, func(w mapping.Condition) bool { return w.Column == column.Name }) {
-			shared.Columns = append(shared.Columns, sqlstore.TableColumn{Name: column.Name, Nullable: column.Nullable})
+		selects := slices.ContainsFunc(s.m.Where, func(w mapping.Condition) bool { return w.Column == column.Name })
+		if column.Name == c.SentAt || !slices.Contains(s.order, column.Name) && !selects {
+			shared.Columns = append(shared.Columns, column)
 		}
 	}
 	column, err := shared.SentColumn()
@@ -163,17 +165,18 @@ func (s *Store) checkValues(ctx context.Context) error {
 	var problems []error
 	if status := s.m.Columns.Status; status != "" {
 		// Presets name values that this table may never need.
-		if relay.AsSetup(s.checkValue(ctx, "", status, mapping.Values(s.states.Sending))) != nil {
+		if relay.AsSetup(s.checkValue(ctx, "", status, mapping.Single(s.states.Sending))) != nil {
 			s.states.Sending = ""
 		}
-		if s.deletes() && relay.AsSetup(s.checkValue(ctx, "", status, mapping.Values(s.states.Sent))) != nil {
+		if s.deletes() && relay.AsSetup(s.checkValue(ctx, "", status, mapping.Single(s.states.Sent))) != nil {
 			s.states.Sent = ""
 		}
 		if len(s.m.Pending) == 0 || len(s.ownValues(s.states.Sent)) == 0 && !s.deletes() {
 			problems = append(problems, s.usage("needs different status values for new and sent rows", "set outbox.states.new and outbox.states.sent"))
 		}
-		for _, state := range []relay.State{relay.StateNew, relay.StateSent, relay.StateFailed, relay.StateDead} {
-			problems = append(problems, s.checkValue(ctx, "states."+strings.ToLower(string(state)), status, mapping.Values(sqlstore.Word(s.states, state))))
+		problems = append(problems, s.checkValue(ctx, "states.new", status, s.m.Pending))
+		for _, state := range []relay.State{relay.StateSent, relay.StateFailed, relay.StateDead} {
+			problems = append(problems, s.checkValue(ctx, "states."+strings.ToLower(string(state)), status, mapping.Single(sqlstore.Word(s.states, state))))
 		}
 	}
 	for _, c := range s.m.Where {
@@ -271,7 +274,17 @@ func (s *Store) checkPrivilege(ctx context.Context, privilege, table string, sta
 }
 
 func (s *Store) checkPolicies(ctx context.Context) error {
-	warnings, err := s.db.CheckPolicies(ctx, s.m.ID[0], s.unsent())
+	c := &s.m.Columns
+	unsent := sqlstore.Unsent{Condition: s.unsent(), Marker: cmp.Or(c.Status, c.SentAt)}
+	if s.m.Marker == mapping.ByStatus {
+		unsent.SentAt = c.SentAt
+		for _, v := range slices.Concat(s.m.Pending, s.ownValues(s.states.Sending), s.ownValues(s.states.Failed), s.ownValues(s.states.Dead)) {
+			unsent.Values = append(unsent.Values, s.value(c.Status, v))
+		}
+	} else if s.m.Marker == mapping.ByNullTime && !s.zeroUnsent {
+		unsent.Values = []string{"NULL"}
+	}
+	warnings, err := s.db.CheckPolicies(ctx, s.m.ID[0], unsent)
 	s.warnings = append(s.warnings, warnings...)
 	return err
 }

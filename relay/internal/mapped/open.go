@@ -8,7 +8,6 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/mapping"
 	"github.com/postrider/postrider/relay/internal/sqlstore"
@@ -25,11 +24,10 @@ func Open(ctx context.Context, o relay.StoreOptions) (*Store, error) { return op
 
 // OpenIfNeeded is Open, but returns ErrNotNeeded for a table that the database's own store serves.
 func OpenIfNeeded(ctx context.Context, o relay.StoreOptions) (*Store, error) {
-	extended := mapping.Extended(o.Table)
-	if o.Table.Own && !extended {
+	if o.Table.Own && !mapping.Extended(o.Table) {
 		return nil, ErrNotNeeded
 	}
-	return open(ctx, o, extended)
+	return open(ctx, o, false)
 }
 
 func open(ctx context.Context, o relay.StoreOptions, always bool) (_ *Store, err error) {
@@ -49,7 +47,13 @@ func open(ctx context.Context, o relay.StoreOptions, always bool) (_ *Store, err
 		return nil, err
 	}
 	unresolved := s.resolve()
-	if !always && (unresolved != nil || !s.needed()) {
+	needed := mapping.Extended(o.Table)
+	if unresolved == nil {
+		if needed, err = s.needed(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if !always && !needed {
 		return nil, ErrNotNeeded
 	}
 	if err := s.check(ctx, unresolved); err != nil {
@@ -106,19 +110,4 @@ func (s *Store) chooseTag() string {
 		return c.CreatedAt
 	}
 	return s.m.Inputs[s.m.InputsOf(mapping.Payload, mapping.EventID)[0]]
-}
-
-// needed reports whether the live table is beyond the database's own store.
-func (s *Store) needed() bool {
-	c := &s.m.Columns
-	switch {
-	case s.m.Marker == mapping.ByNullTime,
-		s.m.Marker == mapping.ByStatus && (c.RetryCount == "" || c.NextRetryAt == ""),
-		s.m.Marker == mapping.ByExistence && s.hasCompanion && s.integerID():
-		return true
-	case s.Engine == outbox.SQLite: // its store goes by rowid, and reads any time format
-		return !s.RowIDs
-	}
-	return !s.integerID() || s.Engine == outbox.MySQL && s.kind(c.Status) == kindFlag ||
-		slices.ContainsFunc(s.timeColumns(), func(column string) bool { return s.kind(column) == kindInteger || s.kind(column) == kindText })
 }

@@ -7,11 +7,11 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/mapping"
 )
 
-// LacksIntegerID reports whether no single integer identifies the table's rows. SQLite's rowid counts as one.
-func LacksIntegerID(ctx context.Context, o relay.StoreOptions) (bool, error) {
+// IsBasic reports whether the live table has plain columns, one value for each state, and a single integer that
+// identifies its rows. SQLite's rowid counts as one.
+func IsBasic(ctx context.Context, o relay.StoreOptions) (bool, error) {
 	db, err := connect(ctx, o)
 	if err != nil {
 		return false, err
@@ -21,20 +21,24 @@ func LacksIntegerID(ctx context.Context, o relay.StoreOptions) (bool, error) {
 	if err := s.resolve(); err != nil {
 		return false, err
 	}
-	return !s.integerID() && (s.Engine != outbox.SQLite || !s.RowIDs), nil
+	if err := s.findCompanion(ctx); err != nil {
+		return false, err
+	}
+	listed, err := s.mayBeListed(ctx)
+	return !s.m.Extended && !listed && (s.integerID() || s.Engine == outbox.SQLite && s.RowIDs), err
 }
 
 // MissingCompanion returns the name of the companion table if relays need it and it does not exist.
 func MissingCompanion(ctx context.Context, o relay.StoreOptions) ([]string, error) {
-	return missingCompanion(ctx, o, func(s *Store) (bool, error) { return mapping.Extended(o.Table) || s.needed(), nil })
+	return missingCompanion(ctx, o, func(s *Store) (bool, error) { return s.wantsCompanion(ctx) })
 }
 
 // CreateCompanion creates the companion table if relays would use it, and returns its name if it was missing.
 // It may run concurrently.
 func CreateCompanion(ctx context.Context, o relay.StoreOptions) ([]string, error) {
 	return missingCompanion(ctx, o, func(s *Store) (bool, error) {
-		if s.hasCompanion = true; !mapping.Extended(o.Table) && !s.needed() {
-			return false, nil
+		if wanted, err := s.wantsCompanion(ctx); err != nil || !wanted && !s.companionOptional() {
+			return false, err
 		}
 		_, failure := s.db.Write(ctx, CompanionDDL(s.Engine, s.Table))
 		if err := s.findCompanion(ctx); err != nil || s.hasCompanion {
@@ -67,4 +71,11 @@ func missingCompanion(ctx context.Context, o relay.StoreOptions, report func(*St
 		return nil, err
 	}
 	return []string{strings.Join(companionParts(o.Table.Name), ".")}, nil
+}
+
+func (s *Store) wantsCompanion(ctx context.Context) (bool, error) {
+	if s.beyondBasic() {
+		return true, nil
+	}
+	return s.mayBeListed(ctx)
 }

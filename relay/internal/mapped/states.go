@@ -20,7 +20,7 @@ func (s *Store) ownValues(configured string) []mapping.Value {
 	if s.m.Marker != mapping.ByStatus {
 		return nil
 	}
-	return slices.DeleteFunc(mapping.Values(configured), func(v mapping.Value) bool { return slices.Contains(s.m.Pending, v) })
+	return slices.DeleteFunc(mapping.Single(configured), func(v mapping.Value) bool { return slices.Contains(s.m.Pending, v) })
 }
 
 // hasStatus is the condition for one of s.states other than New. It is FALSE if the table has no value for it.

@@ -64,7 +64,7 @@ func (l *Log) Event(e *relay.Event, values [][]byte) bool {
 			return false
 		}
 	}
-	is := func(state string) bool { return l.holds(values, l.status, Values(state)...) }
+	is := func(state string) bool { return l.holds(values, l.status, Single(state)...) }
 	var held error
 	switch states := &l.Table.States; {
 	case l.status < 0 || l.holds(values, l.status, l.Pending...) || is(states.Failed) || is(states.Sending):

@@ -58,6 +58,9 @@ type Mapping struct {
 	Where   []Condition
 	OnSent  []Assignment
 
+	// Extended is the function of that name, except that it knows the table's columns and ignores Listed.
+	Extended bool
+
 	Inputs  []string // the columns that Fill reads, each once
 	Notices []string
 
@@ -84,10 +87,12 @@ func (m *Mapping) InputsOf(fields ...Field) (inputs []int) {
 
 // Extended reports whether t needs more than the stores for an integer id and a status column offer, as far as
 // that can be told without the live table.
-func Extended(t relay.Table) bool {
+func Extended(t relay.Table) bool { return extended(t, Computed) || Listed(t) }
+
+func extended(t relay.Table, computed func(spec string) bool) bool {
 	c, s := t.Columns, t.States
 	for _, column := range Logical(&c) {
-		if Computed(*column.Column) {
+		if computed(*column.Column) {
 			return true
 		}
 	}
@@ -97,8 +102,13 @@ func Extended(t relay.Table) bool {
 	if c.Status == "" {
 		return markerOf(c, t.AfterSend) == ByNullTime
 	}
-	pending := Values(s.New)
-	return len(pending) != 1 || pending[0].Null || s.Sent == "" || s.Failed == "" || s.Dead == "" || s.Failed == s.New && c.NextRetryAt == ""
+	return s.New == "" || s.Sent == "" || s.Failed == "" || s.Dead == "" || s.Failed == s.New && c.NextRetryAt == ""
+}
+
+// Listed reports whether states.new reads as several values or as SQL NULL. The table may hold that very text instead.
+func Listed(t relay.Table) bool {
+	pending := Pending(t.States)
+	return t.Columns.Status != "" && (len(pending) > 1 || len(pending) == 1 && pending[0].Null)
 }
 
 // Computed reports whether a value of outbox.columns is more than one plain column.

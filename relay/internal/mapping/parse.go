@@ -23,18 +23,26 @@ type Problem struct {
 
 // Check returns the syntax errors in t.
 func Check(t relay.Table) []Problem {
-	_, problems := parse(t)
+	_, problems := parse(t, func(string) string { return "" })
 	return problems
 }
 
-// parse returns a Mapping whose column names are still specifications.
-func parse(t relay.Table) (m *Mapping, problems []Problem) {
+// parse returns a Mapping whose column names are still specifications. Text that names a column which find knows is
+// never read as a list or an expression.
+func parse(t relay.Table, find func(name string) string) (m *Mapping, problems []Problem) {
+	// In "a|b, c", column a does not settle it: that is also a list of "a|b" and c.
+	exists := func(spec string) bool {
+		return slices.ContainsFunc(strings.Split(strings.TrimSuffix(spec, "?"), "|"), func(name string) bool { return (Computed(name) || name != strings.TrimSpace(name)) && find(name) != "" })
+	}
 	report := func(key string, err error) {
 		if err != nil {
 			problems = append(problems, Problem{"outbox." + key, err})
 		}
 	}
 	columns := func(key, list string) []string {
+		if exists(list) {
+			return []string{list}
+		}
 		specs := split(list)
 		for i, spec := range specs {
 			s, err := parseSource(spec)
@@ -49,19 +57,22 @@ func parse(t relay.Table) (m *Mapping, problems []Problem) {
 		}
 		return specs
 	}
-	m = &Mapping{Table: t, Columns: t.Columns, Pending: Values(t.States.New), Unordered: strings.EqualFold(t.OrderBy, "none")}
+	m = &Mapping{Table: t, Columns: t.Columns, Pending: Pending(t.States), Unordered: strings.EqualFold(t.OrderBy, "none")}
+	m.Extended = extended(t, func(spec string) bool { return Computed(spec) && !exists(spec) })
 	var err error
 	for _, c := range Logical(&m.Columns) {
 		key := "columns." + c.Name
 		switch f := slices.Index(fieldNames[:], c.Name); {
 		case *c.Column == "":
+		case f >= 0 && exists(*c.Column):
+			m.sources[f] = &source{text: *c.Column}
 		case f >= 0:
 			m.sources[f], err = parseSource(*c.Column)
 			report(key, err)
 		case c.Name == "id":
 			m.ID = columns(key, *c.Column)
-		case len(columns(key, *c.Column)) > 1:
-			report(key, errors.New("must name one column"))
+		default: // one column, whose name may contain a comma
+			columns(key, *c.Column)
 		}
 	}
 	if s := m.sources[EventID]; s != nil && s.op == opConstant {

@@ -111,7 +111,7 @@ func MatchingPresets(catalog Catalog) []string {
 	catalog.Hidden = nil
 	used := map[string]int{}
 	for name, p := range Presets {
-		m, _ := parse(relay.Table{Columns: p.Columns, OnSent: p.OnSent})
+		m, _ := parse(relay.Table{Columns: p.Columns, OnSent: p.OnSent}, catalog.Find)
 		r := resolver{Catalog: catalog}
 		if r.resolve(m); name != NoPreset && r.missing == nil {
 			used[name] = r.found

@@ -32,7 +32,7 @@ func CatalogOf(table string, columns []string) Catalog {
 
 // Resolve matches t against the live table. Its error is a *relay.SetupError that names every missing column.
 func Resolve(t relay.Table, catalog Catalog) (*Mapping, error) {
-	m, problems := parse(t)
+	m, problems := parse(t, catalog.Find)
 	if len(problems) > 0 {
 		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: problems[0].Key, Reason: problems[0].Err.Error()}
 	}

@@ -49,6 +49,22 @@ func Values(list string) (values []Value) {
 	return values
 }
 
+// Single reads the value of a state other than new, which is never a list.
+func Single(text string) []Value {
+	if strings.Contains(text, ",") {
+		return []Value{{Text: text}}
+	}
+	return Values(text)
+}
+
+// Pending reads the values of states.new.
+func Pending(s relay.States) []Value {
+	if s.New == s.Failed {
+		return Single(s.New)
+	}
+	return Values(s.New)
+}
+
 func split(list string) []string {
 	if list == "" {
 		return nil

@@ -26,8 +26,8 @@ type Access interface {
 	CheckServer(ctx context.Context) error
 	// CheckValue returns why a constraint or the type of a column rejects a value, or "".
 	CheckValue(ctx context.Context, column, value string) (string, error)
-	// CheckPolicies checks row security for the rows of alias t that match pending. It must precede Ready.
-	CheckPolicies(ctx context.Context, idColumn, pending string) (warnings []string, err error)
+	// CheckPolicies checks row security for the unsent rows. It must precede Ready.
+	CheckPolicies(ctx context.Context, idColumn string, unsent Unsent) (warnings []string, err error)
 	// Ready fails while the table lock is lost or row security hides rows. Unless fresh, it may reuse a recent answer.
 	Ready(ctx context.Context, fresh bool) error
 
@@ -38,6 +38,14 @@ type Access interface {
 	// SQL provides Engine, Param, Query, Exec and SQLState. It knows no columns.
 	SQL() *Admin
 	Close() error
+}
+
+// Unsent describes the rows that a relay must be able to see.
+type Unsent struct {
+	Condition string   // on alias t
+	Marker    string   // the column that tells them from sent rows
+	Values    []string // the SQL literals that it can hold in them, if they can be listed
+	SentAt    string   // a column that is NULL until a row is first sent, or ""
 }
 
 // Catalog describes a live table.
@@ -59,6 +67,7 @@ type Column struct {
 	Type       string // lower case, without a length
 	FullType   string
 	Nullable   bool
+	Default    string // as the catalog prints it, or ""
 	MaxChars   int    // 0 if unlimited
 	Charset    string // MySQL
 	Generated  bool   // the database numbers it

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/mapping"
 	"github.com/postrider/postrider/relay/internal/preflight"
 )
 
@@ -14,16 +15,11 @@ type Checks struct {
 	Table   string // quoted
 	Cols    *relay.Columns
 	Options relay.StoreOptions
-	Columns []TableColumn
+	Columns []Column // mapped or not
 
 	Text   func(column string) string // the column cast to text
 	Exists func(query string) (bool, error)
-}
-
-// TableColumn is a readable column of the table, mapped or not.
-type TableColumn struct {
-	Name     string
-	Nullable bool
+	Denied func(error) bool // reports a missing privilege; nil if all Columns are readable
 }
 
 func (c *Checks) deletes() bool { return c.Options.Table.AfterSend == "delete" }
@@ -53,6 +49,10 @@ func (c *Checks) Mode(notices *[]string) error {
 		return c.unsupported("has a status column but no column for the next retry time")
 	case c.Cols.RetryCount == "":
 		return c.unsupported("has a status column but no retry count column")
+	case mapping.Listed(t):
+		*notices = append(*notices, fmt.Sprintf("outbox.states.new is read as the text %q; to read it as a list or as SQL NULL, "+
+			"run postrider schema apply and grant the relay access to the companion table", t.States.New))
+		return nil
 	default:
 		return nil
 	}
@@ -73,7 +73,8 @@ func (c *Checks) Mode(notices *[]string) error {
 	case c.Options.Claim == relay.ClaimRows:
 		return tableUsage(c.Table, "has no status column to write a claim to", "set relay.claim: lanes")
 	}
-	*notices = append(*notices, "table "+c.Table+" has no status column: failed and dead events are remembered only while the relay runs, until you run postrider schema apply")
+	*notices = append(*notices, "table "+c.Table+" has no status column: failed and dead events are remembered only while the relay runs, "+
+		"until you run postrider schema apply and grant the relay access to the companion table")
 	return nil
 }
 

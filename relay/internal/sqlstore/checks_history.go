@@ -17,34 +17,48 @@ var (
 	statusName   = regexp.MustCompile(`(?i)^(status|state)$`)
 )
 
+// Column defaults, as the catalogs print them, under which a new row looks sent.
+var (
+	clockDefault  = regexp.MustCompile(`(?i)\bnow\b|current_(timestamp|date)|[a-z]_timestamp\b|localtime|sysdate|curdate|unixepoch`)
+	flagDefault   = regexp.MustCompile(`(?i)^\(*b?'?(true|t|yes|y|1)\b`)
+	statusDefault = regexp.MustCompile(`(?i)^\(*['"]?(sent|published|processed)\b`)
+)
+
 // SentColumn looks for sent rows in a table without a mapped status, where every row would be published and
 // deleted. It returns the column that records them, or "" if there are none.
 func (c *Checks) SentColumn() (string, error) {
-	hasTime := func(column string) string { return "NOT (" + UnsetTime(c.Text(column)) + ")" }
-	if c.Cols.SentAt != "" {
-		if found, err := c.hasRow(hasTime(c.Cols.SentAt)); err != nil || found {
-			return c.Cols.SentAt, err
-		}
-	}
-	var sent string
 	for _, t := range c.Columns {
-		switch {
-		case slices.ContainsFunc(Fields(c.Cols), func(f Field) bool { return *f.Column == t.Name }):
-			continue
-		case sentTimeName.MatchString(t.Name) && t.Nullable:
-			sent = hasTime(t.Name)
-		case sentFlagName.MatchString(t.Name):
-			sent = "lower(" + c.Text(t.Name) + ") NOT IN ('', '0', 'false', 'f', 'n', 'no')"
-		case statusName.MatchString(t.Name):
-			sent = "lower(" + c.Text(t.Name) + ") IN ('sent', 'published', 'processed')"
-		default:
+		sent, byDefault := c.looksSent(t)
+		if sent == "" {
 			continue
 		}
-		if found, err := c.hasRow(sent); err != nil || found {
+		found, err := c.hasRow(sent)
+		if found && byDefault { // every insert fills it, unless writers override the default for unsent rows
+			found, err = c.hasRow("(" + sent + ") IS NOT TRUE")
+		}
+		if err != nil && c.Denied != nil && c.Denied(err) {
+			continue
+		}
+		if err != nil || found {
 			return t.Name, err
 		}
 	}
 	return "", nil
+}
+
+// looksSent returns the condition under which a column would show a row as sent, or "", and whether the column's
+// default meets it.
+func (c *Checks) looksSent(t Column) (condition string, byDefault bool) {
+	mapped := slices.ContainsFunc(Fields(c.Cols), func(f Field) bool { return *f.Column == t.Name })
+	switch {
+	case t.Name == c.Cols.SentAt, !mapped && sentTimeName.MatchString(t.Name) && t.Nullable:
+		return "NOT (" + UnsetTime(c.Text(t.Name)) + ")", clockDefault.MatchString(t.Default)
+	case !mapped && sentFlagName.MatchString(t.Name):
+		return "lower(" + c.Text(t.Name) + ") NOT IN ('', '0', 'false', 'f', 'n', 'no')", flagDefault.MatchString(t.Default) || clockDefault.MatchString(t.Default)
+	case !mapped && statusName.MatchString(t.Name):
+		return "lower(" + c.Text(t.Name) + ") IN ('sent', 'published', 'processed')", statusDefault.MatchString(t.Default)
+	}
+	return "", false
 }
 
 // Exists implements Checks.Exists for database/sql.

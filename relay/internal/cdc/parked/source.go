@@ -124,7 +124,7 @@ func (s *Source) where(p *params, sel Selection) string {
 	}
 	switch {
 	case s.Marker == mapping.ByStatus && sel.WithSent:
-		where += " AND " + s.holds(p, s.Columns.Status, slices.Concat(s.Pending, mapping.Values(s.Table.States.Sent)))
+		where += " AND " + s.holds(p, s.Columns.Status, slices.Concat(s.Pending, mapping.Single(s.Table.States.Sent)))
 	case s.Marker == mapping.ByStatus:
 		where += " AND " + s.holds(p, s.Columns.Status, s.Pending)
 	case s.Marker == mapping.ByNullTime && !sel.WithSent:

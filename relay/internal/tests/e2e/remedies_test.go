@@ -25,10 +25,10 @@ func (r *rig) legacyTable(columns string) {
 	} else if r.server == onSQLite {
 		types = []string{"SERIAL", "INTEGER PRIMARY KEY", "BYTES", "BLOB"}
 	}
-	r.exec("CREATE TABLE outbox_events (" + strings.NewReplacer(types...).Replace(columns) + ")")
+	r.exec("CREATE TABLE " + r.table + " (" + strings.NewReplacer(types...).Replace(columns) + ")")
 	r.set("outbox.preset", "article-postgres")
 	for _, f := range sqlstore.Fields(&relay.Columns{}) {
-		if !regexp.MustCompile(`\b` + f.Name + ` `).MatchString(columns) {
+		if f.Name != "content_type" && !regexp.MustCompile(`\b`+f.Name+` `).MatchString(columns) { // no preset maps it
 			r.set("outbox.columns."+f.Name, "-")
 		}
 	}
