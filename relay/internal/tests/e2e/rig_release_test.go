@@ -3,6 +3,7 @@ package e2e
 import (
 	"encoding/json"
 	"fmt"
+	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -74,13 +75,67 @@ func (rel *release) file(t *testing.T, name string) string {
 // has reports whether the release has a command. It also stands for the features that came with that command.
 func (rel *release) has(t *testing.T, command string) bool {
 	t.Helper()
-	r := &rig{t: t, dir: t.TempDir(), release: rel}
-	help, _, _ := r.run(append(strings.Fields(command), "--help")...)
-	return regexp.MustCompile(`(?m)^Usage:\n +postrider ` + command + `\b`).MatchString(help)
+	return rel.commands(t)[command] != nil
+}
+
+// offline returns a rig without servers for the release, or for the checkout if rel is nil.
+func (rel *release) offline(t *testing.T) *rig { return &rig{t: t, dir: t.TempDir(), release: rel} }
+
+// flagHelp is what the help says about a flag.
+type flagHelp struct{ short, valueType, fallback string }
+
+var (
+	helpCommands = regexp.MustCompile(`(?s)\nAvailable Commands:\n(.*?)\n\n`)
+	helpFlag     = regexp.MustCompile(`(?m)^  (?:(-\w),|   ) (--[\w-]+)(?: (\w+))?  .*?(?:\(default "?([^ "]*)"?\))?$`)
+	commandTrees sync.Map // by release
+)
+
+// commands returns the flags of every command, as the binary's help lists them.
+func (rel *release) commands(t *testing.T) map[string]map[string]flagHelp {
+	t.Helper()
+	tree, _ := commandTrees.LoadOrStore(rel, sync.OnceValue(func() map[string]map[string]flagHelp {
+		r, all := rel.offline(t), map[string]map[string]flagHelp{}
+		for queue := []string{""}; len(queue) > 0; queue = queue[1:] {
+			command := queue[0]
+			help := r.ok(append(strings.Fields(command), "--help")...)
+			all[command] = map[string]flagHelp{}
+			for _, m := range helpFlag.FindAllStringSubmatch(help[strings.Index(help, "Flags:\n"):], -1) {
+				all[command][m[2]] = flagHelp{m[1], m[3], m[4]}
+			}
+			if m := helpCommands.FindStringSubmatch(help); m != nil {
+				for line := range strings.Lines(m[1]) {
+					queue = append(queue, strings.TrimSpace(command+" "+strings.Fields(line)[0]))
+				}
+			}
+		}
+		return all
+	}))
+	return tree.(func() map[string]map[string]flagHelp)()
+}
+
+// find returns the first group of each match in the release's Go files below a directory, without their tests.
+func (rel *release) find(t *testing.T, dir string, pattern *regexp.Regexp) (found []string) {
+	t.Helper()
+	require.NoError(t, filepath.WalkDir(rel.path(t, dir), func(path string, _ fs.DirEntry, err error) error {
+		if err != nil || !strings.HasSuffix(path, ".go") || strings.HasSuffix(path, "_test.go") {
+			return err
+		}
+		text, err := os.ReadFile(path)
+		for _, m := range pattern.FindAllSubmatch(text, -1) {
+			found = append(found, string(m[1]))
+		}
+		return err
+	}))
+	require.NotEmpty(t, found, "nothing in %s matches %s", dir, pattern)
+	slices.Sort(found)
+	return slices.Compact(found)
 }
 
 // eachRelease runs f in parallel for the releases that have a command.
 func eachRelease(t *testing.T, command string, f func(t *testing.T, rel *release)) {
+	if testing.Short() {
+		t.Skip("builds the earlier releases")
+	}
 	t.Parallel()
 	found := false
 	for _, rel := range releases {
@@ -129,7 +184,7 @@ func (r *rig) upgrade(commands ...string) {
 	r.release = nil
 	for i, command := range commands {
 		require.NotEmpty(r.t, before[i], "the release's answer to %s", command)
-		require.Subset(r.t, jsonValues(r.document(command)), jsonValues(before[i]), command)
+		require.Empty(r.t, missingFrom(jsonValues(r.document(command)), jsonValues(before[i])), "%s has lost or changed these", command)
 	}
 }
 
@@ -168,4 +223,9 @@ func jsonValues(doc any) (values []string) {
 	walk("", doc)
 	slices.Sort(values)
 	return values
+}
+
+// missingFrom returns the wanted items that got lacks.
+func missingFrom(got, wanted []string) []string {
+	return slices.DeleteFunc(slices.Clone(wanted), func(item string) bool { return slices.Contains(got, item) })
 }

@@ -30,7 +30,12 @@ func (r *rig) startService(args ...string) *process {
 	return r.startBinary(build.(binary), append([]string{string(dialectOfRig(r)), driver, dsn}, args...)...)
 }
 
+// createEffects prepares for the service's consumer.
 func (r *rig) createEffects() {
+	r.t.Cleanup(func() {
+		r.admin.DeleteTopics(context.Background(), r.name+".dead", r.name+".replay")
+		r.admin.DeleteGroup(context.Background(), r.name)
+	})
 	id := "SERIAL"
 	if r.server == onSQLite {
 		id = "INTEGER"
@@ -62,13 +67,16 @@ func (r *rig) awaitEffects(want map[string][]string) {
 	require.Equal(r.t, want, got)
 }
 
+func (r *rig) awaitOpenDeadLetters(n int) {
+	r.await("the dead letters", func() bool {
+		out, _, _ := r.run("deadletters", "list", "-o", "json", "--group", r.name)
+		return strings.Count(out, `"event_id"`) == n
+	})
+}
+
 func TestUpgrade_ConsumerResumesInboxAndDeadLetters(t *testing.T) {
 	eachRelease(t, "deadletters list", func(t *testing.T, rel *release) {
 		rel.on(t, everyDatabase, rel.alwaysFor("", onPostgres), func(t *testing.T, r *rig) {
-			t.Cleanup(func() {
-				r.admin.DeleteTopics(context.Background(), r.name+".dead", r.name+".replay")
-				r.admin.DeleteGroup(context.Background(), r.name)
-			})
 			r.ownTable()
 			r.createEffects()
 			publish := func(events ...string) {
@@ -76,16 +84,10 @@ func TestUpgrade_ConsumerResumesInboxAndDeadLetters(t *testing.T) {
 				r.drainLog()
 			}
 			group := " --group " + r.name
-			awaitOpen := func(n int) {
-				r.await("the dead letters", func() bool {
-					out, _, _ := r.run(strings.Fields("deadletters list -o json" + group)...)
-					return strings.Count(out, `"event_id"`) == n
-				})
-			}
 			publish("e1:ok", "e2:dead", "e3:dead", "e4:discarded")
 			old := r.startService("consume", r.brokers, r.name, "e2", "e4")
 			r.awaitEffects(map[string][]string{"ok": {"e1"}})
-			awaitOpen(3)
+			r.awaitOpenDeadLetters(3)
 			r.ok(strings.Fields("deadletters discard e4 --yes" + group)...)
 			r.awaitCount("EXISTS (SELECT 1 FROM inbox_parked WHERE event_id = 'e4')", 0)
 			require.Zero(t, old.stop())
@@ -95,7 +97,7 @@ func TestUpgrade_ConsumerResumesInboxAndDeadLetters(t *testing.T) {
 			publish("e1:ok", "e5:ok", "e6:dead", "e7:discarded")
 			r.startService("consume", r.brokers, r.name)
 			want := map[string][]string{"ok": {"e1", "e5"}, "discarded": {"e7"}}
-			awaitOpen(3)
+			r.awaitOpenDeadLetters(3)
 			r.awaitEffects(want)
 			r.ok(strings.Fields("deadletters replay --all --yes" + group)...)
 			want["dead"] = []string{"e2", "e3", "e6"}

@@ -10,6 +10,7 @@ import (
 	"errors"
 	"fmt"
 	"log"
+	"net/http/httptest"
 	"os"
 	"os/signal"
 	"slices"
@@ -19,10 +20,13 @@ import (
 
 	_ "github.com/go-sql-driver/mysql"
 	_ "github.com/jackc/pgx/v5/stdlib"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
 	"github.com/twmb/franz-go/pkg/kgo"
 	_ "modernc.org/sqlite"
 
 	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/inbox/observe"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -57,9 +61,19 @@ func write(ctx context.Context, db *sql.DB, dialect outbox.Dialect, events []str
 }
 
 // consume records each event in the table effects. The group is named like the topic.
+// When it stops, it prints its metrics.
 func consume(ctx context.Context, db *sql.DB, dialect outbox.Dialect, brokers, topic string, reject []string) error {
+	metrics, err := observe.Register(prometheus.DefaultRegisterer)
+	if err != nil {
+		return err
+	}
+	defer func() {
+		page := httptest.NewRecorder()
+		promhttp.Handler().ServeHTTP(page, httptest.NewRequest("GET", "/", nil))
+		fmt.Print(page.Body)
+	}()
 	return consumer.New(consumer.Options{
-		Group: topic, Topics: []string{topic}, DB: db, Dialect: dialect,
+		Group: topic, Topics: []string{topic}, DB: db, Dialect: dialect, Hooks: metrics.Hooks(),
 		Kafka:        []kgo.Opt{kgo.SeedBrokers(strings.Split(brokers, ",")...), kgo.MetadataMinAge(100 * time.Millisecond)},
 		CreateTopics: &consumer.CreateTopics{Partitions: 1, ReplicationFactor: -1},
 		Handler: func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {

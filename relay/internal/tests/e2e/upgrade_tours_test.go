@@ -1,0 +1,110 @@
+package e2e
+
+import (
+	"os"
+	"path/filepath"
+
+	"github.com/stretchr/testify/require"
+)
+
+// A tour is a session of an operator. A string is a command line, or a request to the relay that startRelay
+// started; a function prepares the next steps. $NAME is the name of the outbox, its topic and its consumer group.
+type tour struct {
+	since   string // a command of the first release that can take it
+	servers []string
+	always  string
+	steps   []any
+}
+
+var tours = map[string]tour{
+	"polling": {"run", everyDatabase, onPostgres, []any{
+		"version", "help", "completion bash", "config init", "config print", "config validate", "schema print",
+		"schema status", "status", "schema apply", "schema apply", "schema status",
+		"status --no-such-flag", "events show missing", "events retry missing", "status --database-url postgres://relay@$HANGUP/shop",
+		func(v *visit) { eventTable{rig: v.rig}.write("a a b dead! dead other! third!") },
+		"status", "run --dry-run", "run --until-drained", "status", "doctor",
+		"events list", "events show e1", "events show e4 --payload", "events discard e1 --reason test --yes",
+		"events retry e4 --dry-run", "events retry --status DEAD", "events discard e6 --reason test --yes", "events list --status DISCARDED",
+		"events replay e3 --dry-run", "events replay e3 --yes", "events retry e7", "events audit", "run --until-drained",
+		"trace e1", "trace --key a", "verify", "verify --repair --dry-run", "lanes reset --dry-run", "lanes reset --yes", "plan --rate 10/s --size 1KB",
+	}},
+	"HTTP": {"run", everyDatabase, onPostgres, []any{
+		func(v *visit) {
+			v.ownTable()
+			v.createEffects()
+			eventTable{rig: v.rig}.write("a b c dead! dead")
+			if v.from.has(v.t, "prune") {
+				v.addOperator()
+				v.set("retention.sent", "1d")
+			}
+			v.startRelay()
+			v.awaitCount("status IN ('SENT', 'DEAD')", 4)
+			v.relay.awaitMetric("outbox_publish_failure_total.+ 1")
+			v.service = v.startService("consume", v.brokers, v.name, "e2", "e3")
+			v.awaitOpenDeadLetters(2)
+			v.await("the consumer's offsets", func() bool {
+				offsets, err := v.admin.FetchOffsets(v.t.Context(), v.name)
+				return err == nil && len(offsets[v.name]) > 0
+			})
+		},
+		"GET /livez", "GET /healthz", "GET /readyz", "GET /metrics", "GET /api/v1/status", "POST /api/v1/status", "status",
+		"GET /api/v1/overview", "GET /api/v1/events?limit=2", "GET /api/v1/events?nothing=1", "GET /api/v1/failures",
+		"GET /api/v1/event?id=e1", "GET /api/v1/event?id=e5", "GET /api/v1/event?id=missing", "POST /api/v1/event/reveal?id=e1",
+		"GET /api/v1/consumers", "GET /api/v1/deadletters?group=$NAME", "GET /api/v1/deadletter?group=$NAME&id=e2",
+		"POST /api/v1/deadletter/reveal?group=$NAME&id=e2",
+		"GET /api/v1/actions/retry?status=DEAD", "POST /api/v1/jobs plan=$PLAN&reason=test", "GET /api/v1/jobs/$PLAN", "GET /api/v1/jobs",
+		"POST /api/v1/jobs/$PLAN/cancel", "GET /api/v1/audit",
+		"GET /", "GET /events", "GET /event?id=e1", "GET /failures", "GET /consumers", "GET /deadletters?group=$NAME",
+		"GET /deadletter?group=$NAME&id=e2", "GET /actions/discard?status=DEAD,FAILED", "GET /jobs/$PLAN", "GET /audit",
+		"deadletters list --group $NAME", "deadletters show e2 --payload --group $NAME", "deadletters show missing --group $NAME",
+		"deadletters replay e2 --dry-run --group $NAME", "deadletters discard e3 --yes --group $NAME", "deadletters replay e2 --yes --group $NAME",
+		"inbox prune --group $NAME --older-than 720h",
+		func(v *visit) {
+			require.Zero(v.t, v.service.stop())
+			v.compare("the consumer's metrics", func() []string { return metricShapes(v.service.stdout.String()) })
+		},
+	}},
+	"retention": {"prune", everyDatabase, "", []any{
+		func(v *visit) { v.ownTable(); v.archivable(3) },
+		"prune", "prune --dry-run", "prune --yes", "archive restore archive --dry-run", "archive restore archive", "archive restore missing",
+	}},
+	"partitions": {"partitions list", everyServer, "", []any{
+		func(v *visit) {
+			v.set("retention.sent", "7d")
+			v.set("retention.mode", "partition")
+			v.expiredPartition()
+			v.insert(1, 1)
+		},
+		"partitions list", "partitions create --rotate", "partitions drop --dry-run", "partitions drop --yes",
+	}},
+	"log-only": {"source show", everyServer, onPostgres, []any{
+		func(v *visit) { v.useLogOnly(); v.ownTable() },
+		"source show", "run --until-drained",
+		func(v *visit) {
+			eventTable{rig: v.rig}.write("a dead!")
+			v.startRelay()
+			v.relay.awaitMetric("outbox_publish_failure_total.+ 1")
+			v.relay.awaitMetric("outbox_retained_log_bytes .+")
+		},
+		"GET /metrics", "GET /api/v1/overview",
+		func(v *visit) { require.Zero(v.t, v.relay.stop()) },
+		"status", "source show", "events list", "source drop --yes", "events discard e2 --reason test --yes", "connect-config",
+		"source reset --no-snapshot --dry-run", "source reset --no-snapshot --yes", "source drop --dry-run", "source drop --yes",
+	}},
+	"files": {"keys list", []string{onSQLite}, onSQLite, []any{
+		"keys create keys.json", "keys create keys.json", "keys add keys.json", "keys list keys.json", "keys promote keys.json $KEY",
+		func(v *visit) {
+			v.ownTable()
+			v.insert(1, 1)
+			v.orderSchema(`{"properties": {"n": {"type": "integer"}}}`)
+			require.NoError(v.t, os.Mkdir(filepath.Join(v.dir, "old"), 0o700))
+			require.NoError(v.t, os.WriteFile(filepath.Join(v.dir, "old/OrderCreated.json"), []byte(`{"properties": {"n": {"type": "string"}}}`), 0o600))
+		},
+		"catalog list", "catalog check --against old",
+	}},
+	"permissions": {"run", everyServer, "", []any{
+		func(v *visit) { v.ownTable(); v.restrictTo("SELECT") },
+		"status", "run --until-drained", "inbox prune --group $NAME --older-than 720h",
+	}},
+	"demo": {"demo", []string{onSQLite}, "", []any{"demo --orders 20"}},
+}
