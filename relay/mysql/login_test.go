@@ -14,6 +14,8 @@ import (
 	protocol "github.com/go-mysql-org/go-mysql/mysql"
 	mock "github.com/go-mysql-org/go-mysql/server"
 	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay"
 )
 
 // tokenServer requests the password in clear text, as IAM logins do, and answers every query with its version.
@@ -32,7 +34,7 @@ func (s *tokenServer) Authenticate(_ *mock.Conn, _ string, password []byte) erro
 }
 
 func (s *tokenServer) HandleQuery(string) (*protocol.Result, error) {
-	rows, err := protocol.BuildSimpleTextResultset([]string{"version"}, [][]any{{s.version}})
+	rows, err := protocol.BuildSimpleTextResultset(strings.Fields("version database user mode binlog format"), [][]any{{s.version, "shop", "app@%", "ANSI", 0, "ROW"}})
 	return protocol.NewResult(rows), err
 }
 
@@ -85,7 +87,10 @@ func TestOldServerIsRefusedByVersion(t *testing.T) {
 	t.Parallel()
 	for _, version := range []string{"5.7.44-log", "8.0.15", "10.5.27-MariaDB"} {
 		url, ca := (&tokenServer{version: version}).start(t)
-		_, err := OpenDB(t.Context(), url+"tls_ca="+ca)
+		db, err := OpenDB(t.Context(), url+"tls_ca="+ca)
+		require.NoError(t, err, "the inbox works on older servers")
+		require.NoError(t, db.Close())
+		_, err = Open(t.Context(), relay.StoreOptions{URL: url + "tls_ca=" + ca})
 		require.ErrorContains(t, err, version+" is too old")
 	}
 }

@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strings"
 	"time"
 
 	driver "github.com/go-sql-driver/mysql"
@@ -27,15 +26,9 @@ func OpenDB(ctx context.Context, url string) (*sql.DB, error) {
 	}
 	greet, cancel := greeting(ctx, config)
 	defer cancel()
-	var s server
-	if err := db.QueryRowContext(greet, "SELECT VERSION()").Scan(&s.version); err != nil {
+	if err := db.PingContext(greet); err != nil {
 		_ = db.Close()
 		return nil, unreached(ctx, err, config)
-	}
-	s.mariadb = strings.Contains(s.version, "MariaDB")
-	if err := s.checkVersion(); err != nil {
-		_ = db.Close()
-		return nil, err
 	}
 	return db, nil
 }

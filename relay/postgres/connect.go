@@ -95,13 +95,17 @@ func connConfig(o relay.StoreOptions) (*pgx.ConnConfig, error) {
 // probe connects once and finds out whether a pooler sits in between: then the process that answers is not
 // the one that the connection was opened to.
 func probe(ctx context.Context, config *pgx.ConnConfig, o relay.StoreOptions) (conn *pgx.Conn, pooled bool, err error) {
+	return probeWith(ctx, config, o, checkVersion)
+}
+
+func probeWith(ctx context.Context, config *pgx.ConnConfig, o relay.StoreOptions, accept func(*pgconn.PgConn) error) (conn *pgx.Conn, pooled bool, err error) {
 	config = config.Copy()
 	config.DefaultQueryExecMode = pgx.QueryExecModeExec
 	conn, err = pgx.ConnectConfig(ctx, config)
 	if err != nil {
 		return nil, false, unreached(ctx, config, err)
 	}
-	if err := checkVersion(conn.PgConn()); err != nil {
+	if err := accept(conn.PgConn()); err != nil {
 		_ = conn.Close(ctx)
 		return nil, false, err
 	}

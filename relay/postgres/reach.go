@@ -5,6 +5,7 @@ import (
 	"database/sql"
 
 	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/postrider/postrider/relay"
@@ -18,7 +19,7 @@ func OpenDB(ctx context.Context, url string) (*sql.DB, error) {
 	if err != nil {
 		return nil, err
 	}
-	conn, pooled, err := probe(ctx, config, o)
+	conn, pooled, err := probeWith(ctx, config, o, func(*pgconn.PgConn) error { return nil }) // the inbox works on older servers
 	if err != nil {
 		return nil, err
 	}

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"fmt"
 	"net"
 	"testing"
 
@@ -44,8 +45,9 @@ func TestOldServerIsRefusedByVersion(t *testing.T) {
 	url := "postgres://app@" + listener.Addr().String() + "/shop?sslmode=disable&connect_timeout=60"
 	_, storeErr := Open(t.Context(), relay.StoreOptions{URL: url})
 	_, dbErr := OpenDB(t.Context(), url)
+	require.NotContains(t, fmt.Sprint(dbErr), "too old", "the inbox works on older servers")
 	_, logErr := LogAccess(t.Context(), url)
-	for _, err := range []error{storeErr, dbErr, logErr} {
+	for _, err := range []error{storeErr, logErr} {
 		require.ErrorContains(t, err, "PostgreSQL 12.22 is too old")
 		require.Equal(t, relay.SetupUsage, relay.AsSetup(err).Kind)
 	}
