@@ -1,0 +1,55 @@
+package e2e
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestUpgrade_PublishesTheSameRecords(t *testing.T) {
+	for _, c := range []struct{ format, since, always string }{
+		{"{profile: postrider}", "run", onSQLite},
+		{"{envelope: json}", "run", ""},
+		{"{envelope: eventuate}", "connect-config", ""},
+		{"{profile: debezium}", "connect-config", ""},
+		{"{profile: cloudevents-binary}", "catalog list", ""},
+		{"{profile: cloudevents-structured}", "catalog list", ""},
+	} {
+		t.Run(c.format, func(t *testing.T) {
+			eachRelease(t, c.since, func(t *testing.T, rel *release) {
+				rel.on(t, everyDatabase, c.always, func(t *testing.T, r *rig) {
+					r.ownTable()
+					r.set("record", c.format)
+					const rows = `INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, message_key, payload, headers, created_at) VALUES
+						('e1', 'Order', 'a', 'Created', NULL, '{"n": 1.50, "text": "订单 <&>"}', '{"tenant": "é", "traceparent": "00-1-2-01"}', '2026-03-01 12:00:00'),
+						('e2', 'Order', 'b', 'Deleted', 'own key', NULL, NULL, '2026-03-01 12:00:01'),
+						('e3', 'Order', '订单', 'Created', NULL, '[]', '{}', '2026-03-01 12:00:02')`
+					r.exec(rows)
+					r.drainLog()
+					want := r.recordTexts()
+					require.Len(t, want, 3)
+					r.upgrade()
+					r.exec("DELETE FROM outbox_events")
+					r.exec(rows)
+					r.drainLog()
+					require.ElementsMatch(t, append(want, want...), r.recordTexts())
+				})
+			})
+		})
+	}
+}
+
+// recordTexts describes all that a consumer sees of each record, but for its offset and time.
+func (r *rig) recordTexts() (texts []string) {
+	for _, record := range r.records() {
+		var text strings.Builder
+		fmt.Fprintf(&text, "partition %d, key %q, value %q, tombstone %t", record.Partition, record.Key, record.Value, record.Value == nil)
+		for _, h := range record.Headers {
+			fmt.Fprintf(&text, ", %s: %q", h.Key, h.Value)
+		}
+		texts = append(texts, text.String())
+	}
+	return texts
+}
