@@ -173,6 +173,14 @@ func (rel *release) on(t *testing.T, servers []string, always string, f func(t *
 	}
 }
 
+// alwaysFor returns the servers of the default tier, given those for the newest release and those for the others.
+func (rel *release) alwaysFor(newest, older string) string {
+	if rel == releases[len(releases)-1] {
+		return newest
+	}
+	return older
+}
+
 // upgrade switches to the checkout's binary, which must give the same answers as the release to the given commands.
 // It may add fields.
 func (r *rig) upgrade(commands ...string) {

@@ -86,7 +86,7 @@ func TestUpgrade_ResumesOwnTable(t *testing.T) {
 		for claim, always := range map[string]string{"lanes": onPostgres, "single": "", "rows": ""} {
 			t.Run(claim, func(t *testing.T) {
 				t.Parallel()
-				rel.on(t, everyDatabase, always, func(t *testing.T, r *rig) {
+				rel.on(t, everyDatabase, rel.alwaysFor("", always), func(t *testing.T, r *rig) {
 					r.set("relay.claim", claim)
 					r.ownTable()
 					table := eventTable{rig: r}
@@ -113,7 +113,7 @@ type mappedKey struct {
 
 var mappedKeys = map[string]mappedKey{
 	"integer":    {postgres: "bigint", mysql: "BIGINT", sqlite: "INTEGER", value: "-%d"},
-	"text":       {postgres: "text", mysql: "VARCHAR(64)", sqlite: "TEXT", value: "'é, 100%% %d'", always: onSQLite},
+	"text":       {postgres: "text", mysql: "VARCHAR(64)", sqlite: "TEXT", value: "'é, 100%% %d'"},
 	"uuid":       {postgres: "uuid", mysql: "CHAR(36)", sqlite: "TEXT", value: "'0198c0de-0000-7000-8000-%012d'"},
 	"binary":     {mysql: "BINARY(16)", sqlite: "BLOB", value: "x'00ff%028d'"},
 	"bytea":      {postgres: "bytea", value: `'\x00ff%028d'`},
@@ -184,7 +184,7 @@ var logOnlyTables = map[string]struct {
 		r.ok("schema", "apply", "--partitioned")
 		return eventTable{rig: r}
 	}},
-	"mapped": {onMySQL, mappedKeys["uuid"].create},
+	"mapped": {"", mappedKeys["uuid"].create},
 }
 
 func (r *rig) useLogOnly() {

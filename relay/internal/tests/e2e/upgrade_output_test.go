@@ -23,7 +23,7 @@ func TestUpgrade_KeepsOutput(t *testing.T) {
 	for name, tour := range tours {
 		t.Run(name, func(t *testing.T) {
 			eachRelease(t, tour.since, func(t *testing.T, rel *release) {
-				rel.on(t, tour.servers, tour.always, func(t *testing.T, r *rig) {
+				rel.on(t, tour.servers, rel.alwaysFor(tour.always, ""), func(t *testing.T, r *rig) {
 					before := &visit{rig: r, from: rel}
 					before.take(tour)
 					now := &visit{rig: newRig(t, r.server), from: rel, shapes: before.shapes}

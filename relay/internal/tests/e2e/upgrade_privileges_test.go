@@ -67,7 +67,7 @@ func TestUpgrade_NeedsNoFurtherPrivileges(t *testing.T) {
 		grant         func(r *rig, account string) // before what the release's errors ask for
 	}{
 		"own table": {"run", "", own, nil},
-		"renamed column": {"run", onMySQL, func(r *rig) eventTable {
+		"renamed column": {"run", "", func(r *rig) eventTable {
 			r.legacyTable("id SERIAL, aggregate_type TEXT, event_type TEXT, topic TEXT, last_error TEXT, sent_at DATETIME, tries INT DEFAULT 0, " + legacyEvent + ", " + legacyState)
 			r.set("outbox.columns.retry_count", "tries")
 			return eventTable{rig: r}
@@ -87,7 +87,7 @@ func TestUpgrade_NeedsNoFurtherPrivileges(t *testing.T) {
 		}, func(r *rig, account string) {
 			r.grantAsDocumented(account, r.forDatabase("deploy/grants/*.sql"), r.forDatabase("docs/tailing-*.md"))
 		}},
-		"log-only": {"source show", onMariaDB + " " + onPostgres, logOnly, func(r *rig, account string) {
+		"log-only": {"source show", onMariaDB, logOnly, func(r *rig, account string) {
 			r.grant("SELECT", r.table, account)
 			r.grantAsDocumented(account, "docs/log-only.md", r.forDatabase("docs/tailing-*.md"))
 		}},

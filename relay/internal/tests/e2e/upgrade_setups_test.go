@@ -94,7 +94,7 @@ func TestSetup_UnreadableColumnIsNotSearchedForHistory(t *testing.T) {
 func TestSetup_SchemaApplyNeedsNoNewPrivileges(t *testing.T) {
 	for name, privileges := range map[string]string{"none on the companion": "", "only SELECT": "SELECT"} {
 		t.Run(name, func(t *testing.T) {
-			asInFirstRelease(t, everyServer, map[string]string{"": onPostgres, "SELECT": onMySQL}[privileges], func(t *testing.T, r *rig) {
+			asInFirstRelease(t, everyServer, map[string]string{"": onPostgres}[privileges], func(t *testing.T, r *rig) {
 				r.jobsTable()
 				r.ok("schema", "apply")
 				account := r.unprivilegedUser()
@@ -203,9 +203,9 @@ func TestSetup_ColumnNamesThatLookLikeExpressions(t *testing.T) {
 
 func TestSetup_ColumnFilledOnInsertIsNoHistory(t *testing.T) {
 	for name, c := range map[string]struct{ column, always string }{
-		"time":        {"published_at TIMESTAMP NULL DEFAULT CURRENT_TIMESTAMP", onPostgres + " " + onSQLite},
+		"time":        {"published_at TIMESTAMP NULL DEFAULT CURRENT_TIMESTAMP", onPostgres},
 		"mapped time": {"sent_at TIMESTAMP NOT NULL DEFAULT CURRENT_TIMESTAMP", ""},
-		"flag":        {"published BOOLEAN DEFAULT TRUE", onMySQL},
+		"flag":        {"published BOOLEAN DEFAULT TRUE", ""},
 		"status":      {"state VARCHAR(16) DEFAULT 'published'", onMariaDB},
 	} {
 		t.Run(name, func(t *testing.T) {

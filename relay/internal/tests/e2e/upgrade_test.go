@@ -51,14 +51,6 @@ func appendEvents(to, more map[string][]string) {
 	}
 }
 
-// alwaysFor returns the servers of the default tier, given those for the newest release and those for the others.
-func (rel *release) alwaysFor(newest, older string) string {
-	if rel == releases[len(releases)-1] {
-		return newest
-	}
-	return older
-}
-
 func TestUpgrade_FinishesAfterReleasedRelayIsKilled(t *testing.T) {
 	eachRelease(t, "run", func(t *testing.T, rel *release) {
 		rel.on(t, everyDatabase, rel.alwaysFor(onPostgres, onMySQL), func(t *testing.T, r *rig) {
@@ -91,7 +83,7 @@ func TestUpgrade_FinishesMappedTableAfterReleasedRelayIsKilled(t *testing.T) {
 
 func TestUpgrade_SharesLanesWithReleasedRelay(t *testing.T) {
 	eachRelease(t, "run", func(t *testing.T, rel *release) {
-		rel.on(t, everyDatabase, rel.alwaysFor(onMySQL, onPostgres), func(t *testing.T, r *rig) {
+		rel.on(t, everyDatabase, rel.alwaysFor(onMySQL, ""), func(t *testing.T, r *rig) {
 			want := crashReleased(r)
 			old := r.start("run", "--set", "relay.name=old")
 			r.upgrade()

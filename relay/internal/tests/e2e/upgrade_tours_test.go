@@ -17,7 +17,7 @@ type tour struct {
 }
 
 var tours = map[string]tour{
-	"polling": {"run", everyDatabase, onPostgres, []any{
+	"polling": {"run", everyDatabase, onSQLite, []any{
 		"version", "help", "completion bash", "config init", "config print", "config validate", "schema print",
 		"schema status", "status", "schema apply", "schema apply", "schema status",
 		"status --no-such-flag", "events show missing", "events retry missing", "status --database-url postgres://relay@$HANGUP/shop",
@@ -77,7 +77,7 @@ var tours = map[string]tour{
 		},
 		"partitions list", "partitions create --rotate", "partitions drop --dry-run", "partitions drop --yes",
 	}},
-	"log-only": {"source show", everyServer, onPostgres, []any{
+	"log-only": {"source show", everyServer, "", []any{
 		func(v *visit) { v.useLogOnly(); v.ownTable() },
 		"source show", "run --until-drained",
 		func(v *visit) {
@@ -91,7 +91,7 @@ var tours = map[string]tour{
 		"status", "source show", "events list", "source drop --yes", "events discard e2 --reason test --yes", "connect-config",
 		"source reset --no-snapshot --dry-run", "source reset --no-snapshot --yes", "source drop --dry-run", "source drop --yes",
 	}},
-	"files": {"keys list", []string{onSQLite}, onSQLite, []any{
+	"files": {"keys list", []string{onSQLite}, "", []any{
 		"keys create keys.json", "keys create keys.json", "keys add keys.json", "keys list keys.json", "keys promote keys.json $KEY",
 		func(v *visit) {
 			v.ownTable()
