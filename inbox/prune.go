@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/postrider/postrider/internal/cascade"
 )
 
 // PruneOptions say how old a note is when it goes, and at what pace.
@@ -31,6 +33,10 @@ type PruneOptions struct {
 
 	// Limit is how many notes one call deletes at most. Defaults to no limit but the context's.
 	Limit int64
+	// DryRun counts the rows that would be deleted and changes nothing.
+	DryRun bool
+	// AllowCascade prunes even if a foreign key or trigger deletes rows of other tables with the inbox rows.
+	AllowCascade bool
 }
 
 // Pruned is what a call of Prune did.
@@ -131,7 +137,34 @@ func (b *Inbox) pruner(db *sql.DB, options PruneOptions) (*pruner, error) {
 	return &pruner{Inbox: b, db: db, options: options, sql: statements}, err
 }
 
+// checkCascade keeps pruning from deleting the rows that refer to an inbox row.
+func (p *pruner) checkCascade(ctx context.Context) error {
+	if p.options.AllowCascade {
+		return nil
+	}
+	found, err := cascade.Find(ctx, cascade.On(p.db), p.table.dialect, p.table.name)
+	if found == "" {
+		return err
+	}
+	return fmt.Errorf("that would also delete rows of %s; declare the foreign key ON DELETE SET NULL to keep them, "+
+		"or set PruneOptions.AllowCascade to delete them too", found)
+}
+
+// count is the dry run of a walk up to end.
+func (p *pruner) count(ctx context.Context, end time.Time) error {
+	if err := p.db.QueryRowContext(ctx, p.sql.count, p.group, p.horizon.stamp(end)).Scan(&p.done.Notes); err != nil {
+		return fmt.Errorf("count old inbox rows: %w", err)
+	}
+	if p.done.Complete = p.options.Limit == 0 || p.done.Notes <= p.options.Limit; !p.done.Complete {
+		p.done.Notes = p.options.Limit
+	}
+	return nil
+}
+
 func (p *pruner) run(ctx context.Context) error {
+	if err := p.checkCascade(ctx); err != nil {
+		return err
+	}
 	var now, utc string // the clock that fills the column, and UTC
 	if err := p.db.QueryRowContext(ctx, p.sql.clocks).Scan(&now, &utc); err != nil {
 		return fmt.Errorf("read the database's clock: %w", err)
@@ -145,6 +178,13 @@ func (p *pruner) run(ctx context.Context) error {
 		return fmt.Errorf("read the database's clock: %w", err)
 	}
 	end, horizon := noted.Add(-p.options.OlderThan), utcNow.Add(-p.options.OlderThan)
+	if p.options.DryRun {
+		if err := p.count(ctx, end); err != nil {
+			return err
+		}
+		p.done.Horizon = horizon
+		return nil
+	}
 	if _, err := p.db.ExecContext(ctx, p.sql.raise, p.group, p.horizon.stamp(horizon)); err != nil {
 		return fmt.Errorf("record the horizon in %s: %w", p.horizon.name, err)
 	}

@@ -13,6 +13,7 @@ type pruneSQL struct {
 	reach   string // pruned_to, group
 	reached string // group; the row is there, the value may be null
 	oldest  string // group
+	count   string // group, until
 	remove  string // group, from, until, limit
 }
 
@@ -49,6 +50,7 @@ func (b *Inbox) postgresPrune(clock string) pruneSQL {
 		reach:   "UPDATE " + b.horizon.quoted + " SET pruned_to = $1::timestamptz WHERE consumer_group = $2",
 		reached: "SELECT " + text("pruned_to") + " FROM " + b.horizon.quoted + " WHERE consumer_group = $1",
 		oldest:  "SELECT " + text("min("+at+")") + " FROM " + table + " WHERE " + group + " = $1",
+		count:   "SELECT count(*) FROM " + table + " WHERE " + group + " = $1 AND " + at + " < $2::timestamptz",
 		remove: "DELETE FROM " + table + " WHERE " + group + " = $1 AND " + id + " = ANY (ARRAY(SELECT " + id + " FROM " + table +
 			" WHERE " + group + " = $1 AND " + at + " >= $2::timestamptz AND " + at + " < $3::timestamptz LIMIT $4))",
 	}
@@ -64,6 +66,7 @@ func (b *Inbox) sqlitePrune() pruneSQL {
 		reach:   "UPDATE " + b.horizon.quoted + " SET pruned_to = ? WHERE consumer_group = ?",
 		reached: "SELECT pruned_to FROM " + b.horizon.quoted + " WHERE consumer_group = ?",
 		oldest:  "SELECT min(" + at + ") FROM " + table + " WHERE " + group + " = ?",
+		count:   "SELECT count(*) FROM " + table + " WHERE " + group + " = ? AND " + at + " < ?",
 		// The plus keeps the planner from walking the group's whole share of the key.
 		remove: "DELETE FROM " + table + " WHERE " + group + " = ?1 AND " + id + " IN (SELECT " + id + " FROM " + table +
 			" WHERE +" + group + " = ?1 AND " + at + " >= ?2 AND " + at + " < ?3 LIMIT ?4)",
@@ -80,6 +83,7 @@ func (b *Inbox) mysqlPrune(clock string) pruneSQL {
 		reach:   "UPDATE " + b.horizon.quoted + " SET pruned_to = " + b.horizon.time("?") + " WHERE consumer_group = ?",
 		reached: "SELECT " + text("pruned_to") + " FROM " + b.horizon.quoted + " WHERE consumer_group = ?",
 		oldest:  "SELECT " + text("MIN("+at+")") + " FROM " + table + " WHERE " + group + " = ?",
+		count:   "SELECT count(*) FROM " + table + " WHERE " + group + " = ? AND " + at + " < " + b.horizon.time("?"),
 		// The order makes the optimiser walk the index of the time, not the group's whole share of the key.
 		remove: "DELETE FROM " + table + " WHERE " + group + " = ? AND " + at + " >= " + b.horizon.time("?") + " AND " + at + " < " +
 			b.horizon.time("?") + " ORDER BY " + at + " LIMIT ?",

@@ -19,6 +19,7 @@ const (
 // mayImport holds, for each package, the packages of the project it may import: those to its right in
 // ARCHITECTURE.md. A package that is missing here fails the test: it needs a place in the drawing.
 var mayImport = map[string][]string{
+	library + "/internal/cascade":           {library + "/outbox"},
 	library + "/internal/cloudevents":       {},
 	library + "/internal/copytopic":         {},
 	library + "/internal/jsonpath":          {},
@@ -26,7 +27,7 @@ var mayImport = map[string][]string{
 	library + "/outbox":                     {library + "/internal/sqlitebusy"},
 	library + "/outbox/outboxpgx":           {library + "/outbox"},
 	library + "/outbox/outboxtest":          {library + "/outbox"},
-	library + "/inbox":                      {library + "/outbox", library + "/internal/sqlitebusy"},
+	library + "/inbox":                      {library + "/internal/cascade", library + "/outbox", library + "/internal/sqlitebusy"},
 	library + "/inbox/inboxpgx":             {library + "/outbox", library + "/outbox/outboxpgx", library + "/inbox"},
 	library + "/inbox/consumer":             {library + "/internal/cloudevents", library + "/outbox", library + "/inbox", library + "/internal/copytopic"},
 	library + "/inbox/consumer/consumerpgx": {library + "/inbox/consumer"},
@@ -50,7 +51,7 @@ var mayImport = map[string][]string{
 	daemon + "/internal/dburl":    {},
 	daemon + "/internal/mapping":  {daemon, daemon + "/internal/duration", library + "/internal/jsonpath"},
 	daemon + "/internal/markerr":  {},
-	daemon + "/internal/sqlstore": {daemon + "/internal/preflight", daemon + "/internal/mapping", daemon, daemon + "/internal/markerr", library + "/outbox"},
+	daemon + "/internal/sqlstore": {library + "/internal/cascade", daemon + "/internal/preflight", daemon + "/internal/mapping", daemon, daemon + "/internal/markerr", library + "/outbox"},
 	daemon + "/internal/txnguard": {},
 	daemon + "/deadletters":       {daemon + "/internal/txnguard", daemon, library + "/inbox/consumer", daemon + "/internal/topicread", library + "/internal/copytopic"},
 	daemon + "/internal/position": {},
@@ -62,7 +63,7 @@ var mayImport = map[string][]string{
 	daemon + "/internal/retention/partition": {library + "/outbox", daemon},
 	daemon + "/internal/cdc":                 {daemon},
 	daemon + "/internal/cdc/logrelay":        {daemon, daemon + "/internal/cdc"},
-	daemon + "/internal/cdc/parked":          {daemon + "/internal/mapped", daemon + "/internal/mapping", daemon + "/internal/sqlstore", daemon + "/mysql", daemon + "/postgres", daemon, library + "/outbox"},
+	daemon + "/internal/cdc/parked":          {library + "/internal/cascade", daemon + "/internal/mapped", daemon + "/internal/mapping", daemon + "/internal/sqlstore", daemon + "/mysql", daemon + "/postgres", daemon, library + "/outbox"},
 	daemon + "/internal/cdc/tail":            {daemon},
 	daemon + "/internal/cdc/source":          {daemon, daemon + "/config", daemon + "/internal/cdc", daemon + "/internal/cdc/binlog", daemon + "/internal/cdc/pgwal"},
 	daemon + "/internal/archive":             {daemon, daemon + "/internal/sqlstore"},
@@ -71,7 +72,7 @@ var mayImport = map[string][]string{
 	daemon + "/internal/capacity":            {daemon + "/internal/duration", daemon + "/internal/retention/partition", daemon + "/internal/sqlstore"},
 	daemon + "/internal/tracing":             {daemon, daemon + "/internal/cdc"},
 	daemon + "/internal/preflight":           {daemon},
-	daemon + "/internal/ops/doctor":          {daemon + "/internal/encoder", daemon + "/internal/mapped", library + "/outbox", daemon, daemon + "/config", daemon + "/kafka", daemon + "/mysql", daemon + "/postgres", daemon + "/sqlite", daemon + "/internal/cdc", daemon + "/internal/cdc/parked", daemon + "/internal/cdc/source", daemon + "/internal/ops", daemon + "/internal/position", daemon + "/internal/preflight", daemon + "/internal/sqlstore"},
+	daemon + "/internal/ops/doctor":          {daemon + "/internal/retention", daemon + "/internal/encoder", daemon + "/internal/mapped", library + "/outbox", daemon, daemon + "/config", daemon + "/kafka", daemon + "/mysql", daemon + "/postgres", daemon + "/sqlite", daemon + "/internal/cdc", daemon + "/internal/cdc/parked", daemon + "/internal/cdc/source", daemon + "/internal/ops", daemon + "/internal/position", daemon + "/internal/preflight", daemon + "/internal/sqlstore"},
 	daemon + "/internal/ops/overview":        {daemon, daemon + "/api", daemon + "/config", daemon + "/kafka", daemon + "/internal/ops", daemon + "/internal/ops/doctor", daemon + "/internal/preflight", daemon + "/internal/topicread"},
 	daemon + "/internal/recordsize":          {daemon},
 	daemon + "/internal/ops/preview":         {daemon, daemon + "/app", daemon + "/config", daemon + "/kafka", daemon + "/internal/cdc", daemon + "/internal/cdc/parked", daemon + "/internal/cdc/source", daemon + "/internal/encoder", daemon + "/internal/recordsize", daemon + "/internal/sqlstore"},

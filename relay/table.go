@@ -25,6 +25,9 @@ type Table struct {
 	// EventIDPrefix is put before every event id, to keep the ids of different outboxes distinct.
 	EventIDPrefix string
 
+	// AllowCascade lets retention, AfterSend and Discard delete rows even if that deletes rows of other tables.
+	AllowCascade bool
+
 	// The remaining fields, like computed columns, take effect only in relays and stores opened by package app.
 
 	// OrderBy lists the columns that order the rows, separated by commas, or is "none".

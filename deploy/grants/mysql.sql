@@ -5,8 +5,9 @@ GRANT SELECT ON shop.postrider_schema TO postrider_relay;
 GRANT UPDATE (status, retry_count, next_retry_at, last_error, updated_at, sent_at, kafka_topic, kafka_partition, kafka_offset, padding)
     ON shop.outbox_events TO postrider_relay;
 
--- For retention or after_send: delete, add:
+-- For retention or after_send: delete, add these. REFERENCES shows the relay the foreign keys that would cascade a deletion.
 -- GRANT DELETE ON shop.outbox_events TO postrider_relay;
+-- GRANT REFERENCES ON shop.* TO postrider_relay;
 
 -- For the console with http.auth, add these. A replay adds a header; audit entries can be completed but not deleted.
 -- GRANT UPDATE (headers) ON shop.outbox_events TO postrider_relay;

@@ -252,8 +252,14 @@ func (a *app) once(ctx context.Context) error {
 	a.metrics.Watch(store, status, a.log)
 	a.server.Follow(status, "")
 	defer a.server.Follow(nil, "stopped")
+	running, halt := context.WithCancelCause(ctx)
+	defer halt(nil)
+	defer a.watchCascades(ctx, store, halt)()
 	a.o.Notify("READY=1")
-	return r.Run(ctx)
+	if err = r.Run(running); ctx.Err() == nil && running.Err() != nil {
+		return context.Cause(running)
+	}
+	return err
 }
 
 func (a *app) newRelay(o relay.Options) *relay.Relay {

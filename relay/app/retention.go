@@ -3,6 +3,7 @@ package app
 import (
 	"context"
 	"errors"
+	"log/slog"
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/ops"
@@ -42,6 +43,7 @@ type retentionJob struct {
 	pruner   *retention.Pruner
 	failure  string
 	loggedAt time.Time
+	deleted  bool // a pass has removed rows
 }
 
 // step makes one pass and returns the time until the next.
@@ -56,6 +58,7 @@ func (j *retentionJob) step(ctx context.Context) time.Duration {
 		}
 	}
 	result, err := j.pruner.Run(ctx, retention.Options{Background: true, Progress: j.metrics.Pruned})
+	j.logPruned(ctx, result.Rows)
 	if err != nil && !errors.Is(err, retention.ErrBusy) {
 		return j.failed(ctx, err)
 	}
@@ -64,13 +67,25 @@ func (j *retentionJob) step(ctx context.Context) time.Duration {
 		j.failure = ""
 		j.log.Info("retention recovered")
 	}
-	if result.Rows > 0 {
-		j.log.Debug("pruned expired rows", "rows", result.Rows)
-	}
 	if result.More {
 		return time.Second
 	}
 	return j.pruner.Interval()
+}
+
+// logPruned makes the first deletion visible at the default level: it may be years of history.
+func (j *retentionJob) logPruned(ctx context.Context, rows int64) {
+	if rows == 0 {
+		return
+	}
+	level := slog.LevelInfo
+	if j.deleted {
+		level = slog.LevelDebug
+	}
+	j.deleted = true
+	r := j.cfg.Retention
+	j.log.Log(ctx, level, "retention deleted expired rows", "rows", rows, "table", j.cfg.Outbox.Table,
+		"mode", r.Mode, "retention_sent", r.Sent.String(), "retention_dead", r.Dead.String())
 }
 
 func (j *retentionJob) failed(ctx context.Context, err error) time.Duration {

@@ -51,7 +51,11 @@ func openStore(ctx context.Context, cfg *config.Config, readOnly bool) (Store, e
 	if err != nil || readOnly {
 		return store, err
 	}
-	if err := parked.CheckReleased(ctx, store.(retention.Table).SQL()); err != nil {
+	table := store.(retention.Table).SQL()
+	if err = parked.CheckReleased(ctx, table); err == nil && cfg.Relay.AfterSend == "delete" {
+		err = table.CheckCascade(ctx)
+	}
+	if err != nil {
 		_ = store.Close()
 		return nil, err
 	}

@@ -53,6 +53,7 @@ type Outbox struct {
 	EventIDPrefix string
 	Where         relay.ColumnValues
 	OnSent        relay.ColumnValues
+	Cascade       string // "refuse" or "allow": whether deleting an outbox row may delete other rows
 }
 
 // Route sends the events it matches to a topic; the first match decides.
@@ -190,6 +191,7 @@ func Default() Config {
 		HTTP:      HTTP{Listen: "127.0.0.1:8080", Auth: Auth{Proxy: AuthProxy{UserHeader: "X-Forwarded-User", Viewers: "viewer", Operators: "operator"}}},
 		Log:       Log{Level: "info", Format: "auto"},
 	}
+	c.Outbox.Cascade = "refuse"
 	c.Outbox.startFrom(mapping.Presets[DefaultPreset])
 	return c
 }
@@ -223,6 +225,7 @@ func (c *Config) Table() relay.Table {
 		OrderBy:       c.Outbox.OrderBy,
 		Where:         c.Outbox.Where,
 		OnSent:        c.Outbox.OnSent,
+		AllowCascade:  c.Outbox.Cascade == "allow",
 	}
 }
 

@@ -1,6 +1,7 @@
 package config
 
 import (
+	"cmp"
 	"strings"
 	"time"
 )
@@ -22,6 +23,7 @@ func (c *checker) retention() {
 		}
 	}
 	c.choice("retention.mode", r.Mode, []string{"delete", "archive", "partition"})
+	c.choice("outbox.cascade", cmp.Or(c.Outbox.Cascade, "refuse"), []string{"refuse", "allow"})
 	within(c, "retention.batch", r.Batch, 1, 10_000)
 	switch {
 	case c.LogOnly() && (r.Mode == "archive" || r.Mode == "partition"):

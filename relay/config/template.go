@@ -31,6 +31,8 @@ var docs = map[string]string{
 	"outbox.event_id_prefix": "Text put before every event ID. Set it if the IDs are numbers, which other outboxes also use.",
 	"outbox.where":           "Relay only the rows with these values, such as {tenant: [eu, us], deleted_at: null}.",
 	"outbox.on_sent":         "Further columns to set when a row is marked as sent, such as {expires_at: now + 24h}.",
+	"outbox.cascade":         "refuse: delete no outbox row if a foreign key or trigger would delete other rows with it. allow: delete those too.",
+
 	"routes": "Topics for events whose row has none. The first matching route applies. For example:\n" +
 		"  - {match: {aggregate_type: Order}, topic: orders}\n" +
 		"  - {match: {event_type: UserDeleted}, topic: \"users-${event_type}\", key: \"${aggregate_id}\", partition: 0}",
@@ -82,7 +84,7 @@ var docs = map[string]string{
 	"relay.create_topics.partitions":         "Partitions of created topics. 0: create no topics. -1: the broker's default.",
 	"relay.create_topics.replication_factor": "Replicas of created topics; required with partitions. -1: the broker's default.",
 	"retention":                              "Removal of old rows by the relays and by postrider prune.",
-	"retention.sent":                         "How long a row is kept after it was sent, such as 7d. 0: forever.",
+	"retention.sent":                         "Deletes rows this long after they were sent, such as 7d, including those already in the table. 0: keep them.",
 	"retention.dead":                         "How long a dead or discarded row is kept. A row that blocks its key is never removed. 0: forever.",
 	"retention.mode":                         "delete: delete rows in batches. archive: write them to archive_dir first. partition: drop whole partitions.",
 	"retention.batch":                        "Maximum rows per delete, up to 10000.",
@@ -122,11 +124,7 @@ func Template(presetName string) (string, error) {
 		"database.url":            "postgres://app@localhost:5432/app",
 		"kafka.bootstrap.servers": "localhost:9092",
 		"outbox.preset":           presetName,
-		"retention.sent":          "7d",
 	}}
-	if presetName == debeziumPreset {
-		delete(t.set, "retention.sent") // the table has no time column
-	}
 	if presetName == "article-mysql" {
 		t.set["database.url"] = "mysql://app@localhost:3306/app"
 	}

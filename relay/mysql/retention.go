@@ -16,7 +16,7 @@ var standardStates = map[uint16]string{1142: "42501", 1217: "23503", 1451: "2350
 func (s *Store) SQL() *sqlstore.Admin {
 	a, l := s.admin(), s.layout()
 	id, _ := l.catalog.column(l.cols.ID)
-	a.Engine, a.ReusesIDs = "mysql", !id.autoIncrement // InnoDB's counter survives a restart
+	a.User, a.ReusesIDs = s.server.user, !id.autoIncrement // InnoDB's counter survives a restart
 	// With autocommit, a frozen process cannot keep row locks.
 	a.Exec = func(ctx context.Context, query string, args ...any) (n int64, err error) {
 		ctx, cancel := s.bound(ctx)

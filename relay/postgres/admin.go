@@ -66,6 +66,7 @@ func (s *Store) adminWith(sure *bool) *sqlstore.Admin {
 	l := s.layout
 	a := &sqlstore.Admin{
 		Dialect: l.dialect(), Columns: l.cols, SkipDead: l.onDead != relay.OnDeadHold,
+		Engine: "postgres", AllowCascade: s.options.Table.AllowCascade,
 		States: relay.States{New: l.new, Sending: l.sending, Sent: l.sent, Failed: l.failed, Dead: l.dead},
 		Query: func(ctx context.Context, query string, args ...any) (out []sqlstore.Row, err error) {
 			err = s.db.tx(ctx, stmt{sql: query, args: args, read: func(rows pgx.Rows) (err error) {

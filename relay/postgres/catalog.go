@@ -232,7 +232,7 @@ func missingTable(ctx context.Context, conn *pgx.Conn, name, quoted string) erro
 	parts, _ := outbox.SplitTable(name)
 	last := parts[len(parts)-1]
 	e := &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + quoted, Reason: "does not exist",
-		Fix: "run postrider schema apply\nor set outbox.table"}
+		Fix: "if it was renamed or has another name, set outbox.table\nfor a new outbox, run postrider schema apply"}
 	rows, err := conn.Query(ctx, `SELECT n.nspname || '.' || t.relname FROM pg_class t JOIN pg_namespace n ON n.oid = t.relnamespace
 		WHERE t.relkind IN ('r', 'p') AND n.nspname NOT IN ('pg_catalog', 'information_schema')
 			AND (lower(t.relname) = lower($1::text) OR t.relname ILIKE '%outbox%') AND t.relname <> 'outbox_cursor'

@@ -15,7 +15,7 @@ import (
 // SQL describes the table to the relay's retention code. It is not for use by applications.
 func (s *Store) SQL() *sqlstore.Admin {
 	a := s.admin()
-	a.Engine, a.Instant, a.ReusesIDs = "postgres", s.layout.instant, s.layout.catalog.sequence == nil
+	a.Instant, a.ReusesIDs = s.layout.instant, s.layout.catalog.sequence == nil
 	a.Decode, a.Encode = s.layout.rawEvent, s.layout.hexFilter
 	a.SQLState = func(err error) string {
 		var pg *pgconn.PgError

@@ -49,6 +49,7 @@ func (s *Store) admin() *sqlstore.Admin {
 	l := s.layout()
 	return &sqlstore.Admin{
 		Dialect: l.dialect(s.claimTimeout), Indexes: l.indexes(), Columns: l.cols, States: sqlstore.Literals(l.states, lit),
+		Engine: "sqlite", AllowCascade: s.options.Table.AllowCascade,
 		SkipDead: l.onDead == relay.OnDeadSkip, Remembered: s.parked.ByState(), Query: sqlstore.Querier(s.read, s.bound),
 		Exec: func(ctx context.Context, query string, args ...any) (int64, error) {
 			rows, err := sqlstore.Querier(s.write, s.bound)(ctx, query+" RETURNING 1", args...)

@@ -120,7 +120,7 @@ func missingTable(name string, near []string) error {
 		reason += " (the file has no tables)"
 	}
 	return &relay.SetupError{Kind: relay.SetupNotFound, Thing: fmt.Sprintf("table %q", name), Reason: reason,
-		Fix: "run postrider schema apply\nor set outbox.table"}
+		Fix: "if it was renamed or has another name, set outbox.table\nfor a new outbox, run postrider schema apply"}
 }
 
 func (l *layout) resolve(want relay.Columns) error {

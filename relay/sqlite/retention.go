@@ -17,7 +17,7 @@ var autoincrementKey = regexp.MustCompile(`(?i)\bPRIMARY\s+KEY\s+AUTOINCREMENT\b
 // SQL describes the table to the relay's retention code. It is not for use by applications.
 func (s *Store) SQL() *sqlstore.Admin {
 	a := s.admin()
-	a.Engine, a.ReusesIDs = "sqlite", !autoincrementKey.MatchString(s.layout().catalog.create)
+	a.ReusesIDs = !autoincrementKey.MatchString(s.layout().catalog.create)
 	a.SQLState = func(error) string { return "" }
 	a.Exec = func(ctx context.Context, query string, args ...any) (int64, error) {
 		ctx, cancel := s.bound(ctx)
@@ -80,8 +80,11 @@ func (s *Store) LockRetention(ctx context.Context) (*sqlstore.Lock, error) {
 	}, nil
 }
 
-// checkUnreferenced prevents orphans: the relay's connections do not enforce foreign keys.
+// checkUnreferenced prevents orphans: the relay enforces foreign keys only if it may cascade.
 func (s *Store) checkUnreferenced(ctx context.Context) error {
+	if s.options.Table.AllowCascade {
+		return nil
+	}
 	var child string
 	err := s.read.QueryRowContext(ctx, `SELECT m.name FROM sqlite_schema m, pragma_foreign_key_list(m.name) k
 		WHERE m.type = 'table' AND k."table" = ? COLLATE NOCASE`, s.layout().catalog.name).Scan(&child)
@@ -91,5 +94,6 @@ func (s *Store) checkUnreferenced(ctx context.Context) error {
 		return err
 	}
 	return &relay.SetupError{Kind: relay.SetupConflict, Thing: "table " + s.layout().table,
-		Reason: fmt.Sprintf("cannot delete expired rows: table %q references it", child), Fix: "drop the foreign key"}
+		Reason: fmt.Sprintf("cannot delete expired rows: table %q references it", child), Fix: "to keep all rows, turn retention off\n" +
+			"or set outbox.cascade: allow to apply the foreign key's ON DELETE action; with CASCADE, that deletes the referencing rows"}
 }

@@ -100,7 +100,11 @@ func (s *Store) open(ctx context.Context, look inspection) error {
 		return err
 	}
 	var err error
-	if s.write, err = sql.Open(laneDriver(), s.loc.dsn(s.loc.path, "rw", s.loc.busyTimeout)); err != nil {
+	write := s.loc.dsn(s.loc.path, "rw", s.loc.busyTimeout)
+	if s.options.Table.AllowCascade {
+		write += "&_pragma=foreign_keys(1)"
+	}
+	if s.write, err = sql.Open(laneDriver(), write); err != nil {
 		return err
 	}
 	s.write.SetMaxOpenConns(1)

@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"strings"
@@ -34,6 +35,7 @@ func inboxCommand(c *cli) *cobra.Command {
 type inboxPrune struct {
 	group   string
 	topics  []string
+	yes     bool
 	options inbox.PruneOptions
 }
 
@@ -45,7 +47,7 @@ func inboxPruneCommand(c *cli) *cobra.Command {
 		Long: "Delete a group's old inbox_events rows in batches. Age is measured by the database's clock.\n" +
 			"The inbox then rejects records older than the cutoff, because it can no longer deduplicate them.\n" +
 			"With --topics, --older-than must be at least the topics' retention plus --replay.",
-		Example: "  postrider inbox prune --group inventory --older-than 30d --topics Order-events --replay 7d -c postrider.yaml\n" +
+		Example: "  postrider inbox prune --group inventory --older-than 30d --topics Order-events --replay 7d --dry-run -c postrider.yaml\n" +
 			"  postrider inbox prune --group inventory --older-than 30d --database-url sqlite:inventory.db --limit 100000",
 		Args: args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return p.run(cmd.Context(), c) },
@@ -57,6 +59,9 @@ func inboxPruneCommand(c *cli) *cobra.Command {
 	fl.Var(duration.NewValue(&p.options.LongestReplay, 0), "replay", "how long past topic retention a record may be replayed")
 	fl.IntVar(&p.options.Batch, "batch", 1000, "maximum rows per DELETE statement")
 	fl.Int64Var(&p.options.Limit, "limit", 0, "maximum rows to delete (default no limit)")
+	fl.BoolVar(&p.options.DryRun, "dry-run", false, dryRunUsage)
+	fl.BoolVar(&p.yes, "yes", false, "do not ask for confirmation at a terminal")
+	fl.BoolVar(&p.options.AllowCascade, "allow-cascade", false, "also delete the rows that a foreign key or trigger deletes with inbox rows")
 	return cmd
 }
 
@@ -99,19 +104,50 @@ func (p *inboxPrune) run(ctx context.Context, c *cli) error {
 	if err := box.Check(ctx, db); err != nil {
 		return because(ctx, unusable(err))
 	}
+	if err := p.confirm(ctx, c, box, db); err != nil {
+		return pruneFailure(ctx, err)
+	}
 	pruned, err := box.Prune(ctx, db, p.options)
 	if pruned.Horizon.IsZero() {
-		return because(ctx, err)
+		return pruneFailure(ctx, err)
 	}
-	result := map[string]any{"group": p.group, "notes": pruned.Notes, "horizon": pruned.Horizon.Format(time.RFC3339), "complete": pruned.Complete}
+	deleted, rejected := "deleted", "older records are now rejected"
+	if p.options.DryRun {
+		deleted, rejected = "would delete", "older records would be rejected"
+	}
+	result := map[string]any{"group": p.group, "notes": pruned.Notes, "horizon": pruned.Horizon.Format(time.RFC3339), "complete": pruned.Complete,
+		"dry_run": p.options.DryRun}
 	printing := c.print(result, func(t *table) {
-		t.row("deleted", pruned.Notes, "inbox rows of group "+p.group)
-		t.row("horizon", pruned.Horizon.Format(time.RFC3339), "older records are now rejected")
+		t.row(deleted, pruned.Notes, "inbox rows of group "+p.group)
+		t.row("horizon", pruned.Horizon.Format(time.RFC3339), rejected)
 	})
-	if err == nil && !pruned.Complete {
+	if err == nil && !pruned.Complete && !p.options.DryRun {
 		c.talk("old rows remain; run the command again")
 	}
 	return errors.Join(because(ctx, err), printing)
+}
+
+// confirm asks only at a terminal: scripts run the command without --yes.
+func (p *inboxPrune) confirm(ctx context.Context, c *cli, box *inbox.Inbox, db *sql.DB) error {
+	if p.yes || p.options.DryRun || !isTerminal(c.in) {
+		return nil
+	}
+	preview := p.options
+	preview.DryRun = true
+	found, err := box.Prune(ctx, db, preview)
+	if err != nil {
+		return err
+	}
+	return c.confirm(ctx, "delete "+number(int(found.Notes), "inbox row")+" of group "+p.group)
+}
+
+// pruneFailure replaces the library's advice for Go callers.
+func pruneFailure(ctx context.Context, err error) error {
+	if text, _, cascades := strings.Cut(err.Error(), "; declare the foreign key"); cascades {
+		return &relay.SetupError{Kind: relay.SetupConflict, Thing: "inbox", Reason: text, Err: err,
+			Fix: "to keep those rows, declare the foreign key ON DELETE SET NULL\nto delete them too, add --allow-cascade"}
+	}
+	return because(ctx, err)
 }
 
 // unusable says what a person does about the inbox's tables, if err does not yet.

@@ -98,7 +98,7 @@ func partitionsDrop(c *cli) *cobra.Command {
 	cmd.RunE = c.partitionsRunE(func(ctx context.Context, cfg *config.Config, store retention.Table) error {
 		policy := retention.Policy{Sent: cfg.Retention.Sent, Dead: cfg.Retention.Dead}
 		if policy.Sent == 0 {
-			return &usageError{thing: "retention.sent", reason: "is not set", next: "set it, for example with --set retention.sent=7d"}
+			return &usageError{thing: "retention.sent", reason: "is not set", next: "set it; to list what a week's retention would drop, add --dry-run --set retention.sent=7d"}
 		}
 		o, err := retention.PartitionOptions(ctx, store, policy, *dryRun || !*yes)
 		if err != nil {

@@ -38,11 +38,14 @@ func pruneCommand(c *cli) *cobra.Command {
 
 func (c *cli) pruneOutbox(ctx context.Context, cfg *config.Config, store app.Store, dryRun, confirmed bool) error {
 	if cfg.Retention.Sent == 0 && cfg.Retention.Dead == 0 {
-		return &usageError{thing: "retention", reason: "is not configured", next: "set retention.sent or retention.dead, for example with --set retention.sent=7d"}
+		return &usageError{thing: "retention", reason: "is not configured", next: "set retention.sent or retention.dead; to count what a week's retention would delete, add --dry-run --set retention.sent=7d"}
 	}
 	pruner, err := ops.NewPruner(ctx, cfg, store, c.logger(cfg), false)
 	if err != nil {
 		return err
+	}
+	if warning := pruner.Table.SQL().HiddenCascades(ctx); warning != "" {
+		c.talk("warning: %s", warning)
 	}
 	action, outcome := "delete", "deleted"
 	if cfg.Retention.Mode == "archive" {

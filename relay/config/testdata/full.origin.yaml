@@ -46,6 +46,7 @@ outbox:
   event_id_prefix: ""                             # default
   where: {}                                       # default
   on_sent: {}                                     # preset article-mysql
+  cascade: refuse                                 # default
 routes:                                           # f.yaml:17:3
   - {match: {aggregate_type: Order}, topic: orders}
   - {match: {event_type: UserDeleted}, topic: "users-${event_type}", key: "${aggregate_id}", partition: 0}

@@ -46,6 +46,7 @@ outbox:
   event_id_prefix: ""
   where: {}
   on_sent: {}
+  cascade: refuse
 routes:
   - {match: {aggregate_type: Order}, topic: orders}
   - {match: {event_type: UserDeleted}, topic: "users-${event_type}", key: "${aggregate_id}", partition: 0}

@@ -69,6 +69,8 @@ outbox:
   #where: {}
   # Further columns to set when a row is marked as sent, such as {expires_at: now + 24h}.
   #on_sent: {}
+  # refuse: delete no outbox row if a foreign key or trigger would delete other rows with it. allow: delete those too.
+  #cascade: refuse
 
 # Topics for events whose row has none. The first matching route applies. For example:
 #   - {match: {aggregate_type: Order}, topic: orders}
@@ -185,7 +187,7 @@ relay:
 
 # Removal of old rows by the relays and by postrider prune.
 retention:
-  # How long a row is kept after it was sent, such as 7d. 0: forever.
+  # Deletes rows this long after they were sent, such as 7d, including those already in the table. 0: keep them.
   #sent: 0s
   # How long a dead or discarded row is kept. A row that blocks its key is never removed. 0: forever.
   #dead: 0s

@@ -82,7 +82,7 @@ func (s *Store) SQL() *sqlstore.Admin {
 		},
 		Indexes: sqlstore.Indexes{NewSource: table, RareSource: table},
 		Columns: s.m.Columns, States: relay.States{Sent: s.statusValue(s.states.Sent)}, SkipDead: s.options.OnDead == relay.OnDeadSkip,
-		Engine: db.Engine, Query: db.Query, Exec: db.Exec, SQLState: db.SQLState, Mapped: adminTable{s},
+		Engine: db.Engine, User: db.User, AllowCascade: db.AllowCascade, Query: db.Query, Exec: db.Exec, SQLState: db.SQLState, Mapped: adminTable{s},
 		// A reused row id matters only if it would repeat an event id.
 		ReusesIDs: s.Engine == outbox.SQLite && db.ReusesIDs && s.integerID() && !s.separateEventID(),
 	}

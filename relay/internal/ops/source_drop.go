@@ -99,6 +99,9 @@ func (s *logSource) planDrop(ctx context.Context, store parked.Store, deletes bo
 		return err
 	}
 	table, err := s.table.Source(ctx)
+	if err == nil && deletes {
+		err = table.CheckCascade(ctx)
+	}
 	if err != nil {
 		return err
 	}

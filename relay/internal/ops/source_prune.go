@@ -52,6 +52,9 @@ func (s *logSource) prune(ctx context.Context, dryRun, background bool) (rows in
 			Reason: "has no time column to apply retention.sent to, so only parked events are pruned",
 			Fix:    "set outbox.columns.created_at to a timestamp column\nor delete each row in the transaction that inserts it"}
 	}
+	if err := table.CheckCascade(ctx); err != nil {
+		return 0, err
+	}
 	sel.OlderThan = s.cfg.Retention.Sent
 	began, timeUp := time.Now(), errors.New("time is up")
 	err = eachPage(ctx, table, sel, func(ids []any) error {

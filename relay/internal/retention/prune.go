@@ -66,6 +66,9 @@ func (r *pass) run(ctx context.Context) (err error) {
 
 func (r *pass) prune(ctx context.Context) (err error) {
 	r.began = time.Now()
+	if err := r.admin.CheckCascade(ctx); err != nil {
+		return err
+	}
 	if r.expiry, err = r.admin.Expiry(ctx, r.Policy); err != nil {
 		return err
 	}

@@ -59,6 +59,11 @@ func New(ctx context.Context, cfg *config.Config, store any, log *slog.Logger) (
 	return p, nil
 }
 
+// Deletes reports whether relays with this configuration delete outbox rows.
+func Deletes(cfg *config.Config) bool {
+	return cfg.Relay.AfterSend == "delete" || cfg.Retention.Sent > 0 || cfg.Retention.Dead > 0
+}
+
 // Idle reports whether a pass would have nothing to do.
 func (p *Pruner) Idle() bool { return p.Policy == Policy{} && p.Upkeep == nil }
 

@@ -40,6 +40,9 @@ func (a *Admin) Discard(ctx context.Context, f relay.Filter, reason string, dryR
 		}, dryRun)
 	}
 	if a.Columns.LastError == "" {
+		if err := a.CheckCascade(ctx); err != nil {
+			return 0, 0, err
+		}
 		return a.change(ctx, f, states, a.execute("DELETE FROM "+a.Table), dryRun)
 	}
 	set := a.Quote(a.Columns.LastError) + " = " + a.PrependError(DiscardedPrefix+" "+reason)

@@ -23,8 +23,11 @@ type Admin struct {
 	Query func(ctx context.Context, query string, args ...any) ([]Row, error)
 	Exec  func(ctx context.Context, query string, args ...any) (int64, error)
 
+	Engine       string // "postgres", "mysql" or "sqlite"
+	AllowCascade bool
+
 	// Only retention uses this group, and only a store's SQL method sets it.
-	Engine    string                     // "postgres", "mysql" or "sqlite"
+	User      string                     // MySQL: quoted for GRANT
 	ReusesIDs bool                       // deleting the last row may make its id available again
 	Instant   func(column string) string // PostgreSQL: the column as timestamptz, which compares faster than Micros
 	SQLState  func(error) string

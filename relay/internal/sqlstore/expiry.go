@@ -227,7 +227,8 @@ func (e Expiry) delete(ctx context.Context, statement string, args []any) (int64
 	case "42501":
 		refused.Kind, refused.Fix = relay.SetupPermission, "GRANT DELETE ON "+e.a.Name+" to this user"
 	case "23503", "23001":
-		refused.Kind, refused.Fix = relay.SetupConflict, "drop the foreign key, or declare it ON DELETE CASCADE or SET NULL"
+		refused.Kind, refused.Fix = relay.SetupConflict, "to keep the referenced events, turn retention off or raise retention.sent\n"+
+			"to delete them and keep the referencing rows, declare the foreign key ON DELETE SET NULL"
 	default:
 		return 0, during("delete expired rows", err)
 	}

@@ -6,8 +6,8 @@
 # - Exactly once: each batch is a Kafka transaction. Needs Kafka 3.7+ and consumers that read committed records only,
 #   as those of this example do. On an older cluster write delivery: at-least-once.
 # - Larger batches, and two of them on their way at once (flows).
-# - A partitioned outbox: relays start a partition each day and drop it a week later (docs/partitions.md). On SQLite, or
-#   with a table from an earlier stage, `orders all` switches to mode: delete.
+# - A partitioned outbox: relays start a partition each day, and drop old ones once you set retention.sent
+#   (docs/partitions.md). On SQLite, or with a table from an earlier stage, `orders all` switches to mode: delete.
 # - Log tailing: each commit wakes the relay (docs/tailing.md). Without access to the log it warns and polls. On SQLite,
 #   `orders all` switches to source: poll.
 
@@ -31,5 +31,6 @@ relay:
 
 retention:
   mode: partition
-  sent: 7d
-  dead: 30d
+  # Nothing is deleted until you set these.
+  #sent: 7d
+  #dead: 30d

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/cascade"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/mapping"
@@ -156,9 +157,25 @@ func (s *Source) bindText(p *params, column, text string) string {
 	return p.bind(text)
 }
 
+// Count returns how many of the first rows of the table are in the selection.
+func (s *Source) Count(ctx context.Context, sel Selection, rows int) (n int, err error) {
+	p := params{dialect: s.t.dialect}
+	query := fmt.Sprintf("SELECT count(selected) FROM (SELECT CASE WHEN %s THEN 1 END AS selected FROM %s LIMIT %d) sample", s.where(&p, sel), s.name, rows)
+	err = s.within(ctx, "SELECT", func(ctx context.Context, tx *sql.Tx) error { return tx.QueryRowContext(ctx, query, p.args...).Scan(&n) })
+	return n, err
+}
+
 // CanMark reports whether MarkSent has a column to write.
 func (s *Source) CanMark() bool {
 	return s.Marker == mapping.ByStatus && s.Table.States.Sent != "" || s.Marker == mapping.ByNullTime && s.isTime(s.Columns.SentAt)
+}
+
+// CheckCascade must pass before Delete is called.
+func (s *Source) CheckCascade(ctx context.Context) error {
+	if s.Table.AllowCascade {
+		return nil
+	}
+	return sqlstore.RefuseCascade(ctx, cascade.On(s.t.db), s.t.dialect, s.name)
 }
 
 // Delete removes the rows that are still in the selection.

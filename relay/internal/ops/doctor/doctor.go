@@ -98,8 +98,10 @@ func (d *doctor) outbox(ctx context.Context) {
 	d.check(ctx, "events.stalled", d.backlog)
 	d.check(ctx, "events.abandoned", d.abandoned)
 	d.check(ctx, "events.unknown-status", d.unknownStatus)
+	d.check(ctx, "table.cascade", d.cascade)
 	if d.Config.LogOnly() {
-		d.Skip("in log-only mode, only parked events are inspected", "table.time-zone", "events.postponed", "duplicates.event-id", "order.*", "outbox.*")
+		d.check(ctx, "outbox.growing", d.logOnlyGrowth)
+		d.Skip("in log-only mode, only parked events are inspected", "table.time-zone", "events.postponed", "duplicates.event-id", "order.*")
 		return
 	}
 	d.tableWarnings()

@@ -7,11 +7,18 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/cdc/parked"
+	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/retention"
 )
 
 const (
 	manyRows   = 100 // fewer old rows are not worth a finding
 	largeTable = 1 << 30
+
+	fixGrowth = "count the rows that a week's retention would delete: postrider prune --dry-run --set retention.sent=7d\n" +
+		"to delete them permanently, set retention.sent; retention.mode: archive saves them to files first\n" +
+		"to keep them, add --ignore outbox.growing"
 )
 
 func (d *doctor) growth(ctx context.Context) error {
@@ -28,10 +35,10 @@ func (d *doctor) growth(ctx context.Context) error {
 		return err
 	}
 	keep := d.Config.Retention.Sent
-	limit, policy, fix := keep+day, keep.String(), "run a pass and check its errors: postrider prune"
+	limit, policy, fix := keep+day, keep.String(), "see what a pass would delete, or why it fails: postrider prune --dry-run"
 	switch {
 	case keep == 0:
-		limit, policy, fix = 30*day, "not set", "set retention.sent: 7d\nrestart the relays, or run: postrider prune"
+		limit, policy, fix = 30*day, "not set", fixGrowth
 		if size > largeTable && d.dialect != outbox.SQLite { // SQLite measures the whole file
 			limit = 0
 		}
@@ -57,4 +64,40 @@ func (d *doctor) growth(ctx context.Context) error {
 		d.Add("outbox.growing", fmt.Sprintf("%d of the oldest %d rows were sent%s; the size is %d MiB and retention.sent is %s", old, len(oldest), age, size>>20, policy), fix)
 	}
 	return nil
+}
+
+// logOnlyGrowth goes by creation time, since no row is marked as sent.
+func (d *doctor) logOnlyGrowth(ctx context.Context) error {
+	table, err := ops.OpenParked(ctx, d.Config)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = table.Close() }()
+	source, err := table.Source(ctx)
+	if err != nil || !source.HasTime() || d.Config.Retention.Sent > 0 {
+		d.Skip("in log-only mode, this needs a readable created_at column and applies only without retention.sent", "outbox.growing")
+		return nil
+	}
+	old, err := source.Count(ctx, parked.Selection{OlderThan: 30 * day, WithSent: true}, sampleRows)
+	if old >= manyRows {
+		d.Add("outbox.growing", fmt.Sprintf("%d of %d sampled rows are more than 30d old, and retention.sent is not set", old, sampleRows),
+			"count the rows that a week's retention would delete: postrider prune --dry-run --set retention.sent=7d\n"+
+				"to delete them permanently, including any that the first start skipped, set retention.sent\nto keep them, add --ignore outbox.growing")
+	}
+	return err
+}
+
+// cascade finds what would keep the configured deletions from running.
+func (d *doctor) cascade(ctx context.Context) error {
+	if !retention.Deletes(d.Config) {
+		return nil
+	}
+	table := d.store.SQL()
+	if warning := table.HiddenCascades(ctx); warning != "" {
+		d.Skip(warning, "table.cascade")
+	}
+	if d.Config.LogOnly() { // the store is the parked table
+		table.Name, _ = d.dialect.QuoteTable(d.Config.Outbox.Table) // the configuration check has parsed it
+	}
+	return table.CheckCascade(ctx)
 }

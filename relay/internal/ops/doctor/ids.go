@@ -18,6 +18,7 @@ var causes = map[string]string{
 	"table.states":              "the status column does not fit outbox.states",
 	"table.row-security":        "row security hides events or prevents marks",
 	"table.mode":                "the table does not support the configured mode",
+	"table.cascade":             "deleting outbox rows would delete other rows",
 	"table.ids":                 "rows cannot be read in insertion order",
 	"table.id-range":            "inserts will fail when the ids run out",
 	"table.index":               "the table lacks an index that the relay needs",

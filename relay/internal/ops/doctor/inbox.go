@@ -49,14 +49,16 @@ func (d *doctor) inbox(ctx context.Context) error {
 	}
 	if keys == 0 {
 		d.Add("duplicates.inbox-key", "no unique index of inbox_events includes event_id",
-			"delete any repeated rows, then run: CREATE UNIQUE INDEX inbox_events_key ON inbox_events (consumer_group, event_id)")
+			"keep one row of each repeated event, so that it still counts as applied, then run: CREATE UNIQUE INDEX inbox_events_key ON inbox_events (consumer_group, event_id)")
 	}
 	rows, err := d.query(ctx, fmt.Sprintf(`SELECT consumer_group, count(*) FROM (SELECT consumer_group, processed_at FROM inbox_events %s LIMIT %d) e
 		WHERE processed_at < %s AND consumer_group NOT IN (SELECT consumer_group FROM inbox_horizon WHERE updated_at > %s)
 		GROUP BY consumer_group HAVING count(*) >= %d ORDER BY 1`, q.order, 10*sampleRows, fmt.Sprintf(q.daysAgo, 30), fmt.Sprintf(q.daysAgo, 8), manyRows))
 	for _, r := range rows {
 		d.Add("inbox.growing", fmt.Sprintf("group %q has at least %s rows older than 30 days and was not pruned in the past week", r[0].String, r[1].String),
-			"run daily, with an age above the topics' retention: postrider inbox prune --older-than 30d --group '"+strings.ReplaceAll(r[0].String, "'", `'\''`)+"'")
+			"count what pruning would delete, with TOPICS replaced by those that the group reads: "+
+				"postrider inbox prune --dry-run --older-than 30d --topics TOPICS --group '"+strings.ReplaceAll(r[0].String, "'", `'\''`)+"'\n"+
+				"run it daily with --yes instead of --dry-run to delete those rows; the inbox then rejects older records")
 	}
 	return err
 }

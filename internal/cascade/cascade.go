@@ -1,0 +1,99 @@
+// Package cascade finds the rows that a DELETE would remove besides those that it names.
+package cascade
+
+import (
+	"context"
+	"database/sql"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/postrider/postrider/outbox"
+)
+
+// Query runs a statement and returns its only column.
+type Query func(ctx context.Context, query string, args ...any) ([]string, error)
+
+// On returns the Query of a database/sql pool.
+func On(db *sql.DB) Query {
+	return func(ctx context.Context, query string, args ...any) (values []string, err error) {
+		rows, err := db.QueryContext(ctx, query, args...)
+		if err != nil {
+			return nil, err
+		}
+		defer rows.Close()
+		for rows.Next() {
+			var v string
+			if err := rows.Scan(&v); err != nil {
+				return nil, err
+			}
+			values = append(values, v)
+		}
+		return values, rows.Err()
+	}
+}
+
+// A DELETE also applies to partitions and inheritance children, which have keys and triggers of their own.
+const postgresTree = `WITH RECURSIVE tree(oid) AS (
+	SELECT to_regclass($1::text)::oid UNION SELECT inhrelid FROM pg_inherits JOIN tree ON inhparent = tree.oid) `
+
+// statements lists the tables with a cascading foreign key, and the source of what runs on a DELETE.
+func statements(d outbox.Dialect, table string) (keys, triggers string, args []any, err error) {
+	parts, err := outbox.SplitTable(table)
+	if err != nil {
+		return "", "", nil, err
+	}
+	name := parts[len(parts)-1]
+	switch d {
+	case outbox.Postgres:
+		quoted, err := d.QuoteTable(table)
+		return postgresTree + `SELECT DISTINCT coalesce(pg_partition_root(conrelid), conrelid::regclass)::text FROM pg_constraint
+				WHERE contype = 'f' AND confdeltype = 'c' AND confrelid IN (TABLE tree) ORDER BY 1`,
+			postgresTree + `SELECT prosrc FROM pg_trigger JOIN pg_proc p ON p.oid = tgfoid
+				WHERE tgrelid IN (TABLE tree) AND tgtype & 8 <> 0 AND tgenabled IN ('O', 'A') AND NOT tgisinternal
+				UNION SELECT pg_get_ruledef(oid) FROM pg_rewrite WHERE ev_class IN (TABLE tree) AND ev_type = '4'`,
+			[]any{quoted}, err
+	case outbox.SQLite:
+		return `SELECT DISTINCT m.name FROM sqlite_schema m, pragma_foreign_key_list(m.name) k
+				WHERE m.type = 'table' AND k."table" = ? COLLATE NOCASE AND k.on_delete = 'CASCADE' ORDER BY 1`,
+			`SELECT sql FROM sqlite_schema WHERE type = 'trigger' AND tbl_name = ? COLLATE NOCASE
+				AND replace(replace(replace(replace(sql, char(9), ''), char(10), ''), char(13), ''), ' ', '') LIKE '%DELETEON%'`,
+			[]any{name}, nil
+	}
+	schema := strings.Join(parts[:len(parts)-1], "")
+	return `SELECT DISTINCT CONCAT(constraint_schema, '.', table_name) FROM information_schema.referential_constraints
+			WHERE unique_constraint_schema = COALESCE(NULLIF(?, ''), DATABASE()) AND referenced_table_name = ? AND delete_rule = 'CASCADE' ORDER BY 1`,
+		`SELECT COALESCE(action_statement, '') FROM information_schema.triggers
+			WHERE event_object_schema = COALESCE(NULLIF(?, ''), DATABASE()) AND event_object_table = ? AND event_manipulation = 'DELETE'`,
+		[]any{schema, name}, nil
+}
+
+var deleteStatement = regexp.MustCompile("(?i)\\b(?:DELETE\\s+(?:\\w+\\s+)?FROM|TRUNCATE\\s+TABLE)\\s+(?:ONLY\\s+)?([\\pL\\pN_$.\"`]*)")
+
+// Find describes the tables that lose rows when a row of table is deleted, or returns "" if there are none.
+// It sees foreign keys, and triggers and rules that themselves contain a DELETE. MySQL and MariaDB show only those
+// that the user has a privilege on.
+func Find(ctx context.Context, query Query, d outbox.Dialect, table string) (string, error) {
+	keys, triggers, args, err := statements(d, table)
+	if err != nil {
+		return "", err
+	}
+	children, err := query(ctx, keys, args...)
+	if err != nil {
+		return "", fmt.Errorf("list the foreign keys to %s: %w", table, err)
+	}
+	sources, err := query(ctx, triggers, args...)
+	if err != nil {
+		return "", fmt.Errorf("list the triggers of %s: %w", table, err)
+	}
+	var found []string
+	for _, child := range children {
+		found = append(found, child+" (foreign key with ON DELETE CASCADE)")
+	}
+	for _, source := range sources {
+		if match := deleteStatement.FindStringSubmatch(source); match != nil {
+			found = append(found, strings.TrimSpace(match[1]+" (trigger or rule)"))
+		}
+	}
+	return strings.Join(found, ", "), nil
+}

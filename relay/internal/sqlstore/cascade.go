@@ -1,0 +1,51 @@
+package sqlstore
+
+import (
+	"context"
+	"fmt"
+
+	"github.com/postrider/postrider/internal/cascade"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+)
+
+// CheckCascade fails if deleting rows of the table would delete other rows, unless the user allows that.
+// Whatever deletes outbox rows calls it first.
+func (a *Admin) CheckCascade(ctx context.Context) error {
+	if a.AllowCascade {
+		return nil
+	}
+	return RefuseCascade(ctx, func(ctx context.Context, query string, args ...any) (values []string, err error) {
+		rows, err := a.Query(ctx, query, args...)
+		for _, r := range rows {
+			values = append(values, r[0].String)
+		}
+		return values, err
+	}, outbox.Dialect(a.Engine), a.Name)
+}
+
+// RefuseCascade fails if deleting rows of an outbox table would delete other rows.
+func RefuseCascade(ctx context.Context, query cascade.Query, d outbox.Dialect, table string) error {
+	found, err := cascade.Find(ctx, query, d, table)
+	if found == "" {
+		return err
+	}
+	return &relay.SetupError{Kind: relay.SetupConflict, Thing: "table " + table, Reason: "deleting its rows would also delete rows of " + found,
+		Fix: "to keep all rows, use neither retention nor relay.after_send: delete\n" +
+			"to keep the referencing rows, declare the foreign key ON DELETE SET NULL\n" +
+			"if those rows should be deleted with their events, set outbox.cascade: allow"}
+}
+
+// HiddenCascades returns a warning if the user lacks the privilege to see the foreign keys of other tables.
+func (a *Admin) HiddenCascades(ctx context.Context) string {
+	parts, err := outbox.SplitTable(a.Name)
+	if a.Engine != "mysql" || a.AllowCascade || err != nil {
+		return ""
+	}
+	// Only a user with a privilege on the whole database is told that a table does not exist.
+	database := outbox.MySQL.QuoteIdent(parts[0])
+	if _, err := a.Query(ctx, "SHOW CREATE TABLE "+database+".`postrider probe`"); a.SQLState(err) != "42501" {
+		return ""
+	}
+	return fmt.Sprintf("cannot see whether deleting rows of %s cascades to other tables: GRANT REFERENCES ON %s.* TO %s", a.Name, database, a.User)
+}
