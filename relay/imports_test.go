@@ -51,7 +51,7 @@ var mayImport = map[string][]string{
 	daemon + "/internal/dburl":    {},
 	daemon + "/internal/mapping":  {daemon, daemon + "/internal/duration", library + "/internal/jsonpath"},
 	daemon + "/internal/markerr":  {},
-	daemon + "/internal/sqlstore": {library + "/internal/cascade", daemon + "/internal/preflight", daemon + "/internal/mapping", daemon, daemon + "/internal/markerr", library + "/outbox"},
+	daemon + "/internal/sqlstore": {daemon + "/internal/pgtable", library + "/internal/cascade", daemon + "/internal/preflight", daemon + "/internal/mapping", daemon, daemon + "/internal/markerr", library + "/outbox"},
 	daemon + "/internal/txnguard": {},
 	daemon + "/deadletters":       {daemon + "/internal/txnguard", daemon, library + "/inbox/consumer", daemon + "/internal/topicread", library + "/internal/copytopic"},
 	daemon + "/internal/position": {},
@@ -95,7 +95,7 @@ var mayImport = map[string][]string{
 	daemon + "/internal/ops/verify":          {library + "/internal/cloudevents", daemon + "/protect", daemon, daemon + "/config", daemon + "/deadletters", daemon + "/kafka", daemon + "/internal/encoder", daemon + "/internal/ops", daemon + "/internal/sqlstore", daemon + "/internal/topicread", library + "/inbox"},
 	daemon + "/internal/pgtable":             {daemon + "/internal/mapping", daemon},
 	daemon + "/internal/cdc/pgwal":           {daemon + "/internal/mapping", library + "/outbox", daemon, daemon + "/internal/cdc", daemon + "/internal/pgtable", daemon + "/internal/sqlstore", daemon + "/postgres"},
-	daemon + "/internal/cdc/binlog":          {daemon + "/internal/mapping", daemon, daemon + "/internal/cdc", daemon + "/internal/sqlstore", daemon + "/mysql"},
+	daemon + "/internal/cdc/binlog":          {library + "/outbox", daemon + "/internal/mapping", daemon, daemon + "/internal/cdc", daemon + "/internal/sqlstore", daemon + "/mysql"},
 }
 
 // thirdParty holds the modules that a package of the library may use. The library's users have their

@@ -4,7 +4,7 @@
 
 # Test runs write much of it, and nobody reads it a day later; MariaDB would keep it for ever.
 # shellcheck disable=SC2034  # read by mariadb.sh too
-BINLOG_KEPT=(--binlog-expire-logs-seconds=86400)
+BINLOG_KEPT=(--binlog-expire-logs-seconds=86400 --max-binlog-size=16M) # a reader scans the file that it starts in
 
 OLDER_MYSQL_DIR=$CACHE_DIR/mysql-$OLDER_MYSQL
 

@@ -35,6 +35,7 @@ type column struct {
 
 	onUpdate      bool // ON UPDATE CURRENT_TIMESTAMP
 	autoIncrement bool
+	rowEnd        bool // of a system-versioned table; the same in all current rows
 }
 
 type index struct {
@@ -117,7 +118,7 @@ func (c *catalog) readKind(ctx context.Context, db *sql.DB) error {
 		return c.readRealName(ctx, db)
 	case err != nil:
 		return fmt.Errorf("inspect table %s: %w", c.table(), err)
-	case kind != "BASE TABLE":
+	case kind != "BASE TABLE" && kind != "SYSTEM VERSIONED":
 		return usage("table "+c.table(), "is a "+strings.ToLower(kind), "set outbox.table to the underlying table")
 	case engine.String != "InnoDB":
 		return usage("table "+c.table(), fmt.Sprintf("uses the non-transactional engine %s, so events of rolled-back transactions would be sent", engine.String),
@@ -141,7 +142,7 @@ func (c *catalog) readColumns(ctx context.Context, db *sql.DB) error {
 	rows, err := db.QueryContext(ctx, `SELECT column_name, lower(data_type), column_type, is_nullable = 'YES',
 coalesce(character_maximum_length, 0), coalesce(datetime_precision, 0), coalesce(character_set_name, ''),
 coalesce(collation_name LIKE '%\_ci', FALSE), coalesce(lower(column_default) LIKE '%utc\_timestamp%', FALSE),
-lower(extra) LIKE '%on update%', lower(extra) LIKE '%auto_increment%', coalesce(column_default, '')
+lower(extra) LIKE '%on update%', lower(extra) LIKE '%auto_increment%', coalesce(column_default, ''), coalesce(generation_expression = 'ROW END', FALSE)
 FROM information_schema.columns WHERE table_schema = ? AND table_name = ? ORDER BY ordinal_position`, c.schema, c.name)
 	if err != nil {
 		return fmt.Errorf("list columns of %s: %w", c.table(), err)
@@ -150,7 +151,7 @@ FROM information_schema.columns WHERE table_schema = ? AND table_name = ? ORDER 
 	for rows.Next() {
 		var col column
 		if err := rows.Scan(&col.name, &col.dataType, &col.fullType, &col.nullable, &col.length, &col.precision, &col.charset, &col.anyCase, &col.utc,
-			&col.onUpdate, &col.autoIncrement, &col.fallback); err != nil {
+			&col.onUpdate, &col.autoIncrement, &col.fallback, &col.rowEnd); err != nil {
 			return fmt.Errorf("list columns of %s: %w", c.table(), err)
 		}
 		c.columns = append(c.columns, col)
@@ -192,7 +193,10 @@ func (c *catalog) readIndexes(ctx context.Context, db *sql.DB) error {
 			ix.cut, ix.unique = true, false
 			continue
 		}
-		ix.columns = append(ix.columns, field("Column_name").String)
+		// System versioning adds its ROW END column, which may be hidden, to every unique index.
+		if col, listed := c.column(field("Column_name").String); !col.rowEnd && (listed || field("Column_name").String != "row_end") {
+			ix.columns = append(ix.columns, field("Column_name").String)
+		}
 	}
 	return rows.Err()
 }

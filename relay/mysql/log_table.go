@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"database/sql"
@@ -58,8 +59,8 @@ func OpenLogTable(ctx context.Context, url string, table relay.Table) (_ *sqlsto
 		},
 		Schema: l.catalog.schema, Name: l.catalog.name, Quoted: l.table, Types: map[string]string{},
 		Mapping: l.mapping, Warnings: l.mapping.Warnings(l.isInteger),
-		Snapshot: func(ctx context.Context, opened func() error, each func(*relay.Event) error) error {
-			return l.snapshot(ctx, snapshotConfig(c, s), opened, each)
+		Snapshot: func(ctx context.Context, scope sqlstore.Scope, opened func() error, each func(*relay.Event) error) error {
+			return l.snapshot(ctx, snapshotConfig(c, s, scope.Limit), l.snapshotQuery(scope), opened, each)
 		},
 		Demoted: func(ctx context.Context) (bool, error) {
 			if err := onPrimary(ctx, db); !errors.Is(err, errDemoted) {
@@ -97,7 +98,7 @@ func newLogLayout(ctx context.Context, c *driver.Config, s server, table relay.T
 	defer db.Close()
 	l := new(logLayout)
 	if l.catalog, err = readCatalog(ctx, db, s, table.Name); err != nil {
-		return nil, err
+		return nil, sqlstore.Renamed(err)
 	}
 	l.table = l.catalog.table()
 	if l.mapping, err = mapping.ResolveLog(table, l.resolver(ctx, db, s)); err != nil {
@@ -108,10 +109,8 @@ func newLogLayout(ctx context.Context, c *driver.Config, s server, table relay.T
 		return c.anyCase || c.name == l.cols.Status || c.dataType == "uuid" || l.isUUID(name)
 	}
 	l.cols = l.mapping.Columns
-	if created, _ := l.catalog.column(l.cols.CreatedAt); !slices.Contains(timeTypes, created.dataType) {
-		l.cols.CreatedAt = "" // parsed in Go
-	}
-	l.cols.SentAt = "" // any type can be NULL
+	l.cols.CreatedAt = "" // see createdMicros
+	l.cols.SentAt = ""    // any type can be NULL
 	return l, l.checkTypes()
 }
 
@@ -121,20 +120,20 @@ func (l *layout) isInteger(name string) bool {
 }
 
 // snapshotConfig lifts the time limits, because a snapshot is one query that is read at Kafka's pace.
-func snapshotConfig(c *driver.Config, s server) *driver.Config {
+func snapshotConfig(c *driver.Config, s server, limit time.Duration) *driver.Config {
 	c = c.Clone()
 	c.ReadTimeout = time.Hour
 	c.Params["wait_timeout"], c.Params["net_write_timeout"] = "3600", "3600"
 	c.Params[s.isolationVariable()] = "'REPEATABLE-READ'"
 	if s.mariadb {
-		c.Params["max_statement_time"] = "0"
+		c.Params["max_statement_time"] = fmt.Sprint(limit.Seconds())
 	} else {
-		c.Params["max_execution_time"] = "0"
+		c.Params["max_execution_time"] = fmt.Sprint(limit.Milliseconds())
 	}
 	return c
 }
 
-func (l *logLayout) snapshot(ctx context.Context, c *driver.Config, opened func() error, each func(*relay.Event) error) error {
+func (l *logLayout) snapshot(ctx context.Context, c *driver.Config, query string, opened func() error, each func(*relay.Event) error) error {
 	db, err := open(c)
 	if err != nil {
 		return err
@@ -151,12 +150,12 @@ func (l *logLayout) snapshot(ctx context.Context, c *driver.Config, opened func(
 	if err := opened(); err != nil {
 		return err
 	}
-	rows, err := conn.QueryContext(ctx, l.snapshotQuery())
+	rows, err := conn.QueryContext(ctx, query)
 	if err != nil {
 		return err
 	}
 	defer rows.Close()
-	var created sql.NullString
+	var created sql.NullInt64
 	var now float64
 	values, dest := make([][]byte, len(l.mapping.Read)), []any{&now, &created}
 	for i := range values {
@@ -170,12 +169,7 @@ func (l *logLayout) snapshot(ctx context.Context, c *driver.Config, opened func(
 		if !l.mapping.Event(&e, values) {
 			continue
 		}
-		if l.cols.CreatedAt == "" || !created.Valid {
-			e.CreatedAt = mapping.ParseTime(created.String)
-		} else if e.CreatedAt, err = moment(created.String); err != nil {
-			return err
-		}
-		if !e.CreatedAt.IsZero() {
+		if e.CreatedAt = mapping.CreatedAt(time.UnixMicro(created.Int64)); !e.CreatedAt.IsZero() {
 			e.Age = max(0, time.UnixMicro(int64(now*1e6)).Sub(e.CreatedAt))
 		}
 		if err := each(&e); err != nil {
@@ -185,7 +179,19 @@ func (l *logLayout) snapshot(ctx context.Context, c *driver.Config, opened func(
 	return rows.Err()
 }
 
-func (l *logLayout) snapshotQuery() string {
+// createdMicros reads created_at as the stores do.
+func (l *logLayout) createdMicros() string {
+	name := l.mapping.Columns.CreatedAt
+	switch c, _ := l.catalog.column(name); {
+	case l.isInteger(name):
+		return sqlstore.EpochMicros(col(name), "DIV")
+	case slices.Contains(textTypes, c.dataType):
+		return sqlstore.MySQLTextMicros(col(name))
+	}
+	return sqlstore.MySQLMicros(col(name))
+}
+
+func (l *logLayout) snapshotQuery(scope sqlstore.Scope) string {
 	m, unsent := l.mapping, "TRUE"
 	switch m.Marker {
 	case mapping.ByStatus:
@@ -193,18 +199,16 @@ func (l *logLayout) snapshotQuery() string {
 	case mapping.ByNullTime:
 		unsent = sqlstore.UnsetTime("CAST(" + col(m.Columns.SentAt) + " AS CHAR)")
 	}
-	list := "UNIX_TIMESTAMP(NOW(6)), "
-	if l.cols.CreatedAt != "" {
-		list += instant(l.cols.CreatedAt)
-	} else {
-		list += col(m.Columns.CreatedAt)
-	}
-	for i, name := range m.Read {
-		if m.Identifies(i) {
+	list := "UNIX_TIMESTAMP(NOW(6)), " + l.createdMicros()
+	for _, name := range m.Read {
+		if m.Identifies(name) {
 			list += ", " + l.textOf(name)
 		} else {
 			list += ", " + col(name)
 		}
+	}
+	if scope.Limit > 0 {
+		return "SELECT " + list + " FROM " + l.scoped(scope) + " AND " + unsent
 	}
 	columns, total := m.SnapshotOrder(l.isInteger)
 	if !total {
@@ -220,4 +224,29 @@ func (l *logLayout) snapshotQuery() string {
 			"STRAIGHT_JOIN %[3]s ON %[3]s.%[2]s = postrider_id", list, col(id.name), l.table, unsent, order)
 	}
 	return fmt.Sprintf("SELECT %s FROM %s WHERE %s ORDER BY %s", list, l.table, unsent, order)
+}
+
+// scoped returns a FROM item with a WHERE clause.
+func (l *logLayout) scoped(scope sqlstore.Scope) string {
+	from := cmp.Or(scope.Table, l.table)
+	if scope.Partition != "" {
+		from += " PARTITION (" + ident(scope.Partition) + ")"
+	}
+	if scope.Except == "" {
+		return from + " t WHERE TRUE"
+	}
+	// A copy of the table numbers its rows from 1 again, so the id alone does not identify an event.
+	m := l.mapping
+	fields := []mapping.Field{mapping.EventID, mapping.AggregateID, mapping.MessageKey}
+	if m.Columns.EventID == "" || m.Columns.EventID == m.Columns.ID {
+		fields = append(fields, mapping.Payload)
+	}
+	var same []string
+	for _, name := range m.ID {
+		same = append(same, fmt.Sprintf("o.%[1]s = t.%[1]s", col(name)))
+	}
+	for _, i := range m.InputsOf(fields...) {
+		same = append(same, fmt.Sprintf("o.%[1]s <=> t.%[1]s", col(m.Inputs[i])))
+	}
+	return fmt.Sprintf("%s t WHERE NOT EXISTS (SELECT 1 FROM %s o WHERE %s)", from, scope.Except, strings.Join(same, " AND "))
 }

@@ -57,13 +57,10 @@ func (l *layout) findBinaryFields() {
 
 // bytes reads a column as the bytes that the relay sees.
 func (l *layout) bytes(name string) string {
-	switch {
-	case name == "" || bool(l.isBytea(name)):
+	if name == "" || bool(l.isBytea(name)) {
 		return l.col(name, "bytea")
-	case l.catalog.encoding == "SQL_ASCII": // the server does not convert
-		return "convert_to(" + l.text(name) + ", 'SQL_ASCII')"
 	}
-	return "convert_to(" + l.text(name) + ", 'UTF8')"
+	return l.catalog.charset.Bytes(l.text(name))
 }
 
 func (l *layout) rawEvent(e *relay.Event) {

@@ -12,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/pgtable"
 )
 
 // column is a column as the catalogue describes it.
@@ -66,7 +67,7 @@ type catalog struct {
 	canDelete   bool
 	rowSecurity bool
 	zone        string // the session's default TimeZone
-	encoding    string // the database's
+	charset     *pgtable.Charset
 	recovery    bool
 	readOnly    bool
 }
@@ -122,12 +123,12 @@ func readCatalog(ctx context.Context, conn *pgx.Conn, name string) (*catalog, er
 		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "outbox.table", Reason: err.Error(),
 			Fix: "use table or schema.table, and double-quote any part that contains a dot"}
 	}
-	c := &catalog{}
+	c := &catalog{charset: pgtable.CharsetOf(conn.PgConn().ParameterStatus("server_encoding"))}
 	var oid *uint32
 	err = conn.QueryRow(ctx, `SELECT to_regclass($1::text)::oid, current_user::text, current_setting('TimeZone'),
 		pg_is_in_recovery(), current_setting('default_transaction_read_only') = 'on',
-		(SELECT oid FROM pg_database WHERE datname = current_database()), current_setting('server_encoding')`, quoted).
-		Scan(&oid, &c.user, &c.zone, &c.recovery, &c.readOnly, &c.database, &c.encoding)
+		(SELECT oid FROM pg_database WHERE datname = current_database())`, quoted).
+		Scan(&oid, &c.user, &c.zone, &c.recovery, &c.readOnly, &c.database)
 	var pg *pgconn.PgError
 	if errors.As(err, &pg) && pg.Code == codePrivilege {
 		parts, _ := outbox.SplitTable(name)

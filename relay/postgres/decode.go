@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/mapping"
 )
 
 // positions in recordColumns.
@@ -100,7 +101,7 @@ func (d *decoder) event(r *record, raw [][]byte, fields []pgconn.FieldDescriptio
 	if e.CreatedAt, err = d.instant(raw[atCreated], fields[atCreated]); err != nil {
 		return fmt.Errorf("read created_at: %w", err)
 	}
-	if !e.CreatedAt.IsZero() {
+	if e.CreatedAt = mapping.CreatedAt(e.CreatedAt); !e.CreatedAt.IsZero() {
 		e.Age = max(0, d.now.Sub(e.CreatedAt))
 	}
 	if d.claimed {

@@ -9,6 +9,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/mapping"
 	"github.com/postrider/postrider/relay/internal/pgtable"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
 // LogAccess connects on behalf of the relay's WAL reader. It is not for use by applications.
@@ -24,7 +25,7 @@ func LogAccess(ctx context.Context, url string) (*pgtable.Access, error) {
 	}
 	_ = conn.Close(ctx)
 	return &pgtable.Access{
-		Config: config, Pooled: pooled, Describe: describeForLog,
+		Config: config, Pooled: pooled, Charset: pgtable.CharsetOf(conn.PgConn().ParameterStatus("server_encoding")), Describe: describeForLog,
 		Explain: func(ctx context.Context, err error) error { return unreached(ctx, config, err) },
 	}, nil
 }
@@ -32,7 +33,7 @@ func LogAccess(ctx context.Context, url string) (*pgtable.Access, error) {
 func describeForLog(ctx context.Context, conn *pgx.Conn, table relay.Table) (*pgtable.Table, error) {
 	c, err := readCatalog(ctx, conn, table.Name)
 	if err != nil {
-		return nil, err
+		return nil, sqlstore.Renamed(err)
 	}
 	l := &layout{catalog: c, table: c.quoted(), zone: cmp.Or(table.TimeZone, c.zone)}
 	m, err := mapping.ResolveLog(table, mapping.Catalog{Table: l.table, Columns: c.columnNames(), Find: func(name string) string {

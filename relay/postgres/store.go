@@ -102,7 +102,7 @@ func Open(ctx context.Context, o relay.StoreOptions) (*Store, error) {
 	}
 	s := &Store{
 		options: o, config: config, layout: l, marks: newMarkTexts(l),
-		db: &db{pool: pool, pooled: pooled, settings: settings(o), patience: o.StatementTimeout + grace},
+		db: &db{pool: pool, pooled: pooled, settings: settings(o), charset: l.catalog.charset, patience: o.StatementTimeout + grace},
 	}
 	s.reader = newReader(s.db, l, &s.clock)
 	s.engine = &engine{

@@ -47,13 +47,13 @@ func TableAccess(ctx context.Context, o relay.StoreOptions) (sqlstore.Access, er
 	return tableAccess{&Store{
 		options: o, config: config, reader: &reader{},
 		layout: &layout{catalog: c, table: c.quoted(), delete: o.Table.AfterSend == "delete", zone: cmp.Or(o.Table.TimeZone, c.zone)},
-		db:     &db{pool: pool, pooled: pooled, settings: settings(o), patience: o.StatementTimeout + grace},
+		db:     &db{pool: pool, pooled: pooled, settings: settings(o), charset: c.charset, patience: o.StatementTimeout + grace},
 	}}, nil
 }
 
 func (a tableAccess) Catalog() sqlstore.Catalog {
 	l := a.layout
-	out := sqlstore.Catalog{Engine: outbox.Postgres, Table: l.table, User: quote(l.catalog.user), Zone: l.zone}
+	out := sqlstore.Catalog{Engine: outbox.Postgres, Table: l.table, User: quote(l.catalog.user), Zone: l.zone, Charset: l.catalog.charset}
 	for _, c := range l.catalog.columns {
 		out.Columns = append(out.Columns, sqlstore.Column{Name: c.name, Type: c.kind, FullType: c.sqlType, Nullable: !c.notNull, MaxChars: c.maxChars(),
 			Default: c.fallback, Generated: c.identity != "" || c.fallback != ""})

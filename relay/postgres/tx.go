@@ -10,6 +10,8 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
+
+	"github.com/postrider/postrider/relay/internal/pgtable"
 )
 
 // maxTries bounds how often a transaction is tried again that the server undid for another's sake.
@@ -32,6 +34,7 @@ type db struct {
 	pool     *pgxpool.Pool
 	pooled   bool
 	settings [][2]string
+	charset  *pgtable.Charset
 	patience time.Duration // with each statement; its own timeout and grace
 	busy     pids          // unknown behind a pooler
 }
@@ -63,6 +66,9 @@ func (d *db) tx(ctx context.Context, stmts ...stmt) error {
 }
 
 func (d *db) once(ctx context.Context, stmts []stmt) error {
+	if d.charset != nil {
+		stmts = d.unconverted(stmts)
+	}
 	if d.pooled {
 		stmts = d.wrap(stmts)
 	}

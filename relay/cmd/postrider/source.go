@@ -3,6 +3,7 @@ package main
 import (
 	"context"
 	"fmt"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -13,10 +14,10 @@ import (
 func sourceCommand(c *cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "source",
-		Short:   "Show, reset or drop the log position of relay.after_send: leave",
+		Short:   "Show, resume, reset or drop the log position of relay.after_send: leave",
 		Example: "  postrider source show -c postrider.yaml\n  postrider source reset -c postrider.yaml --dry-run",
 	}
-	cmd.AddCommand(sourceShowCommand(c), sourceResetCommand(c), sourceDropCommand(c))
+	cmd.AddCommand(sourceShowCommand(c), sourceResumeCommand(c), sourceResetCommand(c), sourceDropCommand(c))
 	return cmd
 }
 
@@ -48,7 +49,9 @@ func sourceShowCommand(c *cli) *cobra.Command {
 			if err := c.print(st, func(t *table) { drawSource(t, st) }); err != nil || st.State != ops.PositionLost {
 				return err
 			}
-			c.talk("next: postrider source reset --dry-run")
+			for step := range strings.Lines(st.Recovery()) {
+				c.talk("next: %s", printable(strings.TrimSpace(step)))
+			}
 			return withCode(exitFindings, nil)
 		}),
 	}
@@ -88,7 +91,8 @@ func sourceResetCommand(c *cli) *cobra.Command {
 		Use:   "reset",
 		Short: "Restart at the end of the log, after a lost slot or a purged binlog",
 		Long: "Move the position to the end of the log. With a snapshot, the rows in the table are published again.\n" +
-			"Without one, unpublished events are skipped. The default is relay.snapshot. Parked events are kept.\n" +
+			"Without one, unpublished events are skipped. Parked events are kept.\n" +
+			"relay.snapshot decides only before the first start, or if it is initial and the position is not lost.\n" +
 			"All relays must be stopped. If the command is interrupted, run it again.",
 		Example: "  postrider source reset -c postrider.yaml --dry-run\n  postrider source reset -c postrider.yaml --snapshot --yes",
 		Args:    args(cobra.NoArgs),
@@ -103,9 +107,9 @@ func sourceResetCommand(c *cli) *cobra.Command {
 		case o.Snapshot && *none:
 			return &usageError{thing: "--snapshot", reason: "contradicts --no-snapshot", next: "pass only one of them"}
 		case cmd.Flags().Changed("snapshot") || *none:
+			o.Chosen = true
 		case cfg.Relay.Snapshot == "" && cfg.LogOnly() && !o.DryRun:
-			return &usageError{thing: commandName(cmd), reason: "choose whether to take a snapshot",
-				next: "add --snapshot to publish the rows in the table; published events are duplicated\nadd --no-snapshot to skip them; unpublished events will be missing"}
+			return ops.ErrSnapshotChoice
 		default:
 			o.Snapshot = cfg.Relay.Snapshot != config.SnapshotNever
 		}

@@ -24,6 +24,9 @@ type Position struct {
 	Log string `json:"log"`
 	// Ordinal counts the events after that boundary that are already done.
 	Ordinal int64 `json:"ordinal,omitempty"`
+	// Table is what the reader knew about the table at this point, so that it notices renames and new partitions.
+	// It is empty in positions of 66410a9, which ignores it.
+	Table string `json:"table,omitempty"`
 }
 
 // Change is one committed insert.
@@ -43,6 +46,19 @@ type Batch struct {
 // ErrPositionLost means that the log no longer holds a position, or is not the log that it came from.
 var ErrPositionLost = errors.New("log position lost")
 
+// Gap is an ErrPositionLost after which the log can still be read: events may have reached the table without
+// appearing in it. It is stored in Kafka, so its JSON form is permanent.
+type Gap struct {
+	Reason string `json:"reason"`
+	Fix    string `json:"fix,omitempty"` // what to do before accepting it
+	At     string `json:"at,omitempty"`  // for Log.Accept
+}
+
+func (g *Gap) Error() string { return g.Reason }
+
+// Is makes errors.Is find ErrPositionLost.
+func (*Gap) Is(target error) bool { return target == ErrPositionLost }
+
 // Log is the change log of one table. A missing setting or privilege is a *relay.SetupError whose Fix corrects it.
 type Log interface {
 	// Watch follows a disposable stream until ctx ends or the stream fails. It calls ready once it is streaming,
@@ -53,6 +69,9 @@ type Log interface {
 	Init(ctx context.Context, snapshot func([]*relay.Event) error) (Position, error)
 	// Open resumes after a position. The caller is the leader: a former leader's connection is displaced.
 	Open(ctx context.Context, after Position) (Stream, error)
+	// Accept returns the same point in the log as a position from which reading passes the gap.
+	Accept(ctx context.Context, at Position, gap *Gap) (Position, error)
+
 	// Lag reports how far a position is behind. It changes nothing.
 	Lag(ctx context.Context, at Position) (Lag, error)
 	// Drop stops retaining the log.

@@ -101,7 +101,11 @@ func (a adminTable) amongFailed(ctx context.Context, states []relay.State) (stri
 	if len(states) == 0 || len(ids) >= maxFailedIDs {
 		return "TRUE", nil
 	}
-	return a.rowsIn(ids), nil
+	if a.storedIDs == "" {
+		return a.rowsIn(ids), nil
+	}
+	current, err := a.respelled(ctx, ids)
+	return a.rowsIn(append(ids, current...)), err
 }
 
 // mayHave is a condition that holds at least for the rows in which one of the fields has one of the values.

@@ -109,7 +109,11 @@ func (s *Store) ensureCompanion(ctx context.Context) error {
 // sameEvent matches a row with its companion row. Tags taken from different columns cannot be compared; trusting the
 // row id then keeps a change of the mapping from reviving discarded events.
 func (s *Store) sameEvent() string {
-	return fmt.Sprintf("c.row_id = %s AND (c.tag_column <> %s OR c.tag = %s)", s.rowID(), s.literal(s.tagColumn), s.tag())
+	id := s.rowID()
+	if s.storedIDs != "" {
+		id = "CASE " + id + s.storedIDs + " ELSE " + id + " END"
+	}
+	return fmt.Sprintf("c.row_id = %s AND (c.tag_column <> %s OR c.tag = %s)", id, s.literal(s.tagColumn), s.tag())
 }
 
 // anyRetries is evaluated once per statement, and usually saves a lookup per row.
@@ -188,6 +192,9 @@ func (s *Store) sweep(ctx context.Context) error {
 		s.sweptTo = page[len(page)-1]
 	}
 	current, err := s.lookup(ctx, page)
+	if err == nil {
+		err = s.respellCompanion(ctx, current) // an older relay may still be writing
+	}
 	if err != nil {
 		return err
 	}

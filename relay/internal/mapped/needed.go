@@ -47,7 +47,7 @@ func (s *Store) beyondBasic() bool {
 	case s.Engine == outbox.SQLite: // its store goes by rowid, and reads any time format
 		return !s.RowIDs
 	}
-	return !s.integerID() || s.Engine == outbox.MySQL && s.kind(c.Status) == kindFlag ||
+	return !s.integerID() || s.Engine == outbox.MySQL && s.kind(c.Status) == kindFlag || s.column(c.CreatedAt).Type == "date" ||
 		slices.ContainsFunc(s.timeColumns(), func(column string) bool { return s.kind(column) == kindInteger || s.kind(column) == kindText })
 }
 

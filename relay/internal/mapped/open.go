@@ -59,6 +59,9 @@ func open(ctx context.Context, o relay.StoreOptions, always bool) (_ *Store, err
 	if err := s.check(ctx, unresolved); err != nil {
 		return nil, err
 	}
+	if err := s.adoptCompanion(ctx); err != nil {
+		return nil, err
+	}
 	return s, nil
 }
 

@@ -44,6 +44,8 @@ func (s *Store) idPart(column string) string {
 		return fmt.Sprintf("CASE typeof(%[1]s) WHEN 'blob' THEN '%%x' || hex(%[1]s) WHEN 'integer' THEN '%%i' || %[1]s WHEN 'text' THEN %[2]s END", c, escaped)
 	case k == kindUUID:
 		return text
+	case k == kindInstant:
+		return s.exact(s.utcText(column, c))
 	case k == kindBinary:
 		escaped = "coalesce(nullif(" + s.pick("encode("+c+", 'hex')", "LOWER(HEX("+c+"))", "") + ", ''), '%')"
 	}
@@ -134,6 +136,8 @@ func (s *Store) idLiteral(k kind, part string) (literal string, valid bool) {
 		return part, isInteger(part)
 	case k == kindBinary:
 		return fmt.Sprintf(s.pick(`"\\x%s"`, "x'%s'", "x'%s'"), part), len(part)%2 == 0 && strings.Trim(part, hexDigits) == ""
+	case s.Engine == outbox.MySQL && k == kindInstant:
+		return "FROM_UNIXTIME(TIMESTAMPDIFF(MICROSECOND, '1970-01-01', " + s.literal(part) + ") * 0.000001)", timeInID.MatchString(part)
 	case s.Engine != outbox.Postgres:
 		return s.literal(idUnescaper.Replace(part)), true
 	case k == kindUUID:
@@ -155,7 +159,7 @@ func (s *Store) tag() string {
 	case k == kindLocalTime, k == kindInteger, k == kindUUID:
 		c = s.asText(c)
 	default:
-		c = s.pick("encode(sha224(convert_to("+c+"::text, 'UTF8')), 'base64')", "SHA2("+c+", 224)", "")
+		c = s.pick("encode(sha224("+s.Charset.Bytes(c+"::text")+"), 'base64')", "SHA2("+c+", 224)", "")
 	}
 	return s.exact("coalesce(" + c + ", '')")
 }

@@ -41,7 +41,7 @@ func (r *row) sendable() bool { return r.unsettled() && r.State != relay.StateDe
 // input reads a column for mapping.Fill.
 func (s *Store) input(column string) string {
 	switch {
-	case column == s.m.Columns.Payload:
+	case column == s.m.Columns.Payload, !s.m.Identifies(column):
 		return s.raw(column)
 	case s.Engine == outbox.SQLite && column == s.m.Columns.EventID:
 		return fmt.Sprintf("iif(typeof(%[1]s) = 'blob' AND length(%[1]s) = 16, lower(concat_ws('-', hex(substr(%[1]s, 1, 4)), hex(substr(%[1]s, 5, 2)), "+
@@ -52,7 +52,7 @@ func (s *Store) input(column string) string {
 
 // selectList reads what decode needs from joined. Only the given record fields are meaningful afterwards.
 func (s *Store) selectList(fields ...mapping.Field) string {
-	list := []string{s.rowID(), s.tag(), s.state(), s.attempts(), s.due(), "c.replay", s.now(), s.micros(s.m.Columns.CreatedAt)}
+	list := []string{s.rowID(), s.tag(), s.state(), s.attempts(), s.due(), "c.replay", s.now(), s.eventMicros(s.m.Columns.CreatedAt)}
 	wanted := s.m.InputsOf(fields...)
 	for i, column := range s.m.Inputs {
 		if slices.Contains(wanted, i) {
@@ -70,8 +70,7 @@ func (s *Store) decode(values [][]byte) *row {
 	r.Row, r.State, r.RetryCount = relay.RowID(values[0]), relay.State(values[2]), int(integer(values[3]))
 	now := integer(values[6])
 	r.dueIn = time.Duration(min(max(integer(values[4])-now, 0), maxDueIn.Microseconds())) * time.Microsecond
-	if values[7] != nil {
-		r.CreatedAt = time.UnixMicro(integer(values[7])).UTC()
+	if r.CreatedAt = mapping.CreatedAt(time.UnixMicro(integer(values[7]))); !r.CreatedAt.IsZero() {
 		r.Age = max(time.UnixMicro(now).Sub(r.CreatedAt), 0)
 	}
 	inputs := values[8:][:len(s.m.Inputs)]
@@ -101,6 +100,9 @@ func (s *Store) eachRow(ctx context.Context, ids []relay.RowID, fields []mapping
 func (s *Store) lookup(ctx context.Context, ids []relay.RowID, fields ...mapping.Field) (map[relay.RowID]*row, error) {
 	rows := make(map[relay.RowID]*row, len(ids))
 	err := s.eachRow(ctx, ids, fields, func(r *row) { r.Payload, rows[r.Row] = nil, r })
+	if err == nil && s.zonedID() {
+		err = s.addRespelled(ctx, rows, ids, fields)
+	}
 	if err == nil && len(rows) < len(ids) {
 		err = s.db.Ready(ctx, true) // row security may be hiding the rest
 	}

@@ -99,6 +99,7 @@ func (s *Store) compare(outs []relay.Outcome, rows map[relay.RowID]*row) (t sett
 		case r == nil, r.ID != o.EventID, !r.unsettled(), r.State != o.From && (!sent || s.options.Claim != relay.ClaimLanes):
 			t.lost = append(t.lost, o.Row)
 		case sent:
+			o.Row = r.Row // a progress record may spell it differently
 			t.sent, t.tags = append(t.sent, o), append(t.tags, r.tag)
 			if r.tracked {
 				t.tracked = append(t.tracked, o.Row)

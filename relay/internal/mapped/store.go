@@ -34,6 +34,7 @@ type Store struct {
 	tagColumn  string   // see tag
 
 	companion    string // quoted
+	storedIDs    string // if read-only: WHEN clauses for the companion rows that spell their id differently
 	hasCompanion bool   // false only if read-only
 
 	notices, warnings []string

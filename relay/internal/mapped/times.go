@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay/internal/mapping"
 	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
@@ -37,26 +38,37 @@ func (d *dialect) micros(column string) string {
 		return fmt.Sprintf("iif(CAST(%s AS INTEGER) > 100000000, %s, %s)", c, d.epochMicros("CAST("+c+" AS INTEGER)"), sqliteMicros(c))
 	case k == kindInteger:
 		return d.epochMicros(c + d.pick("::int8", "", ""))
-	case d.Engine == outbox.MySQL:
-		local := fmt.Sprintf("CAST(NULLIF(UNIX_TIMESTAMP(%s), 0) * 1000000 AS SIGNED)", c)
-		utc := fmt.Sprintf("TIMESTAMPDIFF(MICROSECOND, '1970-01-01', %s)", c)
-		if k == kindText {
-			return fmt.Sprintf("IF(%s LIKE '%%Z', %s, %s)", c, utc, local)
-		}
-		return "COALESCE(" + local + ", " + utc + ")" // UNIX_TIMESTAMP has a limited range
+	case d.Engine == outbox.MySQL: // UNIX_TIMESTAMP has a limited range
+		return fmt.Sprintf("COALESCE(%s, TIMESTAMPDIFF(MICROSECOND, '1970-01-01', %s))", d.eventMicros(column), c)
 	case k == kindText: // PostgreSQL cannot try a cast, so the day is added to a date that always exists
-		c = fmt.Sprintf(`CASE WHEN %[1]s ~ '^[12]\d{3}-(0[1-9]|1[0-2])-[0-3]\d[T ]([01]\d|2[0-3])(:[0-5]\d){2}(\.\d{1,9})?(Z|[+-](0\d|1[0-4])(:?[0-5]\d)?)?$' `+
-			`THEN overlay(%[1]s PLACING '01' FROM 9)::timestamptz + (substr(%[1]s, 9, 2)::int - 1) * interval '24 hours' END`, c)
+		day := fmt.Sprintf("overlay(%[1]s PLACING '01' FROM 9)::%%s + (substr(%[1]s, 9, 2)::int - 1) * interval '24 hours'", strings.ReplaceAll(c, "%", "%%"))
+		return fmt.Sprintf("CASE WHEN %[1]s ~ '%[2]s' THEN %[3]s WHEN %[1]s ~ '%[4]s$' THEN %[5]s WHEN %[1]s ~ '%[4]s%[6]s$' THEN %[7]s END",
+			c, mapping.EpochPattern, d.epochMicros("least("+c+"::numeric, 9e18)::int8"),
+			mapping.WallPattern, postgresMicros("("+fmt.Sprintf(day, "timestamp")+") AT TIME ZONE "+d.literal(d.Zone)),
+			mapping.ZonePattern, postgresMicros(fmt.Sprintf(day, "timestamptz")))
 	case k == kindLocalTime:
 		c = "(" + c + "::timestamp AT TIME ZONE " + d.literal(d.Zone) + ")"
 	}
-	return fmt.Sprintf("(float8smaller(float8larger(date_part('epoch', %s), -6e10), 25e10) * 1000000)::int8", c) // it may be infinite
+	return postgresMicros(c)
 }
 
-// epochMicros tells the unit of an epoch number by its size.
+func postgresMicros(instant string) string {
+	return fmt.Sprintf("(float8smaller(float8larger(date_part('epoch', %s), -6e10), 25e10) * 1000000)::int8", instant) // it may be infinite
+}
+
+// eventMicros is micros for the time in a record, which must be the one that the log readers find.
+func (d *dialect) eventMicros(column string) string {
+	switch k := d.kind(column); {
+	case column == "" || d.Engine != outbox.MySQL || k == kindInteger:
+		return d.micros(column)
+	case k == kindText:
+		return sqlstore.MySQLTextMicros(d.col(column))
+	}
+	return sqlstore.MySQLMicros(d.col(column))
+}
+
 func (d *dialect) epochMicros(n string) string {
-	return fmt.Sprintf("CAST(CASE WHEN %[1]s <= 0 THEN NULL WHEN %[1]s < 1e11 THEN %[1]s * 1000000 WHEN %[1]s < 1e14 THEN %[1]s * 1000 "+
-		"WHEN %[1]s < 1e17 THEN %[1]s ELSE %[1]s / 1000 END AS %[2]s)", n, d.pick("int8", "SIGNED", "INTEGER"))
+	return "CAST(" + sqlstore.EpochMicros(n, d.pick("/", "DIV", "/")) + " AS " + d.pick("int8", "SIGNED", "INTEGER") + ")"
 }
 
 // timeValue converts an expression in microseconds to what the column stores.
@@ -74,7 +86,7 @@ func (d *dialect) timeValue(column, micros string) string {
 			"CONCAT(LEFT(DATE_FORMAT('1970-01-01' + INTERVAL "+micros+" MICROSECOND, '%Y-%m-%dT%T.%f'), 23), 'Z')",
 			"strftime('%Y-%m-%dT%H:%M:%fZ', "+instant+")")
 	case untyped:
-		return d.pick("to_char("+instant+", 'YYYY-MM-DD HH24:MI:SS')", "LEFT("+instant+", 19)", "strftime('%Y-%m-%d %H:%M:%f', "+instant+")")
+		return d.pick("to_char("+instant+" AT TIME ZONE "+d.literal(d.Zone)+", 'YYYY-MM-DD HH24:MI:SS')", "LEFT("+instant+", 19)", "strftime('%Y-%m-%d %H:%M:%f', "+instant+")")
 	case d.Engine == outbox.Postgres && d.kind(column) == kindLocalTime:
 		return "(" + instant + " AT TIME ZONE " + d.literal(d.Zone) + ")"
 	}

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 
 	"github.com/postrider/postrider/relay"
 )
@@ -49,11 +48,6 @@ func ResolveLog(t relay.Table, catalog Catalog) (*Log, error) {
 	}
 	l.status, l.lastError = include(&l.Read, m.Columns.Status), include(&l.Read, m.Columns.LastError)
 	return l, nil
-}
-
-// Identifies reports whether Read[i] is part of an id, a key or a condition. MySQL's BINARY(16) is a UUID there.
-func (l *Log) Identifies(i int) bool {
-	return slices.Contains(slices.Concat(l.id, l.where, l.InputsOf(EventID, AggregateID, MessageKey)), i)
 }
 
 // Event sets all of e but its times, copying from values. It returns false for a row that is sent, discarded or
@@ -110,21 +104,6 @@ func (l *Log) holds(values [][]byte, i int, wanted ...Value) bool {
 			return strings.EqualFold(got, want.Text) && l.IgnoresCase != nil && l.IgnoresCase(l.Read[i])
 		}
 	})
-}
-
-// ParseTime reads a time that is stored as RFC 3339 text, or as seconds, milliseconds, microseconds or nanoseconds
-// since 1970. Anything else is the zero time.
-func ParseTime(text string) time.Time {
-	n, err := strconv.ParseInt(text, 10, 64)
-	if err != nil || n <= 0 {
-		t, _ := time.Parse(time.RFC3339Nano, text)
-		return t.UTC()
-	}
-	perSecond := int64(1)
-	for n/perSecond >= 1e11 {
-		perSecond *= 1000
-	}
-	return time.Unix(n/perSecond, n%perSecond*(1e9/perSecond)).UTC()
 }
 
 // SnapshotOrder returns the columns that order a snapshot, and whether they leave no ties.

@@ -85,6 +85,12 @@ func (m *Mapping) InputsOf(fields ...Field) (inputs []int) {
 	return inputs
 }
 
+// Identifies reports whether a column is part of an id, a key or a condition. MySQL's BINARY(16) is a UUID there.
+func (m *Mapping) Identifies(column string) bool {
+	return slices.Contains(m.ID, column) || slices.ContainsFunc(m.Where, func(c Condition) bool { return c.Column == column }) ||
+		slices.Contains(m.InputsOf(EventID, AggregateID, MessageKey), slices.Index(m.Inputs, column))
+}
+
 // Extended reports whether t needs more than the stores for an integer id and a status column offer, as far as
 // that can be told without the live table.
 func Extended(t relay.Table) bool { return extended(t, Computed) || Listed(t) }

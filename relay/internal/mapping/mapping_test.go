@@ -106,9 +106,11 @@ func TestResolveNamesEveryMissingColumn(t *testing.T) {
 
 func TestParseTime(t *testing.T) {
 	for _, text := range []string{"1740816000", "1740816000000", "1740816000000000", "1740816000000000000", "2025-03-01T09:00:00+01:00"} {
-		require.Equal(t, time.Date(2025, 3, 1, 8, 0, 0, 0, time.UTC), ParseTime(text), text)
+		at, local := ParseTime(text)
+		require.Equal(t, time.Date(2025, 3, 1, 8, 0, 0, 0, time.UTC), at, text)
+		require.False(t, local, text)
 	}
-	require.True(t, ParseTime("0").IsZero())
+	require.True(t, EpochTime("0").IsZero())
 }
 
 func FuzzSource(f *testing.F) {

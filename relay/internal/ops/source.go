@@ -34,9 +34,12 @@ type SourceStatus struct {
 	BehindBytes   int64         `json:"behind_bytes"`
 	RetainedBytes int64         `json:"retained_bytes"`
 	Error         *string       `json:"error"`
+	Resumable     bool          `json:"resumable"` // the position is lost, but source resume can continue from it
 
 	checkpoint *logrelay.Checkpoint
-	parking    bool // some events after Position are published, and others are to be parked
+	gap        *cdc.Gap
+	resumeAt   logrelay.Checkpoint // the one that holds Position, or would once it is adopted
+	parking    bool                // some events after Position are published, and others are to be parked
 }
 
 // logSource is an outbox in log-only mode, seen from outside its relays.
@@ -119,6 +122,7 @@ func (s *logSource) readStatus(ctx context.Context) (SourceStatus, error) {
 		if json.Unmarshal([]byte(start), &st.Position) != nil || st.Position == nil {
 			return lost("the stored start position is corrupt")
 		}
+		st.resumeAt = logrelay.Checkpoint{Seq: seq + 1, Position: st.Position}
 	case c == nil && seq > 0:
 		return lost("the control topic has no checkpoint: it was deleted, or outbox.name or the Kafka cluster has changed")
 	case c == nil || c.Position == nil:
@@ -127,13 +131,25 @@ func (s *logSource) readStatus(ctx context.Context) (SourceStatus, error) {
 		return lost("the checkpoint in Kafka is older than the parked table")
 	default:
 		st.Position, st.CommittedAt, st.parking = c.Position, NullTime(c.At), c.Count > 0
+		st.resumeAt = *c
 	}
 	lag, err := s.log.Lag(ctx, *st.Position)
 	st.State, st.Slot, st.BehindBytes, st.RetainedBytes = PositionOK, NullString(lag.Slot), lag.BehindBytes, lag.RetainedBytes
-	if errors.Is(err, cdc.ErrPositionLost) {
+	if err == nil && st.resumeAt.Gap != nil {
+		err = st.resumeAt.Gap
+	}
+	if st.gap, st.Resumable = errors.AsType[*cdc.Gap](err); errors.Is(err, cdc.ErrPositionLost) {
 		return lost(err.Error())
 	}
 	return st, err
+}
+
+// Recovery lists the ways on from a lost position.
+func (st SourceStatus) Recovery() string {
+	if st.Resumable {
+		return logrelay.GapFix(st.gap)
+	}
+	return logrelay.LostFix
 }
 
 // addSource adds the log position to a status, or the reason why it is unknown.

@@ -84,13 +84,13 @@ func DropSource(ctx context.Context, cfg *config.Config, o DropOptions) (SourceD
 
 // planDrop refuses a drop that would strand or republish events.
 func (s *logSource) planDrop(ctx context.Context, store parked.Store, deletes bool, res *SourceDrop) error {
-	const orForce = "\nor add --force to drop it anyway, without changing any row"
+	const orForce = "\nor add --force to drop it anyway, without changing any row; events may then be lost or published again"
 	counts, err := store.Counts(ctx, 1)
 	switch {
 	case err != nil:
 		return err
 	case res.Previous.State == PositionLost:
-		return s.conflict("the log position is lost, so published rows cannot be told from the others", "recover first: postrider source reset"+orForce)
+		return s.conflict("the log position is lost, so published rows cannot be told from the others", res.Previous.Recovery()+orForce)
 	case res.Previous.parking || counts.New.Value+counts.Sending.Value+counts.Failed.Value+counts.Dead.Value > 0:
 		return s.conflict("has parked events that would never be sent", "retry or discard them (postrider events list), then: postrider run --until-drained"+orForce)
 	}

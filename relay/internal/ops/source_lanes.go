@@ -6,6 +6,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/cdc/parked"
 )
 
 var errFewerLanes = &relay.SetupError{Kind: relay.SetupConflict, Thing: "relay.lanes",
@@ -24,6 +25,11 @@ func resetLogOnlyLanes(ctx context.Context, cfg *config.Config, open func(*confi
 	if err != nil {
 		return res, err
 	}
+	if seq == 0 {
+		if res, renamed, err := followRename(ctx, cfg, table, open, log, dryRun); renamed || err != nil {
+			return res, err
+		}
+	}
 	marking := *cfg
 	if marking.Relay.AfterSend, err = table.MarkingMode(ctx); err != nil {
 		return res, err
@@ -38,4 +44,33 @@ func resetLogOnlyLanes(ctx context.Context, cfg *config.Config, open func(*confi
 	res, err = resetLanes(ctx, cfg, open, log, false, false)
 	before.Table = res.Table
 	return before, err
+}
+
+// followRename takes the parked events along if the lanes belong to the parked table of another outbox.table.
+func followRename(ctx context.Context, cfg *config.Config, table *parked.Table, open func(*config.Config) (LaneStore, error), log *slog.Logger, dryRun bool) (res LanesReset, renamed bool, err error) {
+	if res, err = resetLanes(ctx, cfg, open, log, true, false); err != nil {
+		return res, false, err
+	}
+	before := *cfg
+	if before.Outbox.Table = parked.FormerName(res.PreviousTable, res.Table); before.Outbox.Table == "" {
+		return res, false, nil
+	}
+	former, err := OpenParked(ctx, &before)
+	if err != nil {
+		return res, false, err
+	}
+	defer func() { _ = former.Close() }()
+	if started, err := former.Started(ctx); !started {
+		return res, false, err
+	}
+	// Marking what Kafka already has comes first, while the progress records still match the rows.
+	marked, err := resetLanes(ctx, &before, open, log, dryRun, true)
+	if res.Unmarked = marked.Unmarked; err != nil || dryRun {
+		return res, true, err
+	}
+	if err := table.TakeOver(ctx, former); err != nil {
+		return res, true, err
+	}
+	_, err = resetLanes(ctx, cfg, open, log, false, true)
+	return res, true, err
 }

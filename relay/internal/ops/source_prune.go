@@ -113,7 +113,7 @@ func (s *logSource) position(ctx context.Context) (*cdc.Position, error) {
 	case err != nil:
 		return nil, err
 	case st.State == PositionLost:
-		return nil, s.conflict("rows are not pruned while the log position is lost", "recover first: postrider source reset")
+		return nil, s.conflict("rows are not pruned while the log position is lost", st.Recovery())
 	}
 	return st.Position, nil
 }

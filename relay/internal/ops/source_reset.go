@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 
+	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/cdc/logrelay"
@@ -25,9 +26,14 @@ type SourceReset struct {
 // ResetOptions control ResetSource.
 type ResetOptions struct {
 	Snapshot, DryRun bool
+	Chosen           bool                    // Snapshot comes from a flag, not from relay.snapshot
 	Confirm          func(SourceReset) error // optional; an error cancels the reset
 	Logger           *slog.Logger
 }
+
+// ErrSnapshotChoice means that a reset needs --snapshot or --no-snapshot.
+var ErrSnapshotChoice = &relay.SetupError{Kind: relay.SetupUsage, Thing: "source reset", Reason: "choose whether to take a snapshot",
+	Fix: "add --snapshot to publish the rows in the table; published events are duplicated\nadd --no-snapshot to skip them; unpublished events will be missing"}
 
 // ResetSource moves the log position to the end of the log. Parked events are kept.
 func ResetSource(ctx context.Context, cfg *config.Config, o ResetOptions) (SourceReset, error) {
@@ -55,6 +61,10 @@ func ResetSource(ctx context.Context, cfg *config.Config, o ResetOptions) (Sourc
 	}
 	if res.Missing, res.Duplicated = res.Previous.ResetRisks(o.Snapshot); o.DryRun {
 		return res, nil
+	}
+	// relay.snapshot was written for the first start, when the table held other rows.
+	if state := res.Previous.State; !o.Chosen && (state == PositionLost || state == PositionOK && !o.Snapshot) {
+		return res, ErrSnapshotChoice
 	}
 	if o.Confirm != nil {
 		if err := o.Confirm(res); err != nil {

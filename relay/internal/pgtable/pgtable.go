@@ -12,8 +12,9 @@ import (
 
 // Access reaches a database as the store does.
 type Access struct {
-	Config *pgx.ConnConfig
-	Pooled bool // the connection goes through a pooler
+	Config  *pgx.ConnConfig
+	Charset *Charset
+	Pooled  bool // the connection goes through a pooler
 	// Explain turns a failure to connect into a *relay.SetupError.
 	Explain func(context.Context, error) error
 	// Describe checks a table's columns. Unlike the store, it needs no ordered id, status or write privilege.

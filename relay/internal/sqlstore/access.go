@@ -4,6 +4,7 @@ import (
 	"context"
 
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay/internal/pgtable"
 )
 
 // Access is what a database package lends to the store for mapped tables: its connections, locks and error handling.
@@ -51,10 +52,11 @@ type Unsent struct {
 // Catalog describes a live table.
 type Catalog struct {
 	Engine   outbox.Dialect
-	Table    string // quoted, with its schema
-	User     string // quoted for GRANT
-	Zone     string // PostgreSQL: of timestamps without a time zone
-	RowIDs   bool   // SQLite: the table has a rowid
+	Table    string           // quoted, with its schema
+	User     string           // quoted for GRANT
+	Zone     string           // PostgreSQL: of timestamps without a time zone
+	Charset  *pgtable.Charset // PostgreSQL
+	RowIDs   bool             // SQLite: the table has a rowid
 	Columns  []Column
 	Indexes  []Index
 	Notices  []string

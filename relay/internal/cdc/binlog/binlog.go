@@ -19,6 +19,7 @@ import (
 
 type log struct {
 	table    *sqlstore.LogTable
+	name     tableName // as configured
 	config   relay.Table
 	logger   *slog.Logger
 	flavor   string
@@ -43,6 +44,7 @@ func Open(ctx context.Context, o cdc.Options) (cdc.Log, error) {
 		_ = l.Close()
 		return nil, fmt.Errorf("read server settings: %w", err)
 	}
+	l.name = l.tableName(t.Schema, t.Name)
 	return l, nil
 }
 

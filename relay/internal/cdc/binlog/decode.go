@@ -36,6 +36,7 @@ type decoder struct {
 	mapping    *mapping.Log
 	columns    []*column // of mapping.Read
 	createdAt  *column
+	rowEnd     int // the index of a system-versioned table's ROW END column, or -1
 	values     [][]byte
 	charsets   map[uint64]*charset // by collation id
 	instants   map[time.Time]int64
@@ -66,7 +67,15 @@ func (d *decoder) define(ctx context.Context, gtid string, t *replication.TableM
 	if i := slices.Index(names, m.Columns.CreatedAt); i >= 0 {
 		d.createdAt = &column{name: names[i], index: i, kind: t.ColumnType[i]}
 	}
-	collations, enumCollations, labels := t.CollationMap(), t.EnumSetCollationMap(), t.EnumStrValueMap()
+	if d.rowEnd, err = d.findRowEnd(ctx, t); err != nil {
+		return err
+	}
+	collations, enumCollations, labels := collationsOf(t), t.EnumSetCollationMap(), t.EnumStrValueMap()
+	if c := d.createdAt; c != nil {
+		if c.charset, err = d.charset(ctx, cmp.Or(collations[c.index], binaryCollation)); err != nil {
+			return err
+		}
+	}
 	for f, name := range m.Read {
 		i := slices.Index(names, name)
 		c := &column{name: name, index: i, kind: t.ColumnType[i], labels: labels[i], buffer: make([]byte, 0, 4096)}
@@ -75,7 +84,7 @@ func (d *decoder) define(ctx context.Context, gtid string, t *replication.TableM
 		}
 		if c.kind == gomysql.MYSQL_TYPE_STRING && collations[i] == binaryCollation {
 			c.width = int(t.ColumnMeta[i] & 0xff)
-			c.uuid = c.width == 16 && (m.Identifies(f) || d.log.table.Types[c.name] == "uuid")
+			c.uuid = c.width == 16 && (m.Identifies(name) || d.log.table.Types[c.name] == "uuid")
 		}
 		if c.charset, err = d.charset(ctx, cmp.Or(collations[i], enumCollations[i], binaryCollation)); err != nil {
 			return err
@@ -83,6 +92,13 @@ func (d *decoder) define(ctx context.Context, gtid string, t *replication.TableM
 		d.columns[f] = c
 	}
 	return nil
+}
+
+// collationsOf corrects the library, which does not know that the server logs a collation for a VECTOR column too.
+func collationsOf(t *replication.TableMapEvent) map[int]uint64 {
+	asBlobs := *t
+	asBlobs.ColumnType = bytes.ReplaceAll(t.ColumnType, []byte{gomysql.MYSQL_TYPE_VECTOR}, []byte{gomysql.MYSQL_TYPE_BLOB})
+	return asBlobs.CollationMap()
 }
 
 func (d *decoder) decode(ctx context.Context, gtid string, i insert) ([]relay.Event, error) {
@@ -120,6 +136,9 @@ func (d *decoder) decode(ctx context.Context, gtid string, i insert) ([]relay.Ev
 // event gives a row that must not be published StateSent.
 func (d *decoder) event(ctx context.Context, gtid string, row []any, images []byte) (e relay.Event, err error) {
 	m := d.mapping
+	if d.rowEnd >= 0 && isHistory(row[d.rowEnd]) {
+		return relay.Event{State: relay.StateSent}, nil
+	}
 	for i, c := range d.columns {
 		switch {
 		case row[c.index] != nil:
@@ -136,6 +155,7 @@ func (d *decoder) event(ctx context.Context, gtid string, row []any, images []by
 		e.State = relay.StateSent
 	} else if c := d.createdAt; c != nil {
 		e.CreatedAt, err = d.instant(ctx, c, row[c.index])
+		e.CreatedAt = mapping.CreatedAt(e.CreatedAt)
 	}
 	return e, err
 }
@@ -180,35 +200,4 @@ func formatUUID(b []byte) []byte {
 		out = hex.AppendEncode(append(out, '-'), part)
 	}
 	return out
-}
-
-// instant converts a time as UNIX_TIMESTAMP does. Only the server knows the rules of its zone, so it is
-// asked once per quarter of an hour, the unit in which offsets change.
-func (d *decoder) instant(ctx context.Context, c *column, value any) (time.Time, error) {
-	t, ok := value.(time.Time)
-	if text, isText := value.([]byte); isText {
-		value = string(text)
-	}
-	if !ok { // NULL, a zero date, a date before 1970, or a column of another type
-		return mapping.ParseTime(fmt.Sprint(value)), nil
-	}
-	if c.kind == gomysql.MYSQL_TYPE_TIMESTAMP2 || c.kind == gomysql.MYSQL_TYPE_TIMESTAMP {
-		return t.UTC(), nil
-	}
-	probe := t.Truncate(15 * time.Minute).Add(time.Second) // the epoch itself would read as out of range
-	seconds, ok := d.instants[probe]
-	if !ok {
-		err := d.log.table.DB.QueryRowContext(ctx, "SELECT CAST(COALESCE(UNIX_TIMESTAMP(?), 0) AS SIGNED)", probe.Format(time.DateTime)).Scan(&seconds)
-		if err != nil {
-			return time.Time{}, fmt.Errorf("convert column %q to UTC: %w", c.name, err)
-		}
-		if len(d.instants) >= 1<<16 {
-			clear(d.instants)
-		}
-		d.instants[probe] = seconds
-	}
-	if t = time.Unix(seconds, 0).Add(t.Sub(probe)); seconds == 0 || t.Unix() == 0 {
-		return time.Time{}, nil
-	}
-	return t.UTC(), nil
 }

@@ -1,10 +1,11 @@
 package binlog
 
 import (
+	"bufio"
 	"context"
-	"errors"
+	"crypto/tls"
+	"encoding/binary"
 	"fmt"
-	"log/slog"
 	"math/rand/v2"
 	"net"
 	"strings"
@@ -12,7 +13,6 @@ import (
 
 	"github.com/go-mysql-org/go-mysql/client"
 	gomysql "github.com/go-mysql-org/go-mysql/mysql"
-	"github.com/go-mysql-org/go-mysql/replication"
 )
 
 const (
@@ -22,52 +22,59 @@ const (
 	readTimeout  = time.Minute // a server may be silent while it searches a file for a GTID
 )
 
-// dump is one replication connection.
-type dump struct {
-	id     uint32
-	events *replication.BinlogStreamer
-	close  func()
-	queued []*replication.BinlogEvent // the rest of a compressed transaction
-	at     coordinate                 // the end of the last event
+// request asks the server for its binlog on behalf of the replica with the given server_id.
+type request func(c *client.Conn, id uint32) error
+
+var littleEndian = binary.LittleEndian
+
+// command returns the start of a packet, with room for its header.
+func command(code byte) []byte { return []byte{0, 0, 0, 0, code} }
+
+func send(c *client.Conn, packet []byte) error {
+	c.ResetSequence()
+	return c.WritePacket(packet)
 }
 
-type startFunc func(*replication.BinlogSyncer) (*replication.BinlogStreamer, error)
+func fromOffset(at coordinate) request {
+	return func(c *client.Conn, id uint32) error {
+		packet := littleEndian.AppendUint32(command(gomysql.COM_BINLOG_DUMP), uint32(at.offset))
+		packet = littleEndian.AppendUint32(littleEndian.AppendUint16(packet, 0), id) // no flags
+		return send(c, append(packet, at.file...))
+	}
+}
+
+func (l *log) afterGTIDs(done gomysql.GTIDSet) request {
+	return func(c *client.Conn, id uint32) error {
+		if l.table.MariaDB {
+			if _, err := c.Execute("SET @slave_gtid_strict_mode = 1, @slave_connect_state = '" + done.String() + "'"); err != nil {
+				return err
+			}
+			return fromOffset(coordinate{})(c, id)
+		}
+		packet := littleEndian.AppendUint32(littleEndian.AppendUint16(command(gomysql.COM_BINLOG_DUMP_GTID), 0), id) // no flags
+		packet = littleEndian.AppendUint64(littleEndian.AppendUint32(packet, 0), firstOffset)                        // no file name
+		set := done.Encode()
+		return send(c, append(littleEndian.AppendUint32(packet, uint32(len(set))), set...))
+	}
+}
 
 func (l *log) dumpAt(ctx context.Context, at coordinate, timeout time.Duration) (*dump, error) {
-	return l.dump(ctx, timeout, func(s *replication.BinlogSyncer) (*replication.BinlogStreamer, error) {
-		return s.StartSync(gomysql.Position{Name: at.file, Pos: uint32(at.offset)})
-	})
+	return l.dump(ctx, timeout, fromOffset(at))
 }
 
 func (l *log) dumpAfter(ctx context.Context, done gomysql.GTIDSet) (*dump, error) {
-	d, err := l.dump(ctx, readTimeout, func(s *replication.BinlogSyncer) (*replication.BinlogStreamer, error) {
-		return s.StartSyncGTID(done.Clone())
-	})
+	d, err := l.dump(ctx, readTimeout, l.afterGTIDs(done))
 	if code(err) == gomysql.ER_MASTER_FATAL_ERROR_READING_BINLOG {
 		return nil, lost("the server cannot resume after %q: %v", done, err)
 	}
 	return d, err
 }
 
-func (l *log) dump(ctx context.Context, timeout time.Duration, start startFunc) (*dump, error) {
-	config := replication.BinlogSyncerConfig{
-		ServerID: rand.Uint32() | 1<<31, // clients with the same id disconnect each other
-		Flavor:   l.flavor, Host: l.table.Addr,
-		Logger:          slog.New(slog.DiscardHandler), // the library logs its configuration, with the TLS key
-		HeartbeatPeriod: heartbeat, ReadTimeout: timeout, DisableRetrySync: true, VerifyChecksum: true,
-		ParseTime: true, RenderJSONAsMySQLText: true, DiscardGTIDSet: true, EventCacheCount: 32, PayloadDecoderConcurrency: 1,
-		RowsEventDecodeFunc: deferRows,
-		Option: func(c *client.Conn) error {
-			// Reading pauses while Kafka is unavailable.
-			_, err := c.Execute("SET SESSION net_write_timeout = 86400")
-			return err
-		},
-	}
-	config.User, config.Password, config.TLSConfig = l.table.Credentials()
-	d, err := l.connect(ctx, config, start)
+func (l *log) dump(ctx context.Context, timeout time.Duration, start request) (*dump, error) {
+	user, password, secure := l.table.Credentials()
+	d, err := l.connect(ctx, user, password, secure, timeout, start)
 	if err != nil && l.table.TLSOptional && strings.Contains(err.Error(), "does not support TLS") {
-		config.TLSConfig = nil
-		d, err = l.connect(ctx, config, start)
+		d, err = l.connect(ctx, user, password, nil, timeout, start)
 	}
 	if err != nil && ctx.Err() != nil {
 		return nil, context.Cause(ctx)
@@ -77,72 +84,43 @@ func (l *log) dump(ctx context.Context, timeout time.Duration, start startFunc) 
 	return d, nil
 }
 
-func (l *log) connect(ctx context.Context, config replication.BinlogSyncerConfig, start startFunc) (*dump, error) {
+// session prepares a replication connection. The names differ by version. NONE declares support for checksums while
+// keeping them off the first event, and the write timeout is long because reading pauses while Kafka is unavailable.
+var session = fmt.Sprintf("SET @master_binlog_checksum = 'NONE', @source_binlog_checksum = 'NONE', @mariadb_slave_capability = 4, "+
+	"@master_heartbeat_period = %[1]d, @source_heartbeat_period = %[1]d, SESSION net_write_timeout = 86400", heartbeat.Nanoseconds())
+
+func (l *log) connect(ctx context.Context, user, password string, secure *tls.Config, timeout time.Duration, start request) (_ *dump, err error) {
 	conn, err := (&net.Dialer{Timeout: l.table.ConnectTimeout}).DialContext(ctx, l.table.Net, l.table.Addr)
 	if err != nil {
 		return nil, err
 	}
 	defer context.AfterFunc(ctx, func() { _ = conn.Close() })()
-	dialed := false
-	config.Dialer = func(context.Context, string, string) (net.Conn, error) {
-		// On Close the library reconnects to KILL its connection id, which after a failover is someone else's.
-		if dialed {
-			return nil, net.ErrClosed
+	defer func() {
+		if err != nil {
+			_ = conn.Close()
 		}
-		dialed = true
-		return conn, nil
-	}
-	syncer := replication.NewBinlogSyncer(config)
-	d := &dump{id: config.ServerID, close: func() { _ = conn.Close(); syncer.Close() }}
-	if d.events, err = start(syncer); err == nil {
-		_, err = d.next(ctx) // the name of the first file, or a refusal
-	}
+	}()
+	dialed := func(context.Context, string, string) (net.Conn, error) { return conn, nil }
+	c, err := client.ConnectWithDialer(ctx, l.table.Net, l.table.Addr, user, password, "", dialed, func(c *client.Conn) error {
+		c.SetTLSConfig(secure)
+		c.ReadTimeout = timeout
+		return nil
+	})
 	if err != nil {
-		d.close()
+		return nil, err
+	}
+	if _, err := c.Execute(session); err != nil {
+		return nil, err
+	}
+	d := &dump{id: rand.Uint32() | 1<<31, parser: newParser(l.flavor)} // clients with the same id disconnect each other
+	if err := start(c, d.id); err != nil {
+		return nil, err
+	}
+	// From here on the packets are read directly, because the library would hold each event in memory whole.
+	d.socket = socket{conn: c.Conn.Conn, raw: conn, timeout: timeout}
+	d.packet.from = bufio.NewReaderSize(&d.socket, 64<<10)
+	if _, err := d.next(ctx); err != nil { // the name of the first file, or a refusal
 		return nil, err
 	}
 	return d, nil
-}
-
-// deferRows leaves the row images encoded, in place of the rows. Only committed outbox inserts are decoded.
-func deferRows(e *replication.RowsEvent, data []byte) error {
-	n, err := e.DecodeHeader(data)
-	e.Rows = [][]any{{data[n:]}}
-	return err
-}
-
-func rowImages(e *replication.RowsEvent) []byte { return e.Rows[0][0].([]byte) }
-
-func (d *dump) next(ctx context.Context) (*replication.BinlogEvent, error) {
-	for len(d.queued) == 0 {
-		e, err := d.events.GetEvent(ctx)
-		if err != nil {
-			return nil, d.explain(err)
-		}
-		d.at.offset = max(d.at.offset, int64(e.Header.LogPos))
-		switch body := e.Event.(type) {
-		case *replication.RotateEvent:
-			d.at = coordinate{string(body.NextLogName), int64(body.Position)}
-		case *replication.TransactionPayloadEvent:
-			d.queued = body.Events
-			continue
-		}
-		return e, nil
-	}
-	e := d.queued[0]
-	d.queued[0], d.queued = nil, d.queued[1:]
-	return e, nil
-}
-
-func (d *dump) explain(err error) error {
-	if e, ok := errors.AsType[*replication.EventError](err); ok { // its text quotes the event's data
-		return undecodable(d.at.String(), fmt.Sprintf("cannot decode a %s", e.Header.EventType))
-	}
-	if strings.Contains(err.Error(), "same server_") {
-		return fmt.Errorf("server_id %d is used by another client; the next connection picks a new one: %w", d.id, err)
-	}
-	if code(err) == gomysql.ER_MASTER_FATAL_ERROR_READING_BINLOG && strings.Contains(err.Error(), "GTID") {
-		return lost("%v", err)
-	}
-	return fmt.Errorf("read the binlog: %w", err)
 }

@@ -21,7 +21,7 @@ func lost(format string, args ...any) error {
 // undecodable reports something in the log that reading again cannot get past.
 func undecodable(where, reason string) error {
 	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "binlog at " + where, Reason: reason,
-		Fix: "correct the cause, then run postrider source reset --snapshot to publish the rows that are still in the table"}
+		Fix: "correct the cause, then run postrider source reset --snapshot, which publishes every row in the table and so duplicates events"}
 }
 
 // code returns the server's error number from either client library, or 0.

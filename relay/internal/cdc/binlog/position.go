@@ -39,6 +39,7 @@ type position struct {
 	partial map[string]int64
 	server  string
 	at      coordinate
+	table   tableState // cdc.Position.Table
 }
 
 // format returns the fields that are the same on every server.
@@ -79,7 +80,7 @@ func parsePosition(flavor string, from cdc.Position) (position, error) {
 			return invalid()
 		}
 	}
-	if p.done == nil {
+	if p.done == nil || p.table.parse(from.Table) != nil {
 		return invalid()
 	}
 	return p, nil

@@ -50,6 +50,7 @@ func TestPrivateServers(t *testing.T) {
 			run("failover", func(r *rig) { resumesOnPromotedReplica(r, privateServer(r.T, "binlog-replica", flavor)) })
 			run("settings", namesSettingsWithTheirFixes)
 			run("purge", readsAcrossFilesUntilPurged)
+			run("purged XA", passesAnXATransactionThatItSawWithoutEvents)
 			run("memory", readsHugeTransactionInBoundedMemory)
 		})
 	}
@@ -88,12 +89,8 @@ func readsAcrossFilesUntilPurged(r *rig) {
 		add("a"), "FLUSH BINARY LOGS")
 	xa.exec("XA COMMIT 'x'")
 	current := r.expect(l, p, "a b").After
-	r.exec(r.pick("DO 0", "SET GLOBAL log_bin_compress = OFF"), "FLUSH BINARY LOGS")
-	require.Eventually(r, func() bool { // files are kept while a reader or crash recovery needs them
-		_, _ = r.db.ExecContext(r.ctx, "PURGE BINARY LOGS BEFORE NOW() + INTERVAL 1 DAY")
-		files, _ := l.files(r.ctx)
-		return len(files) == 1
-	}, time.Minute, 100*time.Millisecond)
+	r.exec(r.pick("DO 0", "SET GLOBAL log_bin_compress = OFF"))
+	r.purge(l)
 	r.expect(l, current, "")
 	_, err := l.Open(r.ctx, p)
 	require.ErrorIs(r, err, cdc.ErrPositionLost)
@@ -135,4 +132,30 @@ func resumesOnPromotedReplica(r *rig, address string) {
 	promoted.expect(l, before.After, "e f")
 	_, err = promoted.tryRead(l, ahead)
 	require.ErrorIs(r, err, cdc.ErrPositionLost)
+}
+
+// purge leaves one new binlog file.
+func (r *rig) purge(l *log) {
+	r.exec("FLUSH BINARY LOGS")
+	require.Eventually(r, func() bool { // files are kept while a reader or crash recovery needs them
+		_, _ = r.db.ExecContext(r.ctx, "PURGE BINARY LOGS BEFORE NOW() + INTERVAL 1 DAY")
+		files, _ := l.files(r.ctx)
+		return len(files) == 1
+	}, time.Minute, 100*time.Millisecond)
+}
+
+func passesAnXATransactionThatItSawWithoutEvents(r *rig) {
+	r.exec("CREATE TABLE orders (id INT PRIMARY KEY)")
+	l, p := r.start()
+	other, event := r.session(), r.session()
+	other.exec("XA START 'other'", "INSERT INTO orders VALUES (1)", "XA END 'other'", "XA PREPARE 'other'")
+	event.exec("XA START 'event'", add("lost"), "XA END 'event'", "XA PREPARE 'event'")
+	p = r.expect(l, p, "").After
+	r.purge(l)
+	other.exec("XA COMMIT 'other'")
+	r.exec(add("a"))
+	p = r.expect(l, p, "a").After
+	event.exec("XA COMMIT 'event'")
+	r.exec(add("b"))
+	r.expect(l, r.accept(l, p, "purged"), "b")
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
@@ -19,6 +20,15 @@ type reader struct {
 	prepared map[string]*transaction // by XA id
 	xaBytes  int                     // held by prepared transactions
 	emit     func(context.Context, cdc.Batch) error
+	table    string // position.table, formatted
+
+	empty   map[tableName]bool // tables that were created or truncated, and not written since
+	writers writers
+	warned  time.Time
+
+	// A scouting reader looks ahead for another one, and passes gaps.
+	scouting bool
+	replaced bool // it has seen the table renamed, replaced or dropped
 }
 
 func (l *log) newReader(ctx context.Context, p position, emit func(context.Context, cdc.Batch) error) (*reader, error) {
@@ -30,7 +40,11 @@ func (l *log) newReader(ctx context.Context, p position, emit func(context.Conte
 		return nil, err
 	}
 	p.done = p.done.Clone()
-	r := &reader{log: l, position: p, end: end, prepared: map[string]*transaction{}, emit: emit}
+	p.table.idle, p.table.accepted = slices.Clone(p.table.idle), slices.Clone(p.table.accepted)
+	if !p.table.known() {
+		p.table.current = l.name
+	}
+	r := &reader{log: l, position: p, end: end, prepared: map[string]*transaction{}, emit: emit, table: p.table.String(), empty: map[tableName]bool{}}
 	if r.decoder, err = l.newDecoder(ctx); err != nil {
 		return nil, err
 	}
@@ -44,7 +58,7 @@ func (r *reader) caughtUp() bool { return r.position.done.Contain(r.end.done) }
 
 // step reads one transaction, or one event between transactions.
 func (r *reader) step(ctx context.Context) error {
-	t, err := r.log.readTransaction(ctx, r.dump, r.hold)
+	t, err := r.log.readTransaction(ctx, r.dump, r.position.table, visitor{insert: r.hold, written: r.written, statement: r.statement})
 	if err != nil {
 		return err
 	}
@@ -57,7 +71,7 @@ func (r *reader) step(ctx context.Context) error {
 		return nil // checkIdentity needs MariaDB's offset to be the end of a transaction
 	}
 	p.server, p.at = r.end.server, r.dump.at
-	return r.emit(ctx, cdc.Batch{After: cdc.Position{Log: p.format(r.log.flavor) + anchor(p.server, p.at)}, CaughtUp: r.caughtUp()})
+	return r.emit(ctx, cdc.Batch{After: cdc.Position{Log: p.format(r.log.flavor) + anchor(p.server, p.at), Table: r.table}, CaughtUp: r.caughtUp()})
 }
 
 func (r *reader) hold(t *transaction, i insert) error {
@@ -79,6 +93,7 @@ func (r *reader) apply(ctx context.Context, t *transaction) (err error) {
 		delete(r.prepared, t.xid)
 		r.xaBytes -= prepared.size
 	}
+	idle := t.xid != "" && slices.Contains(r.position.table.idle, xaDigest(t.xid))
 	switch t.outcome {
 	case committed:
 		err = r.publish(ctx, t, t)
@@ -88,23 +103,26 @@ func (r *reader) apply(ctx context.Context, t *transaction) (err error) {
 		}
 		r.prepared[t.xid] = t
 	case xaCommitted:
-		if prepared == nil {
+		if prepared == nil && !idle {
 			prepared, err = r.findPrepared(ctx, t)
 		}
-		if err == nil {
+		if prepared != nil {
 			err = r.publish(ctx, t, prepared)
 		}
 	}
 	if err != nil {
 		return err
 	}
-	return r.position.done.Update(t.gtid)
+	if err := r.position.done.Update(t.gtid); err != nil {
+		return err
+	}
+	return r.follow(ctx, t)
 }
 
 // publish emits the inserts of t at the position of commit. The two differ only for XA.
 func (r *reader) publish(ctx context.Context, commit, t *transaction) error {
-	if t.statement {
-		return undecodable(t.gtid, "an insert into "+r.log.table.Quoted+" was logged as a statement: the writer's session must use binlog_format = ROW")
+	if err := r.checkWrites(ctx, commit.gtid, t); err != nil {
+		return err
 	}
 	if t.inserts == 0 {
 		return nil
@@ -112,7 +130,7 @@ func (r *reader) publish(ctx context.Context, commit, t *transaction) error {
 	skip := r.position.partial[commit.gtid]
 	delete(r.position.partial, commit.gtid)
 	// A change's position has no file offset, so that it stays the same after a failover.
-	after := cdc.Position{Log: r.position.format(r.log.flavor) + " tx=" + commit.gtid}
+	after := cdc.Position{Log: r.position.format(r.log.flavor) + " tx=" + commit.gtid, Table: r.table}
 	anchored := after.Log + anchor(r.end.server, commit.start)
 	return r.eachInsert(ctx, t, func(n int, i insert) error {
 		if t.isUndone(n) {
@@ -131,7 +149,7 @@ func (r *reader) publish(ctx context.Context, commit, t *transaction) error {
 		if len(changes) == 0 {
 			return nil
 		}
-		return r.emit(ctx, cdc.Batch{Changes: changes, After: cdc.Position{Log: anchored, Ordinal: after.Ordinal}})
+		return r.emit(ctx, cdc.Batch{Changes: changes, After: cdc.Position{Log: anchored, Ordinal: after.Ordinal, Table: r.table}})
 	})
 }
 
@@ -153,12 +171,12 @@ func (r *reader) eachInsert(ctx context.Context, t *transaction, each func(int, 
 	defer d.close()
 	moved := fmt.Errorf("transaction %s is no longer at %s", t.gtid, t.start)
 	for {
-		again, err := r.log.readTransaction(ctx, d, func(again *transaction, i insert) error {
+		again, err := r.log.readTransaction(ctx, d, t.table, visitor{insert: func(again *transaction, i insert) error {
 			if again.gtid != t.gtid {
 				return moved
 			}
 			return each(again.inserts, i)
-		})
+		}})
 		if err == nil && again != nil && again.inserts != t.inserts {
 			return moved
 		}
@@ -180,7 +198,7 @@ func (r *reader) findPrepared(ctx context.Context, commit *transaction) (*transa
 		} else if commit.start.before(end) {
 			continue
 		}
-		open, err := r.log.preparedIn(ctx, end)
+		open, err := r.preparedIn(ctx, end)
 		if err != nil {
 			return nil, err
 		}
@@ -193,19 +211,19 @@ func (r *reader) findPrepared(ctx context.Context, commit *transaction) (*transa
 			return t, nil
 		}
 	}
-	return nil, lost("XA transaction %s was prepared in a binlog file that has been purged", commit.gtid)
+	return nil, r.gap(commit.gtid, "", "XA transaction %s was prepared in a binlog file that has been purged, so any events that it wrote cannot be read", commit.gtid)
 }
 
 // preparedIn returns the XA transactions of one file that are undecided at end.
-func (l *log) preparedIn(ctx context.Context, end coordinate) (map[string]*transaction, error) {
-	d, err := l.dumpAt(ctx, coordinate{end.file, firstOffset}, readTimeout)
+func (r *reader) preparedIn(ctx context.Context, end coordinate) (map[string]*transaction, error) {
+	d, err := r.log.dumpAt(ctx, coordinate{end.file, firstOffset}, readTimeout)
 	if err != nil {
 		return nil, err
 	}
 	defer d.close()
 	open := map[string]*transaction{}
 	for d.at.before(end) {
-		switch t, err := l.readTransaction(ctx, d, nil); {
+		switch t, err := r.log.readTransaction(ctx, d, r.position.table, visitor{statement: r.statement}); {
 		case err != nil:
 			return nil, err
 		case t == nil || !t.start.before(end):

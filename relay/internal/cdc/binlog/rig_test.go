@@ -35,14 +35,19 @@ func onBoth(t *testing.T, test func(*rig)) {
 	t.Parallel()
 	for _, flavor := range []string{"mysql", "mariadb"} {
 		t.Run(flavor, func(t *testing.T) {
-			variable := "POSTRIDER_TEST_" + strings.ToUpper(flavor)
-			if os.Getenv(variable) == "" {
-				t.Skip(variable + " is not set")
-			}
+			address := serverAddress(t, flavor)
 			t.Parallel()
-			test(newRig(t, os.Getenv(variable)))
+			test(newRig(t, address))
 		})
 	}
+}
+
+func serverAddress(t *testing.T, flavor string) string {
+	variable := "POSTRIDER_TEST_" + strings.ToUpper(flavor)
+	if os.Getenv(variable) == "" {
+		t.Skip(variable + " is not set")
+	}
+	return os.Getenv(variable)
 }
 
 func connectRig(t *testing.T, address string) *rig {

@@ -3,11 +3,13 @@ package binlog
 import (
 	"context"
 	"crypto/sha256"
+	"errors"
 	"fmt"
 	"strconv"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
 const (
@@ -23,12 +25,13 @@ func (l *log) Init(ctx context.Context, snapshot func([]*relay.Event) error) (cd
 	if err != nil {
 		return cdc.Position{}, err
 	}
+	p.table = tableState{current: l.name}
 	if snapshot != nil {
 		if err := l.snapshot(ctx, p, snapshot); err != nil {
 			return cdc.Position{}, fmt.Errorf("snapshot of %s: %w", l.table.Quoted, err)
 		}
 	}
-	return cdc.Position{Log: p.format(l.flavor) + anchor(p.server, p.at)}, nil
+	return cdc.Position{Log: p.format(l.flavor) + anchor(p.server, p.at), Table: p.table.String()}, nil
 }
 
 // visible returns a position whose transactions are all visible to a new read view.
@@ -60,8 +63,8 @@ func (l *log) snapshot(ctx context.Context, p position, deliver func([]*relay.Ev
 	var newer map[fingerprint]int
 	var batch []*relay.Event
 	var size int64
-	err := l.table.Snapshot(ctx, func() (err error) {
-		newer, err = l.insertedAfter(ctx, p)
+	err := l.table.Snapshot(ctx, sqlstore.Scope{}, func() (err error) {
+		newer, _, err = l.insertedAfter(ctx, p)
 		return err
 	}, func(e *relay.Event) error {
 		if len(newer) > 0 {
@@ -91,24 +94,34 @@ func fingerprintOf(e *relay.Event) fingerprint {
 	return sha256.Sum256(fmt.Appendf(nil, "%q%q%q%q%s", e.Row, e.ID, e.AggregateID, e.Type, e.Payload))
 }
 
-func (l *log) insertedAfter(ctx context.Context, p position) (map[fingerprint]int, error) {
+// maxFingerprints bounds the memory of insertedAfter.
+const maxFingerprints = 1 << 20
+
+var errTooManyInserts = errors.New("too many rows were inserted in the meantime")
+
+// insertedAfter counts the rows that the log holds after p. replaced reports whether the table was renamed, replaced
+// or dropped there.
+func (l *log) insertedAfter(ctx context.Context, p position) (rows map[fingerprint]int, replaced bool, err error) {
 	end, _, err := l.status(ctx)
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
-	rows := map[fingerprint]int{}
+	rows = map[fingerprint]int{}
 	r, err := l.newReader(ctx, p, func(_ context.Context, b cdc.Batch) error {
 		for _, c := range b.Changes {
 			rows[fingerprintOf(c.Event)]++
 		}
+		if len(rows) > maxFingerprints {
+			return errTooManyInserts
+		}
 		return nil
 	})
 	if err != nil {
-		return nil, err
+		return nil, false, err
 	}
 	defer r.dump.close()
-	for err == nil && r.dump.at.before(end) {
+	for r.scouting = true; err == nil && r.dump.at.before(end); {
 		err = r.step(ctx)
 	}
-	return rows, err
+	return rows, r.replaced, err
 }

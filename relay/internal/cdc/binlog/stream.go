@@ -129,7 +129,8 @@ func (s *stream) take(maxEvents int, maxBytes int64) (b cdc.Batch, news bool, er
 		}
 		size += n
 		b.Changes, head.Changes = append(b.Changes, c), head.Changes[1:]
-		b.After = cdc.Position{Log: head.After.Log, Ordinal: c.After.Ordinal}
+		b.After = head.After
+		b.After.Ordinal = c.After.Ordinal
 	}
 	news = len(b.Changes) > 0 || b.CaughtUp != s.caughtUp
 	s.after, s.caughtUp, s.bytes = b.After, b.CaughtUp, s.bytes-size

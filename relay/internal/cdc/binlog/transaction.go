@@ -34,11 +34,13 @@ type transaction struct {
 	gtid, xid  string
 	start      coordinate
 	outcome    outcome
-	begun      bool // otherwise the group ends with its first statement
-	statement  bool // an insert was logged as SQL text
+	begun      bool       // otherwise the group ends with its first statement
+	statement  bool       // an insert was logged as SQL text
+	table      tableState // before the transaction
 	inserts    int
 	held       []insert // nil if they did not fit
 	size       int
+	effects    effects
 	savepoints map[string]int
 	undone     [][2]int // ranges of inserts
 }
@@ -47,9 +49,18 @@ func (t *transaction) isUndone(i int) bool {
 	return slices.ContainsFunc(t.undone, func(r [2]int) bool { return r[0] <= i && i < r[1] })
 }
 
-// readTransaction reads one event group, and passes its inserts to each, if set, before their outcome is known.
-// It returns nil after an event between groups, such as a heartbeat.
-func (l *log) readTransaction(ctx context.Context, d *dump, each func(*transaction, insert) error) (*transaction, error) {
+// visitor receives parts of a transaction before its outcome is known. Each function may be nil.
+type visitor struct {
+	insert    func(*transaction, insert) error
+	written   func(*transaction, tableName) // an insert into any table
+	statement func(t *transaction, schema, text string)
+}
+
+// readTransaction reads one event group. It returns nil after an event between groups, such as a heartbeat.
+func (l *log) readTransaction(ctx context.Context, d *dump, table tableState, visit visitor) (*transaction, error) {
+	isOutbox := func(m *replication.TableMapEvent) bool {
+		return l.isNamed(m, l.name) || table.current != l.name && l.isNamed(m, table.current)
+	}
 	var t *transaction
 	var definition []byte
 	for {
@@ -64,31 +75,45 @@ func (l *log) readTransaction(ctx context.Context, d *dump, each func(*transacti
 			if t != nil {
 				return nil, undecodable(t.start.String(), "transaction "+t.gtid+" has no end")
 			}
-			t = next
+			t, next.table = next, table
 			continue
 		}
 		if t == nil {
-			if rows, ok := e.Event.(*replication.RowsEvent); ok && l.isOutbox(rows.Table) {
+			if rows, ok := e.Event.(*replication.RowsEvent); ok && isOutbox(rows.Table) {
 				return nil, undecodable(d.at.String(), "found rows outside a transaction")
 			}
 			return nil, nil
 		}
 		switch body := e.Event.(type) {
 		case *replication.TableMapEvent:
-			if l.isOutbox(body) {
-				definition = e.RawData[replication.EventHeaderSize : len(e.RawData)-replication.BinlogChecksumLength]
+			if isOutbox(body) {
+				definition = e.RawData[replication.EventHeaderSize:]
 			}
 		case *replication.RowsEvent:
-			if body.Type() == replication.EnumRowsEventTypeInsert && l.isOutbox(body.Table) {
-				if each != nil {
-					err = each(t, insert{body, definition})
-				}
-				t.inserts++
+			if body.Type() != replication.EnumRowsEventTypeInsert {
+				break
 			}
+			if visit.written != nil {
+				visit.written(t, l.tableName(string(body.Table.Schema), string(body.Table.Table)))
+			}
+			if !isOutbox(body.Table) {
+				break
+			}
+			if visit.insert != nil {
+				if err = d.completeRows(body); err == nil {
+					err = visit.insert(t, insert{body, definition})
+				}
+			}
+			t.inserts++
 		case *replication.QueryEvent:
-			l.applyQuery(t, string(body.Schema), string(body.Query))
+			if schema, text := string(body.Schema), string(body.Query); !l.applyQuery(t, schema, text) && visit.statement != nil {
+				visit.statement(t, schema, text)
+			}
 		case *replication.ExecuteLoadQueryEvent: // the library does not extract its schema or text
-			t.statement = t.statement || l.insertsInto(l.table.Schema, string(e.RawData))
+			text := string(e.RawData)
+			if t.statement = t.statement || l.insertsInto(l.table.Schema, text); visit.statement != nil {
+				visit.statement(t, l.table.Schema, text[max(0, strings.Index(text, "LOAD ")):])
+			}
 		case *replication.XIDEvent:
 			t.outcome = committed
 		case *replication.RotateEvent: // the server crashed while writing the group
@@ -102,8 +127,8 @@ func (l *log) readTransaction(ctx context.Context, d *dump, each func(*transacti
 	}
 }
 
-func (l *log) isOutbox(t *replication.TableMapEvent) bool {
-	return l.sameName(string(t.Table), l.table.Name) && l.sameName(string(t.Schema), l.table.Schema)
+func (l *log) isNamed(m *replication.TableMapEvent, name tableName) bool {
+	return l.sameName(string(m.Table), name.table) && l.sameName(string(m.Schema), name.schema)
 }
 
 // begin returns the transaction that e starts, if any. An anonymous one has no gtid.
@@ -123,8 +148,9 @@ func begin(e *replication.BinlogEvent, end coordinate) *transaction {
 	return nil
 }
 
-// applyQuery follows transaction control, which the server logs in a fixed spelling.
-func (l *log) applyQuery(t *transaction, schema, query string) {
+// applyQuery follows transaction control, which the server logs in a fixed spelling. It returns false for
+// any other statement.
+func (l *log) applyQuery(t *transaction, schema, query string) (control bool) {
 	var rest string
 	starts := func(prefix string) (ok bool) { rest, ok = strings.CutPrefix(query, prefix); return ok }
 	switch {
@@ -138,8 +164,11 @@ func (l *log) applyQuery(t *transaction, schema, query string) {
 		t.xid, t.outcome = rest, xaCommitted
 	case starts("XA ROLLBACK "):
 		t.xid, t.outcome = rest, rolledBack
-	case query == "COMMIT", !t.begun:
+	case query == "COMMIT":
 		t.outcome = committed
+	case !t.begun:
+		t.outcome = committed
+		return false
 	case starts("SAVEPOINT "):
 		if t.savepoints == nil {
 			t.savepoints = map[string]int{}
@@ -153,7 +182,9 @@ func (l *log) applyQuery(t *transaction, schema, query string) {
 		}
 	default:
 		t.statement = t.statement || l.insertsInto(schema, query)
+		return false
 	}
+	return true
 }
 
 // savepointKey ignores case and accents, as the server does.

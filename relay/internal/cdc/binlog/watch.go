@@ -26,7 +26,7 @@ func (l *log) Watch(ctx context.Context, ready, inserted func()) error {
 	defer d.close()
 	ready()
 	return l.supervise(ctx, func(ctx context.Context) error {
-		t, err := l.readTransaction(ctx, d, nil)
+		t, err := l.readTransaction(ctx, d, tableState{current: l.name}, visitor{})
 		// Any XA commit counts: a needless poll is cheaper than finding its rows.
 		if t != nil && (t.outcome == xaCommitted || t.outcome == committed && (t.inserts > 0 || t.statement)) {
 			inserted()

@@ -24,6 +24,8 @@ type Checkpoint struct {
 	Park  []int `json:"park,omitempty"`
 	// Digest covers the ids of those Count events, to detect a log that replays differently.
 	Digest uint64 `json:"digest,omitempty,string"`
+	// Gap is why reading has stopped. Storing it keeps the relays stopped even if its traces disappear.
+	Gap *cdc.Gap `json:"gap,omitempty"`
 }
 
 // ParseCheckpoint decodes a stored checkpoint. It returns nil for nil.
@@ -43,12 +45,13 @@ func ParseCheckpoint(stored []byte) (*Checkpoint, error) {
 	}
 	if !valid {
 		return nil, &relay.SetupError{Kind: relay.SetupConflict, Thing: "log position", Reason: "the checkpoint in the control topic is corrupt",
-			Fix: "stop all relays, delete the control topic, then run: postrider source reset", Err: err}
+			Fix: "stop all relays, delete the control topic, then see what a reset would miss or duplicate: postrider source reset --dry-run", Err: err}
 	}
 	return &c, nil
 }
 
-func (c *Checkpoint) encode() []byte {
+// Encode returns the stored form, dated now.
+func (c *Checkpoint) Encode() []byte {
 	c.Format, c.At = checkpointFormat, time.Now().UTC()
 	b, _ := json.Marshal(c) // every field encodes
 	return b

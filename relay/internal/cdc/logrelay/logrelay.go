@@ -6,6 +6,7 @@ import (
 	"context"
 	"errors"
 	"log/slog"
+	"strings"
 	"sync"
 	"time"
 
@@ -105,7 +106,12 @@ func (r *Relay) Lead(ctx context.Context, term cdc.Term) error {
 			if s.stored == nil {
 				return fatal
 			}
-			if err = s.save(ctx, *s.stored); err == nil {
+			stopped := *s.stored
+			stopped.Gap, _ = errors.AsType[*cdc.Gap](err)
+			if stopped.Gap == nil {
+				stopped.Gap = s.stored.Gap
+			}
+			if err = s.save(ctx, stopped); err == nil {
 				return fatal
 			}
 		}
@@ -124,14 +130,27 @@ func (r *Relay) Lead(ctx context.Context, term cdc.Term) error {
 
 // operatorError returns nil for an error that retrying may cure.
 func operatorError(err error) error {
+	if gap, ok := errors.AsType[*cdc.Gap](err); ok {
+		return &relay.SetupError{Kind: relay.SetupConflict, Thing: "change log", Reason: gap.Reason, Fix: GapFix(gap), Err: err}
+	}
 	if errors.Is(err, cdc.ErrPositionLost) {
-		return &relay.SetupError{Kind: relay.SetupConflict, Thing: "change log", Reason: err.Error(), Err: err,
-			Fix: "stop all relays, then run postrider source reset, which explains what may be missing or duplicated"}
+		return &relay.SetupError{Kind: relay.SetupConflict, Thing: "change log", Reason: err.Error(), Fix: LostFix, Err: err}
 	}
 	if setup := relay.AsSetup(err); setup != nil && setup.Kind != relay.SetupUnreachable {
 		return err
 	}
 	return nil
+}
+
+// LostFix is the way on from a position that cannot be read from.
+const LostFix = "stop all relays, then see what a reset would miss or duplicate: postrider source reset --dry-run"
+
+// GapFix lists the ways past a gap.
+func GapFix(gap *cdc.Gap) string {
+	return strings.TrimSpace(gap.Fix + "\n" +
+		"stop all relays, and insert any event that the log missed again, so that it is logged\n" +
+		"then continue from the same position: postrider source resume\n" +
+		"or publish every row of the table, which duplicates events: postrider source reset --snapshot")
 }
 
 // report records a transient error, and logs it unless it is a repeat.

@@ -72,7 +72,7 @@ func (s *session) commit(ctx context.Context, batch cdc.Batch, rejected []bool) 
 		next = Checkpoint{Seq: next.Seq + 1, Position: new(s.done), Count: len(batch.Changes), Park: park, Digest: digest(batch.Changes)}
 	}
 	began := time.Now()
-	results, err := s.term.Commit(ctx, s.records, next.encode())
+	results, err := s.term.Commit(ctx, s.records, next.Encode())
 	if err != nil {
 		return err
 	}

@@ -100,7 +100,7 @@ func (s *session) park(ctx context.Context, seq int64, events []*relay.Event) er
 
 // save commits a checkpoint without records.
 func (s *session) save(ctx context.Context, c Checkpoint) error {
-	if _, err := s.term.Commit(ctx, nil, c.encode()); err != nil {
+	if _, err := s.term.Commit(ctx, nil, c.Encode()); err != nil {
 		return err
 	}
 	s.stored = &c

@@ -78,6 +78,8 @@ func (s *session) locate(ctx context.Context) error {
 			"the topic was deleted, or outbox.name or the Kafka cluster has changed", cdc.ErrPositionLost)
 	case c.Position == nil:
 		return s.restart(ctx)
+	case c.Gap != nil:
+		return c.Gap
 	case seq > c.Seq:
 		return fmt.Errorf("%w: the checkpoint in Kafka is older than the parked table", cdc.ErrPositionLost)
 	case seq < c.Seq-1:

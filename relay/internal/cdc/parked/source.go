@@ -32,17 +32,21 @@ func (t *Table) Source(ctx context.Context) (*Source, error) {
 	s := &Source{t: t, name: name, types: map[string]string{}}
 	var names []string
 	err = s.within(ctx, "SELECT", func(ctx context.Context, tx *sql.Tx) error {
-		rows, err := tx.QueryContext(ctx, "SELECT * FROM "+name+" WHERE 1 = 0")
+		if _, err := tx.ExecContext(ctx, "SELECT 1 FROM "+name+" WHERE 1 = 0"); err != nil {
+			return err
+		}
+		query, args := s.columnsQuery()
+		rows, err := tx.QueryContext(ctx, query, args...)
 		if err != nil {
 			return err
 		}
 		defer rows.Close()
-		types, err := rows.ColumnTypes()
-		if err != nil {
-			return err
-		}
-		for _, c := range types {
-			names, s.types[c.Name()] = append(names, c.Name()), c.DatabaseTypeName()
+		for rows.Next() {
+			var column, columnType string
+			if err := rows.Scan(&column, &columnType); err != nil {
+				return err
+			}
+			names, s.types[column] = append(names, column), columnType
 		}
 		return rows.Err()
 	})
@@ -55,6 +59,17 @@ func (t *Table) Source(ctx context.Context) (*Source, error) {
 	table.Columns = relay.Columns{ID: c.ID, Payload: c.ID, Status: optional(c.Status), CreatedAt: optional(c.CreatedAt), SentAt: optional(c.SentAt)}
 	s.Mapping, err = mapping.Resolve(table, mapping.CatalogOf(name, names))
 	return s, err
+}
+
+// columnsQuery asks the catalog, because SELECT * omits invisible columns and needs a privilege on all others.
+func (s *Source) columnsQuery() (query string, args []any) {
+	if s.t.dialect == outbox.Postgres {
+		return `SELECT attname::text, upper(b.typname::text) FROM pg_attribute JOIN pg_type y ON y.oid = atttypid
+			JOIN pg_type b ON b.oid = coalesce(nullif(y.typbasetype, 0), y.oid) WHERE attrelid = $1::text::regclass AND attnum > 0 ORDER BY attnum`, []any{s.name}
+	}
+	parts, _ := outbox.SplitTable(s.t.options.Table.Name) // it has been quoted
+	return "SELECT column_name, UPPER(data_type) FROM information_schema.columns WHERE table_schema = COALESCE(NULLIF(?, ''), DATABASE()) " +
+		"AND table_name = ? ORDER BY ordinal_position", []any{strings.Join(parts[:len(parts)-1], ""), parts[len(parts)-1]}
 }
 
 func optional(spec string) string {
@@ -77,8 +92,11 @@ func (s *Source) within(ctx context.Context, privilege string, f func(context.Co
 		return &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + s.name, Err: err,
 			Reason: "this user lacks the " + privilege + " privilege", Fix: s.t.grant(ctx, privilege, s.name)}
 	case undefinedTable(err):
-		return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + s.name, Reason: "does not exist", Err: err,
-			Fix: "check outbox.table and database.url\ncreate Postrider's own table with: postrider schema apply"}
+		fix := "check outbox.table and database.url\nfor a new outbox, create Postrider's own table: postrider schema apply"
+		if started, _ := s.t.Started(ctx); started {
+			fix = sqlstore.FixRenamed
+		}
+		return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + s.name, Reason: "does not exist", Fix: fix, Err: err}
 	case err != nil:
 		return fmt.Errorf("%s on %s: %w", privilege, s.name, err)
 	}

@@ -27,6 +27,7 @@ type buffer struct {
 	bytes    int64
 	backlog  int      // changes that committed before end
 	head     position // after everything decoded
+	layout   string   // the latest that has been checked
 	caughtUp bool
 	err      error
 }
@@ -124,6 +125,9 @@ func (b *buffer) take(maxEvents int, maxBytes int64) cdc.Batch {
 	}
 	batch := cdc.Batch{Changes: append([]cdc.Change(nil), b.changes[:n]...)}
 	clear(b.changes[:n])
+	for i := range batch.Changes {
+		batch.Changes[i].After.Table = b.layout
+	}
 	if n < len(b.changes) {
 		batch.After, b.changes = batch.Changes[n-1].After, b.changes[n:]
 	} else {
@@ -131,7 +135,7 @@ func (b *buffer) take(maxEvents int, maxBytes int64) cdc.Batch {
 	}
 	b.bytes, b.backlog = b.bytes-bytes, max(0, b.backlog-n)
 	b.caughtUp = b.backlog == 0 && b.head.lsn >= b.end
-	batch.CaughtUp = b.caughtUp
+	batch.CaughtUp, batch.After.Table = b.caughtUp, b.layout
 	signal(b.freed)
 	return batch
 }

@@ -78,6 +78,7 @@ func (f field) value(dst []byte, row [][]byte) ([]byte, error) {
 type mapper struct {
 	*mapping.Log
 	width     int
+	charset   *pgtable.Charset
 	times     *timeParser
 	fields    []field // of Log.Read
 	id        []field
@@ -89,7 +90,7 @@ type mapper struct {
 func (l *walLog) newMapper(t *pgtable.Table, columns []column) (*mapper, error) {
 	names := make([]string, len(columns))
 	for i, c := range columns {
-		names[i] = c.name
+		names[i] = string(l.access.Charset.Decode([]byte(c.name)))
 	}
 	resolved, err := mapping.ResolveLog(l.options.Table, mapping.Catalog{Table: t.Name, Columns: strings.Join(names, ", "), Find: func(name string) string {
 		if slices.Contains(names, name) {
@@ -110,7 +111,7 @@ func (l *walLog) newMapper(t *pgtable.Table, columns []column) (*mapper, error) 
 		}
 		return field{index: -1}
 	}
-	m := &mapper{Log: resolved, width: len(columns), createdAt: find(resolved.Columns.CreatedAt), values: make([][]byte, len(resolved.Read))}
+	m := &mapper{Log: resolved, charset: l.access.Charset, width: len(columns), createdAt: find(resolved.Columns.CreatedAt), values: make([][]byte, len(resolved.Read))}
 	m.times = newTimeParser(l, t.Zone, m.createdAt.oid)
 	m.IgnoresCase = func(name string) bool { return find(name).oid == pgtype.UUIDOID }
 	for _, name := range m.Read {
@@ -132,6 +133,9 @@ func (m *mapper) event(ctx context.Context, row [][]byte, now time.Time) (_ *rel
 		if m.values[i], err = f.value(m.buffers[i], row); err != nil {
 			return nil, fmt.Errorf("read column %q: %w", m.Read[i], err)
 		}
+		if f.oid != pgtype.ByteaOID {
+			m.values[i] = m.charset.Decode(m.values[i])
+		}
 	}
 	e := new(relay.Event)
 	if !m.Event(e, m.values) {
@@ -143,7 +147,7 @@ func (m *mapper) event(ctx context.Context, row [][]byte, now time.Time) (_ *rel
 	if e.CreatedAt, err = m.times.parse(ctx, m.createdAt.raw(row)); err != nil {
 		return nil, fmt.Errorf("read created_at of row %q: %w", e.Row, err)
 	}
-	if !e.CreatedAt.IsZero() {
+	if e.CreatedAt = mapping.CreatedAt(e.CreatedAt); !e.CreatedAt.IsZero() {
 		e.Age = max(0, now.Sub(e.CreatedAt))
 	}
 	return e, nil

@@ -63,8 +63,12 @@ func (l *walLog) Barrier(ctx context.Context) (passed func(cdc.Position) bool, e
 	if err := s.checkComplete(); err != nil {
 		return nil, err
 	}
+	table, err := l.layout(ctx, s.tableOID)
+	if err != nil {
+		return nil, err
+	}
 	return func(at cdc.Position) bool {
 		p, err := parsePosition(at)
-		return err == nil && p.origin == s.origin && p.lsn >= end
+		return err == nil && p.origin == s.origin && p.lsn >= end && at.Table == table.String()
 	}, nil
 }

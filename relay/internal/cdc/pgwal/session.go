@@ -14,6 +14,8 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
+
+	"github.com/postrider/postrider/relay/internal/pgtable"
 )
 
 const (
@@ -54,6 +56,9 @@ func (s *socket) Read(p []byte) (int, error) {
 // dial opens a connection that reads rows for as long as it takes, whatever the role's defaults are.
 func (l *walLog) dial(ctx context.Context, config *pgconn.Config) (*pgconn.PgConn, error) {
 	config.RuntimeParams["bytea_output"] = "hex"
+	if l.access.Charset != nil {
+		config.RuntimeParams["client_encoding"] = pgtable.Unconverted
+	}
 	config.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
 		return conn.Exec(ctx, `SELECT set_config(name, '0', false) FROM unnest(ARRAY['statement_timeout', 'lock_timeout', 'transaction_timeout',
 			'idle_session_timeout', 'idle_in_transaction_session_timeout']) name WHERE current_setting(name, true) <> '0'`).Close()

@@ -26,6 +26,10 @@ func (l *walLog) Init(ctx context.Context, snapshot func([]*relay.Event) error) 
 	if err := combine(l.publish(ctx, t, s), l.checkColumns(ctx, t), err); err != nil {
 		return cdc.Position{}, err
 	}
+	table, err := l.layout(ctx, t.OID) // before the slot, so that no change falls between the two
+	if err != nil {
+		return cdc.Position{}, err
+	}
 	c, err := l.connect(ctx, durableTimeouts)
 	if err != nil {
 		return cdc.Position{}, err
@@ -44,7 +48,9 @@ func (l *walLog) Init(ctx context.Context, snapshot func([]*relay.Event) error) 
 			return cdc.Position{}, fmt.Errorf("snapshot table %s: %w", t.Name, err)
 		}
 	}
-	return position{origin: s.origin, lsn: lsn}.encode(), nil
+	start := position{origin: s.origin, lsn: lsn}.encode()
+	start.Table = table.String()
+	return start, nil
 }
 
 func (l *walLog) createSlot(ctx context.Context, c *session, name string, o pglogrepl.CreateReplicationSlotOptions) (lsn pglogrepl.LSN, snapshot string, err error) {

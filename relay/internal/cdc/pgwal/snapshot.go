@@ -21,20 +21,24 @@ const (
 	snapshotBytes  = 4 << 20
 )
 
-func snapshotQuery(t *pgtable.Table) (sql string, args [][]byte) {
+// unsent is the condition that a row is not marked as sent.
+func unsent(m *mapping.Log) string {
+	switch m.Marker {
+	case mapping.ByStatus:
+		return quote(m.Columns.Status) + "::text IS DISTINCT FROM '" + strings.ReplaceAll(m.Table.States.Sent, "'", "''") + "'"
+	case mapping.ByNullTime:
+		return sqlstore.UnsetTime(quote(m.Columns.SentAt) + "::text")
+	}
+	return "TRUE"
+}
+
+func snapshotQuery(t *pgtable.Table) string {
 	m := t.Mapping
 	names := slices.Concat(columnNames(m), m.OrderBy)
 	for i := range names {
 		names[i] = quote(names[i])
 	}
-	sql = "SELECT " + strings.Join(names, ", ") + " FROM " + t.Name + " t"
-	switch m.Marker {
-	case mapping.ByStatus:
-		sql += " WHERE " + quote(m.Columns.Status) + "::text IS DISTINCT FROM $1"
-		args = [][]byte{[]byte(m.Table.States.Sent)}
-	case mapping.ByNullTime:
-		sql += " WHERE " + sqlstore.UnsetTime(quote(m.Columns.SentAt)+"::text")
-	}
+	sql := "SELECT " + strings.Join(names, ", ") + " FROM " + t.Name + " t WHERE " + unsent(m)
 	order, total := m.SnapshotOrder(t.Integer)
 	for i, name := range order {
 		if order[i] = "t." + quote(name); !slices.Contains(m.ID, name) {
@@ -44,7 +48,7 @@ func snapshotQuery(t *pgtable.Table) (sql string, args [][]byte) {
 	if !total { // A table does not record commit order. Transaction and command ids come closest.
 		order = append(order, "age(t.xmin) DESC, t.cmin::text::int8, t.ctid")
 	}
-	return sql + " ORDER BY " + strings.Join(order, ", "), args
+	return sql + " ORDER BY " + strings.Join(order, ", ")
 }
 
 func (l *walLog) checkSnapshot(ctx context.Context, t *pgtable.Table) error {
@@ -73,11 +77,10 @@ func (l *walLog) snapshot(ctx context.Context, t *pgtable.Table, exported string
 	if err := conn.Exec(ctx, begin).Close(); err != nil {
 		return err
 	}
-	if err := lockUnchanged(ctx, conn, t); err != nil {
+	if err := lockUnchanged(ctx, conn, l.access.Charset.Encode(t.Name), t.OID); err != nil {
 		return err
 	}
-	sql, args := snapshotQuery(t)
-	rows := conn.ExecParams(ctx, sql, args, nil, nil, nil)
+	rows := conn.ExecParams(ctx, l.access.Charset.Encode(snapshotQuery(t)), nil, nil, nil, nil)
 	var (
 		m     *mapper
 		batch []*relay.Event
@@ -110,10 +113,10 @@ func (l *walLog) snapshot(ctx context.Context, t *pgtable.Table, exported string
 }
 
 // lockUnchanged fails if the table was rewritten after the snapshot was taken, which would make it look empty.
-func lockUnchanged(ctx context.Context, conn *pgconn.PgConn, t *pgtable.Table) error {
+func lockUnchanged(ctx context.Context, conn *pgconn.PgConn, table string, oid uint32) error {
 	results, err := conn.Exec(ctx, fmt.Sprintf(`LOCK TABLE %s IN ACCESS SHARE MODE; SELECT 1 FROM pg_class
 		WHERE oid IN (SELECT relid::oid FROM pg_partition_tree(%[2]d::oid) UNION SELECT %[2]d::oid) AND relfilenode <> pg_relation_filenode(oid)`,
-		t.Name, t.OID)).ReadAll()
+		table, oid)).ReadAll()
 	if err == nil && len(results[len(results)-1].Rows) > 0 {
 		return errors.New("the table was rewritten or truncated as the snapshot began; try again")
 	}

@@ -9,6 +9,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
+	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
 // state is everything that can change under a stream without the stream failing.
@@ -22,7 +23,7 @@ type state struct {
 	anyStandby   bool // synchronous_standby_names has a wildcard
 
 	table       string // quoted
-	tableExists bool
+	tableOID    uint32 // 0 if it does not exist
 	unlogged    string // the table or a partition
 	unpublished string // a foreign partition or an inheritance child
 
@@ -46,7 +47,7 @@ SELECT (SELECT system_identifier FROM pg_control_system()) || '.' || ltrim(left(
 	current_setting('wal_level'), quote_ident(u.rolname),
 	u.rolsuper OR u.rolreplication OR coalesce(pg_has_role(u.oid, to_regrole('rds_replication')::oid, 'member'), false),
 	current_setting('synchronous_standby_names') LIKE '%*%',
-	t.oid IS NOT NULL,
+	coalesce(t.oid, 0),
 	coalesce((SELECT min(format('%s.%I', relnamespace::regnamespace, relname)) FROM members WHERE relkind = 'r' AND relpersistence <> 'p'), ''),
 	coalesce((SELECT min(m.oid::regclass::text) FROM members m WHERE m.relkind = 'f' OR m.oid <> t.oid AND NOT m.relispartition), ''),
 	p.oid IS NOT NULL,
@@ -69,7 +70,7 @@ func (l *walLog) state(ctx context.Context, slot string) (*state, error) {
 	}
 	s := &state{table: table, slot: slot}
 	err = l.query(ctx, stateQuery, []any{table, l.name, slot}, &s.server, &s.publication, &s.flushed,
-		&s.walLevel, &s.user, &s.canReplicate, &s.anyStandby, &s.tableExists, &s.unlogged, &s.unpublished,
+		&s.walLevel, &s.user, &s.canReplicate, &s.anyStandby, &s.tableOID, &s.unlogged, &s.unpublished,
 		&s.publicationExists, &s.publicationUsable, &s.otherTable,
 		&s.slotExists, &s.invalidated, &s.holder, &s.confirmed, &s.restart)
 	if err != nil {
@@ -93,9 +94,9 @@ func (s *state) checkOrigin(p position) error {
 		return lost(p, "the server invalidated replication slot %s (see max_slot_wal_keep_size)", s.slot)
 	case s.flushed < p.lsn:
 		return lost(p, "the server's WAL ends at %s, as after a restore", s.flushed)
-	case !s.tableExists:
+	case s.tableOID == 0:
 		return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + s.table, Reason: "was renamed or dropped",
-			Fix: "set outbox.table to its new name"}
+			Fix: sqlstore.FixRenamed}
 	case s.publication != p.publication:
 		return lost(p, "table %s was recreated, or publication %s was altered or dropped after the slot was created", s.table, s.slot)
 	}
@@ -128,7 +129,12 @@ func (l *walLog) Lag(ctx context.Context, at cdc.Position) (cdc.Lag, error) {
 	}
 	lag.BehindBytes = max(0, int64(s.flushed-p.lsn))
 	if s.holder != 0 { // the leader may have confirmed more since the caller read its position
-		return lag, s.checkOrigin(p)
+		err = s.checkOrigin(p)
+	} else {
+		err = s.checkResume(p)
 	}
-	return lag, s.checkResume(p)
+	if err == nil {
+		_, err = l.checkLayout(ctx, s, at.Table)
+	}
+	return lag, err
 }

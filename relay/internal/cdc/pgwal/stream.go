@@ -34,7 +34,11 @@ func (l *walLog) Open(ctx context.Context, after cdc.Position) (cdc.Stream, erro
 	if err != nil {
 		return nil, err
 	}
-	if err := cmp.Or(before.checkResume(from), combine(before.checkServer(), before.checkComplete(), l.checkColumns(ctx, t))); err != nil {
+	if err := cmp.Or(before.checkResume(from), combine(before.checkServer(), l.checkColumns(ctx, t))); err != nil {
+		return nil, err
+	}
+	table, err := l.checkLayout(ctx, before, after.Table)
+	if err != nil {
 		return nil, err
 	}
 	for _, warning := range t.Mapping.Warnings(t.Integer) {
@@ -46,6 +50,7 @@ func (l *walLog) Open(ctx context.Context, after cdc.Position) (cdc.Stream, erro
 	}
 	running, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	b := newBuffer(from, end)
+	b.layout = table
 	s := &stream{buffer: b, decoder: newDecoder(l, t, from, b), session: c, stop: stop, done: make(chan struct{})}
 	go func() {
 		defer close(s.done)
@@ -107,7 +112,14 @@ func (s *stream) check(ctx context.Context) error {
 	if now.holder != s.session.conn.PID() {
 		return fmt.Errorf("this relay no longer holds replication slot %s", now.slot)
 	}
-	return combine(now.checkServer(), now.checkComplete())
+	table, err := s.log.checkLayout(ctx, now, s.layout) // only this goroutine writes it
+	if err != nil {
+		return err
+	}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.layout = table
+	return now.checkServer()
 }
 
 // Confirm is safe inside a transaction: the server sends again a transaction that commits at the confirmed LSN.

@@ -35,7 +35,9 @@ func TestPartitionsAreReadThroughTheRoot(t *testing.T) {
 
 		s := r.open(at)
 		r.exec("CREATE UNLOGGED TABLE c PARTITION OF outbox FOR VALUES IN ('c')")
-		r.fix(r.failure(s), "unlogged")
+		gap := r.gap(r.failure(s), "unlogged")
+		_, err := r.log().Accept(r.ctx, at, gap)
+		r.fix(err, "unlogged")
 		r.open(at)
 		require.NoError(r, r.tryInit())
 	})

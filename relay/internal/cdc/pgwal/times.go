@@ -2,6 +2,7 @@ package pgwal
 
 import (
 	"context"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5/pgtype"
@@ -40,8 +41,22 @@ func (p *timeParser) parse(ctx context.Context, raw []byte) (time.Time, error) {
 		err := p.plan.Scan(raw, &p.instant)
 		return p.instant.Time.UTC(), err
 	}
-	if p.oid != pgtype.TimestampOID {
-		return mapping.ParseTime(string(raw)), nil
+	switch p.oid {
+	case pgtype.Int2OID, pgtype.Int4OID, pgtype.Int8OID:
+		return mapping.EpochTime(string(raw)), nil
+	case pgtype.DateOID:
+		day, err := time.Parse(time.DateOnly, string(raw))
+		if err != nil { // infinite, or BC
+			return time.Time{}, nil
+		}
+		return p.inZone(ctx, day)
+	case pgtype.TimestampOID:
+	default:
+		t, local := mapping.ParseTime(strings.TrimRight(string(raw), " "))
+		if t = t.Round(time.Microsecond); local {
+			return p.inZone(ctx, t)
+		}
+		return t, nil
 	}
 	if err := p.plan.Scan(raw, &p.wall); err != nil || p.wall.InfinityModifier != pgtype.Finite {
 		return time.Time{}, err

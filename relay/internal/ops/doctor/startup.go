@@ -143,7 +143,7 @@ func (d *doctor) logPosition(ctx context.Context) error {
 	case err != nil:
 		return err
 	case s.State == ops.PositionLost:
-		d.Add("log.position", *s.Error, "stop all relays and choose a recovery: postrider source reset --help")
+		d.Add("log.position", *s.Error, s.Recovery())
 	case s.State == ops.PositionNone:
 		d.Skip("no relay has stored a position yet; relay.snapshot is checked at the first start", "log.position")
 	case s.BehindBytes > maxLogBytes:

@@ -1,0 +1,96 @@
+package pgwal
+
+import (
+	"errors"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay/internal/cdc"
+)
+
+const (
+	partitionedTable = plainTable + " PARTITION BY LIST (k); CREATE TABLE a PARTITION OF outbox FOR VALUES IN ('k')"
+	createB          = "CREATE TABLE b (LIKE outbox INCLUDING DEFAULTS)"
+	fillB            = "INSERT INTO b (k, payload) VALUES ('b', 'b')"
+	attachB          = "ALTER TABLE outbox ATTACH PARTITION b FOR VALUES IN ('b')"
+)
+
+func (r *rig) gap(err error, reason string) *cdc.Gap {
+	r.Helper()
+	gap, ok := errors.AsType[*cdc.Gap](err)
+	require.True(r, ok, "not a gap: %v", err)
+	require.Contains(r, gap.Reason, reason)
+	return gap
+}
+
+func TestRowsThatBypassTheWALStopTheReader(t *testing.T) {
+	t.Parallel()
+	const swap = "ALTER TABLE outbox RENAME TO away; ALTER TABLE b RENAME TO outbox; INSERT INTO outbox (k, payload) VALUES ('b', 'b'); " +
+		"ALTER TABLE outbox RENAME TO b; ALTER TABLE away RENAME TO outbox"
+	for name, c := range map[string]struct {
+		reason     string
+		statements []string
+	}{
+		"attached with rows":           {"attached", []string{createB, fillB, attachB, "INSERT INTO outbox (k, payload, status) VALUES ('b', 'x', 'SENT')"}},
+		"filled and attached together": {"attached", []string{createB + "; " + fillB + "; " + attachB}},
+		"renamed as it is attached":    {"attached", []string{createB, fillB, "ALTER TABLE b RENAME TO c; " + strings.Replace(attachB, " b ", " c ", 1)}},
+		"attached below a partition":   {"attached", []string{createB + " PARTITION BY LIST (payload); CREATE TABLE c PARTITION OF b DEFAULT", fillB, attachB}},
+		"detached in between": {"attached", []string{"ALTER TABLE outbox DETACH PARTITION a", "INSERT INTO a (k, payload) VALUES ('k', 'b')",
+			"ALTER TABLE outbox ATTACH PARTITION a FOR VALUES IN ('k')"}},
+		"unlogged in between": {"unlogged", []string{"ALTER TABLE a SET UNLOGGED; INSERT INTO a (k, payload) VALUES ('k', 'b'); ALTER TABLE a SET LOGGED"}},
+		"swapped and back":    {"renamed", []string{createB, swap}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			eachServer(t, strings.Replace(partitionedTable, "payload text", "payload text, status text DEFAULT 'NEW'", 1), func(r *rig) {
+				at, l := r.init(), r.log()
+				r.exec(insert(1, 1))
+				s := r.open(at)
+				r.exec(c.statements...)
+				r.gap(r.failure(s), c.reason)
+				_, err := l.Lag(r.ctx, at)
+				r.gap(err, c.reason)
+				_, err = l.Open(r.ctx, at)
+
+				at, err = l.Accept(r.ctx, at, r.gap(err, c.reason))
+				require.NoError(r, err)
+				r.exec(insert(2, 2))
+				require.Equal(r, numbers(1, 2), payloads(r.drain(at)))
+			})
+		})
+	}
+}
+
+func TestRoutineMaintenanceIsNoGap(t *testing.T) {
+	eachServer(t, partitionedTable, func(r *rig) {
+		at, early := r.init(), r.connect()
+		r.execOn(early, "BEGIN; SELECT pg_current_xact_id()")
+		r.exec(insert(1, 1), "CREATE TABLE c PARTITION OF outbox FOR VALUES IN ('c'); INSERT INTO outbox (k, payload) VALUES ('c', '2')")
+		r.execOn(early, "INSERT INTO outbox (k, payload) VALUES ('c', '3'); COMMIT")
+		r.exec(createB, attachB, "INSERT INTO b (k, payload) VALUES ('b', '4')")
+		for _, statement := range []string{
+			"SELECT", "VACUUM FULL a", "ALTER TABLE outbox ADD extra float8 DEFAULT random()", "GRANT SELECT ON outbox, a TO PUBLIC", "CREATE INDEX ON outbox (k)",
+			"TRUNCATE a; " + insert(5, 5), "CREATE ROLE $name; ALTER TABLE outbox OWNER TO $name", "ALTER TABLE c RENAME TO d",
+		} {
+			r.exec(statement)
+			_, s, err := r.log().inspect(r.ctx)
+			require.NoError(r, err)
+			at.Table, err = r.log().checkLayout(r.ctx, s, at.Table)
+			require.NoError(r, err, statement)
+		}
+		require.Equal(r, numbers(1, 5), payloads(r.drain(at)))
+	})
+}
+
+func TestPositionWithoutALayoutChecksOnlyRecentPartitions(t *testing.T) {
+	eachServer(t, partitionedTable, func(r *rig) {
+		at := r.init()
+		at.Table = ""
+		r.exec(insert(1, 1))
+		require.Equal(r, numbers(1, 1), payloads(r.drain(at)))
+		r.exec(createB, fillB, attachB)
+		_, err := r.log().Open(r.ctx, at)
+		r.gap(err, "attached")
+	})
+}
