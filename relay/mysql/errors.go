@@ -37,13 +37,14 @@ const (
 	errReadOnlyTx         = 1792
 	errPasswordExpired    = 1862
 	errTooLong            = 3024
+	errTooLongMariaDB     = 1969
 	errTLSRequired        = 3159
 )
 
 // tookTooLong says whether a statement ended for the time that it took, by the server's clock or ours.
 func tookTooLong(err error) bool {
 	code := number(err)
-	return errors.Is(err, context.DeadlineExceeded) || code == errLockWait || code == errTooLong
+	return errors.Is(err, context.DeadlineExceeded) || code == errLockWait || code == errTooLong || code == errTooLongMariaDB
 }
 
 func number(err error) uint16 {

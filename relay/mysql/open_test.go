@@ -149,9 +149,22 @@ func TestOpen_locked_table(t *testing.T) {
 		defer busy.Close()
 		_, err = busy.ExecContext(t.Context(), "LOCK TABLES outbox_events WRITE")
 		require.NoError(t, err)
-		_, err = Open(t.Context(), relay.StoreOptions{URL: dsn, Table: ownTable(), StatementTimeout: time.Second})
+		_, err = Open(t.Context(), relay.StoreOptions{URL: dsn, Table: ownTable(), StatementTimeout: 3 * time.Second})
+		require.NotNil(t, relay.AsSetup(err), "%v", err)
 		require.Equal(t, relay.SetupUnreachable, relay.AsSetup(err).Kind)
-		require.ErrorContains(t, err, `table "outbox_events": query timed out after 1s, although the server is reachable; wait for the blocking ALTER TABLE or LOCK TABLES to finish`)
+		require.ErrorContains(t, err, `table "outbox_events": query timed out after 3s, although the server is reachable; wait for the blocking ALTER TABLE or LOCK TABLES to finish`)
+	})
+}
+
+// The server's limit equals the client's, so on a busy machine either may end the statement.
+func TestOpen_recognizes_the_servers_own_time_limit(t *testing.T) {
+	onBoth(t, func(t *testing.T, v flavour) {
+		dsn, _ := v.newDatabase(t, "")
+		_, err := openWith(t.Context(), relay.StoreOptions{URL: dsn, Table: ownTable()}, func(s *Store, ctx context.Context) error {
+			return readable(ctx, s.db, "/*M! SET STATEMENT max_statement_time = 0.01 FOR */ SELECT /*+ MAX_EXECUTION_TIME(10) */ 1 FROM postrider_schema WHERE SLEEP(1) = 0")
+		})
+		require.NotNil(t, relay.AsSetup(err), "%v", err)
+		require.ErrorContains(t, err, "although the server is reachable")
 	})
 }
 

@@ -15,6 +15,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kfake"
@@ -298,7 +299,7 @@ func terminal(t *testing.T) *os.File {
 // TestTooSlow: what a database gave up for its time says what may hold it, whichever clock ended it.
 func TestTooSlow(t *testing.T) {
 	t.Parallel()
-	for _, err := range []error{context.DeadlineExceeded, &pgconn.PgError{Code: "57014"}} {
+	for _, err := range []error{context.DeadlineExceeded, &pgconn.PgError{Code: "57014"}, &mysql.MySQLError{Number: 3024}, &mysql.MySQLError{Number: 1969}} {
 		require.ErrorContains(t, tooSlow(fmt.Errorf("list events: %w", err)), "outbox table: query timed out")
 	}
 	require.NoError(t, tooSlow(nil))

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"log/slog"
 
+	"github.com/go-sql-driver/mysql"
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/relay"
@@ -99,8 +100,9 @@ func (c *cli) onStore(ctx context.Context, open func(context.Context, *config.Co
 // tooSlow says what a person can do when the database gave a question up for the time that it took.
 func tooSlow(err error) error {
 	var server interface{ SQLState() string }
-	const canceled = "57014" // PostgreSQL's; the other stores end the wait themselves
-	if !errors.Is(err, context.DeadlineExceeded) && (!errors.As(err, &server) || server.SQLState() != canceled) {
+	const canceled, mysqlLimit, mariadbLimit = "57014", 3024, 1969 // a server's limit can end the wait before ours does
+	if !errors.Is(err, context.DeadlineExceeded) && (!errors.As(err, &server) || server.SQLState() != canceled) &&
+		!errors.Is(err, &mysql.MySQLError{Number: mysqlLimit}) && !errors.Is(err, &mysql.MySQLError{Number: mariadbLimit}) {
 		return err
 	}
 	return &relay.SetupError{Thing: "outbox table", Reason: "query timed out", Err: err,
