@@ -2,8 +2,13 @@ package access
 
 import (
 	"bytes"
+	"cmp"
+	"encoding/base32"
+	"encoding/base64"
+	"encoding/hex"
 	"fmt"
 	"log/slog"
+	"math/rand/v2"
 	"net/http"
 	"net/http/httptest"
 	"os"
@@ -13,6 +18,7 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"golang.org/x/text/encoding/unicode"
 
@@ -211,4 +217,61 @@ func FuzzParseTokens(f *testing.F) {
 			require.NotEqual(t, newToken("", "", Viewer).digest, token.digest)
 		}
 	})
+}
+
+func TestLinesWithoutASecretGrantNothing(t *testing.T) {
+	t.Parallel()
+	for line, guess := range map[string]string{
+		"ann.smith@example.com":                   "",
+		"ann.smith@example.com=":                  "",
+		"ann.smith@example.com,":                  "",
+		"ann.smith@example.com#left":              "",
+		"ann.smith@example.com #revoked":          "ann.smith@example.com",
+		"Ann Smith <ann.smith@example.com>":       "<ann.smith@example.com>",
+		"deploy-pipeline-eu1 # revoked in May":    "deploy-pipeline-eu1",
+		"deploy-pipeline-eu1 #" + secret:          "deploy-pipeline-eu1",
+		"k8s-deploy-robot=":                       "",
+		"AnnabelWinterbottom=":                    "",
+		"POSTRIDER_TOKEN=":                        "",
+		"CONSOLE_OPERATOR_TOKEN":                  "",
+		"export CONSOLE_OPERATOR_TOKEN=":          "CONSOLE_OPERATOR_TOKEN=",
+		`export CONSOLE_OPERATOR_TOKEN=""`:        `CONSOLE_OPERATOR_TOKEN=""`,
+		"ann: ${CONSOLE_TOKEN_ANN}":               "${CONSOLE_TOKEN_ANN}",
+		`ann: "pr_${env:CONSOLE_TOKEN:-}"`:        "pr_${env:CONSOLE_TOKEN:-}",
+		"ann=$console_token_ann":                  "$console_token_ann",
+		"ann: $(CONSOLE_TOKEN_ANN)":               "$(CONSOLE_TOKEN_ANN)",
+		"ann: %CONSOLE_TOKEN_ANN%":                "%CONSOLE_TOKEN_ANN%",
+		"ann: {{.Values.operatorToken}}":          "{{.Values.operatorToken}}",
+		"ann: <paste-the-token-here>":             "<paste-the-token-here>",
+		"ann: /run/secrets/operator_token":        "/run/secrets/operator_token",
+		"ann: vault://console/operator":           "vault://console/operator",
+		"ann: revoked-2026-03-01":                 "revoked-2026-03-01",
+		"ann: ********************":               "********************",
+		"ann: xxxxxxxx-xxxx-xxxx":                 "xxxxxxxx-xxxx-xxxx",
+		"[operators-production]":                  "",
+		"https://wiki.example.com/console-tokens": "",
+	} {
+		f := newFixture(t, otherSecret)
+		f.write(otherSecret + "\n" + line + "\n")
+		assert.ErrorIs(t, f.bearer(cmp.Or(guess, line)), ErrToken, line)
+		assert.NoError(t, f.bearer(otherSecret), line)
+		assert.ErrorContains(t, f.restart(), "line 2", line)
+	}
+}
+
+func TestGeneratedAndChosenSecretsAreAccepted(t *testing.T) {
+	t.Parallel()
+	secrets := []string{"correct-horse-battery-staple", "P@ssw0rd.Tr0ub4dor&3", "$2b$12$Kq9zXw7Lm3Vb8Nc4Rt6Yue", "abcdefghijklmnopqrstuvw="}
+	random := rand.NewChaCha8([32]byte{})
+	for n := range 3000 {
+		raw := make([]byte, 12+n%30)
+		_, _ = random.Read(raw)
+		secrets = append(secrets, hex.EncodeToString(raw), base32.StdEncoding.EncodeToString(raw), base64.StdEncoding.EncodeToString(raw),
+			base64.URLEncoding.EncodeToString(raw), "pr_"+base64.RawURLEncoding.EncodeToString(raw))
+	}
+	for _, s := range secrets {
+		tokens, err := parseTokens([]byte("ann: "+s+"\n"+s+" # the deploy job\nexport TOKEN="+s), Operator)
+		require.NoError(t, err, s)
+		require.Equal(t, []token{newToken("ann", s, Operator), newToken("", s, Operator), newToken("TOKEN", s, Operator)}, tokens, s)
+	}
 }

@@ -25,7 +25,7 @@ var (
 	comment   = regexp.MustCompile(`(^|\s)#.*`)
 	// A token cannot start with =, so that base64 padding is not taken for a separator.
 	namedToken  = regexp.MustCompile(`^([\pL\pN._@+' -]{1,100}?)(?:\s*[:：=]\s*|\s+)([^=\s]\S*)$`)
-	validSecret = regexp.MustCompile(`^[!-~]{16,512}$`)
+	shellExport = regexp.MustCompile(`^export\s+(\w+=(?:[^=]|$))`)
 )
 
 // tokenFile is read on every use, so a revocation takes effect at once however the file was replaced.
@@ -46,7 +46,7 @@ func openTokenFiles(auth config.Auth) ([]*tokenFile, error) {
 		}
 		if err := f.load(f.read()); err != nil {
 			return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: f.key(), Reason: err.Error(),
-				Fix: "name a file with one token per line; create one with: openssl rand -hex 32 > FILE"}
+				Fix: "name a file with one token per line, and delete lines without one\nadd a token with: openssl rand -hex 32 >> FILE"}
 		}
 		files = append(files, f)
 	}
@@ -99,11 +99,18 @@ func parseTokens(content []byte, role Role) (tokens []token, err error) {
 		return nil, err
 	}
 	for i, line := range lineBreak.Split(string(text), -1) {
-		switch name, secret := splitLine(line); {
-		case validSecret.MatchString(secret) && !strings.HasSuffix(secret, ":"): // a long name without its token
-			tokens = append(tokens, newToken(name, secret, role))
-		case name+secret != "" && err == nil:
-			err = fmt.Errorf("line %d: expected a token of 16 to 512 ASCII characters, without spaces or a trailing colon", i+1)
+		name, secret := splitLine(line)
+		problem := "expected a token of 16 to 512 ASCII characters, without spaces"
+		if validSecret.MatchString(secret) {
+			what := notSecret(line, name, secret)
+			if what == "" {
+				tokens = append(tokens, newToken(name, secret, role))
+				continue
+			}
+			problem = "holds " + what + ", not a secret"
+		}
+		if name+secret != "" && err == nil {
+			err = fmt.Errorf("line %d: %s", i+1, problem)
 		}
 	}
 	if len(tokens) == 0 && err == nil {
@@ -115,6 +122,7 @@ func parseTokens(content []byte, role Role) (tokens []token, err error) {
 // splitLine accepts "token", "name: token", "name=token" and "name token", with optional quotes and comment.
 func splitLine(line string) (name, secret string) {
 	line = unquote(strings.TrimSpace(comment.ReplaceAllString(strings.TrimPrefix(line, "\uFEFF"), "")))
+	line = shellExport.ReplaceAllString(line, "$1")
 	if m := namedToken.FindStringSubmatch(line); m != nil {
 		return m[1], unquote(m[2])
 	}
