@@ -28,9 +28,9 @@ func newCatalog(schemas map[string]*schemadir.Schema, err error) (*Catalog, erro
 	if err != nil {
 		return nil, err
 	}
-	c := &Catalog{validators: map[string]*validator{}}
+	c, sizes := &Catalog{validators: map[string]*validator{}}, patternSizes{}
 	for eventType, s := range schemas {
-		c.validators[eventType] = newValidator(s)
+		c.validators[eventType] = newValidator(s, sizes)
 	}
 	return c, nil
 }

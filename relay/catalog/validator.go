@@ -36,13 +36,13 @@ type validator struct {
 	stepsLeft int
 }
 
-func newValidator(schema *schemadir.Schema) *validator {
+func newValidator(schema *schemadir.Schema, sizes patternSizes) *validator {
 	v := &validator{root: schema.Root, declared: map[string]bool{}}
 	for _, s := range schema.Nodes {
 		for name := range s.Properties {
 			v.declared[name] = true
 		}
-		v.meter(s)
+		v.meter(s, sizes)
 	}
 	return v
 }
@@ -60,14 +60,14 @@ func (v *validator) validate(value any, depth int) error {
 
 // meter makes a subschema count its steps. The library cannot be interrupted, but it checks the format before it
 // descends and returns if that fails.
-func (v *validator) meter(s *jsonschema.Schema) {
+func (v *validator) meter(s *jsonschema.Schema, sizes patternSizes) {
 	steps := 1 + len(s.AllOf) + len(s.AnyOf) + len(s.OneOf) + len(s.Required)/8
 	choices := 0
 	if s.Enum != nil && len(s.Enum.Values) > 8 { // enum precedes format, so move a long one behind it
 		choices = len(s.Enum.Values)
 		s.AllOf, s.Enum = append(s.AllOf, &jsonschema.Schema{DraftVersion: s.DraftVersion, Location: s.Location, Enum: s.Enum}), nil
 	}
-	textWork, keyWork := patternWork(s)
+	textWork, keyWork := sizes.work(s)
 	// The library's uniqueItems is quadratic for items that differ only in signs or nesting.
 	format, unique := s.Format, s.UniqueItems
 	s.Format, s.UniqueItems = &jsonschema.Format{}, false
@@ -103,12 +103,18 @@ func (v *validator) meter(s *jsonschema.Schema) {
 	}
 }
 
-// patternWork returns the number of instructions that s may run on each byte of a string and of a key.
-func patternWork(s *jsonschema.Schema) (text, key int) {
+// patternSizes caches the number of instructions of each pattern, which many subschemas may share.
+type patternSizes map[jsonschema.Regexp]int
+
+// work returns the number of instructions that s may run on each byte of a string and of a key.
+func (sizes patternSizes) work(s *jsonschema.Schema) (text, key int) {
 	size := func(pattern jsonschema.Regexp) int {
-		parsed, _ := syntax.Parse(pattern.String(), syntax.Perl) // it has compiled before
-		program, _ := syntax.Compile(parsed.Simplify())
-		return len(program.Inst)
+		if sizes[pattern] == 0 {
+			parsed, _ := syntax.Parse(pattern.String(), syntax.Perl) // it has compiled before
+			program, _ := syntax.Compile(parsed.Simplify())
+			sizes[pattern] = len(program.Inst)
+		}
+		return sizes[pattern]
 	}
 	if s.Pattern != nil {
 		text = size(s.Pattern)

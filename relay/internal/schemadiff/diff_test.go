@@ -117,3 +117,13 @@ func TestCompare_NoValueContradictsCompatible(t *testing.T) {
 	}
 	require.Positive(t, compatible)
 }
+
+func TestCompare_GivesUpOnAValueThatIsTooCostlyToValidate(t *testing.T) {
+	t.Parallel()
+	var defs strings.Builder
+	for n := range 60 {
+		fmt.Fprintf(&defs, `"a%d":{"anyOf":[{"$ref":"#/$defs/a%d"},{"$ref":"#/$defs/a%[2]d"}]},`, n, n+1)
+	}
+	after := compile(t, `{"$ref":"#/$defs/a0","$defs":{`+defs.String()+`"a60":{"type":"string"}}}`)
+	require.Equal(t, Undecided, Compare(compile(t, `{"const":1}`), after, Backward)[0].Result)
+}

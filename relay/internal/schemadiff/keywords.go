@@ -181,8 +181,13 @@ func (c checker) member(name string) checker {
 
 func (c checker) object(w, r *schema) {
 	c.size("Properties", w.MinProperties, r.MinProperties, w.MaxProperties, r.MaxProperties)
+	required := map[string]bool{}
+	for _, name := range w.Required {
+		required[name] = true
+	}
+	*c.budget -= (len(w.Required) + len(r.Required)) / 64
 	for _, name := range r.Required {
-		if !slices.Contains(w.Required, name) {
+		if !required[name] {
 			c.member(name).report(Breaking, c.pick("now required", "no longer required"))
 		}
 	}
@@ -201,7 +206,7 @@ func (c checker) object(w, r *schema) {
 			c.subset(writer, rOthers)
 		case c.direction == Forward:
 			c.report(Breaking, "property removed")
-		case !isTrue(wOthers) || slices.Contains(w.Required, name) || c.partial && (c.hasMaps || c.mentioned[name]):
+		case !isTrue(wOthers) || required[name] || c.partial && (c.hasMaps || c.mentioned[name]):
 			c.subset(wOthers, reader)
 		default: // a new property: old events are assumed to hold only those that their schema mentions
 		}

@@ -13,6 +13,9 @@ import (
 // maxComparisons bounds the search through nested alternatives.
 const maxComparisons = 20_000
 
+// maxSteps bounds the validation of constants and enumerated values.
+const maxSteps = 4_000_000
+
 var anything, nothing = &schema{}, &schema{Bool: new(false)}
 
 // checker reports where a reader schema, r, may reject a value that a writer schema, w, allows. It is passed by
@@ -22,6 +25,8 @@ type checker struct {
 	mentioned map[string]bool // property names anywhere in the writer's schema
 	hasMaps   bool            // that schema also describes properties without naming them
 	budget    *int
+	steps     *int
+	reported  map[Finding]bool
 	visited   map[visit]bool
 	findings  *[]Finding
 
@@ -39,6 +44,7 @@ func check(w, r *schemadir.Schema, direction Direction) (findings []Finding) {
 		w, r = r, w
 	}
 	c := checker{direction: direction, mentioned: map[string]bool{}, budget: new(maxComparisons),
+		steps: new(maxSteps), reported: map[Finding]bool{},
 		visited: map[visit]bool{}, findings: &findings, path: "$"}
 	for _, s := range w.Nodes {
 		others := subschema(s.AdditionalProperties)
@@ -65,8 +71,8 @@ func (c checker) report(result Result, change string) {
 	if c.partial && result == Breaking {
 		result, change = Undecided, change+"; the effect depends on other subschemas"
 	}
-	if f := (Finding{result, c.direction, c.path, change}); !slices.Contains(*c.findings, f) {
-		*c.findings = append(*c.findings, f)
+	if f := (Finding{result, c.direction, c.path, change}); !c.reported[f] {
+		*c.findings, c.reported[f] = append(*c.findings, f), true
 	}
 }
 
@@ -119,6 +125,10 @@ func (c checker) subset(w, r *schema) {
 // values decides a writer with finitely many values exactly.
 func (c checker) values(w, r *schema, values ...any) {
 	for _, value := range values {
+		if !schemadir.Spend(c.steps, w, value) || !schemadir.Spend(c.steps, r, value) {
+			*c.budget = -1
+			return
+		}
 		if w.Validate(value) == nil && r.Validate(value) != nil {
 			text, _ := json.Marshal(value) // it was decoded from JSON
 			c.report(Breaking, fmt.Sprintf("value %s %s", text, c.pick("removed", "added")))
@@ -161,7 +171,7 @@ func (c checker) alternatives(keyword string, w *schema, all []*schema) {
 	candidates := slices.DeleteFunc(slices.Clone(all), func(s *schema) bool { return !overlap(w, resolve(s)) })
 	accepts := func(r *schema) bool {
 		trial := c
-		trial.visited, trial.findings = maps.Clone(c.visited), new([]Finding)
+		trial.visited, trial.findings, trial.reported = maps.Clone(c.visited), new([]Finding), map[Finding]bool{}
 		trial.subset(w, r)
 		return len(*trial.findings) == 0
 	}

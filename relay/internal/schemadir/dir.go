@@ -18,8 +18,7 @@ import (
 
 const (
 	// base gives the files URLs, against which references are resolved.
-	base = "catalog:///catalog.dir/"
-	// maxDirDepth ends a cycle of symbolic links.
+	base        = "catalog:///catalog.dir/"
 	maxDirDepth = 8
 )
 
@@ -45,20 +44,28 @@ func Load(dir string) (map[string]*Schema, error) {
 
 // LoadFS returns the schemas by event type. The error has one line per broken file.
 func LoadFS(fsys fs.FS) (map[string]*Schema, error) {
-	docs := documents{}
-	if err := docs.read(fsys, "."); err != nil {
+	docs := &documents{files: map[string]any{}, patterns: patterns{compiled: map[string]*regexp.Regexp{}}}
+	defer func() { *docs = documents{} }() // the schemas keep a reference to it
+	if err := errors.Join(docs.read(fsys, ".", nil), errors.Join(docs.broken...)); err != nil {
 		return nil, err
 	}
-	if len(docs) == 0 {
+	docs.index()
+	if len(docs.files) == 0 {
 		return nil, ErrEmpty
 	}
 	schemas := map[string]*Schema{}
 	var errs []error
-	for _, file := range slices.Sorted(maps.Keys(docs)) {
+	for _, file := range slices.Sorted(maps.Keys(docs.files)) {
 		if strings.Contains(file, "/") {
 			continue
 		}
+		if docs.work > maxDirWork {
+			return nil, errLargeDir
+		}
 		s, err := docs.compile(file)
+		if docs.patterns.exhausted() {
+			return nil, fmt.Errorf("%s: %w", file, errLargePatterns)
+		}
 		name := eventType(file)
 		if other := schemas[name]; other != nil {
 			err = fmt.Errorf("describes the same event type as %s; remove one", other.File)
@@ -82,65 +89,87 @@ func eventType(file string) string {
 	return name
 }
 
-// documents holds the decoded files by path. It is the compiler's only source.
-type documents map[string]any
+// documents holds the decoded files. It is the compiler's only source.
+type documents struct {
+	files    map[string]any // by path
+	byID     map[string]any
+	prefixes []string // against which paths are resolved
+	broken   []error
 
-func (d documents) read(fsys fs.FS, dir string) error {
+	patterns       patterns
+	entries, bytes int  // read so far
+	cost           cost // of the current event type
+	work           int  // for all event types so far
+}
+
+// read returns an error if it must stop, and collects those of single files.
+func (d *documents) read(fsys fs.FS, dir string, parents []fs.FileInfo) error {
 	if strings.Count(dir, "/") >= maxDirDepth {
 		return fmt.Errorf("%s: directories are nested more than %d levels deep", dir, maxDirDepth)
 	}
 	entries, err := fs.ReadDir(fsys, dir)
-	errs := []error{err}
+	d.broken = append(d.broken, err)
 	for _, entry := range entries {
 		if strings.HasPrefix(entry.Name(), ".") { // editors' files, and the ..data of a Kubernetes volume
 			continue
 		}
+		if d.entries++; d.entries > maxEntries || d.bytes > maxDirBytes {
+			return fmt.Errorf("the directory has more than %d entries or %d MiB of schemas", maxEntries, maxDirBytes>>20)
+		}
 		name := path.Join(dir, entry.Name())
-		if info, err := fs.Stat(fsys, name); err == nil && info.IsDir() {
-			errs = append(errs, d.read(fsys, name))
+		info, err := fs.Stat(fsys, name)
+		if err == nil && info.IsDir() {
+			if slices.ContainsFunc(parents, func(parent fs.FileInfo) bool { return os.SameFile(parent, info) }) {
+				continue // a cycle of symbolic links
+			}
+			if err := d.read(fsys, name, append(parents, info)); err != nil {
+				return err
+			}
 		} else if strings.EqualFold(path.Ext(name), ".json") {
-			if d[name], err = readFile(fsys, name); err != nil {
-				errs = append(errs, fmt.Errorf("%s: %w", name, err))
+			if err == nil {
+				d.bytes += int(min(info.Size(), maxFileBytes))
+			}
+			if d.files[name], err = readFile(fsys, name); err != nil {
+				d.broken = append(d.broken, fmt.Errorf("%s: %w", name, err))
 			}
 		}
 	}
-	return errors.Join(errs...)
+	return nil
+}
+
+func (d *documents) index() {
+	d.byID, d.prefixes = map[string]any{}, []string{base}
+	for _, file := range slices.Sorted(maps.Keys(d.files)) {
+		object, _ := d.files[file].(map[string]any)
+		id, _ := object["$id"].(string)
+		if address := strings.TrimSuffix(id, "#"); d.byID[address] == nil {
+			d.byID[address] = object
+		}
+		if prefix, _ := path.Split(id); prefix != "" && !strings.Contains(file, "/") {
+			d.prefixes = append(d.prefixes, prefix)
+		}
+	}
+	d.prefixes = slices.Compact(d.prefixes)
 }
 
 // Load implements jsonschema.URLLoader. It finds a file by its path, by its $id, or by its path relative to another
 // file's $id.
-func (d documents) Load(address string) (any, error) {
-	prefixes := []string{base}
-	for _, file := range slices.Sorted(maps.Keys(d)) {
-		object, _ := d[file].(map[string]any)
-		id, _ := object["$id"].(string)
-		if strings.TrimSuffix(id, "#") == address {
-			return object, nil
-		}
-		if prefix, _ := path.Split(id); prefix != "" && !strings.Contains(file, "/") {
-			prefixes = append(prefixes, prefix)
-		}
-	}
-	for _, prefix := range prefixes {
-		if rest, ok := strings.CutPrefix(address, prefix); ok {
-			if file, err := url.PathUnescape(rest); err == nil && d[file] != nil {
-				return d[file], nil
+func (d *documents) Load(address string) (any, error) {
+	doc := d.byID[address]
+	for i := 0; doc == nil && i < len(d.prefixes); i++ {
+		if rest, ok := strings.CutPrefix(address, d.prefixes[i]); ok {
+			if file, err := url.PathUnescape(rest); err == nil {
+				doc = d.files[file]
 			}
 		}
 	}
-	return nil, fs.ErrNotExist
-}
-
-var patternEscape = regexp.MustCompile(`\\(\\|u[[:xdigit:]]{4})`)
-
-// compilePattern adds JavaScript's \uXXXX to Go's syntax.
-func compilePattern(pattern string) (jsonschema.Regexp, error) {
-	return regexp.Compile(patternEscape.ReplaceAllStringFunc(pattern, func(escape string) string {
-		if code, ok := strings.CutPrefix(escape, `\u`); ok {
-			return `\x{` + code + "}"
-		}
-		return escape
-	}))
+	if doc == nil {
+		return nil, fs.ErrNotExist
+	}
+	if d.cost.add(doc, 0); d.cost.weight() > maxTypeWeight {
+		return nil, errLargeType
+	}
+	return doc, nil
 }
 
 // schemaError reduces a tree of metaschema errors to its first leaf.
@@ -155,13 +184,24 @@ func schemaError(file string, invalid *jsonschema.SchemaValidationError) error {
 	return fmt.Errorf("invalid schema %s %w", strings.TrimPrefix(invalid.URL, base+url.PathEscape(file)+"#"), cause)
 }
 
-func (d documents) compile(file string) (*Schema, error) {
+func (d *documents) compile(file string) (*Schema, error) {
 	c := jsonschema.NewCompiler()
 	c.DefaultDraft(jsonschema.Draft2020)
 	c.AssertFormat()
-	c.UseRegexpEngine(compilePattern)
+	c.UseRegexpEngine(d.patterns.compile)
 	c.UseLoader(d)
+	d.cost = cost{pointers: map[string]bool{}}
 	root, err := c.Compile(base + url.PathEscape(file))
+	weight := d.cost.weight()
+	compiled := min(weight, maxTypeWeight) // at most, if it failed
+	var nodes []*jsonschema.Schema
+	if err == nil {
+		nodes = reachable(root)
+		compiled = len(nodes)
+	}
+	if d.work += weight + compiled*compiled/squareDivisor; weight > maxTypeWeight {
+		return nil, errLargeType
+	}
 	if missing, ok := errors.AsType[*jsonschema.LoadURLError](err); ok {
 		return nil, fmt.Errorf("%q is not in the directory, and references are never fetched; copy it into a subdirectory",
 			strings.TrimPrefix(missing.URL, base))
@@ -172,6 +212,5 @@ func (d documents) compile(file string) (*Schema, error) {
 	if err != nil {
 		return nil, errors.New(strings.Join(strings.Fields(strings.ReplaceAll(err.Error(), base, "")), " "))
 	}
-	nodes := reachable(root)
 	return &Schema{File: file, Root: root, Nodes: nodes}, checkReferences(nodes)
 }

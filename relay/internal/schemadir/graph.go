@@ -48,6 +48,26 @@ func flatten(keywords ...any) (all []*jsonschema.Schema) {
 	return all
 }
 
+// Spend subtracts from steps an upper bound on the work of validating value, and reports whether any are left.
+// Nested alternatives can make that work exponential.
+func Spend(steps *int, s *jsonschema.Schema, value any) bool {
+	*steps -= 1 + len(s.Properties)/8 + len(s.Required)/8
+	if _, text := value.(string); s.Enum != nil && text {
+		*steps -= len(s.Enum.Values) / 64
+	} else if s.Enum != nil {
+		*steps -= len(s.Enum.Values)
+	}
+	children, _ := value.([]any)
+	if object, ok := value.(map[string]any); ok {
+		children = slices.Collect(maps.Values(object))
+	}
+	exceeds := func(subschemas []*jsonschema.Schema, value any) bool {
+		return slices.ContainsFunc(subschemas, func(sub *jsonschema.Schema) bool { return !Spend(steps, sub, value) })
+	}
+	*steps -= len(children)
+	return *steps >= 0 && !exceeds(inPlace(s), value) && !slices.ContainsFunc(children, func(child any) bool { return exceeds(nested(s), child) })
+}
+
 // checkReferences rejects cycles, which would fail every event, and dynamic references, whose targets can be
 // neither metered nor compared.
 func checkReferences(nodes []*jsonschema.Schema) error {
