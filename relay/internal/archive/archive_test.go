@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
+	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -123,4 +124,35 @@ func TestOnlyStaleTemporaryFilesAreRemoved(t *testing.T) {
 	require.NoError(t, d.write("a", oneColumn, oneRow("x")))
 	left, _ := filepath.Glob(path("*"))
 	require.Equal(t, []string{path("other"), path(tempPrefix + "new")}, left)
+}
+
+// Gzip members can be concatenated, which makes a large file cheap to build.
+func TestDamagedFilesAreRefusedInConstantMemory(t *testing.T) {
+	head, _, _ := strings.Cut(version1, "\n")
+	const row = "\n" + `{"row":"1","state":"SENT","values":{"p":`
+	for name, c := range map[string]struct{ start, filler, end string }{
+		"zeros":            {"", "\x00", ""},
+		"endless header":   {`{"format":"`, "x", ""},
+		"zeros as a row":   {head + "\n", "\x00", ""},
+		"truncated value":  {head + row + `"`, "x", ""},
+		"too many members": {head + row + `null`, `,"p":null`, "}}\n{\"rows\":1}\n"},
+	} {
+		filler := zipped(strings.Repeat(c.filler, 1<<20/len(c.filler)))
+		file := slices.Concat(zipped(c.start), bytes.Repeat(filler, 64), zipped(c.end))
+		var before, after runtime.MemStats
+		runtime.ReadMemStats(&before)
+		_, err := payloads(file)
+		runtime.ReadMemStats(&after)
+		require.ErrorContains(t, err, "damaged", name)
+		require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(48<<20), name)
+	}
+}
+
+func TestALargeRowIsReadWhole(t *testing.T) {
+	payload := strings.Repeat(`{"a":"\\"}`, 600_000)
+	var file bytes.Buffer
+	require.NoError(t, encode(&file, oneColumn, oneRow(payload)))
+	got, err := payloads(file.Bytes())
+	require.NoError(t, err)
+	require.True(t, len(got) == 1 && string(*got[0]) == payload)
 }

@@ -9,7 +9,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"strings"
 	"unicode/utf8"
 
@@ -108,39 +107,37 @@ func (r record) matches(h header) bool {
 // decode calls each for every row. The checksum comes last, so the rows are trustworthy only once it has
 // returned nil. Its own errors never quote the file, which holds payloads.
 func decode(r io.Reader, each func(record) error) (h header, err error) {
-	zip, err := gzip.NewReader(r)
+	lines, err := newLineReader(r)
 	if err != nil {
-		return h, fmt.Errorf("not a readable gzip file: %w", err)
+		return h, err
 	}
-	lines := bufio.NewScanner(zip)
-	lines.Buffer(nil, math.MaxInt32)
 	damaged := func(format string, args ...any) error {
-		if err := lines.Err(); err != nil {
-			return fmt.Errorf("damaged: %w", err)
+		if lines.err != nil {
+			return fmt.Errorf("damaged: %w", lines.err)
 		}
 		return fmt.Errorf("damaged: "+format, args...)
 	}
-	lines.Scan()
-	err = json.Unmarshal(lines.Bytes(), &h)
+	lines.next(maxHeader)
+	err = json.Unmarshal(lines.line, &h)
 	switch {
 	case h.Format == formatName && h.Version > formatVersion:
 		return h, fmt.Errorf("format version %d needs a newer Postrider", h.Version)
 	case err != nil || h.Format != formatName || h.Version < 1 || len(h.Columns) == 0:
 		return h, damaged("the first line is not a Postrider archive header")
 	}
-	for n := 0; lines.Scan(); n++ {
+	for n := 0; lines.next(maxLine); n++ {
 		var line struct {
 			record
 			trailer
 		}
-		if !utf8.Valid(lines.Bytes()) || json.Unmarshal(lines.Bytes(), &line) != nil || line.Rows == nil && !line.matches(h) {
+		if !utf8.Valid(lines.line) || json.Unmarshal(lines.line, &line) != nil || line.Rows == nil && !line.matches(h) {
 			return h, damaged("line %d is not a valid row", n+2)
 		}
 		if line.Rows != nil {
 			if *line.Rows != n {
 				return h, damaged("found %d rows, expected %d", n, *line.Rows)
 			}
-			if lines.Scan() || lines.Err() != nil {
+			if lines.next(maxLine) || lines.err != nil {
 				return h, damaged("data follows the trailer")
 			}
 			return h, nil

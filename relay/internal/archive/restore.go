@@ -140,7 +140,7 @@ func (r *restorer) file(ctx context.Context, path string) error {
 	var rows []record
 	size := 0
 	_, err = decode(f, func(row record) error {
-		n := 0
+		n := len(row.Row)
 		for _, v := range row.Values {
 			if v != nil {
 				n += len(*v)
