@@ -128,3 +128,14 @@ func FuzzImport(f *testing.F) {
 		require.False(t, strings.ContainsAny(file, "\x00\r\x1b"))
 	})
 }
+
+func TestImportLimitsNamesAndLists(t *testing.T) {
+	connector := func(router string, placements int) string {
+		return "connector.class=" + postgresConnector + "\ntransforms=" + router + "\ntransforms." + router + ".type=" + eventRouter +
+			"\ntransforms." + router + ".table.fields.additional.placement=" + strings.Repeat("a,", placements)
+	}
+	_, _, err := translate(connector(strings.Repeat("r", 2000), 1))
+	require.ErrorContains(t, err, "a key longer than 1024 bytes")
+	_, _, err = translate(connector("outbox", 2000))
+	require.ErrorContains(t, err, "more than 1000 items")
+}

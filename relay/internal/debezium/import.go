@@ -37,6 +37,9 @@ type importer struct {
 // Import returns a configuration file for a connector's settings, and a note for everything that it could not
 // translate. Neither contains secrets. If brokers is not empty, it overrides the connector's.
 func Import(settings map[string]string, brokers string) (file string, notes []string, err error) {
+	if err := checkLimits(settings); err != nil {
+		return "", nil, err
+	}
 	m := &importer{settings: maps.Clone(settings)}
 	class := className(m.take("connector.class"))
 	switch strings.TrimSuffix(class, "Connector") {
@@ -73,6 +76,20 @@ func Import(settings map[string]string, brokers string) (file string, notes []st
 		b.WriteString("# - " + note + "\n")
 	}
 	return b.String() + m.yaml.String(), m.notes, nil
+}
+
+// checkLimits bounds the notes, which repeat a key for each item of its list.
+func checkLimits(settings map[string]string) error {
+	const maxKey, maxItems = 1024, 1000
+	for key, value := range settings {
+		if len(key) > maxKey {
+			return fmt.Errorf("has a key longer than %d bytes", maxKey)
+		}
+		if (key == "transforms" || strings.HasSuffix(key, ".placement")) && len(list(value)) > maxItems {
+			return fmt.Errorf("has more than %d items in a list of transforms or placements", maxItems)
+		}
+	}
+	return nil
 }
 
 // take consumes a setting and its former names, and returns the first value.
