@@ -95,7 +95,7 @@ func (f *flight) launch() bool {
 	f.round, f.shut = n, false
 	f.left.Store(int32(n))
 	f.since.Store(time.Now().UnixNano())
-	round, c := f.todo[:n], f.client
+	round, c := f.todo[:n], s.producerFor(f.client, f.todo[0])
 	for i, x := range round {
 		x.opens, x.refused, x.lost, x.err = i == 0, false, false, nil
 		c.TryProduce(context.Background(), &x.rec, s.settle)
@@ -180,7 +180,7 @@ func (f *flight) judge() {
 	f.todo = append(rest, f.todo[f.round:]...)
 	switch {
 	case first == nil && len(rest) > 0 && rest[0].lost:
-		f.client.ForceMetadataRefresh()
+		f.w.s.producerFor(f.client, rest[0]).ForceMetadataRefresh()
 		f.fail(errPartitionUnknown)
 	case first == nil: // all acknowledged, or turned away because the batch had left
 	case !placedBatch(first.err):
@@ -244,10 +244,6 @@ func (s *Sink) verdict(t *topicInfo, size int, err error) *relay.Failure {
 	}
 	failure := s.failure(t.name, err)
 	failure.Text = fmt.Sprintf("topic %s: record is %d bytes, which exceeds the broker's limit", t.name, size)
-	if own := s.cfg.MaxRequestSize; own > 0 && size > own-1024 { // the client library refused it
-		failure.Text = fmt.Sprintf("topic %s: record is %d bytes, and with its request header exceeds the client limit %d (max.request.size)", t.name, size, own)
-		failure.Hint = "raise max.request.size, or make the event smaller; then run postrider events retry"
-	}
 	return failure
 }
 

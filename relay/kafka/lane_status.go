@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -64,17 +65,51 @@ func noControlTopic(ctx context.Context, c *kgo.Client, topic string) error {
 }
 
 // DescribeLanes asks the cluster who has which lane of an outbox. Without a control topic the error is a
-// *NoControlTopicError, without an answer a *relay.SetupError.
+// *NoControlTopicError, without an answer a *relay.SetupError. Unless request.timeout.ms is set, it gives up
+// after 3 s without a response.
 func DescribeLanes(ctx context.Context, cfg Config, outbox string) ([]LaneStatus, error) {
 	s, err := NewSink(cfg, Options{})
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = s.Close(context.WithoutCancel(ctx)) }()
+	ctx, cancel := context.WithCancelCause(ctx)
+	defer cancel(nil)
+	if !cfg.requestTimeoutSet {
+		go s.cancelIfSilent(ctx, cancel)
+	}
+	lanes, err := s.describeLanes(ctx, outbox)
+	if err != nil && errors.Is(context.Cause(ctx), errSilent) {
+		if setup := relay.AsSetup(err); setup == nil || isContext(setup.Err) {
+			return nil, &relay.SetupError{Kind: relay.SetupUnreachable, Thing: "Kafka at " + strings.Join(cfg.Seeds, ","), Reason: errSilent.Error(),
+				Fix: "check the brokers and kafka.security.protocol\nto wait longer, set kafka.request.timeout.ms"}
+		}
+	}
+	return lanes, err
+}
+
+// maxSilence suits monitoring checks, which have time limits of their own. A distant cluster needs longer in all,
+// but keeps responding.
+const maxSilence = 3 * time.Second
+
+var errSilent = fmt.Errorf("no response within %s", maxSilence)
+
+func (s *Sink) cancelIfSilent(ctx context.Context, cancel context.CancelCauseFunc) {
+	for wait := maxSilence; wait > 0; wait = maxSilence - time.Since(s.network.lastHeard()) {
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(wait):
+		}
+	}
+	cancel(errSilent)
+}
+
+func (s *Sink) describeLanes(ctx context.Context, outbox string) ([]LaneStatus, error) {
 	if err := s.patiently(ctx, s.reach); err != nil {
 		return nil, err
 	}
-	ctx, cancel := context.WithTimeout(ctx, s.stretch(cfg.requestTimeout))
+	ctx, cancel := context.WithTimeout(ctx, s.stretch(s.cfg.requestTimeout))
 	defer cancel()
 	topic := relay.ControlTopic(outbox)
 	adm := kadm.NewClient(s.current().Client)

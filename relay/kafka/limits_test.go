@@ -1,7 +1,9 @@
 package kafka
 
 import (
+	"strconv"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -26,23 +28,53 @@ func TestTransactions_StayWithinTheBrokersMaxTimeout(t *testing.T) {
 	require.Equal(t, 30*time.Second, s.timeoutFor(0))
 }
 
-func TestMaxRequestSize_CountsTheRequestHeader(t *testing.T) {
+func TestMaxRequestSize_ARecordAtTheLimitIsSentAlone(t *testing.T) {
 	t.Parallel()
-	seed := cluster(t, kfake.SeedTopics(1, "t")).ListenAddrs()[0]
+	const limit = 2000
+	k := cluster(t, kfake.NumBrokers(1), kfake.SeedTopics(8, "t"))
+	seed := k.ListenAddrs()[0]
+	var shared atomic.Int32 // requests over the limit with more than one record
+	k.ControlKey(kmsg.Produce.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
+		k.KeepControl()
+		records := int32(0)
+		for _, topic := range r.(*kmsg.ProduceRequest).Topics {
+			for _, p := range topic.Partitions {
+				var batch kmsg.RecordBatch
+				_ = batch.ReadFrom(p.Records)
+				records += batch.NumRecords
+			}
+		}
+		if records > 1 && len(kmsg.NewRequestFormatter().AppendRequest(nil, r, 0)) > limit {
+			shared.Add(1)
+		}
+		return nil, nil, false
+	})
+	sized := func(key string, size int) relay.Record {
+		r := row("t", key, strings.Repeat("x", size), 0)
+		r.Value = r.Value[batchOverhead+sizeOf(&r)-size:]
+		require.Equal(t, size, batchOverhead+sizeOf(&r))
+		return r
+	}
 	o := Options{Patience: 10 * time.Second}
 	for _, s := range []relay.Sink{
 		open(t, parsed(t, properties(seed, "max.request.size", "2000")), o),
 		openTx(t, seed, newLanes(t, seed, 1), o, "max.request.size", "2000"),
 	} {
-		large := row("t", "a", strings.Repeat("x", 1900), 0)
-		require.LessOrEqual(t, batchOverhead+sizeOf(&large), 2000)
-		results := sendTx(t, s, row("t", "a", "0", 0), large, row("t", "a", "2", 0), row("t", "b", "0", 0))
-		require.Nil(t, results[0].Failure)
-		require.NotNil(t, results[1].Failure)
-		require.Equal(t, relay.ClassPermanent, results[1].Failure.Class)
-		require.Contains(t, results[1].Failure.Text, "max.request.size")
-		require.Equal(t, held("t"), results[2].Failure)
-		require.Nil(t, results[3].Failure)
+		recs := []relay.Record{sized("a", 300), sized("a", limit), sized("a", 300), sized("b", limit-40), sized("c", limit)}
+		for n := range 40 {
+			recs = append(recs, sized(strconv.Itoa(n), 260+n))
+		}
+		results := sendTx(t, s, recs...)
+		wellSent(t, results)
+		require.Less(t, results[0].Receipt.Offset, results[1].Receipt.Offset)
+		require.Less(t, results[1].Receipt.Offset, results[2].Receipt.Offset)
+
+		results = sendTx(t, s, sized("a", limit+1), sized("a", 300), sized("b", 300))
+		require.Equal(t, relay.ClassPermanent, results[0].Failure.Class)
+		require.Contains(t, results[0].Failure.Text, "max.request.size")
+		require.Equal(t, held("t"), results[1].Failure)
+		require.Nil(t, results[2].Failure)
+		require.Zero(t, shared.Load())
 	}
 }
 

@@ -111,6 +111,12 @@ func (n *network) learn(brokers []kmsg.MetadataResponseBroker) {
 	}
 }
 
+func (n *network) lastHeard() time.Time {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.heard
+}
+
 func (n *network) markDown(addr string) {
 	n.mu.Lock()
 	defer n.mu.Unlock()

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"maps"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 
@@ -16,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 
 	"github.com/postrider/postrider/relay/internal/kafkaauth"
+	"github.com/postrider/postrider/relay/internal/smallfile"
 )
 
 func setEndpoint(c *Config, v string) error {
@@ -118,7 +118,7 @@ func (s *saslSettings) bearerToken(ctx context.Context, broker string) (string, 
 }
 
 func readToken(path string) (string, error) {
-	data, err := os.ReadFile(path)
+	data, err := smallfile.Read(path)
 	if err != nil {
 		return "", err
 	}

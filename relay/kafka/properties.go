@@ -28,16 +28,17 @@ type Config struct {
 	// hold more than this, new ones are not taken.
 	BufferMemory int64
 
-	levels          map[string]int // compression.*.level by codec
-	requestTimeout  time.Duration
-	dialTimeout     time.Duration
-	retryBackoff    time.Duration
-	retryBackoffMax time.Duration
-	metadataMaxAge  time.Duration
-	connIdle        time.Duration
-	sendBuffer      int // bytes; 0 leaves it to the operating system
-	receiveBuffer   int
-	telemetry       bool
+	levels            map[string]int // compression.*.level by codec
+	requestTimeout    time.Duration
+	requestTimeoutSet bool
+	dialTimeout       time.Duration
+	retryBackoff      time.Duration
+	retryBackoffMax   time.Duration
+	metadataMaxAge    time.Duration
+	connIdle          time.Duration
+	sendBuffer        int // bytes; 0 leaves it to the operating system
+	receiveBuffer     int
+	telemetry         bool
 
 	transactionTimeout    time.Duration
 	transactionTimeoutSet bool

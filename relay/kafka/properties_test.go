@@ -72,6 +72,7 @@ func TestParse_DefaultsAreTheDocumentedOnes(t *testing.T) {
 	spelled := parsed(t, said)
 	spelled.levels = nil
 	spelled.transactionTimeoutSet = false // only deadletters commands tell the difference, as documented
+	spelled.requestTimeoutSet = false     // and only status
 	spelled.tls.least, spelled.tls.most = 0, 0
 	require.Equal(t, bare, spelled)
 }

@@ -117,6 +117,8 @@ type client struct {
 	*kgo.Client
 	flights int
 	seeds   []string
+
+	oversize oversizeClient
 }
 
 // NewSink makes a sink. It connects when it is first used. Errors are those of a Config that did not

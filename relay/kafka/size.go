@@ -20,10 +20,14 @@ const inBatch = 3
 // requestOverhead bounds what a Produce request adds to one batch, apart from the topic, client and transactional ids.
 const requestOverhead = 80
 
+func (c *Config) requestHeader(topic, transactionalID string) int {
+	return requestOverhead + len(topic) + len(c.ClientID) + len(transactionalID)
+}
+
 // batchLimit lowers a limit on a batch so that its request fits max.request.size.
 func (c *Config) batchLimit(limit int, topic, transactionalID string) int {
 	if c.MaxRequestSize > 0 {
-		limit = min(limit, c.MaxRequestSize-requestOverhead-len(topic)-len(c.ClientID)-len(transactionalID))
+		limit = min(limit, c.MaxRequestSize-c.requestHeader(topic, transactionalID))
 	}
 	return min(limit, maxBatch)
 }

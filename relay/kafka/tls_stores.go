@@ -10,6 +10,7 @@ import (
 	"path/filepath"
 
 	"github.com/postrider/postrider/relay/internal/keystore"
+	"github.com/postrider/postrider/relay/internal/smallfile"
 )
 
 // tlsSource is a file or inline PEM, with the property that set it.
@@ -49,10 +50,10 @@ func (s tlsSource) read() (data []byte, err error) {
 func readFileOrDirectory(path string) (all []byte, err error) {
 	entries, err := os.ReadDir(path)
 	if err != nil {
-		return os.ReadFile(path)
+		return smallfile.Read(path)
 	}
 	for _, entry := range entries {
-		if data, err := os.ReadFile(filepath.Join(path, entry.Name())); err == nil && keystore.IsPEM(data) {
+		if data, err := smallfile.Read(filepath.Join(path, entry.Name())); err == nil && keystore.IsPEM(data) {
 			all = append(all, data...)
 		}
 	}

@@ -172,7 +172,7 @@ func (x *transaction) within(ctx context.Context) (context.Context, context.Canc
 func (x *transaction) begin(ctx context.Context) (err error) {
 	ctx, cancel := x.within(ctx)
 	defer cancel()
-	if x.client, x.id, err = x.slot.open(ctx, x.b.t.timeoutFor(x.b.bytes.Load())); err != nil {
+	if x.client, x.id, err = x.slot.open(ctx, x.b.t.timeoutFor(x.b.bytes.Load()), x.hasOversize()); err != nil {
 		return err
 	}
 	x.b.open.Store(x.id)

@@ -3,6 +3,7 @@ package kafka
 import (
 	"context"
 	"errors"
+	"math"
 	"slices"
 	"time"
 
@@ -62,8 +63,17 @@ func (x *transaction) failDenied(shares []*share) (err error) {
 
 // launch hands each partition's next batch to the client, and counts their records.
 func (x *transaction) launch(shares []*share) (n int) {
+	room := math.MaxInt
+	if x.slot.oversize { // the library would fill requests beyond the limit, so a round is at most one request
+		room = x.b.s.cfg.MaxRequestSize
+	}
 	for _, s := range shares {
-		s.round = s.next()
+		header := x.b.s.cfg.requestHeader(s.to.topic, x.id)
+		var size int
+		s.round, size = s.next(room-header, n == 0)
+		if s.round > 0 {
+			room -= header + size
+		}
 		n += s.round
 	}
 	if n == 0 {
@@ -97,17 +107,18 @@ func answered(r *kgo.Record, err error) {
 	}
 }
 
-// next says how many records fit the partition's next batch.
-func (s *share) next() int {
-	n, size := 0, batchOverhead
+// next says how many records fit the partition's next batch and room bytes, and their size. The first batch of a round
+// takes a record even if it exceeds room.
+func (s *share) next(room int, first bool) (n, size int) {
+	size = batchOverhead
 	for _, y := range s.todo[s.sent:] {
-		if n > 0 && size+y.size+inBatch > s.limit {
+		if grown := size + y.size + inBatch; n > 0 && grown > s.limit || (n > 0 || !first) && grown > room {
 			break
 		}
 		size += y.size + inBatch
 		n++
 	}
-	return n
+	return n, size
 }
 
 // await returns false when patience, or the sink, has ended before all n records of a round were answered.

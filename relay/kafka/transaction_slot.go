@@ -17,13 +17,14 @@ import (
 // committed. Its progress records are named after it, so that the next transaction of the slot replaces them: not
 // before their rows are marked.
 type slot struct {
-	t       *Transactions
-	number  int             // among those of the flow
-	ended   time.Time       // of its last transaction; the flow's own
-	met     bool            // the client has had answers for records; the flow's own
-	timeout time.Duration   // of the client's transactions; the flow's own
-	guard   *txnguard.Guard // of the client; the flow's own
-	keepID  bool            // the next client takes over the last one's id; the flow's own
+	t        *Transactions
+	number   int             // among those of the flow
+	ended    time.Time       // of its last transaction; the flow's own
+	met      bool            // the client has had answers for records; the flow's own
+	timeout  time.Duration   // of the client's transactions; the flow's own
+	guard    *txnguard.Guard // of the client; the flow's own
+	keepID   bool            // the next client takes over the last one's id; the flow's own
+	oversize bool            // the client has room for an oversize record; the flow's own
 
 	mu     sync.Mutex
 	client *kgo.Client
@@ -79,13 +80,13 @@ func (s *slot) connected() bool {
 	return s.client != nil
 }
 
-// open returns the slot's client, or creates one.
-func (s *slot) open(ctx context.Context, timeout time.Duration) (c *kgo.Client, id string, err error) {
+// open returns the slot's client, or creates one. With oversize, it has room for such a record.
+func (s *slot) open(ctx context.Context, timeout time.Duration, oversize bool) (c *kgo.Client, id string, err error) {
 	base := s.t.base.current()
 	s.mu.Lock()
 	c, id, old := s.client, s.id, s.base
 	s.mu.Unlock()
-	if c != nil && old == base && s.timeout == timeout {
+	if c != nil && old == base && s.timeout == timeout && s.oversize == oversize {
 		return c, id, nil
 	}
 	s.close()
@@ -93,7 +94,11 @@ func (s *slot) open(ctx context.Context, timeout time.Duration) (c *kgo.Client, 
 		id = s.t.nextID()
 	}
 	s.met, s.timeout, s.guard, s.keepID = false, timeout, &txnguard.Guard{}, false
-	if c, err = kgo.NewClient(append(s.t.clientOptions(id, timeout), kgo.WithHooks(s.guard))...); err != nil {
+	opts := append(s.t.clientOptions(id, timeout), kgo.WithHooks(s.guard))
+	if s.oversize = oversize; oversize {
+		opts = append(opts, s.t.base.cfg.oversizeOptions(id)...)
+	}
+	if c, err = kgo.NewClient(opts...); err != nil {
 		return nil, "", fmt.Errorf("create a transactional client: %w", err)
 	}
 	if !s.keep(c, id, base) {
@@ -103,7 +108,7 @@ func (s *slot) open(ctx context.Context, timeout time.Duration) (c *kgo.Client, 
 	if _, _, err := c.ProducerID(ctx); err != nil {
 		if least := s.t.base.cfg.shortestTransaction(); errors.Is(err, kerr.InvalidTransactionTimeout) && timeout > least {
 			s.t.maxTimeout = max(timeout/2, least)
-			return s.open(ctx, s.t.maxTimeout)
+			return s.open(ctx, s.t.maxTimeout, oversize)
 		}
 		return nil, "", fmt.Errorf("initialize transactional id %s: %w", id, err)
 	}
@@ -137,7 +142,11 @@ func (t *Transactions) nextID() string {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	t.number++
-	return fmt.Sprintf("%s/%s/%d/%d", group, t.g.run(), t.flow, t.number)
+	return t.id(group, int64(t.number))
+}
+
+func (t *Transactions) id(group string, number int64) string {
+	return fmt.Sprintf("%s/%s/%d/%d", group, t.g.run(), t.flow, number)
 }
 
 func (t *Transactions) clientOptions(id string, timeout time.Duration) []kgo.Opt {

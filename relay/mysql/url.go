@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -18,6 +17,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/dburl"
 	"github.com/postrider/postrider/relay/internal/duration"
+	"github.com/postrider/postrider/relay/internal/smallfile"
 )
 
 const urlForm = "use mysql://user:password@host:3306/database or mariadb://…, with percent-encoding for special characters in the password (# is %23, @ is %40, / is %2F, % is %25)"
@@ -139,7 +139,7 @@ func setTLS(c *driver.Config, values url.Values) error {
 		t.ServerName = name
 	}
 	if path := values.Get("tls_ca"); path != "" {
-		pem, err := os.ReadFile(path)
+		pem, err := smallfile.Read(path)
 		if err != nil {
 			return usage("database.url", fmt.Sprintf("tls_ca: %v", err), "use a readable PEM file")
 		}

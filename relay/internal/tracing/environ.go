@@ -12,6 +12,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/smallfile"
 )
 
 func env(name string) string { return strings.TrimSpace(os.Getenv(name)) }
@@ -75,7 +77,7 @@ func httpClient() (*http.Client, error) {
 	}
 	config := &tls.Config{}
 	if file, name := otlpEnv("CERTIFICATE"); file != "" {
-		pem, err := os.ReadFile(file)
+		pem, err := smallfile.Read(file)
 		if config.RootCAs = x509.NewCertPool(); !config.RootCAs.AppendCertsFromPEM(pem) {
 			return nil, fmt.Errorf("%s must name a PEM file: %w", name, cmp.Or(err, errors.New("no certificate found")))
 		}
