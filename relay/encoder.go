@@ -28,7 +28,7 @@ const DefaultContentType = "application/json"
 type Encoder struct {
 	Envelope    Envelope // defaults to EnvelopeNone
 	ContentType string   // defaults to DefaultContentType
-	DenyHeaders []string // row headers that never leave (credentials); case is ignored, and * at either end is a wildcard
+	DenyHeaders []string // row headers that never leave (credentials); case is ignored, and * and ? are wildcards
 
 	Profile          string           // defaults to ProfilePostrider
 	Source           string           // the CloudEvents source attribute; defaults to /postrider
@@ -100,6 +100,9 @@ func (c *Encoder) contentType(e *Event) string {
 		if strings.EqualFold(h.Name, "content-type") {
 			return string(h.Value)
 		}
+	}
+	if attribute := c.rowAttribute(e, "datacontenttype"); attribute != "" {
+		return attribute
 	}
 	if c.ContentType != "" {
 		return c.ContentType

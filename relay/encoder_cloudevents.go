@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/cloudevents"
+	"github.com/postrider/postrider/relay/internal/credential"
 )
 
 func (c *Encoder) cloudEvents() bool {
@@ -31,7 +32,7 @@ func (c *Encoder) withAttributes(hs []Header, e *Event) []Header {
 	})
 	for _, attribute := range [...][2]string{
 		{"ce_specversion", "1.0"}, {"ce_id", e.ID}, {"ce_source", cmp.Or(c.Source, "/postrider")},
-		{"ce_type", cmp.Or(e.Type, e.AggregateType, "outbox.event")}, {"ce_subject", e.AggregateID},
+		{"ce_type", cmp.Or(e.Type, c.rowAttribute(e, "type"), e.AggregateType, "outbox.event")}, {"ce_subject", e.AggregateID},
 		{"ce_time", created}, {"ce_aggregatetype", e.AggregateType},
 		{"ce_traceparent", headerValue(hs, "traceparent")}, {"ce_tracestate", headerValue(hs, "tracestate")},
 	} {
@@ -45,6 +46,21 @@ func (c *Encoder) withAttributes(hs []Header, e *Event) []Header {
 		hs = append(hs, Header{name, []byte(value)})
 	}
 	return hs
+}
+
+// rowAttribute returns a reserved attribute from the row's ce_ headers, for an event that lacks its column. An
+// invalid value is ignored.
+func (c *Encoder) rowAttribute(e *Event, attribute string) string {
+	if !c.cloudEvents() {
+		return ""
+	}
+	for _, h := range e.Headers {
+		name, _ := cloudevents.Attribute(h.Name)
+		if name == attribute && !credential.Match(c.DenyHeaders, h.Name) && cloudevents.Check(name, string(h.Value)) == nil {
+			return string(h.Value)
+		}
+	}
+	return ""
 }
 
 func headerValue(hs []Header, name string) string {

@@ -176,3 +176,29 @@ func TestEncoder_EnvelopeWritesBinaryIDsAsHex(t *testing.T) {
 	require.Nil(t, failure)
 	require.Contains(t, string(rec.Value), `"aggregateId":"\\xff00"`)
 }
+
+func TestEncoder_RowAttributesReplaceTheCloudEventsFallbacks(t *testing.T) {
+	t.Parallel()
+	attributes := []Header{{"CE_Type", []byte("Order.Created")}, {"ce_datacontenttype", []byte("text/plain")}}
+	for name, c := range map[string]struct {
+		event             Event
+		deny              []string
+		kind, contentType string
+	}{
+		"no columns":     {Event{Headers: attributes}, nil, "Order.Created", "text/plain"},
+		"aggregate type": {Event{AggregateType: "order", Headers: attributes}, nil, "Order.Created", "text/plain"},
+		"columns win":    {Event{Type: "Paid", Headers: append(attributes, Header{"Content-Type", []byte("text/csv")})}, nil, "Paid", "text/csv"},
+		"denied":         {Event{Headers: attributes}, []string{"ce_*"}, "outbox.event", DefaultContentType},
+		"invalid":        {Event{Headers: []Header{{"ce_type", []byte(" ")}, {"ce_datacontenttype", []byte("/")}}}, nil, "outbox.event", DefaultContentType},
+	} {
+		c.event.ID, c.event.Payload = "e-1", []byte("1")
+		binary, failure := (&Encoder{Profile: ProfileCloudEventsBinary, DenyHeaders: c.deny}).Encode(&c.event, Destination{})
+		require.Nil(t, failure, name)
+		require.Equal(t, c.kind, headerValue(binary.Headers, "ce_type"), name)
+		require.Equal(t, c.contentType, headerValue(binary.Headers, "content-type"), name)
+		structured, failure := (&Encoder{Profile: ProfileCloudEventsStructured, DenyHeaders: c.deny}).Encode(&c.event, Destination{})
+		require.Nil(t, failure, name)
+		require.Contains(t, string(structured.Value), `"type":"`+c.kind+`"`, name)
+		require.Contains(t, string(structured.Value), `"datacontenttype":"`+c.contentType+`"`, name)
+	}
+}

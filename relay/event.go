@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"errors"
 	"time"
 )
 
@@ -70,6 +71,11 @@ func (e *Event) Size() int64 {
 	}
 	for _, h := range e.Headers {
 		n += int64(len(h.Name) + len(h.Value))
+	}
+	const usualHeaders, perHeader = 64, 40
+	n += perHeader * int64(max(0, len(e.Headers)-usualHeaders))
+	if rejected, ok := errors.AsType[*headersError](e.Malformed); ok {
+		n += int64(len(rejected.text))
 	}
 	return n
 }

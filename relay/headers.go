@@ -7,12 +7,17 @@ import (
 	"fmt"
 	"strings"
 	"unicode/utf8"
+
+	"github.com/postrider/postrider/internal/jsonpath"
 )
+
+// maxHeaders bounds the memory of a row's headers: an empty one takes six bytes of text but forty once decoded.
+const maxHeaders = 100_000
 
 // DecodeHeaders reads a row's headers: a JSON object, in the order it is written, strings as they are,
 // other values as the JSON they were written as, digit by digit. No text and JSON's null are no
 // headers. Its errors name the position, counted from 1, and never what stands there. The headers do
-// not keep text in memory.
+// not keep text in memory. More than 100,000 headers are an error.
 func DecodeHeaders(text []byte) ([]Header, error) {
 	trimmed := bytes.TrimSpace(text)
 	if len(trimmed) == 0 || string(trimmed) == "null" {
@@ -27,24 +32,30 @@ func DecodeHeaders(text []byte) ([]Header, error) {
 	if trimmed[0] != '{' {
 		return nil, &headersError{errors.New("headers: not a JSON object"), bytes.Clone(text)}
 	}
-	dec := json.NewDecoder(bytes.NewReader(trimmed))
-	_, _ = dec.Token() // the text is valid JSON: from here on nothing fails
 	var headers []Header
-	for dec.More() {
-		name, _ := dec.Token()
-		var value json.RawMessage
-		if err := dec.Decode(&value); err != nil {
-			return nil, errors.New("headers: invalid JSON")
+	for rest := skipSpace(trimmed[1:]); rest[0] != '}'; { // the text is valid JSON
+		if len(headers) == maxHeaders {
+			return nil, &headersError{fmt.Errorf("headers: more than %d members", maxHeaders), bytes.Clone(text)}
 		}
-		h := Header{Name: fmt.Sprint(name), Value: value}
-		if value[0] == '"' {
-			var s string
-			_ = json.Unmarshal(value, &s)
-			h.Value = []byte(s)
-		}
-		headers = append(headers, h)
+		var name, value []byte
+		name, rest = cutValue(rest)
+		value, rest = cutValue(rest)
+		headers = append(headers, Header{Name: string(name), Value: bytes.Clone(value)})
 	}
 	return headers, nil
+}
+
+// cutValue returns the first value of valid JSON text, a string without its quotes and escapes, and what follows
+// its separator.
+func cutValue(text []byte) (value, rest []byte) {
+	n := jsonpath.End(text)
+	if value, rest = text[:n], skipSpace(text[n:]); value[0] == '"' {
+		value = jsonpath.Value(value).Text()
+	}
+	if rest[0] != '}' {
+		rest = skipSpace(rest[1:])
+	}
+	return value, rest
 }
 
 // headersError keeps the rejected text, because an event read from the log may have no other copy.
@@ -57,12 +68,12 @@ func (e *headersError) HeadersText() []byte { return e.text }
 
 // checkHeaders finds where text stops being JSON.
 func checkHeaders(text []byte) error {
+	if json.Valid(text) {
+		return nil
+	}
 	err := json.Unmarshal(text, new(json.RawMessage))
 	var syntax *json.SyntaxError
-	switch {
-	case err == nil:
-		return nil
-	case errors.As(err, &syntax):
+	if errors.As(err, &syntax) {
 		at := syntax.Offset
 		if strings.Contains(err.Error(), "unexpected end") {
 			at = int64(len(text)) + 1
@@ -82,8 +93,8 @@ func plainHeaders(text []byte) (headers []Header, plain bool) {
 	if len(rest) == 1 && rest[0] == '}' {
 		return nil, true
 	}
-	headers = make([]Header, 0, 1+bytes.Count(text, []byte(",")))
-	for {
+	headers = make([]Header, 0, min(1+bytes.Count(text, []byte(",")), 64)) // values can hold commas too
+	for len(headers) < maxHeaders {
 		name, after, ok := plainString(rest)
 		if !ok {
 			return nil, false
@@ -107,6 +118,7 @@ func plainHeaders(text []byte) (headers []Header, plain bool) {
 			return nil, false
 		}
 	}
+	return nil, false
 }
 
 // plainString reads a quoted string that holds neither escapes nor control characters.

@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"encoding/json"
 	"fmt"
+	"runtime"
 	"strings"
 	"testing"
 
@@ -79,4 +80,25 @@ func FuzzDecodeHeaders(f *testing.F) {
 			}
 		}
 	})
+}
+
+func TestDecodeHeaders_MemoryIsBounded(t *testing.T) { // not parallel: it measures the process
+	text := []byte(`{"ids":"` + strings.Repeat("1,", 2<<20) + `"}`)
+	var before, after runtime.MemStats
+	runtime.ReadMemStats(&before)
+	headers, err := relay.DecodeHeaders(text)
+	runtime.ReadMemStats(&after)
+	require.NoError(t, err)
+	require.Len(t, headers, 1)
+	require.Less(t, after.TotalAlloc-before.TotalAlloc, uint64(3*len(text)))
+
+	for _, member := range []string{`"":"",`, `"":0,`} {
+		e := relay.Event{}
+		e.Headers, e.Malformed = relay.DecodeHeaders([]byte("{" + strings.Repeat(member, 99_999) + `"":""}`))
+		require.NoError(t, e.Malformed)
+		require.Greater(t, e.Size(), int64(3<<20), "empty headers take memory too")
+		e.Headers, e.Malformed = relay.DecodeHeaders([]byte("{" + strings.Repeat(member, 100_000) + `"":""}`))
+		require.ErrorContains(t, e.Malformed, "more than 100000")
+		require.Greater(t, e.Size(), int64(500_000), "the rejected text is kept")
+	}
 }

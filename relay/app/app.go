@@ -322,7 +322,8 @@ func (a *app) relayOptions(store relay.Store) relay.Options {
 		DrainTimeout:    c.Relay.ShutdownTimeout,
 		UntilDrained:    a.o.UntilDrained,
 		SpreadFrom:      relay.SpreadFrom,
-		Hooks:           a.traffic.Hooks(&credentialHooks{Metrics: a.metrics, deny: c.Record.Headers.Deny, log: a.log}),
-		Logger:          a.log,
+		Hooks: a.traffic.Hooks(&credentialHooks{Metrics: a.metrics, deny: c.Record.Headers.Deny, log: a.log,
+			cloudEvents: c.Record.Profile == relay.ProfileCloudEventsBinary || c.Record.Profile == relay.ProfileCloudEventsStructured}),
+		Logger: a.log,
 	}
 }

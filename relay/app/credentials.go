@@ -19,10 +19,13 @@ const (
 )
 
 // credentialHooks reports credential-like headers when their event is sent or dead, so retries do not count.
+// It also reports the headers that a CloudEvents profile drops.
 type credentialHooks struct {
 	*api.Metrics
 	deny []string
 	log  *slog.Logger
+
+	cloudEvents bool
 
 	mu     sync.Mutex
 	warned map[string]bool
@@ -43,6 +46,10 @@ func (c *credentialHooks) Failed(e *relay.Event, f *relay.Failure, next relay.St
 
 func (c *credentialHooks) inspect(e *relay.Event) {
 	for _, h := range e.Headers {
+		if c.cloudEvents && overridden(e, h) && !credential.Match(c.deny, h.Name) && c.shouldWarn(h.Name) {
+			c.log.Warn("header is not published, because the relay sets this CloudEvents attribute; map it in outbox.columns, or add it to record.headers.deny",
+				"header", h.Name, "event_id", e.ID)
+		}
 		if !credential.Is(h.Name) {
 			continue
 		}

@@ -27,3 +27,17 @@ func TestCredentialWarningsAreRateLimited(t *testing.T) {
 		}
 	})
 }
+
+func TestDroppedCloudEventsHeadersAreLogged(t *testing.T) {
+	var log strings.Builder
+	hooks := &credentialHooks{Metrics: api.NewMetrics("", ""), log: slog.New(slog.NewTextHandler(&log, nil)), cloudEvents: true}
+	headers, err := relay.DecodeHeaders([]byte(`{"ce_id":"from-the-row","ce_type":"Paid","ce_datacontenttype":"text/plain","ce_tenant":"eu"}`))
+	require.NoError(t, err)
+	hooks.Sent(&relay.Event{ID: "7", Headers: headers}, relay.Receipt{}, 0, 0)
+	require.Equal(t, 1, strings.Count(log.String(), "\n"))
+	require.Contains(t, log.String(), "header=ce_id")
+	require.NotContains(t, log.String(), "from-the-row")
+	hooks.Sent(&relay.Event{ID: "8", Type: "Created", Headers: headers}, relay.Receipt{}, 0, 0)
+	require.Equal(t, 2, strings.Count(log.String(), "\n"))
+	require.Contains(t, log.String(), "header=ce_type")
+}

@@ -4,6 +4,7 @@ package credential
 import (
 	"strconv"
 	"strings"
+	"unicode/utf8"
 )
 
 // Patterns serve both detection and the deny list that config init writes. Each ends in a lowercase letter.
@@ -27,27 +28,50 @@ var byLastLetter = func() (index [32][]string) {
 func lastLetter(s string) byte { return s[len(s)-1] % 32 }
 
 // Is reports whether a header's name matches Patterns.
-func Is(name string) bool { return name != "" && Match(byLastLetter[lastLetter(name)], name) }
+func Is(name string) bool {
+	name = strings.TrimSpace(name)
+	return name != "" && Match(byLastLetter[lastLetter(name)], name)
+}
 
-// Match reports whether a name matches any pattern, ignoring case. A pattern may start or end with the wildcard *.
+// Match reports whether a name matches any pattern, ignoring case and spaces around the name. In a pattern, * stands
+// for any text and ? for any character.
 func Match(patterns []string, name string) bool {
+	trimmed := strings.TrimSpace(name)
 	for _, p := range patterns {
-		p, anyStart := strings.CutPrefix(p, "*")
-		p, anyEnd := strings.CutSuffix(p, "*")
-		first, last := 0, len(name)-len(p) // offsets at which p may occur
-		if !anyEnd {
-			first = max(last, 0)
-		}
-		if !anyStart {
-			last = min(last, 0)
-		}
-		for i := first; i <= last; i++ {
-			if strings.EqualFold(name[i:i+len(p)], p) {
+		// Most patterns are suffixes, and this runs for every header of every event.
+		if suffix, ok := strings.CutPrefix(p, "*"); ok && isPlain(suffix) {
+			if len(trimmed) >= len(suffix) && strings.EqualFold(trimmed[len(trimmed)-len(suffix):], suffix) {
 				return true
 			}
+		} else if matches(p, trimmed) || p == name {
+			return true
 		}
 	}
 	return false
+}
+
+func isPlain(s string) bool { return strings.IndexByte(s, '*') < 0 && strings.IndexByte(s, '?') < 0 }
+
+func matches(pattern, name string) bool {
+	var afterStar, retry string // where to go on if what follows the last * does not match here
+	for star := false; name != ""; {
+		p, pSize := utf8.DecodeRuneInString(pattern)
+		_, nSize := utf8.DecodeRuneInString(name)
+		switch {
+		case p == '*':
+			pattern = pattern[1:]
+			afterStar, retry, star = pattern, name, true
+		case pSize > 0 && (p == '?' || strings.EqualFold(pattern[:pSize], name[:nSize])):
+			pattern, name = pattern[pSize:], name[nSize:]
+		case star:
+			_, skipped := utf8.DecodeRuneInString(retry)
+			retry = retry[skipped:]
+			pattern, name = afterStar, retry
+		default:
+			return false
+		}
+	}
+	return strings.Trim(pattern, "*") == ""
 }
 
 // Display returns a header's value for output, or a placeholder if it is a credential or denied.

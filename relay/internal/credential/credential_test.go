@@ -18,6 +18,7 @@ func TestCredentialNames(t *testing.T) {
 
 func TestWildcards(t *testing.T) {
 	for pattern, want := range map[string]bool{"X-A-B": true, "x-*": true, "*-b": true, "*-a-*": true, "*": true, "*x-a-b*": true,
+		"x-*-b": true, "X*A*B": true, "x-?-b": true, "*-*-*": true, "x**b": true, "x-*-c": false, "x-a-*-b": false, "x-??-b": false,
 		"x-a": false, "a-b": false, "a*": false, "*a": false, "*x-a-bc*": false, "x-a-bc": false, "": false} {
 		require.Equal(t, want, Match([]string{pattern}, "x-a-b"), pattern)
 	}

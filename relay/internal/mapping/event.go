@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/base64"
+	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -107,9 +108,13 @@ func (r *row) key() []byte {
 func (r *row) headers() ([]relay.Header, error) {
 	text := r.field(Headers)
 	headers, err := relay.DecodeHeaders(text)
+	var members map[string]json.RawMessage
 	for i, h := range headers {
 		if string(h.Value) == "null" && !r.m.sources[Headers].plain() {
-			headers[i].Value = bytes.Clone(jsonpath.Value(bytes.TrimSpace(text)).Find(jsonpath.Path{{Name: h.Name}}).Text())
+			if members == nil {
+				_ = json.Unmarshal(bytes.TrimSpace(text), &members) // it has been decoded before
+			}
+			headers[i].Value = jsonpath.Value(members[h.Name]).Text()
 		}
 	}
 	return headers, err
