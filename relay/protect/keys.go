@@ -3,13 +3,13 @@ package protect
 import (
 	"crypto/sha256"
 	"fmt"
-	"os"
 
 	"github.com/tink-crypto/tink-go/v2/daead"
 	"github.com/tink-crypto/tink-go/v2/prf"
 	"github.com/tink-crypto/tink-go/v2/tink"
 
 	"github.com/postrider/postrider/relay/internal/keyfile"
+	"github.com/postrider/postrider/relay/internal/smallfile"
 )
 
 // EncryptionKeys is a Tink AES-SIV keyset. Its primary key encrypts, and every enabled key decrypts.
@@ -61,7 +61,7 @@ func ParseHashKey(data []byte) (*HashKey, error) {
 func (k *HashKey) sum(text []byte) ([]byte, error) { return k.set.ComputePrimaryPRF(text, sha256.Size) }
 
 func load[K any](file string, parse func([]byte) (*K, error)) (*K, error) {
-	data, err := os.ReadFile(file)
+	data, err := smallfile.Read(file)
 	if err != nil {
 		return nil, fmt.Errorf("read key file: %w", err)
 	}

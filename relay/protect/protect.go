@@ -7,6 +7,7 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
+	"slices"
 	"unicode/utf8"
 
 	"github.com/postrider/postrider/internal/jsonpath"
@@ -21,7 +22,8 @@ type Options struct {
 
 // Protector applies rules to payloads. It is safe for concurrent use.
 type Protector struct {
-	byType  map[string][]selector // each includes common
+	byType  map[string][][]selector // a list for each rule
+	byFold  map[string][][]selector // the same by foldType
 	common  []selector
 	keys    *EncryptionKeys
 	hashKey *HashKey
@@ -29,7 +31,8 @@ type Protector struct {
 
 // New compiles the rules and checks that they have the keys they need.
 func New(options Options) (*Protector, error) {
-	p := &Protector{byType: map[string][]selector{}, keys: options.EncryptionKeys, hashKey: options.HashKey}
+	p := &Protector{byType: map[string][][]selector{}, byFold: map[string][][]selector{},
+		keys: options.EncryptionKeys, hashKey: options.HashKey}
 	for i, rule := range options.Rules {
 		selectors, err := rule.compile()
 		switch {
@@ -42,20 +45,22 @@ func New(options Options) (*Protector, error) {
 		case rule.EventType == everyType:
 			p.common = append(p.common, selectors...)
 		default:
-			p.byType[rule.EventType] = append(p.byType[rule.EventType], selectors...)
+			for _, name := range rule.EventTypes() {
+				p.byType[name] = append(p.byType[name], selectors)
+				p.byFold[foldType(name)] = append(p.byFold[foldType(name)], selectors)
+			}
 		}
-	}
-	for eventType, selectors := range p.byType {
-		p.byType[eventType] = append(selectors, p.common...)
 	}
 	return p, nil
 }
 
+// selectors returns a new slice.
 func (p *Protector) selectors(eventType string) []selector {
-	if selectors, ok := p.byType[eventType]; ok {
-		return selectors
+	rules, ok := p.byType[eventType]
+	if !ok && len(p.byFold) > 0 {
+		rules = p.byFold[foldType(eventType)]
 	}
-	return p.common
+	return append(slices.Concat(rules...), p.common...)
 }
 
 // Apply returns the protected payload. Fields that no rule touches keep their bytes, and the same event

@@ -1,9 +1,12 @@
 package protect_test
 
 import (
+	"os"
+	"path/filepath"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/protect"
@@ -102,6 +105,51 @@ func TestApply_PassesTombstonesAndOtherTypes(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, payload, out)
 	}
+}
+
+func TestApply_HidesFieldsInAnyCase(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct{ rules, in, want string }{
+		{"drop password", `{"Password":1,"password":2,"PASSWORD":3,"a":4}`, `{"a":4}`},
+		{"mask user.émail mask User.name", `{"User":{"Émail":1,"name":2}}`, `{"User":{"Émail":"***","name":"***"}}`},
+		{"keep id", `{"id":1,"ID":2}`, `{"id":1}`},
+		{"keep * keep id drop ID", `{"id":1,"ID":2,"Id":3}`, `{"id":1}`},
+		{"mask name drop Name", `{"name":1,"Name":2}`, `{"name":"***"}`},
+		{"keep User drop user.pin", `{"User":{"pin":1,"a":2}}`, `{"User":{"a":2}}`},
+	} {
+		assert.Equal(t, c.want, apply(t, protector(t, nil, c.rules), c.in), c.rules)
+	}
+}
+
+func TestApply_SelectsRulesByTypeAsMeant(t *testing.T) {
+	t.Parallel()
+	for _, c := range []struct {
+		rule, event string
+		applies     bool
+	}{
+		{"OrderPaid", "orderPaid", true}, {"OrderPaid", "OrderPaid   ", true}, {"OrderPaid", "OrderPaidV2", false},
+		{"OrderCreated, OrderPaid", "OrderPaid", true}, {"Created|Paid", "Created", true}, {"Created;Paid", "Paid", true},
+		{"OrderCreated OrderPaid", "OrderPaid", true}, {"Created，Paid", "Paid", true}, {`["Created", 'Paid']`, "Paid", true},
+		{"Shop.Paid, Shop, Version=1.0", "Shop.Paid, Shop, Version=1.0", true}, {"Order Paid", "Order", false},
+		{"Ｐａｉｄ", "Paid", true}, {"Paid.", "Paid", true},
+		{"OTHER", "Other", false}, // has a rule of its own
+	} {
+		p, err := protect.New(protect.Options{Rules: []protect.Rule{
+			{EventType: c.rule, Drop: []string{"a"}}, {EventType: "Other", Drop: []string{"b"}},
+		}})
+		require.NoError(t, err)
+		out, err := p.Apply("e-1", c.event, []byte(`{"a":1}`))
+		require.NoError(t, err)
+		assert.Equal(t, c.applies, string(out) == "{}", "%+v", c)
+	}
+}
+
+func TestKeyFilesHaveASizeLimit(t *testing.T) {
+	t.Parallel()
+	file := filepath.Join(t.TempDir(), "dump.sql")
+	require.NoError(t, os.WriteFile(file, make([]byte, 9<<20), 0o600))
+	_, err := protect.LoadEncryptionKeys(file)
+	require.ErrorContains(t, err, "larger than 8 MiB")
 }
 
 func TestNew_RejectsUnusableRules(t *testing.T) {

@@ -8,21 +8,20 @@ import (
 	"github.com/postrider/postrider/internal/jsonpath"
 )
 
-// Rule lists the fields to protect in one event type. Paths are case-sensitive and look like
-// $.card.number, $.items[*].note, $.phones[0] or $["a.b"].*; the leading "$." is optional.
+// Rule lists the fields to protect in one event type. Paths look like $.card.number, $.items[*].note,
+// $.phones[0] or $["a.b"].*; the leading "$." is optional. Types and paths ignore case, except in Keep and
+// where the other spelling has a rule or path of its own.
 //
 // All rules that match an event apply. If several actions select one field, the first of Drop, Mask,
 // Hash and Encrypt wins. Missing fields are ignored, and null stays null unless it is removed.
 type Rule struct {
-	EventType string   // an exact type, or "*" for every type
-	Keep      []string // if set, all other fields are removed, including those listed below
+	EventType string   // a type, several separated by commas, or "*" for every type
+	Keep      []string // if not empty, all other fields are removed, including those listed below
 	Drop      []string // removed
 	Mask      []string // replaced with "***"
 	Hash      []string // replaced with their HMAC-SHA256 in hexadecimal
 	Encrypt   []string // replaced with {"$encrypted":"<base64>"}
 }
-
-const everyType = "*"
 
 // Validate checks the event type and the paths. It needs no keys.
 func (r Rule) Validate() error {
@@ -31,7 +30,7 @@ func (r Rule) Validate() error {
 }
 
 func (r Rule) compile() ([]selector, error) {
-	pattern := r.EventType != everyType && strings.Contains(r.EventType, "*")
+	pattern := r.EventType != everyType && typePattern.MatchString(r.EventType)
 	if r.EventType == "" || pattern || r.EventType != strings.TrimSpace(r.EventType) {
 		return nil, fmt.Errorf(`event type %q is not valid; use an exact type, or "*" for every type`, r.EventType)
 	}

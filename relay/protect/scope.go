@@ -1,6 +1,7 @@
 package protect
 
 import (
+	"bytes"
 	"slices"
 
 	"github.com/postrider/postrider/internal/jsonpath"
@@ -36,7 +37,7 @@ type scope struct {
 const noIndex = -1
 
 func rootScope(selectors []selector) scope {
-	return newScope(slices.Clone(selectors), 0, slices.ContainsFunc(selectors, selector.keeps))
+	return newScope(selectors, 0, slices.ContainsFunc(selectors, selector.keeps))
 }
 
 // newScope takes ownership of matches, the selectors whose first depth steps lead to the value.
@@ -61,11 +62,24 @@ func newScope(matches []selector, depth int, filtered bool) scope {
 	return s
 }
 
+// child matches names in any case, so that a spelling cannot evade a rule. Keep paths reveal fields, so they match
+// exactly. A field that a path names exactly is not hidden by a path to another spelling.
 func (s scope) child(name []byte, index int) scope {
-	var matches []selector
+	var matches, otherCase []selector
+	named := false
 	for _, m := range s.below {
-		step := m.path[s.depth]
-		if step.Any || step.IsIndex && step.Index == index || !step.IsIndex && index == noIndex && step.Name == string(name) {
+		switch step := m.path[s.depth]; {
+		case step.Any, step.IsIndex && step.Index == index:
+			matches = append(matches, m)
+		case step.IsIndex || index != noIndex:
+		case step.Name == string(name):
+			matches, named = append(matches, m), named || len(m.path) == s.depth+1
+		case !m.keeps() && bytes.EqualFold([]byte(step.Name), name):
+			otherCase = append(otherCase, m)
+		}
+	}
+	for _, m := range otherCase {
+		if !named || len(m.path) > s.depth+1 {
 			matches = append(matches, m)
 		}
 	}

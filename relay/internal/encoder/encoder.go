@@ -37,8 +37,17 @@ func Load(cfg *config.Config) (encoder relay.Encoder, err error) {
 		return encoder, err
 	}
 	rules, err := addRules(&encoder, o)
-	if schemas != nil {
-		encoder.Validate = validator{schemas: schemas, keys: o.EncryptionKeys, rules: rules}.validate
+	if prefix := cfg.Outbox.EventIDPrefix; prefix != "" || o.EncryptionKeys != nil {
+		encoder.Validate = idCheck{prefix: prefix, keys: o.EncryptionKeys, rules: rules}.validate
+	}
+	if checkID := encoder.Validate; schemas != nil {
+		v := validator{schemas: schemas, keys: o.EncryptionKeys, rules: rules}
+		encoder.Validate = func(e *relay.Event) *relay.Failure {
+			if failure := v.validate(e); failure != nil || checkID == nil {
+				return failure
+			}
+			return checkID(e)
+		}
 	}
 	return encoder, err
 }

@@ -5,14 +5,18 @@ import (
 	"bytes"
 	"errors"
 	"fmt"
-	"os"
 
 	"github.com/tink-crypto/tink-go/v2/daead"
 	"github.com/tink-crypto/tink-go/v2/insecurecleartextkeyset"
 	"github.com/tink-crypto/tink-go/v2/keyset"
 	"github.com/tink-crypto/tink-go/v2/prf"
 	tinkpb "github.com/tink-crypto/tink-go/v2/proto/tink_go_proto"
+
+	"github.com/postrider/postrider/relay/internal/smallfile"
 )
+
+// ErrOtherEvent reports a ciphertext whose key is known, but that fails authentication.
+var ErrOtherEvent = errors.New("a field was altered or was encrypted for another event id")
 
 // Kind is the purpose of a keyset, as the name of its Tink template.
 type Kind string
@@ -64,7 +68,7 @@ func parse(data []byte) (*keyset.Handle, error) {
 }
 
 func read(file string) (*keyset.Handle, error) {
-	data, err := os.ReadFile(file)
+	data, err := smallfile.Read(file)
 	if err != nil {
 		return nil, fmt.Errorf("read key file: %w", err)
 	}

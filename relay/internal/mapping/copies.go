@@ -28,7 +28,14 @@ func CopiedPaths(payload, field string) (paths []jsonpath.Path) {
 	return paths
 }
 
+// shareColumn reports whether two specifications can resolve to the same column.
 func shareColumn(a, b string) bool {
-	names := func(spec string) []string { return strings.Split(strings.ToLower(strings.TrimSuffix(spec, "?")), "|") }
-	return slices.ContainsFunc(names(a), func(name string) bool { return slices.Contains(names(b), name) })
+	names := func(spec string) []string { return strings.Split(strings.TrimSuffix(spec, "?"), "|") }
+	others := names(b)
+	return slices.ContainsFunc(names(a), func(name string) bool {
+		return slices.ContainsFunc(others, func(other string) bool { return strings.EqualFold(unquoted(name), unquoted(other)) })
+	})
 }
+
+// unquoted removes the quotes of a name that was copied from SQL.
+func unquoted(name string) string { return strings.Trim(name, " \"`") }

@@ -70,12 +70,17 @@ func MaskDeadLetter(cfg *config.Config, l *deadletters.Full) ([]byte, error) {
 	return MaskPayload(cfg, &e)
 }
 
-// displayRules returns the rules of an event type as masks. An event without a type gets all rules.
+// displayRules returns the rules as masks, or none if no rule applies to the event type. An event without a type
+// gets the rules of all types.
 func displayRules(cfg *config.Config, eventType string) (rules []protect.Rule) {
 	for _, r := range cfg.Protect.Rules {
-		if eventType == "" || r.EventType == "*" || r.EventType == eventType {
-			rules = append(rules, protect.Rule{EventType: "*", Keep: r.Keep, Mask: slices.Concat(r.Drop, r.Mask, r.Hash, r.Encrypt)})
+		if eventType == "" {
+			r.EventType = "*"
 		}
+		rules = append(rules, protect.Rule{EventType: r.EventType, Keep: r.Keep, Mask: slices.Concat(r.Drop, r.Mask, r.Hash, r.Encrypt)})
+	}
+	if p, err := protect.New(protect.Options{Rules: rules}); err == nil && eventType != "" && !p.Covers(eventType, "$") {
+		return nil
 	}
 	return rules
 }

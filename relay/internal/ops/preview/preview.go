@@ -40,8 +40,7 @@ type previewer struct {
 	scanned int
 	topics  map[string]*Topic
 	blocked map[[sha256.Size]byte]blocker // hashed, because keys can be large
-
-	unmatched map[string]bool // event types of field rules that no event has had so far
+	rules   []*ruleUse
 }
 
 // blocker is what an event imposes on the later events of its key.
@@ -56,12 +55,10 @@ func Run(ctx context.Context, cfg *config.Config, o Options) (_ *Report, err err
 	p := &previewer{
 		Options: o, cfg: cfg, router: cfg.Router(), maxBytes: cmp.Or(props.MaxRequestSize, recordsize.Max),
 		report: Report{Topics: []*Topic{}, Events: []Event{}, Rejected: []Event{}, Notes: []string{}},
-		topics: map[string]*Topic{}, blocked: map[[sha256.Size]byte]blocker{}, unmatched: map[string]bool{},
+		topics: map[string]*Topic{}, blocked: map[[sha256.Size]byte]blocker{},
 	}
 	for _, rule := range cfg.Protect.Rules {
-		if rule.EventType != "*" {
-			p.unmatched[rule.EventType] = true
-		}
+		p.rules = append(p.rules, newRuleUse(rule))
 	}
 	if p.encoder, err = encoder.New(ctx, cfg); err != nil {
 		return nil, err
@@ -78,8 +75,8 @@ func Run(ctx context.Context, cfg *config.Config, o Options) (_ *Report, err err
 				name, t.MaxBytes, defaultTopicLimit))
 		}
 	}
-	if len(p.unmatched) > 0 && len(p.topics) > 0 {
-		p.note(fmt.Sprintf("no previewed event matches protect.rules for %q; check the spelling and case", slices.Sorted(maps.Keys(p.unmatched))))
+	if len(p.topics) > 0 {
+		p.noteUnusedRules()
 	}
 	return &p.report, nil
 }
@@ -95,7 +92,7 @@ func (p *previewer) add(row *relay.EventRow) {
 		p.block(row, Hold, "dead")
 		return
 	}
-	delete(p.unmatched, row.Type)
+	p.matchRules(&row.Event)
 	e, failure := p.describe(&row.Event)
 	e.Outcome, e.Reason = p.outcome(row, failure)
 	p.report.Totals.add(e.Outcome)
