@@ -223,11 +223,7 @@ func (c *checker) record() {
 	if c.Record.ContentType == "" {
 		c.bad("record.content_type", "is empty", "use a value such as "+relay.DefaultContentType)
 	}
-	for i, name := range c.Record.Headers.Deny {
-		if name == "" {
-			c.bad(fmt.Sprintf("record.headers.deny[%d]", i), "is empty", "name a header")
-		}
-	}
+	c.deniedHeaders()
 }
 
 func (c *checker) output() {

@@ -84,7 +84,7 @@ type Record struct {
 
 // Headers rules over the row's headers.
 type Headers struct {
-	Deny []string // names that never leave; case is ignored, and * at either end is a wildcard
+	Deny []string // names that never leave; case is ignored, and * and ? are wildcards
 	Add  []Header
 }
 

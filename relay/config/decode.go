@@ -10,7 +10,11 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/duration"
+	"github.com/postrider/postrider/relay/protect"
 )
+
+// maxColumns limits the text that maps a field, because its columns are compared with each other.
+const maxColumns = 4096
 
 // decoder moves the merged sources into the Config, whose types decide how text is read. What cannot
 // be read is reported and keeps its default.
@@ -19,6 +23,7 @@ type decoder struct {
 	origins  map[string]Origin
 	notices  []string
 	environ  []string
+	expanded int               // bytes that ${env:NAME} has added
 	hints    map[string]string // by key: the likely remedy if its value is invalid
 }
 
@@ -68,20 +73,27 @@ func (d *decoder) decode(path string, n *node, v reflect.Value) {
 	switch v.Kind() {
 	case reflect.Struct:
 		d.fields(path, n, v)
+		if rule, ok := v.Addr().Interface().(*protect.Rule); ok {
+			d.checkKeep(path, n, rule)
+		}
 	case reflect.Slice:
 		d.list(path, n, v)
 	case reflect.String:
-		if n.kind == kindList && commaSeparated(path) {
+		if n.kind == kindList && (commaSeparated(path) || strings.HasPrefix(path, "protect.rules[") && strings.HasSuffix(path, ".event_type")) {
 			v.SetString(d.joined(path, n))
-			return
+		} else {
+			d.text(path, n, func(s string) error {
+				if optional(path) && s == "-" {
+					s = ""
+				}
+				v.SetString(s)
+				return nil
+			})
 		}
-		d.text(path, n, func(s string) error {
-			if optional(path) && s == "-" {
-				s = ""
-			}
-			v.SetString(s)
-			return nil
-		})
+		if v.Len() > maxColumns && (strings.HasPrefix(path, "outbox.columns.") || path == "outbox.order_by") {
+			d.add(n, path, fmt.Sprintf("is longer than %d bytes", maxColumns), "")
+			v.SetString("")
+		}
 	case reflect.Int:
 		d.text(path, n, parseInto(v.Addr().Interface().(*int), "a whole number", "2000", strconv.Atoi))
 	case reflect.Float64:

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"io"
 	"io/fs"
+	"maps"
 	"os"
 	"regexp"
 	"slices"
@@ -162,28 +163,41 @@ func foreign(name, value string) bool {
 		(strings.HasSuffix(name, "_PORT") && serviceValue.MatchString(value))
 }
 
-// unknown reports a variable that looks like a key. One of a section that nobody knows is noticed
-// and left alone: it may belong to something else.
+// unknown reports a variable that looks like a key. Any other is noticed and left alone: it may belong to something else.
 func (e *environment) unknown(name string, known map[string]key) {
-	section, _, _ := strings.Cut(strings.TrimPrefix(name, environPrefix), "_")
-	var names, sections []string
-	for variable, k := range known {
-		if k.String() != "http.auth" { // close to every short HTTP_ name, such as HTTP_PORT
-			names = append(names, variable)
-		}
-		if len(k.path) == 1 {
-			sections = append(sections, strings.ToUpper(k.path[0]))
-		}
-	}
-	slices.Sort(names)
-	slices.Sort(sections)
-	near := Nearest(name, names)
-	switch {
+	names := slices.Sorted(maps.Keys(known))
+	names = slices.DeleteFunc(names, func(n string) bool { return known[n].String() == "http.auth" }) // close to HTTP_PORT
+	meant := slices.ContainsFunc(allKeys, func(k key) bool { return resembles(name, k) })
+	switch near := Nearest(name, names); {
+	case !meant && !strings.Contains(e.values[name], "event_type"): // field rules must not be lost, whatever their name
+		e.notices = append(e.notices, name+": not a setting, ignored")
 	case near != "":
 		e.bad(name, "", "unknown variable", "did you mean "+near+"?")
-	case slices.Contains(sections, section) || Nearest(section, sections) != "":
-		e.bad(name, "", "unknown variable", "`postrider config init` lists the keys; variable names are "+environPrefix+" plus the key in upper case with underscores")
 	default:
-		e.notices = append(e.notices, name+": not a setting, ignored")
+		e.bad(name, "", "unknown variable", "`postrider config init` lists the keys; variable names are "+environPrefix+" plus the key in upper case with underscores")
 	}
+}
+
+// resembles reports whether a variable may be a misspelling of k. For most sections the first word decides. Those
+// added after the first release must not claim names that deployments already use, such as PROJECT_ID or
+// CATALOG_URL, so the rest of the name must resemble a key too.
+func resembles(name string, k key) bool {
+	first, rest, _ := strings.Cut(strings.TrimPrefix(name, environPrefix), "_")
+	section, setting, _ := strings.Cut(strings.TrimPrefix(k.variable(), environPrefix), "_")
+	near := func(a, b string) bool { return Nearest(a, []string{b}) != "" }
+	edits := distance(name, k.variable())
+	if setting != "" && edits <= 1 {
+		return true
+	}
+	switch section {
+	case "RETENTION", "TRACING":
+		if first == section { // reserved from the start
+			return true
+		}
+	case "CATALOG", "PROTECT":
+	default:
+		return near(first, section) || setting != "" && edits <= 3
+	}
+	return setting != "" && rest != "" && (near(first, section) || strings.HasPrefix(first, section)) &&
+		(near(rest, setting) || strings.HasPrefix(rest, setting) || first == section && strings.Contains(setting, rest))
 }

@@ -33,14 +33,22 @@ func (d *decoder) expand(path string, n *node) (text string, ok bool) {
 		}
 		m := envReference.FindStringSubmatch(ref)
 		if value := withoutLineEnd(d.getenv(m[1])); value != "" {
+			if d.expanded += len(value); d.expanded > maxExpanded {
+				return ""
+			}
 			return value
 		}
 		if m[2] == "" {
 			ok = false
-			d.add(n, path, "environment variable "+m[1]+" is unset or empty", "set it, or add a default: ${env:"+m[1]+":-value}")
+			d.add(n, path, "environment variable "+m[1]+" is unset or empty",
+				"set it, or add a default: ${env:"+m[1]+":-value}\nif the text is meant literally, write $"+ref)
 		}
 		return strings.TrimPrefix(m[2], ":-")
 	})
+	if d.expanded > maxExpanded && text != n.text {
+		d.add(n, path, fmt.Sprintf("the file is larger than %d MiB once its variables are expanded", maxExpanded>>20), "")
+		return "", false
+	}
 	return text, ok
 }
 

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"os"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/postrider/postrider/relay"
@@ -34,6 +35,8 @@ type Options struct {
 	Require []string
 	// Incomplete validates only the connections and Require, for a configuration that is still being assembled.
 	Incomplete bool
+	// Offline ignores the database, kafka and kafka_properties_file settings, for a command that connects to nothing.
+	Offline bool
 	// CheckKafka judges the kafka section, when there is one. Of the errors it joins, those that are
 	// *relay.SetupError with a Thing "kafka.NAME" are shown at the place of that property.
 	CheckKafka func(properties map[string]string) error
@@ -70,6 +73,10 @@ func Load(o Options) (*Loaded, error) {
 	for _, a := range append(env.assignments, flags...) {
 		problems = append(problems, assign(root, a)...)
 	}
+	if o.Offline {
+		root.fields = slices.DeleteFunc(root.fields, func(f field) bool { return isConnection(f.key) })
+		problems = slices.DeleteFunc(problems, func(p Problem) bool { return isConnection(p.Key) })
+	}
 
 	l := &Loaded{Config: Default(), Origins: map[string]Origin{}, Notices: env.notices}
 	d := decoder{origins: l.Origins, environ: o.Environ, hints: map[string]string{}}
@@ -97,6 +104,11 @@ func Load(o Options) (*Loaded, error) {
 		return nil, explainLookalikes(problems, text).sorted().capped()
 	}
 	return l, nil
+}
+
+func isConnection(path string) bool {
+	section, _, _ := strings.Cut(path, ".")
+	return section == "database" || section == "kafka" || section == "kafka_properties_file"
 }
 
 // preferURL drops a user and a password of a weaker source than that of a URL with its own: a flag wins over

@@ -1,6 +1,9 @@
 package config
 
-import "slices"
+import (
+	"slices"
+	"strings"
+)
 
 // node is a value on its way to the Config, whatever source it came from.
 type node struct {
@@ -41,6 +44,18 @@ func (n *node) get(key string) *node {
 		}
 	}
 	return nil
+}
+
+// size is what n counts against maxExpanded.
+func (n *node) size() int {
+	size := nodeBytes + len(n.text)
+	for _, item := range n.items {
+		size += item.size()
+	}
+	for _, f := range n.fields {
+		size += len(f.key) + f.value.size()
+	}
+	return size + nodeBytes*strings.Count(n.text, ",") // the text may be a list
 }
 
 // set puts a value at a path of keys, making mappings on the way. Mappings merge key by key, anything

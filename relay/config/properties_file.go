@@ -14,6 +14,9 @@ import (
 
 const hostCheck = "ssl.endpoint.identification.algorithm" // the one property whose empty value means something
 
+// maxPlaceholders bounds the files that one properties file can have read.
+const maxPlaceholders = 100
+
 // alternatives are properties that set the same thing. One in the kafka section overrides all of them in the file.
 var alternatives = [][]string{
 	{"sasl.mechanism", "sasl.mechanisms"},
@@ -98,6 +101,13 @@ func readProperties(path string) (values map[string]string, text string, err err
 		return nil, "", errors.New("is not text; save it as UTF-8")
 	}
 	values, err = javaprops.Parse(decoded)
+	placeholders := 0
+	for _, value := range values {
+		placeholders += len(providerReference.FindAllStringIndex(value, -1))
+	}
+	if placeholders > maxPlaceholders {
+		return nil, "", fmt.Errorf("has more than %d placeholders", maxPlaceholders)
+	}
 	return values, string(decoded), err
 }
 

@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"reflect"
 	"slices"
 
 	"github.com/postrider/postrider/relay"
@@ -23,7 +24,18 @@ func rulesNotLoaded(*relay.Event) ([]byte, *relay.Failure) {
 		Hint: "use app.Embed, or set Encoder.Transform"}
 }
 
+// checkKeep refuses an empty keep list, which would keep every field. The exception is a rule that spells out
+// every action, as config print does.
+func (d *decoder) checkKeep(path string, n *node, rule *protect.Rule) {
+	keep := n.get("keep")
+	printed := len(n.fields) == reflect.TypeFor[protect.Rule]().NumField()
+	if keep != nil && len(rule.Keep) == 0 && !printed {
+		d.add(keep, path+".keep", "lists no fields", "list the fields to publish\nto publish all fields, remove keep\nto publish none, use drop: [\"*\"]")
+	}
+}
+
 func (c *checker) fieldRules() {
+	copies := c.payloadCopies()
 	for i, r := range c.Protect.Rules {
 		path := fmt.Sprintf("protect.rules[%d]", i)
 		if err := r.Validate(); err != nil {
@@ -39,26 +51,49 @@ func (c *checker) fieldRules() {
 		if len(r.Hash) > 0 && c.Protect.HashKeyFile == "" {
 			c.bad(path+".hash", "needs protect.hash_key_file", "create one with postrider keys create --hash FILE")
 		}
-		for _, column := range c.columnsCopying(protect.Rule{EventType: r.EventType, Mask: slices.Concat(r.Mask, r.Hash, r.Encrypt)}) {
+		for _, column := range columnsCopying(copies, protect.Rule{EventType: r.EventType, Mask: slices.Concat(r.Mask, r.Hash, r.Encrypt)}) {
 			c.bad(path, "protects a field that "+column+" would publish in clear", "map that key to another field, or protect the field in the writer")
 		}
 		// Moving a field from the payload to a header can be intended.
-		for _, column := range c.columnsCopying(protect.Rule{EventType: r.EventType, Keep: r.Keep, Drop: r.Drop}) {
+		for _, column := range columnsCopying(copies, protect.Rule{EventType: r.EventType, Keep: r.Keep, Drop: r.Drop}) {
 			c.Notices = append(c.Notices, fmt.Sprintf("%s: %s: removes a field that %s still publishes", c.Origin(path), path, column))
 		}
 	}
 }
 
-// columnsCopying returns the keys under outbox.columns that read a payload field which the rule changes.
-func (c *checker) columnsCopying(r protect.Rule) (keys []string) {
+// payloadCopy is a key under outbox.columns, and the parts of the payload that it reads.
+type payloadCopy struct {
+	key   string
+	paths map[string]bool
+}
+
+func (c *checker) payloadCopies() (copies []payloadCopy) {
+	if len(c.Protect.Rules) == 0 {
+		return nil
+	}
+	for _, column := range mapping.Logical(&c.Outbox.Columns) {
+		if column.Name == "payload" {
+			continue
+		}
+		paths := map[string]bool{}
+		for _, path := range mapping.CopiedPaths(c.Outbox.Columns.Payload, *column.Column) {
+			paths[path.String()] = true
+		}
+		copies = append(copies, payloadCopy{"outbox.columns." + column.Name, paths})
+	}
+	return copies
+}
+
+// columnsCopying returns the keys that read a payload field which the rule changes.
+func columnsCopying(copies []payloadCopy, r protect.Rule) (keys []string) {
 	p, err := protect.New(protect.Options{Rules: []protect.Rule{r}})
 	if err != nil { // the rule has no paths
 		return nil
 	}
-	for _, column := range mapping.Logical(&c.Outbox.Columns) {
-		for _, path := range mapping.CopiedPaths(c.Outbox.Columns.Payload, *column.Column) {
-			if column.Name != "payload" && p.Covers(r.EventType, path.String()) {
-				keys = append(keys, "outbox.columns."+column.Name)
+	for _, c := range copies {
+		for path := range c.paths {
+			if p.Covers(r.EventType, path) {
+				keys = append(keys, c.key)
 				break
 			}
 		}

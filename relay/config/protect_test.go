@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
@@ -24,9 +25,19 @@ func TestFieldRulesThatWouldNotProtectAreRejected(t *testing.T) {
 		{"event_type: Paid, mask: card", `event_type: "-"`, "never matches"},
 		{"event_type: Paid, mask: user", "message_key: payload$.user.email", "outbox.columns.message_key would publish"},
 		{"event_type: Paid, mask: card", "payload: body$.data, headers: body", "outbox.columns.headers would publish"},
+		{"event_type: Paid, mask: email", `payload: '"payload"', message_key: payload$.email`, "would publish"},
+		{"event_type: Paid, mask: email", "message_key: '`PAYLOAD`$.email'", "would publish"},
+		{"event_type: Paid, mask: email", `payload: 'body | "data"?', aggregate_id: 'coalesce(id, data$["email"])'`, "would publish"},
+		{"event_type: Paid, mask: email", "message_key: payload$.Email", "would publish"},
+		{"event_type: Paid, keep: [], mask: name", "", "keep: lists no fields"},
+		{"event_type: Paid, keep: null, mask: name", "", "keep: lists no fields"},
+		{`event_type: Paid, keep: "${env:FIELDS:-}", mask: name`, "", "keep: lists no fields"},
+		{`event_type: "Order%", mask: name`, "", "use an exact type"},
+		{`event_type: "^Order.+", mask: name`, "", "use an exact type"},
+		{`event_type: "${event_type}", mask: name`, "", "use an exact type"},
 	} {
 		_, err := loadFieldRule(c[0], c[1])
-		require.ErrorContains(t, err, c[2], c[0])
+		assert.ErrorContains(t, err, c[2], c[0]+" "+c[1])
 	}
 }
 
@@ -42,4 +53,17 @@ func TestEncoderDoesNotIgnoreFieldRules(t *testing.T) {
 	encoder := l.Encoder()
 	_, failure := encoder.Encode(&relay.Event{Type: "Paid", Payload: []byte(`{"card":1}`)}, relay.Destination{})
 	require.NotNil(t, failure)
+}
+
+func TestARuleMayListSeveralTypes(t *testing.T) {
+	l, err := loadFieldRule("event_type: [Created, Paid], drop: card", "")
+	require.NoError(t, err)
+	require.Equal(t, "Created, Paid", l.Protect.Rules[0].EventType)
+}
+
+// config print writes every action of a rule, and its output is used as a configuration file.
+func TestAPrintedRuleWithoutKeepLoads(t *testing.T) {
+	l, err := loadFieldRule("event_type: Paid, keep: [], drop: [], mask: [card], hash: [], encrypt: []", "")
+	require.NoError(t, err)
+	require.Empty(t, l.Protect.Rules[0].Keep)
 }

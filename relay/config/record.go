@@ -4,9 +4,11 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/postrider/postrider/internal/cloudevents"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/credential"
 )
 
 // Header is a header added to every record.
@@ -50,6 +52,18 @@ func (l *Loaded) debeziumDefaults() {
 	if l.Outbox.Preset == debeziumPreset || l.Record.Profile == relay.ProfileDebezium {
 		imply("topic", &l.Topic, "outbox.event.${aggregate_type}")
 	}
+}
+
+func (c *checker) deniedHeaders() {
+	for i, name := range c.Record.Headers.Deny {
+		switch path := fmt.Sprintf("record.headers.deny[%d]", i); {
+		case strings.TrimSpace(name) == "":
+			c.bad(path, "is empty", "name a header")
+		case credential.OtherSyntax(name):
+			c.bad(path, show(name)+" is not a supported pattern", `use * for any text and ? for one character, as in "x-*-key"`)
+		}
+	}
+	c.Record.Headers.Deny = credential.Expand(c.Record.Headers.Deny)
 }
 
 func (c *checker) addedHeaders() {

@@ -19,6 +19,11 @@ import (
 const (
 	maxYAML  = 256 << 10
 	maxDepth = 20
+	maxKeys  = 2000 // of one mapping, for the same reason
+	maxPath  = 1024 // bytes of the keys that lead to a value; the parser copies them for each value
+	// maxExpanded limits what aliases or variables add. Each value counts as its text plus nodeBytes.
+	maxExpanded = 2 << 20
+	nodeBytes   = 16
 )
 
 // reader turns YAML into nodes and collects what is wrong on the way.
@@ -28,6 +33,7 @@ type reader struct {
 	places   bool // whether the source has lines: false for variables and flags
 	problems Problems
 	anchors  map[string]*node
+	expanded int // bytes that aliases have added
 }
 
 func (r *reader) at(line, column int) Origin {
@@ -68,7 +74,7 @@ func (r *reader) read(text []byte) *node {
 		return nothing
 	}
 	tokens := lexer.Tokenize(string(text))
-	if !r.shallow(tokens) {
+	if !r.shallow(tokens) || !r.narrow(tokens) {
 		return nothing
 	}
 	file, err := parser.Parse(tokens, 0, parser.AllowDuplicateMapKey())
@@ -87,7 +93,10 @@ func (r *reader) read(text []byte) *node {
 		return nothing
 	case 1:
 		r.anchors = map[string]*node{}
-		return r.convert(docs[0].Body, "", 0)
+		if n := r.convert(docs[0].Body, "", 0); r.expanded <= maxExpanded {
+			return n
+		}
+		return nothing
 	default:
 		r.add(r.origin(docs[1].Body.GetToken()), "", "a second document begins here", "use one YAML document per file")
 		return nothing
@@ -134,6 +143,47 @@ func (r *reader) shallow(tokens token.Tokens) bool {
 		if flow > maxDepth || opened > maxDepth {
 			r.add(r.origin(t), "", "is nested too deeply", "")
 			return false
+		}
+	}
+	return true
+}
+
+// narrow refuses mappings with more or longer keys than any configuration has.
+func (r *reader) narrow(tokens token.Tokens) bool {
+	type mapping struct{ level, keys, path int }
+	open, flow := []mapping{{}}, 0 // level is the column of the keys, or beyond any column inside brackets
+	closeBelow := func(level int) {
+		for open[len(open)-1].level > level {
+			open = open[:len(open)-1]
+		}
+	}
+	for _, t := range tokens {
+		switch t.Type {
+		case token.SequenceStartType, token.MappingStartType:
+			flow++
+		case token.SequenceEndType, token.MappingEndType:
+			flow = max(0, flow-1)
+			closeBelow(maxYAML + flow)
+		case token.SequenceEntryType:
+			closeBelow(max(1, t.Position.Column))
+		case token.MappingValueType:
+			key := t
+			for key.Prev != nil && (key == t || key.Type == token.CommentType) {
+				key = key.Prev
+			}
+			level := max(1, key.Position.Column)
+			if flow > 0 {
+				level = maxYAML + flow
+			}
+			if closeBelow(level); open[len(open)-1].level < level {
+				open = append(open, mapping{level: level})
+			}
+			m := &open[len(open)-1]
+			m.keys, m.path = m.keys+1, open[len(open)-2].path+len(key.Value)
+			if m.keys > maxKeys || m.path > maxPath {
+				r.add(r.origin(key), "", fmt.Sprintf("has a mapping of more than %d keys, or a path longer than %d bytes", maxKeys, maxPath), "is it the right file?")
+				return false
+			}
 		}
 	}
 	return true
@@ -194,11 +244,7 @@ func (r *reader) convert(n ast.Node, path string, depth int) *node {
 		r.anchors[tokenText(n.Name)] = value
 		return value
 	case *ast.AliasNode:
-		// The node is shared, not copied, so that aliases of aliases cost nothing.
-		if known := r.anchors[tokenText(n.Value)]; known != nil {
-			return known
-		}
-		r.add(out.origin, path, "refers to an anchor that is not defined above", "")
+		return r.alias(tokenText(n.Value), out, path)
 	case *ast.TagNode:
 		r.add(out.origin, path, "has a YAML tag", "use the plain value")
 	case ast.ScalarNode: // numbers and booleans: their text decides, in the type of the key
@@ -207,6 +253,21 @@ func (r *reader) convert(n ast.Node, path string, depth int) *node {
 		r.add(out.origin, path, "uses unsupported YAML syntax", "use a plain value, list or mapping")
 	}
 	return out
+}
+
+// alias returns the anchor's node, or the null node at. The node is shared, but the decoder visits it for each alias.
+func (r *reader) alias(name string, at *node, path string) *node {
+	known := r.anchors[name]
+	switch {
+	case known == nil:
+		r.add(at.origin, path, "refers to an anchor that is not defined above", "")
+	case r.expanded <= maxExpanded:
+		if r.expanded += known.size(); r.expanded <= maxExpanded {
+			return known
+		}
+		r.add(at.origin, "", fmt.Sprintf("is larger than %d MiB once its aliases are expanded", maxExpanded>>20), "")
+	}
+	return at
 }
 
 // mapping fills out with the fields, reports keys that stand twice, and merges "<<".
@@ -238,8 +299,8 @@ func (r *reader) mapping(out *node, values []*ast.MappingValueNode, path string,
 	}
 	for _, m := range merged {
 		for _, f := range m.fields {
-			if out.get(f.key) == nil {
-				out.fields = append(out.fields, f)
+			if !seen[f.key] {
+				out.fields, seen[f.key] = append(out.fields, f), true
 			}
 		}
 	}
