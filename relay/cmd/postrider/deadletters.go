@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/deadletters"
+	"github.com/postrider/postrider/relay/internal/credential"
 	"github.com/postrider/postrider/relay/internal/duration"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/kafka"
@@ -211,17 +212,17 @@ func (c *cli) showLetter(cfg *config.Config, found []deadletters.Full, payload b
 	if payload {
 		doc.contents = contentsOf(ops.MaskDeadLetter(cfg, l))
 		for _, h := range l.Headers {
-			doc.Headers[h.Key] = string(h.Value)
+			doc.Headers[h.Key] = credential.Display(cfg.Record.Headers.Deny, h.Key, h.Value)
 		}
 	}
-	err := c.print(doc, func(t *table) { drawLetter(t, l, payload, doc.text) })
+	err := c.print(doc, func(t *table) { drawLetter(t, cfg, l, payload, doc.text) })
 	for i := range found[:len(found)-1] {
 		c.talk("earlier dead-letter record for this event: %s (%s)", found[i].Position, found[i].State)
 	}
 	return err
 }
 
-func drawLetter(t *table, l *deadletters.Full, payload bool, text string) {
+func drawLetter(t *table, cfg *config.Config, l *deadletters.Full, payload bool, text string) {
 	d := ops.DeadLetterOf(&l.Letter)
 	t.row("position", d.Letter)
 	t.row("event id", deref(d.EventID))
@@ -249,7 +250,7 @@ func drawLetter(t *table, l *deadletters.Full, payload bool, text string) {
 	t.row("payload", size)
 	if payload {
 		for _, h := range l.Headers {
-			t.row("header "+h.Key, string(h.Value))
+			t.row("header "+h.Key, credential.Display(cfg.Record.Headers.Deny, h.Key, h.Value))
 		}
 		t.row("", text)
 	}

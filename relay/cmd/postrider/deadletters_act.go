@@ -73,6 +73,7 @@ func (a *letterAct) command(c *cli, cmd *cobra.Command) *cobra.Command {
 		}
 		a.act.Filter, a.act.Limit = filter, a.flags.limit
 		return c.withLetters(cmd.Context(), &a.flags, func(cfg *config.Config, topic *deadletters.Topic) error {
+			c.stopper.allow(changeGrace)
 			a.act.FieldRules = len(cfg.Protect.Rules) > 0
 			return a.run(cmd.Context(), c, topic)
 		})

@@ -64,7 +64,7 @@ func TestDeadLetters_Walk(t *testing.T) {
 	code, out, _ = d.do(t, "deadletters", "show", "--group", "points", docs[0].Letter, "--payload")
 	require.Zero(t, code)
 	require.Contains(t, out, `{"card":"4111-secret"}`)
-	require.Regexp(t, `(?m)^header token +header-secret$`, out)
+	require.Regexp(t, `(?m)^header token +\*\*\*$`, out)
 	code, _, errOut = d.do(t, "deadletters", "show", "--group", "points", "ghost")
 	require.Equal(t, exitNotFound, code)
 	require.Contains(t, errOut, "dead-letter record ghost: is not in points.dead")

@@ -68,6 +68,7 @@ func (c *cli) demo(ctx context.Context, o demo.Options) error {
 	if executable, err := os.Executable(); err == nil {
 		o.Program = startedAs(executable, os.Args[0])
 	}
+	c.stopper.allow(2 * changeGrace) // it delivers what is left, then checks the result
 	summary, err := c.runDemo(ctx, o, format)
 	if err != nil {
 		return because(ctx, err)

@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/credential"
 	"github.com/postrider/postrider/relay/internal/duration"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/retention"
@@ -218,7 +219,7 @@ func (c *cli) showEvent(ctx context.Context, cfg *config.Config, store relay.Adm
 	if payload {
 		doc.contents = contentsOf(ops.MaskPayload(cfg, &row.Event))
 		for _, h := range row.Headers {
-			doc.Headers[h.Name] = string(h.Value)
+			doc.Headers[h.Name] = credential.Display(cfg.Record.Headers.Deny, h.Name, h.Value)
 		}
 	}
 	return c.print(doc, func(t *table) {

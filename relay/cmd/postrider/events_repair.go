@@ -62,7 +62,7 @@ type repairVerb struct {
 // repairCommand adds what the repairs share to cmd.
 func (c *cli) repairCommand(verb repairVerb, cmd *cobra.Command) *cobra.Command {
 	var flags eventFlags
-	var options ops.RepairOptions
+	options := ops.RepairOptions{Grace: commandGrace}
 	flags.register(cmd, cmp.Or(verb.limit, ops.DefaultLimit))
 	options.Warn = func(text string) { c.talk("warning: %s", printable(text)) }
 	cmd.Flags().StringVar(&options.Audit.Reason, "reason", "", "reason to store in the audit table")
@@ -102,6 +102,7 @@ func (c *cli) repairCommand(verb repairVerb, cmd *cobra.Command) *cobra.Command 
 		return c.onStore(cmd.Context(), open, func(cfg *config.Config, store app.Store) error {
 			c.warnStatusCollisions(cfg.Table().States, filter.States)
 			options.Logger, options.Audit.Table = c.logger(cfg), cfg.Table().Name
+			c.stopper.allow(changeGrace)
 			res, err := verb.run(cmd.Context(), store, filter, options)
 			if err != nil && res.Done == 0 {
 				return slowFilter(cmd.Context(), err, store, filter)

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"errors"
 	"os"
 	"strings"
 
@@ -37,10 +38,30 @@ func (c *cli) load(need ...string) (*config.Loaded, error) {
 		return nil, err
 	}
 	options.Require = need
+	return c.loadWith(options)
+}
+
+// loadOffline reads the configuration for a verb that connects to nothing, and may run in a build step where neither
+// secrets nor the file that an image names in POSTRIDER_CONFIG are mounted.
+func (c *cli) loadOffline() (*config.Loaded, error) {
+	options, err := c.configOptions()
+	if err != nil {
+		return nil, err
+	}
+	if _, err := os.Stat(options.File); errors.Is(err, os.ErrNotExist) && c.config.file == "" && options.File != "" && options.File != "-" {
+		c.talk("postrider: POSTRIDER_CONFIG: the file does not exist, using the defaults")
+		options.File = ""
+	}
+	options.Offline = true
+	return c.loadWith(options)
+}
+
+func (c *cli) loadWith(options config.Options) (*config.Loaded, error) {
 	loaded, err := config.Load(options)
 	if err != nil {
 		return nil, err
 	}
+	c.stopper.allow(commandGrace)
 	for _, notice := range loaded.Notices {
 		c.talk("postrider: %s", notice)
 	}

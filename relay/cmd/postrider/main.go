@@ -43,7 +43,5 @@ func run(ctx context.Context, args []string, in io.Reader, out, errOut io.Writer
 	c := &cli{in: in, out: out, errOut: errOut, environ: os.Environ()}
 	root := newRoot(c)
 	root.SetArgs(args)
-	err := root.ExecuteContext(ctx)
-	c.stopTimer()
-	return report(errOut, err)
+	return c.execute(ctx, root)
 }

@@ -25,7 +25,9 @@ type cli struct {
 	timeout time.Duration // --timeout; 0: no limit
 	config  configFlags
 
-	stop context.CancelFunc // releases the timer of --timeout
+	stop    context.CancelFunc   // releases the timer of --timeout
+	limited chan context.Context // passes the context with that limit to execute
+	stopper stopper
 }
 
 // newRoot builds the command tree. A verb is one function func(*cli) *cobra.Command in a file of its
@@ -140,6 +142,9 @@ func (c *cli) startTimer(cmd *cobra.Command) error {
 	ctx, stop := context.WithTimeoutCause(cmd.Context(), c.timeout, &timeoutError{limit: c.timeout})
 	c.stop = stop
 	cmd.SetContext(ctx)
+	if c.limited != nil {
+		c.limited <- ctx
+	}
 	return nil
 }
 

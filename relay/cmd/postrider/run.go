@@ -48,7 +48,13 @@ func runCommand(c *cli) *cobra.Command {
 			b := buildInfo()
 			err = app.Run(cmd.Context(), app.Options{
 				Config: cfg, Logger: c.logger(cfg), Version: b.Version, Revision: b.Revision,
-				UntilDrained: untilDrained, Notify: notifySystemd,
+				UntilDrained: untilDrained,
+				Notify: func(state string) {
+					if state == "STOPPING=1" { // the relay is draining, rather than stuck in its startup
+						c.stopper.allow(cfg.Relay.ShutdownTimeout + changeGrace)
+					}
+					notifySystemd(state)
+				},
 			})
 			return because(cmd.Context(), err)
 		},

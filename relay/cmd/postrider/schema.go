@@ -133,15 +133,13 @@ func dialectFlag(cmd *cobra.Command, dialect *string) {
 
 // printTarget returns the named dialect, or that of the configured database, and the configured layout.
 func (c *cli) printTarget(name string, flags layoutFlags, only []schema.Part) (d outbox.Dialect, layout auditedPlan, err error) {
-	var need []string
+	var loaded *config.Loaded
 	if name == "" {
-		need = []string{needDatabase}
-	} else if d, err = parseDialect(name); err != nil {
-		return d, layout, err
-	}
-	loaded, err := c.load(need...)
-	if err == nil && name == "" {
-		d, err = urlDialect(loaded)
+		if loaded, err = c.load(needDatabase); err == nil {
+			d, err = urlDialect(loaded)
+		}
+	} else if d, err = parseDialect(name); err == nil {
+		loaded, err = c.loadOffline()
 	}
 	if err == nil {
 		layout, err = c.auditedPlan(loaded, d, flags, only)

@@ -116,7 +116,8 @@ func (f *verifyFlags) resend(ctx context.Context, c *cli, cfg *config.Config, st
 	for _, missing := range report.Missing {
 		filter.EventIDs = append(filter.EventIDs, missing.EventID)
 	}
-	o := ops.ReplayOptions{RepairOptions: ops.RepairOptions{DryRun: true, Logger: c.logger(cfg), Audit: ops.Audit{Table: cfg.Table().Name, Reason: f.reason}}}
+	o := ops.ReplayOptions{RepairOptions: ops.RepairOptions{DryRun: true, Grace: commandGrace, Logger: c.logger(cfg), Audit: ops.Audit{Table: cfg.Table().Name, Reason: f.reason}}}
+	c.stopper.allow(changeGrace)
 	warned := map[string]bool{} // the real run repeats the dry run's warnings
 	o.Warn = func(text string) {
 		if !warned[text] {
