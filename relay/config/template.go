@@ -46,7 +46,7 @@ var docs = map[string]string{
 	"record.envelope":                        "none: the value is the payload. json: {eventId, eventType, aggregateId, occurredAt, payload}.\neventuate: {headers, payload}, for Eventuate Tram consumers.",
 	"record.content_type":                    "Default content-type header.",
 	"record.headers":                         "",
-	"record.headers.deny":                    "Row headers that are never published. Case is ignored, and * at either end of a name is a wildcard.",
+	"record.headers.deny":                    "Row headers that are never published. Case is ignored, and * and ? are wildcards.",
 	"catalog":                                "",
 	"catalog.dir":                            "Directory of JSON Schemas named <event_type>.json. Events that do not match their schema become DEAD.",
 	"protect":                                "Field rules, applied before a payload is published or displayed.",

@@ -92,7 +92,7 @@ record:
   # Default content-type header.
   #content_type: application/json
   headers:
-    # Row headers that are never published. Case is ignored, and * at either end of a name is a wildcard.
+    # Row headers that are never published. Case is ignored, and * and ? are wildcards.
     deny: [authorization, "*-authorization", "*_authorization", cookie, "*-cookie", "*_cookie", cookies, "*token", "*secret", "*password", "*passwd", "*credential", "*credentials", "*jwt", "*bearer", "*auth", "*authentication", "*api-key", "*api_key", "*apikey", "*access-key", "*access_key", "*accesskey", "*secret-key", "*secret_key", "*secretkey", "*private-key", "*private_key", "*privatekey"]
     # Headers added to every record, such as [{name: eventType, value: "${event_type}"}].
     #add: []
