@@ -224,7 +224,7 @@ func jsonValues(doc any) (values []string) {
 			}
 		default:
 			if !unstableField.MatchString(path) {
-				values = append(values, fmt.Sprintf("%s = %#v", path, v))
+				values = append(values, fmt.Sprintf("%s = %[2]T(%#[2]v)", path, v))
 			}
 		}
 	}
