@@ -41,6 +41,7 @@ var tours = map[string]tour{
 			v.awaitCount("status IN ('SENT', 'DEAD')", 4)
 			v.relay.awaitMetric("outbox_publish_failure_total.+ 1")
 			v.service = v.startService("consume", v.brokers, v.name, "e2", "e3")
+			v.awaitEffects(map[string][]string{"a": {"e1"}})
 			v.awaitOpenDeadLetters(2)
 			v.await("the consumer's offsets", func() bool {
 				offsets, err := v.admin.FetchOffsets(v.t.Context(), v.name)
@@ -56,13 +57,13 @@ var tours = map[string]tour{
 		"POST /api/v1/jobs/$PLAN/cancel", "GET /api/v1/audit",
 		"GET /", "GET /events", "GET /event?id=e1", "GET /failures", "GET /consumers", "GET /deadletters?group=$NAME",
 		"GET /deadletter?group=$NAME&id=e2", "GET /actions/discard?status=DEAD,FAILED", "GET /jobs/$PLAN", "GET /audit",
-		"deadletters list --group $NAME", "deadletters show e2 --payload --group $NAME", "deadletters show missing --group $NAME",
-		"deadletters replay e2 --dry-run --group $NAME", "deadletters discard e3 --yes --group $NAME", "deadletters replay e2 --yes --group $NAME",
-		"inbox prune --group $NAME --older-than 720h",
 		func(v *visit) {
 			require.Zero(v.t, v.service.stop())
 			v.compare("the consumer's metrics", func() []string { return metricShapes(v.service.stdout.String()) })
 		},
+		"deadletters list --group $NAME", "deadletters show e2 --payload --group $NAME", "deadletters show missing --group $NAME",
+		"deadletters replay e2 --dry-run --group $NAME", "deadletters discard e3 --yes --group $NAME", "deadletters replay e2 --yes --group $NAME",
+		"inbox prune --group $NAME --older-than 720h",
 	}},
 	"retention": {"prune", everyDatabase, "", []any{
 		func(v *visit) { v.ownTable(); v.archivable(3) },
