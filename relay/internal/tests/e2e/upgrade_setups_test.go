@@ -147,9 +147,10 @@ func TestSetup_StatusValuesThatLookLikeLists(t *testing.T) {
 					r.legacyTable("id SERIAL, " + legacyEvent + ", retry_count INT DEFAULT 0, next_retry_at DATETIME, status " + c.column)
 					states := map[string]string{"new": "NEW", "sent": "SENT", c.state: c.value}
 					r.set("outbox.states."+c.state, c.value)
-					if mode == "restricted" {
+					switch mode {
+					case "restricted":
 						r.restrictTo("SELECT, UPDATE")
-					} else if mode == "rows" {
+					case "rows":
 						r.set("relay.claim", "rows")
 					}
 					relay := r.start("run") // on an empty table, which gives no hint
