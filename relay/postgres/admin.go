@@ -111,7 +111,7 @@ func (l *layout) dialect() sqlstore.Dialect {
 		Contains: "strpos", Quote: quote, Text: l.text, Clock: l.clock,
 		Param: func(n int) string { return fmt.Sprintf("$%d", n) },
 		Micros: func(column string) string {
-			return fmt.Sprintf("CASE WHEN isfinite(%s) THEN %s END", quote(column), micros(l.instant(column)))
+			return fmt.Sprintf("CASE WHEN isfinite(%s) THEN %s END", quote(column), micros("least("+l.instant(column)+", '9999-12-31')"))
 		},
 		Since: func(d time.Duration) string {
 			return quote(l.cols.CreatedAt) + " >= " + l.local(l.cols.CreatedAt, fmt.Sprintf("(statement_timestamp() - %d * interval '1 microsecond')", d.Microseconds()))

@@ -199,7 +199,7 @@ func (d *decoder) instant(raw []byte, f pgconn.FieldDescription) (time.Time, err
 		if us == -1<<63 || us == 1<<63-1 {
 			return time.Time{}, nil
 		}
-		return postgresEpoch.Add(time.Duration(us) * time.Microsecond), nil
+		return time.Unix(postgresEpoch.Unix()+us/1e6, us%1e6*1e3).UTC(), nil // a Duration spans only 292 years
 	}
 	if f.DataTypeOID == pgtype.TimestampOID {
 		var t pgtype.Timestamp

@@ -69,7 +69,7 @@ func (s *Store) Doubts(ctx context.Context, limit int) ([]relay.Doubt, error) {
 			err = row.Scan(&id, &key, &d.State, &wait)
 			d.Row, d.Key, d.Keyless = rowID(id), l.binary.key.decode(key.String), !key.Valid
 			if d.State == relay.StateFailed {
-				d.DueIn = time.Duration(wait * float64(time.Second))
+				d.DueIn = time.Duration(min(wait, 3e9) * float64(time.Second))
 			}
 			return d, err
 		})

@@ -166,7 +166,7 @@ func prefixed(alias, columns string) string {
 // content are the rest of the record's columns, with values where take holds.
 func (l *layout) content(take string) string {
 	out := []string{
-		"r.st", "CASE WHEN r.kind = 2 THEN (extract(epoch FROM r.next - statement_timestamp()) * 1000000)::int8 END AS wait",
+		"r.st", "CASE WHEN r.kind = 2 THEN (least(extract(epoch FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8 END AS wait",
 		"CASE WHEN r.kind > 0 THEN r.key END AS key",
 	}
 	if l.claim == relay.ClaimRows {

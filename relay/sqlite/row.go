@@ -29,7 +29,7 @@ func (l *layout) retries() string {
 	if l.cols.RetryCount == "" {
 		return "0"
 	}
-	return "coalesce(" + col(l.cols.RetryCount) + ", 0)"
+	return "coalesce(CAST(" + col(l.cols.RetryCount) + " AS INTEGER), 0)" // a column can hold any type
 }
 
 // eventRow is one row as it comes, reused from row to row.

@@ -111,3 +111,17 @@ func TestBytesThatAreNoCharacterHoldUpNothing(t *testing.T) {
 		}
 	}
 }
+
+func TestValuesOfTheWrongTypeHoldUpNothing(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, onSQLite)
+	r.exec(`CREATE TABLE outbox_events (id INTEGER PRIMARY KEY AUTOINCREMENT, event_id UNIQUE, aggregate_type, aggregate_id, event_type, payload,
+		status DEFAULT 'NEW', retry_count DEFAULT 0, next_retry_at, created_at)`)
+	for _, c := range []string{"topic", "message_key", "headers", "last_error", "updated_at", "sent_at", "kafka_topic", "kafka_partition", "kafka_offset"} {
+		r.set("outbox.columns."+c, "-")
+	}
+	want := r.insert(3, 3)
+	r.exec("UPDATE outbox_events SET retry_count = 'abc', created_at = x'ff', next_retry_at = 'soon' WHERE id = 2")
+	r.ok("run", "--until-drained", "--timeout", "1m")
+	require.Equal(t, want, r.published())
+}
