@@ -28,9 +28,10 @@ const maxNames = 10_000
 
 func (r *reader) written(t *transaction, name tableName) {
 	delete(r.empty, name)
-	if name == r.log.name {
+	switch name {
+	case r.log.name:
 		t.effects.configured = name != t.table.current
-	} else if name == t.table.former {
+	case t.table.former:
 		t.effects.former = true
 	}
 }
