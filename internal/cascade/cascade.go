@@ -6,12 +6,13 @@ import (
 	"database/sql"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/postrider/postrider/outbox"
 )
 
-// Query runs a statement and returns its only column.
+// Query runs a statement and returns its last column.
 type Query func(ctx context.Context, query string, args ...any) ([]string, error)
 
 // On returns the Query of a database/sql pool.
@@ -22,9 +23,13 @@ func On(db *sql.DB) Query {
 			return nil, err
 		}
 		defer rows.Close()
+		columns, err := rows.Columns()
+		if err != nil {
+			return nil, err
+		}
 		for rows.Next() {
 			var v string
-			if err := rows.Scan(&v); err != nil {
+			if err := rows.Scan(slices.Repeat([]any{&v}, len(columns))...); err != nil {
 				return nil, err
 			}
 			values = append(values, v)
@@ -37,7 +42,7 @@ func On(db *sql.DB) Query {
 const postgresTree = `WITH RECURSIVE tree(oid) AS (
 	SELECT to_regclass($1::text)::oid UNION SELECT inhrelid FROM pg_inherits JOIN tree ON inhparent = tree.oid) `
 
-// statements lists the tables with a cascading foreign key, and the source of what runs on a DELETE.
+// statements lists the tables with a cascading foreign key (on MySQL, with any), and the source of what runs on a DELETE.
 func statements(d outbox.Dialect, table string) (keys, triggers string, args []any, err error) {
 	parts, err := outbox.SplitTable(table)
 	if err != nil {
@@ -61,14 +66,24 @@ func statements(d outbox.Dialect, table string) (keys, triggers string, args []a
 			[]any{name}, nil
 	}
 	schema := strings.Join(parts[:len(parts)-1], "")
-	return `SELECT DISTINCT CONCAT(constraint_schema, '.', table_name) FROM information_schema.referential_constraints
-			WHERE unique_constraint_schema = COALESCE(NULLIF(?, ''), DATABASE()) AND referenced_table_name = ? AND delete_rule = 'CASCADE' ORDER BY 1`,
+	return "SELECT DISTINCT CONCAT('`', REPLACE(table_schema, '`', '``'), '`.`', REPLACE(table_name, '`', '``'), '`') FROM information_schema.key_column_usage " +
+			"WHERE referenced_table_schema = COALESCE(NULLIF(?, ''), DATABASE()) AND referenced_table_name = ? ORDER BY 1",
 		`SELECT COALESCE(action_statement, '') FROM information_schema.triggers
 			WHERE event_object_schema = COALESCE(NULLIF(?, ''), DATABASE()) AND event_object_table = ? AND event_manipulation = 'DELETE'`,
 		[]any{schema, name}, nil
 }
 
 var deleteStatement = regexp.MustCompile("(?i)\\b(?:DELETE\\s+(?:\\w+\\s+)?FROM|TRUNCATE\\s+TABLE)\\s+(?:ONLY\\s+)?([\\pL\\pN_$.\"`]*)")
+
+var stringLiteral = regexp.MustCompile(`'[^'\n]*'`)
+
+// mysqlCascades reads the definition of a table that references parent, because MariaDB hides the ON DELETE action from
+// a user with only SELECT. A definition that cannot be read counts as cascading.
+func mysqlCascades(ctx context.Context, query Query, child, parent string) bool {
+	definition, err := query(ctx, "SHOW CREATE TABLE "+child)
+	key := regexp.MustCompile("(?i)REFERENCES (.*\\.)?[`\"]?" + regexp.QuoteMeta(parent) + "[`\"]? \\(.*\\) ON DELETE CASCADE")
+	return err != nil || len(definition) == 0 || key.MatchString(definition[0])
+}
 
 // Find describes the tables that lose rows when a row of table is deleted, or returns "" if there are none.
 // It sees foreign keys, and triggers and rules that themselves contain a DELETE. MySQL and MariaDB show only those
@@ -88,9 +103,14 @@ func Find(ctx context.Context, query Query, d outbox.Dialect, table string) (str
 	}
 	var found []string
 	for _, child := range children {
-		found = append(found, child+" (foreign key with ON DELETE CASCADE)")
+		if d == outbox.Postgres || d == outbox.SQLite || mysqlCascades(ctx, query, child, args[1].(string)) {
+			found = append(found, child+" (foreign key with ON DELETE CASCADE)")
+		}
 	}
 	for _, source := range sources {
+		if d != outbox.Postgres { // only its triggers can execute a string
+			source = stringLiteral.ReplaceAllString(source, "")
+		}
 		if match := deleteStatement.FindStringSubmatch(source); match != nil {
 			found = append(found, strings.TrimSpace(match[1]+" (trigger or rule)"))
 		}

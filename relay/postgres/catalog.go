@@ -123,7 +123,10 @@ func readCatalog(ctx context.Context, conn *pgx.Conn, name string) (*catalog, er
 		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "outbox.table", Reason: err.Error(),
 			Fix: "use table or schema.table, and double-quote any part that contains a dot"}
 	}
-	c := &catalog{charset: pgtable.CharsetOf(conn.PgConn().ParameterStatus("server_encoding"))}
+	c := &catalog{}
+	if c.charset, err = pgtable.CharsetOf(ctx, conn.PgConn()); err != nil {
+		return nil, err
+	}
 	var oid *uint32
 	err = conn.QueryRow(ctx, `SELECT to_regclass($1::text)::oid, current_user::text, current_setting('TimeZone'),
 		pg_is_in_recovery(), current_setting('default_transaction_read_only') = 'on',

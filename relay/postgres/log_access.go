@@ -23,9 +23,12 @@ func LogAccess(ctx context.Context, url string) (*pgtable.Access, error) {
 	if err != nil {
 		return nil, err
 	}
-	_ = conn.Close(ctx)
+	charset, err := pgtable.CharsetOf(ctx, conn.PgConn())
+	if _ = conn.Close(ctx); err != nil {
+		return nil, err
+	}
 	return &pgtable.Access{
-		Config: config, Pooled: pooled, Charset: pgtable.CharsetOf(conn.PgConn().ParameterStatus("server_encoding")), Describe: describeForLog,
+		Config: config, Pooled: pooled, Charset: charset, Describe: describeForLog,
 		Explain: func(ctx context.Context, err error) error { return unreached(ctx, config, err) },
 	}, nil
 }

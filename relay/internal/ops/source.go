@@ -135,7 +135,7 @@ func (s *logSource) readStatus(ctx context.Context) (SourceStatus, error) {
 	}
 	lag, err := s.log.Lag(ctx, *st.Position)
 	st.State, st.Slot, st.BehindBytes, st.RetainedBytes = PositionOK, NullString(lag.Slot), lag.BehindBytes, lag.RetainedBytes
-	if err == nil && st.resumeAt.Gap != nil {
+	if _, another := errors.AsType[*cdc.Gap](err); st.resumeAt.Gap != nil && (err == nil || another) { // the one that the relays report
 		err = st.resumeAt.Gap
 	}
 	if st.gap, st.Resumable = errors.AsType[*cdc.Gap](err); errors.Is(err, cdc.ErrPositionLost) {

@@ -18,7 +18,7 @@ func (a *Admin) CheckCascade(ctx context.Context) error {
 	return RefuseCascade(ctx, func(ctx context.Context, query string, args ...any) (values []string, err error) {
 		rows, err := a.Query(ctx, query, args...)
 		for _, r := range rows {
-			values = append(values, r[0].String)
+			values = append(values, r[len(r)-1].String)
 		}
 		return values, err
 	}, outbox.Dialect(a.Engine), a.Name)
@@ -36,16 +36,24 @@ func RefuseCascade(ctx context.Context, query cascade.Query, d outbox.Dialect, t
 			"if those rows should be deleted with their events, set outbox.cascade: allow"}
 }
 
-// HiddenCascades returns a warning if the user lacks the privilege to see the foreign keys of other tables.
+// HiddenCascades returns a warning if the user lacks the privileges to see what CheckCascade looks for.
 func (a *Admin) HiddenCascades(ctx context.Context) string {
 	parts, err := outbox.SplitTable(a.Name)
 	if a.Engine != "mysql" || a.AllowCascade || err != nil {
 		return ""
 	}
-	// Only a user with a privilege on the whole database is told that a table does not exist.
-	database := outbox.MySQL.QuoteIdent(parts[0])
-	if _, err := a.Query(ctx, "SHOW CREATE TABLE "+database+".`postrider probe`"); a.SQLState(err) != "42501" {
-		return ""
+	// Only a user with a privilege on all the tables that it could be is told that a table does not exist.
+	sees := func(database string) bool {
+		_, err := a.Query(ctx, "SHOW CREATE TABLE "+database+".`postrider probe`")
+		return a.SQLState(err) != "42501"
 	}
-	return fmt.Sprintf("cannot see whether deleting rows of %s cascades to other tables: GRANT REFERENCES ON %s.* TO %s", a.Name, database, a.User)
+	database := outbox.MySQL.QuoteIdent(parts[0])
+	switch {
+	case !sees(database):
+		return fmt.Sprintf("cannot see whether deleting rows of %s cascades to other tables: GRANT REFERENCES ON %s.* TO %s", a.Name, database, a.User)
+	case !sees("`postrider probe`"):
+		return fmt.Sprintf("cannot see whether deleting rows of %s cascades to other databases or, without the TRIGGER privilege, through a trigger; "+
+			"run postrider doctor once as an administrator, and set outbox.cascade: allow if you do not want this check", a.Name)
+	}
+	return ""
 }

@@ -45,7 +45,7 @@ func (r *reader) statement(t *transaction, schema, text string) {
 	}}
 	names, isWrite := s.writes()
 	if !isWrite {
-		t.effects.mentions = s.tokens
+		t.effects.mentions, r.writers.read = s.tokens, time.Time{} // it may create a trigger
 		t.effects.changes = append(t.effects.changes, s.changes(t.begun)...)
 		return
 	}
@@ -70,6 +70,7 @@ func (r *reader) gap(gtid, fix, format string, args ...any) error {
 // follow updates the table's state after a transaction. The position must not be emitted if it fails.
 func (r *reader) follow(ctx context.Context, t *transaction) error {
 	s, e := &r.position.table, &t.effects
+	r.seen.deleted = r.seen.deleted || t.deletes
 	if len(e.changes)+len(s.accepted) == 0 && t.xid == "" && !e.configured && !e.former {
 		return nil
 	}
@@ -87,7 +88,8 @@ func (r *reader) follow(ctx context.Context, t *transaction) error {
 			return err
 		}
 		arrivals = append(arrivals, arrived...)
-		r.replaced = r.replaced || s.current != before
+		r.seen.replaced = r.seen.replaced || s.current != before
+		r.seen.deleted = r.seen.deleted || c.kind == truncated && c.table == s.current
 		r.trackEmpty(c)
 	}
 	if s.current != t.table.current && s.current != r.log.name && s.current != (tableName{}) && !r.scouting {
@@ -197,7 +199,11 @@ func (r *reader) checkArrival(ctx context.Context, gtid string, a arrival) error
 	if copied {
 		scope.Limit = 5 * time.Second
 	}
-	var unlogged *relay.Event
+	what := "table " + s.current.String() + " received rows"
+	if a.from != (tableName{}) {
+		what += " from " + a.from.String()
+	}
+	var unlogged []string
 	err := errUnknown
 	if a.replaces && s.former != (tableName{}) {
 		except := scope
@@ -205,47 +211,55 @@ func (r *reader) checkArrival(ctx context.Context, gtid string, a arrival) error
 		unlogged, err = r.findUnlogged(ctx, except)
 	}
 	if errors.Is(err, errUnknown) && !copied {
-		unlogged, err = r.findUnlogged(ctx, scope)
-	}
-	what := "table " + s.current.String() + " received rows"
-	if a.from != (tableName{}) {
-		what += " from " + a.from.String()
+		if unlogged, err = r.findUnlogged(ctx, scope); a.replaces && unlogged != nil {
+			return r.gap(gtid, "", "%s at %s, and the table that it replaced is gone or cannot be compared; if they were all copied from it, no event is missed", what, gtid)
+		}
 	}
 	switch unknown := errors.Is(err, errUnknown); {
+	case len(unlogged) > maxListed:
+		return r.gap(gtid, "", "%s at %s that the binlog does not show as its inserts: events %.60q and more", what, gtid, unlogged[:maxListed])
 	case unlogged != nil:
-		return r.gap(gtid, "", "%s at %s, which the binlog does not show as its inserts, such as event %.100q", what, gtid, unlogged.ID)
+		return r.gap(gtid, "", "%s at %s that the binlog does not show as its inserts: events %.60q", what, gtid, unlogged)
 	case unknown && !copied && !a.empty:
-		return r.gap(gtid, "", "%s at %s, unless that was empty; the binlog does not show them as its inserts", what, gtid)
+		return r.gap(gtid, "", "%s at %s, unless that was empty, and has changed too much since to tell whether they were new events", what, gtid)
+	case unknown && !a.empty:
+		r.log.logger.Warn("the outbox table was replaced by a copy that cannot be compared with it; going by its name, it is from an online schema change "+
+			"and holds no other events", "copy", a.from.String(), "gtid", gtid)
+		return nil
 	case unknown:
 		return nil
 	}
 	return err
 }
 
+// maxListed is how many missed events a gap names.
+const maxListed = 20
+
 var errUnknown = errors.New("the tables do not show which rows arrived")
 
-// findUnlogged returns an unsent row in the scope that was not inserted after the reader's position, or nil.
-func (r *reader) findUnlogged(ctx context.Context, scope sqlstore.Scope) (found *relay.Event, err error) {
+// findUnlogged returns the ids of the first unsent events in the scope that were not inserted after the reader's position.
+func (r *reader) findUnlogged(ctx context.Context, scope sqlstore.Scope) (ids []string, err error) {
 	var later map[fingerprint]int
+	var since history
 	err = r.log.table.Snapshot(ctx, scope, func() (err error) {
-		replaced, from := false, r.position
+		from := r.position
 		from.server, from.partial = "", map[string]int64{} // its offset is still that of the previous transaction
-		if later, replaced, err = r.log.insertedAfter(ctx, from); replaced || errors.Is(err, errTooManyInserts) || relay.AsSetup(err) != nil {
+		if later, since, err = r.log.insertedAfter(ctx, from); since.replaced || errors.Is(err, errTooManyInserts) || relay.AsSetup(err) != nil {
 			return errUnknown
 		}
 		return err
 	}, func(e *relay.Event) error {
 		if f := fingerprintOf(e); later[f] > 0 {
 			later[f]--
-			return nil
+		} else if ids = append(ids, e.ID); len(ids) > maxListed {
+			return errUnknown // ends the query
 		}
-		found = e
-		return errUnknown // ends the query
+		return nil
 	})
 	switch {
-	case found != nil:
-		return found, nil
-	case code(err) != 0: // a missing table, column or privilege, or the time limit
+	case ids != nil && (err == nil || errors.Is(err, errUnknown) || code(err) != 0):
+		return ids, nil
+	case code(err) != 0, err == nil && since.deleted: // a missing table, column or privilege, or the time limit
 		return nil, errUnknown
 	}
 	return nil, err

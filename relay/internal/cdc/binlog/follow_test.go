@@ -86,11 +86,12 @@ func TestStream_stops_where_rows_bypass_the_log(t *testing.T) {
 		reason     string
 		statements []string
 	}{
-		"swapped in":                    {`event "x"`, []string{copyTable, "INSERT INTO copy SELECT * FROM outbox", addTo("copy", "x"), swap}},
-		"swapped in, old one dropped":   {`event "x"`, []string{copyTable, addTo("copy", "x"), swap, "DROP TABLE old"}},
-		"swapped in as a shadow table":  {`event "x"`, []string{"CREATE TABLE _outbox_gho LIKE outbox", addTo("_outbox_gho", "x"), "RENAME TABLE outbox TO old, _outbox_gho TO outbox"}},
+		"swapped in":                    {`events ["x"]`, []string{copyTable, "INSERT INTO copy SELECT * FROM outbox", addTo("copy", "x"), swap}},
+		"swapped in, old one dropped":   {"cannot be compared", []string{copyTable, addTo("copy", "x"), swap, "DROP TABLE old"}},
+		"swapped in, then deleted":      {"changed too much", []string{copyTable, addTo("copy", "x"), swap, "DELETE FROM outbox"}},
+		"swapped in as a shadow table":  {`events ["x"]`, []string{"CREATE TABLE _outbox_gho LIKE outbox", addTo("_outbox_gho", "x"), "RENAME TABLE outbox TO old, _outbox_gho TO outbox"}},
 		"swapped in and out":            {"received rows", []string{copyTable, addTo("copy", "x"), swap, "RENAME TABLE outbox TO copy, old TO outbox"}},
-		"exchanged":                     {`event "x"`, []string{copyTable, partition, addTo("copy", "x"), exchange}},
+		"exchanged":                     {`events ["x"]`, []string{copyTable, partition, addTo("copy", "x"), exchange}},
 		"written to the replaced table": {"was the outbox table", []string{"RENAME TABLE outbox TO v2", "CREATE TABLE outbox LIKE v2", addTo("v2", "x")}},
 		"a statement and a trigger": {"binlog_format", []string{"CREATE TABLE orders (id INT)", "CREATE PROCEDURE emit() " + add("x"), trigger + "CALL emit()",
 			"SET binlog_format = STATEMENT", "INSERT INTO orders VALUES (1)", "SET binlog_format = ROW"}},
@@ -166,5 +167,25 @@ func FuzzStatement(f *testing.F) {
 	f.Fuzz(func(t *testing.T, sql string) {
 		require.LessOrEqual(t, len(tokenize(sql)), len(sql))
 		require.Equal(t, changesOf(sql), changesOf("/* comment */ "+sql))
+	})
+}
+
+func TestStream_notices_a_trigger_as_soon_as_it_is_created(t *testing.T) {
+	onBoth(t, func(r *rig) {
+		l, p := r.start()
+		s, err := l.Open(r.ctx, p)
+		require.NoError(r, err)
+		defer s.Close()
+		r.exec("CREATE TABLE orders (id INT)", "SET binlog_format = STATEMENT", "INSERT INTO orders VALUES (1)", "SET binlog_format = ROW", add("a"))
+		for b := (cdc.Batch{}); len(b.Changes) == 0; {
+			b, err = s.Next(r.ctx, 1, 1<<20)
+			require.NoError(r, err)
+		}
+		r.exec("CREATE TRIGGER emit AFTER INSERT ON orders FOR EACH ROW "+add("x"), "SET binlog_format = STATEMENT", "INSERT INTO orders VALUES (2)",
+			"SET binlog_format = ROW", add("b"))
+		for b := (cdc.Batch{}); err == nil; require.Empty(r, b.Changes) {
+			b, err = s.Next(r.ctx, 1, 1<<20)
+		}
+		require.ErrorContains(r, err, "binlog_format")
 	})
 }

@@ -28,7 +28,13 @@ type reader struct {
 
 	// A scouting reader looks ahead for another one, and passes gaps.
 	scouting bool
-	replaced bool // it has seen the table renamed, replaced or dropped
+	seen     history
+}
+
+// history is what has happened to the table's rows, apart from inserts.
+type history struct {
+	replaced bool // the table was renamed, replaced or dropped
+	deleted  bool
 }
 
 func (l *log) newReader(ctx context.Context, p position, emit func(context.Context, cdc.Batch) error) (*reader, error) {

@@ -99,12 +99,11 @@ const maxFingerprints = 1 << 20
 
 var errTooManyInserts = errors.New("too many rows were inserted in the meantime")
 
-// insertedAfter counts the rows that the log holds after p. replaced reports whether the table was renamed, replaced
-// or dropped there.
-func (l *log) insertedAfter(ctx context.Context, p position) (rows map[fingerprint]int, replaced bool, err error) {
+// insertedAfter counts the rows that the log holds after p.
+func (l *log) insertedAfter(ctx context.Context, p position) (rows map[fingerprint]int, since history, err error) {
 	end, _, err := l.status(ctx)
 	if err != nil {
-		return nil, false, err
+		return nil, since, err
 	}
 	rows = map[fingerprint]int{}
 	r, err := l.newReader(ctx, p, func(_ context.Context, b cdc.Batch) error {
@@ -117,11 +116,11 @@ func (l *log) insertedAfter(ctx context.Context, p position) (rows map[fingerpri
 		return nil
 	})
 	if err != nil {
-		return nil, false, err
+		return nil, since, err
 	}
 	defer r.dump.close()
 	for r.scouting = true; err == nil && r.dump.at.before(end); {
 		err = r.step(ctx)
 	}
-	return rows, r.replaced, err
+	return rows, r.seen, err
 }

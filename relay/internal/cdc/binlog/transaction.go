@@ -38,6 +38,7 @@ type transaction struct {
 	statement  bool       // an insert was logged as SQL text
 	table      tableState // before the transaction
 	inserts    int
+	deletes    bool
 	held       []insert // nil if they did not fit
 	size       int
 	effects    effects
@@ -91,6 +92,7 @@ func (l *log) readTransaction(ctx context.Context, d *dump, table tableState, vi
 			}
 		case *replication.RowsEvent:
 			if body.Type() != replication.EnumRowsEventTypeInsert {
+				t.deletes = t.deletes || body.Type() == replication.EnumRowsEventTypeDelete && isOutbox(body.Table)
 				break
 			}
 			if visit.written != nil {

@@ -52,7 +52,7 @@ UNION ALL SELECT routine_name, routine_definition FROM information_schema.routin
 UNION ALL SELECT table_name, CONCAT('INSERT ', view_definition) FROM information_schema.views WHERE table_schema = ? AND is_updatable = 'YES'`
 
 func (w *writers) get(ctx context.Context, l *log, table tableName) ([]string, error) {
-	if time.Since(w.read) < time.Second {
+	if time.Since(w.read) < time.Minute {
 		return w.names, nil
 	}
 	definitions, err := l.query(ctx, definitionsQuery, table.schema, table.schema, table.schema)

@@ -63,7 +63,7 @@ const (
 				CASE WHEN age(i.xmin) BETWEEN 0 AND t.age THEN i.inhrelid ELSE t.newest END,
 				CASE WHEN age(i.xmin) BETWEEN 0 AND t.age THEN age(i.xmin) ELSE t.age END
 			FROM pg_inherits i JOIN tree t ON i.inhparent = t.oid)
-		SELECT c.oid, c.oid::regclass::text, t.path, c.relfilenode::text, t.newest::text,
+		SELECT c.oid, c.oid::regclass::text, t.path, CASE WHEN c.relpersistence = 'p' THEN c.relfilenode::text ELSE '' END, t.newest::text,
 			coalesce(t.age <= (SELECT age(catalog_xmin) FROM pg_replication_slots WHERE slot_name = $2), false)
 		FROM tree t JOIN pg_class c ON c.oid = t.oid WHERE c.oid <> $1 AND c.relkind = 'r' ORDER BY 1`
 )
@@ -77,7 +77,11 @@ func (l *walLog) layout(ctx context.Context, table uint32) (*layout, error) {
 		rows, _ := conn.Query(ctx, partitionsQuery, table, l.name) // ForEachRow returns the error
 		var p partition
 		_, err := pgx.ForEachRow(rows, []any{&p.oid, &p.name, &p.link, &p.file, &p.attachedBy, &p.recent}, func() error {
-			p.link, p.file = digest(p.link), digest(p.file)
+			if p.link = digest(p.link); p.file == "" {
+				p.file = anyFile
+			} else {
+				p.file = digest(p.file)
+			}
 			y.partitions = append(y.partitions, p)
 			return nil
 		})
@@ -89,18 +93,25 @@ func (l *walLog) layout(ctx context.Context, table uint32) (*layout, error) {
 	return y, nil
 }
 
-// checkLayout returns the current layout, or a *cdc.Gap if events may have bypassed the WAL since the stored one.
+// anyFile stands for the storage of a partition that is unlogged, since SET LOGGED will replace it.
+const anyFile = "......"
+
+// checkLayout returns the current layout, or a *cdc.Gap with every way in which events may have bypassed the WAL since
+// the stored one. The gap's At is the layout that it was found in.
 func (l *walLog) checkLayout(ctx context.Context, s *state, stored string) (string, error) {
-	if err := s.checkLogged(); err != nil {
-		return "", err
-	}
 	now, err := l.layout(ctx, s.tableOID)
-	if err != nil || now.String() == stored {
+	incomplete := relay.AsSetup(s.checkComplete())
+	if err != nil || incomplete == nil && now.String() == stored {
 		return stored, err
+	}
+	var reasons []string
+	gap := &cdc.Gap{At: now.String()}
+	if incomplete != nil { // correcting the table does not bring the missed inserts back
+		reasons, gap.Fix = append(reasons, incomplete.Reason), "unless that has been corrected: "+incomplete.Fix
 	}
 	before, _ := url.ParseQuery(stored) // whatever is missing counts as changed
 	if before.Get("table") == now.name && before.Get("owner") == now.owner && before.Get("version") != now.version {
-		return "", &cdc.Gap{Reason: fmt.Sprintf("table %s was renamed and renamed back; events inserted into another table under its name are not in its log", s.table)}
+		reasons = append(reasons, fmt.Sprintf("table %s was renamed and renamed back, so events inserted into another table under its name are not in its log", s.table))
 	}
 	files := map[string]string{}
 	for rest := before.Get("partitions"); len(rest) >= 2*digestChars; rest = rest[2*digestChars:] {
@@ -109,7 +120,7 @@ func (l *walLog) checkLayout(ctx context.Context, s *state, stored string) (stri
 	var t *pgtable.Table
 	for _, p := range now.partitions {
 		file, known := files[p.link]
-		if file == p.file || stored == "" && !p.recent {
+		if file == p.file || file == anyFile || p.file == anyFile || stored == "" && !p.recent {
 			continue
 		}
 		if t == nil {
@@ -117,34 +128,24 @@ func (l *walLog) checkLayout(ctx context.Context, s *state, stored string) (stri
 				return "", err
 			}
 		}
-		if err := l.checkPartition(ctx, t, p, !known); err != nil {
+		if reason, err := l.checkPartition(ctx, t, p, !known); err != nil {
 			return "", err
+		} else if reason != "" {
+			reasons = append(reasons, reason)
 		}
 	}
-	return now.String(), nil
+	if gap.Reason = strings.Join(reasons, "; "); gap.Reason != "" {
+		return "", gap
+	}
+	return gap.At, nil
 }
 
-// checkLogged is checkComplete for a table that has a position: its inserts have been missed, and fixing the table
-// does not bring them back.
-func (s *state) checkLogged() error {
-	if setup := relay.AsSetup(s.checkComplete()); setup != nil {
-		return &cdc.Gap{Reason: setup.Reason, Fix: setup.Fix}
-	}
-	return nil
-}
-
-// Accept implements cdc.Log.
-func (l *walLog) Accept(ctx context.Context, at cdc.Position, _ *cdc.Gap) (cdc.Position, error) {
-	t, s, err := l.inspect(ctx)
-	if err == nil {
-		err = s.checkComplete()
-	}
+// Accept implements cdc.Log. Whatever has changed since the gap was found is checked when reading resumes.
+func (l *walLog) Accept(ctx context.Context, at cdc.Position, gap *cdc.Gap) (cdc.Position, error) {
+	s, err := l.state(ctx, l.name)
 	if err != nil {
 		return at, err
 	}
-	now, err := l.layout(ctx, t.OID)
-	if err == nil {
-		at.Table = now.String()
-	}
-	return at, err
+	at.Table = gap.At
+	return at, s.checkComplete()
 }

@@ -94,3 +94,30 @@ func TestPositionWithoutALayoutChecksOnlyRecentPartitions(t *testing.T) {
 		r.gap(err, "attached")
 	})
 }
+
+func TestAcceptingAGapAcceptsNoOther(t *testing.T) {
+	eachServer(t, partitionedTable, func(r *rig) {
+		at, l := r.init(), r.log()
+		r.exec("ALTER TABLE a SET UNLOGGED", insert(1, 1), createB, fillB, attachB)
+		_, err := l.Open(r.ctx, at)
+		r.gap(err, "b was attached")
+		gap := r.gap(err, "unlogged")
+
+		r.exec("ALTER TABLE a SET LOGGED", "CREATE TABLE c (LIKE b); INSERT INTO c (k) VALUES ('c'); ALTER TABLE outbox ATTACH PARTITION c DEFAULT")
+		at, err = l.Accept(r.ctx, at, gap)
+		require.NoError(r, err)
+		_, err = l.Open(r.ctx, at)
+		require.NotContains(r, r.gap(err, "c was attached").Reason, ";")
+	})
+}
+
+func TestAReplacedTableIsNamedSoThatItCanBeDrained(t *testing.T) {
+	eachServer(t, plainTable, func(r *rig) {
+		at := r.init()
+		r.exec(insert(1, 1), "ALTER TABLE outbox RENAME TO away; CREATE TABLE outbox (LIKE away)")
+		_, err := r.log().Open(r.ctx, at)
+		require.ErrorContains(r, err, "unpublished events of away")
+		r.options.Table.Name = "away"
+		require.Equal(r, numbers(1, 1), payloads(r.drain(at)))
+	})
+}

@@ -6,7 +6,6 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
-	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/pgtable"
 )
 
@@ -22,19 +21,19 @@ const partitionQuery = `SELECT coalesce(pg_get_partition_constraintdef(c.oid), '
 
 // checkPartition looks for unsent rows that the publication has not seen, going by the transaction that wrote them:
 // those from before the partition was attached, if isNew, and those that SET LOGGED has rewritten.
-func (l *walLog) checkPartition(ctx context.Context, t *pgtable.Table, p partition, isNew bool) error {
+func (l *walLog) checkPartition(ctx context.Context, t *pgtable.Table, p partition, isNew bool) (gap string, err error) {
 	var (
 		bounds, attachedIn, changedIn    string
 		attachedAt, changedAt            int64 // command ids
 		empty, createdAttached, reshaped bool
 	)
-	err := l.query(ctx, partitionQuery, []any{p.oid, p.attachedBy, t.OID},
+	err = l.query(ctx, partitionQuery, []any{p.oid, p.attachedBy, t.OID},
 		&bounds, &empty, &attachedIn, &attachedAt, &createdAttached, &changedIn, &changedAt, &reshaped)
 	if err != nil {
-		return fmt.Errorf("inspect partition %s: %w", p.name, err)
+		return "", fmt.Errorf("inspect partition %s: %w", p.name, err)
 	}
 	if empty {
-		return nil
+		return "", nil
 	}
 	earlierIn := func(xid string, command int64) string {
 		return fmt.Sprintf("written = '%s' AND command <= %d", xid, command)
@@ -62,15 +61,15 @@ func (l *walLog) checkPartition(ctx context.Context, t *pgtable.Table, p partiti
 	})
 	switch {
 	case sqlState(err) == codePrivilege && isNew && !createdAttached:
-		return &cdc.Gap{Reason: fmt.Sprintf("partition %s was attached and has rows, and user %s may not read when they were inserted", p.name, t.User)}
+		return fmt.Sprintf("partition %s was attached and has rows, and user %s may not read when they were inserted", p.name, t.User), nil
 	case sqlState(err) == codePrivilege:
-		return nil
+		return "", nil
 	case err != nil:
-		return fmt.Errorf("inspect partition %s: %w", p.name, err)
+		return "", fmt.Errorf("inspect partition %s: %w", p.name, err)
 	case before > 0:
-		return &cdc.Gap{Reason: fmt.Sprintf("partition %s was attached with unsent rows (at least %d), which are not in the table's log", p.name, before)}
+		return fmt.Sprintf("partition %s was attached with rows (at least %d), which are in the table's log only if it was a partition when they were inserted", p.name, before), nil
 	case unlogged > 0:
-		return &cdc.Gap{Reason: fmt.Sprintf("partition %s was rewritten as by SET LOGGED; rows inserted while it was unlogged are not in the WAL", p.name)}
+		return fmt.Sprintf("partition %s was rewritten as by SET LOGGED; rows inserted while it was unlogged are not in the WAL", p.name), nil
 	}
-	return nil
+	return "", nil
 }

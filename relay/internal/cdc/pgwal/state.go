@@ -97,6 +97,9 @@ func (s *state) checkOrigin(p position) error {
 	case s.tableOID == 0:
 		return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + s.table, Reason: "was renamed or dropped",
 			Fix: sqlstore.FixRenamed}
+	case s.publication != p.publication && s.otherTable != "":
+		return lost(p, "the slot follows table %[1]s, and %[2]s is now another table or a view. A reset would skip the unpublished events of %[1]s: "+
+			"to publish them, set outbox.table to it, then run postrider lanes reset and postrider run --until-drained", s.otherTable, s.table)
 	case s.publication != p.publication:
 		return lost(p, "table %s was recreated, or publication %s was altered or dropped after the slot was created", s.table, s.slot)
 	}

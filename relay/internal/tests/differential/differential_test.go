@@ -32,6 +32,8 @@ var encodings = map[string][]string{
 	"UTF8":      {"'😀é'"},
 	"LATIN1":    {"'é'"},
 	"WIN1252":   {"'€é'", `convert_from('\x6381e9', 'WIN1252')`},
+	"EUC_JP":    {"'注文ｱ丂≒'", `convert_from('\x63a9a1b0a1', 'EUC_JP')`},
+	"EUC_KR":    {"'주문'", `convert_from('\x63c9a1', 'EUC_KR')`},
 	"SQL_ASCII": {"'é'", `convert_from('\x63e9', 'SQL_ASCII')`},
 }
 
@@ -40,7 +42,8 @@ func TestPollingAndTheLogReadTheSameEvents(t *testing.T) {
 		server, encoding string
 		tables           int // in the default tier
 	}{
-		{"postgres", "UTF8", 8}, {"postgres", "WIN1252", 3}, {"postgres", "SQL_ASCII", 3}, {"postgres", "LATIN1", 0}, {"postgres_newest", "UTF8", 0},
+		{"postgres", "UTF8", 8}, {"postgres", "WIN1252", 3}, {"postgres", "SQL_ASCII", 3}, {"postgres", "EUC_JP", 2},
+		{"postgres", "EUC_KR", 0}, {"postgres", "LATIN1", 0}, {"postgres_newest", "UTF8", 0},
 		{"mysql", "", 8}, {"mariadb", "", 8},
 	} {
 		t.Run(c.server+"/"+c.encoding, func(t *testing.T) {

@@ -132,8 +132,10 @@ func TestRetention_AdvisesKeepingReferencingRows(t *testing.T) {
 }
 
 func TestRetention_WarnsAUserWhoCannotSeeForeignKeys(t *testing.T) {
-	t.Parallel()
-	r := newRig(t, onMariaDB)
+	onlyOn(t, []string{onMariaDB, onMySQL}, warnsAUserWhoCannotSeeForeignKeys)
+}
+
+func warnsAUserWhoCannotSeeForeignKeys(t *testing.T, r *rig) {
 	r.ownTable()
 	r.insert(2, 1)
 	r.backdate("SENT", "TRUE")
@@ -151,6 +153,14 @@ func TestRetention_WarnsAUserWhoCannotSeeForeignKeys(t *testing.T) {
 	require.Contains(t, stderr, grant)
 	r.exec(grant)
 	require.Contains(t, r.refusal(5, "prune", "--dry-run"), "invoices")
+	r.exec(fmt.Sprintf("REVOKE REFERENCES ON %[1]s.* FROM %[1]s; GRANT SELECT ON %[1]s.* TO %[1]s", r.name))
+	require.Contains(t, r.refusal(5, "prune", "--dry-run"), "invoices")
+
+	r.exec("DROP TABLE invoices")
+	r.invoices("ON DELETE SET NULL")
+	_, stderr, code := r.run("prune", "--dry-run")
+	require.Zero(t, code)
+	require.Contains(t, stderr, "other databases")
 }
 
 func TestAfterSendDelete_RefusesToCascade(t *testing.T) {

@@ -66,7 +66,7 @@ func TestRowIdentityDoesNotDependOnTheTimeZone(t *testing.T) {
 
 func TestBytesThatAreNoCharacterHoldUpNothing(t *testing.T) {
 	t.Parallel()
-	for _, encoding := range []string{"SQL_ASCII", "WIN1252"} {
+	for _, encoding := range []string{"SQL_ASCII", "WIN1252", "EUC_JP"} {
 		for _, mode := range []string{"mark", "mapped", "leave"} {
 			t.Run(encoding+"/"+mode, func(t *testing.T) {
 				if mode != "mark" && encoding != "WIN1252" {
@@ -92,16 +92,20 @@ func TestBytesThatAreNoCharacterHoldUpNothing(t *testing.T) {
 					r.dropSlotsAtEnd()
 					r.ok("run", "--until-drained")
 				}
-				odd := `convert_from('\x636166e981', '` + encoding + `')`
+				stored := "caf\xe9\x81"
+				if encoding == "EUC_JP" {
+					stored = "caf\xa9\xa1"
+				}
+				odd := fmt.Sprintf(`convert_from('\x%x', '%s')`, stored, encoding)
 				r.exec(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload) VALUES
-					('é1', 'Bestellé', 'é', 't', '€'), ('e2', 'Bestellé', ` + odd + `, 't', ` + odd + `), ('e3', 'Bestellé', 'k', 't', 'c')`)
+					('é1', 'Bestellé', 'é', 't', '§'), ('e2', 'Bestellé', ` + odd + `, 't', ` + odd + `), ('e3', 'Bestellé', 'k', 't', 'c')`)
 				r.ok("run", "--until-drained")
 				r.ok("run", "--until-drained")
 				got := map[string]string{}
 				for _, record := range r.records() {
 					got[header(record, "event_id")] += string(record.Key) + "=" + string(record.Value)
 				}
-				require.Equal(t, map[string]string{"é1": "é=€", "e2": "caf\xe9\x81=caf\xe9\x81", "e3": "k=c"}, got)
+				require.Equal(t, map[string]string{"é1": "é=§", "e2": stored + "=" + stored, "e3": "k=c"}, got)
 				if mode != "leave" {
 					require.Equal(t, 3, r.count("status = 'SENT'"))
 					require.Contains(t, r.ok("events", "list", "--status", "SENT"), "e2")
