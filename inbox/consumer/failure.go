@@ -4,6 +4,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/postrider/postrider/internal/shellquote"
 )
 
 // failed decides about an event that its handler would not have: again in place, to a retry topic, to
@@ -92,7 +94,7 @@ func (c *Consumer) giveUp(p *partition, j *job, l *letter) {
 	c.o.Hooks.handled(c.o.Group, j.event.Topic, ResultDead, l.took)
 	c.o.Hooks.deadLettered(c.o.Group, j.event.Topic, l.class)
 	log.Error("event is dead", "to", l.record.Topic, "class", l.class, "error", l.cause,
-		"next", "postrider deadletters show --group "+c.o.Group+" "+j.id)
+		"next", "postrider deadletters show --group "+shellquote.Word(c.o.Group)+" "+shellquote.Operand(j.id))
 }
 
 // holding says which event is held and why.

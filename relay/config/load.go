@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/mapping"
 )
@@ -166,7 +167,7 @@ func fileError(name string, err error) error {
 	e := &relay.SetupError{Kind: relay.SetupUsage, Thing: "configuration file " + name, Reason: fileTrouble(err)}
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		e.Kind, e.Fix = relay.SetupNotFound, "create one with: postrider config init "+name
+		e.Kind, e.Fix = relay.SetupNotFound, "create one with: postrider config init "+shellquote.Operand(name)
 	case errors.Is(err, os.ErrPermission):
 		e.Kind, e.Fix = relay.SetupPermission, "grant this user read access"
 	}

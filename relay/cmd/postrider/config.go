@@ -8,12 +8,12 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/access"
 	"github.com/postrider/postrider/relay/internal/encoder"
 	"github.com/postrider/postrider/relay/internal/infer"
-	"github.com/postrider/postrider/relay/internal/shellquote"
 )
 
 func configCommand(c *cli) *cobra.Command {
@@ -153,7 +153,7 @@ func configInit(c *cli) *cobra.Command {
 			"With --from-table, inspects that table at database.url and writes its mapping, with the evidence\n" +
 			"for each value and the numbers of pending and sent rows. If the table is ambiguous, it writes\n" +
 			"nothing and names the flags that decide. Keys that you set are copied, except secrets.",
-		Example: "  postrider config init postrider.yaml\n  postrider config init --preset article-mysql > postrider.yaml\n  postrider config init postrider.yaml --from-debezium connector.json\n" +
+		Example: "  postrider config init postrider.yaml\n  postrider config init postrider.yaml --preset article-mysql\n  postrider config init postrider.yaml --from-debezium connector.json\n" +
 			"  postrider config init postrider.yaml --from-table outbox --database-url postgres://relay@db/shop --set topic=orders",
 		Args: args(cobra.MaximumNArgs(1)),
 		RunE: func(cmd *cobra.Command, files []string) error {
@@ -199,7 +199,7 @@ func writeNew(name, text string) error {
 	f, err := os.OpenFile(name, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	switch {
 	case errors.Is(err, os.ErrExist):
-		return &relay.SetupError{Kind: relay.SetupConflict, Thing: name, Reason: "already exists", Fix: "choose another name, or remove the file"}
+		return &relay.SetupError{Kind: relay.SetupConflict, Thing: name, Reason: "already exists", Fix: "choose another name"}
 	case errors.Is(err, os.ErrPermission):
 		return &relay.SetupError{Kind: relay.SetupPermission, Thing: name, Reason: "permission denied", Fix: "choose another path"}
 	case errors.Is(err, os.ErrNotExist):

@@ -6,10 +6,10 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/infer"
-	"github.com/postrider/postrider/relay/internal/shellquote"
 )
 
 // answerFlags adds the flags that answer those questions of --from-table that no configuration key does.

@@ -15,9 +15,9 @@ import (
 	"github.com/spf13/cobra"
 	"golang.org/x/term"
 
+	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay/demo"
 	"github.com/postrider/postrider/relay/internal/duration"
-	"github.com/postrider/postrider/relay/internal/shellquote"
 )
 
 // demoTime is how long the demo runs where nobody can tell it to stop.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
@@ -123,7 +124,7 @@ func (c *cli) printEvents(rows []relay.EventRow, limit int) error {
 		}
 	})
 	if err == nil && len(rows) == limit {
-		c.talk("showing the first %d; raise --limit or continue with --after %s", limit, rows[limit-1].Row)
+		c.talk("showing the first %d; raise --limit or continue with --after %s", limit, shellquote.Word(string(rows[limit-1].Row)))
 	}
 	return err
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
@@ -22,7 +23,7 @@ func eventsRetryCommand(c *cli) *cobra.Command {
 		Short: "Retry FAILED and DEAD events now",
 		Long: "Retry FAILED and DEAD events now and reset their retry count. This includes SENDING events\n" +
 			"whose claim is older than relay.claim_timeout. Events in other states are skipped.",
-		Example: "  postrider events retry 0198c0de-0000-7000-8000-000000000001\n  postrider events retry --status DEAD --topic orders --yes",
+		Example: "  postrider events retry 0198c0de-0000-7000-8000-000000000001\n  postrider events retry --status DEAD --topic orders",
 	})
 }
 
@@ -110,7 +111,7 @@ func (c *cli) repairCommand(verb repairVerb, cmd *cobra.Command) *cobra.Command 
 			printErr := c.print(res, func(t *table) { t.row(repairLine(res, verb.outcome)) })
 			switch {
 			case res.After != "":
-				c.talk("more events match; to continue, repeat the command with --after %s", res.After)
+				c.talk("more events match; to continue, repeat the command with --after %s", shellquote.Word(res.After))
 			case res.More && res.DryRun:
 				c.talk("more events match than --limit %d; raise it to count them", filter.Limit)
 			case res.More && err == nil:

@@ -7,9 +7,9 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/keyfile"
-	"github.com/postrider/postrider/relay/internal/shellquote"
 )
 
 func keysCommand(c *cli) *cobra.Command {

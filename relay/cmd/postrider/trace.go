@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
@@ -65,7 +66,7 @@ func traceCommand(c *cli) *cobra.Command {
 			if o.EventID != "" {
 				doc = traces[0]
 			} else if len(traces) == o.Filter.Limit {
-				defer c.talk("showing the first %d; raise --limit or continue with --after %s", len(traces), traces[len(traces)-1].Row.ID)
+				defer c.talk("showing the first %d; raise --limit or continue with --after %s", len(traces), shellquote.Word(traces[len(traces)-1].Row.ID))
 			}
 			return errors.Join(err, c.print(doc, func(t *table) {
 				for i := range traces {

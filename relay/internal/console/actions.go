@@ -9,7 +9,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/shellquote"
+	"github.com/postrider/postrider/internal/shellquote"
 )
 
 func init() {

@@ -4,9 +4,9 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/shellquote"
 )
 
 // Answers are the user's decisions that no configuration key can express.

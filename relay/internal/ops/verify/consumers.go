@@ -9,6 +9,7 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/inbox"
+	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/deadletters"
 )
@@ -87,7 +88,7 @@ func (c *Checker) traceConsumers(ctx context.Context, traces []Trace, o TraceOpt
 					t.Unseen = append(t.Unseen, fmt.Sprintf("inbox of group %s: %v", name, err))
 				}
 			} else if o.flagHints {
-				t.Unseen = append(t.Unseen, fmt.Sprintf("inbox of group %[1]s: pass --inbox %[1]s=URL", name))
+				t.Unseen = append(t.Unseen, fmt.Sprintf("inbox of group %s: pass --inbox %s=URL", name, shellquote.Word(name)))
 			}
 			t.Groups = append(t.Groups, g)
 		}

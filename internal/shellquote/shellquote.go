@@ -31,6 +31,14 @@ func Word(s string) string {
 	return "$'" + escaped.String() + "'"
 }
 
+// Operand is Word for a positional argument, which must come last: one that looks like a flag is put after "--".
+func Operand(s string) string {
+	if strings.HasPrefix(s, "-") {
+		return "-- " + Word(s)
+	}
+	return Word(s)
+}
+
 // Join quotes each word and joins them with spaces.
 func Join(words []string) string {
 	quoted := make([]string, len(words))
