@@ -25,9 +25,9 @@ func explain(d outbox.Dialect, err error, tables ...string) error {
 			continue
 		}
 		if slices.Contains([]string{ownTable, ownHorizon, ownMarks}, parts[len(parts)-1]) {
-			return fmt.Errorf("%w; create it with postrider schema apply --only inbox, or qualify its name if it is in another schema", err)
+			return fmt.Errorf("%w; qualify its name if it is in another schema, or, for a new consumer, create it with postrider schema apply --only inbox", err)
 		}
-		return fmt.Errorf("%w; create it, or configure the name of an existing table", err)
+		return fmt.Errorf("%w; configure the name of the existing table, or, for a new consumer, create it", err)
 	}
 	return sqlitebusy.Explain(err)
 }

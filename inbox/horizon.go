@@ -114,7 +114,7 @@ func (b *Inbox) refuseOld(ctx context.Context, tx outbox.Tx, r Record) error {
 		return nil
 	}
 	return fmt.Errorf("%w: %s is %s old, and group %s's rows of that age were pruned from %s; "+
-		"check in the database whether it was applied, or set Options.ApplyBeforeHorizon to apply such events", ErrBeforeHorizon, r.place(), age.Round(time.Minute), b.group, b.table.name)
+		"check in the database whether it was applied, or set Options.ApplyBeforeHorizon to apply such events, possibly for the second time", ErrBeforeHorizon, r.place(), age.Round(time.Minute), b.group, b.table.name)
 }
 
 // horizonGroup is whose horizon holds for this inbox.

@@ -62,18 +62,20 @@ type IncompleteError struct {
 
 // Error names the table, what it lacks and the statements that repair it.
 func (e *IncompleteError) Error() string {
-	return fmt.Sprintf("table %s lacks %s: run %s", e.Table, strings.Join(e.Missing, ", "), strings.Join(e.Fix, "; "))
+	return fmt.Sprintf("table %s lacks %s\nif a column was renamed, rename it back\n"+
+		"otherwise stop the table's users until the lost values are restored, or events may be repeated or altered\nto repair it: %s",
+		e.Table, strings.Join(e.Missing, ", "), strings.Join(e.Fix, "; "))
 }
 
 // lacks builds the error with the statement that grants what Apply needs, the missing right among it.
 func (c catalogue) lacks(right, grant, on, user string, err error) error {
-	grantee := user
+	grantee, first := user, "connect as a user who has it, or, to open every table of the database to this one, "
 	if c.dialect == outbox.Postgres {
-		grantee = c.dialect.QuoteIdent(user)
+		grantee, first = c.dialect.QuoteIdent(user), ""
 	}
 	return &PermissionError{
 		User: user, Right: right, On: on, Err: err,
-		Fix: fmt.Sprintf("ask an administrator to run: GRANT %s ON %s TO %s", grant, on, grantee),
+		Fix: first + fmt.Sprintf("ask an administrator to run: GRANT %s ON %s TO %s", grant, on, grantee),
 	}
 }
 

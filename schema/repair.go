@@ -3,25 +3,29 @@ package schema
 import (
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/postrider/postrider/outbox"
 )
 
 // incomplete builds the error with the statements that add the columns again as the files define them.
-// Where a row cannot get such a column afterwards, the way out is a new table beside the old one.
+// Where a row cannot get such a column afterwards there is no statement: any would leave writers without a table.
 func incomplete(d outbox.Dialect, steps []step, table string, missing []string) *IncompleteError {
 	e := &IncompleteError{Table: table, Missing: missing}
 	var indexes []string
 	for _, column := range missing {
 		definition := definitionOf(steps, table, column)
 		if !addable(d, definition) {
-			e.Fix = []string{fmt.Sprintf("ALTER TABLE %s RENAME TO %s_old", table, table),
-				"postrider schema apply, then copy the rows you need (column " + column + " cannot be added to existing rows)"}
+			e.Fix = []string{"restore column " + column + " from a backup, or save the rows, drop the table, " +
+				"run postrider schema apply and insert them again"}
 			return e
 		}
 		e.Fix = append(e.Fix, fmt.Sprintf("ALTER TABLE %s ADD COLUMN %s %s", table, column, definition))
 		indexes = append(indexes, indexesOf(steps, table, column)...)
+	}
+	if slices.Contains(missing, "status") && !slices.Contains(missing, "sent_at") { // its default would republish the history
+		e.Fix = append(e.Fix, fmt.Sprintf("UPDATE %s SET status = 'SENT' WHERE sent_at IS NOT NULL", table))
 	}
 	e.Fix = append(e.Fix, indexes...)
 	return e

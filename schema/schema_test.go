@@ -111,8 +111,9 @@ func TestIncomplete_EveryColumn(t *testing.T) {
 				if definition == "" || strings.Contains(definition, "--") || strings.Count(definition, "(") != strings.Count(definition, ")") {
 					t.Errorf("%s: %s.%s is %q", d, table.name, column, definition)
 				}
-				if text := incomplete(d, steps, table.name, []string{column}).Error(); !strings.Contains(text, "lacks "+column+": run ALTER TABLE "+table.name) {
-					t.Error(text)
+				fix := incomplete(d, steps, table.name, []string{column}).Fix[0]
+				if !strings.HasPrefix(fix, "ALTER TABLE "+table.name+" ADD COLUMN "+column) && !strings.HasPrefix(fix, "restore column "+column) {
+					t.Error(fix)
 				}
 			}
 		}
@@ -127,9 +128,7 @@ func TestIncomplete_EveryColumn(t *testing.T) {
 			t.Errorf("%s: %q", column, got)
 		}
 	}
-	want := "table outbox_events lacks created_at: run ALTER TABLE outbox_events RENAME TO outbox_events_old; postrider schema apply, " +
-		"then copy the rows you need (column created_at cannot be added to existing rows)"
-	if got := incomplete(outbox.SQLite, steps, "outbox_events", []string{"created_at"}).Error(); got != want {
+	if got := incomplete(outbox.SQLite, steps, "outbox_events", []string{"created_at"}).Error(); strings.Contains(got, "ALTER TABLE") {
 		t.Error(got)
 	}
 }

@@ -107,6 +107,16 @@ func (p *partition) begin(start, committed, end int64) {
 	}
 }
 
+// offsetLost adds the ways on from a lost offset. reused says that new records may get offsets that the group has read.
+func (c *Consumer) offsetLost(err error, resume int64, reused bool) error {
+	var first string
+	if reused {
+		first = "\nif events are identified by offset, first see docs/inbox.md, or new ones are dropped as duplicates"
+	}
+	return fmt.Errorf("read as group %s: %w%s\nto continue without the lost records, reset the group's offset in this partition to %d\n"+
+		"to also accept every later loss, set Options.OffsetLost to ContinueOnLoss", c.o.Group, err, first, resume)
+}
+
 // lostAt reports that a group's offset is not in the partition and returns the one to go on at.
 func (c *Consumer) lostAt(at topicPartition, offset int64, b bounds) (int64, error) {
 	err := fmt.Errorf("%s: offset %d no longer exists, oldest is %d: %d messages are gone", at, offset, b.start, b.start-offset)
@@ -118,8 +128,7 @@ func (c *Consumer) lostAt(at topicPartition, offset int64, b bounds) (int64, err
 			"partition", at.partition, "offset", offset, "oldest", b.start, "error", err)
 		return b.start, nil
 	}
-	err = fmt.Errorf("read as group %s: %w\nset Options.OffsetLost to ContinueOnLoss to continue from the "+
-		"oldest record, or reset the group's offset with Kafka's tools", c.o.Group, err)
+	err = c.offsetLost(err, b.start, offset > b.end)
 	c.fail(err)
 	return 0, err
 }

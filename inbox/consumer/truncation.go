@@ -26,8 +26,7 @@ func (c *Consumer) checkTruncation(topic string, number int32, err error) {
 		return
 	}
 	p.close()
-	c.fail(fmt.Errorf("read as group %s: %w\nset Options.OffsetLost to ContinueOnLoss, or reset the group's offset to %d",
-		c.o.Group, err, loss.ResetTo))
+	c.fail(c.offsetLost(err, loss.ResetTo, true))
 }
 
 // rewind makes the committed offset follow the reader back to an earlier one. Otherwise the partition's next owner

@@ -25,7 +25,7 @@ func inboxCommand(c *cli) *cobra.Command {
 		Use:     "inbox",
 		Short:   "Maintain a consumer's inbox table",
 		Long:    "Maintain a consumer's inbox table. Set database.url to the consumer's database.",
-		Example: "  postrider inbox prune --group inventory --older-than 30d --database-url postgres://app@localhost/inventory",
+		Example: "  postrider inbox prune --group inventory --older-than 30d --dry-run --database-url postgres://app@localhost/inventory",
 	}
 	cmd.AddCommand(inboxPruneCommand(c))
 	return cmd
@@ -48,7 +48,7 @@ func inboxPruneCommand(c *cli) *cobra.Command {
 			"The inbox then rejects records older than the cutoff, because it can no longer deduplicate them.\n" +
 			"With --topics, --older-than must be at least the topics' retention plus --replay.",
 		Example: "  postrider inbox prune --group inventory --older-than 30d --topics Order-events --replay 7d --dry-run -c postrider.yaml\n" +
-			"  postrider inbox prune --group inventory --older-than 30d --database-url sqlite:inventory.db --limit 100000",
+			"  postrider inbox prune --group inventory --older-than 30d --topics Order-events --limit 100000 -c postrider.yaml",
 		Args: args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error { return p.run(cmd.Context(), c) },
 	}
@@ -153,7 +153,7 @@ func pruneFailure(ctx context.Context, err error) error {
 // unusable says what a person does about the inbox's tables, if err does not yet.
 func unusable(err error) error {
 	e := &relay.SetupError{Kind: relay.SetupNotFound, Thing: "inbox", Reason: err.Error(), Err: err}
-	e.Reason, _, _ = strings.Cut(e.Reason, "; create it with") // the library's advice is for Go callers
+	e.Reason, _, _ = strings.Cut(e.Reason, "; qualify its name") // the library's advice is for Go callers
 	switch {
 	case strings.Contains(e.Reason, "denied"): // on every server
 		e.Kind, e.Fix = relay.SetupPermission, "grant this user SELECT, INSERT, UPDATE and DELETE on the inbox's tables"

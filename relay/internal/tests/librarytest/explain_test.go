@@ -43,7 +43,7 @@ func TestInbox_AMissingTableIsNamedWithTheNextStep(t *testing.T) {
 			require.ErrorContains(t, err, "inbox_", what)
 		}
 		other := inbox.New(b.dialect, "points", inbox.Options{Table: "seen"}).Check(t.Context(), b.DB)
-		require.ErrorContains(t, other, "create it, or configure the name of an existing table")
+		require.ErrorContains(t, other, "configure the name of the existing table")
 	})
 }
 

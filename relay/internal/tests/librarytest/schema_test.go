@@ -115,7 +115,8 @@ func TestApply_SaysHowLostColumnsComeBack(t *testing.T) {
 		var incomplete *schema.IncompleteError
 		require.ErrorAs(t, err, &incomplete)
 		require.Equal(t, []string{"next_retry_at", "last_error", "kafka_offset"}, incomplete.Missing)
-		require.ErrorContains(t, err, "table outbox_events lacks next_retry_at, last_error, kafka_offset: run ALTER TABLE outbox_events ADD COLUMN next_retry_at ")
+		require.ErrorContains(t, err, "table outbox_events lacks next_retry_at, last_error, kafka_offset\n")
+		require.ErrorContains(t, err, ": ALTER TABLE outbox_events ADD COLUMN next_retry_at ")
 		b.exec(t, incomplete.Fix...)
 		names, err := schema.Apply(t.Context(), b.DB, b.dialect)
 		require.NoError(t, err)
