@@ -206,7 +206,7 @@ func (p *poller) tooMany() bool {
 	over := p.gate.size() >= p.maxKeys
 	if over && !p.overLimit {
 		p.log.Error("too many keys are blocked by failed or dead events; new events are delayed",
-			"blocked_keys", p.maxKeys, "hint", "list them with postrider events list --status FAILED,DEAD, then retry or discard them; or set relay.retry.on_dead: skip")
+			"blocked_keys", p.maxKeys, "hint", "list them with postrider events list --status FAILED,DEAD, then fix the cause and retry them; relay.retry.on_dead: skip would give up the order of their keys")
 	}
 	p.overLimit = over
 	return over

@@ -324,7 +324,7 @@ func readDoubts(ctx context.Context, store Store, most int) ([]Doubt, error) {
 	if len(ds)-countClaims(ds) > most {
 		return nil, &SetupError{Kind: SetupConflict, Thing: "outbox",
 			Reason: fmt.Sprintf("more than %d events are FAILED or DEAD and block their keys", most),
-			Fix:    "retry or discard them (postrider events list --status DEAD)\nor set relay.retry.on_dead: skip"}
+			Fix:    "fix the cause and retry them (postrider events list --status DEAD)\nor give up the order of their keys with relay.retry.on_dead: skip"}
 	}
 	return ds, nil
 }

@@ -10,7 +10,7 @@ import (
 	"time"
 )
 
-const unmarkedHint = "remove the cause (a lock, constraint, trigger, policy or missing privilege), or delete the row"
+const unmarkedHint = "allow the update: look for a lock, constraint, trigger, policy or missing privilege"
 
 // firstToName returns the oldest few rows, preferring those known to be rejected on their own.
 func firstToName(rows []*unmarkedRow) []*unmarkedRow {

@@ -54,7 +54,7 @@ func openSQLite(ctx context.Context, raw string, mode FileMode) (*sql.DB, error)
 			return nil, missing
 		}
 		if mode == ExistingFile {
-			missing.Fix = "create it with: postrider schema apply"
+			missing.Fix = "check the path in database.url\nfor a new database, create it with: postrider schema apply"
 			return nil, missing
 		}
 	}

@@ -92,7 +92,7 @@ func (c *checker) claims() {
 	sentTime := t.SentAt != "" && (c.Origin("outbox.columns.sent_at").given() || t.RetryCount == "" && t.NextRetryAt == "")
 	if t.Status == "" && c.Relay.AfterSend == "mark" && !sentTime {
 		c.bad("relay.after_send", "cannot mark rows as sent without a status column or a sent time",
-			"set outbox.columns.status or outbox.columns.sent_at, or, only if no row in the table has been published yet, use after_send: delete")
+			"set outbox.columns.status or outbox.columns.sent_at, or, only if no row in the table has been published yet, use after_send: delete, which publishes and deletes every row")
 	}
 	switch {
 	case c.Relay.Claim != relay.ClaimRows:

@@ -23,11 +23,11 @@ func (c *checker) source() {
 	}
 	if c.LogOnly() && r.Source == "poll" {
 		c.bad("relay.after_send", "leave requires relay.source: tail, because polling cannot tell which rows were published",
-			"set relay.source: tail, or use after_send: mark or delete")
+			"set relay.source: tail, or use after_send: mark")
 	}
 	if c.LogOnly() && (r.Claim != relay.ClaimLanes || r.Delivery != ExactlyOnce) {
 		c.bad("relay.after_send", "leave requires relay.claim: lanes and relay.delivery: exactly-once, because the log position is committed in Kafka transactions",
-			"use those settings, or after_send: mark or delete")
+			"use those settings, or after_send: mark")
 	}
 	if r.Snapshot == "" {
 		return

@@ -15,6 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/internal/copytopic"
+	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -75,7 +76,7 @@ func (a *Act) refuse(no *refusals, l *Letter) {
 	case l.Group != "" || a.ToOrigin:
 	default:
 		no.add(name(l), "is a copy of an event that the relay marked DEAD",
-			"run postrider events retry "+l.EventID+" to send the original event\nor use --to-origin to write this copy to "+l.Topic+" and leave its row unchanged")
+			"run postrider events retry "+shellquote.Operand(l.EventID)+" to send the original event\nor use --to-origin to write this copy to "+l.Topic+" and leave its row unchanged")
 	}
 }
 
@@ -247,7 +248,7 @@ func (t *Topic) keepsAll(ctx context.Context, topic string) error {
 		for _, c := range of.Configs {
 			if c.Key == "cleanup.policy" && strings.Contains(c.MaybeValue(), "compact") {
 				return &relay.SetupError{Kind: relay.SetupConflict, Thing: "topic " + topic,
-					Reason: "is compacted, so the group might receive only the last event of each key", Fix: "set its cleanup.policy to delete"}
+					Reason: "is compacted, so the group might receive only the last event of each key", Fix: fixCompacted}
 			}
 		}
 	}

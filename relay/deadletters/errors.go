@@ -10,6 +10,9 @@ import (
 	"github.com/postrider/postrider/relay"
 )
 
+// fixCompacted is conditional because the topic may be an application's, whose old records are its current state.
+const fixCompacted = "if it holds only dead-letter or replayed records, set its cleanup.policy to delete, which expires those older than retention.ms"
+
 // explain puts a broker's answer into the words of a person's problem.
 func (t *Topic) explain(err error) error {
 	if relay.AsSetup(err) != nil {
@@ -47,8 +50,7 @@ func (t *Topic) explain(err error) error {
 		e.Kind, e.Reason = relay.SetupConflict, "another process started replaying or discarding its records"
 		e.Fix = "check what remains with postrider deadletters list, then try again"
 	case errors.Is(err, kerr.InvalidRecord):
-		e.Kind, e.Reason = relay.SetupConflict, "is compacted and rejects records without a key"
-		e.Fix = "set its cleanup.policy to delete"
+		e.Kind, e.Reason, e.Fix = relay.SetupConflict, "is compacted and rejects records without a key", fixCompacted
 	default:
 		return err
 	}

@@ -91,6 +91,10 @@ func (s *Sink) inspect(t *topicInfo, report func(id string, f Finding)) {
 	case t.replication == 1:
 		add(idReplication, "only one replica; losing its broker loses even acknowledged records",
 			"raise the replication factor to 3 with kafka-reassign-partitions.sh, or create the topic with --replication-factor 3")
+	case t.replication == 2 && (t.minISR == 1 || t.minISR == 2): // either value of min.insync.replicas has a cost
+		add(idReplication, fmt.Sprintf("min.insync.replicas is %d with 2 replicas: losing one broker %s", t.minISR,
+			[]string{"can lose acknowledged records", "stops all writes"}[t.minISR-1]),
+			"raise the replication factor to 3 with kafka-reassign-partitions.sh, and only then set min.insync.replicas to 2")
 	case t.minISR == 1:
 		add(idReplication, fmt.Sprintf("min.insync.replicas is 1 with %d replicas: an acknowledged record may exist on only one broker", t.replication),
 			"raise it to 2: "+alter("min.insync.replicas=2"))
@@ -99,7 +103,8 @@ func (s *Sink) inspect(t *topicInfo, report func(id string, f Finding)) {
 			"add a replica, or run: "+alter(fmt.Sprintf("min.insync.replicas=%d", t.minISR-1)))
 	}
 	if t.minISR > t.replication {
-		report(idReplication, Finding{Topic: t.name, Severe: true, Advice: s.fill(alter(fmt.Sprintf("min.insync.replicas=%d", max(1, t.replication-1))), t.name),
+		report(idReplication, Finding{Topic: t.name, Severe: true,
+			Advice:  "add replicas, or accept fewer copies of each record: " + s.fill(alter(fmt.Sprintf("min.insync.replicas=%d", max(1, t.replication-1))), t.name),
 			Problem: fmt.Sprintf("min.insync.replicas is %d with %d replicas: no record can be acknowledged", t.minISR, t.replication)})
 	}
 	if own := s.cfg.MaxRequestSize; own > t.maxBytes {

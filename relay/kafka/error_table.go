@@ -27,7 +27,7 @@ const (
 	hintProducer     = "the producer restarts automatically with a new producer id"
 	hintTopicACL     = "add the ACL: kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' --operation Write --operation Describe --topic '{topic}'"
 	hintCreating     = "the relay creates missing topics and retries; if this continues, check the cluster's controller"
-	hintCreate       = "create it: kafka-topics.sh --bootstrap-server {servers} --create --topic '{topic}' --partitions 12 --replication-factor {replicas}, or set relay.create_topics.partitions and .replication_factor; then run postrider events retry for any events that are already DEAD"
+	hintCreate       = "if the name is right, create it: kafka-topics.sh --bootstrap-server {servers} --create --topic '{topic}' --partitions 12 --replication-factor {replicas}, or set relay.create_topics.partitions and .replication_factor; then run postrider events retry for any events that are already DEAD"
 	hintLimit        = "raise the topic's max.message.bytes, or make the event smaller; then run postrider events retry"
 	hintTransactions = "add the ACL: kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' --operation Write --operation Describe --transactional-id '{topic}' --resource-pattern-type prefixed"
 	hintGroup        = "add the ACL: kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' --operation Read --group '{topic}'"

@@ -94,9 +94,12 @@ func (s *Sink) fill(hint, topic string) string {
 	if strings.Contains(hint, "{principal}") {
 		principal = s.cfg.Principal() // may decrypt a keystore
 	}
+	if principal == anonymous {
+		hint = "set credentials, or, for every unauthenticated client, " + hint
+	}
 	replicas := min(max(s.brokers.Load(), 1), 3)
 	return strings.NewReplacer("{replicas}", strconv.Itoa(int(replicas)), "{servers}", strings.Join(s.cfg.Seeds, ","), "{topic}", topic,
-		"{principal}", principal).Replace(hint)
+		"{principal}", strings.ReplaceAll(principal, "'", `'\''`)).Replace(hint)
 }
 
 // tooLargeFor tells the sizes that the broker's answer leaves out.

@@ -107,6 +107,16 @@ func TestSink_FailureOfATopic(t *testing.T) {
 	}
 }
 
+func TestSink_ACLHintIsSafeToPaste(t *testing.T) {
+	t.Parallel()
+	hint := func(more ...string) string {
+		return open(t, parsed(t, properties("a:1", more...)), Options{}).failure("orders", kerr.TopicAuthorizationFailed).Hint
+	}
+	require.Contains(t, hint(), "for every unauthenticated client")
+	require.Contains(t, hint("security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "PLAIN", "sasl.username", "o'neil", "sasl.password", "p"),
+		`--allow-principal 'User:o'\''neil' `)
+}
+
 func TestSink_FailureFillsItsHint(t *testing.T) {
 	t.Parallel()
 	s := open(t, parsed(t, properties("a:1", "security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "PLAIN", "sasl.username", "app", "sasl.password", "hidden")), Options{})

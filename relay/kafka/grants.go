@@ -51,7 +51,7 @@ func (g *Group) setup(err error) *relay.SetupError {
 		e.Reason, e.Fix = "another relay joined with the same id and replaced this one", "give each relay a unique id\nor run only one relay"
 	case errors.Is(err, kerr.InconsistentGroupProtocol):
 		e.Kind, e.Reason = relay.SetupConflict, "its members use an unknown assignment protocol; they are not relays, or run a different version"
-		e.Fix = "list them with postrider lanes reset --dry-run, then stop them\nor choose another outbox.name"
+		e.Fix = "list them: postrider lanes reset --dry-run\nif they are relays of this outbox, stop them; otherwise choose another outbox.name"
 	case errors.Is(err, kerr.GroupMaxSizeReached):
 		e.Kind, e.Reason, e.Fix = relay.SetupConflict, "has reached the brokers' member limit (group.max.size)", "run fewer relays\nor raise group.max.size"
 	case errors.Is(err, kerr.InvalidSessionTimeout):

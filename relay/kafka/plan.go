@@ -157,7 +157,7 @@ func (a *planner) choose(ctx context.Context, p *plan, r *relay.Record) (int32, 
 		if n < 0 || n >= partitions {
 			return 0, &relay.Failure{Class: relay.ClassPermanent, Code: CodePartitionOutOfRange,
 				Text: fmt.Sprintf("topic %s: partition %d does not exist, the topic has %d (0 to %d)", r.Topic, n, partitions, partitions-1),
-				Hint: "correct the route's partition, or add partitions; then run postrider events retry"}
+				Hint: "correct the route's partition, or add partitions, which moves the topic's keys and can reorder their events; then run postrider events retry"}
 		}
 		return n, a.closed(p, n)
 	case r.Key != nil:

@@ -158,7 +158,7 @@ func TestGroup_Requirements(t *testing.T) {
 			until(t, 20*time.Second, "a stranger is a member", func() bool { _, gen := c.GroupMetadata(); return gen > 0 })
 		}, kind: relay.SetupConflict,
 			want: "group shop.postrider: its members use an unknown assignment protocol; they are not relays, or run a different version; " +
-				"list them with postrider lanes reset --dry-run, then stop them; or choose another outbox.name"},
+				"list them: postrider lanes reset --dry-run; if they are relays of this outbox, stop them; otherwise choose another outbox.name"},
 		"session": {opts: []kfake.Opt{kfake.BrokerConfigs(map[string]string{"group.min.session.timeout.ms": "12000"})}, kind: relay.SetupUsage,
 			want: "relay.session_timeout: 10s is outside the range the brokers allow; choose a value between group.min.session.timeout.ms (6s by default) and group.max.session.timeout.ms"},
 	} {

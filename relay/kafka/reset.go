@@ -17,7 +17,7 @@ import (
 	"github.com/postrider/postrider/relay"
 )
 
-const hintReset = "stop all relays and run: postrider lanes reset --yes"
+const hintReset = "stop all relays and run: postrider lanes reset"
 
 // GroupState is what Kafka holds for the lanes of an outbox.
 type GroupState struct {
@@ -96,7 +96,7 @@ func (g *Group) awaitEmpty(ctx context.Context, limit time.Duration) error {
 		list := strings.Join(names, ", ")
 		if time.Since(began) >= limit {
 			return &relay.SetupError{Kind: relay.SetupConflict, Thing: "group " + g.topic, Reason: "has running members: " + list,
-				Fix: "stop them, then repeat the command"}
+				Fix: "if they relay this outbox, stop them, then repeat the command\notherwise give this outbox a unique outbox.name"}
 		}
 		if !logged {
 			g.log.Info("waiting for the group's members to leave or expire", "members", list, "at_most", limit.String())

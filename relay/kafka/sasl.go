@@ -141,5 +141,7 @@ func (c *Config) Principal() string {
 			return "User:" + certs[0].Leaf.Subject.String()
 		}
 	}
-	return "User:ANONYMOUS"
+	return anonymous
 }
+
+const anonymous = "User:ANONYMOUS"

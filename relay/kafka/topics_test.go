@@ -175,12 +175,13 @@ func TestSink_CheckTopics(t *testing.T) {
 	create("single", 1, nil)
 	create("weak", 3, map[string]*string{"min.insync.replicas": text("1")})
 	create("brittle", 3, map[string]*string{"min.insync.replicas": text("3")})
+	create("pair", 2, map[string]*string{"min.insync.replicas": text("1")})
 	create("impossible", 2, map[string]*string{"min.insync.replicas": text("3")})
 	create("small", 3, map[string]*string{"min.insync.replicas": text("2"), "max.message.bytes": text("1000")})
 	create("compacted", 3, map[string]*string{"min.insync.replicas": text("2"), "cleanup.policy": text("compact,delete")})
 	s := open(t, parsed(t, properties(seed, "max.request.size", "5000")), Options{})
 	got := map[string][]Finding{}
-	names := []string{"good", "single", "weak", "brittle", "impossible", "small", "compacted", "missing", "not legal", "good"}
+	names := []string{"good", "single", "weak", "brittle", "pair", "impossible", "small", "compacted", "missing", "not legal", "good"}
 	for _, f := range s.CheckTopics(t.Context(), names) {
 		got[f.Topic] = append(got[f.Topic], f)
 	}
@@ -189,6 +190,7 @@ func TestSink_CheckTopics(t *testing.T) {
 		"single":     "only one replica; losing its broker loses even acknowledged records",
 		"weak":       "min.insync.replicas is 1 with 3 replicas",
 		"brittle":    "min.insync.replicas is 3, equal to the replication factor: one broker outage stops all writes",
+		"pair":       "min.insync.replicas is 1 with 2 replicas",
 		"impossible": "min.insync.replicas is 3 with 2 replicas: no record can be acknowledged",
 		"small":      "max.message.bytes is 1000, below the client's max.request.size of 5000",
 		"compacted":  "compacted (cleanup.policy)",
@@ -200,6 +202,7 @@ func TestSink_CheckTopics(t *testing.T) {
 		require.Equal(t, name == "impossible" || name == "missing" || name == "not legal", got[name][0].Severe, name)
 	}
 	require.Equal(t, "raise it to 2: kafka-configs.sh --bootstrap-server "+seed+" --alter --entity-type topics --entity-name 'weak' --add-config min.insync.replicas=2", got["weak"][0].Advice)
+	require.NotContains(t, got["pair"][0].Advice, "kafka-configs.sh", "with two replicas, requiring both stops writes at every broker restart")
 
 	k.Close()
 	down := open(t, parsed(t, properties(seed, "request.timeout.ms", "1000")), Options{}).CheckTopics(t.Context(), []string{"good"})

@@ -198,7 +198,7 @@ func (l *layout) checkRights(ctx context.Context, db *sql.DB, s server) error {
 		case errReadOnlyTx:
 			return &relay.SetupError{Kind: relay.SetupUsage, Thing: "server", Reason: "is read-only: " + reason(err),
 				Err: err,
-				Fix: "point database.url at the primary\nor set transaction_read_only to OFF for this user"}
+				Fix: "point database.url at the primary\nif this is the primary, find out why transaction_read_only is ON"}
 		}
 		if err != nil {
 			return fmt.Errorf("check write access to %s: %w", l.table, err)

@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -62,6 +63,9 @@ func (l *layout) checkCharsets(ctx context.Context, db *sql.DB) {
 	}
 }
 
+// widerText has room for the converted values. These types are limited in bytes, and a non-strict ALTER truncates.
+var widerText = map[string]string{"tinytext": "text", "text": "mediumtext", "mediumtext": "longtext"}
+
 // convertColumn completes the warning with the statement to run, unless the user may not see its
 // definition. MODIFY drops every attribute that it does not repeat.
 func (l *layout) convertColumn(ctx context.Context, db *sql.DB, c column) string {
@@ -74,10 +78,11 @@ func (l *layout) convertColumn(ctx context.Context, db *sql.DB, c column) string
 	if attributes == nil {
 		return ""
 	}
+	head = col(c.name) + " " + cmp.Or(widerText[c.fullType], c.fullType)
 	if head += " CHARACTER SET utf8mb4"; !c.anyCase {
 		head += " COLLATE utf8mb4_bin"
 	}
-	return ", which rewrites the table: ALTER TABLE " + l.table + " MODIFY " + head + attributes[1]
+	return "; " + sqlstore.BlocksWriters + "ALTER TABLE " + l.table + " MODIFY " + head + attributes[1]
 }
 
 // CheckTimeZone returns a warning if the newest rows seem to be written in another time zone. previous is the

@@ -13,6 +13,7 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
+	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -97,7 +98,7 @@ func setup(err error, c *driver.Config) error {
 			host, _, _ := strings.Cut(rest, "'")
 			account += "@" + quote(host)
 		}
-		e.Fix = fmt.Sprintf("GRANT SELECT, UPDATE ON %s.* TO %s", ident(c.DBName), account)
+		e.Fix = fmt.Sprintf("check the database name in database.url\nor, for the outbox table: GRANT SELECT, UPDATE ON %s.%s TO %s", ident(c.DBName), unnamedTable, account)
 	case errUnknownDatabase:
 		e.Kind, e.Reason, e.Fix = relay.SetupNotFound, fmt.Sprintf("has no database %q", c.DBName), "correct the database name in database.url"
 	case errHostBlocked, errHostNotAllowed:
@@ -115,7 +116,7 @@ func setup(err error, c *driver.Config) error {
 	case 0:
 		switch {
 		case errors.Is(err, driver.ErrNoTLS):
-			e.Kind, e.Reason, e.Fix = relay.SetupUsage, "does not support TLS", "enable TLS on the server\nor set tls=preferred in database.url"
+			e.Kind, e.Reason, e.Fix = relay.SetupUsage, "does not support TLS", "enable TLS on the server\nor set tls=preferred in database.url if the network is trusted"
 		case errors.Is(err, driver.ErrCleartextPassword):
 			e.Kind, e.Reason = relay.SetupUsage, "requests the password of "+login+" in clear text, which requires verified TLS"
 			e.Fix = "set tls=true in database.url, and tls_ca if the server's CA is private"
@@ -132,6 +133,18 @@ func setup(err error, c *driver.Config) error {
 	return e
 }
 
+// unnamedTable is a syntax error, for advice given before the table is known.
+const unnamedTable = "<table>"
+
+// nameTable completes such advice if the table is in the URL's database.
+func nameTable(err error, table string, c *driver.Config) error {
+	parts, invalid := outbox.SplitTable(table)
+	if e := relay.AsSetup(err); e != nil && strings.Contains(e.Fix, unnamedTable) && invalid == nil && (len(parts) == 1 || parts[0] == c.DBName) {
+		e.Fix = strings.Replace(e.Fix, unnamedTable, ident(parts[len(parts)-1]), 1)
+	}
+	return err
+}
+
 // lockRefused explains the refusal of Percona XtraDB Cluster, whose locks hold on one node: enough for relays that all
 // use that one.
 func lockRefused(err error) error {
@@ -139,7 +152,7 @@ func lockRefused(err error) error {
 		return err
 	}
 	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "server", Reason: "does not allow the advisory locks that coordinate relays: " + reason(err), Err: err,
-		Fix: "SET GLOBAL pxc_strict_mode = MASTER on each node, and point database.url at a single node"}
+		Fix: "if all clients, including the relays, write to one node, run on each node: SET GLOBAL pxc_strict_mode = MASTER"}
 }
 
 func isTLS(err error) bool {

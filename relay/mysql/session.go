@@ -55,7 +55,8 @@ func probe(ctx context.Context, c *driver.Config) (server, error) {
 		return s, err
 	}
 	if binlog && format == "STATEMENT" {
-		return s, usage("server", "binlog_format is STATEMENT, which does not allow writes at READ COMMITTED", "SET GLOBAL binlog_format = 'ROW'")
+		return s, usage("server", "binlog_format is STATEMENT, which does not allow writes at READ COMMITTED",
+			"on the replicas first, or they stop, and then here: SET GLOBAL binlog_format = 'ROW'")
 	}
 	var isolation string
 	if err := db.QueryRowContext(ctx, "SELECT @@GLOBAL."+s.isolationVariable()).Scan(&isolation); err != nil {

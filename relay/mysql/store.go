@@ -105,7 +105,7 @@ func openWith(ctx context.Context, o relay.StoreOptions, look inspection) (*Stor
 				Reason: fmt.Sprintf("query timed out after %s, although the server is reachable", s.timeout),
 				Fix:    "wait for the blocking ALTER TABLE or LOCK TABLES to finish; find it with SHOW PROCESSLIST"}
 		}
-		return nil, setup(err, config)
+		return nil, nameTable(setup(err, config), o.Table.Name, config)
 	}
 	return s, nil
 }

@@ -70,6 +70,7 @@ type catalog struct {
 	charset     *pgtable.Charset
 	recovery    bool
 	readOnly    bool
+	readOnlyFix string
 }
 
 // check is a CHECK constraint over one column.
@@ -137,6 +138,9 @@ func readCatalog(ctx context.Context, conn *pgx.Conn, name string) (*catalog, er
 		parts, _ := outbox.SplitTable(name)
 		return nil, &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + quoted, Reason: pg.Message,
 			Fix: fmt.Sprintf("GRANT USAGE ON SCHEMA %s TO %s", quote(parts[0]), quote(conn.Config().User)), Err: err}
+	}
+	if c.readOnly {
+		c.readOnlyFix = readOnlyFix(ctx, conn, c.user)
 	}
 	if err != nil {
 		return nil, fmt.Errorf("look up table %s: %w", quoted, err)

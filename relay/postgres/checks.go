@@ -61,11 +61,30 @@ func (l *layout) checkServer() error {
 	case c.readOnly:
 		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "database.url",
 			Reason: fmt.Sprintf("transactions of user %q are read-only by default (default_transaction_read_only = on)", c.user),
-			Fix:    fmt.Sprintf("ALTER ROLE %s SET default_transaction_read_only = off", quote(c.user))}
+			Fix:    c.readOnlyFix}
 	case c.kind != "r" && c.kind != "p":
 		return l.usage("is not a table", "set outbox.table to the underlying table, not a view")
 	}
 	return nil
+}
+
+// readOnlyFix never overrides a setting of the database or the server, which may be fencing off a former primary.
+func readOnlyFix(ctx context.Context, conn *pgx.Conn, user string) string {
+	var source, database string
+	// An error leaves the cautious advice.
+	_ = conn.QueryRow(ctx, "SELECT source, current_database()::text FROM pg_settings WHERE name = 'default_transaction_read_only'").
+		Scan(&source, &database)
+	role := quote(user)
+	switch source {
+	case "user":
+	case "database user":
+		role += " IN DATABASE " + quote(database)
+	case "client":
+		return "remove that setting from database.url and PGOPTIONS"
+	default:
+		return "connect to the primary\nif this is the primary, find out why it was made read-only"
+	}
+	return "connect as a user who may write\nor, if only Postrider logs in as this user: ALTER ROLE " + role + " RESET default_transaction_read_only"
 }
 
 // types that a logical column may have. Those not named take anything that has a text form.
@@ -185,13 +204,14 @@ func (l *layout) checkIDs(ctx context.Context, conn *pgx.Conn, shared *sqlstore.
 // createIndex returns a statement to recommend. A partitioned table allows neither CONCURRENTLY nor a unique
 // index without its partition key.
 func (l *layout) createIndex(kind string, columns ...string) string {
-	if kind += " CONCURRENTLY"; l.catalog.kind == "p" {
-		kind = "INDEX"
+	command := "CREATE " + kind + " CONCURRENTLY"
+	if l.catalog.kind == "p" {
+		command = sqlstore.BlocksWriters + "CREATE INDEX"
 	}
 	for i := range columns {
 		columns[i] = quote(columns[i])
 	}
-	return fmt.Sprintf("CREATE %s ON %s (%s)", kind, l.table, strings.Join(columns, ", "))
+	return fmt.Sprintf("%s ON %s (%s)", command, l.table, strings.Join(columns, ", "))
 }
 
 // chooseScan decides between the cursor with gaps and the scan by index.

@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"github.com/postrider/postrider/relay/internal/sqlstore"
 )
 
 // now is SQLite's clock in milliseconds since 1970; it does not move within a statement.
@@ -175,7 +177,7 @@ func (l *layout) chooseScans(ctx context.Context, db *sql.DB) error {
 	}
 	if l.fresh == l.table && l.cols.Status != "" {
 		l.notices = append(l.notices, fmt.Sprintf(
-			"no index returns new rows in order, so each read scans extra rows: CREATE INDEX %s ON %s (%s) WHERE %s",
+			"no index returns new rows in order, so each read scans extra rows; "+sqlstore.BlocksWriters+"CREATE INDEX %s ON %s (%s) WHERE %s",
 			col(l.catalog.name+"_postrider_new"), l.table, col(l.cols.Status), l.status(l.states.New)))
 	}
 	return nil

@@ -217,7 +217,7 @@ func (s *Store) setup(err error) error {
 	}
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		e.Kind, e.Reason, e.Fix = relay.SetupNotFound, "does not exist", "start the service first\nor run postrider schema apply"
+		e.Kind, e.Reason, e.Fix = relay.SetupNotFound, "does not exist", "check the path in database.url\nfor a new database, start the service first, or run postrider schema apply"
 		if _, dirErr := os.Stat(filepath.Dir(s.loc.path)); errors.Is(dirErr, os.ErrNotExist) {
 			e.Reason, e.Fix = "its directory does not exist", "correct database.url"
 		}
@@ -229,7 +229,7 @@ func (s *Store) setup(err error) error {
 	case code == lib.SQLITE_NOTADB:
 		e.Kind, e.Reason, e.Fix = relay.SetupUsage, "is not a SQLite database", "correct database.url"
 	case code == lib.SQLITE_CORRUPT:
-		e.Kind, e.Reason, e.Fix = relay.SetupUsage, "is corrupt", "run PRAGMA integrity_check\nrestore the file from a backup"
+		e.Kind, e.Reason, e.Fix = relay.SetupUsage, "is corrupt", "stop its writers, copy the file and its write-ahead log, and run PRAGMA integrity_check on the copy\nrestoring a backup loses later writes, and repeats events sent since"
 	case code == lib.SQLITE_BUSY, code == lib.SQLITE_LOCKED:
 		e.Kind, e.Reason = relay.SetupConflict, "is locked by another process"
 		e.Fix = "wait for that process to finish its transaction\nor raise busy_timeout in database.url"

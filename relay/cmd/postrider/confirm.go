@@ -15,7 +15,7 @@ const (
 // confirm asks at a terminal; without one the answer must have been given as --yes.
 func (c *cli) confirm(ctx context.Context, what string) error {
 	if !isTerminal(c.in) {
-		return &usageError{thing: what, reason: "confirmation required, but stdin is not a terminal", next: "add --yes to confirm\nadd --dry-run to preview"}
+		return &usageError{thing: what, reason: "confirmation required, but stdin is not a terminal", next: "add --dry-run to preview\nadd --yes to confirm"}
 	}
 	fmt.Fprint(c.errOut, what+"? [y/N] ")
 	answer := make(chan string, 1)

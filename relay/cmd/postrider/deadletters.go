@@ -24,7 +24,7 @@ func deadLettersCommand(c *cli) *cobra.Command {
 		Short: "List, show, replay and discard dead-letter records",
 		Long: "Manage a consumer group's dead-letter topic: <group>.dead, unless --topic is set. A record is open\n" +
 			"until it is replayed or discarded. That state is stored in the topic, so no database is needed.",
-		Example: "  postrider deadletters list --group points\n  postrider deadletters replay --group points --class permanent --yes",
+		Example: "  postrider deadletters list --group points\n  postrider deadletters replay --group points --class permanent",
 	}
 	cmd.AddCommand(lettersListCommand(c), lettersShowCommand(c), lettersReplayCommand(c), lettersDiscardCommand(c))
 	return cmd

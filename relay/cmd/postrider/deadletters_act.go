@@ -32,7 +32,7 @@ func lettersReplayCommand(c *cli) *cobra.Command {
 			"transaction records who replayed them and when. To preserve order, a record is refused unless all\n" +
 			"earlier open records with its key are selected too (see --with-earlier).",
 		Example: "  postrider deadletters replay --group points 0198c0de-0000-7000-8000-000000000001\n" +
-			"  postrider deadletters replay --group points --class permanent --since 24h --yes",
+			"  postrider deadletters replay --group points --class permanent --since 24h",
 	})
 	cmd.Flags().BoolVar(&a.act.WithEarlier, "with-earlier", false, "include earlier open records with the same keys")
 	cmd.Flags().BoolVar(&a.act.ToOrigin, "to-origin", false, "publish the relay's own dead-letter records to their original topics")

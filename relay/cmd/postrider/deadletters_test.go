@@ -74,7 +74,7 @@ func TestDeadLetters_Walk(t *testing.T) {
 	require.Contains(t, errOut, "(event b): would be replayed before an earlier event with the same key")
 	code, _, errOut = d.do(t, "deadletters", "replay", "--group", "points", "--key", "ORD-1")
 	require.Equal(t, exitUsage, code)
-	require.Contains(t, errOut, "replay 2 records: confirmation required, but stdin is not a terminal\n  add --yes")
+	require.Contains(t, errOut, "replay 2 records: confirmation required, but stdin is not a terminal\n  add --dry-run to preview\n  add --yes")
 	code, out, _ = d.do(t, "deadletters", "replay", "--group", "points", "b", "--with-earlier", "--dry-run")
 	require.Zero(t, code)
 	require.Regexp(t, `(?m)^POSITION +EVENT ID .*\n.* a +OrderCreated +ORD-1 +permanent .*\n.* b +OrderCreated +ORD-1 .*\n2 records would be replayed to points.replay$`, out)

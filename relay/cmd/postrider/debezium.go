@@ -16,7 +16,7 @@ func connectConfigCommand(c *cli) *cobra.Command {
 		Short: "Print a Debezium connector for the outbox table",
 		Long: "Prints JSON for Kafka Connect's POST /connectors, without the database password, and lists on\n" +
 			"stderr how the connector differs from the relay. Connects to nothing.",
-		Example: "  postrider connect-config -c postrider.yaml > connector.json",
+		Example: "  postrider connect-config -c postrider.yaml > postrider-connector.json",
 		Args:    args(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
 			if _, err := c.outputFormat("json"); err != nil {

@@ -27,7 +27,7 @@ func eventsReplayCommand(c *cli) *cobra.Command {
 		Long: "Queue SENT events for the relays to publish again, in order within each key. They keep their event ids\n" +
 			"and gain the header postrider_replay. The command pauses while 10,000 events are waiting.",
 		Example: "  postrider events replay --type OrderCreated --since 2h --dry-run\n" +
-			"  postrider events replay --since 2h --rate 500/s --reason 'topic was recreated' --yes",
+			"  postrider events replay --since 2h --rate 500/s --reason 'topic was recreated'",
 		PreRunE: func(*cobra.Command, []string) (err error) {
 			if options.Wait <= 0 {
 				return &usageError{thing: "--wait", reason: "must be positive", next: "use a duration such as 5m"}

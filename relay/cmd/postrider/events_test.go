@@ -147,7 +147,7 @@ func TestEvents_DeadEventIsExplainedAndRepaired(t *testing.T) {
 
 	code, _, errOut = d.do(t, "events", "discard", "--status", "DEAD", "--reason", "a test")
 	require.Equal(t, exitUsage, code)
-	require.Contains(t, errOut, "discard 1 event: confirmation required, but stdin is not a terminal\n  add --yes")
+	require.Contains(t, errOut, "discard 1 event: confirmation required, but stdin is not a terminal\n  add --dry-run to preview\n  add --yes")
 	code, out, _ = d.do(t, "events", "discard", "--status", "DEAD", "--reason", "a test", "--dry-run")
 	require.Zero(t, code)
 	require.Contains(t, out, "1 would be discarded")
@@ -193,7 +193,7 @@ func TestEvents_DiscardWithoutLastErrorDeletes(t *testing.T) {
 	require.Contains(t, out, "1 would be deleted (the table has no last_error column to record a discard), 0 skipped")
 	code, _, errOut = d.do(t, mapped("events", "discard", "e-1", "--reason", "a test")...)
 	require.Equal(t, exitUsage, code)
-	require.Contains(t, errOut, "delete 1 event (the table has no last_error column to record a discard): confirmation required, but stdin is not a terminal\n  add --yes")
+	require.Contains(t, errOut, "delete 1 event (the table has no last_error column to record a discard): confirmation required, but stdin is not a terminal\n  add --dry-run to preview\n  add --yes")
 	require.Len(t, d.list(t), 2)
 	code, out, errOut = d.do(t, mapped("events", "discard", "e-1", "--reason", "a test", "--yes")...)
 	require.Zero(t, code, errOut)

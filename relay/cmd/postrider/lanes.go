@@ -20,7 +20,7 @@ func lanesCommand(c *cli) *cobra.Command {
 		Long: "Make the control topic and the consumer group of outbox.name match this configuration: its database, its\n" +
 			"table and relay.lanes. Events that are in Kafka but not yet marked are marked first, so they are not sent again.\n" +
 			"All relays must be stopped. If the command is interrupted, run it again.",
-		Example: "  postrider lanes reset -c postrider.yaml --dry-run\n  postrider lanes reset -c postrider.yaml --set relay.lanes=32 --yes",
+		Example: "  postrider lanes reset -c postrider.yaml --dry-run\n  postrider lanes reset -c postrider.yaml --set relay.lanes=32",
 		Args:    args(cobra.NoArgs),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return c.resetLanes(cmd.Context(), yes, dryRun) },
 	}
@@ -39,20 +39,36 @@ func (c *cli) resetLanes(ctx context.Context, yes, dryRun bool) error {
 	if err != nil {
 		return err
 	}
+	reset := func(dryRun bool) (ops.LanesReset, error) {
+		res, err := ops.ResetLanes(ctx, cfg, func(cfg *config.Config) (ops.LaneStore, error) {
+			store, err := app.OpenStore(ctx, cfg)
+			if err != nil {
+				return nil, err
+			}
+			return store.(ops.LaneStore), nil
+		}, c.logger(cfg), dryRun)
+		if err != nil {
+			return res, because(ctx, err)
+		}
+		if dryRun && res.PreviousTable != "" && res.PreviousTable != res.Table {
+			c.talk("warning: outbox.name is bound to %s; if that is another outbox, a reset locks out its relays and discards their progress",
+				printable(res.PreviousTable))
+		}
+		return res, nil
+	}
 	if !yes && !dryRun {
+		if isTerminal(c.in) {
+			if _, err := reset(true); err != nil {
+				return err
+			}
+		}
 		if err := c.confirm(ctx, fmt.Sprintf("bind outbox %s to this database with %s", cfg.Outbox.Name, number(cfg.Relay.Lanes, "lane"))); err != nil {
 			return err
 		}
 	}
-	res, err := ops.ResetLanes(ctx, cfg, func(cfg *config.Config) (ops.LaneStore, error) {
-		store, err := app.OpenStore(ctx, cfg)
-		if err != nil {
-			return nil, err
-		}
-		return store.(ops.LaneStore), nil
-	}, c.logger(cfg), dryRun)
+	res, err := reset(dryRun)
 	if err != nil {
-		return because(ctx, err)
+		return err
 	}
 	if res.Unreadable > 0 {
 		c.talk("warning: some progress is unreadable; if a relay wrote it, the unmarked events that it listed will be sent again")

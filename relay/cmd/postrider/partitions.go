@@ -90,7 +90,7 @@ func partitionsDrop(c *cli) *cobra.Command {
 		Short: "Drop the partitions whose events have all expired",
 		Long: "Do the work of partitions create, then drop each closed partition in which every event is settled and\n" +
 			"has outlived retention.sent or retention.dead. It is safe to interrupt, and to run beside relays.",
-		Example: "  postrider partitions drop --dry-run\n  postrider partitions drop --set retention.sent=7d --yes",
+		Example: "  postrider partitions drop --set retention.sent=7d --dry-run\n  postrider partitions drop --set retention.sent=7d",
 		Args:    args(cobra.NoArgs),
 	}
 	dryRun := cmd.Flags().Bool("dry-run", false, dryRunUsage)

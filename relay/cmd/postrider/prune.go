@@ -19,7 +19,7 @@ func pruneCommand(c *cli) *cobra.Command {
 		Short: "Remove rows that have outlived their retention",
 		Long: "Apply retention.sent and retention.dead to the whole table now. Pending events and dead events that\n" +
 			"block a key are never removed. It is safe to interrupt, and to run beside relays.",
-		Example: "  postrider prune --dry-run\n  postrider prune --set retention.sent=7d --yes",
+		Example: "  postrider prune --set retention.sent=7d --dry-run\n  postrider prune --set retention.sent=7d",
 		Args:    args(cobra.NoArgs),
 	}
 	dryRun := cmd.Flags().Bool("dry-run", false, dryRunUsage)

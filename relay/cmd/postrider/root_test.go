@@ -24,6 +24,7 @@ func TestCommands(t *testing.T) {
 		require.NotEqual(t, ".", cmd.Short[len(cmd.Short)-1:], name)
 		require.Contains(t, cmd.Example, "postrider", name)
 		require.True(t, strings.HasPrefix(cmd.Example, "  "), name)
+		require.NotRegexp(t, `--yes|--force`, cmd.Example, "a pasted example of %s must not skip the confirmation", name)
 		if cmd.Name() != "help" {
 			require.True(t, cmd.Runnable(), name)
 			require.True(t, cmd.Args != nil || strings.Contains(cmd.Use, "…"), "%s checks its arguments with args(), or takes any number", name)

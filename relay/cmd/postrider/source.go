@@ -94,7 +94,7 @@ func sourceResetCommand(c *cli) *cobra.Command {
 			"Without one, unpublished events are skipped. Parked events are kept.\n" +
 			"relay.snapshot decides only before the first start, or if it is initial and the position is not lost.\n" +
 			"All relays must be stopped. If the command is interrupted, run it again.",
-		Example: "  postrider source reset -c postrider.yaml --dry-run\n  postrider source reset -c postrider.yaml --snapshot --yes",
+		Example: "  postrider source reset -c postrider.yaml --dry-run\n  postrider source reset -c postrider.yaml --snapshot",
 		Args:    args(cobra.NoArgs),
 	}
 	var o ops.ResetOptions
@@ -155,7 +155,7 @@ func sourceDropCommand(c *cli) *cobra.Command {
 		Long: "Mark the published rows as sent, so that a polling relay sends only the others, then drop the replication\n" +
 			"slot and the position. It refuses if events would be stranded or republished. All relays must be stopped.\n" +
 			"If the command is interrupted, run it again.",
-		Example: "  postrider source drop -c postrider.yaml --dry-run\n  postrider source drop -c postrider.yaml --yes",
+		Example: "  postrider source drop -c postrider.yaml --dry-run\n  postrider source drop -c postrider.yaml",
 		Args:    args(cobra.NoArgs),
 	}
 	var o ops.DropOptions

@@ -16,7 +16,7 @@ func sourceResumeCommand(c *cli) *cobra.Command {
 		Long: "Accept that the log may lack the events that the relay's error describes, and let the relays continue from\n" +
 			"their position. Nothing in the log is skipped or repeated. To publish a missed event, insert its row again.\n" +
 			"All relays must be stopped.",
-		Example: "  postrider source resume -c postrider.yaml --dry-run\n  postrider source resume -c postrider.yaml --yes",
+		Example: "  postrider source resume -c postrider.yaml --dry-run\n  postrider source resume -c postrider.yaml",
 		Args:    args(cobra.NoArgs),
 	}
 	var o ops.ResumeOptions

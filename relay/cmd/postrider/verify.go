@@ -210,7 +210,7 @@ func indexAdvice(ctx context.Context, err error, table, columns string) error {
 	}
 	err = tooSlow(err)
 	if slow := relay.AsSetup(err); slow != nil && columns != "" {
-		slow.Fix = fmt.Sprintf("check for locks on the table\non a large table, create an index on %s (%s)", table, columns)
+		slow.Fix = fmt.Sprintf("check for locks on the table\non a large table, create an index on %s (%s), with CONCURRENTLY on PostgreSQL", table, columns)
 	}
 	return err
 }

@@ -62,7 +62,7 @@ func parse(data []byte) (*keyset.Handle, error) {
 	data = bytes.TrimPrefix(data, []byte("\ufeff"))
 	handle, err := insecurecleartextkeyset.Read(keyset.NewJSONReader(bytes.NewReader(data)))
 	if err != nil { // not wrapped, because it could quote key material
-		return nil, errors.New("not a cleartext Tink JSON keyset with an enabled primary key; create one with postrider keys create")
+		return nil, errors.New("not a cleartext Tink JSON keyset with an enabled primary key; restore it, or, for a first key, run postrider keys create")
 	}
 	return handle, nil
 }

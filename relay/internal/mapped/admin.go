@@ -78,7 +78,7 @@ func (s *Store) SQL() *sqlstore.Admin {
 		Dialect: sqlstore.Dialect{
 			Name: s.Table, Table: table, Row: s.rowID(), Key: sqlstore.KeyExpr(&s.m.Columns, s.col), Now: s.now(),
 			Due:   fmt.Sprintf("coalesce(%s, 0) <= %s", s.micros(s.m.Columns.NextRetryAt), s.now()),
-			Param: db.Param, Quote: s.quote, Text: s.text, Micros: s.micros, Clock: s.clock,
+			Param: db.Param, Quote: s.quote, Text: s.text, Micros: s.micros, Clock: s.clock, ExtraSet: s.completeDelay,
 		},
 		Indexes: sqlstore.Indexes{NewSource: table, RareSource: table},
 		Columns: s.m.Columns, States: relay.States{Sent: s.statusValue(s.states.Sent)}, SkipDead: s.options.OnDead == relay.OnDeadSkip,

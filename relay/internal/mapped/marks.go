@@ -35,6 +35,16 @@ func (s *Store) complete(sets assignments) assignments {
 	return all
 }
 
+// completeDelay is complete for the text of an assignment to next_retry_at.
+func (s *Store) completeDelay(set string) string {
+	sets := s.complete(nil)
+	delete(sets, s.m.Columns.NextRetryAt)
+	for _, column := range slices.Sorted(maps.Keys(sets)) {
+		set += ", " + s.quote(column) + " = " + sets[column]
+	}
+	return set
+}
+
 // update returns the statement that changes those of rows that meet a condition.
 func (s *Store) update(rows []relay.RowID, sets assignments, condition string) string {
 	sets = s.complete(sets)

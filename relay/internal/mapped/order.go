@@ -107,8 +107,8 @@ func (s *Store) adviseIndex() {
 		return
 	}
 	parts := companionParts(s.Table)
-	s.warn("no index finds its unsent rows, so polling scans the table and slows down as it grows; consider: CREATE INDEX %s ON %s (%s)",
-		s.pick("CONCURRENTLY", "postrider_unsent", s.quote(parts[len(parts)-1]+"_unsent")), s.Table,
+	s.warn("no index finds its unsent rows, so polling scans the table and slows down as it grows; consider: %sCREATE INDEX %s ON %s (%s)",
+		s.pick("", "", sqlstore.BlocksWriters), s.pick("CONCURRENTLY", "postrider_unsent", s.quote(parts[len(parts)-1]+"_unsent")), s.Table,
 		join(append([]string{marker}, s.orderColumns()...), ", ", func(column string) string {
 			if s.Engine == outbox.MySQL && strings.HasSuffix(s.column(column).Type, "text") {
 				return s.quote(column) + "(40)"

@@ -126,7 +126,7 @@ func (s *Store) startPass(ctx context.Context, busy int) error {
 	var waiting []relay.RowID
 	err := s.db.Read(ctx, s.listing(limit), func(values [][]byte) error {
 		if values[0] == nil {
-			return errors.New("an unsent row has an id that is NULL or of an unusable type; correct it or delete the row")
+			return errors.New("an unsent row has an id that is NULL or of an unusable type; give the row a valid id")
 		}
 		e := entry{row: relay.RowID(values[0]), tag: relay.HashEvent(string(values[1]))}
 		if was := known[e.row]; was != nil && was.tag == e.tag {

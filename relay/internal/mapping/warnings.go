@@ -32,7 +32,7 @@ func NumericIDWarning(t relay.Table, column string) []string {
 		return nil
 	}
 	return []string{fmt.Sprintf("event ids are the numbers in column %q, so a consumer of several outboxes may discard events as duplicates; "+
-		"set outbox.event_id_prefix to a name that no other outbox uses", column)}
+		"set outbox.event_id_prefix to a name that no other outbox uses (events that are sent again then have new ids)", column)}
 }
 
 // AssignedIDWarning is for rows ordered by an id that the database does not generate one at a time.

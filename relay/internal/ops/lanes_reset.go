@@ -124,7 +124,7 @@ func missingMarks(ctx context.Context, store LaneStore, sent []relay.SentRow) ([
 func mark(ctx context.Context, store LaneStore, marks []relay.Outcome, sent []relay.SentRow) error {
 	const perStatement = 2000
 	refused := &relay.SetupError{Kind: relay.SetupConflict, Thing: "lanes not reset",
-		Fix: "remove the lock, constraint, trigger or policy that prevents the update, then repeat the command"}
+		Fix: "wait for the lock, or correct the constraint, trigger or policy to allow the update, then repeat the command"}
 	for part := range slices.Chunk(marks, perStatement) {
 		if _, err := store.Settle(ctx, part); err != nil {
 			refused.Reason, refused.Err = "events that are in Kafka cannot be marked as sent: "+err.Error(), err

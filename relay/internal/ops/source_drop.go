@@ -51,7 +51,7 @@ func DropSource(ctx context.Context, cfg *config.Config, o DropOptions) (SourceD
 		return res, err
 	}
 	if o.Delete && res.Previous.State == PositionNone {
-		return res, s.conflict("has no log position, so published rows cannot be told from the others", "delete them with SQL, or omit --delete-published")
+		return res, s.conflict("has no log position, so published rows cannot be told from the others", "omit --delete-published")
 	}
 	if !o.Force && res.Previous.State != PositionNone {
 		if err := s.planDrop(ctx, store, o.Delete, &res); err != nil {
@@ -130,7 +130,8 @@ func (s *logSource) planDrop(ctx context.Context, store parked.Store, deletes bo
 		res.Published, res.Rows = "mark", published
 	case published > 0:
 		return s.conflict(fmt.Sprintf("the table has no status column, so polling would republish its published rows: %d", published),
-			"add --delete-published to delete them"+orForce)
+			"to keep them, add a nullable time column and map it as outbox.columns.sent_at, then repeat the command\n"+
+				"to delete them permanently, with any rows that were skipped, add --delete-published"+orForce)
 	}
 	return nil
 }

@@ -50,7 +50,7 @@ func (s *logSource) prune(ctx context.Context, dryRun, background bool) (rows in
 		}
 		return 0, &relay.SetupError{Kind: relay.SetupUsage, Thing: "table " + s.cfg.Outbox.Table,
 			Reason: "has no time column to apply retention.sent to, so only parked events are pruned",
-			Fix:    "set outbox.columns.created_at to a timestamp column\nor delete each row in the transaction that inserts it"}
+			Fix:    "set outbox.columns.created_at to a timestamp column\nor remove retention.sent"}
 	}
 	if err := table.CheckCascade(ctx); err != nil {
 		return 0, err

@@ -125,7 +125,7 @@ func (s *logSource) fence(ctx context.Context, store parked.Store) error {
 	fenced := errors.New("fenced") // stops Reset before it changes the lanes
 	err = group.Reset(ctx, false, func(state kafka.GroupState) error {
 		if seq == 0 && state.Table != "" && state.Table != table { // a marking relay may have left published rows unmarked
-			return s.conflict("is not in log-only mode; it belongs to "+state.Table, "to change that, first run: postrider lanes reset")
+			return s.conflict("is not in log-only mode; it belongs to "+state.Table, "if that is this outbox, first run: postrider lanes reset\notherwise give this outbox a unique outbox.name")
 		}
 		return fenced
 	})

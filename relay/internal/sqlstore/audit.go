@@ -100,7 +100,7 @@ func (l AuditLog) explain(err error, privileges string) error {
 	case is("42P01", "(42S02)", "no such table"):
 		e.Kind, e.Reason, e.Fix = relay.SetupNotFound, "does not exist", "create it: postrider schema apply --only audit"
 	case is("42703", "(42S22)", "no column named"):
-		e.Kind, e.Reason, e.Fix = relay.SetupConflict, "is not Postrider's audit table", "rename it, then run: postrider schema apply --only audit"
+		e.Kind, e.Reason, e.Fix = relay.SetupConflict, "is not Postrider's audit table", "if no other program uses it, rename it, then run: postrider schema apply --only audit"
 	case l.a.SQLState(err) == "42501":
 		e.Kind, e.Reason, e.Fix = relay.SetupPermission, "permission denied", "grant "+privileges+" on it to this user"
 	default:

@@ -12,7 +12,7 @@ import (
 // batchRows bounds the rows that one transaction changes.
 const batchRows = 1_000
 
-var errNoStatus = errors.New("the table has no status column: delete a row to discard it, or restart the relay to retry it")
+var errNoStatus = errors.New("the table has no status column: restart the relay to retry events; deleting a row loses its event for good")
 
 // Retry implements relay.Admin.
 func (a *Admin) Retry(ctx context.Context, f relay.Filter, dryRun bool) (done, skipped int64, err error) {
@@ -50,6 +50,15 @@ func (a *Admin) Discard(ctx context.Context, f relay.Filter, reason string, dryR
 		set += ", " + a.Quote(a.Columns.NextRetryAt) + " = " + a.Never
 	}
 	return a.change(ctx, f, states, a.execute(a.update(a.States.Dead, set)), dryRun)
+}
+
+// MakeDue returns the statement, for an operator to run later, that ends the delay of those rows that are then still waiting.
+func (a *Admin) MakeDue(ids []string) string {
+	set := a.Quote(a.Columns.NextRetryAt) + " = " + a.Clock(a.Columns.NextRetryAt)
+	if a.ExtraSet != nil {
+		set = a.ExtraSet(set)
+	}
+	return fmt.Sprintf("UPDATE %s AS t SET %s WHERE %s AND %s", a.Name, set, a.RowIn(ids), a.is(relay.StateNew, relay.StateFailed))
 }
 
 func (a *Admin) update(status, set string) string {

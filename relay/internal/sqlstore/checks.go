@@ -68,8 +68,8 @@ func (c *Checks) Mode(notices *[]string) error {
 		return tableUsage(c.Table, fmt.Sprintf("has no status column mapped, so rows that column %q records as sent would be published again", column), fix)
 	case !c.deletes():
 		return tableUsage(c.Table, "has no status column to distinguish sent rows from new ones",
-			"if no row has been published yet, set relay.after_send: delete, which publishes and deletes every row\n"+
-				"otherwise set outbox.columns.status or outbox.columns.sent_at")
+			"set outbox.columns.status or outbox.columns.sent_at\n"+
+				"or, if no row has been published yet, set relay.after_send: delete, which publishes and deletes every row")
 	case c.Options.Claim == relay.ClaimRows:
 		return tableUsage(c.Table, "has no status column to write a claim to", "set relay.claim: lanes")
 	}

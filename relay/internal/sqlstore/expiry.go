@@ -77,7 +77,7 @@ func (a *Admin) checkRetention(r Retention) error {
 		return tableUsage(a.Name, "has no status column, so it keeps no settled rows to prune", "remove retention.sent and retention.dead")
 	case r.Sent > 0 && c.SentAt+c.UpdatedAt+c.CreatedAt == "":
 		return tableUsage(a.Name, "has no time column to apply retention.sent to",
-			"set outbox.columns.sent_at, updated_at or created_at, or use relay.after_send: delete instead")
+			"set outbox.columns.sent_at, updated_at or created_at, or remove retention.sent")
 	case r.Dead > 0 && c.UpdatedAt+c.CreatedAt == "":
 		return tableUsage(a.Name, "has no time column to apply retention.dead to", "set outbox.columns.updated_at or created_at, or remove retention.dead")
 	case r.Dead > 0 && slices.Contains([]string{s.New, s.Sending, s.Sent, s.Failed}, s.Dead):

@@ -8,6 +8,9 @@ import (
 	"github.com/postrider/postrider/relay"
 )
 
+// BlocksWriters precedes a recommended statement that holds up the services' transactions until it ends.
+const BlocksWriters = "when writers can wait for it to finish, run: "
+
 // FilterAdvice says how to keep a filter from scanning the table, or returns "" if it needs no further index.
 func (a *Admin) FilterAdvice(f relay.Filter) string {
 	if a.Mapped != nil {
@@ -47,6 +50,9 @@ func (a *Admin) FilterAdvice(f relay.Filter) string {
 	}
 	if a.Engine == "postgres" {
 		return fmt.Sprintf("%sCREATE INDEX CONCURRENTLY ON %s ((%s), %s)", prefix, a.Name, strings.ReplaceAll(expr, `t."`, `"`), a.Quote(c.ID))
+	}
+	if a.Engine == "sqlite" {
+		prefix = strings.TrimSuffix(prefix, ": ") + "; " + BlocksWriters
 	}
 	return fmt.Sprintf("%sCREATE INDEX postrider_%s_idx ON %s (%s)", prefix, name, a.Name, expr)
 }

@@ -25,7 +25,7 @@ func (l *log) check(ctx context.Context, durable bool) error {
 		return errDemoted
 	}
 	settings, err := l.variables(ctx, `SHOW GLOBAL VARIABLES WHERE Variable_name IN
-('log_bin', 'binlog_format', 'binlog_row_image', 'binlog_row_metadata', 'gtid_mode')`)
+('log_bin', 'binlog_format', 'binlog_row_image', 'binlog_row_metadata', 'gtid_mode', 'enforce_gtid_consistency')`)
 	if err != nil {
 		return err
 	}
@@ -41,7 +41,7 @@ func (l *log) check(ctx context.Context, durable bool) error {
 		return err
 	} else if missing != "" {
 		kind = relay.SetupPermission
-		p.add("user "+l.table.Account+" lacks "+missing, "GRANT "+missing+" ON *.* TO "+l.table.Account+";")
+		p.add("user "+l.table.Account+" lacks "+missing+" (the binlog holds the changes of every database)", "GRANT "+missing+" ON *.* TO "+l.table.Account+";")
 	}
 	if len(p.reasons) == 0 {
 		return nil
@@ -61,14 +61,26 @@ func (l *log) checkSettings(p *problems, settings map[string]string) {
 	}
 	for _, s := range [][2]string{{"binlog_format", "ROW"}, {"binlog_row_image", "FULL"}, {"binlog_row_metadata", "FULL"}} {
 		if name, want := s[0], s[1]; !strings.HasPrefix(settings[name], want) { // MariaDB's FULL_NODUP logs inserts in full
-			p.add(fmt.Sprintf("%s is %s, but must be %s", name, settings[name], want), set(name, want))
+			reason := fmt.Sprintf("%s is %s, but must be %s", name, settings[name], want)
+			if settings[name] == "STATEMENT" {
+				reason += " (change the replicas first, or they stop)"
+			}
+			p.add(reason, set(name, want))
 		}
 	}
 	if mode := settings["gtid_mode"]; !l.table.MariaDB && mode != "ON" {
-		fixes := []string{set("enforce_gtid_consistency", "ON")}
+		var fixes []string
+		if settings["enforce_gtid_consistency"] == "OFF" {
+			fixes = append(fixes, set("enforce_gtid_consistency", "WARN")+" -- continue only if normal use logs no warnings: ON rejects those statements")
+		}
+		fixes = append(fixes, set("enforce_gtid_consistency", "ON"))
 		steps := []string{"OFF_PERMISSIVE", "ON_PERMISSIVE", "ON"} // the server moves one step at a time
 		for _, step := range steps[slices.Index(steps, mode)+1:] {
-			fixes = append(fixes, set("gtid_mode", step))
+			fix := set("gtid_mode", step)
+			if step == "ON_PERMISSIVE" {
+				fix += " -- continue only once the replicas have applied all earlier transactions"
+			}
+			fixes = append(fixes, fix)
 		}
 		p.add("gtid_mode is "+mode+", but must be ON (with replicas, complete each step on every server before the next)", fixes...)
 	}
@@ -100,7 +112,7 @@ func (l *log) checkAccess(ctx context.Context, p *problems) (string, error) {
 		return "", err
 	case !included:
 		p.add(fmt.Sprintf("database %q is excluded by binlog_do_db or binlog_ignore_db", l.table.Schema),
-			"remove the filter from the option file, and restart the server")
+			"change the filter in the option file to include it, and restart the server; replicas then receive its changes too")
 	}
 	switch d, err := l.dumpAt(ctx, end, watchTimeout); {
 	case denied(err):

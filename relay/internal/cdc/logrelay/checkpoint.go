@@ -45,7 +45,8 @@ func ParseCheckpoint(stored []byte) (*Checkpoint, error) {
 	}
 	if !valid {
 		return nil, &relay.SetupError{Kind: relay.SetupConflict, Thing: "log position", Reason: "the checkpoint in the control topic is corrupt",
-			Fix: "stop all relays, delete the control topic, then see what a reset would miss or duplicate: postrider source reset --dry-run", Err: err}
+			Fix: "stop all relays and delete the control topic; parked events that were sent but not yet marked will be sent again\n" +
+				"then see what a reset would miss or duplicate: postrider source reset --dry-run", Err: err}
 	}
 	return &c, nil
 }

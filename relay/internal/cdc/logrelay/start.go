@@ -12,7 +12,7 @@ import (
 
 var errSnapshotUnset = &relay.SetupError{Kind: relay.SetupUsage, Thing: "relay.snapshot",
 	Reason: "is not set, and the outbox table already has rows",
-	Fix:    "set relay.snapshot: initial to publish them first\nor set relay.snapshot: never to publish only new events"}
+	Fix:    "to publish them, even if they were published before, set relay.snapshot: initial\nto never publish them, set relay.snapshot: never"}
 
 // Reset restarts the log at its current end, for the next leader to adopt. No relay may be running. stored may be nil.
 func Reset(ctx context.Context, log cdc.Log, parked Parked, stored *Checkpoint, snapshot bool) (cdc.Position, error) {

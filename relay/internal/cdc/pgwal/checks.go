@@ -56,13 +56,13 @@ func (s *state) checkServer() error {
 			"ALTER SYSTEM SET wal_level = logical"))
 	}
 	if !s.canReplicate {
-		errs = append(errs, setupError(relay.SetupPermission, "user "+s.user+" lacks the REPLICATION attribute",
+		errs = append(errs, setupError(relay.SetupPermission, "user "+s.user+" lacks the REPLICATION attribute (it allows reading every table's changes)",
 			"ALTER ROLE "+s.user+" REPLICATION"))
 	}
 	if s.anyStandby {
 		errs = append(errs, setupError(relay.SetupUsage,
 			"synchronous_standby_names contains *, so the relay would count as a standby and commits could wait for it",
-			"ALTER SYSTEM SET synchronous_standby_names = 'names_of_your_standbys'\nSELECT pg_reload_conf()"))
+			"replace * with the standbys' exact names, since commits hang while none matches; to list them: SELECT application_name, sync_state FROM pg_stat_replication"))
 	}
 	return combine(errs...)
 }
@@ -71,7 +71,8 @@ func (s *state) checkServer() error {
 func (s *state) checkComplete() error {
 	switch {
 	case s.unlogged != "":
-		return setupError(relay.SetupUsage, "table "+s.unlogged+" is unlogged, so its rows are not in the WAL", "ALTER TABLE "+s.unlogged+" SET LOGGED")
+		return setupError(relay.SetupUsage, "table "+s.unlogged+" is unlogged, so its rows are not in the WAL (changing that rewrites it and blocks writers)",
+			"ALTER TABLE "+s.unlogged+" SET LOGGED")
 	case s.unpublished != "":
 		return setupError(relay.SetupUsage, "table "+s.unpublished+" is an inheritance child or foreign partition, whose rows are not published",
 			"use declarative partitioning with local partitions\nor set relay.source: poll")
@@ -135,7 +136,9 @@ func (l *walLog) preparePublication(ctx context.Context, t *pgtable.Table, s *st
 	case !s.publicationExists:
 	case !s.publicationUsable:
 		return combine(s.checkServer(), setupError(relay.SetupUsage,
-			fmt.Sprintf("publication %s must list table %s and publish all of its inserts", l.name, t.Name), "DROP PUBLICATION "+l.name+"\n"+statement))
+			fmt.Sprintf("publication %s must list table %s and publish all of its inserts", l.name, t.Name),
+			"if another outbox or subscriber uses it, choose another outbox.name\n"+
+				"otherwise recreate it, which invalidates a stored log position: DROP PUBLICATION "+l.name+"; "+statement))
 	case s.publication == "":
 		statement = fmt.Sprintf("ALTER PUBLICATION %s ADD TABLE ONLY %s", l.name, t.Name)
 	default:
@@ -178,7 +181,7 @@ func (l *walLog) checkLimit(ctx context.Context, setting, view string) error {
 	if err := l.query(ctx, "SELECT current_setting($1)::int, count(*) FROM "+view, []any{setting}, &limit, &used); err != nil || used < limit {
 		return err
 	}
-	return setupError(relay.SetupUsage, fmt.Sprintf("%s is %d and none is free (restart PostgreSQL after raising it)", setting, limit),
+	return setupError(relay.SetupUsage, fmt.Sprintf("%s is %d and none is free (raise it on the standbys first, or they stop; it needs a restart)", setting, limit),
 		fmt.Sprintf("ALTER SYSTEM SET %s = %d", setting, limit+10))
 }
 

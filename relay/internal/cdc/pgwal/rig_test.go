@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/url"
 	"os"
+	"regexp"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -189,7 +190,11 @@ func (r *rig) fix(err error, reasons ...string) {
 	for _, reason := range reasons {
 		require.Contains(r, setup.Reason, reason)
 	}
-	r.exec(strings.Split(setup.Fix, "\n")...)
+	statements := regexp.MustCompile(`(?m)(?:^|: )([A-Z]{4,} .*)`).FindAllStringSubmatch(setup.Fix, -1)
+	require.NotEmpty(r, statements, setup.Fix)
+	for _, m := range statements {
+		r.exec(m[1])
+	}
 }
 
 func insert(from, to int) string {

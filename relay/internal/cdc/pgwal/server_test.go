@@ -50,6 +50,7 @@ func TestServerSettingsCrashAndFailover(t *testing.T) {
 		"ALTER SYSTEM SET synchronous_standby_names = '*'", "ALTER SYSTEM SET synchronous_commit = local")
 	restart("down")
 	r.fix(r.tryInit(), "wal_level", "synchronous_standby_names", "max_wal_senders", "max_replication_slots")
+	r.exec("ALTER SYSTEM RESET synchronous_standby_names") // only an operator knows the names
 	restart("down")
 	r.exec("SELECT pg_create_physical_replication_slot('other' || n) FROM generate_series(1, 10) n")
 	r.fix(r.tryInit(), "max_replication_slots is 10")

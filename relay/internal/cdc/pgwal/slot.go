@@ -73,8 +73,8 @@ func (s *state) checkSlotOwner() error {
 		return nil
 	}
 	return setupError(relay.SetupConflict,
-		fmt.Sprintf("replication slot %s serves table %s (if that outbox is still in use, choose another outbox.name instead)", s.slot, s.otherTable),
-		fmt.Sprintf("ALTER PUBLICATION %s DROP TABLE %s", s.slot, s.otherTable))
+		fmt.Sprintf("replication slot %s serves table %s", s.slot, s.otherTable),
+		fmt.Sprintf("choose another outbox.name\nor, if that outbox is retired and its unpublished events may be lost: ALTER PUBLICATION %s DROP TABLE %s", s.slot, s.otherTable))
 }
 
 // Drop keeps the publication: it retains nothing, and the relay may lack the privilege to create it again.

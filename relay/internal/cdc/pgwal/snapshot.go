@@ -58,7 +58,8 @@ func (l *walLog) checkSnapshot(ctx context.Context, t *pgtable.Table) error {
 		err = setupError(relay.SetupPermission, "user "+t.User+" lacks the SELECT privilege for the snapshot", "GRANT SELECT ON "+t.Name+" TO "+t.User)
 	}
 	if t.RowSecurity {
-		return combine(err, setupError(relay.SetupPermission, "row security could hide rows from the snapshot", "ALTER ROLE "+t.User+" BYPASSRLS"))
+		return combine(err, setupError(relay.SetupPermission, "row security could hide rows from the snapshot",
+			"if only Postrider logs in as this user, exempt it from row security on all tables: ALTER ROLE "+t.User+" BYPASSRLS"))
 	}
 	return err
 }

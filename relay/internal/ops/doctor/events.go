@@ -152,7 +152,7 @@ func (d *doctor) postponed(ctx context.Context) error {
 	}
 	if len(ids) > 0 {
 		d.Add("events.postponed", fmt.Sprintf("%d of the sampled events, such as row %s, due at %s", len(ids), ids[0], rows[0][1].String),
-			fmt.Sprintf("unless the delay is intended: UPDATE %s AS t SET %s = %s WHERE %s", a.Name, a.Quote(column), a.Clock(column), a.RowIn(ids)))
+			"if none of them was scheduled on purpose, publish them now: "+a.MakeDue(ids))
 	}
 	return nil
 }

@@ -36,7 +36,8 @@ func (d *doctor) duplicateIDs(rows []relay.EventRow) {
 	for _, e := range rows {
 		if row, ok := first[e.ID]; ok && e.ID != "" {
 			d.Add("duplicates.event-id", fmt.Sprintf("rows %s and %s both have event id %.100q", row, e.Row, e.ID),
-				"delete the repeated rows, or give them ids of their own if they are different events\nadd a unique index on the event id, or deduplicate in the service if the table is partitioned")
+				"compare the rows; if they are different events, consumers that deduplicate drop one, so write it again with an id of its own\n"+
+					"make the service write unique ids, or map outbox.columns.event_id to a unique column")
 			return
 		}
 		first[e.ID] = e.Row

@@ -21,17 +21,23 @@ func (d *doctor) query(ctx context.Context, query string, args ...any) ([]sqlsto
 	return sqlstore.Querier(d.db, context.WithCancel)(ctx, query, args...)
 }
 
-// These queries leave out statement texts, which can hold payloads.
+// These queries leave out statement texts, which can hold payloads. By the time a fix is run, a pooled session may be in
+// another transaction. A prepared transaction gets no statement: only its coordinator knows whether it has committed elsewhere.
 const (
 	postgresTransactions = `SELECT format('session %s of user %I (%s)', pid, usename, state) AS who,
-			extract(epoch FROM now() - xact_start)::int8 AS age, format('SELECT pg_terminate_backend(%s)', pid) AS fix
+			extract(epoch FROM now() - xact_start)::int8 AS age,
+			format(E'have its owner end it\nor, if its work may be lost, roll it back: '
+				'SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE pid = %s AND xact_start = %L',
+				pid, to_char(xact_start AT TIME ZONE 'UTC', 'YYYY-MM-DD HH24:MI:SS.US"Z"')) AS fix
 		FROM pg_stat_activity WHERE datname = current_database() AND backend_type = 'client backend' AND pid <> pg_backend_pid()
 			AND (backend_xid IS NOT NULL OR backend_xmin IS NOT NULL)
-		UNION ALL SELECT format('prepared transaction %L', gid), extract(epoch FROM now() - prepared)::int8, format('ROLLBACK PREPARED %L', gid)
+		UNION ALL SELECT format('prepared transaction %L', gid), extract(epoch FROM now() - prepared)::int8,
+			'have its transaction manager resolve it; ending it by hand can contradict the outcome in other databases'
 		FROM pg_prepared_xacts WHERE database = current_database()`
 	// trx_started is in the server's system time zone, whatever the session's is.
 	mysqlTransactions = `SELECT CONCAT('session ', p.id, ' of user ', p.user) AS who,
-			TIMESTAMPDIFF(SECOND, trx_started, CONVERT_TZ(UTC_TIMESTAMP(), '+00:00', 'SYSTEM')) AS age, CONCAT('KILL ', p.id) AS fix
+			TIMESTAMPDIFF(SECOND, trx_started, CONVERT_TZ(UTC_TIMESTAMP(), '+00:00', 'SYSTEM')) AS age,
+			CONCAT('have its owner end it', CHAR(10 USING utf8mb4), 'or, if it is still open and its work may be lost, roll it back: KILL ', p.id) AS fix
 		FROM information_schema.innodb_trx JOIN information_schema.processlist p ON p.id = trx_mysql_thread_id WHERE p.db = DATABASE()`
 )
 
@@ -56,7 +62,7 @@ func (d *doctor) transactions(ctx context.Context) error {
 		return nil
 	}
 	for _, r := range rows {
-		d.Add(idTransaction, fmt.Sprintf("%s: open for %ss", r[0].String, r[1].String), "have its owner commit it\nor roll back its work: "+r[2].String)
+		d.Add(idTransaction, fmt.Sprintf("%s: open for %ss", r[0].String, r[1].String), r[2].String)
 	}
 	return err
 }
@@ -69,7 +75,7 @@ func (d *doctor) slots(ctx context.Context) error {
 		ORDER BY 1`, maxLogBytes, !d.Config.LogOnly()))
 	for _, r := range rows {
 		d.Add("log.slot", fmt.Sprintf("slot %s has no reader and retains %s", r[0].String, r[1].String),
-			"start the relay or replica that uses it\nor, if its unread changes are no longer needed: SELECT pg_drop_replication_slot('"+r[0].String+"')")
+			"start the relay or replica that uses it\nor, if that reader is gone for good, since it could never catch up: SELECT pg_drop_replication_slot('"+r[0].String+"')")
 	}
 	return err
 }

@@ -90,7 +90,7 @@ func (d *doctor) parkedTables(ctx context.Context) (exist bool, err error) {
 func (d *doctor) released(ctx context.Context) error { return parked.CheckReleased(ctx, d.store.SQL()) }
 
 // advice splits a store's warning or notice from the statement that it recommends.
-var advice = regexp.MustCompile(`^(.*?)[:;] (?:consider: )?((CREATE|GRANT|ALTER) .*?)(?: \((if .*)\))?$`)
+var advice = regexp.MustCompile(`^(.*?)[:;] (?:consider: )?((?:` + sqlstore.BlocksWriters + `)?(CREATE|GRANT|ALTER) .*?)(?: \((if .*)\))?$`)
 
 func (d *doctor) tableWarnings() {
 	for _, notice := range d.store.Notices() {
@@ -106,7 +106,7 @@ func (d *doctor) tableWarnings() {
 		switch m := advice.FindStringSubmatch(warning); {
 		case m == nil:
 			d.Note("table.warning", warning)
-		case strings.HasPrefix(m[2], "CREATE INDEX"):
+		case strings.HasPrefix(strings.TrimPrefix(m[2], sqlstore.BlocksWriters), "CREATE INDEX"):
 			d.Add("table.index", m[1], m[2])
 		case m[3] == "GRANT":
 			d.Add("table.privileges", m[1], m[2]+"\n"+m[4])

@@ -69,7 +69,7 @@ func (r *rig) cures(want string, args ...string) {
 	}
 	for _, m := range each(`(?:^|: )postrider ((run|events|prune|inbox|schema).*)`) {
 		unattended := map[string]string{"run": " --until-drained", "events": " --yes", "prune": " --yes"}[m[2]]
-		r.ok(strings.Fields(strings.ReplaceAll(m[1], "'", "") + unattended)...)
+		r.ok(strings.Fields(strings.NewReplacer("TOPICS", r.name+".expiring", "--dry-run", "").Replace(m[1]) + unattended)...)
 	}
 	r.finds("", args...)
 }
@@ -130,6 +130,7 @@ func TestDoctor_Pitfalls(t *testing.T) {
 		set("kafka_partition = 9 WHERE id = 300")
 		r.finds("order.partition-changed")
 		r.exec("INSERT INTO inbox_events SELECT 'points', event_id, created_at FROM outbox_events")
+		r.createTopic(r.name+".expiring", 1, map[string]*string{"retention.ms": kadm.StringPtr("86400000")})
 		r.cures("inbox.growing", "--inbox")
 		set("sent_at = " + past + ", updated_at = " + past)
 		r.cures("outbox.growing order.partition-changed")

@@ -27,7 +27,7 @@ func (r *rig) followResetAdvice() ops.LanesReset {
 	require.Equal(r.t, 5, code)
 	command := regexp.MustCompile(`run: postrider ([a-z -]+)`).FindStringSubmatch(stderr)
 	require.NotNil(r.t, command, stderr)
-	return r.resetResult(strings.Fields(command[1])...)
+	return r.resetResult(strings.Fields(command[1] + " --yes")...)
 }
 
 func TestLanesReset_ChangesTheLaneCount(t *testing.T) {
