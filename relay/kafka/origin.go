@@ -157,5 +157,5 @@ func (g *Group) watchOrigin(ctx context.Context) {
 
 func (g *Group) boundElsewhere(reason string) error {
 	return &relay.SetupError{Kind: relay.SetupConflict, Thing: "outbox.name " + g.o.Name, Reason: reason,
-		Fix: "if that is another outbox, give this one a unique outbox.name\nif this database replaces the other (pg_upgrade, a move, a restore) or relay.after_send changed to or from leave, " + hintReset}
+		Fix: "if that is another outbox, give this one a unique outbox.name\nif this table replaces the other (a rename, pg_upgrade, a move, a restore) or relay.after_send changed to or from leave, " + hintReset}
 }

@@ -175,6 +175,11 @@ func configInit(c *cli) *cobra.Command {
 					return err
 				}
 			}
+			for _, name := range []string{"database-url", "bootstrap-servers", "set"} {
+				if cmd.Flags().Changed(name) {
+					c.talk("postrider: warning: --%s is copied only with --from-table; set it in the file", name)
+				}
+			}
 			if len(files) == 0 || files[0] == "-" {
 				_, err = io.WriteString(c.out, text)
 				return err

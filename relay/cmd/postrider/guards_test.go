@@ -148,3 +148,12 @@ func (b *lockedBuffer) String() string {
 	defer b.mu.Unlock()
 	return b.text.String()
 }
+
+func TestConfigInitNamesTheFlagsThatItDoesNotCopy(t *testing.T) {
+	t.Parallel()
+	var stderr bytes.Buffer
+	require.Zero(t, run(t.Context(), []string{"config", "init", "--database-url", "sqlite:shop.db", "--set", "topic=orders"}, nil, io.Discard, &stderr))
+	require.Contains(t, stderr.String(), "--database-url is copied only with --from-table")
+	require.Contains(t, stderr.String(), "--set is copied only with --from-table")
+	require.NotContains(t, stderr.String(), "--bootstrap-servers")
+}

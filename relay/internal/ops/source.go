@@ -1,6 +1,7 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -173,7 +174,8 @@ const hintDrain = "publish them first: postrider run --until-drained"
 
 // unpublished reads the log to its current end without confirming it, and returns the rows that it inserts. Any other
 // row that was visible before the call is behind the position. The caller holds the parked table's lock.
-func (s *logSource) unpublished(ctx context.Context, after cdc.Position) (map[relay.RowID]bool, error) {
+func (s *logSource) unpublished(ctx context.Context, after cdc.Position) (_ map[relay.RowID]bool, err error) {
+	defer func() { err = cmp.Or(logrelay.OperatorError(err), err) }()
 	stream, err := s.log.Open(ctx, after)
 	if err != nil {
 		return nil, err

@@ -86,7 +86,7 @@ func (st SourceStatus) ResetRisks(snapshot bool) (missing, duplicated string) {
 	if !snapshot {
 		return "all " + missing, "none"
 	}
-	return missing + ", if their rows have been deleted", duplicated
+	return missing + ", if their rows are no longer in the table", duplicated
 }
 
 // excludeRelays fails if a relay runs, and keeps relays on standby until the returned store is closed.

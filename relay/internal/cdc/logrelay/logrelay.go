@@ -101,7 +101,7 @@ func (r *Relay) Lead(ctx context.Context, term cdc.Term) error {
 	for pause := firstPause; ; pause = min(2*pause, maxPause) {
 		s, began := &session{Relay: r, term: term}, time.Now()
 		err := s.run(ctx)
-		if fatal := operatorError(err); fatal != nil && ctx.Err() == nil {
+		if fatal := OperatorError(err); fatal != nil && ctx.Err() == nil {
 			// A deposed leader finds the log discarded by its successor. Only a commit proves that this is not the cause.
 			if s.stored == nil {
 				return fatal
@@ -128,8 +128,8 @@ func (r *Relay) Lead(ctx context.Context, term cdc.Term) error {
 	}
 }
 
-// operatorError returns nil for an error that retrying may cure.
-func operatorError(err error) error {
+// OperatorError returns nil for an error that retrying may cure.
+func OperatorError(err error) error {
 	if gap, ok := errors.AsType[*cdc.Gap](err); ok {
 		return &relay.SetupError{Kind: relay.SetupConflict, Thing: "change log", Reason: gap.Reason, Fix: GapFix(gap), Err: err}
 	}

@@ -112,7 +112,7 @@ func (s *session) firstStart(ctx context.Context, seq int64) error {
 		s.o.OnPhase(true)
 	}
 	_, err := initialize(ctx, s.o.Log, s.o.Parked, seq+1, s.o.Snapshot)
-	if operatorError(err) != nil && s.save(ctx, *s.stored) == nil {
+	if OperatorError(err) != nil && s.save(ctx, *s.stored) == nil {
 		err = errors.Join(err, s.o.Log.Drop(ctx)) // an unused slot would fill the disk
 	}
 	if err != nil {

@@ -28,6 +28,7 @@ func TestLogOnly_StopsAtAGapUntilResumed(t *testing.T) {
 			r.insertInto("copy")
 			r.exec("RENAME TABLE outbox_events TO away, copy TO outbox_events")
 		}
+		require.Contains(t, r.refusal(5, "source", "drop", "--yes"), "source resume", "before any relay has seen the gap")
 		require.Contains(t, r.refusal(5, "run", "--until-drained"), "source resume")
 		r.exec("DELETE FROM outbox_events WHERE event_id = 'e2'") // the stop must outlast its evidence
 		r.refusal(5, "run", "--until-drained")
