@@ -14,6 +14,7 @@ short_timeouts() { [[ $1 == "$ROOT/relay/kafka" ]]; }
 ordinary() { real_time "$1" && ! short_timeouts "$1"; }
 reduced_under_race() { [[ ${1#"$ROOT"} =~ ^/relay(/sqlite)?$ ]]; }
 has_big_tables() { tests_mention "$1" POSTRIDER_TEST_BIG; }
+measures_memory() { tests_mention "$1" '^func Test\w+FitsIn[0-9]+MiB'; }
 has_mutations() { tests_mention "$1" '^func TestPlantedBugs'; }
 
 use_seed() {
@@ -54,10 +55,11 @@ tier_full() {
     POSTRIDER_TEST_SEED=1 run_tests simulations simulated -tags "$VIRTUAL_TAG"
 
     if [[ " ${USER_FLAGS[*]}" =~ \ --?run[\ =] ]]; then
-        say 'skipped because of -run: big tables, mixed fleet, broker kill, older servers, mutations, fuzzing'
+        say 'skipped because of -run: big tables, memory, mixed fleet, broker kill, older servers, mutations, fuzzing'
         return
     fi
     POSTRIDER_TEST_BIG=1 run_tests big-tables has_big_tables -p 1 -run '^TestCase_C17_'
+    run_tests memory measures_memory -run 'FitsIn[0-9]+MiB$' # these skip themselves under the race detector
     if is_selected relay/internal/tests/crash; then run_mixed_fleets; fi
     if is_selected relay/kafka && ((EUID == 0)) && debian; then run_broker_kill; fi
     run_compat

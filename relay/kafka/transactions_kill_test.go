@@ -17,7 +17,7 @@ import (
 // devServers runs dev/servers for an instance.
 func devServers(t *testing.T, instance string, args ...string) string {
 	t.Helper()
-	cmd := exec.CommandContext(contextOf(t), "../../dev/servers", args...)
+	cmd := exec.CommandContext(t.Context(), "../../dev/servers", args...)
 	cmd.Env = append(os.Environ(), "POSTRIDER_DEV_INSTANCE="+instance)
 	out, err := cmd.CombinedOutput()
 	require.NoError(t, err, "%s", out)
@@ -38,7 +38,7 @@ func TestPromise_P4_BrokerKilled(t *testing.T) {
 	topic := newTopic(t, seed, 4, nil)
 	g := newLanes(t, seed, 3)
 	s := openTx(t, seed, g, Options{Patience: 300 * time.Millisecond})
-	w := &lossWriter{next: make([]int, keys), receipts: map[relay.Receipt]string{}, rows: map[relay.RowID]relay.SentRow{}}
+	w := &lossWriter{g: g, next: make([]int, keys), receipts: map[relay.Receipt]string{}, rows: map[relay.RowID]relay.SentRow{}}
 	random := rand.New(rand.NewPCG(1, 1))
 	for range 4 {
 		killed := make(chan struct{})

@@ -37,7 +37,7 @@ var plantedBugs = []planted{
 		s.sink.Write(ctx, recs, func(int, Result) {})`}},
 		"TestKill_AfterReading/postgres-single"},
 	{"mark when it was handed over", []change{{"flight.go",
-		"f.evs[i] = f.sender.addLate(e)", "f.outs = append(f.outs, f.sender.sent(e, Receipt{Topic: f.topics[i]}, f.started))\n\t\t\tf.evs[i] = nil"}},
+		"f.evs[i] = f.sender.addLate(e)", "f.outs = append(f.outs, f.sender.sent(e, Result{Receipt: Receipt{Topic: f.topics[i]}}, f.started))\n\t\t\tf.evs[i] = nil"}},
 		"TestCase_P08_OutageCostsNothing/postgres"},
 	{"retry of only the failed record of a key", []change{
 		{"gate.go", "return !k.shut || len(k.doubts) > 0 && k.doubts[0].row == e.Row && k.doubts[0].kind != doubtPending", "return true || k.shut"},
