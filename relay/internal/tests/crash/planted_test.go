@@ -58,7 +58,7 @@ var plantedBugs = []planted{
 		{"poller.go", "\t\"log/slog\"\n", "\t\"log/slog\"\n\t\"math/rand/v2\"\n"}},
 		"TestKill_AfterReading/postgres-single"},
 	{"a claim is forgotten when the end comes", []change{{"relay.go", "if r.o.Claim != ClaimRows {", "if true || r.o.Claim != ClaimRows {"}},
-		"TestCase_C09_TermInTheClaim"},
+		"TestCase_C09_TermInTheClaim/postgres"}, // MySQL's driver does not cancel a COMMIT
 	{"what a take-over finds sent is not marked", []change{{"owner.go", "n, err := w.markSent(ctx, lanes[i].Lane, lanes[i].Sent)", "n, err := w.markSent(ctx, lanes[i].Lane, nil)"}},
 		"TestMatrix/postgres/exactly-once/kill/ended"},
 	{"open transactions of the dead stay open", []change{{"kafka/takeover.go",

@@ -113,16 +113,23 @@ func TestCase_C09_TermBeyondGrace(t *testing.T) {
 // relay does not know it yet. The rows are released; nobody has to wait for claim_timeout.
 func TestCase_C09_TermInTheClaim(t *testing.T) {
 	t.Parallel()
-	for _, s := range []server{mysqlServer, mariadb} { // PostgreSQL claims by one statement, whose text is not sent again
+	for _, s := range []server{postgres, mysqlServer, mariadb} {
 		t.Run(s.name, func(t *testing.T) {
 			t.Parallel()
 			w := sharedWorld(t, s, settings{claim: relay.ClaimRows, claimTimeout: time.Minute})
 			r := w.relays[0]
 			stops := r.stops(t)
 			w.start(t)
-			w.commit(t, len(keys), keys...)
-			w.drained(t, 60*time.Second)
-			r.db.muteBehind(query("UPDATE"), query("COMMIT"))
+			sent := 0
+			if s == postgres { // only the first claim sends its text; the Execute message follows it
+				r.ready(t)
+				r.db.muteBehind("FOR UPDATE OF t SKIP LOCKED", "E\x00\x00\x00\x09")
+			} else {
+				sent = len(keys)
+				w.commit(t, sent, keys...)
+				w.drained(t, 60*time.Second)
+				r.db.muteBehind(query("UPDATE"), query("COMMIT"))
+			}
 			w.commit(t, inFlight, keys...)
 			w.db.has(t, inFlight, "SENDING")
 			require.True(t, r.db.muted(), "the relay knows of the claim")
@@ -132,7 +139,7 @@ func TestCase_C09_TermInTheClaim(t *testing.T) {
 			r.db.heal()
 			code, _ := r.ended(t, 15*time.Second)
 			require.Equal(t, 0, code, r.tail(5))
-			w.unharmed(t, len(keys))
+			w.unharmed(t, sent)
 			w.settles(t, 0)
 		})
 	}

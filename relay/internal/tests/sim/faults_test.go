@@ -109,6 +109,7 @@ func largestNote(req *kmsg.TxnOffsetCommitRequest) (n int) {
 
 // judge lets a partition refuse batches that hold a bad record.
 func (w *world) judge(topic string, partition int32) {
+	id := w.topicIDs[topic] // read here, since the broker's goroutine would race with a topic that comes late
 	for _, verdict := range []struct {
 		of  trouble
 		err *kerr.Error
@@ -116,16 +117,16 @@ func (w *world) judge(topic string, partition int32) {
 		f := kfault(kmsg.Produce, verdict.err)
 		f.Topic, f.Partitions = topic, []int32{partition}
 		f.When = func(req kmsg.Request) bool {
-			return w.guilty(req.(*kmsg.ProduceRequest), topic, partition, verdict.of)
+			return w.guilty(req.(*kmsg.ProduceRequest), topic, id, partition, verdict.of)
 		}
 		w.cluster.Fault(f)
 	}
 }
 
 // guilty looks for records with a trouble that still count against their batch.
-func (w *world) guilty(req *kmsg.ProduceRequest, topic string, partition int32, of trouble) (found bool) {
+func (w *world) guilty(req *kmsg.ProduceRequest, topic string, id [16]byte, partition int32, of trouble) (found bool) {
 	for _, t := range req.Topics {
-		if t.Topic != topic && t.TopicID != w.topicIDs[topic] {
+		if t.Topic != topic && t.TopicID != id {
 			continue
 		}
 		for _, p := range t.Partitions {
