@@ -56,7 +56,11 @@ func TestRowsThatBypassTheWALStopTheReader(t *testing.T) {
 				at, err = l.Accept(r.ctx, at, r.gap(err, c.reason))
 				require.NoError(r, err)
 				r.exec(insert(2, 2))
-				require.Equal(r, numbers(1, 2), payloads(r.drain(at)))
+				want := numbers(1, 2)
+				if name == "detached in between" && r.value("SELECT current_setting('server_version_num')") < "150000" {
+					want = []string{"1", "b", "2"} // the WAL sender still takes the detached table for a partition
+				}
+				require.Equal(r, want, payloads(r.drain(at)))
 			})
 		})
 	}
