@@ -89,6 +89,7 @@ func (r *rig) startBinary(b binary, args ...string) *process {
 	r.t.Helper()
 	path, err := b()
 	require.NoError(r.t, err)
+	r.skipUnsupportedRelease(path)
 	p := &process{r: r, cmd: exec.Command(path, args...), done: make(chan struct{})}
 	p.cmd.Env, p.cmd.Dir, p.cmd.Stdout, p.cmd.Stderr = r.env, r.dir, &p.stdout, &p.stderr
 	dieWithParent(p.cmd)

@@ -50,6 +50,18 @@ func devReleased(args ...string) (string, error) {
 	return strings.TrimSpace(string(out)), nil
 }
 
+// skipUnsupportedRelease skips a test that runs 6cf61d8 on PostgreSQL 13, which lacks a setting that it needs.
+func (r *rig) skipUnsupportedRelease(path string) {
+	if !r.isPostgres() || !strings.HasSuffix(filepath.Dir(path), "6cf61d8") {
+		return
+	}
+	var version int
+	require.NoError(r.t, r.db.QueryRow("SHOW server_version_num").Scan(&version))
+	if version < 140000 {
+		r.t.Skip("6cf61d8 needs PostgreSQL 14")
+	}
+}
+
 func (rel *release) binary() (string, error) {
 	dir, err := rel.dir()
 	return filepath.Join(dir, "postrider"), err

@@ -126,6 +126,9 @@ func (r *rig) createDatabase() {
 	u.Path = "/" + r.name
 	r.url = u.String()
 	r.db = openDB(r.t, r.url)
+	if r.isPostgres() { // the default since PostgreSQL 15, which the tests of privileges count on
+		r.exec("REVOKE CREATE ON SCHEMA public FROM PUBLIC")
+	}
 }
 
 // openDB connects to a database.url as an application would, without the relay's session settings.
