@@ -274,7 +274,7 @@ func TestRetention_ForeignKeyDoesNotStopRelaying(t *testing.T) {
 		r.exec("CREATE TABLE audit (event BIGINT, FOREIGN KEY (event) REFERENCES outbox_events (id)); INSERT INTO audit VALUES (1)")
 		r.set("retention.sent", "7d")
 		p := r.start("run")
-		p.awaitLog("retention failed.*ON DELETE SET NULL")
+		p.awaitLog("retention failed.*audit.*turn retention off")
 		p.awaitMetric("outbox_retention_last_success_timestamp_seconds 0")
 		r.insert(1, 1)
 		r.awaitCount("status = 'SENT'", 3)
