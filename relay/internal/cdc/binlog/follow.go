@@ -17,10 +17,10 @@ import (
 // effects is what a transaction does besides inserting logged rows into the outbox table.
 type effects struct {
 	changes    []change
-	mentions   []token         // of a CREATE VIEW
-	writes     map[string]bool // lower-case names in the statements that were logged instead of their rows
-	former     bool            // it inserted into the replaced table
-	configured bool            // it inserted into the configured table, which the reader was not following
+	mentions   []token            // of a CREATE VIEW
+	writes     map[tableName]bool // lower-case names in the statements that were logged instead of their rows
+	former     bool               // it inserted into the replaced table
+	configured bool               // it inserted into the configured table, which the reader was not following
 }
 
 // maxNames bounds the memory for a transaction's statements, and for the empty tables.
@@ -50,11 +50,11 @@ func (r *reader) statement(t *transaction, schema, text string) {
 		return
 	}
 	if t.effects.writes == nil {
-		t.effects.writes = map[string]bool{}
+		t.effects.writes = map[tableName]bool{}
 	}
 	for _, name := range names {
 		if len(t.effects.writes) < maxNames {
-			t.effects.writes[strings.ToLower(name)] = true
+			t.effects.writes[tableName{name.schema, strings.ToLower(name.table)}] = true
 		}
 	}
 }

@@ -120,6 +120,21 @@ func TestStream_warns_of_a_statement_that_may_have_run_a_trigger(t *testing.T) {
 	})
 }
 
+func TestStream_tells_a_table_with_a_trigger_from_its_namesake_in_another_database(t *testing.T) {
+	onBoth(t, func(r *rig) {
+		other := newRig(r.T, r.url.String())
+		other.exec("CREATE TABLE orders (id INT)", "SET binlog_format = STATEMENT")
+		r.exec("CREATE TABLE orders (id INT)", "CREATE TRIGGER emit AFTER UPDATE ON orders FOR EACH ROW "+add("x"), "INSERT INTO orders VALUES (1)")
+		l, p := r.start()
+		other.exec("INSERT INTO orders VALUES (1)", "UPDATE orders SET id = 2")
+		r.exec("SET binlog_format = STATEMENT", "UPDATE "+other.name+".orders SET id = 3", "SET binlog_format = ROW", add("a"))
+		p = r.expect(l, p, "a").After
+
+		other.exec("UPDATE " + r.name + ".orders SET id = 4")
+		r.expect(l, r.accept(l, p, "binlog_format"), "")
+	})
+}
+
 func TestStream_omits_the_history_of_a_versioned_table(t *testing.T) {
 	onBoth(t, func(r *rig) {
 		if !r.mariadb {

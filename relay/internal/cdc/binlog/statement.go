@@ -208,23 +208,29 @@ func (s *statement) alter(table tableName) (list []change) {
 
 // writes returns the names through which a statement that changes rows could run a trigger, a view or a function.
 // ok is false for any other statement.
-func (s *statement) writes() (names []string, ok bool) {
+func (s *statement) writes() (names []tableName, ok bool) {
 	if s.accept("SET STATEMENT") {
 		s.seek("FOR")
 	}
 	all := s.tokens
+	nameAt := func(i int) tableName {
+		if i >= 2 && all[i-1] == (token{text: "."}) {
+			return s.name(all[i-2].text, all[i].text)
+		}
+		return s.name("", all[i].text)
+	}
 	switch {
 	case s.accept("INSERT"), s.accept("REPLACE"): // the other tables are only read
 		s.skip("LOW_PRIORITY", "HIGH_PRIORITY", "DELAYED", "IGNORE", "INTO")
-		names = append(names, s.table().table)
+		names = append(names, s.table())
 		for i, t := range all[1:] {
 			if t == (token{text: "("}) {
-				names = append(names, all[i].text)
+				names = append(names, nameAt(i))
 			}
 		}
 	case slices.ContainsFunc([]string{"UPDATE", "DELETE", "WITH", "SELECT", "DO", "LOAD"}, s.accept):
-		for _, t := range all {
-			names = append(names, t.text)
+		for i := range all {
+			names = append(names, nameAt(i))
 		}
 	default:
 		return nil, false

@@ -27,7 +27,7 @@ func (r *reader) checkWrites(ctx context.Context, gtid string, t *transaction) e
 		return err
 	}
 	for _, name := range writers {
-		if t.effects.writes[name] {
+		if t.effects.writes[tableName{t.table.current.schema, name}] {
 			return r.gap(gtid, fix, "a statement on %q, which can insert into %s, was logged without its rows at %s: the session's binlog_format was not ROW",
 				name, t.table.current, t.gtid)
 		}
