@@ -68,9 +68,9 @@ func (s *Store) statusValue(configured string) string {
 
 // markSent returns the statements that mark or delete published rows that meet a condition.
 func (s *Store) markSent(outs []relay.Outcome, condition string) (statements []string) {
-	c, size := &s.m.Columns, idsPerStatement
+	c, size := &s.m.Columns, s.rowsPerStatement()
 	if c.KafkaTopic+c.KafkaPartition+c.KafkaOffset != "" {
-		size = receiptsPerStatement
+		size = min(size, receiptsPerStatement)
 	}
 	for part := range slices.Chunk(outs, size) {
 		if s.deletes() {

@@ -18,6 +18,18 @@ import (
 // idsPerStatement keeps a list within the memory limit of MySQL's range optimizer.
 const idsPerStatement = 4000
 
+// tuplesPerList bounds a list of composite keys: MySQL 8.0 plans it in time that grows with the square of its length.
+const tuplesPerList = 128
+
+// rowsPerStatement is how many rows the relay reads or marks at once. A composite key takes more of the range
+// optimizer's memory, and a statement that exceeds it scans the table.
+func (s *Store) rowsPerStatement() int {
+	if len(s.m.ID) > 1 && s.Engine != outbox.Postgres && s.Engine != outbox.SQLite {
+		return tuplesPerList
+	}
+	return idsPerStatement
+}
+
 var (
 	idUnescaper  = strings.NewReplacer("%2C", ",", "%25", "%")
 	arrayEscaper = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
@@ -93,11 +105,14 @@ func (s *Store) rowsIn(rows []relay.RowID) string {
 			return strings.Join(key, " AND ")
 		}) + ")"
 	}
-	tuples := join(keys, ",", func(key []string) string { return "(" + strings.Join(key, ",") + ")" })
-	if s.Engine == outbox.SQLite { // a bare VALUES list would not use the index
-		tuples = "SELECT * FROM (VALUES " + tuples + ")"
+	tuples := func(keys [][]string) string {
+		return join(keys, ",", func(key []string) string { return "(" + strings.Join(key, ",") + ")" })
 	}
-	return columns + " IN (" + tuples + ")"
+	if s.Engine == outbox.SQLite { // a bare VALUES list would not use the index
+		return columns + " IN (SELECT * FROM (VALUES " + tuples(keys) + "))"
+	}
+	lists := slices.Collect(slices.Chunk(keys, tuplesPerList))
+	return "(" + join(lists, " OR ", func(list [][]string) string { return columns + " IN (" + tuples(list) + ")" }) + ")"
 }
 
 // needsConversion reports whether the ids have other bytes in the key's character set. MariaDB does not convert

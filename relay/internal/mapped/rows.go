@@ -87,7 +87,7 @@ func (s *Store) decode(values [][]byte) *row {
 
 // eachRow reads those of ids that exist, in no particular order.
 func (s *Store) eachRow(ctx context.Context, ids []relay.RowID, fields []mapping.Field, each func(*row)) error {
-	for part := range slices.Chunk(ids, idsPerStatement) {
+	for part := range slices.Chunk(ids, s.rowsPerStatement()) {
 		query := "SELECT " + s.selectList(fields...) + " FROM " + s.joined(s.idIndex) + " WHERE " + s.rowsIn(part)
 		if err := s.db.Read(ctx, query, func(values [][]byte) error { each(s.decode(values)); return nil }); err != nil {
 			return err
@@ -120,7 +120,7 @@ func (s *Store) rowIDs(ctx context.Context, query string) (ids []relay.RowID, er
 
 // filter returns those of ids that meet a condition on the outbox table. suffix may be a locking clause.
 func (s *Store) filter(ctx context.Context, ids []relay.RowID, condition, suffix string) (matches []relay.RowID, err error) {
-	for part := range slices.Chunk(ids, idsPerStatement) {
+	for part := range slices.Chunk(ids, s.rowsPerStatement()) {
 		found, err := s.rowIDs(ctx, fmt.Sprintf("SELECT %s FROM %s t%s WHERE %s AND %s%s", s.rowID(), s.Table, s.idIndex, s.rowsIn(part), unindexed(condition), suffix))
 		if err != nil {
 			return nil, err
