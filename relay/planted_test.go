@@ -80,6 +80,15 @@ var plantedBugs = []planted{
 	{"lanes: a run until drained does not wait for lanes", []change{{"relay.go", " && !r.owner.waiting()", ""}}},
 }
 
+// directedTests names the test that catches a bug which no seed of the simulation reaches.
+var directedTests = map[string]string{
+	"run until drained forgets who will be back":  "TestRelay_UntilDrained$",
+	"lost mark opens the gate":                    "TestRelay_KeyStaysBlockedWhenTheReplyToAMarkIsLost$",
+	"gate not loaded at restart":                  "TestRelay_KeyStaysBlockedAfterARestart$",
+	"lanes: gates stay open when a lane is taken": "TestRelay_KeyStaysBlockedAfterATakeover$",
+	"lanes: SENT outdoes what a person gave up":   "TestRelay_LateAcknowledgementLeavesADiscardedRowAlone$",
+}
+
 // TestPlantedBugs plants each bug and counts the seeds that the simulation needs to see it. It is slow:
 //
 //	POSTRIDER_PLANTED=1       all of them; or a part of a name
@@ -98,6 +107,10 @@ func TestPlantedBugs(t *testing.T) {
 			bin, test := relaytest.CompileTests(t, relayDir(t), bug.changes), "TestSimulation$"
 			if strings.HasPrefix(bug.name, "lanes: ") {
 				test = "TestSimulation_Lanes$"
+			}
+			if directed := directedTests[bug.name]; directed != "" {
+				require.NotEmpty(t, simulate(t, bin, directed, 1), "not seen by %s", directed)
+				return
 			}
 			most := int(number("POSTRIDER_PLANTED_SEEDS", 1000))
 			for seed := 1; seed <= most; seed++ {
