@@ -13,7 +13,7 @@ import (
 // by primary key and corrects their next_retry_at.
 
 const (
-	// recentRows is how many rows before the oldest new one are checked before reading starts.
+	// recentRows is how many rows before each new row, and before the end of the table, are checked before reading starts.
 	recentRows = 100_000
 	// sweepRows older rows are checked every sweepEvery.
 	sweepRows  = 5_000
@@ -43,18 +43,13 @@ func (s *Store) reindex(ctx context.Context, restart bool) (changed bool, err er
 		return false, err
 	}
 	from := c.top
-	if restart = restart || !c.started; restart {
-		if from, err = s.firstRow(ctx, top, l.fresh+" WHERE "+l.status(l.states.New)+" ORDER BY rowid LIMIT 1"); err != nil {
-			return false, err
-		}
-		if from, err = s.rowBefore(ctx, from, recentRows); err != nil {
-			return false, err
-		}
+	if restart || !c.started {
+		from, changed, err = s.reindexBacklog(ctx, top)
+	} else if top > from {
+		changed, err = s.reindexRange(ctx, from, top)
 	}
-	if restart || top > from {
-		if changed, err = s.reindexRange(ctx, from, top); err != nil {
-			return false, err
-		}
+	if err != nil {
+		return false, err
 	}
 	if c.top = top; !c.started {
 		c.started, c.sweep, c.sweptAt = true, from, time.Now()
@@ -71,6 +66,37 @@ func (s *Store) reindex(ctx context.Context, restart bool) (changed bool, err er
 	changed, err = s.reindexRange(ctx, from, c.sweep)
 	c.sweep, c.sweptAt = from, time.Now()
 	return changed, err
+}
+
+// reindexBacklog checks the recent rows before top and before each new row. It leaves long runs of settled rows to the
+// sweep, so that an old blocked key does not make every start scan the table. The sweep begins at sweepFrom.
+func (s *Store) reindexBacklog(ctx context.Context, top int64) (sweepFrom int64, changed bool, err error) {
+	l := s.layout()
+	fresh := l.fresh + " WHERE " + l.status(l.states.New)
+	sweepFrom = top
+	for row, checked := top, top; ; {
+		from, err := s.rowBefore(ctx, row, recentRows)
+		if err != nil {
+			return 0, false, err
+		}
+		fixed, err := s.reindexRange(ctx, from, min(row, checked))
+		if err != nil {
+			return 0, false, err
+		}
+		if row >= sweepFrom { // no gap so far
+			sweepFrom = from
+		}
+		changed, checked = changed || fixed, from
+		// The oldest new row of this window comes next, or else the newest one below it.
+		next, err := s.firstRow(ctx, row, fmt.Sprintf("%s AND rowid >= %d AND rowid < %d ORDER BY rowid LIMIT 1", fresh, from, row))
+		if err == nil && next == row {
+			next, err = s.firstRow(ctx, row, fmt.Sprintf("%s AND rowid < %d ORDER BY rowid DESC LIMIT 1", fresh, from))
+		}
+		if err != nil || next == row || from == math.MinInt64 {
+			return sweepFrom, changed, err
+		}
+		row = next
+	}
 }
 
 // rowBefore is the nth row before another, or the lowest possible id if there are fewer.
@@ -90,7 +116,8 @@ func (s *Store) firstRow(ctx context.Context, fallback int64, from string) (int6
 func (s *Store) reindexRange(ctx context.Context, from, to int64) (bool, error) {
 	l := s.layout()
 	status, next, st := col(l.cols.Status), col(l.cols.NextRetryAt), l.states
-	wrong := fmt.Sprintf("CASE WHEN %[1]s IS NULL THEN %[2]s IN (%[3]s, %[4]s) WHEN %[1]s >= %[5]s THEN %[2]s IN (%[3]s, %[6]s) END",
+	// Most rows are sent, and one comparison rules them out.
+	wrong := status + " <> " + lit(st.Sent) + fmt.Sprintf(" AND CASE WHEN %[1]s IS NULL THEN %[2]s IN (%[3]s, %[4]s) WHEN %[1]s >= %[5]s THEN %[2]s IN (%[3]s, %[6]s) END",
 		next, status, lit(st.Failed)+", "+lit(st.Sending), lit(st.Dead), lit(never), lit(st.New))
 	ids, err := numbers(ctx, s.read, fmt.Sprintf("SELECT rowid FROM %s WHERE rowid BETWEEN ? AND ? AND %s", l.table, wrong), from, to)
 	if err != nil || len(ids) == 0 {
