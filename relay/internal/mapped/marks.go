@@ -66,17 +66,18 @@ func (s *Store) statusValue(configured string) string {
 	return s.value(s.m.Columns.Status, values[0])
 }
 
-// markSent returns the statements that mark or delete published rows that meet a condition.
-func (s *Store) markSent(outs []relay.Outcome, condition string) (statements []string) {
+// markSent returns the statements that mark or delete published rows that meet a condition, which is built
+// for the rows of each statement.
+func (s *Store) markSent(outs []relay.Outcome, condition func([]relay.RowID) string) (statements []string) {
 	c, size := &s.m.Columns, s.rowsPerStatement()
 	if c.KafkaTopic+c.KafkaPartition+c.KafkaOffset != "" {
 		size = min(size, receiptsPerStatement)
 	}
 	for part := range slices.Chunk(outs, size) {
-		if s.deletes() {
-			statements = append(statements, s.delete(rowsOf(part), condition))
+		if rows := rowsOf(part); s.deletes() {
+			statements = append(statements, s.delete(rows, condition(rows)))
 		} else {
-			statements = append(statements, s.update(rowsOf(part), s.sentValues(part), condition))
+			statements = append(statements, s.update(rows, s.sentValues(part), condition(rows)))
 		}
 	}
 	return statements

@@ -39,7 +39,7 @@ func (s *Store) separateEventID() bool {
 // them are marked now.
 func (s *Store) settleNew(ctx context.Context, outs []relay.Outcome) (done bool, err error) {
 	untracked := "(NOT " + s.anyRetries() + " OR " + s.storedState() + " IS NULL)"
-	n, err := s.db.Write(ctx, s.markSent(outs, s.markedAs()+" AND "+untracked)...)
+	n, err := s.db.Write(ctx, s.markSent(outs, func([]relay.RowID) string { return s.markedAs() + " AND " + untracked })...)
 	if err != nil || n != int64(len(outs)) {
 		return false, err
 	}
@@ -59,8 +59,8 @@ func (s *Store) storedState() string {
 type settlement struct {
 	sent    []relay.Outcome
 	retries []retry
-	tracked []relay.RowID // sent rows that have a companion row
-	tags    []string      // of the sent rows
+	tracked []relay.RowID          // sent rows that have a companion row
+	tags    map[relay.RowID]string // of the sent rows
 	lost    []relay.RowID
 }
 
@@ -74,9 +74,12 @@ func (s *Store) settleAny(ctx context.Context, outs []relay.Outcome) ([]relay.Ro
 		return t.lost, nil
 	}
 	// Tags keep the mark from hitting another event that has taken a row id since the lookup.
-	markable := s.unsent() + " AND coalesce(" + s.storedState() + ", '') <> 'DISCARDED'"
-	if s.tagColumn != "" {
-		markable += " AND " + s.tag() + " IN (" + join(t.tags, ",", s.literal) + ")"
+	markable := func(rows []relay.RowID) string {
+		condition := s.unsent() + " AND coalesce(" + s.storedState() + ", '') <> 'DISCARDED'"
+		if s.tagColumn == "" {
+			return condition
+		}
+		return condition + " AND " + s.tag() + " IN (" + join(rows, ",", func(id relay.RowID) string { return s.literal(t.tags[id]) }) + ")"
 	}
 	statements := s.markSent(t.sent, markable)
 	for part := range slices.Chunk(t.tracked, idsPerStatement) {
@@ -92,6 +95,7 @@ func (s *Store) settleAny(ctx context.Context, outs []relay.Outcome) ([]relay.Ro
 }
 
 func (s *Store) compare(outs []relay.Outcome, rows map[relay.RowID]*row) (t settlement) {
+	t.tags = make(map[relay.RowID]string, len(outs))
 	for _, o := range outs {
 		r, sent := rows[o.Row], o.State == relay.StateSent
 		switch {
@@ -100,7 +104,7 @@ func (s *Store) compare(outs []relay.Outcome, rows map[relay.RowID]*row) (t sett
 			t.lost = append(t.lost, o.Row)
 		case sent:
 			o.Row = r.Row // a progress record may spell it differently
-			t.sent, t.tags = append(t.sent, o), append(t.tags, r.tag)
+			t.sent, t.tags[o.Row] = append(t.sent, o), r.tag
 			if r.tracked {
 				t.tracked = append(t.tracked, o.Row)
 			}
@@ -142,9 +146,16 @@ func retriesIn(retries []retry, state relay.State) (rows []relay.RowID) {
 
 // verify rejects the marks that a trigger or policy has skipped or undone. It runs after the commit, and so sees the
 // work of deferred triggers.
-func (s *Store) verify(ctx context.Context, t settlement, markable string) error {
-	defeated, err := s.filter(ctx, rowsOf(t.sent), markable, "")
-	if err == nil && len(s.ownValues(s.states.Dead)) > 0 {
+func (s *Store) verify(ctx context.Context, t settlement, markable func([]relay.RowID) string) (err error) {
+	var defeated []relay.RowID
+	for part := range slices.Chunk(rowsOf(t.sent), s.rowsPerStatement()) {
+		unmarked, err := s.filter(ctx, part, markable(part), "")
+		if err != nil {
+			return err
+		}
+		defeated = append(defeated, unmarked...)
+	}
+	if len(s.ownValues(s.states.Dead)) > 0 {
 		var alive []relay.RowID
 		alive, err = s.filter(ctx, retriesIn(t.retries, relay.StateDead), s.markedAs(s.states.Sending, s.states.Failed)+" AND "+s.storedState()+" = 'DEAD'", "")
 		defeated = append(defeated, alive...)
