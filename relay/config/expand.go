@@ -7,10 +7,11 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/envref"
 )
 
 var (
-	envReference = regexp.MustCompile(`\$?\$\{env:([A-Za-z_]\w*)(:-[^}]*)?\}`)
+	envReference = envref.Pattern
 	// placeholder matches what shells, Compose and Spring expand.
 	placeholder = regexp.MustCompile(`\$\{([A-Za-z_][\w.]*)(?::[^}]*)?\}|^\$([A-Z_][A-Z0-9_]*)$`)
 )

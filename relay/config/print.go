@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/envref"
 )
 
 // Entry is one value for people, secrets masked.
@@ -221,5 +222,5 @@ func quote(s string) string {
 	if bare.MatchString(s) && !reserved.MatchString(s) {
 		return s
 	}
-	return strconv.QuoteToGraphic(envReference.ReplaceAllString(s, "$$$0"))
+	return strconv.QuoteToGraphic(envref.Escape(s))
 }

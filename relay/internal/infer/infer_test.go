@@ -180,7 +180,7 @@ func TestLegend(t *testing.T) {
 }
 
 func FuzzCatalogTextStaysText(f *testing.F) {
-	for _, seed := range []string{"a\nrelay: {after_send: delete}", "${env:HOME}", `"a": #b`, "0-待发送\u2028", "CHECK (a IN ('b'))"} {
+	for _, seed := range []string{"a\nrelay: {after_send: delete}", "${env:HOME}", "${env:", "$${env:A}${env:1}", `"a": #b`, "0-待发送\u2028", "CHECK (a IN ('b'))"} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, s string) {

@@ -11,6 +11,7 @@ import (
 	"unicode"
 
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/envref"
 )
 
 // layout is the order of the keys in the file. A key takes the place of the last entry that it starts with.
@@ -123,5 +124,5 @@ func flow(value any) string {
 	if bareScalar.MatchString(text) && !keyword.MatchString(text) {
 		return text
 	}
-	return strconv.QuoteToGraphic(strings.ReplaceAll(text, "${env:", "$${env:"))
+	return strconv.QuoteToGraphic(envref.Escape(text))
 }
