@@ -258,7 +258,7 @@ func TestPartitions_InterruptedDropIsCompleted(t *testing.T) {
 			const detach = "ALTER TABLE outbox_events DETACH PARTITION outbox_events_p0"
 			switch stage {
 			case "detaching":
-				if r.count("current_setting('server_version_num')::int < 140000") > 0 {
+				if r.postgresMajor() < 14 {
 					t.Skip("PostgreSQL 13 cannot detach concurrently")
 				}
 				long := r.holdTransaction("SELECT count(*) FROM outbox_events")

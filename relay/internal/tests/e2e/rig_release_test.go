@@ -52,14 +52,18 @@ func devReleased(args ...string) (string, error) {
 
 // skipUnsupportedRelease skips a test that runs 6cf61d8 on PostgreSQL 13, which lacks a setting that it needs.
 func (r *rig) skipUnsupportedRelease(path string) {
-	if !r.isPostgres() || !strings.HasSuffix(filepath.Dir(path), "6cf61d8") {
+	if !r.isPostgres() || r.postgresMajor() >= 14 {
 		return
 	}
-	var version int
-	require.NoError(r.t, r.db.QueryRow("SHOW server_version_num").Scan(&version))
-	if version < 140000 {
+	if oldest, _ := released(); path == oldest {
 		r.t.Skip("6cf61d8 needs PostgreSQL 14")
 	}
+}
+
+func (r *rig) postgresMajor() int {
+	var version int
+	require.NoError(r.t, r.db.QueryRow("SHOW server_version_num").Scan(&version))
+	return version / 10000
 }
 
 func (rel *release) binary() (string, error) {

@@ -80,6 +80,11 @@ var plantedBugs = []planted{
 	{"budget leaks with what is handed back", []change{{"sender.go", "	s.gate.handBack(e)\n	s.budget.give(e)\n", "	s.gate.handBack(e)\n"}}},
 }
 
+// directedTests names the test of package kafka that catches a bug which no seed of the simulation reaches.
+var directedTests = map[string]string{
+	"progress superseded before its marks": "TestTransactions_UnmarkedAreBounded$",
+}
+
 // TestPlantedBugs plants each bug and counts the seeds that the simulation needs to see it. It is slow:
 //
 //	POSTRIDER_PLANTED=1       all of them; or parts of names, with ; between them
@@ -95,6 +100,14 @@ func TestPlantedBugs(t *testing.T) {
 			continue
 		}
 		t.Run(bug.name, func(t *testing.T) {
+			if directed := directedTests[bug.name]; directed != "" {
+				root := relayDir(t)
+				t.Chdir(filepath.Join(root, "kafka"))
+				_, caught, err := mutation.Run(t.Context(), 5*time.Minute, nil, relaytest.CompileTests(t, root, bug.changes), "-test.run", directed)
+				require.NoError(t, err)
+				require.True(t, caught, "not seen by %s", directed)
+				return
+			}
 			bin := relaytest.CompileTests(t, relayDir(t), bug.changes, "-tags", "synctests")
 			const block = 20
 			for n := 0; n < most; n += block {
