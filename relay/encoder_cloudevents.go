@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/cloudevents"
-	"github.com/postrider/postrider/relay/internal/credential"
+	"github.com/postrider/postrider/relay/internal/text/credential"
 )
 
 func (c *Encoder) cloudEvents() bool {

@@ -4,7 +4,7 @@ import (
 	"encoding/json"
 	"unicode/utf8"
 
-	"github.com/postrider/postrider/relay/internal/credential"
+	"github.com/postrider/postrider/relay/internal/text/credential"
 )
 
 // eventuateEnvelope builds the value that Eventuate Tram's consumers read. They detect duplicates by the ID header,

@@ -6,7 +6,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/credential"
+	"github.com/postrider/postrider/relay/internal/text/credential"
 )
 
 // The record profiles, which select the headers that identify an event.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/markerr"
+	"github.com/postrider/postrider/relay/internal/db/markerr"
 )
 
 // Limits on the search for rejected rows in one batch, so that a table that rejects everything is not sent a statement

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/markerr"
+	"github.com/postrider/postrider/relay/internal/db/markerr"
 )
 
 // unclaimed lists the due rows that the store has set aside because it cannot claim them.

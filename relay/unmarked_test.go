@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/markerr"
+	"github.com/postrider/postrider/relay/internal/db/markerr"
 	"github.com/postrider/postrider/relay/relaytest"
 )
 

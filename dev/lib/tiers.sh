@@ -1,6 +1,6 @@
 # shellcheck shell=bash disable=SC2034  # TEST_FLAGS is read by gotest.sh
 #
-# What each tier runs. Within a package, tests select their own cases through relay/internal/tier.
+# What each tier runs. Within a package, tests select their own cases through relay/internal/tests/tier.
 
 # The simulations need this tag, which lets franz-go's locks block in virtual time. Other tests are
 # built without it, as the product is.

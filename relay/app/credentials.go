@@ -9,7 +9,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/api"
-	"github.com/postrider/postrider/relay/internal/credential"
+	"github.com/postrider/postrider/relay/internal/text/credential"
 )
 
 // Header names come from rows, so the number of names that are logged in an interval is limited too.

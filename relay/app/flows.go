@@ -6,7 +6,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/position"
+	"github.com/postrider/postrider/relay/internal/db/position"
 	"github.com/postrider/postrider/relay/kafka"
 )
 

@@ -12,8 +12,8 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/dburl"
-	"github.com/postrider/postrider/relay/internal/javaprops"
+	"github.com/postrider/postrider/relay/internal/db/dburl"
+	"github.com/postrider/postrider/relay/internal/text/javaprops"
 )
 
 // checker judges values that could be read: alone, then against each other.

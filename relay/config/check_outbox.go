@@ -7,7 +7,7 @@ import (
 	"unicode"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/mapping"
+	"github.com/postrider/postrider/relay/internal/table/mapping"
 )
 
 // columns checks the keys that name columns.

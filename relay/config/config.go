@@ -4,8 +4,8 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/dburl"
-	"github.com/postrider/postrider/relay/internal/mapping"
+	"github.com/postrider/postrider/relay/internal/db/dburl"
+	"github.com/postrider/postrider/relay/internal/table/mapping"
 )
 
 // Config is the whole configuration after presets and defaults. The keys of the file are the snake

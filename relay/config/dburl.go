@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/dburl"
+	"github.com/postrider/postrider/relay/internal/db/dburl"
 )
 
 // parseDatabaseURL checks a database URL. The reason never holds any part of the value, since a URL

@@ -5,7 +5,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/mapping"
+	"github.com/postrider/postrider/relay/internal/table/mapping"
 )
 
 // commaSeparated reports whether a text key also accepts a list. Outbox must stay comparable, so it has no slices.

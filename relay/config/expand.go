@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/envref"
+	"github.com/postrider/postrider/relay/internal/text/envref"
 )
 
 var (

@@ -3,7 +3,7 @@ package config
 import (
 	"regexp"
 
-	"github.com/postrider/postrider/relay/internal/httpaddr"
+	"github.com/postrider/postrider/relay/internal/console/httpaddr"
 )
 
 // HTTP is the listener for health, metrics, API and console.

@@ -5,7 +5,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/mapping"
+	"github.com/postrider/postrider/relay/internal/table/mapping"
 )
 
 // DefaultPreset is the product's own table, as `postrider schema apply` makes it.

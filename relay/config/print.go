@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/envref"
+	"github.com/postrider/postrider/relay/internal/text/envref"
 )
 
 // Entry is one value for people, secrets masked.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/javaprops"
+	"github.com/postrider/postrider/relay/internal/text/javaprops"
 )
 
 const hostCheck = "ssl.endpoint.identification.algorithm" // the one property whose empty value means something

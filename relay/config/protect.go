@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/mapping"
+	"github.com/postrider/postrider/relay/internal/table/mapping"
 	"github.com/postrider/postrider/relay/protect"
 )
 

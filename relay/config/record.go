@@ -8,7 +8,7 @@ import (
 
 	"github.com/postrider/postrider/internal/cloudevents"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/credential"
+	"github.com/postrider/postrider/relay/internal/text/credential"
 )
 
 // Header is a header added to every record.

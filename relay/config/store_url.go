@@ -4,7 +4,7 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/dburl"
+	"github.com/postrider/postrider/relay/internal/db/dburl"
 )
 
 // StoreURL is DatabaseURL for Postrider's own stores. If the credentials came from files, it also

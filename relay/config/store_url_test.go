@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/dburl"
+	"github.com/postrider/postrider/relay/internal/db/dburl"
 )
 
 func TestStoreURL_FollowsCredentialFiles(t *testing.T) {

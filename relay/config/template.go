@@ -6,8 +6,8 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/credential"
-	"github.com/postrider/postrider/relay/internal/mapping"
+	"github.com/postrider/postrider/relay/internal/table/mapping"
+	"github.com/postrider/postrider/relay/internal/text/credential"
 )
 
 // docs says what each key is for, as `postrider config init` prints it above the key. Every key has

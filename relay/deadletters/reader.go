@@ -5,7 +5,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/topicread"
+	"github.com/postrider/postrider/relay/internal/broker/topicread"
 )
 
 // reader reads a dead-letter topic.

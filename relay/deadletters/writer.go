@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/relay/internal/txnguard"
+	"github.com/postrider/postrider/relay/internal/broker/txnguard"
 )
 
 // transactionTimeout is how long a transaction may stay open when nobody ends it: readers of committed records wait for

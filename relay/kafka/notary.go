@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/txnguard"
+	"github.com/postrider/postrider/relay/internal/broker/txnguard"
 )
 
 // A notary notes what concerns lanes beside what their flows send: who has them, where reading may begin. With

@@ -14,7 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 
-	"github.com/postrider/postrider/relay/internal/kafkaauth"
+	"github.com/postrider/postrider/relay/internal/broker/kafkaauth"
 	"github.com/postrider/postrider/relay/internal/smallfile"
 )
 

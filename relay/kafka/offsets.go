@@ -7,7 +7,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/position"
+	"github.com/postrider/postrider/relay/internal/db/position"
 )
 
 // laneLog is where a lane's progress records stand in its partition of the control topic.

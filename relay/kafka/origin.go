@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/position"
+	"github.com/postrider/postrider/relay/internal/db/position"
 )
 
 // Two MySQL servers can have the same table identity, and so do a primary and the replica that replaces it. Two

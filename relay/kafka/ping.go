@@ -18,7 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/kafkaauth"
+	"github.com/postrider/postrider/relay/internal/broker/kafkaauth"
 )
 
 // Ping reports whether the cluster can be reached and lets this client write: nil, or a

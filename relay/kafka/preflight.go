@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/preflight"
+	"github.com/postrider/postrider/relay/internal/ops/preflight"
 )
 
 // Finding ids of postrider doctor.

@@ -8,7 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/javaprops"
+	"github.com/postrider/postrider/relay/internal/text/javaprops"
 )
 
 // Config is a checked set of Kafka client properties. Get one from Parse: the zero value names no

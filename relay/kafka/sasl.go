@@ -11,7 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 	"github.com/twmb/franz-go/pkg/sasl/scram"
 
-	"github.com/postrider/postrider/relay/internal/kafkaauth"
+	"github.com/postrider/postrider/relay/internal/broker/kafkaauth"
 )
 
 // saslSettings is what the sasl.* properties say.

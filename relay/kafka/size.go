@@ -2,7 +2,7 @@ package kafka
 
 import (
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/recordsize"
+	"github.com/postrider/postrider/relay/internal/broker/recordsize"
 )
 
 const (

@@ -9,7 +9,7 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/postrider/postrider/relay/internal/keystore"
+	"github.com/postrider/postrider/relay/internal/broker/keystore"
 	"github.com/postrider/postrider/relay/internal/smallfile"
 )
 

@@ -176,7 +176,7 @@ func TestTLS_CommonNameOnly(t *testing.T) {
 
 func TestTLS_KeytoolStores(t *testing.T) {
 	t.Parallel()
-	const dir = "../internal/keystore/testdata/"
+	const dir = "../internal/broker/keystore/testdata/"
 	for _, c := range []struct{ trust, trustPassword, store, password, keyPassword, problem string }{
 		{"trust.jks", "store-secret", "client.jks", "store-secret", "key-secret", ""},
 		{"trust.jks", "", "legacy.p12", "store-secret", "store-secret", ""},

@@ -13,7 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/preflight"
+	"github.com/postrider/postrider/relay/internal/ops/preflight"
 )
 
 // txnProtocol is a version of Kafka's transaction protocol, or empty until one is chosen.

@@ -10,7 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/txnguard"
+	"github.com/postrider/postrider/relay/internal/broker/txnguard"
 )
 
 // A slot is a place for one transaction at a time, from its first record until the table shows what it

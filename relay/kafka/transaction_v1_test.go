@@ -17,7 +17,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/tests/delay"
-	"github.com/postrider/postrider/relay/internal/tier"
+	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
 // v1Flow is a flow with a single slot, so that each transaction follows the last on the same producer if it may.

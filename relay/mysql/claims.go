@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/markerr"
+	"github.com/postrider/postrider/relay/internal/db/markerr"
 )
 
 // Unclaimed tells the relay which due rows could not be claimed. Later rows of their keys wait.

@@ -9,7 +9,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/sqlstore"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 // Warnings are problems with the table that an operator should fix; logged at start.

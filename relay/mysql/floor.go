@@ -6,7 +6,7 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/position"
+	"github.com/postrider/postrider/relay/internal/db/position"
 )
 
 // floor keeps reads short while the oldest new rows all belong to blocked keys or to other relays' lanes: a hot key

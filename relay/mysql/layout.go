@@ -11,8 +11,8 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/preflight"
-	"github.com/postrider/postrider/relay/internal/sqlstore"
+	"github.com/postrider/postrider/relay/internal/ops/preflight"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 // layout is the table as the relay uses it: expressions ready for SQL, each quoted. An expression of a

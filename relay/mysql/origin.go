@@ -8,7 +8,7 @@ import (
 	"fmt"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/position"
+	"github.com/postrider/postrider/relay/internal/db/position"
 )
 
 // Server returns the value for kafka.GroupOptions.Server.

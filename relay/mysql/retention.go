@@ -6,7 +6,7 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
-	"github.com/postrider/postrider/relay/internal/sqlstore"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 // standardStates refines the server's SQLSTATEs, which do not tell a missing privilege from a syntax error.

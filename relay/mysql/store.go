@@ -11,8 +11,8 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/markerr"
-	"github.com/postrider/postrider/relay/internal/sqlstore"
+	"github.com/postrider/postrider/relay/internal/db/markerr"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 var (

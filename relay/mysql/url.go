@@ -15,9 +15,9 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/dburl"
-	"github.com/postrider/postrider/relay/internal/duration"
+	"github.com/postrider/postrider/relay/internal/db/dburl"
 	"github.com/postrider/postrider/relay/internal/smallfile"
+	"github.com/postrider/postrider/relay/internal/text/duration"
 )
 
 const urlForm = "use mysql://user:password@host:3306/database or mariadb://…, with percent-encoding for special characters in the password (# is %23, @ is %40, / is %2F, % is %25)"

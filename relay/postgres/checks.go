@@ -13,9 +13,9 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/mapping"
-	"github.com/postrider/postrider/relay/internal/preflight"
-	"github.com/postrider/postrider/relay/internal/sqlstore"
+	"github.com/postrider/postrider/relay/internal/ops/preflight"
+	"github.com/postrider/postrider/relay/internal/table/mapping"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 // newLayout checks the table against the configuration. Every problem is a *relay.SetupError.

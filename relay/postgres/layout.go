@@ -6,7 +6,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/sqlstore"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 // layout is the table as the relay uses it: columns found, types known, expressions ready for SQL.

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/tier"
+	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
 // plan runs a statement on a session of the store, takes back what it did, and returns its plan and the pages it touched.

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/tier"
+	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
 func insertSeries(prefix string, n int, status string) string {

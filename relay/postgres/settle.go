@@ -13,7 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/markerr"
+	"github.com/postrider/postrider/relay/internal/db/markerr"
 )
 
 // marks are outcomes as arrays of parameters.

@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
-	"github.com/postrider/postrider/relay/internal/pgtable"
+	"github.com/postrider/postrider/relay/internal/db/pgtable"
 )
 
 // maxTries bounds how often a transaction is tried again that the server undid for another's sake.

@@ -7,7 +7,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/dburl"
+	"github.com/postrider/postrider/relay/internal/db/dburl"
 )
 
 // parseURL reads database.url. Its errors never hold a part of it: what is wrong with a URL is often its

@@ -9,8 +9,8 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/mapping"
-	"github.com/postrider/postrider/relay/internal/sqlstore"
+	"github.com/postrider/postrider/relay/internal/table/mapping"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 func (l *layout) sharedChecks(ctx context.Context, db *sql.DB, o relay.StoreOptions) *sqlstore.Checks {

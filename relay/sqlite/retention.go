@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/sqlstore"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 var autoincrementKey = regexp.MustCompile(`(?i)\bPRIMARY\s+KEY\s+AUTOINCREMENT\b`)

@@ -16,8 +16,8 @@ import (
 	lib "modernc.org/sqlite/lib"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/preflight"
-	"github.com/postrider/postrider/relay/internal/sqlstore"
+	"github.com/postrider/postrider/relay/internal/ops/preflight"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 var (

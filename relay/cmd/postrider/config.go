@@ -11,9 +11,9 @@ import (
 	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/access"
+	"github.com/postrider/postrider/relay/internal/console/access"
 	"github.com/postrider/postrider/relay/internal/encoder"
-	"github.com/postrider/postrider/relay/internal/infer"
+	"github.com/postrider/postrider/relay/internal/setup/infer"
 )
 
 func configCommand(c *cli) *cobra.Command {

@@ -9,7 +9,7 @@ import (
 	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/infer"
+	"github.com/postrider/postrider/relay/internal/setup/infer"
 )
 
 // answerFlags adds the flags that answer those questions of --from-table that no configuration key does.

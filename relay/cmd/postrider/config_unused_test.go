@@ -6,7 +6,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/infer"
+	"github.com/postrider/postrider/relay/internal/setup/infer"
 )
 
 func TestInferenceListsUnusedColumns(t *testing.T) {

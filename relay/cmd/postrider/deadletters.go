@@ -12,9 +12,9 @@ import (
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/deadletters"
-	"github.com/postrider/postrider/relay/internal/credential"
-	"github.com/postrider/postrider/relay/internal/duration"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/text/credential"
+	"github.com/postrider/postrider/relay/internal/text/duration"
 	"github.com/postrider/postrider/relay/kafka"
 )
 

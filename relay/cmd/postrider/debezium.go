@@ -7,7 +7,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/debezium"
+	"github.com/postrider/postrider/relay/internal/setup/debezium"
 )
 
 func connectConfigCommand(c *cli) *cobra.Command {

@@ -17,7 +17,7 @@ import (
 
 	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay/demo"
-	"github.com/postrider/postrider/relay/internal/duration"
+	"github.com/postrider/postrider/relay/internal/text/duration"
 )
 
 // demoTime is how long the demo runs where nobody can tell it to stop.

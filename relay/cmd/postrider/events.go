@@ -14,10 +14,10 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/credential"
-	"github.com/postrider/postrider/relay/internal/duration"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/retention"
+	"github.com/postrider/postrider/relay/internal/text/credential"
+	"github.com/postrider/postrider/relay/internal/text/duration"
 )
 
 func eventsCommand(c *cli) *cobra.Command {

@@ -8,9 +8,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/capacity"
-	"github.com/postrider/postrider/relay/internal/duration"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/retention/capacity"
+	"github.com/postrider/postrider/relay/internal/text/duration"
 )
 
 func eventsReplayCommand(c *cli) *cobra.Command {

@@ -11,8 +11,8 @@ import (
 	"net/http"
 	"net/url"
 
-	"github.com/postrider/postrider/relay/internal/access"
-	"github.com/postrider/postrider/relay/internal/httpaddr"
+	"github.com/postrider/postrider/relay/internal/console/access"
+	"github.com/postrider/postrider/relay/internal/console/httpaddr"
 )
 
 type (

@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/mapped"
+	"github.com/postrider/postrider/relay/internal/table/mapped"
 )
 
 // urlIn returns the URL that the first group of pattern captures in a page.

@@ -9,7 +9,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/retention"
-	"github.com/postrider/postrider/relay/internal/sqlstore"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 // browseTime is when a search returns what it has, so that a slow database gives short pages instead of timeouts.

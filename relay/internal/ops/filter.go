@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/duration"
+	"github.com/postrider/postrider/relay/internal/text/duration"
 )
 
 // FilterStates are the states that a filter can select.

@@ -10,7 +10,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/sqlstore"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 // replayBacklog is the number of blocking rows at which a replay pauses: a fifth of what a relay tolerates.

@@ -8,8 +8,8 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/archive"
-	"github.com/postrider/postrider/relay/internal/sqlstore"
+	"github.com/postrider/postrider/relay/internal/retention/archive"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 // Table is what retention needs from a store.

@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/cdc"
-	"github.com/postrider/postrider/relay/internal/tier"
+	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
 func TestSimulation_ExactlyOnceAndInOrderThroughFaults(t *testing.T) {

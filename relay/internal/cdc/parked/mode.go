@@ -7,8 +7,8 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/mapped"
-	"github.com/postrider/postrider/relay/internal/sqlstore"
+	"github.com/postrider/postrider/relay/internal/table/mapped"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 	"github.com/postrider/postrider/relay/mysql"
 	"github.com/postrider/postrider/relay/postgres"
 )

@@ -7,7 +7,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/sqlstore"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 // FormerName returns the outbox table whose parked table has the identity previous, if that is another table in the

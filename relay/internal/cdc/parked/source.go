@@ -11,8 +11,8 @@ import (
 	"github.com/postrider/postrider/internal/cascade"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/mapping"
-	"github.com/postrider/postrider/relay/internal/sqlstore"
+	"github.com/postrider/postrider/relay/internal/table/mapping"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 // Source is the outbox table itself. Unlike a store, it accepts an id of any type.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
-	"github.com/postrider/postrider/relay/internal/pgtable"
+	"github.com/postrider/postrider/relay/internal/db/pgtable"
 )
 
 // layout is the version of the table's name and partitions. The WAL does not show DDL, so a position stores the layout

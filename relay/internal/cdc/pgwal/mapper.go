@@ -14,8 +14,8 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/mapping"
-	"github.com/postrider/postrider/relay/internal/pgtable"
+	"github.com/postrider/postrider/relay/internal/db/pgtable"
+	"github.com/postrider/postrider/relay/internal/table/mapping"
 )
 
 // columnNames lists the columns that make an event.

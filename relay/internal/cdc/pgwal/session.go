@@ -15,7 +15,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgproto3"
 
-	"github.com/postrider/postrider/relay/internal/pgtable"
+	"github.com/postrider/postrider/relay/internal/db/pgtable"
 )
 
 const (

@@ -14,7 +14,7 @@ import (
 	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/ops"
-	"github.com/postrider/postrider/relay/internal/preflight"
+	"github.com/postrider/postrider/relay/internal/ops/preflight"
 )
 
 // Options configures a Monitor. All fields are required.

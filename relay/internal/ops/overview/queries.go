@@ -14,7 +14,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/doctor"
-	"github.com/postrider/postrider/relay/internal/preflight"
+	"github.com/postrider/postrider/relay/internal/ops/preflight"
 )
 
 const countBound = 10_000

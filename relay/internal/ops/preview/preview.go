@@ -13,8 +13,8 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/broker/recordsize"
 	"github.com/postrider/postrider/relay/internal/encoder"
-	"github.com/postrider/postrider/relay/internal/recordsize"
 	"github.com/postrider/postrider/relay/kafka"
 )
 

@@ -6,7 +6,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/sqlstore"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 // Types counts a sample of the outbox's events.

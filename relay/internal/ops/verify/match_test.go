@@ -7,7 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/topicread"
+	"github.com/postrider/postrider/relay/internal/broker/topicread"
 )
 
 func TestMatcherClassifiesEventsInMemoryAndOnDisk(t *testing.T) {

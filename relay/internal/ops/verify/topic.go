@@ -14,8 +14,8 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/broker/topicread"
 	"github.com/postrider/postrider/relay/internal/encoder"
-	"github.com/postrider/postrider/relay/internal/topicread"
 	"github.com/postrider/postrider/relay/kafka"
 	"github.com/postrider/postrider/relay/protect"
 )

@@ -14,7 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/tier"
+	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
 // TestCase_C16_BigEvents: a backlog of 320 MB in events of 2 MB, 500 rows a batch and a Kafka that is slow,

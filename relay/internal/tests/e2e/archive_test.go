@@ -11,8 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/archive"
-	"github.com/postrider/postrider/relay/internal/tier"
+	"github.com/postrider/postrider/relay/internal/retention/archive"
+	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
 // archivable selects archive mode and writes n expired rows, and a recent one that pruning keeps.

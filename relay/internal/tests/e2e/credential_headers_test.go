@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/credential"
-	"github.com/postrider/postrider/relay/internal/tier"
+	"github.com/postrider/postrider/relay/internal/tests/tier"
+	"github.com/postrider/postrider/relay/internal/text/credential"
 )
 
 func TestCredentialHeaders_AreReportedByName(t *testing.T) {

@@ -13,8 +13,8 @@ import (
 	"github.com/goccy/go-yaml"
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/infer"
-	"github.com/postrider/postrider/relay/internal/tier"
+	"github.com/postrider/postrider/relay/internal/setup/infer"
+	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
 // publicTable is an entry of testdata/from_table.yaml.

@@ -15,10 +15,10 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/archive"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/retention"
-	"github.com/postrider/postrider/relay/internal/tier"
+	"github.com/postrider/postrider/relay/internal/retention/archive"
+	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
 // adminLayout is a mapping of the table that createBox creates.

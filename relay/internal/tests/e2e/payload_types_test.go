@@ -10,7 +10,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/outbox/outboxpgx"
 	"github.com/postrider/postrider/outbox/outboxtest"
-	"github.com/postrider/postrider/relay/internal/tier"
+	"github.com/postrider/postrider/relay/internal/tests/tier"
 	"github.com/postrider/postrider/schema"
 )
 

@@ -10,8 +10,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/capacity"
-	"github.com/postrider/postrider/relay/internal/tier"
+	"github.com/postrider/postrider/relay/internal/retention/capacity"
+	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
 type capacityPlan struct {

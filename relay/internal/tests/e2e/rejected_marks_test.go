@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/tier"
+	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
 // sabotageMarks adds triggers that defeat the change of e2, e3 and e4 to status (or their deletion, for ""), each in

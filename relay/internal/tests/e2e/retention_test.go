@@ -15,8 +15,8 @@ import (
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/retention"
-	"github.com/postrider/postrider/relay/internal/sqlstore"
-	"github.com/postrider/postrider/relay/internal/tier"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
 const yearsAgo = "'2020-01-02 03:04:05'"

@@ -19,7 +19,7 @@ import (
 
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/internal/tier"
+	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
 // TestCase_W01_LostCommitReply cuts the reply to a COMMIT that the server has executed, and lets the

@@ -7,7 +7,7 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/markerr"
+	"github.com/postrider/postrider/relay/internal/db/markerr"
 )
 
 var errConstraint = &markerr.RejectedError{Err: errors.New("constraint violated")}

@@ -1,0 +1,174 @@
+package mapped
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/table/mapping"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+)
+
+// adminTable implements sqlstore.Mapped.
+type adminTable struct{ *Store }
+
+func asRowIDs(ids []string) []relay.RowID {
+	rows := make([]relay.RowID, len(ids))
+	for i, id := range ids {
+		rows[i] = relay.RowID(id)
+	}
+	return rows
+}
+
+func (a adminTable) Shape() sqlstore.Shape {
+	shape := sqlstore.Shape{
+		ID: a.sortColumns(a.m.ID), Order: a.sortColumns(a.order), Integer: a.integerID(),
+		KeepsSent: a.m.Marker == mapping.ByNullTime || len(a.ownValues(a.states.Sent)) > 0,
+		Size:      "0",
+	}
+	for _, i := range a.m.InputsOf(mapping.Payload, mapping.Headers) {
+		shape.Size += " + coalesce(octet_length(" + a.raw(a.m.Inputs[i]) + "), 0)"
+	}
+	for _, i := range a.m.InputsOf(mapping.Payload) {
+		shape.Payload = append(shape.Payload, a.m.Inputs[i])
+	}
+	return shape
+}
+
+func (a adminTable) sortColumns(names []string) (columns []sqlstore.SortColumn) {
+	for _, name := range names {
+		mysql := "CAST(%s + 0 AS CHAR)" // an ENUM also sorts by its number
+		switch a.kind(name) {
+		case kindBinary:
+			mysql = "CONCAT('x''', HEX(%s), '''')"
+		case kindText:
+			mysql = "CONCAT('_utf8mb4 x''', HEX(CONVERT(%s USING utf8mb4)), '''')"
+		case kindUUID, kindInstant, kindLocalTime:
+			mysql = "CONCAT('''', %s, '''')"
+		}
+		columns = append(columns, sqlstore.SortColumn{Name: name, Expr: a.col(name), Nullable: a.column(name).Nullable,
+			Literal: fmt.Sprintf(a.pick("quote_nullable(%s)", "COALESCE("+mysql+", 'NULL')", "quote(%s)"), a.col(name))})
+	}
+	return columns
+}
+
+func (a adminTable) IDValues(id string) []string {
+	values := strings.Split(id, ",")
+	if len(values) != len(a.m.ID) {
+		return nil
+	}
+	for i, column := range a.m.ID {
+		value, valid := a.idLiteral(a.kind(column), values[i])
+		if !valid {
+			return nil
+		}
+		if values[i] = value; a.Engine == outbox.Postgres && a.kind(column) != kindInteger {
+			values[i] = fmt.Sprintf("(%s::%s[])[1]", a.literal("{"+value+"}"), a.column(column).FullType)
+		}
+	}
+	return values
+}
+
+func (a adminTable) RowIn(ids []string) string { return a.rowsIn(asRowIDs(ids)) }
+
+func (a adminTable) Delete(ids []string, condition string) string {
+	return a.delete(asRowIDs(ids), condition)
+}
+
+// withCompanion lets a statement on the outbox table alone use an expression that refers to the companion.
+func (a adminTable) withCompanion(expr string) string {
+	companion := noCompanion + " c ON FALSE"
+	if a.hasCompanion {
+		companion = a.companion + " c ON " + a.sameEvent()
+	}
+	return "(SELECT " + expr + " FROM (SELECT 1 AS n) one_row LEFT JOIN " + companion + ")"
+}
+
+func (a adminTable) State(state relay.State) string {
+	marked := a.unsent()
+	switch state {
+	case relay.StateSent:
+		return a.selected() + " AND " + a.sent()
+	case relay.StateUnknown:
+		if a.m.Marker != mapping.ByStatus {
+			return "FALSE"
+		}
+		return fmt.Sprintf("%s AND (%s OR %s) IS NOT TRUE", a.selected(), a.sent(), marked)
+	case relay.StateAbandoned:
+		return fmt.Sprintf("%s AND coalesce(%s, 0) <= %s", a.State(relay.StateSending), a.withCompanion(a.due()), a.now())
+	case relay.StateSending:
+		marked = a.hasStatus(a.states.Sending)
+	}
+	return marked + " AND " + a.withCompanion(a.state()) + " = " + a.literal(string(state))
+}
+
+func (a adminTable) DeadBefore(cutoff time.Time, rowIsOld string) string {
+	unblocked := a.State(relay.StateDead)
+	if a.options.OnDead != relay.OnDeadSkip {
+		for i, column := range []string{a.m.Columns.MessageKey, a.m.Columns.AggregateID} {
+			if column != "" {
+				unblocked += " AND " + a.col(column) + " IS NULL"
+			} else if a.m.Has(keyFields[i]) { // SQL cannot tell whether a computed key is missing
+				unblocked = "FALSE"
+			}
+		}
+	}
+	return fmt.Sprintf("(%s OR %s) AND coalesce(%s < %d, %s)", a.State(relay.StateDiscarded), unblocked, a.withCompanion("c.updated_at"), cutoff.UnixMicro(), rowIsOld)
+}
+
+func (a adminTable) CountKeys(ctx context.Context, ids []string) (map[string]int64, error) {
+	keys := map[string]int64{}
+	err := a.eachRow(ctx, asRowIDs(ids), keyFields, func(r *row) {
+		if r.Key != nil {
+			keys[*r.Key]++
+		}
+	})
+	return keys, err
+}
+
+func (a adminTable) Read(ctx context.Context, ids []string) (events []relay.EventRow, err error) {
+	err = a.details(ctx, a.RowIn(ids), allFields, func(_ *row, e relay.EventRow) { events = append(events, e) })
+	return events, err
+}
+
+// details reads rows with the columns that only operators need.
+func (a adminTable) details(ctx context.Context, where string, fields []mapping.Field, each func(*row, relay.EventRow)) error {
+	var extra []string
+	add := func(expr string) int { extra = append(extra, expr); return len(extra) - 1 }
+	c := &a.m.Columns
+	status, storedError, ownError := add(a.raw(c.Status)), add("c.last_error"), add(a.raw(c.LastError))
+	due, updated, sent := add(a.due()), add("coalesce(c.updated_at, "+a.micros(c.UpdatedAt)+")"), add(a.micros(c.SentAt))
+	topic, partition, offset := add(a.raw(c.KafkaTopic)), add(a.raw(c.KafkaPartition)), add(a.raw(c.KafkaOffset))
+	query := fmt.Sprintf("SELECT %s, %s FROM %s WHERE %s", a.selectList(fields...), strings.Join(extra, ", "), a.joined(a.idIndex), where)
+	return a.db.Read(ctx, query, func(values [][]byte) error {
+		r, v := a.decode(values), values[len(values)-len(extra):]
+		at := func(i int) time.Time {
+			if v[i] == nil {
+				return time.Time{}
+			}
+			return time.UnixMicro(integer(v[i])).UTC()
+		}
+		e := relay.EventRow{Event: r.Event, Status: string(v[status]), LastError: cmp.Or(string(v[storedError]), string(v[ownError])),
+			UpdatedAt: at(updated), SentAt: at(sent), Discarded: r.State == relay.StateDiscarded}
+		if e.Discarded {
+			e.State = relay.StateDead
+		}
+		if e.State != relay.StateDead {
+			e.NextRetryAt = at(due)
+		}
+		// The table's own value would show a failed or dead event as pending, unless it has one for that state.
+		own := e.State == relay.StateNew || len(a.ownValues(sqlstore.Word(a.states, e.State))) > 0
+		if e.State != relay.StateUnknown && (!own || e.Status == "") {
+			e.Status = string(e.State)
+		}
+		if v[offset] != nil {
+			e.Receipt = &relay.Receipt{Topic: string(v[topic]), Partition: int32(integer(v[partition])), Offset: integer(v[offset])}
+		}
+		each(r, e)
+		return nil
+	})
+}

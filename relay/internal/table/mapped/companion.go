@@ -1,0 +1,210 @@
+package mapped
+
+import (
+	"context"
+	"fmt"
+	"hash/crc32"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/ops/preflight"
+)
+
+const (
+	sweepEvery    = time.Minute
+	maxErrorChars = 4000
+)
+
+// The state is FAILED, DEAD or DISCARDED, and times are in microseconds since 1970. For tag, see Store.tag.
+const companionDDL = `CREATE TABLE IF NOT EXISTS %s (
+    row_id        %s NOT NULL PRIMARY KEY,
+    tag_column    TEXT NOT NULL,
+    tag           TEXT NOT NULL,
+    state         VARCHAR(16) NOT NULL,
+    attempts      INTEGER NOT NULL,
+    next_retry_at BIGINT,
+    last_error    TEXT,
+    replay        SMALLINT NOT NULL DEFAULT 0,
+    updated_at    BIGINT NOT NULL
+)%s`
+
+// noCompanion stands in for a companion table that does not exist yet.
+const noCompanion = "(SELECT '' AS row_id, '' AS tag_column, '' AS tag, '' AS state, 0 AS attempts, 0 AS next_retry_at, " +
+	"'' AS last_error, 0 AS replay, 0 AS updated_at LIMIT 0)"
+
+// companionParts returns the name in the outbox table's schema. It fits PostgreSQL's 63 bytes.
+func companionParts(table string) []string {
+	parts, err := outbox.SplitTable(table)
+	if err != nil { // the configuration check reports it
+		parts = []string{table}
+	}
+	name := &parts[len(parts)-1]
+	if len(*name) > 53 {
+		*name = fmt.Sprintf("%s_%08x", strings.ToValidUTF8((*name)[:44], ""), crc32.ChecksumIEEE([]byte(*name)))
+	}
+	*name += "_postrider"
+	return parts
+}
+
+// CompanionName returns the quoted name of an outbox table's companion.
+func CompanionName(d outbox.Dialect, table string) string {
+	return join(companionParts(table), ".", d.QuoteIdent)
+}
+
+// CompanionDDL returns the statement that creates the companion of an outbox table.
+func CompanionDDL(d outbox.Dialect, table string) string {
+	id, options := "VARBINARY(3072)", " ENGINE = InnoDB DEFAULT CHARACTER SET utf8mb4 COLLATE utf8mb4_bin ROW_FORMAT = DYNAMIC"
+	switch d {
+	case outbox.Postgres:
+		id, options = `TEXT COLLATE "C"`, ""
+	case outbox.SQLite:
+		id, options = "TEXT", ""
+	}
+	return fmt.Sprintf(companionDDL, CompanionName(d, table), id, options)
+}
+
+// findCompanion sets hasCompanion without causing an error in the server's log.
+func (s *Store) findCompanion(ctx context.Context) (err error) {
+	parts := companionParts(s.Table)
+	name := s.literal(parts[len(parts)-1])
+	_, s.hasCompanion, err = s.scalar(ctx, s.pick(
+		"SELECT 1 WHERE to_regclass("+s.literal(s.companion)+") IS NOT NULL",
+		"SELECT 1 FROM information_schema.tables WHERE table_schema = "+s.literal(parts[0])+" AND table_name = "+name,
+		"SELECT 1 FROM sqlite_schema WHERE name = "+name+" COLLATE NOCASE"))
+	return err
+}
+
+// ensureCompanion creates the companion if it is missing, and checks the privileges on it.
+func (s *Store) ensureCompanion(ctx context.Context) error {
+	const privileges = "SELECT, INSERT, UPDATE, DELETE"
+	switch {
+	case s.hasCompanion:
+	case s.options.ReadOnly:
+		return nil
+	case preflight.Reporting(ctx):
+		s.warn("its companion table %s does not exist; a relay creates it if allowed to, or run: postrider schema apply", s.companion)
+		return nil
+	default:
+		_, failure := s.db.Write(ctx, CompanionDDL(s.Engine, s.Table))
+		if err := s.findCompanion(ctx); err != nil { // another relay may have created it at the same time
+			return err
+		}
+		if !s.hasCompanion {
+			return &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + s.companion, Err: failure,
+				Reason: fmt.Sprintf("is needed for retries, but is missing or not accessible, and cannot be created: %v", failure),
+				Fix: "run with this configuration, as a user who may create tables: postrider schema apply\n" +
+					fmt.Sprintf("then GRANT %s ON %s TO %s", privileges, s.companion, s.User)}
+		}
+	}
+	read := "SELECT * FROM " + s.companion
+	if s.options.ReadOnly {
+		return s.checkPrivilege(ctx, "SELECT", s.companion, read)
+	}
+	return s.checkPrivilege(ctx, privileges, s.companion,
+		"INSERT INTO "+s.companion+" "+read, "UPDATE "+s.companion+" SET attempts = 0", "DELETE FROM "+s.companion)
+}
+
+// sameEvent matches a row with its companion row. Tags taken from different columns cannot be compared; trusting the
+// row id then keeps a change of the mapping from reviving discarded events.
+func (s *Store) sameEvent() string {
+	id := s.rowID()
+	if s.storedIDs != "" {
+		id = "CASE " + id + s.storedIDs + " ELSE " + id + " END"
+	}
+	return fmt.Sprintf("c.row_id = %s AND (c.tag_column <> %s OR c.tag = %s)", id, s.literal(s.tagColumn), s.tag())
+}
+
+// anyRetries is evaluated once per statement, and usually saves a lookup per row.
+func (s *Store) anyRetries() string { return "EXISTS (SELECT 1 FROM " + s.companion + ")" }
+
+// joined is the FROM item for the table with its companion. hint is "" or s.idIndex.
+func (s *Store) joined(hint string) string {
+	if !s.hasCompanion {
+		return s.Table + " t" + hint + " LEFT JOIN " + noCompanion + " c ON FALSE"
+	}
+	// Statistics say that the companion is empty until long after many events have failed, so force the lookup.
+	if s.Engine == outbox.Postgres {
+		return s.Table + " t LEFT JOIN LATERAL (SELECT * FROM " + s.companion + " c WHERE " + s.anyRetries() + " AND " + s.sameEvent() + " LIMIT 1) c ON TRUE"
+	}
+	return s.Table + " t" + hint + " LEFT JOIN " + s.companion + " c" + s.pick("", " FORCE INDEX (PRIMARY)", "") + " ON " + s.sameEvent()
+}
+
+// retry is the new content of a companion row.
+type retry struct {
+	row       *row
+	state     relay.State // StateFailed, StateDead or StateDiscarded
+	attempts  int
+	after     time.Duration // StateFailed: until the next attempt
+	lastError string
+	replay    bool
+}
+
+// saveRetries returns the statement that inserts or replaces companion rows.
+func (s *Store) saveRetries(retries []retry) string {
+	now := strings.Replace(s.now(), "SELECT ", "", 1) // thousands of subqueries are slow to plan
+	values := join(retries, ", ", func(r retry) string {
+		due, replay := "NULL", 0
+		if r.state == relay.StateFailed {
+			due = fmt.Sprintf("%s + %d", now, r.after.Microseconds())
+		}
+		if r.replay {
+			replay = 1
+		}
+		lastError := fmt.Sprintf("%.*s", maxErrorChars, strings.ToValidUTF8(strings.ReplaceAll(r.lastError, "\x00", ""), "?"))
+		return fmt.Sprintf("(%s, %s, %s, '%s', %d, %s, %s, %d, %s)", s.rowLiteral(r.row.Row), s.literal(s.tagColumn), s.literal(r.row.tag),
+			r.state, r.attempts, due, s.literal(lastError), replay, now)
+	})
+	conflict, assign := "ON CONFLICT (row_id) DO UPDATE SET", "%[1]s = excluded.%[1]s"
+	if s.Engine == outbox.MySQL {
+		conflict, assign = "ON DUPLICATE KEY UPDATE", "%[1]s = VALUES(%[1]s)"
+	}
+	columns := []string{"tag_column", "tag", "state", "attempts", "next_retry_at", "last_error", "replay", "updated_at"}
+	return fmt.Sprintf("INSERT INTO %s (row_id, %s) VALUES %s %s %s", s.companion, strings.Join(columns, ", "), values, conflict,
+		join(columns, ", ", func(c string) string { return fmt.Sprintf(assign, c) }))
+}
+
+func (s *Store) rowLiteral(row relay.RowID) string { return s.literal(string(row)) }
+
+// deleteRetries returns the statement that deletes companion rows. More conditions may be appended.
+func (s *Store) deleteRetries(rows []relay.RowID) string {
+	return "DELETE FROM " + s.companion + " WHERE row_id IN (" + join(rows, ",", s.rowLiteral) + ")"
+}
+
+// sweep deletes one page of companion rows whose events other software has sent, deleted or replaced.
+func (s *Store) sweep(ctx context.Context) error {
+	if s.options.ReadOnly || time.Now().Before(s.nextSweep) {
+		return nil
+	}
+	s.nextSweep = time.Now().Add(sweepEvery)
+	var page, stale []relay.RowID
+	var began int64
+	err := s.db.Read(ctx, fmt.Sprintf("SELECT row_id, %s FROM %s WHERE row_id > %s ORDER BY row_id LIMIT %d",
+		s.now(), s.companion, s.rowLiteral(s.sweptTo), idsPerStatement), func(values [][]byte) error {
+		page, began = append(page, relay.RowID(values[0])), integer(values[1])
+		return nil
+	})
+	if err != nil {
+		return err
+	}
+	if s.sweptTo = ""; len(page) == idsPerStatement {
+		s.sweptTo = page[len(page)-1]
+	}
+	current, err := s.lookup(ctx, page)
+	if err == nil {
+		err = s.respellCompanion(ctx, current) // an older relay may still be writing
+	}
+	if err != nil {
+		return err
+	}
+	for _, id := range page {
+		if r := current[id]; r == nil || !r.tracked || r.State == relay.StateSent {
+			stale = append(stale, id)
+		}
+	}
+	if len(stale) > 0 {
+		_, err = s.db.Write(ctx, fmt.Sprintf("%s AND updated_at < %d", s.deleteRetries(stale), began))
+	}
+	return err
+}

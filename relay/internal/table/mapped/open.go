@@ -1,0 +1,116 @@
+package mapped
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/table/mapping"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/mysql"
+	"github.com/postrider/postrider/relay/postgres"
+	"github.com/postrider/postrider/relay/sqlite"
+)
+
+// ErrNotNeeded means that the database's own store serves the table, or has to say what is wrong with it.
+var ErrNotNeeded = errors.New("the table does not need the store for mapped tables")
+
+// Open connects and checks the table. Unless o is read-only, it creates the companion table.
+func Open(ctx context.Context, o relay.StoreOptions) (*Store, error) { return open(ctx, o, true) }
+
+// OpenIfNeeded is Open, but returns ErrNotNeeded for a table that the database's own store serves.
+func OpenIfNeeded(ctx context.Context, o relay.StoreOptions) (*Store, error) {
+	if o.Table.Own && !mapping.Extended(o.Table) {
+		return nil, ErrNotNeeded
+	}
+	return open(ctx, o, false)
+}
+
+func open(ctx context.Context, o relay.StoreOptions, always bool) (_ *Store, err error) {
+	o.Claim = cmp.Or(o.Claim, relay.ClaimSingle)
+	o.ClaimTimeout = max(cmp.Or(o.ClaimTimeout, time.Minute), time.Second)
+	db, err := connect(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	defer func() {
+		if err != nil {
+			_ = db.Close()
+		}
+	}()
+	s := newStore(db, o)
+	if err := s.findCompanion(ctx); err != nil {
+		return nil, err
+	}
+	unresolved := s.resolve()
+	needed := mapping.Extended(o.Table)
+	if unresolved == nil {
+		if needed, err = s.needed(ctx); err != nil {
+			return nil, err
+		}
+	}
+	if !always && !needed {
+		return nil, ErrNotNeeded
+	}
+	if err := s.check(ctx, unresolved); err != nil {
+		return nil, err
+	}
+	if err := s.adoptCompanion(ctx); err != nil {
+		return nil, err
+	}
+	return s, nil
+}
+
+func newStore(db sqlstore.Access, o relay.StoreOptions) *Store {
+	catalog := db.Catalog()
+	return &Store{
+		dialect: dialect{Catalog: catalog, literal: db.Literal, formats: map[string]timeFormat{}},
+		db:      db, options: o, states: o.Table.States, companion: CompanionName(catalog.Engine, catalog.Table),
+		notices: slices.Clone(catalog.Notices), warnings: catalog.Warnings, passRows: defaultPassRows, maxPause: defaultMaxPause,
+	}
+}
+
+func connect(ctx context.Context, o relay.StoreOptions) (sqlstore.Access, error) {
+	switch scheme, _, _ := strings.Cut(o.URL, ":"); scheme {
+	case "postgres", "postgresql":
+		return postgres.TableAccess(ctx, o)
+	case "mysql", "mariadb":
+		return mysql.TableAccess(ctx, o)
+	case "sqlite":
+		return sqlite.TableAccess(ctx, o)
+	}
+	return nil, ErrNotNeeded
+}
+
+// resolve matches the mapping against the table, and chooses the order and the tag.
+func (s *Store) resolve() (err error) {
+	var names []string
+	for _, c := range s.Columns {
+		names = append(names, c.Name)
+	}
+	if s.m, err = mapping.Resolve(s.options.Table, mapping.CatalogOf(s.Table, names)); err != nil {
+		return err
+	}
+	s.notices = append(s.notices, s.m.Notices...)
+	s.chooseOrder()
+	s.tagColumn = s.chooseTag()
+	return nil
+}
+
+// chooseTag prefers a column that an operator would not edit to repair an event.
+func (s *Store) chooseTag() string {
+	c, separate := &s.m.Columns, s.separateEventID()
+	switch {
+	case !separate && !slices.ContainsFunc(s.m.ID, func(column string) bool { return s.kind(column) == kindInteger }):
+		return "" // the same id is the same event
+	case separate && c.EventID != "":
+		return c.EventID
+	case c.CreatedAt != "" && c.CreatedAt != c.UpdatedAt && !s.column(c.CreatedAt).AutoUpdate:
+		return c.CreatedAt
+	}
+	return s.m.Inputs[s.m.InputsOf(mapping.Payload, mapping.EventID)[0]]
+}

@@ -1,0 +1,152 @@
+package sqlstore
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/table/mapping"
+)
+
+// DiscardedPrefix starts the last_error of a dead row that an operator has discarded.
+const DiscardedPrefix = mapping.DiscardedPrefix
+
+// WindowFactor is how many rows a count may read for each row it may count, where no index serves it.
+const WindowFactor = 20
+
+// maxCounted bounds the counts for which the caller gives no bound.
+const maxCounted = 10_000
+
+// is returns the condition that a row is in one of the states.
+func (a *Admin) is(states ...relay.State) string {
+	var conditions, words []string
+	for _, s := range states {
+		conditions = append(conditions, a.condition(s))
+		switch s {
+		case relay.StateAbandoned:
+			s = relay.StateSending
+		case relay.StateDiscarded:
+			s = relay.StateDead
+		}
+		if word := Word(a.States, s); word != "" {
+			words = append(words, word)
+		}
+	}
+	condition := "(" + strings.Join(conditions, " OR ") + ")"
+	if len(words) < 2 || a.StatusSource == "" || slices.Contains(states, relay.StateUnknown) {
+		return condition
+	}
+	// Without bitmap scans, PostgreSQL uses an index for IN but not for OR.
+	return "(" + a.Quote(a.Columns.Status) + " IN (" + strings.Join(words, ", ") + ") AND " + condition + ")"
+}
+
+func (a *Admin) condition(s relay.State) string {
+	if a.Mapped != nil {
+		return a.Mapped.State(s)
+	}
+	retried := "FALSE"
+	if a.Columns.RetryCount != "" {
+		retried = "(" + a.Failed + ") AND " + a.attempts() + " > 0"
+	}
+	if a.Columns.Status == "" {
+		switch s {
+		case relay.StateNew:
+			return "NOT " + a.is(relay.StateFailed, relay.StateDead)
+		case relay.StateFailed:
+			return "(" + a.RowIn(a.Remembered[s]) + " OR " + retried + ") AND NOT " + a.is(relay.StateDead)
+		}
+		return a.RowIn(a.Remembered[s])
+	}
+	status, words := a.Quote(a.Columns.Status), a.States
+	discarded := "coalesce(" + a.Text(a.Columns.LastError) + ", '') LIKE '" + DiscardedPrefix + "%'"
+	claims := !slices.Contains([]string{"", words.New, words.Sent, words.Failed, words.Dead}, words.Sending)
+	switch {
+	case s == relay.StateNew && words.New == words.Failed:
+		return status + " = " + words.New + " AND NOT (" + retried + ")"
+	case s == relay.StateFailed && words.New == words.Failed:
+		return retried
+	case s == relay.StateNew, s == relay.StateFailed, s == relay.StateSending && claims, s == relay.StateSent && words.Sent != "":
+		return status + " = " + Word(words, s)
+	case s == relay.StateAbandoned && claims:
+		return a.Abandoned
+	case s == relay.StateDead:
+		return status + " = " + words.Dead + " AND NOT (" + discarded + ")"
+	case s == relay.StateDiscarded:
+		return status + " = " + words.Dead + " AND " + discarded
+	case s == relay.StateUnknown:
+		return status + " IS NULL OR " + status + " NOT IN (" + strings.Join(a.words(), ", ") + ")"
+	}
+	return "FALSE"
+}
+
+func (a *Admin) words() []string {
+	s := a.States
+	return slices.DeleteFunc([]string{s.New, s.Sending, s.Sent, s.Failed, s.Dead}, func(w string) bool { return w == "" })
+}
+
+func (a *Admin) attempts() string {
+	if a.Columns.RetryCount == "" {
+		return "0"
+	}
+	return "coalesce(" + a.Quote(a.Columns.RetryCount) + ", 0)"
+}
+
+// RowIn is the condition that a row has one of the ids.
+func (a *Admin) RowIn(ids []string) string {
+	if len(ids) == 0 {
+		return "FALSE"
+	}
+	if a.Mapped != nil {
+		return a.Mapped.RowIn(ids)
+	}
+	return a.Row + " IN (" + strings.Join(ids, ", ") + ")"
+}
+
+// opaque hides a condition from the planner, which might otherwise prefer the status index to the primary key.
+func opaque(condition string) string { return "CASE WHEN " + condition + " THEN 1 ELSE 0 END = 1" }
+
+// source returns the FROM item and the order that find rows in these states most cheaply.
+func (a *Admin) source(ctx context.Context, states ...relay.State) (from, order string, err error) {
+	has := func(s relay.State) bool { return slices.Contains(states, s) }
+	switch {
+	case len(states) == 0 || has(relay.StateSent) || has(relay.StateUnknown):
+	case !has(relay.StateNew):
+		from, err = a.rareSource(ctx)
+		order = a.RareOrder
+	case len(states) == 1 || a.NewSource == a.RareSource:
+		from = a.NewSource
+	}
+	return cmp.Or(from, a.Table), cmp.Or(order, a.Row), err
+}
+
+// rareSource adds to a partial index the rows that another program left outside it, such as a claim without a
+// next_retry_at.
+func (a *Admin) rareSource(ctx context.Context) (string, error) {
+	if a.Partial == "" || a.rare != "" {
+		return cmp.Or(a.rare, a.RareSource), nil
+	}
+	outside, err := a.ids(ctx, fmt.Sprintf("%s WHERE NOT (%s) AND %s LIMIT %d", a.Window(ctx, maxCounted*WindowFactor), a.Partial,
+		a.is(relay.StateSending, relay.StateFailed, relay.StateDead, relay.StateDiscarded), maxCounted+1))
+	if err != nil {
+		return "", err
+	}
+	query := fmt.Sprintf("SELECT %s FROM %s WHERE %s", a.Star, a.RareSource, a.Partial)
+	if len(outside) > 0 {
+		query += fmt.Sprintf(" UNION ALL SELECT %s FROM %s WHERE %s AND NOT (%s)", a.Star, a.Table, a.RowIn(outside), a.Partial)
+	}
+	a.rare = "(" + query + ") t"
+	return a.rare, nil
+}
+
+// ids returns the row ids of a query, given its text after FROM.
+func (a *Admin) ids(ctx context.Context, from string, args ...any) ([]string, error) {
+	rows, err := a.Query(ctx, "SELECT "+a.Row+" FROM "+from, args...)
+	ids := make([]string, len(rows))
+	for i, r := range rows {
+		ids[i] = r[0].String
+	}
+	return ids, err
+}
