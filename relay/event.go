@@ -50,6 +50,8 @@ type Event struct {
 	RetryCount int           // attempts that ended in a verdict of the broker on this event
 	CreatedAt  time.Time     // commit-side time from the database, in UTC; zero when the table has none
 	Age        time.Duration // database clock at the read minus CreatedAt; 0 when unknown
+	// NotBefore is set only by change log readers: the row's next_retry_at, if it may still lie ahead.
+	NotBefore time.Time
 
 	// Malformed is set when the row's own columns cannot be turned into a record (headers that are not
 	// a JSON object, for example). Such an event is never sent: it becomes DEAD with this reason.

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/encoder"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/tracing"
 	"github.com/postrider/postrider/relay/kafka"
 )
@@ -43,7 +44,7 @@ type app struct {
 	tracer  *tracing.Tracer // nil when tracing is off
 
 	traffic *overview.Traffic
-	store   atomic.Pointer[Store] // of the running relay
+	outbox  atomic.Pointer[store.Outbox] // of the running relay
 
 	wake           wakeups
 	metricsExposed bool // by the listener or a service's registry
@@ -190,52 +191,53 @@ func (a *app) loop(ctx context.Context) error {
 
 // once opens store and sink, waiting for their servers, and relays until it ends.
 func (a *app) once(ctx context.Context) error {
-	store, err := await(ctx, a, theDatabase, func() (Store, error) { return OpenStore(ctx, a.cfg) })
+	outbox, err := await(ctx, a, theDatabase, func() (store.Outbox, error) { return store.Open(ctx, a.cfg, store.Relay) })
 	if err != nil {
 		return err
 	}
+	defer func() { _ = outbox.Close() }()
 	a.loggedIn = true
-	if w, ok := store.(interface{ Warnings() []string }); ok {
+	queue := outbox.Queue()
+	if w, ok := queue.(interface{ Warnings() []string }); ok {
 		for _, n := range w.Warnings() {
 			a.log.Warn("outbox table warning", "warning", n)
 		}
 	}
-	for _, n := range store.Notices() {
-		if !a.cfg.LogOnly() { // they would describe the parked table
+	reader, err := a.openLogReader(ctx, outbox)
+	if err != nil {
+		return err
+	}
+	for _, n := range queue.Notices() {
+		if reader == nil { // they would describe the parked table
 			a.log.Info("outbox table notice", "notice", n)
 		}
 	}
-	reader, err := a.openLogReader(ctx)
-	if err != nil {
-		_ = store.Close()
-		return err
-	}
 	newRelay := a.newRelay
 	if reader != nil {
-		defer reader.close()
+		defer reader.Close()
 		newRelay = reader.newRelay
 	}
 	// The backlog must be visible while openFlows waits for Kafka.
-	a.metrics.Watch(store, nil, a.log)
+	a.metrics.Watch(queue, nil, a.log)
 	defer a.metrics.Watch(nil, nil, a.log)
-	a.store.Store(&store)
-	defer a.store.Store(nil)
-	defer a.watchTimeZone(ctx, store)()
-	defer a.watchUnknownStatus(ctx, store)()
-	defer a.startRetention(ctx, store)()
-	o := a.relayOptions(store)
+	a.outbox.Store(&outbox)
+	defer a.outbox.Store(nil)
+	defer a.watchTimeZone(ctx, queue)()
+	defer a.watchUnknownStatus(ctx, outbox)()
+	defer a.startRetention(ctx, outbox)()
+	o := a.relayOptions(queue)
 	if o.Encode, err = encoder.Resolve(ctx, a.cfg, a.encoder); err != nil {
-		_ = store.Close()
 		return err
 	}
-	flows, err := a.openFlows(ctx, store, &o)
+	flows, err := a.openFlows(ctx, queue, reader != nil, &o)
 	if err != nil {
-		_ = store.Close()
 		return err
 	}
 	r := newRelay(o)
 	defer a.wake.forward(ctx, r.Wake, r.Status)()
-	defer a.startTailing(ctx, store, r)()
+	if reader == nil {
+		defer a.startTailing(ctx, queue, r)()
+	}
 	// Connections that fail have no record to tell of it: the sinks' own word fills in.
 	status := func() relay.Status {
 		s := r.Status()
@@ -249,12 +251,12 @@ func (a *app) once(ctx context.Context) error {
 		}
 		return s
 	}
-	a.metrics.Watch(store, status, a.log)
+	a.metrics.Watch(queue, status, a.log)
 	a.server.Follow(status, "")
 	defer a.server.Follow(nil, "stopped")
 	running, halt := context.WithCancelCause(ctx)
 	defer halt(nil)
-	defer a.watchCascades(ctx, store, halt)()
+	defer a.watchCascades(ctx, queue, halt)()
 	a.o.Notify("READY=1")
 	if err = r.Run(running); ctx.Err() == nil && running.Err() != nil {
 		return context.Cause(running)

@@ -11,9 +11,8 @@ import (
 const cascadeCheckInterval = 2 * time.Second
 
 // watchCascades calls halt if a foreign key or trigger appears that would make after_send: delete remove other rows.
-func (a *app) watchCascades(ctx context.Context, store Store, halt func(error)) (stop func()) {
-	table, ok := store.(retention.Table)
-	if !ok || !retention.Deletes(a.cfg) {
+func (a *app) watchCascades(ctx context.Context, table retention.Table, halt func(error)) (stop func()) {
+	if !retention.Deletes(a.cfg) {
 		return func() {}
 	}
 	if warning := table.SQL().HiddenCascades(ctx); warning != "" {

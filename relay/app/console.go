@@ -7,11 +7,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/console"
 	"github.com/postrider/postrider/relay/internal/console/access"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // startConsole mounts the console on the listener. It needs neither the database nor Kafka.
@@ -24,13 +24,13 @@ func (a *app) startConsole(ctx context.Context) (stop func(), err error) {
 		return nil, err
 	}
 	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	store := &consoleStore{
-		open:           func() (Store, error) { return OpenStore(ctx, a.cfg) },
-		relayConnected: func() bool { return a.store.Load() != nil },
+	own := &consoleStore{
+		open:           func() (store.Outbox, error) { return store.Open(ctx, a.cfg, store.Repair) },
+		relayConnected: func() bool { return a.outbox.Load() != nil },
 	}
-	monitor := a.newMonitor(store)
+	monitor := a.newMonitor(own)
 	server := console.New(console.Options{
-		Config: a.cfg, Prefix: control.Prefix(), Access: control, Version: a.o.Version, Log: a.log, Backend: store.backend,
+		Config: a.cfg, Prefix: control.Prefix(), Access: control, Version: a.o.Version, Log: a.log, Backend: own.backend,
 		Overview: monitor,
 	})
 	a.server.Mount(server)
@@ -38,7 +38,7 @@ func (a *app) startConsole(ctx context.Context) (stop func(), err error) {
 		server.Close()
 		cancel()
 		monitor.Close()
-		store.close()
+		own.close()
 	}, nil
 }
 
@@ -47,22 +47,22 @@ func (a *app) newMonitor(fallback *consoleStore) *overview.Monitor {
 	return overview.New(overview.Options{
 		Config: a.cfg, Traffic: a.traffic, Relay: a.server.Status,
 		Connect: func(ctx context.Context) (*sql.DB, error) { return OpenDatabase(ctx, a.cfg.StoreURL(), ExistingFile) },
-		Store: func(ctx context.Context) (relay.Admin, error) {
-			if store := a.store.Load(); store != nil {
-				return *store, nil
+		Store: func(ctx context.Context) (store.Queue, error) {
+			if outbox := a.outbox.Load(); outbox != nil {
+				return (*outbox).Queue(), nil
 			}
 			b, err := fallback.backend(ctx)
 			if err != nil {
 				return nil, err
 			}
-			return b.Store, nil
+			return b.Store.Queue(), nil
 		},
 	})
 }
 
 // consoleStore is opened on first use. It has its own pool, so that pages cannot take the relay's connections.
 type consoleStore struct {
-	open           func() (Store, error)
+	open           func() (store.Outbox, error)
 	relayConnected func() bool
 
 	mu     sync.Mutex
@@ -73,7 +73,7 @@ type consoleStore struct {
 // openAttempt is shared by concurrent requests and outlives them, so a slow open still completes.
 type openAttempt struct {
 	done  chan struct{}
-	store Store
+	store store.Outbox
 	err   error
 }
 

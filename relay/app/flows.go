@@ -20,10 +20,10 @@ type flow interface {
 
 // openFlows gives the relay its ways to Kafka, and its part in the group of lanes if it shares them. It waits for
 // a cluster that does not answer.
-func (a *app) openFlows(ctx context.Context, store Store, o *relay.Options) (flows []flow, err error) {
+func (a *app) openFlows(ctx context.Context, store Store, readsLog bool, o *relay.Options) (flows []flow, err error) {
 	var group *kafka.Group
 	n := a.cfg.Relay.Flows
-	if a.cfg.LogOnly() {
+	if readsLog {
 		n = 1 // see kafka.Group.Lead
 	}
 	if o.Claim == relay.ClaimLanes {

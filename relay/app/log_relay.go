@@ -13,7 +13,7 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/cdc/logrelay"
-	"github.com/postrider/postrider/relay/internal/cdc/source"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/kafka"
 )
 
@@ -22,10 +22,8 @@ const retainedLogInterval = 5 * time.Second
 // logReader runs after_send: leave. It wraps the lane group of the parked table's relay, so the two start, fail, drain
 // and stop together.
 type logReader struct {
+	*store.LogReader
 	a       *app
-	log     cdc.Log
-	parked  logrelay.Parked
-	close   func()
 	engine  *logrelay.Relay
 	group   *kafka.Group
 	flow    *kafka.Transactions
@@ -35,22 +33,12 @@ type logReader struct {
 }
 
 // openLogReader returns nil in the marking modes.
-func (a *app) openLogReader(ctx context.Context) (*logReader, error) {
-	if !a.cfg.LogOnly() {
-		return nil, nil
+func (a *app) openLogReader(ctx context.Context, outbox store.Outbox) (*logReader, error) {
+	log, err := await(ctx, a, theDatabase, func() (*store.LogReader, error) { return outbox.OpenLog(ctx, a.log) })
+	if log == nil {
+		return nil, err
 	}
-	return await(ctx, a, theDatabase, func() (*logReader, error) {
-		table, err := openParked(ctx, a.cfg)
-		if err != nil {
-			return nil, err
-		}
-		log, err := source.Open(ctx, source.Options(a.cfg, a.log))
-		if err != nil {
-			_ = table.Close()
-			return nil, err
-		}
-		return &logReader{a: a, log: log, parked: table, stop: ctx.Done(), close: func() { _, _ = log.Close(), table.Close() }}, nil
-	})
+	return &logReader{LogReader: log, a: a, stop: ctx.Done()}, nil
 }
 
 // newRelay returns the parked table's relay, which also runs the reader.
@@ -59,7 +47,7 @@ func (l *logReader) newRelay(o relay.Options) *relay.Relay {
 	o.Lanes = l
 	r := l.a.newRelay(o)
 	options := logrelay.Options{
-		Log: l.log, Parked: l.parked, Router: o.Router, Encode: o.Encode, Batch: o.Batch, BatchBytes: o.BatchBytes,
+		Log: l.Log, Parked: l.LogReader, Router: o.Router, Encode: o.Encode, Batch: o.Batch, BatchBytes: o.BatchBytes,
 		Hooks: o.Hooks, Logger: o.Logger, OnParked: r.Wake, OnPhase: l.showPhase,
 	}
 	switch l.a.cfg.Relay.Snapshot {
@@ -157,7 +145,7 @@ func (l *logReader) watchRetainedLog(ctx context.Context) {
 			continue
 		}
 		within, cancel := context.WithTimeout(ctx, retainedLogInterval)
-		lag, err := l.log.Lag(within, *position)
+		lag, err := l.Log.Lag(within, *position)
 		cancel()
 		l.a.metrics.SetRetainedLog(lag.RetainedBytes, err == nil)
 		pause = retainedLogInterval

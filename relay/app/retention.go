@@ -6,8 +6,9 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/retention"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 const (
@@ -17,8 +18,8 @@ const (
 )
 
 // startRetention prunes and measures the table until stop is called. Its failures never affect relaying.
-func (a *app) startRetention(ctx context.Context, store Store) (stop func()) {
-	job := retentionJob{app: a, store: store}
+func (a *app) startRetention(ctx context.Context, outbox store.Outbox) (stop func()) {
+	job := retentionJob{app: a, outbox: outbox}
 	var wait time.Duration
 	if a.o.UntilDrained { // a short run could end before a pass in the background does
 		wait = job.step(ctx)
@@ -28,9 +29,9 @@ func (a *app) startRetention(ctx context.Context, store Store) (stop func()) {
 			wait = job.step(ctx)
 		}
 	}, func(ctx context.Context) {
-		if table, ok := store.(retention.Table); ok && a.metricsExposed {
+		if a.metricsExposed {
 			for ; ctx.Err() == nil; sleep(ctx, tableSizeInterval) {
-				size, err := table.TableBytes(ctx)
+				size, err := outbox.Queue().TableBytes(ctx)
 				a.metrics.SetTableSize(size, err == nil)
 			}
 		}
@@ -39,7 +40,7 @@ func (a *app) startRetention(ctx context.Context, store Store) (stop func()) {
 
 type retentionJob struct {
 	*app
-	store    Store
+	outbox   store.Outbox
 	pruner   *retention.Pruner
 	failure  string
 	loggedAt time.Time
@@ -49,7 +50,7 @@ type retentionJob struct {
 // step makes one pass and returns the time until the next.
 func (j *retentionJob) step(ctx context.Context) time.Duration {
 	if j.pruner == nil || j.pruner.Idle() { // the table may have been partitioned since
-		pruner, err := ops.NewPruner(ctx, j.cfg, j.store, j.log, !j.o.UntilDrained)
+		pruner, err := j.outbox.Pruner(ctx, store.PruneOptions{Logger: j.log, Background: !j.o.UntilDrained, Find: verify.Finder(j.cfg)})
 		if err != nil {
 			return j.failed(ctx, err)
 		}

@@ -2,17 +2,11 @@ package app
 
 import (
 	"context"
-	"errors"
-	"strings"
+	"database/sql"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/cdc/parked"
-	"github.com/postrider/postrider/relay/internal/retention"
-	"github.com/postrider/postrider/relay/internal/table/mapped"
-	"github.com/postrider/postrider/relay/mysql"
-	"github.com/postrider/postrider/relay/postgres"
-	"github.com/postrider/postrider/relay/sqlite"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // Store is what every database package offers: the poller's half, the operator's half, and what it
@@ -31,68 +25,32 @@ type Store interface {
 // *relay.SetupError of kind SetupUnreachable; OpenStore does not wait for it.
 // With relay.after_send: leave it opens the table of parked events instead, and creates it if necessary.
 func OpenStore(ctx context.Context, cfg *config.Config) (Store, error) {
-	return openStore(ctx, cfg, false)
+	return queueOf(store.Open(ctx, cfg, store.Repair))
 }
 
 // LookStore is OpenStore for those who only look: SELECT is all the right that it asks for.
 func LookStore(ctx context.Context, cfg *config.Config) (Store, error) {
-	return openStore(ctx, cfg, true)
+	return queueOf(store.Open(ctx, cfg, store.Read))
 }
 
-func openStore(ctx context.Context, cfg *config.Config, readOnly bool) (Store, error) {
-	o := storeOptions(cfg, readOnly)
-	if cfg.LogOnly() {
-		return openParkedStore(ctx, o)
-	}
-	store, err := opened(mapped.OpenIfNeeded(ctx, o))
-	if errors.Is(err, mapped.ErrNotNeeded) {
-		store, err = openTable(ctx, o)
-	}
-	if err != nil || readOnly {
-		return store, err
-	}
-	table := store.(retention.Table).SQL()
-	if err = parked.CheckReleased(ctx, table); err == nil && cfg.Relay.AfterSend == "delete" {
-		err = table.CheckCascade(ctx)
-	}
-	if err != nil {
-		_ = store.Close()
-		return nil, err
-	}
-	return store, nil
-}
-
-func storeOptions(cfg *config.Config, readOnly bool) relay.StoreOptions {
-	return relay.StoreOptions{
-		URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Relay: cfg.Relay.Name, Table: cfg.Table(), Claim: cfg.Relay.Claim,
-		Lanes: int32(cfg.Relay.Lanes), ReadOnly: readOnly,
-		OnDead: cfg.Relay.Retry.OnDead, ClaimTimeout: cfg.Relay.ClaimTimeout,
-	}
-}
-
-func openTable(ctx context.Context, o relay.StoreOptions) (Store, error) {
-	scheme, _, _ := strings.Cut(o.URL, ":")
-	switch scheme {
-	case "postgres", "postgresql":
-		return opened(postgres.Open(ctx, o))
-	case "mysql", "mariadb":
-		return opened(mysql.Open(ctx, o))
-	case "sqlite":
-		return opened(sqlite.Open(ctx, o))
-	}
-	return nil, unknownScheme()
-}
-
-// unknownScheme quotes nothing: in a malformed URL, the text before the first colon can hold a password.
-func unknownScheme() error {
-	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "database.url",
-		Reason: "invalid or unsupported URL", Fix: "use postgres://, mysql://, mariadb:// or sqlite:"}
-}
-
-// opened keeps a nil *Store from becoming a Store that is not nil.
-func opened[S Store](s S, err error) (Store, error) {
+func queueOf(outbox store.Outbox, err error) (Store, error) {
 	if err != nil {
 		return nil, err
 	}
-	return s, nil
+	return outbox.Queue(), nil
+}
+
+// FileMode says whether a SQLite file that does not exist is made.
+type FileMode string
+
+// The modes.
+const (
+	CreateFile   FileMode = "rwc"
+	ExistingFile FileMode = "rw"
+)
+
+// OpenDatabase connects to a database URL for work on tables rather than events. Why it cannot, it says as
+// OpenStore does; errors never hold the URL. A context that ended is returned as it is.
+func OpenDatabase(ctx context.Context, raw string, mode FileMode) (*sql.DB, error) {
+	return store.OpenDatabase(ctx, raw, mode == CreateFile)
 }

@@ -3,19 +3,15 @@ package app
 import (
 	"context"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 const zoneCheckInterval = 5 * time.Second
 
 // watchTimeZone warns once if the table's times seem to be in another zone. It keeps checking, because
 // the first rows may arrive after the start.
-func (a *app) watchTimeZone(ctx context.Context, store Store) (stop func()) {
-	checker, ok := store.(interface {
-		CheckTimeZone(ctx context.Context, previous string) (warning, marker string, err error)
-	})
-	if !ok {
-		return func() {}
-	}
+func (a *app) watchTimeZone(ctx context.Context, checker store.Queue) (stop func()) {
 	return background(ctx, func(ctx context.Context) {
 		for previous := ""; ctx.Err() == nil; sleep(ctx, zoneCheckInterval) {
 			warning, marker, err := checker.CheckTimeZone(ctx, previous)

@@ -10,11 +10,7 @@ import (
 const unknownStatusInterval = 30 * time.Second
 
 // watchUnknownStatus reports rows with an unknown status until stop is called. No scan of the relay sees them.
-func (a *app) watchUnknownStatus(ctx context.Context, store Store) (stop func()) {
-	counter, ok := store.(relay.UnknownCounter)
-	if !ok {
-		return func() {}
-	}
+func (a *app) watchUnknownStatus(ctx context.Context, counter relay.UnknownCounter) (stop func()) {
 	failing := false
 	check := func(ctx context.Context) {
 		n, err := counter.CountUnknown(ctx)

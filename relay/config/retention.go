@@ -26,8 +26,8 @@ func (c *checker) retention() {
 	c.choice("outbox.cascade", cmp.Or(c.Outbox.Cascade, "refuse"), []string{"refuse", "allow"})
 	within(c, "retention.batch", r.Batch, 1, 10_000)
 	switch {
-	case c.LogOnly() && (r.Mode == "archive" || r.Mode == "partition"):
-		c.bad("retention.mode", r.Mode+" is not available with relay.after_send: leave", "use delete")
+	case c.LogOnly() && r.Mode == "partition":
+		c.bad("retention.mode", r.Mode+" is not available with relay.after_send: leave", "use delete or archive")
 	case r.Mode == "archive" && r.ArchiveDir == "":
 		c.bad("retention.mode", "archive needs a directory", "set retention.archive_dir")
 	case r.Mode == "archive" && c.Relay.AfterSend == "delete" && r.Sent > 0:

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/console"
 	"github.com/postrider/postrider/relay/internal/console/access"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -44,13 +45,15 @@ func (d *Demo) openConsole(ctx context.Context) error {
 	listener.Follow(d.relay.Status, "")
 	monitor := overview.New(overview.Options{
 		Config: cfg, Traffic: d.traffic, Relay: listener.Status,
-		Store:   func(context.Context) (relay.Admin, error) { return d.admin, nil },
+		Store:   func(context.Context) (store.Queue, error) { return d.admin, nil },
 		Connect: func(context.Context) (*sql.DB, error) { return openReader(d.ordersPath()) },
 	})
 	d.later(monitor.Close)
 	server := console.New(console.Options{
 		Config: cfg, Access: control, Log: d.o.Logger, Overview: monitor,
-		Backend: func(context.Context) (*console.Backend, error) { return &console.Backend{Store: d.admin}, nil },
+		Backend: func(context.Context) (*console.Backend, error) {
+			return &console.Backend{Store: store.Marked(cfg, d.admin)}, nil
+		},
 	})
 	d.later(server.Close)
 	listener.Mount(server)

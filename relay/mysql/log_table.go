@@ -109,8 +109,8 @@ func newLogLayout(ctx context.Context, c *driver.Config, s server, table relay.T
 		return c.anyCase || c.name == l.cols.Status || c.dataType == "uuid" || l.isUUID(name)
 	}
 	l.cols = l.mapping.Columns
-	l.cols.CreatedAt = "" // see createdMicros
-	l.cols.SentAt = ""    // any type can be NULL
+	l.cols.CreatedAt, l.cols.NextRetryAt = "", "" // see timeMicros
+	l.cols.SentAt = ""                            // any type can be NULL
 	return l, l.checkTypes()
 }
 
@@ -155,9 +155,9 @@ func (l *logLayout) snapshot(ctx context.Context, c *driver.Config, query string
 		return err
 	}
 	defer rows.Close()
-	var created sql.NullInt64
+	var created, due sql.NullInt64
 	var now float64
-	values, dest := make([][]byte, len(l.mapping.Read)), []any{&now, &created}
+	values, dest := make([][]byte, len(l.mapping.Read)), []any{&now, &created, &due}
 	for i := range values {
 		dest = append(dest, &values[i])
 	}
@@ -172,6 +172,7 @@ func (l *logLayout) snapshot(ctx context.Context, c *driver.Config, query string
 		if e.CreatedAt = mapping.CreatedAt(time.UnixMicro(created.Int64)); !e.CreatedAt.IsZero() {
 			e.Age = max(0, time.UnixMicro(int64(now*1e6)).Sub(e.CreatedAt))
 		}
+		e.NotBefore = mapping.NotBefore(time.UnixMicro(due.Int64), time.UnixMicro(int64(now*1e6)))
 		if err := each(&e); err != nil {
 			return err
 		}
@@ -179,9 +180,8 @@ func (l *logLayout) snapshot(ctx context.Context, c *driver.Config, query string
 	return rows.Err()
 }
 
-// createdMicros reads created_at as the stores do.
-func (l *logLayout) createdMicros() string {
-	name := l.mapping.Columns.CreatedAt
+// timeMicros reads a time column as the stores do.
+func (l *logLayout) timeMicros(name string) string {
 	switch c, _ := l.catalog.column(name); {
 	case l.isInteger(name):
 		return sqlstore.EpochMicros(col(name), "DIV")
@@ -189,6 +189,15 @@ func (l *logLayout) createdMicros() string {
 		return sqlstore.MySQLTextMicros(col(name))
 	}
 	return sqlstore.MySQLMicros(col(name))
+}
+
+// dueMicros also reads a next_retry_at beyond the range of UNIX_TIMESTAMP, which must not count as unset.
+func (l *logLayout) dueMicros() string {
+	name := l.mapping.Columns.NextRetryAt
+	if c, _ := l.catalog.column(name); c.dataType == "datetime" {
+		return fmt.Sprintf("IF(%[1]s >= '2038-01-01', TIMESTAMPDIFF(MICROSECOND, '1970-01-01', %[1]s), %[2]s)", col(name), l.timeMicros(name))
+	}
+	return l.timeMicros(name)
 }
 
 func (l *logLayout) snapshotQuery(scope sqlstore.Scope) string {
@@ -199,7 +208,7 @@ func (l *logLayout) snapshotQuery(scope sqlstore.Scope) string {
 	case mapping.ByNullTime:
 		unsent = sqlstore.UnsetTime("CAST(" + col(m.Columns.SentAt) + " AS CHAR)")
 	}
-	list := "UNIX_TIMESTAMP(NOW(6)), " + l.createdMicros()
+	list := "UNIX_TIMESTAMP(NOW(6)), " + l.timeMicros(m.Columns.CreatedAt) + ", " + l.dueMicros()
 	for _, name := range m.Read {
 		if m.Identifies(name) {
 			list += ", " + l.textOf(name)

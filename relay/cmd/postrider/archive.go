@@ -9,10 +9,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/internal/retention/archive"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 func archiveCommand(c *cli) *cobra.Command {
@@ -53,11 +52,15 @@ func archiveRestoreCommand(c *cli) *cobra.Command {
 		if options.DryRun {
 			open = c.lookStore
 		}
-		return open(cmd.Context(), func(cfg *config.Config, store app.Store) error {
-			if cfg.LogOnly() {
-				return errLogOnly(commandName(cmd))
+		return open(cmd.Context(), func(cfg *config.Config, outbox store.Outbox) error {
+			if err := outbox.Can(cmd.Context(), store.Restore); err != nil {
+				return err
 			}
-			res, err := archive.Restore(cmd.Context(), store.(retention.Table).SQL(), paths, options)
+			rows, err := outbox.Table(cmd.Context())
+			if err != nil {
+				return err
+			}
+			res, err := archive.Restore(cmd.Context(), rows.SQL(), paths, options)
 			switch {
 			case err != nil:
 			case res.Files == 0:

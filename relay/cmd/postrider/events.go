@@ -12,10 +12,9 @@ import (
 
 	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/ops"
-	"github.com/postrider/postrider/relay/internal/retention"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/text/credential"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 )
@@ -75,12 +74,12 @@ func (f *eventFlags) selective(ids []string) bool {
 }
 
 // slowFilter turns a statement timeout into an error that names the index for the filter.
-func slowFilter(ctx context.Context, err error, store app.Store, filter relay.Filter) error {
+func slowFilter(ctx context.Context, err error, store store.Outbox, filter relay.Filter) error {
 	slow := relay.AsSetup(tooSlow(err))
 	if slow == nil || relay.AsSetup(err) != nil || ctx.Err() != nil {
 		return err
 	}
-	slow.Fix = strings.TrimSpace(slow.Fix + "\n" + store.(retention.Table).SQL().FilterAdvice(filter))
+	slow.Fix = strings.TrimSpace(slow.Fix + "\n" + store.Queue().SQL().FilterAdvice(filter))
 	slow.Err = nil // or onStore would replace the advice with its own
 	return slow
 }
@@ -97,7 +96,7 @@ func eventsListCommand(c *cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return c.lookStore(cmd.Context(), func(cfg *config.Config, store app.Store) error {
+			return c.lookStore(cmd.Context(), func(cfg *config.Config, store store.Outbox) error {
 				c.warnStatusCollisions(cfg.Table().States, filter.States)
 				rows, err := store.List(cmd.Context(), filter)
 				if err != nil {
@@ -170,12 +169,8 @@ func eventsShowCommand(c *cli) *cobra.Command {
 		Example: "  postrider events show 0198c0de-0000-7000-8000-000000000001\n  postrider events show 0198c0de-0000-7000-8000-000000000001 --payload",
 		Args:    args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, ids []string) error {
-			return c.lookStore(cmd.Context(), func(cfg *config.Config, store app.Store) error {
-				err := c.showEvent(cmd.Context(), cfg, store, ids[0], payload)
-				if setup := relay.AsSetup(err); setup != nil && setup.Kind == relay.SetupNotFound && cfg.LogOnly() {
-					setup.Fix = "with relay.after_send: leave, only parked events can be shown: postrider events list"
-				}
-				return err
+			return c.lookStore(cmd.Context(), func(cfg *config.Config, store store.Outbox) error {
+				return c.showEvent(cmd.Context(), cfg, store, ids[0], payload)
 			})
 		},
 	}
@@ -207,7 +202,7 @@ func contentsOf(payload []byte, hidden error) contents {
 	return c
 }
 
-func (c *cli) showEvent(ctx context.Context, cfg *config.Config, store relay.Admin, id string, payload bool) error {
+func (c *cli) showEvent(ctx context.Context, cfg *config.Config, store store.Outbox, id string, payload bool) error {
 	row, err := ops.GetEvent(ctx, store, id)
 	if err != nil {
 		return err

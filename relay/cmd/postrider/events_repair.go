@@ -10,9 +10,9 @@ import (
 
 	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 const whyDeleted = " (the table has no last_error column to record a discard)"
@@ -28,7 +28,7 @@ func eventsRetryCommand(c *cli) *cobra.Command {
 }
 
 func eventsDiscardCommand(c *cli) *cobra.Command {
-	discard := func(ctx context.Context, store relay.Admin, f relay.Filter, o ops.RepairOptions) (ops.Repair, error) {
+	discard := func(ctx context.Context, store store.Outbox, f relay.Filter, o ops.RepairOptions) (ops.Repair, error) {
 		return ops.Discard(ctx, store, f, o.Audit.Reason, o)
 	}
 	cmd := c.repairCommand(repairVerb{outcome: "discarded", run: discard}, &cobra.Command{
@@ -52,12 +52,11 @@ func eventsDiscardCommand(c *cli) *cobra.Command {
 // repairVerb is what differs between retry, discard and replay.
 type repairVerb struct {
 	outcome string // for the result line
-	run     func(context.Context, relay.Admin, relay.Filter, ops.RepairOptions) (ops.Repair, error)
+	run     func(context.Context, store.Outbox, relay.Filter, ops.RepairOptions) (ops.Repair, error)
 
 	// Optional.
 	limit   int    // default of --limit
 	example string // a typical filter
-	check   func(*config.Config) error
 }
 
 // repairCommand adds what the repairs share to cmd.
@@ -89,18 +88,11 @@ func (c *cli) repairCommand(verb repairVerb, cmd *cobra.Command) *cobra.Command 
 				return c.confirm(cmd.Context(), cmd.Name()+" "+number(n, "event"))
 			}
 		}
-		open := func(ctx context.Context, cfg *config.Config) (app.Store, error) {
-			if verb.check != nil {
-				if err := verb.check(cfg); err != nil {
-					return nil, err
-				}
-			}
-			if options.DryRun {
-				return app.LookStore(ctx, cfg)
-			}
-			return app.OpenStore(ctx, cfg)
+		role := store.Repair
+		if options.DryRun {
+			role = store.Read
 		}
-		return c.onStore(cmd.Context(), open, func(cfg *config.Config, store app.Store) error {
+		return c.onStore(cmd.Context(), role, func(cfg *config.Config, store store.Outbox) error {
 			c.warnStatusCollisions(cfg.Table().States, filter.States)
 			options.Logger, options.Audit.Table = c.logger(cfg), cfg.Table().Name
 			c.stopper.allow(changeGrace)

@@ -10,18 +10,19 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/retention/capacity"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 )
 
 func eventsReplayCommand(c *cli) *cobra.Command {
 	var options ops.ReplayOptions
 	var rate, after string
-	replay := func(ctx context.Context, store relay.Admin, f relay.Filter, o ops.RepairOptions) (ops.Repair, error) {
+	replay := func(ctx context.Context, store store.Outbox, f relay.Filter, o ops.RepairOptions) (ops.Repair, error) {
 		o.Progress = c.replayProgress()
 		f.After, options.RepairOptions = relay.RowID(after), o
 		return ops.Replay(ctx, store, f, options)
 	}
-	cmd := c.repairCommand(repairVerb{outcome: "queued for replay", run: replay, limit: math.MaxInt, check: ops.CheckReplay, example: "--since 1h"}, &cobra.Command{
+	cmd := c.repairCommand(repairVerb{outcome: "queued for replay", run: replay, limit: math.MaxInt, example: "--since 1h"}, &cobra.Command{
 		Use:   "replay [EVENT_ID…]",
 		Short: "Publish SENT events again",
 		Long: "Queue SENT events for the relays to publish again, in order within each key. They keep their event ids\n" +

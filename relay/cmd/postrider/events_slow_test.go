@@ -8,8 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 func TestSlowFilterNamesItsIndex(t *testing.T) {
@@ -18,7 +18,7 @@ func TestSlowFilterNamesItsIndex(t *testing.T) {
 	code, _, errOut := postrider(t, "schema", "apply", "--database-url", url)
 	require.Equal(t, exitDone, code, errOut)
 	c := &cli{config: configFlags{databaseURL: url}}
-	err := c.lookStore(t.Context(), func(_ *config.Config, store app.Store) error {
+	err := c.lookStore(t.Context(), func(_ *config.Config, store store.Outbox) error {
 		return slowFilter(t.Context(), context.DeadlineExceeded, store, relay.Filter{Type: "OrderCreated"})
 	})
 	require.Regexp(t, `(?s)query timed out.*CREATE INDEX .*event_type`, err.Error())

@@ -7,9 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/postrider/postrider/relay/app"
-	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 func lanesCommand(c *cli) *cobra.Command {
@@ -39,14 +37,8 @@ func (c *cli) resetLanes(ctx context.Context, yes, dryRun bool) error {
 	if err != nil {
 		return err
 	}
-	reset := func(dryRun bool) (ops.LanesReset, error) {
-		res, err := ops.ResetLanes(ctx, cfg, func(cfg *config.Config) (ops.LaneStore, error) {
-			store, err := app.OpenStore(ctx, cfg)
-			if err != nil {
-				return nil, err
-			}
-			return store.(ops.LaneStore), nil
-		}, c.logger(cfg), dryRun)
+	reset := func(dryRun bool) (store.LanesReset, error) {
+		res, err := store.ResetLanes(ctx, cfg, c.logger(cfg), dryRun)
 		if err != nil {
 			return res, because(ctx, err)
 		}

@@ -8,10 +8,10 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/internal/retention/partition"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 func partitionsCommand(c *cli) *cobra.Command {
@@ -29,11 +29,11 @@ func (c *cli) partitionsRunE(f func(context.Context, *config.Config, retention.T
 		if _, err := c.outputFormat("table", "json"); err != nil {
 			return err
 		}
-		return c.lookStore(cmd.Context(), func(cfg *config.Config, store app.Store) error {
-			if cfg.LogOnly() {
-				return errLogOnly(commandName(cmd))
+		return c.lookStore(cmd.Context(), func(cfg *config.Config, outbox store.Outbox) error {
+			if err := outbox.Can(cmd.Context(), store.Partition); err != nil {
+				return err
 			}
-			return f(cmd.Context(), cfg, store.(retention.Table))
+			return f(cmd.Context(), cfg, outbox.Queue())
 		})
 	}
 }

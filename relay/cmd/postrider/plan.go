@@ -8,10 +8,9 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/internal/retention/capacity"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 var planDatabases = map[string]string{
@@ -80,9 +79,6 @@ func planCommand(c *cli) *cobra.Command {
 		if scheme == "" {
 			return &usageError{thing: "plan", reason: "needs a rate and a size", next: "pass both, as in --rate 2000/s --size 1KB, or set database.url to measure them"}
 		}
-		if cfg.LogOnly() {
-			return &usageError{thing: "plan", reason: "cannot measure the table with relay.after_send: leave", next: "pass --rate and --size"}
-		}
 		sample, err := sampleTable(cmd.Context(), cfg)
 		switch {
 		case err != nil:
@@ -109,12 +105,15 @@ func planCommand(c *cli) *cobra.Command {
 }
 
 func sampleTable(ctx context.Context, cfg *config.Config) (*capacity.Sample, error) {
-	store, err := app.LookStore(ctx, cfg)
+	outbox, err := store.Open(ctx, cfg, store.Read)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = store.Close() }()
-	live := store.(retention.Table)
+	defer func() { _ = outbox.Close() }()
+	live, err := outbox.Table(ctx)
+	if err != nil {
+		return nil, err
+	}
 	size, err := live.TableBytes(ctx)
 	if err != nil {
 		return nil, err

@@ -67,6 +67,7 @@ func newRoot(c *cli) *cobra.Command {
 		verifyCommand(c),
 		pruneCommand(c),
 		partitionsCommand(c),
+		modeCommand(c),
 		lanesCommand(c),
 		sourceCommand(c),
 		deadLettersCommand(c),

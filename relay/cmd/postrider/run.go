@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/ops/preview"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 func runCommand(c *cli) *cobra.Command {
@@ -78,25 +79,25 @@ func (c *cli) logger(cfg *config.Config) *slog.Logger {
 }
 
 // withStore runs f on the configured table, for verbs that repair it; lookStore for those that look at it.
-func (c *cli) withStore(ctx context.Context, f func(*config.Config, app.Store) error) error {
-	return c.onStore(ctx, app.OpenStore, f)
+func (c *cli) withStore(ctx context.Context, f func(*config.Config, store.Outbox) error) error {
+	return c.onStore(ctx, store.Repair, f)
 }
 
-func (c *cli) lookStore(ctx context.Context, f func(*config.Config, app.Store) error) error {
-	return c.onStore(ctx, app.LookStore, f)
+func (c *cli) lookStore(ctx context.Context, f func(*config.Config, store.Outbox) error) error {
+	return c.onStore(ctx, store.Read, f)
 }
 
-func (c *cli) onStore(ctx context.Context, open func(context.Context, *config.Config) (app.Store, error), f func(*config.Config, app.Store) error) error {
+func (c *cli) onStore(ctx context.Context, role store.Role, f func(*config.Config, store.Outbox) error) error {
 	cfg, err := c.loadConfig()
 	if err != nil {
 		return err
 	}
-	store, err := open(ctx, cfg)
+	outbox, err := store.Open(ctx, cfg, role)
 	if err != nil {
 		return because(ctx, err)
 	}
-	defer func() { _ = store.Close() }()
-	err = f(cfg, store)
+	defer func() { _ = outbox.Close() }()
+	err = f(cfg, outbox)
 	if ctx.Err() == nil {
 		err = tooSlow(err)
 	}

@@ -10,7 +10,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
-	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/table/mapped"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
 	"github.com/postrider/postrider/schema"
@@ -135,7 +135,7 @@ func (p schemaPlan) onParked(ctx context.Context, f func(*parked.Table, context.
 	if p.logOnly == nil {
 		return nil, nil
 	}
-	table, err := ops.OpenParked(ctx, p.logOnly)
+	table, err := store.OpenParked(ctx, p.logOnly)
 	if err != nil {
 		return nil, err
 	}

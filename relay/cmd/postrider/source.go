@@ -8,7 +8,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/ops/verify"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 func sourceCommand(c *cli) *cobra.Command {
@@ -42,11 +43,11 @@ func sourceShowCommand(c *cli) *cobra.Command {
 		Example: "  postrider source show -c postrider.yaml\n  postrider source show -c postrider.yaml -o json",
 		Args:    args(cobra.NoArgs),
 		RunE: c.onSource(func(ctx context.Context, cfg *config.Config) error {
-			st, err := ops.ShowSource(ctx, cfg)
+			st, err := store.ShowSource(ctx, cfg)
 			if err != nil {
 				return err
 			}
-			if err := c.print(st, func(t *table) { drawSource(t, st) }); err != nil || st.State != ops.PositionLost {
+			if err := c.print(st, func(t *table) { drawSource(t, st) }); err != nil || st.State != store.PositionLost {
 				return err
 			}
 			for step := range strings.Lines(st.Recovery()) {
@@ -57,9 +58,9 @@ func sourceShowCommand(c *cli) *cobra.Command {
 	}
 }
 
-func drawSource(t *table, st ops.SourceStatus) {
+func drawSource(t *table, st store.SourceStatus) {
 	t.row("log position", st.State, describePosition(st))
-	if st.State != ops.PositionOK {
+	if st.State != store.PositionOK {
 		return
 	}
 	t.row("log lag", st.BehindBytes, "bytes, including changes to other tables")
@@ -70,7 +71,7 @@ func drawSource(t *table, st ops.SourceStatus) {
 	t.row("log retained", st.RetainedBytes, retained)
 }
 
-func describePosition(st ops.SourceStatus) string {
+func describePosition(st store.SourceStatus) string {
 	text := "no stored position"
 	if st.Position != nil {
 		text = st.Position.Log
@@ -97,7 +98,7 @@ func sourceResetCommand(c *cli) *cobra.Command {
 		Example: "  postrider source reset -c postrider.yaml --dry-run\n  postrider source reset -c postrider.yaml --snapshot",
 		Args:    args(cobra.NoArgs),
 	}
-	var o ops.ResetOptions
+	var o store.ResetOptions
 	cmd.Flags().BoolVar(&o.Snapshot, "snapshot", false, "publish the rows in the table; some may be duplicates")
 	none := cmd.Flags().Bool("no-snapshot", false, "publish only new events; some may be missing")
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, dryRunUsage)
@@ -109,19 +110,19 @@ func sourceResetCommand(c *cli) *cobra.Command {
 		case cmd.Flags().Changed("snapshot") || *none:
 			o.Chosen = true
 		case cfg.Relay.Snapshot == "" && cfg.LogOnly() && !o.DryRun:
-			return ops.ErrSnapshotChoice
+			return store.ErrSnapshotChoice
 		default:
 			o.Snapshot = cfg.Relay.Snapshot != config.SnapshotNever
 		}
 		if o.Logger = c.logger(cfg); !*yes {
-			o.Confirm = func(plan ops.SourceReset) error {
+			o.Confirm = func(plan store.SourceReset) error {
 				c.talk("position: %s", plan.Previous.State)
 				c.talk("may be missing: %s", plan.Missing)
 				c.talk("may be duplicated: %s", plan.Duplicated)
 				return c.confirm(ctx, "reset the log position of outbox "+cfg.Outbox.Name)
 			}
 		}
-		res, err := ops.ResetSource(ctx, cfg, o)
+		res, err := store.ResetSource(ctx, cfg, o)
 		if err != nil {
 			return err
 		}
@@ -130,7 +131,7 @@ func sourceResetCommand(c *cli) *cobra.Command {
 	return cmd
 }
 
-func drawReset(t *table, res ops.SourceReset) {
+func drawReset(t *table, res store.SourceReset) {
 	t.row("previous position", res.Previous.State+": "+describePosition(res.Previous))
 	t.row("snapshot", res.Snapshot)
 	t.row("may be missing", res.Missing)
@@ -154,11 +155,11 @@ func sourceDropCommand(c *cli) *cobra.Command {
 		Short: "End log-only mode: mark published rows, then drop the slot and the position",
 		Long: "Mark the published rows as sent, so that a polling relay sends only the others, then drop the replication\n" +
 			"slot and the position. It refuses if events would be stranded or republished. All relays must be stopped.\n" +
-			"If the command is interrupted, run it again.",
+			"If the command is interrupted, run it again. To go on with another mode, use postrider mode apply instead.",
 		Example: "  postrider source drop -c postrider.yaml --dry-run\n  postrider source drop -c postrider.yaml",
 		Args:    args(cobra.NoArgs),
 	}
-	var o ops.DropOptions
+	var o store.DropOptions
 	cmd.Flags().BoolVar(&o.Delete, "delete-published", false, "delete published rows instead of marking them")
 	cmd.Flags().BoolVar(&o.Force, "force", false, "skip the checks and change no rows; events may be lost or republished")
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, dryRunUsage)
@@ -167,12 +168,12 @@ func sourceDropCommand(c *cli) *cobra.Command {
 		if o.Force && o.Delete {
 			return &usageError{thing: "--force", reason: "changes no rows, which contradicts --delete-published", next: "pass only one of them"}
 		}
-		if o.Logger = c.logger(cfg); !*yes {
-			o.Confirm = func(plan ops.SourceDrop) error {
+		if o.Logger, o.Find = c.logger(cfg), verify.Finder(cfg); !*yes {
+			o.Confirm = func(plan store.SourceDrop) error {
 				return c.confirm(ctx, fmt.Sprintf("%s and drop the log position of outbox %s", dropAction(plan), cfg.Outbox.Name))
 			}
 		}
-		res, err := ops.DropSource(ctx, cfg, o)
+		res, err := store.DropSource(ctx, cfg, o)
 		if err != nil {
 			return err
 		}
@@ -189,7 +190,7 @@ func sourceDropCommand(c *cli) *cobra.Command {
 	return cmd
 }
 
-func dropAction(d ops.SourceDrop) string {
+func dropAction(d store.SourceDrop) string {
 	if d.Published == "keep" {
 		return "keep all rows unchanged"
 	}

@@ -6,7 +6,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 func sourceResumeCommand(c *cli) *cobra.Command {
@@ -19,17 +19,17 @@ func sourceResumeCommand(c *cli) *cobra.Command {
 		Example: "  postrider source resume -c postrider.yaml --dry-run\n  postrider source resume -c postrider.yaml",
 		Args:    args(cobra.NoArgs),
 	}
-	var o ops.ResumeOptions
+	var o store.ResumeOptions
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, dryRunUsage)
 	yes := cmd.Flags().Bool("yes", false, yesUsage)
 	cmd.RunE = c.onSource(func(ctx context.Context, cfg *config.Config) error {
 		if o.Logger = c.logger(cfg); !*yes {
-			o.Confirm = func(plan ops.SourceResume) error {
+			o.Confirm = func(plan store.SourceResume) error {
 				c.talk("gap: %s", printable(*plan.Previous.Error))
 				return c.confirm(ctx, "continue outbox "+cfg.Outbox.Name+" without the events that its log missed")
 			}
 		}
-		res, err := ops.ResumeSource(ctx, cfg, o)
+		res, err := store.ResumeSource(ctx, cfg, o)
 		if err != nil {
 			return err
 		}

@@ -9,9 +9,9 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 func statusCommand(c *cli) *cobra.Command {
@@ -23,14 +23,14 @@ func statusCommand(c *cli) *cobra.Command {
 		Example: "  postrider status -c postrider.yaml\n  postrider status -c postrider.yaml -o json",
 		Args:    args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return c.lookStore(cmd.Context(), func(cfg *config.Config, store app.Store) error {
+			return c.lookStore(cmd.Context(), func(cfg *config.Config, store store.Outbox) error {
 				return c.status(cmd.Context(), cfg, store)
 			})
 		},
 	}
 }
 
-func (c *cli) status(ctx context.Context, cfg *config.Config, store relay.Admin) error {
+func (c *cli) status(ctx context.Context, cfg *config.Config, store store.Outbox) error {
 	doc, err := ops.ReadStatus(ctx, cfg, store)
 	if err != nil {
 		return err

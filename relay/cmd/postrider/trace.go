@@ -14,7 +14,8 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/db/dburl"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
-	"github.com/postrider/postrider/relay/internal/retention"
+	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 func traceCommand(c *cli) *cobra.Command {
@@ -53,14 +54,15 @@ func traceCommand(c *cli) *cobra.Command {
 				defer func() { _ = box.DB.Close() }()
 			}
 		}
-		return c.withChecker(ctx, func(_ *config.Config, store app.Store, checker *verify.Checker) error {
+		return c.withChecker(ctx, func(_ *config.Config, store store.Outbox, checker *verify.Checker) error {
 			traces, err := checker.Trace(ctx, store, o)
 			if len(traces) == 0 {
-				table := store.(retention.Table).SQL()
-				if o.EventID != "" {
-					return indexAdvice(ctx, err, table.Name, table.Columns.EventID)
-				}
-				return indexAdvice(ctx, err, table.Name, "("+table.Key+")")
+				return indexAdvice(ctx, err, store, func(t *sqlstore.Admin) string {
+					if o.EventID != "" {
+						return t.Columns.EventID
+					}
+					return "(" + t.Key + ")"
+				})
 			}
 			var doc any = traces
 			if o.EventID != "" {

@@ -11,11 +11,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
-	"github.com/postrider/postrider/relay/internal/retention"
+	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 	"github.com/postrider/postrider/relay/kafka"
 )
@@ -79,11 +79,10 @@ func (f *verifyFlags) run(ctx context.Context, c *cli) error {
 		defer debug.SetGCPercent(debug.SetGCPercent(600))
 		defer debug.SetMemoryLimit(debug.SetMemoryLimit(80 << 20))
 	}
-	return c.withChecker(ctx, func(cfg *config.Config, store app.Store, checker *verify.Checker) error {
-		outbox := store.(retention.Table).SQL()
-		report, err := checker.Verify(ctx, outbox, verify.Options{Since: since, Until: until, Limit: f.limit})
+	return c.withChecker(ctx, func(cfg *config.Config, store store.Outbox, checker *verify.Checker) error {
+		report, err := checker.Verify(ctx, store, verify.Options{Since: since, Until: until, Limit: f.limit})
 		if err != nil {
-			return indexAdvice(ctx, err, outbox.Name, outbox.Columns.CreatedAt)
+			return indexAdvice(ctx, err, store, func(t *sqlstore.Admin) string { return t.Columns.CreatedAt })
 		}
 		doc := struct {
 			verify.Report
@@ -107,7 +106,7 @@ func (f *verifyFlags) run(ctx context.Context, c *cli) error {
 	})
 }
 
-func (f *verifyFlags) resend(ctx context.Context, c *cli, cfg *config.Config, store app.Store, report *verify.Report) (*ops.Repair, error) {
+func (f *verifyFlags) resend(ctx context.Context, c *cli, cfg *config.Config, outbox store.Outbox, report *verify.Report) (*ops.Repair, error) {
 	if report.Totals.Missing > int64(f.limit) {
 		return nil, &usageError{thing: "--repair", reason: fmt.Sprintf("%d events are missing, more than --limit", report.Totals.Missing),
 			next: "raise --limit, or repair shorter ranges, oldest first"}
@@ -125,19 +124,19 @@ func (f *verifyFlags) resend(ctx context.Context, c *cli, cfg *config.Config, st
 		}
 		warned[text] = true
 	}
-	res, err := ops.Replay(ctx, store, filter, o)
+	res, err := ops.Replay(ctx, outbox, filter, o)
 	if err == nil && !f.dryRun && res.Done > 0 {
 		if !f.yes {
 			if err := c.confirm(ctx, "resend "+number(int(res.Done), "missing event")); err != nil {
 				return nil, err
 			}
 		}
-		if store, err = app.OpenStore(ctx, cfg); err != nil {
+		if outbox, err = store.Open(ctx, cfg, store.Repair); err != nil {
 			return nil, err
 		}
-		defer func() { _ = store.Close() }()
+		defer func() { _ = outbox.Close() }()
 		o.DryRun = false
-		res, err = ops.Replay(ctx, store, filter, o)
+		res, err = ops.Replay(ctx, outbox, filter, o)
 	}
 	if err != nil && res.Done == 0 {
 		return nil, err
@@ -176,7 +175,7 @@ func drawReport(t *table, r *verify.Report) {
 }
 
 // withChecker opens the table read-only and prepares a Kafka client.
-func (c *cli) withChecker(ctx context.Context, do func(*config.Config, app.Store, *verify.Checker) error) error {
+func (c *cli) withChecker(ctx context.Context, do func(*config.Config, store.Outbox, *verify.Checker) error) error {
 	if _, err := c.outputFormat("table", "json"); err != nil {
 		return err
 	}
@@ -184,11 +183,11 @@ func (c *cli) withChecker(ctx context.Context, do func(*config.Config, app.Store
 	if err != nil {
 		return err
 	}
-	store, err := app.LookStore(ctx, cfg)
+	outbox, err := store.Open(ctx, cfg, store.Read)
 	if err != nil {
 		return because(ctx, err)
 	}
-	defer func() { _ = store.Close() }()
+	defer func() { _ = outbox.Close() }()
 	props, _, _ := kafka.Parse(cfg.Kafka.Reveal()) // loadConfig has reported its problems
 	cluster, err := kafka.NewCluster(props, kafka.Options{Logger: c.logger(cfg)})
 	if err != nil {
@@ -200,17 +199,19 @@ func (c *cli) withChecker(ctx context.Context, do func(*config.Config, app.Store
 		return because(ctx, err)
 	}
 	defer checker.Close()
-	return because(ctx, do(cfg, store, checker))
+	return because(ctx, do(cfg, outbox, checker))
 }
 
 // indexAdvice names the index that would have avoided a statement timeout.
-func indexAdvice(ctx context.Context, err error, table, columns string) error {
+func indexAdvice(ctx context.Context, err error, outbox store.Outbox, columns func(*sqlstore.Admin) string) error {
 	if ctx.Err() != nil || relay.AsSetup(err) != nil {
 		return err
 	}
 	err = tooSlow(err)
-	if slow := relay.AsSetup(err); slow != nil && columns != "" {
-		slow.Fix = fmt.Sprintf("check for locks on the table\non a large table, create an index on %s (%s), with CONCURRENTLY on PostgreSQL", table, columns)
+	if slow := relay.AsSetup(err); slow != nil {
+		if table, failure := outbox.Table(ctx); failure == nil && columns(table.SQL()) != "" {
+			slow.Fix = fmt.Sprintf("check for locks on the table\non a large table, create an index on %s (%s), with CONCURRENTLY on PostgreSQL", table.SQL().Name, columns(table.SQL()))
+		}
 	}
 	return err
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // maxPlanEvents bounds the ids that a plan keeps in the relay's memory.
@@ -64,7 +65,7 @@ func (s *Server) repairFilter(verb string, query url.Values) (relay.Filter, erro
 	case filter.Limit > maxPlanEvents:
 		err = problem(http.StatusBadRequest, "action.limit_too_high", formatNumber(maxPlanEvents))
 	case verb == "replay":
-		err = ops.CheckReplay(s.Config)
+		err = store.History.RuledOut(s.Config)
 	}
 	return filter, err
 }

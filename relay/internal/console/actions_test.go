@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/sqlite"
 	"github.com/postrider/postrider/schema"
 )
@@ -151,7 +152,7 @@ func TestCanceledJobRecordsHowFarItGot(t *testing.T) {
 	f.must(err)
 	f.server.jobs.addPlan(p)
 	f.server.Backend = func(context.Context) (*Backend, error) {
-		return &Backend{Store: interruptedStore{f.store, func() { f.post("/jobs/"+p.ID+"/cancel", nil) }}}, nil
+		return &Backend{Store: store.Marked(f.server.Config, interruptedStore{f.store, func() { f.post("/jobs/"+p.ID+"/cancel", nil) }})}, nil
 	}
 	j := f.finish(*p)
 	require.Equal(t, []any{jobCanceled, int64(1000), "alice"}, []any{j.State, j.Done, j.CanceledBy})

@@ -9,7 +9,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/ops"
-	"github.com/postrider/postrider/relay/internal/ops/verify"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 const (
@@ -89,7 +89,7 @@ func (s *Server) describeEventList(r *http.Request, list eventList) eventsView {
 	if v.Statuses = append(v.Statuses, "FAILED,DEAD"); v.Status != "" && !slices.Contains(v.Statuses, v.Status) {
 		v.Statuses = append(v.Statuses, v.Status)
 	}
-	if !verify.KeepsSentRows(s.Config) {
+	if store.History.RuledOut(s.Config) != nil {
 		v.AfterSend = s.Config.Relay.AfterSend
 	}
 	if v.Filtered && len(v.Events) > 0 {
@@ -126,7 +126,7 @@ func (s *Server) repairLinks(f relay.Filter, states ...relay.State) (links []rep
 	}
 	offer("retry", retriable...)
 	offer("discard", relay.StateDead, relay.StateAbandoned)
-	if verify.KeepsSentRows(s.Config) {
+	if store.History.RuledOut(s.Config) == nil {
 		offer("replay", relay.StateSent)
 	}
 	return links

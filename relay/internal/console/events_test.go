@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/table/mapped"
 )
 
@@ -81,8 +82,8 @@ func TestEventListOffersOnlyMappedFilters(t *testing.T) {
 	foreign, err := mapped.OpenIfNeeded(t.Context(), relay.StoreOptions{URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Table: table, Claim: relay.ClaimLanes, Lanes: 1, ReadOnly: true})
 	f.must(err)
 	defer func() { _ = foreign.Close() }()
-	for _, store := range []relay.Admin{f.store, foreign} {
-		f.server.Backend = func(context.Context) (*Backend, error) { return &Backend{Store: store}, nil }
+	for _, queue := range []store.Queue{f.store, foreign} {
+		f.server.Backend = func(context.Context) (*Backend, error) { return &Backend{Store: store.Marked(cfg, queue)}, nil }
 		f.get("/events").want(200, `name="key"`, `name="type"`, `name="error"`).without(`name="topic"`, `name="since"`)
 	}
 }

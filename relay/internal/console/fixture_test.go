@@ -21,6 +21,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/console/access"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/sqlite"
 	"github.com/postrider/postrider/schema"
 )
@@ -52,7 +53,9 @@ func newFixture(t *testing.T, configure ...func(*Options)) *fixture {
 	f.must(err)
 
 	o := Options{Config: &loaded.Config, Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
-	o.Backend = func(context.Context) (*Backend, error) { return &Backend{Store: f.store}, f.down }
+	o.Backend = func(context.Context) (*Backend, error) {
+		return &Backend{Store: store.Marked(o.Config, f.store)}, f.down
+	}
 	for _, change := range configure {
 		change(&o)
 	}
@@ -66,7 +69,7 @@ func newFixture(t *testing.T, configure ...func(*Options)) *fixture {
 	o.Overview = overview.New(overview.Options{
 		Config: cfg, Traffic: overview.NewTraffic(),
 		Relay:   func() api.RelayStatus { return f.relay },
-		Store:   func(context.Context) (relay.Admin, error) { return f.store, nil },
+		Store:   func(context.Context) (store.Queue, error) { return f.store, nil },
 		Connect: func(context.Context) (*sql.DB, error) { return sql.Open("sqlite", "file:"+path) },
 	})
 	t.Cleanup(o.Overview.Close)

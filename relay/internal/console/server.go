@@ -9,15 +9,15 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/console/access"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // Backend holds the connections that pages read from.
 type Backend struct {
-	Store relay.Admin
+	Store store.Outbox
 }
 
 // Options configures a Server.

@@ -11,7 +11,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/retention"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
@@ -49,7 +49,7 @@ func auditSelection(f relay.Filter, first []relay.EventRow) AuditSelection {
 
 // Audited calls act, which returns the number of events that it affected, and records it in the audit table.
 // If the table is missing or not writable, it calls warn, still calls act, and returns an empty id.
-func Audited(ctx context.Context, store relay.Admin, a Audit, action string, s AuditSelection, warn func(string), act func() (int64, error)) (id string, err error) {
+func Audited(ctx context.Context, store store.Outbox, a Audit, action string, s AuditSelection, warn func(string), act func() (int64, error)) (id string, err error) {
 	r := repair{RepairOptions: RepairOptions{Audit: a, Warn: warn}, store: store, verb: action, selection: s, expectsAudit: true}
 	var res Repair
 	err = r.audited(ctx, &res, func() (err error) {
@@ -103,6 +103,6 @@ func localActor() string {
 
 // AuditEntries returns the latest repairs in the schema of outboxTable, newest first.
 // after is empty or the id of the last entry of the previous page.
-func AuditEntries(ctx context.Context, store relay.Admin, outboxTable, after string, limit int) ([]AuditEntry, error) {
-	return store.(retention.Table).SQL().AuditLog(outboxTable).List(ctx, after, limit)
+func AuditEntries(ctx context.Context, store store.Outbox, outboxTable, after string, limit int) ([]AuditEntry, error) {
+	return store.Queue().SQL().AuditLog(outboxTable).List(ctx, after, limit)
 }

@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/retention"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
@@ -23,8 +23,8 @@ type EventPage struct {
 }
 
 // BrowseEvents returns up to f.Limit events after a cursor, newest first. It examines at most scan rows.
-func BrowseEvents(ctx context.Context, store relay.Admin, f relay.Filter, cursor string, scan int) (EventPage, error) {
-	found, err := store.(retention.Table).SQL().Browse(ctx, f, sqlstore.Window{Cursor: cursor, Rows: scan, Until: time.Now().Add(TimeLimit(browseTime))})
+func BrowseEvents(ctx context.Context, store store.Outbox, f relay.Filter, cursor string, scan int) (EventPage, error) {
+	found, err := store.Browse(ctx, f, sqlstore.Window{Cursor: cursor, Rows: scan, Until: time.Now().Add(TimeLimit(browseTime))})
 	page := EventPage{Events: make([]Event, len(found.Rows)), NextCursor: NullString(found.Next), Scanned: found.Scanned}
 	for i := range found.Rows {
 		page.Events[i] = EventOf(&found.Rows[i])
@@ -33,8 +33,8 @@ func BrowseEvents(ctx context.Context, store relay.Admin, f relay.Filter, cursor
 }
 
 // UnmappedFilters returns the set of filter parameters for which the table has no column.
-func UnmappedFilters(ctx context.Context, store relay.Admin) map[string]bool {
-	table := store.(retention.Table).SQL()
+func UnmappedFilters(ctx context.Context, store store.Outbox) map[string]bool {
+	table := store.Queue().SQL()
 	unmapped := map[string]bool{"since": table.Rejects(ctx, relay.Filter{Since: time.Hour})}
 	var probe relay.Filter
 	for name, field := range textFilters(&probe) {
@@ -47,7 +47,7 @@ func UnmappedFilters(ctx context.Context, store relay.Admin) map[string]bool {
 
 // FindEvent looks up an id as it was pasted: exactly, then without surrounding spaces and quotes.
 // It returns nil if there is no such event.
-func FindEvent(ctx context.Context, store relay.Admin, id string) (*relay.EventRow, error) {
+func FindEvent(ctx context.Context, store store.Outbox, id string) (*relay.EventRow, error) {
 	row, found, err := store.Get(ctx, id)
 	switch {
 	case found:

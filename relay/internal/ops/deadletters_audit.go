@@ -5,9 +5,9 @@ import (
 	"maps"
 	"strings"
 
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/deadletters"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // DeadLetterSelection describes a filter and the first records that it selected, for the audit table.
@@ -25,7 +25,7 @@ func DeadLetterSelection(f deadletters.Filter, letters ...deadletters.Letter) Au
 }
 
 // RevealDeadLetter is RevealEvent for a dead-letter record.
-func RevealDeadLetter(ctx context.Context, cfg *config.Config, store relay.Admin, audit Audit, l *deadletters.Full) (*Revealed, error) {
+func RevealDeadLetter(ctx context.Context, cfg *config.Config, store store.Outbox, audit Audit, l *deadletters.Full) (*Revealed, error) {
 	id, err := AuditReveal(ctx, store, audit, DeadLetterSelection(deadletters.Filter{Group: l.Group, IDs: []string{l.Position.String()}}, l.Letter))
 	if err != nil {
 		return nil, err

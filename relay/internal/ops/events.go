@@ -1,3 +1,4 @@
+// Package ops implements operators' tasks as plain functions, which the command line and the console only present.
 package ops
 
 import (
@@ -7,7 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/retention"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // Event is the JSON form of an outbox row, without payload and headers.
@@ -75,19 +76,8 @@ func StatusLabel(r *relay.EventRow) string {
 	return r.Status
 }
 
-// NewestEvents lists events newest first, without payloads. f.After is the last row of the previous page.
-func NewestEvents(ctx context.Context, store relay.Admin, f relay.Filter) ([]relay.EventRow, error) {
-	return store.(retention.Table).SQL().Newest(ctx, f)
-}
-
-// Precedes reports whether row a comes before row b in sending order.
-func Precedes(ctx context.Context, store relay.Admin, a, b relay.RowID) (bool, error) {
-	ids, err := store.(retention.Table).SQL().Sorted(ctx, []string{string(a), string(b)})
-	return a != b && len(ids) == 2 && ids[0] == string(a), err
-}
-
 // GetEvent returns an event with its payload, or a relay.SetupNotFound error.
-func GetEvent(ctx context.Context, store relay.Admin, id string) (relay.EventRow, error) {
+func GetEvent(ctx context.Context, store store.Outbox, id string) (relay.EventRow, error) {
 	row, found, err := store.Get(ctx, id)
 	if err == nil && !found {
 		err = eventNotFound(id)

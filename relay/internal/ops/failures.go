@@ -9,7 +9,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/retention"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
@@ -44,8 +44,8 @@ type Failures struct {
 var failedOrDead = relay.Filter{States: []relay.State{relay.StateFailed, relay.StateDead}, Limit: failureSample}
 
 // ReadFailures groups failed and dead events by cause and finds the keys that they block.
-func ReadFailures(ctx context.Context, store relay.Admin) (f Failures, err error) {
-	table := store.(retention.Table).SQL() // shared, because it caches where the backlog starts
+func ReadFailures(ctx context.Context, store store.Outbox) (f Failures, err error) {
+	table := store.Queue().SQL() // shared, because it caches where the backlog starts
 	oldest, err := table.List(ctx, failedOrDead)
 	if err != nil {
 		return f, err

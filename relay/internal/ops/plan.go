@@ -5,6 +5,7 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 const planSample = 10
@@ -22,7 +23,7 @@ type Plan struct {
 
 // PlanRepair selects the events for verb, which is "retry", "discard" or "replay", and passes order warnings to warn.
 // It rejects an empty filter.
-func PlanRepair(ctx context.Context, store relay.Admin, verb string, filter relay.Filter, warn func(string)) (*Plan, error) {
+func PlanRepair(ctx context.Context, store store.Outbox, verb string, filter relay.Filter, warn func(string)) (*Plan, error) {
 	if !Selective(filter) {
 		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: verb, Reason: "no events selected", Fix: "select events by id, status or another filter"}
 	}
@@ -47,12 +48,12 @@ func (r *repair) describe(ctx context.Context, p *Plan, first []relay.EventRow, 
 }
 
 // Run changes the selected events that are still eligible, and no others. It ignores o.DryRun and o.Confirm.
-func (p *Plan) Run(ctx context.Context, store relay.Admin, o ReplayOptions) (Repair, error) {
+func (p *Plan) Run(ctx context.Context, store store.Outbox, o ReplayOptions) (Repair, error) {
 	r, res := newRepair(store, p.verb, o.RepairOptions), p.Repair
 	r.selection, res.Done = p.selection, 0
 	err := r.audited(ctx, &res, func() error {
 		if p.verb == "replay" {
-			return o.requeue(ctx, r.sql(), p.ids, &res)
+			return o.requeue(ctx, store, p.ids, &res)
 		}
 		return r.changeListed(ctx, p, &res)
 	})

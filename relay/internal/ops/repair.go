@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/retention"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
@@ -63,20 +63,20 @@ type Repair struct {
 }
 
 // Retry makes the matching FAILED, DEAD and abandoned events due now. An empty filter matches all of them.
-func Retry(ctx context.Context, store relay.Admin, filter relay.Filter, o RepairOptions) (Repair, error) {
+func Retry(ctx context.Context, store store.Outbox, filter relay.Filter, o RepairOptions) (Repair, error) {
 	return newRepair(store, "retry", o).run(ctx, filter)
 }
 
 // Discard unblocks the keys of the matching DEAD events, which are then never sent. An empty filter matches all of
 // them. Abandoned events must be selected by id or state.
-func Discard(ctx context.Context, store relay.Admin, filter relay.Filter, reason string, o RepairOptions) (Repair, error) {
+func Discard(ctx context.Context, store store.Outbox, filter relay.Filter, reason string, o RepairOptions) (Repair, error) {
 	o.Audit.Reason = reason
 	return newRepair(store, "discard", o).run(ctx, filter)
 }
 
 type repair struct {
 	RepairOptions
-	store            relay.Admin
+	store            store.Outbox
 	verb, stateNames string
 	states           []relay.State // apart from abandoned rows
 	resends          bool          // also applies to discarded events selected by id, and to any abandoned row
@@ -87,7 +87,7 @@ type repair struct {
 	selection    AuditSelection
 }
 
-func newRepair(store relay.Admin, verb string, o RepairOptions) *repair {
+func newRepair(store store.Outbox, verb string, o RepairOptions) *repair {
 	r := &repair{RepairOptions: o, store: store, verb: verb}
 	switch verb {
 	case "retry":
@@ -104,7 +104,7 @@ func newRepair(store relay.Admin, verb string, o RepairOptions) *repair {
 	return r
 }
 
-func (r *repair) sql() *sqlstore.Admin { return r.store.(retention.Table).SQL() }
+func (r *repair) sql() *sqlstore.Admin { return r.store.Queue().SQL() }
 
 func (r *repair) warn(format string, args ...any) {
 	if r.Warn != nil {
@@ -145,6 +145,9 @@ func (r *repair) count(ctx context.Context, filter relay.Filter) (p *Plan, err e
 		filter.Limit = DefaultLimit
 	}
 	p = &Plan{Repair: Repair{DryRun: r.DryRun, Deletes: r.deletes}, verb: r.verb, filter: filter}
+	if err := r.store.Can(ctx, store.RetryOrDiscard); err != nil {
+		return p, err
+	}
 	if p.Refused, err = r.refusals(ctx, filter); err != nil {
 		return p, fmt.Errorf("look up events: %w", err)
 	}

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // orderCheckTimeout keeps a warning from delaying a repair on a large table.
@@ -16,8 +17,8 @@ const orderCheckTimeout = 3 * time.Second
 func (r *repair) checkOrder(ctx context.Context, first []relay.EventRow, total int) int {
 	limited, cancel := context.WithTimeout(ctx, TimeLimit(orderCheckTimeout))
 	defer cancel()
-	ids := repairRowIDs(first)
-	late, err := r.sql().Overtaken(limited, ids)
+	ids := store.RowIDs(first)
+	late, err := r.store.Overtaken(limited, first)
 	switch {
 	case ctx.Err() != nil:
 	case err != nil && limited.Err() != nil:
@@ -31,12 +32,4 @@ func (r *repair) checkOrder(ctx context.Context, first []relay.EventRow, total i
 		r.warn("newer events of the same keys may already be published: only the first %d were checked", len(first))
 	}
 	return len(late)
-}
-
-func repairRowIDs(rows []relay.EventRow) []string {
-	ids := make([]string, len(rows))
-	for i := range rows {
-		ids[i] = string(rows[i].Row)
-	}
-	return ids
 }

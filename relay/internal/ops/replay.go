@@ -9,7 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
@@ -27,7 +27,7 @@ type ReplayOptions struct {
 
 // Replay queues the matching SENT events for the relays to publish again, oldest first. A filter without a limit
 // selects all matches. If events remain, because of an error or the limit, Repair.After says where to continue.
-func Replay(ctx context.Context, store relay.Admin, filter relay.Filter, o ReplayOptions) (Repair, error) {
+func Replay(ctx context.Context, store store.Outbox, filter relay.Filter, o ReplayOptions) (Repair, error) {
 	p, err := newRepair(store, "replay", o.RepairOptions).planReplay(ctx, filter)
 	if err != nil || o.DryRun || p.Done == 0 {
 		return p.Repair, err
@@ -41,27 +41,19 @@ func Replay(ctx context.Context, store relay.Admin, filter relay.Filter, o Repla
 }
 
 // Replayed reports whether a row has the header that a replay adds.
-func Replayed(row *relay.EventRow) bool {
-	return slices.ContainsFunc(row.Headers, func(h relay.Header) bool { return h.Name == sqlstore.ReplayHeader })
-}
-
-// CheckReplay returns an error if the configuration keeps no record of sent events.
-func CheckReplay(cfg *config.Config) error {
-	if cfg.LogOnly() || cfg.Table().AfterSend == "delete" {
-		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "events replay", Reason: "sent events are recorded only with relay.after_send: mark",
-			Fix: "insert the events into the outbox again"}
-	}
-	return nil
-}
+func Replayed(row *relay.EventRow) bool { return sqlstore.Replayed(&row.Event) }
 
 // planReplay never returns a nil plan.
 func (r *repair) planReplay(ctx context.Context, filter relay.Filter) (*Plan, error) {
 	p := &Plan{Repair: Repair{DryRun: r.DryRun}, verb: r.verb, filter: filter}
-	switch {
-	case slices.ContainsFunc(filter.States, func(s relay.State) bool { return s != relay.StateSent }):
+	if slices.ContainsFunc(filter.States, func(s relay.State) bool { return s != relay.StateSent }) {
 		return p, &relay.SetupError{Kind: relay.SetupUsage, Thing: "replay", Reason: "only SENT events can be replayed", Fix: "use retry for FAILED and DEAD events"}
-	case !r.sql().KeepsSent():
-		return p, &relay.SetupError{Kind: relay.SetupUsage, Thing: "replay", Reason: "the table keeps no sent events", Fix: "write the events again"}
+	}
+	if err := r.store.Can(ctx, store.History); err != nil {
+		return p, err
+	}
+	if _, err := r.store.Table(ctx); err != nil {
+		return p, err
 	}
 	filter.States = r.states // p.filter stays as requested, for the audit entry
 	ids, first, err := r.selectSent(ctx, filter, &p.Repair)
@@ -104,7 +96,7 @@ func (r *repair) selectSent(ctx context.Context, filter relay.Filter, res *Repai
 			if err != nil {
 				return nil, nil, err
 			}
-			ids = append(ids, repairRowIDs(rows)...)
+			ids = append(ids, store.RowIDs(rows)...)
 			if byID || first == nil {
 				first = append(first, rows...)
 			}
@@ -115,7 +107,7 @@ func (r *repair) selectSent(ctx context.Context, filter relay.Filter, res *Repai
 		}
 	}
 	if len(chunks) > 1 {
-		if ids, err = r.sql().Sorted(ctx, ids); err != nil {
+		if ids, err = r.store.Sorted(ctx, ids); err != nil {
 			return nil, nil, fmt.Errorf("sort events: %w", err)
 		}
 		rank := make(map[relay.RowID]int, len(ids))
@@ -129,7 +121,7 @@ func (r *repair) selectSent(ctx context.Context, filter relay.Filter, res *Repai
 	return ids[:min(len(ids), limit)], first, nil
 }
 
-func (o *ReplayOptions) requeue(ctx context.Context, table *sqlstore.Admin, ids []string, res *Repair) error {
+func (o *ReplayOptions) requeue(ctx context.Context, outbox store.Outbox, ids []string, res *Repair) error {
 	size, interval := repairBatch, time.Duration(0)
 	if o.Rate > 0 {
 		size = int(max(1, min(repairBatch, o.Rate/10)))
@@ -148,10 +140,10 @@ func (o *ReplayOptions) requeue(ctx context.Context, table *sqlstore.Admin, ids 
 			return err
 		}
 		next = time.Now().Add(interval)
-		if err := o.awaitRoom(ctx, table, len(batch), report); err != nil {
+		if err := o.awaitRoom(ctx, outbox.Queue().SQL(), len(batch), report); err != nil {
 			return err
 		}
-		n, err := table.Requeue(batchCtx, batch, !o.NoHeader)
+		n, err := outbox.Requeue(batchCtx, batch, !o.NoHeader)
 		if err != nil {
 			return fmt.Errorf("replay events: %w", err)
 		}

@@ -12,7 +12,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/retention"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/text/credential"
 )
@@ -89,7 +89,7 @@ func (r *Revealed) truncate(s string, limit int) string {
 }
 
 // RevealEvent returns a row's masked contents, once the access has been audited.
-func RevealEvent(ctx context.Context, cfg *config.Config, store relay.Admin, audit Audit, row *relay.EventRow) (*Revealed, error) {
+func RevealEvent(ctx context.Context, cfg *config.Config, store store.Outbox, audit Audit, row *relay.EventRow) (*Revealed, error) {
 	id, err := AuditReveal(ctx, store, audit, AuditSelection{Filters: map[string]string{}, EventIDs: []string{row.ID}})
 	if err != nil {
 		return nil, err
@@ -107,13 +107,13 @@ func RevealEvent(ctx context.Context, cfg *config.Config, store relay.Admin, aud
 
 // AuditReveal records that a payload is about to be shown, and returns the entry's id. After an error nothing may
 // be shown. Unlike a repair, a reveal leaves no other evidence, so it is refused without the audit table.
-func AuditReveal(ctx context.Context, store relay.Admin, audit Audit, what AuditSelection) (string, error) {
+func AuditReveal(ctx context.Context, store store.Outbox, audit Audit, what AuditSelection) (string, error) {
 	selection, err := json.Marshal(what)
 	if err != nil {
 		return "", err
 	}
 	entry := sqlstore.AuditEntry{ID: rand.Text(), Actor: audit.Actor, Action: "reveal", Table: audit.Table, Selection: selection, Reason: audit.Reason}
-	table := store.(retention.Table).SQL().AuditLog(audit.Table)
+	table := store.Queue().SQL().AuditLog(audit.Table)
 	if err = table.Insert(ctx, &entry); err == nil {
 		err = table.Update(ctx, entry.ID, 1, "completed")
 	}

@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // statusBound is where status stops counting rows.
@@ -30,36 +31,48 @@ type Status struct {
 	LanesUnknown *string          `json:"lanes_unknown"` // why the lanes could not be read, or null
 	Source       map[string]any   `json:"source"`
 
-	Log     *SourceStatus `json:"-"` // in log-only mode; also part of Source
-	Warning error         `json:"-"` // why UnknownStatus could not be counted
+	Log     *store.SourceStatus `json:"-"` // in log-only mode; also part of Source
+	Warning error               `json:"-"` // why UnknownStatus could not be counted
 }
 
 // ReadStatus reads the backlog from the table and the lanes from Kafka. Only the table must be available.
 // Relays is left empty: a relay adds its own state, other processes use FetchRelays.
-func ReadStatus(ctx context.Context, cfg *config.Config, store relay.Admin) (Status, error) {
-	n, err := store.Counts(ctx, statusBound)
+func ReadStatus(ctx context.Context, cfg *config.Config, outbox store.Outbox) (Status, error) {
+	n, err := outbox.Counts(ctx, statusBound)
 	if err != nil {
 		return Status{}, err
 	}
 	s := Status{Relays: []map[string]any{}, Lanes: []Lane{}, Source: map[string]any{"kind": cfg.Relay.Source, "claim": string(cfg.Relay.Claim)}}
 	s.Outbox.New, s.Outbox.Sending, s.Outbox.Failed, s.Outbox.Dead = n.New, n.Sending, n.Failed, n.Dead
 	s.Outbox.BlockedKeys, s.Outbox.OldestPendingAge = n.BlockedKeys, n.OldestPendingAge.Seconds()
-	if counter, ok := store.(relay.UnknownCounter); ok {
-		s.Outbox.UnknownStatus, s.Warning = counter.CountUnknown(ctx)
-	}
-	if cfg.LogOnly() {
-		addSource(ctx, cfg, &s)
-	}
+	s.Outbox.UnknownStatus, s.Warning = outbox.CountUnknown(ctx)
+	s.addPosition(ctx, cfg, outbox)
 	if cfg.Relay.Claim != relay.ClaimLanes {
 		return s, nil
 	}
 	if lanes, err := DescribeLanes(ctx, cfg); err != nil {
 		s.LanesUnknown = NullString(err.Error())
 	} else if len(lanes) > 0 {
-		AddLaneLag(ctx, store, lanes, n)
+		AddLaneLag(ctx, outbox, lanes, n)
 		s.Lanes = lanes
 	}
 	return s, nil
+}
+
+// addPosition adds the log position, if the outbox has one, or the reason why it is unknown.
+func (s *Status) addPosition(ctx context.Context, cfg *config.Config, outbox store.Outbox) {
+	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
+	defer cancel()
+	st, err := outbox.Position(ctx)
+	if err != nil {
+		st = &store.SourceStatus{State: "unknown", Error: NullString(err.Error())}
+	} else if st == nil {
+		return
+	}
+	s.Log, s.Source["after_send"] = st, cfg.Relay.AfterSend
+	s.Source["state"], s.Source["error"], s.Source["slot"] = st.State, st.Error, st.Slot
+	s.Source["position"], s.Source["committed_at"] = st.Position, st.CommittedAt
+	s.Source["behind_bytes"], s.Source["retained_bytes"] = st.BehindBytes, st.RetainedBytes
 }
 
 // FetchRelays queries the relay that listens at the address. If there is none, it returns the reason.

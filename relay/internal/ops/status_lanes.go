@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/kafka"
 )
 
@@ -20,17 +21,9 @@ type Lane struct {
 	OldestWaitingAge float64      `json:"oldest_waiting_age_seconds"`
 }
 
-// KafkaProperties rereads the client properties, because credentials may have been rotated since startup.
-func KafkaProperties(cfg *config.Config) map[string]string {
-	if current, err := cfg.Kafka.Reload(); err == nil {
-		return current
-	}
-	return cfg.Kafka.Reveal()
-}
-
 // DescribeLanes reads the owner and progress of each lane from Kafka.
 func DescribeLanes(ctx context.Context, cfg *config.Config) ([]Lane, error) {
-	props, problems, _ := kafka.Parse(KafkaProperties(cfg))
+	props, problems, _ := kafka.Parse(store.KafkaProperties(cfg))
 	if len(problems) > 0 {
 		return nil, errors.New("no Kafka brokers configured: pass --bootstrap-servers or set kafka.bootstrap.servers")
 	}

@@ -7,18 +7,21 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/store"
 )
+
+const unconfirmed = store.Unconfirmed
 
 // Waiting says why an event has not been sent.
 type Waiting struct {
-	// Reason is discarded, dead, unknown_status, claimed, blocked, not_due or due.
+	// Reason is discarded, dead, unconfirmed, unknown_status, claimed, blocked, not_due or due.
 	Reason    string `json:"reason"`
 	Message   string `json:"message"`
 	BlockedBy *Event `json:"blocked_by,omitempty"`
 }
 
 // WhyWaiting returns nil for an event that was sent.
-func WhyWaiting(ctx context.Context, cfg *config.Config, store relay.Admin, row *relay.EventRow) (*Waiting, error) {
+func WhyWaiting(ctx context.Context, cfg *config.Config, store store.Outbox, row *relay.EventRow) (*Waiting, error) {
 	switch {
 	case row.State == relay.StateSent:
 		return nil, nil
@@ -26,6 +29,8 @@ func WhyWaiting(ctx context.Context, cfg *config.Config, store relay.Admin, row 
 		return &Waiting{Reason: "discarded", Message: "discarded by an operator; it will not be sent"}, nil
 	case row.State == relay.StateDead:
 		return &Waiting{Reason: "dead", Message: "dead; fix the cause and run postrider events retry, or postrider events discard"}, nil
+	case row.Status == unconfirmed:
+		return &Waiting{Reason: "unconfirmed", Message: "it is not known whether the log position has passed this row; see postrider source show"}, nil
 	case row.State == relay.StateUnknown:
 		return &Waiting{Reason: "unknown_status", Message: "its status is not in outbox.states, so no relay reads it"}, nil
 	case row.State == relay.StateSending:
@@ -47,7 +52,7 @@ func WhyWaiting(ctx context.Context, cfg *config.Config, store relay.Admin, row 
 	return &Waiting{Reason: "due", Message: "due, and waiting for a relay; if this lasts, see postrider status and the relay's log"}, nil
 }
 
-func blockingEvent(ctx context.Context, cfg *config.Config, store relay.Admin, row *relay.EventRow) (*relay.EventRow, error) {
+func blockingEvent(ctx context.Context, cfg *config.Config, store store.Outbox, row *relay.EventRow) (*relay.EventRow, error) {
 	if row.Key == nil || *row.Key == "" {
 		return nil, nil
 	}
@@ -59,7 +64,7 @@ func blockingEvent(ctx context.Context, cfg *config.Config, store relay.Admin, r
 	if err != nil || len(first) == 0 {
 		return nil, err
 	}
-	if older, err := Precedes(ctx, store, first[0].Row, row.Row); err != nil || !older {
+	if older, err := store.Precedes(ctx, &first[0], row); err != nil || !older {
 		return nil, err
 	}
 	return &first[0], nil

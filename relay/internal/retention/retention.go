@@ -3,7 +3,6 @@ package retention
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"time"
 
@@ -41,11 +40,7 @@ type Pruner struct {
 }
 
 // New returns the pruner that the configuration describes.
-func New(ctx context.Context, cfg *config.Config, store any, log *slog.Logger) (*Pruner, error) {
-	table, ok := store.(Table)
-	if !ok {
-		return nil, fmt.Errorf("%T does not support retention", store)
-	}
+func New(ctx context.Context, cfg *config.Config, table Table, log *slog.Logger) (*Pruner, error) {
 	r := cfg.Retention
 	p := &Pruner{Table: table, Policy: Policy{Sent: r.Sent, Dead: r.Dead}, Batch: r.Batch}
 	if r.Mode == "partition" {

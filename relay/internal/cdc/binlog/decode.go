@@ -36,7 +36,8 @@ type decoder struct {
 	mapping    *mapping.Log
 	columns    []*column // of mapping.Read
 	createdAt  *column
-	rowEnd     int // the index of a system-versioned table's ROW END column, or -1
+	due        *column // next_retry_at
+	rowEnd     int     // the index of a system-versioned table's ROW END column, or -1
 	values     [][]byte
 	charsets   map[uint64]*charset // by collation id
 	instants   map[time.Time]int64
@@ -63,18 +64,23 @@ func (d *decoder) define(ctx context.Context, gtid string, t *replication.TableM
 			Fix: `in outbox.columns, map a renamed column as "new|old" and an added or dropped one as "name?"`}
 	}
 	m.IgnoresCase = d.log.table.Mapping.IgnoresCase
-	d.mapping, d.columns, d.values, d.createdAt = m, make([]*column, len(m.Read)), make([][]byte, len(m.Read)), nil
-	if i := slices.Index(names, m.Columns.CreatedAt); i >= 0 {
-		d.createdAt = &column{name: names[i], index: i, kind: t.ColumnType[i]}
-	}
+	d.mapping, d.columns, d.values = m, make([]*column, len(m.Read)), make([][]byte, len(m.Read))
 	if d.rowEnd, err = d.findRowEnd(ctx, t); err != nil {
 		return err
 	}
 	collations, enumCollations, labels := collationsOf(t), t.EnumSetCollationMap(), t.EnumStrValueMap()
-	if c := d.createdAt; c != nil {
-		if c.charset, err = d.charset(ctx, cmp.Or(collations[c.index], binaryCollation)); err != nil {
-			return err
+	timeColumn := func(name string) (c *column, err error) {
+		if i := slices.Index(names, name); i >= 0 {
+			c = &column{name: name, index: i, kind: t.ColumnType[i]}
+			c.charset, err = d.charset(ctx, cmp.Or(collations[i], binaryCollation))
 		}
+		return c, err
+	}
+	if d.createdAt, err = timeColumn(m.Columns.CreatedAt); err != nil {
+		return err
+	}
+	if d.due, err = timeColumn(m.Columns.NextRetryAt); err != nil {
+		return err
 	}
 	for f, name := range m.Read {
 		i := slices.Index(names, name)
@@ -128,6 +134,7 @@ func (d *decoder) decode(ctx context.Context, gtid string, i insert) ([]relay.Ev
 		if !e.CreatedAt.IsZero() {
 			e.Age = max(0, now.Sub(e.CreatedAt))
 		}
+		e.NotBefore = mapping.NotBefore(e.NotBefore, now)
 		events[n] = e
 	}
 	return events, nil
@@ -153,9 +160,17 @@ func (d *decoder) event(ctx context.Context, gtid string, row []any, images []by
 	}
 	if !m.Event(&e, d.values) {
 		e.State = relay.StateSent
-	} else if c := d.createdAt; c != nil {
+		return e, nil
+	}
+	if c := d.createdAt; c != nil {
 		e.CreatedAt, err = d.instant(ctx, c, row[c.index])
 		e.CreatedAt = mapping.CreatedAt(e.CreatedAt)
+	}
+	if c := d.due; c != nil && err == nil {
+		e.NotBefore, err = d.instant(ctx, c, row[c.index])
+		if wall, ok := row[c.index].(time.Time); ok && e.NotBefore.IsZero() && wall.Year() >= 2038 { // beyond the server's epoch times
+			e.NotBefore = wall
+		}
 	}
 	return e, err
 }

@@ -12,12 +12,15 @@ import (
 // maxBlockedKeys bounds memory. Beyond it, new events wait in the log.
 const maxBlockedKeys = 50_000
 
-// blockedKeys caches a superset of the keys with unsettled parked events. Only the leader parks, so a miss needs no
-// query, and a stale hit merely sends an event by way of the table.
+// blockedKeys caches a superset of the keys with unsettled parked events. Only the leader parks new events, so a miss
+// needs no query, and a stale hit merely sends an event by way of the table.
 type blockedKeys struct {
 	keys    map[string]bool // nil until loaded
 	expires time.Time
 }
+
+// reloadAfter bounds how long after it expires the cache can miss an event that was replayed, retried or has come due.
+const reloadAfter = time.Second
 
 func (b *blockedKeys) add(events []*relay.Event) {
 	for _, e := range events {
@@ -28,7 +31,7 @@ func (b *blockedKeys) add(events []*relay.Event) {
 }
 
 func (b *blockedKeys) needsRefresh(changes []cdc.Change) bool {
-	if b.keys == nil || len(b.keys) > maxBlockedKeys {
+	if b.keys == nil || len(b.keys) > maxBlockedKeys || time.Since(b.expires) > reloadAfter {
 		return true
 	}
 	return len(b.keys) > 0 && !time.Now().Before(b.expires) &&

@@ -20,7 +20,9 @@ type Parked interface {
 	State(ctx context.Context) (seq int64, start string, err error)
 	// Park atomically stores seq and what fill adds and returns. It has no effect unless seq exceeds the stored one.
 	Park(ctx context.Context, seq int64, fill func(add func([]*relay.Event) error) (start string, err error)) error
-	// BlockedKeys lists up to limit keys whose next event must wait behind a parked one.
+	// Snapshot is Park for rows that were in the table before, and so may have a state already.
+	Snapshot(ctx context.Context, seq int64, fill func(add func([]*relay.Event) error) (start string, err error)) error
+	// BlockedKeys lists up to limit keys whose next event must wait behind a parked one, now or in the next two minutes.
 	BlockedKeys(ctx context.Context, limit int) ([]string, error)
 }
 

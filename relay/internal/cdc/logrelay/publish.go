@@ -116,7 +116,8 @@ func (s *session) split(changes []cdc.Change, rejected []bool) (send, park []int
 	for i, c := range changes {
 		e := c.Event
 		waits := e.Key != nil && (held[*e.Key] || s.blocked.keys[*e.Key])
-		if !waits && !rejected[i] && s.encode(e) {
+		due := e.NotBefore.IsZero() && e.State != relay.StateDead && e.State != relay.StateUnknown
+		if due && !waits && !rejected[i] && s.encode(e) {
 			send = append(send, i)
 			continue
 		}

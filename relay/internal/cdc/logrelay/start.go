@@ -10,7 +10,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/cdc"
 )
 
-var errSnapshotUnset = &relay.SetupError{Kind: relay.SetupUsage, Thing: "relay.snapshot",
+// ErrSnapshotUnset means that it is not known whether the rows in the table were published.
+var ErrSnapshotUnset = &relay.SetupError{Kind: relay.SetupUsage, Thing: "relay.snapshot",
 	Reason: "is not set, and the outbox table already has rows",
 	Fix:    "to publish them, even if they were published before, set relay.snapshot: initial\nto never publish them, set relay.snapshot: never"}
 
@@ -32,7 +33,7 @@ func Reset(ctx context.Context, log cdc.Log, parked Parked, stored *Checkpoint, 
 
 // initialize stores the snapshot and its position in one database transaction, so an interrupted one publishes nothing.
 func initialize(ctx context.Context, log cdc.Log, parked Parked, seq int64, choice Snapshot) (start cdc.Position, err error) {
-	err = parked.Park(ctx, seq, func(add func([]*relay.Event) error) (_ string, err error) {
+	err = parked.Snapshot(ctx, seq, func(add func([]*relay.Event) error) (_ string, err error) {
 		if start, err = log.Init(ctx, snapshotTo(add, choice)); err != nil {
 			return "", err
 		}
@@ -48,7 +49,7 @@ func snapshotTo(add func([]*relay.Event) error, choice Snapshot) func([]*relay.E
 	}
 	return func(events []*relay.Event) error {
 		if len(events) > 0 && choice == SnapshotUnset {
-			return errSnapshotUnset
+			return ErrSnapshotUnset
 		}
 		return add(events)
 	}

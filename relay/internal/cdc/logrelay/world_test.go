@@ -185,6 +185,10 @@ func (n *node) Park(ctx context.Context, seq int64, fill func(func([]*relay.Even
 	return n.step(ctx)
 }
 
+func (n *node) Snapshot(ctx context.Context, seq int64, fill func(func([]*relay.Event) error) (string, error)) error {
+	return n.Park(ctx, seq, fill)
+}
+
 func (n *node) BlockedKeys(ctx context.Context, _ int) (keys []string, _ error) {
 	for _, e := range n.parked {
 		keys = append(keys, *e.Key)

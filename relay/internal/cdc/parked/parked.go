@@ -7,6 +7,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -23,7 +24,6 @@ type Table struct {
 	dialect       outbox.Dialect
 	options       relay.StoreOptions // of the outbox table
 	events, state string             // quoted
-	polled        Store              // holds the outbox table's lock after ExcludeMarking
 }
 
 // Open connects to the database of the outbox table that o describes. The companion tables need not exist.
@@ -40,13 +40,8 @@ func Open(ctx context.Context, o relay.StoreOptions) (*Table, error) {
 	return &Table{db: db, dialect: d, options: o, events: quoted(d, o.Table.Name, eventsSuffix), state: quoted(d, o.Table.Name, stateSuffix)}, nil
 }
 
-// Close releases the connections and locks.
-func (t *Table) Close() error {
-	if t.polled != nil {
-		_ = t.polled.Close()
-	}
-	return t.db.Close()
-}
+// Close releases the connections.
+func (t *Table) Close() error { return t.db.Close() }
 
 // State returns what the latest Park stored. seq is 0 unless the outbox table is in log-only mode.
 func (t *Table) State(ctx context.Context) (seq int64, start string, err error) {
@@ -59,9 +54,22 @@ func (t *Table) State(ctx context.Context) (seq int64, start string, err error) 
 	return seq, start, nil
 }
 
-// Park atomically stores the events that fill adds, with seq and the start that it returns. It stores nothing if seq
-// has already been reached. The transaction begins at the first add, because creating a slot would wait for it.
+// Park is ParkRows for events from the log.
 func (t *Table) Park(ctx context.Context, seq int64, fill func(add func([]*relay.Event) error) (start string, err error)) error {
+	return t.ParkRows(ctx, seq, func(add func([]relay.EventRow) error) (string, error) {
+		return fill(func(events []*relay.Event) error {
+			rows := make([]relay.EventRow, len(events))
+			for i, e := range events {
+				rows[i] = RowOf(e)
+			}
+			return add(rows)
+		})
+	})
+}
+
+// ParkRows atomically stores the rows that fill adds, with seq and the start that it returns. It stores nothing if seq
+// has already been reached. The transaction begins at the first add, because creating a slot would wait for it.
+func (t *Table) ParkRows(ctx context.Context, seq int64, fill func(add func([]relay.EventRow) error) (start string, err error)) error {
 	var tx *sql.Tx
 	var stored int64
 	defer func() {
@@ -69,7 +77,7 @@ func (t *Table) Park(ctx context.Context, seq int64, fill func(add func([]*relay
 			_ = tx.Rollback()
 		}
 	}()
-	add := func(events []*relay.Event) (err error) {
+	add := func(events []relay.EventRow) (err error) {
 		if tx == nil {
 			if tx, err = t.begin(ctx); err == nil {
 				stored, err = t.lockState(ctx, tx)
@@ -111,7 +119,7 @@ func (t *Table) lockState(ctx context.Context, tx *sql.Tx) (seq int64, err error
 }
 
 // insert keeps its statements within the limits on parameters and packet size.
-func (t *Table) insert(ctx context.Context, tx *sql.Tx, events []*relay.Event) error {
+func (t *Table) insert(ctx context.Context, tx *sql.Tx, events []relay.EventRow) error {
 	const maxRows, maxBytes = 500, 1 << 20
 	ctx, cancel := context.WithTimeout(ctx, statementTimeout)
 	defer cancel()
@@ -122,21 +130,53 @@ func (t *Table) insert(ctx context.Context, tx *sql.Tx, events []*relay.Event) e
 			if size += events[0].Size(); size > maxBytes && len(rows) > 0 {
 				break
 			}
-			rows = append(rows, "("+p.bind(rowValues(t.dialect, events[0])...)+")")
+			rows = append(rows, "("+p.bind(rowValues(t.dialect, &events[0])...)+")")
 		}
-		if _, err := tx.ExecContext(ctx, "INSERT INTO "+t.events+" ("+rowColumns+") VALUES "+strings.Join(rows, ", "), p.args...); err != nil {
+		if _, err := tx.ExecContext(ctx, "INSERT INTO "+t.events+" ("+rowColumns+", "+stateColumns+") VALUES "+strings.Join(rows, ", "), p.args...); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// BlockedKeys returns up to limit keys whose later events must be parked to stay in order.
+// Add stores rows that do not come from the log.
+func (t *Table) Add(ctx context.Context, rows []relay.EventRow) error {
+	if err := t.within(ctx, func(ctx context.Context, tx *sql.Tx) error { return t.insert(ctx, tx, rows) }); err != nil {
+		return fmt.Errorf("park events in %s: %w", t.events, err)
+	}
+	return nil
+}
+
+// Resolve gives a state to those of the rows that were parked with an unknown status.
+func (t *Table) Resolve(ctx context.Context, rows []relay.RowID, state relay.State) error {
+	return t.exec(ctx, forRows(fmt.Sprintf("UPDATE %s SET status = '%s', last_error = NULL, next_retry_at = COALESCE(next_retry_at, updated_at) WHERE status = '%s' AND",
+		t.events, state, relay.StateUnknown), rows)...)
+}
+
+// forRows completes a statement with lists of row ids, which are integers.
+func forRows(statement string, rows []relay.RowID) (statements []string) {
+	for part := range slices.Chunk(rows, 1000) {
+		ids := make([]string, len(part))
+		for i, row := range part {
+			ids[i] = string(row)
+		}
+		statements = append(statements, statement+" id IN ("+strings.Join(ids, ", ")+")")
+	}
+	return statements
+}
+
+// BlockedKeys returns up to limit keys whose later events must be parked to stay in order. A scheduled event counts
+// from two minutes before it is due, which is longer than the log reader keeps the answer.
 func (t *Table) BlockedKeys(ctx context.Context, limit int) (keys []string, err error) {
 	blocks := "status IN ('NEW', 'SENDING', 'FAILED')"
 	if t.options.OnDead != relay.OnDeadSkip {
 		blocks = "status IN ('NEW', 'SENDING', 'FAILED', 'DEAD') AND (status <> 'DEAD' OR COALESCE(last_error, '') NOT LIKE '" + sqlstore.DiscardedPrefix + "%')"
 	}
+	now := "UTC_TIMESTAMP(6)"
+	if t.dialect == outbox.Postgres {
+		now = "now()"
+	}
+	blocks += " AND (status <> 'NEW' OR next_retry_at IS NULL OR next_retry_at < " + now + " + INTERVAL '2' MINUTE)"
 	query := fmt.Sprintf("SELECT DISTINCT message_key FROM %s WHERE %s AND message_key IS NOT NULL LIMIT %d", t.events, blocks, limit)
 	err = t.within(ctx, func(ctx context.Context, tx *sql.Tx) error {
 		keys, err = column[string](ctx, tx, query)

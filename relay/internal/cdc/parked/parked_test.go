@@ -15,6 +15,8 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/mysql"
+	"github.com/postrider/postrider/relay/postgres"
 )
 
 func eachTable(t *testing.T, f func(*testing.T, *Table)) {
@@ -54,8 +56,18 @@ func filling(failure error, events ...*relay.Event) func(func([]*relay.Event) er
 	}
 }
 
-func reader(t *testing.T, table *Table) Store {
-	store, err := table.openAs(t.Context(), "test", Mapping(table.options.Table.Name))
+func reader(t *testing.T, table *Table) relay.Admin {
+	o := relay.StoreOptions{URL: table.options.URL, Name: "test", Table: Mapping(table.options.Table.Name), ReadOnly: true}
+	var store interface {
+		relay.Admin
+		Close() error
+	}
+	var err error
+	if table.dialect == outbox.Postgres {
+		store, err = postgres.Open(t.Context(), o)
+	} else {
+		store, err = mysql.Open(t.Context(), o)
+	}
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = store.Close() })
 	return store
@@ -100,31 +112,5 @@ func TestParkIsAtomicAndIdempotent(t *testing.T) {
 		seq, start, err := table.State(ctx)
 		require.NoError(t, err)
 		require.Equal(t, []any{int64(2), "start"}, []any{seq, start})
-	})
-}
-
-func TestSourcePagesAndDeletesByAnyIDType(t *testing.T) {
-	eachTable(t, func(t *testing.T, table *Table) {
-		ctx := t.Context()
-		source, err := table.Source(ctx)
-		require.NoError(t, err)
-		binary := "UUID"
-		if table.dialect != outbox.Postgres {
-			binary = "VARBINARY(40)"
-		}
-		// The integers are equal as floats.
-		for idType, prefix := range map[string]string{"BIGINT": "900719925474099200", "CHAR(9)": "é", binary: "0198c0de-0000-7000-8000-00000000000"} {
-			require.NoError(t, table.exec(ctx, "DROP TABLE "+source.name, "CREATE TABLE "+source.name+" (id "+idType+", payload TEXT)",
-				"INSERT INTO "+source.name+" (id) VALUES ('"+prefix+"3'), ('"+prefix+"1'), ('"+prefix+"2')"))
-			table.db.SetMaxIdleConns(0) // cached statements have the previous type
-			first, err := source.IDs(ctx, Selection{}, nil, 1)
-			require.NoError(t, err)
-			rest, err := source.IDs(ctx, Selection{}, first[0], 5)
-			require.NoError(t, err)
-			require.Contains(t, RowIDs(rest[0]), relay.RowID(prefix+"2"))
-			deleted, err := source.Delete(ctx, Selection{}, rest)
-			require.NoError(t, err)
-			require.EqualValues(t, 2, deleted, idType)
-		}
 	})
 }

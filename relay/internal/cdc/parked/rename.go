@@ -33,7 +33,7 @@ func FormerName(previous, current string) string {
 
 // TakeOver moves the unsent events and the state of the parked table that the outbox had before it was renamed.
 func (t *Table) TakeOver(ctx context.Context, former *Table) error {
-	const columns = rowColumns + ", status, retry_count, next_retry_at, last_error, updated_at"
+	const columns = rowColumns + ", " + stateColumns + ", updated_at"
 	unsent := " FROM " + former.events + " WHERE status <> 'SENT'"
 	err := t.within(ctx, func(ctx context.Context, tx *sql.Tx) error {
 		if seq, err := t.lockState(ctx, tx); err != nil || seq > 0 {

@@ -6,6 +6,8 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
+	"strings"
+	"time"
 	"unicode/utf16"
 	"unicode/utf8"
 
@@ -15,9 +17,32 @@ import (
 
 const rowColumns = "event_id, aggregate_type, aggregate_id, event_type, topic, message_key, payload, headers, created_at"
 
-// rowValues returns the rowColumns from which a store reads the same event.
-func rowValues(d outbox.Dialect, e *relay.Event) []any {
-	var aggregateID, key, payload, created any // NULL
+const stateColumns = "status, retry_count, next_retry_at, last_error"
+
+// RowOf returns the row that parks an event from the log.
+func RowOf(e *relay.Event) relay.EventRow {
+	r := relay.EventRow{Event: *e, NextRetryAt: e.NotBefore}
+	switch {
+	case e.State == relay.StateDead:
+		r.NextRetryAt, r.LastError = time.Time{}, "the row is marked as dead in the outbox table"
+	case e.State == relay.StateUnknown:
+		r.LastError = "the row's status is not in outbox.states"
+	case e.NotBefore.IsZero() || e.State != relay.StateFailed:
+		r.State = relay.StateNew
+	}
+	return r
+}
+
+// rowValues returns the rowColumns and stateColumns from which a store reads the same event.
+func rowValues(d outbox.Dialect, r *relay.EventRow) []any {
+	e := &r.Event
+	var aggregateID, key, payload, created, due, lastError any // NULL
+	if !r.NextRetryAt.IsZero() {
+		due = r.NextRetryAt.UTC()
+	}
+	if r.LastError != "" {
+		lastError = fmt.Sprintf("%.4000s", strings.ToValidUTF8(r.LastError, "?"))
+	}
 	if e.AggregateID != "" {
 		aggregateID = []byte(e.AggregateID)
 	}
@@ -30,7 +55,8 @@ func rowValues(d outbox.Dialect, e *relay.Event) []any {
 	if !e.CreatedAt.IsZero() {
 		created = e.CreatedAt.UTC()
 	}
-	return []any{[]byte(e.ID), []byte(e.AggregateType), aggregateID, []byte(e.Type), []byte(e.Topic), key, payload, headersValue(d, e), created}
+	return []any{[]byte(e.ID), []byte(e.AggregateType), aggregateID, []byte(e.Type), []byte(e.Topic), key, payload, headersValue(d, e), created,
+		string(e.State), e.RetryCount, due, lastError}
 }
 
 // headersValue returns the headers column. That of a malformed event is no JSON object, so the relay marks the row

@@ -137,7 +137,7 @@ func (t *Table) Create(ctx context.Context) ([]string, error) {
 	if err != nil || len(missing) == 0 {
 		return nil, err
 	}
-	if _, err := t.Source(ctx); err != nil { // a mistyped outbox.table must leave nothing behind
+	if err := t.checkOutbox(ctx); err != nil { // a mistyped outbox.table must leave nothing behind
 		return nil, err
 	}
 	ddl := statements(t.dialect, t.options.Table.Name)
@@ -154,6 +154,22 @@ func (t *Table) Create(ctx context.Context) ([]string, error) {
 		return nil, fmt.Errorf("create the parked table: %w", err)
 	}
 	return missing, nil
+}
+
+func (t *Table) checkOutbox(ctx context.Context) error {
+	name, err := t.dialect.QuoteTable(t.options.Table.Name)
+	if err == nil {
+		err = t.exec(ctx, "SELECT 1 FROM "+name+" WHERE 1 = 0")
+	}
+	switch {
+	case denied(err):
+		return &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + name, Err: err,
+			Reason: "this user lacks the SELECT privilege", Fix: t.grant(ctx, "SELECT", name)}
+	case undefinedTable(err):
+		return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + name, Reason: "does not exist", Err: err,
+			Fix: "check outbox.table and database.url\nfor a new outbox, create Postrider's own table: postrider schema apply"}
+	}
+	return err
 }
 
 // CheckPrivileges fails now instead of when the first event is rejected.

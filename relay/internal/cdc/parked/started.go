@@ -2,8 +2,11 @@ package parked
 
 import (
 	"context"
+	"fmt"
 
+	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 // Started reports whether the outbox table is in log-only mode. The companion tables need not exist.
@@ -18,4 +21,35 @@ func (t *Table) Started(ctx context.Context) (bool, error) {
 			Reason: "this user lacks the SELECT privilege", Fix: t.grant(ctx, "SELECT", t.state)}
 	}
 	return seq > 0, err
+}
+
+// Release records that the outbox table is no longer in log-only mode, and deletes the rows whose state it has taken over.
+func (t *Table) Release(ctx context.Context, moved []relay.RowID) error {
+	return t.exec(ctx, append(forRows("DELETE FROM "+t.events+" WHERE", moved), "UPDATE "+t.state+" SET seq = 0, start_position = '' WHERE id = 1")...)
+}
+
+// CheckReleased refuses to poll a table in log-only mode, whose published rows look unsent.
+func CheckReleased(ctx context.Context, a *sqlstore.Admin) error {
+	d := outbox.Dialect(a.Engine)
+	if d == outbox.SQLite {
+		return nil
+	}
+	state := quoted(d, a.Name, stateSuffix)
+	query, args := existsQuery(d, a.Name, stateSuffix)
+	rows, err := a.Query(ctx, query, args...)
+	if err == nil && rows[0][0].String != "0" {
+		rows, err = a.Query(ctx, "SELECT count(*) FROM "+state+" WHERE seq > 0")
+	}
+	switch {
+	case denied(err):
+		return &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + state, Err: err,
+			Reason: "cannot be read to rule out log-only mode", Fix: "grant SELECT on it to this user"}
+	case err != nil:
+		return fmt.Errorf("check for log-only mode: %w", err)
+	case rows[0][0].String == "0":
+		return nil
+	}
+	return &relay.SetupError{Kind: relay.SetupConflict, Thing: "table " + a.Name,
+		Reason: "is relayed with relay.after_send: leave, so polling it would republish its history",
+		Fix:    "set relay.source: tail and relay.after_send: leave\nto change the mode, stop the relays and run: postrider mode apply"}
 }

@@ -20,10 +20,7 @@ import (
 
 // columnNames lists the columns that make an event.
 func columnNames(m *mapping.Log) []string {
-	if m.Columns.CreatedAt == "" {
-		return m.Read
-	}
-	return append(slices.Clone(m.Read), m.Columns.CreatedAt)
+	return slices.DeleteFunc(append(slices.Clone(m.Read), m.Columns.CreatedAt, m.Columns.NextRetryAt), func(name string) bool { return name == "" })
 }
 
 type column struct {
@@ -83,6 +80,8 @@ type mapper struct {
 	fields    []field // of Log.Read
 	id        []field
 	createdAt field
+	due       field
+	dueTimes  *timeParser
 
 	values, buffers [][]byte // reused from row to row
 }
@@ -113,6 +112,8 @@ func (l *walLog) newMapper(t *pgtable.Table, columns []column) (*mapper, error) 
 	}
 	m := &mapper{Log: resolved, charset: l.access.Charset, width: len(columns), createdAt: find(resolved.Columns.CreatedAt), values: make([][]byte, len(resolved.Read))}
 	m.times = newTimeParser(l, t.Zone, m.createdAt.oid)
+	m.due = find(resolved.Columns.NextRetryAt)
+	m.dueTimes = newTimeParser(l, t.Zone, m.due.oid)
 	m.IgnoresCase = func(name string) bool { return find(name).oid == pgtype.UUIDOID }
 	for _, name := range m.Read {
 		m.fields, m.buffers = append(m.fields, find(name)), append(m.buffers, make([]byte, 0, 4096))
@@ -124,7 +125,7 @@ func (l *walLog) newMapper(t *pgtable.Table, columns []column) (*mapper, error) 
 }
 
 // event copies what it needs from row. It returns nil for a row that is already sent or discarded, such as one
-// restored from an archive.
+// restored from an archive. now is by the server's clock.
 func (m *mapper) event(ctx context.Context, row [][]byte, now time.Time) (_ *relay.Event, err error) {
 	if len(row) != m.width {
 		return nil, fmt.Errorf("a row has %d columns, expected %d", len(row), m.width)
@@ -150,5 +151,10 @@ func (m *mapper) event(ctx context.Context, row [][]byte, now time.Time) (_ *rel
 	if e.CreatedAt = mapping.CreatedAt(e.CreatedAt); !e.CreatedAt.IsZero() {
 		e.Age = max(0, now.Sub(e.CreatedAt))
 	}
+	due, err := m.dueTimes.parse(ctx, m.due.raw(row))
+	if err != nil {
+		return nil, fmt.Errorf("read next_retry_at of row %q: %w", e.Row, err)
+	}
+	e.NotBefore = mapping.NotBefore(due, now)
 	return e, nil
 }

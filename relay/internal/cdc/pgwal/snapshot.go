@@ -81,6 +81,10 @@ func (l *walLog) snapshot(ctx context.Context, t *pgtable.Table, exported string
 	if err := lockUnchanged(ctx, conn, l.access.Charset.Encode(t.Name), t.OID); err != nil {
 		return err
 	}
+	var now time.Time
+	if err := l.query(ctx, "SELECT now()", nil, &now); err != nil {
+		return err
+	}
 	rows := conn.ExecParams(ctx, l.access.Charset.Encode(snapshotQuery(t)), nil, nil, nil, nil)
 	var (
 		m     *mapper
@@ -93,7 +97,7 @@ func (l *walLog) snapshot(ctx context.Context, t *pgtable.Table, exported string
 				return err
 			}
 		}
-		e, err := m.event(ctx, rows.Values(), time.Now())
+		e, err := m.event(ctx, rows.Values(), now)
 		if err != nil {
 			return err
 		}

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/encoder"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 const (
@@ -37,7 +38,8 @@ type doctor struct {
 	*preflight.Report
 	dialect outbox.Dialect // MySQL for MariaDB too
 	db      *sql.DB
-	store   store            // nil if the table cannot be inspected
+	box     store.Outbox     // nil if the table cannot be inspected
+	store   store.Queue      // of box
 	seen    []relay.EventRow // their topics are checked
 	relays  string           // what http.listen says
 	noRelay bool             // no lane has an owner
@@ -77,7 +79,7 @@ func Run(ctx context.Context, o Options) (*preflight.Report, error) {
 		}
 	}
 	if d.store != nil {
-		_ = d.store.Close()
+		_ = d.box.Close()
 	}
 	d.finish()
 	return d.Report, ctx.Err()
@@ -99,7 +101,7 @@ func (d *doctor) outbox(ctx context.Context) {
 	d.check(ctx, "events.abandoned", d.abandoned)
 	d.check(ctx, "events.unknown-status", d.unknownStatus)
 	d.check(ctx, "table.cascade", d.cascade)
-	if d.Config.LogOnly() {
+	if d.box.Can(ctx, store.CountBacklog) != nil {
 		d.check(ctx, "outbox.growing", d.logOnlyGrowth)
 		d.Skip("in log-only mode, only parked events are inspected", "table.time-zone", "events.postponed", "duplicates.event-id", "order.*")
 		return

@@ -4,11 +4,10 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/cdc/parked"
-	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/retention"
 )
 
@@ -68,17 +67,13 @@ func (d *doctor) growth(ctx context.Context) error {
 
 // logOnlyGrowth goes by creation time, since no row is marked as sent.
 func (d *doctor) logOnlyGrowth(ctx context.Context) error {
-	table, err := ops.OpenParked(ctx, d.Config)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = table.Close() }()
-	source, err := table.Source(ctx)
-	if err != nil || !source.HasTime() || d.Config.Retention.Sent > 0 {
+	table, err := d.box.Table(ctx)
+	if err != nil || table.SQL().Columns.CreatedAt == "" || d.Config.Retention.Sent > 0 {
 		d.Skip("in log-only mode, this needs a readable created_at column and applies only without retention.sent", "outbox.growing")
 		return nil
 	}
-	old, err := source.Count(ctx, parked.Selection{OlderThan: 30 * day, WithSent: true}, sampleRows)
+	rows, err := table.SQL().List(ctx, relay.Filter{Limit: sampleRows})
+	old := len(slices.DeleteFunc(rows, func(row relay.EventRow) bool { return row.Age <= 30*day }))
 	if old >= manyRows {
 		d.Add("outbox.growing", fmt.Sprintf("%d of %d sampled rows are more than 30d old, and retention.sent is not set", old, sampleRows),
 			"count the rows that a week's retention would delete: postrider prune --dry-run --set retention.sent=7d\n"+
@@ -92,12 +87,12 @@ func (d *doctor) cascade(ctx context.Context) error {
 	if !retention.Deletes(d.Config) {
 		return nil
 	}
-	table := d.store.SQL()
-	if warning := table.HiddenCascades(ctx); warning != "" {
+	table, err := d.box.Table(ctx)
+	if err != nil {
+		return err
+	}
+	if warning := table.SQL().HiddenCascades(ctx); warning != "" {
 		d.Skip(warning, "table.cascade")
 	}
-	if d.Config.LogOnly() { // the store is the parked table
-		table.Name, _ = d.dialect.QuoteTable(d.Config.Outbox.Table) // the configuration check has parsed it
-	}
-	return table.CheckCascade(ctx)
+	return table.SQL().CheckCascade(ctx)
 }

@@ -2,89 +2,33 @@ package doctor
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"regexp"
 	"slices"
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
-	"github.com/postrider/postrider/relay/internal/cdc/source"
 	"github.com/postrider/postrider/relay/internal/db/position"
-	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
-	"github.com/postrider/postrider/relay/internal/table/mapped"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 	"github.com/postrider/postrider/relay/kafka"
-	"github.com/postrider/postrider/relay/mysql"
-	"github.com/postrider/postrider/relay/postgres"
-	"github.com/postrider/postrider/relay/sqlite"
 )
 
-type store interface {
-	relay.UnknownCounter
-	Counts(ctx context.Context, bound int) (relay.Counts, error)
-	List(ctx context.Context, f relay.Filter) ([]relay.EventRow, error)
-	CheckTimeZone(ctx context.Context, previous string) (warning, marker string, err error)
-	Identity(ctx context.Context) (string, error)
-	TableBytes(ctx context.Context) (int64, error)
-	Notices() []string
-	SQL() *sqlstore.Admin
-	Close() error
-}
-
 // openStore opens the table with the relay's options, so that the same checks run.
-func (d *doctor) openStore(ctx context.Context) (err error) {
-	c := d.Config
-	o := relay.StoreOptions{URL: c.StoreURL(), Name: c.Outbox.Name, Relay: "doctor", Table: c.Table(), Claim: c.Relay.Claim,
-		Lanes: int32(c.Relay.Lanes), OnDead: c.Relay.Retry.OnDead, ClaimTimeout: c.Relay.ClaimTimeout}
-	if c.LogOnly() {
-		if exists, err := d.parkedTables(ctx); !exists {
-			return err
-		}
-		o.Table = parked.Mapping(o.Table.Name)
-	}
-	var s store
-	ctx = preflight.WithReport(ctx, d.Report)
-	switch s, err = mapped.OpenIfNeeded(ctx, o); {
-	case !errors.Is(err, mapped.ErrNotNeeded):
-	case d.dialect == outbox.Postgres:
-		s, err = postgres.Open(ctx, o)
-	case d.dialect == outbox.SQLite:
-		s, err = sqlite.Open(ctx, o)
-	default:
-		s, err = mysql.Open(ctx, o)
-	}
+func (d *doctor) openStore(ctx context.Context) error {
+	outbox, err := store.Open(preflight.WithReport(ctx, d.Report), d.Config, store.Check)
 	if err == nil {
-		d.store = s
+		d.box, d.store = outbox, outbox.Queue()
 	} else if setup := relay.AsSetup(err); setup != nil && setup.Kind == relay.SetupPermission {
 		d.Record("table.privileges", err)
 		return nil
 	}
 	return err
-}
-
-func (d *doctor) parkedTables(ctx context.Context) (exist bool, err error) {
-	table, err := ops.OpenParked(ctx, d.Config)
-	if err != nil {
-		return false, err
-	}
-	defer func() { _ = table.Close() }()
-	missing, err := table.Missing(ctx)
-	if err != nil {
-		return false, err
-	}
-	if len(missing) > 0 {
-		d.Add("table.open", "missing or not accessible: "+strings.Join(missing, ", "), "postrider schema apply")
-		return false, nil
-	}
-	d.Record("table.privileges", table.CheckPrivileges(ctx))
-	return true, nil
 }
 
 func (d *doctor) released(ctx context.Context) error { return parked.CheckReleased(ctx, d.store.SQL()) }
@@ -126,7 +70,7 @@ func (d *doctor) timeZone(ctx context.Context) error {
 }
 
 func (d *doctor) logSetup(ctx context.Context) error {
-	log, err := source.Open(ctx, source.Options(d.Config, nil))
+	log, err := store.ChangeLog(ctx, d.Config, nil)
 	if err != nil {
 		return err
 	}
@@ -139,12 +83,12 @@ func (d *doctor) logPosition(ctx context.Context) error {
 		d.Skip("needs both the parked table and Kafka", "log.position")
 		return nil
 	}
-	switch s, err := ops.ShowSource(ctx, d.Config); {
+	switch s, err := d.box.Position(ctx); {
 	case err != nil:
 		return err
-	case s.State == ops.PositionLost:
+	case s.State == store.PositionLost:
 		d.Add("log.position", *s.Error, s.Recovery())
-	case s.State == ops.PositionNone:
+	case s.State == store.PositionNone:
 		d.Skip("no relay has stored a position yet; relay.snapshot is checked at the first start", "log.position")
 	case s.BehindBytes > maxLogBytes:
 		d.Add("log.position", fmt.Sprintf("the position is %d MiB behind; %s", s.BehindBytes>>20, d.relays), fixRun)
@@ -165,7 +109,7 @@ func (d *doctor) overdue(timestamp *string) bool {
 }
 
 func (d *doctor) kafka(ctx context.Context) error {
-	properties, problems, _ := kafka.Parse(ops.KafkaProperties(d.Config))
+	properties, problems, _ := kafka.Parse(store.KafkaProperties(d.Config))
 	if len(problems) > 0 { // loading the configuration rejects all others
 		d.Skip("kafka.bootstrap.servers is not set", "kafka.*")
 		return nil

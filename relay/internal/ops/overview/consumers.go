@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/broker/topicread"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 const (
@@ -49,11 +50,11 @@ func (m *Monitor) Topics(ctx context.Context) []string {
 	if read := m.topicsRead.Load(); read == nil || time.Since(*read) > topicsRefresh {
 		ctx, cancel := context.WithTimeout(ctx, ops.TimeLimit(lookupTimeout))
 		defer cancel()
-		_ = m.withStore(ctx, func(store relay.Admin) error { // the other topics are useful without the database
+		_ = m.withStore(ctx, func(queue store.Queue) error { // the other topics are useful without the database
 			if m.topicsRead.Load() != read { // another caller was first
 				return nil
 			}
-			rows, err := ops.NewestEvents(ctx, store, relay.Filter{Limit: topicRows})
+			rows, err := queue.SQL().Newest(ctx, relay.Filter{Limit: topicRows})
 			for i := range rows {
 				if to, failure := router.Route(&rows[i].Event); failure == nil {
 					names = append(names, to.Topic)

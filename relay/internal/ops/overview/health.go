@@ -7,6 +7,7 @@ import (
 
 	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // The values of Health.Status. Warning and Critical are also the severities of a Reason.
@@ -51,7 +52,7 @@ func assess(v *Overview) Health {
 	r := v.Relay
 	backlog := cmp.Or(v.Backlog.Value, &Backlog{})
 	lanes := cmp.Or(v.Lanes.value(), &Lanes{})
-	log := cmp.Or(v.Log.value(), &ops.SourceStatus{})
+	log := cmp.Or(v.Log.value(), &store.SourceStatus{})
 	reachable := !v.Backlog.failed() && !v.Kafka.failed()
 	running := r.State != "starting" && r.State != "stopped"
 	stuck := backlog.OldestPendingAge > stuckAfter.Seconds()
@@ -63,7 +64,7 @@ func assess(v *Overview) Health {
 
 	check(v.Backlog.failed() && !polling, Critical, "database_down", cmp.Or(r.DatabaseTrouble, v.Backlog.Error))
 	check(v.Kafka.failed() && !publishing, Critical, "kafka_down", v.Kafka.Error)
-	check(r.State == api.SourceLost || log.State == ops.PositionLost, Critical, "log_lost", *cmp.Or(log.Error, &r.SourceTrouble))
+	check(r.State == api.SourceLost || log.State == store.PositionLost, Critical, "log_lost", *cmp.Or(log.Error, &r.SourceTrouble))
 	check(stuck, Critical, "events_stuck", "")
 	check(v.Backlog.failed() && polling, Warning, "backlog_unknown", v.Backlog.Error)
 	check(v.Kafka.failed() && publishing, Warning, "kafka_connect_errors", v.Kafka.Error)

@@ -8,7 +8,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/api"
-	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 func fresh[T any]() *Sample[T] { return &Sample[T]{State: OK, Value: new(T)} }
@@ -27,7 +27,7 @@ func TestHealth(t *testing.T) {
 		{"critical kafka_down", func(v *Overview) { v.Kafka.State, v.Kafka.Stale, v.Lanes.State = Failed, true, Failed }},
 		{"critical database_down", func(v *Overview) { v.Backlog, v.Relay.State = &Sample[Backlog]{State: Failed}, "starting" }},
 		{"critical events_stuck dead_events", func(v *Overview) { v.Backlog.Value.OldestPendingAge, v.Backlog.Value.Dead.Value = 301, 1 }},
-		{"critical log_lost", func(v *Overview) { v.Log.Value.State = ops.PositionLost }},
+		{"critical log_lost", func(v *Overview) { v.Log.Value.State = store.PositionLost }},
 		{"warning failed_events events_delayed", func(v *Overview) { v.Backlog.Value.OldestPendingAge, v.Backlog.Value.Failed.Value = 61, 1 }},
 		{"warning backlog_unknown", func(v *Overview) { v.Backlog.State, v.Relay.LastPoll = Failed, &now }},
 		{"warning kafka_connect_errors", func(v *Overview) { v.Kafka.State, v.Relay.LastAck = Failed, &now }},
@@ -41,7 +41,7 @@ func TestHealth(t *testing.T) {
 		{"warning log_behind", func(v *Overview) { v.Log.Value.RetainedBytes = 2 << 30 }},
 	} {
 		v := &Overview{Relay: api.RelayStatus{State: "polling"}, Backlog: fresh[Backlog](), UnknownStatus: fresh[relay.Count](),
-			Kafka: fresh[struct{}](), Lanes: fresh[Lanes](), Log: fresh[ops.SourceStatus]()}
+			Kafka: fresh[struct{}](), Lanes: fresh[Lanes](), Log: fresh[store.SourceStatus]()}
 		c.change(v)
 		health := assess(v)
 		got := health.Status

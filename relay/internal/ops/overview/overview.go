@@ -13,8 +13,8 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // Options configures a Monitor. All fields are required.
@@ -23,22 +23,22 @@ type Options struct {
 	Traffic *Traffic
 	Relay   func() api.RelayStatus
 	// Store returns the running relay's store, which knows where the unsent rows begin.
-	Store   func(context.Context) (relay.Admin, error)
+	Store   func(context.Context) (store.Queue, error)
 	Connect func(context.Context) (*sql.DB, error) // see doctor.Options
 }
 
 // Overview is the state of an outbox. Its JSON form is public. Parts that do not apply are nil.
 type Overview struct {
-	Health        Health                    `json:"health"`
-	Relay         api.RelayStatus           `json:"relay"`
-	History       []Point                   `json:"history"`
-	Backlog       *Sample[Backlog]          `json:"backlog"`
-	UnknownStatus *Sample[relay.Count]      `json:"unknown_status"`
-	Kafka         *Sample[struct{}]         `json:"kafka"`
-	Lanes         *Sample[Lanes]            `json:"lanes,omitempty"`
-	Log           *Sample[ops.SourceStatus] `json:"log,omitempty"`
-	Consumers     *Sample[Consumers]        `json:"consumers,omitempty"`
-	Doctor        *Sample[preflight.Report] `json:"doctor,omitempty"`
+	Health        Health                      `json:"health"`
+	Relay         api.RelayStatus             `json:"relay"`
+	History       []Point                     `json:"history"`
+	Backlog       *Sample[Backlog]            `json:"backlog"`
+	UnknownStatus *Sample[relay.Count]        `json:"unknown_status"`
+	Kafka         *Sample[struct{}]           `json:"kafka"`
+	Lanes         *Sample[Lanes]              `json:"lanes,omitempty"`
+	Log           *Sample[store.SourceStatus] `json:"log,omitempty"`
+	Consumers     *Sample[Consumers]          `json:"consumers,omitempty"`
+	Doctor        *Sample[preflight.Report]   `json:"doctor,omitempty"`
 }
 
 // Monitor holds the samples. It queries only on demand.
@@ -49,7 +49,7 @@ type Monitor struct {
 	unknown   sampler[relay.Count]
 	kafka     sampler[struct{}]
 	lanes     sampler[Lanes]
-	log       sampler[ops.SourceStatus]
+	log       sampler[store.SourceStatus]
 	consumers sampler[Consumers]
 	doctor    sampler[preflight.Report]
 
@@ -72,7 +72,7 @@ func New(o Options) *Monitor {
 	m.unknown = sampler[relay.Count]{interval: 60 * s, retry: 30 * s, timeout: 3 * s, query: m.countUnknown}
 	m.kafka = sampler[struct{}]{interval: 10 * s, retry: 3 * s, timeout: 10 * s, query: m.pingKafka}
 	m.lanes = sampler[Lanes]{interval: 15 * s, retry: 3 * s, timeout: 15 * s, query: m.readLanes}
-	m.log = sampler[ops.SourceStatus]{interval: 15 * s, retry: 10 * s, timeout: 15 * s, query: m.readLog}
+	m.log = sampler[store.SourceStatus]{interval: 15 * s, retry: 10 * s, timeout: 15 * s, query: m.readLog}
 	m.consumers = sampler[Consumers]{interval: 15 * s, retry: 10 * s, timeout: 15 * s, query: m.readConsumers}
 	m.doctor = sampler[preflight.Report]{interval: 300 * s, retry: 30 * s, timeout: 120 * s, query: m.diagnose}
 	return m
@@ -152,8 +152,8 @@ func (m *Monitor) Totals() Overview {
 			LateRecords: r.LateRecords, BlockedKeys: r.BlockedKeys, UnmarkedEvents: r.UnmarkedEvents},
 		Backlog: redact(v.Backlog, whole), UnknownStatus: redact(v.UnknownStatus, whole), Kafka: redact(v.Kafka, whole),
 		Lanes: redact(v.Lanes, func(l Lanes) Lanes { return Lanes{Total: l.Total, Owned: l.Owned, RelayCount: l.RelayCount} }),
-		Log: redact(v.Log, func(s ops.SourceStatus) ops.SourceStatus {
-			return ops.SourceStatus{State: s.State, BehindBytes: s.BehindBytes, RetainedBytes: s.RetainedBytes}
+		Log: redact(v.Log, func(s store.SourceStatus) store.SourceStatus {
+			return store.SourceStatus{State: s.State, BehindBytes: s.BehindBytes, RetainedBytes: s.RetainedBytes}
 		}),
 	}
 }

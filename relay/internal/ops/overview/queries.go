@@ -15,6 +15,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/doctor"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 const countBound = 10_000
@@ -48,18 +49,18 @@ type Owner struct {
 	run string // distinguishes relays that share a name and a host
 }
 
-func (m *Monitor) withStore(ctx context.Context, f func(relay.Admin) error) error {
+func (m *Monitor) withStore(ctx context.Context, f func(store.Queue) error) error {
 	select {
 	case m.storeTurn <- struct{}{}:
 		defer func() { <-m.storeTurn }()
 	case <-ctx.Done():
 		return ctx.Err()
 	}
-	store, err := m.o.Store(ctx)
+	queue, err := m.o.Store(ctx)
 	if err != nil {
 		return err
 	}
-	return f(store)
+	return f(queue)
 }
 
 // withKafka connects for each query, so that no connection outlives the last viewer.
@@ -102,8 +103,8 @@ func (m *Monitor) pingKafka(ctx context.Context) (struct{}, error) {
 
 func (m *Monitor) readBacklog(ctx context.Context) (Backlog, error) {
 	var n relay.Counts
-	err := m.withStore(ctx, func(store relay.Admin) (err error) {
-		n, err = store.Counts(ctx, countBound)
+	err := m.withStore(ctx, func(queue store.Queue) (err error) {
+		n, err = queue.Counts(ctx, countBound)
 		return err
 	})
 	pending := relay.Count{Value: n.New.Value + n.Sending.Value + n.Failed.Value, Exact: n.New.Exact && n.Sending.Exact && n.Failed.Exact}
@@ -113,10 +114,8 @@ func (m *Monitor) readBacklog(ctx context.Context) (Backlog, error) {
 
 func (m *Monitor) countUnknown(ctx context.Context) (n relay.Count, err error) {
 	m.backlog.await() // the backlog gets the connection first
-	err = m.withStore(ctx, func(store relay.Admin) (err error) {
-		if counter, ok := store.(relay.UnknownCounter); ok {
-			n, err = counter.CountUnknown(ctx)
-		}
+	err = m.withStore(ctx, func(queue store.Queue) (err error) {
+		n, err = queue.CountUnknown(ctx)
 		return err
 	})
 	return n, err
@@ -128,8 +127,8 @@ func (m *Monitor) readLanes(ctx context.Context) (Lanes, error) {
 		return Lanes{}, err
 	}
 	if backlog := m.backlog.await(); backlog.Value != nil && !backlog.Stale {
-		_ = m.withStore(ctx, func(store relay.Admin) error { // the owners are useful without the database
-			ops.AddLaneLag(ctx, store, lanes, backlog.Value.counts)
+		_ = m.withStore(ctx, func(queue store.Queue) error { // the owners are useful without the database
+			ops.AddLaneLag(ctx, queue, lanes, backlog.Value.counts)
 			return nil
 		})
 	}
@@ -158,8 +157,8 @@ func groupByOwner(lanes []ops.Lane) Lanes {
 	return out
 }
 
-func (m *Monitor) readLog(ctx context.Context) (ops.SourceStatus, error) {
-	return ops.ShowSource(ctx, m.o.Config)
+func (m *Monitor) readLog(ctx context.Context) (store.SourceStatus, error) {
+	return store.ShowSource(ctx, m.o.Config)
 }
 
 func (m *Monitor) diagnose(ctx context.Context) (preflight.Report, error) {

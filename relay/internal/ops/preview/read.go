@@ -6,12 +6,10 @@ import (
 	"fmt"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
-	"github.com/postrider/postrider/relay/internal/cdc/source"
-	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // read passes up to Scan+1 rows to add.
@@ -34,7 +32,7 @@ func hasStore(ctx context.Context, cfg *config.Config) (bool, error) {
 	if !cfg.LogOnly() {
 		return true, nil
 	}
-	table, err := parked.Open(ctx, relay.StoreOptions{URL: cfg.StoreURL(), Table: cfg.Table(), ReadOnly: true})
+	table, err := store.OpenParked(ctx, cfg)
 	if err != nil {
 		return false, err
 	}
@@ -43,17 +41,17 @@ func hasStore(ctx context.Context, cfg *config.Config) (bool, error) {
 }
 
 func (p *previewer) readStore(ctx context.Context) error {
-	store, err := app.LookStore(ctx, p.cfg)
+	outbox, err := store.Open(ctx, p.cfg, store.Read)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = store.Close() }()
-	admin := store.(interface{ SQL() *sqlstore.Admin }).SQL()
-	if !p.cfg.LogOnly() {
+	defer func() { _ = outbox.Close() }()
+	admin := outbox.Queue().SQL()
+	if outbox.Can(ctx, store.CountBacklog) == nil {
 		if err := parked.CheckReleased(ctx, admin); err != nil {
 			return err
 		}
-		if err := p.noteTable(ctx, store); err != nil {
+		if err := p.noteTable(ctx, outbox.Queue()); err != nil {
 			return err
 		}
 	}
@@ -71,16 +69,12 @@ func (p *previewer) readStore(ctx context.Context) error {
 }
 
 // noteTable reports what a relay would log about the table.
-func (p *previewer) noteTable(ctx context.Context, store app.Store) error {
+func (p *previewer) noteTable(ctx context.Context, store store.Queue) error {
 	if w, ok := store.(interface{ Warnings() []string }); ok {
 		p.note(w.Warnings()...)
 	}
 	p.note(store.Notices()...)
-	counter, ok := store.(relay.UnknownCounter)
-	if !ok {
-		return nil
-	}
-	unknown, err := counter.CountUnknown(ctx)
+	unknown, err := store.CountUnknown(ctx)
 	if unknown.Value > 0 {
 		p.note("some rows have a status that is not in outbox.states and would never be sent; see postrider events list --status UNKNOWN")
 	}
@@ -89,7 +83,7 @@ func (p *previewer) noteTable(ctx context.Context, store app.Store) error {
 
 // walkSnapshot visits the rows that a snapshot would publish, until visit returns false.
 func walkSnapshot(ctx context.Context, cfg *config.Config, visit func(*relay.Event) bool) error {
-	log, err := source.Open(ctx, source.Options(cfg, nil))
+	log, err := store.ChangeLog(ctx, cfg, nil)
 	if err != nil {
 		return err
 	}
@@ -113,7 +107,7 @@ func walkSnapshot(ctx context.Context, cfg *config.Config, visit func(*relay.Eve
 func (p *previewer) readSnapshot(ctx context.Context) error {
 	p.skipAll = p.cfg.Relay.Snapshot == config.SnapshotNever
 	err := walkSnapshot(ctx, p.cfg, func(e *relay.Event) bool {
-		p.add(&relay.EventRow{Event: *e})
+		p.add(new(parked.RowOf(e)))
 		return p.scanned <= p.Scan
 	})
 	switch {

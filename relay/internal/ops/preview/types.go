@@ -4,9 +4,8 @@ import (
 	"context"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // Types counts a sample of the outbox's events.
@@ -50,10 +49,10 @@ func newest(ctx context.Context, cfg *config.Config, limit int) ([]relay.EventRo
 	if ok, err := hasStore(ctx, cfg); err != nil || !ok {
 		return nil, err
 	}
-	store, err := app.LookStore(ctx, cfg)
+	outbox, err := store.Open(ctx, cfg, store.Read)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = store.Close() }()
-	return store.(interface{ SQL() *sqlstore.Admin }).SQL().Newest(ctx, relay.Filter{Limit: limit})
+	defer func() { _ = outbox.Close() }()
+	return outbox.Queue().SQL().Newest(ctx, relay.Filter{Limit: limit})
 }

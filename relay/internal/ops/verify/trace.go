@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/broker/topicread"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // searchLimit bounds each search that has no index to use.
@@ -68,7 +69,7 @@ func (c *Checker) Follow(ctx context.Context, row *relay.EventRow, o TraceOption
 }
 
 // Trace follows events. If Kafka fails, it returns what the table says along with the error.
-func (c *Checker) Trace(ctx context.Context, store relay.Admin, o TraceOptions) ([]Trace, error) {
+func (c *Checker) Trace(ctx context.Context, store store.Outbox, o TraceOptions) ([]Trace, error) {
 	ids := []string{o.EventID}
 	if o.EventID == "" {
 		rows, err := store.List(ctx, o.Filter)
@@ -120,8 +121,8 @@ func (c *Checker) Trace(ctx context.Context, store relay.Admin, o TraceOptions) 
 
 func (c *Checker) notFound(thing string) error {
 	why := "sent events may have been pruned"
-	if !KeepsSentRows(c.cfg) {
-		why = "sent events are not visible with relay.after_send: " + c.cfg.Relay.AfterSend
+	if store.History.RuledOut(c.cfg) != nil {
+		why = "sent events are not visible with relay.after_send: delete"
 	}
 	return &relay.SetupError{Kind: relay.SetupNotFound, Thing: thing, Reason: "not found in the table",
 		Fix: "check postrider events list; " + why + "\nto search Kafka: postrider trace EVENT_ID --topic TOPIC"}
@@ -129,7 +130,7 @@ func (c *Checker) notFound(thing string) error {
 
 // DefaultTopic returns the topic to search for an event without a row, or "" if the user has to name one.
 func DefaultTopic(cfg *config.Config) (name string) {
-	if !KeepsSentRows(cfg) {
+	if cfg.Relay.AfterSend != "mark" { // in log-only mode, services may delete their rows at once
 		name, _ = cfg.Router().Default.Static()
 	}
 	return name

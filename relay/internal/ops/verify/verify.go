@@ -7,8 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // Bound is one end of a range: a time, or an age by the database clock. The zero value is no bound.
@@ -62,17 +61,12 @@ type Report struct {
 	Notes        []string  `json:"notes"`
 }
 
-// KeepsSentRows reports whether the table says which events were sent.
-func KeepsSentRows(cfg *config.Config) bool { return !cfg.LogOnly() && cfg.Relay.AfterSend != "delete" }
-
-// Verify compares the SENT rows of a range with the committed records of their topics.
-func (c *Checker) Verify(ctx context.Context, table *sqlstore.Admin, o Options) (Report, error) {
-	if !KeepsSentRows(c.cfg) {
-		return Report{}, &relay.SetupError{Kind: relay.SetupUsage, Thing: "verify",
-			Reason: "with relay.after_send: " + c.cfg.Relay.AfterSend + ", the table does not record which events were sent",
-			Fix:    "look for one event in Kafka with: postrider trace EVENT_ID --topic TOPIC"}
+// Verify compares the sent events of a range with the committed records of their topics.
+func (c *Checker) Verify(ctx context.Context, table store.Outbox, o Options) (Report, error) {
+	if err := table.Can(ctx, store.History); err != nil {
+		return Report{}, err
 	}
-	now, err := table.CurrentTime(ctx)
+	now, err := table.Queue().SQL().CurrentTime(ctx)
 	if err != nil {
 		return Report{}, err
 	}
@@ -91,16 +85,17 @@ func (c *Checker) Verify(ctx context.Context, table *sqlstore.Admin, o Options) 
 }
 
 // pass reads rows before records, so that every row it sees as SENT has its record below the end offsets.
-func (c *Checker) pass(ctx context.Context, table *sqlstore.Admin, since, until time.Time, margin int64, limit int) (Report, error) {
+func (c *Checker) pass(ctx context.Context, table store.Outbox, since, until time.Time, margin int64, limit int) (Report, error) {
 	m := newMatcher(c.topics, limit, runEntries)
 	defer m.close()
 	if m.unordered = c.cfg.Relay.Claim == relay.ClaimRows; m.unordered {
 		m.Notes = append(m.Notes, "order was not checked: relay.claim: rows does not guarantee it")
 	}
-	earliest := map[*topic]int64{}
-	err := table.ScanEvents(ctx, since, until, func(row *relay.EventRow) error {
+	earliest, unconfirmed := map[*topic]int64{}, false
+	err := table.Scan(ctx, since, until, func(row *relay.EventRow) error {
 		if row.State != relay.StateSent {
 			m.Unsent++
+			unconfirmed = unconfirmed || row.Status == store.Unconfirmed
 			return nil
 		}
 		m.Checked++
@@ -136,6 +131,9 @@ func (c *Checker) pass(ctx context.Context, table *sqlstore.Admin, since, until 
 		if err := c.read(ctx, t, -1, first-margin, m.add); err != nil {
 			return Report{}, err
 		}
+	}
+	if unconfirmed {
+		m.Notes = append(m.Notes, "some rows count as unsent because it is not known whether the log position has passed them; see postrider source show")
 	}
 	err = m.finish(ctx)
 	if m.Unidentified > 0 {

@@ -155,7 +155,9 @@ func (a adminTable) details(ctx context.Context, where string, fields []mapping.
 		e := relay.EventRow{Event: r.Event, Status: string(v[status]), LastError: cmp.Or(string(v[storedError]), string(v[ownError])),
 			UpdatedAt: at(updated), SentAt: at(sent), Discarded: r.State == relay.StateDiscarded}
 		if e.Discarded {
-			e.State = relay.StateDead
+			if e.State = relay.StateDead; !strings.HasPrefix(e.LastError, mapping.DiscardedPrefix) {
+				e.LastError = string(v[ownError])
+			}
 		}
 		if e.State != relay.StateDead {
 			e.NextRetryAt = at(due)

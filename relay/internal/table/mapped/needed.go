@@ -21,7 +21,7 @@ func (s *Store) needed(ctx context.Context) (bool, error) {
 	case s.companionOptional() && s.hasCompanion:
 		return s.usesCompanion(ctx)
 	case !mapping.Listed(s.options.Table):
-		return false, nil
+		return s.onlyCompanionKnows(ctx)
 	}
 	seen, err := s.statusReadings(ctx)
 	if err != nil || seen.list && !seen.text {
@@ -35,6 +35,18 @@ func (s *Store) needed(ctx context.Context) (bool, error) {
 		s.m.Pending = append(s.m.Pending, mapping.Value{Text: s.states.New})
 	}
 	return s.usesCompanion(ctx)
+}
+
+// onlyCompanionKnows reports whether the companion holds a discard that the table has no column for.
+func (s *Store) onlyCompanionKnows(ctx context.Context) (bool, error) {
+	if !s.hasCompanion || s.markedDiscarded() != "FALSE" {
+		return false, nil
+	}
+	_, found, err := s.scalar(ctx, "SELECT 1 FROM "+s.companion+" WHERE state = 'DISCARDED' LIMIT 1")
+	if s.db.Denied(err) { // the relays of this user cannot have written it
+		return false, nil
+	}
+	return found, err
 }
 
 // beyondBasic reports whether the database's own store cannot serve the live table.

@@ -79,7 +79,7 @@ func (s *Store) decode(values [][]byte) *row {
 	for i := range r.Headers {
 		r.Headers[i].Value = bytes.Clone(r.Headers[i].Value)
 	}
-	if r.replay && !slices.ContainsFunc(r.Headers, func(h relay.Header) bool { return h.Name == sqlstore.ReplayHeader }) {
+	if r.replay && !sqlstore.Replayed(&r.Event) {
 		r.Headers = append(r.Headers, relay.Header{Name: sqlstore.ReplayHeader, Value: []byte("true")})
 	}
 	return r

@@ -75,7 +75,7 @@ func (s *Store) settleAny(ctx context.Context, outs []relay.Outcome) ([]relay.Ro
 	}
 	// Tags keep the mark from hitting another event that has taken a row id since the lookup.
 	markable := func(rows []relay.RowID) string {
-		condition := s.unsent() + " AND coalesce(" + s.storedState() + ", '') <> 'DISCARDED'"
+		condition := s.unsent() + " AND coalesce(" + s.storedState() + ", '') <> 'DISCARDED' AND (" + s.markedDiscarded() + ") IS NOT TRUE"
 		if s.tagColumn == "" {
 			return condition
 		}

@@ -66,15 +66,24 @@ func (s *Store) markedFailed() string {
 	return s.hasStatus(s.states.Failed)
 }
 
+// markedDiscarded is the condition under which the table itself shows a row as discarded, or FALSE. The database's own
+// store records a discard there alone.
+func (s *Store) markedDiscarded() string {
+	if s.m.Columns.LastError == "" || len(s.ownValues(s.states.Dead)) == 0 {
+		return "FALSE"
+	}
+	return s.hasStatus(s.states.Dead) + " AND " + s.col(s.m.Columns.LastError) + " LIKE " + s.literal(mapping.DiscardedPrefix+"%")
+}
+
 // state is the expression for a row's relay.State, including StateDiscarded and StateUnknown.
 func (s *Store) state() string {
 	dead := "c.state = 'DEAD'"
 	if len(s.ownValues(s.states.Dead)) > 0 { // so that resetting the status by SQL revives the event
 		dead = s.hasStatus(s.states.Dead)
 	}
-	return fmt.Sprintf("CASE WHEN %s THEN 'SENT' WHEN (%s) IS NOT TRUE THEN 'UNKNOWN' WHEN c.state = 'DISCARDED' THEN 'DISCARDED' WHEN %s THEN 'DEAD' "+
+	return fmt.Sprintf("CASE WHEN %s THEN 'SENT' WHEN (%s) IS NOT TRUE THEN 'UNKNOWN' WHEN c.state = 'DISCARDED' OR %s THEN 'DISCARDED' WHEN %s THEN 'DEAD' "+
 		"WHEN %s THEN 'SENDING' WHEN c.state = 'FAILED' OR %s THEN 'FAILED' ELSE 'NEW' END",
-		s.sent(), s.unsent(), dead, s.hasStatus(s.states.Sending), s.markedFailed())
+		s.sent(), s.unsent(), s.markedDiscarded(), dead, s.hasStatus(s.states.Sending), s.markedFailed())
 }
 
 // due is the expression for the earliest time to send a row, in microseconds. NULL means at once. A row that other

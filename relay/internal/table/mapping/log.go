@@ -2,8 +2,6 @@ package mapping
 
 import (
 	"bytes"
-	"errors"
-	"fmt"
 	"slices"
 	"strconv"
 	"strings"
@@ -29,12 +27,8 @@ type Log struct {
 // ResolveLog is Resolve without the columns that only marking needs, so that changes to them cannot stop a stream.
 func ResolveLog(t relay.Table, catalog Catalog) (*Log, error) {
 	c := &t.Columns
-	c.RetryCount, c.NextRetryAt, c.UpdatedAt, c.KafkaTopic, c.KafkaPartition, c.KafkaOffset, t.OnSent = "", "", "", "", "", "", ""
-	for _, spec := range []*string{&c.LastError, &c.SentAt} {
-		if *spec != "" {
-			*spec = strings.TrimSuffix(*spec, "?") + "?"
-		}
-	}
+	c.RetryCount, c.UpdatedAt, c.KafkaTopic, c.KafkaPartition, c.KafkaOffset, t.OnSent = "", "", "", "", "", ""
+	MakeOptional(&c.LastError, &c.SentAt, &c.NextRetryAt)
 	m, err := Resolve(t, catalog)
 	if err != nil {
 		return nil, err
@@ -50,8 +44,17 @@ func ResolveLog(t relay.Table, catalog Catalog) (*Log, error) {
 	return l, nil
 }
 
+// MakeOptional lets the table lack the columns that are mapped.
+func MakeOptional(specs ...*string) {
+	for _, spec := range specs {
+		if *spec != "" {
+			*spec = strings.TrimSuffix(*spec, "?") + "?"
+		}
+	}
+}
+
 // Event sets all of e but its times, copying from values. It returns false for a row that is sent, discarded or
-// excluded by Where. A row that polling would hold back is malformed, so that it is parked for an operator.
+// excluded by Where. A row that polling would hold back gets StateDead or StateUnknown, so that it is parked as such.
 func (l *Log) Event(e *relay.Event, values [][]byte) bool {
 	for i, condition := range l.Where {
 		if !l.holds(values, l.where[i], condition.Values...) {
@@ -59,31 +62,26 @@ func (l *Log) Event(e *relay.Event, values [][]byte) bool {
 		}
 	}
 	is := func(state string) bool { return l.holds(values, l.status, Single(state)...) }
-	var held error
+	state := relay.StateNew
 	switch states := &l.Table.States; {
-	case l.status < 0 || l.holds(values, l.status, l.Pending...) || is(states.Failed) || is(states.Sending):
+	case l.status < 0 || l.holds(values, l.status, l.Pending...) || is(states.Sending):
+	case is(states.Failed):
+		state = relay.StateFailed
 	case is(states.Sent):
 		return false
 	case !is(states.Dead):
-		held = fmt.Errorf("status %.40q is not in outbox.states", values[l.status])
+		state = relay.StateUnknown
 	case l.lastError >= 0 && bytes.HasPrefix(values[l.lastError], []byte(DiscardedPrefix)):
 		return false
 	default:
-		held = errors.New("the row is marked as dead in the outbox table")
+		state = relay.StateDead
 	}
-	if l.Fill(e, values); held != nil {
-		e.Malformed = held
-	}
-	e.State, e.Payload, e.Row = relay.StateNew, bytes.Clone(e.Payload), relay.RowID(values[l.id[0]])
+	l.Fill(e, values)
+	e.State, e.Payload, e.Row = state, bytes.Clone(e.Payload), relay.RowID(values[l.id[0]])
 	for _, i := range l.id[1:] {
-		e.Row = AppendRowID(e.Row, string(values[i]))
+		e.Row += relay.RowID(":" + strconv.Quote(string(values[i])))
 	}
 	return true
-}
-
-// AppendRowID adds a further column's value to the row id of an event from the log.
-func AppendRowID(id relay.RowID, value string) relay.RowID {
-	return id + relay.RowID(":"+strconv.Quote(value))
 }
 
 // booleans holds the spellings of a flag that PostgreSQL accepts.

@@ -62,3 +62,12 @@ func CreatedAt(t time.Time) time.Time {
 	}
 	return t.UTC()
 }
+
+// NotBefore returns a row's next_retry_at in UTC if it is after now, and otherwise the zero time. As with polling, the
+// "never" of a dead row delays nothing.
+func NotBefore(t, now time.Time) time.Time {
+	if !t.After(now) {
+		return time.Time{}
+	}
+	return CreatedAt(t)
+}

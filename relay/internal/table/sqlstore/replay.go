@@ -13,6 +13,11 @@ import (
 // ReplayHeader marks the records of an event that an operator has replayed.
 const ReplayHeader = "postrider_replay"
 
+// Replayed reports whether an event has ReplayHeader.
+func Replayed(e *relay.Event) bool {
+	return slices.ContainsFunc(e.Headers, func(h relay.Header) bool { return h.Name == ReplayHeader })
+}
+
 // binder returns a function that appends a value to args and returns its placeholder.
 func (a *Admin) binder(args *[]any) func(any) string {
 	return func(v any) string {

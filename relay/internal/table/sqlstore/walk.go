@@ -141,3 +141,18 @@ func (a *Admin) load(ctx context.Context, ids []string) ([]relay.EventRow, error
 	}
 	return a.eventsFrom(ctx, a.Payload, a.Table+" WHERE "+a.RowIn(ids))
 }
+
+// EachID visits, in batches and in sending order, the ids of a mapped table's rows that meet a condition.
+func (a *Admin) EachID(ctx context.Context, condition string, visit func(ids []string) error) error {
+	return a.candidates(ctx, relay.Filter{}, condition, func(ids []string) (int64, error) { return 0, visit(ids) })
+}
+
+// ReadRows visits those of the rows that exist, in the given order and with payloads.
+func (a *Admin) ReadRows(ctx context.Context, ids []string, visit func(*relay.EventRow) error) error {
+	for batch := range slices.Chunk(ids, batchRows) {
+		if err := a.read(ctx, batch, visit); err != nil {
+			return err
+		}
+	}
+	return nil
+}

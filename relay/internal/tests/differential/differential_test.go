@@ -23,7 +23,7 @@ import (
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc"
-	"github.com/postrider/postrider/relay/internal/cdc/source"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -137,7 +137,7 @@ func (d *database) compare(t *testing.T, table table, defaults []string) {
 	cfg, err := config.Load(config.Options{Flags: flags})
 	require.NoError(t, err)
 
-	log, err := source.Open(ctx, source.Options(&cfg.Config, nil))
+	log, err := store.ChangeLog(ctx, &cfg.Config, nil)
 	require.NoError(t, err)
 	defer log.Close()
 	start, err := log.Init(ctx, nil)

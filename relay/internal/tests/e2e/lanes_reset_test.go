@@ -10,18 +10,18 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
-func (r *rig) resetResult(args ...string) (res ops.LanesReset) {
+func (r *rig) resetResult(args ...string) (res store.LanesReset) {
 	r.t.Helper()
 	require.NoError(r.t, json.Unmarshal([]byte(r.ok(append(args, "-o", "json")...)), &res))
 	return res
 }
 
 // followResetAdvice expects a relay to be refused, and runs the command that its error recommends.
-func (r *rig) followResetAdvice() ops.LanesReset {
+func (r *rig) followResetAdvice() store.LanesReset {
 	r.t.Helper()
 	_, stderr, code := r.run("run")
 	require.Equal(r.t, 5, code)

@@ -13,11 +13,11 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/internal/retention/archive"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -75,26 +75,26 @@ func (r *rig) fillBox(events int) {
 	r.exec("INSERT INTO box (uid, part, num, n, body, made, millis) VALUES " + strings.Join(rows, ", "))
 }
 
-func (r *rig) adminStore() (app.Store, *config.Config) {
+func (r *rig) adminStore() (store.Outbox, *config.Config) {
 	o := config.Options{Environ: r.env, Hostname: "test"}
 	if r.table == "box" {
 		o.File = filepath.Join(r.dir, "box.yaml")
 	}
 	loaded, err := config.Load(o)
 	require.NoError(r.t, err)
-	store, err := app.OpenStore(r.t.Context(), &loaded.Config)
+	store, err := store.Open(r.t.Context(), &loaded.Config, store.Repair)
 	require.NoError(r.t, err)
 	r.t.Cleanup(func() { _ = store.Close() })
 	return store, &loaded.Config
 }
 
-func (r *rig) listRows(store app.Store, f relay.Filter) []relay.EventRow {
+func (r *rig) listRows(store store.Outbox, f relay.Filter) []relay.EventRow {
 	rows, err := store.List(r.t.Context(), f)
 	require.NoError(r.t, err)
 	return rows
 }
 
-func (r *rig) requireTypes(store app.Store, want string, f relay.Filter) {
+func (r *rig) requireTypes(store store.Outbox, want string, f relay.Filter) {
 	r.t.Helper()
 	var types []string
 	for _, row := range r.listRows(store, f) {
@@ -103,9 +103,9 @@ func (r *rig) requireTypes(store app.Store, want string, f relay.Filter) {
 	require.Equal(r.t, want, strings.Join(types, " "), "%+v", f)
 }
 
-func (r *rig) reject(store app.Store, state relay.State, rows ...relay.EventRow) {
+func (r *rig) reject(store store.Outbox, state relay.State, rows ...relay.EventRow) {
 	for _, row := range rows {
-		lost, err := store.Settle(r.t.Context(), []relay.Outcome{{Row: row.Row, EventID: row.ID, From: row.State, State: state,
+		lost, err := store.Queue().Settle(r.t.Context(), []relay.Outcome{{Row: row.Row, EventID: row.ID, From: row.State, State: state,
 			Attempt: true, RetryAfter: time.Hour, LastError: "rejected " + row.Type}})
 		require.NoError(r.t, err)
 		require.Empty(r.t, lost)
@@ -113,12 +113,12 @@ func (r *rig) reject(store app.Store, state relay.State, rows ...relay.EventRow)
 }
 
 // requirePaging walks the table one row at a time, in both directions.
-func (r *rig) requirePaging(store app.Store, total int) {
+func (r *rig) requirePaging(store store.Outbox, total int) {
 	all := r.listRows(store, relay.Filter{})
 	require.Len(r.t, all, total)
 	var forward, backward relay.RowID
 	for i := range all {
-		newest, err := ops.NewestEvents(r.t.Context(), store, relay.Filter{After: backward, Limit: 1})
+		newest, err := store.Queue().SQL().Newest(r.t.Context(), relay.Filter{After: backward, Limit: 1})
 		require.NoError(r.t, err)
 		page := append(r.listRows(store, relay.Filter{After: forward, Limit: 1}), newest...)
 		require.Len(r.t, page, 2)
@@ -189,7 +189,7 @@ func TestMappedAdminArchivesOnlySettledRows(t *testing.T) {
 		c := &cfg.Retention
 		c.Sent, c.Dead, c.Batch, c.Mode, c.ArchiveDir = time.Hour, time.Hour, 2, "archive", t.TempDir()
 		prune := func(o retention.Options, want string) {
-			pruner, err := retention.New(ctx, cfg, store, nil)
+			pruner, err := retention.New(ctx, cfg, store.Queue(), nil)
 			require.NoError(t, err)
 			r.await("a complete pass", func() bool {
 				result, err := pruner.Run(ctx, o)

@@ -43,7 +43,7 @@ func (r *rig) pruner() *retention.Pruner {
 	store, err := app.LookStore(r.t.Context(), &cfg)
 	require.NoError(r.t, err)
 	r.t.Cleanup(func() { _ = store.Close() })
-	p, err := retention.New(r.t.Context(), &cfg, store, slog.New(slog.DiscardHandler))
+	p, err := retention.New(r.t.Context(), &cfg, store.(retention.Table), slog.New(slog.DiscardHandler))
 	require.NoError(r.t, err)
 	return p
 }

@@ -1,5 +1,4 @@
-// Package ops implements operators' tasks as plain functions, which the command line only presents.
-package ops
+package store
 
 import (
 	"context"
@@ -12,12 +11,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/db/position"
 	"github.com/postrider/postrider/relay/kafka"
 )
-
-// LaneStore is what ResetLanes needs of an outbox table.
-type LaneStore interface {
-	relay.LaneStore
-	Identity(ctx context.Context) (string, error)
-}
 
 // LanesReset is the result of ResetLanes.
 type LanesReset struct {
@@ -33,31 +26,43 @@ type LanesReset struct {
 
 // ResetLanes binds outbox.name to the configured table and lane count. It first marks the events that Kafka has
 // committed, so it can be interrupted and repeated.
-func ResetLanes(ctx context.Context, cfg *config.Config, open func(*config.Config) (LaneStore, error), log *slog.Logger, dryRun bool) (LanesReset, error) {
+func ResetLanes(ctx context.Context, cfg *config.Config, log *slog.Logger, dryRun bool) (LanesReset, error) {
+	o := lanesOptions{logger: log, dryRun: dryRun}
 	if cfg.LogOnly() {
-		return resetLogOnlyLanes(ctx, cfg, open, log, dryRun)
+		return resetLogOnlyLanes(ctx, cfg, o)
 	}
-	return resetLanes(ctx, cfg, open, log, dryRun, false)
+	return resetLanes(ctx, cfg, o)
 }
 
-func resetLanes(ctx context.Context, cfg *config.Config, open func(*config.Config) (LaneStore, error), log *slog.Logger, dryRun, keepTopic bool) (LanesReset, error) {
-	res := LanesReset{Outbox: cfg.Outbox.Name, Lanes: int32(cfg.Relay.Lanes), DryRun: dryRun}
+type lanesOptions struct {
+	logger    *slog.Logger
+	dryRun    bool
+	keepTopic bool // it holds the log position
+}
+
+func resetLanes(ctx context.Context, cfg *config.Config, o lanesOptions) (LanesReset, error) {
 	// Under a name that no relay can have, the table's lock excludes them all.
 	exclusive := *cfg
 	exclusive.Outbox.Name, exclusive.Relay.Claim = "lanes reset", relay.ClaimLanes
-	store, err := open(&exclusive)
+	outbox, err := Open(ctx, &exclusive, Repair)
 	if err != nil {
-		return res, err
+		return LanesReset{}, err
 	}
-	defer func() { _ = store.Close() }()
-	if err := lockTable(ctx, store, cfg); err != nil {
-		return res, err
+	if err := acquire(ctx, outbox.Queue(), errRelayRunning); err != nil {
+		return LanesReset{}, err
 	}
+	defer func() { _ = outbox.Close() }()
+	return bindLanes(ctx, cfg, outbox.Queue(), o)
+}
+
+// bindLanes binds outbox.name to a table that the caller has locked.
+func bindLanes(ctx context.Context, cfg *config.Config, store Queue, o lanesOptions) (res LanesReset, err error) {
+	res = LanesReset{Outbox: cfg.Outbox.Name, Lanes: int32(cfg.Relay.Lanes), DryRun: o.dryRun}
 	if res.Table, err = store.Identity(ctx); err != nil {
 		return res, err
 	}
 	properties, _, _ := kafka.Parse(cfg.Kafka.Reveal()) // checked when the configuration was loaded
-	group, err := kafka.NewGroup(properties, kafka.Options{Logger: log}, kafka.GroupOptions{
+	group, err := kafka.NewGroup(properties, kafka.Options{Logger: o.logger}, kafka.GroupOptions{
 		Name: res.Outbox, Relay: cfg.Relay.Name, Table: res.Table, Lanes: res.Lanes, Server: position.ServerOf(store),
 		SessionTimeout: cfg.Relay.SessionTimeout, Replication: int16(max(cfg.Relay.CreateTopics.ReplicationFactor, 0)),
 		EventIDPrefix: cfg.Outbox.EventIDPrefix,
@@ -66,13 +71,13 @@ func resetLanes(ctx context.Context, cfg *config.Config, open func(*config.Confi
 		return res, err
 	}
 	defer func() { _ = group.Close(ctx) }()
-	err = group.Reset(ctx, dryRun, func(state kafka.GroupState) error {
+	err = group.Reset(ctx, o.dryRun, func(state kafka.GroupState) error {
 		res.PreviousTable, res.PreviousLanes, res.Unreadable = state.Table, state.Lanes, state.Unreadable
-		if keepTopic && state.Lanes > res.Lanes {
+		if o.keepTopic && state.Lanes > res.Lanes {
 			return errFewerLanes
 		}
 		marks, err := missingMarks(ctx, store, state.Sent)
-		if res.Unmarked = len(marks); err != nil || dryRun {
+		if res.Unmarked = len(marks); err != nil || o.dryRun {
 			return err
 		}
 		return mark(ctx, store, marks, state.Sent)
@@ -80,23 +85,9 @@ func resetLanes(ctx context.Context, cfg *config.Config, open func(*config.Confi
 	return res, err
 }
 
-// lockTable keeps relays on standby until the store is closed. It fails if one is running.
-func lockTable(ctx context.Context, store LaneStore, cfg *config.Config) error {
-	ctx, refuse := context.WithCancelCause(ctx)
-	defer refuse(nil)
-	_, err := store.Acquire(ctx, func(string) {
-		refuse(&relay.SetupError{Kind: relay.SetupConflict, Thing: "table " + cfg.Outbox.Table, Reason: "a relay is running on it",
-			Fix: "stop all relays (postrider status lists them), then repeat the command"})
-	})
-	if ctx.Err() != nil {
-		return context.Cause(ctx)
-	}
-	return err
-}
-
 // missingMarks returns a mark for each sent event that the table does not show as sent. A row that now holds
 // another event is left alone.
-func missingMarks(ctx context.Context, store LaneStore, sent []relay.SentRow) ([]relay.Outcome, error) {
+func missingMarks(ctx context.Context, store Queue, sent []relay.SentRow) ([]relay.Outcome, error) {
 	type event struct {
 		row  relay.RowID
 		hash uint64
@@ -121,7 +112,7 @@ func missingMarks(ctx context.Context, store LaneStore, sent []relay.SentRow) ([
 }
 
 // mark writes the marks and reads them back, since a trigger or a row security policy can drop one silently.
-func mark(ctx context.Context, store LaneStore, marks []relay.Outcome, sent []relay.SentRow) error {
+func mark(ctx context.Context, store Queue, marks []relay.Outcome, sent []relay.SentRow) error {
 	const perStatement = 2000
 	refused := &relay.SetupError{Kind: relay.SetupConflict, Thing: "lanes not reset",
 		Fix: "wait for the lock, or correct the constraint, trigger or policy to allow the update, then repeat the command"}

@@ -1,4 +1,4 @@
-package ops
+package store
 
 import (
 	"context"
@@ -29,9 +29,9 @@ func ResumeSource(ctx context.Context, cfg *config.Config, o ResumeOptions) (Sou
 	if err != nil {
 		return res, err
 	}
-	defer s.close()
+	defer s.Close()
 	if !o.DryRun {
-		store, err := s.excludeRelays(ctx)
+		store, err := s.excludeRelays(ctx, false)
 		if err != nil {
 			return res, err
 		}
@@ -47,7 +47,7 @@ func ResumeSource(ctx context.Context, cfg *config.Config, o ResumeOptions) (Sou
 		return res, s.conflict("cannot continue from its position: "+*st.Error, "postrider source reset --dry-run")
 	}
 	next := res.Previous.resumeAt
-	position, err := s.log.Accept(ctx, *next.Position, res.Previous.gap)
+	position, err := s.Log.Accept(ctx, *next.Position, res.Previous.gap)
 	if err != nil || o.DryRun {
 		return res, err
 	}

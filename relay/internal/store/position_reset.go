@@ -1,6 +1,7 @@
-package ops
+package store
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -42,19 +43,16 @@ func ResetSource(ctx context.Context, cfg *config.Config, o ResetOptions) (Sourc
 	if err != nil {
 		return res, err
 	}
-	defer s.close()
+	defer s.Close()
 	if !o.DryRun {
-		if _, err := s.table.Create(ctx); err != nil {
+		if _, err := s.Create(ctx); err != nil {
 			return res, err
 		}
-		store, err := s.excludeRelays(ctx)
+		store, err := s.excludeRelays(ctx, false)
 		if err != nil {
 			return res, err
 		}
 		defer func() { _ = store.Close() }()
-		if err := s.table.CheckEntry(ctx, false); err != nil {
-			return res, err
-		}
 	}
 	if res.Previous, err = s.status(ctx); err != nil {
 		return res, err
@@ -71,7 +69,7 @@ func ResetSource(ctx context.Context, cfg *config.Config, o ResetOptions) (Sourc
 			return res, err
 		}
 	}
-	position, err := logrelay.Reset(ctx, s.log, s.table, res.Previous.checkpoint, o.Snapshot)
+	position, err := logrelay.Reset(ctx, s.Log, s, res.Previous.checkpoint, o.Snapshot)
 	res.Position = &position
 	return res, err
 }
@@ -79,7 +77,7 @@ func ResetSource(ctx context.Context, cfg *config.Config, o ResetOptions) (Sourc
 // ResetRisks says which events a reset from this position may leave out, and which it may publish again.
 func (st SourceStatus) ResetRisks(snapshot bool) (missing, duplicated string) {
 	missing = "events committed between the previous position and the reset"
-	duplicated = "every published or parked event whose row is still in the table, unless it is marked as sent"
+	duplicated = "every published event whose row is still in the table, unless it is marked as sent"
 	if st.State == PositionNone {
 		missing, duplicated = "events committed before the reset", "events that another program has published without marking their rows"
 	}
@@ -89,29 +87,43 @@ func (st SourceStatus) ResetRisks(snapshot bool) (missing, duplicated string) {
 	return missing + ", if their rows are no longer in the table", duplicated
 }
 
-// excludeRelays fails if a relay runs, and keeps relays on standby until the returned store is closed.
-func (s *logSource) excludeRelays(ctx context.Context) (parked.Store, error) {
-	if err := s.table.ExcludeMarking(ctx); err != nil {
+// excludeRelays fails if a relay runs, and keeps relays on standby until the returned parked table is closed. With
+// settle, it marks the parked events that Kafka already has.
+func (s *logSource) excludeRelays(ctx context.Context, settle bool) (Queue, error) {
+	if err := s.excludeMarking(ctx); err != nil {
 		return nil, err
 	}
-	store, err := s.table.Lock(ctx)
+	role := Read
+	if settle {
+		role = Repair
+	}
+	q, err := s.lock(ctx, role)
 	if err != nil {
 		return nil, err
 	}
-	if err := s.fence(ctx, store); err != nil {
-		_ = store.Close()
+	if err := s.fence(ctx, q, settle); err != nil {
+		_ = q.Close()
 		return nil, err
 	}
-	return store, nil
+	return q, nil
+}
+
+// lock keeps log-only relays on standby until the returned parked table is closed.
+func (s *logSource) lock(ctx context.Context, role Role) (Queue, error) {
+	q, err := openExclusive(ctx, s.cfg, parked.Mapping(s.cfg.Outbox.Table), role)
+	if err != nil {
+		return nil, err
+	}
+	return q, acquire(ctx, q, errRelayRunning)
 }
 
 // fence waits for the group to be empty and ends its open transactions, after which the checkpoint is final.
-func (s *logSource) fence(ctx context.Context, store parked.Store) error {
-	table, err := store.Identity(ctx)
+func (s *logSource) fence(ctx context.Context, q Queue, settle bool) error {
+	table, err := q.Identity(ctx)
 	if err != nil {
 		return err
 	}
-	seq, _, err := s.table.State(ctx)
+	seq, _, err := s.State(ctx)
 	if err != nil {
 		return err
 	}
@@ -125,7 +137,15 @@ func (s *logSource) fence(ctx context.Context, store parked.Store) error {
 	fenced := errors.New("fenced") // stops Reset before it changes the lanes
 	err = group.Reset(ctx, false, func(state kafka.GroupState) error {
 		if seq == 0 && state.Table != "" && state.Table != table { // a marking relay may have left published rows unmarked
-			return s.conflict("is not in log-only mode; it belongs to "+state.Table, "if that is this outbox, first run: postrider lanes reset\notherwise give this outbox a unique outbox.name")
+			return s.conflict("is not in log-only mode; it belongs to "+state.Table,
+				"if that is this outbox, run: postrider mode apply\notherwise give this outbox a unique outbox.name")
+		}
+		if settle {
+			marks, err := missingMarks(ctx, q, state.Sent)
+			if err == nil {
+				err = mark(ctx, q, marks, state.Sent)
+			}
+			return cmp.Or(err, fenced)
 		}
 		return fenced
 	})

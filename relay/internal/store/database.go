@@ -1,4 +1,4 @@
-package app
+package store
 
 import (
 	"context"
@@ -16,31 +16,20 @@ import (
 	"github.com/postrider/postrider/relay/postgres"
 )
 
-// FileMode says whether a SQLite file that does not exist is made.
-type FileMode string
-
-// The modes.
-const (
-	CreateFile   FileMode = "rwc"
-	ExistingFile FileMode = "rw"
-)
-
-// OpenDatabase connects to a database URL for work on tables rather than events. Why it cannot, it says as
-// OpenStore does; errors never hold the URL. A context that ended is returned as it is.
-func OpenDatabase(ctx context.Context, raw string, mode FileMode) (*sql.DB, error) {
-	scheme, _, _ := strings.Cut(raw, ":")
-	switch scheme {
-	case "postgres", "postgresql":
+// OpenDatabase connects to a database URL for work on tables rather than events. create applies to a SQLite file.
+func OpenDatabase(ctx context.Context, raw string, create bool) (*sql.DB, error) {
+	switch scheme(raw) {
+	case "postgres":
 		return postgres.OpenDB(ctx, raw)
-	case "mysql", "mariadb":
+	case "mysql":
 		return mysql.OpenDB(ctx, raw)
 	case "sqlite":
-		return openSQLite(ctx, raw, mode)
+		return openSQLite(ctx, raw, create)
 	}
 	return nil, unknownScheme()
 }
 
-func openSQLite(ctx context.Context, raw string, mode FileMode) (*sql.DB, error) {
+func openSQLite(ctx context.Context, raw string, create bool) (*sql.DB, error) {
 	escaped, _, _ := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(raw, "sqlite:"), "//"), "?")
 	path, err := url.PathUnescape(escaped)
 	if err != nil || path == "" {
@@ -53,13 +42,17 @@ func openSQLite(ctx context.Context, raw string, mode FileMode) (*sql.DB, error)
 			missing.Reason, missing.Fix = "its directory does not exist", "create the directory, or correct database.url"
 			return nil, missing
 		}
-		if mode == ExistingFile {
+		if !create {
 			missing.Fix = "check the path in database.url\nfor a new database, create it with: postrider schema apply"
 			return nil, missing
 		}
 	}
+	mode := "rw"
+	if create {
+		mode = "rwc"
+	}
 	file := url.URL{Scheme: "file", Opaque: (&url.URL{Path: path}).EscapedPath()}
-	file.RawQuery = url.Values{"mode": {string(mode)}, "_pragma": {"busy_timeout(10000)"}}.Encode()
+	file.RawQuery = url.Values{"mode": {mode}, "_pragma": {"busy_timeout(10000)"}}.Encode()
 	db, err := sql.Open("sqlite", file.String())
 	if err == nil {
 		err = db.PingContext(ctx)

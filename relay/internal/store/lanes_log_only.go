@@ -1,8 +1,7 @@
-package ops
+package store
 
 import (
 	"context"
-	"log/slog"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
@@ -15,7 +14,7 @@ var errFewerLanes = &relay.SetupError{Kind: relay.SetupConflict, Thing: "relay.l
 
 // resetLogOnlyLanes binds the lanes to the parked table. Before the first start it also marks what a polling relay
 // published but did not mark, which the snapshot would publish again.
-func resetLogOnlyLanes(ctx context.Context, cfg *config.Config, open func(*config.Config) (LaneStore, error), log *slog.Logger, dryRun bool) (res LanesReset, err error) {
+func resetLogOnlyLanes(ctx context.Context, cfg *config.Config, o lanesOptions) (res LanesReset, err error) {
 	table, err := OpenParked(ctx, cfg)
 	if err != nil {
 		return res, err
@@ -26,29 +25,31 @@ func resetLogOnlyLanes(ctx context.Context, cfg *config.Config, open func(*confi
 		return res, err
 	}
 	if seq == 0 {
-		if res, renamed, err := followRename(ctx, cfg, table, open, log, dryRun); renamed || err != nil {
+		if res, renamed, err := followRename(ctx, cfg, table, o); renamed || err != nil {
 			return res, err
 		}
 	}
-	marking := *cfg
-	if marking.Relay.AfterSend, err = table.MarkingMode(ctx); err != nil {
+	polled, mode, err := openPolled(ctx, cfg)
+	if polled != nil {
+		_ = polled.Close()
+	} else if err != nil {
 		return res, err
 	}
-	if seq > 0 || marking.Relay.AfterSend == "" {
-		return resetLanes(ctx, cfg, open, log, dryRun, seq > 0)
+	if o.keepTopic = seq > 0; seq > 0 || polled == nil {
+		return resetLanes(ctx, cfg, o)
 	}
-	before, err := resetLanes(ctx, &marking, open, log, dryRun, false)
-	if err != nil || dryRun {
+	before, err := resetLanes(ctx, withMode(cfg, mode), o)
+	if err != nil || o.dryRun {
 		return before, err
 	}
-	res, err = resetLanes(ctx, cfg, open, log, false, false)
+	res, err = resetLanes(ctx, cfg, o)
 	before.Table = res.Table
 	return before, err
 }
 
 // followRename takes the parked events along if the lanes belong to the parked table of another outbox.table.
-func followRename(ctx context.Context, cfg *config.Config, table *parked.Table, open func(*config.Config) (LaneStore, error), log *slog.Logger, dryRun bool) (res LanesReset, renamed bool, err error) {
-	if res, err = resetLanes(ctx, cfg, open, log, true, false); err != nil {
+func followRename(ctx context.Context, cfg *config.Config, table *parked.Table, o lanesOptions) (res LanesReset, renamed bool, err error) {
+	if res, err = resetLanes(ctx, cfg, lanesOptions{logger: o.logger, dryRun: true}); err != nil {
 		return res, false, err
 	}
 	before := *cfg
@@ -64,13 +65,14 @@ func followRename(ctx context.Context, cfg *config.Config, table *parked.Table, 
 		return res, false, err
 	}
 	// Marking what Kafka already has comes first, while the progress records still match the rows.
-	marked, err := resetLanes(ctx, &before, open, log, dryRun, true)
-	if res.Unmarked = marked.Unmarked; err != nil || dryRun {
+	o.keepTopic = true
+	marked, err := resetLanes(ctx, &before, o)
+	if res.Unmarked = marked.Unmarked; err != nil || o.dryRun {
 		return res, true, err
 	}
 	if err := table.TakeOver(ctx, former); err != nil {
 		return res, true, err
 	}
-	_, err = resetLanes(ctx, cfg, open, log, false, true)
+	_, err = resetLanes(ctx, cfg, o)
 	return res, true, err
 }

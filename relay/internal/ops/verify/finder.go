@@ -1,0 +1,67 @@
+package verify
+
+import (
+	"context"
+	"errors"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/store"
+)
+
+// Finder looks for events in the topics that the configuration routes them to.
+func Finder(cfg *config.Config) store.Finder {
+	return func(ctx context.Context, events func(func(*relay.EventRow) error) error) (map[string]bool, error) {
+		cluster, err := ops.OpenCluster(cfg)
+		if err != nil {
+			return nil, err
+		}
+		defer cluster.Close()
+		c, err := New(ctx, cfg, cluster)
+		if err != nil {
+			return nil, err
+		}
+		defer c.Close()
+		return c.recorded(ctx, events)
+	}
+}
+
+func (c *Checker) recorded(ctx context.Context, events func(func(*relay.EventRow) error) error) (map[string]bool, error) {
+	wanted, earliest := map[string]map[string]bool{}, map[string]int64{} // by topic
+	err := events(func(row *relay.EventRow) error {
+		if e, _, err := c.expected(row); err == nil { // any other would have been parked
+			if name := e.At.Topic; wanted[name] == nil {
+				wanted[name], earliest[name] = map[string]bool{}, e.Time
+			}
+			wanted[e.At.Topic][row.ID], earliest[e.At.Topic] = true, min(earliest[e.At.Topic], e.Time)
+		}
+		return nil
+	})
+	if err != nil {
+		return nil, err
+	}
+	found := map[string]bool{}
+	for name, ids := range wanted {
+		t, err := c.topic(ctx, name)
+		if err == nil {
+			err = t.settle(ctx, 90*time.Second)
+		}
+		if err == nil {
+			err = c.read(ctx, t, -1, earliest[name]-zoneSkew, func(record *entry) error {
+				if ids[record.ID] {
+					found[record.ID] = true
+				}
+				if delete(ids, record.ID); len(ids) == 0 {
+					return errStop
+				}
+				return nil
+			})
+		}
+		if err != nil && !errors.Is(err, errStop) {
+			return nil, err
+		}
+	}
+	return found, nil
+}

@@ -1,0 +1,183 @@
+package store
+
+import (
+	"context"
+	"log/slog"
+	"strings"
+	"sync"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/cdc/parked"
+	"github.com/postrider/postrider/relay/internal/ops/preflight"
+	"github.com/postrider/postrider/relay/internal/retention"
+	"github.com/postrider/postrider/relay/internal/table/mapped"
+)
+
+// logOnly is an outbox whose rows are published from the change log and never marked. The first of these that applies
+// gives an event's state: its parked row; what its row says, if that is sent, dead, discarded or unknown; sent, once
+// the log position has passed the row.
+type logOnly struct {
+	marked // the parked table
+	role   Role
+
+	mu      sync.Mutex
+	rows    *mapped.Unmarked // opened on first use: relaying needs no privilege on the outbox table
+	passage passage
+}
+
+func openLogOnly(ctx context.Context, cfg *config.Config, role Role) (Outbox, error) {
+	table, err := OpenParked(ctx, cfg)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = table.Close() }()
+	var missing []string
+	if role >= Repair {
+		_, err = table.Create(ctx)
+	} else {
+		missing, err = table.Missing(ctx)
+	}
+	if len(missing) > 0 {
+		return nil, &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + strings.Join(missing, ", "), Reason: "does not exist or is not accessible",
+			Fix: "start a relay, or run with this configuration: postrider schema apply"}
+	}
+	if err == nil && role == Check {
+		err = preflight.Run(ctx, []preflight.Check{{ID: "table.privileges", Run: func() error { return table.CheckPrivileges(ctx) }}})
+	}
+	if err != nil {
+		return nil, err
+	}
+	o := options(cfg, role)
+	o.Table = parked.Mapping(o.Table.Name)
+	q, err := openQueue(ctx, o)
+	if err != nil {
+		return nil, err
+	}
+	return &logOnly{marked: marked{q, cfg}, role: role}, nil
+}
+
+// OpenParked connects to the parked table of the configured outbox table, which need not exist.
+func OpenParked(ctx context.Context, cfg *config.Config) (*parked.Table, error) {
+	return parked.Open(ctx, options(cfg, Repair))
+}
+
+func (l *logOnly) withParked(ctx context.Context, f func(*parked.Table) error) error {
+	table, err := OpenParked(ctx, l.cfg)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = table.Close() }()
+	return f(table)
+}
+
+func (l *logOnly) outboxRows(ctx context.Context) (_ *mapped.Unmarked, err error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.rows == nil {
+		l.rows, err = mapped.OpenUnmarked(ctx, options(l.cfg, Read))
+	}
+	return l.rows, err
+}
+
+func (l *logOnly) Table(ctx context.Context) (retention.Table, error) {
+	rows, err := l.outboxRows(ctx)
+	if err != nil {
+		return nil, err
+	}
+	return rows, nil
+}
+
+func (l *logOnly) Can(ctx context.Context, op Operation) error {
+	if op == RetryOrDiscard { // these change the parked table
+		return l.marked.Can(ctx, op)
+	}
+	return op.check(ctx, l.cfg, l)
+}
+
+func (l *logOnly) Position(ctx context.Context) (*SourceStatus, error) {
+	st, err := ShowSource(ctx, l.cfg)
+	return &st, err
+}
+
+func (l *logOnly) Close() error {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.rows != nil {
+		_ = l.rows.Close()
+		l.rows = nil
+	}
+	return l.queue.Close()
+}
+
+// CountUnknown counts the events that were parked with an unknown status. A relay first releases those whose rows have
+// been corrected since, because the log reader sees no updates.
+func (l *logOnly) CountUnknown(ctx context.Context) (relay.Count, error) {
+	n, err := l.queue.CountUnknown(ctx)
+	if err != nil || n.Value == 0 || l.role != Relay {
+		return n, err
+	}
+	if err := l.resolveUnknown(ctx); err != nil && !unreadable(err) {
+		return n, err
+	}
+	return l.queue.CountUnknown(ctx)
+}
+
+func (l *logOnly) resolveUnknown(ctx context.Context) error {
+	unknown, err := l.SQL().Newest(ctx, relay.Filter{States: []relay.State{relay.StateUnknown}, Limit: lookupRows})
+	if err != nil {
+		return err
+	}
+	rows, err := l.outboxRows(ctx)
+	if err != nil {
+		return err
+	}
+	current, err := findTwins(ctx, rows.SQL(), eventsOf(unknown))
+	if err != nil {
+		return err
+	}
+	var due, sent []relay.RowID
+	for i := range unknown {
+		switch row := current.of(&unknown[i].Event); {
+		case row == nil:
+		case row.State == relay.StateSent:
+			sent = append(sent, unknown[i].Row)
+		case row.State == relay.StateNew, row.State == relay.StateFailed:
+			due = append(due, unknown[i].Row)
+		}
+	}
+	return l.withParked(ctx, func(table *parked.Table) error {
+		if err := table.Resolve(ctx, sent, relay.StateSent); err != nil {
+			return err
+		}
+		return table.Resolve(ctx, due, relay.StateFailed) // every read looks for due retries
+	})
+}
+
+// unreadable reports whether err means that this user may not read the outbox table, or that it has gone.
+func unreadable(err error) bool {
+	setup := relay.AsSetup(err)
+	return setup != nil && (setup.Kind == relay.SetupPermission || setup.Kind == relay.SetupNotFound)
+}
+
+// OpenLog fails if log-only mode would duplicate or strand events.
+func (l *logOnly) OpenLog(ctx context.Context, logger *slog.Logger) (_ *LogReader, err error) {
+	r := &LogReader{cfg: l.cfg}
+	if r.Table, err = OpenParked(ctx, l.cfg); err != nil {
+		return nil, err
+	}
+	if err = r.CheckPrivileges(ctx); err == nil {
+		err = r.excludeMarking(ctx)
+	}
+	if err == nil {
+		err = r.checkEntry(ctx, l.cfg.Relay.Snapshot != config.SnapshotInitial)
+	}
+	if err == nil {
+		r.Log, err = ChangeLog(ctx, l.cfg, logger)
+	}
+	if err != nil {
+		r.Close()
+		return nil, err
+	}
+	return r, nil
+}

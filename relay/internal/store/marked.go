@@ -1,0 +1,89 @@
+package store
+
+import (
+	"context"
+	"log/slog"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/cdc/parked"
+	"github.com/postrider/postrider/relay/internal/retention"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+)
+
+// marked is an outbox whose relays mark or delete the rows that they send.
+type marked struct {
+	queue
+	cfg *config.Config
+}
+
+// queue lets an Outbox embed a Queue beside its method of that name.
+type queue = Queue
+
+// Marked returns the outbox of a table that is already open.
+func Marked(cfg *config.Config, q Queue) Outbox { return &marked{q, cfg} }
+
+func openMarked(ctx context.Context, cfg *config.Config, role Role) (Outbox, error) {
+	q, err := openQueue(ctx, options(cfg, role))
+	if err == nil && role >= Repair {
+		if err = parked.CheckReleased(ctx, q.SQL()); err == nil && cfg.Relay.AfterSend == "delete" {
+			err = q.SQL().CheckCascade(ctx)
+		}
+		if err != nil {
+			_ = q.Close()
+		}
+	}
+	if err != nil {
+		return nil, err
+	}
+	return Marked(cfg, q), nil
+}
+
+func (m *marked) Queue() Queue { return m.queue }
+
+func (m *marked) Table(context.Context) (retention.Table, error) { return m.queue, nil }
+
+func (m *marked) Position(context.Context) (*SourceStatus, error) { return nil, nil }
+
+func (m *marked) OpenLog(context.Context, *slog.Logger) (*LogReader, error) { return nil, nil }
+
+func (m *marked) Can(ctx context.Context, op Operation) error { return op.check(ctx, m.cfg, m) }
+
+func (m *marked) Browse(ctx context.Context, f relay.Filter, w sqlstore.Window) (sqlstore.Listing, error) {
+	return m.SQL().Browse(ctx, f, w)
+}
+
+func (m *marked) Scan(ctx context.Context, since, until time.Time, visit func(*relay.EventRow) error) error {
+	return m.SQL().ScanEvents(ctx, since, until, visit)
+}
+
+func (m *marked) Precedes(ctx context.Context, a, b *relay.EventRow) (bool, error) {
+	ids, err := m.SQL().Sorted(ctx, []string{string(a.Row), string(b.Row)})
+	return a.Row != b.Row && len(ids) == 2 && ids[0] == string(a.Row), err
+}
+
+func (m *marked) Overtaken(ctx context.Context, rows []relay.EventRow) ([]string, error) {
+	return m.SQL().Overtaken(ctx, RowIDs(rows))
+}
+
+func (m *marked) Sorted(ctx context.Context, ids []string) ([]string, error) {
+	return m.SQL().Sorted(ctx, ids)
+}
+
+func (m *marked) Requeue(ctx context.Context, ids []string, addHeader bool) (int64, error) {
+	return m.SQL().Requeue(ctx, ids, addHeader)
+}
+
+func (m *marked) Pruner(ctx context.Context, o PruneOptions) (*retention.Pruner, error) {
+	return retention.New(ctx, m.cfg, m.queue, o.Logger)
+}
+
+// RowIDs returns the row ids of events.
+func RowIDs(rows []relay.EventRow) []string {
+	ids := make([]string, len(rows))
+	for i := range rows {
+		ids[i] = string(rows[i].Row)
+	}
+	return ids
+}

@@ -1,0 +1,167 @@
+// Package store opens an outbox. It alone knows the kinds of outbox and which package serves which database; the
+// relay, the commands and the console work with an Outbox.
+package store
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/cdc"
+	"github.com/postrider/postrider/relay/internal/cdc/binlog"
+	"github.com/postrider/postrider/relay/internal/cdc/pgwal"
+	"github.com/postrider/postrider/relay/internal/retention"
+	"github.com/postrider/postrider/relay/internal/table/mapped"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/mysql"
+	"github.com/postrider/postrider/relay/postgres"
+	"github.com/postrider/postrider/relay/sqlite"
+)
+
+// Role decides what Open checks and what it may create.
+type Role int
+
+// The roles.
+const (
+	Read   Role = iota // needs only SELECT
+	Check              // runs a relay's checks, but creates nothing
+	Repair             // changes the state of events
+	Relay
+)
+
+// Outbox is the events of one outbox, wherever their state is kept. A row id in a result is valid as Filter.After
+// with the same filter.
+type Outbox interface {
+	relay.Admin
+	relay.UnknownCounter
+	// Can returns nil, or why the outbox cannot support an operation and what would change that.
+	Can(ctx context.Context, op Operation) error
+	// Browse returns a page of events, newest first, for a bounded amount of work.
+	Browse(ctx context.Context, f relay.Filter, w sqlstore.Window) (sqlstore.Listing, error)
+	// Scan visits, in sending order and with payloads, the events created in [since, until). A zero time is no bound.
+	Scan(ctx context.Context, since, until time.Time, visit func(*relay.EventRow) error) error
+	// Precedes reports whether a, which is unsent, comes before b in sending order.
+	Precedes(ctx context.Context, a, b *relay.EventRow) (bool, error)
+	// Overtaken returns the row ids of those events, listed oldest first, whose key has a newer sent event.
+	Overtaken(ctx context.Context, rows []relay.EventRow) ([]string, error)
+	// Sorted returns the row ids of sent events in sending order.
+	Sorted(ctx context.Context, ids []string) ([]string, error)
+	// Requeue makes sent events due again, and returns their number.
+	Requeue(ctx context.Context, ids []string, addHeader bool) (int64, error)
+	// Pruner returns what applies the configured retention.
+	Pruner(ctx context.Context, o PruneOptions) (*retention.Pruner, error)
+	// Position returns nil for an outbox that stores no log position.
+	Position(ctx context.Context) (*SourceStatus, error)
+
+	// Queue is the table that the engine polls.
+	Queue() Queue
+	// Table is the table that services write to.
+	Table(ctx context.Context) (retention.Table, error)
+	// OpenLog returns nil unless events are published straight from the change log.
+	OpenLog(ctx context.Context, logger *slog.Logger) (*LogReader, error)
+	Close() error
+}
+
+// Queue is a table whose rows carry their state. The engine finds its optional methods by type assertion, so it must
+// never be wrapped.
+type Queue interface {
+	relay.LaneStore
+	relay.Admin
+	relay.UnknownCounter
+	retention.Table
+	Notices() []string
+	Identity(ctx context.Context) (string, error)
+	CheckTimeZone(ctx context.Context, previous string) (warning, marker string, err error)
+}
+
+// Open connects to the configured outbox once. A server that does not answer is a *relay.SetupError of kind
+// SetupUnreachable.
+func Open(ctx context.Context, cfg *config.Config, role Role) (Outbox, error) {
+	if cfg.LogOnly() {
+		return openLogOnly(ctx, cfg, role)
+	}
+	return openMarked(ctx, cfg, role)
+}
+
+func options(cfg *config.Config, role Role) relay.StoreOptions {
+	o := relay.StoreOptions{
+		URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Relay: cfg.Relay.Name, Table: cfg.Table(), Claim: cfg.Relay.Claim,
+		Lanes: int32(cfg.Relay.Lanes), ReadOnly: role == Read, OnDead: cfg.Relay.Retry.OnDead, ClaimTimeout: cfg.Relay.ClaimTimeout,
+	}
+	if role == Check {
+		o.Relay = "doctor"
+	}
+	return o
+}
+
+// openQueue prefers the database's own store, which is faster.
+func openQueue(ctx context.Context, o relay.StoreOptions) (Queue, error) {
+	if q, err := opened(mapped.OpenIfNeeded(ctx, o)); !errors.Is(err, mapped.ErrNotNeeded) {
+		return q, err
+	}
+	switch scheme(o.URL) {
+	case "postgres":
+		return opened(postgres.Open(ctx, o))
+	case "mysql":
+		return opened(mysql.Open(ctx, o))
+	case "sqlite":
+		return opened(sqlite.Open(ctx, o))
+	}
+	return nil, unknownScheme()
+}
+
+// opened keeps a nil pointer from becoming a Queue that is not nil.
+func opened[Q Queue](q Q, err error) (Queue, error) {
+	if err != nil {
+		return nil, err
+	}
+	return q, nil
+}
+
+// ChangeLog opens the change log of the configured table. logger may be nil.
+func ChangeLog(ctx context.Context, cfg *config.Config, logger *slog.Logger) (cdc.Log, error) {
+	o := cdc.Options{URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Table: cfg.Table(), Logger: orDiscard(logger)}
+	switch scheme(o.URL) {
+	case "postgres":
+		return pgwal.Open(ctx, o)
+	case "mysql":
+		return binlog.Open(ctx, o)
+	}
+	return nil, Tail.refusal()
+}
+
+func orDiscard(logger *slog.Logger) *slog.Logger {
+	if logger == nil {
+		return slog.New(slog.DiscardHandler)
+	}
+	return logger
+}
+
+func scheme(url string) string {
+	switch name, _, _ := strings.Cut(url, ":"); name {
+	case "postgres", "postgresql":
+		return "postgres"
+	case "mysql", "mariadb":
+		return "mysql"
+	default:
+		return name
+	}
+}
+
+// unknownScheme quotes nothing: in a malformed URL, the text before the first colon can hold a password.
+func unknownScheme() error {
+	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "database.url",
+		Reason: "invalid or unsupported URL", Fix: "use postgres://, mysql://, mariadb:// or sqlite:"}
+}
+
+// KafkaProperties rereads the client properties, because credentials may have been rotated since startup.
+func KafkaProperties(cfg *config.Config) map[string]string {
+	if current, err := cfg.Kafka.Reload(); err == nil {
+		return current
+	}
+	return cfg.Kafka.Reveal()
+}
