@@ -2,7 +2,6 @@ package store
 
 import (
 	"context"
-	"fmt"
 	"strings"
 
 	"github.com/postrider/postrider/relay"
@@ -81,13 +80,4 @@ func (op Operation) check(ctx context.Context, cfg *config.Config, o Outbox) err
 func (op Operation) refusal() error {
 	c, plain := capabilities[op], strings.NewReplacer("`", "")
 	return &relay.SetupError{Kind: relay.SetupUsage, Thing: plain.Replace(c.operation), Reason: "not available; it needs " + plain.Replace(c.needs), Fix: c.fix}
-}
-
-// CapabilityTable returns the table in the manual.
-func CapabilityTable() string {
-	table := "| Operation | Needs |\n|---|---|\n"
-	for _, c := range capabilities {
-		table += fmt.Sprintf("| %s | %s |\n", c.operation, c.needs)
-	}
-	return table
 }

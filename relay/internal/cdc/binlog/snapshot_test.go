@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
@@ -51,7 +52,7 @@ func TestSnapshot_orders_by_time_and_omits_sent_and_discarded_rows(t *testing.T)
 		events, _ := r.snapshot(l)
 		sameEvents(r, events, r.expect(l, p, "z x v u").Changes)
 		for i, e := range events {
-			require.Equal(r, i >= 2, e.Malformed != nil)
+			require.Equal(r, []relay.State{relay.StateNew, relay.StateFailed, relay.StateDead, relay.StateUnknown}[i], e.State)
 		}
 	})
 }

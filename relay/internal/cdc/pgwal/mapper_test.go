@@ -100,11 +100,11 @@ func TestOnlyUnsentRowsBecomeEvents(t *testing.T) {
 		at := r.init()
 		r.exec(`INSERT INTO outbox (status, last_error) VALUES ('NEW', NULL), ('SENT', NULL), ('FAILED', 'x'), ('SENDING', NULL),
 			('DEAD', 'x'), ('DEAD', 'discarded: x'), ('DRAFT', NULL), (NULL, NULL)`)
-		malformed := map[relay.RowID]bool{}
+		states := map[relay.RowID]relay.State{}
 		for _, e := range r.streamAndSnapshot(at) {
-			malformed[e.Row] = e.Malformed != nil
+			states[e.Row] = e.State
 		}
-		require.Equal(r, map[relay.RowID]bool{"1": false, "3": false, "4": false, "5": true, "7": true, "8": true}, malformed)
+		require.Equal(r, map[relay.RowID]relay.State{"1": "NEW", "3": "FAILED", "4": "NEW", "5": "DEAD", "7": "UNKNOWN", "8": "UNKNOWN"}, states)
 	})
 }
 

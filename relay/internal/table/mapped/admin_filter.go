@@ -98,7 +98,7 @@ func (a adminTable) amongFailed(ctx context.Context, states []relay.State) (stri
 		}
 		ids = append(ids, found...)
 	}
-	if len(states) == 0 || len(ids) >= maxFailedIDs {
+	if len(states) == 0 || len(ids) >= maxFailedIDs || a.rematched {
 		return "TRUE", nil
 	}
 	if a.storedIDs == "" {

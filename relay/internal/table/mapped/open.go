@@ -52,6 +52,12 @@ func open(ctx context.Context, o relay.StoreOptions, always bool) (_ *Store, err
 		if needed, err = s.needed(ctx); err != nil {
 			return nil, err
 		}
+		if always || needed || s.markedDiscarded() == "FALSE" {
+			if err := s.findFormerCompanion(ctx); err != nil {
+				return nil, err
+			}
+			needed = needed || s.former != ""
+		}
 	}
 	if !always && !needed {
 		return nil, ErrNotNeeded
@@ -59,10 +65,20 @@ func open(ctx context.Context, o relay.StoreOptions, always bool) (_ *Store, err
 	if err := s.check(ctx, unresolved); err != nil {
 		return nil, err
 	}
-	if err := s.adoptCompanion(ctx); err != nil {
+	if err := s.recoverStates(ctx); err != nil {
 		return nil, err
 	}
 	return s, nil
+}
+
+// recoverStates makes the companion describe the same events after the table or its mapping has changed.
+func (s *Store) recoverStates(ctx context.Context) error {
+	for _, step := range []func(context.Context) error{s.takeOverCompanion, s.adoptCompanion, s.rematchCompanion} {
+		if err := step(ctx); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func newStore(db sqlstore.Access, o relay.StoreOptions) *Store {

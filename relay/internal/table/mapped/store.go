@@ -36,6 +36,10 @@ type Store struct {
 	companion    string // quoted
 	storedIDs    string // if read-only: WHEN clauses for the companion rows that spell their id differently
 	hasCompanion bool   // false only if read-only
+	rematched    bool   // storedIDs covers a change of the id columns
+
+	former     string // the companion from before the table was renamed, if it holds formerRows
+	formerRows []relay.RowID
 
 	notices, warnings []string
 	unknown           unknownCount

@@ -10,7 +10,7 @@ import (
 )
 
 const (
-	withMarks      = "--set=relay.after_send=mark"
+	withMarks    = "--set=relay.after_send=mark"
 	smallRecords = "--set=kafka.max.request.size=2000"
 )
 
@@ -293,5 +293,56 @@ func TestDiscardSurvivesAChangeOfStore(t *testing.T) {
 		r.drain(where)
 		r.requireStates("e1=DISCARDED e2=DISCARDED e3=SENT", where)
 		r.requirePublished("e3")
+	})
+}
+
+func TestDiscardSurvivesARenameAndANewIDColumn(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]func(r logOps){
+		"new id column": func(r logOps) {
+			r.exec("CREATE UNIQUE INDEX by_event ON outbox_events (event_id)")
+			r.set("outbox.columns.id", "event_id")
+		},
+		"rename": func(r logOps) {
+			r.exec("ALTER TABLE outbox_events RENAME TO renamed")
+			r.table = "renamed"
+			r.set("outbox.table", "renamed")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			eachLogOps(t, []string{onPostgres, onMySQL}, func(_ *testing.T, r logOps) {
+				r.sentTimeTable("TIMESTAMP(6) NULL", "CURRENT_TIMESTAMP(6)")
+				r.set("relay.after_send", "mark")
+				r.insertLarge()
+				r.drain(smallRecords)
+				r.ok("events", "discard", "e1", "--reason=test")
+				change(r)
+				r.requireStates("e1=DISCARDED", "--status=DISCARDED")
+				r.ok("lanes", "reset", "--yes")
+				r.insert(1, 1)
+				r.drain()
+				r.requireStates("e1=DISCARDED e2=SENT")
+				r.requirePublished("e2")
+			})
+		})
+	}
+}
+
+func TestRelayStopsWhenADiscardedRowCannotBeIdentified(t *testing.T) {
+	eachLogOps(t, []string{onPostgres}, func(_ *testing.T, r logOps) {
+		r.sentTimeTable("TIMESTAMP(6) NULL", "CURRENT_TIMESTAMP(6)")
+		r.set("relay.after_send", "mark")
+		r.insertLarge()
+		r.drain(smallRecords)
+		r.ok("events", "discard", "e1", "--reason=test")
+		r.exec("CREATE UNIQUE INDEX by_event ON outbox_events (event_id)")
+		r.exec("ALTER TABLE outbox_events DROP COLUMN id")
+		r.set("outbox.columns.id", "event_id")
+		_, remedy, _ := strings.Cut(r.refusal(5, "run", "--until-drained"), "to keep it discarded: ")
+		remedy, _, _ = strings.Cut(remedy, "\n")
+		r.exec(remedy)
+		r.insert(1, 1)
+		r.drain()
+		r.requirePublished("e2")
 	})
 }
