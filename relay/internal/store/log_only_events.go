@@ -187,7 +187,9 @@ func (l *logOnly) Browse(ctx context.Context, f relay.Filter, w sqlstore.Window)
 func (l *logOnly) Get(ctx context.Context, eventID string) (relay.EventRow, bool, error) {
 	var latest relay.EventRow
 	err := l.SQL().Walk(ctx, relay.Filter{EventIDs: []string{eventID}}, func(row *relay.EventRow) error {
-		latest = *row
+		if latest.Row == "" || latest.State == relay.StateSent && (row.State != relay.StateSent || row.SentAt.After(latest.SentAt)) {
+			latest = *row
+		}
 		return nil
 	})
 	isParked := latest.Row != ""
@@ -282,7 +284,7 @@ func (l *logOnly) Requeue(ctx context.Context, ids []string, addHeader bool) (do
 		var copies []relay.EventRow
 		var bytes int64
 		flush := func() error {
-			err := queue.Add(ctx, copies)
+			err := queue.AddReplays(ctx, copies)
 			if err == nil {
 				done += int64(len(copies))
 			}

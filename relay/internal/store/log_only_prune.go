@@ -128,11 +128,8 @@ func (l *logOnly) deleteOutboxRowsFirst(ctx context.Context, parked *sqlstore.Ad
 	}
 	var dead []relay.EventRow
 	err = parked.ReadRows(ctx, deadIDs, func(row *relay.EventRow) error {
-		if row.Payload = nil; sqlstore.Replayed(&row.Event) { // its event was published
-			ids = append(ids, string(row.Row))
-		} else {
-			dead = append(dead, *row)
-		}
+		row.Payload = nil
+		dead = append(dead, *row)
 		return nil
 	})
 	if err == nil {

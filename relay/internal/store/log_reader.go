@@ -2,7 +2,7 @@ package store
 
 import (
 	"context"
-	"slices"
+	"sync"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
@@ -88,7 +88,11 @@ func (r *LogReader) Snapshot(ctx context.Context, seq int64, fill func(add func(
 		return err
 	}
 	defer func() { _ = queue.Close() }()
-	waiting, err := readStates(ctx, queue.SQL(), unsentStates...)
+	waiting := twins{}
+	err = queue.SQL().Walk(ctx, relay.Filter{States: unsentStates}, func(row *relay.EventRow) error {
+		waiting[row.ID] = append(waiting[row.ID], &relay.EventRow{Event: relay.Event{CreatedAt: row.CreatedAt}})
+		return nil
+	})
 	if err != nil {
 		return err
 	}
@@ -97,29 +101,41 @@ func (r *LogReader) Snapshot(ctx context.Context, seq int64, fill func(add func(
 		return err
 	}
 	defer release()
-	stored, err := readStates(ctx, table, relay.StateFailed, relay.StateDead, relay.StateDiscarded)
+	stored, first, err := carriedStates(ctx, table, queue.SQL())
 	if err != nil {
 		return err
 	}
 	return r.ParkRows(ctx, seq, func(add func([]relay.EventRow) error) (string, error) {
+		addFirst := sync.OnceValue(func() error { // not before fill has created the slot, which would wait for the transaction
+			if len(first) == 0 {
+				return nil
+			}
+			return table.ReadRows(ctx, first, func(row *relay.EventRow) error {
+				waiting.add(row)
+				return add([]relay.EventRow{*row})
+			})
+		})
 		start, err := fill(func(events []*relay.Event) error {
+			if err := addFirst(); err != nil {
+				return err
+			}
 			rows := make([]relay.EventRow, 0, len(events))
 			for _, e := range events {
-				row, state := parked.RowOf(e), stored.of(e)
-				if waiting.of(e) != nil || state != nil && state.Discarded {
-					continue
-				}
-				if state != nil {
+				row := parked.RowOf(e)
+				if state := stored.of(e); state != nil {
 					row.State, row.RetryCount, row.NextRetryAt, row.LastError = state.State, state.RetryCount, state.NextRetryAt, state.LastError
+					row.Headers = state.Headers // a companion adds the header of a replay
 				}
-				rows = append(rows, row)
+				if waiting.of(e) == nil {
+					rows = append(rows, row)
+				}
 			}
 			return add(rows)
 		})
 		if err != nil {
 			return "", err
 		}
-		return start, parkDiscarded(ctx, table, queue.SQL(), stored, add)
+		return start, addFirst()
 	})
 }
 
@@ -141,37 +157,35 @@ func (r *LogReader) storedStates(ctx context.Context) (table *sqlstore.Admin, re
 	return table, func() { _ = rows.Close() }, nil
 }
 
-func readStates(ctx context.Context, table *sqlstore.Admin, states ...relay.State) (twins, error) {
-	found := twins{}
-	if table == nil {
-		return found, nil
+// carriedStates returns the failed, dead and discarded events that a polling relay left. A snapshot omits rows that
+// show a discard, so those are to be parked first, in order with the other events of their keys; first has their row ids.
+func carriedStates(ctx context.Context, table, queue *sqlstore.Admin) (stored twins, first []string, err error) {
+	if stored = (twins{}); table == nil {
+		return stored, nil, nil
 	}
-	return found, table.Walk(ctx, relay.Filter{States: states}, func(row *relay.EventRow) error {
-		found.add(row)
+	var rows []relay.EventRow
+	hasDiscard := map[string]bool{}
+	err = table.Walk(ctx, relay.Filter{States: []relay.State{relay.StateFailed, relay.StateDead, relay.StateDiscarded}}, func(row *relay.EventRow) error {
+		if row.Payload = nil; row.Discarded && row.Key != nil {
+			hasDiscard[*row.Key] = true
+		}
+		rows = append(rows, *row)
 		return nil
 	})
-}
-
-// parkDiscarded copies discarded events, so that they can still be listed and retried.
-func parkDiscarded(ctx context.Context, table, queue *sqlstore.Admin, stored twins, add func([]relay.EventRow) error) error {
-	var events []*relay.Event
-	for _, rows := range stored {
-		for _, row := range rows {
-			if row.Discarded {
-				events = append(events, &row.Event)
-			}
+	if err != nil {
+		return nil, nil, err
+	}
+	copied, err := findTwins(ctx, queue, eventsOf(rows))
+	for i := range rows {
+		switch row := &rows[i]; {
+		case copied.of(&row.Event) != nil: // before an earlier snapshot, so its state is out of date
+			row.State, row.RetryCount, row.LastError = relay.StateNew, 0, ""
+			stored.add(row)
+		case row.Discarded || row.Key != nil && hasDiscard[*row.Key]:
+			first = append(first, string(row.Row))
+		default:
+			stored.add(row)
 		}
 	}
-	copied, err := findTwins(ctx, queue, events)
-	if events = slices.DeleteFunc(events, func(e *relay.Event) bool { return copied.of(e) != nil }); err != nil || len(events) == 0 {
-		return err
-	}
-	ids := make([]string, len(events))
-	for i, e := range events {
-		ids[i] = string(e.Row)
-	}
-	if ids, err = table.Sorted(ctx, ids); err != nil {
-		return err
-	}
-	return table.ReadRows(ctx, ids, func(row *relay.EventRow) error { return add([]relay.EventRow{*row}) })
+	return stored, first, err
 }

@@ -112,6 +112,11 @@ func leaveLogOnly(ctx context.Context, cfg, next *config.Config, o DropOptions) 
 	if err := s.Log.Drop(ctx); err != nil {
 		return res, err
 	}
+	if !o.Force { // no retention would reach them, and they would override a later state
+		if err := s.DeleteSent(ctx); err != nil {
+			return res, err
+		}
+	}
 	if next != nil {
 		if _, err := bindLanes(ctx, next, s.polled, lanesOptions{logger: s.logger}); err != nil {
 			return res, err
@@ -190,6 +195,7 @@ func (d *departure) strandedInLog(ctx context.Context, st SourceStatus) (int, er
 // eachPublished reads the log again for each page, because services may still be writing.
 func (d *departure) eachPublished(ctx context.Context, st SourceStatus, visit func(ids []string) error) error {
 	published := d.published(d.rows, d.queue.SQL(), d.Find, func(ctx context.Context) (map[string]bool, error) { return d.unpublished(ctx, *st.Position) })
+	published.withReplays = !d.Delete
 	return published.each(ctx, d.rows.SQL(), d.rows.Unsent(), visit)
 }
 

@@ -86,7 +86,7 @@ func applyMoves(ctx context.Context, next *config.Config, moves []move) (moved [
 func applyMove(ctx context.Context, q Queue, row, parked *relay.EventRow) (err error) {
 	have, want, self := stateOf(row), stateOf(parked), relay.Filter{EventIDs: []string{row.ID}}
 	switch {
-	case have == want, have == relay.StateUnknown, want == relay.StateUnknown, have == relay.StateSent && want == relay.StateDiscarded:
+	case have == want, have == relay.StateUnknown, want == relay.StateUnknown:
 		return nil
 	case have == relay.StateSent: // a replay
 		_, err = q.SQL().Requeue(ctx, []string{string(row.Row)}, sqlstore.Replayed(&parked.Event))

@@ -24,6 +24,8 @@ type publishedRows struct {
 	// find is set if outbox.where is: an UPDATE can bring in a row that the log reader has skipped.
 	find       Finder
 	unrecorded map[string]bool // the events that find has missed
+	// withReplays includes rows whose replay has not been sent, which must be marked but never deleted.
+	withReplays bool
 }
 
 // each visits, a page at a time, the ids of the published rows that meet a condition on the table.
@@ -66,7 +68,7 @@ func (p *publishedRows) among(ctx context.Context, events []*relay.Event) ([]str
 	kept := map[string]bool{} // the id need not be unique
 	for _, e := range events {
 		switch twin := found.of(e); {
-		case twin != nil && twin.State != relay.StateSent && !sqlstore.Replayed(&twin.Event), twin == nil && heldBack(e.State), unpublished[e.ID]:
+		case twin != nil && twin.State != relay.StateSent && (!p.withReplays || !sqlstore.Replayed(&twin.Event)), twin == nil && heldBack(e.State), unpublished[e.ID]:
 			kept[string(e.Row)] = true
 		case twin == nil && e.State != relay.StateSent && p.find != nil:
 			presumed = append(presumed, e)

@@ -84,7 +84,7 @@ func (t *Table) ParkRows(ctx context.Context, seq int64, fill func(add func([]re
 			}
 		}
 		if err == nil && stored < seq {
-			err = t.insert(ctx, tx, events)
+			err = t.insert(ctx, tx, events, 0)
 		}
 		if err != nil {
 			return fmt.Errorf("park events in %s: %w", t.events, err)
@@ -118,8 +118,15 @@ func (t *Table) lockState(ctx context.Context, tx *sql.Tx) (seq int64, err error
 	return seq, err
 }
 
-// insert keeps its statements within the limits on parameters and packet size.
-func (t *Table) insert(ctx context.Context, tx *sql.Tx, events []relay.EventRow) error {
+// insert keeps its statements within the limits on parameters and packet size. A negative id numbers the rows from
+// there; otherwise the database does.
+func (t *Table) insert(ctx context.Context, tx *sql.Tx, events []relay.EventRow, id int64) error {
+	columns := "(" + rowColumns + ", " + stateColumns + ")"
+	if id < 0 {
+		if columns = "(id, " + columns[1:]; t.dialect == outbox.Postgres {
+			columns += " OVERRIDING SYSTEM VALUE"
+		}
+	}
 	const maxRows, maxBytes = 500, 1 << 20
 	ctx, cancel := context.WithTimeout(ctx, statementTimeout)
 	defer cancel()
@@ -130,19 +137,55 @@ func (t *Table) insert(ctx context.Context, tx *sql.Tx, events []relay.EventRow)
 			if size += events[0].Size(); size > maxBytes && len(rows) > 0 {
 				break
 			}
-			rows = append(rows, "("+p.bind(rowValues(t.dialect, &events[0])...)+")")
+			values := rowValues(t.dialect, &events[0])
+			if id < 0 {
+				values = append([]any{id}, values...)
+				id++
+			}
+			rows = append(rows, "("+p.bind(values...)+")")
 		}
-		if _, err := tx.ExecContext(ctx, "INSERT INTO "+t.events+" ("+rowColumns+", "+stateColumns+") VALUES "+strings.Join(rows, ", "), p.args...); err != nil {
+		if _, err := tx.ExecContext(ctx, "INSERT INTO "+t.events+" "+columns+" VALUES "+strings.Join(rows, ", "), p.args...); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// Add stores rows that do not come from the log.
-func (t *Table) Add(ctx context.Context, rows []relay.EventRow) error {
-	if err := t.within(ctx, func(ctx context.Context, tx *sql.Tx) error { return t.insert(ctx, tx, rows) }); err != nil {
+// firstReplayID starts the ids of replayed events. They are negative, so that a replay is sent before the newer events
+// of its key that wait in the table.
+const firstReplayID = -1_000_000_000_000
+
+// AddReplays stores copies of events that were sent before.
+func (t *Table) AddReplays(ctx context.Context, rows []relay.EventRow) error {
+	err := t.within(ctx, func(ctx context.Context, tx *sql.Tx) error {
+		if _, err := t.lockState(ctx, tx); err != nil { // keeps two commands from taking the same ids
+			return err
+		}
+		var id int64
+		if err := tx.QueryRowContext(ctx, fmt.Sprintf("SELECT COALESCE(max(id) + 1, %d) FROM %s WHERE id < 0", int64(firstReplayID), t.events)).Scan(&id); err != nil {
+			return err
+		}
+		return t.insert(ctx, tx, rows, id)
+	})
+	if err != nil {
 		return fmt.Errorf("park events in %s: %w", t.events, err)
+	}
+	return nil
+}
+
+// DeleteSent deletes the copies of the events that have been sent.
+func (t *Table) DeleteSent(ctx context.Context) error {
+	for more := true; more; {
+		err := t.within(ctx, func(ctx context.Context, tx *sql.Tx) error {
+			rows, err := column[relay.RowID](ctx, tx, "SELECT concat(id) FROM "+t.events+" WHERE status = 'SENT' LIMIT 20000")
+			if more = len(rows) > 0; err == nil {
+				_, err = sqlstore.ExecAll(ctx, tx, forRows("DELETE FROM "+t.events+" WHERE", rows))
+			}
+			return err
+		})
+		if err != nil {
+			return fmt.Errorf("delete the sent events from %s: %w", t.events, err)
+		}
 	}
 	return nil
 }

@@ -76,7 +76,7 @@ func TestModeChangesPublishEachEventOnce(t *testing.T) {
 		require.Zero(t, marking.stop())
 
 		r.insert(1, 1)
-		r.refuses("lanes reset", "source", "reset", "--snapshot", "--yes")
+		r.refuses("mode apply", "source", "reset", "--snapshot", "--yes")
 		r.ok("lanes", "reset", "--yes")
 		r.refuses("would skip", "run", "--until-drained", "--set=relay.snapshot=never")
 		r.drain(snapshot)

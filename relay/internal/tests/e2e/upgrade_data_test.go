@@ -206,7 +206,7 @@ func TestUpgrade_ResumesLogPositionAndParkedEvents(t *testing.T) {
 					r.drainLog()
 					table.leaveFailures()
 					r.exec("DELETE FROM outbox_events WHERE event_id = 'e6'") // only the log has it now
-					r.upgrade("schema status", "source show", "events list")
+					r.upgrade("schema status", "source show", unsentEvents)
 					table.requireResumed()
 					if r.isPostgres() {
 						const slots = "SELECT FROM pg_replication_slots WHERE database = current_database() AND NOT temporary"
@@ -312,3 +312,6 @@ func TestUpgrade_ReplaysRelayDeadLetters(t *testing.T) {
 		})
 	})
 }
+
+// unsentEvents leaves out the sent events, which 66410a9 did not list in log-only mode.
+const unsentEvents = "events list --status NEW,SENDING,FAILED,DEAD,DISCARDED"

@@ -109,7 +109,7 @@ func TestUpgrade_NeedsNoFurtherPrivileges(t *testing.T) {
 					}
 					r.grantUntilAccepted("run", "--until-drained")
 					table.leaveFailures()
-					r.upgrade("events list")
+					r.upgrade(unsentEvents)
 					r.ok("status")
 					table.requireResumed()
 					require.NotRegexp(t, "GRANT|denied", r.drainLog())

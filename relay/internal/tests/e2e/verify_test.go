@@ -127,6 +127,6 @@ func TestTraceFollowsAnEventToItsConsumers(t *testing.T) {
 		r.set("relay.after_send", "delete")
 		_, stderr, code := r.run("verify")
 		require.Equal(t, 2, code)
-		require.Contains(t, stderr, "does not record which events were sent")
+		require.Contains(t, stderr, "needs rows that are kept after sending")
 	})
 }
