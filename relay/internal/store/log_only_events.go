@@ -41,10 +41,19 @@ func (l *logOnly) historyRows(ctx context.Context, f relay.Filter) (*mapped.Unma
 // overlay gives outbox rows the state of their events. They must have been read before the call.
 func (l *logOnly) overlay(ctx context.Context, rows []relay.EventRow) error {
 	events := eventsOf(rows)
-	passed := l.passed(ctx, events) // first, because passing a row may park it
 	found, err := parkedTwins(ctx, l.SQL(), events)
 	if err != nil {
 		return err
+	}
+	var passed func(eventID string) bool
+	undecided := slices.DeleteFunc(slices.Clone(events), func(e *relay.Event) bool {
+		return found.of(e) != nil || e.State == relay.StateSent || heldBack(e.State)
+	})
+	if len(undecided) > 0 {
+		passed = l.passed(ctx, undecided)
+		if found, err = parkedTwins(ctx, l.SQL(), events); err != nil { // again, because passing a row may park it
+			return err
+		}
 	}
 	for i := range rows {
 		switch row, twin := &rows[i], found.of(events[i]); {

@@ -250,8 +250,14 @@ func (c *modeChange) planEntry(ctx context.Context, table *parked.Table) (snapsh
 
 // wantsSnapshot needs no setting where the table shows which rows are unsent.
 func (c *modeChange) wantsSnapshot(ctx context.Context, s *logSource, lanes LanesReset) (bool, error) {
-	if choice := c.cfg.Relay.Snapshot; choice != "" || lanes.PreviousTable != "" {
-		return choice != config.SnapshotNever, nil
+	if choice := c.cfg.Relay.Snapshot; choice != "" {
+		return choice == config.SnapshotInitial, nil
+	}
+	if lanes.PreviousTable != "" { // a relay has polled the table, unless it was a log-only relay that asked for the setting
+		st, err := s.status(ctx)
+		if err != nil || lanes.PreviousTable == lanes.Table || st.checkpoint == nil || st.checkpoint.At.IsZero() {
+			return true, err
+		}
 	}
 	if marks, err := s.hasMarks(ctx); marks || err != nil {
 		return marks, err

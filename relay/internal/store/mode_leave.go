@@ -72,6 +72,9 @@ func leaveLogOnly(ctx context.Context, cfg, next *config.Config, o DropOptions) 
 			d.next = withMode(cfg, s.polledAs)
 		}
 	}
+	if next != nil && s.polled == nil {
+		return res, s.conflict("cannot be polled", "find the cause with: postrider doctor")
+	}
 	if res.Previous, err = s.status(ctx); err != nil {
 		return res, err
 	}

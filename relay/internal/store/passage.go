@@ -40,11 +40,10 @@ func (l *logOnly) passed(ctx context.Context, events []*relay.Event) func(eventI
 	p := &l.passage
 	p.Lock()
 	defer p.Unlock()
-	undecided := slices.DeleteFunc(slices.Clone(events), func(e *relay.Event) bool { return e.State == relay.StateSent || heldBack(e.State) })
 	newer := func(e *relay.Event) bool {
 		return p.unpublished != nil && !p.unpublished[e.ID] && e.CreatedAt.After(p.asked)
 	}
-	if len(undecided) > 0 && (time.Now().After(p.expires) || slices.ContainsFunc(undecided, newer)) {
+	if time.Now().After(p.expires) || slices.ContainsFunc(events, newer) {
 		p.unpublished, p.expires = nil, time.Now().Add(2*passageTimeout)
 		if p.asked, p.unpublished = l.askPassage(ctx); p.unpublished != nil {
 			p.expires = time.Now().Add(passageReuse)
