@@ -23,6 +23,7 @@ var mayImport = map[string][]string{
 	library + "/internal/cloudevents":       {},
 	library + "/internal/copytopic":         {},
 	library + "/internal/jsonpath":          {},
+	library + "/internal/smallfile":         {},
 	library + "/internal/sqlitebusy":        {},
 	library + "/outbox":                     {library + "/internal/sqlitebusy"},
 	library + "/outbox/outboxpgx":           {library + "/outbox"},
@@ -39,7 +40,7 @@ var mayImport = map[string][]string{
 // layers orders the packages of the relay module, as ARCHITECTURE.md does. A package may import those of its own
 // layer and of earlier ones. A name covers its subpackages, unless they are listed themselves.
 var layers = [][]string{
-	{"internal/text", "internal/smallfile", "internal/keyfile", "internal/schemadir", "internal/schemadiff", "internal/db/markerr", "protect", "catalog"},
+	{"internal/text", "internal/keyfile", "internal/schemadir", "internal/schemadiff", "internal/db/markerr", "protect", "catalog"},
 	{""}, // the engine
 	{"internal/db", "internal/broker", "internal/table/mapping", "internal/ops/preflight", "internal/console/httpaddr", "internal/cdc", "relaytest"},
 	{"config", "kafka", "api", "internal/table/sqlstore"},

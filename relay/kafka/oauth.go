@@ -14,8 +14,8 @@ import (
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 
+	"github.com/postrider/postrider/internal/smallfile"
 	"github.com/postrider/postrider/relay/internal/broker/kafkaauth"
-	"github.com/postrider/postrider/relay/internal/smallfile"
 )
 
 func setEndpoint(c *Config, v string) error {

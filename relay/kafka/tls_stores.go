@@ -9,8 +9,8 @@ import (
 	"os"
 	"path/filepath"
 
+	"github.com/postrider/postrider/internal/smallfile"
 	"github.com/postrider/postrider/relay/internal/broker/keystore"
-	"github.com/postrider/postrider/relay/internal/smallfile"
 )
 
 // tlsSource is a file or inline PEM, with the property that set it.

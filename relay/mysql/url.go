@@ -14,9 +14,9 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
+	"github.com/postrider/postrider/internal/smallfile"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/dburl"
-	"github.com/postrider/postrider/relay/internal/smallfile"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 )
 

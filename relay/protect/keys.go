@@ -8,8 +8,8 @@ import (
 	"github.com/tink-crypto/tink-go/v2/prf"
 	"github.com/tink-crypto/tink-go/v2/tink"
 
+	"github.com/postrider/postrider/internal/smallfile"
 	"github.com/postrider/postrider/relay/internal/keyfile"
-	"github.com/postrider/postrider/relay/internal/smallfile"
 )
 
 // EncryptionKeys is a Tink AES-SIV keyset. Its primary key encrypts, and every enabled key decrypts.

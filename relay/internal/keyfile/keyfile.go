@@ -12,7 +12,7 @@ import (
 	"github.com/tink-crypto/tink-go/v2/prf"
 	tinkpb "github.com/tink-crypto/tink-go/v2/proto/tink_go_proto"
 
-	"github.com/postrider/postrider/relay/internal/smallfile"
+	"github.com/postrider/postrider/internal/smallfile"
 )
 
 // ErrOtherEvent reports a ciphertext whose key is known, but that fails authentication.

@@ -13,7 +13,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/smallfile"
+	"github.com/postrider/postrider/internal/smallfile"
 )
 
 func env(name string) string { return strings.TrimSpace(os.Getenv(name)) }
