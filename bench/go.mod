@@ -8,6 +8,7 @@ require (
 	github.com/jackc/pglogrepl v0.0.0-20251213150135-2e8d0df862c1
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/postrider/postrider v0.0.0
+	github.com/postrider/postrider/payload v0.0.0
 	github.com/postrider/postrider/relay v0.0.0
 	github.com/twmb/franz-go v1.22.3
 	github.com/twmb/franz-go/pkg/kadm v1.20.0
@@ -85,5 +86,6 @@ require (
 
 replace (
 	github.com/postrider/postrider => ../
+	github.com/postrider/postrider/payload => ../payload
 	github.com/postrider/postrider/relay => ../relay
 )

@@ -13,6 +13,7 @@ import (
 
 const (
 	library = "github.com/postrider/postrider"
+	payload = library + "/payload"
 	daemon  = library + "/relay"
 )
 
@@ -35,12 +36,18 @@ var mayImport = map[string][]string{
 	library + "/schema":                     {library + "/outbox"},
 	library + "/inbox/observe":              {library + "/inbox/consumer"},
 	library + "/internal/shellquote":        {},
+
+	payload + "/protect":             {library + "/internal/jsonpath", library + "/internal/smallfile", payload + "/internal/keyfile"},
+	payload + "/catalog":             {library + "/internal/jsonpath", payload + "/internal/schemadir", payload + "/internal/schemadiff"},
+	payload + "/internal/keyfile":    {library + "/internal/smallfile"},
+	payload + "/internal/schemadir":  {},
+	payload + "/internal/schemadiff": {library + "/internal/jsonpath", payload + "/internal/schemadir"},
 }
 
 // layers orders the packages of the relay module, as ARCHITECTURE.md does. A package may import those of its own
 // layer and of earlier ones. A name covers its subpackages, unless they are listed themselves.
 var layers = [][]string{
-	{"internal/text", "internal/keyfile", "internal/schemadir", "internal/schemadiff", "internal/db/markerr", "protect", "catalog"},
+	{"internal/text", "internal/db/markerr", "protect", "catalog"},
 	{""}, // the engine
 	{"internal/db", "internal/broker", "internal/table/mapping", "internal/ops/preflight", "internal/console/httpaddr", "internal/cdc", "relaytest"},
 	{"config", "kafka", "api", "internal/table/sqlstore"},
@@ -78,6 +85,8 @@ func mayBeImported(from, imp string) bool {
 		return slices.Contains(mayImport[from], imp)
 	case !strings.HasPrefix(imp, daemon):
 		return true
+	case imp == daemon+"/protect", imp == daemon+"/catalog": // aliases, for programs that already import them
+		return false
 	case slices.Contains(backends, strings.TrimPrefix(imp, daemon+"/")):
 		if layerOf(from) > layerOf(daemon+"/internal/store") && from != daemon+"/demo" {
 			return false
@@ -95,6 +104,12 @@ var thirdParty = map[string][]string{
 	library + "/inbox/inboxpgx":             {"github.com/jackc/pgx/v5"},
 	library + "/inbox/consumer":             {library + "/internal/shellquote", "github.com/twmb/franz-go"},
 	library + "/inbox/consumer/consumerpgx": {"github.com/jackc/pgx/v5"},
+
+	payload + "/protect":             {"github.com/tink-crypto/tink-go/v2", "golang.org/x/text"},
+	payload + "/catalog":             {"github.com/santhosh-tekuri/jsonschema/v6"},
+	payload + "/internal/keyfile":    {"github.com/tink-crypto/tink-go/v2"},
+	payload + "/internal/schemadir":  {"github.com/santhosh-tekuri/jsonschema/v6", "golang.org/x/text"},
+	payload + "/internal/schemadiff": {"github.com/santhosh-tekuri/jsonschema/v6"},
 }
 
 // outside are trees that nothing ships from.
@@ -102,14 +117,15 @@ var outside = []string{library + "/bench", library + "/examples", library + "/de
 	daemon + "/internal/tests", daemon + "/internal/tests/tier"}
 
 type listed struct {
-	ImportPath string
-	Imports    []string
-	Standard   bool
+	ImportPath                string
+	Imports                   []string
+	TestImports, XTestImports []string
+	Standard                  bool
 }
 
 func list(t *testing.T, pattern string) []listed {
 	t.Helper()
-	cmd := exec.CommandContext(t.Context(), "go", "list", "-json=ImportPath,Imports", pattern)
+	cmd := exec.CommandContext(t.Context(), "go", "list", "-json=ImportPath,Imports,TestImports,XTestImports", pattern)
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
@@ -150,6 +166,22 @@ func TestImports_OnlyToTheRight(t *testing.T) {
 				if !slices.ContainsFunc(thirdParty[p.ImportPath], func(m string) bool { return strings.HasPrefix(imp, m) }) {
 					t.Errorf("%s imports %s: the library stays near the standard library", p.ImportPath, imp)
 				}
+			}
+		}
+	}
+}
+
+// TestImports_PayloadNeverImportsTheRelay includes tests, whose imports would also end up in go.mod.
+func TestImports_PayloadNeverImportsTheRelay(t *testing.T) {
+	t.Parallel()
+	packages := list(t, payload+"/...")
+	if len(packages) == 0 {
+		t.Fatal("the payload module is not in the workspace")
+	}
+	for _, p := range packages {
+		for _, imp := range slices.Concat(p.Imports, p.TestImports, p.XTestImports) {
+			if strings.HasPrefix(imp, daemon) {
+				t.Errorf("%s may not import %s", p.ImportPath, imp)
 			}
 		}
 	}

@@ -8,6 +8,7 @@ require (
 	github.com/jackc/pgx/v5 v5.13.0
 	github.com/postrider/postrider v0.0.0
 	github.com/postrider/postrider/inbox/observe v0.0.0
+	github.com/postrider/postrider/payload v0.0.0
 	github.com/postrider/postrider/relay v0.0.0
 	github.com/prometheus/client_golang v1.25.0
 	github.com/stretchr/testify v1.12.1
@@ -89,6 +90,8 @@ require (
 )
 
 replace github.com/postrider/postrider => ../..
+
+replace github.com/postrider/postrider/payload => ../../payload
 
 replace github.com/postrider/postrider/relay => ../../relay
 

@@ -3,6 +3,7 @@ package catalog_test
 import (
 	"database/sql"
 	"testing"
+	"testing/fstest"
 
 	"github.com/stretchr/testify/require"
 	_ "modernc.org/sqlite"
@@ -21,7 +22,10 @@ func TestTransform_RejectsBeforeTheInsert(t *testing.T) {
 	defer func() { _ = tx.Rollback() }()
 	_, err = tx.ExecContext(t.Context(), "CREATE TABLE outbox_events (event_id UNIQUE, aggregate_type, aggregate_id, event_type, topic, message_key, payload, headers)")
 	require.NoError(t, err)
-	writer := outbox.New(outbox.SQLite, outbox.Options{Transforms: []outbox.Transform{load(t, orderSchema).Transform}})
+	const order = `{"id":"order-123456"}`
+	schemas, err := catalog.LoadFS(fstest.MapFS{"Order.json": {Data: []byte(`{"properties":{"id":{"type":"string"}}}`)}})
+	require.NoError(t, err)
+	writer := outbox.New(outbox.SQLite, outbox.Options{Transforms: []outbox.Transform{schemas.Transform}})
 	event := func(payload string) outbox.Event {
 		return outbox.Event{AggregateType: "Order", AggregateID: "1", Type: "Order", Payload: []byte(payload)}
 	}

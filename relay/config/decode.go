@@ -8,9 +8,9 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/text/duration"
-	"github.com/postrider/postrider/relay/protect"
 )
 
 // maxColumns limits the text that maps a field, because its columns are compared with each other.

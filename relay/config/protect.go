@@ -5,9 +5,9 @@ import (
 	"reflect"
 	"slices"
 
+	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
-	"github.com/postrider/postrider/relay/protect"
 )
 
 // Protect holds the field rules that the relay applies. Load does not read the key files, because most commands

@@ -1,116 +1,39 @@
-// Package protect removes, masks, hashes and encrypts fields of JSON payloads. The same rules run in
-// the writer (outbox.Options.Transforms) or in the relay, and consumers decrypt with
-// EncryptionKeys.Decrypt. The format and key rotation are described in docs/payload-protection.md.
+// Package protect forwards to [github.com/postrider/postrider/payload/protect], and its types are aliases.
+// Import that package in new code: it does not require the relay module.
 package protect
 
-import (
-	"bytes"
-	"errors"
-	"fmt"
-	"slices"
-	"unicode/utf8"
+import "github.com/postrider/postrider/payload/protect"
 
-	"github.com/postrider/postrider/internal/jsonpath"
-)
+// Rule lists the fields to protect in one event type.
+type Rule = protect.Rule
 
 // Options configure a Protector.
-type Options struct {
-	Rules          []Rule
-	EncryptionKeys *EncryptionKeys // required by rules that encrypt
-	HashKey        *HashKey        // required by rules that hash
+type Options = protect.Options
+
+// Protector applies rules to payloads.
+type Protector = protect.Protector
+
+// EncryptionKeys encrypt and decrypt fields.
+type EncryptionKeys = protect.EncryptionKeys
+
+// HashKey hashes fields.
+type HashKey = protect.HashKey
+
+// New calls [protect.New].
+func New(options Options) (*Protector, error) { return protect.New(options) }
+
+// LoadEncryptionKeys calls [protect.LoadEncryptionKeys].
+func LoadEncryptionKeys(file string) (*EncryptionKeys, error) {
+	return protect.LoadEncryptionKeys(file)
 }
 
-// Protector applies rules to payloads. It is safe for concurrent use.
-type Protector struct {
-	byType  map[string][][]selector // a list for each rule
-	byFold  map[string][][]selector // the same by foldType
-	common  []selector
-	keys    *EncryptionKeys
-	hashKey *HashKey
+// ParseEncryptionKeys calls [protect.ParseEncryptionKeys].
+func ParseEncryptionKeys(data []byte) (*EncryptionKeys, error) {
+	return protect.ParseEncryptionKeys(data)
 }
 
-// New compiles the rules and checks that they have the keys they need.
-func New(options Options) (*Protector, error) {
-	p := &Protector{byType: map[string][][]selector{}, byFold: map[string][][]selector{},
-		keys: options.EncryptionKeys, hashKey: options.HashKey}
-	for i, rule := range options.Rules {
-		selectors, err := rule.compile()
-		switch {
-		case err != nil:
-			return nil, fmt.Errorf("protection rule %d: %w", i+1, err)
-		case len(rule.Encrypt) > 0 && p.keys == nil:
-			return nil, fmt.Errorf("protection rule %d encrypts fields, but no encryption keys are set", i+1)
-		case len(rule.Hash) > 0 && p.hashKey == nil:
-			return nil, fmt.Errorf("protection rule %d hashes fields, but no hash key is set", i+1)
-		case rule.EventType == everyType:
-			p.common = append(p.common, selectors...)
-		default:
-			for _, name := range rule.EventTypes() {
-				p.byType[name] = append(p.byType[name], selectors)
-				p.byFold[foldType(name)] = append(p.byFold[foldType(name)], selectors)
-			}
-		}
-	}
-	return p, nil
-}
+// LoadHashKey calls [protect.LoadHashKey].
+func LoadHashKey(file string) (*HashKey, error) { return protect.LoadHashKey(file) }
 
-// selectors returns a new slice.
-func (p *Protector) selectors(eventType string) []selector {
-	rules, ok := p.byType[eventType]
-	if !ok && len(p.byFold) > 0 {
-		rules = p.byFold[foldType(eventType)]
-	}
-	return append(slices.Concat(rules...), p.common...)
-}
-
-// Apply returns the protected payload. Fields that no rule touches keep their bytes, and the same event
-// and keys always give the same result. Tombstones (nil) and types without rules are returned unchanged.
-//
-// The payload must be UTF-8 JSON of at most 8 MiB and 128 levels, before and after. An error means that
-// the event must not be published; it never quotes the payload.
-func (p *Protector) Apply(eventID, eventType string, payload []byte) ([]byte, error) {
-	selectors := p.selectors(eventType)
-	if payload != nil && eventType == "" && len(p.byType) > 0 {
-		return nil, errors.New(`the event has no type to select protection rules by; set its type, or use only rules for "*"`)
-	}
-	if payload == nil || len(selectors) == 0 {
-		return payload, nil
-	}
-	if err := jsonpath.CheckLimits(payload); err != nil {
-		return nil, err
-	}
-	root, err := jsonpath.Read(payload)
-	if err != nil || !utf8.Valid(root) {
-		return nil, errors.New("payload is not valid UTF-8 JSON, which protection rules require")
-	}
-	w := rewriter{Protector: p, eventID: eventID, in: payload, out: make([]byte, 0, len(payload)+128)}
-	w.copy(bytes.IndexByte(payload, root[0]))
-	if err := w.value(rootScope(selectors)); err != nil {
-		return nil, err
-	}
-	w.copy(len(w.in))
-	if err := jsonpath.CheckLimits(w.out); err != nil {
-		return nil, fmt.Errorf("protected %w", err)
-	}
-	return w.out, nil
-}
-
-// Covers reports whether the rules can remove or change any part of the value at path, so that a copy
-// of it in a key or header would bypass them. An invalid path counts as covered.
-func (p *Protector) Covers(eventType, path string) bool {
-	steps, err := jsonpath.Parse(rooted(path))
-	if err != nil {
-		return true
-	}
-	s := rootScope(p.selectors(eventType))
-	for _, step := range steps {
-		if s.action != keep {
-			return true
-		}
-		if !step.IsIndex {
-			step.Index = noIndex
-		}
-		s = s.child([]byte(step.Name), step.Index)
-	}
-	return s.action != keep || len(s.below) > 0
-}
+// ParseHashKey calls [protect.ParseHashKey].
+func ParseHashKey(data []byte) (*HashKey, error) { return protect.ParseHashKey(data) }

@@ -7,8 +7,8 @@ import (
 	"io/fs"
 
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/relay/catalog"
-	"github.com/postrider/postrider/relay/protect"
+	"github.com/postrider/postrider/payload/catalog"
+	"github.com/postrider/postrider/payload/protect"
 )
 
 //go:embed schemas

@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/payload/catalog"
 	"github.com/postrider/postrider/relay/internal/ops/preview"
-	"github.com/postrider/postrider/relay/internal/schemadir"
 )
 
 // maxCatalogScan bounds the memory of catalog list.
@@ -36,8 +36,8 @@ func catalogCommand(c *cli) *cobra.Command {
 }
 
 // loadSchemas reads the directory that the given key or flag names.
-func loadSchemas(key, dir string) (map[string]*schemadir.Schema, error) {
-	schemas, err := schemadir.Load(dir)
+func loadSchemas(key, dir string) (*catalog.Schemas, error) {
+	schemas, err := catalog.LoadSchemas(dir)
 	if err != nil {
 		return nil, schemaDirError(key, dir, err)
 	}
@@ -64,7 +64,7 @@ func (c *cli) listCatalog(ctx context.Context, scan int) error {
 	if err != nil {
 		return err
 	}
-	var schemas map[string]*schemadir.Schema
+	var schemas *catalog.Schemas
 	if cfg.Catalog.Dir == "" {
 		c.talk("postrider: catalog.dir is not set, so no event type has a schema")
 	} else if schemas, err = loadSchemas("catalog.dir", cfg.Catalog.Dir); err != nil {
@@ -77,7 +77,7 @@ func (c *cli) listCatalog(ctx context.Context, scan int) error {
 	if !seen.Complete {
 		c.talk("postrider: stopped after %s (--scan); the others may hold more types", number(scan, "row"))
 	}
-	entries := catalogEntries(seen, schemas)
+	entries := catalogEntries(seen, schemas.Files())
 	return c.print(map[string]any{"types": entries, "scanned": seen.Scanned, "complete": seen.Complete}, func(t *table) {
 		t.header("EVENT TYPE", "EVENTS", "TOPICS", "SCHEMA")
 		for _, e := range entries {
@@ -86,8 +86,8 @@ func (c *cli) listCatalog(ctx context.Context, scan int) error {
 	})
 }
 
-func catalogEntries(seen *preview.Types, schemas map[string]*schemadir.Schema) []catalogEntry {
-	names := slices.AppendSeq(slices.Collect(maps.Keys(seen.Events)), maps.Keys(schemas))
+func catalogEntries(seen *preview.Types, files map[string]string) []catalogEntry {
+	names := slices.AppendSeq(slices.Collect(maps.Keys(seen.Events)), maps.Keys(files))
 	slices.Sort(names)
 	entries := []catalogEntry{}
 	for _, name := range slices.Compact(names) {
@@ -96,9 +96,7 @@ func catalogEntries(seen *preview.Types, schemas map[string]*schemadir.Schema) [
 			e.Topics, e.Events = append(e.Topics, topic), e.Events+n
 		}
 		slices.Sort(e.Topics)
-		if s := schemas[name]; s != nil {
-			e.HasSchema, e.Schema = true, s.File
-		}
+		e.Schema, e.HasSchema = files[name]
 		entries = append(entries, e)
 	}
 	return entries

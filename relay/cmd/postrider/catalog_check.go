@@ -7,14 +7,13 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/postrider/postrider/relay/internal/schemadiff"
-	"github.com/postrider/postrider/relay/internal/schemadir"
+	"github.com/postrider/postrider/payload/catalog"
 )
 
-var compatibilityModes = map[string][]schemadiff.Direction{
-	"full":     {schemadiff.Backward, schemadiff.Forward},
-	"backward": {schemadiff.Backward},
-	"forward":  {schemadiff.Forward},
+var compatibilityModes = map[string][]catalog.Direction{
+	"full":     {catalog.Backward, catalog.Forward},
+	"backward": {catalog.Backward},
+	"forward":  {catalog.Forward},
 }
 
 func catalogCheck(c *cli) *cobra.Command {
@@ -43,13 +42,13 @@ func catalogCheck(c *cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			before, err := schemadir.Load(against)
-			if errors.Is(err, schemadir.ErrEmpty) {
+			before, err := catalog.LoadSchemas(against)
+			if errors.Is(err, catalog.ErrEmpty) {
 				c.talk("%q has no schemas, so every event type is new", against)
 			} else if err != nil {
 				return schemaDirError("--against", against, err)
 			}
-			return c.printChanges(schemadiff.Compare(before, after, directions...), allowUndecided)
+			return c.printChanges(catalog.Compare(before, after, directions...), allowUndecided)
 		},
 	}
 	cmd.Flags().StringVar(&against, "against", "", "directory with the earlier schemas")
@@ -72,12 +71,12 @@ func (c *cli) catalogDir(args []string) (string, error) {
 	return loaded.Catalog.Dir, nil
 }
 
-func (c *cli) printChanges(types []schemadiff.Type, allowUndecided bool) error {
-	count := map[schemadiff.Result]int{}
+func (c *cli) printChanges(types []catalog.Comparison, allowUndecided bool) error {
+	count := map[catalog.Result]int{}
 	for _, t := range types {
 		count[t.Result]++
 	}
-	breaking, undecided := count[schemadiff.Breaking], count[schemadiff.Undecided]
+	breaking, undecided := count[catalog.Breaking], count[catalog.Undecided]
 	result := map[string]any{"compatible": breaking+undecided == 0, "breaking": breaking, "undecided": undecided, "types": types}
 	err := c.print(result, func(t *table) {
 		t.header("EVENT TYPE", "RESULT", "DIRECTION", "PATH", "CHANGE")

@@ -8,23 +8,21 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/internal/shellquote"
+	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/keyfile"
 )
 
 func keysCommand(c *cli) *cobra.Command {
 	var hash bool
 	create := c.keyFileCommand("create FILE", "Create a key file; never overwrites one", "create keys.json", 1, func(a []string) error {
-		kind := keyfile.Encryption
 		if hash {
-			kind = keyfile.Hash
+			return protect.CreateHashKey(a[0])
 		}
-		_, err := keyfile.Create(a[0], kind)
-		return err
+		return protect.CreateEncryptionKeys(a[0])
 	})
 	create.Flags().BoolVar(&hash, "hash", false, "create a key for hash rules instead of encrypt rules")
 	add := c.keyFileCommand("add FILE", "Start a rotation: add a key that only decrypts", "add keys.json", 1, func(a []string) error {
-		id, err := keyfile.Add(a[0])
+		id, err := protect.AddEncryptionKey(a[0])
 		if err == nil {
 			c.talk("deploy the file to every consumer and relay, then run: postrider keys promote %s %d", shellquote.Word(a[0]), id)
 		}
@@ -36,7 +34,7 @@ func keysCommand(c *cli) *cobra.Command {
 		if err != nil {
 			return errors.New("KEY_ID must be a number from postrider keys list")
 		}
-		if err = keyfile.Promote(a[0], uint32(id)); err == nil {
+		if err = protect.PromoteEncryptionKey(a[0], uint32(id)); err == nil {
 			c.talk("deploy the file, then restart the writers and relays")
 		}
 		return err
@@ -58,7 +56,7 @@ func (c *cli) keyFileCommand(use, short, example string, arguments int, change f
 			if err := change(a); err != nil {
 				return keyFileError(err)
 			}
-			keys, err := keyfile.List(a[0])
+			keys, err := protect.ListKeys(a[0])
 			if err != nil {
 				return keyFileError(err)
 			}

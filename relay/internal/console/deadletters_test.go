@@ -12,8 +12,8 @@ import (
 
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/protect"
 	"github.com/postrider/postrider/schema"
 )
 

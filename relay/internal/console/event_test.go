@@ -9,8 +9,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/protect"
 	"github.com/postrider/postrider/schema"
 )
 

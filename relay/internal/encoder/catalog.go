@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/postrider/postrider/payload/catalog"
+	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/catalog"
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/protect"
 )
 
 // Catalog loads catalog.dir. It returns nil if the key is not set.

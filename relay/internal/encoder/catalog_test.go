@@ -8,15 +8,15 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/encoder"
-	"github.com/postrider/postrider/relay/protect"
 )
 
 func TestCatalogWithFieldRules(t *testing.T) {
 	t.Parallel()
-	const keyFile = "../../protect/testdata/keys.json"
+	const keyFile = "../../../payload/protect/testdata/keys.json"
 	dir, otherKeyFile := t.TempDir(), filepath.Join(t.TempDir(), "keys.json")
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "Order.json"), []byte(`{"required":["priv"],"additionalProperties":false,
 		"properties":{"id":{},"phone":{"type":"string"},"priv":{"additionalProperties":false,"items":{"additionalProperties":false}}}}`), 0o600))

@@ -6,9 +6,8 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/keyfile"
-	"github.com/postrider/postrider/relay/protect"
 )
 
 // ciphertext matches an encrypted value: a version byte of 1, a key id and at least 16 more bytes.
@@ -38,7 +37,7 @@ func (c idCheck) validate(e *relay.Event) *relay.Failure {
 	case c.prefix != "" && c.decrypt(strings.TrimPrefix(e.ID, c.prefix), e.Payload) == nil:
 		failure.Text = "the writer encrypted fields for the event id without outbox.event_id_prefix, so consumers could not decrypt them"
 		failure.Hint = "remove the prefix if the ids are unique without it, or have the writer encrypt for the prefixed id"
-	case errors.Is(err, keyfile.ErrOtherEvent):
+	case errors.Is(err, protect.ErrOtherEvent):
 		failure.Text = "an encrypted field was altered or belongs to another event id, so consumers could not decrypt it"
 		failure.Hint = "map outbox.columns.event_id to the id that the writer encrypts for, or fix the row"
 	case err != nil && c.prefix != "":

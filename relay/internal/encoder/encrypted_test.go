@@ -6,15 +6,15 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/encoder"
-	"github.com/postrider/postrider/relay/protect"
 )
 
 func TestFieldsEncryptedForAnotherIDAreNotPublished(t *testing.T) {
 	t.Parallel()
-	const keyFile = "../../protect/testdata/keys.json"
+	const keyFile = "../../../payload/protect/testdata/keys.json"
 	keys, err := protect.LoadEncryptionKeys(keyFile)
 	require.NoError(t, err)
 	encrypt := []protect.Rule{{EventType: "*", Encrypt: []string{"phone"}}}

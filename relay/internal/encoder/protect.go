@@ -1,9 +1,9 @@
 package encoder
 
 import (
+	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/protect"
 )
 
 // Protection reads the configured key files. An error is a *relay.SetupError that names the configuration key.

@@ -7,8 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/protect"
 )
 
 // ruleUse finds the event types and paths of a field rule that no event has, which are probably misspelled.

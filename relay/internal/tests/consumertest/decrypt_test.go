@@ -11,13 +11,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kfake"
 
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/relay/protect"
+	"github.com/postrider/postrider/payload/protect"
 )
 
 func TestDecrypt_OnlyHandlersSeePlaintext(t *testing.T) {
 	t.Parallel()
 	const plain = `{"phone":"555-0100"}`
-	keys, err := protect.LoadEncryptionKeys("../../../protect/testdata/keys.json")
+	keys, err := protect.LoadEncryptionKeys("../../../../payload/protect/testdata/keys.json")
 	require.NoError(t, err)
 	rules, err := protect.New(protect.Options{EncryptionKeys: keys, Rules: []protect.Rule{{EventType: "*", Encrypt: []string{"phone"}}}})
 	require.NoError(t, err)

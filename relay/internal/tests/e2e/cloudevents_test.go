@@ -14,9 +14,9 @@ import (
 
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
-	"github.com/postrider/postrider/relay/protect"
 )
 
 func TestCloudEvents_ConsumerDecryptsAndReplays(t *testing.T) {

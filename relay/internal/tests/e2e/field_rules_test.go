@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
-	"github.com/postrider/postrider/relay/protect"
 )
 
 const sensitivePayload = `{"n": 1, "card": "SECRET-1", "email": "SECRET-2", "cvv": "SECRET-3", "items": [{"note": "SECRET-4"}]}`

@@ -15,9 +15,6 @@ import (
 	"github.com/postrider/postrider/internal/smallfile"
 )
 
-// ErrOtherEvent reports a ciphertext whose key is known, but that fails authentication.
-var ErrOtherEvent = errors.New("a field was altered or was encrypted for another event id")
-
 // Kind is the purpose of a keyset, as the name of its Tink template.
 type Kind string
 

@@ -7,7 +7,7 @@ import (
 	"maps"
 	"slices"
 
-	"github.com/postrider/postrider/relay/internal/schemadir"
+	"github.com/postrider/postrider/payload/internal/schemadir"
 )
 
 // Direction names the version that must accept the other's events.

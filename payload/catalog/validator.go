@@ -9,7 +9,7 @@ import (
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
 
-	"github.com/postrider/postrider/relay/internal/schemadir"
+	"github.com/postrider/postrider/payload/internal/schemadir"
 )
 
 // The cost of validation is counted in steps, not timed, so that the result does not depend on load.

@@ -4,7 +4,7 @@ import (
 	"fmt"
 	"log"
 
-	"github.com/postrider/postrider/relay/protect"
+	"github.com/postrider/postrider/payload/protect"
 )
 
 func ExampleProtector_Apply() {

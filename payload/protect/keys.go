@@ -9,7 +9,7 @@ import (
 	"github.com/tink-crypto/tink-go/v2/tink"
 
 	"github.com/postrider/postrider/internal/smallfile"
-	"github.com/postrider/postrider/relay/internal/keyfile"
+	"github.com/postrider/postrider/payload/internal/keyfile"
 )
 
 // EncryptionKeys is a Tink AES-SIV keyset. Its primary key encrypts, and every enabled key decrypts.

@@ -38,8 +38,8 @@ var fieldName = regexp.MustCompile(`^[A-Za-z_]{1,32}[0-9]?$`)
 
 // explain replaces the library's error, which quotes values.
 func (v *validator) explain(eventType string, value any, err error) error {
-	failed, ok := errors.AsType[*jsonschema.ValidationError](err)
-	if !ok {
+	var failed *jsonschema.ValidationError
+	if !errors.As(err, &failed) {
 		return &ValidationError{EventType: eventType, Path: "$", Rule: "payload", detail: err.Error()}
 	}
 	failed = firstCause(failed)

@@ -7,7 +7,7 @@ import (
 	"slices"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/schemadir"
+	"github.com/postrider/postrider/payload/internal/schemadir"
 )
 
 // maxComparisons bounds the search through nested alternatives.

@@ -10,8 +10,10 @@ import (
 	"github.com/tink-crypto/tink-go/v2/core/cryptofmt"
 
 	"github.com/postrider/postrider/internal/jsonpath"
-	"github.com/postrider/postrider/relay/internal/keyfile"
 )
+
+// ErrOtherEvent is wrapped by [EncryptionKeys.Decrypt] if a field's key is known, but the field fails authentication.
+var ErrOtherEvent = errors.New("a field was altered or was encrypted for another event id")
 
 // An encrypted value is an object, so that text typed by an end user is never mistaken for one.
 const marker = `"$encrypted"`
@@ -70,7 +72,7 @@ func (k *EncryptionKeys) decryptValue(eventID string, encoded []byte) ([]byte, e
 	if id := binary.BigEndian.Uint32(ciphertext[1:]); !k.enabled[id] {
 		return nil, fmt.Errorf("key %d is missing or disabled; deploy the current key file", id)
 	}
-	return nil, keyfile.ErrOtherEvent
+	return nil, ErrOtherEvent
 }
 
 // cutEncrypted splits off the encrypted value at the start of text. JSON columns may have added spaces.

@@ -174,8 +174,8 @@ func (d *documents) Load(address string) (any, error) {
 
 // schemaError reduces a tree of metaschema errors to its first leaf.
 func schemaError(file string, invalid *jsonschema.SchemaValidationError) error {
-	cause, ok := errors.AsType[*jsonschema.ValidationError](invalid.Err)
-	if !ok {
+	var cause *jsonschema.ValidationError
+	if !errors.As(invalid.Err, &cause) {
 		return invalid
 	}
 	for len(cause.Causes) > 0 {
@@ -202,11 +202,13 @@ func (d *documents) compile(file string) (*Schema, error) {
 	if d.work += weight + compiled*compiled/squareDivisor; weight > maxTypeWeight {
 		return nil, errLargeType
 	}
-	if missing, ok := errors.AsType[*jsonschema.LoadURLError](err); ok {
+	var missing *jsonschema.LoadURLError
+	if errors.As(err, &missing) {
 		return nil, fmt.Errorf("%q is not in the directory, and references are never fetched; copy it into a subdirectory",
 			strings.TrimPrefix(missing.URL, base))
 	}
-	if invalid, ok := errors.AsType[*jsonschema.SchemaValidationError](err); ok {
+	var invalid *jsonschema.SchemaValidationError
+	if errors.As(err, &invalid) {
 		err = schemaError(file, invalid)
 	}
 	if err != nil {

@@ -32,7 +32,8 @@ func readFile(fsys fs.FS, name string) (any, error) {
 		return nil, err
 	}
 	line := func(offset int) int { return 1 + bytes.Count(text[:offset], []byte("\n")) }
-	if syntax, ok := errors.AsType[*json.SyntaxError](json.Unmarshal(text, new(json.RawMessage))); ok {
+	var syntax *json.SyntaxError
+	if errors.As(json.Unmarshal(text, new(json.RawMessage)), &syntax) {
 		return nil, fmt.Errorf("line %d: not valid JSON: %w", line(max(0, int(syntax.Offset)-1)), syntax)
 	}
 	d := decoder{text: string(text)}

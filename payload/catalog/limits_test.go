@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/catalog"
+	"github.com/postrider/postrider/payload/catalog"
 )
 
 // properties returns a schema with n properties. A %d in the subschema is the property's number.

@@ -10,8 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/keyfile"
-	"github.com/postrider/postrider/relay/protect"
+	"github.com/postrider/postrider/payload/protect"
 )
 
 func decrypt(t testing.TB, keys *protect.EncryptionKeys, payload string) string {
@@ -25,13 +24,12 @@ func decrypt(t testing.TB, keys *protect.EncryptionKeys, payload string) string 
 func rotate(t *testing.T) (file string, created, added, promoted *protect.EncryptionKeys) {
 	t.Helper()
 	file = filepath.Join(t.TempDir(), "keys.json")
-	_, err := keyfile.Create(file, keyfile.Encryption)
-	require.NoError(t, err)
+	require.NoError(t, protect.CreateEncryptionKeys(file))
 	created = loadKeys(t, file)
-	id, err := keyfile.Add(file)
+	id, err := protect.AddEncryptionKey(file)
 	require.NoError(t, err)
 	added = loadKeys(t, file)
-	require.NoError(t, keyfile.Promote(file, id))
+	require.NoError(t, protect.PromoteEncryptionKey(file, id))
 	return file, created, added, loadKeys(t, file)
 }
 

@@ -1,11 +1,14 @@
 package schemadiff
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"maps"
 	"math/rand/v2"
+	"os"
 	"slices"
+	"strconv"
 	"strings"
 	"testing"
 	"testing/fstest"
@@ -13,8 +16,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay/internal/schemadir"
-	"github.com/postrider/postrider/relay/internal/tests/tier"
+	"github.com/postrider/postrider/payload/internal/schemadir"
 )
 
 func compile(t *testing.T, text string) map[string]*schemadir.Schema {
@@ -91,8 +93,14 @@ func TestCompare_NoValueContradictsCompatible(t *testing.T) {
 	for _, v := range values {
 		values = append(values, []any{v}, []any{1, v}, map[string]any{"a": v}, map[string]any{"a": 1, "b": v}, map[string]any{"c": v})
 	}
-	seeds, compatible := rand.New(rand.NewPCG(tier.Seed(t), 0)), 0
-	for range tier.Pick(500, 20_000) {
+	base, err := strconv.ParseUint(cmp.Or(os.Getenv("POSTRIDER_TEST_SEED"), "1"), 10, 64)
+	require.NoError(t, err)
+	rounds := 500
+	if os.Getenv("POSTRIDER_TEST_TIER") == "full" {
+		rounds = 20_000
+	}
+	seeds, compatible := rand.New(rand.NewPCG(base, 0)), 0
+	for range rounds {
 		seed := seeds.Uint64()
 		variant := func() string { // shares most choices with the other one
 			shared := rand.New(rand.NewPCG(seed, 0))

@@ -53,7 +53,8 @@ func (p *patterns) compile(pattern string) (jsonschema.Regexp, error) {
 		return nil, errLargePatterns
 	}
 	parsed, err := syntax.Parse(expr, syntax.Perl)
-	if invalid, ok := errors.AsType[*syntax.Error](err); ok && invalid.Code == syntax.ErrLarge {
+	var invalid *syntax.Error
+	if errors.As(err, &invalid) && invalid.Code == syntax.ErrLarge {
 		p.size += maxPatternSize + 1
 	} else if err != nil {
 		return nil, err

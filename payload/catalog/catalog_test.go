@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/internal/jsonpath"
-	"github.com/postrider/postrider/relay/catalog"
+	"github.com/postrider/postrider/payload/catalog"
 )
 
 const (

@@ -1,0 +1,11 @@
+module github.com/postrider/postrider/payload
+
+go 1.25.0
+
+require (
+	github.com/postrider/postrider v0.0.0-20261225222308-f7def2cfc96d
+	github.com/santhosh-tekuri/jsonschema/v6 v6.0.3
+	github.com/stretchr/testify v1.12.1
+	github.com/tink-crypto/tink-go/v2 v2.9.0
+	golang.org/x/text v0.41.0
+)
