@@ -84,6 +84,7 @@ run_checks() {
     [[ $TIER != quick ]] || return 0
     stage pin check_pin
     stage 'go install, go get' check_install
+    stage 'payload without the relay' check_payload_alone
     for module in "${WORKSPACE_MODULES[@]}" "${OUTSIDE_MODULES[@]}"; do
         stage "go mod tidy .${module#"$ROOT"}" check_tidy "$module"
     done
