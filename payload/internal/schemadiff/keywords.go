@@ -58,7 +58,7 @@ func (c checker) size(noun string, wMin, rMin, wMax, rMax *int) {
 		}
 		return strconv.Itoa(*n)
 	}
-	if rMin != nil && *rMin > *cmp.Or(wMin, new(0)) {
+	if rMin != nil && *rMin > *cmp.Or(wMin, new(int)) {
 		c.changed(Breaking, "min"+noun, show(wMin), show(rMin))
 	}
 	if rMax != nil && (wMax == nil || *rMax < *wMax) {

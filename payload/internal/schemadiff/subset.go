@@ -16,7 +16,7 @@ const maxComparisons = 20_000
 // maxSteps bounds the validation of constants and enumerated values.
 const maxSteps = 4_000_000
 
-var anything, nothing = &schema{}, &schema{Bool: new(false)}
+var anything, nothing = &schema{}, &schema{Bool: new(bool)}
 
 // checker reports where a reader schema, r, may reject a value that a writer schema, w, allows. It is passed by
 // value, so that each subschema has its own position.
@@ -43,8 +43,9 @@ func check(w, r *schemadir.Schema, direction Direction) (findings []Finding) {
 	if direction == Forward {
 		w, r = r, w
 	}
-	c := checker{direction: direction, mentioned: map[string]bool{}, budget: new(maxComparisons),
-		steps: new(maxSteps), reported: map[Finding]bool{},
+	budget, steps := maxComparisons, maxSteps
+	c := checker{direction: direction, mentioned: map[string]bool{}, budget: &budget,
+		steps: &steps, reported: map[Finding]bool{},
 		visited: map[visit]bool{}, findings: &findings, path: "$"}
 	for _, s := range w.Nodes {
 		others := subschema(s.AdditionalProperties)
