@@ -21,7 +21,9 @@ var annotations = []string{"DraftVersion", "Location", "ID", "Anchor", "Recursiv
 // is undecided instead of ignored.
 func constraints(s *schema) map[string]any {
 	fields := map[string]any{}
-	for field, v := range reflect.ValueOf(s).Elem().Fields() {
+	value := reflect.ValueOf(s).Elem()
+	for i := range value.NumField() {
+		field, v := value.Type().Field(i), value.Field(i)
 		empty := v.IsZero() || (v.Kind() == reflect.Map || v.Kind() == reflect.Slice) && v.Len() == 0
 		if field.IsExported() && !empty && !slices.Contains(annotations, field.Name) {
 			fields[field.Name] = v.Interface()
