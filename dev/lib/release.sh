@@ -3,10 +3,13 @@
 # The earlier releases. A commit cannot change, so its source, binary and API are cached for good.
 
 IFS=, read -ra RELEASED <<<"$RELEASED_COMMITS"
-RELEASED_MODULES=(. relay inbox/observe)
+RELEASED_MODULES=(. payload relay inbox/observe)
 
 # Packages of a release that export nothing, and so may move or disappear.
 NOT_API=(dev relay/sim relay/consumersim relay/consumertest relay/librarytest)
+
+# Members of internal types that a released API can reach, but whose signatures are not held to the release.
+UNCHECKED_MEMBERS=(Access.CheckPolicies Log.Identifies LogTable.Snapshot)
 
 release_dir() { echo "$CACHE_DIR/release-$1"; }
 
@@ -39,15 +42,26 @@ build_release() {
 # export_api MODULE FILE describes the module in the current directory.
 export_api() { standalone tool apidiff -m -w "$2" "$1"; }
 
+# review_moves OLD NEW reads apidiff's findings and replaces those about types that have moved; see dev/apimoves.
+review_moves() {
+    local program=$WORK/apimoves changes member
+    [[ -x $program ]] || GOWORK=off go -C "$ROOT/dev/apimoves" build -o "$program" . || return 1
+    changes=$("$program" "$@") || return 1
+    for member in "${UNCHECKED_MEMBERS[@]}"; do changes=$(sed "/ -> $member: changed from /d" <<<"$changes"); done
+    say "$changes"
+}
+
 # check_api DIR fails if a module's API is incompatible with any release. apidiff itself exits with 0 either way.
 check_api() (
     local module commit old changes new=$WORK/current.api failed=0
     cd "$ROOT/$1" && module=$(GOWORK=off go list -m) && export_api "$module" "$new" || return 1
     for commit in "${RELEASED[@]}"; do
+        in_release "$commit" . true || return 1
+        [[ -e $(release_dir "$commit")/$1/go.mod ]] || continue # the module is newer than the release
         old=$(release_dir "$commit")/$1/api-$APIDIFF_VERSION-$GO_VERSION
         in_release "$commit" "$1" cached "$old" export_api "$module" || return 1
         changes=$(tool apidiff -m -incompatible "$old" "$new" 2>&1) || changes+=$'\napidiff failed'
-        changes=$(sed '/^Ignoring internal package/d' <<<"$changes")
+        changes=$(sed '/^Ignoring internal package/d' <<<"$changes" | review_moves "$old" "$new") || return 1
         [[ -z $changes ]] || { printf '%s, compared with %s:\n%s\n' "$module" "$commit" "$changes" && failed=1; }
     done
     return "$failed"
