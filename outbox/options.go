@@ -109,7 +109,7 @@ type Options struct {
 	TraceContext func(ctx context.Context) (traceparent, tracestate string)
 
 	// Transforms check or replace each payload, in order, before the INSERT. The packages
-	// relay/catalog and relay/protect provide them; put validation first.
+	// payload/catalog and payload/protect provide them; put validation first.
 	Transforms []Transform
 }
 

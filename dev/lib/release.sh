@@ -8,9 +8,6 @@ RELEASED_MODULES=(. payload relay inbox/observe)
 # Packages of a release that export nothing, and so may move or disappear.
 NOT_API=(dev relay/sim relay/consumersim relay/consumertest relay/librarytest)
 
-# Members of internal types that a released API can reach, but whose signatures are not held to the release.
-UNCHECKED_MEMBERS=(Access.CheckPolicies Log.Identifies LogTable.Snapshot)
-
 release_dir() { echo "$CACHE_DIR/release-$1"; }
 
 # cached FILE COMMAND… has the command write to the path in its last argument, unless FILE exists.
@@ -44,11 +41,9 @@ export_api() { standalone tool apidiff -m -w "$2" "$1"; }
 
 # review_moves OLD NEW reads apidiff's findings and replaces those about types that have moved; see dev/apimoves.
 review_moves() {
-    local program=$WORK/apimoves changes member
+    local program=$WORK/apimoves
     [[ -x $program ]] || GOWORK=off go -C "$ROOT/dev/apimoves" build -o "$program" . || return 1
-    changes=$("$program" "$@") || return 1
-    for member in "${UNCHECKED_MEMBERS[@]}"; do changes=$(sed "/ -> $member: changed from /d" <<<"$changes"); done
-    say "$changes"
+    "$program" "$@"
 }
 
 # check_api DIR fails if a module's API is incompatible with any release. apidiff itself exits with 0 either way.

@@ -59,7 +59,7 @@ func OpenLogTable(ctx context.Context, url string, table relay.Table) (_ *sqlsto
 		},
 		Schema: l.catalog.schema, Name: l.catalog.name, Quoted: l.table, Types: map[string]string{},
 		Mapping: l.mapping, Warnings: l.mapping.Warnings(l.isInteger),
-		Snapshot: func(ctx context.Context, scope sqlstore.Scope, opened func() error, each func(*relay.Event) error) error {
+		SnapshotOf: func(ctx context.Context, scope sqlstore.Scope, opened func() error, each func(*relay.Event) error) error {
 			return l.snapshot(ctx, snapshotConfig(c, s, scope.Limit), l.snapshotQuery(scope), opened, each)
 		},
 		Demoted: func(ctx context.Context) (bool, error) {
@@ -68,6 +68,9 @@ func OpenLogTable(ctx context.Context, url string, table relay.Table) (_ *sqlsto
 			}
 			return true, nil
 		},
+	}
+	t.Snapshot = func(ctx context.Context, opened func() error, each func(*relay.Event) error) error {
+		return t.SnapshotOf(ctx, sqlstore.Scope{}, opened, each)
 	}
 	for _, column := range l.catalog.columns {
 		t.Types[column.name] = column.fullType
@@ -209,8 +212,8 @@ func (l *logLayout) snapshotQuery(scope sqlstore.Scope) string {
 		unsent = sqlstore.UnsetTime("CAST(" + col(m.Columns.SentAt) + " AS CHAR)")
 	}
 	list := "UNIX_TIMESTAMP(NOW(6)), " + l.timeMicros(m.Columns.CreatedAt) + ", " + l.dueMicros()
-	for _, name := range m.Read {
-		if m.Identifies(name) {
+	for i, name := range m.Read {
+		if m.Identifies(i) {
 			list += ", " + l.textOf(name)
 		} else {
 			list += ", " + col(name)

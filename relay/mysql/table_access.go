@@ -93,7 +93,7 @@ func (a tableAccess) CheckValue(ctx context.Context, column, value string) (stri
 	return l.refusal(ctx, a.db, value), nil
 }
 
-func (tableAccess) CheckPolicies(context.Context, string, sqlstore.Unsent) ([]string, error) {
+func (tableAccess) CheckPolicies(context.Context, string, string) ([]string, error) {
 	return nil, nil
 }
 

@@ -151,7 +151,11 @@ func (a tableAccess) CheckValue(ctx context.Context, column, value string) (reas
 	return reason, err
 }
 
-func (a tableAccess) CheckPolicies(ctx context.Context, idColumn string, unsent sqlstore.Unsent) ([]string, error) {
+func (a tableAccess) CheckPolicies(ctx context.Context, idColumn, pending string) ([]string, error) {
+	return a.CheckUnsent(ctx, idColumn, sqlstore.Unsent{Condition: pending})
+}
+
+func (a tableAccess) CheckUnsent(ctx context.Context, idColumn string, unsent sqlstore.Unsent) ([]string, error) {
 	a.layout.cols.ID, a.layout.mapped = idColumn, &unsent
 	err := a.withConn(ctx, func(ctx context.Context, conn *pgx.Conn) error {
 		return a.layout.checkRowSecurity(ctx, conn, a.options.ReadOnly)

@@ -99,7 +99,7 @@ func (a tableAccess) CheckValue(ctx context.Context, column, value string) (stri
 
 func (tableAccess) Denied(error) bool                 { return false }
 func (tableAccess) CheckServer(context.Context) error { return nil }
-func (tableAccess) CheckPolicies(context.Context, string, sqlstore.Unsent) ([]string, error) {
+func (tableAccess) CheckPolicies(context.Context, string, string) ([]string, error) {
 	return nil, nil
 }
 func (tableAccess) Ready(context.Context, bool) error { return nil }

@@ -90,7 +90,7 @@ func (d *decoder) define(ctx context.Context, gtid string, t *replication.TableM
 		}
 		if c.kind == gomysql.MYSQL_TYPE_STRING && collations[i] == binaryCollation {
 			c.width = int(t.ColumnMeta[i] & 0xff)
-			c.uuid = c.width == 16 && (m.Identifies(name) || d.log.table.Types[c.name] == "uuid")
+			c.uuid = c.width == 16 && (m.Identifies(f) || d.log.table.Types[c.name] == "uuid")
 		}
 		if c.charset, err = d.charset(ctx, cmp.Or(collations[i], enumCollations[i], binaryCollation)); err != nil {
 			return err

@@ -241,7 +241,7 @@ var errUnknown = errors.New("the tables do not show which rows arrived")
 func (r *reader) findUnlogged(ctx context.Context, scope sqlstore.Scope) (ids []string, err error) {
 	var later map[fingerprint]int
 	var since history
-	err = r.log.table.Snapshot(ctx, scope, func() (err error) {
+	err = r.log.table.SnapshotOf(ctx, scope, func() (err error) {
 		from := r.position
 		from.server, from.partial = "", map[string]int64{} // its offset is still that of the previous transaction
 		if later, since, err = r.log.insertedAfter(ctx, from); since.replaced || errors.Is(err, errTooManyInserts) || relay.AsSetup(err) != nil {

@@ -4,10 +4,9 @@ import (
 	"context"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 // PreviewSnapshot implements cdc.Previewer.
 func (l *log) PreviewSnapshot(ctx context.Context, visit func(*relay.Event) error) error {
-	return l.table.Snapshot(ctx, sqlstore.Scope{}, func() error { return nil }, visit)
+	return l.table.Snapshot(ctx, func() error { return nil }, visit)
 }

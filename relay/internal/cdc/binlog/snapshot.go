@@ -9,7 +9,6 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
-	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 const (
@@ -63,7 +62,7 @@ func (l *log) snapshot(ctx context.Context, p position, deliver func([]*relay.Ev
 	var newer map[fingerprint]int
 	var batch []*relay.Event
 	var size int64
-	err := l.table.Snapshot(ctx, sqlstore.Scope{}, func() (err error) {
+	err := l.table.Snapshot(ctx, func() (err error) {
 		newer, _, err = l.insertedAfter(ctx, p)
 		return err
 	}, func(e *relay.Event) error {

@@ -274,6 +274,10 @@ func (s *Store) checkPrivilege(ctx context.Context, privilege, table string, sta
 }
 
 func (s *Store) checkPolicies(ctx context.Context) error {
+	db, ok := s.db.(sqlstore.RowSecurity)
+	if !ok {
+		return nil
+	}
 	c := &s.m.Columns
 	unsent := sqlstore.Unsent{Condition: s.unsent(), Marker: cmp.Or(c.Status, c.SentAt)}
 	if s.m.Marker == mapping.ByStatus {
@@ -284,7 +288,7 @@ func (s *Store) checkPolicies(ctx context.Context) error {
 	} else if s.m.Marker == mapping.ByNullTime && !s.zeroUnsent {
 		unsent.Values = []string{"NULL"}
 	}
-	warnings, err := s.db.CheckPolicies(ctx, s.m.ID[0], unsent)
+	warnings, err := db.CheckUnsent(ctx, s.m.ID[0], unsent)
 	s.warnings = append(s.warnings, warnings...)
 	return err
 }

@@ -44,6 +44,9 @@ func ResolveLog(t relay.Table, catalog Catalog) (*Log, error) {
 	return l, nil
 }
 
+// Identifies is Mapping.Identifies for an index into Read.
+func (l *Log) Identifies(i int) bool { return l.Mapping.Identifies(l.Read[i]) }
+
 // MakeOptional lets the table lack the columns that are mapped.
 func MakeOptional(specs ...*string) {
 	for _, spec := range specs {

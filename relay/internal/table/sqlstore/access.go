@@ -28,7 +28,7 @@ type Access interface {
 	// CheckValue returns why a constraint or the type of a column rejects a value, or "".
 	CheckValue(ctx context.Context, column, value string) (string, error)
 	// CheckPolicies checks row security for the unsent rows. It must precede Ready.
-	CheckPolicies(ctx context.Context, idColumn string, unsent Unsent) (warnings []string, err error)
+	CheckPolicies(ctx context.Context, idColumn, pending string) (warnings []string, err error)
 	// Ready fails while the table lock is lost or row security hides rows. Unless fresh, it may reuse a recent answer.
 	Ready(ctx context.Context, fresh bool) error
 
@@ -39,6 +39,12 @@ type Access interface {
 	// SQL provides Engine, Param, Query, Exec and SQLState. It knows no columns.
 	SQL() *Admin
 	Close() error
+}
+
+// RowSecurity is implemented by an Access whose database has row security.
+type RowSecurity interface {
+	// CheckUnsent is Access.CheckPolicies, but accepts more policies because it knows how rows are marked.
+	CheckUnsent(ctx context.Context, idColumn string, unsent Unsent) (warnings []string, err error)
 }
 
 // Unsent describes the rows that a relay must be able to see.

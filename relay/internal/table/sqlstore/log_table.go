@@ -27,7 +27,9 @@ type LogTable struct {
 	Types                map[string]string // full column types by name
 
 	// Snapshot opens a read view, calls opened, and then passes each unsent row to each.
-	Snapshot func(ctx context.Context, scope Scope, opened func() error, each func(*relay.Event) error) error
+	Snapshot func(ctx context.Context, opened func() error, each func(*relay.Event) error) error
+	// SnapshotOf is Snapshot for a part of the table.
+	SnapshotOf func(ctx context.Context, scope Scope, opened func() error, each func(*relay.Event) error) error
 	// Demoted reports whether the server is read-only.
 	Demoted func(context.Context) (bool, error)
 }
