@@ -1,5 +1,7 @@
 package outbox
 
+import "time"
+
 // Event is what a service writes beside its business data: one fact, addressed to Kafka.
 // The zero value is not valid: AggregateType, AggregateID and Type are required wherever the table
 // has a column for them.
@@ -36,4 +38,8 @@ type Event struct {
 	// aggregate_type and aggregate_id are the relay's; "content-type" overrides the relay's default.
 	// Names and values are UTF-8 text. Empty: the column stays NULL.
 	Headers map[string]string
+
+	// NotBefore schedules the event: it is not published before this time, and does not hold back later
+	// events of its key. Zero or past: at once. It is stored in Columns.NextRetryAt, rounded up.
+	NotBefore time.Time
 }

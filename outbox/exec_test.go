@@ -68,7 +68,7 @@ func TestWriter_Exec_ParametersFollow(t *testing.T) {
 // TestWriter_Exec_ParametersAreBounded: those of the statement count too.
 func TestWriter_Exec_ParametersAreBounded(t *testing.T) {
 	t.Parallel()
-	for free, want := range map[int]int{int(fieldCount): 1, int(fieldCount) - 1: 2} {
+	for free, want := range map[int]int{8: 1, 7: 2} {
 		tx := &recorder{}
 		if _, err := New(Postgres, Options{}).Exec(t.Context(), tx, []Event{order("e-1")}, "SELECT $1", make([]any, maxParams-free)...); err != nil {
 			t.Fatal(err)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"time"
 )
 
 // ColumnType says what a column takes, as far as that decides what may be written to it.
@@ -43,6 +44,10 @@ type Columns struct {
 	MessageKey    string // message_key
 	Payload       string // payload
 	Headers       string // headers
+
+	// NextRetryAt is a time column, written only for events with a NotBefore. It defaults to next_retry_at
+	// of the product's own table, and to Omit once any other column is renamed or omitted.
+	NextRetryAt string
 }
 
 // Lengths are the columns' limits in characters, as in VARCHAR(n). Zero means the limit of the
@@ -93,6 +98,11 @@ type Options struct {
 	// KeyType is the type of the message key's column: Text or Bytes. Defaults to Text.
 	KeyType ColumnType
 
+	// TimeZone is the zone of Columns.NextRetryAt if its type has none (PostgreSQL's timestamp, MySQL's
+	// DATETIME), like the relay's outbox.time_zone. Nil: the session's, as for NOW(). The product's own
+	// table and SQLite use UTC.
+	TimeZone *time.Location
+
 	// Set fills further columns of every row with SQL expressions, which the database evaluates:
 	// {"created_at": "NOW()", "status": "'PENDING'"}. Column names are quoted, expressions are
 	// pasted as they are: never build one from input. Nil: no further columns.
@@ -136,14 +146,14 @@ func (o Options) WithDefaults(d Dialect) Options {
 	setDefault(&o.HeadersType, Text)
 	setDefault(&o.MaxPayloadBytes, defaultMaxPayloadBytes)
 	c := &o.Columns
-	setDefault(&c.EventID, "event_id")
-	setDefault(&c.AggregateType, "aggregate_type")
-	setDefault(&c.AggregateID, "aggregate_id")
-	setDefault(&c.EventType, "event_type")
-	setDefault(&c.Topic, "topic")
-	setDefault(&c.MessageKey, "message_key")
-	setDefault(&c.Payload, "payload")
-	setDefault(&c.Headers, "headers")
+	c.setDefaults()
+	if c.own() {
+		c.NextRetryAt = "next_retry_at"
+		if d == MySQL || d == MariaDB {
+			setDefault(&o.TimeZone, time.UTC)
+		}
+	}
+	setDefault(&c.NextRetryAt, Omit)
 	l := &o.Lengths
 	setDefault(&l.EventID, 64)
 	setDefault(&l.AggregateType, 255)
@@ -152,6 +162,25 @@ func (o Options) WithDefaults(d Dialect) Options {
 	setDefault(&l.Topic, 249)
 	setDefault(&l.MessageKey, 512)
 	return o
+}
+
+func (c *Columns) setDefaults() {
+	setDefault(&c.EventID, "event_id")
+	setDefault(&c.AggregateType, "aggregate_type")
+	setDefault(&c.AggregateID, "aggregate_id")
+	setDefault(&c.EventType, "event_type")
+	setDefault(&c.Topic, "topic")
+	setDefault(&c.MessageKey, "message_key")
+	setDefault(&c.Payload, "payload")
+	setDefault(&c.Headers, "headers")
+}
+
+// own reports whether the columns are those of the product's own table, with NextRetryAt not named.
+func (c Columns) own() bool {
+	var own Columns
+	own.setDefaults()
+	c.setDefaults()
+	return c == own
 }
 
 func setDefault[T comparable](field *T, value T) {

@@ -5,7 +5,7 @@ package outbox
 // The database fills status, next_retry_at and created_at by the table's defaults.
 func ArticlePostgres() Options {
 	return Options{
-		Columns:     Columns{Topic: Omit, MessageKey: Omit},
+		Columns:     Columns{Topic: Omit, MessageKey: Omit, NextRetryAt: "next_retry_at"},
 		Lengths:     Lengths{EventID: 64, AggregateType: 64, AggregateID: 64, EventType: 128},
 		Required:    Required{Payload: true},
 		PayloadType: JSONB,
@@ -20,7 +20,7 @@ func ArticlePostgres() Options {
 func ArticleMySQL() Options {
 	return Options{
 		Table:   "outbox_event",
-		Columns: Columns{Headers: Omit},
+		Columns: Columns{Headers: Omit, NextRetryAt: "next_retry_at"},
 		Lengths: Lengths{
 			EventID: 64, AggregateType: 64, AggregateID: 64, EventType: 128,
 			Topic: 128, MessageKey: 128,

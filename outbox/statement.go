@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"slices"
 
 	"github.com/postrider/postrider/internal/sqlitebusy"
 )
@@ -50,14 +51,16 @@ func (s Statement) Err(err error) error {
 	}
 	if dup := s.table.duplicate(err, s.rows); dup != nil {
 		err = dup
+	} else if s.table.rejectedTime(err) {
+		err = fmt.Errorf("cannot store NotBefore: %w; name a time column that this user may insert in Options.Columns.NextRetryAt", err)
 	}
 	return fmt.Errorf("insert into %s: %w", s.table.name, sqlitebusy.Explain(err))
 }
 
 // ErrAmong is Err for a statement that was sent together with others, whose error it may be: it says which duplicate it
-// was, and returns every other err as it is.
+// was, explains a rejected NotBefore, and returns every other err as it is.
 func (s Statement) ErrAmong(err error) error {
-	if own := s.Err(err); errors.Is(own, ErrDuplicateEvent) {
+	if own := s.Err(err); errors.Is(own, ErrDuplicateEvent) || err != nil && s.table.rejectedTime(err) {
 		return own
 	}
 	return err
@@ -66,6 +69,14 @@ func (s Statement) ErrAmong(err error) error {
 // statement is the INSERT of the first of the rows, as many as go into one beside so many other parameters, which come
 // before its own.
 func (t *table) statement(rows []row, params int) Statement {
+	// Other events leave the column to its default, which SQLite cannot do for some rows of a statement.
+	scheduled := rows[0].scheduled()
+	if scheduled {
+		t = t.scheduled
+	}
+	if end := slices.IndexFunc(rows, func(r row) bool { return r.scheduled() != scheduled }); end > 0 {
+		rows = rows[:end]
+	}
 	rows = rows[:t.fit(rows, params)]
 	query, args := t.insert(rows, params)
 	return Statement{Query: query, Args: args, table: t, rows: rows}

@@ -4,6 +4,7 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"time"
 )
 
 // field is what the writer fills of a row, in the order of the statement's columns.
@@ -18,6 +19,7 @@ const (
 	keyField
 	payloadField
 	headersField
+	notBeforeField
 	fieldCount
 )
 
@@ -42,6 +44,9 @@ type table struct {
 	suffix  string // the expressions of Options.Set, each after a comma
 	single  string // the whole statement for one row, the usual case
 	json    *jsonLimits
+
+	scheduled *table        // the same table with notBeforeField; nil if it has no such column
+	precision time.Duration // of that column
 }
 
 // row is one validated event, ready to be bound.
@@ -51,12 +56,15 @@ type row struct {
 	args  [fieldCount]any
 }
 
-func newTable(d Dialect, o Options) table {
+func newTable(d Dialect, o Options, scheduled bool) table {
 	t := table{Options: o, dialect: d, name: o.Table, json: jsonLimitsOf(d, o.PayloadType)}
 	t.parts, _ = SplitTable(o.Table)
 	c := o.Columns
 	t.columns = [fieldCount]string{
-		c.EventID, c.AggregateType, c.AggregateID, c.EventType, c.Topic, c.MessageKey, c.Payload, c.Headers,
+		c.EventID, c.AggregateType, c.AggregateID, c.EventType, c.Topic, c.MessageKey, c.Payload, c.Headers, Omit,
+	}
+	if scheduled {
+		t.columns[notBeforeField] = c.NextRetryAt
 	}
 	var names []string
 	for f, column := range t.columns {
@@ -68,6 +76,9 @@ func newTable(d Dialect, o Options) table {
 		names = append(names, d.QuoteIdent(column))
 	}
 	for _, column := range sortedKeys(o.Set) {
+		if scheduled && column == c.NextRetryAt {
+			continue
+		}
 		names = append(names, d.QuoteIdent(column))
 		t.suffix += ", " + o.Set[column]
 	}
@@ -122,11 +133,15 @@ func (t *table) insertText(rows, params int) string {
 			b.WriteString(", ")
 		}
 		b.WriteByte('(')
-		for i := range t.fields {
+		for i, f := range t.fields {
 			if i > 0 {
 				b.WriteString(", ")
 			}
 			params++
+			if f == notBeforeField {
+				b.WriteString(t.timeParam(params))
+				continue
+			}
 			if t.dialect != Postgres {
 				b.WriteByte('?')
 				continue

@@ -11,7 +11,7 @@ import (
 
 // fieldNames are the Event's own names, for messages.
 var fieldNames = [fieldCount]string{
-	"ID", "AggregateType", "AggregateID", "Type", "Topic", "Key", "Payload", "Headers",
+	"ID", "AggregateType", "AggregateID", "Type", "Topic", "Key", "Payload", "Headers", "NotBefore",
 }
 
 // fault builds a ValidationError on a field. offset is -1 when the whole value is meant.
@@ -32,6 +32,9 @@ func (t *table) row(e *Event, traceparent, tracestate string) (r row, fault *Val
 		return r, fault
 	}
 	if r.args[keyField], fault = t.key(e.Key); fault != nil {
+		return r, fault
+	}
+	if r.args[notBeforeField], fault = t.notBefore(e.NotBefore); fault != nil {
 		return r, fault
 	}
 	payload, fault := t.transform(r.id, e)

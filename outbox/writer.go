@@ -17,11 +17,14 @@ type Writer struct {
 // New returns a Writer for a table of a database. Wrong options do not panic: Err reports them, all
 // at once, and every Write returns them without touching the transaction.
 func New(dialect Dialect, options Options) *Writer {
+	own := options.Columns.own()
 	options = options.WithDefaults(dialect)
 	if err := options.check(dialect); err != nil {
 		return &Writer{err: fmt.Errorf("configure outbox writer: %w", err)}
 	}
-	return &Writer{table: newTable(dialect, options), trace: options.TraceContext}
+	w := &Writer{table: newTable(dialect, options, false), trace: options.TraceContext}
+	w.table.schedule(own)
+	return w
 }
 
 // Err reports what is wrong with the dialect or the options given to New, nil when nothing is. A
@@ -30,7 +33,7 @@ func (w *Writer) Err() error { return w.err }
 
 // Write inserts the events into the outbox table within the caller's transaction, in the order
 // given, by one INSERT. Only a set beyond the server's parameter limit or beyond 1 MiB is split into
-// several. Without events it does nothing.
+// several, as is one that mixes scheduled events with others. Without events it does nothing.
 //
 // Every event is checked before the first statement is sent: a *ValidationError leaves the
 // transaction as it was. An event id that the table already has is an error in which errors.Is finds

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"maps"
 	"reflect"
+	"time"
 
 	"github.com/postrider/postrider/outbox"
 )
@@ -13,7 +14,8 @@ import (
 // Diff says in one sentence how the events differ from the wanted ones, "" when they do not. A wanted
 // event with an empty ID stands for any id, and one without trace headers for any trace context. Two
 // payloads that are JSON are equal when their values are, numbers compared by their digits: columns
-// such as jsonb do not keep spaces and order.
+// such as jsonb do not keep spaces and order. NotBefore may be rounded up to the second, and all
+// times that have passed are equal.
 func Diff(got []outbox.Event, want ...outbox.Event) string {
 	for i := range min(len(got), len(want)) {
 		if diff := diffEvent(got[i], want[i]); diff != "" {
@@ -50,8 +52,15 @@ func diffEvent(got, want outbox.Event) string {
 		return fmt.Sprintf("Key is %s, want %s", show(got.Key), show(want.Key))
 	case (got.Payload == nil) != (want.Payload == nil) || !bytes.Equal(got.Payload, want.Payload) && !sameJSON(got.Payload, want.Payload):
 		return fmt.Sprintf("Payload is %s, want %s", show(got.Payload), show(want.Payload))
+	case !sameSchedule(got.NotBefore, want.NotBefore):
+		return fmt.Sprintf("NotBefore is %s, want %s", got.NotBefore.UTC().Format(time.RFC3339Nano), want.NotBefore.UTC().Format(time.RFC3339Nano))
 	}
 	return diffHeaders(got.Headers, want.Headers)
+}
+
+func sameSchedule(got, want time.Time) bool {
+	now := time.Now()
+	return !got.Before(want) && got.Sub(want) < time.Second || !got.After(now) && !want.After(now)
 }
 
 // show tells NULL from an empty value.

@@ -6,17 +6,20 @@
 //	service.PlaceOrder(ctx, tx, order)
 //	table.Require(t, tx, outbox.Event{AggregateType: "Order", AggregateID: "o-71", Type: "OrderCreated", Payload: want})
 //
-// It owns reading the table back and comparing events. It refuses to know the relay's columns and any
+// It owns reading the table back and comparing events. It refuses to know the relay's state and any
 // driver; with pgx use Query and Scan.
 package outboxtest
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"encoding/json"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/postrider/postrider/outbox"
 )
@@ -29,6 +32,9 @@ type Table struct {
 	Options outbox.Options
 	// OrderBy is the column in whose order events are listed. Defaults to id; outbox.Omit for none.
 	OrderBy string
+	// ReadNotBefore also reads Options.Columns.NextRetryAt, which a relay overwrites. Require sets it
+	// when a wanted event has a NotBefore.
+	ReadNotBefore bool
 }
 
 // Querier is where the table is read: *sql.Tx sees what is not committed yet, *sql.DB does not.
@@ -68,6 +74,10 @@ func (tb Table) Query() string {
 			selected[i] = tb.Dialect.QuoteIdent(name)
 		}
 	}
+	if tb.ReadNotBefore {
+		expr, _ := tb.notBefore()
+		selected = append(selected, expr)
+	}
 	table, err := tb.Dialect.QuoteTable(tb.Options.WithDefaults(tb.Dialect).Table)
 	if err != nil {
 		return err.Error() // the database will say that this is no SQL
@@ -80,6 +90,26 @@ func (tb Table) Query() string {
 		return query + " ORDER BY " + tb.Dialect.QuoteIdent("id")
 	}
 	return query + " ORDER BY " + tb.Dialect.QuoteIdent(tb.OrderBy)
+}
+
+// notBefore returns the expression for the scheduled time as text, and the zone of that text.
+func (tb Table) notBefore() (string, *time.Location) {
+	o := tb.Options.WithDefaults(tb.Dialect)
+	column, zone := tb.Dialect.QuoteIdent(o.Columns.NextRetryAt), cmp.Or(o.TimeZone, time.UTC)
+	switch {
+	case o.Columns.NextRetryAt == outbox.Omit:
+		return "NULL", zone
+	case tb.Dialect == outbox.SQLite:
+		return "strftime('%Y-%m-%d %H:%M:%f', " + column + ")", time.UTC
+	case tb.Dialect == outbox.Postgres:
+		if o.TimeZone == nil {
+			column += "::timestamptz AT TIME ZONE 'UTC'"
+		}
+		return "to_char(" + column + ", 'YYYY-MM-DD HH24:MI:SS.US')", zone
+	case o.TimeZone == nil:
+		column = "CONVERT_TZ(" + column + ", @@session.time_zone, '+00:00')"
+	}
+	return "CAST(" + column + " AS CHAR)", zone
 }
 
 // Scan reads all rows of Query as events and ends the test when it cannot.
@@ -102,8 +132,12 @@ func (tb Table) Scan(t testing.TB, rows Rows) []outbox.Event {
 func (tb Table) scan(rows Rows) (outbox.Event, error) {
 	// RawBytes is out of place here: the slices outlive the row.
 	var id, aggregateType, aggregateID, eventType, topic []byte
-	var key, payload, headers nullBytes
-	err := rows.Scan(&id, &aggregateType, &aggregateID, &eventType, &topic, &key, &payload, &headers)
+	var key, payload, headers, notBefore nullBytes
+	dest := []any{&id, &aggregateType, &aggregateID, &eventType, &topic, &key, &payload, &headers}
+	if tb.ReadNotBefore {
+		dest = append(dest, &notBefore)
+	}
+	err := rows.Scan(dest...)
 	if err != nil {
 		return outbox.Event{}, err
 	}
@@ -113,6 +147,12 @@ func (tb Table) scan(rows Rows) (outbox.Event, error) {
 	}
 	if tb.Options.EventIDType == outbox.UUIDBytes && len(id) == 16 {
 		e.ID = fmt.Sprintf("%x-%x-%x-%x-%x", id[0:4], id[4:6], id[6:8], id[8:10], id[10:16])
+	}
+	if notBefore != nil {
+		_, zone := tb.notBefore()
+		if e.NotBefore, err = time.ParseInLocation(time.DateTime, string(notBefore), zone); err != nil {
+			return outbox.Event{}, fmt.Errorf("scheduled time of event %s: %w", e.ID, err)
+		}
 	}
 	if headers != nil {
 		if err := json.Unmarshal(headers, &e.Headers); err != nil {
@@ -159,6 +199,7 @@ func (tb Table) Events(t testing.TB, q Querier) []outbox.Event {
 // See Diff for what is compared.
 func (tb Table) Require(t testing.TB, q Querier, want ...outbox.Event) {
 	t.Helper()
+	tb.ReadNotBefore = tb.ReadNotBefore || slices.ContainsFunc(want, func(e outbox.Event) bool { return !e.NotBefore.IsZero() })
 	if diff := Diff(tb.Events(t, q), want...); diff != "" {
 		t.Fatalf("outbox differs: %s", diff)
 	}
