@@ -15,10 +15,12 @@ type Count struct {
 // count is bounded.
 type Counts struct {
 	New, Sending, Failed Count
+	// Scheduled counts the events in StateScheduled, which New leaves out.
+	Scheduled Count
 	// Dead counts the events that wait for a person: not those that one has discarded.
 	Dead Count
 	// OldestPendingAge is the age, by the database clock, of the oldest event that is neither SENT nor DEAD.
-	// New events that are scheduled for later do not count.
+	// A scheduled event counts from the time it is due.
 	OldestPendingAge time.Duration
 	// BlockedKeys counts keys with a FAILED or blocking DEAD row.
 	BlockedKeys Count
@@ -28,6 +30,9 @@ type Counts struct {
 const (
 	// StateAbandoned selects the SENDING rows whose claim has expired. Their state is StateSending.
 	StateAbandoned State = "ABANDONED"
+	// StateScheduled selects the NEW rows whose next_retry_at is in the future. Their state is StateNew, which
+	// selects them too.
+	StateScheduled State = "SCHEDULED"
 	// StateUnknown is the state of a row whose status is NULL or none of Table.States. Such a row is never sent.
 	StateUnknown State = "UNKNOWN"
 )
@@ -78,10 +83,13 @@ type Admin interface {
 	// retry_count 0. Rows in other states are not touched: skipped counts them, but for those that were sent
 	// where the filter has neither states nor event ids. A discarded row comes back
 	// only when EventIDs names it. dryRun changes nothing.
+	// A scheduled row that the filter selects by event id or by StateScheduled stays NEW and becomes due now.
 	Retry(ctx context.Context, f Filter, dryRun bool) (done, skipped int64, err error)
 	// Discard gives up DEAD rows: they stay DEAD with "discarded: reason" before their last error and no
 	// longer block their key. A table without a last_error column loses the row instead.
 	// Abandoned rows are discarded too if the filter selects them by event id or by state.
+	// So are scheduled rows that it selects by event id or by StateScheduled; if one came due before the change
+	// committed, and so may have been published, done comes with a *SetupError of kind SetupConflict.
 	Discard(ctx context.Context, f Filter, reason string, dryRun bool) (done, skipped int64, err error)
 	// KeepsDiscarded says whether Discard keeps rows: whether the table has a last_error column.
 	KeepsDiscarded() bool

@@ -79,7 +79,12 @@ func (l *layout) dialect(claimTimeout time.Duration) sqlstore.Dialect {
 		Now: micros("UNIX_TIMESTAMP(NOW(6))"), Due: l.dueOrNone(), Failed: l.failedWhere(),
 		Abandoned: l.abandonedWhere(claimTimeout.Microseconds()),
 		Contains:  "INSTR", Quote: col, Text: l.textOf, Clock: l.now, ExtraSet: l.keepTimes,
-		Micros: func(column string) string { return micros(instant(column)) },
+		Micros: func(column string) string {
+			if column == l.cols.NextRetryAt { // an event may be scheduled beyond the range of UNIX_TIMESTAMP
+				return fmt.Sprintf("IF(%[1]s >= '2038-01-19', TIMESTAMPDIFF(MICROSECOND, '1970-01-01', %[1]s), %[2]s)", col(column), micros(instant(column)))
+			}
+			return micros(instant(column))
+		},
 		Since: func(d time.Duration) string {
 			return fmt.Sprintf("%s >= NOW(6) - INTERVAL %d MICROSECOND", col(l.cols.CreatedAt), d.Microseconds())
 		},

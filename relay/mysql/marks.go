@@ -9,13 +9,39 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 func (l *layout) sentSQL(where string) string {
 	if l.delete {
 		return "DELETE t FROM " + l.joined() + " WHERE " + where
 	}
+	if l.notes() { // see scheduledSQL
+		where += " AND (" + l.scheduled() + ") IS NOT TRUE"
+	}
 	return "UPDATE " + l.joined() + " SET " + l.keepTimes(strings.Join(l.sentSets(), ", ")) + " WHERE " + where
+}
+
+// scheduledSQL marks the rows that sentSQL leaves out, so that other marks need not write a TEXT column.
+func (l *layout) scheduledSQL(where string) string {
+	sets := append(l.sentSets(), was(l.cols.LastError)+" = "+quote(sqlstore.ScheduledNote))
+	return "UPDATE " + l.joined() + " SET " + l.keepTimes(strings.Join(sets, ", ")) + " WHERE " + where + " AND " + l.scheduled()
+}
+
+// notes reports whether marks write sqlstore.ScheduledNote rather than keep the time.
+func (l *layout) notes() bool {
+	c, _ := l.catalog.column(l.cols.LastError)
+	return l.plan.byTimeOnly && l.nullNRA && !l.delete && c.length > 4*maxError
+}
+
+// scheduled is the condition that a row still has the later time that its writer gave it. An assignment that uses it
+// must come first, since the server may let it see the ones before.
+func (l *layout) scheduled() string {
+	condition := was(l.cols.NextRetryAt) + " IS NOT NULL"
+	if l.cols.CreatedAt != "" {
+		condition = was(l.cols.NextRetryAt) + " > " + was(l.cols.CreatedAt)
+	}
+	return fmt.Sprintf("%s AND %s = %s AND COALESCE(%s, 0) = 0", condition, was(l.cols.Status), quote(l.states.New), was(l.cols.RetryCount))
 }
 
 // otherSQL is empty when nothing can be written to a row that was not sent.
@@ -186,10 +212,12 @@ func (a *assignments) set(name, format string, args ...any) {
 // sentSets mark a row as sent, with its receipt.
 func (l *layout) sentSets() []string {
 	var a assignments
-	a.set(l.cols.Status, "%s", quote(l.states.Sent))
-	if l.nullNRA {
+	if l.nullNRA && l.plan.byTimeOnly {
 		a.set(l.cols.NextRetryAt, "NULL")
+	} else if l.nullNRA {
+		a.set(l.cols.NextRetryAt, "IF(%s, %s, NULL)", l.scheduled(), was(l.cols.NextRetryAt))
 	}
+	a.set(l.cols.Status, "%s", quote(l.states.Sent))
 	a.set(l.cols.UpdatedAt, "%s", l.now(l.cols.UpdatedAt))
 	a.set(l.cols.SentAt, "%s", l.now(l.cols.SentAt))
 	a.set(l.cols.KafkaTopic, "d.topic")
@@ -205,6 +233,13 @@ func (l *layout) sentSets() []string {
 func (l *layout) otherSets() []string {
 	const released, failed = "d.state = 0", "d.state = 3"
 	var a assignments
+	if c, ok := l.catalog.column(l.cols.LastError); ok {
+		value := fmt.Sprintf("COALESCE(CONVERT(d.error USING %s), %s)", c.charset, was(c.name))
+		if l.notes() {
+			value = sqlstore.KeepNote(l.scheduled(), was(c.name), value)
+		}
+		a.set(c.name, "%s", value)
+	}
 	if l.cols.Status != "" {
 		// A claimed row that goes back unsent is again what it was before the claim.
 		a.set(l.cols.Status, "IF(%s AND %s, %s, %s)", released, l.wasFailed(), quote(l.states.Failed), l.wordOf("d.state"))
@@ -216,9 +251,6 @@ func (l *layout) otherSets() []string {
 	}
 	a.set(l.cols.NextRetryAt, "CASE WHEN %s THEN NOW(6) + INTERVAL d.wait MICROSECOND WHEN %s THEN %s ELSE %s END",
 		failed, released, was(l.cols.NextRetryAt), rest)
-	if c, ok := l.catalog.column(l.cols.LastError); ok {
-		a.set(c.name, "COALESCE(CONVERT(d.error USING %s), %s)", c.charset, was(c.name))
-	}
 	a.set(l.cols.UpdatedAt, "%s", l.now(l.cols.UpdatedAt))
 	return a
 }

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 // plan is how rows are found: conditions and the indexes that serve them.
@@ -17,6 +18,7 @@ type plan struct {
 	untimed      string // WHERE of FAILED rows without a time; "" where there can be none
 	statusIndex  string // for any other question about states
 	sorted       bool   // freshIndex gives the rows of a state but not in order
+	byTimeOnly   bool   // retryIndex begins with next_retry_at, so sent rows must leave it
 }
 
 // choosePlan looks for indexes. An InnoDB index ends with the primary key even where it does not say so.
@@ -37,6 +39,7 @@ func (l *layout) choosePlan() {
 	byTime := l.find(l.cols.Status, l.cols.NextRetryAt)
 	p.statusIndex = l.force(first(byStatus, byTime, l.find(l.cols.Status)))
 	p.retryIndex = l.force(first(byTime, l.find(l.cols.NextRetryAt), byStatus, l.find(l.cols.Status)))
+	p.byTimeOnly = byTime == "" && l.find(l.cols.NextRetryAt) != ""
 	due := next + " <= NOW(6)"
 	p.line = isNew
 	if l.nullNRA && !l.sameWord() {
@@ -176,11 +179,19 @@ func (l *layout) failedWhere() string {
 	case l.cols.NextRetryAt == "":
 		return "FALSE"
 	case l.nullNRA:
-		return l.status(l.states.New) + " AND " + col(l.cols.NextRetryAt) + " IS NOT NULL"
+		return fmt.Sprintf("%s AND %s IS NOT NULL AND (COALESCE(%s, 0) > 0 OR %s)", l.status(l.states.New), col(l.cols.NextRetryAt), col(l.cols.RetryCount), l.uncounted())
 	default:
-		return fmt.Sprintf("%s AND (%s > 0 OR %s > NOW(6))", l.status(l.states.New), col(l.cols.RetryCount),
-			col(l.cols.NextRetryAt))
+		return fmt.Sprintf("%s AND (%s > 0 OR %s > NOW(6) AND %s)", l.status(l.states.New), col(l.cols.RetryCount),
+			col(l.cols.NextRetryAt), l.uncounted())
 	}
+}
+
+// uncounted tells a failure that cost no attempt from a scheduled event, as far as the table's columns allow.
+func (l *layout) uncounted() string {
+	if l.cols.LastError != "" {
+		return "COALESCE(" + col(l.cols.LastError) + ", '') <> ''"
+	}
+	return fmt.Sprintf("COALESCE(TIMESTAMPDIFF(SECOND, %s, %s) <= %d, TRUE)", col(l.cols.UpdatedAt), col(l.cols.NextRetryAt), int(sqlstore.UncountedWait.Seconds()))
 }
 
 // deadWhere are the DEAD rows that nobody has discarded.

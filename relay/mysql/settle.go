@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 // Settle writes outcomes in one transaction: one set-based statement for the sent rows, and one for the
@@ -110,11 +111,19 @@ func (m *marking) run(ctx context.Context, tx *sql.Tx) (int64, error) {
 	if err != nil {
 		return 0, err
 	}
-	r, err := tx.ExecContext(ctx, m.sql, text)
-	if err != nil {
-		return 0, err
+	exec := func(statement string) (int64, error) {
+		r, err := tx.ExecContext(ctx, statement, text)
+		if err != nil {
+			return 0, err
+		}
+		return r.RowsAffected()
 	}
-	n, err := r.RowsAffected()
+	n, err := exec(m.sql)
+	if err == nil && n < int64(len(m.outs)) && m.outs[0].State == relay.StateSent && m.layout.notes() {
+		var scheduled int64
+		scheduled, err = exec(m.layout.scheduledSQL(m.where))
+		n += scheduled
+	}
 	if err != nil || n < int64(len(m.outs)) {
 		return n, err
 	}
@@ -145,6 +154,9 @@ func (m *marking) clearErrors(ctx context.Context, tx *sql.Tx) error {
 	none := "NULL"
 	if !c.nullable {
 		none = "''"
+	}
+	if l.notes() {
+		none = fmt.Sprintf("IF(%s, %s, %s)", sqlstore.HasNote(col(c.name)), quote(sqlstore.ScheduledNote), none)
 	}
 	_, err := tx.ExecContext(ctx, fmt.Sprintf("UPDATE %s SET %[3]s WHERE %[4]s IN (%[5]s) AND %[2]s IS NOT NULL",
 		l.table+l.force(l.uniqueIndex()), col(c.name), l.keepTimes(col(c.name)+" = "+none), col(l.cols.ID), l.list(failed)))

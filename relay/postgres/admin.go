@@ -21,6 +21,7 @@ func (s *Store) Counts(ctx context.Context, bound int) (relay.Counts, error) {
 	sure := true
 	counts, err := s.adminWith(&sure).Counts(ctx, bound)
 	counts.New.Exact = counts.New.Exact && sure
+	counts.Scheduled.Exact = counts.Scheduled.Exact && (sure || s.layout.own)
 	return counts, err
 }
 

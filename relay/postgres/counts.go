@@ -6,7 +6,8 @@ import (
 	"math"
 )
 
-// lowEnd is the id at which the backlog starts. sure is false if there may be pending rows below it.
+// lowEnd is the id at which the backlog starts, apart from what the own table's retry index holds.
+// sure is false if there may be pending rows below it.
 func (s *Store) lowEnd(ctx context.Context) (low int64, sure bool) {
 	l, hint := s.layout, s.lowHint(ctx)
 	low, sure, err := s.lowestPending(ctx, hint)
@@ -15,9 +16,9 @@ func (s *Store) lowEnd(ctx context.Context) (low int64, sure bool) {
 	}
 	// A position that is missing or old is followed by history, which would fill the rows that a count reads.
 	var history bool
-	err = s.query(ctx, fmt.Sprintf(`WITH x AS MATERIALIZED (SELECT (%[1]s OR %[2]s) AS pending FROM %[3]s t WHERE %[4]s >= $1::int8 ORDER BY %[4]s LIMIT %[5]d)
-		SELECT CASE WHEN EXISTS (SELECT FROM x WHERE pending) THEN false ELSE (SELECT count(*) FROM x) = %[5]d END`,
-		l.isNew(), l.overdue(), l.table, l.col(l.cols.ID, "int8"), chunkRows), []any{low}, &history)
+	err = s.query(ctx, fmt.Sprintf(`WITH x AS MATERIALIZED (SELECT (%[1]s) AS pending FROM %[2]s t WHERE %[3]s >= $1::int8 ORDER BY %[3]s LIMIT %[4]d)
+		SELECT CASE WHEN EXISTS (SELECT FROM x WHERE pending) THEN false ELSE (SELECT count(*) FROM x) = %[4]d END`,
+		l.overdue(), l.table, l.col(l.cols.ID, "int8"), chunkRows), []any{low}, &history)
 	if err == nil && history {
 		if first, complete, err := s.lowestPending(ctx, math.MaxInt64); err == nil {
 			return first, complete

@@ -5,6 +5,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 // Codes of states in statements.
@@ -120,8 +121,14 @@ func (l *layout) updateQuery(sentOnly bool) string {
 	add(l.cols.KafkaPartition, pick("o.part", keep(l.cols.KafkaPartition), keep(l.cols.KafkaPartition), keep(l.cols.KafkaPartition)))
 	add(l.cols.KafkaOffset, pick("o.off", keep(l.cols.KafkaOffset), keep(l.cols.KafkaOffset), keep(l.cols.KafkaOffset)))
 	next := l.cols.NextRetryAt
-	add(next, pick(l.cleared(next), l.local(next, "(clock_timestamp() + o.after * interval '1 microsecond')"), l.never(), l.backAt()))
-	add(l.cols.LastError, pick(l.cleared(l.cols.LastError), "o.err", "o.err", keep(l.cols.LastError)))
+	sentNext, lastError := l.cleared(next), pick(l.cleared(l.cols.LastError), "o.err", "o.err", keep(l.cols.LastError))
+	if !l.own {
+		sentNext = fmt.Sprintf("CASE WHEN %s THEN %s ELSE %s END", l.scheduled(), keep(next), sentNext)
+	} else {
+		lastError = sqlstore.KeepNote(l.scheduled(), keep(l.cols.LastError), lastError)
+	}
+	add(next, pick(sentNext, l.local(next, "(clock_timestamp() + o.after * interval '1 microsecond')"), l.never(), l.backAt()))
+	add(l.cols.LastError, lastError)
 	if !sentOnly {
 		add(l.cols.RetryCount, l.counted())
 	}
@@ -141,6 +148,11 @@ func (l *layout) freshQuery() string {
 		as = l.unsettled()
 	}
 	return strings.Replace(text, l.asRead(true), l.sameEvent(as), 1)
+}
+
+// scheduled is the condition that a row still has the later time that its writer gave it.
+func (l *layout) scheduled() string {
+	return fmt.Sprintf("%s > coalesce(%s, '-infinity') AND %s AND %s = 0", l.instant(l.cols.NextRetryAt), l.instant(l.cols.CreatedAt), l.isNew(), l.attempts())
 }
 
 // cleared is NULL where the column takes it.

@@ -24,11 +24,16 @@ type chunk struct {
 }
 
 // chunkUpTo summarizes the last limit rows with an id from 1 to upTo.
-func (s *Store) chunkUpTo(ctx context.Context, upTo int64, limit int) (c chunk, err error) {
+func (s *Store) chunkUpTo(ctx context.Context, upTo int64, limit int) (chunk, error) {
+	return s.chunkWith(ctx, s.layout.isNew()+" OR "+s.layout.overdue(), upTo, limit)
+}
+
+// chunkWith is chunkUpTo with the condition for pending rows.
+func (s *Store) chunkWith(ctx context.Context, pending string, upTo int64, limit int) (c chunk, err error) {
 	l := s.layout
 	err = s.query(ctx, fmt.Sprintf(`SELECT count(*), coalesce(min(x.id), 0), coalesce(max(x.id), 0), min(x.id) FILTER (WHERE x.pending)
-		FROM (SELECT %[1]s::int8 AS id, (%[2]s OR %[3]s) AS pending FROM %[4]s t WHERE %[1]s <= $1::int8 ORDER BY %[1]s DESC LIMIT %[5]d) x WHERE x.id > 0`,
-		l.col(l.cols.ID, "int8"), l.isNew(), l.overdue(), l.table, limit), []any{upTo}, &c.rows, &c.first, &c.last, &c.pending)
+		FROM (SELECT %[1]s::int8 AS id, (%[2]s) AS pending FROM %[3]s t WHERE %[1]s <= $1::int8 ORDER BY %[1]s DESC LIMIT %[4]d) x WHERE x.id > 0`,
+		l.col(l.cols.ID, "int8"), pending, l.table, limit), []any{upTo}, &c.rows, &c.first, &c.last, &c.pending)
 	if err != nil {
 		return c, fmt.Errorf("check the rows below the read position: %w", err)
 	}
@@ -191,7 +196,7 @@ func (s *Store) lowestPending(ctx context.Context, low int64) (_ int64, sure boo
 		if time.Since(began) > searchTime {
 			return low, false, nil
 		}
-		c, err := s.chunkUpTo(ctx, upTo, chunkRows)
+		c, err := s.chunkWith(ctx, s.layout.overdue(), upTo, chunkRows)
 		if err != nil {
 			return 0, false, err
 		}

@@ -21,18 +21,24 @@ func (s *FakeStore) Counts(ctx context.Context, bound int) (relay.Counts, error)
 	keys := map[string]bool{}
 	var c relay.Counts
 	for _, r := range s.db.rows {
+		if s.scheduled(r) {
+			by[relay.StateScheduled]++
+			continue
+		}
 		by[r.shown()]++
 		if key := r.key(); key != nil && s.blocks(r) {
 			keys[*key] = true
 		}
-		if r.state != relay.StateDead && (r.state != relay.StateNew || !r.due.After(s.db.now())) {
+		if r.state == relay.StateNew && r.due.After(r.created) {
+			c.OldestPendingAge = max(c.OldestPendingAge, s.db.now().Sub(r.due))
+		} else if r.state != relay.StateDead {
 			c.OldestPendingAge = max(c.OldestPendingAge, s.db.now().Sub(r.created))
 		}
 	}
 	count := func(n int) relay.Count { return relay.Count{Value: int64(min(n, bound)), Exact: n <= bound} }
 	c.New, c.Sending = count(by[relay.StateNew]), count(by[relay.StateSending])
 	c.Failed, c.Dead = count(by[relay.StateFailed]), count(by[relay.StateDead])
-	c.BlockedKeys = count(len(keys))
+	c.Scheduled, c.BlockedKeys = count(by[relay.StateScheduled]), count(len(keys))
 	return c, nil
 }
 
@@ -73,9 +79,11 @@ func (s *FakeStore) Get(ctx context.Context, eventID string) (relay.EventRow, bo
 // Retry implements relay.Admin.
 func (s *FakeStore) Retry(ctx context.Context, f relay.Filter, dryRun bool) (done, skipped int64, err error) {
 	return s.act(ctx, "Retry", f, dryRun, func(r *fakeRow) bool {
-		return s.claimExpired(r) || r.state == relay.StateFailed || r.state == relay.StateDead && (!r.discarded() || len(f.EventIDs) > 0)
+		return s.selectsScheduled(r, f) || s.claimExpired(r) || r.state == relay.StateFailed || r.state == relay.StateDead && (!r.discarded() || len(f.EventIDs) > 0)
 	}, func(r *fakeRow) {
-		s.db.put(r, relay.StateFailed)
+		if r.state != relay.StateNew {
+			s.db.put(r, relay.StateFailed)
+		}
 		r.attempts, r.due = 0, s.db.now()
 	})
 }
@@ -83,7 +91,7 @@ func (s *FakeStore) Retry(ctx context.Context, f relay.Filter, dryRun bool) (don
 // Discard implements relay.Admin.
 func (s *FakeStore) Discard(ctx context.Context, f relay.Filter, reason string, dryRun bool) (done, skipped int64, err error) {
 	return s.act(ctx, "Discard", f, dryRun, func(r *fakeRow) bool {
-		return r.state == relay.StateDead && !r.discarded() || s.claimExpired(r) && len(f.EventIDs)+len(f.States) > 0
+		return s.selectsScheduled(r, f) || r.state == relay.StateDead && !r.discarded() || s.claimExpired(r) && len(f.EventIDs)+len(f.States) > 0
 	}, func(r *fakeRow) {
 		if r.state != relay.StateDead {
 			s.db.put(r, relay.StateDead)
@@ -141,7 +149,8 @@ func (s *FakeStore) matches(r *fakeRow, f relay.Filter) bool {
 	if k := r.key(); k != nil {
 		key = *k
 	}
-	return (len(f.States) == 0 || slices.Contains(f.States, r.shown()) || slices.Contains(f.States, relay.StateAbandoned) && s.claimExpired(r)) &&
+	return (len(f.States) == 0 || slices.Contains(f.States, r.shown()) || slices.Contains(f.States, relay.StateAbandoned) && s.claimExpired(r) ||
+		slices.Contains(f.States, relay.StateScheduled) && s.scheduled(r)) &&
 		(len(f.EventIDs) == 0 || slices.Contains(f.EventIDs, r.EventID)) &&
 		is(f.Type, r.Type) && is(f.AggregateType, r.AggregateType) && is(f.Key, key) && is(f.Topic, r.Topic) &&
 		(f.Since == time.Duration(0) || s.db.now().Sub(r.created) <= f.Since) &&
@@ -149,3 +158,11 @@ func (s *FakeStore) matches(r *fakeRow, f relay.Filter) bool {
 }
 
 func (s *FakeStore) claimExpired(r *fakeRow) bool { return (&pick{s: s}).abandoned(r) }
+
+func (s *FakeStore) scheduled(r *fakeRow) bool {
+	return r.state == relay.StateNew && r.due.After(s.db.now())
+}
+
+func (s *FakeStore) selectsScheduled(r *fakeRow, f relay.Filter) bool {
+	return s.scheduled(r) && (len(f.EventIDs) > 0 || slices.Contains(f.States, relay.StateScheduled))
+}

@@ -29,7 +29,7 @@ func adminCounts(b *bed) {
 	counts, err := c.Counts(b.ctx, 1000)
 	require.NoError(b, err)
 	require.Equal(b, relay.Counts{
-		New: relay.Count{Exact: true}, Sending: relay.Count{Exact: true}, Failed: relay.Count{Exact: true},
+		New: relay.Count{Exact: true}, Scheduled: relay.Count{Exact: true}, Sending: relay.Count{Exact: true}, Failed: relay.Count{Exact: true},
 		Dead: relay.Count{Exact: true}, BlockedKeys: relay.Count{Exact: true},
 	}, counts, "an empty table")
 	b.failures(c) // two failed, two dead, one sent, one read and not settled

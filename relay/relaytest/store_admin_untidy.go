@@ -13,6 +13,8 @@ func untidyAdminCases() []storeCase {
 	return []storeCase{
 		{name: "Admin rejects a filter on an unmapped column", run: adminUnmappedFilter},
 		{name: "Admin leaves a scheduled event out of the backlog age", run: adminScheduled, skip: noStatus},
+		{name: "Admin repairs a scheduled event only if it is selected as one", run: adminScheduledRepairs, skip: noStatus},
+		{name: "Admin finds the backlog behind scheduled events", run: adminBehindScheduled, skip: noStatus},
 		{name: "Admin retries and discards abandoned claims only", run: adminAbandoned, skip: noStatus},
 		{name: "Admin counts a dead row until it is deleted", run: adminDeletedDead},
 	}
@@ -69,11 +71,48 @@ func adminScheduled(b *bed) {
 	b.table.Edit(b.T, "tomorrow", Edit{DueIn: ptr(24 * time.Hour)})
 	counts := c.counts()
 	require.Zero(b, counts.OldestPendingAge)
-	require.EqualValues(b, 1, counts.New.Value)
+	require.Equal(b, relay.Count{Exact: true}, counts.New)
+	require.Equal(b, relay.Count{Value: 1, Exact: true}, counts.Scheduled)
+	require.Zero(b, counts.BlockedKeys.Value)
 	require.Zero(b, counts.Failed.Value)
 	done, _, err := c.Retry(b.ctx, relay.Filter{Key: "a"}, false)
 	require.NoError(b, err)
 	require.Zero(b, done, "a retry must not send it early")
+}
+
+func adminScheduledRepairs(b *bed) {
+	b.commit(event("canceled", "a"), event("advanced", "a"), event("due", "a"))
+	for _, id := range []string{"canceled", "advanced"} {
+		b.table.Edit(b.T, id, Edit{DueIn: ptr(24 * time.Hour)})
+	}
+	c := b.open()
+	scheduled, isNew := relay.Filter{States: []relay.State{relay.StateScheduled}}, relay.Filter{States: []relay.State{relay.StateNew}}
+	require.Equal(b, []string{"canceled", "advanced"}, b.list(c, scheduled))
+	require.Equal(b, []string{"canceled", "advanced", "due"}, b.list(c, isNew))
+	blocking, err := c.Doubts(b.ctx, 10)
+	require.NoError(b, err)
+	require.Empty(b, blocking)
+	changed := func(done, _ int64, err error) int64 {
+		require.NoError(b, err)
+		return done
+	}
+	require.Zero(b, changed(c.Discard(b.ctx, isNew, "test", false)))
+	require.EqualValues(b, 1, changed(c.Discard(b.ctx, relay.Filter{EventIDs: []string{"canceled", "due"}}, "test", false)))
+	require.EqualValues(b, 1, changed(c.Retry(b.ctx, scheduled, false)))
+	require.Equal(b, []string{"advanced", "due"}, b.list(c, isNew))
+	c.wait("the event to be due", func() bool { return c.counts().New.Value == 2 })
+	require.Zero(b, c.counts().Dead.Value)
+}
+
+func adminBehindScheduled(b *bed) {
+	b.commit(event("s1", "a"), event("s2", "a"), event("s3", "a"), event("s4", "a"), event("due", "a"))
+	for _, id := range []string{"s1", "s2", "s3", "s4"} {
+		b.table.Edit(b.T, id, Edit{DueIn: ptr(24 * time.Hour)})
+	}
+	counts, err := b.open().Counts(b.ctx, 2)
+	require.NoError(b, err)
+	require.Equal(b, relay.Count{Value: 1, Exact: true}, counts.New)
+	require.Equal(b, relay.Count{Value: 2}, counts.Scheduled)
 }
 
 func adminAbandoned(b *bed) {

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 // outcomes is the JSON parameter as a table of one column, whose name is no other's.
@@ -157,6 +158,8 @@ func (l *layout) sets() []string {
 		}
 		if l.own {
 			dead = lit(never)
+		} else {
+			rest = fmt.Sprintf("iif(%s, %s, %s)", l.scheduled(), was, rest)
 		}
 		released := was
 		if l.own { // it is the claim's time now
@@ -170,7 +173,11 @@ func (l *layout) sets() []string {
 		if c.notNull {
 			none = "''"
 		}
-		set(c.name, "CASE %s WHEN 'S' THEN %s ELSE coalesce(%s, %s) END", kind, none, given(markError), col(c.name))
+		value := fmt.Sprintf("CASE %s WHEN 'S' THEN %s ELSE coalesce(%s, %s) END", kind, none, given(markError), col(c.name))
+		if l.own {
+			value = sqlstore.KeepNote(l.scheduled(), col(c.name), value)
+		}
+		set(c.name, "%s", value)
 	}
 	set(l.cols.UpdatedAt, "%s", at(l.cols.UpdatedAt))
 	set(l.cols.SentAt, "CASE %s WHEN 'S' THEN %s ELSE %s END", kind, at(l.cols.SentAt), col(l.cols.SentAt))
@@ -178,6 +185,13 @@ func (l *layout) sets() []string {
 	set(l.cols.KafkaPartition, "coalesce(%s, %s)", given(markPartition), col(l.cols.KafkaPartition))
 	set(l.cols.KafkaOffset, "coalesce(%s, %s)", given(markOffset), col(l.cols.KafkaOffset))
 	return sets
+}
+
+// scheduled is the condition that a row still has the later time that its writer gave it.
+func (l *layout) scheduled() string {
+	next := col(l.cols.NextRetryAt)
+	return fmt.Sprintf("%s IS NOT NULL AND %s AND %s = 0 AND %s > coalesce(%s, 0)",
+		next, l.status(l.states.New), l.retries(), columnMillis(next), columnMillis(col(l.cols.CreatedAt)))
 }
 
 // wasFailed tells of a claimed row whether it was FAILED before.

@@ -101,10 +101,18 @@ func (l *layout) failedWhere() string {
 	case l.cols.Status != "" && !l.sameWord():
 		return l.marked(l.states.Failed)
 	case l.timed():
-		return l.status(l.states.New) + " AND " + col(l.cols.NextRetryAt) + " IS NOT NULL"
+		return fmt.Sprintf("%s AND %s IS NOT NULL AND (%s > 0 OR %s)", l.status(l.states.New), col(l.cols.NextRetryAt), l.retries(), l.uncounted())
 	default:
-		return fmt.Sprintf("%s AND (%s > 0 OR NOT %s)", l.status(l.states.New), col(l.cols.RetryCount), l.due())
+		return fmt.Sprintf("%s AND (%s > 0 OR NOT %s AND %s)", l.status(l.states.New), col(l.cols.RetryCount), l.due(), l.uncounted())
 	}
+}
+
+// uncounted tells a failure that cost no attempt from a scheduled event, as far as the table's columns allow.
+func (l *layout) uncounted() string {
+	if l.cols.LastError != "" {
+		return "coalesce(" + col(l.cols.LastError) + ", '') <> ''"
+	}
+	return fmt.Sprintf("coalesce(%s <= %s + %d, 1)", columnMillis(col(l.cols.NextRetryAt)), columnMillis(col(l.cols.UpdatedAt)), sqlstore.UncountedWait.Milliseconds())
 }
 
 // deadWhere are the DEAD rows that nobody has discarded.

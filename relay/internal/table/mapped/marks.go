@@ -10,6 +10,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 // receiptsPerStatement is small because every row searches the statement's list of receipts.
@@ -88,6 +89,10 @@ func (s *Store) sentValues(outs []relay.Outcome) assignments {
 	sets := assignments{c.Status: s.statusValue(s.states.Sent), c.SentAt: s.clock(c.SentAt)}
 	if s.column(c.LastError).Nullable {
 		sets[c.LastError] = "NULL"
+	}
+	if s.options.Table.Own { // takes the row out of the index of retries; last_error is assigned first
+		scheduled := fmt.Sprintf("%s > %s AND %s", s.micros(c.NextRetryAt), s.micros(c.CreatedAt), s.oneOf(c.Status, s.m.Pending))
+		sets[c.LastError], sets[c.NextRetryAt] = sqlstore.KeepNote(scheduled, s.col(c.LastError), "NULL"), "NULL"
 	}
 	receipt := func(column string, value func(relay.Receipt) string) {
 		if column != "" {

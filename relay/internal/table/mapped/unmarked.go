@@ -141,9 +141,6 @@ func (u *Unmarked) MarkSent(ctx context.Context, ids []string) (int64, error) {
 	for _, receipt := range []string{c.KafkaTopic, c.KafkaPartition, c.KafkaOffset} {
 		delete(sets, receipt)
 	}
-	if s.options.Table.Own { // takes the row out of the index of retries
-		sets[c.NextRetryAt] = "NULL"
-	}
 	return u.write(ctx, "UPDATE", ids, func(rows []relay.RowID) string { return s.update(rows, sets, u.Unsent()) })
 }
 

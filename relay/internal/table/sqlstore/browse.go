@@ -116,7 +116,7 @@ func (a *Admin) planBrowse(ctx context.Context, f relay.Filter) (q browsePlan, e
 	}
 	only := func(s relay.State) bool { return slices.Equal(f.States, []relay.State{s}) }
 	rare := len(f.States) > 0 && !slices.ContainsFunc(f.States, func(s relay.State) bool {
-		return s == relay.StateNew || s == relay.StateSent || s == relay.StateUnknown
+		return s == relay.StateNew || s == relay.StateSent || s == relay.StateUnknown || s == relay.StateScheduled && a.Mapped != nil
 	})
 	switch {
 	case len(f.EventIDs) > 0, a.Mapped != nil && rare:

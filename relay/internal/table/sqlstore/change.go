@@ -21,11 +21,16 @@ func (a *Admin) Retry(ctx context.Context, f relay.Filter, dryRun bool) (done, s
 	if len(f.EventIDs) > 0 {
 		states = append(states, relay.StateDiscarded)
 	}
+	var retry changeFunc
 	if a.Mapped != nil {
-		return a.change(ctx, f, states, a.Mapped.Retry, dryRun)
+		retry = a.Mapped.Retry
+	} else {
+		retry = a.execute(a.update(a.States.Failed, fmt.Sprintf("%s = 0, %s = %s", a.Quote(c.RetryCount), a.Quote(c.NextRetryAt), a.Clock(c.NextRetryAt))))
 	}
-	set := fmt.Sprintf("%s = 0, %s = %s", a.Quote(c.RetryCount), a.Quote(c.NextRetryAt), a.Clock(c.NextRetryAt))
-	return a.change(ctx, f, states, a.execute(a.update(a.States.Failed, set)), dryRun)
+	if SelectsScheduled(f) && c.NextRetryAt != "" {
+		states, retry = append(states, relay.StateScheduled), a.orMakeDue(retry)
+	}
+	return a.change(ctx, f, states, retry, dryRun)
 }
 
 // Discard implements relay.Admin.
@@ -34,31 +39,47 @@ func (a *Admin) Discard(ctx context.Context, f relay.Filter, reason string, dryR
 	if len(f.EventIDs) > 0 || len(f.States) > 0 { // a broad filter must not drop events that would still be delivered
 		states = append(states, relay.StateAbandoned)
 	}
+	discard, err := a.discard(ctx, reason)
+	if err != nil {
+		return 0, 0, err
+	}
+	var late bool
+	if SelectsScheduled(f) && a.Columns.NextRetryAt != "" {
+		states, discard = append(states, relay.StateScheduled), a.watchDue(discard, &late)
+	}
+	if done, skipped, err = a.change(ctx, f, states, discard, dryRun); err == nil && late {
+		err = errDueMeanwhile()
+	}
+	return done, skipped, err
+}
+
+func (a *Admin) discard(ctx context.Context, reason string) (changeFunc, error) {
 	if a.Mapped != nil {
-		return a.change(ctx, f, states, func(ctx context.Context, ids []string, condition string) (int64, error) {
+		return func(ctx context.Context, ids []string, condition string) (int64, error) {
 			return a.Mapped.Discard(ctx, ids, condition, reason)
-		}, dryRun)
+		}, nil
 	}
 	if a.Columns.LastError == "" {
-		if err := a.CheckCascade(ctx); err != nil {
-			return 0, 0, err
-		}
-		return a.change(ctx, f, states, a.execute("DELETE FROM "+a.Table), dryRun)
+		return a.execute("DELETE FROM " + a.Table), a.CheckCascade(ctx)
 	}
 	set := a.Quote(a.Columns.LastError) + " = " + a.PrependError(DiscardedPrefix+" "+reason)
 	if a.Never != "" {
 		set += ", " + a.Quote(a.Columns.NextRetryAt) + " = " + a.Never
 	}
-	return a.change(ctx, f, states, a.execute(a.update(a.States.Dead, set)), dryRun)
+	return a.execute(a.update(a.States.Dead, set)), nil
 }
 
 // MakeDue returns the statement, for an operator to run later, that ends the delay of those rows that are then still waiting.
 func (a *Admin) MakeDue(ids []string) string {
+	return fmt.Sprintf("%s WHERE %s AND %s", a.makeDue(), a.RowIn(ids), a.is(relay.StateNew, relay.StateFailed))
+}
+
+func (a *Admin) makeDue() string {
 	set := a.Quote(a.Columns.NextRetryAt) + " = " + a.Clock(a.Columns.NextRetryAt)
 	if a.ExtraSet != nil {
 		set = a.ExtraSet(set)
 	}
-	return fmt.Sprintf("UPDATE %s AS t SET %s WHERE %s AND %s", a.Name, set, a.RowIn(ids), a.is(relay.StateNew, relay.StateFailed))
+	return fmt.Sprintf("UPDATE %s AS t SET %s", a.Name, set)
 }
 
 func (a *Admin) update(status, set string) string {
@@ -182,7 +203,7 @@ func (a *Admin) skipped(ctx context.Context, f relay.Filter, eligible []relay.St
 		states = slices.Compact(slices.Sorted(slices.Values(f.States)))
 	}
 	for _, s := range states {
-		if slices.Contains(eligible, s) {
+		if slices.Contains(eligible, s) || s == relay.StateScheduled {
 			continue
 		}
 		n, _, err := a.count(ctx, s, maxCounted, where, args...)

@@ -23,6 +23,7 @@ const (
 	zoneStep      = 30 * time.Minute
 	zoneTolerance = 2 * time.Minute
 	zoneMaxOffset = 14 * time.Hour
+	zoneMinRows   = 10
 )
 
 // Run examines the newest rows. It returns a warning or "", and a marker to pass to the next call. The first
@@ -33,15 +34,17 @@ func (z ZoneCheck) Run(previous string) (warning, marker string, err error) {
 		created = z.Ahead(z.Cols.CreatedAt)
 	}
 	if z.Cols.NextRetryAt != "" && z.Cols.RetryCount != "" && !z.UTCOnly {
-		due = fmt.Sprintf("CASE WHEN %s = 0 AND %[2]s > 0 THEN %[2]s - %[3]s END", z.Quote(z.Cols.RetryCount), z.Ahead(z.Cols.NextRetryAt), created)
+		due = fmt.Sprintf("CASE WHEN %s <> 0 THEN NULL WHEN %[2]s > 0 THEN %[2]s - %[3]s ELSE 0 END", z.Quote(z.Cols.RetryCount), z.Ahead(z.Cols.NextRetryAt), created)
 	}
 	if created == "0" && due == "0" {
 		return "", "", nil
 	}
 	var createdSeconds, dueSeconds float64
-	err = z.Scan(fmt.Sprintf(`SELECT concat('#', coalesce(max(n), 0)), coalesce(max(created), 0), coalesce(min(due), 0)
+	// A wrong zone delays every row alike, which tells it from scheduled events.
+	err = z.Scan(fmt.Sprintf(`SELECT concat('#', coalesce(max(n), 0)), coalesce(max(created), 0),
+		CASE WHEN count(due) >= %[5]d AND max(due) - min(due) <= %[6]d THEN min(due) ELSE 0 END
 		FROM (SELECT %[1]s AS n, %[2]s AS created, %[3]s AS due FROM %[4]s t ORDER BY 1 DESC LIMIT 20) newest`,
-		z.ID, created, due, z.Table), &marker, &createdSeconds, &dueSeconds)
+		z.ID, created, due, z.Table, zoneMinRows, int(zoneTolerance.Seconds())), &marker, &createdSeconds, &dueSeconds)
 	if err != nil {
 		return "", previous, fmt.Errorf("check the times of the newest rows: %w", err)
 	}
@@ -52,7 +55,7 @@ func (z ZoneCheck) Run(previous string) (warning, marker string, err error) {
 	case marker != cmp.Or(previous, marker) && isZoneOffset(-ahead):
 		symptom = fmt.Sprintf("%q of a row that just arrived is %s in the past", z.Cols.CreatedAt, -ahead)
 	case isZoneOffset(delay):
-		symptom = fmt.Sprintf("%q delays a new row by %s", z.Cols.NextRetryAt, delay)
+		symptom = fmt.Sprintf("%q delays every new row by %s", z.Cols.NextRetryAt, delay)
 	default:
 		return "", marker, nil
 	}

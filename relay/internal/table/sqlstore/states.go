@@ -44,7 +44,12 @@ func (a *Admin) is(states ...relay.State) string {
 }
 
 func (a *Admin) condition(s relay.State) string {
-	if a.Mapped != nil {
+	switch {
+	case s == relay.StateScheduled:
+		return a.condition(relay.StateNew) + " AND " + a.later()
+	case s == StateDue:
+		return a.condition(relay.StateNew) + " AND NOT " + a.later()
+	case a.Mapped != nil:
 		return a.Mapped.State(s)
 	}
 	retried := "FALSE"
@@ -113,7 +118,7 @@ func (a *Admin) source(ctx context.Context, states ...relay.State) (from, order 
 	has := func(s relay.State) bool { return slices.Contains(states, s) }
 	switch {
 	case len(states) == 0 || has(relay.StateSent) || has(relay.StateUnknown):
-	case !has(relay.StateNew):
+	case !has(relay.StateNew) && !has(StateDue):
 		from, err = a.rareSource(ctx)
 		order = a.RareOrder
 	case len(states) == 1 || a.NewSource == a.RareSource:

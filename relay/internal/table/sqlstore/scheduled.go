@@ -1,0 +1,98 @@
+package sqlstore
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// StateDue selects, in a filter, the new rows that are not scheduled for later.
+const StateDue relay.State = "DUE"
+
+// ScheduledNote ends the last_error of a row that was scheduled. Marks write it where they must clear next_retry_at,
+// because an index of that column would otherwise fill with sent rows that every poll reads. Other tables keep the time.
+const ScheduledNote = "(was scheduled)"
+
+// UncountedWait bounds the delay after a failure that costs no attempt, with rounding. Where failed rows have the status
+// of new ones and there is no last_error, only that delay tells such a row from a scheduled one.
+const UncountedWait = 35 * time.Second
+
+// HasNote is the condition that a last_error ends with ScheduledNote.
+func HasNote(lastError string) string { return lastError + " LIKE '%" + ScheduledNote + "'" }
+
+// KeepNote is the last_error that a mark writes: value, with ScheduledNote if the row is scheduled or has the note.
+func KeepNote(scheduled, lastError, value string) string {
+	return fmt.Sprintf("CASE WHEN (%[1]s OR %[2]s) AND (%[3]s) IS NOT TRUE THEN concat_ws(' ', %[4]s, '%[5]s') ELSE %[4]s END",
+		scheduled, HasNote(lastError), HasNote("("+value+")"), value, ScheduledNote)
+}
+
+// WasScheduled reports whether a sent row shows that it was scheduled. retriesMoveTime is false if relays never write
+// its next_retry_at.
+func WasScheduled(row *relay.EventRow, retriesMoveTime bool) bool {
+	const jitter = 10 * time.Millisecond // some writers set both columns to the current time
+	return strings.HasSuffix(row.LastError, ScheduledNote) ||
+		row.NextRetryAt.Sub(row.CreatedAt) > jitter && (row.RetryCount == 0 || !retriesMoveTime)
+}
+
+// SelectsScheduled reports whether a repair applies to the filter's scheduled events. A broad filter must neither send
+// them early nor cancel them.
+func SelectsScheduled(f relay.Filter) bool {
+	return slices.Contains(f.States, relay.StateScheduled) || len(f.EventIDs) > 0 && (len(f.States) == 0 || slices.Contains(f.States, relay.StateNew))
+}
+
+// untried is the condition that a new row's next_retry_at is its writer's, not that of a failure that cost no attempt.
+func (a *Admin) untried() string {
+	if a.Mapped != nil || a.Columns.Status != "" && a.States.New != a.States.Failed {
+		return "TRUE"
+	}
+	return "(" + a.Failed + ") IS NOT TRUE AND coalesce(" + a.Text(a.Columns.LastError) + ", '') = ''"
+}
+
+// later is the condition that a new row is scheduled.
+func (a *Admin) later() string {
+	if a.Columns.NextRetryAt == "" {
+		return "FALSE"
+	}
+	return "(NOT (" + a.Due + ") AND " + a.untried() + ")"
+}
+
+// orMakeDue extends a retry to scheduled rows. They stay new, so that their mark records that they were scheduled.
+func (a *Admin) orMakeDue(retry changeFunc) changeFunc {
+	return func(ctx context.Context, ids []string, condition string) (int64, error) {
+		scheduled := a.is(relay.StateScheduled)
+		retried, err := retry(ctx, ids, condition+" AND NOT "+opaque(scheduled))
+		if err != nil || retried == int64(len(ids)) {
+			return retried, err
+		}
+		advanced, err := a.execute(a.makeDue())(ctx, ids, condition+" AND "+opaque(scheduled))
+		return retried + advanced, err
+	}
+}
+
+// watchDue sets late if a scheduled row came due before its discard had committed. Relays read without locks, so one
+// may have published it, although its mark will leave the row discarded.
+func (a *Admin) watchDue(discard changeFunc, late *bool) changeFunc {
+	return func(ctx context.Context, ids []string, condition string) (int64, error) {
+		first, err := a.Query(ctx, fmt.Sprintf("SELECT min(%s) FROM %s WHERE %s AND %s",
+			a.Micros(a.Columns.NextRetryAt), a.Table, a.RowIn(ids), opaque(a.is(relay.StateScheduled))))
+		if err != nil {
+			return 0, err
+		}
+		n, err := discard(ctx, ids, condition)
+		if err != nil || n == 0 || !first[0][0].Valid {
+			return n, err
+		}
+		now, err := a.CurrentTime(ctx)
+		*late = *late || !now.Before(first[0].time(0))
+		return n, err
+	}
+}
+
+func errDueMeanwhile() error {
+	return &relay.SetupError{Kind: relay.SetupConflict, Thing: "discard", Reason: "a scheduled event came due meanwhile and may have been published",
+		Fix: "look for it in Kafka: postrider trace EVENT_ID"}
+}
