@@ -185,7 +185,7 @@ func TestMetrics_ContractNames(t *testing.T) {
 	code, body := s.get(t, "/metrics")
 	require.Equal(t, http.StatusOK, code)
 	for _, line := range []string{
-		"outbox_pending_count 9", "outbox_failed_count 10000", "outbox_dead_count 1", "outbox_blocked_keys 4",
+		"outbox_pending_count 9", "outbox_scheduled_count 0", "outbox_failed_count 10000", "outbox_dead_count 1", "outbox_blocked_keys 4",
 		"outbox_oldest_pending_age_seconds 90", "outbox_publish_success_total 1",
 		`outbox_publish_failure_total{reason="MESSAGE_TOO_LARGE",retriable="false"} 1`,
 		`outbox_publish_failure_total{reason="UNKNOWN_SERVER_ERROR",retriable="true"} 1`,

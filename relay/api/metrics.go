@@ -216,11 +216,12 @@ func desc(name, help string, labels ...string) *prometheus.Desc {
 
 var (
 	descDatabase  = desc("outbox_database_up", "1 if the latest count of the outbox table succeeded, otherwise 0.")
-	descPending   = desc("outbox_pending_count", "Events waiting to be sent (NEW and SENDING); counting stops at 10,000.")
+	descPending   = desc("outbox_pending_count", "Events waiting to be sent (NEW and SENDING), except scheduled ones; counting stops at 10,000.")
+	descScheduled = desc("outbox_scheduled_count", "NEW events that are scheduled for later; counting stops at 10,000.")
 	descFailed    = desc("outbox_failed_count", "FAILED events awaiting a retry; counting stops at 10,000.")
 	descDead      = desc("outbox_dead_count", "DEAD events that an operator must retry or discard; counting stops at 10,000.")
-	descTruncated = desc("outbox_counts_truncated", "1 if the count for a state (pending, failed or dead) reached its limit.", "state")
-	descAge       = desc("outbox_oldest_pending_age_seconds", "Age, by the database clock, of the oldest event that is neither SENT nor DEAD.")
+	descTruncated = desc("outbox_counts_truncated", "1 if the count for a state (pending, scheduled, failed or dead) reached its limit.", "state")
+	descAge       = desc("outbox_oldest_pending_age_seconds", "Age, by the database clock, of the oldest event that is neither SENT nor DEAD; a scheduled event counts from its due time.")
 	descBlocked   = desc("outbox_blocked_keys", "Keys blocked by a failed, dead or claimed event.")
 	descFlight    = desc("outbox_in_flight_events", "Events read and not yet settled.")
 	descBytes     = desc("outbox_in_flight_bytes", "Bytes of events read and not yet settled.")
@@ -232,7 +233,7 @@ var (
 
 // Describe implements prometheus.Collector.
 func (c *cachedCounts) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{descDatabase, descPending, descFailed, descDead, descTruncated, descAge, descBlocked,
+	for _, d := range []*prometheus.Desc{descDatabase, descPending, descScheduled, descFailed, descDead, descTruncated, descAge, descBlocked,
 		descFlight, descBytes, descLate, descUnmarked, descSwept, descSource} {
 		ch <- d
 	}
@@ -248,10 +249,12 @@ func (c *cachedCounts) Collect(ch chan<- prometheus.Metric) {
 	gauge(descDatabase, oneIf(up))
 	if up {
 		gauge(descPending, float64(n.New.Value+n.Sending.Value))
+		gauge(descScheduled, float64(n.Scheduled.Value))
 		gauge(descFailed, float64(n.Failed.Value))
 		gauge(descDead, float64(n.Dead.Value))
 		gauge(descAge, n.OldestPendingAge.Seconds())
 		gauge(descTruncated, truncated(n.New, n.Sending), "pending")
+		gauge(descTruncated, truncated(n.Scheduled), "scheduled")
 		gauge(descTruncated, truncated(n.Failed), "failed")
 		gauge(descTruncated, truncated(n.Dead), "dead")
 	}

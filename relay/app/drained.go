@@ -29,6 +29,7 @@ func (a *app) drainedReason(ctx context.Context) string {
 	add("rows with an unknown status", relay.Count{Value: a.unknownStatus, Exact: true})
 	add("dead events", counts.Dead)
 	add("failed events", counts.Failed)
+	add("scheduled events", counts.Scheduled)
 	add("blocked keys", counts.BlockedKeys)
 	if len(left) == 0 {
 		return "nothing is left to send"

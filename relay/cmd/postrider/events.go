@@ -134,6 +134,9 @@ func receipt(r *relay.Receipt) string {
 
 // whereOrError keeps a line short at a terminal; elsewhere nothing is cut.
 func (c *cli) whereOrError(r *relay.EventRow) string {
+	if ops.Scheduled(r) && r.LastError == "" {
+		return "due " + short(r.NextRetryAt)
+	}
 	if r.Receipt != nil && (r.State == relay.StateSent || r.LastError == "") { // a replay can fail
 		return receipt(r.Receipt)
 	}
@@ -227,7 +230,11 @@ func (c *cli) showEvent(ctx context.Context, cfg *config.Config, store store.Out
 		t.row("topic column", deref(ops.NullString(row.Topic)))
 		t.row("status", ops.StatusLabel(&row))
 		t.row("retries", row.RetryCount)
-		t.row("next retry", short(row.NextRetryAt))
+		if ops.Scheduled(&row) {
+			t.row("due", short(row.NextRetryAt))
+		} else {
+			t.row("next retry", short(row.NextRetryAt))
+		}
 		t.row("created", short(row.CreatedAt))
 		t.row("sent", short(row.SentAt))
 		if row.Receipt != nil {

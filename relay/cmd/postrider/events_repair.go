@@ -22,7 +22,8 @@ func eventsRetryCommand(c *cli) *cobra.Command {
 		Use:   "retry [EVENT_ID…]",
 		Short: "Retry FAILED and DEAD events now",
 		Long: "Retry FAILED and DEAD events now and reset their retry count. This includes SENDING events\n" +
-			"whose claim is older than relay.claim_timeout. Events in other states are skipped.",
+			"whose claim is older than relay.claim_timeout. A scheduled event is sent now if you select it by id\n" +
+			"or with --status SCHEDULED. Events in other states are skipped.",
 		Example: "  postrider events retry 0198c0de-0000-7000-8000-000000000001\n  postrider events retry --status DEAD --topic orders",
 	})
 }
@@ -36,7 +37,8 @@ func eventsDiscardCommand(c *cli) *cobra.Command {
 		Short: "Discard DEAD events and unblock their keys",
 		Long: "Discard DEAD events without sending them, which unblocks their keys. The rows are kept, with the\n" +
 			"reason. If the table has no last_error column, they are logged and deleted after confirmation.\n" +
-			"A SENDING event whose claim has expired is discarded only if you select it by id or with --status.",
+			"A SENDING event whose claim has expired is discarded only if you select it by id or with --status.\n" +
+			"A scheduled event is canceled only if you select it by id or with --status SCHEDULED.",
 		Example: "  postrider events discard 0198c0de-0000-7000-8000-000000000001 --reason 'order was a test'",
 		PreRunE: func(cmd *cobra.Command, _ []string) error {
 			if cmd.Flag("reason").Value.String() == "" {

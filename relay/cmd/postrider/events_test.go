@@ -158,8 +158,8 @@ func TestEvents_DeadEventIsExplainedAndRepaired(t *testing.T) {
 	code, out, errOut = d.do(t, "events", "discard", "bad", "e-2", "ghost", "--reason", "a test")
 	require.Equal(t, exitConflict, code, "a named event that was left alone is no success")
 	require.Contains(t, out, "0 discarded, 2 skipped")
-	require.Contains(t, errOut, "postrider: event bad: skipped because it is DEAD (discarded)\n  discard applies to DEAD events, and to SENDING events whose claim has expired\n"+
-		"postrider: event e-2: skipped because it is SENT\n  discard applies to DEAD events, and to SENDING events whose claim has expired\n"+
+	require.Contains(t, errOut, "postrider: event bad: skipped because it is DEAD (discarded)\n  discard applies to DEAD events, and to SENDING events whose claim has expired or scheduled events that are not due yet\n"+
+		"postrider: event e-2: skipped because it is SENT\n  discard applies to DEAD events, and to SENDING events whose claim has expired or scheduled events that are not due yet\n"+
 		"postrider: event ghost: not found\n  check the id with postrider events list")
 	code, out, _ = d.do(t, "events", "retry", "--status", "DEAD", "--yes")
 	require.Zero(t, code)

@@ -48,6 +48,9 @@ func (c *cli) status(ctx context.Context, cfg *config.Config, store store.Outbox
 			waiting = "parked and not sent yet; events in the log are not counted"
 		}
 		t.row("waiting", count(n.New), waiting)
+		if n.Scheduled.Value > 0 {
+			t.row("scheduled", count(n.Scheduled), "due later: postrider events list --status SCHEDULED")
+		}
 		t.row("sending", count(n.Sending), claimed(cfg.Relay.Claim))
 		t.row("failed", count(n.Failed), "will be retried")
 		t.row("dead", count(n.Dead), "need an operator: postrider events list --status DEAD")

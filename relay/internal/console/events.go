@@ -120,12 +120,12 @@ func (s *Server) repairLinks(f relay.Filter, states ...relay.State) (links []rep
 			links = append(links, repairLink{verb, s.url("/actions/"+verb) + "?" + ops.FilterValues(f).Encode()})
 		}
 	}
-	retriable := []relay.State{relay.StateFailed, relay.StateDead, relay.StateAbandoned}
+	retriable := []relay.State{relay.StateFailed, relay.StateDead, relay.StateAbandoned, relay.StateScheduled}
 	if len(f.EventIDs) > 0 {
 		retriable = append(retriable, relay.StateDiscarded)
 	}
 	offer("retry", retriable...)
-	offer("discard", relay.StateDead, relay.StateAbandoned)
+	offer("discard", relay.StateDead, relay.StateAbandoned, relay.StateScheduled)
 	if store.History.RuledOut(s.Config) == nil {
 		offer("replay", relay.StateSent)
 	}

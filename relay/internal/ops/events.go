@@ -32,6 +32,7 @@ type Event struct {
 	KafkaOffset    *int64  `json:"kafka_offset"`
 	State          string  `json:"state"`
 	Discarded      bool    `json:"discarded"`
+	Scheduled      bool    `json:"scheduled"`
 }
 
 // EventOf converts a row to its JSON form.
@@ -40,7 +41,7 @@ func EventOf(r *relay.EventRow) Event {
 		ID: string(r.Row), EventID: r.ID, AggregateType: r.AggregateType, AggregateID: r.AggregateID, EventType: r.Type,
 		Topic: NullString(r.Topic), MessageKey: r.Key, Status: r.Status, RetryCount: r.RetryCount, LastError: NullString(r.LastError),
 		NextRetryAt: NullTime(r.NextRetryAt), CreatedAt: NullTime(r.CreatedAt), UpdatedAt: NullTime(r.UpdatedAt), SentAt: NullTime(r.SentAt),
-		State: string(r.State), Discarded: r.Discarded,
+		State: string(r.State), Discarded: r.Discarded, Scheduled: Scheduled(r),
 	}
 	if r.Receipt != nil {
 		d.KafkaTopic, d.KafkaPartition, d.KafkaOffset = &r.Receipt.Topic, &r.Receipt.Partition, &r.Receipt.Offset
@@ -65,10 +66,24 @@ func NullTime(t time.Time) *string {
 	return &s
 }
 
-// StatusLabel returns the status as the table spells it, and says if it is discarded or unknown.
+// Scheduled reports whether a row is new and not due yet.
+func Scheduled(r *relay.EventRow) bool { return r.State == relay.StateNew && notDue(r) }
+
+// notDue goes by the database's clock, if the row shows it.
+func notDue(r *relay.EventRow) bool {
+	if r.Age > 0 {
+		return r.NextRetryAt.After(r.CreatedAt.Add(r.Age))
+	}
+	return r.NextRetryAt.After(time.Now())
+}
+
+// StatusLabel returns the status as the table spells it, and says if it is discarded, scheduled or unknown.
 func StatusLabel(r *relay.EventRow) string {
 	if r.Discarded {
 		return r.Status + " (discarded)"
+	}
+	if Scheduled(r) {
+		return r.Status + " (scheduled)"
 	}
 	if r.State == relay.StateUnknown { // quoted, so that padding shows
 		return fmt.Sprintf("%q (unknown)", r.Status)

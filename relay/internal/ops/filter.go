@@ -13,11 +13,11 @@ import (
 )
 
 // FilterStates are the states that a filter can select.
-var FilterStates = []relay.State{relay.StateNew, relay.StateSending, relay.StateSent, relay.StateFailed, relay.StateDead,
+var FilterStates = []relay.State{relay.StateNew, relay.StateScheduled, relay.StateSending, relay.StateSent, relay.StateFailed, relay.StateDead,
 	relay.StateDiscarded, relay.StateAbandoned, relay.StateUnknown}
 
 // FilterStateNames lists FilterStates for help and error messages.
-const FilterStateNames = "NEW, SENDING, SENT, FAILED, DEAD, DISCARDED, ABANDONED (expired claim) or UNKNOWN"
+const FilterStateNames = "NEW, SENDING, SENT, FAILED, DEAD, DISCARDED, SCHEDULED (new, due later), ABANDONED (expired claim) or UNKNOWN"
 
 var filterParameters = []string{"id", "status", "type", "aggregate_type", "key", "topic", "since", "error", "limit"}
 

@@ -19,6 +19,7 @@ type Plan struct {
 	filter    relay.Filter
 	ids       []string // row ids for a replay, otherwise event ids
 	selection AuditSelection
+	scheduled bool // some of its oldest events are
 }
 
 // PlanRepair selects the events for verb, which is "retry", "discard" or "replay", and passes order warnings to warn.
@@ -42,6 +43,7 @@ func PlanRepair(ctx context.Context, store store.Outbox, verb string, filter rel
 func (r *repair) describe(ctx context.Context, p *Plan, first []relay.EventRow, total int) {
 	r.selection = auditSelection(p.filter, first)
 	p.Done, p.selection, p.Sample = int64(total), r.selection, slices.Clone(first[:min(len(first), planSample)])
+	p.scheduled = slices.ContainsFunc(first, func(e relay.EventRow) bool { return e.State == relay.StateNew })
 	if r.verb != "discard" {
 		p.OutOfOrder = r.checkOrder(ctx, first, total)
 	}

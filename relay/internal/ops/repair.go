@@ -63,12 +63,13 @@ type Repair struct {
 }
 
 // Retry makes the matching FAILED, DEAD and abandoned events due now. An empty filter matches all of them.
+// Scheduled events must be selected by id or state.
 func Retry(ctx context.Context, store store.Outbox, filter relay.Filter, o RepairOptions) (Repair, error) {
 	return newRepair(store, "retry", o).run(ctx, filter)
 }
 
 // Discard unblocks the keys of the matching DEAD events, which are then never sent. An empty filter matches all of
-// them. Abandoned events must be selected by id or state.
+// them. Abandoned and scheduled events must be selected by id or state.
 func Discard(ctx context.Context, store store.Outbox, filter relay.Filter, reason string, o RepairOptions) (Repair, error) {
 	o.Audit.Reason = reason
 	return newRepair(store, "discard", o).run(ctx, filter)
@@ -122,7 +123,7 @@ func (r *repair) run(ctx context.Context, filter relay.Filter) (Repair, error) {
 	if !r.deletes && (r.Confirm == nil || len(filter.EventIDs) > 0) {
 		err = r.audited(ctx, &res, func() (err error) {
 			res.Done, err = r.change(ctx, p.filter)
-			return err
+			return cmp.Or(err, r.missed(p, res.Done))
 		})
 		return res, err
 	}
@@ -159,7 +160,10 @@ func (r *repair) count(ctx context.Context, filter relay.Filter) (p *Plan, err e
 	}
 	p.Skipped, p.More = skipped, matched > int64(filter.Limit)
 	if matched == 0 {
-		return p, nil
+		if slices.Contains(filter.States, relay.StateScheduled) {
+			err = r.store.Can(ctx, store.Schedule)
+		}
+		return p, err
 	}
 	probe.States, probe.Limit = r.eligibleStates(filter), min(filter.Limit, repairBatch)
 	first, err := r.store.List(ctx, probe)
@@ -211,7 +215,16 @@ func (r *repair) changeListed(ctx context.Context, p *Plan, res *Repair) error {
 			r.Progress(res.Done, len(p.ids), false)
 		}
 	}
-	return nil
+	return r.missed(p, res.Done)
+}
+
+// missed fails a discard of scheduled events that changed fewer than it counted: the others may be published.
+func (r *repair) missed(p *Plan, done int64) error {
+	if r.verb != "discard" || done >= p.Done || !p.scheduled {
+		return nil
+	}
+	return &relay.SetupError{Kind: relay.SetupConflict, Thing: "discard", Fix: "see their state with: postrider events list",
+		Reason: fmt.Sprintf("%d of the selected events came due or changed meanwhile, and may be published", p.Done-done)}
 }
 
 // eligibleStates narrows the filter's states to those that the repair applies to.
@@ -222,6 +235,9 @@ func (r *repair) eligibleStates(filter relay.Filter) []relay.State {
 	if slices.Contains(filter.States, relay.StateSending) || slices.Contains(filter.States, relay.StateAbandoned) ||
 		len(filter.States) == 0 && (r.resends || len(filter.EventIDs) > 0) {
 		states = append(states, relay.StateAbandoned)
+	}
+	if r.verb != "replay" && sqlstore.SelectsScheduled(filter) {
+		states = append(states, relay.StateScheduled)
 	}
 	if r.resends && len(filter.EventIDs) > 0 && (len(filter.States) == 0 || slices.Contains(filter.States, relay.StateDiscarded)) {
 		states = append(states, relay.StateDiscarded)
@@ -260,8 +276,8 @@ func (r *repair) refusals(ctx context.Context, filter relay.Filter) (refused []e
 	if err != nil {
 		return nil, err
 	}
-	byID.States = []relay.State{relay.StateAbandoned}
-	abandoned, err := r.store.List(ctx, byID)
+	byID.States = []relay.State{relay.StateAbandoned, relay.StateScheduled}
+	eligible, err := r.store.List(ctx, byID)
 	if err != nil {
 		return nil, err
 	}
@@ -272,9 +288,9 @@ func (r *repair) refusals(ctx context.Context, filter relay.Filter) (refused []e
 			refused = append(refused, eventNotFound(id))
 		case !r.appliesTo(&rows[i]) && slices.Contains(r.states, relay.StateSent):
 			refused = append(refused, eventSkipped(id, "it is "+StatusLabel(&rows[i]), "replay applies to SENT events; use retry for FAILED and DEAD ones"))
-		case !r.appliesTo(&rows[i]) && !slices.ContainsFunc(abandoned, hasID):
+		case !r.appliesTo(&rows[i]) && !slices.ContainsFunc(eligible, hasID):
 			refused = append(refused, eventSkipped(id, "it is "+StatusLabel(&rows[i]),
-				r.verb+" applies to "+r.stateNames+" events, and to SENDING events whose claim has expired"))
+				r.verb+" applies to "+r.stateNames+" events, and to SENDING events whose claim has expired or scheduled events that are not due yet"))
 		case !slices.ContainsFunc(matching, hasID):
 			refused = append(refused, eventSkipped(id, "it does not match the filters", "select it by id alone"))
 		}

@@ -19,6 +19,7 @@ const statusBound = 10_000
 type Status struct {
 	Outbox struct {
 		New              relay.Count `json:"new"`
+		Scheduled        relay.Count `json:"scheduled"`
 		Sending          relay.Count `json:"sending"`
 		Failed           relay.Count `json:"failed"`
 		Dead             relay.Count `json:"dead"`
@@ -44,7 +45,7 @@ func ReadStatus(ctx context.Context, cfg *config.Config, outbox store.Outbox) (S
 	}
 	s := Status{Relays: []map[string]any{}, Lanes: []Lane{}, Source: map[string]any{"kind": cfg.Relay.Source, "claim": string(cfg.Relay.Claim)}}
 	s.Outbox.New, s.Outbox.Sending, s.Outbox.Failed, s.Outbox.Dead = n.New, n.Sending, n.Failed, n.Dead
-	s.Outbox.BlockedKeys, s.Outbox.OldestPendingAge = n.BlockedKeys, n.OldestPendingAge.Seconds()
+	s.Outbox.Scheduled, s.Outbox.BlockedKeys, s.Outbox.OldestPendingAge = n.Scheduled, n.BlockedKeys, n.OldestPendingAge.Seconds()
 	s.Outbox.UnknownStatus, s.Warning = outbox.CountUnknown(ctx)
 	s.addPosition(ctx, cfg, outbox)
 	if cfg.Relay.Claim != relay.ClaimLanes {

@@ -3,6 +3,7 @@ package ops
 import (
 	"context"
 	"errors"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -10,6 +11,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 	"github.com/postrider/postrider/relay/kafka"
 )
 
@@ -54,6 +56,9 @@ func AddLaneLag(ctx context.Context, store relay.Admin, lanes []Lane, counts rel
 	ctx, cancel := context.WithTimeout(ctx, lagTimeout)
 	defer cancel()
 	filter := relay.Filter{States: []relay.State{relay.StateNew, relay.StateSending, relay.StateFailed}, After: before(lanes), Limit: lagBound}
+	if counts.Scheduled.Value > 0 {
+		filter.States[0] = sqlstore.StateDue
+	}
 	rows, err := store.List(ctx, filter)
 	if err == nil && filter.After != "" && int64(len(rows)) < min(counts.New.Value, lagBound) {
 		// The rest have just been sent, or lie below the lanes' positions.
@@ -65,17 +70,19 @@ func AddLaneLag(ctx context.Context, store relay.Admin, lanes []Lane, counts rel
 	if err != nil {
 		return
 	}
+	complete := len(rows) < lagBound
+	rows = slices.DeleteFunc(rows, func(r relay.EventRow) bool { return Scheduled(&r) })
 	var first time.Time
 	for i := range rows {
-		if r := &rows[i]; r.State == relay.StateNew && r.NextRetryAt.After(r.CreatedAt.Add(r.Age)) {
-			r.CreatedAt = time.Time{} // scheduled for later, so not part of the age
+		if r := &rows[i]; r.State == relay.StateNew && !r.CreatedAt.IsZero() && r.NextRetryAt.After(r.CreatedAt) {
+			r.CreatedAt = r.NextRetryAt // its age starts when it is due
 		}
 		if at := rows[i].CreatedAt; !at.IsZero() && (first.IsZero() || at.Before(first)) {
 			first = at
 		}
 	}
 	for i := range lanes {
-		lanes[i].Waiting = &relay.Count{Exact: len(rows) < lagBound}
+		lanes[i].Waiting = &relay.Count{Exact: complete}
 	}
 	for i := range rows {
 		key := string(rows[i].Row)

@@ -42,11 +42,7 @@ func WhyWaiting(ctx context.Context, cfg *config.Config, store store.Outbox, row
 		return &Waiting{Reason: "blocked", BlockedBy: new(EventOf(older)),
 			Message: fmt.Sprintf("blocked by the older event %s of its key, which is %s", older.ID, older.State)}, nil
 	}
-	now := time.Now()
-	if row.Age > 0 {
-		now = row.CreatedAt.Add(row.Age)
-	}
-	if row.NextRetryAt.After(now) {
+	if notDue(row) {
 		return &Waiting{Reason: "not_due", Message: "not due until " + row.NextRetryAt.Format(time.RFC3339)}, nil
 	}
 	return &Waiting{Reason: "due", Message: "due, and waiting for a relay; if this lasts, see postrider status and the relay's log"}, nil

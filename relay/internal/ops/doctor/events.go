@@ -121,7 +121,7 @@ func (d *doctor) now(ctx context.Context) (time.Time, error) {
 	return time.UnixMicro(micros), err
 }
 
-// postponed looks for sampled events that wait longer than any retry would.
+// postponed looks for sampled failed events that wait longer than any retry would.
 func (d *doctor) postponed(ctx context.Context) error {
 	now, err := d.now(ctx)
 	if err != nil {
@@ -131,7 +131,7 @@ func (d *doctor) postponed(ctx context.Context) error {
 	limit := now.Add(2 * slices.Max(append([]time.Duration{day / 2, retry.Backoff.Max}, retry.Schedule...)))
 	var ids []string
 	for _, e := range d.seen {
-		if e.State == relay.StateNew || e.State == relay.StateFailed {
+		if e.State == relay.StateFailed {
 			ids = append(ids, string(e.Row))
 		}
 	}
@@ -140,7 +140,7 @@ func (d *doctor) postponed(ctx context.Context) error {
 	if len(ids) == 0 || column == "" {
 		return nil
 	}
-	// Micros is NULL for infinity, and on MariaDB for times after 2038.
+	// Micros is NULL for infinity.
 	rows, err := a.Query(ctx, fmt.Sprintf("SELECT %[1]s, %[2]s FROM %[3]s WHERE %[4]s AND %[2]s IS NOT NULL AND NOT (%[5]s) AND coalesce(%[6]s > %[7]d, TRUE) ORDER BY 1",
 		a.Row, a.Text(column), a.Table, a.RowIn(ids), a.Due, a.Micros(column), limit.UnixMicro()))
 	if err != nil {
@@ -152,7 +152,7 @@ func (d *doctor) postponed(ctx context.Context) error {
 	}
 	if len(ids) > 0 {
 		d.Add("events.postponed", fmt.Sprintf("%d of the sampled events, such as row %s, due at %s", len(ids), ids[0], rows[0][1].String),
-			"if none of them was scheduled on purpose, publish them now: "+a.MakeDue(ids))
+			"if none of them was postponed on purpose, publish them now: "+a.MakeDue(ids))
 	}
 	return nil
 }

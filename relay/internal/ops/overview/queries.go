@@ -23,6 +23,7 @@ const countBound = 10_000
 // Backlog counts the unsent events of the whole table; in log-only mode, of the parked table.
 type Backlog struct {
 	Pending          relay.Count `json:"pending"` // NEW, SENDING and FAILED
+	Scheduled        relay.Count `json:"scheduled"`
 	Failed           relay.Count `json:"failed"`
 	Dead             relay.Count `json:"dead"`
 	BlockedKeys      relay.Count `json:"blocked_keys"`
@@ -108,7 +109,7 @@ func (m *Monitor) readBacklog(ctx context.Context) (Backlog, error) {
 		return err
 	})
 	pending := relay.Count{Value: n.New.Value + n.Sending.Value + n.Failed.Value, Exact: n.New.Exact && n.Sending.Exact && n.Failed.Exact}
-	return Backlog{Pending: pending, Failed: n.Failed, Dead: n.Dead, BlockedKeys: n.BlockedKeys,
+	return Backlog{Pending: pending, Scheduled: n.Scheduled, Failed: n.Failed, Dead: n.Dead, BlockedKeys: n.BlockedKeys,
 		OldestPendingAge: n.OldestPendingAge.Seconds(), counts: n}, err
 }
 

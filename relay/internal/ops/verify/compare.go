@@ -64,6 +64,8 @@ type entry struct {
 	Seq    int64  // the row's rank in id order, from 1
 	RowKey uint64 // the key that the relay orders by, which a route may replace in the record
 	Found  bool   // At is where the row's first record is
+
+	Scheduled bool // later rows of its key may go first
 }
 
 // addHeader ignores order, which jsonb does not keep when a replay rewrites the row's headers.

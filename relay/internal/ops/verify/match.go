@@ -201,7 +201,7 @@ func (m *matcher) walk(ctx context.Context, k *keyHistory, e *entry) error {
 	previous := k.previous
 	ordered := !m.unordered && previous != nil && e.RowKey != 0 && previous.RowKey == e.RowKey && previous.At.Partition == e.At.Partition
 	if e.Found {
-		if e.Replay {
+		if e.Replay || e.Scheduled {
 			return nil
 		}
 		if k.previous = e; ordered && e.At.Offset < previous.At.Offset {

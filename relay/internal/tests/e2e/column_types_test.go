@@ -106,6 +106,9 @@ func TestColumns_WarnsOfWriterInAnotherZone(t *testing.T) {
 				r.awaitCount("status = 'SENT'", 1)
 				require.NotRegexp(t, warning, p.stderr.String(), "an old backlog is no sign of another zone")
 				insert("e2", c.created, c.due)
+				for i := 0; c.created == 0 && i < 20; i++ { // a few delayed rows are scheduled events
+					insert(fmt.Sprint("delayed", i), 0, c.due)
+				}
 				p.awaitLog(warning)
 				if c.created > 0 && r.server != onSQLite {
 					p.stop()
