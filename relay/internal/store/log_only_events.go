@@ -103,7 +103,8 @@ func (l *logOnly) overlaid(ctx context.Context, size int, walk func(func(*relay.
 }
 
 func selects(f relay.Filter, row *relay.EventRow) bool {
-	return len(f.States) == 0 || slices.Contains(f.States, stateOf(row))
+	scheduled := row.State == relay.StateNew && row.NextRetryAt.After(cmp.Or(row.CreatedAt, time.Now()).Add(row.Age))
+	return len(f.States) == 0 || slices.Contains(f.States, stateOf(row)) || scheduled && slices.Contains(f.States, relay.StateScheduled)
 }
 
 // withoutRows returns those of the parked rows whose events are not in the outbox table.

@@ -57,7 +57,7 @@ func (r *LogReader) checkEntry(ctx context.Context, skipsRows bool) error {
 		return err
 	}
 	stranded := counts.Sending.Value+counts.Failed.Value+counts.Dead.Value > 0
-	if !stranded && counts.New.Value > 0 { // without any sent row, another log reader may have published the rest
+	if !stranded && counts.New.Value+counts.Scheduled.Value > 0 { // without any sent row, another log reader may have published the rest
 		if stranded, err = r.hasMarks(ctx); err != nil {
 			return err
 		}
