@@ -140,7 +140,7 @@ func (f *Follower) pace(ctx context.Context) error {
 func (f *Follower) settled(ctx context.Context) bool {
 	n, err := f.Counts(ctx, 1)
 	none := relay.Count{Exact: true}
-	return err == nil && n.New == none && n.Scheduled == none && n.Sending == none && n.Failed == none && n.Dead == none
+	return err == nil && n.New == none && n.Scheduled.Value == 0 && n.Sending == none && n.Failed == none && n.Dead == none
 }
 
 // slowDown does nothing if there was a change while the rows were counted.
