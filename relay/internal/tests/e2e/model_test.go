@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"hash/crc32"
 	"math/rand/v2"
+	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -24,24 +25,29 @@ var modelOperations = map[string]func(*modelRun){
 	"revive":           (*modelRun).revive,
 	"discard":          (*modelRun).discard,
 	"replay":           (*modelRun).replay,
-	"prune":            (*modelRun).prune,
+	"prune":            func(m *modelRun) { m.prune(true, true) },
+	"prune-sent":       func(m *modelRun) { m.prune(true, false) },
+	"prune-dead":       func(m *modelRun) { m.prune(false, true) },
 	"restart":          (*modelRun).restart,
 	"kill":             (*modelRun).killRelay,
-	"mode":             (*modelRun).applyMode,
+	"mode":             func(m *modelRun) { m.applyMode(m.nextMode()) },
+	"tail-mode":        func(m *modelRun) { m.applyMode(modelTailing) },
 	"interrupted-mode": (*modelRun).interruptMode,
 	"released-mode":    (*modelRun).releasedMode,
 }
 
-// A run shuffles its operations. The short runs of the default tier together have all of them.
-var (
-	shortModelRuns = map[string]string{
-		"own/" + onPostgres:    "write discard replay mode interrupted-mode restart",
-		"sent_time/" + onMySQL: "discard released-mode prune",
-		"status/" + onSQLite:   "poison retry revive replay prune kill",
-	}
-	longModelRun = strings.Repeat("write write poison poison retry retry revive discard discard replay replay prune "+
-		"restart restart restart restart kill mode mode interrupted-mode released-mode ", 2)
-)
+// shortModelRuns are those of the default tier, and together have every operation. They keep their order, because
+// a shuffle of so few would rarely carry a state through a change of mode; the seed draws the keys and events.
+var shortModelRuns = map[string]string{
+	"own/" + onPostgres:    "tail-mode discard mode restart replay interrupted-mode prune-dead",
+	"sent_time/" + onMySQL: "discard released-mode discard prune-sent mode",
+	"status/" + onSQLite:   "write poison retry revive kill replay prune",
+}
+
+// longModelRun is shuffled, for each table and database, in the full tier.
+var longModelRun = strings.Repeat("write write poison poison retry retry revive discard discard replay replay "+
+	"restart restart restart restart kill mode mode interrupted-mode ", 2) +
+	"prune prune-sent prune-dead tail-mode released-mode released-mode"
 
 func TestModel_EveryOutboxBehavesLikeTheReference(t *testing.T) {
 	t.Parallel()
@@ -55,11 +61,14 @@ func TestModel_EveryOutboxBehavesLikeTheReference(t *testing.T) {
 				t.Parallel()
 				m := newModelRun(t, server, kind, uint64(crc32.ChecksumIEEE([]byte(name))))
 				operations := strings.Fields(tier.Pick(shortModelRuns[name], longModelRun))
+				if tier.IsFull() {
+					m.random.Shuffle(len(operations), reflect.Swapper(operations))
+				}
 				m.write()
 				m.drain(false) // mode apply asks what to do with a table that no relay has seen
-				for _, i := range m.random.Perm(len(operations)) {
-					if server != onSQLite || !strings.HasSuffix(operations[i], "mode") {
-						modelOperations[operations[i]](m)
+				for _, operation := range operations {
+					if server != onSQLite || !strings.HasSuffix(operation, "mode") {
+						modelOperations[operation](m)
 					}
 				}
 				m.drain(false)
@@ -87,7 +96,7 @@ var modelTables = []modelTable{
 		r.set("outbox.states.new", "waiting")
 		r.set("outbox.states.sent", "done")
 		r.set("outbox.states.dead", "broken")
-		createModelTable(r, "id "+id+", event_id VARCHAR(40), status VARCHAR(20) NOT NULL DEFAULT 'waiting'", "event_id", "status")
+		createModelTable(r, "id "+id+", event_id VARCHAR(40), status VARCHAR(20) DEFAULT 'waiting'", "event_id", "status")
 	}},
 	{name: "sent_time", eventID: "id", order: "seq", uuid: true, create: func(r *rig) {
 		id := "VARCHAR(36)"
@@ -151,7 +160,8 @@ func newModelRun(t *testing.T, server string, kind modelTable, stream uint64) *m
 }
 
 func (m *modelRun) step(format string, args ...any) {
-	m.steps = append(m.steps, fmt.Sprintf("%3d %s/%s: ", len(m.steps)+1, m.mode.source, m.mode.afterSend)+fmt.Sprintf(format, args...))
+	prefix := fmt.Sprintf("%3d %s/%s: ", len(m.steps)+1, m.mode.source, m.mode.afterSend)
+	m.steps = append(m.steps, prefix+fmt.Sprintf(format, args...))
 }
 
 func (m *modelRun) oneIn(n int) bool { return m.random.IntN(n) == 0 }
@@ -270,10 +280,9 @@ func (m *modelRun) replay() {
 }
 
 // prune lets the shortest retention pass for every row. Backdating rows would change what identifies an event.
-func (m *modelRun) prune() {
+func (m *modelRun) prune(sent, dead bool) {
 	time.Sleep(1100 * time.Millisecond)
-	line, choice := "prune --yes", m.random.IntN(3)
-	sent, dead := choice != 0, choice != 1
+	line := "prune --yes"
 	if sent {
 		line += " --set=retention.sent=1s"
 	}
@@ -328,8 +337,7 @@ func (m *modelRun) changeModeAfterKill(limited bool) {
 	}
 	m.configure(from)
 	m.command("run --until-drained" + sizeLimit(limited))
-	m.configure(to)
-	m.command("mode apply --yes")
+	m.applyMode(to)
 }
 
 // applyModeAfterKill waits for the servers to notice that a process has gone. It returns false if the command
@@ -382,11 +390,7 @@ func (m *modelRun) nextMode() modelMode {
 	return modelTailing
 }
 
-func (m *modelRun) applyMode() {
-	next := m.nextMode()
-	if other := map[modelMode]modelMode{modelPolling: modelTailing, modelTailing: modelPolling}; next == modelLogOnly && m.oneIn(4) {
-		next = other[m.mode]
-	}
+func (m *modelRun) applyMode(next modelMode) {
 	m.configure(next)
 	m.command("mode apply --yes")
 }
