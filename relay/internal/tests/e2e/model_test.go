@@ -160,7 +160,7 @@ func newModelRun(t *testing.T, server string, kind modelTable, stream uint64) *m
 }
 
 func (m *modelRun) step(format string, args ...any) {
-	prefix := fmt.Sprintf("%3d %s/%s: ", len(m.steps)+1, m.mode.source, m.mode.afterSend)
+	prefix := fmt.Sprintf("%s %s/%s: ", time.Now().UTC().Format("15:04:05.0"), m.mode.source, m.mode.afterSend)
 	m.steps = append(m.steps, prefix+fmt.Sprintf(format, args...))
 }
 
