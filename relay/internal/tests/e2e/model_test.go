@@ -77,6 +77,66 @@ func TestModel_EveryOutboxBehavesLikeTheReference(t *testing.T) {
 	}
 }
 
+// modelScripts are sequences, on one key, that a seed rarely draws. A step is a name in modelScriptSteps, or a
+// command and an event.
+var modelScripts = map[string]string{
+	"replay passes a newer dead event":       "log-only write drain poison reject replay:e1 reject retry:e2 drain",
+	"replay keeps its header":                "write drain replay:e1 log-only drain poll drain",
+	"dead replay keeps its header":           "poison drain replay:e1 reject log-only retry:e1 drain",
+	"pending replay keeps its row":           "log-only write drain replay:e1 prune-sent poll drain",
+	"discarded replay stays discarded":       "log-only poison drain replay:e1 reject discard:e1 prune-sent poll drain",
+	"discarded replay expires":               "log-only poison drain replay:e1 reject discard:e1 prune-dead drain",
+	"pruned event stays pruned":              "write log-only drain poll prune-sent log-only drain",
+	"earlier send does not hide a discard":   "poison log-only drain poll replay:e1 reject discard:e1 log-only drain",
+	"discarded event keeps its place in key": "poison poison reject discard:e1 reject log-only retry:e1 retry:e2 drain",
+}
+
+var modelScriptSteps = map[string]func(*modelRun){
+	"write":      func(m *modelRun) { m.insertEvent("k0", false) },
+	"poison":     func(m *modelRun) { m.insertEvent("k0", true) },
+	"drain":      func(m *modelRun) { m.drain(false) },
+	"reject":     func(m *modelRun) { m.drain(true) },
+	"log-only":   func(m *modelRun) { m.applyMode(modelLogOnly) },
+	"poll":       func(m *modelRun) { m.applyMode(modelPolling) },
+	"prune-sent": modelOperations["prune-sent"],
+	"prune-dead": modelOperations["prune-dead"],
+}
+
+func TestModel_RepairsMeanTheSameAcrossModes(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	for name, steps := range modelScripts {
+		for _, kind := range modelTables {
+			t.Run(kind.name+"/"+name, func(t *testing.T) {
+				t.Parallel()
+				m := newModelRun(t, onPostgres, kind, 0)
+				m.command("run --until-drained")
+				for step := range strings.FieldsSeq(steps) {
+					m.scriptStep(step)
+				}
+			})
+		}
+	}
+}
+
+func (m *modelRun) scriptStep(step string) {
+	command, name, _ := strings.Cut(step, ":")
+	events := slices.DeleteFunc(slices.Clone(m.model.rows), func(e *modelEvent) bool { return e.String() != name })
+	switch command {
+	case "retry":
+		m.command("events retry", events...)
+		m.model.retry(events)
+	case "replay":
+		m.command("events replay", events...)
+		m.model.replay(events)
+	case "discard":
+		m.command("events discard --reason=test", events...)
+		m.model.discard(events[0])
+	default:
+		modelScriptSteps[command](m)
+	}
+}
+
 // modelTable is a kind of outbox table.
 type modelTable struct {
 	name    string
@@ -193,8 +253,10 @@ func (m *modelRun) succeed(args ...string) string {
 	return stdout
 }
 
-func (m *modelRun) insertEvent(large bool) {
-	e := m.model.write(fmt.Sprint("k", m.random.IntN(3)), large)
+func (m *modelRun) anyKey() string { return fmt.Sprint("k", m.random.IntN(3)) }
+
+func (m *modelRun) insertEvent(key string, large bool) {
+	e := m.model.write(key, large)
 	payload, note := fmt.Sprintf(`{"n": %d}`, e.n), ""
 	if large {
 		payload, note = `"`+strings.Repeat("x", 3000)+`"`, ", large"
@@ -211,12 +273,12 @@ func (m *modelRun) insertEvent(large bool) {
 
 func (m *modelRun) write() {
 	for range 2 + m.random.IntN(3) {
-		m.insertEvent(false)
+		m.insertEvent(m.anyKey(), false)
 	}
 }
 
 func (m *modelRun) poison() {
-	m.insertEvent(true)
+	m.insertEvent(m.anyKey(), true)
 	m.write()
 }
 
@@ -260,15 +322,26 @@ func (m *modelRun) revive() {
 	}
 }
 
+// replayable returns the sent events. In log-only mode the replays of a key go in the order of the commands, not of
+// the events, so it leaves out the keys that have a replay still to send.
+func (m *modelRun) replayable() []*modelEvent {
+	return slices.DeleteFunc(m.model.inState(modelSent), func(e *modelEvent) bool {
+		return m.mode == modelLogOnly && slices.ContainsFunc(m.model.rows, func(other *modelEvent) bool {
+			over := other.state == modelSent || other.state == modelDiscarded && m.model.overtaken(other)
+			return other.key == e.key && other.replay && !over
+		})
+	})
+}
+
 func (m *modelRun) replay() {
-	for len(m.model.inState(modelSent)) == 0 {
+	for len(m.replayable()) == 0 {
 		if len(m.model.inState(modelDead)) > 0 {
 			m.retry()
 		}
 		m.write()
 		m.drain(false)
 	}
-	events := m.model.inState(modelSent)
+	events := m.replayable()
 	if first := m.pick(events); m.oneIn(3) {
 		events = slices.DeleteFunc(events, func(e *modelEvent) bool { return e.key != first.key })
 		m.command("events replay --yes --key=" + first.key)
