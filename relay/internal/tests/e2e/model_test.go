@@ -473,7 +473,7 @@ func (m *modelRun) interruptMode() {
 	m.configure(m.nextMode())
 	began := time.Now()
 	m.command("mode apply --dry-run")
-	delay := time.Duration(float64(time.Since(began)) * (1 + 1.5*m.random.Float64()))
+	delay := time.Duration(float64(time.Since(began)) * (0.8 + 0.7*m.random.Float64()))
 	p := m.start("mode", "apply", "--yes")
 	select {
 	case <-p.done:
