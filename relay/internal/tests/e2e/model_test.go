@@ -473,7 +473,11 @@ func (m *modelRun) interruptMode() {
 	m.configure(m.nextMode())
 	began := time.Now()
 	m.command("mode apply --dry-run")
-	delay := time.Duration(float64(time.Since(began)) * (0.8 + 0.7*m.random.Float64()))
+	spread := 0.7
+	if m.mode == modelLogOnly { // entering has more steps than leaving
+		spread = 2
+	}
+	delay := time.Duration(float64(time.Since(began)) * (0.8 + spread*m.random.Float64()))
 	p := m.start("mode", "apply", "--yes")
 	select {
 	case <-p.done:
