@@ -424,7 +424,15 @@ func (e *engine) sweptUp(recs []record, epoch int) {
 	e.tracker.ready = e.tracker.ready.union(ofIDs(idsOf(recs)))
 	// With claims other relays hand rows back unannounced. While reads look below the cursor, the sweep only came first.
 	if !e.claims && !e.gapless && e.early == nil {
-		e.found += int64(len(recs))
+		scheduled := make(map[int64]bool, len(e.tracker.delayed)) // events retry can bring these forward
+		for _, d := range e.tracker.delayed {
+			scheduled[d.id] = true
+		}
+		for _, r := range recs {
+			if !scheduled[r.id] {
+				e.found++
+			}
+		}
 	}
 }
 

@@ -71,7 +71,7 @@ func planCommand(c *cli) *cobra.Command {
 		cfg := &loaded.Config
 		scheme, _, _ := strings.Cut(cfg.DatabaseURL(), ":")
 		in.Database = cmp.Or(in.Database, planDatabases[scheme], "postgres")
-		in.Mapped = !cfg.Table().Own
+		in.Mapped, in.LogOnly = !cfg.Table().Own, cfg.LogOnly()
 		in.Retention = cmp.Or(in.Retention, cfg.Retention.Sent.Seconds(), 7*86400)
 		if in.Rate > 0 && flags.Changed("size") {
 			return c.printPlan(in, nil)

@@ -97,6 +97,9 @@ func (c *cli) onStore(ctx context.Context, role store.Role, f func(*config.Confi
 		return because(ctx, err)
 	}
 	defer func() { _ = outbox.Close() }()
+	if warning := store.WrongMode(ctx, outbox); warning != "" {
+		c.talk("warning: %s", warning)
+	}
 	err = f(cfg, outbox)
 	if ctx.Err() == nil {
 		err = tooSlow(err)

@@ -107,7 +107,14 @@ func drawTrace(t *table, trace *verify.Trace) {
 		t.row("row", row.ID)
 		t.row("type", row.EventType)
 		t.row("key", deref(row.MessageKey))
-		t.row("status", row.Status)
+		switch {
+		case row.Discarded:
+			t.row("status", row.Status+" (discarded)")
+		case row.Scheduled:
+			t.row("status", row.Status+" (scheduled)")
+		default:
+			t.row("status", row.Status)
+		}
 		t.row("created", deref(row.CreatedAt))
 		t.row("sent", deref(row.SentAt))
 		t.row("failed attempts", row.RetryCount)

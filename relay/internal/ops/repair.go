@@ -286,6 +286,9 @@ func (r *repair) refusals(ctx context.Context, filter relay.Filter) (refused []e
 		switch i := slices.IndexFunc(rows, hasID); {
 		case i < 0:
 			refused = append(refused, eventNotFound(id))
+		case rows[i].Status == store.Unconfirmed:
+			refused = append(refused, eventSkipped(id, "it is not known whether the log position has passed it",
+				"check that a relay is running, and that this user can read the position: postrider source show"))
 		case !r.appliesTo(&rows[i]) && slices.Contains(r.states, relay.StateSent):
 			refused = append(refused, eventSkipped(id, "it is "+StatusLabel(&rows[i]), "replay applies to SENT events; use retry for FAILED and DEAD ones"))
 		case !r.appliesTo(&rows[i]) && !slices.ContainsFunc(eligible, hasID):

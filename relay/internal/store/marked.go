@@ -87,3 +87,13 @@ func RowIDs(rows []relay.EventRow) []string {
 	}
 	return ids
 }
+
+// WrongMode returns a warning if the outbox was opened for reading with a configuration that would misread it.
+func WrongMode(ctx context.Context, o Outbox) string {
+	if m, ok := o.(*marked); ok {
+		if setup := relay.AsSetup(parked.CheckReleased(ctx, m.SQL())); setup != nil && setup.Kind == relay.SetupConflict {
+			return "the table is in log-only mode, so this configuration shows published events as unsent; set relay.source: tail and relay.after_send: leave"
+		}
+	}
+	return ""
+}

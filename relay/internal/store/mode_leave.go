@@ -136,12 +136,16 @@ func (d *departure) plan(ctx context.Context, res *SourceDrop, movesUnsent bool)
 	case st.parking:
 		return d.conflict("a relay was stopped while it parked events", "let it finish, with the log-only configuration: postrider run --until-drained"+d.orForce)
 	}
-	var stranded int
-	if d.moves, stranded, err = planMoves(ctx, d.queue.SQL(), d.rows, d.next != nil, movesUnsent); err != nil {
+	var stuck []string
+	if d.moves, stuck, err = planMoves(ctx, d.queue.SQL(), d.rows, d.next != nil, movesUnsent); err != nil {
 		return err
 	}
-	if res.Moved = len(d.moves); stranded > 0 {
-		return d.conflict(fmt.Sprintf("has parked events that would never be sent: %d", stranded),
+	if res.Moved = len(d.moves); len(stuck) > 0 {
+		why := ""
+		if movesUnsent {
+			why = ", because they have no row in the outbox table"
+		}
+		return d.conflict(fmt.Sprintf("has parked events that would never be sent%s: %d, such as %q", why, len(stuck), stuck[0]),
 			"with the log-only configuration, retry or discard them (postrider events list), then: postrider run --until-drained"+d.orForce)
 	}
 	if res.Previous.State == PositionNone {
@@ -152,7 +156,7 @@ func (d *departure) plan(ctx context.Context, res *SourceDrop, movesUnsent bool)
 			return err
 		}
 	}
-	if stranded, err = d.strandedInLog(ctx, res.Previous); err != nil {
+	if stranded, err := d.strandedInLog(ctx, res.Previous); err != nil {
 		return err
 	} else if stranded > 0 {
 		return d.conflict(fmt.Sprintf("the log holds unpublished events that polling would not find: %d", stranded), hintDrain+d.orForce)

@@ -18,9 +18,9 @@ type move struct {
 	row    relay.RowID // in the outbox table
 }
 
-// planMoves also counts the events that a polling relay would never send. Unless all is set, those are all but the
+// planMoves also lists the events that a polling relay would never send. Unless all is set, those are all but the
 // discarded ones.
-func planMoves(ctx context.Context, parked *sqlstore.Admin, rows *mapped.Unmarked, polled, all bool) (moves []move, stranded int, err error) {
+func planMoves(ctx context.Context, parked *sqlstore.Admin, rows *mapped.Unmarked, polled, all bool) (moves []move, stranded []string, err error) {
 	for f := (relay.Filter{States: unsentStates, Limit: lookupRows}); ; {
 		page, err := parked.List(ctx, f)
 		if err != nil || len(page) == 0 {
@@ -28,7 +28,7 @@ func planMoves(ctx context.Context, parked *sqlstore.Admin, rows *mapped.Unmarke
 		}
 		found, err := findTwins(ctx, rows.SQL(), eventsOf(page))
 		if err != nil {
-			return nil, 0, err
+			return nil, nil, err
 		}
 		for i := range page {
 			e, row := &page[i], found.of(&page[i].Event)
@@ -36,7 +36,7 @@ func planMoves(ctx context.Context, parked *sqlstore.Admin, rows *mapped.Unmarke
 			case polled && row != nil && (all || settled):
 				moves = append(moves, move{e, row.Row})
 			case !settled:
-				stranded++
+				stranded = append(stranded, e.ID)
 			}
 		}
 		f.After = page[len(page)-1].Row

@@ -33,6 +33,7 @@ type Input struct {
 	ConsumerRate   float64 `json:"consumer_events_per_second"`
 	RowBytes       float64 `json:"-"` // measured; 0 to estimate it from Size
 	Mapped         bool    `json:"-"` // the table is the application's
+	LogOnly        bool    `json:"-"`
 }
 
 // Figure is one result and its derivation.
@@ -76,6 +77,9 @@ func Plan(in Input) (figures []Figure) {
 		if in.Rate >= tailRate {
 			source = "tail"
 		}
+	}
+	if in.LogOnly {
+		source, sourceRule, mode, modeRule = "tail", "log-only mode reads the log", "delete", "log-only mode maintains no partitions"
 	}
 	figures = append(figures, Figure{"retention_mode", "retention.mode", mode, mode, modeRule}, Figure{"source", "relay.source", source, source, sourceRule})
 	if mode == "partition" {

@@ -95,6 +95,8 @@ func TestModeApply_EventsKeepTheirStateBothWays(t *testing.T) {
 		r.requireStates(after)
 
 		r.refuses("mode apply", "run", "--until-drained", withMarks)
+		_, stderr, _ := r.run("events", "list", withMarks)
+		require.Contains(t, stderr, "the table is in log-only mode")
 		require.EqualValues(t, 3, r.result("mode", "apply", "--yes", withMarks)["marked"])
 		require.Equal(t, false, r.result("mode", "apply", "--yes", withMarks)["changed"])
 		r.drain(withMarks)
