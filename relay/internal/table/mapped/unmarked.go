@@ -93,6 +93,9 @@ func (u *Unmarked) TableBytes(ctx context.Context) (int64, error) { return u.s.T
 func (u *Unmarked) AsSent() *sqlstore.Admin {
 	a := u.s.SQL()
 	a.Mapped = allSent{adminTable{u.s}}
+	if c := &a.Columns; c.CreatedAt != "" { // an event is sent when it is written, or when it is due
+		c.SentAt, c.UpdatedAt = c.NextRetryAt, ""
+	}
 	return a
 }
 

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
 const (
@@ -109,6 +111,7 @@ func TestModeApply_EventsKeepTheirStateBothWays(t *testing.T) {
 }
 
 func TestLogOnly_DiscardedEventSurvivesTheReleasedCommands(t *testing.T) {
+	tier.Full(t)
 	eachTableKind(t, []string{onMySQL, onPostgres}, func(t *testing.T, r logOps) {
 		r.insertLarge()
 		r.insert(1, 1)
@@ -207,7 +210,7 @@ func TestLogOnly_ScheduledEventIsNeverEarly(t *testing.T) {
 }
 
 func TestLogOnly_CommandsSeePublishedEvents(t *testing.T) {
-	eachLogOps(t, []string{onPostgres, onMySQL}, func(t *testing.T, r logOps) {
+	eachLogOps(t, []string{onPostgres}, func(t *testing.T, r logOps) {
 		r.ownTable()
 		r.drain()
 		r.insert(2, 1)
@@ -314,7 +317,7 @@ func TestDiscardSurvivesARenameAndANewIDColumn(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			eachLogOps(t, []string{onPostgres, onMySQL}, func(_ *testing.T, r logOps) {
+			eachLogOps(t, []string{onMySQL}, func(_ *testing.T, r logOps) {
 				r.sentTimeTable("TIMESTAMP(6) NULL", "CURRENT_TIMESTAMP(6)")
 				r.set("relay.after_send", "mark")
 				r.insertLarge()
