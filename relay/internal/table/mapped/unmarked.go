@@ -93,8 +93,8 @@ func (u *Unmarked) TableBytes(ctx context.Context) (int64, error) { return u.s.T
 func (u *Unmarked) AsSent() *sqlstore.Admin {
 	a := u.s.SQL()
 	a.Mapped = allSent{adminTable{u.s}}
-	if c := &a.Columns; c.CreatedAt != "" { // an event is sent when it is written, or when it is due
-		c.SentAt, c.UpdatedAt = c.NextRetryAt, ""
+	if c := &a.Columns; c.CreatedAt != "" { // rows expire by it, since the other times say nothing about sending
+		c.SentAt, c.UpdatedAt = "", ""
 	}
 	return a
 }
