@@ -91,7 +91,10 @@ func (g *Group) kept(lanes []int32, number uint64) {
 
 // uncarry implements lanes.
 func (g *Group) uncarry(lanes []int32, number uint64) {
-	g.atLists(lanes, number, func(l *laneLog, i int) { l.carried, l.stale = slices.Delete(l.carried, i, i+1), true })
+	g.atLists(lanes, number, func(l *laneLog, i int) {
+		l.carried = slices.Delete(l.carried, i, i+1)
+		g.outdate(l)
+	})
 }
 
 func (g *Group) atLists(lanes []int32, number uint64, change func(l *laneLog, i int)) {

@@ -93,6 +93,7 @@ type Group struct {
 	keeper relay.LaneKeeper
 	calls  chan struct{} // holds a token while keeper is called
 	work   chan struct{} // buffered 1: lanes are to be opened
+	retire chan struct{} // buffered 1: a lane's committed progress is stale
 	doubts chan struct{} // buffered 1: the control topic is to be looked at
 	moved  chan struct{} // buffered 1: relays that are gone may have left transactions open
 	fatal  chan error    // buffered 1
@@ -142,7 +143,7 @@ func NewGroup(cfg Config, opts Options, o GroupOptions) (*Group, error) {
 	}
 	g := &Group{
 		o: o.withDefaults(), lend: lend, runID: newRun(o.Relay), topic: relay.ControlTopic(o.Name), log: lend.opts.Logger,
-		calls: make(chan struct{}, 1), work: make(chan struct{}, 1), doubts: make(chan struct{}, 1), moved: make(chan struct{}, 1), fatal: make(chan error, 1),
+		calls: make(chan struct{}, 1), work: make(chan struct{}, 1), retire: make(chan struct{}, 1), doubts: make(chan struct{}, 1), moved: make(chan struct{}, 1), fatal: make(chan error, 1),
 		patience: firstPatience, gen: -1, refused: -1, have: map[int32]time.Time{}, own: map[int32]bool{}, late: map[int32]bool{},
 		logs: map[int32]*laneLog{}, lows: map[int32]string{}, changed: make(chan struct{}),
 		wrote: map[int32]committed{}, noting: map[int32]bool{}, fenced: map[string]bool{}, former: map[string]note{},

@@ -118,7 +118,7 @@ func (g *Group) marked(lane int32, offset int64) {
 	g.atLog(lane, func(l *laneLog) {
 		if i, there := slices.BinarySearch(l.pending, offset); there {
 			l.pending = slices.Delete(l.pending, i, i+1)
-			l.stale = true
+			g.outdate(l)
 		}
 	})
 }

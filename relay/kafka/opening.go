@@ -16,8 +16,9 @@ func (g *Group) openAll(ctx context.Context) {
 	const every = 5 * time.Second
 	tick := time.NewTicker(every)
 	defer tick.Stop()
-	retire := time.NewTicker(retireAfter)
-	defer retire.Stop()
+	// One of these is nil at any time, so that an idle relay has no timer running.
+	var due <-chan time.Time
+	stale := g.retire
 	pause := firstPause
 	g.patience = firstPatience
 	for ctx.Err() == nil {
@@ -44,7 +45,10 @@ func (g *Group) openAll(ctx context.Context) {
 			select {
 			case <-ctx.Done():
 			case <-g.work:
-			case <-retire.C:
+			case <-stale:
+				stale, due = nil, time.After(retireAfter)
+			case <-due:
+				stale, due = g.retire, nil
 				g.retireProgress(ctx)
 			case <-tick.C:
 				own, quiet := g.ownLanes(every)

@@ -159,7 +159,8 @@ func (g *Group) pin(s rowSave) {
 	}
 	g.saved[s.lane] = s.savedRows
 	g.atLog(s.lane, func(l *laneLog) {
-		l.unmarked, l.stale = s.summary, true
+		l.unmarked = s.summary
+		g.outdate(l)
 		if l == last.log && last.end > 0 {
 			l.pending = slices.DeleteFunc(l.pending, func(offset int64) bool { return offset == last.first })
 		}
