@@ -81,5 +81,6 @@ func TestServerSettingsCrashAndFailover(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(r.value("current_setting('data_directory')"), "standby.signal"), nil, 0o644))
 	restart("down")
 	r.exec("SELECT pg_promote()")
-	requireLost(at, "failed over")
+	r.exec(insert(1, 2))
+	require.Equal(t, numbers(1, 2), payloads(r.drain(at)), "the new timeline has the slot and all that was read")
 }
