@@ -6,7 +6,7 @@
 # transactions, which Connect does in a distributed worker only: that one keeps everything in topics.
 
 connect_install() {
-    apt_install maven "openjdk-$JAVA_VERSION-jre-headless"
+    apt_install maven python3 "openjdk-$JAVA_VERSION-jre-headless"
     connect_jars_install
 }
 

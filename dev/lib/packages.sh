@@ -5,7 +5,8 @@
 
 NEWEST_TREE=$CACHE_DIR/$NEWEST_SUITE-tree
 KAFKA_DIR=$CACHE_DIR/kafka-$KAFKA_VERSION
-CONNECT_DIR=$CACHE_DIR/connect-$KAFKA_VERSION-debezium-$DEBEZIUM_VERSION-postgres-mysql
+CONNECT_DIR=$CACHE_DIR/connect-$KAFKA_VERSION-debezium-$DEBEZIUM_VERSION-postgres-mysql-avro
+REGISTRY_DIR=$CACHE_DIR/apicurio-$APICURIO_VERSION
 
 debian() { [[ -r /etc/debian_version && -x /usr/bin/apt-get ]]; }
 
@@ -148,7 +149,7 @@ kafka_jars() {
         "$logging"
 }
 
-# connect_jars_install fetches Kafka Connect and, as its plugin, Debezium's connectors for PostgreSQL and MySQL.
+# connect_jars_install fetches Kafka Connect and, as its plugin, Debezium's connectors and Apicurio's Avro converter.
 connect_jars_install() {
     [[ -f $CONNECT_DIR/complete ]] || with_lock "$CONNECT_DIR.lock" jars_fetch "$CONNECT_DIR" connect_jars
 }
@@ -163,7 +164,18 @@ connect_jars() {
         maven_copy "$1/plugins/debezium" \
             connect-api,kafka-clients,slf4j-api,jakarta.ws.rs-api,lz4-java,snappy-java,zstd-jni \
             "io.debezium:debezium-connector-postgres:$DEBEZIUM_VERSION" \
-            "io.debezium:debezium-connector-mysql:$DEBEZIUM_VERSION"
+            "io.debezium:debezium-connector-mysql:$DEBEZIUM_VERSION" &&
+        MAVEN_EXCLUDE='io.apicurio:apicurio-registry-serdes-jsonschema-serde io.apicurio:apicurio-registry-serdes-protobuf-serde' \
+            maven_copy "$1/plugins/apicurio" connect-api,connect-json,kafka-clients,slf4j-api,lz4-java,snappy-java,zstd-jni \
+            "io.apicurio:apicurio-registry-utils-converter:$APICURIO_VERSION" &&
+        declare_converter "$1/plugins/apicurio" io.apicurio.registry.utils.converter.AvroConverter
+}
+
+# declare_converter DIR CLASS adds the service manifest by which Connect finds a converter that is older than manifests.
+declare_converter() {
+    mkdir -p "$1/manifest/META-INF/services"
+    echo "$2" >"$1/manifest/META-INF/services/org.apache.kafka.connect.storage.Converter"
+    python3 -m zipfile -c "$1/manifest.jar" "$1/manifest/META-INF" && rm -r "$1/manifest"
 }
 
 # jars_fetch DIR COMMAND lets COMMAND fill a directory, which gets its name when it is whole.
@@ -183,7 +195,8 @@ jars_fetch() {
 }
 
 # maven_copy DIR WITHOUT ARTIFACT… puts the jars of Maven artifacts (group:artifact:version), and of
-# what they need at run time, into DIR, through this machine's own settings of Maven.
+# what they need at run time, into DIR, through this machine's own settings of Maven. MAVEN_EXCLUDE lists
+# artifacts (group:artifact) that are not even resolved.
 maven_copy() {
     local dir=$1 without=$2 plugin=org.apache.maven.plugins:maven-dependency-plugin
     shift 2
@@ -211,9 +224,14 @@ POM
 }
 
 pom_dependency() {
-    local group name version
+    local group name version excluded
     IFS=: read -r group name version <<<"$1"
     echo "    <dependency>"
     echo "      <groupId>$group</groupId><artifactId>$name</artifactId><version>$version</version>"
+    echo "      <exclusions>"
+    for excluded in ${MAVEN_EXCLUDE:-}; do
+        echo "        <exclusion><groupId>${excluded%:*}</groupId><artifactId>${excluded#*:}</artifactId></exclusion>"
+    done
+    echo "      </exclusions>"
     echo "    </dependency>"
 }

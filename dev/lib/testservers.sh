@@ -34,15 +34,15 @@ provide_servers() {
     [[ $TIER != full ]] || provide_connect
 }
 
-# provide_connect starts Kafka Connect if the tests use the Kafka of dev/servers, to which it writes.
+# provide_connect starts Kafka Connect and a schema registry if the tests use the Kafka of dev/servers, to which it writes.
 provide_connect() {
     [[ -z ${POSTRIDER_TEST_CONNECT:-} ]] || return 0
     if ((EUID == 0)) && debian && [[ $("$DEV_DIR/servers" env) == *"_KAFKA='${POSTRIDER_TEST_KAFKA:-}'"* ]]; then
-        "$DEV_DIR/servers" up connect || SERVERS_FAILED=1
+        "$DEV_DIR/servers" up connect registry || SERVERS_FAILED=1
         adopt_environment "$("$DEV_DIR/servers" env)"
         HOW_TO_STOP='dev/servers down'
     else
-        say 'servers: no Kafka Connect, so the Debezium tests are skipped; set POSTRIDER_TEST_CONNECT'
+        say 'servers: no Kafka Connect, so the Debezium tests are skipped; set POSTRIDER_TEST_CONNECT and POSTRIDER_TEST_REGISTRY'
     fi
 }
 
