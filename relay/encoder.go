@@ -42,6 +42,9 @@ type Encoder struct {
 	// Transform returns the payload to publish. It also applies to dead-letter records, which have no payload if
 	// either function fails.
 	Transform func(*Event) ([]byte, *Failure)
+	// Convert, if set, rewrites each finished record, including tombstones but not dead-letter records. It is called
+	// concurrently. It may replace the record's key, value and header values, but must not modify their bytes.
+	Convert func(*Event, *Record) *Failure
 }
 
 // identityHeaders are written from the row's columns; a row header of the same name, in any case, is
@@ -50,6 +53,18 @@ var identityHeaders = []string{"event_id", "event_type", "aggregate_type", "aggr
 
 // Encode builds the record for the destination. A null payload is a tombstone in every envelope.
 func (c *Encoder) Encode(e *Event, d Destination) (Record, *Failure) {
+	rec, failure := c.build(e, d)
+	if failure != nil || c.Convert == nil {
+		return rec, failure
+	}
+	converted := rec // only this copy escapes to the heap
+	if failure := c.Convert(e, &converted); failure != nil {
+		return Record{}, failure
+	}
+	return converted, nil
+}
+
+func (c *Encoder) build(e *Event, d Destination) (Record, *Failure) {
 	rec := Record{Topic: d.Topic, Partition: d.Partition, Headers: c.headers(e)}
 	if d.Key != nil {
 		rec.Key = []byte(*d.Key)

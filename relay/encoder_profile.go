@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/relay/internal/text/column"
 	"github.com/postrider/postrider/relay/internal/text/credential"
 )
 
@@ -38,7 +39,7 @@ func (c *Encoder) headers(e *Event) []Header {
 	own := hs
 	for _, h := range e.Headers {
 		taken := slices.ContainsFunc(own, func(o Header) bool { return strings.EqualFold(o.Name, h.Name) })
-		if !taken && !contains(identityHeaders, h.Name) && !credential.Match(c.DenyHeaders, h.Name) {
+		if taken = taken || c.Convert != nil && column.IsHeader(h.Name); !taken && !contains(identityHeaders, h.Name) && !credential.Match(c.DenyHeaders, h.Name) {
 			hs = append(hs, h)
 		}
 	}

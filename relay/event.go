@@ -93,6 +93,7 @@ type Record struct {
 	Key       []byte // nil: no key
 	Value     []byte // nil: tombstone
 	Headers   []Header
+	Timestamp time.Time // zero: the time of sending
 
 	// What an exactly-once sink notes of the event beside the record.
 	Row   RowID

@@ -20,6 +20,7 @@ type flight struct {
 	refused []refused
 	again   []*Event
 	moved   bool
+	waits   bool // an event could not be encoded for now
 	landed  bool // Write has returned
 }
 
@@ -89,7 +90,7 @@ func (f *flight) land() (again []*Event, moved bool) {
 	}
 	f.sender.settle.push(f.outs)
 	f.outs, f.refused = nil, nil
-	return f.again, f.moved || len(f.topics) == 0
+	return f.again, f.moved || len(f.topics) == 0 && !f.waits
 }
 
 // overtakes says whether an earlier event of e's key is among those to be written again.

@@ -23,6 +23,8 @@ type Route struct {
 type Router struct {
 	Routes  []Route
 	Default Template // for events that no route matches; see DefaultTopic
+	// Rename, if set, maps each topic that Routes or Default gave. A row's own topic is not renamed.
+	Rename func(topic string) string
 }
 
 // DefaultTopic is the default topic template.
@@ -52,6 +54,9 @@ func (r *Router) Route(e *Event) (Destination, *Failure) {
 	}
 	if d.Topic == "" {
 		d.Topic = r.Default.Expand(e)
+	}
+	if r.Rename != nil && e.Topic == "" {
+		d.Topic = r.Rename(d.Topic)
 	}
 	if reason := illegalTopic(d.Topic); reason != "" {
 		return d, &Failure{Class: ClassPermanent, Code: "INVALID_TOPIC_EXCEPTION",

@@ -152,7 +152,8 @@ func (s *sender) write(ctx context.Context, evs []*Event) (again []*Event, moved
 			s.handBack(e)
 		default:
 			f.outs = s.fail(f.outs, refused{e, rec.Topic, failure})
-			f.moved = true
+			f.waits = f.waits || failure.Class == ClassUnavailable
+			f.moved = f.moved || failure.Class != ClassUnavailable
 		}
 	}
 	if len(f.recs) > 0 {

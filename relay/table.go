@@ -36,6 +36,8 @@ type Table struct {
 	Where ColumnValues
 	// OnSent holds further columns to write when a row is marked as sent, with one value each.
 	OnSent ColumnValues
+	// ExtraColumns lists further columns for the encoder, separated by commas. Each is added to Event.Headers.
+	ExtraColumns string
 }
 
 // ColumnValues is a JSON object that maps column names to arrays of strings and nulls: {"Version":["v1",null]}.

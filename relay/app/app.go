@@ -298,6 +298,9 @@ func (a *app) knownTopics() []string {
 	router := a.cfg.Router()
 	for _, t := range append([]relay.Template{router.Default}, topics(router.Routes)...) {
 		if name, static := t.Static(); static {
+			if router.Rename != nil {
+				name = router.Rename(name)
+			}
 			names = append(names, name)
 		}
 	}

@@ -95,7 +95,7 @@ func (c *checker) duration(path string, value, low, high time.Duration) {
 
 // masks finds secrets that were lost when a printed configuration became a file.
 func (c *checker) masks() {
-	secrets := map[string]Secret{"database.password": c.Database.Password}
+	secrets := map[string]Secret{"database.password": c.Database.Password, "schema_registry.password": c.SchemaRegistry.Password}
 	for name, value := range c.Kafka {
 		secrets[join("kafka", showKey(name))] = value
 	}
@@ -224,6 +224,7 @@ func (c *checker) record() {
 		c.bad("record.content_type", "is empty", "use a value such as "+relay.DefaultContentType)
 	}
 	c.deniedHeaders()
+	c.formats()
 }
 
 func (c *checker) output() {

@@ -16,17 +16,18 @@ type Config struct {
 	// KafkaPropertiesFile is a client.properties. Load has merged it into Kafka.
 	KafkaPropertiesFile string
 
-	Outbox    Outbox
-	Routes    []Route
-	Topic     string // template for events that neither name a topic nor match a route
-	Record    Record
-	Catalog   Catalog
-	Protect   Protect
-	Relay     Relay
-	Retention Retention
-	HTTP      HTTP
-	Log       Log
-	Tracing   Tracing
+	Outbox         Outbox
+	Routes         []Route
+	Topic          string // template for events that neither name a topic nor match a route
+	Record         Record
+	SchemaRegistry SchemaRegistry
+	Catalog        Catalog
+	Protect        Protect
+	Relay          Relay
+	Retention      Retention
+	HTTP           HTTP
+	Log            Log
+	Tracing        Tracing
 
 	pollIntervalSet bool // even if to its default
 }
@@ -89,12 +90,23 @@ type Record struct {
 	EmptyPayload string // "keep" or "tombstone"
 	JSON         string // "auto", "keep" or "compact"
 	Source       string // the CloudEvents source attribute; empty means "/" and Outbox.Name
+
+	Key          KeyFormat
+	Value        ValueFormat
+	Types        Types
+	Partition    string // column
+	Timestamp    string // column
+	TraceContext string // column
+	RenameTopics []Rename
 }
 
 // Headers rules over the row's headers.
 type Headers struct {
 	Deny []string // names that never leave; case is ignored, and * and ? are wildcards
 	Add  []Header
+
+	Omit   []string // headers of the profile that are left out
+	Format string   // "raw", "string", "json" or "json-with-schema"
 }
 
 // The deliveries.
@@ -173,7 +185,14 @@ func Default() Config {
 	c := Config{
 		Topic:  relay.DefaultTopic,
 		Outbox: Outbox{Name: "outbox", Preset: DefaultPreset},
-		Record: Record{Profile: "postrider", Envelope: relay.EnvelopeNone, ContentType: relay.DefaultContentType, EmptyPayload: "keep", JSON: "auto"},
+		Record: Record{
+			Profile: "postrider", Envelope: relay.EnvelopeNone, ContentType: relay.DefaultContentType, EmptyPayload: "keep", JSON: "auto",
+			Headers: Headers{Format: formatRaw},
+			Key:     KeyFormat{Format: formatRaw, Subject: "${topic}-key"},
+			Value:   ValueFormat{Format: formatRaw, Subject: "${topic}-value", Payload: "text", Bytes: "convert"},
+			Types:   Types{Binary: "bytes", Decimal: "precise", Time: "adaptive"},
+		},
+		SchemaRegistry: SchemaRegistry{NewSchemas: "register"},
 		Relay: Relay{
 			Source:       "poll",
 			Claim:        relay.ClaimLanes,
@@ -234,6 +253,7 @@ func (c *Config) Table() relay.Table {
 		OrderBy:       c.Outbox.OrderBy,
 		Where:         c.Outbox.Where,
 		OnSent:        c.Outbox.OnSent,
+		ExtraColumns:  c.Record.extraColumns(),
 		AllowCascade:  c.Outbox.Cascade == "allow",
 	}
 }
@@ -241,7 +261,7 @@ func (c *Config) Table() relay.Table {
 // Router returns the routes as the relay takes them. Load has checked the templates; one that cannot
 // be read panics.
 func (c *Config) Router() relay.Router {
-	r := relay.Router{Default: relay.MustTemplate(c.Topic)}
+	r := relay.Router{Default: relay.MustTemplate(c.Topic), Rename: c.Record.renamer()}
 	if c.topicOnlyFromRow() {
 		// Expands to nothing, so that a row without a topic is rejected and not sent to "-events".
 		r.Default = relay.MustTemplate("${aggregate_type}")

@@ -66,7 +66,8 @@ func (d *decoder) getenv(name string) string {
 // neither an error nor quoted unless it is clearly a variable's name.
 func (d *decoder) warnLiteral(path string, n *node, text string) {
 	m := placeholder.FindStringSubmatch(text)
-	if m == nil || slices.Contains(relay.TemplateVariables, m[1]) || path == "topic" || strings.HasPrefix(path, "routes[") {
+	if m == nil || slices.Contains(relay.TemplateVariables, m[1]) || path == "topic" || strings.HasPrefix(path, "routes[") ||
+		strings.HasPrefix(path, "record.rename_topics[") || m[1] == "topic" && strings.HasSuffix(path, ".subject") {
 		return
 	}
 	name := m[1] + m[2]

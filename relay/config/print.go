@@ -94,6 +94,9 @@ func tree(v reflect.Value, path string) pairs {
 		if isRetry && name == "backoff" && len(retry.Schedule) > 0 {
 			continue // not in effect
 		}
+		if name == "column" && v.Field(i).IsZero() {
+			continue
+		}
 		if strings.HasPrefix(at, "routes[") && v.Field(i).IsZero() {
 			continue // a route says only what it says
 		}

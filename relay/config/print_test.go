@@ -101,6 +101,9 @@ func TestLoaded_YAMLLoads(t *testing.T) {
 			if len(c.Relay.Retry.Schedule) == 0 {
 				c.Relay.Retry.Schedule = nil
 			}
+			r := &c.Record // appending nothing to nil gives nil
+			r.Headers.Omit, r.Value.Fields = append([]string(nil), r.Headers.Omit...), append([]config.ValueField(nil), r.Value.Fields...)
+			r.RenameTopics = append([]config.Rename(nil), r.RenameTopics...)
 			if len(c.Protect.Rules) == 0 {
 				c.Protect.Rules = nil
 			}

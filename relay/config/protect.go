@@ -61,7 +61,7 @@ func (c *checker) fieldRules() {
 	}
 }
 
-// payloadCopy is a key under outbox.columns, and the parts of the payload that it reads.
+// payloadCopy is a key that names a column, and the parts of the payload that it reads.
 type payloadCopy struct {
 	key   string
 	paths map[string]bool
@@ -71,15 +71,18 @@ func (c *checker) payloadCopies() (copies []payloadCopy) {
 	if len(c.Protect.Rules) == 0 {
 		return nil
 	}
+	columns := c.Record.columns()
 	for _, column := range mapping.Logical(&c.Outbox.Columns) {
-		if column.Name == "payload" {
-			continue
+		if column.Name != "payload" {
+			columns = append(columns, placedColumn{"outbox.columns." + column.Name, *column.Column})
 		}
+	}
+	for _, column := range columns {
 		paths := map[string]bool{}
-		for _, path := range mapping.CopiedPaths(c.Outbox.Columns.Payload, *column.Column) {
+		for _, path := range mapping.CopiedPaths(c.Outbox.Columns.Payload, column.spec) {
 			paths[path.String()] = true
 		}
-		copies = append(copies, payloadCopy{"outbox.columns." + column.Name, paths})
+		copies = append(copies, payloadCopy{column.path, paths})
 	}
 	return copies
 }

@@ -9,16 +9,19 @@ import (
 	"github.com/postrider/postrider/internal/cloudevents"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/text/credential"
+	"github.com/postrider/postrider/relay/internal/text/profile"
 )
 
 // Header is a header added to every record.
 type Header struct {
-	Name  string
-	Value string // template
+	Name   string
+	Value  string // template
+	Column string // instead of Value
 }
 
 // Encoder returns the record format as the relay takes it. It panics on a template that Load would reject.
-// If protect.rules is set, the encoder rejects every payload until the caller replaces its Transform.
+// If protect.rules is set, the encoder rejects every payload until the caller replaces its Transform. The same holds
+// for Convert if the record settings name a format or a column.
 func (c *Config) Encoder() relay.Encoder {
 	r := &c.Record
 	e := relay.Encoder{
@@ -31,6 +34,9 @@ func (c *Config) Encoder() relay.Encoder {
 	}
 	if len(c.Protect.Rules) > 0 {
 		e.Transform = rulesNotLoaded
+	}
+	if r.converts() {
+		e.Convert = notConverted
 	}
 	return e
 }
@@ -67,16 +73,15 @@ func (c *checker) deniedHeaders() {
 }
 
 func (c *checker) addedHeaders() {
-	taken := []string{"event_id", "event_type", "aggregate_type", "aggregate_id", "content-type"}
-	if c.Record.Profile == relay.ProfileDebezium {
-		taken = []string{"id"}
-	}
+	taken := slices.DeleteFunc(profile.Headers(c.Record.Profile), func(name string) bool { return slices.Contains(c.Record.Headers.Omit, name) })
 	for i, h := range c.Record.Headers.Add {
 		path := fmt.Sprintf("record.headers.add[%d]", i)
 		switch {
 		case h.Name == "":
 			c.bad(path, "has no name", `use {name: eventType, value: "${event_type}"}`)
-		case slices.Contains(taken, h.Name):
+		case h.Column != "" && h.Value != "":
+			c.bad(path, "has both a value and a column", "remove one of them")
+		case h.Column == "" && slices.Contains(taken, h.Name): // a column may repeat a name, as in Debezium
 			c.bad(path+".name", "the record already has the header "+show(h.Name), "use another name")
 		}
 		taken = append(taken, h.Name)

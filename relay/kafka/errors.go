@@ -30,6 +30,9 @@ const (
 
 // place finds an error's placement and the code it is reported under.
 func place(err error) (placement, string) {
+	if errors.Is(err, errEventTime) {
+		return badEventTime, kerr.InvalidTimestamp.Message
+	}
 	var broker *kerr.Error
 	if errors.As(err, &broker) {
 		if p, placed := placements[broker]; placed {

@@ -56,6 +56,7 @@ type sending struct {
 	opens   bool // the first of its round: may open a batch
 	refused bool // turned away by the partitioner: not sent
 	lost    bool // turned away because the library does not know the partition yet
+	stamped bool // its timestamp is the event's, not this host's
 	err     error
 }
 
@@ -123,7 +124,7 @@ func (s *Sink) settled(r *kgo.Record, err error) {
 	defer s.calls.Done()
 	x := r.Context.(*sending)
 	f := x.flight
-	if x.err = err; err == nil {
+	if x.err = x.blame(err); err == nil {
 		f.w.report(x.index, relay.Result{Receipt: relay.Receipt{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset}})
 		// Nothing of an answered record is kept while others of its write wait.
 		r.Key, r.Value, r.Headers = nil, nil, nil

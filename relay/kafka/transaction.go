@@ -70,6 +70,7 @@ func newTransaction(b *batch, s *slot, items []int) *transaction {
 		y.index, y.size = i, sizeOf(r)
 		y.rec = kgo.Record{Key: r.Key, Value: r.Value, Headers: kept[first:len(kept):len(kept)],
 			Timestamp: now, Topic: to.topic, Partition: to.partition, Context: y}
+		y.stamp(r.Timestamp)
 		s := by[to]
 		if s == nil {
 			p := b.at[i].plan

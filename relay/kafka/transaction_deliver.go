@@ -101,7 +101,7 @@ var errUnanswered = errors.New("no response yet")
 // answered is the library's callback for one record.
 func answered(r *kgo.Record, err error) {
 	y := r.Context.(*sending)
-	y.err = err
+	y.err = y.blame(err)
 	if y.tx.left.Add(-1) == 0 {
 		y.tx.landed <- struct{}{}
 	}

@@ -113,6 +113,7 @@ func (w *write) load() {
 		x.flight, x.index, x.size = f, i, sizeOf(r)
 		x.rec = kgo.Record{Key: r.Key, Value: r.Value, Headers: kept[first:len(kept):len(kept)],
 			Timestamp: now, Topic: f.to.topic, Partition: f.to.partition, Context: x}
+		x.stamp(r.Timestamp)
 		f.bytes += int64(x.size)
 		f.todo = append(f.todo, x)
 	}

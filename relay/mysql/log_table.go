@@ -224,9 +224,14 @@ func (l *logLayout) snapshotQuery(scope sqlstore.Scope) string {
 	}
 	list := "UNIX_TIMESTAMP(NOW(6)), " + l.timeMicros(m.Columns.CreatedAt) + ", " + l.dueMicros()
 	for i, name := range m.Read {
-		if m.Identifies(i) {
+		switch c, _ := l.catalog.column(name); {
+		case c.dataType == "timestamp" && m.IsExtra(name):
+			list += ", " + l.timeMicros(name)
+		case c.dataType == "datetime": // the driver would parse it, and print it with a zone
+			list += ", CAST(" + col(name) + " AS CHAR)"
+		case m.Identifies(i):
 			list += ", " + l.textOf(name)
-		} else {
+		default:
 			list += ", " + col(name)
 		}
 	}

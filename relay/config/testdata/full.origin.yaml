@@ -58,9 +58,37 @@ record:
   headers:
     deny: [authorization, cookie]                 # f.yaml:25:19
     add: []                                       # default
+    omit: []                                      # default
+    format: raw                                   # default
   empty_payload: keep                             # default
   json: auto                                      # default
   source: ""                                      # default
+  key:
+    format: raw                                   # default
+    subject: "${topic}-key"                       # default
+  value:
+    format: raw                                   # default
+    subject: "${topic}-value"                     # default
+    payload: text                                 # default
+    bytes: convert                                # default
+    fields: []                                    # default
+    name: ""                                      # default
+  types:
+    binary: bytes                                 # default
+    decimal: precise                              # default
+    time: adaptive                                # default
+  partition: ""                                   # default
+  timestamp: ""                                   # default
+  trace_context: ""                               # default
+  rename_topics: []                               # default
+schema_registry:
+  url: ""                                         # default
+  user: ""                                        # default
+  password: ""                                    # default
+  ca_file: ""                                     # default
+  cert_file: ""                                   # default
+  key_file: ""                                    # default
+  new_schemas: register                           # default
 catalog:
   dir: ""                                         # default
 protect:

@@ -58,9 +58,37 @@ record:
   headers:
     deny: [authorization, cookie]
     add: []
+    omit: []
+    format: raw
   empty_payload: keep
   json: auto
   source: ""
+  key:
+    format: raw
+    subject: "${topic}-key"
+  value:
+    format: raw
+    subject: "${topic}-value"
+    payload: text
+    bytes: convert
+    fields: []
+    name: ""
+  types:
+    binary: bytes
+    decimal: precise
+    time: adaptive
+  partition: ""
+  timestamp: ""
+  trace_context: ""
+  rename_topics: []
+schema_registry:
+  url: ""
+  user: ""
+  password: ""
+  ca_file: ""
+  cert_file: ""
+  key_file: ""
+  new_schemas: register
 catalog:
   dir: ""
 protect:

@@ -94,8 +94,12 @@ record:
   headers:
     # Row headers that are never published. Case is ignored, and * and ? are wildcards.
     deny: [authorization, "*-authorization", "*_authorization", cookie, "*-cookie", "*_cookie", cookies, "*token", "*secret", "*password", "*passwd", "*credential", "*credentials", "*jwt", "*bearer", "*auth", "*authentication", "*api-key", "*api_key", "*apikey", "*access-key", "*access_key", "*accesskey", "*secret-key", "*secret_key", "*secretkey", "*private-key", "*private_key", "*privatekey"]
-    # Headers added to every record, such as [{name: eventType, value: "${event_type}"}].
+    # Headers added to every record, such as [{name: eventType, value: "${event_type}"}, {name: tenant, column: tenant_id}].
     #add: []
+    # Headers of the profile to leave out.
+    #omit: []
+    # raw, or string, json or json-with-schema, as Kafka Connect's converters write them.
+    #format: raw
   # keep: publish an empty or blank payload as it is. tombstone: publish a null value.
   #empty_payload: keep
   # keep: publish JSON as the database returns it. compact: remove whitespace between tokens.
@@ -103,6 +107,58 @@ record:
   #json: auto
   # The CloudEvents source attribute, a URI reference. Empty: / followed by outbox.name.
   #source: ""
+  key:
+    # The formats are those of record.value.format.
+    #format: raw
+    # Subject of the key's schema. Takes ${topic} and the variables of topic.
+    #subject: "${topic}-key"
+  value:
+    # raw: the payload's bytes. avro, json-schema: the JSON payload under the subject's latest schema.
+    # string, json, json-with-schema, connect-avro: as Kafka Connect's converters write the column.
+    #format: raw
+    # Subject of the value's schema. Takes ${topic} and the variables of topic.
+    #subject: "${topic}-value"
+    # text: a string. expand: a struct made of its JSON, as Debezium does. expand-with-nulls: with its null fields.
+    #payload: text
+    # convert: the format applies to a binary payload too. keep: publish its bytes.
+    #bytes: convert
+    # Columns to put beside the payload in the value, such as [{name: eventType, column: type}].
+    #fields: []
+    # Name of the schema of a value with fields. Takes the variables of topic.
+    #name: ""
+  # How Kafka Connect's formats type a column.
+  types:
+    # bytes, base64, base64-url-safe or hex.
+    #binary: bytes
+    # precise, double or string.
+    #decimal: precise
+    # adaptive: the column's precision. connect: milliseconds.
+    #time: adaptive
+  # Column that holds the partition. NULL: by key.
+  #partition: ""
+  # Column that holds the record's timestamp, in UTC unless it has a zone. NULL: the time of publishing.
+  #timestamp: ""
+  # Column that holds a trace context as Java properties, such as Debezium's tracingspancontext.
+  #trace_context: ""
+  # Regular expressions applied in order to the topics of routes and topic, such as [{match: "(.*)Event", to: "events.${1}"}].
+  #rename_topics: []
+
+# A registry with Confluent's API, for the formats avro, json-schema and connect-avro.
+schema_registry:
+  # One or more URLs, separated by commas.
+  #url: ""
+  # User for basic authentication.
+  #user: ""
+  # Prefer POSTRIDER_SCHEMA_REGISTRY_PASSWORD or POSTRIDER_SCHEMA_REGISTRY_PASSWORD_FILE.
+  #password: ""
+  # PEM certificates to trust instead of the system's.
+  #ca_file: ""
+  # PEM client certificate.
+  #cert_file: ""
+  # PEM key of the client certificate.
+  #key_file: ""
+  # register: connect-avro registers a schema for each new shape of payload. refuse: such an event becomes DEAD.
+  #new_schemas: register
 
 catalog:
   # Directory of JSON Schemas named <event_type>.json. Events that do not match their schema become DEAD.

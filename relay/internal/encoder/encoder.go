@@ -16,13 +16,31 @@ import (
 	"github.com/postrider/postrider/relay/mysql"
 )
 
-// New is Load followed by Resolve.
-func New(ctx context.Context, cfg *config.Config) (relay.Encoder, error) {
+// New is Load followed by Resolve, for commands that publish nothing: it never registers a schema. The Converter is
+// nil unless the record settings need one.
+func New(ctx context.Context, cfg *config.Config) (relay.Encoder, *Converter, error) {
 	encoder, err := Load(cfg)
 	if err != nil {
-		return encoder, err
+		return encoder, nil, err
 	}
-	return Resolve(ctx, cfg, encoder)
+	return resolve(ctx, cfg, encoder, true)
+}
+
+// Resolve applies the settings that depend on the types of the table's columns.
+func Resolve(ctx context.Context, cfg *config.Config, encoder relay.Encoder) (relay.Encoder, error) {
+	encoder, _, err := resolve(ctx, cfg, encoder, false)
+	return encoder, err
+}
+
+func resolve(ctx context.Context, cfg *config.Config, encoder relay.Encoder, dryRun bool) (_ relay.Encoder, c *Converter, err error) {
+	if encoder.Convert != nil {
+		if c, err = newConverter(ctx, cfg, dryRun); err != nil {
+			return encoder, nil, err
+		}
+		encoder.Convert = c.convert
+	}
+	encoder, err = resolveJSON(ctx, cfg, encoder)
+	return encoder, c, err
 }
 
 // Load reads the schemas and key files. It needs no server.
@@ -52,9 +70,9 @@ func Load(cfg *config.Config) (encoder relay.Encoder, err error) {
 	return encoder, err
 }
 
-// Resolve applies record.json: auto.
+// resolveJSON applies record.json: auto.
 // MySQL prints a JSON column with spaces, whereas Debezium decodes it from the binlog without them.
-func Resolve(ctx context.Context, cfg *config.Config, encoder relay.Encoder) (relay.Encoder, error) {
+func resolveJSON(ctx context.Context, cfg *config.Config, encoder relay.Encoder) (relay.Encoder, error) {
 	url := cfg.StoreURL()
 	if cfg.Record.JSON != "auto" || encoder.Profile != relay.ProfileDebezium || !strings.HasPrefix(url, "mysql:") {
 		return encoder, nil

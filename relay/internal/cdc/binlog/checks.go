@@ -88,9 +88,12 @@ func (l *log) checkSettings(p *problems, settings map[string]string) {
 
 var decodableType = regexp.MustCompile(`^(enum\(|((tiny|small|medium|big|long|var)?(int|char|binary|text|blob)|json|uuid|decimal|date)(\([\d,]+\))?( unsigned)?$)`)
 
+// extraType matches the further types that column.extraText renders.
+var extraType = regexp.MustCompile(`^(datetime|timestamp|year|float|double|decimal)\b`)
+
 func (l *log) checkColumns(p *problems) {
 	for name, columnType := range l.table.Types {
-		text := slices.Contains(l.table.Mapping.Read, name)
+		text := slices.Contains(l.table.Mapping.Read, name) && (!l.table.Mapping.IsExtra(name) || !extraType.MatchString(columnType))
 		if text && !decodableType.MatchString(columnType) || strings.HasSuffix(columnType, "COMPRESSED*/") {
 			p.add(fmt.Sprintf("column %q is %s, which the relay cannot read from the log", name, columnType),
 				fmt.Sprintf("change column %q to a plain text, binary or integer type", name))

@@ -24,6 +24,7 @@ type column struct {
 	kind    byte
 	width   int // of BINARY(n), whose trailing zeros are not logged
 	uuid    bool
+	extra   bool     // see mapping.Mapping.IsExtra
 	labels  []string // of an ENUM
 	charset *charset
 	buffer  []byte
@@ -84,7 +85,7 @@ func (d *decoder) define(ctx context.Context, gtid string, t *replication.TableM
 	}
 	for f, name := range m.Read {
 		i := slices.Index(names, name)
-		c := &column{name: name, index: i, kind: t.ColumnType[i], labels: labels[i], buffer: make([]byte, 0, 4096)}
+		c := &column{name: name, index: i, kind: t.ColumnType[i], labels: labels[i], extra: m.IsExtra(name), buffer: make([]byte, 0, 4096)}
 		if t.IsSetColumn(i) || c.kind == gomysql.MYSQL_TYPE_BIT {
 			return undecodable(gtid, fmt.Sprintf("column %q has an unsupported type", c.name))
 		}
@@ -198,6 +199,9 @@ func (c *column) text(ctx context.Context, b []byte, gtid string, value any, ima
 	case int8, int16, int32, uint8, uint16, uint32, uint64:
 		return fmt.Append(b, v), nil
 	default:
+		if text, ok := c.extraText(b, value); ok {
+			return text, nil
+		}
 		return nil, undecodable(gtid, fmt.Sprintf("column %q has an unsupported type", c.name))
 	}
 	for len(b) < c.width {
@@ -207,6 +211,20 @@ func (c *column) text(ctx context.Context, b []byte, gtid string, value any, ima
 		return formatUUID(b), nil
 	}
 	return c.charset.toUTF8(ctx, b)
+}
+
+// extraText renders the types that only an extra column may have, since their text is not what SELECT returns.
+func (c *column) extraText(b []byte, value any) ([]byte, bool) {
+	switch v := value.(type) {
+	case int, float32, float64:
+		return fmt.Append(b, v), c.extra
+	case time.Time:
+		if c.kind == gomysql.MYSQL_TYPE_TIMESTAMP2 || c.kind == gomysql.MYSQL_TYPE_TIMESTAMP {
+			return strconv.AppendInt(b, v.UnixMicro(), 10), c.extra
+		}
+		return v.AppendFormat(b, "2006-01-02 15:04:05.999999"), c.extra
+	}
+	return nil, false
 }
 
 func formatUUID(b []byte) []byte {

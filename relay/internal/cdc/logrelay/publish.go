@@ -65,8 +65,11 @@ var errRejected = errors.New("the batch has newly rejected events")
 
 // commit makes one attempt. It flags the events that Kafka rejects, for the next attempt to leave out.
 func (s *session) commit(ctx context.Context, batch cdc.Batch, rejected []bool) error {
-	send, park := s.split(batch.Changes, rejected)
+	send, park, err := s.split(batch.Changes, rejected)
 	defer clear(s.records)
+	if err != nil {
+		return err
+	}
 	next := Checkpoint{Seq: s.stored.Seq, Position: new(batch.After)}
 	if len(park) > 0 {
 		next = Checkpoint{Seq: next.Seq + 1, Position: new(s.done), Count: len(batch.Changes), Park: park, Digest: digest(batch.Changes)}
@@ -110,34 +113,39 @@ func isRejection(f *relay.Failure) bool {
 }
 
 // split encodes what can be sent into s.records, and returns the indexes of the events to send and to park.
-func (s *session) split(changes []cdc.Change, rejected []bool) (send, park []int) {
+func (s *session) split(changes []cdc.Change, rejected []bool) (send, park []int, err error) {
 	s.records, send = s.records[:0], make([]int, 0, len(changes))
 	held := map[string]bool{}
 	for i, c := range changes {
 		e := c.Event
 		waits := e.Key != nil && (held[*e.Key] || s.blocked.keys[*e.Key])
 		due := e.NotBefore.IsZero() && e.State != relay.StateDead && e.State != relay.StateUnknown
-		if due && !waits && !rejected[i] && s.encode(e) {
-			send = append(send, i)
-			continue
+		if due && !waits && !rejected[i] && e.Malformed == nil {
+			switch failure := s.encode(e); {
+			case failure == nil:
+				send = append(send, i)
+				continue
+			case failure.Class == relay.ClassUnavailable: // parking would copy the whole log into the table
+				return nil, nil, failure
+			}
 		}
 		park = append(park, i)
 		if e.Key != nil {
 			held[*e.Key] = true
 		}
 	}
-	return send, park
+	return send, park, nil
 }
 
 // encode appends the event's record if it has one. Otherwise the parked table's relay meets and records the failure.
-func (s *session) encode(e *relay.Event) bool {
+func (s *session) encode(e *relay.Event) *relay.Failure {
 	destination, failure := s.o.Router.Route(e)
-	if failure != nil || e.Malformed != nil {
-		return false
+	if failure != nil {
+		return failure
 	}
 	record, failure := s.o.Encode.Encode(e, destination)
 	if failure == nil {
 		s.records = append(s.records, record)
 	}
-	return failure == nil
+	return failure
 }

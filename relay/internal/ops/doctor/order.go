@@ -54,7 +54,7 @@ type routed struct {
 func (d *doctor) route(rows []relay.EventRow) (events []routed) {
 	router := d.Config.Router()
 	for _, e := range rows {
-		if to, failure := router.Route(&e.Event); failure == nil && to.Partition == nil && !e.Discarded {
+		if to, failure := router.Route(&e.Event); failure == nil && to.Partition == nil && d.Config.Record.Partition == "" && !e.Discarded {
 			r := routed{EventRow: e, topic: to.Topic}
 			if to.Key != nil {
 				r.key = *to.Key

@@ -60,7 +60,7 @@ func Run(ctx context.Context, cfg *config.Config, o Options) (_ *Report, err err
 	for _, rule := range cfg.Protect.Rules {
 		p.rules = append(p.rules, newRuleUse(rule))
 	}
-	if p.encoder, err = encoder.New(ctx, cfg); err != nil {
+	if p.encoder, _, err = encoder.New(ctx, cfg); err != nil {
 		return nil, err
 	}
 	if err := p.read(ctx); err != nil {
@@ -130,6 +130,7 @@ func (p *previewer) describe(event *relay.Event) (Event, *relay.Failure) {
 	if failure != nil {
 		return e, failure
 	}
+	e.Partition = record.Partition
 	for _, h := range record.Headers {
 		e.Headers = append(e.Headers, text(h.Name))
 	}

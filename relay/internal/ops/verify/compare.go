@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"hash/maphash"
+	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -28,7 +29,19 @@ type Position struct {
 func (p Position) String() string { return fmt.Sprintf("%s[%d]@%d", p.Topic, p.Partition, p.Offset) }
 
 // digest stands for a record's content. Zero is a null key or value.
-type digest struct{ Key, Value, Headers uint64 }
+type digest struct {
+	Key, Value, Headers uint64
+	Schema              uint32 // the subject's latest when the value was encoded
+}
+
+// sameValue is true across schema versions, whose encodings cannot be compared.
+func (d digest) sameValue(other digest) bool {
+	return d.Value == other.Value || d.Schema != other.Schema && d.Schema != 0 && other.Schema != 0
+}
+
+func (d digest) matches(other digest) bool {
+	return d.Key == other.Key && d.Headers == other.Headers && d.sameValue(other)
+}
 
 func hash(b []byte) uint64 {
 	if b == nil {
@@ -42,7 +55,7 @@ func (d digest) differences(other digest) (parts []string) {
 	if d.Key != other.Key {
 		parts = append(parts, "key")
 	}
-	if d.Value != other.Value {
+	if !d.sameValue(other) {
 		parts = append(parts, "value")
 	}
 	if d.Headers != other.Headers {
@@ -90,7 +103,9 @@ func (c *Checker) expected(row *relay.EventRow) (*entry, []byte, error) {
 		return nil, nil, errors.New(failure.Text)
 	}
 	record, failure := c.encoder.Encode(&row.Event, to)
-	if failure != nil {
+	if failure != nil && failure.Class == relay.ClassUnavailable {
+		return nil, nil, unavailable(failure)
+	} else if failure != nil {
 		return nil, nil, errors.New(failure.Text)
 	}
 	e := &entry{IsRow: true, ID: row.ID, At: Position{to.Topic, -1, -1}, Time: max(0, row.CreatedAt.UnixMilli()),
@@ -101,13 +116,33 @@ func (c *Checker) expected(row *relay.EventRow) (*entry, []byte, error) {
 	if row.Key != nil {
 		e.RowKey = maphash.String(seed, *row.Key) | 1
 	}
-	if to.Partition != nil {
-		e.At.Partition = *to.Partition
+	if record.Partition != nil {
+		e.At.Partition = *record.Partition
+	}
+	if at := record.Timestamp; !at.IsZero() && (e.Time == 0 || at.UnixMilli() < e.Time) { // the search starts by time
+		e.Time = at.UnixMilli()
+	}
+	if c.converter != nil {
+		e.Sum.Schema = c.converter.SchemaID(record.Value)
 	}
 	if row.Receipt != nil && row.Receipt.Offset >= 0 {
 		e.At.Partition, e.At.Offset = row.Receipt.Partition, row.Receipt.Offset
 	}
 	return e, record.Key, nil
+}
+
+// unavailable is the error for an event that cannot be encoded for now. It says nothing about the event.
+func unavailable(f *relay.Failure) error {
+	return &relay.SetupError{Kind: relay.SetupUnreachable, Thing: "schema_registry.url", Reason: f.Text, Fix: f.Hint}
+}
+
+// identifiable fails if records cannot be told apart, since every event would then look missing.
+func (c *Checker) identifiable() error {
+	if c.converter == nil || c.converter.IDHeader() != "" {
+		return nil
+	}
+	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "record.headers.omit", Reason: "leaves no header with the event id, so records cannot be matched with rows",
+		Fix: `add one to record.headers.add, such as {name: eventId, value: "${event_id}"}`}
 }
 
 // observed summarizes a record. It accepts either profile's id header, so a change of profile does not look like loss.
@@ -125,6 +160,13 @@ func (c *Checker) observed(r *kgo.Record) *entry {
 	}
 	if e.ID = cmp.Or(own, debezium); c.encoder.Profile == relay.ProfileDebezium {
 		e.ID = cmp.Or(debezium, own)
+	}
+	if c.converter != nil {
+		name := c.converter.IDHeader()
+		if i := slices.IndexFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key == name }); i >= 0 {
+			e.ID = c.converter.EventID(r.Headers[i].Value)
+		}
+		e.Sum.Schema = c.converter.SchemaID(r.Value)
 	}
 	e.Sum.Value = c.hashValue(e.ID, r.Value)
 	return e

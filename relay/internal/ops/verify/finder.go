@@ -24,6 +24,9 @@ func Finder(cfg *config.Config) store.Finder {
 			return nil, err
 		}
 		defer c.Close()
+		if err := c.identifiable(); err != nil {
+			return nil, err
+		}
 		return c.recorded(ctx, events)
 	}
 }
@@ -31,7 +34,9 @@ func Finder(cfg *config.Config) store.Finder {
 func (c *Checker) recorded(ctx context.Context, events func(func(*relay.EventRow) error) error) (map[string]bool, error) {
 	wanted, earliest := map[string]map[string]bool{}, map[string]int64{} // by topic
 	err := events(func(row *relay.EventRow) error {
-		if e, _, err := c.expected(row); err == nil { // any other would have been parked
+		if e, _, err := c.expected(row); relay.AsSetup(err) != nil {
+			return err
+		} else if err == nil { // any other would have been parked
 			if name := e.At.Topic; wanted[name] == nil {
 				wanted[name], earliest[name] = map[string]bool{}, e.Time
 			}

@@ -117,7 +117,7 @@ func (m *matcher) join(rows, records []*entry) error {
 		own := records
 		if n > 0 {
 			own = nil
-			if i := slices.IndexFunc(records, func(r *entry) bool { return r.Sum == row.Sum }); i >= 0 {
+			if i := slices.IndexFunc(records, func(r *entry) bool { return r.Sum.matches(row.Sum) }); i >= 0 {
 				own = []*entry{records[i]}
 				records = slices.Delete(records, i, i+1)
 			}
@@ -156,7 +156,7 @@ func (m *matcher) compare(row *entry, records []*entry) {
 	if originals > 1 {
 		m.report(&m.Doubled, &m.Totals.Doubled, row, "published more than once", records...)
 	}
-	if i := slices.IndexFunc(records, func(r *entry) bool { return r.Sum != row.Sum }); i >= 0 {
+	if i := slices.IndexFunc(records, func(r *entry) bool { return !r.Sum.matches(row.Sum) }); i >= 0 {
 		m.report(&m.Altered, &m.Totals.Altered, row, "differs in "+strings.Join(row.Sum.differences(records[i].Sum), ", "), records[i])
 	}
 }

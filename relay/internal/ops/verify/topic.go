@@ -30,21 +30,22 @@ var errStop = errors.New("stop reading")
 
 // Checker reads events back from Kafka. It is not safe for concurrent use.
 type Checker struct {
-	cfg     *config.Config
-	router  relay.Router
-	encoder relay.Encoder
-	keys    *protect.EncryptionKeys // nil if none are configured
-	cluster *kafka.Cluster
-	client  *kgo.Client
-	admin   *kadm.Client
-	topics  map[string]*topic
+	cfg       *config.Config
+	router    relay.Router
+	encoder   relay.Encoder
+	converter *encoder.Converter      // nil unless the record settings need one
+	keys      *protect.EncryptionKeys // nil if none are configured
+	cluster   *kafka.Cluster
+	client    *kgo.Client
+	admin     *kadm.Client
+	topics    map[string]*topic
 }
 
 // New does not contact Kafka yet. The caller closes the Checker.
 func New(ctx context.Context, cfg *config.Config, cluster *kafka.Cluster) (*Checker, error) {
 	unvalidated := *cfg
 	unvalidated.Catalog.Dir = "" // a schema may have changed since a row was sent
-	enc, err := encoder.New(ctx, &unvalidated)
+	enc, converter, err := encoder.New(ctx, &unvalidated)
 	if err != nil {
 		return nil, err
 	}
@@ -56,7 +57,7 @@ func New(ctx context.Context, cfg *config.Config, cluster *kafka.Cluster) (*Chec
 	if err != nil {
 		return nil, err
 	}
-	return &Checker{cfg: cfg, router: cfg.Router(), encoder: enc, keys: protection.EncryptionKeys, cluster: cluster, client: client,
+	return &Checker{cfg: cfg, router: cfg.Router(), encoder: enc, converter: converter, keys: protection.EncryptionKeys, cluster: cluster, client: client,
 		admin: kadm.NewClient(client), topics: map[string]*topic{}}, nil
 }
 

@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -131,7 +132,10 @@ func (c *Checker) notFound(thing string) error {
 // DefaultTopic returns the topic to search for an event without a row, or "" if the user has to name one.
 func DefaultTopic(cfg *config.Config) (name string) {
 	if cfg.Relay.AfterSend != "mark" { // in log-only mode, services may delete their rows at once
-		name, _ = cfg.Router().Default.Static()
+		router := cfg.Router()
+		if name, _ = router.Default.Static(); router.Rename != nil && !strings.Contains(name, "${") {
+			name = router.Rename(name)
+		}
 	}
 	return name
 }
@@ -187,7 +191,7 @@ func (c *Checker) traceRecord(ctx context.Context, trace *Trace, row *relay.Even
 	}
 	if got != nil {
 		trace.Record = Record{State: "identical", Position: &got.At, Differences: want.Sum.differences(got.Sum)}
-		if want.Sum != got.Sum {
+		if !want.Sum.matches(got.Sum) {
 			trace.Record.State = "altered"
 		}
 		return nil

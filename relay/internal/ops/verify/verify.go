@@ -1,6 +1,7 @@
 package verify
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"hash/maphash"
@@ -63,7 +64,7 @@ type Report struct {
 
 // Verify compares the sent events of a range with the committed records of their topics.
 func (c *Checker) Verify(ctx context.Context, table store.Outbox, o Options) (Report, error) {
-	if err := table.Can(ctx, store.History); err != nil {
+	if err := cmp.Or(c.identifiable(), table.Can(ctx, store.History)); err != nil {
 		return Report{}, err
 	}
 	now, err := table.Queue().SQL().CurrentTime(ctx)
@@ -100,7 +101,9 @@ func (c *Checker) pass(ctx context.Context, table store.Outbox, since, until tim
 		}
 		m.Checked++
 		e, key, err := c.expected(row)
-		if err != nil {
+		if relay.AsSetup(err) != nil {
+			return err
+		} else if err != nil {
 			m.report(&m.Altered, &m.Totals.Altered, &entry{ID: row.ID}, "the row cannot be encoded: "+err.Error())
 			return nil
 		}

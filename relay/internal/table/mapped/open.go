@@ -31,6 +31,17 @@ func OpenIfNeeded(ctx context.Context, o relay.StoreOptions) (*Store, error) {
 	return open(ctx, o, false)
 }
 
+// Describe reads the table's definition, and checks nothing else.
+func Describe(ctx context.Context, o relay.StoreOptions) (db.Catalog, error) {
+	o.Claim, o.ReadOnly = relay.ClaimSingle, true
+	conn, err := connect(ctx, o)
+	if err != nil {
+		return db.Catalog{}, err
+	}
+	defer func() { _ = conn.Close() }()
+	return conn.Catalog(), nil
+}
+
 func open(ctx context.Context, o relay.StoreOptions, always bool) (_ *Store, err error) {
 	o.Claim = cmp.Or(o.Claim, relay.ClaimSingle)
 	o.ClaimTimeout = max(cmp.Or(o.ClaimTimeout, time.Minute), time.Second)

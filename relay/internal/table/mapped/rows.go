@@ -9,6 +9,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
@@ -41,6 +42,8 @@ func (r *row) sendable() bool { return r.unsettled() && r.State != relay.StateDe
 // input reads a column for mapping.Fill.
 func (s *Store) input(column string) string {
 	switch {
+	case s.Engine == outbox.MySQL && s.column(column).Type == "timestamp" && s.m.IsExtra(column):
+		return s.micros(column)
 	case column == s.m.Columns.Payload, !s.m.Identifies(column):
 		return s.raw(column)
 	case column == s.m.Columns.EventID:

@@ -49,7 +49,7 @@ func (m *Mapping) Fill(e *relay.Event, values [][]byte) {
 		headers = slices.DeleteFunc(headers, func(h relay.Header) bool { return strings.EqualFold(h.Name, "content-type") })
 		headers = append(headers, relay.Header{Name: "content-type", Value: bytes.Clone(contentType)})
 	}
-	e.Headers, e.Malformed = headers, cmp.Or(r.err, err)
+	e.Headers, e.Malformed = r.withExtras(headers), cmp.Or(r.err, err)
 }
 
 // Key returns the key that Fill would set. It reads only the values at InputsOf(MessageKey, AggregateID).

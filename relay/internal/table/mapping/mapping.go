@@ -65,6 +65,7 @@ type Mapping struct {
 	Notices []string
 
 	sources [len(fieldNames)]*source
+	extras  []extra // they count as part of Headers
 }
 
 // Has reports whether the field is mapped.
@@ -73,6 +74,11 @@ func (m *Mapping) Has(f Field) bool { return m.sources[f] != nil }
 // InputsOf returns the indexes into Inputs of the columns that the fields read.
 func (m *Mapping) InputsOf(fields ...Field) (inputs []int) {
 	for _, f := range fields {
+		for _, x := range m.extras {
+			if f == Headers && x.input >= 0 && !slices.Contains(inputs, x.input) {
+				inputs = append(inputs, x.input)
+			}
+		}
 		if !m.Has(f) {
 			continue
 		}
@@ -102,7 +108,7 @@ func extended(t relay.Table, computed func(spec string) bool) bool {
 			return true
 		}
 	}
-	if t.OrderBy != "" || t.Where != "" || t.OnSent != "" || c.ContentType != "" {
+	if t.OrderBy != "" || t.Where != "" || t.OnSent != "" || t.ExtraColumns != "" || c.ContentType != "" {
 		return true
 	}
 	if c.Status == "" {

@@ -30,6 +30,12 @@ func CatalogOf(table string, columns []string) Catalog {
 	}}
 }
 
+// Column returns the first alternative of a column specification that the table has, or "".
+func (c Catalog) Column(spec string) string {
+	r := resolver{Catalog: c}
+	return r.column("", strings.TrimSuffix(spec, "?")+"?")
+}
+
 // Resolve matches t against the live table. Its error is a *relay.SetupError that names every missing column.
 func Resolve(t relay.Table, catalog Catalog) (*Mapping, error) {
 	m, problems := parse(t, catalog.Find)
@@ -132,6 +138,7 @@ func (r *resolver) resolve(m *Mapping) {
 			r.omitted = append(r.omitted, c.Name)
 		}
 	}
+	r.extras(m)
 	m.OrderBy, m.Marker = r.columns("order_by", m.OrderBy), markerOf(m.Columns, m.Table.AfterSend)
 	for i, c := range m.Where {
 		m.Where[i].Column = r.column("where", c.Column)
@@ -184,6 +191,9 @@ func (r *resolver) column(key, spec string) string {
 		r.hidden = r.Hidden(names[i])
 	}
 	r.missing = append(r.missing, `"`+strings.Join(names, `" or "`)+`" for `+strings.TrimPrefix(key, "columns."))
-	r.keys = append(r.keys, "outbox."+key)
+	if key != extraKey {
+		key = "outbox." + key
+	}
+	r.keys = append(r.keys, key)
 	return ""
 }

@@ -41,8 +41,8 @@ func (c *Checks) unsupported(reason string) error {
 // Mode refuses mappings and settings under which an event could be lost or sent again.
 func (c *Checks) Mode(notices *[]string) error {
 	switch t := c.Options.Table; {
-	case t.OrderBy != "" || t.Where != "" || t.OnSent != "" || c.Cols.ContentType != "":
-		return c.unsupported("is mapped with an order, a row filter, extra sent columns or a content type")
+	case t.OrderBy != "" || t.Where != "" || t.OnSent != "" || t.ExtraColumns != "" || c.Cols.ContentType != "":
+		return c.unsupported("is mapped with an order, a row filter, extra columns or a content type")
 	case c.Cols.Status == "" && c.Cols.SentAt != "" && !c.deletes():
 		return c.unsupported(fmt.Sprintf("has no status column, and marks sent rows only in column %q", c.Cols.SentAt))
 	case c.Cols.Status == "":
