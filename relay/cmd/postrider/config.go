@@ -110,6 +110,7 @@ func configValidate(c *cli) *cobra.Command {
 			if loaded != nil {
 				problems = append(problems, encoder.CatalogProblems(loaded)...)
 				problems = append(problems, encoder.KeyProblems(loaded)...)
+				problems = append(problems, encoder.RegistryProblems(loaded)...)
 				problems = append(problems, access.Problems(loaded)...)
 				for _, notice := range kafkaNotices(loaded) {
 					c.talk("postrider: %s", notice)
@@ -143,7 +144,8 @@ func (c *cli) printFindings(problems config.Problems) error {
 }
 
 func configInit(c *cli) *cobra.Command {
-	var preset, connector, tableName string
+	var preset, tableName string
+	var connector connectorFlags
 	var answers infer.Answers
 	cmd := &cobra.Command{
 		Use:   "init [FILE]",
@@ -174,9 +176,11 @@ func configInit(c *cli) *cobra.Command {
 				if text, err = c.fromDebezium(connector); err != nil {
 					return err
 				}
+			} else if connector != (connectorFlags{}) {
+				return &usageError{thing: "--connect-worker, --connector-name and --connector-table", reason: "apply only to --from-debezium", next: "add --from-debezium FILE, or remove them"}
 			}
 			for _, name := range []string{"database-url", "bootstrap-servers", "set"} {
-				if cmd.Flags().Changed(name) {
+				if cmd.Flags().Changed(name) && (name != "bootstrap-servers" || connector.file == "") {
 					c.talk("postrider: warning: --%s is copied only with --from-table; set it in the file", name)
 				}
 			}
@@ -192,7 +196,7 @@ func configInit(c *cli) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&preset, "preset", config.DefaultPreset, "table layout to start from")
-	cmd.Flags().StringVar(&connector, "from-debezium", "", "translate a Debezium outbox connector (JSON or .properties; - is stdin)")
+	connector.add(cmd)
 	cmd.Flags().StringVar(&tableName, "from-table", "", "infer the mapping from this live table (NAME or SCHEMA.NAME)")
 	answerFlags(cmd, &answers)
 	_ = cmd.RegisterFlagCompletionFunc("preset", cobra.FixedCompletions(config.Presets(), cobra.ShellCompDirectiveNoFileComp))

@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"io"
 	"os"
 
 	"github.com/spf13/cobra"
@@ -38,38 +39,64 @@ func connectConfigCommand(c *cli) *cobra.Command {
 	}
 }
 
+// connectorFlags select what config init translates.
+type connectorFlags struct{ file, worker, name, table string }
+
+func (f *connectorFlags) add(cmd *cobra.Command) {
+	fl := cmd.Flags()
+	fl.StringVar(&f.file, "from-debezium", "", "translate a Debezium outbox connector (JSON, .properties or Strimzi YAML; - is stdin)")
+	fl.StringVar(&f.worker, "connect-worker", "", "the Connect worker's configuration, for the converters that the connector inherits")
+	fl.StringVar(&f.name, "connector-name", "", "the connector to translate, if the file has several")
+	fl.StringVar(&f.table, "connector-table", "", "the table to relay, if the connector captures several")
+}
+
 // fromDebezium translates a connector file, and reports what it cannot translate.
-func (c *cli) fromDebezium(name string) (string, error) {
-	fail := func(err error) (string, error) {
-		e := &relay.SetupError{Kind: relay.SetupUsage, Thing: "connector file " + name, Reason: err.Error(),
-			Fix: "pass an outbox connector's .properties file, or the JSON from Connect's GET /connectors/NAME"}
-		switch {
-		case errors.Is(err, os.ErrNotExist):
-			e.Kind, e.Reason = relay.SetupNotFound, "does not exist"
-		case errors.Is(err, os.ErrPermission):
-			e.Kind, e.Reason, e.Fix = relay.SetupPermission, "permission denied", "grant this user read access"
-		}
-		return "", e
-	}
-	in := c.in
-	if name != "-" {
-		f, err := os.Open(name)
+func (c *cli) fromDebezium(f connectorFlags) (text string, err error) {
+	o := debezium.Options{Brokers: c.config.bootstrapServers, Table: f.table, Getenv: c.getenv}
+	if f.worker != "" {
+		err = c.readConnectFile("worker file", f.worker, "pass the worker's .properties file or its KafkaConnect resource", func(r io.Reader) (err error) {
+			o.Worker, err = debezium.ReadWorker(r)
+			return err
+		})
 		if err != nil {
-			return fail(err)
+			return "", err
 		}
-		defer func() { _ = f.Close() }()
-		in = f
 	}
-	settings, err := debezium.Read(in)
-	if err != nil {
-		return fail(err)
-	}
-	text, notes, err := debezium.Import(settings, c.config.bootstrapServers)
-	if err != nil {
-		return fail(err)
-	}
+	var notes []string
+	const fix = "pass an outbox connector's .properties file, its KafkaConnector resource, or the JSON from Connect's GET /connectors/NAME"
+	err = c.readConnectFile("connector file", f.file, fix, func(r io.Reader) error {
+		settings, worker, err := debezium.Read(r, f.name)
+		if o.Worker == nil {
+			o.Worker = worker
+		}
+		if err == nil {
+			text, notes, err = debezium.Import(settings, o)
+		}
+		return err
+	})
 	for _, note := range notes {
 		c.talk("postrider: %s", note)
 	}
-	return text, nil
+	return text, err
+}
+
+func (c *cli) readConnectFile(kind, name, fix string, read func(io.Reader) error) (err error) {
+	if name == "-" {
+		err = read(c.in)
+	} else if f, failure := os.Open(name); failure != nil {
+		err = failure
+	} else {
+		err = errors.Join(read(f), f.Close())
+	}
+	if err == nil {
+		return nil
+	}
+	e := &relay.SetupError{Kind: relay.SetupUsage, Thing: kind + " " + name, Reason: err.Error(), Fix: fix}
+	switch {
+	case errors.Is(err, os.ErrNotExist):
+		e.Kind, e.Reason = relay.SetupNotFound, "does not exist"
+	case errors.Is(err, os.ErrPermission):
+		e.Kind, e.Reason, e.Fix = relay.SetupPermission, "permission denied", "grant this user read access"
+	}
+	return e
 }

@@ -61,7 +61,7 @@ func newRoot(c *cli) *cobra.Command {
 		title    string
 		commands []*cobra.Command
 	}{
-		{"Set up:", []*cobra.Command{demoCommand(c), configCommand(c), schemaCommand(c), planCommand(c), catalogCommand(c), keysCommand(c), connectConfigCommand(c)}},
+		{"Set up:", []*cobra.Command{demoCommand(c), configCommand(c), schemaCommand(c), planCommand(c), catalogCommand(c), keysCommand(c), compareCommand(c), connectConfigCommand(c)}},
 		{"Run and inspect:", []*cobra.Command{runCommand(c), statusCommand(c), doctorCommand(c), traceCommand(c), verifyCommand(c)}},
 		{"Repair:", []*cobra.Command{eventsCommand(c), deadLettersCommand(c), inboxCommand(c)}},
 		{"Maintain:", []*cobra.Command{pruneCommand(c), archiveCommand(c), partitionsCommand(c), modeCommand(c), lanesCommand(c), sourceCommand(c)}},

@@ -133,27 +133,36 @@ func (s *logSource) position(ctx context.Context) (*cdc.Position, error) {
 
 // unpublished reads the log to its current end without confirming it, and returns the ids of the events in it. The
 // caller holds the parked table's lock.
-func (s *logSource) unpublished(ctx context.Context, after cdc.Position) (_ map[string]bool, err error) {
-	defer func() { err = cmp.Or(logrelay.OperatorError(err), err) }()
-	stream, err := s.Log.Open(ctx, after)
+func (s *logSource) unpublished(ctx context.Context, after cdc.Position) (map[string]bool, error) {
+	ids := map[string]bool{}
+	err := s.peek(ctx, after, func(e *relay.Event) error {
+		if ids[strings.Clone(e.ID)] = true; len(ids) > maxUnpublished { // the id may share memory with its row
+			return s.conflict(fmt.Sprintf("the log holds more than %d unpublished events", maxUnpublished), hintDrain)
+		}
+		return nil
+	})
 	if err != nil {
 		return nil, err
 	}
+	return ids, nil
+}
+
+func (s *logSource) peek(ctx context.Context, after cdc.Position, visit func(*relay.Event) error) (err error) {
+	defer func() { err = cmp.Or(logrelay.OperatorError(err), err) }()
+	stream, err := s.Log.Open(ctx, after)
+	if err != nil {
+		return err
+	}
 	defer func() { _ = stream.Close() }()
-	ids := map[string]bool{}
-	for len(ids) <= maxUnpublished {
+	for {
 		batch, err := stream.Next(ctx, s.cfg.Relay.Batch, int64(s.cfg.Relay.BatchBytes))
-		if err != nil {
-			return nil, err
+		for i := 0; i < len(batch.Changes) && err == nil; i++ {
+			err = visit(batch.Changes[i].Event)
 		}
-		for _, c := range batch.Changes {
-			ids[strings.Clone(c.Event.ID)] = true // the id may share memory with its row
-		}
-		if batch.CaughtUp {
-			return ids, nil
+		if err != nil || batch.CaughtUp {
+			return err
 		}
 	}
-	return nil, s.conflict(fmt.Sprintf("the log holds more than %d unpublished events", maxUnpublished), hintDrain)
 }
 
 func pause(ctx context.Context, d time.Duration) error {

@@ -46,3 +46,28 @@ func WalkSnapshot(ctx context.Context, cfg *config.Config, visit func(*relay.Eve
 	}
 	return nil
 }
+
+// WalkUnread visits the events between the stored log position and the end of the log, and leaves the position alone.
+// It returns false if there is no position, or if a relay is reading the log.
+func WalkUnread(ctx context.Context, cfg *config.Config, visit func(*relay.Event) error) (bool, error) {
+	if started, err := HasQueue(ctx, cfg); !started {
+		return false, err
+	}
+	s, err := openSource(ctx, cfg, nil)
+	if err != nil {
+		return false, err
+	}
+	defer s.Close()
+	lock, err := s.lock(ctx, Read)
+	if errors.Is(err, errRelayRunning) {
+		return false, nil
+	} else if err != nil {
+		return false, err
+	}
+	defer func() { _ = lock.Close() }()
+	st, err := s.status(ctx)
+	if err != nil || st.Position == nil || st.State == PositionLost {
+		return false, err
+	}
+	return true, s.peek(ctx, *st.Position, visit)
+}

@@ -32,25 +32,64 @@ type Connector struct {
 	Config map[string]string `json:"config"`
 }
 
-// Read parses REST JSON, a bare JSON configuration or Java properties. Its errors never quote the input, which may
-// hold secrets.
-func Read(r io.Reader) (map[string]string, error) {
-	text, err := io.ReadAll(io.LimitReader(transform.NewReader(r, unicode.BOMOverride(transform.Nop)), maxFileSize+1))
+// Read parses REST JSON, a bare JSON configuration, Java properties or Strimzi resources. Of several connectors it
+// takes the one with the given name. worker is nil unless the file describes one. Errors never quote the input, which
+// may hold secrets.
+func Read(r io.Reader, name string) (connector, worker map[string]string, err error) {
+	text, err := readAll(r)
+	switch start := bytes.TrimSpace(text); {
+	case err != nil:
+	case strimziKind.Match(text):
+		connector, worker, err = parseStrimzi(text, name)
+	case len(start) > 0 && (start[0] == '{' || start[0] == '['):
+		connector, err = parseJSON(text)
+	default:
+		connector, err = parseProperties(text)
+	}
+	return trimmed(connector), trimmed(worker), err
+}
+
+// ReadWorker parses a worker's properties, the environment of its container, or its KafkaConnect resource.
+func ReadWorker(r io.Reader) (worker map[string]string, err error) {
+	text, err := readAll(r)
 	if err != nil {
 		return nil, err
 	}
+	if strimziKind.Match(text) {
+		resources, err := parseResources(text)
+		if worker = strimziWorker(resources, ""); err == nil && worker == nil {
+			err = errors.New("must have exactly one KafkaConnect resource")
+		}
+		return trimmed(worker), err
+	}
+	settings, err := parseProperties(text)
+	worker = map[string]string{}
+	for key, value := range settings {
+		if key == strings.ToUpper(key) {
+			key, value = strings.ReplaceAll(strings.ToLower(strings.TrimPrefix(key, "CONNECT_")), "_", "."), strings.Trim(value, `"' `)
+		}
+		worker[key] = value
+	}
+	if err == nil && (worker["key.converter"] == "" || worker["value.converter"] == "") {
+		err = errors.New("does not set key.converter and value.converter")
+	}
+	return trimmed(worker), err
+}
+
+func readAll(r io.Reader) ([]byte, error) {
+	text, err := io.ReadAll(io.LimitReader(transform.NewReader(r, unicode.BOMOverride(transform.Nop)), maxFileSize+1))
 	if len(text) > maxFileSize {
 		return nil, errors.New("is larger than 1 MiB")
 	}
-	parse := parseProperties
-	if start := bytes.TrimSpace(text); len(start) > 0 && (start[0] == '{' || start[0] == '[') {
-		parse = parseJSON
-	}
-	settings, err := parse(text)
+	return text, err
+}
+
+// trimmed removes the space around values, as Connect does.
+func trimmed(settings map[string]string) map[string]string {
 	for key, value := range settings {
-		settings[key] = strings.TrimSpace(value) // as Connect does
+		settings[key] = strings.TrimSpace(value)
 	}
-	return settings, err
+	return settings
 }
 
 func parseProperties(text []byte) (map[string]string, error) {

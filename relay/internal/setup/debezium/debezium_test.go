@@ -8,7 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 )
 
@@ -19,11 +18,11 @@ func fixture(t testing.TB, extension string) string {
 }
 
 func translate(text string) (string, []string, error) {
-	settings, err := Read(strings.NewReader(text))
+	settings, worker, err := Read(strings.NewReader(text), "")
 	if err != nil {
 		return "", nil, err
 	}
-	return Import(settings, "")
+	return Import(settings, Options{Worker: worker, Getenv: func(name string) string { return map[string]string{"YES": "true"}[name] }})
 }
 
 func load(t *testing.T, file string) *config.Config {
@@ -35,11 +34,11 @@ func load(t *testing.T, file string) *config.Config {
 
 func TestImportReadsEveryFormat(t *testing.T) {
 	rest, properties := fixture(t, "json"), fixture(t, "properties")
-	settings, err := Read(strings.NewReader(rest))
+	settings, _, err := Read(strings.NewReader(rest), "")
 	require.NoError(t, err)
 	bare, err := json.Marshal(settings)
 	require.NoError(t, err)
-	for _, text := range []string{rest, string(bare), properties, "\ufeff" + rest, strings.ReplaceAll(properties, "\n", "\r\n")} {
+	for _, text := range []string{rest, string(bare), properties, fixture(t, "yaml"), strings.ReplaceAll(fixture(t, "yaml"), "\n", "\r\n"), "\ufeff" + rest, strings.ReplaceAll(properties, "\n", "\r\n")} {
 		file, _, err := translate(text)
 		require.NoError(t, err)
 		require.NotContains(t, file, differs)
@@ -47,45 +46,78 @@ func TestImportReadsEveryFormat(t *testing.T) {
 		require.Equal(t, "postgres://cdc@db.example:6543/shop?sslmode=require", c.DatabaseURL())
 		require.Equal(t, []string{"orders", "sales.outboxevent", "tail", "leave", "never"},
 			[]string{c.Outbox.Name, c.Outbox.Table, c.Relay.Source, c.Relay.AfterSend, c.Relay.Snapshot})
-
-		event := &relay.Event{ID: "e1", AggregateType: "Order", Type: "Paid", Payload: []byte(" \n"),
-			Headers: []relay.Header{{Name: "ID"}, {Name: "eventtype"}, {Name: "traceparent"}}}
-		router, encoder := c.Router(), c.Encoder()
-		destination, failure := router.Route(event)
-		require.Nil(t, failure)
-		record, failure := encoder.Encode(event, destination)
-		require.Nil(t, failure)
-		require.Equal(t, relay.Record{Topic: "Order.events", Headers: []relay.Header{{Name: "id", Value: []byte("e1")},
-			{Name: "eventType", Value: []byte("Paid")}, {Name: "eventId", Value: []byte("e1")}, {Name: "traceparent"}}}, record)
+		require.Equal(t, []string{"${aggregate_type}.events", "tombstone", "string", "string"}, []string{c.Topic, c.Record.EmptyPayload, c.Record.Key.Format, c.Record.Value.Format})
+		require.Equal(t, []config.Header{{Name: "eventType", Column: "type"}, {Name: "eventId", Column: "id"}}, c.Record.Headers.Add)
 	}
 }
 
-func TestImportNamesWhatItCannotTranslate(t *testing.T) {
-	const placement = "transforms.box.table.fields.additional.placement="
+const (
+	routerOption = "transforms.box."
+	placement    = routerOption + "table.fields.additional.placement="
+)
+
+func TestImportTranslatesWithoutAMark(t *testing.T) {
 	for setting, want := range map[string]string{
-		"key.converter=org.apache.kafka.connect.json.JsonConverter":           "other partitions",
-		"value.converter=JsonConverter\nvalue.converter.schemas.enable=false": "quoted JSON string",
-		"value.converter=io.confluent.connect.avro.AvroConverter":             differs + "AvroConverter",
-		"value.converter=": "set by the worker",
-		"value.converter.basic.auth.user.info=a:hunter2": "not translated",
-		"producer.override.sasl.jaas.config=x\nhunter2":  "not copied",
-		"header.converter=JsonConverter":                 differs,
-		"transforms.box.table.expand.json.payload=true":  differs,
-		"transforms.box.route.topic.regex=(a|b).*":       "OUTBOX_TOPIC",
-		"transforms.m.type=MaskField\ntransforms=box, m": differs,
-		"name=订单":                               "outbox-[0-9a-f]{8}",
-		"table.include.list=a.OutboxEvent":      "ignores case",
-		"table.include.list=a.b,a.c":            "OUTBOX_TABLE",
-		"database.user=${file:/secrets:user}":   "DATABASE_USER",
-		placement + "type:envelope":             differs,
-		placement + "tenant:header,type:header": differs + "tenant",
+		"value.converter=" + jsonConverter:                                                              "value:\n    format: json-with-schema",
+		"key.converter=JsonConverter\nkey.converter.schemas.enable=false":                               "key:\n    format: json\n",
+		routerOption + "table.expand.json.payload=${env:YES}":                                           "payload: expand\n",
+		routerOption + "table.field.payload=typo":                                                       "ignored, as Debezium 3.6 does: transforms.box.table.field.payload",
+		routerOption + "route.topic.regex=(.*)Event\n" + routerOption + "route.topic.replacement=t.$1x": `{match: "(.*)Event", to: "t.${1}x"}`,
+		routerOption + "route.topic.replacement=${env:STAGE}.${routedByValue}":                          `topic: "${env:STAGE}.${aggregate_type}"`,
+		routerOption + "route.by.field=${file:/a:b}":                                                    `aggregate_type: "${env:TRANSFORMS_BOX_ROUTE_BY_FIELD}"`,
+		placement + "id:header,p:partition":                                                             `{name: "id", column: "id"}`,
+		"database.user=${DB_USER}":                                                                      `user: "${env:DB_USER}"`,
+		"database.user=${file:/secrets:user}":                                                           "replace ${env:DATABASE_USER}",
+		"producer.override.sasl.jaas.config=x\nhunter2":                                                 "not copied",
+		"name=订单":                          "outbox.name is outbox-",
+		"table.include.list=a.OutboxEvent": "ignores case",
+		"value.converter=" + confluentAvro + "\nvalue.converter.schema.registry.url=https://u:hunter2@r:1": "url: \"https://r:1\"\n  user: \"u\"",
+		"value.converter=" + confluentAvro + "\nvalue.converter.basic.auth.user.info=u:hunter2":            "POSTRIDER_SCHEMA_REGISTRY_PASSWORD",
 	} {
 		file, _, err := translate(fixture(t, "properties") + setting)
-		require.NoError(t, err)
-		key, _, _ := strings.Cut(setting, "=")
-		require.Regexp(t, "# - "+key+": .*"+want, file)
+		require.NoError(t, err, setting)
+		require.Contains(t, file, want)
+		require.NotContains(t, file, differs)
 		require.NotContains(t, file, "hunter2")
 	}
+}
+
+func TestImportMarksWhatIsNotKnownToBeReproduced(t *testing.T) {
+	for setting, want := range map[string]string{
+		"value.converter=": "JsonConverter with schemas",
+		"value.converter=com.example.StringConverter":        "not supported",
+		"value.converter.converter.encoding=UTF-16BE":        "UTF-8",
+		"value.converter=" + apicurioAvro:                    "wire format",
+		"column.mask.with.3.chars=sales.outboxevent.payload": "in clear",
+		"some.new.option=1":                                  "not known to be harmless",
+		"producer.override.partitioner.class=X":              "partitioners",
+		"time.precision.mode=nanoseconds":                    "not supported",
+		routerOption + "type=com.example.EventRouter":        "not Debezium's router",
+		routerOption + "table.expand.json.payload=${env:X}":  "set X",
+		routerOption + "route.topic.regex=(?!a)(.*)":         "lookaround",
+		"transforms.m.type=MaskField\ntransforms=box, m":     "not applied",
+		"transforms.m.type=RegexRouter\ntransforms=m, box":   "before the router",
+		`table.include.list=(shop|billing)\\.outbox`:         "not relayed by this file: billing.outbox;",
+		"table.include.list=.*outbox":                        "names no table",
+		placement + "type":                                   "is left out",
+	} {
+		file, _, err := translate(fixture(t, "properties") + setting)
+		require.NoError(t, err, setting)
+		key, _, _ := strings.Cut(setting, "=")
+		require.Regexp(t, "# - "+key+": "+differs+".*"+want, file)
+	}
+}
+
+func TestImportInheritsAConverterWithTheWorkersOptionsOnly(t *testing.T) {
+	worker, err := ReadWorker(strings.NewReader("CONNECT_KEY_CONVERTER=" + jsonConverter + "\nvalue.converter=" + jsonConverter + "\nvalue.converter.schemas.enable=false"))
+	require.NoError(t, err)
+	settings, _, err := Read(strings.NewReader(fixture(t, "properties")+"key.converter=\nkey.converter.schemas.enable=false\nvalue.converter="), "")
+	require.NoError(t, err)
+	file, _, err := Import(settings, Options{Worker: worker})
+	require.NoError(t, err)
+	require.NotContains(t, file, differs)
+	record := load(t, file).Record
+	require.Equal(t, []string{"json-with-schema", "json"}, []string{record.Key.Format, record.Value.Format})
 }
 
 func TestImportRejectsOtherFiles(t *testing.T) {
@@ -105,7 +137,7 @@ func TestExportRoundTripsWithoutThePassword(t *testing.T) {
 		connector, _, err := Export(c)
 		require.NoError(t, err)
 		require.Equal(t, "outbox.event."+routedByValue, connector.Config[routerPrefix+"route.topic.replacement"])
-		file, _, err := Import(connector.Config, "")
+		file, _, err := Import(connector.Config, Options{})
 		require.NoError(t, err)
 		back := load(t, strings.Replace(file, "${env:POSTRIDER_DATABASE_PASSWORD}", "hunter2", 1))
 		require.Equal(t, c.DatabaseURL(), back.DatabaseURL())
@@ -122,6 +154,7 @@ func TestExportRejectsWhatDebeziumCannotDo(t *testing.T) {
 func FuzzImport(f *testing.F) {
 	f.Add(fixture(f, "json"))
 	f.Add(fixture(f, "properties"))
+	f.Add(fixture(f, "yaml"))
 	f.Fuzz(func(t *testing.T, text string) {
 		file, notes, _ := translate(text)
 		require.False(t, strings.ContainsAny(strings.Join(notes, ""), "\n\r\x1b"))

@@ -60,6 +60,7 @@ func Export(c *config.Config) (Connector, []string, error) {
 	x.noteIf(c.Record.Envelope != relay.EnvelopeNone, "record.envelope is not translated; the value is the payload")
 	x.noteIf(strings.HasPrefix(c.Record.Profile, "cloudevents"), "record.profile is not translated; records are not CloudEvents")
 	x.noteIf(c.Catalog.Dir != "", "catalog.dir is not translated; invalid events are published")
+	x.noteIf(c.Encoder().Convert != nil || len(c.Record.RenameTopics) > 0, "record formats, placements other than headers and record.rename_topics are not translated")
 	x.noteIf(c.Record.JSON == "compact", "record.json is not translated")
 	x.noteIf(c.Record.Profile != relay.ProfileDebezium, "records gain an id header and have no content-type header")
 	return Connector{Name: c.Outbox.Name, Config: x.settings}, x.notes, nil
@@ -191,7 +192,7 @@ func (x *exporter) router() error {
 	}
 	var placements []string
 	for _, h := range append(headers, x.Record.Headers.Add...) {
-		if from := columns[h.Value]; from != "" && !strings.ContainsAny(from+h.Name, ":,") {
+		if from := cmp.Or(column(h.Column), columns[h.Value]); from != "" && !strings.ContainsAny(from+h.Name, ":,") {
 			placements = append(placements, from+":header:"+h.Name)
 		} else {
 			x.notes = append(x.notes, fmt.Sprintf("header %q is left out; the event router can only copy a column", h.Name))

@@ -12,61 +12,77 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/text/envref"
 )
 
 var (
-	// connectOnly matches settings that run or tune Connect and do not affect an outbox record.
-	connectOnly = regexp.MustCompile(`^(tasks\.max|plugin\.name|topic\.prefix|database\.server\.(id|name)|tombstones\.on\.delete|` +
-		`include\.schema\.changes|poll\.interval\.ms|(schema|database)\.(include\.list|whitelist)|` +
-		`(slot|publication|publish|heartbeat|max\.batch|max\.queue|offset|errors\.log|schema\.history|database\.history)\..*)$`)
+	// harmless matches the settings that are known not to affect an outbox record.
+	harmless = regexp.MustCompile(`^(tasks\.max(\.enforce)?|plugin\.name|topic\.(prefix|delimiter|naming\.strategy|transaction|heartbeat\.prefix)|` +
+		`database\.server\.(id|name)|tombstones\.on\.delete|include\.(schema\.\w+|query|unknown\.datatypes)|poll\.interval\.ms|` +
+		`(schema|database)\.(include\.list|whitelist)|(schema|database|table)\.(exclude\.list|blacklist)|table\.ignore\.builtin|` +
+		`provide\.transaction\.metadata|message\.key\.columns|exactly\.once\.support|offsets\.storage\.topic|read\.only|` +
+		`(schema\.refresh|lsn\.flush|hstore\.handling|interval\.handling|inconsistent\.schema\.handling)\.mode|flush\.lsn\.source|` +
+		`replica\.identity\.autoset\.values|custom\.metric\.tags|query\.fetch\.size|predicates|config\.(action\.reload|providers.*)|` +
+		`(slot|publication|publish|heartbeat|max\.batch|max\.queue|offset|errors|schema\.history|database\.history|snapshot|incremental\.snapshot|` +
+		`signal|notification|retriable|status\.update|connect|event\.(processing|deserialization)|gtid|binlog|xmin|transaction\.boundary|predicates)\..*)$`)
 	settingName  = regexp.MustCompile(`^[a-z][\w-]*(\.[\w-]+)+$|^(converters|predicates)$`)
-	envReference = regexp.MustCompile(`^\$\{env:[A-Za-z_]\w*\}$`)
-	literalTable = regexp.MustCompile(`^([\pL\pN_-]+)\.([\pL\pN_-]+)$`)
 	notTopicText = regexp.MustCompile(`[^\w.-]+`)
 )
 
+// differs marks the notes that consumers would notice.
+const differs = "RECORDS WILL DIFFER: "
+
+// Options holds what a connector's own settings do not say.
+type Options struct {
+	Brokers string            // overrides the connector's and the worker's
+	Worker  map[string]string // nil if unknown
+	Table   string            // which of the connector's tables to relay; empty for the first
+	Getenv  func(string) string
+}
+
 // importer removes each setting as it translates it, so that what remains can be reported.
 type importer struct {
+	Options
 	settings map[string]string
 	scheme   string
 	router   string // prefix of the event router's settings
 	yaml     strings.Builder
 	notes    []string
+
+	topicPrefix string
+	version1    bool // the connector is for Debezium 1
 }
 
 // Import returns a configuration file for a connector's settings, and a note for everything that it could not
-// translate. Neither contains secrets. If brokers is not empty, it overrides the connector's.
-func Import(settings map[string]string, brokers string) (file string, notes []string, err error) {
-	if err := checkLimits(settings); err != nil {
+// translate. Neither contains secrets. The file loads once the environment variables that it names are set.
+func Import(settings map[string]string, o Options) (file string, notes []string, err error) {
+	if err := cmp.Or(checkLimits(settings), checkLimits(o.Worker)); err != nil {
 		return "", nil, err
 	}
-	m := &importer{settings: maps.Clone(settings)}
-	class := className(m.take("connector.class"))
-	switch strings.TrimSuffix(class, "Connector") {
-	case "Postgres":
-		m.scheme = "postgres"
-	case "MySql":
-		m.scheme = "mysql"
-	case "MariaDb":
-		m.scheme = "mariadb"
-	case "":
-		return "", nil, errors.New("has no connector.class")
-	default:
-		if strings.ContainsAny(class, `"'`) {
-			return "", nil, errors.New("has quotes around connector.class, which Java properties treat as part of the value")
-		}
-		return "", nil, errors.New("has a connector.class other than Debezium's for PostgreSQL, MySQL or MariaDB")
-	}
-	if err := m.transforms(); err != nil {
+	m := &importer{Options: o, settings: maps.Clone(settings), topicPrefix: cmp.Or(settings["topic.prefix"], settings["database.server.name"]),
+		version1: settings["topic.prefix"] == ""}
+	if err := m.connectorClass(); err != nil {
 		return "", nil, err
 	}
-	database, table := m.table()
+	later, err := m.findRouter()
+	if err != nil {
+		return "", nil, err
+	}
+	table, err := m.table()
+	if err != nil {
+		return "", nil, err
+	}
+	database, name := "", table.qualified
+	if before, after, found := strings.Cut(name, "."); found && m.scheme != "postgres" {
+		database, name = before, after
+	}
 	m.database(database)
-	m.kafka(brokers)
+	m.kafka()
 	m.line("outbox:\n  preset: debezium")
-	m.line("  name: %q\n  table: %q", m.name(), table)
-	m.record()
-	m.take("snapshot.mode")
+	m.line("  name: %q\n  table: %q", m.name()+table.suffix, name)
+	m.record(table.qualified, later)
 	m.line("relay:\n  snapshot: never # the connector has published the existing rows; if it never ran, use initial")
 	m.remaining()
 
@@ -75,12 +91,58 @@ func Import(settings map[string]string, brokers string) (file string, notes []st
 	for _, note := range m.notes {
 		b.WriteString("# - " + note + "\n")
 	}
-	return b.String() + m.yaml.String(), m.notes, nil
+	file = b.String() + m.yaml.String()
+	if err := checkLoads(file); err != nil {
+		return "", nil, err
+	}
+	return file, m.notes, nil
+}
+
+func (m *importer) connectorClass() error {
+	class := m.choice("connector.class")
+	for scheme, known := range map[string]string{"postgres": postgresConnector, "mysql": mysqlConnector, "mariadb": mariadbConnector} {
+		if isClass(class, known) {
+			m.scheme = scheme
+			return nil
+		}
+	}
+	switch {
+	case class == "":
+		return errors.New("has no connector.class")
+	case strings.ContainsAny(class, `"'`):
+		return errors.New("has quotes around connector.class, which Java properties treat as part of the value")
+	}
+	return errors.New("has a connector.class other than Debezium's for PostgreSQL, MySQL or MariaDB")
+}
+
+// checkLoads finds values that Postrider does not accept, such as a topic name that Kafka would refuse.
+func checkLoads(file string) error {
+	var environ []string
+	for _, reference := range envref.Pattern.FindAllStringSubmatch(file, -1) {
+		environ = append(environ, reference[1]+"=1")
+	}
+	environ = slices.DeleteFunc(environ, func(entry string) bool {
+		return strings.HasPrefix(entry, "POSTRIDER_") && !strings.HasSuffix(entry, "_PASSWORD=1")
+	})
+	_, err := config.Load(config.Options{File: "-", Stdin: strings.NewReader(file), Environ: environ})
+	problems, _ := errors.AsType[config.Problems](err)
+	for _, p := range problems {
+		if !strings.HasSuffix(p.Key, ".url") && !strings.HasPrefix(p.Reason, "environment variable") || len(environ) == 0 {
+			return fmt.Errorf("cannot be translated: %s: %s", p.Key, p.Reason)
+		}
+	}
+	if problems == nil {
+		return err
+	}
+	return nil
 }
 
 // checkLimits bounds the notes, which repeat a key for each item of its list.
 func checkLimits(settings map[string]string) error {
-	const maxKey, maxItems = 1024, 1000
+	const maxKey, maxItems, maxSettings = 1024, 1000, 5000
+	if len(settings) > maxSettings {
+		return fmt.Errorf("has more than %d settings", maxSettings)
+	}
 	for key, value := range settings {
 		if len(key) > maxKey {
 			return fmt.Errorf("has a key longer than %d bytes", maxKey)
@@ -109,47 +171,13 @@ func (m *importer) note(key, text string) {
 	m.notes = append(m.notes, quoted[1:len(quoted)-1])
 }
 
-// ask stands in for an unknown value with a variable, so that the file does not load until the user supplies it.
-func (m *importer) ask(key, reason, variable string) string {
-	m.note(key, reason+"; replace ${env:"+variable+"} in the file, or set that variable")
-	return "${env:" + variable + "}"
-}
-
-// required returns a value that may be a reference to one of the worker's configuration providers.
-func (m *importer) required(key, fallback string, escape func(string) string) string {
-	value := cmp.Or(m.take(key), fallback)
-	switch {
-	case envReference.MatchString(value):
-		return value
-	case value == "" || strings.Contains(value, "${"):
-		return m.ask(key, "the value is not in this file", strings.ToUpper(strings.ReplaceAll(key, ".", "_")))
-	}
-	return escape(value)
-}
-
 func (m *importer) name() string {
-	name := cmp.Or(m.take("name"), m.settings["topic.prefix"], "outbox")
+	name := cmp.Or(m.take("name"), m.topicPrefix, "outbox")
 	if notTopicText.MatchString(name) { // a hash keeps different connectors apart
 		name = fmt.Sprintf("outbox-%08x", crc32.ChecksumIEEE([]byte(name)))
 		m.note("name", "cannot be part of a topic name; outbox.name is "+name)
 	}
 	return name
-}
-
-func (m *importer) table() (database, table string) {
-	const key = "table.include.list"
-	pattern := strings.NewReplacer(`\.`, ".", "[.]", ".").Replace(strings.Trim(m.take(key, "table.whitelist"), "^$"))
-	parts := literalTable.FindStringSubmatch(pattern)
-	if parts != nil && pattern != strings.ToLower(pattern) {
-		m.note(key, "Debezium ignores case; check that the database spells the name this way")
-	}
-	switch {
-	case parts == nil:
-		return "", m.ask(key, "does not name exactly one table, and each outbox table needs its own configuration", "OUTBOX_TABLE")
-	case m.scheme == "postgres":
-		return "", pattern
-	}
-	return parts[1], parts[2]
 }
 
 func (m *importer) database(name string) {
@@ -171,41 +199,59 @@ func (m *importer) database(name string) {
 		}
 	}
 	m.line("database:\n  url: %q\n  user: %q", address, m.required("database.user", "", strings.TrimSpace))
-	if password := m.take("database.password"); envReference.MatchString(password) {
-		m.line("  password: %q", password)
+	if password := m.take("database.password"); variable(password) != "" {
+		m.line("  password: %q", "${env:"+variable(password)+"}")
 	} else if password != "" {
 		m.note("database.password", "not copied; set POSTRIDER_DATABASE_PASSWORD or POSTRIDER_DATABASE_PASSWORD_FILE")
 	}
 }
 
-func (m *importer) kafka(brokers string) {
-	brokers = cmp.Or(brokers, m.take("producer.override.bootstrap.servers", "bootstrap.servers",
-		"schema.history.internal.kafka.bootstrap.servers", "database.history.kafka.bootstrap.servers"))
-	m.line("kafka:\n  bootstrap.servers: %q", cmp.Or(brokers, "localhost:9092"))
+func (m *importer) kafka() {
+	const key = "bootstrap.servers"
+	own := m.take("producer.override."+key, key)
+	brokers := cmp.Or(own, m.Worker[key], m.take("schema.history.internal.kafka."+key, "database.history.kafka."+key), "localhost:9092")
+	if m.Brokers != "" {
+		brokers = m.Brokers
+	}
+	m.line("kafka:\n  bootstrap.servers: %q", m.carry(key, brokers))
 	m.note("kafka", "compare bootstrap.servers and the security settings with the Connect worker's configuration")
-	for _, name := range []string{"security.protocol", "sasl.mechanism", "compression.type", "max.request.size"} {
-		if value := m.take("producer.override." + name); value != "" {
-			m.line("  %s: %q", name, value)
+	for _, name := range []string{"security.protocol", "compression.type", "max.request.size", "sasl.mechanism"} {
+		if value := cmp.Or(m.take("producer.override."+name), m.Worker["producer."+name]); value != "" {
+			m.line("  %s: %q", name, m.carry(name, value))
 		}
 	}
+	for _, key := range slices.Sorted(maps.Keys(m.Worker)) {
+		if name, ok := strings.CutPrefix(key, "producer."); ok && changesRecords(name) {
+			m.note("worker's "+key, differs+"partitioners and interceptors are not applied")
+		}
+	}
+}
+
+func changesRecords(producerSetting string) bool {
+	return slices.Contains([]string{"partitioner.class", "partitioner.ignore.keys", "interceptor.classes"}, producerSetting)
 }
 
 func (m *importer) remaining() {
 	var unneeded []string
 	for _, key := range slices.Sorted(maps.Keys(m.settings)) {
+		producerSetting, producer := strings.CutPrefix(key, "producer.override.")
 		switch {
 		case !settingName.MatchString(key): // possibly the rest of a secret that was broken over two lines
 			m.note("connector", "ignored an entry that does not look like a setting")
-		case connectOnly.MatchString(key):
+		case harmless.MatchString(key), key == "skipped.operations" && !strings.ContainsAny(m.settings[key], "c$"):
 			unneeded = append(unneeded, key)
-		case strings.HasPrefix(key, "producer.override.partitioner."):
-			m.note(key, differs+"keys are always partitioned with murmur2")
-		case strings.HasPrefix(key, "producer.override."):
-			m.note(key, "not copied; if needed, set kafka."+strings.TrimPrefix(key, "producer.override."))
+		case producer && changesRecords(producerSetting):
+			m.note(key, differs+"partitioners and interceptors are not applied")
+		case producer:
+			m.note(key, "not copied; if needed, set kafka."+producerSetting)
 		case strings.HasPrefix(key, "topic.creation."):
 			m.note(key, "not translated; see relay.create_topics")
+		case strings.HasPrefix(key, "database."), strings.HasPrefix(key, "driver."):
+			m.note(key, "not copied; if needed, add it to database.url")
+		case strings.HasPrefix(key, "column.mask."), strings.HasPrefix(key, "column.truncate."):
+			m.note(key, differs+"columns are published whole and in clear; for fields of the payload, see protect.rules")
 		default:
-			m.note(key, "not translated")
+			m.note(key, differs+"not translated, and not known to be harmless")
 		}
 	}
 	if len(unneeded) > 0 {
@@ -213,7 +259,30 @@ func (m *importer) remaining() {
 	}
 }
 
-func className(class string) string { return class[strings.LastIndex(class, ".")+1:] }
+// takeAll consumes the settings under a prefix, and returns them without it.
+func (m *importer) takeAll(prefix string) map[string]string {
+	taken := under(m.settings, prefix)
+	for name := range taken {
+		delete(m.settings, prefix+name)
+	}
+	return taken
+}
+
+func under(settings map[string]string, prefix string) map[string]string {
+	found := map[string]string{}
+	for key, value := range settings {
+		if name, ok := strings.CutPrefix(key, prefix); ok {
+			found[name] = value
+		}
+	}
+	return found
+}
+
+// isClass also accepts the short names that Connect resolves, but not another package's class of the same name.
+func isClass(name, class string) bool {
+	short := class[strings.LastIndex(class, ".")+1:]
+	return name == class || name == short || name+"Converter" == short || name+"Connector" == short
+}
 
 func list(value string) (items []string) {
 	for item := range strings.SplitSeq(value, ",") {

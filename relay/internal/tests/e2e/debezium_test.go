@@ -62,6 +62,7 @@ func (r *rig) eventRouterWrite(n int, key, payload string) error {
 func (r *rig) requireSameAsConnector(n int) {
 	r.t.Helper()
 	r.awaitConnector("the connector's records", func() bool { return len(r.records()) >= n })
+	stdout, stderr, code := r.run("compare")
 	r.ok("run", "--until-drained")
 	var theirs, ours []string
 	for _, record := range r.records() {
@@ -70,6 +71,9 @@ func (r *rig) requireSameAsConnector(n int) {
 		}
 		text := fmt.Sprintf("partition %d, key %q (null: %t), value %q (null: %t), headers %q",
 			record.Partition, record.Key, record.Key == nil, record.Value, record.Value == nil, record.Headers)
+		if record.Timestamp.Year() == 2024 { // from a column
+			text += fmt.Sprint(", timestamp ", record.Timestamp.UnixMilli())
+		}
 		if record.Attrs.IsTransactional() {
 			ours = append(ours, text)
 		} else {
@@ -79,7 +83,9 @@ func (r *rig) requireSameAsConnector(n int) {
 	slices.Sort(theirs)
 	slices.Sort(ours)
 	require.Len(r.t, theirs, n)
-	require.Equal(r.t, theirs, ours)
+	require.Equal(r.t, strings.Join(theirs, "\n"), strings.Join(ours, "\n"))
+	require.Contains(r.t, stdout, fmt.Sprint(n, " identical, 0 different, 0 not found"), stderr)
+	require.Zero(r.t, code)
 }
 
 func TestDebeziumConnectorForTheOwnTable(t *testing.T) {
@@ -103,9 +109,8 @@ func TestDebeziumConnectorForTheOwnTable(t *testing.T) {
 func TestDebeziumRecordsMatchTheEventRouter(t *testing.T) {
 	t.Parallel()
 	for column, payloads := range map[string][]string{
-		// On MySQL, very large or small numbers and \u escapes are spelled differently: see docs/migrate/debezium.md.
 		"json": {`'{"n":1,  "a": [true, null, 1.5, "订单 <&> 😀"], "big": 9007199254740993}'`, "NULL", "'{}'", "'null'", `'""'`,
-			`'[19.90, 100.0, -0.25, 12345678.5]'`, `'["a/b\\n\\t"]'`},
+			`'[19.90, 100.0, -0.25, 12345678.5]'`, `'["a/b\\n\\t\\u001f"]'`, `'[1e20, 0.0001, 1e-9, 1e7, -2.5e15]'`},
 		"text": {`'{"n":  1}'`, "NULL", "''", "' \t\n'", "'\u00a0'"},
 	} {
 		t.Run(column, func(t *testing.T) {

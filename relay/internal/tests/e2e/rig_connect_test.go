@@ -35,12 +35,13 @@ func (r *rig) connect(method, path string, body []byte) string {
 	return string(text)
 }
 
-// startConnector runs what connect-config prints, with overrides, and returns once it is reading the log.
+// startConnector runs what connect-config prints, with overrides, of which an empty one removes its setting. It returns once it is reading the log.
 func (r *rig) startConnector(overrides map[string]string) {
 	r.t.Helper()
 	var connector struct{ Config map[string]string }
 	require.NoError(r.t, json.Unmarshal([]byte(r.ok("connect-config")), &connector))
 	maps.Copy(connector.Config, overrides)
+	maps.DeleteFunc(connector.Config, func(_, value string) bool { return value == "" })
 	if !r.isPostgres() {
 		connector.Config["snapshot.locking.mode"] = "none" // the global read lock would stall other tests
 	}
@@ -92,6 +93,9 @@ func (r *rig) adoptConnector() {
 	r.t.Helper()
 	require.NoError(r.t, os.WriteFile(filepath.Join(r.dir, "connector.json"), []byte(r.connect("GET", "", nil)), 0o600))
 	r.ok("config", "init", "postrider.yaml", "--from-debezium", "connector.json", "--bootstrap-servers", r.brokers)
+	file, err := os.ReadFile(filepath.Join(r.dir, "postrider.yaml"))
+	require.NoError(r.t, err)
+	require.NotContains(r.t, string(file), "RECORDS WILL DIFFER")
 	r.env = []string{"HOME=" + r.dir, "POSTRIDER_CONFIG=postrider.yaml", "POSTRIDER_HTTP_LISTEN=off"}
 	r.ok("schema", "apply")
 	r.ok("source", "reset", "--yes")

@@ -1,0 +1,133 @@
+package debezium
+
+import (
+	"errors"
+	"regexp/syntax"
+	"slices"
+	"strings"
+	"unicode"
+)
+
+const (
+	tableKey = "table.include.list"
+	// maxTables bounds the names that the patterns of a connector are expanded to.
+	maxTables = 1000
+)
+
+type chosenTable struct {
+	qualified string
+	suffix    string // for outbox.name, if the connector has other tables
+}
+
+// table picks the table to relay, and reports the others.
+func (m *importer) table() (chosenTable, error) {
+	patterns := m.take(tableKey, "table.whitelist")
+	if placeholder.MatchString(patterns) && m.Table == "" && !strings.ContainsAny(patterns, ",|") {
+		return chosenTable{qualified: m.carry(tableKey, strings.NewReplacer(`\.`, ".", "[.]", ".").Replace(patterns))}, nil
+	}
+	names, complete := m.tableNames(m.known(tableKey, patterns))
+	chosen := chosenTable{qualified: m.Table}
+	i := slices.IndexFunc(names, func(name string) bool { return strings.EqualFold(name, m.Table) })
+	switch {
+	case m.Table != "" && i < 0 && complete:
+		return chosen, errors.New("does not capture the table in --connector-table; write it with its schema, as in " + tableKey)
+	case m.Table != "":
+	case len(names) == 0:
+		chosen.qualified = "outboxevent"
+		m.note(tableKey, differs+"names no table, so outboxevent was assumed; import once for each outbox table, with --connector-table SCHEMA.TABLE")
+		return chosen, nil
+	default:
+		i = max(0, slices.IndexFunc(names, func(name string) bool {
+			return strings.Contains(strings.ToLower(name[strings.Index(name, "."):]), "outbox")
+		}))
+		if chosen.qualified = names[i]; chosen.qualified != strings.ToLower(chosen.qualified) {
+			m.note(tableKey, "Debezium ignores case; check that the database spells the name this way")
+		}
+	}
+	if i >= 0 {
+		names = slices.Delete(names, i, i+1)
+	}
+	if !complete {
+		names = append(names, "any other table that matches")
+	}
+	if len(names) > 0 {
+		chosen.suffix = "-" + notTopicText.ReplaceAllString(chosen.qualified, "_")
+		m.note(tableKey, differs+"not relayed by this file: "+strings.Join(names, ", ")+"; import once for each outbox table, with --connector-table")
+	}
+	return chosen, nil
+}
+
+// tableNames lists the tables that the patterns spell out. complete is false if they can match others too.
+func (m *importer) tableNames(patterns string) (names []string, complete bool) {
+	complete = patterns != ""
+	for _, pattern := range list(patterns) {
+		var found []string
+		if parsed, err := syntax.Parse(pattern, syntax.Perl); err == nil && len(names) < maxTables {
+			found = spell(parsed)
+		}
+		found = slices.DeleteFunc(found, func(name string) bool { return strings.Count(name, ".") != 1 })
+		complete = complete && len(found) > 0
+		for _, name := range found {
+			if name != m.settings["signal.data.collection"] && !slices.Contains(names, name) {
+				names = append(names, name)
+			}
+		}
+	}
+	return names, complete
+}
+
+// spell returns every text that a pattern matches, or nil if there are too many. It takes "." for a dot, as people mean it.
+func spell(re *syntax.Regexp) (texts []string) {
+	switch re.Op {
+	case syntax.OpLiteral:
+		if re.Flags&syntax.FoldCase != 0 {
+			return []string{strings.ToLower(string(re.Rune))}
+		}
+		return []string{string(re.Rune)}
+	case syntax.OpAnyCharNotNL:
+		return []string{"."}
+	case syntax.OpEmptyMatch, syntax.OpBeginText, syntax.OpEndText:
+		return []string{""}
+	case syntax.OpCapture:
+		return spell(re.Sub[0])
+	case syntax.OpCharClass:
+		for i := 0; i < len(re.Rune); i += 2 {
+			for r := re.Rune[i]; r <= re.Rune[i+1]; r++ {
+				if texts = append(texts, string(r)); len(texts) > 10 || !unicode.IsPrint(r) {
+					return nil
+				}
+			}
+		}
+	case syntax.OpQuest, syntax.OpAlternate:
+		if re.Op == syntax.OpQuest {
+			texts = []string{""}
+		}
+		for _, sub := range re.Sub {
+			more := spell(sub)
+			if texts = append(texts, more...); more == nil || len(texts) > maxTables {
+				return nil
+			}
+		}
+	case syntax.OpConcat:
+		return spellSequence(re.Sub)
+	default:
+	}
+	return texts
+}
+
+func spellSequence(parts []*syntax.Regexp) []string {
+	const maxName = 256
+	texts := []string{""}
+	for _, part := range parts {
+		ends, longer := spell(part), []string(nil)
+		for _, start := range texts {
+			for _, end := range ends {
+				if longer = append(longer, start+end); len(longer) > maxTables || len(start+end) > maxName {
+					return nil
+				}
+			}
+		}
+		texts = longer
+	}
+	return texts
+}
