@@ -27,6 +27,7 @@ import (
 const baseline = "row-at-a-time"
 
 type settings struct {
+	registry string
 	database string // URL
 	kafka    string // host:port
 	kafka3   string // host:port of a Kafka 3.x broker
@@ -59,6 +60,7 @@ func main() {
 	flag.StringVar(&s.kafka, "kafka", os.Getenv("POSTRIDER_TEST_KAFKA"), "Kafka host:port")
 	flag.StringVar(&s.kafka3, "kafka3", "", "kafka3: host:port of a Kafka 3.x broker")
 	flag.StringVar(&s.connect, "connect", os.Getenv("POSTRIDER_TEST_CONNECT"), "URL of a Kafka Connect worker with Debezium's connector; empty: none")
+	flag.StringVar(&s.registry, "registry", os.Getenv("POSTRIDER_TEST_REGISTRY"), "convert: URL of a schema registry; empty: none")
 	flag.StringVar(&s.before, "before", "", "protect, and contenders such as poll@before: path of an earlier postrider binary to compare with")
 	flag.IntVar(&s.events, "events", 200_000, "events to drain")
 	flag.IntVar(&s.size, "size", 300, "payload bytes an event")
@@ -84,6 +86,7 @@ func main() {
 			"  drain      events a second of a backlog, compared with a row-at-a-time poller, the ceiling and, where Connect is up, Debezium\n"+
 			"  uuid       drain of a table with a UUID key and a NULL-time marker, compared with a raw loop, at -events and a tenth as many\n"+
 			"  protect    drain with validation and one encrypted field, with both off, and by the binary at -before\n"+
+			"  convert    drain in each record format, compared with raw payloads\n"+
 			"  kafka3     exactly-once drain on the broker at -kafka3, compared with the one at -kafka\n"+
 			"  debezium   the same backlog and the same traffic for Debezium, the ceiling and both deliveries\n"+
 			"  tail-drain    speed and CPU on a backlog of -events: log-only mode, polling, tuned Debezium and a raw decode-and-produce loop\n"+
@@ -150,7 +153,7 @@ func run(ctx context.Context, s settings, what []string) error {
 	measures := map[string]func(context.Context, settings) error{
 		"drain": drain, "latency": latency, "writer": writerCost, "marks": marks, "memory": memory, "idle": idle,
 		"debezium": debeziumBeside, "lanes": lanesBeside, "flat": flat, "quota": quota, "wake": wake, "ops": ops,
-		"soak": soak, "uuid": uuidDrain, "kafka3": kafka3, "protect": protectCost,
+		"soak": soak, "uuid": uuidDrain, "kafka3": kafka3, "protect": protectCost, "convert": convertCost,
 		"console-pages": consolePages, "console-drain": consoleDrain,
 		"tail-drain": tailDrain, "tail-latency": tailLatency, "tail-memory": tailMemory,
 		"prune": pruneSpeed, "prune-load": pruneLoad, "prune-memory": pruneMemory,

@@ -21,7 +21,9 @@ const noteSchema = `{"type": "object", "required": ["note"], "additionalProperti
 // variant is a relay binary with a configuration, and its results by round.
 type variant struct {
 	name, binary string
-	env          []string // turns validation and encryption on
+	env          []string
+	encrypts     bool
+	textPayload  bool // only text can be expanded
 	rates, cpu   []float64
 }
 
@@ -43,11 +45,21 @@ func protectCost(ctx context.Context, s settings) error {
 	if err != nil {
 		return err
 	}
-	variants := []*variant{{name: "off", binary: binary}, {name: "on", binary: binary, env: env}}
+	variants := []*variant{{name: "off", binary: binary}, {name: "on", binary: binary, env: env, encrypts: true}}
 	if s.before != "" {
 		variants = slices.Insert(variants, 0, &variant{name: "before", binary: s.before})
 	}
-	if err := (&variant{name: "warm-up", binary: binary}).drain(ctx, s); err != nil {
+	if err := drainInTurn(ctx, s, variants); err != nil {
+		return err
+	}
+	for i, v := range variants[1:] {
+		v.printRatio(variants[i])
+	}
+	return nil
+}
+
+func drainInTurn(ctx context.Context, s settings, variants []*variant) error {
+	if err := (&variant{name: "warm-up", binary: variants[0].binary}).drain(ctx, s); err != nil {
 		return err
 	}
 	for round := range s.rounds {
@@ -58,13 +70,13 @@ func protectCost(ctx context.Context, s settings) error {
 		}
 	}
 	fmt.Println()
-	for i, v := range variants[1:] {
-		base := variants[i]
-		speed := pairs(v.rates, base.rates, quotient)
-		fmt.Printf("%s / %s: speed %.3f (%.3f to %.3f), relay CPU %.3f\n", v.name, base.name,
-			median(speed), slices.Min(speed), slices.Max(speed), median(pairs(v.cpu, base.cpu, quotient)))
-	}
 	return nil
+}
+
+func (v *variant) printRatio(base *variant) {
+	speed := pairs(v.rates, base.rates, quotient)
+	fmt.Printf("%s / %s: speed %.3f (%.3f to %.3f), relay CPU %.3f\n", v.name, base.name,
+		median(speed), slices.Min(speed), slices.Max(speed), median(pairs(v.cpu, base.cpu, quotient)))
 }
 
 // protectEnv writes a catalog and a key file to dir, and returns the settings that use them.
@@ -86,6 +98,13 @@ func protectEnv(ctx context.Context, binary, dir string) ([]string, error) {
 func (v *variant) drain(ctx context.Context, s settings) error {
 	var cpu float64 // microseconds per event
 	rate, err := once(ctx, s, &contender{events: s.events, run: func(ctx context.Context, b *bed, s settings, topic string, n int) (time.Duration, error) {
+		if v.textPayload {
+			for _, statement := range []string{"ALTER TABLE outbox_events ALTER payload TYPE text USING convert_from(payload, 'UTF8')", "VACUUM ANALYZE outbox_events"} {
+				if _, err := b.db.ExecContext(ctx, statement); err != nil {
+					return 0, err
+				}
+			}
+		}
 		began := time.Now()
 		relay, err := startBinary(ctx, v.binary, b, s, "bench", v.env, []string{"run", "--until-drained"})
 		if err != nil {
@@ -96,13 +115,13 @@ func (v *variant) drain(ctx context.Context, s settings) error {
 		}
 		took, state := time.Since(began), relay.cmd.ProcessState
 		cpu = float64((state.UserTime() + state.SystemTime()).Microseconds()) / float64(n)
-		return took, checkEncrypted(ctx, s.kafka, topic, v.env != nil)
+		return took, checkEncrypted(ctx, s.kafka, topic, v.encrypts)
 	}})
 	if err != nil {
 		return fmt.Errorf("%s: %w", v.name, err)
 	}
 	v.rates, v.cpu = append(v.rates, rate), append(v.cpu, cpu)
-	fmt.Printf("%-8s %9.0f events/s %7.1f µs of relay CPU per event\n", v.name, rate, cpu)
+	fmt.Printf("%-16s %9.0f events/s %7.1f µs of relay CPU per event\n", v.name, rate, cpu)
 	return nil
 }
 
