@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"strings"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -45,7 +46,7 @@ func (p present) has(n note) bool {
 
 // describeMembers lists the members of a group of either protocol.
 func describeMembers(ctx context.Context, c *kgo.Client, group string) (present, error) {
-	groups, err := kadm.NewClient(c).DescribeGroups(ctx, group)
+	groups, err := describeGroup(ctx, c, group)
 	if err != nil {
 		return nil, fmt.Errorf("list the group's members: %w", err)
 	}
@@ -69,6 +70,22 @@ func describeMembers(ctx context.Context, c *kgo.Client, group string) (present,
 		return nil, fmt.Errorf("list the group's members: %w", g.Err)
 	}
 	return describeConsumers(ctx, c, group)
+}
+
+// describeGroup waits for a coordinator, which a new cluster elects only when it is first asked about a group.
+func describeGroup(ctx context.Context, c *kgo.Client, group string) (kadm.DescribedGroups, error) {
+	const pause, patience = 250 * time.Millisecond, 20 * time.Second
+	for began := time.Now(); ; {
+		groups, err := kadm.NewClient(c).DescribeGroups(ctx, group)
+		cause := groups[group].Err
+		if shards, ok := errors.AsType[*kadm.ShardErrors](err); ok && len(shards.Errs) > 0 {
+			cause = shards.Errs[0].Err
+		}
+		electing := errors.Is(cause, kerr.CoordinatorNotAvailable) || errors.Is(cause, kerr.CoordinatorLoadInProgress) || errors.Is(cause, kerr.NotCoordinator)
+		if !electing || time.Since(began) > patience || rest(ctx, pause) != nil {
+			return groups, err
+		}
+	}
 }
 
 // describeConsumers lists the members of a group with group.protocol: consumer; there are none in a group of

@@ -12,7 +12,7 @@ import (
 var (
 	errEventTime = errors.New("the event's timestamp is too far from the broker's clock")
 	badEventTime = placement{class: relay.ClassPermanent, batch: true,
-		hint: "fix the row, or raise the topic's message.timestamp.after.max.ms or message.timestamp.before.max.ms, then run postrider events retry"}
+		hint: "fix the row, or raise the topic's message.timestamp.after.max.ms or message.timestamp.before.max.ms, then run postrider events retry EVENT_ID"}
 )
 
 // stamp gives the record its event's timestamp, unless that is zero.

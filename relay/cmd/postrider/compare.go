@@ -74,7 +74,7 @@ func drawComparison(t *table, r *verify.Comparison) {
 	}
 	t.row(fmt.Sprintf("%d identical, %d different, %d not found", r.Identical, r.Different, r.NotFound))
 	for _, name := range r.Unmatched {
-		t.row("topic " + name + " holds none of its events; check the topic settings and that the connector has caught up, or raise --records")
+		t.row("topic " + name + " holds none of its events; check the topic settings, and that the connector is running and has caught up, or raise --records")
 	}
 	if r.Identical+r.Different+r.NotFound == 0 {
 		t.row("there are no events to compare")

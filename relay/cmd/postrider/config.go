@@ -191,7 +191,11 @@ func configInit(c *cli) *cobra.Command {
 			if err := writeNew(files[0], text); err != nil {
 				return err
 			}
-			c.talk("wrote %s; next: set database.url and kafka in it, then postrider config validate -c %s", files[0], shellquote.Word(files[0]))
+			next := "set database.url and kafka in it, then postrider config validate"
+			if connector.file != "" {
+				next = "resolve the notes at its top, then postrider compare"
+			}
+			c.talk("wrote %s; next: %s -c %s", files[0], next, shellquote.Word(files[0]))
 			return nil
 		},
 	}

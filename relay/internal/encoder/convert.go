@@ -107,7 +107,7 @@ func (c *Converter) convert(e *relay.Event, rec *relay.Record) *relay.Failure {
 			return failure
 		} else if err != nil {
 			return &relay.Failure{Class: relay.ClassPermanent, Code: "RECORD_NOT_CONVERTED", Text: err.Error(),
-				Hint: "fix the row or the record settings, then run postrider events retry"}
+				Hint: "fix the row or the record settings, then run postrider events retry EVENT_ID"}
 		}
 	}
 	return nil

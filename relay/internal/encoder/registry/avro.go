@@ -2,6 +2,7 @@ package registry
 
 import (
 	"bytes"
+	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -42,7 +43,7 @@ func compileAvro(text string, references []reference) (func(b, document []byte) 
 		}
 		b, err = schema.AppendEncode(b, value)
 		if e, ok := errors.AsType[*avro.SemanticError](err); ok && e.Field != "" { // its message can quote the value
-			return nil, fmt.Errorf("field %.200q is missing or is not a valid %s", e.Field, e.AvroType)
+			return nil, types.explain(root, value, e)
 		} else if err != nil {
 			return nil, fmt.Errorf("the document is not a valid %s", root.Type)
 		}
@@ -80,6 +81,53 @@ func (t namedTypes) collect(n *avro.SchemaNode) {
 	for i := range n.Branches {
 		t.collect(&n.Branches[i])
 	}
+}
+
+// explain says what a field lacks, in the schema's words only.
+func (t namedTypes) explain(n *avro.SchemaNode, value any, e *avro.SemanticError) error {
+	missing := false
+	for name := range strings.SplitSeq(e.Field, ".") {
+		members, isObject := value.(map[string]any)
+		_, present := members[name]
+		value, missing = members[name], isObject && !present
+		n = t.field(n, name)
+	}
+	if missing {
+		return fmt.Errorf("field %.200q is missing, and has no default", e.Field)
+	}
+	wanted := e.AvroType
+	for n != nil && (n.Items != nil || len(n.Branches) == 2) {
+		if n.Items != nil {
+			n = n.Items
+		} else {
+			n = &n.Branches[max(0, slices.IndexFunc(n.Branches, func(b avro.SchemaNode) bool { return b.Type != "null" }))]
+		}
+	}
+	switch {
+	case n == nil:
+	case n.LogicalType == "decimal":
+		wanted = fmt.Sprintf("decimal(%d,%d)", n.Precision, n.Scale)
+	case n.Symbols != nil:
+		wanted = fmt.Sprintf("symbol of %.300s", fmt.Sprint(n.Symbols))
+	default:
+		wanted = cmp.Or(n.LogicalType, wanted)
+	}
+	return fmt.Errorf("field %.200q must be a valid %s", e.Field, wanted)
+}
+
+// field finds a record's field through arrays, maps and unions. It returns nil if there is none.
+func (t namedTypes) field(n *avro.SchemaNode, name string) (found *avro.SchemaNode) {
+	if n == nil {
+		return nil
+	}
+	n = cmp.Or(t[n.Type], n)
+	if i := slices.IndexFunc(n.Fields, func(f avro.SchemaField) bool { return f.Name == name }); i >= 0 {
+		return &n.Fields[i].Type
+	}
+	for i := range n.Branches {
+		found = cmp.Or(found, t.field(&n.Branches[i], name))
+	}
+	return cmp.Or(found, t.field(cmp.Or(n.Items, n.Values), name))
 }
 
 // unknownField finds a member of an object for which the schema has no field. It ignores other mismatches.

@@ -40,7 +40,7 @@ func (r *Registry) askDerived(ctx context.Context, subject, text string) *lookup
 	derived, err := avro.Parse(text)
 	if err != nil {
 		return &lookup{failure: &relay.Failure{Class: relay.ClassPermanent, Code: "PAYLOAD_INVALID", Text: fmt.Sprintf("has no valid Avro schema: %.300s", err),
-			Hint: "Avro names hold only letters, digits and underscores; fix the row, then run postrider events retry"}}
+			Hint: "Avro names hold only letters, digits and underscores; fix the row, then run postrider events retry EVENT_ID"}}
 	}
 	versions, err := r.client.SubjectVersions(ctx, subject)
 	if err != nil && !notFound(err) {

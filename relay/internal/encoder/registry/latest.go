@@ -44,7 +44,7 @@ func (r *Registry) EncodeLatest(subject string, kind sr.SchemaType, document []b
 	}
 	return nil, &relay.Failure{Class: relay.ClassPermanent, Code: "PAYLOAD_INVALID",
 		Text: fmt.Sprintf("does not fit schema %d of subject %.200q: %v", l.id, subject, err),
-		Hint: "fix the row or register a schema that fits, then run postrider events retry"}
+		Hint: "fix the row or register a schema that fits, then run postrider events retry EVENT_ID"}
 }
 
 // currentOutage is not nil if the last attempt to refresh a schema may have failed.

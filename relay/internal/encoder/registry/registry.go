@@ -181,7 +181,7 @@ func (r *Registry) failed(subject string, err error) *lookup {
 		return r.missing(subject, "is not registered")
 	case e.StatusCode == http.StatusConflict || e.StatusCode == http.StatusUnprocessableEntity:
 		f.Class, f.Code = relay.ClassPermanent, "SCHEMA_REJECTED"
-		f.Hint = "correct the payload or the subject's compatibility setting, then run postrider events retry"
+		f.Hint = "correct the payload or the subject's compatibility setting, then run postrider events retry EVENT_ID"
 	}
 	return &lookup{failure: f}
 }
@@ -189,5 +189,5 @@ func (r *Registry) failed(subject string, err error) *lookup {
 // missing waits like a missing topic, since a schema may be deployed just after its service.
 func (r *Registry) missing(subject, reason string) *lookup {
 	return &lookup{failure: &relay.Failure{Class: relay.ClassPermanent, Code: "SCHEMA_NOT_FOUND", Grace: r.grace,
-		Text: fmt.Sprintf("subject %.200q %s", subject, reason), Hint: "register the schema, then run postrider events retry for any events that are DEAD"}}
+		Text: fmt.Sprintf("subject %.200q %s", subject, reason), Hint: "register the schema, then run postrider events retry --status DEAD"}}
 }

@@ -56,16 +56,16 @@ func (r *rig) age(d time.Duration) {
 
 func TestAvroNamesTheFieldThatDoesNotFit(t *testing.T) {
 	r := newRig(t)
-	r.add("line", sr.Schema{Schema: `{"type":"record","name":"Line","fields":[{"name":"n","type":"int"}]}`})
+	r.add("line", sr.Schema{Schema: `{"type":"record","name":"Line","fields":[{"name":"n","type":"int"},{"name":"sum","type":["null",{"type":"bytes","logicalType":"decimal","precision":5,"scale":2}],"default":null}]}`})
 	frame := r.add("s", sr.Schema{Schema: `{"type":"record","name":"O","fields":[{"name":"id","type":"long"},{"name":"line","type":["null","Line"],"default":null}]}`,
 		References: []sr.SchemaReference{{Name: "Line", Subject: "line", Version: 1}}})
-	for document, want := range map[string]string{`{"id":1}`: "\x02\x00", `{"id":1,"line":{"n":2}}`: "\x02\x02\x04"} {
+	for document, want := range map[string]string{`{"id":1}`: "\x02\x00", `{"id":1,"line":{"n":2}}`: "\x02\x02\x04\x00"} {
 		value, failure := r.EncodeLatest("s", sr.TypeAvro, []byte(document))
 		require.Nil(t, failure)
 		require.Equal(t, frame+want, string(value))
 	}
 	for document, want := range map[string]string{
-		`{"id":"secret"}`: `field "id"`, `{}`: `field "id"`, `{"id":1,"line":{"n":"secret"}}`: `field "line`, `{"id":1,"line":{"n":1,"x":"secret"}}`: `field "line.x"`, `secret`: "not JSON",
+		`{"id":"secret"}`: `field "id"`, `{}`: `field "id" is missing`, `{"id":1,"line":{"n":1,"sum":1.234}}`: `field "line.sum" must be a valid decimal(5,2)`, `{"id":1,"line":{"n":"secret"}}`: `field "line`, `{"id":1,"line":{"n":1,"x":"secret"}}`: `field "line.x"`, `secret`: "not JSON",
 	} {
 		_, failure := r.EncodeLatest("s", sr.TypeAvro, []byte(document))
 		require.NotNil(t, failure, document)

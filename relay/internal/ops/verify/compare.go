@@ -14,7 +14,11 @@ import (
 	"github.com/postrider/postrider/relay"
 )
 
-const replayHeader = "postrider_replay"
+const (
+	replayHeader = "postrider_replay"
+	// connectorHeader starts the names of headers that only say which run of a Debezium connector wrote a record.
+	connectorHeader = "__debezium.context."
+)
 
 var seed = maphash.MakeSeed()
 
@@ -85,6 +89,9 @@ type entry struct {
 func (e *entry) addHeader(name string, value []byte) {
 	if strings.HasPrefix(name, replayHeader) {
 		e.Replay = true
+		return
+	}
+	if strings.HasPrefix(name, connectorHeader) {
 		return
 	}
 	e.Sum.Headers += maphash.Comparable(seed, [2]uint64{maphash.String(seed, name), maphash.Bytes(seed, value)})

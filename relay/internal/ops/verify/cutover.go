@@ -207,7 +207,7 @@ func cloneRecord(r *kgo.Record) *kgo.Record {
 	clone := *r
 	clone.Key, clone.Value, clone.Headers = slices.Clone(r.Key), slices.Clone(r.Value), nil
 	for _, h := range r.Headers {
-		if !strings.HasPrefix(h.Key, "__debezium.context.") {
+		if !strings.HasPrefix(h.Key, connectorHeader) {
 			clone.Headers = append(clone.Headers, kgo.RecordHeader{Key: strings.Clone(h.Key), Value: slices.Clone(h.Value)})
 		}
 	}

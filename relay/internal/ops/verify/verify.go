@@ -89,11 +89,17 @@ func (c *Checker) Verify(ctx context.Context, table store.Outbox, o Options) (Re
 func (c *Checker) pass(ctx context.Context, table store.Outbox, since, until time.Time, margin int64, limit int) (Report, error) {
 	m := newMatcher(c.topics, limit, runEntries)
 	defer m.close()
-	if m.unordered = c.cfg.Relay.Claim == relay.ClaimRows; m.unordered {
-		m.Notes = append(m.Notes, "order was not checked: relay.claim: rows does not guarantee it")
+	rows, err := table.Table(ctx)
+	switch {
+	case err != nil:
+		return Report{}, err
+	case c.cfg.Relay.Claim == relay.ClaimRows:
+		m.unordered, m.Notes = true, append(m.Notes, "order was not checked: relay.claim: rows does not guarantee it")
+	case !rows.SQL().Ordered():
+		m.unordered, m.Notes = true, append(m.Notes, "order was not checked: no column gives the order of the rows; see outbox.order_by")
 	}
 	earliest, unconfirmed := map[*topic]int64{}, false
-	err := table.Scan(ctx, since, until, func(row *relay.EventRow) error {
+	err = table.Scan(ctx, since, until, func(row *relay.EventRow) error {
 		if row.State != relay.StateSent {
 			m.Unsent++
 			unconfirmed = unconfirmed || row.Status == store.Unconfirmed

@@ -69,6 +69,7 @@ func TestImportTranslatesWithoutAMark(t *testing.T) {
 		"database.user=${DB_USER}":                                                                      `user: "${env:DB_USER}"`,
 		"database.user=${file:/secrets:user}":                                                           "replace ${env:DATABASE_USER}",
 		"producer.override.sasl.jaas.config=x\nhunter2":                                                 "not copied",
+		"topic.creation.default.partitions=3\ntopic.creation.default.replication.factor=-1":             "create_topics: {partitions: 3, replication_factor: -1}",
 		"name=订单":                          "outbox.name is outbox-",
 		"table.include.list=a.OutboxEvent": "ignores case",
 		"value.converter=" + confluentAvro + "\nvalue.converter.schema.registry.url=https://u:hunter2@r:1": "url: \"https://r:1\"\n  user: \"u\"",

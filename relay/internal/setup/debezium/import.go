@@ -84,6 +84,7 @@ func Import(settings map[string]string, o Options) (file string, notes []string,
 	m.line("  name: %q\n  table: %q", m.name()+table.suffix, name)
 	m.record(table.qualified, later)
 	m.line("relay:\n  snapshot: never # the connector has published the existing rows; if it never ran, use initial")
+	m.topicCreation()
 	m.remaining()
 
 	var b strings.Builder
@@ -227,6 +228,18 @@ func (m *importer) kafka() {
 	}
 }
 
+// topicCreation continues the relay section. Groups of topics with their own settings are left for remaining.
+func (m *importer) topicCreation() {
+	const partitionsKey, replicasKey = "topic.creation.default.partitions", "topic.creation.default.replication.factor"
+	partitions, errPartitions := strconv.Atoi(m.settings[partitionsKey])
+	replicas, errReplicas := strconv.Atoi(m.settings[replicasKey])
+	if errPartitions != nil || errReplicas != nil || m.settings["topic.creation.groups"] != "" || m.Worker["topic.creation.enable"] == "false" {
+		return
+	}
+	m.take(partitionsKey, replicasKey, "topic.creation.enable")
+	m.line("  create_topics: {partitions: %d, replication_factor: %d}", partitions, replicas)
+}
+
 func changesRecords(producerSetting string) bool {
 	return slices.Contains([]string{"partitioner.class", "partitioner.ignore.keys", "interceptor.classes"}, producerSetting)
 }
@@ -245,7 +258,7 @@ func (m *importer) remaining() {
 		case producer:
 			m.note(key, "not copied; if needed, set kafka."+producerSetting)
 		case strings.HasPrefix(key, "topic.creation."):
-			m.note(key, "not translated; see relay.create_topics")
+			m.note(key, "not translated; create such topics yourself")
 		case strings.HasPrefix(key, "database."), strings.HasPrefix(key, "driver."):
 			m.note(key, "not copied; if needed, add it to database.url")
 		case strings.HasPrefix(key, "column.mask."), strings.HasPrefix(key, "column.truncate."):

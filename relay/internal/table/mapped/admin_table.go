@@ -31,6 +31,7 @@ func asRowIDs(ids []string) []relay.RowID {
 func (a adminTable) Shape() sqlstore.Shape {
 	shape := sqlstore.Shape{
 		ID: a.sortColumns(a.m.ID), Order: a.sortColumns(a.order), Integer: a.integerID(),
+		Unordered: !a.RowIDs && (a.m.Unordered || len(a.orderColumns()) == 0),
 		KeepsSent: a.m.Marker == mapping.ByNullTime || len(a.ownValues(a.states.Sent)) > 0,
 		Size:      "0", PageRows: maxListed,
 	}

@@ -45,6 +45,9 @@ func (a *Admin) layout() Layout {
 	return a.Mapped
 }
 
+// Ordered reports whether ScanEvents visits rows in the order in which they were written.
+func (a *Admin) Ordered() bool { return a.isPlain() || !a.Mapped.Shape().Unordered }
+
 func (a *Admin) isPlain() bool { return a.Mapped == nil }
 
 // DB returns the SQL of the table's database.
@@ -55,6 +58,7 @@ type Shape struct {
 	ID          []SortColumn
 	Order       []SortColumn // unique: it includes the id
 	Integer     bool         // the id is one integer column
+	Unordered   bool         // no column tells in which order rows were written
 	Payload     []string     // the columns that it is read from
 	KeepsSent   bool
 	SharedTopic bool   // a computed field reads the topic column

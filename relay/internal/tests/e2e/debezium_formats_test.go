@@ -145,6 +145,7 @@ func TestDebeziumConvertersMatch(t *testing.T) {
 			"value.converter.delegate.converter.type": jsonConverter, "value.converter.delegate.converter.type.schemas.enable": "false"}},
 		"transforms": {payloads: []string{"a"}, settings: converters("string", "string", settings{placement: "type:header:a,id:header:eventId,c_int:header:b",
 			routerOption + "route.topic.regex": "(?<first>.)(.*)", routerOption + "route.topic.replacement": "t.${first}$2",
+			"topic.creation.default.partitions": "3", "topic.creation.default.replication.factor": "1",
 			"transforms": "outbox,rename,miss,drop,insert", "transforms.rename.type": transforms + "RegexRouter", "transforms.rename.regex": `t\.(.*)`,
 			"transforms.rename.replacement": "e2e_$1", "transforms.miss.type": transforms + "RegexRouter", "transforms.miss.regex": "e2e", "transforms.miss.replacement": "x",
 			"transforms.drop.type": transforms + "DropHeaders", "transforms.drop.headers": "id,a",
@@ -155,8 +156,7 @@ func TestDebeziumConvertersMatch(t *testing.T) {
 				r.requireSameAsConnector(r.publishWithConnector(c))
 				r.table = "outboxevent"
 				stdout, stderr, _ := r.run("verify")
-				require.Regexp(t, fmt.Sprintf(`(?m)^%d checked, 0 missing, %[1]d duplicated, `, r.count("TRUE")), stdout, stderr)
-				require.NotContains(t, stdout, "value")
+				require.Regexp(t, fmt.Sprintf(`(?m)^%d checked, 0 missing, %[1]d duplicated, 0 altered, 0 out of order`, r.count("TRUE")), stdout, stderr)
 			})
 		})
 	}
@@ -172,6 +172,22 @@ func TestDebeziumAvroConverterMatches(t *testing.T) {
 	eachConnector(t, func(_ *testing.T, r *rig) {
 		r.requireSameAsConnector(r.publishWithConnector(converterCase{settings: settings,
 			payloads: []string{`{"a":1}`, `{"a":2,"b":{"c":[1.5,null]},"d":[{"e":"é"},{"e":null}],"f":true,"g":2147483648}`, `{"a":3}`}}))
+	})
+}
+
+func TestVerifyAcceptsTheConnectorsRecords(t *testing.T) {
+	eachConnector(t, func(t *testing.T, r *rig) {
+		r.eventRouterTable("text")
+		r.startConnector(map[string]string{"extended.headers.enabled": "true"})
+		r.adoptConnector()
+		for n := 2; n <= 20; n += 2 { // their ids are not in order
+			require.NoError(t, r.eventRouterWrite(n, "'k'", "'{}'"))
+		}
+		r.awaitConnector("the connector's records", func() bool { return len(r.records()) == 10 })
+		require.NotEmpty(t, header(r.records()[0], "__debezium.context.runId"))
+		require.Contains(t, r.ok("compare"), "10 identical")
+		r.ok("source", "reset", "--yes", "--no-snapshot")
+		require.Contains(t, r.ok("verify"), "10 checked, 0 missing, 0 duplicated, 0 altered, 0 out of order")
 	})
 }
 
