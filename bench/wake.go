@@ -26,7 +26,7 @@ func wake(ctx context.Context, s settings) error {
 	const row = "%-13s %d events: commit to readable p50 %s  p95 %s  max %s\n"
 	fmt.Printf(row, "polling only", polled.events, polled.p50, polled.p95, polled.most)
 	fmt.Printf(row, "with Wake", woken.events, woken.p50, woken.p95, woken.most)
-	fmt.Printf("ratio of medians %.3f (target: at most 0.1)\n", float64(woken.p50)/float64(polled.p50))
+	fmt.Printf("ratio of medians %.3f\n", float64(woken.p50)/float64(polled.p50))
 	return nil
 }
 
