@@ -60,9 +60,11 @@ type SchemaRegistry struct {
 
 const (
 	formatRaw = "raw"
-	// maxPlacements limits each list of renames, headers and fields, which are applied to every event.
+	// maxPlacements limits the columns that are copied for every event.
 	maxPlacements = 1000
-	maxPattern    = 4096
+	// A short pattern with repeats compiles to a large program, so renames have lower limits.
+	maxRenames = 32
+	maxPattern = 1024
 )
 
 var (
@@ -128,11 +130,9 @@ func (r *Record) renamer() func(string) string {
 
 func (c *checker) formats() {
 	r := &c.Record
-	for path, n := range map[string]int{"record.value.fields": len(r.Value.Fields), "record.rename_topics": len(r.RenameTopics), "record.headers.add": len(r.columns())} {
-		if n > maxPlacements {
-			c.bad(path, fmt.Sprintf("has more than %d entries", maxPlacements), "")
-			return
-		}
+	if max(len(r.columns()), len(r.Value.Fields)) > maxPlacements || len(r.RenameTopics) > maxRenames {
+		c.bad("record", fmt.Sprintf("names more than %d columns or has more than %d entries in rename_topics", maxPlacements, maxRenames), "")
+		return
 	}
 	c.format("record.key", r.Key.Format, r.Key.Subject)
 	c.format("record.value", r.Value.Format, r.Value.Subject)

@@ -16,10 +16,11 @@ func loadText(text string) (*config.Loaded, error) {
 
 func TestRecordSettings_RefuseWhatCannotWork(t *testing.T) {
 	for text, want := range map[string]string{
-		"record: {value: {format: avro}}":                       "needs a schema registry",
-		"record: {value: {payload: expand}}":                    "takes the payload as it is",
-		`record: {rename_topics: [{match: "(.*)", to: "$1x"}]}`: `no group "1x"`,
-		"schema_registry: {url: 'https://u:hunter2@r'}":         "contains credentials",
+		"record: {value: {format: avro}}":                                                                               "needs a schema registry",
+		"record: {value: {payload: expand}}":                                                                            "takes the payload as it is",
+		`record: {rename_topics: [{match: "(.*)", to: "$1x"}]}`:                                                         `no group "1x"`,
+		"record: {rename_topics: [" + strings.Repeat("{match: a, to: b},", 33) + "]}":                                   "more than 32",
+		"schema_registry: {url: 'https://u:hunter2@r'}":                                                                 "contains credentials",
 		"record: {headers: {add: [{name: copy, column: Payload}]}}\nprotect: {rules: [{event_type: A, mask: [email]}]}": "would publish in clear",
 	} {
 		_, err := loadText(text)

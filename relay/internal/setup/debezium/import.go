@@ -24,7 +24,8 @@ var (
 		`(schema|database)\.(include\.list|whitelist)|(schema|database|table)\.(exclude\.list|blacklist)|table\.ignore\.builtin|` +
 		`provide\.transaction\.metadata|message\.key\.columns|exactly\.once\.support|offsets\.storage\.topic|read\.only|` +
 		`(schema\.refresh|lsn\.flush|hstore\.handling|interval\.handling|inconsistent\.schema\.handling)\.mode|flush\.lsn\.source|` +
-		`replica\.identity\.autoset\.values|custom\.metric\.tags|query\.fetch\.size|predicates|config\.(action\.reload|providers.*)|` +
+		`replica\.identity\.autoset\.values|custom\.metric\.tags|query\.fetch\.size|predicates|plugin\.path|skip\.messages\.without\.change|` +
+		`internal\.(key|value)\.converter.*|config\.(action\.reload|providers.*)|` +
 		`(slot|publication|publish|heartbeat|max\.batch|max\.queue|offset|errors|schema\.history|database\.history|snapshot|incremental\.snapshot|` +
 		`signal|notification|retriable|status\.update|connect|event\.(processing|deserialization)|gtid|binlog|xmin|transaction\.boundary|predicates)\..*)$`)
 	settingName  = regexp.MustCompile(`^[a-z][\w-]*(\.[\w-]+)+$|^(converters|predicates)$`)
@@ -51,6 +52,7 @@ type importer struct {
 	yaml     strings.Builder
 	notes    []string
 
+	patterns    int // how many have been translated
 	topicPrefix string
 	version1    bool // the connector is for Debezium 1
 }

@@ -3,6 +3,7 @@ package debezium
 import (
 	"cmp"
 	"errors"
+	"fmt"
 	"regexp"
 	"slices"
 	"strings"
@@ -74,6 +75,11 @@ func (m *importer) route(s *shape) {
 
 // rename translates a Java pattern and its replacement, or marks them.
 func (m *importer) rename(patternKey, pattern, replacementKey, replacement string) (_ config.Rename, ok bool) {
+	const maxPatterns, maxBytes = 32, 1024 // as in the configuration
+	if m.patterns++; m.patterns > maxPatterns || len(pattern)+len(replacement) > maxBytes {
+		m.note(patternKey, differs+fmt.Sprintf("the pattern is not applied; the limit is %d patterns, of %d bytes with their replacements", maxPatterns, maxBytes))
+		return config.Rename{}, false
+	}
 	compiled, err := regexp.Compile(pattern)
 	if err != nil || pattern == "" || strings.Contains(pattern, "&&") {
 		m.note(patternKey, differs+"the pattern is not applied; Postrider's patterns have no lookaround, backreferences or possessive quantifiers")
