@@ -29,7 +29,7 @@ func TestExpandWritesWhatTheEventRouterDoes(t *testing.T) {
 
 func TestExpandRejectsWhatWouldStopAConnector(t *testing.T) {
 	var wide strings.Builder
-	for i := range 5000 {
+	for i := range 200 {
 		fmt.Fprintf(&wide, `{"f%d":1},`, i)
 	}
 	for payload, want := range map[string]string{

@@ -11,13 +11,15 @@ import (
 const (
 	// maxFields bounds the fields of one struct, which are searched one by one.
 	maxFields = 10_000
-	// maxExpanded bounds the bytes of schema names and null fields. Both can grow with the square of a payload's size.
-	maxExpanded = 32 << 20
+	// Schema names and null fields can grow with the square of a payload's size. They may take maxGrowth times that
+	// size, and freeGrowth bytes more.
+	maxGrowth  = 32
+	freeGrowth = 16 << 10
 )
 
 var (
 	errNoSchema = errors.New("has an array without one item type")
-	errTooLarge = fmt.Errorf("has an object with more than %d fields, or expands to more than %d MiB", maxFields, maxExpanded>>20)
+	errTooLarge = fmt.Errorf("has an object with more than %d fields, or expands to more than %d times its size", maxFields, maxGrowth)
 )
 
 // Expand turns a string that holds a JSON object into a struct of that name, as the event router's
@@ -32,7 +34,7 @@ func Expand(d Datum, name string, keepNulls bool) (Datum, error) {
 	if !ok {
 		return d, nil
 	}
-	x := expander{keepNulls: keepNulls}
+	x := expander{keepNulls: keepNulls, room: freeGrowth + maxGrowth*len(text)}
 	s := x.schema(name, root)
 	switch {
 	case errors.Is(x.err, errNoSchema):
@@ -50,12 +52,12 @@ func Expand(d Datum, name string, keepNulls bool) (Datum, error) {
 
 type expander struct {
 	keepNulls bool
-	size      int
+	room      int
 	err       error
 }
 
 func (x *expander) grow(bytes int) {
-	if x.size += bytes; x.size > maxExpanded {
+	if x.room -= bytes; x.room < 0 {
 		x.err = cmp.Or(x.err, errTooLarge)
 	}
 }

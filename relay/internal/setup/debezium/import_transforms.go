@@ -66,8 +66,8 @@ func (m *importer) route(s *shape) {
 	switch group := wholeValue.FindStringSubmatch(pattern); {
 	case !ok:
 		s.topic = routed
-	case group != nil || pattern == ".*":
-		s.topic = strings.NewReplacer("${0}", routed, "${1}", routed, "${"+append(group, "0", "0")[1]+"}", routed).Replace(rename.To)
+	case group != nil:
+		s.topic = strings.NewReplacer("${0}", routed, "${1}", routed, "${"+group[1]+"}", routed).Replace(rename.To)
 	default:
 		s.topic, s.renames = routed, append(s.renames, rename)
 	}
