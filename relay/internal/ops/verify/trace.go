@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -133,7 +132,7 @@ func (c *Checker) notFound(thing string) error {
 func DefaultTopic(cfg *config.Config) (name string) {
 	if cfg.Relay.AfterSend != "mark" { // in log-only mode, services may delete their rows at once
 		router := cfg.Router()
-		if name, _ = router.Default.Static(); router.Rename != nil && !strings.Contains(name, "${") {
+		if name, _ = router.Default.Static(); name != "" && router.Rename != nil {
 			name = router.Rename(name)
 		}
 	}
