@@ -34,12 +34,7 @@ connect_exec() {
 }
 
 # The port is open before the worker serves.
-connect_answers() {
-    local line
-    exec 3<>"/dev/tcp/127.0.0.1/$(connect_port)" || return 1
-    printf 'GET /connectors HTTP/1.0\r\n\r\n' >&3
-    read -r -t 5 line <&3 && [[ $line == *' 200 '* ]]
-}
+connect_answers() { http_answers "$(connect_port)" /connectors; }
 
 connect_properties() {
     cat <<PROPERTIES

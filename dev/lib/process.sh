@@ -101,3 +101,11 @@ crash() {
 
 # listening PORT tells whether somebody accepts connections on it.
 listening() { (exec 3<>"/dev/tcp/127.0.0.1/$1") 2>/dev/null; }
+
+# http_answers PORT PATH tells whether a GET of the path succeeds.
+http_answers() {
+    local line
+    exec 3<>"/dev/tcp/127.0.0.1/$1" || return 1
+    printf 'GET %s HTTP/1.0\r\n\r\n' "$2" >&3
+    read -r -t 5 line <&3 && [[ $line == *' 200 '* ]]
+}

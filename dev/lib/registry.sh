@@ -25,9 +25,4 @@ registry_exec() {
         -jar "$REGISTRY_DIR/apicurio-registry-app-$APICURIO_VERSION-runner.jar"
 }
 
-registry_answers() {
-    local line
-    exec 3<>"/dev/tcp/127.0.0.1/$(registry_port)" || return 1
-    printf 'GET /apis/ccompat/v6/subjects HTTP/1.0\r\n\r\n' >&3
-    read -r -t 5 line <&3 && [[ $line == *' 200 '* ]]
-}
+registry_answers() { http_answers "$(registry_port)" /apis/ccompat/v6/subjects; }

@@ -6,7 +6,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 )
 
@@ -38,19 +37,13 @@ func (c *cli) compare(ctx context.Context, o verify.CompareOptions) error {
 	if err != nil {
 		return err
 	}
-	cluster, err := ops.OpenCluster(cfg)
+	var result *verify.Comparison
+	err = c.check(ctx, cfg, func(checker *verify.Checker) (err error) {
+		result, err = checker.Compare(ctx, o)
+		return err
+	})
 	if err != nil {
 		return err
-	}
-	defer cluster.Close()
-	checker, err := verify.New(ctx, cfg, cluster)
-	if err != nil {
-		return because(ctx, err)
-	}
-	defer checker.Close()
-	result, err := checker.Compare(ctx, o)
-	if err != nil {
-		return because(ctx, err)
 	}
 	if err := c.print(result, func(t *table) { drawComparison(t, result) }); err != nil || result.Proven() {
 		return err

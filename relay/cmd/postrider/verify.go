@@ -185,6 +185,11 @@ func (c *cli) withChecker(ctx context.Context, do func(*config.Config, store.Out
 		return because(ctx, err)
 	}
 	defer func() { _ = outbox.Close() }()
+	return c.check(ctx, cfg, func(checker *verify.Checker) error { return do(cfg, outbox, checker) })
+}
+
+// check runs do with a Checker that is connected to Kafka.
+func (c *cli) check(ctx context.Context, cfg *config.Config, do func(*verify.Checker) error) error {
 	props, _, _ := kafka.Parse(cfg.Kafka.Reveal()) // loadConfig has reported its problems
 	cluster, err := kafka.NewCluster(props, kafka.Options{Logger: c.logger(cfg)})
 	if err != nil {
@@ -196,7 +201,7 @@ func (c *cli) withChecker(ctx context.Context, do func(*config.Config, store.Out
 		return because(ctx, err)
 	}
 	defer checker.Close()
-	return because(ctx, do(cfg, outbox, checker))
+	return because(ctx, do(checker))
 }
 
 // indexAdvice names the index that would have avoided a statement timeout.

@@ -10,9 +10,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 )
 
-// keepOldRecords stops the broker from deleting records whose timestamps come from a column.
+// keepOldRecords stops the broker from deleting records whose timestamps come from a column. It also limits them to an
+// hour ahead, which is the default only from Kafka 4 on.
 func (r *rig) keepOldRecords() {
-	_, err := r.admin.AlterTopicConfigs(r.t.Context(), []kadm.AlterConfig{{Name: "retention.ms", Value: new("-1")}}, r.name)
+	settings := []kadm.AlterConfig{{Name: "retention.ms", Value: new("-1")}, {Name: "message.timestamp.after.max.ms", Value: new("3600000")}}
+	_, err := r.admin.AlterTopicConfigs(r.t.Context(), settings, r.name)
 	require.NoError(r.t, err)
 }
 
@@ -56,12 +58,9 @@ func TestColumnsArePlacedInRecords(t *testing.T) {
 		r.placeColumns()
 		r.insertPlaced("a", "NULL", "'eu'", "2024-01-02 03:04:05.678")
 		r.insertPlaced("b", "NULL", "NULL", "2024-01-02 03:04:05.678")
-		r.insertPlaced("c", "NULL", "'eu'", "2200-01-01 00:00:00") // Kafka 4 accepts at most an hour ahead
+		r.insertPlaced("c", "NULL", "'eu'", "2200-01-01 00:00:00")
 		require.Contains(t, r.ok("run", "--dry-run"), r.name)
 		r.run("run", "--until-drained")
-		if r.count("status = 'SENT'") == 3 {
-			t.Skip("this broker accepts any timestamp")
-		}
 		require.Equal(t, 1, r.count("status = 'DEAD' AND event_id = 'c' AND last_error LIKE '%INVALID_TIMESTAMP%'"))
 		r.requirePlaced(map[string][]byte{"a": []byte("eu"), "b": nil})
 		require.Contains(t, r.ok("verify"), "2 checked, 0 missing, 0 duplicated, 0 altered")
@@ -70,16 +69,9 @@ func TestColumnsArePlacedInRecords(t *testing.T) {
 }
 
 func TestParkedEventsKeepTheirColumns(t *testing.T) {
-	t.Parallel()
-	eachDatabase(t, []string{onPostgres}, func(t *testing.T, r *rig) {
-		if r.server == onSQLite {
-			t.Skip("SQLite has no change log")
-		}
+	eachLogRelay(t, []string{onPostgres}, func(_ *testing.T, r *rig) {
 		r.placeColumns()
-		r.set("relay.source", "tail")
-		r.set("relay.after_send", "leave")
 		r.set("relay.snapshot", "initial")
-		t.Cleanup(func() { r.run("source", "drop", "--yes") })
 		r.insertPlaced("snapshot", "NULL", "''", "2024-01-02 03:04:05.678")
 		r.ok("run", "--until-drained")
 		r.insertPlaced("null", "'no topic'", "NULL", "2024-01-02 03:04:05.678")
