@@ -66,7 +66,13 @@ func (l *layout) sameEvent(more string) string {
 	} else if l.cols.EventID != "" {
 		more = fmt.Sprintf("coalesce(%s, '') = o.event AND (%s)", l.eventID(), more)
 	}
-	return l.col(l.cols.ID, "int8") + " = o.id AND " + byID(more)
+	return l.hasID("o.id") + " AND " + byID(more)
+}
+
+// hasID joins the table to a list of ids. With a plain =, the planner may walk the whole primary key and compare each
+// row with the list, if the statistics show no rows. That happens when they are taken during a bulk insert.
+func (l *layout) hasID(id string) string {
+	return l.col(l.cols.ID, "int8") + " = ANY (ARRAY[" + id + "])"
 }
 
 // asRead is the condition that a row still is as it was read. With lanes SENT needs less, see relay.Store.

@@ -275,12 +275,12 @@ func (l *layout) claimQuery(id string) string {
 	headers := l.text(l.cols.Headers)
 	return fmt.Sprintf(`UPDATE %s t SET %s FROM (SELECT p.id, p.st FROM (SELECT c.*, count(*) OVER w AS nth, sum(c.size) OVER w AS run
 		FROM (SELECT %s AS id, a.n, CASE WHEN %s = %s THEN 2 ELSE 0 END AS st, %s AS size
-			FROM unnest($1::int8[]) WITH ORDINALITY a(id, n) JOIN %s t ON %s = a.id
+			FROM unnest($1::int8[]) WITH ORDINALITY a(id, n) JOIN %s t ON %s
 			WHERE %s FOR UPDATE OF t SKIP LOCKED) c
 		WINDOW w AS (ORDER BY c.n ROWS UNBOUNDED PRECEDING)) p WHERE p.nth <= $2::int8 AND (p.nth = 1 OR p.run <= $3::int8)) pick
-		WHERE %s = pick.id RETURNING %s::int8, 1, pick.st, 0::int8, %s, %s, %s, %s, %s, %s, %s::int4, %s, %s, %s, %s, 0`,
+		WHERE %s RETURNING %s::int8, 1, pick.st, 0::int8, %s, %s, %s, %s, %s, %s, %s::int4, %s, %s, %s, %s, 0`,
 		l.table, strings.Join(set, ", "),
-		id, l.status(), l.sending, l.size(true), l.table, id, byID(l.open()+" AND "+l.itsTime()+" OR "+l.abandoned()),
-		id, id, l.key(), l.eventID(), l.text(l.cols.AggregateType), l.text(l.cols.AggregateID), l.text(l.cols.EventType),
+		id, l.status(), l.sending, l.size(true), l.table, l.hasID("a.id"), byID(l.open()+" AND "+l.itsTime()+" OR "+l.abandoned()),
+		l.hasID("pick.id"), id, l.key(), l.eventID(), l.text(l.cols.AggregateType), l.text(l.cols.AggregateID), l.text(l.cols.EventType),
 		l.text(l.cols.Topic), l.attempts(), l.instant(l.cols.CreatedAt), headers, l.payload(), l.col(l.claimColumn(), "timestamptz"))
 }
