@@ -29,7 +29,9 @@ type Config struct {
 	Log            Log
 	Tracing        Tracing
 
-	pollIntervalSet bool // even if to its default
+	pollIntervalSet, lanesSet bool // even if to their defaults
+	listed                    bool // under outboxes
+	entries                   []OutboxEntry
 }
 
 // AdaptivePolling reports whether relay.poll_interval is left unset, so that the relay may poll more often.

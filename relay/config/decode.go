@@ -19,6 +19,7 @@ const maxColumns = 4096
 // decoder moves the merged sources into the Config, whose types decide how text is read. What cannot
 // be read is reported and keeps its default.
 type decoder struct {
+	variant
 	problems Problems
 	origins  map[string]Origin
 	notices  []string
@@ -183,6 +184,12 @@ func (d *decoder) fields(path string, n *node, v reflect.Value) {
 
 // unknown reports a key that the mapping at path does not have.
 func (d *decoder) unknown(path string, f field, known []string) {
+	switch {
+	case path == "" && f.origin.entry:
+		known = append(slices.DeleteFunc(known, func(k string) bool { return slices.Contains(processSections, k) }), "discover")
+	case path == "":
+		known = append(known, outboxesKey)
+	}
 	full := join(path, showKey(f.key))
 	p := Problem{Where: f.origin, Key: full, Reason: "unknown key"}
 	if len(d.problems) > 10*maxProblems { // will not be listed; suggestions are slow

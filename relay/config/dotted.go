@@ -47,8 +47,9 @@ func (r *reader) insert(into *node, f field, path string) {
 	}
 	path = join(path, showKey(f.key))
 	old := *into.fields[i].value
-	k, known := findKey(path)
-	section := (known && !k.single()) || path == "routes.match"
+	within := strings.TrimPrefix(path, outboxesKey+".")
+	k, known := findKey(within)
+	section := (known && !k.single()) || within == "routes.match" || within == "discover"
 	switch {
 	case old.kind == kindNull && f.value.kind == kindMapping:
 		into.fields[i] = f

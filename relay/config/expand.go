@@ -16,9 +16,17 @@ var (
 	placeholder = regexp.MustCompile(`\$\{([A-Za-z_][\w.]*)(?::[^}]*)?\}|^\$([A-Z_][A-Z0-9_]*)$`)
 )
 
-// expand returns a scalar's text with ${env:NAME} replaced. Only the file is expanded, and only
-// after parsing, so a variable's content is never read as YAML or expanded again.
+// expand returns a scalar's text with its variables replaced.
 func (d *decoder) expand(path string, n *node) (text string, ok bool) {
+	if text, ok = d.expandEnv(path, n); !ok || n.expanded {
+		return text, ok
+	}
+	return d.fillTenant(path, n, text)
+}
+
+// expandEnv returns a scalar's text with ${env:NAME} replaced. Only the file is expanded, and only
+// after parsing, so a variable's content is never read as YAML or expanded again.
+func (d *decoder) expandEnv(path string, n *node) (text string, ok bool) {
 	if n.expanded {
 		return n.text, true
 	}
@@ -65,6 +73,9 @@ func (d *decoder) getenv(name string) string {
 // warnLiteral warns about a placeholder that is not expanded. It could be a real password, so it is
 // neither an error nor quoted unless it is clearly a variable's name.
 func (d *decoder) warnLiteral(path string, n *node, text string) {
+	if d.listed {
+		text = strings.ReplaceAll(text, tenantVariable, " ")
+	}
 	m := placeholder.FindStringSubmatch(text)
 	if m == nil || slices.Contains(relay.TemplateVariables, m[1]) || path == "topic" || strings.HasPrefix(path, "routes[") ||
 		strings.HasPrefix(path, "record.rename_topics[") || m[1] == "topic" && strings.HasSuffix(path, ".subject") {

@@ -37,7 +37,7 @@ func (k key) single() bool {
 }
 
 // allKeys are the keys in the order of Config, sections before what they hold. Routes are one key.
-var allKeys = walkKeys(nil, reflect.TypeFor[Config]())
+var allKeys = walkKeys(nil, fileType)
 
 func walkKeys(path []string, t reflect.Type) []key {
 	var keys []key

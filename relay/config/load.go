@@ -75,37 +75,71 @@ func Load(o Options) (*Loaded, error) {
 		problems = append(problems, assign(root, a)...)
 	}
 	if o.Offline {
-		root.fields = slices.DeleteFunc(root.fields, func(f field) bool { return isConnection(f.key) })
 		problems = slices.DeleteFunc(problems, func(p Problem) bool { return isConnection(p.Key) })
 	}
 
-	l := &Loaded{Config: Default(), Origins: map[string]Origin{}, Notices: env.notices}
-	d := decoder{origins: l.Origins, environ: o.Environ, hints: map[string]string{}}
-	applyPreset(l, root, &d)
+	s := sources{Options: o, env: env}
+	var l *Loaded
+	var found Problems
+	if list := root.remove(outboxesKey); list != nil && list.kind != kindNull && (list.kind != kindList || len(list.items) > 0) {
+		l, found = s.loadOutboxes(root, list, problems)
+	} else {
+		l, found = s.build(root, variant{}, problems)
+	}
+	if problems = append(problems, found...); len(problems) > 0 {
+		return nil, explainLookalikes(problems, text).sorted().capped()
+	}
+	return l, nil
+}
+
+// sources is what all outboxes of a configuration are built from, besides their keys.
+type sources struct {
+	Options
+	env *environment
+}
+
+// variant says which outbox is built.
+type variant struct {
+	listed bool   // in outboxes
+	tenant string // the value of ${tenant}, if it has one
+}
+
+// build decodes and checks one outbox. before are the problems of reading the sources, and are not returned.
+func (s sources) build(root *node, v variant, before Problems) (*Loaded, Problems) {
+	l, d := s.decode(root, v)
+	problems := slices.Concat(d.problems, check(l, s.Options, slices.Concat(before, d.problems)))
+	for i, p := range problems {
+		if hint := d.hints[p.Key]; hint != "" {
+			problems[i].Next = hint
+		}
+	}
+	return l, problems
+}
+
+func (s sources) decode(root *node, v variant) (*Loaded, *decoder) {
+	if s.Offline {
+		root = &node{kind: kindMapping, fields: slices.DeleteFunc(slices.Clone(root.fields), func(f field) bool { return isConnection(f.key) })}
+	}
+	l := &Loaded{Config: Default(), Origins: map[string]Origin{}, Notices: slices.Clone(s.env.notices)}
+	if l.listed = v.listed; v.listed {
+		l.Relay.Lanes = listedLanes
+	}
+	d := &decoder{variant: v, origins: l.Origins, environ: s.Environ, hints: map[string]string{}}
+	applyPreset(l, root, d)
 	d.decode("", root, reflect.ValueOf(&l.Config).Elem())
-	l.mergeKafkaFile(&d)
+	l.mergeKafkaFile(d)
 	l.presetDefaults()
 	if l.Relay.Name == "" {
-		l.Relay.Name = o.Hostname
+		l.Relay.Name = s.Hostname
 	}
 	if l.Relay.Claim != relay.ClaimLanes && !l.Origin("relay.delivery").given() {
 		l.Relay.Delivery = AtLeastOnce // Kafka has nothing to fence these relays by
 	}
-	l.pollIntervalSet = l.Origin("relay.poll_interval").given()
+	l.pollIntervalSet, l.lanesSet = l.Origin("relay.poll_interval").given(), l.Origin("relay.lanes").given()
 	l.Notices = append(l.Notices, d.notices...)
 	l.preferURL()
-	l.recordCredentialFiles(env)
-	problems = append(problems, d.problems...)
-	problems = append(problems, check(l, o, problems)...)
-	if len(problems) > 0 {
-		for i, p := range problems {
-			if hint := d.hints[p.Key]; hint != "" {
-				problems[i].Next = hint
-			}
-		}
-		return nil, explainLookalikes(problems, text).sorted().capped()
-	}
-	return l, nil
+	l.recordCredentialFiles(s.env)
+	return l, d
 }
 
 func isConnection(path string) bool {
@@ -121,12 +155,12 @@ func (l *Loaded) preferURL() {
 		return
 	}
 	from := l.Origin("database.url")
-	if old := l.Origin("database.user"); l.Database.User != "" && u.User.Username() != "" && old.rank < from.rank {
+	if old := l.Origin("database.user"); l.Database.User != "" && u.User.Username() != "" && old.weakerThan(from) {
 		l.Database.User = ""
 		l.Notices = append(l.Notices, old.String()+": ignored because "+from.Source+" includes a user")
 	}
 	_, has := u.User.Password()
-	if old := l.Origin("database.password"); !l.Database.Password.Empty() && has && old.rank < from.rank {
+	if old := l.Origin("database.password"); !l.Database.Password.Empty() && has && old.weakerThan(from) {
 		l.Database.Password = Secret{}
 		l.Notices = append(l.Notices, old.String()+": ignored because "+from.Source+" includes a password")
 	}
@@ -183,7 +217,7 @@ func loadFile(root *node, name string, text []byte) Problems {
 	n := r.read(text)
 	switch n.kind {
 	case kindMapping:
-		*root = *r.nestDotted(n, reflect.TypeFor[Config](), "")
+		*root = *r.nestDotted(n, fileType, "")
 	case kindNull: // an empty file, or one that was reported
 	default:
 		r.add(n.origin, "", "must contain a mapping of keys, not "+n.kind.String(), "see postrider config init")

@@ -92,3 +92,45 @@ func (n *node) merge(value *node) (replaced []*node) {
 	}
 	return replaced
 }
+
+// remove takes a key out of a mapping and returns its value, or nil.
+func (n *node) remove(key string) *node {
+	value := n.get(key)
+	n.fields = slices.DeleteFunc(slices.Clone(n.fields), func(f field) bool { return f.key == key })
+	return value
+}
+
+// inEntry returns a deep copy whose origins say that it is part of an outboxes entry.
+func (n *node) inEntry() *node {
+	out := *n
+	out.origin.entry, out.items, out.fields = true, nil, nil
+	for _, item := range n.items {
+		out.items = append(out.items, item.inEntry())
+	}
+	for _, f := range n.fields {
+		f.origin.entry, f.value = true, f.value.inEntry()
+		out.fields = append(out.fields, f)
+	}
+	return &out
+}
+
+// overridden returns n merged key by key with an entry, and reports each value that the entry replaces. n is unchanged.
+func (n *node) overridden(by *node, replaced func(old *node)) *node {
+	if n.kind == kindMapping && by.kind == kindNull { // a section with nothing in it
+		return n
+	}
+	if n.kind != kindMapping || by.kind != kindMapping {
+		replaced(n)
+		return by
+	}
+	out := *n
+	out.origin, out.fields = by.origin, slices.Clone(n.fields)
+	for _, f := range by.fields {
+		if i := slices.IndexFunc(out.fields, func(old field) bool { return old.key == f.key }); i >= 0 {
+			out.fields[i].value = out.fields[i].value.overridden(f.value, replaced)
+		} else {
+			out.fields = append(out.fields, f)
+		}
+	}
+	return &out
+}

@@ -23,7 +23,7 @@ type Entry struct {
 // Entries lists every value in the order of the keys. A database URL is shown without its password.
 func (l *Loaded) Entries() []Entry {
 	var out []Entry
-	flat(tree(reflect.ValueOf(l.Config), ""), "", func(path, value string) {
+	flat(l.tree(), "", func(path, value string) {
 		out = append(out, Entry{Key: path, Value: value, Origin: l.Origin(path)})
 	})
 	return out
@@ -36,13 +36,24 @@ func (l *Loaded) YAML(origins bool) string {
 	if origins {
 		w.comment = func(path string) string { return l.Origin(path).String() }
 	}
-	w.mapping(tree(reflect.ValueOf(l.Config), ""), "", 0)
+	w.mapping(l.tree(), "", 0)
 	return w.text()
 }
 
 // JSON returns the configuration as nested maps for encoding/json, secrets masked.
 func (l *Loaded) JSON() map[string]any {
-	return tree(reflect.ValueOf(l.Config), "").json().(map[string]any)
+	return l.tree().json().(map[string]any)
+}
+
+func (l *Loaded) tree() pairs {
+	if len(l.entries) == 0 {
+		return tree(reflect.ValueOf(l.Config), "")
+	}
+	first, list := l.entries[0], make([]any, len(l.entries))
+	for i, e := range l.entries {
+		list[i] = e.shown()
+	}
+	return append(first.sources.written(first.shared, Origin.given), pair{outboxesKey, list})
 }
 
 // pairs is a mapping in order. Its values are pairs, []any, or raw and text scalars.

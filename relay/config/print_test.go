@@ -80,7 +80,7 @@ func TestLoaded_YAMLLoads(t *testing.T) {
 		"control characters": `{outbox: {states: {new: "a\tb\u00a0\u2028'\"\\"}}}`,
 	} {
 		// A file that names poll_interval, as every printed one does, turns adaptive polling off.
-		l, problems := load(t, yaml, config.Options{Hostname: "h", Environ: []string{"POSTRIDER_RELAY_POLL_INTERVAL=500ms"}})
+		l, problems := load(t, yaml, config.Options{Hostname: "h", Environ: []string{"POSTRIDER_RELAY_POLL_INTERVAL=500ms", "POSTRIDER_RELAY_LANES=16"}})
 		require.Empty(t, problems, name)
 		printed := l.YAML(false)
 		again, problems := load(t, printed, config.Options{})

@@ -15,7 +15,8 @@ type Origin struct {
 	// Line and Column are the place in a file, counted from 1; 0 elsewhere.
 	Line, Column int
 
-	rank int // strength: a later source wins
+	rank  int  // strength: a later source wins
+	entry bool // in an entry of outboxes, which wins over any shared setting
 }
 
 const (
@@ -37,6 +38,13 @@ func (o Origin) String() string {
 
 // given says whether a person stated the value, rather than a default or a preset.
 func (o Origin) given() bool { return o.rank >= rankProperties }
+
+func (o Origin) weakerThan(other Origin) bool {
+	if o.entry != other.entry {
+		return other.entry
+	}
+	return o.rank < other.rank
+}
 
 // Problem is one thing that is wrong with the configuration. No part of it holds a secret.
 type Problem struct {
