@@ -4,6 +4,8 @@ import (
 	"context"
 	"sync"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/share"
 )
 
 // budget bounds what is read and not yet settled, in events and bytes.
@@ -11,7 +13,8 @@ type budget struct {
 	mu                sync.Mutex
 	events, maxEvents int
 	bytes, maxBytes   int64
-	changed           chan struct{} // buffered 1: something was given back
+	account           *share.Account // nil unless other outboxes draw on the same memory
+	changed           chan struct{}  // buffered 1: something was given back
 }
 
 func newBudget(events int, bytes int64) *budget {
@@ -24,10 +27,9 @@ func (b *budget) wait(ctx context.Context, tick func()) (events int, bytes int64
 	for {
 		tick()
 		b.mu.Lock()
-		events, bytes = b.maxEvents-b.events, b.maxBytes-b.bytes
+		events, bytes, ok = b.room()
 		b.mu.Unlock()
-		// Half of a third is free at the least: batches stay worth their round trip.
-		if events >= max(1, b.maxEvents/6) && bytes >= max(1, b.maxBytes/6) {
+		if ok {
 			return events, bytes, true
 		}
 		select {
@@ -39,6 +41,31 @@ func (b *budget) wait(ctx context.Context, tick func()) (events int, bytes int64
 	}
 }
 
+// room returns how much may be read, and whether that is worth a round trip. Shared memory stays claimed until take.
+// It must be called with the lock held.
+func (b *budget) room() (events int, bytes int64, enough bool) {
+	events, bytes = b.maxEvents, b.maxBytes
+	leastEvents, leastBytes := events/6, bytes/6 // half of a batch
+	if b.account != nil {
+		ownEvents, ownBytes := b.account.Guaranteed()
+		leastEvents, leastBytes = min(leastEvents, ownEvents/2), min(leastBytes, ownBytes/2)
+		events, bytes = b.account.Claim(min(events, b.events+events/3), min(bytes, b.bytes+bytes/3))
+	}
+	events, bytes = events-b.events, bytes-b.bytes
+	if enough = events >= max(1, leastEvents) && bytes >= max(1, leastBytes); !enough {
+		b.settleClaim()
+	}
+	return events, bytes, enough
+}
+
+// settleClaim returns the shared memory that no event uses. It must be called with the lock held.
+func (b *budget) settleClaim() {
+	if b.account != nil {
+		b.account.Claim(b.events, b.bytes)
+	}
+}
+
+// take ends a read, whatever it has found.
 func (b *budget) take(evs []*Event) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -46,6 +73,7 @@ func (b *budget) take(evs []*Event) {
 	for _, e := range evs {
 		b.bytes += e.Size()
 	}
+	b.settleClaim()
 }
 
 // give returns an event's share, once.

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"github.com/postrider/postrider/relay/internal/share"
 )
 
 // Options is what a Relay is made of. Store, Sink and Router.Default are required.
@@ -160,6 +162,10 @@ func (r *Relay) SetPollInterval(d time.Duration) { r.poller.override.Store(int64
 // UntilDrained), ErrOwnershipLost, or the error that makes going on senseless. The store and the sink
 // are closed in every case.
 func (r *Relay) Run(ctx context.Context) error {
+	if set := share.From(ctx); set != nil {
+		r.budget.account = set.Memory.Open()
+		defer r.budget.account.Close()
+	}
 	err := r.run(ctx)
 	if cerr := r.o.Store.Close(); cerr != nil && err == nil {
 		err = fmt.Errorf("close store: %w", cerr)
@@ -363,6 +369,7 @@ func (r *Relay) read(ctx, asking context.Context) error {
 		r.spread.land(ctx)
 		idleBefore := r.nothingLeft()
 		evs, err := r.poller.read(asking, min(limit, r.o.Batch), min(bytes, r.o.BatchBytes))
+		r.budget.take(evs)
 		if err != nil {
 			if ctx.Err() != nil {
 				return nil
@@ -384,7 +391,6 @@ func (r *Relay) read(ctx, asking context.Context) error {
 			r.poller.rest(ctx)
 			continue
 		}
-		r.budget.take(evs)
 		r.dispatch(evs)
 		r.poller.rest(ctx)
 	}

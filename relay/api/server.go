@@ -15,6 +15,7 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/postrider/postrider/relay"
@@ -35,6 +36,8 @@ type Server struct {
 	mux     *http.ServeMux
 	addr    string
 
+	outboxes func() map[string]*Server // nil unless the process has several
+
 	mu     sync.Mutex
 	status func() relay.Status
 	since  time.Time
@@ -47,18 +50,25 @@ const Off = "off"
 
 // Listen binds addr (host:port, port 0 for any; Off for none) and begins to serve. The error names the address.
 func Listen(ctx context.Context, addr string, m *Metrics, log *slog.Logger) (*Server, error) {
-	if addr == Off {
-		return &Server{metrics: m, log: log, addr: Off, since: time.Now(), state: "starting"}, nil
+	var metrics prometheus.Gatherer
+	if m != nil {
+		metrics = m.registry
+	}
+	return listen(ctx, addr, &Server{metrics: m, log: log}, metrics)
+}
+
+func listen(ctx context.Context, addr string, s *Server, metrics prometheus.Gatherer) (*Server, error) {
+	if s.addr, s.since, s.state = Off, time.Now(), "starting"; addr == Off {
+		return s, nil
 	}
 	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
 	if err != nil {
 		return nil, listenError(addr, err)
 	}
-	s := &Server{metrics: m, log: log, addr: ln.Addr().String(), since: time.Now(), state: "starting"}
-	s.mux = http.NewServeMux()
+	s.addr, s.mux = ln.Addr().String(), http.NewServeMux()
 	own := http.NewServeMux() // answers 405 on these paths, whatever is mounted
 	for path, h := range map[string]http.Handler{
-		"/metrics":       promhttp.HandlerFor(m.registry, promhttp.HandlerOpts{EnableOpenMetrics: true}),
+		"/metrics":       promhttp.HandlerFor(metrics, promhttp.HandlerOpts{EnableOpenMetrics: true}),
 		"/livez":         s.probe(s.live),
 		"/healthz":       s.probe(s.live),
 		"/readyz":        s.probe(s.ready),
@@ -68,10 +78,10 @@ func Listen(ctx context.Context, addr string, m *Metrics, log *slog.Logger) (*Se
 		s.mux.Handle(path, own)
 	}
 	s.http = &http.Server{Handler: secured(s.mux), ReadTimeout: 5 * time.Second, WriteTimeout: 30 * time.Second, IdleTimeout: time.Minute,
-		ErrorLog: slog.NewLogLogger(log.Handler(), slog.LevelDebug)}
+		ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug)}
 	go func() {
 		if err := s.http.Serve(ln); err != nil && !errors.Is(err, http.ErrServerClosed) {
-			log.Error("HTTP server failed", "error", err.Error())
+			s.log.Error("HTTP server failed", "error", err.Error())
 		}
 	}()
 	return s, nil
@@ -142,14 +152,19 @@ func (s *Server) waitsForKafka() bool {
 type check struct {
 	name string
 	err  error
+
+	tolerated bool // err does not fail the probe
 }
 
 // live checks that the loops turn, and no server: a database or a Kafka that is down is no reason to
 // kill the relay.
 func (s *Server) live() []check {
+	if s.outboxes != nil {
+		return s.each((*Server).live)
+	}
 	st, running, _, since := s.look()
 	if still := time.Since(latest(st.LastTick, since)); running && st.Active && still > tickWithin+st.PollInterval {
-		return []check{{"loop", fmt.Errorf("the polling loop has been stalled for %s", still.Round(time.Second))}}
+		return []check{{name: "loop", err: fmt.Errorf("the polling loop has been stalled for %s", still.Round(time.Second))}}
 	}
 	return []check{{name: "loop"}}
 }
@@ -157,19 +172,22 @@ func (s *Server) live() []check {
 // ready checks the database and deliberately not Kafka: while Kafka is away the relay holds its place
 // and shows a backlog.
 func (s *Server) ready() []check {
+	if s.outboxes != nil {
+		return s.anyReady()
+	}
 	st, running, state, since := s.look()
 	silent := time.Since(latest(st.LastPoll, since))
 	switch {
 	case !running && s.waitsForKafka():
 		return []check{{name: "database"}}
 	case !running:
-		return []check{{"database", errors.New(state)}}
+		return []check{{name: "database", err: errors.New(state)}}
 	case st.StandbyFor != "":
 		return []check{{name: "database"}}
 	case st.DatabaseTrouble != "":
-		return []check{{"database", errors.New(st.DatabaseTrouble)}}
+		return []check{{name: "database", err: errors.New(st.DatabaseTrouble)}}
 	case st.InFlight == 0 && silent > pollWithin+st.PollInterval:
-		return []check{{"database", fmt.Errorf("no successful poll for %s", silent.Round(time.Second))}}
+		return []check{{name: "database", err: fmt.Errorf("no successful poll for %s", silent.Round(time.Second))}}
 	}
 	return []check{{name: "database"}}
 }
@@ -188,7 +206,7 @@ func (s *Server) probe(checks func() []check) http.HandlerFunc {
 		failed := false
 		for _, c := range checks() {
 			if c.err != nil {
-				failed = true
+				failed = failed || !c.tolerated
 				fmt.Fprintf(&lines, "[-]%s failed: %s\n", c.name, c.err)
 			} else {
 				fmt.Fprintf(&lines, "[+]%s ok\n", c.name)
@@ -223,6 +241,7 @@ type RelayStatus struct {
 	UnmarkedDetail  string     `json:"unmarked_detail,omitempty"`
 	SourceTrouble   string     `json:"source_trouble,omitempty"`
 	Stalled         string     `json:"stalled,omitempty"` // what waits, and why
+	Outbox          string     `json:"outbox,omitempty"`  // in a process with several
 }
 
 // Status describes the relay of this process.
@@ -250,9 +269,9 @@ func (s *Server) Status() RelayStatus {
 	return out
 }
 
-func (s *Server) serveStatus(w http.ResponseWriter, _ *http.Request) {
+func (s *Server) serveStatus(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json; charset=utf-8")
-	_ = json.NewEncoder(w).Encode(map[string]any{"relays": []RelayStatus{s.Status()}})
+	_ = json.NewEncoder(w).Encode(map[string]any{"relays": s.relays(r)})
 }
 
 // secured sets the headers that keep a browser from guessing and framing.

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/KimMachineGun/automemlimit/memlimit"
+	"github.com/prometheus/client_golang/prometheus/collectors"
+
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/config"
@@ -34,7 +36,7 @@ type Options struct {
 	Notify func(state string)
 }
 
-// app is one run of the relay process.
+// app is the relay of one outbox.
 type app struct {
 	o       Options
 	cfg     *config.Config
@@ -45,6 +47,11 @@ type app struct {
 	encoder relay.Encoder   // loaded once, so that a reconnect cannot pick up half-edited files
 	tracer  *tracing.Tracer // nil when tracing is off
 
+	withLanes  *config.Config // cfg with the lane count of the control topic
+	processLog *slog.Logger   // for what several outboxes may share
+	// claimTable is set if the process has other outboxes, and fails if one of them has the table.
+	claimTable func(ctx context.Context, identity string) (release func(), err error)
+
 	traffic *overview.Traffic
 	outbox  atomic.Pointer[store.Outbox] // of the running relay
 
@@ -52,6 +59,7 @@ type app struct {
 	metricsExposed bool // by the listener or a service's registry
 	loggedIn       bool // to the database, at least once
 
+	idle          atomic.Bool    // the probe has found nothing unsent, and no insert since
 	stalls        stall.Detector // outlives each relay
 	unknownStatus int64          // rows at the latest check of watchUnknownStatus
 }
@@ -67,89 +75,85 @@ func Run(ctx context.Context, o Options) error {
 	tuned.Go(func() { tuneMemory(tuning, memlimit.FromCgroup) })
 	defer tuned.Wait()
 	defer done()
+	if len(o.Config.Outboxes()) > 0 {
+		s := newSupervisor(o)
+		s.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+		return s.run(ctx)
+	}
 	a := newApp(o)
 	a.metrics.CollectRuntime()
 	return a.run(ctx)
 }
 
-func newApp(o Options) *app {
+func (o Options) withDefaults() Options {
 	if o.Logger == nil {
 		o.Logger = slog.New(slog.DiscardHandler)
 	}
 	if o.Notify == nil {
 		o.Notify = func(string) {}
 	}
+	return o
+}
+
+func newApp(o Options) *app {
+	o = o.withDefaults()
+	log := o.Logger.With("relay", o.Config.Relay.Name)
 	return &app{
-		o: o, cfg: o.Config, log: o.Logger.With("relay", o.Config.Relay.Name),
+		o: o, cfg: o.Config, withLanes: o.Config, log: log, processLog: log,
 		metrics: api.NewMetrics(o.Version, o.Revision), metricsExposed: o.Config.HTTP.Listen != config.Off,
 		traffic: overview.NewTraffic(),
 	}
 }
 
-func (a *app) run(ctx context.Context) error {
-	o := a.o
-	if err := a.parseKafka(); err != nil {
+// run is a process with this one outbox, which ends if the outbox fails.
+func (a *app) run(ctx context.Context) (err error) {
+	if err := a.prepare(); err != nil {
 		return err
 	}
-	var err error
-	if a.encoder, err = encoder.Load(a.cfg); err != nil {
+	if a.server, err = api.Listen(ctx, a.cfg.HTTP.Listen, a.metrics, a.log); err != nil {
 		return err
 	}
-	server, err := api.Listen(ctx, o.Config.HTTP.Listen, a.metrics, a.log)
-	if err != nil {
-		return err
-	}
-	a.server = server
-	// A service manager learns of the end when it begins, not when all is drained.
-	stopping := sync.OnceFunc(func() { o.Notify("STOPPING=1") })
-	defer stopping()
-	told := make(chan struct{})
-	unhook := context.AfterFunc(ctx, func() {
-		defer close(told)
-		a.log.Info("shutting down; draining in-flight events", "at_most", a.cfg.Relay.ShutdownTimeout.String())
-		stopping()
-	})
-	// HTTP goes last, so that health stays truthful while the relay drains.
-	defer func() {
-		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
-		defer cancel()
-		_ = server.Close(closing)
-	}()
-	stopConsole, err := a.startConsole(ctx)
-	if err != nil {
-		unhook()
-		return err
-	}
-	defer stopConsole()
-	a.log.Info("postrider starting", "version", o.Version, "http", server.Addr(), "outbox", a.cfg.Outbox.Name,
-		"table", a.cfg.Outbox.Table, "claim", string(a.cfg.Relay.Claim), "delivery", a.cfg.Relay.Delivery)
-	if a.cfg.Relay.Claim == relay.ClaimRows {
-		a.log.Info("relay.claim is rows: per-key order is not guaranteed with several relays or after a crash; use lanes or single to preserve it")
-	}
-	a.tracer = tracing.Start(ctx, tracing.Options{
-		Endpoint: a.cfg.Tracing.Endpoint, Relay: a.cfg.Relay.Name, Outbox: a.cfg.Outbox.Name, Version: o.Version, Logger: a.log,
-	})
-	stopProbe := a.startKafkaProbe(ctx)
-	stopFollowing := a.followPrimary(ctx)
-	err = a.loop(ctx)
-	stopFollowing()
-	stopProbe()
-	a.tracer.Close()
-	if !unhook() {
-		<-told // a line that has begun is over before the last one, and before the caller goes on
-	}
-	if err == nil {
-		why := "shutdown requested"
-		if ctx.Err() == nil {
+	return serve(ctx, a.o, a.log, a.server, a.startConsole, func(ctx context.Context) (why string, err error) {
+		a.log.Info("postrider starting", "version", a.o.Version, "http", a.server.Addr(), "outbox", a.cfg.Outbox.Name,
+			"table", a.cfg.Outbox.Table, "claim", string(a.cfg.Relay.Claim), "delivery", a.cfg.Relay.Delivery)
+		if err = a.work(ctx); err == nil && ctx.Err() == nil {
 			why = a.drainedReason(ctx)
 		}
-		a.log.Info("postrider stopped", "because", why)
+		return why, err
+	})
+}
+
+// prepare loads what the configuration refers to.
+func (a *app) prepare() (err error) {
+	if err = a.parseKafka(); err == nil {
+		a.encoder, err = encoder.Load(a.cfg)
 	}
 	return err
 }
 
+// work relays until ctx ends, the outbox is drained, or an operator must act.
+func (a *app) work(ctx context.Context) error {
+	if a.cfg.Relay.Claim == relay.ClaimRows {
+		a.log.Info("relay.claim is rows: per-key order is not guaranteed with several relays or after a crash; use lanes or single to preserve it")
+	}
+	a.tracer = tracing.Start(ctx, tracing.Options{
+		Endpoint: a.cfg.Tracing.Endpoint, Relay: a.cfg.Relay.Name, Outbox: a.cfg.Outbox.Name, Version: a.o.Version, Logger: a.log,
+	})
+	defer a.tracer.Close()
+	defer a.startKafkaProbe(ctx)()
+	defer a.followPrimary(ctx)()
+	return a.loop(ctx)
+}
+
+// sharedIdleConnection closes the connections of idle producers. Their clients, and so their transactional ids, stay.
+const sharedIdleConnection = "20000"
+
 func (a *app) parseKafka() error {
-	cfg, problems, notices := kafka.Parse(a.cfg.Kafka.Reveal())
+	properties := a.cfg.Kafka.Reveal()
+	if a.claimTable != nil && properties["connections.max.idle.ms"] == "" {
+		properties["connections.max.idle.ms"] = sharedIdleConnection
+	}
+	cfg, problems, notices := kafka.Parse(properties)
 	for _, n := range notices {
 		a.log.Info("Kafka property ignored or adjusted", "property", n.Property, "reason", n.Text)
 	}
@@ -180,6 +184,8 @@ func (a *app) loop(ctx context.Context) error {
 			return fmt.Errorf("stopped before the outbox was drained: %w", context.Cause(ctx))
 		case err == nil, ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, relay.ErrOwnershipLost)):
 			return nil
+		case errors.Is(err, errLanesAdopted):
+			continue
 		case a.awaitsRotation(err):
 			a.waits(theDatabase, err.Error())
 			sleep(ctx, longestWait)
@@ -196,13 +202,24 @@ func (a *app) loop(ctx context.Context) error {
 
 // once opens store and sink, waiting for their servers, and relays until it ends.
 func (a *app) once(ctx context.Context) error {
-	outbox, err := await(ctx, a, theDatabase, func() (store.Outbox, error) { return store.Open(ctx, a.cfg, store.Relay) })
+	outbox, err := a.openOutbox(ctx)
 	if err != nil {
 		return err
 	}
 	defer func() { _ = outbox.Close() }()
 	a.loggedIn = true
 	queue := outbox.Queue()
+	if a.claimTable != nil {
+		identity, err := queue.Identity(ctx)
+		if err != nil {
+			return err
+		}
+		release, err := a.claimTable(ctx, identity)
+		if err != nil {
+			return err
+		}
+		defer release()
+	}
 	if w, ok := queue.(interface{ Warnings() []string }); ok {
 		for _, n := range w.Warnings() {
 			a.log.Warn("outbox table warning", "warning", n)
@@ -243,6 +260,7 @@ func (a *app) once(ctx context.Context) error {
 	defer a.wake.forward(ctx, r.Wake, r.Status)()
 	if reader == nil {
 		defer a.startTailing(ctx, queue, r)()
+		defer a.startProbing(ctx, queue, r)()
 	}
 	// Connections that fail have no record to tell of it: the sinks' own word fills in.
 	status := func() relay.Status {

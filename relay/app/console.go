@@ -7,39 +7,36 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/internal/console"
 	"github.com/postrider/postrider/relay/internal/console/access"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
 	"github.com/postrider/postrider/relay/internal/store"
 )
 
-// startConsole mounts the console on the listener. It needs neither the database nor Kafka.
-func (a *app) startConsole(ctx context.Context) (stop func(), err error) {
-	if a.cfg.HTTP.Listen == config.Off {
-		return func() {}, nil
-	}
-	control, err := access.New(a.cfg, a.log)
-	if err != nil {
-		return nil, err
-	}
-	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+func (a *app) startConsole(ctx context.Context, listener *api.Server, control *access.Control) (stop func()) {
+	server, stop := a.newConsole(ctx, control, control.Prefix())
+	listener.Mount(server)
+	return stop
+}
+
+func (a *app) newConsole(ctx context.Context, control *access.Control, prefix string) (_ *console.Server, stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
 	own := &consoleStore{
 		open:           func() (store.Outbox, error) { return store.Open(ctx, a.cfg, store.Repair) },
 		relayConnected: func() bool { return a.outbox.Load() != nil },
 	}
 	monitor := a.newMonitor(own)
 	server := console.New(console.Options{
-		Config: a.cfg, Prefix: control.Prefix(), Access: control, Version: a.o.Version, Log: a.log, Backend: own.backend,
+		Config: a.cfg, Prefix: prefix, Access: control, Version: a.o.Version, Log: a.log, Backend: own.backend,
 		Overview: monitor, Shared: control.Authenticates(),
 	})
-	a.server.Mount(server)
-	return func() {
+	return server, func() {
 		server.Close()
 		cancel()
 		monitor.Close()
 		own.close()
-	}, nil
+	}
 }
 
 // newMonitor samples through the running relay's store, or through fallback while there is none.

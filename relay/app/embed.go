@@ -17,6 +17,7 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/console/access"
 	"github.com/postrider/postrider/relay/internal/encoder"
+	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/kafka"
 )
 
@@ -41,6 +42,7 @@ type Embedded struct {
 	registerer prometheus.Registerer
 	wake       wakeups
 	running    atomic.Bool
+	supervisor atomic.Pointer[supervisor] // while it runs an outboxes list
 }
 
 // Embed validates the configuration and returns a relay that has not connected yet. All invalid settings are
@@ -61,13 +63,17 @@ func Embed(o EmbedOptions) (*Embedded, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err := requireServers(&loaded.Config); err != nil {
-		return nil, err
-	}
 	if _, set := loaded.Origins["http.listen"]; !set {
 		loaded.HTTP.Listen = config.Off
 	}
-	if problems := slices.Concat(encoder.CatalogProblems(loaded), encoder.KeyProblems(loaded), access.Problems(loaded)); len(problems) > 0 {
+	var problems config.Problems
+	for _, l := range roster.Settings(loaded) {
+		if err := requireServers(&l.Config); err != nil {
+			return nil, err
+		}
+		problems = slices.Concat(problems, encoder.CatalogProblems(l), encoder.KeyProblems(l))
+	}
+	if problems = append(slices.Compact(problems), access.Problems(loaded)...); len(problems) > 0 {
 		return nil, problems
 	}
 	if o.Logger == nil {
@@ -106,6 +112,15 @@ func (e *Embedded) Run(ctx context.Context) error {
 		return errors.New("the relay is already running; wait for Run to return before calling it again")
 	}
 	defer e.running.Store(false)
+	if len(e.options.Config.Outboxes()) > 0 {
+		s := newSupervisor(e.options)
+		if e.registerer != nil {
+			s.registerers = append(s.registerers, e.registerer)
+		}
+		e.supervisor.Store(s)
+		defer e.supervisor.Store(nil)
+		return s.run(ctx)
+	}
 	a := newApp(e.options)
 	a.wake = e.wake
 	if e.registerer != nil {
@@ -121,8 +136,26 @@ func (e *Embedded) Run(ctx context.Context) error {
 
 // Wake makes an idle relay poll now. Call it after committing a transaction that wrote events. It never blocks
 // and is safe to call from any goroutine, whether or not the relay is running. It affects latency only, and
-// does not reach relays in other processes.
-func (e *Embedded) Wake() { e.wake.signal() }
+// does not reach relays in other processes. With an outboxes list it wakes them all; prefer [Embedded.WakeOutbox].
+func (e *Embedded) Wake() {
+	e.wake.signal()
+	if s := e.supervisor.Load(); s != nil {
+		for _, o := range s.all() {
+			o.wake.signal()
+		}
+	}
+}
+
+// WakeOutbox is Wake for the outbox with that outbox.name. An unknown name is ignored.
+func (e *Embedded) WakeOutbox(name string) {
+	if s := e.supervisor.Load(); s != nil {
+		if o := s.find(name); o != nil {
+			o.wake.signal()
+		}
+	} else if name == e.options.Config.Outbox.Name {
+		e.wake.signal()
+	}
+}
 
 func registrationError(outbox string, err error) error {
 	e := &relay.SetupError{Kind: relay.SetupConflict, Thing: fmt.Sprintf("metrics of outbox %q", outbox), Reason: err.Error(), Err: err,

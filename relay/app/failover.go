@@ -3,7 +3,9 @@ package app
 import (
 	"context"
 
+	"github.com/postrider/postrider/relay/internal/db/dburl"
 	"github.com/postrider/postrider/relay/internal/db/primary"
+	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/store"
 )
 
@@ -12,9 +14,13 @@ func (a *app) followPrimary(ctx context.Context) (stop func()) {
 	if store.Dialect(a.cfg).Traits().Embedded {
 		return func() {}
 	}
-	return background(context.WithoutCancel(ctx), func(ctx context.Context) {
-		primary.Follow(ctx, a.cfg.StoreURL(), func(host string) {
-			a.log.Warn("the database has a new primary; reconnecting", "host", host)
-		})
+	type follower struct{}
+	_, stop, _ = share.Get(ctx, dburl.Scope(a.cfg.StoreURL()), func() (follower, func(), error) {
+		return follower{}, background(context.WithoutCancel(ctx), func(ctx context.Context) {
+			primary.Follow(ctx, a.cfg.StoreURL(), func(host string) {
+				a.processLog.Warn("the database has a new primary; reconnecting", "host", host)
+			})
+		}), nil
 	})
+	return stop
 }

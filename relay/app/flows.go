@@ -2,11 +2,13 @@ package app
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/db/position"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/kafka"
 )
 
@@ -30,8 +32,8 @@ func (a *app) openFlows(ctx context.Context, store Store, readsLog bool, o *rela
 		if group, err = a.newGroup(ctx, store); err != nil {
 			return nil, err
 		}
-		n = min(n, a.cfg.Relay.Lanes)
-		o.Lanes, o.LaneCount = group, int32(a.cfg.Relay.Lanes)
+		n = min(n, a.withLanes.Relay.Lanes)
+		o.Lanes, o.LaneCount = group, int32(a.withLanes.Relay.Lanes)
 	}
 	defer func() {
 		if err == nil {
@@ -55,6 +57,9 @@ func (a *app) openFlows(ctx context.Context, store Store, readsLog bool, o *rela
 	if err != nil {
 		return flows, err
 	}
+	if err := a.adoptLanes(ctx); err != nil {
+		return flows, err
+	}
 	a.createDeadLetterTopic(ctx)
 	for _, f := range flows[0].CheckTopics(ctx, a.knownTopics()) {
 		if f.Minor {
@@ -64,6 +69,19 @@ func (a *app) openFlows(ctx context.Context, store Store, readsLog bool, o *rela
 		a.log.Warn("topic warning", "topic", f.Topic, "problem", f.Problem, "advice", f.Advice)
 	}
 	return flows, nil
+}
+
+var errLanesAdopted = errors.New("the lane count has changed")
+
+// adoptLanes asks for a restart if the control topic has another lane count than the store was opened with.
+func (a *app) adoptLanes(ctx context.Context) error {
+	adopted := store.WithLanes(ctx, a.withLanes)
+	if adopted == a.withLanes {
+		return nil
+	}
+	a.withLanes = adopted
+	a.log.Info("using the lane count of the existing control topic", "lanes", adopted.Relay.Lanes)
+	return errLanesAdopted
 }
 
 func (a *app) newFlow(group *kafka.Group, number int) (flow, error) {
@@ -78,7 +96,7 @@ func (a *app) newGroup(ctx context.Context, store Store) (*kafka.Group, error) {
 	if err != nil {
 		return nil, err
 	}
-	c := a.cfg.Relay
+	c := a.withLanes.Relay
 	o := kafka.GroupOptions{
 		Name: a.cfg.Outbox.Name, Relay: c.Name, Table: table, Lanes: int32(c.Lanes), SessionTimeout: c.SessionTimeout,
 		GiveTimeout: c.ShutdownTimeout, Replication: int16(max(c.CreateTopics.ReplicationFactor, 0)), Hooks: a.metrics,

@@ -2,6 +2,7 @@ package app
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -9,6 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/postrider/postrider/relay/api"
+	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/kafka"
 )
 
@@ -23,22 +26,47 @@ func (a *app) startKafkaProbe(ctx context.Context) (stop func()) {
 	if !a.metricsExposed {
 		return func() {}
 	}
-	a.metrics.SetKafkaUp(false)
-	return background(ctx, func(ctx context.Context) {
-		err := a.withKafkaClient(ctx, func(client *kgo.Client) error {
-			for {
-				up := anyBrokerAnswers(ctx, client) || discoverBrokers(ctx, client) && anyBrokerAnswers(ctx, client)
-				if ctx.Err() != nil {
-					return nil
-				}
-				a.metrics.SetKafkaUp(up)
-				sleep(ctx, probeInterval)
+	probe, release, _ := share.Get(ctx, fmt.Sprint(a.cfg.Kafka.Reveal()), func() (*kafkaProbe, func(), error) {
+		p := &kafkaProbe{metrics: map[*api.Metrics]bool{}}
+		return p, background(context.WithoutCancel(ctx), func(ctx context.Context) {
+			if err := a.withKafkaClient(ctx, func(client *kgo.Client) error { p.run(ctx, client); return nil }); err != nil {
+				a.processLog.Warn("cannot probe Kafka; outbox_kafka_up stays 0", "error", err.Error())
 			}
-		})
-		if err != nil {
-			a.log.Warn("cannot probe Kafka; outbox_kafka_up stays 0", "error", err.Error())
-		}
+		}), nil
 	})
+	probe.update(func() { probe.metrics[a.metrics] = true })
+	return func() {
+		probe.update(func() { delete(probe.metrics, a.metrics) })
+		release()
+	}
+}
+
+// kafkaProbe serves all outboxes with the same Kafka settings.
+type kafkaProbe struct {
+	mu      sync.Mutex
+	up      bool
+	metrics map[*api.Metrics]bool
+}
+
+func (p *kafkaProbe) run(ctx context.Context, client *kgo.Client) {
+	for {
+		up := anyBrokerAnswers(ctx, client) || discoverBrokers(ctx, client) && anyBrokerAnswers(ctx, client)
+		if ctx.Err() != nil {
+			return
+		}
+		p.update(func() { p.up = up })
+		sleep(ctx, probeInterval)
+	}
+}
+
+// update makes a change and publishes the result.
+func (p *kafkaProbe) update(change func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	change()
+	for m := range p.metrics {
+		m.SetKafkaUp(p.up)
+	}
 }
 
 // withKafkaClient calls f with a client that shares no connection with the producers.

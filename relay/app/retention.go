@@ -6,8 +6,10 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/postrider/postrider/relay/internal/db/dburl"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/retention"
+	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/store"
 )
 
@@ -58,7 +60,9 @@ func (j *retentionJob) step(ctx context.Context) time.Duration {
 			return pruner.Interval()
 		}
 	}
+	done := share.Turn(ctx, "retention "+dburl.Scope(j.cfg.StoreURL()))
 	result, err := j.pruner.Run(ctx, retention.Options{Background: true, Progress: j.metrics.Pruned})
+	done()
 	j.logPruned(ctx, result.Rows)
 	if err != nil && !errors.Is(err, retention.ErrBusy) {
 		return j.failed(ctx, err)

@@ -10,7 +10,10 @@ import (
 	"github.com/postrider/postrider/relay/internal/store"
 )
 
-const stallInterval = 5 * time.Second
+const (
+	stallInterval     = 5 * time.Second
+	idleStallInterval = time.Minute // finds rows that were made due without an insert
+)
 
 // watchStall reports a stall until stop is called. A standby does too, since the active relay may be the cause.
 // reader is nil in the marking modes.
@@ -18,8 +21,12 @@ func (a *app) watchStall(ctx context.Context, queue store.Queue, reader *logRead
 	return background(ctx, func(ctx context.Context) {
 		var queued []store.Work
 		var stalled bool
+		var began time.Time
 		for pause := time.Second; sleep(ctx, pause); {
-			began := time.Now()
+			if a.idle.Load() && !stalled && len(queued) == 0 && time.Since(began) < idleStallInterval {
+				continue
+			}
+			began = time.Now()
 			within, cancel := context.WithTimeout(ctx, stallInterval)
 			work, err := store.QueuedWork(within, queue)
 			if cancel(); err == nil { // otherwise the last answer stands; outbox_database_up reports the failure

@@ -1,12 +1,18 @@
 package app
 
 import (
+	"cmp"
 	"context"
+	"fmt"
+	"log/slog"
+	"time"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc/tail"
+	"github.com/postrider/postrider/relay/internal/db/dburl"
+	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/store"
 )
 
@@ -25,6 +31,34 @@ func (a *app) startTailing(ctx context.Context, queue store.Queue, r *relay.Rela
 		stopWaking()
 		a.metrics.SetSource("", "")
 	}
+}
+
+// startProbing lets one query for all outboxes of the database wake r, so that an idle table is rarely polled.
+func (a *app) startProbing(ctx context.Context, queue store.Queue, r *relay.Relay) (stop func()) {
+	table := queue.SQL()
+	if share.From(ctx) == nil || a.cfg.Relay.Source == config.SourceTail || a.o.UntilDrained || table.Mapped != nil || table.ReusesIDs || store.Dialect(a.cfg).Traits().Embedded {
+		return func() {}
+	}
+	probed := tail.Table{Database: dburl.Scope(a.cfg.StoreURL()), Query: table.Query,
+		HighestID: fmt.Sprintf("SELECT max(%s) FROM %s", cmp.Or(table.ID, table.Row), table.Table)}
+	f := &tail.Follower{Watch: probed.Watch, Counts: queue.Counts, Poller: probedPoller{r, a}, Wake: a.wake.signal, IdleAfter: tail.ProbeIdleAfter,
+		Report: func(error) {}, Logger: slog.New(slog.DiscardHandler)} // the poller reports the database's errors
+	return background(ctx, func(ctx context.Context) {
+		f.Run(ctx)
+		a.idle.Store(false)
+	})
+}
+
+// probedPoller tells the outbox's other checks when it is idle.
+type probedPoller struct {
+	*relay.Relay
+	a *app
+}
+
+// SetPollInterval implements tail.Poller.
+func (p probedPoller) SetPollInterval(d time.Duration) {
+	p.Relay.SetPollInterval(d)
+	p.a.idle.Store(d > p.a.cfg.Relay.PollInterval)
 }
 
 // watchCommits opens the log for each stream, because the server or its settings may have changed.

@@ -4,6 +4,7 @@ import (
 	"context"
 	"time"
 
+	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/store"
 )
 
@@ -13,7 +14,11 @@ const zoneCheckInterval = 5 * time.Second
 // the first rows may arrive after the start.
 func (a *app) watchTimeZone(ctx context.Context, checker store.Queue) (stop func()) {
 	return background(ctx, func(ctx context.Context) {
-		for previous := ""; ctx.Err() == nil; sleep(ctx, zoneCheckInterval) {
+		interval := zoneCheckInterval
+		if share.From(ctx) != nil {
+			interval = time.Minute
+		}
+		for previous := ""; ctx.Err() == nil; sleep(ctx, interval) {
 			warning, marker, err := checker.CheckTimeZone(ctx, previous)
 			if err != nil { // the poller reports database errors
 				a.log.Debug("time zone check failed", "error", err)

@@ -16,6 +16,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/position"
+	sharing "github.com/postrider/postrider/relay/internal/share"
 )
 
 var _ relay.Lanes = (*Group)(nil)
@@ -75,6 +76,9 @@ func (o GroupOptions) withDefaults() GroupOptions {
 
 // heartbeat is how often a relay tells that it is there, and hears that lanes are to move.
 const heartbeat = 400 * time.Millisecond
+
+// sharedHeartbeat is for a process in many groups. It still resumes a dead relay's work within the session timeout plus 2 s.
+const sharedHeartbeat = 1500 * time.Millisecond
 
 // Group shares lanes through a Kafka consumer group on the control topic, whose partitions are the lanes.
 // Records of that topic are never consumed by way of the group: membership is all that is wanted of it.
@@ -201,7 +205,7 @@ func (g *Group) Run(ctx context.Context, k relay.LaneKeeper) error {
 func (g *Group) takePart(ctx context.Context) (anew bool, err error) {
 	life, cutOff := context.WithCancel(context.WithoutCancel(ctx))
 	defer cutOff()
-	client, err := kgo.NewClient(append(append(g.lend.clientOptions(), g.memberOptions()...), kgo.WithContext(life))...)
+	client, err := kgo.NewClient(append(append(g.lend.clientOptions(), g.memberOptions(ctx)...), kgo.WithContext(life))...)
 	if err != nil {
 		return false, fmt.Errorf("create the group client: %w", err)
 	}
@@ -281,8 +285,11 @@ func (g *Group) announceReturn(ctx context.Context) {
 	}
 }
 
-func (g *Group) memberOptions() []kgo.Opt {
-	cfg := &g.lend.cfg
+func (g *Group) memberOptions(ctx context.Context) []kgo.Opt {
+	cfg, interval := &g.lend.cfg, heartbeat
+	if sharing.From(ctx) != nil {
+		interval = sharedHeartbeat
+	}
 	opts := []kgo.Opt{
 		kgo.SeedBrokers(slices.Concat(cfg.Seeds, g.lend.network.seeds())...), // it may outlive every broker known now
 		kgo.ClientID(g.runID),
@@ -292,7 +299,7 @@ func (g *Group) memberOptions() []kgo.Opt {
 		kgo.DisableAutoCommit(),
 		kgo.SessionTimeout(g.o.SessionTimeout),
 		kgo.RebalanceTimeout(g.o.GiveTimeout + 10*time.Second),
-		kgo.HeartbeatInterval(min(heartbeat, g.o.SessionTimeout/4)),
+		kgo.HeartbeatInterval(min(interval, g.o.SessionTimeout/4)),
 		// A coordinator that is silent must be noticed before the session is over.
 		kgo.RequestTimeoutOverhead(g.o.SessionTimeout/4 + min(g.lend.stretch(0), g.o.SessionTimeout/2)),
 		kgo.OnPartitionsAssigned(func(_ context.Context, c *kgo.Client, m map[string][]int32) { g.assigned(c, m[g.topic]) }),

@@ -20,7 +20,7 @@ func (s *Store) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error)
 	if s.laneless() {
 		return relay.Fetched{}, nil
 	}
-	if o := s.owned(); o != nil && o.away.Load() {
+	if s.owner.Away() {
 		return relay.Fetched{}, fmt.Errorf("read events: %w", errAway)
 	}
 	ctx, cancel := s.bound(ctx)

@@ -319,7 +319,7 @@ func TestTableLock_half_free(t *testing.T) {
 		name, other, err := l.try(t.Context(), coming)
 		require.NoError(t, err)
 		require.Nil(t, other)
-		require.Equal(t, l.numbered("lanes", 0), name)
+		require.Contains(t, name.Invalid, l.numbered("lanes", 0))
 	})
 }
 
@@ -360,7 +360,7 @@ func awaitRetaken(t *testing.T, db *sql.DB, s *Store, killed int64) {
 	defer tick.Stop()
 	for deadline := time.Now().Add(30 * time.Second); ; <-tick.C {
 		now := peerSessions(t, db, s.tableLock())
-		if len(now) == 1 && now[0] != killed && !s.owned().away.Load() {
+		if len(now) == 1 && now[0] != killed && !s.owner.Away() {
 			return
 		}
 		require.True(t, time.Now().Before(deadline), "the table's locks are held by %v", now)
@@ -424,7 +424,7 @@ func TestStore_Acquire_retakes(t *testing.T) {
 			require.NoError(t, err)
 			require.True(t, got)
 			kill(t, db, peerSessions(t, db, l)[0])
-			require.Eventually(t, func() bool { one.suspect(); return one.owned().away.Load() }, 10*time.Second, 10*time.Millisecond)
+			require.Eventually(t, func() bool { one.suspect(); return one.owner.Away() }, 10*time.Second, 10*time.Millisecond)
 			_, err = one.Fetch(t.Context(), relay.Fetch{Limit: 1, MaxBytes: 1})
 			require.ErrorIs(t, err, errAway)
 			_, err = getLock(t.Context(), other, l.single(), 0)

@@ -86,34 +86,34 @@ func (l *tableLock) users(ctx context.Context, conn *sql.Conn) (users []user, fr
 	return users, free, nil
 }
 
-// try takes the locks of this relay if nobody has the table beside whom it may not work, and gives the name of the
-// first; else it says who has it. A user without a session means that another relay is looking at this moment.
-func (l *tableLock) try(ctx context.Context, conn *sql.Conn) (name string, other *user, err error) {
+// try takes the locks of this relay if nobody has the table beside whom it may not work;
+// else it says who has it. A user without a session means that another relay is looking at this moment.
+func (l *tableLock) try(ctx context.Context, conn *sql.Conn) (held *heldLock, other *user, err error) {
 	if got, err := getLock(ctx, conn, l.guard(), 5); err != nil || !got {
-		return "", &user{}, err
+		return nil, &user{}, err
 	}
-	name, other, err = l.guarded(ctx, conn)
+	held, other, err = l.guarded(ctx, conn)
 	if err != nil {
-		return "", nil, err
+		return nil, nil, err
 	}
 	if _, err := conn.ExecContext(ctx, "DO RELEASE_LOCK("+quote(l.guard())+")"); err != nil {
-		return "", nil, fmt.Errorf("release the guard lock: %w", err)
+		return nil, nil, fmt.Errorf("release the guard lock: %w", err)
 	}
-	return name, other, nil
+	return held, other, nil
 }
 
-func (l *tableLock) guarded(ctx context.Context, conn *sql.Conn) (name string, other *user, err error) {
+func (l *tableLock) guarded(ctx context.Context, conn *sql.Conn) (held *heldLock, other *user, err error) {
 	users, free, err := l.users(ctx, conn)
 	if err != nil {
-		return "", nil, err
+		return nil, nil, err
 	}
 	for i := range users {
 		if !users[i].peer {
-			return "", &users[i], nil
+			return nil, &users[i], nil
 		}
 	}
 	if free == maxPeers && l.claim != relay.ClaimSingle {
-		return "", &users[0], nil
+		return nil, &users[0], nil
 	}
 	names := []string{l.single()}
 	switch l.claim {
@@ -122,16 +122,29 @@ func (l *tableLock) guarded(ctx context.Context, conn *sql.Conn) (name string, o
 	case relay.ClaimLanes:
 		names = []string{l.numbered("lanes", free), l.numbered("group-"+l.group, free)}
 	}
-	for _, name := range names {
+	for i, name := range names {
 		got, err := getLock(ctx, conn, name, 0)
 		if err == nil && !got { // a relay that goes gives its locks back one by one; half of them would stand in our own way
-			_, err = conn.ExecContext(ctx, "DO RELEASE_ALL_LOCKS()")
+			err = releaseLocks(ctx, conn, names[:i])
 		}
 		if err != nil || !got {
-			return "", &user{}, err
+			return nil, &user{}, err
 		}
 	}
-	return names[0], nil, nil
+	return &heldLock{
+		Invalid: "NOT IS_USED_LOCK(" + quote(names[0]) + ") <=> CONNECTION_ID()",
+		Unlock:  func(ctx context.Context, s *lockSession) error { return releaseLocks(ctx, s.conn, names) },
+	}, nil, nil
+}
+
+// releaseLocks leaves the session's other locks, which belong to other outboxes.
+func releaseLocks(ctx context.Context, conn *sql.Conn, names []string) error {
+	statement := "DO 0"
+	for _, name := range names {
+		statement += ", RELEASE_LOCK(" + quote(name) + ")"
+	}
+	_, err := conn.ExecContext(ctx, statement)
+	return err
 }
 
 func getLock(ctx context.Context, conn *sql.Conn, name string, seconds int) (bool, error) {

@@ -40,6 +40,15 @@ func askHost(ctx context.Context, raw, host string) (server primary.Server, err 
 	if err != nil {
 		return server, err
 	}
+	server, err = askServer(ctx, c)
+	if n := number(err); n == errUnknownDatabase || n == errNoDatabaseRight { // the answer also serves the server's other databases
+		c.DBName = ""
+		server, err = askServer(ctx, c)
+	}
+	return server, setup(err, c)
+}
+
+func askServer(ctx context.Context, c *driver.Config) (server primary.Server, err error) {
 	db, err := open(c)
 	if err != nil {
 		return server, err
@@ -48,5 +57,5 @@ func askHost(ctx context.Context, raw, host string) (server primary.Server, err 
 	if server.ID, _, err = serverName(ctx, db); err == nil {
 		err = db.QueryRowContext(ctx, "SELECT NOT "+demoted).Scan(&server.Writable)
 	}
-	return server, setup(err, c)
+	return server, err
 }

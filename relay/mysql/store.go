@@ -4,13 +4,13 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"sync"
 	"sync/atomic"
 	"time"
 
 	driver "github.com/go-sql-driver/mysql"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db/locksession"
 	"github.com/postrider/postrider/relay/internal/db/markerr"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
@@ -31,6 +31,7 @@ type Store struct {
 	table        atomic.Pointer[layout]
 	lanes        atomic.Pointer[[]int32] // that are its own
 	db           *sql.DB
+	shared       *serverPool // behind db, if other outboxes use it too
 
 	// Only Fetch uses these, and there is one Fetch at a time.
 	floor floor
@@ -44,8 +45,7 @@ type Store struct {
 
 	untimed untimed
 
-	mu    sync.Mutex
-	owner *owner // holds the owner's lock; nil without
+	owner locksession.Owner[*lockSession]
 
 	parked  sqlstore.Retries[uint64]
 	unknown sqlstore.UnknownScan
@@ -132,8 +132,7 @@ func (s *Store) open(ctx context.Context, o relay.StoreOptions, look inspection)
 	// the next one looks for the primary.
 	s.config.RejectReadOnly = true
 	_ = s.db.Close()
-	s.db, err = open(s.config)
-	return err
+	return s.openPool(ctx)
 }
 
 // look checks the table as it is now.
@@ -148,35 +147,12 @@ func (s *Store) look(ctx context.Context) error {
 
 func (s *Store) layout() *layout { return s.table.Load() }
 
-// idleSessions are kept open: one reads, two mark.
-const idleSessions = 3
-
-// open makes a pool. Sessions are renewed now and then, so that a moved name is noticed.
-func open(config *driver.Config) (*sql.DB, error) {
-	connector, err := driver.NewConnector(config)
-	if err != nil {
-		return nil, fmt.Errorf("configure the driver: %w", err)
-	}
-	db := sql.OpenDB(connector)
-	db.SetMaxOpenConns(4)
-	db.SetMaxIdleConns(idleSessions)
-	db.SetConnMaxLifetime(30 * time.Minute)
-	db.SetConnMaxIdleTime(quietFor / 2) // before the server ends it
-	return db, nil
-}
-
 // Notices are facts about this server and table that its operator should know; logged at start.
 func (s *Store) Notices() []string { return s.layout().notices }
 
 // Close releases the ownership and closes the connections. It may be called twice.
 func (s *Store) Close() error {
-	s.mu.Lock()
-	o := s.owner
-	s.owner = nil
-	s.mu.Unlock()
-	if o != nil {
-		o.close()
-	}
+	s.owner.Release()
 	if s.db == nil {
 		return nil
 	}

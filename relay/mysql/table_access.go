@@ -53,7 +53,7 @@ func (a tableAccess) Read(ctx context.Context, query string, each func([][]byte)
 	defer cancel()
 	conn, err := a.db.Conn(ctx)
 	if err == nil {
-		if err = backend.ReadRows(ctx, conn, query, each); err == nil && a.owned() != nil {
+		if err = backend.ReadRows(ctx, conn, query, each); err == nil && a.owner.Held() {
 			err = onPrimary(ctx, conn)
 		}
 		_ = conn.Close()
@@ -99,7 +99,7 @@ func (tableAccess) CheckPolicies(context.Context, string, string) ([]string, err
 }
 
 func (a tableAccess) Ready(context.Context, bool) error {
-	if o := a.owned(); o != nil && o.away.Load() {
+	if a.owner.Away() {
 		return errAway
 	}
 	return nil

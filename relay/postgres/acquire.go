@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"hash/fnv"
-	"strconv"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db/locksession"
 )
 
 // retryEvery is how often a relay that waits looks at the table's locks.
@@ -63,34 +63,39 @@ var errReplaced = errors.New("the table was replaced by another with the same na
 
 // try takes the lock if nobody has the table beside whom this relay may not work. The server goes through both
 // statements without waiting for the relay, so the guard is held for a moment, whatever becomes of the relay.
-func (l *tableLock) try(ctx context.Context, conn *pgx.Conn) (got bool, err error) {
-	take := "pg_try_advisory_lock"
+func (l *tableLock) try(ctx context.Context, conn session) (*heldLock, error) {
+	take, unlock := "pg_try_advisory_lock", "pg_advisory_unlock"
 	if l.shared {
-		take = "pg_try_advisory_lock_shared"
+		take, unlock = take+"_shared", unlock+"_shared"
 	}
 	ctx, cancel := context.WithTimeout(ctx, lockTimeout+grace)
 	defer cancel()
 	var batch pgx.Batch
 	batch.Queue("SELECT pg_advisory_xact_lock($1, 0)", int32(l.table))
-	batch.Queue(fmt.Sprintf("SELECT %s, CASE WHEN EXISTS (SELECT FROM pg_locks l WHERE %s) THEN false ELSE %s($5, $6) END", l.replaced, lockedByOthers, take),
+	batch.Queue(fmt.Sprintf("SELECT %[1]s, CASE WHEN %[1]s OR EXISTS (SELECT FROM pg_locks l WHERE %[2]s) THEN false ELSE %[3]s($5, $6) END", l.replaced, lockedByOthers, take),
 		l.table, l.peers, l.database, l.shared, int32(l.table), int32(l.peers))
 	results := conn.SendBatch(ctx, &batch)
 	defer func() { _ = results.Close() }()
 	if _, err := results.Exec(); err != nil {
-		return false, fmt.Errorf("acquire the table's guard lock: %w", err)
+		return nil, fmt.Errorf("acquire the table's guard lock: %w", err)
 	}
-	var replaced bool
+	var replaced, got bool
 	if err := results.QueryRow().Scan(&replaced, &got); err != nil {
-		return false, fmt.Errorf("acquire the table's advisory lock: %w", err)
+		return nil, fmt.Errorf("acquire the table's advisory lock: %w", err)
 	}
 	if replaced {
-		return false, errReplaced
+		return nil, errReplaced
 	}
-	return got, results.Close()
+	if err := results.Close(); err != nil || !got {
+		return nil, err
+	}
+	return &heldLock{Invalid: l.replaced, Unlock: func(ctx context.Context, conn session) error {
+		return conn.QueryRow(ctx, "SELECT "+unlock+"($1, $2)", int32(l.table), int32(l.peers)).Scan(new(bool))
+	}}, nil
 }
 
 // holder says who has the table and how, for people.
-func (l *tableLock) holder(ctx context.Context, conn *pgx.Conn) string {
+func (l *tableLock) holder(ctx context.Context, conn session) string {
 	var who, since string
 	var pid, others int
 	var peers uint32
@@ -113,80 +118,55 @@ func (l *tableLock) holder(ctx context.Context, conn *pgx.Conn) string {
 	return text
 }
 
-// Acquire implements relay.Store. The lock belongs to a session of its own; a waiting relay asks each second
+// Acquire implements relay.Store. The lock belongs to a session outside the pool; a waiting relay asks each second
 // rather than waiting in the server, where the wait would keep a snapshot open and vacuum away.
 func (s *Store) Acquire(ctx context.Context, standby func(holder string)) (<-chan struct{}, error) {
-	l := s.tableLock()
-	if s.db.pooled {
-		return s.owner.hold(pooledSession{s.db.pool}, l.replaced, nil), nil
-	}
-	conn, err := s.lockSession(ctx)
-	if err != nil {
-		return nil, err
-	}
+	l, locks := s.tableLock(), s.lockSession(ctx)
 	tick := time.NewTicker(retryEvery)
 	defer tick.Stop()
-	for told := false; ; {
-		got, err := l.try(ctx, conn)
-		if err == nil && got {
-			return s.owner.hold(conn, l.replaced, s.retake(l)), nil
+	for first := true; ; first = false {
+		var holder string
+		held, err := locks.Try(ctx, func(ctx context.Context, conn session) (*heldLock, error) {
+			if s.db.pooled {
+				return &heldLock{Invalid: l.replaced, Unlock: func(context.Context, session) error { return nil }}, nil
+			}
+			held, err := l.try(ctx, conn)
+			if first && held == nil && err == nil {
+				holder = l.holder(ctx, conn)
+			}
+			return held, err
+		})
+		if held != nil {
+			return s.owner.Hold(locks, held, func(ctx context.Context, lost *heldLock) *heldLock { return l.retake(ctx, locks, lost) }), nil
 		}
-		if err == nil && !told {
-			told = true
-			standby(l.holder(ctx, conn))
-		}
-		if err != nil && ctx.Err() == nil { // the session ended while waiting
-			_ = conn.Close(ctx)
+		if err != nil {
+			locks.Close()
 			return nil, fmt.Errorf("wait for the table: %w", err)
+		}
+		if first {
+			standby(holder)
 		}
 		select {
 		case <-ctx.Done():
-			_ = conn.Close(context.WithoutCancel(ctx))
-			return nil, fmt.Errorf("wait for the table: %w", ctx.Err())
 		case <-tick.C:
 		}
 	}
 }
 
-// retake is how a lock is taken anew whose session has ended; nil where that ends the ownership: somebody who was
-// waiting may have had the table meanwhile and done anything. Of relays that share a table it is only asked whether
-// others are there now, since what keeps these from one another's work is not the lock.
-func (s *Store) retake(l tableLock) func(context.Context) (session, bool, error) {
-	if !l.shared {
-		return nil
-	}
-	return func(ctx context.Context) (_ session, got bool, err error) {
-		conn, err := s.lockSession(ctx)
-		if err != nil {
-			return nil, false, err
+// retake takes the lock again after its session has ended. It returns nil where that ends the ownership: somebody who
+// was waiting may have had the table meanwhile and done anything. Relays that share a table only ask whether others
+// are there now, since what keeps them from one another's work is not the lock.
+func (l *tableLock) retake(ctx context.Context, locks *locksession.Session[session], lost *heldLock) *heldLock {
+	tick := time.NewTicker(retryEvery)
+	defer tick.Stop()
+	for l.shared && !lost.Invalidated() && ctx.Err() == nil {
+		if held, err := locks.Try(ctx, l.try); err == nil || errors.Is(err, errReplaced) {
+			return held
 		}
-		if got, err = l.try(ctx, conn); err != nil || !got {
-			_ = conn.Close(context.WithoutCancel(ctx))
-		}
-		return conn, got, err
-	}
-}
-
-// lockSession connects for the lock. The server notices within seconds when this relay's machine is gone.
-func (s *Store) lockSession(ctx context.Context) (*pgx.Conn, error) {
-	config := s.config.Copy()
-	for name, value := range map[string]string{
-		"tcp_keepalives_idle": "3", "tcp_keepalives_interval": "2", "tcp_keepalives_count": "3",
-		"tcp_user_timeout": "9000", "statement_timeout": strconv.FormatInt(lockTimeout.Milliseconds(), 10),
-	} {
-		config.RuntimeParams[name] = value
-	}
-	conn, err := pgx.ConnectConfig(ctx, config)
-	if err != nil {
-		return nil, connectError(config, err)
-	}
-	if hasIdleSessionTimeout(conn.PgConn()) {
-		limited, cancel := context.WithTimeout(ctx, lockTimeout)
-		defer cancel()
-		if _, err := conn.Exec(limited, "SET idle_session_timeout = 0"); err != nil {
-			_ = conn.Close(limited)
-			return nil, connectError(config, err)
+		select {
+		case <-ctx.Done():
+		case <-tick.C:
 		}
 	}
-	return conn, nil
+	return nil
 }

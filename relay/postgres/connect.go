@@ -14,13 +14,9 @@ import (
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/postrider/postrider/relay"
 )
-
-// poolSize is the number of connections for reading, settling, the keeper and operators.
-const poolSize = 4
 
 // connectTimeout bounds one attempt to connect where the URL sets no connect_timeout.
 const connectTimeout = 10 * time.Second
@@ -116,31 +112,6 @@ func probeWith(ctx context.Context, config *pgx.ConnConfig, o relay.StoreOptions
 		_, err = conn.Exec(asking, fmt.Sprintf("SET statement_timeout = %d", o.StatementTimeout.Milliseconds()))
 	}
 	return conn, pooled, err
-}
-
-// newPool makes the pool. A direct session keeps its settings and its prepared statements; behind a pooler
-// nothing may outlive a transaction (case C12).
-func newPool(ctx context.Context, base *pgx.ConnConfig, o relay.StoreOptions, pooled bool) (*pgxpool.Pool, error) {
-	config, err := pgxpool.ParseConfig("")
-	if err != nil {
-		return nil, fmt.Errorf("configure the connection pool: %w", err)
-	}
-	config.ConnConfig = base.Copy()
-	config.MaxConns = poolSize
-	config.PingTimeout = pingTimeout
-	if pooled {
-		config.ConnConfig.DefaultQueryExecMode = pgx.QueryExecModeExec
-	} else {
-		for _, kv := range settings(o) {
-			config.ConnConfig.RuntimeParams[kv[0]] = kv[1]
-		}
-		config.ConnConfig.RuntimeParams["default_transaction_isolation"] = "read committed"
-	}
-	pool, err := pgxpool.NewWithConfig(ctx, config)
-	if err != nil {
-		return nil, fmt.Errorf("create the connection pool: %w", err)
-	}
-	return pool, nil
 }
 
 // unreached is connectError, but for a context that ended: nothing is known of the server then.

@@ -16,12 +16,13 @@ import (
 
 // Rates of what goes on beside the reading.
 const (
-	keepEvery  = time.Second     // one step of the keeper
-	saveEvery  = 5 * time.Second // writing of the low end
-	sweepRows  = 5_000           // rows that one step of the sweep looks at by primary key
-	sweepPause = time.Minute     // between two sweeps of the whole table
-	sweepFinds = 1_000           // rows that one step of the sweep brings
-	longRun    = 100_000         // settled rows in a row: those before them are taken for settled too, see stepBack
+	keepEvery       = time.Second      // one step of the keeper
+	sharedKeepEvery = 10 * time.Second // the same in a process with several outboxes
+	saveEvery       = 5 * time.Second  // writing of the low end
+	sweepRows       = 5_000            // rows that one step of the sweep looks at by primary key
+	sweepPause      = time.Minute      // between two sweeps of the whole table
+	sweepFinds      = 1_000            // rows that one step of the sweep brings
+	longRun         = 100_000          // settled rows in a row: those before them are taken for settled too, see stepBack
 )
 
 // keeper does what must not be in the way of reading: it writes down where a later relay begins, and it
@@ -30,6 +31,7 @@ type keeper struct {
 	store    *Store
 	saves    atomic.Bool // the cursor table is there and may be written
 	warnings []string
+	every    time.Duration // between steps
 
 	mu         sync.Mutex // guards this group
 	saved      int64
@@ -49,7 +51,7 @@ type keeper struct {
 }
 
 func newKeeper(s *Store) *keeper {
-	return &keeper{store: s, sweep: pace{every: keepEvery}, pause: sweepPause, long: longRun}
+	return &keeper{store: s, every: keepEvery, sweep: pace{every: keepEvery}, pause: sweepPause, long: longRun}
 }
 
 const cursorTable = "outbox_cursor"
@@ -194,7 +196,7 @@ func (k *keeper) run() {
 	k.cancel, k.done = cancel, make(chan struct{})
 	go func() {
 		defer close(k.done)
-		tick := time.NewTicker(keepEvery)
+		tick := time.NewTicker(k.every)
 		defer tick.Stop()
 		for {
 			select {

@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/jackc/pgx/v5"
+
 	"github.com/postrider/postrider/relay"
 )
 
@@ -60,16 +62,9 @@ func (s *Store) checkVisible(ctx context.Context, maxAge time.Duration) error {
 
 // evaluatePolicies checks read access only: rejected marks are reported row by row.
 func (s *Store) evaluatePolicies(ctx context.Context, state *policyState) error {
-	ctx, cancel := context.WithTimeout(ctx, s.db.patience)
-	defer cancel()
-	conn, err := s.db.pool.Acquire(ctx)
-	if err != nil {
-		return err
-	}
-	defer conn.Release()
 	l := *s.layout
 	l.warnings = nil // the check appends to them
-	err = l.checkPolicies(ctx, conn.Conn(), true)
+	err := s.db.withConn(ctx, func(ctx context.Context, conn *pgx.Conn) error { return l.checkPolicies(ctx, conn, true) })
 	if setup := relay.AsSetup(err); setup != nil { // not passed on as such: the relay has to keep running
 		state.denied, state.expires = fmt.Errorf("%s: %s; %s", setup.Thing, setup.Reason, setup.Fix), time.Now().Add(deniedPolicyAge)
 		return nil

@@ -123,7 +123,7 @@ func (s *Store) Settle(ctx context.Context, outs []relay.Outcome) (lost []relay.
 		if rejection := s.rejection(ctx, outs, err); rejection != nil {
 			err = rejection
 		} else {
-			s.owner.suspect()
+			s.owner.Suspect()
 			s.unsure.add(outs)
 		}
 		return nil, fmt.Errorf("settle %d events: %w", len(outs), err)

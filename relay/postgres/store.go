@@ -11,7 +11,9 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db/locksession"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
+	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
@@ -30,7 +32,7 @@ type Store struct {
 	marks   markTexts
 	engine  *engine
 	keeper  *keeper
-	owner   owner
+	owner   locksession.Owner[session]
 
 	unsure  unsure
 	unknown sqlstore.UnknownScan
@@ -99,14 +101,11 @@ func Open(ctx context.Context, o relay.StoreOptions) (*Store, error) {
 		return nil, err
 	}
 	l.tagged = l.tag() != ""
-	pool, err := newPool(ctx, config, o, pooled)
+	d, err := openDB(ctx, config, o, pooled, l.catalog.charset)
 	if err != nil {
 		return nil, err
 	}
-	s := &Store{
-		options: o, config: config, layout: l, marks: newMarkTexts(l),
-		db: &db{pool: pool, pooled: pooled, settings: settings(o), charset: l.catalog.charset, patience: o.StatementTimeout + grace},
-	}
+	s := &Store{options: o, config: config, layout: l, marks: newMarkTexts(l), db: d}
 	s.reader = newReader(s.db, l, &s.clock)
 	s.engine = &engine{
 		rows: claimer{s.reader, s}, claims: o.Claim == relay.ClaimRows, gapless: l.gapless,
@@ -116,6 +115,9 @@ func Open(ctx context.Context, o relay.StoreOptions) (*Store, error) {
 		s.engine.lanes = newLaneSet(o.Lanes, nil)
 	}
 	s.keeper = newKeeper(s)
+	if share.From(ctx) != nil {
+		s.keeper.every = sharedKeepEvery
+	}
 	if pooled && !o.ReadOnly {
 		s.keeper.warnings = append(s.keeper.warnings, poolerWarning)
 	}
@@ -161,14 +163,14 @@ func (s *Store) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error)
 	if s.engine.owned().none() {
 		return relay.Fetched{}, nil
 	}
-	if s.owner.away.Load() {
+	if s.owner.Away() {
 		return relay.Fetched{}, fmt.Errorf("fetch: %w", errAway)
 	}
 	if err := s.begin(ctx); err != nil {
 		return relay.Fetched{}, err
 	}
 	if err := s.checkVisible(ctx, policyCheckEvery); err != nil {
-		s.owner.suspect()
+		s.owner.Suspect()
 		return relay.Fetched{}, err
 	}
 	if s.policies.changed.Swap(false) { // the cursor may have passed hidden rows
@@ -178,7 +180,7 @@ func (s *Store) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error)
 	s.engine.retryClaims(due)
 	got, err := s.fetchValidated(ctx, f)
 	if err != nil {
-		s.owner.suspect()
+		s.owner.Suspect()
 		return relay.Fetched{}, err
 	}
 	return s.layout.rawFetched(s.claims.End(got)), nil
@@ -209,7 +211,7 @@ func (s *Store) databaseNow() time.Time { return s.clock.now() }
 func (s *Store) Close() error {
 	s.closed.Do(func() {
 		s.keeper.stop()
-		s.owner.release()
+		s.owner.Release()
 		s.db.close()
 	})
 	return nil

@@ -287,20 +287,20 @@ func TestStore_LockRetaken(t *testing.T) {
 			s.settle(one, relay.StateSent, s.fetch(one)...)
 			endLockSession(t, s, one)
 			until(t, "the lock is taken anew", func() bool {
-				one.owner.suspect()
+				one.owner.Suspect()
 				l, n := one.tableLock(), 0
 				err := s.conn().QueryRow(t.Context(), "SELECT count(*) FROM pg_locks WHERE locktype = 'advisory' AND granted AND classid = $1 AND objid = $2",
 					l.table, l.peers).Scan(&n)
 				require.NoError(t, err)
 				return n > 0
 			})
-			until(t, "reading goes on", func() bool { return !one.owner.away.Load() })
+			until(t, "reading goes on", func() bool { return !one.owner.Away() })
 			s.write("b:2")
 			require.Len(t, s.fetch(one), 1)
 
 			gate.swallowReplies() // now a relay of another mode comes first
 			endLockSession(t, s, one)
-			until(t, "the loss is noticed", one.owner.away.Load)
+			until(t, "the loss is noticed", one.owner.Away)
 			_, err = one.Fetch(t.Context(), relay.Fetch{Limit: 1, MaxBytes: 1})
 			require.ErrorIs(t, err, errAway)
 			_, err = other.Acquire(t.Context(), func(string) {})

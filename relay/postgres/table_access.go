@@ -9,7 +9,6 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgtype"
-	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -41,14 +40,14 @@ func TableAccess(ctx context.Context, o relay.StoreOptions) (sqlstore.Access, er
 	}
 	unprepared := config.Copy() // statements contain their row ids, so none is run twice
 	unprepared.DefaultQueryExecMode = pgx.QueryExecModeExec
-	pool, err := newPool(ctx, unprepared, o, pooled)
+	d, err := openDB(ctx, unprepared, o, pooled, c.charset)
 	if err != nil {
 		return nil, err
 	}
 	return tableAccess{&Store{
 		options: o, config: config, reader: &reader{},
 		layout: &layout{catalog: c, table: c.quoted(), delete: o.Table.AfterSend == "delete", zone: cmp.Or(o.Table.TimeZone, c.zone)},
-		db:     &db{pool: pool, pooled: pooled, settings: settings(o), charset: c.charset, patience: o.StatementTimeout + grace},
+		db:     d,
 	}}, nil
 }
 
@@ -88,7 +87,7 @@ func (a tableAccess) Read(ctx context.Context, query string, each func([][]byte)
 		return nil
 	}}})
 	if err != nil {
-		a.owner.suspect()
+		a.owner.Suspect()
 	}
 	return err
 }
@@ -107,7 +106,7 @@ func (a tableAccess) Write(ctx context.Context, statements ...string) (n int64, 
 	if rejected := a.rejection(ctx, nil, err); rejected != nil {
 		return 0, rejected
 	}
-	a.owner.suspect()
+	a.owner.Suspect()
 	return 0, err
 }
 
@@ -131,15 +130,9 @@ func (a tableAccess) CheckServer(context.Context) error {
 	return a.layout.checkServer()
 }
 
-func (a tableAccess) withConn(ctx context.Context, f func(context.Context, *pgx.Conn) error) error {
-	ctx, cancel := context.WithTimeout(ctx, a.db.patience)
-	defer cancel()
-	return a.db.pool.AcquireFunc(ctx, func(conn *pgxpool.Conn) error { return f(ctx, conn.Conn()) })
-}
-
 func (a tableAccess) CheckValue(ctx context.Context, column, value string) (reason string, err error) {
 	c, _ := a.layout.catalog.column(column)
-	err = a.withConn(ctx, func(ctx context.Context, conn *pgx.Conn) (err error) {
+	err = a.db.withConn(ctx, func(ctx context.Context, conn *pgx.Conn) (err error) {
 		if reason, err = a.layout.refusal(ctx, conn, c, value); reason == "" && err == nil {
 			_, err = conn.Exec(ctx, "SELECT "+lit(value)+"::"+c.sqlType)
 		}
@@ -158,14 +151,14 @@ func (a tableAccess) CheckPolicies(ctx context.Context, idColumn, pending string
 
 func (a tableAccess) CheckUnsent(ctx context.Context, idColumn string, unsent backend.Unsent) ([]string, error) {
 	a.layout.cols.ID, a.layout.mapped = idColumn, &unsent
-	err := a.withConn(ctx, func(ctx context.Context, conn *pgx.Conn) error {
+	err := a.db.withConn(ctx, func(ctx context.Context, conn *pgx.Conn) error {
 		return a.layout.checkRowSecurity(ctx, conn, a.options.ReadOnly)
 	})
 	return a.layout.warnings, err
 }
 
 func (a tableAccess) Ready(ctx context.Context, fresh bool) error {
-	if a.owner.away.Load() {
+	if a.owner.Away() {
 		return errAway
 	}
 	if fresh {
@@ -175,7 +168,7 @@ func (a tableAccess) Ready(ctx context.Context, fresh bool) error {
 }
 
 func (a tableAccess) Close() error {
-	a.owner.release()
+	a.owner.Release()
 	a.db.close()
 	return nil
 }

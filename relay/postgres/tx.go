@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/postrider/postrider/relay/internal/db/pgtable"
+	"github.com/postrider/postrider/relay/internal/share"
 )
 
 // maxTries bounds how often a transaction is tried again that the server undid for another's sake.
@@ -32,24 +33,13 @@ type stmt struct {
 // them, so no lock waits for the network, and a pooler sees one transaction.
 type db struct {
 	pool     *pgxpool.Pool
+	quota    *share.Quota // nil if the pool is private
+	close    func()
 	pooled   bool
 	settings [][2]string
 	charset  *pgtable.Charset
 	patience time.Duration // with each statement; its own timeout and grace
 	busy     pids          // unknown behind a pooler
-}
-
-// close ends the sessions. For those that a silent server keeps waiting it takes a while, which nobody has to wait for.
-func (d *db) close() {
-	closed := make(chan struct{})
-	go func() {
-		defer close(closed)
-		d.pool.Close()
-	}()
-	select {
-	case <-closed:
-	case <-time.After(time.Second):
-	}
 }
 
 // tx runs the statements in one transaction, again if the server had to undo it because of another
@@ -76,12 +66,17 @@ func (d *db) once(ctx context.Context, stmts []stmt) error {
 	for i := range stmts {
 		batch.Queue(stmts[i].sql, stmts[i].args...)
 	}
+	leave, err := d.enter(ctx)
+	if err != nil {
+		return err
+	}
+	defer leave()
 	// The server ends a statement that takes too long. One that does not even say so is gone, and TCP would go on
 	// sending to it for a quarter of an hour. The sessions that are idle went with it.
 	ctx, giveUp := context.WithCancel(ctx)
 	defer giveUp()
 	silent := time.AfterFunc(d.patience, giveUp)
-	err := d.send(ctx, &batch, stmts, func() { silent.Reset(d.patience) })
+	err = d.send(ctx, &batch, stmts, func() { silent.Reset(d.patience) })
 	if !silent.Stop() && err != nil {
 		d.pool.Reset()
 		return fmt.Errorf("no response from the server for %s", d.patience)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -13,6 +14,7 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/console/access"
 	"github.com/postrider/postrider/relay/internal/encoder"
+	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/setup/infer"
 )
 
@@ -42,7 +44,7 @@ func configPrint(c *cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			loaded, err := c.load()
+			loaded, err := c.loadAll()
 			if err != nil {
 				return err
 			}
@@ -102,23 +104,36 @@ func configValidate(c *cli) *cobra.Command {
 		Example: "  postrider config validate -c postrider.yaml\n  postrider config validate -c postrider.yaml -o json",
 		Args:    args(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
-			loaded, err := c.load(needDatabase, needKafka)
+			loaded, err := c.loadAll(needDatabase, needKafka)
 			var problems config.Problems
 			if err != nil && !errors.As(err, &problems) {
 				return err
 			}
 			if loaded != nil {
-				problems = append(problems, encoder.CatalogProblems(loaded)...)
-				problems = append(problems, encoder.KeyProblems(loaded)...)
-				problems = append(problems, encoder.RegistryProblems(loaded)...)
-				problems = append(problems, access.Problems(loaded)...)
-				for _, notice := range kafkaNotices(loaded) {
-					c.talk("postrider: %s", notice)
-				}
+				problems = c.fileProblems(loaded)
 			}
 			return c.printFindings(problems)
 		},
 	}
+}
+
+// fileProblems checks the files that a configuration refers to. What several outboxes share is reported once.
+func (c *cli) fileProblems(loaded *config.Loaded) (problems config.Problems) {
+	told := map[string]bool{}
+	for _, l := range roster.Settings(loaded) {
+		for _, p := range slices.Concat(encoder.CatalogProblems(l), encoder.KeyProblems(l), encoder.RegistryProblems(l)) {
+			if !slices.Contains(problems, p) {
+				problems = append(problems, p)
+			}
+		}
+		for _, notice := range kafkaNotices(l) {
+			if !told[notice] {
+				told[notice] = true
+				c.talk("postrider: %s", notice)
+			}
+		}
+	}
+	return append(problems, access.Problems(loaded)...)
 }
 
 func (c *cli) printFindings(problems config.Problems) error {

@@ -59,29 +59,47 @@ func (c *cli) doctor(ctx context.Context, o doctor.Options) (err error) {
 	if _, err := c.outputFormat("table", "json"); err != nil {
 		return err
 	}
-	if o.Config, err = c.loadConfig(); err != nil {
+	c.outbox.topLevel = o.InboxOnly
+	loaded, err := c.loadAll(needDatabase)
+	if err != nil {
 		return err
 	}
-	o.Connect = func(ctx context.Context) (*sql.DB, error) {
-		return app.OpenDatabase(ctx, o.Config.StoreURL(), app.ExistingFile)
+	if len(loaded.Outboxes()) > 0 {
+		return c.doctorAll(ctx, loaded, o)
 	}
-	r, interrupted := doctor.Run(ctx, o)
-	if interrupted != nil {
-		r.Skip("interrupted before all checks had run", "*")
-	}
+	r, interrupted := diagnose(ctx, &loaded.Config, o)
 	switch err := c.print(r, func(t *table) { drawDiagnosis(t, r) }); {
 	case err != nil:
 		return err
 	case interrupted != nil:
 		return because(ctx, interrupted)
-	case r.Unreachable:
-		return withCode(exitUnreachable, nil)
-	case len(r.Findings) > 0:
-		return withCode(exitFindings, nil)
-	case r.Failed:
-		return withCode(exitFailed, nil)
+	case diagnosisCode(r) != exitDone:
+		return withCode(diagnosisCode(r), nil)
 	}
 	return nil
+}
+
+func diagnose(ctx context.Context, cfg *config.Config, o doctor.Options) (*preflight.Report, error) {
+	o.Config, o.Connect = cfg, func(ctx context.Context) (*sql.DB, error) {
+		return app.OpenDatabase(ctx, cfg.StoreURL(), app.ExistingFile)
+	}
+	r, interrupted := doctor.Run(ctx, o)
+	if interrupted != nil {
+		r.Skip("interrupted before all checks had run", "*")
+	}
+	return r, interrupted
+}
+
+func diagnosisCode(r *preflight.Report) int {
+	switch {
+	case r.Unreachable:
+		return exitUnreachable
+	case len(r.Findings) > 0:
+		return exitFindings
+	case r.Failed:
+		return exitFailed
+	}
+	return exitDone
 }
 
 func drawDiagnosis(t *table, r *preflight.Report) {

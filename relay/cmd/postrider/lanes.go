@@ -37,6 +37,7 @@ func (c *cli) resetLanes(ctx context.Context, yes, dryRun bool) error {
 	if err != nil {
 		return err
 	}
+	cfg = store.WithLanes(ctx, cfg)
 	reset := func(dryRun bool) (store.LanesReset, error) {
 		res, err := store.ResetLanes(ctx, cfg, c.logger(cfg), dryRun)
 		if err != nil {

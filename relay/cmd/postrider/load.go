@@ -31,14 +31,28 @@ const (
 	needKafka    = "kafka.bootstrap.servers"
 )
 
-// load reads the configuration of a verb that needs the given keys. Notices go to stderr.
+// load reads the configuration of a verb that needs the given keys, and works on one outbox. A verb that needs none
+// uses the top-level settings of an outboxes list. Notices go to stderr.
 func (c *cli) load(need ...string) (*config.Loaded, error) {
+	if c.outbox.current != nil {
+		return c.outbox.current, nil
+	}
+	c.outbox.topLevel = c.outbox.topLevel || len(need) == 0
+	loaded, err := c.loadAll(need...)
+	if err != nil {
+		return nil, err
+	}
+	return onlyOutbox(loaded)
+}
+
+// loadAll is load for a verb that can work on a whole outboxes list.
+func (c *cli) loadAll(need ...string) (*config.Loaded, error) {
 	options, err := c.configOptions()
 	if err != nil {
 		return nil, err
 	}
 	options.Require = need
-	return c.loadWith(options)
+	return c.loadOutboxes(options)
 }
 
 // loadOffline reads the configuration for a verb that connects to nothing, and may run in a build step where neither
@@ -52,11 +66,11 @@ func (c *cli) loadOffline() (*config.Loaded, error) {
 		c.talk("postrider: POSTRIDER_CONFIG: the file does not exist, using the defaults")
 		options.File = ""
 	}
-	options.Offline = true
-	return c.loadWith(options)
+	options.Offline, c.outbox.topLevel = c.outbox.name == "", true // a named outbox may have to be discovered
+	return c.loadOutboxes(options)
 }
 
-func (c *cli) loadWith(options config.Options) (*config.Loaded, error) {
+func (c *cli) loadFile(options config.Options) (*config.Loaded, error) {
 	loaded, err := config.Load(options)
 	if err != nil {
 		return nil, err

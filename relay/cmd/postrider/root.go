@@ -24,6 +24,7 @@ type cli struct {
 	format  string        // -o; checked by outputFormat
 	timeout time.Duration // --timeout; 0: no limit
 	config  configFlags
+	outbox  selection
 
 	stop    context.CancelFunc   // releases the timer of --timeout
 	limited chan context.Context // passes the context with that limit to execute
@@ -44,7 +45,9 @@ func newRoot(c *cli) *cobra.Command {
 		SilenceUsage:      true,
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
-			return cmp.Or(emptyFlag(cmd), c.startTimer(cmd))
+			err := cmp.Or(emptyFlag(cmd), c.startTimer(cmd))
+			c.outbox.ctx = cmd.Context()
+			return err
 		},
 	}
 	root.SetIn(c.in)
@@ -54,6 +57,7 @@ func newRoot(c *cli) *cobra.Command {
 	flags := root.PersistentFlags()
 	flags.SortFlags = false
 	c.config.register(flags)
+	flags.StringVar(&c.outbox.name, "outbox", "", "with an outboxes list: the outbox.name to work on")
 	flags.StringVarP(&c.format, "output", "o", "", "output format: table or json; some commands have others")
 	flags.Var(duration.NewValue(&c.timeout, 0), "timeout", "time limit for the command (default none)")
 
@@ -62,15 +66,21 @@ func newRoot(c *cli) *cobra.Command {
 		commands []*cobra.Command
 	}{
 		{"Set up:", []*cobra.Command{demoCommand(c), configCommand(c), schemaCommand(c), planCommand(c), catalogCommand(c), keysCommand(c), compareCommand(c), connectConfigCommand(c)}},
-		{"Run and inspect:", []*cobra.Command{runCommand(c), statusCommand(c), doctorCommand(c), traceCommand(c), verifyCommand(c)}},
-		{"Repair:", []*cobra.Command{eventsCommand(c), deadLettersCommand(c), inboxCommand(c)}},
-		{"Maintain:", []*cobra.Command{pruneCommand(c), archiveCommand(c), partitionsCommand(c), modeCommand(c), lanesCommand(c), sourceCommand(c)}},
+		{"Run and inspect:", []*cobra.Command{runCommand(c), statusCommand(c), doctorCommand(c), traceCommand(c), c.spanning(verifyCommand(c))}},
+		{"Repair:", []*cobra.Command{eventsCommand(c), c.forConsumers(deadLettersCommand(c)), c.forConsumers(inboxCommand(c))}},
+		{"Maintain:", []*cobra.Command{c.spanning(pruneCommand(c)), archiveCommand(c), partitionsCommand(c), modeCommand(c), lanesCommand(c), sourceCommand(c)}},
 	} {
 		root.AddGroup(&cobra.Group{ID: task.title, Title: task.title})
 		for _, cmd := range task.commands {
 			cmd.GroupID = task.title
 		}
 		root.AddCommand(task.commands...)
+	}
+	for _, parent := range []string{"events", "partitions"} {
+		cmd, _, _ := root.Find([]string{parent})
+		for _, sub := range cmd.Commands() {
+			c.spanning(sub)
+		}
 	}
 	root.AddCommand(versionCommand(c), completionCommand(c))
 	group(root)

@@ -25,6 +25,7 @@ func runCommand(c *cli) *cobra.Command {
 			"If the database or Kafka is unavailable at startup, the relay waits for it. On SIGTERM or SIGINT\n" +
 			"it drains in-flight events for up to relay.shutdown_timeout; a second signal exits immediately.\n" +
 			"/livez, /readyz and /metrics are served on http.listen.\n\n" +
+			"With an outboxes list it runs them all, and restarts one that fails. --outbox runs one alone.\n\n" +
 			"--dry-run shows the topic, key, header names and size of pending events, and exits with code 3 if any\n" +
 			"would be rejected. It needs only SELECT, changes nothing and does not contact Kafka.",
 		Example: "  postrider run -c postrider.yaml\n" +
@@ -37,22 +38,22 @@ func runCommand(c *cli) *cobra.Command {
 				if !cmd.Flags().Changed("scan") {
 					bounds.Scan = max(bounds.Scan, bounds.Limit)
 				}
-				return c.dryRun(cmd.Context(), bounds)
+				return c.inTurn(cmd.Context(), false, func() error { return c.dryRun(cmd.Context(), bounds) })
 			}
 			if cmd.Flags().Changed("limit") || cmd.Flags().Changed("scan") {
 				return &usageError{thing: "--limit and --scan", reason: "apply only to a preview", next: "add --dry-run"}
 			}
-			cfg, err := c.loadConfig(needKafka)
+			loaded, err := c.loadAll(needKafka, needDatabase)
 			if err != nil {
 				return err
 			}
-			b := buildInfo()
+			cfg, b := &loaded.Config, buildInfo()
 			err = app.Run(cmd.Context(), app.Options{
 				Config: cfg, Logger: c.logger(cfg), Version: b.Version, Revision: b.Revision,
 				UntilDrained: untilDrained,
 				Notify: func(state string) {
 					if state == "STOPPING=1" { // the relay is draining, rather than stuck in its startup
-						c.stopper.allow(cfg.Relay.ShutdownTimeout + changeGrace)
+						c.stopper.allow(cfg.ShutdownTimeout() + changeGrace)
 					}
 					notifySystemd(state)
 				},

@@ -25,7 +25,22 @@ func schemaCommand(c *cli) *cobra.Command {
 		Example: "  postrider schema print --dialect postgres | psql shop\n  postrider schema apply -c postrider.yaml\n" +
 			"  postrider schema status --database-url postgres://app@localhost:5432/shop",
 	}
-	cmd.AddCommand(schemaPrint(c), schemaApply(c), schemaStatus(c))
+	cmd.AddCommand(schemaPrint(c), c.forEveryOutbox(schemaApply(c)), c.forEveryOutbox(schemaStatus(c)))
+	return cmd
+}
+
+// forEveryOutbox runs a schema command for each outbox of a list, including tenants that have no table yet.
+func (c *cli) forEveryOutbox(cmd *cobra.Command) *cobra.Command {
+	run := cmd.RunE
+	cmd.Long += "\nWith an outboxes list, it covers every outbox and every matching schema or database."
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		only, _ := cmd.Flags().GetString("only")
+		part, _ := schema.ParsePart(only)
+		if c.outbox.topLevel = part == schema.Inbox; part == "" && only != "" && only != string(auditPart) {
+			return run(cmd, args) // it reports the flag
+		}
+		return c.inTurn(cmd.Context(), true, func() error { return run(cmd, args) })
+	}
 	return cmd
 }
 

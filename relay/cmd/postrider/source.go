@@ -31,7 +31,7 @@ func (c *cli) onSource(f func(context.Context, *config.Config) error) func(*cobr
 		if err != nil {
 			return err
 		}
-		return because(cmd.Context(), f(cmd.Context(), cfg))
+		return because(cmd.Context(), f(cmd.Context(), store.WithLanes(cmd.Context(), cfg)))
 	}
 }
 

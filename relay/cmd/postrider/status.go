@@ -19,10 +19,18 @@ func statusCommand(c *cli) *cobra.Command {
 		Use:   "status",
 		Short: "Show the backlog, dead events, relays and lanes",
 		Long: "Count unsent events by state, query the relay at http.listen, and list the lanes and their owners.\n" +
-			"Counts stop at 10,000 to limit the load on the database.",
+			"Counts stop at 10,000 to limit the load on the database.\nWith an outboxes list, show a line for each outbox, worst first.",
 		Example: "  postrider status -c postrider.yaml\n  postrider status -c postrider.yaml -o json",
 		Args:    args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
+			loaded, err := c.loadAll(needDatabase)
+			if err != nil {
+				return err
+			}
+			if len(loaded.Outboxes()) > 0 {
+				return c.statusAll(cmd.Context(), loaded)
+			}
+			c.outbox.current = loaded
 			return c.lookStore(cmd.Context(), func(cfg *config.Config, store store.Outbox) error {
 				return c.status(cmd.Context(), cfg, store)
 			})
@@ -30,18 +38,24 @@ func statusCommand(c *cli) *cobra.Command {
 	}
 }
 
+// readStatus also returns why no relay answers, if none does.
+func readStatus(ctx context.Context, cfg *config.Config, outbox store.Outbox) (doc ops.Status, reason string, err error) {
+	if doc, err = ops.ReadStatus(ctx, cfg, outbox); err == nil {
+		doc.Relays, reason = ops.FetchRelays(ctx, cfg)
+		doc.AddStall(ctx, cfg, outbox)
+	}
+	return doc, reason, err
+}
+
 func (c *cli) status(ctx context.Context, cfg *config.Config, store store.Outbox) error {
-	doc, err := ops.ReadStatus(ctx, cfg, store)
+	doc, reason, err := readStatus(ctx, cfg, store)
 	if err != nil {
 		return err
 	}
 	if doc.Warning != nil {
 		c.talk("warning: %v", doc.Warning)
 	}
-	relays, reason := ops.FetchRelays(ctx, cfg.HTTP.Listen)
-	doc.Relays = relays
-	doc.AddStall(ctx, cfg, store)
-	n := doc.Outbox
+	n, relays := doc.Outbox, doc.Relays
 	return c.print(doc, func(t *table) {
 		if doc.Stalled != nil {
 			t.row("stalled", "yes", *doc.Stalled)
@@ -64,7 +78,7 @@ func (c *cli) status(ctx context.Context, cfg *config.Config, store store.Outbox
 		case !u.Exact:
 			t.row("unknown status", count(u), "not all rows were checked")
 		}
-		t.row("oldest", age(time.Duration(n.OldestPendingAge*float64(time.Second))), "age of the oldest waiting, sending or failed event")
+		t.row("oldest", age(seconds64(n.OldestPendingAge)), "age of the oldest waiting, sending or failed event")
 		t.row("blocked keys", count(n.BlockedKeys), "keys blocked by a failed or dead event")
 		if len(relays) == 0 {
 			t.row("relay", "none", reason)

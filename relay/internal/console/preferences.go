@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"net/http"
 	"net/url"
 	"slices"
@@ -23,7 +24,7 @@ func (s *Server) setPreferences(w http.ResponseWriter, r *http.Request) {
 	query := r.URL.Query()
 	for name, allowed := range preferenceValues {
 		if value := query.Get(name); slices.Contains(allowed, value) {
-			http.SetCookie(w, &http.Cookie{Name: "postrider_" + name, Value: value, Path: s.Prefix + "/",
+			http.SetCookie(w, &http.Cookie{Name: "postrider_" + name, Value: value, Path: cmp.Or(s.listURL(), s.Prefix+"/"),
 				MaxAge: 365 * 24 * 60 * 60, HttpOnly: true, SameSite: http.SameSiteLaxMode})
 		}
 	}

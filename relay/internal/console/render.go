@@ -21,6 +21,8 @@ type view struct {
 	Section             string // first path segment
 	Lang, Theme         string
 	Outbox, Version     string
+	IsList              bool   // the page is about no one outbox
+	ListURL             string // of that list, on the page of one of several outboxes
 }
 
 type templateKey struct {
@@ -48,6 +50,11 @@ func (s *Server) render(w http.ResponseWriter, r *http.Request, status int, page
 	v.Section, _, _ = strings.Cut(strings.TrimPrefix(r.URL.Path, s.Prefix+"/"), "/")
 	if v.CanView {
 		v.Outbox, v.Version = s.Config.Outbox.Name, s.Version
+	}
+	if v.IsList = s.Outboxes != nil; v.IsList {
+		v.Outbox = ""
+	} else if v.ListURL = s.listURL(); v.ListURL != "" {
+		v.Outbox = s.Config.Outbox.Name
 	}
 	if r.Method == http.MethodPost {
 		// A link cannot repeat a POST, so return to the page that held the form.

@@ -59,7 +59,10 @@ func runOperation[T any](s *Server, w http.ResponseWriter, r *http.Request, op f
 	return result, err == nil
 }
 
-func (s *Server) isAPI(r *http.Request) bool { return strings.HasPrefix(r.URL.Path, s.Prefix+"/api/") }
+func (s *Server) isAPI(r *http.Request) bool {
+	path, ok := s.localPath(r)
+	return ok && strings.HasPrefix(path, "/api/")
+}
 
 // notFound also answers 405, which the mux cannot do once it has a catch-all pattern.
 func (s *Server) notFound(w http.ResponseWriter, r *http.Request) {
@@ -72,6 +75,10 @@ func (s *Server) notFound(w http.ResponseWriter, r *http.Request) {
 	}
 	if w.Header().Get("Allow") != "" {
 		s.fail(w, r, problem(http.StatusMethodNotAllowed, "error.method_not_allowed", r.Method))
+		return
+	}
+	if s.Outboxes != nil && s.isAPI(r) {
+		s.fail(w, r, problem(http.StatusNotFound, "outboxes.choose"))
 		return
 	}
 	s.fail(w, r, problem(http.StatusNotFound, "error.not_found"))

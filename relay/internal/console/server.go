@@ -6,6 +6,7 @@ import (
 	"context"
 	"log/slog"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 
@@ -32,6 +33,9 @@ type Options struct {
 
 	Overview *overview.Monitor
 	Shared   bool // with the outbox's other relays, through Kafka
+
+	// Outboxes replaces Backend and Overview in a process with several outboxes.
+	Outboxes *Outboxes
 }
 
 // Server is the console's handler. It expects request paths to include the prefix.
@@ -50,7 +54,11 @@ func New(o Options) *Server {
 	if o.Shared {
 		s.jobs.peers = newPeers(s)
 	}
-	for _, rt := range routes {
+	served := routes
+	if o.Outboxes != nil {
+		served = append(slices.DeleteFunc(slices.Clone(routes), func(rt route) bool { return rt.Role != Public }), listRoutes...)
+	}
+	for _, rt := range served {
 		s.mux.Handle(rt.Method+" "+s.Prefix+rt.Pattern, s.guard(rt, s.handler(rt)))
 	}
 	fallback := route{Pattern: "/", Role: Public, Handler: (*Server).notFound}

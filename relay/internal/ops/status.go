@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"io"
 	"net/http"
+	"net/url"
 	"slices"
 	"time"
 
@@ -91,15 +92,15 @@ func (s *Status) addPosition(ctx context.Context, cfg *config.Config, outbox sto
 	s.Source["behind_bytes"], s.Source["retained_bytes"] = st.BehindBytes, st.RetainedBytes
 }
 
-// FetchRelays queries the relay that listens at the address. If there is none, it returns the reason.
-func FetchRelays(ctx context.Context, listen string) (relays []map[string]any, reason string) {
-	relays = []map[string]any{}
+// FetchRelays queries the outbox's relay at http.listen. If there is none, it returns the reason.
+func FetchRelays(ctx context.Context, cfg *config.Config) (relays []map[string]any, reason string) {
+	relays, listen := []map[string]any{}, cfg.HTTP.Listen
 	if listen == config.Off {
 		return relays, "not queried because http.listen is off"
 	}
 	ctx, cancel := context.WithTimeout(ctx, 2*time.Second)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+listen+"/api/v1/status", nil)
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+listen+"/api/v1/status?outbox="+url.QueryEscape(cfg.Outbox.Name), nil)
 	if err != nil {
 		return relays, err.Error()
 	}
@@ -113,6 +114,9 @@ func FetchRelays(ctx context.Context, listen string) (relays []map[string]any, r
 	}
 	if err := json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&body); err != nil || resp.StatusCode != http.StatusOK {
 		return relays, "unexpected response from http.listen " + listen
+	}
+	if len(body.Relays) == 0 {
+		return relays, "the relay at http.listen " + listen + " does not run this outbox"
 	}
 	return body.Relays, ""
 }

@@ -36,7 +36,7 @@ type Poller interface {
 	Status() relay.Status
 }
 
-// Follower keeps a log stream open for one relay. All exported fields are required.
+// Follower keeps a log stream open for one relay. All exported fields but IdleAfter are required.
 type Follower struct {
 	Watch  func(ctx context.Context, ready, committed func()) error // see cdc.Log
 	Counts func(ctx context.Context, bound int) (relay.Counts, error)
@@ -46,6 +46,8 @@ type Follower struct {
 	Wake   func()
 	Report func(fallback error) // nil while tailing
 	Logger *slog.Logger
+	// IdleAfter replaces the two seconds without commits after which the poller may be slowed down.
+	IdleAfter time.Duration
 
 	interval time.Duration // as configured
 
@@ -119,7 +121,7 @@ func (f *Follower) changed(streaming bool) {
 func (f *Follower) pace(ctx context.Context) error {
 	var seen uint64
 	var lastAck, countedAt time.Time
-	for sleep(ctx, idleAfter) {
+	for sleep(ctx, cmp.Or(f.IdleAfter, idleAfter)) {
 		status := f.Poller.Status()
 		published := !status.LastAck.Equal(lastAck)
 		f.mu.Lock()

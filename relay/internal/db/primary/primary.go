@@ -10,6 +10,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/db/dburl"
 )
 
 // Server is a host's answer to a Probe.
@@ -42,19 +44,19 @@ const (
 	reuseFor = 2 * time.Second
 )
 
-var clusters sync.Map // by URL
+var clusters sync.Map // by dburl.Scope
 
 // Register returns the cluster of a URL. Every caller with that URL gets the same one.
 func Register(url string, hosts []string, probe Probe) *Cluster {
 	c := &Cluster{hosts: hosts, probe: probe}
 	c.term, c.endTerm = context.WithCancel(context.Background())
-	known, _ := clusters.LoadOrStore(url, c)
+	known, _ := clusters.LoadOrStore(dburl.Scope(url), c)
 	return known.(*Cluster)
 }
 
 // Of returns the cluster that Register has returned for a URL, or nil.
 func Of(url string) *Cluster {
-	known, _ := clusters.Load(url)
+	known, _ := clusters.Load(dburl.Scope(url))
 	c, _ := known.(*Cluster)
 	return c
 }

@@ -28,6 +28,7 @@ type Options struct {
 	Connect   func(context.Context) (*sql.DB, error) // must not create the database
 	MaxAge    time.Duration                          // of an unsent event or an open transaction
 	InboxOnly bool
+	Tailing   int              // outboxes of the configuration that read the log of this one's server
 	Ignore    []string         // findings to report as notes
 	Relays    []map[string]any // as in /api/v1/status; fetched from http.listen if nil
 }
@@ -90,6 +91,7 @@ func (d *doctor) outbox(ctx context.Context) {
 	d.check(ctx, "table.open", d.openStore)
 	if d.Config.Relay.Source == config.SourceTail {
 		d.check(ctx, "log.setup", d.logSetup)
+		d.check(ctx, "log.setup", d.slotLimits)
 	}
 	if d.store == nil {
 		d.Skip("the table cannot be inspected yet", "table.*", "events.*", "duplicates.*", "order.*", "outbox.*")

@@ -34,7 +34,7 @@ func (d *doctor) runningRelay(ctx context.Context) {
 	}
 	var reason string
 	if d.Relays == nil {
-		d.Relays, reason = ops.FetchRelays(ctx, d.Config.HTTP.Listen)
+		d.Relays, reason = ops.FetchRelays(ctx, d.Config)
 	}
 	relays := d.Relays
 	if d.relays = "relay: " + reason; len(relays) == 0 {

@@ -2,8 +2,10 @@ package doctor
 
 import (
 	"context"
+	"fmt"
 	"time"
 
+	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/db/dburl"
 	"github.com/postrider/postrider/relay/internal/store"
@@ -36,6 +38,22 @@ func (d *doctor) transactions(ctx context.Context) error {
 func (d *doctor) slots(ctx context.Context) error {
 	found, err := d.dialect.UnreadSlots(ctx, d.query, maxLogBytes, !d.hasPosition)
 	d.addAll("log.slot", found)
+	return err
+}
+
+// slotLimits checks that PostgreSQL has room for all outboxes that tail it, not only for the next one.
+func (d *doctor) slotLimits(ctx context.Context) error {
+	if d.Tailing < 2 || db.EngineOf(d.Config.StoreURL()) != outbox.Postgres {
+		return nil
+	}
+	rows, err := d.query(ctx, "SELECT name, setting FROM pg_settings WHERE name IN ('max_replication_slots', 'max_wal_senders') ORDER BY 1")
+	for _, row := range rows {
+		if row.Int(1) < int64(d.Tailing) {
+			d.Add("log.setup", fmt.Sprintf("%s is %d, but %d outboxes each need one, and each decodes the whole log", row[0].String, row.Int(1), d.Tailing),
+				fmt.Sprintf("poll and mark the rows of tenants: remove relay.source: tail, and leave log-only mode with postrider mode apply\n"+
+					"or raise it, on the standbys first, and restart: ALTER SYSTEM SET %s = %d", row[0].String, d.Tailing+10))
+		}
+	}
 	return err
 }
 

@@ -111,6 +111,7 @@ func (d *doctor) kafka(ctx context.Context) error {
 		d.Skip("kafka.bootstrap.servers is not set", "kafka.*")
 		return nil
 	}
+	d.Config = store.WithLanes(ctx, d.Config)
 	c := d.Config.Relay
 	o := kafka.GroupOptions{Name: d.Config.Outbox.Name, Relay: c.Name, SessionTimeout: c.SessionTimeout}
 	if c.Claim == relay.ClaimLanes {

@@ -1,0 +1,137 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/api"
+	"github.com/postrider/postrider/relay/internal/console"
+	"github.com/postrider/postrider/relay/internal/ops/roster"
+)
+
+// Waits before an outbox is started again after an error that would have ended a process of its own.
+const (
+	firstRestart   = time.Second
+	longestRestart = 30 * time.Second
+)
+
+var errRetired = errors.New("the outbox is no longer discovered")
+
+// supervised is one outbox of a supervisor.
+type supervised struct {
+	*app
+	failures prometheus.Counter
+	retire   func()
+
+	mu           sync.Mutex
+	err          error // that ended its latest run
+	stopped      bool
+	console      *console.Server // opened on first use
+	closeConsole func()
+}
+
+// start runs an outbox until it is retired or ctx ends.
+func (s *supervisor) start(ctx context.Context, outbox roster.Outbox) *supervised {
+	name := outbox.Outbox.Name
+	options := s.o
+	options.Config, options.Logger, options.Notify = &outbox.Config, s.o.Logger.With("outbox", name), nil
+	a := newApp(options)
+	a.processLog, a.wake, a.metricsExposed = s.log, make(wakeups, 1), s.o.Config.HTTP.Listen != api.Off || len(s.registerers) > 1
+	a.server, _ = api.Listen(ctx, api.Off, a.metrics, a.log) // cannot fail
+	a.claimTable = func(ctx context.Context, identity string) (func(), error) {
+		return s.tables.claim(ctx, outbox, identity)
+	}
+	ctx, cancel := context.WithCancelCause(ctx)
+	o := &supervised{app: a, retire: func() { cancel(errRetired) }, failures: prometheus.NewCounter(prometheus.CounterOpts{Name: "outbox_failures_total",
+		Help: "Times the outbox stopped for an error that an operator must fix. The process restarts it."})}
+	s.running.Go(func() {
+		defer cancel(nil)
+		unregister := o.keepRunning(ctx, func() (func(), error) {
+			return s.register(prometheus.Labels{"outbox": name}, a.metrics.Collector(), o.failures)
+		})
+		unregister()
+		o.stop()
+		if errors.Is(context.Cause(ctx), errRetired) {
+			a.log.Info("outbox retired; its table, topics and consumer group are kept", "because", errRetired.Error())
+			s.mu.Lock()
+			defer s.mu.Unlock()
+			delete(s.outboxes, name)
+		}
+	})
+	return o
+}
+
+// keepRunning restarts the outbox after each failure, unless the run ends when it is drained.
+func (o *supervised) keepRunning(ctx context.Context, register func() (func(), error)) (unregister func()) {
+	unregister, err := register()
+	if err != nil {
+		o.log.Error("the outbox has no metrics", "error", registrationError(o.cfg.Outbox.Name, err).Error())
+		unregister = func() {}
+	}
+	o.log.Info("outbox starting", "table", o.cfg.Outbox.Table, "claim", string(o.cfg.Relay.Claim), "delivery", o.cfg.Relay.Delivery)
+	prepared := false
+	for wait := firstRestart; ; wait = min(2*wait, longestRestart) {
+		began := time.Now()
+		if err = nil; !prepared {
+			err = o.prepare()
+		}
+		if err == nil {
+			prepared, err = true, o.work(ctx)
+		}
+		if ctx.Err() != nil {
+			return unregister
+		}
+		if err == nil {
+			o.log.Info("outbox stopped", "because", o.drainedReason(ctx))
+			return unregister
+		}
+		if time.Since(began) > longestRestart {
+			wait = firstRestart
+		}
+		if o.fail(err, wait == firstRestart); o.o.UntilDrained || !sleep(ctx, wait) {
+			return unregister
+		}
+	}
+}
+
+// fail logs an error once, however often it recurs.
+func (o *supervised) fail(err error, first bool) {
+	if last := o.failure(); first || last.Error() != err.Error() {
+		o.log.Error("outbox failed; the others continue", "error", err.Error())
+	}
+	o.failures.Inc()
+	o.server.Follow(nil, "failed: "+err.Error())
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	o.err = err
+}
+
+func (o *supervised) failure() error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	return o.err
+}
+
+// tableIsGone reports whether the outbox cannot work, as is the case soon after its table was dropped.
+func (o *supervised) tableIsGone() bool {
+	if o.outbox.Load() != nil {
+		return o.server.Status().DatabaseTrouble != ""
+	}
+	setup := relay.AsSetup(o.failure())
+	return setup != nil && setup.Kind == relay.SetupNotFound
+}
+
+func (o *supervised) stop() {
+	o.mu.Lock()
+	closeConsole := o.closeConsole
+	o.stopped, o.console = true, nil
+	o.mu.Unlock()
+	if closeConsole != nil {
+		closeConsole()
+	}
+}

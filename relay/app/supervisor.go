@@ -1,0 +1,184 @@
+package app
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"maps"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/postrider/postrider/relay/api"
+	"github.com/postrider/postrider/relay/internal/ops/roster"
+	"github.com/postrider/postrider/relay/internal/share"
+)
+
+const (
+	discoverEvery = 10 * time.Second
+	// sharedConnections is the size of the pool for each database.
+	sharedConnections = 10
+)
+
+// supervisor runs the outboxes of a configuration with an outboxes list. It starts and stops them as they come and go,
+// and owns what they share.
+type supervisor struct {
+	o           Options
+	log         *slog.Logger
+	registry    *prometheus.Registry
+	registerers []prometheus.Registerer // the registry, and a service's
+	refused     prometheus.Gauge
+	tables      tableOwners
+	running     sync.WaitGroup
+
+	mu       sync.Mutex
+	outboxes map[string]*supervised // until they have stopped
+	problems []string               // of the roster
+}
+
+func newSupervisor(o Options) *supervisor {
+	o = o.withDefaults()
+	s := &supervisor{o: o, log: o.Logger.With("relay", o.Config.Relay.Name), registry: prometheus.NewRegistry(), outboxes: map[string]*supervised{},
+		refused: prometheus.NewGauge(prometheus.GaugeOpts{Name: "outbox_discovery_problems",
+			Help: "Entries of outboxes whose latest discovery failed, plus the tenants that were refused."})}
+	s.registerers = []prometheus.Registerer{s.registry}
+	return s
+}
+
+func (s *supervisor) run(ctx context.Context) error {
+	unregister, err := s.register(nil, s.refused)
+	if err != nil {
+		return registrationError("outboxes", err)
+	}
+	defer unregister()
+	server, err := api.ListenAll(ctx, s.o.Config.HTTP.Listen, s.registry, s.servers, s.log)
+	if err != nil {
+		return err
+	}
+	return serve(ctx, s.o, s.log, server, s.startConsole, func(ctx context.Context) (string, error) {
+		s.log.Info("postrider starting", "version", s.o.Version, "http", server.Addr(), "entries", len(s.o.Config.Outboxes()))
+		return "nothing is due", s.supervise(share.With(ctx, &share.Set{Connections: sharedConnections}), server)
+	})
+}
+
+// supervise returns once ctx has ended, or with UntilDrained every outbox has, and all have stopped.
+func (s *supervisor) supervise(ctx context.Context, server *api.Server) error {
+	list := roster.New(s.o.Config)
+	s.reconcile(ctx, list) // a listed outbox does not wait for any discovery
+	s.o.Notify("READY=1")
+	var problems []error
+	for ctx.Err() == nil {
+		if list.Discover(ctx); ctx.Err() == nil {
+			problems = s.reconcile(ctx, list)
+			server.Follow(nil, strings.Join(s.rosterProblems(), "; "))
+		}
+		if s.o.UntilDrained {
+			break
+		}
+		sleep(ctx, discoverEvery)
+	}
+	s.running.Wait()
+	if !s.o.UntilDrained {
+		return nil
+	}
+	if ctx.Err() != nil {
+		return fmt.Errorf("stopped before the outboxes were drained: %w", context.Cause(ctx))
+	}
+	for _, o := range s.all() {
+		if err := o.failure(); err != nil {
+			problems = append(problems, fmt.Errorf("outbox %s: %w", o.cfg.Outbox.Name, err))
+		}
+	}
+	return errors.Join(problems...)
+}
+
+// reconcile makes the running outboxes those of the roster, and returns its problems.
+func (s *supervisor) reconcile(ctx context.Context, list *roster.Roster) []error {
+	outboxes, problems := list.List()
+	s.report(problems)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	unwanted := maps.Clone(s.outboxes)
+	for _, o := range outboxes {
+		switch current := s.outboxes[o.Outbox.Name]; {
+		case o.NoTable:
+		case o.Vanished && (current == nil || current.tableIsGone()):
+			list.Forget(o)
+		case current == nil:
+			s.outboxes[o.Outbox.Name] = s.start(ctx, o)
+		case current.cfg == &o.Config: // otherwise its successor starts once it has stopped
+			delete(unwanted, o.Outbox.Name)
+		}
+	}
+	for _, o := range unwanted {
+		o.retire()
+	}
+	return problems
+}
+
+// report logs the problems that are new.
+func (s *supervisor) report(problems []error) {
+	known := s.rosterProblems()
+	var now []string
+	for _, p := range problems {
+		if now = append(now, p.Error()); !slices.Contains(known, p.Error()) {
+			s.log.Error("not every tenant can be relayed; running outboxes continue", "error", p.Error())
+		}
+	}
+	s.refused.Set(float64(len(now)))
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.problems = now
+}
+
+func (s *supervisor) rosterProblems() []string {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.problems
+}
+
+// all returns the outboxes by name.
+func (s *supervisor) all() []*supervised {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return slices.SortedFunc(maps.Values(s.outboxes), func(a, b *supervised) int { return strings.Compare(a.cfg.Outbox.Name, b.cfg.Outbox.Name) })
+}
+
+func (s *supervisor) find(name string) *supervised {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.outboxes[name]
+}
+
+func (s *supervisor) servers() map[string]*api.Server {
+	servers := map[string]*api.Server{}
+	for _, o := range s.all() {
+		servers[o.cfg.Outbox.Name] = o.server
+	}
+	return servers
+}
+
+// register adds collectors to every registry, or to none.
+func (s *supervisor) register(labels prometheus.Labels, collectors ...prometheus.Collector) (unregister func(), err error) {
+	var undo []func()
+	unregister = func() {
+		for _, f := range undo {
+			f()
+		}
+	}
+	for _, r := range s.registerers {
+		r = prometheus.WrapRegistererWith(labels, r)
+		for _, c := range collectors {
+			if err := r.Register(c); err != nil {
+				unregister()
+				return nil, err
+			}
+			undo = append(undo, func() { r.Unregister(c) })
+		}
+	}
+	return unregister, nil
+}

@@ -1,0 +1,62 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/db/dburl"
+	"github.com/postrider/postrider/relay/internal/ops/doctor"
+	"github.com/postrider/postrider/relay/internal/ops/preflight"
+	"github.com/postrider/postrider/relay/internal/ops/roster"
+)
+
+// diagnosesAtOnce is low because each opens connections of its own.
+const diagnosesAtOnce = 4
+
+type outboxDiagnosis struct {
+	Name string `json:"name"`
+	*preflight.Report
+}
+
+func (c *cli) doctorAll(ctx context.Context, loaded *config.Loaded, o doctor.Options) error {
+	outboxes, errs := c.listOutboxes(ctx, loaded, false)
+	tailing := map[string]int{}
+	for _, outbox := range outboxes {
+		if server, _ := dburl.Locate(outbox.DatabaseURL()); outbox.Relay.Source == config.SourceTail {
+			tailing[server]++
+		}
+	}
+	diagnoses := inspectAll(ctx, outboxes, diagnosesAtOnce, func(ctx context.Context, outbox roster.Outbox) outboxDiagnosis {
+		o := o
+		server, _ := dburl.Locate(outbox.DatabaseURL())
+		o.Tailing = tailing[server]
+		r, _ := diagnose(ctx, &outbox.Config, o) // fails only if ctx has ended
+		return outboxDiagnosis{outbox.Outbox.Name, r}
+	})
+	slices.SortStableFunc(diagnoses, func(a, b outboxDiagnosis) int {
+		return cmp.Or(diagnosisCode(b.Report)-diagnosisCode(a.Report), len(b.Findings)-len(a.Findings))
+	})
+	printed := c.print(map[string]any{"outboxes": diagnoses, "problems": messages(errs)}, func(t *table) {
+		healthy := 0
+		for _, d := range diagnoses {
+			if diagnosisCode(d.Report) == exitDone {
+				healthy++
+				continue
+			}
+			t.row("== " + d.Name)
+			drawDiagnosis(t, d.Report)
+			t.row("")
+		}
+		t.row(fmt.Sprintf("outboxes: %d, without findings: %d; --outbox NAME also shows their notes", len(diagnoses), healthy))
+	})
+	if ctx.Err() != nil {
+		return because(ctx, ctx.Err())
+	}
+	for _, d := range diagnoses {
+		errs = append(errs, withCode(diagnosisCode(d.Report), nil))
+	}
+	return c.finish(append(errs, printed))
+}

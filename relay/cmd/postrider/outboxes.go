@@ -1,0 +1,142 @@
+package main
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/ops/roster"
+)
+
+// selection is which outboxes of an outboxes list a command works on.
+type selection struct {
+	name     string          // --outbox
+	topLevel bool            // without a name, the command uses the top-level settings
+	ctx      context.Context // the command's, for discovery
+	current  *config.Loaded  // while a command visits one outbox after another
+}
+
+// forConsumers makes a command and those below it use the top-level settings, unless --outbox is given.
+func (c *cli) forConsumers(cmd *cobra.Command) *cobra.Command {
+	cmd.PersistentPreRunE = func(sub *cobra.Command, args []string) error {
+		c.outbox.topLevel = true
+		return sub.Root().PersistentPreRunE(sub, args)
+	}
+	return cmd
+}
+
+// loadOutboxes reads the configuration and applies --outbox. It returns either one outbox or a whole list.
+func (c *cli) loadOutboxes(options config.Options) (*config.Loaded, error) {
+	name := c.outbox.name
+	if c.outbox.topLevel && name == "" {
+		options.Flags = append(options.Flags, config.Flag{Name: "--set outboxes", Key: "outboxes", Value: "[]"})
+	}
+	loaded, err := c.loadFile(options)
+	if err != nil || name == "" {
+		return loaded, err
+	}
+	if len(loaded.Outboxes()) == 0 {
+		if name != loaded.Outbox.Name {
+			return nil, unknownOutbox(name, []string{loaded.Outbox.Name})
+		}
+		return loaded, nil
+	}
+	list := roster.New(&loaded.Config)
+	var names []string
+	var problems []error
+	for _, discover := range []bool{false, true} { // a listed outbox needs no connection
+		if discover {
+			list.Discover(c.outbox.ctx)
+		}
+		var outboxes []roster.Outbox
+		outboxes, problems = list.List()
+		names = outboxNames(outboxes)
+		if i := slices.Index(names, name); i >= 0 {
+			return outboxes[i].Loaded, nil
+		}
+	}
+	return nil, because(c.outbox.ctx, errors.Join(append(problems, unknownOutbox(name, names))...))
+}
+
+func outboxNames(outboxes []roster.Outbox) []string {
+	names := make([]string, len(outboxes))
+	for i, o := range outboxes {
+		names[i] = o.Outbox.Name
+	}
+	return names
+}
+
+func unknownOutbox(name string, known []string) error {
+	err := &relay.SetupError{Kind: relay.SetupNotFound, Thing: "--outbox", Reason: "the configuration has no outbox of that name", Fix: "list them with postrider status"}
+	if near := config.Nearest(name, known); near != "" {
+		err.Fix = "did you mean " + near + "?"
+	} else if len(known) > 0 && len(known) <= 10 {
+		err.Fix = "use one of: " + strings.Join(known, ", ")
+	}
+	return err
+}
+
+// onlyOutbox refuses to choose for the user. What a pattern matches today is no choice either.
+func onlyOutbox(loaded *config.Loaded) (*config.Loaded, error) {
+	switch entries := loaded.Outboxes(); {
+	case len(entries) == 0:
+		return loaded, nil
+	case len(entries) == 1 && entries[0].Discover == config.Discover{}:
+		return entries[0].Loaded, nil
+	}
+	return nil, &usageError{thing: "--outbox", reason: "is required, because the configuration has several outboxes",
+		next: "add --outbox NAME; postrider status lists the names"}
+}
+
+// listOutboxes discovers the outboxes of a list. Tenants without the table are included only if withEmpty is set.
+func (c *cli) listOutboxes(ctx context.Context, loaded *config.Loaded, withEmpty bool) ([]roster.Outbox, []error) {
+	list := roster.New(&loaded.Config)
+	list.Discover(ctx)
+	outboxes, problems := list.List()
+	if matched := len(outboxes); !withEmpty {
+		if outboxes = slices.DeleteFunc(outboxes, func(o roster.Outbox) bool { return o.NoTable }); len(outboxes) < matched {
+			c.talk("postrider: %s without the outbox table left out; postrider schema status lists them", number(matched-len(outboxes), "tenant"))
+		}
+	} else if matched == 0 && len(problems) == 0 {
+		problems = append(problems, &relay.SetupError{Kind: relay.SetupNotFound, Thing: "discover", Reason: "no schema or database matches",
+			Fix: "create one, or correct the pattern; it is case-sensitive"})
+	}
+	slices.SortFunc(outboxes, func(a, b roster.Outbox) int { return strings.Compare(a.Outbox.Name, b.Outbox.Name) })
+	return outboxes, problems
+}
+
+// inOutbox names the outbox of an error.
+func inOutbox(name string, err error) error {
+	var coded *codeError
+	if err == nil || errors.As(err, &coded) && coded.err == nil {
+		return err
+	}
+	return fmt.Errorf("outbox %s: %w", name, err)
+}
+
+// finish prints each error, and ends with the highest of their exit codes.
+func (c *cli) finish(errs []error) error {
+	code := exitDone
+	for _, err := range errs {
+		code = max(code, report(c.errOut, err))
+	}
+	if code == exitDone {
+		return nil
+	}
+	return withCode(code, nil)
+}
+
+// messages returns errors for a JSON document.
+func messages(errs []error) []string {
+	texts := []string{}
+	for _, err := range errs {
+		texts = append(texts, err.Error())
+	}
+	return texts
+}

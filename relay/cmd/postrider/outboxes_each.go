@@ -1,0 +1,98 @@
+package main
+
+import (
+	"bytes"
+	"context"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/spf13/cobra"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/ops/roster"
+	"github.com/postrider/postrider/relay/internal/share"
+)
+
+// spanning gives a command --all-outboxes.
+func (c *cli) spanning(cmd *cobra.Command) *cobra.Command {
+	all := cmd.Flags().Bool("all-outboxes", false, "run the command for each outbox of the configuration in turn")
+	run := cmd.RunE
+	cmd.RunE = func(cmd *cobra.Command, args []string) error {
+		switch {
+		case !*all:
+			return run(cmd, args)
+		case c.outbox.name != "":
+			return &usageError{thing: "--all-outboxes", reason: "conflicts with --outbox", next: "remove one of them"}
+		}
+		return c.inTurn(cmd.Context(), false, func() error { return run(cmd, args) })
+	}
+	return cmd
+}
+
+// outboxResult is what a command printed for one outbox.
+type outboxResult struct {
+	Name   string          `json:"name"`
+	Result json.RawMessage `json:"result"`
+	Error  *string         `json:"error"`
+}
+
+// inTurn runs a command for each outbox, and goes on after an error. Without an outboxes list it only runs it.
+func (c *cli) inTurn(ctx context.Context, withEmpty bool, run func() error) error {
+	loaded, err := c.loadAll(needDatabase)
+	if err != nil {
+		return err
+	}
+	if c.outbox.current = loaded; len(loaded.Outboxes()) == 0 {
+		return run()
+	}
+	outboxes, problems := c.listOutboxes(ctx, loaded, withEmpty)
+	out, errs, results := c.out, slices.Clone(problems), []outboxResult{}
+	for _, o := range outboxes {
+		if ctx.Err() != nil {
+			errs = append(errs, fmt.Errorf("stopped before outbox %s: %w", o.Outbox.Name, context.Cause(ctx)))
+			break
+		}
+		var printed bytes.Buffer
+		if c.outbox.current = o.Loaded; c.format == "json" {
+			c.out = &printed
+		} else {
+			fmt.Fprintf(out, "== %s\n", o.Outbox.Name)
+		}
+		err := run()
+		c.out = out
+		var usage *usageError
+		if errors.As(err, &usage) { // the same for every outbox, or a confirmation that was refused
+			errs = append(errs, inOutbox(o.Outbox.Name, err))
+			break
+		}
+		errs, results = append(errs, inOutbox(o.Outbox.Name, err)), append(results, outboxResult{o.Outbox.Name, printed.Bytes(), errorText(err)})
+	}
+	if c.format == "json" {
+		errs = append(errs, printJSON(out, map[string]any{"outboxes": results, "problems": messages(problems)}))
+	}
+	return c.finish(errs)
+}
+
+func errorText(err error) *string {
+	var coded *codeError
+	if err == nil || errors.As(err, &coded) && coded.err == nil {
+		return nil
+	}
+	return ops.NullString(err.Error())
+}
+
+// inspectAll looks at outboxes side by side. They share a few connections for each database.
+func inspectAll[T any](ctx context.Context, outboxes []roster.Outbox, atOnce int, inspect func(context.Context, roster.Outbox) T) []T {
+	ctx = share.With(ctx, &share.Set{Connections: 4})
+	results := make([]T, len(outboxes))
+	var all errgroup.Group
+	all.SetLimit(atOnce)
+	for i, o := range outboxes {
+		all.Go(func() error { results[i] = inspect(ctx, o); return nil })
+	}
+	_ = all.Wait()
+	return results
+}

@@ -1,0 +1,111 @@
+package main
+
+import (
+	"cmp"
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/db/dburl"
+	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/ops/roster"
+	"github.com/postrider/postrider/relay/internal/share"
+	"github.com/postrider/postrider/relay/internal/store"
+)
+
+// statusesAtOnce is high because most of the time goes into waiting for Kafka, or watching for a stall.
+const statusesAtOnce = 32
+
+type outboxStatus struct {
+	ops.Summary
+	Status *ops.Status `json:"status"` // null if the table cannot be read
+	err    error
+}
+
+func (c *cli) statusAll(ctx context.Context, loaded *config.Loaded) error {
+	if _, err := c.outputFormat("table", "json"); err != nil {
+		return err
+	}
+	outboxes, errs := c.listOutboxes(ctx, loaded, false)
+	statuses := inspectAll(ctx, outboxes, statusesAtOnce, readOutboxStatus)
+	if ctx.Err() != nil {
+		return because(ctx, ctx.Err())
+	}
+	slices.SortFunc(statuses, func(a, b outboxStatus) int { return ops.WorstFirst(a.Summary, b.Summary) })
+	printed := c.print(map[string]any{"outboxes": statuses, "problems": messages(errs)}, func(t *table) {
+		t.header("OUTBOX", "HEALTH", "WAITING", "FAILED", "DEAD", "OLDEST", "RELAYS", "REASON")
+		for _, s := range statuses {
+			reason := cut(strings.ReplaceAll(*cmp.Or(s.Reason, new("")), "\n", "; "), 100)
+			if s.Status == nil {
+				t.row(s.Name, s.Health, "-", "-", "-", "-", "-", reason)
+				continue
+			}
+			t.row(s.Name, s.Health, count(s.Waiting), count(s.Failed), count(s.Dead), age(seconds64(s.OldestPendingAge)), relayCount(s.Status), reason)
+		}
+	})
+	for _, s := range statuses {
+		errs = append(errs, inOutbox(s.Name, s.err))
+	}
+	return c.finish(append(errs, printed))
+}
+
+func seconds64(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
+
+// relayCount is how many relays own lanes, or else answer at http.listen.
+func relayCount(s *ops.Status) int {
+	relays := map[string]bool{}
+	for _, l := range s.Lanes {
+		if l.Relay != "" {
+			relays[l.Relay] = true
+		}
+	}
+	if len(s.Lanes) == 0 && len(s.Relays) > 0 && relayFailure(s) == "" {
+		return 1
+	}
+	return len(relays)
+}
+
+// relayFailure returns why the relay at http.listen has stopped the outbox, or "".
+func relayFailure(s *ops.Status) string {
+	if state := relayField(s, "state"); strings.HasPrefix(state, "failed: ") {
+		return state
+	}
+	return ""
+}
+
+func relayField(s *ops.Status, name string) (text string) {
+	if len(s.Relays) > 0 {
+		text, _ = s.Relays[0][name].(string)
+	}
+	return text
+}
+
+func readOutboxStatus(ctx context.Context, o roster.Outbox) outboxStatus {
+	cfg := &o.Config
+	done := share.Turn(ctx, dburl.Scope(cfg.StoreURL()))
+	outbox, err := store.Open(ctx, cfg, store.Read)
+	done()
+	var s ops.Status
+	if err == nil {
+		defer func() { _ = outbox.Close() }()
+		s, _, err = readStatus(ctx, cfg, outbox)
+	}
+	if err = tooSlow(err); err != nil {
+		return outboxStatus{Summary: ops.Summarize(cfg.Outbox.Name, relay.Counts{}, ops.Symptoms{Down: err.Error()}), err: err}
+	}
+	symptoms := ops.Symptoms{Down: relayFailure(&s), Stalled: *cmp.Or(s.Stalled, new("")),
+		Trouble: cmp.Or(relayField(&s, "database_trouble"), relayField(&s, "kafka_trouble"), relayField(&s, "source_trouble"),
+			relayField(&s, "unmarked_detail"), store.WrongMode(ctx, outbox))}
+	if s.Log != nil && s.Log.Error != nil {
+		symptoms.Trouble = *s.Log.Error
+	}
+	n := s.Outbox
+	if n.UnknownStatus.Value > 0 {
+		symptoms.Trouble = cmp.Or(symptoms.Trouble, "rows with an unknown status are never sent")
+	}
+	counts := relay.Counts{New: n.New, Failed: n.Failed, Dead: n.Dead, OldestPendingAge: seconds64(n.OldestPendingAge)}
+	return outboxStatus{Summary: ops.Summarize(cfg.Outbox.Name, counts, symptoms), Status: &s}
+}

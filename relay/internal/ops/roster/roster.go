@@ -1,0 +1,164 @@
+// Package roster turns the outboxes list of a configuration into the outboxes that exist now.
+package roster
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"maps"
+	"slices"
+	"time"
+
+	"golang.org/x/sync/errgroup"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/db/unique"
+	"github.com/postrider/postrider/relay/internal/store"
+)
+
+// discoveryTimeout is above the time that connecting may take, whose error says more.
+const discoveryTimeout = 15 * time.Second
+
+// Outbox is a listed or discovered outbox.
+type Outbox struct {
+	*config.Loaded
+	Label string // says where it is configured
+	// NoTable is set for a tenant whose schema or database does not have the table yet.
+	NoTable bool
+	// Vanished is set for a tenant of a pattern that no longer matches anything. That may be a lost privilege or the
+	// wrong server, so it is no reason to stop an outbox that works.
+	Vanished bool
+
+	tenant string
+	found  int   // orders the tenants of an entry
+	err    error // of its settings
+}
+
+// Roster is not safe for concurrent use.
+type Roster struct{ entries []*entry }
+
+type entry struct {
+	config.OutboxEntry
+	tenants map[string]*Outbox
+	found   int
+	err     error // of the latest discovery
+}
+
+// New returns the roster of a configuration with outboxes. It has no tenants until Discover is called.
+func New(cfg *config.Config) *Roster {
+	r := new(Roster)
+	for _, e := range cfg.Outboxes() {
+		r.entries = append(r.entries, &entry{OutboxEntry: e})
+	}
+	return r
+}
+
+// Discover looks for tenants. An entry whose discovery fails keeps those that it had.
+func (r *Roster) Discover(ctx context.Context) {
+	var all errgroup.Group
+	all.SetLimit(16)
+	for _, e := range r.entries {
+		if e.Discover != (config.Discover{}) {
+			all.Go(func() error { e.discover(ctx); return nil })
+		}
+	}
+	_ = all.Wait()
+}
+
+func (e *entry) discover(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, discoveryTimeout)
+	defer cancel()
+	found, err := store.Tenants(ctx, e.OutboxEntry, func(name string) bool { return e.tenants[name] != nil && !e.tenants[name].NoTable })
+	if e.err = cmp.Or(err, ctx.Err()); err != nil {
+		return
+	}
+	now := map[string]*Outbox{}
+	if ctx.Err() != nil { // the list is incomplete
+		maps.Copy(now, e.tenants)
+	} else if !slices.ContainsFunc(found, func(t store.Tenant) bool { return t.HasTable }) {
+		for name, o := range e.tenants {
+			if !o.NoTable {
+				now[name], o.Vanished = o, true
+			}
+		}
+	}
+	for _, t := range found {
+		o := e.tenants[t.Name]
+		if o == nil {
+			e.found++
+			o = &Outbox{Label: fmt.Sprintf("tenant %q of %s", t.Name, e.Label), tenant: t.Name, found: e.found}
+			o.Loaded, o.err = e.Tenant(t.Name)
+		}
+		if t.HasTable || now[t.Name] == nil {
+			now[t.Name], o.NoTable, o.Vanished = o, !t.HasTable, false
+		}
+	}
+	e.tenants = now
+}
+
+// Forget drops a vanished tenant until it is discovered again.
+func (r *Roster) Forget(o Outbox) {
+	for _, e := range r.entries {
+		if known := e.tenants[o.tenant]; known != nil && known.Loaded == o.Loaded {
+			delete(e.tenants, o.tenant)
+		}
+	}
+}
+
+// List returns the outboxes, and an error for each failed discovery and each refused tenant. In a conflict a listed
+// outbox wins, then the earlier entry, then the tenant that was found first, so all processes choose alike.
+func (r *Roster) List() (outboxes []Outbox, problems []error) {
+	var listed, tenants, empty []*Outbox
+	for _, e := range r.entries {
+		if e.Discover == (config.Discover{}) {
+			listed = append(listed, &Outbox{Loaded: e.Loaded, Label: e.Label})
+		}
+		if e.err != nil {
+			problems = append(problems, fmt.Errorf("discovery of %s: %w", e.Label, e.err))
+		}
+		for _, o := range slices.SortedFunc(maps.Values(e.tenants), func(a, b *Outbox) int { return a.found - b.found }) {
+			if o.NoTable {
+				empty = append(empty, o)
+			} else {
+				tenants = append(tenants, o)
+			}
+		}
+	}
+	var accepted unique.Set
+	beyond := 0
+	for _, o := range slices.Concat(listed, tenants, empty) {
+		if o.err != nil {
+			problems = append(problems, fmt.Errorf("%s: %w", o.Label, o.err))
+		} else if len(outboxes) == config.MaxOutboxes {
+			beyond++
+		} else if c := accepted.Add(o.claims()); c != nil {
+			problems = append(problems, &relay.SetupError{Kind: relay.SetupConflict, Thing: c.Key, Reason: c.Reason + "; the second is refused", Fix: c.Fix})
+		} else {
+			outboxes = append(outboxes, *o)
+		}
+	}
+	if beyond > 0 {
+		problems = append(problems, &relay.SetupError{Kind: relay.SetupUsage, Thing: "outboxes",
+			Reason: fmt.Sprintf("%d tenants are left out, because the limit is %d outboxes", beyond, config.MaxOutboxes),
+			Fix:    "split the pattern over several deployments"})
+	}
+	return outboxes, problems
+}
+
+func (o *Outbox) claims() unique.Outbox {
+	return unique.Outbox{Label: o.Label, Name: o.Outbox.Name, URL: o.DatabaseURL(), Table: o.Outbox.Table,
+		Archives: o.Retention.Mode == "archive", ArchiveDir: o.Retention.ArchiveDir}
+}
+
+// Settings returns a configuration for each entry, or the only one of a file without outboxes. It is for checks that
+// connect to nothing.
+func Settings(l *config.Loaded) (all []*config.Loaded) {
+	for _, e := range l.Outboxes() {
+		all = append(all, e.Loaded)
+	}
+	if all == nil {
+		return []*config.Loaded{l}
+	}
+	return all
+}

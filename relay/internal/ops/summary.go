@@ -1,0 +1,52 @@
+package ops
+
+import (
+	"cmp"
+	"slices"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// The health of one outbox among several.
+const (
+	HealthDown    = "down"    // its table cannot be read, or its relay has failed
+	HealthStalled = "stalled" // events wait and nothing moves
+	HealthFailing = "failing" // it has dead or failed events, or its relay reports an error
+	HealthOK      = "ok"
+)
+
+// Summary is one line of a list of outboxes. Its JSON form is public.
+type Summary struct {
+	Name             string      `json:"name"`
+	Health           string      `json:"health"`
+	Reason           *string     `json:"reason"`
+	Waiting          relay.Count `json:"waiting"`
+	Failed           relay.Count `json:"failed"`
+	Dead             relay.Count `json:"dead"`
+	OldestPendingAge float64     `json:"oldest_pending_age_seconds"`
+}
+
+// Symptoms is what is known to be wrong with an outbox. Each is empty or a description.
+type Symptoms struct{ Down, Stalled, Trouble string }
+
+// Summarize rates an outbox.
+func Summarize(name string, n relay.Counts, s Symptoms) Summary {
+	out := Summary{Name: name, Health: HealthOK, Reason: NullString(cmp.Or(s.Down, s.Stalled, s.Trouble)),
+		Waiting: n.New, Failed: n.Failed, Dead: n.Dead, OldestPendingAge: n.OldestPendingAge.Seconds()}
+	switch {
+	case s.Down != "":
+		out.Health = HealthDown
+	case s.Stalled != "":
+		out.Health = HealthStalled
+	case s.Trouble != "", n.Dead.Value > 0, n.Failed.Value > 0:
+		out.Health = HealthFailing
+	}
+	return out
+}
+
+// WorstFirst orders summaries by health, then by the age of the backlog.
+func WorstFirst(a, b Summary) int {
+	order := []string{HealthDown, HealthStalled, HealthFailing, HealthOK}
+	return cmp.Or(slices.Index(order, a.Health)-slices.Index(order, b.Health), cmp.Compare(b.Dead.Value, a.Dead.Value),
+		cmp.Compare(b.OldestPendingAge, a.OldestPendingAge), cmp.Compare(a.Name, b.Name))
+}

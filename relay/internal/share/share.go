@@ -1,0 +1,75 @@
+// Package share lets the outboxes of one process use the same connections and memory. The process puts a Set into
+// the context with which it opens and runs them. Without a Set, every resource is private.
+package share
+
+import (
+	"context"
+	"sync"
+)
+
+// Set is the shared resources of a process.
+type Set struct {
+	// Connections is the size of each shared database pool.
+	Connections int
+	Memory      Memory
+
+	mu        sync.Mutex
+	resources map[any]*resource
+}
+
+type resource struct {
+	value any
+	close func()
+	users int
+}
+
+type setKey struct{}
+
+// With returns a context whose outboxes share the set.
+func With(ctx context.Context, s *Set) context.Context { return context.WithValue(ctx, setKey{}, s) }
+
+// From returns nil for an outbox that has its process to itself.
+func From(ctx context.Context) *Set {
+	s, _ := ctx.Value(setKey{}).(*Set)
+	return s
+}
+
+// Get returns the resource of type T with that key, and opens it for its first user. The last release closes it.
+// open must not block.
+func Get[T any](ctx context.Context, key string, open func() (value T, close func(), err error)) (value T, release func(), err error) {
+	s := From(ctx)
+	if s == nil {
+		s = new(Set)
+	}
+	type typedKey struct {
+		of  *T
+		key string
+	}
+	k := typedKey{key: key}
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	r := s.resources[k]
+	if r == nil {
+		r = new(resource)
+		if r.value, r.close, err = open(); err != nil {
+			return value, nil, err
+		}
+		if s.resources == nil {
+			s.resources = map[any]*resource{}
+		}
+		s.resources[k] = r
+	}
+	r.users++
+	return r.value.(T), sync.OnceFunc(func() {
+		s.mu.Lock()
+		r.users--
+		last := r.users == 0
+		if last {
+			delete(s.resources, k)
+		}
+		s.mu.Unlock()
+		if last {
+			r.close()
+		}
+	}), nil
+}
