@@ -45,6 +45,7 @@ type settings struct {
 	batch    int    // inbox: events a transaction
 	handlers int    // inbox: side by side
 	rates    string // tail-latency: comma-separated
+	tenants  string // tenants: comma-separated
 	topic    string
 	only     string
 	delivery string
@@ -71,6 +72,7 @@ func main() {
 	flag.IntVar(&s.rounds, "rounds", 3, "rounds; the median is shown")
 	flag.IntVar(&s.rate, "rate", 500, "latency: transactions a second")
 	flag.StringVar(&s.rates, "rates", "500,20,1", "tail-latency: transactions a second, comma-separated")
+	flag.StringVar(&s.tenants, "tenants", "10,100", "tenants: numbers of schemas, comma-separated")
 	flag.IntVar(&s.backlog, "backlog", 3_000_000, "flat: events of the largest backlog")
 	flag.IntVar(&s.kept, "kept", 10_000_000, "flat, ops, console-pages: sent rows that are kept below")
 	flag.IntVar(&s.batch, "batch", 100, "inbox: events a transaction, where it is more than one")
@@ -93,6 +95,7 @@ func main() {
 			"  tail-latency  latency and CPU of every mode and tuned Debezium at each of -rates\n"+
 			"  tail-memory   peak memory of both tailing modes for one transaction of -events\n"+
 			"  lanes      two relays beside one: drain, and how long lanes stand still when one of two is killed, frozen, stopped\n"+
+			"  tenants    one process over -tenants schemas: drain of -events compared with one outbox, a quiet tenant's latency, and the cost at rest\n"+
 			"  inbox      events a second that a consumer applies, compared with a row-at-a-time consumer, without the inbox, and the raw loop\n"+
 			"  inbox-memory  peak memory of a consumer that starts on a backlog of a million, in a process of its own (inbox-alone)\n"+
 			"  flat       what an event costs with a small and a large backlog, and above many sent rows; what a restart reads\n"+
@@ -153,7 +156,7 @@ func run(ctx context.Context, s settings, what []string) error {
 	measures := map[string]func(context.Context, settings) error{
 		"drain": drain, "latency": latency, "writer": writerCost, "marks": marks, "memory": memory, "idle": idle,
 		"debezium": debeziumBeside, "lanes": lanesBeside, "flat": flat, "quota": quota, "wake": wake, "ops": ops,
-		"soak": soak, "uuid": uuidDrain, "kafka3": kafka3, "protect": protectCost, "convert": convertCost,
+		"tenants": tenants, "soak": soak, "uuid": uuidDrain, "kafka3": kafka3, "protect": protectCost, "convert": convertCost,
 		"console-pages": consolePages, "console-drain": consoleDrain,
 		"tail-drain": tailDrain, "tail-latency": tailLatency, "tail-memory": tailMemory,
 		"prune": pruneSpeed, "prune-load": pruneLoad, "prune-memory": pruneMemory,
