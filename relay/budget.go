@@ -14,6 +14,7 @@ type budget struct {
 	events, maxEvents int
 	bytes, maxBytes   int64
 	account           *share.Account // nil unless other outboxes draw on the same memory
+	reading           bool           // between wait and take
 	changed           chan struct{}  // buffered 1: something was given back
 }
 
@@ -41,26 +42,38 @@ func (b *budget) wait(ctx context.Context, tick func()) (events int, bytes int64
 	}
 }
 
+// takeTurn waits until an outbox with a backlog may use the memory that it shares with others.
+func (b *budget) takeTurn(ctx context.Context, backlog bool) {
+	switch {
+	case b.account == nil:
+	case backlog:
+		b.account.AwaitTurn(ctx)
+	default:
+		b.account.EndTurn()
+	}
+}
+
 // room returns how much may be read, and whether that is worth a round trip. Shared memory stays claimed until take.
 // It must be called with the lock held.
 func (b *budget) room() (events int, bytes int64, enough bool) {
 	events, bytes = b.maxEvents, b.maxBytes
-	leastEvents, leastBytes := events/6, bytes/6 // half of a batch
 	if b.account != nil {
-		ownEvents, ownBytes := b.account.Guaranteed()
-		leastEvents, leastBytes = min(leastEvents, ownEvents/2), min(leastBytes, ownBytes/2)
 		events, bytes = b.account.Claim(min(events, b.events+events/3), min(bytes, b.bytes+bytes/3))
 	}
 	events, bytes = events-b.events, bytes-b.bytes
-	if enough = events >= max(1, leastEvents) && bytes >= max(1, leastBytes); !enough {
-		b.settleClaim()
+	enough = events >= max(1, b.maxEvents/6) && bytes >= max(1, b.maxBytes/6) // half of a batch
+	if b.account != nil && !enough {
+		ownEvents, ownBytes := b.account.Guaranteed()
+		enough = b.events <= min(ownEvents, b.maxEvents)/2 && b.bytes <= min(ownBytes, b.maxBytes)/2 && events > 0 && bytes > 0
 	}
+	b.reading = enough
+	b.settleClaim()
 	return events, bytes, enough
 }
 
 // settleClaim returns the shared memory that no event uses. It must be called with the lock held.
 func (b *budget) settleClaim() {
-	if b.account != nil {
+	if b.account != nil && !b.reading {
 		b.account.Claim(b.events, b.bytes)
 	}
 }
@@ -73,6 +86,7 @@ func (b *budget) take(evs []*Event) {
 	for _, e := range evs {
 		b.bytes += e.Size()
 	}
+	b.reading = false
 	b.settleClaim()
 }
 
@@ -80,6 +94,7 @@ func (b *budget) take(evs []*Event) {
 func (b *budget) give(e *Event) {
 	b.mu.Lock()
 	b.free(e)
+	b.settleClaim()
 	b.mu.Unlock()
 	b.signal()
 }
@@ -90,6 +105,7 @@ func (b *budget) giveAll(batch []settling) {
 	for i := range batch {
 		b.free(batch[i].event)
 	}
+	b.settleClaim()
 	b.mu.Unlock()
 	b.signal()
 }

@@ -158,6 +158,9 @@ func (g *gate) restore(reopened []Blocked) {
 func (g *gate) take(evs []*Event) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	if len(evs) == 0 && len(g.busy) == 0 && len(g.keys) == 0 { // a map keeps the size that a backlog gave it
+		g.busy, g.keys = map[RowID]*Event{}, map[string]*keyState{}
+	}
 	for _, e := range evs {
 		g.busy[e.Row] = e
 		if g.lanes > 0 {

@@ -358,10 +358,11 @@ func (r *Relay) loadDoubts(ctx context.Context) error {
 
 // read hands events to the senders until ctx ends or, with UntilDrained, nothing is left to do.
 func (r *Relay) read(ctx, asking context.Context) error {
-	for ctx.Err() == nil {
+	for backlog := false; ctx.Err() == nil; {
 		if err := r.awaitMarks(ctx); err != nil || ctx.Err() != nil {
 			return err
 		}
+		r.budget.takeTurn(ctx, backlog)
 		limit, bytes, ok := r.budget.wait(ctx, r.status.tick)
 		if !ok {
 			return nil
@@ -370,6 +371,7 @@ func (r *Relay) read(ctx, asking context.Context) error {
 		idleBefore := r.nothingLeft()
 		evs, err := r.poller.read(asking, min(limit, r.o.Batch), min(bytes, r.o.BatchBytes))
 		r.budget.take(evs)
+		backlog = len(evs) > 0 && r.poller.more
 		if err != nil {
 			if ctx.Err() != nil {
 				return nil

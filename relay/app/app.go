@@ -72,10 +72,14 @@ type app struct {
 func Run(ctx context.Context, o Options) error {
 	tuning, done := context.WithCancel(context.WithoutCancel(ctx))
 	var tuned sync.WaitGroup
-	tuned.Go(func() { tuneMemory(tuning, memlimit.FromCgroup) })
+	listed, least := len(o.Config.Outboxes()) > 0, leastPercent
+	if listed {
+		least = leastSharedPercent
+	}
+	tuned.Go(func() { tuneMemory(tuning, memlimit.FromCgroup, least) })
 	defer tuned.Wait()
 	defer done()
-	if len(o.Config.Outboxes()) > 0 {
+	if listed {
 		s := newSupervisor(o)
 		s.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 		return s.run(ctx)

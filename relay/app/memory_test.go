@@ -31,7 +31,7 @@ func TestTuneMemory(t *testing.T) {
 	container := memlimit.Limit(4 << 30)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
-	go func() { defer close(done); tuneMemory(ctx, container) }()
+	go func() { defer close(done); tuneMemory(ctx, container, leastPercent) }()
 	require.Eventually(t, func() bool { return percent() != before }, 20*time.Second, time.Millisecond)
 	require.EqualValues(t, 3<<30, debug.SetMemoryLimit(-1))
 	cancel()
@@ -39,6 +39,6 @@ func TestTuneMemory(t *testing.T) {
 	require.Equal(t, unlimited, debug.SetMemoryLimit(-1))
 	require.Equal(t, before, percent())
 	t.Setenv("GOGC", "150")
-	tuneMemory(t.Context(), container) // returns at once
+	tuneMemory(t.Context(), container, leastPercent) // returns at once
 	require.Equal(t, before, percent())
 }

@@ -7,12 +7,15 @@ import (
 
 	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/internal/ops/stall"
+	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/store"
 )
 
 const (
-	stallInterval     = 5 * time.Second
-	idleStallInterval = time.Minute // finds rows that were made due without an insert
+	stallInterval = 5 * time.Second
+	// Among several outboxes the search is rarer, and rarer still for one that is idle or sending without errors.
+	sharedStallInterval = 15 * time.Second
+	calmStallInterval   = time.Minute
 )
 
 // watchStall reports a stall until stop is called. A standby does too, since the active relay may be the cause.
@@ -21,9 +24,12 @@ func (a *app) watchStall(ctx context.Context, queue store.Queue, reader *logRead
 	return background(ctx, func(ctx context.Context) {
 		var queued []store.Work
 		var stalled bool
-		var began time.Time
-		for pause := time.Second; sleep(ctx, pause); {
-			if a.idle.Load() && !stalled && len(queued) == 0 && time.Since(began) < idleStallInterval {
+		shared, interval, first := share.From(ctx) != nil, stallInterval, time.Second
+		if shared {
+			interval, first = sharedStallInterval, sharedStallInterval
+		}
+		for began, pause := time.Now(), first; sleep(ctx, pause); {
+			if shared && !stalled && time.Since(began) < calmStallInterval && a.calm() {
 				continue
 			}
 			began = time.Now()
@@ -32,7 +38,7 @@ func (a *app) watchStall(ctx context.Context, queue store.Queue, reader *logRead
 			if cancel(); err == nil { // otherwise the last answer stands; outbox_database_up reports the failure
 				queued = work
 			}
-			pause = max(stallInterval, 4*time.Since(began)) // without an index, the search scans the table
+			pause = max(interval, 4*time.Since(began)) // without an index, the search scans the table
 			s := a.server.Status()
 			cause := stall.Cause(s.StandbyFor, s.DatabaseTrouble, s.KafkaTrouble, s.UnmarkedDetail, waitingFor(s))
 			verdict := a.stalls.Observe(time.Now(), stall.Limit(a.cfg), append(reader.unreadLog(), queued...), cause)
@@ -44,6 +50,13 @@ func (a *app) watchStall(ctx context.Context, queue store.Queue, reader *logRead
 			stalled = verdict != ""
 		}
 	})
+}
+
+// calm reports whether the outbox is idle, or has sent something lately, and has no errors.
+func (a *app) calm() bool {
+	s := a.server.Status()
+	sending := s.LastAck != nil && time.Since(*s.LastAck) < sharedStallInterval
+	return (sending || a.idle.Load()) && s.DatabaseTrouble == "" && s.KafkaTrouble == "" && s.UnmarkedDetail == ""
 }
 
 func waitingFor(s api.RelayStatus) string {

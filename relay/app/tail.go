@@ -40,7 +40,7 @@ func (a *app) startProbing(ctx context.Context, queue store.Queue, r *relay.Rela
 		return func() {}
 	}
 	probed := tail.Table{Database: dburl.Scope(a.cfg.StoreURL()), Query: table.Query,
-		HighestID: fmt.Sprintf("SELECT max(%s) FROM %s", cmp.Or(table.ID, table.Row), table.Table)}
+		HighestID: fmt.Sprintf("SELECT %[1]s FROM %[2]s ORDER BY %[1]s DESC LIMIT 1", cmp.Or(table.ID, table.Row), table.Table)}
 	f := &tail.Follower{Watch: probed.Watch, Counts: queue.Counts, Poller: probedPoller{r, a}, Wake: a.wake.signal, IdleAfter: tail.ProbeIdleAfter,
 		Report: func(error) {}, Logger: slog.New(slog.DiscardHandler)} // the poller reports the database's errors
 	return background(ctx, func(ctx context.Context) {

@@ -122,7 +122,7 @@ func (s sources) decode(root *node, v variant) (*Loaded, *decoder) {
 	}
 	l := &Loaded{Config: Default(), Origins: map[string]Origin{}, Notices: slices.Clone(s.env.notices)}
 	if l.listed = v.listed; v.listed {
-		l.Relay.Lanes = listedLanes
+		l.Relay.Lanes, l.Relay.Flows = listedLanes, 1 // the outboxes themselves send side by side
 	}
 	d := &decoder{variant: v, origins: l.Origins, environ: s.Environ, hints: map[string]string{}}
 	applyPreset(l, root, d)

@@ -34,7 +34,7 @@ const (
 // watchControl returns true once the control topic is not the one that this relay shares lanes by: it was deleted, and
 // perhaps made anew. Brokers know a topic by its id, and would refuse whatever this relay notes for ever.
 func (g *Group) watchControl(ctx context.Context) bool {
-	tick := time.NewTicker(lookEvery)
+	tick := time.NewTicker(interval(ctx, lookEvery))
 	defer tick.Stop()
 	for {
 		select {

@@ -14,7 +14,7 @@ import (
 // openAll opens lanes as they are assigned, and notes offsets now and then, until ctx ends.
 func (g *Group) openAll(ctx context.Context) {
 	const every = 5 * time.Second
-	tick := time.NewTicker(every)
+	tick := time.NewTicker(interval(ctx, every))
 	defer tick.Stop()
 	// One of these is nil at any time, so that an idle relay has no timer running.
 	var due <-chan time.Time

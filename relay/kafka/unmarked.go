@@ -57,7 +57,7 @@ func (g *Group) keepUnmarked(ctx context.Context) {
 	for {
 		select {
 		case <-keeper.UnmarkedChanged():
-		case <-time.After(refresh):
+		case <-time.After(interval(ctx, refresh)):
 		case <-ctx.Done():
 			return
 		}

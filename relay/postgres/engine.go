@@ -281,6 +281,9 @@ func (e *engine) commit(t *tracker, c *choice) relay.Fetched {
 	if e.earlyOver {
 		e.early = nil // not before what the round found is told
 	}
+	if len(c.picks) == 0 && len(t.out) == 0 && len(t.settled) == 0 { // a map keeps the size that a backlog gave it
+		t.out, t.settled = map[int64]taken{}, map[int64]taken{}
+	}
 	t.looked(c.done, c.appeared, c.keep)
 	for _, r := range c.passed {
 		t.pass(*r.key, r.id)

@@ -14,8 +14,8 @@ import (
 
 const (
 	probeEvery = 100 * time.Millisecond
-	// probeShare keeps the probe to a twentieth of one connection's time.
-	probeShare = 20
+	// probeShare keeps the probe to a fortieth of one connection's time.
+	probeShare = 40
 	// A probe that takes longer than this is no better than polling.
 	probeLimit     = 500 * time.Millisecond
 	tablesPerProbe = 50
