@@ -99,7 +99,7 @@ func TestImportMarksWhatIsNotKnownToBeReproduced(t *testing.T) {
 		routerOption + "route.topic.regex=(?!a)(.*)":                         "lookaround",
 		"transforms.m.type=MaskField\ntransforms=box, m":                     "not applied",
 		"transforms.m.type=RegexRouter\ntransforms=m, box":                   "before the router",
-		`table.include.list=(shop|billing)\\.outbox`:                         "not relayed by this file: billing.outbox;",
+		`table.include.list=a.outbox,t\\d+.outbox`:                           "not relayed by this file: any other table that matches;",
 		"table.include.list=.*outbox":                                        "names no table",
 		placement + "type":                                                   "is left out",
 	} {

@@ -39,7 +39,7 @@ const differs = "RECORDS WILL DIFFER: "
 type Options struct {
 	Brokers string            // overrides the connector's and the worker's
 	Worker  map[string]string // nil if unknown
-	Table   string            // which of the connector's tables to relay; empty for the first
+	Table   string            // which of the connector's tables to relay; empty for all
 	Getenv  func(string) string
 }
 
@@ -48,9 +48,13 @@ type importer struct {
 	Options
 	settings map[string]string
 	scheme   string
-	router   string // prefix of the event router's settings
-	yaml     strings.Builder
+	router   string   // prefix of the event router's settings
+	lines    []string // of YAML
 	notes    []string
+
+	// predicate is the prefix of the settings of the router's TopicNameMatches predicate, if it has one.
+	predicate string
+	negated   bool
 
 	patterns    int // how many have been translated
 	topicPrefix string
@@ -72,12 +76,34 @@ func Import(settings map[string]string, o Options) (file string, notes []string,
 	if err != nil {
 		return "", nil, err
 	}
-	table, err := m.table()
-	if err != nil {
+	if tables := m.outboxes(); tables != nil {
+		m.writeOutboxes(tables, later)
+	} else if table, err := m.table(); err == nil {
+		m.write(table, later)
+	} else {
 		return "", nil, err
 	}
+
+	var b strings.Builder
+	b.WriteString("# Translated from a Debezium connector. Follow docs/migrate/debezium.md to cut over.\n")
+	for _, note := range m.notes {
+		b.WriteString("# - " + note + "\n")
+	}
+	file = b.String() + strings.Join(m.lines, "\n") + "\n"
+	if err := checkLoads(file); err != nil {
+		return "", nil, err
+	}
+	return file, m.notes, nil
+}
+
+// write translates the connector for one table. later holds the transforms after the router.
+func (m *importer) write(table chosenTable, later []string) {
 	database, name := "", table.qualified
-	if before, after, found := strings.Cut(name, "."); found && m.scheme != "postgres" {
+	if before, after, found := strings.Cut(name, "."); found && table.discover != "" {
+		if name = after; m.scheme != "postgres" {
+			database = "information_schema" // discovery replaces it
+		}
+	} else if found && m.scheme != "postgres" {
 		database, name = before, after
 	}
 	m.database(database)
@@ -88,17 +114,6 @@ func Import(settings map[string]string, o Options) (file string, notes []string,
 	m.line("relay:\n  snapshot: never # the connector has published the existing rows; if it never ran, use initial")
 	m.topicCreation()
 	m.remaining()
-
-	var b strings.Builder
-	b.WriteString("# Translated from a Debezium connector. Follow docs/migrate/debezium.md to cut over.\n")
-	for _, note := range m.notes {
-		b.WriteString("# - " + note + "\n")
-	}
-	file = b.String() + m.yaml.String()
-	if err := checkLoads(file); err != nil {
-		return "", nil, err
-	}
-	return file, m.notes, nil
 }
 
 func (m *importer) connectorClass() error {
@@ -166,7 +181,9 @@ func (m *importer) take(keys ...string) (value string) {
 	return value
 }
 
-func (m *importer) line(format string, args ...any) { fmt.Fprintf(&m.yaml, format+"\n", args...) }
+func (m *importer) line(format string, args ...any) {
+	m.lines = append(m.lines, strings.Split(fmt.Sprintf(format, args...), "\n")...)
+}
 
 // note escapes control characters, since notes go to terminals and YAML comments.
 func (m *importer) note(key, text string) {

@@ -140,6 +140,9 @@ func (m *importer) value(c converter, fields []config.ValueField, table string) 
 	case !named:
 		name = ""
 	case mode == "avro" || mode == "" && m.version1:
+		if strings.HasPrefix(table, anyTenant) {
+			m.note("schema.name.adjustment.mode", differs+"for a tenant with a hyphen in its name, which stays in the name of the value's schema")
+		}
 		name = notVariableText.ReplaceAllStringFunc(name, func(text string) string {
 			return strings.Map(func(r rune) rune {
 				if strings.ContainsRune(".${}:", r) {

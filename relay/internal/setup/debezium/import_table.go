@@ -10,16 +10,24 @@ import (
 
 const (
 	tableKey = "table.include.list"
+	caseNote = "Debezium ignores case; check that the database spells the name this way"
 	// maxTables bounds the names that the patterns of a connector are expanded to.
 	maxTables = 1000
+
+	// anyText and anyChar are the wildcards in what spell returns. No name contains them.
+	anyText, anyChar = "\x00", "\x01"
+	wildcards        = anyText + anyChar
 )
 
 type chosenTable struct {
 	qualified string
 	suffix    string // for outbox.name, if the connector has other tables
+	discover  string // the pattern of schemas or databases, if qualified begins with anyTenant
 }
 
-// table picks the table to relay, and reports the others.
+func nameSuffix(qualified string) string { return "-" + notTopicText.ReplaceAllString(qualified, "_") }
+
+// table picks the table for a file with one outbox, and reports the others.
 func (m *importer) table() (chosenTable, error) {
 	patterns := m.take(tableKey, "table.whitelist")
 	if placeholder.MatchString(patterns) && m.Table == "" && !strings.ContainsAny(patterns, ",|") {
@@ -41,7 +49,7 @@ func (m *importer) table() (chosenTable, error) {
 			return strings.Contains(strings.ToLower(name[strings.Index(name, "."):]), "outbox")
 		}))
 		if chosen.qualified = names[i]; chosen.qualified != strings.ToLower(chosen.qualified) {
-			m.note(tableKey, "Debezium ignores case; check that the database spells the name this way")
+			m.note(tableKey, caseNote)
 		}
 	}
 	if i >= 0 {
@@ -51,7 +59,7 @@ func (m *importer) table() (chosenTable, error) {
 		names = append(names, "any other table that matches")
 	}
 	if len(names) > 0 {
-		chosen.suffix = "-" + notTopicText.ReplaceAllString(chosen.qualified, "_")
+		chosen.suffix = nameSuffix(chosen.qualified)
 		m.note(tableKey, differs+"not relayed by this file: "+strings.Join(names, ", ")+"; import once for each outbox table, with --connector-table")
 	}
 	return chosen, nil
@@ -62,8 +70,11 @@ func (m *importer) tableNames(patterns string) (names []string, complete bool) {
 	complete = patterns != ""
 	for _, pattern := range list(patterns) {
 		var found []string
-		if parsed, err := syntax.Parse(pattern, syntax.Perl); err == nil && len(names) < maxTables {
-			found = spell(parsed)
+		if len(names) < maxTables {
+			found = expand(pattern)
+		}
+		if slices.ContainsFunc(found, hasWildcard) {
+			found = nil
 		}
 		found = slices.DeleteFunc(found, func(name string) bool { return strings.Count(name, ".") != 1 })
 		complete = complete && len(found) > 0
@@ -76,7 +87,18 @@ func (m *importer) tableNames(patterns string) (names []string, complete bool) {
 	return names, complete
 }
 
-// spell returns every text that a pattern matches, or nil if there are too many. It takes "." for a dot, as people mean it.
+func hasWildcard(text string) bool { return strings.ContainsAny(text, wildcards) }
+
+func expand(pattern string) []string {
+	parsed, err := syntax.Parse(pattern, syntax.Perl)
+	if err != nil {
+		return nil
+	}
+	return spell(parsed)
+}
+
+// spell returns every text that a pattern matches, with wildcards for .* and .+, or nil if there are too many.
+// It takes "." for a dot, as people mean it.
 func spell(re *syntax.Regexp) (texts []string) {
 	switch re.Op {
 	case syntax.OpLiteral:
@@ -86,6 +108,14 @@ func spell(re *syntax.Regexp) (texts []string) {
 		return []string{string(re.Rune)}
 	case syntax.OpAnyCharNotNL:
 		return []string{"."}
+	case syntax.OpStar, syntax.OpPlus:
+		if sub := re.Sub[0]; sub.Op != syntax.OpAnyCharNotNL && !slices.Equal(sub.Rune, []rune{0, '.' - 1, '.' + 1, unicode.MaxRune}) { // [^.]
+			return nil
+		}
+		if re.Op == syntax.OpPlus {
+			return []string{anyChar + anyText}
+		}
+		return []string{anyText}
 	case syntax.OpEmptyMatch, syntax.OpBeginText, syntax.OpEndText:
 		return []string{""}
 	case syntax.OpCapture:

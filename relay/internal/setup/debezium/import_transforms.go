@@ -45,7 +45,10 @@ func (m *importer) findRouter() (later []string, err error) {
 	}
 	predicate := m.take(m.router + "predicate")
 	byTable := isClass(m.settings["predicates."+predicate+".type"], connectTransforms+"predicates.TopicNameMatches")
-	if negated := m.enabled("negate"); predicate != "" && (!byTable || negated) {
+	if m.negated = m.enabled("negate"); byTable {
+		m.predicate = "predicates." + predicate + "."
+	}
+	if predicate != "" && (!byTable || m.negated) {
 		m.note(m.router+"predicate", differs+"the router is applied to every row of the table")
 	}
 	return later, nil
