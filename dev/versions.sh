@@ -62,6 +62,7 @@ REGISTRY_PORT=18081
 # Checks that dev/test runs besides the tests.
 GOLANGCI_LINT_VERSION=v2.15.0
 GOTESTSUM_VERSION=v1.13.0
+HELM_VERSION=4.2.0
 APIDIFF_VERSION=v0.0.0-20261211212107-2c960c75c82f
 
 # The releases whose users must be able to upgrade, oldest first. The API check and the upgrade tests cover each.

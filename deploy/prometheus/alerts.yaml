@@ -3,27 +3,64 @@
 groups:
   - name: postrider-relay
     rules:
+      # 1 while a relay has the outbox, and 0 once it is retired: a process with an outboxes list has run on without it
+      # for 3 minutes, which is longer than a shutdown takes. Only outboxes of such a list have outbox_failures_total.
+      - record: outbox:expected
+        expr: |-
+          group by (namespace, job, outbox) (outbox_build_info)
+          or 0 * group by (namespace, job, outbox) (
+            last_over_time(outbox_failures_total[10m]) and on (namespace, job, instance) outbox_discovery_problems
+            unless on (namespace, job, outbox) last_over_time(outbox_build_info[3m])
+          )
+
       - alert: OutboxRelayDown
         # Service discovery removes stopped relays, so `up` cannot report this.
+        # The second `unless` covers the minutes until a retirement is recorded, the third a process without tenants.
         expr: |-
-          group by (namespace, job, outbox) (last_over_time(outbox_build_info[1d]))
-          unless group by (namespace, job, outbox) (outbox_build_info)
+          group by (namespace, job, outbox) (last_over_time(outbox:expected[1d]) == 1)
+          unless on (namespace, job, outbox) outbox_build_info
+          unless on (namespace, job, outbox) (
+            last_over_time(outbox_failures_total[10m]) and on (namespace, job, instance) outbox_discovery_problems
+          )
           or absent_over_time(outbox_build_info[1d])
+          unless on () outbox_discovery_problems
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: No relay is running
-          description: Start with `postrider doctor`
+          description: Start with `postrider doctor{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
           runbook: docs/runbook.md#outboxrelaydown
 
       - alert: OutboxInstanceDown
-        expr: up == 0 and on (namespace, job, instance) last_over_time(outbox_build_info[1d])
+        expr: |-
+          up == 0 and on (namespace, job, instance) (
+            last_over_time(outbox_build_info[1d]) or last_over_time(outbox_discovery_problems[1d])
+          )
         for: 5m
         labels: {severity: warning}
         annotations:
           summary: A relay cannot be scraped
-          description: Start with `postrider status`
+          description: Start with `postrider status{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
           runbook: docs/runbook.md#outboxinstancedown
+
+      - alert: OutboxKeepsFailing
+        # Restarts are at most 30 seconds apart. A single failure leaves the window before `for` has passed.
+        expr: sum by (namespace, job, outbox) (increase(outbox_failures_total[3m])) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: An outbox fails again after every restart
+          description: Start with `postrider doctor{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
+          runbook: docs/runbook.md#outboxkeepsfailing
+
+      - alert: OutboxDiscoveryProblems
+        expr: max by (namespace, job) (outbox_discovery_problems) > 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: Tenant discovery fails, or a tenant was refused
+          description: Start with `postrider status`
+          runbook: docs/runbook.md#outboxdiscoveryproblems
 
       - alert: OutboxDatabaseDown
         expr: outbox_database_up == 0
@@ -31,7 +68,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: A relay cannot query the outbox table
-          description: Start with `postrider doctor`
+          description: Start with `postrider doctor{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
           runbook: docs/runbook.md#outboxdatabasedown
 
       - alert: OutboxKafkaDown
@@ -40,7 +77,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: A relay cannot reach any Kafka broker
-          description: Start with `postrider doctor`
+          description: Start with `postrider doctor{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
           runbook: docs/runbook.md#outboxkafkadown
 
       - alert: OutboxStalled
@@ -49,7 +86,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: Events or unread log are waiting and no relay makes progress
-          description: Start with `postrider status`
+          description: Start with `postrider status{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
           runbook: docs/runbook.md#outboxstalled
 
       - alert: OutboxBacklogHigh
@@ -59,7 +96,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Over 5,000 events are pending
-          description: Start with `postrider status`
+          description: Start with `postrider status{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
           runbook: docs/runbook.md#outboxbackloghigh
 
       - alert: OutboxEventsDelayed
@@ -68,7 +105,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The oldest unsent event is over a minute old
-          description: Start with `postrider status`
+          description: Start with `postrider status{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
           runbook: docs/runbook.md#outboxeventsdelayed
 
       - alert: OutboxEventsStuck
@@ -77,7 +114,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The oldest unsent event is over 5 minutes old
-          description: Start with `postrider status`
+          description: Start with `postrider status{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
           runbook: docs/runbook.md#outboxeventsstuck
 
       - alert: OutboxFailedEvents
@@ -86,7 +123,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: FAILED events are awaiting a retry
-          description: Start with `postrider events list --status FAILED`
+          description: Start with `postrider events list --status FAILED{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
           runbook: docs/runbook.md#outboxfailedevents
 
       - alert: OutboxDeadEvents
@@ -94,7 +131,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: DEAD events need an operator
-          description: Start with `postrider events list --status DEAD`
+          description: Start with `postrider events list --status DEAD{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
           runbook: docs/runbook.md#outboxdeadevents
 
       - alert: OutboxFailureRateHigh
@@ -107,7 +144,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Over 5% of publish attempts fail
-          description: Start with `postrider events list --status FAILED,DEAD`
+          description: Start with `postrider events list --status FAILED,DEAD{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
           runbook: docs/runbook.md#outboxfailureratehigh
 
       - alert: OutboxKafkaSlow
@@ -119,7 +156,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The p99 produce latency is over a second
-          description: Start with `postrider status`
+          description: Start with `postrider status{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
           runbook: docs/runbook.md#outboxkafkaslow
 
       - alert: OutboxUnmarkedEvents
@@ -128,7 +165,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The table rejects status updates
-          description: Start with `postrider status`
+          description: Start with `postrider status{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
           runbook: docs/runbook.md#outboxunmarkedevents
 
       - alert: OutboxUnknownStatus
@@ -136,7 +173,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: Rows with an unknown status are not being sent
-          description: Start with `postrider events list --status UNKNOWN`
+          description: Start with `postrider events list --status UNKNOWN{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
           runbook: docs/runbook.md#outboxunknownstatus
 
       - alert: OutboxSweepFoundEvents
@@ -144,7 +181,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: The sweep found events behind the cursor in the last hour
-          description: Start with `postrider doctor`
+          description: Start with `postrider doctor{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
           runbook: docs/runbook.md#outboxsweepfoundevents
 
       - alert: OutboxTailFallback
@@ -153,7 +190,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: A relay cannot tail the log and is polling
-          description: Start with `postrider status`
+          description: Start with `postrider status{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
           runbook: docs/runbook.md#outboxtailfallback
 
       - alert: OutboxRetainedLogHigh
@@ -162,7 +199,7 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: The relay still needs over 1 GiB of WAL or binlog
-          description: Start with `postrider doctor`
+          description: Start with `postrider doctor{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
           runbook: docs/runbook.md#outboxretainedloghigh
 
       - alert: OutboxRetentionStalled
@@ -171,7 +208,7 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: No retention pass has completed in the last hour
-          description: Start with `postrider prune --dry-run`
+          description: Start with `postrider prune --dry-run{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
           runbook: docs/runbook.md#outboxretentionstalled
 
   - name: postrider-consumer

@@ -49,6 +49,159 @@ tests:
         exp_samples:
           - {labels: '{alertname="OutboxInstanceDown", job="shop", instance="b"}', value: 1}
 
+  - name: a retired tenant is silent, also after its process is replaced
+    interval: 1m
+    input_series:
+      - {series: 'outbox_discovery_problems{job="shop", instance="a"}', values: 0+0x30 stale}
+      - {series: 'outbox_build_info{job="shop", instance="a", outbox="kept"}', values: 1+0x30 stale}
+      - {series: 'outbox_failures_total{job="shop", instance="a", outbox="kept"}', values: 0+0x30 stale}
+      - {series: 'outbox_build_info{job="shop", instance="a", outbox="dropped"}', values: 1+0x5 stale}
+      - {series: 'outbox_failures_total{job="shop", instance="a", outbox="dropped"}', values: 0+0x5 stale}
+      - {series: 'outbox_discovery_problems{job="shop", instance="b"}', values: _x31 0+0x60}
+      - {series: 'outbox_build_info{job="shop", instance="b", outbox="kept"}', values: _x31 1+0x60}
+      - {series: 'outbox_failures_total{job="shop", instance="b", outbox="kept"}', values: _x31 0+0x60}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 7m, exp_samples: []}
+      - {expr: *firing, eval_time: 8m, exp_samples: []}
+      - {expr: *firing, eval_time: 9m, exp_samples: []}
+      - {expr: *firing, eval_time: 20m, exp_samples: []}
+      - {expr: *firing, eval_time: 60m, exp_samples: []}
+
+  - name: a tenant retires while another is refused
+    interval: 1m
+    input_series:
+      - {series: 'outbox_discovery_problems{job="shop", instance="a"}', values: 1+0x60}
+      - {series: 'outbox_build_info{job="shop", instance="a", outbox="kept"}', values: 1+0x60}
+      - {series: 'outbox_failures_total{job="shop", instance="a", outbox="kept"}', values: 0+0x60}
+      - {series: 'outbox_build_info{job="shop", instance="a", outbox="dropped"}', values: 1+0x5 stale}
+      - {series: 'outbox_failures_total{job="shop", instance="a", outbox="dropped"}', values: 0+0x5 stale}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 4m, exp_samples: []}
+      - expr: *firing
+        eval_time: 30m
+        exp_samples:
+          - {labels: '{alertname="OutboxDiscoveryProblems", job="shop"}', value: 1}
+
+  - name: a process that stops is down for all but its retired tenants
+    interval: 1m
+    input_series:
+      - {series: 'outbox_discovery_problems{job="shop", instance="a"}', values: 0+0x41 stale}
+      - {series: 'outbox_build_info{job="shop", instance="a", outbox="slow"}', values: 1+0x41 stale}
+      - {series: 'outbox_failures_total{job="shop", instance="a", outbox="slow"}', values: 0+0x41 stale}
+      # During a shutdown, the process outlives the outboxes that have drained.
+      - {series: 'outbox_build_info{job="shop", instance="a", outbox="drained"}', values: 1+0x39 stale}
+      - {series: 'outbox_failures_total{job="shop", instance="a", outbox="drained"}', values: 0+0x39 stale}
+      - {series: 'outbox_build_info{job="shop", instance="a", outbox="dropped"}', values: 1+0x5 stale}
+      - {series: 'outbox_failures_total{job="shop", instance="a", outbox="dropped"}', values: 0+0x5 stale}
+      - {series: 'outbox_build_info{job="shop", instance="a", outbox="recreated"}', values: 1+0x5 stale _x20 1+0x14 stale}
+      - {series: 'outbox_failures_total{job="shop", instance="a", outbox="recreated"}', values: 0+0x5 stale _x20 0+0x14 stale}
+      - {series: 'up{job="shop", instance="a"}', values: 1+0x41 0+0x60}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 41m, exp_samples: []}
+      - expr: *firing
+        eval_time: 43m
+        exp_samples:
+          - {labels: '{alertname="OutboxRelayDown", job="shop", outbox="slow"}', value: 1}
+          - {labels: '{alertname="OutboxRelayDown", job="shop", outbox="drained"}', value: 1}
+          - {labels: '{alertname="OutboxRelayDown", job="shop", outbox="recreated"}', value: 1}
+      - expr: *firing
+        eval_time: 90m
+        exp_samples:
+          - {labels: '{alertname="OutboxRelayDown", job="shop", outbox="slow"}', value: 1}
+          - {labels: '{alertname="OutboxRelayDown", job="shop", outbox="drained"}', value: 1}
+          - {labels: '{alertname="OutboxRelayDown", job="shop", outbox="recreated"}', value: 1}
+          - {labels: '{alertname="OutboxInstanceDown", job="shop", instance="a"}', value: 1}
+
+  - name: a process with a list does not hide other relays of its job
+    interval: 1m
+    input_series:
+      - {series: 'outbox_discovery_problems{job="shop", instance="a"}', values: 0+0x60}
+      - {series: 'outbox_build_info{job="shop", instance="a", outbox="kept"}', values: 1+0x60}
+      - {series: 'outbox_failures_total{job="shop", instance="a", outbox="kept"}', values: 0+0x60}
+      - {series: 'outbox_build_info{job="shop", instance="a", outbox="same-process"}', values: 1+0x5 stale}
+      - {series: 'outbox_build_info{job="shop", instance="b", outbox="embedded"}', values: 1+0x5 stale}
+      - {series: 'outbox_discovery_problems{job="shop", instance="c"}', values: 0+0x5 stale}
+      - {series: 'outbox_build_info{job="shop", instance="c", outbox="other-list"}', values: 1+0x5 stale}
+      - {series: 'outbox_failures_total{job="shop", instance="c", outbox="other-list"}', values: 0+0x5 stale}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{alertname="OutboxRelayDown", job="shop", outbox="same-process"}', value: 1}
+          - {labels: '{alertname="OutboxRelayDown", job="shop", outbox="embedded"}', value: 1}
+          - {labels: '{alertname="OutboxRelayDown", job="shop", outbox="other-list"}', value: 1}
+      - expr: *firing
+        eval_time: 50m
+        exp_samples:
+          - {labels: '{alertname="OutboxRelayDown", job="shop", outbox="same-process"}', value: 1}
+          - {labels: '{alertname="OutboxRelayDown", job="shop", outbox="embedded"}', value: 1}
+          - {labels: '{alertname="OutboxRelayDown", job="shop", outbox="other-list"}', value: 1}
+
+  - name: a process without tenants is watched too
+    interval: 1m
+    input_series:
+      - {series: 'outbox_discovery_problems{job="shop", instance="a"}', values: 0+0x10 stale}
+      - {series: 'up{job="shop", instance="a"}', values: 1+0x10 0+0x20}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 10m, exp_samples: []}
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="OutboxRelayDown"}', value: 1}
+          - {labels: '{alertname="OutboxInstanceDown", job="shop", instance="a"}', value: 1}
+
+  - name: repeated failures alert once per outbox, a single one does not
+    interval: 1m
+    input_series:
+      - *relay
+      - {series: 'outbox_failures_total{job="shop", instance="a", outbox="broken"}', values: 0+2x15 30+0x20}
+      - {series: 'outbox_failures_total{job="shop", instance="b", outbox="broken"}', values: 0+2x15 30+0x20}
+      - {series: 'outbox_failures_total{job="shop", instance="a", outbox="once"}', values: 0 0 1+0x30}
+      - {series: 'outbox_failures_total{job="shop", instance="a", outbox="healthy"}', values: 0+0x30}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 5m, exp_samples: []}
+      - expr: *firing
+        eval_time: 7m
+        exp_samples:
+          - {labels: '{alertname="OutboxKeepsFailing", job="shop", outbox="broken"}', value: 1}
+      - {expr: *firing, eval_time: 20m, exp_samples: []}
+    alert_rule_test:
+      - alertname: OutboxKeepsFailing
+        eval_time: 7m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: shop, outbox: broken}
+            exp_annotations:
+              summary: An outbox fails again after every restart
+              description: Start with `postrider doctor --outbox broken`
+              runbook: docs/runbook.md#outboxkeepsfailing
+
+  - name: discovery problems alert once per job and resolve
+    interval: 1m
+    input_series:
+      - {series: 'outbox_discovery_problems{job="shop", instance="a"}', values: 2+0x9 0}
+      - {series: 'outbox_discovery_problems{job="shop", instance="b"}', values: 2+0x9 0}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 4m, exp_samples: []}
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="OutboxDiscoveryProblems", job="shop"}', value: 1}
+      - {expr: *firing, eval_time: 11m, exp_samples: []}
+
+  - name: advice has no --outbox without the label
+    interval: 1m
+    input_series:
+      - {series: 'outbox_dead_count{job="shop", instance="a"}', values: 1 1}
+    alert_rule_test:
+      - alertname: OutboxDeadEvents
+        eval_time: 1m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: shop}
+            exp_annotations:
+              summary: DEAD events need an operator
+              description: Start with `postrider events list --status DEAD`
+              runbook: docs/runbook.md#outboxdeadevents
+
   - name: outages name the relay and resolve
     interval: 1m
     input_series:

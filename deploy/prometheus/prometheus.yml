@@ -1,4 +1,4 @@
-# For compose.yaml. Scrape every relay directly, with one job per outbox.
+# For compose.yaml. Scrape every relay directly, with one job per configuration.
 global:
   scrape_interval: 15s
   evaluation_interval: 15s

@@ -1,6 +1,7 @@
 package api_test
 
 import (
+	"bytes"
 	"context"
 	"flag"
 	"fmt"
@@ -51,8 +52,8 @@ func TestMetricsReference(t *testing.T) {
 	page, err := os.ReadFile(path)
 	require.NoError(t, err)
 	rows := regexp.MustCompile("(?m)(^\\| `outbox_.*\n)+")
-	if *update {
-		page = rows.ReplaceAllLiteral(page, []byte(table.String()))
+	if *update { // only the first table; relay/app generates the next
+		page = bytes.Replace(page, rows.Find(page), []byte(table.String()), 1)
 		require.NoError(t, os.WriteFile(path, page, 0o644))
 	}
 	require.Equal(t, table.String(), string(rows.Find(page)), "run: go test ./relay/api -run MetricsReference -update")

@@ -1,4 +1,4 @@
 apiVersion: v2
 name: postrider
-description: Relays one transactional outbox to Kafka
+description: Relays transactional outboxes to Kafka
 version: 0.1.0

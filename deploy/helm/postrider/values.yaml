@@ -1,10 +1,24 @@
 # Required: an image built from deploy/Dockerfile, with its tag or digest.
 image: ""
 imagePullSecrets: []
+# The 6 lanes that each entry of config.outboxes has by default divide evenly over 2, 3 or 6 replicas.
 replicas: 2
 
 # The relay's configuration file. It is stored in a ConfigMap, so keep passwords out of it.
+# Quote off, on, yes and no, which Helm would turn into booleans.
 config: {}
+# To run several outboxes in each pod (see docs/relay/outboxes.md), with BILLING_PASSWORD in existingSecret:
+# config:
+#   database.url: postgres://relay@db/shop
+#   kafka.bootstrap.servers: kafka:9092
+#   outboxes:
+#     - outbox: {name: shop-eu, table: eu.outbox_events}
+#     - outbox: {name: billing}
+#       database: {url: "mysql://relay@db2/billing", password: "${env:BILLING_PASSWORD}"}
+#     - discover: {schemas: "tenant_*"}
+#       outbox: {name: "shop-${tenant}"}
+#       topic: "${tenant}.events"
+
 # A Secret whose keys become environment variables, such as POSTRIDER_DATABASE_PASSWORD.
 existingSecret: ""
 # Further variables, as {name, value} or {name, valueFrom}.
@@ -19,9 +33,10 @@ console:
   # Creates a Service for an ingress or proxy.
   service: false
 
+# 100 outboxes need about 180 MiB when idle and up to 400 MiB when all have a backlog: request 512Mi for them.
 resources:
   requests: {cpu: 100m, memory: 256Mi}
-# Keep this above relay.shutdown_timeout.
+# Keep this above the longest relay.shutdown_timeout.
 terminationGracePeriodSeconds: 45
 podAnnotations: {}
 nodeSelector: {}

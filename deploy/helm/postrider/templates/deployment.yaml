@@ -13,12 +13,12 @@ spec:
       annotations:
         checksum/config: {{ toYaml .Values.config | sha256sum | quote }}
         {{- range $name, $value := .Values.podAnnotations }}
-        {{ $name }}: {{ quote $value }}
+        {{ quote $name }}: {{ include "postrider.string" $value }}
         {{- end }}
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
-      terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
+      terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
       imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
       nodeSelector: {{ toJson .Values.nodeSelector }}
       tolerations: {{ toJson .Values.tolerations }}
@@ -34,7 +34,11 @@ spec:
             - {name: POSTRIDER_CONFIG, value: /etc/postrider/postrider.yaml}
             - {name: POSTRIDER_HTTP_LISTEN, value: "0.0.0.0:8080"}
             {{- range .Values.env }}
+            {{- if kindIs "invalid" .value }}
             - {{ toJson . }}
+            {{- else }}
+            - {name: {{ quote .name }}, value: {{ include "postrider.string" .value }}}
+            {{- end }}
             {{- end }}
           {{- with .Values.existingSecret }}
           envFrom:

@@ -1,2 +1,2 @@
-// Package deploy checks the alert rules and the dashboard in deploy/.
+// Package deploy checks the alert rules, the dashboard and the Helm chart in deploy/.
 package deploy

@@ -43,8 +43,8 @@ func promtool(t *testing.T, args ...string) {
 }
 
 type rule struct {
-	Alert, Expr string
-	Annotations map[string]string
+	Alert, Record, Expr string
+	Annotations         map[string]string
 }
 
 func rules(t *testing.T) (all []rule) {
@@ -81,11 +81,22 @@ func TestDeploy_RulesPassTheirUnitTests(t *testing.T) {
 func TestDeploy_EveryAlertHasATestAndARunbookSection(t *testing.T) {
 	var names []string
 	for _, r := range rules(t) {
+		if r.Record != "" {
+			continue
+		}
 		names = append(names, r.Alert)
 		require.Equal(t, "docs/runbook.md#"+strings.ToLower(r.Alert), r.Annotations["runbook"])
 	}
 	require.Equal(t, names, captures(`(?m)^## ((?:Outbox|Inbox).+)`, read(t, "docs/runbook.md")))
 	require.Subset(t, captures(`alertname="(\w+)"`, read(t, "deploy/prometheus/alerts_test.yaml")), names)
+}
+
+func TestDeploy_AdviceNamesTheOutbox(t *testing.T) {
+	for _, r := range rules(t) {
+		want := strings.HasPrefix(r.Alert, "Outbox") && r.Alert != "OutboxDiscoveryProblems"
+		got := strings.HasSuffix(r.Annotations["description"], "{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`")
+		require.Equal(t, want, got, r.Alert)
+	}
 }
 
 func TestDeploy_DashboardQueriesParse(t *testing.T) {
@@ -111,6 +122,9 @@ func TestDeploy_QueriesUseRealMetricsAndLabels(t *testing.T) {
 	}
 	queries := dashboardQueries(t)
 	for _, r := range rules(t) {
+		if r.Record != "" {
+			labels[r.Record] = []string{"namespace", "job", "outbox"}
+		}
 		queries = append(queries, strings.Split(r.Expr, "\nunless ")...) // each side has its own labels
 	}
 	for _, query := range queries {
@@ -118,7 +132,7 @@ func TestDeploy_QueriesUseRealMetricsAndLabels(t *testing.T) {
 		for _, list := range captures(`\b(?:by|on) \((.+?)\)`, query) {
 			used = append(used, strings.Split(list, ", ")...)
 		}
-		metrics := captures(`\b((?:out|in)box_\w+)`, query)
+		metrics := captures(`\b((?:out|in)box[_:]\w+)`, query)
 		require.NotEmpty(t, metrics, query)
 		for _, metric := range metrics {
 			require.Contains(t, labels, metric, query)
