@@ -26,14 +26,25 @@ type database struct {
 	dialect outbox.Dialect
 	server  string // the server's URL
 	name    string
-	pruned  bool // see recordDeletes
+	schema  string // PostgreSQL only; "": the default one
+	pruned  bool   // see recordDeletes
 }
 
 // newDatabase makes a database with the product's tables and those of the business: orders, the
 // ledger, and a counter a key, whose row lock puts the transactions of a key in order.
 func newDatabase(t testing.TB, dialect outbox.Dialect, server string) *database {
 	t.Helper()
-	d := &database{dialect: dialect, server: server, name: "crash_" + strings.ReplaceAll(outbox.NewID(), "-", "")[8:]}
+	d := createDatabase(t, dialect, server, uniqueName())
+	d.createTables(t)
+	return d
+}
+
+func uniqueName() string { return "crash_" + strings.ReplaceAll(outbox.NewID(), "-", "")[8:] }
+
+// createDatabase creates an empty database that is dropped when the test ends.
+func createDatabase(t testing.TB, dialect outbox.Dialect, server, name string) *database {
+	t.Helper()
+	d := &database{dialect: dialect, server: server, name: name}
 	admin := open(t, dialect, server, "")
 	_, err := admin.Exec("CREATE DATABASE " + d.name)
 	require.NoError(t, err)
@@ -49,7 +60,23 @@ func newDatabase(t testing.TB, dialect outbox.Dialect, server string) *database 
 	})
 	d.DB = open(t, dialect, d.url(t, ""), "")
 	t.Cleanup(func() { _ = d.Close() })
-	_, err = schema.Apply(t.Context(), d.DB, dialect)
+	return d
+}
+
+// createSchema returns an empty schema of a PostgreSQL database, with a pool of its own.
+func (d *database) createSchema(t testing.TB, name string) *database {
+	t.Helper()
+	_, err := d.Exec("CREATE SCHEMA " + name)
+	require.NoError(t, err)
+	s := &database{dialect: d.dialect, server: d.server, name: d.name, schema: name}
+	s.DB = open(t, s.dialect, s.url(t, ""), "")
+	t.Cleanup(func() { _ = s.Close() })
+	return s
+}
+
+func (d *database) createTables(t testing.TB) {
+	t.Helper()
+	_, err := schema.Apply(t.Context(), d.DB, d.dialect)
 	require.NoError(t, err)
 	for _, statement := range []string{
 		"CREATE TABLE counters (k VARCHAR(64) PRIMARY KEY, n BIGINT NOT NULL)",
@@ -59,7 +86,6 @@ func newDatabase(t testing.TB, dialect outbox.Dialect, server string) *database 
 		_, err := d.Exec(statement)
 		require.NoError(t, err, statement)
 	}
-	return d
 }
 
 // url is the database's URL, through a proxy when its address is given. Proxies look at what passes, so
@@ -68,6 +94,13 @@ func (d *database) url(t testing.TB, proxy string) string {
 	u := databaseURL(t, d.server, d.name, proxy)
 	if d.dialect == outbox.MySQL {
 		u += "?tls=false"
+	}
+	if d.schema != "" {
+		separator := "?"
+		if strings.Contains(u, "?") {
+			separator = "&"
+		}
+		u += separator + "search_path=" + d.schema
 	}
 	return u
 }

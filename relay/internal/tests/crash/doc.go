@@ -14,6 +14,8 @@
 // TestChain puts producers before the relays and a consumer group (inbox/consumer) behind them, each part a process of
 // its own, strikes them all, and compares the ledger with what took effect in the consumers' database (CheckChain).
 //
+// The TestTenants tests run ten discovered outboxes in each of three processes, and compare every tenant separately.
+//
 //	POSTRIDER_TEST_TIER=full    all cases, including chaos, the cluster and the chain
 //	POSTRIDER_CRASH_REPORT=FILE all cases of the matrix, and an account of them
 //	POSTRIDER_CRASH=10m         how long each database is tormented, and each chain

@@ -25,6 +25,9 @@ type traffic struct {
 	types []string // aggregate types; each has a topic of its own
 	keys  []string
 
+	writers     int
+	pauseMillis int // the longest pause between a writer's transactions
+
 	mu       sync.Mutex
 	attempts []crashtest.Attempt
 
@@ -48,7 +51,7 @@ const (
 // newTraffic prepares the counters. Key i belongs to type i modulo their number.
 func newTraffic(t testing.TB, db *database, types ...string) *traffic {
 	t.Helper()
-	tr := &traffic{db: db, types: types}
+	tr := &traffic{db: db, types: types, writers: writers, pauseMillis: 30}
 	for i := range writers * keysOfWriter {
 		tr.keys = append(tr.keys, fmt.Sprintf("key-%02d", i))
 		_, err := db.Exec(db.sql("INSERT INTO counters (k, n) VALUES (?, 0)"), tr.keys[i])
@@ -64,7 +67,7 @@ func (tr *traffic) start(t testing.TB, seed uint64) {
 	ctx, stop := context.WithCancel(t.Context())
 	tr.stop = stop
 	server := databaseAddr(t, tr.db.server)
-	for i := range writers {
+	for i := range tr.writers {
 		w := &serviceWriter{traffic: tr, proxy: newProxy(t, server, nil), rand: rand.New(rand.NewPCG(seed, uint64(i)))}
 		w.conn = open(t, tr.db.dialect, tr.db.url(t, ""), w.proxy.addr)
 		w.conn.SetMaxOpenConns(1)
@@ -106,7 +109,7 @@ func (w *serviceWriter) run(ctx context.Context) {
 		if outcome == crashtest.Unknown && w.one(repeatOne) {
 			w.repeat(ctx, p)
 		}
-		pause := time.Duration(w.rand.IntN(30)) * time.Millisecond
+		pause := time.Duration(w.rand.IntN(w.pauseMillis)) * time.Millisecond
 		if err != nil && outcome != crashtest.Committed && !errors.Is(err, errPlanned) {
 			pause += 100 * time.Millisecond // the database is away
 		}
