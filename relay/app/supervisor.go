@@ -74,7 +74,7 @@ func (s *supervisor) supervise(ctx context.Context, server *api.Server) error {
 	for ctx.Err() == nil {
 		if list.Discover(ctx); ctx.Err() == nil {
 			problems = s.reconcile(ctx, list)
-			server.Follow(nil, strings.Join(s.rosterProblems(), "; "))
+			server.Follow(nil, notReady(problems))
 		}
 		if s.o.UntilDrained {
 			break
@@ -94,6 +94,14 @@ func (s *supervisor) supervise(ctx context.Context, server *api.Server) error {
 		}
 	}
 	return errors.Join(problems...)
+}
+
+// notReady says why a process without outboxes is not ready, or "". It may simply have no tenants yet.
+func notReady(problems []error) string {
+	if i := slices.IndexFunc(problems, func(err error) bool { return !errors.Is(err, roster.ErrNoMatch) }); i >= 0 {
+		return problems[i].Error()
+	}
+	return ""
 }
 
 // reconcile makes the running outboxes those of the roster, and returns its problems.

@@ -27,6 +27,8 @@ func FuzzLoad(f *testing.F) {
 	f.Add("database:\n  url: postgres://a:SECRET#@h/db\n", "POSTRIDER_DATABASE_URL", "mysql://u:SECRET@[::1/x", "database.password", "SECRET")
 	f.Add("a: &a [*a, *b, {<<: *a}]\n? x\n: !!str y\n--- \n|\n", "POSTRIDER_ROUTES", "- {topic: ${x}}", "routes", "[{match: {}}, ~]")
 	f.Add("outbox: {columns: {id: 'a|b?'}, states: {new: ~}}", "POSTRIDER_PORT", "tcp://", "outbox.columns", "{id: -}")
+	f.Add("database.password: SECRET\noutboxes: [&a {discover.schemas: t*, outbox.name: '${tenant}', database.url: 'postgres://u:SECRET@h/d'}, *a, ~, {http: 1}]",
+		"POSTRIDER_KAFKA_BOOTSTRAP_SERVERS", "k:1", "outboxes", "[{database.url: 'mysql://u:SECRET@h/d', kafka.sasl.password: SECRET}]")
 	dir := f.TempDir()
 	f.Fuzz(func(t *testing.T, text, name, value, key, set string) {
 		fill := func(s string) string { return strings.ReplaceAll(s, "SECRET", canary) }

@@ -60,16 +60,13 @@ func (c *Config) AdoptLanes(partitions int) bool {
 
 // fileType has a field for every top-level key: those of Config, and the outboxes list.
 var fileType = func() reflect.Type {
-	var file, entry []reflect.StructField
+	var sections []reflect.StructField
 	config := reflect.TypeFor[Config]()
-	for i, name := range keysOf(config) {
-		f := reflect.StructField{Name: config.Field(i).Name, Type: config.Field(i).Type}
-		if file = append(file, f); !slices.Contains(processSections, name) {
-			entry = append(entry, f)
-		}
+	for i := range keysOf(config) {
+		sections = append(sections, reflect.StructField{Name: config.Field(i).Name, Type: config.Field(i).Type})
 	}
-	entry = append(entry, reflect.StructField{Name: "Discover", Type: reflect.TypeFor[Discover]()})
-	return reflect.StructOf(append(file, reflect.StructField{Name: "Outboxes", Type: reflect.SliceOf(reflect.StructOf(entry))}))
+	entry := reflect.StructOf(append(slices.Clip(sections), reflect.StructField{Name: "Discover", Type: reflect.TypeFor[Discover]()}))
+	return reflect.StructOf(append(sections, reflect.StructField{Name: "Outboxes", Type: reflect.SliceOf(entry)}))
 }()
 
 // loadOutboxes builds the shared settings and every entry of the list.

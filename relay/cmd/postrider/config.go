@@ -6,6 +6,7 @@ import (
 	"io"
 	"os"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -209,6 +210,9 @@ func configInit(c *cli) *cobra.Command {
 			next := "set database.url and kafka in it, then postrider config validate"
 			if connector.file != "" {
 				next = "resolve the notes at its top, then postrider compare"
+				if strings.Contains(text, "\noutboxes:") {
+					next += " --outbox NAME"
+				}
 			}
 			c.talk("wrote %s; next: %s -c %s", files[0], next, shellquote.Word(files[0]))
 			return nil

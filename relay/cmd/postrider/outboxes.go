@@ -103,9 +103,6 @@ func (c *cli) listOutboxes(ctx context.Context, loaded *config.Loaded, withEmpty
 		if outboxes = slices.DeleteFunc(outboxes, func(o roster.Outbox) bool { return o.NoTable }); len(outboxes) < matched {
 			c.talk("postrider: %s without the outbox table left out; postrider schema status lists them", number(matched-len(outboxes), "tenant"))
 		}
-	} else if matched == 0 && len(problems) == 0 {
-		problems = append(problems, &relay.SetupError{Kind: relay.SetupNotFound, Thing: "discover", Reason: "no schema or database matches",
-			Fix: "create one, or correct the pattern; it is case-sensitive"})
 	}
 	slices.SortFunc(outboxes, func(a, b roster.Outbox) int { return strings.Compare(a.Outbox.Name, b.Outbox.Name) })
 	return outboxes, problems

@@ -184,7 +184,7 @@ relay:
   # single: one active relay, others on standby; ordered per key; needs no consumer group.
   # rows: relays claim individual rows; unordered across relays and after a crash.
   #claim: lanes
-  # Number of lanes in lanes mode. Fixed once the control topic <outbox.name>.postrider exists.
+  # Number of lanes in lanes mode. Fixed once the control topic <outbox.name>.postrider exists. Under outboxes: the count of that topic, or 6.
   #lanes: 16
   # Concurrent publishing pipelines, each with a share of the keys. Light traffic uses one.
   #flows: 2

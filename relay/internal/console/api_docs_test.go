@@ -14,7 +14,7 @@ func TestManualListsExactlyTheAPIRoutes(t *testing.T) {
 	manual, err := os.ReadFile("../../../docs/reference/api.md")
 	require.NoError(t, err)
 	served := []string{"GET /api/v1/status"} // by package api
-	for _, rt := range routes {
+	for _, rt := range slices.Concat(routes, listRoutes) {
 		if strings.HasPrefix(rt.Pattern, "/api/") {
 			served = append(served, rt.Method+" "+rt.Pattern)
 		}

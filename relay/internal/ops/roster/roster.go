@@ -20,6 +20,10 @@ import (
 // discoveryTimeout is above the time that connecting may take, whose error says more.
 const discoveryTimeout = 15 * time.Second
 
+// ErrNoMatch is reported for a pattern that matches nothing, since a typo or a lost privilege would otherwise be silent.
+var ErrNoMatch = &relay.SetupError{Kind: relay.SetupNotFound, Thing: "discover", Reason: "no schema or database matches",
+	Fix: "create the first tenant\nor check the pattern, which is case-sensitive, and this user's privileges"}
+
 // Outbox is a listed or discovered outbox.
 type Outbox struct {
 	*config.Loaded
@@ -72,6 +76,9 @@ func (e *entry) discover(ctx context.Context) {
 	found, err := store.Tenants(ctx, e.OutboxEntry, func(name string) bool { return e.tenants[name] != nil && !e.tenants[name].NoTable })
 	if e.err = cmp.Or(err, ctx.Err()); err != nil {
 		return
+	}
+	if e.err == nil && len(found) == 0 {
+		e.err = ErrNoMatch
 	}
 	now := map[string]*Outbox{}
 	if ctx.Err() != nil { // the list is incomplete
