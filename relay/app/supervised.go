@@ -57,7 +57,7 @@ func (s *supervisor) start(ctx context.Context, outbox roster.Outbox) *supervise
 		unregister()
 		o.stop()
 		if errors.Is(context.Cause(ctx), errRetired) {
-			a.log.Info("outbox retired; its table, topics and consumer group are kept", "because", errRetired.Error())
+			a.log.Info("outbox retired; nothing was deleted", "because", errRetired.Error())
 			s.mu.Lock()
 			defer s.mu.Unlock()
 			delete(s.outboxes, name)

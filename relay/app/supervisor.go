@@ -106,14 +106,13 @@ func notReady(problems []error) string {
 
 // reconcile makes the running outboxes those of the roster, and returns its problems.
 func (s *supervisor) reconcile(ctx context.Context, list *roster.Roster) []error {
-	outboxes, problems := list.List()
+	outboxes, problems := list.List(false)
 	s.report(problems)
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	unwanted := maps.Clone(s.outboxes)
 	for _, o := range outboxes {
 		switch current := s.outboxes[o.Outbox.Name]; {
-		case o.NoTable:
 		case o.Vanished && (current == nil || current.tableIsGone()):
 			list.Forget(o)
 		case current == nil:

@@ -196,7 +196,9 @@ func (d *decoder) unknown(path string, f field, known []string) {
 		d.problems = append(d.problems, p)
 		return
 	}
-	if near := nearestKey(path, f.key, known); near != "" {
+	if full == "discover" {
+		p.Next = "move it into an entry of outboxes"
+	} else if near := nearestKey(path, f.key, known); near != "" {
 		p.Next = "did you mean " + near + "?"
 	} else if near := nearestPath(full); near != "" && strings.Contains(f.key, ".") {
 		p.Next = "did you mean " + near + "?"

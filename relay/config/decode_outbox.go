@@ -11,7 +11,7 @@ import (
 // commaSeparated reports whether a text key also accepts a list. Outbox must stay comparable, so it has no slices.
 func commaSeparated(path string) bool {
 	switch path {
-	case "outbox.columns.id", "outbox.columns.event_id", "outbox.columns.message_key", "outbox.order_by", "outbox.states.new",
+	case "outbox.columns.id", "outbox.columns.event_id", "outbox.columns.message_key", "outbox.order_by", "outbox.states.new", "discover.except",
 		"http.allowed_hosts", "http.auth.proxy.addresses", "http.auth.proxy.viewers", "http.auth.proxy.operators":
 		return true
 	}

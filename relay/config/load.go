@@ -81,7 +81,7 @@ func Load(o Options) (*Loaded, error) {
 	s := sources{Options: o, env: env}
 	var l *Loaded
 	var found Problems
-	if list := root.remove(outboxesKey); list != nil && list.kind != kindNull && (list.kind != kindList || len(list.items) > 0) {
+	if list := root.remove(outboxesKey); list != nil && (list.origin.rank == rankFile || list.kind != kindList || len(list.items) > 0) { // --set outboxes=[] removes it
 		l, found = s.loadOutboxes(root, list, problems)
 	} else {
 		l, found = s.build(root, variant{}, problems)

@@ -78,6 +78,8 @@ func (s sources) loadOutboxes(shared, list *node, before Problems) (*Loaded, Pro
 	})
 	bad := Problem{Where: list.origin, Key: outboxesKey}
 	switch {
+	case list.kind == kindNull || list.kind == kindList && len(list.items) == 0:
+		bad.Reason, bad.Next = "is empty", "add an entry, or remove the key to run the top-level settings as one outbox"
 	case list.kind != kindList:
 		bad.Reason, bad.Next = "must be a list, not "+list.kind.String(), "begin each entry with -, as in - outbox: {name: shop}"
 	case len(list.items) > MaxOutboxes:
@@ -126,7 +128,9 @@ func (s sources) loadEntry(shared, item *node, before Problems) (e OutboxEntry, 
 	v := variant{listed: true}
 	if n := own.remove("discover"); n != nil {
 		d := decoder{origins: map[string]Origin{}, environ: s.Environ, hints: map[string]string{}}
-		d.fields("discover", n, reflect.ValueOf(&e.Discover).Elem())
+		if n.kind == kindMapping {
+			d.fields("discover", n, reflect.ValueOf(&e.Discover).Elem())
+		}
 		if problems = append(problems, d.problems...); len(d.problems) == 0 && (e.Discover.Schemas == "") == (e.Discover.Databases == "") {
 			problems = append(problems, Problem{Where: n.origin, Key: "discover", Reason: "needs either schemas or databases", Next: `use discover: {schemas: "tenant_*"}`})
 		}
@@ -142,6 +146,14 @@ func (s sources) loadEntry(shared, item *node, before Problems) (e OutboxEntry, 
 	e.Loaded, loaded.Notices = loaded, append(loaded.Notices, notices...)
 	if problems = append(problems, found...); len(problems) == 0 && v.tenant != "" {
 		problems = e.checkDiscovery()
+	}
+	if len(problems) == 0 && !e.Origin("outbox.name").given() { // more likely a stray dash than a wish for the default
+		problems = Problems{{Key: "outbox.name", Reason: "is required in a list", Next: "name the outbox, or remove the - if these keys belong to the entry above"}}
+	}
+	for i, p := range problems {
+		if v.tenant != "" && strings.Contains(p.Reason, "unknown variable") {
+			problems[i].Next = "for the schema or database, use ${tenant}"
+		}
 	}
 	return e, problems
 }
@@ -168,7 +180,11 @@ func placeInEntry(problems Problems, path string, where Origin) Problems {
 func (e OutboxEntry) shown() pairs {
 	out := e.sources.written(e.merged, func(o Origin) bool { return o.entry })
 	if key, pattern := e.Discover.setting(); pattern != "" {
-		out = append(pairs{{"discover", pairs{{key, pattern}}}}, out...)
+		discover := pairs{{key, pattern}}
+		if e.Discover.Except != "" {
+			discover = append(discover, pair{"except", e.Discover.Except})
+		}
+		out = append(pairs{{"discover", discover}}, out...)
 	}
 	return out
 }

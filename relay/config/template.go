@@ -133,7 +133,7 @@ var docs = map[string]string{
 	"log":                                    "",
 	"log.level":                              "debug, info, warn or error.",
 	"log.format":                             "json, text or auto (text on a terminal, otherwise json).",
-	"outboxes":                               "Several outboxes in one process. Each entry overrides the sections above, except http, log and tracing:\n- {outbox: {name: billing}, database: {url: \"mysql://relay@db2/billing\"}}\n- {outbox: {name: \"shop-${tenant}\"}, discover: {schemas: \"tenant_*\"}}",
+	"outboxes":                               "Several outboxes in one process. Each entry overrides the sections above, except http, log and tracing.",
 	"tracing":                                "",
 	"tracing.endpoint":                       "OTLP/HTTP collector, such as http://collector:4318. Overrides OTEL_EXPORTER_OTLP_ENDPOINT; with neither, tracing is off.",
 }
@@ -171,7 +171,9 @@ func Template(presetName string) (string, error) {
 		"# Flags (--set relay.poll_interval=1s) override variables (POSTRIDER_RELAY_POLL_INTERVAL),\n" +
 		"# which override this file. In a value, ${env:NAME} reads an environment variable.\n")
 	t.mapping(tree(reflect.ValueOf(c.Config), ""), "", 0)
-	t.mapping(pairs{{outboxesKey, []any{}}}, "", 0)
+	t.lines("\n# " + docs[outboxesKey] + "\n# outboxes:\n" +
+		"#   - {outbox: {name: billing}, database: {url: \"mysql://relay@db2/billing\"}}\n" +
+		"#   - {outbox: {name: \"shop-${tenant}\"}, discover: {schemas: \"tenant_*\"}}\n")
 	return t.b.String(), nil
 }
 

@@ -12,6 +12,7 @@ import (
 type Discover struct {
 	Schemas   string
 	Databases string
+	Except    string // patterns of names to leave out, separated by commas
 }
 
 func (d Discover) setting() (key, pattern string) {

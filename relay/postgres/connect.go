@@ -197,6 +197,8 @@ func serverRefusal(e *relay.SetupError, config *pgx.ConnConfig, pg *pgconn.PgErr
 	case codeInvalidAuth:
 		e.Kind, e.Reason = relay.SetupPermission, pg.Message
 		e.Fix = "add the user to the server's pg_hba.conf\nor correct the user in database.url"
+	case codePrivilege:
+		e.Reason, e.Fix = pg.Message, fmt.Sprintf("GRANT CONNECT ON DATABASE %s TO %s", quote(config.Database), quote(config.User))
 	case codeNoDatabase:
 		e.Kind, e.Reason, e.Fix = relay.SetupNotFound, pg.Message, "correct the database name in database.url\nor create the database"
 	case codeUndefinedSetting, codeInvalidValue: // what the driver does not know goes to the server as a setting

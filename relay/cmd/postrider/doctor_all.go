@@ -46,7 +46,7 @@ func (c *cli) doctorAll(ctx context.Context, loaded *config.Loaded, o doctor.Opt
 				healthy++
 				continue
 			}
-			t.row("== " + d.Name)
+			t.row(fmt.Sprintf("== %s (add --outbox %[1]s to the commands)", d.Name))
 			drawDiagnosis(t, d.Report)
 			t.row("")
 		}

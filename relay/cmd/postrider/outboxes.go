@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -55,9 +56,14 @@ func (c *cli) loadOutboxes(options config.Options) (*config.Loaded, error) {
 			list.Discover(c.outbox.ctx)
 		}
 		var outboxes []roster.Outbox
-		outboxes, problems = list.List()
+		outboxes, problems = list.List(true)
 		names = outboxNames(outboxes)
 		if i := slices.Index(names, name); i >= 0 {
+			for _, p := range problems {
+				if strings.Contains(p.Error(), strconv.Quote(name)) { // another tenant has the same name
+					c.talk("warning: %s", printable(p.Error()))
+				}
+			}
 			return outboxes[i].Loaded, nil
 		}
 	}
@@ -91,30 +97,48 @@ func onlyOutbox(loaded *config.Loaded) (*config.Loaded, error) {
 		return entries[0].Loaded, nil
 	}
 	return nil, &usageError{thing: "--outbox", reason: "is required, because the configuration has several outboxes",
-		next: "add --outbox NAME; postrider status lists the names"}
+		next: "add --outbox NAME; postrider status lists the names\nor, with events, trace, verify, prune and partitions, add --all-outboxes"}
 }
 
 // listOutboxes discovers the outboxes of a list. Tenants without the table are included only if withEmpty is set.
 func (c *cli) listOutboxes(ctx context.Context, loaded *config.Loaded, withEmpty bool) ([]roster.Outbox, []error) {
 	list := roster.New(&loaded.Config)
 	list.Discover(ctx)
-	outboxes, problems := list.List()
-	if matched := len(outboxes); !withEmpty {
-		if outboxes = slices.DeleteFunc(outboxes, func(o roster.Outbox) bool { return o.NoTable }); len(outboxes) < matched {
-			c.talk("postrider: %s without the outbox table left out; postrider schema status lists them", number(matched-len(outboxes), "tenant"))
-		}
+	outboxes, problems := list.List(withEmpty)
+	if all, _ := list.List(true); len(all) > len(outboxes) {
+		c.talk("postrider: %s without the outbox table left out; postrider schema status lists them", number(len(all)-len(outboxes), "tenant"))
 	}
 	slices.SortFunc(outboxes, func(a, b roster.Outbox) int { return strings.Compare(a.Outbox.Name, b.Outbox.Name) })
 	return outboxes, problems
 }
 
-// inOutbox names the outbox of an error.
-func inOutbox(name string, err error) error {
-	var coded *codeError
-	if err == nil || errors.As(err, &coded) && coded.err == nil {
-		return err
+// outboxErrors collects errors, and lists the outboxes that have the same one together.
+type outboxErrors struct {
+	errs  []error
+	names [][]string
+}
+
+func (o *outboxErrors) add(name string, err error) {
+	if err == nil {
+		return
 	}
-	return fmt.Errorf("outbox %s: %w", name, err)
+	i := slices.IndexFunc(o.errs, func(other error) bool { return other.Error() == err.Error() })
+	if i < 0 {
+		i, o.errs, o.names = len(o.errs), append(o.errs, err), append(o.names, nil)
+	}
+	o.names[i] = append(o.names[i], name)
+}
+
+func (o *outboxErrors) list() (errs []error) {
+	const shown = 5
+	for i, err := range o.errs {
+		names := strings.Join(o.names[i][:min(shown, len(o.names[i]))], ", ")
+		if more := len(o.names[i]) - shown; more > 0 {
+			names += fmt.Sprintf(" and %d more", more)
+		}
+		errs = append(errs, fmt.Errorf("outbox %s: %w", names, err))
+	}
+	return errs
 }
 
 // finish prints each error, and ends with the highest of their exit codes.

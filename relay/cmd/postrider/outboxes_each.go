@@ -6,11 +6,13 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/share"
@@ -50,31 +52,40 @@ func (c *cli) inTurn(ctx context.Context, withEmpty bool, run func() error) erro
 	}
 	outboxes, problems := c.listOutboxes(ctx, loaded, withEmpty)
 	out, errs, results := c.out, slices.Clone(problems), []outboxResult{}
+	var failed, absent outboxErrors
+	found := false
 	for _, o := range outboxes {
+		name := o.Outbox.Name
 		if ctx.Err() != nil {
-			errs = append(errs, fmt.Errorf("stopped before outbox %s: %w", o.Outbox.Name, context.Cause(ctx)))
+			errs = append(errs, fmt.Errorf("stopped before outbox %s: %w", name, context.Cause(ctx)))
 			break
 		}
 		var printed bytes.Buffer
 		if c.outbox.current = o.Loaded; c.format == "json" {
 			c.out = &printed
 		} else {
-			fmt.Fprintf(out, "== %s\n", o.Outbox.Name)
+			fmt.Fprintf(out, "== %s\n", name)
 		}
 		err := run()
-		c.out = out
-		var usage *usageError
-		if errors.As(err, &usage) { // the same for every outbox, or a confirmation that was refused
-			errs = append(errs, inOutbox(o.Outbox.Name, err))
-			break
+		c.out, results = out, append(results, outboxResult{name, printed.Bytes(), errorText(err)})
+		if setup := relay.AsSetup(err); setup != nil && setup.Kind == relay.SetupNotFound && namesAnEvent.MatchString(setup.Thing) {
+			absent.add(name, err)
+		} else {
+			found = found || errorText(err) == nil
+			failed.add(name, err)
 		}
-		errs, results = append(errs, inOutbox(o.Outbox.Name, err)), append(results, outboxResult{o.Outbox.Name, printed.Bytes(), errorText(err)})
+	}
+	if errs = append(errs, failed.list()...); !found {
+		errs = append(errs, absent.list()...)
 	}
 	if c.format == "json" {
 		errs = append(errs, printJSON(out, map[string]any{"outboxes": results, "problems": messages(problems)}))
 	}
 	return c.finish(errs)
 }
+
+// namesAnEvent matches the subject of an error that only matters if no outbox has the event or key.
+var namesAnEvent = regexp.MustCompile(`^(event|key) `)
 
 func errorText(err error) *string {
 	var coded *codeError

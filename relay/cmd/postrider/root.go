@@ -66,7 +66,7 @@ func newRoot(c *cli) *cobra.Command {
 		commands []*cobra.Command
 	}{
 		{"Set up:", []*cobra.Command{demoCommand(c), configCommand(c), schemaCommand(c), planCommand(c), catalogCommand(c), keysCommand(c), compareCommand(c), connectConfigCommand(c)}},
-		{"Run and inspect:", []*cobra.Command{runCommand(c), statusCommand(c), doctorCommand(c), traceCommand(c), c.spanning(verifyCommand(c))}},
+		{"Run and inspect:", []*cobra.Command{runCommand(c), statusCommand(c), doctorCommand(c), c.spanning(traceCommand(c)), c.spanning(verifyCommand(c))}},
 		{"Repair:", []*cobra.Command{eventsCommand(c), c.forConsumers(deadLettersCommand(c)), c.forConsumers(inboxCommand(c))}},
 		{"Maintain:", []*cobra.Command{c.spanning(pruneCommand(c)), archiveCommand(c), partitionsCommand(c), modeCommand(c), lanesCommand(c), sourceCommand(c)}},
 	} {

@@ -3,6 +3,7 @@ package main
 import (
 	"cmp"
 	"context"
+	"errors"
 	"slices"
 	"strings"
 	"time"
@@ -38,7 +39,10 @@ func (c *cli) statusAll(ctx context.Context, loaded *config.Loaded) error {
 	printed := c.print(map[string]any{"outboxes": statuses, "problems": messages(errs)}, func(t *table) {
 		t.header("OUTBOX", "HEALTH", "WAITING", "FAILED", "DEAD", "OLDEST", "RELAYS", "REASON")
 		for _, s := range statuses {
-			reason := cut(strings.ReplaceAll(*cmp.Or(s.Reason, new("")), "\n", "; "), 100)
+			reason := cut(strings.ReplaceAll(*cmp.Or(s.Reason, new("")), "\n", "; "), 200)
+			if reason == "" && s.Health == ops.HealthFailing {
+				reason = "see postrider events list --status FAILED,DEAD --outbox " + s.Name
+			}
 			if s.Status == nil {
 				t.row(s.Name, s.Health, "-", "-", "-", "-", "-", reason)
 				continue
@@ -46,10 +50,11 @@ func (c *cli) statusAll(ctx context.Context, loaded *config.Loaded) error {
 			t.row(s.Name, s.Health, count(s.Waiting), count(s.Failed), count(s.Dead), age(seconds64(s.OldestPendingAge)), relayCount(s.Status), reason)
 		}
 	})
+	var failed outboxErrors
 	for _, s := range statuses {
-		errs = append(errs, inOutbox(s.Name, s.err))
+		failed.add(s.Name, s.err)
 	}
-	return c.finish(append(errs, printed))
+	return c.finish(append(append(errs, failed.list()...), printed))
 }
 
 func seconds64(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
@@ -107,5 +112,8 @@ func readOutboxStatus(ctx context.Context, o roster.Outbox) outboxStatus {
 		symptoms.Trouble = cmp.Or(symptoms.Trouble, "rows with an unknown status are never sent")
 	}
 	counts := relay.Counts{New: n.New, Failed: n.Failed, Dead: n.Dead, OldestPendingAge: seconds64(n.OldestPendingAge)}
-	return outboxStatus{Summary: ops.Summarize(cfg.Outbox.Name, counts, symptoms), Status: &s}
+	if symptoms.Down != "" {
+		err = errors.New(symptoms.Down)
+	}
+	return outboxStatus{Summary: ops.Summarize(cfg.Outbox.Name, counts, symptoms), Status: &s, err: err}
 }

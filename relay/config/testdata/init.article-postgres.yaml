@@ -290,7 +290,7 @@ tracing:
   # OTLP/HTTP collector, such as http://collector:4318. Overrides OTEL_EXPORTER_OTLP_ENDPOINT; with neither, tracing is off.
   #endpoint: ""
 
-# Several outboxes in one process. Each entry overrides the sections above, except http, log and tracing:
-# - {outbox: {name: billing}, database: {url: "mysql://relay@db2/billing"}}
-# - {outbox: {name: "shop-${tenant}"}, discover: {schemas: "tenant_*"}}
-#outboxes: []
+# Several outboxes in one process. Each entry overrides the sections above, except http, log and tracing.
+# outboxes:
+#   - {outbox: {name: billing}, database: {url: "mysql://relay@db2/billing"}}
+#   - {outbox: {name: "shop-${tenant}"}, discover: {schemas: "tenant_*"}}

@@ -117,6 +117,9 @@ func (s *Server) planAction(r *http.Request) (*plan, error) {
 		return nil, err
 	}
 	p.Action, p.Filter = action, query
+	if s.listURL() != "" && len(p.Args) > 0 {
+		p.Args = append(p.Args, "--outbox", s.Config.Outbox.Name)
+	}
 	if p.Count > 0 {
 		p.Command = p.command("REASON")
 		s.jobs.addPlan(s.bind(p))

@@ -53,7 +53,7 @@ func (s *Server) serveOutbox(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("name")
 	outbox := s.Outboxes.Open(name, s.Prefix+outboxesPath+url.PathEscape(name))
 	if outbox == nil {
-		s.fail(w, r, problem(http.StatusNotFound, "outboxes.unknown", clipText(200, name)))
+		s.fail(w, r, problem(http.StatusNotFound, "outboxes.not_found", clipText(200, name)))
 		return
 	}
 	outbox.mux.ServeHTTP(w, r)

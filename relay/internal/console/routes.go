@@ -78,7 +78,7 @@ func (s *Server) notFound(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if s.Outboxes != nil && s.isAPI(r) {
-		s.fail(w, r, problem(http.StatusNotFound, "outboxes.choose"))
+		s.fail(w, r, problem(http.StatusNotFound, "outboxes.outbox_required"))
 		return
 	}
 	s.fail(w, r, problem(http.StatusNotFound, "error.not_found"))

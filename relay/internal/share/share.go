@@ -4,6 +4,7 @@ package share
 
 import (
 	"context"
+	"reflect"
 	"sync"
 )
 
@@ -14,7 +15,12 @@ type Set struct {
 	Memory      Memory
 
 	mu        sync.Mutex
-	resources map[any]*resource
+	resources map[resourceKey]*resource
+}
+
+type resourceKey struct {
+	of  reflect.Type
+	key string
 }
 
 type resource struct {
@@ -41,11 +47,7 @@ func Get[T any](ctx context.Context, key string, open func() (value T, close fun
 	if s == nil {
 		s = new(Set)
 	}
-	type typedKey struct {
-		of  *T
-		key string
-	}
-	k := typedKey{key: key}
+	k := resourceKey{reflect.TypeFor[T](), key}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	r := s.resources[k]
@@ -55,7 +57,7 @@ func Get[T any](ctx context.Context, key string, open func() (value T, close fun
 			return value, nil, err
 		}
 		if s.resources == nil {
-			s.resources = map[any]*resource{}
+			s.resources = map[resourceKey]*resource{}
 		}
 		s.resources[k] = r
 	}

@@ -53,8 +53,9 @@ func Tenants(ctx context.Context, e config.OutboxEntry, known func(name string) 
 		hasTable = postgresHasTable
 	}
 	pattern := wildcards(e.Discover.Schemas + e.Discover.Databases)
+	except := wildcards(strings.Split(e.Discover.Except, ",")...)
 	for _, t := range all {
-		if !pattern.MatchString(t.Name) {
+		if !pattern.MatchString(t.Name) || except.MatchString(t.Name) {
 			continue
 		}
 		if t.HasTable = t.HasTable || hasTable != "" && known(t.Name); hasTable != "" && !t.HasTable {
@@ -69,10 +70,14 @@ func Tenants(ctx context.Context, e config.OutboxEntry, known func(name string) 
 	return tenants, err
 }
 
-// wildcards also accepts SQL's %.
-func wildcards(pattern string) *regexp.Regexp {
-	quoted := regexp.QuoteMeta(strings.ToValidUTF8(pattern, "?"))
-	return regexp.MustCompile("(?s)^" + strings.NewReplacer(`\*`, ".*", "%", ".*", `\?`, ".").Replace(quoted) + "$")
+// wildcards matches any of the patterns. It also accepts SQL's %.
+func wildcards(patterns ...string) *regexp.Regexp {
+	toRegexp := strings.NewReplacer(`\*`, ".*", "%", ".*", `\?`, ".")
+	alternatives := make([]string, len(patterns))
+	for i, pattern := range patterns {
+		alternatives[i] = toRegexp.Replace(regexp.QuoteMeta(strings.ToValidUTF8(strings.TrimSpace(pattern), "?")))
+	}
+	return regexp.MustCompile("(?s)^(?:" + strings.Join(alternatives, "|") + ")$")
 }
 
 func queryTenants(ctx context.Context, url, query string, args ...any) (tenants []Tenant, err error) {

@@ -31,7 +31,7 @@ func (s *Set) Add(o Outbox) *Conflict {
 	claims := []struct{ key, value, shared, fix string }{
 		// Kafka refuses two topics whose names differ only in these characters.
 		{"outbox.name", strings.ReplaceAll(o.Name, ".", "_"), "have the same name in Kafka", "give each outbox its own outbox.name; . and _ count as equal"},
-		{"outbox.table", table(o), "use the same table", "remove one of them, or correct its database.url or outbox.table"},
+		{"outbox.table", table(o), "use the same table", "remove one of them, or correct its database.url or outbox.table; if the schemas differ, name both"},
 		// A restore reads a whole directory, and would put one outbox's events into another.
 		{"retention.archive_dir", archiveDir(o), "use the same archive directory", "give each outbox its own; ${tenant} works in it"},
 	}
@@ -58,7 +58,10 @@ func table(o Outbox) string {
 	if len(parts) == 2 && dburl.Scope(o.URL) != o.URL { // the qualifier is a database
 		database, parts = parts[0], parts[1:]
 	}
-	return fmt.Sprintf("%q %q %q", server, database, parts)
+	if len(parts) == 2 && parts[0] == "public" && !strings.Contains(o.URL, "search_path") {
+		parts = parts[1:]
+	}
+	return fmt.Sprintf("%q %q %q", strings.ReplaceAll(server, "localhost:", "127.0.0.1:"), database, parts)
 }
 
 func archiveDir(o Outbox) (dir string) {

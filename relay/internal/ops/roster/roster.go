@@ -21,7 +21,7 @@ import (
 const discoveryTimeout = 15 * time.Second
 
 // ErrNoMatch is reported for a pattern that matches nothing, since a typo or a lost privilege would otherwise be silent.
-var ErrNoMatch = &relay.SetupError{Kind: relay.SetupNotFound, Thing: "discover", Reason: "no schema or database matches",
+var ErrNoMatch = &relay.SetupError{Kind: relay.SetupNotFound, Thing: "pattern", Reason: "matches no schema or database",
 	Fix: "create the first tenant\nor check the pattern, which is case-sensitive, and this user's privileges"}
 
 // Outbox is a listed or discovered outbox.
@@ -115,20 +115,21 @@ func (r *Roster) Forget(o Outbox) {
 
 // List returns the outboxes, and an error for each failed discovery and each refused tenant. In a conflict a listed
 // outbox wins, then the earlier entry, then the tenant that was found first, so all processes choose alike.
-func (r *Roster) List() (outboxes []Outbox, problems []error) {
+// Tenants without the table are left out unless withEmpty is set.
+func (r *Roster) List(withEmpty bool) (outboxes []Outbox, problems []error) {
 	var listed, tenants, empty []*Outbox
 	for _, e := range r.entries {
 		if e.Discover == (config.Discover{}) {
 			listed = append(listed, &Outbox{Loaded: e.Loaded, Label: e.Label})
 		}
 		if e.err != nil {
-			problems = append(problems, fmt.Errorf("discovery of %s: %w", e.Label, e.err))
+			problems = append(problems, fmt.Errorf("discovery of %q (%s): %w", e.Discover.Schemas+e.Discover.Databases, e.Label, e.err))
 		}
 		for _, o := range slices.SortedFunc(maps.Values(e.tenants), func(a, b *Outbox) int { return a.found - b.found }) {
-			if o.NoTable {
-				empty = append(empty, o)
-			} else {
+			if !o.NoTable {
 				tenants = append(tenants, o)
+			} else if withEmpty {
+				empty = append(empty, o)
 			}
 		}
 	}
@@ -140,7 +141,8 @@ func (r *Roster) List() (outboxes []Outbox, problems []error) {
 		} else if len(outboxes) == config.MaxOutboxes {
 			beyond++
 		} else if c := accepted.Add(o.claims()); c != nil {
-			problems = append(problems, &relay.SetupError{Kind: relay.SetupConflict, Thing: c.Key, Reason: c.Reason + "; the second is refused", Fix: c.Fix})
+			problems = append(problems, &relay.SetupError{Kind: relay.SetupConflict, Thing: c.Key, Reason: c.Reason + "; the second is refused",
+				Fix: "leave the second out with discover.except, and list it with settings of its own if you need both"})
 		} else {
 			outboxes = append(outboxes, *o)
 		}

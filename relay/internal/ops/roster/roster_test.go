@@ -23,7 +23,7 @@ type tenants struct {
 func newTenants(t *testing.T) tenants {
 	dir := filepath.Join(t.TempDir(), "tenants")
 	require.NoError(t, os.Mkdir(dir, 0o700))
-	text := fmt.Sprintf(`{database.url: "sqlite:%s/main", outboxes: [{discover.databases: "t%%", outbox.name: "${tenant}"}]}`, dir)
+	text := fmt.Sprintf(`{database.url: "sqlite:%s/main", outboxes: [{discover: {databases: "t%%", except: [temp*, test]}, outbox.name: "${tenant}"}]}`, dir)
 	l, err := config.Load(config.Options{File: "-", Stdin: strings.NewReader(text)})
 	require.NoError(t, err)
 	return tenants{New(&l.Config), t, dir}
@@ -40,7 +40,7 @@ func (ts tenants) add(name, table string) {
 // discover describes each outbox and then each problem.
 func (ts tenants) discover() (found []string) {
 	ts.Discover(ts.t.Context())
-	outboxes, problems := ts.List()
+	outboxes, problems := ts.List(true)
 	for _, o := range outboxes {
 		found = append(found, o.Outbox.Name+map[bool]string{true: " without table"}[o.NoTable]+map[bool]string{true: " vanished"}[o.Vanished])
 	}
@@ -55,6 +55,7 @@ func TestAFailedOrEmptyDiscoveryKeepsTheTenants(t *testing.T) {
 	ts.add("t1", "outbox_events")
 	ts.add("t2", "outbox_events")
 	ts.add("t3", "orders")
+	ts.add("template", "outbox_events")
 	ts.add("other", "outbox_events")
 	ts.add("t1-outbox_events.relay", "outbox_events")
 	require.Equal(t, []string{"t1", "t2", "t3 without table"}, ts.discover())
@@ -64,11 +65,11 @@ func TestAFailedOrEmptyDiscoveryKeepsTheTenants(t *testing.T) {
 	require.NoError(t, os.RemoveAll(ts.dir))
 	found := ts.discover()
 	require.Equal(t, "t1", found[0])
-	require.Contains(t, found[2], "discovery of outboxes[0]")
+	require.Contains(t, found[2], `discovery of "t%"`)
 	require.NoError(t, os.Mkdir(ts.dir, 0o700))
-	noMatch := "discovery of outboxes[0], line 1: " + ErrNoMatch.Error()
+	noMatch := `discovery of "t%" (outboxes[0], line 1): ` + ErrNoMatch.Error()
 	require.Equal(t, []string{"t1 vanished", noMatch}, ts.discover())
-	outboxes, _ := ts.List()
+	outboxes, _ := ts.List(true)
 	ts.Forget(outboxes[0])
 	require.Equal(t, []string{noMatch}, ts.discover())
 }

@@ -144,8 +144,15 @@ func TestOutboxes_ABrokenOutboxDoesNotStopTheOthers(t *testing.T) {
 	require.Equal(t, 2, code)
 	require.Contains(t, stderr, "--outbox: is required")
 	require.Equal(t, 1, poisoned.count("status = 'DEAD'"))
-	var plan struct{ Plan string }
+	stdout, stderr, _ = r.run("trace", "e20", "--all-outboxes")
+	require.Contains(t, stdout, "SENT")
+	require.NotContains(t, stderr, "event e20", "one outbox has it")
+	_, stderr, _ = r.run("prune", "--dry-run", "--all-outboxes")
+	require.Contains(t, stderr, poisoned.name)
+	require.Contains(t, stderr, r.name, "it goes on after an error")
+	var plan struct{ Plan, Command string }
 	require.NoError(t, json.Unmarshal([]byte(p.asOperator("GET", below+"/api/v1/actions/discard?id=e1", "", 200)), &plan))
+	require.Contains(t, plan.Command, "--outbox "+poisoned.name)
 	job := `{"plan": "` + plan.Plan + `", "reason": "test"}`
 	require.NotContains(t, p.asOperator("POST", "/outboxes/"+r.name+"/api/v1/jobs", job, 409), `"state"`, "a plan belongs to one outbox")
 	p.asOperator("POST", below+"/api/v1/jobs", job, 202)
@@ -267,6 +274,7 @@ func TestOutboxes_ASecondNameForATableIsRefusedWithBothNamed(t *testing.T) {
 	alias, err := url.Parse(r.url)
 	require.NoError(t, err)
 	alias.Host = strings.Replace(alias.Host, "127.0.0.1", "localhost", 1)
+	alias.RawQuery += "&search_path=public" // only the server can tell that it is the same table
 	r.listOutboxes(r.entry(), fmt.Sprintf("{outbox: {name: %s-twin, table: public.outbox_events}, database.url: %q}", r.name, alias))
 	p := r.start("run")
 	refusal := p.awaitLog(`outboxes .* use the same table`)[0]
