@@ -30,6 +30,7 @@ func (a *app) watchStall(ctx context.Context, queue store.Queue, reader *logRead
 		}
 		for began, pause := time.Now(), first; sleep(ctx, pause); {
 			if shared && !stalled && time.Since(began) < calmStallInterval && a.calm() {
+				queued = nil // too old to stand in for a scan that fails
 				continue
 			}
 			began = time.Now()
@@ -37,6 +38,9 @@ func (a *app) watchStall(ctx context.Context, queue store.Queue, reader *logRead
 			work, err := store.QueuedWork(within, queue)
 			if cancel(); err == nil { // otherwise the last answer stands; outbox_database_up reports the failure
 				queued = work
+			}
+			if ctx.Err() != nil {
+				return
 			}
 			pause = max(interval, 4*time.Since(began)) // without an index, the search scans the table
 			s := a.server.Status()
