@@ -97,7 +97,7 @@ func (t *term) Commit(ctx context.Context, records []relay.Record, checkpoint []
 	b.plan(ctx)
 	select {
 	case s := <-t.idle:
-		s = t.choose(s)
+		s = t.choose(ctx, s)
 		defer func() { t.idle <- s }()
 		return results, t.send(ctx, b, s, checkpoint)
 	case <-ctx.Done():

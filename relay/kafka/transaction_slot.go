@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay/internal/broker/txnguard"
+	sharing "github.com/postrider/postrider/relay/internal/share"
 )
 
 // A slot is a place for one transaction at a time, from its first record until the table shows what it
@@ -64,8 +65,9 @@ func (t *Transactions) timeoutFor(bytes int64) time.Duration {
 
 // choose swaps a slot for the best idle one: the one that was used last, among those whose markers have been written.
 // A client that is used often keeps its request buffers, and slots that are never needed never connect.
-func (t *Transactions) choose(s *slot) *slot {
-	slowToConnect := t.base.network.delay(1, 0) >= 250*time.Millisecond
+func (t *Transactions) choose(ctx context.Context, s *slot) *slot {
+	// Among many outboxes, another client for each costs more than waiting for the markers.
+	slowToConnect := sharing.From(ctx) != nil || t.base.network.delay(1, 0) >= 250*time.Millisecond
 	usable := func(s *slot) bool { return s.connected() && (slowToConnect || time.Since(s.ended) > 5*markersTake) }
 	for n := len(t.idle); n > 0; n-- {
 		other := <-t.idle

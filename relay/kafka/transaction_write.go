@@ -47,7 +47,7 @@ func (b *batch) run(ctx context.Context) {
 	}
 	select {
 	case s := <-b.t.idle:
-		s = b.t.choose(s)
+		s = b.t.choose(ctx, s)
 		b.moved.Store(time.Now().UnixNano())
 		if !b.send(ctx, s) {
 			b.t.idle <- s
