@@ -72,11 +72,11 @@ type app struct {
 func Run(ctx context.Context, o Options) error {
 	tuning, done := context.WithCancel(context.WithoutCancel(ctx))
 	var tuned sync.WaitGroup
-	listed, least := len(o.Config.Outboxes()) > 0, leastPercent
+	listed, percent := len(o.Config.Outboxes()) > 0, percentFor
 	if listed {
-		least = leastSharedPercent
+		percent = sharedPercentFor
 	}
-	tuned.Go(func() { tuneMemory(tuning, memlimit.FromCgroup, least) })
+	tuned.Go(func() { tuneMemory(tuning, memlimit.FromCgroup, percent) })
 	defer tuned.Wait()
 	defer done()
 	if listed {

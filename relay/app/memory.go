@@ -21,16 +21,10 @@ const (
 	usuallyAlive = 32 << 20
 )
 
-// Lower bounds of GOGC. Many outboxes keep more alive, and the collector would take a third of a drain's time.
-const (
-	leastPercent       = 50
-	leastSharedPercent = 100
-)
-
 // tuneMemory lets the garbage collector rest while the heap is small: it would take a quarter of the relay's time
 // otherwise. In a container it works harder before the limit is reached. Nothing is done if GOGC or GOMEMLIMIT is set.
-// GOGC stays at or above least. It returns when ctx ends, with everything as it was.
-func tuneMemory(ctx context.Context, containerLimit memlimit.Provider, least int) {
+// It returns when ctx ends, with everything as it was.
+func tuneMemory(ctx context.Context, containerLimit memlimit.Provider, percentFor func(alive uint64) int) {
 	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
 		return
 	}
@@ -49,7 +43,7 @@ func tuneMemory(ctx context.Context, containerLimit memlimit.Provider, least int
 		case <-tick.C:
 		}
 		metrics.Read(alive)
-		if now := max(least, percentFor(alive[0].Value.Uint64())); now != last { // it stops the world for a moment
+		if now := percentFor(alive[0].Value.Uint64()); now != last { // it stops the world for a moment
 			debug.SetGCPercent(now)
 			last = now
 		}
@@ -58,5 +52,12 @@ func tuneMemory(ctx context.Context, containerLimit memlimit.Provider, least int
 
 // percentFor is GOGC for a heap of which so many bytes are alive.
 func percentFor(alive uint64) int {
-	return max(leastPercent, int(100*heapGoal/max(alive, usuallyAlive))-100)
+	return max(50, int(100*heapGoal/max(alive, usuallyAlive))-100)
+}
+
+// sharedPercentFor is percentFor with many outboxes. They keep more alive, and the collector would take a third of a
+// drain's time, so the heap may double up to sharedHeapGoal.
+func sharedPercentFor(alive uint64) int {
+	const sharedHeapGoal = 224 << 20
+	return max(percentFor(alive), min(100, int(100*sharedHeapGoal/max(alive, usuallyAlive))-100))
 }

@@ -16,6 +16,7 @@ func TestPercentFor(t *testing.T) {
 	require.Equal(t, 100, percentFor(heapGoal/2))
 	require.Equal(t, 50, percentFor(100<<20), "a large heap still has room to grow")
 	require.Equal(t, 50, percentFor(math.MaxUint64))
+	require.Equal(t, []int{200, 100, 50}, []int{sharedPercentFor(0), sharedPercentFor(100 << 20), sharedPercentFor(200 << 20)})
 }
 
 // TestTuneMemory: what a relay sets ends with it, and a person's own settings are left alone.
@@ -31,7 +32,7 @@ func TestTuneMemory(t *testing.T) {
 	container := memlimit.Limit(4 << 30)
 	ctx, cancel := context.WithCancel(t.Context())
 	done := make(chan struct{})
-	go func() { defer close(done); tuneMemory(ctx, container, leastPercent) }()
+	go func() { defer close(done); tuneMemory(ctx, container, percentFor) }()
 	require.Eventually(t, func() bool { return percent() != before }, 20*time.Second, time.Millisecond)
 	require.EqualValues(t, 3<<30, debug.SetMemoryLimit(-1))
 	cancel()
@@ -39,6 +40,6 @@ func TestTuneMemory(t *testing.T) {
 	require.Equal(t, unlimited, debug.SetMemoryLimit(-1))
 	require.Equal(t, before, percent())
 	t.Setenv("GOGC", "150")
-	tuneMemory(t.Context(), container, leastPercent) // returns at once
+	tuneMemory(t.Context(), container, percentFor) // returns at once
 	require.Equal(t, before, percent())
 }

@@ -32,7 +32,7 @@ func (a *app) startRetention(ctx context.Context, outbox store.Outbox) (stop fun
 		}
 	}, func(ctx context.Context) {
 		if a.metricsExposed {
-			for ; ctx.Err() == nil; sleep(ctx, tableSizeInterval) {
+			for ; ctx.Err() == nil; sleep(ctx, share.Interval(ctx, tableSizeInterval)) {
 				size, err := outbox.Queue().TableBytes(ctx)
 				a.metrics.SetTableSize(size, err == nil)
 			}

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/share"
 )
 
 const unknownStatusInterval = 30 * time.Second
@@ -33,7 +34,7 @@ func (a *app) watchUnknownStatus(ctx context.Context, counter relay.UnknownCount
 		first = unknownStatusInterval
 	}
 	return background(ctx, func(ctx context.Context) {
-		for sleep(ctx, first); ctx.Err() == nil; sleep(ctx, unknownStatusInterval) {
+		for sleep(ctx, first); ctx.Err() == nil; sleep(ctx, share.Interval(ctx, unknownStatusInterval)) {
 			check(ctx)
 		}
 	})

@@ -5,6 +5,8 @@ import (
 	"errors"
 	"time"
 
+	sharing "github.com/postrider/postrider/relay/internal/share"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
@@ -34,7 +36,7 @@ const (
 // watchControl returns true once the control topic is not the one that this relay shares lanes by: it was deleted, and
 // perhaps made anew. Brokers know a topic by its id, and would refuse whatever this relay notes for ever.
 func (g *Group) watchControl(ctx context.Context) bool {
-	tick := time.NewTicker(interval(ctx, lookEvery))
+	tick := time.NewTicker(sharing.Interval(ctx, lookEvery))
 	defer tick.Stop()
 	for {
 		select {

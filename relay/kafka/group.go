@@ -74,17 +74,9 @@ func (o GroupOptions) withDefaults() GroupOptions {
 	return o
 }
 
-// heartbeat is how often a relay tells that it is there, and hears that lanes are to move.
+// heartbeat is how often a relay tells that it is there, and hears that lanes are to move. Among many outboxes
+// it is 1.6 s.
 const heartbeat = 400 * time.Millisecond
-
-// interval stretches the time between periodic tasks in a process that is in many groups. With a heartbeat of 1.6 s, a
-// dead relay's work is still resumed about 2 s after its session has timed out.
-func interval(ctx context.Context, alone time.Duration) time.Duration {
-	if sharing.From(ctx) != nil {
-		return 4 * alone
-	}
-	return alone
-}
 
 // Group shares lanes through a Kafka consumer group on the control topic, whose partitions are the lanes.
 // Records of that topic are never consumed by way of the group: membership is all that is wanted of it.
@@ -302,7 +294,7 @@ func (g *Group) memberOptions(ctx context.Context) []kgo.Opt {
 		kgo.DisableAutoCommit(),
 		kgo.SessionTimeout(g.o.SessionTimeout),
 		kgo.RebalanceTimeout(g.o.GiveTimeout + 10*time.Second),
-		kgo.HeartbeatInterval(min(interval(ctx, heartbeat), g.o.SessionTimeout/4)),
+		kgo.HeartbeatInterval(min(sharing.Interval(ctx, heartbeat), g.o.SessionTimeout/4)),
 		// A coordinator that is silent must be noticed before the session is over.
 		kgo.RequestTimeoutOverhead(g.o.SessionTimeout/4 + min(g.lend.stretch(0), g.o.SessionTimeout/2)),
 		kgo.OnPartitionsAssigned(func(_ context.Context, c *kgo.Client, m map[string][]int32) { g.assigned(c, m[g.topic]) }),

@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	sharing "github.com/postrider/postrider/relay/internal/share"
+
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/postrider/postrider/relay"
@@ -14,7 +16,7 @@ import (
 // openAll opens lanes as they are assigned, and notes offsets now and then, until ctx ends.
 func (g *Group) openAll(ctx context.Context) {
 	const every = 5 * time.Second
-	tick := time.NewTicker(interval(ctx, every))
+	tick := time.NewTicker(sharing.Interval(ctx, every))
 	defer tick.Stop()
 	// One of these is nil at any time, so that an idle relay has no timer running.
 	var due <-chan time.Time

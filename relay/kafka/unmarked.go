@@ -7,6 +7,8 @@ import (
 	"slices"
 	"time"
 
+	sharing "github.com/postrider/postrider/relay/internal/share"
+
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay"
@@ -57,7 +59,7 @@ func (g *Group) keepUnmarked(ctx context.Context) {
 	for {
 		select {
 		case <-keeper.UnmarkedChanged():
-		case <-time.After(interval(ctx, refresh)):
+		case <-time.After(sharing.Interval(ctx, refresh)):
 		case <-ctx.Done():
 			return
 		}

@@ -17,7 +17,7 @@ import (
 // Rates of what goes on beside the reading.
 const (
 	keepEvery       = time.Second      // one step of the keeper
-	sharedKeepEvery = 10 * time.Second // the same in a process with several outboxes
+	sharedKeepEvery = 15 * time.Second // the same in a process with several outboxes
 	saveEvery       = 5 * time.Second  // writing of the low end
 	sweepRows       = 5_000            // rows that one step of the sweep looks at by primary key
 	sweepPause      = time.Minute      // between two sweeps of the whole table

@@ -6,6 +6,7 @@ import (
 	"context"
 	"reflect"
 	"sync"
+	"time"
 )
 
 // Set is the shared resources of a process.
@@ -74,4 +75,12 @@ func Get[T any](ctx context.Context, key string, open func() (value T, close fun
 			r.close()
 		}
 	}), nil
+}
+
+// Interval is the time between runs of a periodic task, which is longer where many outboxes each have one.
+func Interval(ctx context.Context, alone time.Duration) time.Duration {
+	if From(ctx) != nil {
+		return 4 * alone
+	}
+	return alone
 }
