@@ -5,10 +5,10 @@ import (
 	"errors"
 	"time"
 
-	sharing "github.com/postrider/postrider/relay/internal/share"
-
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	sharing "github.com/postrider/postrider/relay/internal/share"
 )
 
 // ofTheControlTopic says whether an error tells that the control topic is not the one that this relay knows.

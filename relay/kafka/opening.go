@@ -6,11 +6,10 @@ import (
 	"slices"
 	"time"
 
-	sharing "github.com/postrider/postrider/relay/internal/share"
-
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/postrider/postrider/relay"
+	sharing "github.com/postrider/postrider/relay/internal/share"
 )
 
 // openAll opens lanes as they are assigned, and notes offsets now and then, until ctx ends.

@@ -7,11 +7,10 @@ import (
 	"slices"
 	"time"
 
-	sharing "github.com/postrider/postrider/relay/internal/share"
-
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay"
+	sharing "github.com/postrider/postrider/relay/internal/share"
 )
 
 // A published row that the table refuses to mark gets a progress record of its own, so that its transaction's record and
