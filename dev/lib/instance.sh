@@ -49,3 +49,35 @@ instance_allot_offset() {
 
 # port BASE prints the port of this instance.
 port() { echo $(($1 + PORT_OFFSET)); }
+
+MEMORY_DIR=/dev/shm
+MEMORY_NEEDED_KIB=$((8 << 20))
+
+# make_server_dir NAME creates a server's directory. With POSTRIDER_DEV_MEMORY set and enough room, a new one
+# is a link into memory.
+make_server_dir() {
+    local dir=$INSTANCE_DIR/$1 target
+    [[ ! -d $dir ]] || return 0
+    rm -f "$dir" # a link whose target did not survive a reboot
+    if [[ -n ${POSTRIDER_DEV_MEMORY:-} ]] && memory_has_room; then
+        target=$(mktemp -d "$MEMORY_DIR/postrider-$1-XXXXXX")
+        chmod 755 "$target"
+        ln -s "$target" "$dir"
+    else
+        mkdir "$dir"
+    fi
+}
+
+memory_has_room() {
+    local free available
+    free=$(df -k --output=avail "$MEMORY_DIR" 2>/dev/null | tail -n 1)
+    available=$(awk '/^MemAvailable:/ { print $2 }' /proc/meminfo)
+    ((free >= MEMORY_NEEDED_KIB && available >= MEMORY_NEEDED_KIB))
+}
+
+remove_server_dir() {
+    local dir=${INSTANCE_DIR:?}/$1 target
+    target=$(readlink "$dir") || true
+    [[ $target != "$MEMORY_DIR/postrider-$1-"* ]] || rm -rf "$target"
+    rm -rf "$dir"
+}

@@ -46,7 +46,7 @@ up_server() {
 # outlive a killed parent are waited for.
 claim_place() {
     local data=$INSTANCE_DIR/$1/data port pids
-    mkdir -p "$INSTANCE_DIR/$1"
+    make_server_dir "$1"
     mapfile -t pids < <(holders "$data")
     wait_until_gone 30 "${pids[@]}" ||
         die "$1: pid ${pids[*]} works in $data, and no pid file names it: stop it with kill"
@@ -117,7 +117,7 @@ promote() {
 wipe() {
     local name
     down "$@"
-    for name in "$@"; do rm -rf "${INSTANCE_DIR:?}/$name"; done
+    for name in "$@"; do remove_server_dir "$name"; done
 }
 
 status() {

@@ -44,36 +44,56 @@ tier_default() {
     run_tests simulations simulated -tags "$VIRTUAL_TAG"
 }
 
+# The full tier takes hours, so its parts can be run one at a time.
+FULL_PARTS=(race simulations fixed-seeds big-tables memory mixed-fleets broker-kill older-servers mutations fuzzing)
+
 tier_full() {
+    local part
     use_seed $((RANDOM * 32768 + RANDOM + 1))
     say "replay with POSTRIDER_TEST_SEED=$POSTRIDER_TEST_SEED"
     TEST_FLAGS=(-vet=off -timeout 3h -p 2)
-    run_tests race real_time -parallel 4 "${RACE[@]}"
+    if ((${#PARTS[@]} == 0)); then
+        PARTS=("${FULL_PARTS[@]}")
+        if [[ " ${USER_FLAGS[*]}" =~ \ --?run[\ =] ]]; then
+            say "skipped because of -run: ${PARTS[*]:3}"
+            PARTS=("${PARTS[@]:0:3}")
+        fi
+    fi
+    for part in "${PARTS[@]}"; do "full_${part//-/_}"; done
+}
+
+full_race() { run_tests race real_time -parallel 4 "${RACE[@]}"; }
+
+full_simulations() {
     POSTRIDER_SIM_SEEDS=20 POSTRIDER_SIM_FRESH=0 run_tests simulations-race simulated -tags "$VIRTUAL_TAG" "${RACE[@]}"
-    # The runs above use fresh seeds; these cover the fixed ones.
+}
+
+full_fixed_seeds() {
     POSTRIDER_TEST_SEED=1 run_tests tests reduced_under_race
     POSTRIDER_TEST_SEED=1 run_tests simulations simulated -tags "$VIRTUAL_TAG"
+}
 
-    if [[ " ${USER_FLAGS[*]}" =~ \ --?run[\ =] ]]; then
-        say 'skipped because of -run: big tables, memory, mixed fleet, broker kill, older servers, mutations, fuzzing'
-        return
-    fi
-    POSTRIDER_TEST_BIG=1 run_tests big-tables has_big_tables -p 1 -run '^TestCase_C17_'
-    run_tests memory measures_memory -run 'FitsIn[0-9]+MiB$' # these skip themselves under the race detector
-    if is_selected relay/internal/tests/crash; then run_mixed_fleets; fi
-    if is_selected relay/kafka && ((EUID == 0)) && debian; then run_broker_kill; fi
-    run_compat
+full_big_tables() { POSTRIDER_TEST_BIG=1 run_tests big-tables has_big_tables -p 1 -run '^TestCase_C17_'; }
+
+# These tests skip themselves under the race detector.
+full_memory() { run_tests memory measures_memory -run 'FitsIn[0-9]+MiB$'; }
+
+full_older_servers() { run_compat; }
+
+full_mutations() {
     POSTRIDER_PLANTED=${POSTRIDER_PLANTED:-1} POSTRIDER_TEST_SEED=1 \
         run_tests mutations has_mutations -p 1 -tags "$VIRTUAL_TAG" -run '^TestPlantedBugs'
-    run_fuzzers
 }
+
+full_fuzzing() { run_fuzzers; }
 
 is_selected() { [[ " ${SELECTED[*]} " == *" $ROOT/$1 "* ]]; }
 runs_older_relay() { tests_mention "$1" POSTRIDER_CRASH_OLDER; }
 kills_broker() { tests_mention "$1" POSTRIDER_TEST_KAFKA_TO_KILL; }
 
-run_mixed_fleets() {
+full_mixed_fleets() {
     local commit
+    is_selected relay/internal/tests/crash || return 0
     for commit in "${RELEASED[@]}"; do
         stage "build $commit" build_release "$commit"
         POSTRIDER_CRASH_OLDER=$(release_dir "$commit")/postrider \
@@ -81,9 +101,10 @@ run_mixed_fleets() {
     done
 }
 
-# run_broker_kill gives the test that kills Kafka a broker of its own.
-run_broker_kill() {
+# full_broker_kill gives the test that kills Kafka a broker of its own.
+full_broker_kill() {
     local instance=kill-$$
+    is_selected relay/kafka && ((EUID == 0)) && debian || return 0
     POSTRIDER_DEV_INSTANCE=$instance stage 'start a spare broker' "$DEV_DIR/servers" up kafka
     POSTRIDER_TEST_KAFKA_TO_KILL=$instance run_tests broker-kill kills_broker -run 'BrokerKilled$'
     if POSTRIDER_DEV_INSTANCE=$instance quietly "$DEV_DIR/servers" wipe; then rm -rf "${INSTANCES_DIR:?}/$instance"; fi
