@@ -1,7 +1,7 @@
-# Where the tutorial's example has its things. Source it in each terminal: . docs/start/env.sh
+# The tutorial's paths and addresses. Source this file in each terminal: . docs/start/env.sh
 export ORDERS_DATABASE_URL=sqlite:/tmp/postrider-tutorial # a file for each service
 export ORDERS_LISTEN=127.0.0.1:8090                       # the order service
-export ORDERS_KAFKA_LISTEN=127.0.0.1:9095                 # the Kafka inside the process
+export ORDERS_KAFKA_LISTEN=127.0.0.1:9095                 # the embedded Kafka
 export ORDERS_RELAY_LISTEN=127.0.0.1:8091                 # metrics and health of the relay
 
 # The same for the command postrider.
