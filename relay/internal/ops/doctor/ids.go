@@ -11,6 +11,7 @@ var causes = map[string]string{
 	"database.server":           "the relay cannot work through this connection",
 	"database.failover":         "a database failover could lose or repeat events, or stop the relay",
 	"database.long-transaction": "an open transaction hides its events and delays cleanup",
+	"catalog.schemas":           "a schema of the catalog cannot be read",
 	"protect.keys":              "a key file cannot be read",
 	"table.open":                "the outbox table cannot be opened",
 	"table.columns":             "a mapped column is missing or unreadable",
