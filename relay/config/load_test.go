@@ -84,6 +84,7 @@ func TestLoad_FileProblems(t *testing.T) {
 		"negative partition":         {"routes:\n- {topic: t, partition: -1}\n", "f.yaml:2:25: routes[0].partition: cannot be negative; remove it to partition by key"},
 		"partition no number":        {"routes:\n- {topic: t, partition: first}\n", `f.yaml:2:25: routes[0].partition: "first" is not a whole number`},
 		"unknown variable":           {"topic: ${agregate_type}-events\n", "f.yaml:1:8: topic: unknown variable ${agregate_type}; did you mean ${aggregate_type}?"},
+		"CloudEvent encoded twice":   {"record.profile: cloudevents-structured\nrecord.value.format: json\n", "f.yaml:2:22: record.value.format: would encode a structured CloudEvent a second time; remove it, or use record.profile: cloudevents-binary"},
 		"variable like nothing":      {"topic: a-${x}\n", "f.yaml:1:8: topic: unknown variable ${x}; use ${aggregate_type}, ${aggregate_id}, ${event_type}, ${message_key}, ${event_id}"},
 		"unclosed variable":          {"topic: ${event_type\n", "f.yaml:1:8: topic: template \"${event_type\": \"${\" is not closed by \"}\""},
 		"letters no topic has":       {"topic: 'order events'\n", `f.yaml:1:8: topic: topic "order events" contains ' '; Kafka allows only letters, digits, '.', '_' and '-'`},
