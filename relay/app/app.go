@@ -18,6 +18,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/encoder"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
 	"github.com/postrider/postrider/relay/internal/ops/stall"
+	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/tracing"
 	"github.com/postrider/postrider/relay/kafka"
@@ -111,7 +112,7 @@ func newApp(o Options) *app {
 
 // run is a process with this one outbox, which ends if the outbox fails.
 func (a *app) run(ctx context.Context) (err error) {
-	if err := a.prepare(); err != nil {
+	if err := a.prepare(ctx); err != nil {
 		return err
 	}
 	if a.server, err = api.Listen(ctx, a.cfg.HTTP.Listen, a.metrics, a.log); err != nil {
@@ -128,8 +129,8 @@ func (a *app) run(ctx context.Context) (err error) {
 }
 
 // prepare loads what the configuration refers to.
-func (a *app) prepare() (err error) {
-	if err = a.parseKafka(); err == nil {
+func (a *app) prepare(ctx context.Context) (err error) {
+	if err = a.parseKafka(ctx); err == nil {
 		a.encoder, err = encoder.Load(a.cfg)
 	}
 	return err
@@ -152,9 +153,9 @@ func (a *app) work(ctx context.Context) error {
 // sharedIdleConnection closes the connections of idle producers. Their clients, and so their transactional ids, stay.
 const sharedIdleConnection = "20000"
 
-func (a *app) parseKafka() error {
+func (a *app) parseKafka(ctx context.Context) error {
 	properties := a.cfg.Kafka.Reveal()
-	if a.claimTable != nil && properties["connections.max.idle.ms"] == "" {
+	if share.From(ctx) != nil && properties["connections.max.idle.ms"] == "" {
 		properties["connections.max.idle.ms"] = sharedIdleConnection
 	}
 	cfg, problems, notices := kafka.Parse(properties)

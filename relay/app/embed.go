@@ -66,14 +66,13 @@ func Embed(o EmbedOptions) (*Embedded, error) {
 	if _, set := loaded.Origins["http.listen"]; !set {
 		loaded.HTTP.Listen = config.Off
 	}
-	var problems config.Problems
-	for _, l := range roster.Settings(loaded) {
+	outboxes := roster.Settings(loaded)
+	for _, l := range outboxes {
 		if err := requireServers(&l.Config); err != nil {
 			return nil, err
 		}
-		problems = slices.Concat(problems, encoder.CatalogProblems(l), encoder.KeyProblems(l))
 	}
-	if problems = append(slices.Compact(problems), access.Problems(loaded)...); len(problems) > 0 {
+	if problems := append(encoder.FileProblems(outboxes), access.Problems(loaded)...); len(problems) > 0 {
 		return nil, problems
 	}
 	if o.Logger == nil {

@@ -129,6 +129,8 @@ func TestEmbed_RejectsInvalidSettings(t *testing.T) {
 		"relay.poll_interval":     {"relay.pol_interval": "1s"},
 		"relay.flows":             {"relay.flows": "0"},
 		"kafka.acks":              {"kafka.acks": "0"},
+		"schema_registry.": {"database.url": "sqlite:shop.db", "kafka.bootstrap.servers": "127.0.0.1:1",
+			"schema_registry.url": "https://127.0.0.1:1", "schema_registry.ca_file": "missing.pem"},
 	} {
 		_, err := app.Embed(app.EmbedOptions{Settings: settings})
 		require.ErrorAs(t, err, new(config.Problems))

@@ -42,6 +42,8 @@ func serve(ctx context.Context, o Options, log *slog.Logger, server *api.Server,
 	why, err := work(ctx)
 	if !unhook() {
 		<-told // a line that has begun is over before the last one, and before the caller goes on
+	}
+	if ctx.Err() != nil {
 		why = "shutdown requested"
 	}
 	if err == nil {

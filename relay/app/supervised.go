@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/internal/console"
+	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 )
 
@@ -51,9 +52,12 @@ func (s *supervisor) start(ctx context.Context, outbox roster.Outbox) *supervise
 		Help: "Times the outbox stopped for an error that an operator must fix. The process restarts it."})}
 	s.running.Go(func() {
 		defer cancel(nil)
-		unregister := o.keepRunning(ctx, func() (func(), error) {
-			return s.register(prometheus.Labels{"outbox": name}, a.metrics.Collector(), o.failures)
-		})
+		unregister, err := s.register(prometheus.Labels{"outbox": name}, a.metrics.Collector(), o.failures)
+		if err != nil {
+			a.log.Error("the outbox has no metrics", "error", registrationError(name, err).Error())
+			unregister = func() {}
+		}
+		o.keepRunning(ctx)
 		unregister()
 		o.stop()
 		if errors.Is(context.Cause(ctx), errRetired) {
@@ -67,34 +71,30 @@ func (s *supervisor) start(ctx context.Context, outbox roster.Outbox) *supervise
 }
 
 // keepRunning restarts the outbox after each failure, unless the run ends when it is drained.
-func (o *supervised) keepRunning(ctx context.Context, register func() (func(), error)) (unregister func()) {
-	unregister, err := register()
-	if err != nil {
-		o.log.Error("the outbox has no metrics", "error", registrationError(o.cfg.Outbox.Name, err).Error())
-		unregister = func() {}
-	}
+func (o *supervised) keepRunning(ctx context.Context) {
 	o.log.Info("outbox starting", "table", o.cfg.Outbox.Table, "claim", string(o.cfg.Relay.Claim), "delivery", o.cfg.Relay.Delivery)
 	prepared := false
 	for wait := firstRestart; ; wait = min(2*wait, longestRestart) {
 		began := time.Now()
-		if err = nil; !prepared {
-			err = o.prepare()
+		var err error
+		if !prepared {
+			err = o.prepare(ctx)
 		}
 		if err == nil {
 			prepared, err = true, o.work(ctx)
 		}
 		if ctx.Err() != nil {
-			return unregister
+			return
 		}
 		if err == nil {
 			o.log.Info("outbox stopped", "because", o.drainedReason(ctx))
-			return unregister
+			return
 		}
 		if time.Since(began) > longestRestart {
 			wait = firstRestart
 		}
 		if o.fail(err, wait == firstRestart); o.o.UntilDrained || !sleep(ctx, wait) {
-			return unregister
+			return
 		}
 	}
 }
@@ -105,7 +105,7 @@ func (o *supervised) fail(err error, first bool) {
 		o.log.Error("outbox failed; the others continue", "error", err.Error())
 	}
 	o.failures.Inc()
-	o.server.Follow(nil, "failed: "+err.Error())
+	o.server.Follow(nil, ops.FailedState+err.Error())
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.err = err

@@ -68,6 +68,10 @@ func (s *supervisor) run(ctx context.Context) error {
 // supervise returns once ctx has ended, or with UntilDrained every outbox has, and all have stopped.
 func (s *supervisor) supervise(ctx context.Context, server *api.Server) error {
 	list := roster.New(s.o.Config)
+	list.Works = func(name string) bool {
+		o := s.find(name)
+		return o == nil || !o.tableIsGone()
+	}
 	s.reconcile(ctx, list) // a listed outbox does not wait for any discovery
 	s.o.Notify("READY=1")
 	var problems []error

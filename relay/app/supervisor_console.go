@@ -83,7 +83,7 @@ func (o *supervised) summarize(ctx context.Context) ops.Summary {
 	st := o.server.Status()
 	symptoms := ops.Symptoms{Down: st.DatabaseTrouble, Stalled: st.Stalled, Trouble: cmp.Or(st.KafkaTrouble, st.SourceTrouble, st.UnmarkedDetail, waitingFor(st))}
 	var counts relay.Counts
-	if outbox := o.outbox.Load(); outbox == nil || strings.HasPrefix(st.State, "failed") {
+	if outbox := o.outbox.Load(); outbox == nil || strings.HasPrefix(st.State, ops.FailedState) {
 		symptoms.Down = st.State
 	} else if symptoms.Down == "" {
 		var err error

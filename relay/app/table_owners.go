@@ -12,8 +12,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 )
 
-// tableOwners refuses a second outbox on a table where the settings do not show it: public.events and events, or two
-// names for one host.
+// tableOwners refuses a second outbox on a table where the settings do not show it: two names for one host,
+// or a search path.
 type tableOwners struct {
 	mu     sync.Mutex
 	owners map[[2]string]roster.Outbox

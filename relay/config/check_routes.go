@@ -70,8 +70,12 @@ func (c *checker) variable(path, name string) bool {
 		"event_type": t.EventType, "message_key": t.MessageKey + t.AggregateID, "event_id": t.EventID,
 	}[name]
 	if !known {
-		next := "use ${" + strings.Join(relay.TemplateVariables, "}, ${") + "}"
-		if near := Nearest(name, relay.TemplateVariables); near != "" {
+		names := relay.TemplateVariables
+		if c.discovered {
+			names = append([]string{"tenant"}, names...)
+		}
+		next := "use ${" + strings.Join(names, "}, ${") + "}"
+		if near := Nearest(name, names); near != "" {
 			next = "did you mean ${" + near + "}?"
 		}
 		c.bad(path, "unknown variable ${"+showKey(name)+"}", next)

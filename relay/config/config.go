@@ -31,6 +31,7 @@ type Config struct {
 
 	pollIntervalSet, lanesSet bool // even if to their defaults
 	listed                    bool // under outboxes
+	discovered                bool // so it may use ${tenant}
 	entries                   []OutboxEntry
 }
 

@@ -86,6 +86,9 @@ func (d *decoder) warnLiteral(path string, n *node, text string) {
 		name = "NAME"
 	}
 	hint := "to read an environment variable, use ${env:" + name + "} in the configuration file"
+	if d.tenant != "" && name == "NAME" {
+		hint = "for the schema or database, use ${tenant}; " + hint
+	}
 	d.notices = append(d.notices, fmt.Sprintf("%s: %s: placeholder is used literally; %s", n.origin, path, hint))
 	d.hints[path] = hint
 }

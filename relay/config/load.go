@@ -121,7 +121,7 @@ func (s sources) decode(root *node, v variant) (*Loaded, *decoder) {
 		root = &node{kind: kindMapping, fields: slices.DeleteFunc(slices.Clone(root.fields), func(f field) bool { return isConnection(f.key) })}
 	}
 	l := &Loaded{Config: Default(), Origins: map[string]Origin{}, Notices: slices.Clone(s.env.notices)}
-	if l.listed = v.listed; v.listed {
+	if l.listed, l.discovered = v.listed, v.tenant != ""; v.listed {
 		l.Relay.Lanes, l.Relay.Flows = listedLanes, 1 // the outboxes themselves send side by side
 	}
 	d := &decoder{variant: v, origins: l.Origins, environ: s.Environ, hints: map[string]string{}}

@@ -49,12 +49,16 @@ func (c *Config) ShutdownTimeout() time.Duration {
 
 // AdoptLanes sets relay.lanes to the partition count of the existing control topic, unless it is configured. Outside
 // an outboxes list, it adopts only that list's default, so that an outbox can move back to a process of its own.
-// It reports whether the number has changed.
-func (c *Config) AdoptLanes(partitions int) bool {
-	if c.lanesSet || partitions < 1 || partitions == c.Relay.Lanes || !c.listed && partitions != listedLanes {
+// It calls partitions only if it could use the answer, and reports whether the number has changed.
+func (c *Config) AdoptLanes(partitions func() int) bool {
+	if c.lanesSet {
 		return false
 	}
-	c.Relay.Lanes = partitions
+	n := partitions()
+	if n < 1 || n == c.Relay.Lanes || !c.listed && n != listedLanes {
+		return false
+	}
+	c.Relay.Lanes = n
 	return true
 }
 
@@ -149,11 +153,6 @@ func (s sources) loadEntry(shared, item *node, before Problems) (e OutboxEntry, 
 	}
 	if len(problems) == 0 && !e.Origin("outbox.name").given() { // more likely a stray dash than a wish for the default
 		problems = Problems{{Key: "outbox.name", Reason: "is required in a list", Next: "name the outbox, or remove the - if these keys belong to the entry above"}}
-	}
-	for i, p := range problems {
-		if v.tenant != "" && strings.Contains(p.Reason, "unknown variable") {
-			problems[i].Next = "for the schema or database, use ${tenant}"
-		}
 	}
 	return e, problems
 }

@@ -49,11 +49,21 @@ func TestOutboxes_AnExistingControlTopicDecidesTheLaneCount(t *testing.T) {
 	alone, _ := load(t, "{}", config.Options{})
 	listed := unset.Relay.Lanes
 	require.Less(t, listed, alone.Relay.Lanes)
-	require.False(t, unset.AdoptLanes(0), "there is no topic")
-	require.True(t, unset.AdoptLanes(alone.Relay.Lanes))
-	require.False(t, set.AdoptLanes(alone.Relay.Lanes))
-	require.False(t, alone.AdoptLanes(32))
-	require.True(t, alone.AdoptLanes(listed))
+	topic := func(partitions int) func() int { return func() int { return partitions } }
+	require.False(t, unset.AdoptLanes(topic(0)), "there is no topic")
+	require.True(t, unset.AdoptLanes(topic(alone.Relay.Lanes)))
+	require.False(t, set.AdoptLanes(nil), "Kafka is not asked")
+	require.False(t, alone.AdoptLanes(topic(32)))
+	require.True(t, alone.AdoptLanes(topic(listed)))
+}
+
+func TestOutboxes_AnUnknownVariableGetsTheLikeliestHint(t *testing.T) {
+	t.Parallel()
+	for variable, hint := range map[string]string{"schema": "use ${tenant}, ", "tennant": "did you mean ${tenant}?", "agregate_type": "did you mean ${aggregate_type}?"} {
+		text := `outboxes: [{discover.schemas: "t*", outbox.name: "${tenant}", topic: "${` + variable + `}"}]`
+		_, err := config.Load(config.Options{File: "-", Stdin: strings.NewReader(text)})
+		require.ErrorContains(t, err, hint)
+	}
 }
 
 func TestOutboxes_TenantNamesStayText(t *testing.T) {

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -119,14 +118,9 @@ func configValidate(c *cli) *cobra.Command {
 }
 
 // fileProblems checks the files that a configuration refers to. What several outboxes share is reported once.
-func (c *cli) fileProblems(loaded *config.Loaded) (problems config.Problems) {
-	told := map[string]bool{}
-	for _, l := range roster.Settings(loaded) {
-		for _, p := range slices.Concat(encoder.CatalogProblems(l), encoder.KeyProblems(l), encoder.RegistryProblems(l)) {
-			if !slices.Contains(problems, p) {
-				problems = append(problems, p)
-			}
-		}
+func (c *cli) fileProblems(loaded *config.Loaded) config.Problems {
+	outboxes, told := roster.Settings(loaded), map[string]bool{}
+	for _, l := range outboxes {
 		for _, notice := range kafkaNotices(l) {
 			if !told[notice] {
 				told[notice] = true
@@ -134,7 +128,7 @@ func (c *cli) fileProblems(loaded *config.Loaded) (problems config.Problems) {
 			}
 		}
 	}
-	return append(problems, access.Problems(loaded)...)
+	return append(encoder.FileProblems(outboxes), access.Problems(loaded)...)
 }
 
 func (c *cli) printFindings(problems config.Problems) error {

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -59,10 +58,8 @@ func (c *cli) loadOutboxes(options config.Options) (*config.Loaded, error) {
 		outboxes, problems = list.List(true)
 		names = outboxNames(outboxes)
 		if i := slices.Index(names, name); i >= 0 {
-			for _, p := range problems {
-				if strings.Contains(p.Error(), strconv.Quote(name)) { // another tenant has the same name
-					c.talk("warning: %s", printable(p.Error()))
-				}
+			for _, refused := range outboxes[i].Rivals {
+				c.talk("warning: %s", printable(refused.Error()))
 			}
 			return outboxes[i].Loaded, nil
 		}

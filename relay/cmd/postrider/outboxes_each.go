@@ -6,13 +6,11 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/share"
@@ -68,7 +66,7 @@ func (c *cli) inTurn(ctx context.Context, withEmpty bool, run func() error) erro
 		}
 		err := run()
 		c.out, results = out, append(results, outboxResult{name, printed.Bytes(), errorText(err)})
-		if setup := relay.AsSetup(err); setup != nil && setup.Kind == relay.SetupNotFound && namesAnEvent.MatchString(setup.Thing) {
+		if errors.Is(err, ops.ErrNoSuchEvent) { // matters only if no outbox has it
 			absent.add(name, err)
 		} else {
 			found = found || errorText(err) == nil
@@ -83,9 +81,6 @@ func (c *cli) inTurn(ctx context.Context, withEmpty bool, run func() error) erro
 	}
 	return c.finish(errs)
 }
-
-// namesAnEvent matches the subject of an error that only matters if no outbox has the event or key.
-var namesAnEvent = regexp.MustCompile(`^(event|key) `)
 
 func errorText(err error) *string {
 	var coded *codeError

@@ -75,7 +75,7 @@ func relayCount(s *ops.Status) int {
 
 // relayFailure returns why the relay at http.listen has stopped the outbox, or "".
 func relayFailure(s *ops.Status) string {
-	if state := relayField(s, "state"); strings.HasPrefix(state, "failed: ") {
+	if state := relayField(s, "state"); strings.HasPrefix(state, ops.FailedState) {
 		return state
 	}
 	return ""

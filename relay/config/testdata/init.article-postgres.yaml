@@ -186,7 +186,7 @@ relay:
   #claim: lanes
   # Number of lanes in lanes mode. Fixed once the control topic <outbox.name>.postrider exists. Under outboxes: the count of that topic, or 6.
   #lanes: 16
-  # Concurrent publishing pipelines, each with a share of the keys. Light traffic uses one.
+  # Concurrent publishing pipelines, each with a share of the keys. Light traffic uses one. Under outboxes: 1.
   #flows: 2
   # How long an unresponsive relay keeps its lanes. Brokers require at least 6s by default.
   # With kafka.group.protocol: consumer, the brokers set it instead.

@@ -3,6 +3,7 @@ package ops
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strconv"
 	"time"
@@ -93,10 +94,13 @@ func GetEvent(ctx context.Context, store store.Outbox, id string) (relay.EventRo
 	return row, err
 }
 
+// ErrNoSuchEvent marks the errors for an event or key that an outbox does not have.
+var ErrNoSuchEvent = errors.New("no such event")
+
 func eventNotFound(id string) error {
 	fix := "check the id with postrider events list; sent events may have been pruned"
 	if _, err := strconv.Atoi(id); err == nil {
 		fix = "use the EVENT ID column of postrider events list, not ROW"
 	}
-	return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "event " + id, Reason: "not found", Fix: fix}
+	return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "event " + id, Reason: "not found", Fix: fix, Err: ErrNoSuchEvent}
 }

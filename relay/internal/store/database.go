@@ -7,7 +7,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"strings"
 
 	_ "modernc.org/sqlite" // database/sql driver "sqlite"
 
@@ -15,6 +14,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/db"
+	"github.com/postrider/postrider/relay/internal/db/dburl"
 	"github.com/postrider/postrider/relay/internal/retention/partition"
 	"github.com/postrider/postrider/relay/mysql"
 	"github.com/postrider/postrider/relay/postgres"
@@ -34,9 +34,8 @@ func OpenDatabase(ctx context.Context, raw string, create bool) (*sql.DB, error)
 }
 
 func openSQLite(ctx context.Context, raw string, create bool) (*sql.DB, error) {
-	escaped, _, _ := strings.Cut(strings.TrimPrefix(strings.TrimPrefix(raw, "sqlite:"), "//"), "?")
-	path, err := url.PathUnescape(escaped)
-	if err != nil || path == "" {
+	path := dburl.SQLiteFile(raw)
+	if path == "" {
 		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "database.url", Reason: "invalid SQLite path",
 			Fix: "check the file name; write % as %25"}
 	}

@@ -21,7 +21,10 @@ type Outbox struct {
 }
 
 // Conflict is why an outbox was refused. Reason names both outboxes.
-type Conflict struct{ Key, Reason, Fix string }
+type Conflict struct {
+	Key, Reason, Fix string
+	Winner           string // the name of the earlier outbox
+}
 
 // Set is the outboxes accepted so far. The zero value is empty.
 type Set struct{ owners map[[2]string]Outbox }
@@ -37,7 +40,7 @@ func (s *Set) Add(o Outbox) *Conflict {
 	}
 	for _, c := range claims {
 		if other, taken := s.owners[[2]string{c.key, c.value}]; taken && c.value != "" {
-			return &Conflict{c.key, fmt.Sprintf("outboxes %q (%s) and %q (%s) %s", other.Name, other.Label, o.Name, o.Label, c.shared), c.fix}
+			return &Conflict{c.key, fmt.Sprintf("outboxes %q (%s) and %q (%s) %s", other.Name, other.Label, o.Name, o.Label, c.shared), c.fix, other.Name}
 		}
 	}
 	if s.owners == nil {

@@ -33,6 +33,8 @@ type Outbox struct {
 	// Vanished is set for a tenant of a pattern that no longer matches anything. That may be a lost privilege or the
 	// wrong server, so it is no reason to stop an outbox that works.
 	Vanished bool
+	// Rivals are the errors of the tenants that were refused in favor of this outbox.
+	Rivals []error
 
 	tenant string
 	found  int   // orders the tenants of an entry
@@ -40,7 +42,13 @@ type Outbox struct {
 }
 
 // Roster is not safe for concurrent use.
-type Roster struct{ entries []*entry }
+type Roster struct {
+	// Works, if set, reports whether a running outbox can read its table. Discovery then need not connect to its
+	// database. It is called from several goroutines.
+	Works func(name string) bool
+
+	entries []*entry
+}
 
 type entry struct {
 	config.OutboxEntry
@@ -64,16 +72,19 @@ func (r *Roster) Discover(ctx context.Context) {
 	all.SetLimit(16)
 	for _, e := range r.entries {
 		if e.Discover != (config.Discover{}) {
-			all.Go(func() error { e.discover(ctx); return nil })
+			all.Go(func() error { e.discover(ctx, r.Works); return nil })
 		}
 	}
 	_ = all.Wait()
 }
 
-func (e *entry) discover(ctx context.Context) {
+func (e *entry) discover(ctx context.Context, works func(string) bool) {
 	ctx, cancel := context.WithTimeout(ctx, discoveryTimeout)
 	defer cancel()
-	found, err := store.Tenants(ctx, e.OutboxEntry, func(name string) bool { return e.tenants[name] != nil && !e.tenants[name].NoTable })
+	found, err := store.Tenants(ctx, e.OutboxEntry, func(name string) bool {
+		o := e.tenants[name]
+		return works != nil && o != nil && !o.NoTable && (o.err != nil || works(o.Outbox.Name))
+	})
 	if e.err = cmp.Or(err, ctx.Err()); err != nil {
 		return
 	}
@@ -141,8 +152,10 @@ func (r *Roster) List(withEmpty bool) (outboxes []Outbox, problems []error) {
 		} else if len(outboxes) == config.MaxOutboxes {
 			beyond++
 		} else if c := accepted.Add(o.claims()); c != nil {
-			problems = append(problems, &relay.SetupError{Kind: relay.SetupConflict, Thing: c.Key, Reason: c.Reason + "; the second is refused",
-				Fix: "leave the second out with discover.except, and list it with settings of its own if you need both"})
+			err := &relay.SetupError{Kind: relay.SetupConflict, Thing: c.Key, Reason: c.Reason + "; the second is refused",
+				Fix: "leave the second out with discover.except, and list it with settings of its own if you need both"}
+			winner := &outboxes[slices.IndexFunc(outboxes, func(o Outbox) bool { return o.Outbox.Name == c.Winner })]
+			problems, winner.Rivals = append(problems, err), append(winner.Rivals, err)
 		} else {
 			outboxes = append(outboxes, *o)
 		}

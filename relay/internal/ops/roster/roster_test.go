@@ -74,6 +74,18 @@ func TestAFailedOrEmptyDiscoveryKeepsTheTenants(t *testing.T) {
 	require.Equal(t, []string{noMatch}, ts.discover())
 }
 
+func TestATenantThatStopsWorkingIsCheckedForItsTable(t *testing.T) {
+	ts := newTenants(t)
+	ts.add("t1", "outbox_events")
+	ts.add("t2", "outbox_events")
+	ts.discover()
+	require.NoError(t, os.Truncate(filepath.Join(ts.dir, "t2"), 0))
+	ts.Works = func(string) bool { return true }
+	require.Equal(t, []string{"t1", "t2"}, ts.discover())
+	ts.Works = func(string) bool { return false }
+	require.Equal(t, []string{"t1", "t2 without table"}, ts.discover())
+}
+
 func TestANewTenantCannotTakeTheNameOfAnOlderOne(t *testing.T) {
 	ts := newTenants(t)
 	ts.add("t_a", "outbox_events")
@@ -82,4 +94,6 @@ func TestANewTenantCannotTakeTheNameOfAnOlderOne(t *testing.T) {
 	found := ts.discover()
 	require.Len(t, found, 2)
 	require.Regexp(t, `tenant "t_a" .* and .*tenant "t a" .* have the same name in Kafka; the second is refused`, found[1])
+	outboxes, problems := ts.List(false)
+	require.Equal(t, problems, outboxes[0].Rivals)
 }

@@ -124,7 +124,7 @@ func (c *Checker) notFound(thing string) error {
 	if store.History.RuledOut(c.cfg) != nil {
 		why = "sent events are not visible with relay.after_send: delete"
 	}
-	return &relay.SetupError{Kind: relay.SetupNotFound, Thing: thing, Reason: "not found in the table",
+	return &relay.SetupError{Kind: relay.SetupNotFound, Thing: thing, Reason: "not found in the table", Err: ops.ErrNoSuchEvent,
 		Fix: "check postrider events list; " + why + "\nto search Kafka: postrider trace EVENT_ID --topic TOPIC"}
 }
 
@@ -155,7 +155,7 @@ func (c *Checker) traceWithoutRow(ctx context.Context, trace *Trace, name string
 		return err
 	}
 	if got == nil {
-		return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "event " + trace.EventID, Reason: "not found in the table or in topic " + name, Fix: "check the id and --topic"}
+		return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "event " + trace.EventID, Reason: "not found in the table or in topic " + name, Fix: "check the id and --topic", Err: ops.ErrNoSuchEvent}
 	}
 	trace.Record = Record{State: "found", Position: &got.At}
 	trace.Unseen = append(trace.Unseen, "the row: there is no sent row to compare the record with")

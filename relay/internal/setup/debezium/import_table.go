@@ -42,7 +42,7 @@ func (m *importer) table() (chosenTable, error) {
 	case m.Table != "":
 	case len(names) == 0:
 		chosen.qualified = "outboxevent"
-		m.note(tableKey, differs+"names no table, so outboxevent was assumed; import once for each outbox table, with --connector-table SCHEMA.TABLE")
+		m.note(tableKey, differs+"names no table, and no discover pattern matches the same ones, so outboxevent was assumed; import once for each outbox table, with --connector-table SCHEMA.TABLE")
 		return chosen, nil
 	default:
 		i = max(0, slices.IndexFunc(names, func(name string) bool {
