@@ -45,6 +45,7 @@ type keyState struct {
 	shut     bool
 	reopened bool    // named in gate.reopened: its rows from first on are due again
 	first    RowID   // the oldest row that was in doubt or handed back while the key was shut
+	retry    RowID   // the FAILED row that was read last
 	back     uint64  // the first in the order of reading that was handed back meanwhile; 0 for none
 	doubts   []doubt // in the order of reading; the first is the head, the only one that may be sent
 }
@@ -171,6 +172,12 @@ func (g *gate) take(evs []*Event) {
 		}
 		k := g.key(*e.Key)
 		k.busy++
+		// A retry may well fail again, so new events wait for its outcome. Barriers do not show it where rows are opaque.
+		if e.State == StateFailed {
+			k.retry = e.Row
+		} else if retry := g.busy[k.retry]; retry != nil && retry != e && e.State == StateNew {
+			e.behind = true
+		}
 		g.reshut(*e.Key, k)
 	}
 }

@@ -150,3 +150,27 @@ func TestMappedRecovery_RestartBehindAPooler(t *testing.T) {
 	m.runTwice("run --until-drained")
 	m.requireExactlyOnce()
 }
+
+func TestMappedRecovery_ARetryThatIsDueAtTheStartIsNotOvertakenInAnotherTopic(t *testing.T) {
+	t.Parallel()
+	eachDatabase(t, []string{onSQLite}, func(t *testing.T, r *rig) {
+		m := newMessageTable(r)
+		r.ok("schema", "apply")
+		m.write(1, 1)
+		r.exec("UPDATE messages SET topic = '" + r.name + "-missing'")
+		const failed = "id IN (SELECT row_id FROM messages_postrider WHERE state = 'FAILED' AND last_error IS NOT NULL)"
+		p := r.start("run")
+		r.awaitCount(failed, 1)
+		require.Zero(t, p.stop())
+
+		r.exec("UPDATE messages_postrider SET next_retry_at = NULL, last_error = NULL")
+		m.write(4, 2)
+		r.start("run")
+		r.awaitCount(failed, 1)
+		r.await("the other key", func() bool { return len(r.published()["k1"]) == 2 })
+		require.Empty(t, r.published()["k0"])
+
+		r.exec("UPDATE messages SET topic = NULL")
+		m.requireExactlyOnce()
+	})
+}
