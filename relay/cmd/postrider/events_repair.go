@@ -80,6 +80,10 @@ func (c *cli) repairCommand(verb repairVerb, cmd *cobra.Command) *cobra.Command 
 		if !flags.selective(ids) {
 			return &usageError{thing: commandName(cmd), reason: "no events selected", next: "pass event ids or a filter such as " + cmp.Or(verb.example, "--status DEAD")}
 		}
+		if all, _ := cmd.Flags().GetBool("all-outboxes"); all && len(ids) > 0 {
+			return &usageError{thing: "--all-outboxes", reason: "cannot be combined with event ids, which may name other events in other outboxes",
+				next: "use --outbox NAME; postrider trace EVENT_ID --all-outboxes finds it"}
+		}
 		filter, err := flags.read(ids)
 		if err != nil {
 			return err

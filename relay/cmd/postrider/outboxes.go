@@ -20,6 +20,7 @@ type selection struct {
 	topLevel bool            // without a name, the command uses the top-level settings
 	ctx      context.Context // the command's, for discovery
 	current  *config.Loaded  // while a command visits one outbox after another
+	heading  string          // begins the messages about that outbox, if the output does not name it
 }
 
 // forConsumers makes a command and those below it use the top-level settings, unless --outbox is given.
@@ -43,7 +44,7 @@ func (c *cli) loadOutboxes(options config.Options) (*config.Loaded, error) {
 	}
 	if len(loaded.Outboxes()) == 0 {
 		if name != loaded.Outbox.Name {
-			return nil, unknownOutbox(name, []string{loaded.Outbox.Name})
+			return nil, unknownOutbox([]string{loaded.Outbox.Name})
 		}
 		return loaded, nil
 	}
@@ -64,7 +65,7 @@ func (c *cli) loadOutboxes(options config.Options) (*config.Loaded, error) {
 			return outboxes[i].Loaded, nil
 		}
 	}
-	return nil, because(c.outbox.ctx, errors.Join(append(problems, unknownOutbox(name, names))...))
+	return nil, because(c.outbox.ctx, errors.Join(append(problems, unknownOutbox(names))...))
 }
 
 func outboxNames(outboxes []roster.Outbox) []string {
@@ -75,14 +76,14 @@ func outboxNames(outboxes []roster.Outbox) []string {
 	return names
 }
 
-func unknownOutbox(name string, known []string) error {
-	err := &relay.SetupError{Kind: relay.SetupNotFound, Thing: "--outbox", Reason: "the configuration has no outbox of that name", Fix: "list them with postrider status"}
-	if near := config.Nearest(name, known); near != "" {
-		err.Fix = "did you mean " + near + "?"
-	} else if len(known) > 0 && len(known) <= 10 {
-		err.Fix = "use one of: " + strings.Join(known, ", ")
+// unknownOutbox suggests no similar name, which is likely to be another tenant's.
+func unknownOutbox(known []string) error {
+	fix := "list them with postrider status"
+	if len(known) > 0 && len(known) <= 10 {
+		fix = "it has: " + strings.Join(known, ", ")
 	}
-	return err
+	return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "--outbox", Reason: "the configuration has no outbox of that name",
+		Fix: fix + "\nfor a tenant, check the discover pattern and discover.except"}
 }
 
 // onlyOutbox refuses to choose for the user. What a pattern matches today is no choice either.

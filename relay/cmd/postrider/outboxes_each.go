@@ -27,6 +27,11 @@ func (c *cli) spanning(cmd *cobra.Command) *cobra.Command {
 		case c.outbox.name != "":
 			return &usageError{thing: "--all-outboxes", reason: "conflicts with --outbox", next: "remove one of them"}
 		}
+		for _, flag := range []string{"to-topic", "after"} { // one would mix tenants' events, the other skip them
+			if cmd.Flags().Changed(flag) {
+				return &usageError{thing: "--" + flag, reason: "applies to one outbox", next: "use --outbox NAME instead of --all-outboxes"}
+			}
+		}
 		return c.inTurn(cmd.Context(), false, func() error { return run(cmd, args) })
 	}
 	return cmd
@@ -60,12 +65,12 @@ func (c *cli) inTurn(ctx context.Context, withEmpty bool, run func() error) erro
 		}
 		var printed bytes.Buffer
 		if c.outbox.current = o.Loaded; c.format == "json" {
-			c.out = &printed
+			c.out, c.outbox.heading = &printed, name+": "
 		} else {
 			fmt.Fprintf(out, "== %s\n", name)
 		}
 		err := run()
-		c.out, results = out, append(results, outboxResult{name, printed.Bytes(), errorText(err)})
+		c.out, c.outbox.heading, results = out, "", append(results, outboxResult{name, printed.Bytes(), errorText(err)})
 		if errors.Is(err, ops.ErrNoSuchEvent) { // matters only if no outbox has it
 			absent.add(name, err)
 		} else {

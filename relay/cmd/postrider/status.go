@@ -55,7 +55,10 @@ func (c *cli) status(ctx context.Context, cfg *config.Config, store store.Outbox
 	if doc.Warning != nil {
 		c.talk("warning: %v", doc.Warning)
 	}
-	n, relays := doc.Outbox, doc.Relays
+	n, relays, list := doc.Outbox, doc.Relays, "postrider events list --status "
+	if c.outbox.name != "" {
+		list = "postrider events list --outbox " + c.outbox.name + " --status "
+	}
 	return c.print(doc, func(t *table) {
 		if doc.Stalled != nil {
 			t.row("stalled", "yes", *doc.Stalled)
@@ -67,14 +70,14 @@ func (c *cli) status(ctx context.Context, cfg *config.Config, store store.Outbox
 		}
 		t.row("waiting", count(n.New), waiting)
 		if n.Scheduled.Value > 0 {
-			t.row("scheduled", count(n.Scheduled), "due later: postrider events list --status SCHEDULED")
+			t.row("scheduled", count(n.Scheduled), "due later: "+list+"SCHEDULED")
 		}
 		t.row("sending", count(n.Sending), claimed(cfg.Relay.Claim))
 		t.row("failed", count(n.Failed), "will be retried")
-		t.row("dead", count(n.Dead), "need an operator: postrider events list --status DEAD")
+		t.row("dead", count(n.Dead), "need an operator: "+list+"DEAD")
 		switch u := doc.Outbox.UnknownStatus; {
 		case u.Value > 0:
-			t.row("unknown status", count(u), "never sent: postrider events list --status UNKNOWN")
+			t.row("unknown status", count(u), "never sent: "+list+"UNKNOWN")
 		case !u.Exact:
 			t.row("unknown status", count(u), "not all rows were checked")
 		}

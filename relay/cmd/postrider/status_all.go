@@ -40,8 +40,8 @@ func (c *cli) statusAll(ctx context.Context, loaded *config.Loaded) error {
 		t.header("OUTBOX", "HEALTH", "WAITING", "FAILED", "DEAD", "OLDEST", "RELAYS", "REASON")
 		for _, s := range statuses {
 			reason := cut(strings.ReplaceAll(*cmp.Or(s.Reason, new("")), "\n", "; "), 200)
-			if reason == "" && s.Health == ops.HealthFailing {
-				reason = "see postrider events list --status FAILED,DEAD --outbox " + s.Name
+			if s.Health == ops.HealthFailing && s.Failed.Value+s.Dead.Value > 0 {
+				reason += "; see postrider events list --status FAILED,DEAD --outbox " + s.Name
 			}
 			if s.Status == nil {
 				t.row(s.Name, s.Health, "-", "-", "-", "-", "-", reason)
@@ -61,16 +61,11 @@ func seconds64(s float64) time.Duration { return time.Duration(s * float64(time.
 
 // relayCount is how many relays own lanes, or else answer at http.listen.
 func relayCount(s *ops.Status) int {
-	relays := map[string]bool{}
-	for _, l := range s.Lanes {
-		if l.Relay != "" {
-			relays[l.Relay] = true
-		}
-	}
 	if len(s.Lanes) == 0 && len(s.Relays) > 0 && relayFailure(s) == "" {
 		return 1
 	}
-	return len(relays)
+	relays, _ := shares(s.Lanes)
+	return relays
 }
 
 // relayFailure returns why the relay at http.listen has stopped the outbox, or "".
@@ -106,6 +101,9 @@ func readOutboxStatus(ctx context.Context, o roster.Outbox) outboxStatus {
 			relayField(&s, "unmarked_detail"), store.WrongMode(ctx, outbox))}
 	if s.Log != nil && s.Log.Error != nil {
 		symptoms.Trouble = *s.Log.Error
+	}
+	if len(s.Lanes) > 0 && relayCount(&s) == 0 {
+		symptoms.Trouble = cmp.Or(symptoms.Trouble, "no relay owns its lanes")
 	}
 	n := s.Outbox
 	if n.UnknownStatus.Value > 0 {

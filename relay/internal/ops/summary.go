@@ -34,6 +34,12 @@ type Symptoms struct{ Down, Stalled, Trouble string }
 
 // Summarize rates an outbox.
 func Summarize(name string, n relay.Counts, s Symptoms) Summary {
+	switch {
+	case n.Dead.Value > 0:
+		s.Trouble = cmp.Or(s.Trouble, "dead events need an operator")
+	case n.Failed.Value > 0:
+		s.Trouble = cmp.Or(s.Trouble, "failed events wait for a retry")
+	}
 	out := Summary{Name: name, Health: HealthOK, Reason: NullString(cmp.Or(s.Down, s.Stalled, s.Trouble)),
 		Waiting: n.New, Failed: n.Failed, Dead: n.Dead, OldestPendingAge: n.OldestPendingAge.Seconds()}
 	switch {
@@ -41,7 +47,7 @@ func Summarize(name string, n relay.Counts, s Symptoms) Summary {
 		out.Health = HealthDown
 	case s.Stalled != "":
 		out.Health = HealthStalled
-	case s.Trouble != "", n.Dead.Value > 0, n.Failed.Value > 0:
+	case s.Trouble != "":
 		out.Health = HealthFailing
 	}
 	return out

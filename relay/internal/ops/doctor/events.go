@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/stall"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 const (
@@ -65,8 +66,12 @@ func (d *doctor) backlog(ctx context.Context) error {
 		return err
 	}
 	if n.OldestPendingAge > d.MaxAge {
+		fix := fixRun
+		if due, err := store.QueuedWork(ctx, d.store); err == nil && len(due) == 0 && n.BlockedKeys.Value > 0 {
+			fix = "only blocked keys have events waiting; repair what blocks them: postrider events list --status FAILED,DEAD"
+		}
 		d.Add("events.stalled", fmt.Sprintf("the oldest unsent event is %s old; new: %s, sending: %s, failed: %s, blocked keys: %s; %s",
-			n.OldestPendingAge.Round(time.Second), count(n.New), count(n.Sending), count(n.Failed), count(n.BlockedKeys), d.relays), fixRun)
+			n.OldestPendingAge.Round(time.Second), count(n.New), count(n.Sending), count(n.Failed), count(n.BlockedKeys), d.relays), fix)
 	} else if !n.New.Exact && n.New.Value < sampleRows {
 		d.Skip("only part of the table was searched; an index on the status column would cover all of it", "events.stalled")
 	}

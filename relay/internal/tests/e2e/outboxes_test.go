@@ -99,6 +99,7 @@ func TestOutboxes_TenantsComeAndGoWithoutARestart(t *testing.T) {
 		first.awaitTopic(inFirst)
 		require.Zero(t, p.stop())
 		require.Len(t, r.listed(r.ok("status", "-o", "json")).Outboxes, 2)
+		require.Contains(t, r.ok("status"), "no relay owns its lanes")
 	})
 }
 
@@ -143,6 +144,11 @@ func TestOutboxes_ABrokenOutboxDoesNotStopTheOthers(t *testing.T) {
 	_, stderr, code = r.run("events", "discard", "e1", "--yes", "--reason", "test")
 	require.Equal(t, 2, code)
 	require.Contains(t, stderr, "--outbox: is required")
+	for _, repair := range [][]string{{"discard", "e1"}, {"retry", "--status", "DEAD", "--to-topic", r.name}} {
+		_, stderr, code = r.run(slices.Concat([]string{"events"}, repair, []string{"--all-outboxes", "--yes", "--reason", "test"})...)
+		require.Equal(t, 2, code)
+		require.Contains(t, stderr, "use --outbox NAME")
+	}
 	require.Equal(t, 1, poisoned.count("status = 'DEAD'"))
 	stdout, stderr, _ = r.run("trace", "e20", "--all-outboxes")
 	require.Contains(t, stdout, "SENT")
