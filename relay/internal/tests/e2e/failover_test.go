@@ -105,6 +105,36 @@ func TestFailover_PublishesEachEventOnceAndInOrder(t *testing.T) {
 	}
 }
 
+// The outboxes share a pool, which outlives the restart of any one of them.
+func TestFailover_EveryOutboxOfAListFollowsThePrimary(t *testing.T) {
+	eachPair(t, []string{onPostgres, onMySQL}, func(t *testing.T, r *pair) {
+		r.discoverTenants()
+		sent := map[*rig]idHistory{}
+		for _, name := range []string{"a", "b", "c"} {
+			tenant, _ := r.addTenant(name)
+			sent[tenant] = idHistory{}
+		}
+		r.ownTable()
+		p := r.start("run")
+		writeAndAwait := func() {
+			for tenant, ids := range sent {
+				tenant.db = r.db
+				ids.add(tenant.insert(30, 3))
+			}
+			for tenant, ids := range sent {
+				tenant.awaitTopic(ids)
+			}
+		}
+		writeAndAwait()
+		r.servers("freeze", "a")
+		r.promote()
+		writeAndAwait()
+		r.servers("thaw", "a") // it believes that it is still the primary
+		writeAndAwait()
+		require.Zero(t, p.stop())
+	})
+}
+
 func failOverUnderWrites(t *testing.T, r *pair, mode, fault, route string) {
 	r.useMode(mode)
 	r.ownTable()

@@ -46,6 +46,7 @@ func newPair(t *testing.T, server string) *pair {
 	p := &pair{rig: &rig{t: t, server: server}, instance: "pair-" + strings.ToLower(rand.Text()[:8])}
 	t.Cleanup(func() {
 		p.servers("kill", "pair")
+		p.servers("wipe", "pair")
 		require.NoError(t, os.RemoveAll(filepath.Join(devDir(), "instances", p.instance)))
 	})
 	p.servers("up", "pair")
