@@ -42,10 +42,13 @@ func TestFleet_Deploy(t *testing.T) {
 				fullUnless(t, s == postgres && from.claim == relay.ClaimRows)
 				t.Parallel()
 				w := sharedWorld(t, s, settings{claim: from.claim, delivery: from.delivery, relays: 2, batch: 20, claimTimeout: time.Minute})
-				r, longest := w.rolled(t, to.set, from.set)
-				if from.claim == relay.ClaimRows {
-					require.Positive(t, w.relays[0].said("another relay owns the table"), "lanes were at work beside claims of rows")
-				}
+				r, longest := w.rolled(t, func(p *process) {
+					if from.claim == relay.ClaimRows && p == w.relays[1] { // the first is ready before it has tried the lock
+						eventually(t, 30*time.Second, func() bool { return w.relays[0].said("another relay owns the table") > 0 },
+							func() string { return "lanes were at work beside claims of rows" })
+					}
+					to.set(p)
+				}, from.set)
 				account.add(line{fleetSection, "mixed modes", r, w.uncommitted(t), longest})
 			})
 		}
@@ -86,9 +89,9 @@ func (w *world) rolled(t *testing.T, kinds ...func(*process)) (crashtest.Report,
 	var longest time.Duration
 	for _, set := range kinds {
 		for _, r := range w.relays {
+			set(r) // for its next start
 			code, _ := r.term(t, w.settings.shutdownTimeout+20*time.Second)
 			require.Equal(t, 0, code, r.tail(10))
-			set(r)
 			r.start(t)
 			r.ready(t)
 			longest = max(longest, w.caughtUp(t))
