@@ -102,6 +102,14 @@ func startExampleService(t *testing.T, example, server string) *exampleService {
 		r.admin.DeleteTopics(context.Background(), s.topic, s.group+".dead", s.group+".replay")
 		r.admin.DeleteGroup(context.Background(), s.group)
 	})
+	r.awaitWithin(5*waitLimit, "the dependencies, which a first run downloads and compiles", func() bool {
+		select {
+		case <-s.script.done:
+			return true
+		default:
+			return strings.Contains(s.script.stderr.String(), "postrider starting")
+		}
+	})
 	s.script.awaitLog("lanes assigned")
 	r.await("the printed commands", func() bool { return strings.Contains(s.script.stdout.String(), "Ctrl-C") })
 	return s

@@ -231,7 +231,12 @@ func (r *rig) awaitCount(where string, want int) {
 // await polls until done returns true.
 func (r *rig) await(what string, done func() bool) {
 	r.t.Helper()
-	limit := time.After(waitLimit)
+	r.awaitWithin(waitLimit, what, done)
+}
+
+func (r *rig) awaitWithin(d time.Duration, what string, done func() bool) {
+	r.t.Helper()
+	limit := time.After(d)
 	for pause := 10 * time.Millisecond; !done(); pause = min(2*pause, 200*time.Millisecond) {
 		select {
 		case <-time.After(pause):
