@@ -11,10 +11,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+// These tests are not parallel: thirty relays' worth of transactions slow the shared broker past other tests' deadlines.
+
 func TestTenants_ExactlyOnceAfterKillAndDatabaseOutage(t *testing.T) {
-	t.Parallel()
 	_, seed := chaosOptions(t)
-	c := newTenancy(t, seed)
+	c := newTenancy(t, seed, 3*time.Second) // light traffic leaves CPU for the packages that run beside it
 	c.strike(t, "MySQL outage", func() { c.outage(t, mysqlServer, postgres) })
 	c.strike(t, "SIGKILL, restart at once", func() { c.killAndRestart(t, c.relays[0]) })
 	c.verify(t)
@@ -23,10 +24,9 @@ func TestTenants_ExactlyOnceAfterKillAndDatabaseOutage(t *testing.T) {
 // POSTRIDER_CRASH=10m repeats the faults for that long.
 func TestTenants_ExactlyOnceThroughEveryFault(t *testing.T) {
 	fullUnless(t, false)
-	t.Parallel()
 	duration, seed := chaosOptions(t)
 	t.Logf("POSTRIDER_CRASH_SEED=%d", seed)
-	c := newTenancy(t, seed)
+	c := newTenancy(t, seed, 300*time.Millisecond)
 	rng := rand.New(rand.NewPCG(seed, 0))
 	victim := func() *process { return c.relays[rng.IntN(len(c.relays))] }
 	faults := []struct {

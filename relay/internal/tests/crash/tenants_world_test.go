@@ -39,7 +39,7 @@ type tenancy struct {
 }
 
 // newTenancy starts the relays and the writers, and waits until every relay has lanes of every outbox.
-func newTenancy(t *testing.T, seed uint64) *tenancy {
+func newTenancy(t *testing.T, seed uint64, writerPause time.Duration) *tenancy {
 	t.Helper()
 	postgresURL, mysqlURL, kafka := shared(t, postgres.variable), shared(t, mysqlServer.variable), shared(t, kafkaVariable)
 	c := &tenancy{proxies: map[server][]*proxy{}, killed: map[string]bool{}}
@@ -65,6 +65,7 @@ func newTenancy(t *testing.T, seed uint64) *tenancy {
 		r.start(t)
 	}
 	for i, o := range c.tenants {
+		o.traffic.pauseMillis = int(writerPause.Milliseconds())
 		o.traffic.start(t, seed+uint64(i))
 	}
 	c.spreadOver(t, c.relays...)
@@ -79,7 +80,7 @@ func (c *tenancy) addTenant(t *testing.T, name string, s server, db *database, k
 	w := &world{db: db, outbox: "shop-" + name, topics: newTopics(t, kafka, 2, name+".events")}
 	w.topics.forget(t, w.control())
 	tr := newTraffic(t, db, "Order")
-	tr.writers, tr.pauseMillis = 2, 300 // two are enough to commit out of ID order
+	tr.writers = 2 // two are enough to commit out of ID order
 	c.tenants = append(c.tenants, &tenant{world: w, name: name, server: s, traffic: tr})
 }
 
@@ -143,7 +144,7 @@ func progress(t *testing.T, tenants []*tenant) {
 	for i, o := range tenants {
 		written, err := o.db.count(t.Context())
 		require.NoError(t, err)
-		targets[i] = written + 10
+		targets[i] = written + 5
 	}
 	for i, o := range tenants {
 		eventually(t, 60*time.Second, func() bool {

@@ -29,7 +29,9 @@ func TestCase_C09_TermWithinGrace(t *testing.T) {
 		w.drained(t, 60*time.Second)
 		r.kafka.replies.hold()
 		w.commit(t, 6*10, keys...)
-		w.topics.holds(t, len(keys)+10)
+		written := 0 // depends on how far reading is ahead when the first request leaves
+		eventually(t, 30*time.Second, func() bool { written = w.topics.size(t); return written > len(keys) },
+			func() string { return "no batch reaches Kafka" })
 		r.signal(syscall.SIGTERM)
 		stops()
 		require.True(t, r.alive(), "it waits for the answer:\n%s", r.tail(5))
@@ -37,7 +39,7 @@ func TestCase_C09_TermWithinGrace(t *testing.T) {
 		code, took := r.ended(t, 15*time.Second)
 		require.Equal(t, 0, code, r.tail(5))
 		t.Logf("it ended %s after the acknowledgement", took.Round(time.Millisecond))
-		w.unharmed(t, 10)
+		w.unharmed(t, written)
 		w.settles(t, 0)
 	})
 }
