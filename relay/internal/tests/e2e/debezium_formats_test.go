@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -169,7 +170,10 @@ func TestDebeziumAvroConverterMatches(t *testing.T) {
 	for name, value := range map[string]string{"url": registry, "auto-register": "true", "as-confluent": "true", "headers.enabled": "false", "use-id": "contentId"} {
 		settings["value.converter.apicurio.registry."+name] = value
 	}
+	var registering sync.Mutex // the registry fails one of two requests that add the same schema at once
 	eachConnector(t, func(_ *testing.T, r *rig) {
+		registering.Lock()
+		defer registering.Unlock()
 		r.requireSameAsConnector(r.publishWithConnector(converterCase{settings: settings,
 			payloads: []string{`{"a":1}`, `{"a":2,"b":{"c":[1.5,null]},"d":[{"e":"é"},{"e":null}],"f":true,"g":2147483648}`, `{"a":3}`}}))
 	})

@@ -221,8 +221,8 @@ func (r *rig) document(command string) (doc any) {
 	return doc
 }
 
-// unstableField matches what changes between two calls: ages, sizes, and sentences, whose wording is not API.
-var unstableField = regexp.MustCompile(`(_seconds|behind_bytes|retained_bytes|\.bytes|\.message)$`)
+// unstableField matches what changes between two calls: ages, sizes, estimates, and sentences, whose wording is not API.
+var unstableField = regexp.MustCompile(`(_seconds|behind_bytes|retained_bytes|\.bytes|estimated_rows|\.message)$`)
 
 // jsonValues lists the scalars and array lengths of a document as "path = value".
 func jsonValues(doc any) (values []string) {
