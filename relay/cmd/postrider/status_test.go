@@ -135,6 +135,7 @@ func TestOwners(t *testing.T) {
 	require.Equal(t, []string{"vm-1f", "vm-2a", "till", "vm-1f", "unassigned"}, owners(lanes))
 	n, line := shares(lanes)
 	require.Equal(t, 3, n)
+	require.Equal(t, 3, relayCount(&ops.Status{Lanes: lanes}))
 	require.Equal(t, "till 1 lane, vm-1f 2, vm-2a 1, 1 lane unassigned", line)
 	n, line = shares(lanes[:1])
 	require.Equal(t, "1 vm 1 lane", fmt.Sprint(n, " ", line))

@@ -67,8 +67,10 @@ func (d *doctor) backlog(ctx context.Context) error {
 	}
 	if n.OldestPendingAge > d.MaxAge {
 		fix := fixRun
-		if due, err := store.QueuedWork(ctx, d.store); err == nil && len(due) == 0 && n.BlockedKeys.Value > 0 {
-			fix = "only blocked keys have events waiting; repair what blocks them: postrider events list --status FAILED,DEAD"
+		if n.BlockedKeys.Value > 0 {
+			if due, err := store.QueuedWork(ctx, d.store); err == nil && len(due) == 0 {
+				fix = "only blocked keys have events waiting; repair what blocks them: postrider events list --status FAILED,DEAD"
+			}
 		}
 		d.Add("events.stalled", fmt.Sprintf("the oldest unsent event is %s old; new: %s, sending: %s, failed: %s, blocked keys: %s; %s",
 			n.OldestPendingAge.Round(time.Second), count(n.New), count(n.Sending), count(n.Failed), count(n.BlockedKeys), d.relays), fix)

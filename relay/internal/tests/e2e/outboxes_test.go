@@ -163,8 +163,9 @@ func TestOutboxes_ABrokenOutboxDoesNotStopTheOthers(t *testing.T) {
 	require.NotContains(t, p.asOperator("POST", "/outboxes/"+r.name+"/api/v1/jobs", job, 409), `"state"`, "a plan belongs to one outbox")
 	p.asOperator("POST", below+"/api/v1/jobs", job, 202)
 	r.await("the audit entry", func() bool { return strings.Contains(r.ok("events", "audit", "--outbox", poisoned.name), "otto") })
-	stdout, _, _ = r.run("events", "list", "--all-outboxes", "-o", "json")
+	stdout, stderr, _ = r.run("events", "list", "--all-outboxes", "--limit", "1", "-o", "json")
 	require.Len(t, r.listed(stdout).Outboxes, 4)
+	require.Contains(t, stderr, r.name+": showing the first 1", "a hint says which outbox it is about")
 	require.Zero(t, p.stop())
 }
 
