@@ -34,12 +34,14 @@ func WhyWaiting(ctx context.Context, cfg *config.Config, store store.Outbox, row
 		return &Waiting{Reason: "unconfirmed", Message: "it is not known whether the log position has passed this row; see postrider source show"}, nil
 	case row.State == relay.StateUnknown:
 		return &Waiting{Reason: "unknown_status", Message: "its status is not in outbox.states, so no relay reads it"}, nil
-	case row.State == relay.StateSending:
-		return &Waiting{Reason: "claimed", Message: fmt.Sprintf("claimed by a relay; a claim expires after %s", cfg.Relay.ClaimTimeout)}, nil
 	}
-	if older, err := blockingEvent(ctx, cfg, store, row); err != nil {
+	older, err := blockingEvent(ctx, cfg, store, row)
+	switch {
+	case err != nil:
 		return nil, err
-	} else if older != nil {
+	case row.State == relay.StateSending && (older == nil || older.State == relay.StateSending): // claims come in batches
+		return &Waiting{Reason: "claimed", Message: fmt.Sprintf("claimed by a relay; a claim expires after %s", cfg.Relay.ClaimTimeout)}, nil
+	case older != nil:
 		return &Waiting{Reason: "blocked", BlockedBy: new(EventOf(older)),
 			Message: fmt.Sprintf("blocked by the older event %s of its key, which is %s", older.ID, older.State)}, nil
 	}

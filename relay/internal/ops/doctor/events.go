@@ -113,11 +113,16 @@ func (d *doctor) stalled(ctx context.Context) error {
 
 func (d *doctor) abandoned(ctx context.Context) error {
 	rows, err := d.sample(ctx, relay.StateAbandoned)
-	if len(rows) > 0 {
-		d.Add("events.abandoned", fmt.Sprintf("claims older than relay.claim_timeout (%s): %s, such as event %.100q", d.Config.Relay.ClaimTimeout,
-			count(relay.Count{Value: int64(len(rows)), Exact: len(rows) < sampleRows}), rows[0].ID), "start a relay, which reclaims them: postrider run")
+	if len(rows) == 0 {
+		return err
 	}
-	return err
+	fix := "start a relay, which reclaims them: postrider run"
+	if w, err := ops.WhyWaiting(ctx, d.Config, d.box, &rows[0]); err == nil && w.BlockedBy != nil {
+		fix = fmt.Sprintf("a relay reclaims it once the older event %.100q of its key is sent or discarded", w.BlockedBy.EventID)
+	}
+	d.Add("events.abandoned", fmt.Sprintf("claims older than relay.claim_timeout (%s): %s, such as event %.100q", d.Config.Relay.ClaimTimeout,
+		count(relay.Count{Value: int64(len(rows)), Exact: len(rows) < sampleRows}), rows[0].ID), fix)
+	return nil
 }
 
 func (d *doctor) unknownStatus(ctx context.Context) error {

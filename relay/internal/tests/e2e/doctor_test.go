@@ -150,6 +150,8 @@ func TestDoctor_BacklogOfBlockedKeysAsksForARepairNotARelay(t *testing.T) {
 	fixes := r.finds("events.stalled events.dead")
 	require.Contains(t, fixes, "--status FAILED,DEAD")
 	require.NotContains(t, fixes, "postrider run")
+	r.exec("UPDATE outbox_events SET status = 'SENDING', updated_at = created_at, next_retry_at = created_at WHERE id = 2")
+	require.NotContains(t, r.finds("events.abandoned events.dead", "--ignore", "events.stalled"), "postrider run", "no relay reclaims it behind the dead event")
 }
 
 func TestDoctor_MappedAndPartitionedTables(t *testing.T) {
