@@ -62,7 +62,7 @@ type app struct {
 
 	idle          atomic.Bool    // the probe has found nothing unsent, and no insert since
 	stalls        stall.Detector // outlives each relay
-	unknownStatus int64          // rows at the latest check of watchUnknownStatus
+	unknownStatus atomic.Int64   // rows at the latest check of watchUnknownStatus
 }
 
 // Run relays until ctx ends, then drains and returns nil. With UntilDrained it also returns nil once

@@ -26,7 +26,7 @@ func (a *app) newConsole(ctx context.Context, control *access.Control, prefix st
 		open:           func() (store.Outbox, error) { return store.Open(ctx, a.cfg, store.Repair) },
 		relayConnected: func() bool { return a.outbox.Load() != nil },
 	}
-	monitor := a.newMonitor(own)
+	monitor := a.newMonitor(own, prefix != control.Prefix())
 	server := console.New(console.Options{
 		Config: a.cfg, Prefix: prefix, Access: control, Version: a.o.Version, Log: a.log, Backend: own.backend,
 		Overview: monitor, Shared: control.Authenticates(),
@@ -40,9 +40,9 @@ func (a *app) newConsole(ctx context.Context, control *access.Control, prefix st
 }
 
 // newMonitor samples through the running relay's store, or through fallback while there is none.
-func (a *app) newMonitor(fallback *consoleStore) *overview.Monitor {
+func (a *app) newMonitor(fallback *consoleStore, listed bool) *overview.Monitor {
 	return overview.New(overview.Options{
-		Config: a.cfg, Traffic: a.traffic, Relay: a.server.Status,
+		Config: a.cfg, Traffic: a.traffic, Relay: a.server.Status, Listed: listed,
 		Connect: func(ctx context.Context) (*sql.DB, error) { return OpenDatabase(ctx, a.cfg.StoreURL(), ExistingFile) },
 		Store: func(ctx context.Context) (store.Queue, error) {
 			if outbox := a.outbox.Load(); outbox != nil {

@@ -26,7 +26,7 @@ func (a *app) drainedReason(ctx context.Context) string {
 			left = append(left, fmt.Sprintf("%s remain: at least %d", what, n.Value))
 		}
 	}
-	add("rows with an unknown status", relay.Count{Value: a.unknownStatus, Exact: true})
+	add("rows with an unknown status", relay.Count{Value: a.unknownStatus.Load(), Exact: true})
 	add("dead events", counts.Dead)
 	add("failed events", counts.Failed)
 	add("scheduled events", counts.Scheduled)

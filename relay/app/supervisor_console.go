@@ -81,7 +81,8 @@ func (s *supervisor) summarize(ctx context.Context) []ops.Summary {
 
 func (o *supervised) summarize(ctx context.Context) ops.Summary {
 	st := o.server.Status()
-	symptoms := ops.Symptoms{Down: st.DatabaseTrouble, Stalled: st.Stalled, Trouble: cmp.Or(st.KafkaTrouble, st.SourceTrouble, st.UnmarkedDetail, waitingFor(st))}
+	symptoms := ops.Symptoms{Down: st.DatabaseTrouble, Stalled: st.Stalled, Trouble: cmp.Or(st.KafkaTrouble, st.SourceTrouble, st.UnmarkedDetail, waitingFor(st)),
+		UnknownRows: o.unknownStatus.Load()}
 	var counts relay.Counts
 	if outbox := o.outbox.Load(); outbox == nil || strings.HasPrefix(st.State, ops.FailedState) {
 		symptoms.Down = st.State

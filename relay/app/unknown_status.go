@@ -21,11 +21,10 @@ func (a *app) watchUnknownStatus(ctx context.Context, counter relay.UnknownCount
 		if failing = err != nil; failing {
 			return
 		}
-		if n.Value > 0 && n.Value != a.unknownStatus {
+		if before := a.unknownStatus.Swap(n.Value); n.Value > 0 && n.Value != before {
 			a.log.Warn("rows with an unknown status are not sent", "rows", n.Value, "exact", n.Exact,
 				"fix", "run postrider events list --status UNKNOWN, then correct the rows or outbox.states")
 		}
-		a.unknownStatus = n.Value
 		a.metrics.SetUnknownStatus(n.Value)
 	}
 	var first time.Duration

@@ -67,6 +67,7 @@ func (c *cli) doctor(ctx context.Context, o doctor.Options) (err error) {
 	if len(loaded.Outboxes()) > 0 {
 		return c.doctorAll(ctx, loaded, o)
 	}
+	o.Listed = c.outbox.name != ""
 	r, interrupted := diagnose(ctx, &loaded.Config, o)
 	switch err := c.print(r, func(t *table) { drawDiagnosis(t, r) }); {
 	case err != nil:

@@ -32,7 +32,7 @@ func (c *cli) doctorAll(ctx context.Context, loaded *config.Loaded, o doctor.Opt
 	diagnoses := inspectAll(ctx, outboxes, diagnosesAtOnce, func(ctx context.Context, outbox roster.Outbox) outboxDiagnosis {
 		o := o
 		server, _ := dburl.Locate(outbox.DatabaseURL())
-		o.Tailing = tailing[server]
+		o.Listed, o.Tailing = true, tailing[server]
 		r, _ := diagnose(ctx, &outbox.Config, o) // fails only if ctx has ended
 		return outboxDiagnosis{outbox.Outbox.Name, r}
 	})
@@ -46,7 +46,7 @@ func (c *cli) doctorAll(ctx context.Context, loaded *config.Loaded, o doctor.Opt
 				healthy++
 				continue
 			}
-			t.row(fmt.Sprintf("== %s (add --outbox %[1]s to the commands)", d.Name))
+			t.row("== " + d.Name)
 			drawDiagnosis(t, d.Report)
 			t.row("")
 		}

@@ -11,6 +11,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 )
 
@@ -21,6 +22,14 @@ type selection struct {
 	ctx      context.Context // the command's, for discovery
 	current  *config.Loaded  // while a command visits one outbox after another
 	heading  string          // begins the messages about that outbox, if the output does not name it
+}
+
+// suggest makes the commands in a message select the outbox that it is about.
+func (s *selection) suggest(message string) string {
+	if s.current != nil {
+		return ops.SelectOutbox(s.current.Outbox.Name, message)
+	}
+	return ops.SelectOutbox(s.name, message)
 }
 
 // forConsumers makes a command and those below it use the top-level settings, unless --outbox is given.

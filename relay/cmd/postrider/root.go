@@ -158,5 +158,5 @@ func (c *cli) stopTimer() {
 
 // talk prints a line for people on stderr.
 func (c *cli) talk(format string, args ...any) {
-	fmt.Fprintln(c.errOut, c.outbox.heading+fmt.Sprintf(format, args...))
+	fmt.Fprintln(c.errOut, c.outbox.heading+c.outbox.suggest(fmt.Sprintf(format, args...)))
 }

@@ -55,10 +55,7 @@ func (c *cli) status(ctx context.Context, cfg *config.Config, store store.Outbox
 	if doc.Warning != nil {
 		c.talk("warning: %v", doc.Warning)
 	}
-	n, relays, list := doc.Outbox, doc.Relays, "postrider events list --status "
-	if c.outbox.name != "" {
-		list = "postrider events list --outbox " + c.outbox.name + " --status "
-	}
+	n, relays, list := doc.Outbox, doc.Relays, c.outbox.suggest("postrider events list --status ")
 	return c.print(doc, func(t *table) {
 		if doc.Stalled != nil {
 			t.row("stalled", "yes", *doc.Stalled)

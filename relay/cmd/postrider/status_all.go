@@ -40,8 +40,8 @@ func (c *cli) statusAll(ctx context.Context, loaded *config.Loaded) error {
 		t.header("OUTBOX", "HEALTH", "WAITING", "FAILED", "DEAD", "OLDEST", "RELAYS", "REASON")
 		for _, s := range statuses {
 			reason := cut(strings.ReplaceAll(*cmp.Or(s.Reason, new("")), "\n", "; "), 200)
-			if s.Health == ops.HealthFailing && s.Failed.Value+s.Dead.Value > 0 {
-				reason += "; see postrider events list --status FAILED,DEAD --outbox " + s.Name
+			if s.Health == ops.HealthFailing && len(s.StatesToRepair) > 0 {
+				reason += ops.SelectOutbox(s.Name, "; see postrider events list --status "+strings.Join(s.StatesToRepair, ","))
 			}
 			if s.Status == nil {
 				t.row(s.Name, s.Health, "-", "-", "-", "-", "-", reason)
@@ -106,9 +106,7 @@ func readOutboxStatus(ctx context.Context, o roster.Outbox) outboxStatus {
 		symptoms.Trouble = cmp.Or(symptoms.Trouble, "no relay owns its lanes")
 	}
 	n := s.Outbox
-	if n.UnknownStatus.Value > 0 {
-		symptoms.Trouble = cmp.Or(symptoms.Trouble, "rows with an unknown status are never sent")
-	}
+	symptoms.UnknownRows = n.UnknownStatus.Value
 	counts := relay.Counts{New: n.New, Failed: n.Failed, Dead: n.Dead, OldestPendingAge: seconds64(n.OldestPendingAge)}
 	if symptoms.Down != "" {
 		err = errors.New(symptoms.Down)

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"strings"
 	"sync"
 	"time"
 
@@ -48,7 +49,12 @@ func (c *cli) execute(ctx context.Context, root *cobra.Command) int {
 		if errors.Is(err, context.Canceled) || errors.Is(err, context.DeadlineExceeded) {
 			err = because(cmd.Context(), err)
 		}
-		done <- report(c.errOut, err)
+		var message strings.Builder
+		code := report(&message, err)
+		if message.Len() > 0 {
+			fmt.Fprint(c.errOut, c.outbox.suggest(message.String()))
+		}
+		done <- code
 		c.stopTimer()
 	}()
 	for watched := ctx; ; {

@@ -76,7 +76,7 @@ func traceCommand(c *cli) *cobra.Command {
 					if i > 0 {
 						t.row("")
 					}
-					drawTrace(t, &traces[i])
+					c.drawTrace(t, &traces[i])
 				}
 			}))
 		})
@@ -102,7 +102,7 @@ func (c *cli) openInbox(ctx context.Context, text string) (group string, box ver
 	return group, box, nil
 }
 
-func drawTrace(t *table, trace *verify.Trace) {
+func (c *cli) drawTrace(t *table, trace *verify.Trace) {
 	t.row("event id", trace.EventID)
 	if row := trace.Row; row != nil {
 		t.row("row", row.ID)
@@ -122,7 +122,7 @@ func drawTrace(t *table, trace *verify.Trace) {
 		t.row("last error", deref(row.LastError))
 	}
 	if trace.Waiting != "" {
-		t.row("waiting", trace.Waiting)
+		t.row("waiting", c.outbox.suggest(trace.Waiting))
 	}
 	record := trace.Record.State
 	if len(trace.Record.Differences) > 0 {

@@ -3,6 +3,7 @@ package ops
 import (
 	"cmp"
 	"slices"
+	"strings"
 
 	"github.com/postrider/postrider/relay"
 )
@@ -11,7 +12,7 @@ import (
 const (
 	HealthDown    = "down"    // its table cannot be read, or its relay has failed
 	HealthStalled = "stalled" // events wait and nothing moves
-	HealthFailing = "failing" // it has dead or failed events, or its relay reports an error
+	HealthFailing = "failing" // it has dead, failed or unknown rows, or its relay reports an error
 	HealthOK      = "ok"
 )
 
@@ -27,20 +28,33 @@ type Summary struct {
 	Failed           relay.Count `json:"failed"`
 	Dead             relay.Count `json:"dead"`
 	OldestPendingAge float64     `json:"oldest_pending_age_seconds"`
+	StatesToRepair   []string    `json:"-"` // of the rows that make it unhealthy
 }
 
-// Symptoms is what is known to be wrong with an outbox. Each is empty or a description.
-type Symptoms struct{ Down, Stalled, Trouble string }
+// Symptoms is what is known to be wrong with an outbox.
+type Symptoms struct {
+	Down, Stalled, Trouble string // each empty or a description
+	UnknownRows            int64
+}
 
 // Summarize rates an outbox.
 func Summarize(name string, n relay.Counts, s Symptoms) Summary {
-	switch {
-	case n.Dead.Value > 0:
-		s.Trouble = cmp.Or(s.Trouble, "dead events need an operator")
-	case n.Failed.Value > 0:
-		s.Trouble = cmp.Or(s.Trouble, "failed events wait for a retry")
+	var states, reasons []string
+	for _, kind := range []struct {
+		state  relay.State
+		rows   int64
+		reason string
+	}{
+		{relay.StateDead, n.Dead.Value, "dead events need an operator"},
+		{relay.StateFailed, n.Failed.Value, "failed events wait for a retry"},
+		{relay.StateUnknown, s.UnknownRows, "rows with an unknown status are never sent"},
+	} {
+		if kind.rows > 0 {
+			states, reasons = append(states, string(kind.state)), append(reasons, kind.reason)
+		}
 	}
-	out := Summary{Name: name, Health: HealthOK, Reason: NullString(cmp.Or(s.Down, s.Stalled, s.Trouble)),
+	s.Trouble = cmp.Or(s.Trouble, strings.Join(reasons, "; "))
+	out := Summary{Name: name, Health: HealthOK, Reason: NullString(cmp.Or(s.Down, s.Stalled, s.Trouble)), StatesToRepair: states,
 		Waiting: n.New, Failed: n.Failed, Dead: n.Dead, OldestPendingAge: n.OldestPendingAge.Seconds()}
 	switch {
 	case s.Down != "":

@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/encoder"
+	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
 	"github.com/postrider/postrider/relay/internal/store"
 )
@@ -28,6 +29,7 @@ type Options struct {
 	Connect   func(context.Context) (*sql.DB, error) // must not create the database
 	MaxAge    time.Duration                          // of an unsent event or an open transaction
 	InboxOnly bool
+	Listed    bool             // under outboxes, so commands need --outbox
 	Tailing   int              // outboxes of the configuration that read the log of this one's server
 	Ignore    []string         // findings to report as notes
 	Relays    []map[string]any // as in /api/v1/status; fetched from http.listen if nil
@@ -122,9 +124,16 @@ func (d *doctor) check(ctx context.Context, id string, run func(context.Context)
 }
 
 func (d *doctor) finish() {
+	var selected string
+	if d.Listed {
+		selected = d.Config.Outbox.Name
+	}
 	for _, list := range [][]preflight.Finding{d.Findings, d.Notes} {
 		for i := range list {
 			list[i].Cause = cmp.Or(causes[list[i].ID], "the check failed")
+			for j, fix := range list[i].Fix {
+				list[i].Fix[j] = ops.SelectOutbox(selected, fix)
+			}
 		}
 	}
 	kept := d.Findings[:0]

@@ -17,7 +17,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/store"
 )
 
-// Options configures a Monitor. All fields are required.
+// Options configures a Monitor. All fields but Listed are required.
 type Options struct {
 	Config  *config.Config
 	Traffic *Traffic
@@ -25,6 +25,7 @@ type Options struct {
 	// Store returns the running relay's store, which knows where the unsent rows begin.
 	Store   func(context.Context) (store.Queue, error)
 	Connect func(context.Context) (*sql.DB, error) // see doctor.Options
+	Listed  bool                                   // likewise
 }
 
 // Overview is the state of an outbox. Its JSON form is public. Parts that do not apply are nil.

@@ -6,6 +6,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -166,6 +167,33 @@ func TestOutboxes_ABrokenOutboxDoesNotStopTheOthers(t *testing.T) {
 	stdout, stderr, _ = r.run("events", "list", "--all-outboxes", "--limit", "1", "-o", "json")
 	require.Len(t, r.listed(stdout).Outboxes, 4)
 	require.Contains(t, stderr, r.name+": showing the first 1", "a hint says which outbox it is about")
+	require.Zero(t, p.stop())
+}
+
+func TestOutboxes_UnknownRowsAreUnhealthyAndSuggestedCommandsRunAsPrinted(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, onPostgres)
+	r.ownTable()
+	r.insert(2, 2)
+	r.exec("UPDATE outbox_events SET status = 'READY' WHERE id = 1")
+	r.addOperator()
+	r.listOutboxes(r.entry(), "{outbox: {name: wrong, table: missing}}")
+	p := r.start("run")
+	r.await("the list to report the row", func() bool {
+		return slices.Contains(r.listed(p.asOperator("GET", "/api/v1/outboxes", "", 200)).Outboxes, struct{ Name, Health string }{r.name, "failing"})
+	})
+	r.await("the console's doctor", func() bool {
+		return strings.Contains(p.asOperator("GET", "/outboxes/"+r.name+"/api/v1/overview", "", 200), "postrider --outbox "+r.name+" events list")
+	})
+	suggested := regexp.MustCompile(`postrider (.*events list.*UNKNOWN)`)
+	for _, command := range []string{"status", "status --outbox " + r.name, "doctor", "doctor --outbox " + r.name} {
+		stdout, _, _ := r.run(strings.Fields(command)...)
+		m := suggested.FindStringSubmatch(stdout)
+		require.NotNil(t, m, "%s:\n%s", command, stdout)
+		require.Contains(t, r.ok(strings.Fields(m[1])...), "READY", command)
+	}
+	_, stderr, _ := r.run("events", "show", "none", "--outbox", r.name)
+	require.Contains(t, stderr, "postrider --outbox "+r.name+" events list")
 	require.Zero(t, p.stop())
 }
 

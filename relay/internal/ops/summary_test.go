@@ -1,0 +1,20 @@
+package ops
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay"
+)
+
+func TestSummaryNamesEveryKindOfUnsentRow(t *testing.T) {
+	s := Summarize("shop", relay.Counts{Dead: relay.Count{Value: 1}, Failed: relay.Count{Value: 2}}, Symptoms{UnknownRows: 3})
+	require.Equal(t, HealthFailing, s.Health)
+	require.Regexp(t, "dead .*failed .*unknown", *s.Reason)
+	require.Equal(t, []string{"DEAD", "FAILED", "UNKNOWN"}, s.StatesToRepair)
+
+	s = Summarize("shop", relay.Counts{}, Symptoms{})
+	require.Equal(t, HealthOK, s.Health)
+	require.Nil(t, s.Reason)
+}
