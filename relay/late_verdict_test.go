@@ -109,3 +109,18 @@ func TestRelay_LateAcknowledgementLeavesADiscardedRowAlone(t *testing.T) {
 		require.Equal(t, relay.StateDead, r.state("K-1").State)
 	})
 }
+
+func TestRelay_LateAcknowledgementOverridesAFormerOwnersDeadMark(t *testing.T) {
+	virtual(t, 1, func(t *testing.T, r *rig) {
+		r.share(1, false)
+		r.sink.Silence = r.silentUntil("", time.Minute)
+		r.commit("K-1")
+		l := r.run()
+		time.Sleep(30 * time.Second)
+		r.db.Edit("K-1", relaytest.Edit{State: new(relay.StateDead), LastError: new("too large")})
+		time.Sleep(time.Minute)
+		r.end(l)
+		require.Equal(t, []string{"K-1"}, r.arrived("t"))
+		require.Equal(t, relay.StateSent, r.state("K-1").State)
+	})
+}
