@@ -89,8 +89,9 @@ func (r *rig) publishWithConnector(c converterCase) int {
 		columns += ", " + col.name + " " + r.forServer(col.postgres+"|"+col.mysql, "")
 		values, nulls = values+", "+r.forServer(col.postgresValue+"|"+col.mysqlValue, ""), nulls+", NULL"
 	}
-	r.exec(fmt.Sprintf("CREATE TABLE outboxevent (id %s PRIMARY KEY, aggregatetype varchar(255) NOT NULL, aggregateid %s, type varchar(255), payload %s%s)",
-		r.forServer(c.id, "uuid|char(36)"), r.forServer(c.key, "varchar(255)"), r.forServer(c.payload, "text"), columns))
+	r.exec(fmt.Sprintf("CREATE TABLE outboxevent (id %s PRIMARY KEY, aggregatetype varchar(255) NOT NULL, aggregateid %s, type varchar(255), payload %s%s)%s",
+		r.forServer(c.id, "uuid|char(36)"), r.forServer(c.key, "varchar(255)"), r.forServer(c.payload, "text"), columns,
+		r.forServer("| CHARACTER SET utf8mb4", ""))) // some builds of MySQL default to utf8mb3
 	r.set("outbox.preset", "debezium")
 	r.keepOldRecords()
 	r.startConnector(c.settings)
