@@ -12,12 +12,11 @@ import (
 
 // newClient makes a client whose producer has an id of its own.
 func (s *Sink) newClient() (*client, error) {
-	seeds := s.network.seeds()
-	c, err := kgo.NewClient(append(s.clientOptions(), kgo.SeedBrokers(seeds...))...)
+	c, err := s.network.newClient(s.clientOptions()...)
 	if err != nil {
 		return nil, err
 	}
-	return &client{Client: c, seeds: seeds}, nil
+	return &client{Client: c}, nil
 }
 
 func (s *Sink) clientOptions() []kgo.Opt {

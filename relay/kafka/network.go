@@ -14,6 +14,7 @@ import (
 // it, because transactional clients are short-lived and would otherwise each start from nothing.
 type network struct {
 	bootstrap []string
+	seeded    seeded
 
 	mu      sync.Mutex
 	brokers []string             // advertised addresses
@@ -46,7 +47,7 @@ var (
 )
 
 func newNetwork(bootstrap []string) *network {
-	return &network{bootstrap: slices.Clone(bootstrap), peers: map[string]*endpoint{}}
+	return &network{bootstrap: slices.Clone(bootstrap), peers: map[string]*endpoint{}, seeded: seeded{clients: map[*kgo.Client][]string{}}}
 }
 
 func hostPort(host string, port int32) string { return net.JoinHostPort(host, portText(port)) }

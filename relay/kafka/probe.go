@@ -2,7 +2,6 @@ package kafka
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"time"
 
@@ -72,25 +71,13 @@ func (s *Sink) probeAddress(addr string) {
 			return
 		case <-overdue:
 			s.network.markDown(addr)
-			s.reseed()
+			s.network.reseed()
 		case err := <-done:
 			if err != nil {
 				s.network.markDown(addr)
 			}
-			s.reseed()
+			s.network.reseed()
 			return
 		}
-	}
-}
-
-// reseed points the sink's own client, which may never have connected, at addresses that answer.
-func (s *Sink) reseed() {
-	s.mu.Lock()
-	c, seeds := s.client, s.network.seeds()
-	changed := !slices.Equal(c.seeds, seeds)
-	c.seeds = seeds
-	s.mu.Unlock()
-	if changed {
-		_ = c.UpdateSeedBrokers(seeds...) // on an invalid address it keeps the old ones
 	}
 }

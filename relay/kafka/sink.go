@@ -116,7 +116,6 @@ type target struct {
 type client struct {
 	*kgo.Client
 	flights int
-	seeds   []string
 
 	oversize oversizeClient
 }

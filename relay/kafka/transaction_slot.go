@@ -103,7 +103,7 @@ func (s *slot) open(ctx context.Context, timeout time.Duration, oversize bool) (
 	if s.oversize = oversize; oversize {
 		opts = append(opts, s.t.base.cfg.oversizeOptions(id)...)
 	}
-	if c, err = kgo.NewClient(opts...); err != nil {
+	if c, err = s.t.base.network.newClient(opts...); err != nil {
 		return nil, "", fmt.Errorf("create a transactional client: %w", err)
 	}
 	if !s.keep(c, id, base) {

@@ -5,11 +5,13 @@ package sim
 import (
 	"fmt"
 	"strings"
+	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -117,6 +119,46 @@ func TestSlowCluster_OutlivesItsOnlyBootstrapServer(t *testing.T) {
 		_, _, err := w.cluster.AddNode(0, firstPort) // for the final check
 		require.NoError(t, err)
 	})
+}
+
+// The client that aborts the transaction is created before the relay knows that the server is gone.
+func TestSlowCluster_AbortsATransactionAbandonedAsTheBootstrapServerDies(t *testing.T) {
+	eachDelivery(t, scenario{brokers: 3, properties: [][2]string{{"bootstrap.servers", brokerAddress(0)}}}, func(t *testing.T, w *world) {
+		if w.atLeastOnce {
+			return
+		}
+		w.deliver(1, 10, 10*time.Second)
+		abandoned := make(chan struct{})
+		refusal := kfault(kmsg.TxnOffsetCommit, kerr.UnknownServerError)
+		refusal.When = func(r kmsg.Request) bool {
+			ofEvents := strings.Count(r.(*kmsg.TxnOffsetCommitRequest).TransactionalID, "/") == 3
+			if !ofEvents || w.blackHole.Swap(brokerAddress(0)) != nil {
+				return false
+			}
+			close(abandoned)
+			return true
+		}
+		w.cluster.Fault(refusal)
+		var delivery sync.WaitGroup
+		delivery.Go(func() { w.deliver(1, 10, 40*time.Second) })
+		<-abandoned
+		require.NoError(t, w.cluster.RemoveNode(0))
+		time.Sleep(10 * time.Second) // brokers would abort it after 15
+		open := w.openTransactions("bulk")
+		delivery.Wait()
+		require.Zero(t, open, "partitions whose read_committed consumers are held up")
+		_, _, err := w.cluster.AddNode(0, firstPort) // for the final check
+		require.NoError(t, err)
+	})
+}
+
+func (w *world) openTransactions(topic string) (partitions int) {
+	for _, p := range w.cluster.PartitionInfos(topic) {
+		if p.LastStableOffset < p.HighWatermark {
+			partitions++
+		}
+	}
+	return partitions
 }
 
 func TestSlowCluster_KeepsToMaxRequestSize(t *testing.T) {

@@ -1,0 +1,51 @@
+package kafka
+
+import (
+	"slices"
+	"sync"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+)
+
+// seeded holds the open clients that are kept pointed at addresses that answer. A client that has not connected yet
+// knows only its seeds, and would otherwise keep dialing one that died just before it was created.
+type seeded struct {
+	mu      sync.Mutex
+	clients map[*kgo.Client][]string // with their current seeds
+}
+
+var _ kgo.HookClientClosed = (*seeded)(nil)
+
+// OnClientClosed forgets a client.
+func (s *seeded) OnClientClosed(c *kgo.Client) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.clients, c)
+}
+
+// newClient creates a client whose seeds follow the probes.
+func (n *network) newClient(opts ...kgo.Opt) (*kgo.Client, error) {
+	s := &n.seeded
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	seeds := n.seeds()
+	c, err := kgo.NewClient(append(opts, kgo.SeedBrokers(seeds...), kgo.WithHooks(s))...)
+	if err == nil {
+		s.clients[c] = seeds
+	}
+	return c, err
+}
+
+// reseed gives those clients the current seeds.
+func (n *network) reseed() {
+	s := &n.seeded
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	seeds := n.seeds()
+	for c, old := range s.clients {
+		if !slices.Equal(old, seeds) {
+			s.clients[c] = seeds
+			_ = c.UpdateSeedBrokers(seeds...) // on an invalid address it keeps the old ones
+		}
+	}
+}
