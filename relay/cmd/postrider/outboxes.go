@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -21,15 +22,13 @@ type selection struct {
 	topLevel bool            // without a name, the command uses the top-level settings
 	ctx      context.Context // the command's, for discovery
 	current  *config.Loaded  // while a command visits one outbox after another
+	visiting string          // the name of that outbox, if it is one of a list
 	heading  string          // begins the messages about that outbox, if the output does not name it
 }
 
 // suggest makes the commands in a message select the outbox that it is about.
 func (s *selection) suggest(message string) string {
-	if s.current != nil {
-		return ops.SelectOutbox(s.current.Outbox.Name, message)
-	}
-	return ops.SelectOutbox(s.name, message)
+	return ops.SelectOutbox(cmp.Or(s.visiting, s.name), message)
 }
 
 // forConsumers makes a command and those below it use the top-level settings, unless --outbox is given.

@@ -64,7 +64,7 @@ func (c *cli) inTurn(ctx context.Context, withEmpty bool, run func() error) erro
 			break
 		}
 		var printed bytes.Buffer
-		if c.outbox.current = o.Loaded; c.format == "json" {
+		if c.outbox.current, c.outbox.visiting = o.Loaded, name; c.format == "json" {
 			c.out, c.outbox.heading = &printed, name+": "
 		} else {
 			fmt.Fprintf(out, "== %s\n", name)

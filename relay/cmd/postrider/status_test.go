@@ -106,6 +106,13 @@ func TestStatus_Lanes(t *testing.T) {
 }
 
 // freePort is an address where nobody listens.
+func TestStatus_HintsNameNoOutboxWithoutAList(t *testing.T) {
+	t.Parallel()
+	code, out, errOut := newDesk(t).do(t, "status")
+	require.Zero(t, code, errOut)
+	require.Contains(t, out, "postrider events list --status DEAD")
+}
+
 func freePort(t *testing.T) string {
 	t.Helper()
 	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
