@@ -8,6 +8,7 @@ import (
 	"encoding/gob"
 	"errors"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/console/journal"
@@ -29,6 +30,8 @@ type peers struct {
 	journal *journal.Topic
 	stop    context.CancelFunc
 	done    chan struct{}
+
+	mergedTo map[string]time.Time // each relay's latest point; guarded by the journal, which visits one record at a time
 }
 
 // message is one record of the journal. The first one about a job decides which relay runs it.
@@ -43,7 +46,8 @@ type message struct {
 
 func newPeers(s *Server) *peers {
 	ctx, stop := context.WithCancel(context.Background())
-	p := &peers{s: s, self: rand.Text(), journal: journal.New(s.Config, s.Log), stop: stop, done: make(chan struct{})}
+	p := &peers{s: s, self: rand.Text(), journal: journal.New(s.Config, s.Log), stop: stop, done: make(chan struct{}),
+		mergedTo: map[string]time.Time{}}
 	go p.shareTraffic(ctx)
 	return p
 }
@@ -100,7 +104,12 @@ func (p *peers) apply(m message, written time.Time) {
 		m.Plan.shared = true
 		js.keepPlan(p.s.bind(m.Plan))
 	default:
-		p.s.Overview.Traffic().Merge(m.Points, m.Topics)
+		// A write that timed out is repeated, although it may have arrived.
+		fresh := slices.DeleteFunc(m.Points, func(point overview.Point) bool { return !point.Time.After(p.mergedTo[m.From]) })
+		if len(fresh) > 0 {
+			p.mergedTo[m.From] = fresh[len(fresh)-1].Time
+		}
+		p.s.Overview.Traffic().Merge(fresh, m.Topics)
 	}
 }
 

@@ -20,6 +20,7 @@ import (
 
 const (
 	timeout    = 3 * time.Second
+	toCreate   = 15 * time.Second // a busy cluster takes seconds to make a new topic usable
 	retryAfter = 10 * time.Second // so that an outage of Kafka does not slow down every page
 	history    = 20_000           // records that a starting relay reads
 	maxBytes   = 8 << 20
@@ -87,6 +88,11 @@ func (t *Topic) use(f func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(context.Background(), ops.TimeLimit(timeout))
 	defer cancel()
 	err := t.connect(ctx)
+	if errors.Is(err, kerr.UnknownTopicOrPartition) {
+		ctx, cancel = context.WithTimeout(context.Background(), ops.TimeLimit(toCreate))
+		defer cancel()
+		err = t.create(ctx)
+	}
 	if err == nil {
 		err = f(ctx)
 	}
@@ -111,15 +117,25 @@ func (t *Topic) connect(ctx context.Context) (err error) {
 	}
 	t.client, err = t.cluster.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(maxBytes), kgo.ProducerLinger(0),
 		kgo.MetadataMinAge(50*time.Millisecond), kgo.DisableClientMetrics())
-	for err == nil {
-		if t.reader, err = topicread.New(ctx, t.client, t.name()); !errors.Is(err, kerr.UnknownTopicOrPartition) {
-			break
-		}
-		if err = copytopic.Create(ctx, t.client, t.name(), 1, -1); err == nil || errors.Is(err, kerr.TopicAlreadyExists) {
-			err = topicread.Sleep(ctx, 100*time.Millisecond)
-		}
+	if err == nil {
+		t.reader, err = topicread.New(ctx, t.client, t.name())
 	}
 	return err
+}
+
+func (t *Topic) create(ctx context.Context) error {
+	err := copytopic.Create(ctx, t.client, t.name(), 1, -1)
+	if err != nil && !errors.Is(err, kerr.TopicAlreadyExists) {
+		return err
+	}
+	for {
+		if err := topicread.Sleep(ctx, 100*time.Millisecond); err != nil {
+			return err
+		}
+		if t.reader, err = topicread.New(ctx, t.client, t.name()); !errors.Is(err, kerr.UnknownTopicOrPartition) {
+			return err
+		}
+	}
 }
 
 func (t *Topic) disconnect() {

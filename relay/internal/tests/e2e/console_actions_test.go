@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 
@@ -34,8 +35,8 @@ func (r *rig) startActionsAPI(args ...string) actionsAPI {
 	return actionsAPI{r.start(append([]string{"run", "--set=http.auth.operator_token_file=" + file}, args...)...)}
 }
 
-// call repeats a request that times out or finds the console still connecting.
-func (a actionsAPI) call(method, path, body string) (reply actionsReply) {
+// call repeats a request that times out, finds the console still connecting, or gets one of the transient error codes.
+func (a actionsAPI) call(method, path, body string, transient ...string) (reply actionsReply) {
 	t := a.r.t
 	t.Helper()
 	host := a.awaitLog(`"http":"(?:http://)?(127\.0\.0\.1:\d+)`)[1]
@@ -48,7 +49,8 @@ func (a actionsAPI) call(method, path, body string) (reply actionsReply) {
 		defer resp.Body.Close()
 		text, err := io.ReadAll(resp.Body)
 		require.NoError(t, err)
-		if resp.StatusCode == http.StatusServiceUnavailable {
+		if resp.StatusCode == http.StatusServiceUnavailable ||
+			slices.ContainsFunc(transient, func(code string) bool { return strings.Contains(string(text), `"code":"`+code+`"`) }) {
 			return false
 		}
 		require.Less(t, resp.StatusCode, 300, "%s", text)

@@ -1,14 +1,17 @@
 package e2e
 
 import (
+	"bytes"
 	"encoding/json"
 	"io"
 	"net/http"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay/internal/ops/overview"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
@@ -34,8 +37,20 @@ func (a actionsAPI) read(path string, into any) {
 	require.NoError(t, json.Unmarshal(text, into))
 }
 
+// sharedPreview repeats a preview until the relay has shared it. One that Kafka is slow to take stays with that relay.
+func (a actionsAPI) sharedPreview(action string) (plan string) {
+	a.r.await("a shared preview", func() bool {
+		plan = a.call("GET", "actions/"+action, "").Plan
+		ends, err := a.r.admin.ListEndOffsets(a.r.t.Context(), a.r.name+".console.postrider")
+		return err == nil && ends.Error() == nil && len(ends) > 0 &&
+			slices.ContainsFunc(a.r.recordsIn(a.r.name+".console.postrider"), func(r *kgo.Record) bool { return bytes.Contains(r.Value, []byte(plan)) })
+	})
+	return plan
+}
+
+// confirm waits for the relay to learn of a shared preview.
 func (a actionsAPI) confirm(plan string) {
-	a.call("POST", "jobs", `{"plan": "`+plan+`", "reason": "lost"}`)
+	a.call("POST", "jobs", `{"plan": "`+plan+`", "reason": "lost"}`, "plan_expired")
 }
 
 func (a actionsAPI) awaitJob(id, state string) (job actionsReply) {
@@ -54,7 +69,7 @@ func TestConsoles_ShareAJobThatRunsOnceAndTheirCharts(t *testing.T) {
 	r.insert(100, 50)
 	r.awaitCount("status = 'SENT'", 100)
 
-	plan := a.call("GET", "actions/replay?status=SENT", "").Plan
+	plan := a.sharedPreview("replay?status=SENT")
 	var both sync.WaitGroup
 	both.Go(func() { a.confirm(plan) })
 	b.confirm(plan)
@@ -86,8 +101,8 @@ func TestConsoles_JobThroughARollingRestart(t *testing.T) {
 	// The dead events leave room for one batch of a replay, and keep it from being published.
 	r.exec("UPDATE outbox_events SET status = CASE WHEN id <= 9000 THEN 'DEAD' ELSE 'SENT' END, next_retry_at = '2099-01-01'")
 	a, b := r.twoConsoles()
-	preview := a.call("GET", "actions/replay?id=e10500", "").Plan
-	plan := b.call("GET", "actions/replay?status=SENT", "").Plan
+	preview := a.sharedPreview("replay?id=e10500")
+	plan := b.sharedPreview("replay?status=SENT")
 	a.confirm(plan)
 	r.await("the first batch", func() bool { return b.call("GET", "jobs/"+plan, "").Done == 1000 })
 	require.Zero(t, a.stop())
@@ -104,7 +119,7 @@ func TestConsoles_JobThroughARollingRestart(t *testing.T) {
 	a.awaitJob(preview, "canceled")
 	b.awaitJob(preview, "canceled")
 
-	killed := a.call("GET", "actions/replay?status=SENT", "").Plan
+	killed := a.sharedPreview("replay?status=SENT")
 	a.confirm(killed)
 	a.kill()
 	b.awaitJob(killed, "stopped")

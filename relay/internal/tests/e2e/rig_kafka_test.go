@@ -44,11 +44,16 @@ func (r *rig) createTopic(name string, partitions int32, configs map[string]*str
 }
 
 // records returns what a read_committed consumer sees in the topic. It waits for open transactions to end.
-func (r *rig) records() (records []*kgo.Record) {
+func (r *rig) records() []*kgo.Record {
+	r.t.Helper()
+	return r.recordsIn(r.name)
+}
+
+func (r *rig) recordsIn(topic string) (records []*kgo.Record) {
 	r.t.Helper()
 	ctx, cancel := context.WithTimeout(r.t.Context(), waitLimit)
 	defer cancel()
-	ends, err := r.admin.ListEndOffsets(ctx, r.name)
+	ends, err := r.admin.ListEndOffsets(ctx, topic)
 	require.NoError(r.t, err)
 	require.NoError(r.t, ends.Error())
 	unread := map[int32]int64{}
@@ -57,7 +62,7 @@ func (r *rig) records() (records []*kgo.Record) {
 			unread[o.Partition] = o.Offset - 1
 		}
 	})
-	client := r.kafkaClient(kgo.ConsumeTopics(r.name), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
+	client := r.kafkaClient(kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.KeepControlRecords(), kgo.FetchMaxWait(100*time.Millisecond))
 	defer client.Close()
 	for len(unread) > 0 {

@@ -1,0 +1,33 @@
+package journal
+
+import (
+	"log/slog"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/postrider/postrider/relay/config"
+)
+
+func TestAppend_WaitsForATopicThatIsSlowToCreate(t *testing.T) {
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1))
+	require.NoError(t, err)
+	defer cluster.Close()
+	cluster.ControlKey(int16(kmsg.CreateTopics), func(kmsg.Request) (kmsg.Response, error, bool) {
+		cluster.DropControl()
+		cluster.SleepControl(func() { time.Sleep(timeout + time.Second) })
+		return nil, nil, false
+	})
+	loaded, err := config.Load(config.Options{Environ: []string{"POSTRIDER_KAFKA_BOOTSTRAP_SERVERS=" + cluster.ListenAddrs()[0]}})
+	require.NoError(t, err)
+	topic := New(&loaded.Config, slog.New(slog.DiscardHandler))
+	defer topic.Close()
+
+	require.NoError(t, topic.Append([]byte("first")))
+	var values []string
+	require.NoError(t, topic.ReadNew(func(_ time.Time, value []byte) { values = append(values, string(value)) }))
+	require.Equal(t, []string{"first"}, values)
+}
