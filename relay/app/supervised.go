@@ -40,7 +40,7 @@ type supervised struct {
 func (s *supervisor) start(ctx context.Context, outbox roster.Outbox) *supervised {
 	name := outbox.Outbox.Name
 	options := s.o
-	options.Config, options.Logger, options.Notify = &outbox.Config, s.o.Logger.With("outbox", name), nil
+	options.Config, options.Logger, options.Notify = &outbox.Config, ops.OutboxLogger(s.o.Logger, name), nil
 	a := newApp(options)
 	a.processLog, a.wake, a.metricsExposed = s.log, make(wakeups, 1), s.o.Config.HTTP.Listen != api.Off || len(s.registerers) > 1
 	a.server, _ = api.Listen(ctx, api.Off, a.metrics, a.log) // cannot fail

@@ -185,6 +185,7 @@ func TestOutboxes_UnknownRowsAreUnhealthyAndSuggestedCommandsRunAsPrinted(t *tes
 	r.await("the console's doctor", func() bool {
 		return strings.Contains(p.asOperator("GET", "/outboxes/"+r.name+"/api/v1/overview", "", 200), "postrider --outbox "+r.name+" events list")
 	})
+	p.awaitLog(`"fix":"run postrider --outbox ` + r.name + ` events list`)
 	suggested := regexp.MustCompile(`postrider (.*events list.*UNKNOWN)`)
 	for _, command := range []string{"status", "status --outbox " + r.name, "doctor", "doctor --outbox " + r.name} {
 		stdout, _, _ := r.run(strings.Fields(command)...)
