@@ -224,7 +224,7 @@ func TestSink_KeylessRecordsAvoidPartitionsThatOweAnswers(t *testing.T) {
 func TestSink_AnsweredRecordsAreLetGo(t *testing.T) {
 	t.Parallel()
 	k := cluster(t, kfake.SeedTopics(1, "stalled", "open"))
-	s := open(t, parsed(t, properties(k.ListenAddrs()[0])), Options{Patience: 100 * time.Millisecond})
+	s := open(t, parsed(t, properties(k.ListenAddrs()[0])), Options{Patience: 2 * time.Second}) // also bounds the first lookup
 	resume := stall(k, "stalled")
 	value := make([]byte, 500_000)
 	held := weak.Make(&value[0])
