@@ -12,7 +12,7 @@ import (
 
 // newClient makes a client whose producer has an id of its own.
 func (s *Sink) newClient() (*client, error) {
-	c, err := s.network.newClient(s.clientOptions()...)
+	c, err := s.newSeededClient()
 	if err != nil {
 		return nil, err
 	}

@@ -50,7 +50,7 @@ func (g *Group) notaryClient() (*kgo.Client, error) {
 		n.guard = &txnguard.Guard{}
 	}
 	if n.base != base {
-		c, err := g.lend.network.newClient(append(g.lend.clientOptions(), txnV1.versions(), kgo.WithHooks(n.guard))...)
+		c, err := g.lend.newSeededClient(txnV1.versions(), kgo.WithHooks(n.guard))
 		if err != nil {
 			return nil, fmt.Errorf("create a Kafka client: %w", err)
 		}

@@ -37,7 +37,7 @@ func (s *Sink) producerFor(c *client, y *sending) *kgo.Client {
 		return c.Client
 	}
 	c.oversize.once.Do(func() {
-		c.oversize.client, _ = s.network.newClient(append(s.clientOptions(), s.cfg.oversizeOptions("")...)...)
+		c.oversize.client, _ = s.newSeededClient(s.cfg.oversizeOptions("")...)
 	})
 	if c.oversize.client == nil { // c is closed, and fails the record
 		return c.Client

@@ -23,15 +23,15 @@ func (s *seeded) OnClientClosed(c *kgo.Client) {
 	delete(s.clients, c)
 }
 
-// newClient creates a client whose seeds follow the probes.
-func (n *network) newClient(opts ...kgo.Opt) (*kgo.Client, error) {
-	s := &n.seeded
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	seeds := n.seeds()
-	c, err := kgo.NewClient(append(opts, kgo.SeedBrokers(seeds...), kgo.WithHooks(s))...)
+// newSeededClient creates a client whose seeds follow the probes. Options in more win over the sink's.
+func (s *Sink) newSeededClient(more ...kgo.Opt) (*kgo.Client, error) {
+	all := &s.network.seeded
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	seeds := s.network.seeds()
+	c, err := kgo.NewClient(append(slices.Concat(s.clientOptions(), more), kgo.SeedBrokers(seeds...), kgo.WithHooks(all))...)
 	if err == nil {
-		s.clients[c] = seeds
+		all.clients[c] = seeds
 	}
 	return c, err
 }

@@ -103,7 +103,7 @@ func (s *slot) open(ctx context.Context, timeout time.Duration, oversize bool) (
 	if s.oversize = oversize; oversize {
 		opts = append(opts, s.t.base.cfg.oversizeOptions(id)...)
 	}
-	if c, err = s.t.base.network.newClient(opts...); err != nil {
+	if c, err = s.t.base.newSeededClient(opts...); err != nil {
 		return nil, "", fmt.Errorf("create a transactional client: %w", err)
 	}
 	if !s.keep(c, id, base) {
@@ -155,7 +155,7 @@ func (t *Transactions) id(group string, number int64) string {
 }
 
 func (t *Transactions) clientOptions(id string, timeout time.Duration) []kgo.Opt {
-	opts := t.base.clientOptions()
+	var opts []kgo.Opt
 	if timeout <= transactionTimeout {
 		opts = append(opts, t.overhead())
 	}

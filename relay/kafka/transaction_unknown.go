@@ -55,7 +55,7 @@ func (t *Transactions) ask(ctx context.Context, x *transaction) (there bool, err
 
 // takeOver takes a transactional id over by a connection of its own: whatever made it necessary may hold the others.
 func (t *Transactions) takeOver(ctx context.Context, id string) error {
-	c, err := t.base.network.newClient(append(t.base.clientOptions(), t.overhead())...)
+	c, err := t.base.newSeededClient(t.overhead())
 	if err != nil {
 		return fmt.Errorf("create a Kafka client: %w", err)
 	}

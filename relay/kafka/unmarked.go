@@ -136,8 +136,7 @@ func (g *Group) produceProgress(ctx context.Context, records []*kgo.Record) (kgo
 	}
 	ctx, cancel := context.WithTimeout(ctx, g.lend.cfg.requestTimeout)
 	defer cancel()
-	client, err := g.lend.network.newClient(append(g.lend.clientOptions(), kgo.RecordPartitioner(kgo.ManualPartitioner()),
-		kgo.ProducerBatchMaxBytes(maxNote))...)
+	client, err := g.lend.newSeededClient(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(maxNote))
 	if err != nil {
 		return nil, fmt.Errorf("create a Kafka client: %w", err)
 	}
