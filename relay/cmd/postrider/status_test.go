@@ -105,7 +105,6 @@ func TestStatus_Lanes(t *testing.T) {
 	require.Regexp(t, `(?m)^lane `+fmt.Sprint(relay.LaneOf("ORD-0", 4))+` +unassigned +3 waiting \(oldest \S+\), `, out)
 }
 
-// freePort is an address where nobody listens.
 func TestStatus_HintsNameNoOutboxWithoutAList(t *testing.T) {
 	t.Parallel()
 	code, out, errOut := newDesk(t).do(t, "status")
@@ -113,6 +112,7 @@ func TestStatus_HintsNameNoOutboxWithoutAList(t *testing.T) {
 	require.Contains(t, out, "postrider events list --status DEAD")
 }
 
+// freePort is an address where nobody listens.
 func freePort(t *testing.T) string {
 	t.Helper()
 	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")

@@ -39,11 +39,12 @@ func (a actionsAPI) read(path string, into any) {
 
 // sharedPreview repeats a preview until the relay has shared it. One that Kafka is slow to take stays with that relay.
 func (a actionsAPI) sharedPreview(action string) (plan string) {
+	topic := a.r.name + ".console.postrider"
 	a.r.await("a shared preview", func() bool {
 		plan = a.call("GET", "actions/"+action, "").Plan
-		ends, err := a.r.admin.ListEndOffsets(a.r.t.Context(), a.r.name+".console.postrider")
+		ends, err := a.r.admin.ListEndOffsets(a.r.t.Context(), topic)
 		return err == nil && ends.Error() == nil && len(ends) > 0 &&
-			slices.ContainsFunc(a.r.recordsIn(a.r.name+".console.postrider"), func(r *kgo.Record) bool { return bytes.Contains(r.Value, []byte(plan)) })
+			slices.ContainsFunc(a.r.recordsIn(topic), func(r *kgo.Record) bool { return bytes.Contains(r.Value, []byte(plan)) })
 	})
 	return plan
 }

@@ -4,6 +4,7 @@ package sim
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -19,31 +20,36 @@ import (
 	"github.com/postrider/postrider/relay"
 )
 
-// eachDelivery runs f with one relay in the default configuration, then checks the promises.
+// eachDelivery runs oneRelay with both kinds of delivery.
 func eachDelivery(t *testing.T, s scenario, f func(t *testing.T, w *world)) {
-	s.flows, s.lanes, s.partitions, s.batch, s.attempts, s.onDead = 2, 16, 6, 3000, 3, relay.OnDeadHold
-	s.session, s.drain, s.span, s.brokers = 10*time.Second, 30*time.Second, time.Hour, max(s.brokers, 1)
-	s.properties = append(s.properties, [2]string{"request.timeout.ms", "20000"})
 	for name, atLeastOnce := range map[string]bool{"exactly-once": false, "at-least-once": true} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := s
 			s.atLeastOnce = atLeastOnce
-			year := <-years
-			defer func() { years <- year }()
-			path := newFile(t)
-			synctest.Test(t, func(t *testing.T) {
-				moveTo(year)
-				w := newWorld(t, s, path)
-				defer w.close()
-				require.NoError(t, w.cluster.CreateTopic("bulk", s.partitions, nil))
-				w.topicIDs["bulk"] = w.cluster.TopicInfo("bulk").TopicID
-				defer w.open(0, 0).end()
-				f(t, w)
-				w.check()
-			})
+			oneRelay(t, s, f)
 		})
 	}
+}
+
+// oneRelay runs f with one relay in the default configuration, then checks the promises.
+func oneRelay(t *testing.T, s scenario, f func(t *testing.T, w *world)) {
+	s.flows, s.lanes, s.partitions, s.batch, s.attempts, s.onDead = 2, 16, 6, 3000, 3, relay.OnDeadHold
+	s.session, s.drain, s.span, s.brokers = 10*time.Second, 30*time.Second, time.Hour, max(s.brokers, 1)
+	s.properties = append(slices.Clone(s.properties), [2]string{"request.timeout.ms", "20000"})
+	year := <-years
+	defer func() { years <- year }()
+	path := newFile(t)
+	synctest.Test(t, func(t *testing.T) {
+		moveTo(year)
+		w := newWorld(t, s, path)
+		defer w.close()
+		require.NoError(t, w.cluster.CreateTopic("bulk", s.partitions, nil))
+		w.topicIDs["bulk"] = w.cluster.TopicInfo("bulk").TopicID
+		defer w.open(0, 0).end()
+		f(t, w)
+		w.check()
+	})
 }
 
 // deliver commits n events at once and requires that they are sent within a virtual time limit.
@@ -123,10 +129,7 @@ func TestSlowCluster_OutlivesItsOnlyBootstrapServer(t *testing.T) {
 
 // The client that aborts the transaction is created before the relay knows that the server is gone.
 func TestSlowCluster_AbortsATransactionAbandonedAsTheBootstrapServerDies(t *testing.T) {
-	eachDelivery(t, scenario{brokers: 3, properties: [][2]string{{"bootstrap.servers", brokerAddress(0)}}}, func(t *testing.T, w *world) {
-		if w.atLeastOnce {
-			return
-		}
+	oneRelay(t, scenario{brokers: 3, properties: [][2]string{{"bootstrap.servers", brokerAddress(0)}}}, func(t *testing.T, w *world) {
 		w.deliver(1, 10, 10*time.Second)
 		abandoned := make(chan struct{})
 		refusal := kfault(kmsg.TxnOffsetCommit, kerr.UnknownServerError)
