@@ -6,6 +6,7 @@ import (
 
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/internal/cloudevents"
+	"github.com/postrider/postrider/internal/wrapper"
 )
 
 // unwrap replaces a structured CloudEvent with its data, and sets content-type and ce_id to match. It leaves another
@@ -19,7 +20,7 @@ func unwrap(e *Event, ids inbox.IDSource) error {
 			return nil
 		}
 	}
-	event, err := cloudevents.Parse(e.Payload)
+	event, err := cloudevents.Parse(wrapper.Plain(e.Payload))
 	if err != nil {
 		return &classed{class: ClassUndecodable, err: err}
 	}

@@ -46,8 +46,7 @@ func (c *Consumer) read(p *partition, it *item) *job {
 		}
 		e.Headers = append(e.Headers, Header{Name: h.Key, Value: h.Value})
 	}
-	e.Type = firstHeader(e, "event_type", "ce_type")
-	e.AggregateType, e.AggregateID = firstHeader(e, "aggregate_type"), firstHeader(e, "aggregate_id")
+	describe(&e, c.o.TypeHeaders)
 	e.Attempt = j.past + it.attempt + 1
 	undecodable := unwrap(&e, c.o.ID)
 	j.record = inbox.Record{

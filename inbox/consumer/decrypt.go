@@ -39,12 +39,19 @@ func (d decrypter) wrap(o *Options) {
 	}
 }
 
-func (d decrypter) decrypt(e *Event) (err error) {
+func (d decrypter) decrypt(e *Event) error {
 	if e.Payload == nil {
 		return nil
 	}
-	if e.Payload, err = d(e.ID, e.Payload); err != nil {
+	// An id from a JSON header keeps its quotes, because inboxes hold it so. Fields are encrypted for the id inside.
+	id, isJSON := headerText([]byte(e.ID))
+	plain, err := d(id, e.Payload)
+	if err != nil && isJSON {
+		plain, err = d(e.ID, e.Payload)
+	}
+	if err != nil {
 		return &classed{class: ClassUndecodable, err: err}
 	}
+	e.Payload = plain
 	return nil
 }

@@ -12,7 +12,7 @@ import (
 // returns and must not be changed.
 type Event struct {
 	ID            string // as Options.ID finds it; empty only where that lets it pass
-	Type          string // header event_type or ce_type
+	Type          string // as Options.TypeHeaders finds it
 	AggregateType string // header aggregate_type
 	AggregateID   string // header aggregate_id
 	Key           []byte

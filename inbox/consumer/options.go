@@ -114,6 +114,10 @@ type Options struct {
 
 	// ID says where records carry their event id, and what becomes of one without.
 	ID inbox.IDSource
+	// TypeHeaders are the headers that may hold the event type, in order of preference. If none does, the type is taken
+	// from the relay's envelope, or from a field of one of these names beside the payload. Defaults to event_type,
+	// ce_type and eventType.
+	TypeHeaders []string
 	// Inbox describes the inbox table; the zero value is the product's own.
 	Inbox inbox.Options
 	// Fence tells repetitions in another way than by the inbox table: inbox.BusinessKey or
@@ -201,6 +205,9 @@ func (o Options) withDefaults() Options {
 	o.RetryTopics = slices.Clone(o.RetryTopics)
 	for i := range o.RetryTopics {
 		setDefault(&o.RetryTopics[i].Topic, fmt.Sprintf("%s.retry.%d", o.Group, i+1))
+	}
+	if o.TypeHeaders == nil {
+		o.TypeHeaders = []string{"event_type", "ce_type", "eventType"}
 	}
 	if o.Logger == nil {
 		o.Logger = slog.Default()

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"strings"
 )
@@ -17,6 +18,9 @@ type Registration struct {
 // On registers a handler for events of one type whose payload is JSON that fits T. A payload that
 // does not parse or does not fit is permanent. A tombstone (no payload) gives the zero T. Fields that
 // T does not have are ignored: producers add fields before consumers know them.
+//
+// The relay's envelopes and JSON formats are removed first, unless T describes the wrapper itself: a struct with
+// its fields, or a map, interface or json.RawMessage that the whole value fits. Binary Avro is a permanent failure.
 func On[T any](eventType string, handle func(ctx context.Context, tx *sql.Tx, e Event, body T) error) Registration {
 	return Registration{eventType: eventType, handle: func(ctx context.Context, tx *sql.Tx, e Event) error {
 		body, err := Decode[T](e)
@@ -30,7 +34,7 @@ func On[T any](eventType string, handle func(ctx context.Context, tx *sql.Tx, e 
 // Decode reads an event's payload as On does, for other handlers. Its error is permanent.
 func Decode[T any](e Event) (body T, err error) {
 	if e.Payload != nil {
-		if err := json.Unmarshal(e.Payload, &body); err != nil {
+		if body, err = decodePayload[T](e.Payload); err != nil {
 			return body, &classed{class: ClassUndecodable, err: fmt.Errorf("decode %s: %s", e.Type, sanitise(err))}
 		}
 	}
@@ -39,6 +43,9 @@ func Decode[T any](e Event) (body T, err error) {
 
 // sanitise keeps the payload's own text out of the error.
 func sanitise(err error) string {
+	if errors.Is(err, errBinary) || errors.Is(err, errAmbiguous) {
+		return err.Error()
+	}
 	switch e := err.(type) { //nolint:errorlint // json.Unmarshal returns these unwrapped
 	case *json.SyntaxError:
 		return fmt.Sprintf("not JSON (at byte %d)", e.Offset)
@@ -56,7 +63,8 @@ type Unknown int
 const (
 	// RefuseUnknown makes it a permanent failure: nothing is overlooked.
 	RefuseUnknown Unknown = iota
-	// SkipUnknown takes it as applied: for topics with types that are not this service's business.
+	// SkipUnknown takes it as applied: for topics with types that are not this service's business. A record
+	// without a type still fails, since it may be of any type.
 	SkipUnknown
 )
 
@@ -79,9 +87,16 @@ func TypesOr(unknown Unknown, registrations ...Registration) Handler {
 			return twice
 		}
 		handle, found := byType[e.Type]
+		if !found {
+			// A handler may be registered for the header as it is written, or for "" if there is no such header.
+			handle, found = byType[firstHeader(e, "event_type", "ce_type")]
+		}
 		switch {
 		case found:
 			return handle(ctx, tx, e)
+		case e.Type == "":
+			return Permanent(errors.New("the record has no event type\n" +
+				`name its header in Options.TypeHeaders, or register a handler for the type ""`))
 		case unknown == SkipUnknown:
 			return nil
 		}

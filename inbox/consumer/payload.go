@@ -1,0 +1,88 @@
+package consumer
+
+import (
+	"bytes"
+	"encoding/json"
+	"errors"
+	"reflect"
+
+	"github.com/postrider/postrider/internal/wrapper"
+)
+
+var (
+	errBinary = errors.New("the value has a schema id but no JSON object or array; it is probably Avro\n" +
+		"decode Event.Payload with a schema registry client, or set the relay's record.value.format to json-schema")
+	errAmbiguous = errors.New(`the handler's type has fields both beside and inside the value's member "payload"` + "\n" +
+		`give the type a field for "payload", or decode Event.Payload with json.Unmarshal`)
+)
+
+// decodePayload decodes the payload in a record's value, or the wrapper around it if that is what T describes.
+func decodePayload[T any](value []byte) (body T, err error) {
+	err = json.Unmarshal(value, &body)
+	if err == nil && structType(reflect.TypeFor[T]()) == nil {
+		return body, nil // A map, an interface or raw JSON loses nothing, and its handler may expect the wrapper.
+	}
+	plain := wrapper.Plain(value)
+	if frame, _ := wrapper.CutFrame(plain); frame != nil {
+		return body, errBinary
+	}
+	if err == nil {
+		plain = value // The type accepts the encoding, if there is one.
+	}
+	if kind, _ := wrapper.Open(plain); kind == wrapper.None && bytes.Equal(plain, value) {
+		return body, err
+	}
+	l := bestLayer(reflect.TypeFor[T](), plain, wrapper.MaxLayers)
+	body, _ = l.body.Interface().(T) // This fails only for a nil interface, which is the zero T.
+	return body, l.err
+}
+
+// bestLayer decodes the value and what it wraps, and returns the one that the type describes.
+func bestLayer(t reflect.Type, value []byte, depth int) layer {
+	outer := decodeLayer(t, value)
+	kind, members := wrapper.Open(value)
+	if kind == wrapper.None || depth == 0 {
+		return outer
+	}
+	payload := []byte(members["payload"])
+	if kind != wrapper.Envelope {
+		payload = wrapper.Plain(payload)
+	}
+	inner, certain := bestLayer(t, payload, depth-1), kind != wrapper.Fields
+	switch {
+	case len(outer.fields) == 0: // There are no names to go by.
+		return pick(outer.err != nil || certain && inner.err == nil, inner, outer)
+	case len(outer.filled) == 0: // The error of a type's own UnmarshalJSON is never traded for an empty result.
+		return pick(outer.err == nil || len(inner.filled) > 0, inner, outer)
+	case outer.readsPayload():
+		return pick(ownsPayloadField(outer, inner, certain), inner, outer)
+	case certain:
+		// The type shares names such as eventId with the wrapper. It keeps the wrapper if it reads nothing else.
+		hasOtherFields := len(outer.filled) < len(outer.fields)
+		return pick(inner.covers(outer) || hasOtherFields && (len(inner.filled) > 0 || inner.err != nil), inner, outer)
+	case outer.covers(inner):
+		return outer
+	case inner.agreesWith(outer):
+		return inner
+	}
+	outer.err = errAmbiguous
+	return outer
+}
+
+// ownsPayloadField reports whether a type that can read a wrapper's payload member describes the payload nevertheless.
+func ownsPayloadField(outer, inner layer, certain bool) bool {
+	switch {
+	case !outer.covers(inner):
+		return inner.covers(outer) || certain && len(inner.filled) >= len(outer.filled)
+	case inner.covers(outer):
+		return outer.err != nil || inner.err == nil && countValues(inner.body, maxFieldDepth) > countValues(outer.body, maxFieldDepth)
+	}
+	return false
+}
+
+func pick(first bool, a, b layer) layer {
+	if first {
+		return a
+	}
+	return b
+}
