@@ -27,39 +27,6 @@ func (k *EncryptionKeys) appendEncrypted(out []byte, eventID string, plain []byt
 	return append(base64.StdEncoding.AppendEncode(out, ciphertext), `"}`...), nil
 }
 
-// Decrypt returns the payload with every encrypted field restored; use it as consumer.Options.Decrypt.
-// It needs no rules, and returns a payload without encrypted fields unchanged. It fails if a field was
-// altered, belongs to another event or needs a key that is not in the set.
-func (k *EncryptionKeys) Decrypt(eventID string, payload []byte) ([]byte, error) {
-	if !bytes.Contains(payload, []byte(marker)) {
-		return payload, nil
-	}
-	if err := jsonpath.CheckLimits(payload); err != nil {
-		return nil, fmt.Errorf("decrypt: %w", err)
-	}
-	if _, err := jsonpath.Read(payload); err != nil {
-		return nil, errors.New("decrypt: payload is not valid JSON")
-	}
-	out := make([]byte, 0, len(payload))
-	for {
-		// A brace inside a string cannot be followed by the marker in valid JSON.
-		i := bytes.IndexByte(payload, '{')
-		if i < 0 {
-			return append(out, payload...), nil
-		}
-		encoded, rest, ok := cutEncrypted(payload[i:])
-		if !ok {
-			out, payload = append(out, payload[:i+1]...), payload[i+1:]
-			continue
-		}
-		plain, err := k.decryptValue(eventID, encoded)
-		if err != nil {
-			return nil, fmt.Errorf("decrypt: %w", err)
-		}
-		out, payload = append(append(out, payload[:i]...), plain...), rest
-	}
-}
-
 func (k *EncryptionKeys) decryptValue(eventID string, encoded []byte) ([]byte, error) {
 	ciphertext, err := base64.StdEncoding.AppendDecode(nil, encoded)
 	if err != nil || len(ciphertext) < cryptofmt.TinkPrefixSize {

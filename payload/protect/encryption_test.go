@@ -59,7 +59,7 @@ func TestEncrypt_OverlappingRulesGiveOneLayer(t *testing.T) {
 func TestEncrypt_DoesNotTrustLookalikes(t *testing.T) {
 	t.Parallel()
 	keys := loadKeys(t, "testdata/keys.json")
-	payload := fmt.Sprintf(`{"a":{"$encrypted":"secret"},"note":%q}`, encryptedPhone)
+	payload := fmt.Sprintf(`{"a":{"$encrypted":"secret"},"note":%q}`, "see "+encryptedPhone)
 	out := apply(t, protector(t, keys, "encrypt a"), payload)
 	require.NotContains(t, out, "secret")
 	require.Equal(t, payload, decrypt(t, keys, out))

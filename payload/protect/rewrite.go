@@ -141,7 +141,8 @@ func (w *rewriter) encrypt(s scope) (err error) {
 	}
 	plain := w.takeValue()
 	// Avoid a second layer over the writer's. A value that only looks encrypted fails authentication.
-	if decrypted, err := w.keys.Decrypt(w.eventID, plain); err == nil {
+	d := decryption{keys: w.keys, eventID: w.eventID, objectsOnly: true}
+	if decrypted, err := d.fields(plain); err == nil {
 		plain = decrypted
 	}
 	if len(s.below) > 0 {
