@@ -14,6 +14,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/broker/topicread"
 )
 
 // describe asks for layout and configuration, and creates what is missing if it may.
@@ -116,6 +117,7 @@ func cmpErr(errs ...error) error {
 }
 
 func (t *topicInfo) read(configs []kadm.Config) {
+	t.retention = topicread.TimestampRetention(configs)
 	for i := range configs {
 		value := configs[i].MaybeValue()
 		switch configs[i].Key {

@@ -109,6 +109,9 @@ func (a *planner) place(ctx context.Context, r *relay.Record) (*plan, int32, *re
 		return nil, 0, failure
 	}
 	partition, failure := a.choose(ctx, p, r)
+	if failure == nil && !r.Timestamp.IsZero() {
+		a.s.warnIfBackdated(p.topic, r.Timestamp)
+	}
 	return p, partition, failure
 }
 

@@ -81,12 +81,13 @@ type Sink struct {
 	silent  silent
 	settle  func(*kgo.Record, error) // s.settled, bound once
 
-	network  *network
-	probes   probes
-	throttle throttle
-	window   window
-	produces produceWatch
-	overrun  peak // of steps, beyond their usual timeout
+	network   *network
+	probes    probes
+	throttle  throttle
+	backdated backdated
+	window    window
+	produces  produceWatch
+	overrun   peak // of steps, beyond their usual timeout
 
 	turn chan struct{} // holds one token while a Write runs
 	stop chan struct{} // closed when Close begins

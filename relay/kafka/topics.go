@@ -18,6 +18,7 @@ type topicInfo struct {
 	maxBytes    int            // max.message.bytes
 	minISR      int            // 0: not known
 	policy      string         // cleanup.policy; "" when it is not known
+	retention   time.Duration  // counted from a record's own timestamp; 0 if that does not decide when it is deleted
 	configErr   error          // why its configuration is not known: maxBytes is Kafka's default then
 	failure     *relay.Failure // why no record can be written to it
 	at          time.Time
@@ -149,6 +150,7 @@ func (ts *topics) load(ctx context.Context, names []string) []*topicInfo {
 		}
 		if t.configErr != nil && known && old.failure == nil && old.configErr == nil {
 			t.maxBytes, t.minISR, t.policy, t.configErr = old.maxBytes, old.minISR, old.policy, nil
+			t.retention = old.retention
 		}
 		ts.known[t.name] = t
 	}

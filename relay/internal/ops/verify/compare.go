@@ -83,6 +83,9 @@ type entry struct {
 	Found  bool   // At is where the row's first record is
 
 	Scheduled bool // later rows of its key may go first
+
+	Stamp, Sent int64 // in milliseconds, with record.timestamp: that time, and the result of sentAt
+	SentKnown   bool
 }
 
 // addHeader ignores order, which jsonb does not keep when a replay rewrites the row's headers.
@@ -128,6 +131,10 @@ func (c *Checker) expected(row *relay.EventRow) (*entry, []byte, error) {
 	}
 	if at := record.Timestamp; !at.IsZero() && (e.Time == 0 || at.UnixMilli() < e.Time) { // the search starts by time
 		e.Time = at.UnixMilli()
+	}
+	if !record.Timestamp.IsZero() {
+		e.Stamp = max(1, record.Timestamp.UnixMilli())
+		e.Sent, e.SentKnown = c.sentAt(row)
 	}
 	if c.converter != nil {
 		e.Sum.Schema = c.converter.SchemaID(record.Value)

@@ -210,13 +210,19 @@ func (m *matcher) walk(ctx context.Context, k *keyHistory, e *entry) error {
 		return nil
 	}
 	t := m.topics[e.At.Topic]
+	superseded := t.compacted && (k.lastSeq >= e.Seq || mayFollow(k.other, e))
 	expired, err := t.expired(ctx, e)
 	switch {
 	case err != nil:
 		return err
+	case expired && t.expiredEarly(e) && !superseded:
+		m.report(&m.Missing, &m.Totals.Missing, e, t.earlyExpiry())
 	case expired && (e.At.Offset >= 0 || !ordered): // retention would have removed the key's older record first
 		m.Expired++
-	case t.compacted && (k.lastSeq >= e.Seq || mayFollow(k.other, e)):
+		if e.Stamp != 0 && !e.SentKnown && !slices.Contains(m.Notes, undatedNote) {
+			m.Notes = append(m.Notes, undatedNote)
+		}
+	case superseded:
 		m.Compacted++
 	case e.ID == "" || e.At.Offset < 0 && mayFollow(k.anonymous, e):
 		m.Unidentified++

@@ -73,6 +73,8 @@ type topic struct {
 	configErr   error // matters only once a record is absent
 	extents     map[int32]topicread.Extent
 	oldest      map[int32]int64 // the time of a partition's first record, once looked up
+
+	stampRetention time.Duration // see topicread.TimestampRetention
 }
 
 func (t *topic) exists() bool { return len(t.Leaders) > 0 }
@@ -94,6 +96,7 @@ func (c *Checker) topic(ctx context.Context, name string) (*topic, error) {
 	described, err := c.admin.DescribeTopicConfigs(ctx, name)
 	for _, resource := range described {
 		err = errors.Join(err, resource.Err)
+		t.stampRetention = topicread.TimestampRetention(resource.Configs)
 		for _, setting := range resource.Configs {
 			switch setting.Key {
 			case "cleanup.policy":

@@ -202,6 +202,8 @@ func (c *Checker) traceRecord(ctx context.Context, trace *Trace, row *relay.Even
 	switch {
 	case err != nil:
 		return err
+	case expired && t.expiredEarly(want):
+		trace.Record.State, trace.Unseen = "missing", append(trace.Unseen, "the record: "+t.earlyExpiry())
 	case expired:
 		trace.Record.State = "expired"
 	case t.compacted && (want.Sum.Value == 0 || mayFollow(history.other, want)):
