@@ -129,7 +129,8 @@ func (l *layout) updateQuery(sentOnly bool) string {
 	add(l.cols.KafkaPartition, pick("o.part", keep(l.cols.KafkaPartition), keep(l.cols.KafkaPartition), keep(l.cols.KafkaPartition)))
 	add(l.cols.KafkaOffset, pick("o.off", keep(l.cols.KafkaOffset), keep(l.cols.KafkaOffset), keep(l.cols.KafkaOffset)))
 	next := l.cols.NextRetryAt
-	sentNext, lastError := l.cleared(next), pick(l.cleared(l.cols.LastError), "o.err", "o.err", keep(l.cols.LastError))
+	sentError := sqlstore.KeepRedirect(&l.cols, keep(l.cols.LastError), l.cleared(l.cols.LastError))
+	sentNext, lastError := l.cleared(next), pick(sentError, "o.err", "o.err", keep(l.cols.LastError))
 	if !l.own {
 		sentNext = fmt.Sprintf("CASE WHEN %s THEN %s ELSE %s END", l.scheduled(), keep(next), sentNext)
 	} else {

@@ -177,6 +177,7 @@ func (l *layout) sets() []string {
 		if c.notNull {
 			none = "''"
 		}
+		none = sqlstore.KeepRedirect(&l.cols, col(c.name), none)
 		value := fmt.Sprintf("CASE %s WHEN 'S' THEN %s ELSE coalesce(%s, %s) END", kind, none, given(markError), col(c.name))
 		if l.own {
 			value = sqlstore.KeepNote(l.scheduled(), col(c.name), value)

@@ -49,7 +49,7 @@ func New(cfg *config.Config, table Table, partitions OpenPartitions, log *slog.L
 	}
 	if r.Mode == "archive" {
 		p.BeforeDelete = func(ctx context.Context, a *sqlstore.Admin, where string) ([]string, error) {
-			return archive.Save(ctx, a, r.ArchiveDir, where)
+			return archive.Save(ctx, a, r.ArchiveDir, where, nil)
 		}
 	}
 	return p

@@ -38,8 +38,9 @@ func (l *logOnly) historyRows(ctx context.Context, f relay.Filter) (*mapped.Unma
 	return rows, err
 }
 
-// overlay gives outbox rows the state of their events. They must have been read before the call.
-func (l *logOnly) overlay(ctx context.Context, rows []relay.EventRow) error {
+// overlay gives outbox rows the state of their events. They must have been read before the call. Listings pass nil
+// for sent, which spares them a scan of the parked table, and get the topic that a sent row was written with.
+func (l *logOnly) overlay(ctx context.Context, rows []relay.EventRow, sent *sentCopies) error {
 	events := eventsOf(rows)
 	found, err := parkedTwins(ctx, l.SQL(), events)
 	if err != nil {
@@ -55,6 +56,10 @@ func (l *logOnly) overlay(ctx context.Context, rows []relay.EventRow) error {
 			return err
 		}
 	}
+	copies, err := sent.find(ctx, events)
+	if err != nil {
+		return err
+	}
 	for i := range rows {
 		switch row, twin := &rows[i], found.of(events[i]); {
 		case twin != nil:
@@ -65,13 +70,19 @@ func (l *logOnly) overlay(ctx context.Context, rows []relay.EventRow) error {
 		case passed(row.ID):
 			row.State, row.Status, row.LastError = relay.StateSent, string(relay.StateSent), ""
 		}
+		if row, last := &rows[i], copies.of(events[i]); last != nil && row.State == relay.StateSent {
+			row.Topic, row.SentAt = cmp.Or(last.Topic, row.Topic), last.SentAt
+			if row.Receipt != nil {
+				row.Receipt = last.Receipt
+			}
+		}
 	}
 	return ctx.Err()
 }
 
 func takeState(row, from *relay.EventRow) {
 	event, due := row.Event, row.NextRetryAt
-	event.State, event.RetryCount = from.State, from.RetryCount
+	event.State, event.RetryCount, event.Topic = from.State, from.RetryCount, cmp.Or(from.Topic, row.Topic)
 	*row = *from
 	if row.Event = event; row.State == relay.StateSent {
 		row.NextRetryAt = due
@@ -79,11 +90,13 @@ func takeState(row, from *relay.EventRow) {
 }
 
 // overlaid turns a walk over outbox rows into one over events.
-func (l *logOnly) overlaid(ctx context.Context, size int, walk func(func(*relay.EventRow) error) error, visit func(*relay.EventRow) error) error {
+func (l *logOnly) overlaid(ctx context.Context, size int, sent *sentCopies,
+	walk func(func(*relay.EventRow) error) error, visit func(*relay.EventRow) error,
+) error {
 	var batch []relay.EventRow
 	var bytes int64
 	flush := func() error {
-		err := l.overlay(ctx, batch)
+		err := l.overlay(ctx, batch, sent)
 		for i := 0; err == nil && i < len(batch); i++ {
 			err = visit(&batch[i])
 		}
@@ -131,7 +144,7 @@ func (l *logOnly) List(ctx context.Context, f relay.Filter) (list []relay.EventR
 	if !pastRows {
 		inAnyState := f
 		inAnyState.States, inAnyState.Limit, after = nil, 0, ""
-		err = l.overlaid(ctx, min(limit, lookupRows), func(visit func(*relay.EventRow) error) error { return table.SQL().Walk(ctx, inAnyState, visit) }, func(row *relay.EventRow) error {
+		err = l.overlaid(ctx, min(limit, lookupRows), nil, func(visit func(*relay.EventRow) error) error { return table.SQL().Walk(ctx, inAnyState, visit) }, func(row *relay.EventRow) error {
 			if row.Payload = nil; selects(f, row) {
 				list = append(list, *row)
 			}
@@ -169,7 +182,7 @@ func (l *logOnly) Browse(ctx context.Context, f relay.Filter, w sqlstore.Window)
 		inAnyState := f
 		inAnyState.States, cursor = nil, ""
 		if page, err = table.SQL().Browse(ctx, inAnyState, w); err == nil {
-			err = l.overlay(ctx, page.Rows)
+			err = l.overlay(ctx, page.Rows, nil)
 		}
 		page.Rows = slices.DeleteFunc(page.Rows, func(row relay.EventRow) bool { return !selects(f, &row) })
 		if err != nil || page.Next != "" {
@@ -219,7 +232,7 @@ func (l *logOnly) Get(ctx context.Context, eventID string) (relay.EventRow, bool
 		return row, true, nil
 	}
 	rows := []relay.EventRow{row}
-	err = l.overlay(ctx, rows)
+	err = l.overlay(ctx, rows, nil)
 	return rows[0], true, err
 }
 
@@ -228,7 +241,8 @@ func (l *logOnly) Scan(ctx context.Context, since, until time.Time, visit func(*
 	if err != nil {
 		return err
 	}
-	return l.overlaid(ctx, lookupRows, func(visit func(*relay.EventRow) error) error { return table.SQL().ScanEvents(ctx, since, until, visit) }, visit)
+	scan := func(visit func(*relay.EventRow) error) error { return table.SQL().ScanEvents(ctx, since, until, visit) }
+	return l.overlaid(ctx, lookupRows, &sentCopies{parked: l.SQL(), all: l.cfg.Record.Timestamp != ""}, scan, visit)
 }
 
 func (l *logOnly) Precedes(ctx context.Context, a, b *relay.EventRow) (bool, error) {
@@ -302,7 +316,7 @@ func (l *logOnly) Requeue(ctx context.Context, ids []string, addHeader bool) (do
 			return err
 		}
 		read := func(visit func(*relay.EventRow) error) error { return table.SQL().ReadRows(ctx, outbox, visit) }
-		err := l.overlaid(ctx, lookupRows, read, func(row *relay.EventRow) error {
+		err := l.overlaid(ctx, lookupRows, &sentCopies{parked: l.SQL()}, read, func(row *relay.EventRow) error {
 			if row.State != relay.StateSent {
 				return nil
 			}

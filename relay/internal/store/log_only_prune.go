@@ -28,9 +28,7 @@ type PruneOptions struct {
 func (l *logOnly) Pruner(_ context.Context, o PruneOptions) (*retention.Pruner, error) {
 	r := l.cfg.Retention
 	pruner := &retention.Pruner{Table: l.queue, Policy: retention.Policy{Sent: r.Sent, Dead: r.Dead}, Batch: r.Batch}
-	if r.Dead > 0 {
-		pruner.BeforeDelete = l.deleteOutboxRowsFirst
-	}
+	pruner.BeforeDelete = l.deleteOutboxRowsFirst
 	if r.Sent > 0 {
 		unrecorded := map[string]bool{}
 		pruner.Upkeep = func(ctx context.Context, dryRun bool) (int64, error) {
@@ -93,10 +91,14 @@ func (l *logOnly) prunePublished(ctx context.Context, o PruneOptions, unrecorded
 
 // remove deletes outbox rows, and archives them first if that is configured. table says which of them count as sent.
 func (l *logOnly) remove(ctx context.Context, rows *mapped.Unmarked, table *sqlstore.Admin, ids []string) (total int64, err error) {
-	r := l.cfg.Retention
+	r, sent := l.cfg.Retention, &sentCopies{parked: l.SQL()}
 	for batch := range slices.Chunk(ids, r.Batch) {
 		if r.Mode == "archive" {
-			if batch, err = archive.Save(ctx, table, r.ArchiveDir, table.RowIn(batch)); err != nil {
+			topics, err := sent.topics(ctx, table, batch)
+			if err != nil {
+				return total, err
+			}
+			if batch, err = archive.Save(ctx, table, r.ArchiveDir, table.RowIn(batch), topics); err != nil {
 				return total, err
 			}
 		}
@@ -111,27 +113,29 @@ func (l *logOnly) remove(ctx context.Context, rows *mapped.Unmarked, table *sqls
 // deleteOutboxRowsFirst returns the parked rows that may go. Without its parked row, the outbox row of a dead or
 // discarded event would count as published.
 func (l *logOnly) deleteOutboxRowsFirst(ctx context.Context, parked *sqlstore.Admin, where string) (ids []string, err error) {
-	matches, err := parked.Query(ctx, "SELECT "+parked.Row+", CASE WHEN "+parked.Sent()+" THEN 1 END FROM "+parked.Table+" WHERE "+where)
+	matches, err := parked.Query(ctx, "SELECT "+parked.Row+", CASE WHEN "+parked.Sent()+" THEN 1 END, "+
+		"CASE WHEN "+namesTopic+" THEN 1 END FROM "+parked.Table+" WHERE "+where)
 	if err != nil {
 		return nil, err
 	}
-	var deadIDs []string
+	var deadIDs, withTopic []string
 	for _, m := range matches {
-		if m[1].Valid {
+		switch {
+		case m[2].Valid:
+			withTopic = append(withTopic, m[0].String)
+		case m[1].Valid:
 			ids = append(ids, m[0].String)
-		} else {
+		default:
 			deadIDs = append(deadIDs, m[0].String)
 		}
 	}
-	if len(deadIDs) == 0 {
+	if withTopic, err = l.withoutRedirects(ctx, withTopic); err != nil {
+		return nil, err
+	}
+	if ids = append(ids, withTopic...); len(deadIDs) == 0 {
 		return ids, nil
 	}
-	var dead []relay.EventRow
-	err = parked.ReadRows(ctx, deadIDs, func(row *relay.EventRow) error {
-		row.Payload = nil
-		dead = append(dead, *row)
-		return nil
-	})
+	dead, err := parked.Rows(ctx, deadIDs)
 	if err == nil {
 		dead, err = l.deleteOutboxRows(ctx, dead)
 	}
@@ -167,4 +171,17 @@ func (l *logOnly) deleteOutboxRows(ctx context.Context, dead []relay.EventRow) (
 		return nil, err
 	}
 	return withoutRows(ctx, rows, dead)
+}
+
+// withoutRedirects drops the ids of sent parked rows that hold the topic of an event that is still in the outbox table.
+func (l *logOnly) withoutRedirects(ctx context.Context, ids []string) ([]string, error) {
+	if len(ids) == 0 {
+		return nil, nil
+	}
+	rows, err := l.historyRows(ctx, relay.Filter{})
+	if rows == nil {
+		return ids, err
+	}
+	needed, err := redirectedAmong(ctx, l.SQL(), rows.SQL(), ids)
+	return slices.DeleteFunc(ids, func(id string) bool { return needed[id] != "" }), err
 }

@@ -124,7 +124,7 @@ func (r *LogReader) Snapshot(ctx context.Context, seq int64, fill func(add func(
 				row := parked.RowOf(e)
 				if state := stored.of(e); state != nil {
 					row.State, row.RetryCount, row.NextRetryAt, row.LastError = state.State, state.RetryCount, state.NextRetryAt, state.LastError
-					row.Headers = state.Headers // a companion adds the header of a replay
+					row.Headers, row.Topic = state.Headers, state.Topic // these include a replay's header and a redirect
 				}
 				if waiting.of(e) == nil {
 					rows = append(rows, row)

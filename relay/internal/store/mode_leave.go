@@ -50,6 +50,7 @@ type departure struct {
 	queue   Queue // the parked table, locked
 	rows    *mapped.Unmarked
 	moves   []move
+	topics  map[relay.RowID]string // of the sent events that were redirected
 }
 
 // leaveLogOnly gives each row the state of its event, so that a polling relay sends only the unsent ones, and then
@@ -103,7 +104,7 @@ func leaveLogOnly(ctx context.Context, cfg, next *config.Config, o DropOptions) 
 			return res, err
 		}
 	}
-	moved, err := applyMoves(ctx, d.next, d.moves)
+	moved, err := applyMoves(ctx, d.next, d.moves, d.topics)
 	if err != nil {
 		return res, err
 	}
@@ -147,6 +148,11 @@ func (d *departure) plan(ctx context.Context, res *SourceDrop, movesUnsent bool)
 		}
 		return d.conflict(fmt.Sprintf("has parked events that would never be sent%s: %d, such as %q", why, len(stuck), stuck[0]),
 			"with the log-only configuration, retry or discard them (postrider events list), then: postrider run --until-drained"+d.orForce)
+	}
+	if d.next != nil && !d.Delete {
+		if d.topics, err = sentRedirects(ctx, d.queue.SQL(), d.rows.SQL()); err != nil {
+			return err
+		}
 	}
 	if res.Previous.State == PositionNone {
 		return nil

@@ -45,8 +45,8 @@ func planMoves(ctx context.Context, parked *sqlstore.Admin, rows *mapped.Unmarke
 
 // applyMoves uses the commands of the next mode's store, which knows where that mode keeps a state. It returns the
 // parked rows that are no longer needed.
-func applyMoves(ctx context.Context, next *config.Config, moves []move) (moved []relay.RowID, err error) {
-	if len(moves) == 0 {
+func applyMoves(ctx context.Context, next *config.Config, moves []move, topics map[relay.RowID]string) (moved []relay.RowID, err error) {
+	if len(moves)+len(topics) == 0 {
 		return nil, nil
 	}
 	o := options(next, Repair)
@@ -60,6 +60,11 @@ func applyMoves(ctx context.Context, next *config.Config, moves []move) (moved [
 		return nil, err
 	}
 	defer func() { _ = q.Close() }()
+	for row, topic := range topics {
+		if err := q.SQL().SetTopic(ctx, row, topic); err != nil {
+			return nil, fmt.Errorf("store the topic of the redirected row %s: %w", row, err)
+		}
+	}
 	for part := range slices.Chunk(moves, lookupRows) {
 		ids := make([]string, len(part))
 		for i, m := range part {
@@ -72,7 +77,9 @@ func applyMoves(ctx context.Context, next *config.Config, moves []move) (moved [
 		})
 		for _, m := range part {
 			if row := current[m.row]; err == nil && row != nil {
-				err = applyMove(ctx, q, row, m.parked)
+				if err = applyMove(ctx, q, row, m.parked); err == nil && redirected(row, m.parked) {
+					err = q.SQL().SetTopic(ctx, row.Row, m.parked.Topic)
+				}
 			}
 			if err != nil {
 				return nil, fmt.Errorf("move the state of event %s to the outbox table: %w", m.parked.ID, err)

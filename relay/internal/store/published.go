@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"slices"
 
@@ -94,7 +95,7 @@ func (p *publishedRows) recorded(ctx context.Context, events []*relay.Event) (id
 	replayed, err := findTwins(ctx, p.parked, missed, relay.StateSent) // spares each pass a search of the whole topic
 	var found map[string]bool
 	if err == nil && len(unknown) > 0 {
-		found, err = p.find(ctx, func(visit func(*relay.EventRow) error) error { return p.rows.SQL().ReadRows(ctx, unknown, visit) })
+		found, err = p.findRows(ctx, unknown)
 	}
 	if err != nil {
 		return nil, err
@@ -108,4 +109,18 @@ func (p *publishedRows) recorded(ctx context.Context, events []*relay.Event) (id
 		}
 	}
 	return ids, nil
+}
+
+// findRows looks for each row's event in the topic that it was sent to.
+func (p *publishedRows) findRows(ctx context.Context, ids []string) (map[string]bool, error) {
+	topics, err := (&sentCopies{parked: p.parked}).topics(ctx, p.rows.SQL(), ids)
+	if err != nil {
+		return nil, err
+	}
+	return p.find(ctx, func(visit func(*relay.EventRow) error) error {
+		return p.rows.SQL().ReadRows(ctx, ids, func(row *relay.EventRow) error {
+			row.Topic = cmp.Or(topics[row.Row], row.Topic)
+			return visit(row)
+		})
+	})
 }

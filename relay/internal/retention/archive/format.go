@@ -35,6 +35,8 @@ type record struct {
 	Row    string            `json:"row"`
 	State  relay.State       `json:"state"`
 	Values map[string]*value `json:"values"`
+	// Topic is the one that an operator chose for the event, if no topic column holds it.
+	Topic string `json:"topic,omitempty"`
 	// Storage holds SQLite's storage class for values that are not text: there, any column can hold any type.
 	Storage map[string]string `json:"storage,omitempty"`
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 
 	"github.com/postrider/postrider/relay"
@@ -73,6 +74,9 @@ func (t *table) insert(ctx context.Context, columns []column, rows []record) err
 				params[0] = t.bind(&args, marker, r)
 			}
 		}
+		if r.Topic != "" && t.HasOwnTopic() {
+			r.Values[t.Columns.Topic] = new(value(r.Topic))
+		}
 		for _, c := range columns {
 			if r.State == relay.StateDead && c.Name == t.Columns.NextRetryAt && c.Nullable {
 				r.Values[c.Name] = nil // keeps the row out of the retry index
@@ -83,4 +87,31 @@ func (t *table) insert(ctx context.Context, columns []column, rows []record) err
 	}
 	_, err := t.Exec(ctx, t.sql.Insert(t.Name, names, tuples), args...)
 	return err
+}
+
+// noteTopics restores the redirects that insert had no column for, unless a row already has one.
+func (t *table) noteTopics(ctx context.Context, rows []record) error {
+	rows = slices.DeleteFunc(rows, func(r record) bool { return r.Topic == "" })
+	if len(rows) == 0 || t.HasOwnTopic() {
+		return nil
+	}
+	id := t.IDColumns()
+	restored, err := t.lookUp(ctx, id, id, rows) // SQLite may have assigned new rowids
+	if err != nil {
+		return err
+	}
+	for _, r := range rows {
+		row := restored[r.key(id)].Row
+		if row == "" { // pruned again meanwhile
+			continue
+		}
+		noted, err := t.NotedTopics(ctx, []string{row})
+		if err == nil && len(noted) == 0 {
+			err = t.SetTopic(ctx, relay.RowID(row), r.Topic)
+		}
+		if err != nil {
+			return fmt.Errorf("store the topic of the redirected row %s: %w", row, err)
+		}
+	}
+	return nil
 }

@@ -208,7 +208,7 @@ func (r *restorer) batch(ctx context.Context, path string, columns []column, row
 			r.result.Problems = append(r.result.Problems, Problem{path, row.Row, reason})
 		}
 	}
-	var missing []record
+	var missing, present []record
 	dead := 0
 	for _, row := range rows {
 		existing, idTaken := byID[row.key(id)]
@@ -216,6 +216,7 @@ func (r *restorer) batch(ctx context.Context, path string, columns []column, row
 		switch {
 		case idTaken && existing.key(content) == row.key(content):
 			r.result.Present++
+			present = append(present, row)
 		case row.State == relay.StateDead && !r.options.IncludeDead:
 			r.result.SkippedDead++
 		case idTaken:
@@ -236,5 +237,8 @@ func (r *restorer) batch(ctx context.Context, path string, columns []column, row
 	}
 	r.result.Restored += len(missing)
 	r.result.RestoredDead += dead
-	return nil
+	if r.options.DryRun {
+		return nil
+	}
+	return r.noteTopics(ctx, append(missing, present...)) // an interrupted restore may have inserted those present
 }

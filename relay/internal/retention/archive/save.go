@@ -14,8 +14,8 @@ import (
 )
 
 // Save writes the sent and dead rows that match where to a new file below dir. It returns their row ids once the
-// file is durable and verified; only these rows may be deleted.
-func Save(ctx context.Context, a *sqlstore.Admin, dir, where string) (ids []string, err error) {
+// file is durable and verified; only these rows may be deleted. topics has the redirects that the table does not know.
+func Save(ctx context.Context, a *sqlstore.Admin, dir, where string, topics map[relay.RowID]string) (ids []string, err error) {
 	t, err := describe(ctx, a) // for each batch, so that a column added meanwhile is not lost
 	if err != nil {
 		return nil, err
@@ -27,6 +27,10 @@ func Save(ctx context.Context, a *sqlstore.Admin, dir, where string) (ids []stri
 	var readErr error
 	rows := func(emit func(record) error) error {
 		for _, chunk := range chunks {
+			var noted map[relay.RowID]string
+			if noted, readErr = a.NotedTopics(ctx, chunk); readErr != nil {
+				return readErr
+			}
 			var rows []db.Row
 			rows, readErr = a.Query(ctx, fmt.Sprintf("SELECT %s, CASE WHEN %s THEN 1 END, %s FROM %s WHERE %s AND (%s)",
 				a.Row, a.Sent(), t.selectList(t.columns), a.Table, a.RowIn(chunk), where))
@@ -36,6 +40,7 @@ func Save(ctx context.Context, a *sqlstore.Admin, dir, where string) (ids []stri
 			for _, row := range rows {
 				r := t.scan(t.columns, row[2:])
 				r.Row, r.State = row[0].String, relay.StateDead
+				r.Topic = cmp.Or(topics[relay.RowID(r.Row)], noted[relay.RowID(r.Row)])
 				if row[1].Valid {
 					r.State = relay.StateSent
 				}

@@ -31,7 +31,7 @@ func TestSaveBoundsEachReadInBytes(t *testing.T) {
 		require.True(t, size <= chunkBytes || len(rows) == 1, "%d bytes in %d rows", size, len(rows))
 		return rows, err
 	}
-	ids, err := Save(t.Context(), a, t.TempDir(), "TRUE")
+	ids, err := Save(t.Context(), a, t.TempDir(), "TRUE", nil)
 	require.NoError(t, err)
 	require.Equal(t, []string{"1", "2", "3", "4", "5"}, ids)
 }

@@ -42,7 +42,11 @@ func (a adminTable) Candidates(ctx context.Context, f relay.Filter) (string, []a
 		if !slices.ContainsFunc(term.fields, a.m.Has) {
 			return "", nil, sqlstore.NotMapped(a.Table, term.fields[0].String())
 		}
-		parts = append(parts, a.mayHave([]string{term.value}, term.fields...))
+		condition := a.mayHave([]string{term.value}, term.fields...)
+		if term.fields[0] == mapping.Topic && !a.SQL().HasOwnTopic() {
+			condition = "(" + condition + " OR " + a.Redirected() + ")"
+		}
+		parts = append(parts, condition)
 	}
 	if f.Error != "" {
 		parts = append(parts, fmt.Sprintf("(%s <> '' OR %s <> '')", a.col(a.m.Columns.LastError), a.withCompanion("c.last_error")))

@@ -22,9 +22,6 @@ func (a adminTable) Retry(ctx context.Context, ids []string, condition, topic st
 		if topic != "" && !inColumn {
 			r.lastError = redirect.Note(topic) + ": "
 		}
-		if redirect.Topic(r.lastError) != "" { // the relay looks for the note only if there is a retry count
-			r.attempts = 1
-		}
 	})
 	return int64(len(rows)), err
 }
@@ -50,7 +47,11 @@ func (a adminTable) Requeue(ctx context.Context, ids []string, condition string,
 		}
 	}
 	rows, err := a.repair(ctx, ids, condition, sets, a.sent(), func(r *retry) {
+		topic := redirect.Topic(r.lastError)
 		*r = retry{row: r.row, state: relay.StateFailed, replay: addHeader}
+		if topic != "" {
+			r.lastError = redirect.With("", topic)
+		}
 	})
 	if err != nil {
 		return 0, err
@@ -67,6 +68,9 @@ func (a adminTable) repair(ctx context.Context, ids []string, condition string, 
 	err = a.details(ctx, a.RowIn(ids)+" AND "+condition, nil, func(r *row, e relay.EventRow) {
 		next := retry{row: r, attempts: r.RetryCount, lastError: e.LastError, replay: r.replay}
 		edit(&next)
+		if redirect.Topic(next.lastError) != "" { // the relay looks for the note only if there is a retry count
+			next.attempts = max(next.attempts, 1)
+		}
 		retries, rows = append(retries, next), append(rows, r.Row)
 	})
 	if err != nil || len(rows) == 0 {

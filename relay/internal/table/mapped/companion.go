@@ -18,7 +18,7 @@ const (
 	maxErrorChars = 4000
 )
 
-// The state is FAILED, DEAD or DISCARDED, and times are in microseconds since 1970. For tag, see Store.tag.
+// The state is FAILED, DEAD, DISCARDED or REDIRECTED, and times are in microseconds since 1970. For tag, see Store.tag.
 const companionDDL = `CREATE TABLE IF NOT EXISTS %s (
     row_id        %s NOT NULL PRIMARY KEY,
     tag_column    TEXT NOT NULL,
@@ -124,7 +124,7 @@ func (s *Store) joined(hint string) string {
 // retry is the new content of a companion row.
 type retry struct {
 	row       *row
-	state     relay.State // StateFailed, StateDead or StateDiscarded
+	state     relay.State // StateFailed, StateDead, StateDiscarded or stateRedirected
 	attempts  int
 	after     time.Duration // StateFailed: until the next attempt
 	lastError string
@@ -163,7 +163,7 @@ func (s *Store) sweep(ctx context.Context) error {
 		return nil
 	}
 	s.nextSweep = time.Now().Add(sweepEvery)
-	var page, stale []relay.RowID
+	var page, stale, sent []relay.RowID
 	var began int64
 	err := s.db.Read(ctx, fmt.Sprintf("SELECT row_id, %s FROM %s WHERE row_id > %s ORDER BY row_id LIMIT %d",
 		s.sql.Now(), s.companion, s.rowLiteral(s.sweptTo), idsPerStatement), func(values [][]byte) error {
@@ -184,12 +184,17 @@ func (s *Store) sweep(ctx context.Context) error {
 		return err
 	}
 	for _, id := range page {
-		if r := current[id]; r == nil || !r.tracked || r.State == relay.StateSent {
+		if r := current[id]; r == nil || !r.tracked {
 			stale = append(stale, id)
+		} else if r.State == relay.StateSent {
+			sent = append(sent, id)
 		}
 	}
 	if len(stale) > 0 {
 		_, err = s.db.Write(ctx, fmt.Sprintf("%s AND updated_at < %d", s.deleteRetries(stale), began))
+	}
+	if len(sent) > 0 && err == nil {
+		_, err = s.db.Write(ctx, fmt.Sprintf("%s AND updated_at < %d AND %s", s.deleteRetries(sent), began, withoutRedirect))
 	}
 	return err
 }

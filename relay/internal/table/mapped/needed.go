@@ -10,6 +10,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/text/redirect"
 )
 
 // needed chooses between this store and the database's own. A table that both can serve must keep working with the
@@ -37,12 +38,12 @@ func (s *Store) needed(ctx context.Context) (bool, error) {
 	return s.usesCompanion(ctx)
 }
 
-// onlyCompanionKnows reports whether the companion holds a discard that the table has no column for.
+// onlyCompanionKnows reports whether the companion holds a discard or a redirect that the table has no column for.
 func (s *Store) onlyCompanionKnows(ctx context.Context) (bool, error) {
 	if !s.hasCompanion || s.markedDiscarded() != "FALSE" {
 		return false, nil
 	}
-	_, found, err := s.scalar(ctx, "SELECT 1 FROM "+s.companion+" WHERE state = 'DISCARDED' LIMIT 1")
+	_, found, err := s.scalar(ctx, "SELECT 1 FROM "+s.companion+" WHERE state = 'DISCARDED' OR "+redirect.Noted("last_error")+" LIMIT 1")
 	if s.db.Denied(err) { // the relays of this user cannot have written it
 		return false, nil
 	}

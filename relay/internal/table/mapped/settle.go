@@ -84,7 +84,7 @@ func (s *Store) settleAny(ctx context.Context, outs []relay.Outcome) ([]relay.Ro
 	}
 	statements := s.markSent(t.sent, markable)
 	for part := range slices.Chunk(t.tracked, idsPerStatement) {
-		statements = append(statements, s.deleteRetries(part)+" AND state <> 'DISCARDED'")
+		statements = append(statements, s.clearRetries(part)...)
 	}
 	if _, err := s.db.Write(ctx, append(statements, s.recordFailures(t.retries)...)...); err != nil {
 		return nil, err

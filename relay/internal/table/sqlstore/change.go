@@ -45,7 +45,7 @@ func (a *Admin) Discard(ctx context.Context, f relay.Filter, reason string, dryR
 		}
 	}
 	discard := func(ctx context.Context, ids []string, condition string) (int64, error) {
-		return a.layout().Discard(ctx, ids, condition, reason)
+		return a.discard(ctx, ids, condition, reason)
 	}
 	var late bool
 	if SelectsScheduled(f) && a.Columns.NextRetryAt != "" {

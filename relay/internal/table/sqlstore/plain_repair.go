@@ -12,18 +12,19 @@ import (
 )
 
 func (a plain) Retry(ctx context.Context, ids []string, condition, topic string) (int64, error) {
-	c, attempts, more := &a.Columns, "0", ""
+	c, attempts, more := &a.Columns, a.resetAttempts(), ""
 	switch inColumn := a.HasOwnTopic(); {
 	case topic != "" && inColumn:
 		more = ", " + a.Quote(c.Topic) + " = " + a.DB().Literal(topic)
-	case topic != "": // the relay looks for the note only if there is a retry count
+	case topic != "":
 		attempts, more = "1", ", "+a.Quote(c.LastError)+" = "+a.DB().Literal(redirect.Note(topic)+": ")
-	case !inColumn && c.LastError != "":
-		attempts = fmt.Sprintf("CASE WHEN %s LIKE '%s%%' THEN 1 ELSE 0 END", a.Text(c.LastError), redirect.Note(""))
 	}
 	set := fmt.Sprintf("%s = %s, %s = %s%s", a.Quote(c.RetryCount), attempts, a.Quote(c.NextRetryAt), a.Clock(c.NextRetryAt), more)
 	return a.execute(ctx, a.update(a.States.Failed, set), ids, condition)
 }
+
+// resetAttempts is the retry count of a row that is queued again. Relays look for a redirect note only if it is not 0.
+func (a plain) resetAttempts() string { return "CASE WHEN " + a.redirected() + " THEN 1 ELSE 0 END" }
 
 func (a plain) Discard(ctx context.Context, ids []string, condition, reason string) (int64, error) {
 	if !a.KeepsDiscarded() {
@@ -37,11 +38,11 @@ func (a plain) Discard(ctx context.Context, ids []string, condition, reason stri
 }
 
 func (a plain) Requeue(ctx context.Context, ids []string, condition string, addHeader bool) (int64, error) {
-	c, attempts := &a.Columns, 0
+	c, attempts := &a.Columns, a.resetAttempts()
 	if a.States.Failed == a.States.New {
-		attempts = 1 // only the count distinguishes the two states
+		attempts = "1" // only the count distinguishes the two states
 	}
-	set := fmt.Sprintf("%s = %d, %s = %s", a.Quote(c.RetryCount), attempts, a.Quote(c.NextRetryAt), a.Clock(c.NextRetryAt))
+	set := fmt.Sprintf("%s = %s, %s = %s", a.Quote(c.RetryCount), attempts, a.Quote(c.NextRetryAt), a.Clock(c.NextRetryAt))
 	var args []any
 	if addHeader && c.Headers != "" {
 		rows, err := a.Query(ctx, fmt.Sprintf("SELECT %s, %s FROM %s WHERE %s", a.Row, a.Text(c.Headers), a.Table, a.Admin.RowIn(ids)))

@@ -1,8 +1,11 @@
 package sqlstore
 
 import (
+	"cmp"
 	"context"
+	"fmt"
 	"slices"
+	"strconv"
 	"strings"
 
 	"github.com/postrider/postrider/relay"
@@ -11,10 +14,100 @@ import (
 )
 
 // HasOwnTopic reports whether a column holds the topic and nothing else, so that changing it changes no record.
-func (a *Admin) HasOwnTopic() bool {
-	c := &a.Columns
+func (a *Admin) HasOwnTopic() bool { return ownTopic(&a.Columns) && !a.layout().Shape().SharedTopic }
+
+func ownTopic(c *relay.Columns) bool {
 	shared := []string{c.ID, c.EventID, c.AggregateType, c.AggregateID, c.EventType, c.MessageKey, c.Payload, c.Headers, c.ContentType}
-	return c.Topic != "" && !slices.Contains(shared, c.Topic) && !a.layout().Shape().SharedTopic
+	return c.Topic != "" && !slices.Contains(shared, c.Topic)
+}
+
+// KeepRedirect is the last_error that a sent mark writes: cleared, unless it holds the event's topic.
+func KeepRedirect(c *relay.Columns, lastError, cleared string) string {
+	if ownTopic(c) {
+		return cleared
+	}
+	return "CASE WHEN " + redirect.Noted(lastError) + " THEN " + lastError + " ELSE " + cleared + " END"
+}
+
+// companionNotes is a Layout that can keep redirect notes outside the table.
+type companionNotes interface {
+	Redirected() string
+	NoteTopic(ctx context.Context, id, topic string) (stored bool, err error)
+}
+
+// redirected is the condition that a row's topic is in a redirect note.
+func (a *Admin) redirected() string {
+	if a.HasOwnTopic() || !a.KeepsDiscarded() {
+		return "FALSE"
+	}
+	if notes, ok := a.Mapped.(companionNotes); ok {
+		return notes.Redirected()
+	}
+	return redirect.Noted(a.Text(a.Columns.LastError))
+}
+
+// readRouted is Layout.Read with the topics that operators chose, so that commands route an event as relays do.
+func (a *Admin) readRouted(ctx context.Context, where string, payloads bool) ([]relay.EventRow, error) {
+	rows, err := a.layout().Read(ctx, where, payloads)
+	if !a.HasOwnTopic() {
+		for i := range rows {
+			rows[i].Topic = cmp.Or(redirect.Topic(rows[i].LastError), rows[i].Topic)
+		}
+	}
+	return rows, err
+}
+
+// SetTopic stores the topic that an operator chose for an event, and leaves its state alone.
+func (a *Admin) SetTopic(ctx context.Context, row relay.RowID, topic string) error {
+	c, ids := &a.Columns, []string{string(row)}
+	if a.HasOwnTopic() {
+		_, err := a.execute(ctx, a.set(c.Topic, a.DB().Literal(topic)), ids, "TRUE")
+		return err
+	}
+	if notes, ok := a.Mapped.(companionNotes); ok {
+		if stored, err := notes.NoteTopic(ctx, string(row), topic); stored || err != nil {
+			return err
+		}
+	}
+	if c.LastError == "" {
+		return tableUsage(a.Name, "has no column for the topic of a redirected event", "set outbox.columns.topic or last_error")
+	}
+	return a.read(ctx, ids, "TRUE", false, func(e *relay.EventRow) error {
+		const fits = 255 // the error may already fill its column
+		text := fmt.Sprintf("%.*s", max(fits, len(redirect.Note(topic)+DiscardedPrefix)+3), redirect.With(e.LastError, topic))
+		update := a.set(c.LastError, a.DB().Literal(text))
+		if c.RetryCount != "" && e.RetryCount == 0 { // the relay looks for the note only if there is a retry count
+			update += ", " + a.Quote(c.RetryCount) + " = 1"
+		}
+		_, err := a.execute(ctx, update, ids, "TRUE")
+		return err
+	})
+}
+
+// discard puts each row's redirect note before the reason, where a later retry finds it.
+func (a *Admin) discard(ctx context.Context, ids []string, condition, reason string) (done int64, err error) {
+	topics, err := a.NotedTopics(ctx, ids)
+	if err != nil {
+		return 0, err
+	}
+	if redirect.Topic(reason+": ") != "" { // a reason must not pass for a note
+		reason = strconv.Quote(reason)
+	}
+	byReason := map[string][]string{}
+	for _, id := range ids {
+		text := reason
+		if topic := topics[relay.RowID(id)]; topic != "" {
+			text = redirect.Note(topic) + ": " + reason
+		}
+		byReason[text] = append(byReason[text], id)
+	}
+	for text, part := range byReason {
+		n, err := a.layout().Discard(ctx, part, condition, text)
+		if done += n; err != nil {
+			return done, err
+		}
+	}
+	return done, nil
 }
 
 // RetryTo is Retry to another topic. It leaves scheduled events alone.
@@ -77,14 +170,20 @@ func (a *Admin) redirectWaiting(ctx context.Context, ids []string, condition, to
 
 // Redirects returns the topics that RetryTo has noted in the last errors of rows.
 func (a *Admin) Redirects(ctx context.Context, rows []relay.RowID) (map[relay.RowID]string, error) {
-	if a.HasOwnTopic() || !a.KeepsDiscarded() {
-		return nil, nil
-	}
-	ids, topics := make([]string, len(rows)), map[relay.RowID]string{}
+	ids := make([]string, len(rows))
 	for i, row := range rows {
 		ids[i] = string(row)
 	}
-	err := a.read(ctx, ids, "TRUE", false, func(row *relay.EventRow) error {
+	return a.NotedTopics(ctx, ids)
+}
+
+// NotedTopics is Redirects for row ids as text.
+func (a *Admin) NotedTopics(ctx context.Context, ids []string) (map[relay.RowID]string, error) {
+	if a.HasOwnTopic() || !a.KeepsDiscarded() {
+		return nil, nil
+	}
+	topics := map[relay.RowID]string{}
+	err := a.read(ctx, ids, a.redirected(), false, func(row *relay.EventRow) error {
 		topics[row.Row] = redirect.Topic(row.LastError)
 		return nil
 	})

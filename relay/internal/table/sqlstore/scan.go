@@ -69,7 +69,7 @@ func (a *Admin) ScanEvents(ctx context.Context, since, until time.Time, visit fu
 			from, to, turn, done := after, sizes[n-1][0].String, previous, make(chan struct{})
 			after, sizes, previous = to, sizes[n:], done
 			g.Go(func() error {
-				rows, err := plain{a}.Read(reading, fmt.Sprintf("%[1]s > %[2]s AND %[1]s <= %[3]s", a.Row, from, to), true)
+				rows, err := a.readRouted(reading, fmt.Sprintf("%[1]s > %[2]s AND %[1]s <= %[3]s", a.Row, from, to), true)
 				if err != nil {
 					return during("read events", err)
 				}

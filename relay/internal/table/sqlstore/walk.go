@@ -182,6 +182,18 @@ func (a *Admin) ReadRows(ctx context.Context, ids []string, visit func(*relay.Ev
 	return nil
 }
 
+// Rows returns those of the rows that exist, without payloads.
+func (a *Admin) Rows(ctx context.Context, ids []string) (rows []relay.EventRow, err error) {
+	for batch := range slices.Chunk(ids, batchRows) {
+		part, err := a.readRouted(ctx, a.RowIn(batch), false)
+		if err != nil {
+			return nil, err
+		}
+		rows = append(rows, part...)
+	}
+	return rows, nil
+}
+
 // read visits those of the rows that exist and meet a condition, in the given order.
 func (a *Admin) read(ctx context.Context, ids []string, condition string, payloads bool, visit func(*relay.EventRow) error) error {
 	sizes := map[string]int64{}
@@ -199,7 +211,7 @@ func (a *Admin) read(ctx context.Context, ids []string, condition string, payloa
 		for bytes := int64(0); n < len(ids) && bytes < scanBytes; n++ {
 			bytes, rank[relay.RowID(ids[n])] = bytes+sizes[ids[n]], n
 		}
-		rows, err := a.layout().Read(ctx, a.RowIn(ids[:n])+" AND "+opaque(condition), payloads)
+		rows, err := a.readRouted(ctx, a.RowIn(ids[:n])+" AND "+opaque(condition), payloads)
 		if err != nil {
 			return err
 		}
