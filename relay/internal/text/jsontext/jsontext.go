@@ -1,0 +1,102 @@
+// Package jsontext inspects JSON without decoding it, so that numbers stay exact and memory stays small.
+package jsontext
+
+import (
+	"bytes"
+	"encoding/json"
+	"fmt"
+	"iter"
+	"regexp"
+	"strconv"
+	"unicode/utf16"
+	"unicode/utf8"
+
+	"github.com/postrider/postrider/internal/jsonpath"
+)
+
+// Children yields the names and values of an object's members, or nil and the items of an array.
+func Children(container jsonpath.Value) iter.Seq2[[]byte, jsonpath.Value] {
+	return func(yield func([]byte, jsonpath.Value) bool) {
+		for rest := skipSeparators(container[1:]); len(rest) > 1; {
+			var name, value jsonpath.Value
+			if container[0] == '{' {
+				name, rest = cut(rest)
+			}
+			if value, rest = cut(rest); !yield(name.Text(), value) {
+				return
+			}
+		}
+	}
+}
+
+func cut(text []byte) (value jsonpath.Value, rest []byte) {
+	n := jsonpath.End(text)
+	return text[:n:n], skipSeparators(text[n:])
+}
+
+func skipSeparators(text []byte) []byte {
+	for text[0] <= ' ' || text[0] == ',' || text[0] == ':' {
+		text = text[1:]
+	}
+	return text
+}
+
+// IsUnicode reports whether JSON is UTF-8 and escapes no half of a surrogate pair. Decoders replace anything else
+// with U+FFFD.
+func IsUnicode(document []byte) bool {
+	for rest := document; ; {
+		i := bytes.IndexByte(rest, '\\')
+		if i < 0 || i == len(rest)-1 {
+			return utf8.Valid(document)
+		}
+		switch r := escapedRune(rest[i:]); {
+		case !utf16.IsSurrogate(r):
+			rest = rest[i+2:]
+		case utf16.DecodeRune(r, escapedRune(rest[i+escapeSize:])) != utf8.RuneError:
+			rest = rest[i+2*escapeSize:]
+		default:
+			return false
+		}
+	}
+}
+
+const escapeSize = len(`\u0000`)
+
+// escapedRune returns 0 unless the text starts with a \u escape.
+func escapedRune(text []byte) rune {
+	if len(text) < escapeSize || text[0] != '\\' || text[1] != 'u' {
+		return 0
+	}
+	r, _ := strconv.ParseUint(string(text[2:escapeSize]), 16, 16)
+	return rune(r)
+}
+
+// An encrypted field as package protect writes it, and as a JSON column may respell it. The unescaped quotes keep
+// the pattern from matching inside a string.
+const encryptedPattern = `\{\s*"\$encrypted"\s*:\s*("[\w+/\\=]*[\w+/=]")\s*\}`
+
+var (
+	anyEncrypted   = regexp.MustCompile(encryptedPattern)
+	wholeEncrypted = regexp.MustCompile("^" + encryptedPattern + "$")
+)
+
+// Encrypted returns the compact text of an encrypted field, or nil for any other value. That text stands for the
+// field where a schema wants a string.
+func Encrypted(v jsonpath.Value) []byte {
+	match := wholeEncrypted.FindSubmatch(v)
+	if match == nil {
+		return nil
+	}
+	return fmt.Appendf(nil, `{"$encrypted":"%s"}`, jsonpath.Value(match[1]).Text())
+}
+
+// QuoteEncrypted replaces each encrypted field of a document with a string that holds its text.
+func QuoteEncrypted(document []byte) []byte {
+	if !bytes.Contains(document, []byte(`"$encrypted"`)) {
+		return document
+	}
+	return anyEncrypted.ReplaceAllFunc(document, func(field []byte) []byte {
+		quoted, _ := json.Marshal(string(Encrypted(field))) // A string always encodes.
+		return quoted
+	})
+}
