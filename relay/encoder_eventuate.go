@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"unicode/utf8"
 
+	"github.com/postrider/postrider/relay/internal/text/column"
 	"github.com/postrider/postrider/relay/internal/text/credential"
 )
 
@@ -17,6 +18,10 @@ func (c *Encoder) eventuateEnvelope(e *Event) ([]byte, *Failure) {
 	}
 	headers := map[string]string{"ID": e.ID}
 	for _, h := range e.Headers {
+		// The relay's own headers are no part of the message, which must be the same when it is replayed.
+		if h.Name == "postrider_replay" || c.Convert != nil && column.IsHeader(h.Name) {
+			continue
+		}
 		if !credential.Match(c.DenyHeaders, h.Name) && (h.Name != "ID" || len(h.Value) > 0) {
 			headers[h.Name] = string(h.Value)
 		}
