@@ -254,7 +254,7 @@ func (a *app) once(ctx context.Context) error {
 	defer a.startRetention(ctx, outbox)()
 	defer a.watchStall(ctx, queue, reader)()
 	o := a.relayOptions(queue)
-	if o.Encode, err = encoder.Resolve(ctx, a.cfg, a.encoder); err != nil {
+	if o.Encode, err = encoder.Resolve(ctx, a.cfg, a.encoder, a.log); err != nil {
 		return err
 	}
 	flows, err := a.openFlows(ctx, queue, reader != nil, &o)

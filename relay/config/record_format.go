@@ -16,6 +16,7 @@ import (
 type KeyFormat struct {
 	Format  string // "raw", "string", "json", "json-with-schema", "connect-avro", "avro" or "json-schema"
 	Subject string // template, which may also use ${topic}
+	Version int    // of the subject; 0 keeps the one that the topic's keys have
 }
 
 // ValueFormat says how the value is built and serialized.
@@ -135,6 +136,9 @@ func (c *checker) formats() {
 		return
 	}
 	c.format("record.key", r.Key.Format, r.Key.Subject)
+	if r.Key.Version < 0 {
+		c.bad("record.key.version", "is negative", "use a version of the key's subject, or 0")
+	}
 	c.format("record.value", r.Value.Format, r.Value.Subject)
 	c.choice("record.headers.format", r.Headers.Format, connectFormats)
 	c.choice("record.types.binary", r.Types.Binary, []string{"bytes", "base64", "base64-url-safe", "hex"})
@@ -154,7 +158,8 @@ func (c *checker) formats() {
 		(r.Headers.Format != formatRaw || len(r.Headers.Omit) > 0 || slices.ContainsFunc(r.Headers.Add, func(h Header) bool { return h.Column != "" })) {
 		c.bad("record.profile", "CloudEvents define their own headers", "remove record.headers.format, record.headers.omit and headers from columns")
 	}
-	if r.Profile == relay.ProfileCloudEventsStructured && slices.Contains([]string{"json", "json-with-schema", "connect-avro", "avro"}, r.Value.Format) {
+	if r.Profile == relay.ProfileCloudEventsStructured &&
+		(slices.Contains([]string{"json", "json-with-schema", "connect-avro", "avro"}, r.Value.Format) || len(r.Value.Fields) > 0) {
 		c.bad("record.value.format", "would encode a structured CloudEvent a second time", "remove it, or use record.profile: "+relay.ProfileCloudEventsBinary)
 	}
 	c.schemaRegistry()

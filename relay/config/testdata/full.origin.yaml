@@ -66,6 +66,7 @@ record:
   key:
     format: raw                                   # default
     subject: "${topic}-key"                       # default
+    version: 0                                    # default
   value:
     format: raw                                   # default
     subject: "${topic}-value"                     # default

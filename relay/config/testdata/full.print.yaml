@@ -66,6 +66,7 @@ record:
   key:
     format: raw
     subject: "${topic}-key"
+    version: 0
   value:
     format: raw
     subject: "${topic}-value"

@@ -112,8 +112,11 @@ record:
     #format: raw
     # Subject of the key's schema. Takes ${topic} and the variables of topic.
     #subject: "${topic}-key"
+    # Version of the key's subject. 0: the one that the topic's keys have, or the latest for a new topic.
+    # Another version changes each key's bytes, and so its partition.
+    #version: 0
   value:
-    # raw: the payload's bytes. avro, json-schema: the JSON payload under the subject's latest schema.
+    # raw: the payload's bytes. avro, json-schema: the JSON payload under the subject's newest schema that it fits.
     # string, json, json-with-schema, connect-avro: as Kafka Connect's converters write the column.
     #format: raw
     # Subject of the value's schema. Takes ${topic} and the variables of topic.

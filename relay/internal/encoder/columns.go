@@ -19,15 +19,15 @@ import (
 )
 
 // newConverter reads the types of the table's columns.
-func newConverter(ctx context.Context, cfg *config.Config, dryRun bool) (*Converter, error) {
+func newConverter(ctx context.Context, cfg *config.Config, o registry.Options) (*Converter, error) {
 	catalog, err := mapped.Describe(ctx, relay.StoreOptions{URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Relay: cfg.Relay.Name, Table: cfg.Table()})
 	if err != nil {
 		return nil, err
 	}
-	return converterFor(cfg, catalog, dryRun)
+	return converterFor(cfg, catalog, o)
 }
 
-func converterFor(cfg *config.Config, catalog db.Catalog, dryRun bool) (c *Converter, err error) {
+func converterFor(cfg *config.Config, catalog db.Catalog, o registry.Options) (c *Converter, err error) {
 	r, columns := &cfg.Record, &cfg.Outbox.Columns
 	t := table{Catalog: catalog, modes: connect.Modes(r.Types)}
 	c = &Converter{
@@ -49,7 +49,7 @@ func converterFor(cfg *config.Config, catalog db.Catalog, dryRun bool) (c *Conve
 			Fix: `correct the name, or write "name?" for a column that may be missing`}
 	}
 	if cfg.SchemaRegistry.URL != "" {
-		c.registry, err = registry.New(cfg, dryRun)
+		c.registry, err = newRegistry(cfg, o)
 	}
 	return c, err
 }
@@ -114,7 +114,7 @@ func RegistryProblems(l *config.Loaded) config.Problems {
 	if l.SchemaRegistry.URL == "" {
 		return nil
 	}
-	_, err := registry.New(&l.Config, true)
+	_, err := registry.New(&l.Config, registry.Options{})
 	if e := relay.AsSetup(err); e != nil {
 		return config.Problems{{Where: l.Origin(e.Thing), Key: e.Thing, Reason: e.Reason, Next: e.Fix}}
 	}

@@ -1,7 +1,6 @@
 package encoder
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -10,15 +9,13 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/sr"
-
-	"github.com/postrider/postrider/internal/jsonpath"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/encoder/connect"
 	"github.com/postrider/postrider/relay/internal/encoder/registry"
 	"github.com/postrider/postrider/relay/internal/text/column"
 	"github.com/postrider/postrider/relay/internal/text/javaprops"
+	"github.com/postrider/postrider/relay/internal/text/jsontext"
 	"github.com/postrider/postrider/relay/internal/text/profile"
 )
 
@@ -32,6 +29,13 @@ const (
 	formatAvro           = "avro"
 	formatJSONSchema     = "json-schema"
 )
+
+const (
+	contentTypeHeader = "content-type"
+	avroContentType   = "application/avro" // as in the Kafka binding of CloudEvents
+)
+
+var errNotUTF8 = errors.New("the key, the payload or a header has text that is not UTF-8, which JSON and Avro strings cannot hold")
 
 // Converter applies the record settings that depend on column types or on a schema registry. It is safe for
 // concurrent use.
@@ -80,28 +84,12 @@ func (p *placement) read(e *relay.Event) (connect.Datum, error) {
 	return p.Read(text)
 }
 
-// subject is a template, split at ${topic}.
-type subject []relay.Template
-
-func newSubject(text string) (s subject) {
-	for part := range strings.SplitSeq(text, "${topic}") {
-		s = append(s, relay.MustTemplate(part))
-	}
-	return s
-}
-
-func (s subject) expand(e *relay.Event, topic string) (name string) {
-	for i, part := range s {
-		if i > 0 {
-			name += topic
-		}
-		name += part.Expand(e)
-	}
-	return name
-}
-
 func (c *Converter) convert(e *relay.Event, rec *relay.Record) *relay.Failure {
-	for _, step := range [...]func(*relay.Event, *relay.Record) error{c.convertHeaders, c.place, c.convertKey, c.convertValue} {
+	return apply(e, rec, c.convertHeaders, c.place, c.convertKey, c.convertValue)
+}
+
+func apply(e *relay.Event, rec *relay.Record, steps ...func(*relay.Event, *relay.Record) error) *relay.Failure {
+	for _, step := range steps {
 		err := step(e, rec)
 		if failure, ok := errors.AsType[*relay.Failure](err); ok {
 			return failure
@@ -136,6 +124,8 @@ func (c *Converter) convertHeaders(e *relay.Event, rec *relay.Record) error {
 			if header.Value, err = c.headers[added].text(e); err != nil {
 				return err
 			}
+		case c.writesAvro() && strings.EqualFold(header.Name, contentTypeHeader) && describesText(header.Value):
+			header.Value = []byte(avroContentType)
 		}
 		if header.Value, err = c.headerValue(typed, header.Value); err != nil {
 			return err
@@ -144,6 +134,12 @@ func (c *Converter) convertHeaders(e *relay.Event, rec *relay.Record) error {
 	}
 	rec.Headers = slices.Insert(converted, 0, trace...)
 	return nil
+}
+
+// describesText tells a payload's content type from one that the user has chosen for the Avro record.
+func describesText(contentType []byte) bool {
+	name := strings.ToLower(string(contentType))
+	return strings.HasPrefix(name, "text/") || strings.Contains(name, "json") || strings.Contains(name, "xml")
 }
 
 func (c *Converter) headerValue(typed *connect.Column, text []byte) (_ []byte, err error) {
@@ -160,6 +156,8 @@ func (c *Converter) headerValue(typed *connect.Column, text []byte) (_ []byte, e
 		return nil, err
 	case format == formatString:
 		return d.Header(), nil
+	case !d.IsUTF8():
+		return nil, errNotUTF8
 	case format == formatJSON:
 		return d.JSON(len(text)), nil
 	}
@@ -220,7 +218,7 @@ func (c *Converter) convertKey(e *relay.Event, rec *relay.Record) error {
 	}
 	d, err := c.key.Read(rec.Key)
 	if err == nil {
-		rec.Key, err = c.write(d, format, c.keySubject, e, rec.Topic, len(rec.Key))
+		rec.Key, err = c.write(d, format, func() registry.Target { return c.keyTarget(e, rec.Topic) }, len(rec.Key))
 	}
 	return err
 }
@@ -231,31 +229,39 @@ func (c *Converter) convertValue(e *relay.Event, rec *relay.Record) (err error) 
 	switch {
 	case v.Format == formatRaw:
 		return nil
-	case registered(v.Format) && (rec.Value == nil || registry.Framed(rec.Value)):
-		return nil
-	case registered(v.Format):
-		rec.Value, err = c.writeRegistered(v.Format, c.valueSubject.expand(e, rec.Topic), rec.Value)
+	case c.IsDocument(rec.Value):
+		rec.Value, err = orFailure(c.registry.Encode(c.valueTarget(e, rec.Topic), rec.Value))
 		return err
+	case registered(v.Format):
+		return nil
 	case rec.Value == nil && binary && e.Payload != nil: // the event router takes only text for blank
 		rec.Value = e.Payload
 	case rec.Value == nil && c.record.EmptyPayload == "tombstone" && (e.Payload != nil || c.payload.Schema.Default == nil):
 		return nil
 	}
-	if binary && v.Bytes == "keep" && len(c.fields) == 0 {
+	if c.keepsBytes() {
 		return nil
 	}
 	d, err := c.value(e, rec.Value)
 	if err == nil {
-		rec.Value, err = c.write(d, v.Format, c.valueSubject, e, rec.Topic, len(rec.Value))
+		rec.Value, err = c.write(d, v.Format, func() registry.Target { return c.valueTarget(e, rec.Topic) }, len(rec.Value))
 	}
 	return err
+}
+
+func (c *Converter) keepsBytes() bool {
+	return c.payload.Schema.Type == connect.Bytes && c.record.Value.Bytes == "keep" && len(c.fields) == 0
+}
+
+func (c *Converter) writesAvro() bool {
+	return c.record.Value.Format == formatAvro || c.record.Value.Format == formatConnectAvro && !c.keepsBytes()
 }
 
 func (c *Converter) value(e *relay.Event, payload []byte) (connect.Datum, error) {
 	v := &c.record.Value
 	d, err := c.payload.Read(payload)
 	if err == nil && v.Payload != "text" {
-		switch expanded, err := connect.Expand(d, c.payload.Name, v.Payload == "expand-with-nulls"); {
+		switch expanded, err := c.expand(d); {
 		case err == nil:
 			d = expanded
 		case v.Format != formatString || len(c.fields) > 0: // StringConverter ignores the schema, and so writes the text
@@ -279,8 +285,22 @@ func (c *Converter) value(e *relay.Event, payload []byte) (connect.Datum, error)
 	return envelope, nil
 }
 
-func (c *Converter) write(d connect.Datum, format string, s subject, e *relay.Event, topic string, sizeHint int) ([]byte, error) {
+// expand gives Avro an encrypted field as a string, because $encrypted is not a valid name there.
+func (c *Converter) expand(d connect.Datum) (connect.Datum, error) {
+	v := &c.record.Value
+	if text, _ := d.Value.(string); v.Format == formatConnectAvro && strings.Contains(text, "$encrypted") {
+		quoted := connect.Text(jsontext.QuoteEncrypted([]byte(text)))
+		if expanded, err := connect.Expand(quoted, c.payload.Name, v.Payload == "expand-with-nulls"); err != nil || expanded.Value != quoted.Value {
+			return expanded, err
+		}
+	}
+	return connect.Expand(d, c.payload.Name, v.Payload == "expand-with-nulls")
+}
+
+func (c *Converter) write(d connect.Datum, format string, target func() registry.Target, sizeHint int) ([]byte, error) {
 	switch {
+	case format != formatString && !d.IsUTF8():
+		return nil, errNotUTF8
 	case format == formatJSON:
 		return d.JSON(sizeHint), nil
 	case format == formatJSONWithSchema:
@@ -288,17 +308,9 @@ func (c *Converter) write(d connect.Datum, format string, s subject, e *relay.Ev
 	case format == formatString || d.Value == nil:
 		return d.Plain(), nil
 	case format == formatConnectAvro:
-		return orFailure(c.registry.EncodeDerived(s.expand(e, topic), d, sizeHint))
+		return orFailure(c.registry.EncodeDerived(target(), d, sizeHint))
 	}
-	return c.writeRegistered(format, s.expand(e, topic), d.JSON(sizeHint))
-}
-
-func (c *Converter) writeRegistered(format, subject string, document []byte) ([]byte, error) {
-	kind := sr.TypeAvro
-	if format == formatJSONSchema {
-		kind = sr.TypeJSON
-	}
-	return orFailure(c.registry.EncodeLatest(subject, kind, document))
+	return orFailure(c.registry.Encode(target(), d.JSON(sizeHint)))
 }
 
 func orFailure(b []byte, failure *relay.Failure) ([]byte, error) {
@@ -306,42 +318,4 @@ func orFailure(b []byte, failure *relay.Failure) ([]byte, error) {
 		return nil, failure
 	}
 	return b, nil
-}
-
-// IDHeader returns the name of the header that holds the event id, or "" if no header does.
-func (c *Converter) IDHeader() string {
-	h := &c.record.Headers
-	if own := profile.Headers(c.record.Profile)[0]; !slices.Contains(h.Omit, own) {
-		return own
-	}
-	for i, p := range c.headers {
-		if !p.absent() && p.Name == c.id.Name || h.Add[i].Value == "${event_id}" {
-			return h.Add[i].Name
-		}
-	}
-	return ""
-}
-
-// EventID returns the id that a value of IDHeader stands for.
-func (c *Converter) EventID(value []byte) string {
-	format := c.record.Headers.Format
-	if format == formatJSON || format == formatJSONWithSchema {
-		document, _ := jsonpath.Read(value) // nil for a record in another format
-		if format == formatJSONWithSchema {
-			document = document.Find(jsonpath.Path{{Name: "payload"}})
-		}
-		return c.id.EventID(cmp.Or(string(document.Text()), string(value)), c.record.Profile != relay.ProfileDebezium)
-	}
-	if format == formatRaw || c.record.Profile != relay.ProfileDebezium {
-		return string(value)
-	}
-	return c.id.EventID(string(value), false)
-}
-
-// SchemaID returns the id in a value that was encoded under its subject's latest schema, or 0.
-func (c *Converter) SchemaID(value []byte) uint32 {
-	if !registered(c.record.Value.Format) {
-		return 0
-	}
-	return registry.SchemaID(value)
 }

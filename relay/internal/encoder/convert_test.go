@@ -10,6 +10,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/db"
+	"github.com/postrider/postrider/relay/internal/encoder/registry"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
 )
 
@@ -34,7 +35,7 @@ func convertRow(t *testing.T, settings string, row map[string]string) (relay.Rec
 	m.Fill(&e, values)
 	encoder, err := Load(&l.Config)
 	require.NoError(t, err)
-	c, err := converterFor(&l.Config, catalog, true)
+	c, err := converterFor(&l.Config, catalog, registry.Options{DryRun: true})
 	require.NoError(t, err)
 	encoder.Convert = c.convert
 	return encoder.Encode(&e, relay.Destination{Topic: "t", Key: e.Key})
@@ -63,4 +64,30 @@ func TestAColumnThatDoesNotConvertIsNamedWithoutItsValue(t *testing.T) {
 		require.Contains(t, failure.Text, `column "extra"`)
 		require.NotContains(t, failure.Text, "secret")
 	}
+}
+
+func TestTextThatAFormatWouldAlterIsRejected(t *testing.T) {
+	for settings, row := range map[string]map[string]string{
+		"value: {format: json}":                                     {"payload": "caf\xe9"},
+		"value: {format: json, payload: expand}":                    {"payload": "{\"a\":\"caf\xe9\"}"},
+		"value: {format: json-with-schema, payload: expand}":        {"payload": `{"a":"\ud83d"}`},
+		"value: {format: json, fields: [{name: x, column: extra}]}": {"extra": "caf\xe9"},
+		"key: {format: json}":                                       {"aggregateid": "caf\xe9"},
+		"headers: {format: json, add: [{name: x, column: extra}]}":  {"extra": "caf\xe9"},
+	} {
+		row["id"] = "1"
+		_, failure := convertRow(t, "record: {"+settings+"}", row)
+		require.NotNil(t, failure, settings)
+		require.Contains(t, failure.Text, "UTF-8")
+	}
+}
+
+func TestExpandingIsBounded(t *testing.T) {
+	expand := func(items int) *relay.Failure {
+		_, failure := convertRow(t, "record: {value: {format: json, payload: expand}}",
+			map[string]string{"id": "1", "payload": `{"a":[{}` + strings.Repeat(",{}", items) + "]}"})
+		return failure
+	}
+	require.Nil(t, expand(200_000))
+	require.ErrorContains(t, expand(300_000), "more than 1000000 values")
 }

@@ -6,35 +6,37 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"log/slog"
 	"strings"
 	"time"
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/encoder/registry"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
 	"github.com/postrider/postrider/relay/mysql"
 )
 
 // New is Load followed by Resolve, for commands that publish nothing: it never registers a schema. The Converter is
-// nil unless the record settings need one.
-func New(ctx context.Context, cfg *config.Config) (relay.Encoder, *Converter, error) {
+// nil unless the record settings need one. warn, which may be nil, hears of problems that stop no event.
+func New(ctx context.Context, cfg *config.Config, warn func(problem, remedy string)) (relay.Encoder, *Converter, error) {
 	encoder, err := Load(cfg)
 	if err != nil {
 		return encoder, nil, err
 	}
-	return resolve(ctx, cfg, encoder, true)
+	return resolve(ctx, cfg, encoder, registry.Options{DryRun: true, Warn: warn})
 }
 
 // Resolve applies the settings that depend on the types of the table's columns.
-func Resolve(ctx context.Context, cfg *config.Config, encoder relay.Encoder) (relay.Encoder, error) {
-	encoder, _, err := resolve(ctx, cfg, encoder, false)
+func Resolve(ctx context.Context, cfg *config.Config, encoder relay.Encoder, log *slog.Logger) (relay.Encoder, error) {
+	encoder, _, err := resolve(ctx, cfg, encoder, registry.Options{Warn: func(problem, remedy string) { log.Warn(problem, "hint", remedy) }})
 	return encoder, err
 }
 
-func resolve(ctx context.Context, cfg *config.Config, encoder relay.Encoder, dryRun bool) (_ relay.Encoder, c *Converter, err error) {
+func resolve(ctx context.Context, cfg *config.Config, encoder relay.Encoder, o registry.Options) (_ relay.Encoder, c *Converter, err error) {
 	if encoder.Convert != nil {
-		if c, err = newConverter(ctx, cfg, dryRun); err != nil {
+		if c, err = newConverter(ctx, cfg, o); err != nil {
 			return encoder, nil, err
 		}
 		encoder.Convert = c.convert

@@ -12,14 +12,15 @@ const (
 	// maxFields bounds the fields of one struct, which are searched one by one.
 	maxFields = 10_000
 	// Schema names and null fields can grow with the square of a payload's size. They may take maxGrowth times that
-	// size, and freeGrowth bytes more.
+	// size, and freeGrowth bytes more, up to maxRoom.
 	maxGrowth  = 32
 	freeGrowth = 16 << 10
+	maxRoom    = 32 << 20
 )
 
 var (
 	errNoSchema = errors.New("has an array without one item type")
-	errTooLarge = fmt.Errorf("has an object with more than %d fields, or expands to more than %d times its size", maxFields, maxGrowth)
+	errTooLarge = fmt.Errorf("has an object with more than %d fields, or expands to more than %d times its size or by %d MiB", maxFields, maxGrowth, maxRoom>>20)
 )
 
 // Expand turns a string that holds a JSON object into a struct of that name, as the event router's
@@ -30,11 +31,13 @@ func Expand(d Datum, name string, keepNulls bool) (Datum, error) {
 	if !strings.HasPrefix(text, "{") && !strings.HasPrefix(text, "[") {
 		return d, nil
 	}
-	root, ok := parse(text)
-	if !ok {
+	root, err := parse(text)
+	if errors.Is(err, errNotJSON) {
 		return d, nil
+	} else if err != nil {
+		return d, err
 	}
-	x := expander{keepNulls: keepNulls, room: freeGrowth + maxGrowth*len(text)}
+	x := expander{keepNulls: keepNulls, room: min(maxRoom, freeGrowth+maxGrowth*len(text))}
 	s := x.schema(name, root)
 	switch {
 	case errors.Is(x.err, errNoSchema):

@@ -2,15 +2,29 @@ package connect
 
 import (
 	"encoding/json"
+	"errors"
+	"fmt"
 	"strconv"
 	"strings"
 	"unicode/utf8"
 
 	"github.com/postrider/postrider/internal/jsonpath"
+	"github.com/postrider/postrider/relay/internal/text/jsontext"
 )
 
-// maxDepth is Jackson's limit on nesting.
-const maxDepth = 1000
+const (
+	// maxDepth is Jackson's limit on nesting.
+	maxDepth = 1000
+	// maxValues bounds memory. An object or array also gets a schema, so it counts as several values.
+	maxValues       = 1_000_000
+	containerValues = 4
+)
+
+var (
+	errNotJSON    = errors.New("is not JSON that Jackson reads")
+	errNotUnicode = errors.New("is not valid UTF-8, or has half of a surrogate pair")
+	errManyValues = fmt.Errorf("has more than %d values, with each object or array counted as %d", maxValues, containerValues)
+)
 
 // node is parsed JSON: nil, a bool, an int64, a float64, a hugeInteger, a string, a []node or an object.
 type node = any
@@ -25,22 +39,26 @@ type member struct {
 type object []member
 
 // parse reads the first value of text and ignores the rest, as Jackson does.
-func parse(text string) (node, bool) {
+func parse(text string) (node, error) {
 	raw := []byte(text)
 	if !json.Valid(raw) {
 		if raw = raw[:jsonpath.End(raw)]; !json.Valid(raw) {
-			return nil, false
+			return nil, errNotJSON
 		}
+	}
+	if !jsontext.IsUnicode(raw) {
+		return nil, errNotUnicode
 	}
 	p := parser{rest: text}
 	n := p.value(1)
-	return n, !p.tooDeep
+	return n, p.err
 }
 
 // parser reads valid JSON.
 type parser struct {
-	rest    string
-	tooDeep bool
+	rest   string
+	values int
+	err    error
 }
 
 func (p *parser) peek() byte {
@@ -57,6 +75,9 @@ func (p *parser) take(n int) (token string) {
 
 // more consumes the end of an array or object if that comes next.
 func (p *parser) more() bool {
+	if p.err != nil {
+		return false
+	}
 	if c := p.peek(); c != ']' && c != '}' {
 		return true
 	}
@@ -66,7 +87,14 @@ func (p *parser) more() bool {
 
 func (p *parser) value(depth int) node {
 	c := p.peek()
-	p.tooDeep = p.tooDeep || depth > maxDepth && (c == '[' || c == '{')
+	if p.values++; c == '[' || c == '{' {
+		if p.values += containerValues - 1; depth > maxDepth {
+			p.err = errNotJSON
+		}
+	}
+	if p.values > maxValues {
+		p.err = errManyValues
+	}
 	switch c {
 	case '"':
 		return p.string()

@@ -4,7 +4,10 @@
 // holds the items of an array or the fields of a struct. Its Schema says which.
 package connect
 
-import "slices"
+import (
+	"slices"
+	"unicode/utf8"
+)
 
 // Type is one of Connect's types, spelled as its JSON converter does.
 type Type string
@@ -62,6 +65,17 @@ func Text(text []byte) Datum {
 		return Datum{Schema: optionalString}
 	}
 	return Datum{optionalString, string(text)}
+}
+
+// IsUTF8 reports whether all text in the value is valid. SQLite and SQL_ASCII databases store any bytes as text.
+func (d Datum) IsUTF8() bool {
+	switch v := d.Value.(type) {
+	case string:
+		return utf8.ValidString(v)
+	case []any:
+		return !slices.ContainsFunc(v, func(member any) bool { return !Datum{Value: member}.IsUTF8() })
+	}
+	return true
 }
 
 // Add appends a field to a struct that is being built.

@@ -4,9 +4,8 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
-	"math"
-	"slices"
 	"strings"
+	"time"
 
 	"github.com/twmb/avro"
 	"github.com/twmb/franz-go/pkg/sr"
@@ -15,101 +14,87 @@ import (
 	"github.com/postrider/postrider/relay/internal/encoder/connect"
 )
 
-// maxVersions bounds the versions of a subject that are searched, newest first.
-const maxVersions = 200
-
 type derivedKey struct {
-	subject string
-	schema  [sha256.Size]byte
+	subject   string
+	schema    [sha256.Size]byte
+	preferred *schema
 }
 
-// EncodeDerived frames a value under the Avro schema that Connect's converters derive from it. Those converters differ
-// in detail, so it prefers a registered version of the same shape to registering its own.
-func (r *Registry) EncodeDerived(subject string, d connect.Datum, sizeHint int) ([]byte, *relay.Failure) {
-	schema := d.AvroSchema()
-	l := cached(r, r.derived, derivedKey{subject, sha256.Sum256(schema)}, math.MaxInt64, func(ctx context.Context) *lookup {
-		return r.askDerived(ctx, subject, string(schema))
-	})
+// EncodeDerived frames a key or value under the Avro schema that Connect's converters derive from it. Those converters
+// differ in detail, so it prefers a registered version of the same shape to registering its own.
+func (r *Registry) EncodeDerived(to Target, d connect.Datum, sizeHint int) ([]byte, *relay.Failure) {
+	text := d.AvroSchema()
+	key := derivedKey{subject: to.Subject, schema: sha256.Sum256(text)}
+	// A shape's schema is cached for good, but the subject can gain a rule at any time.
+	subject := r.subject(to.Subject, refreshAfter)
+	failure := subject.failure
+	if failure == nil && to.KeyOf != "" {
+		key.preferred, failure = r.keySchema(to, subject)
+	} else if failure != nil && failure.Code == codeNotFound {
+		failure = nil
+	}
+	if failure != nil {
+		return nil, failure
+	}
+	l := cached(r, &r.derived, key, forever, func(ctx context.Context) *lookup { return r.askDerived(ctx, key, string(text)) })
 	if l.failure != nil {
 		return nil, l.failure
 	}
 	return d.AppendAvro(append(frame(l.id, sizeHint), l.prefix...)), nil
 }
 
-func (r *Registry) askDerived(ctx context.Context, subject, text string) *lookup {
+func (r *Registry) askDerived(ctx context.Context, key derivedKey, text string) *lookup {
 	derived, err := avro.Parse(text)
 	if err != nil {
 		return &lookup{failure: &relay.Failure{Class: relay.ClassPermanent, Code: "PAYLOAD_INVALID", Text: fmt.Sprintf("has no valid Avro schema: %.300s", err),
 			Hint: "Avro names hold only letters, digits and underscores; fix the row, then run postrider events retry EVENT_ID"}}
 	}
-	versions, err := r.client.SubjectVersions(ctx, subject)
-	if err != nil && !notFound(err) {
-		return r.failed(subject, err)
+	subject := r.askSubject(ctx, key.subject)
+	if subject.failure != nil && subject.failure.Code != codeNotFound {
+		return subject
 	}
-	slices.Sort(versions)
-	slices.Reverse(versions)
-	want, nullable := shape(derived.Root()), false
-	for i, version := range versions[:min(len(versions), maxVersions)] {
-		registered, err := r.version(ctx, subject, version)
-		if err != nil {
-			return r.failed(subject, err)
+	want := shape(derived.Root())
+	for _, registered := range append([]*schema{key.preferred}, subject.versions...) {
+		if registered == nil || registered.writeRule() != "" {
+			continue
 		}
 		// Confluent's converter makes an optional value a union. Apicurio's does not.
-		switch registered.shape {
+		switch registered.shape() {
 		case want:
-			return &lookup{id: registered.id}
+			return &lookup{id: registered.ID}
 		case "[null," + want + ",]":
-			return &lookup{id: registered.id, prefix: []byte{2}}
+			return &lookup{id: registered.ID, prefix: []byte{2}}
 		case "[" + want + ",null,]":
-			return &lookup{id: registered.id, prefix: []byte{0}}
+			return &lookup{id: registered.ID, prefix: []byte{0}}
 		}
-		nullable = nullable || i == 0 && strings.HasPrefix(registered.shape, "[")
 	}
 	l := new(lookup)
-	if nullable { // or the new version would not be compatible
+	if len(subject.versions) > 0 && strings.HasPrefix(subject.versions[0].shape(), "[") { // or the new version would not be compatible
 		text, l.prefix = `["null",`+text+"]", []byte{2}
 	}
 	switch {
+	case subject.stale != nil:
+		l.failure = subject.stale
 	case !r.register:
-		return r.missing(subject, "has no schema of this shape, and schema_registry.new_schemas is refuse")
-	case r.dryRun:
-		return l
-	}
-	if l.id, err = r.client.RegisterSchema(ctx, subject, sr.Schema{Schema: text}, -1, -1); err != nil {
-		return r.failed(subject, err)
+		l.failure = r.missing(key.subject, "has no schema of this shape, and schema_registry.new_schemas is refuse")
+	case !r.o.DryRun:
+		l.id, l.failure = r.registerDerived(ctx, key.subject, text)
 	}
 	return l
 }
 
-type versionKey struct {
-	subject string
-	number  int
-}
-
-type version struct {
-	id    int
-	shape string // empty if the schema is not Avro
-}
-
-// version remembers what it fetched, so that a search that timed out gets further the next time.
-func (r *Registry) version(ctx context.Context, subject string, number int) (version, error) {
-	key := versionKey{subject, number}
-	if v, ok := r.versions[key]; ok {
-		return v, nil
-	}
-	s, err := r.client.SchemaByVersion(ctx, subject, number)
+// registerDerived reads the subject back, because a registry can attach its default rules to a new version.
+func (r *Registry) registerDerived(ctx context.Context, subject, text string) (int, *relay.Failure) {
+	id, err := r.client.RegisterSchema(ctx, subject, sr.Schema{Schema: text}, -1, -1)
 	if err != nil {
-		return version{}, err
+		return 0, r.failed(subject, err)
 	}
-	v := version{id: s.ID}
-	if parsed, err := avro.Parse(s.Schema.Schema); err == nil {
-		v.shape = shape(parsed.Root())
+	l := r.askSubject(ctx, subject)
+	l.at = time.Now()
+	if l.failure == nil {
+		r.subjects.put(subject, l)
 	}
-	if len(r.versions) >= maxCached {
-		clear(r.versions)
-	}
-	r.versions[key] = v
-	return v, nil
+	return id, l.failure
 }
 
 // shape is the same for schemas that encode and decode the same values.

@@ -2,6 +2,7 @@
 package registry
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -22,55 +23,74 @@ import (
 
 const (
 	requestTimeout = 10 * time.Second
-	// retryAfter is how long a failure is remembered, so that a batch does not make a request for every event.
-	retryAfter = 2 * time.Second
-	// maxCached bounds each cache. A full one is emptied.
-	maxCached = 10_000
-
-	headerSize = 5
+	headerSize     = 5
 )
+
+// Options configures New.
+type Options struct {
+	// DryRun is for commands that publish nothing. No schema is ever registered.
+	DryRun bool
+	// Warn, if set, is called once for each problem that stops no event.
+	Warn func(problem, remedy string)
+	// LastKey returns the newest key of a topic that accept takes, or nil. It wraps ErrUnreadable if trying again
+	// would not help.
+	LastKey func(ctx context.Context, topic string, accept func(key []byte) bool) ([]byte, error)
+}
 
 // Registry is safe for concurrent use.
 type Registry struct {
-	client   *sr.Client
-	grace    time.Duration
-	register bool
-	dryRun   bool
+	o          Options
+	client     *sr.Client
+	transport  *http.Transport
+	grace      time.Duration
+	register   bool
+	keyVersion int
 
-	mu      sync.RWMutex // never held during a request
-	latest  map[latestKey]*lookup
-	derived map[derivedKey]*lookup
+	subjects   cache[string, *lookup]
+	derived    cache[derivedKey, *lookup]
+	byID       cache[int, *lookup]
+	versions   cache[versionKey, *schema]
+	keys       cache[keyTopic, keyChoice]
+	eventTypes cache[subjectType, bool] // for which the subject has been fetched
+	warned     cache[string, bool]
 
-	asking   sync.Mutex // held during a request, and guards the rest
-	outage   *lookup
-	versions map[versionKey]version
+	asking sync.Mutex // held during a request, and guards outage
+	outage *lookup
 }
 
-// lookup is the result of asking for a schema.
-type lookup struct {
-	at      time.Time
-	failure *relay.Failure
-	id      int
-	encode  func(b, document []byte) ([]byte, error) // of a subject's latest schema
-	prefix  []byte                                   // of a derived schema: its branch of a nullable union
-}
-
-// New reads the TLS files and contacts nothing. With dryRun, no schema is ever registered.
-func New(cfg *config.Config, dryRun bool) (*Registry, error) {
+// New reads the TLS files and contacts nothing.
+func New(cfg *config.Config, o Options) (*Registry, error) {
 	c := &cfg.SchemaRegistry
 	settings, err := tlsConfig(c)
 	if err != nil {
 		return nil, err
 	}
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: settings, DisableKeepAlives: true} // requests are rare
+	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: settings}
 	opts := []sr.ClientOpt{sr.URLs(strings.Fields(strings.ReplaceAll(c.URL, ",", " "))...), sr.UserAgent("postrider"),
 		sr.HTTPClient(&http.Client{Transport: transport, Timeout: requestTimeout / 2})}
 	if c.User != "" {
-		opts = append(opts, sr.BasicAuth(c.User, c.Password.Reveal()))
+		opts = append(opts, sr.PreReq(func(req *http.Request) error {
+			req.SetBasicAuth(c.User, currentPassword(c.Password))
+			return nil
+		}))
 	}
 	client, err := sr.NewClient(opts...)
-	return &Registry{client: client, grace: cfg.Relay.UnknownTopicGrace, register: c.NewSchemas == "register", dryRun: dryRun,
-		latest: map[latestKey]*lookup{}, derived: map[derivedKey]*lookup{}, versions: map[versionKey]version{}}, err
+	return &Registry{o: o, client: client, transport: transport, grace: cfg.Relay.UnknownTopicGrace,
+		register: c.NewSchemas == "register", keyVersion: cfg.Record.Key.Version}, err
+}
+
+// currentPassword reads a password that came from a file again, in the same way as Kafka's.
+func currentPassword(password config.Secret) string {
+	const name = "sasl.password"
+	current, _ := config.Properties{name: password}.Reload() // The file may be missing or empty while it is replaced.
+	return cmp.Or(current[name], password.Reveal())
+}
+
+func (r *Registry) warn(problem, remedy string) {
+	if r.o.Warn != nil && !r.warned.get(problem) {
+		r.o.Warn(problem, remedy)
+	}
+	r.warned.put(problem, true)
 }
 
 func tlsConfig(c *config.SchemaRegistry) (*tls.Config, error) {
@@ -103,58 +123,16 @@ func tlsConfig(c *config.SchemaRegistry) (*tls.Config, error) {
 // Framed reports whether a value is in the wire format already. No JSON starts with a zero byte.
 func Framed(value []byte) bool { return len(value) >= headerSize && value[0] == 0 }
 
-// SchemaID returns the id in a framed value, or 0.
-func SchemaID(value []byte) uint32 {
+// schemaID returns the id in a framed value, or 0.
+func schemaID(value []byte) int {
 	if !Framed(value) {
 		return 0
 	}
-	return binary.BigEndian.Uint32(value[1:])
+	return int(binary.BigEndian.Uint32(value[1:]))
 }
 
 func frame(id, size int) []byte {
 	return binary.BigEndian.AppendUint32(make([]byte, 1, headerSize+size+16), uint32(id))
-}
-
-// cached returns a lookup that is younger than maxAge, or makes one. During an outage, an older one stays in use.
-func cached[K comparable](r *Registry, cache map[K]*lookup, key K, maxAge time.Duration, ask func(context.Context) *lookup) *lookup {
-	get := func() (l *lookup, fresh bool) {
-		r.mu.RLock()
-		defer r.mu.RUnlock()
-		l = cache[key]
-		return l, l != nil && time.Since(l.at) < maxAge && (l.failure == nil || time.Since(l.at) < retryAfter)
-	}
-	if l, fresh := get(); fresh {
-		return l
-	}
-	r.asking.Lock()
-	defer r.asking.Unlock()
-	old, fresh := get()
-	if fresh {
-		return old
-	}
-	l := r.outage
-	if l == nil || time.Since(l.at) >= retryAfter {
-		ctx, cancel := context.WithTimeout(context.Background(), requestTimeout)
-		defer cancel()
-		l = ask(ctx)
-		l.at = time.Now()
-	}
-	if l.failure != nil && l.failure.Class == relay.ClassUnavailable {
-		if l.failure.Code == codeUnavailable { // a denial may concern one subject only
-			r.outage = l
-		}
-		if old != nil && old.failure == nil {
-			l = new(*old)
-			l.at = time.Now()
-		}
-	}
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if len(cache) >= maxCached {
-		clear(cache)
-	}
-	cache[key] = l
-	return l
 }
 
 const codeUnavailable = "SCHEMA_REGISTRY_UNAVAILABLE"
@@ -166,12 +144,12 @@ func notFound(err error) bool {
 }
 
 // failed classifies the error of a request. Only an answer about the subject or the schema is an event's fault.
-func (r *Registry) failed(subject string, err error) *lookup {
+func (r *Registry) failed(subject string, err error) *relay.Failure {
 	f := &relay.Failure{Class: relay.ClassUnavailable, Code: codeUnavailable, Text: fmt.Sprintf("schema registry: %.300s", err),
 		Hint: "publishing resumes when the registry answers; check schema_registry.url"}
 	e, answered := errors.AsType[*sr.ResponseError](err)
 	if !answered {
-		return &lookup{failure: f}
+		return f
 	}
 	f.Text = fmt.Sprintf("schema registry: subject %.200q: HTTP %d: %.300q", subject, e.StatusCode, e.Message)
 	switch {
@@ -183,11 +161,27 @@ func (r *Registry) failed(subject string, err error) *lookup {
 		f.Class, f.Code = relay.ClassPermanent, "SCHEMA_REJECTED"
 		f.Hint = "correct the payload or the subject's compatibility setting, then run postrider events retry EVENT_ID"
 	}
-	return &lookup{failure: f}
+	return f
 }
 
-// missing waits like a missing topic, since a schema may be deployed just after its service.
-func (r *Registry) missing(subject, reason string) *lookup {
-	return &lookup{failure: &relay.Failure{Class: relay.ClassPermanent, Code: "SCHEMA_NOT_FOUND", Grace: r.grace,
-		Text: fmt.Sprintf("subject %.200q %s", subject, reason), Hint: "register the schema, then run postrider events retry --status DEAD"}}
+const codeNotFound = "SCHEMA_NOT_FOUND"
+
+func (r *Registry) missing(subject, reason string) *relay.Failure {
+	return r.unusable(subject, reason, "register the schema")
+}
+
+// unusable waits like a missing topic, since a schema may be deployed just after its service.
+func (r *Registry) unusable(subject, reason, remedy string) *relay.Failure {
+	return &relay.Failure{Class: relay.ClassPermanent, Code: codeNotFound, Grace: r.grace,
+		Text: fmt.Sprintf("subject %.200q %s", subject, reason), Hint: remedy + ", then run postrider events retry --status DEAD"}
+}
+
+// Reach checks the address and the credentials, for when no subject is known.
+func (r *Registry) Reach(ctx context.Context) *relay.Failure {
+	defer r.transport.CloseIdleConnections()
+	_, err := r.client.Subjects(ctx)
+	if e, ok := errors.AsType[*sr.ResponseError](err); err == nil || ok && e.StatusCode == http.StatusForbidden { // The relay need not list subjects.
+		return nil
+	}
+	return r.failed("*", err)
 }

@@ -74,6 +74,7 @@ func Run(ctx context.Context, o Options) (*preflight.Report, error) {
 			d.outbox(ctx)
 		}
 		d.check(ctx, "kafka.connection", d.kafka)
+		d.check(ctx, "registry.connection", d.registry)
 		if connected && d.hasPosition {
 			d.check(ctx, "log.position", d.logPosition)
 		}

@@ -37,6 +37,8 @@ var causes = map[string]string{
 	"kafka.acl":                 "an ACL is missing",
 	"kafka.control-topic":       "the control topic does not match this outbox",
 	"kafka.features":            "the brokers lack a required feature",
+	"registry.connection":       "the schema registry does not answer, or refuses the relay",
+	"registry.subject":          "a subject is missing or unusable",
 	"inbox.blocked":             "a consumer's keys are blocked by failed events",
 	"deadletters.expiring":      "open dead-letter records will expire soon",
 	"events.stalled":            "events are not being published",

@@ -60,7 +60,7 @@ func Run(ctx context.Context, cfg *config.Config, o Options) (_ *Report, err err
 	for _, rule := range cfg.Protect.Rules {
 		p.rules = append(p.rules, newRuleUse(rule))
 	}
-	if p.encoder, _, err = encoder.New(ctx, cfg); err != nil {
+	if p.encoder, _, err = encoder.New(ctx, cfg, func(problem, remedy string) { p.note(problem + "; " + remedy) }); err != nil {
 		return nil, err
 	}
 	if err := p.read(ctx); err != nil {

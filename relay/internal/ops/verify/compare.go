@@ -32,40 +32,11 @@ type Position struct {
 // String returns topic[partition]@offset.
 func (p Position) String() string { return fmt.Sprintf("%s[%d]@%d", p.Topic, p.Partition, p.Offset) }
 
-// digest stands for a record's content. Zero is a null key or value.
-type digest struct {
-	Key, Value, Headers uint64
-	Schema              uint32 // the subject's latest when the value was encoded
-}
-
-// sameValue is true across schema versions, whose encodings cannot be compared.
-func (d digest) sameValue(other digest) bool {
-	return d.Value == other.Value || d.Schema != other.Schema && d.Schema != 0 && other.Schema != 0
-}
-
-func (d digest) matches(other digest) bool {
-	return d.Key == other.Key && d.Headers == other.Headers && d.sameValue(other)
-}
-
 func hash(b []byte) uint64 {
 	if b == nil {
 		return 0
 	}
 	return maphash.Bytes(seed, b) | 1
-}
-
-// differences names the parts in which two records differ.
-func (d digest) differences(other digest) (parts []string) {
-	if d.Key != other.Key {
-		parts = append(parts, "key")
-	}
-	if !d.sameValue(other) {
-		parts = append(parts, "value")
-	}
-	if d.Headers != other.Headers {
-		parts = append(parts, "headers")
-	}
-	return parts
 }
 
 // entry summarizes a row or a record. Fields are exported for encoding/gob.
@@ -76,6 +47,11 @@ type entry struct {
 	At    Position // of a row: its receipt; without one, the expected partition or -1, and offset -1
 	Time  int64    // in milliseconds: created_at or the record's timestamp
 	Sum   digest
+
+	// With a registered schema, hashes cannot tell whether a record holds its row's document, so both are kept.
+	Value      []byte
+	IsDocument bool
+	Type       string // of the row's event
 
 	Replay bool   // an operator had it sent again
 	Seq    int64  // the row's rank in id order, from 1
@@ -89,12 +65,12 @@ type entry struct {
 }
 
 // addHeader ignores order, which jsonb does not keep when a replay rewrites the row's headers.
-func (e *entry) addHeader(name string, value []byte) {
+func (c *Checker) addHeader(e *entry, name string, value []byte) {
 	if strings.HasPrefix(name, replayHeader) {
 		e.Replay = true
 		return
 	}
-	if strings.HasPrefix(name, connectorHeader) {
+	if strings.HasPrefix(name, connectorHeader) || c.converter != nil && c.converter.IgnoresHeader(name) {
 		return
 	}
 	e.Sum.Headers += maphash.Comparable(seed, [2]uint64{maphash.String(seed, name), maphash.Bytes(seed, value)})
@@ -112,16 +88,22 @@ func (c *Checker) expected(row *relay.EventRow) (*entry, []byte, error) {
 	if failure != nil {
 		return nil, nil, errors.New(failure.Text)
 	}
-	record, failure := c.encoder.Encode(&row.Event, to)
+	encoder := c.encoder
+	if c.converter != nil {
+		encoder.Convert = c.converter.ConvertForComparison
+	}
+	record, failure := encoder.Encode(&row.Event, to)
 	if failure != nil && failure.Class == relay.ClassUnavailable {
 		return nil, nil, unavailable(failure)
 	} else if failure != nil {
 		return nil, nil, errors.New(failure.Text)
 	}
-	e := &entry{IsRow: true, ID: row.ID, At: Position{to.Topic, -1, -1}, Time: max(0, row.CreatedAt.UnixMilli()),
-		Sum: digest{Key: hash(record.Key), Value: c.hashValue(row.ID, record.Value)}}
+	e := &entry{IsRow: true, ID: row.ID, At: Position{to.Topic, -1, -1}, Time: max(0, row.CreatedAt.UnixMilli())}
+	if c.summarize(e, record.Key, record.Value); e.IsDocument {
+		e.Type = row.Type
+	}
 	for _, h := range record.Headers {
-		e.addHeader(h.Name, h.Value)
+		c.addHeader(e, h.Name, h.Value)
 	}
 	if row.Key != nil {
 		e.RowKey = maphash.String(seed, *row.Key) | 1
@@ -135,9 +117,6 @@ func (c *Checker) expected(row *relay.EventRow) (*entry, []byte, error) {
 	if !record.Timestamp.IsZero() {
 		e.Stamp = max(1, record.Timestamp.UnixMilli())
 		e.Sent, e.SentKnown = c.sentAt(row)
-	}
-	if c.converter != nil {
-		e.Sum.Schema = c.converter.SchemaID(record.Value)
 	}
 	if row.Receipt != nil && row.Receipt.Offset >= 0 {
 		e.At.Partition, e.At.Offset = row.Receipt.Partition, row.Receipt.Offset
@@ -161,10 +140,10 @@ func (c *Checker) identifiable() error {
 
 // observed summarizes a record. It accepts either profile's id header, so a change of profile does not look like loss.
 func (c *Checker) observed(r *kgo.Record) *entry {
-	e := &entry{At: Position{r.Topic, r.Partition, r.Offset}, Time: r.Timestamp.UnixMilli(), Sum: digest{Key: hash(r.Key)}}
+	e := &entry{At: Position{r.Topic, r.Partition, r.Offset}, Time: r.Timestamp.UnixMilli()}
 	var own, debezium string
 	for _, h := range r.Headers {
-		e.addHeader(h.Key, h.Value)
+		c.addHeader(e, h.Key, h.Value)
 		switch h.Key {
 		case "event_id":
 			own = string(h.Value)
@@ -180,8 +159,7 @@ func (c *Checker) observed(r *kgo.Record) *entry {
 		if i := slices.IndexFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key == name }); i >= 0 {
 			e.ID = c.converter.EventID(r.Headers[i].Value)
 		}
-		e.Sum.Schema = c.converter.SchemaID(r.Value)
 	}
-	e.Sum.Value = c.hashValue(e.ID, r.Value)
+	c.summarize(e, r.Key, r.Value)
 	return e
 }

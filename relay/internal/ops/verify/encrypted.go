@@ -5,30 +5,35 @@ import (
 	"encoding/base64"
 	"fmt"
 	"regexp"
-
-	"github.com/postrider/postrider/internal/cloudevents"
-	"github.com/postrider/postrider/relay"
 )
 
-// encryptedField also matches inside a JSON string, where the Eventuate envelope puts the payload.
-var encryptedField = regexp.MustCompile(`\$encrypted\\?"\s*:\s*\\?"([\w+/=-]+)`)
+var (
+	// encryptedField also matches inside strings, where envelopes and record formats put the payload.
+	encryptedField = regexp.MustCompile(`(\$encrypted\\*"\s*:\s*\\*")([\w+/=-]+)`)
+	// base64String matches how CloudEvents and Connect's JSON formats spell a binary payload.
+	base64String = regexp.MustCompile(`"[A-Za-z0-9+/]{60,}={0,2}"`)
+)
 
-// hashValue ignores which key encrypted a field, so that records still match their rows after a rotation.
-// A field in clear does not match an encrypted one.
-func (c *Checker) hashValue(eventID string, value []byte) uint64 {
+// ignoreKeys hides which key encrypted each field, so that records still match their rows after a rotation. A field
+// in clear does not match an encrypted one. The length stays the same, which keeps Avro data readable.
+func (c *Checker) ignoreKeys(eventID string, value []byte) []byte {
 	if c.keys == nil || len(value) == 0 {
-		return hash(value)
+		return value
 	}
-	if c.encoder.Profile == relay.ProfileCloudEventsStructured { // the payload may be in data_base64
-		if e, err := cloudevents.Parse(value); err == nil {
-			value = bytes.Replace(value, base64.StdEncoding.AppendEncode(nil, e.Data), e.Data, 1)
+	value = base64String.ReplaceAllFunc(value, func(quoted []byte) []byte {
+		payload, err := base64.StdEncoding.AppendDecode(nil, quoted[1:len(quoted)-1])
+		if err != nil || !encryptedField.Match(payload) {
+			return quoted
 		}
-	}
-	return hash(encryptedField.ReplaceAllFunc(value, func(field []byte) []byte {
-		plain, err := c.keys.Decrypt(eventID, fmt.Appendf(nil, `{"$encrypted":"%s"}`, encryptedField.FindSubmatch(field)[1]))
+		return fmt.Appendf(nil, "%q", base64.StdEncoding.EncodeToString(c.ignoreKeys(eventID, payload)))
+	})
+	return encryptedField.ReplaceAllFunc(value, func(field []byte) []byte {
+		parts := encryptedField.FindSubmatch(field)
+		plain, err := c.keys.Decrypt(eventID, fmt.Appendf(nil, `{"$encrypted":"%s"}`, parts[2]))
 		if err != nil {
 			return field
 		}
-		return fmt.Appendf(nil, "%x", hash(plain))
-	}))
+		hashed := fmt.Appendf(nil, "%s%016x", parts[1], hash(plain)) // Every ciphertext is longer than that.
+		return append(hashed, bytes.Repeat([]byte("0"), max(0, len(field)-len(hashed)))...)
+	})
 }

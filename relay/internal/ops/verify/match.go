@@ -16,6 +16,7 @@ type matcher struct {
 	Report
 	topics      map[string]*topic
 	limit       int
+	differ      differ
 	unordered   bool
 	byID, byKey sorter
 }
@@ -23,6 +24,7 @@ type matcher struct {
 func newMatcher(topics map[string]*topic, limit, inMemory int) *matcher {
 	return &matcher{
 		Report: Report{Missing: []Finding{}, Doubled: []Finding{}, Altered: []Finding{}, OutOfOrder: []Finding{}, Notes: []string{}},
+		differ: digestDifferences,
 		topics: topics, limit: limit, byID: sorter{compare: idOrder, limit: inMemory}, byKey: sorter{compare: keyOrder, limit: inMemory},
 	}
 }
@@ -61,7 +63,7 @@ func (m *matcher) add(e *entry) error {
 }
 
 func (m *matcher) addByKey(e *entry) error {
-	e.Group = groupOf(e.At.Topic, e.Sum.Key)
+	e.Group, e.Value = groupOf(e.At.Topic, e.Sum.Key), nil
 	return m.byKey.add(e)
 }
 
@@ -117,7 +119,11 @@ func (m *matcher) join(rows, records []*entry) error {
 		own := records
 		if n > 0 {
 			own = nil
-			if i := slices.IndexFunc(records, func(r *entry) bool { return r.Sum.matches(row.Sum) }); i >= 0 {
+			equal := func(r *entry) bool {
+				parts, _ := m.differ(row, r)
+				return parts == nil
+			}
+			if i := slices.IndexFunc(records, equal); i >= 0 {
 				own = []*entry{records[i]}
 				records = slices.Delete(records, i, i+1)
 			}
@@ -156,8 +162,11 @@ func (m *matcher) compare(row *entry, records []*entry) {
 	if originals > 1 {
 		m.report(&m.Doubled, &m.Totals.Doubled, row, "published more than once", records...)
 	}
-	if i := slices.IndexFunc(records, func(r *entry) bool { return !r.Sum.matches(row.Sum) }); i >= 0 {
-		m.report(&m.Altered, &m.Totals.Altered, row, "differs in "+strings.Join(row.Sum.differences(records[i].Sum), ", "), records[i])
+	for _, r := range records {
+		if parts, detail := m.differ(row, r); parts != nil {
+			m.report(&m.Altered, &m.Totals.Altered, row, "differs in "+strings.Join(parts, ", ")+detail, r)
+			break
+		}
 	}
 }
 

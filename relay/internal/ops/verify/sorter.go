@@ -15,13 +15,18 @@ import (
 const (
 	runEntries   = 60_000 // about 10 MB
 	chunkEntries = 32     // what a merge holds of each run
+
+	// Entries that carry values are bounded by size too.
+	runBytes   = 32 << 20
+	chunkBytes = 32 << 10
 )
 
-// sorter is an external merge sort. It needs a temporary file only beyond limit entries.
+// sorter is an external merge sort. It needs a temporary file only beyond limit entries or runBytes of values.
 type sorter struct {
 	compare func(a, b *entry) int
 	limit   int
 	buffer  []*entry
+	values  int // bytes in buffer
 	file    *os.File
 	size    int64
 	runs    []*run
@@ -33,7 +38,8 @@ type run struct {
 }
 
 func (s *sorter) add(e *entry) error {
-	if s.buffer = append(s.buffer, e); len(s.buffer) < s.limit {
+	s.buffer, s.values = append(s.buffer, e), s.values+len(e.Value)
+	if len(s.buffer) < s.limit && s.values < runBytes {
 		return nil
 	}
 	if err := s.spill(); err != nil {
@@ -52,7 +58,7 @@ func (s *sorter) spill() (err error) {
 	slices.SortFunc(s.buffer, s.compare)
 	w := bufio.NewWriterSize(s.file, 1<<16)
 	enc := gob.NewEncoder(w)
-	for chunk := range slices.Chunk(s.buffer, chunkEntries) {
+	for chunk := range slices.Chunk(s.buffer, min(chunkEntries, 1+len(s.buffer)/(1+s.values/chunkBytes))) {
 		if err := enc.Encode(chunk); err != nil {
 			return err
 		}
@@ -62,7 +68,7 @@ func (s *sorter) spill() (err error) {
 	}
 	end, err := s.file.Seek(0, io.SeekCurrent)
 	s.runs = append(s.runs, &run{rest: gob.NewDecoder(io.NewSectionReader(s.file, s.size, end-s.size))})
-	s.buffer, s.size = nil, end
+	s.buffer, s.values, s.size = nil, 0, end
 	return err
 }
 

@@ -39,13 +39,15 @@ type Checker struct {
 	client    *kgo.Client
 	admin     *kadm.Client
 	topics    map[string]*topic
+
+	registryErr error // once set, comparisons may have been wrong
 }
 
 // New does not contact Kafka yet. The caller closes the Checker.
 func New(ctx context.Context, cfg *config.Config, cluster *kafka.Cluster) (*Checker, error) {
 	unvalidated := *cfg
 	unvalidated.Catalog.Dir = "" // a schema may have changed since a row was sent
-	enc, converter, err := encoder.New(ctx, &unvalidated)
+	enc, converter, err := encoder.New(ctx, &unvalidated, nil)
 	if err != nil {
 		return nil, err
 	}

@@ -189,11 +189,11 @@ func (c *Checker) traceRecord(ctx context.Context, trace *Trace, row *relay.Even
 		return err
 	}
 	if got != nil {
-		trace.Record = Record{State: "identical", Position: &got.At, Differences: want.Sum.differences(got.Sum)}
-		if !want.Sum.matches(got.Sum) {
+		trace.Record = Record{State: "identical", Position: &got.At}
+		if trace.Record.Differences, _ = c.differences(want, got); trace.Record.Differences != nil {
 			trace.Record.State = "altered"
 		}
-		return nil
+		return c.registryErr
 	}
 	if want.At.Offset >= 0 {
 		trace.Record.Position = &want.At

@@ -89,6 +89,7 @@ func (c *Checker) Verify(ctx context.Context, table store.Outbox, o Options) (Re
 func (c *Checker) pass(ctx context.Context, table store.Outbox, since, until time.Time, margin int64, limit int) (Report, error) {
 	m := newMatcher(c.topics, limit, runEntries)
 	defer m.close()
+	m.differ = c.differences
 	rows, err := table.Table(ctx)
 	switch {
 	case err != nil:
@@ -148,7 +149,7 @@ func (c *Checker) pass(ctx context.Context, table store.Outbox, since, until tim
 	if m.Unidentified > 0 {
 		m.Notes = append(m.Notes, "unidentified events could not be checked: their keys have records without an event_id or id header")
 	}
-	return m.Report, err
+	return m.Report, cmp.Or(err, c.registryErr)
 }
 
 func groupOf[T comparable](topic string, v T) uint64 {

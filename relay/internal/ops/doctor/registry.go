@@ -1,0 +1,22 @@
+package doctor
+
+import (
+	"context"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/encoder"
+)
+
+// registry checks the subjects of the configured topics and of the sampled events.
+func (d *doctor) registry(ctx context.Context) error {
+	failures, err := encoder.CheckRegistry(ctx, d.Config, d.seen, func(problem, remedy string) { d.Add("registry.subject", problem, remedy) })
+	for _, f := range failures {
+		id := "registry.subject"
+		if f.Class == relay.ClassUnavailable {
+			id = "registry.connection"
+		}
+		d.Unreachable = d.Unreachable || f.Code == "SCHEMA_REGISTRY_UNAVAILABLE"
+		d.Add(id, f.Text, f.Hint)
+	}
+	return err
+}
