@@ -113,8 +113,13 @@ func (b *Inbox) refuseOld(ctx context.Context, tx outbox.Tx, r Record) error {
 	if rows == 0 {
 		return nil
 	}
+	var scheduled string
+	if b.table.day != "" {
+		scheduled = "\nthe age is that of the event id; give a scheduled event an id with its due time, as outbox.NewIDAt does"
+	}
 	return fmt.Errorf("%w: %s is %s old, and group %s's rows of that age were pruned from %s; "+
-		"check in the database whether it was applied, or set Options.ApplyBeforeHorizon to apply such events, possibly for the second time", ErrBeforeHorizon, r.place(), age.Round(time.Minute), b.group, b.table.name)
+		"check in the database whether it was applied, or set Options.ApplyBeforeHorizon to apply such events, possibly for the second time%s",
+		ErrBeforeHorizon, r.place(), age.Round(time.Minute), b.group, b.table.name, scheduled)
 }
 
 // horizonGroup is whose horizon holds for this inbox.

@@ -9,7 +9,7 @@ type Event struct {
 	// ID names the event for good: the relay sends it as the header event_id and every inbox
 	// recognises a repetition by it. Empty: Write draws a UUIDv7. A caller that may repeat its
 	// transaction after a COMMIT whose outcome it did not learn must choose the id itself, once
-	// (see NewID), because a drawn id differs at each attempt.
+	// (see NewID, or NewIDAt with NotBefore), because a drawn id differs at each attempt.
 	ID string
 
 	// AggregateType is the kind of thing the event is about, such as "Order". The relay's default

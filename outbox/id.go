@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -27,6 +28,28 @@ func NewID() string {
 	tick := ids.tick
 	ids.Unlock()
 	binary.BigEndian.PutUint64(u[:8], tick>>12<<16|0x7000|tick&0xfff)
+	return formatID(u)
+}
+
+// scheduledIDs keeps the ids of one due time in the order in which they were drawn.
+var scheduledIDs atomic.Uint64
+
+// NewIDAt returns a new UUIDv7 for an event with that Event.NotBefore. It carries the due time, because an inbox that
+// is partitioned by day rejects an id that is older than its retention. For a zero or past time it is NewID.
+func NewIDAt(notBefore time.Time) string {
+	if notBefore.IsZero() || !notBefore.After(time.Now()) {
+		return NewID()
+	}
+	var u [16]byte
+	_, _ = rand.Read(u[10:])
+	n := scheduledIDs.Add(1) // Its low 26 bits go around the variant.
+	binary.BigEndian.PutUint64(u[:8], uint64(notBefore.UnixMilli())<<16|0x7000|n>>14&0xfff)
+	binary.BigEndian.PutUint16(u[8:], uint16(n))
+	return formatID(u)
+}
+
+// formatID sets the variant and returns the text form.
+func formatID(u [16]byte) string {
 	u[8] = u[8]&0x3f | 0x80
 
 	var text [36]byte

@@ -63,3 +63,17 @@ func BenchmarkNewID(b *testing.B) {
 		NewID()
 	}
 }
+
+func TestNewIDAtCarriesTheDueTimeAndLeavesOtherIDsAlone(t *testing.T) {
+	due, last := time.UnixMilli(0x0fedcba98765), ""
+	for range 20_000 {
+		id := NewIDAt(due)
+		if id[:15] != "0fedcba9-8765-7" || id[19] < '8' || id[19] > 'b' || id <= last {
+			t.Fatalf("got %s after %s", id, last)
+		}
+		last = id
+	}
+	if before, id := NewID(), NewIDAt(time.Time{}); id <= before || id >= "0f" {
+		t.Fatalf("got %s after %s for an event that is due", id, before)
+	}
+}

@@ -23,7 +23,7 @@ func (t *table) fault(f field, offset int, reason, fix string) *ValidationError 
 func (t *table) row(e *Event, traceparent, tracestate string) (r row, fault *ValidationError) {
 	r = row{id: e.ID, bytes: rowOverheadBytes}
 	if r.id == "" {
-		r.id = NewID()
+		r.id = NewIDAt(e.NotBefore)
 	}
 	if fault = t.names(e, &r); fault != nil {
 		return r, fault
