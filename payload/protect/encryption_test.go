@@ -122,4 +122,14 @@ func TestPythonExample_DecryptsAcrossARotation(t *testing.T) {
 	out, err = run("e-2")
 	require.Error(t, err)
 	require.Contains(t, out, "another event id")
+
+	file = "testdata/keys.json"
+	values, want := wrappings(`[`+encryptedPhone+`]`), wrappings(`["555-0100"]`)
+	values, want = append(values, fmt.Sprintf("%s[%q]", frame, encryptedPhone)), append(want, frame+`["555-0100"]`)
+	for _, i := range []int{1, 2, 23, len(values) - 2, len(values) - 1} { // a sample, since each starts a process
+		protected = values[i]
+		out, err = run("e-1")
+		require.NoError(t, err, out)
+		require.Equal(t, want[i], out)
+	}
 }
