@@ -8,6 +8,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox"
+	"github.com/postrider/postrider/internal/copytopic"
 )
 
 // maxParkedID is the limit of the table of parked events, in bytes; an event with a longer id stands there
@@ -26,6 +27,9 @@ type job struct {
 	drop     bool         // a person discarded it: end its parking, handle nothing
 	releases bool         // with drop: it stands for the parked events of its key before its offset
 	broken   error        // it cannot be handled at all
+
+	originTime  time.Time // the timestamp of the record where the event was first read
+	parkedAsNew bool      // the inbox took it for new when this copy was written
 }
 
 // pass says that the event is to be handled without a fence.
@@ -39,7 +43,7 @@ func (c *Consumer) read(p *partition, it *item) *job {
 		Topic: r.Topic, Partition: r.Partition, Offset: r.Offset,
 		Headers: make([]Header, 0, len(r.Headers)),
 	}
-	j := &job{item: it, back: p.source.kind != origin}
+	j := &job{item: it, back: p.source.kind != origin, originTime: r.Timestamp}
 	for _, h := range r.Headers {
 		if j.back && j.own(&e, h) {
 			continue
@@ -83,6 +87,12 @@ func (j *job) own(e *Event, h kgo.RecordHeader) bool {
 		j.past, _ = strconv.Atoi(value)
 	case HeaderFirst:
 		j.first, _ = time.Parse(time.RFC3339, value)
+	case copytopic.HeaderTime:
+		if at, err := time.Parse(time.RFC3339, value); err == nil {
+			j.originTime = at
+		}
+	case copytopic.HeaderUnapplied:
+		j.parkedAsNew = true
 	case HeaderEventID:
 		j.id = value
 	case HeaderReplayDiscard:
@@ -90,7 +100,11 @@ func (j *job) own(e *Event, h kgo.RecordHeader) bool {
 	case HeaderReplayRelease:
 		j.releases = true
 	}
-	return strings.HasPrefix(h.Key, deadPrefix)
+	return describesCopy(h.Key)
+}
+
+func describesCopy(header string) bool {
+	return strings.HasPrefix(header, deadPrefix) || strings.HasPrefix(header, copytopic.OriginPrefix)
 }
 
 // follows says whether a record stands in a topic of the group's own only because an earlier one of its key was parked.

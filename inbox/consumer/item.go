@@ -24,6 +24,8 @@ type item struct {
 	trouble int       // times in a row that the database would not have it
 	held    bool      // it counts in partition.heldKeys
 	letter  *letter   // on its way to another topic
+
+	unapplied bool // the fence took it for new
 }
 
 func newItem(r *kgo.Record) *item {

@@ -5,12 +5,14 @@ import (
 	"errors"
 	"fmt"
 	"strconv"
-	"strings"
 	"time"
 	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/postrider/postrider/inbox"
+	"github.com/postrider/postrider/internal/copytopic"
 )
 
 const (
@@ -42,9 +44,9 @@ type letter struct {
 // newLetter writes the event as it is, with what is known of its failure.
 func (c *Consumer) newLetter(j *job, topic string, class Class, cause error, took time.Duration) *letter {
 	e, r := j.event, j.item.record
-	headers := make([]kgo.RecordHeader, 0, len(r.Headers)+10)
+	headers := make([]kgo.RecordHeader, 0, len(r.Headers)+12)
 	for _, h := range r.Headers {
-		if !strings.HasPrefix(h.Key, deadPrefix) {
+		if !describesCopy(h.Key) {
 			headers = append(headers, h)
 		}
 	}
@@ -57,9 +59,12 @@ func (c *Consumer) newLetter(j *job, topic string, class Class, cause error, too
 		{HeaderPartition, strconv.Itoa(int(e.Partition))}, {HeaderOffset, strconv.FormatInt(e.Offset, 10)},
 		{HeaderEventID, j.id}, {HeaderClass, string(class)}, {HeaderReason, cut(cause.Error(), maxReason)},
 		{HeaderAttempts, strconv.Itoa(j.past + j.item.attempt)},
-		{HeaderFirst, stamp(first)}, {HeaderLast, stamp(time.Now())},
+		{HeaderFirst, stamp(first)}, {HeaderLast, stamp(time.Now())}, {copytopic.HeaderTime, stamp(j.originTime)},
 	} {
 		headers = append(headers, kgo.RecordHeader{Key: h[0], Value: []byte(h[1])})
+	}
+	if j.item.unapplied && !errors.Is(cause, inbox.ErrBeforeHorizon) {
+		headers = append(headers, kgo.RecordHeader{Key: copytopic.HeaderUnapplied, Value: []byte("1")})
 	}
 	record := &kgo.Record{Topic: topic, Key: r.Key, Value: r.Value, Headers: headers}
 	return &letter{record: record, class: class, cause: cause, took: took}

@@ -65,10 +65,16 @@ func (c *Consumer) attempt(ctx context.Context, p *partition, j *job) (fresh boo
 	if j.broken != nil && !j.drop {
 		return false, j.broken
 	}
+	if err := c.dateCopy(ctx, j); err != nil {
+		return false, err
+	}
 	switch at, err := c.standingOf(ctx, p, j); {
 	case err != nil || at == parked:
 		return false, err
 	case at == behind:
+		if err := c.checkHorizon(ctx, j); err != nil {
+			return false, err
+		}
 		return false, &classed{class: ClassBehind, err: errors.New("an earlier event of its key is parked")}
 	}
 	if w, can := c.claim(j); can && !j.back {
@@ -114,6 +120,7 @@ func (c *Consumer) apply(ctx context.Context, tx *transaction, j *job) (fresh bo
 func (c *Consumer) guarded(ctx context.Context, tx *transaction, j *job) (fresh bool, err error) {
 	var failure error
 	handle := func(ctx context.Context) error {
+		j.item.unapplied = true
 		if failure = tx.begin(); failure == nil {
 			failure = c.call(ctx, tx.tx, j.event)
 		}

@@ -101,7 +101,7 @@ func read(r *kgo.Record) Letter {
 	h := headers(r)
 	l := Letter{
 		Position: Position{r.Partition, r.Offset}, Time: r.Timestamp.UTC(), Size: len(r.Value), Tombstone: r.Value == nil,
-		EventID: first(h, consumer.HeaderEventID, "event_id", "id", "ce_id"), Type: first(h, "event_type", "ce_type"),
+		EventID: first(h, consumer.HeaderEventID, "event_id", "id", "ce_id"), Type: first(h, "event_type", "ce_type", "eventType"),
 		Group: h[consumer.HeaderGroup], Topic: h[consumer.HeaderTopic], Class: h[consumer.HeaderClass], Code: h[headerCode], Reason: h[consumer.HeaderReason],
 		OriginPartition: -1, OriginOffset: -1, State: Open, Withheld: h[headerWithheld] != "" && len(r.Value) == 0,
 	}
@@ -191,6 +191,7 @@ func replayRecord(letter *kgo.Record, to string, a audit) *kgo.Record {
 			r.Headers = append(r.Headers, h)
 		}
 	}
+	r.Headers = append(r.Headers, missingOriginTime(letter)...)
 	of := fmt.Sprintf("%s-%d-%d", letter.Topic, letter.Partition, letter.Offset)
 	r.Headers = append(r.Headers,
 		kgo.RecordHeader{Key: consumer.HeaderReplayBy, Value: []byte(a.by)},

@@ -141,10 +141,16 @@ func (r *inboxRelease) run(ctx context.Context, c *cli, cfg *config.Config, g *b
 		Lost     []string `json:"lost_event_ids"`
 		DryRun   bool     `json:"dry_run"`
 		blocked.Released
-	}{Selected: len(keys), Lost: selection.EventIDs, DryRun: r.dryRun}
-	plan := "replay " + letters(blocked.Count(keys, blocked.Dead)) + " of key " + printable(r.key)
+	}{Selected: len(keys), Lost: blocked.LostIDs(keys), DryRun: r.dryRun}
+	old := blocked.BeforeHorizon(keys...)
+	plan := "replay " + letters(blocked.Count(keys, blocked.Dead)-len(old)) + " of key " + printable(r.key)
 	if len(doc.Lost) > 0 {
 		plan += " and give up on " + number(len(doc.Lost), "lost event")
+	}
+	if len(old) > 0 {
+		plan += " and discard " + letters(len(old)) + " from before the inbox's horizon"
+		c.talk("warning: the inbox was pruned and cannot tell whether these were applied, so a release discards them: %s",
+			printable(cut(strings.Join(old, " "), 2000)))
 	}
 	if !r.dryRun && !r.yes {
 		if err := c.confirm(ctx, plan); err != nil {
@@ -159,7 +165,7 @@ func (r *inboxRelease) run(ctx context.Context, c *cli, cfg *config.Config, g *b
 			if doc.Released, err = g.Release(ctx, keys, r.audit.Actor); err == nil && doc.Blocked > 0 {
 				err = blocked.ErrBlockedAgain
 			}
-			return int64(doc.GivenUp + doc.Replayed), err
+			return int64(doc.GivenUp + doc.Replayed + doc.Discarded), err
 		})
 	}
 	printed := c.print(doc, func(t *table) {
@@ -168,6 +174,9 @@ func (r *inboxRelease) run(ctx context.Context, c *cli, cfg *config.Config, g *b
 			t.row("would " + plan)
 		} else {
 			t.row(letters(doc.Replayed) + " replayed, " + number(doc.GivenUp, "lost event") + " given up")
+		}
+		if doc.Discarded > 0 {
+			t.row(letters(doc.Discarded) + " from before the inbox's horizon discarded")
 		}
 	})
 	if len(doc.Lost) > 0 {

@@ -109,6 +109,10 @@ func (s *Server) planRelease(ctx context.Context, query url.Values) (*plan, erro
 		p.Sample = append(p.Sample, planItem{EventID: k.Events[0].ID, Key: &k.Key, Error: cmp.Or(k.Events[0].Error, k.State)})
 	}
 	lost, open := blocked.Count(keys, blocked.Lost), blocked.Count(keys, blocked.Dead)
+	if old := len(blocked.BeforeHorizon(keys...)); old > 0 {
+		open -= old
+		p.Warnings = append(p.Warnings, fmt.Sprintf("records from before the inbox's horizon (%d) will be discarded, because they may have been applied", old))
+	}
 	if open > 0 {
 		p.Warnings = append(p.Warnings, fmt.Sprintf("open records (%d) will be replayed; fix the cause first, or the key is blocked again", open))
 	}
@@ -133,7 +137,7 @@ func (s *Server) runRelease(ctx context.Context, p *keyPlan, x execution) (out o
 			var again error
 			for i := range p.Keys {
 				res, err := g.Release(ctx, p.Keys[i:i+1], x.Actor)
-				if events += int64(res.GivenUp + res.Replayed); err != nil {
+				if events += int64(res.GivenUp + res.Replayed + res.Discarded); err != nil {
 					return err
 				}
 				if res.Blocked > 0 {

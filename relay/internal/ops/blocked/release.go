@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/deadletters"
 	"github.com/postrider/postrider/relay/internal/ops"
@@ -13,9 +14,10 @@ import (
 
 // Released is the result of Release. Its JSON form is public.
 type Released struct {
-	GivenUp  int `json:"given_up"` // events whose records are gone
-	Replayed int `json:"replayed"`
-	Blocked  int `json:"still_blocked"` // records that failed again, or wait behind one that did
+	GivenUp   int `json:"given_up"` // events whose records are gone
+	Replayed  int `json:"replayed"`
+	Blocked   int `json:"still_blocked"` // records that failed again, or wait behind one that did
+	Discarded int `json:"discarded"`     // records from before the inbox's horizon
 }
 
 // ErrBlockedAgain is for a release whose Released.Blocked is not zero.
@@ -34,27 +36,50 @@ func Count(keys []Key, state string) (n int) {
 	return n
 }
 
-// Selection describes keys, and their lost events, for the audit table.
+// BeforeHorizon returns the ids of the dead events that are older than the inbox's horizon. They may have been applied,
+// so the consumer would reject them again, and Release discards them.
+func BeforeHorizon(keys ...Key) (ids []string) {
+	for _, k := range keys {
+		for _, e := range k.Events {
+			if e.State == Dead && strings.Contains(e.Error, inbox.ErrBeforeHorizon.Error()) {
+				ids = append(ids, e.ID)
+			}
+		}
+	}
+	return ids
+}
+
+// LostIDs returns the known ids of the events whose records are gone.
+func LostIDs(keys []Key) []string {
+	ids := []string{}
+	for _, k := range keys {
+		for _, e := range k.Events {
+			if e.State == Lost && e.ID != "" {
+				ids = append(ids, e.ID)
+			}
+		}
+	}
+	return ids
+}
+
+// Selection describes keys, and the events that a release does not apply, for the audit table.
 func Selection(group string, keys []Key) ops.AuditSelection {
-	s := ops.AuditSelection{EventIDs: []string{}}
+	s := ops.AuditSelection{EventIDs: append(LostIDs(keys), BeforeHorizon(keys...)...)}
 	var names []string
 	for _, k := range keys {
 		names = append(names, k.Key)
-		for _, e := range k.Events {
-			if e.State == Lost && e.ID != "" {
-				s.EventIDs = append(s.EventIDs, e.ID)
-			}
-		}
 	}
 	s.Filters = map[string]string{"group": group, "key": strings.Join(names, ",")}
 	return s
 }
 
-// Release gives up on the lost events of keys that List returned, and replays their dead-letter records.
+// Release gives up on the lost events of keys that List returned, discards those from before the inbox's horizon,
+// and replays the other dead-letter records.
 func (g *Group) Release(ctx context.Context, keys []Key, by string) (total Released, err error) {
 	for _, k := range keys {
 		one, err := g.release(ctx, k, by)
-		total = Released{total.GivenUp + one.GivenUp, total.Replayed + one.Replayed, total.Blocked + one.Blocked}
+		total = Released{total.GivenUp + one.GivenUp, total.Replayed + one.Replayed, total.Blocked + one.Blocked,
+			total.Discarded + one.Discarded}
 		if err != nil {
 			return total, err
 		}
@@ -75,9 +100,17 @@ func (g *Group) release(ctx context.Context, k Key, by string) (res Released, er
 		return res, err
 	}
 	defer topic.Close()
+	if len(BeforeHorizon(k)) > 0 {
+		done, err := topic.Run(ctx, deadletters.Act{Do: deadletters.Discarded, By: by, Limit: maxEvents,
+			Follow: len(BeforeHorizon(k)) == Count([]Key{k}, Dead), // Otherwise the replay below follows the key.
+			Filter: deadletters.Filter{Group: g.Name, Topic: k.Topic, Key: raw, Error: inbox.ErrBeforeHorizon.Error()}})
+		if res.Discarded, res.Replayed = done.Done, done.Followed; err != nil {
+			return res, err
+		}
+	}
 	done, err := topic.Run(ctx, deadletters.Act{Do: deadletters.Replayed, By: by, Follow: true, Limit: maxEvents,
 		Filter: deadletters.Filter{Group: g.Name, Topic: k.Topic, Key: raw}})
-	res.Replayed, res.Blocked = done.Done+done.Followed, done.Reblocked
+	res.Replayed, res.Blocked = res.Replayed+done.Done+done.Followed, done.Reblocked
 	if missing(err) {
 		err = nil
 	}

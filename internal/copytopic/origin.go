@@ -1,0 +1,11 @@
+package copytopic
+
+// These headers let a consumer compare a copy with the inbox's horizon. Their prefix is one that every version of
+// the replay command passes on.
+const (
+	OriginPrefix = "postrider_origin_"
+	// HeaderTime is the original record's timestamp, in RFC 3339.
+	HeaderTime = OriginPrefix + "time"
+	// HeaderUnapplied is "1" if the inbox took the event for new when it was copied.
+	HeaderUnapplied = OriginPrefix + "unapplied"
+)
