@@ -51,18 +51,19 @@ func statements(d outbox.Dialect, table string) (keys, triggers string, args []a
 	name := parts[len(parts)-1]
 	switch d {
 	case outbox.Postgres:
+		// A function in another language is returned as an executed string, so that all of its text is searched.
 		quoted, err := d.QuoteTable(table)
 		return postgresTree + `SELECT DISTINCT coalesce(pg_partition_root(conrelid), conrelid::regclass)::text FROM pg_constraint
 				WHERE contype = 'f' AND confdeltype = 'c' AND confrelid IN (TABLE tree) ORDER BY 1`,
-			postgresTree + `SELECT prosrc FROM pg_trigger JOIN pg_proc p ON p.oid = tgfoid
+			postgresTree + `SELECT CASE lanname WHEN 'plpgsql' THEN prosrc ELSE 'EXECUTE ' || quote_literal(prosrc) END
+				FROM pg_trigger JOIN pg_proc p ON p.oid = tgfoid JOIN pg_language l ON l.oid = prolang
 				WHERE tgrelid IN (TABLE tree) AND tgtype & 8 <> 0 AND tgenabled IN ('O', 'A') AND NOT tgisinternal
-				UNION SELECT pg_get_ruledef(oid) FROM pg_rewrite WHERE ev_class IN (TABLE tree) AND ev_type = '4'`,
+				UNION SELECT pg_get_ruledef(oid) FROM pg_rewrite WHERE ev_class IN (TABLE tree) AND ev_type = '4' AND ev_enabled IN ('O', 'A')`,
 			[]any{quoted}, err
 	case outbox.SQLite:
 		return `SELECT DISTINCT m.name FROM sqlite_schema m, pragma_foreign_key_list(m.name) k
 				WHERE m.type = 'table' AND k."table" = ? COLLATE NOCASE AND k.on_delete = 'CASCADE' ORDER BY 1`,
-			`SELECT sql FROM sqlite_schema WHERE type = 'trigger' AND tbl_name = ? COLLATE NOCASE
-				AND replace(replace(replace(replace(sql, char(9), ''), char(10), ''), char(13), ''), ' ', '') LIKE '%DELETEON%'`,
+			`SELECT sql FROM sqlite_schema WHERE type = 'trigger' AND tbl_name = ? COLLATE NOCASE`,
 			[]any{name}, nil
 	}
 	schema := strings.Join(parts[:len(parts)-1], "")
@@ -72,10 +73,6 @@ func statements(d outbox.Dialect, table string) (keys, triggers string, args []a
 			WHERE event_object_schema = COALESCE(NULLIF(?, ''), DATABASE()) AND event_object_table = ? AND event_manipulation = 'DELETE'`,
 		[]any{schema, name}, nil
 }
-
-var deleteStatement = regexp.MustCompile("(?i)\\b(?:DELETE\\s+(?:\\w+\\s+)?FROM|TRUNCATE\\s+TABLE)\\s+(?:ONLY\\s+)?([\\pL\\pN_$.\"`]*)")
-
-var stringLiteral = regexp.MustCompile(`'[^'\n]*'`)
 
 // mysqlCascades reads the definition of a table that references parent, because MariaDB hides the ON DELETE action from
 // a user with only SELECT. A definition that cannot be read counts as cascading.
@@ -108,11 +105,8 @@ func Find(ctx context.Context, query Query, d outbox.Dialect, table string) (str
 		}
 	}
 	for _, source := range sources {
-		if d != outbox.Postgres { // only its triggers can execute a string
-			source = stringLiteral.ReplaceAllString(source, "")
-		}
-		if match := deleteStatement.FindStringSubmatch(source); match != nil {
-			found = append(found, strings.TrimSpace(match[1]+" (trigger or rule)"))
+		if name, deletes := deletedTable(d, source); deletes {
+			found = append(found, strings.TrimSpace(name+" (trigger or rule)"))
 		}
 	}
 	return strings.Join(found, ", "), nil
