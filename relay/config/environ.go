@@ -71,8 +71,12 @@ func (e *environment) sort(name string, known map[string]key) {
 	prop, isProp := strings.CutPrefix(name, environPrefix+"KAFKA_")
 	base, isFile := strings.CutSuffix(name, "_FILE")
 	switch {
+	case isKey && !k.single() && !reservesVariables(k) && !yamlCollection.MatchString(e.values[name]):
+		e.unknown(name, known)
 	case isKey:
 		e.assign(name, k)
+	case name == allowCascade:
+		e.allowCascade(known[environPrefix+"OUTBOX_CASCADE"])
 	case foreign(name, e.values[name]):
 	case isFile && known[base].secret():
 		e.fromFile(name, base, known[base])
@@ -80,10 +84,26 @@ func (e *environment) sort(name string, known map[string]key) {
 		e.fromFile(name, base, property(propertyName(strings.TrimSuffix(prop, "_FILE"))))
 	case isProp:
 		e.assign(name, property(propertyName(prop)))
-	case isFile && known[base].path != nil:
+	case isFile && known[base].path != nil && reservesVariables(known[base]):
 		e.bad(name, known[base].String(), "only secrets are read from files", "set "+base)
 	default:
 		e.unknown(name, known)
+	}
+}
+
+// allowCascade lists the tables whose deletes may cascade. Releases without outbox.cascade reject that key but ignore
+// this variable, so it can stay set through a rolling upgrade or a rollback.
+const allowCascade = environPrefix + "ALLOW_CASCADE"
+
+func (e *environment) allowCascade(k key) {
+	for table := range strings.SplitSeq(e.values[allowCascade], ",") {
+		switch strings.TrimSpace(table) {
+		case "outbox":
+			e.assignments = append(e.assignments, assignment{key: k, value: "allow", origin: e.origin(allowCascade)})
+		case "inbox": // The inbox commands have no configuration keys.
+		default:
+			e.notices = append(e.notices, allowCascade+": ignored a value that is neither outbox nor inbox")
+		}
 	}
 }
 
@@ -167,16 +187,30 @@ func foreign(name, value string) bool {
 func (e *environment) unknown(name string, known map[string]key) {
 	names := slices.Sorted(maps.Keys(known))
 	names = slices.DeleteFunc(names, func(n string) bool { return known[n].String() == "http.auth" }) // close to HTTP_PORT
-	meant := slices.ContainsFunc(allKeys, func(k key) bool { return resembles(name, k) })
+	meant := slices.ContainsFunc(allKeys, func(k key) bool { return reservesVariables(k) && resembles(name, k) })
 	switch near := Nearest(name, names); {
 	case !meant && !strings.Contains(e.values[name], "event_type"): // field rules must not be lost, whatever their name
-		e.notices = append(e.notices, name+": not a setting, ignored")
+		notice := name + ": not a setting, ignored"
+		if near != "" && near != name && !reservesVariables(known[near]) {
+			notice += "; did you mean " + near + "?"
+		}
+		e.notices = append(e.notices, notice)
 	case near != "":
 		e.bad(name, "", "unknown variable", "did you mean "+near+"?")
 	default:
 		e.bad(name, "", "unknown variable", "`postrider config init` lists the keys; variable names are "+environPrefix+" plus the key in upper case with underscores")
 	}
 }
+
+// reservesVariables reports whether a variable that resembles k is an error. The list must not grow, because a new
+// section would then stop deployments whose variables were ignored before.
+func reservesVariables(k key) bool {
+	return slices.Contains([]string{"database", "kafka", "kafka_properties_file", "outbox", "outboxes", "routes", "topic",
+		"record", "catalog", "protect", "relay", "retention", "http", "log", "tracing"}, k.path[0])
+}
+
+// yamlCollection tells the value of a whole section from another tool's name or URL.
+var yamlCollection = regexp.MustCompile(`^\s*[{\[-]|:\s`)
 
 // resembles reports whether a variable may be a misspelling of k. For most sections the first word decides. Those
 // added after the first release must not claim names that deployments already use, such as PROJECT_ID or
@@ -196,7 +230,7 @@ func resembles(name string, k key) bool {
 		}
 	case "CATALOG", "PROTECT":
 	default:
-		return near(first, section) || setting != "" && edits <= 3
+		return near(first, section) || setting != "" && edits <= 2
 	}
 	return setting != "" && rest != "" && (near(first, section) || strings.HasPrefix(first, section)) &&
 		(near(rest, setting) || strings.HasPrefix(rest, setting) || first == section && strings.Contains(setting, rest))
