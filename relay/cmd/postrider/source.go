@@ -93,7 +93,7 @@ func sourceResetCommand(c *cli) *cobra.Command {
 		Short: "Restart at the end of the log, after a lost slot or a purged binlog",
 		Long: "Move the position to the end of the log. With a snapshot, the rows in the table are published again.\n" +
 			"Without one, unpublished events are skipped. Parked events are kept.\n" +
-			"relay.snapshot decides only before the first start, or if it is initial and the position is not lost.\n" +
+			"Without a flag, relay.snapshot: initial takes a snapshot; never applies only before the first start.\n" +
 			"All relays must be stopped. If the command is interrupted, run it again.",
 		Example: "  postrider source reset -c postrider.yaml --dry-run\n  postrider source reset -c postrider.yaml --snapshot",
 		Args:    args(cobra.NoArgs),

@@ -60,8 +60,8 @@ func ResetSource(ctx context.Context, cfg *config.Config, o ResetOptions) (Sourc
 	if res.Missing, res.Duplicated = res.Previous.ResetRisks(o.Snapshot); o.DryRun {
 		return res, nil
 	}
-	// relay.snapshot was written for the first start, when the table held other rows.
-	if state := res.Previous.State; !o.Chosen && (state == PositionLost || state == PositionOK && !o.Snapshot) {
+	// relay.snapshot: never was written for the first start, and is no consent to skip later events.
+	if state := res.Previous.State; !o.Chosen && !o.Snapshot && (state == PositionLost || state == PositionOK) {
 		return res, ErrSnapshotChoice
 	}
 	if o.Confirm != nil {
