@@ -69,6 +69,9 @@ type EventRow struct {
 	SentAt      time.Time
 	Receipt     *Receipt
 	Discarded   bool
+	// OutboxRow and ParkedRow are the event's rows in the two tables of log-only mode, where Row may be either.
+	// Each is empty if no such row was read, and in the other modes.
+	OutboxRow, ParkedRow RowID
 }
 
 // Admin is what operators do to a table: look, retry, discard. Each store implements it.

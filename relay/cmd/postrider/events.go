@@ -113,6 +113,7 @@ func eventsListCommand(c *cli) *cobra.Command {
 				if len(rows) == 0 {
 					c.explainTopicFilter(filter)
 				}
+				c.findOutboxRows(cmd.Context(), store, rows)
 				return c.printEvents(rows, filter.Limit)
 			})
 		},
@@ -120,6 +121,18 @@ func eventsListCommand(c *cli) *cobra.Command {
 	f.register(cmd, 50)
 	cmd.Flags().StringVar(&f.after, "after", "", "start after this row id, for paging")
 	return cmd
+}
+
+// findOutboxRows completes outbox_id for JSON output. A slow outbox table must not keep parked events from being listed.
+func (c *cli) findOutboxRows(ctx context.Context, box store.Outbox, rows []relay.EventRow) {
+	if format, _ := c.outputFormat("table", "json"); format != "json" {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, ops.TimeLimit(3*time.Second))
+	defer cancel()
+	if err := store.FindOutboxRows(ctx, box, rows); err != nil {
+		c.talk("outbox_id is left out: %s\n  if the lookup timed out, index the outbox table's event id", printable(err.Error()))
+	}
 }
 
 func (c *cli) printEvents(rows []relay.EventRow, limit int) error {
@@ -221,11 +234,13 @@ func (c *cli) showEvent(ctx context.Context, cfg *config.Config, store store.Out
 	if err != nil {
 		return err
 	}
+	rows := []relay.EventRow{row}
+	c.findOutboxRows(ctx, store, rows)
 	doc := struct {
 		ops.Event
 		PayloadBytes int `json:"payload_bytes"`
 		contents
-	}{Event: ops.EventOf(&row), PayloadBytes: len(row.Payload)}
+	}{Event: ops.EventOf(&rows[0]), PayloadBytes: len(row.Payload)}
 	if payload {
 		doc.contents = contentsOf(ops.MaskPayload(cfg, &row.Event))
 		for _, h := range row.Headers {
@@ -235,6 +250,9 @@ func (c *cli) showEvent(ctx context.Context, cfg *config.Config, store store.Out
 	return c.print(doc, func(t *table) {
 		t.row("event id", row.ID)
 		t.row("row", row.Row)
+		if row.ParkedRow != "" {
+			t.row("parked row", row.ParkedRow)
+		}
 		t.row("type", row.Type)
 		t.row("aggregate", row.AggregateType+" "+row.AggregateID)
 		t.row("key", deref(row.Key))

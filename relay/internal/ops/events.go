@@ -35,6 +35,9 @@ type Event struct {
 	State          string  `json:"state"`
 	Discarded      bool    `json:"discarded"`
 	Scheduled      bool    `json:"scheduled"`
+	// In log-only mode, ID is one of these two.
+	OutboxID string `json:"outbox_id,omitempty"`
+	ParkedID string `json:"parked_id,omitempty"`
 }
 
 // EventOf converts a row to its JSON form.
@@ -44,6 +47,7 @@ func EventOf(r *relay.EventRow) Event {
 		Topic: NullString(r.Topic), MessageKey: r.Key, Status: r.Status, RetryCount: r.RetryCount, LastError: NullString(r.LastError),
 		NextRetryAt: NullTime(r.NextRetryAt), CreatedAt: NullTime(r.CreatedAt), UpdatedAt: NullTime(r.UpdatedAt), SentAt: NullTime(r.SentAt),
 		State: string(r.State), Discarded: r.Discarded, Scheduled: Scheduled(r),
+		OutboxID: string(r.OutboxRow), ParkedID: string(r.ParkedRow),
 	}
 	if r.Receipt != nil {
 		d.KafkaTopic, d.KafkaPartition, d.KafkaOffset = &r.Receipt.Topic, &r.Receipt.Partition, &r.Receipt.Offset

@@ -61,6 +61,7 @@ func (l *logOnly) overlay(ctx context.Context, rows []relay.EventRow, sent *sent
 		return err
 	}
 	for i := range rows {
+		rows[i].OutboxRow = rows[i].Row
 		switch row, twin := &rows[i], found.of(events[i]); {
 		case twin != nil:
 			takeState(row, twin)
@@ -84,6 +85,7 @@ func takeState(row, from *relay.EventRow) {
 	event, due := row.Event, row.NextRetryAt
 	event.State, event.RetryCount, event.Topic = from.State, from.RetryCount, cmp.Or(from.Topic, row.Topic)
 	*row = *from
+	row.OutboxRow, row.ParkedRow = event.Row, from.Row
 	if row.Event = event; row.State == relay.StateSent {
 		row.NextRetryAt = due
 	}
@@ -125,7 +127,7 @@ func withoutRows(ctx context.Context, table *mapped.Unmarked, parked []relay.Eve
 	found, err := findTwins(ctx, table.SQL(), eventsOf(parked))
 	parked = slices.DeleteFunc(slices.Clone(parked), func(row relay.EventRow) bool { return found.of(&row.Event) != nil })
 	for i := range parked {
-		parked[i].Row = onlyParked + parked[i].Row
+		parked[i].ParkedRow, parked[i].Row = parked[i].Row, onlyParked+parked[i].Row
 	}
 	return parked, err
 }
@@ -137,7 +139,8 @@ func (l *logOnly) List(ctx context.Context, f relay.Filter) (list []relay.EventR
 		if err != nil {
 			return nil, err
 		}
-		return l.queue.List(ctx, f)
+		list, err = l.queue.List(ctx, f)
+		return markParked(list), err
 	}
 	limit := cmp.Or(max(f.Limit, 0), defaultLimit)
 	after, pastRows := strings.CutPrefix(string(f.After), onlyParked)
@@ -175,7 +178,9 @@ func (l *logOnly) Browse(ctx context.Context, f relay.Filter, w sqlstore.Window)
 		if err != nil {
 			return page, err
 		}
-		return l.marked.Browse(ctx, f, w)
+		page, err = l.marked.Browse(ctx, f, w)
+		markParked(page.Rows)
+		return page, err
 	}
 	cursor, pastRows := strings.CutPrefix(w.Cursor, onlyParked)
 	if !pastRows {
@@ -215,6 +220,7 @@ func (l *logOnly) Get(ctx context.Context, eventID string) (relay.EventRow, bool
 		}
 		return nil
 	})
+	latest.ParkedRow = latest.Row
 	isParked := latest.Row != ""
 	if err != nil || isParked && latest.State != relay.StateSent {
 		return latest, isParked, err
