@@ -1,6 +1,7 @@
 package relay
 
 import (
+	"bytes"
 	"context"
 	"strconv"
 	"sync"
@@ -25,6 +26,9 @@ func (s *sender) bury(dead settling, f *Failure, topic string) {
 	if e.Key != nil {
 		rec.Key = []byte(*e.Key)
 	}
+	if !s.publishable(e, rec) {
+		rec.Headers = append(rec.Headers, Header{"postrider_dead_unconverted", []byte("true")})
+	}
 	rec.Headers = append(rec.Headers,
 		Header{"postrider_dead_topic", []byte(topic)},
 		Header{"postrider_dead_class", []byte(f.Class)},
@@ -35,6 +39,17 @@ func (s *sender) bury(dead settling, f *Failure, topic string) {
 	s.graves = append(s.graves, grave{settling: dead, rec: rec})
 	s.mu.Unlock()
 	s.signal()
+}
+
+// publishable reports whether a dead-letter record has the key, value and partition that its event is published with,
+// so that it may be replayed as it is. It never calls Convert, which can wait for a schema registry.
+func (s *sender) publishable(e *Event, dead Record) bool {
+	encoder, protected := s.o.Encode, *e
+	encoder.Validate, encoder.Transform, protected.Payload = nil, nil, dead.Value
+	to, _ := s.o.Router.Route(e)
+	want, failure := encoder.build(&protected, to)
+	return encoder.Convert == nil && failure == nil && want.Partition == nil && bytes.Equal(want.Key, dead.Key) &&
+		bytes.Equal(want.Value, dead.Value) && (want.Value == nil) == (dead.Value == nil)
 }
 
 func (s *sender) takeGraves() []grave {

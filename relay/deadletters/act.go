@@ -30,6 +30,9 @@ type Act struct {
 	ToOrigin bool
 	// FieldRules says that the relay has field rules. Its own copies are then not replayed, because they may predate a rule.
 	FieldRules bool
+	// CheckCopy, if set, sees each of the relay's own open records in a replay. A reason keeps it from being published as it
+	// is. outbox, if not empty, is the --outbox of the command that a refusal suggests.
+	CheckCopy func(*Letter, *kgo.Record) (reason, outbox string)
 	// Limit is how many letters the filter takes at most, the first in the topic. Defaults to 10 000.
 	Limit int
 	// DryRun counts, and changes nothing.
@@ -68,27 +71,58 @@ func (a *Act) target(l *Letter) string {
 }
 
 // refuse notes why a letter cannot be taken.
-func (a *Act) refuse(no *refusals, l *Letter) {
+func (a *Act) refuse(no *refusals, l *Letter, check *copyCheck) {
 	switch {
 	case a.Do == Discarded:
 	case l.Group != "" && a.ToOrigin:
 		no.add(name(l), "was dead-lettered by group "+l.Group+": its topic "+l.Topic+" has other consumers, which would receive it again",
 			"omit --to-origin to replay it to that group only")
-	case a.unpublishable(l) != "":
-		no.add(name(l), a.unpublishable(l), retryInstead)
-	case l.Group != "" || a.ToOrigin:
-	default:
+	case l.Group != "":
+	case check.reason != "":
+		no.add(name(l), check.reason, check.fix())
+	case !a.ToOrigin:
 		no.add(name(l), "is a copy of an event that the relay marked DEAD",
-			"run postrider events retry "+shellquote.Operand(l.EventID)+" to send the original event\nor use --to-origin to write this copy to "+l.Topic+" and leave its row unchanged")
+			"run "+check.retry+" to send the original event\nor use --to-origin to write this copy to "+l.Topic+" and leave its row unchanged")
 	}
 }
 
-const retryInstead = "fix the cause (see postrider deadletters show), run postrider events retry, then discard this record"
+// copyCheck says whether a copy written by the relay can be replayed.
+type copyCheck struct {
+	reason string // why it cannot, or ""
+	retry  string // the command that sends its event from the outbox
+}
+
+func (c *copyCheck) fix() string {
+	return "fix the cause (see postrider deadletters show), then run: " + c.retry + "\nthen discard this record"
+}
+
+// checkCopy returns nil for a consumer's record, and in a discard.
+func (a *Act) checkCopy(l *Letter, r *kgo.Record) *copyCheck {
+	if l.Group != "" || a.Do == Discarded {
+		return nil
+	}
+	c := &copyCheck{reason: a.unpublishable(l), retry: "postrider events retry "}
+	if a.CheckCopy != nil {
+		reason, outbox := a.CheckCopy(l, r)
+		if c.reason = cmp.Or(c.reason, reason); outbox != "" {
+			c.retry += "--outbox " + shellquote.Word(outbox) + " "
+		}
+	}
+	if c.reason == "" && (headers(r)[headerUnconverted] != "" || slices.Contains(conversionCodes, l.Code)) {
+		c.reason = "lacks the relay's record settings or route, which a replay does not apply"
+	}
+	c.retry += shellquote.Operand(cmp.Or(l.EventID, "EVENT_ID"))
+	return c
+}
+
+// conversionCodes show that a copy is unconverted, even if its relay did not write headerUnconverted.
+var conversionCodes = []string{"RECORD_NOT_CONVERTED", "SCHEMA_NOT_FOUND", "SCHEMA_REJECTED", "PAYLOAD_NOT_JSON", "PAYLOAD_NOT_TEXT"}
 
 // unpublishable returns the reason why a copy written by the relay must not be replayed, or "".
 func (a *Act) unpublishable(l *Letter) string {
 	switch {
-	case l.Group != "":
+	case l.Code == "PAYLOAD_NOT_DECRYPTABLE":
+		return "consumers could not decrypt its payload"
 	case l.Code == "PAYLOAD_INVALID":
 		return "its event failed schema validation"
 	case l.Code == "INVALID_CLOUDEVENT":

@@ -19,6 +19,9 @@ const headerCode = "postrider_dead_code"
 
 const headerWithheld = "postrider_dead_withheld"
 
+// headerUnconverted marks a relay's copy that differs from the record of its event.
+const headerUnconverted = "postrider_dead_unconverted"
+
 // Headers of an audit record, which has neither key nor value.
 const (
 	headerAction   = "postrider_dead_action" // a State

@@ -25,9 +25,9 @@ type stub struct {
 	partition int32  // of the origin
 	size      int32
 	picked    bool
-	late      bool   // written after the act was decided on
-	behind    bool   // parked behind another event of its key
-	refusal   string // why it must not be replayed
+	late      bool // written after the act was decided on
+	behind    bool // parked behind another event of its key
+	check     *copyCheck
 }
 
 // compare orders the letters of one series as their events came. A letter that was retried for long may have been
@@ -90,12 +90,12 @@ func (t *Topic) choose(ctx context.Context, r *reader, parts map[int32]extent, a
 		if len(all) == maxOpen {
 			return tooMany(t.name)
 		}
-		s := stub{Position: l.Position, series: series(l), origin: l.OriginOffset, partition: l.OriginPartition, size: size(rec), behind: follows, late: !act.saw(l.Position), refusal: act.unpublishable(l)}
+		s := stub{Position: l.Position, series: series(l), origin: l.OriginOffset, partition: l.OriginPartition, size: size(rec), behind: follows, late: !act.saw(l.Position), check: act.checkCopy(l, rec)}
 		switch {
 		case selected && picked == act.most():
 			p.beyond++
 		case selected:
-			act.refuse(&no, l)
+			act.refuse(&no, l, s.check)
 			picked++
 			s.picked = true
 			if to := act.target(l); to != "" {
@@ -140,8 +140,8 @@ func (t *Topic) choose(ctx context.Context, r *reader, parts map[int32]extent, a
 func refuseUnpublishable(all []stub) error {
 	var no refusals
 	for _, s := range all {
-		if s.picked && s.refusal != "" {
-			no.add(name(&Letter{Position: s.Position}), s.refusal, retryInstead)
+		if s.picked && s.check != nil && s.check.reason != "" {
+			no.add(name(&Letter{Position: s.Position}), s.check.reason, s.check.fix())
 		}
 	}
 	return no.err()

@@ -80,9 +80,10 @@ func (a *letterAct) command(c *cli, cmd *cobra.Command) *cobra.Command {
 			a.act.By = whoami()
 		}
 		a.act.Filter, a.act.Limit, a.act.Follow = filter, a.flags.limit, true
+		stdin := c.keepConfigInput()
 		return c.withLetters(cmd.Context(), &a.flags, func(cfg *config.Config, topic *deadletters.Topic) error {
 			c.stopper.allow(changeGrace)
-			a.act.FieldRules = len(cfg.Protect.Rules) > 0
+			a.act.CheckCopy = c.copyCheck(cmd.Context(), cfg, stdin, a.flags.topicName())
 			return a.run(cmd.Context(), c, cfg, topic)
 		})
 	}
