@@ -22,7 +22,7 @@ type SchemaPlan struct {
 	schema.Layout
 	logOnly       *config.Config      // nil if no parked tables are needed
 	ParkedOnly    bool                // the outbox table is the application's
-	companion     *relay.StoreOptions // of the application's table, if that is polled
+	companion     *relay.StoreOptions // of a polled table that may need one
 	companionOnly bool                // the configuration rules out the standard tables
 	mayBeBasic    bool                // the live table has the last word on companionOnly
 }
@@ -37,8 +37,11 @@ func PlanSchema(cfg *config.Config, d outbox.Dialect, partitioned bool, only []s
 		return p, Partition.refusal()
 	case cfg.LogOnly():
 		p.logOnly, p.ParkedOnly = cfg, !table.Own
-	case !table.Own:
+	case !table.Own || mapping.Extended(table):
 		p.companion = &relay.StoreOptions{URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Relay: "schema", Table: table, Claim: relay.ClaimLanes, Lanes: 1}
+		if table.Own { // it needs the companion as well as the standard tables
+			break
+		}
 		p.mayBeBasic = basicPreset(cfg.Outbox.Preset) && table.EventIDPrefix == ""
 		p.companionOnly = !p.mayBeBasic || mapping.Extended(table)
 	}
@@ -78,7 +81,7 @@ func ignoreSetup(err error) error {
 // Print returns the SQL.
 func (p SchemaPlan) Print(d outbox.Dialect, only ...schema.Part) (string, error) {
 	if p.companionOnly {
-		return "-- The retry state of events that fail. The outbox table is not altered.\n" + mapped.CompanionDDL(d, p.companion.Table.Name) + ";\n", nil
+		return p.printCompanion(d), nil
 	}
 	if p.ParkedOnly {
 		return parked.Print(d, p.logOnly.Outbox.Table), nil
@@ -86,8 +89,14 @@ func (p SchemaPlan) Print(d outbox.Dialect, only ...schema.Part) (string, error)
 	text, err := p.Layout.Print(d, only...)
 	if p.logOnly != nil {
 		text += "\n" + parked.Print(d, p.logOnly.Outbox.Table)
+	} else if p.companion != nil && p.companion.Table.Own {
+		text += "\n" + p.printCompanion(d)
 	}
 	return text, err
+}
+
+func (p SchemaPlan) printCompanion(d outbox.Dialect) string {
+	return "-- The retry state of events that fail. The outbox table is not altered.\n" + mapped.CompanionDDL(d, p.companion.Table.Name) + ";\n"
 }
 
 // Apply creates what is missing, and returns its names.
@@ -105,6 +114,9 @@ func (p SchemaPlan) Apply(ctx context.Context, db *sql.DB, d outbox.Dialect, onl
 	}
 	if p.companion != nil {
 		created, err := mapped.CreateCompanion(ctx, *p.companion)
+		if setup := relay.AsSetup(err); setup != nil && p.companion.Table.Own && mapped.AboutCompanion(setup) {
+			return applied, err
+		}
 		return append(applied, created...), ignoreSetup(err)
 	}
 	created, err := p.onParked(ctx, (*parked.Table).Create)
@@ -124,6 +136,11 @@ func (p SchemaPlan) Status(ctx context.Context, db *sql.DB, d outbox.Dialect, on
 		if state, err = p.Layout.Status(ctx, db, d, only...); err != nil {
 			return state, err
 		}
+	}
+	if p.companion != nil {
+		missing, err := mapped.MissingCompanion(ctx, *p.companion)
+		state.Missing = append(state.Missing, missing...)
+		return state, ignoreSetup(err)
 	}
 	missing, err := p.onParked(ctx, (*parked.Table).Missing)
 	state.Missing = append(state.Missing, missing...)

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/table/mapping"
 )
 
 // IsBasic reports whether the live table has plain columns, one value for each state, and a single integer that
@@ -60,7 +61,7 @@ func missingCompanion(ctx context.Context, o relay.StoreOptions, report func(*St
 	}
 	defer func() { _ = db.Close() }()
 	s := newStore(db, o)
-	if err := s.resolve(); err != nil {
+	if err := s.resolve(); err != nil && !o.Table.Own { // columns that the settings name can only be added afterwards
 		return nil, err
 	}
 	if err := s.findCompanion(ctx); err != nil || s.hasCompanion {
@@ -73,7 +74,7 @@ func missingCompanion(ctx context.Context, o relay.StoreOptions, report func(*St
 }
 
 func (s *Store) wantsCompanion(ctx context.Context) (bool, error) {
-	if s.beyondBasic() {
+	if s.options.Table.Own && mapping.Extended(s.options.Table) || s.beyondBasic() {
 		return true, nil
 	}
 	return s.mayBeListed(ctx)
