@@ -98,8 +98,8 @@ func (s *Store) unsettled(ctx context.Context, numbers []uint64) (out []relay.Un
 	defer rows.Close()
 	held := s.parked.Snapshot()
 	for rows.Next() {
-		var row, event, state string
-		var tag sql.NullString
+		var row, state string
+		var event, tag sql.NullString
 		var attempts int
 		if err := rows.Scan(&row, &event, &tag, &state, &attempts); err != nil {
 			return nil, err
@@ -108,7 +108,7 @@ func (s *Store) unsettled(ctx context.Context, numbers []uint64) (out []relay.Un
 		if err != nil {
 			return nil, err
 		}
-		u := relay.UnsettledRow{Row: relay.RowID(row), EventID: event, Tag: tag.String, State: l.state(state, max(attempts, held[n].Attempts))}
+		u := relay.UnsettledRow{Row: relay.RowID(row), EventID: event.String, Tag: tag.String, State: l.state(state, max(attempts, held[n].Attempts))}
 		if held[n].Dead {
 			u.State = relay.StateDead
 		}

@@ -27,9 +27,34 @@ func (l *layout) discarded() string {
 // isFailed is the condition for FAILED rows, attempted ones of NEW where they share the word.
 func (l *layout) isFailed() string {
 	if l.failedIsNew() {
-		return fmt.Sprintf("(%s AND %s > 0)", l.isNew(), l.attempts())
+		return fmt.Sprintf("(%s AND (%s > 0 OR (%s) IS TRUE))", l.isNew(), l.attempts(), l.uncounted())
 	}
 	return l.status() + " = " + l.failed
+}
+
+// uncounted tells a failure that cost no attempt from a scheduled event, as far as the table's columns allow.
+func (l *layout) uncounted() string {
+	c := &l.cols
+	next, updated, created := l.instant(c.NextRetryAt), l.instant(c.UpdatedAt), l.instant(c.CreatedAt)
+	if c.LastError != "" {
+		return next + " IS NOT NULL AND " + l.text(c.LastError) + " <> ''"
+	}
+	// Only its short delay shows such a failure.
+	delayed := func(after, failedAt string) string {
+		return fmt.Sprintf("%[1]s > %[2]s + interval '%[3]d ms' AND %[1]s <= %[4]s + interval '%[5]d ms'",
+			next, after, sqlstore.ClockJitter.Milliseconds(), failedAt, sqlstore.UncountedWait.Milliseconds())
+	}
+	const now = "statement_timestamp()"
+	switch column, _ := l.catalog.column(c.NextRetryAt); {
+	case c.UpdatedAt != "": // equal times show that no relay has written the row, unless they are whole seconds
+		untouched := fmt.Sprintf("%[1]s = %[2]s AND %[1]s <> date_trunc('second', %[1]s)", updated, created)
+		return delayed(updated, updated) + " AND (" + untouched + ") IS NOT TRUE"
+	case c.CreatedAt != "":
+		return delayed(created, now)
+	case column.notNull || column.fallback != "": // new rows have a time too
+		return delayed(now, now)
+	}
+	return delayed("timestamptz '-infinity'", now)
 }
 
 // blocks is the condition for rows that block their key.

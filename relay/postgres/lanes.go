@@ -225,7 +225,7 @@ func (s *Store) Unsettled(ctx context.Context, rows []relay.RowID) ([]relay.Unse
 		state = l.stateName()
 	}
 	id := l.col(l.cols.ID, "int8")
-	query := fmt.Sprintf("SELECT %s::int8, %s, %s FROM %s t WHERE %s = ANY ($1::int8[]) AND %s",
+	query := fmt.Sprintf("SELECT %s::int8, coalesce(%s, ''), %s FROM %s t WHERE %s = ANY ($1::int8[]) AND %s",
 		id, l.taggedID(), state, l.table, id, byID(l.unsettled()))
 	var out []relay.UnsettledRow
 	for part := range slices.Chunk(parseRows(rows), maxLooked) {

@@ -139,7 +139,7 @@ func (l *layout) claimColumn() string {
 	return l.cols.NextRetryAt
 }
 
-// failedIsNew: the table has one word for both, and a failed row is told by its attempts.
+// failedIsNew: the table has one word for both, and isFailed tells them apart.
 func (l *layout) failedIsNew() bool { return l.cols.Status != "" && l.new == l.failed }
 
 func (l *layout) status() string { return "t." + quote(l.cols.Status) }

@@ -111,7 +111,7 @@ func (s *Store) unsettled(ctx context.Context, ids []int64) (out []relay.Unsettl
 	ctx, cancel := s.bound(ctx)
 	defer cancel()
 	l := s.layout()
-	rows, err := s.read.QueryContext(ctx, fmt.Sprintf("SELECT rowid, %s, coalesce(%s, ''), coalesce(%s, ''), %s FROM %s WHERE rowid IN (%s) AND %s",
+	rows, err := s.read.QueryContext(ctx, fmt.Sprintf("SELECT rowid, coalesce(%s, ''), coalesce(%s, ''), coalesce(%s, ''), %s FROM %s WHERE rowid IN (%s) AND %s",
 		l.eventID, l.tag(""), text(l.cols.Status), l.retries(), l.table, list(ids), l.unsettled()))
 	if err != nil {
 		return nil, err

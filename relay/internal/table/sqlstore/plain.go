@@ -39,7 +39,7 @@ func (a plain) CreatedFrom(t, now time.Time) string { return a.Since(max(0, now.
 func (a plain) State(s relay.State) string {
 	retried := "FALSE"
 	if a.Columns.RetryCount != "" {
-		retried = "(" + a.Failed + ") AND " + a.attempts() + " > 0"
+		retried = "(" + a.Failed + ") AND " + a.showsFailure()
 	}
 	if a.Columns.Status == "" {
 		switch s {
@@ -55,7 +55,7 @@ func (a plain) State(s relay.State) string {
 	claims := !slices.Contains([]string{"", words.New, words.Sent, words.Failed, words.Dead}, words.Sending)
 	switch {
 	case s == relay.StateNew && words.New == words.Failed:
-		return status + " = " + words.New + " AND NOT (" + retried + ")"
+		return status + " = " + words.New + " AND (" + retried + ") IS NOT TRUE"
 	case s == relay.StateFailed && words.New == words.Failed:
 		return retried
 	case s == relay.StateNew, s == relay.StateFailed, s == relay.StateSending && claims, s == relay.StateSent && words.Sent != "":
@@ -70,6 +70,21 @@ func (a plain) State(s relay.State) string {
 		return status + " IS NULL OR " + status + " NOT IN (" + strings.Join(a.words(), ", ") + ")"
 	}
 	return "FALSE"
+}
+
+// showsFailure narrows Dialect.Failed, which also holds for rows that a relay cannot tell from a failure that cost no
+// attempt. A broad retry must not send scheduled events.
+func (a plain) showsFailure() string {
+	switch c, counted := &a.Columns, a.attempts()+" > 0"; {
+	case c.Status == "", c.LastError+c.UpdatedAt == "":
+		return counted
+	case c.LastError != "":
+		return "TRUE"
+	default:
+		// Equal times show that no relay has written the row, unless they are whole seconds.
+		untouched := fmt.Sprintf("%[1]s = %[2]s AND (%[1]s) %% 1000000 <> 0", a.micros(c.UpdatedAt), a.micros(c.CreatedAt))
+		return fmt.Sprintf("(%s OR NOT (%s) AND (%s) IS NOT TRUE)", counted, a.Due, untouched)
+	}
 }
 
 func (a plain) attempts() string {

@@ -21,6 +21,9 @@ const ScheduledNote = "(was scheduled)"
 // of new ones and there is no last_error, only that delay tells such a row from a scheduled one.
 const UncountedWait = 35 * time.Second
 
+// ClockJitter bounds the difference between two columns that a writer sets to the current time.
+const ClockJitter = 10 * time.Millisecond
+
 // HasNote is the condition that a last_error ends with ScheduledNote.
 func HasNote(lastError string) string { return lastError + " LIKE '%" + ScheduledNote + "'" }
 
@@ -33,9 +36,8 @@ func KeepNote(scheduled, lastError, value string) string {
 // WasScheduled reports whether a sent row shows that it was scheduled. retriesMoveTime is false if relays never write
 // its next_retry_at.
 func WasScheduled(row *relay.EventRow, retriesMoveTime bool) bool {
-	const jitter = 10 * time.Millisecond // some writers set both columns to the current time
 	return strings.HasSuffix(row.LastError, ScheduledNote) ||
-		row.NextRetryAt.Sub(row.CreatedAt) > jitter && (row.RetryCount == 0 || !retriesMoveTime)
+		row.NextRetryAt.Sub(row.CreatedAt) > ClockJitter && (row.RetryCount == 0 || !retriesMoveTime)
 }
 
 // SelectsScheduled reports whether a repair applies to the filter's scheduled events. A broad filter must neither send
