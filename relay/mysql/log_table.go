@@ -220,7 +220,7 @@ func (l *logLayout) snapshotQuery(scope sqlstore.Scope) string {
 	case mapping.ByStatus:
 		unsent = fmt.Sprintf("(CAST(%s AS CHAR) = %s) IS NOT TRUE", col(m.Columns.Status), quote(m.Table.States.Sent))
 	case mapping.ByNullTime:
-		unsent = backend.UnsetTime("CAST(" + col(m.Columns.SentAt) + " AS CHAR)")
+		unsent = backend.UnsentTime("CAST(" + col(m.Columns.SentAt) + " AS CHAR)")
 	}
 	list := "UNIX_TIMESTAMP(NOW(6)), " + l.timeMicros(m.Columns.CreatedAt) + ", " + l.dueMicros()
 	for i, name := range m.Read {

@@ -86,6 +86,11 @@ func UnsetTime(text string) string {
 	return "coalesce(substr(" + text + ", 1, 5), '') IN ('', '0', '0000-', '0001-', '1000-', '1969-', '1970-', '-infi')"
 }
 
+// UnsentTime is UnsetTime for a snapshot's sent time. It also takes negative numbers and other early years, as polling does.
+func UnsentTime(text string) string {
+	return fmt.Sprintf("(%s OR %[2]s LIKE '-%%' OR %[2]s LIKE '____-%%' AND substr(%[2]s, 1, 4) < '1970')", UnsetTime(text), text)
+}
+
 // EpochMicros converts an epoch number to microseconds, telling its unit by its size. divide is the integer division.
 func EpochMicros(n, divide string) string {
 	return fmt.Sprintf("CASE WHEN %[1]s <= 0 THEN NULL WHEN %[1]s < 1e11 THEN %[1]s * 1000000 WHEN %[1]s < 1e14 THEN %[1]s * 1000 "+

@@ -12,6 +12,9 @@ import (
 
 const binaryCollation = 63
 
+// convertBytes keeps a conversion, whose statement is twice as long, far below max_allowed_packet.
+const convertBytes = 128 << 10
+
 // charset converts text with the server's own tables, which differ from the standard ones in places.
 // A nil charset converts nothing.
 type charset struct {
@@ -75,13 +78,49 @@ func (c *charset) toUTF8(ctx context.Context, text []byte) ([]byte, error) {
 		}
 		return out, nil
 	}
-	if err := c.db.QueryRowContext(ctx, fmt.Sprintf("SELECT CONVERT(X'%x' USING %s)", text, c.name)).Scan(&out); code(err) != 0 {
-		return nil, fmt.Errorf("convert text from %s: server error %d", c.name, code(err)) // its message may quote the text
-	} else if err != nil {
-		return nil, fmt.Errorf("convert text from %s: %w", c.name, err)
-	}
-	if out == nil {
-		return nil, fmt.Errorf("a logged value is not valid %s", c.name)
+	for rest := text; len(rest) > 0; {
+		n := 0
+		for n < len(rest) && n < convertBytes {
+			n = min(n+charWidth(c.name, rest[n:]), len(rest))
+		}
+		part, err := c.convert(ctx, rest[:n])
+		if err != nil {
+			return nil, err
+		}
+		out, rest = append(out, part...), rest[n:]
 	}
 	return out, nil
+}
+
+func (c *charset) convert(ctx context.Context, text []byte) (out []byte, err error) {
+	err = c.db.QueryRowContext(ctx, fmt.Sprintf("SELECT CONVERT(X'%x' USING %s)", text, c.name)).Scan(&out)
+	switch n := code(err); {
+	case err == nil && out == nil:
+		return nil, fmt.Errorf("a logged value is not valid %s", c.name)
+	case n != 0:
+		return nil, fmt.Errorf("convert text from %s: server error %d", c.name, n) // its message may quote the text
+	case err != nil:
+		return nil, fmt.Errorf("convert text from %s: %w", c.name, err)
+	}
+	return out, nil
+}
+
+// charWidth returns the length in bytes of the first character of a text, which must not be empty.
+func charWidth(charset string, text []byte) int {
+	first, second := text[0], text[min(1, len(text)-1)]
+	const surrogateMask, highSurrogate = 0xfc, 0xd8
+	switch {
+	case charset == "utf32", charset == "utf16" && first&surrogateMask == highSurrogate,
+		charset == "utf16le" && second&surrogateMask == highSurrogate:
+		return 4
+	case charset == "ucs2", charset == "utf16", charset == "utf16le":
+		return 2
+	case first <= 0x80, (charset == "sjis" || charset == "cp932") && first >= 0xa1 && first <= 0xdf: // half-width kana
+		return 1
+	case (charset == "ujis" || charset == "eucjpms") && first == 0x8f:
+		return 3
+	case charset == "gb18030" && second >= '0' && second <= '9':
+		return 4
+	}
+	return 2
 }

@@ -37,6 +37,7 @@ type decoder struct {
 	mapping    *mapping.Log
 	columns    []*column // of mapping.Read
 	createdAt  *column
+	sentAt     *column
 	due        *column // next_retry_at
 	rowEnd     int     // the index of a system-versioned table's ROW END column, or -1
 	values     [][]byte
@@ -81,6 +82,9 @@ func (d *decoder) define(ctx context.Context, gtid string, t *replication.TableM
 		return err
 	}
 	if d.due, err = timeColumn(m.Columns.NextRetryAt); err != nil {
+		return err
+	}
+	if d.sentAt, err = timeColumn(m.SentTime()); err != nil {
 		return err
 	}
 	for f, name := range m.Read {
@@ -146,6 +150,9 @@ func (d *decoder) event(ctx context.Context, gtid string, row []any, images []by
 	m := d.mapping
 	if d.rowEnd >= 0 && isHistory(row[d.rowEnd]) {
 		return relay.Event{State: relay.StateSent}, nil
+	}
+	if sent, err := d.showsSent(ctx, row); sent || err != nil {
+		return relay.Event{State: relay.StateSent}, err
 	}
 	for i, c := range d.columns {
 		switch {

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	gomysql "github.com/go-mysql-org/go-mysql/mysql"
+	"github.com/go-mysql-org/go-mysql/replication"
 
 	"github.com/postrider/postrider/relay/internal/cdc"
 )
@@ -69,8 +70,47 @@ func (l *log) gtids(ctx context.Context, expression string, args ...any) (p posi
 // gtidsAt is for MariaDB only. The server scans the file up to the offset.
 func (l *log) gtidsAt(ctx context.Context, at coordinate) (position, error) {
 	p, err := l.gtids(ctx, "BINLOG_GTID_POS(?, ?)", at.file, at.offset)
+	if errors.Is(err, errNoSuchOffset) && at.offset > firstOffset {
+		p, err = l.scanGTIDs(ctx, at)
+	}
 	p.at = at
 	return p, err
+}
+
+// scanGTIDs does the work of BINLOG_GTID_POS, which also returns NULL if it meets an event above max_allowed_packet.
+// Updating a row of half that size, in any table, logs such an event.
+func (l *log) scanGTIDs(ctx context.Context, at coordinate) (p position, err error) {
+	files, err := l.files(ctx)
+	if err != nil {
+		return p, err
+	}
+	if !slices.ContainsFunc(files, func(end coordinate) bool { return end.file == at.file && !end.before(at) }) {
+		return p, errNoSuchOffset
+	}
+	start := coordinate{at.file, firstOffset}
+	if p, err = l.gtidsAt(ctx, start); err != nil {
+		return p, err
+	}
+	d, err := l.dumpAt(ctx, start, readTimeout)
+	if err != nil {
+		return p, err
+	}
+	defer d.close()
+	for d.at.before(at) {
+		e, err := d.next(ctx)
+		if err != nil {
+			return p, err
+		}
+		if begin, ok := e.Event.(*replication.MariadbGTIDEvent); ok {
+			if err := p.done.Update(begin.GTID.String()); err != nil {
+				return p, err
+			}
+		}
+	}
+	if d.at != at {
+		return p, errNoSuchOffset
+	}
+	return p, nil
 }
 
 func (l *log) executed(ctx context.Context) (position, error) {

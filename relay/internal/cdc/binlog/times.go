@@ -78,3 +78,17 @@ func (d *decoder) ask(ctx context.Context, c *column, text string) (int64, error
 	}
 	return micros.Int64, nil
 }
+
+// showsSent reports whether a row was inserted with its sent time set.
+func (d *decoder) showsSent(ctx context.Context, row []any) (bool, error) {
+	c := d.sentAt
+	if c == nil || row[c.index] == nil {
+		return false, nil
+	}
+	stored, ok := row[c.index].([]byte)
+	if !ok {
+		stored = fmt.Append(nil, row[c.index])
+	}
+	text, err := c.charset.toUTF8(ctx, stored)
+	return mapping.ShowsSent(string(text)), err
+}

@@ -111,7 +111,7 @@ func (t *Table) lockState(ctx context.Context, tx *sql.Tx) (seq int64, err error
 
 // insert keeps its statements within the limits on parameters and packet size. A negative id numbers the rows from
 // there; otherwise the database does.
-func (t *Table) insert(ctx context.Context, tx *sql.Tx, events []relay.EventRow, id int64) error {
+func (t *Table) insert(ctx context.Context, tx *sql.Tx, events []relay.EventRow, id int64) (err error) {
 	columns := "(" + rowColumns + ", " + stateColumns + ")"
 	if id < 0 {
 		columns = "(id, " + columns[1:] + t.dialect.Parking().ExplicitID
@@ -122,18 +122,30 @@ func (t *Table) insert(ctx context.Context, tx *sql.Tx, events []relay.EventRow,
 	for len(events) > 0 {
 		p := params{dialect: t.dialect}
 		var rows []string
+		large := events[0].Size() > maxBytes && t.dialect.Parking().MaxRowBytes != "" // such a row is inserted alone
 		for size := int64(0); len(events) > 0 && len(rows) < maxRows; events = events[1:] {
 			if size += events[0].Size(); size > maxBytes && len(rows) > 0 {
 				break
 			}
-			values := rowValues(t.dialect, &events[0])
+			row := events[0]
+			if large {
+				if row, err = t.fit(ctx, tx, row); err != nil {
+					return err
+				}
+			}
+			values := rowValues(t.dialect, &row)
 			if id < 0 {
 				values = append([]any{id}, values...)
 				id++
 			}
 			rows = append(rows, "("+p.bind(values...)+")")
 		}
-		if _, err := tx.ExecContext(ctx, "INSERT INTO "+t.events+" "+columns+" VALUES "+strings.Join(rows, ", "), p.args...); err != nil {
+		if insert := "INSERT INTO " + t.events + " " + columns + " VALUES " + strings.Join(rows, ", "); large {
+			err = execPrepared(ctx, tx, insert, p.args)
+		} else {
+			_, err = tx.ExecContext(ctx, insert, p.args...)
+		}
+		if err != nil {
 			return err
 		}
 	}

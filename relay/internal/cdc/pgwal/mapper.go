@@ -80,6 +80,7 @@ type mapper struct {
 	fields    []field // of Log.Read
 	id        []field
 	createdAt field
+	sentAt    field
 	due       field
 	dueTimes  *timeParser
 
@@ -112,7 +113,7 @@ func (l *walLog) newMapper(t *pgtable.Table, columns []column) (*mapper, error) 
 	}
 	m := &mapper{Log: resolved, charset: l.access.Charset, width: len(columns), createdAt: find(resolved.Columns.CreatedAt), values: make([][]byte, len(resolved.Read))}
 	m.times = newTimeParser(l, t.Zone, m.createdAt.oid)
-	m.due = find(resolved.Columns.NextRetryAt)
+	m.due, m.sentAt = find(resolved.Columns.NextRetryAt), find(resolved.SentTime())
 	m.dueTimes = newTimeParser(l, t.Zone, m.due.oid)
 	m.IgnoresCase = func(name string) bool { return find(name).oid == pgtype.UUIDOID }
 	for _, name := range m.Read {
@@ -139,7 +140,7 @@ func (m *mapper) event(ctx context.Context, row [][]byte, now time.Time) (_ *rel
 		}
 	}
 	e := new(relay.Event)
-	if !m.Event(e, m.values) {
+	if mapping.ShowsSent(string(m.sentAt.raw(row))) || !m.Event(e, m.values) {
 		return nil, nil
 	}
 	if len(m.id) == 1 && m.id[0].oid == pgtype.ByteaOID { // a row id is printable

@@ -27,7 +27,7 @@ func unsent(m *mapping.Log) string {
 	case mapping.ByStatus:
 		return quote(m.Columns.Status) + "::text IS DISTINCT FROM '" + strings.ReplaceAll(m.Table.States.Sent, "'", "''") + "'"
 	case mapping.ByNullTime:
-		return db.UnsetTime(quote(m.Columns.SentAt) + "::text")
+		return db.UnsentTime(quote(m.Columns.SentAt) + "::text")
 	}
 	return "TRUE"
 }
