@@ -40,9 +40,6 @@ func archiveRestoreCommand(c *cli) *cobra.Command {
 		if len(paths) == 0 {
 			return &usageError{thing: commandName(cmd), reason: "no archive given", next: "pass archive files or directories"}
 		}
-		if _, err := c.outputFormat("table", "json"); err != nil {
-			return err
-		}
 		for _, path := range paths {
 			if _, err := os.Stat(path); errors.Is(err, fs.ErrNotExist) {
 				return withCode(exitNotFound, fmt.Errorf("%q: no such file or directory", path))

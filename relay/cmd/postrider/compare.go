@@ -27,9 +27,6 @@ func compareCommand(c *cli) *cobra.Command {
 }
 
 func (c *cli) compare(ctx context.Context, o verify.CompareOptions) error {
-	if _, err := c.outputFormat("table", "json"); err != nil {
-		return err
-	}
 	if o.Events < 1 || o.Records < 1 {
 		return &usageError{thing: "--events and --records", reason: "must be at least 1"}
 	}

@@ -20,9 +20,6 @@ func connectConfigCommand(c *cli) *cobra.Command {
 		Example: "  postrider connect-config -c postrider.yaml > postrider-connector.json",
 		Args:    args(cobra.NoArgs),
 		RunE: func(*cobra.Command, []string) error {
-			if _, err := c.outputFormat("json"); err != nil {
-				return err
-			}
 			cfg, err := c.loadConfig()
 			if err != nil {
 				return err

@@ -56,9 +56,6 @@ func (c *cli) doctor(ctx context.Context, o doctor.Options) (err error) {
 	if err := checkDoctorFlags(o); err != nil {
 		return err
 	}
-	if _, err := c.outputFormat("table", "json"); err != nil {
-		return err
-	}
 	c.outbox.topLevel = o.InboxOnly
 	loaded, err := c.loadAll(needDatabase)
 	if err != nil {

@@ -88,9 +88,6 @@ func (c *cli) repairCommand(verb repairVerb, cmd *cobra.Command) *cobra.Command 
 		if err != nil {
 			return err
 		}
-		if _, err := c.outputFormat("table", "json"); err != nil {
-			return err
-		}
 		if !*yes {
 			options.Confirm = func(n int, deletes bool) error {
 				if deletes {

@@ -32,9 +32,6 @@ func (c *cli) withBlocked(ctx context.Context, f *blockedFlags, do func(*config.
 	if f.group == "" {
 		return &usageError{thing: "--group", reason: "is required", next: "pass the consumer group"}
 	}
-	if _, err := c.outputFormat("table", "json"); err != nil {
-		return err
-	}
 	loaded, err := c.load(needDatabase, needKafka)
 	if err != nil {
 		return err

@@ -50,9 +50,6 @@ func (c *cli) keyFileCommand(use, short, example string, arguments int, change f
 	return &cobra.Command{
 		Use: use, Short: short, Example: "  postrider keys " + example, Args: args(cobra.ExactArgs(arguments)),
 		RunE: func(_ *cobra.Command, a []string) error {
-			if _, err := c.outputFormat("table", "json"); err != nil {
-				return err
-			}
 			if err := change(a); err != nil {
 				return keyFileError(err)
 			}

@@ -30,9 +30,6 @@ func lanesCommand(c *cli) *cobra.Command {
 }
 
 func (c *cli) resetLanes(ctx context.Context, yes, dryRun bool) error {
-	if _, err := c.outputFormat("table", "json"); err != nil {
-		return err
-	}
 	cfg, err := c.loadConfig(needKafka)
 	if err != nil {
 		return err

@@ -26,9 +26,6 @@ func partitionsCommand(c *cli) *cobra.Command {
 
 func (c *cli) partitionsRunE(f func(context.Context, *config.Config, retention.Table) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, _ []string) error {
-		if _, err := c.outputFormat("table", "json"); err != nil {
-			return err
-		}
 		return c.lookStore(cmd.Context(), func(cfg *config.Config, outbox store.Outbox) error {
 			if err := outbox.Can(cmd.Context(), store.Partition); err != nil {
 				return err

@@ -47,9 +47,6 @@ func planCommand(c *cli) *cobra.Command {
 	flags.IntVar(&in.Replicas, "replication-factor", 3, "Kafka replication factor")
 	database := flags.String("database", "", "postgres, mysql, mariadb or sqlite (default from database.url, or postgres)")
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if _, err := c.outputFormat("table", "json"); err != nil {
-			return err
-		}
 		for _, q := range quantities {
 			if text := flags.Lookup(q.name).Value.String(); text != "" {
 				var err error

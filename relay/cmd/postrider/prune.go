@@ -25,9 +25,6 @@ func pruneCommand(c *cli) *cobra.Command {
 	dryRun := cmd.Flags().Bool("dry-run", false, dryRunUsage)
 	yes := cmd.Flags().Bool("yes", false, yesUsage)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		if _, err := c.outputFormat("table", "json"); err != nil {
-			return err
-		}
 		// Pruning does not need the UPDATE privilege that withStore checks.
 		return c.lookStore(cmd.Context(), func(cfg *config.Config, store store.Outbox) error {
 			return c.pruneOutbox(cmd.Context(), cfg, store, *dryRun, *yes)

@@ -21,7 +21,7 @@ type cli struct {
 	out, errOut io.Writer
 	environ     []string
 
-	format  string        // -o; checked by outputFormat
+	format  string        // -o; checked by checkUsage
 	timeout time.Duration // --timeout; 0: no limit
 	config  configFlags
 	outbox  selection
@@ -45,7 +45,7 @@ func newRoot(c *cli) *cobra.Command {
 		SilenceUsage:      true,
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
 		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
-			err := cmp.Or(emptyFlag(cmd), c.startTimer(cmd))
+			err := cmp.Or(c.checkUsage(cmd), c.startTimer(cmd))
 			c.outbox.ctx = cmd.Context()
 			return err
 		},

@@ -27,9 +27,6 @@ type outboxStatus struct {
 }
 
 func (c *cli) statusAll(ctx context.Context, loaded *config.Loaded) error {
-	if _, err := c.outputFormat("table", "json"); err != nil {
-		return err
-	}
 	outboxes, errs := c.listOutboxes(ctx, loaded, false)
 	statuses := inspectAll(ctx, outboxes, statusesAtOnce, readOutboxStatus)
 	if ctx.Err() != nil {

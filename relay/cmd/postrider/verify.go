@@ -173,9 +173,6 @@ func drawReport(t *table, r *verify.Report) {
 
 // withChecker opens the table read-only and prepares a Kafka client.
 func (c *cli) withChecker(ctx context.Context, do func(*config.Config, store.Outbox, *verify.Checker) error) error {
-	if _, err := c.outputFormat("table", "json"); err != nil {
-		return err
-	}
 	cfg, err := c.loadConfig(needKafka)
 	if err != nil {
 		return err
