@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"context"
+	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -53,7 +54,7 @@ const anyOutbox = "NAME"
 
 func newOrigin(ctx context.Context, cfg *config.Config, name string) *origin {
 	return &origin{name: name, router: cfg.Router(), encoder: cfg.Encoder(), compacts: sync.OnceValue(func() bool {
-		resolved, err := encoder.Resolve(ctx, cfg, cfg.Encoder())
+		resolved, err := encoder.Resolve(ctx, cfg, cfg.Encoder(), slog.New(slog.DiscardHandler))
 		return err != nil || resolved.CompactJSON
 	})}
 }
