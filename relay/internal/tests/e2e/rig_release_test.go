@@ -147,23 +147,25 @@ func (rel *release) find(t *testing.T, dir string, pattern *regexp.Regexp) (foun
 	return slices.Compact(found)
 }
 
-// eachRelease runs f in parallel for the releases that have a command.
+// eachRelease runs f in parallel for the releases that have a command. The default tier takes only the newest.
 func eachRelease(t *testing.T, command string, f func(t *testing.T, rel *release)) {
 	if testing.Short() {
 		t.Skip("builds the earlier releases")
 	}
 	t.Parallel()
-	found := false
+	newest := releases[len(releases)-1]
+	require.True(t, newest.has(t, command), "no release has the command %q", command)
 	for _, rel := range releases {
-		if rel.has(t, command) {
-			found = true
-			t.Run(rel.commit, func(t *testing.T) {
+		t.Run(rel.commit, func(t *testing.T) {
+			if rel != newest {
+				tier.Full(t)
+			}
+			if rel.has(t, command) {
 				t.Parallel()
 				f(t, rel)
-			})
-		}
+			}
+		})
 	}
-	require.True(t, found, "no release has the command %q", command)
 }
 
 var (
@@ -187,14 +189,6 @@ func (rel *release) on(t *testing.T, servers []string, always string, f func(t *
 			f(t, r)
 		})
 	}
-}
-
-// alwaysFor returns the servers of the default tier, given those for the newest release and those for the others.
-func (rel *release) alwaysFor(newest, older string) string {
-	if rel == releases[len(releases)-1] {
-		return newest
-	}
-	return older
 }
 
 // upgrade switches to the checkout's binary, which must give the same answers as the release to the given commands.

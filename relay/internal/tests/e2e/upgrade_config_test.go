@@ -134,6 +134,29 @@ func TestUpgrade_KeepsConfigurationKeysAndDefaults(t *testing.T) {
 	})
 }
 
+// Whatever sections the checkout has, it must tolerate the variables near their names that a release ignored.
+func TestUpgrade_IgnoresTheSameVariables(t *testing.T) {
+	eachRelease(t, "config print", func(t *testing.T, rel *release) {
+		old, now := rel.offline(t), (*release)(nil).offline(t)
+		now.env = slices.Clone(requiredSettings)
+		template := old.ok("config", "init")
+		for section := range now.document("config print").(map[string]any) {
+			if strings.Contains(template, section+":") {
+				continue
+			}
+			word, _, _ := strings.Cut(section, "_")
+			for _, name := range []string{word + "s", word + "_name", section + "_host"} {
+				variable := variableOf(name) + "=public"
+				old.env = append(slices.Clone(requiredSettings), variable)
+				if _, _, code := old.run("config", "validate"); code == 0 {
+					now.env = append(now.env, variable)
+				}
+			}
+		}
+		now.ok("config", "validate")
+	})
+}
+
 func TestUpgrade_KeepsKafkaProperties(t *testing.T) {
 	tier.Full(t)
 	eachRelease(t, "config validate", func(t *testing.T, rel *release) {

@@ -76,7 +76,7 @@ func (r *rig) awaitOpenDeadLetters(n int) {
 
 func TestUpgrade_ConsumerResumesInboxAndDeadLetters(t *testing.T) {
 	eachRelease(t, "deadletters list", func(t *testing.T, rel *release) {
-		rel.on(t, everyDatabase, rel.alwaysFor("", onPostgres), func(t *testing.T, r *rig) {
+		rel.on(t, everyDatabase, onPostgres, func(t *testing.T, r *rig) {
 			r.ownTable()
 			r.createEffects()
 			publish := func(events ...string) {

@@ -86,7 +86,7 @@ func TestUpgrade_ResumesOwnTable(t *testing.T) {
 		for claim, always := range map[string]string{"lanes": onPostgres, "single": "", "rows": ""} {
 			t.Run(claim, func(t *testing.T) {
 				t.Parallel()
-				rel.on(t, everyDatabase, rel.alwaysFor("", always), func(t *testing.T, r *rig) {
+				rel.on(t, everyDatabase, always, func(t *testing.T, r *rig) {
 					r.set("relay.claim", claim)
 					r.ownTable()
 					table := eventTable{rig: r}

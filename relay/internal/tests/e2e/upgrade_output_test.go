@@ -23,7 +23,7 @@ func TestUpgrade_KeepsOutput(t *testing.T) {
 	for name, tour := range tours {
 		t.Run(name, func(t *testing.T) {
 			eachRelease(t, tour.since, func(t *testing.T, rel *release) {
-				rel.on(t, tour.servers, rel.alwaysFor(tour.always, ""), func(t *testing.T, r *rig) {
+				rel.on(t, tour.servers, tour.always, func(t *testing.T, r *rig) {
 					before := &visit{rig: r, from: rel}
 					before.take(tour)
 					now := &visit{rig: newRig(t, r.server), from: rel, shapes: before.shapes}
@@ -169,6 +169,8 @@ func (v *visit) send(words []string) (status int, contentType, body string) {
 	return resp.StatusCode, contentType, string(text)
 }
 
+var rigName = regexp.MustCompile(`e2e_[a-z0-9]{12}`)
+
 // jsonShapes lists the paths and types in a document, if text is one. It keeps the ids that later steps refer to.
 func (v *visit) jsonShapes(text string) []string {
 	var doc any
@@ -189,7 +191,7 @@ func (v *visit) jsonShapes(text string) []string {
 		switch value := value.(type) {
 		case map[string]any:
 			for key, member := range value {
-				walk(path+"."+strings.ReplaceAll(key, v.name, "$NAME"), member)
+				walk(path+"."+rigName.ReplaceAllLiteralString(key, "$NAME"), member)
 			}
 		case []any:
 			for _, item := range value {

@@ -32,12 +32,25 @@ func (r *rig) grantAsDocumented(account string, files ...string) {
 	r.t.Helper()
 	names := strings.NewReplacer("postrider_relay", account, "'relay'@'%'", account, " relay", " "+account, "shop", r.name)
 	for _, file := range files {
-		statements := regexp.MustCompile(`(?m)^(GRANT|ALTER ROLE) [^;]+;`).FindAllString(r.release.file(r.t, file), -1)
+		statements := regexp.MustCompile(`(?m)^(GRANT|ALTER ROLE) [^;]+;`).FindAllString(r.documentation(file), -1)
 		require.NotEmpty(r.t, statements, file)
 		for _, statement := range statements {
 			r.exec(names.Replace(statement))
 		}
 	}
+}
+
+// documentation returns a file of the rig's release, or the text that took its place when the manual was reorganised.
+func (r *rig) documentation(file string) string {
+	if text := r.release.file(r.t, file); text != "" {
+		return text
+	}
+	postgres, mysql, _ := strings.Cut(r.release.file(r.t, "docs/relay/tailing.md"), "## MySQL")
+	return map[string]string{
+		"docs/log-only.md":         r.release.file(r.t, "docs/relay/log-only.md"),
+		"docs/tailing-postgres.md": postgres,
+		"docs/tailing-mysql.md":    mysql,
+	}[file]
 }
 
 // forDatabase fills in the name that a release's files use for the rig's database.

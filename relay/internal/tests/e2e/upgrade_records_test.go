@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/sr"
 )
 
 func TestUpgrade_PublishesTheSameRecords(t *testing.T) {
@@ -16,6 +17,10 @@ func TestUpgrade_PublishesTheSameRecords(t *testing.T) {
 		{"{profile: debezium}", "connect-config", ""},
 		{"{profile: cloudevents-binary}", "catalog list", ""},
 		{"{profile: cloudevents-structured}", "catalog list", ""},
+		{"{key.format: string, value.format: string, headers.format: string}", "compare", ""},
+		{"{key.format: json, value: {format: json, payload: expand}, headers.format: json}", "compare", ""},
+		{"{key.format: json-with-schema, value: {format: json-with-schema, fields: [{name: t, column: event_type}]}}", "compare", ""},
+		{"{headers: {add: [{name: at, column: created_at}], omit: [aggregate_type]}}", "compare", ""},
 	} {
 		t.Run(c.format, func(t *testing.T) {
 			eachRelease(t, c.since, func(t *testing.T, rel *release) {
@@ -35,6 +40,41 @@ func TestUpgrade_PublishesTheSameRecords(t *testing.T) {
 					r.exec(rows)
 					r.drainLog()
 					require.ElementsMatch(t, append(want, want...), r.recordTexts())
+				})
+			})
+		})
+	}
+}
+
+// The headers are left out, because 79f214bc gave Avro values the content type of their JSON payloads.
+func TestUpgrade_PublishesTheSameValuesWithARegistry(t *testing.T) {
+	for format, schema := range map[string]sr.Schema{
+		"avro": {Schema: `{"type": "record", "name": "Order", "fields": [{"name": "n", "type": "long"},
+			{"name": "note", "type": ["null", "string"]}, {"name": "paid", "type": "boolean", "default": true}]}`},
+		"json-schema":  {Type: sr.TypeJSON, Schema: `{"$schema": "http://json-schema.org/draft-07/schema#", "type": "object"}`},
+		"connect-avro": {},
+	} {
+		t.Run(format, func(t *testing.T) {
+			eachRelease(t, "compare", func(t *testing.T, rel *release) {
+				rel.on(t, []string{onPostgres}, "", func(t *testing.T, r *rig) {
+					registry := r.useRegistry()
+					registry.up.Store(true)
+					if schema.Schema != "" {
+						_, err := registry.RegisterSchema(t.Context(), r.name+"-value", schema, -1, -1)
+						require.NoError(t, err)
+					}
+					r.set("record.value.format", format)
+					r.ownTable()
+					payload := []byte(`{"n": 9007199254740993, "note": "订单"}`)
+					r.insertPayload("e1", payload)
+					r.drainLog()
+					r.upgrade()
+					r.insertPayload("e2", payload)
+					r.drainLog()
+					records := r.records()
+					require.Len(t, records, 2)
+					require.Equal(t, records[0].Value, records[1].Value)
+					r.ok("verify")
 				})
 			})
 		})

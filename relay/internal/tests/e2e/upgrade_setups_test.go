@@ -10,15 +10,19 @@ import (
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
-// asInFirstRelease runs f with the checkout's binary. The full tier also shows that the first release passes it.
 func asInFirstRelease(t *testing.T, servers []string, always string, f func(t *testing.T, r *rig)) {
+	asInRelease(t, releases[0], servers, always, f)
+}
+
+// asInRelease runs f with the checkout's binary. The full tier also shows that the release passes it.
+func asInRelease(t *testing.T, rel *release, servers []string, always string, f func(t *testing.T, r *rig)) {
 	t.Parallel()
 	var current *release
 	current.on(t, servers, always, f)
-	t.Run(releases[0].commit, func(t *testing.T) {
+	t.Run(rel.commit, func(t *testing.T) {
 		tier.Full(t)
 		t.Parallel()
-		releases[0].on(t, servers, "", f)
+		rel.on(t, servers, "", f)
 	})
 }
 

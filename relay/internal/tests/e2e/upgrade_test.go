@@ -30,13 +30,13 @@ const marksRejected = "no marks|45000"
 
 // rejectMarks makes every UPDATE of the outbox fail until the returned function is called.
 func rejectMarks(r *rig) (allow func()) {
-	const trigger = "CREATE TRIGGER no_marks BEFORE UPDATE ON outbox_events FOR EACH ROW "
+	trigger := "CREATE TRIGGER no_marks BEFORE UPDATE ON " + r.table + " FOR EACH ROW "
 	drop := "DROP TRIGGER no_marks"
 	switch r.server {
 	case onPostgres, onPostgresNewest:
 		r.exec("CREATE OR REPLACE FUNCTION no_marks() RETURNS trigger LANGUAGE plpgsql AS $$BEGIN RAISE 'no marks'; END$$")
 		r.exec(trigger + "EXECUTE FUNCTION no_marks()")
-		drop += " ON outbox_events"
+		drop += " ON " + r.table
 	case onSQLite:
 		r.exec(trigger + "BEGIN SELECT RAISE(ABORT, 'no marks'); END")
 	default:
@@ -53,7 +53,7 @@ func appendEvents(to, more map[string][]string) {
 
 func TestUpgrade_FinishesAfterReleasedRelayIsKilled(t *testing.T) {
 	eachRelease(t, "run", func(t *testing.T, rel *release) {
-		rel.on(t, everyDatabase, rel.alwaysFor(onPostgres, onMySQL), func(t *testing.T, r *rig) {
+		rel.on(t, everyDatabase, onPostgres, func(t *testing.T, r *rig) {
 			want := crashReleased(r)
 			r.upgrade()
 			relay := r.start("run")
@@ -83,7 +83,7 @@ func TestUpgrade_FinishesMappedTableAfterReleasedRelayIsKilled(t *testing.T) {
 
 func TestUpgrade_SharesLanesWithReleasedRelay(t *testing.T) {
 	eachRelease(t, "run", func(t *testing.T, rel *release) {
-		rel.on(t, everyDatabase, rel.alwaysFor(onMySQL, ""), func(t *testing.T, r *rig) {
+		rel.on(t, everyDatabase, onMySQL, func(t *testing.T, r *rig) {
 			want := crashReleased(r)
 			old := r.start("run", "--set", "relay.name=old")
 			r.upgrade()

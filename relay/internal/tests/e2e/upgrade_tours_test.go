@@ -26,6 +26,7 @@ var tours = map[string]tour{
 		"events list", "events show e1", "events show e4 --payload", "events discard e1 --reason test --yes",
 		"events retry e4 --dry-run", "events retry --status DEAD", "events discard e6 --reason test --yes", "events list --status DISCARDED",
 		"events replay e3 --dry-run", "events replay e3 --yes", "events retry e7", "events audit", "run --until-drained",
+		"compare", "events retry e7 --to-topic $NAME --dry-run",
 		"trace e1", "trace --key a", "verify", "verify --repair --dry-run", "lanes reset --dry-run", "lanes reset --yes", "plan --rate 10/s --size 1KB",
 	}},
 	"HTTP": {"run", everyDatabase, onPostgres, []any{
@@ -64,6 +65,54 @@ var tours = map[string]tour{
 		"deadletters list --group $NAME", "deadletters show e2 --payload --group $NAME", "deadletters show missing --group $NAME",
 		"deadletters replay e2 --dry-run --group $NAME", "deadletters discard e3 --yes --group $NAME", "deadletters replay e2 --yes --group $NAME",
 		"inbox prune --group $NAME --older-than 720h",
+	}},
+	"blocked keys": {"inbox blocked", everyDatabase, "", []any{
+		func(v *visit) {
+			v.ownTable()
+			v.createEffects()
+			v.addOperator()
+			eventTable{rig: v.rig}.write("a a")
+			v.startRelay()
+			v.service = v.startService("consume", v.brokers, v.name, "e1")
+			v.awaitOpenDeadLetters(2)
+			require.Zero(v.t, v.service.stop())
+		},
+		"GET /api/v1/blocked?group=$NAME", "GET /blocked?group=$NAME", "GET /search?q=e1",
+		"GET /api/v1/actions/release-keys?group=$NAME&key=a", "inbox blocked --group $NAME",
+		"inbox release --group $NAME --key a --reason test --dry-run", "inbox release --group $NAME --key a --reason test --yes",
+		"inbox prune --group $NAME --older-than 720h --dry-run",
+	}},
+	"outboxes": {"mode apply", everyDatabase, "", []any{
+		func(v *visit) {
+			other := newRig(v.t, onSQLite)
+			other.ownTable()
+			v.listOutboxes(v.entry(), other.entry())
+			v.addOperator()
+		},
+		"config validate", "schema apply", "schema status",
+		func(v *visit) { eventTable{rig: v.rig}.write("a dead!") },
+		"run --until-drained", "status", "status --outbox $NAME", "doctor", "events list", "events list --all-outboxes",
+		"events show e1 --outbox $NAME", "verify --all-outboxes",
+		func(v *visit) {
+			v.startRelay()
+			v.insert(1, 1)
+			v.awaitCount("status = 'SENT'", 2)
+		},
+		"GET /", "GET /api/v1/outboxes", "GET /api/v1/status", "GET /outboxes/$NAME/api/v1/events", "GET /metrics",
+	}},
+	"modes": {"mode apply", everyServer, "", []any{
+		func(v *visit) {
+			v.ownTable()
+			eventTable{rig: v.rig}.leaveFailures()
+			v.useLogOnly()
+		},
+		"mode apply --dry-run", "mode apply --yes", "run --until-drained", "events list", "trace e1", "verify",
+		func(v *visit) { v.set("relay.after_send", "mark"); v.set("relay.snapshot", "") },
+		"mode apply --dry-run", "mode apply --yes", "mode apply --yes",
+	}},
+	"gap": {"source resume", everyServer, "", []any{
+		func(v *visit) { v.stopAtAGap() },
+		"source show", "source resume --dry-run", "source resume --yes", "source resume --yes",
 	}},
 	"retention": {"prune", everyDatabase, "", []any{
 		func(v *visit) { v.ownTable(); v.archivable(3) },
