@@ -137,7 +137,7 @@ func (p SchemaPlan) Status(ctx context.Context, db *sql.DB, d outbox.Dialect, on
 			return state, err
 		}
 	}
-	if p.companion != nil {
+	if p.companion != nil && p.companion.Table.Own {
 		missing, err := mapped.MissingCompanion(ctx, *p.companion)
 		state.Missing = append(state.Missing, missing...)
 		return state, ignoreSetup(err)
