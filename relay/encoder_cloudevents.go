@@ -78,7 +78,7 @@ func (c *Encoder) applyContentMode(rec Record) (Record, *Failure) {
 	}
 	attributes := make(map[string]string, len(rec.Headers))
 	others := make([]Header, 0, len(rec.Headers))
-	for _, h := range rec.Headers {
+	for i, h := range rec.Headers {
 		name, ok := cloudevents.Attribute(h.Name)
 		if h.Name == "content-type" {
 			name = "datacontenttype"
@@ -91,6 +91,9 @@ func (c *Encoder) applyContentMode(rec Record) (Record, *Failure) {
 			return Record{}, &Failure{Class: ClassPermanent, Code: "INVALID_CLOUDEVENT",
 				Text: fmt.Sprintf("header %.64q %v", h.Name, err),
 				Hint: "correct the row's header, or add a ce_ header to record.headers.deny"}
+		}
+		if value := cloudevents.Normalize(name, attributes[name]); value != attributes[name] {
+			attributes[name], rec.Headers[i].Value = value, []byte(value)
 		}
 	}
 	if c.Profile == ProfileCloudEventsStructured && rec.Value != nil && !cloudevents.Structured(attributes["datacontenttype"]) {

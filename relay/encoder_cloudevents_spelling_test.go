@@ -1,0 +1,20 @@
+package relay
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestEncoder_NormalizesCloudEventsAttributes(t *testing.T) {
+	for _, profile := range []string{ProfileCloudEventsBinary, ProfileCloudEventsStructured} {
+		c := Encoder{Profile: profile}
+		rec, failure := c.Encode(&Event{ID: "e1", Payload: []byte("{}"), Headers: []Header{
+			{"ce_time", []byte("2026-01-02T03:04:05,5Z")}, {"ce_source", []byte("/a[1]")}}}, Destination{})
+		require.Nil(t, failure)
+		published := fmt.Sprintf("%s %s", rec.Headers, rec.Value)
+		require.Contains(t, published, "03:04:05.5Z")
+		require.Contains(t, published, "/a%5B1%5D")
+	}
+}
