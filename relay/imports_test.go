@@ -24,6 +24,7 @@ var mayImport = map[string][]string{
 	library + "/internal/cloudevents": {},
 	library + "/internal/copytopic":   {},
 	library + "/internal/jsonpath":    {},
+	library + "/internal/typename":    {},
 	library + "/internal/wrapper":     {library + "/internal/jsonpath"},
 	library + "/internal/smallfile":   {},
 	library + "/internal/sqlitebusy":  {},
@@ -39,8 +40,8 @@ var mayImport = map[string][]string{
 	library + "/inbox/observe":              {library + "/inbox/consumer"},
 	library + "/internal/shellquote":        {},
 
-	payload + "/protect":             {library + "/internal/jsonpath", library + "/internal/smallfile", payload + "/internal/keyfile", library + "/internal/wrapper"},
-	payload + "/catalog":             {library + "/internal/jsonpath", payload + "/internal/schemadir", payload + "/internal/schemadiff"},
+	payload + "/protect":             {library + "/internal/jsonpath", library + "/internal/smallfile", payload + "/internal/keyfile", library + "/internal/wrapper", library + "/internal/typename"},
+	payload + "/catalog":             {library + "/internal/jsonpath", payload + "/internal/schemadir", payload + "/internal/schemadiff", library + "/internal/typename"},
 	payload + "/internal/keyfile":    {library + "/internal/smallfile"},
 	payload + "/internal/schemadir":  {},
 	payload + "/internal/schemadiff": {library + "/internal/jsonpath", payload + "/internal/schemadir"},

@@ -9,6 +9,7 @@ import (
 	"io/fs"
 
 	"github.com/postrider/postrider/internal/jsonpath"
+	"github.com/postrider/postrider/internal/typename"
 	"github.com/postrider/postrider/payload/internal/schemadir"
 )
 
@@ -30,7 +31,10 @@ func newCatalog(schemas map[string]*schemadir.Schema, err error) (*Catalog, erro
 	}
 	c, sizes := &Catalog{validators: map[string]*validator{}}, patternSizes{}
 	for eventType, s := range schemas {
-		c.validators[eventType] = newValidator(s, sizes)
+		v := newValidator(s, sizes)
+		for _, spelling := range typename.Spellings(eventType) {
+			c.validators[spelling] = v
+		}
 	}
 	return c, nil
 }

@@ -11,6 +11,7 @@ import (
 	"unicode/utf8"
 
 	"github.com/postrider/postrider/internal/jsonpath"
+	"github.com/postrider/postrider/internal/typename"
 )
 
 // Options configure a Protector.
@@ -46,7 +47,9 @@ func New(options Options) (*Protector, error) {
 			p.common = append(p.common, selectors...)
 		default:
 			for _, name := range rule.EventTypes() {
-				p.byType[name] = append(p.byType[name], selectors)
+				for _, spelling := range typename.Spellings(name) {
+					p.byType[spelling] = append(p.byType[spelling], selectors)
+				}
 				p.byFold[foldType(name)] = append(p.byFold[foldType(name)], selectors)
 			}
 		}

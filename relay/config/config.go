@@ -3,6 +3,7 @@ package config
 import (
 	"time"
 
+	"github.com/postrider/postrider/internal/typename"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/dburl"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
@@ -270,13 +271,17 @@ func (c *Config) Router() relay.Router {
 		r.Default = relay.MustTemplate("${aggregate_type}")
 	}
 	for _, route := range c.Routes {
-		r.Routes = append(r.Routes, relay.Route{
-			AggregateType: route.Match.AggregateType,
-			EventType:     route.Match.EventType,
-			Topic:         relay.MustTemplate(route.Topic),
-			Key:           relay.MustTemplate(route.Key),
-			Partition:     route.Partition,
-		})
+		for _, aggregateType := range typename.Spellings(route.Match.AggregateType) {
+			for _, eventType := range typename.Spellings(route.Match.EventType) {
+				r.Routes = append(r.Routes, relay.Route{
+					AggregateType: aggregateType,
+					EventType:     eventType,
+					Topic:         relay.MustTemplate(route.Topic),
+					Key:           relay.MustTemplate(route.Key),
+					Partition:     route.Partition,
+				})
+			}
+		}
 	}
 	return r
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/typename"
 	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay"
 )
@@ -45,7 +46,8 @@ func (p *previewer) matchRules(e *relay.Event) {
 // add ignores the case of the event's type unless some rule has named it exactly, as the rules do.
 func (u *ruleUse) add(e *relay.Event, named bool) {
 	same := func(name string) bool {
-		return name == "*" || name == e.Type || !named && strings.EqualFold(name, strings.TrimSpace(e.Type))
+		return name == "*" || slices.Contains(typename.Spellings(name), e.Type) ||
+			!named && strings.EqualFold(name, strings.TrimSpace(e.Type))
 	}
 	if !slices.ContainsFunc(u.types, same) {
 		return
