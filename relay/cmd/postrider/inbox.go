@@ -87,6 +87,10 @@ func (p *inboxPrune) run(ctx context.Context, c *cli) error {
 	if err := p.check(); err != nil {
 		return err
 	}
+	// Older releases reject --allow-cascade, but ignore this variable.
+	for table := range strings.SplitSeq(c.getenv("POSTRIDER_ALLOW_CASCADE"), ",") {
+		p.options.AllowCascade = p.options.AllowCascade || strings.TrimSpace(table) == "inbox"
+	}
 	if len(p.topics) > 0 {
 		if err := p.compare(ctx, c); err != nil {
 			return err

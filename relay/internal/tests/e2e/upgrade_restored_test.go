@@ -58,6 +58,25 @@ func TestSetup_ConsentToCascadeSurvivesARollback(t *testing.T) {
 	})
 }
 
+func TestSetup_ConsentToCascadeFromTheInboxSurvivesARollback(t *testing.T) {
+	asInRelease(t, releases[1], []string{onPostgres}, onPostgres, func(t *testing.T, r *rig) {
+		r.ownTable()
+		r.table = "payments"
+		r.exec("INSERT INTO inbox_events (consumer_group, event_id, processed_at) VALUES ('g', 'e1', " + yearsAgo + ")")
+		r.exec("CREATE TABLE payments AS SELECT consumer_group, event_id FROM inbox_events")
+		r.exec("ALTER TABLE payments ADD FOREIGN KEY (consumer_group, event_id) " +
+			"REFERENCES inbox_events (consumer_group, event_id) ON DELETE CASCADE")
+		prune := []string{"inbox", "prune", "--group=g", "--older-than=30d"}
+		if r.release == nil {
+			r.env = append(r.env, "POSTRIDER_ALLOW_CASCADE=outbox")
+			r.refusal(5, prune...)
+		}
+		r.env = append(r.env, "POSTRIDER_ALLOW_CASCADE=outbox,inbox")
+		r.ok(prune...)
+		require.Zero(t, r.count("TRUE"))
+	})
+}
+
 func TestSetup_ResetOfALostPositionTakesTheConfiguredSnapshot(t *testing.T) {
 	asInRelease(t, releases[1], everyServer, onPostgres, func(t *testing.T, r *rig) {
 		r.useLogOnly()
