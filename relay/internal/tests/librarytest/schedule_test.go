@@ -38,6 +38,9 @@ func TestNotBefore_IsNeverEarlyInAnySessionZone(t *testing.T) {
 			Columns: outbox.Columns{Topic: outbox.Omit, MessageKey: outbox.Omit, Headers: outbox.Omit, NextRetryAt: "send_at"}}
 		for _, options := range []outbox.Options{{}, mapped} {
 			events := reminders()
+			for i := range events { // The rows are read back by id, and a generated one would sort by its due time.
+				events[i].ID = outbox.NewID()
+			}
 			b.inTx(t, func(ctx context.Context, tx *sql.Tx) {
 				_, err := tx.ExecContext(ctx, setZone)
 				require.NoError(t, err)
