@@ -224,8 +224,6 @@ func nearestKey(path, key string, known []string) string {
 	return ""
 }
 
-// list reads a list. A single value stands for its comma-separated parts, which is how lists of plain
-// values look in variables and flags.
 // items returns those of a list, or of a single value with commas.
 func (d *decoder) items(path string, n *node) (items []*node) {
 	if n.kind != kindScalar {
@@ -240,6 +238,8 @@ func (d *decoder) items(path string, n *node) (items []*node) {
 	return items
 }
 
+// list reads a list. A single value stands for its comma-separated parts, which is how lists of plain
+// values look in variables and flags.
 func (d *decoder) list(path string, n *node, v reflect.Value) {
 	if n.kind != kindList && (n.kind != kindScalar || v.Type().Elem().Kind() == reflect.Struct) {
 		d.add(n, path, "must be a list, not "+n.kind.String(), "")

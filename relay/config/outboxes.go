@@ -164,7 +164,7 @@ func (s sources) loadEntry(shared, item *node, before Problems) (e OutboxEntry, 
 
 func (e OutboxEntry) claims() unique.Outbox {
 	return unique.Outbox{Label: e.Label, Name: e.Outbox.Name, URL: e.DatabaseURL(), Table: e.Outbox.Table,
-		Archives: e.Retention.Mode == "archive", ArchiveDir: e.Retention.ArchiveDir, NumberedIDs: e.numberedIDs()}
+		Archives: e.Retention.Mode == "archive", ArchiveDir: e.Retention.ArchiveDir}
 }
 
 // placeInEntry gives the entry's path to its own problems. Those of shared settings stay equal, so they are shown once.

@@ -9,13 +9,13 @@ import (
 	"github.com/postrider/postrider/relay/config"
 )
 
-func TestOutboxes_NumberedEventIDsNeedDistinctPrefixes(t *testing.T) {
+func TestOutboxes_SharedEventIDPrefixLoadsWithAWarning(t *testing.T) {
 	t.Parallel()
 	const mapped = sharedSettings + "topic: orders\noutbox: {table: events, event_id_prefix: shop-, columns: {event_id: id}}\n"
 	const tenants = `{discover.schemas: "t_*", outbox.name: "${tenant}"`
-	for name, c := range map[string]struct{ entries, problem, notice string }{
-		"tenants in one topic":     {entries: tenants + "}", problem: "same ids in one topic"},
-		"listed in one topic":      {entries: "{outbox.name: a}, {outbox.name: b, outbox.table: other}", problem: "same event ids to one topic"},
+	for name, c := range map[string]struct{ entries, notice string }{
+		"tenants in one topic":     {entries: tenants + "}", notice: "same for every tenant"},
+		"listed in one topic":      {entries: "{outbox.name: a}, {outbox.name: b, outbox.table: other}", notice: "have the same outbox.event_id_prefix"},
 		"a prefix for each tenant": {entries: tenants + `, outbox.event_id_prefix: "${tenant}-"}`},
 		"a topic for each tenant":  {entries: tenants + `, topic: "${tenant}"}`, notice: "same for every tenant"},
 		"listed in two topics":     {entries: "{outbox.name: a}, {outbox.name: b, outbox.table: other, topic: b}", notice: "have the same outbox.event_id_prefix"},
@@ -24,10 +24,6 @@ func TestOutboxes_NumberedEventIDsNeedDistinctPrefixes(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			l, problems := load(t, mapped+"outboxes: ["+c.entries+"]", config.Options{})
-			if c.problem != "" {
-				require.Contains(t, problems, c.problem)
-				return
-			}
 			require.Empty(t, problems)
 			require.Contains(t, strings.Join(l.Notices, "\n"), c.notice)
 			require.Equal(t, c.notice == "", len(l.Notices) == 0, l.Notices)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -128,7 +129,7 @@ func (c *cli) fileProblems(loaded *config.Loaded) config.Problems {
 			}
 		}
 	}
-	return append(encoder.FileProblems(outboxes), access.Problems(loaded)...)
+	return slices.Concat(encoder.FileProblems(outboxes), access.Problems(loaded), roster.CollidingIDs(loaded))
 }
 
 func (c *cli) printFindings(problems config.Problems) error {

@@ -18,8 +18,6 @@ type Outbox struct {
 	Table      string
 	Archives   bool
 	ArchiveDir string
-	// NumberedIDs is equal for outboxes that would publish the same event ids, and empty if that cannot happen.
-	NumberedIDs string
 }
 
 // Conflict is why an outbox was refused. Reason names both outboxes.
@@ -39,7 +37,6 @@ func (s *Set) Add(o Outbox) *Conflict {
 		{"outbox.table", table(o), "use the same table", "remove one of them, or correct its database.url or outbox.table; if the schemas differ, name both"},
 		// A restore reads a whole directory, and would put one outbox's events into another.
 		{"retention.archive_dir", archiveDir(o), "use the same archive directory", "give each outbox its own; ${tenant} works in it"},
-		{"outbox.event_id_prefix", o.NumberedIDs, "would publish the same event ids to one topic", "give each outbox its own outbox.event_id_prefix"},
 	}
 	for _, c := range claims {
 		if other, taken := s.owners[[2]string{c.key, c.value}]; taken && c.value != "" {
