@@ -83,7 +83,7 @@ func (o *supervised) keepRunning(ctx context.Context) {
 			err = o.prepare(ctx)
 		}
 		if err == nil {
-			prepared, err = true, o.work(ctx)
+			prepared, err = true, o.withListedAdvice(o.work(ctx))
 		}
 		if ctx.Err() != nil {
 			return

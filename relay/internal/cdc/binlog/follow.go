@@ -93,8 +93,12 @@ func (r *reader) follow(ctx context.Context, t *transaction) error {
 		r.trackEmpty(c)
 	}
 	if s.current != t.table.current && s.current != r.log.name && s.current != (tableName{}) && !r.scouting {
+		advice := "set outbox.table and run postrider lanes reset"
+		if s.current.schema != r.log.name.schema { // That is a move, as when a tenant is renamed.
+			advice = "follow the advice of a relay that starts on its new database"
+		}
 		r.log.logger.Warn("the outbox table was renamed and is followed under its new name; unless it is renamed back or replaced, "+
-			"set outbox.table and run postrider lanes reset", "table", s.current.String(), "gtid", t.gtid)
+			advice, "table", s.current.String(), "gtid", t.gtid)
 	}
 	for _, a := range arrivals {
 		if err := r.checkArrival(ctx, t.gtid, a); err != nil {
