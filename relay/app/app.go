@@ -262,6 +262,12 @@ func (a *app) once(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	stopGuard, err := a.guardAgainstCopies(ctx, queue, &o)
+	if err != nil {
+		closeFlows(ctx, flows)
+		return err
+	}
+	defer stopGuard()
 	r := newRelay(o)
 	defer a.wake.forward(ctx, r.Wake, r.Status)()
 	if reader == nil {

@@ -31,7 +31,7 @@ func (a *app) openFlows(ctx context.Context, queue store.Queue, readsLog bool, o
 		n = 1 // see kafka.Group.Lead
 	}
 	if o.Claim == relay.ClaimLanes {
-		if group, err = a.newGroup(ctx, queue, readsLog, o); err != nil {
+		if group, _, err = a.newGroup(ctx, queue, readsLog, o); err != nil {
 			return nil, err
 		}
 		n = min(n, a.withLanes.Relay.Lanes)
@@ -41,9 +41,7 @@ func (a *app) openFlows(ctx context.Context, queue store.Queue, readsLog bool, o
 		if err == nil {
 			return
 		}
-		for _, f := range flows {
-			_ = f.Close(ctx)
-		}
+		closeFlows(ctx, flows)
 		if group != nil {
 			_ = group.Close(ctx)
 		}
@@ -59,7 +57,7 @@ func (a *app) openFlows(ctx context.Context, queue store.Queue, readsLog bool, o
 	if err != nil {
 		return flows, err
 	}
-	if group != nil && a.arrivals != nil {
+	if a.arrivals != nil {
 		if err := a.arrivals.Admit(ctx, a.cfg, a.processLog); err != nil {
 			return flows, fmt.Errorf("compare the new tenant with the others: %w", err)
 		}
@@ -76,6 +74,12 @@ func (a *app) openFlows(ctx context.Context, queue store.Queue, readsLog bool, o
 		a.log.Warn("topic warning", "topic", f.Topic, "problem", f.Problem, "advice", f.Advice)
 	}
 	return flows, nil
+}
+
+func closeFlows(ctx context.Context, flows []flow) {
+	for _, f := range flows {
+		_ = f.Close(ctx)
+	}
 }
 
 var errLanesAdopted = errors.New("the lane count has changed")
@@ -102,10 +106,10 @@ func (a *app) newFlow(group *kafka.Group, number int) (flow, error) {
 const searchLimit = 30 * time.Second
 
 // newGroup adds a hook to the engine's options, by which the group learns what was published last.
-func (a *app) newGroup(ctx context.Context, queue store.Queue, readsLog bool, engine *relay.Options) (*kafka.Group, error) {
+func (a *app) newGroup(ctx context.Context, queue store.Queue, readsLog bool, engine *relay.Options) (*kafka.Group, *position.Site, error) {
 	o, site, err := store.GroupOptions(ctx, a.withLanes, queue)
 	if err != nil {
-		return nil, err
+		return nil, nil, err
 	}
 	if site.Inherit = store.Inheritor(queue, verify.Locator(a.cfg), searchLimit, a.log, nil); !readsLog { // A log has a position instead.
 		engine.Hooks = witnessHooks{engine.Hooks, site}
@@ -118,9 +122,9 @@ func (a *app) newGroup(ctx context.Context, queue store.Queue, readsLog bool, en
 	}
 	group, err := kafka.NewGroup(a.kafka, kafka.Options{Logger: a.log}, o)
 	if err != nil {
-		return nil, fmt.Errorf("set up the lane consumer group: %w", err)
+		return nil, nil, fmt.Errorf("set up the lane consumer group: %w", err)
 	}
-	return group, nil
+	return group, site, nil
 }
 
 type witnessHooks struct {

@@ -57,6 +57,10 @@ func (g *Group) readStanding(ctx context.Context, lanes int32) (s standing, err 
 	if s.bound, s.Relation, err = g.site.Closest(ctx, bindings); s.bound.Origin != nil {
 		s.Last = s.bound.Origin.Last
 	}
+	if s.bound.NoLanes && s.Relation == position.Another { // It has no claim to the name.
+		s.bound, s.Inheritance = position.Binding{}, position.Inheritance{Listed: g.listed}
+	}
+	s.Expired = s.Expired || s.bound.NoLanes // No progress was ever saved.
 	return s, err
 }
 
@@ -106,14 +110,18 @@ func (g *Group) inherit(ctx context.Context, s standing) error {
 func (g *Group) saveBinding(ctx context.Context, b position.Binding) {
 	ctx, cancel := context.WithTimeout(ctx, originTimeout)
 	defer cancel()
+	err := g.writeBinding(ctx, b)
+	if g.bindingUnsaved.Store(err != nil); err != nil {
+		g.log.Debug("cannot record the outbox's table in the control topic", "error", err.Error())
+	}
+}
+
+func (g *Group) writeBinding(ctx context.Context, b position.Binding) error {
 	b.Relay = g.o.Relay
 	value, _ := json.Marshal(b) // Every field encodes.
 	results, err := g.produceProgress(ctx, []*kgo.Record{{Topic: g.topic, Partition: bindingLane, Key: []byte(bindingKey),
 		Value: encodeProgress(nil), Headers: []kgo.RecordHeader{{Key: bindingKey, Value: value}}}})
-	err = cmp.Or(err, results.FirstErr())
-	if g.bindingUnsaved.Store(err != nil); err != nil {
-		g.log.Debug("cannot record the outbox's table in the control topic", "error", err.Error())
-	}
+	return cmp.Or(err, results.FirstErr())
 }
 
 // refusal explains why this table does not inherit the outbox.
@@ -125,11 +133,11 @@ func (g *Group) refusal(s standing) error {
 			Reason: "its table is a copy of " + b.Table + ", and has unsent events of that outbox",
 			Fix: "if it is a backup, leave it out with discover.except\n" +
 				"to relay it, delete the rows that it must not publish, then run: postrider lanes reset"}
-	case s.Relation == position.Copy:
+	case s.Relation == position.Copy && position.SameNames(b.Table, table):
 		return g.copyRefused(fmt.Sprintf("belongs to %s (relay %s) on a server at another address, and nothing shows that this server has replaced it", b.Table, b.Relay))
 	case b.Table == table:
 		return g.boundElsewhere(fmt.Sprintf("belongs to %s on another server, which holds different events (relay %s)", b.Table, b.Relay))
-	case position.SameNames(b.Table, table), g.site.MoveCommand != "" && !position.SameDatabase(b.Table, table):
+	case s.Relation == position.Copy, position.SameNames(b.Table, table), g.site.MoveCommand != "" && !position.SameDatabase(b.Table, table):
 		return g.copyRefused(fmt.Sprintf("belongs to %s (relay %s); this relay is on %s", b.Table, b.Relay, table))
 	}
 	return g.boundElsewhere(fmt.Sprintf("belongs to %s (relay %s); this relay is on %s", b.Table, b.Relay, table))

@@ -154,6 +154,7 @@ func NewGroup(cfg Config, opts Options, o GroupOptions) (*Group, error) {
 		wrote: map[int32]committed{}, noting: map[int32]bool{}, fenced: map[string]bool{}, former: map[string]note{},
 	}
 	g.site = position.SiteOf(o.Table, o.Server)
+	g.site.Ledger = ledger{g}
 	g.saving, g.saved = make(chan struct{}, 1), map[int32]savedRows{}
 	g.notary = notary{id: g.topic + "/" + g.runID + "/notes", turn: make(chan struct{}, 1)}
 	return g, nil

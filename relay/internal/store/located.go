@@ -19,12 +19,15 @@ type Location struct {
 	MayBeGone bool
 }
 
+// waitingStates are those of a row that a relay may still publish.
+var waitingStates = []relay.State{relay.StateNew, relay.StateSending, relay.StateFailed, relay.StateDead}
+
 // markLocated marks the unsent rows whose events are in Kafka. Events are published roughly in order, so it stops at
 // the first page without any.
 func markLocated(ctx context.Context, q Queue, locate Locator) (marked int, err error) {
 	const pageRows = 20_000
 	table := q.SQL()
-	f := relay.Filter{States: []relay.State{relay.StateNew, relay.StateSending, relay.StateFailed, relay.StateDead}, Limit: pageRows}
+	f := relay.Filter{States: waitingStates, Limit: pageRows}
 	for {
 		page, err := table.List(ctx, f)
 		if err != nil || len(page) == 0 {

@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/cdc/logrelay"
+	"github.com/postrider/postrider/relay/internal/cdc/parked"
 	"github.com/postrider/postrider/relay/kafka"
 )
 
@@ -157,7 +158,7 @@ func (r *recovery) readLog(ctx context.Context, visit func([]*relay.Event) error
 func (r *recovery) survey(ctx context.Context) error {
 	r.known, r.unpublished = map[uint64]bool{}, map[uint64]bool{}
 	const pageBytes = 64 << 20
-	queue, err := openExclusive(ctx, r.cfg, parkedMapping(r.cfg), Read)
+	queue, err := openExclusive(ctx, r.cfg, parked.Mapping(r.cfg.Outbox.Table), Read)
 	if err != nil {
 		return err
 	}

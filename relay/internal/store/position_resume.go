@@ -113,7 +113,7 @@ func (s *logSource) resume(ctx context.Context, o ResumeOptions) (res SourceResu
 
 // previewMove sets s.moved without taking the relays' lock.
 func (s *logSource) previewMove(ctx context.Context) error {
-	q, err := openExclusive(ctx, s.cfg, parkedMapping(s.cfg), Read)
+	q, err := openExclusive(ctx, s.cfg, parked.Mapping(s.cfg.Outbox.Table), Read)
 	if err != nil {
 		return err
 	}
@@ -137,5 +137,3 @@ func (s *logSource) prepareRecovery(ctx context.Context, queue Queue, st SourceS
 	}
 	return r, r.survey(ctx)
 }
-
-func parkedMapping(cfg *config.Config) relay.Table { return parked.Mapping(cfg.Outbox.Table) }

@@ -7,7 +7,6 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/db/dburl"
 	"github.com/postrider/postrider/relay/internal/db/position"
 	"github.com/postrider/postrider/relay/kafka"
@@ -16,9 +15,13 @@ import (
 // GroupOptions describes the lane group of an outbox whose engine polls q.
 func GroupOptions(ctx context.Context, cfg *config.Config, q Queue) (kafka.GroupOptions, *position.Site, error) {
 	table, err := q.Identity(ctx)
-	site := &position.Site{Server: position.ServerOf(q), Address: addressOf(cfg), Identity: q.Identity,
+	site := &position.Site{Server: position.ServerOf(q), Address: addressOf(cfg), Identity: q.Identity, NoLanes: cfg.Relay.Claim != relay.ClaimLanes,
 		History: func(ctx context.Context, last position.Witness) (position.History, error) {
 			return history(ctx, q, last)
+		},
+		Holds: func(ctx context.Context, sample position.Witness) (bool, error) {
+			own, err := sampleOf(ctx, cfg, q, sample.Row)
+			return own.Row != "" && own == sample, err
 		}}
 	if cfg.LogOnly() {
 		site.MoveCommand = "postrider source resume"
@@ -48,14 +51,13 @@ func addressOf(cfg *config.Config) string {
 
 // history looks for the event that was published last.
 func history(ctx context.Context, q Queue, last position.Witness) (position.History, error) {
-	table := q.SQL()
 	switch {
 	case last == position.Witness{}:
 		return position.Continues, nil
-	case table.Mapped == nil && !db.IsInteger(last.Row): // It comes from Kafka, and a plain table puts it into SQL as it is.
+	case !isRowID(q, last.Row):
 		return position.Lacks, nil
 	}
-	rows, err := table.Rows(ctx, []string{last.Row})
+	rows, err := q.SQL().Rows(ctx, []string{last.Row})
 	switch {
 	case len(rows) == 0 || position.WitnessOf(last.Row, rows[0].ID, rows[0].AggregateID) != last:
 		return position.Lacks, err

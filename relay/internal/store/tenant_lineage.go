@@ -32,7 +32,7 @@ func inspectNewcomer(ctx context.Context, cfg *config.Config) (n *newcomer, err 
 		return n, err
 	}
 	defer func() { _ = q.Close() }()
-	unsent, err := q.List(ctx, relay.Filter{States: []relay.State{relay.StateNew, relay.StateSending, relay.StateFailed, relay.StateDead}, Limit: sampleRows})
+	unsent, err := q.List(ctx, relay.Filter{States: waitingStates, Limit: sampleRows})
 	if err != nil || len(unsent) == 0 {
 		return n, err
 	}

@@ -14,6 +14,10 @@ type Binding struct {
 	Origin *Origin `json:"origin,omitempty"`
 	// Cloned is set on the name of a tenant that was found to be a copy of Table.
 	Cloned bool `json:"cloned,omitempty"`
+	// NoLanes is set by a relay that joins no group. Unrelated tables may share its name, so it records a Sample of
+	// its own table to tell them from copies.
+	NoLanes bool    `json:"no_lanes,omitempty"`
+	Sample  Witness `json:"sample,omitzero"`
 }
 
 // Relation is what a relay's table is to the table of a Binding. Earlier values are closer.
@@ -60,6 +64,21 @@ func SameDatabase(a, b string) bool {
 //
 // Relate does not know who is running. A relay that is at work on another writable server makes any table a copy.
 func (s *Site) Relate(ctx context.Context, b Binding) (Relation, error) {
+	relation, err := s.relate(ctx, b)
+	if err != nil || relation <= Successor || b.Cloned || !b.NoLanes && !s.NoLanes {
+		return relation, err
+	}
+	if s.Holds == nil {
+		return Another, nil
+	}
+	// Without lanes the name is not exclusive, so a table is a copy only if it has a row of the bound one.
+	if copied, err := s.Holds(ctx, b.Sample); !copied {
+		return Another, err
+	}
+	return Copy, nil
+}
+
+func (s *Site) relate(ctx context.Context, b Binding) (Relation, error) {
 	table := s.Table()
 	switch {
 	case b.Table == "", b.Table == table && (b.Origin == nil || s.Server == nil), s.HasUsed(b.Origin) && SameNames(b.Table, table):

@@ -34,6 +34,11 @@ type Site struct {
 	Confirmed bool
 	// Cloned makes a reset bind the name to the table that this one was copied from.
 	Cloned bool
+	// NoLanes is set for a relay that joins no group. Holds reports whether the table has a binding's Sample.
+	NoLanes bool
+	Holds   func(context.Context, Witness) (bool, error)
+	// Ledger is set by the group that is given this Site.
+	Ledger Ledger
 
 	mu        sync.Mutex
 	table     string
@@ -42,6 +47,15 @@ type Site struct {
 	addresses []string
 	inherited Witness
 	last      struct{ row, id, aggregate string }
+}
+
+// Ledger is the binding in Kafka, as a relay without lanes uses it.
+type Ledger interface {
+	// Load creates the control topic if it is missing. It returns the zero value if the name is free.
+	Load(context.Context) (Binding, error)
+	Save(context.Context, Binding) error
+	// Refuse explains that this table is a copy of the bound one.
+	Refuse(Binding) error
 }
 
 // Inheritance is what is known when a table takes an outbox over.
@@ -157,5 +171,5 @@ func (s *Site) Binding() Binding {
 			origin.Addresses += " " + address
 		}
 	}
-	return Binding{Table: s.table, Origin: &origin}
+	return Binding{Table: s.table, Origin: &origin, NoLanes: s.NoLanes}
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -25,7 +27,9 @@ func (r *rig) renameTenant(from, to *rig) {
 	case r.isPostgres():
 		r.exec("ALTER SCHEMA " + from.name + " RENAME TO " + to.name)
 	default:
-		r.exec("RENAME TABLE " + from.table + " TO " + to.table)
+		for _, table := range r.column("SHOW TABLES FROM " + from.name) {
+			r.exec("RENAME TABLE " + from.name + "." + table + " TO " + to.name + "." + table)
+		}
 	}
 }
 
@@ -53,6 +57,33 @@ func TestTenants_RenameDuringADrainRepeatsNothing(t *testing.T) {
 	})
 }
 
+func TestTenants_FirstCommandPrintedAfterALogOnlyRenameResumesTheTenant(t *testing.T) {
+	eachLogOps(t, []string{onPostgres}, func(t *testing.T, r logOps) {
+		r.dropSlotsAtEnd()
+		r.discoverTenants()
+		before, _ := r.addTenant("a")
+		r.ownTable()
+		after := r.tenantNamed("z")
+		r.drainLog()
+		relay := r.start("run")
+		want := before.insert(4, 2)
+		r.await("the first events", func() bool { return len(before.records()) == 4 })
+		r.renameTenant(before, after)
+		after.written = before.written
+		want = followedBy(want, after.insert(4, 2))
+
+		r.await("an error", func() bool {
+			return strings.Contains(relay.stderr.String(), `the others continue","outbox":"`+after.name)
+		})
+		printed := regexp.MustCompile(`postrider ((source|lanes) [-\w ]+)`).FindStringSubmatch(relay.stderr.String())
+		require.NotNil(t, printed, relay.stderr.String())
+		require.Equal(t, "source resume --outbox "+after.name, printed[1], relay.stderr.String())
+		r.ok(append(strings.Fields(printed[1]), "--yes")...)
+		r.await("the later events", func() bool { return len(before.records())+len(after.records()) >= 8 })
+		require.Equal(t, want, followedBy(before.published(), after.published()))
+	})
+}
+
 func TestTenants_ReusedEventIDsOfADroppedTenantAreNoRename(t *testing.T) {
 	t.Parallel()
 	eachDatabase(t, []string{onPostgres}, func(t *testing.T, r *rig) {
@@ -72,27 +103,19 @@ func TestTenants_ReusedEventIDsOfADroppedTenantAreNoRename(t *testing.T) {
 
 func TestTenants_CopyPublishesNothingUntilItIsConfirmed(t *testing.T) {
 	t.Parallel()
-	for _, afterSend := range []string{"mark", "delete"} {
-		t.Run(afterSend, func(t *testing.T) {
-			eachDatabase(t, map[string][]string{"mark": {onPostgres}}[afterSend], func(t *testing.T, r *rig) {
-				r.set("relay.after_send", afterSend)
+	for _, setting := range []string{"after_send=mark", "after_send=delete", "claim=single"} {
+		t.Run(setting, func(t *testing.T) {
+			eachDatabase(t, map[string][]string{"after_send=mark": {onPostgres}}[setting], func(t *testing.T, r *rig) {
+				key, value, _ := strings.Cut(setting, "=")
+				r.set("relay."+key, value)
 				r.listOutboxes(fmt.Sprintf(`{discover.databases: "%s_*", outbox.name: "${tenant}", topic: %[1]s}`, r.name))
-				var original *rig
-				if r.server == onSQLite {
-					original = r.at("sqlite:" + filepath.Join(r.dir, r.name+"_a"))
-				} else {
-					original = r.transferDatabase(r.name+"_a", false)
-				}
+				original := r.inDatabase(r.name + "_a")
 				original.ok("schema", "apply", "--set=outboxes=[]")
 				want := original.insert(2, 1)
 				r.drainLog()
 				pending := original.insert(2, 1)
 				backup := r.name + "_a_backup"
-				if r.server == onSQLite {
-					original.exec("VACUUM INTO '" + filepath.Join(r.dir, backup) + "'")
-				} else {
-					original.transferDatabase(backup, false)
-				}
+				original.copyDatabase(backup)
 
 				for range 2 { // The finding outlasts the original's rows.
 					require.Contains(t, r.refusal(5, "run", "--until-drained"), "is a copy of")
