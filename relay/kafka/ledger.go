@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/json"
 
+	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/position"
 )
 
@@ -11,6 +12,11 @@ import (
 type ledger struct{ g *Group }
 
 func (l ledger) Load(ctx context.Context) (b position.Binding, err error) {
+	defer func() {
+		if forbidden(err) && relay.AsSetup(err) == nil {
+			err = l.g.setup(err)
+		}
+	}()
 	topic, err := l.g.controlTopic(ctx)
 	if err == nil {
 		err = l.g.checkRights(topic)
@@ -21,11 +27,7 @@ func (l ledger) Load(ctx context.Context) (b position.Binding, err error) {
 	l.g.mu.Lock()
 	l.g.topicID = topic.ID
 	l.g.mu.Unlock()
-	var stored []byte
-	err = l.g.retry(ctx, func() (err error) {
-		stored, err = l.g.lastHeader(ctx, bindingLane, bindingKey, toTheStable)
-		return err
-	})
+	stored, err := l.g.lastHeader(ctx, bindingLane, bindingKey, toTheStable)
 	if json.Unmarshal(stored, &b) != nil {
 		b = position.Binding{} // A missing or damaged record leaves the name free.
 	}

@@ -14,6 +14,9 @@ import (
 
 const (
 	guardTimeout = 10 * time.Second
+	// A relay waits so long for a control topic that may recover. It cannot wait for ever, because it does not need one.
+	ledgerWait = time.Minute
+	loadAgain  = 200 * time.Millisecond
 	// The last look at the server delays a restart after a lost lock, so it is short.
 	lastLookTimeout = time.Second
 	saveEvery       = 2 * time.Second
@@ -29,6 +32,7 @@ type Guard struct {
 	Queue  Queue
 	Log    *slog.Logger
 
+	unchecked bool             // Admit could not read the binding, but a later call may
 	saved     position.Binding // the zero value unless the name is bound to this table
 	sampledAt time.Time
 	sampledOf position.Witness // the event that had been published last by then
@@ -39,11 +43,12 @@ func (g *Guard) Admit(ctx context.Context) error {
 	if _, err := g.Site.Refresh(ctx); err != nil {
 		return err
 	}
-	loading, cancel := context.WithTimeout(ctx, guardTimeout)
-	defer cancel()
-	bound, err := g.Site.Ledger.Load(loading)
-	if err != nil {
-		g.Log.Info("the control topic is unavailable, so a copy of this table will not be recognized", "error", err.Error())
+	bound, err := g.load(ctx)
+	first := !g.unchecked
+	if g.unchecked = err != nil && relay.AsSetup(err) == nil; err != nil {
+		if first && ctx.Err() == nil {
+			g.Log.Warn("the control topic is unavailable, so a copy of this table will not be recognized", "error", err.Error())
+		}
 		return ctx.Err()
 	}
 	relation, err := g.Site.Relate(ctx, bound)
@@ -60,7 +65,8 @@ func (g *Guard) Admit(ctx context.Context) error {
 		}
 	}
 	if relation == position.Another {
-		g.Log.Warn("outbox.name belongs to another table, so a copy of this one will not be recognized; choose a unique name", "other_table", bound.Table)
+		g.Log.Warn("outbox.name belongs to another table; give this outbox a unique name, and its own topics if its database is a copy, such as staging",
+			"other_table", bound.Table)
 		return nil
 	}
 	g.Site.Adopt(bound.Origin)
@@ -70,19 +76,40 @@ func (g *Guard) Admit(ctx context.Context) error {
 	return nil
 }
 
+// load gives up at once if an operator would have to act, as when an ACL is missing.
+func (g *Guard) load(ctx context.Context) (bound position.Binding, err error) {
+	for began := time.Now(); ; {
+		loading, cancel := context.WithTimeout(ctx, guardTimeout)
+		bound, err = g.Site.Ledger.Load(loading)
+		cancel()
+		if err == nil || relay.AsSetup(err) != nil || time.Since(began) > ledgerWait {
+			return bound, err
+		}
+		select {
+		case <-time.After(loadAgain):
+		case <-ctx.Done():
+			return bound, err
+		}
+	}
+}
+
 // Keep updates the binding until ctx ends, and once more then, because a relay that stops may have seen its server
 // go down. That lets a successor at another address start.
 func (g *Guard) Keep(ctx context.Context) {
-	if g.saved.Table == "" {
-		return
-	}
 	tick := time.NewTicker(saveEvery)
 	defer tick.Stop()
-	for {
+	for g.unchecked || g.saved.Table != "" {
 		select {
 		case <-tick.C:
-			g.save(ctx)
+			if !g.unchecked {
+				g.save(ctx)
+			} else if err := g.Admit(ctx); relay.AsSetup(err) != nil {
+				g.Log.Error("this relay will be refused at its next start", "error", err.Error())
+			}
 		case <-ctx.Done():
+			if g.unchecked {
+				return
+			}
 			ctx = context.WithoutCancel(ctx)
 			looking, cancel := context.WithTimeout(ctx, lastLookTimeout)
 			defer cancel()

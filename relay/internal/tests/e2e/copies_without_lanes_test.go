@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"github.com/twmb/franz-go/pkg/sasl/plain"
 
 	"github.com/postrider/postrider/relay/internal/tests/tier"
@@ -131,4 +132,21 @@ func TestCopyWithoutLanes_RelayNeedsNoACLOfTheControlTopic(t *testing.T) {
 	r.insert(3, 1)
 	require.Contains(t, r.drainLog(), "a copy of this table will not be recognized")
 	require.Equal(t, 3, r.count("status = 'SENT'"))
+}
+
+func TestCopyWithoutLanes_NameIsBoundAfterATransientKafkaError(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, onSQLite)
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1), kfake.SeedTopics(1, r.name))
+	require.NoError(t, err)
+	t.Cleanup(cluster.Close)
+	cluster.ControlKey(int16(kmsg.ListOffsets), func(request kmsg.Request) (kmsg.Response, error, bool) {
+		return request.ResponseKind(), nil, true // The first response lacks the partition.
+	})
+	r.set("kafka.bootstrap.servers", cluster.ListenAddrs()[0])
+	r.set("relay.claim", "single")
+	r.ownTable()
+	r.insert(2, 1)
+	require.NotContains(t, r.drainLog(), "will not be recognized")
+	require.Contains(t, r.copyDatabase("staging").refusal(5, "run", "--until-drained"), "unique outbox.name")
 }
