@@ -106,14 +106,13 @@ func (a *app) newFlow(group *kafka.Group, number int) (flow, error) {
 const searchLimit = 30 * time.Second
 
 // newGroup adds a hook to the engine's options, by which the group learns what was published last.
-func (a *app) newGroup(ctx context.Context, queue store.Queue, readsLog bool, engine *relay.Options) (*kafka.Group, *position.Site, error) {
+func (a *app) newGroup(ctx context.Context, queue store.Queue, _ bool, engine *relay.Options) (*kafka.Group, *position.Site, error) {
 	o, site, err := store.GroupOptions(ctx, a.withLanes, queue)
 	if err != nil {
 		return nil, nil, err
 	}
-	if site.Inherit = store.Inheritor(queue, verify.Locator(a.cfg), searchLimit, a.log, nil); !readsLog { // A log has a position instead.
-		engine.Hooks = witnessHooks{engine.Hooks, site}
-	}
+	site.Inherit = store.Inheritor(a.cfg, queue, verify.Locator(a.cfg), searchLimit, a.log)
+	engine.Hooks = witnessHooks{engine.Hooks, site}
 	c := a.withLanes.Relay
 	o.GiveTimeout, o.Hooks = c.ShutdownTimeout, a.metrics
 	if c.Delivery == config.ExactlyOnce {

@@ -61,6 +61,9 @@ func (l *logReader) newRelay(o relay.Options) *relay.Relay {
 	l.group, l.flow = o.Lanes.(*kafka.Group), o.Flows[0].(*kafka.Transactions) // the configuration allows nothing else
 	o.Lanes, o.Flows = l, []relay.Sink{readersFlow{l.flow, l}}
 	r := l.a.newRelay(o)
+	if h, ok := o.Hooks.(witnessHooks); ok { // A witness is a row of the parked table. The log has a position instead.
+		o.Hooks = h.Hooks
+	}
 	options := logrelay.Options{
 		Name: l.a.cfg.Outbox.Name, Log: l.Log, Parked: l.LogReader, Router: o.Router, Encode: o.Encode, Batch: o.Batch, BatchBytes: o.BatchBytes,
 		Hooks: o.Hooks, Logger: o.Logger, OnParked: r.Wake, OnPhase: l.showPhase,
@@ -109,6 +112,12 @@ func (l *logReader) Settled() bool {
 
 // Run implements relay.Lanes.
 func (l *logReader) Run(ctx context.Context, keeper relay.LaneKeeper) error {
+	if err := l.checkName(ctx); err != nil || ctx.Err() != nil {
+		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
+		defer cancel()
+		_ = l.group.Close(closing)
+		return err
+	}
 	member, leave := context.WithCancel(ctx)
 	defer leave()
 	reading, stopReading := context.WithCancel(ctx)
@@ -144,6 +153,23 @@ func (l *logReader) Run(ctx context.Context, keeper relay.LaneKeeper) error {
 	_ = l.flow.Close(reading) // ends the wait for a commit whose outcome is unknown
 	running.Wait()
 	return cmp.Or(failure, err)
+}
+
+// checkName waits out outages, because joining the group would let parked events be published.
+func (l *logReader) checkName(ctx context.Context) error {
+	for {
+		err := l.CheckName(ctx, l.a.kafka, l.a.log)
+		if errors.Is(err, cdc.ErrPositionLost) {
+			l.a.metrics.SetSource(api.SourceLost, err.Error())
+		}
+		if fatal := logrelay.OperatorError(err); fatal != nil || err == nil || ctx.Err() != nil {
+			return fatal
+		}
+		l.a.log.Warn("cannot read the log position; retrying", "error", err.Error())
+		if !sleep(ctx, retainedLogInterval) {
+			return nil
+		}
+	}
 }
 
 func (l *logReader) read(ctx context.Context) error {

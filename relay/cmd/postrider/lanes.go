@@ -36,8 +36,8 @@ func (c *cli) resetLanes(ctx context.Context, yes, dryRun bool) error {
 		return err
 	}
 	cfg = store.WithLanes(ctx, cfg)
-	reset := func(dryRun bool) (store.LanesReset, error) {
-		res, err := store.ResetLanes(ctx, cfg, c.logger(cfg), verify.Locator(cfg), dryRun)
+	reset := func(locate store.Locator, dryRun bool) (store.LanesReset, error) {
+		res, err := store.ResetLanes(ctx, cfg, c.logger(cfg), locate, dryRun)
 		if err != nil {
 			return res, because(ctx, err)
 		}
@@ -49,7 +49,7 @@ func (c *cli) resetLanes(ctx context.Context, yes, dryRun bool) error {
 	}
 	if !yes && !dryRun {
 		if isTerminal(c.in) {
-			if _, err := reset(true); err != nil {
+			if _, err := reset(nil, true); err != nil { // The prompt shows no count, so it needs no search.
 				return err
 			}
 		}
@@ -57,7 +57,7 @@ func (c *cli) resetLanes(ctx context.Context, yes, dryRun bool) error {
 			return err
 		}
 	}
-	res, err := reset(dryRun)
+	res, err := reset(verify.Locator(cfg), dryRun)
 	if err != nil {
 		return err
 	}

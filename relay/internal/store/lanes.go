@@ -69,8 +69,16 @@ func bindLanes(ctx context.Context, cfg *config.Config, store Queue, o lanesOpti
 	if err != nil {
 		return res, err
 	}
-	if res.Table, site.Confirmed = options.Table, o.confirmed; o.locate != nil && !o.dryRun {
-		site.Inherit = Inheritor(store, o.locate, 0, orDiscard(o.logger), &res.Unmarked)
+	var located []relay.SentRow // A dry run counts them with the progress, which may list the same rows.
+	if res.Table, site.Confirmed = options.Table, o.confirmed; o.locate != nil {
+		search := topicSearch{cfg: cfg, q: store, locate: o.locate, log: orDiscard(o.logger), found: markInto(store, &res.Unmarked)}
+		if o.dryRun {
+			search.found = func(_ context.Context, sent []relay.SentRow) error {
+				located = append(located, sent...)
+				return nil
+			}
+		}
+		site.Inherit = search.inherit
 	}
 	properties, _, _ := kafka.Parse(cfg.Kafka.Reveal()) // checked when the configuration was loaded
 	group, err := kafka.NewGroup(properties, kafka.Options{Logger: o.logger}, options)
@@ -83,7 +91,7 @@ func bindLanes(ctx context.Context, cfg *config.Config, store Queue, o lanesOpti
 		if o.keepTopic && state.Lanes > res.Lanes {
 			return errFewerLanes
 		}
-		marks, err := missingMarks(ctx, store, state.Sent)
+		marks, err := missingMarks(ctx, store, append(located, state.Sent...))
 		if res.Unmarked += len(marks); err != nil || o.dryRun {
 			return err
 		}

@@ -2,8 +2,13 @@ package store
 
 import (
 	"context"
+	"log/slog"
+	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/cdc/parked"
+	"github.com/postrider/postrider/relay/internal/db/position"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/text/redirect"
 )
@@ -22,24 +27,76 @@ type Location struct {
 // waitingStates are those of a row that a relay may still publish.
 var waitingStates = []relay.State{relay.StateNew, relay.StateSending, relay.StateFailed, relay.StateDead}
 
-// markLocated marks the unsent rows whose events are in Kafka. Events are published roughly in order, so it stops at
-// the first page without any.
-func markLocated(ctx context.Context, q Queue, locate Locator) (marked int, err error) {
+// topicSearch finds the unsent rows whose events are in Kafka.
+type topicSearch struct {
+	cfg    *config.Config
+	q      Queue
+	locate Locator
+	limit  time.Duration // It is 0 for an operator's command, which can wait.
+	log    *slog.Logger
+	found  func(context.Context, []relay.SentRow) error
+}
+
+// markInto returns a topicSearch.found that marks the rows and counts them.
+func markInto(q Queue, count *int) func(context.Context, []relay.SentRow) error {
+	return func(ctx context.Context, sent []relay.SentRow) error {
+		n, err := markSent(ctx, q, sent)
+		*count += n
+		return err
+	}
+}
+
+// inherit searches only if the table may have been rewound.
+func (s topicSearch) inherit(ctx context.Context, in position.Inheritance) error {
+	if s.cfg.LogOnly() && in.Last != (position.Witness{}) {
+		state, err := readParkedState(ctx, s.cfg)
+		if err != nil {
+			return err
+		}
+		if state.restarted { // An operator's snapshot repeats events on purpose, and source resume has searched already.
+			in.Last = position.Witness{}
+		}
+	}
+	if needed, err := mayBeRewound(ctx, s.q, in); !needed || err != nil {
+		return err
+	}
+	return s.run(ctx)
+}
+
+// run only warns if the search fails, because that risks nothing but duplicates.
+func (s topicSearch) run(ctx context.Context) error {
+	search, cancel := context.WithCancel(ctx)
+	defer cancel()
+	if s.limit > 0 {
+		defer time.AfterFunc(s.limit, cancel).Stop()
+	}
+	if err := s.readPages(search); err != nil && ctx.Err() == nil {
+		s.log.Warn("cannot check whether unsent events are already in their topics; if the database was restored or moved, some may be published again",
+			"error", err.Error())
+	}
+	return ctx.Err()
+}
+
+// readPages stops at the first page without a published event, because due events are published roughly in order.
+func (s topicSearch) readPages(ctx context.Context) error {
 	const pageRows = 20_000
-	table := q.SQL()
+	table := s.q.SQL()
 	f := relay.Filter{States: waitingStates, Limit: pageRows}
 	for {
 		page, err := table.List(ctx, f)
 		if err != nil || len(page) == 0 {
-			return marked, err
+			return err
 		}
 		var visited []relay.SentRow
-		locations, err := locate(ctx, func(visit func(*relay.EventRow) error) error {
+		var due int
+		locations, err := s.locate(ctx, func(visit func(*relay.EventRow) error) error {
 			return table.ReadRows(ctx, RowIDs(page), func(row *relay.EventRow) error {
-				if mayBeReplay(row) {
+				if mayBeReplay(row) || s.cfg.LogOnly() && parked.IsReplay(row.Row) {
 					return nil
 				}
-				if row.State == relay.StateNew && sqlstore.NotDue(row) {
+				if row.State != relay.StateNew || !sqlstore.NotDue(row) {
+					due++
+				} else if s.limit > 0 { // Only an operator can have sent it early, which is too rare to delay a start for.
 					return nil
 				}
 				visited = append(visited, relay.SentRow{Row: row.Row, Event: relay.HashEvent(row.ID)})
@@ -52,12 +109,11 @@ func markLocated(ctx context.Context, q Queue, locate Locator) (marked int, err 
 				sent = append(sent, relay.SentRow{Row: visited[i].Row, Event: visited[i].Event, Receipt: *at.Receipt})
 			}
 		}
-		if err != nil || len(sent) == 0 && len(visited) > pageRows/2 {
-			return marked, err
+		if err != nil || len(sent) == 0 && due > pageRows/2 {
+			return err
 		}
-		n, err := markSent(ctx, q, sent)
-		if marked += n; err != nil || len(page) < pageRows {
-			return marked, err
+		if err := s.found(ctx, sent); err != nil || len(page) < pageRows {
+			return err
 		}
 		f.After = page[len(page)-1].Row
 	}

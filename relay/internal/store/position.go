@@ -47,6 +47,7 @@ type logSource struct {
 	confirmed bool
 	dryRun    bool // fence only looks
 	moved     bool // fence has found that relays on this database are refused
+	bound     bool // fence has found that outbox.name belongs to some table
 }
 
 func openSource(ctx context.Context, cfg *config.Config, logger *slog.Logger) (s *logSource, err error) {

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"hash/maphash"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/postrider/postrider/relay"
@@ -22,11 +23,15 @@ type recovery struct {
 	locate   Locator
 	bookmark logrelay.Bookmark
 	from     *logrelay.Checkpoint // where the log is read from; nil if the table is read instead
+	// followsFormer is set if the former name's checkpoint is not ahead of this database.
+	followsFormer bool
 
 	unpublished map[uint64]bool // hashes of the events to park
 	known       map[uint64]bool // hashes of the others, which are published or parked
 	assumed     int             // of those, the ones without a record
 	recreated   bool            // The log shows that the table was dropped and filled again.
+	// unrestored has the ids of the events that precede the first such drop and were not inserted again, by their hashes.
+	unrestored map[uint64]string
 }
 
 // commitLag is how much later than its created_at an event is taken to have been committed, at most.
@@ -48,7 +53,7 @@ func (s *logSource) planRecovery(ctx context.Context, lost SourceStatus, locate 
 			return nil, err
 		}
 		if c, _ := logrelay.ParseCheckpoint(raw); c != nil && c.Gap == nil && c.Stamp <= r.bookmark.Stamp {
-			starts = append(starts, c)
+			starts, r.followsFormer = append(starts, c), true
 		}
 	}
 	starts = append(starts, &logrelay.Checkpoint{Position: r.bookmark.Position})
@@ -79,6 +84,61 @@ func (r *recovery) formerName() string {
 		return ""
 	}
 	return r.bookmark.Outbox
+}
+
+// takeFormerProgress marks the parked events that were published under the former name. inherited means that nothing
+// has been parked since, so a row is the same one as in that name's table, even if its event id is only a row id.
+func (r *recovery) takeFormerProgress(ctx context.Context, inherited bool) error {
+	q, err := openExclusive(ctx, r.cfg, parked.Mapping(r.cfg.Outbox.Table), Repair)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = q.Close() }()
+	var formerTable string
+	if inherited {
+		former := *r.cfg
+		former.Outbox.Name = r.formerName()
+		lanes, err := readLaneBindings(ctx, &former)
+		if transient(err) {
+			return err
+		}
+		// The name may have been given to an unrelated outbox since, which polls or has moved the checkpoint.
+		if len(lanes) > 0 && r.followsFormer && strings.Contains(lanes[0].Table, "_parked") {
+			formerTable = lanes[0].Table
+		}
+	}
+	if _, err = takeProgress(ctx, r.cfg, r.formerName(), formerTable, q, r.logger); err != nil && !transient(err) {
+		r.logger.Warn("cannot take over the progress of the former outbox.name; unless this table is a copy, parked events may be published again",
+			"former_outbox", r.formerName(), "error", err.Error())
+		return nil
+	}
+	return err
+}
+
+// markParked marks the parked events that Kafka has. A backup shows those as unsent that were published after it.
+func (r *recovery) markParked(ctx context.Context) error {
+	q, err := openExclusive(ctx, r.cfg, parked.Mapping(r.cfg.Outbox.Table), Repair)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = q.Close() }()
+	return topicSearch{cfg: r.cfg, q: q, locate: r.locate, log: r.logger, found: markInto(q, new(0))}.run(ctx)
+}
+
+// warnOfUnrestored names the events whose transactions a restore may have undone. They are kept, because the log
+// does not show when the dump was taken, nor whether it covered the service's own tables.
+func (r *recovery) warnOfUnrestored() {
+	const listed = 20
+	var ids []string
+	for hash, id := range r.unrestored {
+		if r.recreated && r.unpublished[hash] {
+			ids = append(ids, id)
+		}
+	}
+	if slices.Sort(ids); len(ids) > 0 {
+		r.logger.Warn("unpublished events are in the log but not in the restored table; they will be published although their transactions may be gone",
+			"events", len(ids), "event_ids", ids[:min(len(ids), listed)], "advice", "discard any that must not be published before you start the relays")
+	}
 }
 
 // risks says which events the recovery may leave out, and which it may publish again.
@@ -146,6 +206,11 @@ func (r *recovery) readLog(ctx context.Context, visit func([]*relay.Event) error
 			r.recreated = r.recreated || !c.Recreated.IsZero()
 			if index++; !done && c.Sent != cdc.SentEarlier {
 				events = append(events, c.Event)
+				if r.recreated {
+					delete(r.unrestored, eventHash(c.Event))
+				} else {
+					r.unrestored[eventHash(c.Event)] = c.Event.ID
+				}
 			}
 		}
 		if err := visit(events); err != nil || batch.CaughtUp {
@@ -156,7 +221,7 @@ func (r *recovery) readLog(ctx context.Context, visit func([]*relay.Event) error
 
 // survey is a first pass over the events, because a search of the topics takes too long for each batch.
 func (r *recovery) survey(ctx context.Context) error {
-	r.known, r.unpublished = map[uint64]bool{}, map[uint64]bool{}
+	r.known, r.unpublished, r.unrestored = map[uint64]bool{}, map[uint64]bool{}, map[uint64]string{}
 	const pageBytes = 64 << 20
 	queue, err := openExclusive(ctx, r.cfg, parked.Mapping(r.cfg.Outbox.Table), Read)
 	if err != nil {

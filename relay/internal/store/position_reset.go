@@ -2,7 +2,9 @@ package store
 
 import (
 	"context"
+	"errors"
 	"log/slog"
+	"time"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
@@ -109,11 +111,20 @@ func (s *logSource) excludeRelays(ctx context.Context, settle bool) (Queue, erro
 
 // lock keeps log-only relays on standby until the returned parked table is closed.
 func (s *logSource) lock(ctx context.Context, role Role) (Queue, error) {
-	q, err := openExclusive(ctx, s.cfg, parked.Mapping(s.cfg.Outbox.Table), role)
-	if err != nil {
-		return nil, err
+	const attempts = 3
+	for attempt := 1; ; attempt++ {
+		q, err := openExclusive(ctx, s.cfg, parked.Mapping(s.cfg.Outbox.Table), role)
+		if err != nil {
+			return nil, err
+		}
+		if err = acquire(ctx, q, errRelayRunning); !errors.Is(err, errRelayRunning) || attempt == attempts {
+			return q, err
+		}
+		// A failed outbox of a list holds the lock for a moment each time that it is restarted.
+		if err := pause(ctx, 700*time.Millisecond); err != nil {
+			return nil, err
+		}
 	}
-	return q, acquire(ctx, q, errRelayRunning)
 }
 
 // fence waits for the group to be empty and ends its open transactions, after which the checkpoint is final.
@@ -128,10 +139,11 @@ func (s *logSource) fence(ctx context.Context, q Queue, settle bool) error {
 	}
 	site.Confirmed = s.confirmed
 	site.Inherit = func(_ context.Context, in position.Inheritance) error {
-		s.moved = in.Relation > position.Successor
+		s.moved, s.bound = in.Relation > position.Successor, in.Expired
 		return nil
 	}
 	return inspectGroup(ctx, s.kafka, options, s.logger, s.dryRun, func(state kafka.GroupState) (err error) {
+		s.bound = s.bound || state.Table != ""
 		if seq == 0 && state.Table != "" && state.Table != options.Table { // a marking relay may have left published rows unmarked
 			return s.conflict("is not in log-only mode; it belongs to "+state.Table,
 				"if that is this outbox, run: postrider mode apply\notherwise give this outbox a unique outbox.name")

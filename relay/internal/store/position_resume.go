@@ -5,7 +5,6 @@ import (
 	"errors"
 	"log/slog"
 
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
@@ -38,9 +37,9 @@ func ResumeSource(ctx context.Context, cfg *config.Config, o ResumeOptions) (Sou
 	if err != nil {
 		return SourceResume{}, err
 	}
-	defer s.Close()
 	s.confirmed, s.dryRun = true, o.DryRun
 	res, bind, err := s.resume(ctx, o)
+	s.Close() // ResetLanes may need its lock on the outbox table.
 	if err != nil || !bind || o.DryRun {
 		return res, err
 	}
@@ -69,6 +68,8 @@ func (s *logSource) resume(ctx context.Context, o ResumeOptions) (res SourceResu
 	bind = s.moved
 	act := func() error { return nil }
 	switch st := res.Previous; {
+	case st.State == PositionNone && (!s.moved || !s.bound):
+		return res, false, s.conflict("has no log position to resume, because no relay has read its log yet", "start the relays: postrider run")
 	case st.Resumable:
 		res.Missing = "the events of that gap, unless their rows are inserted again"
 		next := st.resumeAt
@@ -88,10 +89,15 @@ func (s *logSource) resume(ctx context.Context, o ResumeOptions) (res SourceResu
 		if err != nil {
 			return res, false, err
 		}
-		bind = true // That also marks the parked events that Kafka has.
+		bind = true
+		r.warnOfUnrestored()
 		res.Missing, res.Duplicated = r.risks()
 		res.Parked, res.Assumed = len(r.unpublished), r.assumed
 		act = func() (err error) {
+			// This comes first, because relays may start as soon as there is a position.
+			if err := r.markParked(ctx); err != nil {
+				return err
+			}
 			res.Parked, err = r.run(ctx, st.checkpoint)
 			return err
 		}
@@ -107,8 +113,24 @@ func (s *logSource) resume(ctx context.Context, o ResumeOptions) (res SourceResu
 			return res, false, err
 		}
 	}
-	err = act()
-	return res, bind, err
+	if err := act(); err != nil || !bind {
+		return res, false, err
+	}
+	if seq, _, err := s.State(ctx); err != nil || seq == 0 { // ResetLanes also settles what a polling relay has left.
+		return res, true, err
+	}
+	return res, false, s.bind(ctx, o.Locate)
+}
+
+// bind is ResetLanes under the caller's lock, which a relay on standby would take if it were released in between.
+func (s *logSource) bind(ctx context.Context, locate Locator) error {
+	q, err := openExclusive(ctx, s.cfg, parked.Mapping(s.cfg.Outbox.Table), Repair)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = q.Close() }()
+	_, err = bindLanes(ctx, s.cfg, q, lanesOptions{logger: s.logger, keepTopic: true, confirmed: true, locate: locate})
+	return err
 }
 
 // previewMove sets s.moved without taking the relays' lock.
@@ -127,7 +149,7 @@ func (s *logSource) previewMove(ctx context.Context) error {
 func (s *logSource) prepareRecovery(ctx context.Context, queue Queue, st SourceStatus, locate Locator) (*recovery, error) {
 	r, err := s.planRecovery(ctx, st, locate)
 	if err == nil && queue != nil && r.formerName() != "" && st.checkpoint == nil {
-		if _, err := takeProgress(ctx, s.cfg, r.formerName(), "", queue, s.logger); err != nil && relay.AsSetup(err) == nil {
+		if err := r.takeFormerProgress(ctx, st.State == PositionLost); err != nil {
 			return nil, err
 		}
 		r, err = s.planRecovery(ctx, st, locate)

@@ -67,30 +67,17 @@ func history(ctx context.Context, q Queue, last position.Witness) (position.Hist
 	return position.Continues, err
 }
 
-// Inheritor returns a position.Site.Inherit. Where the saved progress may not list every published row, it looks for
-// the unsent rows in their topics, for up to limit if that is not 0. A search that fails only risks duplicates, so it
-// never stops a relay. count is optional, and receives the number of rows that were marked.
-func Inheritor(q Queue, locate Locator, limit time.Duration, log *slog.Logger, count *int) func(context.Context, position.Inheritance) error {
+// Inheritor returns a relay's position.Site.Inherit. Where the saved progress may not list every published row, it
+// looks for the unsent rows in their topics, for up to limit.
+func Inheritor(cfg *config.Config, q Queue, locate Locator, limit time.Duration, log *slog.Logger) func(context.Context, position.Inheritance) error {
 	return func(ctx context.Context, in position.Inheritance) error {
-		if needed, err := mayBeRewound(ctx, q, in); !needed || err != nil {
-			return err
-		}
-		search, cancel := context.WithCancel(ctx)
-		defer cancel()
-		if limit > 0 {
-			defer time.AfterFunc(limit, cancel).Stop()
-		}
-		marked, err := markLocated(search, q, locate)
-		if count != nil {
-			*count += marked
-		} else if marked > 0 {
+		var marked int
+		search := topicSearch{cfg: cfg, q: q, locate: locate, limit: limit, log: log, found: markInto(q, &marked)}
+		err := search.inherit(ctx, in)
+		if marked > 0 {
 			log.Info("events that are already in their topics were marked as sent", "events", marked)
 		}
-		if err != nil && ctx.Err() == nil {
-			log.Warn("cannot check whether unsent events are already in their topics; if the database was restored or moved, some may be published again",
-				"error", err.Error())
-		}
-		return ctx.Err()
+		return err
 	}
 }
 

@@ -35,7 +35,7 @@ const firstAttempt = 15 * time.Second
 // binds a copy so that it is refused. The first call does so for all, because a relay may delete an original's rows.
 func (a *Arrivals) Admit(ctx context.Context, tenant *config.Config, log *slog.Logger) error {
 	if a.Entry.LogOnly() { // Its table knows its former name, and its relay stops.
-		return nil
+		return awaitFormerName(ctx, tenant, log)
 	}
 	pending, err := a.admitAll(ctx, tenant.Outbox.Name, log)
 	if !pending || err != nil {

@@ -24,6 +24,8 @@ type session struct {
 	records   []relay.Record // reused between batches
 	bookmarks bookmarks
 	pacer     pace.Pacer
+
+	parkedBehind bool // The parked table is older than the checkpoint, or does not exist.
 }
 
 // run never returns nil.
@@ -39,6 +41,9 @@ func (s *session) run(ctx context.Context) error {
 	defer func() { _ = stream.Close() }()
 	if err := s.replay(ctx, stream); err != nil {
 		return err
+	}
+	if s.parkedBehind { // The replay has written to the table, so it was not just renamed.
+		s.o.Logger.Warn("the parked table is older than the checkpoint; if it was restored or recreated, parked events may be missing")
 	}
 	if err := s.writeBookmark(ctx); err != nil {
 		return err

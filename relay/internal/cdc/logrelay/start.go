@@ -16,6 +16,10 @@ var ErrSnapshotUnset = &relay.SetupError{Kind: relay.SetupUsage, Thing: "relay.s
 	Reason: "is not set, and the outbox table already has rows",
 	Fix:    "to publish them, even if they were published before, set relay.snapshot: initial\nto never publish them, set relay.snapshot: never"}
 
+// ErrNoCheckpoint means that the database has a log position and Kafka has none.
+var ErrNoCheckpoint = fmt.Errorf("%w: this outbox has been relayed before, but the control topic has no checkpoint; "+
+	"the topic was deleted, or outbox.name or the Kafka cluster has changed", cdc.ErrPositionLost)
+
 // Reset restarts the log at its current end, for the next leader to adopt. No relay may be running. stored may be nil.
 func Reset(ctx context.Context, log cdc.Log, parked Parked, stored *Checkpoint, snapshot bool) (cdc.Position, error) {
 	choice := SnapshotNever
@@ -90,8 +94,7 @@ func (s *session) locate(ctx context.Context) error {
 	case c == nil && seq == 0:
 		return s.firstStart(ctx, 0)
 	case c == nil:
-		return fmt.Errorf("%w: this outbox has been relayed before, but the control topic has no checkpoint; "+
-			"the topic was deleted, or outbox.name or the Kafka cluster has changed", cdc.ErrPositionLost)
+		return ErrNoCheckpoint
 	case c.Position == nil:
 		return s.restart(ctx)
 	case c.Gap != nil:
@@ -99,7 +102,7 @@ func (s *session) locate(ctx context.Context) error {
 	case seq > c.Seq:
 		return fmt.Errorf("%w: the checkpoint in Kafka is older than the parked table", cdc.ErrPositionLost)
 	case seq < c.Seq-1:
-		s.o.Logger.Warn("the parked table is older than the checkpoint; if it was restored or recreated, parked events may be missing")
+		s.parkedBehind = true
 	}
 	bookmark, err := ReadBookmark(ctx, s.o.Parked)
 	if err == nil {

@@ -156,6 +156,9 @@ func (t *Table) insert(ctx context.Context, tx *sql.Tx, events []relay.EventRow,
 // of its key that wait in the table.
 const firstReplayID = -1_000_000_000_000
 
+// IsReplay reports whether AddReplays has stored a row.
+func IsReplay(row relay.RowID) bool { return strings.HasPrefix(string(row), "-") }
+
 // AddReplays stores copies of events that were sent before.
 func (t *Table) AddReplays(ctx context.Context, rows []relay.EventRow) error {
 	err := t.within(ctx, func(ctx context.Context, tx *sql.Tx) error {
