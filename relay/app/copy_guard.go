@@ -14,7 +14,7 @@ func (a *app) guardAgainstCopies(ctx context.Context, queue store.Queue, engine 
 	if engine.Claim == relay.ClaimLanes {
 		return func() {}, nil
 	}
-	group, site, err := a.newGroup(ctx, queue, false, engine)
+	group, site, err := a.newGroup(ctx, queue, engine)
 	if err != nil {
 		return nil, err
 	}

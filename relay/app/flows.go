@@ -31,7 +31,7 @@ func (a *app) openFlows(ctx context.Context, queue store.Queue, readsLog bool, o
 		n = 1 // see kafka.Group.Lead
 	}
 	if o.Claim == relay.ClaimLanes {
-		if group, _, err = a.newGroup(ctx, queue, readsLog, o); err != nil {
+		if group, _, err = a.newGroup(ctx, queue, o); err != nil {
 			return nil, err
 		}
 		n = min(n, a.withLanes.Relay.Lanes)
@@ -106,7 +106,7 @@ func (a *app) newFlow(group *kafka.Group, number int) (flow, error) {
 const searchLimit = 30 * time.Second
 
 // newGroup adds a hook to the engine's options, by which the group learns what was published last.
-func (a *app) newGroup(ctx context.Context, queue store.Queue, _ bool, engine *relay.Options) (*kafka.Group, *position.Site, error) {
+func (a *app) newGroup(ctx context.Context, queue store.Queue, engine *relay.Options) (*kafka.Group, *position.Site, error) {
 	o, site, err := store.GroupOptions(ctx, a.withLanes, queue)
 	if err != nil {
 		return nil, nil, err
