@@ -3,6 +3,8 @@ package relay
 import (
 	"errors"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/engine/gate"
 )
 
 // RowID names one row of the outbox in the form its Store gave it (decimal digits, uuid text, …).
@@ -60,12 +62,10 @@ type Event struct {
 	// a JSON object, for example). Such an event is never sent: it becomes DEAD with this reason.
 	Malformed error
 
-	read       uint64    // position in the order of reading
-	readAt     time.Time // when it was read, by the relay's clock: for latencies only
-	given      bool      // its share of the budget was given back
-	behind     bool      // an older row of its key blocks it; see gate_barriers.go
-	redirected bool      // Topic is not in the row; see redirect.go
-	lane       int32     // claim: lanes; else the flow
+	order      gate.Event // The gate's view of the event. Without lanes, its Lane is the flow.
+	readAt     time.Time  // When it was read, by the relay's clock.
+	given      bool       // Its share of the budget has been released.
+	redirected bool       // Topic is an operator's choice and is not in the row; see poller.redirect.
 }
 
 // Size is what the event counts against byte limits: its variable parts plus a fixed overhead a row.

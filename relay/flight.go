@@ -79,8 +79,8 @@ func (f *flight) land() (again []*Event, moved bool) {
 			f.evs[i] = f.sender.addLate(e)
 		}
 	}
-	slices.SortFunc(f.refused, func(a, b refused) int { return cmp.Compare(a.event.read, b.event.read) })
-	slices.SortFunc(f.again, func(a, b *Event) int { return cmp.Compare(a.read, b.read) })
+	slices.SortFunc(f.refused, func(a, b refused) int { return cmp.Compare(a.event.order.Seq, b.event.order.Seq) })
+	slices.SortFunc(f.again, func(a, b *Event) int { return cmp.Compare(a.order.Seq, b.order.Seq) })
 	for _, r := range f.refused {
 		if overtakes(r.event, f.again) {
 			f.sender.handBack(r.event)
@@ -96,6 +96,6 @@ func (f *flight) land() (again []*Event, moved bool) {
 // overtakes says whether an earlier event of e's key is among those to be written again.
 func overtakes(e *Event, again []*Event) bool {
 	return e.Key != nil && slices.ContainsFunc(again, func(a *Event) bool {
-		return a.Key != nil && *a.Key == *e.Key && a.read < e.read
+		return a.Key != nil && *a.Key == *e.Key && a.order.Seq < e.order.Seq
 	})
 }

@@ -6,6 +6,8 @@ import (
 	"strconv"
 	"sync"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/engine/gate"
 )
 
 // grave is a dead event whose copy is still to be written to the dead-letter topic. Its row is marked
@@ -102,7 +104,7 @@ func (b *burial) report(i int, r Result) {
 	}
 	b.sender.buried(g, r.Failure)
 	if b.landed {
-		b.sender.gate.answered(b.sender.o.DeadLetterTopic)
+		b.sender.gate.TopicResponded(b.sender.o.DeadLetterTopic)
 	}
 }
 
@@ -128,7 +130,7 @@ func (s *sender) buried(g grave, f *Failure) {
 		return
 	case f.Class == ClassUnavailable || f.Class == ClassRelay:
 		s.report(dead.event, s.o.DeadLetterTopic, f, StateFailed)
-		s.gate.fail(dead.event, false)
+		s.gate.BlockFailed(&dead.event.order, gate.Failed)
 		dead.out.State, dead.out.Attempt, dead.out.RetryAfter = StateFailed, false, graveRetry
 		dead.out.LastError += " (waiting for the dead-letter topic " + s.o.DeadLetterTopic + ": " + f.Code + ")"
 	default:

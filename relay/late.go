@@ -28,7 +28,7 @@ func newLate(o Options) late {
 // addLate moves an event from the budget of batches to the bounded number of late ones, and shuts its
 // key. It returns a copy, so that one late event does not keep its whole batch in memory.
 func (s *sender) addLate(e *Event) *Event {
-	s.gate.pend(e)
+	s.gate.BlockLate(&e.order)
 	return s.keepLate(e)
 }
 
@@ -70,7 +70,7 @@ func (s *sender) lateAnswer(e *Event, topic string, r Result, started time.Time)
 		outs = s.fail(outs, refused{e, topic, r.Failure})
 	}
 	s.settle.push(outs)
-	s.gate.answered(topic)
+	s.gate.TopicResponded(topic)
 	s.signal()
 }
 

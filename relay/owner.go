@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/engine/gate"
 )
 
 // owner is the relay's LaneKeeper: it knows which lanes are its own and sees to it that what is read, sent
@@ -17,7 +19,7 @@ type owner struct {
 	flows int32 // with other claim modes keys are spread over these
 	store LaneStore
 	group Lanes
-	gate  *gate
+	gate  *gate.Gate
 	wake  func()
 	hooks Hooks
 	log   *slog.Logger
@@ -41,7 +43,7 @@ type owner struct {
 	cut context.CancelCauseFunc
 }
 
-func newOwner(o Options, g *gate, wake func(), most int, st *status) *owner {
+func newOwner(o Options, g *gate.Gate, wake func(), most int, st *status) *owner {
 	store, _ := o.Store.(LaneStore)
 	w := &owner{
 		n: o.LaneCount, flows: int32(len(o.Flows)), store: store, group: o.Lanes, gate: g, wake: wake, hooks: o.Hooks, log: o.Logger, most: most,
@@ -60,9 +62,9 @@ func (w *owner) place(e *Event) {
 	}
 	switch {
 	case w.n > 1:
-		e.lane = LaneOf(text, w.n)
+		e.order.Lane = LaneOf(text, w.n)
 	case w.n == 0 && w.flows > 1:
-		e.lane = int32(HashEvent(text) % uint64(w.flows))
+		e.order.Lane = int32(HashEvent(text) % uint64(w.flows))
 	}
 }
 
@@ -73,7 +75,7 @@ func (w *owner) has(e *Event) bool {
 	}
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	_, mine := w.mine[e.lane]
+	_, mine := w.mine[e.order.Lane]
 	return mine
 }
 
@@ -128,7 +130,7 @@ func (w *owner) Take(ctx context.Context, lanes []TakenLane) error {
 	if err := w.settleDown(ctx, numbers); err != nil {
 		return err
 	}
-	w.gate.forgetLanes(numbers)
+	w.gate.AssignLanes(numbers)
 	marked, err := w.adopt(ctx, lanes)
 	if err != nil {
 		if ctx.Err() == nil {
@@ -165,11 +167,11 @@ func (w *owner) adopt(ctx context.Context, lanes []TakenLane) (marked int, err e
 func (w *owner) settleDown(ctx context.Context, lanes []int32) error {
 	within, cancel := context.WithTimeout(ctx, w.patience)
 	defer cancel()
-	err := w.gate.lanesIdle(within, lanes)
+	err := w.gate.WaitForLanes(within, lanes)
 	if err == nil {
 		return nil
 	}
-	late, others := w.gate.aloft(lanes)
+	late, others := w.gate.CountInFlight(lanes)
 	if ctx.Err() != nil || others > 0 {
 		return fmt.Errorf("wait for %d in-flight events from a previous assignment (timeout %s): %w", late+others, w.patience, err)
 	}
@@ -203,7 +205,7 @@ func (w *owner) read(ctx context.Context, lanes []TakenLane) error {
 	if err != nil {
 		return err
 	}
-	w.gate.expect(ds)
+	w.gate.AddBarriers(blockingRows(ds))
 	w.stale = false
 	w.mu.Lock()
 	defer w.mu.Unlock()
@@ -289,7 +291,7 @@ func (w *owner) turn(lane int32) (turn int, mine bool) {
 func (w *owner) Give(ctx context.Context, lanes []int32) {
 	began := time.Now()
 	w.drop(lanes)
-	if err := w.gate.lanesIdle(ctx, lanes); err != nil {
+	if err := w.gate.WaitForLanes(ctx, lanes); err != nil {
 		w.log.Warn("releasing lanes with events still in flight", "lanes", lanes, "took", time.Since(began).String())
 		return
 	}
@@ -318,7 +320,7 @@ func (w *owner) drop(lanes []int32) {
 	w.endFetch()
 	defer func() { <-w.reading }()
 	w.stale = true
-	w.gate.leave(lanes)
+	w.gate.RevokeLanes(lanes)
 	w.hooks.LanesOwned(len(w.lanes()))
 }
 

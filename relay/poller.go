@@ -7,6 +7,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/relay/internal/engine/gate"
 	"github.com/postrider/postrider/relay/internal/pace"
 )
 
@@ -21,7 +22,7 @@ const (
 type poller struct {
 	store    Store
 	owner    *owner
-	gate     *gate
+	gate     *gate.Gate
 	spread   *spread
 	interval time.Duration // longest idle pause
 	override atomic.Int64  // replaces interval if positive
@@ -43,12 +44,15 @@ type poller struct {
 	swept     int64 // what the Store's sweeps had found
 	trouble   pause
 
+	blocked        []Blocked // The last snapshot's blocked keys, converted once for each version.
+	blockedVersion uint64
+
 	interrupted  bool                 // the last read failed, so the next may be from another server
 	claimsLogged map[string]time.Time // by row
 	rescanTurn   *int                 // owner.turns at the last rescan
 }
 
-func newPoller(o Options, w *owner, g *gate, s *spread, wake chan struct{}) *poller {
+func newPoller(o Options, w *owner, g *gate.Gate, s *spread, wake chan struct{}) *poller {
 	return &poller{
 		store: o.Store, owner: w, gate: g, spread: s, interval: o.PollInterval, maxKeys: o.MaxBlockedKeys,
 		log: o.Logger, hooks: o.Hooks, wake: wake, more: true, adaptive: o.AdaptivePolling,
@@ -59,7 +63,7 @@ func newPoller(o Options, w *owner, g *gate, s *spread, wake chan struct{}) *pol
 // read asks once. It returns no events when nothing is due.
 func (p *poller) read(ctx context.Context, limit int, maxBytes int64) ([]*Event, error) {
 	now := time.Now()
-	p.gate.expire(now)
+	p.gate.ExpireWaits(now)
 	if p.owner.idle() {
 		p.more = false
 		return nil, nil
@@ -95,40 +99,42 @@ func (p *poller) fetch(ctx context.Context, f Fetch, now time.Time) (got Fetched
 		return got, nil, err
 	}
 	excluded := p.owner.unmarked.excluded()
-	p.gate.snapshot(&f)
+	snapshot := p.snapshot(&f)
 	if got, err = p.store.Fetch(ctx, f); err == nil {
 		err = p.redirect(ctx, got.Events)
 	}
+	var views []*gate.Event
 	if err == nil {
-		p.gate.expect(got.Doubts)
-		if p.gate.unexpected(got.Events) {
+		views = prepareForGate(got.Events)
+		p.gate.AddBarriers(blockingRows(got.Doubts))
+		if p.gate.HasUnknownRetry(views) {
 			// Someone else made it due, perhaps with older rows of its key that a scan by retry time has yet to return.
 			_, err = p.reloadDoubts(ctx)
 		}
 	}
 	if err != nil {
-		p.gate.restore(f.Reopened)
+		p.gate.Restore(snapshot)
 		return got, nil, cmp.Or(context.Cause(ctx), err)
 	}
-	evs = got.Events[:0]
+	evs, views = got.Events[:0], views[:0]
 	for _, e := range got.Events {
 		p.reads++
-		e.read, e.readAt = p.reads, now
+		e.order.Seq, e.readAt = p.reads, now
 		p.owner.place(e)
 		if p.owner.has(e) {
-			evs = append(evs, e)
+			evs, views = append(evs, e), append(views, &e.order)
 		}
 	}
 	p.spread.assign(got.More, now)
-	if p.gate.applyBarriers(evs, !got.More && len(p.unclaimed()) == 0) {
+	if p.gate.ApplyBarriers(views, !got.More && len(p.unclaimed()) == 0) {
 		got.More = true // the new heads may be due
 	}
 	if len(evs) > 0 && p.owner.unmarked.dropReused(ctx, excluded) {
 		for _, e := range evs {
-			e.behind = true // handed back, and read again after the skipped event
+			e.order.Behind = true // handed back, and read again after the skipped event
 		}
 	}
-	p.gate.take(evs)
+	p.gate.Admit(views)
 	return got, evs, nil
 }
 
@@ -151,16 +157,16 @@ func (p *poller) noteSwept() {
 // checkHeads asks now and then whether rows that hold their key still do: a person may have
 // discarded, deleted or repaired them.
 func (p *poller) checkHeads(ctx context.Context, now time.Time) error {
-	if now.Sub(p.headsAt) < headCheckEvery && !p.gate.mustAsk() {
+	if now.Sub(p.headsAt) < headCheckEvery && !p.gate.NeedsCheck() {
 		return nil
 	}
-	held := p.gate.held(headCheckRows)
+	held := p.gate.RowsToCheck(headCheckRows)
 	if len(held) > 0 {
-		still, err := p.store.StillBlocking(ctx, held)
+		still, err := p.store.StillBlocking(ctx, convertRows[RowID](held))
 		if err != nil {
 			return err
 		}
-		p.gate.answer(held, still)
+		p.gate.Checked(held, convertRows[gate.RowID](still))
 	}
 	p.noteSwept()
 	p.headsAt = now
@@ -170,7 +176,7 @@ func (p *poller) checkHeads(ctx context.Context, now time.Time) error {
 // tooMany says, and logs once, that the bound on closed keys is reached: then only their heads are
 // retried until some open again.
 func (p *poller) tooMany() bool {
-	over := p.gate.size() >= p.maxKeys
+	over := p.gate.BlockedKeys() >= p.maxKeys
 	if over && !p.overLimit {
 		p.log.Error("too many keys are blocked by failed or dead events; new events are delayed",
 			"blocked_keys", p.maxKeys, "hint", "list them with postrider events list --status FAILED,DEAD, then fix the cause and retry them; relay.retry.on_dead: skip would give up the order of their keys")

@@ -9,7 +9,7 @@ import (
 func (p *poller) reloadDoubts(ctx context.Context) ([]Doubt, error) {
 	ds, err := p.store.Doubts(ctx, p.owner.most)
 	if err == nil {
-		p.gate.expect(ds)
+		p.gate.AddBarriers(blockingRows(ds))
 	}
 	return ds, err
 }
@@ -17,7 +17,7 @@ func (p *poller) reloadDoubts(ctx context.Context) ([]Doubt, error) {
 // claimsOutstanding reports whether rows claimed by another relay may still fall to this one, so that the outbox is
 // not drained. A claim behind a DEAD or waiting FAILED row of its key does not count, just as a NEW row there does not.
 func (p *poller) claimsOutstanding(ctx context.Context) bool {
-	if p.gate.awaitsClaim() || len(p.unclaimed()) > 0 {
+	if p.gate.AwaitsClaim() || len(p.unclaimed()) > 0 {
 		return true
 	}
 	p.owner.reading <- struct{}{}
@@ -37,13 +37,13 @@ func (p *poller) claimsOutstanding(ctx context.Context) bool {
 		}
 		return true
 	}
-	return p.gate.awaitsClaim() || slices.ContainsFunc(ds, func(d Doubt) bool { return d.Keyless })
+	return p.gate.AwaitsClaim() || slices.ContainsFunc(ds, func(d Doubt) bool { return d.Keyless })
 }
 
 // reportReclaimed logs and counts expired claims that were taken over: n by writing a new claim, the others by
 // settling the row. Counting those when they are read would count a row again each time it is handed back.
 func (p *poller) reportReclaimed(n int) {
-	if n += int(p.gate.reclaimed.Swap(0)); n > 0 {
+	if n += p.gate.TakeReclaimed(); n > 0 {
 		p.log.Warn("took over rows whose claim had expired", "rows", n)
 		p.hooks.Reclaimed(n)
 	}

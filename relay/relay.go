@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/postrider/postrider/relay/internal/engine/gate"
 	"github.com/postrider/postrider/relay/internal/share"
 )
 
@@ -108,7 +109,7 @@ var ErrOwnershipLost = errors.New("ownership of the table was lost")
 // the one before is being marked.
 type Relay struct {
 	o      Options
-	gate   *gate
+	gate   *gate.Gate
 	poller *poller
 	budget *budget
 	owner  *owner
@@ -130,10 +131,11 @@ func New(o Options) *Relay {
 		events *= min(len(o.Flows), 2)
 	}
 	r.budget = newBudget(events, 3*o.BatchBytes)
-	r.gate = newGate(o.OnDead, o.LaneCount, r.Wake)
-	if s, ok := o.Store.(interface{ OpaqueRows() bool }); ok {
-		r.gate.opaqueRows = s.OpaqueRows()
-	}
+	opaque, ok := o.Store.(interface{ OpaqueRows() bool })
+	r.gate = gate.NewGate(gate.Options{
+		SkipDead: o.OnDead == OnDeadSkip, OpaqueRows: ok && opaque.OpaqueRows(),
+		Lanes: o.LaneCount, LaneOf: LaneOf, OnReopen: r.Wake,
+	})
 	r.owner = newOwner(o, r.gate, r.Wake, r.mostDoubts(), &r.status)
 	r.spread = newSpread(o, r.gate, r.waiting)
 	r.poller = newPoller(o, r.owner, r.gate, r.spread, r.wake)
@@ -352,7 +354,7 @@ func (r *Relay) loadDoubts(ctx context.Context) error {
 		}
 		return err
 	}
-	r.gate.expect(ds)
+	r.gate.AddBarriers(blockingRows(ds))
 	return nil
 }
 
@@ -425,5 +427,5 @@ func (r *Relay) waiting() (most int) {
 
 // nothingLeft says whether nothing that was read before can lead to more work by itself.
 func (r *Relay) nothingLeft() bool {
-	return r.gate.quiet() && !r.settle.expects(time.Now()) && !r.owner.waiting()
+	return r.gate.Idle() && !r.settle.expects(time.Now()) && !r.owner.waiting()
 }

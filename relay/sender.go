@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/db/rowtag"
+	"github.com/postrider/postrider/relay/internal/engine/gate"
 	"github.com/postrider/postrider/relay/internal/pace"
 )
 
@@ -20,7 +21,7 @@ type sender struct {
 	sink   Sink
 	queue  *queue
 	owner  *owner
-	gate   *gate
+	gate   *gate.Gate
 	budget *budget
 	settle *settler
 	status *status
@@ -36,7 +37,7 @@ type sender struct {
 	landed  chan struct{}        // buffered 1: a late answer came, or a grave is to be dug
 }
 
-func newSender(o Options, sink Sink, w *owner, g *gate, b *budget, s *settler, st *status) *sender {
+func newSender(o Options, sink Sink, w *owner, g *gate.Gate, b *budget, s *settler, st *status) *sender {
 	return &sender{
 		o: o, sink: sink, queue: newQueue(), owner: w, gate: g, budget: b, settle: s, status: st,
 		trouble:  pause{first: 500 * time.Millisecond, longest: 15 * time.Second},
@@ -139,7 +140,7 @@ func (s *sender) pace(ctx context.Context, moved bool) {
 func (s *sender) write(ctx context.Context, evs []*Event) (again []*Event, moved bool) {
 	f := newFlight(s, len(evs))
 	for _, e := range evs {
-		if !s.owner.has(e) || !s.gate.passes(e) || s.claimAged(e) {
+		if !s.owner.has(e) || !s.gate.MaySend(&e.order) || s.claimAged(e) {
 			s.handBack(e)
 			continue
 		}
@@ -183,7 +184,7 @@ func (s *sender) record(e *Event) (Record, *Failure) {
 	rec, failure := s.o.Encode.Encode(e, d)
 	rec.Topic = d.Topic
 	if s.owner.n > 0 {
-		rec.Row, rec.Event, rec.Lane = e.Row, HashEvent(rowtag.Join(e.ID, e.Tag)), e.lane
+		rec.Row, rec.Event, rec.Lane = e.Row, HashEvent(rowtag.Join(e.ID, e.Tag)), e.order.Lane
 	}
 	return rec, failure
 }
@@ -191,13 +192,13 @@ func (s *sender) record(e *Event) (Record, *Failure) {
 // handBack frees an event that was read and not sent, and shuts its key until all that was read of it
 // is back. A claimed row goes back to NEW.
 func (s *sender) handBack(e *Event) {
-	s.gate.hold(e)
+	s.gate.BlockReturning(&e.order)
 	if e.Claim != "" {
 		s.settle.push([]settling{{event: e, out: Outcome{
 			Row: e.Row, EventID: e.ID, Tag: e.Tag, Claim: e.Claim, From: e.State, State: StateNew}}})
 		return
 	}
-	s.gate.handBack(e)
+	s.gate.Return(&e.order)
 	s.budget.give(e)
 }
 

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/engine/gate"
 )
 
 // settling is an outcome on its way into the table.
@@ -24,7 +26,7 @@ type settlers []*settler
 type singleWriter interface{ SingleWriter() bool }
 
 // newSettlers makes two, if there are flows for them and the database gains by it.
-func newSettlers(o Options, w *owner, g *gate, b *budget, st *status) settlers {
+func newSettlers(o Options, w *owner, g *gate.Gate, b *budget, st *status) settlers {
 	n := min(len(o.Flows), 2)
 	if s, ok := o.Store.(singleWriter); ok && s.SingleWriter() {
 		n = 1
@@ -68,7 +70,7 @@ func (all settlers) expects(now time.Time) bool {
 type settler struct {
 	store  Store
 	owner  *owner
-	gate   *gate
+	gate   *gate.Gate
 	budget *budget
 	status *status
 	hooks  Hooks
@@ -84,7 +86,7 @@ type settler struct {
 	trouble pause
 }
 
-func newSettler(o Options, w *owner, g *gate, b *budget, st *status) *settler {
+func newSettler(o Options, w *owner, g *gate.Gate, b *budget, st *status) *settler {
 	return &settler{
 		store: o.Store, owner: w, gate: g, budget: b, status: st, hooks: o.Hooks, log: o.Logger,
 		most: 2 * o.Batch, ready: make(chan struct{}, 1),
@@ -190,9 +192,9 @@ func (s *settler) settle(ctx context.Context, batch []settling) {
 		}
 		s.note(out)
 		if gone[e.Row] {
-			s.gate.lost(e, out.State)
+			s.gate.SettleLost(&e.order, gate.State(out.State))
 		} else {
-			s.gate.settled(e, out.State)
+			s.gate.Settle(&e.order, gate.State(out.State))
 		}
 		if batch[i].marked != nil {
 			batch[i].marked()
@@ -237,7 +239,7 @@ func (s *settler) ours(batch []settling) []settling {
 		if b.out.State == StateSent || b.out.State == StateNew || !s.left && s.owner.has(b.event) {
 			return false
 		}
-		s.gate.handBack(b.event)
+		s.gate.Return(&b.event.order)
 		s.budget.give(b.event)
 		return true
 	})

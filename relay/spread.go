@@ -3,6 +3,8 @@ package relay
 import (
 	"context"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/engine/gate"
 )
 
 // spread says which flow sends a lane's events. While few come, the first flow sends them all: a broker works as long on
@@ -12,7 +14,7 @@ import (
 // A lane changes its flow only when nothing of it is read and not settled, so each key keeps its order on the way and
 // in the marks. It belongs to the goroutine that reads.
 type spread struct {
-	gate  *gate
+	gate  *gate.Gate
 	flows int32
 	from  int        // events that wait for a flow
 	wait  func() int // how many wait, for the flow that has most
@@ -32,16 +34,16 @@ const (
 // SpreadFrom is what Options.SpreadFrom is in postrider run: about what one flow sends at once at 20,000 events a second.
 const SpreadFrom = 256
 
-func newSpread(o Options, g *gate, wait func() int) *spread {
+func newSpread(o Options, g *gate.Gate, wait func() int) *spread {
 	return &spread{gate: g, flows: int32(len(o.Flows)), from: o.SpreadFrom, wait: wait, of: make([]int32, o.LaneCount)}
 }
 
 // flow is the event's. Without lanes the event was given one when it was read.
 func (s *spread) flow(e *Event) int32 {
 	if len(s.of) == 0 {
-		return e.lane % s.flows
+		return e.order.Lane % s.flows
 	}
-	return s.of[e.lane]
+	return s.of[e.order.Lane]
 }
 
 // home is the flow that a lane should have.
@@ -61,13 +63,7 @@ func (s *spread) assign(more bool, now time.Time) {
 	if more || s.wait() >= s.from {
 		s.until = now.Add(calm)
 	}
-	s.gate.mu.Lock()
-	defer s.gate.mu.Unlock()
-	for lane := range s.of {
-		if s.gate.flying[lane] == 0 {
-			s.of[lane] = s.home(lane, now)
-		}
-	}
+	s.gate.EachIdleLane(func(lane int) { s.of[lane] = s.home(lane, now) })
 }
 
 // land pauses reading, briefly and seldom, when lanes that are never at rest have to share one flow under load.
@@ -88,5 +84,5 @@ func (s *spread) land(ctx context.Context) {
 	s.tried = now
 	within, cancel := context.WithTimeout(ctx, landing)
 	defer cancel()
-	_ = s.gate.lanesIdle(within, astray) // those that are at rest by then change their flow
+	_ = s.gate.WaitForLanes(within, astray) // those that are at rest by then change their flow
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay/internal/engine/gate"
 )
 
 // spreading is a spread over two flows and four lanes, for which as many events wait as the test says.
@@ -18,7 +20,7 @@ type spreading struct {
 func newSpreading() *spreading {
 	s := &spreading{}
 	o := Options{Flows: make([]Sink, 2), LaneCount: 4, SpreadFrom: 10}
-	s.spread = newSpread(o, newGate(OnDeadHold, o.LaneCount, nil), func() int { return s.waiting })
+	s.spread = newSpread(o, gate.NewGate(gate.Options{Lanes: o.LaneCount}), func() int { return s.waiting })
 	return s
 }
 
@@ -26,9 +28,9 @@ func newSpreading() *spreading {
 func (s *spreading) read(more bool, lanes ...int32) (evs []*Event) {
 	s.assign(more, time.Now())
 	for _, lane := range lanes {
-		evs = append(evs, &Event{Row: RowID(strconv.Itoa(int(lane))), lane: lane})
+		evs = append(evs, &Event{order: gate.Event{Row: gate.RowID(strconv.Itoa(int(lane))), Lane: lane}})
+		s.gate.Admit([]*gate.Event{&evs[len(evs)-1].order})
 	}
-	s.gate.take(evs)
 	return evs
 }
 
@@ -74,7 +76,7 @@ func TestSpread_LaneAtWorkKeepsItsFlow(t *testing.T) {
 		s.read(true)
 		go func() {
 			time.Sleep(time.Millisecond)
-			s.gate.settled(evs[0], StateSent)
+			s.gate.Settle(&evs[0].order, gate.Sent)
 		}()
 		began = time.Now()
 		s.land(t.Context())
@@ -87,10 +89,10 @@ func TestSpread_LaneAtWorkKeepsItsFlow(t *testing.T) {
 // TestSpread_WithoutLanes and with SpreadFrom 0 nothing changes: each lane has its flow.
 func TestSpread_WithoutLanes(t *testing.T) {
 	t.Parallel()
-	still := newSpread(Options{Flows: make([]Sink, 2), LaneCount: 3}, newGate(OnDeadHold, 3, nil), func() int { return 0 })
+	still := newSpread(Options{Flows: make([]Sink, 2), LaneCount: 3}, gate.NewGate(gate.Options{Lanes: 3}), func() int { return 0 })
 	still.assign(false, time.Now())
 	require.Equal(t, []int32{0, 1, 0}, still.of)
-	single := newSpread(Options{Flows: make([]Sink, 2), SpreadFrom: 10}, newGate(OnDeadHold, 0, nil), func() int { return 0 })
+	single := newSpread(Options{Flows: make([]Sink, 2), SpreadFrom: 10}, gate.NewGate(gate.Options{Lanes: 0}), func() int { return 0 })
 	single.assign(true, time.Now())
-	require.EqualValues(t, 1, single.flow(&Event{lane: 1}))
+	require.EqualValues(t, 1, single.flow(&Event{order: gate.Event{Lane: 1}}))
 }

@@ -36,7 +36,7 @@ func (r *Relay) Status() Status {
 	s := r.status.copy()
 	s.PollInterval = r.poller.longestPause()
 	s.InFlight, s.FlightBytes = r.budget.load()
-	s.BlockedKeys = r.gate.size()
+	s.BlockedKeys = r.gate.BlockedKeys()
 	if s.Unmarked, s.UnmarkedDetail = r.owner.unmarked.describe(); s.Unmarked >= maxUnmarked {
 		s.DatabaseTrouble = fmt.Sprintf("reading is paused because %d rows cannot be marked", s.Unmarked)
 	}

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/db/markerr"
+	"github.com/postrider/postrider/relay/internal/engine/gate"
 )
 
 // unclaimed lists the due rows that the store has set aside because it cannot claim them.
@@ -20,7 +21,7 @@ func (p *poller) unclaimed() []markerr.Unclaimed {
 // rejectedClaims is unclaimed without rows that were only briefly locked, oldest first.
 func (p *poller) rejectedClaims() []markerr.Unclaimed {
 	rows := slices.DeleteFunc(p.unclaimed(), func(u markerr.Unclaimed) bool { return !u.Confirmed })
-	slices.SortFunc(rows, func(a, b markerr.Unclaimed) int { return compareRows(RowID(a.Row), RowID(b.Row)) })
+	slices.SortFunc(rows, func(a, b markerr.Unclaimed) int { return gate.CompareRows(a.Row, b.Row) })
 	return rows
 }
 
@@ -51,7 +52,7 @@ func (r *Relay) reportClaims() error {
 		}
 	}
 	r.poller.claimsLogged = logged
-	if r.o.UntilDrained && time.Since(rows[0].Since) > r.o.DrainTimeout && time.Since(r.status.copy().LastAck) > r.o.DrainTimeout && r.gate.quiet() {
+	if r.o.UntilDrained && time.Since(rows[0].Since) > r.o.DrainTimeout && time.Since(r.status.copy().LastAck) > r.o.DrainTimeout && r.gate.Idle() {
 		return &SetupError{Kind: SetupConflict, Thing: "outbox", Reason: "not drained: cannot mark " + describeClaims(rows), Fix: unmarkedHint}
 	}
 	return nil

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/engine/gate"
 )
 
 const (
@@ -37,7 +39,7 @@ type unmarkedRow struct {
 type unmarked struct {
 	store Store
 	owner *owner
-	gate  *gate
+	gate  *gate.Gate
 	log   *slog.Logger
 
 	added   chan struct{} // buffered 1; wakes run
@@ -50,7 +52,7 @@ type unmarked struct {
 	changedAt time.Time
 }
 
-func newUnmarked(o Options, w *owner, g *gate) *unmarked {
+func newUnmarked(o Options, w *owner, g *gate.Gate) *unmarked {
 	return &unmarked{
 		store: o.Store, owner: w, gate: g, log: o.Logger, added: make(chan struct{}, 1), changed: make(chan struct{}, 1),
 		rows: map[RowID]*unmarkedRow{}, versions: map[int32]uint64{}, round: 1,
@@ -75,7 +77,7 @@ func (u *unmarked) adopt(batch []settling, rejected map[RowID]rejection) {
 		if rejected[b.out.Row].err == nil {
 			continue
 		}
-		r := &unmarkedRow{out: b.out, lane: b.event.lane, attrs: eventAttrs(b.event, b.event.RetryCount)}
+		r := &unmarkedRow{out: b.out, lane: b.event.order.Lane, attrs: eventAttrs(b.event, b.event.RetryCount)}
 		if b.marked != nil {
 			r.release = []func(){b.marked}
 		}
@@ -90,7 +92,7 @@ func (u *unmarked) adopt(batch []settling, rejected map[RowID]rejection) {
 	}
 	u.add(rows, rejected) // first, so that a lane is not handed over without them
 	for _, e := range published {
-		u.gate.published(e)
+		u.gate.SettleUnmarked(&e.order)
 	}
 }
 
@@ -113,7 +115,7 @@ func (u *unmarked) add(rows []*unmarkedRow, rejected map[RowID]rejection) {
 		if known := u.rows[r.out.Row]; known != nil {
 			r.release = append(r.release, known.release...)
 		}
-		u.gate.exclude(r.out.Row)
+		u.gate.Exclude(gate.RowID(r.out.Row))
 		u.rows[r.out.Row] = r
 		u.touch(r)
 		notify(u.added)
@@ -214,7 +216,7 @@ func (u *unmarked) handBack(match func(*Event) bool) {
 	for _, r := range u.rows {
 		if r.event != nil && match(r.event) {
 			u.remove(r)
-			u.gate.handBack(r.event)
+			u.gate.Return(&r.event.order)
 		}
 	}
 }
@@ -225,7 +227,7 @@ func (u *unmarked) next() (rows []*unmarkedRow, outs []Outcome) {
 	defer u.mu.Unlock()
 	u.round++
 	rows = slices.SortedFunc(maps.Values(u.rows), func(a, b *unmarkedRow) int {
-		return cmp.Or(cmp.Compare(a.tried, b.tried), compareRows(a.out.Row, b.out.Row))
+		return cmp.Or(cmp.Compare(a.tried, b.tried), gate.CompareRows(a.out.Row, b.out.Row))
 	})
 	rows = rows[:min(len(rows), unmarkedBatch)]
 	for _, r := range rows {
@@ -264,11 +266,11 @@ func (u *unmarked) retry(ctx context.Context) (done int) {
 		u.remove(r)
 		switch {
 		case r.event == nil:
-			u.gate.include(r.out.Row)
+			u.gate.Include(gate.RowID(r.out.Row))
 		case slices.Contains(result.lost, r.out.Row):
-			u.gate.lost(r.event, r.out.State)
+			u.gate.SettleLost(&r.event.order, gate.State(r.out.State))
 		default:
-			u.gate.settled(r.event, r.out.State)
+			u.gate.Settle(&r.event.order, gate.State(r.out.State))
 		}
 	}
 	if done > 0 {
@@ -293,7 +295,7 @@ func (w *owner) Unmarked(lane int32) (sent []SentRow, version uint64, saved func
 			sent = append(sent, SentRow{Row: r.out.Row, Event: HashEvent(r.out.identity()), Receipt: r.out.Receipt})
 		}
 	}
-	slices.SortFunc(sent, func(a, b SentRow) int { return compareRows(a.Row, b.Row) })
+	slices.SortFunc(sent, func(a, b SentRow) int { return gate.CompareRows(a.Row, b.Row) })
 	return sent, u.versions[lane], func() {
 		u.mu.Lock()
 		defer u.mu.Unlock()

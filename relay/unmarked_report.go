@@ -8,6 +8,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/engine/gate"
 )
 
 const unmarkedHint = "allow the update: look for a lock, constraint, trigger, policy or missing privilege"
@@ -15,7 +17,7 @@ const unmarkedHint = "allow the update: look for a lock, constraint, trigger, po
 // firstToName returns the oldest few rows, preferring those known to be rejected on their own.
 func firstToName(rows []*unmarkedRow) []*unmarkedRow {
 	slices.SortFunc(rows, func(a, b *unmarkedRow) int {
-		return cmp.Or(cmp.Compare(min(b.tried, 1), min(a.tried, 1)), compareRows(a.out.Row, b.out.Row))
+		return cmp.Or(cmp.Compare(min(b.tried, 1), min(a.tried, 1)), gate.CompareRows(a.out.Row, b.out.Row))
 	})
 	return rows[:min(len(rows), mostNamed)]
 }

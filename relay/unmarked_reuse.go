@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/relay/internal/db/rowtag"
+	"github.com/postrider/postrider/relay/internal/engine/gate"
 )
 
 func (o *Outcome) identity() string     { return rowtag.Join(o.EventID, o.Tag) }
@@ -48,9 +49,9 @@ func (u *unmarked) dropReused(ctx context.Context, excluded map[RowID]string) (s
 			continue
 		}
 		if u.remove(r); r.event == nil {
-			u.gate.include(now.Row)
+			u.gate.Include(gate.RowID(now.Row))
 		} else {
-			u.gate.lost(r.event, r.out.State)
+			u.gate.SettleLost(&r.event.order, gate.State(r.out.State))
 		}
 	}
 	return skipped
@@ -63,23 +64,11 @@ func (p *poller) busyRowReused(ctx context.Context) (bool, error) {
 	if !ok || !p.interrupted {
 		return false, nil
 	}
-	busy := p.gate.identities()
+	busy := map[RowID]string{}
+	p.gate.EachInFlight(func(e *gate.Event) { busy[RowID(e.Row)] = rowtag.Join(e.ID, e.Tag) })
 	if len(busy) == 0 {
 		return false, nil
 	}
 	current, err := store.Unsettled(ctx, slices.Collect(maps.Keys(busy)))
 	return slices.ContainsFunc(current, func(now UnsettledRow) bool { return now.identity() != busy[now.Row] }), err
-}
-
-// identities returns the events in flight, by row.
-func (g *gate) identities() map[RowID]string {
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	ids := make(map[RowID]string, len(g.busy))
-	for row, e := range g.busy {
-		if e != nil {
-			ids[row] = rowtag.Join(e.ID, e.Tag)
-		}
-	}
-	return ids
 }

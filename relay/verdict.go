@@ -4,6 +4,7 @@ import (
 	"math/rand/v2"
 	"time"
 
+	"github.com/postrider/postrider/relay/internal/engine/gate"
 	"github.com/postrider/postrider/relay/internal/text/redirect"
 )
 
@@ -30,7 +31,7 @@ func (s *sender) fail(outs []settling, r refused) []settling {
 	case f.Class == ClassHeld && e.Key != nil, f.Class == ClassFenced, !s.owner.has(e):
 		s.handBack(e)
 		return outs
-	case !s.gate.oldest(e):
+	case !s.gate.MayFail(&e.order):
 		s.o.Hooks.Failed(e, f, StateNew)
 		s.handBack(e)
 		return outs
@@ -38,7 +39,7 @@ func (s *sender) fail(outs []settling, r refused) []settling {
 		// Nothing is written for what is not the event's fault: however long an outage lasts and
 		// however often it is tried, the row stays as it was (case P08).
 		s.report(e, r.topic, f, StateNew)
-		s.gate.away(e, r.topic, time.Now().Add(awayFor))
+		s.gate.BlockUnavailable(&e.order, r.topic, time.Now().Add(awayFor))
 		s.handBack(e)
 		return outs
 	}
@@ -46,7 +47,7 @@ func (s *sender) fail(outs []settling, r refused) []settling {
 	if s.verdict(&out, e, f, r.topic); e.redirected {
 		out.LastError = redirect.Note(e.Topic) + ": " + out.LastError
 	}
-	s.gate.fail(e, out.State == StateDead)
+	s.gate.BlockFailed(&e.order, gate.State(out.State))
 	s.report(e, r.topic, f, out.State)
 	if out.State == StateDead && s.o.DeadLetterTopic != "" {
 		s.bury(settling{event: e, out: out}, f, r.topic)
