@@ -4,6 +4,7 @@ import (
 	"errors"
 	"time"
 
+	"github.com/postrider/postrider/relay/internal/engine/budget"
 	"github.com/postrider/postrider/relay/internal/engine/gate"
 )
 
@@ -64,7 +65,7 @@ type Event struct {
 
 	order      gate.Event // The gate's view of the event. Without lanes, its Lane is the flow.
 	readAt     time.Time  // When it was read, by the relay's clock.
-	given      bool       // Its share of the budget has been released.
+	released   bool       // Its share of the budget has been released.
 	redirected bool       // Topic is an operator's choice and is not in the row; see poller.redirect.
 }
 
@@ -84,6 +85,24 @@ func (e *Event) Size() int64 {
 		n += int64(len(rejected.text))
 	}
 	return n
+}
+
+// amountOf returns what events count against the budget.
+func amountOf(evs []*Event) (total budget.Amount) {
+	for _, e := range evs {
+		total.Add(e.Size())
+	}
+	return total
+}
+
+// takeShare returns the event's share of the budget the first time, and nothing afterwards: an event whose result is
+// late leaves the budget before it is settled. It needs no lock, since one stage owns an event at a time.
+func (e *Event) takeShare() budget.Amount {
+	if e.released {
+		return budget.Amount{}
+	}
+	e.released = true
+	return budget.Amount{Events: 1, Bytes: e.Size()}
 }
 
 // Record is an event once it is Kafka's.

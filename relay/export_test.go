@@ -5,15 +5,13 @@ import "fmt"
 // Leftovers says what a relay still holds in memory; "" when that is nothing.
 func Leftovers(r *Relay) string {
 	keys := r.gate.Dump()
-	events, bytes := r.budget.load()
+	events, bytes := r.budget.Used().Events, r.budget.Used().Bytes
 	late, lateBytes, graves := 0, int64(0), 0
 	for _, s := range r.send {
 		s.mu.Lock()
 		late, lateBytes, graves = late+len(s.late.events), lateBytes+s.late.bytes, graves+len(s.graves)
 		s.mu.Unlock()
-		s.queue.mu.Lock()
-		late += len(s.queue.evs)
-		s.queue.mu.Unlock()
+		late += s.queue.Len()
 	}
 	queue := 0
 	for _, s := range r.settle {

@@ -34,8 +34,8 @@ func (s *sender) addLate(e *Event) *Event {
 
 func (s *sender) keepLate(e *Event) *Event {
 	own := *e
-	s.budget.give(e)
-	own.given = true
+	s.budget.Release(e.takeShare())
+	own.released = true
 	s.mu.Lock()
 	s.late.events[own.Row] = &own
 	s.late.bytes += own.Size()

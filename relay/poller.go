@@ -7,8 +7,8 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/relay/internal/engine/budget"
 	"github.com/postrider/postrider/relay/internal/engine/gate"
-	"github.com/postrider/postrider/relay/internal/pace"
 )
 
 // headCheck is how often rows that hold their key for a person's act are looked at again, and how
@@ -30,7 +30,7 @@ type poller struct {
 	log      *slog.Logger
 	hooks    Hooks
 
-	pacer     pace.Pacer    // the senders report to it
+	pacer     budget.Pacer  // the senders report to it
 	adaptive  bool          // see Options.AdaptivePolling
 	foundAt   time.Time     // of the last read with events
 	emptyRead time.Duration // moving average

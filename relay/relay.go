@@ -10,6 +10,7 @@ import (
 
 	"golang.org/x/sync/errgroup"
 
+	"github.com/postrider/postrider/relay/internal/engine/budget"
 	"github.com/postrider/postrider/relay/internal/engine/gate"
 	"github.com/postrider/postrider/relay/internal/share"
 )
@@ -111,7 +112,7 @@ type Relay struct {
 	o      Options
 	gate   *gate.Gate
 	poller *poller
-	budget *budget
+	budget *budget.Budget
 	owner  *owner
 	send   []*sender // one a flow
 	spread *spread
@@ -130,7 +131,7 @@ func New(o Options) *Relay {
 	if s, ok := o.Flows[0].(interface{ Transactional() bool }); ok && s.Transactional() {
 		events *= min(len(o.Flows), 2)
 	}
-	r.budget = newBudget(events, 3*o.BatchBytes)
+	r.budget = budget.New(budget.Amount{Events: events, Bytes: 3 * o.BatchBytes})
 	opaque, ok := o.Store.(interface{ OpaqueRows() bool })
 	r.gate = gate.NewGate(gate.Options{
 		SkipDead: o.OnDead == OnDeadSkip, OpaqueRows: ok && opaque.OpaqueRows(),
@@ -165,8 +166,9 @@ func (r *Relay) SetPollInterval(d time.Duration) { r.poller.override.Store(int64
 // are closed in every case.
 func (r *Relay) Run(ctx context.Context) error {
 	if set := share.From(ctx); set != nil {
-		r.budget.account = set.Memory.Open()
-		defer r.budget.account.Close()
+		account := set.Memory.Open()
+		defer account.Close()
+		r.budget.Share(account)
 	}
 	err := r.run(ctx)
 	if cerr := r.o.Store.Close(); cerr != nil && err == nil {
@@ -284,7 +286,7 @@ func (r *Relay) sendAll(reading, hard context.Context) {
 
 func (r *Relay) endQueues() {
 	for _, s := range r.send {
-		s.queue.end()
+		s.queue.Close()
 	}
 }
 
@@ -323,7 +325,7 @@ func (r *Relay) asking(reading, hard context.Context) (context.Context, context.
 // mostDoubts bounds the rows in doubt that are loaded. When the bound on closed keys is reached, what is in
 // flight may still fail: a relay that stood there must be able to start again.
 func (r *Relay) mostDoubts() int {
-	return r.o.MaxBlockedKeys + r.budget.maxEvents + len(r.o.Flows)*newLate(r.o).maxEvents
+	return r.o.MaxBlockedKeys + r.budget.Limit().Events + len(r.o.Flows)*newLate(r.o).maxEvents
 }
 
 // readDoubts lists the rows in doubt. More than the bound is a person's to solve.
@@ -364,15 +366,15 @@ func (r *Relay) read(ctx, asking context.Context) error {
 		if err := r.awaitMarks(ctx); err != nil || ctx.Err() != nil {
 			return err
 		}
-		r.budget.takeTurn(ctx, backlog)
-		limit, bytes, ok := r.budget.wait(ctx, r.status.tick)
+		r.budget.AwaitTurn(ctx, backlog)
+		free, ok := r.budget.Wait(ctx, r.status.tick)
 		if !ok {
 			return nil
 		}
 		r.spread.land(ctx)
 		idleBefore := r.nothingLeft()
-		evs, err := r.poller.read(asking, min(limit, r.o.Batch), min(bytes, r.o.BatchBytes))
-		r.budget.take(evs)
+		evs, err := r.poller.read(asking, min(free.Events, r.o.Batch), min(free.Bytes, r.o.BatchBytes))
+		r.budget.Acquire(amountOf(evs))
 		backlog = len(evs) > 0 && r.poller.more
 		if err != nil {
 			if ctx.Err() != nil {
@@ -404,7 +406,7 @@ func (r *Relay) read(ctx, asking context.Context) error {
 // dispatch hands events to their flows. A key has one lane and a lane one flow, so a key keeps its order.
 func (r *Relay) dispatch(evs []*Event) {
 	if len(r.send) == 1 {
-		r.send[0].queue.push(evs)
+		r.send[0].queue.Push(evs)
 		return
 	}
 	shares := make([][]*Event, len(r.send))
@@ -413,14 +415,14 @@ func (r *Relay) dispatch(evs []*Event) {
 		shares[flow] = append(shares[flow], e)
 	}
 	for i, s := range r.send {
-		s.queue.push(shares[i])
+		s.queue.Push(shares[i])
 	}
 }
 
 // waiting is how many events wait for the flow for which most do.
 func (r *Relay) waiting() (most int) {
 	for _, s := range r.send {
-		most = max(most, s.queue.len())
+		most = max(most, s.queue.Len())
 	}
 	return most
 }

@@ -6,8 +6,8 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/db/rowtag"
+	"github.com/postrider/postrider/relay/internal/engine/budget"
 	"github.com/postrider/postrider/relay/internal/engine/gate"
-	"github.com/postrider/postrider/relay/internal/pace"
 )
 
 // awayFor is the longest that events wait for a destination that does not answer before they ask
@@ -19,13 +19,13 @@ const awayFor = 3 * time.Second
 type sender struct {
 	o      Options
 	sink   Sink
-	queue  *queue
+	queue  *budget.Queue[*Event]
 	owner  *owner
 	gate   *gate.Gate
-	budget *budget
+	budget *budget.Budget
 	settle *settler
 	status *status
-	pacer  *pace.Pacer
+	pacer  *budget.Pacer
 
 	trouble  pause // after failures of the relay's own set-up
 	standing pause // after writes of which nothing got anywhere
@@ -37,9 +37,9 @@ type sender struct {
 	landed  chan struct{}        // buffered 1: a late answer came, or a grave is to be dug
 }
 
-func newSender(o Options, sink Sink, w *owner, g *gate.Gate, b *budget, s *settler, st *status) *sender {
+func newSender(o Options, sink Sink, w *owner, g *gate.Gate, b *budget.Budget, s *settler, st *status) *sender {
 	return &sender{
-		o: o, sink: sink, queue: newQueue(), owner: w, gate: g, budget: b, settle: s, status: st,
+		o: o, sink: sink, queue: budget.NewQueue[*Event](), owner: w, gate: g, budget: b, settle: s, status: st,
 		trouble:  pause{first: 500 * time.Millisecond, longest: 15 * time.Second},
 		standing: pause{first: 50 * time.Millisecond, longest: time.Second},
 		late:     newLate(o), missing: map[string]time.Time{}, landed: make(chan struct{}, 1),
@@ -51,18 +51,15 @@ func newSender(o Options, sink Sink, w *owner, g *gate.Gate, b *budget, s *settl
 func (s *sender) run(reading, hard context.Context) {
 	var last int64
 	for {
-		evs, open := s.queue.take(s.o.Batch, s.writeBytes(last))
-		last = 0
-		for _, e := range evs {
-			last += e.Size()
-		}
+		evs, open := s.queue.Take(budget.Amount{Events: s.o.Batch, Bytes: s.writeBytes(last)})
+		last = amountOf(evs).Bytes
 		switch {
 		case !open:
 			s.finish(hard)
 			return
 		case len(evs) == 0:
 			select {
-			case <-s.queue.ready:
+			case <-s.queue.Ready():
 			case <-s.landed:
 			}
 		case reading.Err() != nil || hard.Err() != nil:
@@ -199,7 +196,7 @@ func (s *sender) handBack(e *Event) {
 		return
 	}
 	s.gate.Return(&e.order)
-	s.budget.give(e)
+	s.budget.Release(e.takeShare())
 }
 
 func (s *sender) handBackAll(evs []*Event) {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/relay/internal/engine/budget"
 	"github.com/postrider/postrider/relay/internal/engine/gate"
 )
 
@@ -26,7 +27,7 @@ type settlers []*settler
 type singleWriter interface{ SingleWriter() bool }
 
 // newSettlers makes two, if there are flows for them and the database gains by it.
-func newSettlers(o Options, w *owner, g *gate.Gate, b *budget, st *status) settlers {
+func newSettlers(o Options, w *owner, g *gate.Gate, b *budget.Budget, st *status) settlers {
 	n := min(len(o.Flows), 2)
 	if s, ok := o.Store.(singleWriter); ok && s.SingleWriter() {
 		n = 1
@@ -71,7 +72,7 @@ type settler struct {
 	store  Store
 	owner  *owner
 	gate   *gate.Gate
-	budget *budget
+	budget *budget.Budget
 	status *status
 	hooks  Hooks
 	log    *slog.Logger
@@ -86,7 +87,7 @@ type settler struct {
 	trouble pause
 }
 
-func newSettler(o Options, w *owner, g *gate.Gate, b *budget, st *status) *settler {
+func newSettler(o Options, w *owner, g *gate.Gate, b *budget.Budget, st *status) *settler {
 	return &settler{
 		store: o.Store, owner: w, gate: g, budget: b, status: st, hooks: o.Hooks, log: o.Logger,
 		most: 2 * o.Batch, ready: make(chan struct{}, 1),
@@ -171,7 +172,7 @@ func (s *settler) settle(ctx context.Context, batch []settling) {
 			}
 		}
 		// The gates stay as they are: not all of these rows are done, and nothing is read any more.
-		s.budget.giveAll(batch)
+		s.releaseBudget(batch)
 		return
 	}
 	gone := make(map[RowID]bool, len(result.lost))
@@ -200,7 +201,18 @@ func (s *settler) settle(ctx context.Context, batch []settling) {
 			batch[i].marked()
 		}
 	}
-	s.budget.giveAll(batch)
+	s.releaseBudget(batch)
+}
+
+// releaseBudget releases a whole batch at once, so that the budget is locked only once.
+func (s *settler) releaseBudget(batch []settling) {
+	var total budget.Amount
+	for i := range batch {
+		if one := batch[i].event.takeShare(); one.Events > 0 {
+			total.Add(one.Bytes)
+		}
+	}
+	s.budget.Release(total)
 }
 
 // mostNamed is how many rows of a batch are named in the log that had changed.
@@ -240,7 +252,7 @@ func (s *settler) ours(batch []settling) []settling {
 			return false
 		}
 		s.gate.Return(&b.event.order)
-		s.budget.give(b.event)
+		s.budget.Release(b.event.takeShare())
 		return true
 	})
 }

@@ -35,7 +35,8 @@ type Status struct {
 func (r *Relay) Status() Status {
 	s := r.status.copy()
 	s.PollInterval = r.poller.longestPause()
-	s.InFlight, s.FlightBytes = r.budget.load()
+	used := r.budget.Used()
+	s.InFlight, s.FlightBytes = used.Events, used.Bytes
 	s.BlockedKeys = r.gate.BlockedKeys()
 	if s.Unmarked, s.UnmarkedDetail = r.owner.unmarked.describe(); s.Unmarked >= maxUnmarked {
 		s.DatabaseTrouble = fmt.Sprintf("reading is paused because %d rows cannot be marked", s.Unmarked)

@@ -7,7 +7,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
-	"github.com/postrider/postrider/relay/internal/pace"
+	"github.com/postrider/postrider/relay/internal/engine/budget"
 )
 
 // idleCheckpoint is how often a position that moved without events is committed, so that the log can be discarded.
@@ -23,7 +23,7 @@ type session struct {
 	sentRows  sentRows
 	records   []relay.Record // reused between batches
 	bookmarks bookmarks
-	pacer     pace.Pacer
+	pacer     budget.Pacer
 
 	parkedBehind bool // The parked table is older than the checkpoint, or does not exist.
 }

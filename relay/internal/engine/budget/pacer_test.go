@@ -1,4 +1,4 @@
-package pace
+package budget
 
 import (
 	"testing"
@@ -17,7 +17,7 @@ func observed(events int, took time.Duration) *Pacer {
 
 func TestPacer_SpacesBatchesByTheirCost(t *testing.T) {
 	now := time.Now()
-	for took, want := range map[time.Duration]time.Duration{time.Millisecond: 3 * time.Millisecond, 4 * time.Millisecond: 12 * time.Millisecond, time.Minute: longest} {
+	for took, want := range map[time.Duration]time.Duration{time.Millisecond: 3 * time.Millisecond, 4 * time.Millisecond: 12 * time.Millisecond, time.Minute: longestPace} {
 		p := observed(5, took)
 		p.Started(now)
 		require.InDelta(t, want, p.Wait(now), float64(time.Microsecond))
@@ -29,11 +29,11 @@ func TestPacer_LoneEventDoesNotWait(t *testing.T) {
 	p, now := observed(1, time.Second), time.Now()
 	require.Zero(t, p.Wait(now))
 	p.Started(now)
-	require.Zero(t, p.Wait(now.Add(longest)))
+	require.Zero(t, p.Wait(now.Add(longestPace)))
 }
 
 func TestPacer_IgnoresLargeWrites(t *testing.T) {
-	p, now := observed(small+1, time.Second), time.Now()
+	p, now := observed(smallWrite+1, time.Second), time.Now()
 	p.Started(now)
 	require.Zero(t, p.Wait(now))
 }
