@@ -32,14 +32,14 @@ type markResult struct {
 // isolation writes one batch of outcomes around the rows that the table rejects.
 type isolation struct {
 	markResult
-	store    Store
+	store    *resolvedStore
 	began    time.Time
 	failures int
 }
 
 // writeMarks writes every outcome that the table accepts. An error means that the database is unavailable; some outcomes
 // may have been written, and the call can be repeated.
-func writeMarks(ctx context.Context, store Store, outs []Outcome) (markResult, error) {
+func writeMarks(ctx context.Context, store *resolvedStore, outs []Outcome) (markResult, error) {
 	x := isolation{store: store, began: time.Now(), markResult: markResult{rejected: map[RowID]rejection{}}}
 	err := x.write(ctx, outs)
 	if err == nil {
@@ -103,8 +103,7 @@ func (x *isolation) exhausted() bool {
 
 // checkLost finds published events whose mark missed a row that would be read again.
 func (x *isolation) checkLost(ctx context.Context, outs []Outcome) error {
-	store, ok := x.store.(LaneStore)
-	if !ok || len(x.lost) == 0 {
+	if x.store.lanes == nil || len(x.lost) == 0 {
 		return nil
 	}
 	sent := make(map[RowID]*Outcome, len(outs))
@@ -117,7 +116,7 @@ func (x *isolation) checkLost(ctx context.Context, outs []Outcome) error {
 	if len(rows) == 0 {
 		return nil
 	}
-	left, err := store.Unsettled(ctx, rows)
+	left, err := x.store.lanes.Unsettled(ctx, rows)
 	for _, u := range left {
 		if o := sent[u.Row]; o != nil && o.identity() == u.identity() && u.State != StateDead {
 			x.rejected[u.Row] = rejection{err: markerr.ErrNoEffect, state: u.State}

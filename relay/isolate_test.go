@@ -34,7 +34,7 @@ func (s *interruptedStore) Settle(_ context.Context, outs []Outcome) ([]RowID, e
 func TestRejectedMark_OutageDuringIsolationUsesNoAttempt(t *testing.T) {
 	t.Parallel()
 	store := &interruptedStore{}
-	s := &settler{store: store, owner: &owner{}, status: &status{}, log: slog.New(slog.DiscardHandler)}
+	s := &settler{store: resolveStore(store), owner: &owner{}, status: &status{}, log: slog.New(slog.DiscardHandler)}
 	var w writing
 	for _, row := range []RowID{"1", "2"} {
 		out := Outcome{Row: row, From: StateFailed, State: StateFailed, Attempt: true}

@@ -17,7 +17,7 @@ import (
 type owner struct {
 	n     int32 // lanes; 0 with other claim modes
 	flows int32 // with other claim modes keys are spread over these
-	store LaneStore
+	store *resolvedStore
 	group Lanes
 	gate  *gate.Gate
 	wake  func()
@@ -43,8 +43,7 @@ type owner struct {
 	cut context.CancelCauseFunc
 }
 
-func newOwner(o Options, g *gate.Gate, wake func(), most int, st *status) *owner {
-	store, _ := o.Store.(LaneStore)
+func newOwner(o Options, store *resolvedStore, g *gate.Gate, wake func(), most int, st *status) *owner {
 	w := &owner{
 		n: o.LaneCount, flows: int32(len(o.Flows)), store: store, group: o.Lanes, gate: g, wake: wake, hooks: o.Hooks, log: o.Logger, most: most,
 		status: st, patience: o.DrainTimeout,
@@ -198,7 +197,7 @@ func (w *owner) read(ctx context.Context, lanes []TakenLane) error {
 		own = append(own, OwnLane{Lane: l.Lane, Low: l.Low})
 	}
 	w.stale = true // until all of this has come about
-	if err := w.store.Own(ctx, own); err != nil {
+	if err := w.store.lanes.Own(ctx, own); err != nil {
 		return fmt.Errorf("read the lanes: %w", err)
 	}
 	ds, err := readDoubts(ctx, w.store, w.most)
@@ -237,9 +236,9 @@ func (w *owner) markSent(ctx context.Context, lane int32, sent []SentRow) (marke
 		for i := range part {
 			rows[i], by[part[i].Row] = part[i].Row, &part[i]
 		}
-		left, err := w.store.Unsettled(ctx, rows)
+		left, err := w.store.lanes.Unsettled(ctx, rows)
 		if err == nil && len(left) < len(rows) {
-			err = awaitStandby(ctx, w.store)
+			err = w.store.awaitStandby(ctx)
 		}
 		if err != nil {
 			return marked, err
@@ -275,7 +274,7 @@ func (w *owner) Low(lane int32) (low string, ok bool) {
 	if !mine {
 		return "", false
 	}
-	low = w.store.Low()
+	low = w.store.lanes.Low()
 	after, _ := w.turn(lane)
 	return low, low != "" && before == after
 }
@@ -359,7 +358,7 @@ func (w *owner) sync(ctx context.Context) error {
 	if !w.stale {
 		return nil
 	}
-	if err := w.store.Own(ctx, w.own()); err != nil {
+	if err := w.store.lanes.Own(ctx, w.own()); err != nil {
 		return fmt.Errorf("read the lanes: %w", err)
 	}
 	w.stale = false

@@ -7,21 +7,20 @@ import (
 
 // withoutReplayed drops the recovered marks whose receipt is already in a FAILED row. Such a row was marked and
 // then queued by an operator; marking it again would cancel the replay.
-func withoutReplayed(ctx context.Context, store any, outs []Outcome) ([]Outcome, error) {
+func withoutReplayed(ctx context.Context, store *resolvedStore, outs []Outcome) ([]Outcome, error) {
 	failed := map[RowID]Receipt{}
 	for i := range outs {
 		if outs[i].From == StateFailed {
 			failed[outs[i].Row] = outs[i].Receipt
 		}
 	}
-	admin, ok := store.(Admin)
-	if !ok || len(failed) == 0 {
+	if store.admin == nil || len(failed) == 0 {
 		return outs, nil
 	}
 	replayed := map[RowID]bool{}
 	page := Filter{States: []State{StateFailed}, Limit: 5000} // a mapped table may have no index on event ids
 	for {
-		rows, err := admin.List(ctx, page)
+		rows, err := store.admin.List(ctx, page)
 		if err != nil {
 			return nil, err
 		}

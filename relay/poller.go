@@ -20,7 +20,7 @@ const (
 
 // poller turns a Store into a stream of batches: no pause while there is work, a growing one when idle.
 type poller struct {
-	store    Store
+	store    *resolvedStore
 	owner    *owner
 	gate     *gate.Gate
 	spread   *spread
@@ -52,9 +52,9 @@ type poller struct {
 	rescanTurn   *int                 // owner.turns at the last rescan
 }
 
-func newPoller(o Options, w *owner, g *gate.Gate, s *spread, wake chan struct{}) *poller {
+func newPoller(o Options, store *resolvedStore, w *owner, g *gate.Gate, s *spread, wake chan struct{}) *poller {
 	return &poller{
-		store: o.Store, owner: w, gate: g, spread: s, interval: o.PollInterval, maxKeys: o.MaxBlockedKeys,
+		store: store, owner: w, gate: g, spread: s, interval: o.PollInterval, maxKeys: o.MaxBlockedKeys,
 		log: o.Logger, hooks: o.Hooks, wake: wake, more: true, adaptive: o.AdaptivePolling,
 		trouble: pause{first: 100 * time.Millisecond, longest: 3 * time.Second},
 	}
@@ -126,7 +126,7 @@ func (p *poller) fetch(ctx context.Context, f Fetch, now time.Time) (got Fetched
 		}
 	}
 	p.spread.assign(got.More, now)
-	if p.gate.ApplyBarriers(views, !got.More && len(p.unclaimed()) == 0) {
+	if p.gate.ApplyBarriers(views, !got.More && len(p.store.unclaimed()) == 0) {
 		got.More = true // the new heads may be due
 	}
 	if len(evs) > 0 && p.owner.unmarked.dropReused(ctx, excluded) {
@@ -138,16 +138,12 @@ func (p *poller) fetch(ctx context.Context, f Fetch, now time.Time) (got Fetched
 	return got, evs, nil
 }
 
-// sweeper is a Store that looks, slowly, for events that reading has missed.
-type sweeper interface{ SweepFound() int64 }
-
 // noteSwept tells of events that should have been read long before.
 func (p *poller) noteSwept() {
-	s, ok := p.store.(sweeper)
-	if !ok {
+	if p.store.sweeper == nil {
 		return
 	}
-	if found := s.SweepFound(); found > p.swept {
+	if found := p.store.sweeper.SweepFound(); found > p.swept {
 		p.log.Error("a table sweep found events that polling had missed; sending them now",
 			"events", found-p.swept, "hint", "unless the status of these rows was changed with SQL, this is a bug in the relay; please report it")
 		p.swept = found

@@ -17,7 +17,7 @@ func (p *poller) reloadDoubts(ctx context.Context) ([]Doubt, error) {
 // claimsOutstanding reports whether rows claimed by another relay may still fall to this one, so that the outbox is
 // not drained. A claim behind a DEAD or waiting FAILED row of its key does not count, just as a NEW row there does not.
 func (p *poller) claimsOutstanding(ctx context.Context) bool {
-	if p.gate.AwaitsClaim() || len(p.unclaimed()) > 0 {
+	if p.gate.AwaitsClaim() || len(p.store.unclaimed()) > 0 {
 		return true
 	}
 	p.owner.reading <- struct{}{}

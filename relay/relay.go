@@ -125,23 +125,27 @@ type Relay struct {
 func New(o Options) *Relay {
 	o = o.withDefaults()
 	r := &Relay{o: o, wake: make(chan struct{}, 1)}
+	store := resolveStore(o.Store)
+	sinks := make([]resolvedSink, len(o.Flows))
+	for i, sink := range o.Flows {
+		sinks[i] = resolveSink(sink)
+	}
 	// Three batches: one being read, one in flight, one being marked. Two flows split each read, and need twice as many
 	// events to fill their transactions. Without transactions, each event in flight is one that a crash can repeat.
 	events := 3 * o.Batch
-	if s, ok := o.Flows[0].(interface{ Transactional() bool }); ok && s.Transactional() {
+	if sinks[0].transactional {
 		events *= min(len(o.Flows), 2)
 	}
 	r.budget = budget.New(budget.Amount{Events: events, Bytes: 3 * o.BatchBytes})
-	opaque, ok := o.Store.(interface{ OpaqueRows() bool })
 	r.gate = gate.NewGate(gate.Options{
-		SkipDead: o.OnDead == OnDeadSkip, OpaqueRows: ok && opaque.OpaqueRows(),
+		SkipDead: o.OnDead == OnDeadSkip, OpaqueRows: store.opaqueRows,
 		Lanes: o.LaneCount, LaneOf: LaneOf, OnReopen: r.Wake,
 	})
-	r.owner = newOwner(o, r.gate, r.Wake, r.mostDoubts(), &r.status)
+	r.owner = newOwner(o, store, r.gate, r.Wake, r.mostDoubts(), &r.status)
 	r.spread = newSpread(o, r.gate, r.waiting)
-	r.poller = newPoller(o, r.owner, r.gate, r.spread, r.wake)
-	r.settle = newSettlers(o, r.owner, r.gate, r.budget, &r.status)
-	for i, sink := range o.Flows {
+	r.poller = newPoller(o, store, r.owner, r.gate, r.spread, r.wake)
+	r.settle = newSettlers(o, store, r.owner, r.gate, r.budget, &r.status)
+	for i, sink := range sinks {
 		s := newSender(o, sink, r.owner, r.gate, r.budget, r.settle.of(i), &r.status)
 		s.pacer, r.send = &r.poller.pacer, append(r.send, s)
 	}

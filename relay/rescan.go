@@ -2,16 +2,10 @@ package relay
 
 import "context"
 
-// rescanner is a Store whose reads start at a position, and that can be asked to look below it.
-type rescanner interface {
-	Rescan(ctx context.Context) error
-}
-
 // rescanned reports whether the last read covered the rows below the store's position too. If not, it arranges for
 // the next one to do so. That can take a pass over the table, so it is done once for each set of lanes.
 func (p *poller) rescanned(ctx context.Context) bool {
-	store, ok := p.store.(rescanner)
-	if !ok || p.owner.idle() {
+	if p.store.rescanner == nil || p.owner.idle() {
 		return true
 	}
 	p.owner.reading <- struct{}{}
@@ -22,7 +16,7 @@ func (p *poller) rescanned(ctx context.Context) bool {
 	}
 	asking, end := p.owner.fetching(ctx)
 	defer end(nil)
-	if err := store.Rescan(asking); err != nil {
+	if err := p.store.rescanner.Rescan(asking); err != nil {
 		if ctx.Err() == nil {
 			p.log.Warn("cannot check for events below the read position; retrying", "error", err.Error())
 		}

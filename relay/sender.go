@@ -18,7 +18,7 @@ const awayFor = 3 * time.Second
 // results into outcomes.
 type sender struct {
 	o      Options
-	sink   Sink
+	sink   resolvedSink
 	queue  *budget.Queue[*Event]
 	owner  *owner
 	gate   *gate.Gate
@@ -37,7 +37,7 @@ type sender struct {
 	landed  chan struct{}        // buffered 1: a late answer came, or a grave is to be dug
 }
 
-func newSender(o Options, sink Sink, w *owner, g *gate.Gate, b *budget.Budget, s *settler, st *status) *sender {
+func newSender(o Options, sink resolvedSink, w *owner, g *gate.Gate, b *budget.Budget, s *settler, st *status) *sender {
 	return &sender{
 		o: o, sink: sink, queue: budget.NewQueue[*Event](), owner: w, gate: g, budget: b, settle: s, status: st,
 		trouble:  pause{first: 500 * time.Millisecond, longest: 15 * time.Second},
@@ -76,8 +76,8 @@ func (s *sender) run(reading, hard context.Context) {
 // writeBytes limits the next Write, given the size of the last. A sink may ask for less than BatchBytes, as Kafka's do
 // under a quota or on a slow link.
 func (s *sender) writeBytes(last int64) int64 {
-	if sized, ok := s.sink.(interface{ NextWriteBytes(last int64) int64 }); ok {
-		return min(s.o.BatchBytes, sized.NextWriteBytes(last))
+	if s.sink.sizer != nil {
+		return min(s.o.BatchBytes, s.sink.sizer.NextWriteBytes(last))
 	}
 	return s.o.BatchBytes
 }

@@ -23,18 +23,15 @@ type settling struct {
 // always the same: the marks of a key keep its order, or a crash between two would bring the earlier event back alone.
 type settlers []*settler
 
-// singleWriter is a Store in which marks written side by side would only wait for each other.
-type singleWriter interface{ SingleWriter() bool }
-
 // newSettlers makes two, if there are flows for them and the database gains by it.
-func newSettlers(o Options, w *owner, g *gate.Gate, b *budget.Budget, st *status) settlers {
+func newSettlers(o Options, store *resolvedStore, w *owner, g *gate.Gate, b *budget.Budget, st *status) settlers {
 	n := min(len(o.Flows), 2)
-	if s, ok := o.Store.(singleWriter); ok && s.SingleWriter() {
+	if store.singleWriter {
 		n = 1
 	}
 	all := make(settlers, n)
 	for i := range all {
-		all[i] = newSettler(o, w, g, b, st)
+		all[i] = newSettler(o, store, w, g, b, st)
 	}
 	return all
 }
@@ -69,7 +66,7 @@ func (all settlers) expects(now time.Time) bool {
 // settler writes outcomes, everything that has gathered since the last statement in one statement.
 // Its queue is bounded by what the budget and the bound on late answers let into flight.
 type settler struct {
-	store  Store
+	store  *resolvedStore
 	owner  *owner
 	gate   *gate.Gate
 	budget *budget.Budget
@@ -87,9 +84,9 @@ type settler struct {
 	trouble pause
 }
 
-func newSettler(o Options, w *owner, g *gate.Gate, b *budget.Budget, st *status) *settler {
+func newSettler(o Options, store *resolvedStore, w *owner, g *gate.Gate, b *budget.Budget, st *status) *settler {
 	return &settler{
-		store: o.Store, owner: w, gate: g, budget: b, status: st, hooks: o.Hooks, log: o.Logger,
+		store: store, owner: w, gate: g, budget: b, status: st, hooks: o.Hooks, log: o.Logger,
 		most: 2 * o.Batch, ready: make(chan struct{}, 1),
 		trouble: pause{first: 100 * time.Millisecond, longest: 3 * time.Second},
 	}
@@ -305,7 +302,7 @@ func (s *settler) write(ctx context.Context, w *writing) (markResult, error) {
 		}
 		result, err := writeMarks(ctx, s.store, w.outs)
 		if err == nil && w.repeated {
-			err = awaitStandby(ctx, s.store)
+			err = s.store.awaitStandby(ctx)
 		}
 		if err == nil {
 			s.trouble.reset()
@@ -341,7 +338,7 @@ func (s *settler) writeLast(ctx context.Context, w *writing) (markResult, error)
 	defer cancel()
 	result, err := writeMarks(last, s.store, w.outs)
 	if err == nil && w.repeated {
-		err = awaitStandby(last, s.store)
+		err = s.store.awaitStandby(last)
 	}
 	return result, err
 }

@@ -10,17 +10,9 @@ import (
 	"github.com/postrider/postrider/relay/internal/engine/gate"
 )
 
-// unclaimed lists the due rows that the store has set aside because it cannot claim them.
-func (p *poller) unclaimed() []markerr.Unclaimed {
-	if s, ok := p.store.(interface{ Unclaimed() []markerr.Unclaimed }); ok {
-		return s.Unclaimed()
-	}
-	return nil
-}
-
 // rejectedClaims is unclaimed without rows that were only briefly locked, oldest first.
 func (p *poller) rejectedClaims() []markerr.Unclaimed {
-	rows := slices.DeleteFunc(p.unclaimed(), func(u markerr.Unclaimed) bool { return !u.Confirmed })
+	rows := slices.DeleteFunc(p.store.unclaimed(), func(u markerr.Unclaimed) bool { return !u.Confirmed })
 	slices.SortFunc(rows, func(a, b markerr.Unclaimed) int { return gate.CompareRows(a.Row, b.Row) })
 	return rows
 }

@@ -37,7 +37,7 @@ type unmarkedRow struct {
 
 // unmarked retries rejected marks apart from the settlers, and keeps their rows from being read again meanwhile.
 type unmarked struct {
-	store Store
+	store *resolvedStore
 	owner *owner
 	gate  *gate.Gate
 	log   *slog.Logger
@@ -54,7 +54,7 @@ type unmarked struct {
 
 func newUnmarked(o Options, w *owner, g *gate.Gate) *unmarked {
 	return &unmarked{
-		store: o.Store, owner: w, gate: g, log: o.Logger, added: make(chan struct{}, 1), changed: make(chan struct{}, 1),
+		store: w.store, owner: w, gate: g, log: o.Logger, added: make(chan struct{}, 1), changed: make(chan struct{}, 1),
 		rows: map[RowID]*unmarkedRow{}, versions: map[int32]uint64{}, round: 1,
 	}
 }
@@ -241,7 +241,7 @@ func (u *unmarked) retry(ctx context.Context) (done int) {
 	rows, outs := u.next()
 	result, err := writeMarks(ctx, u.store, outs)
 	if err == nil && len(result.rejected) < len(outs) {
-		err = awaitStandby(ctx, u.store)
+		err = u.store.awaitStandby(ctx)
 	}
 	u.mu.Lock()
 	defer u.mu.Unlock()

@@ -26,11 +26,10 @@ func (u *unmarked) excluded() map[RowID]string {
 // dropReused forgets the excluded rows whose ids belong to other events by now, as after a TRUNCATE. It reports whether
 // the last read may have skipped such an event.
 func (u *unmarked) dropReused(ctx context.Context, excluded map[RowID]string) (skipped bool) {
-	store, ok := u.store.(LaneStore)
-	if !ok || len(excluded) == 0 {
+	if u.store.lanes == nil || len(excluded) == 0 {
 		return false
 	}
-	current, err := store.Unsettled(ctx, slices.Collect(maps.Keys(excluded)))
+	current, err := u.store.lanes.Unsettled(ctx, slices.Collect(maps.Keys(excluded)))
 	if err != nil {
 		if ctx.Err() == nil {
 			u.log.Warn("cannot check unmarked rows; retrying", "error", err.Error())
@@ -60,8 +59,7 @@ func (u *unmarked) dropReused(ctx context.Context, excluded map[RowID]string) (s
 // busyRowReused reports whether, after a failed read, the row id of an event in flight belongs to another event. A read
 // would skip that one and let later events of its key pass, so it must wait until the old event is settled.
 func (p *poller) busyRowReused(ctx context.Context) (bool, error) {
-	store, ok := p.store.(LaneStore)
-	if !ok || !p.interrupted {
+	if p.store.lanes == nil || !p.interrupted {
 		return false, nil
 	}
 	busy := map[RowID]string{}
@@ -69,6 +67,6 @@ func (p *poller) busyRowReused(ctx context.Context) (bool, error) {
 	if len(busy) == 0 {
 		return false, nil
 	}
-	current, err := store.Unsettled(ctx, slices.Collect(maps.Keys(busy)))
+	current, err := p.store.lanes.Unsettled(ctx, slices.Collect(maps.Keys(busy)))
 	return slices.ContainsFunc(current, func(now UnsettledRow) bool { return now.identity() != busy[now.Row] }), err
 }

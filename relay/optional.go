@@ -1,0 +1,103 @@
+package relay
+
+import (
+	"context"
+
+	"github.com/postrider/postrider/relay/internal/db/markerr"
+)
+
+// This file lists every optional method of a Store or a Sink. New looks them up once. A wrapper around a store or a sink
+// must forward the ones that it wants to keep.
+
+// resolvedStore is a Store with its optional methods. A field is nil or false if the store lacks the method.
+type resolvedStore struct {
+	Store
+	lanes      LaneStore // It is required with lanes. Other claim modes use only Unsettled.
+	admin      Admin
+	standby    standbyWaiter
+	redirector redirector
+	rescanner  rescanner
+	sweeper    sweeper
+	claims     claimReporter
+
+	opaqueRows   bool // Even numeric row ids do not give the order of a key's rows.
+	singleWriter bool // Concurrent marks would only wait for each other.
+}
+
+// standbyWaiter is a Store on which a commit that its client gave up on is visible before a synchronous standby has it.
+type standbyWaiter interface {
+	// AwaitStandby returns once the standby has everything that is visible now.
+	AwaitStandby(ctx context.Context) error
+}
+
+// redirector is a Store that may keep an operator's choice of topic outside the row's topic column.
+type redirector interface {
+	Redirects(ctx context.Context, rows []RowID) (map[RowID]string, error)
+}
+
+// rescanner is a Store whose reads start at a position, and that can be asked to look below it.
+type rescanner interface {
+	Rescan(ctx context.Context) error
+}
+
+// sweeper is a Store that slowly scans the table for events that polling has missed, and counts them.
+type sweeper interface{ SweepFound() int64 }
+
+// claimReporter is a Store that sets due rows aside when it cannot claim them.
+type claimReporter interface{ Unclaimed() []markerr.Unclaimed }
+
+func resolveStore(store Store) *resolvedStore {
+	s := &resolvedStore{Store: store}
+	s.lanes, _ = store.(LaneStore)
+	s.admin, _ = store.(Admin)
+	s.standby, _ = store.(standbyWaiter)
+	s.redirector, _ = store.(redirector)
+	s.rescanner, _ = store.(rescanner)
+	s.sweeper, _ = store.(sweeper)
+	s.claims, _ = store.(claimReporter)
+	if with, ok := store.(interface{ OpaqueRows() bool }); ok {
+		s.opaqueRows = with.OpaqueRows()
+	}
+	if with, ok := store.(interface{ SingleWriter() bool }); ok {
+		s.singleWriter = with.SingleWriter()
+	}
+	return s
+}
+
+// awaitStandby must precede forgetting an event whose mark was found rather than written: a failover could undo it.
+func (s *resolvedStore) awaitStandby(ctx context.Context) error {
+	if s.standby == nil {
+		return nil
+	}
+	return s.standby.AwaitStandby(ctx)
+}
+
+// unclaimed lists the due rows that the store has set aside because it cannot claim them.
+func (s *resolvedStore) unclaimed() []markerr.Unclaimed {
+	if s.claims == nil {
+		return nil
+	}
+	return s.claims.Unclaimed()
+}
+
+// resolvedSink is a Sink with its optional methods. A field is nil or false if the sink lacks the method.
+type resolvedSink struct {
+	Sink
+	sizer         writeSizer
+	transactional bool // Each Write is a Kafka transaction.
+}
+
+// writeSizer is a Sink that asks for smaller writes, as Kafka's do under a quota or on a slow link.
+type writeSizer interface {
+	// NextWriteBytes limits the next Write, given the size of the last.
+	NextWriteBytes(last int64) int64
+}
+
+func resolveSink(sink Sink) resolvedSink {
+	s := resolvedSink{Sink: sink}
+	s.sizer, _ = sink.(writeSizer)
+	if with, ok := sink.(interface{ Transactional() bool }); ok {
+		s.transactional = with.Transactional()
+	}
+	return s
+}
