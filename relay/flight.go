@@ -3,31 +3,29 @@ package relay
 import (
 	"cmp"
 	"slices"
-	"sync"
 	"time"
 )
 
 // flight is one Write and its answers, those that come late included.
 type flight struct {
-	sender  *sender
+	sinkWrite
 	started time.Time
-	topics  []string
-	recs    []Record // as handed over; a record's memory is free once it is reported
+	topics  []string // By record.
 
-	mu      sync.Mutex
-	evs     []*Event // by record; nil once answered
+	// The lock of sinkWrite guards the rest.
 	outs    []settling
 	refused []refused
-	again   []*Event
-	moved   bool
-	waits   bool // an event could not be encoded for now
-	landed  bool // Write has returned
+	again   []*Event // Events to write again, after an error in the relay's own setup.
+	moved   bool     // Some event was acknowledged, or rejected for a reason of its own.
+	waits   bool     // An event could not be encoded for now.
 }
 
 // newFlight makes one for so many events, most of which will be sent.
 func newFlight(s *sender, n int) *flight {
-	return &flight{sender: s, started: time.Now(), topics: make([]string, 0, n), recs: make([]Record, 0, n),
-		evs: make([]*Event, 0, n), outs: make([]settling, 0, n)}
+	return &flight{
+		sinkWrite: newSinkWrite(s, n), started: time.Now(),
+		topics: make([]string, 0, n), outs: make([]settling, 0, n),
+	}
 }
 
 // refused is an event that was not acknowledged, and why.
@@ -38,12 +36,12 @@ type refused struct {
 }
 
 func (f *flight) add(e *Event, rec Record) {
-	f.evs, f.topics, f.recs = append(f.evs, e), append(f.topics, rec.Topic), append(f.recs, rec)
+	f.events, f.topics, f.recs = append(f.events, e), append(f.topics, rec.Topic), append(f.recs, rec)
 }
 
 // carries says whether a record of the key is aboard already.
 func (f *flight) carries(key *string) bool {
-	return key != nil && slices.ContainsFunc(f.evs, func(e *Event) bool { return e.Key != nil && *e.Key == *key })
+	return key != nil && slices.ContainsFunc(f.events, func(e *Event) bool { return e.Key != nil && *e.Key == *key })
 }
 
 // report takes the answer for one record. What was refused is judged only when the Write is over: the
@@ -51,11 +49,10 @@ func (f *flight) carries(key *string) bool {
 func (f *flight) report(i int, r Result) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	e, topic := f.evs[i], f.topics[i]
-	f.evs[i], f.recs[i] = nil, Record{} // nothing of it is kept while others are late
+	e, topic := f.take(i), f.topics[i]
 	switch {
 	case e == nil:
-	case f.landed:
+	case f.returned:
 		f.sender.lateAnswer(e, topic, r, f.started)
 	case r.Failure == nil:
 		f.outs, f.moved = append(f.outs, f.sender.sent(e, r, f.started)), true
@@ -73,12 +70,12 @@ func (f *flight) report(i int, r Result) {
 func (f *flight) land() (again []*Event, moved bool) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.landed = true
-	for i, e := range f.evs {
+	for _, e := range f.events {
 		if e != nil {
-			f.evs[i] = f.sender.addLate(e)
+			f.sender.gate.BlockLate(&e.order)
 		}
 	}
+	f.markReturned()
 	slices.SortFunc(f.refused, func(a, b refused) int { return cmp.Compare(a.event.order.Seq, b.event.order.Seq) })
 	slices.SortFunc(f.again, func(a, b *Event) int { return cmp.Compare(a.order.Seq, b.order.Seq) })
 	for _, r := range f.refused {
@@ -98,4 +95,16 @@ func overtakes(e *Event, again []*Event) bool {
 	return e.Key != nil && slices.ContainsFunc(again, func(a *Event) bool {
 		return a.Key != nil && *a.Key == *e.Key && a.order.Seq < e.order.Seq
 	})
+}
+
+func (s *sender) lateAnswer(e *Event, topic string, r Result, started time.Time) {
+	var outs []settling
+	if r.Failure == nil {
+		outs = append(outs, s.sent(e, r, started))
+	} else {
+		outs = s.fail(outs, refused{e, topic, r.Failure})
+	}
+	s.settle.push(outs)
+	s.gate.TopicResponded(topic)
+	s.signal()
 }

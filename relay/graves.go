@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"strconv"
-	"sync"
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/engine/gate"
@@ -68,12 +67,25 @@ func (s *sender) digGraves(ctx context.Context) bool {
 	if len(graves) == 0 {
 		return false
 	}
-	b := &burial{sender: s, graves: graves, recs: make([]Record, len(graves)), done: make([]bool, len(graves))}
-	for i := range graves {
-		b.recs[i] = graves[i].rec
+	w, outs := newSinkWrite(s, len(graves)), make([]Outcome, len(graves))
+	for i, g := range graves {
+		w.events, w.recs, outs[i] = append(w.events, g.event), append(w.recs, g.rec), g.out
 	}
-	s.sink.Write(ctx, b.recs, b.report)
-	b.land()
+	s.sink.Write(ctx, w.recs, func(i int, r Result) {
+		w.mu.Lock()
+		defer w.mu.Unlock()
+		e := w.take(i)
+		if e == nil {
+			return
+		}
+		s.buried(settling{event: e, out: outs[i]}, r.Failure)
+		if w.returned {
+			s.gate.TopicResponded(s.o.DeadLetterTopic)
+		}
+	})
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.markReturned() // The dead events have blocked their keys already.
 	return true
 }
 
@@ -84,45 +96,9 @@ func (s *sender) dropGraves() {
 	}
 }
 
-// burial is one Write of copies. Answers may come late, like those of any record.
-type burial struct {
-	sender *sender
-	mu     sync.Mutex
-	graves []grave
-	recs   []Record
-	done   []bool
-	landed bool
-}
-
-func (b *burial) report(i int, r Result) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	g := b.graves[i]
-	b.graves[i], b.recs[i], b.done[i] = grave{}, Record{}, true
-	if b.landed && !b.sender.arrived(g.event) {
-		return
-	}
-	b.sender.buried(g, r.Failure)
-	if b.landed {
-		b.sender.gate.TopicResponded(b.sender.o.DeadLetterTopic)
-	}
-}
-
-func (b *burial) land() {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	b.landed = true
-	for i, done := range b.done {
-		if !done {
-			b.graves[i].event = b.sender.keepLate(b.graves[i].event)
-		}
-	}
-}
-
 // buried settles a dead event. The row is the truth: a copy that is refused is noted in last_error and
 // does not keep the event from becoming DEAD. While the topic does not answer, the event stays FAILED.
-func (s *sender) buried(g grave, f *Failure) {
-	dead := g.settling
+func (s *sender) buried(dead settling, f *Failure) {
 	switch {
 	case f == nil:
 	case f.Class == ClassFenced:

@@ -2,7 +2,7 @@ package relay
 
 import (
 	"context"
-	"time"
+	"sync"
 )
 
 // maxLate is how many batches may wait for late answers before the relay stops handing over more: the
@@ -25,17 +25,46 @@ func newLate(o Options) late {
 	return late{events: map[RowID]*Event{}, maxEvents: max(maxLate*o.Batch, minLate), maxBytes: maxLate * o.BatchBytes}
 }
 
-// addLate moves an event from the budget of batches to the bounded number of late ones, and shuts its
-// key. It returns a copy, so that one late event does not keep its whole batch in memory.
-func (s *sender) addLate(e *Event) *Event {
-	s.gate.BlockLate(&e.order)
-	return s.keepLate(e)
+// sinkWrite matches the results of one Sink.Write to its events. It serves ordinary and dead-letter records alike.
+type sinkWrite struct {
+	sender *sender
+	recs   []Record // A record is cleared once it is reported, so that a late one does not keep the others in memory.
+
+	mu       sync.Mutex // It is held while a result is handled, since the sink reports from any goroutine.
+	events   []*Event   // By record. An entry is nil once it is reported.
+	returned bool       // Write has returned, so any further result is late.
 }
 
-func (s *sender) keepLate(e *Event) *Event {
-	own := *e
+func newSinkWrite(s *sender, size int) sinkWrite {
+	return sinkWrite{sender: s, recs: make([]Record, 0, size), events: make([]*Event, 0, size)}
+}
+
+// take returns the event of a reported record. It returns nil if the result must be ignored, because the event was
+// reported before or was given up at shutdown. The caller holds the lock.
+func (w *sinkWrite) take(i int) *Event {
+	e := w.events[i]
+	w.events[i], w.recs[i] = nil, Record{}
+	if e != nil && w.returned && !w.sender.arrived(e) {
+		return nil
+	}
+	return e
+}
+
+// markReturned records that Write has returned, and makes the events without a result late. The caller holds the lock.
+func (w *sinkWrite) markReturned() {
+	w.returned = true
+	for i, e := range w.events {
+		if e != nil {
+			w.events[i] = w.sender.addLate(e)
+		}
+	}
+}
+
+// addLate moves an event from the budget to the late events. It returns a copy, so that one late event does not keep
+// its whole batch in memory.
+func (s *sender) addLate(e *Event) *Event {
 	s.budget.Release(e.takeShare())
-	own.released = true
+	own := *e
 	s.mu.Lock()
 	s.late.events[own.Row] = &own
 	s.late.bytes += own.Size()
@@ -57,21 +86,6 @@ func (s *sender) arrived(e *Event) bool {
 	s.mu.Unlock()
 	s.status.late(n)
 	return known
-}
-
-func (s *sender) lateAnswer(e *Event, topic string, r Result, started time.Time) {
-	if !s.arrived(e) {
-		return
-	}
-	var outs []settling
-	if r.Failure == nil {
-		outs = append(outs, s.sent(e, r, started))
-	} else {
-		outs = s.fail(outs, refused{e, topic, r.Failure})
-	}
-	s.settle.push(outs)
-	s.gate.TopicResponded(topic)
-	s.signal()
 }
 
 // awaitRoom waits until the bound on late answers is kept.
