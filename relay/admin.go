@@ -17,7 +17,7 @@ type Counts struct {
 	New, Sending, Failed Count
 	// Scheduled counts the events in StateScheduled, which New leaves out.
 	Scheduled Count
-	// Dead counts the events that wait for a person: not those that one has discarded.
+	// Dead counts the events that wait for an operator, and not the discarded ones.
 	Dead Count
 	// OldestPendingAge is the age, by the database clock, of the oldest event that is neither SENT nor DEAD.
 	// A scheduled event counts from the time it is due.
@@ -47,7 +47,7 @@ type UnknownCounter interface {
 // Filter selects events. Zero fields do not filter. Filtering on a column that the table lacks is a
 // *SetupError of kind SetupUsage.
 type Filter struct {
-	States        []State // StateDead are those that wait for a person, StateDiscarded the others
+	States        []State // StateDead are those that wait for an operator, StateDiscarded the others
 	EventIDs      []string
 	Type          string
 	AggregateType string

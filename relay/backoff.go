@@ -17,7 +17,7 @@ type Backoff struct {
 	// After the last step the event is DEAD, so MaxAttempts is one more than its length.
 	Schedule []time.Duration
 
-	// MaxAttempts is the number of verdicts after which an event is DEAD; defaults to 16. Ignored with
+	// MaxAttempts is the number of rejections after which an event is DEAD; defaults to 16. Ignored with
 	// a Schedule.
 	MaxAttempts int
 }
@@ -71,16 +71,16 @@ func (b Backoff) wait(attempts int, draw float64) time.Duration {
 	return time.Duration(d * (1 - jitter*draw))
 }
 
-// pause is the relay's own waiting: for a database or a cluster that does not answer. It doubles from
-// first to longest and is never counted against an event.
-type pause struct {
+// retryDelay is the relay's own backoff, for an unavailable database or cluster. It doubles from first to longest and
+// never uses an event's attempts.
+type retryDelay struct {
 	first, longest time.Duration
 	last           time.Duration
 }
 
-func (p *pause) next() time.Duration {
+func (p *retryDelay) next() time.Duration {
 	p.last = min(max(p.last*2, p.first), p.longest)
 	return p.last - time.Duration(rand.Float64()*0.2*float64(p.last))
 }
 
-func (p *pause) reset() { p.last = 0 }
+func (p *retryDelay) reset() { p.last = 0 }

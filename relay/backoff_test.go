@@ -85,7 +85,7 @@ func TestBackoff_OnlyShortens(t *testing.T) {
 
 func TestPause(t *testing.T) {
 	t.Parallel()
-	p := pause{first: 100 * time.Millisecond, longest: time.Second}
+	p := retryDelay{first: 100 * time.Millisecond, longest: time.Second}
 	for range 2 {
 		for _, most := range []time.Duration{100, 200, 400, 800, 1000, 1000} {
 			got := p.next()

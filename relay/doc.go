@@ -1,4 +1,17 @@
-// Package relay is the flow that brings committed outbox rows to Kafka: read, gate, route, encode, send,
-// settle, one stage a file. It owns the rules of order and failure, and knows no database, no Kafka
-// client, no configuration and no HTTP: those implement the small interfaces declared here.
+// Package relay publishes committed outbox rows to Kafka. It owns the rules of order and failure. It knows no database,
+// Kafka client, configuration or HTTP: a [Store], a [Sink] and [Lanes] supply those.
+//
+// # The pipeline
+//
+// Files are named for their stage.
+//
+//   - read*.go: one goroutine polls the store and queues each event for a flow.
+//   - router.go, encoder*.go: an event becomes a Kafka record.
+//   - send*.go: one goroutine for each flow writes batches to its sink, and turns the results into outcomes.
+//   - deadletter.go: the same goroutine copies a dead event to the dead-letter topic before it is marked.
+//   - mark*.go: one or two settlers write outcomes to the table, and another goroutine retries rejected marks.
+//   - lanes*.go: lanes are assigned and revoked, on the goroutines of [Lanes].
+//
+// The stages share two parts under internal/engine. The gate keeps each key in order, and the budget bounds the events
+// between read and mark. The optional methods of stores and sinks are listed in optional.go.
 package relay

@@ -131,7 +131,7 @@ func contains(names []string, name string) bool {
 }
 
 // envelope splices the payload in byte for byte: numbers, spaces and key order stay as the service
-// wrote them (case W05: a re-encode would round large integers).
+// wrote them (re-encoding would round large integers).
 func envelope(e *Event) ([]byte, *Failure) {
 	if !json.Valid(e.Payload) {
 		return nil, &Failure{Class: ClassPermanent, Code: "PAYLOAD_NOT_JSON",

@@ -22,10 +22,10 @@ const (
 	StateSending State = "SENDING" // claimed by a relay with claim: rows, or by other software
 	StateSent    State = "SENT"    // acknowledged by all in-sync replicas
 	StateFailed  State = "FAILED"  // attempted, will be attempted again at next_retry_at
-	StateDead    State = "DEAD"    // given up or refused for good; waits for a person
+	StateDead    State = "DEAD"    // given up or refused for good; waits for an operator
 )
 
-// StateDiscarded selects, in a Filter, the DEAD events that a person has given up. No event is read or
+// StateDiscarded selects, in a Filter, the DEAD events that an operator has discarded. No event is read or
 // marked with it: its state is StateDead.
 const StateDiscarded State = "DISCARDED"
 
@@ -53,7 +53,7 @@ type Event struct {
 	Payload       []byte  // nil: NULL in the row, a tombstone
 	Headers       []Header
 
-	RetryCount int           // attempts that ended in a verdict of the broker on this event
+	RetryCount int           // attempts that ended in a rejection of this event
 	CreatedAt  time.Time     // commit-side time from the database, in UTC; zero when the table has none
 	Age        time.Duration // database clock at the read minus CreatedAt; 0 when unknown
 	// NotBefore is set only by change log readers: the row's next_retry_at, if it may still lie ahead.
@@ -114,7 +114,7 @@ type Record struct {
 	Headers   []Header
 	Timestamp time.Time // zero: the time of sending
 
-	// What an exactly-once sink notes of the event beside the record.
+	// What an exactly-once sink stores in the event's progress record.
 	Row   RowID
 	Event uint64 // HashEvent of its id
 	Lane  int32  // claim: lanes

@@ -6,10 +6,10 @@ import "fmt"
 func Leftovers(r *Relay) string {
 	keys := r.gate.Dump()
 	events, bytes := r.budget.Used().Events, r.budget.Used().Bytes
-	late, lateBytes, graves := 0, int64(0), 0
+	late, lateBytes, deadLetters := 0, int64(0), 0
 	for _, s := range r.send {
 		s.mu.Lock()
-		late, lateBytes, graves = late+len(s.late.events), lateBytes+s.late.bytes, graves+len(s.graves)
+		late, lateBytes, deadLetters = late+len(s.late.events), lateBytes+s.late.bytes, deadLetters+len(s.deadLetters)
 		s.mu.Unlock()
 		late += s.queue.Len()
 	}
@@ -19,9 +19,9 @@ func Leftovers(r *Relay) string {
 		queue += len(s.queue)
 		s.mu.Unlock()
 	}
-	if events+late+graves+queue+len(keys) == 0 && bytes == 0 && lateBytes == 0 {
+	if events+late+deadLetters+queue+len(keys) == 0 && bytes == 0 && lateBytes == 0 {
 		return ""
 	}
-	return fmt.Sprintf("budget %d events %d bytes, late %d of %d bytes, graves %d, queue %d; %v",
-		events, bytes, late, lateBytes, graves, queue, keys)
+	return fmt.Sprintf("budget %d events %d bytes, late %d of %d bytes, dead letters %d, queue %d; %v",
+		events, bytes, late, lateBytes, deadLetters, queue, keys)
 }

@@ -8,51 +8,50 @@ import (
 	"slices"
 )
 
-// Lanes tells a relay which slices of the keys are its own. A lane is a hash slice, see LaneOf: one relay
-// at a time works on it, so that one relay at a time works on a key. It is implemented over a Kafka
-// consumer group, whose broker fences a relay that has lost its lanes.
+// Lanes assigns lanes to a relay. A lane is a hash bucket of keys (see LaneOf) with one owner at a time, so only one
+// relay at a time works on a key. It is implemented over a Kafka consumer group, whose broker fences a relay that has
+// lost its lanes.
 type Lanes interface {
-	// Run takes part until ctx ends, then gives up its lanes so that others have them at once, closes what it
-	// holds, and returns nil; it is called once, with a context that has ended if it is not to begin at all. An
-	// error is one that makes going on senseless. Calls to k follow one another; they are made from Run's
-	// goroutines and never after it has returned.
+	// Run stays in the group until ctx ends. It then releases its lanes so that others get them at once, closes its
+	// resources, and returns nil. Any error is fatal. Run is called once, with a canceled context if it is not to start
+	// at all. Calls to k are serialized, come from Run's goroutines, and stop before Run returns.
 	Run(ctx context.Context, k LaneKeeper) error
-	// Settled says whether this relay takes part and has taken every lane that is its own for now. It is not while
-	// the servers that sharing and taking need do not answer. It may be called at any time.
+	// Settled reports whether this relay is in the group and has taken over every lane assigned to it. It is false
+	// while a server that this needs is unavailable. It may be called at any time.
 	Settled() bool
 }
 
 // controlSuffix ends the names of control topics, and of no other topic that a relay writes to.
 const controlSuffix = ".postrider"
 
-// ControlTopic is the topic by which the relays of an outbox share its lanes. A record of anybody else in it would keep
-// every relay from taking its lane over.
+// ControlTopic is the topic through which the relays of an outbox share its lanes. A foreign record in it would keep
+// every relay from taking over that lane.
 func ControlTopic(outbox string) string { return outbox + controlSuffix }
 
 // LaneKeeper is the relay as its Lanes see it.
 type LaneKeeper interface {
-	// Take tells of lanes that have become this relay's. Whatever earlier owners had open has ended: what
-	// they had committed and perhaps not marked stands in Sent. Take returns when that is marked and the
-	// lanes are being read; the caller then notes the new owner. With an error the lanes are not taken, and
-	// Take may be called again. ctx ends when the lanes are lost meanwhile.
+	// Take assigns lanes to this relay. The transactions of earlier owners have ended, and Sent lists what they
+	// committed and may not have marked. Take returns when those rows are marked and the lanes are being read. The
+	// caller then records the new owner. After an error the lanes are not owned, and Take may be called again. ctx ends
+	// if the lanes are lost meanwhile.
 	Take(ctx context.Context, lanes []TakenLane) error
-	// Give tells of lanes that another relay is to have. It returns when nothing of them is in flight or
-	// about to be marked, or when ctx ends: the broker, not this relay, is what keeps the order then.
+	// Give revokes lanes. It returns when none of their events is in flight or about to be marked, or when ctx ends. In
+	// that case the broker, not this relay, keeps the order.
 	Give(ctx context.Context, lanes []int32)
-	// Low is a position below which every event of a lane is settled, to be noted for later owners; ok is
-	// false when none is known, or when the lane is not read any more: what was noted before holds then.
+	// Low returns a lane's low watermark, to be stored for later owners: every event below it is settled. ok is false
+	// if none is known or the lane is no longer read. The stored watermark then still holds.
 	Low(lane int32) (low string, ok bool)
-	// Lose tells of lanes that another relay may have already. Nothing is waited for: no verdict about
-	// their events is written any more. That an event was sent stays true and is still marked.
+	// Lose revokes lanes that another relay may already own. It does not wait for their events. These are no longer
+	// marked FAILED or DEAD, but those that were published are still marked SENT.
 	Lose(lanes []int32)
 }
 
 // TakenLane is a lane and what its earlier owners left.
 type TakenLane struct {
 	Lane int32
-	// Low is Store.Low of the last owner, as far as it was noted; "" when nobody had the lane before.
+	// Low is the last owner's stored LaneStore.Low, or "" if the lane has had no owner.
 	Low string
-	// Sent are records that are committed in Kafka and of which it is not known that they are marked.
+	// Sent lists records that are committed in Kafka and may not be marked.
 	Sent []SentRow
 }
 
@@ -69,8 +68,7 @@ type OwnLane struct {
 	Low  string // Store.Low of the last owner; "" for the beginning of the table
 }
 
-// OwnedLanes checks what Own was called with on a Store that was opened with these options, and returns the lanes in
-// order.
+// OwnedLanes validates the argument of Own for a Store opened with these options, and returns the lanes in order.
 func (o *StoreOptions) OwnedLanes(lanes []OwnLane) ([]int32, error) {
 	if o.Claim != ClaimLanes {
 		return nil, fmt.Errorf("cannot acquire lanes: the store was opened with claim: %s", o.Claim)
@@ -86,10 +84,9 @@ func (o *StoreOptions) OwnedLanes(lanes []OwnLane) ([]int32, error) {
 	return numbers, nil
 }
 
-// LaneOf is the lane of a key, of n: the first four bytes of the SHA-256 of its UTF-8 bytes, big endian, modulo
-// n. It must be computable by every database: PostgreSQL, MySQL and MariaDB have SHA-256 built in (MD5 is gone
-// from MySQL since 9.6), and the relay's own connections to SQLite bring it along. A row without a key has the
-// lane of its id in decimal digits or whatever text its RowID is.
+// LaneOf returns a key's lane out of n: the first four bytes of the SHA-256 of its UTF-8 bytes, big endian, modulo n.
+// Every database must be able to compute it. PostgreSQL, MySQL and MariaDB have SHA-256 built in (MySQL 9.6 removed
+// MD5), and the relay registers it on its SQLite connections. A row without a key is hashed by the text of its RowID.
 func LaneOf(key string, n int32) int32 {
 	sum := sha256.Sum256([]byte(key))
 	return int32(binary.BigEndian.Uint32(sum[:4]) % uint32(n))

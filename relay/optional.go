@@ -6,8 +6,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/db/markerr"
 )
 
-// This file lists every optional method of a Store or a Sink. New looks them up once. A wrapper around a store or a sink
-// must forward the ones that it wants to keep.
+// This file lists every optional method of a Store or a Sink. New looks them up once. A wrapper around a store or a
+// sink must forward the ones that it wants to keep.
 
 // resolvedStore is a Store with its optional methods. A field is nil or false if the store lacks the method.
 type resolvedStore struct {

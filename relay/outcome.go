@@ -8,20 +8,20 @@ import (
 	"time"
 )
 
-// Class says whose trouble a failure is, and so what it may cost.
+// Class says what caused a failure, and so whether it uses an attempt.
 type Class string
 
 // The classes of failures.
 const (
-	// ClassRetriable is a verdict on this record that may change: it costs the event an attempt.
+	// ClassRetriable is a rejection of this record that may be temporary. It uses an attempt.
 	ClassRetriable Class = "retriable"
-	// ClassPermanent is a verdict on this record that cannot change: the event is DEAD at once.
+	// ClassPermanent is a rejection of this record that cannot change. The event is DEAD at once.
 	ClassPermanent Class = "permanent"
-	// ClassUnavailable is trouble of the cluster, the network or one destination. It costs no event
-	// an attempt, however long it lasts.
+	// ClassUnavailable is an outage of the cluster, the network or one destination. It uses no attempt, however long it
+	// lasts.
 	ClassUnavailable Class = "unavailable"
-	// ClassRelay is trouble of this relay's own set-up (authentication, permission on the cluster,
-	// protocol version). It costs no attempt either, but will not pass without a person.
+	// ClassRelay is an error in this relay's own setup (authentication, a cluster ACL, protocol version). It uses no
+	// attempt either, but lasts until an operator fixes it.
 	ClassRelay Class = "relay"
 	// ClassHeld marks a record that the sink did not send because an earlier record of its key was
 	// refused. The event goes back unsent, nothing is counted.
@@ -37,7 +37,7 @@ type Failure struct {
 	Class Class
 	Code  string        // the Kafka error name, e.g. MESSAGE_TOO_LARGE, or a name of our own for local checks
 	Text  string        // one sentence of facts: topic, sizes, limits
-	Hint  string        // the next step for a person; may be empty
+	Hint  string        // the next step for an operator; may be empty
 	Grace time.Duration // for ClassPermanent: give up only after the event has failed this way for so long; 0 at once
 }
 
@@ -54,8 +54,8 @@ func (f *Failure) Error() string {
 type Result struct {
 	Receipt Receipt
 	Failure *Failure // nil: acknowledged by all in-sync replicas
-	// Marked, when set (only for records with a Row), is called once when the table shows the outcome, or when it never will because the
-	// row had changed. Until then the sink keeps its own note that the event was sent.
+	// Marked may be set for a record with a Row. It is called once, when the table shows the outcome or when it never
+	// will because the row had changed. Until then the sink keeps its progress record of the event.
 	Marked func()
 }
 
@@ -79,8 +79,8 @@ type Outcome struct {
 type Sink interface {
 	// Write hands records over in order and calls report exactly once for each, from any goroutine,
 	// possibly after Write has returned. It returns when all are reported, or earlier once what is left
-	// has waited longer than the sink's patience (a destination that does not answer must not hold up
-	// the others): the rest is reported when its fate is known, never guessed.
+	// has waited longer than the sink's timeout (an unavailable destination must not hold up
+	// the others): the rest is reported when its result is known, never guessed.
 	//
 	// The memory of a record is the caller's again once it is reported: the sink does not look at recs[i] after
 	// report(i, …).
@@ -107,10 +107,10 @@ const (
 	SetupNotFound    SetupKind = 4 // a named thing does not exist
 	SetupConflict    SetupKind = 5 // something else is in the way
 	SetupUnreachable SetupKind = 6 // a server does not answer: worth waiting for
-	SetupPermission  SetupKind = 7 // a right is missing
+	SetupPermission  SetupKind = 7 // a privilege or ACL is missing
 )
 
-// SetupError is a problem that a person must solve: the thing, why it cannot work, and the next step.
+// SetupError is a problem that an operator must solve: the thing, why it cannot work, and the next step.
 type SetupError struct {
 	Kind   SetupKind
 	Thing  string // "table \"public\".\"outbox_events\"", "kafka.bootstrap.servers", …

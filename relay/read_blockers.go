@@ -1,9 +1,15 @@
 package relay
 
-import "github.com/postrider/postrider/relay/internal/engine/gate"
+import (
+	"context"
+	"fmt"
+	"time"
+
+	"github.com/postrider/postrider/relay/internal/engine/gate"
+)
 
 // This file connects the store to the gate, which decides what blocks a key. The gate cannot import this package, so it
-// has its own types for rows, and the functions at the end convert between the two.
+// has its own types for rows, and the functions at the end convert them.
 
 // snapshot tells a Fetch which rows to skip, and which keys are blocked or have reopened.
 func (p *poller) snapshot(f *Fetch) gate.Snapshot {
@@ -13,6 +19,101 @@ func (p *poller) snapshot(f *Fetch) gate.Snapshot {
 	}
 	f.Busy, f.Blocked, f.Reopened = convertRows[RowID](s.Skip), p.blocked, appendBlocked(nil, s.Reopened)
 	return s
+}
+
+// maxBlockingRows bounds the blocking rows that are loaded. It exceeds MaxBlockedKeys, because the events in flight at
+// that limit may still fail, and the relay must be able to restart afterwards.
+func (r *Relay) maxBlockingRows() int {
+	return r.o.MaxBlockedKeys + r.budget.Limit().Events + len(r.o.Flows)*newLateEvents(r.o).maxEvents
+}
+
+// loadBlockingRows rebuilds the gate from the table at startup.
+func (r *Relay) loadBlockingRows(ctx context.Context) error {
+	ds, err := readBlockingRows(ctx, r.o.Store, r.maxBlockingRows())
+	if err != nil {
+		if ctx.Err() != nil {
+			return nil
+		}
+		return err
+	}
+	r.gate.AddBarriers(blockingRows(ds))
+	return nil
+}
+
+// readBlockingRows lists the rows that block their keys. With more than bound of them, an operator must act.
+func readBlockingRows(ctx context.Context, store Store, bound int) ([]Doubt, error) {
+	ds, err := store.Doubts(ctx, bound+1)
+	// Claims expire without an operator, so they do not count against the bound.
+	for limit := bound + 1; err == nil && len(ds) == limit && len(ds)-countClaims(ds) <= bound; {
+		limit *= 2
+		ds, err = store.Doubts(ctx, limit)
+	}
+	if err != nil {
+		return nil, fmt.Errorf("read the blocking events: %w", err)
+	}
+	if len(ds)-countClaims(ds) > bound {
+		return nil, &SetupError{Kind: SetupConflict, Thing: "outbox",
+			Reason: fmt.Sprintf("more than %d events are FAILED or DEAD and block their keys", bound),
+			Fix: "fix the cause and retry them (postrider events list --status DEAD)\n" +
+				"or give up the order of their keys with relay.retry.on_dead: skip"}
+	}
+	return ds, nil
+}
+
+func countClaims(ds []Doubt) (n int) {
+	for _, d := range ds {
+		if d.State == StateSending {
+			n++
+		}
+	}
+	return n
+}
+
+// reloadBlockingRows gives the gate all blocking rows of the table. The caller holds the owner's readLock.
+func (p *poller) reloadBlockingRows(ctx context.Context) ([]Doubt, error) {
+	ds, err := p.store.Doubts(ctx, p.owner.maxBlockingRows)
+	if err == nil {
+		p.gate.AddBarriers(blockingRows(ds))
+	}
+	return ds, err
+}
+
+// Blocking rows are rechecked this often, and this many at a time.
+const (
+	recheckEvery = 2 * time.Second
+	recheckRows  = 1000
+)
+
+// recheckBlockingRows periodically asks whether rows still block their keys: an operator may have discarded, deleted or
+// repaired them.
+func (p *poller) recheckBlockingRows(ctx context.Context, now time.Time) error {
+	if now.Sub(p.recheckedAt) < recheckEvery && !p.gate.NeedsCheck() {
+		return nil
+	}
+	rows := p.gate.RowsToCheck(recheckRows)
+	if len(rows) > 0 {
+		still, err := p.store.StillBlocking(ctx, convertRows[RowID](rows))
+		if err != nil {
+			return err
+		}
+		p.gate.Checked(rows, convertRows[gate.RowID](still))
+	}
+	p.logSweep()
+	p.recheckedAt = now
+	return nil
+}
+
+// tooManyBlocked reports, and logs once, that MaxBlockedKeys is reached. Only heads are read until some keys reopen.
+func (p *poller) tooManyBlocked() bool {
+	over := p.gate.BlockedKeys() >= p.maxKeys
+	if over && !p.overLimit {
+		p.log.Error("too many keys are blocked by failed or dead events; new events are delayed",
+			"blocked_keys", p.maxKeys,
+			"hint", "list them with postrider events list --status FAILED,DEAD, then fix the cause and retry them; "+
+				"relay.retry.on_dead: skip would give up the order of their keys")
+	}
+	p.overLimit = over
+	return over
 }
 
 func appendBlocked(to []Blocked, keys []gate.KeyRow) []Blocked {
@@ -32,7 +133,7 @@ func convertRows[To, From ~string](rows []From) []To {
 
 // blockingRows leaves out rows without a key, which block nothing.
 func blockingRows(ds []Doubt) []gate.BlockingRow {
-	var rows []gate.BlockingRow
+	rows := make([]gate.BlockingRow, 0, len(ds))
 	for _, d := range ds {
 		if !d.Keyless {
 			rows = append(rows, gate.BlockingRow{Row: gate.RowID(d.Row), Key: d.Key, State: gate.State(d.State)})

@@ -7,22 +7,22 @@ import (
 	"time"
 )
 
-// Status is what a relay knows of itself at one moment, for health checks and people.
+// Status is what a relay knows of itself at one moment, for health checks and operators.
 type Status struct {
 	Active      bool      // owns its table; false before, and while standby
 	StandbyFor  string    // who owns the table while this relay waits
 	InFlight    int       // events read and not settled
 	FlightBytes int64     // their size
 	Late        int       // records whose answer is overdue
-	BlockedKeys int       // keys held by an event in doubt
+	BlockedKeys int       // keys behind a blocking event
 	LastTick    time.Time // last turn of the reading loop, whatever came of it
 	LastPoll    time.Time // last answer of the database to a read, or turn in which there was no lane to read
 	LastAck     time.Time // last record acknowledged by Kafka
 	LastMark    time.Time // last statement that settled outcomes
 
-	PollInterval time.Duration // the longest rest of the reading loop, during which there is neither tick nor poll
+	PollInterval time.Duration // the longest pause of the reading loop, without a tick or a poll
 
-	// Trouble is the last failure and when it happened; cleared by the next success of its kind.
+	// These hold the last error of each kind, until the next success of that kind.
 	DatabaseTrouble, KafkaTrouble string
 
 	// Unmarked counts rows whose mark or claim the table has rejected. Only that update is retried.
@@ -33,7 +33,7 @@ type Status struct {
 
 // Status returns the relay's state now.
 func (r *Relay) Status() Status {
-	s := r.status.copy()
+	s := r.status.snapshot()
 	s.PollInterval = r.poller.longestPause()
 	used := r.budget.Used()
 	s.InFlight, s.FlightBytes = used.Events, used.Bytes
@@ -49,55 +49,55 @@ func (r *Relay) Status() Status {
 }
 
 type status struct {
-	mu    sync.Mutex
-	s     Status
-	quiet map[string]time.Time // failure code: when a line about it was last logged
+	mu       sync.Mutex
+	s        Status
+	loggedAt map[string]time.Time // When each failure code was last logged.
 }
 
-func (s *status) copy() Status {
+func (s *status) snapshot() Status {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.s
 }
 
-func (s *status) change(f func(*Status)) {
+func (s *status) update(f func(*Status)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	f(&s.s)
 }
 
-func (s *status) standby(holder string) { s.change(func(t *Status) { t.StandbyFor = holder }) }
+func (s *status) standby(holder string) { s.update(func(t *Status) { t.StandbyFor = holder }) }
 
 func (s *status) active() {
-	now := time.Now() // a standby may have waited for days
-	s.change(func(t *Status) { t.Active, t.StandbyFor, t.LastTick, t.LastPoll = true, "", now, now })
+	now := time.Now() // A standby may have waited for days.
+	s.update(func(t *Status) { t.Active, t.StandbyFor, t.LastTick, t.LastPoll = true, "", now, now })
 }
 
-func (s *status) tick() { s.change(func(t *Status) { t.LastTick = time.Now() }) }
+func (s *status) tick() { s.update(func(t *Status) { t.LastTick = time.Now() }) }
 
 func (s *status) polled() {
-	s.change(func(t *Status) { t.LastPoll, t.DatabaseTrouble = time.Now(), "" })
+	s.update(func(t *Status) { t.LastPoll, t.DatabaseTrouble = time.Now(), "" })
 }
 
-// rested is polled for a turn without lanes while some are still to be taken: nobody asked the database, which may be
-// what keeps them from it.
-func (s *status) rested() { s.change(func(t *Status) { t.LastPoll = time.Now() }) }
+// pollSkipped records a turn without lanes while a takeover is pending. Unlike polled it keeps the database error: no
+// query was made, and the database may be what holds up the takeover.
+func (s *status) pollSkipped() { s.update(func(t *Status) { t.LastPoll = time.Now() }) }
 
 func (s *status) marked() {
-	s.change(func(t *Status) { t.LastMark, t.DatabaseTrouble = time.Now(), "" })
+	s.update(func(t *Status) { t.LastMark, t.DatabaseTrouble = time.Now(), "" })
 }
 
 func (s *status) acked(now time.Time) {
-	s.change(func(t *Status) { t.LastAck, t.KafkaTrouble = now, "" })
+	s.update(func(t *Status) { t.LastAck, t.KafkaTrouble = now, "" })
 }
 
-func (s *status) late(n int) { s.change(func(t *Status) { t.Late = n }) }
+func (s *status) late(n int) { s.update(func(t *Status) { t.Late = n }) }
 
-func (s *status) trouble(err error) {
-	s.change(func(t *Status) { t.DatabaseTrouble = err.Error() })
+func (s *status) databaseError(err error) {
+	s.update(func(t *Status) { t.DatabaseTrouble = err.Error() })
 }
 
-// failed notes a failure and says whether a line about its code is due: one in half a minute.
+// failed records a failure, and reports whether to log it. Each code is logged once in 30 s.
 func (s *status) failed(f *Failure) (first bool) {
 	const every = 30 * time.Second
 	s.mu.Lock()
@@ -106,12 +106,12 @@ func (s *status) failed(f *Failure) (first bool) {
 		s.s.KafkaTrouble = f.Error()
 	}
 	now := time.Now()
-	if now.Sub(s.quiet[f.Code]) < every {
+	if now.Sub(s.loggedAt[f.Code]) < every {
 		return false
 	}
-	if s.quiet == nil {
-		s.quiet = map[string]time.Time{}
+	if s.loggedAt == nil {
+		s.loggedAt = map[string]time.Time{}
 	}
-	s.quiet[f.Code] = now
+	s.loggedAt[f.Code] = now
 	return true
 }

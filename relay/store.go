@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// Fetch is one request of the Poller to a Store.
+// Fetch is one request of the relay to a Store.
 type Fetch struct {
 	// Limit bounds the events returned; at least 1.
 	Limit int
@@ -13,39 +13,36 @@ type Fetch struct {
 	MaxBytes int64
 	// Busy lists rows that were returned before and are not settled yet: they must not come again.
 	Busy []RowID
-	// Blocked lists the keys whose gates are closed. Rows of these keys must not come, except the row
-	// named as Head once it is due (a FAILED row whose time has come, or a SENDING row whose claim has expired).
+	// Blocked lists the blocked keys. Rows of these keys must not come, except the Head once it is due (a FAILED row
+	// whose time has come, or a SENDING row whose claim has expired).
 	Blocked []Blocked
-	// Reopened lists the gates that have opened since the last Fetch. Rows of these keys from Head on
-	// (inclusive) that are still NEW were passed over or handed back: they are due again, oldest
-	// first, before any later row of the key.
+	// Reopened lists the keys that have reopened since the last Fetch. Their NEW rows from Head on (inclusive) were
+	// skipped or returned unsent. They are due again, oldest first, before any later row of the key.
 	Reopened []Blocked
 	// HeadsOnly asks for due rows named as a Head only: so many keys are blocked that new events must
 	// wait. Reopened is empty then.
 	HeadsOnly bool
 }
 
-// Blocked is one closed gate.
+// Blocked names a key and its head.
 type Blocked struct {
 	Key  string
-	Head RowID // the row in doubt: the oldest of its key that is not settled
+	Head RowID // the oldest row of the key that is not settled
 }
 
 // Fetched is a Store's answer.
 type Fetched struct {
-	// Events are due, free of each other's gates, each key's events in ascending row order. Over a
-	// sequence of answers no row of a key comes after a later row of that key has come, unless it was
-	// not yet committed then.
+	// Events are due and not blocked, and each key's events are in ascending row order. Across reads, no row comes
+	// after a later row of its key, unless it was not yet committed then.
 	Events []*Event
 	// More says that the limits, not the table, ended the answer: read on without a pause.
 	More bool
 	// Reclaimed counts SENDING rows claimed again because their claim had expired (ClaimRows only).
 	Reclaimed int
-	// Doubts are rows that block their key (see Store.Doubts), due or not, and whose key is not in Blocked: a relay
-	// that had lost the lane and did not know it yet has judged them, or other software has claimed them.
-	// They are told with the first answer that
-	// brings a later row of their key, at the latest, without DueIn; rows that are Busy or among Events are not. With
-	// ClaimRows, which keeps no order between relays, a Store need not report any.
+	// Doubts are rows that block their key (see Store.Doubts), due or not, and whose key is not in Blocked: a former
+	// owner of the lane has marked them as failed, or other software has claimed them. They are reported, without
+	// DueIn, no later than the first read that returns a later row of their key. Rows that are Busy or among Events are
+	// not reported. With ClaimRows, which keeps no order between relays, a Store need not report any.
 	Doubts []Doubt
 }
 
@@ -67,25 +64,24 @@ type UnsettledRow struct {
 	State   State  // StateNew, StateSending, StateFailed or StateDead
 }
 
-// Store is what the Poller needs of a database. Methods are called from several goroutines: one Fetch at a time, and
-// beside it several Settle, each of other rows.
+// Store is what the relay needs of a database. Methods are called from several goroutines: one Fetch at a time, and
+// concurrently several Settle calls, each for different rows.
 type Store interface {
-	// Acquire waits until nobody works on the table beside whom this relay may not (StoreOptions.Peers) and
-	// returns once that is so; it then keeps such relays away until Close. standby is called once if it has to
-	// wait, with who holds the table and in which mode ("claim: single").
+	// Acquire waits until no incompatible relay (StoreOptions.Peers) works on the table, and then holds the table lock,
+	// which keeps such relays out until Close. If it has to wait, it calls standby once with the holder and its mode
+	// ("claim: single").
 	//
-	// lost is closed when others may be at work. With ClaimSingle that is when the session ends that keeps
-	// them away. With the other modes the table is taken anew then, and Fetch fails until it is; lost is closed
-	// if others came first. Where sessions cannot keep anybody away (a pooler in between) those modes return
-	// at once, and the operator is warned. It is also closed when the Store has to be opened anew, since another
-	// table has the name now.
+	// lost is closed when other relays may be active. With ClaimSingle that is when the lock's session ends. In the
+	// other modes the lock is then reacquired, Fetch fails until it is, and lost is closed if another relay got it
+	// first. Where sessions cannot hold a lock (behind a pooler), those modes return at once and warn the operator.
+	// lost is also closed when the Store must be reopened because another table now has the name.
 	Acquire(ctx context.Context, standby func(holder string)) (lost <-chan struct{}, err error)
 	// Doubts lists the FAILED and SENDING rows and, when DEAD rows block (on_dead: hold), the DEAD ones that were
 	// not discarded, oldest first, at most limit; with ClaimLanes those of its own lanes. Called at start,
 	// after Acquire, after Own, and between two Fetches. Of rows without a key it lists only the SENDING ones.
 	Doubts(ctx context.Context, limit int) ([]Doubt, error)
-	// StillBlocking returns those of rows that still block their key: FAILED, SENDING, or DEAD and not discarded.
-	// The rest were sent, discarded, deleted or made NEW by a person.
+	// StillBlocking returns those of rows that still block their key: FAILED, SENDING, or DEAD and not discarded. The
+	// rest were sent, or an operator discarded, deleted or reset them.
 	StillBlocking(ctx context.Context, rows []RowID) ([]RowID, error)
 	// Fetch returns due events: NEW rows, FAILED rows whose next_retry_at has come or is NULL, and SENDING rows
 	// whose claim has expired: its time is NULL, or further than the claim timeout from now. Without ClaimRows
@@ -102,8 +98,8 @@ type Store interface {
 	// mark from the row's current state, with no Claim. This needs a LaneStore, in any claim mode.
 	//
 	// With ClaimLanes, StateSent applies to rows that are NEW, SENDING, FAILED, or DEAD and not discarded, whatever they
-	// were read as: that Kafka has the record is the newer truth than a verdict of a relay which did not know yet
-	// that it had lost the lane. What a person discarded stays discarded.
+	// were read as: a record in Kafka overrides a failure marked by a relay that did not know yet
+	// that it had lost the lane. What an operator discarded stays discarded.
 	Settle(ctx context.Context, outs []Outcome) (lost []RowID, err error)
 	// Close releases the ownership and the connections.
 	Close() error
@@ -112,15 +108,15 @@ type Store interface {
 // LaneStore is a Store that relays share by lanes.
 type LaneStore interface {
 	Store
-	// Own sets the lanes that are this relay's, in place of those before (ClaimLanes): rows of other lanes
-	// do not come. It is called for every change, before Doubts, and never while a Fetch is under way. What
-	// was returned and is not settled stays out as long as Fetch names it as Busy. Reading begins at the
-	// lowest Low of the lanes that are new and Low of before. Keys that waited when a Low was told and do not wait
-	// any more, a person may have acted meanwhile, have their rows read again as if they were Reopened.
+	// Own replaces the set of lanes that this relay owns (ClaimLanes). Rows of other lanes do not come. It is called
+	// for every change, before Doubts, and never during a Fetch. Unsettled rows that were returned before stay out as
+	// long as Fetch lists them as Busy. Reading begins at the lowest of the new lanes' Low and the previous Low. Keys
+	// that were blocked when a Low was taken and no longer are, perhaps because an operator acted, are reread as if
+	// they were Reopened.
 	Own(ctx context.Context, lanes []OwnLane) error
-	// Low says what is left to do of this relay's lanes, in a form for Own of any relay on this table, at most
-	// 500 characters of ASCII; "" when nothing is known. It begins with the digits of a row below which every row
-	// of these lanes is settled, but for rows of keys whose gates are closed: of these the rest may tell.
+	// Low returns the low watermark of this relay's lanes, or "" if none is known. Any relay on this table can pass it
+	// to Own. It has at most 500 ASCII characters, and begins with the digits of a row below which every row of these
+	// lanes is settled, except for rows of blocked keys. The rest of the text may describe those.
 	Low() string
 	// Unsettled returns those of rows that StateSent would apply to, with their event ids and states.
 	Unsettled(ctx context.Context, rows []RowID) ([]UnsettledRow, error)

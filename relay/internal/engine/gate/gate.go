@@ -29,7 +29,7 @@ import (
 	"sync/atomic"
 )
 
-// State is the status of a row. The values are those of relay.State.
+// State is the status of a row. The values must stay those of relay.State, which is converted to it.
 type State string
 
 // The states of a row.

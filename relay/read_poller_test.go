@@ -14,14 +14,14 @@ func TestPoller_Pause(t *testing.T) {
 	p := poller{interval: 20 * time.Millisecond}
 	var ms []int64
 	for range 10 {
-		ms = append(ms, p.pause().Milliseconds())
+		ms = append(ms, p.nextPause().Milliseconds())
 	}
 	require.Equal(t, []int64{2, 2, 2, 2, 4, 8, 16, 20, 20, 20}, ms)
-	p.rests = 0
-	require.Equal(t, minIdle, p.pause())
+	p.pauses = 0
+	require.Equal(t, minPause, p.nextPause())
 	for range 1000 {
-		require.LessOrEqual(t, p.pause(), p.interval)
+		require.LessOrEqual(t, p.nextPause(), p.interval)
 	}
 	p = poller{interval: time.Millisecond}
-	require.Equal(t, time.Millisecond, p.pause(), "the interval is the longest, even the first time")
+	require.Equal(t, time.Millisecond, p.nextPause(), "the interval is the longest, even the first time")
 }

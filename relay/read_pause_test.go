@@ -24,9 +24,9 @@ func TestPoller_IdlePauseFollowsTrafficAndCost(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				p := &poller{interval: 500 * ms, adaptive: c.adaptive, rests: 100, emptyRead: c.read, foundAt: time.Now().Add(-c.idle)}
+				p := &poller{interval: 500 * ms, adaptive: c.adaptive, pauses: 100, emptyRead: c.read, foundAt: time.Now().Add(-c.idle)}
 				p.override.Store(int64(c.override))
-				require.Equal(t, c.want, p.pause())
+				require.Equal(t, c.want, p.nextPause())
 			})
 		})
 	}
@@ -41,7 +41,7 @@ func TestPoller_CommitsDoNotCutAGatheringPauseShort(t *testing.T) {
 		rested := func() time.Duration {
 			began := time.Now()
 			p.measure(began, 1)
-			p.rest(t.Context())
+			p.waitForNextRead(t.Context())
 			return time.Since(began)
 		}
 		p.wake <- struct{}{}

@@ -5,24 +5,28 @@ import (
 	"sync"
 )
 
-// maxLate is how many batches may wait for late answers before the relay stops handing over more: the
-// bound on memory while destinations do not answer. minLate keeps small batches from making it so
-// small that a few silent partitions stop the others.
+// A result is late if it arrives after Write has returned. The sender stops writing while more than maxLateBatches of
+// events are late, which bounds memory while destinations are unavailable. minLateEvents keeps a small batch size from
+// letting a few unresponsive partitions stop the others.
 const (
-	maxLate = 4
-	minLate = 1000
+	maxLateBatches = 4
+	minLateEvents  = 1000
 )
 
-// late holds the events whose answer was not there when Write returned. Guarded by sender.mu.
-type late struct {
+// lateEvents holds the events whose result is late. sender.mu guards it.
+type lateEvents struct {
 	events    map[RowID]*Event
 	bytes     int64
 	maxEvents int
 	maxBytes  int64
 }
 
-func newLate(o Options) late {
-	return late{events: map[RowID]*Event{}, maxEvents: max(maxLate*o.Batch, minLate), maxBytes: maxLate * o.BatchBytes}
+func newLateEvents(o Options) lateEvents {
+	return lateEvents{
+		events:    map[RowID]*Event{},
+		maxEvents: max(maxLateBatches*o.Batch, minLateEvents),
+		maxBytes:  maxLateBatches * o.BatchBytes,
+	}
 }
 
 // sinkWrite matches the results of one Sink.Write to its events. It serves ordinary and dead-letter records alike.
@@ -44,7 +48,7 @@ func newSinkWrite(s *sender, size int) sinkWrite {
 func (w *sinkWrite) take(i int) *Event {
 	e := w.events[i]
 	w.events[i], w.recs[i] = nil, Record{}
-	if e != nil && w.returned && !w.sender.arrived(e) {
+	if e != nil && w.returned && !w.sender.removeLate(e) {
 		return nil
 	}
 	return e
@@ -64,18 +68,18 @@ func (w *sinkWrite) markReturned() {
 // its whole batch in memory.
 func (s *sender) addLate(e *Event) *Event {
 	s.budget.Release(e.takeShare())
-	own := *e
+	detached := *e
 	s.mu.Lock()
-	s.late.events[own.Row] = &own
-	s.late.bytes += own.Size()
+	s.late.events[detached.Row] = &detached
+	s.late.bytes += detached.Size()
 	n := len(s.late.events)
 	s.mu.Unlock()
 	s.status.late(n)
-	return &own
+	return &detached
 }
 
-// arrived ends an event's being late; false when it was given up before.
-func (s *sender) arrived(e *Event) bool {
+// removeLate forgets a late event. It reports false if dropLate has already given the event up.
+func (s *sender) removeLate(e *Event) bool {
 	s.mu.Lock()
 	_, known := s.late.events[e.Row]
 	if known {
@@ -88,31 +92,31 @@ func (s *sender) arrived(e *Event) bool {
 	return known
 }
 
-// awaitRoom waits until the bound on late answers is kept.
-func (s *sender) awaitRoom(ctx context.Context) {
+// awaitLateLimit waits until the late events are within their limits.
+func (s *sender) awaitLateLimit(ctx context.Context) {
 	for {
 		s.mu.Lock()
 		room := len(s.late.events) <= s.late.maxEvents && s.late.bytes <= s.late.maxBytes
 		s.mu.Unlock()
-		if room || !s.awaitLanding(ctx) {
+		if room || !s.awaitWake(ctx) {
 			return
 		}
 	}
 }
 
-// awaitLate waits until no answer is outstanding, and returns false when ctx ends first.
+// awaitLate waits until no result is outstanding. It returns false if ctx ends first.
 func (s *sender) awaitLate(ctx context.Context) bool {
 	for s.lateCount() > 0 {
-		if !s.awaitLanding(ctx) {
+		if !s.awaitWake(ctx) {
 			return false
 		}
 	}
 	return true
 }
 
-func (s *sender) awaitLanding(ctx context.Context) bool {
+func (s *sender) awaitWake(ctx context.Context) bool {
 	select {
-	case <-s.landed:
+	case <-s.wake:
 		return true
 	case <-ctx.Done():
 		return false
@@ -125,7 +129,7 @@ func (s *sender) lateCount() int {
 	return len(s.late.events)
 }
 
-// dropLate gives up waiting for answers: the rows were not marked and come again, here or elsewhere.
+// dropLate gives up on the outstanding results. Their rows are unmarked, so this or another relay reads them again.
 func (s *sender) dropLate() {
 	s.mu.Lock()
 	left := s.late.events
@@ -137,6 +141,6 @@ func (s *sender) dropLate() {
 	s.status.late(0)
 	s.o.Logger.Warn("stopped with unacknowledged records; they will be sent again", "records", len(left))
 	for _, e := range left {
-		s.handBack(e)
+		s.returnUnsent(e)
 	}
 }

@@ -9,19 +9,19 @@ import (
 	"github.com/postrider/postrider/relay/internal/engine/gate"
 )
 
-// grave is a dead event whose copy is still to be written to the dead-letter topic. Its row is marked
-// DEAD only afterwards, so that a crash in between writes the copy again and never loses it.
-type grave struct {
-	settling
+// pendingDeadLetter is a dead event whose dead-letter record has yet to be written. Its row is marked DEAD only
+// afterwards, so a crash in between repeats the record and never loses it.
+type pendingDeadLetter struct {
+	pendingMark
 	rec Record
 }
 
-// graveRetry is when an event whose copy could not be written is tried anew, from the start: its own
-// topic is asked again too, so this is not done at every breath of an outage.
-const graveRetry = 30 * time.Second
+// deadLetterRetry is when an event is tried again if its dead-letter record could not be written. It is long because
+// the retry starts over, with the event's own topic.
+const deadLetterRetry = 30 * time.Second
 
-// bury queues a dead event for the dead-letter topic, with the reason in headers.
-func (s *sender) bury(dead settling, f *Failure, topic string) {
+// queueDeadLetter builds the dead-letter record, with the cause in its headers, and queues it for the sender's loop.
+func (s *sender) queueDeadLetter(dead pendingMark, f *Failure, topic string) {
 	e := dead.event
 	rec := s.o.Encode.deadLetter(e, s.o.DeadLetterTopic)
 	if e.Key != nil {
@@ -37,9 +37,9 @@ func (s *sender) bury(dead settling, f *Failure, topic string) {
 		Header{"postrider_dead_reason", []byte(f.Text)},
 		Header{"postrider_dead_attempts", []byte(strconv.Itoa(e.RetryCount + 1))})
 	s.mu.Lock()
-	s.graves = append(s.graves, grave{settling: dead, rec: rec})
+	s.deadLetters = append(s.deadLetters, pendingDeadLetter{pendingMark: dead, rec: rec})
 	s.mu.Unlock()
-	s.signal()
+	notify(s.wake)
 }
 
 // publishable reports whether a dead-letter record has the key, value and partition that its event is published with,
@@ -53,23 +53,23 @@ func (s *sender) publishable(e *Event, dead Record) bool {
 		bytes.Equal(want.Value, dead.Value) && (want.Value == nil) == (dead.Value == nil)
 }
 
-func (s *sender) takeGraves() []grave {
+func (s *sender) takeDeadLetters() []pendingDeadLetter {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	graves := s.graves
-	s.graves = nil
-	return graves
+	deadLetters := s.deadLetters
+	s.deadLetters = nil
+	return deadLetters
 }
 
-// digGraves writes the queued copies and then marks the rows. It returns false when there were none.
-func (s *sender) digGraves(ctx context.Context) bool {
-	graves := s.takeGraves()
-	if len(graves) == 0 {
+// writeDeadLetters writes the queued records and settles their events. It returns false if there were none.
+func (s *sender) writeDeadLetters(ctx context.Context) bool {
+	deadLetters := s.takeDeadLetters()
+	if len(deadLetters) == 0 {
 		return false
 	}
-	w, outs := newSinkWrite(s, len(graves)), make([]Outcome, len(graves))
-	for i, g := range graves {
-		w.events, w.recs, outs[i] = append(w.events, g.event), append(w.recs, g.rec), g.out
+	w, outs := newSinkWrite(s, len(deadLetters)), make([]Outcome, len(deadLetters))
+	for i, d := range deadLetters {
+		w.events, w.recs, outs[i] = append(w.events, d.event), append(w.recs, d.rec), d.out
 	}
 	s.sink.Write(ctx, w.recs, func(i int, r Result) {
 		w.mu.Lock()
@@ -78,7 +78,7 @@ func (s *sender) digGraves(ctx context.Context) bool {
 		if e == nil {
 			return
 		}
-		s.buried(settling{event: e, out: outs[i]}, r.Failure)
+		s.settleDeadLetter(pendingMark{event: e, out: outs[i]}, r.Failure)
 		if w.returned {
 			s.gate.TopicResponded(s.o.DeadLetterTopic)
 		}
@@ -89,30 +89,32 @@ func (s *sender) digGraves(ctx context.Context) bool {
 	return true
 }
 
-// dropGraves hands back the dead whose copies were not written before the end.
-func (s *sender) dropGraves() {
-	for _, g := range s.takeGraves() {
-		s.handBack(g.event)
+// returnDeadLetters returns the events whose dead-letter records were still queued at shutdown.
+func (s *sender) returnDeadLetters() {
+	for _, d := range s.takeDeadLetters() {
+		s.returnUnsent(d.event)
 	}
 }
 
-// buried settles a dead event. The row is the truth: a copy that is refused is noted in last_error and
-// does not keep the event from becoming DEAD. While the topic does not answer, the event stays FAILED.
-func (s *sender) buried(dead settling, f *Failure) {
+// settleDeadLetter marks an event, given the result of its dead-letter record. The row is the source of truth: a
+// rejected record is mentioned in last_error, and the event still becomes DEAD. While the dead-letter topic is
+// unavailable, the event stays FAILED.
+func (s *sender) settleDeadLetter(dead pendingMark, f *Failure) {
 	switch {
 	case f == nil:
 	case f.Class == ClassFenced:
-		s.handBack(dead.event)
+		s.returnUnsent(dead.event)
 		return
 	case f.Class == ClassUnavailable || f.Class == ClassRelay:
-		s.report(dead.event, s.o.DeadLetterTopic, f, StateFailed)
+		s.reportFailure(dead.event, s.o.DeadLetterTopic, f, StateFailed)
 		s.gate.BlockFailed(&dead.event.order, gate.Failed)
-		dead.out.State, dead.out.Attempt, dead.out.RetryAfter = StateFailed, false, graveRetry
+		dead.out.State, dead.out.Attempt, dead.out.RetryAfter = StateFailed, false, deadLetterRetry
 		dead.out.LastError += " (waiting for the dead-letter topic " + s.o.DeadLetterTopic + ": " + f.Code + ")"
 	default:
 		dead.out.LastError += " (no copy in the dead-letter topic " + s.o.DeadLetterTopic + ": " + f.Code + ")"
 		s.o.Logger.Error("cannot write to the dead-letter topic; the event remains in its outbox row",
-			append(eventAttrs(dead.event, dead.event.RetryCount), "topic", s.o.DeadLetterTopic, "error", f.Error())...)
+			append(eventAttrs(dead.event, dead.event.RetryCount),
+				"topic", s.o.DeadLetterTopic, "error", f.Error())...)
 	}
-	s.settle.push([]settling{dead})
+	s.settle.push([]pendingMark{dead})
 }

@@ -35,10 +35,10 @@ func TestRejectedMark_OutageDuringIsolationUsesNoAttempt(t *testing.T) {
 	t.Parallel()
 	store := &interruptedStore{}
 	s := &settler{store: resolveStore(store), owner: &owner{}, status: &status{}, log: slog.New(slog.DiscardHandler)}
-	var w writing
+	var w markWrite
 	for _, row := range []RowID{"1", "2"} {
 		out := Outcome{Row: row, From: StateFailed, State: StateFailed, Attempt: true}
-		w.batch = append(w.batch, settling{event: &Event{Row: row}, out: out})
+		w.batch = append(w.batch, pendingMark{event: &Event{Row: row}, out: out})
 	}
 	result, err := s.write(t.Context(), &w)
 	require.NoError(t, err)

@@ -7,7 +7,7 @@ import (
 	"time"
 )
 
-// reportSent tells hooks and log of an acknowledged event.
+// reportSent passes an acknowledged event to the hooks and the log.
 func (s *sender) reportSent(e *Event, r Receipt, now, started time.Time) {
 	var commitToAck time.Duration
 	if !e.CreatedAt.IsZero() {
@@ -24,23 +24,23 @@ func (s *sender) reportSent(e *Event, r Receipt, now, started time.Time) {
 	}
 }
 
-// report tells hooks and log of a failure, in the articles' fields, without payload.
-func (s *sender) report(e *Event, topic string, f *Failure, next State) {
+// reportFailure passes a failure to the hooks and the log. It never logs the payload.
+func (s *sender) reportFailure(e *Event, topic string, f *Failure, next State) {
 	s.o.Hooks.Failed(e, f, next)
 	first := s.status.failed(f)
 	level, message := slog.LevelWarn, "event failed; it will be retried"
 	class, tries := f.Class, e.RetryCount
 	if next == StateDead || f.Class == ClassRetriable {
-		tries++ // as the table is about to say
+		tries++ // The mark is about to count this attempt.
 	} else if f.Class == ClassPermanent {
-		class = ClassUnavailable // within its grace time the cause may pass
+		class = ClassUnavailable // The cause may pass within the grace period.
 	}
 	switch {
 	case next == StateDead:
 		level, message = slog.LevelError, "event is DEAD; an operator must retry or discard it"
 	case next == StateNew || f.Class != ClassRetriable:
 		if !first {
-			return // one line for an outage or a missing topic, not one an event and a try
+			return // Log an outage or a missing topic once, not for every event and attempt.
 		}
 		message = "cannot publish: " + f.Text + "; events wait and are retried without using up attempts"
 		if f.Class == ClassPermanent && f.Grace > 0 {
@@ -52,12 +52,12 @@ func (s *sender) report(e *Event, topic string, f *Failure, next State) {
 		attrs = append(attrs, "topic", topic)
 	}
 	if next != StateDead && f.Class == ClassPermanent && f.Grace > 0 {
-		attrs = append(attrs, "dead_after", f.Grace.String()) // from the first refusal
+		attrs = append(attrs, "dead_after", f.Grace.String()) // It counts from the first rejection.
 	}
 	s.o.Logger.Log(context.Background(), level, message, attrs...)
 }
 
-// eventAttrs are the log fields that tell which event is meant, and how often it was tried.
+// eventAttrs returns the log fields that identify an event and count its attempts.
 func eventAttrs(e *Event, tries int) []any {
 	attrs := []any{"event_id", e.ID, "aggregate_id", e.AggregateID, "event_type", e.Type, "retry_count", tries}
 	if id := traceID(e); id != "" {
@@ -66,7 +66,7 @@ func eventAttrs(e *Event, tries int) []any {
 	return attrs
 }
 
-// traceID takes the trace id out of a W3C traceparent header, "" without one.
+// traceID returns the trace id of a W3C traceparent header, or "" if there is none.
 func traceID(e *Event) string {
 	for _, h := range e.Headers {
 		if h.Name == "traceparent" {

@@ -39,19 +39,19 @@ func TestSpread_OneFlowWhileFewCome(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := newSpreading()
 		s.read(false)
-		require.Equal(t, []int32{0, 0, 0, 0}, s.of)
+		require.Equal(t, []int32{0, 0, 0, 0}, s.flowOf)
 		s.waiting = 10
 		s.read(false)
-		require.Equal(t, []int32{0, 1, 0, 1}, s.of, "one flow has too much to do")
+		require.Equal(t, []int32{0, 1, 0, 1}, s.flowOf, "one flow has too much to do")
 		s.waiting = 0
-		time.Sleep(calm)
+		time.Sleep(calmPeriod)
 		s.read(false)
-		require.Equal(t, []int32{0, 1, 0, 1}, s.of, "a moment of calm is none")
+		require.Equal(t, []int32{0, 1, 0, 1}, s.flowOf, "a moment of calm is none")
 		time.Sleep(time.Millisecond)
 		s.read(false)
-		require.Equal(t, []int32{0, 0, 0, 0}, s.of)
+		require.Equal(t, []int32{0, 0, 0, 0}, s.flowOf)
 		s.read(true)
-		require.Equal(t, []int32{0, 1, 0, 1}, s.of, "the table has a backlog")
+		require.Equal(t, []int32{0, 1, 0, 1}, s.flowOf, "the table has a backlog")
 	})
 }
 
@@ -62,27 +62,27 @@ func TestSpread_LaneAtWorkKeepsItsFlow(t *testing.T) {
 		s := newSpreading()
 		evs := s.read(false, 1)
 		s.read(true)
-		require.Equal(t, []int32{0, 0, 0, 1}, s.of)
+		require.Equal(t, []int32{0, 0, 0, 1}, s.flowOf)
 		require.EqualValues(t, 0, s.flow(evs[0]))
 
 		// Reading pauses for it, but not for long, and not again soon.
 		began := time.Now()
-		s.land(t.Context())
-		require.Equal(t, landing, time.Since(began))
-		s.land(t.Context())
-		require.Equal(t, landing, time.Since(began))
+		s.drainMisplaced(t.Context())
+		require.Equal(t, drainPause, time.Since(began))
+		s.drainMisplaced(t.Context())
+		require.Equal(t, drainPause, time.Since(began))
 
-		time.Sleep(landingEvery)
+		time.Sleep(drainEvery)
 		s.read(true)
 		go func() {
 			time.Sleep(time.Millisecond)
 			s.gate.Settle(&evs[0].order, gate.Sent)
 		}()
 		began = time.Now()
-		s.land(t.Context())
+		s.drainMisplaced(t.Context())
 		require.Equal(t, time.Millisecond, time.Since(began))
 		s.read(true)
-		require.Equal(t, []int32{0, 1, 0, 1}, s.of)
+		require.Equal(t, []int32{0, 1, 0, 1}, s.flowOf)
 	})
 }
 
@@ -91,7 +91,7 @@ func TestSpread_WithoutLanes(t *testing.T) {
 	t.Parallel()
 	still := newSpread(Options{Flows: make([]Sink, 2), LaneCount: 3}, gate.NewGate(gate.Options{Lanes: 3}), func() int { return 0 })
 	still.assign(false, time.Now())
-	require.Equal(t, []int32{0, 1, 0}, still.of)
+	require.Equal(t, []int32{0, 1, 0}, still.flowOf)
 	single := newSpread(Options{Flows: make([]Sink, 2), SpreadFrom: 10}, gate.NewGate(gate.Options{Lanes: 0}), func() int { return 0 })
 	single.assign(true, time.Now())
 	require.EqualValues(t, 1, single.flow(&Event{order: gate.Event{Lane: 1}}))

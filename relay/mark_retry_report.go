@@ -19,21 +19,22 @@ func firstToName(rows []*unmarkedRow) []*unmarkedRow {
 	slices.SortFunc(rows, func(a, b *unmarkedRow) int {
 		return cmp.Or(cmp.Compare(min(b.tried, 1), min(a.tried, 1)), gate.CompareRows(a.out.Row, b.out.Row))
 	})
-	return rows[:min(len(rows), mostNamed)]
+	return rows[:min(len(rows), maxLoggedRows)]
 }
 
 // logRejected is called with the lock held.
 func (u *unmarked) logRejected(rows []*unmarkedRow) {
 	for _, r := range firstToName(rows) {
 		attrs := r.attrs
-		if attrs == nil { // another relay published it
+		if attrs == nil { // Another relay published it.
 			attrs = []any{"event_id", r.out.EventID}
 		}
 		if at := r.out.Receipt; at.Topic != "" {
 			attrs = append(attrs, "topic", at.Topic, "partition", at.Partition, "offset", at.Offset)
 		}
 		u.log.Warn("row cannot be marked; retrying the mark without resending the event", append(attrs,
-			"row", string(r.out.Row), "outcome", string(r.out.State), "error", r.cause.Error(), "unmarked", len(u.rows), "hint", unmarkedHint)...)
+			"row", string(r.out.Row), "outcome", string(r.out.State), "error", r.cause.Error(),
+			"unmarked", len(u.rows), "hint", unmarkedHint)...)
 	}
 }
 
@@ -49,7 +50,8 @@ func (u *unmarked) describe() (n int, detail string) {
 	defer u.mu.Unlock()
 	var parts []string
 	for _, r := range firstToName(slices.Collect(maps.Values(u.rows))) {
-		parts = append(parts, fmt.Sprintf("event %.200q (row %s) to %s: %.300q", r.out.EventID, r.out.Row, r.out.State, r.cause))
+		parts = append(parts, fmt.Sprintf("event %.200q (row %s) to %s: %.300q",
+			r.out.EventID, r.out.Row, r.out.State, r.cause))
 	}
 	if more := len(u.rows) - len(parts); more > 0 {
 		parts = append(parts, fmt.Sprintf("and %d more", more))
@@ -64,14 +66,14 @@ func (u *unmarked) stalledFor(d time.Duration) bool {
 	return len(u.rows) > 0 && time.Since(u.changedAt) > d
 }
 
-// awaitMarks holds reading back while too many marks are rejected. With UntilDrained it fails once rejected marks remain
+// awaitMarks pauses reading while too many marks are rejected. With UntilDrained it fails once rejected marks remain
 // and nothing has moved for the drain timeout.
 func (r *Relay) awaitMarks(ctx context.Context) error {
 	u := r.owner.unmarked
 	for first := true; ctx.Err() == nil; first = false {
-		if r.o.UntilDrained && u.stalledFor(r.o.DrainTimeout) && time.Since(r.status.copy().LastAck) > r.o.DrainTimeout {
+		if r.o.UntilDrained && u.stalledFor(r.o.DrainTimeout) && r.acksStalled() {
 			_, detail := u.describe()
-			return &SetupError{Kind: SetupConflict, Thing: "outbox", Reason: "not drained: cannot mark " + detail, Fix: unmarkedHint}
+			return notDrainedError(detail)
 		}
 		if u.count() < maxUnmarked {
 			break

@@ -8,8 +8,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/db/markerr"
 )
 
-// Limits on the search for rejected rows in one batch, so that a table that rejects everything is not sent a statement
-// for each row. The rest is left to the retries.
+// These limit the search for rejected rows in one batch, so that a table that rejects everything is not sent a
+// statement for each row. The rest is left to the retries.
 const (
 	maxRejections = 64
 	maxIsolation  = 2 * time.Second
@@ -37,8 +37,8 @@ type isolation struct {
 	failures int
 }
 
-// writeMarks writes every outcome that the table accepts. An error means that the database is unavailable; some outcomes
-// may have been written, and the call can be repeated.
+// writeMarks writes every outcome that the table accepts. An error means that the database is unavailable. Some
+// outcomes may have been written, and the call can be repeated.
 func writeMarks(ctx context.Context, store *resolvedStore, outs []Outcome) (markResult, error) {
 	x := isolation{store: store, began: time.Now(), markResult: markResult{rejected: map[RowID]rejection{}}}
 	err := x.write(ctx, outs)

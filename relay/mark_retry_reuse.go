@@ -68,5 +68,6 @@ func (p *poller) busyRowReused(ctx context.Context) (bool, error) {
 		return false, nil
 	}
 	current, err := p.store.lanes.Unsettled(ctx, slices.Collect(maps.Keys(busy)))
-	return slices.ContainsFunc(current, func(now UnsettledRow) bool { return now.identity() != busy[now.Row] }), err
+	reused := func(now UnsettledRow) bool { return now.identity() != busy[now.Row] }
+	return slices.ContainsFunc(current, reused), err
 }

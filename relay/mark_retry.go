@@ -27,12 +27,12 @@ type unmarkedRow struct {
 	out   Outcome
 	lane  int32
 	cause error
-	attrs []any // of the event, for the log
+	attrs []any // The event's log fields.
 	// event is set for outcomes other than SENT. It stays in flight at the gate, which keeps its key blocked.
 	event *Event
 	// release is Result.Marked. It is called once the row is marked or its progress is saved elsewhere.
 	release []func()
-	tried   uint64 // the last round that singled the row out; 0 for none
+	tried   uint64 // The last round that singled the row out, or 0.
 }
 
 // unmarked retries rejected marks apart from the settlers, and keeps their rows from being read again meanwhile.
@@ -42,32 +42,26 @@ type unmarked struct {
 	gate  *gate.Gate
 	log   *slog.Logger
 
-	added   chan struct{} // buffered 1; wakes run
-	changed chan struct{} // buffered 1; wakes whoever saves the progress
+	added   chan struct{} // It wakes run.
+	changed chan struct{} // It wakes whoever saves the progress.
 
 	mu        sync.Mutex
 	rows      map[RowID]*unmarkedRow
-	versions  map[int32]uint64 // by lane; counts changes of its published rows
+	versions  map[int32]uint64 // By lane. It counts the changes to the lane's published rows.
 	round     uint64
 	changedAt time.Time
 }
 
 func newUnmarked(o Options, w *owner, g *gate.Gate) *unmarked {
 	return &unmarked{
-		store: w.store, owner: w, gate: g, log: o.Logger, added: make(chan struct{}, 1), changed: make(chan struct{}, 1),
+		store: w.store, owner: w, gate: g, log: o.Logger,
+		added: make(chan struct{}, 1), changed: make(chan struct{}, 1),
 		rows: map[RowID]*unmarkedRow{}, versions: map[int32]uint64{}, round: 1,
 	}
 }
 
-func notify(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // adopt takes over the rejected outcomes of a settler's batch.
-func (u *unmarked) adopt(batch []settling, rejected map[RowID]rejection) {
+func (u *unmarked) adopt(batch []pendingMark, rejected map[RowID]rejection) {
 	if len(rejected) == 0 {
 		return
 	}
@@ -85,12 +79,12 @@ func (u *unmarked) adopt(batch []settling, rejected map[RowID]rejection) {
 			published = append(published, b.event)
 		} else {
 			e := *b.event
-			e.Payload, e.Headers = nil, nil // no longer covered by the budget
+			e.Payload, e.Headers = nil, nil // The budget no longer covers them.
 			r.event = &e
 		}
 		rows = append(rows, r)
 	}
-	u.add(rows, rejected) // first, so that a lane is not handed over without them
+	u.add(rows, rejected) // This comes first, so that a lane is not handed over without them.
 	for _, e := range published {
 		u.gate.SettleUnmarked(&e.order)
 	}
@@ -117,13 +111,13 @@ func (u *unmarked) add(rows []*unmarkedRow, rejected map[RowID]rejection) {
 		}
 		u.gate.Exclude(gate.RowID(r.out.Row))
 		u.rows[r.out.Row] = r
-		u.touch(r)
+		u.recordChange(r)
 		notify(u.added)
 	}
 	u.logRejected(rows)
 }
 
-// reject records a failed attempt. The caller holds the lock, as for touch and remove.
+// reject records a failed attempt. The caller holds the lock, as for recordChange and remove.
 func (u *unmarked) reject(r *unmarkedRow, why rejection) {
 	if !why.untried {
 		r.tried = u.round
@@ -137,7 +131,7 @@ func (u *unmarked) reject(r *unmarkedRow, why rejection) {
 	}
 }
 
-func (u *unmarked) touch(r *unmarkedRow) {
+func (u *unmarked) recordChange(r *unmarkedRow) {
 	u.changedAt = time.Now()
 	if r.event == nil {
 		u.versions[r.lane]++
@@ -147,7 +141,7 @@ func (u *unmarked) touch(r *unmarkedRow) {
 
 func (u *unmarked) remove(r *unmarkedRow) {
 	delete(u.rows, r.out.Row)
-	u.touch(r)
+	u.recordChange(r)
 	r.releaseSink()
 }
 
@@ -177,7 +171,7 @@ func (u *unmarked) run(ctx context.Context) {
 
 // finish makes a last attempt for published events, after run has returned.
 func (u *unmarked) finish(ctx context.Context) {
-	u.handBack(func(*Event) bool { return true })
+	u.returnUnsent(func(*Event) bool { return true })
 	last, cancel := context.WithTimeout(context.WithoutCancel(ctx), 2*time.Second)
 	defer cancel()
 	for u.retry(last) > 0 {
@@ -186,15 +180,15 @@ func (u *unmarked) finish(ctx context.Context) {
 }
 
 func (u *unmarked) retryAll(ctx context.Context) {
-	backoff := pause{first: firstMarkRetry, longest: longestMarkRetry}
+	backoff := retryDelay{first: firstMarkRetry, longest: longestMarkRetry}
 	due, logged := time.Now(), time.Now()
 	for u.count() > 0 {
 		select {
-		case <-time.After(firstMarkRetry): // a revoked lane must not wait for the backoff
+		case <-time.After(firstMarkRetry): // A revoked lane must not wait for the backoff.
 		case <-ctx.Done():
 			return
 		}
-		u.handBack(func(e *Event) bool { return !u.owner.has(e) })
+		u.returnUnsent(func(e *Event) bool { return !u.owner.owns(e) })
 		if time.Now().Before(due) {
 			continue
 		}
@@ -209,8 +203,8 @@ func (u *unmarked) retryAll(ctx context.Context) {
 	}
 }
 
-// handBack abandons the outcomes of unpublished events: whoever reads them next makes another attempt.
-func (u *unmarked) handBack(match func(*Event) bool) {
+// returnUnsent abandons the outcomes of unpublished events: whoever reads them next makes another attempt.
+func (u *unmarked) returnUnsent(match func(*Event) bool) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	for _, r := range u.rows {
@@ -256,7 +250,7 @@ func (u *unmarked) retry(ctx context.Context) (done int) {
 	}
 	for _, r := range rows {
 		if u.rows[r.out.Row] != r {
-			continue // replaced by a takeover meanwhile
+			continue // A takeover has replaced it meanwhile.
 		}
 		if why := result.rejected[r.out.Row]; why.err != nil {
 			u.reject(r, why)
@@ -282,8 +276,9 @@ func (u *unmarked) retry(ctx context.Context) (done int) {
 // UnmarkedChanged signals that Unmarked has a new answer for some lane.
 func (w *owner) UnmarkedChanged() <-chan struct{} { return w.unmarked.changed }
 
-// Unmarked lists a lane's published events whose marks were rejected, for Lanes that can pass them on in TakenLane.Sent.
-// version changes with the list. Calling saved lets the sink forget the transactions that published them.
+// Unmarked lists a lane's published events whose marks were rejected, for Lanes that can pass them on in
+// TakenLane.Sent. version changes with the list. Calling saved lets the sink forget the transactions that published
+// them.
 func (w *owner) Unmarked(lane int32) (sent []SentRow, version uint64, saved func()) {
 	u := w.unmarked
 	u.mu.Lock()

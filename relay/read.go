@@ -1,0 +1,93 @@
+package relay
+
+import (
+	"context"
+	"time"
+)
+
+// read is the reader's loop. It queues events for the senders until ctx ends or, with UntilDrained, nothing is left.
+func (r *Relay) read(ctx, fetchCtx context.Context) error {
+	for backlog := false; ctx.Err() == nil; {
+		if err := r.awaitMarks(ctx); err != nil || ctx.Err() != nil {
+			return err
+		}
+		r.budget.AwaitTurn(ctx, backlog)
+		free, ok := r.budget.Wait(ctx, r.status.tick)
+		if !ok {
+			return nil
+		}
+		r.spread.drainMisplaced(ctx)
+		drainedBefore := r.drained()
+		evs, err := r.poller.read(fetchCtx, min(free.Events, r.o.Batch), min(free.Bytes, r.o.BatchBytes))
+		r.budget.Acquire(amountOf(evs))
+		backlog = len(evs) > 0 && r.poller.more
+		if err != nil {
+			if ctx.Err() != nil {
+				return nil
+			}
+			r.status.databaseError(err)
+			r.o.Logger.Warn("cannot read events; retrying", "error", err.Error())
+			r.poller.backOff(ctx)
+			continue
+		}
+		if r.owner.ownsNothing() && !r.o.Lanes.Settled() {
+			r.status.pollSkipped()
+		} else {
+			r.status.polled()
+		}
+		if len(evs) == 0 {
+			if r.o.UntilDrained && drainedBefore && r.confirmDrained(ctx) {
+				return nil
+			}
+			r.poller.waitForNextRead(ctx)
+			continue
+		}
+		r.dispatch(evs)
+		r.poller.waitForNextRead(ctx)
+	}
+	return nil
+}
+
+// dispatch queues events for their flows. A key has one lane and a lane one flow, so a key keeps its order.
+func (r *Relay) dispatch(evs []*Event) {
+	if len(r.send) == 1 {
+		r.send[0].queue.Push(evs)
+		return
+	}
+	shares := make([][]*Event, len(r.send))
+	for _, e := range evs {
+		flow := r.spread.flow(e)
+		shares[flow] = append(shares[flow], e)
+	}
+	for i, s := range r.send {
+		s.queue.Push(shares[i])
+	}
+}
+
+// longestQueue returns the number of events that wait for the busiest flow.
+func (r *Relay) longestQueue() (longest int) {
+	for _, s := range r.send {
+		longest = max(longest, s.queue.Len())
+	}
+	return longest
+}
+
+// claimGrace is how long a Fetch that claims rows may continue after reading has stopped.
+const claimGrace = 2 * time.Second
+
+// fetchContext returns the context for Fetch. With claims it outlives readCtx a little: rows claimed during shutdown
+// must be seen and released, or they would wait for the claim timeout.
+func (r *Relay) fetchContext(readCtx, drainCtx context.Context) (context.Context, context.CancelFunc) {
+	if r.o.Claim != ClaimRows {
+		return readCtx, func() {}
+	}
+	fetchCtx, cancel := context.WithCancel(drainCtx)
+	stop := context.AfterFunc(readCtx, func() {
+		select {
+		case <-time.After(claimGrace):
+			cancel()
+		case <-fetchCtx.Done():
+		}
+	})
+	return fetchCtx, func() { stop(); cancel() }
+}

@@ -1,0 +1,173 @@
+package relay
+
+import (
+	"cmp"
+	"context"
+	"log/slog"
+	"sync/atomic"
+	"time"
+
+	"github.com/postrider/postrider/relay/internal/engine/budget"
+	"github.com/postrider/postrider/relay/internal/engine/gate"
+)
+
+// poller turns a Store into a stream of batches. Only the reader's goroutine changes it, except for override and pacer.
+type poller struct {
+	store   *resolvedStore
+	owner   *owner
+	gate    *gate.Gate
+	spread  *spread
+	maxKeys int // With this many blocked keys, new events are no longer read.
+	log     *slog.Logger
+	hooks   Hooks
+
+	// These set the pause between reads; see read_pause.go.
+	interval   time.Duration // The longest idle pause.
+	override   atomic.Int64  // It replaces interval if positive.
+	adaptive   bool          // See Options.AdaptivePolling.
+	pacer      budget.Pacer  // The senders report their writes to it.
+	wake       chan struct{}
+	more       bool          // The last read left due events behind.
+	pauses     int           // Pauses since the last read with events.
+	foundAt    time.Time     // The start of that read.
+	emptyRead  time.Duration // The moving average of the time that an empty read takes.
+	errorDelay retryDelay
+
+	// These track blocked keys; see read_blockers.go.
+	blocked        []Blocked // The last snapshot's blocked keys, converted once for each version.
+	blockedVersion uint64
+	recheckedAt    time.Time
+	overLimit      bool
+
+	reads        uint64               // Events read so far.
+	swept        int64                // The last value of SweepFound.
+	interrupted  bool                 // The last read failed, so the next may be from another server.
+	claimsLogged map[string]time.Time // When each unclaimable row was last logged.
+	rescannedIn  *int                 // The owner's generation at the last rescan.
+}
+
+func newPoller(o Options, store *resolvedStore, w *owner, g *gate.Gate, s *spread, wake chan struct{}) *poller {
+	return &poller{
+		store: store, owner: w, gate: g, spread: s, interval: o.PollInterval, maxKeys: o.MaxBlockedKeys,
+		log: o.Logger, hooks: o.Hooks, wake: wake, more: true, adaptive: o.AdaptivePolling,
+		errorDelay: retryDelay{first: 100 * time.Millisecond, longest: 3 * time.Second},
+	}
+}
+
+// read polls once. It returns no events when nothing is due.
+func (p *poller) read(ctx context.Context, limit int, maxBytes int64) ([]*Event, error) {
+	now := time.Now()
+	p.gate.ExpireWaits(now)
+	if p.owner.ownsNothing() {
+		p.more = false
+		return nil, nil
+	}
+	if reused, err := p.busyRowReused(ctx); reused || err != nil {
+		p.more = false
+		return nil, err
+	}
+	p.interrupted = true
+	if err := p.recheckBlockingRows(ctx, now); err != nil {
+		return nil, err
+	}
+	f := Fetch{Limit: limit, MaxBytes: maxBytes, HeadsOnly: p.tooManyBlocked()}
+	got, evs, err := p.fetch(ctx, f, now)
+	if err != nil {
+		return nil, err
+	}
+	p.interrupted = false
+	p.errorDelay.reset()
+	p.reportReclaimed(got.Reclaimed)
+	p.more = got.More
+	p.measure(now, len(evs))
+	return evs, nil
+}
+
+// fetch queries the store and admits the events to the gate. It holds readLock throughout, so the lanes cannot change
+// before those events are in flight.
+func (p *poller) fetch(ctx context.Context, f Fetch, now time.Time) (got Fetched, evs []*Event, err error) {
+	p.owner.readLock <- struct{}{}
+	defer func() { <-p.owner.readLock }()
+	ctx, end := p.owner.fetchContext(ctx)
+	defer end(nil)
+	if err := p.owner.syncStore(ctx); err != nil {
+		return got, nil, err
+	}
+	excluded := p.owner.unmarked.excluded()
+	snapshot := p.snapshot(&f)
+	if got, err = p.store.Fetch(ctx, f); err == nil {
+		err = p.redirect(ctx, got.Events)
+	}
+	var views []*gate.Event
+	if err == nil {
+		views = prepareForGate(got.Events)
+		p.gate.AddBarriers(blockingRows(got.Doubts))
+		if p.gate.HasUnknownRetry(views) {
+			// Someone else made it due, perhaps with older rows of its key
+			// that a scan by retry time has yet to return.
+			_, err = p.reloadBlockingRows(ctx)
+		}
+	}
+	if err != nil {
+		p.gate.Restore(snapshot)
+		return got, nil, cmp.Or(context.Cause(ctx), err)
+	}
+	evs, views = got.Events[:0], views[:0]
+	for _, e := range got.Events {
+		p.reads++
+		e.order.Seq, e.readAt = p.reads, now
+		p.owner.setLane(e)
+		if p.owner.owns(e) {
+			evs, views = append(evs, e), append(views, &e.order)
+		}
+	}
+	p.spread.assign(got.More, now)
+	if p.gate.ApplyBarriers(views, !got.More && len(p.store.unclaimed()) == 0) {
+		got.More = true // The new heads may be due.
+	}
+	if len(evs) > 0 && p.owner.unmarked.dropReused(ctx, excluded) {
+		for _, e := range evs {
+			e.order.Behind = true // It is returned, and read again after the skipped event.
+		}
+	}
+	p.gate.Admit(views)
+	return got, evs, nil
+}
+
+// logSweep reports events that polling should have found long ago.
+func (p *poller) logSweep() {
+	if p.store.sweeper == nil {
+		return
+	}
+	if found := p.store.sweeper.SweepFound(); found > p.swept {
+		p.log.Error("a table sweep found events that polling had missed; sending them now",
+			"events", found-p.swept,
+			"hint", "unless the status of these rows was changed with SQL, "+
+				"this is a bug in the relay; please report it")
+		p.swept = found
+	}
+}
+
+// redirect applies the topics that an operator has chosen. Only an event with a retry count can have one, so others
+// cost no query.
+func (p *poller) redirect(ctx context.Context, evs []*Event) error {
+	if p.store.redirector == nil {
+		return nil
+	}
+	var rows []RowID
+	for _, e := range evs {
+		if e.RetryCount > 0 {
+			rows = append(rows, e.Row)
+		}
+	}
+	if len(rows) == 0 {
+		return nil
+	}
+	topics, err := p.store.redirector.Redirects(ctx, rows)
+	for _, e := range evs {
+		if topic := topics[e.Row]; topic != "" {
+			e.Topic, e.redirected = topic, true
+		}
+	}
+	return err
+}

@@ -1,0 +1,111 @@
+package relay
+
+import (
+	"cmp"
+	"slices"
+	"time"
+)
+
+// batchWrite is one Write of ordinary records, with its results.
+type batchWrite struct {
+	sinkWrite
+	started time.Time
+	topics  []string // By record.
+
+	// The lock of sinkWrite guards the rest.
+	outs           []pendingMark
+	failed         []failedEvent
+	resend         []*Event // Events to write again, after an error in the relay's own setup.
+	progressed     bool     // Some event was acknowledged, or rejected for a reason of its own.
+	encodeDeferred bool     // An event could not be encoded for now.
+}
+
+// newBatchWrite allocates for n events, since most of a batch is usually sent.
+func newBatchWrite(s *sender, n int) *batchWrite {
+	return &batchWrite{
+		sinkWrite: newSinkWrite(s, n), started: time.Now(),
+		topics: make([]string, 0, n), outs: make([]pendingMark, 0, n),
+	}
+}
+
+// failedEvent is an event that was not acknowledged, with the cause.
+type failedEvent struct {
+	event   *Event
+	topic   string
+	failure *Failure
+}
+
+func (b *batchWrite) add(e *Event, rec Record) {
+	b.events, b.topics, b.recs = append(b.events, e), append(b.topics, rec.Topic), append(b.recs, rec)
+}
+
+// hasKey reports whether the write already has a record of the key.
+func (b *batchWrite) hasKey(key *string) bool {
+	return key != nil && slices.ContainsFunc(b.events, func(e *Event) bool { return e.Key != nil && *e.Key == *key })
+}
+
+// report takes the result of one record. A failure is handled only after Write has returned, because its outcome
+// depends on the earlier records of its key, and results arrive in any order.
+func (b *batchWrite) report(i int, r Result) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	e, topic := b.take(i), b.topics[i]
+	switch {
+	case e == nil:
+	case b.returned:
+		b.sender.handleLateResult(e, topic, r, b.started)
+	case r.Failure == nil:
+		b.outs, b.progressed = append(b.outs, b.sender.handleAck(e, r, b.started)), true
+	case r.Failure.Class == ClassRelay:
+		b.sender.reportFailure(e, topic, r.Failure, StateNew)
+		b.resend = append(b.resend, e)
+	default:
+		b.failed = append(b.failed, failedEvent{e, topic, r.Failure})
+		b.progressed = b.progressed || r.Failure.Class != ClassUnavailable && r.Failure.Class != ClassFenced
+	}
+}
+
+// finish is called once Write has returned. Events without a result block their keys first. Then the failures are
+// handled, oldest first, and all outcomes go to the settler together.
+func (b *batchWrite) finish() (resend []*Event, progressed bool) {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+	for _, e := range b.events {
+		if e != nil {
+			b.sender.gate.BlockLate(&e.order)
+		}
+	}
+	b.markReturned()
+	slices.SortFunc(b.failed, func(x, y failedEvent) int { return cmp.Compare(x.event.order.Seq, y.event.order.Seq) })
+	slices.SortFunc(b.resend, func(x, y *Event) int { return cmp.Compare(x.order.Seq, y.order.Seq) })
+	for _, r := range b.failed {
+		if overtakes(r.event, b.resend) {
+			b.sender.returnUnsent(r.event)
+			continue
+		}
+		b.outs = b.sender.handleFailure(b.outs, r)
+	}
+	b.sender.settle.push(b.outs)
+	b.outs, b.failed = nil, nil
+	return b.resend, b.progressed || len(b.topics) == 0 && !b.encodeDeferred
+}
+
+// overtakes reports whether an earlier event of e's key is among those to be written again.
+func overtakes(e *Event, resend []*Event) bool {
+	return e.Key != nil && slices.ContainsFunc(resend, func(a *Event) bool {
+		return a.Key != nil && *a.Key == *e.Key && a.order.Seq < e.order.Seq
+	})
+}
+
+// handleLateResult settles an event whose result arrived after Write had returned.
+func (s *sender) handleLateResult(e *Event, topic string, r Result, started time.Time) {
+	var outs []pendingMark
+	if r.Failure == nil {
+		outs = append(outs, s.handleAck(e, r, started))
+	} else {
+		outs = s.handleFailure(outs, failedEvent{e, topic, r.Failure})
+	}
+	s.settle.push(outs)
+	s.gate.TopicResponded(topic)
+	notify(s.wake)
+}
