@@ -30,18 +30,19 @@ type planted struct {
 type change struct{ File, Old, New string }
 
 var plantedBugs = []planted{
-	{"mark before ack", []change{{"sender.go", "s.sink.Write(ctx, f.recs, f.report)", `recs := append([]Record(nil), f.recs...)
+	{"mark before ack", []change{{"send.go", "s.sink.Write(ctx, b.recs, b.report)", `recs := append([]Record(nil), b.recs...)
 		for i := range recs {
-			f.report(i, Result{Receipt: Receipt{Topic: recs[i].Topic}})
+			b.report(i, Result{Receipt: Receipt{Topic: recs[i].Topic}})
 		}
 		s.sink.Write(ctx, recs, func(int, Result) {})`}},
 		"TestKill_AfterReading/postgres-single"},
-	{"mark when it was handed over", []change{{"flight.go",
-		"f.evs[i] = f.sender.addLate(e)", "f.outs = append(f.outs, f.sender.sent(e, Result{Receipt: Receipt{Topic: f.topics[i]}}, f.started))\n\t\t\tf.evs[i] = nil"}},
+	{"mark when it was handed over", []change{
+		{"send_batch.go", "for _, e := range b.events {", "for i, e := range b.events {"},
+		{"send_batch.go", "b.sender.gate.BlockLate(&e.order)", "b.outs = append(b.outs, b.sender.handleAck(e, Result{Receipt: Receipt{Topic: b.topics[i]}}, b.started))\n\t\t\tb.events[i] = nil"}},
 		"TestCase_P08_OutageCostsNothing/postgres"},
 	{"retry of only the failed record of a key", []change{
-		{"gate.go", "return !k.shut || len(k.doubts) > 0 && k.doubts[0].row == e.Row && k.doubts[0].kind != doubtPending", "return true || k.shut"},
-		{"gate.go", "f.Blocked = g.blocked", "f.Blocked = nil"}},
+		{"internal/engine/gate/send.go", "return len(k.blockers) > 0 && k.blockers[0].row == e.Row && k.blockers[0].reason != awaitingAck", "return true"},
+		{"read_blockers.go", "(s.Skip), p.blocked,", "(s.Skip), nil,"}},
 		"TestCase_O01"},
 	{"mark without the claim's condition, PostgreSQL", []change{
 		{"postgres/mark_texts.go", `same := fmt.Sprintf("(%s = CASE o.f`, `same := fmt.Sprintf("(TRUE OR (%s = CASE o.f`},
@@ -53,12 +54,12 @@ var plantedBugs = []planted{
 		"if len(holders) == 0 || len(ids) == 0 {", "if true || len(holders) == 0 || len(ids) == 0 {"}},
 		"TestCase_P08_OutageCostsNothing/postgres"},
 	{"no order in what is read", []change{
-		{"poller.go", "\tp.gate.take(evs)\n", "\trand.Shuffle(len(evs), func(i, j int) { evs[i], evs[j] = evs[j], evs[i] })\n\tp.gate.take(evs)\n"},
-		{"poller.go", "\t\"log/slog\"\n", "\t\"log/slog\"\n\t\"math/rand/v2\"\n"}},
+		{"read_poller.go", "\tp.gate.Admit(views)\n", "\trand.Shuffle(len(evs), func(i, j int) { evs[i], evs[j], views[i], views[j] = evs[j], evs[i], views[j], views[i] })\n\tp.gate.Admit(views)\n"},
+		{"read_poller.go", "\t\"log/slog\"\n", "\t\"log/slog\"\n\t\"math/rand/v2\"\n"}},
 		"TestKill_AfterReading/postgres-single"},
-	{"a claim is forgotten when the end comes", []change{{"relay.go", "if r.o.Claim != ClaimRows {", "if true || r.o.Claim != ClaimRows {"}},
+	{"a claim is forgotten when the end comes", []change{{"read.go", "if r.o.Claim != ClaimRows {", "if true || r.o.Claim != ClaimRows {"}},
 		"TestCase_C09_TermInTheClaim/postgres"}, // MySQL's driver does not cancel a COMMIT
-	{"what a take-over finds sent is not marked", []change{{"owner.go", "n, err := w.markSent(ctx, lanes[i].Lane, lanes[i].Sent)", "n, err := w.markSent(ctx, lanes[i].Lane, nil)"}},
+	{"what a take-over finds sent is not marked", []change{{"lanes_takeover.go", "n, err := w.markSent(ctx, lanes[i].Lane, lanes[i].Sent)", "n, err := w.markSent(ctx, lanes[i].Lane, nil)"}},
 		"TestMatrix/postgres/exactly-once/kill/ended"},
 	{"open transactions of the dead stay open", []change{{"kafka/takeover.go",
 		`if run == "" || run == g.runID {`, `if true || run == "" || run == g.runID {`}},
@@ -67,8 +68,8 @@ var plantedBugs = []planted{
 		`"wait_timeout":             strconv.Itoa(int(quietFor.Seconds())),`, ""}},
 		"TestMatrix/mysql/exactly-once/freeze/in_the_mark"},
 	{"an outage counts as an attempt", []change{
-		{"verdict.go", "blameless := f.Class == ClassUnavailable || f.Class == ClassRelay", "blameless := false"},
-		{"verdict.go", "if f.Class != ClassRetriable && f.Class != ClassPermanent {", "if f.Class == ClassHeld {"}},
+		{"send_outcome.go", "outage := f.Class == ClassUnavailable || f.Class == ClassRelay", "outage := false"},
+		{"send_outcome.go", "if f.Class != ClassRetriable && f.Class != ClassPermanent {", "if f.Class == ClassHeld {"}},
 		"TestCase_P08_OutageCostsNothing/postgres"},
 }
 

@@ -30,15 +30,15 @@ type planted struct {
 type change struct{ File, Old, New string }
 
 var plantedBugs = []planted{
-	{"mark before ack", []change{{"sender.go", "s.sink.Write(ctx, f.recs, f.report)", `recs := append([]Record(nil), f.recs...)
+	{"mark before ack", []change{{"send.go", "s.sink.Write(ctx, b.recs, b.report)", `recs := append([]Record(nil), b.recs...)
 		for i := range recs {
-			f.report(i, Result{Receipt: Receipt{Topic: recs[i].Topic}})
+			b.report(i, Result{Receipt: Receipt{Topic: recs[i].Topic}})
 		}
 		s.sink.Write(ctx, recs, func(int, Result) {})`}}},
 	{"no ORDER BY in the store", []change{{"sqlite/fetch.go", "WHERE rowid IN (%s) ORDER BY rowid\"", "WHERE rowid IN (%s) ORDER BY rowid * 7919 %% 13\""}}},
 	{"retry of only the failed record of a key", []change{
-		{"gate.go", "return !k.shut || len(k.doubts) > 0 && k.doubts[0].row == e.Row && k.doubts[0].kind != doubtPending", "return true || k.shut"},
-		{"sender.go", "!s.owner.has(e) || !s.gate.passes(e) ||", "!s.owner.has(e) ||"}}},
+		{"internal/engine/gate/send.go", "return len(k.blockers) > 0 && k.blockers[0].row == e.Row && k.blockers[0].reason != awaitingAck", "return true"},
+		{"send.go", "!s.owner.owns(e) || !s.gate.MaySend(&e.order) ||", "!s.owner.owns(e) ||"}}},
 	{"unknown commit taken for failed", []change{{"kafka/transaction.go", "there, known := x.b.t.resolve(ctx, x, err)", "there, known := false, true"}}},
 	{"unknown commit taken for done", []change{{"kafka/transaction.go", "there, known := x.b.t.resolve(ctx, x, err)", "there, known := true, true"}}},
 	{"fenced producer taken for a failed commit", []change{{"kafka/transaction.go", "	there, known := x.b.t.resolve(ctx, x, err)\n",
@@ -54,7 +54,7 @@ var plantedBugs = []planted{
 	{"carried progress dropped with the commit", []change{{"kafka/carried.go", "func(l *laneLog, i int) { l.carried[i].open = false }", "func(l *laneLog, i int) { l.carried = slices.Delete(l.carried, i, i+1) }"}}},
 	{"carried progress not read at a take-over", []change{{"kafka/takeover.go", "Low: n.note.Low, Sent: listed}", "Low: n.note.Low, Sent: listed[:0]}"}}},
 	{"take-over reads from the end", []change{{"kafka/takeover.go", "span{lane, n.offset, ends[i], func", "span{lane, ends[i], ends[i], func"}}},
-	{"what the last owner had sent is not marked", []change{{"owner.go", "n, err := w.markSent(ctx, lanes[i].Lane, lanes[i].Sent)", "n, err := w.markSent(ctx, lanes[i].Lane, nil)"}}},
+	{"what the last owner had sent is not marked", []change{{"lanes_takeover.go", "n, err := w.markSent(ctx, lanes[i].Lane, lanes[i].Sent)", "n, err := w.markSent(ctx, lanes[i].Lane, nil)"}}},
 	{"offsets read while a transaction may change them", []change{{"kafka/takeover.go", "now, err := g.positions(ctx, lanes, true)", "now, err := g.positions(ctx, lanes, false)"}}},
 	{"dead owners are not fenced", []change{{"kafka/takeover.go", "		if present.has(n) {\n", "		if true || present.has(n) {\n"}}},
 	{"records are sent before the owner is noted, and strangers not looked for", []change{
@@ -64,20 +64,20 @@ var plantedBugs = []planted{
 	{"generation read when it is sent", []change{{"kafka/offsets.go", "		m := g.membership()\n		wait, mine", "		m := g.membership()\n		if g.client != nil {\n			m.id, m.generation = g.client.GroupMetadata()\n		}\n		wait, mine"}}},
 	{"offsets committed without a membership", []change{{"kafka/positions.go", "req.MemberID, req.Generation = m.id, m.generation\n", "req.MemberID, req.Generation = \"\", -1\n"}}},
 	{"lanes kept after a new member id", []change{{"kafka/membership.go", "if g.id != \"\" && id != g.id {", "if g.id != \"\" && id == \"\" {"}}},
-	{"gates stay open when a lane is taken", []change{{"owner.go", "	w.gate.expect(ds)", "	_ = ds"},
-		{"poller.go", "	p.gate.expect(got.Doubts)", "	_ = got.Doubts"}}},
+	{"gates stay open when a lane is taken", []change{{"lanes_takeover.go", "\tw.gate.AddBarriers(blockingRows(ds))", "\t_ = ds"},
+		{"read_poller.go", "\tp.gate.AddBarriers(blockingRows(got.Doubts))", "\t_ = got.Doubts"}}},
 	{"attempts counted during an outage", []change{
-		{"verdict.go", "blameless := f.Class == ClassUnavailable || f.Class == ClassRelay", "blameless := false"},
-		{"verdict.go", "if f.Class != ClassRetriable && f.Class != ClassPermanent {", "if f.Class == ClassHeld {"}}},
+		{"send_outcome.go", "outage := f.Class == ClassUnavailable || f.Class == ClassRelay", "outage := false"},
+		{"send_outcome.go", "if f.Class != ClassRetriable && f.Class != ClassPermanent {", "if f.Class == ClassHeld {"}}},
 	{"hash in Go unlike SQL", []change{{"sqlite/lanes.go", "relay.LaneOf(key, int32(n))), nil", "relay.LaneOf(key+\" \", int32(n))), nil"}}},
 	{"transactional ids of the next run are the same", []change{{"kafka/group.go", "hex.EncodeToString(b[:])", "hex.EncodeToString(b[:0]) + \"0\""}}},
 	{"progress superseded before its marks", []change{{"kafka/transaction.go", "	if carried != 0 {\n		t.idle <- s // its next transaction replaces nothing\n	}\n", "	t.idle <- s\n"},
 		{"kafka/transaction.go", "			return\n		}\n		t.idle <- s\n	}\n}", "			return\n		}\n	}\n}"}}},
 	{"a silent probe stands for itself alone", []change{{"kafka/transaction_judge.go", "	for _, i := range b.left {\n		if !b.told[i] && b.recs[i].Topic", "	for _, y := range s.todo {\n		if i := y.index; !b.told[i] && b.recs[i].Topic"}}},
-	{"foreign rows are sent", []change{{"poller.go", "		if p.owner.has(e) {\n", "		if true || p.owner.has(e) {\n"}, {"sender.go", "!s.owner.has(e) || !s.gate.passes(e)", "!s.gate.passes(e)"},
+	{"foreign rows are sent", []change{{"read_poller.go", "\t\tif p.owner.owns(e) {\n", "\t\tif true || p.owner.owns(e) {\n"}, {"send.go", "!s.owner.owns(e) || !s.gate.MaySend(&e.order)", "!s.gate.MaySend(&e.order)"},
 		{"kafka/offsets.go", "			mine = mine && (g.own[lane] || g.late[lane])\n", ""}, {"kafka/transaction_write.go", "		if !own {\n", "		if !own && false {\n"}}},
-	{"a lane changes its flow with events under way", []change{{"spread.go", "		if s.gate.flying[lane] == 0 {\n", "		if true {\n"}}},
-	{"budget leaks with what is handed back", []change{{"sender.go", "	s.gate.handBack(e)\n	s.budget.give(e)\n", "	s.gate.handBack(e)\n"}}},
+	{"a lane changes its flow with events under way", []change{{"internal/engine/gate/lanes.go", "\t\tif events == 0 {\n", "\t\tif true || events == 0 {\n"}}},
+	{"budget leaks with what is handed back", []change{{"send.go", "\ts.gate.Return(&e.order)\n\ts.budget.Release(e.takeShare())\n", "\ts.gate.Return(&e.order)\n"}}},
 }
 
 // directedTests names the test of package kafka that catches a bug which no seed of the simulation reaches.
