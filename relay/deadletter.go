@@ -80,7 +80,7 @@ func (s *sender) writeDeadLetters(ctx context.Context) bool {
 		}
 		s.settleDeadLetter(pendingMark{event: e, out: outs[i]}, r.Failure)
 		if w.returned {
-			s.gate.TopicResponded(s.o.DeadLetterTopic)
+			s.lateResultHandled(s.o.DeadLetterTopic)
 		}
 	})
 	w.mu.Lock()

@@ -128,3 +128,17 @@ func TestDeadLetter_Silent(t *testing.T) {
 		r.end(l)
 	})
 }
+
+func TestDeadLetter_LateResultEndsTheDrain(t *testing.T) {
+	virtual(t, 1, func(t *testing.T, r *rig) {
+		r.deadly(never)
+		r.opts.DrainTimeout = 10 * time.Minute
+		r.sink.Silence = r.silentUntil("dead", time.Minute)
+		began, l := time.Now(), r.run()
+		r.commit("bad-1")
+		time.Sleep(30 * time.Second)
+		r.end(l)
+		require.Equal(t, relay.StateDead, r.state("bad-1").State)
+		require.Less(t, time.Since(began), 2*time.Minute) // The clock is virtual.
+	})
+}

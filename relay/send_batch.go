@@ -106,6 +106,5 @@ func (s *sender) handleLateResult(e *Event, topic string, r Result, started time
 		outs = s.handleFailure(outs, failedEvent{e, topic, r.Failure})
 	}
 	s.settle.push(outs)
-	s.gate.TopicResponded(topic)
-	notify(s.wake)
+	s.lateResultHandled(topic)
 }

@@ -92,6 +92,12 @@ func (s *sender) removeLate(e *Event) bool {
 	return known
 }
 
+// lateResultHandled wakes whatever waits for the topic, or for fewer late events.
+func (s *sender) lateResultHandled(topic string) {
+	s.gate.TopicResponded(topic)
+	notify(s.wake)
+}
+
 // awaitLateLimit waits until the late events are within their limits.
 func (s *sender) awaitLateLimit(ctx context.Context) {
 	for {
