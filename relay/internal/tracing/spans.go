@@ -60,6 +60,12 @@ func (s sink) NextWriteBytes(last int64) int64 {
 	return math.MaxInt64
 }
 
+// Transactional forwards the optional method by which the engine sizes its in-flight budget.
+func (s sink) Transactional() bool {
+	inner, ok := s.Sink.(interface{ Transactional() bool })
+	return ok && inner.Transactional()
+}
+
 // Term returns a term that traces each Commit of records.
 func (t *Tracer) Term(inner cdc.Term) cdc.Term {
 	if t == nil {

@@ -147,6 +147,19 @@ func TestBatchLinksToItsSampledWriters(t *testing.T) {
 	}, attributes(span.Links[0].Attributes))
 }
 
+type transactionalSink struct{ relay.Sink }
+
+func (transactionalSink) Transactional() bool { return true }
+
+// The engine allows twice as many events in flight if its sinks are transactional.
+func TestTracedSinkReportsWhetherItIsTransactional(t *testing.T) {
+	traced := new(Tracer).Sinks([]relay.Sink{transactionalSink{}, &lateSink{}})
+	for i, want := range []bool{true, false} {
+		s, ok := traced[i].(interface{ Transactional() bool })
+		require.Equal(t, want, ok && s.Transactional())
+	}
+}
+
 func TestAbortedCommitReportsNoOffsets(t *testing.T) {
 	t.Setenv("OTEL_SPAN_LINK_COUNT_LIMIT", "1")
 	failure := &relay.Failure{Code: "NOT_ENOUGH_REPLICAS"}
