@@ -25,9 +25,10 @@ func TestRetry_LongWaitsAreTheEventsOwn(t *testing.T) {
 	} {
 		p := newPartition(c, topicPartition{"orders", 0})
 		it := newItem(&kgo.Record{Topic: "orders"})
+		before := time.Now()
 		c.conclude(p, c.read(p, it), false, cause, 0)
-		if wait := time.Until(it.due); wait > longest || wait < longest/2 {
-			t.Errorf("%v: tried again in %s", cause, wait)
+		if time.Until(it.due) > longest || it.due.Sub(before) < longest/2 {
+			t.Errorf("%v: tried again in %s", cause, it.due.Sub(before))
 		}
 	}
 }
