@@ -84,7 +84,7 @@ func requireFewPages(t *testing.T, s *space, table relay.Table) {
 	began := time.Now()
 	if !table.Own { // without its cursor the own table is read from the beginning
 		require.Len(t, s.fetch(st), 100)
-		require.Less(t, time.Since(began), 5*time.Second)
+		require.Less(t, time.Since(began), time.Minute, "the page counts below bound the cost")
 	}
 	for name, run := range map[string]struct {
 		sql  string

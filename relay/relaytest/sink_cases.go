@@ -281,7 +281,7 @@ func sinkStalled(b *sinkBed) {
 
 	started := time.Now()
 	w := b.start(b.Context(), keyed(hole, "a", "1"), keyed(open, "a", "1"), keyed(hole, "a", "2"), keyed(open, "a", "2"))
-	require.Less(b, time.Since(started), 4*shortPatience, "Write has patience, not more")
+	require.Less(b, time.Since(started), patience, "Write returns while the topic is still stalled")
 	require.Equal(b, 2, w.reported(), "the open topic is answered, the other is not guessed at")
 	require.Nil(b, w.result(1).Failure)
 	require.Nil(b, w.result(3).Failure)

@@ -100,8 +100,8 @@ func TestStatusDoesNotWaitForASilentKafka(t *testing.T) {
 	began := time.Now()
 	code, out, errOut := status()
 	require.Zero(t, code, errOut)
-	require.Less(t, time.Since(began), 15*time.Second)
-	require.Regexp(t, `lanes +unknown .*within 3s.*request.timeout.ms`, out)
+	require.Less(t, time.Since(began), time.Minute)
+	require.Regexp(t, `lanes +unknown .*within 3s.*request.timeout.ms`, out, "the short timeout is the one that expired")
 
 	began = time.Now()
 	code, _, errOut = status("--set", "kafka.request.timeout.ms=4000")

@@ -173,7 +173,7 @@ func TestPrune_StopsWhileWaitingForALock(t *testing.T) {
 		r.insert(1, 1)
 		r.backdate("SENT", "TRUE")
 		if r.server == onSQLite {
-			r.url += "?busy_timeout=1m"
+			r.url += "?busy_timeout=10m"
 		}
 		p := r.pruner()
 		tx, err := r.db.Begin()
@@ -185,9 +185,8 @@ func TestPrune_StopsWhileWaitingForALock(t *testing.T) {
 		defer cancel()
 		began := time.Now()
 		_, err = p.Run(ctx, retention.Options{})
-		require.Error(t, err)
-		t.Log("stopped after", time.Since(began))
-		require.Less(t, time.Since(began), 20*time.Second, "it does not wait for the lock timeout")
+		require.ErrorIs(t, err, context.DeadlineExceeded, "the context ends the wait, not the server's lock timeout")
+		require.Less(t, time.Since(began), waitLimit, "it does not wait for SQLite's busy timeout")
 		require.NoError(t, tx.Commit())
 		require.Equal(t, 1, r.count("status = 'NEW'"))
 	})
