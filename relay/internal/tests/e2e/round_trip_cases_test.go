@@ -130,6 +130,7 @@ func (c tripCase) bestChoice(dimension int, covered map[tripCase]bool, random *r
 }
 
 func TestRoundTrip_CasesCoverEveryPair(t *testing.T) {
+	t.Parallel()
 	cases := pairwiseTrips(tier.Seed(t))
 	for _, pair := range everyTripPair() {
 		require.True(t, slices.ContainsFunc(cases, func(c tripCase) bool {

@@ -20,6 +20,7 @@ import (
 // Each tour is taken with a release and then with the checkout, whose exit codes, HTTP statuses, JSON fields and
 // metrics must include the release's.
 func TestUpgrade_KeepsOutput(t *testing.T) {
+	t.Parallel()
 	for name, tour := range tours {
 		t.Run(name, func(t *testing.T) {
 			eachRelease(t, tour.since, func(t *testing.T, rel *release) {

@@ -62,6 +62,7 @@ func (r *rig) forDatabase(pattern string) string {
 }
 
 func TestUpgrade_NeedsNoFurtherPrivileges(t *testing.T) {
+	t.Parallel()
 	own := func(r *rig) eventTable { r.ownTable(); return eventTable{rig: r} }
 	mapped := func(r *rig) eventTable {
 		table := mappedKeys["uuid"].create(r)

@@ -10,6 +10,7 @@ import (
 )
 
 func TestUpgrade_PublishesTheSameRecords(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ format, since, always string }{
 		{"{profile: postrider}", "run", onSQLite},
 		{"{envelope: json}", "run", ""},
@@ -48,6 +49,7 @@ func TestUpgrade_PublishesTheSameRecords(t *testing.T) {
 
 // The headers are left out, because 79f214bc gave Avro values the content type of their JSON payloads.
 func TestUpgrade_PublishesTheSameValuesWithARegistry(t *testing.T) {
+	t.Parallel()
 	for format, schema := range map[string]sr.Schema{
 		"avro": {Schema: `{"type": "record", "name": "Order", "fields": [{"name": "n", "type": "long"},
 			{"name": "note", "type": ["null", "string"]}, {"name": "paid", "type": "boolean", "default": true}]}`},

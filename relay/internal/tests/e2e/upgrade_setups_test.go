@@ -50,6 +50,7 @@ func (r *rig) requireRelayed(ids ...string) {
 }
 
 func TestSetup_ColumnPrivileges(t *testing.T) {
+	t.Parallel()
 	for _, claim := range []string{"lanes", "rows"} {
 		t.Run(claim, func(t *testing.T) {
 			asInFirstRelease(t, everyServer, map[string]string{"lanes": onPostgres}[claim], func(t *testing.T, r *rig) {
@@ -96,6 +97,7 @@ func TestSetup_UnreadableColumnIsNotSearchedForHistory(t *testing.T) {
 }
 
 func TestSetup_SchemaApplyNeedsNoNewPrivileges(t *testing.T) {
+	t.Parallel()
 	for name, privileges := range map[string]string{"none on the companion": "", "only SELECT": "SELECT"} {
 		t.Run(name, func(t *testing.T) {
 			asInFirstRelease(t, everyServer, map[string]string{"": onPostgres}[privileges], func(t *testing.T, r *rig) {
@@ -137,6 +139,7 @@ func TestSetup_CompanionWithFailuresIsNeverIgnored(t *testing.T) {
 }
 
 func TestSetup_StatusValuesThatLookLikeLists(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct{ state, value, column, always string }{
 		"comma":          {"new", "new, unsent", "VARCHAR(16)", onPostgres},
 		"NULL":           {"new", "NULL", "VARCHAR(16)", onSQLite},
@@ -188,6 +191,7 @@ func TestSetup_StatusListStaysAList(t *testing.T) {
 }
 
 func TestSetup_ColumnNamesThatLookLikeExpressions(t *testing.T) {
+	t.Parallel()
 	for _, c := range []struct{ key, name, always string }{
 		{"message_key", "order, no", onPostgres}, {"message_key", "=key", ""}, {"message_key", "text(key)", ""},
 		{"message_key", "body$.key", ""}, {"message_key", " key", ""}, {"last_error", "error, last", onSQLite}, {"id", "row, no", ""},
@@ -207,6 +211,7 @@ func TestSetup_ColumnNamesThatLookLikeExpressions(t *testing.T) {
 }
 
 func TestSetup_ColumnFilledOnInsertIsNoHistory(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct{ column, always string }{
 		"time":        {"published_at TIMESTAMP NULL DEFAULT CURRENT_TIMESTAMP", onPostgres},
 		"mapped time": {"sent_at TIMESTAMP NOT NULL DEFAULT CURRENT_TIMESTAMP", ""},
@@ -228,6 +233,7 @@ func TestSetup_ColumnFilledOnInsertIsNoHistory(t *testing.T) {
 }
 
 func TestSetup_HistoryIsFoundDespiteADefault(t *testing.T) {
+	t.Parallel()
 	for name, c := range map[string]struct{ column, values string }{
 		"writers override it": {"published_at TIMESTAMP NULL DEFAULT CURRENT_TIMESTAMP", "('e1', '2024-01-01 10:00:00'), ('e2', NULL)"},
 		"zero time":           {"published_at DATETIME DEFAULT '1970-01-01 00:00:00'", "('e1', '2024-01-01 10:00:00')"},
