@@ -196,17 +196,22 @@ func (w *world) neverAcross(t *testing.T) {
 	for _, r := range w.relays {
 		r.kafka.hole()
 	}
-	for range 40 {
+	var tenthRound time.Time
+	for round := range 45 {
+		if round == 10 {
+			tenthRound = time.Now()
+		}
 		w.commitTo(t, flowing, 3, keys...)
 		time.Sleep(100 * time.Millisecond)
 		oldest = max(oldest, w.db.oldestTransaction(t))
 	}
+	lastRounds := time.Since(tenthRound)
 	w.heal()
 	w.take()
 	w.drained(t, 30*time.Second)
-	// Kafka was away for more than four seconds; MySQL and MariaDB know a transaction's start by the
-	// whole second only.
-	require.Less(t, oldest, 3500*time.Millisecond)
+	// A transaction that waited for Kafka would outlast these 35 rounds, which slow down with the machine. They take
+	// seconds because MySQL and MariaDB know a transaction's start by the whole second only.
+	require.Less(t, oldest, lastRounds)
 	w.terminated(t)
 	require.Zero(t, w.good(t, crashtest.Rules{}).Doubled)
 }

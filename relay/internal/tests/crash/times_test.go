@@ -19,9 +19,8 @@ var timesSection = section{
 	about: "One of two relays is stopped, killed or frozen while 24 keys are being written.",
 }
 
-// TestTakeOver_Times: the lanes of a relay that is killed, or frozen, are another's within the session timeout and a
-// moment, those of one that stops in order at once. What a quiet machine takes is in the account; here are bounds for
-// a busy one.
+// TestTakeOver_Times records how long a takeover lasts, and checks that it waits for no timeout that it should not.
+// TestPromise_P7_TakeOver asserts the promised times in virtual time, and bench measures them on real servers.
 func TestTakeOver_Times(t *testing.T) {
 	fullUnless(t, false)
 	t.Parallel()
@@ -33,16 +32,16 @@ func TestTakeOver_Times(t *testing.T) {
 		for _, c := range []struct {
 			what   string
 			strike func(*process)
-			most   time.Duration
+			env    []string
 		}{
-			{"killed", (*process).kill, 2 * sessionTimeout},
-			{"frozen", func(p *process) { p.signal(syscall.SIGSTOP) }, 2 * sessionTimeout},
-			{"stopped", func(p *process) { p.signal(syscall.SIGTERM) }, sessionTimeout - time.Second},
+			{"killed", (*process).kill, []string{longTransactionTimeout}},
+			{"frozen", func(p *process) { p.signal(syscall.SIGSTOP) }, []string{longTransactionTimeout}},
+			{"stopped", func(p *process) { p.signal(syscall.SIGTERM) }, []string{longTransactionTimeout, "POSTRIDER_RELAY_SESSION_TIMEOUT=5m"}},
 		} {
 			t.Run(delivery+"/"+c.what, func(t *testing.T) {
 				fullUnless(t, delivery == exactlyOnce)
 				t.Parallel()
-				w := sharedWorld(t, postgres, settings{claim: relay.ClaimLanes, relays: 2, delivery: delivery})
+				w := sharedWorld(t, postgres, settings{claim: relay.ClaimLanes, relays: 2, delivery: delivery, env: c.env})
 				w.start(t)
 				w.divided(t, laneCount/2, laneCount/2)
 				w.commit(t, len(many), many...)
@@ -65,7 +64,6 @@ func TestTakeOver_Times(t *testing.T) {
 				r := w.good(t, crashtest.Rules{Ordered: true, MaxDoubles: doubles})
 				account.add(line{timesSection, delivery + ", " + c.what, r, w.uncommitted(t), took})
 				t.Logf("all sent %s after one of two relays was %s", took.Round(time.Millisecond), c.what)
-				require.Less(t, took, c.most)
 			})
 		}
 	}

@@ -79,6 +79,9 @@ const (
 	sessionTimeout = 6 * time.Second
 )
 
+// longTransactionTimeout outlasts the tests' waits, so a takeover that waits for a transaction to expire fails.
+const longTransactionTimeout = "POSTRIDER_KAFKA_TRANSACTION_TIMEOUT_MS=300000"
+
 // newWorld prepares a test. The relays are not started yet.
 func newWorld(t testing.TB, s server, db, kafka string, set settings) *world {
 	t.Helper()
