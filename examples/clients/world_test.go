@@ -197,6 +197,7 @@ func (w *world) lag(t *testing.T) int64 {
 
 var command struct {
 	once sync.Once
+	dir  string // It is empty unless the tests built the binary.
 	path string
 	err  string
 }
@@ -205,8 +206,11 @@ var command struct {
 func (w *world) postrider(t *testing.T, args ...string) string {
 	t.Helper()
 	command.once.Do(func() {
-		dir, _ := os.MkdirTemp("", "postrider-clients")
-		command.path = filepath.Join(dir, "postrider")
+		if command.path = os.Getenv("POSTRIDER_TEST_BINARY"); command.path != "" {
+			return
+		}
+		command.dir, _ = os.MkdirTemp("", "postrider-clients")
+		command.path = filepath.Join(command.dir, "postrider")
 		build := exec.CommandContext(context.WithoutCancel(t.Context()), "go", "build", "-o", command.path, "./cmd/postrider")
 		build.Dir = "../../relay"
 		build.Env = append(os.Environ(), "GOWORK=auto") // use the checkout's library, not the pinned one
@@ -239,8 +243,8 @@ func (w *world) letters(t *testing.T) (letters []string) {
 
 func TestMain(m *testing.M) {
 	code := m.Run()
-	if command.path != "" {
-		_ = os.RemoveAll(filepath.Dir(command.path))
+	if command.dir != "" {
+		_ = os.RemoveAll(command.dir)
 	}
 	os.Exit(code)
 }
