@@ -1,60 +1,42 @@
 package kafka
 
 import (
+	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/postrider/postrider/relay/internal/broker/control"
+	"github.com/postrider/postrider/relay/internal/broker/progress"
 )
-
-// The log reader's checkpoint is a header on an empty progress record, which every release can read past. Unlike a
-// group offset, a compacted record does not expire.
-const (
-	checkpointLane int32 = 0
-	checkpointKey        = "checkpoint" // of the record and of its header
-)
-
-func checkpointRecord(topic, transactionalID string, checkpoint []byte) kgo.Record {
-	return kgo.Record{Topic: topic, Partition: checkpointLane, Timestamp: time.Now(), Key: []byte(checkpointKey), Value: encodeProgress(nil),
-		Headers: []kgo.RecordHeader{{Key: inTransaction, Value: []byte(transactionalID)}, {Key: checkpointKey, Value: checkpoint}}}
-}
 
 // ReadCheckpoint returns the last checkpoint committed with after_send: leave, or nil if there is none.
 func ReadCheckpoint(ctx context.Context, cfg Config, o Options, outbox string) ([]byte, error) {
-	g, err := NewGroup(cfg, o, GroupOptions{Name: outbox, Lanes: 1})
+	topic, err := openControl(cfg, o, GroupOptions{Name: outbox, Lanes: 1})
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = g.Close(context.WithoutCancel(ctx)) }()
-	if err := g.lend.patiently(ctx, g.lend.reach); err != nil {
+	defer topic.Conn.Close()
+	if err := topic.Conn.Reach(ctx); err != nil {
 		return nil, err
 	}
-	ctx, cancel := g.lend.step(ctx, cfg.requestTimeout)
+	ctx, cancel := topic.Conn.Step(ctx, topic.Conn.Config.RequestTimeout)
 	defer cancel()
-	topics, err := kadm.NewClient(g.lend.current().Client).ListTopics(ctx, g.topic)
-	if err == nil {
-		err = topics[g.topic].Err
+	if partitions, err := topic.Lookup(ctx); len(partitions) == 0 {
+		return nil, topic.ExplainForbidden(err)
 	}
-	switch {
-	case errors.Is(err, kerr.UnknownTopicOrPartition):
-		return nil, nil
-	case forbidden(err):
-		return nil, g.setup(err)
-	case err != nil:
-		return nil, fmt.Errorf("look up the control topic: %w", err)
-	}
-	g.topicID = topics[g.topic].ID
-	return g.lastCheckpoint(ctx, toTheStable) // an observer must not end other relays' transactions
+	return topic.Checkpoint(ctx, control.LastStable) // An observer must not end other relays' transactions.
 }
 
-func (g *Group) lastCheckpoint(ctx context.Context, isolation int8) ([]byte, error) {
-	checkpoint, err := g.lastHeader(ctx, checkpointLane, checkpointKey, isolation)
+// WriteCheckpoint replaces what ReadCheckpoint returns. It is not fenced, so no relay may be running.
+func WriteCheckpoint(ctx context.Context, cfg Config, o Options, outbox string, checkpoint []byte) error {
+	topic, err := openControl(cfg, o, GroupOptions{Name: outbox, Lanes: 1})
 	if err != nil {
-		return nil, fmt.Errorf("read the log position: %w", err)
+		return err
 	}
-	return checkpoint, nil
+	defer topic.Conn.Close()
+	results, err := topic.Produce(ctx, new(progress.CheckpointRecord(topic.Name, "", checkpoint)))
+	if err = cmp.Or(err, results.FirstErr()); err != nil {
+		return fmt.Errorf("write the log position: %w", err)
+	}
+	return nil
 }

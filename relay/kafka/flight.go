@@ -4,308 +4,209 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"fmt"
+	"slices"
 	"sync/atomic"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/broker/conn"
+	"github.com/postrider/postrider/relay/internal/broker/recordsize"
+	"github.com/postrider/postrider/relay/internal/broker/topics"
 )
 
-// A flight is the share of one Write that goes to one partition. It is handed to the client library in
-// rounds, and each round is exactly one batch, so that a broker takes or refuses a round as a whole and
-// the next one starts only after the answer. That is what keeps the order of a key when a record is
-// refused: the library fails a partition's buffered records together with a refused batch, but a record
-// that reached it a moment later would start afresh and overtake them.
+// flight is the part of a write that goes to one partition. It is sent in rounds of exactly one batch, each after the
+// response to the one before. That keeps a key in order when a record is rejected: the library fails a partition's buffered
+// records together with a rejected batch, but one that it received a moment later would be sent, and overtake them.
 //
-// A refused round is sent again in halves until the guilty record stands alone. Only that one bears the
-// verdict, and later records of its key are held back.
+// A rejected round is bisected until the bad record is alone. Only that one fails, and later ones with its key are held back.
 //
-// One goroutine works on a flight at a time: the Write that starts it, then the callback of a round's
-// last answer, then the goroutine that this callback starts.
+// One goroutine works on a flight at a time: first the write's, then the callback for a round's last response, and then the
+// goroutine which that starts.
 type flight struct {
-	w      *write
-	to     target
-	topic  *topicInfo
-	limit  int // bytes of a round
-	size   int // records at the start
-	bytes  int64
-	client *client
+	*write
+	to     topics.Partition
+	plan   *topics.Plan
+	count  int   // of its records at the start
+	size   int64 // of those, in bytes
+	client *conn.Client
 
-	todo  []*sending // not answered, in order; the round stands at the front
-	round int        // records handed over
-	bad   int        // records at the front of todo that were refused together; 0 when none is suspected
-	shut  bool       // the round's batch takes no more; guarded by the library's lock on the topic
+	pending   []*message // unreported, in order, starting with the current round
+	inRound   int
+	suspects  int  // how many at the front of pending were rejected together
+	batchFull bool // The round's batch takes no more. The library's lock on the topic guards it.
 
-	left  atomic.Int32 // records of the round that wait for their callback
-	since atomic.Int64 // when the round was handed over, Unix nanoseconds
-	ended atomic.Bool
+	outstanding atomic.Int32 // messages of the round without a callback
+	sentAt      atomic.Int64 // of the round, in Unix nanoseconds
+	ended       atomic.Bool
 }
 
-// sending is one record on its way. It is its record's context: the way from the library's callback
-// and partitioner back to it.
-type sending struct {
-	rec    kgo.Record
+// message is a record of a flight.
+type message struct {
+	topics.Message
 	flight *flight
-	tx     *transaction
-	index  int // in the caller's slice
-	size   int // bytes, the batch's frame left out
 
-	opens   bool // the first of its round: may open a batch
-	refused bool // turned away by the partitioner: not sent
-	lost    bool // turned away because the library does not know the partition yet
-	stamped bool // its timestamp is the event's, not this host's
-	err     error
+	firstInRound     bool
+	unsent           bool // Place has turned it away.
+	unknownPartition bool // It did so because the library does not know the partition yet.
 }
 
-var _ context.Context = (*sending)(nil)
+var _ conn.Placer = (*message)(nil)
 
-// Deadline, Done, Err and Value are those of the background context: a record on its way cannot be
-// called back.
-func (*sending) Deadline() (time.Time, bool) { return time.Time{}, false }
-func (*sending) Done() <-chan struct{}       { return nil }
-func (*sending) Err() error                  { return nil }
-func (*sending) Value(any) any               { return nil }
+// Place keeps a round in one batch. It turns away a message that would open a second, and every later one of the round.
+func (m *message) Place(partitions int, newBatch bool) int {
+	m.unknownPartition = int(m.Record.Partition) >= partitions
+	if m.unknownPartition || m.flight.batchFull || newBatch && !m.firstInRound {
+		m.flight.batchFull, m.unsent = true, true
+		return -1
+	}
+	return int(m.Record.Partition)
+}
 
-// ended is a context that has ended.
-var ended = func() context.Context {
-	ctx, cancel := context.WithCancel(context.Background())
-	cancel()
-	return ctx
-}()
+// producerFor returns the client for a round that starts with m. Only one round is in flight, so a change keeps the order.
+func (f *flight) producerFor(m *message) *kgo.Client {
+	if f.conn.Config.Oversize(m.Size, f.to.Topic, "") {
+		return f.conn.OversizeClient(f.client)
+	}
+	return f.client.Client
+}
 
-// kick sends what is buffered now. Flush is the library's way to end its waiting for more; its own
-// waiting is not wanted, hence the context that has ended.
-func kick(c *kgo.Client) { _ = c.Flush(ended) }
-
-// launch hands the next round to the library. It is sent with the next kick. False when the sink has
-// been dropped.
-func (f *flight) launch() bool {
-	s := f.w.s
-	n := f.next()
-	s.mu.Lock()
-	if s.dropped.Load() {
-		s.mu.Unlock()
+// sendRound buffers the next round, which leaves with the next flush. It reports false if the sink is closed.
+func (f *flight) sendRound() bool {
+	n := f.roundSize()
+	if !f.conn.Hold(n) {
 		return false
 	}
-	s.calls.Add(n)
-	s.mu.Unlock()
-
-	f.round, f.shut = n, false
-	f.left.Store(int32(n))
-	f.since.Store(time.Now().UnixNano())
-	round, c := f.todo[:n], s.producerFor(f.client, f.todo[0])
-	for i, x := range round {
-		x.opens, x.refused, x.lost, x.err = i == 0, false, false, nil
-		c.TryProduce(context.Background(), &x.rec, s.settle)
+	f.inRound, f.batchFull = n, false
+	f.outstanding.Store(int32(n))
+	f.sentAt.Store(time.Now().UnixNano())
+	round, client := f.pending[:n], f.producerFor(f.pending[0])
+	for i, m := range round {
+		m.firstInRound, m.unsent, m.unknownPartition, m.Result = i == 0, false, false, nil
+		client.TryProduce(context.Background(), &m.Record, onResponse)
 	}
 	return true
 }
 
-// next says how many records the next round has: at least one, what fits a batch, and half of those
-// that were refused together.
-func (f *flight) next() int {
-	most := len(f.todo)
-	if f.bad > 0 {
-		most = max(1, f.bad/2)
+// roundSize is at least one message, at most a batch, and at most half of the suspects.
+func (f *flight) roundSize() (n int) {
+	most := len(f.pending)
+	if f.suspects > 0 {
+		most = max(1, f.suspects/2)
 	}
-	n, size := 0, batchOverhead
-	for n < most && (n == 0 || size+f.todo[n].size+inBatch <= f.limit) {
-		size += f.todo[n].size + inBatch
-		n++
+	limit := f.conn.Config.BatchLimit(f.plan.Limit.Bytes, f.to.Topic, "")
+	for size := recordsize.BatchOverhead; n < most; n++ {
+		if size += f.pending[n].Size + recordsize.InBatch; n > 0 && size > limit {
+			break
+		}
 	}
 	return n
 }
 
-// settled is the library's callback for one record.
-func (s *Sink) settled(r *kgo.Record, err error) {
-	defer s.calls.Done()
-	x := r.Context.(*sending)
-	f := x.flight
-	if x.err = x.blame(err); err == nil {
-		f.w.report(x.index, relay.Result{Receipt: relay.Receipt{Topic: r.Topic, Partition: r.Partition, Offset: r.Offset}})
-		// Nothing of an answered record is kept while others of its write wait.
-		r.Key, r.Value, r.Headers = nil, nil, nil
+// onResponse is the library's callback for one record.
+func onResponse(r *kgo.Record, err error) {
+	m := r.Context.(*message)
+	f := m.flight
+	defer f.conn.Done()
+	if m.SetResult(err); err == nil {
+		f.callback(m.Index, relay.Result{Receipt: m.Receipt()})
+		r.Key, r.Value, r.Headers = nil, nil, nil // Other records of the write may wait for much longer.
 	}
-	if f.left.Add(-1) == 0 && !s.dropped.Load() {
-		f.landed()
+	if f.outstanding.Add(-1) > 0 || f.conn.Closed() {
+		return
 	}
-}
-
-// landed is called when a round is answered. It must not block the library's callbacks, so whatever is
-// more than the end of the flight gets a goroutine.
-func (f *flight) landed() {
-	clean := f.round == len(f.todo)
-	for _, x := range f.todo[:f.round] {
-		clean = clean && x.err == nil
-	}
-	if clean {
+	if f.inRound == len(f.pending) && !slices.ContainsFunc(f.pending, func(m *message) bool { return m.Result != nil }) {
 		f.finish()
 		return
 	}
-	f.w.s.calls.Add(1) // the callback that runs this is counted, so the count is not zero
-	go func() {
-		defer f.w.s.calls.Done()
-		f.judge()
-		if len(f.todo) == 0 {
+	f.conn.Go(func() { // This can make requests, and a callback must not block.
+		if f.endRound(); len(f.pending) == 0 {
 			f.finish()
-			return
+		} else if f.sendRound() {
+			conn.Flush(f.client.Client)
 		}
-		if f.launch() {
-			kick(f.client.Client)
-		}
-	}()
+	})
 }
 
-// judge takes the answered records of a round out of todo and reports those that are refused.
-func (f *flight) judge() {
-	answered := f.todo[:f.round]
-	rest := make([]*sending, 0, len(f.todo))
-	var first *sending // the first that was sent and not acknowledged
-	failed := 0
-	for _, x := range answered {
-		if x.err == nil {
+var errUnknownPartition = errors.New("the partition is new, and its leader is still being looked up")
+
+// endRound removes the acknowledged messages from pending, and acts on the round's errors.
+func (f *flight) endRound() {
+	unacknowledged := make([]*message, 0, len(f.pending))
+	var firstRejected *message
+	rejected := 0
+	for _, m := range f.pending[:f.inRound] {
+		if m.Result == nil {
 			continue
 		}
-		rest = append(rest, x)
-		if !x.refused {
-			failed++
-			if first == nil {
-				first = x
+		if unacknowledged = append(unacknowledged, m); !m.unsent {
+			if rejected++; firstRejected == nil {
+				firstRejected = m
 			}
 		}
 	}
-	f.bad = max(0, f.bad-(len(answered)-len(rest)))
-	f.todo = append(rest, f.todo[f.round:]...)
+	f.suspects = max(0, f.suspects-(f.inRound-len(unacknowledged)))
+	f.pending = append(unacknowledged, f.pending[f.inRound:]...)
 	switch {
-	case first == nil && len(rest) > 0 && rest[0].lost:
-		f.w.s.producerFor(f.client, rest[0]).ForceMetadataRefresh()
-		f.fail(errPartitionUnknown)
-	case first == nil: // all acknowledged, or turned away because the batch had left
-	case !placedBatch(first.err):
-		f.fail(first.err)
-	case failed > 1:
-		f.bad = failed
+	case rejected == 0 && len(unacknowledged) > 0 && unacknowledged[0].unknownPartition:
+		f.producerFor(unacknowledged[0]).ForceMetadataRefresh()
+		f.failPending(errUnknownPartition)
+	case rejected == 0: // Any others were turned away because their batch had already left.
+	case !conn.RejectsBatch(firstRejected.Result):
+		f.failPending(firstRejected.Result)
+	case rejected > 1:
+		f.suspects = rejected
 	default:
-		f.bad = 0
-		f.refuse(first)
+		f.suspects = 0
+		f.failRecord(firstRejected)
 	}
 }
 
-// errPartitionUnknown: the topic was given partitions that the client library has not heard of yet.
-var errPartitionUnknown = errors.New("the partition is new, and its leader is still being looked up")
-
-func placedBatch(err error) bool {
-	p, _ := place(err)
-	return p.batch
+// failRecord reports a message that was rejected alone, and holds back the later ones with its key.
+func (f *flight) failRecord(bad *message) {
+	f.report(bad.Index, relay.Result{Failure: f.cache.Rejection(f.plan.Info, &bad.Message)})
+	f.pending = slices.DeleteFunc(f.pending, func(m *message) bool {
+		held := m != bad && bad.Record.Key != nil && m.Record.Key != nil && bytes.Equal(bad.Record.Key, m.Record.Key)
+		if held {
+			f.report(m.Index, relay.Result{Failure: conn.Held(f.to.Topic)})
+		}
+		return held || m == bad
+	})
 }
 
-// refuse reports the record that a broker refused alone, and holds back those of its key behind it.
-func (f *flight) refuse(x *sending) {
-	s := f.w.s
-	failure := f.verdict(x)
-	s.tell(f.w.report, x.index, relay.Result{Failure: failure})
-	kept := f.todo[:0]
-	for _, y := range f.todo {
-		switch {
-		case y == x:
-		case x.rec.Key != nil && y.rec.Key != nil && bytes.Equal(x.rec.Key, y.rec.Key):
-			s.tell(f.w.report, y.index, relay.Result{Failure: held(f.to.topic)})
-		default:
-			kept = append(kept, y)
+// failPending handles an error that is not the fault of one record.
+func (f *flight) failPending(err error) {
+	failure := f.conn.Failure(f.to.Topic, err)
+	if deleted := f.cache.Invalidate(f.to.Topic, err); !deleted {
+		if f.client.ForceMetadataRefresh(); failure.Class == relay.ClassRelay {
+			f.replaceRejectedProducer()
 		}
 	}
-	clear(f.todo[len(kept):])
-	f.todo = kept
+	for _, m := range f.pending {
+		f.report(m.Index, relay.Result{Failure: failure})
+	}
+	f.pending = nil
 }
 
-// verdict says why x was refused.
-func (f *flight) verdict(x *sending) *relay.Failure {
-	return f.w.s.verdict(f.topic, batchOverhead+x.size, x.err)
-}
-
-// verdict says why a record that stood alone in its batch was refused. A broker's answer about size names
-// neither the size nor the limit, and may come from a limit that was lowered since it was looked up.
-func (s *Sink) verdict(t *topicInfo, size int, err error) *relay.Failure {
-	if !errors.Is(err, kerr.MessageTooLarge) {
-		return s.failure(t.name, err)
-	}
-	limit := s.limit(s.topics.latest(t))
-	if size <= limit.bytes {
-		ctx, cancel := s.step(context.Background(), s.opts.Patience)
-		defer cancel()
-		if t := s.topics.load(ctx, []string{t.name})[0]; t.failure == nil {
-			limit = s.limit(t)
-		}
-	}
-	if size > limit.bytes {
-		return tooLargeFor(t.name, size, limit)
-	}
-	failure := s.failure(t.name, err)
-	failure.Text = fmt.Sprintf("topic %s: record is %d bytes, which exceeds the broker's limit", t.name, size)
-	return failure
-}
-
-// fail reports all that is left of the flight with the same failure: the trouble is not one record's.
-func (f *flight) fail(err error) {
-	s := f.w.s
-	failure := s.failure(f.to.topic, err)
-	s.doubt(f, err, failure)
-	for _, x := range f.todo {
-		s.tell(f.w.report, x.index, relay.Result{Failure: failure})
-	}
-	f.todo = nil
-}
-
-// doubtTopic draws the consequences of an error for what is believed of a topic. It says whether the topic
-// is gone, or another one: clients that wrote to it must not do so again.
-func (s *Sink) doubtTopic(name string, err error) (lost bool) {
-	s.topics.expire(name)
-	if !errors.Is(err, kerr.UnknownTopicOrPartition) && !errors.Is(err, kerr.UnknownTopicID) && !errors.Is(err, kerr.InconsistentTopicID) {
-		return false
-	}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	s.suspect[name] = true
-	return true
-}
-
-// doubt draws the consequences of an error for what the sink believes.
-func (s *Sink) doubt(f *flight, err error, failure *relay.Failure) {
-	if s.doubtTopic(f.to.topic, err) {
-		return
-	}
-	f.client.ForceMetadataRefresh()
-	if failure.Class != relay.ClassRelay {
-		return
-	}
-	ctx, cancel := s.step(context.Background(), s.opts.Patience)
+func (f *flight) replaceRejectedProducer() {
+	ctx, cancel := f.conn.Step(context.Background(), f.conn.Options.ResponseTimeout)
 	defer cancel()
 	if _, _, err := f.client.ProducerID(ctx); err != nil && ctx.Err() == nil {
-		s.renew(f.client, "the producer id was rejected: "+err.Error())
+		f.conn.Replace(f.client, "the producer id was rejected: "+err.Error())
 	}
 }
 
-// finish opens the partition for the next Write.
+// finish frees the partition for the next write.
 func (f *flight) finish() {
-	s := f.w.s
-	s.mu.Lock()
-	delete(s.busy, f.to)
-	s.bytes -= f.bytes
-	s.leave(f.client)
-	if s.empty != nil && len(s.busy) == 0 {
-		s.closeEmpty()
-	}
-	s.mu.Unlock()
+	f.conn.Release(f.client)
+	f.mu.Lock()
+	delete(f.inFlight, f.to)
+	f.bytes -= f.size
+	f.signalIfDrained()
+	f.mu.Unlock()
 	f.ended.Store(true)
-	if f.w.unfinished.Add(-1) == 0 {
-		close(f.w.done)
+	if f.unfinished.Add(-1) == 0 {
+		close(f.done)
 	}
-}
-
-// held is the failure of a record behind a refused one of its key.
-func held(topic string) *relay.Failure {
-	return &relay.Failure{Class: relay.ClassHeld, Code: CodeHeld, Text: "topic " + topic + ": an earlier record with the same key was rejected"}
 }

@@ -6,178 +6,142 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/broker/conn"
+	"github.com/postrider/postrider/relay/internal/broker/topics"
 )
 
-// write is one call of Write and what it left behind.
+// write is one call of Sink.Write. It lives on until its last flight has ended.
 type write struct {
-	planner
-	report func(int, relay.Result)
+	*Sink
+	callback func(int, relay.Result)
 
-	to      []*flight // by record; nil for those that were reported
-	flights []*flight
-
+	flights    []*flight
 	unfinished atomic.Int32
 	done       chan struct{} // closed when every flight has ended
 }
 
-// rejectAll reports every record with the same failure.
-func (w *write) rejectAll(f *relay.Failure) {
-	for i := range w.recs {
-		w.s.tell(w.report, i, relay.Result{Failure: f})
+// report does nothing after Close.
+func (w *write) report(i int, r relay.Result) {
+	if w.conn.Hold(1) {
+		defer w.conn.Done()
+		w.callback(i, r)
 	}
 }
 
-// plan checks each record and puts it on the flight to its partition, or reports it.
-func (w *write) plan(ctx context.Context) {
-	s := w.s
-	ctx, cancel := s.step(ctx, s.opts.Patience) // bounds all that is looked up
+func (w *write) failAll(recs []relay.Record, f *relay.Failure) {
+	for i := range recs {
+		w.report(i, relay.Result{Failure: f})
+	}
+}
+
+// plan puts each record into the flight for its partition, or reports why it cannot be sent.
+func (w *write) plan(ctx context.Context, recs []relay.Record) {
+	ctx, cancel := w.conn.Step(ctx, w.conn.Options.ResponseTimeout)
 	defer cancel()
-	if left := s.unanswered(); left > s.cfg.BufferMemory {
-		w.rejectAll(&relay.Failure{Class: relay.ClassUnavailable, Code: CodeBufferFull,
-			Text: fmt.Sprintf("unacknowledged records use %d bytes; the limit is %d (buffer.memory)", left, s.cfg.BufferMemory),
-			Hint: hintCluster})
+	if used, limit := w.bytesInFlight(), w.conn.Config.BufferMemory; used > limit {
+		w.failAll(recs, &relay.Failure{Class: relay.ClassUnavailable, Code: CodeBufferFull, Hint: conn.HintCluster,
+			Text: fmt.Sprintf("unacknowledged records use %d bytes; the limit is %d (buffer.memory)", used, limit)})
 		return
 	}
-	w.lookUp(ctx)
-	w.to = make([]*flight, len(w.recs))
-	for i := range w.recs {
-		f, failure := w.assign(ctx, &w.recs[i])
+	planner := w.cache.Plan(ctx, recs, w.busy)
+	byTopic := make([][]*flight, len(planner.Topics())) // and then by partition
+	byRecord := make([]*flight, len(recs))
+	for i := range recs {
+		plan, partition, failure := planner.Place(ctx, &recs[i])
 		if failure != nil {
-			w.refuse(i, failure)
+			w.report(i, relay.Result{Failure: failure})
 			continue
 		}
-		w.to[i] = f
-		f.size++
+		if missing := int(plan.Info.Partitions) - len(byTopic[plan.Index]); missing > 0 {
+			byTopic[plan.Index] = append(byTopic[plan.Index], make([]*flight, missing)...)
+		}
+		f := byTopic[plan.Index][partition]
+		if f == nil {
+			f = &flight{write: w, to: topics.Partition{Topic: recs[i].Topic, Number: partition}, plan: plan}
+			byTopic[plan.Index][partition], w.flights = f, append(w.flights, f)
+		}
+		byRecord[i] = f
+		f.count++
 	}
-	w.load()
+	w.fill(recs, byRecord)
 }
 
-func (s *Sink) unanswered() int64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.bytes
-}
-
-// assign checks one record and finds its flight.
-func (w *write) assign(ctx context.Context, r *relay.Record) (*flight, *relay.Failure) {
-	p, partition, failure := w.place(ctx, r)
-	if failure != nil {
-		return nil, failure
-	}
-	f := p.flights[partition]
-	if f == nil {
-		f = &flight{w: w, to: target{r.Topic, partition}, topic: p.topic, limit: w.s.cfg.batchLimit(p.limit.bytes, r.Topic, "")}
-		p.flights[partition] = f
-		w.flights = append(w.flights, f)
-	}
-	return f, nil
-}
-
-// refuse reports a record and, if it was refused itself, holds back those of its key behind it.
-func (w *write) refuse(i int, failure *relay.Failure) {
-	w.hold(&w.recs[i], failure)
-	w.s.tell(w.report, i, relay.Result{Failure: failure})
-}
-
-// load fills the flights. Records lie flight by flight in one allocation.
-func (w *write) load() {
+// fill builds the messages of all flights in a fixed number of allocations.
+func (w *write) fill(recs []relay.Record, byRecord []*flight) {
 	total, headers := 0, 0
-	for i, f := range w.to {
+	for i, f := range byRecord {
 		if f != nil {
-			total++
-			headers += len(w.recs[i].Headers)
+			total, headers = total+1, headers+len(recs[i].Headers)
 		}
 	}
-	sendings, todo := make([]sending, total), make([]*sending, total)
-	kept := make([]kgo.RecordHeader, 0, headers)
-	at := 0
+	messages, pointers := make([]message, total), make([]*message, total)
 	for _, f := range w.flights {
-		f.todo = todo[at : at : at+f.size]
-		at += f.size
+		f.pending, pointers = pointers[:0:f.count], pointers[f.count:]
 	}
-	at = 0
-	now := time.Now()
-	for i, f := range w.to {
+	builder := topics.NewBuilder(headers)
+	for i, f := range byRecord {
 		if f == nil {
 			continue
 		}
-		r, x := &w.recs[i], &sendings[at]
-		at++
-		first := len(kept)
-		for _, h := range r.Headers {
-			kept = append(kept, kgo.RecordHeader{Key: h.Name, Value: h.Value})
-		}
-		x.flight, x.index, x.size = f, i, sizeOf(r)
-		x.rec = kgo.Record{Key: r.Key, Value: r.Value, Headers: kept[first:len(kept):len(kept)],
-			Timestamp: now, Topic: f.to.topic, Partition: f.to.partition, Context: x}
-		x.stamp(r.Timestamp)
-		f.bytes += int64(x.size)
-		f.todo = append(f.todo, x)
+		m := &messages[0]
+		messages = messages[1:]
+		builder.Fill(&m.Message, &recs[i], i, f.to.Number)
+		m.flight, m.Record.Context = f, m
+		f.pending, f.size = append(f.pending, m), f.size+int64(m.Size)
 	}
-	w.to, w.recs = nil, nil
 }
 
-// launch starts the flights: all are buffered before anything is sent, so that a broker gets the shares
-// of its partitions in one request.
+// launch buffers the first round of every flight before it flushes, so that a broker gets all its partitions in one request.
 func (w *write) launch() {
-	if len(w.flights) == 0 {
+	if len(w.flights) == 0 || w.conn.Closed() {
 		close(w.done)
 		return
 	}
-	s := w.s
 	w.unfinished.Store(int32(len(w.flights)))
-	s.mu.Lock()
-	if s.dropped.Load() {
-		s.mu.Unlock()
-		return
-	}
-	var c *client
+	client := w.conn.Acquire(len(w.flights))
+	w.mu.Lock()
 	for _, f := range w.flights {
-		c = s.use()
-		f.client = c
-		s.busy[f.to] = f
-		s.bytes += f.bytes
+		f.client, w.inFlight[f.to] = client, f
+		w.bytes += f.size
 	}
-	s.mu.Unlock()
+	w.mu.Unlock()
 	for _, f := range w.flights {
-		f.launch()
+		f.sendRound()
 	}
-	kick(c.Client)
+	conn.Flush(client.Client)
 }
 
-// wait returns when all flights have ended, or those that have not have been silent for longer than the
-// sink's patience, or ctx has ended, or after five times the patience. See roundTimeout for a slow cluster.
+// wait returns when all flights have ended, when the latest round is overdue, after five times the response timeout, or
+// when ctx ends. conn.Conn.RoundTimeout extends these limits for a slow cluster.
 func (w *write) wait(ctx context.Context) {
-	s, began := w.s, time.Now()
+	c, began := w.conn, time.Now()
 	var bytes int64
 	for _, f := range w.flights {
-		bytes += f.bytes
+		bytes += f.size
 	}
-	answered := s.awaitRound(ctx, w.done, func() time.Duration {
-		last := w.lastLaunch()
-		return min(s.roundTimeout(last, s.opts.Patience, bytes)-time.Since(last),
-			s.roundTimeout(began, 5*s.opts.Patience, bytes)-time.Since(began))
+	done := c.AwaitRound(ctx, w.done, func() time.Duration {
+		last := w.lastRound()
+		return min(c.RoundTimeout(last, c.Options.ResponseTimeout, bytes)-time.Since(last),
+			c.RoundTimeout(began, 5*c.Options.ResponseTimeout, bytes)-time.Since(began))
 	})
 	switch {
-	case answered:
-		s.window.transferred(bytes, time.Since(began), s.stretch(0))
-	case s.congested(began):
-		s.window.timedOut(bytes, time.Since(began))
+	case done:
+		c.Window.Transferred(bytes, time.Since(began), c.Stretch(0))
+	case c.Congested(began):
+		c.Window.TimedOut(bytes, time.Since(began))
 	}
 }
 
-// lastLaunch is when the youngest round that is not answered was handed over.
-func (w *write) lastLaunch() time.Time {
+// lastRound returns when the newest outstanding round was sent.
+func (w *write) lastRound() time.Time {
 	var last int64
 	for _, f := range w.flights {
 		if !f.ended.Load() {
-			last = max(last, f.since.Load())
+			last = max(last, f.sentAt.Load())
 		}
 	}
-	if last == 0 { // all have just ended
+	if last == 0 { // All have just ended.
 		return time.Now()
 	}
 	return time.Unix(0, last)

@@ -14,6 +14,10 @@ const Max = 100<<20 - 4096
 // BatchOverhead is the size of a record batch's header.
 const BatchOverhead = 61
 
+// InBatch is the most that a record grows when it follows others in a batch. Its offset delta takes up to three bytes
+// instead of one, which can lengthen its length prefix. The records of a write share a timestamp.
+const InBatch = 3
+
 // Of returns the exact size of the first record of a batch. Brokers compare this plus BatchOverhead with
 // max.message.bytes.
 func Of(r *relay.Record) int {

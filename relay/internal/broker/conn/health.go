@@ -1,0 +1,28 @@
+package conn
+
+import (
+	"slices"
+	"time"
+)
+
+// Health is what a sink knows of its cluster without asking it.
+type Health struct {
+	Unanswered int           // partitions with an outstanding response
+	Bytes      int64         // of the records that wait for one
+	Oldest     time.Duration // the longest of those waits; 0 if there is none
+	Topics     []string      // of the partitions whose response is overdue; at most 10
+	// Trouble is why connections fail: set by a failed attempt, cleared by one that succeeds. A network
+	// failure is also cleared when the broker answers on an open connection. It is a *relay.SetupError, or nil.
+	Trouble error
+}
+
+// Stalled reports whether a partition's response is overdue.
+func (h Health) Stalled() bool { return len(h.Topics) > 0 }
+
+// WithTopic adds a name to the sorted list of Health.Topics, unless that is full.
+func WithTopic(topics []string, name string) []string {
+	if i, listed := slices.BinarySearch(topics, name); !listed && len(topics) < 10 {
+		return slices.Insert(topics, i, name)
+	}
+	return topics
+}

@@ -1,0 +1,147 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/broker/conn"
+	"github.com/postrider/postrider/relay/internal/broker/topics"
+)
+
+// findOrCreate returns once the topic has partitions.
+func (t *Topic) findOrCreate(ctx context.Context) (kadm.TopicDetail, error) {
+	admin := t.Conn.Admin()
+	ctx = kadm.WithAuthorizedOps(ctx)
+	for {
+		details, err := admin.ListTopics(ctx, t.Name)
+		if err != nil {
+			return kadm.TopicDetail{}, fmt.Errorf("look up the control topic: %w", err)
+		}
+		switch found := details[t.Name]; {
+		case found.Err == nil && len(found.Partitions) > 0:
+			return found, nil
+		case errors.Is(found.Err, kerr.UnknownTopicOrPartition):
+			if err := t.create(ctx, t.Replication); err != nil {
+				return kadm.TopicDetail{}, err
+			}
+		case found.Err != nil && !kerr.IsRetriable(found.Err):
+			return kadm.TopicDetail{}, t.Explain(found.Err)
+		}
+		if err := conn.Sleep(ctx, MinBackoff); err != nil {
+			return kadm.TopicDetail{}, fmt.Errorf("look up the control topic: %w", err)
+		}
+	}
+}
+
+// create creates the compacted topic. Small segments are compacted sooner, but managed clusters may forbid them, and
+// nothing depends on them.
+func (t *Topic) create(ctx context.Context, replication int16) error {
+	try := func(settings map[string]*string) (kadm.CreateTopicResponse, error) {
+		settings["cleanup.policy"] = new("compact")
+		results, err := t.Conn.Admin().CreateTopics(ctx, t.Lanes, cmp.Or(replication, -1), settings, t.Name)
+		return results[t.Name], err
+	}
+	result, err := try(map[string]*string{"segment.bytes": new("16777216"), "segment.ms": new("3600000")})
+	if violatesPolicy(result.Err) {
+		t.Conn.Log.Info("control topic settings rejected; retrying with only cleanup.policy=compact", "topic", t.Name, "error", topics.CreationError(result).Error())
+		result, err = try(map[string]*string{})
+	}
+	if err != nil {
+		return fmt.Errorf("create the control topic: %w", err)
+	}
+	switch err := topics.CreationError(result); {
+	case err == nil:
+		t.Conn.Log.Info("control topic created", "topic", t.Name, "lanes", t.Lanes)
+	case errors.Is(err, kerr.TopicAlreadyExists), kerr.IsRetriable(err):
+	case violatesPolicy(err):
+		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "topic " + t.Name, Reason: "cannot be created: " + err.Error(), Err: err,
+			Fix: fmt.Sprintf("create it with %d partitions and cleanup.policy=compact\n"+
+				"or adapt outbox.name, relay.lanes or relay.create_topics.replication_factor to the cluster's policy", t.Lanes)}
+	default:
+		return t.Explain(err)
+	}
+	return nil
+}
+
+func violatesPolicy(err error) bool {
+	return errors.Is(err, kerr.PolicyViolation) || errors.Is(err, kerr.InvalidConfig) || errors.Is(err, kerr.InvalidRequest)
+}
+
+// Resize changes the topic from so many partitions to one for each lane, and calls then with their end offsets. Kafka
+// cannot remove partitions, so fewer lanes take a new topic.
+func (t *Topic) Resize(ctx context.Context, from int32, then func(ends map[int32]Edge) error) error {
+	replication := t.Replication
+	switch {
+	case from > t.Lanes:
+		partitions, err := t.Lookup(ctx)
+		if err != nil {
+			return err
+		}
+		if replication == 0 && len(partitions) > 0 {
+			replication = int16(len(partitions[0].Replicas))
+		}
+		if _, err := t.Conn.Admin().DeleteTopic(ctx, t.Name); err != nil {
+			return t.changeFailed("Delete", err)
+		}
+	case from > 0:
+		results, err := t.Conn.Admin().UpdatePartitions(ctx, int(t.Lanes), t.Name)
+		if err := errors.Join(err, results.Error()); err != nil {
+			return t.changeFailed("Alter", err)
+		}
+	}
+	return t.Retry(ctx, func() error {
+		partitions, err := t.Lookup(ctx)
+		if err == nil && len(partitions) == 0 {
+			err = t.create(ctx, replication)
+		}
+		if err != nil {
+			return err
+		}
+		if len(partitions) != int(t.Lanes) {
+			return fmt.Errorf("wait for %d partitions of %s: %w", t.Lanes, t.Name, errNoResult)
+		}
+		t.Conn.Client().PurgeTopicsFromClient(t.Name)
+		ends, err := t.Ends(ctx, AllLanes(t.Lanes), HighWatermark)
+		if err != nil {
+			return err
+		}
+		return then(ends)
+	})
+}
+
+// RepairSettings corrects the settings that a relay would refuse, and waits until brokers show them.
+func (t *Topic) RepairSettings(ctx context.Context) error {
+	return t.Retry(ctx, func() error {
+		info, err := t.describe(ctx)
+		if err != nil {
+			return err
+		}
+		_, name, value := badSetting(info)
+		if name == "" {
+			return nil
+		}
+		results, err := t.Conn.Admin().AlterTopicConfigs(ctx, []kadm.AlterConfig{{Name: name, Value: &value}}, t.Name)
+		for _, r := range results {
+			err = errors.Join(err, r.Err)
+		}
+		if err != nil {
+			return t.changeFailed("AlterConfigs", err)
+		}
+		return fmt.Errorf("wait for %s=%s on %s: %w", name, value, t.Name, errNoResult)
+	})
+}
+
+// changeFailed explains a rejected change of the topic. Relays do not need these ACLs, so they are often missing.
+func (t *Topic) changeFailed(operation string, err error) error {
+	if !conn.IsForbidden(err) {
+		return fmt.Errorf("change topic %s (%s): %w", t.Name, operation, err)
+	}
+	return &relay.SetupError{Kind: relay.SetupPermission, Thing: "topic " + t.Name, Err: err,
+		Reason: fmt.Sprintf("%s lacks the %s ACL", t.Conn.Config.Principal(), operation), Fix: "grant it or use other credentials, then repeat the command"}
+}

@@ -1,0 +1,111 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/postrider/postrider/relay/internal/broker/conn"
+	"github.com/postrider/postrider/relay/internal/broker/topics"
+	"github.com/postrider/postrider/relay/internal/ops/preflight"
+)
+
+// Finding ids of postrider doctor.
+const (
+	idControl  = "kafka.control-topic"
+	idFeatures = "kafka.features"
+)
+
+// Preflight runs the checks of a starting relay that change nothing. checkBinding is called once the topic has passed.
+func (t *Topic) Preflight(ctx context.Context, r *preflight.Report, checkBinding func(context.Context) error) {
+	record := func(id string, err error) {
+		if conn.IsForbidden(err) {
+			id = topics.IDACL
+		}
+		r.Record(id, t.ExplainForbidden(err))
+	}
+	admin := t.Conn.Admin()
+	if t.Flows > 0 {
+		record(idFeatures, t.ChooseProtocol(ctx))
+		if t.Protocol() == V1 {
+			t.preflightV1(ctx, r, admin)
+		}
+		// The coordinator is unavailable until the cluster's first transaction.
+		if err := admin.FindTxnCoordinators(ctx, t.TransactionalID(OffsetsID)).Error(); !kerr.IsRetriable(err) {
+			record(topics.IDACL, err)
+		}
+		r.Skip("testing the Write ACL on transactional ids and the brokers' transaction timeout would register a producer", "kafka.transactions")
+	}
+	record(idFeatures, t.checkGroupProtocol(ctx))
+	record(topics.IDACL, t.checkGroupACL(ctx, admin))
+	record(idControl, t.preflightTopic(ctx, r, checkBinding))
+}
+
+func (t *Topic) checkGroupACL(ctx context.Context, admin *kadm.Client) error {
+	if err := admin.FindGroupCoordinators(ctx, t.Name).Error(); conn.IsForbidden(err) {
+		return err
+	}
+	groups, err := admin.DescribeGroups(kadm.WithAuthorizedOps(ctx), t.Name)
+	if group := groups[t.Name]; conn.IsForbidden(group.Err) || topics.Denies(group.AuthorizedOperations, kadm.OpRead) {
+		return kerr.GroupAuthorizationFailed
+	}
+	return err
+}
+
+func (t *Topic) preflightTopic(ctx context.Context, r *preflight.Report, checkBinding func(context.Context) error) error {
+	detail, err := t.Cache.Detail(ctx, t.Name)
+	if errors.Is(err, kerr.UnknownTopicOrPartition) {
+		r.Skip("topic "+t.Name+" does not exist yet; the first relay creates it", idControl)
+		return nil
+	} else if err != nil {
+		return err
+	}
+	r.Record(topics.IDACL, t.checkACLs(detail))
+	if err := t.checkLayout(ctx, detail); err != nil {
+		return err
+	}
+	info, err := t.describe(ctx)
+	if err != nil {
+		return err
+	}
+	info.Policy = "" // Compaction is required here.
+	t.Cache.Report(r, info, detail)
+	if t.Table == "" {
+		r.Skip("cannot verify that it belongs to this table, which could not be opened", idControl)
+		return nil
+	}
+	return checkBinding(ctx)
+}
+
+// preflightV1 reports brokers that would accept a request after its transaction has ended.
+func (t *Topic) preflightV1(ctx context.Context, r *preflight.Report, admin *kadm.Client) {
+	const setting = "transaction.partition.verification.enable"
+	r.Note(idFeatures, "exactly-once delivery uses transaction protocol v1")
+	ctx, cancel := t.Conn.Step(ctx, 5*time.Second)
+	defer cancel()
+	var configs kadm.ResourceConfigs
+	brokers, err := admin.ListBrokers(ctx)
+	if err == nil {
+		configs, err = admin.DescribeBrokerConfigs(ctx, brokers.NodeIDs()...)
+	}
+	for _, broker := range configs {
+		i := slices.IndexFunc(broker.Configs, func(c kadm.Config) bool { return c.Key == setting })
+		switch {
+		case i < 0:
+			err = cmp.Or(err, broker.Err, fmt.Errorf("broker %s does not report it", broker.Name))
+		case strings.EqualFold(broker.Configs[i].MaybeValue(), "false"):
+			r.Add(idFeatures, "broker "+broker.Name+" has "+setting+"=false, so a delayed request may leave a transaction hanging",
+				"set "+setting+"=true on the brokers")
+		}
+	}
+	if err != nil {
+		r.Skip("cannot check "+setting+": "+err.Error(), idFeatures)
+	}
+}

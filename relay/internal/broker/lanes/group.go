@@ -1,0 +1,244 @@
+// Package lanes decides which relay owns which lane, and hands a lane over without losing or repeating an event.
+//
+// The relays of an outbox form a consumer group on the control topic, whose partitions are the lanes. They use it only for
+// membership and offsets, and never consume through it. A lane changes owner in these steps:
+//
+//  1. The group revokes it. The old owner waits for its events in flight and their marks, and commits the lane's offset
+//     (Group.onRevoked). If the old owner has died instead, its session expires.
+//  2. The group assigns it. The new owner waits until no transaction of the old one can commit, and fences it if
+//     necessary. It then reads the progress that the old one has left (takeover.recover).
+//  3. The engine marks those rows as sent, and starts to read the lane (relay.LaneKeeper.Take).
+//  4. The new owner commits the offset under its own name, and only then may it publish (takeover.claim).
+//
+// Ownership holds the state of each lane under one lock, and does no I/O. Group.Run starts one goroutine each for
+// takeovers and periodic commits, for fencing, for unmarked rows, for the binding, and for noticing a deleted control
+// topic. The client library calls the group's callbacks from one more. Calls to the LaneKeeper never overlap.
+package lanes
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/broker/binding"
+	"github.com/postrider/postrider/relay/internal/broker/conn"
+	"github.com/postrider/postrider/relay/internal/broker/control"
+	"github.com/postrider/postrider/relay/internal/broker/progress"
+)
+
+// Hooks is kafka.GroupHooks.
+type Hooks interface {
+	Rebalanced()
+	TookOver(lanes int, took time.Duration)
+}
+
+// Group is one relay's part in the consumer group.
+type Group struct {
+	Ownership *Ownership
+
+	topic     *control.Topic
+	guard     *binding.Guard
+	log       *slog.Logger
+	keeper    *keeper
+	committer *committer
+	unmarked  *unmarkedWriter
+	assigned  chan struct{} // wakes the takeover
+	fatal     chan error
+}
+
+// New makes no request. drainTimeout bounds the wait for a revoked lane's events in flight. hooks may be nil.
+func New(topic *control.Topic, guard *binding.Guard, drainTimeout time.Duration, hooks Hooks) *Group {
+	own := newOwnership(topic, hooks, func() progress.Metadata {
+		return progress.Metadata{Format: progress.Format, Binding: guard.Current(), Run: topic.Run, Flows: topic.Flows}
+	})
+	return &Group{
+		Ownership: own, topic: topic, guard: guard, log: topic.Conn.Log,
+		keeper:    &keeper{drainTimeout: drainTimeout, busy: make(chan struct{}, 1)},
+		committer: newCommitter(topic, own),
+		unmarked:  newUnmarkedWriter(topic, own),
+		assigned:  make(chan struct{}, 1), fatal: make(chan error, 1),
+	}
+}
+
+// Close releases the clients that the Group has created. It leaves the topic's Conn open.
+func (g *Group) Close() { g.committer.close() }
+
+// Run is relay.Lanes.Run, and may be called once.
+func (g *Group) Run(ctx context.Context, k relay.LaneKeeper) error {
+	g.keeper.LaneKeeper = k
+	g.unmarked.source, _ = k.(unmarkedSource)
+	for ctx.Err() == nil {
+		if err := g.prepare(ctx); err != nil || ctx.Err() != nil {
+			return err
+		}
+		if topicDeleted, err := g.participate(ctx); !topicDeleted {
+			return err
+		}
+		g.Ownership.reset()
+		g.topic.Conn.Replace(g.topic.Conn.Client(), "the control topic "+g.topic.Name+" needs a metadata refresh")
+	}
+	return nil
+}
+
+// prepare runs the checks that precede joining. It waits for a cluster that does not answer.
+func (g *Group) prepare(ctx context.Context) error {
+	for pause := control.MinBackoff; ; pause = min(2*pause, control.MaxBackoff) {
+		limited, cancel := context.WithTimeout(ctx, g.topic.Conn.Config.RequestTimeout)
+		err := g.checkTransactions(limited)
+		if err == nil {
+			err = g.topic.Prepare(limited)
+		}
+		if cancel(); err == nil {
+			err = g.guard.Admit(ctx)
+		}
+		if err = g.topic.ExplainForbidden(err); err == nil || relay.AsSetup(err) != nil {
+			return err
+		}
+		g.log.Warn("cannot check the control topic yet", "topic", g.topic.Name, "error", err.Error())
+		if conn.Sleep(ctx, pause) != nil {
+			return nil
+		}
+	}
+}
+
+// checkTransactions finds out before the first event whether the cluster and the ACLs allow transactions. Delivery is
+// never silently downgraded.
+func (g *Group) checkTransactions(ctx context.Context) error {
+	if g.topic.Flows == 0 {
+		return nil
+	}
+	if err := g.topic.ChooseProtocol(ctx); err != nil {
+		return err
+	}
+	err := g.committer.reinitialize(ctx)
+	if errors.Is(err, kerr.InvalidTransactionTimeout) {
+		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "relay.delivery", Err: err,
+			Reason: fmt.Sprintf("the transaction timeout of %s exceeds the brokers' transaction.max.timeout.ms", g.topic.Conn.Config.TransactionTimeout),
+			Fix:    "lower kafka.transaction.timeout.ms\nor raise transaction.max.timeout.ms on the brokers\nor set delivery: at-least-once"}
+	}
+	return err
+}
+
+// participate is a member of the group until ctx ends, an error is fatal, or the control topic is deleted.
+func (g *Group) participate(ctx context.Context) (topicDeleted bool, err error) {
+	connected, disconnect := context.WithCancel(context.WithoutCancel(ctx))
+	defer disconnect()
+	client, err := kgo.NewClient(g.topic.Conn.ClientOptions(append(g.memberOptions(ctx), kgo.WithContext(connected))...)...)
+	if err != nil {
+		return false, fmt.Errorf("create the group client: %w", err)
+	}
+	client.PauseFetchTopics(g.topic.Name)
+
+	working, stop := context.WithCancel(context.WithoutCancel(ctx))
+	deleted := make(chan struct{})
+	var workers sync.WaitGroup
+	workers.Go(func() { g.maintain(working) })
+	workers.Go(func() { g.topic.FenceInBackground(working) })
+	workers.Go(func() { g.unmarked.run(working) })
+	workers.Go(func() { g.fail(g.guard.Watch(working, g)) })
+	workers.Go(func() {
+		if g.topic.AwaitDeletion(working) {
+			close(deleted)
+		}
+	})
+	select {
+	case <-ctx.Done():
+		// A takeover that has marked its rows gets a moment to commit, or the next owner would mark them again.
+		limited, cancel := context.WithTimeout(working, g.topic.Conn.Stretch(control.LastTry))
+		g.Ownership.awaitTakeover(limited, g.Ownership.inPhase(claiming))
+		cancel()
+	case err = <-g.fatal:
+	case <-deleted:
+		topicDeleted = true
+	}
+	stop()
+	workers.Wait()
+	if topicDeleted {
+		// No progress tells the next owner what is in flight, so the lanes are drained while this relay is still a member.
+		g.log.Warn("the control topic was deleted; recreating it if needed and reassigning the lanes. "+
+			"Its progress records are lost, so events that a crashed relay had sent but not marked will be sent again", "topic", g.topic.Name)
+		g.keeper.drain(context.WithoutCancel(ctx), g.Ownership.abandon())
+	}
+	g.leave(ctx, client, disconnect)
+	return topicDeleted, err
+}
+
+// fail ends Run with an error, unless that is nil or another has come first.
+func (g *Group) fail(err error) {
+	if err == nil {
+		return
+	}
+	select {
+	case g.fatal <- err:
+	default:
+	}
+}
+
+// Generation implements binding.Member.
+func (g *Group) Generation() int32 { return g.Ownership.lastMember().Generation }
+
+// CommitOwned implements binding.Member.
+func (g *Group) CommitOwned(ctx context.Context) []int32 {
+	lanes := g.Ownership.inPhase(owned)
+	g.committer.commitChanged(ctx, lanes)
+	return lanes
+}
+
+// refreshLows asks the engine for the lanes' low watermarks.
+func (g *Group) refreshLows(lanes []int32) {
+	for _, lane := range lanes {
+		if low, ok := g.keeper.Low(lane); ok {
+			g.Ownership.setLow(lane, low)
+		}
+	}
+}
+
+// keeper serializes the calls that change the engine's lanes.
+type keeper struct {
+	relay.LaneKeeper
+	drainTimeout time.Duration
+	busy         chan struct{} // holds a token during a call
+}
+
+func (k *keeper) take(ctx context.Context, lanes []relay.TakenLane) error {
+	k.busy <- struct{}{}
+	defer func() { <-k.busy }()
+	return k.Take(ctx, lanes)
+}
+
+// drain stops the reading of lanes, and waits for their events in flight.
+func (k *keeper) drain(ctx context.Context, lanes []int32) {
+	if len(lanes) == 0 {
+		return
+	}
+	ctx, cancel := context.WithTimeout(ctx, k.drainTimeout)
+	defer cancel()
+	k.busy <- struct{}{}
+	defer func() { <-k.busy }()
+	k.Give(ctx, lanes)
+}
+
+// lose stops the work on lanes that another relay may already own.
+func (k *keeper) lose(lanes []int32) {
+	if len(lanes) == 0 {
+		return
+	}
+	k.busy <- struct{}{}
+	defer func() { <-k.busy }()
+	k.Lose(lanes)
+}
+
+// signal wakes the receiver of a channel with a buffer of one.
+func signal(wake chan<- struct{}) {
+	select {
+	case wake <- struct{}{}:
+	default:
+	}
+}
