@@ -1,9 +1,10 @@
 package kafka
 
 import (
-	"cmp"
 	"context"
 	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay/internal/broker/control"
 	"github.com/postrider/postrider/relay/internal/broker/progress"
@@ -34,8 +35,15 @@ func WriteCheckpoint(ctx context.Context, cfg Config, o Options, outbox string, 
 		return err
 	}
 	defer topic.Conn.Close()
-	results, err := topic.Produce(ctx, new(progress.CheckpointRecord(topic.Name, "", checkpoint)))
-	if err = cmp.Or(err, results.FirstErr()); err != nil {
+	// Topic.Produce would limit the checkpoint to the size of a progress record.
+	client, err := kgo.NewClient(topic.Conn.ClientOptions(kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
+	if err != nil {
+		return err
+	}
+	defer client.Close()
+	ctx, cancel := context.WithTimeout(ctx, topic.Conn.Config.RequestTimeout)
+	defer cancel()
+	if err := client.ProduceSync(ctx, new(progress.CheckpointRecord(topic.Name, "", checkpoint))).FirstErr(); err != nil {
 		return fmt.Errorf("write the log position: %w", err)
 	}
 	return nil

@@ -144,7 +144,10 @@ func (g *Guard) listed(ctx context.Context, row relay.RowID) (bool, error) {
 // inherit takes over what is known of the outbox, once admit has accepted this table.
 func (g *Guard) inherit(ctx context.Context, s comparison) error {
 	if s.Listed = g.listed; g.topic.Flows == 0 { // At-least-once delivery saves no progress, and repeats such a row.
-		s.Listed = func(context.Context, relay.RowID) (bool, error) { return true, nil }
+		s.Listed = func(ctx context.Context, row relay.RowID) (bool, error) {
+			_, err := g.listed(ctx, row) // A newer release's progress must still stop this relay.
+			return true, err
+		}
 	}
 	if s.bound.Table != "" && g.site.Inherit != nil {
 		members, err := g.members(ctx)
