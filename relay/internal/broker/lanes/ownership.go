@@ -133,6 +133,12 @@ func (o *Ownership) Settled() bool {
 
 func needsTakeover(l *lane) bool { return l.assigned() && l.phase != owned }
 
+// AwaitOwned is AwaitMember for a transaction that has sent nothing yet, and so has no use for the membership.
+func (o *Ownership) AwaitOwned(ctx context.Context, lanes []int32) error {
+	_, err := o.AwaitMember(ctx, lanes)
+	return err
+}
+
 // AwaitMember returns the membership under which this relay owns all the lanes, or control.ErrNotOwner. It waits a few
 // seconds while a lane is being claimed, or while the generation is one that the broker has rejected.
 func (o *Ownership) AwaitMember(ctx context.Context, lanes []int32) (control.Member, error) {

@@ -34,6 +34,7 @@ type Lanes interface {
 // Membership says under which generation of the group this relay owns its lanes.
 type Membership interface {
 	Owns(lane int32) bool
+	AwaitOwned(ctx context.Context, lanes []int32) error
 	AwaitMember(ctx context.Context, lanes []int32) (control.Member, error)
 	Rejected(control.Member)
 }

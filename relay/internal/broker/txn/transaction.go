@@ -123,7 +123,7 @@ func (x *transaction) awaitOwnership(ctx context.Context) (outcome, error) {
 	if len(x.rowLanes) == 0 {
 		return open, nil
 	}
-	switch _, err := x.lanes.AwaitMember(ctx, x.rowLanes); {
+	switch err := x.lanes.AwaitOwned(ctx, x.rowLanes); {
 	case err == nil:
 		return open, nil
 	case ctx.Err() != nil:
