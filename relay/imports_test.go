@@ -54,6 +54,12 @@ var layers = [][]string{
 	{"internal/engine", "internal/text", "internal/share", "internal/db/markerr", "internal/db/rowtag", "protect", "catalog"},
 	{""}, // the engine
 	{"internal/db", "internal/broker", "internal/table/mapping", "internal/ops/preflight", "internal/console/httpaddr", "internal/cdc", "relaytest"},
+	{"internal/broker/settings", "internal/broker/progress"},
+	{"internal/broker/conn"},
+	{"internal/broker/topics"},
+	{"internal/broker/control"},
+	{"internal/broker/binding", "internal/broker/txn"}, // txn knows the group only through an interface
+	{"internal/broker/lanes"},
 	{"config", "kafka", "api", "internal/table/sqlstore"},
 	{"postgres", "mysql", "sqlite", "deadletters"},
 	{"internal/table/mapped", "internal/encoder", "internal/tracing", "internal/retention", "internal/setup",

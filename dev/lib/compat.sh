@@ -8,7 +8,7 @@ VERSION_NEUTRAL='^Test(Browser|Debezium|Deploy|Distant|Plan|Quota|Release|SQLite
 # Package filters for run_tests.
 postgres_suites() { [[ ${1#"$ROOT"} =~ ^/relay/(postgres|internal/(cdc/pgwal|tests/librarytest))$ ]]; }
 mysql_suites() { [[ ${1#"$ROOT"} =~ ^/relay/(mysql|internal/(cdc/binlog|tests/librarytest))$ ]]; }
-kafka_suites() { [[ ${1#"$ROOT"} =~ ^/relay/(kafka|deadletters|internal/tests/consumertest)$ ]]; }
+kafka_suites() { [[ ${1#"$ROOT"} =~ ^/relay/(kafka|internal/broker/(lanes|txn)|deadletters|internal/tests/consumertest)$ ]]; }
 database_matrices() { [[ ${1#"$ROOT"} =~ ^/relay/internal/(table/mapped|tests/e2e)$ ]]; }
 crash_suite() { [[ $1 == "$ROOT/relay/internal/tests/crash" ]]; }
 

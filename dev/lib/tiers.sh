@@ -9,8 +9,8 @@ VIRTUAL_TAG=synctests
 # Package filters for run_tests.
 simulated() { tests_mention "$1" "^//go:build.*$VIRTUAL_TAG"; }
 real_time() { ! simulated "$1"; }
-concurrent() { [[ ${1#"$ROOT"} =~ ^/(relay|relay/kafka|inbox/consumer|.*/consumertest)$ ]]; }
-short_timeouts() { [[ $1 == "$ROOT/relay/kafka" ]]; }
+concurrent() { [[ ${1#"$ROOT"} =~ ^/(relay|relay/kafka|relay/internal/broker/txn|inbox/consumer|.*/consumertest)$ ]]; }
+short_timeouts() { [[ ${1#"$ROOT"} =~ ^/relay/(kafka|internal/broker/(lanes|txn))$ ]]; }
 ordinary() { real_time "$1" && ! short_timeouts "$1"; }
 reduced_under_race() { [[ ${1#"$ROOT"} =~ ^/relay(/sqlite)?$ ]]; }
 has_big_tables() { tests_mention "$1" POSTRIDER_TEST_BIG; }
@@ -40,7 +40,7 @@ tier_default() {
     if is_selected relay/internal/tests/e2e && ((${#USER_FLAGS[@]} == 0)); then stage 'build postrider' share_binary; fi
     start_first relay/internal/tests/e2e relay/postgres # the longest, which would otherwise end alone
     run_tests tests ordinary -p 3 -parallel 8
-    run_tests kafka short_timeouts -parallel 12 # alone, so that other packages cannot starve its brokers
+    run_tests kafka short_timeouts -p 3 -parallel 12 # apart, so that other packages cannot starve their brokers
     # The race detector is several times slower, so only the full tier applies it to everything.
     run_tests race concurrent -p 2 -parallel 8 "${RACE[@]}" \
         -run '^Test(Relay_|RejectedMark|Simulation$|Sink_Conformance|Consumer_)' -skip 'MarksInOrder|StatementHandler'
@@ -123,7 +123,7 @@ full_mixed_fleets() {
 # full_broker_kill gives the test that kills Kafka a broker of its own.
 full_broker_kill() {
     local instance=kill-$$
-    is_selected relay/kafka && ((EUID == 0)) && debian || return 0
+    is_selected relay/internal/broker/txn && ((EUID == 0)) && debian || return 0
     POSTRIDER_DEV_INSTANCE=$instance stage 'start a spare broker' "$DEV_DIR/servers" up kafka
     POSTRIDER_TEST_KAFKA_TO_KILL=$instance run_tests broker-kill kills_broker -run 'BrokerKilled$'
     if POSTRIDER_DEV_INSTANCE=$instance quietly "$DEV_DIR/servers" wipe; then rm -rf "${INSTANCES_DIR:?}/$instance"; fi

@@ -9,19 +9,20 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"strings"
+	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
-// ping makes a sink and returns what Ping finds.
+// ping expects Ping to fail, and returns its error.
 func ping(t *testing.T, opts Options, props map[string]string) *relay.SetupError {
 	t.Helper()
 	if props["request.timeout.ms"] == "" {
@@ -63,20 +64,33 @@ func server(t *testing.T, greets bool, answer string) string {
 	return l.Addr().String()
 }
 
+// refusing returns a cluster that rejects every login with an error, as Kafka does. kfake would close the connection.
+func refusing(t *testing.T) string {
+	c := kafkatest.Cluster(t, kfake.EnableSASL(), kfake.Superuser("SCRAM-SHA-256", "app", "right"), kfake.Superuser("PLAIN", "plain", "right"))
+	c.ControlKey(int16(kmsg.SASLAuthenticate), func(req kmsg.Request) (kmsg.Response, error, bool) {
+		c.KeepControl()
+		resp := req.ResponseKind().(*kmsg.SASLAuthenticateResponse)
+		resp.ErrorCode = kerr.SaslAuthenticationFailed.Code
+		resp.ErrorMessage = kmsg.StringPtr("Authentication failed: Invalid username or password")
+		return resp, nil, true
+	})
+	return c.ListenAddrs()[0]
+}
+
 func TestSink_PingNamesWhatIsWrong(t *testing.T) {
 	t.Parallel()
-	ca, other := newAuthority(t), newAuthority(t)
-	trusting := certPEM(ca.cert)
-	secured := cluster(t, kfake.TLS(ca.server(t, x509.Certificate{}))).ListenAddrs()[0]
-	open := cluster(t).ListenAddrs()[0]
+	ca, other := kafkatest.NewAuthority(t), kafkatest.NewAuthority(t)
+	trusting := kafkatest.CertPEM(ca.Cert)
+	secured := kafkatest.Cluster(t, kfake.TLS(ca.Server(t, x509.Certificate{}))).ListenAddrs()[0]
+	open := kafkatest.Cluster(t).ListenAddrs()[0]
 	login := refusing(t)
 	web := httptest.NewServer(http.NotFoundHandler())
 	t.Cleanup(web.Close)
-	misnamed := cluster(t, kfake.TLS(ca.server(t, x509.Certificate{DNSNames: []string{"kafka.example.com"}}))).ListenAddrs()[0]
-	expired := cluster(t, kfake.TLS(ca.server(t, x509.Certificate{NotAfter: time.Now().Add(-time.Minute)}))).ListenAddrs()[0]
-	wantsCert := ca.server(t, x509.Certificate{})
+	misnamed := kafkatest.Cluster(t, kfake.TLS(ca.Server(t, x509.Certificate{DNSNames: []string{"kafka.example.com"}}))).ListenAddrs()[0]
+	expired := kafkatest.Cluster(t, kfake.TLS(ca.Server(t, x509.Certificate{NotAfter: time.Now().Add(-time.Minute)}))).ListenAddrs()[0]
+	wantsCert := ca.Server(t, x509.Certificate{})
 	wantsCert.ClientAuth = tls.RequireAnyClientCert
-	mutual := cluster(t, kfake.TLS(wantsCert)).ListenAddrs()[0]
+	mutual := kafkatest.Cluster(t, kfake.TLS(wantsCert)).ListenAddrs()[0]
 	gone, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	require.NoError(t, gone.Close())
@@ -97,7 +111,7 @@ func TestSink_PingNamesWhatIsWrong(t *testing.T) {
 		{"silence", server(t, true, ""), []string{"request.timeout.ms", "1000"}, relay.SetupUnreachable, []string{"timed out waiting for a response"}},
 		{"TLS listener, PLAINTEXT client", secured, nil, relay.SetupUsage, []string{"the listener requires TLS", "security.protocol to SSL"}},
 		{"plain listener, TLS client", open, []string{"security.protocol", "SSL", "request.timeout.ms", "1500"}, relay.SetupUsage, []string{"TLS", "security.protocol"}},
-		{"unknown authority", secured, []string{"security.protocol", "SSL", "ssl.truststore.certificates", certPEM(other.cert)}, relay.SetupUsage, []string{"an untrusted CA", "ssl.truststore.location"}},
+		{"unknown authority", secured, []string{"security.protocol", "SSL", "ssl.truststore.certificates", kafkatest.CertPEM(other.Cert)}, relay.SetupUsage, []string{"an untrusted CA", "ssl.truststore.location"}},
 		{"another host's certificate", misnamed, []string{"security.protocol", "SSL", "ssl.truststore.certificates", trusting}, relay.SetupUsage, []string{"certificate does not match the host name"}},
 		{"expired certificate", expired, []string{"security.protocol", "SSL", "ssl.truststore.certificates", trusting}, relay.SetupUsage, []string{"certificate is not valid"}},
 		{"client certificate missing", mutual, []string{"security.protocol", "SSL", "ssl.truststore.certificates", trusting}, relay.SetupUsage, []string{"rejected the TLS handshake", "ssl.keystore.location"}},
@@ -108,7 +122,7 @@ func TestSink_PingNamesWhatIsWrong(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			setup := ping(t, Options{}, properties(c.seed, c.props...))
+			setup := ping(t, Options{}, kafkatest.Properties(c.seed, c.props...))
 			require.Equal(t, c.kind, setup.Kind, "%v", setup)
 			for _, want := range c.says {
 				require.Contains(t, setup.Error(), want)
@@ -118,26 +132,25 @@ func TestSink_PingNamesWhatIsWrong(t *testing.T) {
 	}
 }
 
-// A broker that gives an address only its own host knows is the commonest trouble of a first
-// connection, and looks like anything but that.
+// This is the most common fault of a first setup, and the hardest to recognize.
 func TestSink_PingNamesAnAdvertisedAddressThatCannotBeUsed(t *testing.T) {
 	t.Parallel()
-	real := cluster(t).ListenAddrs()[0]
+	real := kafkatest.Cluster(t).ListenAddrs()[0]
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
 		if strings.HasPrefix(address, "seed.example") {
 			return (&net.Dialer{}).DialContext(ctx, network, real)
 		}
 		return nil, &net.OpError{Op: "dial", Net: network, Err: &net.DNSError{Err: "no such host", Name: "kafka", IsNotFound: true}}
 	}
-	setup := ping(t, Options{Dial: dial}, properties("seed.example:9092"))
+	setup := ping(t, Options{Dial: dial}, kafkatest.Properties("seed.example:9092"))
 	require.Equal(t, relay.SetupUnreachable, setup.Kind)
 	require.Contains(t, setup.Error(), "the cluster is reachable at seed.example:9092, but advertises a broker address that cannot be used from this host: host name kafka cannot be resolved; set advertised.listeners")
 }
 
 func TestSink_PingWaitsForACluster(t *testing.T) {
 	t.Parallel()
-	seed := cluster(t).ListenAddrs()[0]
-	s := open(t, parsed(t, properties(seed)), Options{})
+	seed := kafkatest.Cluster(t).ListenAddrs()[0]
+	s := open(t, parsed(t, kafkatest.Properties(seed)), Options{})
 	require.NoError(t, s.Ping(t.Context()))
 	require.NoError(t, s.Health().Trouble)
 	ctx, cancel := context.WithCancel(t.Context())
@@ -145,58 +158,42 @@ func TestSink_PingWaitsForACluster(t *testing.T) {
 	require.Error(t, s.Ping(ctx))
 }
 
-func TestSink_LogsInWithSCRAMAndPLAIN(t *testing.T) {
-	t.Parallel()
-	const password = `p#G>P@/%7x:,=`
-	c := cluster(t, kfake.EnableSASL(), kfake.SeedTopics(1, "t"), kfake.Superuser("SCRAM-SHA-256", "a", password),
-		kfake.Superuser("SCRAM-SHA-512", "b", password), kfake.Superuser("PLAIN", "c", password))
-	for user, mechanism := range map[string]string{"a": "SCRAM-SHA-256", "b": "SCRAM-SHA-512", "c": "PLAIN"} {
-		s := open(t, parsed(t, properties(c.ListenAddrs()[0], "security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", mechanism,
-			"sasl.username", user, "sasl.password", password)), Options{})
-		require.NoError(t, s.Ping(t.Context()), mechanism)
-		require.Nil(t, send(t, s, record("t", "k", "v"))[0].Failure, mechanism)
+// cutConn closes during the second request, as a listener that requires SASL does.
+type cutConn struct {
+	net.Conn
+	writes atomic.Int32
+}
+
+func (c *cutConn) Write(b []byte) (int, error) {
+	if c.writes.Add(1) == 2 {
+		_ = c.Close()
+		return len(b), nil
 	}
+	return c.Conn.Write(b)
 }
 
-// A login that stops working while the relay runs is not a verdict on any record; it shows in Health.
-func TestSink_HealthShowsARefusedLogin(t *testing.T) {
+func (c *cutConn) Read(b []byte) (int, error) {
+	n, err := c.Conn.Read(b)
+	if err != nil && c.writes.Load() >= 2 {
+		return n, io.EOF
+	}
+	return n, err
+}
+
+// One closed connection must not stop a relay for good.
+func TestSink_PingRetriesAClosedConnection(t *testing.T) {
 	t.Parallel()
-	s := open(t, parsed(t, properties(refusing(t), "security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "SCRAM-SHA-256",
-		"sasl.username", "app", "sasl.password", "wrong")), Options{Patience: 300 * time.Millisecond})
-	f := send(t, s, record("t", "k", "v"))[0].Failure
-	require.NotNil(t, f)
-	require.Contains(t, []relay.Class{relay.ClassRelay, relay.ClassUnavailable}, f.Class)
-	trouble := relay.AsSetup(s.Health().Trouble)
-	require.NotNil(t, trouble)
-	require.Equal(t, relay.SetupPermission, trouble.Kind)
-}
-
-// refusing is a cluster that wants a login and refuses every one as brokers do. (The in-process one
-// closes the connection.)
-func refusing(t *testing.T) string {
-	c := cluster(t, kfake.EnableSASL(), kfake.Superuser("SCRAM-SHA-256", "app", "right"), kfake.Superuser("PLAIN", "plain", "right"))
-	c.ControlKey(int16(kmsg.SASLAuthenticate), func(req kmsg.Request) (kmsg.Response, error, bool) {
-		c.KeepControl()
-		resp := req.ResponseKind().(*kmsg.SASLAuthenticateResponse)
-		resp.ErrorCode = kerr.SaslAuthenticationFailed.Code
-		resp.ErrorMessage = kmsg.StringPtr("Authentication failed: Invalid username or password")
-		return resp, nil, true
+	addr := kafkatest.Cluster(t).ListenAddrs()[0]
+	var dials atomic.Int32
+	s := open(t, parsed(t, map[string]string{"bootstrap.servers": addr}), Options{
+		Dial: func(ctx context.Context, network, address string) (net.Conn, error) {
+			conn, err := (&net.Dialer{}).DialContext(ctx, network, address)
+			if err == nil && dials.Add(1) <= 2 {
+				conn = &cutConn{Conn: conn}
+			}
+			return conn, err
+		},
 	})
-	return c.ListenAddrs()[0]
-}
-
-func TestTrouble_OfABrokerThatLeftPasses(t *testing.T) {
-	t.Parallel()
-	tr := &trouble{}
-	meta := kgo.BrokerMetadata{Host: "gone", Port: 9092}
-	tr.OnBrokerConnect(meta, 0, nil, context.Canceled)
-	_, err := tr.last()
-	require.NoError(t, err, "ended from this side")
-	tr.OnBrokerConnect(meta, 0, nil, io.EOF)
-	addr, err := tr.last()
-	require.Equal(t, "gone:9092", addr)
-	require.ErrorIs(t, err, io.EOF)
-	tr.failed["gone:9092"] = attempt{io.EOF, time.Now().Add(-troubleLasts)}
-	_, err = tr.last()
-	require.NoError(t, err)
+	require.NoError(t, s.Ping(t.Context()))
+	require.Greater(t, dials.Load(), int32(2), "the first connections were cut")
 }

@@ -2,9 +2,8 @@ package kafka
 
 import (
 	"context"
-	"log/slog"
+	"fmt"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
@@ -15,55 +14,37 @@ import (
 	"github.com/twmb/franz-go/pkg/kversion"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/broker/control"
+	"github.com/postrider/postrider/relay/internal/ops/preflight"
+	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
-// TestGroup_Refused: what can never work is said at once, with the thing, the reason and the next step.
-func TestGroup_Refused(t *testing.T) {
+func TestGroup_RefusesAnotherTable(t *testing.T) {
 	t.Parallel()
-	seed := cluster(t).ListenAddrs()[0]
-	all := &ownership{owner: map[int32]string{}}
+	seed := kafkatest.Cluster(t).ListenAddrs()[0]
+	all := kafkatest.NewOwners()
 	o := GroupOptions{Name: "shop", Table: "postgres://db/app outbox_events", Lanes: 2}
-	startGroup(t, seed, o, newKeeper(t, all, "a"), Options{})
-	until(t, 20*time.Second, "owned", func() bool { return all.has("a") == 2 })
-	for name, c := range map[string]struct {
-		change func(*GroupOptions)
-		want   []string
-	}{
-		"another table": {func(o *GroupOptions) { o.Table = "mysql://other/x outbox_event" },
-			[]string{"outbox.name shop", "postgres://db/app outbox_events", "mysql://other/x outbox_event", "a unique outbox.name"}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			other := o
-			c.change(&other)
-			r := startGroup(t, seed, other, newKeeper(t, all, "b"), Options{})
-			select {
-			case err := <-r.done:
-				r.done <- nil
-				require.NotNil(t, relay.AsSetup(err), "%v", err)
-				for _, w := range c.want {
-					require.Contains(t, err.Error(), w)
-				}
-			case <-time.After(20 * time.Second):
-				t.Fatal("it goes on")
-			}
-		})
+	startGroup(t, seed, o, kafkatest.NewKeeper(t, all, "a"), Options{})
+	kafkatest.Until(t, "owned", func() bool { return all.Count("a") == 2 })
+	o.Table = "mysql://other/x outbox_event"
+	err := startGroup(t, seed, o, kafkatest.NewKeeper(t, all, "b"), Options{}).Refusal(t)
+	for _, want := range []string{"outbox.name shop", "postgres://db/app outbox_events", o.Table, "a unique outbox.name"} {
+		require.ErrorContains(t, err, want)
 	}
 }
 
-// TestGroup_TableMoved: pg_upgrade gives a database another name. The command of the refusal, which sets the lanes' offsets
-// back and thereby leaves out whose they are, lets the relays go on.
-func TestGroup_TableMoved(t *testing.T) {
+// TestGroup_AcceptsAMovedTableAfterAnOffsetReset pg_upgrade changes the name of a database. Resetting the offsets removes the binding to the old one.
+func TestGroup_AcceptsAMovedTableAfterAnOffsetReset(t *testing.T) {
 	t.Parallel()
-	seed := cluster(t).ListenAddrs()[0]
-	all := &ownership{owner: map[int32]string{}}
+	seed := kafkatest.Cluster(t).ListenAddrs()[0]
+	all := kafkatest.NewOwners()
 	o := GroupOptions{Name: "shop", Table: "PostgreSQL 1, outbox_events", Lanes: 2}
-	before := startGroup(t, seed, o, newKeeper(t, all, "a"), Options{})
-	until(t, 20*time.Second, "owned", func() bool { return all.has("a") == 2 })
-	require.NoError(t, before.end(t))
+	before := startGroup(t, seed, o, kafkatest.NewKeeper(t, all, "a"), Options{})
+	kafkatest.Until(t, "owned", func() bool { return all.Count("a") == 2 })
+	require.NoError(t, before.Stop(t))
 	o.Table = "PostgreSQL 2, outbox_events"
-	refused := startGroup(t, seed, o, newKeeper(t, all, "b"), Options{})
-	err := <-refused.done
-	refused.done <- nil
+	refused := startGroup(t, seed, o, kafkatest.NewKeeper(t, all, "b"), Options{})
+	err := refused.Wait(t)
 	require.ErrorContains(t, err, "an upgrade")
 	require.ErrorContains(t, err, "postrider lanes reset")
 	// Resetting the offsets with Kafka's own tools works too.
@@ -74,59 +55,21 @@ func TestGroup_TableMoved(t *testing.T) {
 	earliest.Add(kadm.Offset{Topic: "shop.postrider", Partition: 0, LeaderEpoch: -1})
 	earliest.Add(kadm.Offset{Topic: "shop.postrider", Partition: 1, LeaderEpoch: -1})
 	require.NoError(t, kadm.NewClient(client).CommitAllOffsets(t.Context(), "shop.postrider", earliest))
-	startGroup(t, seed, o, newKeeper(t, all, "c"), Options{})
-	until(t, 20*time.Second, "owned", func() bool { return all.has("c") == 2 })
+	startGroup(t, seed, o, kafkatest.NewKeeper(t, all, "c"), Options{})
+	kafkatest.Until(t, "owned", func() bool { return all.Count("c") == 2 })
 }
 
-// TestGroup_Rights: a right that is missing is named with the command that grants it.
-func TestGroup_Rights(t *testing.T) {
-	t.Parallel()
-	topic := func(op kmsg.ACLOperation) kfake.ACL {
-		return topicACL(op, "shop.postrider", kmsg.ACLResourcePatternTypeLiteral)
-	}
-	group := kfake.ACL{Resource: kmsg.ACLResourceTypeGroup, Name: "shop.postrider", Pattern: kmsg.ACLResourcePatternTypeLiteral, Operation: kmsg.ACLOperationRead, Allow: true}
-	describe := group
-	describe.Operation = kmsg.ACLOperationDescribe
-	for name, c := range map[string]struct {
-		acls  []kfake.ACL
-		flows int
-		want  []string
-	}{
-		"no group":                {[]kfake.ACL{topic(kmsg.ACLOperationRead), topic(kmsg.ACLOperationWrite), topic(kmsg.ACLOperationCreate)}, 0, []string{"group shop.postrider", "--operation Read --group 'shop.postrider'"}},
-		"no topic":                {[]kfake.ACL{group}, 0, []string{"topic shop.postrider", "--operation Create --topic 'shop.postrider'"}},
-		"no reading of the topic": {[]kfake.ACL{group, topic(kmsg.ACLOperationWrite), topic(kmsg.ACLOperationCreate)}, 0, []string{"topic shop.postrider", "--operation Read --operation Write"}},
-		"no writing to it":        {[]kfake.ACL{group, topic(kmsg.ACLOperationRead), topic(kmsg.ACLOperationCreate)}, 0, []string{"topic shop.postrider", "--operation Read --operation Write"}},
-		"a look at the group only": {[]kfake.ACL{describe, topic(kmsg.ACLOperationRead), topic(kmsg.ACLOperationWrite), topic(kmsg.ACLOperationCreate)}, 0,
-			[]string{"group shop.postrider", "--operation Read --group 'shop.postrider'"}},
-		"no transactional ids": {[]kfake.ACL{group, topic(kmsg.ACLOperationRead), topic(kmsg.ACLOperationWrite), topic(kmsg.ACLOperationCreate)}, 2,
-			[]string{"transactional ids shop.postrider/", "--operation Write --operation Describe --transactional-id 'shop.postrider' --resource-pattern-type prefixed"}},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			k := cluster(t, kfake.EnableSASL(), kfake.EnableACLs(), kfake.Superuser("PLAIN", "admin", "admin"), kfake.User("PLAIN", "app", "app", c.acls...))
-			cfg := parsed(t, properties(k.ListenAddrs()[0], "security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "PLAIN",
-				"sasl.jaas.config", `org.apache.kafka.common.security.plain.PlainLoginModule required username="app" password="app";`))
-			setup := refusal(t, cfg, GroupOptions{Name: "shop", Relay: "a", Table: "t", Lanes: 2, Flows: c.flows})
-			require.Equal(t, relay.SetupPermission, setup.Kind)
-			for _, w := range c.want {
-				require.Contains(t, setup.Error(), w)
-			}
-		})
-	}
-}
-
-// TestGroup_Requirements: what the cluster lacks is said before the first event, with the thing, what was found and the
-// next step. Nothing is put up with in silence.
-func TestGroup_Requirements(t *testing.T) {
+// The error deliver before the first event, and names the cause and the remedy.
+func TestGroup_RefusesAnUnsuitableCluster(t *testing.T) {
 	t.Parallel()
 	topic := func(partitions int32, settings map[string]string) func(*testing.T, *kfake.Cluster) {
 		return func(t *testing.T, k *kfake.Cluster) {
-			createTopic(t, k.ListenAddrs()[0], "shop.postrider", partitions, settings)
+			kafkatest.CreateTopic(t, k.ListenAddrs()[0], "shop.postrider", partitions, settings)
 		}
 	}
 	old := kversion.Stable()
 	old.SetMaxKeyVersion(int16(kmsg.ConsumerGroupHeartbeat), 0)
-	const orReset = " on the topic; or " + hintReset
+	const orReset = " on the topic; or " + control.HintReset
 	for name, c := range map[string]struct {
 		opts   []kfake.Opt
 		before func(*testing.T, *kfake.Cluster)
@@ -137,7 +80,7 @@ func TestGroup_Requirements(t *testing.T) {
 		"transaction.max.timeout.ms": {opts: []kfake.Opt{kfake.BrokerConfigs(map[string]string{"transaction.max.timeout.ms": "10000"})}, kind: relay.SetupUsage,
 			want: "relay.delivery: the transaction timeout of 15s exceeds the brokers' transaction.max.timeout.ms; lower kafka.transaction.timeout.ms; or raise transaction.max.timeout.ms on the brokers; or set delivery: at-least-once"},
 		"lanes": {before: topic(3, map[string]string{"cleanup.policy": "compact"}), kind: relay.SetupConflict,
-			want: "topic shop.postrider: has 3 partitions, but relay.lanes is 2; the two must match; set relay.lanes: 3; or, to change the number of lanes, " + hintReset},
+			want: "topic shop.postrider: has 3 partitions, but relay.lanes is 2; the two must match; set relay.lanes: 3; or, to change the number of lanes, " + control.HintReset},
 		"cleanup.policy": {before: topic(2, nil), kind: relay.SetupConflict,
 			want: "topic shop.postrider: stores lane progress, which must not expire, but its cleanup.policy is delete; set cleanup.policy=compact" + orReset},
 		"cleanup.policy, both": {before: topic(2, map[string]string{"cleanup.policy": "compact,delete"}), kind: relay.SetupConflict,
@@ -153,9 +96,9 @@ func TestGroup_Requirements(t *testing.T) {
 		}, props: []string{"group.protocol", "consumer"}, kind: relay.SetupUsage,
 			want: "kafka.group.protocol: the consumer protocol is unavailable: it is disabled on the brokers; set group.protocol: classic; or run Kafka 4.0 or later on all brokers, with the feature group.version=1 and consumer in group.coordinator.rebalance.protocols"},
 		"another assignor": {before: func(t *testing.T, k *kfake.Cluster) {
-			createTopic(t, k.ListenAddrs()[0], "shop.postrider", 2, map[string]string{"cleanup.policy": "compact"})
-			c := plainClient(t, k.ListenAddrs()[0], kgo.ConsumerGroup("shop.postrider"), kgo.ConsumeTopics("shop.postrider"), kgo.Balancers(kgo.RangeBalancer()))
-			until(t, 20*time.Second, "a stranger is a member", func() bool { _, gen := c.GroupMetadata(); return gen > 0 })
+			kafkatest.CreateTopic(t, k.ListenAddrs()[0], "shop.postrider", 2, map[string]string{"cleanup.policy": "compact"})
+			c := kafkatest.Client(t, k.ListenAddrs()[0], kgo.ConsumerGroup("shop.postrider"), kgo.ConsumeTopics("shop.postrider"), kgo.Balancers(kgo.RangeBalancer()))
+			kafkatest.Until(t, "another consumer is a member", func() bool { _, gen := c.GroupMetadata(); return gen > 0 })
 		}, kind: relay.SetupConflict,
 			want: "group shop.postrider: its members use an unknown assignment protocol; they are not relays, or run a different version; " +
 				"list them: postrider lanes reset --dry-run; if they are relays of this outbox, stop them; otherwise choose another outbox.name"},
@@ -164,60 +107,38 @@ func TestGroup_Requirements(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			k := cluster(t, c.opts...)
+			k := kafkatest.Cluster(t, c.opts...)
 			if c.before != nil {
 				c.before(t, k)
 			}
 			seed := k.ListenAddrs()[0]
-			setup := refusal(t, parsed(t, properties(seed, c.props...)), GroupOptions{Name: "shop", Relay: "a", Table: "t", Lanes: 2, Flows: 1})
+			setup := refusal(t, parsed(t, kafkatest.Properties(seed, c.props...)), GroupOptions{Name: "shop", Relay: "a", Table: "t", Lanes: 2, Flows: 1})
 			require.Equal(t, c.want, setup.Error())
 			require.Equal(t, c.kind, setup.Kind)
 		})
 	}
 }
 
-// TestGroup_NewerVersion: what a later version has left of a lane is not guessed at, during a deploy that is taken back
-// for one. The relay ends, so that those of that version have the lanes.
-func TestGroup_NewerVersion(t *testing.T) {
+func TestPreflight_ReportsDisabledPartitionVerification(t *testing.T) {
 	t.Parallel()
-	o := GroupOptions{Name: "shop", Table: "t", Lanes: 2, Flows: 1}
-	for name, c := range map[string]struct {
-		leave func(t *testing.T, seed string)
-		want  string
-	}{
-		"a note": {func(t *testing.T, seed string) {
-			_, err := admin(t, seed).CommitOffsets(t.Context(), "shop.postrider", kadm.Offsets{"shop.postrider": {1: {
-				Topic: "shop.postrider", Partition: 1, At: 0, LeaderEpoch: -1, Metadata: `{"format":2,"relay":"b","table":"t"}`}}})
-			require.NoError(t, err)
-		}, "progress of lane 1: written by a newer version of the relay: format 2, but this version reads format 1; run that version until all events it sent are marked, or upgrade this relay to it"},
-		"a progress record": {func(t *testing.T, seed string) {
-			c := plainClient(t, seed, kgo.RecordPartitioner(kgo.ManualPartitioner()))
-			require.NoError(t, c.ProduceSync(t.Context(), &kgo.Record{Topic: "shop.postrider", Partition: 0, Key: []byte("0/0"), Value: []byte{7, 0, 0}}).FirstErr())
-		}, "progress of lane 0: written by a newer version of the relay: format 7, but this version reads format 1; run that version until all events it sent are marked, or upgrade this relay to it"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			t.Parallel()
-			seed := cluster(t).ListenAddrs()[0]
-			leaveUnmarked(t, seed, o, 1)
-			c.leave(t, seed)
-			mine := o
-			mine.Relay = "b"
-			setup := refusal(t, parsed(t, properties(seed)), mine)
-			require.Equal(t, c.want+"; if another program wrote to the control topic, "+hintReset, setup.Error())
-			require.Equal(t, relay.SetupConflict, setup.Kind)
-		})
+	for value, findings := range map[string]int{"true": 0, "false": 1} {
+		k := kafkatest.Cluster(t, kfake.MaxVersions(kversion.V3_9_0()), kfake.BrokerConfigs(map[string]string{"transaction.partition.verification.enable": value}))
+		r := preflight.NewReport()
+		g, err := NewGroup(parsed(t, kafkatest.Properties(k.ListenAddrs()[0])), Options{}, GroupOptions{Name: "shop", Table: "t", Lanes: 1, Flows: 1})
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = g.Close(context.Background()) })
+		g.Preflight(t.Context(), r, nil)
+		require.Len(t, r.Findings, findings)
+		require.Contains(t, fmt.Sprint(r.Notes), "transaction protocol v1")
 	}
 }
 
-// refusal runs a relay's part in a group that is to be refused.
-func refusal(t *testing.T, cfg Config, o GroupOptions) *relay.SetupError {
-	t.Helper()
-	g, err := NewGroup(cfg, Options{Logger: slog.New(slog.NewTextHandler(t.Output(), nil))}, o)
-	require.NoError(t, err)
-	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Second)
-	defer cancel()
-	err = g.Run(ctx, newKeeper(t, &ownership{owner: map[int32]string{}}, "a"))
-	setup := relay.AsSetup(err)
-	require.NotNil(t, setup, "%v", err)
-	return setup
+func TestGroup_UsesTheConfiguredTransactionTimeout(t *testing.T) {
+	t.Parallel()
+	k := kafkatest.Cluster(t)
+	k.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.InitProducerID}, Err: kerr.InvalidTransactionTimeout, Count: -1,
+		When: func(r kmsg.Request) bool { return r.(*kmsg.InitProducerIDRequest).TransactionTimeoutMillis > 14_000 }})
+	all := kafkatest.NewOwners()
+	startGroup(t, k.ListenAddrs()[0], GroupOptions{Name: "shop", Table: "t", Lanes: 1, Flows: 1}, kafkatest.NewKeeper(t, all, "a"), Options{}, "transaction.timeout.ms", "14000")
+	kafkatest.Until(t, "a owns the lane, although the default timeout is rejected", func() bool { return all.Count("a") == 1 })
 }

@@ -9,26 +9,28 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/broker/txn"
+	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
 // BenchmarkSink_Write measures records of 300 bytes in Writes of three sizes to 12 partitions of a real
 // broker.
 func BenchmarkSink_Write(b *testing.B) {
-	addr := realKafka(b)
-	onSizes(b, addr, 1, func(b *testing.B) relay.Sink { return open(b, parsed(b, properties(addr)), Options{}) })
+	addr := kafkatest.RealBroker(b)
+	onSizes(b, addr, 1, func(b *testing.B) relay.Sink { return open(b, parsed(b, kafkatest.Properties(addr)), Options{}) })
 }
 
 // BenchmarkTransactions_Write is the same in transactions, of 8 lanes.
 func BenchmarkTransactions_Write(b *testing.B) {
-	addr := realKafka(b)
-	onSizes(b, addr, 2*unmarked, func(b *testing.B) relay.Sink { return openTx(b, addr, newLanes(b, addr, 8), Options{}) })
+	addr := kafkatest.RealBroker(b)
+	onSizes(b, addr, 2*txn.Slots, func(b *testing.B) relay.Sink { return openTx(b, addr, newLanes(b, addr, 8), Options{}) })
 }
 
 // onSizes measures Writes of three sizes, after some that connect and learn the topic.
 func onSizes(b *testing.B, addr string, before int, open func(b *testing.B) relay.Sink) {
 	for _, size := range []int{1, 100, 2000} {
 		b.Run(fmt.Sprint(size), func(b *testing.B) {
-			topic := newTopic(b, addr, 12, nil)
+			topic := kafkatest.NewTopic(b, addr, 12, nil)
 			benchmarkWrite(b, open(b), before, benchmarkRecords(topic, size))
 		})
 	}

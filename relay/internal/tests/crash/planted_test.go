@@ -61,8 +61,8 @@ var plantedBugs = []planted{
 		"TestCase_C09_TermInTheClaim/postgres"}, // MySQL's driver does not cancel a COMMIT
 	{"what a take-over finds sent is not marked", []change{{"lanes_takeover.go", "n, err := w.markSent(ctx, lanes[i].Lane, lanes[i].Sent)", "n, err := w.markSent(ctx, lanes[i].Lane, nil)"}},
 		"TestMatrix/postgres/exactly-once/kill/ended"},
-	{"open transactions of the dead stay open", []change{{"kafka/takeover.go",
-		`if run == "" || run == g.runID {`, `if true || run == "" || run == g.runID {`}},
+	{"open transactions of the dead stay open", []change{{"internal/broker/control/fence.go",
+		`if run == "" || run == t.Run {`, `if true || run == "" || run == t.Run {`}},
 		"TestMatrix/postgres/exactly-once/kill/before_the_end"},
 	{"sessions may stand still inside a mark, MySQL", []change{{"mysql/session.go",
 		`"wait_timeout":             strconv.Itoa(int(quietFor.Seconds())),`, ""}},

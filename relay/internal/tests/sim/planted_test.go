@@ -39,50 +39,48 @@ var plantedBugs = []planted{
 	{"retry of only the failed record of a key", []change{
 		{"internal/engine/gate/send.go", "return len(k.blockers) > 0 && k.blockers[0].row == e.Row && k.blockers[0].reason != awaitingAck", "return true"},
 		{"send.go", "!s.owner.owns(e) || !s.gate.MaySend(&e.order) ||", "!s.owner.owns(e) ||"}}},
-	{"unknown commit taken for failed", []change{{"kafka/transaction.go", "there, known := x.b.t.resolve(ctx, x, err)", "there, known := false, true"}}},
-	{"unknown commit taken for done", []change{{"kafka/transaction.go", "there, known := x.b.t.resolve(ctx, x, err)", "there, known := true, true"}}},
-	{"fenced producer taken for a failed commit", []change{{"kafka/transaction.go", "	there, known := x.b.t.resolve(ctx, x, err)\n",
-		"	there, known := false, true\n	if !errors.Is(err, kerr.ProducerFenced) && !errors.Is(err, kerr.InvalidProducerEpoch) && !errors.Is(err, kerr.InvalidTxnState) {\n		there, known = x.b.t.resolve(ctx, x, err)\n	}\n"}}},
-	{"unknown commit not taken over before it is looked for", []change{{"kafka/transaction_unknown.go", "if err := t.takeOver(ctx, x.id); err != nil {", "if err := ctx.Err(); err != nil {"}}},
-	{"client used again after a failed EndTxn", []change{{"kafka/transaction.go", "	x.slot.close()\n	there, known", "	there, known"},
-		{"kafka/transaction_unknown.go", "if err := t.takeOver(ctx, x.id); err != nil {", "if err := ctx.Err(); err != nil {"}}},
-	{"nil of EndTransaction believed without the promises", []change{{"kafka/transaction.go", "if err != nil || probe {", "if probe {"}}},
+	{"unknown commit taken for failed", []change{{"internal/broker/txn/commit.go", "succeeded, known := x.resolve(ctx, err)", "succeeded, known := false, true"}}},
+	{"unknown commit taken for done", []change{{"internal/broker/txn/commit.go", "succeeded, known := x.resolve(ctx, err)", "succeeded, known := true, true"}}},
+	{"fenced producer taken for a failed commit", []change{{"internal/broker/txn/commit.go", "succeeded, known := x.resolve(ctx, err)", "succeeded, known := false, true\nif !errors.Is(err, kerr.ProducerFenced) && !errors.Is(err, kerr.InvalidProducerEpoch) && !errors.Is(err, kerr.InvalidTxnState) {\nsucceeded, known = x.resolve(ctx, err)\n}"},
+		{"internal/broker/txn/commit.go", "\t\"fmt\"\n", "\t\"errors\"\n\t\"fmt\"\n\t\"github.com/twmb/franz-go/pkg/kerr\"\n"}}},
+	{"unknown commit not taken over before it is looked for", []change{{"internal/broker/txn/commit.go", "if err := x.fence(ctx, x.id); err != nil {", "if err := ctx.Err(); err != nil {"}}},
+	{"client used again after a failed EndTxn", []change{{"internal/broker/txn/commit.go", "x.slot.close()\n\t\tsucceeded, known", "succeeded, known"},
+		{"internal/broker/txn/commit.go", "if err := x.fence(ctx, x.id); err != nil {", "if err := ctx.Err(); err != nil {"}}},
+	{"nil of EndTransaction believed without the promises", []change{{"internal/broker/txn/transaction.go", "if err != nil || probe {", "if probe {"}}},
 	{"mark without its condition", []change{{"sqlite/marks.go", "strings.Join(where, \" AND \"), given(markKind), l.unsettled(), strings.Join(same, \" AND \"))",
 		"strings.Join(where[:1], \" AND \"), given(markKind), \"1\", \"1\")"}}},
-	{"lanes given without their drain", []change{{"kafka/membership.go", "	g.keeper.Give(ctx, lanes)\n", "	g.keeper.Lose(lanes)\n"}}},
-	{"progress one record behind", []change{{"kafka/offsets.go", "		return l.pending[0]\n", "		return l.pending[0] + 1\n"}}},
-	{"carried progress dropped with the commit", []change{{"kafka/carried.go", "func(l *laneLog, i int) { l.carried[i].open = false }", "func(l *laneLog, i int) { l.carried = slices.Delete(l.carried, i, i+1) }"}}},
-	{"carried progress not read at a take-over", []change{{"kafka/takeover.go", "Low: n.note.Low, Sent: listed}", "Low: n.note.Low, Sent: listed[:0]}"}}},
-	{"take-over reads from the end", []change{{"kafka/takeover.go", "span{lane, n.offset, ends[i], func", "span{lane, ends[i], ends[i], func"}}},
+	{"lanes given without their drain", []change{{"internal/broker/lanes/member.go", "g.keeper.drain(ctx, drain)", "g.keeper.lose(drain)"}}},
+	{"progress one record behind", []change{{"internal/broker/lanes/ledger.go", "return l.records[0]\n", "return l.records[0] + 1\n"}}},
+	{"carried progress dropped with the commit", []change{{"internal/broker/lanes/ledger.go", "o.update(func(l *ledger) { l.endTransaction(number) }, lanes...)", "o.update(func(l *ledger) {\nif i := l.inlineIndex(number); i >= 0 {\nl.inline = slices.Delete(l.inline, i, i+1)\n}\nl.endTransaction(number)\n}, lanes...)"}}},
+	{"carried progress not read at a take-over", []change{{"internal/broker/lanes/takeover.go", "Sent: inline}", "Sent: inline[:0]}"}}},
+	{"take-over reads from the end", []change{{"internal/broker/lanes/takeover.go", "From: max(o.Offset, 0),", "From: ends[lane].Offset,"}}},
 	{"what the last owner had sent is not marked", []change{{"lanes_takeover.go", "n, err := w.markSent(ctx, lanes[i].Lane, lanes[i].Sent)", "n, err := w.markSent(ctx, lanes[i].Lane, nil)"}}},
-	{"offsets read while a transaction may change them", []change{{"kafka/takeover.go", "now, err := g.positions(ctx, lanes, true)", "now, err := g.positions(ctx, lanes, false)"}}},
-	{"dead owners are not fenced", []change{{"kafka/takeover.go", "		if present.has(n) {\n", "		if true || present.has(n) {\n"}}},
-	{"records are sent before the owner is noted, and strangers not looked for", []change{
-		{"kafka/transaction_progress.go", "	if len(x.lanes) == 0 {\n		return endCommitted, nil\n	}\n	err := x.b.t.g.ready(ctx, x.lanes)", "	if len(x.lanes) >= 0 {\n		return endCommitted, nil\n	}\n	err := x.b.t.g.ready(ctx, x.lanes)"},
-		{"kafka/strangers.go", "		case <-g.moved:\n", "		case <-(chan struct{})(nil):\n"},
-	}},
-	{"generation read when it is sent", []change{{"kafka/offsets.go", "		m := g.membership()\n		wait, mine", "		m := g.membership()\n		if g.client != nil {\n			m.id, m.generation = g.client.GroupMetadata()\n		}\n		wait, mine"}}},
-	{"offsets committed without a membership", []change{{"kafka/positions.go", "req.MemberID, req.Generation = m.id, m.generation\n", "req.MemberID, req.Generation = \"\", -1\n"}}},
-	{"lanes kept after a new member id", []change{{"kafka/membership.go", "if g.id != \"\" && id != g.id {", "if g.id != \"\" && id == \"\" {"}}},
+	{"offsets read while a transaction may change them", []change{{"internal/broker/lanes/takeover.go", "t.fetchOffsets(ctx, lanes, true)", "t.fetchOffsets(ctx, lanes, false)"}}},
+	{"dead owners are not fenced", []change{{"internal/broker/control/fence.go", "if members.Has(owner) {", "if true || members.Has(owner) {"}}},
+	{"records are sent before the owner is noted, and strangers not looked for", []change{{"internal/broker/txn/transaction.go", "if len(x.rowLanes) == 0 {\n\t\treturn open, nil\n\t}\n\tswitch err := x.lanes.AwaitOwned", "if len(x.rowLanes) >= 0 {\n\t\treturn open, nil\n\t}\n\tswitch err := x.lanes.AwaitOwned"},
+		{"internal/broker/control/fence.go", "case <-t.fences.wake:", "case <-(chan struct{})(nil):"}}},
+	{"generation read when it is sent", []change{{"internal/broker/lanes/ownership.go", "\t\twait, mine := ", "\t\tif o.session != nil {\n\t\t\tm.ID, m.Generation = o.session.GroupMetadata()\n\t\t}\n\t\twait, mine := "}}},
+	{"offsets committed without a membership", []change{{"internal/broker/control/offsets.go", "req.MemberID, req.Generation = m.ID, m.Generation\n", "req.MemberID, req.Generation = \"\", -1\n"}}},
+	{"lanes kept after a new member id", []change{{"internal/broker/lanes/ownership.go", "if o.member.ID != \"\" && id != o.member.ID {", "if o.member.ID != \"\" && id == \"\" {"}}},
 	{"gates stay open when a lane is taken", []change{{"lanes_takeover.go", "\tw.gate.AddBarriers(blockingRows(ds))", "\t_ = ds"},
 		{"read_poller.go", "\tp.gate.AddBarriers(blockingRows(got.Doubts))", "\t_ = got.Doubts"}}},
 	{"attempts counted during an outage", []change{
 		{"send_outcome.go", "outage := f.Class == ClassUnavailable || f.Class == ClassRelay", "outage := false"},
 		{"send_outcome.go", "if f.Class != ClassRetriable && f.Class != ClassPermanent {", "if f.Class == ClassHeld {"}}},
 	{"hash in Go unlike SQL", []change{{"sqlite/lanes.go", "relay.LaneOf(key, int32(n))), nil", "relay.LaneOf(key+\" \", int32(n))), nil"}}},
-	{"transactional ids of the next run are the same", []change{{"kafka/group.go", "hex.EncodeToString(b[:])", "hex.EncodeToString(b[:0]) + \"0\""}}},
-	{"progress superseded before its marks", []change{{"kafka/transaction.go", "	if carried != 0 {\n		t.idle <- s // its next transaction replaces nothing\n	}\n", "	t.idle <- s\n"},
-		{"kafka/transaction.go", "			return\n		}\n		t.idle <- s\n	}\n}", "			return\n		}\n	}\n}"}}},
-	{"a silent probe stands for itself alone", []change{{"kafka/transaction_judge.go", "	for _, i := range b.left {\n		if !b.told[i] && b.recs[i].Topic", "	for _, y := range s.todo {\n		if i := y.index; !b.told[i] && b.recs[i].Topic"}}},
+	{"transactional ids of the next run are the same", []change{{"internal/broker/control/topic.go", "hex.EncodeToString(random[:])", "hex.EncodeToString(random[:0]) + \"0\""}}},
+	{"progress superseded before its marks", []change{{"internal/broker/txn/progress.go", "\tif inline != 0 {\n\t\tp.free <- s // Its next transaction replaces no record.\n\t}\n", "\tp.free <- s\n"},
+		{"internal/broker/txn/progress.go", "\t\t}\n\t\tp.free <- s\n\t}\n}", "\t\t}\n\t}\n}"}}},
+	{"a silent probe stands for itself alone", []change{{"internal/broker/txn/rejections.go", "for _, i := range w.pending {\n\t\tif !w.reported[i] && w.recs[i].Topic", "for _, m := range q.messages {\n\t\tif i := m.Index; !w.reported[i] && w.recs[i].Topic"}}},
 	{"foreign rows are sent", []change{{"read_poller.go", "\t\tif p.owner.owns(e) {\n", "\t\tif true || p.owner.owns(e) {\n"}, {"send.go", "!s.owner.owns(e) || !s.gate.MaySend(&e.order)", "!s.gate.MaySend(&e.order)"},
-		{"kafka/offsets.go", "			mine = mine && (g.own[lane] || g.late[lane])\n", ""}, {"kafka/transaction_write.go", "		if !own {\n", "		if !own && false {\n"}}},
+		{"internal/broker/lanes/ownership.go", "\t\t\tmine = mine && o.lane(number).phase != unowned\n", ""}, {"internal/broker/txn/write.go", "\t\tif !own {\n", "\t\tif !own && false {\n"}}},
 	{"a lane changes its flow with events under way", []change{{"internal/engine/gate/lanes.go", "\t\tif events == 0 {\n", "\t\tif true || events == 0 {\n"}}},
 	{"budget leaks with what is handed back", []change{{"send.go", "\ts.gate.Return(&e.order)\n\ts.budget.Release(e.takeShare())\n", "\ts.gate.Return(&e.order)\n"}}},
 }
 
-// directedTests names the test of package kafka that catches a bug which no seed of the simulation reaches.
+// directedTests names the test of package txn that catches a bug which no seed of the simulation reaches.
 var directedTests = map[string]string{
-	"progress superseded before its marks": "TestTransactions_UnmarkedAreBounded$",
+	"progress superseded before its marks": "TestProgress_UnmarkedTransactionsAreBounded$",
 }
 
 // TestPlantedBugs plants each bug and counts the seeds that the simulation needs to see it. It is slow:
@@ -102,7 +100,7 @@ func TestPlantedBugs(t *testing.T) {
 		t.Run(bug.name, func(t *testing.T) {
 			if directed := directedTests[bug.name]; directed != "" {
 				root := relayDir(t)
-				t.Chdir(filepath.Join(root, "kafka"))
+				t.Chdir(filepath.Join(root, "internal/broker/txn"))
 				_, caught, err := mutation.Run(t.Context(), 5*time.Minute, nil, relaytest.CompileTests(t, root, bug.changes), "-test.run", directed)
 				require.NoError(t, err)
 				require.True(t, caught, "not seen by %s", directed)
