@@ -1,0 +1,31 @@
+package mysql
+
+import (
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tests/golden"
+)
+
+func TestStatements_MatchTheGoldenFiles(t *testing.T) {
+	t.Parallel()
+	for _, k := range kinds(mysqlServer) {
+		dsn, _ := mysqlServer.newDatabase(t, k.ddl)
+		s, err := Open(t.Context(), relay.StoreOptions{URL: dsn, Table: k.table, Claim: relay.ClaimLanes, Lanes: 6})
+		require.NoError(t, err)
+		require.NoError(t, s.Close())
+		l, r := s.layout(), &read{page: 500}
+		var pairs []string
+		for n, p := range s.parts(r) {
+			pairs = append(pairs, "read", s.sql(n, p, r, ""))
+		}
+		pairs = append(pairs, "mark as sent", l.sentSQL(l.markWhere()), "mark as failed, dead or new", l.otherSQL())
+		for i := range pairs {
+			pairs[i] = strings.ReplaceAll(pairs[i], l.catalog.schema, "shop")
+		}
+		golden.SQL(t, k.name, pairs...)
+	}
+}
