@@ -53,7 +53,7 @@ var mayImport = map[string][]string{
 var layers = [][]string{
 	{"internal/engine", "internal/text", "internal/share", "internal/db/markerr", "internal/db/rowtag", "protect", "catalog"},
 	{""}, // the engine
-	{"internal/db", "internal/broker", "internal/table/mapping", "internal/ops/preflight", "internal/console/httpaddr", "internal/cdc", "relaytest"},
+	{"internal/db", "internal/broker", "internal/table/mapping", "internal/table/state", "internal/ops/preflight", "internal/console/httpaddr", "internal/cdc", "relaytest"},
 	{"internal/broker/settings", "internal/broker/progress"},
 	{"internal/broker/conn"},
 	{"internal/broker/topics"},
@@ -61,8 +61,9 @@ var layers = [][]string{
 	{"internal/broker/binding", "internal/broker/txn"}, // txn knows the group only through an interface
 	{"internal/broker/lanes"},
 	{"config", "kafka", "api", "internal/table/sqlstore"},
+	{"internal/table"},
 	{"postgres", "mysql", "sqlite", "deadletters"},
-	{"internal/table/mapped", "internal/encoder", "internal/tracing", "internal/retention", "internal/setup",
+	{"internal/drivers", "internal/encoder", "internal/tracing", "internal/retention", "internal/setup",
 		"internal/cdc/binlog", "internal/cdc/pgwal", "internal/cdc/parked", "internal/cdc/logrelay", "internal/cdc/tail"},
 	{"internal/store"},
 	{"internal/ops"},
@@ -72,7 +73,7 @@ var layers = [][]string{
 }
 
 // backends are reached through package store by every layer above it, except the demo, which is tied to SQLite.
-var backends = []string{"postgres", "mysql", "sqlite", "internal/cdc/binlog", "internal/cdc/pgwal", "internal/cdc/parked", "internal/table/mapped"}
+var backends = []string{"postgres", "mysql", "sqlite", "internal/cdc/binlog", "internal/cdc/pgwal", "internal/cdc/parked", "internal/table", "internal/drivers"}
 
 // layerOf returns -1 for a package that has no layer.
 func layerOf(path string) int {

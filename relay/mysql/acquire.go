@@ -32,14 +32,14 @@ var errAway = errors.New("advisory lock lost, reacquiring")
 // suspect has the owner's session looked at at once: what broke another of this relay's connections may have ended
 // that one, and until that is known two relays may be at work. Idle sessions are let go, since they may be on a server
 // that is the primary no more.
-func (s *Store) suspect() {
+func (s *tableDriver) suspect() {
 	s.closeIdle()
 	s.owner.Suspect()
 }
 
 // Acquire implements relay.Store with named locks of the server, in a session outside the pool: they die with it.
 // It asks each second rather than waiting in the server, so that ctx is heard.
-func (s *Store) Acquire(ctx context.Context, standby func(holder string)) (<-chan struct{}, error) {
+func (s *tableDriver) Acquire(ctx context.Context, standby func(holder string)) (<-chan struct{}, error) {
 	locks := locksession.Open(ctx, dburl.Scope(s.options.URL)+"\x00"+s.options.Relay, locksession.Driver[*lockSession]{
 		Dial: s.lockSession, Ask: ask, Broken: func(*lockSession) bool { return true }, Close: (*lockSession).close,
 		Every: ownerPing, Timeout: ownerTimeout,
@@ -90,7 +90,7 @@ func (l *lockSession) close() {
 	_ = l.db.Close()
 }
 
-func (s *Store) lockSession(ctx context.Context) (*lockSession, error) {
+func (s *tableDriver) lockSession(ctx context.Context) (*lockSession, error) {
 	config := s.config.Clone()
 	if share.From(ctx) != nil {
 		config.DBName = "" // the session may outlive this outbox's database
@@ -127,7 +127,7 @@ func ask(ctx context.Context, session *lockSession, conditions []string) ([]bool
 // retake takes the locks again after their session has ended. It returns nil where that ends the ownership: somebody
 // who was waiting may have had the table meanwhile and done anything. Relays that share a table give up only if
 // others came first, since what keeps them from one another's work is not the locks.
-func (s *Store) retake(ctx context.Context, locks *locksession.Session[*lockSession]) *heldLock {
+func (s *tableDriver) retake(ctx context.Context, locks *locksession.Session[*lockSession]) *heldLock {
 	tick := time.NewTicker(retryEvery)
 	defer tick.Stop()
 	l := s.tableLock()

@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	backend "github.com/postrider/postrider/relay/internal/db"
+	"github.com/postrider/postrider/relay/internal/table/mapping"
 )
 
 // catalog is what the server says about one table.
@@ -232,12 +233,12 @@ func (c *catalog) column(name string) (column, bool) {
 	return column{}, false
 }
 
-func (c *catalog) columnNames() string {
+func (c *catalog) names() mapping.Catalog {
 	names := make([]string, len(c.columns))
 	for i, col := range c.columns {
 		names[i] = col.name
 	}
-	return strings.Join(names, ", ")
+	return mapping.CatalogOf(c.table(), names)
 }
 
 // unique says whether no two rows have the same value in the column.

@@ -12,11 +12,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/db/markerr"
 )
 
-// Unclaimed tells the relay which due rows could not be claimed. Later rows of their keys wait.
-func (s *Store) Unclaimed() []markerr.Unclaimed { return s.claims.List() }
-
 // claimRows locks the due rows and writes SENDING and the time of the claim, which is its token.
-func (s *Store) claimRows(ctx context.Context, tx *sql.Tx, r *read) (relay.Fetched, error) {
+func (s *tableDriver) claimRows(ctx context.Context, tx *sql.Tx, r *read) (relay.Fetched, error) {
 	due, err := s.peek(ctx, tx, r)
 	if err != nil || len(due) == 0 {
 		return relay.Fetched{}, err
@@ -37,8 +34,8 @@ func (s *Store) claimRows(ctx context.Context, tx *sql.Tx, r *read) (relay.Fetch
 	for i := range taken {
 		evs[i], rows[taken[i].event.Row] = &taken[i].event, &taken[i]
 	}
-	sets := l.keepTimes(l.status(l.states.Sending) + ", " + col(l.claimColumn()) + " = " + quote(token))
-	err = s.claims.Claim(evs, func(part []*relay.Event) error {
+	sets := l.keepTimes(col(l.cols.Status) + " = " + l.is.Values.Sending + ", " + col(l.claimColumn()) + " = " + quote(token))
+	err = s.layout().Claims.Claim(evs, func(part []*relay.Event) error {
 		numbers := make([]uint64, len(part))
 		for i, e := range part {
 			numbers[i] = rows[e.Row].number
@@ -63,7 +60,7 @@ func (s *Store) claimRows(ctx context.Context, tx *sql.Tx, r *read) (relay.Fetch
 }
 
 // peek lists due rows without locks or payloads, since SKIP LOCKED does not say what it skips.
-func (s *Store) peek(ctx context.Context, tx *sql.Tx, r *read) (due []found, err error) {
+func (s *tableDriver) peek(ctx context.Context, tx *sql.Tx, r *read) (due []found, err error) {
 	l := s.layout()
 	var selects []string
 	for n, p := range s.parts(r) {
@@ -95,7 +92,7 @@ func (s *Store) peek(ctx context.Context, tx *sql.Tx, r *read) (due []found, err
 }
 
 // skipLocked sets aside the due rows that could not be locked, and drops the later rows of their keys.
-func (s *Store) skipLocked(r *read, due []found) {
+func (s *tableDriver) skipLocked(r *read, due []found) {
 	ours := make(map[uint64]bool, len(r.rows))
 	for i := range r.rows {
 		ours[r.rows[i].number] = true
@@ -110,7 +107,7 @@ func (s *Store) skipLocked(r *read, due []found) {
 	for i := range all {
 		evs[i], locked[all[i].event.Row] = &all[i].event, !ours[all[i].number]
 	}
-	for _, e := range s.claims.Skip(evs, locked, markerr.ErrLocked) {
+	for _, e := range s.layout().Claims.Skip(evs, locked, markerr.ErrLocked) {
 		free[e.Row] = true
 	}
 	r.rows = slices.DeleteFunc(r.rows, func(f found) bool { return !free[f.event.Row] })

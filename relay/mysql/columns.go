@@ -10,24 +10,20 @@ import (
 	"strings"
 
 	backend "github.com/postrider/postrider/relay/internal/db"
-	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
-
-// Warnings are problems with the table that an operator should fix; logged at start.
-func (s *Store) Warnings() []string { return s.layout().warnings }
 
 // checkAutoUpdates finds the columns for keepTimes. updated_at and unmapped columns are meant to change.
 func (l *layout) checkAutoUpdates(ctx context.Context, db *sql.DB, s server) error {
 	for _, name := range []string{l.cols.CreatedAt, l.cols.NextRetryAt, l.cols.SentAt} {
-		if c, _ := l.catalog.column(name); !c.onUpdate || len(l.written()) == 0 {
+		if c, _ := l.catalog.column(name); !c.onUpdate || l.Options.ReadOnly || len(l.written()) == 0 {
 			continue
 		}
 		_, err := db.ExecContext(ctx, fmt.Sprintf("UPDATE %s SET %[2]s = %[2]s WHERE 1 = 0", l.table, col(name)))
 		switch {
 		case err == nil:
 			l.catalog.preserved = append(l.catalog.preserved, name)
-		case number(err) == errNoColumnRight:
-			l.warnings = append(l.warnings, fmt.Sprintf("column %q is ON UPDATE CURRENT_TIMESTAMP, and keeping its value needs a privilege: GRANT UPDATE (%s) ON %s TO %s",
+		case number(err) == errNoColumnRight, number(err) == errNoTableRight:
+			l.Warnings = append(l.Warnings, fmt.Sprintf("column %q is ON UPDATE CURRENT_TIMESTAMP, and keeping its value needs a privilege: GRANT UPDATE (%s) ON %s TO %s",
 				name, col(name), l.table, s.user))
 		default:
 			return fmt.Errorf("check write access to %s: %w", l.table, err)
@@ -58,7 +54,7 @@ func (l *layout) checkCharsets(ctx context.Context, db *sql.DB) {
 		// ASCII is a deliberate choice for identifiers.
 		atRisk := slices.Contains(bodies, c.name) || slices.Contains(names, c.name) && c.charset != "ascii"
 		if atRisk && slices.Contains(textTypes, c.dataType) && !slices.Contains(losslessCharsets, c.charset) {
-			l.warnings = append(l.warnings, fmt.Sprintf(`column %q has character set %s: a writer without strict sql_mode stores "?" for characters `+
+			l.Warnings = append(l.Warnings, fmt.Sprintf(`column %q has character set %s: a writer without strict sql_mode stores "?" for characters `+
 				"outside it, such as emoji; convert it to utf8mb4%s", c.name, c.charset, l.convertColumn(ctx, db, c)))
 		}
 	}
@@ -84,17 +80,4 @@ func (l *layout) convertColumn(ctx context.Context, db *sql.DB, c column) string
 		head += " COLLATE utf8mb4_bin"
 	}
 	return "; " + backend.BlocksWriters + "ALTER TABLE " + l.table + " MODIFY " + head + attributes[1]
-}
-
-// CheckTimeZone returns a warning if the newest rows seem to be written in another time zone. previous is the
-// marker that the last call returned, or "".
-func (s *Store) CheckTimeZone(ctx context.Context, previous string) (warning, marker string, err error) {
-	ctx, cancel := s.bound(ctx)
-	defer cancel()
-	l := s.layout()
-	return sqlstore.ZoneCheck{
-		Table: l.table, ID: col(l.cols.ID), Cols: l.cols, UTCOnly: l.own, Quote: col,
-		Ahead: func(name string) string { return "TIMESTAMPDIFF(SECOND, NOW(), " + col(name) + ")" },
-		Scan:  func(query string, dest ...any) error { return s.db.QueryRowContext(ctx, query).Scan(dest...) },
-	}.Run(previous)
 }

@@ -16,16 +16,13 @@ import (
 
 // Fetch returns due events in the order of their ids. Without claims it is one statement, so one
 // snapshot; with ClaimRows it locks, claims and commits in one short transaction.
-func (s *Store) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
-	if s.laneless() {
-		return relay.Fetched{}, nil
-	}
+func (s *tableDriver) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
 	if s.owner.Away() {
 		return relay.Fetched{}, fmt.Errorf("read events: %w", errAway)
 	}
 	ctx, cancel := s.bound(ctx)
 	defer cancel()
-	f, _ = s.claims.Begin(f)
+	f, _ = s.layout().Claims.Begin(f)
 	r, err := s.newRead(f)
 	if err != nil {
 		return relay.Fetched{}, fmt.Errorf("read events: %w", err)
@@ -42,7 +39,7 @@ func (s *Store) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error)
 		got, err = s.readRows(ctx, r)
 	}
 	if number(err) == errNoIndex { // the index was dropped, perhaps for a better one
-		if err := s.look(ctx); err != nil {
+		if err := s.replan(ctx); err != nil {
 			return relay.Fetched{}, fmt.Errorf("read events: %w", err)
 		}
 		return relay.Fetched{More: true}, nil
@@ -52,7 +49,7 @@ func (s *Store) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error)
 		s.floor.near = false // perhaps it took too long
 		return relay.Fetched{}, fmt.Errorf("read events: %w", err)
 	}
-	return s.claims.End(got), nil
+	return s.layout().Claims.End(got), nil
 }
 
 // read is one Fetch at work.
@@ -63,7 +60,7 @@ type read struct {
 	fresh  string   // filter of new rows
 	tried  string   // filter of rows that were tried before
 	busy   []uint64 // ascending
-	parked map[uint64]sqlstore.Retry
+	parked map[relay.RowID]sqlstore.Retry
 	began  time.Time
 
 	untimed bool // the table has FAILED rows without a time
@@ -76,8 +73,8 @@ type read struct {
 	horizon uint64 // rows up to here are known in all parts
 }
 
-func (s *Store) newRead(f relay.Fetch) (*read, error) {
-	r := &read{fetch: f, limit: max(f.Limit, 1), parked: s.parked.Snapshot(), began: time.Now(), horizon: math.MaxUint64}
+func (s *tableDriver) newRead(f relay.Fetch) (*read, error) {
+	r := &read{fetch: f, limit: max(f.Limit, 1), parked: s.layout().Retries.Snapshot(), began: time.Now(), horizon: math.MaxUint64}
 	r.busy = make([]uint64, 0, len(f.Busy)+len(r.parked))
 	for _, id := range f.Busy {
 		n, err := s.layout().rowNumber(id)
@@ -86,8 +83,8 @@ func (s *Store) newRead(f relay.Fetch) (*read, error) {
 		}
 		r.busy = append(r.busy, n)
 	}
-	for n, p := range r.parked {
-		if p.Dead || r.began.Before(p.Due) {
+	for id, p := range r.parked {
+		if n, _ := s.layout().rowNumber(id); p.Dead || r.began.Before(p.Due) {
 			r.busy = append(r.busy, n)
 		}
 	}
@@ -109,14 +106,14 @@ func (s *Store) newRead(f relay.Fetch) (*read, error) {
 }
 
 // filter leaves out what is busy, what belongs to a blocked key and what is of other relays' lanes.
-func (s *Store) filter(f relay.Fetch, r *read) error {
+func (s *tableDriver) filter(f relay.Fetch, r *read) error {
 	l := s.layout()
 	var b strings.Builder
 	if len(r.busy) > 0 {
 		b.WriteString(" AND ")
 		b.WriteString(l.notIn(r.busy))
 	}
-	b.WriteString(s.inLanes())
+	b.WriteString(l.inLanes())
 	filter := b.String()
 	if len(f.Blocked) == 0 {
 		if f.HeadsOnly {
@@ -139,7 +136,7 @@ func (s *Store) filter(f relay.Fetch, r *read) error {
 	case l.cols.Status == "" && l.cols.NextRetryAt == "":
 		fresh = s.parkedHeads(f.Blocked, r)
 	default:
-		fresh = head + " AND " + l.tried()
+		fresh = head + " AND " + l.is.Retried
 	}
 	if f.HeadsOnly {
 		r.fresh, r.tried = filter+" AND "+fresh, filter+" AND "+head
@@ -151,11 +148,11 @@ func (s *Store) filter(f relay.Fetch, r *read) error {
 }
 
 // parkedHeads are the heads that failed, of a table whose rows cannot say so.
-func (s *Store) parkedHeads(blocked []relay.Blocked, r *read) string {
+func (s *tableDriver) parkedHeads(blocked []relay.Blocked, r *read) string {
 	var heads []uint64
 	for _, b := range blocked {
 		n, _ := s.layout().rowNumber(b.Head) // was read a moment ago
-		if r.parked[n].Attempts > 0 {
+		if r.parked[b.Head].Attempts > 0 {
 			heads = append(heads, n)
 		}
 	}

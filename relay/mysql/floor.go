@@ -48,7 +48,7 @@ func (f *floor) lower(row uint64) {
 }
 
 // checkFloor reports whether the floor was valid during the read that has just ended, and drops it if not.
-func (s *Store) checkFloor(ctx context.Context) (bool, error) {
+func (s *tableDriver) checkFloor(ctx context.Context) (bool, error) {
 	f, l := &s.floor, s.layout()
 	if f.row == 0 {
 		return true, nil
@@ -71,18 +71,18 @@ func (s *Store) checkFloor(ctx context.Context) (bool, error) {
 }
 
 // Rescan makes the following calls of Fetch start at the oldest pending row. It must not run during a Fetch.
-func (s *Store) Rescan(context.Context) error {
+func (s *tableDriver) Rescan(context.Context) error {
 	s.forgetFloor()
 	return nil
 }
 
-func (s *Store) forgetFloor() {
+func (s *tableDriver) forgetFloor() {
 	s.floor, s.judgedFrom = floor{}, 0
 }
 
 // lowerFloor goes to what may have been handed back. The relay names the keys that have reopened. Of rows without a key it
 // says only that they are not busy any more.
-func (s *Store) lowerFloor(r *read) error {
+func (s *tableDriver) lowerFloor(r *read) error {
 	for _, b := range r.fetch.Reopened {
 		n, err := s.layout().rowNumber(b.Head)
 		if err != nil {
@@ -101,7 +101,7 @@ func (s *Store) lowerFloor(r *read) error {
 }
 
 // aim says which new rows the next statement looks at: those above r.start, up to r.end unless that is 0.
-func (s *Store) aim(ctx context.Context, r *read) error {
+func (s *tableDriver) aim(ctx context.Context, r *read) error {
 	f := &s.floor
 	r.start, r.end, r.below = f.row, 0, f.row > 0 && !time.Now().Before(f.next)
 	switch {
@@ -133,7 +133,7 @@ func (s *Store) aim(ctx context.Context, r *read) error {
 
 // ahead is the last of the next floorRows new rows above r.start that are not busy, 0 when there are fewer. The index
 // alone answers.
-func (s *Store) ahead(ctx context.Context, r *read) (uint64, error) {
+func (s *tableDriver) ahead(ctx context.Context, r *read) (uint64, error) {
 	l := s.layout()
 	id := col(l.cols.ID)
 	where := fmt.Sprintf("%s AND %s > %s", l.plan.line, id, l.digits(r.start))

@@ -207,7 +207,7 @@ func quoteUnlessNumber(s string) string {
 }
 
 // works takes one event through the store.
-func works(t *testing.T, s *Store, dsn string, v flavour, key string) {
+func works(t *testing.T, s *testStore, dsn string, v flavour, key string) {
 	t.Helper()
 	u, err := url.Parse(dsn)
 	require.NoError(t, err)

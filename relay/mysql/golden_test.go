@@ -14,7 +14,7 @@ func TestStatements_MatchTheGoldenFiles(t *testing.T) {
 	t.Parallel()
 	for _, k := range kinds(mysqlServer) {
 		dsn, _ := mysqlServer.newDatabase(t, k.ddl)
-		s, err := Open(t.Context(), relay.StoreOptions{URL: dsn, Table: k.table, Claim: relay.ClaimLanes, Lanes: 6})
+		s, err := openWithDriver(t.Context(), relay.StoreOptions{URL: dsn, Table: k.table, Claim: relay.ClaimLanes, Lanes: 6})
 		require.NoError(t, err)
 		require.NoError(t, s.Close())
 		l, r := s.layout(), &read{page: 500}

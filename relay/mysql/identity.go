@@ -11,7 +11,7 @@ import (
 // Identity names the table wherever it is reached from: relays that share an outbox by lanes must be on the same.
 // A server's UUID is not its own for long, a replica that takes over has another; the moment when the product's
 // schema was made travels with the data.
-func (s *Store) Identity(ctx context.Context) (string, error) {
+func (s *tableDriver) Identity(ctx context.Context) (string, error) {
 	var database string
 	if err := s.db.QueryRowContext(ctx, "SELECT DATABASE()").Scan(&database); err != nil {
 		return "", fmt.Errorf("identify the table: %w", err)

@@ -25,7 +25,7 @@ const (
 //
 // Whoever was judged since the last look was NEW then, so only rows from the oldest new one of that look on are asked
 // for, and what died long ago costs nothing. Rows that were seen and not told keep that mark down.
-func (s *Store) judged(ctx context.Context, r *read, taken []found) ([]relay.Doubt, error) {
+func (s *tableDriver) judged(ctx context.Context, r *read, taken []found) ([]relay.Doubt, error) {
 	l := s.layout()
 	if len(taken) == 0 || r.fetch.HeadsOnly || l.cols.Status == "" || l.key == "NULL" {
 		return nil, nil
@@ -100,7 +100,7 @@ func (r *read) unknown(l *layout, seen []doubt, taken []found, next uint64) (ds 
 
 // judgedSQL asks in one snapshot, so that nobody is judged between its parts. The first is where the next look begins,
 // where an index tells.
-func (s *Store) judgedSQL() string {
+func (s *tableDriver) judgedSQL() string {
 	l := s.layout()
 	id := col(l.cols.ID)
 	var parts []string
@@ -108,17 +108,12 @@ func (s *Store) judgedSQL() string {
 		parts = append(parts, fmt.Sprintf("SELECT '%[1]s', COALESCE((SELECT %[2]s FROM %[3]s%[4]s WHERE %[5]s ORDER BY %[2]s LIMIT 1), (SELECT MAX(%[2]s) FROM %[3]s)), NULL",
 			relay.StateNew, id, l.table, l.plan.freshIndex, l.plan.line))
 	}
-	doubt := func(st relay.State, where string) {
-		parts = append(parts, fmt.Sprintf("SELECT '%s', %s, %s FROM %s%s WHERE (%s) AND %s >= %s AND %s IS NOT NULL%s",
-			st, id, l.key, l.table, l.plan.statusIndex, where, id, l.digits(s.judgedFrom), l.key, s.inLanes()))
-	}
-	doubt(relay.StateFailed, l.failedWhere())
-	if l.onDead != relay.OnDeadSkip {
-		doubt(relay.StateDead, l.deadWhere())
-	}
-	if l.hasClaims() { // few at any time, and a row of any age may be claimed
-		parts = append(parts, fmt.Sprintf("SELECT '%s', %s, %s FROM %s%s WHERE %s AND %s IS NOT NULL%s",
-			relay.StateSending, id, l.key, l.table, l.plan.statusIndex, l.claimedWhere(), l.key, s.inLanes()))
+	for _, b := range l.is.BlockingStates {
+		where := b.Condition
+		if b.State != relay.StateSending { // Claims are few at any time, and a row of any age may be claimed.
+			where += fmt.Sprintf(" AND %s >= %s", id, l.digits(s.judgedFrom))
+		}
+		parts = append(parts, fmt.Sprintf("SELECT '%s', %s, %s FROM %s%s WHERE %s AND %s IS NOT NULL%s", b.State, id, l.key, l.table, l.plan.statusIndex, where, l.key, l.inLanes()))
 	}
 	return "(" + strings.Join(parts, ") UNION ALL (") + ")"
 }

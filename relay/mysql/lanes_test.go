@@ -22,7 +22,7 @@ func eachLane(t *testing.T, dsn string, table relay.Table) []string {
 func TestLanes_Refused(t *testing.T) {
 	onBoth(t, func(t *testing.T, v flavour) {
 		dsn, _ := v.newDatabase(t, "")
-		_, err := Open(t.Context(), relay.StoreOptions{URL: dsn, Table: ownTable(), Claim: relay.ClaimLanes})
+		_, err := openWithDriver(t.Context(), relay.StoreOptions{URL: dsn, Table: ownTable(), Claim: relay.ClaimLanes})
 		require.Equal(t, "relay.lanes", relay.AsSetup(err).Thing)
 		s := openStore(t, dsn, ownTable())
 		require.ErrorContains(t, s.Own(t.Context(), nil), "claim: single")
@@ -80,10 +80,10 @@ func TestLanes_AllAreFree(t *testing.T) {
 			all = append(all, relay.OwnLane{Lane: lane})
 		}
 		require.NoError(t, s.Own(t.Context(), all))
-		require.Empty(t, s.inLanes())
+		require.Empty(t, s.layout().inLanes())
 		s.floor.row, s.cut.row = 7, 8
 		require.NoError(t, s.Own(t.Context(), all[3:5]))
-		require.Contains(t, s.inLanes(), "IN (3, 4)")
+		require.Contains(t, s.layout().inLanes(), "IN (3, 4)")
 		require.Zero(t, s.floor.row)
 		require.Zero(t, s.cut.row)
 	})

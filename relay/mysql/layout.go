@@ -6,90 +6,90 @@ import (
 	"database/sql"
 	"fmt"
 	"math"
-	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	backend "github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
+	"github.com/postrider/postrider/relay/internal/table"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/table/state"
 )
 
 // layout is the table as the relay uses it: expressions ready for SQL, each quoted. An expression of a
 // column that the table lacks is "NULL".
 type layout struct {
+	*table.Layout // nil for a mapped table
+	// is has the conditions on bare columns, and was those on the alias t, which marks use.
+	is, was  state.Conditions
 	table    string
+	catalog  catalog
 	cols     relay.Columns // resolved, "" where the table has none
-	states   relay.States
 	own      bool
 	delete   bool // sent rows are deleted
 	claim    relay.ClaimMode
 	prefix   string // of event ids
-	onDead   string
-	unsigned bool // of id
-	nullNRA  bool // next_retry_at may be NULL
+	unsigned bool   // of id
 	key      string
 	gate     string // the key, or a digest of a long one
 	plan     plan
-	notices  []string
-	warnings []string
-	catalog  catalog
 }
 
-// newLayout checks the table against the configuration. Every problem is a *relay.SetupError.
-func newLayout(ctx context.Context, db *sql.DB, s server, o relay.StoreOptions) (*layout, error) {
-	c, err := readCatalog(ctx, db, s, o.Table.Name)
-	if err != nil {
-		return nil, err
-	}
-	l := &layout{
-		table: c.table(), states: o.Table.States, own: o.Table.Own, delete: o.Table.AfterSend == "delete", prefix: o.Table.EventIDPrefix,
-		claim: o.Claim, onDead: o.OnDead, catalog: c, notices: slices.Clone(s.notices),
-	}
-	shared := l.sharedChecks(ctx, db, o)
+// newLayout makes the checks that only MySQL needs. Every problem is a *relay.SetupError.
+func newLayout(ctx context.Context, db *sql.DB, s server, c catalog, t *table.Layout) (*layout, error) {
+	o := t.Options
+	l := &layout{Layout: t, table: c.table(), catalog: c, cols: t.Columns, own: o.Table.Own, delete: o.Table.AfterSend == "delete",
+		prefix: o.Table.EventIDPrefix, claim: o.Claim}
 	if err := preflight.Run(ctx, []preflight.Check{
-		{ID: "table.columns", Mapping: true, Prerequisite: true, Run: func() error { return l.resolve(ctx, db, s, o.Table.Columns) }},
-		{ID: "table.mode", Mapping: true, Run: func() error { return shared.Mode(&l.notices) }},
-		{ID: "table.types", Mapping: true, Partial: true, Run: l.checkTypes},
-		{ID: "table.ids", Mapping: true, Run: func() error { return l.checkIDs(shared) }},
-		{ID: "table.states", Mapping: true, Partial: true, Run: func() error { return l.checkStates(ctx, db, shared) }},
-		{ID: "table.privileges", RelayOnly: true, Run: func() error {
-			if o.ReadOnly {
-				return nil
-			}
-			return l.checkRights(ctx, db, s)
-		}},
+		{ID: "table.ids", Run: l.checkIDs},
+		{ID: "table.privileges", RelayOnly: true, Run: func() error { return l.checkAutoUpdates(ctx, db, s) }},
 	}); err != nil {
 		return nil, err
 	}
-	if c, ok := l.catalog.column(l.cols.NextRetryAt); ok {
-		l.nullNRA = c.nullable
-	}
+	l.is, l.was = l.conditions(col), l.conditions(was)
 	l.key = sqlstore.KeyExpr(&l.cols, l.bytesOf)
 	l.gate = fmt.Sprintf("IF(LENGTH(%[1]s) > %[2]d, UNHEX(SHA2(%[1]s, 224)), %[1]s)", l.key, maxGateKey)
 	l.checkCharsets(ctx, db)
-	l.choosePlan()
+	l.noteJSON()
+	l.Notices = append(l.Notices, l.choosePlan()...)
 	return l, nil
 }
 
-func (l *layout) resolve(ctx context.Context, db *sql.DB, s server, want relay.Columns) error {
-	l.cols = want
-	return l.resolver(ctx, db, s).Resolve(&l.cols, &l.notices)
+func (l *layout) conditions(ref func(name string) string) state.Conditions {
+	due := "TRUE"
+	if next := ref(l.cols.NextRetryAt); l.NullableRetryTime {
+		due = "(" + next + " IS NULL OR " + next + " <= NOW(6))"
+	} else if l.cols.NextRetryAt != "" {
+		due = next + " <= NOW(6)"
+	}
+	return l.Conditions(state.SQL{
+		Column: ref, Value: quote, Attempts: l.attempts(ref), Due: due, ClaimExpired: l.claimExpired(), Time: ref, Now: "NOW(6)",
+		Plus: func(at string, d time.Duration) string {
+			return fmt.Sprintf("%s + INTERVAL %d MICROSECOND", at, d.Microseconds())
+		},
+		HasFraction: func(at string) string { return "MICROSECOND(" + at + ") <> 0" },
+	})
 }
 
-func (l *layout) resolver(ctx context.Context, db *sql.DB, s server) sqlstore.Resolver {
-	return sqlstore.Resolver{
-		Table: l.table, Columns: l.catalog.columnNames(),
-		Find: func(name string) string { c, _ := l.catalog.column(name); return c.name },
-		Hidden: func(name string) error {
-			if n := number(readable(ctx, db, "SELECT "+ident(name)+" FROM "+l.table+" LIMIT 0")); n != errNoColumnRight && n != errNoTableRight {
-				return nil
-			}
-			return l.catalog.right(s, fmt.Sprintf("user %s lacks the SELECT privilege on column %q", s.user, name), "SELECT, UPDATE", nil)
-		},
+func (l *layout) attempts(ref func(name string) string) string {
+	if l.cols.RetryCount == "" {
+		return "0"
 	}
+	return "COALESCE(" + ref(l.cols.RetryCount) + ", 0)"
+}
+
+// claimExpired is the condition that a claim is older than the timeout. In a zone with daylight saving time the local
+// clock jumps, so a claim is old only when both the local times and the instants say so. It is given what the column's
+// precision has cut from its time. A claim without a time, or more than the timeout in the future, counts as expired:
+// it might never expire otherwise.
+func (l *layout) claimExpired() string {
+	micros := l.Options.ClaimTimeout.Microseconds() + l.roundUp(l.claimColumn())
+	span, cutoff := fmt.Sprintf("INTERVAL %d MICROSECOND", micros), fmt.Sprintf("UNIX_TIMESTAMP(NOW(6)) - %d.%06d", micros/1e6, micros%1e6)
+	return fmt.Sprintf("(%[1]s IS NULL OR %[1]s <= NOW(6) - %[2]s AND COALESCE(UNIX_TIMESTAMP(%[1]s), 0) <= %[3]s"+
+		" OR %[1]s > NOW(6) + %[2]s AND %[1]s > FROM_UNIXTIME(%[3]s) + %[2]s + %[2]s)", col(l.claimColumn()), span, cutoff)
 }
 
 // col quotes the column's name, or gives NULL when the table has none.
@@ -197,17 +197,6 @@ func (l *layout) digits(n uint64) string {
 	}
 	return strconv.FormatInt(int64(n^1<<63), 10) //nolint:gosec // see rowNumber
 }
-
-// state puts the table's word into the relay's. A word that it does not know comes back as it is.
-func (l *layout) state(word string, retries int) relay.State {
-	return sqlstore.StateOf(&l.cols, l.states, word, retries, strings.EqualFold)
-}
-
-// word puts the relay's state into the table's.
-func (l *layout) word(s relay.State) string { return sqlstore.Word(l.states, s) }
-
-// sameWord says that a failed row goes back to the word of new ones, with a time.
-func (l *layout) sameWord() bool { return l.states.Failed == l.states.New }
 
 // tag is relay.Event.Tag, or NULL. ref refers to a column.
 func (l *layout) tag(ref func(name string) string) string {

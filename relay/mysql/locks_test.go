@@ -110,7 +110,7 @@ func c04(t *testing.T, v flavour, k kind, claim relay.ClaimMode, lasting time.Du
 	wg.Go(func() { // retention, as it must be done: by primary key
 		for ctx.Err() == nil {
 			rows, err := f.l.numbers(context.Background(), f.db, fmt.Sprintf("SELECT %s FROM %s%s WHERE %s LIMIT 200",
-				col(f.l.cols.ID), f.l.table, f.l.plan.statusIndex, f.l.status(f.l.states.Sent)))
+				col(f.l.cols.ID), f.l.table, f.l.plan.statusIndex, f.l.is.Sent))
 			if err == nil && len(rows) > 0 {
 				err = again(context.Background(), func() error {
 					_, err := f.probe.db.ExecContext(context.Background(),
@@ -133,7 +133,7 @@ func c04(t *testing.T, v flavour, k kind, claim relay.ClaimMode, lasting time.Du
 func insertOne(l *layout) string {
 	names := []string{l.cols.EventID, l.cols.AggregateID, l.cols.AggregateType, l.cols.EventType, l.cols.Payload}
 	values := "?, ?, 'order', 'OrderCreated', '{}'"
-	if l.sameWord() {
+	if l.cols.Status != "" && l.is.FailedIsNew {
 		names, values = append(names, l.cols.Topic), values+", 'orders'"
 	}
 	list := ""
@@ -353,7 +353,7 @@ func peerSessions(t *testing.T, db *sql.DB, l tableLock) (sessions []int64) {
 }
 
 // awaitRetaken waits until a session other than the killed one is the table's only user.
-func awaitRetaken(t *testing.T, db *sql.DB, s *Store, killed int64) {
+func awaitRetaken(t *testing.T, db *sql.DB, s *testStore, killed int64) {
 	t.Helper()
 	s.suspect()
 	tick := time.NewTicker(10 * time.Millisecond)

@@ -114,7 +114,14 @@ func newLogLayout(ctx context.Context, c *driver.Config, s server, table relay.T
 		return nil, sqlstore.Renamed(err)
 	}
 	l.table = l.catalog.table()
-	if l.mapping, err = mapping.ResolveLog(table, l.resolver(ctx, db, s)); err != nil {
+	names := l.catalog.names()
+	names.Hidden = func(name string) error {
+		if n := number(readable(ctx, db, "SELECT "+ident(name)+" FROM "+l.table+" LIMIT 0")); n != errNoColumnRight && n != errNoTableRight {
+			return nil
+		}
+		return l.catalog.right(s, fmt.Sprintf("user %s lacks the SELECT privilege on column %q", s.user, name), "SELECT, UPDATE", nil)
+	}
+	if l.mapping, err = mapping.ResolveLog(table, names); err != nil {
 		return nil, err
 	}
 	l.mapping.IgnoresCase = func(name string) bool {
@@ -124,7 +131,22 @@ func newLogLayout(ctx context.Context, c *driver.Config, s server, table relay.T
 	l.cols = l.mapping.Columns
 	l.cols.CreatedAt, l.cols.NextRetryAt = "", "" // see timeMicros
 	l.cols.SentAt = ""                            // any type can be NULL
-	return l, l.checkTypes()
+	return l, l.checkDecodable()
+}
+
+// checkDecodable refuses the types that the binlog does not show as a poller reads them.
+func (l *logLayout) checkDecodable() error {
+	body := slices.Concat(textTypes, binaryTypes, []string{"json"})
+	key := slices.Concat(intTypes, body, []string{"enum", "uuid", "decimal"})
+	status := slices.Concat(intTypes, textTypes, []string{"enum"})
+	for _, field := range mapping.Logical(&l.cols) {
+		types := map[string][]string{"payload": body, "headers": body, "message_key": key, "aggregate_id": key, "status": status}[field.Name]
+		if c, mapped := l.catalog.column(*field.Column); mapped && types != nil && !slices.Contains(types, c.dataType) {
+			return usage(fmt.Sprintf("column %s of table %s", col(c.name), l.table),
+				fmt.Sprintf("is %s, but outbox.columns.%s needs one of %s", c.fullType, field.Name, strings.Join(types, ", ")), "map another column, or change its type")
+		}
+	}
+	return nil
 }
 
 func (l *layout) isInteger(name string) bool {

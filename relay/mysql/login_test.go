@@ -90,7 +90,7 @@ func TestOldServerIsRefusedByVersion(t *testing.T) {
 		db, err := OpenDB(t.Context(), url+"tls_ca="+ca)
 		require.NoError(t, err, "the inbox works on older servers")
 		require.NoError(t, db.Close())
-		_, err = Open(t.Context(), relay.StoreOptions{URL: url + "tls_ca=" + ca})
+		_, err = openWithDriver(t.Context(), relay.StoreOptions{URL: url + "tls_ca=" + ca})
 		require.ErrorContains(t, err, version+" is too old")
 	}
 }

@@ -8,9 +8,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"unicode"
 
+	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	backend "github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/table/state"
 )
 
 func (l *layout) sentSQL(where string) string {
@@ -18,7 +22,7 @@ func (l *layout) sentSQL(where string) string {
 		return "DELETE t FROM " + l.joined() + " WHERE " + where
 	}
 	if l.notes() { // see scheduledSQL
-		where += " AND (" + l.scheduled() + ") IS NOT TRUE"
+		where += " AND (" + l.was.HadSchedule + ") IS NOT TRUE"
 	}
 	return "UPDATE " + l.joined() + " SET " + l.keepTimes(strings.Join(l.sentSets(), ", ")) + " WHERE " + where
 }
@@ -26,23 +30,13 @@ func (l *layout) sentSQL(where string) string {
 // scheduledSQL marks the rows that sentSQL leaves out, so that other marks need not write a TEXT column.
 func (l *layout) scheduledSQL(where string) string {
 	sets := append(l.sentSets(), was(l.cols.LastError)+" = "+quote(sqlstore.ScheduledNote))
-	return "UPDATE " + l.joined() + " SET " + l.keepTimes(strings.Join(sets, ", ")) + " WHERE " + where + " AND " + l.scheduled()
+	return "UPDATE " + l.joined() + " SET " + l.keepTimes(strings.Join(sets, ", ")) + " WHERE " + where + " AND " + l.was.HadSchedule
 }
 
 // notes reports whether marks write sqlstore.ScheduledNote rather than keep the time.
 func (l *layout) notes() bool {
 	c, _ := l.catalog.column(l.cols.LastError)
-	return l.plan.byTimeOnly && l.nullNRA && !l.delete && c.length > 4*maxError
-}
-
-// scheduled is the condition that a row still has the later time that its writer gave it. An assignment that uses it
-// must come first, since the server may let it see the ones before.
-func (l *layout) scheduled() string {
-	condition := was(l.cols.NextRetryAt) + " IS NOT NULL"
-	if l.cols.CreatedAt != "" {
-		condition = was(l.cols.NextRetryAt) + " > " + was(l.cols.CreatedAt)
-	}
-	return fmt.Sprintf("%s AND %s = %s AND COALESCE(%s, 0) = 0", condition, was(l.cols.Status), quote(l.states.New), was(l.cols.RetryCount))
+	return l.plan.byTimeOnly && l.NullableRetryTime && !l.delete && c.length > 4*maxError
 }
 
 // otherSQL is empty when nothing can be written to a row that was not sent.
@@ -94,7 +88,7 @@ func (l *layout) encode(outs []relay.Outcome) (string, error) {
 		}
 		b = appendText(append(b, '['), string(o.Row)) // as a JSON number, MySQL wraps an id above 2^63 to a negative one
 		from := o.From
-		if from == relay.StateDead { // that a row is DEAD does not say that it was not given up since: see sentWhere
+		if from == relay.StateDead { // that a row is DEAD does not say that it was not given up since
 			from = relay.StateNew
 		}
 		b = appendNumbers(b, int64(slices.Index(markStates, from)))
@@ -154,7 +148,14 @@ func (l *layout) cutError(s string) string {
 		limit /= 4
 	}
 	text := []rune(strings.ReplaceAll(strings.ToValidUTF8(s, ""), "\x00", ""))
-	return string(text[:min(len(text), limit, maxError)])
+	text = text[:min(len(text), limit, maxError)]
+	highest, wide := map[string]rune{"utf8mb4": unicode.MaxRune, "utf8mb3": 0xFFFF, "utf8": 0xFFFF}[c.charset]
+	for i, r := range text {
+		if r > highest && (wide || r > unicode.MaxASCII) { // MariaDB fails the mark on a character that it cannot convert.
+			text[i] = '?'
+		}
+	}
+	return string(text)
 }
 
 // markWhere is the condition: the row is in the state and under the claim in which it was read.
@@ -178,29 +179,11 @@ func (l *layout) markWhere() string {
 	return strings.Join(where, " AND ")
 }
 
-// sentWhere is the condition of SENT with lanes: that Kafka has the record is the newer truth than a verdict of
-// a relay that did not know yet that it had lost the lane. What a person gave up stays so.
-func (l *layout) sentWhere() string {
-	if l.cols.Status == "" {
-		return "TRUE"
-	}
-	status := was(l.cols.Status)
-	dead := fmt.Sprintf("%s = %s", status, quote(l.states.Dead))
-	if l.cols.LastError != "" {
-		dead += fmt.Sprintf(" AND COALESCE(%s, '') NOT LIKE 'discarded:%%'", was(l.cols.LastError))
-	}
-	open := quote(l.states.New) + ", " + quote(l.states.Failed)
-	if l.hasClaims() {
-		open += ", " + quote(l.states.Sending)
-	}
-	return fmt.Sprintf("(%s IN (%s) OR %s)", status, open, dead)
-}
-
 // wordOf turns a number of markStates into the table's word.
 func (l *layout) wordOf(expr string) string {
 	words := make([]string, len(markStates))
 	for i, st := range markStates {
-		words[i] = quote(l.word(st))
+		words[i] = quote(state.Word(l.Values, st))
 	}
 	return "ELT(" + expr + " + 1, " + strings.Join(words, ", ") + ")"
 }
@@ -217,15 +200,16 @@ func (a *assignments) set(name, format string, args ...any) {
 	}
 }
 
-// sentSets mark a row as sent, with its receipt.
+// sentSets mark a row as sent, with its receipt. The retry time comes first, since the server may let an assignment see
+// the ones before it.
 func (l *layout) sentSets() []string {
 	var a assignments
-	if l.nullNRA && l.plan.byTimeOnly {
+	if l.NullableRetryTime && l.plan.byTimeOnly {
 		a.set(l.cols.NextRetryAt, "NULL")
-	} else if l.nullNRA {
-		a.set(l.cols.NextRetryAt, "IF(%s, %s, NULL)", l.scheduled(), was(l.cols.NextRetryAt))
+	} else if l.NullableRetryTime {
+		a.set(l.cols.NextRetryAt, "IF(%s, %s, NULL)", l.was.HadSchedule, was(l.cols.NextRetryAt))
 	}
-	a.set(l.cols.Status, "%s", quote(l.states.Sent))
+	a.set(l.cols.Status, "%s", quote(l.Values.Sent))
 	a.set(l.cols.UpdatedAt, "%s", l.now(l.cols.UpdatedAt))
 	a.set(l.cols.SentAt, "%s", l.now(l.cols.SentAt))
 	a.set(l.cols.KafkaTopic, "d.topic")
@@ -244,17 +228,18 @@ func (l *layout) otherSets() []string {
 	if c, ok := l.catalog.column(l.cols.LastError); ok {
 		value := fmt.Sprintf("COALESCE(CONVERT(d.error USING %s), %s)", c.charset, was(c.name))
 		if l.notes() {
-			value = sqlstore.KeepNote(l.scheduled(), was(c.name), value)
+			value = sqlstore.KeepNote(l.was.HadSchedule, was(c.name), value)
 		}
 		a.set(c.name, "%s", value)
 	}
 	if l.cols.Status != "" {
 		// A claimed row that goes back unsent is again what it was before the claim.
-		a.set(l.cols.Status, "IF(%s AND %s, %s, %s)", released, l.wasFailed(), quote(l.states.Failed), l.wordOf("d.state"))
+		a.set(l.cols.Status, "IF(%s AND %s, %s, %s)", released, l.wasFailed(), quote(l.Values.Failed), l.wordOf("d.state"))
 	}
-	a.set(l.cols.RetryCount, "COALESCE(%s, 0) + d.attempt", was(l.cols.RetryCount))
+	count, _ := l.catalog.column(l.cols.RetryCount)
+	a.set(count.name, "%s", backend.For(outbox.MySQL).FitInteger(backend.Ref{Column: backend.Column{Type: count.dataType}}, l.attempts(was)+" + d.attempt"))
 	rest := "NULL"
-	if !l.nullNRA {
+	if !l.NullableRetryTime {
 		rest = was(l.cols.NextRetryAt)
 	}
 	a.set(l.cols.NextRetryAt, "CASE WHEN %s THEN NOW(6) + INTERVAL d.wait MICROSECOND WHEN %s THEN %s ELSE %s END",
@@ -265,7 +250,7 @@ func (l *layout) otherSets() []string {
 
 // wasFailed tells of a claimed row whether it was FAILED before.
 func (l *layout) wasFailed() string {
-	if l.nullNRA && l.claimColumn() != l.cols.NextRetryAt {
+	if l.NullableRetryTime && l.claimColumn() != l.cols.NextRetryAt {
 		return was(l.cols.NextRetryAt) + " IS NOT NULL"
 	}
 	return was(l.cols.RetryCount) + " > 0"

@@ -21,7 +21,7 @@ func refused(t *testing.T, dsn string, table relay.Table, kind relay.SetupKind, 
 	if table.Columns.Status == "" {
 		o.Claim = relay.ClaimSingle
 	}
-	s, err := Open(t.Context(), o)
+	s, err := openWithDriver(t.Context(), o)
 	if err == nil {
 		_ = s.Close()
 	}
@@ -62,7 +62,7 @@ func TestOpen_server_faults(t *testing.T) {
 		}
 		refused(t, with(func(u *url.URL) { u.RawQuery = "tls=true" }), ownTable(), relay.SetupUsage, want)
 		for _, ok := range []string{"tls=preferred", "tls=false", ""} {
-			s, err := Open(t.Context(), relay.StoreOptions{URL: with(func(u *url.URL) { u.RawQuery = ok }),
+			s, err := openWithDriver(t.Context(), relay.StoreOptions{URL: with(func(u *url.URL) { u.RawQuery = ok }),
 				Table: ownTable()})
 			require.NoError(t, err, ok)
 			require.NoError(t, s.Close())
@@ -92,10 +92,8 @@ func TestOpen_table_faults(t *testing.T) {
 				"does not reflect insertion order"},
 			{"id without an index", "CREATE TABLE x_noindex (id BIGINT, n BIGINT AUTO_INCREMENT PRIMARY KEY, payload TEXT)",
 				bare("x_noindex"), relay.SetupUsage, "no single-column unique index"},
-			{"payload is a number", "CREATE TABLE x_number (id BIGINT AUTO_INCREMENT PRIMARY KEY, payload DOUBLE)",
-				bare("x_number"), relay.SetupUsage, "needs JSON, text or a blob"},
 			{"time is text", "CREATE TABLE x_time (" + columns + ", status VARCHAR(9), retry_count INT, next_retry_at VARCHAR(30))",
-				small("x_time"), relay.SetupUsage, "needs DATETIME or TIMESTAMP"},
+				small("x_time"), relay.SetupUsage, `"next_retry_at" is varchar(30)`},
 			{"no time", "CREATE TABLE x_notime (" + columns + ", status VARCHAR(9), retry_count INT)",
 				func(t *relay.Table) { small("x_notime")(t); t.Columns.NextRetryAt = "" }, relay.SetupUsage, "no column for the next retry time"},
 			{"enum", "CREATE TABLE x_enum (" + columns + ", status ENUM('NEW','SENT','FAILED','DEAD'), retry_count INT, next_retry_at DATETIME(6), updated_at DATETIME(6))",
@@ -149,7 +147,7 @@ func TestOpen_locked_table(t *testing.T) {
 		defer busy.Close()
 		_, err = busy.ExecContext(t.Context(), "LOCK TABLES outbox_events WRITE")
 		require.NoError(t, err)
-		_, err = Open(t.Context(), relay.StoreOptions{URL: dsn, Table: ownTable(), StatementTimeout: 3 * time.Second})
+		_, err = openWithDriver(t.Context(), relay.StoreOptions{URL: dsn, Table: ownTable(), StatementTimeout: 3 * time.Second})
 		require.NotNil(t, relay.AsSetup(err), "%v", err)
 		require.Equal(t, relay.SetupUnreachable, relay.AsSetup(err).Kind)
 		require.ErrorContains(t, err, `table "outbox_events": query timed out after 3s, although the server is reachable; wait for the blocking ALTER TABLE or LOCK TABLES to finish`)
@@ -160,9 +158,8 @@ func TestOpen_locked_table(t *testing.T) {
 func TestOpen_recognizes_the_servers_own_time_limit(t *testing.T) {
 	onBoth(t, func(t *testing.T, v flavour) {
 		dsn, _ := v.newDatabase(t, "")
-		_, err := openWith(t.Context(), relay.StoreOptions{URL: dsn, Table: ownTable()}, func(s *Store, ctx context.Context) error {
-			return readable(ctx, s.db, "/*M! SET STATEMENT max_statement_time = 0.01 FOR */ SELECT /*+ MAX_EXECUTION_TIME(10) */ 1 FROM postrider_schema WHERE SLEEP(1) = 0")
-		})
+		s := openStore(t, dsn, ownTable())
+		err := s.explainOpen(readable(t.Context(), s.db, "/*M! SET STATEMENT max_statement_time = 0.01 FOR */ SELECT /*+ MAX_EXECUTION_TIME(10) */ 1 FROM postrider_schema WHERE SLEEP(1) = 0"))
 		require.NotNil(t, relay.AsSetup(err), "%v", err)
 		require.ErrorContains(t, err, "although the server is reachable")
 	})
@@ -187,7 +184,7 @@ func TestOpen_rights(t *testing.T) {
 		table := ownTable()
 		table.AfterSend = "delete"
 		for range 5 {
-			s, err := Open(t.Context(), relay.StoreOptions{URL: u.String(), Table: table})
+			s, err := openWithDriver(t.Context(), relay.StoreOptions{URL: u.String(), Table: table})
 			if err == nil {
 				require.NoError(t, s.Close())
 				return
@@ -196,7 +193,7 @@ func TestOpen_rights(t *testing.T) {
 			require.NotNil(t, e, "%v", err)
 			require.Equal(t, relay.SetupPermission, e.Kind, "%v", err)
 			require.True(t, strings.HasPrefix(e.Fix, "GRANT "), e.Fix)
-			_, err = db.ExecContext(t.Context(), e.Fix)
+			_, err = db.ExecContext(t.Context(), strings.ReplaceAll(e.Fix, "\n", ";"))
 			require.NoError(t, err, e.Fix)
 		}
 		require.Fail(t, "the statements given were not enough")
@@ -215,7 +212,7 @@ func TestOpen_read_only(t *testing.T) {
 		db, err := open(c)
 		require.NoError(t, err)
 		defer db.Close()
-		_, err = newLayout(t.Context(), db, s.server, relay.StoreOptions{Table: ownTable()})
+		err = (&tableDriver{db: db, options: s.options}).CheckServer(t.Context())
 		e := relay.AsSetup(err)
 		require.NotNil(t, e, "%v", err)
 		require.ErrorContains(t, err, "read-only")

@@ -11,9 +11,9 @@ import (
 )
 
 // Server returns the value for kafka.GroupOptions.Server.
-func (s *Store) Server() position.Server { return originServer{s} }
+func (s *tableDriver) Server() position.Server { return originServer{s} }
 
-type originServer struct{ s *Store }
+type originServer struct{ s *tableDriver }
 
 // serverName identifies the server, or the cluster if several of its nodes can take writes.
 func serverName(ctx context.Context, db *sql.DB) (name string, cluster bool, err error) {

@@ -2,7 +2,6 @@ package mysql
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
 	"math"
 	"slices"
@@ -10,6 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	backend "github.com/postrider/postrider/relay/internal/db"
 )
 
 // part is one of the questions of a Fetch: abandoned rows, retries that are due, new rows.
@@ -21,11 +21,11 @@ type part struct {
 }
 
 // parts are abandoned rows first, where there are claims, and new rows last.
-func (s *Store) parts(r *read) []part {
+func (s *tableDriver) parts(r *read) []part {
 	l, p := s.layout(), &s.layout().plan
 	var parts []part
-	if l.hasClaims() {
-		parts = append(parts, part{where: l.abandonedWhere(s.claimTimeout.Microseconds()), filter: r.tried,
+	if l.is.HasClaims {
+		parts = append(parts, part{where: l.is.Abandoned, filter: r.tried,
 			index: p.statusIndex, sort: true})
 	}
 	if p.retry != "" {
@@ -58,7 +58,7 @@ func (s *Store) parts(r *read) []part {
 
 // window is the condition for what aim has chosen. Where failed rows come among the new ones, the heads of blocked keys
 // are due wherever they are.
-func (s *Store) window(r *read) string {
+func (s *tableDriver) window(r *read) string {
 	l := s.layout()
 	id := col(l.cols.ID)
 	where := fmt.Sprintf("%s > %s", id, l.digits(r.start))
@@ -76,7 +76,7 @@ func (s *Store) window(r *read) string {
 
 // sql asks for a part's rows in the order of their ids. Where they must be sorted, only their ids are,
 // without locks, and the rows are then read by id.
-func (s *Store) sql(n int, p part, r *read, lock string) string {
+func (s *tableDriver) sql(n int, p part, r *read, lock string) string {
 	l := s.layout()
 	id := col(l.cols.ID)
 	if !p.sort {
@@ -91,7 +91,7 @@ func (s *Store) sql(n int, p part, r *read, lock string) string {
 
 // readRows returns what is due. Where many new rows may not be this relay's to send, it looks at them step by step, and
 // after some time says that there is more.
-func (s *Store) readRows(ctx context.Context, r *read) (relay.Fetched, error) {
+func (s *tableDriver) readRows(ctx context.Context, r *read) (relay.Fetched, error) {
 	for {
 		if err := s.readParts(ctx, r); err != nil {
 			return relay.Fetched{}, err
@@ -120,7 +120,7 @@ func (s *Store) readRows(ctx context.Context, r *read) (relay.Fetched, error) {
 }
 
 // readParts asks all parts in one statement.
-func (s *Store) readParts(ctx context.Context, r *read) error {
+func (s *tableDriver) readParts(ctx context.Context, r *read) error {
 	if !r.fetch.HeadsOnly {
 		if err := s.aim(ctx, r); err != nil {
 			return err
@@ -146,11 +146,6 @@ func (s *Store) readParts(ctx context.Context, r *read) error {
 	return nil
 }
 
-// querier is what a statement runs on.
-type querier interface {
-	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
-}
-
 // found is a row as read, before it is known whether it fits.
 type found struct {
 	part    int // which of parts gave it
@@ -162,7 +157,7 @@ type found struct {
 
 // collect reads rows. Each part keeps at most the bytes of a Fetch: what lies behind cannot be among
 // the first rows of all parts together, so its payload is let go at once.
-func (s *Store) collect(ctx context.Context, q querier, query string, r *read) error {
+func (s *tableDriver) collect(ctx context.Context, q backend.Queryer, query string, r *read) error {
 	rows, err := q.QueryContext(ctx, query)
 	if err != nil {
 		return err
@@ -182,7 +177,7 @@ func (s *Store) collect(ctx context.Context, q querier, query string, r *read) e
 		if row.part != part {
 			part, count, bytes = row.part, 0, 0
 		}
-		if held, ok := r.parked[f.number]; ok {
+		if held, ok := r.parked[f.event.Row]; ok {
 			f.event.State, f.event.RetryCount = relay.StateFailed, max(f.event.RetryCount, held.Attempts)
 		}
 		size := f.event.Size()
@@ -200,7 +195,7 @@ func (s *Store) collect(ctx context.Context, q querier, query string, r *read) e
 }
 
 // learn keeps an average of how large events are, by which the next reads ask for as many as fit.
-func (s *Store) learn(bytes int64, rows int) {
+func (s *tableDriver) learn(bytes int64, rows int) {
 	if rows == 0 {
 		return
 	}
@@ -212,7 +207,7 @@ func (s *Store) learn(bytes int64, rows int) {
 }
 
 // fit takes the first rows that are within the limits: at least one, and none behind one left out.
-func (s *Store) fit(r *read) (taken []found, more bool) {
+func (s *tableDriver) fit(r *read) (taken []found, more bool) {
 	slices.SortFunc(r.rows, func(a, b found) int {
 		if a.number < b.number {
 			return -1

@@ -24,7 +24,7 @@ type tableLock struct {
 	unlike string // see relay.StoreOptions
 }
 
-func (s *Store) tableLock() tableLock {
+func (s *tableDriver) tableLock() tableLock {
 	c := &s.layout().catalog
 	sum := sha256.Sum256([]byte(strings.ToLower(c.schema) + "\x00" + strings.ToLower(c.name)))
 	l := tableLock{base: fmt.Sprintf("postrider-%x", sum[:12]), claim: s.options.Claim, unlike: s.options.Unlike()}

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/table/state"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -16,7 +17,7 @@ import (
 type effort struct{ reads, sorted int }
 
 // work measures what f costs on the store's only session.
-func work(t *testing.T, s *Store, f func()) effort {
+func work(t *testing.T, s *testStore, f func()) effort {
 	t.Helper()
 	before := counters(t, s)
 	f()
@@ -24,7 +25,7 @@ func work(t *testing.T, s *Store, f func()) effort {
 	return effort{after.reads - before.reads, after.sorted - before.sorted}
 }
 
-func counters(t *testing.T, s *Store) (e effort) {
+func counters(t *testing.T, s *testStore) (e effort) {
 	t.Helper()
 	rows, err := s.db.QueryContext(t.Context(), "SHOW SESSION STATUS WHERE Variable_name LIKE 'Handler_read%' OR Variable_name = 'Sort_rows'")
 	require.NoError(t, err)
@@ -44,13 +45,13 @@ func counters(t *testing.T, s *Store) (e effort) {
 }
 
 // fill adds n rows of one state, many at once.
-func (f *table) fill(t *testing.T, n int, state relay.State, change string) {
+func (f *testTable) fill(t *testing.T, n int, in relay.State, change string) {
 	t.Helper()
 	l := f.l
 	names := fmt.Sprintf("%s, %s, %s, %s, %s, %s", col(l.cols.EventID), col(l.cols.AggregateID),
 		col(l.cols.AggregateType), col(l.cols.EventType), col(l.cols.Payload), col(l.cols.Status))
-	values := "UUID(), CONCAT('key-', n), 'order', 'OrderCreated', '{}', " + quote(l.word(state))
-	if l.sameWord() {
+	values := "UUID(), CONCAT('key-', n), 'order', 'OrderCreated', '{}', " + quote(state.Word(l.Values, in))
+	if l.cols.Status != "" && l.is.FailedIsNew {
 		names, values = names+", "+col(l.cols.Topic), values+", 'orders'"
 	}
 	_, err := f.db.ExecContext(t.Context(), `SET SESSION cte_max_recursion_depth = 1000000`)
@@ -62,7 +63,7 @@ func (f *table) fill(t *testing.T, n int, state relay.State, change string) {
 	require.NoError(t, err)
 	if change != "" {
 		_, err = f.db.ExecContext(t.Context(), fmt.Sprintf("UPDATE %s SET %s WHERE %s", l.table, change,
-			l.status(l.word(state))))
+			col(l.cols.Status)+" = "+quote(state.Word(l.Values, in))))
 		require.NoError(t, err)
 	}
 }
@@ -87,7 +88,7 @@ func TestCase_C17_reads_stay_cheap(t *testing.T) {
 					f.db.SetMaxOpenConns(1)
 					st, err := f.Open(t.Context(), relay.StoreOptions{Claim: claim})
 					require.NoError(t, err)
-					s := st.(*Store)
+					s := st.(*testStore)
 					s.db.SetMaxOpenConns(1)
 					s.bytes = 300 // as after a few reads
 
@@ -172,7 +173,7 @@ func TestPromise_P3_behind_a_blocked_backlog(t *testing.T) {
 		never := time.Now().Add(time.Hour)
 		read := func(lookBelow time.Time, want ...string) {
 			t.Helper()
-			for s, f := range map[*Store]relay.Fetch{one: {Blocked: blocked}, other: {}} {
+			for s, f := range map[*testStore]relay.Fetch{one: {Blocked: blocked}, other: {}} {
 				var got []*relay.Event
 				for len(got) == 0 { // it may say that there is more
 					s.floor.next = lookBelow
@@ -187,7 +188,7 @@ func TestPromise_P3_behind_a_blocked_backlog(t *testing.T) {
 		require.NoError(t, k.Commit())
 		write(t, db, "k-2")
 		read(never, "k-1", "cold-1", "k-2")
-		for _, s := range []*Store{one, other} {
+		for _, s := range []*testStore{one, other} {
 			s.db.SetMaxOpenConns(1)
 			s.floor.next = never
 			cost := work(t, s, func() { fetch(t, s, relay.Fetch{Blocked: blocked}) })

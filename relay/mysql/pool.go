@@ -40,7 +40,7 @@ func open(config *driver.Config) (*sql.DB, error) {
 }
 
 // openPool sets the store's pool. With other outboxes in the process, that borrows its sessions from one pool for the server.
-func (s *Store) openPool(ctx context.Context) (err error) {
+func (s *tableDriver) openPool(ctx context.Context) (err error) {
 	set := share.From(ctx)
 	if set == nil {
 		s.db, err = open(s.config)
@@ -58,13 +58,13 @@ func (s *Store) openPool(ctx context.Context) (err error) {
 		return fmt.Errorf("create the connection pool: %w", err)
 	}
 	s.shared = pool
-	s.db = sql.OpenDB(&borrower{Connector: connector, pool: pool, quota: pool.queue.Quota(), database: s.config.DBName, timeout: s.timeout, release: release})
+	s.db = sql.OpenDB(&borrower{Connector: connector, pool: pool, quota: pool.queue.Quota(), database: s.config.DBName, timeout: s.options.StatementTimeout, release: release})
 	s.db.SetMaxIdleConns(0) // each session goes back after use
 	return nil
 }
 
 // closeIdle closes the sessions that are not in use.
-func (s *Store) closeIdle() {
+func (s *tableDriver) closeIdle() {
 	if s.shared != nil {
 		s.shared.closeIdle(0)
 		return

@@ -12,10 +12,10 @@ import (
 func TestSharedPool_AnOutboxNeverWorksInAnotherOnesDatabase(t *testing.T) {
 	onBoth(t, func(t *testing.T, v flavour) {
 		ctx := share.With(t.Context(), &share.Set{Connections: 4})
-		var stores []*Store
+		var stores []*testStore
 		for range 2 {
 			dsn, _ := v.newDatabase(t, "")
-			s, err := Open(ctx, relay.StoreOptions{URL: dsn, Table: ownTable()})
+			s, err := openWithDriver(ctx, relay.StoreOptions{URL: dsn, Table: ownTable()})
 			require.NoError(t, err)
 			t.Cleanup(func() { _ = s.Close() })
 			stores = append(stores, s)

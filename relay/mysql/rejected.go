@@ -22,7 +22,7 @@ var rejections = []uint16{
 }
 
 // markTx is inTx for marks. A rejection is not retried and casts no doubt on the connections.
-func (s *Store) markTx(ctx context.Context, outs []relay.Outcome, f func(*sql.Tx) error) error {
+func (s *tableDriver) markTx(ctx context.Context, outs []relay.Outcome, f func(*sql.Tx) error) error {
 	return s.inTx(ctx, func(tx *sql.Tx) error {
 		err := f(tx)
 		code := number(err)
@@ -84,7 +84,7 @@ func (m *marking) verify(ctx context.Context, tx *sql.Tx) error {
 			// One range scan is cheaper than a lookup for each row.
 			where = fmt.Sprintf("%[1]s BETWEEN %[2]s AND %[3]s AND %[1]s + 0 IN (%[4]s)", id, l.digits(first), l.digits(last), l.list(rows))
 		}
-		query = fmt.Sprintf("SELECT %s FROM %s t%s WHERE %s AND %s", id, l.table, l.force(l.uniqueIndex()), where, l.sentWhere())
+		query = fmt.Sprintf("SELECT %s FROM %s t%s WHERE %s AND %s", id, l.table, l.force(l.uniqueIndex()), where, l.was.Unsettled)
 	} else {
 		text, err := l.encode(m.outs)
 		if err != nil {

@@ -13,11 +13,9 @@ import (
 // standardStates refines the server's SQLSTATEs, which do not tell a missing privilege from a syntax error.
 var standardStates = map[uint16]string{1142: "42501", 1217: "23503", 1451: "23503"}
 
-// SQL describes the table to the relay's retention code. It is not for use by applications.
-func (s *Store) SQL() *sqlstore.Admin {
-	a, l := s.admin(), s.layout()
-	id, _ := l.catalog.column(l.cols.ID)
-	a.User, a.ReusesIDs = s.server.user, !id.autoIncrement // InnoDB's counter survives a restart
+// SQL implements table.Driver.
+func (s *tableDriver) SQL() *sqlstore.Admin {
+	a := &sqlstore.Admin{Engine: "mysql", User: s.server.user, Query: backend.Querier(s.db, s.bound)}
 	// With autocommit, a frozen process cannot keep row locks.
 	a.Exec = func(ctx context.Context, query string, args ...any) (n int64, err error) {
 		ctx, cancel := s.bound(ctx)
@@ -42,7 +40,7 @@ func (s *Store) SQL() *sqlstore.Admin {
 }
 
 // TableBytes returns InnoDB's estimate of the size of the table with its indexes.
-func (s *Store) TableBytes(ctx context.Context) (n int64, err error) {
+func (s *tableDriver) TableBytes(ctx context.Context) (n int64, err error) {
 	ctx, cancel := s.bound(ctx)
 	defer cancel()
 	conn, err := s.db.Conn(ctx)
@@ -61,7 +59,7 @@ func (s *Store) TableBytes(ctx context.Context) (n int64, err error) {
 }
 
 // LockRetention takes the table's retention lock, or returns nil if it is held. It is not for use by applications.
-func (s *Store) LockRetention(ctx context.Context) (*backend.Lock, error) {
+func (s *tableDriver) LockRetention(ctx context.Context) (*backend.Lock, error) {
 	session, err := s.lockSession(ctx)
 	if err != nil {
 		return nil, err

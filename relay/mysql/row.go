@@ -9,11 +9,12 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	backend "github.com/postrider/postrider/relay/internal/db"
 )
 
 // eventColumns is the select list that eventRow scans, behind the number of its part.
 func (l *layout) eventColumns(withPayload bool) string {
-	body, created, stamp, retries := "NULL", "NULL", "NULL", "0"
+	body, created, stamp := "NULL", "NULL", "NULL"
 	if withPayload {
 		body = col(l.cols.Payload)
 	}
@@ -23,12 +24,9 @@ func (l *layout) eventColumns(withPayload bool) string {
 	if l.claim == relay.ClaimRows {
 		stamp = "CAST(" + l.now(l.claimColumn()) + " AS CHAR)"
 	}
-	if l.cols.RetryCount != "" {
-		retries = "COALESCE(" + col(l.cols.RetryCount) + ", 0)"
-	}
 	return strings.Join([]string{
 		col(l.cols.ID), l.eventID(), col(l.cols.AggregateType), l.textOf(l.cols.AggregateID), col(l.cols.EventType),
-		col(l.cols.Topic), l.key, body, col(l.cols.Headers), col(l.cols.Status), retries, created, "UNIX_TIMESTAMP(NOW(6))", stamp, demoted, l.tag(col),
+		col(l.cols.Topic), l.key, body, col(l.cols.Headers), l.is.Name, l.attempts(col), created, "UNIX_TIMESTAMP(NOW(6))", stamp, demoted, l.tag(col),
 	}, ", ")
 }
 
@@ -66,13 +64,13 @@ func (r *eventRow) found(l *layout) (found, error) {
 	if err != nil {
 		return found{}, err
 	}
-	e, err := r.event(l)
+	e, err := r.event()
 	return found{part: r.part, number: n, event: e, stamp: r.stamp.String}, err
 }
 
-func (r *eventRow) event(l *layout) (relay.Event, error) {
+func (r *eventRow) event() (relay.Event, error) {
 	e := relay.Event{
-		Row: relay.RowID(r.row), State: l.state(r.status.String, r.retries), ID: r.id.String, Tag: r.tag.String,
+		Row: relay.RowID(r.row), State: relay.State(r.status.String), ID: r.id.String, Tag: r.tag.String,
 		AggregateType: r.aggregateType.String, AggregateID: r.aggregateID.String, Type: r.eventType.String,
 		Topic: r.topic.String, Payload: r.payload, RetryCount: r.retries,
 	}
@@ -117,7 +115,7 @@ func moment(text string) (time.Time, error) {
 }
 
 // numbers runs a query of one id a row.
-func (l *layout) numbers(ctx context.Context, q querier, query string, args ...any) ([]uint64, error) {
+func (l *layout) numbers(ctx context.Context, q backend.Queryer, query string, args ...any) ([]uint64, error) {
 	rows, err := q.QueryContext(ctx, query, args...)
 	if err != nil {
 		return nil, err

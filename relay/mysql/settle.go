@@ -17,7 +17,7 @@ import (
 // The outcomes go as one JSON parameter that the server reads as a table and joins by primary key.
 // Measured against row constructors, unions and many statements, it is as fast as the fastest on both
 // servers.
-func (s *Store) Settle(ctx context.Context, outs []relay.Outcome) ([]relay.RowID, error) {
+func (s *tableDriver) Settle(ctx context.Context, outs []relay.Outcome) ([]relay.RowID, error) {
 	ctx, cancel := s.bound(ctx)
 	defer cancel()
 	marks, err := s.marks(outs)
@@ -25,7 +25,6 @@ func (s *Store) Settle(ctx context.Context, outs []relay.Outcome) ([]relay.RowID
 		return nil, fmt.Errorf("mark events: %w", err)
 	}
 	if len(marks) == 0 {
-		s.park(outs, nil)
 		return nil, nil
 	}
 	whole := true
@@ -48,7 +47,6 @@ func (s *Store) Settle(ctx context.Context, outs []relay.Outcome) ([]relay.RowID
 	if err != nil {
 		return nil, fmt.Errorf("mark events: %w", err)
 	}
-	s.park(outs, lost)
 	return lost, nil
 }
 
@@ -56,12 +54,12 @@ func (s *Store) Settle(ctx context.Context, outs []relay.Outcome) ([]relay.RowID
 var errPartly = fmt.Errorf("some rows changed after they were read")
 
 // settlePartly finds out which rows still are as read, under locks, and marks those.
-func (s *Store) settlePartly(ctx context.Context, outs []relay.Outcome, marks []marking) (lost []relay.RowID, err error) {
+func (s *tableDriver) settlePartly(ctx context.Context, outs []relay.Outcome, marks []marking) (lost []relay.RowID, err error) {
 	err = s.markTx(ctx, outs, func(tx *sql.Tx) error {
 		lost = nil
 		for _, m := range marks {
 			if m.layout.claim == relay.ClaimLanes && m.outs[0].State == relay.StateSent {
-				where := m.layout.sentWhere()
+				where := m.layout.was.Unsettled
 				m.judged = where != m.where
 				m.where, m.sql = where, m.layout.sentSQL(where)
 			}
@@ -193,7 +191,7 @@ const (
 
 // marks sorts outcomes by statement, in the order of ids, so that two relays lock rows in one order.
 // An unclaimed row that goes back unsent needs no mark: it is as it was.
-func (s *Store) marks(outs []relay.Outcome) ([]marking, error) {
+func (s *tableDriver) marks(outs []relay.Outcome) ([]marking, error) {
 	l := s.layout()
 	type numbered struct {
 		n uint64
@@ -231,7 +229,7 @@ func (s *Store) marks(outs []relay.Outcome) ([]marking, error) {
 
 // lost sorts out rows that are SENT as the outcome says: the same call was made before and its answer
 // did not arrive. With claims it is another relay's mark.
-func (s *Store) lost(ctx context.Context, tx *sql.Tx, missed []relay.Outcome) ([]relay.RowID, error) {
+func (s *tableDriver) lost(ctx context.Context, tx *sql.Tx, missed []relay.Outcome) ([]relay.RowID, error) {
 	l := s.layout()
 	var asked []uint64
 	for _, o := range missed {
@@ -243,7 +241,7 @@ func (s *Store) lost(ctx context.Context, tx *sql.Tx, missed []relay.Outcome) ([
 	if len(asked) > 0 {
 		query := fmt.Sprintf("SELECT %[1]s FROM %[2]s WHERE %[1]s IN (%[3]s)", col(l.cols.ID), l.table+l.force(l.uniqueIndex()), l.list(asked))
 		if !l.delete {
-			query += " AND " + l.status(l.states.Sent)
+			query += " AND " + l.is.Sent
 		}
 		var err error
 		if found, err = l.numbers(ctx, tx, query); err != nil {

@@ -106,13 +106,13 @@ func ownTable() relay.Table {
 	}
 }
 
-func openStore(t *testing.T, dsn string, table relay.Table, change ...func(*relay.StoreOptions)) *Store {
+func openStore(t *testing.T, dsn string, table relay.Table, change ...func(*relay.StoreOptions)) *testStore {
 	t.Helper()
 	o := relay.StoreOptions{URL: dsn, Name: "test", Relay: "relay-1", Table: table}
 	for _, f := range change {
 		f(&o)
 	}
-	s, err := Open(t.Context(), o)
+	s, err := openWithDriver(t.Context(), o)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.Close()) })
 	return s
@@ -128,7 +128,7 @@ VALUES (?, 'order', ?, 'OrderCreated', '{}')`, id, key)
 	}
 }
 
-func fetch(t *testing.T, s *Store, f relay.Fetch) []*relay.Event {
+func fetch(t *testing.T, s *testStore, f relay.Fetch) []*relay.Event {
 	t.Helper()
 	if f.Limit == 0 {
 		f.Limit = 100
@@ -162,7 +162,7 @@ func outcome(e *relay.Event, s relay.State) relay.Outcome {
 	return o
 }
 
-func settle(t *testing.T, s *Store, outs ...relay.Outcome) {
+func settle(t *testing.T, s *testStore, outs ...relay.Outcome) {
 	t.Helper()
 	lost, err := s.Settle(t.Context(), outs)
 	require.NoError(t, err)

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/table/state"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 	"github.com/postrider/postrider/relay/relaytest"
 )
@@ -131,13 +132,13 @@ type tables struct {
 	kind    kind
 
 	mu   sync.Mutex
-	free []*table
+	free []*testTable
 }
 
 func (p *tables) get(t *testing.T) relaytest.Table {
 	t.Helper()
 	p.mu.Lock()
-	var f *table
+	var f *testTable
 	if n := len(p.free); n > 0 {
 		f, p.free = p.free[n-1], p.free[:n-1]
 	}
@@ -157,34 +158,34 @@ func (p *tables) get(t *testing.T) relaytest.Table {
 	return f
 }
 
-func (p *tables) make(t *testing.T) *table {
+func (p *tables) make(t *testing.T) *testTable {
 	t.Helper()
 	dsn, db := p.flavour.newDatabase(p.t, p.kind.ddl)
-	s, err := Open(t.Context(), relay.StoreOptions{URL: dsn, Table: p.kind.table})
+	s, err := openWithDriver(t.Context(), relay.StoreOptions{URL: dsn, Table: p.kind.table})
 	require.NoError(t, err)
 	p.t.Cleanup(func() { _ = s.Close() })
-	return &table{kind: p.kind, dsn: dsn, db: db, l: s.layout(), probe: s}
+	return &testTable{kind: p.kind, dsn: dsn, db: db, l: s.layout(), probe: s}
 }
 
-// table is one database with an empty table.
-type table struct {
+// testTable is one database with an empty table.
+type testTable struct {
 	t     *testing.T
 	kind  kind
 	dsn   string
 	db    *sql.DB
 	l     *layout
-	probe *Store // for reading times in the table's own zone
+	probe *testStore // for reading times in the table's own zone
 
-	stores []*Store
+	stores []*testStore
 }
 
-func (f *table) Open(ctx context.Context, o relay.StoreOptions) (relaytest.Store, error) {
+func (f *testTable) Open(ctx context.Context, o relay.StoreOptions) (relaytest.Store, error) {
 	after := o.Table.AfterSend
 	o.URL, o.Table = f.dsn, f.kind.table
 	if after != "" {
 		o.Table.AfterSend = after
 	}
-	s, err := Open(ctx, o)
+	s, err := openWithDriver(ctx, o)
 	if err != nil {
 		return nil, err
 	}
@@ -193,7 +194,7 @@ func (f *table) Open(ctx context.Context, o relay.StoreOptions) (relaytest.Store
 	return s, nil
 }
 
-func (f *table) Begin(t *testing.T) relaytest.Tx {
+func (f *testTable) Begin(t *testing.T) relaytest.Tx {
 	t.Helper()
 	tx, err := f.db.BeginTx(context.Background(), nil) // ends with the test, not with its context
 	require.NoError(t, err)
@@ -203,7 +204,7 @@ func (f *table) Begin(t *testing.T) relaytest.Tx {
 
 type tableTx struct {
 	t  *testing.T
-	f  *table
+	f  *testTable
 	tx *sql.Tx
 }
 
@@ -270,7 +271,7 @@ func or(s, fallback string) string {
 	return s
 }
 
-func (f *table) Row(t *testing.T, eventID string) (r relaytest.Row, ok bool) {
+func (f *testTable) Row(t *testing.T, eventID string) (r relaytest.Row, ok bool) {
 	t.Helper()
 	l := f.l
 	at := func(name string) string {
@@ -294,7 +295,7 @@ func (f *table) Row(t *testing.T, eventID string) (r relaytest.Row, ok bool) {
 		return r, false
 	}
 	require.NoError(t, err)
-	r.ID, r.State, r.LastError = relay.RowID(id), l.state(word, 0), lastError.String
+	r.ID, r.State, r.LastError = relay.RowID(id), stateOf(l.Values, word), lastError.String
 	r.HasDue, r.DueIn = due.Valid, time.Duration(due.Int64)*time.Microsecond
 	r.HasSent, r.SentAgo = sent.Valid, -time.Duration(sent.Int64)*time.Microsecond
 	if offset.Valid {
@@ -303,7 +304,7 @@ func (f *table) Row(t *testing.T, eventID string) (r relaytest.Row, ok bool) {
 	return r, true
 }
 
-func (f *table) Edit(t *testing.T, eventID string, e relaytest.Edit) {
+func (f *testTable) Edit(t *testing.T, eventID string, e relaytest.Edit) {
 	t.Helper()
 	l := f.l
 	if e.Delete {
@@ -318,7 +319,7 @@ func (f *table) Edit(t *testing.T, eventID string, e relaytest.Edit) {
 		sets = append(sets, fmt.Sprintf("%s = NOW(6) + INTERVAL %d MICROSECOND", col(name), d.Microseconds()))
 	}
 	if e.State != nil {
-		sets, args = append(sets, col(l.cols.Status)+" = ?"), append(args, l.word(*e.State))
+		sets, args = append(sets, col(l.cols.Status)+" = ?"), append(args, state.Word(l.Values, *e.State))
 	}
 	if e.RetryCount != nil && l.cols.RetryCount != "" {
 		sets, args = append(sets, col(l.cols.RetryCount)+" = ?"), append(args, *e.RetryCount)
@@ -345,26 +346,34 @@ func (f *table) Edit(t *testing.T, eventID string, e relaytest.Edit) {
 }
 
 // park moves the time that a store keeps for a row whose table has no place for it.
-func (f *table) park(t *testing.T, eventID string, d time.Duration) {
+func (f *testTable) park(t *testing.T, eventID string, d time.Duration) {
 	t.Helper()
 	r, ok := f.Row(t, eventID)
 	require.True(t, ok)
-	n, err := f.l.rowNumber(r.ID)
-	require.NoError(t, err)
 	for _, s := range f.stores {
-		if p, held := s.parked.Get(n); held {
-			s.parked.Record(n, &relay.Outcome{Row: p.Row, State: p.State(), RetryAfter: d}, false)
+		if p, held := s.layout().Retries.Get(r.ID); held {
+			s.layout().Retries.Record(&relay.Outcome{Row: p.Row, State: p.State(), RetryAfter: d}, false)
 		}
 	}
 }
 
 // passSecond waits for the next second of the server where claims are told apart by seconds. An age
 // edited into a claim stands for time that passed, and no claim is taken over within its own second.
-func (f *table) passSecond(t *testing.T) {
+func (f *testTable) passSecond(t *testing.T) {
 	t.Helper()
 	if c, _ := f.l.catalog.column(f.l.claimColumn()); c.precision > 0 {
 		return
 	}
 	_, err := f.db.ExecContext(t.Context(), "DO SLEEP(1.01 - MICROSECOND(NOW(6)) / 1e6)")
 	require.NoError(t, err)
+}
+
+// stateOf goes by the status alone. A table without one is read as NEW.
+func stateOf(values relay.States, status string) relay.State {
+	for _, s := range []relay.State{relay.StateNew, relay.StateFailed, relay.StateDead, relay.StateSent, relay.StateSending} {
+		if state.Word(values, s) == status {
+			return s
+		}
+	}
+	return relay.State(status)
 }

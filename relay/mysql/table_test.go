@@ -24,7 +24,7 @@ func TestStore_Fetch_after_its_index_was_dropped(t *testing.T) {
 		require.NoError(t, err)
 		require.True(t, got.More)
 		require.Equal(t, []string{"a-1"}, ids(fetch(t, s, relay.Fetch{})))
-		require.Contains(t, strings.Join(s.Notices(), "\n"), `"better"`)
+		require.Contains(t, s.layout().plan.freshIndex, "better")
 	})
 }
 
@@ -146,7 +146,7 @@ VALUES (?, 'o', ?, 't', 'orders', '{}', NULL)`, id, id)
 			require.NoError(t, err)
 		}
 		table := kinds(v)[1].table
-		check := func(s *Store, id string) {
+		check := func(s *testStore, id string) {
 			t.Helper()
 			insert(id)
 			evs := fetch(t, s, relay.Fetch{})

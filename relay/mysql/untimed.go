@@ -16,7 +16,7 @@ type untimed struct {
 }
 
 // hasUntimed checks for such rows within a small share of the time; force checks now.
-func (s *Store) hasUntimed(ctx context.Context, force bool) (bool, error) {
+func (s *tableDriver) hasUntimed(ctx context.Context, force bool) (bool, error) {
 	l, u, began := s.layout(), &s.untimed, time.Now()
 	if l.plan.untimed == "" {
 		return false, nil

@@ -33,7 +33,7 @@ type tableLock struct {
 // lockModes are the low bits of a lock's second number.
 var lockModes = []relay.ClaimMode{"", relay.ClaimSingle, relay.ClaimRows, relay.ClaimLanes}
 
-func (s *Store) tableLock() tableLock {
+func (s *tableDriver) tableLock() tableLock {
 	c := s.layout.catalog
 	l := tableLock{table: hash32(fmt.Sprintf("postrider\x00%d", c.oid)), database: c.database, unlike: s.options.Unlike(), replaced: c.replaced()}
 	peers := s.options.Peers()
@@ -120,7 +120,7 @@ func (l *tableLock) holder(ctx context.Context, conn session) string {
 
 // Acquire implements relay.Store. The lock belongs to a session outside the pool; a waiting relay asks each second
 // rather than waiting in the server, where the wait would keep a snapshot open and vacuum away.
-func (s *Store) Acquire(ctx context.Context, standby func(holder string)) (<-chan struct{}, error) {
+func (s *tableDriver) Acquire(ctx context.Context, standby func(holder string)) (<-chan struct{}, error) {
 	l, locks := s.tableLock(), s.lockSession(ctx)
 	tick := time.NewTicker(retryEvery)
 	defer tick.Stop()

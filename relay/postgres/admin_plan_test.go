@@ -16,7 +16,7 @@ func TestAdmin_UsesTheStatusIndex(t *testing.T) {
 	exec(t, s.conn(), `INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, status)
 		SELECT 'e' || g, 'order', 'k', 'T', 'SENT' FROM generate_series(1, 10000) g;
 		CREATE INDEX ON outbox_events (status, next_retry_at, id); ANALYZE outbox_events`)
-	a := s.open().admin()
+	a := s.open().SQL()
 	query := a.Query
 	a.Query = func(ctx context.Context, sql string, args ...any) ([]backend.Row, error) {
 		plan, err := query(ctx, "EXPLAIN (ANALYZE, TIMING OFF) "+sql, args...)
@@ -46,7 +46,7 @@ func TestAdmin_ListsTheBacklogWithoutReadingTheHistory(t *testing.T) {
 	require.Empty(t, s.fetch(st))
 	exec(t, s.conn(), `UPDATE outbox_events SET status = 'FAILED', next_retry_at = now() WHERE id = 1;
 		UPDATE outbox_events SET status = 'NEW' WHERE id = 19990`)
-	a := st.admin()
+	a := st.SQL()
 	query := a.Query
 	a.Query = func(ctx context.Context, sql string, args ...any) ([]backend.Row, error) {
 		plan, err := query(ctx, "EXPLAIN (ANALYZE, TIMING OFF) "+sql, args...)

@@ -25,7 +25,7 @@ func fill(t testing.TB, s *space, n int) {
 
 // drain fetches and settles in batches, side by side as the relay does, and returns the time each side was
 // at work and the time of both.
-func drain(t testing.TB, st *Store, n, batch int) (fetching, settling, all time.Duration) {
+func drain(t testing.TB, st *testStore, n, batch int) (fetching, settling, all time.Duration) {
 	t.Helper()
 	batches := make(chan []*relay.Event, 2)
 	busy := make(chan []relay.RowID, 1000)
@@ -92,7 +92,7 @@ func BenchmarkDrain(b *testing.B) {
 					b.StopTimer()
 					s := newSpace(b, url, sh.ddl)
 					fill(b, s, n)
-					st, err := Open(b.Context(), relay.StoreOptions{URL: s.url, Name: "bench", Relay: "bench", Table: sh.table, Claim: claim})
+					st, err := openWithDriver(b.Context(), relay.StoreOptions{URL: s.url, Name: "bench", Relay: "bench", Table: sh.table, Claim: claim})
 					require.NoError(b, err)
 					b.StartTimer()
 					fetching, settling, all := drain(b, st, n, batch)

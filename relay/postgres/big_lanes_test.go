@@ -25,7 +25,7 @@ func TestCase_C17_Lanes(t *testing.T) {
 		return relaytest.BesideSent{
 			Lanes: testLanes,
 			Open: func() relaytest.Store {
-				st, err := Open(t.Context(), s.options(func(o *relay.StoreOptions) { o.Claim, o.Lanes = relay.ClaimLanes, testLanes }))
+				st, err := openWithDriver(t.Context(), s.options(func(o *relay.StoreOptions) { o.Claim, o.Lanes = relay.ClaimLanes, testLanes }))
 				require.NoError(t, err)
 				return st
 			},

@@ -66,9 +66,9 @@ func pollBesideSent(t *testing.T, url, ddl string, table relay.Table, sent int) 
 	conn := s.conn()
 	exec(t, conn, fmt.Sprintf(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, status, sent_at)
 		SELECT 'event-' || g, 'order', 'key-' || g %% 1000, 'OrderCreated', '{}', 'SENT', now() FROM generate_series(1, %d) g`, sent))
-	open := func() (*Store, time.Duration) {
+	open := func() (*testStore, time.Duration) {
 		began := time.Now()
-		st, err := Open(t.Context(), s.options(func(o *relay.StoreOptions) { o.Table = table }))
+		st, err := openWithDriver(t.Context(), s.options(func(o *relay.StoreOptions) { o.Table = table }))
 		require.NoError(t, err)
 		_, err = st.Acquire(t.Context(), nil)
 		require.NoError(t, err)

@@ -27,7 +27,6 @@ type column struct {
 	identity  string // "a" always, "d" by default, ""
 	fallback  string // its default, or ""
 	canSelect bool
-	canUpdate bool
 }
 
 // maxChars is the length of a varchar(n) or char(n), 0 without limit.
@@ -65,7 +64,6 @@ type catalog struct {
 	indexes     []index
 	checks      []check
 	user        string
-	canDelete   bool
 	rowSecurity bool
 	zone        string // the session's default TimeZone
 	charset     *pgtable.Charset
@@ -156,9 +154,9 @@ func readCatalog(ctx context.Context, conn *pgx.Conn, name string) (*catalog, er
 
 func (c *catalog) readTable(ctx context.Context, conn *pgx.Conn) error {
 	return conn.QueryRow(ctx, `SELECT n.nspname::text, t.relname::text, t.relkind::text,
-		has_table_privilege(t.oid, 'DELETE'), row_security_active(t.oid)
+		row_security_active(t.oid)
 		FROM pg_class t JOIN pg_namespace n ON n.oid = t.relnamespace WHERE t.oid = $1::oid`, c.oid).
-		Scan(&c.schema, &c.table, &c.kind, &c.canDelete, &c.rowSecurity)
+		Scan(&c.schema, &c.table, &c.kind, &c.rowSecurity)
 }
 
 func (c *catalog) readColumns(ctx context.Context, conn *pgx.Conn) error {
@@ -167,7 +165,7 @@ func (c *catalog) readColumns(ctx context.Context, conn *pgx.Conn) error {
 		coalesce((SELECT array_agg(e.enumlabel::text ORDER BY e.enumsortorder) FROM pg_enum e WHERE e.enumtypid = y.oid), '{}'),
 		a.attnotnull OR y.typnotnull, a.attidentity::text,
 		coalesce((SELECT pg_get_expr(adbin, adrelid) FROM pg_attrdef WHERE adrelid = a.attrelid AND adnum = a.attnum), ''),
-		has_column_privilege(a.attrelid, a.attnum, 'SELECT'), has_column_privilege(a.attrelid, a.attnum, 'UPDATE')
+		has_column_privilege(a.attrelid, a.attnum, 'SELECT')
 		FROM pg_attribute a JOIN pg_type y ON y.oid = a.atttypid LEFT JOIN pg_type b ON b.oid = nullif(y.typbasetype, 0)
 		WHERE a.attrelid = $1::oid AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`, c.oid)
 	if err != nil {
@@ -175,7 +173,7 @@ func (c *catalog) readColumns(ctx context.Context, conn *pgx.Conn) error {
 	}
 	c.columns, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (col column, err error) {
 		err = row.Scan(&col.name, &col.kind, &col.sqlType, &col.typmod, &col.enum, &col.notNull,
-			&col.identity, &col.fallback, &col.canSelect, &col.canUpdate)
+			&col.identity, &col.fallback, &col.canSelect)
 		return col, err
 	})
 	return err

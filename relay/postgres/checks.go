@@ -16,41 +16,16 @@ import (
 	backend "github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
-	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
-// newLayout checks the table against the configuration. Every problem is a *relay.SetupError.
-func newLayout(ctx context.Context, conn *pgx.Conn, o relay.StoreOptions) (*layout, error) {
-	c, err := readCatalog(ctx, conn, o.Table.Name)
-	if err != nil {
-		return nil, err
-	}
-	l := &layout{
-		catalog: c, table: c.quoted(), cols: o.Table.Columns, claim: o.Claim, lanes: o.Lanes, onDead: o.OnDead, own: o.Table.Own,
-		delete: o.Table.AfterSend == "delete", prefix: o.Table.EventIDPrefix, zone: c.zone,
-		timeout: fmt.Sprintf("%d milliseconds", o.ClaimTimeout.Milliseconds()),
-	}
-	if o.Table.TimeZone != "" {
-		l.zone = o.Table.TimeZone
-	}
-	shared := l.sharedChecks(ctx, conn, o)
-	if err := preflight.Run(ctx, []preflight.Check{
-		{ID: "database.server", RelayOnly: true, Run: l.checkServer},
-		{ID: "table.columns", Mapping: true, Prerequisite: true, Run: l.resolve},
-		{ID: "table.types", Mapping: true, Partial: true, Run: l.checkTypes},
-		{ID: "table.privileges", Run: func() error { return l.checkPrivilege("SELECT", o.ReadOnly) }},
-		{ID: "table.privileges", RelayOnly: true, Run: func() error { return l.checkPrivilege("UPDATE", o.ReadOnly) }},
-		{ID: "table.privileges", RelayOnly: true, Run: func() error { return l.checkPrivilege("DELETE", o.ReadOnly) }},
-		{ID: "table.states", Mapping: true, Partial: true, Run: func() error { return l.checkStates(ctx, conn, shared) }},
-		{ID: "table.row-security", Run: func() error { return l.checkRowSecurity(ctx, conn, o.ReadOnly) }},
-		{ID: "table.mode", Mapping: true, Run: func() error { return shared.Mode(&l.notices) }},
-		{ID: "table.ids", Mapping: true, Run: func() error { return l.checkIDs(ctx, conn, shared) }},
+// check makes the checks of a plain table that only PostgreSQL needs. Every problem is a *relay.SetupError.
+func (l *layout) check(ctx context.Context, conn *pgx.Conn) error {
+	return preflight.Run(ctx, []preflight.Check{
+		{ID: "table.row-security", Run: func() error { return l.checkRowSecurity(ctx, conn, l.Options.ReadOnly) }},
+		{ID: "table.ids", Run: func() error { return l.checkIDs(ctx, conn) }},
 		{ID: "table.index", RelayOnly: true, Run: l.checkOwn},
 		{ID: "table.time-zone", Run: func() error { return l.checkZone(ctx, conn) }},
-	}); err != nil {
-		return nil, err
-	}
-	return l, nil
+	})
 }
 
 func (l *layout) checkServer() error {
@@ -92,74 +67,7 @@ func readOnlyFix(ctx context.Context, conn *pgx.Conn, user string) string {
 	return "connect as a user who may write\nor, if only Postrider logs in as this user: ALTER ROLE " + role + " RESET default_transaction_read_only"
 }
 
-// types that a logical column may have. Those not named take anything that has a text form.
-var columnTypes = map[string][]string{
-	"payload":         {"json", "jsonb", "text", "varchar", "bytea"},
-	"headers":         {"json", "jsonb", "text", "varchar"},
-	"retry_count":     {"int2", "int4", "int8"},
-	"next_retry_at":   {"timestamptz", "timestamp"},
-	"created_at":      {"timestamptz", "timestamp"},
-	"updated_at":      {"timestamptz", "timestamp"},
-	"sent_at":         {"timestamptz", "timestamp"},
-	"last_error":      {"text", "varchar"},
-	"kafka_topic":     {"text", "varchar"},
-	"kafka_partition": {"int4", "int8"},
-	"kafka_offset":    {"int8"},
-}
-
-func (l *layout) checkTypes() (problems error) {
-	for _, f := range sqlstore.Fields(&l.cols) {
-		want := columnTypes[f.Name]
-		c, ok := l.catalog.column(*f.Column)
-		if !ok || want == nil || slices.Contains(want, c.kind) {
-			continue
-		}
-		problems = preflight.Join(problems, l.usage(fmt.Sprintf("column %q (%s) has unsupported type %s", c.name, f.Name, c.sqlType),
-			fmt.Sprintf("map a column of type %s with outbox.columns.%s", strings.Join(want, ", "), f.Name)))
-	}
-	l.lastError = maxLastError
-	if c, ok := l.catalog.column(l.cols.LastError); ok && c.maxChars() > 0 {
-		l.lastError = min(c.maxChars(), maxLastError)
-	}
-	if c, _ := l.catalog.column(l.cols.Payload); c.kind == "jsonb" {
-		l.notice("column %q is jsonb: the server normalizes payloads, and the normalized text is published instead of the original bytes", c.name)
-	}
-	return problems
-}
-
-func (l *layout) sharedChecks(ctx context.Context, conn *pgx.Conn, o relay.StoreOptions) *sqlstore.Checks {
-	shared := &sqlstore.Checks{
-		Table: l.table, Cols: &l.cols, Options: o,
-		Text: func(name string) string { return quote(name) + "::text" },
-		Exists: func(query string) (found bool, err error) {
-			err = conn.QueryRow(ctx, "SELECT EXISTS ("+query+")").Scan(&found)
-			return found, err
-		},
-	}
-	for _, c := range l.catalog.columns {
-		if c.canSelect {
-			shared.Columns = append(shared.Columns, backend.Column{Name: c.name, Nullable: !c.notNull, Default: c.fallback})
-		}
-	}
-	return shared
-}
-
-// checkStates builds typed literals of the status values that the column accepts.
-func (l *layout) checkStates(ctx context.Context, conn *pgx.Conn, shared *sqlstore.Checks) error {
-	c, _ := l.catalog.column(l.cols.Status)
-	literals := map[relay.State]*string{
-		relay.StateNew: &l.new, relay.StateSending: &l.sending, relay.StateSent: &l.sent, relay.StateFailed: &l.failed, relay.StateDead: &l.dead,
-	}
-	return shared.States(func(state relay.State, value string) (string, error) {
-		reason, err := l.refusal(ctx, conn, c, value)
-		if reason == "" {
-			*literals[state] = lit(value) + "::" + c.sqlType
-		}
-		return reason, err
-	})
-}
-
-// refusal says why the status column cannot hold a word, "" when it can.
+// refusal says why a column cannot hold a value, "" when it can.
 func (l *layout) refusal(ctx context.Context, conn *pgx.Conn, c column, word string) (string, error) {
 	if len(c.enum) > 0 && !slices.Contains(c.enum, word) {
 		return "its enum values are " + strings.Join(c.enum, ", "), nil
@@ -185,14 +93,8 @@ func (l *layout) refusal(ctx context.Context, conn *pgx.Conn, c column, word str
 
 // checkIDs sees to it that ids give an order, and finds out whether ids that are missing can be known to be
 // pending: only when one sequence hands them out one by one.
-func (l *layout) checkIDs(ctx context.Context, conn *pgx.Conn, shared *sqlstore.Checks) error {
+func (l *layout) checkIDs(ctx context.Context, conn *pgx.Conn) error {
 	id, _ := l.catalog.column(l.cols.ID)
-	if id.kind != "int8" && id.kind != "int4" && id.kind != "int2" {
-		return shared.UnorderedID(id.sqlType)
-	}
-	if l.isInteger(l.eventColumn()) {
-		l.warnings = append(l.warnings, mapping.NumericIDWarning(shared.Options.Table, l.eventColumn())...)
-	}
 	ordered := func(x index) bool { return len(x.columns) > 0 && x.columns[0] == id.name && !x.partial }
 	if !slices.ContainsFunc(l.catalog.indexes, ordered) {
 		return l.usage(fmt.Sprintf("column %q (id) has no index", id.name), l.createIndex("UNIQUE INDEX", id.name))
@@ -231,7 +133,7 @@ func (l *layout) chooseScan(id column) error {
 	case s.increment != 1 || s.cycle:
 		why = fmt.Sprintf("sequence %s cycles or has an increment other than 1", s.named)
 	}
-	if l.gapless = why != ""; l.gapless {
+	if l.gapless = why != ""; l.gapless && id.identity+id.fallback != "" { // The store warns of ids without a default.
 		l.warnings = append(l.warnings, mapping.AssignedIDWarning(id.name))
 	}
 	switch {
@@ -251,37 +153,6 @@ func (l *layout) chooseScan(id column) error {
 	default:
 		l.notice("%s: finding new rows with a cursor over %q; rows that appear below it or are reset by an operator are found by scanning %q every second",
 			l.thing(), id.name, l.cols.Status)
-	}
-	return nil
-}
-
-func (l *layout) checkPrivilege(privilege string, readOnly bool) error {
-	var read, write []string
-	for _, f := range sqlstore.Fields(&l.cols) {
-		if c, ok := l.catalog.column(*f.Column); ok && !c.canSelect {
-			read = append(read, quote(c.name))
-		}
-	}
-	if l.cols.Status != "" {
-		for _, name := range sqlstore.Written(&l.cols) {
-			if c, _ := l.catalog.column(name); !c.canUpdate {
-				write = append(write, quote(name))
-			}
-		}
-	}
-	grant := func(right string) error {
-		return &relay.SetupError{Kind: relay.SetupPermission, Thing: l.thing(),
-			Reason: fmt.Sprintf("user %q lacks the %s privilege", l.catalog.user, right),
-			Fix:    fmt.Sprintf("GRANT %s ON %s TO %s", right, l.table, quote(l.catalog.user))}
-	}
-	switch {
-	case privilege == "SELECT" && len(read) > 0:
-		return grant("SELECT")
-	case readOnly:
-	case privilege == "UPDATE" && len(write) > 0:
-		return grant("UPDATE (" + strings.Join(write, ", ") + ")")
-	case privilege == "DELETE" && l.delete && !l.catalog.canDelete:
-		return grant("DELETE")
 	}
 	return nil
 }
@@ -319,29 +190,7 @@ func (l *layout) checkZone(ctx context.Context, conn *pgx.Conn) error {
 	if err != nil {
 		return fmt.Errorf("look up time zone: %w", err)
 	}
-	l.notice("%s has timestamps without a time zone; interpreting them as %s (outbox.time_zone)", l.thing(), l.zone)
 	return nil
-}
-
-// CheckTimeZone returns a warning if the newest rows seem to be written in another time zone. previous is the
-// marker that the last call returned, or "".
-func (s *Store) CheckTimeZone(ctx context.Context, previous string) (warning, marker string, err error) {
-	l := s.layout
-	if !l.naive(l.cols.CreatedAt) && !l.naive(l.cols.NextRetryAt) {
-		return "", "", nil
-	}
-	return sqlstore.ZoneCheck{
-		Table: l.table, ID: quote(l.cols.ID), Cols: l.cols, Quote: quote,
-		Ahead: func(name string) string {
-			return "(extract(epoch FROM " + l.instant(name) + ") - extract(epoch FROM statement_timestamp()))::float8"
-		},
-		Scan: func(query string, dest ...any) error {
-			return s.db.tx(ctx, stmt{sql: query, read: func(rows pgx.Rows) error {
-				_, err := pgx.ForEachRow(rows, dest, func() error { return nil })
-				return err
-			}})
-		},
-	}.Run(previous)
 }
 
 // fixDemoted is the advice where more than this user is read-only, as during a switchover.

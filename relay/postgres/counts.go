@@ -15,7 +15,7 @@ type countedFrom struct {
 
 // windowStart is lowEnd for a count, which passes sure. A command that only reads goes on to other queries, and these
 // reuse the count's result: its search can take seconds.
-func (s *Store) windowStart(ctx context.Context, sure *bool) int64 {
+func (s *tableDriver) windowStart(ctx context.Context, sure *bool) int64 {
 	if last := s.counted.Load(); sure == nil && last != nil && time.Since(last.at) < searchTime {
 		return last.low
 	}
@@ -30,7 +30,7 @@ func (s *Store) windowStart(ctx context.Context, sure *bool) int64 {
 
 // lowEnd is the id at which the backlog starts, apart from what the own table's retry index holds.
 // sure is false if there may be pending rows below it.
-func (s *Store) lowEnd(ctx context.Context) (low int64, sure bool) {
+func (s *tableDriver) lowEnd(ctx context.Context) (low int64, sure bool) {
 	l, hint := s.layout, s.lowHint(ctx)
 	low, sure, err := s.lowestPending(ctx, hint)
 	if err != nil {
@@ -50,7 +50,7 @@ func (s *Store) lowEnd(ctx context.Context) (low int64, sure bool) {
 }
 
 // lowHint is the position of this relay, or else the saved one.
-func (s *Store) lowHint(ctx context.Context) int64 {
+func (s *tableDriver) lowHint(ctx context.Context) int64 {
 	s.started.Lock()
 	running := s.beginning
 	s.started.Unlock()

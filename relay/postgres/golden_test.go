@@ -17,7 +17,7 @@ func TestStatements_MatchTheGoldenFiles(t *testing.T) {
 			continue
 		}
 		space := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), sh.ddl)
-		s, err := Open(t.Context(), relay.StoreOptions{URL: space.url, Table: sh.table, Claim: relay.ClaimLanes, Lanes: 6})
+		s, err := openWithDriver(t.Context(), relay.StoreOptions{URL: space.url, Table: sh.table, Claim: relay.ClaimLanes, Lanes: 6})
 		require.NoError(t, err)
 		require.NoError(t, s.Close())
 		reads, marks := s.reader.sql, s.marks

@@ -232,7 +232,7 @@ func (tt *testTable) Open(ctx context.Context, o relay.StoreOptions) (relaytest.
 	if after != "" {
 		o.Table.AfterSend = after
 	}
-	st, err := Open(ctx, o)
+	st, err := openWithDriver(ctx, o)
 	if err != nil {
 		return nil, err
 	}

@@ -41,8 +41,8 @@ func (l *layout) unsent() backend.Unsent {
 	if l.mapped != nil {
 		return *l.mapped
 	}
-	values := slices.DeleteFunc([]string{l.new, l.sending, l.failed, l.dead}, func(v string) bool { return v == "" })
-	return backend.Unsent{Condition: l.open(), Marker: l.cols.Status, Values: values, SentAt: l.cols.SentAt}
+	values := slices.DeleteFunc([]string{l.is.Values.New, l.is.Values.Sending, l.is.Values.Failed, l.is.Values.Dead}, func(v string) bool { return v == "" })
+	return backend.Unsent{Condition: l.is.Open, Marker: l.cols.Status, Values: values, SentAt: l.cols.SentAt}
 }
 
 // hidesUnsent reports whether the policies hide rows that may be unsent. Only EXPLAIN ANALYZE tells a hidden row from

@@ -10,7 +10,7 @@ import (
 
 // Identity names the table wherever it is reached from: relays that share an outbox by lanes must be on the same.
 // The system identifier stays with a database cluster through restarts and fail-overs to its replicas.
-func (s *Store) Identity(ctx context.Context) (string, error) {
+func (s *tableDriver) Identity(ctx context.Context) (string, error) {
 	var system, database, table string
 	err := s.query(ctx, `SELECT (SELECT system_identifier::text FROM pg_control_system()), current_database(),
 		(SELECT quote_ident(n.nspname) || '.' || quote_ident(c.relname) FROM pg_class c JOIN pg_namespace n ON n.oid = c.relnamespace WHERE c.oid = $1)`,
@@ -22,9 +22,9 @@ func (s *Store) Identity(ctx context.Context) (string, error) {
 }
 
 // Server returns the value for kafka.GroupOptions.Server.
-func (s *Store) Server() position.Server { return originServer{s} }
+func (s *tableDriver) Server() position.Server { return originServer{s} }
 
-type originServer struct{ s *Store }
+type originServer struct{ s *tableDriver }
 
 // Origin identifies a server by the time of its start. A copy of the data directory has every other value in common.
 func (o originServer) Origin(ctx context.Context) (origin position.Origin, err error) {

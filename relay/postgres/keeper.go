@@ -28,7 +28,7 @@ const (
 // keeper does what must not be in the way of reading: it writes down where a later relay begins, and it
 // sweeps for rows that the cursor missed.
 type keeper struct {
-	store    *Store
+	store    *tableDriver
 	saves    atomic.Bool // the cursor table is there and may be written
 	warnings []string
 	every    time.Duration // between steps
@@ -50,7 +50,7 @@ type keeper struct {
 	done     chan struct{}
 }
 
-func newKeeper(s *Store) *keeper {
+func newKeeper(s *tableDriver) *keeper {
 	return &keeper{store: s, every: keepEvery, sweep: pace{every: keepEvery}, pause: sweepPause, long: longRun}
 }
 
@@ -175,7 +175,7 @@ func (k *keeper) lowestNew(ctx context.Context, lanes []bool) (cursor int64, ear
 	if err := k.store.db.tx(ctx, k.store.reader.askLocks(&view)); err != nil {
 		return 0, nil, fmt.Errorf("list open transactions: %w", err)
 	}
-	where, args := l.isNew(), []any(nil)
+	where, args := l.is.Pending, []any(nil)
 	if lanes != nil {
 		where, args = where+" AND "+l.inLane(1), []any{lanes}
 	}
@@ -299,10 +299,10 @@ func (k *keeper) sweepStep(ctx context.Context) {
 // whatever a person left out of the index of failed rows.
 func (l *layout) overdue() string {
 	if !l.own {
-		return l.isNew()
+		return l.is.Pending
 	}
 	next := l.col(l.cols.NextRetryAt, "timestamptz")
-	return fmt.Sprintf("(%s IS NULL OR %s = 'infinity') AND (%s OR %s)", next, next, l.open(), l.claimed())
+	return fmt.Sprintf("(%s IS NULL OR %s = 'infinity') AND (%s OR %s)", next, next, l.is.Open, l.is.Claimed)
 }
 
 // candidates reads one portion: by the index of the status where there is one, else by primary key, from the
@@ -319,7 +319,7 @@ func (k *keeper) candidates(ctx context.Context, cursor int64, lanes []bool) ([]
 	if l.statusIndex {
 		mine, args := in(cursor)
 		found, err := k.rows(ctx, fmt.Sprintf("SELECT %s::int8, %s FROM %s t WHERE %s AND %s <= $1::int8 AND %s%s ORDER BY %s + 0 LIMIT %d",
-			id, l.key(), l.table, l.isNew(), id, l.itsTime(), mine, id, sweepFinds+20_000), args...)
+			id, l.key(), l.table, l.is.Pending, id, l.itsTime(), mine, id, sweepFinds+20_000), args...)
 		found = k.unknown(found)
 		return found[:min(len(found), sweepFinds)], err
 	}
@@ -350,7 +350,7 @@ func (k *keeper) candidates(ctx context.Context, cursor int64, lanes []bool) ([]
 // unknown returns those of the rows that are nowhere accounted for.
 func (k *keeper) unknown(recs []record) []record {
 	if m := k.store.reader.memory; m != nil {
-		recs = slices.DeleteFunc(recs, func(r record) bool { return m.has(r.id) })
+		recs = slices.DeleteFunc(recs, func(r record) bool { return m.State(rowID(r.id)) != relay.StateNew })
 	}
 	return k.store.engine.unknown(recs, k.store.databaseNow())
 }
@@ -400,7 +400,7 @@ func (k *keeper) rows(ctx context.Context, sql string, args ...any) (recs []reco
 }
 
 // query reads one row.
-func (s *Store) query(ctx context.Context, sql string, args []any, into ...any) error {
+func (s *tableDriver) query(ctx context.Context, sql string, args []any, into ...any) error {
 	return s.db.tx(ctx, stmt{sql: sql, args: args, read: func(rows pgx.Rows) error {
 		if !rows.Next() {
 			if rows.Err() != nil {

@@ -9,8 +9,6 @@ import (
 	"strconv"
 	"strings"
 
-	"github.com/jackc/pgx/v5"
-
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
@@ -63,15 +61,16 @@ func (s *laneSet) without(before *laneSet) *laneSet {
 
 // inLane is the condition for rows of the lanes that a bool[] parameter names; see relay.LaneOf.
 func (l *layout) inLane(param int) string {
-	sum := "sha256(coalesce(" + sqlstore.KeyExpr(&l.cols, l.bytes) + ", " + l.bytes(l.cols.ID) + "))"
-	return fmt.Sprintf("($%d::bool[])[1 + ('x' || encode(substr(%s, 1, 4), 'hex'))::bit(32)::int8 %% %d]", param, sum, l.lanes)
+	return fmt.Sprintf("($%d::bool[])[1 + %s]", param, l.laneOf())
 }
 
-// Own implements relay.LaneStore. Taking lanes away needs no database.
-func (s *Store) Own(ctx context.Context, lanes []relay.OwnLane) error {
-	if _, err := s.options.OwnedLanes(lanes); err != nil {
-		return err
-	}
+func (l *layout) laneOf() string {
+	sum := "sha256(coalesce(" + sqlstore.KeyExpr(&l.cols, l.bytes) + ", " + l.bytes(l.cols.ID) + "))"
+	return fmt.Sprintf("('x' || encode(substr(%s, 1, 4), 'hex'))::bit(32)::int8 %% %d", sum, l.lanes)
+}
+
+// Own implements table.Scanner. Taking lanes away needs no database.
+func (s *tableDriver) Own(ctx context.Context, lanes []relay.OwnLane) error {
 	set := newLaneSet(s.options.Lanes, lanes)
 	set.keys = s.layout.binary.key
 	s.started.Lock()
@@ -94,9 +93,9 @@ func (s *Store) Own(ctx context.Context, lanes []relay.OwnLane) error {
 	return nil
 }
 
-// Low implements relay.LaneStore. Only the product's own table is read in a way that knows one: the scans of
+// Low implements table.Scanner. Only the product's own table is read in a way that knows one: the scans of
 // other tables begin at what their index of states finds.
-func (s *Store) Low() string {
+func (s *tableDriver) Low() string {
 	if s.options.Claim != relay.ClaimLanes || !s.layout.own || s.layout.gapless || s.engine.owned().none() {
 		return ""
 	}
@@ -212,60 +211,6 @@ func (k *keeper) waiting(ctx context.Context, set *laneSet, low int64, ids []int
 		}
 	}
 	return low, waits, nil
-}
-
-// maxLooked bounds the rows that one statement of Unsettled names.
-const maxLooked = 5_000
-
-// Unsettled implements relay.LaneStore. Of a table without states it names the rows that are there.
-func (s *Store) Unsettled(ctx context.Context, rows []relay.RowID) ([]relay.UnsettledRow, error) {
-	l := s.layout
-	state := "''"
-	if l.cols.Status != "" {
-		state = l.stateName()
-	}
-	id := l.col(l.cols.ID, "int8")
-	query := fmt.Sprintf("SELECT %s::int8, coalesce(%s, ''), %s FROM %s t WHERE %s = ANY ($1::int8[]) AND %s",
-		id, l.taggedID(), state, l.table, id, byID(l.unsettled()))
-	var out []relay.UnsettledRow
-	for part := range slices.Chunk(parseRows(rows), maxLooked) {
-		err := s.db.tx(ctx, stmt{sql: query, args: []any{part}, read: func(rs pgx.Rows) error {
-			found, err := pgx.CollectRows(rs, func(row pgx.CollectableRow) (u relay.UnsettledRow, err error) {
-				var id int64
-				var state string
-				err = row.Scan(&id, &u.EventID, &state)
-				if l.tagged {
-					u.Tag, u.EventID, _ = strings.Cut(u.EventID, ":")
-				}
-				u.Row, u.State, u.EventID = rowID(id), relay.State(state), l.binary.eventID.decode(u.EventID)
-				return u, err
-			})
-			out = append(out, found...)
-			return err
-		}})
-		if err != nil {
-			return nil, fmt.Errorf("check for unsettled rows: %w", err)
-		}
-	}
-	if len(out) < len(rows) {
-		if err := s.checkVisible(ctx, 0); err != nil {
-			return nil, err
-		}
-	}
-	if m := s.reader.memory; m != nil {
-		m.tell(out)
-	}
-	return out, nil
-}
-
-// tell fills in the states that the table does not know.
-func (m *memory) tell(rows []relay.UnsettledRow) {
-	for i := range rows {
-		rows[i].State = relay.StateNew
-		if r, ok := m.Get(parseRow(rows[i].Row)); ok {
-			rows[i].State = r.State()
-		}
-	}
 }
 
 // owned gives the lanes that are read.

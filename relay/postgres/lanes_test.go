@@ -18,7 +18,7 @@ import (
 const testLanes = 16
 
 // openLanes opens a store that owns the lanes given, or all.
-func (s *space) openLanes(table relay.Table, lanes ...relay.OwnLane) *Store {
+func (s *space) openLanes(table relay.Table, lanes ...relay.OwnLane) *testStore {
 	s.Helper()
 	st := s.open(func(o *relay.StoreOptions) { o.Table, o.Claim, o.Lanes = table, relay.ClaimLanes, testLanes })
 	if len(lanes) == 0 {
@@ -153,7 +153,7 @@ func TestCase_C17_FirstRelay(t *testing.T) {
 	fill(t, s, sent)
 	one := s.openLanes(ownTable(), ownedLanes(0, testLanes/2)...)
 	two := s.openLanes(ownTable(), ownedLanes(testLanes/2, testLanes/2)...)
-	for _, st := range []*Store{one, two} {
+	for _, st := range []*testStore{one, two} {
 		s.settle(st, relay.StateSent, s.fetch(st)...)
 		require.Empty(t, s.fetch(st))
 	}

@@ -1,40 +1,42 @@
 package postgres
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
 
 	"github.com/postrider/postrider/relay"
 	backend "github.com/postrider/postrider/relay/internal/db"
+	"github.com/postrider/postrider/relay/internal/table"
+	"github.com/postrider/postrider/relay/internal/table/mapping"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/table/state"
 )
 
 // layout is the table as the relay uses it: columns found, types known, expressions ready for SQL.
 type layout struct {
-	tagged  bool // events have a tag
-	catalog *catalog
-	table   string // quoted
-	cols    relay.Columns
-	claim   relay.ClaimMode
-	lanes   int32  // claim: lanes: how many there are
-	prefix  string // of event ids
-	onDead  string
-	own     bool
-	delete  bool   // sent rows are deleted
-	zone    string // of naive time columns
-	timeout string // the claim timeout as an SQL interval
-
-	new, sending, sent, failed, dead string // the state words as typed SQL literals
+	*table.Layout // nil for a mapped table
+	is            state.Conditions
+	tagged        bool // events have a tag
+	catalog       *catalog
+	table         string // quoted
+	cols          relay.Columns
+	claim         relay.ClaimMode
+	lanes         int32  // claim: lanes: how many there are
+	prefix        string // of event ids
+	own           bool
+	delete        bool   // sent rows are deleted
+	zone          string // of naive time columns
+	timeout       string // the claim timeout as an SQL interval
 
 	gapless     bool // ids do not come from a sequence in order
 	statusIndex bool // an index starts with the status
 	lastError   int  // most characters of last_error
 	binary      binaryFields
-	notices     []string
 	warnings    []string
 
-	mapped *backend.Unsent // tableAccess only
+	mapped *backend.Unsent // only for a mapped table
 }
 
 // maxLastError bounds what is kept in an unlimited last_error column.
@@ -47,16 +49,21 @@ func (l *layout) usage(reason, fix string) error {
 }
 
 func (l *layout) notice(format string, args ...any) {
-	l.notices = append(l.notices, fmt.Sprintf(format, args...))
+	l.Notices = append(l.Notices, fmt.Sprintf(format, args...))
 }
 
-func (l *layout) resolve() error {
-	err := sqlstore.Resolver{
-		Table: l.table, Columns: l.catalog.columnNames(),
-		Find: func(name string) string { c, _ := l.catalog.column(name); return c.name },
-	}.Resolve(&l.cols, &l.notices)
+// setColumns completes the layout of a plain table.
+func (l *layout) setColumns(t *table.Layout) {
+	o := t.Options
+	l.Layout, l.cols, l.claim, l.lanes, l.own, l.prefix = t, t.Columns, o.Claim, o.Lanes, o.Table.Own, o.Table.EventIDPrefix
+	l.timeout = fmt.Sprintf("%d milliseconds", o.ClaimTimeout.Milliseconds())
 	l.findBinaryFields()
-	return err
+	l.tagged, l.is = l.tag() != "", l.conditions()
+	lastError, _ := l.catalog.column(l.cols.LastError)
+	l.lastError = min(cmp.Or(lastError.maxChars(), maxLastError), maxLastError)
+	if c, _ := l.catalog.column(l.cols.Payload); c.kind == "jsonb" {
+		l.notice("column %q is jsonb: the server normalizes payloads, and the normalized text is published instead of the original bytes", c.name)
+	}
 }
 
 // col is the quoted column of the alias t, NULL of the type when the table has none.
@@ -70,7 +77,7 @@ func (l *layout) col(name, typ string) string {
 // mappedColumns stands in for t.*, which needs the SELECT privilege on every column.
 func (l *layout) mappedColumns() string {
 	var list []string
-	for _, f := range sqlstore.Fields(&l.cols) {
+	for _, f := range mapping.Logical(&l.cols) {
 		if c := l.col(*f.Column, ""); *f.Column != "" && !slices.Contains(list, c) {
 			list = append(list, c)
 		}
@@ -139,18 +146,7 @@ func (l *layout) claimColumn() string {
 	return l.cols.NextRetryAt
 }
 
-// failedIsNew: the table has one word for both, and isFailed tells them apart.
-func (l *layout) failedIsNew() bool { return l.cols.Status != "" && l.new == l.failed }
-
 func (l *layout) status() string { return "t." + quote(l.cols.Status) }
-
-// isNew is a condition on a row of the alias t, as are the following.
-func (l *layout) isNew() string {
-	if l.cols.Status == "" {
-		return "TRUE"
-	}
-	return l.status() + " = " + l.new
-}
 
 // byID marks a condition on rows that are looked up by id. An index of the state would find them too, and all
 // other rows of that state first, however many they have become since the statistics were taken. And the statistics
@@ -158,17 +154,6 @@ func (l *layout) isNew() string {
 // list looks cheap, and it then runs once for each row of a backlog. Of a CASE the planner takes that half of all rows
 // pass.
 func byID(condition string) string { return "CASE WHEN " + condition + " THEN TRUE ELSE FALSE END" }
-
-// open is the condition for NEW or FAILED.
-func (l *layout) open() string {
-	switch {
-	case l.cols.Status == "":
-		return "TRUE"
-	case l.failedIsNew():
-		return l.isNew()
-	}
-	return l.status() + " IN (" + l.new + ", " + l.failed + ")"
-}
 
 // itsTime is the condition that next_retry_at has come, or means nothing: NULL, and the infinity of a dead
 // row that a person made NEW by hand.

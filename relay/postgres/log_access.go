@@ -3,18 +3,22 @@ package postgres
 import (
 	"cmp"
 	"context"
+	"fmt"
+	"slices"
+	"strings"
 
 	"github.com/jackc/pgx/v5"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/pgtable"
+	"github.com/postrider/postrider/relay/internal/table"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 // LogAccess connects on behalf of the relay's WAL reader. It is not for use by applications.
 func LogAccess(ctx context.Context, url string) (*pgtable.Access, error) {
-	o := withDefaults(relay.StoreOptions{URL: url, Relay: "tail"})
+	o := table.WithDefaults(relay.StoreOptions{URL: url, Relay: "tail"})
 	config, err := connConfig(o)
 	if err != nil {
 		return nil, err
@@ -46,14 +50,25 @@ func describeForLog(ctx context.Context, conn *pgx.Conn, table relay.Table) (*pg
 	if err := cmp.Or(l.checkServer(), err); err != nil {
 		return nil, err
 	}
-	l.cols = relay.Columns{Payload: m.Columns.Payload, Headers: m.Columns.Headers}
-	if l.naive(m.Columns.CreatedAt) {
-		l.cols.CreatedAt = m.Columns.CreatedAt
+	if err := l.checkDecodable(m.Columns); err != nil {
+		return nil, err
 	}
-	if err := cmp.Or(l.checkTypes(), l.checkZone(ctx, conn)); err != nil {
+	l.cols.CreatedAt = m.Columns.CreatedAt
+	if err := l.checkZone(ctx, conn); err != nil {
 		return nil, err
 	}
 	return &pgtable.Table{
 		OID: c.oid, Name: l.table, User: quote(c.user), Mapping: m, Zone: l.zone, Integer: l.isInteger, RowSecurity: c.rowSecurity,
 	}, nil
+}
+
+// checkDecodable refuses the types that the log does not show as a poller reads them.
+func (l *layout) checkDecodable(c relay.Columns) error {
+	text := []string{"json", "jsonb", "text", "varchar"}
+	for name, types := range map[string][]string{c.Headers: text, c.Payload: append(text, "bytea")} {
+		if column, mapped := l.catalog.column(name); mapped && !slices.Contains(types, column.kind) {
+			return l.usage(fmt.Sprintf("column %q has unsupported type %s", name, column.sqlType), "map a column of type "+strings.Join(types, ", "))
+		}
+	}
+	return nil
 }

@@ -34,7 +34,7 @@ func newMarkTexts(l *layout) markTexts {
 		}
 	}
 	fresh := ""
-	if !l.delete && (l.claim == relay.ClaimLanes || l.claim == relay.ClaimSingle && !l.failedIsNew()) {
+	if !l.delete && (l.claim == relay.ClaimLanes || l.claim == relay.ClaimSingle && !l.is.FailedIsNew) {
 		fresh = l.freshQuery()
 	}
 	return markTexts{
@@ -77,28 +77,20 @@ func (l *layout) hasID(id string) string {
 
 // asRead is the condition that a row still is as it was read. With lanes SENT needs less, see relay.Store.
 func (l *layout) asRead(sentOnly bool) string {
-	failed, sending := l.failed, l.sending
+	failed, sending := l.is.Values.Failed, l.is.Values.Sending
 	if sending == "" {
-		sending = l.new
+		sending = l.is.Values.New
 	}
 	same := fmt.Sprintf("(%s = CASE o.f WHEN %d THEN %s WHEN %d THEN %s ELSE %s END) IS TRUE"+
 		" AND (o.claim IS NULL OR %s = o.claim) AND (o.tries < 0 OR %s = o.tries)",
-		l.status(), codeNew, l.new, codeFailed, failed, sending,
+		l.status(), codeNew, l.is.Values.New, codeFailed, failed, sending,
 		l.col(l.claimColumn(), "timestamptz"), l.attempts())
 	if l.claim == relay.ClaimLanes && sentOnly {
-		same = l.unsettled()
+		same = l.is.Unsettled
 	} else if l.claim == relay.ClaimLanes {
-		same = fmt.Sprintf("CASE o.k WHEN %d THEN %s ELSE %s END", codeSent, l.unsettled(), same)
+		same = fmt.Sprintf("CASE o.k WHEN %d THEN %s ELSE %s END", codeSent, l.is.Unsettled, same)
 	}
 	return l.sameEvent(same)
-}
-
-// unsettled is the condition that a row may be made SENT by whoever knows that it was sent.
-func (l *layout) unsettled() string {
-	if l.cols.Status == "" {
-		return "TRUE"
-	}
-	return fmt.Sprintf("%s OR %s OR %s = %s AND NOT %s", l.open(), l.claimed(), l.status(), l.dead, l.discarded())
 }
 
 // updateQuery marks rows. No indexed column of the product's own table changes when an event that never
@@ -117,11 +109,11 @@ func (l *layout) updateQuery(sentOnly bool) string {
 			set = append(set, quote(name)+" = "+expr)
 		}
 	}
-	sent := l.sent
+	sent := l.is.Values.Sent
 	if sent == "" {
 		sent = l.status()
 	}
-	add(l.cols.Status, pick(sent, l.failed, l.dead, l.new))
+	add(l.cols.Status, pick(sent, l.is.Values.Failed, l.is.Values.Dead, l.is.Values.New))
 	add(l.cols.UpdatedAt, l.clock(l.cols.UpdatedAt))
 	keep := func(name string) string { return l.col(name, "text") }
 	add(l.cols.SentAt, pick(l.clock(l.cols.SentAt), keep(l.cols.SentAt), keep(l.cols.SentAt), keep(l.cols.SentAt)))
@@ -132,9 +124,9 @@ func (l *layout) updateQuery(sentOnly bool) string {
 	sentError := sqlstore.KeepRedirect(&l.cols, keep(l.cols.LastError), l.cleared(l.cols.LastError))
 	sentNext, lastError := l.cleared(next), pick(sentError, "o.err", "o.err", keep(l.cols.LastError))
 	if !l.own {
-		sentNext = fmt.Sprintf("CASE WHEN %s THEN %s ELSE %s END", l.scheduled(), keep(next), sentNext)
+		sentNext = fmt.Sprintf("CASE WHEN %s THEN %s ELSE %s END", l.is.HadSchedule, keep(next), sentNext)
 	} else {
-		lastError = sqlstore.KeepNote(l.scheduled(), keep(l.cols.LastError), lastError)
+		lastError = sqlstore.KeepNote(l.is.HadSchedule, keep(l.cols.LastError), lastError)
 	}
 	add(next, pick(sentNext, l.local(next, "(clock_timestamp() + o.after * interval '1 microsecond')"), l.never(), l.backAt()))
 	add(l.cols.LastError, lastError)
@@ -152,16 +144,11 @@ func (l *layout) freshQuery() string {
 	text = strings.Replace(text, from, "unnest($1::int8[], $2::text[], $3::int4[], $4::int4[], $5::int8[]) o(id, event, topic, part, off)", 1)
 	text = strings.Replace(text, "o.topic", "($6::text[])[o.topic]", 1)
 	text, _, _ = strings.Cut(text, " RETURNING ")
-	as := l.isNew()
+	as := l.is.Pending
 	if l.claim == relay.ClaimLanes {
-		as = l.unsettled()
+		as = l.is.Unsettled
 	}
 	return strings.Replace(text, l.asRead(true), l.sameEvent(as), 1)
-}
-
-// scheduled is the condition that a row still has the later time that its writer gave it.
-func (l *layout) scheduled() string {
-	return fmt.Sprintf("%s > coalesce(%s, '-infinity') AND %s AND %s = 0", l.instant(l.cols.NextRetryAt), l.instant(l.cols.CreatedAt), l.isNew(), l.attempts())
 }
 
 // cleared is NULL where the column takes it.
@@ -213,12 +200,12 @@ func (l *layout) deleteQuery() string {
 func (l *layout) appliedQuery() string {
 	sent := l.col(l.cols.ID, "int8") + " IS NULL"
 	if !l.delete {
-		sent = l.status() + " = " + l.sent
+		sent = l.status() + " = " + l.is.Values.Sent
 		if l.cols.KafkaOffset != "" {
 			sent += fmt.Sprintf(" AND %s = o.off", l.col(l.cols.KafkaOffset, "int8"))
 		}
 	}
 	return fmt.Sprintf("SELECT o.id FROM %s LEFT JOIN %s t ON %s WHERE CASE o.k WHEN %d THEN %s WHEN %d THEN %s = %s WHEN %d THEN %s = %s ELSE %s = %s END",
-		l.source(false), l.table, l.sameEvent("TRUE"), codeSent, sent, codeFailed, l.status(), l.failed,
-		codeDead, l.status(), l.dead, l.status(), l.new)
+		l.source(false), l.table, l.sameEvent("TRUE"), codeSent, sent, codeFailed, l.status(), l.is.Values.Failed,
+		codeDead, l.status(), l.is.Values.Dead, l.status(), l.is.Values.New)
 }

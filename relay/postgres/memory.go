@@ -9,25 +9,18 @@ import (
 
 // memory stands in for the status column of a table that has none: what failed and what is dead is known only
 // while the relay runs. Sent rows are deleted, so they need no memory.
-type memory struct{ sqlstore.Retries[int64] }
-
-func newMemory() *memory { return &memory{} }
-
-// settle notes outcomes other than SENT.
-func (m *memory) settle(outs []relay.Outcome) {
-	for i := range outs {
-		m.Record(parseRow(outs[i].Row), &outs[i], false)
-	}
-}
+type memory struct{ *sqlstore.Retries }
 
 // forget drops the rows above a cursor: their ids are given to other events.
-func (m *memory) forget(cursor int64) { m.Forget(func(id int64) bool { return id > cursor }) }
+func (m *memory) forget(cursor int64) {
+	m.Forget(func(id relay.RowID) bool { return parseRow(id) > cursor })
+}
 
 // apply makes records say what the status column would.
 func (m *memory) apply(recs []record, now time.Time) {
 	for i := range recs {
 		r := &recs[i]
-		v, known := m.Get(r.id)
+		v, known := m.Get(rowID(r.id))
 		switch {
 		case !known:
 		case v.Dead:
@@ -40,10 +33,4 @@ func (m *memory) apply(recs []record, now time.Time) {
 			}
 		}
 	}
-}
-
-// has says that the row failed or is dead.
-func (m *memory) has(id int64) bool {
-	_, known := m.Get(id)
-	return known
 }

@@ -39,7 +39,7 @@ func (pooledSession) Close(context.Context) error { return nil }
 // errAway is why nothing is read for a moment: until the table is ours again, others may have taken it.
 var errAway = errors.New("advisory lock lost, reacquiring")
 
-func (s *Store) lockSession(ctx context.Context) *locksession.Session[session] {
+func (s *tableDriver) lockSession(ctx context.Context) *locksession.Session[session] {
 	key, dial := s.options.URL+"\x00"+s.options.Relay, s.dialForLocks
 	if s.db.pooled {
 		key, dial = fmt.Sprintf("%p", s.db.pool), func(context.Context) (session, error) { return pooledSession{s.db.pool}, nil }
@@ -59,7 +59,7 @@ func (s *Store) lockSession(ctx context.Context) *locksession.Session[session] {
 }
 
 // dialForLocks connects so that the server notices within seconds when this relay's machine is gone.
-func (s *Store) dialForLocks(ctx context.Context) (session, error) {
+func (s *tableDriver) dialForLocks(ctx context.Context) (session, error) {
 	config := s.config.Copy()
 	for name, value := range map[string]string{
 		"tcp_keepalives_idle": "3", "tcp_keepalives_interval": "2", "tcp_keepalives_count": "3",

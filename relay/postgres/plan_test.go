@@ -14,7 +14,7 @@ import (
 )
 
 // plan runs a statement on a session of the store, takes back what it did, and returns its plan and the pages it touched.
-func plan(t *testing.T, st *Store, sql string, args ...any) (text string, pages int) {
+func plan(t *testing.T, st *testStore, sql string, args ...any) (text string, pages int) {
 	t.Helper()
 	var out []byte
 	err := st.db.tx(t.Context(), stmt{sql: "BEGIN"}, stmt{sql: "EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) " + sql, args: args, read: func(rows pgx.Rows) error {

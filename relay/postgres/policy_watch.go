@@ -31,7 +31,7 @@ type policyState struct {
 }
 
 // checkVisible fails while policies hide events, because a missing row then says nothing. It reuses an answer up to maxAge old.
-func (s *Store) checkVisible(ctx context.Context, maxAge time.Duration) error {
+func (s *tableDriver) checkVisible(ctx context.Context, maxAge time.Duration) error {
 	var state policyState
 	if last := s.policies.last.Load(); last != nil {
 		state = *last
@@ -61,7 +61,7 @@ func (s *Store) checkVisible(ctx context.Context, maxAge time.Duration) error {
 }
 
 // evaluatePolicies checks read access only: rejected marks are reported row by row.
-func (s *Store) evaluatePolicies(ctx context.Context, state *policyState) error {
+func (s *tableDriver) evaluatePolicies(ctx context.Context, state *policyState) error {
 	l := *s.layout
 	l.warnings = nil // the check appends to them
 	err := s.db.withConn(ctx, func(ctx context.Context, conn *pgx.Conn) error { return l.checkPolicies(ctx, conn, true) })

@@ -25,12 +25,12 @@ type chunk struct {
 }
 
 // chunkUpTo summarizes the last limit rows with an id from 1 to upTo.
-func (s *Store) chunkUpTo(ctx context.Context, upTo int64, limit int) (chunk, error) {
-	return s.chunkWith(ctx, s.layout.isNew()+" OR "+s.layout.overdue(), upTo, limit)
+func (s *tableDriver) chunkUpTo(ctx context.Context, upTo int64, limit int) (chunk, error) {
+	return s.chunkWith(ctx, s.layout.is.Pending+" OR "+s.layout.overdue(), upTo, limit)
 }
 
 // chunkWith is chunkUpTo with the condition for pending rows.
-func (s *Store) chunkWith(ctx context.Context, pending string, upTo int64, limit int) (c chunk, err error) {
+func (s *tableDriver) chunkWith(ctx context.Context, pending string, upTo int64, limit int) (c chunk, err error) {
 	l := s.layout
 	err = s.query(ctx, fmt.Sprintf(`SELECT count(*), coalesce(min(x.id), 0), coalesce(max(x.id), 0), min(x.id) FILTER (WHERE x.pending)
 		FROM (SELECT %[1]s::int8 AS id, (%[2]s) AS pending FROM %[3]s t WHERE %[1]s <= $1::int8 ORDER BY %[1]s DESC LIMIT %[4]d) x WHERE x.id > 0`,
@@ -153,7 +153,7 @@ func (e *engine) lookAt(ids spans, holders []string) {
 // Rescan makes the following calls of Fetch return due rows below the read position too, such as one that an
 // operator set back to NEW. Without an index on the status it reads the whole table. It must not run during a Fetch
 // or while events are in flight.
-func (s *Store) Rescan(ctx context.Context) error {
+func (s *tableDriver) Rescan(ctx context.Context) error {
 	if err := s.checkVisible(ctx, 0); err != nil {
 		return err
 	}
@@ -191,7 +191,7 @@ func (s *Store) Rescan(ctx context.Context) error {
 
 // lowestPending lowers the id from which pending rows are counted to the first one below it. A relay counts for
 // every scrape and has its sweep, so it stops at the first chunk without any. sure is false if it reached a limit.
-func (s *Store) lowestPending(ctx context.Context, low int64) (_ int64, sure bool, err error) {
+func (s *tableDriver) lowestPending(ctx context.Context, low int64) (_ int64, sure bool, err error) {
 	began := time.Now()
 	for upTo, settled := max(low, 1)-1, 0; upTo > 0; {
 		if time.Since(began) > searchTime || settled > searchRows {

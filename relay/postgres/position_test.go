@@ -16,7 +16,7 @@ func insertSeries(prefix string, n int, status string) string {
 }
 
 // resume opens a store whose lanes, if it has any, start at low.
-func (s *space) resume(table relay.Table, claim relay.ClaimMode, low string) *Store {
+func (s *space) resume(table relay.Table, claim relay.ClaimMode, low string) *testStore {
 	if claim != relay.ClaimLanes {
 		return s.open(func(o *relay.StoreOptions) { o.Table, o.Claim = table, claim })
 	}

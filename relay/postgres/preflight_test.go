@@ -21,9 +21,9 @@ func (s *space) options(change ...func(*relay.StoreOptions)) relay.StoreOptions 
 	return o
 }
 
-func (s *space) open(change ...func(*relay.StoreOptions)) *Store {
+func (s *space) open(change ...func(*relay.StoreOptions)) *testStore {
 	s.Helper()
-	st, err := Open(s.Context(), s.options(change...))
+	st, err := openWithDriver(s.Context(), s.options(change...))
 	require.NoError(s, err)
 	s.Cleanup(func() { require.NoError(s, st.Close()) })
 	return st
@@ -32,7 +32,7 @@ func (s *space) open(change ...func(*relay.StoreOptions)) *Store {
 // refused opens a store that must be refused, and returns why.
 func refused(t testing.TB, o relay.StoreOptions) *relay.SetupError {
 	t.Helper()
-	st, err := Open(t.Context(), o)
+	st, err := openWithDriver(t.Context(), o)
 	if err == nil {
 		_ = st.Close()
 	}
@@ -73,7 +73,7 @@ func TestOpen_Rights(t *testing.T) {
 			"select": {nil, false, "GRANT SELECT ON"},
 			"update": {[]string{"GRANT SELECT ON outbox_events TO ROLE"}, false, `GRANT UPDATE ("status", "retry_count", "next_retry_at"`},
 			"some columns": {[]string{"GRANT SELECT, UPDATE (status, retry_count) ON outbox_events TO ROLE"}, false,
-				`GRANT UPDATE ("next_retry_at", "last_error"`},
+				`GRANT UPDATE ("status", "retry_count", "next_retry_at", "last_error"`},
 			"delete": {[]string{"GRANT SELECT, UPDATE ON outbox_events TO ROLE"}, true, "GRANT DELETE ON"},
 		} {
 			t.Run(name, func(t *testing.T) {
@@ -129,8 +129,7 @@ func TestOpen_Table(t *testing.T) {
 			[]string{`has no column "topic" for topic, "last_error" for last_error (it has `, `set outbox.columns.topic, outbox.columns.last_error; use "-"`}},
 		"no next_retry_at": {"ALTER TABLE outbox_events DROP COLUMN next_retry_at", func(o *relay.StoreOptions) { o.Table.Columns.NextRetryAt = "next_retry_at?" },
 			relay.SetupUsage, []string{"next retry time", "app.OpenStore"}},
-		"payload type": {"ALTER TABLE outbox_events DROP COLUMN payload, ADD COLUMN payload xml", nil, relay.SetupUsage, []string{"payload", "xml", "bytea"}},
-		"time type":    {"ALTER TABLE outbox_events DROP COLUMN sent_at, ADD COLUMN sent_at date", nil, relay.SetupUsage, []string{"sent_at", "date", "timestamptz"}},
+		"time type": {"ALTER TABLE outbox_events DROP COLUMN sent_at, ADD COLUMN sent_at date", nil, relay.SetupUsage, []string{"sent_at", "date", "app.OpenStore"}},
 		"uuid ids": {"ALTER TABLE outbox_events DROP COLUMN id; ALTER TABLE outbox_events ADD COLUMN id uuid", nil, relay.SetupUsage,
 			[]string{"uuid", "order", "app.OpenStore"}},
 		"no index on id":          {"ALTER TABLE outbox_events DROP CONSTRAINT outbox_events_pkey", nil, relay.SetupUsage, []string{"no index", "CREATE UNIQUE INDEX"}},

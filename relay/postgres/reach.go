@@ -9,12 +9,13 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/table"
 )
 
 // OpenDB connects to database.url for work on tables rather than events. Why there is no connection it
 // says in Open's words, as a *relay.SetupError; a context that ended is returned as it is.
 func OpenDB(ctx context.Context, url string) (*sql.DB, error) {
-	o := withDefaults(relay.StoreOptions{URL: url, Relay: "schema"})
+	o := table.WithDefaults(relay.StoreOptions{URL: url, Relay: "schema"})
 	config, err := connConfig(o)
 	if err != nil {
 		return nil, err

@@ -59,7 +59,7 @@ func newReader(d *db, l *layout, c *clock) *reader {
 		r.reclaim.every, r.seldom.every = time.Second, time.Second
 	}
 	if l.cols.Status == "" {
-		r.memory = newMemory()
+		r.memory = &memory{&l.Retries}
 	}
 	return r
 }

@@ -28,7 +28,7 @@ const hazardsQuery = `SELECT c.relhasrules OR c.relhassubclass AND c.relkind <> 
 FROM pg_class c WHERE c.oid = $1::text::regclass`
 
 // markTx runs marks and reads the table's hazards in one round trip: they may be added at any time.
-func (s *Store) markTx(ctx context.Context, h *hazards, marks ...stmt) error {
+func (s *tableDriver) markTx(ctx context.Context, h *hazards, marks ...stmt) error {
 	probe := stmt{sql: hazardsQuery, args: []any{s.layout.table}, read: func(rows pgx.Rows) error {
 		_, err := pgx.ForEachRow(rows, []any{&h.triggers, &h.rowSecurity}, func() error { return nil })
 		return err
@@ -37,7 +37,7 @@ func (s *Store) markTx(ctx context.Context, h *hazards, marks ...stmt) error {
 }
 
 // rejection returns nil for errors that concern the server or the whole table.
-func (s *Store) rejection(ctx context.Context, outs []relay.Outcome, err error) *markerr.RejectedError {
+func (s *tableDriver) rejection(ctx context.Context, outs []relay.Outcome, err error) *markerr.RejectedError {
 	var pg *pgconn.PgError
 	if !errors.As(err, &pg) || pg.SeverityUnlocalized != "ERROR" || len(pg.Code) != 5 {
 		return nil
@@ -60,7 +60,7 @@ func (s *Store) rejection(ctx context.Context, outs []relay.Outcome, err error) 
 	return &markerr.RejectedError{Err: err}
 }
 
-func (s *Store) lockedRows(ctx context.Context, outs []relay.Outcome) ([]int64, error) {
+func (s *tableDriver) lockedRows(ctx context.Context, outs []relay.Outcome) ([]int64, error) {
 	lock := "NO KEY UPDATE"
 	if s.layout.delete {
 		lock = "UPDATE"
@@ -74,7 +74,7 @@ func (l *layout) visibleQuery() string {
 
 // ineffective returns the rows whose mark a trigger, rule or policy has skipped or undone. It runs after the commit, and
 // so sees the work of deferred triggers. written are the sorted ids that the statements reported as changed.
-func (s *Store) ineffective(ctx context.Context, outs []relay.Outcome, written []int64, h hazards) (ids []int64, err error) {
+func (s *tableDriver) ineffective(ctx context.Context, outs []relay.Outcome, written []int64, h hazards) (ids []int64, err error) {
 	l := s.layout
 	var sent, others, missed []relay.Outcome
 	for _, o := range outs {
@@ -88,7 +88,7 @@ func (s *Store) ineffective(ctx context.Context, outs []relay.Outcome, written [
 			others = append(others, o)
 		}
 	}
-	unsettled := fmt.Sprintf("SELECT o.id FROM unnest($1::int8[], $2::text[]) o(id, event) JOIN %s t ON %s", l.table, l.sameEvent(l.unsettled()))
+	unsettled := fmt.Sprintf("SELECT o.id FROM unnest($1::int8[], $2::text[]) o(id, event) JOIN %s t ON %s", l.table, l.sameEvent(l.is.Unsettled))
 	if len(sent) > 0 {
 		if ids, err = s.queryIDs(ctx, unsettled, l.eventsOf(sent)...); err != nil {
 			return nil, err
@@ -108,7 +108,7 @@ func (s *Store) ineffective(ctx context.Context, outs []relay.Outcome, written [
 }
 
 // skippedMarks returns the missed rows that still meet the mark's condition, or that a policy may be hiding.
-func (s *Store) skippedMarks(ctx context.Context, missed []relay.Outcome, h hazards) (ids []int64, err error) {
+func (s *tableDriver) skippedMarks(ctx context.Context, missed []relay.Outcome, h hazards) (ids []int64, err error) {
 	l := s.layout
 	if len(missed) == 0 {
 		return nil, nil
@@ -130,7 +130,7 @@ func (s *Store) skippedMarks(ctx context.Context, missed []relay.Outcome, h haza
 	return append(ids, idsExcept(missed, visible)...), err
 }
 
-func (s *Store) queryIDs(ctx context.Context, query string, args ...any) (ids []int64, err error) {
+func (s *tableDriver) queryIDs(ctx context.Context, query string, args ...any) (ids []int64, err error) {
 	err = s.db.tx(ctx, limitLockWait, stmt{sql: query, args: args, read: func(rows pgx.Rows) error {
 		ids, err = pgx.CollectRows(rows, pgx.RowTo[int64])
 		return err

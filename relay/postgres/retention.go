@@ -2,40 +2,23 @@ package postgres
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	backend "github.com/postrider/postrider/relay/internal/db"
-	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
-// SQL describes the table to the relay's retention code. It is not for use by applications.
-func (s *Store) SQL() *sqlstore.Admin {
-	a := s.admin()
-	a.Instant, a.ReusesIDs = s.layout.instant, s.layout.catalog.sequence == nil
-	a.SQLState = func(err error) string {
-		var pg *pgconn.PgError
-		if errors.As(err, &pg) {
-			return pg.Code
-		}
-		return ""
-	}
-	return a
-}
-
 // TableBytes returns the size of the table with its indexes and partitions.
-func (s *Store) TableBytes(ctx context.Context) (n int64, err error) {
+func (s *tableDriver) TableBytes(ctx context.Context) (n int64, err error) {
 	err = s.query(ctx, `SELECT coalesce(sum(pg_total_relation_size(r)), 0)::int8
 		FROM (SELECT relid FROM pg_partition_tree($1::oid::regclass) UNION SELECT $1::oid::regclass) x(r)`, []any{s.layout.catalog.oid}, &n)
 	return n, err
 }
 
 // LockRetention takes the table's retention lock, or returns nil if it is held. It is not for use by applications.
-func (s *Store) LockRetention(ctx context.Context) (*backend.Lock, error) {
+func (s *tableDriver) LockRetention(ctx context.Context) (*backend.Lock, error) {
 	ctx, cancel := context.WithTimeout(ctx, lockTimeout)
 	defer cancel()
 	conn, err := pgx.ConnectConfig(ctx, s.config)
@@ -66,7 +49,7 @@ func (s *Store) LockRetention(ctx context.Context) (*backend.Lock, error) {
 }
 
 // checkSpareConnection keeps the lock from starving the relay of a pooler's only server connection.
-func (s *Store) checkSpareConnection(ctx context.Context) error {
+func (s *tableDriver) checkSpareConnection(ctx context.Context) error {
 	if !s.db.pooled {
 		return nil
 	}

@@ -11,7 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/table/state"
 )
 
 // policy is a row security policy that applies to the relay's user.
@@ -198,10 +198,10 @@ func (r rowSecurity) rejectsRows(ctx context.Context, condition string, state re
 }
 
 // written returns the expressions that a mark assigns to columns, with examples for a receipt and an error.
-func (r rowSecurity) written(state relay.State) map[string]string {
+func (r rowSecurity) written(to relay.State) map[string]string {
 	c := &r.cols
-	values := map[string]string{c.Status: sqlstore.Word(relay.States{New: r.new, Sending: r.sending, Sent: r.sent, Failed: r.failed, Dead: r.dead}, state)}
-	switch state {
+	values := map[string]string{c.Status: state.Word(r.is.Values, to)}
+	switch to {
 	case relay.StateSent:
 		values[c.SentAt], values[c.NextRetryAt], values[c.LastError] = r.now(c.SentAt), r.cleared(c.NextRetryAt), r.cleared(c.LastError)
 		values[c.KafkaTopic], values[c.KafkaPartition], values[c.KafkaOffset] = "'topic'", "0", "1"
@@ -210,7 +210,7 @@ func (r rowSecurity) written(state relay.State) map[string]string {
 	case relay.StateDead:
 		values[c.RetryCount], values[c.NextRetryAt], values[c.LastError] = r.attempts()+" + 1", r.never(), "'error'"
 	}
-	if state != relay.StateNew {
+	if to != relay.StateNew {
 		values[c.UpdatedAt] = r.now(c.UpdatedAt)
 	}
 	delete(values, "")

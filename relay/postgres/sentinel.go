@@ -34,7 +34,7 @@ type rowVersion struct {
 }
 
 // place starts watching the last row. It is called before a position is validated, so no change falls in between.
-func (w *sentinel) place(ctx context.Context, s *Store) error {
+func (w *sentinel) place(ctx context.Context, s *tableDriver) error {
 	l := s.layout
 	if l.gapless { // every read looks below the cursor
 		return nil
@@ -49,7 +49,7 @@ func (w *sentinel) place(ctx context.Context, s *Store) error {
 	if system {
 		xmin = "t.xmin::text"
 	}
-	row := fmt.Sprintf("%s::int8, %s, coalesce(%s, ''), (%s) IS TRUE, (%s) IS TRUE FROM %s t", id, xmin, l.eventID(), l.isNew(), l.unsettled(), l.table)
+	row := fmt.Sprintf("%s::int8, %s, coalesce(%s, ''), (%s) IS TRUE, (%s) IS TRUE FROM %s t", id, xmin, l.eventID(), l.is.Pending, l.is.Unsettled, l.table)
 	next := sentinel{deletes: s.options.Table.AfterSend == "delete", row: rowVersion{id: math.MinInt64}}
 	next.sql = fmt.Sprintf(`SELECT concat(pg_relation_filenode(%[1]d::oid), '/', extract(epoch FROM pg_postmaster_start_time())), 0::int8, '', '', false, false
 		UNION ALL (SELECT '', %[2]s WHERE %[3]s = $1::int8) UNION ALL (SELECT '', %[2]s WHERE %[3]s > $1::int8 ORDER BY %[3]s DESC LIMIT 1)`,
@@ -94,7 +94,7 @@ func (w *sentinel) check(cursor int64) stmt {
 }
 
 // watchTable places the sentinel before the first position is chosen.
-func (s *Store) watchTable(ctx context.Context) error {
+func (s *tableDriver) watchTable(ctx context.Context) error {
 	if s.reader.sentinel.sql != "" {
 		return nil
 	}
@@ -102,7 +102,7 @@ func (s *Store) watchTable(ctx context.Context) error {
 }
 
 // fetchValidated reads, and reads again from a validated cursor if the sentinel trips.
-func (s *Store) fetchValidated(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
+func (s *tableDriver) fetchValidated(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
 	got, err := s.engine.fetch(ctx, f, s.databaseNow())
 	if !errors.Is(err, errTableChanged) {
 		return got, err

@@ -40,7 +40,7 @@ func (m *marks) args(sentOnly bool) []any {
 }
 
 // newMarks turns outcomes into arrays, in the order of ids so that two relays never lock crosswise.
-func (s *Store) newMarks(outs []relay.Outcome) (*marks, error) {
+func (s *tableDriver) newMarks(outs []relay.Outcome) (*marks, error) {
 	type numbered struct {
 		id  int64
 		out *relay.Outcome
@@ -113,7 +113,7 @@ func clip(text string, most int) string {
 }
 
 // Settle implements relay.Store.
-func (s *Store) Settle(ctx context.Context, outs []relay.Outcome) (lost []relay.RowID, err error) {
+func (s *tableDriver) Settle(ctx context.Context, outs []relay.Outcome) (lost []relay.RowID, err error) {
 	if len(outs) == 0 {
 		return nil, nil
 	}
@@ -136,7 +136,7 @@ func (s *Store) Settle(ctx context.Context, outs []relay.Outcome) (lost []relay.
 }
 
 // settle writes outcomes and tells those that the rows show from those that they do not.
-func (s *Store) settle(ctx context.Context, outs []relay.Outcome) (done []relay.Outcome, lost []relay.RowID, rejected []int64, err error) {
+func (s *tableDriver) settle(ctx context.Context, outs []relay.Outcome) (done []relay.Outcome, lost []relay.RowID, rejected []int64, err error) {
 	var applied []int64
 	var h hazards
 	if s.fresh(outs) {
@@ -178,7 +178,7 @@ func (s *Store) settle(ctx context.Context, outs []relay.Outcome) (done []relay.
 }
 
 // fresh says that the cheapest statement serves: events were sent, and their rows' state says all.
-func (s *Store) fresh(outs []relay.Outcome) bool {
+func (s *tableDriver) fresh(outs []relay.Outcome) bool {
 	if s.marks.fresh == "" || s.unsure.any() {
 		return false
 	}
@@ -192,14 +192,14 @@ func (s *Store) fresh(outs []relay.Outcome) bool {
 }
 
 // markFresh marks events as sent, and says whether that was all of them.
-func (s *Store) markFresh(ctx context.Context, outs []relay.Outcome, h *hazards) (all bool, err error) {
+func (s *tableDriver) markFresh(ctx context.Context, outs []relay.Outcome, h *hazards) (all bool, err error) {
 	var marked int64
 	err = s.markTx(ctx, h, stmt{sql: s.marks.fresh, args: s.receipts(outs), done: func(tag pgconn.CommandTag) { marked = tag.RowsAffected() }})
 	return marked == int64(len(outs)), err
 }
 
 // receipts are the parameters of marks.fresh, in the order of ids so that two relays never lock crosswise.
-func (s *Store) receipts(outs []relay.Outcome) []any {
+func (s *tableDriver) receipts(outs []relay.Outcome) []any {
 	type numbered struct {
 		id  int64
 		out *relay.Outcome
@@ -232,7 +232,7 @@ func (s *Store) receipts(outs []relay.Outcome) []any {
 }
 
 // shown returns the ids of rows that show their outcome.
-func (s *Store) shown(ctx context.Context, outs []relay.Outcome) (ids []int64, err error) {
+func (s *tableDriver) shown(ctx context.Context, outs []relay.Outcome) (ids []int64, err error) {
 	m, err := s.newMarks(outs)
 	if err != nil {
 		return nil, err
@@ -245,7 +245,7 @@ func (s *Store) shown(ctx context.Context, outs []relay.Outcome) (ids []int64, e
 }
 
 // mark writes outcomes and returns the ids of rows that show them.
-func (s *Store) mark(ctx context.Context, outs []relay.Outcome, h *hazards) (applied []int64, err error) {
+func (s *tableDriver) mark(ctx context.Context, outs []relay.Outcome, h *hazards) (applied []int64, err error) {
 	if s.reader.memory != nil {
 		return s.markInMemory(ctx, outs, h)
 	}
@@ -294,7 +294,7 @@ func (s *Store) mark(ctx context.Context, outs []relay.Outcome, h *hazards) (app
 }
 
 // statement picks the cheapest for the marks.
-func (s *Store) statement(m *marks, deleted bool) (text string, args []any) {
+func (s *tableDriver) statement(m *marks, deleted bool) (text string, args []any) {
 	only := func(codes []int16, code int16) bool {
 		return !slices.ContainsFunc(codes, func(k int16) bool { return k != code })
 	}
@@ -307,8 +307,8 @@ func (s *Store) statement(m *marks, deleted bool) (text string, args []any) {
 	return s.marks.sent, m.args(true)
 }
 
-// markInMemory deletes sent rows and remembers the rest.
-func (s *Store) markInMemory(ctx context.Context, outs []relay.Outcome, h *hazards) (applied []int64, err error) {
+// markInMemory deletes sent rows, and finds those of the others that still hold their events.
+func (s *tableDriver) markInMemory(ctx context.Context, outs []relay.Outcome, h *hazards) (applied []int64, err error) {
 	var gone, stay []relay.Outcome
 	for _, o := range outs {
 		if o.State == relay.StateSent {
@@ -329,12 +329,6 @@ func (s *Store) markInMemory(ctx context.Context, outs []relay.Outcome, h *hazar
 	if err != nil {
 		return nil, err
 	}
-	slices.Sort(there)
-	stay = slices.DeleteFunc(stay, func(o relay.Outcome) bool { // it would be remembered of another event
-		_, ok := slices.BinarySearch(there, parseRow(o.Row))
-		return !ok
-	})
-	s.reader.memory.settle(append(gone, stay...))
 	return append(deleted, there...), nil
 }
 

@@ -67,15 +67,15 @@ func newStatements(l *layout, laned bool) *statements {
 	s.replay = l.replay(id)
 	s.below = fmt.Sprintf(`SELECT %s::int8 FROM %s t WHERE %s AND %s <= $1::int8 AND %s AND NOT %s
 		AND NOT %s%s ORDER BY %s + 0 LIMIT $4::int8`,
-		id, l.table, l.isNew(), id, l.itsTime(), among(id, "$2::int8[]"), among(l.key(), "$3::text[]"), only(5), id)
+		id, l.table, l.is.Pending, id, l.itsTime(), among(id, "$2::int8[]"), among(l.key(), "$3::text[]"), only(5), id)
 	s.passed = fmt.Sprintf("SELECT %s, min(%s)::int8 FROM %s t WHERE %s AND %s <= $1::int8 AND %s GROUP BY 1",
-		l.key(), id, l.table, l.isNew(), id, among(l.key(), "$2::text[]"))
+		l.key(), id, l.table, l.is.Pending, id, among(l.key(), "$2::text[]"))
 	s.locks = l.lockQuery()
 	if l.cols.Status == "" {
 		return s
 	}
 	s.doubts = fmt.Sprintf("SELECT %s::int8, %s, %s FROM %s t WHERE %s AND %s IS NOT NULL AND NOT %s AND NOT %s%s LIMIT $3::int8",
-		id, l.key(), l.stateName(), l.table, l.indexed(l.blocksOrClaimed()), l.key(), among(id, "$1::int8[]"), among(l.key(), "$2::text[]"), only(4))
+		id, l.key(), l.is.Name, l.table, l.indexed(l.is.Blocking), l.key(), among(id, "$1::int8[]"), among(l.key(), "$2::text[]"), only(4))
 	l.dueQueries(s, id, only)
 	if l.claim == relay.ClaimRows {
 		s.claim = l.claimQuery(id)
@@ -99,7 +99,7 @@ func among(value, array string) string {
 func (l *layout) scan(blocked string, mine string) string {
 	tried := "FALSE"
 	if l.cols.Status != "" {
-		tried = l.isFailed()
+		tried = l.is.Failed
 	}
 	fresh := "1"
 	if blocked != "" {
@@ -109,18 +109,18 @@ func (l *layout) scan(blocked string, mine string) string {
 	if mine != "" {
 		kind += "WHEN NOT " + mine + " THEN 0 "
 	}
-	kind += fmt.Sprintf("WHEN %s THEN CASE WHEN %s THEN %s ELSE 2 END", l.isNew(), l.itsTime(), fresh)
-	if !l.failedIsNew() && l.cols.Status != "" {
+	kind += fmt.Sprintf("WHEN %s THEN CASE WHEN %s THEN %s ELSE 2 END", l.is.Pending, l.itsTime(), fresh)
+	if !l.is.FailedIsNew && l.cols.Status != "" {
 		kind += fmt.Sprintf(" WHEN %s AND %s THEN 1", tried, l.itsTime())
 	}
-	kind += fmt.Sprintf(" WHEN %s THEN 1 WHEN %s THEN 5", l.abandoned(), l.unindexed())
+	kind += fmt.Sprintf(" WHEN %s THEN 1 WHEN %s THEN 5", l.is.Abandoned, l.unindexed())
 	if l.tells() {
-		kind += fmt.Sprintf(" WHEN %s THEN 4", l.blocksOrClaimed())
+		kind += fmt.Sprintf(" WHEN %s THEN 4", l.is.Blocking)
 	}
 	kind += " ELSE 0 END"
 	state := fmt.Sprintf("CASE WHEN %s THEN 1 ELSE 0 END", tried)
-	if l.hasClaims() {
-		state = fmt.Sprintf("CASE WHEN %s THEN 1 WHEN %s = %s THEN 2 ELSE 0 END", tried, l.status(), l.sending)
+	if l.is.HasClaims {
+		state = fmt.Sprintf("CASE WHEN %s THEN 1 WHEN %s = %s THEN 2 ELSE 0 END", tried, l.status(), l.is.Values.Sending)
 	}
 	return fmt.Sprintf("SELECT %s::int8 AS id, %s AS kind, %s AS st, %s AS size, %s", l.col(l.cols.ID, "int8"), kind, state, l.size(false), l.values())
 }
@@ -220,23 +220,23 @@ func (l *layout) dueQueries(s *statements, id string, mine func(param int) strin
 		return query(where + mine(4)), query(where + exactly + mine(7))
 	}
 	if l.own {
-		s.due, s.dueExact = queries(fmt.Sprintf("%s <= %s AND (%s OR %s)", at, l.now(l.cols.NextRetryAt), l.open(), l.abandoned()), at)
+		s.due, s.dueExact = queries(fmt.Sprintf("%s <= %s AND (%s OR %s)", at, l.now(l.cols.NextRetryAt), l.is.Open, l.is.Abandoned), at)
 		return
 	}
 	// Failed rows without a time are asked for with the expired claims, which keeps the retries a plain index range.
-	leftover := l.abandoned()
-	if c, _ := l.catalog.column(l.cols.NextRetryAt); !c.notNull && !l.failedIsNew() {
-		leftover = fmt.Sprintf("(%s OR %s AND %s IS NULL)", leftover, l.isFailed(), at)
+	leftover := l.is.Abandoned
+	if c, _ := l.catalog.column(l.cols.NextRetryAt); !c.notNull && !l.is.FailedIsNew {
+		leftover = fmt.Sprintf("(%s OR %s AND %s IS NULL)", leftover, l.is.Failed, at)
 	}
 	if leftover != "FALSE" {
 		s.reclaim, s.reclaimExact = queries(leftover, id+" + 0")
 	}
-	if l.failedIsNew() {
+	if l.is.FailedIsNew {
 		if c, _ := l.catalog.column(l.cols.NextRetryAt); c.notNull || c.fallback != "" {
 			return // new rows have a time too: these are tracked, and swept
 		}
 	}
-	s.due, s.dueExact = queries(fmt.Sprintf("%s AND %s <= %s", l.isFailed(), at, l.now(l.cols.NextRetryAt)), at)
+	s.due, s.dueExact = queries(fmt.Sprintf("%s AND %s <= %s", l.is.Failed, at, l.now(l.cols.NextRetryAt)), at)
 }
 
 // lockQuery lists the transactions that may have drawn ids: those that hold the ROW EXCLUSIVE lock of the table or a
@@ -262,7 +262,7 @@ func (l *layout) lockQuery() string {
 // claimQuery takes rows that are still due and that nobody else has locked, the first of the list first.
 // What it takes is bounded by what the rows really weigh.
 func (l *layout) claimQuery(id string) string {
-	set := []string{quote(l.cols.Status) + " = " + l.sending}
+	set := []string{quote(l.cols.Status) + " = " + l.is.Values.Sending}
 	if l.cols.UpdatedAt != "" {
 		set = append(set, quote(l.cols.UpdatedAt)+" = "+l.clock(l.cols.UpdatedAt))
 	}
@@ -280,7 +280,7 @@ func (l *layout) claimQuery(id string) string {
 		WINDOW w AS (ORDER BY c.n ROWS UNBOUNDED PRECEDING)) p WHERE p.nth <= $2::int8 AND (p.nth = 1 OR p.run <= $3::int8)) pick
 		WHERE %s RETURNING %s::int8, 1, pick.st, 0::int8, %s, %s, %s, %s, %s, %s, %s::int4, %s, %s, %s, %s, 0`,
 		l.table, strings.Join(set, ", "),
-		id, l.status(), l.sending, l.size(true), l.table, l.hasID("a.id"), byID(l.open()+" AND "+l.itsTime()+" OR "+l.abandoned()),
+		id, l.status(), l.is.Values.Sending, l.size(true), l.table, l.hasID("a.id"), byID(l.is.Open+" AND "+l.itsTime()+" OR "+l.is.Abandoned),
 		l.hasID("pick.id"), id, l.key(), l.eventID(), l.text(l.cols.AggregateType), l.text(l.cols.AggregateID), l.text(l.cols.EventType),
 		l.text(l.cols.Topic), l.attempts(), l.instant(l.cols.CreatedAt), headers, l.payload(), l.col(l.claimColumn(), "timestamptz"))
 }

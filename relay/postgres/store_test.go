@@ -30,7 +30,7 @@ func (s *space) write(ids ...string) {
 	require.NoError(s, conn.Close(s.Context()))
 }
 
-func (s *space) fetch(st *Store, busy ...relay.RowID) []*relay.Event {
+func (s *space) fetch(st *testStore, busy ...relay.RowID) []*relay.Event {
 	s.Helper()
 	var evs []*relay.Event
 	for {
@@ -55,7 +55,7 @@ func names(evs []*relay.Event) []string {
 	return out
 }
 
-func (s *space) settle(st *Store, state relay.State, evs ...*relay.Event) {
+func (s *space) settle(st *testStore, state relay.State, evs ...*relay.Event) {
 	s.Helper()
 	var outs []relay.Outcome
 	for _, e := range evs {
@@ -114,7 +114,7 @@ func TestStore_Cursor(t *testing.T) {
 				table = articleTable()
 			}
 			s := newSpace(t, url, ddl)
-			opened := func() *Store { return s.open(func(o *relay.StoreOptions) { o.Table = table }) }
+			opened := func() *testStore { return s.open(func(o *relay.StoreOptions) { o.Table = table }) }
 			fill(t, s, 20_000)
 			st := opened()
 			drain(t, st, 20_000, 2000)
@@ -257,7 +257,7 @@ func TestStore_LockLost(t *testing.T) {
 }
 
 // endLockSession ends the sessions that hold the table for the kind of a store.
-func endLockSession(t *testing.T, s *space, st *Store) {
+func endLockSession(t *testing.T, s *space, st *testStore) {
 	t.Helper()
 	l := st.tableLock()
 	exec(t, s.conn(), fmt.Sprintf(`DO $$ DECLARE holder int; BEGIN
@@ -459,7 +459,7 @@ func TestCase_C13_IDsBeginAnew(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), c.ddl)
-			opened := func() *Store {
+			opened := func() *testStore {
 				st := s.open(func(o *relay.StoreOptions) { o.Table, o.Claim, o.Lanes = c.table, c.claim, testLanes })
 				if c.claim == relay.ClaimLanes {
 					require.NoError(t, st.Own(t.Context(), ownedLanes(0, testLanes)))

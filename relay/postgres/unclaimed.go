@@ -9,13 +9,10 @@ import (
 	"github.com/postrider/postrider/relay/internal/db/markerr"
 )
 
-// Unclaimed tells the relay which due rows could not be claimed. Later rows of their keys wait.
-func (s *Store) Unclaimed() []markerr.Unclaimed { return s.claims.List() }
-
 // claimer is a reader that claims around rejected and locked rows.
 type claimer struct {
 	*reader
-	store *Store
+	store *tableDriver
 }
 
 // claim flags the picks that it sets aside.
@@ -31,7 +28,7 @@ func (c claimer) claim(ctx context.Context, picks []record, limit int, bytes int
 		evs[i] = &relay.Event{Row: row, ID: names[row], Key: p.key}
 	}
 	full := false
-	err = s.claims.Claim(evs, func(part []*relay.Event) error {
+	err = s.layout.Claims.Claim(evs, func(part []*relay.Event) error {
 		if full {
 			return nil
 		}
@@ -46,7 +43,7 @@ func (c claimer) claim(ctx context.Context, picks []record, limit int, bytes int
 		return nil, err
 	}
 	for i := range picks {
-		picks[i].setAside = s.claims.Holds(evs[i])
+		picks[i].setAside = s.layout.Claims.Holds(evs[i])
 	}
 	return got, nil
 }
@@ -81,7 +78,7 @@ func (c claimer) claimPart(ctx context.Context, part []*relay.Event, limit int, 
 // With an error it keeps all claims, which would otherwise have to expire.
 func (c claimer) keepOrder(ctx context.Context, part []*relay.Event, got []record, missed []int64) ([]record, error) {
 	s, l := c.store, c.layout
-	due, err := s.queryIDs(ctx, l.visibleQuery()+" AND "+byID(l.open()+" AND "+l.itsTime()+" OR "+l.abandoned()), missed)
+	due, err := s.queryIDs(ctx, l.visibleQuery()+" AND "+byID(l.is.Open+" AND "+l.itsTime()+" OR "+l.is.Abandoned), missed)
 	if err != nil {
 		return got, fmt.Errorf("check unclaimed rows: %w", err)
 	}
@@ -89,7 +86,7 @@ func (c claimer) keepOrder(ctx context.Context, part []*relay.Event, got []recor
 	for _, id := range due {
 		skipped[rowID(id)] = true
 	}
-	for _, e := range s.claims.Skip(part, skipped, markerr.ErrSkipped) {
+	for _, e := range s.layout.Claims.Skip(part, skipped, markerr.ErrSkipped) {
 		free[e.Row] = true
 	}
 	var kept []record

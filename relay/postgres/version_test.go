@@ -43,7 +43,7 @@ func TestOldServerIsRefusedByVersion(t *testing.T) {
 		}
 	}()
 	url := "postgres://app@" + listener.Addr().String() + "/shop?sslmode=disable&connect_timeout=60"
-	_, storeErr := Open(t.Context(), relay.StoreOptions{URL: url})
+	_, storeErr := openWithDriver(t.Context(), relay.StoreOptions{URL: url})
 	_, dbErr := OpenDB(t.Context(), url)
 	require.NotContains(t, fmt.Sprint(dbErr), "too old", "the inbox works on older servers")
 	_, logErr := LogAccess(t.Context(), url)

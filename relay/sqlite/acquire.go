@@ -24,7 +24,7 @@ const standbyEvery = 250 * time.Millisecond
 //
 // Relays at work read that database and do not end reading. What it holds, the kind of relays that they are, can
 // then not be changed; a newcomer of the same kind reads with them, any other waits until its change goes through.
-func (s *Store) Acquire(ctx context.Context, standby func(holder string)) (<-chan struct{}, error) {
+func (s *tableDriver) Acquire(ctx context.Context, standby func(holder string)) (<-chan struct{}, error) {
 	db, err := sql.Open(laneDriver(), s.loc.dsn(s.lockPath(), "rwc", 0))
 	if err != nil {
 		return nil, fmt.Errorf("lock the table: %w", err)
@@ -62,7 +62,7 @@ func (s *Store) Acquire(ctx context.Context, standby func(holder string)) (<-cha
 }
 
 // watchFile closes lost if the path names another file, which open connections would never notice.
-func (s *Store) watchFile(released <-chan struct{}, lost chan<- struct{}) {
+func (s *tableDriver) watchFile(released <-chan struct{}, lost chan<- struct{}) {
 	for tick := time.Tick(time.Second); ; {
 		if now, err := os.Stat(s.loc.path); err == nil && !os.SameFile(s.file, now) {
 			close(lost)
@@ -77,7 +77,7 @@ func (s *Store) watchFile(released <-chan struct{}, lost chan<- struct{}) {
 }
 
 // peers is what relays have in common that may work beside one another; a relay that may not has its own.
-func (s *Store) peers() string {
+func (s *tableDriver) peers() string {
 	if peers := s.options.Peers(); peers != "" {
 		return peers
 	}
@@ -86,7 +86,7 @@ func (s *Store) peers() string {
 
 // tryLock reads with the relays that are at work if they are of the kind, or makes it the kind if nobody is at work;
 // else it says who is. Busy errors mean that another relay is trying at this moment.
-func (s *Store) tryLock(ctx context.Context, db *sql.DB, kind string) (other string, err error) {
+func (s *tableDriver) tryLock(ctx context.Context, db *sql.DB, kind string) (other string, err error) {
 	run := func(stmt string) {
 		if err == nil {
 			_, err = db.ExecContext(ctx, stmt)
@@ -109,7 +109,7 @@ func (s *Store) tryLock(ctx context.Context, db *sql.DB, kind string) (other str
 	end := "ROLLBACK"
 	if now != kind {
 		end = "COMMIT"
-		me := fmt.Sprintf("%s (process %d), claim: %s", s.relay, os.Getpid(), s.options.Claim)
+		me := fmt.Sprintf("%s (process %d), claim: %s", s.options.Relay, os.Getpid(), s.options.Claim)
 		if s.options.Peers() != "" {
 			me += ", or one that came after it"
 		}
@@ -142,7 +142,7 @@ func holder(ctx context.Context, db *sql.DB) (kind, name string, err error) {
 }
 
 // lockPath is one file a table.
-func (s *Store) lockPath() string {
+func (s *tableDriver) lockPath() string {
 	name := strings.Map(func(r rune) rune {
 		if r >= 'a' && r <= 'z' || r >= '0' && r <= '9' || r == '_' || r == '.' {
 			return r

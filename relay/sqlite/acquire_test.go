@@ -23,7 +23,7 @@ func TestMain(m *testing.M) {
 		return
 	}
 	if path := os.Getenv("POSTRIDER_TEST_OPEN"); path != "" {
-		_, err := Open(context.Background(), relay.StoreOptions{URL: "sqlite:" + path, Table: ownTable()})
+		_, err := openWithDriver(context.Background(), relay.StoreOptions{URL: "sqlite:" + path, Table: ownTable()})
 		fmt.Println(err)
 		return
 	}
@@ -32,7 +32,7 @@ func TestMain(m *testing.M) {
 
 // hold owns the table until the process is killed.
 func hold(path string) {
-	s, err := Open(context.Background(), relay.StoreOptions{URL: "sqlite:" + path, Name: "test", Relay: "relay-9",
+	s, err := openWithDriver(context.Background(), relay.StoreOptions{URL: "sqlite:" + path, Name: "test", Relay: "relay-9",
 		Table: ownTable()})
 	if err == nil {
 		_, err = s.Acquire(context.Background(), nil)
@@ -118,7 +118,7 @@ func TestOpen_locked(t *testing.T) {
 	db.SetMaxOpenConns(1)
 	tx, err := db.BeginTx(t.Context(), nil) // IMMEDIATE
 	require.NoError(t, err)
-	_, err = Open(t.Context(), relay.StoreOptions{URL: "sqlite:" + path + "?busy_timeout=50ms", Table: ownTable()})
+	_, err = openWithDriver(t.Context(), relay.StoreOptions{URL: "sqlite:" + path + "?busy_timeout=50ms", Table: ownTable()})
 	e := relay.AsSetup(err)
 	require.NotNil(t, e, "%v", err)
 	require.Equal(t, relay.SetupConflict, e.Kind)

@@ -37,7 +37,7 @@ func besideSent(t *testing.T) relaytest.BesideSent {
 	return relaytest.BesideSent{
 		Lanes: 16,
 		Open: func() relaytest.Store {
-			s, err := Open(t.Context(), relay.StoreOptions{URL: "sqlite:" + path, Name: "big", Relay: "big", Table: ownTable(), Claim: relay.ClaimLanes, Lanes: 16})
+			s, err := openWithDriver(t.Context(), relay.StoreOptions{URL: "sqlite:" + path, Name: "big", Relay: "big", Table: ownTable(), Claim: relay.ClaimLanes, Lanes: 16})
 			require.NoError(t, err)
 			return s
 		},

@@ -119,14 +119,6 @@ func (c *catalog) column(name string) (column, bool) {
 	return column{}, false
 }
 
-func (c *catalog) columnNames() string {
-	names := make([]string, len(c.columns))
-	for i, col := range c.columns {
-		names[i] = col.name
-	}
-	return strings.Join(names, ", ")
-}
-
 // unique says whether no two rows have the same value in the column.
 func (c *catalog) unique(name string) bool {
 	var keys int

@@ -1,44 +1,18 @@
 package sqlite
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
 	"strings"
-
-	"github.com/postrider/postrider/relay"
-	backend "github.com/postrider/postrider/relay/internal/db"
-	"github.com/postrider/postrider/relay/internal/table/mapping"
-	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
-func (l *layout) sharedChecks(ctx context.Context, db *sql.DB, o relay.StoreOptions) *sqlstore.Checks {
-	shared := &sqlstore.Checks{
-		Table: l.table, Cols: &l.cols, Options: o, Text: text, Exists: sqlstore.Exists(ctx, db),
-	}
-	for _, c := range l.catalog.columns {
-		shared.Columns = append(shared.Columns, backend.Column{Name: c.name, Nullable: !c.notNull, Default: c.fallback.String})
-	}
-	return shared
-}
-
-// Warnings are problems with the table that an operator should fix.
-func (s *Store) Warnings() []string { return s.layout().warnings }
-
-// checkIDs sees to it that the row's number gives the order of writing and means one row for good
-// (case C13: SQLite hands out the number of a deleted last row again).
-func (l *layout) checkIDs(table relay.Table) error {
-	thing := fmt.Sprintf("table %s", l.table)
-	has, declared, auto := l.catalog.rowids()
-	if !has {
-		return usage(thing, "is WITHOUT ROWID, so the insertion order of its rows is unknown",
-			"open the table with app.OpenStore, which orders it by its columns")
-	}
-	if event, _ := l.catalog.column(cmp.Or(l.cols.EventID, l.cols.ID)); strings.Contains(event.declared, "INT") {
-		l.warnings = mapping.NumericIDWarning(table, event.name)
-	}
+// checkIDs requires an event id that means one event for good, because SQLite hands out the number of a deleted last
+// row again.
+func (l *layout) checkIDs() error {
+	thing := "table " + l.table
+	_, declared, auto := l.catalog.rowids()
 	id, _ := l.catalog.column(l.cols.ID)
 	rowid := declared && id.pk > 0
 	if auto {
@@ -54,22 +28,8 @@ func (l *layout) checkIDs(table relay.Table) error {
 		return usage(thing, "reuses the ids of deleted rows and has no unique event id, so consumers would mistake new events for duplicates",
 			"map a unique column with outbox.columns.event_id\nor create the table with INTEGER PRIMARY KEY AUTOINCREMENT")
 	}
-	l.notices = append(l.notices, fmt.Sprintf("ids of table %s can be reused after deletes; identifying events by %q", l.table, event))
+	l.Notices = append(l.Notices, fmt.Sprintf("ids of table %s can be reused after deletes; identifying events by %q", l.table, event))
 	return nil
-}
-
-// checkStates has SQLite evaluate the table's CHECKs. One that refers to other columns fails and is skipped.
-func (l *layout) checkStates(ctx context.Context, db *sql.DB, shared *sqlstore.Checks) error {
-	return shared.States(func(_ relay.State, value string) (string, error) {
-		for _, check := range checkClauses(l.catalog.create) {
-			var ok sql.NullBool
-			query := fmt.Sprintf("SELECT (%s) FROM (SELECT %s AS %s)", check, lit(value), col(l.cols.Status))
-			if db.QueryRowContext(ctx, query).Scan(&ok) == nil && ok.Valid && !ok.Bool {
-				return "it has CHECK (" + strings.TrimSpace(check) + ")", nil
-			}
-		}
-		return "", nil
-	})
 }
 
 // checkClauses finds the expressions of the CHECKs in a CREATE TABLE statement.
@@ -139,7 +99,7 @@ func (l *layout) readClocks(ctx context.Context, db *sql.DB) error {
 // checkPayload tells of columns that may change what was written.
 func (l *layout) checkPayload() error {
 	if c, _ := l.catalog.column(l.cols.Payload); affinityIsNumeric(c.declared) {
-		l.notices = append(l.notices, fmt.Sprintf(
+		l.Notices = append(l.Notices, fmt.Sprintf(
 			"column %q is declared %s, which has numeric affinity: SQLite may alter the digits of a payload that is a bare number", c.name, c.declared))
 	}
 	return nil
@@ -153,17 +113,4 @@ func affinityIsNumeric(declared string) bool {
 		}
 	}
 	return declared != ""
-}
-
-// CheckTimeZone returns a warning if the newest rows seem to be written in another time zone. previous is the
-// marker that the last call returned, or "".
-func (s *Store) CheckTimeZone(ctx context.Context, previous string) (warning, marker string, err error) {
-	ctx, cancel := context.WithTimeout(ctx, s.timeout)
-	defer cancel()
-	l := s.layout()
-	return sqlstore.ZoneCheck{
-		Table: l.table, ID: "rowid", Cols: l.cols, UTCOnly: true, Quote: col,
-		Ahead: func(name string) string { return "(" + columnMillis(col(name)) + " - " + now + ") / 1000" },
-		Scan:  func(query string, dest ...any) error { return s.read.QueryRowContext(ctx, query).Scan(dest...) },
-	}.Run(previous)
 }

@@ -10,11 +10,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/db/markerr"
 )
 
-// Unclaimed tells the relay which due rows could not be claimed. Later rows of their keys wait.
-func (s *Store) Unclaimed() []markerr.Unclaimed { return s.claims.List() }
-
 // claim writes SENDING and the time of the claim, which is its token. It drops the events that it cannot claim.
-func (s *Store) claim(ctx context.Context, tx *sql.Tx, got *relay.Fetched) error {
+func (s *tableDriver) claim(ctx context.Context, tx *sql.Tx, got *relay.Fetched) error {
 	l := s.layout()
 	var token string
 	var stamp any
@@ -23,7 +20,7 @@ func (s *Store) claim(ctx context.Context, tx *sql.Tx, got *relay.Fetched) error
 	if err := tx.QueryRowContext(ctx, fmt.Sprintf("SELECT %[1]s, CAST(%[1]s AS TEXT), data_version FROM pragma_data_version", at)).Scan(&stamp, &token, &version); err != nil {
 		return err
 	}
-	sets := fmt.Sprintf("%s = %s, %s = ?1", col(l.cols.Status), lit(l.states.Sending), col(l.claimColumn()))
+	sets := fmt.Sprintf("%s = %s, %s = ?1", col(l.cols.Status), lit(l.Values.Sending), col(l.claimColumn()))
 	if l.own {
 		sets += ", " + col(l.cols.NextRetryAt) + " = ?1" // where the index of abandoned rows looks
 	}
@@ -36,7 +33,7 @@ func (s *Store) claim(ctx context.Context, tx *sql.Tx, got *relay.Fetched) error
 		return err
 	}
 	var claimed []*relay.Event
-	err := s.claims.Claim(got.Events, func(part []*relay.Event) error {
+	err := s.layout().Claims.Claim(got.Events, func(part []*relay.Event) error {
 		if _, err := tx.ExecContext(ctx, "SAVEPOINT claim"); err != nil { // RAISE(FAIL) keeps part of a statement
 			return err
 		}

@@ -13,24 +13,21 @@ import (
 // Fetch returns due events in the order of writing. It reads one snapshot; with ClaimRows it looks
 // first, so that an idle relay keeps no writer waiting, and then reads and claims in one short write
 // transaction.
-func (s *Store) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
-	if s.laneless() {
-		return relay.Fetched{}, nil
-	}
+func (s *tableDriver) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
 	ctx, cancel := s.bound(ctx)
 	defer cancel()
-	f, _ = s.claims.Begin(f)
+	f, _ = s.layout().Claims.Begin(f)
 	got, err := s.readOrClaim(ctx, f)
 	if err != nil && strings.Contains(err.Error(), "no such index") { // dropped, perhaps for a better one
-		got, err = relay.Fetched{More: true}, s.look(ctx)
+		got, err = relay.Fetched{More: true}, s.replan(ctx)
 	}
 	if err != nil {
 		return relay.Fetched{}, fmt.Errorf("read events: %w", err)
 	}
-	return s.claims.End(got), nil
+	return s.layout().Claims.End(got), nil
 }
 
-func (s *Store) readOrClaim(ctx context.Context, f relay.Fetch) (got relay.Fetched, err error) {
+func (s *tableDriver) readOrClaim(ctx context.Context, f relay.Fetch) (got relay.Fetched, err error) {
 	if s.layout().claim != relay.ClaimRows {
 		from := s.judgedFrom
 		err = s.inTx(ctx, s.read, f, func(tx *sql.Tx, p *picker) error {
@@ -72,7 +69,7 @@ func (s *Store) readOrClaim(ctx context.Context, f relay.Fetch) (got relay.Fetch
 }
 
 // inTx runs do in a transaction of its own, with a fresh picker.
-func (s *Store) inTx(ctx context.Context, db *sql.DB, f relay.Fetch, do func(*sql.Tx, *picker) error) error {
+func (s *tableDriver) inTx(ctx context.Context, db *sql.DB, f relay.Fetch, do func(*sql.Tx, *picker) error) error {
 	p, err := s.newPicker(f)
 	if err != nil {
 		return err
@@ -88,7 +85,7 @@ func (s *Store) inTx(ctx context.Context, db *sql.DB, f relay.Fetch, do func(*sq
 	return tx.Commit()
 }
 
-func (s *Store) fetch(ctx context.Context, tx *sql.Tx, p *picker, f relay.Fetch) (relay.Fetched, error) {
+func (s *tableDriver) fetch(ctx context.Context, tx *sql.Tx, p *picker, f relay.Fetch) (relay.Fetched, error) {
 	if err := s.pickAboveFloor(ctx, tx, p, f); err != nil {
 		return relay.Fetched{}, err
 	}
@@ -128,7 +125,7 @@ func (s *Store) fetch(ctx context.Context, tx *sql.Tx, p *picker, f relay.Fetch)
 
 // load reads the rows whole, in order, until maxBytes is reached; at least one. cut is the first row
 // that was left out for its size, else 0.
-func (s *Store) load(ctx context.Context, tx *sql.Tx, p *picker, ids []int64, maxBytes int64, got *relay.Fetched) (cut int64, err error) {
+func (s *tableDriver) load(ctx context.Context, tx *sql.Tx, p *picker, ids []int64, maxBytes int64, got *relay.Fetched) (cut int64, err error) {
 	rows, err := tx.QueryContext(ctx, fmt.Sprintf("SELECT %s FROM %s WHERE rowid IN (%s) ORDER BY rowid",
 		s.layout().eventColumns(true), s.layout().table, list(ids)))
 	if err != nil {
@@ -142,8 +139,8 @@ func (s *Store) load(ctx context.Context, tx *sql.Tx, p *picker, ids []int64, ma
 		if err := rows.Scan(r.dest()...); err != nil {
 			return 0, err
 		}
-		e := r.event(s.layout())
-		if held, ok := p.parked[r.row]; ok {
+		e := r.event()
+		if held, ok := p.parked[e.Row]; ok {
 			e.State, e.RetryCount = relay.StateFailed, max(e.RetryCount, held.Attempts)
 		}
 		bytes += e.Size()

@@ -31,9 +31,9 @@ const (
 )
 
 // pickAboveFloor is pick with a floor that is valid in the transaction's snapshot.
-func (s *Store) pickAboveFloor(ctx context.Context, tx *sql.Tx, p *picker, fetch relay.Fetch) error {
+func (s *tableDriver) pickAboveFloor(ctx context.Context, tx *sql.Tx, p *picker, fetch relay.Fetch) error {
 	f, l := &s.floor, s.layout()
-	table := position.Table{Name: l.table, ID: "rowid", EventID: "coalesce(" + l.tag("") + ", " + l.eventID + ")", Pending: l.unsettled()}
+	table := position.Table{Name: l.table, ID: "rowid", EventID: "coalesce(" + l.tag("") + ", " + l.eventID + ")", Pending: l.is.Unsettled}
 	if f.row == 0 {
 		*f = floor{}
 	} else if holds, err := f.anchor.Holds(ctx, tx, table); err != nil {
@@ -52,12 +52,12 @@ func (s *Store) pickAboveFloor(ctx context.Context, tx *sql.Tx, p *picker, fetch
 }
 
 // Rescan makes the following calls of Fetch start at the oldest pending row. It must not run during a Fetch.
-func (s *Store) Rescan(context.Context) error {
+func (s *tableDriver) Rescan(context.Context) error {
 	s.forgetFloor()
 	return nil
 }
 
-func (s *Store) forgetFloor() {
+func (s *tableDriver) forgetFloor() {
 	s.floor, s.judgedFrom = floor{}, 0
 }
 

@@ -13,7 +13,7 @@ func TestStatements_MatchTheGoldenFiles(t *testing.T) {
 	t.Parallel()
 	for _, k := range kinds() {
 		path, _ := newFile(t, k.ddl)
-		s, err := Open(t.Context(), relay.StoreOptions{URL: "sqlite:" + path, Table: k.table, Claim: relay.ClaimLanes, Lanes: 6})
+		s, err := openWithDriver(t.Context(), relay.StoreOptions{URL: "sqlite:" + path, Table: k.table, Claim: relay.ClaimLanes, Lanes: 6})
 		require.NoError(t, err)
 		require.NoError(t, s.Close())
 		l := s.layout()

@@ -10,7 +10,7 @@ import (
 )
 
 // Identity names the table: relays that share an outbox by lanes must be on the same.
-func (s *Store) Identity(context.Context) (string, error) {
+func (s *tableDriver) Identity(context.Context) (string, error) {
 	path, err := filepath.Abs(s.loc.path)
 	if err != nil {
 		return "", fmt.Errorf("identify the table: %w", err)
@@ -19,9 +19,9 @@ func (s *Store) Identity(context.Context) (string, error) {
 }
 
 // Server returns the value for kafka.GroupOptions.Server.
-func (s *Store) Server() position.Server { return originServer{s} }
+func (s *tableDriver) Server() position.Server { return originServer{s} }
 
-type originServer struct{ s *Store }
+type originServer struct{ s *tableDriver }
 
 // Origin identifies the machine, because Identity already holds the path.
 func (o originServer) Origin(ctx context.Context) (position.Origin, error) {

@@ -16,7 +16,7 @@ const maxJudged = 5_000
 //
 // Whoever was judged since the last look was NEW then, so only rows from the oldest new one of that look on are asked
 // for, and what died long ago costs nothing. Rows that were seen and not told keep that mark down.
-func (s *Store) judged(ctx context.Context, tx *sql.Tx, p *picker) (ds []relay.Doubt, from int64, err error) {
+func (s *tableDriver) judged(ctx context.Context, tx *sql.Tx, p *picker) (ds []relay.Doubt, from int64, err error) {
 	l, from := s.layout(), s.judgedFrom
 	if l.claim == relay.ClaimRows || l.cols.Status == "" || p.headsOnly || len(p.ids) == 0 {
 		return nil, from, nil
@@ -29,44 +29,26 @@ func (s *Store) judged(ctx context.Context, tx *sql.Tx, p *picker) (ds []relay.D
 			return nil, from, err
 		}
 	}
-	for _, state := range []relay.State{relay.StateFailed, relay.StateDead, relay.StateSending} {
-		where := l.judgedWhere(state)
-		if where == "" {
-			continue
+	for _, b := range l.is.BlockingStates {
+		where := l.alive(b.Condition)
+		if b.State == relay.StateDead {
+			if where = b.Condition; l.own { // In its retry index, the time tells dead rows from the others.
+				where += " AND " + col(l.cols.NextRetryAt) + " = " + lit(never)
+			}
 		}
-		if from != 0 && state != relay.StateSending { // a row of any age may be claimed
+		if from != 0 && b.State != relay.StateSending { // a row of any age may be claimed
 			where += fmt.Sprintf(" AND rowid >= %d", from)
 		}
 		rows, err := tx.QueryContext(ctx, fmt.Sprintf("SELECT rowid, %s FROM %s WHERE %s AND %s IS NOT NULL%s",
-			l.key, l.rest, where, l.key, s.inLanes()))
+			l.key, l.rest, where, l.key, s.layout().inLanes()))
 		if err != nil {
 			return nil, from, err
 		}
-		if ds, next, err = p.unknown(rows, state, ds, next); err != nil {
+		if ds, next, err = p.unknown(rows, b.State, ds, next); err != nil {
 			return nil, from, err
 		}
 	}
 	return ds, next, nil
-}
-
-// judgedWhere are the rows that block their key, "" for none. In the own table the time tells FAILED from DEAD, by the
-// index.
-func (l *layout) judgedWhere(state relay.State) string {
-	switch {
-	case state == relay.StateSending && l.hasClaims():
-		return l.claimedWhere()
-	case state == relay.StateSending:
-		return ""
-	case state == relay.StateFailed && l.own:
-		return l.failedWhere() + " AND " + col(l.cols.NextRetryAt) + " < " + lit(never)
-	case state == relay.StateFailed:
-		return "(" + l.failedWhere() + ")"
-	case l.onDead == relay.OnDeadSkip:
-		return ""
-	case l.own:
-		return l.deadWhere() + " AND " + col(l.cols.NextRetryAt) + " = " + lit(never)
-	}
-	return l.deadWhere()
 }
 
 // unknown adds the rows that are to be told. next comes down to the first that is not.

@@ -6,9 +6,6 @@ import (
 	"database/sql/driver"
 	"fmt"
 	"hash/crc32"
-	"slices"
-	"strconv"
-	"strings"
 	"sync"
 
 	sqlite "modernc.org/sqlite"
@@ -47,90 +44,15 @@ var laneDriver = sync.OnceValue(func() string {
 	return name
 })
 
-// Own implements relay.LaneStore. Scans begin at the oldest row that is due, so there is nothing to find out.
-func (s *Store) Own(_ context.Context, lanes []relay.OwnLane) error {
-	own, err := s.options.OwnedLanes(lanes)
-	if err != nil {
-		return err
-	}
-	s.lanes.Store(&own)
-	s.floor, s.cut, s.judgedFrom = floor{}, 0, 0 // of other rows
+// Own implements table.Scanner. Scans begin at the oldest row that is due, so there is only the past to forget.
+func (s *tableDriver) Own(context.Context, []relay.OwnLane) error {
+	s.floor, s.cut, s.judgedFrom = floor{}, 0, 0
 	return nil
 }
 
-// Low implements relay.LaneStore: there is no position to know.
-func (s *Store) Low() string { return "" }
+// Low implements table.Scanner. There is no position to know.
+func (s *tableDriver) Low() string { return "" }
 
-// laneless says that nothing is to be read.
-func (s *Store) laneless() bool {
-	return s.options.Claim == relay.ClaimLanes && len(*s.lanes.Load()) == 0
-}
-
-// inLanes is the condition for rows of its own lanes, behind AND; "" when all are.
-func (s *Store) inLanes() string {
-	if s.options.Claim != relay.ClaimLanes {
-		return ""
-	}
-	own := *s.lanes.Load()
-	if len(own) == int(s.options.Lanes) {
-		return ""
-	}
-	numbers := make([]string, len(own))
-	for i, lane := range own {
-		numbers[i] = strconv.Itoa(int(lane))
-	}
-	return fmt.Sprintf(" AND postrider_lane(coalesce(%s, CAST(rowid AS TEXT)), %d) IN (%s)",
-		s.layout().key, s.options.Lanes, strings.Join(numbers, ", "))
-}
-
-// maxLooked bounds the rows that one statement of Unsettled names.
-const maxLooked = 5_000
-
-// Unsettled implements relay.LaneStore. Of a table without states it names the rows that are there.
-func (s *Store) Unsettled(ctx context.Context, rows []relay.RowID) ([]relay.UnsettledRow, error) {
-	ids := make([]int64, len(rows))
-	for i, row := range rows {
-		n, err := rowid(row)
-		if err != nil {
-			return nil, fmt.Errorf("check for unsettled rows: %w", err)
-		}
-		ids[i] = n
-	}
-	var out []relay.UnsettledRow
-	for part := range slices.Chunk(ids, maxLooked) {
-		found, err := s.unsettled(ctx, part)
-		if err != nil {
-			return nil, fmt.Errorf("check for unsettled rows: %w", err)
-		}
-		out = append(out, found...)
-	}
-	return out, nil
-}
-
-func (s *Store) unsettled(ctx context.Context, ids []int64) (out []relay.UnsettledRow, err error) {
-	ctx, cancel := s.bound(ctx)
-	defer cancel()
-	l := s.layout()
-	rows, err := s.read.QueryContext(ctx, fmt.Sprintf("SELECT rowid, coalesce(%s, ''), coalesce(%s, ''), coalesce(%s, ''), %s FROM %s WHERE rowid IN (%s) AND %s",
-		l.eventID, l.tag(""), text(l.cols.Status), l.retries(), l.table, list(ids), l.unsettled()))
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	held := s.parked.Snapshot()
-	for rows.Next() {
-		var n int64
-		var word string
-		var retries int
-		var u relay.UnsettledRow
-		if err := rows.Scan(&n, &u.EventID, &u.Tag, &word, &retries); err != nil {
-			return nil, err
-		}
-		u.Row, u.State = rowID(n), l.state(word, max(retries, held[n].Attempts))
-		if held[n].Dead {
-			u.State = relay.StateDead
-		}
-		out = append(out, u)
-	}
-	return out, rows.Err()
+func (l *layout) inLanes() string {
+	return l.Lanes.Filter(fmt.Sprintf("postrider_lane(coalesce(%s, CAST(rowid AS TEXT)), %d)", l.key, l.Options.Lanes))
 }

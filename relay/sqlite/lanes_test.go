@@ -27,7 +27,7 @@ func eachLane(t *testing.T, path string, table relay.Table) []string {
 func TestLanes_Refused(t *testing.T) {
 	t.Parallel()
 	path, _ := newFile(t, "")
-	_, err := Open(t.Context(), relay.StoreOptions{URL: "sqlite:" + path, Table: ownTable(), Claim: relay.ClaimLanes})
+	_, err := openWithDriver(t.Context(), relay.StoreOptions{URL: "sqlite:" + path, Table: ownTable(), Claim: relay.ClaimLanes})
 	require.Equal(t, relay.SetupUsage, relay.AsSetup(err).Kind)
 	s := open(t, path, ownTable())
 	require.ErrorContains(t, s.Own(t.Context(), nil), "claim: single")
@@ -68,9 +68,9 @@ func TestLanes_AllAreFree(t *testing.T) {
 	path, _ := newFile(t, "")
 	s := open(t, path, ownTable(), func(o *relay.StoreOptions) { o.Claim, o.Lanes = relay.ClaimLanes, 2 })
 	require.NoError(t, s.Own(t.Context(), []relay.OwnLane{{Lane: 0}, {Lane: 1}}))
-	require.Empty(t, s.inLanes())
+	require.Empty(t, s.layout().inLanes())
 	require.NoError(t, s.Own(t.Context(), []relay.OwnLane{{Lane: 1}}))
-	require.Contains(t, s.inLanes(), "IN (1)")
+	require.Contains(t, s.layout().inLanes(), "IN (1)")
 }
 
 // TestLanes_Floor: a relay steps over the backlog of another one's lane too; what a scan knew of rows in front is
@@ -91,7 +91,7 @@ func TestLanes_Floor(t *testing.T) {
 }
 
 // unmarking is a store whose marks never arrive.
-type unmarking struct{ *Store }
+type unmarking struct{ *testStore }
 
 func (unmarking) Settle(context.Context, []relay.Outcome) ([]relay.RowID, error) {
 	return nil, errors.New("not now")
@@ -106,8 +106,8 @@ func TestCase_C13_progress_does_not_meet_the_new_row(t *testing.T) {
 status TEXT DEFAULT 'NEW', retry_count INT DEFAULT 0, next_retry_at TEXT)`)
 	kafka := relaytest.NewFakeKafka(1)
 	group := relaytest.NewFakeGroup(kafka, testLanes, 100*time.Millisecond, time.Second)
-	run := func(wrap func(*Store) relay.Store) (kill func()) {
-		s, err := Open(t.Context(), relay.StoreOptions{URL: "sqlite:" + path, Name: "test", Table: plain("o"), Claim: relay.ClaimLanes, Lanes: testLanes})
+	run := func(wrap func(*testStore) relay.Store) (kill func()) {
+		s, err := openWithDriver(t.Context(), relay.StoreOptions{URL: "sqlite:" + path, Name: "test", Table: plain("o"), Claim: relay.ClaimLanes, Lanes: testLanes})
 		require.NoError(t, err)
 		member := group.Member()
 		sink := member.Transactions(relaytest.FakeSinkOptions{}, nil)
@@ -137,12 +137,12 @@ status TEXT DEFAULT 'NEW', retry_count INT DEFAULT 0, next_retry_at TEXT)`)
 	}
 	_, err := db.ExecContext(t.Context(), "INSERT INTO o (event_id, aggregate_id, payload) VALUES ('old', 'k', '')")
 	require.NoError(t, err)
-	kill := run(func(s *Store) relay.Store { return unmarking{s} })
+	kill := run(func(s *testStore) relay.Store { return unmarking{s} })
 	arrives("old")
 	kill()
 	_, err = db.ExecContext(t.Context(), "DELETE FROM o; INSERT INTO o (event_id, aggregate_id, payload) VALUES ('new', 'k', '')")
 	require.NoError(t, err)
-	kill = run(func(s *Store) relay.Store { return s })
+	kill = run(func(s *testStore) relay.Store { return s })
 	defer kill()
 	arrives("old", "new")
 }

@@ -5,36 +5,37 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	backend "github.com/postrider/postrider/relay/internal/db"
 	"strings"
+	"time"
+
+	backend "github.com/postrider/postrider/relay/internal/db"
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
+	"github.com/postrider/postrider/relay/internal/table"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/table/state"
 )
 
 // layout is the table as the relay uses it: expressions ready for SQL, each quoted. An expression of a
 // column that the table lacks is "NULL".
 type layout struct {
-	table    string
-	cols     relay.Columns // resolved, "" where the table has none
-	states   relay.States
-	own      bool
-	delete   bool // sent rows are deleted
-	claim    relay.ClaimMode
-	prefix   string // of event ids
-	onDead   string
-	guarded  bool // ids may name another row later: marks are conditional on the event id too
-	clocks   map[string]clock
-	nullNRA  bool // next_retry_at may be NULL
-	key      string
-	eventID  string
-	fresh    string // FROM of new rows, in the order of rowid
-	rest     string // FROM of failed, dead and claimed rows
-	notices  []string
-	warnings []string
-	catalog  catalog
+	*table.Layout // nil for a mapped table
+	is            state.Conditions
+	table         string
+	catalog       catalog
+	cols          relay.Columns // resolved, "" where the table has none
+	own           bool
+	delete        bool // sent rows are deleted
+	claim         relay.ClaimMode
+	prefix        string // of event ids
+	guarded       bool   // ids may name another row later: marks are conditional on the event id too
+	clocks        map[string]clock
+	key           string
+	eventID       string
+	fresh         string // FROM of new rows, in the order of rowid
+	rest          string // FROM of failed, dead and claimed rows
 }
 
 // col quotes the column's name, or gives NULL when the table has none.
@@ -62,55 +63,46 @@ func payload(name string) string {
 	return fmt.Sprintf("CASE typeof(%[1]s) WHEN 'blob' THEN iif(length(%[1]s) = 0, '', %[1]s) WHEN 'null' THEN NULL ELSE CAST(%[1]s AS TEXT) END", col(name))
 }
 
-// findTable returns a layout without columns.
-func findTable(ctx context.Context, db *sql.DB, o relay.StoreOptions) (*layout, error) {
-	c, found, near, err := readCatalog(ctx, db, o.Table.Name)
-	if err != nil {
-		return nil, err
+// findTable sets a layout without columns.
+func (s *tableDriver) findTable(ctx context.Context) error {
+	t := s.options.Table
+	c, found, near, err := readCatalog(ctx, s.read, t.Name)
+	switch {
+	case err != nil:
+		return err
+	case !found:
+		return missingTable(t.Name, near)
+	case t.TimeZone != "" && !strings.EqualFold(t.TimeZone, "UTC") && !strings.EqualFold(t.TimeZone, "Etc/UTC"):
+		return usage("outbox.time_zone", fmt.Sprintf("cannot use %q: SQLite supports only UTC", t.TimeZone), "leave it empty, and write times in UTC")
 	}
-	if !found {
-		return nil, missingTable(o.Table.Name, near)
-	}
-	l := &layout{
-		table: outbox.SQLite.QuoteIdent(c.name), states: o.Table.States, own: o.Table.Own,
-		delete: o.Table.AfterSend == "delete", prefix: o.Table.EventIDPrefix, claim: o.Claim, onDead: o.OnDead, catalog: c,
-	}
-	if z := o.Table.TimeZone; z != "" && !strings.EqualFold(z, "UTC") && !strings.EqualFold(z, "Etc/UTC") {
-		return nil, usage("outbox.time_zone", fmt.Sprintf("cannot use %q: SQLite supports only UTC", z),
-			"leave it empty, and write times in UTC")
-	}
-	return l, nil
+	s.table.Store(&layout{table: col(c.name), catalog: c})
+	return nil
 }
 
-// newLayout checks the table against the configuration. Every problem is a *relay.SetupError.
-func newLayout(ctx context.Context, db *sql.DB, o relay.StoreOptions) (*layout, error) {
-	l, err := findTable(ctx, db, o)
-	if err != nil {
-		return nil, err
-	}
-	shared := l.sharedChecks(ctx, db, o)
+// newLayout makes the checks that only SQLite needs. Every problem is a *relay.SetupError.
+func newLayout(ctx context.Context, db *sql.DB, c catalog, t *table.Layout) (*layout, error) {
+	o := t.Options
+	l := &layout{Layout: t, table: col(c.name), catalog: c, cols: t.Columns, own: o.Table.Own, delete: o.Table.AfterSend == "delete",
+		prefix: o.Table.EventIDPrefix, claim: o.Claim, key: sqlstore.KeyExpr(&t.Columns, text)}
 	if err := preflight.Run(ctx, []preflight.Check{
-		{ID: "table.columns", Mapping: true, Prerequisite: true, Run: func() error { return l.resolve(o.Table.Columns) }},
-		{ID: "table.mode", Mapping: true, Run: func() error { return shared.Mode(&l.notices) }},
-		{ID: "table.ids", Mapping: true, Run: func() error { return l.checkIDs(o.Table) }},
-		{ID: "table.states", Mapping: true, Partial: true, Run: func() error { return l.checkStates(ctx, db, shared) }},
-		{ID: "table.types", Mapping: true, Partial: true, Run: func() error { return l.readClocks(ctx, db) }},
-		{ID: "table.types", Mapping: true, Partial: true, Run: l.checkPayload},
+		{ID: "table.ids", Run: l.checkIDs},
+		{ID: "table.types", Run: func() error { return l.readClocks(ctx, db) }},
+		{ID: "table.types", Run: l.checkPayload},
 	}); err != nil {
 		return nil, err
 	}
-	if c, ok := l.catalog.column(l.cols.NextRetryAt); ok {
-		l.nullNRA = !c.notNull
-	}
-	l.key = sqlstore.KeyExpr(&l.cols, text)
-	l.eventID = text(l.cols.EventID)
-	if l.cols.EventID == "" {
-		l.eventID = text(l.cols.ID)
-	}
-	if l.prefix != "" {
+	if l.eventID = text(cmp.Or(l.cols.EventID, l.cols.ID)); l.prefix != "" {
 		l.eventID = "(" + lit(l.prefix) + " || " + l.eventID + ")"
 	}
-	return l, l.chooseScans(ctx, db)
+	l.is = t.Conditions(state.SQL{
+		Column: col, Value: lit, Attempts: l.retries(), Due: l.due(), ClaimExpired: l.claimExpired(), Now: now,
+		Time:        func(name string) string { return columnMillis(col(name)) },
+		Plus:        func(at string, d time.Duration) string { return fmt.Sprintf("%s + %d", at, d.Milliseconds()) },
+		HasFraction: func(at string) string { return at + " % 1000 <> 0" },
+	})
+	notice, err := l.chooseScans(ctx, db)
+	l.Notices = append(l.Notices, notice...)
+	return l, err
 }
 
 func missingTable(name string, near []string) error {
@@ -122,14 +114,6 @@ func missingTable(name string, near []string) error {
 	}
 	return &relay.SetupError{Kind: relay.SetupNotFound, Thing: fmt.Sprintf("table %q", name), Reason: reason,
 		Fix: "if it was renamed or has another name, set outbox.table\nfor a new outbox, run postrider schema apply"}
-}
-
-func (l *layout) resolve(want relay.Columns) error {
-	l.cols = want
-	return sqlstore.Resolver{
-		Table: l.table, Columns: l.catalog.columnNames(),
-		Find: func(name string) string { c, _ := l.catalog.column(name); return c.name },
-	}.Resolve(&l.cols, &l.notices)
 }
 
 // claimColumn carries the claim's time: updated_at, else next_retry_at.

@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/table/state"
 )
 
 // outcomes is the JSON parameter as a table of one column, whose name is no other's.
@@ -36,7 +37,7 @@ func (l *layout) encode(outs []relay.Outcome) (string, error) {
 	for i, o := range outs {
 		n, _ := rowid(o.Row)
 		event := strings.TrimPrefix(o.EventID, l.prefix)
-		row := []any{n, l.word(o.From), l.word(o.State), "N", o.Claim, event, 0, "+0 seconds", nil, nil, nil, nil, o.Tag}
+		row := []any{n, state.Word(l.Values, o.From), state.Word(l.Values, o.State), "N", o.Claim, event, 0, "+0 seconds", nil, nil, nil, nil, o.Tag}
 		if l.guarded {
 			row = append(row, fmt.Sprintf("%X", event)) // JSON cannot carry a binary id
 		}
@@ -88,23 +89,7 @@ func (l *layout) markWhere() string {
 	if l.claim != relay.ClaimLanes || len(same) == 0 {
 		return strings.Join(append(where, same...), " AND ")
 	}
-	return fmt.Sprintf("%s AND iif(%s = 'S', %s, %s)", strings.Join(where, " AND "), given(markKind), l.unsettled(), strings.Join(same, " AND "))
-}
-
-// unsettled is the condition that a row may be made SENT by whoever knows that it was sent.
-func (l *layout) unsettled() string {
-	if l.cols.Status == "" {
-		return "1"
-	}
-	given := ""
-	if l.cols.LastError != "" {
-		given = fmt.Sprintf(" AND coalesce(%s, '') NOT LIKE 'discarded:%%'", col(l.cols.LastError))
-	}
-	open := l.status(l.states.New) + " OR " + l.status(l.states.Failed)
-	if l.hasClaims() {
-		open += " OR " + l.status(l.states.Sending)
-	}
-	return fmt.Sprintf("(%s OR %s%s)", open, l.status(l.states.Dead), given)
+	return fmt.Sprintf("%s AND iif(%s = 'S', %s, %s)", strings.Join(where, " AND "), given(markKind), l.is.Unsettled, strings.Join(same, " AND "))
 }
 
 // asRead is the condition of a row's state and claim, in parts.
@@ -118,7 +103,7 @@ func (l *layout) asRead() (where []string) {
 	case l.cols.NextRetryAt != "":
 		// A row was due when it was read. One that says FAILED already, and was FAILED then, is told by
 		// its new time. An expired claim is due whatever that column says.
-		where = append(where, fmt.Sprintf("(%s IS NULL OR %s OR %s)", col(l.cols.NextRetryAt), l.due(), l.claimedWhere()))
+		where = append(where, fmt.Sprintf("(%s IS NULL OR %s OR %s)", col(l.cols.NextRetryAt), l.due(), l.alive(l.is.Claimed)))
 	}
 	return where
 }
@@ -151,19 +136,19 @@ func (l *layout) sets() []string {
 	kind := given(markKind)
 	if l.cols.Status != "" {
 		// A claimed row that goes back unsent is again what it was before the claim.
-		set(l.cols.Status, "iif(%s = 'N' AND %s, %s, %s)", kind, l.wasFailed(), lit(l.states.Failed), given(markState))
+		set(l.cols.Status, "iif(%s = 'N' AND %s, %s, %s)", kind, l.wasFailed(), lit(l.Values.Failed), given(markState))
 	}
 	set(l.cols.RetryCount, "%s + %s", l.retries(), given(markAttempt))
 	if l.cols.NextRetryAt != "" {
 		was := col(l.cols.NextRetryAt)
 		rest, dead := "NULL", "NULL"
-		if !l.nullNRA {
+		if !l.NullableRetryTime {
 			rest, dead = was, was
 		}
 		if l.own {
 			dead = lit(never)
 		} else {
-			rest = fmt.Sprintf("iif(%s, %s, %s)", l.scheduled(), was, rest)
+			rest = fmt.Sprintf("iif(%s, %s, %s)", l.is.HadSchedule, was, rest)
 		}
 		released := was
 		if l.own { // it is the claim's time now
@@ -180,7 +165,7 @@ func (l *layout) sets() []string {
 		none = sqlstore.KeepRedirect(&l.cols, col(c.name), none)
 		value := fmt.Sprintf("CASE %s WHEN 'S' THEN %s ELSE coalesce(%s, %s) END", kind, none, given(markError), col(c.name))
 		if l.own {
-			value = sqlstore.KeepNote(l.scheduled(), col(c.name), value)
+			value = sqlstore.KeepNote(l.is.HadSchedule, col(c.name), value)
 		}
 		set(c.name, "%s", value)
 	}
@@ -192,16 +177,9 @@ func (l *layout) sets() []string {
 	return sets
 }
 
-// scheduled is the condition that a row still has the later time that its writer gave it.
-func (l *layout) scheduled() string {
-	next := col(l.cols.NextRetryAt)
-	return fmt.Sprintf("%s IS NOT NULL AND %s AND %s = 0 AND %s > coalesce(%s, 0)",
-		next, l.status(l.states.New), l.retries(), columnMillis(next), columnMillis(col(l.cols.CreatedAt)))
-}
-
 // wasFailed tells of a claimed row whether it was FAILED before.
 func (l *layout) wasFailed() string {
-	if l.nullNRA && !l.own && l.claimColumn() != l.cols.NextRetryAt {
+	if l.NullableRetryTime && !l.own && l.claimColumn() != l.cols.NextRetryAt {
 		return col(l.cols.NextRetryAt) + " IS NOT NULL"
 	}
 	return col(l.cols.RetryCount) + " > 0"

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	backend "github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
@@ -17,7 +18,7 @@ type picker struct {
 	busy      map[int64]struct{}
 	heads     map[string]int64 // by blocked key
 	headsOnly bool
-	parked    map[int64]sqlstore.Retry
+	parked    map[relay.RowID]sqlstore.Retry
 	now       time.Time
 
 	ids       []int64
@@ -26,9 +27,9 @@ type picker struct {
 	full      bool
 }
 
-func (s *Store) newPicker(f relay.Fetch) (*picker, error) {
+func (s *tableDriver) newPicker(f relay.Fetch) (*picker, error) {
 	p := &picker{
-		limit: max(f.Limit, 1), headsOnly: f.HeadsOnly, parked: s.parked.Snapshot(), now: time.Now(),
+		limit: max(f.Limit, 1), headsOnly: f.HeadsOnly, parked: s.layout().Retries.Snapshot(), now: time.Now(),
 		busy: make(map[int64]struct{}, len(f.Busy)), heads: make(map[string]int64, len(f.Blocked)),
 		abandoned: map[int64]bool{}, keys: map[int64]sql.NullString{},
 	}
@@ -66,7 +67,11 @@ func (p *picker) look(id int64, key sql.NullString, failed bool) verdict {
 		head, shut = p.heads[key.String]
 	}
 	_, busy := p.busy[id]
-	switch r := p.parked[id]; {
+	var r sqlstore.Retry
+	if len(p.parked) > 0 {
+		r = p.parked[rowID(id)]
+	}
+	switch {
 	case busy && shut: // it comes again when its key reopens
 		return isBlocked
 	case busy, r.Dead, p.now.Before(r.Due):
@@ -92,10 +97,10 @@ func (p *picker) first(id int64) bool {
 }
 
 // pick finds abandoned rows, those whose next attempt is due, and then new ones in order.
-func (s *Store) pick(ctx context.Context, tx *sql.Tx, p *picker, f relay.Fetch) error {
+func (s *tableDriver) pick(ctx context.Context, tx *sql.Tx, p *picker, f relay.Fetch) error {
 	l := s.layout()
-	if where := l.abandonedWhere(s.claimTimeout.Milliseconds()); where != "" {
-		if err := s.scan(ctx, tx, l.rest, where, p, nil); err != nil {
+	if l.is.HasClaims {
+		if err := s.scan(ctx, tx, l.rest, l.alive(l.is.Abandoned), p, nil); err != nil {
 			return err
 		}
 		for _, id := range p.ids {
@@ -114,7 +119,7 @@ func (s *Store) pick(ctx context.Context, tx *sql.Tx, p *picker, f relay.Fetch) 
 }
 
 // pickHeads looks at the heads of blocked keys alone.
-func (s *Store) pickHeads(ctx context.Context, tx *sql.Tx, p *picker) error {
+func (s *tableDriver) pickHeads(ctx context.Context, tx *sql.Tx, p *picker) error {
 	heads := make([]int64, 0, len(p.heads))
 	for _, id := range p.heads {
 		heads = append(heads, id)
@@ -129,7 +134,7 @@ func (s *Store) pickHeads(ctx context.Context, tx *sql.Tx, p *picker) error {
 // scan walks rows in order until the limit is full. Each scan takes up to the limit, since the lowest
 // rows of all scans together are what counts. With reopened it is the scan of new rows, which may
 // begin at the floor.
-func (s *Store) scan(ctx context.Context, tx *sql.Tx, from, where string, p *picker, reopened func() bool) error {
+func (s *tableDriver) scan(ctx context.Context, tx *sql.Tx, from, where string, p *picker, reopened func() bool) error {
 	start, began := int64(0), time.Now()
 	if reopened != nil {
 		if start = s.floor.start(reopened(), began); start > 0 {
@@ -137,7 +142,7 @@ func (s *Store) scan(ctx context.Context, tx *sql.Tx, from, where string, p *pic
 		}
 	}
 	rows, err := tx.QueryContext(ctx, fmt.Sprintf("SELECT rowid, %s, %s, 1%s FROM %s WHERE %s ORDER BY rowid",
-		s.layout().key, s.layout().tried(), s.inLanes(), from, where))
+		s.layout().key, s.layout().is.Retried, s.layout().inLanes(), from, where))
 	if err != nil {
 		return err
 	}
@@ -176,4 +181,21 @@ func (s *Store) scan(ctx context.Context, tx *sql.Tx, from, where string, p *pic
 func list(ids []int64) string {
 	text, _ := json.Marshal(ids) // numbers always encode
 	return "SELECT value FROM json_each(" + lit(string(text)) + ")"
+}
+
+// numbers runs a query of one number a row.
+func numbers(ctx context.Context, q backend.Queryer, query string, args ...any) (out []int64, err error) {
+	rows, err := q.QueryContext(ctx, query, args...)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var n int64
+		if err := rows.Scan(&n); err != nil {
+			return nil, err
+		}
+		out = append(out, n)
+	}
+	return out, rows.Err()
 }

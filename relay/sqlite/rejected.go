@@ -51,7 +51,7 @@ func (l *layout) verify(ctx context.Context, tx *sql.Tx, outs []relay.Outcome, l
 	sameEvent := strings.Join(append(l.guard(), "t.rowid = "+given(markRow)), " AND ")
 	ids, err := numbers(ctx, tx, fmt.Sprintf(
 		"SELECT t.rowid FROM (%s) CROSS JOIN %s AS t WHERE %s AND CASE WHEN t.rowid IN (%s) THEN %s WHEN %s = 'S' THEN %s ELSE %s END",
-		outcomes, l.table, sameEvent, list(missed), l.markWhere(), given(markKind), l.unsettled(), undone), text)
+		outcomes, l.table, sameEvent, list(missed), l.markWhere(), given(markKind), l.is.Unsettled, undone), text)
 	if err != nil || len(ids) == 0 {
 		return err
 	}

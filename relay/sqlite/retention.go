@@ -15,9 +15,9 @@ import (
 
 var autoincrementKey = regexp.MustCompile(`(?i)\bPRIMARY\s+KEY\s+AUTOINCREMENT\b`)
 
-// SQL describes the table to the relay's retention code. It is not for use by applications.
-func (s *Store) SQL() *sqlstore.Admin {
-	a := s.admin()
+// SQL implements table.Driver.
+func (s *tableDriver) SQL() *sqlstore.Admin {
+	a := &sqlstore.Admin{Engine: "sqlite", Query: backend.Querier(s.read, s.bound)}
 	a.ReusesIDs = !autoincrementKey.MatchString(s.layout().catalog.create)
 	a.SQLState = func(error) string { return "" }
 	a.Exec = func(ctx context.Context, query string, args ...any) (int64, error) {
@@ -33,7 +33,7 @@ func (s *Store) SQL() *sqlstore.Admin {
 }
 
 // tryExec waits only briefly for the write lock, because that wait ignores ctx and occupies the connection for marks.
-func (s *Store) tryExec(ctx context.Context, query string, args []any) (int64, error) {
+func (s *tableDriver) tryExec(ctx context.Context, query string, args []any) (int64, error) {
 	conn, err := s.write.Conn(ctx)
 	if err != nil {
 		return 0, err
@@ -53,13 +53,13 @@ func (s *Store) tryExec(ctx context.Context, query string, args []any) (int64, e
 }
 
 // TableBytes returns the space in use in the whole database file. Measuring one table would read all of its pages.
-func (s *Store) TableBytes(ctx context.Context) (n int64, err error) {
+func (s *tableDriver) TableBytes(ctx context.Context) (n int64, err error) {
 	err = s.read.QueryRowContext(ctx, "SELECT (page_count - freelist_count) * page_size FROM pragma_page_count, pragma_freelist_count, pragma_page_size").Scan(&n)
 	return n, err
 }
 
 // LockRetention takes the table's retention lock, or returns nil if it is held. It is not for use by applications.
-func (s *Store) LockRetention(ctx context.Context) (*backend.Lock, error) {
+func (s *tableDriver) LockRetention(ctx context.Context) (*backend.Lock, error) {
 	if err := s.checkUnreferenced(ctx); err != nil {
 		return nil, err
 	}
@@ -82,7 +82,7 @@ func (s *Store) LockRetention(ctx context.Context) (*backend.Lock, error) {
 }
 
 // checkUnreferenced prevents orphans: the relay enforces foreign keys only if it may cascade.
-func (s *Store) checkUnreferenced(ctx context.Context) error {
+func (s *tableDriver) checkUnreferenced(ctx context.Context) error {
 	if s.options.Table.AllowCascade {
 		return nil
 	}

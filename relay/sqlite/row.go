@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 // eventColumns is the select list that eventRow scans.
@@ -20,7 +19,7 @@ func (l *layout) eventColumns(withPayload bool) string {
 	}
 	return strings.Join([]string{
 		"rowid", l.eventID, text(l.cols.AggregateType), text(l.cols.AggregateID), text(l.cols.EventType), text(l.cols.Topic),
-		l.key, body, text(l.cols.Headers), text(l.cols.Status), l.retries(), created, now, l.tag(""),
+		l.key, body, text(l.cols.Headers), l.is.Name, l.retries(), created, now, l.tag(""),
 	}, ", ")
 }
 
@@ -51,9 +50,9 @@ func (r *eventRow) dest() []any {
 	}
 }
 
-func (r *eventRow) event(l *layout) relay.Event {
+func (r *eventRow) event() relay.Event {
 	e := relay.Event{
-		Row: rowID(r.row), State: l.state(r.status.String, r.retries), ID: r.id.String, Tag: r.tag.String,
+		Row: rowID(r.row), State: relay.State(r.status.String), ID: r.id.String, Tag: r.tag.String,
 		AggregateType: r.aggregateType.String, AggregateID: r.aggregateID.String, Type: r.eventType.String,
 		Topic: r.topic.String, Payload: r.payload, RetryCount: r.retries,
 	}
@@ -68,11 +67,3 @@ func (r *eventRow) event(l *layout) relay.Event {
 	e.Headers, e.Malformed = relay.DecodeHeaders(r.headers)
 	return e
 }
-
-// state puts the table's word into the relay's. A word that it does not know comes back as it is.
-func (l *layout) state(word string, retries int) relay.State {
-	return sqlstore.StateOf(&l.cols, l.states, word, retries, func(a, b string) bool { return a == b })
-}
-
-// word puts the relay's state into the table's.
-func (l *layout) word(s relay.State) string { return sqlstore.Word(l.states, s) }

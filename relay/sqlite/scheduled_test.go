@@ -19,7 +19,7 @@ func TestDiscard_ReportsAnEventThatCameDueBeforeTheCommit(t *testing.T) {
 		due.UTC().Format("2006-01-02T15:04:05.000Z"))
 	require.NoError(t, err)
 
-	a := s.admin()
+	a := s.SQL()
 	exec := a.Exec
 	a.Exec = func(ctx context.Context, query string, args ...any) (int64, error) {
 		defer func() { time.Sleep(time.Until(due) + 5*time.Millisecond) }() // a slow commit

@@ -11,7 +11,7 @@ import (
 
 // Settle writes outcomes in one transaction: one set-based UPDATE, and one DELETE where sent rows are
 // deleted. A row that is no longer as it was read is left alone and returned as lost.
-func (s *Store) Settle(ctx context.Context, outs []relay.Outcome) ([]relay.RowID, error) {
+func (s *tableDriver) Settle(ctx context.Context, outs []relay.Outcome) ([]relay.RowID, error) {
 	if len(outs) == 0 {
 		return nil, nil
 	}
@@ -44,12 +44,8 @@ func (s *Store) Settle(ctx context.Context, outs []relay.Outcome) ([]relay.RowID
 	if err := tx.Commit(); err != nil {
 		return nil, settleError(err, triggers)
 	}
-	s.park(outs, lost)
 	return lost, nil
 }
-
-// SingleWriter tells the relay to gather its marks: a database has one writer at a time.
-func (s *Store) SingleWriter() bool { return true }
 
 // marking is one statement and the outcomes it is for.
 type marking struct {
@@ -58,7 +54,7 @@ type marking struct {
 }
 
 // marks sorts outcomes by statement. An unclaimed row that goes back unsent needs none: it is as it was.
-func (s *Store) marks(outs []relay.Outcome) ([]marking, error) {
+func (s *tableDriver) marks(outs []relay.Outcome) ([]marking, error) {
 	l := s.layout()
 	var update, remove, check []relay.Outcome
 	writes := len(l.sets()) > 0
@@ -90,7 +86,7 @@ func (s *Store) marks(outs []relay.Outcome) ([]marking, error) {
 }
 
 // mark runs one statement and returns the rows that it did not find as they were read.
-func (s *Store) mark(ctx context.Context, tx *sql.Tx, m marking) ([]relay.RowID, error) {
+func (s *tableDriver) mark(ctx context.Context, tx *sql.Tx, m marking) ([]relay.RowID, error) {
 	text, err := s.layout().encode(m.outs)
 	if err != nil {
 		return nil, err
@@ -125,7 +121,7 @@ func (s *Store) mark(ctx context.Context, tx *sql.Tx, m marking) ([]relay.RowID,
 
 // lost sorts out rows that are SENT as the outcome says: the same call was made before and its answer
 // did not arrive. With claims it is another relay's mark.
-func (s *Store) lost(ctx context.Context, tx *sql.Tx, missed []relay.Outcome) ([]relay.RowID, error) {
+func (s *tableDriver) lost(ctx context.Context, tx *sql.Tx, missed []relay.Outcome) ([]relay.RowID, error) {
 	l := s.layout()
 	var ids []int64
 	for _, o := range missed {
@@ -135,7 +131,7 @@ func (s *Store) lost(ctx context.Context, tx *sql.Tx, missed []relay.Outcome) ([
 	}
 	query := fmt.Sprintf("SELECT rowid FROM %s WHERE rowid IN (%s)", l.table, list(ids))
 	if !l.delete {
-		query += " AND " + l.status(l.states.Sent)
+		query += " AND " + l.is.Sent
 	}
 	found, err := numbers(ctx, tx, query)
 	if err != nil {

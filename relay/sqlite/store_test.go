@@ -46,13 +46,13 @@ func newFile(t *testing.T, ddl string) (path string, db *sql.DB) {
 	return path, db
 }
 
-func open(t *testing.T, path string, table relay.Table, change ...func(*relay.StoreOptions)) *Store {
+func open(t *testing.T, path string, table relay.Table, change ...func(*relay.StoreOptions)) *testStore {
 	t.Helper()
 	o := relay.StoreOptions{URL: "sqlite:" + path, Name: "test", Relay: "relay-1", Table: table}
 	for _, f := range change {
 		f(&o)
 	}
-	s, err := Open(t.Context(), o)
+	s, err := openWithDriver(t.Context(), o)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, s.Close()) })
 	return s
@@ -68,7 +68,7 @@ VALUES (?, 'order', ?, 'OrderCreated', '{}')`, id, key)
 	}
 }
 
-func fetch(t *testing.T, s *Store, f relay.Fetch) []*relay.Event {
+func fetch(t *testing.T, s *testStore, f relay.Fetch) []*relay.Event {
 	t.Helper()
 	if f.Limit == 0 {
 		f.Limit = 100
@@ -102,7 +102,7 @@ func outcome(e *relay.Event, s relay.State) relay.Outcome {
 	return o
 }
 
-func settle(t *testing.T, s *Store, outs ...relay.Outcome) {
+func settle(t *testing.T, s *testStore, outs ...relay.Outcome) {
 	t.Helper()
 	lost, err := s.Settle(t.Context(), outs)
 	require.NoError(t, err)
@@ -198,7 +198,7 @@ func TestOpen_faults(t *testing.T) {
 			if c.table != nil {
 				c.table(&table)
 			}
-			_, err := Open(t.Context(), relay.StoreOptions{URL: c.url, Table: table})
+			_, err := openWithDriver(t.Context(), relay.StoreOptions{URL: c.url, Table: table})
 			e := relay.AsSetup(err)
 			require.NotNil(t, e, "%v", err)
 			require.Equal(t, c.kind, e.Kind, "%v", err)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/table/state"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 	"github.com/postrider/postrider/relay/relaytest"
 	"github.com/postrider/postrider/schema"
@@ -106,9 +107,9 @@ func TestStore_Conformance(t *testing.T) {
 			relaytest.RunStore(t, k.harness(t, func(t *testing.T) relaytest.Table {
 				path, db := newFile(t, k.ddl)
 				// The layout is only asked for the real names of columns.
-				l, err := newLayout(t.Context(), db, relay.StoreOptions{Table: k.table, Claim: relay.ClaimSingle})
-				require.NoError(t, err)
-				return &file{t: t, kind: k, path: path, db: db, l: l}
+				s := open(t, path, k.table)
+				require.NoError(t, s.Close())
+				return &file{t: t, kind: k, path: path, db: db, l: s.layout()}
 			}))
 		})
 	}
@@ -122,7 +123,7 @@ type file struct {
 	db   *sql.DB
 	l    *layout
 
-	stores []*Store
+	stores []*testStore
 }
 
 func (f *file) Open(ctx context.Context, o relay.StoreOptions) (relaytest.Store, error) {
@@ -131,7 +132,7 @@ func (f *file) Open(ctx context.Context, o relay.StoreOptions) (relaytest.Store,
 	if after != "" {
 		o.Table.AfterSend = after
 	}
-	s, err := Open(ctx, o)
+	s, err := openWithDriver(ctx, o)
 	if err != nil {
 		return nil, err
 	}
@@ -233,7 +234,7 @@ func (f *file) Row(t *testing.T, eventID string) (r relaytest.Row, ok bool) {
 		return r, false
 	}
 	require.NoError(t, err)
-	r.ID, r.State, r.LastError = relay.RowID(id), l.state(status, 0), lastError.String
+	r.ID, r.State, r.LastError = relay.RowID(id), stateOf(l.Values, status), lastError.String
 	r.HasDue = due.Valid && due.Int64 < (100*365*24*time.Hour).Milliseconds()
 	r.DueIn = time.Duration(due.Int64) * time.Millisecond
 	r.HasSent, r.SentAgo = sent.Valid, -time.Duration(sent.Int64)*time.Millisecond
@@ -258,7 +259,7 @@ func (f *file) Edit(t *testing.T, eventID string, e relaytest.Edit) {
 		sets = append(sets, col(name)+" = "+l.clocks[name].at("'now'", fmt.Sprintf("'%+.3f seconds'", d.Seconds())))
 	}
 	if e.State != nil {
-		sets, args = append(sets, col(l.cols.Status)+" = ?"), append(args, l.word(*e.State))
+		sets, args = append(sets, col(l.cols.Status)+" = ?"), append(args, state.Word(l.Values, *e.State))
 	}
 	if e.RetryCount != nil && l.cols.RetryCount != "" {
 		sets, args = append(sets, col(l.cols.RetryCount)+" = ?"), append(args, *e.RetryCount)
@@ -291,11 +292,19 @@ func (f *file) park(t *testing.T, eventID string, d time.Duration) {
 	t.Helper()
 	r, ok := f.Row(t, eventID)
 	require.True(t, ok)
-	n, err := rowid(r.ID)
-	require.NoError(t, err)
 	for _, s := range f.stores {
-		if p, held := s.parked.Get(n); held {
-			s.parked.Record(n, &relay.Outcome{Row: p.Row, State: p.State(), RetryAfter: d}, false)
+		if p, held := s.layout().Retries.Get(r.ID); held {
+			s.layout().Retries.Record(&relay.Outcome{Row: p.Row, State: p.State(), RetryAfter: d}, false)
 		}
 	}
+}
+
+// stateOf goes by the status alone. A table without one is read as NEW.
+func stateOf(values relay.States, status string) relay.State {
+	for _, s := range []relay.State{relay.StateNew, relay.StateFailed, relay.StateDead, relay.StateSent, relay.StateSending} {
+		if state.Word(values, s) == status {
+			return s
+		}
+	}
+	return relay.State(status)
 }

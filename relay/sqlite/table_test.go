@@ -42,7 +42,7 @@ func TestCase_C13_reused_ids(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			path, _ := newFile(t, c.ddl)
-			s, err := Open(t.Context(), relay.StoreOptions{URL: "sqlite:" + path, Table: plain("o")})
+			s, err := openWithDriver(t.Context(), relay.StoreOptions{URL: "sqlite:" + path, Table: plain("o")})
 			if c.refusal != "" {
 				require.NotNil(t, relay.AsSetup(err), "%v", err)
 				require.ErrorContains(t, err, c.refusal)
@@ -81,13 +81,9 @@ func TestCase_C17_reads_use_the_small_indexes(t *testing.T) {
 		require.Contains(t, l.fresh, "outbox_events_new_idx")
 		require.Contains(t, l.rest, "outbox_events_retry_idx")
 		for from, wheres := range map[string][]string{
-			l.fresh: {l.freshWhere(), l.status(l.states.New)},
-			l.rest: {l.retryWhere(), l.failedWhere(), l.deadWhere(), l.blockingWhere(), l.claimedWhere(),
-				"(" + l.failedWhere() + ") OR (" + l.deadWhere() + ")"},
+			l.fresh: {l.freshWhere(), l.is.Pending},
+			l.rest:  {l.retryWhere(), l.alive(l.is.Failed), l.indexed(l.is.Dead), l.indexed(l.is.Blocking), l.alive(l.is.Abandoned)},
 		} {
-			if claim == relay.ClaimRows && from == l.rest {
-				wheres = append(wheres, l.abandonedWhere(1000))
-			}
 			for _, where := range wheres {
 				p, err := l.explain(t.Context(), s.read, from, where)
 				require.NoError(t, err)
@@ -123,7 +119,7 @@ func TestStore_Fetch_after_its_index_was_dropped(t *testing.T) {
 	require.NoError(t, err)
 	require.True(t, got.More)
 	require.Equal(t, []string{"a-1"}, ids(fetch(t, s, relay.Fetch{})))
-	require.Contains(t, strings.Join(s.Notices(), "\n"), "no index returns new rows in order")
+	require.NotContains(t, s.layout().fresh, "INDEXED BY")
 }
 
 // Services that write while the relay reads and marks meet no "database is locked".

@@ -31,7 +31,7 @@ type indexCheck struct {
 
 // reindex checks the rows written since the last call, and now and then a part of the older ones. With restart it
 // checks the backlog and the recent history again. It reports whether it changed a row.
-func (s *Store) reindex(ctx context.Context, restart bool) (changed bool, err error) {
+func (s *tableDriver) reindex(ctx context.Context, restart bool) (changed bool, err error) {
 	l, c := s.layout(), &s.indexCheck
 	if !l.own || l.cols.Status == "" || s.options.ReadOnly {
 		return false, nil
@@ -70,9 +70,9 @@ func (s *Store) reindex(ctx context.Context, restart bool) (changed bool, err er
 
 // reindexBacklog checks the recent rows before top and before each new row. It leaves long runs of settled rows to the
 // sweep, so that an old blocked key does not make every start scan the table. The sweep begins at sweepFrom.
-func (s *Store) reindexBacklog(ctx context.Context, top int64) (sweepFrom int64, changed bool, err error) {
+func (s *tableDriver) reindexBacklog(ctx context.Context, top int64) (sweepFrom int64, changed bool, err error) {
 	l := s.layout()
-	fresh := l.fresh + " WHERE " + l.status(l.states.New)
+	fresh := l.fresh + " WHERE " + l.is.Pending
 	sweepFrom = top
 	for row, checked := top, top; ; {
 		from, err := s.rowBefore(ctx, row, recentRows)
@@ -100,11 +100,11 @@ func (s *Store) reindexBacklog(ctx context.Context, top int64) (sweepFrom int64,
 }
 
 // rowBefore is the nth row before another, or the lowest possible id if there are fewer.
-func (s *Store) rowBefore(ctx context.Context, row int64, n int) (int64, error) {
+func (s *tableDriver) rowBefore(ctx context.Context, row int64, n int) (int64, error) {
 	return s.firstRow(ctx, math.MinInt64, fmt.Sprintf("%s WHERE rowid <= %d ORDER BY rowid DESC LIMIT 1 OFFSET %d", s.layout().table, row, n))
 }
 
-func (s *Store) firstRow(ctx context.Context, fallback int64, from string) (int64, error) {
+func (s *tableDriver) firstRow(ctx context.Context, fallback int64, from string) (int64, error) {
 	ids, err := numbers(ctx, s.read, "SELECT rowid FROM "+from)
 	if len(ids) == 0 {
 		return fallback, err
@@ -113,9 +113,9 @@ func (s *Store) firstRow(ctx context.Context, fallback int64, from string) (int6
 }
 
 // reindexRange reads first, so that a tidy table never costs the write lock.
-func (s *Store) reindexRange(ctx context.Context, from, to int64) (bool, error) {
+func (s *tableDriver) reindexRange(ctx context.Context, from, to int64) (bool, error) {
 	l := s.layout()
-	status, next, st := col(l.cols.Status), col(l.cols.NextRetryAt), l.states
+	status, next, st := col(l.cols.Status), col(l.cols.NextRetryAt), l.Values
 	// Most rows are sent, and one comparison rules them out.
 	wrong := status + " <> " + lit(st.Sent) + fmt.Sprintf(" AND CASE WHEN %[1]s IS NULL THEN %[2]s IN (%[3]s, %[4]s) WHEN %[1]s >= %[5]s THEN %[2]s IN (%[3]s, %[6]s) END",
 		next, status, lit(st.Failed)+", "+lit(st.Sending), lit(st.Dead), lit(never), lit(st.New))

@@ -11,8 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/drivers"
 	"github.com/postrider/postrider/relay/internal/store"
-	"github.com/postrider/postrider/relay/internal/table/mapped"
+	tables "github.com/postrider/postrider/relay/internal/table"
 )
 
 // urlIn returns the URL that the first group of pattern captures in a page.
@@ -79,7 +80,7 @@ func TestEventListOffersOnlyMappedFilters(t *testing.T) {
 	cfg := f.server.Config
 	table := cfg.Table()
 	table.Where = `{"aggregate_type": ["order"]}` // needs the store for mapped tables
-	foreign, err := mapped.OpenIfNeeded(t.Context(), relay.StoreOptions{URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Table: table, Claim: relay.ClaimLanes, Lanes: 1, ReadOnly: true})
+	foreign, err := tables.Open(t.Context(), drivers.Connect, relay.StoreOptions{URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Table: table, Claim: relay.ClaimLanes, Lanes: 1, ReadOnly: true})
 	f.must(err)
 	defer func() { _ = foreign.Close() }()
 	for _, queue := range []store.Queue{f.store, foreign} {

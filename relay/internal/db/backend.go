@@ -4,11 +4,9 @@ package db
 
 import "context"
 
-// Backend is a database package's connections, locks and error handling for one table. Sharing the locks is what keeps
-// relays that use different stores apart.
+// Backend is a database package's connections, locks and error handling for one table.
 type Backend interface {
 	Catalog() Catalog
-	Literal(text string) string
 
 	// Read passes each row to each, as text or bytes and nil for NULL. The values are valid only during that call.
 	Read(ctx context.Context, query string, each func(values [][]byte) error) error
@@ -24,8 +22,6 @@ type Backend interface {
 	CheckServer(ctx context.Context) error
 	// CheckValue returns why a constraint or the type of a column rejects a value, or "".
 	CheckValue(ctx context.Context, column, value string) (string, error)
-	// CheckPolicies checks row security for the unsent rows. It must precede Ready.
-	CheckPolicies(ctx context.Context, idColumn, pending string) (warnings []string, err error)
 	// Ready fails while the table lock is lost or row security hides rows. Unless fresh, it may reuse a recent answer.
 	Ready(ctx context.Context, fresh bool) error
 
@@ -38,7 +34,7 @@ type Backend interface {
 
 // RowSecurity is implemented by a Backend whose database has row security.
 type RowSecurity interface {
-	// CheckUnsent is Backend.CheckPolicies, but accepts more policies because it knows how rows are marked.
+	// CheckUnsent checks that the policies show the unsent rows. It must precede Backend.Ready.
 	CheckUnsent(ctx context.Context, idColumn string, unsent Unsent) (warnings []string, err error)
 }
 

@@ -46,12 +46,13 @@ func EngineOf(url string) outbox.Dialect {
 
 // Traits are the differences between databases that are not a matter of spelling.
 type Traits struct {
-	Embedded     bool // a file with one writer at a time, and no users, partitions or change log; its size covers all tables
-	Untyped      bool // any column can hold a value of any type
-	NumericFlags bool // a boolean or bit compares with numbers, not with text
-	NullsLast    bool // in ascending order
-	RangeLocks   bool // deleting a range of ids also locks rows that others are inserting
-	CompositeIDs int  // how many of them one statement can look up without a scan; 0 for as many as simple ids
+	Embedded        bool // a file with one writer at a time, and no users, partitions or change log; its size covers all tables
+	Untyped         bool // any column can hold a value of any type
+	NumericFlags    bool // a boolean or bit compares with numbers, not with text
+	NullsLast       bool // in ascending order
+	RangeLocks      bool // deleting a range of ids also locks rows that others are inserting
+	MarksNeedStatus bool // a plain table without a status column is never updated
+	CompositeIDs    int  // how many of them one statement can look up without a scan; 0 for as many as simple ids
 }
 
 type values interface {

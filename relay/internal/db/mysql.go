@@ -64,8 +64,8 @@ func (m mysql) Text(c Ref) string {
 }
 
 func (mysql) FitInteger(c Ref, expr string) string {
-	if c.Type == "tinyint" {
-		return "LEAST(" + expr + ", 127)"
+	if limit, narrow := map[string]string{"tinyint": "127", "smallint": "32767"}[c.Type]; narrow {
+		return "LEAST(" + expr + ", " + limit + ")"
 	}
 	return expr
 }

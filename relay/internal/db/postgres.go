@@ -21,7 +21,7 @@ var (
 	arrayEscaper        = strings.NewReplacer(`\`, `\\`, `"`, `\"`)
 )
 
-func (postgres) Traits() Traits { return Traits{NullsLast: true} }
+func (postgres) Traits() Traits { return Traits{MarksNeedStatus: true, NullsLast: true} }
 
 // Literal does not depend on standard_conforming_strings.
 func (postgres) Literal(text string) string {

@@ -69,8 +69,13 @@ func ExecAll(ctx context.Context, tx *sql.Tx, statements []string) (total int64,
 	return total, nil
 }
 
-// Querier returns the Query of a database/sql pool. bound applies the statement timeout.
-func Querier(db *sql.DB, bound func(context.Context) (context.Context, context.CancelFunc)) Query {
+// Queryer is a database/sql pool, connection or transaction.
+type Queryer interface {
+	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
+}
+
+// Querier returns the Query of a Queryer. bound applies the statement timeout.
+func Querier(db Queryer, bound func(context.Context) (context.Context, context.CancelFunc)) Query {
 	return func(ctx context.Context, query string, args ...any) (out []Row, err error) {
 		ctx, cancel := bound(ctx)
 		defer cancel()

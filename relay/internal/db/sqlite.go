@@ -14,6 +14,9 @@ type sqlite struct{ standard }
 
 var sqliteSortLiteral = regexp.MustCompile(`^(NULL|` + numberLiteral + `|X'([0-9A-F]{2})*'|'([^']|'')*')$`)
 
+// FitInteger has nothing to do, because every integer column has 64 bits.
+func (sqlite) FitInteger(_ Ref, expr string) string { return expr }
+
 func (sqlite) Traits() Traits                 { return Traits{Embedded: true, Untyped: true} }
 func (s sqlite) Text(c Ref) string            { return s.Raw(c) }
 func (sqlite) SortLiteral(c Ref) string       { return "quote(" + c.Expr + ")" }

@@ -19,22 +19,28 @@ const numberLiteral = `-?\d+(\.\d+)?(e[+-]?\d+)?`
 // standard is what at least two databases share. Each dialect embeds it and overrides the rest.
 type standard struct{}
 
-func (standard) Quote(name string) string             { return outbox.Postgres.QuoteIdent(name) }
-func (standard) BytesLiteral(hex string) string       { return "x'" + hex + "'" }
-func (standard) Param(int) string                     { return "?" }
-func (standard) Kind(c Column) Kind                   { return kindOf(c) }
-func (standard) AsText(expr string) string            { return "CAST(" + expr + " AS text)" }
-func (standard) Contains(expr, part string) string    { return "instr(" + expr + ", " + part + ") > 0" }
-func (standard) FitInteger(_ Ref, expr string) string { return expr }
-func (standard) FitText(_ Ref, expr string) string    { return expr }
-func (standard) ForceIndex(string) string             { return "" }
-func (standard) Delete(table, _ string) string        { return "DELETE FROM " + table + " AS t" }
-func (standard) BindID(_ *[]any, id string) string    { return id }
-func (standard) TableOptions() string                 { return "" }
-func (s standard) IndexTerm(c Column) string          { return s.Quote(c.Name) }
-func (standard) Unused(string) string                 { return "SELECT 1 FROM (SELECT 1) one WHERE FALSE" }
-func (standard) CurrentUser() string                  { return "CURRENT_USER" }
-func (s standard) Grantee(user string) string         { return s.Quote(user) }
+func (standard) Quote(name string) string          { return outbox.Postgres.QuoteIdent(name) }
+func (standard) BytesLiteral(hex string) string    { return "x'" + hex + "'" }
+func (standard) Param(int) string                  { return "?" }
+func (standard) Kind(c Column) Kind                { return kindOf(c) }
+func (standard) AsText(expr string) string         { return "CAST(" + expr + " AS text)" }
+func (standard) Contains(expr, part string) string { return "instr(" + expr + ", " + part + ") > 0" }
+func (standard) FitInteger(c Ref, expr string) string {
+	if c.Type == "int2" {
+		return "least(" + expr + ", 32767)"
+	}
+	return expr
+}
+
+func (standard) FitText(_ Ref, expr string) string { return expr }
+func (standard) ForceIndex(string) string          { return "" }
+func (standard) Delete(table, _ string) string     { return "DELETE FROM " + table + " AS t" }
+func (standard) BindID(_ *[]any, id string) string { return id }
+func (standard) TableOptions() string              { return "" }
+func (s standard) IndexTerm(c Column) string       { return s.Quote(c.Name) }
+func (standard) Unused(string) string              { return "SELECT 1 FROM (SELECT 1) one WHERE FALSE" }
+func (standard) CurrentUser() string               { return "CURRENT_USER" }
+func (s standard) Grantee(user string) string      { return s.Quote(user) }
 
 func (standard) DeleteIDs(from, id string, ids []string, condition string) (string, []any) {
 	return fmt.Sprintf("DELETE FROM %s WHERE %s IN %s AND %s", from, id, tuple(ids), condition), nil

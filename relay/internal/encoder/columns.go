@@ -11,16 +11,17 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/db"
+	"github.com/postrider/postrider/relay/internal/drivers"
 	"github.com/postrider/postrider/relay/internal/encoder/connect"
 	"github.com/postrider/postrider/relay/internal/encoder/registry"
-	"github.com/postrider/postrider/relay/internal/table/mapped"
+	tables "github.com/postrider/postrider/relay/internal/table"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
 	"github.com/postrider/postrider/relay/internal/text/column"
 )
 
 // newConverter reads the types of the table's columns.
 func newConverter(ctx context.Context, cfg *config.Config, o registry.Options) (*Converter, error) {
-	catalog, err := mapped.Describe(ctx, relay.StoreOptions{URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Relay: cfg.Relay.Name, Table: cfg.Table()})
+	catalog, err := tables.Describe(ctx, drivers.Connect, relay.StoreOptions{URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Relay: cfg.Relay.Name, Table: cfg.Table()})
 	if err != nil {
 		return nil, err
 	}

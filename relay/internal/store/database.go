@@ -15,6 +15,7 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/db/dburl"
+	"github.com/postrider/postrider/relay/internal/drivers"
 	"github.com/postrider/postrider/relay/internal/retention/partition"
 	"github.com/postrider/postrider/relay/mysql"
 	"github.com/postrider/postrider/relay/postgres"
@@ -30,7 +31,7 @@ func OpenDatabase(ctx context.Context, raw string, create bool) (*sql.DB, error)
 	case outbox.SQLite:
 		return openSQLite(ctx, raw, create)
 	}
-	return nil, unknownScheme()
+	return nil, drivers.UnknownScheme()
 }
 
 func openSQLite(ctx context.Context, raw string, create bool) (*sql.DB, error) {

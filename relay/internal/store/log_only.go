@@ -9,9 +9,10 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
+	"github.com/postrider/postrider/relay/internal/drivers"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
 	"github.com/postrider/postrider/relay/internal/retention"
-	"github.com/postrider/postrider/relay/internal/table/mapped"
+	"github.com/postrider/postrider/relay/internal/table"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
@@ -23,7 +24,7 @@ type logOnly struct {
 	role   Role
 
 	mu      sync.Mutex
-	rows    *mapped.Unmarked // opened on first use: relaying needs no privilege on the outbox table
+	rows    *table.Unmarked // opened on first use: relaying needs no privilege on the outbox table
 	passage passage
 }
 
@@ -79,11 +80,11 @@ func (l *logOnly) withParked(ctx context.Context, f func(*parked.Table) error) e
 	return f(table)
 }
 
-func (l *logOnly) outboxRows(ctx context.Context) (_ *mapped.Unmarked, err error) {
+func (l *logOnly) outboxRows(ctx context.Context) (_ *table.Unmarked, err error) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.rows == nil {
-		l.rows, err = mapped.OpenUnmarked(ctx, options(l.cfg, Read))
+		l.rows, err = table.OpenUnmarked(ctx, drivers.Connect, options(l.cfg, Read))
 	}
 	return l.rows, err
 }

@@ -10,7 +10,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
-	"github.com/postrider/postrider/relay/internal/table/mapped"
+	"github.com/postrider/postrider/relay/internal/table"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
@@ -27,7 +27,7 @@ const (
 var errEnough = errors.New("enough rows")
 
 // historyRows returns the outbox table, or nil if the filter is answered by the parked table alone.
-func (l *logOnly) historyRows(ctx context.Context, f relay.Filter) (*mapped.Unmarked, error) {
+func (l *logOnly) historyRows(ctx context.Context, f relay.Filter) (*table.Unmarked, error) {
 	if f.Error != "" || len(f.States) > 0 && !slices.Contains(f.States, relay.StateSent) {
 		return nil, nil
 	}
@@ -124,7 +124,7 @@ func selects(f relay.Filter, row *relay.EventRow) bool {
 
 // withoutRows returns those of the parked rows whose events are not in the outbox table, or not under the topic,
 // unless that is empty.
-func withoutRows(ctx context.Context, table *mapped.Unmarked, parked []relay.EventRow, topic string) ([]relay.EventRow, error) {
+func withoutRows(ctx context.Context, table *table.Unmarked, parked []relay.EventRow, topic string) ([]relay.EventRow, error) {
 	found, err := findTwins(ctx, table.SQL(), eventsOf(parked))
 	parked = slices.DeleteFunc(slices.Clone(parked), func(row relay.EventRow) bool {
 		twin := found.of(&row.Event)

@@ -10,7 +10,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/internal/retention/archive"
-	"github.com/postrider/postrider/relay/internal/table/mapped"
+	"github.com/postrider/postrider/relay/internal/table"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
@@ -92,7 +92,7 @@ func (l *logOnly) prunePublished(ctx context.Context, o PruneOptions, unrecorded
 }
 
 // remove deletes outbox rows, and archives them first if that is configured. table says which of them count as sent.
-func (l *logOnly) remove(ctx context.Context, rows *mapped.Unmarked, table *sqlstore.Admin, ids []string) (total int64, err error) {
+func (l *logOnly) remove(ctx context.Context, rows *table.Unmarked, table *sqlstore.Admin, ids []string) (total int64, err error) {
 	r, sent := l.cfg.Retention, &sentCopies{parked: l.SQL()}
 	for batch := range slices.Chunk(ids, r.Batch) {
 		if r.Mode == "archive" {

@@ -9,7 +9,8 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
-	"github.com/postrider/postrider/relay/internal/table/mapped"
+	"github.com/postrider/postrider/relay/internal/drivers"
+	"github.com/postrider/postrider/relay/internal/table"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
@@ -147,21 +148,21 @@ func (r *LogReader) Snapshot(ctx context.Context, seq int64, fill func(add func(
 }
 
 // storedStates returns the table as a polling relay sees it, or nil if none can have left a state.
-func (r *LogReader) storedStates(ctx context.Context) (table *sqlstore.Admin, release func(), err error) {
+func (r *LogReader) storedStates(ctx context.Context) (stored *sqlstore.Admin, release func(), err error) {
 	if r.polled != nil {
 		return r.polled.SQL(), func() {}, nil
 	}
-	rows, err := mapped.OpenUnmarked(ctx, options(r.cfg, Read))
+	rows, err := table.OpenUnmarked(ctx, drivers.Connect, options(r.cfg, Read))
 	if err != nil {
-		if setup := relay.AsSetup(err); setup != nil && setup.Kind != relay.SetupUnreachable && !mapped.AboutCompanion(setup) {
+		if setup := relay.AsSetup(err); setup != nil && setup.Kind != relay.SetupUnreachable && !table.AboutCompanion(setup) {
 			err = nil // the snapshot reports what it needs
 		}
 		return nil, func() {}, err
 	}
 	if rows.HasCompanion() {
-		table = rows.SQL()
+		stored = rows.SQL()
 	}
-	return table, func() { _ = rows.Close() }, nil
+	return stored, func() { _ = rows.Close() }, nil
 }
 
 // carriedStates returns the failed, dead and discarded events that a polling relay left. A snapshot omits rows that

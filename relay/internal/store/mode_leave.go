@@ -9,7 +9,8 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/table/mapped"
+	"github.com/postrider/postrider/relay/internal/drivers"
+	"github.com/postrider/postrider/relay/internal/table"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 	"github.com/postrider/postrider/relay/kafka"
 )
@@ -48,7 +49,7 @@ type departure struct {
 	next    *config.Config // how the table will be polled; nil if it cannot be
 	orForce string
 	queue   Queue // the parked table, locked
-	rows    *mapped.Unmarked
+	rows    *table.Unmarked
 	moves   []move
 	topics  map[relay.RowID]string // of the sent events that were redirected
 }
@@ -83,7 +84,7 @@ func leaveLogOnly(ctx context.Context, cfg, next *config.Config, o DropOptions) 
 		return res, s.conflict("has no log position, so published rows cannot be told from the others", "omit --delete-published")
 	}
 	if !o.Force {
-		if d.rows, err = mapped.OpenUnmarked(ctx, options(cmp.Or(next, cfg), Read)); err != nil {
+		if d.rows, err = table.OpenUnmarked(ctx, drivers.Connect, options(cmp.Or(next, cfg), Read)); err != nil {
 			return res, err
 		}
 		defer func() { _ = d.rows.Close() }()
@@ -232,7 +233,7 @@ func (d *departure) settlePublished(ctx context.Context, st SourceStatus, action
 	return rows, err
 }
 
-func (s *logSource) published(rows *mapped.Unmarked, parked *sqlstore.Admin, find Finder, notPassed func(context.Context) (map[string]bool, error)) *publishedRows {
+func (s *logSource) published(rows *table.Unmarked, parked *sqlstore.Admin, find Finder, notPassed func(context.Context) (map[string]bool, error)) *publishedRows {
 	p := &publishedRows{rows: rows, parked: parked, notPassed: notPassed, unrecorded: map[string]bool{}}
 	if s.cfg.Outbox.Where != "" {
 		p.find = find

@@ -8,7 +8,8 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/table/mapped"
+	"github.com/postrider/postrider/relay/internal/drivers"
+	"github.com/postrider/postrider/relay/internal/table"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
@@ -20,7 +21,7 @@ type move struct {
 
 // planMoves also lists the events that a polling relay would never send. Unless all is set, those are all but the
 // discarded ones.
-func planMoves(ctx context.Context, parked *sqlstore.Admin, rows *mapped.Unmarked, polled, all bool) (moves []move, stranded []string, err error) {
+func planMoves(ctx context.Context, parked *sqlstore.Admin, rows *table.Unmarked, polled, all bool) (moves []move, stranded []string, err error) {
 	for f := (relay.Filter{States: unsentStates, Limit: lookupRows}); ; {
 		page, err := parked.List(ctx, f)
 		if err != nil || len(page) == 0 {
@@ -54,7 +55,7 @@ func applyMoves(ctx context.Context, next *config.Config, moves []move, topics m
 	q, err := openQueue(ctx, o)
 	if err == nil && (!q.KeepsDiscarded() || !q.SQL().KeepsFailed()) { // only a companion can hold the states
 		_ = q.Close()
-		q, err = opened(mapped.Open(ctx, o))
+		q, err = opened(table.OpenMapped(ctx, drivers.Connect, o))
 	}
 	if err != nil {
 		return nil, err

@@ -6,7 +6,7 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/table/mapped"
+	"github.com/postrider/postrider/relay/internal/table"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
@@ -18,7 +18,7 @@ type Finder func(ctx context.Context, events func(visit func(*relay.EventRow) er
 
 // publishedRows establishes which rows of a log-only outbox were published, before they are marked or deleted.
 type publishedRows struct {
-	rows   *mapped.Unmarked
+	rows   *table.Unmarked
 	parked *sqlstore.Admin
 	// notPassed is logSource.notPassed.
 	notPassed func(context.Context) (map[string]bool, error)

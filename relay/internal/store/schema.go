@@ -11,7 +11,8 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
 	"github.com/postrider/postrider/relay/internal/db"
-	"github.com/postrider/postrider/relay/internal/table/mapped"
+	"github.com/postrider/postrider/relay/internal/drivers"
+	"github.com/postrider/postrider/relay/internal/table"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
 	"github.com/postrider/postrider/schema"
 )
@@ -62,7 +63,7 @@ func (p SchemaPlan) inspect(ctx context.Context) (SchemaPlan, error) {
 	if !p.mayBeBasic {
 		return p, nil
 	}
-	basic, err := mapped.IsBasic(ctx, *p.companion)
+	basic, err := table.IsBasic(ctx, drivers.Connect, *p.companion)
 	if err == nil {
 		p.companionOnly = !basic
 	}
@@ -96,7 +97,7 @@ func (p SchemaPlan) Print(d outbox.Dialect, only ...schema.Part) (string, error)
 }
 
 func (p SchemaPlan) printCompanion(d outbox.Dialect) string {
-	return "-- The retry state of events that fail. The outbox table is not altered.\n" + mapped.CompanionDDL(d, p.companion.Table.Name) + ";\n"
+	return "-- The retry state of events that fail. The outbox table is not altered.\n" + table.CompanionDDL(d, p.companion.Table.Name) + ";\n"
 }
 
 // Apply creates what is missing, and returns its names.
@@ -105,7 +106,7 @@ func (p SchemaPlan) Apply(ctx context.Context, db *sql.DB, d outbox.Dialect, onl
 		return nil, err
 	}
 	if p.companionOnly {
-		return mapped.CreateCompanion(ctx, *p.companion)
+		return table.CreateCompanion(ctx, drivers.Connect, *p.companion)
 	}
 	if !p.ParkedOnly {
 		if applied, err = p.Layout.Apply(ctx, db, d, only...); err != nil {
@@ -113,8 +114,8 @@ func (p SchemaPlan) Apply(ctx context.Context, db *sql.DB, d outbox.Dialect, onl
 		}
 	}
 	if p.companion != nil {
-		created, err := mapped.CreateCompanion(ctx, *p.companion)
-		if setup := relay.AsSetup(err); setup != nil && p.companion.Table.Own && mapped.AboutCompanion(setup) {
+		created, err := table.CreateCompanion(ctx, drivers.Connect, *p.companion)
+		if setup := relay.AsSetup(err); setup != nil && p.companion.Table.Own && table.AboutCompanion(setup) {
 			return applied, err
 		}
 		return append(applied, created...), ignoreSetup(err)
@@ -129,7 +130,7 @@ func (p SchemaPlan) Status(ctx context.Context, db *sql.DB, d outbox.Dialect, on
 		return state, err
 	}
 	if p.companionOnly {
-		missing, err := mapped.MissingCompanion(ctx, *p.companion)
+		missing, err := table.MissingCompanion(ctx, drivers.Connect, *p.companion)
 		return schema.State{Missing: append([]string{}, missing...)}, err
 	}
 	if state.Missing = []string{}; !p.ParkedOnly {
@@ -138,7 +139,7 @@ func (p SchemaPlan) Status(ctx context.Context, db *sql.DB, d outbox.Dialect, on
 		}
 	}
 	if p.companion != nil && p.companion.Table.Own {
-		missing, err := mapped.MissingCompanion(ctx, *p.companion)
+		missing, err := table.MissingCompanion(ctx, drivers.Connect, *p.companion)
 		state.Missing = append(state.Missing, missing...)
 		return state, ignoreSetup(err)
 	}

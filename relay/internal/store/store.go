@@ -4,7 +4,6 @@ package store
 
 import (
 	"context"
-	"errors"
 	"log/slog"
 	"time"
 
@@ -15,12 +14,10 @@ import (
 	"github.com/postrider/postrider/relay/internal/cdc/binlog"
 	"github.com/postrider/postrider/relay/internal/cdc/pgwal"
 	"github.com/postrider/postrider/relay/internal/db"
+	"github.com/postrider/postrider/relay/internal/drivers"
 	"github.com/postrider/postrider/relay/internal/retention"
-	"github.com/postrider/postrider/relay/internal/table/mapped"
+	"github.com/postrider/postrider/relay/internal/table"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
-	"github.com/postrider/postrider/relay/mysql"
-	"github.com/postrider/postrider/relay/postgres"
-	"github.com/postrider/postrider/relay/sqlite"
 )
 
 // Role decides what Open checks and what it may create.
@@ -103,20 +100,8 @@ func options(cfg *config.Config, role Role) relay.StoreOptions {
 	return o
 }
 
-// openQueue prefers the database's own store, which is faster.
 func openQueue(ctx context.Context, o relay.StoreOptions) (Queue, error) {
-	if q, err := opened(mapped.OpenIfNeeded(ctx, o)); !errors.Is(err, mapped.ErrNotNeeded) {
-		return q, err
-	}
-	switch db.EngineOf(o.URL) {
-	case outbox.Postgres:
-		return opened(postgres.Open(ctx, o))
-	case outbox.MySQL:
-		return opened(mysql.Open(ctx, o))
-	case outbox.SQLite:
-		return opened(sqlite.Open(ctx, o))
-	}
-	return nil, unknownScheme()
+	return opened(table.Open(ctx, drivers.Connect, o))
 }
 
 // opened keeps a nil pointer from becoming a Queue that is not nil.
@@ -148,12 +133,6 @@ func orDiscard(logger *slog.Logger) *slog.Logger {
 		return slog.New(slog.DiscardHandler)
 	}
 	return logger
-}
-
-// unknownScheme quotes nothing: in a malformed URL, the text before the first colon can hold a password.
-func unknownScheme() error {
-	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "database.url",
-		Reason: "invalid or unsupported URL", Fix: "use postgres://, mysql://, mariadb:// or sqlite:"}
 }
 
 // KafkaProperties rereads the client properties, because credentials may have been rotated since startup.

@@ -7,7 +7,8 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc/logrelay"
-	"github.com/postrider/postrider/relay/internal/table/mapped"
+	"github.com/postrider/postrider/relay/internal/drivers"
+	"github.com/postrider/postrider/relay/internal/table"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
@@ -29,7 +30,7 @@ func (a *Arrivals) CreatedSinceStart(ctx context.Context, tenant *config.Config)
 	if a.started.IsZero() {
 		return false
 	}
-	rows, err := mapped.OpenUnmarked(ctx, options(tenant, Read))
+	rows, err := table.OpenUnmarked(ctx, drivers.Connect, options(tenant, Read))
 	if err != nil { // A snapshot would fail too.
 		return false
 	}

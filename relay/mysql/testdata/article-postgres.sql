@@ -1,14 +1,28 @@
 -- read
-SELECT 0, `id`, `event_id`, `aggregate_type`, `aggregate_id`, `event_type`, NULL, CAST(CONVERT(`aggregate_id` USING utf8mb4) AS BINARY), `payload`, `headers`, `status`, COALESCE(`retry_count`, 0), UNIX_TIMESTAMP(`created_at`), UNIX_TIMESTAMP(NOW(6)), NULL, (FIND_IN_SET(@@GLOBAL.read_only, '0,OFF') = 0 OR @@GLOBAL.innodb_read_only), NULL
+SELECT 0, `id`, `event_id`, `aggregate_type`, `aggregate_id`, `event_type`, NULL, CAST(CONVERT(`aggregate_id` USING utf8mb4) AS BINARY), `payload`, `headers`, CASE
+  WHEN `status` = 'NEW' THEN 'NEW'
+  WHEN `status` = 'FAILED' THEN 'FAILED'
+  WHEN `status` = 'SENDING' THEN 'SENDING'
+  WHEN `status` = 'SENT' THEN 'SENT'
+  WHEN (`status` = 'DEAD' AND NOT (lower(coalesce(`last_error`, '')) LIKE 'discarded:%')) THEN 'DEAD'
+  WHEN (`status` = 'DEAD' AND (lower(coalesce(`last_error`, '')) LIKE 'discarded:%')) THEN 'DISCARDED' ELSE 'UNKNOWN' END,
+  COALESCE(`retry_count`, 0), UNIX_TIMESTAMP(`created_at`), UNIX_TIMESTAMP(NOW(6)), NULL, (FIND_IN_SET(@@GLOBAL.read_only, '0,OFF') = 0 OR @@GLOBAL.innodb_read_only), NULL
 FROM (SELECT `id` AS postrider_n
 FROM `shop`.`outbox_events` FORCE INDEX (`idx_outbox_status_next_retry`)
-WHERE `status` = 'SENDING' AND (`next_retry_at` IS NULL OR `next_retry_at` <= NOW(6) - INTERVAL 60999999 MICROSECOND AND COALESCE(UNIX_TIMESTAMP(`next_retry_at`), 0) <= UNIX_TIMESTAMP(NOW(6)) - 60.999999 OR `next_retry_at` > NOW(6) + INTERVAL 60999999 MICROSECOND AND `next_retry_at` > FROM_UNIXTIME(UNIX_TIMESTAMP(NOW(6)) - 60.999999) + INTERVAL 60999999 MICROSECOND + INTERVAL 60999999 MICROSECOND)
+WHERE (`status` = 'SENDING' AND (`next_retry_at` IS NULL OR `next_retry_at` <= NOW(6) - INTERVAL 60999999 MICROSECOND AND COALESCE(UNIX_TIMESTAMP(`next_retry_at`), 0) <= UNIX_TIMESTAMP(NOW(6)) - 60.999999 OR `next_retry_at` > NOW(6) + INTERVAL 60999999 MICROSECOND AND `next_retry_at` > FROM_UNIXTIME(UNIX_TIMESTAMP(NOW(6)) - 60.999999) + INTERVAL 60999999 MICROSECOND + INTERVAL 60999999 MICROSECOND))
 ORDER BY `id` LIMIT 500) d STRAIGHT_JOIN `shop`.`outbox_events` t FORCE INDEX (`PRIMARY`) ON t.`id` = d.postrider_n
-WHERE `status` = 'SENDING' AND (`next_retry_at` IS NULL OR `next_retry_at` <= NOW(6) - INTERVAL 60999999 MICROSECOND AND COALESCE(UNIX_TIMESTAMP(`next_retry_at`), 0) <= UNIX_TIMESTAMP(NOW(6)) - 60.999999 OR `next_retry_at` > NOW(6) + INTERVAL 60999999 MICROSECOND AND `next_retry_at` > FROM_UNIXTIME(UNIX_TIMESTAMP(NOW(6)) - 60.999999) + INTERVAL 60999999 MICROSECOND + INTERVAL 60999999 MICROSECOND)
+WHERE (`status` = 'SENDING' AND (`next_retry_at` IS NULL OR `next_retry_at` <= NOW(6) - INTERVAL 60999999 MICROSECOND AND COALESCE(UNIX_TIMESTAMP(`next_retry_at`), 0) <= UNIX_TIMESTAMP(NOW(6)) - 60.999999 OR `next_retry_at` > NOW(6) + INTERVAL 60999999 MICROSECOND AND `next_retry_at` > FROM_UNIXTIME(UNIX_TIMESTAMP(NOW(6)) - 60.999999) + INTERVAL 60999999 MICROSECOND + INTERVAL 60999999 MICROSECOND))
 ORDER BY d.postrider_n LIMIT 500;
 
 -- read
-SELECT 1, `id`, `event_id`, `aggregate_type`, `aggregate_id`, `event_type`, NULL, CAST(CONVERT(`aggregate_id` USING utf8mb4) AS BINARY), `payload`, `headers`, `status`, COALESCE(`retry_count`, 0), UNIX_TIMESTAMP(`created_at`), UNIX_TIMESTAMP(NOW(6)), NULL, (FIND_IN_SET(@@GLOBAL.read_only, '0,OFF') = 0 OR @@GLOBAL.innodb_read_only), NULL
+SELECT 1, `id`, `event_id`, `aggregate_type`, `aggregate_id`, `event_type`, NULL, CAST(CONVERT(`aggregate_id` USING utf8mb4) AS BINARY), `payload`, `headers`, CASE
+  WHEN `status` = 'NEW' THEN 'NEW'
+  WHEN `status` = 'FAILED' THEN 'FAILED'
+  WHEN `status` = 'SENDING' THEN 'SENDING'
+  WHEN `status` = 'SENT' THEN 'SENT'
+  WHEN (`status` = 'DEAD' AND NOT (lower(coalesce(`last_error`, '')) LIKE 'discarded:%')) THEN 'DEAD'
+  WHEN (`status` = 'DEAD' AND (lower(coalesce(`last_error`, '')) LIKE 'discarded:%')) THEN 'DISCARDED' ELSE 'UNKNOWN' END,
+  COALESCE(`retry_count`, 0), UNIX_TIMESTAMP(`created_at`), UNIX_TIMESTAMP(NOW(6)), NULL, (FIND_IN_SET(@@GLOBAL.read_only, '0,OFF') = 0 OR @@GLOBAL.innodb_read_only), NULL
 FROM (SELECT `id` AS postrider_n
 FROM `shop`.`outbox_events` FORCE INDEX (`idx_outbox_status_next_retry`)
 WHERE `status` = 'FAILED' AND `next_retry_at` <= NOW(6)
@@ -17,7 +31,14 @@ WHERE `status` = 'FAILED' AND `next_retry_at` <= NOW(6)
 ORDER BY d.postrider_n LIMIT 500;
 
 -- read
-SELECT 2, `id`, `event_id`, `aggregate_type`, `aggregate_id`, `event_type`, NULL, CAST(CONVERT(`aggregate_id` USING utf8mb4) AS BINARY), `payload`, `headers`, `status`, COALESCE(`retry_count`, 0), UNIX_TIMESTAMP(`created_at`), UNIX_TIMESTAMP(NOW(6)), NULL, (FIND_IN_SET(@@GLOBAL.read_only, '0,OFF') = 0 OR @@GLOBAL.innodb_read_only), NULL
+SELECT 2, `id`, `event_id`, `aggregate_type`, `aggregate_id`, `event_type`, NULL, CAST(CONVERT(`aggregate_id` USING utf8mb4) AS BINARY), `payload`, `headers`, CASE
+  WHEN `status` = 'NEW' THEN 'NEW'
+  WHEN `status` = 'FAILED' THEN 'FAILED'
+  WHEN `status` = 'SENDING' THEN 'SENDING'
+  WHEN `status` = 'SENT' THEN 'SENT'
+  WHEN (`status` = 'DEAD' AND NOT (lower(coalesce(`last_error`, '')) LIKE 'discarded:%')) THEN 'DEAD'
+  WHEN (`status` = 'DEAD' AND (lower(coalesce(`last_error`, '')) LIKE 'discarded:%')) THEN 'DISCARDED' ELSE 'UNKNOWN' END,
+  COALESCE(`retry_count`, 0), UNIX_TIMESTAMP(`created_at`), UNIX_TIMESTAMP(NOW(6)), NULL, (FIND_IN_SET(@@GLOBAL.read_only, '0,OFF') = 0 OR @@GLOBAL.innodb_read_only), NULL
 FROM (SELECT `id` AS postrider_n
 FROM `shop`.`outbox_events` FORCE INDEX (`idx_outbox_status_next_retry`)
 WHERE `status` = 'NEW' AND `next_retry_at` <= NOW(6)

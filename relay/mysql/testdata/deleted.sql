@@ -1,5 +1,7 @@
 -- read
-SELECT 0, `row`, `event id`, `aggregatetype`, `aggregateid`, `type`, NULL, CAST(CONVERT(`aggregateid` USING utf8mb4) AS BINARY), `payload`, NULL, NULL, 0, UNIX_TIMESTAMP(`at`), UNIX_TIMESTAMP(NOW(6)), NULL, (FIND_IN_SET(@@GLOBAL.read_only, '0,OFF') = 0 OR @@GLOBAL.innodb_read_only), NULL
+SELECT 0, `row`, `event id`, `aggregatetype`, `aggregateid`, `type`, NULL, CAST(CONVERT(`aggregateid` USING utf8mb4) AS BINARY), `payload`, NULL, CASE
+  WHEN TRUE THEN 'NEW' ELSE 'UNKNOWN' END,
+  0, UNIX_TIMESTAMP(`at`), UNIX_TIMESTAMP(NOW(6)), NULL, (FIND_IN_SET(@@GLOBAL.read_only, '0,OFF') = 0 OR @@GLOBAL.innodb_read_only), NULL
 FROM `shop`.`Out Box` FORCE INDEX (`row`)
 WHERE TRUE
 ORDER BY `row` LIMIT 500;

@@ -1,14 +1,28 @@
 -- read
-SELECT 0, `id`, `event_id`, `aggregate_type`, `aggregate_id`, `event_type`, `topic`, coalesce(CAST(CONVERT(`message_key` USING utf8mb4) AS BINARY), CAST(CONVERT(`aggregate_id` USING utf8mb4) AS BINARY)), `payload`, `headers`, `status`, COALESCE(`retry_count`, 0), UNIX_TIMESTAMP(`created_at`), UNIX_TIMESTAMP(NOW(6)), NULL, (FIND_IN_SET(@@GLOBAL.read_only, '0,OFF') = 0 OR @@GLOBAL.innodb_read_only), NULL
+SELECT 0, `id`, `event_id`, `aggregate_type`, `aggregate_id`, `event_type`, `topic`, coalesce(CAST(CONVERT(`message_key` USING utf8mb4) AS BINARY), CAST(CONVERT(`aggregate_id` USING utf8mb4) AS BINARY)), `payload`, `headers`, CASE
+  WHEN `status` = 'NEW' THEN 'NEW'
+  WHEN `status` = 'FAILED' THEN 'FAILED'
+  WHEN `status` = 'SENDING' THEN 'SENDING'
+  WHEN `status` = 'SENT' THEN 'SENT'
+  WHEN (`status` = 'DEAD' AND NOT (lower(coalesce(`last_error`, '')) LIKE 'discarded:%')) THEN 'DEAD'
+  WHEN (`status` = 'DEAD' AND (lower(coalesce(`last_error`, '')) LIKE 'discarded:%')) THEN 'DISCARDED' ELSE 'UNKNOWN' END,
+  COALESCE(`retry_count`, 0), UNIX_TIMESTAMP(`created_at`), UNIX_TIMESTAMP(NOW(6)), NULL, (FIND_IN_SET(@@GLOBAL.read_only, '0,OFF') = 0 OR @@GLOBAL.innodb_read_only), NULL
 FROM (SELECT `id` AS postrider_n
 FROM `shop`.`outbox_events` FORCE INDEX (`outbox_events_status_idx`)
-WHERE `status` = 'SENDING' AND (`updated_at` IS NULL OR `updated_at` <= NOW(6) - INTERVAL 60000000 MICROSECOND AND COALESCE(UNIX_TIMESTAMP(`updated_at`), 0) <= UNIX_TIMESTAMP(NOW(6)) - 60.000000 OR `updated_at` > NOW(6) + INTERVAL 60000000 MICROSECOND AND `updated_at` > FROM_UNIXTIME(UNIX_TIMESTAMP(NOW(6)) - 60.000000) + INTERVAL 60000000 MICROSECOND + INTERVAL 60000000 MICROSECOND)
+WHERE (`status` = 'SENDING' AND (`updated_at` IS NULL OR `updated_at` <= NOW(6) - INTERVAL 60000000 MICROSECOND AND COALESCE(UNIX_TIMESTAMP(`updated_at`), 0) <= UNIX_TIMESTAMP(NOW(6)) - 60.000000 OR `updated_at` > NOW(6) + INTERVAL 60000000 MICROSECOND AND `updated_at` > FROM_UNIXTIME(UNIX_TIMESTAMP(NOW(6)) - 60.000000) + INTERVAL 60000000 MICROSECOND + INTERVAL 60000000 MICROSECOND))
 ORDER BY `id` LIMIT 500) d STRAIGHT_JOIN `shop`.`outbox_events` t FORCE INDEX (`PRIMARY`) ON t.`id` = d.postrider_n
-WHERE `status` = 'SENDING' AND (`updated_at` IS NULL OR `updated_at` <= NOW(6) - INTERVAL 60000000 MICROSECOND AND COALESCE(UNIX_TIMESTAMP(`updated_at`), 0) <= UNIX_TIMESTAMP(NOW(6)) - 60.000000 OR `updated_at` > NOW(6) + INTERVAL 60000000 MICROSECOND AND `updated_at` > FROM_UNIXTIME(UNIX_TIMESTAMP(NOW(6)) - 60.000000) + INTERVAL 60000000 MICROSECOND + INTERVAL 60000000 MICROSECOND)
+WHERE (`status` = 'SENDING' AND (`updated_at` IS NULL OR `updated_at` <= NOW(6) - INTERVAL 60000000 MICROSECOND AND COALESCE(UNIX_TIMESTAMP(`updated_at`), 0) <= UNIX_TIMESTAMP(NOW(6)) - 60.000000 OR `updated_at` > NOW(6) + INTERVAL 60000000 MICROSECOND AND `updated_at` > FROM_UNIXTIME(UNIX_TIMESTAMP(NOW(6)) - 60.000000) + INTERVAL 60000000 MICROSECOND + INTERVAL 60000000 MICROSECOND))
 ORDER BY d.postrider_n LIMIT 500;
 
 -- read
-SELECT 1, `id`, `event_id`, `aggregate_type`, `aggregate_id`, `event_type`, `topic`, coalesce(CAST(CONVERT(`message_key` USING utf8mb4) AS BINARY), CAST(CONVERT(`aggregate_id` USING utf8mb4) AS BINARY)), `payload`, `headers`, `status`, COALESCE(`retry_count`, 0), UNIX_TIMESTAMP(`created_at`), UNIX_TIMESTAMP(NOW(6)), NULL, (FIND_IN_SET(@@GLOBAL.read_only, '0,OFF') = 0 OR @@GLOBAL.innodb_read_only), NULL
+SELECT 1, `id`, `event_id`, `aggregate_type`, `aggregate_id`, `event_type`, `topic`, coalesce(CAST(CONVERT(`message_key` USING utf8mb4) AS BINARY), CAST(CONVERT(`aggregate_id` USING utf8mb4) AS BINARY)), `payload`, `headers`, CASE
+  WHEN `status` = 'NEW' THEN 'NEW'
+  WHEN `status` = 'FAILED' THEN 'FAILED'
+  WHEN `status` = 'SENDING' THEN 'SENDING'
+  WHEN `status` = 'SENT' THEN 'SENT'
+  WHEN (`status` = 'DEAD' AND NOT (lower(coalesce(`last_error`, '')) LIKE 'discarded:%')) THEN 'DEAD'
+  WHEN (`status` = 'DEAD' AND (lower(coalesce(`last_error`, '')) LIKE 'discarded:%')) THEN 'DISCARDED' ELSE 'UNKNOWN' END,
+  COALESCE(`retry_count`, 0), UNIX_TIMESTAMP(`created_at`), UNIX_TIMESTAMP(NOW(6)), NULL, (FIND_IN_SET(@@GLOBAL.read_only, '0,OFF') = 0 OR @@GLOBAL.innodb_read_only), NULL
 FROM (SELECT `id` AS postrider_n
 FROM `shop`.`outbox_events` FORCE INDEX (`outbox_events_retry_idx`)
 WHERE `status` = 'FAILED' AND `next_retry_at` <= NOW(6)
@@ -17,7 +31,14 @@ WHERE `status` = 'FAILED' AND `next_retry_at` <= NOW(6)
 ORDER BY d.postrider_n LIMIT 500;
 
 -- read
-SELECT 2, `id`, `event_id`, `aggregate_type`, `aggregate_id`, `event_type`, `topic`, coalesce(CAST(CONVERT(`message_key` USING utf8mb4) AS BINARY), CAST(CONVERT(`aggregate_id` USING utf8mb4) AS BINARY)), `payload`, `headers`, `status`, COALESCE(`retry_count`, 0), UNIX_TIMESTAMP(`created_at`), UNIX_TIMESTAMP(NOW(6)), NULL, (FIND_IN_SET(@@GLOBAL.read_only, '0,OFF') = 0 OR @@GLOBAL.innodb_read_only), NULL
+SELECT 2, `id`, `event_id`, `aggregate_type`, `aggregate_id`, `event_type`, `topic`, coalesce(CAST(CONVERT(`message_key` USING utf8mb4) AS BINARY), CAST(CONVERT(`aggregate_id` USING utf8mb4) AS BINARY)), `payload`, `headers`, CASE
+  WHEN `status` = 'NEW' THEN 'NEW'
+  WHEN `status` = 'FAILED' THEN 'FAILED'
+  WHEN `status` = 'SENDING' THEN 'SENDING'
+  WHEN `status` = 'SENT' THEN 'SENT'
+  WHEN (`status` = 'DEAD' AND NOT (lower(coalesce(`last_error`, '')) LIKE 'discarded:%')) THEN 'DEAD'
+  WHEN (`status` = 'DEAD' AND (lower(coalesce(`last_error`, '')) LIKE 'discarded:%')) THEN 'DISCARDED' ELSE 'UNKNOWN' END,
+  COALESCE(`retry_count`, 0), UNIX_TIMESTAMP(`created_at`), UNIX_TIMESTAMP(NOW(6)), NULL, (FIND_IN_SET(@@GLOBAL.read_only, '0,OFF') = 0 OR @@GLOBAL.innodb_read_only), NULL
 FROM `shop`.`outbox_events` FORCE INDEX (`outbox_events_status_idx`)
 WHERE `status` = 'NEW' AND (`next_retry_at` IS NULL OR `next_retry_at` <= NOW(6))
 ORDER BY `id` LIMIT 500;
@@ -26,13 +47,13 @@ ORDER BY `id` LIMIT 500;
 UPDATE JSON_TABLE(?, '$[*]' COLUMNS ( n DECIMAL(20) PATH '$[0]', was INT PATH '$[1]', claim VARCHAR(32) PATH '$[2]', state INT PATH '$[3]', attempt INT PATH '$[4]', wait BIGINT PATH '$[5]', event BIGINT PATH '$[6]', error VARCHAR(1000) CHARACTER
 SET utf8mb4 PATH '$[7]', topic VARCHAR(249) PATH '$[8]', part INT PATH '$[9]', place BIGINT PATH '$[10]')) d STRAIGHT_JOIN `shop`.`outbox_events` t FORCE INDEX (`PRIMARY`) ON t.`id` = d.n AND COALESCE(CRC32(CAST(CONVERT(t.`event_id` USING utf8mb4) AS BINARY)), 0) = d.event
 SET t.`next_retry_at` = NULL, t.`status` = 'SENT', t.`updated_at` = NOW(6), t.`sent_at` = NOW(6), t.`kafka_topic` = d.topic, t.`kafka_partition` = d.part, t.`kafka_offset` = d.place, t.`padding` = ''
-WHERE t.`status` = ELT(d.was + 1, 'NEW', 'SENDING', 'SENT', 'FAILED', 'DEAD') AND (t.`next_retry_at` IS NULL OR t.`next_retry_at` <= NOW(6) OR d.was = 1) AND (t.`next_retry_at` > t.`created_at` AND t.`status` = 'NEW' AND COALESCE(t.`retry_count`, 0) = 0) IS NOT TRUE;
+WHERE t.`status` = ELT(d.was + 1, 'NEW', 'SENDING', 'SENT', 'FAILED', 'DEAD') AND (t.`next_retry_at` IS NULL OR t.`next_retry_at` <= NOW(6) OR d.was = 1) AND ((t.`next_retry_at` IS NOT NULL AND t.`status` = 'NEW' AND COALESCE(t.`retry_count`, 0) = 0 AND (t.`next_retry_at` <= t.`created_at`) IS NOT TRUE)) IS NOT TRUE;
 
 -- mark as failed, dead or new
 UPDATE JSON_TABLE(?, '$[*]' COLUMNS ( n DECIMAL(20) PATH '$[0]', was INT PATH '$[1]', claim VARCHAR(32) PATH '$[2]', state INT PATH '$[3]', attempt INT PATH '$[4]', wait BIGINT PATH '$[5]', event BIGINT PATH '$[6]', error VARCHAR(1000) CHARACTER
 SET utf8mb4 PATH '$[7]', topic VARCHAR(249) PATH '$[8]', part INT PATH '$[9]', place BIGINT PATH '$[10]')) d STRAIGHT_JOIN `shop`.`outbox_events` t FORCE INDEX (`PRIMARY`) ON t.`id` = d.n AND COALESCE(CRC32(CAST(CONVERT(t.`event_id` USING utf8mb4) AS BINARY)), 0) = d.event
 SET t.`last_error` = CASE
-  WHEN (t.`next_retry_at` > t.`created_at` AND t.`status` = 'NEW' AND COALESCE(t.`retry_count`, 0) = 0 OR t.`last_error` LIKE '%(was scheduled)') AND ((COALESCE(CONVERT(d.error USING utf8mb4), t.`last_error`)) LIKE '%(was scheduled)') IS NOT TRUE THEN concat_ws(' ', COALESCE(CONVERT(d.error USING utf8mb4), t.`last_error`), '(was scheduled)') ELSE COALESCE(CONVERT(d.error USING utf8mb4), t.`last_error`) END,
+  WHEN ((t.`next_retry_at` IS NOT NULL AND t.`status` = 'NEW' AND COALESCE(t.`retry_count`, 0) = 0 AND (t.`next_retry_at` <= t.`created_at`) IS NOT TRUE) OR t.`last_error` LIKE '%(was scheduled)') AND ((COALESCE(CONVERT(d.error USING utf8mb4), t.`last_error`)) LIKE '%(was scheduled)') IS NOT TRUE THEN concat_ws(' ', COALESCE(CONVERT(d.error USING utf8mb4), t.`last_error`), '(was scheduled)') ELSE COALESCE(CONVERT(d.error USING utf8mb4), t.`last_error`) END,
   t.`status` = IF(d.state = 0 AND t.`next_retry_at` IS NOT NULL, 'FAILED', ELT(d.state + 1, 'NEW', 'SENDING', 'SENT', 'FAILED', 'DEAD')), t.`retry_count` = COALESCE(t.`retry_count`, 0) + d.attempt, t.`next_retry_at` = CASE
   WHEN d.state = 3 THEN NOW(6) + INTERVAL d.wait MICROSECOND
   WHEN d.state = 0 THEN t.`next_retry_at` ELSE NULL END,

@@ -18,8 +18,8 @@ FROM (SELECT t."id"::int8 AS id, CASE
   WHEN (t."next_retry_at" IS NULL OR t."next_retry_at" <= statement_timestamp() OR t."next_retry_at" = 'infinity') THEN 1 ELSE 2 END
   WHEN t."status" = 'FAILED'::text AND (t."next_retry_at" IS NULL OR t."next_retry_at" <= statement_timestamp() OR t."next_retry_at" = 'infinity') THEN 1
   WHEN (t."status" = 'SENDING'::text AND (t."updated_at" > (statement_timestamp() - interval '60000 milliseconds') AND t."updated_at" <= greatest(statement_timestamp() + interval '60000 milliseconds', (statement_timestamp() - interval '60000 milliseconds') + 2 * interval '60000 milliseconds')) IS NOT TRUE) THEN 1
-  WHEN (t."next_retry_at" IS NULL AND ((t."status" = 'FAILED'::text OR t."status" = 'DEAD'::text AND NOT (t."status" = 'DEAD'::text AND starts_with(coalesce(t."last_error"::text, ''), 'discarded:'))) OR t."status" = 'SENDING'::text) OR t."status" = 'SENDING'::text AND t."next_retry_at" > t."updated_at" + interval '60000 milliseconds' + interval '1 second') THEN 5
-  WHEN ((t."status" = 'FAILED'::text OR t."status" = 'DEAD'::text AND NOT (t."status" = 'DEAD'::text AND starts_with(coalesce(t."last_error"::text, ''), 'discarded:'))) OR t."status" = 'SENDING'::text) THEN 4 ELSE 0 END AS kind, CASE
+  WHEN (t."next_retry_at" IS NULL AND (t."status" = 'FAILED'::text OR t."status" = 'SENDING'::text OR (t."status" = 'DEAD'::text AND NOT (lower(coalesce(t."last_error", '')) LIKE 'discarded:%'))) OR t."status" = 'SENDING'::text AND t."next_retry_at" > t."updated_at" + interval '60000 milliseconds' + interval '1 second') THEN 5
+  WHEN (t."status" = 'FAILED'::text OR t."status" = 'SENDING'::text OR (t."status" = 'DEAD'::text AND NOT (lower(coalesce(t."last_error", '')) LIKE 'discarded:%'))) THEN 4 ELSE 0 END AS kind, CASE
   WHEN t."status" = 'FAILED'::text THEN 1
   WHEN t."status" = 'SENDING'::text THEN 2 ELSE 0 END AS st, least(256::int8 + coalesce(octet_length(t."payload"), 0) + coalesce(pg_column_size(t."headers"), 0) + 0, 2000000000)::int4 AS size, t."next_retry_at" AS next, coalesce(t."message_key"::text, t."aggregate_id"::text) AS key, t."event_id"::text AS event_id, t."aggregate_type"::text AS aggregate_type, t."aggregate_id"::text AS aggregate_id, t."event_type"::text AS event_type, t."topic"::text AS topic, coalesce(t."retry_count", 0)::int4 AS attempts, t."created_at" AS created, t."headers" AS headers, t."payload" AS payload, t."updated_at" AS token
 FROM "shop"."outbox_events" t
@@ -48,8 +48,8 @@ FROM (SELECT t."id"::int8 AS id, CASE
   WHEN (t."next_retry_at" IS NULL OR t."next_retry_at" <= statement_timestamp() OR t."next_retry_at" = 'infinity') THEN 1 ELSE 2 END
   WHEN t."status" = 'FAILED'::text AND (t."next_retry_at" IS NULL OR t."next_retry_at" <= statement_timestamp() OR t."next_retry_at" = 'infinity') THEN 1
   WHEN (t."status" = 'SENDING'::text AND (t."updated_at" > (statement_timestamp() - interval '60000 milliseconds') AND t."updated_at" <= greatest(statement_timestamp() + interval '60000 milliseconds', (statement_timestamp() - interval '60000 milliseconds') + 2 * interval '60000 milliseconds')) IS NOT TRUE) THEN 1
-  WHEN (t."next_retry_at" IS NULL AND ((t."status" = 'FAILED'::text OR t."status" = 'DEAD'::text AND NOT (t."status" = 'DEAD'::text AND starts_with(coalesce(t."last_error"::text, ''), 'discarded:'))) OR t."status" = 'SENDING'::text) OR t."status" = 'SENDING'::text AND t."next_retry_at" > t."updated_at" + interval '60000 milliseconds' + interval '1 second') THEN 5
-  WHEN ((t."status" = 'FAILED'::text OR t."status" = 'DEAD'::text AND NOT (t."status" = 'DEAD'::text AND starts_with(coalesce(t."last_error"::text, ''), 'discarded:'))) OR t."status" = 'SENDING'::text) THEN 4 ELSE 0 END AS kind, CASE
+  WHEN (t."next_retry_at" IS NULL AND (t."status" = 'FAILED'::text OR t."status" = 'SENDING'::text OR (t."status" = 'DEAD'::text AND NOT (lower(coalesce(t."last_error", '')) LIKE 'discarded:%'))) OR t."status" = 'SENDING'::text AND t."next_retry_at" > t."updated_at" + interval '60000 milliseconds' + interval '1 second') THEN 5
+  WHEN (t."status" = 'FAILED'::text OR t."status" = 'SENDING'::text OR (t."status" = 'DEAD'::text AND NOT (lower(coalesce(t."last_error", '')) LIKE 'discarded:%'))) THEN 4 ELSE 0 END AS kind, CASE
   WHEN t."status" = 'FAILED'::text THEN 1
   WHEN t."status" = 'SENDING'::text THEN 2 ELSE 0 END AS st, least(256::int8 + coalesce(octet_length(t."payload"), 0) + coalesce(pg_column_size(t."headers"), 0) + 0, 2000000000)::int4 AS size, t."next_retry_at" AS next, coalesce(t."message_key"::text, t."aggregate_id"::text) AS key, t."event_id"::text AS event_id, t."aggregate_type"::text AS aggregate_type, t."aggregate_id"::text AS aggregate_id, t."event_type"::text AS event_type, t."topic"::text AS topic, coalesce(t."retry_count", 0)::int4 AS attempts, t."created_at" AS created, t."headers" AS headers, t."payload" AS payload, t."updated_at" AS token
 FROM "shop"."outbox_events" t
@@ -78,8 +78,8 @@ FROM (SELECT t."next_retry_at" AS at, t."id"::int8 AS id, CASE
   WHEN (t."next_retry_at" IS NULL OR t."next_retry_at" <= statement_timestamp() OR t."next_retry_at" = 'infinity') THEN 1 ELSE 2 END
   WHEN t."status" = 'FAILED'::text AND (t."next_retry_at" IS NULL OR t."next_retry_at" <= statement_timestamp() OR t."next_retry_at" = 'infinity') THEN 1
   WHEN (t."status" = 'SENDING'::text AND (t."updated_at" > (statement_timestamp() - interval '60000 milliseconds') AND t."updated_at" <= greatest(statement_timestamp() + interval '60000 milliseconds', (statement_timestamp() - interval '60000 milliseconds') + 2 * interval '60000 milliseconds')) IS NOT TRUE) THEN 1
-  WHEN (t."next_retry_at" IS NULL AND ((t."status" = 'FAILED'::text OR t."status" = 'DEAD'::text AND NOT (t."status" = 'DEAD'::text AND starts_with(coalesce(t."last_error"::text, ''), 'discarded:'))) OR t."status" = 'SENDING'::text) OR t."status" = 'SENDING'::text AND t."next_retry_at" > t."updated_at" + interval '60000 milliseconds' + interval '1 second') THEN 5
-  WHEN ((t."status" = 'FAILED'::text OR t."status" = 'DEAD'::text AND NOT (t."status" = 'DEAD'::text AND starts_with(coalesce(t."last_error"::text, ''), 'discarded:'))) OR t."status" = 'SENDING'::text) THEN 4 ELSE 0 END AS kind, CASE
+  WHEN (t."next_retry_at" IS NULL AND (t."status" = 'FAILED'::text OR t."status" = 'SENDING'::text OR (t."status" = 'DEAD'::text AND NOT (lower(coalesce(t."last_error", '')) LIKE 'discarded:%'))) OR t."status" = 'SENDING'::text AND t."next_retry_at" > t."updated_at" + interval '60000 milliseconds' + interval '1 second') THEN 5
+  WHEN (t."status" = 'FAILED'::text OR t."status" = 'SENDING'::text OR (t."status" = 'DEAD'::text AND NOT (lower(coalesce(t."last_error", '')) LIKE 'discarded:%'))) THEN 4 ELSE 0 END AS kind, CASE
   WHEN t."status" = 'FAILED'::text THEN 1
   WHEN t."status" = 'SENDING'::text THEN 2 ELSE 0 END AS st, least(256::int8 + coalesce(octet_length(t."payload"), 0) + coalesce(pg_column_size(t."headers"), 0) + 0, 2000000000)::int4 AS size, t."next_retry_at" AS next, coalesce(t."message_key"::text, t."aggregate_id"::text) AS key, t."event_id"::text AS event_id, t."aggregate_type"::text AS aggregate_type, t."aggregate_id"::text AS aggregate_id, t."event_type"::text AS event_type, t."topic"::text AS topic, coalesce(t."retry_count", 0)::int4 AS attempts, t."created_at" AS created, t."headers" AS headers, t."payload" AS payload, t."updated_at" AS token
 FROM "shop"."outbox_events" t
@@ -96,10 +96,10 @@ ORDER BY t."id" + 0 LIMIT $4::int8;
 -- mark new rows as sent
 UPDATE "shop"."outbox_events" t
 SET "status" = 'SENT'::text, "updated_at" = clock_timestamp(), "sent_at" = clock_timestamp(), "kafka_topic" = ($6::text[])[o.topic], "kafka_partition" = o.part, "kafka_offset" = o.off, "next_retry_at" = NULL, "last_error" = CASE
-  WHEN (t."next_retry_at" > coalesce(t."created_at", '-infinity') AND t."status" = 'NEW'::text AND coalesce(t."retry_count", 0) = 0 OR t."last_error" LIKE '%(was scheduled)') AND ((NULL) LIKE '%(was scheduled)') IS NOT TRUE THEN concat_ws(' ', NULL, '(was scheduled)') ELSE NULL END
+  WHEN ((t."next_retry_at" IS NOT NULL AND t."status" = 'NEW'::text AND coalesce(t."retry_count", 0) = 0 AND (t."next_retry_at" <= t."created_at") IS NOT TRUE) OR t."last_error" LIKE '%(was scheduled)') AND ((NULL) LIKE '%(was scheduled)') IS NOT TRUE THEN concat_ws(' ', NULL, '(was scheduled)') ELSE NULL END
 FROM unnest($1::int8[], $2::text[], $3::int4[], $4::int4[], $5::int8[]) o(id, event, topic, part, off)
 WHERE t."id" = ANY (ARRAY[o.id]) AND CASE
-  WHEN coalesce(t."event_id"::text, '') = o.event AND (t."status" IN ('NEW'::text, 'FAILED'::text) OR t."status" = 'SENDING'::text OR t."status" = 'DEAD'::text AND NOT (t."status" = 'DEAD'::text AND starts_with(coalesce(t."last_error"::text, ''), 'discarded:'))) THEN TRUE ELSE FALSE END;
+  WHEN coalesce(t."event_id"::text, '') = o.event AND ((t."status" IN ('NEW'::text, 'FAILED'::text) OR t."status" = 'SENDING'::text OR (t."status" = 'DEAD'::text AND NOT (lower(coalesce(t."last_error", '')) LIKE 'discarded:%')))) THEN TRUE ELSE FALSE END;
 
 -- mark any rows
 UPDATE "shop"."outbox_events" t
@@ -128,7 +128,7 @@ SET "status" = CASE o.k
   WHEN 1 THEN (clock_timestamp() + o.after * interval '1 microsecond')
   WHEN 2 THEN 'infinity' ELSE NULL END,
   "last_error" = CASE
-  WHEN (t."next_retry_at" > coalesce(t."created_at", '-infinity') AND t."status" = 'NEW'::text AND coalesce(t."retry_count", 0) = 0 OR t."last_error" LIKE '%(was scheduled)') AND ((CASE o.k
+  WHEN ((t."next_retry_at" IS NOT NULL AND t."status" = 'NEW'::text AND coalesce(t."retry_count", 0) = 0 AND (t."next_retry_at" <= t."created_at") IS NOT TRUE) OR t."last_error" LIKE '%(was scheduled)') AND ((CASE o.k
   WHEN 0 THEN NULL
   WHEN 1 THEN o.err
   WHEN 2 THEN o.err ELSE t."last_error" END) LIKE '%(was scheduled)') IS NOT TRUE THEN concat_ws(' ', CASE o.k
@@ -143,7 +143,7 @@ SET "status" = CASE o.k
 FROM unnest($1::int8[], $2::int2[], $3::timestamptz[], $4::int4[], $5::text[], $6::int4[], $7::int8[], $8::text[], $9::int2[], $10::int2[], $11::int8[], $12::text[]) o(id, f, claim, tries, topic, part, off, event, k, attempt, after, err)
 WHERE t."id" = ANY (ARRAY[o.id]) AND CASE
   WHEN coalesce(t."event_id"::text, '') = o.event AND (CASE o.k
-  WHEN 0 THEN t."status" IN ('NEW'::text, 'FAILED'::text) OR t."status" = 'SENDING'::text OR t."status" = 'DEAD'::text AND NOT (t."status" = 'DEAD'::text AND starts_with(coalesce(t."last_error"::text, ''), 'discarded:')) ELSE (t."status" = CASE o.f
+  WHEN 0 THEN (t."status" IN ('NEW'::text, 'FAILED'::text) OR t."status" = 'SENDING'::text OR (t."status" = 'DEAD'::text AND NOT (lower(coalesce(t."last_error", '')) LIKE 'discarded:%'))) ELSE (t."status" = CASE o.f
   WHEN 3 THEN 'NEW'::text
   WHEN 1 THEN 'FAILED'::text ELSE 'SENDING'::text END) IS TRUE AND (o.claim IS NULL OR t."updated_at" = o.claim) AND (o.tries < 0 OR coalesce(t."retry_count", 0) = o.tries) END) THEN TRUE ELSE FALSE END
 RETURNING t."id"::int8;

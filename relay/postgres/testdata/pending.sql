@@ -19,8 +19,8 @@ FROM (SELECT t."id"::int8 AS id, CASE
   WHEN (t."next_retry_time" IS NULL OR t."next_retry_time" <= (statement_timestamp() AT TIME ZONE 'Asia/Kolkata') OR t."next_retry_time" = 'infinity') THEN 1 ELSE 2 END
   WHEN (t."status" = 'PROCESSING'::character varying(10) AND (t."updated_at" > ((statement_timestamp() - interval '60000 milliseconds') AT TIME ZONE 'Asia/Kolkata') AND t."updated_at" <= greatest((statement_timestamp() AT TIME ZONE 'Asia/Kolkata') + interval '60000 milliseconds', ((statement_timestamp() - interval '60000 milliseconds') AT TIME ZONE 'Asia/Kolkata') + 2 * interval '60000 milliseconds')) IS NOT TRUE) THEN 1
   WHEN FALSE THEN 5
-  WHEN (((t."status" = 'PENDING'::character varying(10) AND (coalesce(t."retry_count", 0) > 0 OR ((t."next_retry_time" AT TIME ZONE 'Asia/Kolkata') IS NOT NULL AND t."last_error"::text <> '') IS TRUE)) OR t."status" = 'FAILED'::character varying(10) AND NOT (t."status" = 'FAILED'::character varying(10) AND starts_with(coalesce(t."last_error"::text, ''), 'discarded:'))) OR t."status" = 'PROCESSING'::character varying(10)) THEN 4 ELSE 0 END AS kind, CASE
-  WHEN (t."status" = 'PENDING'::character varying(10) AND (coalesce(t."retry_count", 0) > 0 OR ((t."next_retry_time" AT TIME ZONE 'Asia/Kolkata') IS NOT NULL AND t."last_error"::text <> '') IS TRUE)) THEN 1
+  WHEN ((t."status" = 'PENDING'::character varying(10) AND t."next_retry_time" IS NOT NULL AND (coalesce(t."retry_count", 0) > 0 OR (coalesce(t."last_error", '') <> ''))) OR t."status" = 'PROCESSING'::character varying(10) OR (t."status" = 'FAILED'::character varying(10) AND NOT (lower(coalesce(t."last_error", '')) LIKE 'discarded:%'))) THEN 4 ELSE 0 END AS kind, CASE
+  WHEN (t."status" = 'PENDING'::character varying(10) AND t."next_retry_time" IS NOT NULL AND (coalesce(t."retry_count", 0) > 0 OR (coalesce(t."last_error", '') <> ''))) THEN 1
   WHEN t."status" = 'PROCESSING'::character varying(10) THEN 2 ELSE 0 END AS st, least(256::int8 + coalesce(pg_column_size(t."payload"), 0) + 0 + 0, 2000000000)::int4 AS size, (t."next_retry_time" AT TIME ZONE 'Asia/Kolkata') AS next, coalesce(t."message_key"::text, t."aggregate_id"::text) AS key, t."event_id"::text AS event_id, t."aggregate_type"::text AS aggregate_type, t."aggregate_id"::text AS aggregate_id, t."event_type"::text AS event_type, t."topic"::text AS topic, coalesce(t."retry_count", 0)::int4 AS attempts, (t."created_at" AT TIME ZONE 'Asia/Kolkata') AS created, NULL::text AS headers, t."payload" AS payload, t."updated_at" AS token
 FROM "shop"."Outbox.Event" t
 WHERE t."id" > $1::int8
@@ -48,11 +48,11 @@ FROM (SELECT t."next_retry_time" AS at, t."id"::int8 AS id, CASE
   WHEN (t."next_retry_time" IS NULL OR t."next_retry_time" <= (statement_timestamp() AT TIME ZONE 'Asia/Kolkata') OR t."next_retry_time" = 'infinity') THEN 1 ELSE 2 END
   WHEN (t."status" = 'PROCESSING'::character varying(10) AND (t."updated_at" > ((statement_timestamp() - interval '60000 milliseconds') AT TIME ZONE 'Asia/Kolkata') AND t."updated_at" <= greatest((statement_timestamp() AT TIME ZONE 'Asia/Kolkata') + interval '60000 milliseconds', ((statement_timestamp() - interval '60000 milliseconds') AT TIME ZONE 'Asia/Kolkata') + 2 * interval '60000 milliseconds')) IS NOT TRUE) THEN 1
   WHEN FALSE THEN 5
-  WHEN (((t."status" = 'PENDING'::character varying(10) AND (coalesce(t."retry_count", 0) > 0 OR ((t."next_retry_time" AT TIME ZONE 'Asia/Kolkata') IS NOT NULL AND t."last_error"::text <> '') IS TRUE)) OR t."status" = 'FAILED'::character varying(10) AND NOT (t."status" = 'FAILED'::character varying(10) AND starts_with(coalesce(t."last_error"::text, ''), 'discarded:'))) OR t."status" = 'PROCESSING'::character varying(10)) THEN 4 ELSE 0 END AS kind, CASE
-  WHEN (t."status" = 'PENDING'::character varying(10) AND (coalesce(t."retry_count", 0) > 0 OR ((t."next_retry_time" AT TIME ZONE 'Asia/Kolkata') IS NOT NULL AND t."last_error"::text <> '') IS TRUE)) THEN 1
+  WHEN ((t."status" = 'PENDING'::character varying(10) AND t."next_retry_time" IS NOT NULL AND (coalesce(t."retry_count", 0) > 0 OR (coalesce(t."last_error", '') <> ''))) OR t."status" = 'PROCESSING'::character varying(10) OR (t."status" = 'FAILED'::character varying(10) AND NOT (lower(coalesce(t."last_error", '')) LIKE 'discarded:%'))) THEN 4 ELSE 0 END AS kind, CASE
+  WHEN (t."status" = 'PENDING'::character varying(10) AND t."next_retry_time" IS NOT NULL AND (coalesce(t."retry_count", 0) > 0 OR (coalesce(t."last_error", '') <> ''))) THEN 1
   WHEN t."status" = 'PROCESSING'::character varying(10) THEN 2 ELSE 0 END AS st, least(256::int8 + coalesce(pg_column_size(t."payload"), 0) + 0 + 0, 2000000000)::int4 AS size, (t."next_retry_time" AT TIME ZONE 'Asia/Kolkata') AS next, coalesce(t."message_key"::text, t."aggregate_id"::text) AS key, t."event_id"::text AS event_id, t."aggregate_type"::text AS aggregate_type, t."aggregate_id"::text AS aggregate_id, t."event_type"::text AS event_type, t."topic"::text AS topic, coalesce(t."retry_count", 0)::int4 AS attempts, (t."created_at" AT TIME ZONE 'Asia/Kolkata') AS created, NULL::text AS headers, t."payload" AS payload, t."updated_at" AS token
 FROM "shop"."Outbox.Event" t
-WHERE (t."status" = 'PENDING'::character varying(10) AND (coalesce(t."retry_count", 0) > 0 OR ((t."next_retry_time" AT TIME ZONE 'Asia/Kolkata') IS NOT NULL AND t."last_error"::text <> '') IS TRUE)) AND t."next_retry_time" <= (statement_timestamp() AT TIME ZONE 'Asia/Kolkata')
+WHERE (t."status" = 'PENDING'::character varying(10) AND t."next_retry_time" IS NOT NULL AND (coalesce(t."retry_count", 0) > 0 OR (coalesce(t."last_error", '') <> ''))) AND t."next_retry_time" <= (statement_timestamp() AT TIME ZONE 'Asia/Kolkata')
 ORDER BY t."next_retry_time", t."id" LIMIT $1::int8) k WINDOW w AS (ORDER BY k.at, k.id ROWS UNBOUNDED PRECEDING)) r
 ORDER BY r.at, r.id;
 
@@ -65,11 +65,11 @@ ORDER BY t."id" + 0 LIMIT $4::int8;
 -- mark new rows as sent
 UPDATE "shop"."Outbox.Event" t
 SET "status" = 'SENT'::character varying(10), "updated_at" = (clock_timestamp() AT TIME ZONE 'Asia/Kolkata'), "next_retry_time" = CASE
-  WHEN (t."next_retry_time" AT TIME ZONE 'Asia/Kolkata') > coalesce((t."created_at" AT TIME ZONE 'Asia/Kolkata'), '-infinity') AND t."status" = 'PENDING'::character varying(10) AND coalesce(t."retry_count", 0) = 0 THEN t."next_retry_time" ELSE NULL END,
+  WHEN (t."next_retry_time" IS NOT NULL AND t."status" = 'PENDING'::character varying(10) AND coalesce(t."retry_count", 0) = 0 AND ((t."next_retry_time" AT TIME ZONE 'Asia/Kolkata') <= (t."created_at" AT TIME ZONE 'Asia/Kolkata')) IS NOT TRUE) THEN t."next_retry_time" ELSE NULL END,
   "last_error" = NULL
 FROM unnest($1::int8[], $2::text[], $3::int4[], $4::int4[], $5::int8[]) o(id, event, topic, part, off)
 WHERE t."id" = ANY (ARRAY[o.id]) AND CASE
-  WHEN coalesce(t."event_id"::text, '') = o.event AND (t."status" = 'PENDING'::character varying(10) OR t."status" = 'PROCESSING'::character varying(10) OR t."status" = 'FAILED'::character varying(10) AND NOT (t."status" = 'FAILED'::character varying(10) AND starts_with(coalesce(t."last_error"::text, ''), 'discarded:'))) THEN TRUE ELSE FALSE END;
+  WHEN coalesce(t."event_id"::text, '') = o.event AND ((t."status" = 'PENDING'::character varying(10) OR t."status" = 'PROCESSING'::character varying(10) OR (t."status" = 'FAILED'::character varying(10) AND NOT (lower(coalesce(t."last_error", '')) LIKE 'discarded:%')))) THEN TRUE ELSE FALSE END;
 
 -- mark any rows
 UPDATE "shop"."Outbox.Event" t
@@ -79,7 +79,7 @@ SET "status" = CASE o.k
   WHEN 2 THEN 'FAILED'::character varying(10) ELSE 'PENDING'::character varying(10) END,
   "updated_at" = (clock_timestamp() AT TIME ZONE 'Asia/Kolkata'), "next_retry_time" = CASE o.k
   WHEN 0 THEN CASE
-  WHEN (t."next_retry_time" AT TIME ZONE 'Asia/Kolkata') > coalesce((t."created_at" AT TIME ZONE 'Asia/Kolkata'), '-infinity') AND t."status" = 'PENDING'::character varying(10) AND coalesce(t."retry_count", 0) = 0 THEN t."next_retry_time" ELSE NULL END
+  WHEN (t."next_retry_time" IS NOT NULL AND t."status" = 'PENDING'::character varying(10) AND coalesce(t."retry_count", 0) = 0 AND ((t."next_retry_time" AT TIME ZONE 'Asia/Kolkata') <= (t."created_at" AT TIME ZONE 'Asia/Kolkata')) IS NOT TRUE) THEN t."next_retry_time" ELSE NULL END
   WHEN 1 THEN ((clock_timestamp() + o.after * interval '1 microsecond') AT TIME ZONE 'Asia/Kolkata')
   WHEN 2 THEN t."next_retry_time" ELSE t."next_retry_time" END,
   "last_error" = CASE o.k
@@ -90,7 +90,7 @@ SET "status" = CASE o.k
 FROM unnest($1::int8[], $2::int2[], $3::timestamp[], $4::int4[], $5::text[], $6::int4[], $7::int8[], $8::text[], $9::int2[], $10::int2[], $11::int8[], $12::text[]) o(id, f, claim, tries, topic, part, off, event, k, attempt, after, err)
 WHERE t."id" = ANY (ARRAY[o.id]) AND CASE
   WHEN coalesce(t."event_id"::text, '') = o.event AND (CASE o.k
-  WHEN 0 THEN t."status" = 'PENDING'::character varying(10) OR t."status" = 'PROCESSING'::character varying(10) OR t."status" = 'FAILED'::character varying(10) AND NOT (t."status" = 'FAILED'::character varying(10) AND starts_with(coalesce(t."last_error"::text, ''), 'discarded:')) ELSE (t."status" = CASE o.f
+  WHEN 0 THEN (t."status" = 'PENDING'::character varying(10) OR t."status" = 'PROCESSING'::character varying(10) OR (t."status" = 'FAILED'::character varying(10) AND NOT (lower(coalesce(t."last_error", '')) LIKE 'discarded:%'))) ELSE (t."status" = CASE o.f
   WHEN 3 THEN 'PENDING'::character varying(10)
   WHEN 1 THEN 'PENDING'::character varying(10) ELSE 'PROCESSING'::character varying(10) END) IS TRUE AND (o.claim IS NULL OR t."updated_at" = o.claim) AND (o.tries < 0 OR coalesce(t."retry_count", 0) = o.tries) END) THEN TRUE ELSE FALSE END
 RETURNING t."id"::int8;

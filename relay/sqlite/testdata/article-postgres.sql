@@ -16,7 +16,13 @@ WHERE "status" = 'NEW' AND ("next_retry_at" IS NULL OR coalesce(CASE
 rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST("aggregate_id" AS TEXT), CAST("event_type" AS TEXT), NULL, CAST("aggregate_id" AS TEXT), CASE typeof("payload")
   WHEN 'blob' THEN iif(length("payload") = 0, '', "payload")
   WHEN 'null' THEN NULL ELSE CAST("payload" AS TEXT) END,
-  CAST("headers" AS TEXT), CAST("status" AS TEXT), coalesce(CAST("retry_count" AS INTEGER), 0), CASE
+  CAST("headers" AS TEXT), CASE
+  WHEN "status" = 'NEW' THEN 'NEW'
+  WHEN "status" = 'FAILED' THEN 'FAILED'
+  WHEN "status" = 'SENDING' THEN 'SENDING'
+  WHEN "status" = 'SENT' THEN 'SENT'
+  WHEN "status" = 'DEAD' THEN 'DEAD' ELSE 'UNKNOWN' END,
+  coalesce(CAST("retry_count" AS INTEGER), 0), CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END,
   CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER), NULL;
@@ -26,17 +32,16 @@ UPDATE "outbox_events" AS t
 SET "status" = iif((postrider_v ->> 3) = 'N' AND "retry_count" > 0, 'FAILED', (postrider_v ->> 2)), "retry_count" = coalesce(CAST("retry_count" AS INTEGER), 0) + (postrider_v ->> 6), "next_retry_at" = CASE (postrider_v ->> 3)
   WHEN 'F' THEN strftime('%Y-%m-%d %H:%M:%f', 'now', (postrider_v ->> 7))
   WHEN 'D' THEN "next_retry_at"
-  WHEN 'N' THEN "next_retry_at" ELSE iif("next_retry_at" IS NOT NULL AND "status" = 'NEW' AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0 AND CASE
+  WHEN 'N' THEN "next_retry_at" ELSE iif(("next_retry_at" IS NOT NULL AND "status" = 'NEW' AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0 AND (CASE
   WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END > coalesce(CASE
+  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END <= CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END,
-  0), "next_retry_at", "next_retry_at") END,
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END) IS NOT TRUE), "next_retry_at", "next_retry_at") END,
   "sent_at" = CASE (postrider_v ->> 3)
   WHEN 'S' THEN strftime('%Y-%m-%d %H:%M:%f', 'now') ELSE "sent_at" END
 FROM (SELECT value AS postrider_v
 FROM json_each(?))
-WHERE t.rowid = (postrider_v ->> 0) AND (CAST(t."event_id" AS TEXT) = (postrider_v ->> 5) OR hex(t."event_id") = (postrider_v ->> 13)) AND iif((postrider_v ->> 3) = 'S', ("status" = 'NEW' OR "status" = 'FAILED' OR "status" = 'SENDING' OR "status" = 'DEAD'), t."status" = (postrider_v ->> 1) AND ("next_retry_at" IS NULL OR coalesce(CASE
+WHERE t.rowid = (postrider_v ->> 0) AND (CAST(t."event_id" AS TEXT) = (postrider_v ->> 5) OR hex(t."event_id") = (postrider_v ->> 13)) AND iif((postrider_v ->> 3) = 'S', ("status" IN ('NEW', 'FAILED') OR "status" = 'SENDING' OR "status" = 'DEAD'), t."status" = (postrider_v ->> 1) AND ("next_retry_at" IS NULL OR coalesce(CASE
   WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END,
   0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER) OR "status" = 'SENDING'))

@@ -1,13 +1,15 @@
 -- read new rows
 SELECT rowid
 FROM "Out Box"
-WHERE 1;
+WHERE TRUE;
 
 -- columns
 rowid, CAST("event id" AS TEXT), CAST("aggregatetype" AS TEXT), CAST("aggregateid" AS TEXT), CAST("type" AS TEXT), NULL, CAST("aggregateid" AS TEXT), CASE typeof("payload")
   WHEN 'blob' THEN iif(length("payload") = 0, '', "payload")
   WHEN 'null' THEN NULL ELSE CAST("payload" AS TEXT) END,
-  NULL, NULL, 0, CASE
+  NULL, CASE
+  WHEN TRUE THEN 'NEW' ELSE 'UNKNOWN' END,
+  0, CASE
   WHEN typeof("at") = 'text' AND CAST("at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("at") > 100000000000 THEN "at" ELSE "at" * 1000 END AS INTEGER) END,
   CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER), CAST(postrider_digest("event id", "at", "aggregateid", "type", "payload") AS TEXT);

@@ -13,7 +13,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db"
-	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/table/state"
 )
 
 // Table is the parked table of one outbox table.
@@ -217,7 +217,7 @@ func forRows(statement string, rows []relay.RowID) (statements []string) {
 func (t *Table) BlockedKeys(ctx context.Context, limit int) (keys []string, err error) {
 	blocks := "status IN ('NEW', 'SENDING', 'FAILED')"
 	if t.options.OnDead != relay.OnDeadSkip {
-		blocks = "status IN ('NEW', 'SENDING', 'FAILED', 'DEAD') AND (status <> 'DEAD' OR COALESCE(last_error, '') NOT LIKE '" + sqlstore.DiscardedPrefix + "%')"
+		blocks = "status IN ('NEW', 'SENDING', 'FAILED', 'DEAD') AND (status <> 'DEAD' OR " + state.DiscardNote("last_error") + " IS NOT TRUE)"
 	}
 	now := t.dialect.Parking().Now
 	blocks += " AND (status <> 'NEW' OR next_retry_at IS NULL OR next_retry_at < " + now + " + INTERVAL '2' MINUTE)"

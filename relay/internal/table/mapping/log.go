@@ -7,10 +7,8 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/table/state"
 )
-
-// DiscardedPrefix starts the last error of a dead row that an operator has discarded.
-const DiscardedPrefix = "discarded:"
 
 // Log maps the rows that a log reader sees, for one version of the table.
 type Log struct {
@@ -65,22 +63,22 @@ func (l *Log) Event(e *relay.Event, values [][]byte) bool {
 		}
 	}
 	is := func(state string) bool { return l.holds(values, l.status, Single(state)...) }
-	state := relay.StateNew
+	result := relay.StateNew
 	switch states := &l.Table.States; {
 	case l.status < 0 || l.holds(values, l.status, l.Pending...) || is(states.Sending):
 	case is(states.Failed):
-		state = relay.StateFailed
+		result = relay.StateFailed
 	case is(states.Sent):
 		return false
 	case !is(states.Dead):
-		state = relay.StateUnknown
-	case l.lastError >= 0 && bytes.HasPrefix(values[l.lastError], []byte(DiscardedPrefix)):
+		result = relay.StateUnknown
+	case l.lastError >= 0 && state.HasDiscardNote(string(values[l.lastError])):
 		return false
 	default:
-		state = relay.StateDead
+		result = relay.StateDead
 	}
 	l.Fill(e, values)
-	e.State, e.Payload, e.Row = state, bytes.Clone(e.Payload), relay.RowID(values[l.id[0]])
+	e.State, e.Payload, e.Row = result, bytes.Clone(e.Payload), relay.RowID(values[l.id[0]])
 	for _, i := range l.id[1:] {
 		e.Row += relay.RowID(":" + strconv.Quote(string(values[i])))
 	}

@@ -64,21 +64,6 @@ func Resolve(t relay.Table, catalog Catalog) (*Mapping, error) {
 	return m, nil
 }
 
-// Resolve is for stores that take only plain columns. It replaces each specification in cols with the column that
-// the table has, or with "", even if it returns an error.
-func (c Catalog) Resolve(cols *relay.Columns, notices *[]string) error {
-	r, configured := resolver{Catalog: c}, *cols
-	for _, logical := range Logical(cols) {
-		if *logical.Column == "" {
-			continue
-		}
-		if *logical.Column = r.column("columns."+logical.Name, *logical.Column); *logical.Column == "" {
-			r.omitted = append(r.omitted, logical.Name)
-		}
-	}
-	return r.finish(configured, cols.ID != "" && cols.Payload != "", notices)
-}
-
 type resolver struct {
 	Catalog
 	missing, keys []string // required columns that the table lacks, and the keys that name them

@@ -6,6 +6,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db"
+	"github.com/postrider/postrider/relay/internal/table/state"
 )
 
 // Admin implements relay.Admin. A store builds one for each call; it is not safe for concurrent use.
@@ -52,8 +53,11 @@ type Dialect struct {
 	Key     string // the ordering key
 	EventID string // as text, with its prefix
 	Payload string
+	Tag     string // relay.Event.Tag, or NULL
 	Now     string // in microseconds since 1970
 
+	// Is has the conditions of a plain table. The next three fields repeat some of them.
+	Is        state.Conditions
 	Due       string                  // condition: next_retry_at is not in the future
 	Failed    string                  // condition: holds for every failed row, and an index may serve it
 	Abandoned string                  // condition: the row is claimed and the claim has expired
@@ -61,12 +65,14 @@ type Dialect struct {
 	ExtraSet  func(set string) string // optional: completes the SET list of an UPDATE
 	Contains  string                  // the function (text, substring) that returns a position
 
-	Param    func(n int) string // nil for "?"
-	Quote    func(column string) string
-	Text     func(column string) string // NULL for ""
-	Micros   func(column string) string // a time in microseconds since 1970; NULL if it is not finite
-	Clock    func(column string) string // the current time as the column stores it
-	Since    func(d time.Duration) string
+	Param  func(n int) string // nil for "?"
+	Quote  func(column string) string
+	Text   func(column string) string // NULL for ""
+	Micros func(column string) string // a time in microseconds since 1970; NULL if it is not finite
+	Clock  func(column string) string // the current time as the column stores it
+	Since  func(d time.Duration) string
+	// RowIDs, if set, compares Row with a parameter, so that a statement can be prepared once.
+	RowIDs   func(ids []string, bind func(any) string) string
 	EventIDs func(ids []string, bind func(any) string) string
 	// PrependError is last_error with the note in front, cut to fit the column.
 	PrependError func(note string) string
@@ -74,6 +80,7 @@ type Dialect struct {
 
 // Indexes says how to find rows without reading the sent ones. Sources are FROM items with any index hint.
 type Indexes struct {
+	IDSource   string // for lookups by row id; defaults to Dialect.Table
 	NewSource  string // for new rows
 	RareSource string // for claimed, failed and dead rows
 	RareOrder  string // ORDER BY for RareSource; defaults to Dialect.Row
@@ -91,14 +98,4 @@ type Indexes struct {
 	KeyTerm, CreatedTerm string
 	// IndexTerms, if set, completes the column list of an index on an expression.
 	IndexTerms func(expr string) []string
-}
-
-// Literals quotes the status values that are set.
-func Literals(s relay.States, quote func(string) string) relay.States {
-	for _, word := range []*string{&s.New, &s.Sending, &s.Sent, &s.Failed, &s.Dead} {
-		if *word != "" {
-			*word = quote(*word)
-		}
-	}
-	return s
 }

@@ -12,8 +12,8 @@ import (
 	"github.com/postrider/postrider/relay"
 )
 
-// plain is the Layout of the tables that a database's own store serves: an integer id gives the order, each field has
-// a column, and failures are kept in the row. The store supplies the Dialect and the Indexes.
+// plain is the Layout of the tables that a driver has a plan for: an integer id gives the order, each field has
+// a column, and failures are kept in the row. The driver supplies the Dialect and the Indexes.
 type plain struct{ *Admin }
 
 func (a plain) Shape() Shape {
@@ -37,54 +37,22 @@ func (a plain) RowIn(ids []string) string { return a.Row + " IN (" + strings.Joi
 func (a plain) CreatedFrom(t, now time.Time) string { return a.Since(max(0, now.Sub(t))) }
 
 func (a plain) State(s relay.State) string {
-	retried := "FALSE"
-	if a.Columns.RetryCount != "" {
-		retried = "(" + a.Failed + ") AND " + a.showsFailure()
-	}
 	if a.Columns.Status == "" {
 		switch s {
 		case relay.StateNew:
 			return "NOT " + a.is(relay.StateFailed, relay.StateDead)
 		case relay.StateFailed:
-			return "(" + a.Admin.RowIn(a.Remembered[s]) + " OR " + retried + ") AND NOT " + a.is(relay.StateDead)
+			return "(" + a.Admin.RowIn(a.Remembered[s]) + " OR " + a.Is.ShowsFailure + ") AND NOT " + a.is(relay.StateDead)
 		}
 		return a.Admin.RowIn(a.Remembered[s])
 	}
-	status, words := a.Quote(a.Columns.Status), a.States
-	discarded := "coalesce(" + a.Text(a.Columns.LastError) + ", '') LIKE '" + DiscardedPrefix + "%'"
-	claims := !slices.Contains([]string{"", words.New, words.Sent, words.Failed, words.Dead}, words.Sending)
-	switch {
-	case s == relay.StateNew && words.New == words.Failed:
-		return status + " = " + words.New + " AND (" + retried + ") IS NOT TRUE"
-	case s == relay.StateFailed && words.New == words.Failed:
-		return retried
-	case s == relay.StateNew, s == relay.StateFailed, s == relay.StateSending && claims, s == relay.StateSent && words.Sent != "":
-		return status + " = " + Word(words, s)
-	case s == relay.StateAbandoned && claims:
-		return a.Abandoned
-	case s == relay.StateDead:
-		return status + " = " + words.Dead + " AND NOT (" + discarded + ")"
-	case s == relay.StateDiscarded:
-		return status + " = " + words.Dead + " AND " + discarded
-	case s == relay.StateUnknown:
-		return status + " IS NULL OR " + status + " NOT IN (" + strings.Join(a.words(), ", ") + ")"
+	if s == relay.StateNew && a.Is.FailedIsNew {
+		return a.Is.Pending + " AND (" + a.Is.ShowsFailure + ") IS NOT TRUE"
 	}
-	return "FALSE"
-}
-
-// showsFailure narrows Dialect.Failed, which also holds for rows that a relay cannot tell from a failure that cost no
-// attempt. A broad retry must not send scheduled events.
-func (a plain) showsFailure() string {
-	switch c, counted := &a.Columns, a.attempts()+" > 0"; {
-	case c.Status == "", c.LastError+c.UpdatedAt == "":
-		return counted
-	case c.LastError != "":
-		return "TRUE"
-	default:
-		// Equal times show that no relay has written the row, unless they are whole seconds.
-		untouched := fmt.Sprintf("%[1]s = %[2]s AND (%[1]s) %% 1000000 <> 0", a.micros(c.UpdatedAt), a.micros(c.CreatedAt))
-		return fmt.Sprintf("(%s OR NOT (%s) AND (%s) IS NOT TRUE)", counted, a.Due, untouched)
-	}
+	return cmp.Or(map[relay.State]string{
+		relay.StateNew: a.Is.Pending, relay.StateFailed: a.Is.ShowsFailure, relay.StateSending: a.Is.Claimed, relay.StateAbandoned: a.Is.Abandoned,
+		relay.StateSent: a.Is.Sent, relay.StateDead: a.Is.Dead, relay.StateDiscarded: a.Is.Discarded, relay.StateUnknown: a.Is.Unknown,
+	}[s], "FALSE")
 }
 
 func (a plain) attempts() string {

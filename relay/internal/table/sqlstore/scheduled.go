@@ -1,6 +1,7 @@
 package sqlstore
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -8,6 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/table/state"
 )
 
 // StateDue selects, in a filter, the new rows that are not scheduled for later.
@@ -16,13 +18,6 @@ const StateDue relay.State = "DUE"
 // ScheduledNote ends the last_error of a row that was scheduled. Marks write it where they must clear next_retry_at,
 // because an index of that column would otherwise fill with sent rows that every poll reads. Other tables keep the time.
 const ScheduledNote = "(was scheduled)"
-
-// UncountedWait bounds the delay after a failure that costs no attempt, with rounding. Where failed rows have the status
-// of new ones and there is no last_error, only that delay tells such a row from a scheduled one.
-const UncountedWait = 35 * time.Second
-
-// ClockJitter bounds the difference between two columns that a writer sets to the current time.
-const ClockJitter = 10 * time.Millisecond
 
 // HasNote is the condition that a last_error ends with ScheduledNote.
 func HasNote(lastError string) string { return lastError + " LIKE '%" + ScheduledNote + "'" }
@@ -37,7 +32,7 @@ func KeepNote(scheduled, lastError, value string) string {
 // its next_retry_at.
 func WasScheduled(row *relay.EventRow, retriesMoveTime bool) bool {
 	return strings.HasSuffix(row.LastError, ScheduledNote) ||
-		row.NextRetryAt.Sub(row.CreatedAt) > ClockJitter && (row.RetryCount == 0 || !retriesMoveTime)
+		row.NextRetryAt.Sub(row.CreatedAt) > state.ClockJitter && (row.RetryCount == 0 || !retriesMoveTime)
 }
 
 // SelectsScheduled reports whether a repair applies to the filter's scheduled events. A broad filter must neither send
@@ -54,13 +49,8 @@ func NotDue(row *relay.EventRow) bool {
 	return row.NextRetryAt.After(time.Now())
 }
 
-// untried is the condition that a new row's next_retry_at is its writer's, not that of a failure that cost no attempt.
-func (a *Admin) untried() string {
-	if !a.isPlain() || a.Columns.Status != "" && a.States.New != a.States.Failed {
-		return "TRUE"
-	}
-	return "(" + a.Failed + ") IS NOT TRUE AND coalesce(" + a.Text(a.Columns.LastError) + ", '') = ''"
-}
+// untried is always true on a mapped table, whose companion has the failures.
+func (a *Admin) untried() string { return cmp.Or(a.Is.Untried, "TRUE") }
 
 // later is the condition that a new row is scheduled.
 func (a *Admin) later() string {

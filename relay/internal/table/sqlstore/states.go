@@ -8,11 +8,11 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/table/mapping"
+	"github.com/postrider/postrider/relay/internal/table/state"
 )
 
 // DiscardedPrefix starts the last_error of a dead row that an operator has discarded.
-const DiscardedPrefix = mapping.DiscardedPrefix
+const DiscardedPrefix = state.DiscardedPrefix
 
 // WindowFactor is how many rows a count may read for each row it may count, where no index serves it.
 const WindowFactor = 20
@@ -31,7 +31,7 @@ func (a *Admin) is(states ...relay.State) string {
 		case relay.StateDiscarded:
 			s = relay.StateDead
 		}
-		if word := Word(a.States, s); word != "" {
+		if word := state.Word(a.States, s); word != "" {
 			words = append(words, word)
 		}
 	}
@@ -64,6 +64,15 @@ func (a *Admin) RowIn(ids []string) string {
 		return "FALSE"
 	}
 	return a.layout().RowIn(ids)
+}
+
+// LookUp is RowIn for a statement that runs often.
+func (a *Admin) LookUp(ids []string) (condition string, args []any) {
+	if a.RowIDs == nil {
+		return a.RowIn(ids), nil
+	}
+	condition = a.RowIDs(ids, a.binder(&args))
+	return condition, args
 }
 
 // opaque hides a condition from the planner, which might otherwise prefer the status index to the primary key.

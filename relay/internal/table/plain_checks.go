@@ -1,0 +1,80 @@
+package table
+
+import (
+	"context"
+	"fmt"
+	"strings"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/ops/preflight"
+	"github.com/postrider/postrider/relay/internal/table/mapping"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/table/state"
+)
+
+// checkPlain checks a plain table, and hands it to its driver if the mapping is valid.
+func (s *Store) checkPlain(ctx context.Context, c *checks) {
+	valid := c.run("table.states", false, s.checkPlainStates)
+	readable := c.run("table.privileges", false, func(ctx context.Context) error {
+		var columns []string
+		for _, field := range mapping.Logical(&s.m.Columns) {
+			columns = append(columns, *field.Column)
+		}
+		return s.checkReadable(ctx, columns)
+	})
+	valid = c.run("table.types", false, s.checkTypes) && valid
+	valid = readable && c.run("table.mode", false, s.checkPlainMode) && valid
+	c.run("table.privileges", true, func(ctx context.Context) error { return s.checkWritable(ctx, s.written()) })
+	if valid {
+		c.add(s.planPlain(ctx))
+	}
+}
+
+// written lists the columns that the marks of a plain table write.
+func (s *Store) written() []string {
+	if s.m.Columns.Status == "" && s.sql.Traits().MarksNeedStatus {
+		return nil
+	}
+	return sqlstore.Written(&s.m.Columns)
+}
+
+// checkPlainStates requires the status column to accept each value that the relay writes, and forgets the others that
+// it rejects.
+func (s *Store) checkPlainStates(ctx context.Context) (problems error) {
+	status := s.m.Columns.Status
+	if status == "" {
+		return nil
+	}
+	for _, name := range []relay.State{relay.StateNew, relay.StateSending, relay.StateSent, relay.StateFailed, relay.StateDead} {
+		key, value := "states."+strings.ToLower(string(name)), state.Word(s.states, name)
+		err := s.usage("has no status value for "+string(name)+" rows", "set outbox."+key+" to the table's own value")
+		if value != "" {
+			err = s.checkValue(ctx, key, status, []mapping.Value{{Text: value}})
+		}
+		switch rejected := relay.AsSetup(err) != nil; {
+		case rejected && name == relay.StateSent && s.deletes():
+			s.states.Sent = ""
+		case rejected && name == relay.StateSending && s.options.Claim != relay.ClaimRows:
+			s.states.Sending = ""
+		default:
+			problems = preflight.Join(problems, err)
+		}
+	}
+	return problems
+}
+
+func (s *Store) checkPlainMode(ctx context.Context) error {
+	switch err := s.checkMarker(ctx); {
+	case err != nil:
+		return err
+	case s.m.Columns.Status == "" && s.options.Claim == relay.ClaimRows:
+		return s.usage("has no status column to write a claim to", "set relay.claim: lanes")
+	case s.m.Columns.Status == "":
+		s.notices = append(s.notices, "table "+s.Table+" has no status column: failed and dead events are remembered only while the relay runs, "+
+			"until you run postrider schema apply and grant the relay access to the companion table")
+	case mapping.Listed(s.options.Table):
+		s.notices = append(s.notices, fmt.Sprintf("outbox.states.new is read as the text %q; to read it as a list or as SQL NULL, "+
+			"run postrider schema apply and grant the relay access to the companion table", s.states.New))
+	}
+	return nil
+}

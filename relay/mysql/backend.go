@@ -1,0 +1,67 @@
+package mysql
+
+import (
+	"context"
+	"database/sql"
+	"slices"
+	"strings"
+
+	"github.com/postrider/postrider/outbox"
+	backend "github.com/postrider/postrider/relay/internal/db"
+	"github.com/postrider/postrider/relay/internal/db/markerr"
+)
+
+func (s *tableDriver) Catalog() backend.Catalog {
+	l := s.layout()
+	out := backend.Catalog{Engine: outbox.MySQL, Table: l.table, User: s.server.user, Notices: s.server.notices}
+	for _, c := range l.catalog.columns {
+		if !strings.HasSuffix(c.dataType, "char") { // the length of TEXT is in bytes
+			c.length /= 4
+		}
+		out.Columns = append(out.Columns, backend.Column{Name: c.name, Type: c.dataType, FullType: c.fullType, Nullable: c.nullable,
+			Default: c.fallback, MaxChars: int(c.length), Charset: c.charset, AutoUpdate: c.onUpdate, Generated: c.autoIncrement})
+	}
+	for _, x := range l.catalog.indexes {
+		out.Indexes = append(out.Indexes, backend.Index{Name: x.name, Columns: x.columns, Unique: x.unique})
+	}
+	return out
+}
+
+func (s *tableDriver) Read(ctx context.Context, query string, each func([][]byte) error) error {
+	return s.withConn(ctx, func(ctx context.Context, conn *sql.Conn) error {
+		if err := backend.ReadRows(ctx, conn, query, each); err != nil || !s.owner.Held() {
+			return err
+		}
+		return onPrimary(ctx, conn)
+	})
+}
+
+func (s *tableDriver) Write(ctx context.Context, statements ...string) (n int64, err error) {
+	ctx, cancel := s.bound(ctx)
+	defer cancel()
+	err = s.markTx(ctx, nil, func(tx *sql.Tx) (err error) {
+		if n, err = backend.ExecAll(ctx, tx, statements); number(err) == errLockWait {
+			return &markerr.RejectedError{Err: markerr.ErrLocked}
+		} else if err != nil {
+			return err
+		}
+		return onPrimary(ctx, tx)
+	})
+	return n, err
+}
+
+// TrustsCounts cannot rule out triggers, which MySQL hides from most users. They cannot silently undo a DELETE.
+func (s *tableDriver) TrustsCounts(context.Context) (bool, error) {
+	return s.options.Table.AfterSend == "delete", nil
+}
+
+func (*tableDriver) Denied(err error) bool {
+	return slices.Contains([]uint16{errNoTableRight, errNoColumnRight, errNoDatabaseRight}, number(err))
+}
+
+func (s *tableDriver) Ready(context.Context, bool) error {
+	if s.owner.Away() {
+		return errAway
+	}
+	return nil
+}

@@ -1,0 +1,126 @@
+package postgres
+
+import (
+	"context"
+	"encoding/hex"
+	"errors"
+
+	"github.com/jackc/pgx/v5"
+	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/jackc/pgx/v5/pgtype"
+
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
+	backend "github.com/postrider/postrider/relay/internal/db"
+	"github.com/postrider/postrider/relay/internal/db/markerr"
+)
+
+func (s *tableDriver) Catalog() backend.Catalog {
+	l := s.layout
+	out := backend.Catalog{Engine: outbox.Postgres, Table: l.table, User: quote(l.catalog.user), Zone: l.zone, Charset: l.catalog.charset}
+	for _, c := range l.catalog.columns {
+		out.Columns = append(out.Columns, backend.Column{Name: c.name, Type: c.kind, FullType: c.sqlType, Nullable: !c.notNull, MaxChars: c.maxChars(),
+			Default: c.fallback, Generated: c.identity != "" || c.fallback != ""})
+	}
+	for _, x := range l.catalog.indexes {
+		out.Indexes = append(out.Indexes, backend.Index{Columns: x.columns, Unique: x.unique, Partial: x.partial})
+	}
+	if s.db.pooled && !s.options.ReadOnly {
+		out.Warnings = []string{poolerWarning}
+	}
+	return out
+}
+
+func (s *tableDriver) Read(ctx context.Context, query string, each func([][]byte) error) error {
+	err := s.db.once(ctx, []stmt{{sql: query, read: func(rows pgx.Rows) (err error) {
+		for rows.Next() {
+			values, fields := rows.RawValues(), rows.FieldDescriptions()
+			for i, v := range values {
+				if v != nil && fields[i].DataTypeOID == pgtype.ByteaOID {
+					if values[i], err = hex.AppendDecode([]byte{}, v[len(`\x`):]); err != nil {
+						return err
+					}
+				}
+			}
+			if err := each(values); err != nil {
+				return err
+			}
+		}
+		return nil
+	}}})
+	if err != nil {
+		s.owner.Suspect()
+	}
+	return err
+}
+
+func (s *tableDriver) Write(ctx context.Context, statements ...string) (n int64, err error) {
+	stmts := []stmt{{sql: limitLockWait.sql, done: func(pgconn.CommandTag) { n = 0 }}}
+	for _, s := range statements {
+		stmts = append(stmts, stmt{sql: s, done: func(tag pgconn.CommandTag) { n += tag.RowsAffected() }})
+	}
+	if err = s.db.tx(ctx, stmts...); err == nil {
+		return n, nil
+	}
+	if hasCode(err, codeLockNotAvailable) {
+		return 0, &markerr.RejectedError{Err: markerr.ErrLocked}
+	}
+	if rejected := s.rejection(ctx, nil, err); rejected != nil {
+		return 0, rejected
+	}
+	s.owner.Suspect()
+	return 0, err
+}
+
+func (s *tableDriver) TrustsCounts(ctx context.Context) (bool, error) {
+	var h hazards
+	err := s.markTx(ctx, &h)
+	return !h.triggers, err
+}
+
+func (*tableDriver) Denied(err error) bool { return hasCode(err, codePrivilege) }
+
+func hasCode(err error, code string) bool {
+	var pg *pgconn.PgError
+	return errors.As(err, &pg) && pg.Code == code
+}
+
+func (s *tableDriver) CheckServer(context.Context) error {
+	if s.db.pooled && s.options.Claim == relay.ClaimSingle {
+		return poolerRefusal()
+	}
+	return s.layout.checkServer()
+}
+
+func (s *tableDriver) CheckValue(ctx context.Context, column, value string) (reason string, err error) {
+	c, _ := s.layout.catalog.column(column)
+	err = s.db.withConn(ctx, func(ctx context.Context, conn *pgx.Conn) (err error) {
+		if reason, err = s.layout.refusal(ctx, conn, c, value); reason == "" && err == nil {
+			_, err = conn.Exec(ctx, "SELECT "+lit(value)+"::"+c.sqlType)
+		}
+		return err
+	})
+	var pg *pgconn.PgError
+	if errors.As(err, &pg) && (pg.Code[:2] == "22" || pg.Code[:2] == "23") { // invalid data, or a domain's constraint
+		return "its type is " + c.sqlType, nil
+	}
+	return reason, err
+}
+
+func (s *tableDriver) CheckUnsent(ctx context.Context, idColumn string, unsent backend.Unsent) ([]string, error) {
+	s.layout.cols.ID, s.layout.mapped = idColumn, &unsent
+	err := s.db.withConn(ctx, func(ctx context.Context, conn *pgx.Conn) error {
+		return s.layout.checkRowSecurity(ctx, conn, s.options.ReadOnly)
+	})
+	return s.layout.warnings, err
+}
+
+func (s *tableDriver) Ready(ctx context.Context, fresh bool) error {
+	if s.owner.Away() {
+		return errAway
+	}
+	if fresh {
+		return s.checkVisible(ctx, 0)
+	}
+	return s.checkVisible(ctx, policyCheckEvery)
+}

@@ -1,0 +1,192 @@
+package postgres
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db/locksession"
+	"github.com/postrider/postrider/relay/internal/share"
+	"github.com/postrider/postrider/relay/internal/table"
+)
+
+// tableDriver implements table.Driver. Its methods may be called from several goroutines.
+type tableDriver struct {
+	options relay.StoreOptions
+	config  *pgx.ConnConfig
+	db      *db
+	layout  *layout
+	reader  *reader
+	marks   markTexts
+	engine  *engine
+	keeper  *keeper
+	owner   locksession.Owner[session]
+
+	unsure  unsure
+	counted atomic.Pointer[countedFrom]
+
+	started   sync.Mutex
+	beginning bool // the cursor is placed
+
+	clock  clock
+	closed sync.Once
+
+	policies policyWatch
+}
+
+// TableAccess connects on behalf of the relay's store. It is not for use by applications.
+func TableAccess(ctx context.Context, o relay.StoreOptions) (table.Driver, error) {
+	o = table.WithDefaults(o)
+	config, err := connConfig(o)
+	if err != nil {
+		return nil, err
+	}
+	conn, pooled, err := probe(ctx, config, o)
+	if err != nil {
+		return nil, err
+	}
+	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	looking, cancel := context.WithTimeout(ctx, o.StatementTimeout+grace)
+	defer cancel()
+	c, err := readCatalog(looking, conn, o.Table.Name)
+	if err != nil {
+		return nil, err
+	}
+	unprepared := config.Copy() // The mapped layout's statements contain their row ids, so none is run twice.
+	unprepared.DefaultQueryExecMode = pgx.QueryExecModeExec
+	d, err := openDB(ctx, unprepared, o, pooled, c.charset)
+	if err != nil {
+		return nil, err
+	}
+	l := &layout{catalog: c, table: c.quoted(), delete: o.Table.AfterSend == "delete", zone: cmp.Or(o.Table.TimeZone, c.zone)}
+	return &tableDriver{options: o, config: config, layout: l, db: d}, nil
+}
+
+// Plan implements table.Driver.
+func (s *tableDriver) Plan(ctx context.Context, t *table.Layout) (table.Plan, error) {
+	l, o := s.layout, s.options
+	l.setColumns(t)
+	if err := s.db.withConn(ctx, l.check); err != nil {
+		return table.Plan{}, err
+	}
+	prepared, err := openDB(ctx, s.config, o, s.db.pooled, l.catalog.charset)
+	if err != nil {
+		return table.Plan{}, err
+	}
+	s.db.close()
+	s.db, s.marks, s.reader = prepared, newMarkTexts(l), newReader(prepared, l, &s.clock)
+	s.engine = &engine{
+		rows: claimer{s.reader, s}, claims: o.Claim == relay.ClaimRows, gapless: l.gapless,
+		delays: !l.own, bounds: usualBounds, tracker: newTracker(0),
+	}
+	if o.Claim == relay.ClaimLanes {
+		s.engine.lanes = newLaneSet(o.Lanes, nil)
+	}
+	if s.keeper = newKeeper(s); share.From(ctx) != nil {
+		s.keeper.every = sharedKeepEvery
+	}
+	if err := s.keeper.noteRights(ctx); err != nil {
+		return table.Plan{}, fmt.Errorf("open the table: %w", err)
+	}
+	if s.db.pooled {
+		l.notice("the connection goes through a pooler: prepared statements are disabled and settings are applied per transaction")
+	}
+	t.Warnings = slices.Concat(t.Warnings, l.warnings, s.keeper.warnings)
+	return table.Plan{Scanner: s, Marker: s, Describe: s.describe, Blockers: s.blockers, Counts: s.counts, SweepFound: s.engine.sweepFound}, nil
+}
+
+const poolerWarning = "the connection goes through a pooler, so no advisory lock excludes relays with a different relay.claim or outbox.name; " +
+	"stop all relays before changing either, or connect directly to PostgreSQL"
+
+func poolerRefusal() error {
+	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "database.url",
+		Reason: "the connection goes through a pooler, which cannot hold the advisory lock that gives this relay exclusive use of the table",
+		Fix:    "connect directly to PostgreSQL\nor set relay.claim: lanes"}
+}
+
+// Fetch implements table.Scanner.
+func (s *tableDriver) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
+	s.unsure.keep(f.Busy)
+	if s.owner.Away() {
+		return relay.Fetched{}, fmt.Errorf("fetch: %w", errAway)
+	}
+	if err := s.begin(ctx); err != nil {
+		return relay.Fetched{}, err
+	}
+	if err := s.checkVisible(ctx, policyCheckEvery); err != nil {
+		s.owner.Suspect()
+		return relay.Fetched{}, err
+	}
+	if s.policies.changed.Swap(false) { // the cursor may have passed hidden rows
+		s.reader.sentinel.tripped = true
+	}
+	f, due := s.layout.Claims.Begin(s.layout.hexFetch(f))
+	s.engine.retryClaims(due)
+	got, err := s.fetchValidated(ctx, f)
+	if err != nil {
+		s.owner.Suspect()
+		return relay.Fetched{}, err
+	}
+	return s.layout.rawFetched(s.layout.Claims.End(got)), nil
+}
+
+// begin places the cursor before the first read.
+func (s *tableDriver) begin(ctx context.Context) error {
+	s.started.Lock()
+	defer s.started.Unlock()
+	if s.beginning || s.options.Claim == relay.ClaimLanes { // there Own places it
+		return nil
+	}
+	cursor, early, err := s.keeper.start(ctx)
+	if err != nil {
+		return err
+	}
+	s.engine.reset(cursor, early)
+	s.keeper.run()
+	s.beginning = true
+	return nil
+}
+
+// databaseNow guesses the server's clock between two reads of it. It only decides when to look; what is due
+// is decided by the server.
+func (s *tableDriver) databaseNow() time.Time { return s.clock.now() }
+
+// Close may be called twice.
+func (s *tableDriver) Close() error {
+	s.closed.Do(func() {
+		if s.keeper != nil {
+			s.keeper.stop()
+		}
+		s.owner.Release()
+		s.db.close()
+	})
+	return nil
+}
+
+// clock follows the server's.
+type clock struct {
+	mu     sync.Mutex
+	offset time.Duration
+}
+
+func (c *clock) set(server time.Time) {
+	if server.IsZero() {
+		return
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.offset = time.Until(server)
+}
+
+func (c *clock) now() time.Time {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return time.Now().Add(c.offset).UTC()
+}

@@ -1,0 +1,81 @@
+package sqlite
+
+import (
+	"context"
+	"strconv"
+	"strings"
+
+	"github.com/postrider/postrider/outbox"
+	backend "github.com/postrider/postrider/relay/internal/db"
+)
+
+func (s *tableDriver) Catalog() backend.Catalog {
+	l := s.layout()
+	out := backend.Catalog{Engine: outbox.SQLite, Table: l.table, Notices: s.notices}
+	var integerKey bool
+	out.RowIDs, integerKey, _ = l.catalog.rowids()
+	for _, c := range l.catalog.columns {
+		name, _, _ := strings.Cut(strings.ToLower(c.declared), "(")
+		out.Columns = append(out.Columns, backend.Column{Name: c.name, Type: strings.TrimSpace(name), FullType: c.declared, Nullable: !c.notNull,
+			Default: c.fallback.String, Generated: integerKey && c.pk > 0})
+		if integerKey && c.pk > 0 {
+			out.Indexes = append(out.Indexes, backend.Index{Columns: []string{c.name}, Unique: true})
+		}
+	}
+	for _, x := range l.catalog.indexes {
+		out.Indexes = append(out.Indexes, backend.Index{Name: x.name, Columns: x.columns, Unique: x.unique, Partial: x.partial})
+	}
+	return out
+}
+
+func (s *tableDriver) Read(ctx context.Context, query string, each func([][]byte) error) error {
+	ctx, cancel := s.bound(ctx)
+	defer cancel()
+	conn, err := s.read.Conn(ctx)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = conn.Close() }()
+	return backend.ReadRows(ctx, conn, query, each)
+}
+
+func (s *tableDriver) Write(ctx context.Context, statements ...string) (int64, error) {
+	ctx, cancel := s.bound(ctx)
+	defer cancel()
+	tx, err := s.write.BeginTx(ctx, nil)
+	if err != nil {
+		return 0, err
+	}
+	defer func() { _ = tx.Rollback() }()
+	triggers, err := s.layout().hasTriggers(ctx, tx)
+	if err != nil {
+		return 0, err
+	}
+	n, err := backend.ExecAll(ctx, tx, statements)
+	if err != nil {
+		return 0, settleError(err, triggers)
+	}
+	return n, tx.Commit()
+}
+
+func (s *tableDriver) TrustsCounts(ctx context.Context) (trusts bool, err error) {
+	err = s.read.QueryRowContext(ctx, "SELECT NOT EXISTS (SELECT 1 FROM sqlite_schema WHERE type = 'trigger')").Scan(&trusts)
+	return trusts, err
+}
+
+func (s *tableDriver) CheckValue(ctx context.Context, column, value string) (string, error) {
+	if _, err := strconv.Atoi(value); err == nil { // whether it is compared as text depends on the column
+		return "", nil
+	}
+	for _, check := range checkClauses(s.layout().catalog.create) {
+		var refused bool // the query fails if the clause refers to other columns
+		if s.read.QueryRowContext(ctx, "SELECT NOT ("+check+") FROM (SELECT ? AS "+col(column)+")", value).Scan(&refused) == nil && refused {
+			return "it has CHECK (" + strings.TrimSpace(check) + ")", nil
+		}
+	}
+	return "", nil
+}
+
+func (*tableDriver) Denied(error) bool                 { return false }
+func (*tableDriver) CheckServer(context.Context) error { return nil }
+func (*tableDriver) Ready(context.Context, bool) error { return nil }
