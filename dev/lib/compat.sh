@@ -9,7 +9,7 @@ VERSION_NEUTRAL='^Test(Browser|Debezium|Deploy|Distant|Plan|Quota|Release|SQLite
 postgres_suites() { [[ ${1#"$ROOT"} =~ ^/relay/(postgres|internal/(cdc/pgwal|tests/librarytest))$ ]]; }
 mysql_suites() { [[ ${1#"$ROOT"} =~ ^/relay/(mysql|internal/(cdc/binlog|tests/librarytest))$ ]]; }
 kafka_suites() { [[ ${1#"$ROOT"} =~ ^/relay/(kafka|internal/broker/(lanes|txn)|deadletters|internal/tests/consumertest)$ ]]; }
-database_matrices() { [[ ${1#"$ROOT"} =~ ^/relay/internal/(table/mapped|tests/e2e)$ ]]; }
+database_matrices() { [[ ${1#"$ROOT"} =~ ^/relay/internal/(table|tests/e2e)$ ]]; }
 crash_suite() { [[ $1 == "$ROOT/relay/internal/tests/crash" ]]; }
 
 tier_compat() {

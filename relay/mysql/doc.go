@@ -1,6 +1,6 @@
-// Package mysql reads and settles an outbox table in MySQL and MariaDB: the relay's Store and Admin.
-// It owns everything about these servers (URL and session, how a table is found, checked and scanned,
-// claims, marks, the owner's lock) and refuses to know Kafka, configuration and what the events mean.
+// Package mysql opens an outbox table in MySQL or MariaDB as a relay.Store and relay.Admin. It is a driver of the relay's
+// one table store, and has what is particular to these servers: the URL and session, the catalog, the scan, claims, marks
+// and the table lock.
 //
 // Every read begins at the oldest new row of the index that gives them in order, and is one statement:
 // nothing is concluded from an id, since ids are handed out before they commit. Rows are locked and

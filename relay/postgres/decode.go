@@ -36,9 +36,6 @@ const (
 	atSize
 )
 
-// kindMarker is the last row of a replay.
-const kindMarker = 9
-
 // decoder turns result rows into records. Values are read as the server sent them, binary or text, without
 // reflection: this is the hot path.
 type decoder struct {
@@ -66,7 +63,7 @@ func (d *decoder) records(rows pgx.Rows) (recs []record, marker int64, err error
 		raw := rows.RawValues()
 		r := record{id: number(raw[atID], fields[atID].Format)}
 		k := number(raw[atKind], fields[atKind].Format)
-		if k == kindMarker {
+		if k == int64(kindEnd) {
 			marker = r.id
 			continue
 		}

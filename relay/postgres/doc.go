@@ -1,6 +1,5 @@
-// Package postgres is the outbox table on PostgreSQL: a relay.Store that reads due events, settles their
-// outcomes and serves operators. It owns everything that is particular to PostgreSQL (catalogue, locks,
-// snapshots, poolers, plans) and refuses to know Kafka, the flow of the relay and the configuration.
+// Package postgres opens an outbox table on PostgreSQL as a relay.Store and relay.Admin. It is a driver of the relay's
+// one table store, and has what is particular to PostgreSQL: the catalog, locks, snapshots, poolers, the scan and marks.
 //
 // How new rows are found. Ids are handed out before their transactions commit, so a cursor over ids
 // alone loses rows. The store reads in the order of id and remembers which ids were missing below its

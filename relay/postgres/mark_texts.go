@@ -96,6 +96,11 @@ func (l *layout) asRead(sentOnly bool) string {
 // updateQuery marks rows. No indexed column of the product's own table changes when an event that never
 // failed becomes SENT, which makes the update heap-only.
 func (l *layout) updateQuery(sentOnly bool) string {
+	return l.update(sentOnly, "o.topic", l.source(sentOnly), l.asRead(sentOnly)) + " RETURNING " + l.col(l.cols.ID, "int8") + "::int8"
+}
+
+// update is the statement for the outcomes in from, which has the alias o.
+func (l *layout) update(sentOnly bool, topic, from, where string) string {
 	pick := func(sent, failed, dead, back string) string {
 		if sentOnly {
 			return sent
@@ -117,7 +122,7 @@ func (l *layout) updateQuery(sentOnly bool) string {
 	add(l.cols.UpdatedAt, l.clock(l.cols.UpdatedAt))
 	keep := func(name string) string { return l.col(name, "text") }
 	add(l.cols.SentAt, pick(l.clock(l.cols.SentAt), keep(l.cols.SentAt), keep(l.cols.SentAt), keep(l.cols.SentAt)))
-	add(l.cols.KafkaTopic, pick("o.topic", keep(l.cols.KafkaTopic), keep(l.cols.KafkaTopic), keep(l.cols.KafkaTopic)))
+	add(l.cols.KafkaTopic, pick(topic, keep(l.cols.KafkaTopic), keep(l.cols.KafkaTopic), keep(l.cols.KafkaTopic)))
 	add(l.cols.KafkaPartition, pick("o.part", keep(l.cols.KafkaPartition), keep(l.cols.KafkaPartition), keep(l.cols.KafkaPartition)))
 	add(l.cols.KafkaOffset, pick("o.off", keep(l.cols.KafkaOffset), keep(l.cols.KafkaOffset), keep(l.cols.KafkaOffset)))
 	next := l.cols.NextRetryAt
@@ -133,22 +138,18 @@ func (l *layout) updateQuery(sentOnly bool) string {
 	if !sentOnly {
 		add(l.cols.RetryCount, l.counted())
 	}
-	return fmt.Sprintf("UPDATE %s t SET %s FROM %s WHERE %s RETURNING %s::int8",
-		l.table, strings.Join(set, ", "), l.source(sentOnly), l.asRead(sentOnly), l.col(l.cols.ID, "int8"))
+	return fmt.Sprintf("UPDATE %s t SET %s FROM %s WHERE %s", l.table, strings.Join(set, ", "), from, where)
 }
 
 // freshQuery is updateQuery for rows whose state says all: they were NEW and never claimed, or are marked whatever
 // they were read as. The rows name their topic by its place in a list, and how many were marked is all that comes back.
 func (l *layout) freshQuery() string {
-	text, from := l.updateQuery(true), l.source(true)
-	text = strings.Replace(text, from, "unnest($1::int8[], $2::text[], $3::int4[], $4::int4[], $5::int8[]) o(id, event, topic, part, off)", 1)
-	text = strings.Replace(text, "o.topic", "($6::text[])[o.topic]", 1)
-	text, _, _ = strings.Cut(text, " RETURNING ")
+	const from = "unnest($1::int8[], $2::text[], $3::int4[], $4::int4[], $5::int8[]) o(id, event, topic, part, off)"
 	as := l.is.Pending
 	if l.claim == relay.ClaimLanes {
 		as = l.is.Unsettled
 	}
-	return strings.Replace(text, l.asRead(true), l.sameEvent(as), 1)
+	return l.update(true, "($6::text[])[o.topic]", from, l.sameEvent(as))
 }
 
 // cleared is NULL where the column takes it.

@@ -1,6 +1,7 @@
 package postgres
 
 import (
+	"fmt"
 	"time"
 
 	"github.com/postrider/postrider/relay"
@@ -16,7 +17,12 @@ const (
 	kindOver                  // due, but beyond the limits of the statement: its columns were left out
 	kindDoubt                 // blocks its key: FAILED and its time has not come, DEAD, or claimed
 	kindUnindexed             // as kindDoubt, but the retry index will not find it
+
+	kindEnd kind = 9 // not a row: its id is the last one that a replay has looked at
 )
+
+// of is the SQL condition that the row with this alias is of the kind.
+func (k kind) of(alias string) string { return fmt.Sprintf("%s.kind = %d", alias, k) }
 
 // record is one row as a statement returned it.
 type record struct {

@@ -2,6 +2,7 @@ package postgres
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 
 	"github.com/postrider/postrider/relay"
@@ -101,23 +102,23 @@ func (l *layout) scan(blocked string, mine string) string {
 	if l.cols.Status != "" {
 		tried = l.is.Failed
 	}
-	fresh := "1"
+	fresh := strconv.Itoa(int(kindDue))
 	if blocked != "" {
-		fresh = fmt.Sprintf("CASE WHEN NOT (%s) AND %s THEN 3 ELSE 1 END", tried, among(l.key(), blocked))
+		fresh = fmt.Sprintf("CASE WHEN NOT (%s) AND %s THEN %d ELSE %d END", tried, among(l.key(), blocked), kindOver, kindDue)
 	}
 	kind := "CASE "
 	if mine != "" {
-		kind += "WHEN NOT " + mine + " THEN 0 "
+		kind += fmt.Sprintf("WHEN NOT %s THEN %d ", mine, kindOther)
 	}
-	kind += fmt.Sprintf("WHEN %s THEN CASE WHEN %s THEN %s ELSE 2 END", l.is.Pending, l.itsTime(), fresh)
+	kind += fmt.Sprintf("WHEN %s THEN CASE WHEN %s THEN %s ELSE %d END", l.is.Pending, l.itsTime(), fresh, kindLater)
 	if !l.is.FailedIsNew && l.cols.Status != "" {
-		kind += fmt.Sprintf(" WHEN %s AND %s THEN 1", tried, l.itsTime())
+		kind += fmt.Sprintf(" WHEN %s AND %s THEN %d", tried, l.itsTime(), kindDue)
 	}
-	kind += fmt.Sprintf(" WHEN %s THEN 1 WHEN %s THEN 5", l.is.Abandoned, l.unindexed())
+	kind += fmt.Sprintf(" WHEN %s THEN %d WHEN %s THEN %d", l.is.Abandoned, kindDue, l.unindexed(), kindUnindexed)
 	if l.tells() {
-		kind += fmt.Sprintf(" WHEN %s THEN 4", l.is.Blocking)
+		kind += fmt.Sprintf(" WHEN %s THEN %d", l.is.Blocking, kindDoubt)
 	}
-	kind += " ELSE 0 END"
+	kind += fmt.Sprintf(" ELSE %d END", kindOther)
 	state := fmt.Sprintf("CASE WHEN %s THEN 1 ELSE 0 END", tried)
 	if l.is.HasClaims {
 		state = fmt.Sprintf("CASE WHEN %s THEN 1 WHEN %s = %s THEN 2 ELSE 0 END", tried, l.status(), l.is.Values.Sending)
@@ -143,20 +144,20 @@ func (l *layout) values() string {
 // parameters give. The running sum is taken in the scan's own order, so nothing is sorted, and values
 // that are stored apart are read only when they are sent.
 func (l *layout) limited(scan, order string, limit, bytes int) string {
-	return fmt.Sprintf(`SELECT r.id, CASE WHEN r.kind = 1 AND (r.nth > $%d::int8 OR r.nth > 1 AND r.run > $%d::int8) THEN 3 ELSE r.kind END AS kind,
-		%s FROM (SELECT k.*, count(*) FILTER (WHERE k.kind = 1) OVER w AS nth, sum(k.size) FILTER (WHERE k.kind = 1) OVER w AS run
+	take := fmt.Sprintf("%s AND (r.nth = 1 OR r.nth <= $%d::int8 AND r.run <= $%d::int8)", kindDue.of("r"), limit, bytes)
+	return fmt.Sprintf(`SELECT r.id, CASE WHEN %s AND (r.nth > $%d::int8 OR r.nth > 1 AND r.run > $%d::int8) THEN %d ELSE r.kind END AS kind,
+		%s FROM (SELECT k.*, count(*) FILTER (WHERE %s) OVER w AS nth, sum(k.size) FILTER (WHERE %[6]s) OVER w AS run
 		FROM (%s) k WINDOW w AS (ORDER BY %s ROWS UNBOUNDED PRECEDING)) r ORDER BY %s`,
-		limit, bytes, l.content(fmt.Sprintf("r.kind = 1 AND (r.nth = 1 OR r.nth <= $%d::int8 AND r.run <= $%d::int8)", limit, bytes)),
-		scan, prefixed("k.", order), prefixed("r.", order))
+		kindDue.of("r"), limit, bytes, kindOver, l.content(take), kindDue.of("k"), scan, prefixed("k.", order), prefixed("r.", order))
 }
 
 // capped wraps a scan so that content comes for all rows that are due but those that weigh more than a
 // parameter says. That bounds the answer as limited does, at half the cost for the server, as long as
 // rows are small.
 func (l *layout) capped(scan string, most int) string {
-	take := fmt.Sprintf("r.kind = 1 AND r.size <= $%d::int8", most)
-	return fmt.Sprintf("SELECT r.id, CASE WHEN r.kind = 1 AND r.size > $%d::int8 THEN 3 ELSE r.kind END AS kind, %s FROM (%s) r ORDER BY r.id",
-		most, l.content(take), scan)
+	take := fmt.Sprintf("%s AND r.size <= $%d::int8", kindDue.of("r"), most)
+	return fmt.Sprintf("SELECT r.id, CASE WHEN %s AND r.size > $%d::int8 THEN %d ELSE r.kind END AS kind, %s FROM (%s) r ORDER BY r.id",
+		kindDue.of("r"), most, kindOver, l.content(take), scan)
 }
 
 func prefixed(alias, columns string) string {
@@ -166,14 +167,14 @@ func prefixed(alias, columns string) string {
 // content are the rest of the record's columns, with values where take holds.
 func (l *layout) content(take string) string {
 	out := []string{
-		"r.st", "CASE WHEN r.kind = 2 THEN (least(extract(epoch FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8 END AS wait",
-		"CASE WHEN r.kind > 0 THEN r.key END AS key",
+		"r.st", "CASE WHEN " + kindLater.of("r") + " THEN (least(extract(epoch FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8 END AS wait",
+		fmt.Sprintf("CASE WHEN r.kind > %d THEN r.key END AS key", kindOther),
 	}
 	if l.claim == relay.ClaimRows {
 		take = "FALSE" // the claim brings it
 	}
 	for _, name := range []string{"event_id", "aggregate_type", "aggregate_id", "event_type", "topic", "attempts", "created"} {
-		out = append(out, fmt.Sprintf("CASE WHEN r.kind = 1 THEN r.%s END AS %s", name, name))
+		out = append(out, fmt.Sprintf("CASE WHEN %s THEN r.%s END AS %[2]s", kindDue.of("r"), name))
 	}
 	headers := "r.headers::text"
 	if c, _ := l.catalog.column(l.cols.Headers); c.kind == "json" {
@@ -187,8 +188,7 @@ func (l *layout) content(take string) string {
 	return strings.Join(append(out, fmt.Sprintf("CASE WHEN %s THEN %s END AS payload", take, payload), "r.token", "r.size"), ", ")
 }
 
-// replay reads the NEW rows of some keys, and what blocks them, in a window of ids. Its last row, of kind 9, names the last id that
-// was looked at.
+// replay reads the NEW rows of some keys, and what blocks them, in a window of ids. Its last row is a kindEnd.
 func (l *layout) replay(id string) string {
 	open := l.pending()
 	window := fmt.Sprintf(`(SELECT CASE WHEN count(*) < $5::int8 THEN $2::int8 ELSE max(x.id) END AS hi
@@ -203,8 +203,8 @@ func (l *layout) replay(id string) string {
 	if c := l.claimColumn(); c != "" && l.naive(c) {
 		token = "NULL::timestamp"
 	}
-	return fmt.Sprintf(`WITH w AS MATERIALIZED %s SELECT * FROM (%s) q UNION ALL SELECT w.hi, 9, 0, 0, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
-		NULL::timestamptz, NULL, %s, %s, 0 FROM w`, window, read, payload, token)
+	return fmt.Sprintf(`WITH w AS MATERIALIZED %s SELECT * FROM (%s) q UNION ALL SELECT w.hi, %d, 0, 0, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
+		NULL::timestamptz, NULL, %s, %s, 0 FROM w`, window, read, kindEnd, payload, token)
 }
 
 // dueQueries find rows by next_retry_at. On the product's own table one partial index holds them all,
@@ -278,9 +278,9 @@ func (l *layout) claimQuery(id string) string {
 			FROM unnest($1::int8[]) WITH ORDINALITY a(id, n) JOIN %s t ON %s
 			WHERE %s FOR UPDATE OF t SKIP LOCKED) c
 		WINDOW w AS (ORDER BY c.n ROWS UNBOUNDED PRECEDING)) p WHERE p.nth <= $2::int8 AND (p.nth = 1 OR p.run <= $3::int8)) pick
-		WHERE %s RETURNING %s::int8, 1, pick.st, 0::int8, %s, %s, %s, %s, %s, %s, %s::int4, %s, %s, %s, %s, 0`,
+		WHERE %s RETURNING %s::int8, %d, pick.st, 0::int8, %s, %s, %s, %s, %s, %s, %s::int4, %s, %s, %s, %s, 0`,
 		l.table, strings.Join(set, ", "),
 		id, l.status(), l.is.Values.Sending, l.size(true), l.table, l.hasID("a.id"), byID(l.is.Open+" AND "+l.itsTime()+" OR "+l.is.Abandoned),
-		l.hasID("pick.id"), id, l.key(), l.eventID(), l.text(l.cols.AggregateType), l.text(l.cols.AggregateID), l.text(l.cols.EventType),
+		l.hasID("pick.id"), id, kindDue, l.key(), l.eventID(), l.text(l.cols.AggregateType), l.text(l.cols.AggregateID), l.text(l.cols.EventType),
 		l.text(l.cols.Topic), l.attempts(), l.instant(l.cols.CreatedAt), headers, l.payload(), l.col(l.claimColumn(), "timestamptz"))
 }

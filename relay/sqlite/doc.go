@@ -1,7 +1,6 @@
-// Package sqlite reads and settles the outbox of a SQLite file: the relay's Store and Admin. It owns
-// everything about SQLite (the file's URL, its write-ahead log, how a table is found and scanned, the
-// lock that lets one relay at a time work on a table) and refuses to know Kafka, configuration and
-// what the events mean.
+// Package sqlite opens an outbox table in a SQLite file as a relay.Store and relay.Admin. It is a driver of the relay's
+// one table store, and has what is particular to SQLite: the file's URL, its write-ahead log, the catalog, the scan,
+// claims, marks and the table lock.
 //
 // A file has one writer at a time, so each write here is one short IMMEDIATE transaction, and reads
 // are snapshots of the write-ahead log that block nobody. Every read begins at the oldest new row:
