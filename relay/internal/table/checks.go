@@ -49,6 +49,10 @@ func (s *Store) check(ctx context.Context, unresolved error, mapped bool) error 
 		return c.problems[0]
 	}
 	if !c.run("table.columns", false, func(context.Context) error { return unresolved }) {
+		if s.m != nil && !s.m.Extended && !preflight.Reporting(ctx) {
+			c.run("table.states", false, s.checkPlainStates)
+			c.run("table.types", false, s.checkTypes)
+		}
 		return preflight.Join(c.problems...)
 	}
 	// SQLite's driver orders a plain table by rowid, whatever its id column is.
@@ -152,20 +156,20 @@ func (s *Store) timeColumns() []string {
 
 func (s *Store) checkTypes(context.Context) error {
 	var problems []error
-	need := func(column, what string, kinds ...db.Kind) {
+	need := func(key, column, what string, kinds ...db.Kind) {
 		if column != "" && !s.sql.Traits().Untyped && !slices.Contains(kinds, s.kind(column)) {
 			problems = append(problems, s.usage(fmt.Sprintf("column %q is %s, but is mapped as %s", column, s.column(column).FullType, what),
-				"correct outbox.columns or outbox.on_sent"))
+				"correct outbox."+key))
 		}
 	}
 	c := &s.m.Columns
-	need(c.RetryCount, "a retry count", db.KindInteger)
-	need(c.LastError, "an error text", db.KindText)
-	need(c.KafkaTopic, "a topic name", db.KindText)
-	need(c.KafkaPartition, "a partition number", db.KindInteger)
-	need(c.KafkaOffset, "an offset", db.KindInteger)
+	need("columns.retry_count", c.RetryCount, "a retry count", db.KindInteger)
+	need("columns.last_error", c.LastError, "an error text", db.KindText)
+	need("columns.kafka_topic", c.KafkaTopic, "a topic name", db.KindText)
+	need("columns.kafka_partition", c.KafkaPartition, "a partition number", db.KindInteger)
+	need("columns.kafka_offset", c.KafkaOffset, "an offset", db.KindInteger)
 	for _, column := range s.timeColumns() {
-		need(column, "a time", db.KindInstant, db.KindLocalTime, db.KindInteger, db.KindText)
+		need("columns or outbox.on_sent", column, "a time", db.KindInstant, db.KindLocalTime, db.KindInteger, db.KindText)
 	}
 	if s.column(c.Payload).Type == "oid" {
 		problems = append(problems, s.usage(fmt.Sprintf("column %q refers to a large object, which the relay does not read", c.Payload), "store payloads as text, JSON or bytea"))

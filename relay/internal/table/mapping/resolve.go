@@ -37,6 +37,7 @@ func (c Catalog) Column(spec string) string {
 }
 
 // Resolve matches t against the live table. Its error is a *relay.SetupError that names every missing column.
+// That error comes with the columns that were found, so that their problems can be reported too.
 func Resolve(t relay.Table, catalog Catalog) (*Mapping, error) {
 	m, problems := parse(t, catalog.Find)
 	if len(problems) > 0 {
@@ -45,7 +46,7 @@ func Resolve(t relay.Table, catalog Catalog) (*Mapping, error) {
 	r := resolver{Catalog: catalog}
 	r.resolve(m)
 	if err := r.finish(t.Columns, len(m.ID) > 0 && m.Has(Payload), &m.Notices); err != nil {
-		return nil, err
+		return m, err
 	}
 	if !m.Has(EventID) {
 		id := &source{op: opJoin}

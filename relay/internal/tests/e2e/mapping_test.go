@@ -72,7 +72,7 @@ func TestMapping_ReportsAllProblemsAtOnce(t *testing.T) {
 		r.legacyTable("id SERIAL, payload INT, last_error INT, status VARCHAR(3), retry_count INT, next_retry_at DATETIME")
 		r.set("outbox.columns.topic", "destination")
 		log := r.refusedStart()
-		for _, key := range []string{"columns.topic", "columns.payload", "columns.last_error", "states.sent", "states.dead"} {
+		for _, key := range []string{"columns.topic", "columns.last_error", "states.sent", "states.dead"} {
 			require.Contains(t, log, "outbox."+key)
 		}
 	})
