@@ -47,7 +47,7 @@ var plantedBugs = []planted{
 	{"client used again after a failed EndTxn", []change{{"internal/broker/txn/commit.go", "x.slot.close()\n\t\tsucceeded, known", "succeeded, known"},
 		{"internal/broker/txn/commit.go", "if err := x.fence(ctx, x.id); err != nil {", "if err := ctx.Err(); err != nil {"}}},
 	{"nil of EndTransaction believed without the promises", []change{{"internal/broker/txn/transaction.go", "if err != nil || probe {", "if probe {"}}},
-	{"mark without its condition", []change{{"sqlite/marks.go", "strings.Join(where, \" AND \"), given(markKind), l.unsettled(), strings.Join(same, \" AND \"))",
+	{"mark without its condition", []change{{"sqlite/marks.go", "strings.Join(where, \" AND \"), given(markKind), l.is.Unsettled, strings.Join(same, \" AND \"))",
 		"strings.Join(where[:1], \" AND \"), given(markKind), \"1\", \"1\")"}}},
 	{"lanes given without their drain", []change{{"internal/broker/lanes/member.go", "g.keeper.drain(ctx, drain)", "g.keeper.lose(drain)"}}},
 	{"progress one record behind", []change{{"internal/broker/lanes/ledger.go", "return l.records[0]\n", "return l.records[0] + 1\n"}}},
