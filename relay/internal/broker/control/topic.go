@@ -140,7 +140,8 @@ func (t *Topic) Produce(ctx context.Context, records ...*kgo.Record) (kgo.Produc
 	}
 	ctx, cancel := context.WithTimeout(ctx, t.Conn.Config.RequestTimeout)
 	defer cancel()
-	client, err := t.Conn.NewClient(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(progress.MaxRecord))
+	limit := t.Conn.Config.BatchLimit(progress.MaxRecord, t.Name, "")
+	client, err := t.Conn.NewClient(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(int32(limit)))
 	if err != nil {
 		return nil, fmt.Errorf("create a Kafka client: %w", err)
 	}

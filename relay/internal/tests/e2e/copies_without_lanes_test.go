@@ -64,6 +64,17 @@ func TestCopyWithoutLanes_PublishesNothingUntilItIsConfirmed(t *testing.T) {
 	})
 }
 
+func TestCopyWithoutLanes_IsRecognizedWithASmallRequestSize(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, onSQLite)
+	r.set("kafka.max.request.size", "100000")
+	r.set("relay.claim", "single")
+	r.ownTable()
+	r.insert(2, 1)
+	r.drainLog()
+	require.Contains(t, r.copyDatabase("staging").refusal(5, "run", "--until-drained"), "unique outbox.name")
+}
+
 func TestCopyWithoutLanes_UnrelatedTablesMayShareTheName(t *testing.T) {
 	eachClaimWithoutLanes(t, func(t *testing.T, r *rig) {
 		other := r.inDatabase(r.name + "_b")
