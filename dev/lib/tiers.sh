@@ -51,7 +51,6 @@ tier_default() {
 share_binary() {
     go -C "$ROOT" build -ldflags=-w -o "$WORK/postrider" ./relay/cmd/postrider || return 1
     export POSTRIDER_TEST_BINARY=${POSTRIDER_TEST_BINARY:-$WORK/postrider}
-    export POSTRIDER_CRASH_BINARY=${POSTRIDER_CRASH_BINARY:-$WORK/postrider}
 }
 
 # start_first PACKAGE… moves packages to the front of SELECTED, since go test starts them in the order given.

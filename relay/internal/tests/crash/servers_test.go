@@ -3,6 +3,7 @@
 package crash
 
 import (
+	"cmp"
 	"context"
 	"crypto/sha256"
 	"flag"
@@ -139,7 +140,7 @@ func (s *servers) run(limit time.Duration, command string, names ...string) (str
 
 // relayBinary is the relay under test, built once.
 var relayBinary = sync.OnceValues(func() (string, error) {
-	if file := os.Getenv("POSTRIDER_CRASH_BINARY"); file != "" {
+	if file := cmp.Or(os.Getenv("POSTRIDER_CRASH_BINARY"), os.Getenv("POSTRIDER_TEST_BINARY")); file != "" {
 		return file, nil
 	}
 	dir, err := os.MkdirTemp("", "postrider-crash-")
