@@ -12,12 +12,14 @@ import (
 // Connect returns a driver for the table that the options name. It reads the catalog, and checks nothing else.
 type Connect func(context.Context, relay.StoreOptions) (Driver, error)
 
-// Driver is what a database package provides. A new database needs three things:
+// Driver is what a database package provides. A new database needs:
 //
-//  1. A db.Dialect, which spells its SQL, and a case for its URL scheme in db.EngineOf and in package drivers.
-//  2. A db.Backend: connections, the catalog, the table lock and error codes. With these it can relay any table through
-//     the mapped layout, and every command works.
-//  3. A Plan, which reads and marks plain tables faster and without a companion table.
+//  1. A name, as an outbox.Dialect, with cases in db.EngineOf, db.For, drivers.Connect and store.OpenDatabase. Its
+//     migrations, writer and inbox are in the root module.
+//  2. A db.Dialect, which spells its SQL. It can embed the defaults in db/standard.go.
+//  3. A db.Backend and SQL, for connections, the catalog, locks and error codes. The mapped layout and the operators'
+//     commands need nothing else.
+//  4. A Plan, which scans and marks plain tables. Postrider's own table is one.
 //
 // relaytest.RunStore checks the result. Reading the change log is separate: see package cdc.
 type Driver interface {

@@ -10,6 +10,10 @@
 //  3. The engine marks those rows as sent, and starts to read the lane (relay.LaneKeeper.Take).
 //  4. The new owner commits the offset under its own name, and only then may it publish (takeover.claim).
 //
+// A stale owner cannot commit after step 2, because each transaction adds its lanes' offsets under its own generation. This
+// also makes it safe to go on if step 1 times out. With at-least-once delivery there are no transactions and no progress: a
+// new owner publishes from step 3 on, and repeats what the old one has not marked.
+//
 // Ownership holds the state of each lane under one lock, and does no I/O. Group.Run starts one goroutine each for
 // takeovers and periodic commits, for fencing, for unmarked rows, for the binding, and for noticing a deleted control
 // topic. The client library calls the group's callbacks from one more. Calls to the LaneKeeper never overlap.

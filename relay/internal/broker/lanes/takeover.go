@@ -33,7 +33,7 @@ const (
 func (g *Group) maintain(ctx context.Context) {
 	tick := time.NewTicker(share.Interval(ctx, commitEvery))
 	defer tick.Stop()
-	// One of these is nil at any time, so that an idle relay has no timer running.
+	// One of these is nil at any time, so that an idle relay has no retire timer running.
 	var retire <-chan time.Time
 	outdated := g.Ownership.outdated
 	t := &takeover{Group: g, stepTimeout: firstStepTimeout}
@@ -136,8 +136,8 @@ func (t *takeover) recover(ctx context.Context, lanes []int32) (taken []relay.Ta
 			rows, err := progress.Decode(r.Value)
 			switch {
 			case o.Offset < 0:
-				// The offset has expired, but the records that list unmarked rows never do. A reset may have passed
-				// over others, which are unreadable or belong to an earlier table.
+				// The offset has expired, so the whole partition is read. That includes records which a lanes reset had
+				// skipped because they are unreadable or belong to an earlier table, so neither kind may stop the takeover.
 				rows = t.topic.WithOwnEventIDs(rows)
 			case err != nil && damaged[i] == nil:
 				damaged[i] = control.Unreadable(lane, fmt.Sprint("offset ", r.Offset), err)

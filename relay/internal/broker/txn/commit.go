@@ -14,8 +14,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/broker/settings"
 )
 
-// commit needs every record to be acknowledged and the offsets to be added. Otherwise the library would abort instead, or
-// commit a part, and still return nil.
+// commit ends the transaction. It needs every record to be acknowledged and the offsets to be added. Otherwise the library
+// would abort instead, or commit a part, and still return nil.
 //
 // Any error leaves the outcome unknown. The response may have been lost, and even "producer fenced" may answer a retry of a
 // request that had succeeded. Guessing would lose or repeat events, so commit finds out. The records are then either
@@ -49,7 +49,7 @@ func (x *transaction) resolve(ctx context.Context, cause error) (succeeded, know
 	for try := 1; ctx.Err() == nil; try++ {
 		succeeded, err := x.checkCommitted(ctx)
 		if err == nil {
-			log.Info("transaction commit outcome resolved", "transactional_id", x.id, "committed", succeeded)
+			log.Info("transaction commit outcome checked", "transactional_id", x.id, "commit_found", succeeded)
 			return succeeded, true
 		}
 		if time.Now().After(warnAt) {
@@ -62,8 +62,10 @@ func (x *transaction) resolve(ctx context.Context, cause error) (succeeded, know
 	return false, false
 }
 
-// checkCommitted first fences the transactional id, which makes the outcome final. The transaction's progress was part of
-// it, so it has committed if and only if a reader of committed data finds that progress.
+// checkCommitted first fences the transactional id, which makes the outcome final. It then looks for the progress, which is
+// the list of its rows that each transaction carries: inline, in its lanes' offset metadata, or as records in the control
+// topic. A reader of committed data finds that list only if the transaction has committed. It may also report false for one
+// that has committed, if the control topic was deleted or all its lanes have been lost.
 func (x *transaction) checkCommitted(ctx context.Context) (found bool, err error) {
 	ctx, cancel := x.conn.Step(ctx, x.conn.Config.RequestTimeout)
 	defer cancel()
@@ -86,7 +88,8 @@ func (x *transaction) checkCommitted(ctx context.Context) (found bool, err error
 }
 
 // findInline looks in the metadata of a lane to which no other relay can have committed since. If there is no such lane it
-// reports false, which is safe: the records are not sent again, and the new owners have read whatever was committed.
+// reports false, which is safe: dropUnowned keeps the records from being sent again, and the new owners have read whatever
+// was committed.
 func (x *transaction) findInline(ctx context.Context) (bool, error) {
 	stillOwned := func(lane int32) bool { return x.lanes.HasInline(lane, x.inline) }
 	if !slices.ContainsFunc(x.rowLanes, stillOwned) {

@@ -50,7 +50,7 @@ const (
 	committed                // All of its records are published.
 	rejected                 // It was aborted for reasons that are in its messages.
 	fenced                   // It was aborted because the lanes or the membership have changed.
-	failed                   // It was aborted for an error of the cluster, and can be repeated.
+	failed                   // An error of the cluster ended it. Its records are sent again if their lanes are still owned.
 	closed                   // The Producer was closed, so it may or may not have committed.
 )
 

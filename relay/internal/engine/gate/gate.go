@@ -3,9 +3,10 @@
 // An event is in flight from the read that returns it (read.go) until its outcome is in the table or it is returned
 // unsent (settle.go). An event that fails, dies or has no acknowledgement in time becomes a blocker of its key
 // (send.go). The key's later events would overtake it in Kafka, so they are returned unsent and the store stops reading
-// them. Other keys carry on. When the last blocker is gone, the key reopens and the store rereads its rows.
+// them. Other keys carry on. When the last blocker is gone and nothing of the key is in flight, the key reopens and
+// the store rereads its rows.
 //
-// Blocking rows that this relay did not write are covered in barriers.go, and lane changes in lanes.go.
+// A barrier is a blocking row that this relay did not write (barriers.go). Lane changes are in lanes.go.
 //
 // # Invariants
 //

@@ -2,7 +2,7 @@ package gate
 
 import "time"
 
-// MaySend reports whether an event may go to the sink: its key is open, or it is the head of its key (invariant 2).
+// MaySend reports whether an event may go to the sink: its key is open and it is not Behind, or it is the head of its key (invariant 2).
 // A head that awaits an acknowledgement is already with the sink.
 func (g *Gate) MaySend(e *Event) bool {
 	if e.Key == nil {
