@@ -65,3 +65,9 @@ func (s *tableDriver) Ready(context.Context, bool) error {
 	}
 	return nil
 }
+
+func (*tableDriver) Literal(text string) string { return quote(text) }
+
+func (*tableDriver) CheckPolicies(context.Context, string, string) ([]string, error) {
+	return nil, nil
+}

@@ -124,3 +124,9 @@ func (s *tableDriver) Ready(ctx context.Context, fresh bool) error {
 	}
 	return s.checkVisible(ctx, policyCheckEvery)
 }
+
+func (*tableDriver) Literal(text string) string { return lit(text) }
+
+func (s *tableDriver) CheckPolicies(ctx context.Context, idColumn, pending string) ([]string, error) {
+	return s.CheckUnsent(ctx, idColumn, backend.Unsent{Condition: pending})
+}

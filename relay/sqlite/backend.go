@@ -79,3 +79,9 @@ func (s *tableDriver) CheckValue(ctx context.Context, column, value string) (str
 func (*tableDriver) Denied(error) bool                 { return false }
 func (*tableDriver) CheckServer(context.Context) error { return nil }
 func (*tableDriver) Ready(context.Context, bool) error { return nil }
+
+func (*tableDriver) Literal(text string) string { return backend.For(outbox.SQLite).Literal(text) }
+
+func (*tableDriver) CheckPolicies(context.Context, string, string) ([]string, error) {
+	return nil, nil
+}

@@ -28,6 +28,10 @@ type Driver interface {
 	SQL() *sqlstore.Admin
 	// Plan is called at most once, after the shared checks have passed. It checks what only this database needs.
 	Plan(context.Context, *Layout) (Plan, error)
+
+	// The store calls neither of these. They stay because the released TableAccess returns them.
+	Literal(text string) string
+	CheckPolicies(ctx context.Context, idColumn, pending string) (warnings []string, err error)
 }
 
 // Layout describes a plain table to its driver. An integer gives the order of its rows, each field has a column, and a

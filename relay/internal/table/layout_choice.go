@@ -70,10 +70,10 @@ func (s *Store) whyNotPlain() string {
 		return fmt.Sprintf("id column %q is %s, which does not reflect insertion order", c.ID, s.column(c.ID).FullType)
 	}
 	needsConversion := func(column string) bool {
-		switch k := s.kind(column); {
-		case column == c.Status:
+		switch k := s.kind(column); column {
+		case c.Status:
 			return k == db.KindFlag && s.sql.Traits().NumericFlags
-		case column == c.Headers:
+		case c.Headers:
 			return s.column(column).Type == "bytea"
 		default:
 			return k == db.KindInteger || k == db.KindText || s.column(column).Type == "date"

@@ -59,7 +59,7 @@ func (b *batch) fill(ctx context.Context) error {
 	}
 	// Only a new snapshot can show that nothing is due, so an empty answer waits for one.
 	if pause := time.Until(b.pass.notBefore); pause > 0 {
-		if b.More = len(b.Events)+len(b.Fetched.Doubts) > 0; b.More {
+		if b.More = len(b.Events)+len(b.Doubts) > 0; b.More {
 			return nil
 		}
 		select {
@@ -220,7 +220,7 @@ func (b *batch) visit(e *entry, r *row) visit {
 func (b *batch) report(r *row) {
 	key := hashKey(r.Key)
 	if !b.blocked[key] && b.lanes.owns(r.Row, r.Key) && (!b.OpaqueRows() || !b.pass.anyInFlight) {
-		b.Fetched.Doubts, b.blocked[key] = append(b.Fetched.Doubts, relay.Doubt{Row: r.Row, Key: *r.Key, State: r.State}), true
+		b.Doubts, b.blocked[key] = append(b.Doubts, relay.Doubt{Row: r.Row, Key: *r.Key, State: r.State}), true
 	}
 }
 
