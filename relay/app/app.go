@@ -226,10 +226,8 @@ func (a *app) once(ctx context.Context) error {
 		}
 		defer release()
 	}
-	if w, ok := queue.(interface{ Warnings() []string }); ok {
-		for _, n := range w.Warnings() {
-			a.log.Warn("outbox table warning", "warning", n)
-		}
+	for _, n := range queue.Warnings() {
+		a.log.Warn("outbox table warning", "warning", n)
 	}
 	reader, err := a.openLogReader(ctx, outbox)
 	if err != nil {

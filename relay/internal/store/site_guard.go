@@ -82,12 +82,7 @@ func (g *Guard) load(ctx context.Context) (bound position.Binding, err error) {
 		loading, cancel := context.WithTimeout(ctx, guardTimeout)
 		bound, err = g.Site.Ledger.Load(loading)
 		cancel()
-		if err == nil || relay.AsSetup(err) != nil || time.Since(began) > ledgerWait {
-			return bound, err
-		}
-		select {
-		case <-time.After(loadAgain):
-		case <-ctx.Done():
+		if err == nil || relay.AsSetup(err) != nil || time.Since(began) > ledgerWait || pause(ctx, loadAgain) != nil {
 			return bound, err
 		}
 	}

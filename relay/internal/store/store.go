@@ -76,6 +76,7 @@ type Queue interface {
 	relay.UnknownCounter
 	retention.Table
 	Notices() []string
+	Warnings() []string
 	Identity(ctx context.Context) (string, error)
 	CheckTimeZone(ctx context.Context, previous string) (warning, marker string, err error)
 }

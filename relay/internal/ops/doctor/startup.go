@@ -40,11 +40,7 @@ func (d *doctor) tableWarnings() {
 			d.Add("table.index", m[1], m[2])
 		}
 	}
-	s, ok := d.store.(interface{ Warnings() []string })
-	if !ok {
-		return
-	}
-	for _, warning := range s.Warnings() {
+	for _, warning := range d.store.Warnings() {
 		switch m := advice.FindStringSubmatch(warning); {
 		case m == nil:
 			d.Note("table.warning", warning)

@@ -65,9 +65,7 @@ func (p *previewer) readStore(ctx context.Context) error {
 
 // noteTable reports what a relay would log about the table.
 func (p *previewer) noteTable(ctx context.Context, store store.Queue) error {
-	if w, ok := store.(interface{ Warnings() []string }); ok {
-		p.note(w.Warnings()...)
-	}
+	p.note(store.Warnings()...)
 	p.note(store.Notices()...)
 	unknown, err := store.CountUnknown(ctx)
 	if unknown.Value > 0 {
