@@ -69,7 +69,7 @@ check_tidy() { (cd "$1" && standalone go mod tidy -diff); }
 check_lint() {
     local hidden
     in_all "$1" tool golangci-lint run --config "$ROOT/.golangci.yml" --build-tags "$VIRTUAL_TAG" \
-        --allow-parallel-runners --show-stats=false "${LINT_FLAGS[@]}" || return 1
+        --allow-parallel-runners --show-stats=false || return 1
     [[ $(go env GOOS) == linux ]] || return 0
     # shellcheck disable=SC2016  # a Go template
     hidden=$(in_all "$1" go list -tags "$VIRTUAL_TAG" -f '{{range .IgnoredGoFiles}}{{$.Dir}}/{{.}} {{end}}') || return 1
@@ -91,25 +91,4 @@ run_checks() {
     done
     for module in "$ROOT" "${OUTSIDE_MODULES[@]}"; do stage "golangci-lint .${module#"$ROOT"}" check_lint "$module"; done
     for module in "${RELEASED_MODULES[@]}"; do stage "apidiff $module" check_api "$module"; done
-}
-
-# start_checks runs the checks at the lowest priority, so that they get only the CPU time that waiting tests leave.
-# Unlike a job started with &, a process substitution ends on Ctrl-C.
-start_checks() {
-    exec {CHECKS_FD}< <(
-        FAILURES=() TIMES=()
-        LINT_FLAGS=(--timeout 30m) # busy tests can keep the linter waiting past its usual timeout
-        renice -n 19 -p "$BASHPID" >/dev/null
-        run_checks >"$WORK/checks.log" 2>&1
-        printf 'FAILURES+=(%s) TIMES+=(%s)\n' "${FAILURES[*]@Q}" "${TIMES[*]@Q}"
-    )
-}
-
-# finish_checks waits for the checks, prints their output and adds their results to this run's.
-finish_checks() {
-    local results
-    results=$(cat <&"$CHECKS_FD")
-    say 'static checks, which ran beside the tests:'
-    cat "$WORK/checks.log" || true
-    if [[ -n $results ]]; then eval "$results"; else FAILURES+=('the static checks ended early'); fi
 }

@@ -32,13 +32,13 @@ tier_quick() {
 }
 
 # Most tests wait for a server or a timer, so more run at once than there are cores. The counts are fixed
-# because the servers' connection limits do not grow with the machine.
+# because the servers' connection limits do not grow with the machine. The order is alphabetical, which keeps the
+# examples, whose services have real timeouts, apart from the packages that saturate the servers.
 tier_default() {
     use_seed 1
     TEST_FLAGS=(-vet=off -timeout 15m) # golangci-lint runs vet
     # With flags such as -race or -cover, each package builds the binary that it needs.
     if is_selected relay/internal/tests/e2e && ((${#USER_FLAGS[@]} == 0)); then stage 'build postrider' share_binary; fi
-    start_first relay/internal/tests/e2e relay/postgres # the longest, which would otherwise end alone
     run_tests tests ordinary -p 3 -parallel 8
     run_tests kafka short_timeouts -p 3 -parallel 12 # apart, so that other packages cannot starve their brokers
     # The race detector is several times slower, so only the full tier applies it to everything.
@@ -51,15 +51,6 @@ tier_default() {
 share_binary() {
     go -C "$ROOT" build -ldflags=-w -o "$WORK/postrider" ./relay/cmd/postrider || return 1
     export POSTRIDER_TEST_BINARY=${POSTRIDER_TEST_BINARY:-$WORK/postrider}
-}
-
-# start_first PACKAGE… moves packages to the front of SELECTED, since go test starts them in the order given.
-start_first() {
-    local dir first=() rest=()
-    for dir in "${SELECTED[@]}"; do
-        if [[ " $* " == *" ${dir#"$ROOT"/} "* ]]; then first+=("$dir"); else rest+=("$dir"); fi
-    done
-    SELECTED=("${first[@]}" "${rest[@]}")
 }
 
 # The full tier takes hours, so its parts can be run one at a time.
