@@ -62,6 +62,7 @@ var layers = [][]string{
 	{"internal/broker/lanes"},
 	{"config", "kafka", "api", "internal/table/sqlstore"},
 	{"internal/table"},
+	{"internal/table/scan"},
 	{"postgres", "mysql", "sqlite", "deadletters"},
 	{"internal/drivers", "internal/encoder", "internal/tracing", "internal/retention", "internal/setup",
 		"internal/cdc/binlog", "internal/cdc/pgwal", "internal/cdc/parked", "internal/cdc/logrelay", "internal/cdc/tail"},

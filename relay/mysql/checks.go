@@ -45,7 +45,7 @@ func (l *layout) noteJSON() {
 func (l *layout) checkIDs() error {
 	thing := fmt.Sprintf("column %s of table %s", col(l.cols.ID), l.table)
 	c, _ := l.catalog.column(l.cols.ID)
-	l.unsigned = strings.Contains(c.fullType, "unsigned")
+	l.ids.Unsigned = strings.Contains(c.fullType, "unsigned")
 	if !l.catalog.unique(l.cols.ID) {
 		return usage(thing, "has no single-column unique index, so a status update could match two rows or lock unrelated ones",
 			"ALTER TABLE "+l.table+" ADD UNIQUE ("+col(c.name)+")")

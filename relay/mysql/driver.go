@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/db/locksession"
 	"github.com/postrider/postrider/relay/internal/db/markerr"
 	"github.com/postrider/postrider/relay/internal/table"
+	"github.com/postrider/postrider/relay/internal/table/scan"
 )
 
 // tableDriver implements table.Driver. Its methods may be called from several goroutines.
@@ -23,27 +24,10 @@ type tableDriver struct {
 	db      *sql.DB
 	shared  *serverPool // behind db, if other outboxes use it too
 
-	// Only Fetch uses these, and there is one Fetch at a time.
-	floor floor
-	bytes float64 // of an event, a moving average
-	cut   cut     // what the last Fetch left out for its size
-	keys  keyList
-	// keyless are rows without a key that were returned and are busy.
-	keyless []uint64
-	// judgedFrom is the first row that another relay may have judged since the last look; 0 for any.
-	judgedFrom uint64
-
+	scan.Scanner
 	untimed untimed
 
 	owner locksession.Owner[*lockSession]
-}
-
-// cut is a row that did not fit, how many rows that Fetch asked for to see it, and whether the next one
-// asked for too few.
-type cut struct {
-	row    uint64
-	page   int
-	missed bool
 }
 
 // TableAccess connects on behalf of the relay's store. It is not for use by applications.
@@ -123,6 +107,7 @@ func (s *tableDriver) replan(ctx context.Context) error {
 	}
 	l.catalog.indexes = c.indexes
 	l.choosePlan()
+	l.describeScan()
 	s.table.Store(&l)
 	return nil
 }

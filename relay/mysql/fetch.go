@@ -2,230 +2,111 @@ package mysql
 
 import (
 	"context"
-	"crypto/sha256"
 	"database/sql"
 	"fmt"
-	"math"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/db/position"
+	"github.com/postrider/postrider/relay/internal/table/scan"
 )
 
-// Fetch returns due events in the order of their ids. Without claims it is one statement, so one
-// snapshot; with ClaimRows it locks, claims and commits in one short transaction.
-func (s *tableDriver) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
+// lateIDs is how many ids may be drawn while a transaction that has drawn an earlier one is still open.
+const lateIDs = 10_000
+
+// Fetch implements table.Scanner. With ClaimRows it locks, claims and commits in one short transaction.
+func (s *tableDriver) Fetch(ctx context.Context, f relay.Fetch) (got relay.Fetched, err error) {
 	if s.owner.Away() {
-		return relay.Fetched{}, fmt.Errorf("read events: %w", errAway)
+		return got, fmt.Errorf("read events: %w", errAway)
 	}
 	ctx, cancel := s.bound(ctx)
 	defer cancel()
-	f, _ = s.layout().Claims.Begin(f)
-	r, err := s.newRead(f)
-	if err != nil {
-		return relay.Fetched{}, fmt.Errorf("read events: %w", err)
+	l := s.layout()
+	f, _ = l.Claims.Begin(f)
+	t := l.scan
+	untimed, err := s.hasUntimed(ctx, false)
+	if untimed {
+		t.Retries = append(slices.Clip(t.Retries), scan.Source{From: l.table + l.plan.statusIndex, Where: l.plan.untimed})
 	}
-	var got relay.Fetched
-	r.untimed, err = s.hasUntimed(ctx, false)
-	if err == nil && s.layout().claim == relay.ClaimRows {
-		err = s.inTx(ctx, func(tx *sql.Tx) error {
-			r.rows, r.horizon = nil, math.MaxUint64
-			got, err = s.claimRows(ctx, tx, r)
+	if err == nil && l.claim == relay.ClaimRows {
+		err = s.inTx(ctx, func(tx *sql.Tx) (err error) {
+			got, err = s.claimRows(ctx, tx, &t, f)
 			return err
 		})
 	} else if err == nil {
-		got, err = s.readRows(ctx, r)
+		got, err = s.Scanner.Fetch(ctx, s.db, &t, f)
 	}
-	if number(err) == errNoIndex { // the index was dropped, perhaps for a better one
-		if err := s.replan(ctx); err != nil {
-			return relay.Fetched{}, fmt.Errorf("read events: %w", err)
-		}
-		return relay.Fetched{More: true}, nil
+	if number(err) == errNoIndex { // The index was dropped, perhaps for a better one.
+		got, err = relay.Fetched{More: true}, s.replan(ctx)
 	}
 	if err != nil {
 		s.suspect()
-		s.floor.near = false // perhaps it took too long
 		return relay.Fetched{}, fmt.Errorf("read events: %w", err)
 	}
-	return s.layout().Claims.End(got), nil
+	return l.Claims.End(got), nil
 }
 
-// read is one Fetch at work.
-type read struct {
-	fetch  relay.Fetch
-	limit  int
-	page   int      // rows asked for at once: as many as are likely to fit
-	fresh  string   // filter of new rows
-	tried  string   // filter of rows that were tried before
-	busy   []uint64 // ascending
-	parked map[relay.RowID]sqlstore.Retry
-	began  time.Time
-
-	untimed bool // the table has FAILED rows without a time
-
-	start uint64 // new rows are looked at above it
-	end   uint64 // and up to here; 0 for all
-	below bool   // which is below the floor
-
-	rows    []found
-	horizon uint64 // rows up to here are known in all parts
+// describeScan must follow choosePlan.
+func (l *layout) describeScan() {
+	p, id := &l.plan, col(l.cols.ID)
+	l.scan = scan.Table{
+		Layout: l.Layout, IDs: l.ids, ByID: l.force(l.uniqueIndex()), Columns: l.eventColumns(),
+		Table:    position.Table{Name: l.table, ID: id, EventID: "COALESCE(" + l.tag(col) + ", " + l.eventID() + ")", Pending: p.line},
+		Key:      l.key,
+		KeyToken: fmt.Sprintf("IF(LENGTH(%[1]s) > %[2]d, UNHEX(SHA2(%[1]s, 224)), %[1]s)", l.key, scan.MaxToken),
+		Lane:     laneOf(fmt.Sprintf("COALESCE(%s, CAST(CAST(%s AS CHAR) AS BINARY))", l.key, id), l.Options.Lanes),
+		New:      scan.Source{From: l.table + p.freshIndex, Where: p.fresh, InOrder: !p.sorted},
+		Backlog:  p.line, Retried: l.is.Retried,
+		Blockers: l.is.BlockingStates, BlockersFrom: l.table + p.statusIndex, FindsOldest: !p.sorted,
+		LateIDs: lateIDs, Member: "(%s)", Join: "STRAIGHT_JOIN", ParseTime: parseInstant, ErrStale: errDemoted,
+	}
+	if l.is.HasClaims {
+		l.scan.Abandoned = scan.Source{From: l.table + p.statusIndex, Where: l.is.Abandoned}
+	}
+	if p.retry != "" {
+		l.scan.Retries = []scan.Source{{From: l.table + p.retryIndex, Where: p.retry}}
+	}
 }
 
-func (s *tableDriver) newRead(f relay.Fetch) (*read, error) {
-	r := &read{fetch: f, limit: max(f.Limit, 1), parked: s.layout().Retries.Snapshot(), began: time.Now(), horizon: math.MaxUint64}
-	r.busy = make([]uint64, 0, len(f.Busy)+len(r.parked))
-	for _, id := range f.Busy {
-		n, err := s.layout().rowNumber(id)
-		if err != nil {
-			return nil, err
-		}
-		r.busy = append(r.busy, n)
-	}
-	for id, p := range r.parked {
-		if n, _ := s.layout().rowNumber(id); p.Dead || r.began.Before(p.Due) {
-			r.busy = append(r.busy, n)
-		}
-	}
-	slices.Sort(r.busy)
-	r.busy = slices.Compact(r.busy)
-	r.page = r.limit
-	if f.MaxBytes > 0 && s.bytes > 0 {
-		r.page = min(r.limit, max(4, int(1.25*float64(f.MaxBytes)/s.bytes)))
-	} else if f.MaxBytes > 0 {
-		r.page = min(r.limit, 100) // nothing is known yet about the size of events
-	}
-	if s.cut.missed {
-		r.page = max(r.page, s.cut.page)
-	}
-	if err := s.filter(f, r); err != nil {
-		return nil, err
-	}
-	return r, s.lowerFloor(r)
+// laneOf is relay.LaneOf of bytes in SQL.
+func laneOf(bytes string, n int32) string {
+	return fmt.Sprintf("CAST(CONV(LEFT(SHA2(%s, 256), 8), 16, 10) AS UNSIGNED) %% %d", bytes, n)
 }
 
-// filter leaves out what is busy, what belongs to a blocked key and what is of other relays' lanes.
-func (s *tableDriver) filter(f relay.Fetch, r *read) error {
-	l := s.layout()
-	var b strings.Builder
-	if len(r.busy) > 0 {
-		b.WriteString(" AND ")
-		b.WriteString(l.notIn(r.busy))
+// eventColumns is scan.Table.Columns.
+func (l *layout) eventColumns() string {
+	created, stamp := "NULL", "NULL"
+	if l.cols.CreatedAt != "" {
+		created = instant(l.cols.CreatedAt)
 	}
-	b.WriteString(l.inLanes())
-	filter := b.String()
-	if len(f.Blocked) == 0 {
-		if f.HeadsOnly {
-			filter = " AND FALSE"
-		}
-		r.fresh, r.tried = filter, filter
-		return nil
+	if l.claim == relay.ClaimRows {
+		stamp = "CAST(" + l.now(l.claimColumn()) + " AS CHAR)"
 	}
-	if !s.keys.are(f.Blocked) {
-		s.floor.near = false // many rows may have been waiting behind a new one
-		if err := s.keys.set(l, f.Blocked); err != nil {
-			return err
-		}
-	}
-	// The head of a blocked key comes only as a failed row whose time has come.
-	head := fmt.Sprintf("%s IN (%s)", col(l.cols.ID), s.keys.heads)
-	fresh := "FALSE"
-	switch {
-	case l.plan.retry != "": // they come from there
-	case l.cols.Status == "" && l.cols.NextRetryAt == "":
-		fresh = s.parkedHeads(f.Blocked, r)
-	default:
-		fresh = head + " AND " + l.is.Retried
-	}
-	if f.HeadsOnly {
-		r.fresh, r.tried = filter+" AND "+fresh, filter+" AND "+head
-		return nil
-	}
-	open := fmt.Sprintf(" AND (%[1]s IS NULL OR %[1]s NOT IN (%[2]s) OR ", l.gate, s.keys.keys)
-	r.fresh, r.tried = filter+open+fresh+")", filter+open+head+")"
-	return nil
+	return strings.Join([]string{
+		col(l.cols.ID), l.eventID(), col(l.cols.AggregateType), l.textOf(l.cols.AggregateID), col(l.cols.EventType), col(l.cols.Topic), l.key,
+		col(l.cols.Payload), col(l.cols.Headers), l.is.Name, l.attempts(col), created, "UNIX_TIMESTAMP(NOW(6))", stamp, demoted, l.tag(col),
+	}, ", ")
 }
 
-// parkedHeads are the heads that failed, of a table whose rows cannot say so.
-func (s *tableDriver) parkedHeads(blocked []relay.Blocked, r *read) string {
-	var heads []uint64
-	for _, b := range blocked {
-		n, _ := s.layout().rowNumber(b.Head) // was read a moment ago
-		if r.parked[b.Head].Attempts > 0 {
-			heads = append(heads, n)
-		}
+// instant reads a time column as seconds since 1970, with a fraction. A column without a zone is in the session's.
+func instant(name string) string { return "UNIX_TIMESTAMP(" + col(name) + ")" }
+
+// parseInstant keeps every digit, which a float would not. UNIX_TIMESTAMP returns 0 for a time out of its range.
+func parseInstant(text string) (time.Time, error) {
+	whole, fraction, _ := strings.Cut(text, ".")
+	seconds, err := strconv.ParseInt(whole, 10, 64)
+	var nanos int64
+	if err == nil {
+		nanos, err = strconv.ParseInt((fraction + "000000000")[:9], 10, 64)
 	}
-	if len(heads) == 0 {
-		return "FALSE"
+	if err != nil {
+		return time.Time{}, fmt.Errorf("parse time %q: %w", text, err)
 	}
-	return fmt.Sprintf("%s IN (%s)", col(s.layout().cols.ID), s.layout().list(heads))
-}
-
-// maxRanges is how many ranges of busy rows the optimizer is asked to step over.
-const maxRanges = 100
-
-// notIn leaves rows out: as ranges, which the index scan steps over, or as a list if they are many.
-func (l *layout) notIn(numbers []uint64) string {
-	var ranges []string
-	id := col(l.cols.ID)
-	for i := 0; i < len(numbers); {
-		j := i
-		for j+1 < len(numbers) && numbers[j+1] == numbers[j]+1 {
-			j++
-		}
-		ranges = append(ranges, fmt.Sprintf("%s NOT BETWEEN %s AND %s", id, l.digits(numbers[i]), l.digits(numbers[j])))
-		i = j + 1
+	if seconds == 0 && nanos == 0 {
+		return time.Time{}, nil
 	}
-	if len(ranges) <= maxRanges {
-		return strings.Join(ranges, " AND ")
-	}
-	return id + " NOT IN (" + l.list(numbers) + ")"
-}
-
-func (l *layout) list(numbers []uint64) string {
-	var b strings.Builder
-	for i, n := range numbers {
-		if i > 0 {
-			b.WriteByte(',')
-		}
-		b.WriteString(l.digits(n))
-	}
-	return b.String()
-}
-
-// maxGateKey is the longest key that stands in a statement as it is; of longer ones a digest does. So
-// the statement fits the smallest packet that servers take, however many keys are blocked.
-const maxGateKey = 64
-
-// keyList remembers the text of the blocked keys, which stay the same over many reads.
-type keyList struct {
-	blocked     []relay.Blocked
-	keys, heads string
-}
-
-func (k *keyList) are(blocked []relay.Blocked) bool {
-	return len(k.blocked) == len(blocked) && &k.blocked[0] == &blocked[0]
-}
-
-func (k *keyList) set(l *layout, blocked []relay.Blocked) error {
-	var keys, heads strings.Builder
-	for i, b := range blocked {
-		n, err := l.rowNumber(b.Head)
-		if err != nil {
-			return err
-		}
-		if i > 0 {
-			keys.WriteByte(',')
-			heads.WriteByte(',')
-		}
-		if len(b.Key) > maxGateKey {
-			fmt.Fprintf(&keys, "x'%x'", sha256.Sum224([]byte(b.Key)))
-		} else {
-			fmt.Fprintf(&keys, "x'%x'", b.Key)
-		}
-		heads.WriteString(l.digits(n))
-	}
-	k.blocked, k.keys, k.heads = blocked, keys.String(), heads.String()
-	return nil
+	return time.Unix(seconds, nanos).UTC(), nil
 }

@@ -13,6 +13,7 @@ func TestFloor_DroppedWhenRowsBelowItChange(t *testing.T) {
 	onBoth(t, func(t *testing.T, v flavour) {
 		dsn, db := v.newDatabase(t, "")
 		s := openStore(t, dsn, ownTable())
+		stopClock(s)
 		exec := func(statement string) {
 			_, err := db.ExecContext(t.Context(), statement)
 			require.NoError(t, err)
@@ -22,7 +23,6 @@ func TestFloor_DroppedWhenRowsBelowItChange(t *testing.T) {
 		write(t, db, "k-2")
 		next := func() []string {
 			for {
-				s.floor.next = time.Now().Add(time.Hour) // no periodic scan below the floor
 				got, err := s.Fetch(t.Context(), relay.Fetch{Limit: 1, MaxBytes: 1 << 20, Blocked: []relay.Blocked{{Key: "hot", Head: "2"}}})
 				require.NoError(t, err)
 				if len(got.Events) > 0 || !got.More {
@@ -32,9 +32,8 @@ func TestFloor_DroppedWhenRowsBelowItChange(t *testing.T) {
 		}
 		raise := func() {
 			exec("UPDATE outbox_events SET status = 'SENT' WHERE aggregate_id = 'k' AND id < 10")
-			s.forgetFloor()
+			require.NoError(t, s.Rescan(t.Context()))
 			require.Equal(t, []string{"k-2"}, next())
-			require.Positive(t, s.floor.row)
 		}
 		raise()
 		exec("UPDATE outbox_events SET status = 'NEW' WHERE id = 1")
@@ -42,6 +41,7 @@ func TestFloor_DroppedWhenRowsBelowItChange(t *testing.T) {
 
 		raise()
 		exec("UPDATE outbox_events SET event_id = 'edited', aggregate_id = 'k' WHERE id = 5")
+		require.Equal(t, []string{"k-2"}, next(), "the row is below the floor")
 		require.NoError(t, s.Rescan(t.Context()))
 		require.Equal(t, []string{"edited"}, next())
 
@@ -50,4 +50,11 @@ func TestFloor_DroppedWhenRowsBelowItChange(t *testing.T) {
 		exec("INSERT INTO outbox_events (id, event_id, aggregate_type, aggregate_id, event_type) VALUES (3, 'low', 'o', 'k', 't'), (90000, 'high', 'o', 'k', 't')")
 		require.Equal(t, []string{"low"}, next(), "refilled beyond the floor")
 	})
+}
+
+// stopClock keeps the scan from sweeping below its floor, or finding a read slow, until the returned time is moved.
+func stopClock(s *testStore) *time.Time {
+	now := time.Now()
+	s.Clock = func() time.Time { return now }
+	return &now
 }

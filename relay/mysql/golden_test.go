@@ -16,11 +16,12 @@ func TestStatements_MatchTheGoldenFiles(t *testing.T) {
 		dsn, _ := mysqlServer.newDatabase(t, k.ddl)
 		s, err := openWithDriver(t.Context(), relay.StoreOptions{URL: dsn, Table: k.table, Claim: relay.ClaimLanes, Lanes: 6})
 		require.NoError(t, err)
+		require.NoError(t, s.Own(t.Context(), []relay.OwnLane{{Lane: 0}, {Lane: 1}, {Lane: 2}, {Lane: 3}, {Lane: 4}, {Lane: 5}}))
 		require.NoError(t, s.Close())
-		l, r := s.layout(), &read{page: 500}
+		l := s.layout()
 		var pairs []string
-		for n, p := range s.parts(r) {
-			pairs = append(pairs, "read", s.sql(n, p, r, ""))
+		for _, query := range l.scan.Statements(500) {
+			pairs = append(pairs, "read", query)
 		}
 		pairs = append(pairs, "mark as sent", l.sentSQL(l.markWhere()), "mark as failed, dead or new", l.otherSQL())
 		for i := range pairs {

@@ -69,8 +69,7 @@ func TestLanes_Columns(t *testing.T) {
 	})
 }
 
-// TestLanes_AllAreFree: with all lanes its own a store asks for no lane; what a scan knew is forgotten when
-// lanes change.
+// TestLanes_AllAreFree: with all lanes its own a store asks for no lane.
 func TestLanes_AllAreFree(t *testing.T) {
 	onBoth(t, func(t *testing.T, v flavour) {
 		dsn, _ := v.newDatabase(t, "")
@@ -80,11 +79,8 @@ func TestLanes_AllAreFree(t *testing.T) {
 			all = append(all, relay.OwnLane{Lane: lane})
 		}
 		require.NoError(t, s.Own(t.Context(), all))
-		require.Empty(t, s.layout().inLanes())
-		s.floor.row, s.cut.row = 7, 8
+		require.Empty(t, s.layout().Lanes.Filter("lane"))
 		require.NoError(t, s.Own(t.Context(), all[3:5]))
-		require.Contains(t, s.layout().inLanes(), "IN (3, 4)")
-		require.Zero(t, s.floor.row)
-		require.Zero(t, s.cut.row)
+		require.Contains(t, s.layout().Lanes.Filter("lane"), "IN (3, 4)")
 	})
 }

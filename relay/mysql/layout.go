@@ -6,7 +6,6 @@ import (
 	"database/sql"
 	"fmt"
 	"math"
-	"strconv"
 	"strings"
 	"time"
 
@@ -15,6 +14,7 @@ import (
 	backend "github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
 	"github.com/postrider/postrider/relay/internal/table"
+	"github.com/postrider/postrider/relay/internal/table/scan"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/table/state"
 )
@@ -24,18 +24,18 @@ import (
 type layout struct {
 	*table.Layout // nil for a mapped table
 	// is has the conditions on bare columns, and was those on the alias t, which marks use.
-	is, was  state.Conditions
-	table    string
-	catalog  catalog
-	cols     relay.Columns // resolved, "" where the table has none
-	own      bool
-	delete   bool // sent rows are deleted
-	claim    relay.ClaimMode
-	prefix   string // of event ids
-	unsigned bool   // of id
-	key      string
-	gate     string // the key, or a digest of a long one
-	plan     plan
+	is, was state.Conditions
+	table   string
+	catalog catalog
+	cols    relay.Columns // resolved, "" where the table has none
+	own     bool
+	delete  bool // sent rows are deleted
+	claim   relay.ClaimMode
+	prefix  string // of event ids
+	ids     scan.IDs
+	key     string
+	plan    plan
+	scan    scan.Table
 }
 
 // newLayout makes the checks that only MySQL needs. Every problem is a *relay.SetupError.
@@ -51,10 +51,10 @@ func newLayout(ctx context.Context, db *sql.DB, s server, c catalog, t *table.La
 	}
 	l.is, l.was = l.conditions(col), l.conditions(was)
 	l.key = sqlstore.KeyExpr(&l.cols, l.bytesOf)
-	l.gate = fmt.Sprintf("IF(LENGTH(%[1]s) > %[2]d, UNHEX(SHA2(%[1]s, 224)), %[1]s)", l.key, maxGateKey)
 	l.checkCharsets(ctx, db)
 	l.noteJSON()
 	l.Notices = append(l.Notices, l.choosePlan()...)
+	l.describeScan()
 	return l, nil
 }
 
@@ -172,30 +172,6 @@ func (l *layout) now(name string) string {
 func (l *layout) roundUp(name string) int64 {
 	c, _ := l.catalog.column(name)
 	return int64(math.Pow10(6-c.precision)) - 1
-}
-
-// rowNumber reads what this store gave out as a RowID: ids in an order-keeping unsigned form.
-func (l *layout) rowNumber(id relay.RowID) (uint64, error) {
-	if l.unsigned {
-		n, err := strconv.ParseUint(string(id), 10, 64)
-		if err != nil {
-			return 0, fmt.Errorf("row %q is not one of this table", string(id))
-		}
-		return n, nil
-	}
-	n, err := strconv.ParseInt(string(id), 10, 64)
-	if err != nil {
-		return 0, fmt.Errorf("row %q is not one of this table", string(id))
-	}
-	return uint64(n) ^ 1<<63, nil //nolint:gosec // the mapping keeps the order
-}
-
-// digits writes a rowNumber as the id it stands for.
-func (l *layout) digits(n uint64) string {
-	if l.unsigned {
-		return strconv.FormatUint(n, 10)
-	}
-	return strconv.FormatInt(int64(n^1<<63), 10) //nolint:gosec // see rowNumber
 }
 
 // tag is relay.Event.Tag, or NULL. ref refers to a column.

@@ -109,12 +109,12 @@ func c04(t *testing.T, v flavour, k kind, claim relay.ClaimMode, lasting time.Du
 	}
 	wg.Go(func() { // retention, as it must be done: by primary key
 		for ctx.Err() == nil {
-			rows, err := f.l.numbers(context.Background(), f.db, fmt.Sprintf("SELECT %s FROM %s%s WHERE %s LIMIT 200",
+			rows, err := f.l.ids.Query(context.Background(), f.db, fmt.Sprintf("SELECT %s FROM %s%s WHERE %s LIMIT 200",
 				col(f.l.cols.ID), f.l.table, f.l.plan.statusIndex, f.l.is.Sent))
 			if err == nil && len(rows) > 0 {
 				err = again(context.Background(), func() error {
 					_, err := f.probe.db.ExecContext(context.Background(),
-						fmt.Sprintf("DELETE t FROM %s t FORCE INDEX (PRIMARY) WHERE %s IN (%s)", f.l.table, col(f.l.cols.ID), f.l.list(rows)))
+						fmt.Sprintf("DELETE t FROM %s t FORCE INDEX (PRIMARY) WHERE %s IN (%s)", f.l.table, col(f.l.cols.ID), f.l.ids.List(rows)))
 					return err
 				})
 			}

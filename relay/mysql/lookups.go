@@ -14,7 +14,7 @@ func (s *tableDriver) blockers(ctx context.Context) (table.Search, error) {
 	defer cancel()
 	_, err := s.hasUntimed(ctx, true)
 	l := s.layout()
-	return table.Search{From: l.table + l.plan.statusIndex, Filter: l.inLanes(), Order: col(l.cols.ID), ByState: true}, err
+	return table.Search{From: l.table + l.plan.statusIndex, Filter: l.Lanes.Filter(l.scan.Lane), Order: col(l.cols.ID), ByState: true}, err
 }
 
 // queryPrimary implements table.Plan.Lookup. A former primary goes on answering, and a blocking row that it does not

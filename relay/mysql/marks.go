@@ -80,7 +80,7 @@ func (l *layout) encode(outs []relay.Outcome) (string, error) {
 	tagged := l.tag(was) != "NULL"
 	for i := range outs {
 		o := &outs[i]
-		if _, err := l.rowNumber(o.Row); err != nil {
+		if _, err := l.ids.Number(o.Row); err != nil {
 			return "", err
 		}
 		if i > 0 {

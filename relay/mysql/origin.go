@@ -74,12 +74,12 @@ func (o originServer) Origin(ctx context.Context) (origin position.Origin, err e
 
 func (o originServer) Contradicts(ctx context.Context, other position.Origin) (bool, error) {
 	l := o.s.layout()
-	n, err := l.rowNumber(relay.RowID(other.Row))
+	n, err := l.ids.Number(relay.RowID(other.Row))
 	if err != nil {
 		return false, nil // no row is named, or none that this table can have
 	}
 	var event sql.NullString
-	err = o.s.db.QueryRowContext(ctx, fmt.Sprintf("SELECT %s FROM %s WHERE %s = %s", l.storedEventID(), l.table, col(l.cols.ID), l.digits(n))).Scan(&event)
+	err = o.s.db.QueryRowContext(ctx, fmt.Sprintf("SELECT %s FROM %s WHERE %s = %s", l.storedEventID(), l.table, col(l.cols.ID), l.ids.Literal(n))).Scan(&event)
 	if errors.Is(err, sql.ErrNoRows) {
 		return false, nil
 	}

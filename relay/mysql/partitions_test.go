@@ -28,7 +28,7 @@ func TestPartitions_ReadsAndMarksSkipClosedPartitions(t *testing.T) {
 		f.fill(t, pending, relay.StateNew, "")
 		s := f.probe
 		s.db.SetMaxOpenConns(1)
-		s.bytes = 300 // as after a few reads
+		fetch(t, s, relay.Fetch{Limit: 1}) // so that the scan knows the size of events
 
 		var outs []relay.Outcome
 		read := work(t, s, func() {

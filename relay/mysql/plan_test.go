@@ -90,7 +90,7 @@ func TestCase_C17_reads_stay_cheap(t *testing.T) {
 					require.NoError(t, err)
 					s := st.(*testStore)
 					s.db.SetMaxOpenConns(1)
-					s.bytes = 300 // as after a few reads
+					stopClock(s)
 
 					f.fill(t, sent, relay.StateSent, "")
 					f.fill(t, 1000, relay.StateDead, "")
@@ -100,9 +100,6 @@ func TestCase_C17_reads_stay_cheap(t *testing.T) {
 					require.Len(t, evs, 100)
 					t.Logf("100 new rows behind %d sent ones: %+v", sent, cost)
 					require.Less(t, cost.reads, 1500)
-					if claim == relay.ClaimSingle {
-						require.NotZero(t, s.judgedFrom, "what died long ago is looked at once")
-					}
 
 					f.fill(t, backlog, relay.StateNew, "")
 					var busy []relay.RowID
@@ -111,7 +108,6 @@ func TestCase_C17_reads_stay_cheap(t *testing.T) {
 					}
 					for range 3 {
 						f := relay.Fetch{Limit: 1000, MaxBytes: 8 << 20, Busy: busy}
-						s.floor.near = true // as after a quick read
 						cost = work(t, s, func() { evs = fetch(t, s, f) })
 						require.Len(t, evs, 1000)
 						t.Logf("1000 of %d new rows, %d busy: %+v", backlog, len(busy), cost)
@@ -170,13 +166,12 @@ func TestPromise_P3_behind_a_blocked_backlog(t *testing.T) {
 		}
 		require.NoError(t, other.Own(t.Context(), lanes))
 		blocked := []relay.Blocked{{Key: "hot", Head: fetch(t, one, relay.Fetch{Limit: 1})[0].Row}}
-		never := time.Now().Add(time.Hour)
-		read := func(lookBelow time.Time, want ...string) {
+		clocks := []*time.Time{stopClock(one), stopClock(other)}
+		read := func(want ...string) {
 			t.Helper()
 			for s, f := range map[*testStore]relay.Fetch{one: {Blocked: blocked}, other: {}} {
 				var got []*relay.Event
 				for len(got) == 0 { // it may say that there is more
-					s.floor.next = lookBelow
 					got = fetch(t, s, f)
 				}
 				require.Equal(t, want, ids(got))
@@ -184,24 +179,22 @@ func TestPromise_P3_behind_a_blocked_backlog(t *testing.T) {
 		}
 		k := lateEvent(t, db, "k-1", "k")
 		write(t, db, "cold-1")
-		read(never, "cold-1")
+		read("cold-1")
 		require.NoError(t, k.Commit())
 		write(t, db, "k-2")
-		read(never, "k-1", "cold-1", "k-2")
+		read("k-1", "cold-1", "k-2")
 		for _, s := range []*testStore{one, other} {
 			s.db.SetMaxOpenConns(1)
-			s.floor.next = never
 			cost := work(t, s, func() { fetch(t, s, relay.Fetch{Blocked: blocked}) })
 			require.Less(t, cost.reads, 25_000, "the backlog is stepped over")
 		}
 		require.NoError(t, earliest.Commit())
-		read(never, "k-1", "cold-1", "k-2")
-		read(time.Now(), "earliest")
-		reopened := fetch(t, one, relay.Fetch{Reopened: blocked, Limit: 200})
-		if len(reopened) == 0 { // a slow Fetch returns early and asks for another
-			reopened = fetch(t, one, relay.Fetch{Limit: 200})
+		read("k-1", "cold-1", "k-2")
+		for _, now := range clocks {
+			*now = now.Add(time.Hour)
 		}
-		require.Len(t, reopened, 200)
+		read("earliest")
+		require.Len(t, fetch(t, one, relay.Fetch{Reopened: blocked, Limit: 200}), 200)
 	})
 }
 
@@ -213,16 +206,13 @@ func TestPromise_P6_steps_over_a_blocked_backlog(t *testing.T) {
 		writeHot(t, db, 25_000)
 		write(t, db, "cold-1")
 		f := relay.Fetch{Limit: 100, Blocked: []relay.Blocked{{Key: "hot", Head: "1"}}}
-		for before := s.floor; ; before = s.floor {
-			r, err := s.newRead(f)
-			require.NoError(t, err)
-			require.NoError(t, s.readParts(t.Context(), r))
-			if r.end == 0 {
-				require.Len(t, r.rows, 1)
-				break
-			}
-			require.Empty(t, r.rows)
-			require.Greater(t, s.floor.row, before.row)
+		s.db.SetMaxOpenConns(1)
+		slowClock(s)
+		for _, want := range [][]string{nil, nil, {"cold-1"}} {
+			var got []*relay.Event
+			cost := work(t, s, func() { got = fetch(t, s, f) })
+			require.ElementsMatch(t, want, ids(got))
+			require.Less(t, cost.reads, 25_000+10_000, "the window is counted and read, and a few ids are searched for an anchor")
 		}
 	})
 }
@@ -233,50 +223,44 @@ func TestPromise_P3_between_two_steps(t *testing.T) {
 	onBoth(t, func(t *testing.T, v flavour) {
 		dsn, db := v.newDatabase(t, "")
 		s := openStore(t, dsn, ownTable())
-		writeHot(t, db, floorRows+floorRows/2)
+		writeHot(t, db, 15_000)
 		k := lateEvent(t, db, "k-1", "k")
-		writeHot(t, db, floorRows/2)
+		writeHot(t, db, 5_000)
 		f := relay.Fetch{Limit: 100, Blocked: []relay.Blocked{{Key: "hot", Head: "1"}}}
+		slowClock(s)
 		for range 2 {
-			r, err := s.newRead(f)
-			require.NoError(t, err)
-			require.NoError(t, s.readParts(t.Context(), r))
+			require.Empty(t, fetch(t, s, f))
 		}
 		require.NoError(t, k.Commit())
 		write(t, db, "k-2")
-		writeHot(t, db, floorRows)
-		var got []*relay.Event
-		for len(got) == 0 {
-			s.floor.next = time.Now().Add(time.Hour)
-			got = fetch(t, s, f)
-		}
-		require.Equal(t, []string{"k-1", "k-2"}, ids(got))
+		writeHot(t, db, 10_000)
+		stopClock(s)
+		require.Equal(t, []string{"k-1", "k-2"}, ids(fetch(t, s, f)))
 	})
 }
 
-func TestFloor(t *testing.T) {
-	t.Parallel()
-	f := floor{near: true}
-	f.walked(&read{}, true, floorCost-1)
-	require.True(t, f.near)
-	f.walked(&read{}, true, floorCost)
-	require.False(t, f.near, "a slow read has many rows before it")
-	f.walked(&read{end: 50_000}, true, time.Second)
-	require.EqualValues(t, 50_000, f.end, "where something was found the next read looks too")
-	f.walked(&read{end: 50_000}, false, time.Second)
-	require.Zero(t, f.end)
-	require.Zero(t, f.row, "it found what is busy")
-	before := time.Now()
-	f.walked(&read{end: 50_000}, false, time.Second)
-	require.EqualValues(t, 50_000, f.row)
-	require.WithinRange(t, f.next.Add(-floorShare*time.Second), before, time.Now(), "the look below has a twentieth of the time")
-	f.walked(&read{below: true, end: 20_000}, false, 0)
-	require.EqualValues(t, 20_000, f.below)
-	f.walked(&read{below: true, end: 50_000}, false, 0)
-	require.Zero(t, f.below, "it begins anew")
-	f.near = true
-	f.lower(60_000)
-	require.Equal(t, floor{row: 50_000, near: true, next: f.next}, f)
-	f.lower(40_000)
-	require.Equal(t, floor{row: 40_000, next: f.next}, f)
+// slowClock makes each statement seem slow, so that a Fetch ends after one.
+func slowClock(s *testStore) {
+	now := time.Now()
+	s.Clock = func() time.Time {
+		now = now.Add(250 * time.Millisecond)
+		return now
+	}
+}
+
+func TestFetch_LooksOnceAtWhatDiedLongAgo(t *testing.T) {
+	onBoth(t, func(t *testing.T, v flavour) {
+		dsn, db := v.newDatabase(t, "")
+		s := openStore(t, dsn, ownTable())
+		write(t, db, "dead-1")
+		_, err := db.ExecContext(t.Context(), "UPDATE outbox_events SET status = 'DEAD'")
+		require.NoError(t, err)
+		_, err = db.ExecContext(t.Context(), "INSERT INTO outbox_events (id, event_id, aggregate_type, aggregate_id, event_type) VALUES (90000, 'new', 'o', 'k', 't')")
+		require.NoError(t, err)
+		for _, want := range []int{1, 0} {
+			got, err := s.Fetch(t.Context(), relay.Fetch{Limit: 10})
+			require.NoError(t, err)
+			require.Len(t, got.Doubts, want)
+		}
+	})
 }

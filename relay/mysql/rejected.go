@@ -32,7 +32,7 @@ func (s *tableDriver) markTx(ctx context.Context, outs []relay.Outcome, f func(*
 		case code == errNoTable || code == errNoColumn:
 			// If the outbox itself can be read, the missing object is a trigger's.
 			l := s.layout()
-			if _, probe := l.numbers(ctx, tx, fmt.Sprintf("SELECT %s FROM %s LIMIT 0", col(l.cols.ID), l.table)); probe != nil {
+			if _, probe := l.ids.Query(ctx, tx, fmt.Sprintf("SELECT %s FROM %s LIMIT 0", col(l.cols.ID), l.table)); probe != nil {
 				return err
 			}
 		case !slices.Contains(rejections, code) && !signaled(err):
@@ -50,12 +50,12 @@ func signaled(err error) bool {
 
 // lockedRows turns a lock wait timeout into a rejection. It names no rows if the lock is one that a trigger needs.
 func (l *layout) lockedRows(ctx context.Context, tx *sql.Tx, outs []relay.Outcome, timeout error) error {
-	query := fmt.Sprintf("SELECT %[1]s FROM %[2]s%[3]s WHERE %[1]s IN (%[4]s)", col(l.cols.ID), l.table, l.force(l.uniqueIndex()), l.list(l.outcomeRows(outs)))
-	free, err := l.numbers(ctx, tx, query+" FOR UPDATE SKIP LOCKED")
+	query := fmt.Sprintf("SELECT %[1]s FROM %[2]s%[3]s WHERE %[1]s IN (%[4]s)", col(l.cols.ID), l.table, l.force(l.uniqueIndex()), l.ids.List(l.outcomeRows(outs)))
+	free, err := l.ids.Query(ctx, tx, query+" FOR UPDATE SKIP LOCKED")
 	if err != nil {
 		return timeout
 	}
-	all, err := l.numbers(ctx, tx, query)
+	all, err := l.ids.Query(ctx, tx, query)
 	if err != nil {
 		return timeout
 	}
@@ -79,10 +79,10 @@ func (m *marking) verify(ctx context.Context, tx *sql.Tx) error {
 	var args []any
 	if sent {
 		rows := l.outcomeRows(m.outs)
-		where := fmt.Sprintf("%s IN (%s)", id, l.list(rows))
+		where := fmt.Sprintf("%s IN (%s)", id, l.ids.List(rows))
 		if first, last := rows[0], rows[len(rows)-1]; last-first < 8*uint64(len(rows)) {
 			// One range scan is cheaper than a lookup for each row.
-			where = fmt.Sprintf("%[1]s BETWEEN %[2]s AND %[3]s AND %[1]s + 0 IN (%[4]s)", id, l.digits(first), l.digits(last), l.list(rows))
+			where = fmt.Sprintf("%[1]s BETWEEN %[2]s AND %[3]s AND %[1]s + 0 IN (%[4]s)", id, l.ids.Literal(first), l.ids.Literal(last), l.ids.List(rows))
 		}
 		query = fmt.Sprintf("SELECT %s FROM %s t%s WHERE %s AND %s", id, l.table, l.force(l.uniqueIndex()), where, l.was.Unsettled)
 	} else {
@@ -94,7 +94,7 @@ func (m *marking) verify(ctx context.Context, tx *sql.Tx) error {
 			id, l.joined(), was(l.cols.Status), l.wordOf("d.state"), l.wordOf("d.was"))
 		args = []any{text}
 	}
-	restored, err := l.numbers(ctx, tx, query, args...)
+	restored, err := l.ids.Query(ctx, tx, query, args...)
 	if err != nil || len(restored) == 0 {
 		return err
 	}
@@ -104,7 +104,7 @@ func (m *marking) verify(ctx context.Context, tx *sql.Tx) error {
 func (l *layout) reject(cause error, rows []uint64) error {
 	rejected := &markerr.RejectedError{Err: cause}
 	for _, n := range rows {
-		rejected.Rows = append(rejected.Rows, l.digits(n))
+		rejected.Rows = append(rejected.Rows, l.ids.Literal(n))
 	}
 	return rejected
 }
@@ -112,7 +112,7 @@ func (l *layout) reject(cause error, rows []uint64) error {
 func (l *layout) outcomeRows(outs []relay.Outcome) []uint64 {
 	rows := make([]uint64, len(outs))
 	for i := range outs {
-		rows[i], _ = l.rowNumber(outs[i].Row)
+		rows[i], _ = l.ids.Number(outs[i].Row)
 	}
 	return rows
 }

@@ -142,7 +142,7 @@ func (m *marking) clearErrors(ctx context.Context, tx *sql.Tx) error {
 	var failed []uint64
 	for i := range m.outs {
 		if o := &m.outs[i]; o.State == relay.StateSent && (m.judged || o.From == relay.StateFailed || o.Claim != "") {
-			n, _ := l.rowNumber(o.Row)
+			n, _ := l.ids.Number(o.Row)
 			failed = append(failed, n)
 		}
 	}
@@ -158,7 +158,7 @@ func (m *marking) clearErrors(ctx context.Context, tx *sql.Tx) error {
 	}
 	none = sqlstore.KeepRedirect(&l.cols, col(c.name), none)
 	_, err := tx.ExecContext(ctx, fmt.Sprintf("UPDATE %s SET %[3]s WHERE %[4]s IN (%[5]s) AND %[2]s IS NOT NULL",
-		l.table+l.force(l.uniqueIndex()), col(c.name), l.keepTimes(col(c.name)+" = "+none), col(l.cols.ID), l.list(failed)))
+		l.table+l.force(l.uniqueIndex()), col(c.name), l.keepTimes(col(c.name)+" = "+none), col(l.cols.ID), l.ids.List(failed)))
 	return err
 }
 
@@ -167,18 +167,18 @@ func (m *marking) hit(ctx context.Context, tx *sql.Tx) (map[relay.RowID]struct{}
 	l := m.layout
 	asked := l.outcomeRows(m.outs)
 	id := col(l.cols.ID)
-	if _, err := l.numbers(ctx, tx, fmt.Sprintf("SELECT %[1]s FROM %[2]s WHERE %[1]s IN (%[3]s) FOR UPDATE", id,
-		l.table+l.force(l.uniqueIndex()), l.list(asked))); err != nil {
+	if _, err := l.ids.Query(ctx, tx, fmt.Sprintf("SELECT %[1]s FROM %[2]s WHERE %[1]s IN (%[3]s) FOR UPDATE", id,
+		l.table+l.force(l.uniqueIndex()), l.ids.List(asked))); err != nil {
 		return nil, err
 	}
 	text, err := l.encode(m.outs)
 	if err != nil {
 		return nil, err
 	}
-	found, err := l.numbers(ctx, tx, fmt.Sprintf("SELECT t.%s FROM %s WHERE %s", id, l.joined(), m.where), text)
+	found, err := l.ids.Query(ctx, tx, fmt.Sprintf("SELECT t.%s FROM %s WHERE %s", id, l.joined(), m.where), text)
 	hit := make(map[relay.RowID]struct{}, len(found))
 	for _, n := range found {
-		hit[relay.RowID(l.digits(n))] = struct{}{}
+		hit[relay.RowID(l.ids.Literal(n))] = struct{}{}
 	}
 	return hit, err
 }
@@ -199,7 +199,7 @@ func (s *tableDriver) marks(outs []relay.Outcome) ([]marking, error) {
 	}
 	order := make([]numbered, len(outs))
 	for i := range outs {
-		n, err := l.rowNumber(outs[i].Row)
+		n, err := l.ids.Number(outs[i].Row)
 		if err != nil {
 			return nil, err
 		}
@@ -233,24 +233,24 @@ func (s *tableDriver) lost(ctx context.Context, tx *sql.Tx, missed []relay.Outco
 	l := s.layout()
 	var asked []uint64
 	for _, o := range missed {
-		if n, err := l.rowNumber(o.Row); err == nil && o.State == relay.StateSent && l.claim != relay.ClaimRows {
+		if n, err := l.ids.Number(o.Row); err == nil && o.State == relay.StateSent && l.claim != relay.ClaimRows {
 			asked = append(asked, n)
 		}
 	}
 	var found []uint64
 	if len(asked) > 0 {
-		query := fmt.Sprintf("SELECT %[1]s FROM %[2]s WHERE %[1]s IN (%[3]s)", col(l.cols.ID), l.table+l.force(l.uniqueIndex()), l.list(asked))
+		query := fmt.Sprintf("SELECT %[1]s FROM %[2]s WHERE %[1]s IN (%[3]s)", col(l.cols.ID), l.table+l.force(l.uniqueIndex()), l.ids.List(asked))
 		if !l.delete {
 			query += " AND " + l.is.Sent
 		}
 		var err error
-		if found, err = l.numbers(ctx, tx, query); err != nil {
+		if found, err = l.ids.Query(ctx, tx, query); err != nil {
 			return nil, err
 		}
 	}
 	var lost []relay.RowID
 	for _, o := range missed {
-		n, _ := l.rowNumber(o.Row)
+		n, _ := l.ids.Number(o.Row)
 		if slices.Contains(asked, n) && slices.Contains(found, n) != l.delete {
 			continue // sent, or gone where sent rows are deleted
 		}

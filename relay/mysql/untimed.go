@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"sync"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/table/scan"
 )
 
 // untimed remembers whether the table has FAILED rows without next_retry_at, which are due at once. An index on that
@@ -30,6 +32,6 @@ func (s *tableDriver) hasUntimed(ctx context.Context, force bool) (bool, error) 
 	if err := s.db.QueryRowContext(ctx, query).Scan(&u.found); err != nil {
 		return false, err
 	}
-	u.next = time.Now().Add(max(floorPause, floorShare*time.Since(began)))
+	u.next = time.Now().Add(scan.Pause(time.Since(began)))
 	return u.found, nil
 }

@@ -8,7 +8,31 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/markerr"
+	"github.com/postrider/postrider/relay/internal/table/scan"
 )
+
+// claimRows looks before it takes the write lock, so that an idle relay keeps no writer waiting.
+func (s *tableDriver) claimRows(ctx context.Context, f relay.Fetch) (got relay.Fetched, err error) {
+	if _, err := s.reindex(ctx, false); err != nil {
+		return got, err
+	}
+	t := &s.layout().scan
+	if due, more, err := s.Peek(ctx, s.read, t, f); err != nil || !due {
+		return relay.Fetched{More: more}, err
+	}
+	tx, err := s.write.BeginTx(ctx, nil)
+	if err != nil {
+		return got, err
+	}
+	defer func() { _ = tx.Rollback() }()
+	if got, err = s.Scanner.Fetch(ctx, tx, t, f); err != nil || len(got.Events) == 0 {
+		return got, err
+	}
+	if err := s.claim(ctx, tx, &got); err != nil {
+		return got, err
+	}
+	return got, tx.Commit()
+}
 
 // claim writes SENDING and the time of the claim, which is its token. It drops the events that it cannot claim.
 func (s *tableDriver) claim(ctx context.Context, tx *sql.Tx, got *relay.Fetched) error {
@@ -56,10 +80,8 @@ func (s *tableDriver) claim(ctx context.Context, tx *sql.Tx, got *relay.Fetched)
 		}
 		return rejected
 	})
-	for _, e := range claimed {
-		e.State, e.Claim = relay.StateSending, token
-	}
-	got.Events = claimed
+	got.Events = nil
+	scan.Claimed(got, claimed, token)
 	return err
 }
 

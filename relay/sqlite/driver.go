@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -18,6 +17,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
 	"github.com/postrider/postrider/relay/internal/table"
+	"github.com/postrider/postrider/relay/internal/table/scan"
 )
 
 // tableDriver implements table.Driver. Its methods may be called from several goroutines.
@@ -30,12 +30,7 @@ type tableDriver struct {
 	read    *sql.DB // snapshots; blocks nobody
 	write   *sql.DB // one connection, IMMEDIATE transactions
 
-	// Only Fetch uses these, and there is one Fetch at a time.
-	floor floor
-	cut   int64 // the row that the last Fetch left out for its size
-	// judgedFrom is the first row that another relay may have judged since the last look; 0 for any.
-	judgedFrom int64
-
+	scan.Scanner
 	indexCheck indexCheck
 
 	mu       sync.Mutex
@@ -112,6 +107,7 @@ func (s *tableDriver) replan(ctx context.Context) (err error) {
 		_, err = l.chooseScans(ctx, s.read)
 	}
 	if err == nil {
+		l.describeScan()
 		s.table.Store(&l)
 	}
 	return err
@@ -168,17 +164,6 @@ func (s *tableDriver) Close() error {
 func (s *tableDriver) bound(ctx context.Context) (context.Context, context.CancelFunc) {
 	return context.WithTimeout(ctx, s.options.StatementTimeout)
 }
-
-// rowid reads what this store gave out as a RowID.
-func rowid(id relay.RowID) (int64, error) {
-	n, err := strconv.ParseInt(string(id), 10, 64)
-	if err != nil {
-		return 0, fmt.Errorf("row %q is not one of this table", string(id))
-	}
-	return n, nil
-}
-
-func rowID(n int64) relay.RowID { return relay.RowID(strconv.FormatInt(n, 10)) }
 
 // setup turns what SQLite says while opening into an error that names the next step.
 func (s *tableDriver) setup(err error) error {

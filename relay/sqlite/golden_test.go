@@ -15,9 +15,13 @@ func TestStatements_MatchTheGoldenFiles(t *testing.T) {
 		path, _ := newFile(t, k.ddl)
 		s, err := openWithDriver(t.Context(), relay.StoreOptions{URL: "sqlite:" + path, Table: k.table, Claim: relay.ClaimLanes, Lanes: 6})
 		require.NoError(t, err)
+		require.NoError(t, s.Own(t.Context(), []relay.OwnLane{{Lane: 0}, {Lane: 1}, {Lane: 2}, {Lane: 3}, {Lane: 4}, {Lane: 5}}))
 		require.NoError(t, s.Close())
 		l := s.layout()
-		golden.SQL(t, k.name, "read new rows", "SELECT rowid FROM "+l.fresh+" WHERE "+l.freshWhere(), "due rows", l.retryWhere(),
-			"columns", l.eventColumns(true), "mark", l.updateSQL())
+		var pairs []string
+		for _, query := range l.scan.Statements(500) {
+			pairs = append(pairs, "read", query)
+		}
+		golden.SQL(t, k.name, append(pairs, "mark", l.updateSQL())...)
 	}
 }

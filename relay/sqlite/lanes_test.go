@@ -68,9 +68,9 @@ func TestLanes_AllAreFree(t *testing.T) {
 	path, _ := newFile(t, "")
 	s := open(t, path, ownTable(), func(o *relay.StoreOptions) { o.Claim, o.Lanes = relay.ClaimLanes, 2 })
 	require.NoError(t, s.Own(t.Context(), []relay.OwnLane{{Lane: 0}, {Lane: 1}}))
-	require.Empty(t, s.layout().inLanes())
+	require.Empty(t, s.layout().Lanes.Filter("lane"))
 	require.NoError(t, s.Own(t.Context(), []relay.OwnLane{{Lane: 1}}))
-	require.Contains(t, s.layout().inLanes(), "IN (1)")
+	require.Contains(t, s.layout().Lanes.Filter("lane"), "IN (1)")
 }
 
 // TestLanes_Floor: a relay steps over the backlog of another one's lane too; what a scan knew of rows in front is
@@ -82,12 +82,14 @@ func TestLanes_Floor(t *testing.T) {
 	hot := relay.LaneOf("hot", 2)
 	require.NoError(t, s.Own(t.Context(), []relay.OwnLane{{Lane: 1 - hot}}))
 	writeHot(t, db)
+	stopClock(s)
 	require.Empty(t, fetch(t, s, relay.Fetch{}))
-	require.EqualValues(t, 20000, s.floor.row)
-	s.cut = 8
+	_, err := db.ExecContext(t.Context(), "UPDATE outbox_events SET aggregate_id = 'k' WHERE id = 7")
+	require.NoError(t, err)
+	require.NotEqual(t, hot, relay.LaneOf("k", 2))
+	require.Empty(t, fetch(t, s, relay.Fetch{}), "the row is below the floor")
 	require.NoError(t, s.Own(t.Context(), []relay.OwnLane{{Lane: hot}}))
-	require.Zero(t, s.floor)
-	require.Zero(t, s.cut)
+	require.Equal(t, []string{"hot-1"}, ids(fetch(t, s, relay.Fetch{Limit: 1})))
 }
 
 // unmarking is a store whose marks never arrive.

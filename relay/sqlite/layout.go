@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
 	"github.com/postrider/postrider/relay/internal/table"
+	"github.com/postrider/postrider/relay/internal/table/scan"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/table/state"
 )
@@ -36,6 +37,7 @@ type layout struct {
 	eventID       string
 	fresh         string // FROM of new rows, in the order of rowid
 	rest          string // FROM of failed, dead and claimed rows
+	scan          scan.Table
 }
 
 // col quotes the column's name, or gives NULL when the table has none.
@@ -102,6 +104,7 @@ func newLayout(ctx context.Context, db *sql.DB, c catalog, t *table.Layout) (*la
 	})
 	notice, err := l.chooseScans(ctx, db)
 	l.Notices = append(l.Notices, notice...)
+	l.describeScan()
 	return l, err
 }
 

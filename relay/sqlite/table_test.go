@@ -102,8 +102,12 @@ func TestCase_C17_reads_use_the_small_indexes(t *testing.T) {
 			_, err := db.ExecContext(t.Context(), `INSERT INTO outbox_event (id, event_id, aggregate_type, aggregate_id, event_type, topic, payload, status)
 				VALUES (1, 'a', 'order', 'a', 't', 'orders', '{}', 'FAILED'), (2, 'b', 'order', 'b', 't', 'orders', '{}', 'PENDING')`)
 			require.NoError(t, err)
-			require.Len(t, fetch(t, s, relay.Fetch{}), 1)
-			require.EqualValues(t, 2, s.judgedFrom, "what died long ago is looked at once")
+			for _, want := range []int{1, 0} {
+				got, err := s.Fetch(t.Context(), relay.Fetch{Limit: 10})
+				require.NoError(t, err)
+				require.Len(t, got.Events, 1)
+				require.Len(t, got.Doubts, want, "what died long ago is looked at once")
+			}
 		}
 	}
 }
@@ -252,19 +256,19 @@ func TestStore_Fetch_steps_over_a_blocked_backlog(t *testing.T) {
 	s := open(t, path, ownTable())
 	writeHot(t, db)
 	write(t, db, "cold-1")
-	blocked := []relay.Blocked{{Key: "hot", Head: "1"}}
+	blocked, now := []relay.Blocked{{Key: "hot", Head: "1"}}, stopClock(s)
 	for _, busy := range [][]relay.RowID{nil, {"1"}} { // the second is a head that only the relay knows to wait
-		s.floor = floor{}
+		require.NoError(t, s.Rescan(t.Context()))
 		require.Equal(t, []string{"cold-1"}, ids(fetch(t, s, relay.Fetch{Blocked: blocked, Busy: busy})))
-		require.EqualValues(t, 20000, s.floor.row)
 	}
-	// What commits late below is found by the next whole scan.
+	// What commits late below is found by the next sweep.
 	_, err := db.ExecContext(t.Context(), "DELETE FROM outbox_events WHERE id = 77")
 	require.NoError(t, err)
 	_, err = db.ExecContext(t.Context(), `INSERT INTO outbox_events (id, event_id, aggregate_type, aggregate_id, event_type) VALUES (77, 'late', 'o', 'late', 't')`)
 	require.NoError(t, err)
-	s.floor.until = time.Now()
-	require.Equal(t, []string{"late", "cold-1"}, ids(fetch(t, s, relay.Fetch{Blocked: blocked})))
-	require.Len(t, fetch(t, s, relay.Fetch{Reopened: blocked, Limit: 5}), 5)
-	require.Zero(t, s.floor.row)
+	require.Equal(t, []string{"cold-1"}, ids(fetch(t, s, relay.Fetch{Blocked: blocked})), "the row is below the floor")
+	*now = now.Add(time.Hour)
+	require.Equal(t, []string{"late"}, ids(fetch(t, s, relay.Fetch{Blocked: blocked})))
+	require.Equal(t, []string{"cold-1"}, ids(fetch(t, s, relay.Fetch{Blocked: blocked, Busy: []relay.RowID{"77"}})))
+	require.Equal(t, []string{"hot-1", "hot-2"}, ids(fetch(t, s, relay.Fetch{Reopened: blocked, Limit: 2})))
 }

@@ -1,16 +1,5 @@
--- read new rows
-SELECT rowid
-FROM "outbox_event" INDEXED BY "idx_publish_scan"
-WHERE "status" = 'PENDING' AND "next_retry_time" IS NULL;
-
--- due rows
-"status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND coalesce(CASE
-  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END,
-  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER);
-
--- columns
-rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST("aggregate_id" AS TEXT), CAST("event_type" AS TEXT), CAST("topic" AS TEXT), coalesce(CAST("message_key" AS TEXT), CAST("aggregate_id" AS TEXT)), CASE typeof("payload")
+-- read
+SELECT 0, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST("aggregate_id" AS TEXT), CAST("event_type" AS TEXT), CAST("topic" AS TEXT), coalesce(CAST("message_key" AS TEXT), CAST("aggregate_id" AS TEXT)), CASE typeof("payload")
   WHEN 'blob' THEN iif(length("payload") = 0, '', "payload")
   WHEN 'null' THEN NULL ELSE CAST("payload" AS TEXT) END,
   NULL, CASE
@@ -36,7 +25,92 @@ rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST("aggregate
   coalesce(CAST("retry_count" AS INTEGER), 0), CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END,
-  CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER), NULL;
+  CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER), NULL, 0, NULL
+FROM (SELECT rowid AS postrider_n
+FROM "outbox_event" INDEXED BY "idx_publish_scan"
+WHERE ("status" = 'PROCESSING' AND abs(coalesce(CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END,
+  0) - CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) >= 60000)
+ORDER BY rowid LIMIT 500) d CROSS JOIN "outbox_event" t ON t.rowid = d.postrider_n
+WHERE ("status" = 'PROCESSING' AND abs(coalesce(CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END,
+  0) - CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) >= 60000)
+ORDER BY d.postrider_n LIMIT 500;
+
+-- read
+SELECT 1, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST("aggregate_id" AS TEXT), CAST("event_type" AS TEXT), CAST("topic" AS TEXT), coalesce(CAST("message_key" AS TEXT), CAST("aggregate_id" AS TEXT)), CASE typeof("payload")
+  WHEN 'blob' THEN iif(length("payload") = 0, '', "payload")
+  WHEN 'null' THEN NULL ELSE CAST("payload" AS TEXT) END,
+  NULL, CASE
+  WHEN ("status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CAST("retry_count" AS INTEGER), 0) > 0 OR ((((CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 10 AND CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END <= CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 35000) AND (CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END = CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END AND CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END % 1000 <> 0) IS NOT TRUE)) IS TRUE))) THEN 'FAILED'
+  WHEN "status" = 'PENDING' THEN 'NEW'
+  WHEN "status" = 'PROCESSING' THEN 'SENDING'
+  WHEN "status" = 'SENT' THEN 'SENT'
+  WHEN "status" = 'FAILED' THEN 'DEAD' ELSE 'UNKNOWN' END,
+  coalesce(CAST("retry_count" AS INTEGER), 0), CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END,
+  CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER), NULL, 0, NULL
+FROM (SELECT rowid AS postrider_n
+FROM "outbox_event" INDEXED BY "idx_publish_scan"
+WHERE "status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND coalesce(CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END,
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)
+ORDER BY rowid LIMIT 500) d CROSS JOIN "outbox_event" t ON t.rowid = d.postrider_n
+WHERE "status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND coalesce(CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END,
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)
+ORDER BY d.postrider_n LIMIT 500;
+
+-- read
+SELECT 2, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST("aggregate_id" AS TEXT), CAST("event_type" AS TEXT), CAST("topic" AS TEXT), coalesce(CAST("message_key" AS TEXT), CAST("aggregate_id" AS TEXT)), CASE typeof("payload")
+  WHEN 'blob' THEN iif(length("payload") = 0, '', "payload")
+  WHEN 'null' THEN NULL ELSE CAST("payload" AS TEXT) END,
+  NULL, CASE
+  WHEN ("status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CAST("retry_count" AS INTEGER), 0) > 0 OR ((((CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 10 AND CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END <= CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 35000) AND (CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END = CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END AND CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END % 1000 <> 0) IS NOT TRUE)) IS TRUE))) THEN 'FAILED'
+  WHEN "status" = 'PENDING' THEN 'NEW'
+  WHEN "status" = 'PROCESSING' THEN 'SENDING'
+  WHEN "status" = 'SENT' THEN 'SENT'
+  WHEN "status" = 'FAILED' THEN 'DEAD' ELSE 'UNKNOWN' END,
+  coalesce(CAST("retry_count" AS INTEGER), 0), CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END,
+  CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER), NULL, 0, NULL
+FROM "outbox_event" INDEXED BY "idx_publish_scan"
+WHERE "status" = 'PENDING' AND "next_retry_time" IS NULL
+ORDER BY rowid LIMIT 500;
 
 -- mark
 UPDATE "outbox_event" AS t

@@ -1,10 +1,5 @@
--- read new rows
-SELECT rowid
-FROM "Out Box"
-WHERE TRUE;
-
--- columns
-rowid, CAST("event id" AS TEXT), CAST("aggregatetype" AS TEXT), CAST("aggregateid" AS TEXT), CAST("type" AS TEXT), NULL, CAST("aggregateid" AS TEXT), CASE typeof("payload")
+-- read
+SELECT 0, rowid, CAST("event id" AS TEXT), CAST("aggregatetype" AS TEXT), CAST("aggregateid" AS TEXT), CAST("type" AS TEXT), NULL, CAST("aggregateid" AS TEXT), CASE typeof("payload")
   WHEN 'blob' THEN iif(length("payload") = 0, '', "payload")
   WHEN 'null' THEN NULL ELSE CAST("payload" AS TEXT) END,
   NULL, CASE
@@ -12,7 +7,13 @@ rowid, CAST("event id" AS TEXT), CAST("aggregatetype" AS TEXT), CAST("aggregatei
   0, CASE
   WHEN typeof("at") = 'text' AND CAST("at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("at") > 100000000000 THEN "at" ELSE "at" * 1000 END AS INTEGER) END,
-  CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER), CAST(postrider_digest("event id", "at", "aggregateid", "type", "payload") AS TEXT);
+  CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER), NULL, 0, CAST(postrider_digest("event id", "at", "aggregateid", "type", "payload") AS TEXT)
+FROM (SELECT rowid AS postrider_n
+FROM "Out Box"
+WHERE TRUE
+ORDER BY rowid LIMIT 500) d CROSS JOIN "Out Box" t ON t.rowid = d.postrider_n
+WHERE TRUE
+ORDER BY d.postrider_n LIMIT 500;
 
 -- mark
 UPDATE "Out Box" AS t

@@ -35,7 +35,7 @@ var plantedBugs = []planted{
 			b.report(i, Result{Receipt: Receipt{Topic: recs[i].Topic}})
 		}
 		s.sink.Write(ctx, recs, func(int, Result) {})`}}},
-	{"no ORDER BY in the store", []change{{"sqlite/fetch.go", "WHERE rowid IN (%s) ORDER BY rowid\"", "WHERE rowid IN (%s) ORDER BY rowid * 7919 %% 13\""}}},
+	{"no ORDER BY in the store", []change{{"internal/table/scan/batch.go", "return cmp.Compare(a.number, b.number)", "return cmp.Compare(a.number*7919%13<<32+a.number, b.number*7919%13<<32+b.number)"}}},
 	{"retry of only the failed record of a key", []change{
 		{"internal/engine/gate/send.go", "return len(k.blockers) > 0 && k.blockers[0].row == e.Row && k.blockers[0].reason != awaitingAck", "return true"},
 		{"send.go", "!s.owner.owns(e) || !s.gate.MaySend(&e.order) ||", "!s.owner.owns(e) ||"}}},
@@ -67,7 +67,7 @@ var plantedBugs = []planted{
 	{"attempts counted during an outage", []change{
 		{"send_outcome.go", "outage := f.Class == ClassUnavailable || f.Class == ClassRelay", "outage := false"},
 		{"send_outcome.go", "if f.Class != ClassRetriable && f.Class != ClassPermanent {", "if f.Class == ClassHeld {"}}},
-	{"hash in Go unlike SQL", []change{{"sqlite/lanes.go", "relay.LaneOf(key, int32(n))), nil", "relay.LaneOf(key+\" \", int32(n))), nil"}}},
+	{"hash in Go unlike SQL", []change{{"sqlite/functions.go", "relay.LaneOf(key, int32(n))), nil", "relay.LaneOf(key+\" \", int32(n))), nil"}}},
 	{"transactional ids of the next run are the same", []change{{"internal/broker/control/topic.go", "hex.EncodeToString(random[:])", "hex.EncodeToString(random[:0]) + \"0\""}}},
 	{"progress superseded before its marks", []change{{"internal/broker/txn/progress.go", "\tif inline != 0 {\n\t\tp.free <- s // Its next transaction replaces no record.\n\t}\n", "\tp.free <- s\n"},
 		{"internal/broker/txn/progress.go", "\t\t}\n\t\tp.free <- s\n\t}\n}", "\t\t}\n\t}\n}"}}},

@@ -85,7 +85,7 @@ func (s *tableDriver) blockers(ctx context.Context) (table.Search, error) {
 	defer cancel()
 	_, err := s.reindex(ctx, true)
 	l := s.layout()
-	return table.Search{From: l.rest, Filter: l.indexed("") + l.inLanes(), Order: "rowid", ByState: true}, err
+	return table.Search{From: l.rest, Filter: l.indexed("") + l.Lanes.Filter(l.scan.Lane), Order: "rowid", ByState: true}, err
 }
 
 // chooseScans looks for an index that gives new rows in order without a sort and without walking over

@@ -1,7 +1,6 @@
 package sqlite
 
 import (
-	"context"
 	"database/sql"
 	"database/sql/driver"
 	"fmt"
@@ -11,6 +10,7 @@ import (
 	sqlite "modernc.org/sqlite"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/table/scan"
 )
 
 // laneDriver is the driver of the relay's own connections: SQLite has no digest built in, so they bring the
@@ -30,6 +30,16 @@ var laneDriver = sync.OnceValue(func() string {
 			return int64(relay.LaneOf(key, int32(n))), nil
 		},
 	})
+	// A token is a blob, so keys compare by their UTF-8 bytes whatever the column's collation and the file's encoding.
+	d.MustRegisterFunction("postrider_token", &sqlite.FunctionImpl{
+		NArgs: 1, Deterministic: true, VolatileArgs: true,
+		Scalar: func(_ *sqlite.FunctionContext, args []driver.Value) (driver.Value, error) {
+			if key, isText := args[0].(string); isText {
+				return scan.Token(key), nil
+			}
+			return args[0], nil
+		},
+	})
 	d.MustRegisterFunction("postrider_digest", &sqlite.FunctionImpl{
 		NArgs: -1, Deterministic: true, VolatileArgs: true,
 		Scalar: func(_ *sqlite.FunctionContext, args []driver.Value) (driver.Value, error) {
@@ -43,16 +53,3 @@ var laneDriver = sync.OnceValue(func() string {
 	sql.Register(name, d)
 	return name
 })
-
-// Own implements table.Scanner. Scans begin at the oldest row that is due, so there is only the past to forget.
-func (s *tableDriver) Own(context.Context, []relay.OwnLane) error {
-	s.floor, s.cut, s.judgedFrom = floor{}, 0, 0
-	return nil
-}
-
-// Low implements table.Scanner. There is no position to know.
-func (s *tableDriver) Low() string { return "" }
-
-func (l *layout) inLanes() string {
-	return l.Lanes.Filter(fmt.Sprintf("postrider_lane(coalesce(%s, CAST(rowid AS TEXT)), %d)", l.key, l.Options.Lanes))
-}

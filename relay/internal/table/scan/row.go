@@ -1,0 +1,60 @@
+package scan
+
+import (
+	"database/sql"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// rowReader scans the number of a part and Table.Columns, which are its fields in this order.
+type rowReader struct {
+	part                                int
+	row                                 string
+	eventID, aggregateType, aggregateID sql.NullString
+	eventType, topic, key               sql.NullString
+	payload, headers                    []byte
+	state                               sql.NullString
+	attempts                            int
+	created, now                        sql.NullString // for Table.ParseTime
+	stamp                               sql.NullString // see Lock
+	stale                               bool           // see Table.ErrStale
+	tag                                 sql.NullString
+
+	table *Table
+	dest  []any
+}
+
+func newRowReader(t *Table) *rowReader {
+	c := &rowReader{table: t}
+	c.dest = []any{&c.part, &c.row, &c.eventID, &c.aggregateType, &c.aggregateID, &c.eventType, &c.topic, &c.key,
+		&c.payload, &c.headers, &c.state, &c.attempts, &c.created, &c.now, &c.stamp, &c.stale, &c.tag}
+	return c
+}
+
+func (c *rowReader) read(rows *sql.Rows) (r row, err error) {
+	if err := rows.Scan(c.dest...); err != nil {
+		return r, err
+	}
+	if c.stale {
+		return r, c.table.ErrStale
+	}
+	r = row{part: c.part, stamp: c.stamp.String, event: relay.Event{
+		Row: relay.RowID(c.row), State: relay.State(c.state.String), ID: c.eventID.String, Tag: c.tag.String,
+		AggregateType: c.aggregateType.String, AggregateID: c.aggregateID.String, Type: c.eventType.String,
+		Topic: c.topic.String, Payload: c.payload, RetryCount: c.attempts,
+	}}
+	e := &r.event
+	if c.key.Valid {
+		e.Key = new(c.key.String)
+	}
+	e.Headers, e.Malformed = relay.DecodeHeaders(c.headers)
+	if r.number, err = c.table.IDs.Number(e.Row); err != nil || !c.created.Valid {
+		return r, err
+	}
+	if e.CreatedAt, err = c.table.ParseTime(c.created.String); err != nil || e.CreatedAt.IsZero() {
+		return r, err
+	}
+	now, err := c.table.ParseTime(c.now.String)
+	e.Age = max(0, now.Sub(e.CreatedAt))
+	return r, err
+}

@@ -1,0 +1,165 @@
+package scan
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db"
+)
+
+// MaxToken is the length of the longest key that is its own Token.
+const MaxToken = 64
+
+// Token stands for a key in a statement. Long keys are hashed, so that the statement fits the smallest packet that a
+// server takes, however many keys are blocked.
+func Token(key string) []byte {
+	if len(key) <= MaxToken {
+		return []byte(key)
+	}
+	sum := sha256.Sum224([]byte(key))
+	return sum[:]
+}
+
+// keyList caches the SQL lists of the blocked keys and their heads, which stay the same over many reads.
+type keyList struct {
+	blocked       []relay.Blocked
+	tokens, heads string
+}
+
+// is compares by identity, since the relay makes a new slice after each change.
+func (k *keyList) is(blocked []relay.Blocked) bool {
+	return len(k.blocked) == len(blocked) && &k.blocked[0] == &blocked[0]
+}
+
+func (k *keyList) set(ids IDs, blocked []relay.Blocked) (err error) {
+	heads := make([]uint64, len(blocked))
+	for i, b := range blocked {
+		if heads[i], err = ids.Number(b.Head); err != nil {
+			return err
+		}
+	}
+	k.blocked, k.heads = blocked, ids.List(heads)
+	k.tokens = db.Join(blocked, ",", func(b relay.Blocked) string { return fmt.Sprintf("x'%x'", Token(b.Key)) })
+	return nil
+}
+
+// part is one SELECT of a read. Its filter starts with AND, and leaves out what this relay cannot send now.
+type part struct {
+	Source
+	filter string
+}
+
+// parts ends with the new rows, unless the relay asks only for heads.
+func (r *read) parts() (parts []part) {
+	free := r.notBusy() + r.inLanes()
+	isHead, isOpen := "FALSE", "TRUE"
+	if len(r.fetch.Blocked) > 0 {
+		isHead = fmt.Sprintf("%s IN (%s)", r.ID, r.blocked.heads)
+		isOpen = fmt.Sprintf("(%[1]s IS NULL OR %[1]s NOT IN (%[2]s))", r.KeyToken, r.blocked.tokens)
+	} else if r.fetch.HeadsOnly {
+		return nil
+	}
+	retryable := isOpen
+	if r.window.end > 0 { // New rows beyond the window are not read yet, and later rows of their keys must wait for them.
+		retryable = fmt.Sprintf("%s AND (%s <= %s OR %s IS NULL)", isOpen, r.ID, r.IDs.Literal(r.window.end), r.Key)
+	}
+	for _, source := range slices.Concat([]Source{r.Abandoned}, r.Retries) {
+		switch {
+		case source.Where == "":
+		case r.fetch.HeadsOnly:
+			parts = append(parts, part{r.byID(source.Where), free + and(isHead)})
+		case len(r.fetch.Blocked) > 0:
+			parts = append(parts, part{source, free + and("("+retryable+" OR "+isHead+")")})
+		default:
+			parts = append(parts, part{source, free + and(retryable)})
+		}
+	}
+	if len(r.Retries) == 0 && len(r.fetch.Blocked) > 0 { // A head is due wherever it is, even below the floor.
+		parts = append(parts, part{r.byID(r.New.Where), free + and(isHead) + and(r.hasFailed())})
+	}
+	if r.fetch.HeadsOnly {
+		return parts
+	}
+	fresh := part{r.New, free + and(isOpen)}
+	if r.window.start > 0 { // Otherwise the lowest possible id is in the window too.
+		fresh.Where += fmt.Sprintf(" AND %s > %s", r.ID, r.IDs.Literal(r.window.start))
+	}
+	if r.window.end > 0 {
+		fresh.Where += fmt.Sprintf(" AND %s <= %s", r.ID, r.IDs.Literal(r.window.end))
+	}
+	return append(parts, fresh)
+}
+
+func and(condition string) string {
+	if condition == "TRUE" {
+		return ""
+	}
+	return " AND " + condition
+}
+
+func (r *read) byID(where string) Source {
+	return Source{From: r.Name + r.ByID, Where: where, InOrder: true}
+}
+
+// hasFailed is the condition that a head's row, or else the relay's memory, shows an attempt.
+func (r *read) hasFailed() string {
+	var heads []uint64
+	for _, b := range r.fetch.Blocked {
+		if r.remembered[b.Head].Attempts > 0 {
+			n, _ := r.IDs.Number(b.Head) // keyList has parsed it.
+			heads = append(heads, n)
+		}
+	}
+	if len(heads) == 0 {
+		return r.Retried
+	}
+	return fmt.Sprintf("(%s OR %s IN (%s))", r.Retried, r.ID, r.IDs.List(heads))
+}
+
+// maxRanges is how many ranges of busy rows the optimizer is asked to step over.
+const maxRanges = 100
+
+// notBusy names the busy rows as ranges, which an index scan can step over, or as a list if the ranges are many.
+func (r *read) notBusy() string {
+	var ranges []string
+	for first := 0; first < len(r.busy); {
+		last := first
+		for last+1 < len(r.busy) && r.busy[last+1] == r.busy[last]+1 {
+			last++
+		}
+		if len(ranges) == maxRanges {
+			return fmt.Sprintf(" AND %s NOT IN (%s)", r.ID, r.IDs.List(r.busy))
+		}
+		ranges = append(ranges, fmt.Sprintf(" AND %s NOT BETWEEN %s AND %s", r.ID, r.IDs.Literal(r.busy[first]), r.IDs.Literal(r.busy[last])))
+		first = last + 1
+	}
+	return strings.Join(ranges, "")
+}
+
+// selectFirst asks for columns of a part's first rows.
+func (r *read) selectFirst(columns string, p part) string {
+	return fmt.Sprintf("SELECT %s FROM %s WHERE %s%s ORDER BY %s LIMIT %d", columns, p.From, p.Where, p.filter, r.ID, r.page)
+}
+
+// selectEvents asks for the first events of part n. If they must be sorted, it sorts only their ids, so that it neither
+// copies nor locks the rows that it leaves out.
+func (r *read) selectEvents(n int, p part) string {
+	columns := fmt.Sprintf("%d, %s", n, r.Columns)
+	if p.InOrder {
+		return r.selectFirst(columns, p)
+	}
+	return fmt.Sprintf("SELECT %s FROM (%s) d %s %s t%s ON t.%s = d.postrider_n WHERE %s ORDER BY d.postrider_n LIMIT %d",
+		columns, r.selectFirst(r.ID+" AS postrider_n", p), r.Join, r.Name, r.ByID, r.ID, p.Where, r.page)
+}
+
+// Statements returns the SELECTs of a read when nothing is busy or blocked. Golden files record them.
+func (t *Table) Statements(limit int) (selects []string) {
+	r := &read{Table: t, page: limit}
+	for n, p := range r.parts() {
+		selects = append(selects, r.selectEvents(n, p))
+	}
+	return selects
+}
