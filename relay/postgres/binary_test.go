@@ -23,7 +23,7 @@ func TestBinaryKeys_LanesHashTheBytes(t *testing.T) {
 				seen++
 				require.Len(t, *e.Key, 4)
 				require.Equal(t, lane, relay.LaneOf(*e.Key, testLanes))
-				require.True(t, st.engine.owned().has(st.layout.binary.key.encode(*e.Key)))
+				require.True(t, st.scanner.View().Lanes.Has(st.layout.binary.key.encode(*e.Key)))
 				unsettled, err := st.Unsettled(t.Context(), []relay.RowID{e.Row})
 				require.NoError(t, err)
 				require.Equal(t, *e.Key, unsettled[0].EventID)

@@ -55,7 +55,7 @@ func (s *tableDriver) lowHint(ctx context.Context) int64 {
 	running := s.beginning
 	s.started.Unlock()
 	if running {
-		return s.engine.oldest()
+		return s.scanner.Oldest()
 	}
 	if !s.layout.own {
 		return 0

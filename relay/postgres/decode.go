@@ -13,6 +13,7 @@ import (
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db/pgscan"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
 )
 
@@ -52,48 +53,48 @@ type decoder struct {
 
 // records reads all rows. Content beyond the budget is dropped as it comes, so that a column that the
 // server could not weigh exactly (a compressed one) costs no memory.
-func (d *decoder) records(rows pgx.Rows) (recs []record, marker int64, err error) {
+func (d *decoder) records(rows pgx.Rows) (recs []pgscan.Row, marker int64, err error) {
 	fields := rows.FieldDescriptions()
 	if len(fields) != len(recordColumns) {
 		return nil, 0, fmt.Errorf("the server sent %d columns, not %d", len(fields), len(recordColumns))
 	}
 	var used int64
-	recs = make([]record, 0, d.likely)
+	recs = make([]pgscan.Row, 0, d.likely)
 	for rows.Next() {
 		raw := rows.RawValues()
-		r := record{id: number(raw[atID], fields[atID].Format)}
+		r := pgscan.Row{ID: number(raw[atID], fields[atID].Format)}
 		k := number(raw[atKind], fields[atKind].Format)
-		if k == int64(kindEnd) {
-			marker = r.id
+		if k == int64(pgscan.KindEnd) {
+			marker = r.ID
 			continue
 		}
-		r.kind = kind(k)
-		if raw[atKey] != nil && r.kind != kindOther {
-			r.key = ptr(string(raw[atKey]))
+		r.Kind = pgscan.Kind(k)
+		if raw[atKey] != nil && r.Kind != pgscan.KindOther {
+			r.Key = ptr(string(raw[atKey]))
 		}
-		r.state = [...]relay.State{relay.StateNew, relay.StateFailed, relay.StateSending}[number(raw[atState], fields[atState].Format)]
-		switch r.kind {
-		case kindLater:
-			r.wait = time.Duration(number(raw[atWait], fields[atWait].Format)) * time.Microsecond
-		case kindDue:
+		r.State = [...]relay.State{relay.StateNew, relay.StateFailed, relay.StateSending}[number(raw[atState], fields[atState].Format)]
+		switch r.Kind {
+		case pgscan.KindScheduled:
+			r.Wait = time.Duration(number(raw[atWait], fields[atWait].Format)) * time.Microsecond
+		case pgscan.KindDue:
 			if err := d.event(&r, raw, fields); err != nil {
 				return nil, 0, err
 			}
-			if used > 0 && used+r.size > d.budget {
-				r.kind, r.event = kindOver, nil
+			if used > 0 && used+r.Size > d.budget {
+				r.Kind, r.Event = pgscan.KindOverLimit, nil
 				break
 			}
-			used += r.size
+			used += r.Size
 		}
 		recs = append(recs, r)
 	}
 	return recs, marker, rows.Err()
 }
 
-func (d *decoder) event(r *record, raw [][]byte, fields []pgconn.FieldDescription) (err error) {
+func (d *decoder) event(r *pgscan.Row, raw [][]byte, fields []pgconn.FieldDescription) (err error) {
 	e := d.room()
-	r.event = e
-	e.Row, e.State, e.Key = rowID(r.id), r.state, r.key
+	r.Event = e
+	e.Row, e.State, e.Key = pgscan.RowID(r.ID), r.State, r.Key
 	e.RetryCount = int(number(raw[atAttempts], fields[atAttempts].Format))
 	texts(raw, &e.ID, &e.AggregateType, &e.AggregateID, &e.Type, &e.Topic)
 	if d.tagged {
@@ -120,8 +121,8 @@ func (d *decoder) event(r *record, raw [][]byte, fields []pgconn.FieldDescriptio
 	if raw[atHeaders] != nil {
 		e.Headers, e.Malformed = relay.DecodeHeaders(raw[atHeaders])
 	}
-	if r.size = e.Size(); d.scans {
-		r.size = number(raw[atSize], fields[atSize].Format)
+	if r.Size = e.Size(); d.scans {
+		r.Size = number(raw[atSize], fields[atSize].Format)
 	}
 	return nil
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/locksession"
+	"github.com/postrider/postrider/relay/internal/db/pgscan"
 	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/table"
 )
@@ -25,7 +26,7 @@ type tableDriver struct {
 	layout  *layout
 	reader  *reader
 	marks   markTexts
-	engine  *engine
+	scanner *pgscan.Scanner
 	keeper  *keeper
 	owner   locksession.Owner[session]
 
@@ -82,13 +83,7 @@ func (s *tableDriver) Plan(ctx context.Context, t *table.Layout) (table.Plan, er
 	}
 	s.db.close()
 	s.db, s.marks, s.reader = prepared, newMarkTexts(l), newReader(prepared, l, &s.clock)
-	s.engine = &engine{
-		rows: claimer{s.reader, s}, claims: o.Claim == relay.ClaimRows, gapless: l.gapless,
-		delays: !l.own, bounds: usualBounds, tracker: newTracker(0),
-	}
-	if o.Claim == relay.ClaimLanes {
-		s.engine.lanes = newLaneSet(o.Lanes, nil)
-	}
+	s.scanner = s.newScanner(claimer{s.reader, s})
 	if s.keeper = newKeeper(s); share.From(ctx) != nil {
 		s.keeper.every = sharedKeepEvery
 	}
@@ -99,7 +94,16 @@ func (s *tableDriver) Plan(ctx context.Context, t *table.Layout) (table.Plan, er
 		l.notice("the connection goes through a pooler: prepared statements are disabled and settings are applied per transaction")
 	}
 	t.Warnings = slices.Concat(t.Warnings, l.warnings, s.keeper.warnings)
-	return table.Plan{Scanner: s, Marker: s, Describe: s.describe, Blockers: s.blockers, Counts: s.counts, SweepFound: s.engine.sweepFound}, nil
+	return table.Plan{Scanner: s, Marker: s, Describe: s.describe, Blockers: s.blockers, Counts: s.counts, SweepFound: s.scanner.Recovered}, nil
+}
+
+func (s *tableDriver) newScanner(source pgscan.Source) *pgscan.Scanner {
+	l := s.layout
+	o := pgscan.Options{Claims: l.claim == relay.ClaimRows, Unordered: l.gapless, TrackDelays: !l.own}
+	if l.claim == relay.ClaimLanes {
+		o.Lanes = pgscan.NewLaneSet(l.lanes, nil, l.binary.key.decode)
+	}
+	return pgscan.New(source, o)
 }
 
 const poolerWarning = "the connection goes through a pooler, so no advisory lock excludes relays with a different relay.claim or outbox.name; " +
@@ -128,7 +132,7 @@ func (s *tableDriver) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, 
 		s.reader.sentinel.tripped = true
 	}
 	f, due := s.layout.Claims.Begin(s.layout.hexFetch(f))
-	s.engine.retryClaims(due)
+	s.scanner.Reread(due)
 	got, err := s.fetchValidated(ctx, f)
 	if err != nil {
 		s.owner.Suspect()
@@ -148,7 +152,7 @@ func (s *tableDriver) begin(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.engine.reset(cursor, early)
+	s.scanner.Reset(cursor, early)
 	s.keeper.run()
 	s.beginning = true
 	return nil

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db/pgscan"
 )
 
 // Rates of what goes on beside the reading.
@@ -171,7 +172,7 @@ func (k *keeper) lowestNew(ctx context.Context, lanes []bool) (cursor int64, ear
 	if last == nil {
 		return 0, nil, nil
 	}
-	var view *lockView
+	var view *pgscan.Locks
 	if err := k.store.db.tx(ctx, k.store.reader.askLocks(&view)); err != nil {
 		return 0, nil, fmt.Errorf("list open transactions: %w", err)
 	}
@@ -187,7 +188,7 @@ func (k *keeper) lowestNew(ctx context.Context, lanes []bool) (cursor int64, ear
 	if low != nil {
 		cursor = min(cursor, max(*low, 1)-1)
 	}
-	return cursor, view.names(), nil
+	return cursor, view.Holders(), nil
 }
 
 // run starts the keeper; stop ends it and waits.
@@ -247,7 +248,7 @@ func (k *keeper) save(ctx context.Context) {
 		k.saveLanes(ctx)
 		return
 	}
-	low := k.store.engine.low()
+	low, _ := k.store.scanner.Low()
 	if low == k.saved {
 		return
 	}
@@ -273,11 +274,11 @@ func (k *keeper) sweepStep(ctx context.Context) {
 	if k.restarted(ctx) {
 		return
 	}
-	lanes, cursor, epoch := k.store.engine.sweepView()
-	if lanes.none() {
+	view := k.store.scanner.View()
+	if view.Lanes.Empty() {
 		return
 	}
-	found, err := k.candidates(ctx, cursor, lanes.filter())
+	found, err := k.candidates(ctx, view.Cursor, view.Lanes.Filter())
 	if err != nil {
 		return
 	}
@@ -289,9 +290,9 @@ func (k *keeper) sweepStep(ctx context.Context) {
 	l := k.store.layout
 	id := l.col(l.cols.ID, "int8")
 	again, err := k.rows(ctx, fmt.Sprintf("SELECT %s::int8, %s FROM %s t WHERE %s = ANY ($1::int8[]) AND %s",
-		id, l.key(), l.table, id, byID(l.overdue()+" AND "+l.itsTime())), idsOf(found))
+		id, l.key(), l.table, id, byID(l.overdue()+" AND "+l.itsTime())), pgscan.IDs(found))
 	if err == nil {
-		k.store.engine.sweptUp(k.unknown(again), epoch)
+		k.store.scanner.Recover(k.unknown(again), view)
 	}
 }
 
@@ -307,7 +308,7 @@ func (l *layout) overdue() string {
 
 // candidates reads one portion: by the index of the status where there is one, else by primary key, from the
 // cursor down, since what was missed lately is likeliest.
-func (k *keeper) candidates(ctx context.Context, cursor int64, lanes []bool) ([]record, error) {
+func (k *keeper) candidates(ctx context.Context, cursor int64, lanes []bool) ([]pgscan.Row, error) {
 	l := k.store.layout
 	id := l.col(l.cols.ID, "int8")
 	in := func(args ...any) (string, []any) {
@@ -348,16 +349,16 @@ func (k *keeper) candidates(ctx context.Context, cursor int64, lanes []bool) ([]
 }
 
 // unknown returns those of the rows that are nowhere accounted for.
-func (k *keeper) unknown(recs []record) []record {
+func (k *keeper) unknown(recs []pgscan.Row) []pgscan.Row {
 	if m := k.store.reader.memory; m != nil {
-		recs = slices.DeleteFunc(recs, func(r record) bool { return m.State(rowID(r.id)) != relay.StateNew })
+		recs = slices.DeleteFunc(recs, func(r pgscan.Row) bool { return m.State(pgscan.RowID(r.ID)) != relay.StateNew })
 	}
-	return k.store.engine.unknown(recs, k.store.databaseNow())
+	return k.store.scanner.Untracked(recs, k.store.databaseNow())
 }
 
 // restarted notices that the sequence has stepped back.
 func (k *keeper) restarted(ctx context.Context) bool {
-	before := k.store.engine.cursor()
+	before := k.store.scanner.View().Cursor
 	last, err := k.lastValue(ctx)
 	if err != nil || last == nil {
 		return false
@@ -380,18 +381,18 @@ func (k *keeper) restarted(ctx context.Context) bool {
 // rewind moves the cursor back, here and in the saved positions.
 func (k *keeper) rewind(ctx context.Context, cursor int64) {
 	k.forget(ctx, cursor)
-	k.store.engine.stepBack(cursor)
+	k.store.scanner.Rewind(cursor)
 	if m := k.store.reader.memory; m != nil {
 		m.forget(cursor)
 	}
 	k.at = cursor
 }
 
-func (k *keeper) rows(ctx context.Context, sql string, args ...any) (recs []record, err error) {
+func (k *keeper) rows(ctx context.Context, sql string, args ...any) (recs []pgscan.Row, err error) {
 	err = k.store.db.tx(ctx, stmt{sql: sql, args: args, read: func(rows pgx.Rows) error {
-		recs, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (r record, err error) {
-			r.state = relay.StateNew
-			err = row.Scan(&r.id, &r.key)
+		recs, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (r pgscan.Row, err error) {
+			r.State = relay.StateNew
+			err = row.Scan(&r.ID, &r.Key)
 			return r, err
 		})
 		return err

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db/pgscan"
 )
 
 const testLanes = 16
@@ -181,8 +182,7 @@ func TestCase_C17_FirstRelay(t *testing.T) {
 func (s *space) firstReads(change func(*relay.StoreOptions)) int {
 	s.Helper()
 	st := s.open(change)
-	counted := &countedRows{rows: st.engine.rows}
-	st.engine.rows = counted
+	counted := watchReads(st)
 	if st.options.Claim == relay.ClaimLanes {
 		require.NoError(s, st.Own(s.Context(), ownedLanes(0, st.options.Lanes)))
 	}
@@ -192,13 +192,24 @@ func (s *space) firstReads(change func(*relay.StoreOptions)) int {
 }
 
 type countedRows struct {
-	rows
-	n int
+	pgscan.Source
+	n     int
+	first pgscan.Request // of the last Fetch
 }
 
-func (c *countedRows) read(ctx context.Context, r round) (answers, error) {
-	a, err := c.rows.read(ctx, r)
-	c.n += len(a.forward) + len(a.replay)
+// watchReads replaces the scanner of a store that has not read yet.
+func watchReads(st *testStore) *countedRows {
+	counted := &countedRows{Source: claimer{st.reader, st.tableDriver}}
+	st.scanner = st.newScanner(counted)
+	return counted
+}
+
+func (c *countedRows) Read(ctx context.Context, r pgscan.Request) (pgscan.Response, error) {
+	a, err := c.Source.Read(ctx, r)
+	if r.Forward != nil {
+		c.first = r
+	}
+	c.n += len(a.Forward) + len(a.Replay)
 	return a, err
 }
 
@@ -302,10 +313,9 @@ func TestSweep_ForgottenGap(t *testing.T) {
 			evs := s.fetch(st)
 			require.Equal(t, []string{"early"}, names(evs))
 			s.settle(st, relay.StateSent, evs...)
-			st.engine.mu.Lock()
-			require.NotEmpty(t, st.engine.tracker.gaps)
-			st.engine.tracker.gaps = nil // the bug
-			st.engine.mu.Unlock()
+			low, _ := st.scanner.Low()
+			require.EqualValues(t, 1, low, "the gap")
+			st.scanner.Reset(st.scanner.View().Cursor, nil) // the bug
 			exec(t, late, "COMMIT")
 			require.Empty(t, s.fetch(st))
 			require.Zero(t, st.SweepFound())
@@ -320,22 +330,6 @@ func TestSweep_ForgottenGap(t *testing.T) {
 			require.EqualValues(t, 1, st.SweepFound())
 		})
 	}
-}
-
-// TestLanes_SweepOfOldLanes: what a sweep has found is nothing any more when the lanes have changed meanwhile.
-func TestLanes_SweepOfOldLanes(t *testing.T) {
-	t.Parallel()
-	e := &engine{tracker: newTracker(100)}
-	e.lanes = newLaneSet(testLanes, ownedLanes(0, 4))
-	_, _, epoch := e.sweepView()
-	fewer := newLaneSet(testLanes, ownedLanes(0, 3))
-	e.ownLess(fewer)
-	e.sweptUp([]record{{id: 7}}, epoch)
-	require.Empty(t, e.tracker.ready)
-	require.Zero(t, e.sweepFound())
-	_, _, epoch = e.sweepView()
-	e.sweptUp([]record{{id: 7}}, epoch)
-	require.True(t, e.tracker.ready.has(7))
 }
 
 // TestLanes_OthersFillGaps: a late row of another relay's lane is no gap any more once it is there, whatever
@@ -370,15 +364,19 @@ func TestLanes_OthersFillGaps(t *testing.T) {
 func TestLanes_AllAreFree(t *testing.T) {
 	t.Parallel()
 	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
-	st := s.openLanes(ownTable())
-	require.Nil(t, st.engine.owned().filter())
-	_, ask := st.engine.plan(relay.Fetch{Limit: 100, MaxBytes: 1 << 20}, nil, time.Now())
-	require.Nil(t, ask.lanes)
-	require.Equal(t, ask.limit, ask.looks)
+	st := s.open(func(o *relay.StoreOptions) { o.Claim, o.Lanes = relay.ClaimLanes, testLanes })
+	reads := watchReads(st)
+	require.NoError(t, st.Own(t.Context(), ownedLanes(0, testLanes)))
+	s.fetch(st)
+	ask := reads.first
+	require.NotNil(t, ask.Forward)
+	require.Nil(t, ask.Lanes)
+	require.Equal(t, ask.Limit, ask.LookupLimit)
 	require.NotContains(t, st.reader.texts(ask).plain+st.reader.texts(ask).lookup+st.reader.texts(ask).due, "sha256")
 	require.NoError(t, st.Own(t.Context(), ownedLanes(0, testLanes-1)))
-	_, ask = st.engine.plan(relay.Fetch{Limit: 100, MaxBytes: 1 << 20}, nil, time.Now())
-	require.Len(t, ask.lanes, testLanes)
+	s.fetch(st)
+	ask = reads.first
+	require.Len(t, ask.Lanes, testLanes)
 	require.Contains(t, st.reader.texts(ask).plain, "sha256")
 }
 

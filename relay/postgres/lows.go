@@ -24,7 +24,7 @@ func (k *keeper) laneCursor(lane int32) string {
 
 // saveLanes writes the low end for each lane that is read.
 func (k *keeper) saveLanes(ctx context.Context) {
-	lanes, low := k.store.engine.lows()
+	low, lanes := k.store.scanner.Low()
 	if len(lanes) == 0 || low == k.saved && slices.Equal(lanes, k.savedLanes) {
 		return
 	}
@@ -67,19 +67,4 @@ func (k *keeper) settledBelow(ctx context.Context) (low int64, err error) {
 		}
 	}
 	return low, nil
-}
-
-// lows gives the lanes that are read and the low end of all of them, which keys that wait hold down.
-func (e *engine) lows() (lanes []int32, low int64) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if e.lanes == nil {
-		return nil, 0
-	}
-	for lane, mine := range e.lanes.mine {
-		if mine {
-			lanes = append(lanes, int32(lane)) //nolint:gosec // their number is one of 32 bits
-		}
-	}
-	return lanes, e.tracker.low()
 }

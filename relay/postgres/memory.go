@@ -4,6 +4,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db/pgscan"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
@@ -13,23 +14,23 @@ type memory struct{ *sqlstore.Retries }
 
 // forget drops the rows above a cursor: their ids are given to other events.
 func (m *memory) forget(cursor int64) {
-	m.Forget(func(id relay.RowID) bool { return parseRow(id) > cursor })
+	m.Forget(func(id relay.RowID) bool { return pgscan.ParseID(id) > cursor })
 }
 
 // apply makes records say what the status column would.
-func (m *memory) apply(recs []record, now time.Time) {
+func (m *memory) apply(recs []pgscan.Row, now time.Time) {
 	for i := range recs {
 		r := &recs[i]
-		v, known := m.Get(rowID(r.id))
+		v, known := m.Get(pgscan.RowID(r.ID))
 		switch {
 		case !known:
 		case v.Dead:
-			r.kind = kindOther
+			r.Kind = pgscan.KindOther
 		case now.Before(v.Due):
-			r.kind, r.wait = kindLater, v.Due.Sub(now)
+			r.Kind, r.Wait = pgscan.KindScheduled, v.Due.Sub(now)
 		default:
-			if r.state = v.State(); r.event != nil { // beyond the limits it came without content
-				r.event.State, r.event.RetryCount = v.State(), v.Attempts
+			if r.State = v.State(); r.Event != nil { // beyond the limits it came without content
+				r.Event.State, r.Event.RetryCount = v.State(), v.Attempts
 			}
 		}
 	}

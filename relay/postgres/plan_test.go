@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db/pgscan"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -80,7 +81,7 @@ func requireFewPages(t *testing.T, s *space, table relay.Table) {
 	laned.lanes = testLanes
 	some, mine := newStatements(&laned, true), make([]bool, testLanes)
 	mine[3] = true
-	require.Zero(t, st.engine.cursor())
+	require.Zero(t, st.scanner.View().Cursor)
 	began := time.Now()
 	if !table.Own { // without its cursor the own table is read from the beginning
 		require.Len(t, s.fetch(st), 100)
@@ -159,7 +160,7 @@ func TestCase_C17_BacklogOfOneCommit(t *testing.T) {
 func sentTo(topic string, from int64, n int) []relay.Outcome {
 	outs := make([]relay.Outcome, n)
 	for i := range outs {
-		outs[i] = relay.Outcome{Row: rowID(from + int64(i)), EventID: fmt.Sprint("n", i+1), From: relay.StateNew, State: relay.StateSent, Receipt: relay.Receipt{Topic: topic, Offset: int64(i)}}
+		outs[i] = relay.Outcome{Row: pgscan.RowID(from + int64(i)), EventID: fmt.Sprint("n", i+1), From: relay.StateNew, State: relay.StateSent, Receipt: relay.Receipt{Topic: topic, Offset: int64(i)}}
 	}
 	return outs
 }

@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/db/pgscan"
 )
 
 // A position claims that no row below it is pending. Truncating, recreating or restoring the table breaks that claim
@@ -42,7 +44,7 @@ func (s *tableDriver) chunkWith(ctx context.Context, pending string, upTo int64,
 }
 
 // dueIn lists the due rows of a chunk that only the cursor can find. Nil lanes means all lanes.
-func (k *keeper) dueIn(ctx context.Context, c chunk, lanes []bool) ([]record, error) {
+func (k *keeper) dueIn(ctx context.Context, c chunk, lanes []bool) ([]pgscan.Row, error) {
 	if c.pending == nil {
 		return nil, nil
 	}
@@ -61,7 +63,7 @@ func (k *keeper) dueIn(ctx context.Context, c chunk, lanes []bool) ([]record, er
 
 // validate returns the cursor, or a lower one if the table contradicts it. unexplained, if not nil, drops the due
 // rows that the caller expects below the cursor.
-func (k *keeper) validate(ctx context.Context, cursor int64, lanes []bool, unexplained func([]record) []record) (int64, error) {
+func (k *keeper) validate(ctx context.Context, cursor int64, lanes []bool, unexplained func([]pgscan.Row) []pgscan.Row) (int64, error) {
 	if cursor <= 0 {
 		return cursor, nil
 	}
@@ -77,7 +79,7 @@ func (k *keeper) validate(ctx context.Context, cursor int64, lanes []bool, unexp
 		due = unexplained(due)
 	}
 	if len(due) > 0 {
-		return k.stepBack(ctx, due[0].id-1)
+		return k.stepBack(ctx, due[0].ID-1)
 	}
 	// Ids above the last row may be issued again, and moving back over them costs nothing.
 	return c.last, nil
@@ -106,17 +108,17 @@ func (k *keeper) revalidate(ctx context.Context, busy []int64) error {
 	if err := s.reader.sentinel.place(ctx, s); err != nil {
 		return err
 	}
-	lanes, cursor, _ := s.engine.sweepView()
-	valid, err := k.validate(ctx, cursor, lanes.filter(), func(due []record) []record {
-		return slices.DeleteFunc(k.unknown(due), func(r record) bool {
-			_, inFlight := slices.BinarySearch(busy, r.id) // it may have been marked since the query
+	view := s.scanner.View()
+	valid, err := k.validate(ctx, view.Cursor, view.Lanes.Filter(), func(due []pgscan.Row) []pgscan.Row {
+		return slices.DeleteFunc(k.unknown(due), func(r pgscan.Row) bool {
+			_, inFlight := slices.BinarySearch(busy, r.ID) // it may have been marked since the query
 			return inFlight
 		})
 	})
 	if err != nil {
 		return err
 	}
-	if valid < cursor {
+	if valid < view.Cursor {
 		k.rewind(ctx, valid)
 	}
 	s.reader.sentinel.tripped = false
@@ -131,23 +133,14 @@ func (k *keeper) followSequence(ctx context.Context, cursor, last int64) error {
 		if seen == 0 {
 			seen = max(last-chunkRows, 0)
 		}
-		var writers *lockView
+		var writers *pgscan.Locks
 		if err := s.db.tx(ctx, s.reader.askLocks(&writers)); err != nil {
 			return err
 		}
-		s.engine.lookAt(spans{{seen + 1, last}}, writers.names())
+		s.scanner.Watch(pgscan.Spans{{Lo: seen + 1, Hi: last}}, writers.Holders())
 	}
 	k.ahead = cursor > last
 	return nil
-}
-
-// lookAt has ids below the cursor read now, and again as the transactions that may hold them end.
-func (e *engine) lookAt(ids spans, holders []string) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	ids = ids.upTo(e.tracker.cursor)
-	e.tracker.ready = e.tracker.ready.union(ids)
-	e.tracker.addGaps(holders, ids)
 }
 
 // Rescan makes the following calls of Fetch return due rows below the read position too, such as one that an
@@ -157,24 +150,25 @@ func (s *tableDriver) Rescan(ctx context.Context) error {
 	if err := s.checkVisible(ctx, 0); err != nil {
 		return err
 	}
-	lanes, upTo, _ := s.engine.sweepView()
-	if lanes.none() || s.layout.gapless {
+	view := s.scanner.View()
+	lanes, upTo := view.Lanes, view.Cursor
+	if lanes.Empty() || s.layout.gapless {
 		return nil
 	}
 	var lowest int64
 	if s.layout.statusIndex {
 		var err error
-		if lowest, _, err = s.keeper.lowestNew(ctx, lanes.filter()); err != nil {
+		if lowest, _, err = s.keeper.lowestNew(ctx, lanes.Filter()); err != nil {
 			return err
 		}
 	}
-	var missed []record
+	var missed []pgscan.Row
 	for upTo > lowest {
 		c, err := s.chunkUpTo(ctx, upTo, chunkRows)
 		if err != nil {
 			return err
 		}
-		due, err := s.keeper.dueIn(ctx, c, lanes.filter())
+		due, err := s.keeper.dueIn(ctx, c, lanes.Filter())
 		if err != nil {
 			return err
 		}
@@ -184,7 +178,7 @@ func (s *tableDriver) Rescan(ctx context.Context) error {
 		upTo = c.first - 1
 	}
 	if len(missed) > 0 {
-		s.engine.stepBack(missed[0].id - 1)
+		s.scanner.Rewind(missed[0].ID - 1)
 	}
 	return nil
 }

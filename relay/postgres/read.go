@@ -4,17 +4,16 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strconv"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgtype"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db/pgscan"
 )
 
-// reader asks the database what the engine wants to know.
+// reader runs the scanner's requests.
 type reader struct {
 	db     *db
 	layout *layout
@@ -64,194 +63,194 @@ func newReader(d *db, l *layout, c *clock) *reader {
 	return r
 }
 
-// read answers a round in one transaction and one exchange with the server.
-func (r *reader) read(ctx context.Context, q round) (answers, error) {
-	a := answers{}
+// Read answers a request in one transaction and one exchange with the server.
+func (r *reader) Read(ctx context.Context, q pgscan.Request) (pgscan.Response, error) {
+	a := pgscan.Response{}
 	var stmts []stmt
 	sql := r.texts(q)
-	if q.locksFirst {
-		stmts = append(stmts, r.askLocks(&a.locksFirst))
+	if q.LocksBefore {
+		stmts = append(stmts, r.askLocks(&a.LocksBefore))
 	}
 	began := time.Now()
-	if q.due != nil {
+	if q.Due != nil {
 		stmts = append(stmts, stmt{sql: "SELECT clock_timestamp()", read: func(rows pgx.Rows) error {
 			var err error
-			a.now, err = pgx.CollectExactlyOneRow(rows, pgx.RowTo[time.Time])
-			a.now = a.now.UTC()
-			r.clock.set(a.now)
+			a.Now, err = pgx.CollectExactlyOneRow(rows, pgx.RowTo[time.Time])
+			a.Now = a.Now.UTC()
+			r.clock.set(a.Now)
 			return err
 		}})
 		stmts = append(stmts, r.askDue(q, &a, began)...)
 	}
-	weighed := int64(float64(q.bytes) / r.swell)
-	if p := q.replay; p != nil {
-		stmts = append(stmts, stmt{sql: sql.replay, args: []any{p.from, p.to, q.limit, weighed, p.window, p.keys}, read: func(rows pgx.Rows) (err error) {
-			a.replay, a.replayed, err = r.decoder(q).records(rows)
-			if n := len(a.replay); n > q.limit {
-				a.replayed = a.replay[n-1].id // the limit ended it, not the window: busy rows fill it too
+	weighed := int64(float64(q.MaxBytes) / r.swell)
+	if p := q.Replay; p != nil {
+		stmts = append(stmts, stmt{sql: sql.replay, args: []any{p.From, p.To, q.Limit, weighed, p.Window, p.Keys}, read: func(rows pgx.Rows) (err error) {
+			a.Replay, a.ReplayedTo, err = r.decoder(q).records(rows)
+			if n := len(a.Replay); n > q.Limit {
+				a.ReplayedTo = a.Replay[n-1].ID // the limit ended it, not the window: busy rows fill it too
 			}
 			return err
 		}})
 	}
-	if f := q.forward; f != nil {
+	if f := q.Forward; f != nil {
 		text, args := r.askForward(q, weighed)
-		stmts = append(stmts, stmt{sql: text, args: q.inLanes(args), read: func(rows pgx.Rows) (err error) {
+		stmts = append(stmts, stmt{sql: text, args: inLanes(q, args), read: func(rows pgx.Rows) (err error) {
 			d := r.decoder(q)
-			d.likely = min(r.came, f.window)
-			a.forward, _, err = d.records(rows)
-			r.came = len(a.forward)
-			a.forwardEnd = len(a.forward) < f.window
+			d.likely = min(r.came, f.Window)
+			a.Forward, _, err = d.records(rows)
+			r.came = len(a.Forward)
+			a.ForwardEnd = len(a.Forward) < f.Window
 			return err
 		}})
 	}
-	if len(q.lookup) > 0 {
+	if len(q.Lookup) > 0 {
 		stmts = append(stmts, r.askLookup(q, weighed, &a))
 	}
-	if b := q.below; b != nil {
-		stmts = append(stmts, stmt{sql: sql.below, args: q.inLanes([]any{b.upTo, b.busy, b.blocked, b.limit}), read: func(rows pgx.Rows) (err error) {
-			a.below, err = pgx.CollectRows(rows, pgx.RowTo[int64])
+	if b := q.Below; b != nil {
+		stmts = append(stmts, stmt{sql: sql.below, args: inLanes(q, []any{b.UpTo, b.Busy, b.Blocked, b.Limit}), read: func(rows pgx.Rows) (err error) {
+			a.Below, err = pgx.CollectRows(rows, pgx.RowTo[int64])
 			return err
 		}})
-		if b.last && len(b.blocked) > 0 {
-			stmts = append(stmts, stmt{sql: sql.passed, args: []any{b.upTo, b.blocked}, read: func(rows pgx.Rows) (err error) {
-				a.passed, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (rec record, err error) {
-					return rec, row.Scan(&rec.key, &rec.id)
+		if b.Last && len(b.Blocked) > 0 {
+			stmts = append(stmts, stmt{sql: sql.passed, args: []any{b.UpTo, b.Blocked}, read: func(rows pgx.Rows) (err error) {
+				a.Skipped, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (rec pgscan.Row, err error) {
+					return rec, row.Scan(&rec.Key, &rec.ID)
 				})
 				return err
 			}})
 		}
 	}
-	if q.doubts != nil && sql.doubts != "" {
+	if q.Blockers != nil && sql.doubts != "" {
 		stmts = append(stmts, r.askDoubts(q, &a))
 	}
-	if q.locks {
-		stmts = append(stmts, r.askLocks(&a.locks))
+	if q.LocksAfter {
+		stmts = append(stmts, r.askLocks(&a.LocksAfter))
 	}
-	watched := q.forward != nil && r.sentinel.sql != ""
+	watched := q.Forward != nil && r.sentinel.sql != ""
 	if watched {
-		stmts = append(stmts, r.sentinel.check(q.forward.after))
+		stmts = append(stmts, r.sentinel.check(q.Forward.After))
 	}
 	if err := r.db.tx(ctx, stmts...); err != nil {
-		return answers{}, fmt.Errorf("read due events: %w", err)
+		return pgscan.Response{}, fmt.Errorf("read due events: %w", err)
 	}
 	if watched && r.sentinel.tripped && !r.sentinel.muted {
-		return answers{}, errTableChanged
+		return pgscan.Response{}, errTableChanged
 	}
-	if f := q.forward; f != nil && r.plain(q) && holdsOver(a.forward) {
+	if f := q.Forward; f != nil && r.plain(q) && holdsOver(a.Forward) {
 		r.weighing = weighReads
-		return r.read(ctx, q) // a large row was left out that may have fitted
+		return r.Read(ctx, q) // a large row was left out that may have fitted
 	}
 	r.weigh(q, a)
 	if r.memory != nil {
-		for _, recs := range [][]record{a.replay, a.forward, a.lookup} {
+		for _, recs := range [][]pgscan.Row{a.Replay, a.Forward, a.Lookup} {
 			r.memory.apply(recs, time.Now())
 		}
 	}
 	return a, nil
 }
 
-// texts are the statements of a round.
-func (r *reader) texts(q round) *statements {
-	if q.lanes != nil {
+// texts are the statements of a request.
+func (r *reader) texts(q pgscan.Request) *statements {
+	if q.Lanes != nil {
 		return r.laned
 	}
 	return r.sql
 }
 
 // inLanes adds the parameter of statements for some lanes.
-func (q *round) inLanes(args []any) []any {
-	if q.lanes == nil {
+func inLanes(q pgscan.Request, args []any) []any {
+	if q.Lanes == nil {
 		return args
 	}
-	return append(args, q.lanes)
+	return append(args, q.Lanes)
 }
 
 // plain says whether the cheap read serves: rows have been small and all that it looks at may come. With some
 // lanes the window is as large as it takes to find that many.
-func (r *reader) plain(q round) bool {
-	f := q.forward
-	return r.sql.plain != "" && r.weighing == 0 && len(f.blocked) == 0 && (q.lanes != nil || f.window <= max(q.limit, minWindow))
+func (r *reader) plain(q pgscan.Request) bool {
+	f := q.Forward
+	return r.sql.plain != "" && r.weighing == 0 && len(f.Blocked) == 0 && (q.Lanes != nil || f.Window <= max(q.Limit, pgscan.MinWindow))
 }
 
-func holdsOver(recs []record) bool {
-	return slices.ContainsFunc(recs, func(rec record) bool { return rec.kind == kindOver })
+func holdsOver(recs []pgscan.Row) bool {
+	return slices.ContainsFunc(recs, func(rec pgscan.Row) bool { return rec.Kind == pgscan.KindOverLimit })
 }
 
 // askForward chooses among the statements that read forward.
-func (r *reader) askForward(q round, weighed int64) (text string, args []any) {
-	f, sql := q.forward, r.texts(q)
+func (r *reader) askForward(q pgscan.Request, weighed int64) (text string, args []any) {
+	f, sql := q.Forward, r.texts(q)
 	switch {
-	case len(f.blocked) > 0:
-		return sql.forwardBlocked, []any{f.after, q.limit, weighed, f.window, f.blocked}
+	case len(f.Blocked) > 0:
+		return sql.forwardBlocked, []any{f.After, q.Limit, weighed, f.Window, f.Blocked}
 	case r.plain(q):
-		return sql.plain, []any{f.after, weighed / int64(min(f.window, max(q.limit, minWindow))), f.window}
+		return sql.plain, []any{f.After, weighed / int64(min(f.Window, max(q.Limit, pgscan.MinWindow))), f.Window}
 	}
-	return sql.forward, []any{f.after, q.limit, weighed, f.window}
+	return sql.forward, []any{f.After, q.Limit, weighed, f.Window}
 }
 
-func (r *reader) decoder(q round) *decoder {
-	return &decoder{tagged: r.layout.tagged, scans: r.layout.claim == relay.ClaimRows, budget: q.bytes, types: r.types, now: r.clock.now()}
+func (r *reader) decoder(q pgscan.Request) *decoder {
+	return &decoder{tagged: r.layout.tagged, scans: r.layout.claim == relay.ClaimRows, budget: q.MaxBytes, types: r.types, now: r.clock.now()}
 }
 
 // weigh learns from how many rows had to be dropped or could have come.
-func (r *reader) weigh(q round, a answers) {
-	if q.forward != nil {
+func (r *reader) weigh(q pgscan.Request, a pgscan.Response) {
+	if q.Forward != nil {
 		r.weighing = max(0, r.weighing-1)
 	}
-	if p, _ := r.layout.catalog.column(r.layout.cols.Payload); p.kind != "json" && p.kind != "jsonb" || q.forward == nil {
+	if p, _ := r.layout.catalog.column(r.layout.cols.Payload); p.kind != "json" && p.kind != "jsonb" || q.Forward == nil {
 		return
 	}
 	var got, over int64
-	for _, rec := range a.forward {
-		switch rec.kind {
-		case kindDue:
-			got += rec.size
-		case kindOver:
+	for _, rec := range a.Forward {
+		switch rec.Kind {
+		case pgscan.KindDue:
+			got += rec.Size
+		case pgscan.KindOverLimit:
 			over++
 		}
 	}
 	switch {
-	case over > 0 && got > q.bytes*9/10:
+	case over > 0 && got > q.MaxBytes*9/10:
 		r.swell = min(r.swell*1.5, 1000)
-	case over > 0 && got < q.bytes/2:
+	case over > 0 && got < q.MaxBytes/2:
 		r.swell = max(r.swell/1.5, 1)
 	}
 }
 
-func (r *reader) askLookup(q round, weighed int64, a *answers) stmt {
-	lows, highs := make([]int64, len(q.lookup)), make([]int64, len(q.lookup))
-	for i, s := range q.lookup {
-		lows[i], highs[i] = s.lo, s.hi
+func (r *reader) askLookup(q pgscan.Request, weighed int64, a *pgscan.Response) stmt {
+	lows, highs := make([]int64, len(q.Lookup)), make([]int64, len(q.Lookup))
+	for i, s := range q.Lookup {
+		lows[i], highs[i] = s.Lo, s.Hi
 	}
-	args := []any{lows, highs, q.limit, weighed}
-	if q.lanes != nil {
-		args = append(args, q.lanes, q.looks)
+	args := []any{lows, highs, q.Limit, weighed}
+	if q.Lanes != nil {
+		args = append(args, q.Lanes, q.LookupLimit)
 	}
 	return stmt{sql: r.texts(q).lookup, args: args, read: func(rows pgx.Rows) (err error) {
-		a.lookup, _, err = r.decoder(q).records(rows)
-		a.lookCut = len(a.lookup) > q.looks
+		a.Lookup, _, err = r.decoder(q).records(rows)
+		a.LookupCut = len(a.Lookup) > q.LookupLimit
 		return err
 	}}
 }
 
 // askDue asks for retries and, where no index of their own finds them, for abandoned claims now and then.
-func (r *reader) askDue(q round, a *answers, now time.Time) []stmt {
+func (r *reader) askDue(q pgscan.Request, a *pgscan.Response, now time.Time) []stmt {
 	var out []stmt
-	ask := q.due
+	ask := q.Due
 	add := func(p *pace, text, exact string) {
 		if text == "" || p != nil && !p.due(now) {
 			return
 		}
-		args := []any{ask.page, q.limit, q.bytes}
-		if ask.exact {
-			text, args = exact, append(args, ask.blocked, ask.heads, ask.busy)
+		args := []any{ask.Page, q.Limit, q.MaxBytes}
+		if ask.Exact {
+			text, args = exact, append(args, ask.Blocked, ask.Heads, ask.Busy)
 		}
-		out = append(out, stmt{sql: text, args: q.inLanes(args), read: func(rows pgx.Rows) error {
+		out = append(out, stmt{sql: text, args: inLanes(q, args), read: func(rows pgx.Rows) error {
 			recs, _, err := r.decoder(q).records(rows)
-			a.due = append(a.due, recs...)
-			a.dueFull = a.dueFull || len(recs) >= ask.page
+			a.Due = append(a.Due, recs...)
+			a.DueFull = a.DueFull || len(recs) >= ask.Page
 			// While rows keep coming there is no pause, or a small batch size would set the rate.
-			if p != nil && (len(recs) == 0 || !ask.flowing) {
+			if p != nil && (len(recs) == 0 || !ask.Flowing) {
 				p.ran(now, time.Since(now))
 			}
 			return err
@@ -267,47 +266,39 @@ func (r *reader) askDue(q round, a *answers, now time.Time) []stmt {
 	return out
 }
 
-func (r *reader) askDoubts(q round, a *answers) stmt {
-	args := []any{q.doubts.busy, q.doubts.blocked, q.doubts.limit}
-	return stmt{sql: r.texts(q).doubts, args: q.inLanes(args), read: func(rows pgx.Rows) (err error) {
-		a.doubts, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (rec record, err error) {
-			rec.kind = kindDoubt
-			err = row.Scan(&rec.id, &rec.key, &rec.state)
+func (r *reader) askDoubts(q pgscan.Request, a *pgscan.Response) stmt {
+	args := []any{q.Blockers.Busy, q.Blockers.Blocked, q.Blockers.Limit}
+	return stmt{sql: r.texts(q).doubts, args: inLanes(q, args), read: func(rows pgx.Rows) (err error) {
+		a.Blockers, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (rec pgscan.Row, err error) {
+			rec.Kind = pgscan.KindBlocking
+			err = row.Scan(&rec.ID, &rec.Key, &rec.State)
 			return rec, err
 		})
 		return err
 	}}
 }
 
-func (r *reader) askLocks(into **lockView) stmt {
+func (r *reader) askLocks(into **pgscan.Locks) stmt {
 	return stmt{sql: r.sql.locks, args: []any{r.db.busy.list()}, read: func(rows pgx.Rows) error {
-		v := &lockView{}
-		for rows.Next() {
-			var snap, name, xids string
-			if err := rows.Scan(&snap, &name, &xids); err != nil {
-				return err
-			}
+		v := &pgscan.Locks{}
+		var snapshot, name, xids string
+		_, err := pgx.ForEachRow(rows, []any{&snapshot, &name, &xids}, func() error {
 			if name == "" {
-				v.snapshot = parseSnapshot(snap)
-				continue
+				v.SetSnapshot(snapshot)
+			} else {
+				v.Add(name, xids)
 			}
-			h := holder{name: name}
-			for x := range strings.SplitSeq(xids, ",") {
-				if n, err := strconv.ParseUint(x, 10, 32); err == nil {
-					h.xids = append(h.xids, uint32(n))
-				}
-			}
-			v.holders = append(v.holders, h)
-		}
+			return nil
+		})
 		*into = v
-		return rows.Err()
+		return err
 	}}
 }
 
 // claim takes rows in one statement, which is its own transaction.
-func (r *reader) claim(ctx context.Context, picks []record, limit int, bytes int64) ([]record, error) {
-	var got []record
-	err := r.db.tx(ctx, stmt{sql: r.sql.claim, args: []any{idsOf(picks), limit, bytes}, read: func(rows pgx.Rows) (err error) {
+func (r *reader) claim(ctx context.Context, picks []pgscan.Row, limit int, bytes int64) ([]pgscan.Row, error) {
+	var got []pgscan.Row
+	err := r.db.tx(ctx, stmt{sql: r.sql.claim, args: []any{pgscan.IDs(picks), limit, bytes}, read: func(rows pgx.Rows) (err error) {
 		got, _, err = (&decoder{claimed: true, budget: 1 << 62, types: r.types, now: r.clock.now()}).records(rows)
 		return err
 	}})

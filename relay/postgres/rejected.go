@@ -11,6 +11,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/markerr"
+	"github.com/postrider/postrider/relay/internal/db/pgscan"
 )
 
 // limitLockWait keeps one locked row from holding up a batch until the statement timeout.
@@ -79,7 +80,7 @@ func (s *tableDriver) ineffective(ctx context.Context, outs []relay.Outcome, wri
 	var sent, others, missed []relay.Outcome
 	for _, o := range outs {
 		switch {
-		case !hasID(written, parseRow(o.Row)):
+		case !hasID(written, pgscan.ParseID(o.Row)):
 			missed = append(missed, o)
 		case !h.triggers:
 		case o.State == relay.StateSent:
@@ -138,16 +139,6 @@ func (s *tableDriver) queryIDs(ctx context.Context, query string, args ...any) (
 	return ids, err
 }
 
-// ignoreAttempts lets the next mark of a row apply although its retry count has changed since it was read.
-func (e *engine) ignoreAttempts(id int64) {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if row, ok := e.tracker.out[id]; ok {
-		row.attempts = -1
-		e.tracker.out[id] = row
-	}
-}
-
 func hasID(sorted []int64, id int64) bool {
 	_, found := slices.BinarySearch(sorted, id)
 	return found
@@ -156,7 +147,7 @@ func hasID(sorted []int64, id int64) bool {
 func idsExcept(outs []relay.Outcome, except []int64) (ids []int64) {
 	slices.Sort(except)
 	for i := range outs {
-		if id := parseRow(outs[i].Row); !hasID(except, id) {
+		if id := pgscan.ParseID(outs[i].Row); !hasID(except, id) {
 			ids = append(ids, id)
 		}
 	}
@@ -166,7 +157,7 @@ func idsExcept(outs []relay.Outcome, except []int64) (ids []int64) {
 func rowNames(ids []int64) []string {
 	names := make([]string, len(ids))
 	for i, id := range ids {
-		names[i] = string(rowID(id))
+		names[i] = string(pgscan.RowID(id))
 	}
 	return names
 }

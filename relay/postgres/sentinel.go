@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db/pgscan"
 )
 
 // errTableChanged discards a read whose cursor may belong to earlier contents of the table.
@@ -103,15 +104,15 @@ func (s *tableDriver) watchTable(ctx context.Context) error {
 
 // fetchValidated reads, and reads again from a validated cursor if the sentinel trips.
 func (s *tableDriver) fetchValidated(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
-	got, err := s.engine.fetch(ctx, f, s.databaseNow())
+	got, err := s.scanner.Fetch(ctx, f, s.databaseNow())
 	if !errors.Is(err, errTableChanged) {
 		return got, err
 	}
-	if err := s.keeper.revalidate(ctx, parseRows(f.Busy)); err != nil {
+	if err := s.keeper.revalidate(ctx, pgscan.ParseIDs(f.Busy)); err != nil {
 		return relay.Fetched{}, err
 	}
 	// An application that keeps rewriting the last row must not stop delivery.
 	s.reader.sentinel.muted = true
 	defer func() { s.reader.sentinel.muted = false }()
-	return s.engine.fetch(ctx, f, s.databaseNow())
+	return s.scanner.Fetch(ctx, f, s.databaseNow())
 }

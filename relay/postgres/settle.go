@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/markerr"
+	"github.com/postrider/postrider/relay/internal/db/pgscan"
 )
 
 // marks are outcomes as arrays of parameters.
@@ -47,7 +48,7 @@ func (s *tableDriver) newMarks(outs []relay.Outcome) (*marks, error) {
 	}
 	order := make([]numbered, len(outs))
 	for i := range outs {
-		order[i] = numbered{parseRow(outs[i].Row), &outs[i]}
+		order[i] = numbered{pgscan.ParseID(outs[i].Row), &outs[i]}
 	}
 	slices.SortFunc(order, func(a, b numbered) int { return cmp.Compare(a.id, b.id) })
 	n := len(order)
@@ -84,7 +85,7 @@ func (s *tableDriver) newMarks(outs []relay.Outcome) (*marks, error) {
 		}
 		m.claims = naive
 	}
-	s.engine.triesOf(m.ids, m.tries)
+	s.scanner.Attempts(m.ids, m.tries)
 	return m, nil
 }
 
@@ -128,7 +129,7 @@ func (s *tableDriver) Settle(ctx context.Context, outs []relay.Outcome) (lost []
 		}
 		return nil, fmt.Errorf("settle %d events: %w", len(outs), err)
 	}
-	s.engine.settled(done, s.databaseNow())
+	s.scanner.Settled(done, s.databaseNow())
 	if len(rejected) > 0 {
 		return lost, &markerr.RejectedError{Err: markerr.ErrNoEffect, Rows: rowNames(rejected), RestWritten: true}
 	}
@@ -162,15 +163,15 @@ func (s *tableDriver) settle(ctx context.Context, outs []relay.Outcome) (done []
 	done = make([]relay.Outcome, 0, len(outs))
 	s.unsure.remove(outs)
 	for i := range outs {
-		switch id := parseRow(outs[i].Row); {
+		switch id := pgscan.ParseID(outs[i].Row); {
 		case hasID(rejected, id):
-			s.engine.ignoreAttempts(id)
+			s.scanner.ForgetAttempts(id)
 		case hasID(applied, id):
 			done = append(done, outs[i])
 		default:
 			lost = append(lost, outs[i].Row)
 			if outs[i].State == relay.StateSent {
-				s.engine.ignoreAttempts(id)
+				s.scanner.ForgetAttempts(id)
 			}
 		}
 	}
@@ -206,7 +207,7 @@ func (s *tableDriver) receipts(outs []relay.Outcome) []any {
 	}
 	order := make([]numbered, len(outs))
 	for i := range outs {
-		order[i] = numbered{parseRow(outs[i].Row), &outs[i]}
+		order[i] = numbered{pgscan.ParseID(outs[i].Row), &outs[i]}
 	}
 	slices.SortFunc(order, func(a, b numbered) int { return cmp.Compare(a.id, b.id) })
 	n := len(order)
@@ -336,7 +337,7 @@ func (s *tableDriver) markInMemory(ctx context.Context, outs []relay.Outcome, h 
 func (l *layout) eventsOf(outs []relay.Outcome) []any {
 	ids, events := make([]int64, len(outs)), make([]string, len(outs))
 	for i := range outs {
-		ids[i], events[i] = parseRow(outs[i].Row), l.eventParam(&outs[i])
+		ids[i], events[i] = pgscan.ParseID(outs[i].Row), l.eventParam(&outs[i])
 	}
 	return []any{ids, events}
 }

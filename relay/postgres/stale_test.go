@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db/pgscan"
 )
 
 // TestSettle_StatisticsOfAnIdleTable: statistics that were taken while everything was SENT promise that hardly a row
@@ -47,7 +48,7 @@ func TestSettle_StatisticsOfAnIdleTable(t *testing.T) {
 					for i, failed := range []int{0, batch / 2} { // all sent, and some not
 						outs := make([]relay.Outcome, batch)
 						for n := range outs {
-							outs[n] = relay.Outcome{Row: rowID(int64(sent + i*batch + n + 1)), EventID: fmt.Sprint("n", i*batch+n+1), From: relay.StateNew, State: relay.StateSent,
+							outs[n] = relay.Outcome{Row: pgscan.RowID(int64(sent + i*batch + n + 1)), EventID: fmt.Sprint("n", i*batch+n+1), From: relay.StateNew, State: relay.StateSent,
 								Receipt: relay.Receipt{Topic: "t"}}
 							if n < failed {
 								outs[n].State, outs[n].Receipt = relay.StateFailed, relay.Receipt{}

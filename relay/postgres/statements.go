@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db/pgscan"
 )
 
 // statements are the texts of all reads, made once. Their results have the columns of recordColumns. Those of
@@ -32,6 +33,9 @@ var recordColumns = []string{
 	"id", "kind", "st", "wait", "key", "event_id", "aggregate_type", "aggregate_id", "event_type", "topic",
 	"attempts", "created", "headers", "payload", "token", "size",
 }
+
+// isDue is the condition that the scanned row r is due.
+var isDue = pgscan.KindDue.Condition("r")
 
 // newStatements makes the texts for the whole table, or for some lanes of it: there rows of other lanes are of
 // no kind that comes. Rows of keys that are named need no look at their lane.
@@ -102,23 +106,23 @@ func (l *layout) scan(blocked string, mine string) string {
 	if l.cols.Status != "" {
 		tried = l.is.Failed
 	}
-	fresh := strconv.Itoa(int(kindDue))
+	fresh := strconv.Itoa(int(pgscan.KindDue))
 	if blocked != "" {
-		fresh = fmt.Sprintf("CASE WHEN NOT (%s) AND %s THEN %d ELSE %d END", tried, among(l.key(), blocked), kindOver, kindDue)
+		fresh = fmt.Sprintf("CASE WHEN NOT (%s) AND %s THEN %d ELSE %d END", tried, among(l.key(), blocked), pgscan.KindOverLimit, pgscan.KindDue)
 	}
 	kind := "CASE "
 	if mine != "" {
-		kind += fmt.Sprintf("WHEN NOT %s THEN %d ", mine, kindOther)
+		kind += fmt.Sprintf("WHEN NOT %s THEN %d ", mine, pgscan.KindOther)
 	}
-	kind += fmt.Sprintf("WHEN %s THEN CASE WHEN %s THEN %s ELSE %d END", l.is.Pending, l.itsTime(), fresh, kindLater)
+	kind += fmt.Sprintf("WHEN %s THEN CASE WHEN %s THEN %s ELSE %d END", l.is.Pending, l.itsTime(), fresh, pgscan.KindScheduled)
 	if !l.is.FailedIsNew && l.cols.Status != "" {
-		kind += fmt.Sprintf(" WHEN %s AND %s THEN %d", tried, l.itsTime(), kindDue)
+		kind += fmt.Sprintf(" WHEN %s AND %s THEN %d", tried, l.itsTime(), pgscan.KindDue)
 	}
-	kind += fmt.Sprintf(" WHEN %s THEN %d WHEN %s THEN %d", l.is.Abandoned, kindDue, l.unindexed(), kindUnindexed)
+	kind += fmt.Sprintf(" WHEN %s THEN %d WHEN %s THEN %d", l.is.Abandoned, pgscan.KindDue, l.unindexed(), pgscan.KindUnindexed)
 	if l.tells() {
-		kind += fmt.Sprintf(" WHEN %s THEN %d", l.is.Blocking, kindDoubt)
+		kind += fmt.Sprintf(" WHEN %s THEN %d", l.is.Blocking, pgscan.KindBlocking)
 	}
-	kind += fmt.Sprintf(" ELSE %d END", kindOther)
+	kind += fmt.Sprintf(" ELSE %d END", pgscan.KindOther)
 	state := fmt.Sprintf("CASE WHEN %s THEN 1 ELSE 0 END", tried)
 	if l.is.HasClaims {
 		state = fmt.Sprintf("CASE WHEN %s THEN 1 WHEN %s = %s THEN 2 ELSE 0 END", tried, l.status(), l.is.Values.Sending)
@@ -144,20 +148,20 @@ func (l *layout) values() string {
 // parameters give. The running sum is taken in the scan's own order, so nothing is sorted, and values
 // that are stored apart are read only when they are sent.
 func (l *layout) limited(scan, order string, limit, bytes int) string {
-	take := fmt.Sprintf("%s AND (r.nth = 1 OR r.nth <= $%d::int8 AND r.run <= $%d::int8)", kindDue.of("r"), limit, bytes)
+	take := fmt.Sprintf("%s AND (r.nth = 1 OR r.nth <= $%d::int8 AND r.run <= $%d::int8)", isDue, limit, bytes)
 	return fmt.Sprintf(`SELECT r.id, CASE WHEN %s AND (r.nth > $%d::int8 OR r.nth > 1 AND r.run > $%d::int8) THEN %d ELSE r.kind END AS kind,
 		%s FROM (SELECT k.*, count(*) FILTER (WHERE %s) OVER w AS nth, sum(k.size) FILTER (WHERE %[6]s) OVER w AS run
 		FROM (%s) k WINDOW w AS (ORDER BY %s ROWS UNBOUNDED PRECEDING)) r ORDER BY %s`,
-		kindDue.of("r"), limit, bytes, kindOver, l.content(take), kindDue.of("k"), scan, prefixed("k.", order), prefixed("r.", order))
+		isDue, limit, bytes, pgscan.KindOverLimit, l.content(take), pgscan.KindDue.Condition("k"), scan, prefixed("k.", order), prefixed("r.", order))
 }
 
 // capped wraps a scan so that content comes for all rows that are due but those that weigh more than a
 // parameter says. That bounds the answer as limited does, at half the cost for the server, as long as
 // rows are small.
 func (l *layout) capped(scan string, most int) string {
-	take := fmt.Sprintf("%s AND r.size <= $%d::int8", kindDue.of("r"), most)
+	take := fmt.Sprintf("%s AND r.size <= $%d::int8", isDue, most)
 	return fmt.Sprintf("SELECT r.id, CASE WHEN %s AND r.size > $%d::int8 THEN %d ELSE r.kind END AS kind, %s FROM (%s) r ORDER BY r.id",
-		kindDue.of("r"), most, kindOver, l.content(take), scan)
+		isDue, most, pgscan.KindOverLimit, l.content(take), scan)
 }
 
 func prefixed(alias, columns string) string {
@@ -167,14 +171,14 @@ func prefixed(alias, columns string) string {
 // content are the rest of the record's columns, with values where take holds.
 func (l *layout) content(take string) string {
 	out := []string{
-		"r.st", "CASE WHEN " + kindLater.of("r") + " THEN (least(extract(epoch FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8 END AS wait",
-		fmt.Sprintf("CASE WHEN r.kind > %d THEN r.key END AS key", kindOther),
+		"r.st", "CASE WHEN " + pgscan.KindScheduled.Condition("r") + " THEN (least(extract(epoch FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8 END AS wait",
+		fmt.Sprintf("CASE WHEN r.kind > %d THEN r.key END AS key", pgscan.KindOther),
 	}
 	if l.claim == relay.ClaimRows {
 		take = "FALSE" // the claim brings it
 	}
 	for _, name := range []string{"event_id", "aggregate_type", "aggregate_id", "event_type", "topic", "attempts", "created"} {
-		out = append(out, fmt.Sprintf("CASE WHEN %s THEN r.%s END AS %[2]s", kindDue.of("r"), name))
+		out = append(out, fmt.Sprintf("CASE WHEN %s THEN r.%s END AS %[2]s", isDue, name))
 	}
 	headers := "r.headers::text"
 	if c, _ := l.catalog.column(l.cols.Headers); c.kind == "json" {
@@ -188,7 +192,7 @@ func (l *layout) content(take string) string {
 	return strings.Join(append(out, fmt.Sprintf("CASE WHEN %s THEN %s END AS payload", take, payload), "r.token", "r.size"), ", ")
 }
 
-// replay reads the NEW rows of some keys, and what blocks them, in a window of ids. Its last row is a kindEnd.
+// replay reads the NEW rows of some keys, and what blocks them, in a window of ids. Its last row is a pgscan.KindEnd.
 func (l *layout) replay(id string) string {
 	open := l.pending()
 	window := fmt.Sprintf(`(SELECT CASE WHEN count(*) < $5::int8 THEN $2::int8 ELSE max(x.id) END AS hi
@@ -204,7 +208,7 @@ func (l *layout) replay(id string) string {
 		token = "NULL::timestamp"
 	}
 	return fmt.Sprintf(`WITH w AS MATERIALIZED %s SELECT * FROM (%s) q UNION ALL SELECT w.hi, %d, 0, 0, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
-		NULL::timestamptz, NULL, %s, %s, 0 FROM w`, window, read, kindEnd, payload, token)
+		NULL::timestamptz, NULL, %s, %s, 0 FROM w`, window, read, pgscan.KindEnd, payload, token)
 }
 
 // dueQueries find rows by next_retry_at. On the product's own table one partial index holds them all,
@@ -281,6 +285,6 @@ func (l *layout) claimQuery(id string) string {
 		WHERE %s RETURNING %s::int8, %d, pick.st, 0::int8, %s, %s, %s, %s, %s, %s, %s::int4, %s, %s, %s, %s, 0`,
 		l.table, strings.Join(set, ", "),
 		id, l.status(), l.is.Values.Sending, l.size(true), l.table, l.hasID("a.id"), byID(l.is.Open+" AND "+l.itsTime()+" OR "+l.is.Abandoned),
-		l.hasID("pick.id"), id, kindDue, l.key(), l.eventID(), l.text(l.cols.AggregateType), l.text(l.cols.AggregateID), l.text(l.cols.EventType),
+		l.hasID("pick.id"), id, pgscan.KindDue, l.key(), l.eventID(), l.text(l.cols.AggregateType), l.text(l.cols.AggregateID), l.text(l.cols.EventType),
 		l.text(l.cols.Topic), l.attempts(), l.instant(l.cols.CreatedAt), headers, l.payload(), l.col(l.claimColumn(), "timestamptz"))
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db/pgscan"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
@@ -128,7 +129,8 @@ func TestStore_Cursor(t *testing.T) {
 
 			st = opened()
 			require.Equal(t, []string{"quick"}, names(s.fetch(st)), "read, not settled")
-			require.GreaterOrEqual(t, st.engine.low(), int64(20_000), "not from the beginning")
+			low, _ := st.scanner.Low()
+			require.GreaterOrEqual(t, low, int64(20_000), "not from the beginning")
 			require.NoError(t, st.Close())
 			st = opened()
 			evs := s.fetch(st)
@@ -188,15 +190,15 @@ func TestStore_SequenceStepsBack(t *testing.T) {
 		return names(got.Events)
 	}
 	require.Empty(t, fetch(relay.Fetch{Blocked: closed}))
-	require.EqualValues(t, 102, st.engine.cursor())
+	require.EqualValues(t, 102, st.scanner.View().Cursor)
 	until(t, "the keeper to know the sequence", func() bool { return st.keeper.seen.Load() == 102 })
 
 	exec(t, s.conn(), "DELETE FROM outbox_events WHERE id > 92; SELECT setval('outbox_events_id_seq', 92)")
 	s.write("new1:m", "new2:m")
-	until(t, "the step back", func() bool { return st.engine.cursor() < 92 })
-	require.EqualValues(t, 92-10, st.engine.cursor(), "behind ten that were sent")
+	until(t, "the step back", func() bool { return st.scanner.View().Cursor < 92 })
+	require.EqualValues(t, 92-10, st.scanner.View().Cursor, "behind ten that were sent")
 	require.Equal(t, []string{"new1", "new2"}, fetch(relay.Fetch{Blocked: closed}))
-	require.Equal(t, []string{"waits"}, fetch(relay.Fetch{Busy: []relay.RowID{rowID(93), rowID(94)}, Reopened: closed}))
+	require.Equal(t, []string{"waits"}, fetch(relay.Fetch{Busy: []relay.RowID{pgscan.RowID(93), pgscan.RowID(94)}, Reopened: closed}))
 	require.Zero(t, st.SweepFound())
 }
 
@@ -503,7 +505,8 @@ func TestStore_CountsBehindAGap(t *testing.T) {
 	require.Empty(t, s.fetch(st))
 	exec(t, s.conn(), `INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, created_at)
 		SELECT 'waits' || g, 'order', 'k', 'T', now() - interval '1 hour' FROM generate_series(1, 5) g`)
-	require.EqualValues(t, 1, st.engine.low())
+	low, _ := st.scanner.Low()
+	require.EqualValues(t, 1, low)
 	c, err := st.Counts(t.Context(), bound)
 	require.NoError(t, err)
 	require.Equal(t, relay.Count{Value: 5, Exact: true}, c.New)

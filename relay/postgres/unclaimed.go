@@ -7,6 +7,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/markerr"
+	"github.com/postrider/postrider/relay/internal/db/pgscan"
 )
 
 // claimer is a reader that claims around rejected and locked rows.
@@ -15,17 +16,17 @@ type claimer struct {
 	store *tableDriver
 }
 
-// claim flags the picks that it sets aside.
-func (c claimer) claim(ctx context.Context, picks []record, limit int, bytes int64) (got []record, err error) {
+// Claim flags the picks that it sets aside.
+func (c claimer) Claim(ctx context.Context, picks []pgscan.Row, limit int, bytes int64) (got []pgscan.Row, err error) {
 	s := c.store
 	names := make(map[relay.RowID]string, len(picks))
-	for _, p := range picks { // oldestFirstByKey may have paired an id with another row's event
-		names[p.event.Row] = s.layout.binary.eventID.decode(p.event.ID)
+	for _, p := range picks { // the scanner may have paired an id with another row's event
+		names[p.Event.Row] = s.layout.binary.eventID.decode(p.Event.ID)
 	}
 	evs := make([]*relay.Event, len(picks))
 	for i, p := range picks {
-		row := rowID(p.id)
-		evs[i] = &relay.Event{Row: row, ID: names[row], Key: p.key}
+		row := pgscan.RowID(p.ID)
+		evs[i] = &relay.Event{Row: row, ID: names[row], Key: p.Key}
 	}
 	full := false
 	err = s.layout.Claims.Claim(evs, func(part []*relay.Event) error {
@@ -34,7 +35,7 @@ func (c claimer) claim(ctx context.Context, picks []record, limit int, bytes int
 		}
 		recs, cut, err := c.claimPart(ctx, part, limit, bytes)
 		for _, r := range recs {
-			bytes -= r.size
+			bytes -= r.Size
 		}
 		got, full = append(got, recs...), cut || bytes <= 0 && len(recs) > 0
 		return err
@@ -43,16 +44,16 @@ func (c claimer) claim(ctx context.Context, picks []record, limit int, bytes int
 		return nil, err
 	}
 	for i := range picks {
-		picks[i].setAside = s.layout.Claims.Holds(evs[i])
+		picks[i].SetAside = s.layout.Claims.Holds(evs[i])
 	}
 	return got, nil
 }
 
 // claimPart claims in one statement. cut means that rows at the end were left, perhaps for their size.
-func (c claimer) claimPart(ctx context.Context, part []*relay.Event, limit int, bytes int64) (got []record, cut bool, err error) {
-	picks := make([]record, len(part))
+func (c claimer) claimPart(ctx context.Context, part []*relay.Event, limit int, bytes int64) (got []pgscan.Row, cut bool, err error) {
+	picks := make([]pgscan.Row, len(part))
 	for i, e := range part {
-		picks[i].id = parseRow(e.Row)
+		picks[i].ID = pgscan.ParseID(e.Row)
 	}
 	if got, err = c.reader.claim(ctx, picks, limit, bytes); err != nil {
 		if rejected := c.store.rejection(ctx, nil, err); rejected != nil {
@@ -63,12 +64,12 @@ func (c claimer) claimPart(ctx context.Context, part []*relay.Event, limit int, 
 	if len(got) == len(part) {
 		return got, false, nil
 	}
-	slices.SortFunc(got, lower)
-	claimed, end := idsOf(got), len(part)
-	for len(got) > 0 && !hasID(claimed, picks[end-1].id) {
+	slices.SortFunc(got, pgscan.CompareIDs)
+	claimed, end := pgscan.IDs(got), len(part)
+	for len(got) > 0 && !hasID(claimed, picks[end-1].ID) {
 		end--
 	}
-	if missed := slices.DeleteFunc(idsOf(picks[:end]), func(id int64) bool { return hasID(claimed, id) }); len(missed) > 0 {
+	if missed := slices.DeleteFunc(pgscan.IDs(picks[:end]), func(id int64) bool { return hasID(claimed, id) }); len(missed) > 0 {
 		got, err = c.keepOrder(ctx, part, got, missed)
 	}
 	return got, end < len(part), err
@@ -76,7 +77,7 @@ func (c claimer) claimPart(ctx context.Context, part []*relay.Event, limit int, 
 
 // keepOrder sets aside the missed rows that are still due, and releases the claims that would overtake them.
 // With an error it keeps all claims, which would otherwise have to expire.
-func (c claimer) keepOrder(ctx context.Context, part []*relay.Event, got []record, missed []int64) ([]record, error) {
+func (c claimer) keepOrder(ctx context.Context, part []*relay.Event, got []pgscan.Row, missed []int64) ([]pgscan.Row, error) {
 	s, l := c.store, c.layout
 	due, err := s.queryIDs(ctx, l.visibleQuery()+" AND "+byID(l.is.Open+" AND "+l.itsTime()+" OR "+l.is.Abandoned), missed)
 	if err != nil {
@@ -84,15 +85,15 @@ func (c claimer) keepOrder(ctx context.Context, part []*relay.Event, got []recor
 	}
 	skipped, free := map[relay.RowID]bool{}, map[relay.RowID]bool{}
 	for _, id := range due {
-		skipped[rowID(id)] = true
+		skipped[pgscan.RowID(id)] = true
 	}
 	for _, e := range s.layout.Claims.Skip(part, skipped, markerr.ErrSkipped) {
 		free[e.Row] = true
 	}
-	var kept []record
+	var kept []pgscan.Row
 	var release []relay.Outcome
 	for _, r := range got {
-		if e := r.event; free[e.Row] {
+		if e := r.Event; free[e.Row] {
 			kept = append(kept, r)
 		} else {
 			release = append(release, relay.Outcome{Row: e.Row, EventID: e.ID, Claim: e.Claim, From: e.State, State: relay.StateNew})
@@ -104,14 +105,4 @@ func (c claimer) keepOrder(ctx context.Context, part []*relay.Event, got []recor
 		}
 	}
 	return kept, nil
-}
-
-// retryClaims has rows that were set aside read again.
-func (e *engine) retryClaims(rows []relay.RowID) {
-	if len(rows) == 0 {
-		return
-	}
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	e.tracker.ready = e.tracker.ready.union(ofIDs(parseRows(rows)).upTo(e.tracker.cursor))
 }

@@ -50,7 +50,7 @@ var plantedBugs = []planted{
 		"TestCase_C08.*/postgres"},
 	{"mark without the claim's condition, MySQL", []change{{"mysql/marks.go", "if len(where) == 0 {", "if true || len(where) == 0 {"}},
 		"TestCase_C08.*/mysql"},
-	{"cursor by the largest id", []change{{"postgres/tracker.go",
+	{"cursor by the largest id", []change{{"internal/db/pgscan/tracker.go",
 		"if len(holders) == 0 || len(ids) == 0 {", "if true || len(holders) == 0 || len(ids) == 0 {"}},
 		"TestCase_P08_OutageCostsNothing/postgres"},
 	{"no order in what is read", []change{

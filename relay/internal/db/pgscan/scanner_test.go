@@ -1,4 +1,4 @@
-package postgres
+package pgscan
 
 import (
 	"maps"
@@ -11,10 +11,10 @@ import (
 	"github.com/postrider/postrider/relay"
 )
 
-// follower is the relay's side of a world: busy rows, gates, and what has come.
-type follower struct {
-	w       *world
-	e       *engine
+// modelRelay is the Scanner's caller. It keeps the busy rows and blocked keys, and checks every result.
+type modelRelay struct {
+	w       *modelDB
+	e       *Scanner
 	busy    []*relay.Event
 	blocked []relay.Blocked
 	reopen  []relay.Blocked
@@ -24,7 +24,7 @@ type follower struct {
 	lanes   *modelLanes // nil with other claim modes
 }
 
-func (f *follower) closed(key string) (relay.RowID, bool) {
+func (f *modelRelay) headOf(key string) (relay.RowID, bool) {
 	for _, b := range f.blocked {
 		if b.Key == key {
 			return b.Head, true
@@ -33,16 +33,16 @@ func (f *follower) closed(key string) (relay.RowID, bool) {
 	return "", false
 }
 
-func (f *follower) fetch(limit int) relay.Fetched {
+func (f *modelRelay) fetch(limit int) relay.Fetched {
 	req := relay.Fetch{Limit: limit, MaxBytes: 1 << 20, Blocked: f.blocked, Reopened: f.reopen}
 	for _, e := range f.busy {
 		req.Busy = append(req.Busy, e.Row)
 	}
-	if f.lanes != nil && f.e.owned().none() {
+	if f.lanes != nil && f.e.View().Lanes.Empty() {
 		return relay.Fetched{}
 	}
 	dead := f.dead()
-	got, err := f.e.fetch(f.w.t.Context(), req, time.Unix(1, 0))
+	got, err := f.e.Fetch(f.w.t.Context(), req, time.Unix(1, 0))
 	if err != nil {
 		return got // the poller names the reopened keys again
 	}
@@ -50,10 +50,10 @@ func (f *follower) fetch(limit int) relay.Fetched {
 	if len(got.Events) > limit {
 		f.w.t.Fatalf("%d events, limit %d", len(got.Events), limit)
 	}
-	f.w.trace("fetch %d, closed %v: %v more %v; cursor %d ready %v gaps %v waiting %v", limit, f.blocked, got.Events, got.More, f.e.tracker.cursor, f.e.tracker.ready, f.e.tracker.gaps, f.e.tracker.waiting)
-	last, told := map[string]int64{}, f.told(got.Doubts)
+	f.w.trace("fetch %d, closed %v: %v more %v; cursor %d ready %v gaps %v waiting %v", limit, f.blocked, got.Events, got.More, f.e.tracker.cursor, f.e.tracker.ready, f.e.tracker.gaps, f.e.tracker.rechecking)
+	last, told := map[string]int64{}, f.block(got.Doubts)
 	for _, e := range got.Events {
-		id := parseRow(e.Row)
+		id := ParseID(e.Row)
 		r := f.w.visible(id)
 		if r == nil {
 			f.w.t.Fatalf("phantom: row %d", id)
@@ -61,10 +61,10 @@ func (f *follower) fetch(limit int) relay.Fetched {
 		if slices.ContainsFunc(f.busy, func(b *relay.Event) bool { return b.Row == e.Row }) {
 			f.w.t.Fatalf("row %d came while busy", id)
 		}
-		if !f.e.owned().has(r.key) {
+		if !f.e.View().Lanes.Has(r.key) {
 			f.w.t.Fatalf("row %d of another relay's lane came", id)
 		}
-		if head, closed := f.closed(r.key); closed && head != e.Row && !told[r.key] {
+		if head, closed := f.headOf(r.key); closed && head != e.Row && !told[r.key] {
 			f.w.t.Fatalf("row %d of the closed key %s came", id, r.key)
 		}
 		if id < last[r.key] {
@@ -75,7 +75,7 @@ func (f *follower) fetch(limit int) relay.Fetched {
 			continue // it goes back unsent
 		}
 		for _, other := range dead[r.key] {
-			if other < id && other != parseRow(f.head(r.key)) {
+			if other < id && other != ParseID(f.head(r.key)) {
 				f.w.t.Fatalf("key %s: row %d came while row %d was DEAD", r.key, id, other)
 			}
 		}
@@ -91,38 +91,38 @@ func (f *follower) fetch(limit int) relay.Fetched {
 	return got
 }
 
-// dead are the rows that another relay has judged, by key, and that are not busy.
-func (f *follower) dead() map[string][]int64 {
+// dead returns, by key, the rows that another relay has marked DEAD and that are not busy.
+func (f *modelRelay) dead() map[string][]int64 {
 	dead := map[string][]int64{}
 	for id := int64(1); id <= int64(len(f.w.rows)); id++ {
 		r := f.w.visible(id)
-		if r != nil && r.state == relay.StateDead && !slices.ContainsFunc(f.busy, func(b *relay.Event) bool { return b.Row == rowID(id) }) {
+		if r != nil && r.state == relay.StateDead && !slices.ContainsFunc(f.busy, func(b *relay.Event) bool { return b.Row == RowID(id) }) {
 			dead[r.key] = append(dead[r.key], id)
 		}
 	}
 	return dead
 }
 
-// load closes the keys of rows in doubt, as a relay does once it is known where reading begins.
-func (f *follower) load(mine func(key string) bool) {
+// load blocks the keys of dead rows, as a relay does once its cursor is placed.
+func (f *modelRelay) load(mine func(key string) bool) {
 	dead := f.dead()
 	for _, key := range slices.Sorted(maps.Keys(dead)) {
-		if _, closed := f.closed(key); mine(key) && !closed {
-			f.blocked = append(slices.Clone(f.blocked), relay.Blocked{Key: key, Head: rowID(dead[key][0])})
+		if _, closed := f.headOf(key); mine(key) && !closed {
+			f.blocked = append(slices.Clone(f.blocked), relay.Blocked{Key: key, Head: RowID(dead[key][0])})
 		}
 	}
 }
 
-func (f *follower) head(key string) relay.RowID {
-	head, _ := f.closed(key)
+func (f *modelRelay) head(key string) relay.RowID {
+	head, _ := f.headOf(key)
 	return head
 }
 
-// told closes the keys of rows in doubt.
-func (f *follower) told(ds []relay.Doubt) map[string]bool {
+// block blocks the keys that a Fetch has reported.
+func (f *modelRelay) block(ds []relay.Doubt) map[string]bool {
 	told := map[string]bool{}
 	for _, d := range ds {
-		if _, closed := f.closed(d.Key); closed && !told[d.Key] {
+		if _, closed := f.headOf(d.Key); closed && !told[d.Key] {
 			f.w.t.Fatalf("told of row %s of the closed key %s", d.Row, d.Key)
 		}
 		if slices.ContainsFunc(f.busy, func(b *relay.Event) bool { return b.Row == d.Row }) {
@@ -136,10 +136,10 @@ func (f *follower) told(ds []relay.Doubt) map[string]bool {
 	return told
 }
 
-// revive makes the head of a key due that somebody had judged.
-func (f *follower) revive() {
+// revive retries a dead head, as an operator would.
+func (f *modelRelay) revive() {
 	for _, b := range f.blocked {
-		if r := f.w.visible(parseRow(b.Head)); r != nil && r.state == relay.StateDead {
+		if r := f.w.visible(ParseID(b.Head)); r != nil && r.state == relay.StateDead {
 			r.state = relay.StateFailed
 			return
 		}
@@ -147,17 +147,17 @@ func (f *follower) revive() {
 }
 
 // act settles, fails or hands back a key's busy rows, oldest first.
-func (f *follower) act() {
+func (f *modelRelay) act() {
 	if len(f.busy) == 0 {
 		return
 	}
 	e := rapid.SampledFrom(f.busy).Draw(f.w.t, "busy")
 	for _, b := range f.busy {
-		if *b.Key == *e.Key && parseRow(b.Row) < parseRow(e.Row) {
+		if *b.Key == *e.Key && ParseID(b.Row) < ParseID(e.Row) {
 			e = b
 		}
 	}
-	head, closed := f.closed(*e.Key)
+	head, closed := f.headOf(*e.Key)
 	switch n := rapid.IntRange(0, 5).Draw(f.w.t, "act"); {
 	case n <= 2:
 		f.mark(e, relay.StateSent)
@@ -175,19 +175,19 @@ func (f *follower) act() {
 	}
 }
 
-func (f *follower) open(key string) {
-	head, _ := f.closed(key)
+func (f *modelRelay) open(key string) {
+	head, _ := f.headOf(key)
 	f.blocked = slices.DeleteFunc(slices.Clone(f.blocked), func(b relay.Blocked) bool { return b.Key == key })
 	f.reopen = append(f.reopen, relay.Blocked{Key: key, Head: head})
 }
 
-func (f *follower) free(row relay.RowID) {
+func (f *modelRelay) free(row relay.RowID) {
 	f.busy = slices.DeleteFunc(f.busy, func(b *relay.Event) bool { return b.Row == row })
 }
 
-func (f *follower) mark(e *relay.Event, s relay.State) {
-	f.w.visible(parseRow(e.Row)).state = s
-	f.e.settled([]relay.Outcome{{Row: e.Row, From: e.State, State: s}}, time.Unix(1, 0))
+func (f *modelRelay) mark(e *relay.Event, s relay.State) {
+	f.w.visible(ParseID(e.Row)).state = s
+	f.e.Settled([]relay.Outcome{{Row: e.Row, From: e.State, State: s}}, time.Unix(1, 0))
 	if rapid.Bool().Draw(f.w.t, "late") {
 		f.fetch(3) // the relay's reader does not know of the mark yet
 	}
@@ -195,41 +195,40 @@ func (f *follower) mark(e *relay.Event, s relay.State) {
 }
 
 // handBack gives up all busy rows of a key.
-func (f *follower) handBack(key string) {
+func (f *modelRelay) handBack(key string) {
 	for _, e := range slices.Clone(f.busy) {
 		if *e.Key != key {
 			continue
 		}
-		if f.e.claims {
-			f.w.visible(parseRow(e.Row)).state = relay.StateNew
-			f.e.settled([]relay.Outcome{{Row: e.Row, State: relay.StateNew}}, time.Unix(1, 0))
+		if f.e.opts.Claims {
+			f.w.visible(ParseID(e.Row)).state = relay.StateNew
+			f.e.Settled([]relay.Outcome{{Row: e.Row, State: relay.StateNew}}, time.Unix(1, 0))
 			if rapid.Bool().Draw(f.w.t, "late") {
 				f.fetch(3)
 			}
 		}
 		f.free(e.Row)
-		if _, closed := f.closed(key); !closed {
+		if _, closed := f.headOf(key); !closed {
 			f.reopen = append(f.reopen, relay.Blocked{Key: key, Head: e.Row})
 		}
 	}
 }
 
 // settleAll sends everything that is busy and opens every gate.
-func (f *follower) settleAll() {
+func (f *modelRelay) settleAll() {
 	for len(f.busy) > 0 {
 		e := f.busy[0]
-		f.w.visible(parseRow(e.Row)).state = relay.StateSent
-		f.e.settled([]relay.Outcome{{Row: e.Row, State: relay.StateSent}}, time.Unix(1, 0))
+		f.w.visible(ParseID(e.Row)).state = relay.StateSent
+		f.e.Settled([]relay.Outcome{{Row: e.Row, State: relay.StateSent}}, time.Unix(1, 0))
 		f.free(e.Row)
-		if head, closed := f.closed(*e.Key); closed && head == e.Row {
+		if head, closed := f.headOf(*e.Key); closed && head == e.Row {
 			f.open(*e.Key)
 		}
 	}
 }
 
-// lateStart begins as on a table that is not ours: after the last row that is settled, with the
-// transactions that are open by then.
-func lateStart(e *engine, w *world) {
+// lateStart begins as on a table with a status index: before the first new row, with the transactions open at that time.
+func lateStart(e *Scanner, w *modelDB) {
 	for range rapid.IntRange(0, 60).Draw(w.t, "before") {
 		w.step()
 	}
@@ -239,21 +238,21 @@ func lateStart(e *engine, w *world) {
 		}
 	}
 	cursor, early := w.lowestNew(nil)
-	e.reset(cursor, early)
+	e.Reset(cursor, early)
 	e.tracker.maxGaps = 3
 	w.trace("begins after %d, open %v", cursor, early)
 }
 
-func testEngine(t *rapid.T, change func(*engine, *world)) {
-	w := &world{t: t, keys: map[string]*modelTx{}}
-	e := &engine{rows: w, tracker: newTracker(0), bounds: bounds{
-		lookup: rapid.IntRange(1, 4).Draw(t, "lookup"), replay: rapid.IntRange(1, 4).Draw(t, "replay"), due: rapid.IntRange(2, 4).Draw(t, "due"), doubts: 1000,
+func runModel(t *rapid.T, change func(*Scanner, *modelDB)) {
+	w := &modelDB{t: t, keys: map[string]*modelTx{}}
+	e := &Scanner{source: w, tracker: newTracker(0), limits: limits{
+		lookup: rapid.IntRange(1, 4).Draw(t, "lookup"), replay: rapid.IntRange(1, 4).Draw(t, "replay"), due: rapid.IntRange(2, 4).Draw(t, "due"), blockers: 1000,
 	}}
 	e.tracker.maxGaps = rapid.IntRange(2, 6).Draw(t, "gaps")
-	f := &follower{w: w, e: e, first: map[string]int64{}, seen: map[int64]bool{}, ordered: true}
+	f := &modelRelay{w: w, e: e, first: map[string]int64{}, seen: map[int64]bool{}, ordered: true}
 	change(e, w)
-	w.claims = e.claims
-	f.ordered = !e.claims
+	w.claims = e.opts.Claims
+	f.ordered = !e.opts.Claims
 	f.load(func(string) bool { return e.lanes == nil })
 	if e.lanes != nil {
 		f.lanes = newModelLanes(f)
@@ -280,7 +279,7 @@ func testEngine(t *rapid.T, change func(*engine, *world)) {
 	idle := 0
 	for n := 0; idle < 3; n++ {
 		if n > 2000 {
-			t.Fatalf("no end: cursor %d, ready %v, gaps %v, replay %v, passed %v, out %v", e.tracker.cursor, e.tracker.ready, e.tracker.gaps, e.tracker.replay, e.tracker.passed, e.tracker.out)
+			t.Fatalf("no end: cursor %d, ready %v, gaps %v, replay %v, passed %v, out %v", e.tracker.cursor, e.tracker.ready, e.tracker.gaps, e.tracker.replay, e.tracker.skipped, e.tracker.inFlight)
 		}
 		got := f.fetch(3)
 		f.settleAll()
@@ -292,33 +291,33 @@ func testEngine(t *rapid.T, change func(*engine, *world)) {
 	for id := int64(1); id <= int64(len(w.rows)); id++ {
 		if r := w.visible(id); r != nil && r.state != relay.StateSent {
 			t.Fatalf("lost: row %d is %s; cursor %d, ready %v, gaps %v, replay %v, passed %v, out %v", id, r.state,
-				e.tracker.cursor, e.tracker.ready, e.tracker.gaps, e.tracker.replay, e.tracker.passed, e.tracker.out)
+				e.tracker.cursor, e.tracker.ready, e.tracker.gaps, e.tracker.replay, e.tracker.skipped, e.tracker.inFlight)
 		}
 	}
 }
 
-// TestPromise_P1_P3_Engine: whatever transactions, gates and the relay do, nothing is missed, nothing comes
-// that was not committed, and no event of a serialised key is overtaken.
+// Whatever the transactions and the relay do, no row is missed, no uncommitted row is returned, and no event overtakes
+// another of a key whose writers are serialized.
 func TestPromise_P1_P3_Engine(t *testing.T) {
 	t.Parallel()
-	for name, change := range map[string]func(*engine, *world){
-		"single": func(*engine, *world) {},
-		"rows":   func(e *engine, _ *world) { e.claims = true },
-		"index":  func(e *engine, _ *world) { e.gapless = true },
+	for name, change := range map[string]func(*Scanner, *modelDB){
+		"single": func(*Scanner, *modelDB) {},
+		"rows":   func(e *Scanner, _ *modelDB) { e.opts.Claims = true },
+		"index":  func(e *Scanner, _ *modelDB) { e.opts.Unordered = true },
 		"start":  lateStart,
-		"lanes":  func(e *engine, _ *world) { e.lanes = newLaneSet(modelLaneCount, nil) },
-		"lanes, index of states": func(e *engine, w *world) {
+		"lanes":  func(e *Scanner, _ *modelDB) { e.lanes = NewLaneSet(modelLaneCount, nil, plainKey) },
+		"lanes, index of states": func(e *Scanner, w *modelDB) {
 			w.statusIndex = true
-			e.lanes = newLaneSet(modelLaneCount, nil)
+			e.lanes = NewLaneSet(modelLaneCount, nil, plainKey)
 		},
-		"lanes, index": func(e *engine, w *world) {
-			w.statusIndex, e.gapless = true, true
-			e.lanes = newLaneSet(modelLaneCount, nil)
+		"lanes, index": func(e *Scanner, w *modelDB) {
+			w.statusIndex, e.opts.Unordered = true, true
+			e.lanes = NewLaneSet(modelLaneCount, nil, plainKey)
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			rapid.Check(t, func(t *rapid.T) { testEngine(t, change) })
+			rapid.Check(t, func(t *rapid.T) { runModel(t, change) })
 		})
 	}
 }

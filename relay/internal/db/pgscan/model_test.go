@@ -1,4 +1,4 @@
-package postgres
+package pgscan
 
 import (
 	"context"
@@ -13,10 +13,9 @@ import (
 	"github.com/postrider/postrider/relay"
 )
 
-// world is a database in miniature: transactions that draw ids, write, prepare, commit in two steps (first
-// visible, then its locks are released) or roll back, while an engine reads. Between any two statements
-// of a read anything may happen.
-type world struct {
+// modelDB is a database in miniature. Its transactions allocate ids, write, prepare, roll back, or commit in two steps:
+// they become visible, then release their locks. Anything may happen between two statements of a request.
+type modelDB struct {
 	t      *rapid.T
 	claims bool
 	rows   []*modelRow // by id - 1; ids that nobody has used are nil
@@ -49,15 +48,15 @@ type modelTx struct {
 var errFault = errors.New("the connection broke")
 
 // trace is for the account of a failed run.
-func (w *world) trace(format string, args ...any) { w.t.Logf("trace: "+format, args...) }
+func (w *modelDB) trace(format string, args ...any) { w.t.Logf("trace: "+format, args...) }
 
-func (w *world) begin() {
+func (w *modelDB) begin() {
 	w.txs++
 	w.open = append(w.open, &modelTx{name: fmt.Sprintf("%d/%d/7", w.txs%5, w.txs)})
 }
 
 // draw takes an id for a key whose row lock the transaction gets or has.
-func (w *world) draw(tx *modelTx, key string) {
+func (w *modelDB) draw(tx *modelTx, key string) {
 	if holder := w.keys[key]; tx.visible > 0 || holder != nil && holder != tx {
 		return
 	}
@@ -77,7 +76,7 @@ func (w *world) draw(tx *modelTx, key string) {
 	w.rows[id-1] = &modelRow{id: id, key: key, tx: tx, state: relay.StateNew}
 }
 
-func (w *world) unlock(tx *modelTx) {
+func (w *modelDB) unlock(tx *modelTx) {
 	for _, key := range tx.keys {
 		if w.keys[key] == tx {
 			delete(w.keys, key)
@@ -86,7 +85,7 @@ func (w *world) unlock(tx *modelTx) {
 }
 
 // step does one thing that services do.
-func (w *world) step() {
+func (w *modelDB) step() {
 	if len(w.open) == 0 {
 		w.begin()
 		return
@@ -122,13 +121,12 @@ func (w *world) step() {
 			w.trace("%s is prepared as %s", was, tx.name)
 		}
 	case 11:
-		w.judge()
+		w.markDead()
 	}
 }
 
-// judge is the late verdict of a relay that does not know yet that it has lost the lane: on the oldest event of a key
-// that is not settled.
-func (w *world) judge() {
+// markDead marks the oldest unsettled event of a key as DEAD, as a relay does that has not yet noticed the loss of its lane.
+func (w *modelDB) markDead() {
 	if w.claims {
 		return
 	}
@@ -147,7 +145,7 @@ func (w *world) judge() {
 }
 
 // commit makes the transaction visible; release takes it out of the locks, if it is.
-func (w *world) commit(tx *modelTx) {
+func (w *modelDB) commit(tx *modelTx) {
 	if tx.visible == 0 {
 		w.moment++
 		tx.visible = w.moment
@@ -156,18 +154,18 @@ func (w *world) commit(tx *modelTx) {
 	}
 }
 
-func (w *world) release(tx *modelTx) {
+func (w *modelDB) release(tx *modelTx) {
 	if tx.visible > 0 {
 		w.trace("%s releases its locks", tx.name)
 		w.end(tx)
 	}
 }
 
-func (w *world) end(tx *modelTx) {
+func (w *modelDB) end(tx *modelTx) {
 	w.open = slices.DeleteFunc(w.open, func(x *modelTx) bool { return x == tx })
 }
 
-func (w *world) churn() {
+func (w *modelDB) churn() {
 	if w.quiet {
 		return
 	}
@@ -177,7 +175,7 @@ func (w *world) churn() {
 }
 
 // visible is a row as of now.
-func (w *world) visible(id int64) *modelRow {
+func (w *modelDB) visible(id int64) *modelRow {
 	r := w.rows[id-1]
 	if r == nil || r.tx.gone || r.tx.visible == 0 {
 		return nil
@@ -185,20 +183,20 @@ func (w *world) visible(id int64) *modelRow {
 	return r
 }
 
-func (w *world) record(r *modelRow) record {
-	rec := record{id: r.id, state: r.state, key: &r.key, size: 10}
-	rec.event = &relay.Event{Row: rowID(r.id), ID: fmt.Sprint(r.id), Key: &r.key, State: r.state}
+func (w *modelDB) record(r *modelRow) Row {
+	rec := Row{ID: r.id, State: r.state, Key: &r.key, Size: 10}
+	rec.Event = &relay.Event{Row: RowID(r.id), ID: fmt.Sprint(r.id), Key: &r.key, State: r.state}
 	switch r.state {
 	case relay.StateNew, relay.StateFailed:
-		rec.kind = kindDue
+		rec.Kind = KindDue
 	case relay.StateDead:
-		rec.kind = kindDoubt
+		rec.Kind = KindBlocking
 	}
 	return rec
 }
 
 // scan is a statement: one snapshot over a range of ids.
-func (w *world) scan(lo, hi int64, most int, want func(*modelRow) bool) (recs []record) {
+func (w *modelDB) scan(lo, hi int64, most int, want func(*modelRow) bool) (recs []Row) {
 	w.churn()
 	for id := max(lo, 1); id <= min(hi, int64(len(w.rows))) && len(recs) < most; id++ {
 		if r := w.visible(id); r != nil && (want == nil || want(r)) {
@@ -208,12 +206,12 @@ func (w *world) scan(lo, hi int64, most int, want func(*modelRow) bool) (recs []
 	return recs
 }
 
-func (w *world) limited(recs []record, limit int) []record {
+func (w *modelDB) limited(recs []Row, limit int) []Row {
 	due := 0
 	for i := range recs {
-		if recs[i].kind == kindDue {
+		if recs[i].Kind == KindDue {
 			if due++; due > limit {
-				recs[i].kind = kindOver
+				recs[i].Kind = KindOverLimit
 			}
 		}
 	}
@@ -224,95 +222,95 @@ func isNew(r *modelRow) bool { return r.state == relay.StateNew }
 
 func blocks(r *modelRow) bool { return r.state == relay.StateFailed || r.state == relay.StateDead }
 
-// inLanes says whether the row is of the lanes that a round names.
+// inLanes says whether the row is of the lanes that a request names.
 func inLanes(lanes []bool, r *modelRow) bool {
 	return lanes == nil || lanes[relay.LaneOf(r.key, int32(len(lanes)))]
 }
 
 // others makes rows of other lanes nobody's.
-func others(lanes []bool, recs []record) []record {
+func others(lanes []bool, recs []Row) []Row {
 	for i := range recs {
-		if !inLanes(lanes, &modelRow{key: *recs[i].key}) {
-			recs[i].kind, recs[i].key = kindOther, nil
+		if !inLanes(lanes, &modelRow{key: *recs[i].Key}) {
+			recs[i].Kind, recs[i].Key = KindOther, nil
 		}
 	}
 	return recs
 }
 
-// read implements rows.
-func (w *world) read(_ context.Context, q round) (a answers, err error) {
+// Read implements Source.
+func (w *modelDB) Read(_ context.Context, q Request) (a Response, err error) {
 	if !w.quiet && rapid.IntRange(0, 15).Draw(w.t, "fault") == 0 {
 		return a, errFault
 	}
-	a.now = time.Unix(1, 0)
-	if q.locksFirst {
-		a.locksFirst = w.locks()
+	a.Now = time.Unix(1, 0)
+	if q.LocksBefore {
+		a.LocksBefore = w.locks()
 	}
-	if q.due != nil {
+	if q.Due != nil {
 		failed := func(r *modelRow) bool {
-			may := !q.due.exact || !slices.Contains(q.due.busy, r.id) && (!slices.Contains(q.due.blocked, r.key) || slices.Contains(q.due.heads, r.id))
-			return r.state == relay.StateFailed && inLanes(q.lanes, r) && may
+			may := !q.Due.Exact || !slices.Contains(q.Due.Busy, r.id) && (!slices.Contains(q.Due.Blocked, r.key) || slices.Contains(q.Due.Heads, r.id))
+			return r.state == relay.StateFailed && inLanes(q.Lanes, r) && may
 		}
-		a.due = w.limited(w.scan(1, int64(len(w.rows)), q.due.page, failed), q.limit)
-		a.dueFull = len(a.due) == q.due.page
+		a.Due = w.limited(w.scan(1, int64(len(w.rows)), q.Due.Page, failed), q.Limit)
+		a.DueFull = len(a.Due) == q.Due.Page
 	}
-	if p := q.replay; p != nil {
-		looked := w.scan(p.from, p.to, p.window, nil)
-		a.replayed = p.to
-		if len(looked) == p.window {
-			a.replayed = looked[len(looked)-1].id
+	if p := q.Replay; p != nil {
+		looked := w.scan(p.From, p.To, p.Window, nil)
+		a.ReplayedTo = p.To
+		if len(looked) == p.Window {
+			a.ReplayedTo = looked[len(looked)-1].ID
 		}
-		a.replay = w.limited(w.scan(p.from, a.replayed, q.limit+1, func(r *modelRow) bool { return (isNew(r) || blocks(r)) && slices.Contains(p.keys, r.key) }), q.limit)
-		if len(a.replay) > q.limit {
-			a.replayed = a.replay[q.limit].id
+		a.Replay = w.limited(w.scan(p.From, a.ReplayedTo, q.Limit+1, func(r *modelRow) bool { return (isNew(r) || blocks(r)) && slices.Contains(p.Keys, r.key) }), q.Limit)
+		if len(a.Replay) > q.Limit {
+			a.ReplayedTo = a.Replay[q.Limit].ID
 		}
-		w.trace("replay %+v: %v to %d", *p, idsOf(a.replay), a.replayed)
+		w.trace("replay %+v: %v to %d", *p, IDs(a.Replay), a.ReplayedTo)
 	}
-	if f := q.forward; f != nil {
-		a.forward = w.limited(others(q.lanes, w.scan(f.after+1, int64(len(w.rows))+10, f.window, nil)), q.limit)
-		a.forwardEnd = len(a.forward) < f.window
-		w.trace("forward after %d: %v", f.after, idsOf(a.forward))
+	if f := q.Forward; f != nil {
+		a.Forward = w.limited(others(q.Lanes, w.scan(f.After+1, int64(len(w.rows))+10, f.Window, nil)), q.Limit)
+		a.ForwardEnd = len(a.Forward) < f.Window
+		w.trace("forward after %d: %v", f.After, IDs(a.Forward))
 	}
-	if len(q.lookup) > 0 {
+	if len(q.Lookup) > 0 {
 		w.churn()
-		for _, s := range q.lookup {
-			for id := max(s.lo, 1); id <= min(s.hi, int64(len(w.rows))) && len(a.lookup) <= q.looks; id++ {
-				if r := w.visible(id); r != nil && (isNew(r) || blocks(r) || !inLanes(q.lanes, r)) {
-					a.lookup = append(a.lookup, w.record(r))
+		for _, s := range q.Lookup {
+			for id := max(s.Lo, 1); id <= min(s.Hi, int64(len(w.rows))) && len(a.Lookup) <= q.LookupLimit; id++ {
+				if r := w.visible(id); r != nil && (isNew(r) || blocks(r) || !inLanes(q.Lanes, r)) {
+					a.Lookup = append(a.Lookup, w.record(r))
 				}
 			}
 		}
-		a.lookCut = len(a.lookup) > q.looks
-		a.lookup = w.limited(others(q.lanes, a.lookup), q.limit)
-		w.trace("lookup %v: %v cut %v", q.lookup, idsOf(a.lookup), a.lookCut)
+		a.LookupCut = len(a.Lookup) > q.LookupLimit
+		a.Lookup = w.limited(others(q.Lanes, a.Lookup), q.Limit)
+		w.trace("lookup %v: %v cut %v", q.Lookup, IDs(a.Lookup), a.LookupCut)
 	}
-	if b := q.below; b != nil {
-		for _, r := range w.scan(1, b.upTo, b.limit, func(r *modelRow) bool {
-			_, busy := slices.BinarySearch(b.busy, r.id)
-			return isNew(r) && !busy && !slices.Contains(b.blocked, r.key) && inLanes(q.lanes, r)
+	if b := q.Below; b != nil {
+		for _, r := range w.scan(1, b.UpTo, b.Limit, func(r *modelRow) bool {
+			_, busy := slices.BinarySearch(b.Busy, r.id)
+			return isNew(r) && !busy && !slices.Contains(b.Blocked, r.key) && inLanes(q.Lanes, r)
 		}) {
-			a.below = append(a.below, r.id)
+			a.Below = append(a.Below, r.ID)
 		}
-		if b.last {
-			a.passed = w.scan(1, b.upTo, len(w.rows), func(r *modelRow) bool { return isNew(r) && slices.Contains(b.blocked, r.key) })
+		if b.Last {
+			a.Skipped = w.scan(1, b.UpTo, len(w.rows), func(r *modelRow) bool { return isNew(r) && slices.Contains(b.Blocked, r.key) })
 		}
 	}
-	if b := q.doubts; b != nil {
-		a.doubts = w.scan(1, int64(len(w.rows)), b.limit, func(r *modelRow) bool {
-			_, busy := slices.BinarySearch(b.busy, r.id)
-			return blocks(r) && !busy && !slices.Contains(b.blocked, r.key) && inLanes(q.lanes, r)
+	if b := q.Blockers; b != nil {
+		a.Blockers = w.scan(1, int64(len(w.rows)), b.Limit, func(r *modelRow) bool {
+			_, busy := slices.BinarySearch(b.Busy, r.id)
+			return blocks(r) && !busy && !slices.Contains(b.Blocked, r.key) && inLanes(q.Lanes, r)
 		})
 	}
-	if q.locks {
-		a.locks = w.locks()
+	if q.LocksAfter {
+		a.LocksAfter = w.locks()
 	}
 	return a, nil
 }
 
 // locks is pg_locks after a snapshot that is a little older.
-func (w *world) locks() *lockView {
+func (w *modelDB) locks() *Locks {
 	w.churn()
-	v := &lockView{snapshot: snapshot{xmax: uint64(w.xid) + 1}}
+	v := &Locks{holders: map[string][]uint32{}, snapshot: snapshot{xmax: uint64(w.xid) + 1}}
 	for _, tx := range w.open {
 		if tx.visible == 0 && tx.xid > 0 {
 			v.snapshot.running = append(v.snapshot.running, uint64(tx.xid))
@@ -323,42 +321,44 @@ func (w *world) locks() *lockView {
 		if len(tx.drawn) == 0 {
 			continue
 		}
-		h := holder{name: tx.name}
+		v.holders[tx.name] = nil
 		if tx.xid > 0 {
-			h.xids = []uint32{tx.xid}
+			v.holders[tx.name] = []uint32{tx.xid}
 		}
-		v.holders = append(v.holders, h)
 	}
 	w.trace("locks %v running %v", v.holders, v.snapshot.running)
 	return v
 }
 
-// lowestNew is keeper.lowestNew.
-func (w *world) lowestNew(lanes []bool) (cursor int64, early []string) {
+// lowestNew places the cursor as the driver does with a status index.
+func (w *modelDB) lowestNew(lanes []bool) (cursor int64, early []string) {
 	for _, r := range w.scan(1, int64(len(w.rows)), len(w.rows), nil) {
-		cursor = r.id
+		cursor = r.ID
 	}
 	view := w.locks()
 	for _, r := range w.scan(1, cursor, 1, func(r *modelRow) bool { return isNew(r) && inLanes(lanes, r) }) {
-		cursor = r.id - 1
+		cursor = r.ID - 1
 	}
-	return cursor, view.names()
+	return cursor, view.Holders()
 }
 
-func (w *world) time() time.Time { return time.Unix(1, 0) }
+func (w *modelDB) time() time.Time { return time.Unix(1, 0) }
 
-// claim implements rows.
-func (w *world) claim(_ context.Context, picks []record, limit int, _ int64) (got []record, err error) {
+// Claim implements Source.
+func (w *modelDB) Claim(_ context.Context, picks []Row, limit int, _ int64) (got []Row, err error) {
 	w.churn()
 	for _, p := range picks {
-		r := w.visible(p.id)
+		r := w.visible(p.ID)
 		if r == nil || r.state != relay.StateNew && r.state != relay.StateFailed || len(got) == limit || !w.quiet && rapid.IntRange(0, 5).Draw(w.t, "locked") == 0 {
 			continue
 		}
 		r.state = relay.StateSending
 		rec := w.record(r)
-		rec.event.State, rec.state = relay.StateSending, relay.StateNew
+		rec.Event.State, rec.State = relay.StateSending, relay.StateNew
 		got = append(got, rec)
 	}
 	return got, nil
 }
+
+// plainKey is the rawKey of text keys.
+func plainKey(key string) string { return key }

@@ -1,4 +1,4 @@
-package postgres
+package pgscan
 
 import (
 	"math"
@@ -9,19 +9,18 @@ import (
 	"github.com/postrider/postrider/relay"
 )
 
-// modelLaneCount puts the keys a, b and c of a world into lanes of their own.
+// modelLaneCount puts the keys a, b and c of a modelDB into lanes of their own.
 const modelLaneCount = 16
 
-// modelLanes is the world of lanes around a follower: other relays have those that are not its own, and send
-// their rows.
+// modelLanes moves lanes between a modelRelay and other relays, which send the rows of the lanes that they own.
 type modelLanes struct {
-	f    *follower
+	f    *modelRelay
 	keys []string
 	mine map[string]bool
 	low  map[string]string // by key, the position that the lane's last owner named
 }
 
-func newModelLanes(f *follower) *modelLanes {
+func newModelLanes(f *modelRelay) *modelLanes {
 	return &modelLanes{f: f, keys: []string{"a", "b", "c"}, mine: map[string]bool{}, low: map[string]string{}}
 }
 
@@ -31,7 +30,7 @@ func (m *modelLanes) change() {
 		return
 	}
 	w := m.f.w
-	low := m.f.e.position()
+	low := m.f.e.Position()
 	var added []string
 	for _, key := range m.keys {
 		own := rapid.Bool().Draw(w.t, "own")
@@ -50,7 +49,7 @@ func (m *modelLanes) ownAll() {
 	if m == nil {
 		return
 	}
-	low := m.f.e.position()
+	low := m.f.e.Position()
 	var added []string
 	for _, key := range m.keys {
 		if !m.mine[key] {
@@ -71,8 +70,8 @@ func (m *modelLanes) leave(key, low string) {
 			continue
 		}
 		if rapid.Bool().Draw(f.w.t, "sent at last") {
-			f.w.visible(parseRow(e.Row)).state = relay.StateSent
-			f.e.settled([]relay.Outcome{{Row: e.Row, From: e.State, State: relay.StateSent}}, f.w.time())
+			f.w.visible(ParseID(e.Row)).state = relay.StateSent
+			f.e.Settled([]relay.Outcome{{Row: e.Row, From: e.State, State: relay.StateSent}}, f.w.time())
 		}
 		f.free(e.Row)
 	}
@@ -100,7 +99,7 @@ func (m *modelLanes) arrive(key string) {
 		delete(f.seen, id)
 		if blocks(r) && !failed {
 			failed = true
-			f.blocked = append(slices.Clone(f.blocked), relay.Blocked{Key: key, Head: rowID(id)})
+			f.blocked = append(slices.Clone(f.blocked), relay.Blocked{Key: key, Head: RowID(id)})
 		}
 	}
 }
@@ -118,47 +117,47 @@ func (m *modelLanes) tell(added []string, low string) {
 	if _, err := o.OwnedLanes(own); err != nil {
 		f.w.t.Fatalf("lanes: %v", err)
 	}
-	set := newLaneSet(modelLaneCount, own)
-	before := f.e.owned()
+	set := NewLaneSet(modelLaneCount, own, plainKey)
+	before := f.e.View().Lanes
 	if len(added) == 0 {
-		f.e.ownLess(set)
+		f.e.Revoke(set)
 		f.w.trace("own %v", own)
 		return
 	}
-	var b beginning
+	var b Start
 	if f.w.statusIndex {
-		b.cursor, b.early = f.w.lowestNew(set.filter())
+		b.Cursor, b.Holders = f.w.lowestNew(set.Filter())
 	} else {
 		b = m.begin(added)
 	}
-	f.e.ownMore(set, b, !f.w.statusIndex && !before.none())
+	f.e.Assign(set, b, !f.w.statusIndex && !before.Empty())
 	f.load(func(key string) bool { return m.mine[key] })
-	f.w.trace("own %v, new %v, position was %s: begins after %d, waits %v, early %v", own, added, low, f.e.tracker.cursor, b.waits, f.e.early)
+	f.w.trace("own %v, new %v, position was %s: begins after %d, waits %v, early %v", own, added, low, f.e.tracker.cursor, b.Blocked, f.e.startup)
 }
 
-// begin does what keeper.startLanes does.
-func (m *modelLanes) begin(added []string) (b beginning) {
+// begin does what the driver does with the positions of new lanes.
+func (m *modelLanes) begin(added []string) (b Start) {
 	low := int64(math.MaxInt64)
-	b.waits = map[string]int64{}
+	b.Blocked = map[string]int64{}
 	for _, key := range added {
-		from, waits := readPosition(m.low[key])
+		from, waits := ParsePosition(m.low[key])
 		low = min(low, from)
 		for _, id := range waits {
-			if key := m.f.w.rows[id-1].key; m.mine[key] && (b.waits[key] == 0 || id < b.waits[key]) {
-				b.waits[key] = id
+			if key := m.f.w.rows[id-1].key; m.mine[key] && (b.Blocked[key] == 0 || id < b.Blocked[key]) {
+				b.Blocked[key] = id
 			}
 		}
 	}
-	b.cursor = max(low-1, 0)
+	b.Cursor = max(low-1, 0)
 	return b
 }
 
 // check holds that nothing of its lanes is unsettled below Low, but for keys that it names.
 func (m *modelLanes) check() {
-	if m == nil || m.f.w.statusIndex || m.f.e.owned().none() {
+	if m == nil || m.f.w.statusIndex || m.f.e.View().Lanes.Empty() {
 		return
 	}
-	low, waits := readPosition(m.f.e.position())
+	low, waits := ParsePosition(m.f.e.Position())
 	first := map[string]int64{}
 	for _, id := range waits {
 		first[m.f.w.rows[id-1].key] = id
