@@ -13,10 +13,14 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/locksession"
+	"github.com/postrider/postrider/relay/internal/db/pgconnect"
 	"github.com/postrider/postrider/relay/internal/db/pgscan"
 	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/table"
 )
+
+// minVersion is the first PostgreSQL with xid8 and pg_current_snapshot.
+const minVersion = 13
 
 // tableDriver implements table.Driver. Its methods may be called from several goroutines.
 type tableDriver struct {
@@ -45,29 +49,25 @@ type tableDriver struct {
 // TableAccess connects on behalf of the relay's store. It is not for use by applications.
 func TableAccess(ctx context.Context, o relay.StoreOptions) (table.Driver, error) {
 	o = table.WithDefaults(o)
-	config, err := connConfig(o)
+	p, err := pgconnect.Open(ctx, o, minVersion)
 	if err != nil {
 		return nil, err
 	}
-	conn, pooled, err := probe(ctx, config, o)
-	if err != nil {
-		return nil, err
-	}
-	defer func() { _ = conn.Close(context.WithoutCancel(ctx)) }()
+	defer func() { _ = p.Conn.Close(context.WithoutCancel(ctx)) }()
 	looking, cancel := context.WithTimeout(ctx, o.StatementTimeout+grace)
 	defer cancel()
-	c, err := readCatalog(looking, conn, o.Table.Name)
+	c, err := readCatalog(looking, p.Conn, o.Table.Name)
 	if err != nil {
 		return nil, err
 	}
-	unprepared := config.Copy() // The mapped layout's statements contain their row ids, so none is run twice.
+	unprepared := p.Config.Copy() // The mapped layout's statements contain their row ids, so none is run twice.
 	unprepared.DefaultQueryExecMode = pgx.QueryExecModeExec
-	d, err := openDB(ctx, unprepared, o, pooled, c.charset)
+	d, err := openDB(ctx, unprepared, o, p.Pooled, c.charset)
 	if err != nil {
 		return nil, err
 	}
 	l := &layout{catalog: c, table: c.quoted(), delete: o.Table.AfterSend == "delete", zone: cmp.Or(o.Table.TimeZone, c.zone)}
-	return &tableDriver{options: o, config: config, layout: l, db: d}, nil
+	return &tableDriver{options: o, config: p.Config, layout: l, db: d}, nil
 }
 
 // Plan implements table.Driver.

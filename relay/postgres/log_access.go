@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db/pgconnect"
 	"github.com/postrider/postrider/relay/internal/db/pgtable"
 	"github.com/postrider/postrider/relay/internal/table"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
@@ -19,21 +20,17 @@ import (
 // LogAccess connects on behalf of the relay's WAL reader. It is not for use by applications.
 func LogAccess(ctx context.Context, url string) (*pgtable.Access, error) {
 	o := table.WithDefaults(relay.StoreOptions{URL: url, Relay: "tail"})
-	config, err := connConfig(o)
+	p, err := pgconnect.Open(ctx, o, minVersion)
 	if err != nil {
 		return nil, err
 	}
-	conn, pooled, err := probe(ctx, config, o)
-	if err != nil {
-		return nil, err
-	}
-	charset, err := pgtable.CharsetOf(ctx, conn.PgConn())
-	if _ = conn.Close(ctx); err != nil {
+	charset, err := pgtable.CharsetOf(ctx, p.Conn.PgConn())
+	if _ = p.Conn.Close(ctx); err != nil {
 		return nil, err
 	}
 	return &pgtable.Access{
-		Config: config, Pooled: pooled, Charset: charset, Describe: describeForLog,
-		Explain: func(ctx context.Context, err error) error { return unreached(ctx, config, err) },
+		Config: p.Config, Pooled: p.Pooled, Charset: charset, Describe: describeForLog,
+		Explain: func(ctx context.Context, err error) error { return pgconnect.ExplainContext(ctx, p.Config, err) },
 	}, nil
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/postrider/postrider/relay/internal/db/locksession"
+	"github.com/postrider/postrider/relay/internal/db/pgconnect"
 )
 
 // Times of the ownership. A dead owner's session ends on the server within about keepalive + retryEvery.
@@ -70,14 +71,14 @@ func (s *tableDriver) dialForLocks(ctx context.Context) (session, error) {
 	config.StatementCacheCapacity = 16 // the check's text changes with every table that is added
 	conn, err := pgx.ConnectConfig(ctx, config)
 	if err != nil {
-		return nil, connectError(config, err)
+		return nil, pgconnect.Explain(config, err)
 	}
-	if hasIdleSessionTimeout(conn.PgConn()) {
+	if pgconnect.HasIdleSessionTimeout(conn.PgConn()) {
 		limited, cancel := context.WithTimeout(ctx, lockTimeout)
 		defer cancel()
 		if _, err := conn.Exec(limited, "SET idle_session_timeout = 0"); err != nil {
 			_ = conn.Close(limited)
-			return nil, connectError(config, err)
+			return nil, pgconnect.Explain(config, err)
 		}
 	}
 	return conn, nil

@@ -1,7 +1,9 @@
 package postgres
 
+
 import (
 	"regexp"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -31,7 +33,7 @@ func TestPartitions_ReadsAndMarksSkipClosedPartitions(t *testing.T) {
 				st.reader.sql.lookup:  {[]int64{start + 1}, []int64{start + 9}, 2000, 1 << 20},
 				st.marks.fresh:        st.receipts(sentTo("t", start+1, 100)),
 			} {
-				if query == st.marks.fresh && olderThan(conn.PgConn(), 14) {
+				if query == st.marks.fresh && strings.HasPrefix(conn.PgConn().ParameterStatus("server_version"), "13.") {
 					continue // no partition pruning at run time for UPDATE
 				}
 				text, _ := plan(t, st, query, args...)

@@ -23,6 +23,20 @@ type connections struct {
 	queue *share.Queue
 }
 
+// settings are what every session of the store has. Every statement of the hot path goes row by row along an
+// index, or from a list of ids to an index; any other plan could only come from wrong statistics.
+func settings(o relay.StoreOptions) [][2]string {
+	return [][2]string{
+		{"statement_timeout", strconv.FormatInt(o.StatementTimeout.Milliseconds(), 10)},
+		{"enable_seqscan", "off"},
+		{"enable_bitmapscan", "off"}, // it would collect the whole backlog and sort it, for each batch
+		{"enable_hashjoin", "off"},
+		{"enable_mergejoin", "off"},
+		{"jit", "off"},
+		{"bytea_output", "hex"},
+	}
+}
+
 // openDB returns a store's access to its pool. A direct session keeps its settings and its prepared statements; behind
 // a pooler nothing may outlive a transaction.
 func openDB(ctx context.Context, base *pgx.ConnConfig, o relay.StoreOptions, pooled bool, charset *pgtable.Charset) (*db, error) {

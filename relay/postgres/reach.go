@@ -5,10 +5,10 @@ import (
 	"database/sql"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db/pgconnect"
 	"github.com/postrider/postrider/relay/internal/table"
 )
 
@@ -16,19 +16,15 @@ import (
 // says in Open's words, as a *relay.SetupError; a context that ended is returned as it is.
 func OpenDB(ctx context.Context, url string) (*sql.DB, error) {
 	o := table.WithDefaults(relay.StoreOptions{URL: url, Relay: "schema"})
-	config, err := connConfig(o)
+	p, err := pgconnect.Open(ctx, o, 0) // the inbox works on older servers
 	if err != nil {
 		return nil, err
 	}
-	conn, pooled, err := probeWith(ctx, config, o, func(*pgconn.PgConn) error { return nil }) // the inbox works on older servers
-	if err != nil {
-		return nil, err
-	}
-	_ = conn.Close(ctx)
-	if pooled && config.DefaultQueryExecMode == pgx.QueryExecModeCacheStatement {
+	_ = p.Conn.Close(ctx)
+	if p.Pooled && p.Config.DefaultQueryExecMode == pgx.QueryExecModeCacheStatement {
 		// Named statements would stay behind on the pooler's server connections. This mode uses none, and
 		// still encodes arguments by the server's parameter types.
-		config.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe
+		p.Config.DefaultQueryExecMode = pgx.QueryExecModeCacheDescribe
 	}
-	return stdlib.OpenDB(*config), nil
+	return stdlib.OpenDB(*p.Config), nil
 }

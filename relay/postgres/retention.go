@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	backend "github.com/postrider/postrider/relay/internal/db"
+	"github.com/postrider/postrider/relay/internal/db/pgconnect"
 )
 
 // TableBytes returns the size of the table with its indexes and partitions.
@@ -23,10 +24,10 @@ func (s *tableDriver) LockRetention(ctx context.Context) (*backend.Lock, error) 
 	defer cancel()
 	conn, err := pgx.ConnectConfig(ctx, s.config)
 	if err != nil {
-		return nil, unreached(ctx, s.config, err)
+		return nil, pgconnect.ExplainContext(ctx, s.config, err)
 	}
 	take, release := "SET idle_session_timeout = '20s'; SELECT pg_try_advisory_lock", "SELECT pg_advisory_unlock_all()"
-	if s.db.pooled || !hasIdleSessionTimeout(conn.PgConn()) {
+	if s.db.pooled || !pgconnect.HasIdleSessionTimeout(conn.PgConn()) {
 		// Only a transaction keeps a pooler's server connection, or times out on PostgreSQL 13.
 		// This one holds no snapshot, so it does not delay vacuum.
 		take = "BEGIN ISOLATION LEVEL READ COMMITTED; SET LOCAL idle_in_transaction_session_timeout = '20s'; SELECT pg_try_advisory_xact_lock"

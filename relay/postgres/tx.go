@@ -11,6 +11,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/postrider/postrider/relay/internal/db/pgconnect"
 	"github.com/postrider/postrider/relay/internal/db/pgtable"
 	"github.com/postrider/postrider/relay/internal/share"
 )
@@ -18,8 +19,16 @@ import (
 // maxTries bounds how often a transaction is tried again that the server undid for another's sake.
 const maxTries = 5
 
-// grace is how much longer than its statement_timeout the answer to a statement may take.
-const grace = 5 * time.Second
+const grace = pgconnect.Grace
+
+// These are the SQLSTATEs that the driver tells apart.
+const (
+	codeSerialization     = "40001"
+	codeDeadlock          = "40P01"
+	codePrivilege         = "42501"
+	codeUndefinedFunction = "42883"
+	codeLockNotAvailable  = "55P03"
+)
 
 // stmt is one statement of a transaction and what is done with its rows.
 type stmt struct {

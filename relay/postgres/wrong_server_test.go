@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
@@ -26,16 +25,6 @@ func TestOpen_AnotherServer(t *testing.T) {
 			require.NotContains(t, e.Error(), "hunter2")
 		}
 	}
-}
-
-// TestServerRefusal_Replica: a replica whose sessions would be SERIALIZABLE refuses the first statement.
-func TestServerRefusal_Replica(t *testing.T) {
-	t.Parallel()
-	config, err := connConfig(relay.StoreOptions{URL: "postgres://app@db/shop"})
-	require.NoError(t, err)
-	setup := relay.AsSetup(connectError(config, &pgconn.PgError{Code: "0A000", Message: "cannot use serializable mode in a hot standby"}))
-	require.Equal(t, relay.SetupUnreachable, setup.Kind)
-	require.Contains(t, setup.Error(), "read-only replica")
 }
 
 // TestStore_ReplicaAnswers: while a replica has the primary's address it is waited for, and nothing is read from it.

@@ -1,26 +1,23 @@
-package postgres
+package pgconnect
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/primary"
 )
 
 var wantsStandby = regexp.MustCompile(`target_session_attrs=(read-only|standby|prefer-standby)`)
 
-// dialer notices a server that has vanished within the time that a standby relay waits.
+// dialer's keepalives detect a vanished server within the time that a standby relay waits.
 var dialer = &net.Dialer{KeepAliveConfig: net.KeepAliveConfig{Enable: true, Idle: 5 * time.Second, Interval: 2 * time.Second, Count: 3}}
 
 // endpoints lists every host, once for each TLS mode that is tried.
@@ -49,8 +46,8 @@ func followPrimary(config *pgx.ConnConfig, url string) {
 		return
 	}
 	hosts := hostsOf(config)
-	cluster := primary.Register(url, hosts, func(ctx context.Context, host string) (primary.Server, error) { return askHost(ctx, url, host) })
-	if len(hosts) > 1 { // DialFunc must get the names
+	cluster := primary.Register(url, hosts, func(ctx context.Context, host string) (primary.Server, error) { return probeHost(ctx, url, host) })
+	if len(hosts) > 1 { // DialFunc needs host names, not the addresses that they resolve to.
 		config.LookupFunc = func(_ context.Context, host string) ([]string, error) { return []string{host}, nil }
 	}
 	timeout := config.ConnectTimeout / 2
@@ -64,7 +61,7 @@ func followPrimary(config *pgx.ConnConfig, url string) {
 const serverQuery = `SELECT (SELECT system_identifier FROM pg_control_system()), current_setting('transaction_read_only') = 'off',
 	CASE WHEN NOT pg_is_in_recovery() THEN left(pg_walfile_name(pg_current_wal_lsn()), 8) END`
 
-func askHost(ctx context.Context, url, host string) (primary.Server, error) {
+func probeHost(ctx context.Context, url, host string) (primary.Server, error) {
 	config, err := parseURL(url)
 	if err != nil {
 		return primary.Server{}, err
@@ -77,7 +74,7 @@ func askHost(ctx context.Context, url, host string) (primary.Server, error) {
 	config.ValidateConnect, config.RuntimeParams["application_name"] = nil, "postrider-probe"
 	conn, err := pgconn.ConnectConfig(ctx, &config.Config)
 	if err != nil {
-		return primary.Server{}, connectError(config, err)
+		return primary.Server{}, Explain(config, err)
 	}
 	defer func() { _ = conn.Close(ctx) }()
 	results, err := conn.Exec(ctx, serverQuery).ReadAll()
@@ -85,35 +82,6 @@ func askHost(ctx context.Context, url, host string) (primary.Server, error) {
 		return primary.Server{}, err
 	}
 	row := results[0].Rows[0]
-	timeline, _ := strconv.ParseInt(string(row[2]), 16, 64) // 0 on a standby
+	timeline, _ := strconv.ParseInt(string(row[2]), 16, 64) // It is 0 on a standby.
 	return primary.Server{ID: string(row[0]) + "." + string(row[2]), Writable: string(row[1]) == "t", Timeline: timeline}, nil
-}
-
-// eachHostError explains a failed connection to a list of hosts, host by host. It returns nil for any other error.
-func eachHostError(config *pgx.ConnConfig, err error) error {
-	joined, ok := errors.AsType[interface {
-		error
-		Unwrap() []error
-	}](err)
-	if !ok || len(hostsOf(config)) == 1 {
-		return nil
-	}
-	var failures []error
-	for _, e := range endpoints(config) {
-		// Each attempt's error starts with its address. The last is the one without TLS, if that was tried too.
-		for _, attempt := range slices.Backward(joined.Unwrap()) {
-			if strings.HasPrefix(attempt.Error(), addressOf(e)+" ") && !errors.Is(attempt, primary.ErrNotPrimary) {
-				failure := hostError(config, addressOf(e), attempt)
-				if setup := relay.AsSetup(failure); setup != nil && errors.Is(attempt, pgconn.ErrStandbyConnection) {
-					setup.Reason = "is a read-only replica"
-				}
-				failures = append(failures, failure)
-				break
-			}
-		}
-	}
-	if len(failures) == 0 {
-		return nil
-	}
-	return primary.Combine(failures)
 }

@@ -1,4 +1,4 @@
-package postgres
+package pgconnect
 
 import (
 	"net/url"
@@ -10,11 +10,10 @@ import (
 	"github.com/postrider/postrider/relay/internal/db/dburl"
 )
 
-// parseURL reads database.url. Its errors never hold a part of it: what is wrong with a URL is often its
-// password.
+// parseURL reads database.url. It drops pgx's errors, which may quote the password.
 func parseURL(text string) (*pgx.ConnConfig, error) {
 	text = dburl.Refresh(text)
-	if text != "" && !dburl.IsKeywords(text) { // pgx reads these itself
+	if text != "" && !dburl.IsKeywords(text) { // pgx parses keyword/value strings itself.
 		var err error
 		if text, _, err = dburl.Normalize(text); err != nil {
 			cause, remedy, _ := strings.Cut(err.Error(), "; ")
@@ -40,8 +39,7 @@ func parseURL(text string) (*pgx.ConnConfig, error) {
 	return config, nil
 }
 
-// unambiguous says that the URL parses, and that none of its parts looks like the rest of a password with
-// a bare #, ? or / in it.
+// unambiguous reports whether the URL parses, and no part of it looks like the rest of a password with a bare #, ? or /.
 func unambiguous(text string) bool {
 	u, err := dburl.Parse(text)
 	if err != nil || u.Fragment != "" || u.RawFragment != "" || strings.HasSuffix(text, "#") {
