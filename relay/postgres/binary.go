@@ -66,7 +66,7 @@ func (l *layout) bytes(name string) string {
 func (l *layout) rawEvent(e *relay.Event) {
 	b := l.binary
 	if b.key && e.Key != nil {
-		e.Key = ptr(b.key.decode(*e.Key))
+		e.Key = new(b.key.decode(*e.Key))
 	}
 	e.ID, e.Type, e.Topic = b.eventID.decode(e.ID), b.eventType.decode(e.Type), b.topic.decode(e.Topic)
 	e.AggregateType, e.AggregateID = b.aggregateType.decode(e.AggregateType), b.aggregateID.decode(e.AggregateID)

@@ -70,7 +70,7 @@ func (d *decoder) records(rows pgx.Rows) (recs []pgscan.Row, marker int64, err e
 		}
 		r.Kind = pgscan.Kind(k)
 		if raw[atKey] != nil && r.Kind != pgscan.KindOther {
-			r.Key = ptr(string(raw[atKey]))
+			r.Key = new(string(raw[atKey]))
 		}
 		r.State = [...]relay.State{relay.StateNew, relay.StateFailed, relay.StateSending}[number(raw[atState], fields[atState].Format)]
 		switch r.Kind {
@@ -225,5 +225,3 @@ func formatClaim(t time.Time) string { return t.Format(claimLayout) }
 func parseClaim(token string) (time.Time, error) {
 	return time.ParseInLocation(claimLayout, token, time.UTC)
 }
-
-func ptr[T any](v T) *T { return &v }

@@ -158,10 +158,6 @@ func (s *tableDriver) begin(ctx context.Context) error {
 	return nil
 }
 
-// databaseNow guesses the server's clock between two reads of it. It only decides when to look; what is due
-// is decided by the server.
-func (s *tableDriver) databaseNow() time.Time { return s.clock.now() }
-
 // Close may be called twice.
 func (s *tableDriver) Close() error {
 	s.closed.Do(func() {
@@ -174,23 +170,13 @@ func (s *tableDriver) Close() error {
 	return nil
 }
 
-// clock follows the server's.
-type clock struct {
-	mu     sync.Mutex
-	offset time.Duration
-}
+// clock estimates the server's time between two reads of it. It only decides when to read; the server decides what is due.
+type clock struct{ offset atomic.Int64 }
 
 func (c *clock) set(server time.Time) {
-	if server.IsZero() {
-		return
+	if !server.IsZero() {
+		c.offset.Store(int64(time.Until(server)))
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.offset = time.Until(server)
 }
 
-func (c *clock) now() time.Time {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return time.Now().Add(c.offset).UTC()
-}
+func (c *clock) now() time.Time { return time.Now().Add(time.Duration(c.offset.Load())).UTC() }

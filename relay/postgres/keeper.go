@@ -353,7 +353,7 @@ func (k *keeper) unknown(recs []pgscan.Row) []pgscan.Row {
 	if m := k.store.reader.memory; m != nil {
 		recs = slices.DeleteFunc(recs, func(r pgscan.Row) bool { return m.State(pgscan.RowID(r.ID)) != relay.StateNew })
 	}
-	return k.store.scanner.Untracked(recs, k.store.databaseNow())
+	return k.store.scanner.Untracked(recs, k.store.clock.now())
 }
 
 // restarted notices that the sequence has stepped back.

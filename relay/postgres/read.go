@@ -107,10 +107,7 @@ func (r *reader) Read(ctx context.Context, q pgscan.Request) (pgscan.Response, e
 		stmts = append(stmts, r.askLookup(q, weighed, &a))
 	}
 	if b := q.Below; b != nil {
-		stmts = append(stmts, stmt{sql: sql.below, args: inLanes(q, []any{b.UpTo, b.Busy, b.Blocked, b.Limit}), read: func(rows pgx.Rows) (err error) {
-			a.Below, err = pgx.CollectRows(rows, pgx.RowTo[int64])
-			return err
-		}})
+		stmts = append(stmts, stmt{sql: sql.below, args: inLanes(q, []any{b.UpTo, b.Busy, b.Blocked, b.Limit}), read: readIDs(&a.Below)})
 		if b.Last && len(b.Blocked) > 0 {
 			stmts = append(stmts, stmt{sql: sql.passed, args: []any{b.UpTo, b.Blocked}, read: func(rows pgx.Rows) (err error) {
 				a.Skipped, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (rec pgscan.Row, err error) {

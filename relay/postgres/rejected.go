@@ -132,10 +132,7 @@ func (s *tableDriver) skippedMarks(ctx context.Context, missed []relay.Outcome, 
 }
 
 func (s *tableDriver) queryIDs(ctx context.Context, query string, args ...any) (ids []int64, err error) {
-	err = s.db.tx(ctx, limitLockWait, stmt{sql: query, args: args, read: func(rows pgx.Rows) error {
-		ids, err = pgx.CollectRows(rows, pgx.RowTo[int64])
-		return err
-	}})
+	err = s.db.tx(ctx, limitLockWait, stmt{sql: query, args: args, read: readIDs(&ids)})
 	return ids, err
 }
 

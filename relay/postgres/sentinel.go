@@ -104,7 +104,7 @@ func (s *tableDriver) watchTable(ctx context.Context) error {
 
 // fetchValidated reads, and reads again from a validated cursor if the sentinel trips.
 func (s *tableDriver) fetchValidated(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
-	got, err := s.scanner.Fetch(ctx, f, s.databaseNow())
+	got, err := s.scanner.Fetch(ctx, f, s.clock.now())
 	if !errors.Is(err, errTableChanged) {
 		return got, err
 	}
@@ -114,5 +114,5 @@ func (s *tableDriver) fetchValidated(ctx context.Context, f relay.Fetch) (relay.
 	// An application that keeps rewriting the last row must not stop delivery.
 	s.reader.sentinel.muted = true
 	defer func() { s.reader.sentinel.muted = false }()
-	return s.scanner.Fetch(ctx, f, s.databaseNow())
+	return s.scanner.Fetch(ctx, f, s.clock.now())
 }

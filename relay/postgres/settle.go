@@ -40,17 +40,24 @@ func (m *marks) args(sentOnly bool) []any {
 	return args
 }
 
-// newMarks turns outcomes into arrays, in the order of ids so that two relays never lock crosswise.
-func (s *tableDriver) newMarks(outs []relay.Outcome) (*marks, error) {
-	type numbered struct {
-		id  int64
-		out *relay.Outcome
-	}
+type numbered struct {
+	id  int64
+	out *relay.Outcome
+}
+
+// inLockOrder sorts outcomes by row id, so that two relays never deadlock.
+func inLockOrder(outs []relay.Outcome) []numbered {
 	order := make([]numbered, len(outs))
 	for i := range outs {
 		order[i] = numbered{pgscan.ParseID(outs[i].Row), &outs[i]}
 	}
 	slices.SortFunc(order, func(a, b numbered) int { return cmp.Compare(a.id, b.id) })
+	return order
+}
+
+// newMarks turns outcomes into arrays.
+func (s *tableDriver) newMarks(outs []relay.Outcome) (*marks, error) {
+	order := inLockOrder(outs)
 	n := len(order)
 	m := &marks{
 		ids: make([]int64, n), events: make([]string, n), from: make([]int16, n), to: make([]int16, n), tries: make([]int32, n),
@@ -129,7 +136,7 @@ func (s *tableDriver) Settle(ctx context.Context, outs []relay.Outcome) (lost []
 		}
 		return nil, fmt.Errorf("settle %d events: %w", len(outs), err)
 	}
-	s.scanner.Settled(done, s.databaseNow())
+	s.scanner.Settled(done, s.clock.now())
 	if len(rejected) > 0 {
 		return lost, &markerr.RejectedError{Err: markerr.ErrNoEffect, Rows: rowNames(rejected), RestWritten: true}
 	}
@@ -199,17 +206,9 @@ func (s *tableDriver) markFresh(ctx context.Context, outs []relay.Outcome, h *ha
 	return marked == int64(len(outs)), err
 }
 
-// receipts are the parameters of marks.fresh, in the order of ids so that two relays never lock crosswise.
+// receipts are the parameters of marks.fresh.
 func (s *tableDriver) receipts(outs []relay.Outcome) []any {
-	type numbered struct {
-		id  int64
-		out *relay.Outcome
-	}
-	order := make([]numbered, len(outs))
-	for i := range outs {
-		order[i] = numbered{pgscan.ParseID(outs[i].Row), &outs[i]}
-	}
-	slices.SortFunc(order, func(a, b numbered) int { return cmp.Compare(a.id, b.id) })
+	order := inLockOrder(outs)
 	n := len(order)
 	ids, events, topics, partitions, offsets := make([]int64, n), make([]string, n), make([]int32, n), make([]int32, n), make([]int64, n)
 	var names []string
@@ -238,10 +237,7 @@ func (s *tableDriver) shown(ctx context.Context, outs []relay.Outcome) (ids []in
 	if err != nil {
 		return nil, err
 	}
-	err = s.db.tx(ctx, stmt{sql: s.marks.applied, args: m.args(false), read: func(rows pgx.Rows) error {
-		ids, err = pgx.CollectRows(rows, pgx.RowTo[int64])
-		return err
-	}})
+	err = s.db.tx(ctx, stmt{sql: s.marks.applied, args: m.args(false), read: readIDs(&ids)})
 	return ids, err
 }
 
@@ -252,14 +248,7 @@ func (s *tableDriver) mark(ctx context.Context, outs []relay.Outcome, h *hazards
 	}
 	groups := [2][]relay.Outcome{nil, outs} // deleted, updated
 	if s.layout.delete {
-		groups[1] = nil
-		for _, o := range outs {
-			if o.State == relay.StateSent {
-				groups[0] = append(groups[0], o)
-			} else {
-				groups[1] = append(groups[1], o)
-			}
-		}
+		groups[0], groups[1] = splitSent(outs)
 	}
 	applied = make([]int64, 0, len(outs))
 	collect := func(rows pgx.Rows) error {
@@ -294,6 +283,17 @@ func (s *tableDriver) mark(ctx context.Context, outs []relay.Outcome, h *hazards
 	return applied, err
 }
 
+func splitSent(outs []relay.Outcome) (sent, others []relay.Outcome) {
+	for _, o := range outs {
+		if o.State == relay.StateSent {
+			sent = append(sent, o)
+		} else {
+			others = append(others, o)
+		}
+	}
+	return sent, others
+}
+
 // statement picks the cheapest for the marks.
 func (s *tableDriver) statement(m *marks, deleted bool) (text string, args []any) {
 	only := func(codes []int16, code int16) bool {
@@ -310,23 +310,10 @@ func (s *tableDriver) statement(m *marks, deleted bool) (text string, args []any
 
 // markInMemory deletes sent rows, and finds those of the others that still hold their events.
 func (s *tableDriver) markInMemory(ctx context.Context, outs []relay.Outcome, h *hazards) (applied []int64, err error) {
-	var gone, stay []relay.Outcome
-	for _, o := range outs {
-		if o.State == relay.StateSent {
-			gone = append(gone, o)
-		} else {
-			stay = append(stay, o)
-		}
-	}
+	gone, stay := splitSent(outs)
 	var deleted, there []int64
-	into := func(ids *[]int64) func(pgx.Rows) error {
-		return func(rows pgx.Rows) (err error) {
-			*ids, err = pgx.CollectRows(rows, pgx.RowTo[int64])
-			return err
-		}
-	}
-	err = s.markTx(ctx, h, stmt{sql: s.marks.delete, args: s.layout.eventsOf(gone), read: into(&deleted)},
-		stmt{sql: s.marks.applied, args: s.layout.eventsOf(stay), read: into(&there)})
+	err = s.markTx(ctx, h, stmt{sql: s.marks.delete, args: s.layout.eventsOf(gone), read: readIDs(&deleted)},
+		stmt{sql: s.marks.applied, args: s.layout.eventsOf(stay), read: readIDs(&there)})
 	if err != nil {
 		return nil, err
 	}

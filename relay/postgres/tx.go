@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"sync"
 	"time"
@@ -38,6 +37,14 @@ type stmt struct {
 	done func(pgconn.CommandTag)
 }
 
+// readIDs is a stmt.read for one column of ids.
+func readIDs(into *[]int64) func(pgx.Rows) error {
+	return func(rows pgx.Rows) (err error) {
+		*into, err = pgx.CollectRows(rows, pgx.RowTo[int64])
+		return err
+	}
+}
+
 // db runs transactions. All of a transaction's statements go to the server in one go and its end with
 // them, so no lock waits for the network, and a pooler sees one transaction.
 type db struct {
@@ -56,8 +63,7 @@ type db struct {
 func (d *db) tx(ctx context.Context, stmts ...stmt) error {
 	for try := 1; ; try++ {
 		err := d.once(ctx, stmts)
-		var pg *pgconn.PgError
-		undone := errors.As(err, &pg) && (pg.Code == codeSerialization || pg.Code == codeDeadlock)
+		undone := hasCode(err, codeSerialization) || hasCode(err, codeDeadlock)
 		if err == nil || !undone || try == maxTries {
 			return err
 		}
