@@ -5,8 +5,6 @@ import (
 	"os"
 	"testing"
 
-	"github.com/stretchr/testify/require"
-
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/relaytest"
 )
@@ -25,9 +23,7 @@ func TestCase_C17_Lanes(t *testing.T) {
 		return relaytest.BesideSent{
 			Lanes: testLanes,
 			Open: func() relaytest.Store {
-				st, err := openWithDriver(t.Context(), s.options(func(o *relay.StoreOptions) { o.Claim, o.Lanes = relay.ClaimLanes, testLanes }))
-				require.NoError(t, err)
-				return st
+				return s.openMetered(func(o *relay.StoreOptions) { o.Claim, o.Lanes = relay.ClaimLanes, testLanes })
 			},
 			Fill: func(sent int) {
 				exec(t, s.conn(), fmt.Sprintf(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, status, next_retry_at)

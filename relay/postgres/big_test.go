@@ -3,9 +3,7 @@ package postgres
 import (
 	"fmt"
 	"os"
-	"slices"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
@@ -30,72 +28,56 @@ func TestCase_C17_TenMillionSent(t *testing.T) {
 		{"article", articleDDL, articleTable()},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			var few, many bigPace
+			var few, many bigCost
 			t.Run("10 thousand", func(t *testing.T) { few = pollBesideSent(t, url, c.ddl, c.table, 10_000) })
 			t.Run("10 million", func(t *testing.T) { many = pollBesideSent(t, url, c.ddl, c.table, 10_000_000) })
-			for _, p := range []struct {
-				what      string
-				few, many time.Duration
-			}{
-				{"idle poll", few.idle, many.idle}, {"poll of 100 events", few.busy, many.busy},
-				{"marks of 100 events", few.settle, many.settle},
-			} {
-				t.Logf("%-36s %10s beside 10 thousand, %10s beside 10 million", p.what, p.few.Round(time.Microsecond), p.many.Round(time.Microsecond))
-				require.Less(t, p.many, 3*p.few+25*time.Millisecond, p.what)
-			}
-			for _, p := range []struct {
-				what             string
-				few, many, bound time.Duration
-			}{
-				{"counts, a bounded read", few.counts, many.counts, time.Second},
-				{"start of a relay that worked before", few.restart, many.restart, 2 * time.Second},
-				{"first start, which reads the history", few.first, many.first, time.Minute},
-			} {
-				t.Logf("%-36s %10s beside 10 thousand, %10s beside 10 million", p.what, p.few.Round(time.Microsecond), p.many.Round(time.Microsecond))
-				require.Less(t, p.many, p.bound, p.what)
-			}
+			t.Logf("pages beside 10 thousand: %+v; beside 10 million: %+v", few, many)
+			require.Positive(t, few.idle)
+			// The indexes are up to twice as deep.
+			require.LessOrEqual(t, many.idle, 2*few.idle, "idle poll")
+			require.LessOrEqual(t, many.busy, 2*few.busy, "poll of 100 events")
+			require.LessOrEqual(t, many.settle, 2*few.settle, "marks of 100 events")
+			require.Less(t, many.counts, int64(chunkRows/10), "counts read a bounded number of rows")
+			require.Less(t, many.restart, int64(checkRows/10), "a restart only validates its position")
+			require.Less(t, many.first, 2*many.table, "the first start reads the history at most once")
 		})
 	}
 }
 
-// bigPace is how long things take; medians but for the starts.
-type bigPace struct{ first, restart, idle, busy, settle, counts time.Duration }
+// bigCost is in pages: the size of the table and its indexes, the cost of two starts, and medians for the rest.
+type bigCost struct{ table, first, restart, idle, busy, settle, counts int64 }
 
-func pollBesideSent(t *testing.T, url, ddl string, table relay.Table, sent int) (p bigPace) {
+func pollBesideSent(t *testing.T, url, ddl string, table relay.Table, sent int) (p bigCost) {
 	s := newSpace(t, url, ddl)
 	conn := s.conn()
 	exec(t, conn, fmt.Sprintf(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, status, sent_at)
 		SELECT 'event-' || g, 'order', 'key-' || g %% 1000, 'OrderCreated', '{}', 'SENT', now() FROM generate_series(1, %d) g`, sent))
-	open := func() (*testStore, time.Duration) {
-		began := time.Now()
-		st, err := openWithDriver(t.Context(), s.options(func(o *relay.StoreOptions) { o.Table = table }))
-		require.NoError(t, err)
-		_, err = st.Acquire(t.Context(), nil)
+	require.NoError(t, conn.QueryRow(t.Context(), "SELECT pg_total_relation_size('outbox_events') / current_setting('block_size')::int").Scan(&p.table))
+	open := func() meteredStore {
+		st := s.openMetered(func(o *relay.StoreOptions) { o.Table = table })
+		_, err := st.Acquire(t.Context(), nil)
 		require.NoError(t, err)
 		_, err = st.Doubts(t.Context(), 1000)
 		require.NoError(t, err)
-		require.Empty(t, s.fetch(st))
-		return st, time.Since(began)
+		require.Empty(t, s.fetch(st.testStore))
+		return st
 	}
-	st, took := open()
-	p.first = took
-	until(t, "the place to start from is kept", func() bool { return cursorKept(t, conn, table, int64(sent)) })
+	st := open()
+	p.first = st.ReadCost()
+	st.keeper.save(t.Context())
+	require.True(t, cursorKept(t, conn, table, int64(sent)))
 	require.NoError(t, st.Close())
-	st, p.restart = open()
-	defer func() { require.NoError(t, st.Close()) }()
+	st = open()
+	p.restart = st.ReadCost()
 
-	var idle, busy, settle, counts []time.Duration
-	timed := func(into *[]time.Duration, f func()) {
-		began := time.Now()
-		f()
-		*into = append(*into, time.Since(began))
-	}
+	var idle, busy, settle, counts []int64
+	measure := func(into *[]int64, f func()) { *into = append(*into, st.pages(f)) }
 	for round := range 20 {
-		timed(&idle, func() { require.Empty(t, s.fetch(st)) })
+		measure(&idle, func() { require.Empty(t, s.fetch(st.testStore)) })
 		exec(t, conn, fmt.Sprintf(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload)
 			SELECT 'n-%d-' || g, 'order', 'key-' || g, 'OrderCreated', '{}' FROM generate_series(1, 100) g`, round))
 		var evs []*relay.Event
-		timed(&busy, func() {
+		measure(&busy, func() {
 			got, err := st.Fetch(t.Context(), relay.Fetch{Limit: 1000, MaxBytes: 1 << 20})
 			require.NoError(t, err)
 			evs = got.Events
@@ -105,23 +87,18 @@ func pollBesideSent(t *testing.T, url, ddl string, table relay.Table, sent int) 
 		for i, e := range evs {
 			outs[i] = relay.Outcome{Row: e.Row, EventID: e.ID, From: e.State, State: relay.StateSent}
 		}
-		timed(&settle, func() {
+		measure(&settle, func() {
 			lost, err := st.Settle(t.Context(), outs)
 			require.NoError(t, err)
 			require.Empty(t, lost)
 		})
-		timed(&counts, func() {
+		measure(&counts, func() {
 			_, err := st.Counts(t.Context(), 10_000)
 			require.NoError(t, err)
 		})
 	}
 	p.idle, p.busy, p.settle, p.counts = median(idle), median(busy), median(settle), median(counts)
 	return p
-}
-
-func median(all []time.Duration) time.Duration {
-	slices.Sort(all)
-	return all[len(all)/2]
 }
 
 // cursorKept tells whether a restart need not read the first rows of the product's own table. Other tables

@@ -3,7 +3,6 @@ package postgres
 import (
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -27,15 +26,15 @@ func TestCase_C17_LongTransaction(t *testing.T) {
 	exec(t, writer, "BEGIN")
 	exec(t, writer, `INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload) VALUES ('late', 'order', 'late', 'T', '{}')`)
 
-	st := s.open()
+	st := s.openMetered()
 	const rounds, each = 100, 100
-	var polls []time.Duration
+	var polls []int64
 	for round := range rounds {
 		exec(t, conn, fmt.Sprintf(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload)
 			SELECT 'e-%d-' || g, 'order', 'k' || g, 'T', '{}' FROM generate_series(1, %d) g`, round, each))
-		began := time.Now()
+		before := st.ReadCost()
 		got, err := st.Fetch(t.Context(), relay.Fetch{Limit: 1000, MaxBytes: 1 << 20})
-		polls = append(polls, time.Since(began))
+		polls = append(polls, st.ReadCost()-before)
 		require.NoError(t, err)
 		require.Len(t, got.Events, each, "round %d", round)
 		outs := make([]relay.Outcome, each)
@@ -47,8 +46,9 @@ func TestCase_C17_LongTransaction(t *testing.T) {
 		require.Empty(t, lost)
 	}
 	early, late := median(polls[:20]), median(polls[rounds-20:])
-	t.Logf("a poll: %s at first, %s after %d events", early, late, rounds*each)
-	require.Less(t, late, 4*early+10*time.Millisecond)
+	t.Logf("a poll: %d pages at first, %d after %d events", early, late, rounds*each)
+	require.Positive(t, early)
+	require.LessOrEqual(t, late, 2*early)
 	exec(t, writer, "COMMIT")
-	require.Equal(t, "late", s.fetch(st)[0].ID)
+	require.Equal(t, "late", s.fetch(st.testStore)[0].ID)
 }

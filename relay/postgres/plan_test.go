@@ -4,7 +4,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"testing"
-	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
@@ -82,10 +81,8 @@ func requireFewPages(t *testing.T, s *space, table relay.Table) {
 	some, mine := newStatements(&laned, true), make([]bool, testLanes)
 	mine[3] = true
 	require.Zero(t, st.scanner.View().Cursor)
-	began := time.Now()
 	if !table.Own { // without its cursor the own table is read from the beginning
 		require.Len(t, s.fetch(st), 100)
-		require.Less(t, time.Since(began), time.Minute, "the page counts below bound the cost")
 	}
 	for name, run := range map[string]struct {
 		sql  string

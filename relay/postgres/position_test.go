@@ -88,8 +88,14 @@ func TestPosition_RowFarBelowIsCountedAndRescanned(t *testing.T) {
 	require.NoError(t, st.Rescan(t.Context()))
 	require.Equal(t, []string{"e2"}, names(s.fetch(st)))
 
-	counts, err := s.open(func(o *relay.StoreOptions) { o.ReadOnly = true }).Counts(t.Context(), 10_000)
-	require.NoError(t, err)
+	command := s.open(func(o *relay.StoreOptions) { o.ReadOnly = true })
+	var counts relay.Counts
+	until(t, "a count that searchTime did not cut short", func() bool {
+		var err error
+		counts, err = command.Counts(t.Context(), 10_000)
+		require.NoError(t, err)
+		return counts.New.Exact
+	})
 	require.Equal(t, relay.Count{Value: 1, Exact: true}, counts.New)
 	require.Positive(t, counts.OldestPendingAge)
 }

@@ -284,7 +284,7 @@ func TestOpen_Surroundings(t *testing.T) {
 		conn := s.conn()
 		exec(t, conn, fmt.Sprintf(`ALTER ROLE %s SET default_transaction_isolation = 'serializable';
 			ALTER ROLE %s SET TimeZone = 'America/St_Johns'; ALTER ROLE %s SET datestyle = 'German, DMY';
-			ALTER ROLE %s SET bytea_output = 'escape'; ALTER ROLE %s SET statement_timeout = '50ms'; ALTER ROLE %s SET intervalstyle = 'sql_standard'`,
+			ALTER ROLE %s SET bytea_output = 'escape'; ALTER ROLE %s SET statement_timeout = '17min'; ALTER ROLE %s SET intervalstyle = 'sql_standard'`,
 			role, role, role, role, role, role))
 		writer := connect(t, as)
 		write := func(id string) {
@@ -292,6 +292,9 @@ func TestOpen_Surroundings(t *testing.T) {
 			require.NoError(t, err)
 		}
 		st := s.open(func(o *relay.StoreOptions) { o.URL, o.Table = as, articleTable() })
+		var timeout int64
+		require.NoError(t, st.query(t.Context(), "SELECT setting::int8 FROM pg_settings WHERE name = 'statement_timeout'", nil, &timeout))
+		require.Equal(t, st.options.StatementTimeout.Milliseconds(), timeout)
 		for i := range 20 {
 			write(fmt.Sprint("e", i))
 			got, err := st.Fetch(t.Context(), relay.Fetch{Limit: 10, MaxBytes: 1 << 20})

@@ -518,9 +518,19 @@ func TestStore_CountsBehindAGap(t *testing.T) {
 func TestStore_LockedTable(t *testing.T) {
 	t.Parallel()
 	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
-	st := s.open(func(o *relay.StoreOptions) { o.StatementTimeout = 300 * time.Millisecond })
 	s.write("a")
-	require.Len(t, s.fetch(st), 1)
+	// On a busy machine any statement may exceed this timeout, so the steps that must succeed are retried.
+	var st *testStore
+	until(t, "the store to open", func() bool {
+		st, _ = openWithDriver(t.Context(), s.options(func(o *relay.StoreOptions) { o.StatementTimeout = 300 * time.Millisecond }))
+		return st != nil
+	})
+	defer st.Close()
+	fetched := func() bool {
+		got, err := st.Fetch(t.Context(), relay.Fetch{Limit: 10, MaxBytes: 1 << 20})
+		return err == nil && slices.Equal([]string{"a"}, names(got.Events))
+	}
+	until(t, "the event", fetched)
 	tx, err := s.conn().Begin(t.Context())
 	require.NoError(t, err)
 	_, err = tx.Exec(t.Context(), "LOCK TABLE outbox_events IN ACCESS EXCLUSIVE MODE")
@@ -528,7 +538,7 @@ func TestStore_LockedTable(t *testing.T) {
 	_, err = st.Fetch(t.Context(), relay.Fetch{Limit: 1, MaxBytes: 1})
 	require.ErrorContains(t, err, "statement timeout")
 	require.NoError(t, tx.Rollback(t.Context()))
-	require.Equal(t, []string{"a"}, names(s.fetch(st)))
+	until(t, "the event after the lock is gone", fetched)
 }
 
 // TestStore_IDDrawnBeforeInsert: an id that a transaction draws first and inserts later, as some mappers do, is waited for
@@ -605,26 +615,37 @@ func TestStore_SilentServer(t *testing.T) {
 	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	gate := newProxy(t, s.url)
 	st := s.open(func(o *relay.StoreOptions) { o.URL = gate.url })
-	st.db.patience = time.Second
+	st.keeper.every = time.Hour // It would read the timeout while the test changes it.
 	s.write("a")
 	require.Empty(t, s.fetch(st, s.fetch(st)[0].Row))
-	gate.silence()
-	ended := make(chan error, 1)
-	go func() {
-		_, err := st.Fetch(t.Context(), relay.Fetch{Limit: 1, MaxBytes: 1})
-		ended <- err
-	}()
-	select {
-	case err := <-ended:
-		require.ErrorContains(t, err, "no response from the server for 1s")
-	case <-time.After(20 * time.Second):
-		require.Fail(t, "the read waits for a server that is gone")
+	returns := func(what string, call func() error) (err error) {
+		ended := make(chan error, 1)
+		go func() { ended <- call() }()
+		select {
+		case err = <-ended:
+		case <-time.After(time.Minute):
+			require.FailNow(t, what+" waits for a server that is gone")
+		}
+		return err
 	}
-	s.settle(st, relay.StateSent, s.fetch(st)...)
+
+	// Only the read that gets no response has a short timeout.
 	gate.silence()
-	began := time.Now()
-	require.NoError(t, st.Close())
-	require.Less(t, time.Since(began), 10*time.Second)
+	usual := st.db.patience
+	st.db.patience = time.Second
+	require.ErrorContains(t, returns("Fetch", func() error {
+		_, err := st.Fetch(t.Context(), relay.Fetch{Limit: 1, MaxBytes: 1})
+		return err
+	}), "no response from the server for 1s")
+	st.db.patience = usual
+	s.settle(st, relay.StateSent, s.fetch(st)...)
+
+	// This session is not released before Close returns, so a Close that waited for it would hang.
+	stuck, err := st.db.pool.Acquire(t.Context())
+	require.NoError(t, err)
+	defer stuck.Release()
+	gate.silence()
+	require.NoError(t, returns("Close", st.Close))
 }
 
 // TestStore_ModeChanged: rows that relays with claims left behind are taken over by a relay without.

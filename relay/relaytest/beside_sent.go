@@ -34,10 +34,32 @@ type besideClient struct {
 	Store
 	t       testing.TB
 	blocked []relay.Blocked
+	fetches int64
+}
+
+// besideCost is the work of a step, in units that do not depend on the machine's speed.
+type besideCost struct{ fetches, reads int64 }
+
+// besideCosts are the steps whose cost must not grow with the sent rows. idle and busy are medians.
+type besideCosts struct{ takeOver, idle, busy besideCost }
+
+// cost returns the work done since an earlier result, or since the store was opened.
+func (c *besideClient) cost(since besideCost) besideCost {
+	now := besideCost{fetches: c.fetches - since.fetches}
+	if s, ok := c.Store.(interface{ ReadCost() int64 }); ok {
+		now.reads = s.ReadCost() - since.reads
+	}
+	return now
 }
 
 // Measure fills the table and measures.
 func (b BesideSent) Measure(t testing.TB, sent int) (p BesidePace) {
+	t.Helper()
+	p, _ = b.measure(t, sent)
+	return p
+}
+
+func (b BesideSent) measure(t testing.TB, sent int) (p BesidePace, costs besideCosts) {
 	t.Helper()
 	b.Fill(sent)
 	began := time.Now()
@@ -47,25 +69,40 @@ func (b BesideSent) Measure(t testing.TB, sent int) (p BesidePace) {
 	require.NoError(t, c.Close())
 	began = time.Now()
 	c = b.takeOver(t, low)
-	p.TakeOver = time.Since(began)
+	p.TakeOver, costs.takeOver = time.Since(began), c.cost(besideCost{})
 	defer func() { require.NoError(t, c.Close()) }()
-	var idle, busy []time.Duration
+	var idle, busy besideSamples
 	for round := range 20 {
-		began = time.Now()
-		require.Empty(t, c.read().Events)
-		idle = append(idle, time.Since(began))
+		require.Empty(t, idle.add(c))
 		b.Write(fmt.Sprintf("n%d-", round), 100)
-		began = time.Now()
-		got := c.read()
-		busy = append(busy, time.Since(began))
-		require.Len(t, got.Events, 100)
-		c.sent(got.Events)
+		events := busy.add(c)
+		require.Len(t, events, 100)
+		c.sent(events)
 	}
-	slices.Sort(idle)
-	slices.Sort(busy)
-	p.Idle, p.Busy = idle[len(idle)/2], busy[len(busy)/2]
+	p.Idle, costs.idle = idle.median()
+	p.Busy, costs.busy = busy.median()
 	p.Reopened = c.reopen()
-	return p
+	return p, costs
+}
+
+// besideSamples are measurements of one Fetch each.
+type besideSamples struct {
+	times []time.Duration
+	reads []int64
+}
+
+func (s *besideSamples) add(c *besideClient) []*relay.Event {
+	c.t.Helper()
+	before, began := c.cost(besideCost{}), time.Now()
+	got := c.read()
+	s.times, s.reads = append(s.times, time.Since(began)), append(s.reads, c.cost(before).reads)
+	return got.Events
+}
+
+func (s *besideSamples) median() (time.Duration, besideCost) {
+	slices.Sort(s.times)
+	slices.Sort(s.reads)
+	return s.times[len(s.times)/2], besideCost{fetches: 1, reads: s.reads[len(s.reads)/2]}
 }
 
 func (b BesideSent) takeOver(t testing.TB, low string) *besideClient {
@@ -91,6 +128,7 @@ func (b BesideSent) takeOver(t testing.TB, low string) *besideClient {
 
 func (c *besideClient) read(reopened ...relay.Blocked) relay.Fetched {
 	c.t.Helper()
+	c.fetches++
 	got, err := c.Fetch(c.t.Context(), relay.Fetch{Limit: 2000, MaxBytes: 8 << 20, Blocked: c.blocked, Reopened: reopened})
 	require.NoError(c.t, err)
 	return got
@@ -124,24 +162,23 @@ func (c *besideClient) reopen() time.Duration {
 	return time.Since(began)
 }
 
-// CompareBesideSent holds that what a relay does all the time, and a take-over, cost the same beside a million sent
-// rows as beside few. bed gives a table of its own each time.
+// CompareBesideSent checks that polls and a takeover cost the same beside a million sent rows as beside few. bed must
+// return a new table each time.
+//
+// Durations are only logged, because they depend on the machine's load. The cost of a step is its number of fetches
+// and, if the store has a method ReadCost() int64, the rows or pages that this counter says the database has read.
 func CompareBesideSent(t *testing.T, bed func() BesideSent) {
 	const few, many = 10_000, 1_000_000
 	t.Helper()
-	less, more := bed().Measure(t, few), bed().Measure(t, many)
-	for _, p := range []struct {
-		what       string
-		less, more time.Duration
-		flat       bool
-	}{
-		{"first owner", less.First, more.First, false}, {"take-over", less.TakeOver, more.TakeOver, true},
-		{"idle read", less.Idle, more.Idle, true}, {"read of 100 events", less.Busy, more.Busy, true},
-		{"key reopens after all", less.Reopened, more.Reopened, false},
+	lessPace, less := bed().measure(t, few)
+	morePace, more := bed().measure(t, many)
+	t.Logf("beside %d sent rows: %+v, %+v", few, lessPace, less)
+	t.Logf("beside %d sent rows: %+v, %+v", many, morePace, more)
+	for what, c := range map[string][2]besideCost{
+		"takeover": {less.takeOver, more.takeOver}, "idle read": {less.idle, more.idle}, "read of 100 events": {less.busy, more.busy},
 	} {
-		t.Logf("%-24s %12s beside %d, %12s beside %d", p.what, p.less.Round(time.Microsecond), few, p.more.Round(time.Microsecond), many)
-		if p.flat {
-			require.Less(t, p.more, 3*p.less+50*time.Millisecond, p.what)
-		}
+		// The factor allows for deeper indexes.
+		require.LessOrEqual(t, c[1].reads, 2*c[0].reads, "reads for the %s", what)
+		require.LessOrEqual(t, c[1].fetches, 2*c[0].fetches, "fetches for the %s", what)
 	}
 }
