@@ -40,7 +40,7 @@ func (s *Store) needsMapping(ctx context.Context) (bool, error) {
 
 // onlyCompanionKnows reports whether the companion holds a discard or a redirect that the table has no column for.
 func (s *Store) onlyCompanionKnows(ctx context.Context) (bool, error) {
-	if !s.hasCompanion || s.markedDiscarded() != "FALSE" {
+	if !s.hasCompanion || s.rules().ShowsDiscard() != "FALSE" {
 		return false, nil
 	}
 	_, found, err := s.scalar(ctx, "SELECT 1 FROM "+s.companion+" WHERE state = 'DISCARDED' OR "+redirect.Noted("last_error")+" LIMIT 1")

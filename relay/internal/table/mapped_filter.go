@@ -92,7 +92,7 @@ func (a adminTable) amongFailed(ctx context.Context, states []relay.State) (stri
 		if word := state.Word(a.states, wanted); len(a.ownValues(word)) > 0 {
 			queries = append(queries, fmt.Sprintf("SELECT %s FROM %s t WHERE %s", a.rowID(), a.Table, a.hasStatus(word)))
 		} else if wanted == relay.StateFailed {
-			queries = append(queries, fmt.Sprintf("SELECT %s FROM %s t WHERE %s AND %s", a.rowID(), a.Table, a.markedAs(), a.markedFailed()))
+			queries = append(queries, fmt.Sprintf("SELECT %s FROM %s t WHERE %s AND %s", a.rowID(), a.Table, a.markedAs(), a.rules().ShowsFailure()))
 		}
 	}
 	var ids []relay.RowID

@@ -76,7 +76,7 @@ func (s *mapped) settleAny(ctx context.Context, outs []relay.Outcome) ([]relay.R
 	}
 	// Tags keep the mark from hitting another event that has taken a row id since the lookup.
 	markable := func(rows []relay.RowID) string {
-		condition := s.unsent() + " AND coalesce(" + s.storedState() + ", '') <> 'DISCARDED' AND (" + s.markedDiscarded() + ") IS NOT TRUE"
+		condition := s.unsent() + " AND coalesce(" + s.storedState() + ", '') <> 'DISCARDED' AND (" + s.rules().ShowsDiscard() + ") IS NOT TRUE"
 		if s.tagColumn == "" {
 			return condition
 		}

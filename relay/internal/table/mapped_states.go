@@ -60,33 +60,14 @@ func (s *Store) sent() string {
 	return s.hasStatus(s.states.Sent)
 }
 
-// markedFailed is the condition under which the table itself shows an unsent row as failed, or FALSE.
-func (s *Store) markedFailed() string {
-	if c := &s.m.Columns; len(s.ownValues(s.states.Failed)) == 0 && c.RetryCount != "" && c.NextRetryAt != "" {
-		return s.col(c.RetryCount) + " > 0" // it waits for a retry, and is not merely scheduled
-	}
-	return s.hasStatus(s.states.Failed)
-}
-
-// markedDiscarded is the condition under which the table itself shows a row as discarded, or FALSE. The plain
-// layout records a discard there alone.
-func (s *Store) markedDiscarded() string {
-	if s.m.Columns.LastError == "" || len(s.ownValues(s.states.Dead)) == 0 {
-		return "FALSE"
-	}
-	return s.hasStatus(s.states.Dead) + " AND " + state.DiscardNote(s.col(s.m.Columns.LastError))
+// rules returns what package state needs to tell a row's state.
+func (s *Store) rules() state.Mapped {
+	return state.Mapped{Columns: s.m.Columns, Column: s.col, Sent: s.sent(), Unsent: s.unsent(),
+		Claimed: s.hasStatus(s.states.Sending), Failed: s.hasStatus(s.states.Failed), Dead: s.hasStatus(s.states.Dead)}
 }
 
 // state is the expression for a row's relay.State, including StateDiscarded and StateUnknown.
-func (s *Store) state() string {
-	dead := "c.state = 'DEAD'"
-	if len(s.ownValues(s.states.Dead)) > 0 { // so that resetting the status by SQL revives the event
-		dead = s.hasStatus(s.states.Dead)
-	}
-	return fmt.Sprintf("CASE WHEN %s THEN 'SENT' WHEN (%s) IS NOT TRUE THEN 'UNKNOWN' WHEN c.state = 'DISCARDED' OR %s THEN 'DISCARDED' WHEN %s THEN 'DEAD' "+
-		"WHEN %s THEN 'SENDING' WHEN c.state = 'FAILED' OR %s THEN 'FAILED' ELSE 'NEW' END",
-		s.sent(), s.unsent(), s.markedDiscarded(), dead, s.hasStatus(s.states.Sending), s.markedFailed())
-}
+func (s *Store) state() string { return s.rules().Name() }
 
 // due is the expression for the earliest time to send a row, in microseconds. NULL means at once. A row that other
 // software has claimed is due when the claim expires.

@@ -87,7 +87,7 @@ func (s *Store) chooseLayout(ctx context.Context, always bool) (mapped bool, err
 	if mapped, err = s.needsMapping(ctx); err != nil {
 		return false, err
 	}
-	if always || mapped || s.markedDiscarded() == "FALSE" {
+	if always || mapped || s.rules().ShowsDiscard() == "FALSE" {
 		err = s.findFormerCompanion(ctx)
 	}
 	return always || mapped || s.former != "", err

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/table/state"
 )
 
 // plain is the Layout of the tables that a driver has a plan for: an integer id gives the order, each field has
@@ -124,9 +125,9 @@ func (a plain) Read(ctx context.Context, where string, payloads bool) ([]relay.E
 	if payloads {
 		payload = a.Payload
 	}
-	stateName := "CASE"
+	var states []state.Branch
 	for _, s := range []relay.State{relay.StateNew, relay.StateFailed, relay.StateSending, relay.StateSent, relay.StateDead, relay.StateDiscarded} {
-		stateName += fmt.Sprintf(" WHEN %s THEN '%s'", a.is(s), s)
+		states = append(states, state.Branch{Condition: a.is(s), State: s})
 	}
 	var list []string
 	add := func(expr string) int { // aliased, so that ORDER BY cannot mean a result column
@@ -136,7 +137,7 @@ func (a plain) Read(ctx context.Context, where string, payloads bool) ([]relay.E
 	text := func(column string) int { return add(a.Text(column)) }
 	at := func(column string) int { return add(a.micros(column)) }
 	c := &a.Columns
-	row, state, key, body, attempts, now := add(a.Row), add(stateName+" END"), add(a.Key), add(payload), add(a.attempts()), add(a.Now)
+	row, name, key, body, attempts, now := add(a.Row), add(state.Case(relay.StateUnknown, states...)), add(a.Key), add(payload), add(a.attempts()), add(a.Now)
 	id, aggregateType, aggregateID, eventType := add(a.EventID), text(c.AggregateType), text(c.AggregateID), text(c.EventType)
 	topic, headers, status, lastError := text(c.Topic), text(c.Headers), text(c.Status), text(c.LastError)
 	created, next, updated, sent := at(c.CreatedAt), at(c.NextRetryAt), at(c.UpdatedAt), at(c.SentAt)
@@ -149,7 +150,7 @@ func (a plain) Read(ctx context.Context, where string, payloads bool) ([]relay.E
 	for _, r := range rows {
 		e := relay.EventRow{
 			Event: relay.Event{
-				Row: relay.RowID(r[row].String), State: cmp.Or(relay.State(r[state].String), relay.StateUnknown), ID: r[id].String,
+				Row: relay.RowID(r[row].String), State: relay.State(r[name].String), ID: r[id].String,
 				AggregateType: r[aggregateType].String, AggregateID: r[aggregateID].String, Type: r[eventType].String,
 				Topic: r[topic].String, RetryCount: int(r.Int(attempts)), CreatedAt: r.Time(created),
 			},

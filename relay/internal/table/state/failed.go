@@ -12,7 +12,7 @@ const (
 // addFailures tells failed rows from scheduled ones. Where both have the status of new rows, both are rows with a later
 // retry time. A failed row must block its key, and a scheduled one must not.
 func (t Table) addFailures(c *Conditions, sql SQL) {
-	cols, counted := &t.Columns, sql.Attempts+" > 0"
+	cols, tried := &t.Columns, counted(sql.Attempts)
 	c.Untried = "TRUE"
 	if cols.NextRetryAt == "" { // Such a table has no status either, so only the relay remembers failures.
 		c.Failed, c.ShowsFailure, c.Retried, c.HadSchedule = "FALSE", "FALSE", "FALSE", "FALSE"
@@ -24,11 +24,11 @@ func (t Table) addFailures(c *Conditions, sql SQL) {
 	switch c.Retried = timed; {
 	case !t.NullableRetryTime && c.FailedIsNew:
 		// Once an uncounted failure is due, the row is new again, and its key reopens in order.
-		c.Failed, c.Retried = all(c.Pending, either(counted, all("NOT ("+c.Due+")", t.uncounted(sql)))), counted
+		c.Failed, c.Retried = all(c.Pending, either(tried, all("NOT ("+c.Due+")", t.uncounted(sql)))), tried
 	case !t.NullableRetryTime:
 		c.Retried = "FALSE"
 	case c.FailedIsNew:
-		c.Failed = all(c.Pending, timed, either(counted, t.uncounted(sql)))
+		c.Failed = all(c.Pending, timed, either(tried, t.uncounted(sql)))
 	}
 	c.ShowsFailure = c.Failed
 	if !c.FailedIsNew {
@@ -36,14 +36,17 @@ func (t Table) addFailures(c *Conditions, sql SQL) {
 	}
 	switch {
 	case cols.Status == "", cols.LastError+cols.UpdatedAt == "":
-		c.ShowsFailure = all(c.Failed, counted)
+		c.ShowsFailure = all(c.Failed, tried)
 	case cols.LastError == "": // A scheduled event that an operator has brought forward has a short delay too.
-		c.ShowsFailure = all(c.Failed, either(counted, "NOT ("+c.Due+")"))
+		c.ShowsFailure = all(c.Failed, either(tried, "NOT ("+c.Due+")"))
 	}
 	if c.Untried = "(" + c.Failed + ") IS NOT TRUE"; cols.LastError != "" {
 		c.Untried = all(c.Untried, "NOT "+t.hasError(sql))
 	}
 }
+
+// counted is the condition that a row shows a failure that cost an attempt. A row that is merely scheduled has none.
+func counted(attempts string) string { return attempts + " > 0" }
 
 // uncounted is the condition that a row with a retry time shows a failure that cost no attempt, such as a missing topic.
 // It is never NULL.

@@ -1,5 +1,6 @@
-// Package state defines, as SQL, what state a row of a plain outbox table is in. Pollers, marks and operators' commands
-// all use these conditions, so that they agree on every row. The package does no I/O.
+// Package state defines, as SQL, what state a row of an outbox table is in: Table for a plain table, and Mapped for one
+// with a companion. Pollers, marks and operators' commands all use these conditions, so that they agree on every row. The
+// package does no I/O.
 //
 // A condition on the status compares the bare column, so that an index can serve it.
 package state
@@ -113,9 +114,8 @@ func (t Table) addStatuses(c *Conditions, sql SQL) {
 		c.Claimed = status + " = " + v.Sending
 		c.Abandoned = all(c.Claimed, sql.ClaimExpired)
 	}
-	if t.Columns.LastError != "" {
-		note := DiscardNote(sql.Column(t.Columns.LastError))
-		c.Dead, c.Discarded = all(c.Dead, "NOT "+note), all(c.Dead, note)
+	if c.Discarded = discarded(c.Dead, t.Columns.LastError, sql.Column); c.Discarded != "FALSE" {
+		c.Dead = all(c.Dead, "NOT "+DiscardNote(sql.Column(t.Columns.LastError)))
 	}
 	if v.Sent != "" {
 		c.Sent = status + " = " + v.Sent
@@ -131,13 +131,18 @@ func (c *Conditions) name() string {
 	if c.FailedIsNew {
 		branches[0], branches[1] = branches[1], branches[0]
 	}
+	return Case(relay.StateUnknown, branches...)
+}
+
+// Case is the expression for the state of the first branch that a row meets.
+func Case(otherwise relay.State, branches ...Branch) string {
 	name := "CASE"
 	for _, b := range branches {
 		if b.Condition != "FALSE" {
 			name += fmt.Sprintf(" WHEN %s THEN '%s'", b.Condition, b.State)
 		}
 	}
-	return fmt.Sprintf("%s ELSE '%s' END", name, relay.StateUnknown)
+	return fmt.Sprintf("%s ELSE '%s' END", name, otherwise)
 }
 
 // Blocks is Conditions.Blocking for a state that has been read.
