@@ -12,10 +12,10 @@ import (
 func (s *tableDriver) describe(a *sqlstore.Admin) {
 	l := s.layout()
 	id, _ := l.catalog.column(l.cols.ID)
-	a.Dialect, a.ReusesIDs = l.dialect(), !id.autoIncrement // InnoDB's counter survives a restart.
+	a.Dialect, a.ReusesIDs = l.dialect(), !id.Generated // InnoDB's counter survives a restart.
 	a.Indexes = sqlstore.Indexes{IDSource: l.table + l.force(l.uniqueIndex()), NewSource: l.table + l.plan.statusIndex, RareSource: l.table + l.plan.statusIndex}
 	// An ENUM is indexed by position but compared as text, so its index serves no range.
-	if c, _ := l.catalog.column(l.cols.Status); l.plan.statusIndex != "" && c.dataType != "enum" {
+	if c, _ := l.catalog.column(l.cols.Status); l.plan.statusIndex != "" && c.Type != "enum" {
 		a.StatusSource = a.RareSource
 	}
 }
@@ -45,11 +45,11 @@ func (l *layout) dialect() sqlstore.Dialect {
 		PrependError: func(note string) string {
 			c, _ := l.catalog.column(l.cols.LastError)
 			size := min(c.length, 4*maxError)
-			if !strings.HasSuffix(c.dataType, "char") { // the length of TEXT is in bytes
+			if !strings.HasSuffix(c.Type, "char") { // the length of TEXT is in bytes
 				size /= 4
 			}
 			return fmt.Sprintf("LEFT(CONCAT(CONVERT(%[2]s USING %[3]s), IF(COALESCE(%[1]s, '') = '', '', CONCAT(': ', %[1]s))), %[4]d)",
-				col(c.name), quote(l.cutError(note)), c.charset, size)
+				col(c.Name), quote(l.cutError(note)), c.Charset, size)
 		},
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"database/sql"
 	"slices"
-	"strings"
 
 	"github.com/postrider/postrider/outbox"
 	backend "github.com/postrider/postrider/relay/internal/db"
@@ -15,14 +14,10 @@ func (s *tableDriver) Catalog() backend.Catalog {
 	l := s.layout()
 	out := backend.Catalog{Engine: outbox.MySQL, Table: l.table, User: s.server.user, Notices: s.server.notices}
 	for _, c := range l.catalog.columns {
-		if !strings.HasSuffix(c.dataType, "char") { // the length of TEXT is in bytes
-			c.length /= 4
-		}
-		out.Columns = append(out.Columns, backend.Column{Name: c.name, Type: c.dataType, FullType: c.fullType, Nullable: c.nullable,
-			Default: c.fallback, MaxChars: int(c.length), Charset: c.charset, AutoUpdate: c.onUpdate, Generated: c.autoIncrement})
+		out.Columns = append(out.Columns, c.Column)
 	}
 	for _, x := range l.catalog.indexes {
-		out.Indexes = append(out.Indexes, backend.Index{Name: x.name, Columns: x.columns, Unique: x.unique})
+		out.Indexes = append(out.Indexes, x.Index)
 	}
 	return out
 }

@@ -23,28 +23,19 @@ type catalog struct {
 	preserved    []string // ON UPDATE CURRENT_TIMESTAMP columns that updates must leave unchanged
 }
 
+// column adds what only this package needs to a db.Column.
 type column struct {
-	name      string
-	dataType  string // lower case: bigint, varchar, json, …
-	fullType  string // enum('A','B'), bigint unsigned, …
-	nullable  bool
-	length    int64 // characters, of text; 0 otherwise
+	backend.Column
+	length    int64 // of text: in characters, but in bytes for TEXT
 	precision int   // digits of seconds, of times
-	charset   string
-	fallback  string // its default, or ""
-	utc       bool   // its default is the time in UTC, whatever the session's zone
-	anyCase   bool   // its collation does not tell A from a
-
-	onUpdate      bool // ON UPDATE CURRENT_TIMESTAMP
-	autoIncrement bool
-	rowEnd        bool // of a system-versioned table; the same in all current rows
+	utc       bool  // its default is the time in UTC, whatever the session's zone
+	anyCase   bool  // its collation does not tell A from a
+	rowEnd    bool  // of a system-versioned table; the same in all current rows
 }
 
 type index struct {
-	name    string
-	unique  bool
-	columns []string
-	cut     bool // it goes on with something else: a prefix, an expression, a descending column
+	backend.Index
+	cut bool // it goes on with something else: a prefix, an expression, a descending column
 }
 
 func ident(name string) string { return outbox.MySQL.QuoteIdent(name) }
@@ -90,20 +81,9 @@ func (c *catalog) right(s server, reason, rights string, err error) error {
 func (c *catalog) missing(ctx context.Context, db *sql.DB) error {
 	e := &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + c.table(), Reason: "does not exist",
 		Fix: "if it was renamed or has another name, set outbox.table\nfor a new outbox, run postrider schema apply"}
-	rows, err := db.QueryContext(ctx, `SELECT table_name FROM information_schema.tables WHERE table_schema = ?
+	near, _ := backend.Values[string](ctx, db, `SELECT table_name FROM information_schema.tables WHERE table_schema = ?
 ORDER BY table_name LIKE '%outbox%' DESC, table_name LIMIT 8`, c.schema)
-	if err != nil {
-		return e
-	}
-	defer rows.Close()
-	var near []string
-	for rows.Next() {
-		var name string
-		if rows.Scan(&name) == nil {
-			near = append(near, name)
-		}
-	}
-	if rows.Err() == nil && len(near) > 0 {
+	if len(near) > 0 {
 		e.Reason += " (the database has " + strings.Join(near, ", ") + ")"
 	}
 	return e
@@ -140,8 +120,12 @@ func (c *catalog) readRealName(ctx context.Context, db *sql.DB) error {
 	return c.readKind(ctx, db)
 }
 
-func (c *catalog) readColumns(ctx context.Context, db *sql.DB) error {
-	rows, err := db.QueryContext(ctx, `SELECT column_name, lower(data_type), column_type, is_nullable = 'YES',
+func (c *catalog) readColumns(ctx context.Context, db *sql.DB) (err error) {
+	fields := func(col *column) []any {
+		return []any{&col.Name, &col.Type, &col.FullType, &col.Nullable, &col.length, &col.precision, &col.Charset, &col.anyCase, &col.utc,
+			&col.AutoUpdate, &col.Generated, &col.Default, &col.rowEnd}
+	}
+	c.columns, err = backend.Select(ctx, db, fields, `SELECT column_name, lower(data_type), column_type, is_nullable = 'YES',
 coalesce(character_maximum_length, 0), coalesce(datetime_precision, 0), coalesce(character_set_name, ''),
 coalesce(collation_name LIKE '%\_ci', FALSE), coalesce(lower(column_default) LIKE '%utc\_timestamp%', FALSE),
 lower(extra) LIKE '%on update%', lower(extra) LIKE '%auto_increment%', coalesce(column_default, ''), coalesce(generation_expression = 'ROW END', FALSE)
@@ -149,16 +133,13 @@ FROM information_schema.columns WHERE table_schema = ? AND table_name = ? ORDER 
 	if err != nil {
 		return fmt.Errorf("list columns of %s: %w", c.table(), err)
 	}
-	defer rows.Close()
-	for rows.Next() {
-		var col column
-		if err := rows.Scan(&col.name, &col.dataType, &col.fullType, &col.nullable, &col.length, &col.precision, &col.charset, &col.anyCase, &col.utc,
-			&col.onUpdate, &col.autoIncrement, &col.fallback, &col.rowEnd); err != nil {
-			return fmt.Errorf("list columns of %s: %w", c.table(), err)
+	for i := range c.columns {
+		col := &c.columns[i]
+		if col.MaxChars = int(col.length); !strings.HasSuffix(col.Type, "char") {
+			col.MaxChars = int(col.length / 4)
 		}
-		c.columns = append(c.columns, col)
 	}
-	return rows.Err()
+	return nil
 }
 
 // readIndexes keeps usable indexes over whole ascending columns, up to the first part that is not one.
@@ -174,11 +155,8 @@ func (c *catalog) readIndexes(ctx context.Context, db *sql.DB) error {
 		return fmt.Errorf("list indexes of %s: %w", c.table(), err)
 	}
 	for rows.Next() {
-		values, dest := make([]sql.NullString, len(names)), make([]any, len(names))
-		for i := range values {
-			dest[i] = &values[i]
-		}
-		if err := rows.Scan(dest...); err != nil {
+		values, err := backend.ScanRow(len(names), rows.Scan)
+		if err != nil {
 			return fmt.Errorf("list indexes of %s: %w", c.table(), err)
 		}
 		field := func(name string) sql.NullString { return values[max(slices.Index(names, name), 0)] }
@@ -187,17 +165,17 @@ func (c *catalog) readIndexes(ctx context.Context, db *sql.DB) error {
 			continue
 		}
 		name := field("Key_name").String
-		if len(c.indexes) == 0 || c.indexes[len(c.indexes)-1].name != name {
-			c.indexes = append(c.indexes, index{name: name, unique: field("Non_unique").String == "0"})
+		if len(c.indexes) == 0 || c.indexes[len(c.indexes)-1].Name != name {
+			c.indexes = append(c.indexes, index{Index: backend.Index{Name: name, Unique: field("Non_unique").String == "0"}})
 		}
 		ix := &c.indexes[len(c.indexes)-1]
 		if ix.cut || field("Sub_part").Valid || field("Collation").String != "A" || !field("Column_name").Valid {
-			ix.cut, ix.unique = true, false
+			ix.cut, ix.Unique = true, false
 			continue
 		}
 		// System versioning adds its ROW END column, which may be hidden, to every unique index.
 		if col, listed := c.column(field("Column_name").String); !col.rowEnd && (listed || field("Column_name").String != "row_end") {
-			ix.columns = append(ix.columns, field("Column_name").String)
+			ix.Columns = append(ix.Columns, field("Column_name").String)
 		}
 	}
 	return rows.Err()
@@ -205,28 +183,22 @@ func (c *catalog) readIndexes(ctx context.Context, db *sql.DB) error {
 
 // readChecks reads CHECK clauses. A server that does not show them to this user has none for us.
 func (c *catalog) readChecks(ctx context.Context, db *sql.DB) error {
-	rows, err := db.QueryContext(ctx, `SELECT cc.check_clause FROM information_schema.check_constraints cc
+	clauses, err := backend.Values[string](ctx, db, `SELECT cc.check_clause FROM information_schema.check_constraints cc
 JOIN information_schema.table_constraints tc ON tc.constraint_schema = cc.constraint_schema AND tc.constraint_name = cc.constraint_name
 WHERE tc.table_schema = ? AND tc.table_name = ? AND tc.constraint_type = 'CHECK'`, c.schema, c.name)
 	if err != nil {
 		return ctx.Err()
 	}
-	defer rows.Close()
-	for rows.Next() {
-		var clause string
-		if err := rows.Scan(&clause); err != nil {
-			return fmt.Errorf("list check constraints of %s: %w", c.table(), err)
-		}
-		// MySQL shows the quotes of its literals with backslashes.
+	for _, clause := range clauses { // MySQL shows the quotes of its literals with backslashes.
 		c.checks = append(c.checks, strings.ReplaceAll(clause, `\'`, `'`))
 	}
-	return rows.Err()
+	return nil
 }
 
 // column finds a column without regard to case, as the servers do.
 func (c *catalog) column(name string) (column, bool) {
 	for _, col := range c.columns {
-		if strings.EqualFold(col.name, name) {
+		if strings.EqualFold(col.Name, name) {
 			return col, true
 		}
 	}
@@ -236,7 +208,7 @@ func (c *catalog) column(name string) (column, bool) {
 func (c *catalog) names() mapping.Catalog {
 	names := make([]string, len(c.columns))
 	for i, col := range c.columns {
-		names[i] = col.name
+		names[i] = col.Name
 	}
 	return mapping.CatalogOf(c.table(), names)
 }
@@ -244,30 +216,17 @@ func (c *catalog) names() mapping.Catalog {
 // unique says whether no two rows have the same value in the column.
 func (c *catalog) unique(name string) bool {
 	return slices.ContainsFunc(c.indexes, func(ix index) bool {
-		return ix.unique && len(ix.columns) == 1 && strings.EqualFold(ix.columns[0], name)
+		return ix.Unique && len(ix.Columns) == 1 && strings.EqualFold(ix.Columns[0], name)
 	})
 }
 
 // starts says whether the index begins with these columns.
 func (ix *index) starts(columns ...string) bool {
-	if len(ix.columns) < len(columns) {
-		return false
-	}
-	for i, name := range columns {
-		if !strings.EqualFold(ix.columns[i], name) {
-			return false
-		}
-	}
-	return true
+	return len(ix.Columns) >= len(columns) && slices.EqualFunc(ix.Columns[:len(columns)], columns, strings.EqualFold)
 }
 
 // readable runs a query that returns no rows and says whether the server lets this user ask it.
 func readable(ctx context.Context, db *sql.DB, query string) error {
-	rows, err := db.QueryContext(ctx, query)
-	if err != nil {
-		return err
-	}
-	defer rows.Close()
-	rows.Next()
-	return rows.Err()
+	_, err := backend.Values[any](ctx, db, query)
+	return err
 }

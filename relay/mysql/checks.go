@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"unicode/utf8"
@@ -34,9 +35,9 @@ func (s *tableDriver) CheckServer(ctx context.Context) error {
 
 func (l *layout) noteJSON() {
 	for _, name := range []string{l.cols.Payload, l.cols.Headers} {
-		if c, _ := l.catalog.column(name); c.dataType == "json" {
+		if c, _ := l.catalog.column(name); c.Type == "json" {
 			l.Notices = append(l.Notices, fmt.Sprintf(
-				"column %q is JSON: the server normalizes key order, whitespace and numbers, and the normalized text is published", c.name))
+				"column %q is JSON: the server normalizes key order, whitespace and numbers, and the normalized text is published", c.Name))
 		}
 	}
 }
@@ -45,10 +46,10 @@ func (l *layout) noteJSON() {
 func (l *layout) checkIDs() error {
 	thing := fmt.Sprintf("column %s of table %s", col(l.cols.ID), l.table)
 	c, _ := l.catalog.column(l.cols.ID)
-	l.ids.Unsigned = strings.Contains(c.fullType, "unsigned")
+	l.ids.Unsigned = strings.Contains(c.FullType, "unsigned")
 	if !l.catalog.unique(l.cols.ID) {
 		return usage(thing, "has no single-column unique index, so a status update could match two rows or lock unrelated ones",
-			"ALTER TABLE "+l.table+" ADD UNIQUE ("+col(c.name)+")")
+			"ALTER TABLE "+l.table+" ADD UNIQUE ("+col(c.Name)+")")
 	}
 	if l.cols.EventID == "" {
 		l.Notices = append(l.Notices, "no event id column is mapped; using the row id as the event id")
@@ -62,10 +63,10 @@ func (l *layout) checkIDs() error {
 func (s *tableDriver) CheckValue(ctx context.Context, column, value string) (string, error) {
 	c, _ := s.layout().catalog.column(column)
 	switch {
-	case c.dataType == "enum" && !slices.ContainsFunc(enumWords(c.fullType), func(e string) bool { return strings.EqualFold(e, value) }),
-		(slices.Contains(intTypes, c.dataType) || c.dataType == "bit") && strings.Trim(strings.TrimPrefix(value, "-"), "0123456789") != "",
-		slices.Contains(textTypes, c.dataType) && int64(utf8.RuneCountInString(value)) > c.length:
-		return "its type is " + c.fullType, nil
+	case c.Type == "enum" && !slices.ContainsFunc(enumWords(c.FullType), func(e string) bool { return strings.EqualFold(e, value) }),
+		(slices.Contains(intTypes, c.Type) || c.Type == "bit") && strings.Trim(strings.TrimPrefix(value, "-"), "0123456789") != "",
+		slices.Contains(textTypes, c.Type) && int64(utf8.RuneCountInString(value)) > c.length:
+		return "its type is " + c.FullType, nil
 	}
 	return s.layout().refusedByCheck(ctx, s.db, c, value), nil
 }
@@ -80,7 +81,7 @@ func (l *layout) refusedByCheck(ctx context.Context, db *sql.DB, c column, word 
 	for _, clause := range l.catalog.checks {
 		var ok sql.NullBool
 		err := db.QueryRowContext(ctx, fmt.Sprintf("SELECT (%s) FROM (SELECT %s COLLATE %s AS %s) t", clause,
-			quote(word), collation, col(c.name))).Scan(&ok)
+			quote(word), collation, col(c.Name))).Scan(&ok)
 		if err == nil && ok.Valid && !ok.Bool {
 			return "it has CHECK (" + clause + ")"
 		}
@@ -88,32 +89,14 @@ func (l *layout) refusedByCheck(ctx context.Context, db *sql.DB, c column, word 
 	return ""
 }
 
+var quotedWord = regexp.MustCompile(`'((?:[^']|'')*)'`)
+
 // enumWords reads enum('A','B'), in which a quote is doubled.
-func enumWords(fullType string) []string {
-	list := fullType[strings.IndexByte(fullType, '(')+1:]
-	var words []string
-	for {
-		open := strings.IndexByte(list, '\'')
-		if open < 0 {
-			return words
-		}
-		list = list[open+1:]
-		var word strings.Builder
-		for {
-			end := strings.IndexByte(list, '\'')
-			if end < 0 {
-				return words
-			}
-			word.WriteString(list[:end])
-			list = list[end+1:]
-			if !strings.HasPrefix(list, "'") {
-				break
-			}
-			word.WriteByte('\'')
-			list = list[1:]
-		}
-		words = append(words, word.String())
+func enumWords(fullType string) (words []string) {
+	for _, match := range quotedWord.FindAllStringSubmatch(fullType, -1) {
+		words = append(words, strings.ReplaceAll(match[1], "''", "'"))
 	}
+	return words
 }
 
 func (l *layout) written() []string { return sqlstore.Written(&l.cols) }

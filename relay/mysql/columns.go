@@ -15,7 +15,7 @@ import (
 // checkAutoUpdates finds the columns for keepTimes. updated_at and unmapped columns are meant to change.
 func (l *layout) checkAutoUpdates(ctx context.Context, db *sql.DB, s server) error {
 	for _, name := range []string{l.cols.CreatedAt, l.cols.NextRetryAt, l.cols.SentAt} {
-		if c, _ := l.catalog.column(name); !c.onUpdate || l.Options.ReadOnly || len(l.written()) == 0 {
+		if c, _ := l.catalog.column(name); !c.AutoUpdate || l.Options.ReadOnly || len(l.written()) == 0 {
 			continue
 		}
 		_, err := db.ExecContext(ctx, fmt.Sprintf("UPDATE %s SET %[2]s = %[2]s WHERE 1 = 0", l.table, col(name)))
@@ -52,10 +52,10 @@ func (l *layout) checkCharsets(ctx context.Context, db *sql.DB) {
 	names := []string{l.cols.MessageKey, l.cols.AggregateID, l.cols.AggregateType, l.cols.EventType}
 	for _, c := range l.catalog.columns {
 		// ASCII is a deliberate choice for identifiers.
-		atRisk := slices.Contains(bodies, c.name) || slices.Contains(names, c.name) && c.charset != "ascii"
-		if atRisk && slices.Contains(textTypes, c.dataType) && !slices.Contains(losslessCharsets, c.charset) {
+		atRisk := slices.Contains(bodies, c.Name) || slices.Contains(names, c.Name) && c.Charset != "ascii"
+		if atRisk && slices.Contains(textTypes, c.Type) && !slices.Contains(losslessCharsets, c.Charset) {
 			l.Warnings = append(l.Warnings, fmt.Sprintf(`column %q has character set %s: a writer without strict sql_mode stores "?" for characters `+
-				"outside it, such as emoji; convert it to utf8mb4%s", c.name, c.charset, l.convertColumn(ctx, db, c)))
+				"outside it, such as emoji; convert it to utf8mb4%s", c.Name, c.Charset, l.convertColumn(ctx, db, c)))
 		}
 	}
 }
@@ -70,12 +70,12 @@ func (l *layout) convertColumn(ctx context.Context, db *sql.DB, c column) string
 	if db.QueryRowContext(ctx, "SHOW CREATE TABLE "+l.table).Scan(&name, &create) != nil {
 		return ""
 	}
-	head := col(c.name) + " " + c.fullType
+	head := col(c.Name) + " " + c.FullType
 	attributes := regexp.MustCompile(`(?m)^ +` + regexp.QuoteMeta(head) + `(?: CHARACTER SET \w+)?(?: COLLATE \w+)?(.*?),?$`).FindStringSubmatch(create)
 	if attributes == nil {
 		return ""
 	}
-	head = col(c.name) + " " + cmp.Or(widerText[c.fullType], c.fullType)
+	head = col(c.Name) + " " + cmp.Or(widerText[c.FullType], c.FullType)
 	if head += " CHARACTER SET utf8mb4"; !c.anyCase {
 		head += " COLLATE utf8mb4_bin"
 	}

@@ -103,7 +103,7 @@ func col(name string) string {
 // isUUID says that the column holds UUIDs as BINARY(16).
 func (l *layout) isUUID(name string) bool {
 	c, _ := l.catalog.column(name)
-	return c.fullType == "binary(16)"
+	return c.FullType == "binary(16)"
 }
 
 // textOf reads a column as people write it: UUIDs in their usual form, everything else as it is.
@@ -119,7 +119,7 @@ func (l *layout) textOf(name string) string {
 // equal when their bytes are, whatever the column's collation says.
 func (l *layout) bytesOf(name string) string {
 	c, _ := l.catalog.column(name)
-	if name == "" || isBinary(c.dataType) && !l.isUUID(name) {
+	if name == "" || isBinary(c.Type) && !l.isUUID(name) {
 		return col(name)
 	}
 	return "CAST(CONVERT(" + l.textOf(name) + " USING utf8mb4) AS BINARY)"
@@ -178,6 +178,6 @@ func (l *layout) roundUp(name string) int64 {
 func (l *layout) tag(ref func(name string) string) string {
 	return cmp.Or(sqlstore.TagExpr(outbox.MySQL, &l.cols, l.claim, func(name string) backend.Ref {
 		c, _ := l.catalog.column(name)
-		return backend.Ref{Expr: ref(name), Kind: backend.For(outbox.MySQL).Kind(backend.Column{Type: c.dataType})}
+		return backend.Ref{Expr: ref(name), Kind: backend.For(outbox.MySQL).Kind(backend.Column{Type: c.Type})}
 	}), "NULL")
 }

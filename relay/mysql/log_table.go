@@ -83,7 +83,7 @@ func OpenLogTable(ctx context.Context, url string, table relay.Table) (_ *sqlsto
 		return t.SnapshotOf(ctx, sqlstore.Scope{}, opened, each)
 	}
 	for _, column := range l.catalog.columns {
-		t.Types[column.name] = column.fullType
+		t.Types[column.Name] = column.FullType
 	}
 	return t, nil
 }
@@ -126,7 +126,7 @@ func newLogLayout(ctx context.Context, c *driver.Config, s server, table relay.T
 	}
 	l.mapping.IgnoresCase = func(name string) bool {
 		c, _ := l.catalog.column(name)
-		return c.anyCase || c.name == l.cols.Status || c.dataType == "uuid" || l.isUUID(name)
+		return c.anyCase || c.Name == l.cols.Status || c.Type == "uuid" || l.isUUID(name)
 	}
 	l.cols = l.mapping.Columns
 	l.cols.CreatedAt, l.cols.NextRetryAt = "", "" // see timeMicros
@@ -141,9 +141,9 @@ func (l *logLayout) checkDecodable() error {
 	status := slices.Concat(intTypes, textTypes, []string{"enum"})
 	for _, field := range mapping.Logical(&l.cols) {
 		types := map[string][]string{"payload": body, "headers": body, "message_key": key, "aggregate_id": key, "status": status}[field.Name]
-		if c, mapped := l.catalog.column(*field.Column); mapped && types != nil && !slices.Contains(types, c.dataType) {
-			return usage(fmt.Sprintf("column %s of table %s", col(c.name), l.table),
-				fmt.Sprintf("is %s, but outbox.columns.%s needs one of %s", c.fullType, field.Name, strings.Join(types, ", ")), "map another column, or change its type")
+		if c, mapped := l.catalog.column(*field.Column); mapped && types != nil && !slices.Contains(types, c.Type) {
+			return usage(fmt.Sprintf("column %s of table %s", col(c.Name), l.table),
+				fmt.Sprintf("is %s, but outbox.columns.%s needs one of %s", c.FullType, field.Name, strings.Join(types, ", ")), "map another column, or change its type")
 		}
 	}
 	return nil
@@ -151,7 +151,7 @@ func (l *logLayout) checkDecodable() error {
 
 func (l *layout) isInteger(name string) bool {
 	c, _ := l.catalog.column(name)
-	return slices.Contains(intTypes, c.dataType)
+	return slices.Contains(intTypes, c.Type)
 }
 
 // snapshotConfig lifts the time limits, because a snapshot is one query that is read at Kafka's pace.
@@ -218,19 +218,14 @@ func (l *logLayout) snapshot(ctx context.Context, c *driver.Config, query string
 // timeMicros reads a time column as the stores do.
 func (l *logLayout) timeMicros(name string) string {
 	c, _ := l.catalog.column(name)
-	ref := backend.Ref{Expr: col(name)}
-	if l.isInteger(name) {
-		ref.Kind = backend.KindInteger
-	} else if slices.Contains(textTypes, c.dataType) {
-		ref.Kind = backend.KindText
-	}
-	return backend.For(outbox.MySQL).EventMicros(ref)
+	dialect := backend.For(outbox.MySQL)
+	return dialect.EventMicros(backend.Ref{Expr: col(name), Kind: dialect.Kind(c.Column)})
 }
 
 // dueMicros also reads a next_retry_at beyond the range of UNIX_TIMESTAMP, which must not count as unset.
 func (l *logLayout) dueMicros() string {
 	name := l.mapping.Columns.NextRetryAt
-	if c, _ := l.catalog.column(name); c.dataType == "datetime" {
+	if c, _ := l.catalog.column(name); c.Type == "datetime" {
 		return fmt.Sprintf("IF(%[1]s >= '2038-01-01', TIMESTAMPDIFF(MICROSECOND, '1970-01-01', %[1]s), %[2]s)", col(name), l.timeMicros(name))
 	}
 	return l.timeMicros(name)
@@ -247,9 +242,9 @@ func (l *logLayout) snapshotQuery(scope sqlstore.Scope) string {
 	list := "UNIX_TIMESTAMP(NOW(6)), " + l.timeMicros(m.Columns.CreatedAt) + ", " + l.dueMicros()
 	for i, name := range m.Read {
 		switch c, _ := l.catalog.column(name); {
-		case c.dataType == "timestamp" && m.IsExtra(name):
+		case c.Type == "timestamp" && m.IsExtra(name):
 			list += ", " + l.timeMicros(name)
-		case c.dataType == "datetime": // the driver would parse it, and print it with a zone
+		case c.Type == "datetime": // the driver would parse it, and print it with a zone
 			list += ", CAST(" + col(name) + " AS CHAR)"
 		case m.Identifies(i):
 			list += ", " + l.textOf(name)
@@ -268,10 +263,10 @@ func (l *logLayout) snapshotQuery(scope sqlstore.Scope) string {
 		columns[i] = l.table + "." + col(name)
 	}
 	order := strings.Join(columns, ", ")
-	if id, ok := l.catalog.column(m.Columns.ID); ok && len(columns) > 1 && l.catalog.unique(id.name) && !id.nullable {
+	if id, ok := l.catalog.column(m.Columns.ID); ok && len(columns) > 1 && l.catalog.unique(id.Name) && !id.Nullable {
 		// Sort the ids alone: a large JSON payload overflows MySQL's sort buffer.
 		return fmt.Sprintf("SELECT %s FROM (SELECT %s AS postrider_id FROM %s WHERE %s ORDER BY %s LIMIT 9223372036854775807) postrider_ids "+
-			"STRAIGHT_JOIN %[3]s ON %[3]s.%[2]s = postrider_id", list, col(id.name), l.table, unsent, order)
+			"STRAIGHT_JOIN %[3]s ON %[3]s.%[2]s = postrider_id", list, col(id.Name), l.table, unsent, order)
 	}
 	return fmt.Sprintf("SELECT %s FROM %s WHERE %s ORDER BY %s", list, l.table, unsent, order)
 }

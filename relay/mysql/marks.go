@@ -137,19 +137,15 @@ func appendText(b []byte, s string) []byte {
 // maxError is the longest error that is kept, in characters.
 const maxError = 1000
 
-// cutError makes an error fit its column: valid text without NUL. VARCHAR counts characters, TEXT bytes.
+// cutError makes an error fit its column: valid text without NUL.
 func (l *layout) cutError(s string) string {
 	c, ok := l.catalog.column(l.cols.LastError)
 	if !ok {
 		return ""
 	}
-	limit := int(min(c.length, 4*maxError))
-	if !strings.HasSuffix(c.dataType, "char") {
-		limit /= 4
-	}
 	text := []rune(strings.ReplaceAll(strings.ToValidUTF8(s, ""), "\x00", ""))
-	text = text[:min(len(text), limit, maxError)]
-	highest, wide := map[string]rune{"utf8mb4": unicode.MaxRune, "utf8mb3": 0xFFFF, "utf8": 0xFFFF}[c.charset]
+	text = text[:min(len(text), c.MaxChars, maxError)]
+	highest, wide := map[string]rune{"utf8mb4": unicode.MaxRune, "utf8mb3": 0xFFFF, "utf8": 0xFFFF}[c.Charset]
 	for i, r := range text {
 		if r > highest && (wide || r > unicode.MaxASCII) { // MariaDB fails the mark on a character that it cannot convert.
 			text[i] = '?'
@@ -216,7 +212,7 @@ func (l *layout) sentSets() []string {
 	a.set(l.cols.KafkaPartition, "d.part")
 	a.set(l.cols.KafkaOffset, "d.place")
 	if c, ok := l.catalog.column("padding"); ok && l.own { // so that the row does not grow: see the schema
-		a.set(c.name, "''")
+		a.set(c.Name, "''")
 	}
 	return a
 }
@@ -226,18 +222,18 @@ func (l *layout) otherSets() []string {
 	const released, failed = "d.state = 0", "d.state = 3"
 	var a assignments
 	if c, ok := l.catalog.column(l.cols.LastError); ok {
-		value := fmt.Sprintf("COALESCE(CONVERT(d.error USING %s), %s)", c.charset, was(c.name))
+		value := fmt.Sprintf("COALESCE(CONVERT(d.error USING %s), %s)", c.Charset, was(c.Name))
 		if l.notes() {
-			value = sqlstore.KeepNote(l.was.HadSchedule, was(c.name), value)
+			value = sqlstore.KeepNote(l.was.HadSchedule, was(c.Name), value)
 		}
-		a.set(c.name, "%s", value)
+		a.set(c.Name, "%s", value)
 	}
 	if l.cols.Status != "" {
 		// A claimed row that goes back unsent is again what it was before the claim.
 		a.set(l.cols.Status, "IF(%s AND %s, %s, %s)", released, l.wasFailed(), quote(l.Values.Failed), l.wordOf("d.state"))
 	}
 	count, _ := l.catalog.column(l.cols.RetryCount)
-	a.set(count.name, "%s", backend.For(outbox.MySQL).FitInteger(backend.Ref{Column: backend.Column{Type: count.dataType}}, l.attempts(was)+" + d.attempt"))
+	a.set(count.Name, "%s", backend.For(outbox.MySQL).FitInteger(backend.Ref{Column: count.Column}, l.attempts(was)+" + d.attempt"))
 	rest := "NULL"
 	if !l.NullableRetryTime {
 		rest = was(l.cols.NextRetryAt)

@@ -61,7 +61,7 @@ func (l *layout) choosePlan() (notices []string) {
 func (l *layout) find(columns ...string) string {
 	for _, ix := range l.catalog.indexes {
 		if ix.starts(columns...) {
-			return ix.name
+			return ix.Name
 		}
 	}
 	return ""
@@ -70,8 +70,8 @@ func (l *layout) find(columns ...string) string {
 // exactly returns an index over these columns and no more: the primary key follows.
 func (l *layout) exactly(columns ...string) string {
 	for _, ix := range l.catalog.indexes {
-		if !ix.cut && len(ix.columns) == len(columns) && ix.starts(columns...) && l.idIsPrimary() {
-			return ix.name
+		if !ix.cut && len(ix.Columns) == len(columns) && ix.starts(columns...) && l.idIsPrimary() {
+			return ix.Name
 		}
 	}
 	return ""
@@ -80,8 +80,8 @@ func (l *layout) exactly(columns ...string) string {
 // inOrder says whether rows of one status and one time stand in the order of id.
 func (l *layout) inOrder(name string) bool {
 	for _, ix := range l.catalog.indexes {
-		if ix.name == name {
-			return ix.starts(l.cols.Status, l.cols.NextRetryAt, l.cols.ID) || !ix.cut && len(ix.columns) == 2 && l.idIsPrimary()
+		if ix.Name == name {
+			return ix.starts(l.cols.Status, l.cols.NextRetryAt, l.cols.ID) || !ix.cut && len(ix.Columns) == 2 && l.idIsPrimary()
 		}
 	}
 	return false
@@ -89,8 +89,8 @@ func (l *layout) inOrder(name string) bool {
 
 func (l *layout) idIsPrimary() bool {
 	for _, ix := range l.catalog.indexes {
-		if ix.name == "PRIMARY" {
-			return len(ix.columns) == 1 && strings.EqualFold(ix.columns[0], l.cols.ID)
+		if ix.Name == "PRIMARY" {
+			return len(ix.Columns) == 1 && strings.EqualFold(ix.Columns[0], l.cols.ID)
 		}
 	}
 	return false
@@ -99,8 +99,8 @@ func (l *layout) idIsPrimary() bool {
 // uniqueIndex is the one by which rows are found by id.
 func (l *layout) uniqueIndex() string {
 	for _, ix := range l.catalog.indexes {
-		if ix.unique && len(ix.columns) == 1 && strings.EqualFold(ix.columns[0], l.cols.ID) {
-			return ix.name
+		if ix.Unique && len(ix.Columns) == 1 && strings.EqualFold(ix.Columns[0], l.cols.ID) {
+			return ix.Name
 		}
 	}
 	return ""

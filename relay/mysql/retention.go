@@ -2,9 +2,6 @@ package mysql
 
 import (
 	"context"
-	"errors"
-
-	driver "github.com/go-sql-driver/mysql"
 
 	backend "github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
@@ -29,13 +26,7 @@ func (s *tableDriver) SQL() *sqlstore.Admin {
 		})
 		return n, err
 	}
-	a.SQLState = func(err error) string {
-		var server *driver.MySQLError
-		if errors.As(err, &server) {
-			return standardStates[server.Number]
-		}
-		return ""
-	}
+	a.SQLState = func(err error) string { return standardStates[number(err)] }
 	return a
 }
 

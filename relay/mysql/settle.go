@@ -150,15 +150,15 @@ func (m *marking) clearErrors(ctx context.Context, tx *sql.Tx) error {
 		return nil
 	}
 	none := "NULL"
-	if !c.nullable {
+	if !c.Nullable {
 		none = "''"
 	}
 	if l.notes() {
-		none = fmt.Sprintf("IF(%s, %s, %s)", sqlstore.HasNote(col(c.name)), quote(sqlstore.ScheduledNote), none)
+		none = fmt.Sprintf("IF(%s, %s, %s)", sqlstore.HasNote(col(c.Name)), quote(sqlstore.ScheduledNote), none)
 	}
-	none = sqlstore.KeepRedirect(&l.cols, col(c.name), none)
+	none = sqlstore.KeepRedirect(&l.cols, col(c.Name), none)
 	_, err := tx.ExecContext(ctx, fmt.Sprintf("UPDATE %s SET %[3]s WHERE %[4]s IN (%[5]s) AND %[2]s IS NOT NULL",
-		l.table+l.force(l.uniqueIndex()), col(c.name), l.keepTimes(col(c.name)+" = "+none), col(l.cols.ID), l.ids.List(failed)))
+		l.table+l.force(l.uniqueIndex()), col(c.Name), l.keepTimes(col(c.Name)+" = "+none), col(l.cols.ID), l.ids.List(failed)))
 	return err
 }
 

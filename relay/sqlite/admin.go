@@ -32,8 +32,8 @@ func (l *layout) indexes() sqlstore.Indexes {
 		}
 	}
 	for _, ix := range l.catalog.indexes {
-		if l.cols.Status != "" && !ix.partial && strings.EqualFold(ix.columns[0], l.cols.Status) {
-			from := l.table + " INDEXED BY " + col(ix.name)
+		if l.cols.Status != "" && !ix.Partial && strings.EqualFold(ix.Columns[0], l.cols.Status) {
+			from := l.table + " INDEXED BY " + col(ix.Name)
 			return sqlstore.Indexes{NewSource: from, RareSource: from, StatusSource: from}
 		}
 	}

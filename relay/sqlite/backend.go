@@ -2,6 +2,7 @@ package sqlite
 
 import (
 	"context"
+	"slices"
 	"strconv"
 	"strings"
 
@@ -11,20 +12,13 @@ import (
 
 func (s *tableDriver) Catalog() backend.Catalog {
 	l := s.layout()
-	out := backend.Catalog{Engine: outbox.SQLite, Table: l.table, Notices: s.notices}
-	var integerKey bool
-	out.RowIDs, integerKey, _ = l.catalog.rowids()
-	for _, c := range l.catalog.columns {
-		name, _, _ := strings.Cut(strings.ToLower(c.declared), "(")
-		out.Columns = append(out.Columns, backend.Column{Name: c.name, Type: strings.TrimSpace(name), FullType: c.declared, Nullable: !c.notNull,
-			Default: c.fallback.String, Generated: integerKey && c.pk > 0})
-		if integerKey && c.pk > 0 {
-			out.Indexes = append(out.Indexes, backend.Index{Columns: []string{c.name}, Unique: true})
+	out := backend.Catalog{Engine: outbox.SQLite, Table: l.table, Notices: s.notices, RowIDs: l.catalog.rowIDs, Columns: slices.Clone(l.catalog.columns)}
+	for _, c := range out.Columns {
+		if c.Generated { // SQLite lists no index for rowid.
+			out.Indexes = append(out.Indexes, backend.Index{Columns: []string{c.Name}, Unique: true})
 		}
 	}
-	for _, x := range l.catalog.indexes {
-		out.Indexes = append(out.Indexes, backend.Index{Name: x.name, Columns: x.columns, Unique: x.unique, Partial: x.partial})
-	}
+	out.Indexes = append(out.Indexes, l.catalog.indexes...)
 	return out
 }
 

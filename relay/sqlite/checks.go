@@ -12,10 +12,9 @@ import (
 // row again.
 func (l *layout) checkIDs() error {
 	thing := "table " + l.table
-	_, declared, auto := l.catalog.rowids()
 	id, _ := l.catalog.column(l.cols.ID)
-	rowid := declared && id.pk > 0
-	if auto {
+	rowid := id.Generated
+	if l.catalog.autoincrement {
 		l.guarded = l.cols.EventID != "" || !rowid // resetting sqlite_sequence or recreating the table reuses ids too
 		return nil
 	}
@@ -98,9 +97,9 @@ func (l *layout) readClocks(ctx context.Context, db *sql.DB) error {
 
 // checkPayload tells of columns that may change what was written.
 func (l *layout) checkPayload() error {
-	if c, _ := l.catalog.column(l.cols.Payload); affinityIsNumeric(c.declared) {
+	if c, _ := l.catalog.column(l.cols.Payload); affinityIsNumeric(c.FullType) {
 		l.Notices = append(l.Notices, fmt.Sprintf(
-			"column %q is declared %s, which has numeric affinity: SQLite may alter the digits of a payload that is a bare number", c.name, c.declared))
+			"column %q is declared %s, which has numeric affinity: SQLite may alter the digits of a payload that is a bare number", c.Name, c.FullType))
 	}
 	return nil
 }

@@ -3,6 +3,8 @@ package sqlite
 import (
 	"fmt"
 	"strings"
+
+	backend "github.com/postrider/postrider/relay/internal/db"
 )
 
 // clock writes and compares the times of one column by the database's clock, in the form that the
@@ -64,7 +66,7 @@ ELSE CAST(CASE WHEN abs(%[1]s) > 100000000000 THEN %[1]s ELSE %[1]s * 1000 END A
 }
 
 // guessClock says which form a column has: by what stands in it, else by its default, else by its type.
-func guessClock(c column, sample string) clock {
+func guessClock(c backend.Column, sample string) clock {
 	switch {
 	case isDigits(sample) && len(sample) > 11:
 		return clock{clockMillis}
@@ -75,13 +77,13 @@ func guessClock(c column, sample string) clock {
 	case sample != "":
 		return clock{clockSpaced}
 	}
-	fallback := strings.ToLower(c.fallback.String)
+	fallback := strings.ToLower(c.Default)
 	switch {
 	case strings.Contains(fallback, "%dt%h"):
 		return clock{clockISO}
-	case strings.Contains(fallback, "1000"), strings.Contains(c.declared, "INT") && strings.Contains(fallback, "subsec"):
+	case strings.Contains(fallback, "1000"), strings.Contains(c.FullType, "INT") && strings.Contains(fallback, "subsec"):
 		return clock{clockMillis}
-	case strings.Contains(c.declared, "INT"):
+	case strings.Contains(c.FullType, "INT"):
 		return clock{clockSeconds}
 	default:
 		return clock{clockSpaced}

@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"cmp"
 	"encoding/json"
 	"fmt"
 	"strings"
@@ -116,10 +117,7 @@ func (l *layout) guard() (conditions []string) {
 	if !l.guarded {
 		return conditions
 	}
-	event := l.cols.EventID
-	if event == "" {
-		event = l.cols.ID
-	}
+	event := cmp.Or(l.cols.EventID, l.cols.ID)
 	// hex() does not match the text of a UTF-16 database.
 	return append(conditions, fmt.Sprintf("(CAST(t.%[1]s AS TEXT) = %[2]s OR hex(t.%[1]s) = %[3]s)", col(event), given(markEvent), given(markEventHex)))
 }
@@ -159,15 +157,15 @@ func (l *layout) sets() []string {
 	}
 	if c, ok := l.catalog.column(l.cols.LastError); ok {
 		none := "NULL"
-		if c.notNull {
+		if !c.Nullable {
 			none = "''"
 		}
-		none = sqlstore.KeepRedirect(&l.cols, col(c.name), none)
-		value := fmt.Sprintf("CASE %s WHEN 'S' THEN %s ELSE coalesce(%s, %s) END", kind, none, given(markError), col(c.name))
+		none = sqlstore.KeepRedirect(&l.cols, col(c.Name), none)
+		value := fmt.Sprintf("CASE %s WHEN 'S' THEN %s ELSE coalesce(%s, %s) END", kind, none, given(markError), col(c.Name))
 		if l.own {
-			value = sqlstore.KeepNote(l.is.HadSchedule, col(c.name), value)
+			value = sqlstore.KeepNote(l.is.HadSchedule, col(c.Name), value)
 		}
-		set(c.name, "%s", value)
+		set(c.Name, "%s", value)
 	}
 	set(l.cols.UpdatedAt, "%s", at(l.cols.UpdatedAt))
 	set(l.cols.SentAt, "CASE %s WHEN 'S' THEN %s ELSE %s END", kind, at(l.cols.SentAt), col(l.cols.SentAt))

@@ -94,14 +94,14 @@ func (s *tableDriver) blockers(ctx context.Context) (table.Search, error) {
 func (l *layout) chooseScans(ctx context.Context, db *sql.DB) (notices []string, err error) {
 	l.fresh, l.rest = l.table, l.table
 	for _, ix := range l.catalog.indexes {
-		from := l.table + " INDEXED BY " + col(ix.name)
+		from := l.table + " INDEXED BY " + col(ix.Name)
 		if l.fresh == l.table {
 			p, err := l.explain(ctx, db, from, l.freshWhere()+" ORDER BY rowid")
 			if err != nil {
 				return nil, err
 			}
-			if (p.search || p.serves && ix.partial) && !p.sorts {
-				l.fresh, notices = from, []string{fmt.Sprintf("new rows are read in order by index %q", ix.name)}
+			if (p.search || p.serves && ix.Partial) && !p.sorts {
+				l.fresh, notices = from, []string{fmt.Sprintf("new rows are read in order by index %q", ix.Name)}
 			}
 		}
 		if l.rest == l.table && l.cols.Status != "" {
@@ -109,7 +109,7 @@ func (l *layout) chooseScans(ctx context.Context, db *sql.DB) (notices []string,
 			if err != nil {
 				return nil, err
 			}
-			if p.search || p.serves && ix.partial {
+			if p.search || p.serves && ix.Partial {
 				l.rest = from
 			}
 		}

@@ -74,6 +74,28 @@ type Queryer interface {
 	QueryContext(ctx context.Context, query string, args ...any) (*sql.Rows, error)
 }
 
+// Select reads the result of a query. fields returns where the columns of one row go.
+func Select[T any](ctx context.Context, db Queryer, fields func(*T) []any, query string, args ...any) (out []T, err error) {
+	rows, err := db.QueryContext(ctx, query, args...)
+	if err != nil {
+		return nil, err
+	}
+	defer rows.Close()
+	for rows.Next() {
+		var item T
+		if err := rows.Scan(fields(&item)...); err != nil {
+			return nil, err
+		}
+		out = append(out, item)
+	}
+	return out, rows.Err()
+}
+
+// Values is Select for one column.
+func Values[T any](ctx context.Context, db Queryer, query string, args ...any) ([]T, error) {
+	return Select(ctx, db, func(value *T) []any { return []any{value} }, query, args...)
+}
+
 // Querier returns the Query of a Queryer. bound applies the statement timeout.
 func Querier(db Queryer, bound func(context.Context) (context.Context, context.CancelFunc)) Query {
 	return func(ctx context.Context, query string, args ...any) (out []Row, err error) {
