@@ -50,7 +50,7 @@ func signaled(err error) bool {
 
 // lockedRows turns a lock wait timeout into a rejection. It names no rows if the lock is one that a trigger needs.
 func (l *layout) lockedRows(ctx context.Context, tx *sql.Tx, outs []relay.Outcome, timeout error) error {
-	query := fmt.Sprintf("SELECT %[1]s FROM %[2]s%[3]s WHERE %[1]s IN (%[4]s)", col(l.cols.ID), l.table, l.force(l.uniqueIndex()), l.ids.List(l.outcomeRows(outs)))
+	query := l.selectIDs(l.outcomeRows(outs))
 	free, err := l.ids.Query(ctx, tx, query+" FOR UPDATE SKIP LOCKED")
 	if err != nil {
 		return timeout

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/table"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
@@ -80,7 +81,7 @@ func (s *tableDriver) settlePartly(ctx context.Context, outs []relay.Outcome, ma
 					return err
 				}
 			}
-			more, err := s.lost(ctx, tx, missed)
+			more, err := m.layout.lost(ctx, tx, missed)
 			if err != nil {
 				return err
 			}
@@ -165,17 +166,14 @@ func (m *marking) clearErrors(ctx context.Context, tx *sql.Tx) error {
 // hit locks the rows and names those that are as read. (MySQL does not lock through a JSON table.)
 func (m *marking) hit(ctx context.Context, tx *sql.Tx) (map[relay.RowID]struct{}, error) {
 	l := m.layout
-	asked := l.outcomeRows(m.outs)
-	id := col(l.cols.ID)
-	if _, err := l.ids.Query(ctx, tx, fmt.Sprintf("SELECT %[1]s FROM %[2]s WHERE %[1]s IN (%[3]s) FOR UPDATE", id,
-		l.table+l.force(l.uniqueIndex()), l.ids.List(asked))); err != nil {
+	if _, err := l.ids.Query(ctx, tx, l.selectIDs(l.outcomeRows(m.outs))+" FOR UPDATE"); err != nil {
 		return nil, err
 	}
 	text, err := l.encode(m.outs)
 	if err != nil {
 		return nil, err
 	}
-	found, err := l.ids.Query(ctx, tx, fmt.Sprintf("SELECT t.%s FROM %s WHERE %s", id, l.joined(), m.where), text)
+	found, err := l.ids.Query(ctx, tx, fmt.Sprintf("SELECT t.%s FROM %s WHERE %s", col(l.cols.ID), l.joined(), m.where), text)
 	hit := make(map[relay.RowID]struct{}, len(found))
 	for _, n := range found {
 		hit[relay.RowID(l.ids.Literal(n))] = struct{}{}
@@ -227,34 +225,13 @@ func (s *tableDriver) marks(outs []relay.Outcome) ([]marking, error) {
 	return marks, nil
 }
 
-// lost sorts out rows that are SENT as the outcome says: the same call was made before and its answer
-// did not arrive. With claims it is another relay's mark.
-func (s *tableDriver) lost(ctx context.Context, tx *sql.Tx, missed []relay.Outcome) ([]relay.RowID, error) {
-	l := s.layout()
-	var asked []uint64
-	for _, o := range missed {
-		if n, err := l.ids.Number(o.Row); err == nil && o.State == relay.StateSent && l.claim != relay.ClaimRows {
-			asked = append(asked, n)
-		}
-	}
-	var found []uint64
-	if len(asked) > 0 {
-		query := fmt.Sprintf("SELECT %[1]s FROM %[2]s WHERE %[1]s IN (%[3]s)", col(l.cols.ID), l.table+l.force(l.uniqueIndex()), l.ids.List(asked))
-		if !l.delete {
-			query += " AND " + l.is.Sent
-		}
-		var err error
-		if found, err = l.ids.Query(ctx, tx, query); err != nil {
-			return nil, err
-		}
-	}
-	var lost []relay.RowID
-	for _, o := range missed {
-		n, _ := l.ids.Number(o.Row)
-		if slices.Contains(asked, n) && slices.Contains(found, n) != l.delete {
-			continue // sent, or gone where sent rows are deleted
-		}
-		lost = append(lost, o.Row)
-	}
-	return lost, nil
+func (l *layout) lost(ctx context.Context, tx *sql.Tx, missed []relay.Outcome) ([]relay.RowID, error) {
+	return table.Lost(l.Layout, &l.is, missed, l.ids.Number, func(rows []uint64, condition string) ([]uint64, error) {
+		return l.ids.Query(ctx, tx, l.selectIDs(rows)+" AND "+condition)
+	})
+}
+
+// selectIDs is the query for those of the rows that exist. More conditions may be appended.
+func (l *layout) selectIDs(rows []uint64) string {
+	return fmt.Sprintf("SELECT %[1]s FROM %[2]s WHERE %[1]s IN (%[3]s)", col(l.cols.ID), l.table+l.force(l.uniqueIndex()), l.ids.List(rows))
 }

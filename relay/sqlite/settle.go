@@ -7,6 +7,8 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/relay"
+	backend "github.com/postrider/postrider/relay/internal/db"
+	"github.com/postrider/postrider/relay/internal/table"
 )
 
 // Settle writes outcomes in one transaction: one set-based UPDATE, and one DELETE where sent rows are
@@ -87,63 +89,24 @@ func (s *tableDriver) marks(outs []relay.Outcome) ([]marking, error) {
 
 // mark runs one statement and returns the rows that it did not find as they were read.
 func (s *tableDriver) mark(ctx context.Context, tx *sql.Tx, m marking) ([]relay.RowID, error) {
-	text, err := s.layout().encode(m.outs)
+	l := s.layout()
+	text, err := l.encode(m.outs)
 	if err != nil {
 		return nil, err
 	}
-	rows, err := tx.QueryContext(ctx, m.query, text)
+	marked, err := backend.Values[int64](ctx, tx, m.query, text)
 	if err != nil {
 		return nil, err
 	}
-	defer rows.Close()
-	done := make(map[relay.RowID]struct{}, len(m.outs))
-	for rows.Next() {
-		var id int64
-		if err := rows.Scan(&id); err != nil {
-			return nil, err
-		}
-		done[rowID(id)] = struct{}{}
-	}
-	if err := rows.Err(); err != nil {
-		return nil, err
+	done := make(map[relay.RowID]bool, len(marked))
+	for _, id := range marked {
+		done[rowID(id)] = true
 	}
 	if len(done) == len(m.outs) {
 		return nil, nil
 	}
-	var missed []relay.Outcome
-	for _, o := range m.outs {
-		if _, ok := done[o.Row]; !ok {
-			missed = append(missed, o)
-		}
-	}
-	return s.lost(ctx, tx, missed)
-}
-
-// lost sorts out rows that are SENT as the outcome says: the same call was made before and its answer
-// did not arrive. With claims it is another relay's mark.
-func (s *tableDriver) lost(ctx context.Context, tx *sql.Tx, missed []relay.Outcome) ([]relay.RowID, error) {
-	l := s.layout()
-	var ids []int64
-	for _, o := range missed {
-		if n, err := rowid(o.Row); err == nil && o.State == relay.StateSent && l.claim != relay.ClaimRows {
-			ids = append(ids, n)
-		}
-	}
-	query := fmt.Sprintf("SELECT rowid FROM %s WHERE rowid IN (%s)", l.table, list(ids))
-	if !l.delete {
-		query += " AND " + l.is.Sent
-	}
-	found, err := numbers(ctx, tx, query)
-	if err != nil {
-		return nil, err
-	}
-	var lost []relay.RowID
-	for _, o := range missed {
-		n, _ := rowid(o.Row)
-		if slices.Contains(ids, n) && slices.Contains(found, n) != l.delete {
-			continue // sent, or gone where sent rows are deleted
-		}
-		lost = append(lost, o.Row)
-	}
-	return lost, nil
+	missed := slices.DeleteFunc(slices.Clone(m.outs), func(o relay.Outcome) bool { return done[o.Row] })
+	return table.Lost(l.Layout, &l.is, missed, rowid, func(ids []int64, condition string) ([]int64, error) {
+		return backend.Values[int64](ctx, tx, fmt.Sprintf("SELECT rowid FROM %s WHERE rowid IN (%s) AND %s", l.table, list(ids), condition))
+	})
 }

@@ -53,6 +53,37 @@ func (p *plain) Settle(ctx context.Context, outs []relay.Outcome) ([]relay.RowID
 	return lost, nil
 }
 
+// Lost returns the rows of the outcomes that a mark has missed, except for those that are already sent as the outcome says:
+// the same call was made before, and its response did not arrive. With row claims, that would be another relay's mark.
+// parse reads a row id, and find returns those of the rows that exist and meet a condition.
+func Lost[ID comparable](l *Layout, is *state.Conditions, missed []relay.Outcome, parse func(relay.RowID) (ID, error),
+	find func(ids []ID, condition string) ([]ID, error),
+) (lost []relay.RowID, err error) {
+	var asked, found []ID
+	for _, o := range missed {
+		if id, err := parse(o.Row); err == nil && o.State == relay.StateSent && l.Options.Claim != relay.ClaimRows {
+			asked = append(asked, id)
+		}
+	}
+	condition, deletes := is.Sent, l.Options.Table.AfterSend == "delete"
+	if deletes {
+		condition = "TRUE"
+	}
+	if len(asked) > 0 {
+		if found, err = find(asked, condition); err != nil {
+			return nil, err
+		}
+	}
+	for _, o := range missed {
+		id, _ := parse(o.Row)
+		if slices.Contains(asked, id) && slices.Contains(found, id) != deletes {
+			continue // sent, or gone where sent rows are deleted
+		}
+		lost = append(lost, o.Row)
+	}
+	return lost, nil
+}
+
 func (p *plain) describe(a *sqlstore.Admin) {
 	p.store.plan.Describe(a)
 	a.States, a.Due, a.Failed, a.Abandoned = a.Is.Values, a.Is.Due, a.Is.Failed, a.Is.Abandoned
