@@ -5,6 +5,7 @@ import (
 	"strings"
 	"time"
 
+	backend "github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
@@ -21,16 +22,16 @@ func (s *tableDriver) describe(a *sqlstore.Admin) {
 }
 
 func (l *layout) dialect() sqlstore.Dialect {
-	micros := func(seconds string) string { return "CAST(NULLIF(" + seconds + ", 0) * 1000000 AS SIGNED)" }
 	return sqlstore.Dialect{
-		Name: l.table, Table: l.table, Row: col(l.cols.ID), Key: l.key, Payload: col(l.cols.Payload),
-		Now: micros("UNIX_TIMESTAMP(NOW(6))"), Is: l.is, Tag: l.tag(col),
-		Contains: "INSTR", Quote: col, Text: l.textOf, Clock: l.now, ExtraSet: l.keepTimes,
+		Table: l.table, Row: col(l.cols.ID), Key: l.key, Payload: col(l.cols.Payload),
+		Now: backend.MySQLMicros("NOW(6)"), Is: l.is, Tag: l.tag(col),
+		Contains: "INSTR", Text: l.textOf, Clock: l.now, ExtraSet: l.keepTimes,
 		Micros: func(column string) string {
+			micros := backend.MySQLMicros(col(column))
 			if column == l.cols.NextRetryAt { // an event may be scheduled beyond the range of UNIX_TIMESTAMP
-				return fmt.Sprintf("IF(%[1]s >= '2038-01-19', TIMESTAMPDIFF(MICROSECOND, '1970-01-01', %[1]s), %[2]s)", col(column), micros(instant(column)))
+				return fmt.Sprintf("IF(%[1]s >= '2038-01-19', TIMESTAMPDIFF(MICROSECOND, '1970-01-01', %[1]s), %[2]s)", col(column), micros)
 			}
-			return micros(instant(column))
+			return micros
 		},
 		Since: func(d time.Duration) string {
 			return fmt.Sprintf("%s >= NOW(6) - INTERVAL %d MICROSECOND", col(l.cols.CreatedAt), d.Microseconds())

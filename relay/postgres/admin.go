@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	backend "github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
@@ -30,7 +31,7 @@ func (s *tableDriver) counts(ctx context.Context, a *sqlstore.Admin, bound int) 
 // SQL implements table.Driver.
 func (s *tableDriver) SQL() *sqlstore.Admin {
 	return &sqlstore.Admin{
-		Engine: "postgres", Dialect: sqlstore.Dialect{Param: param},
+		Engine: "postgres", Dialect: sqlstore.Dialect{Param: backend.For(outbox.Postgres).Param},
 		Query: func(ctx context.Context, query string, args ...any) (out []backend.Row, err error) {
 			err = s.db.tx(ctx, stmt{sql: query, args: args, read: func(rows pgx.Rows) (err error) {
 				out, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (backend.Row, error) {
@@ -52,8 +53,6 @@ func (s *tableDriver) SQL() *sqlstore.Admin {
 		},
 	}
 }
-
-func param(n int) string { return fmt.Sprintf("$%d", n) }
 
 // describe implements table.Plan.Describe.
 func (s *tableDriver) describe(a *sqlstore.Admin) {
@@ -85,10 +84,9 @@ func (s *tableDriver) window(sure *bool) func(context.Context, int) string {
 func (l *layout) dialect() sqlstore.Dialect {
 	micros := func(instant string) string { return "(extract(epoch FROM " + instant + ") * 1000000)::int8" }
 	d := sqlstore.Dialect{
-		Name: l.table, Table: l.table + " t", Row: l.col(l.cols.ID, "int8"), ID: quote(l.cols.ID), Key: l.key(), Payload: l.payload(),
+		Table: l.table + " t", Row: l.col(l.cols.ID, "int8"), ID: quote(l.cols.ID), Key: l.key(), Payload: l.payload(),
 		Now: micros("statement_timestamp()"), Is: l.is, Tag: cmp.Or(l.tag(), "NULL"),
-		Contains: "strpos", Quote: quote, Text: l.text, Clock: l.clock,
-		Param: param,
+		Contains: "strpos", Text: l.text, Clock: l.clock,
 		RowIDs: func(ids []string, bind func(any) string) string {
 			return l.col(l.cols.ID, "int8") + " = ANY (" + bind(ids) + "::text[]::int8[])"
 		},

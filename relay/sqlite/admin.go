@@ -43,9 +43,9 @@ func (l *layout) indexes() sqlstore.Indexes {
 
 func (l *layout) dialect() sqlstore.Dialect {
 	d := sqlstore.Dialect{
-		Name: l.table, Table: l.table, Row: "rowid", Key: l.key, Payload: payload(l.cols.Payload),
+		Table: l.table, Row: "rowid", Key: l.key, Payload: payload(l.cols.Payload),
 		Now: now + " * 1000", Is: l.is, Tag: l.tag(""),
-		Contains: "instr", Quote: col, Text: text,
+		Contains: "instr", Text: text,
 		Micros: func(column string) string { return columnMillis(col(column)) + " * 1000" },
 		Clock:  func(column string) string { return l.clocks[column].at("'now'", "") },
 		Since: func(d time.Duration) string {

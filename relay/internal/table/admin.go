@@ -60,6 +60,7 @@ func (s *Store) SQL() *sqlstore.Admin {
 	a := s.db.SQL()
 	a.Columns, a.SkipDead, a.AllowCascade = s.m.Columns, s.skipsDead(), s.options.Table.AllowCascade
 	s.layout.describe(a)
+	a.Name, a.Quote, a.Param = s.Table, s.sql.Quote, s.sql.Param // These depend on neither the layout nor the driver's plan.
 	return a
 }
 

@@ -44,7 +44,8 @@ type Admin struct {
 	descending bool   // list the newest rows first
 }
 
-// Dialect holds the SQL fragments that differ by database. Its functions take unquoted column names.
+// Dialect holds the SQL fragments for one table. Its functions take unquoted column names. The store fills in Name, Param
+// and Quote from the catalog and db.Dialect, and the layout or the driver's plan fills in the rest.
 type Dialect struct {
 	Name    string // the table, quoted
 	Table   string // the same as a FROM item; an alias, if any, is t
