@@ -135,7 +135,7 @@ func (s *Store) checkMarker(ctx context.Context) error {
 func (s *Store) findZeroTimes(ctx context.Context) (err error) {
 	column := s.m.Columns.SentAt
 	if s.zeroUnsent = !s.column(column).Nullable; !s.zeroUnsent && !slices.ContainsFunc(s.Indexes, func(x db.Index) bool { return x.Partial }) {
-		_, s.zeroUnsent, err = s.scalar(ctx, "SELECT 1 FROM "+s.Table+" t WHERE "+s.isZeroTime(column)+" LIMIT 1")
+		s.zeroUnsent, err = s.exists(ctx, s.Table+" t WHERE "+s.isZeroTime(column))
 	}
 	if s.zeroUnsent {
 		s.notices = append(s.notices, fmt.Sprintf("rows with a zero time in column %q are taken as unsent", column))

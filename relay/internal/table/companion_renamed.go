@@ -69,7 +69,7 @@ func (s *Store) takeOverCompanion(ctx context.Context) error {
 	}
 	if s.options.ReadOnly || preflight.Reporting(ctx) {
 		if s.hasCompanion {
-			if _, used, err := s.scalar(ctx, "SELECT 1 FROM "+s.companion+" LIMIT 1"); used || err != nil {
+			if used, err := s.exists(ctx, s.companion); used || err != nil {
 				return err
 			}
 		}

@@ -43,7 +43,7 @@ func (s *Store) onlyCompanionKnows(ctx context.Context) (bool, error) {
 	if !s.hasCompanion || s.rules().ShowsDiscard() != "FALSE" {
 		return false, nil
 	}
-	_, found, err := s.scalar(ctx, "SELECT 1 FROM "+s.companion+" WHERE state = 'DISCARDED' OR "+redirect.Noted("last_error")+" LIMIT 1")
+	found, err := s.exists(ctx, s.companion+" WHERE state = 'DISCARDED' OR "+redirect.Noted("last_error"))
 	if s.db.Denied(err) { // the relays of this user cannot have written it
 		return false, nil
 	}
@@ -104,7 +104,7 @@ func (s *Store) usesCompanion(ctx context.Context) (bool, error) {
 	if !s.hasCompanion {
 		return false, nil
 	}
-	_, used, err := s.scalar(ctx, "SELECT 1 FROM "+s.companion+" LIMIT 1")
+	used, err := s.exists(ctx, s.companion)
 	if s.db.Denied(err) {
 		_, unused, err := s.scalar(ctx, s.sql.Unused(s.companion))
 		return !unused, err

@@ -29,18 +29,14 @@ var (
 // sentColumn looks for sent rows in a table without a mapped status, where every row would be published and
 // deleted. It returns the column that records them, or "" if there are none.
 func (s *Store) sentColumn(ctx context.Context) (string, error) {
-	hasRow := func(where string) (bool, error) {
-		_, found, err := s.scalar(ctx, "SELECT 1 FROM "+s.Table+" t WHERE "+where+" LIMIT 1")
-		return found, err
-	}
 	for _, t := range s.Columns {
 		sent, byDefault := s.looksSent(t)
 		if sent == "" {
 			continue
 		}
-		found, err := hasRow(sent)
+		found, err := s.exists(ctx, s.Table+" t WHERE "+sent)
 		if found && byDefault { // Every insert fills it, unless writers override the default for unsent rows.
-			found, err = hasRow("(" + sent + ") IS NOT TRUE")
+			found, err = s.exists(ctx, s.Table+" t WHERE ("+sent+") IS NOT TRUE")
 		}
 		if err != nil && !s.db.Denied(err) {
 			return "", fmt.Errorf("check the rows of table %s: %w", s.Table, err)

@@ -130,6 +130,12 @@ func (s *Store) scalar(ctx context.Context, query string) (value string, found b
 	return value, found, err
 }
 
+// exists reports whether a query has a row, given its text after FROM.
+func (s *Store) exists(ctx context.Context, from string) (bool, error) {
+	_, found, err := s.scalar(ctx, "SELECT 1 FROM "+from+" LIMIT 1")
+	return found, err
+}
+
 // integer reads a number from the database. NULL is 0.
 func integer(value []byte) int64 {
 	if value == nil {
