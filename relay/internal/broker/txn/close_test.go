@@ -3,7 +3,6 @@ package txn
 import (
 	"context"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -12,7 +11,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
-// Nothing is reported afterwards or committed, and readers do not wait for the transaction's timeout.
+// Nothing is reported afterwards or committed. Close also aborts the transaction, but only if the broker is quick, so that
+// is tested in virtual time, in package sim.
 func TestClose_AbandonsAStuckWrite(t *testing.T) {
 	t.Parallel()
 	kafkatest.EachBroker(t, func(t *testing.T, seed string) {
@@ -21,7 +21,8 @@ func TestClose_AbandonsAStuckWrite(t *testing.T) {
 				t.Parallel()
 				topic := kafkatest.NewTopic(t, seed, 1, nil)
 				wire := kafkatest.NewKeyTap()
-				s := openTx(t, seed, newLanes(t, seed, 1), conn.Options{Dial: wire.Dial}, noTimeout...)
+				lanes := newLanes(t, seed, 1)
+				s := openTx(t, seed, lanes, conn.Options{Dial: wire.Dial}, noTimeout...)
 				kafkatest.Mark(kafkatest.RequireAcked(t, kafkatest.SendNow(t, s, kafkatest.Row(topic, "k", "0", 0))))
 				wire.Set(int16(stage), kafkatest.DropRequest, 1000)
 				written := make(chan *kafkatest.Write)
@@ -31,14 +32,21 @@ func TestClose_AbandonsAStuckWrite(t *testing.T) {
 				}
 				go func() { written <- kafkatest.Begin(t.Context(), s, next) }()
 				<-wire.Hit
-				ctx, cancel := context.WithTimeout(t.Context(), 50*time.Millisecond)
-				defer cancel()
+				s.mu.Lock()
+				stuck := s.current
+				s.mu.Unlock()
+				ctx, cancel := context.WithCancel(t.Context())
+				cancel()
 				err := s.Close(ctx)
 				require.ErrorContains(t, err, "1 records are unacknowledged")
 				p := <-written
 				require.Zero(t, p.Reported())
 				require.NoError(t, s.Close(t.Context()))
 				require.Zero(t, kafkatest.Begin(t.Context(), s, kafkatest.Row(topic, "k", "2", 0)).Reported())
+				if id, begun := stuck.transactionalID.Load().(string); begun {
+					other := openTx(t, seed, lanes, conn.Options{})
+					kafkatest.Until(t, "the transaction has ended", func() bool { return other.fence(kafkatest.Context(t), id) == nil })
+				}
 				kafkatest.RequireCommittedInOrder(t, seed, topic, 1, 1)
 			})
 		}

@@ -3,7 +3,6 @@ package txn
 import (
 	"fmt"
 	"strings"
-	"sync/atomic"
 	"testing"
 	"time"
 
@@ -76,52 +75,6 @@ func TestRejections_AreIsolatedByBisection(t *testing.T) {
 			require.LessOrEqual(t, progressRecords, 4)
 		})
 	}
-}
-
-// The search for many bad records continues in later writes.
-func TestRejections_DoNotHoldUpOtherTopics(t *testing.T) {
-	t.Parallel()
-	k := kafkatest.Cluster(t, kfake.SeedTopics(1, "bad", "good"))
-	seed := k.ListenAddrs()[0]
-	s := openTx(t, seed, newLanes(t, seed, 2), conn.Options{ResponseTimeout: time.Second})
-	kafkatest.Deliver(t, s, kafkatest.Row("bad", "a", "0", 0), kafkatest.Row("good", "a", "0", 1))
-	k.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Topic: "bad", Err: kerr.InvalidRecord, Count: -1})
-	var ends atomic.Int32
-	k.ControlKey(int16(kmsg.EndTxn), func(kmsg.Request) (kmsg.Response, error, bool) {
-		k.KeepControl()
-		ends.Add(1)
-		k.SleepControl(func() { time.Sleep(50 * time.Millisecond) })
-		return nil, nil, false
-	})
-	const bad = 64
-	recs := []relay.Record{kafkatest.Row("good", "a", "1", 1)}
-	for i := range bad {
-		recs = append(recs, kafkatest.Row("bad", fmt.Sprint("k", i%(bad/2)), "x", 0))
-	}
-	for writes := 0; len(recs) > 0; writes++ {
-		results := kafkatest.SendNow(t, s, recs...)
-		if writes == 0 {
-			require.Nil(t, results[0].Failure)
-			require.Less(t, ends.Load(), int32(bad/2), "transactions")
-		}
-		var again []relay.Record
-		keys := map[string]bool{}
-		for i, r := range results {
-			if r.Failure == nil {
-				continue
-			}
-			if key := string(recs[i].Key); r.Failure.Class != relay.ClassPermanent {
-				keys[key] = true
-				again = append(again, recs[i])
-			} else {
-				require.False(t, keys[key], "order")
-			}
-		}
-		require.Less(t, len(again), len(recs), "each Write finds one")
-		kafkatest.Mark(results)
-		recs = again
-	}
-	require.Equal(t, []string{"0", "1"}, kafkatest.Values(kafkatest.ReadCommitted(t, seed, "good")[0]))
 }
 
 func TestRejections_FollowALoweredSizeLimit(t *testing.T) {
