@@ -106,6 +106,36 @@ func TestStates_RelayAndCommandsAgreeOnEveryRow(t *testing.T) {
 	}
 }
 
+// Without a status of its own, a failure shows only in a mapped table's retry count: the companion has the others.
+func TestStates_MappedTableShowsTheStateOfEveryRow(t *testing.T) {
+	failedIsNew := distinctStates
+	failedIsNew.Failed = failedIsNew.New
+	for name, states := range map[string]relay.States{"distinct": distinctStates, "failed is new": failedIsNew} {
+		t.Run(name, func(t *testing.T) {
+			eachServer(t, servers, func(t *testing.T, d *database) {
+				var values []string
+				want := map[relay.State][]relay.RowID{}
+				for i, row := range stateMatrix(states) {
+					values = append(values, fmt.Sprintf("('e%d', 'k%[1]d', '{}', %s, %s, %s, %s)", i, row.status, row.tries, row.next, row.lastError))
+					if row.status == "'NEW'" {
+						if row.want = relay.StateNew; states.Failed == states.New && row.tries != "0" {
+							row.want = relay.StateFailed
+						}
+					}
+					want[row.want] = append(want[row.want], relay.RowID(fmt.Sprint(i+1)))
+				}
+				d.exec(statusDDL, "INSERT INTO box (event_id, k, payload, status, tries, next_at, error) VALUES "+strings.Join(values, ", "))
+				s := d.open(relay.Table{Columns: statusColumns, States: states})
+				for state, rows := range want {
+					listed, err := s.List(t.Context(), relay.Filter{States: []relay.State{state}, Limit: len(values)})
+					require.NoError(t, err)
+					require.ElementsMatch(t, rows, each(listed, func(r relay.EventRow) relay.RowID { return r.Row }), state)
+				}
+			})
+		})
+	}
+}
+
 func each[T, U any](items []T, f func(T) U) (out []U) {
 	for _, item := range items {
 		out = append(out, f(item))
