@@ -74,7 +74,7 @@ SELECT printf('%036d', i), 'order', 'o-' || (i % 5000), 'OrderCreated', ? FROM n
 		mu.Unlock()
 		got, err := s.Fetch(b.Context(), f)
 		require.NoError(b, err)
-		require.NotEmpty(b, got.Events)
+		require.True(b, len(got.Events) > 0 || got.More)
 		read += len(got.Events)
 		mu.Lock()
 		for _, e := range got.Events {

@@ -17,7 +17,7 @@ func (s *tableDriver) claimRows(ctx context.Context, f relay.Fetch) (got relay.F
 		return got, err
 	}
 	t := &s.layout().scan
-	if due, more, err := s.Peek(ctx, s.read, t, f); err != nil || !due {
+	if due, more, err := s.Peek(ctx, &s.scanDB, t, f); err != nil || !due {
 		return relay.Fetched{More: more}, err
 	}
 	tx, err := s.write.BeginTx(ctx, nil)

@@ -31,6 +31,7 @@ type tableDriver struct {
 	write   *sql.DB // one connection, IMMEDIATE transactions
 
 	scan.Scanner
+	scanDB     preparing // read, for the Scanner
 	indexCheck indexCheck
 
 	mu       sync.Mutex
@@ -73,6 +74,7 @@ func (s *tableDriver) open(ctx context.Context) error {
 	}
 	s.read.SetMaxOpenConns(4)
 	s.read.SetMaxIdleConns(2)
+	s.scanDB = preparing{s.read, map[string]*sql.Stmt{}}
 	if s.options.ReadOnly && !preflight.Reporting(ctx) {
 		return s.findTable(ctx)
 	}

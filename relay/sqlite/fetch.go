@@ -32,7 +32,7 @@ func (s *tableDriver) Fetch(ctx context.Context, f relay.Fetch) (got relay.Fetch
 }
 
 func (s *tableDriver) readRows(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
-	got, err := s.Scanner.Fetch(ctx, s.read, &s.layout().scan, f)
+	got, err := s.Scanner.Fetch(ctx, &s.scanDB, &s.layout().scan, f)
 	if err != nil {
 		return got, err
 	}
