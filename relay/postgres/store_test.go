@@ -193,8 +193,12 @@ func TestStore_SequenceStepsBack(t *testing.T) {
 	require.EqualValues(t, 102, st.scanner.View().Cursor)
 	until(t, "the keeper to know the sequence", func() bool { return st.keeper.seen.Load() == 102 })
 
-	exec(t, s.conn(), "DELETE FROM outbox_events WHERE id > 92; SELECT setval('outbox_events_id_seq', 92)")
-	s.write("new1:m", "new2:m")
+	func() { // A sweep that had already checked the sequence would find the new rows itself.
+		st.keeper.mu.Lock()
+		defer st.keeper.mu.Unlock()
+		exec(t, s.conn(), "DELETE FROM outbox_events WHERE id > 92; SELECT setval('outbox_events_id_seq', 92)")
+		s.write("new1:m", "new2:m")
+	}()
 	until(t, "the step back", func() bool { return st.scanner.View().Cursor < 92 })
 	require.EqualValues(t, 92-10, st.scanner.View().Cursor, "behind ten that were sent")
 	require.Equal(t, []string{"new1", "new2"}, fetch(relay.Fetch{Blocked: closed}))
