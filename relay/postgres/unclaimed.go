@@ -55,7 +55,7 @@ func (c claimer) claimPart(ctx context.Context, part []*relay.Event, limit int, 
 	for i, e := range part {
 		picks[i].ID = pgscan.ParseID(e.Row)
 	}
-	if got, err = c.reader.claim(ctx, picks, limit, bytes); err != nil {
+	if got, err = c.claim(ctx, picks, limit, bytes); err != nil {
 		if rejected := c.store.rejection(ctx, nil, err); rejected != nil {
 			return nil, false, rejected
 		}

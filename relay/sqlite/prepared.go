@@ -25,7 +25,7 @@ func (p *preparing) QueryContext(ctx context.Context, query string, args ...any)
 			}
 			clear(p.statements)
 		}
-		statement, err := p.PrepareContext(ctx, query)
+		statement, err := p.PrepareContext(ctx, query) //nolint:sqlclosecheck // It is kept for later calls.
 		if err != nil {
 			return nil, err
 		}
