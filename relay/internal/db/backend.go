@@ -29,7 +29,7 @@ type Backend interface {
 	Acquire(ctx context.Context, standby func(holder string)) (lost <-chan struct{}, err error)
 	// Identity names the table, the same from every address and after a failover. It is stored in Kafka: see package position.
 	Identity(ctx context.Context) (string, error)
-	// LockRetention takes the lock that lets one process prune the table. It returns nil if the lock is held.
+	// LockRetention takes the lock that lets one process prune the table. It returns nil if another holds it.
 	LockRetention(ctx context.Context) (*Lock, error)
 	TableBytes(ctx context.Context) (int64, error)
 	Close() error

@@ -17,9 +17,10 @@ type Connect func(context.Context, relay.StoreOptions) (Driver, error)
 //  1. A name, as an outbox.Dialect, with cases in db.EngineOf, db.For, drivers.Connect and store.OpenDatabase. Its
 //     migrations, writer and inbox are in the root module.
 //  2. A db.Dialect, which spells its SQL. It can embed the defaults in db/standard.go.
-//  3. A db.Backend and SQL, for connections, the catalog, locks and error codes. The mapped layout and the operators'
-//     commands need nothing else.
-//  4. A Plan, which scans and marks plain tables. Postrider's own table is one.
+//  3. A db.Backend and the SQL method, for connections, the catalog, locks and error codes. The mapped layout and the
+//     operators' commands need nothing else.
+//  4. A Plan, which scans and marks plain tables. Postrider's own table is one. Its Scanner must not skip a row that
+//     commits after one with a higher id. Package scan is such a Scanner for any database/sql driver.
 //
 // relaytest.RunStore checks the result. Reading the change log is separate: see package cdc.
 type Driver interface {
@@ -29,7 +30,7 @@ type Driver interface {
 	// Plan is called at most once, after the shared checks have passed. It checks what only this database needs.
 	Plan(context.Context, *Layout) (Plan, error)
 
-	// The store calls neither of these. They stay because the released TableAccess returns them.
+	// The store calls neither of these. They are released API, because each database's TableAccess returns a Driver.
 	Literal(text string) string
 	CheckPolicies(ctx context.Context, idColumn, pending string) (warnings []string, err error)
 }

@@ -37,7 +37,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/broker/progress"
 )
 
-// Hooks is kafka.GroupHooks.
+// Hooks tells the metrics what happens in the group. Package kafka exports it as GroupHooks.
 type Hooks interface {
 	Rebalanced()
 	TookOver(lanes int, took time.Duration)
@@ -115,7 +115,7 @@ func (g *Group) prepare(ctx context.Context) error {
 // checkTransactions finds out before the first event whether the cluster and the ACLs allow transactions. Delivery is
 // never silently downgraded.
 func (g *Group) checkTransactions(ctx context.Context) error {
-	if g.topic.Flows == 0 {
+	if g.topic.Flows == 0 { // At-least-once delivery uses no transactions.
 		return nil
 	}
 	if err := g.topic.ChooseProtocol(ctx); err != nil {

@@ -22,7 +22,7 @@ const (
 	// response at all. If an attempt times out, the next waits twice as long, up to request.timeout.ms.
 	firstStepTimeout = 2 * time.Second
 	// commitEvery is how often the low watermarks of idle lanes are committed. Busy lanes commit theirs with each
-	// transaction, and a commit beside those would force their progress into records.
+	// transaction. While another commit is pending, they cannot use the offset metadata and must write a progress record.
 	commitEvery = 5 * time.Second
 	// retireAfter is how long a lane must be idle before its marked rows are removed from the committed progress. Until
 	// then a takeover would mark such a row again, even if an operator has reset it.
@@ -136,7 +136,7 @@ func (t *takeover) recover(ctx context.Context, lanes []int32) (taken []relay.Ta
 			rows, err := progress.Decode(r.Value)
 			switch {
 			case o.Offset < 0:
-				// The offset has expired, so the whole partition is read. That includes records which a lanes reset had
+				// The offset has expired, so the whole partition is read. That includes records which `postrider lanes reset`
 				// skipped because they are unreadable or belong to an earlier table, so neither kind may stop the takeover.
 				rows = t.topic.WithOwnEventIDs(rows)
 			case err != nil && damaged[i] == nil:

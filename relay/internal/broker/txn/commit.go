@@ -19,7 +19,8 @@ import (
 //
 // Any error leaves the outcome unknown. The response may have been lost, and even "producer fenced" may answer a retry of a
 // request that had succeeded. Guessing would lose or repeat events, so commit finds out. The records are then either
-// reported as sent, or sent again in a new transaction.
+// reported as sent, or sent again in a new transaction. If the relay stops or loses the lanes first, their next owner
+// reads the outcome instead.
 func (x *transaction) commit(ctx context.Context) (outcome, error) {
 	limited, cancel := x.step(ctx)
 	defer cancel()
@@ -41,7 +42,7 @@ func (x *transaction) commit(ctx context.Context) (outcome, error) {
 	return committed, nil
 }
 
-// resolve repeats checkCommitted until it has an answer or ctx ends. The flow is paused meanwhile.
+// resolve repeats checkCommitted until it has an answer or ctx ends. This sender is paused meanwhile.
 func (x *transaction) resolve(ctx context.Context, cause error) (succeeded, known bool) {
 	log := x.conn.Log
 	log.Info("transaction commit outcome unknown; checking", "transactional_id", x.id, "error", cause.Error())

@@ -14,8 +14,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/broker/topics"
 )
 
-// write is one call of Write. It finds the records that cannot be sent in transactions that abort, and then commits the
-// rest together. So it commits once or not at all.
+// write is one call of Write. If the broker refuses a record, the transaction is aborted and the next one leaves that
+// record out. The records that remain are committed together, in one transaction.
 type write struct {
 	*Producer
 	recs     []relay.Record

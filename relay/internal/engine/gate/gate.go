@@ -6,7 +6,8 @@
 // them. Other keys carry on. When the last blocker is gone and nothing of the key is in flight, the key reopens and
 // the store rereads its rows.
 //
-// A barrier is a blocking row that this relay did not write (barriers.go). Lane changes are in lanes.go.
+// A barrier is a row that another relay, or an earlier run, left failed or dead (barriers.go). The relay looks blockers up
+// in the table now and then, and so learns that an operator has retried or discarded one. Lane changes are in lanes.go.
 //
 // # Invariants
 //
@@ -51,7 +52,7 @@ type Event struct {
 	Seq     uint64  // The position in read order, from 1.
 	Lane    int32
 	Claimed bool // This relay has claimed the row (claim: rows).
-	Behind  bool // The event must be returned unsent even though its key is open.
+	Behind  bool // An older row of its key is still to be sent, so it is returned unsent even though the key is open.
 }
 
 // Options configures a Gate. The zero value is a gate without lanes on which dead events block their keys.

@@ -27,10 +27,11 @@ func Pause(took time.Duration) time.Duration { return max(checkPause, checkShare
 //
 // While many rows may lie ahead, a statement reads only a window of them. If it finds nothing, the floor rises to the
 // window's end. So no statement is long, and one that fails loses little. Events come only from a statement that starts
-// Table.LateIDs below the floor, because a transaction that took its id earlier may have committed meanwhile, and the
-// next one of its key too.
+// Table.LateIDs below the floor. A transaction that took its id earlier may have committed meanwhile, and its event must
+// go before the next one of its key.
 //
-// The floor is only a hint. A slow sweep below it finds the rows that have become due in other ways.
+// The floor is only a hint. A slow sweep below it finds the rows that committed even later, or became due in other ways.
+// These are not lost, but later events of their keys may have overtaken them.
 type floor struct {
 	row  uint64 // reads start above it; 0 for the whole table
 	near bool   // few new rows are above it, so a read needs no window
@@ -39,8 +40,8 @@ type floor struct {
 	swept     uint64 // how far the sweep has come
 	nextSweep time.Time
 
-	anchor   position.Anchor
-	anchored uint64 // the anchor's row
+	anchor   position.Anchor // a row near the floor, which shows if the table is replaced
+	anchored uint64          // the anchor's row
 }
 
 // window is the range of new rows that one statement reads: above start, and up to end unless that is 0.

@@ -1,6 +1,9 @@
 // Package scan finds the due events of a plain table through its indexes, for MySQL and SQLite. A driver describes its
 // table as SQL fragments (table.go), and a Scanner puts the statements together.
 //
+// There is no cursor. Each read asks for the oldest rows that are still new, so a row that commits late is simply there
+// in a later read. Only a large backlog that the relay cannot send makes reads start higher up (floor.go).
+//
 // A read keeps these invariants:
 //
 //   - Retries and new rows are read in one statement, and so in one snapshot (statement.go).
