@@ -7,6 +7,7 @@ import (
 	"fmt"
 
 	"github.com/postrider/postrider/relay"
+	backend "github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/db/position"
 )
 
@@ -17,23 +18,14 @@ type originServer struct{ s *tableDriver }
 
 // serverName identifies the server, or the cluster if several of its nodes can take writes.
 func serverName(ctx context.Context, db *sql.DB) (name string, cluster bool, err error) {
-	rows, err := db.QueryContext(ctx, `SHOW GLOBAL VARIABLES WHERE Variable_name IN
-		('server_uuid', 'server_id', 'hostname', 'port', 'datadir', 'group_replication_group_name', 'wsrep_on')`)
+	rows, err := backend.Select(ctx, db, func(r *[2]sql.NullString) []any { return []any{&r[0], &r[1]} }, `SHOW GLOBAL VARIABLES
+		WHERE Variable_name IN ('server_uuid', 'server_id', 'hostname', 'port', 'datadir', 'group_replication_group_name', 'wsrep_on')`)
 	if err != nil {
 		return "", false, err
 	}
-	defer rows.Close()
 	v := map[string]string{}
-	for rows.Next() {
-		var key string
-		var value sql.NullString
-		if err := rows.Scan(&key, &value); err != nil {
-			return "", false, err
-		}
-		v[key] = value.String
-	}
-	if err := rows.Err(); err != nil {
-		return "", false, err
+	for _, r := range rows {
+		v[r[0].String] = r[1].String
 	}
 	if v["wsrep_on"] == "ON" {
 		err := db.QueryRowContext(ctx, "SHOW GLOBAL STATUS LIKE 'wsrep_cluster_state_uuid'").Scan(new(string), &name)

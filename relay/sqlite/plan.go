@@ -126,20 +126,12 @@ type planned struct{ serves, search, sorts bool }
 
 // explain asks the planner. An index that is forced and cannot serve the query is an error to SQLite.
 func (l *layout) explain(ctx context.Context, db *sql.DB, from, where string) (p planned, err error) {
-	rows, err := db.QueryContext(ctx, fmt.Sprintf("EXPLAIN QUERY PLAN SELECT rowid FROM %s WHERE %s", from, where))
-	if err != nil {
-		return p, ctx.Err()
-	}
-	defer rows.Close()
-	p.serves = true
-	for rows.Next() {
-		var id, parent, unused int
-		var detail string
-		if err := rows.Scan(&id, &parent, &unused, &detail); err != nil {
-			return p, fmt.Errorf("explain the scan: %w", err)
-		}
+	details, err := backend.Select(ctx, db, func(detail *string) []any { return []any{new(int), new(int), new(int), detail} },
+		fmt.Sprintf("EXPLAIN QUERY PLAN SELECT rowid FROM %s WHERE %s", from, where))
+	p.serves = err == nil
+	for _, detail := range details {
 		p.search = p.search || strings.HasPrefix(detail, "SEARCH")
 		p.sorts = p.sorts || strings.Contains(detail, "TEMP B-TREE")
 	}
-	return p, rows.Err()
+	return p, ctx.Err()
 }

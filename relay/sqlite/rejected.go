@@ -11,6 +11,7 @@ import (
 	sqlite3 "modernc.org/sqlite/lib"
 
 	"github.com/postrider/postrider/relay"
+	backend "github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/db/markerr"
 )
 
@@ -49,7 +50,7 @@ func (l *layout) verify(ctx context.Context, tx *sql.Tx, outs []relay.Outcome, l
 		return err
 	}
 	sameEvent := strings.Join(append(l.guard(), "t.rowid = "+given(markRow)), " AND ")
-	ids, err := numbers(ctx, tx, fmt.Sprintf(
+	ids, err := backend.Values[int64](ctx, tx, fmt.Sprintf(
 		"SELECT t.rowid FROM (%s) CROSS JOIN %s AS t WHERE %s AND CASE WHEN t.rowid IN (%s) THEN %s WHEN %s = 'S' THEN %s ELSE %s END",
 		outcomes, l.table, sameEvent, list(missed), l.markWhere(), given(markKind), l.is.Unsettled, undone), text)
 	if err != nil || len(ids) == 0 {

@@ -1,13 +1,11 @@
 package sqlite
 
 import (
-	"context"
 	"encoding/json"
 	"fmt"
 	"strconv"
 
 	"github.com/postrider/postrider/relay"
-	backend "github.com/postrider/postrider/relay/internal/db"
 )
 
 // rowid reads what this store gave out as a RowID.
@@ -25,21 +23,4 @@ func rowID(n int64) relay.RowID { return relay.RowID(strconv.FormatInt(n, 10)) }
 func list(ids []int64) string {
 	text, _ := json.Marshal(ids) // numbers always encode
 	return "SELECT value FROM json_each(" + lit(string(text)) + ")"
-}
-
-// numbers runs a query of one number a row.
-func numbers(ctx context.Context, q backend.Queryer, query string, args ...any) (out []int64, err error) {
-	rows, err := q.QueryContext(ctx, query, args...)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var n int64
-		if err := rows.Scan(&n); err != nil {
-			return nil, err
-		}
-		out = append(out, n)
-	}
-	return out, rows.Err()
 }

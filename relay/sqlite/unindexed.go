@@ -6,6 +6,8 @@ import (
 	"math"
 	"sync"
 	"time"
+
+	backend "github.com/postrider/postrider/relay/internal/db"
 )
 
 // The own table finds FAILED, DEAD and claimed rows by a partial index on next_retry_at. A status set by hand or by
@@ -105,7 +107,7 @@ func (s *tableDriver) rowBefore(ctx context.Context, row int64, n int) (int64, e
 }
 
 func (s *tableDriver) firstRow(ctx context.Context, fallback int64, from string) (int64, error) {
-	ids, err := numbers(ctx, s.read, "SELECT rowid FROM "+from)
+	ids, err := backend.Values[int64](ctx, s.read, "SELECT rowid FROM "+from)
 	if len(ids) == 0 {
 		return fallback, err
 	}
@@ -119,7 +121,7 @@ func (s *tableDriver) reindexRange(ctx context.Context, from, to int64) (bool, e
 	// Most rows are sent, and one comparison rules them out.
 	wrong := status + " <> " + lit(st.Sent) + fmt.Sprintf(" AND CASE WHEN %[1]s IS NULL THEN %[2]s IN (%[3]s, %[4]s) WHEN %[1]s >= %[5]s THEN %[2]s IN (%[3]s, %[6]s) END",
 		next, status, lit(st.Failed)+", "+lit(st.Sending), lit(st.Dead), lit(never), lit(st.New))
-	ids, err := numbers(ctx, s.read, fmt.Sprintf("SELECT rowid FROM %s WHERE rowid BETWEEN ? AND ? AND %s", l.table, wrong), from, to)
+	ids, err := backend.Values[int64](ctx, s.read, fmt.Sprintf("SELECT rowid FROM %s WHERE rowid BETWEEN ? AND ? AND %s", l.table, wrong), from, to)
 	if err != nil || len(ids) == 0 {
 		return false, err
 	}

@@ -92,23 +92,15 @@ func (d IDs) List(numbers []uint64) string { return db.Join(numbers, ",", d.Lite
 
 // Query returns the numbers of a query for one id in each row.
 func (d IDs) Query(ctx context.Context, q db.Queryer, query string, args ...any) (numbers []uint64, err error) {
-	rows, err := q.QueryContext(ctx, query, args...)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var id string
-		if err := rows.Scan(&id); err != nil {
-			return nil, err
-		}
-		n, err := d.Number(relay.RowID(id))
+	ids, err := db.Values[relay.RowID](ctx, q, query, args...)
+	for _, id := range ids {
+		n, err := d.Number(id)
 		if err != nil {
 			return nil, err
 		}
 		numbers = append(numbers, n)
 	}
-	return numbers, rows.Err()
+	return numbers, err
 }
 
 // inLanes starts with AND, unless it is empty.
