@@ -20,7 +20,7 @@ func (s *tableDriver) claimRows(ctx context.Context, tx *sql.Tx, t *scan.Table, 
 		return locked, err
 	}
 	got := relay.Fetched{More: locked.More}
-	sets := l.keepTimes(col(l.cols.Status) + " = " + l.is.Values.Sending + ", " + col(l.claimColumn()) + " = " + quote(token))
+	sets := l.keepTimes(col(l.cols.Status) + " = " + l.is.Values.Sending + ", " + col(l.ClaimColumn()) + " = " + quote(token))
 	err = l.Claims.Claim(locked.Events, func(part []*relay.Event) error {
 		ids := backend.Join(part, ",", func(e *relay.Event) string { return string(e.Row) }) // The scan has parsed them as integers.
 		_, err := tx.ExecContext(ctx, fmt.Sprintf("UPDATE %s%s SET %s WHERE %s IN (%s)", l.table, t.ByID, sets, t.ID, ids))

@@ -83,7 +83,7 @@ func (l *layout) eventColumns() string {
 		created = instant(l.cols.CreatedAt)
 	}
 	if l.claim == relay.ClaimRows {
-		stamp = "CAST(" + l.now(l.claimColumn()) + " AS CHAR)"
+		stamp = "CAST(" + l.now(l.ClaimColumn()) + " AS CHAR)"
 	}
 	return strings.Join([]string{
 		col(l.cols.ID), l.eventID(), col(l.cols.AggregateType), l.textOf(l.cols.AggregateID), col(l.cols.EventType), col(l.cols.Topic), l.key,

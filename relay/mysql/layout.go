@@ -86,10 +86,10 @@ func (l *layout) attempts(ref func(name string) string) string {
 // precision has cut from its time. A claim without a time, or more than the timeout in the future, counts as expired:
 // it might never expire otherwise.
 func (l *layout) claimExpired() string {
-	micros := l.Options.ClaimTimeout.Microseconds() + l.roundUp(l.claimColumn())
+	micros := l.Options.ClaimTimeout.Microseconds() + l.roundUp(l.ClaimColumn())
 	span, cutoff := fmt.Sprintf("INTERVAL %d MICROSECOND", micros), fmt.Sprintf("UNIX_TIMESTAMP(NOW(6)) - %d.%06d", micros/1e6, micros%1e6)
 	return fmt.Sprintf("(%[1]s IS NULL OR %[1]s <= NOW(6) - %[2]s AND COALESCE(UNIX_TIMESTAMP(%[1]s), 0) <= %[3]s"+
-		" OR %[1]s > NOW(6) + %[2]s AND %[1]s > FROM_UNIXTIME(%[3]s) + %[2]s + %[2]s)", col(l.claimColumn()), span, cutoff)
+		" OR %[1]s > NOW(6) + %[2]s AND %[1]s > FROM_UNIXTIME(%[3]s) + %[2]s + %[2]s)", col(l.ClaimColumn()), span, cutoff)
 }
 
 // col quotes the column's name, or gives NULL when the table has none.
@@ -124,9 +124,6 @@ func (l *layout) bytesOf(name string) string {
 	}
 	return "CAST(CONVERT(" + l.textOf(name) + " USING utf8mb4) AS BINARY)"
 }
-
-// claimColumn carries the claim's time: updated_at, else next_retry_at.
-func (l *layout) claimColumn() string { return cmp.Or(l.cols.UpdatedAt, l.cols.NextRetryAt) }
 
 // eventColumn holds the event's id: its own column, else the row's.
 func (l *layout) eventColumn() string {

@@ -163,7 +163,7 @@ func (l *layout) markWhere() string {
 	next := was(l.cols.NextRetryAt)
 	switch {
 	case l.claim == relay.ClaimRows:
-		where = append(where, fmt.Sprintf("IF(LENGTH(d.claim) = 0, d.state = 2, %s = CAST(d.claim AS DATETIME(6)))", was(l.claimColumn())))
+		where = append(where, fmt.Sprintf("IF(LENGTH(d.claim) = 0, d.state = 2, %s = CAST(d.claim AS DATETIME(6)))", was(l.ClaimColumn())))
 	case l.cols.NextRetryAt != "":
 		// A row was due when it was read. One that says FAILED already, and was FAILED then, is told by
 		// its new time. An expired claim (1) is due whatever that column says.
@@ -230,7 +230,7 @@ func (l *layout) otherSets() []string {
 	}
 	if l.cols.Status != "" {
 		// A claimed row that goes back unsent is again what it was before the claim.
-		a.set(l.cols.Status, "IF(%s AND %s, %s, %s)", released, l.wasFailed(), quote(l.Values.Failed), l.wordOf("d.state"))
+		a.set(l.cols.Status, "IF(%s AND %s, %s, %s)", released, l.FailedBeforeClaim(was, false), quote(l.Values.Failed), l.wordOf("d.state"))
 	}
 	count, _ := l.catalog.column(l.cols.RetryCount)
 	a.set(count.Name, "%s", backend.For(outbox.MySQL).FitInteger(backend.Ref{Column: count.Column}, l.attempts(was)+" + d.attempt"))
@@ -242,12 +242,4 @@ func (l *layout) otherSets() []string {
 		failed, released, was(l.cols.NextRetryAt), rest)
 	a.set(l.cols.UpdatedAt, "%s", l.now(l.cols.UpdatedAt))
 	return a
-}
-
-// wasFailed tells of a claimed row whether it was FAILED before.
-func (l *layout) wasFailed() string {
-	if l.NullableRetryTime && l.claimColumn() != l.cols.NextRetryAt {
-		return was(l.cols.NextRetryAt) + " IS NOT NULL"
-	}
-	return was(l.cols.RetryCount) + " > 0"
 }

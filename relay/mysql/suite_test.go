@@ -330,7 +330,7 @@ func (f *testTable) Edit(t *testing.T, eventID string, e relaytest.Edit) {
 		at(l.cols.NextRetryAt, *e.DueIn)
 	}
 	if e.ClaimAge != nil {
-		at(l.claimColumn(), -*e.ClaimAge)
+		at(l.ClaimColumn(), -*e.ClaimAge)
 		f.passSecond(t)
 	}
 	if e.LastError != nil {
@@ -361,7 +361,7 @@ func (f *testTable) park(t *testing.T, eventID string, d time.Duration) {
 // edited into a claim stands for time that passed, and no claim is taken over within its own second.
 func (f *testTable) passSecond(t *testing.T) {
 	t.Helper()
-	if c, _ := f.l.catalog.column(f.l.claimColumn()); c.precision > 0 {
+	if c, _ := f.l.catalog.column(f.l.ClaimColumn()); c.precision > 0 {
 		return
 	}
 	_, err := f.db.ExecContext(t.Context(), "DO SLEEP(1.01 - MICROSECOND(NOW(6)) / 1e6)")

@@ -26,7 +26,7 @@ func (l *layout) conditions() state.Conditions {
 // claimExpired also holds for a claim without a time, or more than the timeout in the future, which might never expire
 // otherwise. The second upper bound covers the end of daylight saving time.
 func (l *layout) claimExpired() string {
-	c, timeout := l.claimColumn(), "interval '"+l.timeout+"'"
+	c, timeout := l.ClaimColumn(), "interval '"+l.timeout+"'"
 	return fmt.Sprintf("(%[1]s > %[2]s AND %[1]s <= greatest(%[3]s + %[4]s, %[2]s + 2 * %[4]s)) IS NOT TRUE",
 		l.col(c, "timestamptz"), l.local(c, "(statement_timestamp() - "+timeout+")"), l.now(c), timeout)
 }
@@ -53,7 +53,7 @@ func (l *layout) unindexed() string {
 		return "FALSE"
 	}
 	return fmt.Sprintf("(%[1]s IS NULL AND %[2]s OR %[3]s AND %[1]s > %[4]s + interval '%[5]s' + interval '1 second')",
-		l.col(l.cols.NextRetryAt, "timestamptz"), l.is.Blocking, l.is.Claimed, l.col(l.claimColumn(), "timestamptz"), l.timeout)
+		l.col(l.cols.NextRetryAt, "timestamptz"), l.is.Blocking, l.is.Claimed, l.col(l.ClaimColumn(), "timestamptz"), l.timeout)
 }
 
 // pending is the condition for rows that a second read below the cursor must see: those that are unsent or block.

@@ -138,14 +138,6 @@ func (l *layout) now(name string) string { return l.local(name, "statement_times
 // clock is the time that is written.
 func (l *layout) clock(name string) string { return l.local(name, "clock_timestamp()") }
 
-// claimColumn carries a claim's time, which is its token.
-func (l *layout) claimColumn() string {
-	if l.cols.UpdatedAt != "" {
-		return l.cols.UpdatedAt
-	}
-	return l.cols.NextRetryAt
-}
-
 func (l *layout) status() string { return "t." + quote(l.cols.Status) }
 
 // byID marks a condition on rows that are looked up by id. An index of the state would find them too, and all

@@ -45,7 +45,7 @@ func newMarkTexts(l *layout) markTexts {
 // source is the FROM item of a set of marks.
 func (l *layout) source(sentOnly bool) string {
 	claim := "timestamptz"
-	if l.naive(l.claimColumn()) {
+	if l.naive(l.ClaimColumn()) {
 		claim = "timestamp"
 	}
 	arrays := "$1::int8[], $2::int2[], $3::" + claim + "[], $4::int4[], $5::text[], $6::int4[], $7::int8[], $8::text[]"
@@ -84,7 +84,7 @@ func (l *layout) asRead(sentOnly bool) string {
 	same := fmt.Sprintf("(%s = CASE o.f WHEN %d THEN %s WHEN %d THEN %s ELSE %s END) IS TRUE"+
 		" AND (o.claim IS NULL OR %s = o.claim) AND (o.tries < 0 OR %s = o.tries)",
 		l.status(), codeNew, l.is.Values.New, codeFailed, failed, sending,
-		l.col(l.claimColumn(), "timestamptz"), l.attempts())
+		l.col(l.ClaimColumn(), "timestamptz"), l.attempts())
 	if l.claim == relay.ClaimLanes && sentOnly {
 		same = l.is.Unsettled
 	} else if l.claim == relay.ClaimLanes {

@@ -85,7 +85,7 @@ func (s *tableDriver) newMarks(outs []relay.Outcome) (*marks, error) {
 		m.errors[i] = clip(o.LastError, s.layout.lastError)
 	}
 	m.claims = claims
-	if s.layout.naive(s.layout.claimColumn()) {
+	if s.layout.naive(s.layout.ClaimColumn()) {
 		naive := make([]pgtype.Timestamp, n)
 		for i, c := range claims {
 			naive[i] = pgtype.Timestamp(c)

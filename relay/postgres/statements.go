@@ -133,7 +133,7 @@ func (l *layout) scan(blocked string, mine string) string {
 // values are the columns that events are made of, as the table has them.
 func (l *layout) values() string {
 	token := "NULL::timestamptz"
-	if c := l.claimColumn(); c != "" {
+	if c := l.ClaimColumn(); c != "" {
 		token = l.col(c, "timestamptz")
 	}
 	return strings.Join([]string{
@@ -204,7 +204,7 @@ func (l *layout) replay(id string) string {
 		payload = "NULL::bytea"
 	}
 	token := "NULL::timestamptz"
-	if c := l.claimColumn(); c != "" && l.naive(c) {
+	if c := l.ClaimColumn(); c != "" && l.naive(c) {
 		token = "NULL::timestamp"
 	}
 	return fmt.Sprintf(`WITH w AS MATERIALIZED %s SELECT * FROM (%s) q UNION ALL SELECT w.hi, %d, 0, 0, NULL, NULL, NULL, NULL, NULL, NULL, NULL,
@@ -286,5 +286,5 @@ func (l *layout) claimQuery(id string) string {
 		l.table, strings.Join(set, ", "),
 		id, l.status(), l.is.Values.Sending, l.size(true), l.table, l.hasID("a.id"), byID(l.is.Open+" AND "+l.itsTime()+" OR "+l.is.Abandoned),
 		l.hasID("pick.id"), id, pgscan.KindDue, l.key(), l.eventID(), l.text(l.cols.AggregateType), l.text(l.cols.AggregateID), l.text(l.cols.EventType),
-		l.text(l.cols.Topic), l.attempts(), l.instant(l.cols.CreatedAt), headers, l.payload(), l.col(l.claimColumn(), "timestamptz"))
+		l.text(l.cols.Topic), l.attempts(), l.instant(l.cols.CreatedAt), headers, l.payload(), l.col(l.ClaimColumn(), "timestamptz"))
 }

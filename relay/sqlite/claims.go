@@ -40,11 +40,11 @@ func (s *tableDriver) claim(ctx context.Context, tx *sql.Tx, got *relay.Fetched)
 	var token string
 	var stamp any
 	var version int64
-	at := l.clocks[l.claimColumn()].at("'now'", "")
+	at := l.clocks[l.ClaimColumn()].at("'now'", "")
 	if err := tx.QueryRowContext(ctx, fmt.Sprintf("SELECT %[1]s, CAST(%[1]s AS TEXT), data_version FROM pragma_data_version", at)).Scan(&stamp, &token, &version); err != nil {
 		return err
 	}
-	sets := fmt.Sprintf("%s = %s, %s = ?1", col(l.cols.Status), lit(l.Values.Sending), col(l.claimColumn()))
+	sets := fmt.Sprintf("%s = %s, %s = ?1", col(l.cols.Status), lit(l.Values.Sending), col(l.ClaimColumn()))
 	if l.own {
 		sets += ", " + col(l.cols.NextRetryAt) + " = ?1" // where the index of abandoned rows looks
 	}

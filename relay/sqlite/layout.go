@@ -119,9 +119,6 @@ func missingTable(name string, near []string) error {
 		Fix: "if it was renamed or has another name, set outbox.table\nfor a new outbox, run postrider schema apply"}
 }
 
-// claimColumn carries the claim's time: updated_at, else next_retry_at.
-func (l *layout) claimColumn() string { return cmp.Or(l.cols.UpdatedAt, l.cols.NextRetryAt) }
-
 // tag is relay.Event.Tag as text, or NULL. prefix qualifies the columns.
 func (l *layout) tag(prefix string) string {
 	tag := sqlstore.TagExpr(outbox.SQLite, &l.cols, l.claim, func(name string) backend.Ref { return backend.Ref{Expr: prefix + col(name)} })

@@ -100,7 +100,7 @@ func (l *layout) asRead() (where []string) {
 	}
 	switch {
 	case l.claim == relay.ClaimRows:
-		where = append(where, fmt.Sprintf("(CAST(t.%s AS TEXT) = %[2]s OR %[2]s = '' AND %[3]s = 'S')", col(l.claimColumn()), given(markClaim), given(markKind)))
+		where = append(where, fmt.Sprintf("(CAST(t.%s AS TEXT) = %[2]s OR %[2]s = '' AND %[3]s = 'S')", col(l.ClaimColumn()), given(markClaim), given(markKind)))
 	case l.cols.NextRetryAt != "":
 		// A row was due when it was read. One that says FAILED already, and was FAILED then, is told by
 		// its new time. An expired claim is due whatever that column says.
@@ -131,10 +131,10 @@ func (l *layout) sets() []string {
 		}
 	}
 	at := func(name string) string { return l.clocks[name].at("'now'", "") }
-	kind := given(markKind)
+	kind, wasFailed := given(markKind), l.FailedBeforeClaim(col, l.own)
 	if l.cols.Status != "" {
 		// A claimed row that goes back unsent is again what it was before the claim.
-		set(l.cols.Status, "iif(%s = 'N' AND %s, %s, %s)", kind, l.wasFailed(), lit(l.Values.Failed), given(markState))
+		set(l.cols.Status, "iif(%s = 'N' AND %s, %s, %s)", kind, wasFailed, lit(l.Values.Failed), given(markState))
 	}
 	set(l.cols.RetryCount, "%s + %s", l.retries(), given(markAttempt))
 	if l.cols.NextRetryAt != "" {
@@ -150,7 +150,7 @@ func (l *layout) sets() []string {
 		}
 		released := was
 		if l.own { // it is the claim's time now
-			released = fmt.Sprintf("iif(%s, %s, NULL)", l.wasFailed(), was)
+			released = fmt.Sprintf("iif(%s, %s, NULL)", wasFailed, was)
 		}
 		set(l.cols.NextRetryAt, "CASE %s WHEN 'F' THEN %s WHEN 'D' THEN %s WHEN 'N' THEN %s ELSE %s END", kind,
 			l.clocks[l.cols.NextRetryAt].at("'now'", given(markDelay)), dead, released, rest)
@@ -173,14 +173,6 @@ func (l *layout) sets() []string {
 	set(l.cols.KafkaPartition, "coalesce(%s, %s)", given(markPartition), col(l.cols.KafkaPartition))
 	set(l.cols.KafkaOffset, "coalesce(%s, %s)", given(markOffset), col(l.cols.KafkaOffset))
 	return sets
-}
-
-// wasFailed tells of a claimed row whether it was FAILED before.
-func (l *layout) wasFailed() string {
-	if l.NullableRetryTime && !l.own && l.claimColumn() != l.cols.NextRetryAt {
-		return col(l.cols.NextRetryAt) + " IS NOT NULL"
-	}
-	return col(l.cols.RetryCount) + " > 0"
 }
 
 func (l *layout) updateSQL() string {

@@ -73,10 +73,10 @@ func (l *layout) retryWhere() string {
 // claim without a readable time, or more than the timeout in the future, counts as expired: it might never expire otherwise.
 func (l *layout) claimExpired() string {
 	timeout := l.Options.ClaimTimeout.Milliseconds()
-	if l.clocks[l.claimColumn()].kind == clockSeconds {
+	if l.clocks[l.ClaimColumn()].kind == clockSeconds {
 		timeout += 999
 	}
-	return fmt.Sprintf("abs(coalesce(%s, 0) - %s) >= %d", columnMillis(col(l.claimColumn())), now, timeout)
+	return fmt.Sprintf("abs(coalesce(%s, 0) - %s) >= %d", columnMillis(col(l.ClaimColumn())), now, timeout)
 }
 
 // blockers implements table.Plan.Blockers.

@@ -270,7 +270,7 @@ func (f *file) Edit(t *testing.T, eventID string, e relaytest.Edit) {
 		at(l.cols.NextRetryAt, *e.DueIn)
 	}
 	if e.ClaimAge != nil {
-		at(l.claimColumn(), -*e.ClaimAge)
+		at(l.ClaimColumn(), -*e.ClaimAge)
 		if l.own {
 			at(l.cols.NextRetryAt, -*e.ClaimAge)
 		}

@@ -77,7 +77,7 @@ func (s *Store) due() string {
 		return due
 	}
 	return fmt.Sprintf("CASE WHEN %[1]s THEN CASE WHEN %[2]s <= %[3]s + %[4]d THEN %[2]s + %[4]d END ELSE %[5]s END", s.hasStatus(s.states.Sending),
-		s.micros(cmp.Or(s.m.Columns.UpdatedAt, s.m.Columns.NextRetryAt)), s.sql.Now(), s.options.ClaimTimeout.Microseconds(), due)
+		s.micros(state.Table{Columns: s.m.Columns}.ClaimColumn()), s.sql.Now(), s.options.ClaimTimeout.Microseconds(), due)
 }
 
 // attempts is the expression for a row's retry count.
