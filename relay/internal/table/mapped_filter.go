@@ -80,8 +80,7 @@ func (a adminTable) amongFailed(ctx context.Context, states []relay.State) (stri
 	var queries []string
 	for _, wanted := range states {
 		switch wanted {
-		case relay.StateAbandoned, relay.StateSending:
-			wanted = relay.StateSending
+		case relay.StateAbandoned, relay.StateSending: // Only the table shows a claim.
 		case relay.StateFailed, relay.StateDead, relay.StateDiscarded:
 			if a.hasCompanion {
 				queries = append(queries, fmt.Sprintf("SELECT row_id FROM %s WHERE state = '%s'", a.companion, wanted))

@@ -25,12 +25,6 @@ func (a *Admin) is(states ...relay.State) string {
 	var conditions, words []string
 	for _, s := range states {
 		conditions = append(conditions, a.condition(s))
-		switch s {
-		case relay.StateAbandoned:
-			s = relay.StateSending
-		case relay.StateDiscarded:
-			s = relay.StateDead
-		}
 		if word := state.Word(a.States, s); word != "" {
 			words = append(words, word)
 		}

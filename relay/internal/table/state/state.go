@@ -156,13 +156,13 @@ func IsUnsettled(s relay.State) bool { return s == relay.StateNew || Blocks(s, f
 // Word returns the status value of a state.
 func Word(values relay.States, s relay.State) string {
 	switch s {
-	case relay.StateSending:
+	case relay.StateSending, relay.StateAbandoned:
 		return values.Sending
 	case relay.StateSent:
 		return values.Sent
 	case relay.StateFailed:
 		return values.Failed
-	case relay.StateDead:
+	case relay.StateDead, relay.StateDiscarded:
 		return values.Dead
 	}
 	return values.New
