@@ -28,6 +28,9 @@ func TestAdmit_AtLeastOnceRelayRefusesProgressOfANewerRelease(t *testing.T) {
 	require.True(t, listed, "the row is sent again, so it needs no search")
 
 	newer := &kgo.Record{Topic: g.topic.Name, Key: []byte("0/0"), Value: []byte{7, 0, 0}}
-	require.NoError(t, kafkatest.Client(t, seed).ProduceSync(t.Context(), newer).FirstErr())
+	client := kafkatest.Client(t, seed, kgo.TransactionalID("newer"))
+	require.NoError(t, client.BeginTransaction())
+	require.NoError(t, client.ProduceSync(t.Context(), newer).FirstErr())
+	require.NoError(t, client.EndTransaction(t.Context(), kgo.TryCommit))
 	require.ErrorContains(t, g.Admit(t.Context()), "written by a newer version of the relay")
 }
