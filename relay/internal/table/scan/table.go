@@ -92,9 +92,9 @@ func (d IDs) List(numbers []uint64) string { return db.Join(numbers, ",", d.Lite
 
 // Query returns the numbers of a query for one id in each row.
 func (d IDs) Query(ctx context.Context, q db.Queryer, query string, args ...any) (numbers []uint64, err error) {
-	ids, err := db.Values[relay.RowID](ctx, q, query, args...)
+	ids, err := db.Values[string](ctx, q, query, args...)
 	for _, id := range ids {
-		n, err := d.Number(id)
+		n, err := d.Number(relay.RowID(id))
 		if err != nil {
 			return nil, err
 		}
