@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -14,7 +15,9 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	backend "github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/db/markerr"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
@@ -107,14 +110,14 @@ func c04(t *testing.T, v flavour, k kind, claim relay.ClaimMode, lasting time.Du
 			}
 		})
 	}
-	wg.Go(func() { // retention, as it must be done: by primary key
+	wg.Go(func() { // retention, with its own statement
 		for ctx.Err() == nil {
 			rows, err := f.l.ids.Query(context.Background(), f.db, fmt.Sprintf("SELECT %s FROM %s%s WHERE %s LIMIT 200",
 				col(f.l.cols.ID), f.l.table, f.l.plan.statusIndex, f.l.is.Sent))
 			if err == nil && len(rows) > 0 {
 				err = again(context.Background(), func() error {
-					_, err := f.probe.db.ExecContext(context.Background(),
-						fmt.Sprintf("DELETE t FROM %s t FORCE INDEX (PRIMARY) WHERE %s IN (%s)", f.l.table, col(f.l.cols.ID), f.l.ids.List(rows)))
+					statement, _ := backend.For(outbox.MySQL).DeleteIDs(f.l.table, col(f.l.cols.ID), strings.Split(f.l.ids.List(rows), ","), f.l.is.Sent)
+					_, err := f.probe.db.ExecContext(context.Background(), statement)
 					return err
 				})
 			}

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/relay"
+	backend "github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/table"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
@@ -166,7 +167,8 @@ func (m *marking) clearErrors(ctx context.Context, tx *sql.Tx) error {
 // hit locks the rows and names those that are as read. (MySQL does not lock through a JSON table.)
 func (m *marking) hit(ctx context.Context, tx *sql.Tx) (map[relay.RowID]struct{}, error) {
 	l := m.layout
-	if _, err := l.ids.Query(ctx, tx, l.selectIDs(l.outcomeRows(m.outs))+" FOR UPDATE"); err != nil {
+	lock := l.selectIDs(l.outcomeRows(m.outs)) + " AND " + backend.BeyondIndex(col(l.cols.Payload)) + " FOR UPDATE"
+	if _, err := l.ids.Query(ctx, tx, lock); err != nil {
 		return nil, err
 	}
 	text, err := l.encode(m.outs)

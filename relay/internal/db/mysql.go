@@ -178,7 +178,13 @@ func (m mysql) Tag(c Ref) string {
 func (m mysql) ForceIndex(name string) string  { return " FORCE INDEX (" + m.Quote(name) + ")" }
 func (mysql) Delete(table, hint string) string { return "DELETE t FROM " + table + " AS t" + hint }
 
-// DeleteIDs has a limit to discourage such a scan.
+// BeyondIndex is a condition that always holds, for a locking statement with such a hint. If the index has every column
+// that the statement reads, the server may scan all of it despite the hint. So the condition reads another column.
+func BeyondIndex(column string) string {
+	return fmt.Sprintf("CASE WHEN %[1]s IS NULL OR %[1]s IS NOT NULL THEN 1 END = 1", column)
+}
+
+// DeleteIDs has a limit to discourage a scan.
 func (m mysql) DeleteIDs(from, id string, ids []string, condition string) (string, []any) {
 	statement, _ := m.standard.DeleteIDs(from, id, ids, condition)
 	return fmt.Sprintf("%s ORDER BY %s LIMIT %d", statement, id, len(ids)), nil

@@ -55,7 +55,11 @@ func (s *Store) update(rows []relay.RowID, sets assignments, condition string) s
 
 // delete returns the statement that deletes those of rows that meet a condition.
 func (s *Store) delete(rows []relay.RowID, condition string) string {
-	return fmt.Sprintf("%s WHERE %s AND %s", s.sql.Delete(s.Table, s.idIndex), s.rowsIn(rows), unindexed(condition))
+	condition = unindexed(condition)
+	if payload := s.m.InputsOf(mapping.Payload); s.idIndex != "" && len(payload) > 0 {
+		condition += " AND " + db.BeyondIndex(s.col(s.m.Inputs[payload[0]]))
+	}
+	return fmt.Sprintf("%s WHERE %s AND %s", s.sql.Delete(s.Table, s.idIndex), s.rowsIn(rows), condition)
 }
 
 // statusValue is the literal to write for one of s.states, or for New if the table has no value for it.
