@@ -20,7 +20,7 @@ import (
 type sentCopies struct {
 	parked *sqlstore.Admin
 	all    bool // also find copies that name no topic, for their sent time
-	// deadline, if set, is when lookups give up and find nothing.
+	// deadline, if set, is when lookups in a large table give up and find nothing.
 	deadline time.Time
 
 	// On PostgreSQL the table has no index on the event id, and a snapshot fills it. So only the first lookup
@@ -39,6 +39,9 @@ var copySeed = maphash.MakeSeed()
 // namesTopic is the condition that a parked row was sent to a topic of its own, rather than by the routes.
 const namesTopic = "status = 'SENT' AND octet_length(topic) > 0"
 
+// largeParked is the number of rows from which a listing may stop waiting for the parked table.
+const largeParked = 10_000
+
 // listedCopies serves a page of a listing, which must not wait for the scan of a large parked table. Such a page shows
 // the topic that a sent event was written with.
 func (l *logOnly) listedCopies() *sentCopies {
@@ -49,6 +52,15 @@ func (l *logOnly) listedCopies() *sentCopies {
 func (c *sentCopies) find(ctx context.Context, events []*relay.Event) (found twins, err error) {
 	if c == nil || len(events) == 0 {
 		return nil, nil
+	}
+	if !c.deadline.IsZero() && c.lookups == 0 {
+		count, err := c.parked.Query(ctx, fmt.Sprintf("SELECT count(*) FROM (SELECT id FROM %s ORDER BY id LIMIT %d) counted", c.parked.Table, largeParked))
+		if err != nil {
+			return nil, fmt.Errorf("read the sent events of %s: %w", c.parked.Name, err)
+		}
+		if count[0].Int(0) < largeParked {
+			c.deadline = time.Time{}
+		}
 	}
 	if !c.deadline.IsZero() {
 		var cancel context.CancelFunc
