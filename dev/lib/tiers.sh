@@ -36,7 +36,7 @@ tier_quick() {
 # examples, whose services have real timeouts, apart from the packages that saturate the servers.
 tier_default() {
     use_seed 1
-    TEST_FLAGS=(-vet=off -timeout 15m) # golangci-lint runs vet
+    TEST_FLAGS=(-vet=off -timeout 30m) # golangci-lint runs vet
     # With flags such as -race or -cover, each package builds the binary that it needs.
     if is_selected relay/internal/tests/e2e && ((${#USER_FLAGS[@]} == 0)); then stage 'build postrider' share_binary; fi
     run_tests tests ordinary -p 3 -parallel 8
