@@ -11,7 +11,8 @@ simulated() { tests_mention "$1" "^//go:build.*$VIRTUAL_TAG"; }
 real_time() { ! simulated "$1"; }
 concurrent() { [[ ${1#"$ROOT"} =~ ^/(relay|relay/kafka|relay/internal/broker/txn|inbox/consumer|.*/consumertest)$ ]]; }
 short_timeouts() { [[ ${1#"$ROOT"} =~ ^/relay/(kafka|internal/broker/(lanes|txn))$ ]]; }
-ordinary() { real_time "$1" && ! short_timeouts "$1"; }
+end_to_end() { [[ $1 == "$ROOT/relay/internal/tests/e2e" ]]; }
+ordinary() { real_time "$1" && ! short_timeouts "$1" && ! end_to_end "$1"; }
 reduced_under_race() { [[ ${1#"$ROOT"} =~ ^/relay(/sqlite)?$ ]]; }
 has_big_tables() { tests_mention "$1" POSTRIDER_TEST_BIG; }
 measures_memory() { tests_mention "$1" '^func Test\w+FitsIn[0-9]+MiB'; }
@@ -40,6 +41,7 @@ tier_default() {
     # With flags such as -race or -cover, each package builds the binary that it needs.
     if is_selected relay/internal/tests/e2e && ((${#USER_FLAGS[@]} == 0)); then stage 'build postrider' share_binary; fi
     run_tests tests ordinary -p 3 -parallel 8
+    run_tests e2e end_to_end -parallel 8 # alone, because its relays and commands have their real timeouts
     run_tests kafka short_timeouts -p 3 -parallel 12 # apart, so that other packages cannot starve their brokers
     # The race detector is several times slower, so only the full tier applies it to everything.
     run_tests race concurrent -p 2 -parallel 8 "${RACE[@]}" \
