@@ -26,6 +26,15 @@ func TestCase_C17_Lanes(t *testing.T) {
 	}
 }
 
+// meteredStore counts the rows that the server has read for it since it was opened.
+type meteredStore struct {
+	*testStore
+	t      *testing.T
+	opened int
+}
+
+func (m meteredStore) ReadCost() int64 { return int64(counters(m.t, m.testStore).reads - m.opened) }
+
 func (v flavour) besideSent(t *testing.T) relaytest.BesideSent {
 	dsn, db := v.newDatabase(t, "")
 	exec := func(query string, args ...any) {
@@ -36,7 +45,9 @@ func (v flavour) besideSent(t *testing.T) relaytest.BesideSent {
 	return relaytest.BesideSent{
 		Lanes: 16,
 		Open: func() relaytest.Store {
-			return openStore(t, dsn, ownTable(), func(o *relay.StoreOptions) { o.Claim, o.Lanes = relay.ClaimLanes, 16 })
+			s := openStore(t, dsn, ownTable(), func(o *relay.StoreOptions) { o.Claim, o.Lanes = relay.ClaimLanes, 16 })
+			s.db.SetMaxOpenConns(1) // The counters belong to a session.
+			return meteredStore{s, t, counters(t, s).reads}
 		},
 		Fill: func(sent int) {
 			exec(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, status) VALUES

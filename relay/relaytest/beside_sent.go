@@ -41,12 +41,17 @@ type besideClient struct {
 type besideCost struct{ fetches, reads int64 }
 
 // besideCosts are the steps whose cost must not grow with the sent rows. idle and busy are medians.
-type besideCosts struct{ takeOver, idle, busy besideCost }
+type besideCosts struct {
+	takeOver, idle, busy besideCost
+	counted              bool // The store has a ReadCost.
+}
+
+type readCounter interface{ ReadCost() int64 }
 
 // cost returns the work done since an earlier result, or since the store was opened.
 func (c *besideClient) cost(since besideCost) besideCost {
 	now := besideCost{fetches: c.fetches - since.fetches}
-	if s, ok := c.Store.(interface{ ReadCost() int64 }); ok {
+	if s, ok := c.Store.(readCounter); ok {
 		now.reads = s.ReadCost() - since.reads
 	}
 	return now
@@ -71,6 +76,7 @@ func (b BesideSent) measure(t testing.TB, sent int) (p BesidePace, costs besideC
 	c = b.takeOver(t, low)
 	p.TakeOver, costs.takeOver = time.Since(began), c.cost(besideCost{})
 	defer func() { require.NoError(t, c.Close()) }()
+	_, costs.counted = c.Store.(readCounter)
 	var idle, busy besideSamples
 	for round := range 20 {
 		require.Empty(t, idle.add(c))
@@ -165,8 +171,8 @@ func (c *besideClient) reopen() time.Duration {
 // CompareBesideSent checks that polls and a takeover cost the same beside a million sent rows as beside few. bed must
 // return a new table each time.
 //
-// Durations are only logged, because they depend on the machine's load. The cost of a step is its number of fetches
-// and, if the store has a method ReadCost() int64, the rows or pages that this counter says the database has read.
+// The cost of a step is its number of fetches, and the rows or pages that the database has read for it according to the
+// store's method ReadCost() int64. A store without that method is judged by durations, which need an idle machine.
 func CompareBesideSent(t *testing.T, bed func() BesideSent) {
 	const few, many = 10_000, 1_000_000
 	t.Helper()
@@ -174,11 +180,21 @@ func CompareBesideSent(t *testing.T, bed func() BesideSent) {
 	morePace, more := bed().measure(t, many)
 	t.Logf("beside %d sent rows: %+v, %+v", few, lessPace, less)
 	t.Logf("beside %d sent rows: %+v, %+v", many, morePace, more)
-	for what, c := range map[string][2]besideCost{
-		"takeover": {less.takeOver, more.takeOver}, "idle read": {less.idle, more.idle}, "read of 100 events": {less.busy, more.busy},
+	for _, step := range []struct {
+		name               string
+		less, more         besideCost
+		lessTime, moreTime time.Duration
+	}{
+		{"takeover", less.takeOver, more.takeOver, lessPace.TakeOver, morePace.TakeOver},
+		{"idle read", less.idle, more.idle, lessPace.Idle, morePace.Idle},
+		{"read of 100 events", less.busy, more.busy, lessPace.Busy, morePace.Busy},
 	} {
-		// The factor allows for deeper indexes.
-		require.LessOrEqual(t, c[1].reads, 2*c[0].reads, "reads for the %s", what)
-		require.LessOrEqual(t, c[1].fetches, 2*c[0].fetches, "fetches for the %s", what)
+		require.LessOrEqual(t, step.more.fetches, 2*step.less.fetches, "fetches for the %s", step.name)
+		if less.counted { // The factor allows for deeper indexes.
+			require.LessOrEqual(t, step.more.reads, 2*step.less.reads, "reads for the %s", step.name)
+		} else {
+			require.Less(t, step.moreTime, 3*step.lessTime+50*time.Millisecond, "duration of the %s", step.name)
+		}
 	}
+	require.True(t, !less.counted || less.busy.reads > 0, "ReadCost does not count the reads of a Fetch")
 }
