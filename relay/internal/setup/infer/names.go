@@ -5,6 +5,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 )
 
 var (
@@ -59,15 +60,16 @@ func nameForms(name, prefix string) []string {
 // role describes the columns that can serve a purpose.
 type role struct {
 	kinds   kind
-	names   []*regexp.Regexp // best first
-	comment *regexp.Regexp   // consulted when no name matches
+	names   []func() *regexp.Regexp // best first
+	comment *regexp.Regexp          // consulted when no name matches
 }
 
-// newRole takes the name patterns separated by white space.
+// newRole takes the name patterns separated by white space. They are compiled on first use, because every command
+// would otherwise pay for them when it starts.
 func newRole(kinds kind, patterns, comment string) role {
 	r := role{kinds: kinds}
 	for pattern := range strings.FieldsSeq(patterns) {
-		r.names = append(r.names, regexp.MustCompile("^(?:"+pattern+")$"))
+		r.names = append(r.names, sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile("^(?:" + pattern + ")$") }))
 	}
 	if comment != "" {
 		r.comment = regexp.MustCompile("(?i)" + comment)
@@ -79,7 +81,7 @@ func newRole(kinds kind, patterns, comment string) role {
 func (r role) best(candidates []*column) ([]*column, string) {
 	candidates = filter(candidates, func(c *column) bool { return c.kind&r.kinds != 0 })
 	for _, pattern := range r.names {
-		if found := filter(candidates, func(c *column) bool { return slices.ContainsFunc(c.forms, pattern.MatchString) }); len(found) > 0 {
+		if found := filter(candidates, func(c *column) bool { return slices.ContainsFunc(c.forms, pattern().MatchString) }); len(found) > 0 {
 			return found, "name and type (" + found[0].sqlType + ")"
 		}
 	}
