@@ -11,8 +11,8 @@ simulated() { tests_mention "$1" "^//go:build.*$VIRTUAL_TAG"; }
 real_time() { ! simulated "$1"; }
 concurrent() { [[ ${1#"$ROOT"} =~ ^/(relay|relay/kafka|relay/internal/broker/txn|inbox/consumer|.*/consumertest)$ ]]; }
 short_timeouts() { [[ ${1#"$ROOT"} =~ ^/relay/(kafka|internal/broker/(lanes|txn))$ ]]; }
-end_to_end() { [[ $1 == "$ROOT/relay/internal/tests/e2e" ]]; }
-ordinary() { real_time "$1" && ! short_timeouts "$1" && ! end_to_end "$1"; }
+heavy() { [[ ${1#"$ROOT"} =~ ^/(examples/orders/app|relay/(postgres|mysql|internal/tests/(consumertest|crash|e2e|librarytest)))$ ]]; }
+ordinary() { real_time "$1" && ! short_timeouts "$1" && ! heavy "$1"; }
 reduced_under_race() { [[ ${1#"$ROOT"} =~ ^/relay(/sqlite)?$ ]]; }
 has_big_tables() { tests_mention "$1" POSTRIDER_TEST_BIG; }
 measures_memory() { tests_mention "$1" '^func Test\w+FitsIn[0-9]+MiB'; }
@@ -33,15 +33,16 @@ tier_quick() {
 }
 
 # Most tests wait for a server or a timer, so more run at once than there are cores. The counts are fixed
-# because the servers' connection limits do not grow with the machine. The order is alphabetical, which keeps the
-# examples, whose services have real timeouts, apart from the packages that saturate the servers.
+# because the servers' connection limits do not grow with the machine.
 tier_default() {
     use_seed 1
     TEST_FLAGS=(-vet=off -timeout 30m) # golangci-lint runs vet
     # With flags such as -race or -cover, each package builds the binary that it needs.
     if is_selected relay/internal/tests/e2e && ((${#USER_FLAGS[@]} == 0)); then stage 'build postrider' share_binary; fi
     run_tests tests ordinary -p 3 -parallel 8
-    run_tests e2e end_to_end -parallel 8 # alone, because its relays and commands have their real timeouts
+    # Each of these fills two cores by itself. Linux also divides the CPU between sessions, and every PostgreSQL
+    # connection is one, so busy connections would starve MySQL and Kafka until other packages' timeouts expire.
+    run_tests heavy heavy -p 1 -parallel 8
     run_tests kafka short_timeouts -p 3 -parallel 12 # apart, so that other packages cannot starve their brokers
     # The race detector is several times slower, so only the full tier applies it to everything.
     run_tests race concurrent -p 2 -parallel 8 "${RACE[@]}" \

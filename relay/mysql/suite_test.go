@@ -96,6 +96,10 @@ func (k kind) harness(t *testing.T, table func(*testing.T) relaytest.Table) rela
 	if k.name != "own" {
 		h.Claims = tier.Subset(t, h.Claims, relay.ClaimLanes)
 		h.Variant = !tier.IsFull()
+		h.Table = func(t *testing.T) relaytest.Table {
+			tier.Sample(t, 3)
+			return table(t)
+		}
 	}
 	return h
 }
@@ -106,7 +110,7 @@ func TestStore_Conformance(t *testing.T) {
 		for _, k := range kinds(v) {
 			t.Run(k.name, func(t *testing.T) {
 				t.Parallel()
-				// The default tier runs each shape on one server, and the product's table on both.
+				// The default tier runs the product's table on both servers, and a third of each other shape's cases on one.
 				if k.name != "own" && (k.name == "article-mysql") != (v == mysqlServer) {
 					tier.Full(t)
 				}

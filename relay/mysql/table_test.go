@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
 // An index that the reads were tied to may go away while the relay runs.
@@ -384,7 +385,7 @@ func TestStore_Fetch_with_many_blocked_keys(t *testing.T) {
 			require.NoError(t, err)
 		}
 		blocked := []relay.Blocked{{Key: long + "1", Head: "999"}, {Key: "short2", Head: "998"}}
-		for i := range 50_000 {
+		for i := range tier.Pick(20_000, 50_000) {
 			blocked = append(blocked, relay.Blocked{Key: fmt.Sprintf("%s-%d", strings.Repeat("x", i%400), i),
 				Head: relay.RowID(fmt.Sprint(1000 + i))})
 		}

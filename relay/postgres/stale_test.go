@@ -10,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/pgscan"
+	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
 // TestSettle_StatisticsOfAnIdleTable: statistics that were taken while everything was SENT promise that hardly a row
@@ -26,6 +27,9 @@ func TestSettle_StatisticsOfAnIdleTable(t *testing.T) {
 					continue // as with lanes
 				}
 				t.Run(fmt.Sprintf("%s %s", claim, name), func(t *testing.T) {
+					if claim != relay.ClaimLanes {
+						tier.Full(t)
+					}
 					t.Parallel()
 					ddl := ownDDL()
 					if !table.Own {

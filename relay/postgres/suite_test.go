@@ -91,8 +91,8 @@ func shapes() []shape {
 	}
 }
 
-// The default tier runs the product's table under lanes and rows and the other shapes under lanes, each on
-// one server. The full tier runs every combination.
+// The default tier runs the product's table under lanes and rows and a quarter of the other shapes' cases under
+// lanes, each on one server. The full tier runs every combination.
 func TestStore_Conformance(t *testing.T) {
 	t.Parallel()
 	for _, sh := range shapes() {
@@ -115,6 +115,11 @@ func TestStore_Conformance(t *testing.T) {
 					if sh.name != "own" {
 						h.Claims = tier.Subset(t, h.Claims, relay.ClaimLanes)
 						h.Variant = tier.Pick(true, h.Variant)
+						newTable := h.Table
+						h.Table = func(t *testing.T) relaytest.Table {
+							tier.Sample(t, 4)
+							return newTable(t)
+						}
 					} else {
 						h.Claims = tier.Subset(t, h.Claims, relay.ClaimLanes, relay.ClaimRows)
 					}

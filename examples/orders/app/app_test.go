@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"log/slog"
 	"net/http"
 	"strings"
 	"testing"
@@ -31,6 +32,9 @@ type example struct {
 func start(t *testing.T, o app.Options) *example {
 	t.Helper()
 	o.Listen = "127.0.0.1:0"
+	if o.Logger == nil {
+		o.Logger = slog.New(slog.NewTextHandler(t.Output(), nil)) // A failure shows which part was waiting, and for what.
+	}
 	if o.Topic == "" {
 		unique := strings.ReplaceAll(outbox.NewID(), "-", "")
 		o.Topic, o.GroupPrefix, o.Outbox = "orders-"+unique, unique+"-", "outbox-"+unique

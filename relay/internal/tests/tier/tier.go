@@ -3,6 +3,7 @@ package tier
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"os"
 	"runtime/debug"
 	"slices"
@@ -53,6 +54,15 @@ func Subset[T ~string](t *testing.T, all []T, usual ...T) []T {
 		}
 	}
 	return kept
+}
+
+// Sample skips all but about one in n tests outside the full tier. It chooses by the test's whole name, so a suite that
+// is repeated for several variants runs other cases in each, and the same ones every time.
+func Sample(t testing.TB, n byte) {
+	t.Helper()
+	if sha256.Sum256([]byte(t.Name()))[0]%n != 0 {
+		Full(t)
+	}
 }
 
 // Full skips the test outside the full tier.
