@@ -226,7 +226,7 @@ func (ix *index) starts(columns ...string) bool {
 }
 
 // readable runs a query that returns no rows and says whether the server lets this user ask it.
-func readable(ctx context.Context, db *sql.DB, query string) error {
+func readable(ctx context.Context, db backend.Queryer, query string) error {
 	_, err := backend.Values[any](ctx, db, query)
 	return err
 }

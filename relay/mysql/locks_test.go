@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -112,11 +111,11 @@ func c04(t *testing.T, v flavour, k kind, claim relay.ClaimMode, lasting time.Du
 	}
 	wg.Go(func() { // retention, with its own statement
 		for ctx.Err() == nil {
-			rows, err := f.l.ids.Query(context.Background(), f.db, fmt.Sprintf("SELECT %s FROM %s%s WHERE %s LIMIT 200",
+			rows, err := backend.Values[string](context.Background(), f.db, fmt.Sprintf("SELECT %s FROM %s%s WHERE %s LIMIT 200",
 				col(f.l.cols.ID), f.l.table, f.l.plan.statusIndex, f.l.is.Sent))
 			if err == nil && len(rows) > 0 {
 				err = again(context.Background(), func() error {
-					statement, _ := backend.For(outbox.MySQL).DeleteIDs(f.l.table, col(f.l.cols.ID), strings.Split(f.l.ids.List(rows), ","), f.l.is.Sent)
+					statement, _ := backend.For(outbox.MySQL).DeleteIDs(f.l.table, col(f.l.cols.ID), rows, f.l.is.Sent)
 					_, err := f.probe.db.ExecContext(context.Background(), statement)
 					return err
 				})

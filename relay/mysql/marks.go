@@ -74,15 +74,12 @@ func (l *layout) sameEvent() string {
 var markStates = []relay.State{relay.StateNew, relay.StateSending, relay.StateSent, relay.StateFailed, relay.StateDead}
 
 // encode writes the outcomes as JSON, by hand: this is the hot path of the marks.
-func (l *layout) encode(outs []relay.Outcome) (string, error) {
+func (l *layout) encode(outs []relay.Outcome) string {
 	b := make([]byte, 0, 64*len(outs)+2)
 	b = append(b, '[')
 	tagged := l.tag(was) != "NULL"
 	for i := range outs {
 		o := &outs[i]
-		if _, err := l.ids.Number(o.Row); err != nil {
-			return "", err
-		}
 		if i > 0 {
 			b = append(b, ',')
 		}
@@ -114,7 +111,7 @@ func (l *layout) encode(outs []relay.Outcome) (string, error) {
 		}
 		b = append(b, ']')
 	}
-	return string(append(b, ']')), nil
+	return string(append(b, ']'))
 }
 
 func appendNumbers(b []byte, ns ...int64) []byte {

@@ -3,7 +3,7 @@ package mysql
 import (
 	"cmp"
 	"fmt"
-	"strings"
+	"slices"
 )
 
 // plan is how rows are found: conditions and the indexes that serve them.
@@ -27,11 +27,9 @@ func (l *layout) choosePlan() (notices []string) {
 		return nil
 	}
 	isNew, next := l.is.Pending, col(l.cols.NextRetryAt)
-	byStatus := l.find(l.cols.Status, l.cols.ID)
-	if byStatus == "" {
-		byStatus = l.exactly(l.cols.Status)
-	}
+	byStatus := cmp.Or(l.find(l.cols.Status, l.cols.ID), l.index(func(ix index) bool { return l.inOrder(ix, l.cols.Status) }))
 	byTime := l.find(l.cols.Status, l.cols.NextRetryAt)
+	timeInOrder := l.index(func(ix index) bool { return ix.Name == byTime && l.inOrder(ix, l.cols.Status, l.cols.NextRetryAt) }) != ""
 	p.statusIndex = l.force(cmp.Or(byStatus, byTime, l.find(l.cols.Status)))
 	p.retryIndex = l.force(cmp.Or(byTime, l.find(l.cols.NextRetryAt), byStatus, l.find(l.cols.Status)))
 	p.byTimeOnly = byTime == "" && l.find(l.cols.NextRetryAt) != ""
@@ -44,7 +42,7 @@ func (l *layout) choosePlan() (notices []string) {
 	}
 	inOrder := byStatus
 	switch {
-	case l.NullableRetryTime && byTime != "" && l.inOrder(byTime) && (byStatus == "" || l.is.FailedIsNew):
+	case l.NullableRetryTime && timeInOrder && (byStatus == "" || l.is.FailedIsNew):
 		// New rows have no time and stand in order at the head of the index; those with one come beside.
 		p.line = isNew + " AND " + next + " IS NULL"
 		p.fresh, p.retry, inOrder = p.line, l.is.Open+" AND "+due, byTime
@@ -57,53 +55,28 @@ func (l *layout) choosePlan() (notices []string) {
 	return []string{fmt.Sprintf("new rows are read in order by index %q", inOrder)}
 }
 
+// index returns the name of the first index that meets a condition, or "".
+func (l *layout) index(meets func(index) bool) string {
+	if i := slices.IndexFunc(l.catalog.indexes, meets); i >= 0 {
+		return l.catalog.indexes[i].Name
+	}
+	return ""
+}
+
 // find returns an index that begins with these columns.
 func (l *layout) find(columns ...string) string {
-	for _, ix := range l.catalog.indexes {
-		if ix.starts(columns...) {
-			return ix.Name
-		}
-	}
-	return ""
+	return l.index(func(ix index) bool { return ix.starts(columns...) })
 }
 
-// exactly returns an index over these columns and no more: the primary key follows.
-func (l *layout) exactly(columns ...string) string {
-	for _, ix := range l.catalog.indexes {
-		if !ix.cut && len(ix.Columns) == len(columns) && ix.starts(columns...) && l.idIsPrimary() {
-			return ix.Name
-		}
-	}
-	return ""
-}
-
-// inOrder says whether rows of one status and one time stand in the order of id.
-func (l *layout) inOrder(name string) bool {
-	for _, ix := range l.catalog.indexes {
-		if ix.Name == name {
-			return ix.starts(l.cols.Status, l.cols.NextRetryAt, l.cols.ID) || !ix.cut && len(ix.Columns) == 2 && l.idIsPrimary()
-		}
-	}
-	return false
-}
-
-func (l *layout) idIsPrimary() bool {
-	for _, ix := range l.catalog.indexes {
-		if ix.Name == "PRIMARY" {
-			return len(ix.Columns) == 1 && strings.EqualFold(ix.Columns[0], l.cols.ID)
-		}
-	}
-	return false
+// inOrder reports whether an index returns the rows that agree in these columns in id order.
+func (l *layout) inOrder(ix index, columns ...string) bool {
+	idIsPrimary := l.index(func(ix index) bool { return ix.Name == "PRIMARY" && len(ix.Columns) == 1 && ix.starts(l.cols.ID) }) != ""
+	return ix.starts(append(columns, l.cols.ID)...) || idIsPrimary && !ix.cut && len(ix.Columns) == len(columns) && ix.starts(columns...)
 }
 
 // uniqueIndex is the one by which rows are found by id.
 func (l *layout) uniqueIndex() string {
-	for _, ix := range l.catalog.indexes {
-		if ix.Unique && len(ix.Columns) == 1 && strings.EqualFold(ix.Columns[0], l.cols.ID) {
-			return ix.Name
-		}
-	}
-	return ""
+	return l.index(func(ix index) bool { return ix.Unique && len(ix.Columns) == 1 && ix.starts(l.cols.ID) })
 }
 
 func (l *layout) force(index string) string {

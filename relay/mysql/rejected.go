@@ -10,6 +10,7 @@ import (
 	driver "github.com/go-sql-driver/mysql"
 
 	"github.com/postrider/postrider/relay"
+	backend "github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/db/markerr"
 )
 
@@ -32,7 +33,7 @@ func (s *tableDriver) markTx(ctx context.Context, outs []relay.Outcome, f func(*
 		case code == errNoTable || code == errNoColumn:
 			// If the outbox itself can be read, the missing object is a trigger's.
 			l := s.layout()
-			if _, probe := l.ids.Query(ctx, tx, fmt.Sprintf("SELECT %s FROM %s LIMIT 0", col(l.cols.ID), l.table)); probe != nil {
+			if readable(ctx, tx, fmt.Sprintf("SELECT %s FROM %s LIMIT 0", col(l.cols.ID), l.table)) != nil {
 				return err
 			}
 		case !slices.Contains(rejections, code) && !signaled(err):
@@ -50,20 +51,20 @@ func signaled(err error) bool {
 
 // lockedRows turns a lock wait timeout into a rejection. It names no rows if the lock is one that a trigger needs.
 func (l *layout) lockedRows(ctx context.Context, tx *sql.Tx, outs []relay.Outcome, timeout error) error {
-	query := l.selectIDs(l.outcomeRows(outs))
-	free, err := l.ids.Query(ctx, tx, query+" FOR UPDATE SKIP LOCKED")
+	query := l.selectIDs(outcomeRows(outs))
+	free, err := backend.Values[string](ctx, tx, query+" FOR UPDATE SKIP LOCKED")
 	if err != nil {
 		return timeout
 	}
-	all, err := l.ids.Query(ctx, tx, query)
+	all, err := backend.Values[string](ctx, tx, query)
 	if err != nil {
 		return timeout
 	}
 	slices.Sort(free)
-	return l.reject(markerr.ErrLocked, slices.DeleteFunc(all, func(n uint64) bool {
-		_, found := slices.BinarySearch(free, n)
+	return &markerr.RejectedError{Err: markerr.ErrLocked, Rows: slices.DeleteFunc(all, func(row string) bool {
+		_, found := slices.BinarySearch(free, row)
 		return found
-	}))
+	})}
 }
 
 // verify rejects rows whose status a trigger has restored. It always runs, since the row count does not show this and
@@ -78,41 +79,22 @@ func (m *marking) verify(ctx context.Context, tx *sql.Tx) error {
 	var query string
 	var args []any
 	if sent {
-		rows := l.outcomeRows(m.outs)
-		where := fmt.Sprintf("%s IN (%s)", id, l.ids.List(rows))
-		if first, last := rows[0], rows[len(rows)-1]; last-first < 8*uint64(len(rows)) {
+		rows := outcomeRows(m.outs)
+		where := fmt.Sprintf("%s IN (%s)", id, idList(rows))
+		first, _ := l.ids.Number(rows[0])
+		if last, _ := l.ids.Number(rows[len(rows)-1]); last-first < 8*uint64(len(rows)) {
 			// One range scan is cheaper than a lookup for each row.
-			where = fmt.Sprintf("%[1]s BETWEEN %[2]s AND %[3]s AND %[1]s + 0 IN (%[4]s)", id, l.ids.Literal(first), l.ids.Literal(last), l.ids.List(rows))
+			where = fmt.Sprintf("%[1]s BETWEEN %[2]s AND %[3]s AND %[1]s + 0 IN (%[4]s)", id, rows[0], rows[len(rows)-1], idList(rows))
 		}
 		query = fmt.Sprintf("SELECT %s FROM %s t%s WHERE %s AND %s", id, l.table, l.force(l.uniqueIndex()), where, l.was.Unsettled)
 	} else {
-		text, err := l.encode(m.outs)
-		if err != nil {
-			return err
-		}
 		query = fmt.Sprintf("SELECT t.%s FROM %s WHERE d.state <> 0 AND %[3]s <> %[4]s AND %[3]s = %[5]s",
 			id, l.joined(), was(l.cols.Status), l.wordOf("d.state"), l.wordOf("d.was"))
-		args = []any{text}
+		args = []any{l.encode(m.outs)}
 	}
-	restored, err := l.ids.Query(ctx, tx, query, args...)
+	restored, err := backend.Values[string](ctx, tx, query, args...)
 	if err != nil || len(restored) == 0 {
 		return err
 	}
-	return l.reject(markerr.ErrNoEffect, restored)
-}
-
-func (l *layout) reject(cause error, rows []uint64) error {
-	rejected := &markerr.RejectedError{Err: cause}
-	for _, n := range rows {
-		rejected.Rows = append(rejected.Rows, l.ids.Literal(n))
-	}
-	return rejected
-}
-
-func (l *layout) outcomeRows(outs []relay.Outcome) []uint64 {
-	rows := make([]uint64, len(outs))
-	for i := range outs {
-		rows[i], _ = l.ids.Number(outs[i].Row)
-	}
-	return rows
+	return &markerr.RejectedError{Err: markerr.ErrNoEffect, Rows: restored}
 }

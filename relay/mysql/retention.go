@@ -18,10 +18,7 @@ func (s *tableDriver) SQL() *sqlstore.Admin {
 		ctx, cancel := s.bound(ctx)
 		defer cancel()
 		err = again(ctx, func() error {
-			result, err := s.db.ExecContext(ctx, query, args...)
-			if err == nil {
-				n, err = result.RowsAffected()
-			}
+			n, err = backend.Matched(s.db.ExecContext(ctx, query, args...))
 			return err
 		})
 		return n, err

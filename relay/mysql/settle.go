@@ -9,7 +9,6 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	backend "github.com/postrider/postrider/relay/internal/db"
-	"github.com/postrider/postrider/relay/internal/table"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
@@ -107,21 +106,11 @@ func (m *marking) run(ctx context.Context, tx *sql.Tx) (int64, error) {
 		hit, err := m.hit(ctx, tx)
 		return int64(len(hit)), err
 	}
-	text, err := m.layout.encode(m.outs)
-	if err != nil {
-		return 0, err
-	}
-	exec := func(statement string) (int64, error) {
-		r, err := tx.ExecContext(ctx, statement, text)
-		if err != nil {
-			return 0, err
-		}
-		return r.RowsAffected()
-	}
-	n, err := exec(m.sql)
+	text := m.layout.encode(m.outs)
+	n, err := backend.Matched(tx.ExecContext(ctx, m.sql, text))
 	if err == nil && n < int64(len(m.outs)) && m.outs[0].State == relay.StateSent && m.layout.notes() {
 		var scheduled int64
-		scheduled, err = exec(m.layout.scheduledSQL(m.where))
+		scheduled, err = backend.Matched(tx.ExecContext(ctx, m.layout.scheduledSQL(m.where), text))
 		n += scheduled
 	}
 	if err != nil || n < int64(len(m.outs)) {
@@ -141,11 +130,10 @@ func (m *marking) clearErrors(ctx context.Context, tx *sql.Tx) error {
 	if !ok || l.delete {
 		return nil
 	}
-	var failed []uint64
+	var failed []relay.RowID
 	for i := range m.outs {
 		if o := &m.outs[i]; o.State == relay.StateSent && (m.judged || o.From == relay.StateFailed || o.Claim != "") {
-			n, _ := l.ids.Number(o.Row)
-			failed = append(failed, n)
+			failed = append(failed, o.Row)
 		}
 	}
 	if len(failed) == 0 {
@@ -160,25 +148,21 @@ func (m *marking) clearErrors(ctx context.Context, tx *sql.Tx) error {
 	}
 	none = sqlstore.KeepRedirect(&l.cols, col(c.Name), none)
 	_, err := tx.ExecContext(ctx, fmt.Sprintf("UPDATE %s SET %[3]s WHERE %[4]s IN (%[5]s) AND %[2]s IS NOT NULL",
-		l.table+l.force(l.uniqueIndex()), col(c.Name), l.keepTimes(col(c.Name)+" = "+none), col(l.cols.ID), l.ids.List(failed)))
+		l.table+l.force(l.uniqueIndex()), col(c.Name), l.keepTimes(col(c.Name)+" = "+none), col(l.cols.ID), idList(failed)))
 	return err
 }
 
 // hit locks the rows and names those that are as read. (MySQL does not lock through a JSON table.)
 func (m *marking) hit(ctx context.Context, tx *sql.Tx) (map[relay.RowID]struct{}, error) {
 	l := m.layout
-	lock := l.selectIDs(l.outcomeRows(m.outs)) + " AND " + backend.BeyondIndex(col(l.cols.Payload)) + " FOR UPDATE"
-	if _, err := l.ids.Query(ctx, tx, lock); err != nil {
+	lock := l.selectIDs(outcomeRows(m.outs)) + " AND " + backend.BeyondIndex(col(l.cols.Payload)) + " FOR UPDATE"
+	if _, err := backend.RowIDs(ctx, tx, lock); err != nil {
 		return nil, err
 	}
-	text, err := l.encode(m.outs)
-	if err != nil {
-		return nil, err
-	}
-	found, err := l.ids.Query(ctx, tx, fmt.Sprintf("SELECT t.%s FROM %s WHERE %s", col(l.cols.ID), l.joined(), m.where), text)
+	found, err := backend.RowIDs(ctx, tx, fmt.Sprintf("SELECT t.%s FROM %s WHERE %s", col(l.cols.ID), l.joined(), m.where), l.encode(m.outs))
 	hit := make(map[relay.RowID]struct{}, len(found))
-	for _, n := range found {
-		hit[relay.RowID(l.ids.Literal(n))] = struct{}{}
+	for _, row := range found {
+		hit[row] = struct{}{}
 	}
 	return hit, err
 }
@@ -228,12 +212,25 @@ func (s *tableDriver) marks(outs []relay.Outcome) ([]marking, error) {
 }
 
 func (l *layout) lost(ctx context.Context, tx *sql.Tx, missed []relay.Outcome) ([]relay.RowID, error) {
-	return table.Lost(l.Layout, &l.is, missed, l.ids.Number, func(rows []uint64, condition string) ([]uint64, error) {
-		return l.ids.Query(ctx, tx, l.selectIDs(rows)+" AND "+condition)
+	return l.Lost(&l.is, missed, func(rows []relay.RowID, condition string) ([]relay.RowID, error) {
+		return backend.RowIDs(ctx, tx, l.selectIDs(rows)+" AND "+condition)
 	})
 }
 
 // selectIDs is the query for those of the rows that exist. More conditions may be appended.
-func (l *layout) selectIDs(rows []uint64) string {
-	return fmt.Sprintf("SELECT %[1]s FROM %[2]s WHERE %[1]s IN (%[3]s)", col(l.cols.ID), l.table+l.force(l.uniqueIndex()), l.ids.List(rows))
+func (l *layout) selectIDs(rows []relay.RowID) string {
+	return fmt.Sprintf("SELECT %[1]s FROM %[2]s WHERE %[1]s IN (%[3]s)", col(l.cols.ID), l.table+l.force(l.uniqueIndex()), idList(rows))
+}
+
+// idList requires rows that have been parsed as integers, as marks does.
+func idList(rows []relay.RowID) string {
+	return backend.Join(rows, ",", func(row relay.RowID) string { return string(row) })
+}
+
+func outcomeRows(outs []relay.Outcome) []relay.RowID {
+	rows := make([]relay.RowID, len(outs))
+	for i := range outs {
+		rows[i] = outs[i].Row
+	}
+	return rows
 }

@@ -17,13 +17,10 @@ import (
 
 func (s *tableDriver) Catalog() backend.Catalog {
 	l := s.layout
-	out := backend.Catalog{Engine: outbox.Postgres, Table: l.table, User: quote(l.catalog.user), Zone: l.zone, Charset: l.catalog.charset}
+	out := backend.Catalog{Engine: outbox.Postgres, Table: l.table, User: quote(l.catalog.user), Zone: l.zone, Charset: l.catalog.charset, Indexes: l.catalog.indexes}
 	for _, c := range l.catalog.columns {
 		out.Columns = append(out.Columns, backend.Column{Name: c.name, Type: c.kind, FullType: c.sqlType, Nullable: !c.notNull, MaxChars: c.maxChars(),
 			Default: c.fallback, Generated: c.identity != "" || c.fallback != ""})
-	}
-	for _, x := range l.catalog.indexes {
-		out.Indexes = append(out.Indexes, backend.Index{Columns: x.columns, Unique: x.unique, Partial: x.partial})
 	}
 	if s.db.pooled && !s.options.ReadOnly {
 		out.Warnings = []string{poolerWarning}

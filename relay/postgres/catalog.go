@@ -45,13 +45,6 @@ type sequence struct {
 	named            string
 }
 
-// index is the columns of an index in order, expressions as "", and its predicate.
-type index struct {
-	columns []string
-	partial bool
-	unique  bool
-}
-
 // catalog is what the server knows of the table.
 type catalog struct {
 	oid         uint32
@@ -61,7 +54,7 @@ type catalog struct {
 	database    uint32
 	columns     []column
 	sequence    *sequence
-	indexes     []index
+	indexes     []backend.Index // with "" for the column of an expression
 	checks      []check
 	user        string
 	rowSecurity bool
@@ -159,8 +152,20 @@ func (c *catalog) readTable(ctx context.Context, conn *pgx.Conn) error {
 		Scan(&c.schema, &c.table, &c.kind, &c.rowSecurity)
 }
 
-func (c *catalog) readColumns(ctx context.Context, conn *pgx.Conn) error {
-	rows, err := conn.Query(ctx, `SELECT a.attname::text, coalesce(b.typname, y.typname)::text,
+// selectAll is db.Select for pgx.
+func selectAll[T any](ctx context.Context, conn *pgx.Conn, fields func(*T) []any, query string, args ...any) ([]T, error) {
+	rows, _ := conn.Query(ctx, query, args...) // The rows report the error.
+	return pgx.CollectRows(rows, func(row pgx.CollectableRow) (item T, err error) {
+		err = row.Scan(fields(&item)...)
+		return item, err
+	})
+}
+
+func (c *catalog) readColumns(ctx context.Context, conn *pgx.Conn) (err error) {
+	fields := func(col *column) []any {
+		return []any{&col.name, &col.kind, &col.sqlType, &col.typmod, &col.enum, &col.notNull, &col.identity, &col.fallback, &col.canSelect}
+	}
+	c.columns, err = selectAll(ctx, conn, fields, `SELECT a.attname::text, coalesce(b.typname, y.typname)::text,
 		format_type(a.atttypid, a.atttypmod), coalesce(nullif(y.typtypmod, -1), a.atttypmod),
 		coalesce((SELECT array_agg(e.enumlabel::text ORDER BY e.enumsortorder) FROM pg_enum e WHERE e.enumtypid = y.oid), '{}'),
 		a.attnotnull OR y.typnotnull, a.attidentity::text,
@@ -168,14 +173,6 @@ func (c *catalog) readColumns(ctx context.Context, conn *pgx.Conn) error {
 		has_column_privilege(a.attrelid, a.attnum, 'SELECT')
 		FROM pg_attribute a JOIN pg_type y ON y.oid = a.atttypid LEFT JOIN pg_type b ON b.oid = nullif(y.typbasetype, 0)
 		WHERE a.attrelid = $1::oid AND a.attnum > 0 AND NOT a.attisdropped ORDER BY a.attnum`, c.oid)
-	if err != nil {
-		return err
-	}
-	c.columns, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (col column, err error) {
-		err = row.Scan(&col.name, &col.kind, &col.sqlType, &col.typmod, &col.enum, &col.notNull,
-			&col.identity, &col.fallback, &col.canSelect)
-		return col, err
-	})
 	return err
 }
 
@@ -198,33 +195,21 @@ func (c *catalog) readSequence(ctx context.Context, conn *pgx.Conn, column strin
 	return err
 }
 
-func (c *catalog) readIndexes(ctx context.Context, conn *pgx.Conn) error {
-	rows, err := conn.Query(ctx, `SELECT ARRAY(SELECT coalesce(a.attname::text, '') FROM unnest(x.indkey[0:x.indnkeyatts - 1]) WITH ORDINALITY k(n, o)
+func (c *catalog) readIndexes(ctx context.Context, conn *pgx.Conn) (err error) {
+	fields := func(x *backend.Index) []any { return []any{&x.Columns, &x.Partial, &x.Unique} }
+	c.indexes, err = selectAll(ctx, conn, fields, `SELECT ARRAY(SELECT coalesce(a.attname::text, '') FROM unnest(x.indkey[0:x.indnkeyatts - 1]) WITH ORDINALITY k(n, o)
 			LEFT JOIN pg_attribute a ON a.attrelid = x.indrelid AND a.attnum = k.n AND k.n > 0 ORDER BY k.o),
 		x.indpred IS NOT NULL, x.indisunique
 		FROM pg_index x JOIN pg_class i ON i.oid = x.indexrelid JOIN pg_am m ON m.oid = i.relam
 		WHERE x.indrelid = $1::oid AND x.indisvalid AND m.amname = 'btree'`, c.oid)
-	if err != nil {
-		return err
-	}
-	c.indexes, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (x index, err error) {
-		err = row.Scan(&x.columns, &x.partial, &x.unique)
-		return x, err
-	})
 	return err
 }
 
-func (c *catalog) readChecks(ctx context.Context, conn *pgx.Conn) error {
-	rows, err := conn.Query(ctx, `SELECT k.conname::text, a.attname::text, pg_get_expr(k.conbin, k.conrelid)
+func (c *catalog) readChecks(ctx context.Context, conn *pgx.Conn) (err error) {
+	fields := func(k *check) []any { return []any{&k.name, &k.column, &k.expr} }
+	c.checks, err = selectAll(ctx, conn, fields, `SELECT k.conname::text, a.attname::text, pg_get_expr(k.conbin, k.conrelid)
 		FROM pg_constraint k JOIN pg_attribute a ON a.attrelid = k.conrelid AND a.attnum = k.conkey[1]
 		WHERE k.conrelid = $1::oid AND k.contype = 'c' AND cardinality(k.conkey) = 1`, c.oid)
-	if err != nil {
-		return err
-	}
-	c.checks, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (k check, err error) {
-		err = row.Scan(&k.name, &k.column, &k.expr)
-		return k, err
-	})
 	return err
 }
 
@@ -234,15 +219,11 @@ func missingTable(ctx context.Context, conn *pgx.Conn, name, quoted string) erro
 	last := parts[len(parts)-1]
 	e := &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + quoted, Reason: "does not exist",
 		Fix: "if it was renamed or has another name, set outbox.table\nfor a new outbox, run postrider schema apply"}
-	rows, err := conn.Query(ctx, `SELECT n.nspname || '.' || t.relname FROM pg_class t JOIN pg_namespace n ON n.oid = t.relnamespace
+	near, _ := selectAll(ctx, conn, func(name *string) []any { return []any{name} }, `SELECT n.nspname || '.' || t.relname FROM pg_class t JOIN pg_namespace n ON n.oid = t.relnamespace
 		WHERE t.relkind IN ('r', 'p') AND n.nspname NOT IN ('pg_catalog', 'information_schema')
 			AND (lower(t.relname) = lower($1::text) OR t.relname ILIKE '%outbox%') AND t.relname <> 'outbox_cursor'
 		ORDER BY pg_table_is_visible(t.oid) DESC, lower(t.relname) = lower($1::text) DESC, 1 LIMIT 5`, last)
-	if err != nil {
-		return e
-	}
-	near, err := pgx.CollectRows(rows, pgx.RowTo[string])
-	if err == nil && len(near) > 0 {
+	if len(near) > 0 {
 		e.Reason += " in the search path (this database has " + strings.Join(near, ", ") + ")"
 	}
 	return e

@@ -95,13 +95,13 @@ func (l *layout) refusal(ctx context.Context, conn *pgx.Conn, c column, word str
 // pending: only when one sequence hands them out one by one.
 func (l *layout) checkIDs(ctx context.Context, conn *pgx.Conn) error {
 	id, _ := l.catalog.column(l.cols.ID)
-	ordered := func(x index) bool { return len(x.columns) > 0 && x.columns[0] == id.name && !x.partial }
-	if !slices.ContainsFunc(l.catalog.indexes, ordered) {
+	indexed := func(column string) bool {
+		return slices.ContainsFunc(l.catalog.indexes, func(x backend.Index) bool { return x.Columns[0] == column && !x.Partial })
+	}
+	if !indexed(id.name) {
 		return l.usage(fmt.Sprintf("column %q (id) has no index", id.name), l.createIndex("UNIQUE INDEX", id.name))
 	}
-	l.statusIndex = l.cols.Status != "" && slices.ContainsFunc(l.catalog.indexes, func(x index) bool {
-		return x.columns[0] == l.cols.Status && !x.partial
-	})
+	l.statusIndex = l.cols.Status != "" && indexed(l.cols.Status)
 	if err := l.catalog.readSequence(ctx, conn, id.name); err != nil {
 		return fmt.Errorf("read the sequence of table %s: %w", l.table, err)
 	}
@@ -162,7 +162,7 @@ func (l *layout) checkOwn() error {
 	if !l.own {
 		return nil
 	}
-	retry := func(x index) bool { return len(x.columns) > 0 && x.columns[0] == l.cols.NextRetryAt }
+	retry := func(x backend.Index) bool { return x.Columns[0] == l.cols.NextRetryAt }
 	if !slices.ContainsFunc(l.catalog.indexes, retry) {
 		return l.usage(fmt.Sprintf("has no index that begins with %q, which is needed to find failed rows", l.cols.NextRetryAt),
 			"restore the index that postrider schema apply created: "+

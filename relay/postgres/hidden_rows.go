@@ -66,7 +66,7 @@ func (r rowSecurity) hidesUnsent(ctx context.Context) (bool, error) {
 // indexedScan returns a condition for the unsent rows, if an index selects them before the policies apply.
 func (r rowSecurity) indexedScan(ctx context.Context, u backend.Unsent) (condition string, ok bool, err error) {
 	// A partial index or a second index condition could stand in for a policy, and skip hidden rows without counting them.
-	if len(u.Values) == 0 || slices.Contains(u.Values, "NULL") || slices.ContainsFunc(r.catalog.indexes, func(x index) bool { return x.partial }) {
+	if len(u.Values) == 0 || slices.Contains(u.Values, "NULL") || slices.ContainsFunc(r.catalog.indexes, func(x backend.Index) bool { return x.Partial }) {
 		return "", false, nil
 	}
 	condition = r.col(u.Marker, "") + " IN (" + strings.Join(u.Values, ", ") + ")"

@@ -2,6 +2,7 @@ package sqlite
 
 import (
 	"context"
+	"database/sql"
 	"slices"
 	"strconv"
 	"strings"
@@ -25,31 +26,15 @@ func (s *tableDriver) Catalog() backend.Catalog {
 func (s *tableDriver) Read(ctx context.Context, query string, each func([][]byte) error) error {
 	ctx, cancel := s.bound(ctx)
 	defer cancel()
-	conn, err := s.read.Conn(ctx)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = conn.Close() }()
-	return backend.ReadRows(ctx, conn, query, each)
+	return backend.ReadRows(ctx, s.read, query, each)
 }
 
-func (s *tableDriver) Write(ctx context.Context, statements ...string) (int64, error) {
-	ctx, cancel := s.bound(ctx)
-	defer cancel()
-	tx, err := s.write.BeginTx(ctx, nil)
-	if err != nil {
-		return 0, err
-	}
-	defer func() { _ = tx.Rollback() }()
-	triggers, err := s.layout().hasTriggers(ctx, tx)
-	if err != nil {
-		return 0, err
-	}
-	n, err := backend.ExecAll(ctx, tx, statements)
-	if err != nil {
-		return 0, settleError(err, triggers)
-	}
-	return n, tx.Commit()
+func (s *tableDriver) Write(ctx context.Context, statements ...string) (n int64, err error) {
+	err = s.markTx(ctx, func(ctx context.Context, tx *sql.Tx, _ bool) (err error) {
+		n, err = backend.ExecAll(ctx, tx, statements)
+		return err
+	})
+	return n, err
 }
 
 func (s *tableDriver) TrustsCounts(ctx context.Context) (trusts bool, err error) {

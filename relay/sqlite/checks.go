@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
+	"regexp"
 	"strings"
 )
 
@@ -31,48 +32,26 @@ func (l *layout) checkIDs() error {
 	return nil
 }
 
-// checkClauses finds the expressions of the CHECKs in a CREATE TABLE statement.
-func checkClauses(create string) []string {
-	var clauses []string
-	s := stripComments(create)
-	upper := strings.ToUpper(s)
-	for i := 0; ; {
-		at := strings.Index(upper[i:], "CHECK")
-		if at < 0 {
-			return clauses
-		}
-		i += at + len("CHECK")
-		open := i + len(s[i:]) - len(strings.TrimLeft(s[i:], " \t\r\n"))
-		if open >= len(s) || s[open] != '(' {
-			continue
-		}
-		if end := closing(s, open); end > 0 {
-			clauses = append(clauses, s[open+1:end])
-			i = end
-		}
-	}
-}
+// clauseToken matches what nests in a statement. Parentheses in strings and quoted names do not count.
+var clauseToken = regexp.MustCompile(`(?i)\bCHECK\s*\(|[()]|'[^']*'|"[^"]*"|` + "`[^`]*`")
 
-// closing finds the parenthesis that closes the one at open, strings and quoted names aside.
-func closing(s string, open int) int {
-	depth := 0
-	for i := open; i < len(s); i++ {
-		switch s[i] {
-		case '(':
+// checkClauses finds the expressions of the CHECKs in a CREATE TABLE statement.
+func checkClauses(create string) (clauses []string) {
+	s := stripComments(create)
+	start, depth := 0, 0 // The depth is 0 outside a clause.
+	for _, at := range clauseToken.FindAllStringIndex(s, -1) {
+		switch token := s[at[0]:at[1]]; {
+		case depth == 0 && len(token) > 1 && strings.HasSuffix(token, "("):
+			start, depth = at[1], 1
+		case depth > 0 && token == "(":
 			depth++
-		case ')':
+		case depth > 0 && token == ")":
 			if depth--; depth == 0 {
-				return i
+				clauses = append(clauses, s[start:at[0]])
 			}
-		case '\'', '"', '`':
-			end := strings.IndexByte(s[i+1:], s[i])
-			if end < 0 {
-				return -1
-			}
-			i += end + 1
 		}
 	}
-	return -1
+	return clauses
 }
 
 // readClocks finds out in which form each column of the table writes its times.

@@ -25,17 +25,19 @@ func (s *tableDriver) claimRows(ctx context.Context, f relay.Fetch) (got relay.F
 		return got, err
 	}
 	defer func() { _ = tx.Rollback() }()
-	if got, err = s.Scanner.Fetch(ctx, tx, t, f); err != nil || len(got.Events) == 0 {
-		return got, err
+	due, err := s.Scanner.Fetch(ctx, tx, t, f)
+	if err != nil || len(due.Events) == 0 {
+		return due, err
 	}
-	if err := s.claim(ctx, tx, &got); err != nil {
+	got.More = due.More
+	if err := s.claim(ctx, tx, due.Events, &got); err != nil {
 		return got, err
 	}
 	return got, tx.Commit()
 }
 
-// claim writes SENDING and the time of the claim, which is its token. It drops the events that it cannot claim.
-func (s *tableDriver) claim(ctx context.Context, tx *sql.Tx, got *relay.Fetched) error {
+// claim writes SENDING and the time of the claim, which is its token. It adds the events that it has claimed to got.
+func (s *tableDriver) claim(ctx context.Context, tx *sql.Tx, due []*relay.Event, got *relay.Fetched) error {
 	l := s.layout()
 	var token string
 	var stamp any
@@ -49,21 +51,20 @@ func (s *tableDriver) claim(ctx context.Context, tx *sql.Tx, got *relay.Fetched)
 		sets += ", " + col(l.cols.NextRetryAt) + " = ?1" // where the index of abandoned rows looks
 	}
 	update := func(evs []*relay.Event) error {
-		ids := make([]int64, len(evs))
+		ids := make([]relay.RowID, len(evs))
 		for i, e := range evs {
-			ids[i], _ = rowid(e.Row)
+			ids[i] = e.Row
 		}
 		_, err := tx.ExecContext(ctx, fmt.Sprintf("UPDATE %s SET %s WHERE rowid IN (%s)", l.table, sets, list(ids)), stamp)
 		return err
 	}
-	var claimed []*relay.Event
-	err := s.layout().Claims.Claim(got.Events, func(part []*relay.Event) error {
+	return l.Claims.Claim(due, func(part []*relay.Event) error {
 		if _, err := tx.ExecContext(ctx, "SAVEPOINT claim"); err != nil { // RAISE(FAIL) keeps part of a statement
 			return err
 		}
 		err := update(part)
 		if err == nil {
-			claimed = append(claimed, part...)
+			scan.Claimed(got, part, token)
 			return nil
 		}
 		rejected := markerr.AsRejected(settleError(err, true))
@@ -74,15 +75,12 @@ func (s *tableDriver) claim(ctx context.Context, tx *sql.Tx, got *relay.Fetched)
 			if err := beginAgain(ctx, tx, version); err != nil {
 				return err
 			}
-			if err := update(claimed); err != nil {
+			if err := update(got.Events); err != nil {
 				return err
 			}
 		}
 		return rejected
 	})
-	got.Events = nil
-	scan.Claimed(got, claimed, token)
-	return err
 }
 
 // beginAgain replaces a transaction that a trigger rolled back, provided that what it read is still current.

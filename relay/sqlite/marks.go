@@ -36,9 +36,8 @@ const (
 func (l *layout) encode(outs []relay.Outcome) (string, error) {
 	rows := make([][]any, len(outs))
 	for i, o := range outs {
-		n, _ := rowid(o.Row)
 		event := strings.TrimPrefix(o.EventID, l.prefix)
-		row := []any{n, state.Word(l.Values, o.From), state.Word(l.Values, o.State), "N", o.Claim, event, 0, "+0 seconds", nil, nil, nil, nil, o.Tag}
+		row := []any{json.Number(o.Row), state.Word(l.Values, o.From), state.Word(l.Values, o.State), "N", o.Claim, event, 0, "+0 seconds", nil, nil, nil, nil, o.Tag}
 		if l.guarded {
 			row = append(row, fmt.Sprintf("%X", event)) // JSON cannot carry a binary id
 		}

@@ -28,19 +28,32 @@ func settleError(err error, triggers bool) error {
 	return fmt.Errorf("mark events: %w", err)
 }
 
-// hasTriggers is asked in each transaction, since a trigger may be added at any time.
-func (l *layout) hasTriggers(ctx context.Context, tx *sql.Tx) (has bool, err error) {
+// markTx runs f in a write transaction. It asks for triggers each time, since one may be added at any time.
+func (s *tableDriver) markTx(ctx context.Context, f func(ctx context.Context, tx *sql.Tx, triggers bool) error) error {
+	ctx, cancel := s.bound(ctx)
+	defer cancel()
+	tx, err := s.write.BeginTx(ctx, nil)
+	if err != nil {
+		return settleError(err, false)
+	}
+	defer func() { _ = tx.Rollback() }()
+	var triggers bool
 	err = tx.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1 FROM sqlite_schema WHERE type = 'trigger' AND tbl_name = ? COLLATE NOCASE)",
-		l.catalog.name).Scan(&has)
-	return has, err
+		s.layout().catalog.name).Scan(&triggers)
+	if err == nil {
+		err = f(ctx, tx, triggers)
+	}
+	if err == nil {
+		err = tx.Commit()
+	}
+	if err != nil {
+		return settleError(err, triggers)
+	}
+	return nil
 }
 
 // verify rejects rows whose mark a trigger has skipped or undone.
 func (l *layout) verify(ctx context.Context, tx *sql.Tx, outs []relay.Outcome, lost []relay.RowID) error {
-	missed := make([]int64, len(lost))
-	for i, row := range lost {
-		missed[i], _ = rowid(row)
-	}
 	undone := "0"
 	if l.cols.Status != "" {
 		undone = fmt.Sprintf("%[1]s <> 'N' AND t.%[2]s <> %[3]s AND t.%[2]s = %[4]s", given(markKind), col(l.cols.Status), given(markState), given(markFrom))
@@ -50,15 +63,11 @@ func (l *layout) verify(ctx context.Context, tx *sql.Tx, outs []relay.Outcome, l
 		return err
 	}
 	sameEvent := strings.Join(append(l.guard(), "t.rowid = "+given(markRow)), " AND ")
-	ids, err := backend.Values[int64](ctx, tx, fmt.Sprintf(
+	ids, err := backend.Values[string](ctx, tx, fmt.Sprintf(
 		"SELECT t.rowid FROM (%s) CROSS JOIN %s AS t WHERE %s AND CASE WHEN t.rowid IN (%s) THEN %s WHEN %s = 'S' THEN %s ELSE %s END",
-		outcomes, l.table, sameEvent, list(missed), l.markWhere(), given(markKind), l.is.Unsettled, undone), text)
+		outcomes, l.table, sameEvent, list(lost), l.markWhere(), given(markKind), l.is.Unsettled, undone), text)
 	if err != nil || len(ids) == 0 {
 		return err
 	}
-	rejected := &markerr.RejectedError{Err: markerr.ErrNoEffect}
-	for _, id := range ids {
-		rejected.Rows = append(rejected.Rows, string(rowID(id)))
-	}
-	return rejected
+	return &markerr.RejectedError{Err: markerr.ErrNoEffect, Rows: ids}
 }

@@ -45,11 +45,7 @@ func (s *tableDriver) tryExec(ctx context.Context, query string, args []any) (in
 	if _, err := conn.ExecContext(ctx, "PRAGMA busy_timeout = 100"); err != nil {
 		return 0, err
 	}
-	result, err := conn.ExecContext(ctx, query, args...)
-	if err != nil {
-		return 0, err
-	}
-	return result.RowsAffected()
+	return backend.Matched(conn.ExecContext(ctx, query, args...))
 }
 
 // TableBytes returns the space in use in the whole database file. Measuring one table would read all of its pages.

@@ -8,7 +8,6 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	backend "github.com/postrider/postrider/relay/internal/db"
-	"github.com/postrider/postrider/relay/internal/table"
 )
 
 // Settle writes outcomes in one transaction: one set-based UPDATE, and one DELETE where sent rows are
@@ -17,34 +16,26 @@ func (s *tableDriver) Settle(ctx context.Context, outs []relay.Outcome) ([]relay
 	if len(outs) == 0 {
 		return nil, nil
 	}
-	ctx, cancel := s.bound(ctx)
-	defer cancel()
 	marks, err := s.marks(outs)
 	if err != nil {
 		return nil, fmt.Errorf("mark events: %w", err)
 	}
-	tx, err := s.write.BeginTx(ctx, nil)
-	if err != nil {
-		return nil, fmt.Errorf("mark events: %w", err)
-	}
-	defer func() { _ = tx.Rollback() }()
-	triggers, err := s.layout().hasTriggers(ctx, tx)
-	if err != nil {
-		return nil, fmt.Errorf("mark events: %w", err)
-	}
 	var lost []relay.RowID
-	for _, m := range marks {
-		missed, err := s.mark(ctx, tx, m)
-		if err == nil && triggers {
-			err = s.layout().verify(ctx, tx, m.outs, missed)
+	err = s.markTx(ctx, func(ctx context.Context, tx *sql.Tx, triggers bool) error {
+		for _, m := range marks {
+			missed, err := s.mark(ctx, tx, m)
+			if err == nil && triggers {
+				err = s.layout().verify(ctx, tx, m.outs, missed)
+			}
+			if err != nil {
+				return err
+			}
+			lost = append(lost, missed...)
 		}
-		if err != nil {
-			return nil, settleError(err, triggers)
-		}
-		lost = append(lost, missed...)
-	}
-	if err := tx.Commit(); err != nil {
-		return nil, settleError(err, triggers)
+		return nil
+	})
+	if err != nil {
+		return nil, err
 	}
 	return lost, nil
 }
@@ -61,7 +52,7 @@ func (s *tableDriver) marks(outs []relay.Outcome) ([]marking, error) {
 	var update, remove, check []relay.Outcome
 	writes := len(l.sets()) > 0
 	for _, o := range outs {
-		if _, err := rowid(o.Row); err != nil {
+		if _, err := l.scan.IDs.Number(o.Row); err != nil {
 			return nil, err
 		}
 		switch {
@@ -94,19 +85,19 @@ func (s *tableDriver) mark(ctx context.Context, tx *sql.Tx, m marking) ([]relay.
 	if err != nil {
 		return nil, err
 	}
-	marked, err := backend.Values[int64](ctx, tx, m.query, text)
+	marked, err := backend.RowIDs(ctx, tx, m.query, text)
 	if err != nil {
 		return nil, err
 	}
 	done := make(map[relay.RowID]bool, len(marked))
 	for _, id := range marked {
-		done[rowID(id)] = true
+		done[id] = true
 	}
 	if len(done) == len(m.outs) {
 		return nil, nil
 	}
 	missed := slices.DeleteFunc(slices.Clone(m.outs), func(o relay.Outcome) bool { return done[o.Row] })
-	return table.Lost(l.Layout, &l.is, missed, rowid, func(ids []int64, condition string) ([]int64, error) {
-		return backend.Values[int64](ctx, tx, fmt.Sprintf("SELECT rowid FROM %s WHERE rowid IN (%s) AND %s", l.table, list(ids), condition))
+	return l.Lost(&l.is, missed, func(ids []relay.RowID, condition string) ([]relay.RowID, error) {
+		return backend.RowIDs(ctx, tx, fmt.Sprintf("SELECT rowid FROM %s WHERE rowid IN (%s) AND %s", l.table, list(ids), condition))
 	})
 }

@@ -121,7 +121,7 @@ func (s *tableDriver) reindexRange(ctx context.Context, from, to int64) (bool, e
 	// Most rows are sent, and one comparison rules them out.
 	wrong := status + " <> " + lit(st.Sent) + fmt.Sprintf(" AND CASE WHEN %[1]s IS NULL THEN %[2]s IN (%[3]s, %[4]s) WHEN %[1]s >= %[5]s THEN %[2]s IN (%[3]s, %[6]s) END",
 		next, status, lit(st.Failed)+", "+lit(st.Sending), lit(st.Dead), lit(never), lit(st.New))
-	ids, err := backend.Values[int64](ctx, s.read, fmt.Sprintf("SELECT rowid FROM %s WHERE rowid BETWEEN ? AND ? AND %s", l.table, wrong), from, to)
+	ids, err := backend.RowIDs(ctx, s.read, fmt.Sprintf("SELECT rowid FROM %s WHERE rowid BETWEEN ? AND ? AND %s", l.table, wrong), from, to)
 	if err != nil || len(ids) == 0 {
 		return false, err
 	}

@@ -1,6 +1,7 @@
 package sqlite
 
 import (
+	"strconv"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -22,5 +23,5 @@ func TestDoubts_FindsHandEditedRowsNearNewOnesAndSkipsHistory(t *testing.T) {
 	for _, d := range doubts {
 		rows = append(rows, d.Row)
 	}
-	require.Equal(t, []relay.RowID{"1", "3", rowID(recentRows + 99)}, rows, "row 50 precedes no new row, so it is left to the sweep")
+	require.Equal(t, []relay.RowID{"1", "3", relay.RowID(strconv.Itoa(recentRows + 99))}, rows, "row 50 precedes no new row, so it is left to the sweep")
 }

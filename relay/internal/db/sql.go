@@ -3,11 +3,13 @@ package db
 import (
 	"context"
 	"database/sql"
+
+	"github.com/postrider/postrider/relay"
 )
 
 // ReadRows implements Backend.Read for database/sql.
-func ReadRows(ctx context.Context, conn *sql.Conn, query string, each func([][]byte) error) error {
-	rows, err := conn.QueryContext(ctx, query)
+func ReadRows(ctx context.Context, db Queryer, query string, each func([][]byte) error, args ...any) error {
+	rows, err := db.QueryContext(ctx, query, args...)
 	if err != nil {
 		return err
 	}
@@ -53,14 +55,18 @@ func (v *rawValue) Scan(src any) error {
 	return nil
 }
 
+// Matched turns the results of ExecContext into the number of rows that the statement matched.
+func Matched(result sql.Result, err error) (int64, error) {
+	if err != nil {
+		return 0, err
+	}
+	return result.RowsAffected()
+}
+
 // ExecAll runs statements and adds up the rows that they matched.
 func ExecAll(ctx context.Context, tx *sql.Tx, statements []string) (total int64, err error) {
 	for _, statement := range statements {
-		result, err := tx.ExecContext(ctx, statement)
-		if err != nil {
-			return 0, err
-		}
-		n, err := result.RowsAffected()
+		n, err := Matched(tx.ExecContext(ctx, statement))
 		if err != nil {
 			return 0, err
 		}
@@ -96,27 +102,24 @@ func Values[T any](ctx context.Context, db Queryer, query string, args ...any) (
 	return Select(ctx, db, func(value *T) []any { return []any{value} }, query, args...)
 }
 
+// RowIDs is Values for row ids. database/sql would not scan a number into their type.
+func RowIDs(ctx context.Context, db Queryer, query string, args ...any) ([]relay.RowID, error) {
+	return Select(ctx, db, func(row *relay.RowID) []any { return []any{(*string)(row)} }, query, args...)
+}
+
 // Querier returns the Query of a Queryer. bound applies the statement timeout.
 func Querier(db Queryer, bound func(context.Context) (context.Context, context.CancelFunc)) Query {
 	return func(ctx context.Context, query string, args ...any) (out []Row, err error) {
 		ctx, cancel := bound(ctx)
 		defer cancel()
-		rows, err := db.QueryContext(ctx, query, args...)
-		if err != nil {
-			return nil, err
-		}
-		defer rows.Close()
-		columns, err := rows.Columns()
-		if err != nil {
-			return nil, err
-		}
-		for rows.Next() {
-			row, err := ScanRow(len(columns), rows.Scan)
-			if err != nil {
-				return nil, err
+		err = ReadRows(ctx, db, query, func(values [][]byte) error {
+			row := make(Row, len(values))
+			for i, value := range values {
+				row[i] = sql.NullString{String: string(value), Valid: value != nil}
 			}
 			out = append(out, row)
-		}
-		return out, rows.Err()
+			return nil
+		}, args...)
+		return out, err
 	}
 }

@@ -55,33 +55,25 @@ func (p *plain) Settle(ctx context.Context, outs []relay.Outcome) ([]relay.RowID
 
 // Lost returns the rows of the outcomes that a mark has missed, except for those that are already sent as the outcome says:
 // the same call was made before, and its response did not arrive. With row claims, that would be another relay's mark.
-// parse reads a row id, and find returns those of the rows that exist and meet a condition.
-func Lost[ID comparable](l *Layout, is *state.Conditions, missed []relay.Outcome, parse func(relay.RowID) (ID, error),
-	find func(ids []ID, condition string) ([]ID, error),
-) (lost []relay.RowID, err error) {
-	var asked, found []ID
+// find returns those of the rows that exist and meet a condition.
+func (l *Layout) Lost(is *state.Conditions, missed []relay.Outcome, find func(rows []relay.RowID, condition string) ([]relay.RowID, error)) ([]relay.RowID, error) {
+	var lost, sent []relay.RowID
 	for _, o := range missed {
-		if id, err := parse(o.Row); err == nil && o.State == relay.StateSent && l.Options.Claim != relay.ClaimRows {
-			asked = append(asked, id)
+		if o.State == relay.StateSent && l.Options.Claim != relay.ClaimRows {
+			sent = append(sent, o.Row)
+		} else {
+			lost = append(lost, o.Row)
 		}
 	}
-	condition, deletes := is.Sent, l.Options.Table.AfterSend == "delete"
-	if deletes {
-		condition = "TRUE"
+	if len(sent) == 0 {
+		return lost, nil
 	}
-	if len(asked) > 0 {
-		if found, err = find(asked, condition); err != nil {
-			return nil, err
-		}
+	if l.Options.Table.AfterSend == "delete" {
+		remaining, err := find(sent, "TRUE")
+		return append(lost, remaining...), err
 	}
-	for _, o := range missed {
-		id, _ := parse(o.Row)
-		if slices.Contains(asked, id) && slices.Contains(found, id) != deletes {
-			continue // sent, or gone where sent rows are deleted
-		}
-		lost = append(lost, o.Row)
-	}
-	return lost, nil
+	marked, err := find(sent, is.Sent)
+	return append(lost, slices.DeleteFunc(sent, func(row relay.RowID) bool { return slices.Contains(marked, row) })...), err
 }
 
 func (p *plain) describe(a *sqlstore.Admin) {

@@ -2,10 +2,13 @@ package scan
 
 import (
 	"context"
+	"database/sql"
+	"errors"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/position"
 )
 
@@ -89,19 +92,24 @@ func (s *Scanner) nextWindow(ctx context.Context, db DB, r *read) (window, error
 		return window{start: minus(f.row, r.LateIDs), end: f.end}, nil
 	}
 	// The index alone tells where the window ends.
-	ends, err := r.IDs.Query(ctx, db, fmt.Sprintf("SELECT %[1]s FROM %[2]s WHERE %[3]s AND %[1]s > %[4]s%[5]s ORDER BY %[1]s LIMIT 1 OFFSET %[6]d",
-		r.ID, r.New.From, r.Backlog, r.IDs.Literal(w.start), r.notBusy(), windowRows-1))
-	switch few := len(ends) == 0; {
-	case err != nil:
+	var last relay.RowID
+	var end uint64
+	err := db.QueryRowContext(ctx, fmt.Sprintf("SELECT %[1]s FROM %[2]s WHERE %[3]s AND %[1]s > %[4]s%[5]s ORDER BY %[1]s LIMIT 1 OFFSET %[6]d",
+		r.ID, r.New.From, r.Backlog, r.IDs.Literal(w.start), r.notBusy(), windowRows-1)).Scan((*string)(&last))
+	if err == nil {
+		end, err = r.IDs.Number(last)
+	}
+	switch few := errors.Is(err, sql.ErrNoRows); {
+	case err != nil && !few:
 		return w, err
 	case few && w.start == 0:
 		*f, w = floor{near: true}, window{}
-	case w.sweep && (few || ends[0] > f.row):
+	case w.sweep && (few || end > f.row):
 		w.end = f.row
 	case few:
 		f.near, w.start = true, minus(f.row, r.LateIDs)
 	default:
-		w.end, w.probe = ends[0], !w.sweep && w.start > 0 && r.LateIDs > 0
+		w.end, w.probe = end, !w.sweep && w.start > 0 && r.LateIDs > 0
 	}
 	return w, nil
 }

@@ -1,7 +1,6 @@
 package scan
 
 import (
-	"context"
 	"fmt"
 	"strconv"
 	"strings"
@@ -89,19 +88,6 @@ func (d IDs) Literal(n uint64) string {
 
 // List returns literals with commas between them.
 func (d IDs) List(numbers []uint64) string { return db.Join(numbers, ",", d.Literal) }
-
-// Query returns the numbers of a query for one id in each row.
-func (d IDs) Query(ctx context.Context, q db.Queryer, query string, args ...any) (numbers []uint64, err error) {
-	ids, err := db.Values[string](ctx, q, query, args...)
-	for _, id := range ids {
-		n, err := d.Number(relay.RowID(id))
-		if err != nil {
-			return nil, err
-		}
-		numbers = append(numbers, n)
-	}
-	return numbers, err
-}
 
 // inLanes starts with AND, unless it is empty.
 func (t *Table) inLanes() string { return t.Layout.Lanes.Filter(t.Lane) }
