@@ -89,18 +89,40 @@ func produces(topic [16]byte, others bool) func([]byte) bool {
 	}
 }
 
-// refuse takes the refused topics out of a produce request.
-func (k *kafkaLink) refuse(r *kafkaRequest, buf []byte) ([]byte, error) {
-	req := kmsg.NewPtrProduceRequest()
-	req.SetVersion(r.version)
-	head := 14 // size, key, version, correlation id, length of the client id
+// inTransactionOf is the kind of requests with that key in a transaction that has made one of the produce requests.
+func inTransactionOf(produce func([]byte) bool, key kmsg.Key) func([]byte) bool {
+	var ids sync.Map
+	return func(request []byte) (is bool) {
+		if produce(request) {
+			if req, _, err := readProduce(request); err == nil && req.TransactionID != nil {
+				ids.Store(*req.TransactionID, true)
+			}
+		}
+		for id := range ids.Range {
+			is = is || asks(key)(request) && bytes.Contains(request, []byte(id.(string)))
+		}
+		return is
+	}
+}
+
+// readProduce also returns the length of the request's header.
+func readProduce(buf []byte) (req *kmsg.ProduceRequest, head int, err error) {
+	req = kmsg.NewPtrProduceRequest()
+	req.SetVersion(int16(binary.BigEndian.Uint16(buf[6:])))
+	head = 14 // size, key, version, correlation id, length of the client id
 	if n := int16(binary.BigEndian.Uint16(buf[12:])); n > 0 {
 		head += int(n)
 	}
 	if req.IsFlexible() {
 		head++ // no tags
 	}
-	if err := req.ReadFrom(buf[head:]); err != nil {
+	return req, head, req.ReadFrom(buf[head:])
+}
+
+// refuse takes the refused topics out of a produce request.
+func (k *kafkaLink) refuse(r *kafkaRequest, buf []byte) ([]byte, error) {
+	req, head, err := readProduce(buf)
+	if err != nil {
 		return nil, fmt.Errorf("read a produce request: %w", err)
 	}
 	var taken []kmsg.ProduceRequestTopic

@@ -32,13 +32,13 @@ var killPoints = []killPoint{
 	{name: "sent, no answer", much: true, reach: toRecords(inFlight, true, true)},
 	{name: "before the progress, many events", once: true, reach: toRecords(many, false, false)},
 	{name: "progress, no answer, many events", once: true, reach: toRecords(many, false, true)},
-	{name: "before the offsets", once: true, reach: toKafka(inFlight, false, asks(kmsg.TxnOffsetCommit))},
-	{name: "before the offsets, many events", once: true, reach: toKafka(many, false, asks(kmsg.TxnOffsetCommit))},
-	{name: "offsets, no answer", once: true, reach: toKafka(inFlight, true, asks(kmsg.TxnOffsetCommit))},
-	{name: "before the end", once: true, much: true, reach: toKafka(inFlight, false, asks(kmsg.EndTxn))},
-	{name: "before the end, many events", once: true, reach: toKafka(many, false, asks(kmsg.EndTxn))},
-	{name: "ended, no answer", once: true, much: true, reach: toKafka(inFlight, true, asks(kmsg.EndTxn))},
-	{name: "ended, no answer, many events", once: true, reach: toKafka(many, true, asks(kmsg.EndTxn))},
+	{name: "before the offsets", once: true, reach: toTransaction(inFlight, false, kmsg.TxnOffsetCommit)},
+	{name: "before the offsets, many events", once: true, reach: toTransaction(many, false, kmsg.TxnOffsetCommit)},
+	{name: "offsets, no answer", once: true, reach: toTransaction(inFlight, true, kmsg.TxnOffsetCommit)},
+	{name: "before the end", once: true, much: true, reach: toTransaction(inFlight, false, kmsg.EndTxn)},
+	{name: "before the end, many events", once: true, reach: toTransaction(many, false, kmsg.EndTxn)},
+	{name: "ended, no answer", once: true, much: true, reach: toTransaction(inFlight, true, kmsg.EndTxn)},
+	{name: "ended, no answer, many events", once: true, reach: toTransaction(many, true, kmsg.EndTxn)},
 	{name: "acknowledged, before the mark", much: true, reach: beforeTheMark(inFlight)},
 	{name: "acknowledged, before the mark, many events", once: true, reach: beforeTheMark(many)},
 	{name: "in the mark", mark: true, reach: inTheMark},
@@ -80,6 +80,14 @@ func toRecords(n int, events, answer bool) func(*testing.T, *world) *process {
 			return toKafka(n, answer, asks(kmsg.Produce))(t, w)
 		}
 		return toKafka(n, answer, produces(w.topics.id(t, w.control()), events))(t, w)
+	}
+}
+
+// toTransaction is toKafka for a request in a transaction with events. The relay also commits the offsets of idle lanes
+// in transactions, and a crash in one of those would leave nothing to recover.
+func toTransaction(n int, answer bool, key kmsg.Key) func(*testing.T, *world) *process {
+	return func(t *testing.T, w *world) *process {
+		return toKafka(n, answer, inTransactionOf(produces(w.topics.id(t, w.control()), true), key))(t, w)
 	}
 }
 
@@ -136,7 +144,7 @@ func afterTheMark(t *testing.T, w *world) *process {
 func inARevocation(t *testing.T, w *world) *process {
 	var r *process
 	if w.settings.delivery == exactlyOnce {
-		r = toKafka(inFlight, false, asks(kmsg.EndTxn))(t, w)
+		r = toTransaction(inFlight, false, kmsg.EndTxn)(t, w)
 	} else {
 		r = toRecords(inFlight, true, true)(t, w)
 	}

@@ -72,7 +72,7 @@ func (p *point) passes(l *link, request []byte) bool {
 	}
 	if p.reply.Load() {
 		l.mute.hold()
-		p.met.Store(true)
+		l.awaited.Store(true) // The point is met only once the server has done the work.
 		return true
 	}
 	p.met.Store(true)
@@ -153,7 +153,8 @@ type link struct {
 	client, server net.Conn
 	gone           chan struct{} // closed when it was cut
 	once           sync.Once
-	mute           valve // no replies from here on (stopAfter)
+	mute           valve       // no replies from here on (stopAfter)
+	awaited        atomic.Bool // the next reply meets the proxy's point
 	texts          *[]string
 	sent           int // of texts, by the direction of requests
 }
@@ -258,6 +259,9 @@ func (p *proxy) carry(l *link, from, to net.Conn, next func(io.Reader) ([]byte, 
 			}
 			if d := time.Duration(p.usual.Load() + p.delay.Load()); d > 0 {
 				time.Sleep(d)
+			}
+			if to == l.client && l.awaited.Swap(false) {
+				p.point.met.Store(true)
 			}
 			if to == l.client && !l.mute.pass(l.gone) {
 				return
