@@ -5,6 +5,7 @@ import (
 	"context"
 	"database/sql"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"net/url"
 	"os"
@@ -18,6 +19,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/outbox"
@@ -122,6 +124,11 @@ func newWorld(t *testing.T, p program) *world {
 	made, err := kadm.NewClient(w.kafka).CreateTopics(t.Context(), 3, 1, nil, w.topic, w.group+".dead")
 	require.NoError(t, err)
 	require.NoError(t, made.Error())
+	// A new broker creates its offsets topic when it is first asked for a group, and lag fails until it has.
+	require.Eventually(t, func() bool {
+		_, err := kadm.NewClient(w.kafka).FetchOffsets(t.Context(), w.group)
+		return err == nil || errors.Is(err, kerr.GroupIDNotFound)
+	}, time.Minute, 50*time.Millisecond, "the group has no coordinator")
 	t.Cleanup(func() {
 		adm := kadm.NewClient(w.kafka)
 		_, _ = adm.DeleteGroups(context.Background(), w.group)
