@@ -96,10 +96,7 @@ func (k kind) harness(t *testing.T, table func(*testing.T) relaytest.Table) rela
 	if k.name != "own" {
 		h.Claims = tier.Subset(t, h.Claims, relay.ClaimLanes)
 		h.Variant = !tier.IsFull()
-		h.Table = func(t *testing.T) relaytest.Table {
-			tier.Sample(t, 3)
-			return table(t)
-		}
+		h.Table = tier.Sample(3, table)
 	}
 	return h
 }

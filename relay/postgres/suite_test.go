@@ -115,11 +115,7 @@ func TestStore_Conformance(t *testing.T) {
 					if sh.name != "own" {
 						h.Claims = tier.Subset(t, h.Claims, relay.ClaimLanes)
 						h.Variant = tier.Pick(true, h.Variant)
-						newTable := h.Table
-						h.Table = func(t *testing.T) relaytest.Table {
-							tier.Sample(t, 4)
-							return newTable(t)
-						}
+						h.Table = tier.Sample(4, h.Table)
 					} else {
 						h.Claims = tier.Subset(t, h.Claims, relay.ClaimLanes, relay.ClaimRows)
 					}

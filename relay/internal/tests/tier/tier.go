@@ -56,12 +56,15 @@ func Subset[T ~string](t *testing.T, all []T, usual ...T) []T {
 	return kept
 }
 
-// Sample skips all but about one in n tests outside the full tier. It chooses by the test's whole name, so a suite that
-// is repeated for several variants runs other cases in each, and the same ones every time.
-func Sample(t testing.TB, n byte) {
-	t.Helper()
-	if sha256.Sum256([]byte(t.Name()))[0]%n != 0 {
-		Full(t)
+// Sample wraps a suite's fixture, so that all but about one in n tests are skipped outside the full tier. It chooses by the
+// test's whole name, so a suite that is repeated for several variants runs other cases in each, and the same ones every time.
+func Sample[T any](n byte, fixture func(*testing.T) T) func(*testing.T) T {
+	return func(t *testing.T) T {
+		t.Helper()
+		if sha256.Sum256([]byte(t.Name()))[0]%n != 0 {
+			Full(t)
+		}
+		return fixture(t)
 	}
 }
 
