@@ -27,9 +27,9 @@ func (l *layout) choosePlan() (notices []string) {
 		return nil
 	}
 	isNew, next := l.is.Pending, col(l.cols.NextRetryAt)
-	byStatus := cmp.Or(l.find(l.cols.Status, l.cols.ID), l.index(func(ix index) bool { return l.inOrder(ix, l.cols.Status) }))
+	byStatus := cmp.Or(l.find(l.cols.Status, l.cols.ID), l.findInOrder(l.cols.Status))
 	byTime := l.find(l.cols.Status, l.cols.NextRetryAt)
-	timeInOrder := l.index(func(ix index) bool { return ix.Name == byTime && l.inOrder(ix, l.cols.Status, l.cols.NextRetryAt) }) != ""
+	timeInOrder := byTime != "" && byTime == l.findInOrder(l.cols.Status, l.cols.NextRetryAt)
 	p.statusIndex = l.force(cmp.Or(byStatus, byTime, l.find(l.cols.Status)))
 	p.retryIndex = l.force(cmp.Or(byTime, l.find(l.cols.NextRetryAt), byStatus, l.find(l.cols.Status)))
 	p.byTimeOnly = byTime == "" && l.find(l.cols.NextRetryAt) != ""
@@ -68,10 +68,13 @@ func (l *layout) find(columns ...string) string {
 	return l.index(func(ix index) bool { return ix.starts(columns...) })
 }
 
-// inOrder reports whether an index returns the rows that agree in these columns in id order.
-func (l *layout) inOrder(ix index, columns ...string) bool {
+// findInOrder returns an index that gives the rows that agree in these columns in id order.
+func (l *layout) findInOrder(columns ...string) string {
 	idIsPrimary := l.index(func(ix index) bool { return ix.Name == "PRIMARY" && len(ix.Columns) == 1 && ix.starts(l.cols.ID) }) != ""
-	return ix.starts(append(columns, l.cols.ID)...) || idIsPrimary && !ix.cut && len(ix.Columns) == len(columns) && ix.starts(columns...)
+	return l.index(func(ix index) bool {
+		endsWithID := idIsPrimary && !ix.cut && len(ix.Columns) == len(columns)
+		return ix.starts(append(columns, l.cols.ID)...) || endsWithID && ix.starts(columns...)
+	})
 }
 
 // uniqueIndex is the one by which rows are found by id.

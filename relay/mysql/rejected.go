@@ -80,11 +80,11 @@ func (m *marking) verify(ctx context.Context, tx *sql.Tx) error {
 	var args []any
 	if sent {
 		rows := outcomeRows(m.outs)
-		where := fmt.Sprintf("%s IN (%s)", id, idList(rows))
+		where := fmt.Sprintf("%s IN (%s)", id, backend.IntegerList(rows))
 		first, _ := l.ids.Number(rows[0])
 		if last, _ := l.ids.Number(rows[len(rows)-1]); last-first < 8*uint64(len(rows)) {
 			// One range scan is cheaper than a lookup for each row.
-			where = fmt.Sprintf("%[1]s BETWEEN %[2]s AND %[3]s AND %[1]s + 0 IN (%[4]s)", id, rows[0], rows[len(rows)-1], idList(rows))
+			where = fmt.Sprintf("%[1]s BETWEEN %[2]s AND %[3]s AND %[1]s + 0 IN (%[4]s)", id, rows[0], rows[len(rows)-1], backend.IntegerList(rows))
 		}
 		query = fmt.Sprintf("SELECT %s FROM %s t%s WHERE %s AND %s", id, l.table, l.force(l.uniqueIndex()), where, l.was.Unsettled)
 	} else {

@@ -148,7 +148,7 @@ func (m *marking) clearErrors(ctx context.Context, tx *sql.Tx) error {
 	}
 	none = sqlstore.KeepRedirect(&l.cols, col(c.Name), none)
 	_, err := tx.ExecContext(ctx, fmt.Sprintf("UPDATE %s SET %[3]s WHERE %[4]s IN (%[5]s) AND %[2]s IS NOT NULL",
-		l.table+l.force(l.uniqueIndex()), col(c.Name), l.keepTimes(col(c.Name)+" = "+none), col(l.cols.ID), idList(failed)))
+		l.table+l.force(l.uniqueIndex()), col(c.Name), l.keepTimes(col(c.Name)+" = "+none), col(l.cols.ID), backend.IntegerList(failed)))
 	return err
 }
 
@@ -219,12 +219,7 @@ func (l *layout) lost(ctx context.Context, tx *sql.Tx, missed []relay.Outcome) (
 
 // selectIDs is the query for those of the rows that exist. More conditions may be appended.
 func (l *layout) selectIDs(rows []relay.RowID) string {
-	return fmt.Sprintf("SELECT %[1]s FROM %[2]s WHERE %[1]s IN (%[3]s)", col(l.cols.ID), l.table+l.force(l.uniqueIndex()), idList(rows))
-}
-
-// idList requires rows that have been parsed as integers, as marks does.
-func idList(rows []relay.RowID) string {
-	return backend.Join(rows, ",", func(row relay.RowID) string { return string(row) })
+	return fmt.Sprintf("SELECT %[1]s FROM %[2]s WHERE %[1]s IN (%[3]s)", col(l.cols.ID), l.table+l.force(l.uniqueIndex()), backend.IntegerList(rows))
 }
 
 func outcomeRows(outs []relay.Outcome) []relay.RowID {

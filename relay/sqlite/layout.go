@@ -53,7 +53,7 @@ func lit(s string) string { return "'" + strings.ReplaceAll(s, "'", "''") + "'" 
 
 // list writes row ids, which must be integers, for IN. It uses JSON so that there is no limit on how many.
 func list(rows []relay.RowID) string {
-	return "SELECT value FROM json_each(" + lit("["+backend.Join(rows, ",", func(row relay.RowID) string { return string(row) })+"]") + ")"
+	return "SELECT value FROM json_each(" + lit("["+backend.IntegerList(rows)+"]") + ")"
 }
 
 // text reads a column as text whatever the driver would make of its declared type.

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay"
 )
 
 // BlocksWriters precedes a recommended statement that holds up the services' transactions until it ends.
@@ -72,6 +73,11 @@ func Join[T any](items []T, separator string, render func(T) string) string {
 		parts[i] = render(item)
 	}
 	return strings.Join(parts, separator)
+}
+
+// IntegerList joins row ids with commas. It does not quote them, so the caller must have parsed them as integers.
+func IntegerList(rows []relay.RowID) string {
+	return Join(rows, ",", func(row relay.RowID) string { return string(row) })
 }
 
 func tuple(items []string) string { return "(" + strings.Join(items, ", ") + ")" }

@@ -2,13 +2,11 @@ package scan
 
 import (
 	"context"
-	"database/sql"
-	"errors"
 	"fmt"
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/db/position"
 )
 
@@ -91,16 +89,9 @@ func (s *Scanner) nextWindow(ctx context.Context, db DB, r *read) (window, error
 	} else if f.end > 0 {
 		return window{start: minus(f.row, r.LateIDs), end: f.end}, nil
 	}
-	// The index alone tells where the window ends.
-	var last relay.RowID
-	var end uint64
-	err := db.QueryRowContext(ctx, fmt.Sprintf("SELECT %[1]s FROM %[2]s WHERE %[3]s AND %[1]s > %[4]s%[5]s ORDER BY %[1]s LIMIT 1 OFFSET %[6]d",
-		r.ID, r.New.From, r.Backlog, r.IDs.Literal(w.start), r.notBusy(), windowRows-1)).Scan((*string)(&last))
-	if err == nil {
-		end, err = r.IDs.Number(last)
-	}
-	switch few := errors.Is(err, sql.ErrNoRows); {
-	case err != nil && !few:
+	end, full, err := r.windowEnd(ctx, db, w.start)
+	switch few := !full; {
+	case err != nil:
 		return w, err
 	case few && w.start == 0:
 		*f, w = floor{near: true}, window{}
@@ -112,6 +103,17 @@ func (s *Scanner) nextWindow(ctx context.Context, db DB, r *read) (window, error
 		w.end, w.probe = end, !w.sweep && w.start > 0 && r.LateIDs > 0
 	}
 	return w, nil
+}
+
+// windowEnd returns the last row of a window, if there are enough new rows above start to fill one. It reads only the index.
+func (r *read) windowEnd(ctx context.Context, q DB, start uint64) (end uint64, full bool, err error) {
+	last, err := db.RowIDs(ctx, q, fmt.Sprintf("SELECT %[1]s FROM %[2]s WHERE %[3]s AND %[1]s > %[4]s%[5]s ORDER BY %[1]s LIMIT 1 OFFSET %[6]d",
+		r.ID, r.New.From, r.Backlog, r.IDs.Literal(start), r.notBusy(), windowRows-1))
+	if err != nil || len(last) == 0 {
+		return 0, false, err
+	}
+	end, err = r.IDs.Number(last[0])
+	return end, true, err
 }
 
 // advance records whether a window had new rows that the relay can send.
