@@ -56,7 +56,7 @@ type Event struct {
 	RetryCount int           // attempts that ended in a rejection of this event
 	CreatedAt  time.Time     // commit-side time from the database, in UTC; zero when the table has none
 	Age        time.Duration // database clock at the read minus CreatedAt; 0 when unknown
-	// NotBefore is set only by change log readers: the row's next_retry_at, if it may still lie ahead.
+	// NotBefore is the due time of a scheduled event. Change log readers also set it for any row whose next_retry_at lies ahead.
 	NotBefore time.Time
 
 	// Malformed is set when the row's own columns cannot be turned into a record (headers that are not
@@ -113,6 +113,9 @@ type Record struct {
 	Value     []byte // nil: tombstone
 	Headers   []Header
 	Timestamp time.Time // zero: the time of sending
+	// EventKey is the event's Key, which a route or an encoder may have replaced in Key. With it, a sink can hold back
+	// the event's successors in other topics too.
+	EventKey *string
 
 	// What an exactly-once sink stores in the event's progress record.
 	Row   RowID

@@ -175,7 +175,7 @@ func (s *sender) encode(e *Event) (Record, *Failure) {
 		return Record{Topic: d.Topic}, failure
 	}
 	rec, failure := s.o.Encode.Encode(e, d)
-	rec.Topic = d.Topic
+	rec.Topic, rec.EventKey = d.Topic, e.Key
 	if s.owner.laneCount > 0 {
 		rec.Row, rec.Event, rec.Lane = e.Row, HashEvent(rowtag.Join(e.ID, e.Tag)), e.order.Lane
 	}

@@ -100,6 +100,7 @@ func (g *Group) Settled() bool { return g.lanes.Ownership.Settled() }
 // It calls standby whenever the group has settled with another owner. flow must be the relay's only flow: concurrent
 // transactions would overwrite each other's offset for the lane. Package app uses Lead for after_send: leave.
 func (g *Group) Lead(ctx context.Context, flow *Transactions, standby func(), lead func(context.Context, cdc.Term) error) error {
+	flow.producer.ShareKeys()
 	tenure, err := g.lanes.Ownership.AwaitTenure(ctx, progress.FirstLane, standby)
 	if err != nil {
 		return err

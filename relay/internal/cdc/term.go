@@ -19,4 +19,6 @@ type Term interface {
 	Commit(ctx context.Context, records []relay.Record, checkpoint []byte) ([]relay.Result, error)
 	// NextWriteBytes limits the next commit on a slow cluster, given the size of the last.
 	NextWriteBytes(last int64) int64
+	// KeysUnblocked is called before keys are published again whose parked events another relay may have sent.
+	KeysUnblocked()
 }

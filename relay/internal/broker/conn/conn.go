@@ -1,5 +1,5 @@
 // Package conn is the relay's access to one Kafka cluster: it creates clients, sets timeouts that suit the measured
-// network, and explains errors. It knows nothing of lanes, transactions or the layout of topics.
+// network, and explains errors. It knows nothing of lanes or transactions.
 //
 // A Conn is safe for concurrent use. It starts goroutines only to probe brokers and to close replaced clients. Callers
 // register their own with Go or Hold, and Close waits for them all, so that no callback runs after it has returned.

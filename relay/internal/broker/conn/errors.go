@@ -116,7 +116,7 @@ func (c *Conn) Failure(topic string, err error) *relay.Failure {
 
 // Held is the failure of a record that follows a rejected one with the same key.
 func Held(topic string) *relay.Failure {
-	return &relay.Failure{Class: relay.ClassHeld, Code: CodeHeld, Text: "topic " + topic + ": an earlier record with the same key was rejected"}
+	return &relay.Failure{Class: relay.ClassHeld, Code: CodeHeld, Text: "topic " + topic + ": an earlier record with the same key has failed"}
 }
 
 // Cancelled is the failure of a record whose context ended before it was sent.

@@ -14,6 +14,8 @@ import (
 // Network records which brokers exist, which of them answer, and how fast. All clients made from one Config share
 // it, because transactional clients are short-lived and would otherwise each start from nothing.
 type Network struct {
+	Partitions PartitionCounts
+
 	bootstrap []string
 	seeded    seeded
 

@@ -82,6 +82,7 @@ func (t *takeover) attempt(ctx context.Context) (done bool) {
 	taken, ends, err := t.recover(ctx, lanes)
 	var claimErr error
 	if len(taken) > 0 {
+		t.topic.Conn.Network.Partitions.Expire()
 		claimErr = t.claim(ctx, taken, ends, m)
 	}
 	if claimErr != nil {

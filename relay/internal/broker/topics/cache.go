@@ -1,8 +1,11 @@
 // Package topics knows the partitions and settings of the topics that a sink writes to. Before anything is sent, it checks
 // each record against them and chooses its partition. Both the plain and the transactional sink use it.
 //
-// A record is never rejected on the strength of old metadata, and a write never waits for metadata that it already has:
-// the Cache refreshes that in a goroutine of its Conn.
+// A record is never rejected on the strength of old metadata. Otherwise the Cache refreshes metadata in a goroutine of its
+// Conn, so that a write need not wait for it.
+//
+// When a topic gains partitions, a key moves once and never back. The flows of a process share their partition counts
+// (conn.PartitionCounts), and the first write after keys have come from another process waits for new metadata.
 package topics
 
 import (
@@ -28,6 +31,8 @@ type Info struct {
 	ConfigErr   error          // why the settings are unknown; MaxBytes is then Kafka's default
 	Failure     *relay.Failure // why no record can be written
 
+	id        [16]byte
+	epoch     int64         // the Cache's, when the metadata was requested
 	leaders   []int32       // by partition
 	retention time.Duration // counted from a record's own timestamp; 0 if that does not decide when it is deleted
 	fetchedAt time.Time
@@ -54,6 +59,7 @@ const (
 type Cache struct {
 	conn      *conn.Conn
 	keyless   atomic.Uint32 // rotates the partition of records without a key
+	expiries  atomic.Int64  // counts the calls of Expire
 	backdated backdated
 
 	mu         sync.Mutex
@@ -64,28 +70,43 @@ type Cache struct {
 // NewCache returns an empty Cache.
 func NewCache(c *conn.Conn) *Cache { return &Cache{conn: c, known: map[string]*Info{}} }
 
-// Get returns each named topic, in any order. It first looks up those that are unknown, or were missing a second ago.
+// Expire makes the next write wait for new metadata, because another relay may have written its keys meanwhile.
+func (c *Cache) Expire() { c.expiries.Add(1) }
+
+// epoch changes when this Cache, or all those of the process, have expired.
+func (c *Cache) epoch() int64 { return c.expiries.Load() + c.conn.Network.Partitions.Expiries() }
+
+// withHighestCount adds the partitions that only another flow has seen so far.
+func (c *Cache) withHighestCount(t *Info) *Info {
+	if highest := c.conn.Network.Partitions.Highest(t.Name, t.id); t.Failure == nil && highest > t.Partitions {
+		t = new(*t)
+		t.Partitions = highest
+	}
+	return t
+}
+
+// Get returns each named topic, in any order. It first looks up those that are unknown, have expired, or were missing a second ago.
 func (c *Cache) Get(ctx context.Context, names []string) []*Info {
 	found := make([]*Info, 0, len(names))
-	var unknown, expired []string
-	now := time.Now()
+	var unknown, old []string
+	now, epoch := time.Now(), c.epoch()
 	c.mu.Lock()
 	for _, name := range names {
 		t, known := c.known[name]
 		switch {
 		case settings.NameProblem(name) != "":
 			found = append(found, c.illegal(name))
-		case !known || t.Failure != nil && now.Sub(t.fetchedAt) >= retryAfter:
+		case !known || t.epoch != epoch || t.Failure != nil && now.Sub(t.fetchedAt) >= retryAfter:
 			unknown = append(unknown, name)
 		default:
-			found = append(found, t)
+			found = append(found, c.withHighestCount(t))
 			if now.Sub(t.fetchedAt) >= c.conn.Options.TopicTTL {
-				expired = append(expired, name)
+				old = append(old, name)
 			}
 		}
 	}
-	if len(expired) > 0 && !c.refreshing {
-		c.refreshing = c.conn.Go(func() { c.refresh(expired) })
+	if len(old) > 0 && !c.refreshing {
+		c.refreshing = c.conn.Go(func() { c.refresh(old) })
 	}
 	c.mu.Unlock()
 	if len(unknown) > 0 {
@@ -139,8 +160,10 @@ func (c *Cache) Invalidate(name string, err error) (deleted bool) {
 	return deleted
 }
 
-// load fetches topics into the cache. If the cluster does not answer, their old metadata stays for another second.
+// load fetches topics into the cache. If the cluster does not answer, their old metadata stays for another second, unless
+// it has expired.
 func (c *Cache) load(ctx context.Context, names []string) []*Info {
+	epoch := c.epoch()
 	loaded, err := c.Describe(ctx, names)
 	if err != nil {
 		c.conn.Probe()
@@ -157,14 +180,14 @@ func (c *Cache) load(ctx context.Context, names []string) []*Info {
 	for i, t := range loaded {
 		old, known := c.known[t.Name]
 		usable := known && old.Failure == nil
-		if err != nil && usable {
+		if t.epoch = epoch; err != nil && usable && old.epoch >= epoch {
 			t = new(*old)
-			t.fetchedAt, loaded[i] = time.Now().Add(retryAfter-c.conn.Options.TopicTTL), t
+			t.fetchedAt = time.Now().Add(retryAfter - c.conn.Options.TopicTTL)
 		}
 		if t.ConfigErr != nil && usable && old.ConfigErr == nil {
 			t.MaxBytes, t.MinISR, t.Policy, t.retention, t.ConfigErr = old.MaxBytes, old.MinISR, old.Policy, old.retention, nil
 		}
-		c.known[t.Name] = t
+		c.known[t.Name], loaded[i] = t, c.withHighestCount(t)
 	}
 	return loaded
 }

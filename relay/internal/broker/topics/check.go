@@ -54,7 +54,6 @@ func (c *Cache) Check(ctx context.Context, names []string) []Finding {
 		return append(findings, Finding{Topic: legal[0], Severe: true,
 			Problem: "metadata lookup failed: " + setup.Thing + ": " + setup.Reason, Advice: strings.ReplaceAll(setup.Fix, "\n", "; ")})
 	}
-	c.remember(found)
 	alone := c.conn.Brokers() == 1
 	for _, t := range found {
 		findings = append(findings, c.Findings(t)...)
@@ -127,13 +126,4 @@ func codeOf(err error) string {
 		return broker.Message
 	}
 	return err.Error()
-}
-
-// remember puts what a check has fetched into the cache.
-func (c *Cache) remember(found []*Info) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	for _, t := range found {
-		c.known[t.Name] = t
-	}
 }

@@ -57,12 +57,16 @@ func (c *Cache) layout(ctx context.Context, names []string) (map[string]*Info, e
 		if rt.Topic == nil {
 			continue
 		}
-		t := &Info{Name: *rt.Topic, Partitions: int32(len(rt.Partitions)), MaxBytes: defaultMax, fetchedAt: time.Now()}
+		t := &Info{Name: *rt.Topic, Partitions: int32(len(rt.Partitions)), MaxBytes: defaultMax, id: rt.TopicID, fetchedAt: time.Now()}
 		if err := kerr.ErrorForCode(rt.ErrorCode); err != nil {
 			t.Failure = c.topicFailure(t.Name, err)
 		} else if t.Partitions == 0 {
 			t.Failure = c.topicFailure(t.Name, kerr.LeaderNotAvailable)
 		} else {
+			if before := c.conn.Network.Partitions.Observe(t.Name, t.id, t.Partitions); before > 0 {
+				c.conn.Log.Warn("a topic has gained partitions; consumers may read a moved key's new events before its old ones",
+					"topic", t.Name, "before", before, "partitions", t.Partitions)
+			}
 			t.Replication = len(rt.Partitions[0].Replicas)
 			t.leaders = make([]int32, len(rt.Partitions))
 			for _, p := range rt.Partitions {

@@ -20,15 +20,12 @@ type Partition struct {
 	Number int32
 }
 
-// Key names the records whose order is kept.
-type Key struct{ Topic, Key string }
-
 // Planner assigns the records of one write to partitions. It is for one goroutine.
 type Planner struct {
-	cache   *Cache
-	plans   map[string]*Plan
-	last    *Plan // Records of a topic tend to follow each other.
-	blocked map[Key]bool
+	cache *Cache
+	plans map[string]*Plan
+	last  *Plan // Records of a topic tend to follow each other.
+	holds Holds
 }
 
 // Plan is what a write knows of one topic.
@@ -83,24 +80,20 @@ func (p *Planner) Topics() []string {
 	return names
 }
 
-// Place returns a record's partition, or why it cannot be sent. Call it for the records in order: once one is rejected
-// for a fault of its own, the later ones with its key are held back.
+// Place returns a record's partition, or why it cannot be sent. Call it for the records in order: once one has failed, the
+// later ones with its key are held back.
 func (p *Planner) Place(ctx context.Context, r *relay.Record) (*Plan, int32, *relay.Failure) {
-	if len(p.blocked) > 0 && r.Key != nil && p.blocked[Key{r.Topic, string(r.Key)}] {
-		return nil, 0, conn.Held(r.Topic)
-	}
 	if p.last == nil || p.last.Info.Name != r.Topic {
 		p.last = p.plans[r.Topic]
 	}
 	partition, failure := p.place(ctx, p.last, r)
-	switch {
-	case failure == nil && !r.Timestamp.IsZero():
+	if p.holds.Has(r) && (failure == nil || !isOutage(failure)) {
+		failure = conn.Held(r.Topic)
+	}
+	if failure != nil {
+		p.holds.Add(r, failure)
+	} else if !r.Timestamp.IsZero() {
 		p.cache.warnIfBackdated(p.last.Info, r.Timestamp)
-	case failure != nil && r.Key != nil && (failure.Class == relay.ClassPermanent || failure.Class == relay.ClassRetriable):
-		if p.blocked == nil {
-			p.blocked = map[Key]bool{}
-		}
-		p.blocked[Key{r.Topic, string(r.Key)}] = true
 	}
 	return p.last, partition, failure
 }

@@ -17,6 +17,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/postrider/postrider/relay"
@@ -76,6 +77,7 @@ type Producer struct {
 	maxTimeout                  time.Duration // of a transaction; lowered when brokers reject it
 
 	unresponsive unresponsive
+	sharesKeys   atomic.Bool // See ShareKeys.
 
 	mu      sync.Mutex
 	current *write // nil between writes
@@ -100,8 +102,14 @@ func New(c *conn.Conn, cache *topics.Cache, topic *control.Topic, lanes Lanes, f
 	return p
 }
 
+// ShareKeys says that Write gets parked events. The log reader, which may be another relay, publishes their keys too.
+func (p *Producer) ShareKeys() { p.sharesKeys.Store(true) }
+
 // Write is kafka.Transactions.Write.
 func (p *Producer) Write(ctx context.Context, recs []relay.Record, report func(i int, r relay.Result)) {
+	if p.sharesKeys.Load() {
+		p.cache.Expire()
+	}
 	w := p.newWrite(recs, report)
 	select {
 	case <-p.closing:

@@ -1,7 +1,6 @@
 package txn
 
 import (
-	"bytes"
 	"errors"
 	"fmt"
 	"slices"
@@ -49,7 +48,7 @@ func (w *write) reportErrors(x *transaction) (suspects []int, shrunk bool) {
 			}
 			w.failPartition(q, w.conn.Failure(q.to.Topic, bad[0].Result))
 		case len(bad) == 1:
-			w.failRecord(bad[0].Index, w.cache.Rejection(q.topic, &bad[0].Message))
+			w.fail(w.cache.Rejection(q.topic, &bad[0].Message), func(i int) bool { return i == bad[0].Index })
 		case errors.Is(bad[0].Result, kerr.MessageTooLarge):
 			w.shrinkBatches(bad)
 			shrunk = true
@@ -79,29 +78,30 @@ func (w *write) shrinkBatches(batch []*message) {
 	}
 }
 
-// failPartition reports all of the write's records for a partition. That includes those which a probe has left out, because
-// they would otherwise overtake the ones in it.
-func (w *write) failPartition(q *queue, f *relay.Failure) {
+// fail reports the unreported records that match, and holds back the later ones of their keys.
+func (w *write) fail(f *relay.Failure, matches func(i int) bool) {
+	var holds topics.Holds
 	for _, i := range w.pending {
-		if !w.reported[i] && w.recs[i].Topic == q.to.Topic && w.places[i].partition == q.to.Number {
-			w.report(i, relay.Result{Failure: f})
+		if w.reported[i] {
+			continue
 		}
+		r, failure := &w.recs[i], f
+		if !matches(i) {
+			if !holds.Has(r) {
+				continue
+			}
+			failure = conn.Held(r.Topic)
+		}
+		holds.Add(r, failure)
+		w.report(i, relay.Result{Failure: failure})
 	}
 	w.madeProgress()
 }
 
-// failRecord reports a record that was rejected alone, and holds back the later ones with its key.
-func (w *write) failRecord(i int, f *relay.Failure) {
-	topic, key := w.recs[i].Topic, w.recs[i].Key
-	w.report(i, relay.Result{Failure: f})
-	if w.madeProgress(); key == nil {
-		return
-	}
-	for _, j := range w.pending {
-		if r := &w.recs[j]; j > i && !w.reported[j] && r.Topic == topic && r.Key != nil && bytes.Equal(r.Key, key) {
-			w.report(j, relay.Result{Failure: conn.Held(topic)})
-		}
-	}
+// failPartition reports all of the write's records for a partition. That includes those which a probe has left out, because
+// they would otherwise overtake the ones in it.
+func (w *write) failPartition(q *queue, f *relay.Failure) {
+	w.fail(f, func(i int) bool { return w.recs[i].Topic == q.to.Topic && w.places[i].partition == q.to.Number })
 }
 
 // bisect sends halves of the suspects in transactions that abort, until each bad record is rejected alone. The rest of the
@@ -129,21 +129,14 @@ func (w *write) bisect(s *slot, suspects []int) {
 	}
 }
 
-// postpone reports the suspects as unsent, and the later records with their keys.
+// postpone reports the suspects as unsent.
 func (w *write) postpone(suspects []int) {
-	keys := map[topics.Key]bool{}
-	for _, i := range w.pending {
-		r := &w.recs[i]
-		key := topics.Key{Topic: r.Topic, Key: string(r.Key)}
-		if w.reported[i] || !slices.Contains(suspects, i) && (r.Key == nil || !keys[key]) {
-			continue
-		}
-		if r.Key != nil {
-			keys[key] = true
-		}
-		w.report(i, relay.Result{Failure: &relay.Failure{Class: relay.ClassUnavailable, Code: conn.CodeSuspect,
-			Text: "topic " + r.Topic + ": a batch was rejected; still isolating the records that caused it"}})
-	}
+	slices.Sort(suspects)
+	w.fail(&relay.Failure{Class: relay.ClassUnavailable, Code: conn.CodeSuspect, Text: "a batch was rejected; still isolating the records that caused it"},
+		func(i int) bool {
+			_, suspect := slices.BinarySearch(suspects, i)
+			return suspect
+		})
 }
 
 func pushHalves(groups [][]int, indexes []int) [][]int {

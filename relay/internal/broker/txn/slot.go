@@ -37,6 +37,7 @@ type slot struct {
 	guard    *txnguard.Guard // observes the client
 	keepID   bool            // The next client reuses the transactional id.
 	oversize bool            // The client has room for an oversize record.
+	growths  int64           // conn.PartitionCounts.Growths when the client was created
 
 	mu     sync.Mutex
 	client *kgo.Client
@@ -87,18 +88,18 @@ func (s *slot) connected() bool {
 // open returns the slot's client, or creates one. With oversize, it has room for such a record.
 func (s *slot) open(ctx context.Context, timeout time.Duration, oversize bool) (client *kgo.Client, id string, err error) {
 	p := s.producer
-	base := p.conn.Client()
+	base, growths := p.conn.Client(), p.conn.Network.Partitions.Growths()
 	s.mu.Lock()
 	client, id, current := s.client, s.id, s.base == base
 	s.mu.Unlock()
-	if client != nil && current && s.timeout == timeout && s.oversize == oversize {
+	if client != nil && current && s.timeout == timeout && s.oversize == oversize && s.growths == growths {
 		return client, id, nil
 	}
 	if s.close(); !s.keepID {
 		p.lastID++
 		id = p.idFor(p.lastID)
 	}
-	s.warm, s.timeout, s.guard, s.keepID, s.oversize = false, timeout, &txnguard.Guard{}, false, oversize
+	s.warm, s.timeout, s.guard, s.keepID, s.oversize, s.growths = false, timeout, &txnguard.Guard{}, false, oversize, growths
 	if client, err = p.conn.NewClient(s.clientOptions(id)...); err != nil {
 		return nil, "", fmt.Errorf("create a transactional client: %w", err)
 	}

@@ -139,3 +139,5 @@ func (t *term) run(ctx context.Context, x *transaction, checkpoint []byte) (outc
 }
 
 func (t *term) NextWriteBytes(last int64) int64 { return t.conn.Window.Next(last) }
+
+func (t *term) KeysUnblocked() { t.cache.Expire() }

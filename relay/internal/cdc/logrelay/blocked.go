@@ -50,6 +50,9 @@ func (s *session) refreshBlocked(ctx context.Context, changes []cdc.Change) erro
 		}
 		rest := 9 * time.Since(began) // the query gets a tenth of the time at most
 		if len(keys) <= maxBlockedKeys {
+			if s.blocked.keys == nil || len(s.blocked.keys) > 0 {
+				s.term.KeysUnblocked()
+			}
 			s.blocked = blockedKeys{make(map[string]bool, len(keys)), time.Now().Add(min(rest, time.Minute))}
 			for _, key := range keys {
 				s.blocked.keys[key] = true

@@ -192,6 +192,8 @@ func (n *node) Snapshot(ctx context.Context, seq int64, fill func(func([]*relay.
 
 func (n *node) CreatedAt(context.Context) (time.Time, error) { return time.Time{}, nil }
 
+func (n *node) ScheduledSoon(context.Context) (bool, error) { return false, nil }
+
 func (n *node) Bookmark(ctx context.Context) (string, error) {
 	bookmark := n.bookmark
 	return bookmark, n.step(ctx)
@@ -250,6 +252,7 @@ func (n *node) Commit(ctx context.Context, records []relay.Record, checkpoint []
 	return results, nil
 }
 
+func (n *node) KeysUnblocked()                                               {}
 func (n *node) NextWriteBytes(int64) int64                                   { return n.rand.Int64N(2000) }
 func (*node) Sent(*relay.Event, relay.Receipt, time.Duration, time.Duration) {}
 func (*node) Failed(*relay.Event, *relay.Failure, relay.State)               {}
