@@ -249,6 +249,7 @@ func (a *app) once(ctx context.Context) error {
 	a.outbox.Store(&outbox)
 	defer a.outbox.Store(nil)
 	defer a.watchTimeZone(ctx, queue)()
+	defer a.watchIDOrder(ctx, queue)()
 	defer a.watchUnknownStatus(ctx, outbox)()
 	defer a.startRetention(ctx, outbox)()
 	defer a.watchStall(ctx, queue, reader)()

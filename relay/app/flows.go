@@ -65,6 +65,9 @@ func (a *app) openFlows(ctx context.Context, queue store.Queue, readsLog bool, o
 	if err := a.adoptLanes(ctx); err != nil {
 		return flows, err
 	}
+	if err := a.checkLeftStates(ctx, queue); err != nil {
+		return flows, err
+	}
 	a.createDeadLetterTopic(ctx)
 	for _, f := range flows[0].CheckTopics(ctx, a.knownTopics()) {
 		if f.Minor {

@@ -22,7 +22,7 @@ func (a *app) watchUnknownStatus(ctx context.Context, counter relay.UnknownCount
 			return
 		}
 		if before := a.unknownStatus.Swap(n.Value); n.Value > 0 && n.Value != before {
-			a.log.Warn("rows with an unknown status are not sent", "rows", n.Value, "exact", n.Exact,
+			a.log.Warn("rows with an unknown status are not sent, and do not hold back their keys", "rows", n.Value, "exact", n.Exact,
 				"fix", "run postrider events list --status UNKNOWN, then correct the rows or outbox.states")
 		}
 		a.metrics.SetUnknownStatus(n.Value)

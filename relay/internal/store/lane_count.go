@@ -2,9 +2,11 @@ package store
 
 import (
 	"context"
+	"errors"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
@@ -29,4 +31,15 @@ func controlPartitions(ctx context.Context, cfg *config.Config) (n int) {
 		return err
 	})
 	return n
+}
+
+// NeverRelayed reports whether Kafka says that the outbox has no control topic.
+func NeverRelayed(ctx context.Context, cfg *config.Config) (never bool) {
+	_ = askKafka(ctx, cfg, 5*time.Second, func(ctx context.Context, admin *kadm.Client) error {
+		name := relay.ControlTopic(cfg.Outbox.Name)
+		topics, err := admin.ListTopics(ctx, name)
+		never = errors.Is(topics[name].Err, kerr.UnknownTopicOrPartition)
+		return err
+	})
+	return never
 }

@@ -55,6 +55,7 @@ var causes = map[string]string{
 	"order.mode":                "this configuration does not guarantee order",
 	"order.unstable-key":        "events of one aggregate do not share a key",
 	"order.partition-changed":   "events of one key went to different partitions",
+	"order.id-blocks":           "row ids may not give the order of events",
 	"order.hot-key":             "one key limits throughput to one lane and partition",
 	"outbox.growing":            "sent rows are accumulating",
 	"inbox.table":               "the inbox table is missing",

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/ops"
 )
 
 // hotKeyEvents keeps a handful of test events from looking like a hot key.
@@ -24,6 +25,9 @@ func (d *doctor) newestEvents(ctx context.Context) error {
 		d.Skip("the table does not record where events were published", "order.partition-changed")
 	}
 	d.duplicateIDs(rows)
+	if problem := ops.IDBlocks(rows); problem != "" && ops.OrdersByIDAlone(d.Config, a) {
+		d.Add("order.id-blocks", problem, ops.FixIDBlocks)
+	}
 	events := d.route(rows)
 	d.unstableKeys(events)
 	d.changedPartitions(events)

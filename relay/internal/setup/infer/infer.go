@@ -93,6 +93,7 @@ func (in *inference) run(ctx context.Context, given *config.Loaded) error {
 		if !in.undecided {
 			in.checkSchedule(ctx, in.selected(m.Where))
 			in.checkBacklog(ctx, cfg, m)
+			in.checkIDOrder(ctx, cfg, m)
 		}
 	}
 	if err := cmp.Or(errors.Join(in.questions...), err); err != nil {

@@ -49,6 +49,11 @@ func meaningOf(word string) meaning {
 	return unknown
 }
 
+// LooksUnsent reports whether the wording of a status value says that its row is still to be published.
+func LooksUnsent(value string) bool {
+	return slices.Contains([]meaning{waiting, retrying, claimed, failed}, meaningOf(value))
+}
+
 // hasStatusWords reports whether all of a column's known values are delivery states, and one of them means pending.
 func hasStatusWords(c *column) bool {
 	values := distinct(slices.Concat(c.values, c.labels, strings.Fields(c.initial)))

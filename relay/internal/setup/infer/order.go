@@ -7,8 +7,11 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/table/mapping"
 )
 
 var (
@@ -145,4 +148,35 @@ func (in *inference) tied(ctx context.Context, c *column) bool {
 	key := cmp.Or(in.mapped("message_key"), in.mapped("aggregate_id"), c)
 	return len(in.query(ctx, fmt.Sprintf("SELECT 1 FROM (SELECT %s AS a, %s AS b FROM %s LIMIT %d) s GROUP BY a, b HAVING COUNT(*) > 1",
 		in.ref(c), in.asText(key), in.quoted(), 2*sampleRows))) > 0
+}
+
+var fraction = regexp.MustCompile(`:\d\d(\.\d+)`)
+
+// checkIDOrder asks if the newest rows show that ids do not give the order. A column with a default may still get its values
+// from the application.
+func (in *inference) checkIDOrder(ctx context.Context, cfg *config.Loaded, m *mapping.Mapping) {
+	id, created := in.column(m.ID[0]), in.column(m.Columns.CreatedAt)
+	key := cmp.Or(in.column(m.Columns.MessageKey), in.column(m.Columns.AggregateID))
+	if in.has("outbox.order_by") || in.logOnly() || cfg.Table().Own || len(m.ID) > 1 || id == nil || !isInteger(id) || created == nil || key == nil {
+		return
+	}
+	keyText := in.asText(key)
+	if aggregate := in.column(m.Columns.AggregateID); aggregate != nil {
+		keyText = "COALESCE(" + keyText + ", " + in.asText(aggregate) + ")"
+	}
+	var sample []mapping.IDSample
+	for _, row := range in.query(ctx, fmt.Sprintf("SELECT %s, %s, %s FROM %s WHERE %[2]s IS NOT NULL ORDER BY %[5]s DESC LIMIT %[6]d",
+		in.asText(id), keyText, in.asText(created), in.quoted(), in.ref(id), sampleRows)) {
+		at := parseTime(row[2])
+		if digits := fraction.FindStringSubmatch(row[2]); digits != nil {
+			part, _ := time.ParseDuration("0" + digits[1] + "s")
+			at = at.Add(part)
+		}
+		sample = append(sample, mapping.IDSample{ID: number(row[0]), Key: row[1], Created: at})
+	}
+	if problem := mapping.IDBlocks(sample); problem != "" {
+		in.ask(problem, "to publish in the order of the creation time, add "+setFlag("outbox.order_by", created.name),
+			"if the ids do give the order, add "+setFlag("outbox.order_by", id.name),
+			"or read the change log, which is in commit order: --set relay.source=tail --set relay.after_send=leave")
+	}
 }

@@ -116,7 +116,16 @@ func (in *inference) fromDefinition(all *states, c *column) {
 	if c.initial != "" {
 		s := all.get(in.initial(c))
 		// Some designs insert rows as "sending". A default that the comment describes in unknown words is not assumed to be pending.
-		if !s.given && (s.meaning == unknown && described[s.value] == "" && meaningOf(s.value) <= claimed || s.meaning == claimed) {
+		unworded := s.meaning == unknown && described[s.value] == "" && meaningOf(s.value) <= claimed
+		switch ready := all.with(waiting); {
+		case s.given:
+		case unworded && ready != nil && c.kind == text: // The application may insert rows first, and release them later.
+			if !in.has(stateKeys + "new") {
+				in.askFirst(fmt.Sprintf("%s = %s looks pending, but rows are inserted as %s", c.name, ready[0].value, s.value),
+					fmt.Sprintf("if the application changes %s to %s when a row may be published, add %s", s.value, ready[0].value, setFlag(stateKeys+"new", ready[0].value)),
+					"to publish both, add "+setFlag(stateKeys+"new", s.value+","+ready[0].value))
+			}
+		case unworded || s.meaning == claimed:
 			s.meaning, s.evidence = waiting, "the column's default"
 		}
 	}

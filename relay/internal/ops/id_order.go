@@ -1,0 +1,29 @@
+package ops
+
+import (
+	"strconv"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/table/mapping"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+)
+
+// FixIDBlocks is the remedy for what IDBlocks reports.
+const FixIDBlocks = "set outbox.order_by to the creation time or a sequence number, or to the id column if it does give the order"
+
+// OrdersByIDAlone reports whether a table of the user's is polled in id order without the configuration saying so.
+func OrdersByIDAlone(cfg *config.Config, a *sqlstore.Admin) bool {
+	return cfg.Outbox.OrderBy == "" && !cfg.Table().Own && !cfg.LogOnly() && a.IntegerIDs() && a.Columns.CreatedAt != ""
+}
+
+// IDBlocks is mapping.IDBlocks for rows with integer ids.
+func IDBlocks(rows []relay.EventRow) string {
+	var sample []mapping.IDSample
+	for i := range rows {
+		if id, err := strconv.ParseInt(string(rows[i].Row), 10, 64); err == nil && rows[i].Key != nil {
+			sample = append(sample, mapping.IDSample{ID: id, Key: *rows[i].Key, Created: rows[i].CreatedAt})
+		}
+	}
+	return mapping.IDBlocks(sample)
+}

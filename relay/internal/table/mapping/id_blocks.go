@@ -1,0 +1,44 @@
+package mapping
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"time"
+)
+
+// IDSample is a row's integer id, with what IDBlocks compares it to.
+type IDSample struct {
+	ID      int64
+	Key     string
+	Created time.Time
+}
+
+// IDBlocks says why ids seem to be allocated in blocks, as Hibernate does with several instances, or returns "". Such ids do
+// not give the order of a key's events.
+//
+// Ids from one counter can disagree with the times too, when a transaction has waited for a lock. But they do so only by a
+// moment, and the ids in between are taken.
+func IDBlocks(rows []IDSample) string {
+	const smallestBlock, longestWait = 10, time.Second
+	rows = slices.SortedFunc(slices.Values(rows), func(a, b IDSample) int { return cmp.Compare(a.ID, b.ID) })
+	latest := map[string]int{} // by key, the row with the latest time so far
+	var examples []string
+	for i, row := range rows {
+		j, seen := latest[row.Key]
+		if row.Created.IsZero() {
+			continue
+		} else if !seen || !row.Created.Before(rows[j].Created) {
+			latest[row.Key] = i
+			continue
+		}
+		distance := row.ID - rows[j].ID
+		if distance >= smallestBlock && (int64(i-j) < distance/2 || rows[j].Created.Sub(row.Created) > longestWait) {
+			examples = append(examples, fmt.Sprintf("row %d was created before row %d of the same key", row.ID, rows[j].ID))
+		}
+	}
+	if len(examples) < 2 {
+		return ""
+	}
+	return "the ids seem to be allocated in blocks, so they do not give the order of events: " + examples[0]
+}

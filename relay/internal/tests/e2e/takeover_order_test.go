@@ -1,0 +1,78 @@
+package e2e
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// oldOutbox creates a table with these further columns, and leaves its mapping to config init.
+func (r *rig) oldOutbox(columns string) {
+	id := "BIGINT AUTO_INCREMENT"
+	if r.isPostgres() {
+		id = "BIGSERIAL"
+	} else if r.server == onSQLite {
+		id = "INTEGER"
+	}
+	r.table = "outbox"
+	r.exec("CREATE TABLE outbox (id " + id + " PRIMARY KEY, event_id VARCHAR(9) UNIQUE, aggregate_id VARCHAR(9) DEFAULT 'k', payload TEXT, " + columns + ")")
+}
+
+func TestTakeover_IDsInBlocksAreNotTakenForTheOrder(t *testing.T) {
+	t.Parallel()
+	eachDatabase(t, []string{onSQLite}, func(t *testing.T, r *rig) {
+		r.oldOutbox("status VARCHAR(9) DEFAULT 'NEW', created_at TIMESTAMP(3) NULL")
+		now := daysAgo(0)
+		for i, id := range []int{1, 51, 2, 52, 3, 53} {
+			r.exec(fmt.Sprintf("INSERT INTO outbox (id, event_id, payload, status, created_at) VALUES (%d, 'e%d', '%[2]d', '%s', %s.0%02[2]d')",
+				id, i-2+10, []string{"SENT", "NEW"}[i/3], now[:len(now)-1]))
+		}
+		require.Contains(t, r.asked(), "--set outbox.order_by=created_at")
+
+		r.initFromTable("by-id.yaml", r.table, "--set", "outbox.order_by=id")
+		_, findings, _ := r.diagnose("-c", "by-id.yaml")
+		require.NotContains(t, findings, "order.id-blocks")
+		_, findings, _ = r.diagnose("-c", "by-id.yaml", "--set", "outbox.order_by=")
+		require.Contains(t, findings, "order.id-blocks")
+
+		require.Equal(t, []string{"11", "12", "13"}, r.initAndRun("--set", "outbox.order_by=created_at"))
+		relay := r.start("run", "--set", "outbox.order_by=")
+		relay.awaitLog("allocated in blocks")
+	})
+}
+
+func TestTakeover_FirstStartAsksAboutAStateThatTheOldRelayLeft(t *testing.T) {
+	t.Parallel()
+	for value, state := range map[string]string{"FAILED": "failed", "DISPATCHING": "sending"} {
+		t.Run(value, func(t *testing.T) {
+			t.Parallel()
+			eachDatabase(t, []string{map[string]string{"FAILED": onSQLite}[value]}, func(t *testing.T, r *rig) {
+				r.oldOutbox("status VARCHAR(16) DEFAULT 'PENDING', attempt_count INT DEFAULT 0, last_error TEXT")
+				r.exec("INSERT INTO outbox (event_id, payload, status) VALUES ('e0', '0', 'SENT'), ('e1', '1', 'PENDING')")
+				r.initFromTable("postrider.yaml", r.table)
+				r.set("config", "postrider.yaml")
+				r.exec("UPDATE outbox SET status = '" + value + "' WHERE event_id = 'e1'")
+				r.exec("INSERT INTO outbox (event_id, payload) VALUES ('e2', '2'), ('e3', '3')")
+
+				require.Contains(t, r.refusal(2, "run", "--until-drained"), value)
+				require.Empty(t, r.records())
+				r.ok("run", "--until-drained", "--set", "outbox.states."+state+"="+value)
+				require.Equal(t, []string{"e1", "e2", "e3"}, r.published()["k"])
+
+				r.exec("INSERT INTO outbox (event_id, payload, status) VALUES ('e4', '4', '" + value + "'), ('e5', '5', 'PENDING')")
+				require.Contains(t, r.drainLog(), "do not hold back their keys", "an outbox that has run keeps running")
+			})
+		})
+	}
+}
+
+func TestTakeover_AsksWhetherTheDefaultStatusIsPending(t *testing.T) {
+	t.Parallel()
+	eachDatabase(t, []string{onSQLite}, func(t *testing.T, r *rig) {
+		r.oldOutbox("status VARCHAR(16) DEFAULT 'PREPARED'")
+		r.exec("INSERT INTO outbox (event_id, payload, status) VALUES ('e0', '0', 'SENT'), ('e1', '1', 'READY'), ('e2', '2', 'PREPARED')")
+		require.Contains(t, r.asked(), "--set outbox.states.new=READY")
+		require.Equal(t, []string{"1"}, r.initAndRun("--set", "outbox.states.new=READY"))
+	})
+}
