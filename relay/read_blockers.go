@@ -148,7 +148,7 @@ func prepareForGate(evs []*Event) []*gate.Event {
 	for i, e := range evs {
 		e.order = gate.Event{
 			Row: gate.RowID(e.Row), Key: e.Key, State: gate.State(e.State),
-			ID: e.ID, Tag: e.Tag, Claimed: e.Claim != "",
+			ID: e.ID, Tag: e.Tag, Claimed: e.Claim != "", Scheduled: e.State == StateNew && !e.NotBefore.IsZero(),
 		}
 		views[i] = &e.order
 	}

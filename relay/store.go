@@ -33,7 +33,8 @@ type Blocked struct {
 // Fetched is a Store's answer.
 type Fetched struct {
 	// Events are due and not blocked, and each key's events are in ascending row order. Across reads, no row comes
-	// after a later row of its key, unless it was not yet committed then.
+	// after a later row of its key, unless it was not yet committed then. An event with NotBefore stands at that time
+	// instead of its row.
 	Events []*Event
 	// More says that the limits, not the table, ended the answer: read on without a pause.
 	More bool

@@ -15,6 +15,9 @@ func (s *tableDriver) describe(a *sqlstore.Admin) {
 	id, _ := l.catalog.column(l.cols.ID)
 	a.Dialect, a.ReusesIDs = l.dialect(), !id.Generated // InnoDB's counter survives a restart.
 	a.Indexes = sqlstore.Indexes{IDSource: l.table + l.force(l.uniqueIndex()), NewSource: l.table + l.plan.statusIndex, RareSource: l.table + l.plan.statusIndex}
+	if l.is.Scheduled != "FALSE" && l.NullableRetryTime && !l.DefaultRetryTime && l.plan.line == l.is.Pending {
+		a.ScheduleIndex = fmt.Sprintf("CREATE INDEX %s ON %s (%s, %s, %s)", scheduleIndex, l.table, col(l.cols.Status), col(l.cols.NextRetryAt), col(l.cols.ID))
+	}
 	// An ENUM is indexed by position but compared as text, so its index serves no range.
 	if c, _ := l.catalog.column(l.cols.Status); l.plan.statusIndex != "" && c.Type != "enum" {
 		a.StatusSource = a.RareSource

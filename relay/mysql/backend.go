@@ -27,7 +27,7 @@ func (s *tableDriver) Read(ctx context.Context, query string, each func([][]byte
 		if err := backend.ReadRows(ctx, conn, query, each); err != nil || !s.owner.Held() {
 			return err
 		}
-		return onPrimary(ctx, conn)
+		return s.moves.observeOn(ctx, conn)
 	})
 }
 

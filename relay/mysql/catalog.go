@@ -128,7 +128,7 @@ func (c *catalog) readColumns(ctx context.Context, db *sql.DB) (err error) {
 	c.columns, err = backend.Select(ctx, db, fields, `SELECT column_name, lower(data_type), column_type, is_nullable = 'YES',
 coalesce(character_maximum_length, 0), coalesce(datetime_precision, 0), coalesce(character_set_name, ''),
 coalesce(collation_name LIKE '%\_ci', FALSE), coalesce(lower(column_default) LIKE '%utc\_timestamp%', FALSE),
-lower(extra) LIKE '%on update%', lower(extra) LIKE '%auto_increment%', coalesce(column_default, ''), coalesce(generation_expression = 'ROW END', FALSE)
+lower(extra) LIKE '%on update%', lower(extra) LIKE '%auto_increment%', coalesce(nullif(column_default, 'NULL'), ''), coalesce(generation_expression = 'ROW END', FALSE)
 FROM information_schema.columns WHERE table_schema = ? AND table_name = ? ORDER BY ordinal_position`, c.schema, c.name)
 	if err != nil {
 		return fmt.Errorf("list columns of %s: %w", c.table(), err)

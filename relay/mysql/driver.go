@@ -26,6 +26,7 @@ type tableDriver struct {
 
 	scan.Scanner
 	untimed untimed
+	moves   moves
 
 	owner locksession.Owner[*lockSession]
 }

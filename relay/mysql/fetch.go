@@ -1,6 +1,7 @@
 package mysql
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"fmt"
@@ -14,9 +15,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/table/scan"
 )
 
-// lateIDs is how many ids may be drawn while a transaction that has drawn an earlier one is still open.
-const lateIDs = 10_000
-
 // Fetch implements table.Scanner. With ClaimRows it locks, claims and commits in one short transaction.
 func (s *tableDriver) Fetch(ctx context.Context, f relay.Fetch) (got relay.Fetched, err error) {
 	if s.owner.Away() {
@@ -27,6 +25,7 @@ func (s *tableDriver) Fetch(ctx context.Context, f relay.Fetch) (got relay.Fetch
 	l := s.layout()
 	f, _ = l.Claims.Begin(f)
 	t := l.scan
+	t.CheckServer = func(id int64) error { return cmp.Or(s.moves.observe(id), s.CheckMoved(len(f.Busy) > 0)) }
 	untimed, err := s.hasUntimed(ctx, false)
 	if untimed {
 		t.Retries = append(slices.Clip(t.Retries), scan.Source{From: l.table + l.plan.statusIndex, Where: l.plan.untimed})
@@ -59,9 +58,18 @@ func (l *layout) describeScan() {
 		KeyToken: fmt.Sprintf("IF(LENGTH(%[1]s) > %[2]d, UNHEX(SHA2(%[1]s, 224)), %[1]s)", l.key, scan.MaxToken),
 		Lane:     laneOf(fmt.Sprintf("COALESCE(%s, CAST(CAST(%s AS CHAR) AS BINARY))", l.key, id), l.Options.Lanes),
 		New:      scan.Source{From: l.table + p.freshIndex, Where: p.fresh, InOrder: !p.sorted},
-		Backlog:  p.line, Retried: l.is.Retried,
-		Blockers: l.is.BlockingStates, BlockersFrom: l.table + p.statusIndex, FindsOldest: !p.sorted,
-		LateIDs: lateIDs, Member: "(%s)", Join: "STRAIGHT_JOIN", ParseTime: parseInstant, ErrStale: errDemoted,
+		Backlog:  p.line, Retried: l.is.Retried, Settled: l.is.Settled(),
+		Scheduled: l.is.Scheduled, DueTime: col(l.cols.NextRetryAt),
+		Timed:    scan.Source{From: l.table + p.retryIndex, Where: l.is.Pending + " AND " + col(l.cols.NextRetryAt) + " <= NOW(6)", InOrder: p.retriesByTime},
+		Blockers: l.is.BlockingStates, BlockersFrom: l.table + p.statusIndex,
+		LateCommits: true, Member: "(%s)", Join: "STRAIGHT_JOIN", ParseTime: parseInstant,
+	}
+	for _, b := range l.is.BlockingStates {
+		if b.State == relay.StateDead { // Telling discarded rows apart would take a lookup for each.
+			b.Condition = col(l.cols.Status) + " = " + l.is.Values.Dead
+		}
+		l.scan.BlockerDigests = append(l.scan.BlockerDigests,
+			fmt.Sprintf("SELECT CONCAT_WS(' ', COUNT(*), SUM(CRC32(%s))) FROM %s WHERE %s", id, l.scan.BlockersFrom, b.Condition))
 	}
 	if l.is.HasClaims {
 		l.scan.Abandoned = scan.Source{From: l.table + p.statusIndex, Where: l.is.Abandoned}
@@ -78,7 +86,10 @@ func laneOf(bytes string, n int32) string {
 
 // eventColumns is scan.Table.Columns.
 func (l *layout) eventColumns() string {
-	created, stamp := "NULL", "NULL"
+	created, due, stamp := "NULL", "NULL", "NULL"
+	if l.is.Scheduled != "FALSE" {
+		due = "IF(" + l.is.Scheduled + ", " + instant(l.cols.NextRetryAt) + ", NULL)"
+	}
 	if l.cols.CreatedAt != "" {
 		created = instant(l.cols.CreatedAt)
 	}
@@ -87,7 +98,7 @@ func (l *layout) eventColumns() string {
 	}
 	return strings.Join([]string{
 		col(l.cols.ID), l.eventID(), col(l.cols.AggregateType), l.textOf(l.cols.AggregateID), col(l.cols.EventType), col(l.cols.Topic), l.key,
-		col(l.cols.Payload), col(l.cols.Headers), l.is.Name, l.attempts(col), created, "UNIX_TIMESTAMP(NOW(6))", stamp, demoted, l.tag(col),
+		col(l.cols.Payload), col(l.cols.Headers), l.is.Name, l.attempts(col), created, due, "UNIX_TIMESTAMP(NOW(6))", stamp, primaryID, l.tag(col),
 	}, ", ")
 }
 

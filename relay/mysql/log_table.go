@@ -204,10 +204,11 @@ func (l *logLayout) snapshot(ctx context.Context, c *driver.Config, query string
 		if !l.mapping.Event(&e, values) {
 			continue
 		}
+		readAt := time.UnixMicro(int64(now * 1e6))
 		if e.CreatedAt = mapping.CreatedAt(time.UnixMicro(created.Int64)); !e.CreatedAt.IsZero() {
-			e.Age = max(0, time.UnixMicro(int64(now*1e6)).Sub(e.CreatedAt))
+			e.Age = max(0, readAt.Sub(e.CreatedAt))
 		}
-		e.NotBefore = mapping.NotBefore(time.UnixMicro(due.Int64), time.UnixMicro(int64(now*1e6)))
+		e.NotBefore = mapping.NotBefore(time.UnixMicro(due.Int64), readAt, readAt)
 		if err := each(&e); err != nil {
 			return err
 		}

@@ -235,8 +235,15 @@ func (l *layout) otherSets() []string {
 	if !l.NullableRetryTime {
 		rest = was(l.cols.NextRetryAt)
 	}
-	a.set(l.cols.NextRetryAt, "CASE WHEN %s THEN NOW(6) + INTERVAL d.wait MICROSECOND WHEN %s THEN %s ELSE %s END",
-		failed, released, was(l.cols.NextRetryAt), rest)
+	back := was(l.cols.NextRetryAt)
+	if l.ResetsReleasedTime() {
+		reset := "NULL"
+		if !l.NullableRetryTime {
+			reset = fmt.Sprintf("IF(%[1]s < %[2]s, %[1]s, %[2]s)", was(l.cols.CreatedAt), back)
+		}
+		back = fmt.Sprintf("IF(%s, %s, %s)", l.FailedBeforeClaim(was, false), back, reset)
+	}
+	a.set(l.cols.NextRetryAt, "CASE WHEN %s THEN NOW(6) + INTERVAL d.wait MICROSECOND WHEN %s THEN %s ELSE %s END", failed, released, back, rest)
 	a.set(l.cols.UpdatedAt, "%s", l.now(l.cols.UpdatedAt))
 	return a
 }

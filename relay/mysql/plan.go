@@ -8,15 +8,20 @@ import (
 
 // plan is how rows are found: conditions and the indexes that serve them.
 type plan struct {
-	fresh, retry string // WHERE of new rows, and of rows whose next attempt is due ("" when fresh has all)
-	line         string // what freshIndex alone tells of fresh: new rows, due or not
-	freshIndex   string // FORCE INDEX (…), or ""
-	retryIndex   string
-	untimed      string // WHERE of FAILED rows without a time; "" where there can be none
-	statusIndex  string // for any other question about states
-	sorted       bool   // freshIndex gives the rows of a state but not in order
-	byTimeOnly   bool   // retryIndex begins with next_retry_at, so sent rows must leave it
+	fresh, retry  string // WHERE of new rows, and of rows whose next attempt is due ("" when fresh has all)
+	line          string // what freshIndex alone tells of fresh: new rows, due or not
+	freshIndex    string // FORCE INDEX (…), or ""
+	retryIndex    string
+	untimed       string // WHERE of FAILED rows without a time; "" where there can be none
+	statusIndex   string // for any other question about states
+	sorted        bool   // freshIndex gives the rows of a state but not in order
+	byTimeOnly    bool   // an index for retries begins with next_retry_at, so sent rows must leave it
+	retriesByTime bool   // retryIndex gives the rows of a state in the order of next_retry_at
 }
+
+// scheduleIndex names the index on the status and next_retry_at that doctor offers. It keeps scheduled rows apart from other
+// new ones. Any other such index may be there because every row has a time, and reads by it would sort the backlog.
+const scheduleIndex = "postrider_scheduled"
 
 // choosePlan looks for indexes. An InnoDB index ends with the primary key even where it does not say so.
 func (l *layout) choosePlan() (notices []string) {
@@ -28,11 +33,13 @@ func (l *layout) choosePlan() (notices []string) {
 	}
 	isNew, next := l.is.Pending, col(l.cols.NextRetryAt)
 	byStatus := cmp.Or(l.find(l.cols.Status, l.cols.ID), l.findInOrder(l.cols.Status))
-	byTime := l.find(l.cols.Status, l.cols.NextRetryAt)
+	offered := l.index(func(ix index) bool { return ix.Name == scheduleIndex && ix.starts(l.cols.Status, l.cols.NextRetryAt) })
+	byTime := cmp.Or(offered, l.find(l.cols.Status, l.cols.NextRetryAt))
 	timeInOrder := byTime != "" && byTime == l.findInOrder(l.cols.Status, l.cols.NextRetryAt)
 	p.statusIndex = l.force(cmp.Or(byStatus, byTime, l.find(l.cols.Status)))
 	p.retryIndex = l.force(cmp.Or(byTime, l.find(l.cols.NextRetryAt), byStatus, l.find(l.cols.Status)))
-	p.byTimeOnly = byTime == "" && l.find(l.cols.NextRetryAt) != ""
+	p.byTimeOnly = byTime == offered && l.find(l.cols.NextRetryAt) != ""
+	p.retriesByTime = byTime != "" || p.byTimeOnly
 	due := next + " <= NOW(6)"
 	p.line, p.fresh = isNew, isNew+" AND "+l.is.Due
 	if !l.is.FailedIsNew {
@@ -42,7 +49,7 @@ func (l *layout) choosePlan() (notices []string) {
 	}
 	inOrder := byStatus
 	switch {
-	case l.NullableRetryTime && timeInOrder && (byStatus == "" || l.is.FailedIsNew):
+	case l.NullableRetryTime && timeInOrder && (byStatus == "" || l.is.FailedIsNew || offered != ""):
 		// New rows have no time and stand in order at the head of the index; those with one come beside.
 		p.line = isNew + " AND " + next + " IS NULL"
 		p.fresh, p.retry, inOrder = p.line, l.is.Open+" AND "+due, byTime

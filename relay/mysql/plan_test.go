@@ -68,8 +68,7 @@ func (f *testTable) fill(t *testing.T, n int, in relay.State, change string) {
 	}
 }
 
-// The cost of a read depends neither on sent rows, nor on dead ones, nor on the backlog, nor on whether
-// the statistics know of any.
+// The cost of a read depends neither on sent rows, nor on the backlog, nor on whether the statistics know of any.
 func TestCase_C17_reads_stay_cheap(t *testing.T) {
 	sent, backlog := 60_000, 20_000
 	if testing.Short() || !tier.IsFull() {
@@ -99,7 +98,7 @@ func TestCase_C17_reads_stay_cheap(t *testing.T) {
 					cost := work(t, s, func() { evs = fetch(t, s, relay.Fetch{Limit: 1000, MaxBytes: 8 << 20}) })
 					require.Len(t, evs, 100)
 					t.Logf("100 new rows behind %d sent ones: %+v", sent, cost)
-					require.Less(t, cost.reads, 1500)
+					require.Less(t, cost.reads, 2500, "the dead rows are listed once, and counted in the index")
 
 					f.fill(t, backlog, relay.StateNew, "")
 					var busy []relay.RowID
@@ -151,7 +150,7 @@ func lateEvent(t *testing.T, db *sql.DB, id, key string) *sql.Tx {
 
 // A hot key that waits for a person does not make every read walk over its backlog, neither at the relay that has its
 // lane nor at the others. A transaction that was open while they stepped over it commits, and then the next one of its
-// key: they come in that order. What commits later still is found all the same.
+// key: they come in that order, however far back the first one is.
 func TestPromise_P3_behind_a_blocked_backlog(t *testing.T) {
 	onBoth(t, func(t *testing.T, v flavour) {
 		dsn, db := v.newDatabase(t, "")
@@ -166,7 +165,8 @@ func TestPromise_P3_behind_a_blocked_backlog(t *testing.T) {
 		}
 		require.NoError(t, other.Own(t.Context(), lanes))
 		blocked := []relay.Blocked{{Key: "hot", Head: fetch(t, one, relay.Fetch{Limit: 1})[0].Row}}
-		clocks := []*time.Time{stopClock(one), stopClock(other)}
+		*stopClock(one) = time.Now().Add(time.Hour) // Its survey has paused since the last read.
+		stopClock(other)
 		read := func(want ...string) {
 			t.Helper()
 			for s, f := range map[*testStore]relay.Fetch{one: {Blocked: blocked}, other: {}} {
@@ -186,14 +186,10 @@ func TestPromise_P3_behind_a_blocked_backlog(t *testing.T) {
 		for _, s := range []*testStore{one, other} {
 			s.db.SetMaxOpenConns(1)
 			cost := work(t, s, func() { fetch(t, s, relay.Fetch{Blocked: blocked}) })
-			require.Less(t, cost.reads, 25_000, "the backlog is stepped over")
+			require.Less(t, cost.reads, 2_000, "the backlog is stepped over")
 		}
 		require.NoError(t, earliest.Commit())
-		read("k-1", "cold-1", "k-2")
-		for _, now := range clocks {
-			*now = now.Add(time.Hour)
-		}
-		read("earliest")
+		read("earliest", "k-1", "cold-1", "k-2")
 		require.Len(t, fetch(t, one, relay.Fetch{Reopened: blocked, Limit: 200}), 200)
 	})
 }
@@ -208,11 +204,11 @@ func TestPromise_P6_steps_over_a_blocked_backlog(t *testing.T) {
 		f := relay.Fetch{Limit: 100, Blocked: []relay.Blocked{{Key: "hot", Head: "1"}}}
 		s.db.SetMaxOpenConns(1)
 		slowClock(s)
-		for _, want := range [][]string{nil, nil, {"cold-1"}} {
+		for _, want := range [][]string{nil, nil, nil, {"cold-1"}} {
 			var got []*relay.Event
 			cost := work(t, s, func() { got = fetch(t, s, f) })
 			require.ElementsMatch(t, want, ids(got))
-			require.Less(t, cost.reads, 25_000+10_000, "the window is counted and read, and a few ids are searched for an anchor")
+			require.Less(t, cost.reads, 25_000+10_000, "one step of the survey, or the read and a search for an anchor")
 		}
 	})
 }

@@ -40,15 +40,16 @@ const (
 // decoder turns result rows into records. Values are read as the server sent them, binary or text, without
 // reflection: this is the hot path.
 type decoder struct {
-	tagged  bool  // the event id follows a tag
-	claimed bool  // the rows were just claimed
-	scans   bool  // rows are claimed later: they come without content, with the size that was estimated
-	budget  int64 // bytes of content that are kept; what comes beyond counts as over the limits
-	types   *pgtype.Map
-	now     time.Time     // the database's clock
-	likely  int           // rows that will come, as far as the last read tells
-	events  []relay.Event // room for those that are to come
-	made    int           // how much room was made
+	tagged    bool  // the event id follows a tag
+	claimed   bool  // the rows were just claimed
+	scheduled bool  // the rows answer a pgscan.ScheduledQuery
+	scans     bool  // rows are claimed later: they come without content, with the size that was estimated
+	budget    int64 // bytes of content that are kept; what comes beyond counts as over the limits
+	types     *pgtype.Map
+	now       time.Time     // the database's clock
+	likely    int           // rows that will come, as far as the last read tells
+	events    []relay.Event // room for those that are to come
+	made      int           // how much room was made
 }
 
 // records reads all rows. Content beyond the budget is dropped as it comes, so that a column that the
@@ -73,8 +74,11 @@ func (d *decoder) records(rows pgx.Rows) (recs []pgscan.Row, marker int64, err e
 			r.Key = new(string(raw[atKey]))
 		}
 		r.State = [...]relay.State{relay.StateNew, relay.StateFailed, relay.StateSending}[number(raw[atState], fields[atState].Format)]
+		if d.scheduled {
+			r.Due = time.UnixMicro(number(raw[atWait], fields[atWait].Format)).UTC()
+		}
 		switch r.Kind {
-		case pgscan.KindScheduled:
+		case pgscan.KindScheduled, pgscan.KindByDueTime:
 			r.Wait = time.Duration(number(raw[atWait], fields[atWait].Format)) * time.Microsecond
 		case pgscan.KindDue:
 			if err := d.event(&r, raw, fields); err != nil {

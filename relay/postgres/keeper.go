@@ -290,7 +290,7 @@ func (k *keeper) sweepStep(ctx context.Context) {
 	l := k.store.layout
 	id := l.col(l.cols.ID, "int8")
 	again, err := k.rows(ctx, fmt.Sprintf("SELECT %s::int8, %s FROM %s t WHERE %s = ANY ($1::int8[]) AND %s",
-		id, l.key(), l.table, id, byID(l.overdue()+" AND "+l.itsTime())), pgscan.IDs(found))
+		id, l.sweptColumns(), l.table, id, byID(l.overdue()+" AND "+l.itsTime())), pgscan.IDs(found))
 	if err == nil {
 		k.store.scanner.Recover(k.unknown(again), view)
 	}
@@ -320,7 +320,7 @@ func (k *keeper) candidates(ctx context.Context, cursor int64, lanes []bool) ([]
 	if l.statusIndex {
 		mine, args := in(cursor)
 		found, err := k.rows(ctx, fmt.Sprintf("SELECT %s::int8, %s FROM %s t WHERE %s AND %s <= $1::int8 AND %s%s ORDER BY %s + 0 LIMIT %d",
-			id, l.key(), l.table, l.is.Pending, id, l.itsTime(), mine, id, sweepFinds+20_000), args...)
+			id, l.sweptColumns(), l.table, l.is.Pending, id, l.itsTime(), mine, id, sweepFinds+20_000), args...)
 		found = k.unknown(found)
 		return found[:min(len(found), sweepFinds)], err
 	}
@@ -340,7 +340,7 @@ func (k *keeper) candidates(ctx context.Context, cursor int64, lanes []bool) ([]
 	}
 	mine, args := in(*low, k.at)
 	found, err := k.rows(ctx, fmt.Sprintf("SELECT %s::int8, %s FROM %s t WHERE %s BETWEEN $1::int8 AND $2::int8 AND %s%s ORDER BY %s LIMIT %d",
-		id, l.key(), l.table, id, byID(l.overdue()+" AND "+l.itsTime()), mine, id, sweepRows), args...)
+		id, l.sweptColumns(), l.table, id, byID(l.overdue()+" AND "+l.itsTime()), mine, id, sweepRows), args...)
 	k.at = *low - 1
 	if n < sweepRows {
 		k.at, k.resting = 0, time.Now()
@@ -388,11 +388,17 @@ func (k *keeper) rewind(ctx context.Context, cursor int64) {
 	k.at = cursor
 }
 
+// sweptColumns follow the id in the statements that rows reads.
+func (l *layout) sweptColumns() string { return l.key() + ", (" + l.is.HadSchedule + ") IS TRUE" }
+
 func (k *keeper) rows(ctx context.Context, sql string, args ...any) (recs []pgscan.Row, err error) {
 	err = k.store.db.tx(ctx, stmt{sql: sql, args: args, read: func(rows pgx.Rows) error {
 		recs, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (r pgscan.Row, err error) {
+			var hadSchedule bool
 			r.State = relay.StateNew
-			err = row.Scan(&r.ID, &r.Key)
+			if err = row.Scan(&r.ID, &r.Key, &hadSchedule); hadSchedule {
+				r.Kind = pgscan.KindScheduled
+			}
 			return r, err
 		})
 		return err

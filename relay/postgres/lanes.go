@@ -109,7 +109,7 @@ func (k *keeper) waiting(ctx context.Context, set *pgscan.LaneSet, low int64, id
 	}
 	l := k.store.layout
 	id := l.col(l.cols.ID, "int8")
-	found, err := k.rows(ctx, fmt.Sprintf("SELECT %s::int8, %s FROM %s t WHERE %s = ANY ($1::int8[])", id, l.key(), l.table, id), ids)
+	found, err := k.rows(ctx, fmt.Sprintf("SELECT %s::int8, %s FROM %s t WHERE %s = ANY ($1::int8[])", id, l.sweptColumns(), l.table, id), ids)
 	if err != nil {
 		return 0, nil, fmt.Errorf("recheck waiting rows: %w", err)
 	}

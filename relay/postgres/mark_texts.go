@@ -177,6 +177,12 @@ func (l *layout) backAt() string {
 		return "clock_timestamp()"
 	case l.own:
 		return "NULL"
+	case l.ResetsReleasedTime():
+		next, reset := l.cols.NextRetryAt, "NULL"
+		if !l.NullableRetryTime {
+			reset = l.local(next, "least("+l.instant(l.cols.CreatedAt)+", "+l.instant(next)+")")
+		}
+		return fmt.Sprintf("CASE WHEN %s > 0 THEN %s ELSE %s END", l.attempts(), l.col(next, "timestamptz"), reset)
 	}
 	return l.col(l.cols.NextRetryAt, "timestamptz")
 }

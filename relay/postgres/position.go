@@ -54,7 +54,7 @@ func (k *keeper) dueIn(ctx context.Context, c chunk, lanes []bool) ([]pgscan.Row
 		where, args = where+" AND "+l.inLane(3), append(args, lanes)
 	}
 	due, err := k.rows(ctx, fmt.Sprintf("SELECT %[1]s::int8, %[2]s FROM %[3]s t WHERE %[1]s BETWEEN $1::int8 AND $2::int8 AND %[4]s ORDER BY %[1]s",
-		l.col(l.cols.ID, "int8"), l.key(), l.table, where), args...)
+		l.col(l.cols.ID, "int8"), l.sweptColumns(), l.table, where), args...)
 	if err != nil {
 		return nil, fmt.Errorf("check the rows below the read position: %w", err)
 	}

@@ -106,6 +106,9 @@ func (r *reader) Read(ctx context.Context, q pgscan.Request) (pgscan.Response, e
 	if len(q.Lookup) > 0 {
 		stmts = append(stmts, r.askLookup(q, weighed, &a))
 	}
+	if q.Scheduled != nil {
+		stmts = append(stmts, r.askScheduled(q, weighed, &a)...)
+	}
 	if b := q.Below; b != nil {
 		stmts = append(stmts, stmt{sql: sql.below, args: inLanes(q, []any{b.UpTo, b.Busy, b.Blocked, b.Limit}), read: readIDs(&a.Below)})
 		if b.Last && len(b.Blocked) > 0 {

@@ -21,6 +21,8 @@ type statements struct {
 	reclaim        string // likewise
 	dueExact       string // and closed keys, heads, busy
 	reclaimExact   string // likewise
+	scheduled      string // limit, bytes, closed keys, busy, keys in replay, whether to return those or the others
+	nextScheduled  string
 	below          string // up to, busy, closed keys, limit
 	passed         string // up to, closed keys
 	doubts         string // busy, closed keys, limit
@@ -70,12 +72,13 @@ func newStatements(l *layout, laned bool) *statements {
 		(SELECT %s FROM %s t WHERE %s BETWEEN g.lo AND g.hi AND %s ORDER BY %s LIMIT $%d::int8 + 1) t ORDER BY %s LIMIT $%d::int8 + 1`,
 		l.mappedColumns(), l.table, id, byID(open), id, looks, id, looks), "id", 3, 4)
 	s.replay = l.replay(id)
-	s.below = fmt.Sprintf(`SELECT %s::int8 FROM %s t WHERE %s AND %s <= $1::int8 AND %s AND NOT %s
+	s.below = fmt.Sprintf(`SELECT %s::int8 FROM %s t WHERE %s AND %s <= $1::int8 AND %s AND NOT %s AND NOT %s
 		AND NOT %s%s ORDER BY %s + 0 LIMIT $4::int8`,
-		id, l.table, l.is.Pending, id, l.itsTime(), among(id, "$2::int8[]"), among(l.key(), "$3::text[]"), only(5), id)
+		id, l.table, l.is.Pending, id, l.itsTime(), l.is.Scheduled, among(id, "$2::int8[]"), among(l.key(), "$3::text[]"), only(5), id)
 	s.passed = fmt.Sprintf("SELECT %s, min(%s)::int8 FROM %s t WHERE %s AND %s <= $1::int8 AND %s GROUP BY 1",
 		l.key(), id, l.table, l.is.Pending, id, among(l.key(), "$2::text[]"))
 	s.locks = l.lockQuery()
+	l.scheduledQueries(s, id, only)
 	if l.cols.Status == "" {
 		return s
 	}
@@ -102,6 +105,11 @@ func among(value, array string) string {
 // Rows of the closed keys count as rows without content; rows for
 // which mine does not hold are nobody's. "" leaves a condition out.
 func (l *layout) scan(blocked string, mine string) string {
+	return l.scanOf(blocked, mine, l.is.Scheduled)
+}
+
+// scanOf is scan with the condition for the rows of pgscan.KindByDueTime.
+func (l *layout) scanOf(blocked, mine, scheduled string) string {
 	tried := "FALSE"
 	if l.cols.Status != "" {
 		tried = l.is.Failed
@@ -113,6 +121,9 @@ func (l *layout) scan(blocked string, mine string) string {
 	kind := "CASE "
 	if mine != "" {
 		kind += fmt.Sprintf("WHEN NOT %s THEN %d ", mine, pgscan.KindOther)
+	}
+	if scheduled != "FALSE" {
+		kind += fmt.Sprintf("WHEN %s THEN %d ", scheduled, pgscan.KindByDueTime)
 	}
 	kind += fmt.Sprintf("WHEN %s THEN CASE WHEN %s THEN %s ELSE %d END", l.is.Pending, l.itsTime(), fresh, pgscan.KindScheduled)
 	if !l.is.FailedIsNew && l.cols.Status != "" {
@@ -148,11 +159,19 @@ func (l *layout) values() string {
 // parameters give. The running sum is taken in the scan's own order, so nothing is sorted, and values
 // that are stored apart are read only when they are sent.
 func (l *layout) limited(scan, order string, limit, bytes int) string {
+	return l.limitedWith(timeToWait, scan, order, limit, bytes)
+}
+
+// timeToWait is the column wait of a record, in microseconds.
+var timeToWait = fmt.Sprintf("CASE WHEN r.kind IN (%d, %d) THEN (least(extract(epoch FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8 END",
+	pgscan.KindScheduled, pgscan.KindByDueTime)
+
+func (l *layout) limitedWith(wait, scan, order string, limit, bytes int) string {
 	take := fmt.Sprintf("%s AND (r.nth = 1 OR r.nth <= $%d::int8 AND r.run <= $%d::int8)", isDue, limit, bytes)
 	return fmt.Sprintf(`SELECT r.id, CASE WHEN %s AND (r.nth > $%d::int8 OR r.nth > 1 AND r.run > $%d::int8) THEN %d ELSE r.kind END AS kind,
 		%s FROM (SELECT k.*, count(*) FILTER (WHERE %s) OVER w AS nth, sum(k.size) FILTER (WHERE %[6]s) OVER w AS run
 		FROM (%s) k WINDOW w AS (ORDER BY %s ROWS UNBOUNDED PRECEDING)) r ORDER BY %s`,
-		isDue, limit, bytes, pgscan.KindOverLimit, l.content(take), pgscan.KindDue.Condition("k"), scan, prefixed("k.", order), prefixed("r.", order))
+		isDue, limit, bytes, pgscan.KindOverLimit, l.content(wait, take), pgscan.KindDue.Condition("k"), scan, prefixed("k.", order), prefixed("r.", order))
 }
 
 // capped wraps a scan so that content comes for all rows that are due but those that weigh more than a
@@ -161,7 +180,7 @@ func (l *layout) limited(scan, order string, limit, bytes int) string {
 func (l *layout) capped(scan string, most int) string {
 	take := fmt.Sprintf("%s AND r.size <= $%d::int8", isDue, most)
 	return fmt.Sprintf("SELECT r.id, CASE WHEN %s AND r.size > $%d::int8 THEN %d ELSE r.kind END AS kind, %s FROM (%s) r ORDER BY r.id",
-		isDue, most, pgscan.KindOverLimit, l.content(take), scan)
+		isDue, most, pgscan.KindOverLimit, l.content(timeToWait, take), scan)
 }
 
 func prefixed(alias, columns string) string {
@@ -169,9 +188,9 @@ func prefixed(alias, columns string) string {
 }
 
 // content are the rest of the record's columns, with values where take holds.
-func (l *layout) content(take string) string {
+func (l *layout) content(wait, take string) string {
 	out := []string{
-		"r.st", "CASE WHEN " + pgscan.KindScheduled.Condition("r") + " THEN (least(extract(epoch FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8 END AS wait",
+		"r.st", wait + " AS wait",
 		fmt.Sprintf("CASE WHEN r.kind > %d THEN r.key END AS key", pgscan.KindOther),
 	}
 	if l.claim == relay.ClaimRows {

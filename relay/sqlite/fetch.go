@@ -53,7 +53,9 @@ func (l *layout) describeScan() {
 		KeyToken: "postrider_token(" + l.key + ")",
 		Lane:     fmt.Sprintf("postrider_lane(coalesce(%s, CAST(rowid AS TEXT)), %d)", l.key, l.Options.Lanes),
 		New:      scan.Source{From: l.fresh, Where: l.freshWhere(), InOrder: l.fresh != l.table},
-		Backlog:  l.freshWhere(), Retried: l.is.Retried,
+		Backlog:  l.backlog(), Retried: l.is.Retried, Settled: l.is.Settled(),
+		Scheduled: l.is.Scheduled, DueTime: columnMillis(col(l.cols.NextRetryAt)),
+		Timed:        scan.Source{From: l.rest, Where: l.indexed(l.is.Pending) + " AND " + l.is.Due},
 		BlockersFrom: l.rest, FindsOldest: l.own || l.timed() && l.fresh != l.table,
 		Member: "SELECT * FROM (%s)", Join: "CROSS JOIN", ParseTime: parseMillis,
 	}
@@ -75,13 +77,16 @@ func (l *layout) describeScan() {
 
 // eventColumns is scan.Table.Columns.
 func (l *layout) eventColumns() string {
-	created := "NULL"
+	created, due := "NULL", "NULL"
+	if l.is.Scheduled != "FALSE" {
+		due = "iif(" + l.is.Scheduled + ", " + columnMillis(col(l.cols.NextRetryAt)) + ", NULL)"
+	}
 	if l.cols.CreatedAt != "" {
 		created = columnMillis(col(l.cols.CreatedAt))
 	}
 	return strings.Join([]string{
 		"rowid", l.eventID, text(l.cols.AggregateType), text(l.cols.AggregateID), text(l.cols.EventType), text(l.cols.Topic), l.key,
-		payload(l.cols.Payload), text(l.cols.Headers), l.is.Name, l.retries(), created, now, "NULL", "0", l.tag(""),
+		payload(l.cols.Payload), text(l.cols.Headers), l.is.Name, l.retries(), created, due, now, "NULL", "0", l.tag(""),
 	}, ", ")
 }
 

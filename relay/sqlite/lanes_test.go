@@ -73,9 +73,9 @@ func TestLanes_AllAreFree(t *testing.T) {
 	require.Contains(t, s.layout().Lanes.Filter("lane"), "IN (1)")
 }
 
-// TestLanes_Floor: a relay steps over the backlog of another one's lane too; what a scan knew of rows in front is
+// TestLanes_Skips: a relay steps over the backlog of another one's lane too; what a scan knew of rows in front is
 // forgotten when lanes change.
-func TestLanes_Floor(t *testing.T) {
+func TestLanes_Skips(t *testing.T) {
 	t.Parallel()
 	path, db := newFile(t, "")
 	s := open(t, path, ownTable(), func(o *relay.StoreOptions) { o.Claim, o.Lanes = relay.ClaimLanes, 2 })
@@ -87,7 +87,7 @@ func TestLanes_Floor(t *testing.T) {
 	_, err := db.ExecContext(t.Context(), "UPDATE outbox_events SET aggregate_id = 'k' WHERE id = 7")
 	require.NoError(t, err)
 	require.NotEqual(t, hot, relay.LaneOf("k", 2))
-	require.Empty(t, fetch(t, s, relay.Fetch{}), "the row is below the floor")
+	require.Empty(t, fetch(t, s, relay.Fetch{}), "the row is skipped")
 	require.NoError(t, s.Own(t.Context(), []relay.OwnLane{{Lane: hot}}))
 	require.Equal(t, []string{"hot-1"}, ids(fetch(t, s, relay.Fetch{Limit: 1})))
 }

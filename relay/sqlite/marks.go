@@ -148,7 +148,9 @@ func (l *layout) sets() []string {
 			rest = fmt.Sprintf("iif(%s, %s, %s)", l.is.HadSchedule, was, rest)
 		}
 		released := was
-		if l.own { // it is the claim's time now
+		if created := col(l.cols.CreatedAt); l.ResetsReleasedTime() && !l.NullableRetryTime {
+			released = fmt.Sprintf("iif(NOT %s AND %s < %s, %s, %s)", wasFailed, columnMillis(created), now, created, was)
+		} else if l.own || l.ResetsReleasedTime() { // it is the claim's time now
 			released = fmt.Sprintf("iif(%s, %s, NULL)", wasFailed, was)
 		}
 		set(l.cols.NextRetryAt, "CASE %s WHEN 'F' THEN %s WHEN 'D' THEN %s WHEN 'N' THEN %s ELSE %s END", kind,

@@ -58,6 +58,14 @@ func (l *layout) freshWhere() string {
 	}
 }
 
+// backlog is freshWhere with the rows that will meet it when their time comes.
+func (l *layout) backlog() string {
+	if l.timed() {
+		return l.freshWhere()
+	}
+	return l.is.Pending
+}
+
 // retryWhere are the rows whose next attempt is due, "" when freshWhere has them all.
 func (l *layout) retryWhere() string {
 	switch {

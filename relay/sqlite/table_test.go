@@ -261,14 +261,17 @@ func TestStore_Fetch_steps_over_a_blocked_backlog(t *testing.T) {
 		require.NoError(t, s.Rescan(t.Context()))
 		require.Equal(t, []string{"cold-1"}, ids(fetch(t, s, relay.Fetch{Blocked: blocked, Busy: busy})))
 	}
-	// What commits late below is found by the next sweep.
+	// A row that is replaced by hand is found within one round of the sweep.
 	_, err := db.ExecContext(t.Context(), "DELETE FROM outbox_events WHERE id = 77")
 	require.NoError(t, err)
 	_, err = db.ExecContext(t.Context(), `INSERT INTO outbox_events (id, event_id, aggregate_type, aggregate_id, event_type) VALUES (77, 'late', 'o', 'late', 't')`)
 	require.NoError(t, err)
-	require.Equal(t, []string{"cold-1"}, ids(fetch(t, s, relay.Fetch{Blocked: blocked})), "the row is below the floor")
-	*now = now.Add(time.Hour)
-	require.Equal(t, []string{"late"}, ids(fetch(t, s, relay.Fetch{Blocked: blocked})))
+	require.Equal(t, []string{"cold-1"}, ids(fetch(t, s, relay.Fetch{Blocked: blocked})), "the row is skipped")
+	for range 3 {
+		*now = now.Add(time.Hour)
+		fetch(t, s, relay.Fetch{Blocked: blocked})
+	}
+	require.Equal(t, []string{"late", "cold-1"}, ids(fetch(t, s, relay.Fetch{Blocked: blocked})))
 	require.Equal(t, []string{"cold-1"}, ids(fetch(t, s, relay.Fetch{Blocked: blocked, Busy: []relay.RowID{"77"}})))
 	require.Equal(t, []string{"hot-1", "hot-2"}, ids(fetch(t, s, relay.Fetch{Reopened: blocked, Limit: 2})))
 }

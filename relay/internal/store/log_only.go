@@ -20,7 +20,8 @@ import (
 // gives an event's state: its parked row; what its row says, if that is sent, dead, discarded or unknown; sent, once
 // the log position has passed the row.
 type logOnly struct {
-	marked // the parked table
+	marked              // the parked table
+	table  *table.Store // its queue
 	role   Role
 
 	mu      sync.Mutex
@@ -52,11 +53,11 @@ func openLogOnly(ctx context.Context, cfg *config.Config, role Role) (Outbox, er
 	}
 	o := options(cfg, role)
 	o.Table = parked.Mapping(o.Table.Name)
-	q, err := openQueue(ctx, o)
+	q, err := openTable(ctx, o)
 	if err != nil {
 		return nil, err
 	}
-	return &logOnly{marked: marked{q, cfg}, role: role}, nil
+	return &logOnly{marked: marked{q, cfg}, table: q, role: role}, nil
 }
 
 // OpenParked connects to the parked table of the configured outbox table, which need not exist.

@@ -183,6 +183,13 @@ func carriedStates(ctx context.Context, table, queue *sqlstore.Admin) (stored tw
 	if err != nil {
 		return nil, nil, err
 	}
+	err = table.WalkOverdue(ctx, func(row *relay.EventRow) error { // A snapshot cannot tell their times from those of ordinary rows.
+		stored.add(row)
+		return nil
+	})
+	if err != nil {
+		return nil, nil, err
+	}
 	copied, err := findTwins(ctx, queue, eventsOf(rows))
 	for i := range rows {
 		switch row := &rows[i]; {

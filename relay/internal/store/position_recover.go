@@ -276,7 +276,7 @@ func (r *recovery) sortOut(ctx context.Context, events []*relay.Event, copies *s
 	waiting, err := findTwins(ctx, copies.parked, events, unsentStates...)
 	for i, e := range events {
 		// The log has only what follows the position, unless a dump has inserted older rows again.
-		datable := (r.from == nil || r.recreated) && !e.CreatedAt.IsZero() && e.NotBefore.IsZero()
+		datable := (r.from == nil || r.recreated) && !e.CreatedAt.IsZero() && !e.NotBefore.After(time.Now())
 		old := r.bookmark.Through.Sub(e.CreatedAt) > commitLag
 		switch {
 		case locations[i].Receipt != nil, sent.of(e) != nil, waiting.of(e) != nil:

@@ -102,7 +102,11 @@ func options(cfg *config.Config, role Role) relay.StoreOptions {
 }
 
 func openQueue(ctx context.Context, o relay.StoreOptions) (Queue, error) {
-	return opened(table.Open(ctx, drivers.Connect, o))
+	return opened(openTable(ctx, o))
+}
+
+func openTable(ctx context.Context, o relay.StoreOptions) (*table.Store, error) {
+	return table.Open(ctx, drivers.Connect, o)
 }
 
 // opened keeps a nil pointer from becoming a Queue that is not nil.

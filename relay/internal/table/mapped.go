@@ -92,8 +92,8 @@ func (s *mapped) describe(a *sqlstore.Admin) {
 	table := s.Table + " t"
 	a.Dialect = sqlstore.Dialect{
 		Table: table, Row: s.rowID(), Key: sqlstore.KeyExpr(&s.m.Columns, s.col), Now: s.sql.Now(),
-		Due:  fmt.Sprintf("coalesce(%s, 0) <= %s", s.micros(s.m.Columns.NextRetryAt), s.sql.Now()),
-		Text: s.text, Micros: s.micros, Clock: s.clock, ExtraSet: s.completeDelay,
+		Due: fmt.Sprintf("coalesce(%s, 0) <= %s", s.micros(s.m.Columns.NextRetryAt), s.sql.Now()),
+		Is:  state.Conditions{Scheduled: s.scheduled()}, Text: s.text, Micros: s.micros, Clock: s.clock, ExtraSet: s.completeDelay,
 	}
 	a.Indexes = sqlstore.Indexes{NewSource: table, RareSource: table}
 	a.States, a.Mapped = relay.States{Sent: s.statusValue(s.states.Sent)}, adminTable{s.Store}

@@ -29,7 +29,11 @@ func (s *mapped) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error
 	for _, blocked := range f.Blocked {
 		b.blocked[hashKey(&blocked.Key)] = true
 	}
-	if err := b.fill(ctx); err != nil {
+	err := b.fill(ctx)
+	if driver, ok := s.db.(interface{ CheckMoved(busy bool) error }); ok && err == nil {
+		err = driver.CheckMoved(len(f.Busy) > 0)
+	}
+	if err != nil {
 		s.pass = pass{} // it has moved past rows that are not returned
 		return relay.Fetched{}, fmt.Errorf("fetch: %w", err)
 	}

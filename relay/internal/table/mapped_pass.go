@@ -34,6 +34,7 @@ type pass struct {
 	held        map[uint64]bool // keys whose remaining rows are skipped, because an earlier one was
 	large       *entry          // the last batch had no room for it
 	truncated   bool
+	unplaced    int       // scheduled rows that were listed and dropped
 	anyInFlight bool      // among the visited entries
 	notBefore   time.Time // of the next pass
 	keysSince   time.Time
@@ -110,7 +111,7 @@ func (s *Store) listed() string {
 func (s *mapped) startPass(ctx context.Context, busy int) error {
 	began, last := time.Now(), &s.pass
 	p := pass{held: map[uint64]bool{}, keysSince: last.keysSince}
-	limit, known := s.passRows+busy, map[relay.RowID]*entry{}
+	limit, known := s.passRows+busy+last.unplaced, map[relay.RowID]*entry{}
 	for i := range last.entries {
 		switch e := &last.entries[i]; e.visit {
 		case skipped:
@@ -127,6 +128,7 @@ func (s *mapped) startPass(ctx context.Context, busy int) error {
 		p.keysSince = began
 	}
 	var waiting []relay.RowID
+	var times listedTimes
 	err := s.db.Read(ctx, s.listing(limit), func(values [][]byte) error {
 		if values[0] == nil {
 			return errors.New("an unsent row has an id that is NULL or of an unusable type; give the row a valid id")
@@ -137,7 +139,9 @@ func (s *mapped) startPass(ctx context.Context, busy int) error {
 				waiting = append(waiting, e.row)
 			}
 		}
-		p.entries = append(p.entries, e)
+		if p.entries = append(p.entries, e); len(values) > 2 {
+			times.add(values[2], values[3])
+		}
 		return nil
 	})
 	if err != nil {
@@ -151,7 +155,9 @@ func (s *mapped) startPass(ctx context.Context, busy int) error {
 			delete(p.waiting, id)
 		}
 	}
-	p.truncated = len(p.entries) == limit
+	listed := len(p.entries)
+	p.entries = times.place(p.entries, listed == limit)
+	p.truncated, p.unplaced = listed == limit, listed-len(p.entries)
 	if took := time.Since(began); took > cheapListing && !p.truncated {
 		p.notBefore = time.Now().Add(min(pauseFactor*took, s.maxPause))
 	}
@@ -159,6 +165,13 @@ func (s *mapped) startPass(ctx context.Context, busy int) error {
 	return nil
 }
 
+// listing leaves out the scheduled rows that are not due. If there can be any, it also selects what listedTimes needs.
 func (s *mapped) listing(limit int) string {
-	return fmt.Sprintf("SELECT %s, %s FROM %s t WHERE %s ORDER BY %s LIMIT %d", s.rowID(), s.tag(), s.Table, s.listed(), s.orderBy(), limit)
+	columns, where := s.rowID()+", "+s.tag(), s.listed()
+	if scheduled, c := s.scheduled(), &s.m.Columns; scheduled != "FALSE" {
+		due := s.micros(c.NextRetryAt)
+		columns += fmt.Sprintf(", CASE WHEN %s THEN %s END, %s", scheduled, due, s.micros(c.CreatedAt))
+		where += fmt.Sprintf(" AND CASE WHEN %s > %s THEN NOT %s ELSE TRUE END", due, s.sql.Now(), scheduled)
+	}
+	return fmt.Sprintf("SELECT %s FROM %s t WHERE %s ORDER BY %s LIMIT %d", columns, s.Table, where, s.orderBy(), limit)
 }

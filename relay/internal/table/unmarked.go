@@ -1,6 +1,7 @@
 package table
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -164,4 +165,10 @@ func (u *Unmarked) write(ctx context.Context, privilege string, ids []string, st
 // AboutCompanion reports whether an error concerns the companion table rather than the outbox table.
 func AboutCompanion(err *relay.SetupError) bool {
 	return strings.HasSuffix(strings.TrimRight(err.Thing, "\"`"), "_postrider")
+}
+
+// IndexesEventIDs reports whether an event can be looked up without scanning the table.
+func (u *Unmarked) IndexesEventIDs() bool {
+	column := cmp.Or(u.s.m.Columns.EventID, u.s.m.ID[0])
+	return slices.ContainsFunc(u.s.Indexes, func(x db.Index) bool { return !x.Partial && slices.Index(x.Columns, column) == 0 })
 }

@@ -1,7 +1,7 @@
 -- read forward, with sizes
 SELECT r.id, CASE
   WHEN r.kind = 1 AND (r.nth > $2::int8 OR r.nth > 1 AND r.run > $3::int8) THEN 3 ELSE r.kind END AS kind, r.st, CASE
-  WHEN r.kind = 2 THEN (least(extract(epoch
+  WHEN r.kind IN (2, 6) THEN (least(extract(epoch
 FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8 END AS wait, CASE
   WHEN r.kind > 0 THEN r.key END AS key, CASE
   WHEN r.kind = 1 THEN r.event_id END AS event_id, CASE
@@ -15,6 +15,7 @@ FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8 END AS wait, CASE
   WHEN r.kind = 1 AND (r.nth = 1 OR r.nth <= $2::int8 AND r.run <= $3::int8) THEN r.payload::text END AS payload, r.token, r.size
 FROM (SELECT k.*, count(*) FILTER (WHERE k.kind = 1) OVER w AS nth, sum(k.size) FILTER (WHERE k.kind = 1) OVER w AS run
 FROM (SELECT t."id"::int8 AS id, CASE
+  WHEN (t."next_retry_time" IS NOT NULL AND t."status" = 'PENDING'::character varying(10) AND (((t."next_retry_time" AT TIME ZONE 'Asia/Kolkata') > (t."created_at" AT TIME ZONE 'Asia/Kolkata') + interval '1000 ms' AND coalesce(t."retry_count", 0) = 0 AND (t."next_retry_time" AT TIME ZONE 'Asia/Kolkata') > (t."updated_at" AT TIME ZONE 'Asia/Kolkata') + interval '1000 ms' AND NOT (coalesce(t."last_error", '') <> '')) IS TRUE)) THEN 6
   WHEN t."status" = 'PENDING'::character varying(10) THEN CASE
   WHEN (t."next_retry_time" IS NULL OR t."next_retry_time" <= (statement_timestamp() AT TIME ZONE 'Asia/Kolkata') OR t."next_retry_time" = 'infinity') THEN 1 ELSE 2 END
   WHEN (t."status" = 'PROCESSING'::character varying(10) AND (t."updated_at" > ((statement_timestamp() - interval '60000 milliseconds') AT TIME ZONE 'Asia/Kolkata') AND t."updated_at" <= greatest((statement_timestamp() AT TIME ZONE 'Asia/Kolkata') + interval '60000 milliseconds', ((statement_timestamp() - interval '60000 milliseconds') AT TIME ZONE 'Asia/Kolkata') + 2 * interval '60000 milliseconds')) IS NOT TRUE) THEN 1
@@ -30,7 +31,7 @@ ORDER BY r.id;
 -- read due rows
 SELECT r.id, CASE
   WHEN r.kind = 1 AND (r.nth > $2::int8 OR r.nth > 1 AND r.run > $3::int8) THEN 3 ELSE r.kind END AS kind, r.st, CASE
-  WHEN r.kind = 2 THEN (least(extract(epoch
+  WHEN r.kind IN (2, 6) THEN (least(extract(epoch
 FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8 END AS wait, CASE
   WHEN r.kind > 0 THEN r.key END AS key, CASE
   WHEN r.kind = 1 THEN r.event_id END AS event_id, CASE
@@ -44,6 +45,7 @@ FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8 END AS wait, CASE
   WHEN r.kind = 1 AND (r.nth = 1 OR r.nth <= $2::int8 AND r.run <= $3::int8) THEN r.payload::text END AS payload, r.token, r.size
 FROM (SELECT k.*, count(*) FILTER (WHERE k.kind = 1) OVER w AS nth, sum(k.size) FILTER (WHERE k.kind = 1) OVER w AS run
 FROM (SELECT t."next_retry_time" AS at, t."id"::int8 AS id, CASE
+  WHEN (t."next_retry_time" IS NOT NULL AND t."status" = 'PENDING'::character varying(10) AND (((t."next_retry_time" AT TIME ZONE 'Asia/Kolkata') > (t."created_at" AT TIME ZONE 'Asia/Kolkata') + interval '1000 ms' AND coalesce(t."retry_count", 0) = 0 AND (t."next_retry_time" AT TIME ZONE 'Asia/Kolkata') > (t."updated_at" AT TIME ZONE 'Asia/Kolkata') + interval '1000 ms' AND NOT (coalesce(t."last_error", '') <> '')) IS TRUE)) THEN 6
   WHEN t."status" = 'PENDING'::character varying(10) THEN CASE
   WHEN (t."next_retry_time" IS NULL OR t."next_retry_time" <= (statement_timestamp() AT TIME ZONE 'Asia/Kolkata') OR t."next_retry_time" = 'infinity') THEN 1 ELSE 2 END
   WHEN (t."status" = 'PROCESSING'::character varying(10) AND (t."updated_at" > ((statement_timestamp() - interval '60000 milliseconds') AT TIME ZONE 'Asia/Kolkata') AND t."updated_at" <= greatest((statement_timestamp() AT TIME ZONE 'Asia/Kolkata') + interval '60000 milliseconds', ((statement_timestamp() - interval '60000 milliseconds') AT TIME ZONE 'Asia/Kolkata') + 2 * interval '60000 milliseconds')) IS NOT TRUE) THEN 1
@@ -59,7 +61,7 @@ ORDER BY r.at, r.id;
 -- read below the cursor
 SELECT t."id"::int8
 FROM "shop"."Outbox.Event" t
-WHERE t."status" = 'PENDING'::character varying(10) AND t."id" <= $1::int8 AND (t."next_retry_time" IS NULL OR t."next_retry_time" <= (statement_timestamp() AT TIME ZONE 'Asia/Kolkata') OR t."next_retry_time" = 'infinity') AND NOT ((t."id" IN (SELECT unnest($2::int8[]))) IS TRUE) AND NOT ((coalesce(t."message_key"::text, t."aggregate_id"::text) IN (SELECT unnest($3::text[]))) IS TRUE)
+WHERE t."status" = 'PENDING'::character varying(10) AND t."id" <= $1::int8 AND (t."next_retry_time" IS NULL OR t."next_retry_time" <= (statement_timestamp() AT TIME ZONE 'Asia/Kolkata') OR t."next_retry_time" = 'infinity') AND NOT (t."next_retry_time" IS NOT NULL AND t."status" = 'PENDING'::character varying(10) AND (((t."next_retry_time" AT TIME ZONE 'Asia/Kolkata') > (t."created_at" AT TIME ZONE 'Asia/Kolkata') + interval '1000 ms' AND coalesce(t."retry_count", 0) = 0 AND (t."next_retry_time" AT TIME ZONE 'Asia/Kolkata') > (t."updated_at" AT TIME ZONE 'Asia/Kolkata') + interval '1000 ms' AND NOT (coalesce(t."last_error", '') <> '')) IS TRUE)) AND NOT ((t."id" IN (SELECT unnest($2::int8[]))) IS TRUE) AND NOT ((coalesce(t."message_key"::text, t."aggregate_id"::text) IN (SELECT unnest($3::text[]))) IS TRUE)
 ORDER BY t."id" + 0 LIMIT $4::int8;
 
 -- mark new rows as sent

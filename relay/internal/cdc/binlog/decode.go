@@ -139,7 +139,7 @@ func (d *decoder) decode(ctx context.Context, gtid string, i insert) ([]relay.Ev
 		if !e.CreatedAt.IsZero() {
 			e.Age = max(0, now.Sub(e.CreatedAt))
 		}
-		e.NotBefore = mapping.NotBefore(e.NotBefore, now)
+		e.NotBefore = mapping.NotBefore(e.NotBefore, i.at.Add(time.Second), now) // The log has whole seconds.
 		events[n] = e
 	}
 	return events, nil

@@ -5,6 +5,7 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/cdc"
@@ -25,10 +26,13 @@ type Bookmark struct {
 	Restarted time.Time `json:"restarted,omitzero"`
 	// Through is the creation time of the newest event that has been read, or the time when nothing was left to read.
 	Through time.Time `json:"through,omitzero"`
+	// Read is Through, or a later time at which the reader was keeping up. Scheduled events wait until it has passed their time.
+	Read time.Time `json:"read,omitzero"`
 }
 
 const (
 	bookmarkAfterEvents = 10 * time.Second
+	bookmarkWhileDue    = time.Second
 	bookmarkWhileIdle   = time.Minute
 	bookmarkTimeout     = 2 * time.Second
 )
@@ -96,10 +100,11 @@ type bookmarks struct {
 	Bookmark
 	writtenAt time.Time
 	outdated  bool // events were read since then
+	awaited   bool // a scheduled event needs Read now or soon
 }
 
-// note records a batch that is published or parked.
-func (b *bookmarks) note(batch cdc.Batch) {
+// note records a batch that is published or parked. Unless keptUpAt is zero, the log had nothing older left then.
+func (b *bookmarks) note(batch cdc.Batch, keptUpAt time.Time) {
 	now := time.Now()
 	b.outdated = b.outdated || !b.Through.After(b.Restarted) // Passed needs a bookmark from after the restart.
 	if n := len(batch.Changes); n > 0 {
@@ -109,11 +114,12 @@ func (b *bookmarks) note(batch cdc.Batch) {
 	} else if batch.CaughtUp {
 		b.Through = now
 	}
+	b.Read = slices.MaxFunc([]time.Time{b.Read, b.Through, keptUpAt}, time.Time.Compare)
 }
 
 func (b *bookmarks) due() bool {
 	age := time.Since(b.writtenAt)
-	return b.outdated && age >= bookmarkAfterEvents || age >= bookmarkWhileIdle
+	return b.awaited && age >= bookmarkWhileDue || b.outdated && age >= bookmarkAfterEvents || age >= bookmarkWhileIdle
 }
 
 // writeBookmark fails only if the database has lost an earlier one. Any other error costs no event, and must not
@@ -124,6 +130,9 @@ func (s *session) writeBookmark(ctx context.Context) error {
 	next := s.bookmarks.Bookmark
 	if next.Outbox, next.Position = s.o.Name, new(s.done); next.Since.IsZero() {
 		next.Since = time.Now()
+	}
+	if next.Read.IsZero() { // That would let every scheduled event pass.
+		next.Read = time.Unix(0, 0).UTC()
 	}
 	err := s.o.Parked.SetBookmark(ctx, func(stored string) (string, error) {
 		previous := parseBookmark(stored).Stamp
@@ -141,6 +150,8 @@ func (s *session) writeBookmark(ctx context.Context) error {
 		s.o.Logger.Debug("cannot record the log position in the database", "error", err.Error())
 	default:
 		s.bookmarks.Bookmark, s.bookmarks.outdated = next, false
+		soon, err := s.o.Parked.ScheduledSoon(ctx)
+		s.bookmarks.awaited = soon || err != nil
 	}
 	return nil
 }

@@ -24,6 +24,8 @@ type Parked interface {
 	Snapshot(ctx context.Context, seq int64, fill func(add func([]*relay.Event) error) (start string, err error)) error
 	// BlockedKeys lists up to limit keys whose next event must wait behind a parked one, now or in the next two minutes.
 	BlockedKeys(ctx context.Context, limit int) ([]string, error)
+	// ScheduledSoon reports whether a scheduled event is due, now or in the next two minutes.
+	ScheduledSoon(ctx context.Context) (bool, error)
 	// Bookmark returns what SetBookmark has stored, or "". SetBookmark replaces it atomically.
 	Bookmark(ctx context.Context) (string, error)
 	SetBookmark(ctx context.Context, next func(stored string) (string, error)) error

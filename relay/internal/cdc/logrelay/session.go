@@ -65,12 +65,16 @@ func (s *session) run(ctx context.Context) error {
 			return err
 		}
 		s.done = batch.After
-		if s.bookmarks.note(batch); s.bookmarks.due() && ctx.Err() == nil {
+		drained := batch.CaughtUp && s.o.OnDrained != nil
+		var keptUpAt time.Time
+		if drained || batch.CaughtUp && len(batch.Changes) < s.o.Batch {
+			keptUpAt = began
+		}
+		if s.bookmarks.note(batch, keptUpAt); (s.bookmarks.due() || drained && s.bookmarks.awaited) && ctx.Err() == nil {
 			if err := s.writeBookmark(ctx); err != nil {
 				return err
 			}
 		}
-		drained := batch.CaughtUp && s.o.OnDrained != nil
 		idle := len(batch.Changes) == 0 && (s.stored.Count > 0 || time.Since(s.stored.At).Abs() >= idleCheckpoint)
 		if (drained || idle) && s.done != *s.stored.Position {
 			if err := s.save(ctx, Checkpoint{Seq: s.stored.Seq, Position: &batch.After}); err != nil {
@@ -112,6 +116,7 @@ func (s *session) apply(ctx context.Context, changes []cdc.Change) error {
 	events := make([]*relay.Event, len(s.stored.Park))
 	for n, i := range s.stored.Park {
 		events[n] = changes[i].Event
+		s.bookmarks.awaited = s.bookmarks.awaited || !events[n].NotBefore.IsZero()
 	}
 	if err := s.park(ctx, s.stored.Seq, events); err != nil {
 		return err

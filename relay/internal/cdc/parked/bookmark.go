@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/db"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 // The bookmark is a second row of the state table. Its seq stays 0, because earlier releases take any row with a
@@ -25,6 +26,26 @@ func (t *Table) Bookmark(ctx context.Context) (text string, err error) {
 		return "", fmt.Errorf("read %s: %w", t.state, err)
 	}
 	return text, nil
+}
+
+// StoreBookmark reads the bookmark through the connections of the parked table's store.
+type StoreBookmark struct {
+	admin *sqlstore.Admin
+	table string
+}
+
+// BookmarkThrough takes the parked table's store, and the name of the outbox table.
+func BookmarkThrough(admin *sqlstore.Admin, table string) StoreBookmark {
+	return StoreBookmark{admin, table}
+}
+
+// Bookmark is Table.Bookmark.
+func (s StoreBookmark) Bookmark(ctx context.Context) (string, error) {
+	rows, err := s.admin.Query(ctx, "SELECT start_position FROM "+quoted(s.admin.DB(), s.table, stateSuffix)+" WHERE id = "+bookmarkRow)
+	if err != nil || len(rows) == 0 {
+		return "", err
+	}
+	return rows[0][0].String, nil
 }
 
 func (t *Table) bookmark(ctx context.Context, tx *sql.Tx) (text string, err error) {

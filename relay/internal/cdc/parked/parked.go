@@ -112,7 +112,7 @@ func (t *Table) lockState(ctx context.Context, tx *sql.Tx) (seq int64, err error
 // insert keeps its statements within the limits on parameters and packet size. A negative id numbers the rows from
 // there; otherwise the database does.
 func (t *Table) insert(ctx context.Context, tx *sql.Tx, events []relay.EventRow, id int64) (err error) {
-	columns := "(" + rowColumns + ", " + stateColumns + ")"
+	columns := "(" + rowColumns + ", " + stateColumns + ", updated_at)"
 	if id < 0 {
 		columns = "(id, " + columns[1:] + t.dialect.Parking().ExplicitID
 	}
@@ -138,7 +138,7 @@ func (t *Table) insert(ctx context.Context, tx *sql.Tx, events []relay.EventRow,
 				values = append([]any{id}, values...)
 				id++
 			}
-			rows = append(rows, "("+p.bind(values...)+")")
+			rows = append(rows, "("+p.bind(values...)+", COALESCE("+p.bind(updatedAt(&row))+", "+t.dialect.Parking().Now+"))")
 		}
 		if insert := "INSERT INTO " + t.events + " " + columns + " VALUES " + strings.Join(rows, ", "); large {
 			err = execPrepared(ctx, tx, insert, p.args)
@@ -213,14 +213,13 @@ func forRows(statement string, rows []relay.RowID) (statements []string) {
 }
 
 // BlockedKeys returns up to limit keys whose later events must be parked to stay in order. A scheduled event counts
-// from two minutes before it is due, which is longer than the log reader keeps the answer.
+// from two minutes before it is due.
 func (t *Table) BlockedKeys(ctx context.Context, limit int) (keys []string, err error) {
 	blocks := "status IN ('NEW', 'SENDING', 'FAILED')"
 	if t.options.OnDead != relay.OnDeadSkip {
 		blocks = "status IN ('NEW', 'SENDING', 'FAILED', 'DEAD') AND (status <> 'DEAD' OR " + state.DiscardNote("last_error") + " IS NOT TRUE)"
 	}
-	now := t.dialect.Parking().Now
-	blocks += " AND (status <> 'NEW' OR next_retry_at IS NULL OR next_retry_at < " + now + " + INTERVAL '2' MINUTE)"
+	blocks += " AND (status <> 'NEW' OR next_retry_at IS NULL OR next_retry_at < " + t.soon() + ")"
 	query := fmt.Sprintf("SELECT DISTINCT message_key FROM %s WHERE %s AND message_key IS NOT NULL LIMIT %d", t.events, blocks, limit)
 	err = t.within(ctx, func(ctx context.Context, tx *sql.Tx) error {
 		keys, err = column[string](ctx, tx, query)

@@ -59,6 +59,15 @@ func rowValues(d db.Dialect, r *relay.EventRow) []any {
 		string(e.State), e.RetryCount, due, lastError}
 }
 
+// updatedAt is nil for the current time. A scheduled event keeps the time of its writing, because a store takes a due time
+// that is not after updated_at for an operator's.
+func updatedAt(r *relay.EventRow) any {
+	if r.State != relay.StateNew || r.NextRetryAt.IsZero() || r.CreatedAt.IsZero() {
+		return nil
+	}
+	return r.CreatedAt.UTC()
+}
+
 // headersValue returns the headers column. That of a malformed event is no JSON object, so the relay marks the row
 // DEAD, and does so after each retry until an operator has corrected it.
 func headersValue(d db.Dialect, e *relay.Event) any {

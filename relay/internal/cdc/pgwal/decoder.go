@@ -118,7 +118,7 @@ func (d *decoder) insert(ctx context.Context, x pglogrepl.XLogData) error {
 	if d.row, err = appendColumns(d.row[:0], x.WALData[header:]); err != nil {
 		return fmt.Errorf("insert at LSN %s: %w", x.WALStart, err)
 	}
-	e, err := d.mapper.event(ctx, d.row, x.ServerTime)
+	e, err := d.mapper.event(ctx, d.row, d.committedAt, x.ServerTime)
 	if e == nil {
 		return err
 	}

@@ -127,7 +127,7 @@ func (l *walLog) newMapper(t *pgtable.Table, columns []column) (*mapper, error) 
 
 // event copies what it needs from row. It returns nil for a row that is already sent or discarded, such as one
 // restored from an archive. now is by the server's clock.
-func (m *mapper) event(ctx context.Context, row [][]byte, now time.Time) (_ *relay.Event, err error) {
+func (m *mapper) event(ctx context.Context, row [][]byte, written, now time.Time) (_ *relay.Event, err error) {
 	if len(row) != m.width {
 		return nil, fmt.Errorf("a row has %d columns, expected %d", len(row), m.width)
 	}
@@ -156,6 +156,6 @@ func (m *mapper) event(ctx context.Context, row [][]byte, now time.Time) (_ *rel
 	if err != nil {
 		return nil, fmt.Errorf("read next_retry_at of row %q: %w", e.Row, err)
 	}
-	e.NotBefore = mapping.NotBefore(due, now)
+	e.NotBefore = mapping.NotBefore(due, written, now)
 	return e, nil
 }

@@ -97,7 +97,7 @@ func (l *walLog) snapshot(ctx context.Context, t *pgtable.Table, exported string
 				return err
 			}
 		}
-		e, err := m.event(ctx, rows.Values(), now)
+		e, err := m.event(ctx, rows.Values(), now, now)
 		if err != nil {
 			return err
 		}

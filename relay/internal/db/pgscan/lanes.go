@@ -3,6 +3,7 @@ package pgscan
 import (
 	"maps"
 	"slices"
+	"time"
 
 	"github.com/postrider/postrider/relay"
 )
@@ -75,7 +76,7 @@ func (s *Scanner) Assign(set *LaneSet, start Start, resume bool) {
 	}
 	s.lanes = set
 	s.epoch++
-	s.tracker, s.startup = newTracker(start.Cursor), nil
+	s.tracker, s.startup, s.nextScheduled = newTracker(start.Cursor), nil, time.Time{}
 	s.tracker.inFlight, s.tracker.settled, s.tracker.maxGaps = old.inFlight, old.settled, old.maxGaps
 	for key, first := range start.Blocked {
 		s.tracker.inherit(key, keyRange{first, first})

@@ -21,7 +21,7 @@ type Start struct {
 func (s *Scanner) Reset(cursor int64, holders []string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.tracker, s.startup = newTracker(cursor), nil
+	s.tracker, s.startup, s.nextScheduled = newTracker(cursor), nil, time.Time{}
 	if len(holders) > 0 {
 		s.startup = &gapGroup{holders: holders}
 	}
@@ -137,12 +137,8 @@ func (s *Scanner) Recover(rows []Row, began View) {
 	s.tracker.ready = s.tracker.ready.union(ofIDs(IDs(rows)))
 	// With row claims, other relays release rows unannounced. While reads look below the cursor, the sweep only came first.
 	if !s.opts.Claims && !s.opts.Unordered && s.startup == nil {
-		scheduled := make(map[int64]bool, len(s.tracker.delayed)) // An operator's retry can bring these forward.
-		for _, d := range s.tracker.delayed {
-			scheduled[d.id] = true
-		}
 		for _, r := range rows {
-			if !scheduled[r.ID] {
+			if r.Kind != KindScheduled { // An operator's retry can bring these forward.
 				s.recovered++
 			}
 		}

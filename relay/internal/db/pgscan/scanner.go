@@ -35,7 +35,8 @@ var defaultLimits = limits{lookup: 5_000, replay: 10_000, due: 1_000, blockers: 
 type Options struct {
 	Claims      bool     // Rows are claimed before they are returned.
 	Unordered   bool     // Ids are not allocated in order, so gaps mean nothing and every Fetch has a BelowQuery.
-	TrackDelays bool     // The retry index does not find scheduled rows, so the Scanner remembers their times.
+	TrackDelays bool     // The retry index does not find new rows with a time, so the Scanner remembers their times.
+	Schedules   bool     // The table can have rows of KindByDueTime.
 	Lanes       *LaneSet // It is the initial set, or nil in the claim modes without lanes.
 }
 
@@ -61,7 +62,8 @@ type Scanner struct {
 	skipForward   bool // The last Fetch left ready rows behind, and nothing newer may overtake them.
 	oversize      bool // The last Fetch had no room for an oversize event, so reattempts must not go first.
 	exactDueUntil time.Time
-	dueFlowing    bool // See DueQuery.Flowing.
+	dueFlowing    bool      // See DueQuery.Flowing.
+	nextScheduled time.Time // No scheduled row is due before then. It is zero if that is unknown.
 	recovered     int64
 }
 
@@ -99,6 +101,9 @@ func (s *Scanner) Fetch(ctx context.Context, f relay.Fetch, now time.Time) (rela
 	got, err := s.source.Read(ctx, first)
 	if err != nil {
 		return relay.Fetched{}, err
+	}
+	if s.noteScheduled(first, got) {
+		return s.Fetch(ctx, f, now)
 	}
 	second := s.planRecheck(t, first, got)
 	var more Response
@@ -148,7 +153,7 @@ func (s *Scanner) plan(f relay.Fetch, busy []int64, now time.Time) (*tracker, Re
 	if len(t.replay) > 0 && !below {
 		req.Replay = &ReplayQuery{From: t.replayFrom(), To: t.cursor, Keys: slices.Sorted(maps.Keys(t.replay)), Window: s.limits.replay}
 	}
-	req.Lookup = s.firstSpans(t.ready)
+	req.Lookup, req.Scheduled = s.firstSpans(t.ready), s.scheduledQuery(&req, busy, now)
 	if !s.skipForward {
 		s.window = min(max(s.window, f.Limit, MinWindow), max(maxWindow, f.Limit))
 		req.Forward = &ForwardQuery{After: t.cursor, Window: s.window, Blocked: s.blocked.keys}
@@ -271,16 +276,17 @@ func (s *Scanner) commit(t *tracker, c *selection) relay.Fetched {
 	}
 	t.cursor = c.cursor
 	t.addGaps(c.holders, c.fresh)
-	slices.SortFunc(c.picks, CompareIDs)
+	sortPicks(c.picks)
 	got := relay.Fetched{More: c.more, Events: make([]*relay.Event, 0, len(c.picks))}
 	for i := range c.picks {
 		r := &c.picks[i]
 		if !s.opts.Claims {
-			t.inFlight[r.ID] = returned{attempts: int32(r.Event.RetryCount), retry: r.retry && r.State != relay.StateNew}
+			t.inFlight[r.ID] = returned{attempts: int32(r.Event.RetryCount), retry: r.retry && r.State != relay.StateNew || !r.Due.IsZero()}
 		}
 		if s.opts.Claims && r.State == relay.StateSending {
 			got.Reclaimed++
 		}
+		r.Event.NotBefore = r.Due
 		got.Events = append(got.Events, r.Event)
 	}
 	for _, r := range c.blockers {

@@ -24,6 +24,9 @@ type selection struct {
 	taken map[int64]bool // It has the ids of picks, since several queries may return the same row.
 	bound int64          // From this id on, rows from the second request may have overtaken a gap.
 
+	queue, replayQueue ScheduledRows // These are not picked yet.
+	forwardCut         bool          // The forward read had rows behind an id that was not looked up.
+
 	done, appeared, keep Spans // See tracker.resolve.
 	readyDone            bool  // Every ready id was read, and is picked or no longer ready.
 	skipped, scheduled   []Row
@@ -50,7 +53,7 @@ func (s *Scanner) selectRows(t *tracker, f relay.Fetch, busy []int64, first Requ
 	c := &selection{
 		limit: f.Limit, bytes: f.MaxBytes, partial: first.Lanes != nil, busy: busy, heads: s.blocked.heads, tracker: t, now: got.Now,
 		taken: map[int64]bool{}, bound: math.MaxInt64, replayed: math.MinInt64, cursor: t.cursor, window: s.window, replayDone: first.Replay == nil,
-		more: first.Forward == nil && !f.HeadsOnly,
+		more: first.Forward == nil && !f.HeadsOnly, queue: got.Scheduled, replayQueue: got.ScheduledReplay,
 	}
 	if more.LocksAfter != nil && second.LocksAfter {
 		c.bound = t.firstUncertain(more.LocksAfter, covered(second, more))
@@ -58,6 +61,7 @@ func (s *Scanner) selectRows(t *tracker, f relay.Fetch, busy []int64, first Requ
 			c.bound = 0
 		}
 	}
+	c.bound = min(c.bound, s.sight(more.Lookup, got.Now)) // The ScheduledQuery ran too early to see such a row.
 	for _, r := range got.Blockers {
 		c.addBlocker(r)
 	}
@@ -73,7 +77,7 @@ func (s *Scanner) selectRows(t *tracker, f relay.Fetch, busy []int64, first Requ
 	full := got.DueFull || slices.ContainsFunc(due, func(r Row) bool { return r.Kind == KindOverLimit })
 	c.tooManyDue = full && !first.Due.Exact
 	if !s.oversize {
-		due = c.takeShare(due, f.Limit/2, f.MaxBytes/2)
+		due = c.takeShare(due, f.Limit/2, f.MaxBytes/2, c.admit)
 	}
 	if c.readyDone && first.Replay != nil {
 		c.takeReplay(got, first.Replay)
@@ -85,7 +89,8 @@ func (s *Scanner) selectRows(t *tracker, f relay.Fetch, busy []int64, first Requ
 	if s.opts.Claims {
 		c.keepBusy(forward)
 	}
-	due = c.takeShare(due, f.Limit, f.MaxBytes)
+	due = c.takeShare(due, f.Limit, f.MaxBytes, c.admit)
+	c.more = c.more || c.queue.unfinished() || c.replayQueue.unfinished()
 	c.more = c.more || !c.readyDone || !c.replayDone || len(due) > 0 || got.DueFull && len(c.picks) > 0 || c.tooManyDue
 	return c
 }
@@ -116,7 +121,7 @@ func (c *selection) split(first Request, got Response, second Request, more Resp
 		return forward, ready
 	}
 	if unseen := missing(c.tracker.cursor, IDs(got.Forward)).minus(c.done); len(unseen) > 0 {
-		forward, c.more = rowsBelow(forward, unseen[0].Lo), true
+		forward, c.more, c.forwardCut = rowsBelow(forward, unseen[0].Lo), true, true
 	}
 	return forward, ready
 }
@@ -188,7 +193,7 @@ func (c *selection) replaying(r Row) (from int64, yes bool) {
 // screen reports whether a row may be picked. Otherwise it records why not, if the tracker needs to know.
 func (c *selection) screen(r Row) (candidate bool) {
 	switch {
-	case r.Kind == KindOther || c.isBusy(r.ID):
+	case r.Kind == KindOther || r.Kind == KindByDueTime || c.isBusy(r.ID):
 		return false
 	case r.Kind == KindBlocking:
 		c.addBlocker(r)
@@ -235,11 +240,12 @@ func (c *selection) takeReady(ready []Row) (held []Row) {
 		if !c.screen(r) {
 			continue
 		}
-		if from, yes := c.replaying(r); yes && r.ID >= from {
+		from, replaying := c.replaying(r)
+		if replaying && r.ID >= from {
 			held = append(held, r)
 			continue
 		}
-		if !c.admit(r) {
+		if replaying && !c.admit(r) || !replaying && !c.admitInOrder(r) {
 			c.keepReady(ready[i:])
 			break
 		}
@@ -255,7 +261,7 @@ func (c *selection) keepReady(rs []Row) {
 // keepBusy remembers new rows that the cursor passed because an earlier row with the same id is still busy.
 func (c *selection) keepBusy(forward []Row) {
 	for _, r := range forward {
-		if r.ID <= c.cursor && r.Kind != KindOther && r.State == relay.StateNew && c.isBusy(r.ID) {
+		if r.ID <= c.cursor && r.Kind != KindOther && r.Kind != KindByDueTime && r.State == relay.StateNew && c.isBusy(r.ID) {
 			c.keep = c.keep.union(Spans{{r.ID, r.ID}})
 		}
 	}
@@ -264,7 +270,7 @@ func (c *selection) keepBusy(forward []Row) {
 // takeHeld picks the held rows that the replay has passed without seeing them.
 func (c *selection) takeHeld(held []Row) {
 	for i, r := range held {
-		if r.ID < c.replayed && !c.admit(r) {
+		if r.ID < c.replayed && !c.admitInOrder(r) {
 			c.keepReady(held[i:])
 			return
 		}
@@ -275,7 +281,7 @@ func (c *selection) takeHeld(held []Row) {
 // cursor. The forward read brings the others in id order.
 func (c *selection) dueCandidates(due []Row, headsOnly bool) (out []Row) {
 	for _, r := range due {
-		if c.isBusy(r.ID) || !c.eligible(r) {
+		if r.Kind == KindByDueTime || c.isBusy(r.ID) || !c.eligible(r) {
 			continue
 		}
 		isHead := c.isHead(r)
@@ -309,10 +315,10 @@ func oldestFirstByKey(due []Row) {
 }
 
 // takeShare picks rows up to the given number and size, and returns the rest.
-func (c *selection) takeShare(rs []Row, rows int, bytes int64) []Row {
+func (c *selection) takeShare(rs []Row, rows int, bytes int64, admit func(Row) bool) []Row {
 	var used int64
 	for n, r := range rs {
-		if n > 0 && (n >= rows || used+r.Size > bytes) || !c.admit(r) {
+		if n > 0 && (n >= rows || used+r.Size > bytes) || !admit(r) {
 			return rs[n:]
 		}
 		used += r.Size
@@ -334,7 +340,7 @@ func (c *selection) takeReplay(got Response, query *ReplayQuery) {
 	}
 	c.replayed = successor(got.ReplayedTo)
 	c.replayDone = got.ReplayedTo >= query.To
-	if rest := c.takeShare(candidates, rows, bytes); len(rest) > 0 {
+	if rest := c.takeShare(candidates, rows, bytes, c.admitInOrder); len(rest) > 0 {
 		c.replayed, c.replayDone = rest[0].ID, false
 	}
 }
@@ -346,7 +352,7 @@ func (c *selection) takeForward(forward []Row, query *ForwardQuery, end bool) {
 	for _, r := range forward {
 		if c.screen(r) {
 			// Until the replay has caught up, it is left to bring the rows of its keys.
-			if _, yes := c.replaying(r); (!yes || c.replayDone) && !c.admit(r) {
+			if _, yes := c.replaying(r); (!yes || c.replayDone) && !c.admitInOrder(r) {
 				cut = true
 				break
 			}
@@ -355,6 +361,9 @@ func (c *selection) takeForward(forward []Row, query *ForwardQuery, end bool) {
 	}
 	if c.cursor > query.After {
 		c.fresh = missing(query.After, IDs(forward[:len(rowsBelow(forward, c.cursor))+1]))
+	}
+	if end && !cut && !c.forwardCut {
+		c.takeLastScheduled()
 	}
 	c.more = c.more || cut || !end
 	c.window = 0
@@ -371,7 +380,7 @@ func (c *selection) takeForward(forward []Row, query *ForwardQuery, end bool) {
 func (c *selection) nextWindow(forward []Row, query *ForwardQuery, end bool) int {
 	due := 0
 	for i := range forward {
-		if k := forward[i].Kind; k != KindOther && k != KindBlocking && k != KindUnindexed {
+		if k := forward[i].Kind; k != KindOther && k != KindBlocking && k != KindUnindexed && k != KindByDueTime {
 			due++
 		}
 	}
@@ -389,15 +398,19 @@ func (c *selection) nextWindow(forward []Row, query *ForwardQuery, end bool) int
 func (c *selection) claimed(got []Row) {
 	slices.SortFunc(got, CompareIDs)
 	var left []int64
+	picks := make([]Row, 0, len(got))
 	for _, r := range c.picks {
-		if r.SetAside {
+		if i, ok := slices.BinarySearchFunc(got, r, CompareIDs); ok {
+			got[i].Due, got[i].place = r.Due, r.place
+			picks = append(picks, got[i])
+		} else if r.SetAside {
 			c.setAside = append(c.setAside, r.ID)
-		} else if _, ok := slices.BinarySearchFunc(got, r, CompareIDs); !ok && r.ID <= c.cursor {
+		} else if r.ID <= c.cursor {
 			left = append(left, r.ID)
 		}
 	}
 	c.keep = c.keep.union(ofIDs(left))
 	c.more = len(got) > 0 && (c.more || len(left) > 0)
 	c.oversize = c.oversize || len(left) > 0 // it may have been too large for what was left
-	c.picks = got
+	c.picks = picks
 }

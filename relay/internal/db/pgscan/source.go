@@ -27,10 +27,11 @@ type Kind int8
 const (
 	KindOther     Kind = iota // It is settled, claimed, in another relay's lane or in an unknown state.
 	KindDue                   // It is NEW or FAILED, and its time has come.
-	KindScheduled             // It is NEW, and its next_retry_at is in the future.
+	KindScheduled             // It is NEW and its next_retry_at is in the future, but it keeps the place of its id.
 	KindOverLimit             // It is due, but came without content because of the statement's limits.
 	KindBlocking              // It blocks its key: it is FAILED and not due, DEAD, or claimed.
 	KindUnindexed             // It blocks its key, and the retry index will not find it.
+	KindByDueTime             // It is a scheduled event, which only a ScheduledQuery returns as due.
 
 	KindEnd Kind = 9 // It is not a row. Its id is the last one that a replay examined.
 )
@@ -44,7 +45,9 @@ type Row struct {
 	Kind     Kind
 	State    relay.State // It is set for due rows.
 	Key      *string
-	Wait     time.Duration // For KindScheduled, it is the time until the row is due.
+	Wait     time.Duration // For KindScheduled and KindByDueTime, it is the time until the row is due.
+	Due      time.Time     // A ScheduledQuery sets it.
+	place    int64         // See position.
 	Size     int64
 	retry    bool         // The retry index found the row.
 	SetAside bool         // Source.Claim sets it on a pick whose claim failed and is retried later.
@@ -65,6 +68,7 @@ type Request struct {
 	Replay      *ReplayQuery
 	Forward     *ForwardQuery
 	Lookup      Spans // It asks for the unsent rows among these ids.
+	Scheduled   *ScheduledQuery
 	Below       *BelowQuery
 	Blockers    *BlockerQuery
 	LocksAfter  bool
@@ -96,6 +100,20 @@ type ForwardQuery struct {
 	Blocked []string // Rows of these keys come without content.
 }
 
+// ScheduledQuery asks for the scheduled rows that are due, by due time and then id, and for Response.NextScheduled.
+type ScheduledQuery struct {
+	Busy      []int64
+	Blocked   []string
+	Replaying []string // Rows of these keys come apart from the others.
+}
+
+// ScheduledRows is one result of a ScheduledQuery.
+type ScheduledRows struct {
+	Rows  []Row
+	Full  bool  // There may be more.
+	place int64 // It is that of the last pick.
+}
+
 // BelowQuery asks the status index for the ids of NEW rows up to the cursor, when their gaps cannot be known.
 type BelowQuery struct {
 	UpTo    int64
@@ -119,6 +137,9 @@ type Response struct {
 	Due, Replay, Forward, Lookup, Blockers []Row
 	Below                                  []int64
 	LocksBefore, LocksAfter                *Locks
+
+	Scheduled, ScheduledReplay ScheduledRows
+	NextScheduled              time.Time // It is the earliest due time in the lanes, past or future, or zero if there is none.
 
 	DueFull    bool  // The page was full.
 	ReplayedTo int64 // The replay examined all rows up to this id.

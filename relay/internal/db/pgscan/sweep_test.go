@@ -2,7 +2,6 @@ package pgscan
 
 import (
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -25,8 +24,7 @@ func TestSweep_DoesNotCountRowsThatTheNextReadWouldFind(t *testing.T) {
 func TestSweep_DoesNotCountAScheduledRowThatWasBroughtForward(t *testing.T) {
 	t.Parallel()
 	e := &Scanner{tracker: newTracker(100)}
-	e.tracker.delay(7, time.Now().Add(time.Hour))
-	e.Recover([]Row{{ID: 7}, {ID: 8}}, e.View())
+	e.Recover([]Row{{ID: 7, Kind: KindScheduled}, {ID: 8}}, e.View())
 	require.True(t, e.tracker.ready.has(7))
 	require.EqualValues(t, 1, e.recovered)
 }

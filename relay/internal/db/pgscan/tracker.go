@@ -12,7 +12,7 @@ import (
 // Beyond these limits the tracker is less exact and reads more rows than necessary, but it loses none.
 const (
 	defaultMaxGaps  = 200_000 // Each range of missing ids takes 16 bytes.
-	maxDelayed      = 100_000 // The sweep finds further scheduled rows.
+	maxDelayed      = 100_000 // The sweep finds further delayed rows.
 	maxPositionKeys = 32      // A position names at most this many blocked keys.
 )
 
@@ -43,7 +43,7 @@ type keyRange struct{ from, row int64 }
 // returned is the state of a row when Fetch returned it.
 type returned struct {
 	attempts int32
-	retry    bool // It was FAILED, so the retry index will find it again.
+	retry    bool // It was FAILED or scheduled, so a query by time will find it again.
 }
 
 func newTracker(cursor int64) *tracker {

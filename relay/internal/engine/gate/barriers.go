@@ -124,7 +124,8 @@ func (g *Gate) reachedBarriers(evs []*Event, exhausted bool) (waitedFor, idle []
 			bs = bs[1:]
 		}
 		unread[*e.Key] = bs
-		e.Behind = len(bs) > 0 && CompareRows(bs[0].Row, e.Row) < 0
+		// Only a key's first unsent event can fail, so a scheduled one that is still new came due after it.
+		e.Behind = len(bs) > 0 && (e.Scheduled || CompareRows(bs[0].Row, e.Row) < 0)
 		if e.Behind && !seen && g.keys[*e.Key] == nil {
 			waitedFor = append(waitedFor, bs[0])
 		}

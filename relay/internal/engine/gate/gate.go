@@ -45,14 +45,15 @@ const (
 
 // Event is what the gate needs to know about one read of a row.
 type Event struct {
-	Row     RowID
-	Key     *string // An event without a key never waits and blocks nothing.
-	State   State   // The row's state when it was read.
-	ID, Tag string  // They tell events apart if a row id is reused.
-	Seq     uint64  // The position in read order, from 1.
-	Lane    int32
-	Claimed bool // This relay has claimed the row (claim: rows).
-	Behind  bool // An older row of its key is still to be sent, so it is returned unsent even though the key is open.
+	Row       RowID
+	Key       *string // An event without a key never waits and blocks nothing.
+	State     State   // The row's state when it was read.
+	ID, Tag   string  // They tell events apart if a row id is reused.
+	Seq       uint64  // The position in read order, from 1.
+	Lane      int32
+	Claimed   bool // This relay has claimed the row (claim: rows).
+	Scheduled bool // It stands at its due time, so its row id does not tell whether it is older than a barrier.
+	Behind    bool // An older row of its key is still to be sent, so it is returned unsent even though the key is open.
 }
 
 // Options configures a Gate. The zero value is a gate without lanes on which dead events block their keys.

@@ -65,6 +65,9 @@ func (d *doctor) backlog(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	if index := d.store.SQL().ScheduleIndex; index != "" && n.Scheduled.Value >= sampleRows {
+		d.Note("table.index", fmt.Sprintf("%s scheduled events can slow down polling; if they do, run this and restart the relays: %s", count(n.Scheduled), index))
+	}
 	if n.OldestPendingAge > d.MaxAge {
 		fix := fixRun
 		if n.BlockedKeys.Value > 0 {

@@ -5,6 +5,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/db/schedule"
 )
 
 // The spellings of a time in a text column. The stores use the same patterns in SQL.
@@ -63,10 +65,10 @@ func CreatedAt(t time.Time) time.Time {
 	return t.UTC()
 }
 
-// NotBefore returns a row's next_retry_at in UTC if it is after now, and otherwise the zero time. As with polling, the
-// "never" of a dead row delays nothing.
-func NotBefore(t, now time.Time) time.Time {
-	if !t.After(now) {
+// NotBefore returns a row's next_retry_at in UTC if it is after now, or was well ahead when the row was written: such an event
+// must take its place by that time. Otherwise it returns the zero time. As with polling, the "never" of a dead row delays nothing.
+func NotBefore(t, written, now time.Time) time.Time {
+	if !t.After(now) && t.Sub(written) <= schedule.MinDelay {
 		return time.Time{}
 	}
 	return CreatedAt(t)

@@ -3,7 +3,6 @@ package scan
 import (
 	"cmp"
 	"context"
-	"math"
 	"slices"
 
 	"github.com/postrider/postrider/relay"
@@ -64,7 +63,7 @@ func (z *sizer) learn(bytes int64, rows int) {
 // collect adds a statement's rows to the read. It keeps at most one batch's bytes of each part, since a later row of
 // that part cannot be among the first rows of all parts together. In the last part it stops there,
 // which relies on UNION ALL returning its members in order.
-func (s *Scanner) collect(ctx context.Context, db DB, r *read, query string, lastPart int) error {
+func (s *Scanner) collect(ctx context.Context, db DB, r *read, query string, parts []part) error {
 	rows, err := db.QueryContext(ctx, query)
 	if err != nil {
 		return err
@@ -90,9 +89,9 @@ func (s *Scanner) collect(ctx context.Context, db DB, r *read, query string, las
 		if r.exceeds(partBytes) && count > 1 && next.number != s.sizer.leftOut.row {
 			e.Payload, next.dropped = nil, true
 		}
-		stop := next.dropped && part == lastPart && next.number > s.sizer.leftOut.row
+		stop := next.dropped && part == len(parts)-1 && next.number > s.sizer.leftOut.row
 		if count == r.page || stop {
-			r.horizon = min(r.horizon, next.number)
+			r.endPart(parts[part], next.number)
 		}
 		if r.rows = append(r.rows, next); stop {
 			break
@@ -102,23 +101,30 @@ func (s *Scanner) collect(ctx context.Context, db DB, r *read, query string, las
 	return rows.Err()
 }
 
+// endPart records that a part may have more rows after this one.
+func (r *read) endPart(p part, last uint64) {
+	if p.byTime {
+		r.moreScheduled = true
+	} else {
+		r.horizon = min(r.horizon, last)
+	}
+}
+
 func (r *read) exceeds(bytes int64) bool { return r.fetch.MaxBytes > 0 && bytes > r.fetch.MaxBytes }
 
 // batch returns the first rows that are within the limits, and at least one.
 func (z *sizer) batch(r *read) (batch []row, more bool) {
-	slices.SortFunc(r.rows, byNumber)
-	// Two parts return the same row if an operator has changed a head's key.
-	r.rows = slices.CompactFunc(r.rows, func(a, b row) bool { return a.number == b.number })
+	unread := r.order()
 	var bytes int64
 	n, tooLarge := 0, false
 	for ; n < len(r.rows); n++ {
 		next := &r.rows[n]
 		bytes += next.event.Size()
-		if tooLarge = n > 0 && (next.dropped || r.exceeds(bytes)); tooLarge || n == r.fetch.Limit || next.number > r.horizon {
+		if tooLarge = n > 0 && (next.dropped || r.exceeds(bytes)); tooLarge || n == r.fetch.Limit {
 			break
 		}
 	}
-	batch, more = r.rows[:n], n < len(r.rows) || r.horizon < math.MaxUint64
+	batch, more = r.rows[:n], n < len(r.rows) || unread
 	switch {
 	case tooLarge:
 		// Smaller rows that are due again and again must not keep a large one out. The second time, it goes alone.
@@ -126,7 +132,7 @@ func (z *sizer) batch(r *read) (batch []row, more bool) {
 			batch = r.rows[n : n+1]
 		}
 		z.leftOut = leftOut{row: r.rows[n].number, page: r.page}
-	case r.horizon < math.MaxUint64:
+	case unread:
 		z.leftOut.missed = z.leftOut.row != 0
 	default:
 		z.leftOut = leftOut{}

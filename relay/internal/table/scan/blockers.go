@@ -4,28 +4,41 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"math"
 	"slices"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db"
 )
 
 // maxReported bounds the blocking rows that one Fetch reports. The next one reports the rest.
 const maxReported = 5_000
 
+// blockerCheck is what the last check for blocking rows leaves to the next.
+type blockerCheck struct {
+	low     uint64   // the first row that may have begun to block its key since, apart from late commits
+	digests []string // the results of Table.BlockerDigests
+}
+
 // newBlockers returns relay.Fetched.Doubts: rows that block their key without the relay knowing, usually because a
 // lane's former owner has marked them late. It runs after the batch is read and before it is returned, so a row that
 // began to block before the read is seen here.
 //
-// Such a row was new at the last check. So each check starts at the oldest new row of the one before, and rows that
-// died long ago cost nothing.
+// Without late commits, such a row was new at the last check, or is newer. So each check starts at the oldest new row of
+// the one before. With late commits it may be anywhere, so a state's rows are all read whenever their digest has changed.
 func (s *Scanner) newBlockers(ctx context.Context, db DB, r *read, batch []row) (doubts []relay.Doubt, err error) {
 	if len(batch) == 0 || r.fetch.HeadsOnly || r.Layout.Columns.Status == "" || r.Key == "NULL" || r.Layout.Options.Claim == relay.ClaimRows {
 		return nil, nil
 	}
-	blockers, low, err := r.readBlockers(ctx, db, s.checkLow)
+	digests, err := r.readDigests(ctx, db)
 	if err != nil {
 		return nil, err
 	}
+	blockers, low, err := r.readBlockers(ctx, db, s.blockers, digests)
+	if err != nil {
+		return nil, err
+	}
+	inBatch := func(b *row) bool { return slices.ContainsFunc(batch, func(r row) bool { return r.number == b.number }) }
 	var heads map[string]relay.RowID
 	if len(blockers) > 0 {
 		heads = make(map[string]relay.RowID, len(r.fetch.Blocked))
@@ -37,41 +50,57 @@ func (s *Scanner) newBlockers(ctx context.Context, db DB, r *read, batch []row) 
 		b := &blockers[i]
 		head, blocked := heads[*b.event.Key]
 		_, busy := slices.BinarySearch(r.busy, b.number)
-		_, inBatch := slices.BinarySearchFunc(batch, *b, byNumber)
 		switch {
 		case blocked && head == b.event.Row:
-		case blocked, busy, inBatch, len(doubts) == maxReported:
+		case blocked, busy, len(doubts) == maxReported, inBatch(b):
 			low = min(low, b.number) // It may have to be reported later.
 		default:
 			doubts = append(doubts, relay.Doubt{Row: b.event.Row, Key: *b.event.Key, State: b.event.State})
 		}
 	}
-	s.checkLow = low
+	s.blockers = blockerCheck{low, digests}
 	return doubts, nil
 }
 
-// readBlockers returns the blocking rows from low on, and where the next check may start. It uses one statement, so that
-// no row can fail between the two answers.
-func (t *Table) readBlockers(ctx context.Context, db DB, low uint64) (blockers []row, next uint64, err error) {
+func (t *Table) readDigests(ctx context.Context, q DB) ([]string, error) {
+	if len(t.BlockerDigests) == 0 {
+		return nil, nil
+	}
+	return db.Values[string](ctx, q, t.union(t.BlockerDigests))
+}
+
+// readBlockers returns the blocking rows that the last check may not have seen, and where the next one may start. It uses one
+// statement, so that no row can fail between the two answers.
+func (t *Table) readBlockers(ctx context.Context, db DB, last blockerCheck, digests []string) (blockers []row, next uint64, err error) {
 	var selects []string
-	if t.FindsOldest {
+	if next = last.low; t.LateCommits {
+		next = math.MaxUint64
+	} else if t.FindsOldest {
 		selects = append(selects, fmt.Sprintf("SELECT '%[1]s', COALESCE((SELECT %[2]s FROM %[3]s WHERE %[4]s ORDER BY %[2]s LIMIT 1), (SELECT MAX(%[2]s) FROM %[5]s)), NULL",
 			relay.StateNew, t.ID, t.New.From, t.Backlog, t.Name))
 	}
-	for _, b := range t.Blockers {
+	for i, b := range t.Blockers {
 		where := b.Condition
-		if b.State != relay.StateSending { // Claims are few at any time, and a row of any age may be claimed.
-			where += fmt.Sprintf(" AND %s >= %s", t.ID, t.IDs.Literal(low))
+		switch {
+		case t.LateCommits && (last.digests == nil || last.digests[i] != digests[i]):
+		case !t.LateCommits && b.State == relay.StateSending: // Claims are few at any time, and a row of any age may be claimed.
+		case last.low == math.MaxUint64:
+			continue
+		default:
+			where += fmt.Sprintf(" AND %s >= %s", t.ID, t.IDs.Literal(last.low))
 		}
 		selects = append(selects, fmt.Sprintf("SELECT '%[1]s', %[2]s, %[3]s FROM %[4]s WHERE %[5]s AND %[3]s IS NOT NULL%[6]s",
 			b.State, t.ID, t.Key, t.BlockersFrom, where, t.inLanes()))
+	}
+	if len(selects) == 0 {
+		return nil, next, nil
 	}
 	rows, err := db.QueryContext(ctx, t.union(selects))
 	if err != nil {
 		return nil, 0, err
 	}
 	defer rows.Close()
-	for next = low; rows.Next(); {
+	for rows.Next() {
 		var b row
 		var id sql.NullString
 		if err := rows.Scan(&b.event.State, &id, &b.event.Key); err != nil {
@@ -84,7 +113,7 @@ func (t *Table) readBlockers(ctx context.Context, db DB, low uint64) (blockers [
 			return nil, 0, err
 		}
 		if b.event.State == relay.StateNew {
-			next = minus(b.number, t.LateIDs)
+			next = b.number
 		} else {
 			blockers = append(blockers, b)
 		}

@@ -17,15 +17,16 @@ func (s *Scanner) Lock(ctx context.Context, tx *sql.Tx, t *Table, eventID string
 	if err != nil {
 		return got, "", err
 	}
-	parts := r.parts()
-	due, err := r.listDue(ctx, tx, parts, eventID)
-	if err != nil || len(due) == 0 {
-		return got, "", err
-	}
-	for n, p := range parts {
-		if err := s.collect(ctx, tx, r, r.selectEvents(n, p)+" FOR UPDATE SKIP LOCKED", n); err != nil {
-			return got, "", err
+	var due []row
+	valid, err := s.readParts(ctx, tx, r, func(parts []part) (err error) {
+		due, err = r.listDue(ctx, tx, parts, eventID)
+		for n := 0; err == nil && len(due) > 0 && n < len(parts); n++ {
+			err = s.collect(ctx, tx, r, r.selectEvents(n, parts[n])+" FOR UPDATE SKIP LOCKED", parts)
 		}
+		return err
+	})
+	if !valid || len(due) == 0 {
+		return relay.Fetched{More: !valid}, "", err
 	}
 	r.dropBehindLocked(due)
 	batch, more := s.sizer.batch(r)
@@ -37,9 +38,6 @@ func (s *Scanner) Lock(ctx context.Context, tx *sql.Tx, t *Table, eventID string
 
 // listDue reads the due rows without locks or payloads, since SKIP LOCKED does not say what it skips.
 func (r *read) listDue(ctx context.Context, tx *sql.Tx, parts []part, eventID string) (due []row, err error) {
-	if len(parts) == 0 {
-		return nil, nil
-	}
 	selects, counts := make([]string, len(parts)), make([]int, len(parts))
 	for n, p := range parts {
 		selects[n] = r.selectFirst(fmt.Sprintf("%d, %s, COALESCE(%s, ''), %s", n, r.ID, eventID, r.Key), p)
@@ -58,7 +56,7 @@ func (r *read) listDue(ctx context.Context, tx *sql.Tx, parts []part, eventID st
 			return nil, err
 		}
 		if counts[next.part]++; counts[next.part] == r.page {
-			r.horizon = min(r.horizon, next.number)
+			r.endPart(parts[next.part], next.number)
 		}
 		due = append(due, next)
 	}

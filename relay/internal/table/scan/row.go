@@ -1,7 +1,9 @@
 package scan
 
 import (
+	"cmp"
 	"database/sql"
+	"time"
 
 	"github.com/postrider/postrider/relay"
 )
@@ -15,9 +17,9 @@ type rowReader struct {
 	payload, headers                    []byte
 	state                               sql.NullString
 	attempts                            int
-	created, now                        sql.NullString // for Table.ParseTime
+	created, due, now                   sql.NullString // for Table.ParseTime; due is NULL unless the row is Table.Scheduled
 	stamp                               sql.NullString // see Lock
-	stale                               bool           // see Table.ErrStale
+	server                              int64          // see Table.CheckServer
 	tag                                 sql.NullString
 
 	table *Table
@@ -27,7 +29,7 @@ type rowReader struct {
 func newRowReader(t *Table) *rowReader {
 	c := &rowReader{table: t}
 	c.dest = []any{&c.part, &c.row, &c.eventID, &c.aggregateType, &c.aggregateID, &c.eventType, &c.topic, &c.key,
-		&c.payload, &c.headers, &c.state, &c.attempts, &c.created, &c.now, &c.stamp, &c.stale, &c.tag}
+		&c.payload, &c.headers, &c.state, &c.attempts, &c.created, &c.due, &c.now, &c.stamp, &c.server, &c.tag}
 	return c
 }
 
@@ -35,8 +37,10 @@ func (c *rowReader) read(rows *sql.Rows) (r row, err error) {
 	if err := rows.Scan(c.dest...); err != nil {
 		return r, err
 	}
-	if c.stale {
-		return r, c.table.ErrStale
+	if check := c.table.CheckServer; check != nil {
+		if err := check(c.server); err != nil {
+			return r, err
+		}
 	}
 	r = row{part: c.part, stamp: c.stamp.String, event: relay.Event{
 		Row: relay.RowID(c.row), State: relay.State(c.state.String), ID: c.eventID.String, Tag: c.tag.String,
@@ -50,6 +54,12 @@ func (c *rowReader) read(rows *sql.Rows) (r row, err error) {
 	e.Headers, e.Malformed = relay.DecodeHeaders(c.headers)
 	if r.number, err = c.table.IDs.Number(e.Row); err != nil || !c.created.Valid {
 		return r, err
+	}
+	if c.due.Valid {
+		if e.NotBefore, err = c.table.ParseTime(c.due.String); err != nil {
+			return r, err
+		}
+		e.NotBefore = cmp.Or(e.NotBefore, time.Unix(0, 0)) // The zero time would mean that it is not scheduled.
 	}
 	if e.CreatedAt, err = c.table.ParseTime(c.created.String); err != nil || e.CreatedAt.IsZero() {
 		return r, err

@@ -2,19 +2,21 @@
 // table as SQL fragments (table.go), and a Scanner puts the statements together.
 //
 // There is no cursor. Each read asks for the oldest rows that are still new, so a row that commits late is simply there
-// in a later read. Only a large backlog that the relay cannot send makes reads start higher up (floor.go).
+// in a later read. It leaves out only ranges of ids in which no such row can appear (skips.go).
 //
 // A read keeps these invariants:
 //
 //   - Retries and new rows are read in one statement, and so in one snapshot (statement.go).
-//   - A batch is a prefix of the due rows in id order, so no row overtakes an earlier one of its key (batch.go).
-//   - Rows that the relay cannot send are stepped over once, not in every read (floor.go).
+//   - A batch is a prefix of the due rows in sending order, so no row overtakes an earlier one of its key (batch.go). That
+//     is id order, except that a scheduled row stands at its due time (schedule.go).
+//   - Rows that the relay cannot send are stepped over once, not in every read (survey.go).
 //   - A row that blocks its key is reported no later than the next row of that key (blockers.go).
 //
 // A Scanner starts no goroutine, and is not safe for concurrent use.
 package scan
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"math"
@@ -33,14 +35,17 @@ type DB interface {
 
 // Scanner remembers what makes the next read of a table cheap. The zero value is ready to use.
 type Scanner struct {
-	// Clock paces the floor. It defaults to time.Now.
+	// Clock paces the survey. It defaults to time.Now.
 	Clock func() time.Time
+	// Limits default to DefaultLimits.
+	Limits Limits
 
-	floor    floor
-	keyless  []uint64 // busy rows without a key, which the relay hands back without saying so
-	blocked  keyList
-	sizer    sizer
-	checkLow uint64 // the first row that may have begun to block its key since the last check
+	skips     skips
+	survey    survey
+	blocked   keyList
+	sizer     sizer
+	blockers  blockerCheck
+	scheduled bool // the last read met a scheduled row that is due
 }
 
 // read is the state of one call.
@@ -53,9 +58,13 @@ type read struct {
 	remembered map[relay.RowID]sqlstore.Retry
 	blocked    keyList
 
-	window  window
-	rows    []row
-	horizon uint64 // every part has returned all its rows up to here
+	skip      string // skips.where
+	byDueTime bool   // scheduled rows are read in a part of their own
+	timed     bool   // so are other rows with a time, because skips may hide them
+
+	rows          []row
+	horizon       uint64 // every part in id order has returned all its rows up to here
+	moreScheduled bool   // the part for scheduled rows has not returned them all
 }
 
 // Fetch implements relay.Store.Fetch, apart from writing claims. If it spends its time on rows that the relay cannot
@@ -69,14 +78,9 @@ func (s *Scanner) Fetch(ctx context.Context, db DB, t *Table, f relay.Fetch) (re
 		return relay.Fetched{More: true}, err
 	}
 	batch, more := s.sizer.batch(r)
-	got := relay.Fetched{Events: events(batch), More: more || r.window.end > 0}
+	got := relay.Fetched{Events: events(batch), More: more}
 	if got.Doubts, err = s.newBlockers(ctx, db, r, batch); err != nil {
 		return relay.Fetched{}, err
-	}
-	for i := range batch {
-		if batch[i].event.Key == nil {
-			s.keyless = append(s.keyless, batch[i].number)
-		}
 	}
 	return got, nil
 }
@@ -89,7 +93,7 @@ func (s *Scanner) Peek(ctx context.Context, db DB, t *Table, f relay.Fetch) (due
 	}
 	r.page = 1
 	valid, err := s.search(ctx, db, r)
-	return len(r.rows) > 0, !valid || r.window.end > 0, err
+	return len(r.rows) > 0, !valid, err
 }
 
 // Own implements table.Scanner. What was stepped over may be in the new lanes.
@@ -100,7 +104,7 @@ func (s *Scanner) Own(ctx context.Context, _ []relay.OwnLane) error {
 
 // Rescan implements table.Scanner.
 func (s *Scanner) Rescan(context.Context) error {
-	s.floor, s.checkLow = floor{}, 0
+	s.skips, s.survey, s.blockers = skips{}, survey{}, blockerCheck{}
 	return nil
 }
 
@@ -113,6 +117,8 @@ func (s *Scanner) now() time.Time {
 	}
 	return s.Clock()
 }
+
+func (s *Scanner) limits() Limits { return cmp.Or(s.Limits, DefaultLimits) }
 
 func (s *Scanner) begin(t *Table, f relay.Fetch) (*read, error) {
 	r := &read{Table: t, fetch: f, began: s.now(), page: s.sizer.page(f), remembered: t.Layout.Retries.Snapshot(), horizon: math.MaxUint64}
@@ -132,55 +138,50 @@ func (s *Scanner) begin(t *Table, f relay.Fetch) (*read, error) {
 	slices.Sort(r.busy)
 	r.busy = slices.Compact(r.busy)
 
-	if len(f.Blocked) > 0 {
-		if !s.blocked.is(f.Blocked) {
-			s.floor.near = false // A newly blocked key may have many rows.
-			if err := s.blocked.set(t.IDs, f.Blocked); err != nil {
-				return nil, err
-			}
+	changed := !s.blocked.is(f.Blocked)
+	if changed {
+		s.survey.quiet = false // A newly blocked key may have many rows.
+		if err := s.blocked.set(t.IDs, f.Blocked); err != nil {
+			return nil, err
 		}
-		r.blocked = s.blocked
 	}
-	return r, s.lowerFloor(r)
+	r.blocked = s.blocked
+	return r, s.reopen(r, changed)
 }
 
-// search reads one window after another until it has rows, reaches the end of the table or runs out of time. The rows
-// are not valid if the table was replaced below the floor.
+// search reads the due rows in one statement. They are not valid if its time went into the survey instead, or if the table
+// was replaced where rows are skipped.
 func (s *Scanner) search(ctx context.Context, db DB, r *read) (valid bool, err error) {
-	for {
-		if err := s.step(ctx, db, r); err != nil {
-			s.floor.near = false // The statement may have timed out among many rows.
+	return s.readParts(ctx, db, r, func(parts []part) error {
+		selects := make([]string, len(parts))
+		for n, p := range parts {
+			selects[n] = r.selectEvents(n, p)
+		}
+		return s.collect(ctx, db, r, r.union(selects), parts)
+	})
+}
+
+// readParts has readAll fill r.rows. Most tables have no scheduled rows, so these get their own part only once a read in id
+// order has met one. That read is then repeated.
+func (s *Scanner) readParts(ctx context.Context, db DB, r *read, readAll func([]part) error) (valid bool, err error) {
+	if unfinished, err := s.findSkips(ctx, db, r); err != nil {
+		return false, err
+	} else if unfinished {
+		_, err = s.checkAnchor(ctx, db, r.Table)
+		return false, err
+	}
+	r.skip, r.timed = s.skips.where, s.skips.scheduled
+	r.byDueTime = r.Scheduled != "FALSE" && !r.fetch.HeadsOnly && (s.scheduled || r.timed)
+	for parts := r.parts(); len(parts) > 0; parts = r.parts() {
+		began := s.now()
+		err := readAll(parts)
+		if s.survey.lastRead = s.now().Sub(began); err != nil {
 			return false, err
 		}
-		if len(r.rows) > 0 || r.window.end == 0 || !r.window.sweep && s.now().Sub(r.began) > slowRead {
-			return s.checkAnchor(ctx, db, r.Table)
+		if s.scheduled = anyScheduled(r.rows); !s.scheduled || r.byDueTime || r.fetch.HeadsOnly {
+			break
 		}
+		r.byDueTime, r.rows, r.horizon = true, nil, math.MaxUint64
 	}
-}
-
-// step reads the next window of new rows, with the other rows that are due.
-func (s *Scanner) step(ctx context.Context, db DB, r *read) (err error) {
-	if !r.fetch.HeadsOnly {
-		if r.window, err = s.nextWindow(ctx, db, r); err != nil {
-			return err
-		}
-	}
-	began, parts := s.now(), r.parts()
-	selects := make([]string, len(parts))
-	for n, p := range parts {
-		selects[n] = r.selectEvents(n, p)
-	}
-	if len(parts) > 0 {
-		err = s.collect(ctx, db, r, r.union(selects), len(parts)-1)
-	}
-	if err != nil || r.fetch.HeadsOnly {
-		return err
-	}
-	found := slices.ContainsFunc(r.rows, func(row row) bool { return row.part == len(parts)-1 })
-	ended := s.now()
-	s.floor.advance(r.window, found, ended, ended.Sub(began))
-	if found && r.window.probe {
-		r.rows, r.horizon = nil, math.MaxUint64 // The next step returns them behind any late commits of their keys.
-	}
-	return nil
+	return s.checkAnchor(ctx, db, r.Table)
 }

@@ -33,35 +33,6 @@ func TestIDs_KeepTheOrderOfSignedAndUnsignedColumns(t *testing.T) {
 	}
 }
 
-func TestFloor_RisesOnlyOverWindowsWithoutEvents(t *testing.T) {
-	t.Parallel()
-	now, f := time.Unix(1e9, 0), floor{near: true}
-	f.advance(window{}, true, now, slowRead-1)
-	require.True(t, f.near)
-	f.advance(window{}, true, now, slowRead)
-	require.False(t, f.near, "a slow read has many rows before it")
-
-	f.advance(window{end: 50_000}, true, now, time.Second)
-	require.Equal(t, floor{end: 50_000}, f, "the next read has the same window")
-	f.advance(window{end: 50_000}, false, now, time.Second)
-	require.Zero(t, f, "the window's events are busy")
-	f.advance(window{end: 50_000}, false, now, time.Second)
-	require.Equal(t, floor{row: 50_000, nextSweep: now.Add(20 * time.Second)}, f)
-}
-
-func TestFloor_SweepsBelowAndDropsToWhatItFinds(t *testing.T) {
-	t.Parallel()
-	now, f := time.Unix(1e9, 0), floor{row: 50_000, near: true}
-	f.advance(window{sweep: true, end: 20_000}, false, now, 0)
-	require.EqualValues(t, 20_000, f.swept)
-	f.advance(window{sweep: true, start: 20_000, end: 50_000}, false, now, 0)
-	require.Equal(t, floor{row: 50_000, near: true, nextSweep: now.Add(checkPause)}, f, "the next sweep starts again")
-	f.lower(60_000)
-	require.EqualValues(t, 50_000, f.row)
-	f.advance(window{sweep: true, start: 20_000, end: 30_000}, true, now, 0)
-	require.Equal(t, floor{row: 20_000, nextSweep: now.Add(checkPause)}, f)
-}
-
 func testRow(number uint64, key string, size int) row {
 	return row{number: number, event: relay.Event{Row: relay.RowID(strconv.FormatUint(number, 10)), Key: &key, Payload: make([]byte, size)}}
 }
@@ -101,5 +72,51 @@ func TestBatch_ALargeEventGoesAloneTheSecondTimeUnlessItsKeyIsAhead(t *testing.T
 			require.Equal(t, []uint64{want}, got, key)
 			require.True(t, more)
 		}
+	}
+}
+
+func TestSkips_LeaveOutTheLongestSpansAndNothingBetweenThem(t *testing.T) {
+	t.Parallel()
+	table, k := &Table{IDs: IDs{Unsigned: true}}, skips{}
+	table.ID = "id"
+	render := func() string {
+		k.render(table, Limits{SpanRows: 5, Spans: 2})
+		return k.where
+	}
+	k.replace(0, 100, []span{{10, 19, 10}, {21, 26, 6}, {30, 33, 4}, {90, 100, 3}})
+	require.Equal(t, " AND (id BETWEEN 0 AND 9 OR id BETWEEN 20 AND 20 OR id > 26)", render())
+	k.replace(101, 200, []span{{101, 200, 50}})
+	require.Equal(t, " AND (id BETWEEN 0 AND 9 OR id BETWEEN 20 AND 89 OR id > 200)", render(), "adjacent spans count as one")
+	k.replace(0, 149, []span{{0, 120, 100}})
+	require.Equal(t, " AND id > 120 AND (id BETWEEN 121 AND 149 OR id > 200)", render())
+	k.replace(0, math.MaxUint64, nil)
+	require.Empty(t, render())
+}
+
+func TestBatch_MergesScheduledRowsByTheirDueTimes(t *testing.T) {
+	t.Parallel()
+	at := func(number uint64, created, due int64) row {
+		r := testRow(number, "k", 1)
+		if r.event.CreatedAt = time.Unix(created, 0); due > 0 {
+			r.event.NotBefore = time.Unix(due, 0)
+		}
+		return r
+	}
+	for name, c := range map[string]struct {
+		horizon       uint64
+		moreScheduled bool
+		want          []uint64
+	}{
+		"all":                 {math.MaxUint64, false, []uint64{3, 2, 4, 1, 5}},
+		"more other rows":     {3, false, []uint64{3}},
+		"more scheduled rows": {math.MaxUint64, true, []uint64{3, 2, 4, 1}},
+	} {
+		r := &read{horizon: c.horizon, moreScheduled: c.moreScheduled, rows: []row{at(1, 1, 40), at(2, 1, 20), at(3, 1, 0), at(4, 30, 0), at(5, 40, 0)}}
+		r.order()
+		var got []uint64
+		for _, next := range r.rows {
+			got = append(got, next.number)
+		}
+		require.Equal(t, c.want, got, name)
 	}
 }

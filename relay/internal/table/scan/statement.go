@@ -31,7 +31,7 @@ type keyList struct {
 
 // is compares by identity, since the relay makes a new slice after each change.
 func (k *keyList) is(blocked []relay.Blocked) bool {
-	return len(k.blocked) == len(blocked) && &k.blocked[0] == &blocked[0]
+	return len(k.blocked) == len(blocked) && (len(blocked) == 0 || &k.blocked[0] == &blocked[0])
 }
 
 func (k *keyList) set(ids IDs, blocked []relay.Blocked) (err error) {
@@ -50,6 +50,7 @@ func (k *keyList) set(ids IDs, blocked []relay.Blocked) (err error) {
 type part struct {
 	Source
 	filter string
+	byTime bool // It has the scheduled rows, in the order of their due times.
 }
 
 // parts ends with the new rows, unless the relay asks only for heads.
@@ -62,35 +63,31 @@ func (r *read) parts() (parts []part) {
 	} else if r.fetch.HeadsOnly {
 		return nil
 	}
-	retryable := isOpen
-	if r.window.end > 0 { // New rows beyond the window are not read yet, and later rows of their keys must wait for them.
-		retryable = fmt.Sprintf("%s AND (%s <= %s OR %s IS NULL)", isOpen, r.ID, r.IDs.Literal(r.window.end), r.Key)
+	if r.byDueTime {
+		parts = append(parts, part{r.Timed, free + and(isOpen) + and(r.Scheduled), true})
+		free += " AND NOT " + r.Scheduled
 	}
 	for _, source := range slices.Concat([]Source{r.Abandoned}, r.Retries) {
 		switch {
 		case source.Where == "":
 		case r.fetch.HeadsOnly:
-			parts = append(parts, part{r.byID(source.Where), free + and(isHead)})
+			parts = append(parts, part{Source: r.byID(source.Where), filter: free + and(isHead)})
 		case len(r.fetch.Blocked) > 0:
-			parts = append(parts, part{source, free + and("("+retryable+" OR "+isHead+")")})
+			parts = append(parts, part{Source: source, filter: free + and("("+isOpen+" OR "+isHead+")")})
 		default:
-			parts = append(parts, part{source, free + and(retryable)})
+			parts = append(parts, part{Source: source, filter: free})
 		}
 	}
-	if len(r.Retries) == 0 && len(r.fetch.Blocked) > 0 { // A head is due wherever it is, even below the floor.
-		parts = append(parts, part{r.byID(r.New.Where), free + and(isHead) + and(r.hasFailed())})
+	if len(r.Retries) == 0 && len(r.fetch.Blocked) > 0 { // A head is due wherever it is, even among skipped rows.
+		parts = append(parts, part{Source: r.byID(r.New.Where), filter: free + and(isHead) + and(r.hasFailed())})
 	}
 	if r.fetch.HeadsOnly {
 		return parts
 	}
-	fresh := part{r.New, free + and(isOpen)}
-	if r.window.start > 0 { // Otherwise the lowest possible id is in the window too.
-		fresh.Where += fmt.Sprintf(" AND %s > %s", r.ID, r.IDs.Literal(r.window.start))
+	if r.timed { // A row that an operator sends early is no longer scheduled.
+		parts = append(parts, part{Source: Source{From: r.Timed.From, Where: r.Timed.Where}, filter: free + and(isOpen)})
 	}
-	if r.window.end > 0 {
-		fresh.Where += fmt.Sprintf(" AND %s <= %s", r.ID, r.IDs.Literal(r.window.end))
-	}
-	return append(parts, fresh)
+	return append(parts, part{Source: r.New, filter: r.skip + free + and(isOpen)})
 }
 
 func and(condition string) string {
@@ -141,18 +138,25 @@ func (r *read) notBusy() string {
 
 // selectFirst asks for columns of a part's first rows.
 func (r *read) selectFirst(columns string, p part) string {
-	return fmt.Sprintf("SELECT %s FROM %s WHERE %s%s ORDER BY %s LIMIT %d", columns, p.From, p.Where, p.filter, r.ID, r.page)
+	order := r.ID
+	if p.byTime {
+		order = r.DueTime + ", " + r.ID
+	}
+	return fmt.Sprintf("SELECT %s FROM %s WHERE %s%s ORDER BY %s LIMIT %d", columns, p.From, p.Where, p.filter, order, r.page)
 }
 
 // selectEvents asks for the first events of part n. If they must be sorted, it sorts only their ids, so that it neither
 // copies nor locks the rows that it leaves out.
 func (r *read) selectEvents(n int, p part) string {
-	columns := fmt.Sprintf("%d, %s", n, r.Columns)
+	columns, sorted, order := fmt.Sprintf("%d, %s", n, r.Columns), r.ID+" AS postrider_n", "d.postrider_n"
 	if p.InOrder {
 		return r.selectFirst(columns, p)
 	}
-	return fmt.Sprintf("SELECT %s FROM (%s) d %s %s t%s ON t.%s = d.postrider_n WHERE %s ORDER BY d.postrider_n LIMIT %d",
-		columns, r.selectFirst(r.ID+" AS postrider_n", p), r.Join, r.Name, r.ByID, r.ID, p.Where, r.page)
+	if p.byTime {
+		sorted, order = sorted+", "+r.DueTime+" AS postrider_at", "d.postrider_at, "+order
+	}
+	return fmt.Sprintf("SELECT %s FROM (%s) d %s %s t%s ON t.%s = d.postrider_n WHERE %s ORDER BY %s LIMIT %d",
+		columns, r.selectFirst(sorted, p), r.Join, r.Name, r.ByID, r.ID, p.Where, order, r.page)
 }
 
 // Statements returns the SELECTs of a read when nothing is busy or blocked. Golden files record them.

@@ -36,21 +36,30 @@ type Table struct {
 	Retries []Source
 	// Retried is state.Conditions.Retried.
 	Retried string
+	// Settled rows are those that no relay makes new again: sent, failed, dead or discarded.
+	Settled string
+
+	// Scheduled is state.Conditions.Scheduled, and DueTime is what orders those rows.
+	Scheduled, DueTime string
+	// Timed are the pending rows that have a time, if it has come. Here InOrder refers to DueTime.
+	Timed Source
 
 	// Blockers are the states that block a key, and BlockersFrom is the FROM item that finds them.
 	Blockers     []state.Branch
 	BlockersFrom string
 	// FindsOldest means that New.From finds the first row of Backlog quickly, and that no older row will be sent.
 	FindsOldest bool
+	// LateCommits means that a row may appear below others. Otherwise writers take turns.
+	LateCommits bool
+	// BlockerDigests are for late commits. Each query sums up the ids that may be in one of Blockers, from an index alone.
+	BlockerDigests []string
 
-	// LateIDs is how far below a committed id an open transaction's may be. It is 0 if writers take turns.
-	LateIDs uint64
 	// Member is the format of a SELECT with a LIMIT in a UNION. Join is the operator that reads its left side first.
 	Member, Join string
 	// ParseTime reads the times in Columns. It returns the zero time for one that the database cannot express.
 	ParseTime func(string) (time.Time, error)
-	// ErrStale is the error of a read whose rows say that the server is no longer the primary.
-	ErrStale error
+	// CheckServer, if set, gets what each row of Columns says about the server, and may fail the read.
+	CheckServer func(int64) error
 }
 
 // Source is a kind of row and where to find it.

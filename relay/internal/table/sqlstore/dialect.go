@@ -97,6 +97,8 @@ type Indexes struct {
 	// KeyTerm is what an index must hold to serve a filter by key; "" if none can. CreatedTerm is the same for a filter
 	// by age; "" for the bare column.
 	KeyTerm, CreatedTerm string
+	// ScheduleIndex is the statement for an index that keeps reads short beside many scheduled rows; "" if none is missing.
+	ScheduleIndex string
 	// IndexTerms, if set, completes the column list of an index on an expression.
 	IndexTerms func(expr string) []string
 }

@@ -60,6 +60,14 @@ func (a *Admin) later() string {
 	return "(NOT (" + a.Due + ") AND " + a.untried() + ")"
 }
 
+// WalkOverdue visits the scheduled events that are due and still new, without their payloads.
+func (a *Admin) WalkOverdue(ctx context.Context, visit func(*relay.EventRow) error) error {
+	if cmp.Or(a.Is.Scheduled, "FALSE") == "FALSE" {
+		return nil
+	}
+	return a.walk(ctx, relay.Filter{States: []relay.State{StateDue}}, a.Is.Scheduled, false, visit)
+}
+
 // orMakeDue extends a retry to scheduled rows. They stay new, so that their mark records that they were scheduled.
 func (a *Admin) orMakeDue(retry changeFunc) changeFunc {
 	return func(ctx context.Context, ids []string, condition string) (int64, error) {

@@ -40,6 +40,9 @@ type Conditions struct {
 	Untried string
 	// HadSchedule means that a pending row still has the later time that its writer gave it.
 	HadSchedule string
+	// Scheduled rows are pending, and stand among their key's rows at their due time instead of their id. It is stricter
+	// than HadSchedule, because a mistake would reorder ordinary events. It is never NULL for a row with a status.
+	Scheduled string
 
 	Claimed, Abandoned string
 	// Dead excludes the rows that an operator has Discarded.
@@ -71,6 +74,8 @@ type Table struct {
 	NullableRetryTime, DefaultRetryTime bool
 	// SkipDead means that dead rows do not block their key.
 	SkipDead bool
+	// ClaimsRows means that relay.claim is rows.
+	ClaimsRows bool
 }
 
 // Conditions renders the table's conditions in one database's SQL.
@@ -81,6 +86,7 @@ func (t Table) Conditions(sql SQL) Conditions {
 		t.addStatuses(&c, sql)
 	}
 	t.addFailures(&c, sql)
+	c.Scheduled = t.scheduled(&c, sql)
 	var blocking []string
 	for _, part := range []Branch{{c.Failed, relay.StateFailed}, {c.Claimed, relay.StateSending}, {c.Dead, relay.StateDead}} {
 		if part.Condition != "FALSE" && Blocks(part.State, t.SkipDead) {

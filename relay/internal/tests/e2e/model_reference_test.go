@@ -57,12 +57,16 @@ func (m *model) drain(limited bool) (published int) {
 		case e.state == modelDead, e.large && limited:
 			e.state, blocked[e.key] = modelDead, true
 		default:
-			e.state, m.newest[e.key] = modelSent, max(m.newest[e.key], e.n)
-			m.topic[e.key] = append(m.topic[e.key], recordName(e.String(), e.replay))
+			m.send(e)
 			published++
 		}
 	}
 	return published
+}
+
+func (m *model) send(e *modelEvent) {
+	e.state, m.newest[e.key] = modelSent, max(m.newest[e.key], e.n)
+	m.topic[e.key] = append(m.topic[e.key], recordName(e.String(), e.replay))
 }
 
 func (m *model) retry(events []*modelEvent) {

@@ -516,7 +516,9 @@ func (m *modelRun) releasedMode() {
 func (m *modelRun) compare() {
 	m.t.Helper()
 	got := observation{Topic: map[string][]string{}, States: m.listedStates(), Counts: m.statusCounts(), Rows: m.tableRows()}
-	for _, record := range m.records() {
+	records := m.records()
+	slices.SortStableFunc(records, byPartitionMove)
+	for _, record := range records {
 		key, replay := string(record.Key), header(record, "postrider_replay") == "true"
 		got.Topic[key] = append(got.Topic[key], recordName(m.names[header(record, "event_id")], replay))
 	}

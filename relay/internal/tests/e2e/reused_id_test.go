@@ -62,6 +62,11 @@ func TestReusedRowID_MarkMissesTheNewEvent(t *testing.T) {
 }
 
 func TestReusedRowID_AfterAnAsynchronousFailover(t *testing.T) {
+	reuseIDAfterFailover(t, func(*process) (resume func()) { return func() {} })
+}
+
+// reuseIDAfterFailover calls pause before the failover, and what that returns after it.
+func reuseIDAfterFailover(t *testing.T, pause func(*process) (resume func())) {
 	for name, mapping := range idOnlyTables {
 		t.Run(name, func(t *testing.T) {
 			eachPair(t, []string{onPostgres, onMySQL}, func(t *testing.T, r *pair) {
@@ -71,14 +76,16 @@ func TestReusedRowID_AfterAnAsynchronousFailover(t *testing.T) {
 				r.servers("down", "b")
 				r.insertJob(1)
 				r.holdTransaction("SELECT 1 FROM jobs FOR UPDATE")
-				r.start("run")
+				p := r.start("run")
 				r.await("the first event", func() bool { return len(r.records()) == 1 })
+				resume := pause(p)
 				r.servers("kill", "a")
 				r.servers("up", "b")
 				r.servers("promote", "b")
 				r.db = r.standby
 				r.exec(`INSERT INTO jobs (id, k, body) VALUES (1, 'k', '{"n": 2}'), (2, 'k', '{"n": 3}')`)
 				r.proxy.redirect(r.b.Host)
+				resume()
 				r.awaitCount("state = 'NEW' AND done IS NULL", 0)
 				var values []string
 				for _, record := range r.records() {

@@ -6,6 +6,7 @@ import (
 	"bytes"
 	"database/sql"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -18,13 +19,14 @@ import (
 // entry is what the table and the ledger say of one event that was committed.
 type entry struct {
 	outbox.Event
-	seq, counter int
-	retries      int
-	status       string
-	lastError    string
-	topic        sql.NullString
-	partition    sql.NullInt32
-	offset       sql.NullInt64
+	seq, counter       int
+	created, committed time.Time
+	retries            int
+	status             string
+	lastError          string
+	topic              sql.NullString
+	partition          sql.NullInt32
+	offset             sql.NullInt64
 }
 
 // ledger reads what was committed, by event id.
@@ -37,7 +39,7 @@ FROM ledger l LEFT JOIN outbox_events o ON o.event_id = l.event_id`)
 	for rows.Next() {
 		e := &entry{}
 		require.NoError(w.t, rows.Scan(&e.ID, &e.seq, &e.counter, &e.status, &e.retries, &e.lastError, &e.topic, &e.partition, &e.offset))
-		e.Event = w.written[e.ID]
+		e.Event, e.created, e.committed = w.written[e.ID], w.times[e.ID][0], w.times[e.ID][1]
 		all[e.ID] = e
 	}
 	require.NoError(w.t, rows.Err())
@@ -50,6 +52,7 @@ func (w *world) check() {
 	committed, all := w.read(kgo.ReadCommitted()), w.read(kgo.ReadUncommitted())
 	w.checkTopics("a read_committed reader", ledger, committed, true)
 	w.checkTopics("a read_uncommitted reader", ledger, all, false)
+	w.checkAcrossPartitions(ledger, committed)
 	seen := map[string][]*kgo.Record{}
 	for _, r := range committed {
 		seen[eventID(r)] = append(seen[eventID(r)], r)
@@ -71,7 +74,7 @@ func eventID(r *kgo.Record) string {
 // checkTopics holds what is promised of the records alone, in their order.
 func (w *world) checkTopics(reader string, ledger map[string]*entry, records []*kgo.Record, committed bool) {
 	seen := map[string]bool{}
-	last := map[string]*entry{} // by topic and key
+	earlier := map[string][]*entry{} // by partition and key
 	for _, r := range records {
 		id := eventID(r)
 		e := ledger[id]
@@ -90,11 +93,11 @@ func (w *world) checkTopics(reader string, ledger map[string]*entry, records []*
 		if !w.ordered() || !committed && w.probes() || w.onDead == relay.OnDeadSkip && (w.wasDead[id] || w.revived[id]) {
 			continue
 		}
-		of := r.Topic + " " + e.AggregateID
-		if before := last[of]; before != nil && before.counter > e.counter {
-			w.fail("P3: %s sees event %s (%d of key %s) after %s (%d): %s", reader, id, e.counter, e.AggregateID, before.ID, before.counter, at(r))
+		of := fmt.Sprint(r.Topic, r.Partition, " ", e.AggregateID)
+		if i := slices.IndexFunc(earlier[of], func(before *entry) bool { return precedes(e, before) }); i >= 0 {
+			w.fail("P3: %s sees event %s (%d of key %s) after %s (%d): %s", reader, id, e.counter, e.AggregateID, earlier[of][i].ID, earlier[of][i].counter, at(r))
 		}
-		last[of] = e
+		earlier[of] = append(earlier[of], e)
 	}
 }
 

@@ -21,6 +21,9 @@ func (w *world) recovery() time.Duration {
 		d += 2 * (w.drain + 15*time.Second) // the library waits for the answer to a JoinGroup as long as a rebalance may take
 	}
 	d += w.ghosts()
+	if w.scheduled > 0 {
+		d += 8 * time.Second
+	}
 	if w.bad > 0 || len(w.refusals) > 0 { // attempts, and pauses between them
 		d += 30 * time.Second
 	}
@@ -69,7 +72,8 @@ func (w *world) settleDown() {
 func (w *world) pending(free bool) (n int) {
 	query := "SELECT count(*) FROM outbox_events e WHERE status NOT IN ('SENT', 'DEAD')"
 	if free {
-		query += ` AND NOT EXISTS (SELECT 1 FROM outbox_events d WHERE d.status = 'DEAD' AND d.last_error NOT LIKE 'discarded:%' AND d.aggregate_id = e.aggregate_id AND d.id < e.id)`
+		query += ` AND NOT EXISTS (SELECT 1 FROM outbox_events d WHERE d.status = 'DEAD' AND d.last_error NOT LIKE 'discarded:%' AND d.aggregate_id = e.aggregate_id
+			AND (d.id < e.id OR e.next_retry_at IS NOT NULL))`
 	} else {
 		query = "SELECT count(*) FROM outbox_events WHERE status NOT IN ('SENT', 'DEAD') OR status = 'DEAD' AND last_error NOT LIKE 'discarded:%'"
 	}

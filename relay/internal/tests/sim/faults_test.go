@@ -89,7 +89,7 @@ func (w *world) plant() {
 		w.cluster.Fault(fault)
 	}
 	for i := range w.topics {
-		for p := range w.partitions {
+		for p := range w.partitions + maxGrowth {
 			w.judge(topicName(i), p)
 		}
 	}

@@ -44,6 +44,8 @@ type scenario struct {
 	span                  time.Duration
 	slowTx                float64 // share of rows after which their transaction takes its time
 	bad                   float64 // share of events with trouble of their own
+	scheduled             float64 // share of events that are due later
+	grows                 bool    // topics gain partitions
 	people                bool
 	skew                  time.Duration // of the database's clock
 	jumps                 []jump
@@ -99,6 +101,7 @@ func newScenario(seed uint64) scenario {
 	s.drawStory()
 	s.drawMembership()
 	s.drawThrottling()
+	s.drawOrder()
 	s.spreadFrom = s.draw("spread").pick(0, 2, 10)
 	return s
 }

@@ -46,6 +46,7 @@ type world struct {
 	over     bool           // there are no faults any more
 	calls    map[string]int // by process and kind
 	written  map[string]outbox.Event
+	times    map[string][2]time.Time // by event id, the database's clock at its insert and its commit
 	links    []*link
 	down     map[string]bool // brokers, by address
 	nursed   time.Time       // see nurse
@@ -103,7 +104,7 @@ func newWorld(t *testing.T, s scenario, path string) *world {
 	w := &world{
 		scenario: s, t: t, start: time.Now(), path: path, calls: map[string]int{}, written: map[string]outbox.Event{},
 		topicIDs: map[string][16]byte{}, down: map[string]bool{}, wasDead: map[string]bool{}, revived: map[string]bool{},
-		noted: map[string]time.Time{},
+		noted: map[string]time.Time{}, times: map[string][2]time.Time{},
 	}
 	w.log = &journal{start: w.start, loud: os.Getenv("POSTRIDER_SIM_LOG") != ""}
 	clocks.Store(w.start.Year(), w.databaseClock)
@@ -198,6 +199,7 @@ func (w *world) live() {
 	services.Go(w.torment)
 	services.Go(w.compactOften)
 	services.Go(w.act)
+	services.Go(w.grow)
 	services.Go(func() {
 		time.Sleep(w.span / 2)
 		w.createTopic(comesLate, w.partitions)

@@ -34,9 +34,14 @@ func (w *world) transaction(service, i int) {
 	tx, err := w.db.BeginTx(ctx, nil)
 	require.NoError(w.t, err)
 	defer tx.Rollback()
+	created := map[string]time.Time{}
 	for j := range 1 + r.IntN(3) {
 		id := fmt.Sprintf("e%d-%d-%d", service, i, j)
-		w.insert(tx, w.event(id, key))
+		e := w.event(id, key)
+		if created[id] = w.databaseClock(time.Now()); w.delayOf(id) > 0 {
+			e.NotBefore = created[id].Add(w.delayOf(id))
+		}
+		w.insert(tx, e)
 		if r.sometimes(w.slowTx) {
 			time.Sleep(r.upTo(2 * time.Second))
 		}
@@ -46,6 +51,11 @@ func (w *world) transaction(service, i int) {
 	}
 	w.logCommit(service, i)
 	require.NoError(w.t, tx.Commit())
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	for id, at := range created {
+		w.times[id] = [2]time.Time{at, w.databaseClock(time.Now())}
+	}
 }
 
 func (w *world) insert(tx *sql.Tx, e outbox.Event) {

@@ -9,7 +9,7 @@ import (
 	"github.com/postrider/postrider/relay"
 )
 
-func TestFloor_DroppedWhenRowsBelowItChange(t *testing.T) {
+func TestSkips_DroppedWhenTheirRowsChange(t *testing.T) {
 	onBoth(t, func(t *testing.T, v flavour) {
 		dsn, db := v.newDatabase(t, "")
 		s := openStore(t, dsn, ownTable())
@@ -41,18 +41,18 @@ func TestFloor_DroppedWhenRowsBelowItChange(t *testing.T) {
 
 		raise()
 		exec("UPDATE outbox_events SET event_id = 'edited', aggregate_id = 'k' WHERE id = 5")
-		require.Equal(t, []string{"k-2"}, next(), "the row is below the floor")
+		require.Equal(t, []string{"k-2"}, next(), "the row is skipped")
 		require.NoError(t, s.Rescan(t.Context()))
 		require.Equal(t, []string{"edited"}, next())
 
 		raise()
 		exec("TRUNCATE outbox_events")
 		exec("INSERT INTO outbox_events (id, event_id, aggregate_type, aggregate_id, event_type) VALUES (3, 'low', 'o', 'k', 't'), (90000, 'high', 'o', 'k', 't')")
-		require.Equal(t, []string{"low"}, next(), "refilled beyond the floor")
+		require.Equal(t, []string{"low"}, next(), "refilled beyond the skipped rows")
 	})
 }
 
-// stopClock keeps the scan from sweeping below its floor, or finding a read slow, until the returned time is moved.
+// stopClock keeps the scan from sweeping the rows that it skips, or finding a read slow, until the returned time is moved.
 func stopClock(s *testStore) *time.Time {
 	now := time.Now()
 	s.Clock = func() time.Time { return now }

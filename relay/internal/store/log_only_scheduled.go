@@ -1,0 +1,97 @@
+package store
+
+import (
+	"context"
+	"slices"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/cdc/logrelay"
+	"github.com/postrider/postrider/relay/internal/cdc/parked"
+	"github.com/postrider/postrider/relay/internal/table"
+)
+
+// readerSilence is how long scheduled events wait for a log reader that writes no bookmark. It is stuck, or of an older release.
+const readerSilence = 90 * time.Second
+
+// parkedQueue is the parked table as its relay reads it.
+type parkedQueue struct {
+	*table.Store // The engine needs all its optional methods.
+	outbox       *logOnly
+
+	read  time.Time // scheduled events may be sent up to this time
+	stamp int64     // of the last bookmark that Fetch has seen
+	since time.Time // when it first saw that one
+}
+
+func (l *logOnly) Queue() Queue { return &parkedQueue{Store: l.table, outbox: l} }
+
+// Fetch holds a scheduled event back until the log has been read up to its due time, because the log may still have earlier
+// events of its key. It then looks at the outbox row, since the log does not show that a service has postponed it.
+func (q *parkedQueue) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
+	got, err := q.Store.Fetch(ctx, f)
+	scheduled := slices.DeleteFunc(slices.Clone(got.Events), func(e *relay.Event) bool { return e.NotBefore.IsZero() })
+	if err != nil || len(scheduled) == 0 {
+		return got, err
+	}
+	read := q.read // A newer bookmark may cover rows that were parked after this read.
+	early := func(e *relay.Event) bool { return e.NotBefore.After(read) }
+	if err := q.readBookmark(ctx); err != nil {
+		return relay.Fetched{}, err
+	}
+	postponed, err := q.outbox.postpone(ctx, slices.DeleteFunc(scheduled, early))
+	if err != nil {
+		return relay.Fetched{}, err
+	}
+	waits := map[string]bool{}
+	got.Events = slices.DeleteFunc(got.Events, func(e *relay.Event) bool {
+		if e.Key != nil && early(e) {
+			waits[*e.Key] = true
+		}
+		return early(e) || !postponed[e.Row].IsZero() || e.Key != nil && waits[*e.Key]
+	})
+	got.More = got.More && len(got.Events)+len(postponed) > 0 || q.read.After(read)
+	return got, nil
+}
+
+func (q *parkedQueue) readBookmark(ctx context.Context) error {
+	bookmark, err := logrelay.ReadBookmark(ctx, parked.BookmarkThrough(q.SQL(), q.outbox.cfg.Outbox.Table))
+	if err != nil {
+		return err
+	}
+	if bookmark.Stamp != q.stamp {
+		q.stamp, q.since = bookmark.Stamp, time.Now()
+	}
+	if q.read = bookmark.Read; q.read.IsZero() || time.Since(q.since) > readerSilence {
+		q.read = time.Unix(1<<40, 0)
+	}
+	return nil
+}
+
+// postpone gives parked events the later times that their outbox rows have, and returns those. A missing row changes nothing,
+// since many services delete it in the transaction that writes it.
+func (l *logOnly) postpone(ctx context.Context, events []*relay.Event) (later map[relay.RowID]time.Time, err error) {
+	if len(events) == 0 {
+		return nil, nil
+	}
+	rows, err := l.outboxRows(ctx)
+	if unreadable(err) || err == nil && !rows.IndexesEventIDs() {
+		return nil, nil
+	} else if err != nil {
+		return nil, err
+	}
+	current, err := findTwins(ctx, rows.SQL(), events)
+	if err != nil {
+		return nil, err
+	}
+	later = map[relay.RowID]time.Time{}
+	for _, e := range events {
+		if row := current.of(e); row != nil && row.NextRetryAt.Sub(e.NotBefore) > time.Millisecond {
+			later[e.Row] = row.NextRetryAt
+		}
+	}
+	if len(later) == 0 {
+		return nil, nil
+	}
+	return later, l.withParked(ctx, func(table *parked.Table) error { return table.Postpone(ctx, later) })
+}

@@ -1,0 +1,39 @@
+package state
+
+import "github.com/postrider/postrider/relay/internal/db/schedule"
+
+// scheduled requires that a row's retry time can only be its writer's. Relays and operators' commands write that column too,
+// and leave an attempt, an error, or a time close to updated_at.
+func (t Table) scheduled(c *Conditions, sql SQL) string {
+	cols, delay := &t.Columns, schedule.MinDelay
+	if c.FailedIsNew && cols.LastError == "" {
+		delay = UncountedWait
+	}
+	leavesNoTrace := c.FailedIsNew && cols.LastError == "" || t.ClaimsRows
+	if cols.Status == "" || cols.NextRetryAt == "" || cols.CreatedAt == "" || cols.UpdatedAt == "" && leavesNoTrace {
+		return "FALSE"
+	}
+	next := sql.Time(cols.NextRetryAt)
+	untouched := []string{next + " > " + sql.Plus(sql.Time(cols.CreatedAt), schedule.MinDelay), sql.Attempts + " = 0"}
+	if cols.UpdatedAt != "" {
+		untouched = append(untouched, next+" > "+sql.Plus(sql.Time(cols.UpdatedAt), delay))
+	}
+	if cols.LastError != "" {
+		untouched = append(untouched, "NOT "+t.hasError(sql))
+	}
+	return all(sql.Column(cols.NextRetryAt)+" IS NOT NULL", c.Pending, "("+all(untouched...)+" IS TRUE)")
+}
+
+// ResetsReleasedTime reports whether releasing a claim must reset the retry time of a row that has not failed: to NULL, or else
+// to its creation time. The claim has overwritten it, and after a change of the claim mode the row would look scheduled.
+func (t Table) ResetsReleasedTime() bool {
+	return t.ClaimsRows && t.Columns.CreatedAt != "" && t.ClaimColumn() == t.Columns.NextRetryAt
+}
+
+// Settled is the condition for rows that no relay makes pending again.
+func (c *Conditions) Settled() string {
+	if c.FailedIsNew {
+		return either(c.Sent, c.Dead, c.Discarded)
+	}
+	return either(c.Sent, c.Failed, c.Dead, c.Discarded)
+}

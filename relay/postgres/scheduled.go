@@ -1,0 +1,50 @@
+package postgres
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/jackc/pgx/v5"
+
+	"github.com/postrider/postrider/relay/internal/db/pgscan"
+)
+
+// scheduledQueries implement pgscan.ScheduledQuery. In their records, wait is the due time since 1970.
+func (l *layout) scheduledQueries(s *statements, id string, mine func(param int) string) {
+	if l.is.Scheduled == "FALSE" {
+		return
+	}
+	at := l.col(l.cols.NextRetryAt, "timestamptz")
+	scan := fmt.Sprintf("%s FROM %s t WHERE %s AND %s <= %s AND NOT %s AND NOT %s AND %s = $6::bool%s ORDER BY %[4]s, %[10]s LIMIT $1::int8",
+		l.scanOf("", "", "FALSE"), l.table, l.is.Scheduled, at, l.now(l.cols.NextRetryAt),
+		among(l.key(), "$3::text[]"), among(id, "$4::int8[]"), among(l.key(), "$5::text[]"), mine(7), id)
+	s.scheduled = l.limitedWith("(extract(epoch FROM r.next) * 1000000)::int8", scan, "next, id", 1, 2)
+	s.nextScheduled = fmt.Sprintf("SELECT (least(extract(epoch FROM %s), 1e11) * 1000000)::int8 FROM %s t WHERE %s%s ORDER BY %s LIMIT 1",
+		l.instant(l.cols.NextRetryAt), l.table, l.is.Scheduled, mine(1), at)
+}
+
+func (r *reader) askScheduled(q pgscan.Request, weighed int64, a *pgscan.Response) []stmt {
+	sql, ask := r.texts(q), q.Scheduled
+	page := func(replaying bool, into *pgscan.ScheduledRows) stmt {
+		args := []any{q.Limit, weighed, ask.Blocked, ask.Busy, ask.Replaying, replaying}
+		return stmt{sql: sql.scheduled, args: inLanes(q, args), read: func(rows pgx.Rows) (err error) {
+			d := r.decoder(q)
+			d.scheduled = true
+			into.Rows, _, err = d.records(rows)
+			into.Full = len(into.Rows) == q.Limit
+			return err
+		}}
+	}
+	stmts := []stmt{page(false, &a.Scheduled), {sql: sql.nextScheduled, args: inLanes(q, nil), read: func(rows pgx.Rows) error {
+		var micros int64
+		_, err := pgx.ForEachRow(rows, []any{&micros}, func() error {
+			a.NextScheduled = time.UnixMicro(micros)
+			return nil
+		})
+		return err
+	}}}
+	if len(ask.Replaying) > 0 {
+		stmts = append(stmts, page(true, &a.ScheduledReplay))
+	}
+	return stmts
+}
