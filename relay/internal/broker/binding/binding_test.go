@@ -2,11 +2,15 @@ package binding
 
 import (
 	"context"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/postrider/postrider/relay/internal/broker/control"
+	"github.com/postrider/postrider/relay/internal/broker/progress"
 	"github.com/postrider/postrider/relay/internal/db/position"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
@@ -33,4 +37,44 @@ func TestAdmit_AtLeastOnceRelayRefusesProgressOfANewerRelease(t *testing.T) {
 	require.NoError(t, client.ProduceSync(t.Context(), newer).FirstErr())
 	require.NoError(t, client.EndTransaction(t.Context(), kgo.TryCommit))
 	require.ErrorContains(t, g.Admit(t.Context()), "written by a newer version of the relay")
+}
+
+// restartedServer has been restarted since the binding was written.
+type restartedServer struct{}
+
+func (restartedServer) Origin(context.Context) (position.Origin, error) {
+	return position.Origin{Server: "db", Started: 2}, nil
+}
+func (restartedServer) Contradicts(context.Context, position.Origin) (bool, error) { return false, nil }
+func (restartedServer) Shared(context.Context) (bool, error)                       { return false, nil }
+
+// Relays may each reach the database under an address of their own, as through sidecar proxies.
+func TestAdmit_WaitsForRunningRelaysToFollowARestartOfTheServer(t *testing.T) {
+	t.Parallel()
+	k := kafkatest.Cluster(t)
+	seed := k.ListenAddrs()[0]
+	g := New(newGuard(t, seed, "t").topic, &position.Site{Server: restartedServer{}, Address: "mine",
+		History: func(context.Context, position.Witness) (position.History, error) { return position.Lacks, nil }})
+	require.NoError(t, g.topic.Prepare(t.Context()))
+	commit := func(m control.Member, origin position.Origin) error {
+		metadata := progress.Metadata{Format: progress.Format, Run: "other", Binding: position.Binding{Table: "t", Origin: &origin}}
+		return g.topic.CommitOffsets(t.Context(), m, map[int32]control.Commit{0: {Metadata: metadata.Encode()}})
+	}
+	require.NoError(t, commit(control.NoMember, position.Origin{Server: "db", Started: 1, Addresses: "theirs", Down: true}))
+	require.ErrorContains(t, g.Check(t.Context()), "on a server at another address", "no relay can vouch for the server")
+
+	joined := make(chan struct{})
+	other := kafkatest.Client(t, seed, kgo.ConsumerGroup(g.topic.Name), kgo.ConsumeTopics(g.topic.Name), kgo.DisableAutoCommit(),
+		kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) { close(joined) }))
+	<-joined
+	var member control.Member
+	member.ID, member.Generation = other.GroupMetadata()
+	var once sync.Once
+	k.ControlKey(int16(kmsg.DescribeGroups), func(kmsg.Request) (kmsg.Response, error, bool) {
+		once.Do(func() {
+			go func() { _ = commit(member, position.Origin{Server: "db", Started: 2, Addresses: "theirs"}) }()
+		})
+		return nil, nil, false
+	})
+	require.NoError(t, g.Check(t.Context()))
 }

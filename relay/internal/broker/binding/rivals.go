@@ -35,7 +35,9 @@ func (g *Guard) admit(ctx context.Context, joined bool) (comparison, error) {
 		case err != nil:
 			return s, err
 		case rival == nil && !joined && s.Relation > position.Successor:
-			return s, g.refusal(s)
+			if expired || !g.othersMayFollow(ctx, s) {
+				return s, g.refusal(s)
+			}
 		case rival == nil:
 			return s, nil
 		case expired:
@@ -47,6 +49,15 @@ func (g *Guard) admit(ctx context.Context, joined bool) (comparison, error) {
 			return s, err
 		}
 	}
+}
+
+// othersMayFollow reports whether running relays may yet show that what looks like a copy is their own server after a restart.
+func (g *Guard) othersMayFollow(ctx context.Context, s comparison) bool {
+	if s.Relation != position.Copy || s.bound.Table != g.site.Table() {
+		return false
+	}
+	members, _ := g.members(ctx) // Without an answer, the refusal stands.
+	return len(members) > 0
 }
 
 func (g *Guard) findRival(ctx context.Context, joined bool) (s comparison, _ *progress.Metadata, err error) {
