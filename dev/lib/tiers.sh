@@ -13,7 +13,7 @@ concurrent() { [[ ${1#"$ROOT"} =~ ^/(relay|relay/kafka|relay/internal/broker/txn
 short_timeouts() { [[ ${1#"$ROOT"} =~ ^/relay/(kafka|internal/broker/(lanes|txn))$ ]]; }
 heavy() { [[ ${1#"$ROOT"} =~ ^/(examples/orders/app|relay/(postgres|mysql|internal/tests/(consumertest|crash|e2e|librarytest)))$ ]]; }
 ordinary() { real_time "$1" && ! short_timeouts "$1" && ! heavy "$1"; }
-reduced_under_race() { [[ ${1#"$ROOT"} =~ ^/relay(/sqlite)?$ ]]; }
+reduced_under_race() { [[ ${1#"$ROOT"} =~ ^/relay(/sqlite|/internal/table)?$ ]]; }
 has_big_tables() { tests_mention "$1" POSTRIDER_TEST_BIG; }
 measures_memory() { tests_mention "$1" '^func Test\w+FitsIn[0-9]+MiB'; }
 has_mutations() { tests_mention "$1" '^func TestPlantedBugs'; }

@@ -42,8 +42,9 @@ func TestStore_Conforms(t *testing.T) {
 				}
 				t.Parallel()
 				relaytest.RunStore(t, relaytest.Harness{
-					Claims: tier.Pick([]relay.ClaimMode{relay.ClaimLanes}, []relay.ClaimMode{relay.ClaimLanes, relay.ClaimSingle}),
-					Traits: relaytest.Traits{OneWriter: server == "sqlite", NullPayload: true, LastErrorMax: maxErrorChars}, Variant: !tier.IsFull(),
+					Claims:  tier.Pick([]relay.ClaimMode{relay.ClaimLanes}, []relay.ClaimMode{relay.ClaimLanes, relay.ClaimSingle}),
+					Traits:  relaytest.Traits{OneWriter: server == "sqlite", NullPayload: true, LastErrorMax: maxErrorChars},
+					Variant: !tier.IsFull() || server == "sqlite" && tier.Race(), // The detector makes large cases time out.
 					Table: func(t *testing.T) relaytest.Table {
 						if regexp.MustCompile(layout.skip).MatchString(t.Name()) {
 							t.Skip("does not apply to this layout")
