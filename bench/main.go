@@ -107,6 +107,7 @@ func main() {
 			"  console-pages  each page of the web console, uncached, on -kept rows and a tenth as many\n"+
 			"  console-drain  drain of -events with ten open overviews, compared with none\n"+
 			"  latency    from commit to readable at a steady rate\n"+
+			"  scheduled  the same while -events scheduled events wait, compared with none\n"+
 			"  soak       -rate events a second for -seconds with retention on: memory, connections, table, log and latency over time\n"+
 			"  wake       latency of an embedded relay at one event a second, with and without Wake\n"+
 			"  writer     what an event adds to a transaction\n"+
@@ -154,7 +155,7 @@ func run(ctx context.Context, s settings, what []string) error {
 		what = []string{"drain"}
 	}
 	measures := map[string]func(context.Context, settings) error{
-		"drain": drain, "latency": latency, "writer": writerCost, "marks": marks, "memory": memory, "idle": idle,
+		"drain": drain, "latency": latency, "scheduled": scheduled, "writer": writerCost, "marks": marks, "memory": memory, "idle": idle,
 		"debezium": debeziumBeside, "lanes": lanesBeside, "flat": flat, "quota": quota, "wake": wake, "ops": ops,
 		"tenants": tenants, "soak": soak, "uuid": uuidDrain, "kafka3": kafka3, "protect": protectCost, "convert": convertCost,
 		"console-pages": consolePages, "console-drain": consoleDrain,
