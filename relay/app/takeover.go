@@ -21,10 +21,10 @@ const (
 // checkLeftStates refuses the first start on a table if it would publish past a row that the old relay left failed or claimed,
 // under a status that the configuration does not know. Later starts only warn, so that a running set-up keeps working.
 func (a *app) checkLeftStates(ctx context.Context, queue store.Queue) error {
-	if a.cfg.Outbox.Preset != "none" || a.cfg.LogOnly() || a.cfg.Relay.Claim != relay.ClaimLanes {
+	if a.cfg.Outbox.Preset != "none" || a.cfg.LogOnly() || a.cfg.Relay.Claim != relay.ClaimLanes || !store.NeverRelayed(ctx, a.cfg) {
 		return nil
 	}
-	if n, err := queue.CountUnknown(ctx); err != nil || n.Value == 0 || !store.NeverRelayed(ctx, a.cfg) {
+	if n, err := queue.CountUnknown(ctx); err != nil || n.Value == 0 {
 		return nil //nolint:nilerr // watchUnknownStatus reports the error.
 	}
 	left, err := queue.SQL().Newest(ctx, relay.Filter{States: []relay.State{relay.StateUnknown}, Limit: takeoverSample})

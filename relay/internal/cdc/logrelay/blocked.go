@@ -50,12 +50,14 @@ func (s *session) refreshBlocked(ctx context.Context, changes []cdc.Change) erro
 		}
 		rest := 9 * time.Since(began) // the query gets a tenth of the time at most
 		if len(keys) <= maxBlockedKeys {
-			if s.blocked.keys == nil || len(s.blocked.keys) > 0 {
-				s.term.KeysUnblocked()
-			}
+			before := s.blocked.keys
 			s.blocked = blockedKeys{make(map[string]bool, len(keys)), time.Now().Add(min(rest, time.Minute))}
 			for _, key := range keys {
 				s.blocked.keys[key] = true
+				delete(before, key)
+			}
+			if before == nil || len(before) > 0 {
+				s.term.KeysUnblocked()
 			}
 			return nil
 		}

@@ -19,7 +19,8 @@ var never = time.Unix(1<<40, 0)
 
 // scheduledQuery returns the query that a request needs, or nil.
 func (s *Scanner) scheduledQuery(req *Request, busy []int64, now time.Time) *ScheduledQuery {
-	if !s.opts.Schedules || now.Before(s.nextScheduled) && !s.pageMayHide(req.Due.Exact) {
+	unseen := s.opts.Unordered || s.startup != nil // Rows may appear below the cursor without being read.
+	if !s.opts.Schedules || now.Before(s.nextScheduled) && !unseen && !s.pageMayHide(req.Due.Exact) {
 		return nil
 	}
 	q := &ScheduledQuery{Busy: busy, Blocked: allKeys(s.blocked.list)}

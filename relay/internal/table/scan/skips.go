@@ -11,7 +11,7 @@ import (
 // skips are the ranges of ids that reads leave out. They keep a read short although many new rows wait: behind a blocked
 // key, in other relays' lanes, or for their due time. A busy key that waits for an operator may have a million of them.
 //
-// A range is skipped only if one snapshot had a row for every id in it, and none of these could be sent (survey.go). A
+// A range is skipped only if one snapshot had a row for every id in it, and none of these could be sent (classify.go). A
 // transaction that is still open has its rows at the missing ids. So however late it commits, every read after that
 // sees them, in their place. Where missing ids are too many to list, reads get slower rather than wrong.
 type skips struct {

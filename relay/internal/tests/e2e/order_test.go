@@ -62,8 +62,6 @@ func TestOrder_KeyMovesOnceWhenItsTopicGainsPartitions(t *testing.T) {
 	write(5_000)
 	write(keys)
 	require.Zero(t, first.stop())
-	require.Contains(t, first.stderr.String(), "has gained partitions")
-	require.NotContains(t, first.stderr.String()+second.stderr.String(), "partitioning choice")
 
 	records := r.records()
 	number := func(record *kgo.Record) (n int) {
@@ -79,6 +77,8 @@ func TestOrder_KeyMovesOnceWhenItsTopicGainsPartitions(t *testing.T) {
 	for key, partitions := range visited {
 		require.LessOrEqual(t, len(partitions), 2, "key %s went to partitions %v", key, partitions)
 	}
+	require.Contains(t, first.stderr.String(), "has gained partitions")
+	require.NotContains(t, first.stderr.String()+second.stderr.String(), "partitioning choice")
 }
 
 func TestOrder_ScheduledEventJoinsItsKeyAtItsDueTimeWithoutARelay(t *testing.T) {
