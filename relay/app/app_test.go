@@ -429,8 +429,11 @@ func TestRun_HealthWhileStopping(t *testing.T) {
 	held := make(chan struct{})
 	var sent atomic.Bool // what was only read when the end comes goes back unsent
 	k := r.kafka("")
-	k.ControlKey(int16(kmsg.Produce), func(kmsg.Request) (kmsg.Response, error, bool) {
+	k.ControlKey(int16(kmsg.Produce), func(req kmsg.Request) (kmsg.Response, error, bool) {
 		k.KeepControl() // a transaction that waits for too long begins anew
+		if !bytes.Contains(req.AppendTo(nil), []byte("event_id")) {
+			return nil, nil, false // The relay also writes to its control topic, before it sends any event.
+		}
 		sent.Store(true)
 		k.SleepControl(func() { <-held })
 		return nil, nil, false

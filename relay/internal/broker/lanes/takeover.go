@@ -82,7 +82,6 @@ func (t *takeover) attempt(ctx context.Context) (done bool) {
 	taken, ends, err := t.recover(ctx, lanes)
 	var claimErr error
 	if len(taken) > 0 {
-		t.topic.Conn.Network.Partitions.Expire()
 		claimErr = t.claim(ctx, taken, ends, m)
 	}
 	if claimErr != nil {
@@ -128,6 +127,9 @@ func (t *takeover) recover(ctx context.Context, lanes []int32) (taken []relay.Ta
 	ranges, damaged := make([]control.Range, len(lanes)), make([]error, len(lanes))
 	for i, lane := range lanes {
 		o := offsets[lane]
+		if o.Metadata.Run != t.topic.Run { // Its owner may have seen topics grow.
+			t.topic.Conn.Network.Partitions.Expire()
+		}
 		inline, err := o.Metadata.Rows()
 		if err != nil {
 			damaged[i] = control.Unreadable(lane, "offset metadata", err)
