@@ -140,7 +140,7 @@ func writeOwn(ctx context.Context, s *txn.Producer, g *running, topic string, wr
 	for n := range writes {
 		var recs []relay.Record
 		for lane := range int32(4) {
-			if g.owns(lane) {
+			if g.Ownership.Owns(lane) {
 				recs = append(recs, kafkatest.Row(topic, fmt.Sprint("lane-", lane), fmt.Sprint(n), lane))
 			}
 		}

@@ -38,7 +38,7 @@ func controlDeleted(t *testing.T, p kafkatest.GroupEnv, remade bool) {
 	sent := func(value string) (n int) {
 		for i, g := range relays {
 			for lane := range int32(lanes) {
-				if g.owns(lane) {
+				if g.Ownership.Owns(lane) {
 					if r := kafkatest.SendNow(t, sinks[i], kafkatest.Row(topic, fmt.Sprint(lane), value, lane))[0]; r.Failure == nil {
 						r.Marked()
 						n++

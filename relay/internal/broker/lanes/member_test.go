@@ -106,13 +106,13 @@ func TestMember_TakesLanesOverAgainAfterAnUnnoticedEviction(t *testing.T) {
 	writes := 0
 	kafkatest.Until(t, "they share", func() bool {
 		for lane := range int32(4) {
-			theirs := second.owns(lane)
+			theirs := second.Ownership.Owns(lane)
 			r := kafkatest.SendNow(t, sink, kafkatest.Row(topic, fmt.Sprint(lane), "v", lane))[0]
 			if r.Marked != nil {
 				r.Marked()
 			}
 			writes++
-			require.False(t, r.Failure == nil && theirs && second.owns(lane), "a sends in lane %d, which b has", lane)
+			require.False(t, r.Failure == nil && theirs && second.Ownership.Owns(lane), "a sends in lane %d, which b has", lane)
 		}
 		return a.Owners.Count("a") == 2 && b.Owners.Count("b") == 2
 	})

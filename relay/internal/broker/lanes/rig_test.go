@@ -27,7 +27,8 @@ type running struct {
 	*kafkatest.Member
 }
 
-func (r *running) owns(lane int32) bool { return r.Ownership.Owns(lane) }
+// owns reports whether a lane's takeover is complete. Until then, a rebalance makes the relay begin it again.
+func (r *running) owns(lane int32) bool { return slices.Contains(r.Ownership.inPhase(owned), lane) }
 
 func (r *running) membership() control.Member {
 	r.Ownership.mu.Lock()

@@ -156,13 +156,13 @@ func TestTakeover_RecoversInlineProgress(t *testing.T) {
 		kafkatest.Until(t, "b has both", func() bool { return second.owns(0) && second.owns(1) })
 		b.Lock()
 		defer b.Unlock()
-		for _, l := range b.Taken {
+		got := map[relay.RowID]relay.SentRow{}
+		for _, l := range b.Taken { // A takeover that is retried reports its rows again.
 			for _, sent := range l.Sent {
-				require.Equal(t, want[sent.Row], sent)
-				delete(want, sent.Row)
+				got[sent.Row] = sent
 			}
 		}
-		require.Empty(t, want, "sent, not marked, and not known to the next owner")
+		require.Equal(t, want, got)
 	})
 }
 
