@@ -4,6 +4,7 @@ import (
 	"encoding/base64"
 	"regexp"
 	"strings"
+	"sync"
 )
 
 const (
@@ -16,8 +17,10 @@ const (
 )
 
 var (
-	validSecret = regexp.MustCompile(`^[!-~]{16,512}$`)
-	plainName   = regexp.MustCompile(`^` + words + `$`)
+	validSecret = sync.OnceValue(func() *regexp.Regexp {
+		return regexp.MustCompile(`^[!-~]{16,512}$`)
+	})
+	plainName = regexp.MustCompile(`^` + words + `$`)
 	// revokedNote is a comment that says so, or that holds the token itself.
 	revokedNote = regexp.MustCompile(`\s#(?:.*` + revocation + `|\s*[\w+/=-]{20,}\s*$)`)
 )
