@@ -27,7 +27,11 @@ func (s *tableDriver) Read(ctx context.Context, query string, each func([][]byte
 		if err := backend.ReadRows(ctx, conn, query, each); err != nil || !s.owner.Held() {
 			return err
 		}
-		return s.moves.observeOn(ctx, conn)
+		id, err := askPrimaryID(ctx, conn)
+		if err != nil {
+			return err
+		}
+		return s.moves.observe(id)
 	})
 }
 

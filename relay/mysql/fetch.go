@@ -71,6 +71,9 @@ func (l *layout) describeScan() {
 		l.scan.BlockerDigests = append(l.scan.BlockerDigests,
 			fmt.Sprintf("SELECT CONCAT_WS(' ', COUNT(*), SUM(CRC32(%s))) FROM %s WHERE %s", id, l.scan.BlockersFrom, b.Condition))
 	}
+	if p.noTimeIndex != "" {
+		l.scan.Untimed = scan.Source{From: l.table + p.noTimeIndex, Where: l.is.Pending + " AND " + col(l.cols.NextRetryAt) + " IS NULL", InOrder: true}
+	}
 	if l.is.HasClaims {
 		l.scan.Abandoned = scan.Source{From: l.table + p.statusIndex, Where: l.is.Abandoned}
 	}

@@ -1,10 +1,7 @@
 package mysql
 
 import (
-	"context"
-	"database/sql"
 	"errors"
-	"fmt"
 	"sync/atomic"
 )
 
@@ -28,15 +25,6 @@ func (m *moves) observe(id int64) error {
 		m.moved.Store(true)
 	}
 	return nil
-}
-
-// observeOn is onPrimary that also notices a move.
-func (m *moves) observeOn(ctx context.Context, conn *sql.Conn) error {
-	var id int64
-	if err := conn.QueryRowContext(ctx, "SELECT "+primaryID).Scan(&id); err != nil {
-		return fmt.Errorf("check whether the server is writable: %w", err)
-	}
-	return m.observe(id)
 }
 
 // CheckMoved fails once after a move, if rows are in flight.

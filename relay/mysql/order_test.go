@@ -63,6 +63,33 @@ func TestFetch_KeepsKeyOrderBesideManyScheduledRows(t *testing.T) {
 	})
 }
 
+func TestFetch_SkipsScheduledRowsAmongPrunedOnes(t *testing.T) {
+	onBoth(t, func(t *testing.T, v flavour) {
+		dsn, db := v.newDatabase(t, "")
+		exec := func(statement string) {
+			_, err := db.ExecContext(t.Context(), statement)
+			require.NoError(t, err)
+		}
+		writeScheduled(t, db, 25_000)
+		exec("UPDATE outbox_events SET status = 'SENT', next_retry_at = NULL WHERE id <= 3000 OR id > 22000")
+		exec("DELETE FROM outbox_events WHERE id % 3 = 0")
+		late, err := db.BeginTx(t.Context(), nil)
+		require.NoError(t, err)
+		_, err = late.ExecContext(t.Context(), `INSERT INTO outbox_events (id, event_id, aggregate_type, aggregate_id, event_type, next_retry_at)
+			VALUES (9000, 'k-1', 'order', 'k', 't', NULL), (18000, 'k-2', 'order', 'k', 't', UTC_TIMESTAMP(6))`)
+		require.NoError(t, err)
+		s, f := openStore(t, dsn, ownTable()), relay.Fetch{Limit: 10}
+		stopClock(s)
+		require.Empty(t, fetchSome(t, s, f).Events)
+
+		require.NoError(t, late.Commit())
+		write(t, db, "k-3")
+		s.db.SetMaxOpenConns(1)
+		cost := work(t, s, func() { require.Equal(t, []string{"k-1", "k-2", "k-3"}, ids(fetchSome(t, s, f).Events)) })
+		require.Less(t, cost.reads, 2_000, "neither the scheduled rows nor the sent ones are read again")
+	})
+}
+
 func TestFetch_ReportsARowThatCommittedLateAndFailedUnseen(t *testing.T) {
 	onBoth(t, func(t *testing.T, v flavour) {
 		dsn, db := v.newDatabase(t, "")

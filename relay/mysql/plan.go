@@ -12,6 +12,7 @@ type plan struct {
 	line          string // what freshIndex alone tells of fresh: new rows, due or not
 	freshIndex    string // FORCE INDEX (…), or ""
 	retryIndex    string
+	noTimeIndex   string // has the rows without next_retry_at together and in id order, or ""
 	untimed       string // WHERE of FAILED rows without a time; "" where there can be none
 	statusIndex   string // for any other question about states
 	sorted        bool   // freshIndex gives the rows of a state but not in order
@@ -40,6 +41,9 @@ func (l *layout) choosePlan() (notices []string) {
 	p.retryIndex = l.force(cmp.Or(byTime, l.find(l.cols.NextRetryAt), byStatus, l.find(l.cols.Status)))
 	p.byTimeOnly = byTime == offered && l.find(l.cols.NextRetryAt) != ""
 	p.retriesByTime = byTime != "" || p.byTimeOnly
+	if p.noTimeIndex = l.force(l.findInOrder(l.cols.NextRetryAt)); timeInOrder {
+		p.noTimeIndex = l.force(byTime)
+	}
 	due := next + " <= NOW(6)"
 	p.line, p.fresh = isNew, isNew+" AND "+l.is.Due
 	if !l.is.FailedIsNew {

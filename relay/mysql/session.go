@@ -15,6 +15,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	backend "github.com/postrider/postrider/relay/internal/db"
+	"github.com/postrider/postrider/relay/internal/table/scan"
 )
 
 // server is what the relay needs to know about the other side.
@@ -124,17 +125,19 @@ var errDemoted = &relay.SetupError{Kind: relay.SetupUnreachable, Thing: "server"
 	Fix: "point database.url at the primary for both reads and writes"}
 
 // onPrimary returns errDemoted where the server takes no writes.
-func onPrimary(ctx context.Context, q interface {
-	QueryRowContext(ctx context.Context, query string, args ...any) *sql.Row
-}) error {
-	var elsewhere bool
-	if err := q.QueryRowContext(ctx, "SELECT "+demoted).Scan(&elsewhere); err != nil {
-		return fmt.Errorf("check whether the server is writable: %w", err)
-	}
-	if elsewhere {
+func onPrimary(ctx context.Context, q scan.DB) error {
+	id, err := askPrimaryID(ctx, q)
+	if id < 0 {
 		return errDemoted
 	}
-	return nil
+	return err
+}
+
+func askPrimaryID(ctx context.Context, q scan.DB) (id int64, err error) {
+	if err := q.QueryRowContext(ctx, "SELECT "+primaryID).Scan(&id); err != nil {
+		return 0, fmt.Errorf("check whether the server is writable: %w", err)
+	}
+	return id, nil
 }
 
 // quietFor is how long a session may say nothing. The server ends it then, and its transaction: a relay that stands

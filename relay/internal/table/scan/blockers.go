@@ -38,10 +38,11 @@ func (s *Scanner) newBlockers(ctx context.Context, db DB, r *read, batch []row) 
 	if err != nil {
 		return nil, err
 	}
-	inBatch := func(b *row) bool { return slices.ContainsFunc(batch, func(r row) bool { return r.number == b.number }) }
-	var heads map[string]relay.RowID
+	heads, inBatch := map[string]relay.RowID{}, map[uint64]bool{}
 	if len(blockers) > 0 {
-		heads = make(map[string]relay.RowID, len(r.fetch.Blocked))
+		for i := range batch {
+			inBatch[batch[i].number] = true
+		}
 		for _, b := range r.fetch.Blocked {
 			heads[b.Key] = b.Head
 		}
@@ -52,7 +53,7 @@ func (s *Scanner) newBlockers(ctx context.Context, db DB, r *read, batch []row) 
 		_, busy := slices.BinarySearch(r.busy, b.number)
 		switch {
 		case blocked && head == b.event.Row:
-		case blocked, busy, len(doubts) == maxReported, inBatch(b):
+		case blocked, busy, len(doubts) == maxReported, inBatch[b.number]:
 			low = min(low, b.number) // It may have to be reported later.
 		default:
 			doubts = append(doubts, relay.Doubt{Row: b.event.Row, Key: *b.event.Key, State: b.event.State})

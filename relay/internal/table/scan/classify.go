@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db"
 )
 
 // class says whether a row may be skipped. SQL and Go share these numbers.
@@ -21,6 +22,7 @@ const (
 )
 
 type surveyed struct {
+	id      relay.RowID
 	number  uint64
 	class   class
 	key     string // with classBlocked
@@ -36,54 +38,59 @@ func (r *read) classify(ctx context.Context, q DB, start, end uint64, limit int)
 	if r.Timed.InOrder {
 		scheduled = r.Scheduled
 	}
-	classOf := fmt.Sprintf("CASE WHEN %s THEN %d WHEN NOT (TRUE%s) THEN %d WHEN %s THEN %d WHEN %s THEN %d WHEN %s THEN %d ELSE %d END",
-		r.Settled, classSettled, r.inLanes(), classForeign, scheduled, classScheduled, blocked, classBlocked, r.New.Where, classDue, classOpen)
-	var id relay.RowID
-	rows, err := q.QueryContext(ctx, fmt.Sprintf("SELECT %[1]s, %[2]s, (%[3]s) IS TRUE, coalesce(%[4]s, '') FROM %[5]s WHERE %[1]s BETWEEN %[6]s AND %[7]s ORDER BY %[1]s LIMIT %[8]d",
+	classOf := fmt.Sprintf("CASE WHEN %s THEN %d WHEN %s THEN %d WHEN NOT (TRUE%s) THEN %d WHEN %s THEN %d WHEN %s THEN %d ELSE %d END",
+		r.Settled, classSettled, scheduled, classScheduled, r.inLanes(), classForeign, blocked, classBlocked, r.New.Where, classDue, classOpen)
+	fields := func(row *surveyed) []any { return []any{(*string)(&row.id), &row.class, &row.waiting, &row.key} }
+	rows, err := db.Select(ctx, q, fields, fmt.Sprintf("SELECT %[1]s, %[2]s, (%[3]s) IS TRUE, coalesce(%[4]s, '') FROM %[5]s WHERE %[1]s BETWEEN %[6]s AND %[7]s ORDER BY %[1]s LIMIT %[8]d",
 		r.ID, classOf, r.Backlog, "CASE WHEN "+blocked+" THEN "+r.Key+" END", r.Name+r.ByID, r.IDs.Literal(start), r.IDs.Literal(end), limit))
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	var all []surveyed
-	for rows.Next() {
-		var row surveyed
-		if err := rows.Scan((*string)(&id), &row.class, &row.waiting, &row.key); err != nil {
-			return nil, err
-		}
-		if row.number, err = r.IDs.Number(id); err != nil {
-			return nil, err
-		}
+	for i := 0; err == nil && i < len(rows); i++ {
+		row := &rows[i]
+		row.number, err = r.IDs.Number(row.id)
 		if _, busy := slices.BinarySearch(r.busy, row.number); busy && row.class == classDue {
 			row.class = classOpen
 		}
-		all = append(all, row)
 	}
-	return all, rows.Err()
+	return rows, err
 }
 
-// spansOf returns the runs of rows that may be skipped. Without late commits, a missing id does not end a run, and the
-// first one begins at from. Short runs are kept only at either end, where they may join others.
-func (r *read) spansOf(rows []surveyed, from uint64, limits Limits) (spans []span) {
-	for i := 0; i < len(rows); i++ {
-		if rows[i].class < classSettled {
+// spansOf returns the runs of rows that may be skipped. The rows were read from start on, and no new row lies between from
+// and start. Short runs are kept only at either end, where they may join others.
+func (r *read) spansOf(rows []surveyed, from, start uint64, limits Limits) (spans []span) {
+	for first := 0; first < len(rows); {
+		n, sparse := r.runLength(rows[first:])
+		if n == 0 {
+			first++
 			continue
 		}
-		first, run := i, span{first: rows[i].number}
-		for ; ; i++ {
-			if run.last = rows[i].number; rows[i].waiting {
+		end := first + n
+		run := span{first: rows[first].number, last: rows[end-1].number, sparse: sparse}
+		for _, row := range rows[first:end] {
+			if row.waiting {
 				run.waiting++
-			}
-			if i+1 == len(rows) || rows[i+1].class < classSettled || r.LateCommits && rows[i+1].number != run.last+1 {
-				break
 			}
 		}
 		if first == 0 && !r.LateCommits {
 			run.first = from
+		} else if first == 0 && sparse {
+			run.first = start
 		}
-		if first == 0 || i+1 == len(rows) || run.waiting >= limits.SpanRows {
+		if first == 0 || end == len(rows) || run.waiting >= limits.SpanRows {
 			spans = append(spans, run)
 		}
+		first = end
 	}
 	return spans
+}
+
+// runLength returns how many of the first rows can form a span, and whether it must be sparse to be that long.
+func (r *read) runLength(rows []surveyed) (n int, sparse bool) {
+	follows := func(i int) bool { return i == 0 || !r.LateCommits || rows[i].number == rows[i-1].number+1 }
+	for n < len(rows) && rows[n].class >= classSettled && follows(n) {
+		n++
+	}
+	scheduled := 0
+	for r.Untimed.From != "" && scheduled < len(rows) && rows[scheduled].class == classScheduled {
+		scheduled++
+	}
+	return max(n, scheduled), scheduled > n
 }

@@ -58,9 +58,8 @@ type read struct {
 	remembered map[relay.RowID]sqlstore.Retry
 	blocked    keyList
 
-	skip      string // skips.where
-	byDueTime bool   // scheduled rows are read in a part of their own
-	timed     bool   // so are other rows with a time, because skips may hide them
+	skips     skips
+	byDueTime bool // scheduled rows are read in a part of their own
 
 	rows          []row
 	horizon       uint64 // every part in id order has returned all its rows up to here
@@ -170,8 +169,8 @@ func (s *Scanner) readParts(ctx context.Context, db DB, r *read, readAll func([]
 		_, err = s.checkAnchor(ctx, db, r.Table)
 		return false, err
 	}
-	r.skip, r.timed = s.skips.where, s.skips.scheduled
-	r.byDueTime = r.Scheduled != "FALSE" && !r.fetch.HeadsOnly && (s.scheduled || r.timed)
+	r.skips = s.skips
+	r.byDueTime = r.Scheduled != "FALSE" && !r.fetch.HeadsOnly && (s.scheduled || r.skips.scheduled)
 	for parts := r.parts(); len(parts) > 0; parts = r.parts() {
 		began := s.now()
 		err := readAll(parts)

@@ -83,11 +83,11 @@ func TestSkips_LeaveOutTheLongestSpansAndNothingBetweenThem(t *testing.T) {
 		k.render(table, Limits{SpanRows: 5, Spans: 2})
 		return k.where
 	}
-	k.replace(0, 100, []span{{10, 19, 10}, {21, 26, 6}, {30, 33, 4}, {90, 100, 3}})
+	k.replace(0, 100, []span{{10, 19, 10, false}, {21, 26, 6, false}, {30, 33, 4, false}, {90, 100, 3, false}})
 	require.Equal(t, " AND (id BETWEEN 0 AND 9 OR id BETWEEN 20 AND 20 OR id > 26)", render())
-	k.replace(101, 200, []span{{101, 200, 50}})
+	k.replace(101, 200, []span{{101, 200, 50, false}})
 	require.Equal(t, " AND (id BETWEEN 0 AND 9 OR id BETWEEN 20 AND 89 OR id > 200)", render(), "adjacent spans count as one")
-	k.replace(0, 149, []span{{0, 120, 100}})
+	k.replace(0, 149, []span{{0, 120, 100, false}})
 	require.Equal(t, " AND id > 120 AND (id BETWEEN 121 AND 149 OR id > 200)", render())
 	k.replace(0, math.MaxUint64, nil)
 	require.Empty(t, render())

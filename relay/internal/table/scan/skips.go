@@ -14,12 +14,16 @@ import (
 // A range is skipped only if one snapshot had a row for every id in it, and none of these could be sent (classify.go). A
 // transaction that is still open has its rows at the missing ids. So however late it commits, every read after that
 // sees them, in their place. Where missing ids are too many to list, reads get slower rather than wrong.
+//
+// A sparse range is the exception. It has missing ids, usually of pruned rows, and otherwise only scheduled rows. Each read
+// searches it through Table.Untimed, which sees a late commit there and does not pass the scheduled rows.
 type skips struct {
 	spans     []span            // ascending, without overlaps
 	keys      map[string]uint64 // the first row of each blocked key in spans
 	scheduled bool              // spans have scheduled rows
 
 	where   string // the condition for the ids that are read; it starts with AND, unless nothing is skipped
+	sparse  string // the condition for the sparse ranges that where leaves out, or ""
 	saved   int    // the waiting rows that it leaves out
 	highest uint64 // the last id that it leaves out
 }
@@ -28,11 +32,12 @@ type skips struct {
 type span struct {
 	first, last uint64
 	waiting     int // how many of its rows are new
+	sparse      bool
 }
 
 // part returns a piece of the span, with an estimate of its waiting rows.
 func (s span) part(first, last uint64) span {
-	return span{first, last, int(float64(s.waiting) * (float64(last-first) + 1) / (float64(s.last-s.first) + 1))}
+	return span{first, last, int(float64(s.waiting) * (float64(last-first) + 1) / (float64(s.last-s.first) + 1)), s.sparse}
 }
 
 // replace makes found the only spans from first to last. Call render afterwards.
@@ -68,7 +73,7 @@ func (k *skips) addKey(key string, row uint64) {
 // longest joins adjacent spans, and returns those that save the most, in order.
 func (k *skips) longest(limits Limits) (joined []span) {
 	for _, s := range k.spans {
-		if n := len(joined) - 1; n >= 0 && joined[n].last+1 == s.first {
+		if n := len(joined) - 1; n >= 0 && joined[n].last+1 == s.first && joined[n].sparse == s.sparse {
 			joined[n].last, joined[n].waiting = s.last, joined[n].waiting+s.waiting
 		} else {
 			joined = append(joined, s)
@@ -84,16 +89,23 @@ func (k *skips) longest(limits Limits) (joined []span) {
 // render writes the ranges between the spans. SQLite seeks only to a single lower bound, so that stands apart.
 func (k *skips) render(t *Table, limits Limits) {
 	k.where, k.saved, k.highest = "", 0, 0
-	var between []string
+	var between, sparse []string
+	inRange := func(first, last uint64) string {
+		return fmt.Sprintf("%s BETWEEN %s AND %s", t.ID, t.IDs.Literal(first), t.IDs.Literal(last))
+	}
 	var from uint64
 	for _, s := range k.longest(limits) {
+		if s.sparse {
+			sparse = append(sparse, inRange(s.first, s.last))
+		}
 		if s.first > 0 {
-			between = append(between, fmt.Sprintf("%s BETWEEN %s AND %s", t.ID, t.IDs.Literal(from), t.IDs.Literal(s.first-1)))
+			between = append(between, inRange(from, s.first-1))
 		} else {
 			k.where = fmt.Sprintf(" AND %s > %s", t.ID, t.IDs.Literal(s.last))
 		}
 		from, k.saved, k.highest = min(s.last, math.MaxUint64-1)+1, k.saved+s.waiting, s.last
 	}
+	k.sparse = strings.Join(sparse, " OR ")
 	if len(between) > 0 {
 		k.where += fmt.Sprintf(" AND (%s OR %s > %s)", strings.Join(between, " OR "), t.ID, t.IDs.Literal(k.highest))
 	}

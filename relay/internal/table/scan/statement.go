@@ -84,10 +84,13 @@ func (r *read) parts() (parts []part) {
 	if r.fetch.HeadsOnly {
 		return parts
 	}
-	if r.timed { // A row that an operator sends early is no longer scheduled.
+	if r.skips.scheduled { // A skipped row that an operator sends early is no longer scheduled.
 		parts = append(parts, part{Source: Source{From: r.Timed.From, Where: r.Timed.Where}, filter: free + and(isOpen)})
 	}
-	return append(parts, part{Source: r.New, filter: r.skip + free + and(isOpen)})
+	if r.skips.sparse != "" {
+		parts = append(parts, part{Source: r.Untimed, filter: and("("+r.skips.sparse+")") + free + and(isOpen)})
+	}
+	return append(parts, part{Source: r.New, filter: r.skips.where + free + and(isOpen)})
 }
 
 func and(condition string) string {

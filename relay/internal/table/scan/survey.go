@@ -134,7 +134,7 @@ func (s *Scanner) surveyStep(ctx context.Context, q DB, r *read, cursor *uint64,
 		return false, err
 	}
 	last := rows[len(rows)-1].number
-	s.skips.replace(from, last, r.spansOf(rows, from, limits))
+	s.skips.replace(from, last, r.spansOf(rows, from, start, limits))
 	s.skips.render(r.Table, limits)
 	gained, *cursor = s.skips.saved-before >= limits.SpanRows, min(last, math.MaxUint64-1)+1
 	for _, row := range slices.Backward(rows) {

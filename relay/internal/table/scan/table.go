@@ -43,6 +43,8 @@ type Table struct {
 	Scheduled, DueTime string
 	// Timed are the pending rows that have a time, if it has come. Here InOrder refers to DueTime.
 	Timed Source
+	// Untimed are the other pending rows, from an index that has no row with a time among them. It is empty without one.
+	Untimed Source
 
 	// Blockers are the states that block a key, and BlockersFrom is the FROM item that finds them.
 	Blockers     []state.Branch
