@@ -250,6 +250,7 @@ func (a *app) once(ctx context.Context) error {
 	defer a.outbox.Store(nil)
 	defer a.watchTimeZone(ctx, queue)()
 	defer a.watchIDOrder(ctx, queue)()
+	defer a.adviseScheduleIndex(ctx, queue)()
 	defer a.watchUnknownStatus(ctx, outbox)()
 	defer a.startRetention(ctx, outbox)()
 	defer a.watchStall(ctx, queue, reader)()

@@ -14,6 +14,7 @@ import (
 func (s *tableDriver) describe(a *sqlstore.Admin) {
 	l := s.layout()
 	a.Dialect, a.Indexes = l.dialect(), l.indexes()
+	a.ScheduleIndex = l.offerScheduleIndex()
 	a.KeyTerm, a.CreatedTerm = l.key, columnMillis(col(l.cols.CreatedAt))
 }
 

@@ -73,6 +73,9 @@ func (l *layout) describeScan() {
 		}
 		l.scan.Blockers = append(l.scan.Blockers, b)
 	}
+	if l.byTime != "" {
+		l.scanByScheduleIndex()
+	}
 }
 
 // eventColumns is scan.Table.Columns.

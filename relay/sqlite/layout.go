@@ -37,6 +37,7 @@ type layout struct {
 	eventID       string
 	fresh         string // FROM of new rows, in the order of rowid
 	rest          string // FROM of failed, dead and claimed rows
+	byTime        string // FROM with scheduleIndex, or ""
 	scan          scan.Table
 }
 

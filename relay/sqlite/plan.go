@@ -126,7 +126,7 @@ func (l *layout) chooseScans(ctx context.Context, db *sql.DB) (notices []string,
 		notices = []string{fmt.Sprintf("no index returns new rows in order, so each read scans extra rows; "+backend.BlocksWriters+"CREATE INDEX %s ON %s (%s) WHERE %s",
 			col(l.catalog.name+"_postrider_new"), l.table, col(l.cols.Status), l.is.Pending)}
 	}
-	return notices, nil
+	return notices, l.findScheduleIndex(ctx, db)
 }
 
 // planned is what the planner says about a query.

@@ -32,3 +32,21 @@ func TestDiscard_ReportsAnEventThatCameDueBeforeTheCommit(t *testing.T) {
 	require.ErrorContains(t, err, "may have been published")
 	require.EqualValues(t, 1, done)
 }
+
+func TestScheduleIndex_IsUsedAndNoLongerOffered(t *testing.T) {
+	t.Parallel()
+	path, db := newFile(t, "")
+	require.NotEmpty(t, open(t, path, ownTable()).SQL().ScheduleIndex)
+	_, err := db.ExecContext(t.Context(), scheduleIndexDDL)
+	require.NoError(t, err)
+	s := open(t, path, ownTable())
+	require.Empty(t, s.SQL().ScheduleIndex)
+	require.Contains(t, s.layout().scan.New.From, scheduleIndex)
+
+	_, err = db.ExecContext(t.Context(), "DROP INDEX postrider_scheduled")
+	require.NoError(t, err)
+	write(t, db, "k-1")
+	_, err = s.Fetch(t.Context(), relay.Fetch{Limit: 1})
+	require.NoError(t, err)
+	require.Equal(t, []string{"k-1"}, ids(fetch(t, s, relay.Fetch{Limit: 1})), "a running relay goes on without the index")
+}

@@ -52,6 +52,11 @@ const deletedDDL = `CREATE TABLE "Out Box" (
 	"event id" TEXT PRIMARY KEY, aggregatetype TEXT NOT NULL, aggregateid TEXT NOT NULL, type TEXT NOT NULL,
 	payload BLOB, "at" INTEGER NOT NULL DEFAULT (unixepoch()));`
 
+// The index that doctor offers, as users have created it.
+const scheduleIndexDDL = `CREATE INDEX postrider_scheduled ON outbox_events (status, CASE
+	WHEN next_retry_at GLOB '????-[01][0-9]-[0-3][0-9]T??:??:??.???Z' OR next_retry_at GLOB '????-[01][0-9]-[0-3][0-9] ??:??:??' THEN next_retry_at
+	WHEN next_retry_at IS NOT NULL THEN '' END);`
+
 func kinds() []kind {
 	article := relay.Table{
 		Name: "outbox_events", States: ownTable().States,
@@ -84,6 +89,8 @@ func kinds() []kind {
 		{"deleted", deletedDDL, deleted, relaytest.Traits{
 			OneWriter: true, NoMessageKey: true, NoTopic: true, NoHeaders: true, NoLastError: true, NoReceipt: true, NoStatus: true, NullPayload: true},
 			[]relay.ClaimMode{relay.ClaimSingle, relay.ClaimLanes}},
+		{"own-indexed", schema.Print(outbox.SQLite) + scheduleIndexDDL, ownTable(), relaytest.Traits{OneWriter: true, NullPayload: true,
+			HeadersJSON: true, NulKeys: true}, all},
 	}
 }
 

@@ -1,7 +1,9 @@
 package e2e
 
 import (
+	"errors"
 	"fmt"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -81,6 +83,26 @@ func TestOrder_KeyMovesOnceWhenItsTopicGainsPartitions(t *testing.T) {
 	require.NotContains(t, first.stderr.String()+second.stderr.String(), "partitioning choice")
 }
 
+// shift moves those of the time columns that the table has.
+func (s scheduler) shift(by time.Duration, where string, columns ...string) {
+	s.t.Helper()
+	rows, err := s.db.Query("SELECT * FROM " + s.table + " WHERE FALSE")
+	require.NoError(s.t, err)
+	present, err := rows.Columns()
+	require.NoError(s.t, errors.Join(err, rows.Err(), rows.Close()))
+	format := "%[1]s = %[1]s + INTERVAL '%[2]d' SECOND"
+	if s.server == onSQLite {
+		format = "%[1]s = strftime('%%Y-%%m-%%dT%%H:%%M:%%fZ', %[1]s, '%[2]d seconds')"
+	}
+	var set []string
+	for _, column := range columns {
+		if slices.Contains(present, column) {
+			set = append(set, fmt.Sprintf(format, column, int(by.Seconds())))
+		}
+	}
+	s.exec("UPDATE " + s.table + " SET " + strings.Join(set, ", ") + " WHERE " + where)
+}
+
 func TestOrder_ScheduledEventJoinsItsKeyAtItsDueTimeWithoutARelay(t *testing.T) {
 	for name, flags := range map[string][]string{
 		"one batch":    nil,
@@ -91,25 +113,17 @@ func TestOrder_ScheduledEventJoinsItsKeyAtItsDueTimeWithoutARelay(t *testing.T) 
 		t.Run(name, func(t *testing.T) {
 			eachScheduler(t, map[string]string{"one batch": "own"}[name], func(t *testing.T, s scheduler) {
 				kind := strings.Split(t.Name(), "/")[2]
-				switch {
-				case s.table == "outbox_event":
-					t.Skip("this table cannot tell so short a delay from a retry")
-				case name == "claimed rows" && kind != "own", name == "snapshot" && (kind != "own" || s.server == onSQLite):
+				if name == "claimed rows" && kind != "own" || name == "snapshot" && (kind != "own" || s.server == onSQLite) {
 					t.Skip("the mode does not apply")
 				}
-				start := time.Now()
-				s.write("expired", start.Add(8*time.Second))
-				s.write("reminder", start.Add(4*time.Second))
+				// Time passes by moving the rows back.
+				passTime := func() { s.shift(-50*time.Minute, "TRUE", "created_at", "updated_at", "next_retry_at") }
+				s.write("expired", time.Now().Add(80*time.Minute))
+				s.write("reminder", time.Now().Add(30*time.Minute))
 				s.write("created", time.Time{})
-				if time.Since(start) > 1500*time.Millisecond {
-					t.Skip("the machine is too slow to write the events before they are due")
-				}
-				time.Sleep(time.Until(start.Add(6 * time.Second)))
+				passTime()
 				s.write("paid", time.Time{})
-				if time.Since(start) > 7400*time.Millisecond {
-					t.Skip("the machine is too slow to write an event between the due times")
-				}
-				time.Sleep(time.Until(start.Add(10 * time.Second)))
+				passTime()
 				s.write("closed", time.Time{})
 				s.drain(flags...)
 				require.Equal(t, []string{"created", "reminder", "paid", "expired", "closed"}, s.published()["k0"])
@@ -141,11 +155,7 @@ func TestScheduled_PostponedByAnUpdateIsSentAtItsNewTime(t *testing.T) {
 		due := time.Now().Add(4 * time.Second)
 		s.write("postponed", due)
 		s.write("kept", due)
-		later := "next_retry_at + INTERVAL '6' SECOND"
-		if s.server == onSQLite {
-			later = "strftime('%Y-%m-%dT%H:%M:%fZ', next_retry_at, '+6 seconds')"
-		}
-		s.exec("UPDATE " + s.table + " SET next_retry_at = " + later + " WHERE event_id = 'postponed'")
+		s.shift(6*time.Second, "event_id = 'postponed'", "next_retry_at")
 		if s.table == "outbox_event" {
 			t.Skip("this table cannot tell so short a delay from a retry")
 		}
@@ -155,4 +165,24 @@ func TestScheduled_PostponedByAnUpdateIsSentAtItsNewTime(t *testing.T) {
 		require.Equal(t, []string{"kept", "postponed"}, s.published()["k0"])
 		require.GreaterOrEqual(t, s.records()[1].Timestamp.UnixMilli(), due.Add(6*time.Second).UnixMilli())
 	})
+}
+
+func TestScheduled_ManyEventsGetAnIndexThatKeepsTheOrder(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, onSQLite)
+	r.ownTable()
+	r.exec(`WITH RECURSIVE g (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM g WHERE n < 10000)
+		INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, next_retry_at) SELECT 's' || n, 'Order', n, 'T', datetime('now', '+1 day') FROM g`)
+	relay := r.start("run")
+	relay.awaitLog("CREATE INDEX postrider_scheduled")
+	require.Zero(t, relay.stop())
+	index := regexp.MustCompile(`CREATE INDEX postrider_scheduled .* END\)`).FindString(relay.stderr.String())
+	r.exec(strings.ReplaceAll(index, `\"`, `"`))
+
+	for id, due := range []string{"strftime('%Y-%m-%dT%H:%M:%S+09:00', 'now', '+9 hours', '-1 minute')", "datetime('now', '-2 minutes')", "unixepoch() - 180", "unixepoch() + 3600", "NULL"} {
+		r.exec(fmt.Sprintf(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, next_retry_at, created_at, updated_at)
+			VALUES ('e%d', 'Order', 'k', 'T', %s, datetime('now', '-1 hour'), datetime('now', '-1 hour'))`, id, due))
+	}
+	require.NotContains(t, r.drainLog(), "CREATE INDEX")
+	require.Equal(t, map[string][]string{"k": {"e4", "e2", "e1", "e0"}}, r.published())
 }

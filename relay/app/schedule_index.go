@@ -1,0 +1,23 @@
+package app
+
+import (
+	"context"
+
+	"github.com/postrider/postrider/relay/internal/store"
+)
+
+// manyScheduled is how many scheduled events may slow polling down noticeably.
+const manyScheduled = 10_000
+
+// adviseScheduleIndex warns once if many scheduled events wait in a table that lacks the index for them.
+func (a *app) adviseScheduleIndex(ctx context.Context, queue store.Queue) (stop func()) {
+	return background(ctx, func(ctx context.Context) {
+		index := queue.SQL().ScheduleIndex
+		if index == "" || a.cfg.LogOnly() {
+			return
+		}
+		if n, err := queue.Counts(ctx, manyScheduled); err == nil && n.Scheduled.Value >= manyScheduled {
+			a.log.Warn("many scheduled events can slow down polling", "fix", "if they do, run this and restart the relays: "+index)
+		}
+	})
+}
