@@ -208,3 +208,21 @@ func TestOpenPlain_NeedsNoSentStatusIfSentRowsAreDeleted(t *testing.T) {
 		require.Zero(t, d.count("box"))
 	})
 }
+
+// Without updated_at, a claim is stamped in next_retry_at.
+func TestRelease_LeavesNoTimeThatLooksLikeASchedule(t *testing.T) {
+	eachServer(t, servers, func(t *testing.T, d *database) {
+		d.exec(statusDDL, "ALTER TABLE box ADD created {time}", "INSERT INTO box (event_id, k, payload, status, created) VALUES ('e1', 'k', '{}', 'NEW', "+past+")")
+		o := d.options(relay.Table{Columns: statusColumns, States: distinctStates})
+		o.Claim, o.Table.Columns.CreatedAt = relay.ClaimRows, "created"
+		s, err := OpenPlain(t.Context(), Drivers.Connect, o)
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = s.Close() })
+		e := fetch(t, s, relay.Fetch{Limit: 1}).Events[0]
+		require.Equal(t, 1, d.count("box WHERE next_at > created"))
+		lost, err := s.Settle(t.Context(), []relay.Outcome{{Row: e.Row, EventID: e.ID, From: e.State, Claim: e.Claim, State: relay.StateNew}})
+		require.NoError(t, err)
+		require.Empty(t, lost)
+		require.Equal(t, 1, d.count("box WHERE status = 'NEW' AND next_at IS NULL"))
+	})
+}

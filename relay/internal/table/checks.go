@@ -83,6 +83,7 @@ func (s *Store) checkMapped(c *checks) {
 		c.run("table.ids", false, s.checkOrder)
 	}
 	if valid {
+		c.run("table.types", false, s.checkBackdating)
 		c.run("table.row-security", false, s.checkPolicies)
 	}
 	if len(c.problems) == 0 && !s.hasCompanion {

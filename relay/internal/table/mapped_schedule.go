@@ -8,28 +8,26 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/db/schedule"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
+	"github.com/postrider/postrider/relay/internal/table/state"
 )
 
 // scheduled is the condition that a row stands among its key's rows at its due time. It is never NULL. A relay writes the
-// retry time only together with a companion row, and other software leaves the traces that state.Conditions.Scheduled names.
+// retry time only together with a companion row.
 func (s *Store) scheduled() string {
 	c := &s.m.Columns
-	if c.NextRetryAt == "" || c.CreatedAt == "" {
-		return "FALSE"
-	}
-	condition := s.markedAs()
-	for _, written := range []string{c.CreatedAt, c.UpdatedAt} {
-		if written != "" {
-			condition += fmt.Sprintf(" AND %s > %s + %d", s.micros(c.NextRetryAt), s.micros(written), schedule.MinDelay.Microseconds())
-		}
-	}
+	sql := state.SQL{Column: s.col, Time: s.micros, Attempts: "0",
+		Plus: func(micros string, d time.Duration) string { return fmt.Sprint(micros, " + ", d.Microseconds()) }}
 	if c.RetryCount != "" {
-		condition += " AND coalesce(" + s.col(c.RetryCount) + ", 0) = 0"
+		sql.Attempts = "coalesce(" + s.col(c.RetryCount) + ", 0)"
+	}
+	condition := state.Table{Columns: *c, Backdated: s.backdated}.HasSchedule(sql, s.markedAs(), schedule.MinDelay)
+	if condition == "FALSE" {
+		return condition
 	}
 	if s.hasCompanion {
 		condition += " AND NOT EXISTS (SELECT 1 FROM " + s.companion + " c WHERE " + s.sameEvent() + ")"
 	}
-	return "((" + s.col(c.NextRetryAt) + " IS NOT NULL AND " + condition + ") IS TRUE)"
+	return "((" + condition + ") IS TRUE)"
 }
 
 // listedTimes are the times of a listing's entries, in microseconds.

@@ -26,7 +26,7 @@ type plain struct {
 func (s *Store) planPlain(ctx context.Context) error {
 	retryTime := s.column(s.m.Columns.NextRetryAt)
 	l := &Layout{Options: s.options, Lanes: s.lanes, Table: state.Table{Columns: s.m.Columns, Values: s.states, SkipDead: s.skipsDead(),
-		ClaimsRows: s.options.Claim == relay.ClaimRows, NullableRetryTime: retryTime.Nullable, DefaultRetryTime: retryTime.Default != ""}}
+		ClaimsRows: s.options.Claim == relay.ClaimRows, NullableRetryTime: retryTime.Nullable, DefaultRetryTime: retryTime.Default != "", Backdated: s.backdated}}
 	plan, err := s.db.Plan(ctx, l)
 	if err != nil {
 		return err

@@ -25,7 +25,7 @@ func (s *Store) checkPlain(ctx context.Context, c *checks) {
 	valid = c.run("table.types", false, s.checkTypes) && valid
 	valid = readable && c.run("table.mode", false, s.checkPlainMode) && valid
 	c.run("table.privileges", true, func(ctx context.Context) error { return s.checkWritable(ctx, s.written()) })
-	if valid {
+	if valid && c.run("table.types", false, s.checkBackdating) {
 		c.add(s.planPlain(ctx))
 	}
 }

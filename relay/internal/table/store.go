@@ -32,6 +32,8 @@ type Store struct {
 	options relay.StoreOptions
 	m       *mapping.Mapping
 	states  relay.States // as configured, without an unused value that the column cannot hold
+	// backdated is state.Table.Backdated.
+	backdated bool
 
 	// The fields of this group and the next two are for the mapped layout.
 	order      []string // the order columns, then the tie-breakers

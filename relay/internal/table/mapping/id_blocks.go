@@ -23,7 +23,7 @@ func IDBlocks(rows []IDSample) string {
 	const smallestBlock, longestWait = 10, time.Second
 	rows = slices.SortedFunc(slices.Values(rows), func(a, b IDSample) int { return cmp.Compare(a.ID, b.ID) })
 	latest := map[string]int{} // by key, the row with the latest time so far
-	var examples []string
+	var example string
 	for i, row := range rows {
 		j, seen := latest[row.Key]
 		if row.Created.IsZero() {
@@ -34,11 +34,11 @@ func IDBlocks(rows []IDSample) string {
 		}
 		distance := row.ID - rows[j].ID
 		if distance >= smallestBlock && (int64(i-j) < distance/2 || rows[j].Created.Sub(row.Created) > longestWait) {
-			examples = append(examples, fmt.Sprintf("row %d was created before row %d of the same key", row.ID, rows[j].ID))
+			if example != "" { // One could be a row that someone inserted by hand.
+				return "the ids seem to be allocated in blocks, so they do not give the order of events: " + example
+			}
+			example = fmt.Sprintf("row %d was created before row %d of the same key", row.ID, rows[j].ID)
 		}
 	}
-	if len(examples) < 2 {
-		return ""
-	}
-	return "the ids seem to be allocated in blocks, so they do not give the order of events: " + examples[0]
+	return ""
 }

@@ -72,6 +72,9 @@ type Table struct {
 	Values relay.States
 	// NullableRetryTime and DefaultRetryTime describe next_retry_at.
 	NullableRetryTime, DefaultRetryTime bool
+	// Backdated means that writers may give created_at an earlier time than next_retry_at gets by default. A schedule then
+	// looks like any other row.
+	Backdated bool
 	// SkipDead means that dead rows do not block their key.
 	SkipDead bool
 	// ClaimsRows means that relay.claim is rows.

@@ -67,6 +67,29 @@ func TestTakeover_FirstStartAsksAboutAStateThatTheOldRelayLeft(t *testing.T) {
 	}
 }
 
+// Each row's transaction began before that of the row before it, and then waited for a lock.
+func TestTakeover_DefaultRetryTimeIsNoScheduleBesideABusinessTime(t *testing.T) {
+	t.Parallel()
+	for name, columns := range map[string]string{
+		"created_at from the writer": "retry_count INT DEFAULT 0, created_at TIMESTAMP",
+		"default overridden":         "retry_count INT DEFAULT 0, created_at TIMESTAMP DEFAULT now()",
+		"companion":                  "created_at TIMESTAMP DEFAULT now()",
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t, onPostgres)
+			r.oldOutbox("status VARCHAR(16) DEFAULT 'NEW', next_retry_at TIMESTAMP NOT NULL DEFAULT now(), " + columns)
+			r.exec(`INSERT INTO outbox (event_id, payload, created_at, next_retry_at)
+				SELECT 'e' || n, n, now() - interval '1 minute', now() - n * interval '1 ms' FROM generate_series(1, 60) n`)
+			var want []string
+			for n := range 60 {
+				want = append(want, fmt.Sprint(n+1))
+			}
+			require.Equal(t, want, r.initAndRun())
+		})
+	}
+}
+
 func TestTakeover_AsksWhetherTheDefaultStatusIsPending(t *testing.T) {
 	t.Parallel()
 	eachDatabase(t, []string{onSQLite}, func(t *testing.T, r *rig) {
