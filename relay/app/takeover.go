@@ -25,7 +25,7 @@ func (a *app) checkLeftStates(ctx context.Context, queue store.Queue) error {
 		return nil
 	}
 	if n, err := queue.CountUnknown(ctx); err != nil || n.Value == 0 {
-		return nil //nolint:nilerr // watchUnknownStatus reports the error.
+		return err
 	}
 	left, err := queue.SQL().Newest(ctx, relay.Filter{States: []relay.State{relay.StateUnknown}, Limit: takeoverSample})
 	if err != nil {

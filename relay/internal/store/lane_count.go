@@ -16,30 +16,24 @@ import (
 // It returns cfg itself if nothing changes or Kafka does not say; joining the group then reports any mismatch.
 func WithLanes(ctx context.Context, cfg *config.Config) *config.Config {
 	adopted := *cfg
-	if cfg.Relay.Claim == relay.ClaimLanes && adopted.AdoptLanes(func() int { return controlPartitions(ctx, cfg) }) {
+	if cfg.Relay.Claim == relay.ClaimLanes && adopted.AdoptLanes(func() int { return len(controlTopic(ctx, cfg).Partitions) }) {
 		return &adopted
 	}
 	return cfg
 }
 
-// controlPartitions returns 0 if there is no control topic or no answer.
-func controlPartitions(ctx context.Context, cfg *config.Config) (n int) {
+// controlTopic returns the zero value if Kafka does not answer.
+func controlTopic(ctx context.Context, cfg *config.Config) (topic kadm.TopicDetail) {
 	_ = askKafka(ctx, cfg, 5*time.Second, func(ctx context.Context, admin *kadm.Client) error {
 		name := relay.ControlTopic(cfg.Outbox.Name)
 		topics, err := admin.ListTopics(ctx, name)
-		n = len(topics[name].Partitions)
+		topic = topics[name]
 		return err
 	})
-	return n
+	return topic
 }
 
 // NeverRelayed reports whether Kafka says that the outbox has no control topic.
-func NeverRelayed(ctx context.Context, cfg *config.Config) (never bool) {
-	_ = askKafka(ctx, cfg, 5*time.Second, func(ctx context.Context, admin *kadm.Client) error {
-		name := relay.ControlTopic(cfg.Outbox.Name)
-		topics, err := admin.ListTopics(ctx, name)
-		never = errors.Is(topics[name].Err, kerr.UnknownTopicOrPartition)
-		return err
-	})
-	return never
+func NeverRelayed(ctx context.Context, cfg *config.Config) bool {
+	return errors.Is(controlTopic(ctx, cfg).Err, kerr.UnknownTopicOrPartition)
 }

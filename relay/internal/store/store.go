@@ -68,8 +68,8 @@ type Outbox interface {
 	Close() error
 }
 
-// Queue is a table whose rows carry their state. The engine finds its optional methods by type assertion, so it must
-// never be wrapped.
+// Queue is a table whose rows carry their state. The engine finds its optional methods by type assertion, so a wrapper
+// must embed the store itself, not this interface.
 type Queue interface {
 	relay.LaneStore
 	relay.Admin

@@ -122,7 +122,7 @@ func (n *newcomer) refuseIfPublished(ctx context.Context, others []*config.Confi
 
 // bindAsCopy records the finding in Kafka, where it outlasts the original's rows. lanes reset replaces it.
 func (n *newcomer) bindAsCopy(ctx context.Context, original string, log *slog.Logger) error {
-	if controlPartitions(ctx, n.cfg) > 0 { // Another process has been faster.
+	if len(controlTopic(ctx, n.cfg).Partitions) > 0 { // Another process has been faster.
 		return nil
 	}
 	o := groupOptions(n.cfg, original, &position.Site{Cloned: true})
