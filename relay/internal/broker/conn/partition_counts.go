@@ -34,7 +34,7 @@ func (p *PartitionCounts) Observe(topic string, id [16]byte, partitions int32) (
 		p.growths.Add(1)
 	case same && id != [16]byte{}:
 		return 0
-	case !known && len(p.topics)%maxCounts == 0:
+	case p.topics == nil, !known && len(p.topics) == maxCounts:
 		p.topics = map[string]partitionCount{}
 	}
 	p.topics[topic] = partitionCount{id, partitions}

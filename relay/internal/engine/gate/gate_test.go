@@ -243,6 +243,19 @@ func TestGate_FailedFetch(t *testing.T) {
 }
 
 // TestOlderOf covers ids of every kind.
+func TestGate_ScheduledEventWaitsForAFailedRowWithAHigherID(t *testing.T) {
+	t.Parallel()
+	for _, scheduled := range []bool{false, true} {
+		g := NewGate(Options{})
+		g.AddBarriers([]BlockingRow{{Row: "2", Key: "k", State: Dead}})
+		e := keyed("1", "k", 1)
+		e.State, e.Scheduled = New, scheduled
+		g.ApplyBarriers([]*Event{e}, true)
+		taken(g, e)
+		require.Equal(t, !scheduled, g.MaySend(e), "scheduled: %v", scheduled)
+	}
+}
+
 func TestOlderOf(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ a, b, want RowID }{

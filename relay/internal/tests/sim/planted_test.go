@@ -84,9 +84,10 @@ var plantedBugs = []planted{
 	{"budget leaks with what is handed back", []change{{"send.go", "\ts.gate.Return(&e.order)\n\ts.budget.Release(e.takeShare())\n", "\ts.gate.Return(&e.order)\n"}}},
 }
 
-// directedTests names the test of package txn that catches a bug which no seed of the simulation reaches.
-var directedTests = map[string]string{
-	"progress superseded before its marks": "TestProgress_UnmarkedTransactionsAreBounded$",
+// directedTests names the package and the test that catch a bug which seeds of the simulation reach rarely or never.
+var directedTests = map[string]struct{ dir, name string }{
+	"progress superseded before its marks": {"internal/broker/txn", "TestProgress_UnmarkedTransactionsAreBounded$"},
+	"a scheduled event passes a barrier":   {"internal/engine/gate", "TestGate_ScheduledEventWaitsForAFailedRowWithAHigherID$"},
 }
 
 // TestPlantedBugs plants each bug and counts the seeds that the simulation needs to see it. It is slow:
@@ -104,12 +105,12 @@ func TestPlantedBugs(t *testing.T) {
 			continue
 		}
 		t.Run(bug.name, func(t *testing.T) {
-			if directed := directedTests[bug.name]; directed != "" {
+			if directed, ok := directedTests[bug.name]; ok {
 				root := relayDir(t)
-				t.Chdir(filepath.Join(root, "internal/broker/txn"))
-				_, caught, err := mutation.Run(t.Context(), 5*time.Minute, nil, relaytest.CompileTests(t, root, bug.changes), "-test.run", directed)
+				t.Chdir(filepath.Join(root, directed.dir))
+				_, caught, err := mutation.Run(t.Context(), 5*time.Minute, nil, relaytest.CompileTests(t, root, bug.changes), "-test.run", directed.name)
 				require.NoError(t, err)
-				require.True(t, caught, "not seen by %s", directed)
+				require.True(t, caught, "not seen by %s", directed.name)
 				return
 			}
 			bin := relaytest.CompileTests(t, relayDir(t), bug.changes, "-tags", "synctests")
