@@ -3,8 +3,11 @@ package main
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"net/url"
+	"os"
+	"path/filepath"
 	"slices"
 	"strings"
 	"time"
@@ -48,6 +51,8 @@ func newEmptyBed(ctx context.Context, s settings) (_ *bed, err error) {
 	}
 	b := &bed{name: fmt.Sprintf("bench_%d", time.Now().UnixNano())}
 	switch {
+	case u.Scheme == "sqlite":
+		return b, b.createFile(s)
 	case strings.HasPrefix(u.Scheme, "postgres"):
 		b.dialect = outbox.Postgres
 	case u.Scheme == "mariadb":
@@ -82,6 +87,26 @@ func newEmptyBed(ctx context.Context, s settings) (_ *bed, err error) {
 	b.db.SetMaxIdleConns(idleConns)
 	b.atClose(func(context.Context) { _ = b.db.Close() })
 	return b, nil
+}
+
+// createFile makes a SQLite database. The relay has registered the driver.
+func (b *bed) createFile(s settings) error {
+	dir, err := os.MkdirTemp("", b.name)
+	if err != nil {
+		return err
+	}
+	path := filepath.Join(dir, "outbox.db")
+	b.dialect, b.url = outbox.SQLite, "sqlite://"+path
+	if b.db, err = sql.Open("sqlite", path+"?_pragma=journal_mode(wal)&_pragma=synchronous(normal)&_pragma=busy_timeout(30000)"); err != nil {
+		return errors.Join(err, os.RemoveAll(dir))
+	}
+	b.db.SetMaxOpenConns(1)
+	b.atClose(func(ctx context.Context) {
+		removeGroup(ctx, s.kafka, b.name+".postrider")
+		_ = b.db.Close()
+		_ = os.RemoveAll(dir)
+	})
+	return nil
 }
 
 // idleConns is how many connections services keep, as production pools are set up to: the default of database/sql is two,

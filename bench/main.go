@@ -57,7 +57,7 @@ type settings struct {
 
 func main() {
 	var s settings
-	flag.StringVar(&s.database, "database", os.Getenv("POSTRIDER_TEST_POSTGRES"), "database URL: postgres://, mysql://, mariadb://")
+	flag.StringVar(&s.database, "database", os.Getenv("POSTRIDER_TEST_POSTGRES"), "database URL: postgres://, mysql://, mariadb://; for latency and scheduled also sqlite:")
 	flag.StringVar(&s.kafka, "kafka", os.Getenv("POSTRIDER_TEST_KAFKA"), "Kafka host:port")
 	flag.StringVar(&s.kafka3, "kafka3", "", "kafka3: host:port of a Kafka 3.x broker")
 	flag.StringVar(&s.connect, "connect", os.Getenv("POSTRIDER_TEST_CONNECT"), "URL of a Kafka Connect worker with Debezium's connector; empty: none")
@@ -78,7 +78,7 @@ func main() {
 	flag.IntVar(&s.batch, "batch", 100, "inbox: events a transaction, where it is more than one")
 	flag.IntVar(&s.handlers, "handlers", 32, "inbox: handlers side by side")
 	flag.StringVar(&s.topic, "topic", "", "inbox-alone: a topic that inbox-memory has filled")
-	flag.StringVar(&s.only, "only", "", "tail-*, idle: a comma-separated list of raw, debezium, pg_recvlogical, leave, mark, mark-at-least-once, poll, poll-at-least-once, each relay also with @before; lanes: just this ending; inbox: just this contender, as it is shown; drain: just this contender: row-at-a-time, ceiling, single, at-least-once, exactly-once, debezium, debezium tuned")
+	flag.StringVar(&s.only, "only", "", "tail-*, idle: a comma-separated list of raw, debezium, pg_recvlogical, leave, mark, mark-at-least-once, poll, poll-at-least-once, each relay also with @before; scheduled: companion or log-only; lanes: just this ending; inbox: just this contender, as it is shown; drain: just this contender: row-at-a-time, ceiling, single, at-least-once, exactly-once, debezium, debezium tuned")
 	flag.StringVar(&s.delivery, "delivery", "", "latency, wake, lanes, flat, uuid, protect, idle, memory: at-least-once or exactly-once, with claim: lanes, or single; empty: the product's defaults")
 	flag.DurationVar(&s.away, "away", 0, "put a network with this round trip before the database, as between two machines: 500us")
 	flag.StringVar(&s.profile, "cpuprofile", "", "write a CPU profile of the run to this file")

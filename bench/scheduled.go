@@ -3,11 +3,14 @@ package main
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
-	"golang.org/x/sync/errgroup"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay/app"
+	"github.com/postrider/postrider/relay/config"
 )
 
 // waitingRows describes the scheduled events in a table.
@@ -17,17 +20,29 @@ type waitingRows struct {
 	index  bool // the one that doctor offers
 }
 
+// schedulingOutboxes are the kinds of outbox that -only selects. The default polls Postrider's own table.
+var schedulingOutboxes = map[string]func(*config.Config){
+	"":          func(*config.Config) {},
+	"companion": func(c *config.Config) { c.Outbox.OrderBy = "id" },
+	"log-only": func(c *config.Config) {
+		c.Relay.Source, c.Relay.AfterSend, c.Relay.Snapshot = "tail", "leave", "initial"
+	},
+}
+
 // scheduled measures the latency of ordinary events while -events scheduled ones wait.
 func scheduled(ctx context.Context, s settings) error {
-	tables := []waitingRows{{name: "none"}, {name: "consecutive ids", idStep: 1}, {name: "ids with gaps", idStep: 3}}
-	if name := scheme(s.database); name == "mysql" || name == "mariadb" {
+	if schedulingOutboxes[s.only] == nil {
+		return fmt.Errorf("-only must be companion or log-only, got %q", s.only)
+	}
+	tables := []waitingRows{{name: "none"}, {name: "consecutive ids", idStep: 1}}
+	if s.only == "" {
+		tables = append(tables, waitingRows{name: "ids with gaps", idStep: 3})
+	}
+	if s.only == "" && !strings.HasPrefix(s.database, "postgres") {
 		tables = append(tables, waitingRows{name: "ids with gaps, indexed", idStep: 3, index: true})
 	}
 	var base time.Duration
 	for _, w := range tables {
-		if s.only != "" && w.idStep > 0 && w.name != s.only {
-			continue
-		}
 		l, err := latencyOf(ctx, s, w.carry)
 		if err != nil {
 			return err
@@ -50,21 +65,24 @@ func (w waitingRows) carry(ctx context.Context, b *bed, s settings, ready func()
 	if err := w.fill(ctx, b, s); err != nil {
 		return err
 	}
-	if err := b.fill(ctx, 1, s.size, 1, topic); err != nil {
+	cfg := productConfig(b, s)
+	schedulingOutboxes[s.only](cfg)
+	e := outbox.Event{ID: outbox.NewID(), AggregateType: "Order", AggregateID: "first", Type: "OrderCreated", Topic: topic}
+	if err := b.commit(ctx, outbox.New(b.dialect, outbox.Options{}), e); err != nil {
 		return err
 	}
-	g, ctx := errgroup.WithContext(ctx)
-	g.Go(func() error { return carryHere(ctx, b, s, func() {}) })
-	g.Go(func() error {
-		for status := ""; status != "SENT"; time.Sleep(100 * time.Millisecond) {
-			if err := b.db.QueryRowContext(ctx, "SELECT status FROM outbox_events ORDER BY id DESC LIMIT 1").Scan(&status); err != nil {
-				return err
-			}
+	client, err := kgo.NewClient(kgo.SeedBrokers(s.kafka), kgo.ConsumeTopics(topic), kgo.FetchIsolationLevel(kgo.ReadCommitted()))
+	if err != nil {
+		return err
+	}
+	go func() {
+		for ctx.Err() == nil && client.PollFetches(ctx).NumRecords() == 0 {
+			time.Sleep(100 * time.Millisecond)
 		}
+		client.Close()
 		ready()
-		return nil
-	})
-	return g.Wait()
+	}()
+	return app.Run(ctx, app.Options{Config: cfg, Logger: warnings()})
 }
 
 func (w waitingRows) fill(ctx context.Context, b *bed, s settings) error {
@@ -78,12 +96,20 @@ func (w waitingRows) fill(ctx context.Context, b *bed, s settings) error {
 			convert_to(repeat('x', %d), 'UTF8'), now() + interval '1 day' + n * interval '1 second' FROM generate_series(1, %d) n`, w.idStep, s.size, s.events),
 			"SELECT setval(pg_get_serial_sequence('outbox_events', 'id'), max(id)) FROM outbox_events"}
 	}
-	for from := 1; b.dialect != outbox.Postgres && from <= s.events; from += 1000 {
+	if b.dialect == outbox.SQLite {
+		statements = []string{fmt.Sprintf(`WITH RECURSIVE g (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM g WHERE n < %d) `+columns+`SELECT %d * n, 's' || n, 'Order',
+			'ORD-' || n, 'Reminder', zeroblob(%d), strftime('%%Y-%%m-%%dT%%H:%%M:%%fZ', 'now', (86400 + n) || ' seconds') FROM g`, s.events, w.idStep, s.size)}
+	}
+	for from := 1; (b.dialect == outbox.MySQL || b.dialect == outbox.MariaDB) && from <= s.events; from += 1000 {
 		statements = append(statements, fmt.Sprintf(columns+`WITH RECURSIVE g (n) AS (SELECT %d UNION ALL SELECT n + 1 FROM g WHERE n < %d)
 			SELECT %d * n, CONCAT('s', n), 'Order', CONCAT('ORD-', n), 'Reminder', REPEAT('x', %d), UTC_TIMESTAMP(6) + INTERVAL 86400 + n SECOND FROM g`,
 			from, min(from+999, s.events), w.idStep, s.size))
 	}
-	if w.index {
+	if w.index && b.dialect == outbox.SQLite {
+		statements = append(statements, `CREATE INDEX postrider_scheduled ON outbox_events (status, CASE
+			WHEN next_retry_at GLOB '????-[01][0-9]-[0-3][0-9]T??:??:??.???Z' OR next_retry_at GLOB '????-[01][0-9]-[0-3][0-9] ??:??:??' THEN next_retry_at
+			WHEN next_retry_at IS NOT NULL THEN '' END)`)
+	} else if w.index {
 		statements = append(statements, "CREATE INDEX postrider_scheduled ON outbox_events (status, next_retry_at, id)")
 	}
 	for _, statement := range statements {
@@ -91,5 +117,5 @@ func (w waitingRows) fill(ctx context.Context, b *bed, s settings) error {
 			return fmt.Errorf("fill: %w", err)
 		}
 	}
-	return nil
+	return b.vacuum(ctx)
 }
