@@ -86,6 +86,8 @@ type values interface {
 type times interface {
 	// Now is the database's clock.
 	Now() string
+	// BoundNow is Now in a form that the planner can evaluate, for a bound of an index scan.
+	BoundNow() string
 	// Micros reads a time column. It is NULL for a value that is not a time.
 	Micros(c Ref) string
 	// EventMicros is Micros for the time in a record, which must be the one that the log readers find.
@@ -161,9 +163,10 @@ type Parking struct {
 	Session                  string // starts a durable transaction that the server ends if the client freezes
 	LockCreation             string // keeps two sessions from creating the tables at once; may be ""
 	Serial, Bytes, Time, Now string
+	StatementTime            string // Now as it was when the statement began, which can bound an index scan
 	Headers                  string // the column's type
 	TextHeaders              bool   // it takes only valid text
-	InlineIndexes            string // in CREATE TABLE; if "", the status index is created separately
+	InlineIndexes            string // in CREATE TABLE; if "", the indexes are created separately
 	ExplicitID               string // after the column list of an INSERT that sets the id
 }
 

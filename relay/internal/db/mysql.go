@@ -238,7 +238,7 @@ func (mysql) Parking() *Parking {
 	return &Parking{
 		MaxRowBytes: "SELECT @@max_allowed_packet",
 		Session:     "SET NAMES utf8mb4, wait_timeout = 15, sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION', sql_safe_updates = 0",
-		Serial:      "NOT NULL AUTO_INCREMENT", Bytes: "LONGBLOB", Time: "DATETIME(6)", Now: "UTC_TIMESTAMP(6)", Headers: "LONGBLOB",
-		InlineIndexes: ",\n    KEY status_idx (status, id),\n    KEY retry_idx (next_retry_at, id),\n    KEY event_id_idx (event_id(64))",
+		Serial:      "NOT NULL AUTO_INCREMENT", Bytes: "LONGBLOB", Time: "DATETIME(6)", Now: "UTC_TIMESTAMP(6)", StatementTime: "UTC_TIMESTAMP(6)", Headers: "LONGBLOB",
+		InlineIndexes: ",\n    KEY status_idx (status, id),\n    KEY retry_idx (next_retry_at, id),\n    KEY event_id_idx (event_id(64)),\n    KEY postrider_scheduled (status, next_retry_at, id)",
 	}
 }

@@ -28,6 +28,8 @@ func mysqlTextMicros(text string) string {
 
 func (mysql) Now() string { return "TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6))" }
 
+func (m mysql) BoundNow() string { return m.Now() }
+
 func (m mysql) Micros(c Ref) string {
 	if c.absent() || c.Kind == KindInteger {
 		return m.EventMicros(c)

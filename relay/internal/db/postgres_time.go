@@ -6,8 +6,10 @@ import (
 	"github.com/postrider/postrider/relay/internal/table/mapping"
 )
 
-func (postgres) Now() string {
-	return "(SELECT (date_part('epoch', statement_timestamp()) * 1000000)::int8)"
+func (p postgres) Now() string { return "(SELECT " + p.BoundNow() + ")" }
+
+func (postgres) BoundNow() string {
+	return "(date_part('epoch', statement_timestamp()) * 1000000)::int8"
 }
 
 func (p postgres) EventMicros(c Ref) string { return p.Micros(c) }

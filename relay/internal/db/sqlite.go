@@ -45,6 +45,7 @@ func (s sqlite) EventID(c Ref) string {
 }
 
 func (s sqlite) Now() string                { return s.parse("'now'") }
+func (s sqlite) BoundNow() string           { return s.Now() }
 func (s sqlite) EventMicros(c Ref) string   { return s.Micros(c) }
 func (sqlite) RFC3339(column string) string { return column }
 func (sqlite) DaysAgo(days int) string      { return fmt.Sprintf("date('now', '-%d days')", days) }

@@ -215,12 +215,12 @@ func forRows(statement string, rows []relay.RowID) (statements []string) {
 // BlockedKeys returns up to limit keys whose later events must be parked to stay in order. A scheduled event counts
 // from two minutes before it is due.
 func (t *Table) BlockedKeys(ctx context.Context, limit int) (keys []string, err error) {
-	blocks := "status IN ('NEW', 'SENDING', 'FAILED')"
+	// Each alternative is a range of the index on the status and the time, so that waiting scheduled rows are not read.
+	blocks := "status IN ('SENDING', 'FAILED') OR status = 'NEW' AND next_retry_at IS NULL OR status = 'NEW' AND next_retry_at < " + t.soon()
 	if t.options.OnDead != relay.OnDeadSkip {
-		blocks = "status IN ('NEW', 'SENDING', 'FAILED', 'DEAD') AND (status <> 'DEAD' OR " + state.DiscardNote("last_error") + " IS NOT TRUE)"
+		blocks += " OR status = 'DEAD' AND " + state.DiscardNote("last_error") + " IS NOT TRUE"
 	}
-	blocks += " AND (status <> 'NEW' OR next_retry_at IS NULL OR next_retry_at < " + t.soon() + ")"
-	query := fmt.Sprintf("SELECT DISTINCT message_key FROM %s WHERE %s AND message_key IS NOT NULL LIMIT %d", t.events, blocks, limit)
+	query := fmt.Sprintf("SELECT DISTINCT message_key FROM %s WHERE (%s) AND message_key IS NOT NULL LIMIT %d", t.events, blocks, limit)
 	err = t.within(ctx, func(ctx context.Context, tx *sql.Tx) error {
 		keys, err = column[string](ctx, tx, query)
 		return err

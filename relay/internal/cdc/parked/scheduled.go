@@ -12,7 +12,7 @@ import (
 )
 
 // soon is when a scheduled event begins to matter to the log reader. That is longer than the reader keeps an answer.
-func (t *Table) soon() string { return t.dialect.Parking().Now + " + INTERVAL '2' MINUTE" }
+func (t *Table) soon() string { return t.dialect.Parking().StatementTime + " + INTERVAL '2' MINUTE" }
 
 // ScheduledSoon reports whether a scheduled event is due, or will be within two minutes.
 func (t *Table) ScheduledSoon(ctx context.Context) (found bool, err error) {

@@ -82,8 +82,12 @@ const stateDDL = `CREATE TABLE IF NOT EXISTS %s (
 func statements(d db.Dialect, table string) []string {
 	p, events := d.Parking(), quoted(d, table, eventsSuffix)
 	ddl := []string{fmt.Sprintf(eventsDDL, events, p.Serial, p.Bytes, p.Headers, p.Time, p.Now, p.InlineIndexes) + d.TableOptions()}
-	if index := derive(table, "_parked_status"); p.InlineIndexes == "" {
-		ddl = append(ddl, fmt.Sprintf("CREATE INDEX IF NOT EXISTS %s ON %s (status, id)", d.Quote(index[len(index)-1]), events))
+	createIndex := func(suffix, columns string) string {
+		name := derive(table, suffix)
+		return fmt.Sprintf("CREATE INDEX IF NOT EXISTS %s ON %s (%s)", d.Quote(name[len(name)-1]), events, columns)
+	}
+	if p.InlineIndexes == "" {
+		ddl = append(ddl, createIndex("_parked_status", "status, id"), createIndex("_parked_due", "status, next_retry_at, id"))
 	}
 	return append(ddl, fmt.Sprintf(stateDDL, quoted(d, table, stateSuffix))+d.TableOptions())
 }
