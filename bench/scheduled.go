@@ -38,7 +38,7 @@ func scheduled(ctx context.Context, s settings) error {
 	if s.only == "" {
 		tables = append(tables, waitingRows{name: "ids with gaps", idStep: 3})
 	}
-	if s.only == "" && !strings.HasPrefix(s.database, "postgres") {
+	if s.only == "companion" || s.only == "" && !strings.HasPrefix(s.database, "postgres") {
 		tables = append(tables, waitingRows{name: "ids with gaps, indexed", idStep: 3, index: true})
 	}
 	var base time.Duration

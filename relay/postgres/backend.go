@@ -29,7 +29,16 @@ func (s *tableDriver) Catalog() backend.Catalog {
 }
 
 func (s *tableDriver) Read(ctx context.Context, query string, each func([][]byte) error) error {
-	err := s.db.once(ctx, []stmt{{sql: query, read: func(rows pgx.Rows) (err error) {
+	return s.readAfter(ctx, nil, query, each)
+}
+
+// ReadRanges is Read for a query that needs several ranges of an index, which only a bitmap scan can combine.
+func (s *tableDriver) ReadRanges(ctx context.Context, query string, each func([][]byte) error) error {
+	return s.readAfter(ctx, []stmt{{sql: "SELECT set_config('enable_bitmapscan', 'on', true)"}}, query, each)
+}
+
+func (s *tableDriver) readAfter(ctx context.Context, first []stmt, query string, each func([][]byte) error) error {
+	err := s.db.once(ctx, append(first, stmt{sql: query, read: func(rows pgx.Rows) (err error) {
 		for rows.Next() {
 			values, fields := rows.RawValues(), rows.FieldDescriptions()
 			for i, v := range values {
@@ -44,7 +53,7 @@ func (s *tableDriver) Read(ctx context.Context, query string, each func([][]byte
 			}
 		}
 		return nil
-	}}})
+	}}))
 	if err != nil {
 		s.owner.Suspect()
 	}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -224,5 +225,21 @@ func TestRelease_LeavesNoTimeThatLooksLikeASchedule(t *testing.T) {
 		require.NoError(t, err)
 		require.Empty(t, lost)
 		require.Equal(t, 1, d.count("box WHERE status = 'NEW' AND next_at IS NULL"))
+	})
+}
+
+func TestMapped_DistantFailedRowHoldsItsKeyAndAScheduledOneDoesNot(t *testing.T) {
+	eachServer(t, servers, func(t *testing.T, d *database) {
+		rows := []string{"'a1', 'a', 'FAILED', " + future, "'b1', 'b', 'NEW', " + future, "'a2', 'a', 'NEW', NULL", "'b2', 'b', 'NEW', NULL", "'c1', 'c', 'NEW', " + past}
+		d.exec(statusDDL, "ALTER TABLE box ADD created {time}",
+			"INSERT INTO box (event_id, k, status, next_at) VALUES ("+strings.Join(rows, "), (")+")", "UPDATE box SET payload = '{}', created = "+past)
+		table := relay.Table{Columns: statusColumns, States: distinctStates}
+		table.Columns.CreatedAt = "created"
+		s := d.open(table)
+		if index := s.SQL().ScheduleIndex; d.Engine != outbox.SQLite {
+			d.exec(index)
+			require.Empty(t, d.open(table).SQL().ScheduleIndex)
+		}
+		require.Equal(t, []string{"b2", "c1"}, drain(t, s))
 	})
 }

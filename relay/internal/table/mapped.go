@@ -95,7 +95,7 @@ func (s *mapped) describe(a *sqlstore.Admin) {
 		Due: fmt.Sprintf("coalesce(%s, 0) <= %s", s.micros(s.m.Columns.NextRetryAt), s.sql.Now()),
 		Is:  state.Conditions{Scheduled: s.scheduled()}, Text: s.text, Micros: s.micros, Clock: s.clock, ExtraSet: s.completeDelay,
 	}
-	a.Indexes = sqlstore.Indexes{NewSource: table, RareSource: table}
+	a.Indexes = sqlstore.Indexes{NewSource: table, RareSource: table, ScheduleIndex: s.scheduleIndex()}
 	a.States, a.Mapped = relay.States{Sent: s.statusValue(s.states.Sent)}, adminTable{s.Store}
 	// A reused row id matters only if it would repeat an event id.
 	a.ReusesIDs = a.ReusesIDs && s.integerID() && !s.separateEventID()

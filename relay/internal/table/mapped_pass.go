@@ -129,7 +129,7 @@ func (s *mapped) startPass(ctx context.Context, busy int) error {
 	}
 	var waiting []relay.RowID
 	var times listedTimes
-	err := s.db.Read(ctx, s.listing(limit), func(values [][]byte) error {
+	err := s.readListing(ctx, limit, func(values [][]byte) error {
 		if values[0] == nil {
 			return errors.New("an unsent row has an id that is NULL or of an unusable type; give the row a valid id")
 		}
@@ -165,12 +165,25 @@ func (s *mapped) startPass(ctx context.Context, busy int) error {
 	return nil
 }
 
+func (s *mapped) readListing(ctx context.Context, limit int, each func([][]byte) error) error {
+	read := s.db.Read
+	if driver, ok := s.db.(interface {
+		ReadRanges(context.Context, string, func([][]byte) error) error
+	}); ok && s.withoutDistantRows() != "" {
+		read = driver.ReadRanges
+	}
+	return read(ctx, s.listing(limit), each)
+}
+
 // listing leaves out the scheduled rows that are not due. If there can be any, it also selects what listedTimes needs.
 func (s *mapped) listing(limit int) string {
 	columns, where := s.rowID()+", "+s.tag(), s.listed()
 	if scheduled, c := s.scheduled(), &s.m.Columns; scheduled != "FALSE" {
 		due := s.micros(c.NextRetryAt)
 		columns += fmt.Sprintf(", CASE WHEN %s THEN %s END, %s", scheduled, due, s.micros(c.CreatedAt))
+		if near := s.withoutDistantRows(); near != "" {
+			where += " AND " + near
+		}
 		where += fmt.Sprintf(" AND CASE WHEN %s > %s THEN NOT %s ELSE TRUE END", due, s.sql.Now(), scheduled)
 	}
 	return fmt.Sprintf("SELECT %s FROM %s t WHERE %s ORDER BY %s LIMIT %d", columns, s.Table, where, s.orderBy(), limit)

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/db/schedule"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
 	"github.com/postrider/postrider/relay/internal/table/state"
@@ -28,6 +29,31 @@ func (s *Store) scheduled() string {
 		condition += " AND NOT EXISTS (SELECT 1 FROM " + s.companion + " c WHERE " + s.sameEvent() + ")"
 	}
 	return "((" + condition + ") IS TRUE)"
+}
+
+// distantAfter is how far ahead a row's time must be to compare the bare column, which may be in a zone with daylight saving time.
+const distantAfter = 3 * time.Hour
+
+// withoutDistantRows is a condition that leaves out the new rows that are due much later, in a form that an index can serve. It
+// is "" unless the status shows failures, because a failed row with a later time must be listed to hold its key.
+func (s *Store) withoutDistantRows() string {
+	c, rules := &s.m.Columns, s.rules()
+	if kind := s.kind(c.NextRetryAt); s.sql.Traits().Untyped || kind != db.KindLocalTime && kind != db.KindInstant || rules.Failed == "FALSE" || rules.Dead == "FALSE" {
+		return ""
+	}
+	distant := s.timeValue(c.NextRetryAt, fmt.Sprintf("(%s + %d)", s.sql.BoundNow(), distantAfter.Microseconds()))
+	return fmt.Sprintf("(%[1]s AND %[2]s IS NULL OR %[1]s AND %[2]s < %[3]s OR %[4]s OR %[5]s OR %[6]s)",
+		s.oneOf(c.Status, s.m.Pending), s.col(c.NextRetryAt), distant, rules.Claimed, rules.Failed, rules.Dead)
+}
+
+// scheduleIndex implements sqlstore.Indexes.ScheduleIndex.
+func (s *Store) scheduleIndex() string {
+	columns := []string{s.m.Columns.Status, s.m.Columns.NextRetryAt}
+	serves := func(x db.Index) bool { return !x.Partial && len(x.Columns) > 1 && slices.Equal(x.Columns[:2], columns) }
+	if s.scheduled() == "FALSE" || s.withoutDistantRows() == "" || slices.ContainsFunc(s.Indexes, serves) {
+		return ""
+	}
+	return s.sql.CreateIndex("postrider_due", "", s.Table, []string{s.sql.IndexTerm(s.column(columns[0])), s.sql.IndexTerm(s.column(columns[1]))})
 }
 
 // listedTimes are the times of a listing's entries, in microseconds.
