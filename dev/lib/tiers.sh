@@ -11,8 +11,9 @@ simulated() { tests_mention "$1" "^//go:build.*$VIRTUAL_TAG"; }
 real_time() { ! simulated "$1"; }
 concurrent() { [[ ${1#"$ROOT"} =~ ^/(relay|relay/kafka|relay/internal/broker/txn|inbox/consumer|.*/consumertest)$ ]]; }
 short_timeouts() { [[ ${1#"$ROOT"} =~ ^/relay/(kafka|internal/broker/(lanes|txn))$ ]]; }
-heavy() { [[ ${1#"$ROOT"} =~ ^/(examples/orders/app|relay/(postgres|mysql|internal/tests/(consumertest|crash|e2e|librarytest)))$ ]]; }
-ordinary() { real_time "$1" && ! short_timeouts "$1" && ! heavy "$1"; }
+heavy() { [[ ${1#"$ROOT"} =~ ^/(examples/orders/app|relay/(postgres|mysql|internal/tests/(consumertest|crash|librarytest)))$ ]]; }
+end_to_end() { [[ $1 == "$ROOT/relay/internal/tests/e2e" ]]; }
+ordinary() { real_time "$1" && ! short_timeouts "$1" && ! heavy "$1" && ! end_to_end "$1"; }
 reduced_under_race() { [[ ${1#"$ROOT"} =~ ^/relay(/sqlite|/internal/table)?$ ]]; }
 has_big_tables() { tests_mention "$1" POSTRIDER_TEST_BIG; }
 measures_memory() { tests_mention "$1" '^func Test\w+FitsIn[0-9]+MiB'; }
@@ -43,6 +44,7 @@ tier_default() {
     # Each of these fills two cores by itself. Linux also divides the CPU between sessions, and every PostgreSQL
     # connection is one, so busy connections would starve MySQL and Kafka until other packages' timeouts expire.
     run_tests heavy heavy -p 1 -parallel 8
+    run_tests end-to-end end_to_end -parallel 6 # More would only add relays that poll while they wait for a core.
     run_tests kafka short_timeouts -p 3 -parallel 12 # apart, so that other packages cannot starve their brokers
     # The race detector is several times slower, so only the full tier applies it to everything.
     run_tests race concurrent -p 2 -parallel 8 "${RACE[@]}" \
