@@ -31,7 +31,7 @@ func (s *tableDriver) Read(ctx context.Context, query string, each func([][]byte
 		if err != nil {
 			return err
 		}
-		return s.moves.observe(id)
+		return s.observeServer(id)
 	})
 }
 

@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/locksession"
 	"github.com/postrider/postrider/relay/internal/db/markerr"
+	"github.com/postrider/postrider/relay/internal/db/primary"
 	"github.com/postrider/postrider/relay/internal/table"
 	"github.com/postrider/postrider/relay/internal/table/scan"
 )
@@ -26,7 +27,7 @@ type tableDriver struct {
 
 	scan.Scanner
 	untimed untimed
-	moves   moves
+	moves   primary.Moves
 
 	owner locksession.Owner[*lockSession]
 }

@@ -25,7 +25,7 @@ func (s *tableDriver) Fetch(ctx context.Context, f relay.Fetch) (got relay.Fetch
 	l := s.layout()
 	f, _ = l.Claims.Begin(f)
 	t := l.scan
-	t.CheckServer = func(id int64) error { return cmp.Or(s.moves.observe(id), s.CheckMoved(len(f.Busy) > 0)) }
+	t.CheckServer = func(id int64) error { return cmp.Or(s.observeServer(id), s.CheckMoved(len(f.Busy) > 0)) }
 	untimed, err := s.hasUntimed(ctx, false)
 	if untimed {
 		t.Retries = append(slices.Clip(t.Retries), scan.Source{From: l.table + l.plan.statusIndex, Where: l.plan.untimed})

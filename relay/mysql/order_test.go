@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db/primary"
 	"github.com/postrider/postrider/relay/internal/table/scan"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
@@ -112,9 +113,10 @@ func TestFetch_FailsOnceIfAnotherServerAnswersWhileRowsAreInFlight(t *testing.T)
 		s := openStore(t, dsn, ownTable())
 		write(t, db, "k-1", "k-2")
 		f := relay.Fetch{Limit: 10, Busy: []relay.RowID{fetch(t, s, relay.Fetch{Limit: 1})[0].Row}}
-		s.moves.server.Add(1) // The first row came from another server.
+		s.moves.Observe(1 << 40)
+		require.NoError(t, s.moves.Check(false)) // As if the first row had come from that server.
 		_, err := s.Fetch(t.Context(), f)
-		require.ErrorIs(t, err, errMoved)
+		require.ErrorIs(t, err, primary.ErrMoved)
 		require.Equal(t, []string{"k-2"}, ids(fetch(t, s, f)))
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -53,12 +54,24 @@ func (s *tableDriver) readAfter(ctx context.Context, first []stmt, query string,
 			}
 		}
 		return nil
-	}}))
+	}}, stmt{sql: "SELECT pg_postmaster_start_time()", read: s.observeServer}))
 	if err != nil {
 		s.owner.Suspect()
 	}
 	return err
 }
+
+func (s *tableDriver) observeServer(rows pgx.Rows) error {
+	var started time.Time
+	_, err := pgx.ForEachRow(rows, []any{&started}, func() error {
+		s.moves.Observe(started.UnixMicro())
+		return nil
+	})
+	return err
+}
+
+// CheckMoved is primary.Moves.Check.
+func (s *tableDriver) CheckMoved(busy bool) error { return s.moves.Check(busy) }
 
 func (s *tableDriver) Write(ctx context.Context, statements ...string) (n int64, err error) {
 	stmts := []stmt{{sql: limitLockWait.sql, done: func(pgconn.CommandTag) { n = 0 }}}

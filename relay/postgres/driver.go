@@ -15,6 +15,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/db/locksession"
 	"github.com/postrider/postrider/relay/internal/db/pgconnect"
 	"github.com/postrider/postrider/relay/internal/db/pgscan"
+	"github.com/postrider/postrider/relay/internal/db/primary"
 	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/table"
 )
@@ -34,6 +35,7 @@ type tableDriver struct {
 	keeper  *keeper
 	owner   locksession.Owner[session]
 
+	moves   primary.Moves // for a mapped table; the scanner of a plain one has its anchor
 	unsure  unsure
 	counted atomic.Pointer[countedFrom]
 
