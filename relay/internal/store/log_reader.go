@@ -20,8 +20,9 @@ type LogReader struct {
 	Log cdc.Log
 
 	cfg      *config.Config
-	polled   Queue  // the outbox table, locked by excludeMarking; nil if it cannot be polled
-	polledAs string // the relay.after_send with which it can
+	logger   *slog.Logger // nil until the log is opened, and for commands that do not log
+	polled   Queue        // the outbox table, locked by excludeMarking; nil if it cannot be polled
+	polledAs string       // the relay.after_send with which it can
 }
 
 // Close releases the connections and locks.
@@ -37,6 +38,7 @@ func (r *LogReader) Close() {
 
 // openLog keeps to the replication slot of a table that is already in log-only mode, whatever it is named after.
 func (r *LogReader) openLog(ctx context.Context, logger *slog.Logger) (cdc.Log, error) {
+	r.logger = logger
 	seq, _, _ := r.State(ctx) // Whatever needs the state reports why it cannot be read.
 	return changeLog(ctx, r.cfg, logger, seq > 0)
 }
@@ -123,7 +125,9 @@ func (r *LogReader) Snapshot(ctx context.Context, seq int64, fill func(add func(
 				return add([]relay.EventRow{*row})
 			})
 		})
+		checkOrder := r.snapshotOrderCheck()
 		start, err := fill(func(events []*relay.Event) error {
+			checkOrder(events)
 			if err := addFirst(); err != nil {
 				return err
 			}

@@ -39,6 +39,8 @@ func rowValues(d db.Dialect, r *relay.EventRow) []any {
 	var aggregateID, key, payload, created, due, lastError any // NULL
 	if !r.NextRetryAt.IsZero() {
 		due = r.NextRetryAt.UTC()
+	} else if r.State == relay.StateFailed { // Without a time, the retry index would not show that it is due.
+		due = time.Now().Add(-time.Hour).UTC()
 	}
 	if r.LastError != "" {
 		lastError = fmt.Sprintf("%.4000s", strings.ToValidUTF8(r.LastError, "?"))

@@ -153,11 +153,11 @@ func (in *inference) tied(ctx context.Context, c *column) bool {
 var fraction = regexp.MustCompile(`:\d\d(\.\d+)`)
 
 // checkIDOrder asks if the newest rows show that ids do not give the order. A column with a default may still get its values
-// from the application.
+// from the application. Log-only mode needs the order too, for its snapshot.
 func (in *inference) checkIDOrder(ctx context.Context, cfg *config.Loaded, m *mapping.Mapping) {
 	id, created := in.column(m.ID[0]), in.column(m.Columns.CreatedAt)
 	key := cmp.Or(in.column(m.Columns.MessageKey), in.column(m.Columns.AggregateID))
-	if in.has("outbox.order_by") || in.logOnly() || cfg.Table().Own || len(m.ID) > 1 || id == nil || !isInteger(id) || created == nil || key == nil {
+	if in.has("outbox.order_by") || in.logOnly() && cfg.Relay.Snapshot == config.SnapshotNever || cfg.Table().Own || len(m.ID) > 1 || id == nil || !isInteger(id) || created == nil || key == nil {
 		return
 	}
 	keyText := in.asText(key)
@@ -176,7 +176,6 @@ func (in *inference) checkIDOrder(ctx context.Context, cfg *config.Loaded, m *ma
 	}
 	if problem := mapping.IDBlocks(sample); problem != "" {
 		in.ask(problem, "to publish in the order of the creation time, add "+setFlag("outbox.order_by", created.name),
-			"if the ids do give the order, add "+setFlag("outbox.order_by", id.name),
-			"or read the change log, which is in commit order: --set relay.source=tail --set relay.after_send=leave")
+			"if the ids do give the order, add "+setFlag("outbox.order_by", id.name))
 	}
 }

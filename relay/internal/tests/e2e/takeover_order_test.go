@@ -19,15 +19,52 @@ func (r *rig) oldOutbox(columns string) {
 	r.exec("CREATE TABLE outbox (id " + id + " PRIMARY KEY, event_id VARCHAR(9) UNIQUE, aggregate_id VARCHAR(9) DEFAULT 'k', payload TEXT, " + columns + ")")
 }
 
+// insertInBlocks writes the events 8, 9, 10 and so on with these ids. The first three are sent.
+func (r *rig) insertInBlocks(ids ...int) {
+	now := daysAgo(0)
+	for i, id := range ids {
+		r.exec(fmt.Sprintf("INSERT INTO outbox (id, event_id, payload, status, created_at) VALUES (%d, 'e%d', '%[2]d', '%s', %s.0%02[2]d')",
+			id, 8+i, []string{"SENT", "NEW"}[min(i/3, 1)], now[:len(now)-1]))
+	}
+}
+
+var logOnlyFlags = []string{"--set", "relay.source=tail", "--set", "relay.after_send=leave"}
+
+func TestTakeover_SnapshotDoesNotTakeIDsInBlocksForTheOrder(t *testing.T) {
+	t.Parallel()
+	for name, answer := range map[string]string{"answered": "created_at", "answer removed": ""} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t, onPostgres)
+			r.oldOutbox("status VARCHAR(9) DEFAULT 'NEW', created_at TIMESTAMP(3) NULL")
+			r.insertInBlocks(1, 51, 2, 52, 3, 53, 4, 54)
+			require.Contains(t, r.asked(logOnlyFlags...), "--set outbox.order_by=created_at")
+			r.initFromTable("postrider.yaml", r.table, append([]string{"--set", "outbox.order_by=created_at"}, logOnlyFlags...)...)
+			r.set("config", "postrider.yaml")
+			_, log, code := r.run("run", "--until-drained", "--set", "outbox.order_by="+answer)
+			require.Zero(t, code, log)
+			if answer == "" {
+				require.Contains(t, log, "allocated in blocks")
+			} else {
+				require.Equal(t, []string{"e11", "e12", "e13", "e14", "e15"}, r.published()["k"])
+			}
+		})
+	}
+}
+
+func TestTakeover_FirstLogOnlyDrainPublishesAFailedRowWithoutATime(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, onMySQL)
+	r.oldOutbox("status VARCHAR(9) DEFAULT 'PENDING', created_at DATETIME DEFAULT CURRENT_TIMESTAMP")
+	r.exec("INSERT INTO outbox (event_id, payload, status) VALUES ('e0', '0', 'SENT'), ('e1', '1', 'FAILED'), ('e2', '2', 'PENDING')")
+	require.Equal(t, []string{"1", "2"}, r.initAndRun(append([]string{"--set", "outbox.states.failed=FAILED"}, logOnlyFlags...)...))
+}
+
 func TestTakeover_IDsInBlocksAreNotTakenForTheOrder(t *testing.T) {
 	t.Parallel()
 	eachDatabase(t, []string{onSQLite}, func(t *testing.T, r *rig) {
 		r.oldOutbox("status VARCHAR(9) DEFAULT 'NEW', created_at TIMESTAMP(3) NULL")
-		now := daysAgo(0)
-		for i, id := range []int{1, 51, 2, 52, 3, 53} {
-			r.exec(fmt.Sprintf("INSERT INTO outbox (id, event_id, payload, status, created_at) VALUES (%d, 'e%d', '%[2]d', '%s', %s.0%02[2]d')",
-				id, i-2+10, []string{"SENT", "NEW"}[i/3], now[:len(now)-1]))
-		}
+		r.insertInBlocks(1, 51, 2, 52, 3, 53)
 		require.Contains(t, r.asked(), "--set outbox.order_by=created_at")
 
 		r.initFromTable("by-id.yaml", r.table, "--set", "outbox.order_by=id")
