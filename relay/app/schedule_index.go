@@ -12,12 +12,11 @@ const manyScheduled = 10_000
 // adviseScheduleIndex warns once if many scheduled events wait in a table that lacks the index for them.
 func (a *app) adviseScheduleIndex(ctx context.Context, queue store.Queue) (stop func()) {
 	return background(ctx, func(ctx context.Context) {
-		index := queue.SQL().ScheduleIndex
-		if index == "" {
+		if queue.SQL().ScheduleIndex == "" {
 			return
 		}
 		if n, err := queue.Counts(ctx, manyScheduled); err == nil && n.Scheduled.Value >= manyScheduled {
-			a.log.Warn("many scheduled events can delay the others", "fix", "if they do, run this and restart the relays: "+index)
+			a.log.Warn("many scheduled events can delay the others", "fix", "if they do, create the index that postrider doctor prints")
 		}
 	})
 }

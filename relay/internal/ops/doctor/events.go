@@ -77,6 +77,8 @@ func (d *doctor) backlog(ctx context.Context) error {
 		}
 		d.Add("events.stalled", fmt.Sprintf("the oldest unsent event is %s old; new: %s, sending: %s, failed: %s, blocked keys: %s; %s",
 			n.OldestPendingAge.Round(time.Second), count(n.New), count(n.Sending), count(n.Failed), count(n.BlockedKeys), d.relays), fix)
+	} else if !n.New.Exact && n.New.Value < sampleRows && n.Scheduled.Value >= sampleRows {
+		d.Skip("only part of the table was searched, because many scheduled events come first", "events.stalled")
 	} else if !n.New.Exact && n.New.Value < sampleRows {
 		d.Skip("only part of the table was searched; an index on the status column would cover all of it", "events.stalled")
 	}

@@ -83,6 +83,17 @@ func TestOrder_KeyMovesOnceWhenItsTopicGainsPartitions(t *testing.T) {
 	require.NotContains(t, first.stderr.String()+second.stderr.String(), "partitioning choice")
 }
 
+// writeInThePast writes an event as if that had happened so long ago. It is scheduled if it has a delay.
+func (s scheduler) writeInThePast(id string, ago, delay time.Duration) {
+	s.t.Helper()
+	var due time.Time
+	if delay > 0 {
+		due = time.Now().Add(delay)
+	}
+	s.write(id, due)
+	s.shift(-ago, "event_id = '"+id+"'", "created_at", "updated_at", "next_retry_at")
+}
+
 // shift moves those of the time columns that the table has.
 func (s scheduler) shift(by time.Duration, where string, columns ...string) {
 	s.t.Helper()
@@ -116,17 +127,22 @@ func TestOrder_ScheduledEventJoinsItsKeyAtItsDueTimeWithoutARelay(t *testing.T) 
 				if name == "claimed rows" && kind != "own" || name == "snapshot" && (kind != "own" || s.server == onSQLite) {
 					t.Skip("the mode does not apply")
 				}
-				// Time passes by moving the rows back.
-				passTime := func() { s.shift(-50*time.Minute, "TRUE", "created_at", "updated_at", "next_retry_at") }
-				s.write("expired", time.Now().Add(80*time.Minute))
-				s.write("reminder", time.Now().Add(30*time.Minute))
-				s.write("created", time.Time{})
-				passTime()
-				s.write("paid", time.Time{})
-				passTime()
+				want := []string{"created", "reminder", "paid", "expired", "closed"}
+				if s.logOnly() { // The log has the time of each commit, so the test must wait.
+					now := map[bool]string{true: "now()", false: "UTC_TIMESTAMP(6)"}[s.isPostgres()]
+					s.exec(fmt.Sprintf(`INSERT INTO outbox_events (event_id, next_retry_at, aggregate_type, aggregate_id, event_type) VALUES
+						('expired', %[1]s + INTERVAL '6' SECOND, %[2]s), ('reminder', %[1]s + INTERVAL '5' SECOND, %[2]s), ('created', NULL, %[2]s)`, now, "'Order', 'k0', 'T'"))
+					time.Sleep(7 * time.Second) // A binary log has whole seconds.
+					want = slices.Delete(want, 2, 3)
+				} else {
+					s.writeInThePast("expired", 100*time.Minute, 80*time.Minute)
+					s.writeInThePast("reminder", 100*time.Minute, 30*time.Minute)
+					s.writeInThePast("created", 100*time.Minute, 0)
+					s.writeInThePast("paid", 50*time.Minute, 0)
+				}
 				s.write("closed", time.Time{})
 				s.drain(flags...)
-				require.Equal(t, []string{"created", "reminder", "paid", "expired", "closed"}, s.published()["k0"])
+				require.Equal(t, want, s.published()["k0"])
 				s.ok(append([]string{"verify"}, flags...)...)
 			})
 		})
@@ -174,15 +190,15 @@ func TestScheduled_ManyEventsGetAnIndexThatKeepsTheOrder(t *testing.T) {
 	r.exec(`WITH RECURSIVE g (n) AS (SELECT 1 UNION ALL SELECT n + 1 FROM g WHERE n < 10000)
 		INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, next_retry_at) SELECT 's' || n, 'Order', n, 'T', datetime('now', '+1 day') FROM g`)
 	relay := r.start("run")
-	relay.awaitLog("CREATE INDEX postrider_scheduled")
+	relay.awaitLog("many scheduled events")
 	require.Zero(t, relay.stop())
-	index := regexp.MustCompile(`CREATE INDEX postrider_scheduled .* END\)`).FindString(relay.stderr.String())
-	r.exec(strings.ReplaceAll(index, `\"`, `"`))
+	advice, _, _ := r.run("doctor", "--set=http.listen=off")
+	r.exec(regexp.MustCompile(`(?s)CREATE INDEX postrider_scheduled .* END\)`).FindString(advice))
 
 	for id, due := range []string{"strftime('%Y-%m-%dT%H:%M:%S+09:00', 'now', '+9 hours', '-1 minute')", "datetime('now', '-2 minutes')", "unixepoch() - 180", "unixepoch() + 3600", "NULL"} {
 		r.exec(fmt.Sprintf(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, next_retry_at, created_at, updated_at)
 			VALUES ('e%d', 'Order', 'k', 'T', %s, datetime('now', '-1 hour'), datetime('now', '-1 hour'))`, id, due))
 	}
-	require.NotContains(t, r.drainLog(), "CREATE INDEX")
+	require.NotContains(t, r.drainLog(), "many scheduled events")
 	require.Equal(t, map[string][]string{"k": {"e4", "e2", "e1", "e0"}}, r.published())
 }
