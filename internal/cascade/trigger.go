@@ -4,7 +4,6 @@ import (
 	"regexp"
 	"slices"
 	"strings"
-	"sync"
 
 	"github.com/postrider/postrider/outbox"
 )
@@ -13,12 +12,10 @@ const tableName = "[\\pL\\pN_$.\"`]"
 
 var (
 	// deleteStatement captures the table of a DELETE, a TRUNCATE or a MERGE that deletes. MySQL may name tables before FROM.
-	deleteStatement = sync.OnceValue(func() *regexp.Regexp {
-		return regexp.MustCompile(strings.ReplaceAll(`(?i)\b(?:`+
-			`DELETE\s+(?:(?:LOW_PRIORITY|QUICK|IGNORE)\s+)*(?:@+\*?(?:\s*,\s*@+\*?)*\s+)?FROM\s+(?:ONLY\s+)?(@*)|`+
-			`TRUNCATE\s+(?:TABLE\s+)?(?:ONLY\s+)?(@+|[%'])|`+
-			`MERGE\s+INTO\s+(?:ONLY\s+)?(@*)[^;]*?\bTHEN\s+DELETE\b)`, "@", tableName))
-	})
+	deleteStatement = regexp.MustCompile(strings.ReplaceAll(`(?i)\b(?:`+
+		`DELETE\s+(?:(?:LOW_PRIORITY|QUICK|IGNORE)\s+)*(?:@+\*?(?:\s*,\s*@+\*?)*\s+)?FROM\s+(?:ONLY\s+)?(@*)|`+
+		`TRUNCATE\s+(?:TABLE\s+)?(?:ONLY\s+)?(@+|[%'])|`+
+		`MERGE\s+INTO\s+(?:ONLY\s+)?(@*)[^;]*?\bTHEN\s+DELETE\b)`, "@", tableName))
 	onDelete = regexp.MustCompile(`(?i)\bDELETE\s+ON\b`)
 
 	// runsText matches PL/pgSQL that may execute a string, or pass it to a routine that does.
@@ -64,7 +61,7 @@ func deletedTable(d outbox.Dialect, source string) (name string, found bool) {
 			copy(code[at[0]:], text)
 		}
 	}
-	match := deleteStatement().FindSubmatchIndex(code)
+	match := deleteStatement.FindSubmatchIndex(code)
 	if match == nil {
 		return "", false
 	}
