@@ -39,7 +39,8 @@ func (s *Store) CheckTimeZone(ctx context.Context, previous string) (warning, ma
 	secondsAhead := func(column string) string { return "((" + a.Micros(column) + " - " + a.Now + ") / 1000000)" }
 	created, due, utcOnly := "0", "0", s.sql.Traits().Embedded || s.options.Table.Own
 	if c.CreatedAt != "" {
-		created = secondsAhead(c.CreatedAt)
+		// On MariaDB, a.Micros is NULL for a creation time after 2038.
+		created = fmt.Sprintf("coalesce(%s, (%s - %s) / 1000000)", secondsAhead(c.CreatedAt), s.micros(c.CreatedAt), a.Now)
 	}
 	if c.NextRetryAt != "" && c.RetryCount != "" && !utcOnly {
 		due = fmt.Sprintf("CASE WHEN %s <> 0 THEN NULL WHEN %[2]s > 0 THEN %[2]s - %[3]s ELSE 0 END", s.col(c.RetryCount), secondsAhead(c.NextRetryAt), created)

@@ -99,8 +99,10 @@ func (s scheduler) shift(by time.Duration, where string, columns ...string) {
 	s.t.Helper()
 	rows, err := s.db.Query("SELECT * FROM " + s.table + " WHERE FALSE")
 	require.NoError(s.t, err)
+	defer rows.Close()
 	present, err := rows.Columns()
-	require.NoError(s.t, errors.Join(err, rows.Err(), rows.Close()))
+	require.False(s.t, rows.Next())
+	require.NoError(s.t, errors.Join(err, rows.Err()))
 	format := "%[1]s = %[1]s + INTERVAL '%[2]d' SECOND"
 	if s.server == onSQLite {
 		format = "%[1]s = strftime('%%Y-%%m-%%dT%%H:%%M:%%fZ', %[1]s, '%[2]d seconds')"
