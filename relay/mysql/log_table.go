@@ -265,9 +265,15 @@ func (l *logLayout) snapshotQuery(scope sqlstore.Scope) string {
 	}
 	order := strings.Join(columns, ", ")
 	if id, ok := l.catalog.column(m.Columns.ID); ok && len(columns) > 1 && l.catalog.unique(id.Name) && !id.Nullable {
-		// Sort the ids alone: a large JSON payload overflows MySQL's sort buffer.
-		return fmt.Sprintf("SELECT %s FROM (SELECT %s AS postrider_id FROM %s WHERE %s ORDER BY %s LIMIT 9223372036854775807) postrider_ids "+
-			"STRAIGHT_JOIN %[3]s ON %[3]s.%[2]s = postrider_id", list, col(id.Name), l.table, unsent, order)
+		// Sort the ids alone: a large JSON payload overflows MySQL's sort buffer. The LIMIT keeps the subquery from being merged.
+		// The order must be the outer query's, because a join through a buffer returns rows in the order of its second table.
+		sorted := make([]string, len(columns))
+		for i := range columns {
+			sorted[i] = fmt.Sprint("postrider_order", i)
+			columns[i] += " AS " + sorted[i]
+		}
+		return fmt.Sprintf("SELECT %s FROM (SELECT %s AS postrider_id, %s FROM %s WHERE %s LIMIT 9223372036854775807) postrider_ids "+
+			"STRAIGHT_JOIN %[4]s ON %[4]s.%[2]s = postrider_id ORDER BY %[6]s", list, col(id.Name), strings.Join(columns, ", "), l.table, unsent, strings.Join(sorted, ", "))
 	}
 	return fmt.Sprintf("SELECT %s FROM %s WHERE %s ORDER BY %s", list, l.table, unsent, order)
 }

@@ -136,3 +136,13 @@ func TestTakeover_AsksWhetherTheDefaultStatusIsPending(t *testing.T) {
 		require.Equal(t, []string{"1"}, r.initAndRun("--set", "outbox.states.new=READY"))
 	})
 }
+
+// MariaDB joins a table this small through a buffer.
+func TestTakeover_SnapshotOfASmallTableWithTextIDsIsInOrder(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, onMariaDB)
+	r.table = "outbox"
+	r.exec("CREATE TABLE outbox (id VARCHAR(36) PRIMARY KEY, seq BIGINT NOT NULL, aggregate_id VARCHAR(9) DEFAULT 'k', payload TEXT, status VARCHAR(9) DEFAULT 'NEW')")
+	r.exec("INSERT INTO outbox (id, seq, payload) VALUES ('c', 1, '1'), ('b', 2, '2'), ('a', 3, '3')")
+	require.Equal(t, []string{"1", "2", "3"}, r.initAndRun(append([]string{"--set", "outbox.order_by=seq", "--set", "relay.snapshot=initial"}, logOnlyFlags...)...))
+}
