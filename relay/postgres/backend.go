@@ -146,6 +146,10 @@ func (s *tableDriver) Ready(ctx context.Context, fresh bool) error {
 
 func (*tableDriver) Literal(text string) string { return lit(text) }
 
+func (s *tableDriver) PolicyFailed(err error) bool {
+	return s.layout.catalog.rowSecurity && policyError(err)
+}
+
 func (s *tableDriver) CheckPolicies(ctx context.Context, idColumn, pending string) ([]string, error) {
 	return s.CheckUnsent(ctx, idColumn, backend.Unsent{Condition: pending})
 }

@@ -37,6 +37,8 @@ type Backend interface {
 
 // RowSecurity is implemented by a Backend whose database has row security.
 type RowSecurity interface {
+	// PolicyFailed reports whether an error may come from evaluating a policy, which CheckPolicies explains.
+	PolicyFailed(err error) bool
 	// CheckUnsent checks that the policies show the unsent rows. It must precede Backend.Ready.
 	CheckUnsent(ctx context.Context, idColumn string, unsent Unsent) (warnings []string, err error)
 }

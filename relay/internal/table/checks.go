@@ -298,7 +298,7 @@ func (s *Store) checkPrivilege(ctx context.Context, privilege, table string, sta
 		if _, _, err := s.scalar(ctx, "EXPLAIN "+statement+" WHERE FALSE"); s.db.Denied(err) {
 			return &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + table, Err: err,
 				Reason: fmt.Sprintf("user %s needs %s on it", s.User, privilege), Fix: fmt.Sprintf("GRANT %s ON %s TO %s", privilege, table, s.User)}
-		} else if err != nil {
+		} else if secured, ok := s.db.(db.RowSecurity); err != nil && (!ok || table != s.Table || !secured.PolicyFailed(err)) {
 			return fmt.Errorf("check access to table %s: %w", table, err)
 		}
 	}
