@@ -90,6 +90,7 @@ func (s *Scanner) Peek(ctx context.Context, db DB, t *Table, f relay.Fetch) (due
 	if err != nil {
 		return false, false, err
 	}
+	defer func(z sizer) { s.sizer = z }(s.sizer) // One row of each part says nothing about the sizes in a batch.
 	r.page = 1
 	valid, err := s.search(ctx, db, r)
 	return len(r.rows) > 0, !valid, err
