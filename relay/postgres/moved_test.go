@@ -22,7 +22,7 @@ func TestMappedFetch_FailsOnceIfAnotherServerAnswersWhileRowsAreInFlight(t *test
 	}, s.options(func(o *relay.StoreOptions) { o.Table.OrderBy = "id" }))
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = st.Close() })
-	s.write("k:1", "k:2")
+	s.write("e1", "e2")
 
 	driver.moves.Observe(1)
 	require.NoError(t, driver.CheckMoved(false)) // As if the first row had come from that server.
@@ -31,5 +31,5 @@ func TestMappedFetch_FailsOnceIfAnotherServerAnswersWhileRowsAreInFlight(t *test
 	require.ErrorIs(t, err, primary.ErrMoved)
 	got, err := st.Fetch(t.Context(), f)
 	require.NoError(t, err)
-	require.Equal(t, []string{"k:2"}, names(got.Events))
+	require.Equal(t, []string{"e2"}, names(got.Events))
 }

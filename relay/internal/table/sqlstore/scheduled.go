@@ -76,9 +76,19 @@ func (a *Admin) orMakeDue(retry changeFunc) changeFunc {
 		if err != nil || retried == int64(len(ids)) {
 			return retried, err
 		}
-		advanced, err := a.execute(ctx, a.makeDue(), ids, condition+" AND "+opaque(scheduled))
+		advanced, err := a.execute(ctx, a.sendEarly(), ids, condition+" AND "+opaque(scheduled))
 		return retried + advanced, err
 	}
+}
+
+// sendEarly is makeDue for a scheduled row. The new updated_at shows that the time is an operator's. Without that, log-only mode
+// would take the outbox row's later time for a postponement.
+func (a *Admin) sendEarly() string {
+	c := &a.Columns
+	if !a.isPlain() || c.UpdatedAt == "" {
+		return a.makeDue()
+	}
+	return a.set(c.NextRetryAt, a.Clock(c.NextRetryAt)+", "+a.Quote(c.UpdatedAt)+" = "+a.Clock(c.UpdatedAt))
 }
 
 // watchDue sets late if a scheduled row came due before its discard had committed. Relays read without locks, so one
