@@ -4,7 +4,6 @@ import (
 	"encoding/base64"
 	"regexp"
 	"strings"
-	"sync"
 )
 
 const (
@@ -17,10 +16,8 @@ const (
 )
 
 var (
-	validSecret = sync.OnceValue(func() *regexp.Regexp {
-		return regexp.MustCompile(`^[!-~]{16,512}$`)
-	})
-	plainName = regexp.MustCompile(`^` + words + `$`)
+	validSecret = regexp.MustCompile(`^[!-~]{16,512}$`)
+	plainName   = regexp.MustCompile(`^` + words + `$`)
 	// revokedNote is a comment that says so, or that holds the token itself.
 	revokedNote = regexp.MustCompile(`\s#(?:.*` + revocation + `|\s*[\w+/=-]{20,}\s*$)`)
 )

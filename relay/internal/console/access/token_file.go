@@ -24,9 +24,7 @@ var (
 	lineBreak = regexp.MustCompile(`\r\n?|\n`)
 	comment   = regexp.MustCompile(`(^|\s)#.*`)
 	// A token cannot start with =, so that base64 padding is not taken for a separator.
-	namedToken = sync.OnceValue(func() *regexp.Regexp {
-		return regexp.MustCompile(`^([\pL\pN._@+' -]{1,100}?)(?:\s*[:：=]\s*|\s+)([^=\s]\S*)$`)
-	})
+	namedToken  = regexp.MustCompile(`^([\pL\pN._@+' -]{1,100}?)(?:\s*[:：=]\s*|\s+)([^=\s]\S*)$`)
 	shellExport = regexp.MustCompile(`^export\s+(\w+=(?:[^=]|$))`)
 )
 
@@ -103,7 +101,7 @@ func parseTokens(content []byte, role Role) (tokens []token, err error) {
 	for i, line := range lineBreak.Split(string(text), -1) {
 		name, secret := splitLine(line)
 		problem := "expected a token of 16 to 512 ASCII characters, without spaces"
-		if validSecret().MatchString(secret) {
+		if validSecret.MatchString(secret) {
 			what := notSecret(line, name, secret)
 			if what == "" {
 				tokens = append(tokens, newToken(name, secret, role))
@@ -125,7 +123,7 @@ func parseTokens(content []byte, role Role) (tokens []token, err error) {
 func splitLine(line string) (name, secret string) {
 	line = unquote(strings.TrimSpace(comment.ReplaceAllString(strings.TrimPrefix(line, "\uFEFF"), "")))
 	line = shellExport.ReplaceAllString(line, "$1")
-	if m := namedToken().FindStringSubmatch(line); m != nil {
+	if m := namedToken.FindStringSubmatch(line); m != nil {
 		return m[1], unquote(m[2])
 	}
 	return "", line

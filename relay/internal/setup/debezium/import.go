@@ -12,7 +12,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"sync"
 
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/text/envref"
@@ -20,17 +19,15 @@ import (
 
 var (
 	// harmless matches the settings that are known not to affect an outbox record.
-	harmless = sync.OnceValue(func() *regexp.Regexp {
-		return regexp.MustCompile(`^(tasks\.max(\.enforce)?|plugin\.name|topic\.(prefix|delimiter|naming\.strategy|transaction|heartbeat\.prefix)|` +
-			`database\.server\.(id|name)|tombstones\.on\.delete|include\.(schema\.\w+|query|unknown\.datatypes)|poll\.interval\.ms|` +
-			`(schema|database)\.(include\.list|whitelist)|(schema|database|table)\.(exclude\.list|blacklist)|table\.ignore\.builtin|` +
-			`provide\.transaction\.metadata|message\.key\.columns|exactly\.once\.support|offsets\.storage\.topic|read\.only|` +
-			`(schema\.refresh|lsn\.flush|hstore\.handling|interval\.handling|inconsistent\.schema\.handling)\.mode|flush\.lsn\.source|` +
-			`replica\.identity\.autoset\.values|custom\.metric\.tags|query\.fetch\.size|predicates|plugin\.path|skip\.messages\.without\.change|` +
-			`internal\.(key|value)\.converter.*|config\.(action\.reload|providers.*)|` +
-			`(slot|publication|publish|heartbeat|max\.batch|max\.queue|offset|errors|schema\.history|database\.history|snapshot|incremental\.snapshot|` +
-			`signal|notification|retriable|status\.update|connect|event\.(processing|deserialization)|gtid|binlog|xmin|transaction\.boundary|predicates)\..*)$`)
-	})
+	harmless = regexp.MustCompile(`^(tasks\.max(\.enforce)?|plugin\.name|topic\.(prefix|delimiter|naming\.strategy|transaction|heartbeat\.prefix)|` +
+		`database\.server\.(id|name)|tombstones\.on\.delete|include\.(schema\.\w+|query|unknown\.datatypes)|poll\.interval\.ms|` +
+		`(schema|database)\.(include\.list|whitelist)|(schema|database|table)\.(exclude\.list|blacklist)|table\.ignore\.builtin|` +
+		`provide\.transaction\.metadata|message\.key\.columns|exactly\.once\.support|offsets\.storage\.topic|read\.only|` +
+		`(schema\.refresh|lsn\.flush|hstore\.handling|interval\.handling|inconsistent\.schema\.handling)\.mode|flush\.lsn\.source|` +
+		`replica\.identity\.autoset\.values|custom\.metric\.tags|query\.fetch\.size|predicates|plugin\.path|skip\.messages\.without\.change|` +
+		`internal\.(key|value)\.converter.*|config\.(action\.reload|providers.*)|` +
+		`(slot|publication|publish|heartbeat|max\.batch|max\.queue|offset|errors|schema\.history|database\.history|snapshot|incremental\.snapshot|` +
+		`signal|notification|retriable|status\.update|connect|event\.(processing|deserialization)|gtid|binlog|xmin|transaction\.boundary|predicates)\..*)$`)
 	settingName  = regexp.MustCompile(`^[a-z][\w-]*(\.[\w-]+)+$|^(converters|predicates)$`)
 	notTopicText = regexp.MustCompile(`[^\w.-]+`)
 )
@@ -273,7 +270,7 @@ func (m *importer) remaining() {
 		switch {
 		case !settingName.MatchString(key): // possibly the rest of a secret that was broken over two lines
 			m.note("connector", "ignored an entry that does not look like a setting")
-		case harmless().MatchString(key), key == "skipped.operations" && !strings.ContainsAny(m.settings[key], "c$"):
+		case harmless.MatchString(key), key == "skipped.operations" && !strings.ContainsAny(m.settings[key], "c$"):
 			unneeded = append(unneeded, key)
 		case producer && changesRecords(producerSetting):
 			m.note(key, differs+"partitioners and interceptors are not applied")

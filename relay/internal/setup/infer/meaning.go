@@ -25,23 +25,23 @@ const (
 // vocabulary is matched in order against a folded value or description, so negations and failures come first.
 var vocabulary = []struct {
 	meaning meaning
-	pattern func() *regexp.Regexp
+	pattern *regexp.Regexp
 }{
-	{dead, lazyRegexp(`dead|dlq|dlt|poison|given?up|gaveup|abandon|exhausted|permanent|fatal|parked|quarantin|maxretr|too?many|undeliverable|nonretry|死|放弃|(最终|彻底|永久)失败|超过|人工`)},
-	{retrying, lazyRegexp(`retry|retri|resubmit|republish|resend|重试|重发`)},
-	{failed, lazyRegexp(`fail|error|unsuccess|失败|异常`)},
-	{withheld, lazyRegexp(`cancel|discard|skip|ignor|expired|deleted|draft|rolledback|取消|作废|丢弃|回滚|删除`)},
-	{waiting, lazyRegexp(`^(new|created?|init|initial|initiali[sz]ed|started|scheduled|(en)?queued|open|todo|stored|saved)$|^(pending|ready|a?wait(ing)?)(to|for)?(` + sendVerbs + `)?$|` +
+	{dead, regexp.MustCompile(`dead|dlq|dlt|poison|given?up|gaveup|abandon|exhausted|permanent|fatal|parked|quarantin|maxretr|too?many|undeliverable|nonretry|死|放弃|(最终|彻底|永久)失败|超过|人工`)},
+	{retrying, regexp.MustCompile(`retry|retri|resubmit|republish|resend|重试|重发`)},
+	{failed, regexp.MustCompile(`fail|error|unsuccess|失败|异常`)},
+	{withheld, regexp.MustCompile(`cancel|discard|skip|ignor|expired|deleted|draft|rolledback|取消|作废|丢弃|回滚|删除`)},
+	{waiting, regexp.MustCompile(`^(new|created?|init|initial|initiali[sz]ed|started|scheduled|(en)?queued|open|todo|stored|saved)$|^(pending|ready|a?wait(ing)?)(to|for)?(` + sendVerbs + `)?$|` +
 		`^(un|not|notyet|never|to|tobe)(` + sentVerbs + `|` + doneVerbs + `|` + sendVerbs + `)$|[待未](发|投递|处理|推送|同步|执行)|新建|初始|创建`)},
-	{claimed, lazyRegexp(`^(sending|processing|publishing|dispatching|delivering|inprogress|inprocess|inflight|claimed|locked|leased|running|picked|reserved)$|中$|正在`)},
-	{sent, lazyRegexp(`^(` + sentVerbs + `)` + toBroker + `$|^(` + sendVerbs + `)(success|ok)$|已(发|投递|推送|同步)|(发送|投递|发布)成功`)},
-	{confirmed, lazyRegexp(`^(` + doneVerbs + `|ok|successful)$|成功|^已?完成|已(处理|确认|消费)`)},
+	{claimed, regexp.MustCompile(`^(sending|processing|publishing|dispatching|delivering|inprogress|inprocess|inflight|claimed|locked|leased|running|picked|reserved)$|中$|正在`)},
+	{sent, regexp.MustCompile(`^(` + sentVerbs + `)` + toBroker + `$|^(` + sendVerbs + `)(success|ok)$|已(发|投递|推送|同步)|(发送|投递|发布)成功`)},
+	{confirmed, regexp.MustCompile(`^(` + doneVerbs + `|ok|successful)$|成功|^已?完成|已(处理|确认|消费)`)},
 }
 
 func meaningOf(word string) meaning {
 	for _, form := range nameForms(word, "status") {
 		for _, v := range vocabulary {
-			if v.pattern().MatchString(form) {
+			if v.pattern.MatchString(form) {
 				return v.meaning
 			}
 		}

@@ -61,22 +61,18 @@ func nameForms(name, prefix string) []string {
 type role struct {
 	kinds   kind
 	names   []func() *regexp.Regexp // best first
-	comment func() *regexp.Regexp   // consulted when no name matches
+	comment *regexp.Regexp          // consulted when no name matches
 }
 
-// lazyRegexp compiles a pattern on first use, because every command would otherwise pay for it when it starts.
-func lazyRegexp(pattern string) func() *regexp.Regexp {
-	return sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile(pattern) })
-}
-
-// newRole takes the name patterns separated by white space.
+// newRole takes the name patterns separated by white space. They are compiled on first use, because every command
+// would otherwise pay for them when it starts.
 func newRole(kinds kind, patterns, comment string) role {
 	r := role{kinds: kinds}
 	for pattern := range strings.FieldsSeq(patterns) {
-		r.names = append(r.names, lazyRegexp("^(?:"+pattern+")$"))
+		r.names = append(r.names, sync.OnceValue(func() *regexp.Regexp { return regexp.MustCompile("^(?:" + pattern + ")$") }))
 	}
 	if comment != "" {
-		r.comment = lazyRegexp("(?i)" + comment)
+		r.comment = regexp.MustCompile("(?i)" + comment)
 	}
 	return r
 }
@@ -89,7 +85,7 @@ func (r role) best(candidates []*column) ([]*column, string) {
 			return found, "name and type (" + found[0].sqlType + ")"
 		}
 	}
-	return filter(candidates, func(c *column) bool { return r.comment != nil && r.comment().MatchString(c.comment) }), "column comment"
+	return filter(candidates, func(c *column) bool { return r.comment != nil && r.comment.MatchString(c.comment) }), "column comment"
 }
 
 func (r role) fits(c *column) bool {
