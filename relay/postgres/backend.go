@@ -146,8 +146,15 @@ func (s *tableDriver) Ready(ctx context.Context, fresh bool) error {
 
 func (*tableDriver) Literal(text string) string { return lit(text) }
 
+// PolicyFailed is for a statement that has no values of its own, so that only a policy can have read bad data or raised an error.
+// The other errors of class 42 may be the statement's fault.
 func (s *tableDriver) PolicyFailed(err error) bool {
-	return s.layout.catalog.rowSecurity && policyError(err)
+	var pg *pgconn.PgError
+	if !s.layout.catalog.rowSecurity || !errors.As(err, &pg) {
+		return false
+	}
+	const unknownParameter, recursivePolicy = "42704", "42P17"
+	return pg.Code == unknownParameter || pg.Code == recursivePolicy || pg.Code[:2] == "22" || pg.Code[:2] == "P0"
 }
 
 func (s *tableDriver) CheckPolicies(ctx context.Context, idColumn, pending string) ([]string, error) {

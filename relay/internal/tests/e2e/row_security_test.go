@@ -63,6 +63,16 @@ func TestRowSecurity(t *testing.T) {
 	}
 }
 
+func TestRowSecurity_DoesNotHideAColumnThatCannotBeWritten(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, onPostgres)
+	r.ownTable()
+	r.exec(`ALTER TABLE outbox_events DROP kafka_offset, ADD kafka_offset bigint GENERATED ALWAYS AS (0) STORED, ENABLE ROW LEVEL SECURITY;
+		CREATE POLICY p ON outbox_events USING (true); GRANT ALL ON ALL TABLES IN SCHEMA public TO ` + r.unprivilegedUser())
+	report, _, _ := r.run("doctor", "--set=http.listen=off")
+	require.Contains(t, report, "kafka_offset")
+}
+
 func TestRowSecurity_HiddenHistory(t *testing.T) {
 	t.Parallel()
 	const recent = " > now() - interval '7 days'"
