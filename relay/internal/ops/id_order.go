@@ -1,8 +1,6 @@
 package ops
 
 import (
-	"strconv"
-
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
@@ -21,9 +19,7 @@ func OrdersByIDAlone(cfg *config.Config, a *sqlstore.Admin) bool {
 func IDBlocks(rows []relay.EventRow) string {
 	var sample []mapping.IDSample
 	for i := range rows {
-		if id, err := strconv.ParseInt(string(rows[i].Row), 10, 64); err == nil && rows[i].Key != nil {
-			sample = append(sample, mapping.IDSample{ID: id, Key: *rows[i].Key, Created: rows[i].CreatedAt})
-		}
+		sample = mapping.AppendIDSample(sample, &rows[i].Event)
 	}
 	return mapping.IDBlocks(sample)
 }

@@ -1,25 +1,25 @@
 package store
 
 import (
-	"strconv"
-
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
 )
+
+// idSampleOverlap is how many earlier rows are checked with each batch, since a block of ids may span batches.
+const idSampleOverlap = 1000
 
 // snapshotOrderCheck returns a function for the batches of a snapshot. It warns once if the snapshot is sorted by ids that seem to be
 // allocated in blocks.
 func (r *LogReader) snapshotOrderCheck() func([]*relay.Event) {
 	done := r.logger == nil || r.cfg.Outbox.OrderBy != "" || r.cfg.Table().Own
+	var sample []mapping.IDSample
 	return func(events []*relay.Event) {
 		if done {
 			return
 		}
-		var sample []mapping.IDSample
+		sample = sample[max(0, len(sample)-idSampleOverlap):]
 		for _, e := range events {
-			if id, err := strconv.ParseInt(string(e.Row), 10, 64); err == nil && e.Key != nil {
-				sample = append(sample, mapping.IDSample{ID: id, Key: *e.Key, Created: e.CreatedAt})
-			}
+			sample = mapping.AppendIDSample(sample, e)
 		}
 		if problem := mapping.IDBlocks(sample); problem != "" {
 			done = true

@@ -4,7 +4,10 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+	"strconv"
 	"time"
+
+	"github.com/postrider/postrider/relay"
 )
 
 // IDSample is a row's integer id, with what IDBlocks compares it to.
@@ -12,6 +15,15 @@ type IDSample struct {
 	ID      int64
 	Key     string
 	Created time.Time
+}
+
+// AppendIDSample adds an event to a sample, if it has an integer id and a key.
+func AppendIDSample(sample []IDSample, e *relay.Event) []IDSample {
+	id, err := strconv.ParseInt(string(e.Row), 10, 64)
+	if err != nil || e.Key == nil {
+		return sample
+	}
+	return append(sample, IDSample{ID: id, Key: *e.Key, Created: e.CreatedAt})
 }
 
 // IDBlocks says why ids seem to be allocated in blocks, as Hibernate does with several instances, or returns "". Such ids do
