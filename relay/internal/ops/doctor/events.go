@@ -132,6 +132,13 @@ func (d *doctor) abandoned(ctx context.Context) error {
 
 func (d *doctor) unknownStatus(ctx context.Context) error {
 	n, err := d.store.CountUnknown(ctx)
+	if n.Value > 0 && ops.ChecksLeftStates(d.Config) && store.NeverRelayed(ctx, d.Config) {
+		var refusal *relay.SetupError
+		if refusal, err = ops.LeftState(ctx, d.store); refusal != nil {
+			d.Add("events.unknown-status", "the first relay will not start: "+refusal.Thing+" "+refusal.Reason, refusal.Fix)
+			return nil
+		}
+	}
 	if n.Value > 0 {
 		d.Add("events.unknown-status", "rows whose status is not in outbox.states: "+count(n),
 			"list them: postrider events list --status UNKNOWN\ncorrect the rows or outbox.states")

@@ -6,6 +6,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/store"
 )
 
@@ -68,8 +69,16 @@ func (p *previewer) noteTable(ctx context.Context, store store.Queue) error {
 	p.note(store.Warnings()...)
 	p.note(store.Notices()...)
 	unknown, err := store.CountUnknown(ctx)
-	if unknown.Value > 0 {
-		p.note("some rows have a status that is not in outbox.states and would never be sent; see postrider events list --status UNKNOWN")
+	if unknown.Value == 0 {
+		return err
+	}
+	p.note("some rows have a status that is not in outbox.states and would never be sent; see postrider events list --status UNKNOWN")
+	if err != nil || !ops.ChecksLeftStates(p.cfg) {
+		return err
+	}
+	refusal, err := ops.LeftState(ctx, store)
+	if refusal != nil { // Only Kafka knows whether a relay has run before.
+		p.note("unless a relay has run on this outbox before, it will not start: " + refusal.Thing + " " + refusal.Reason)
 	}
 	return err
 }

@@ -92,6 +92,10 @@ func TestTakeover_FirstStartAsksAboutAStateThatTheOldRelayLeft(t *testing.T) {
 				r.exec("UPDATE outbox SET status = '" + value + "' WHERE event_id = 'e1'")
 				r.exec("INSERT INTO outbox (event_id, payload) VALUES ('e2', '2'), ('e3', '3')")
 
+				_, notes, _ := r.run("run", "--dry-run")
+				require.Contains(t, notes, "will not start")
+				report, _, _ := r.diagnose()
+				require.Contains(t, fmt.Sprint(report.Findings), "will not start")
 				require.Contains(t, r.refusal(2, "run", "--until-drained"), value)
 				require.Empty(t, r.records())
 				r.ok("run", "--until-drained", "--set", "outbox.states."+state+"="+value)
@@ -99,6 +103,9 @@ func TestTakeover_FirstStartAsksAboutAStateThatTheOldRelayLeft(t *testing.T) {
 
 				r.exec("INSERT INTO outbox (event_id, payload, status) VALUES ('e4', '4', '" + value + "'), ('e5', '5', 'PENDING')")
 				require.Contains(t, r.drainLog(), "do not hold back their keys", "an outbox that has run keeps running")
+				r.exec("INSERT INTO outbox (event_id, payload) VALUES ('e6', '6')")
+				report, _, _ = r.diagnose()
+				require.NotContains(t, fmt.Sprint(report.Findings), "will not start")
 			})
 		})
 	}

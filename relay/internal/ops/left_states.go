@@ -1,0 +1,49 @@
+package ops
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/setup/infer"
+	"github.com/postrider/postrider/relay/internal/store"
+)
+
+const (
+	leftSample = 1000
+	// givenUpAfter is the age from which a row that another relay left counts as history.
+	givenUpAfter = 7 * 24 * time.Hour
+)
+
+// ChecksLeftStates reports whether the first start with this configuration calls LeftState.
+func ChecksLeftStates(cfg *config.Config) bool {
+	return cfg.Outbox.Preset == "none" && !cfg.LogOnly() && cfg.Relay.Claim == relay.ClaimLanes
+}
+
+// LeftState returns a refusal if a relay would publish past a row that the old relay left failed or claimed, under a status
+// that the configuration does not know.
+func LeftState(ctx context.Context, queue store.Queue) (refusal *relay.SetupError, err error) {
+	if n, err := queue.CountUnknown(ctx); err != nil || n.Value == 0 {
+		return nil, err
+	}
+	left, err := queue.SQL().Newest(ctx, relay.Filter{States: []relay.State{relay.StateUnknown}, Limit: leftSample})
+	if err != nil {
+		return nil, err
+	}
+	pending, _, err := queue.SQL().BacklogByKey(ctx)
+	i := slices.IndexFunc(left, func(row relay.EventRow) bool {
+		return row.Key != nil && pending[*row.Key] > 0 && row.Age < givenUpAfter && infer.LooksUnsent(row.Status)
+	})
+	if err != nil || i < 0 {
+		return nil, err
+	}
+	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "outbox.states",
+		Reason: fmt.Sprintf("does not say what %.40q means; event %.100q has that status, and other events of its key would be published without it", left[i].Status, left[i].ID),
+		Fix: "to publish such rows in their place, set outbox.states.failed or outbox.states.sending to that value, or add it to outbox.states.new\n" +
+			"to hold their keys until you retry or discard them, set outbox.states.dead to it\n" +
+			"to never publish them, give them a status such as SKIPPED\n" +
+			"list all such rows: postrider events list --status UNKNOWN"}, nil
+}
