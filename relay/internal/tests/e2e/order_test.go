@@ -133,9 +133,14 @@ func TestOrder_ScheduledEventJoinsItsKeyAtItsDueTimeWithoutARelay(t *testing.T) 
 				if s.logOnly() { // The log has the time of each commit, so the test must wait.
 					now := map[bool]string{true: "now()", false: "UTC_TIMESTAMP(6)"}[s.isPostgres()]
 					s.exec(fmt.Sprintf(`INSERT INTO outbox_events (event_id, next_retry_at, aggregate_type, aggregate_id, event_type) VALUES
-						('expired', %[1]s + INTERVAL '6' SECOND, %[2]s), ('reminder', %[1]s + INTERVAL '5' SECOND, %[2]s), ('created', NULL, %[2]s)`, now, "'Order', 'k0', 'T'"))
-					time.Sleep(7 * time.Second) // A binary log has whole seconds.
-					want = slices.Delete(want, 2, 3)
+						('expired', %[1]s + INTERVAL '10' SECOND, %[2]s), ('reminder', %[1]s + INTERVAL '3' SECOND, %[2]s), ('created', NULL, %[2]s)`, now, "'Order', 'k0', 'T'"))
+					longDue := "next_retry_at < " + now + " - INTERVAL '1' SECOND" // A binary log has whole seconds.
+					s.await("the first due time", func() bool { return s.count(longDue) > 0 })
+					s.write("paid", time.Time{})
+					if s.count("next_retry_at > "+now) == 0 {
+						t.Skip("the machine is too slow to write an event between the due times")
+					}
+					s.awaitCount(longDue, 2)
 				} else {
 					s.writeInThePast("expired", 100*time.Minute, 80*time.Minute)
 					s.writeInThePast("reminder", 100*time.Minute, 30*time.Minute)
