@@ -167,24 +167,26 @@ func (s *mapped) startPass(ctx context.Context, busy int) error {
 
 func (s *mapped) readListing(ctx context.Context, limit int, each func([][]byte) error) error {
 	read := s.db.Read
+	query, ranges := s.listing(limit)
 	if driver, ok := s.db.(interface {
 		ReadRanges(context.Context, string, func([][]byte) error) error
-	}); ok && s.withoutDistantRows() != "" {
+	}); ok && ranges {
 		read = driver.ReadRanges
 	}
-	return read(ctx, s.listing(limit), each)
+	return read(ctx, query, each)
 }
 
-// listing leaves out the scheduled rows that are not due. If there can be any, it also selects what listedTimes needs.
-func (s *mapped) listing(limit int) string {
+// listing leaves out the scheduled rows that are not due. If there can be any, it also selects what listedTimes needs. It reports
+// whether the query asks for several ranges of an index.
+func (s *mapped) listing(limit int) (query string, ranges bool) {
 	columns, where := s.rowID()+", "+s.tag(), s.listed()
 	if scheduled, c := s.scheduled(), &s.m.Columns; scheduled != "FALSE" {
 		due := s.micros(c.NextRetryAt)
 		columns += fmt.Sprintf(", CASE WHEN %s THEN %s END, %s", scheduled, due, s.micros(c.CreatedAt))
 		if near := s.withoutDistantRows(); near != "" {
-			where += " AND " + near
+			where, ranges = where+" AND "+near, true
 		}
 		where += fmt.Sprintf(" AND CASE WHEN %s > %s THEN NOT %s ELSE TRUE END", due, s.sql.Now(), scheduled)
 	}
-	return fmt.Sprintf("SELECT %s FROM %s t WHERE %s ORDER BY %s LIMIT %d", columns, s.Table, where, s.orderBy(), limit)
+	return fmt.Sprintf("SELECT %s FROM %s t WHERE %s ORDER BY %s LIMIT %d", columns, s.Table, where, s.orderBy(), limit), ranges
 }
