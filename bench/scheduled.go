@@ -109,6 +109,8 @@ func (w waitingRows) fill(ctx context.Context, b *bed, s settings) error {
 		statements = append(statements, `CREATE INDEX postrider_scheduled ON outbox_events (status, CASE
 			WHEN next_retry_at GLOB '????-[01][0-9]-[0-3][0-9]T??:??:??.???Z' OR next_retry_at GLOB '????-[01][0-9]-[0-3][0-9] ??:??:??' THEN next_retry_at
 			WHEN next_retry_at IS NOT NULL THEN '' END)`)
+	} else if w.index && s.only == "companion" {
+		statements = append(statements, "CREATE INDEX postrider_due ON outbox_events (status, next_retry_at)")
 	} else if w.index {
 		statements = append(statements, "CREATE INDEX postrider_scheduled ON outbox_events (status, next_retry_at, id)")
 	}
