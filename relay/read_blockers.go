@@ -3,8 +3,10 @@ package relay
 import (
 	"context"
 	"fmt"
+	"strconv"
 	"time"
 
+	"github.com/postrider/postrider/relay/internal/db/schedule"
 	"github.com/postrider/postrider/relay/internal/engine/gate"
 )
 
@@ -76,6 +78,29 @@ func (p *poller) reloadBlockingRows(ctx context.Context) ([]Doubt, error) {
 		p.gate.AddBarriers(blockingRows(ds))
 	}
 	return ds, err
+}
+
+// placeOverdue lets a scheduled event go before a barrier that was created after its due time. Other software can leave such
+// a pair, because it fails a key's events in any order.
+func (p *poller) placeOverdue(ctx context.Context, evs []*Event) error {
+	for _, e := range evs {
+		barrier, found := p.gate.BarrierAfter(&e.order)
+		if !found || p.store.admin == nil {
+			continue
+		}
+		id, err := strconv.ParseInt(string(barrier), 10, 64)
+		if err != nil {
+			continue
+		}
+		rows, err := p.store.admin.List(ctx, Filter{After: RowID(strconv.FormatInt(id-1, 10)), Limit: 1})
+		if err != nil {
+			return err
+		}
+		if len(rows) > 0 && rows[0].Row == RowID(barrier) && schedule.Precedes(e.NotBefore, true, rows[0].CreatedAt) {
+			e.order.Scheduled = false
+		}
+	}
+	return nil
 }
 
 // Blocking rows are rechecked this often, and this many at a time.

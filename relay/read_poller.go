@@ -108,6 +108,9 @@ func (p *poller) fetch(ctx context.Context, f Fetch, now time.Time) (got Fetched
 			_, err = p.reloadBlockingRows(ctx)
 		}
 	}
+	if err == nil {
+		err = p.placeOverdue(ctx, got.Events)
+	}
 	if err != nil {
 		p.gate.Restore(snapshot)
 		return got, nil, cmp.Or(context.Cause(ctx), err)

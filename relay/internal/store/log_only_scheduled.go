@@ -64,8 +64,15 @@ func (q *parkedQueue) readBookmark(ctx context.Context) error {
 	}
 	if q.read = bookmark.Read; q.read.IsZero() || time.Since(q.since) > readerSilence {
 		q.read = time.Unix(1<<40, 0)
+		return nil
 	}
-	return nil
+	// A parked event shows that the reader has come this far, before a bookmark says so. Without that, a failed event could be
+	// retried while a scheduled one that precedes it is held back.
+	newest, err := q.SQL().Newest(ctx, relay.Filter{Limit: 1})
+	if len(newest) > 0 && newest[0].Age > 0 && newest[0].CreatedAt.After(q.read) {
+		q.read = newest[0].CreatedAt
+	}
+	return err
 }
 
 // postpone gives parked events the later times that their outbox rows have, and returns those. A missing row changes nothing,

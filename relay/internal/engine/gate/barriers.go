@@ -65,6 +65,19 @@ func (g *Gate) HasUnknownRetry(evs []*Event) bool {
 	})
 }
 
+// BarrierAfter returns the barrier that a scheduled event would wait for although its own row is older.
+func (g *Gate) BarrierAfter(e *Event) (row RowID, found bool) {
+	if e.Key == nil || !e.Scheduled {
+		return "", false
+	}
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	if bs := g.barriers[*e.Key]; len(bs) > 0 && CompareRows(e.Row, bs[0].Row) < 0 {
+		return bs[0].Row, true
+	}
+	return "", false
+}
+
 // ApplyBarriers flags the events that are behind a barrier, and blocks the keys that have reached theirs. Call it
 // before Admit. exhausted means that the store has no further due events. It reports whether it blocked a key.
 func (g *Gate) ApplyBarriers(evs []*Event, exhausted bool) bool {
@@ -124,7 +137,7 @@ func (g *Gate) reachedBarriers(evs []*Event, exhausted bool) (waitedFor, idle []
 			bs = bs[1:]
 		}
 		unread[*e.Key] = bs
-		// Only a key's first unsent event can fail, so a scheduled one that is still new came due after it.
+		// A relay fails only a key's first unsent event, so a scheduled one that is still new came due after it.
 		e.Behind = len(bs) > 0 && (e.Scheduled || CompareRows(bs[0].Row, e.Row) < 0)
 		if e.Behind && !seen && g.keys[*e.Key] == nil {
 			waitedFor = append(waitedFor, bs[0])
