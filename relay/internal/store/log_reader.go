@@ -117,8 +117,17 @@ func (r *LogReader) Snapshot(ctx context.Context, seq int64, fill func(add func(
 	}
 	return r.ParkRows(ctx, seq, func(add func([]relay.EventRow) error) (string, error) {
 		addFirst := sync.OnceValue(func() error { // not before fill has created the slot, which would wait for the transaction
-			if len(first) == 0 {
+			if table == nil {
 				return nil
+			}
+			// The snapshot has begun, and has the due times that were then in the future. It cannot tell the others from
+			// those of ordinary rows.
+			err := table.WalkOverdue(ctx, func(row *relay.EventRow) error {
+				stored.add(row)
+				return nil
+			})
+			if err != nil {
+				return err
 			}
 			return table.ReadRows(ctx, first, func(row *relay.EventRow) error {
 				waiting.add(row)
@@ -182,13 +191,6 @@ func carriedStates(ctx context.Context, table, queue *sqlstore.Admin) (stored tw
 			hasDiscard[*row.Key] = true
 		}
 		rows = append(rows, *row)
-		return nil
-	})
-	if err != nil {
-		return nil, nil, err
-	}
-	err = table.WalkOverdue(ctx, func(row *relay.EventRow) error { // A snapshot cannot tell their times from those of ordinary rows.
-		stored.add(row)
 		return nil
 	})
 	if err != nil {
