@@ -12,10 +12,10 @@ const idOrderSample = 200
 
 // checkLeftStates applies ops.LeftState to the first start on a table. Later starts only warn, so that a running set-up keeps working.
 func (a *app) checkLeftStates(ctx context.Context, queue store.Queue) error {
-	if !ops.ChecksLeftStates(a.cfg) || !store.NeverRelayed(ctx, a.cfg) {
+	if a.cfg.Outbox.Preset != "none" || !store.NeverRelayed(ctx, a.cfg) {
 		return nil
 	}
-	refusal, err := ops.LeftState(ctx, queue)
+	refusal, err := ops.LeftState(ctx, a.cfg, queue)
 	if refusal != nil {
 		return refusal
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/setup/infer"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 const (
@@ -18,22 +19,31 @@ const (
 	givenUpAfter = 7 * 24 * time.Hour
 )
 
-// ChecksLeftStates reports whether the first start with this configuration calls LeftState.
-func ChecksLeftStates(cfg *config.Config) bool {
-	return cfg.Outbox.Preset == "none" && !cfg.LogOnly() && cfg.Relay.Claim == relay.ClaimLanes
+// LeftState returns a refusal if a first start would publish past a row that the old relay left failed or claimed, under a
+// status that the configuration does not know. In log-only mode it looks at the rows of the snapshot, and needs no queue.
+func LeftState(ctx context.Context, cfg *config.Config, queue store.Queue) (refusal *relay.SetupError, err error) {
+	if cfg.Outbox.Preset != "none" || cfg.Relay.Claim != relay.ClaimLanes {
+		return nil, nil
+	}
+	if !cfg.LogOnly() {
+		return leftState(ctx, queue, queue.SQL())
+	}
+	err = store.BeforeSnapshot(ctx, cfg, func(table *sqlstore.Admin) (err error) {
+		refusal, err = leftState(ctx, table, table)
+		return err
+	})
+	return refusal, err
 }
 
-// LeftState returns a refusal if a relay would publish past a row that the old relay left failed or claimed, under a status
-// that the configuration does not know.
-func LeftState(ctx context.Context, queue store.Queue) (refusal *relay.SetupError, err error) {
-	if n, err := queue.CountUnknown(ctx); err != nil || n.Value == 0 {
+func leftState(ctx context.Context, counter relay.UnknownCounter, table *sqlstore.Admin) (*relay.SetupError, error) {
+	if n, err := counter.CountUnknown(ctx); err != nil || n.Value == 0 {
 		return nil, err
 	}
-	left, err := queue.SQL().Newest(ctx, relay.Filter{States: []relay.State{relay.StateUnknown}, Limit: leftSample})
+	left, err := table.Newest(ctx, relay.Filter{States: []relay.State{relay.StateUnknown}, Limit: leftSample})
 	if err != nil {
 		return nil, err
 	}
-	pending, _, err := queue.SQL().BacklogByKey(ctx)
+	pending, _, err := table.BacklogByKey(ctx)
 	i := slices.IndexFunc(left, func(row relay.EventRow) bool {
 		return row.Key != nil && pending[*row.Key] > 0 && row.Age < givenUpAfter && infer.LooksUnsent(row.Status)
 	})

@@ -154,7 +154,7 @@ func (l *logOnly) resolveUnknown(ctx context.Context) error {
 		case row == nil:
 		case row.State == relay.StateSent:
 			sent = append(sent, unknown[i].Row)
-		case row.State == relay.StateNew, row.State == relay.StateFailed:
+		case row.State == relay.StateNew, row.State == relay.StateFailed, row.State == relay.StateSending:
 			due = append(due, unknown[i].Row)
 		}
 	}

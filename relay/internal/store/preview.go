@@ -9,6 +9,9 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
+	"github.com/postrider/postrider/relay/internal/drivers"
+	"github.com/postrider/postrider/relay/internal/table"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 // HasQueue is false only in log-only mode before its first start.
@@ -22,6 +25,24 @@ func HasQueue(ctx context.Context, cfg *config.Config) (bool, error) {
 	}
 	defer func() { _ = table.Close() }()
 	return table.Started(ctx)
+}
+
+// BeforeSnapshot calls f with the outbox table if log-only mode has yet to start, and will publish the existing rows then.
+func BeforeSnapshot(ctx context.Context, cfg *config.Config, f func(*sqlstore.Admin) error) error {
+	if cfg.Relay.Snapshot != config.SnapshotInitial {
+		return nil
+	}
+	if started, err := HasQueue(ctx, cfg); err != nil || started {
+		return err
+	}
+	rows, err := table.OpenUnmarked(ctx, drivers.Connect, options(cfg, Read))
+	if setup := relay.AsSetup(err); setup != nil && setup.Kind != relay.SetupUnreachable {
+		return nil // The snapshot reports what it needs.
+	} else if err != nil {
+		return err
+	}
+	defer func() { _ = rows.Close() }()
+	return f(rows.SQL())
 }
 
 // WalkSnapshot visits the rows that a snapshot would publish, until visit returns false.

@@ -97,6 +97,7 @@ func (d *doctor) outbox(ctx context.Context) {
 		d.check(ctx, "log.setup", d.logSetup)
 		d.check(ctx, "log.setup", d.slotLimits)
 	}
+	d.check(ctx, "events.unknown-status", d.leftState)
 	if d.store == nil {
 		d.Skip("the table cannot be inspected yet", "table.*", "events.*", "duplicates.*", "order.*", "outbox.*")
 		return

@@ -132,18 +132,23 @@ func (d *doctor) abandoned(ctx context.Context) error {
 
 func (d *doctor) unknownStatus(ctx context.Context) error {
 	n, err := d.store.CountUnknown(ctx)
-	if n.Value > 0 && ops.ChecksLeftStates(d.Config) && store.NeverRelayed(ctx, d.Config) {
-		var refusal *relay.SetupError
-		if refusal, err = ops.LeftState(ctx, d.store); refusal != nil {
-			d.Add("events.unknown-status", "the first relay will not start: "+refusal.Thing+" "+refusal.Reason, refusal.Fix)
-			return nil
-		}
-	}
 	if n.Value > 0 {
 		d.Add("events.unknown-status", "rows whose status is not in outbox.states: "+count(n),
 			"list them: postrider events list --status UNKNOWN\ncorrect the rows or outbox.states")
 	} else if err == nil && !n.Exact {
 		d.Skip("only part of the table was searched; an index on the status column would cover all of it", "events.unknown-status")
+	}
+	return err
+}
+
+// leftState predicts that the first relay will refuse to start.
+func (d *doctor) leftState(ctx context.Context) error {
+	if d.store == nil && !d.Config.LogOnly() || d.Config.Outbox.Preset != "none" || !store.NeverRelayed(ctx, d.Config) {
+		return nil
+	}
+	refusal, err := ops.LeftState(ctx, d.Config, d.store)
+	if refusal != nil {
+		d.Add("events.unknown-status", "the first relay will not start: "+refusal.Thing+" "+refusal.Reason, refusal.Fix)
 	}
 	return err
 }

@@ -73,10 +73,14 @@ func (p *previewer) noteTable(ctx context.Context, store store.Queue) error {
 		return err
 	}
 	p.note("some rows have a status that is not in outbox.states and would never be sent; see postrider events list --status UNKNOWN")
-	if err != nil || !ops.ChecksLeftStates(p.cfg) {
+	if err != nil {
 		return err
 	}
-	refusal, err := ops.LeftState(ctx, store)
+	return p.noteLeftState(ctx, store)
+}
+
+func (p *previewer) noteLeftState(ctx context.Context, queue store.Queue) error {
+	refusal, err := ops.LeftState(ctx, p.cfg, queue)
 	if refusal != nil { // Only Kafka knows whether a relay has run before.
 		p.note("unless a relay has run on this outbox before, it will not start: " + refusal.Thing + " " + refusal.Reason)
 	}
@@ -99,5 +103,5 @@ func (p *previewer) readSnapshot(ctx context.Context) error {
 	case p.cfg.Relay.Snapshot != config.SnapshotInitial:
 		p.note("the relay will not start until relay.snapshot is set: initial publishes these rows, never skips them")
 	}
-	return nil
+	return p.noteLeftState(ctx, nil)
 }

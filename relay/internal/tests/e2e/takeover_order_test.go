@@ -2,7 +2,9 @@ package e2e
 
 import (
 	"fmt"
+	"slices"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -152,4 +154,68 @@ func TestTakeover_SnapshotOfASmallTableWithTextIDsIsInOrder(t *testing.T) {
 	r.exec("CREATE TABLE outbox (id VARCHAR(36) PRIMARY KEY, seq BIGINT NOT NULL, aggregate_id VARCHAR(9) DEFAULT 'k', payload TEXT, status VARCHAR(9) DEFAULT 'NEW')")
 	r.exec("INSERT INTO outbox (id, seq, payload) VALUES ('c', 1, '1'), ('b', 2, '2'), ('a', 3, '3')")
 	require.Equal(t, []string{"1", "2", "3"}, r.initAndRun(append([]string{"--set", "outbox.order_by=seq", "--set", "relay.snapshot=initial"}, logOnlyFlags...)...))
+}
+
+func TestTakeover_SnapshotAsksAboutAStateThatTheOldRelayLeft(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, onPostgres)
+	r.oldOutbox("status VARCHAR(16) DEFAULT 'PENDING', created_at TIMESTAMP DEFAULT now()")
+	r.exec("INSERT INTO outbox (event_id, payload, status) VALUES ('e0', '0', 'SENT'), ('e1', '1', 'PENDING'), ('e2', '2', 'PENDING')")
+	r.initFromTable("postrider.yaml", r.table, logOnlyFlags...)
+	r.set("config", "postrider.yaml")
+	r.exec("UPDATE outbox SET status = 'DISPATCHING' WHERE event_id = 'e1'")
+
+	_, notes, _ := r.run("run", "--dry-run")
+	require.Contains(t, notes, "will not start")
+	report, _, _ := r.diagnose()
+	require.Contains(t, fmt.Sprint(report.Findings), "will not start")
+	require.Contains(t, r.refusal(2, "run", "--until-drained"), "DISPATCHING")
+	const mapped = "--set=outbox.states.sending=DISPATCHING"
+	r.ok("run", "--until-drained", mapped)
+	require.Equal(t, []string{"e1", "e2"}, r.published()["k"])
+
+	r.exec("INSERT INTO outbox (event_id, payload, status) VALUES ('e3', '3', 'DISPATCHING')")
+	r.drainLog()
+	r.ok("run", "--until-drained", mapped)
+	require.Equal(t, []string{"e1", "e2", "e3"}, r.published()["k"], "a parked row is published once its status is mapped")
+}
+
+func TestTakeover_OverdueScheduledEventPrecedesALaterFailedOne(t *testing.T) {
+	t.Parallel()
+	for name, flags := range map[string][]string{"polling": nil, "snapshot": slices.Concat(logOnlyFlags, []string{"--set=relay.snapshot=initial"})} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			eachDatabase(t, []string{map[string]string{"polling": onSQLite, "snapshot": onPostgres}[name]}, func(t *testing.T, r *rig) {
+				if r.server == onSQLite && flags != nil {
+					t.Skip("SQLite has no log-only mode")
+				}
+				r.ownTable()
+				s := scheduler{logOps: logOps{r}}
+				s.writeInThePast("before", 100*time.Minute, 10*time.Minute)
+				s.writeInThePast("after", 100*time.Minute, 80*time.Minute)
+				s.writeInThePast("failed", 50*time.Minute, 0)
+				r.exec("UPDATE outbox_events SET status = 'FAILED', retry_count = 1, next_retry_at = created_at WHERE event_id = 'failed'")
+				s.drain(flags...)
+				require.Equal(t, []string{"before", "failed", "after"}, r.published()["k0"])
+			})
+		})
+	}
+}
+
+// Some of the due times pass between the relay's start and its snapshot.
+func TestTakeover_EventThatComesDueAsTheSnapshotBeginsKeepsItsTime(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, onPostgres)
+	r.ownTable()
+	const keys = 600
+	r.exec(fmt.Sprintf(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, next_retry_at)
+		SELECT kind || n, 'Order', n, 'T', CASE kind WHEN 'scheduled' THEN now() + n * interval '10 ms' END
+		FROM generate_series(1, %d) n, unnest(ARRAY['scheduled', 'plain']) kind ORDER BY kind DESC`, keys))
+	scheduler{logOps: logOps{r}}.shift(-time.Minute, "TRUE", "created_at", "updated_at")
+	relay := r.start(slices.Concat([]string{"run", "--set=relay.snapshot=initial"}, logOnlyFlags)...)
+	r.await("every event", func() bool { return len(r.records()) == 2*keys })
+	require.Zero(t, relay.stop())
+	for key, ids := range r.published() {
+		require.Equal(t, []string{"plain" + key, "scheduled" + key}, ids)
+	}
 }
