@@ -75,6 +75,9 @@ func (l *layout) describeScan() {
 	}
 	if l.byTime != "" {
 		l.scanByScheduleIndex()
+	} else if l.own && l.is.HasClaims && !l.is.FailedIsNew { // Each search of the retry index passes all scheduled rows, so states share one.
+		l.scan.Retries[0].Where = l.alive(fmt.Sprintf("(%s AND %s OR %s)", l.is.Failed, l.is.Due, l.is.Abandoned))
+		l.scan.Abandoned, l.scan.LiveBlockers = scan.Source{}, l.alive("TRUE")
 	}
 }
 

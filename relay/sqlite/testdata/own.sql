@@ -26,58 +26,25 @@ SELECT 0, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST(
   NULL), CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER), NULL, 0, NULL
 FROM (SELECT rowid AS postrider_n
 FROM "outbox_events" INDEXED BY "outbox_events_retry_idx"
-WHERE ("status" = 'SENDING' AND abs(coalesce(CASE
+WHERE ("status" = 'FAILED' AND iif("next_retry_at" GLOB '????-??-??T??:??:??.???Z', "next_retry_at" <= strftime('%Y-%m-%dT%H:%M:%fZ', 'now'), coalesce(CASE
+  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END,
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) OR ("status" = 'SENDING' AND abs(coalesce(CASE
   WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END,
-  0) - CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) >= 60000) AND "next_retry_at" IS NOT NULL AND "next_retry_at" < '9999-12-31T23:59:59.999Z'
+  0) - CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) >= 60000)) AND "next_retry_at" IS NOT NULL AND "next_retry_at" < '9999-12-31T23:59:59.999Z'
 ORDER BY rowid LIMIT 500) d CROSS JOIN "outbox_events" t ON t.rowid = d.postrider_n
-WHERE ("status" = 'SENDING' AND abs(coalesce(CASE
+WHERE ("status" = 'FAILED' AND iif("next_retry_at" GLOB '????-??-??T??:??:??.???Z', "next_retry_at" <= strftime('%Y-%m-%dT%H:%M:%fZ', 'now'), coalesce(CASE
+  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END,
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) OR ("status" = 'SENDING' AND abs(coalesce(CASE
   WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END,
-  0) - CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) >= 60000) AND "next_retry_at" IS NOT NULL AND "next_retry_at" < '9999-12-31T23:59:59.999Z'
+  0) - CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) >= 60000)) AND "next_retry_at" IS NOT NULL AND "next_retry_at" < '9999-12-31T23:59:59.999Z'
 ORDER BY d.postrider_n LIMIT 500;
 
 -- read
 SELECT 1, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST("aggregate_id" AS TEXT), CAST("event_type" AS TEXT), CAST("topic" AS TEXT), coalesce(CAST("message_key" AS TEXT), CAST("aggregate_id" AS TEXT)), CASE typeof("payload")
-  WHEN 'blob' THEN iif(length("payload") = 0, '', "payload")
-  WHEN 'null' THEN NULL ELSE CAST("payload" AS TEXT) END,
-  CAST("headers" AS TEXT), CASE
-  WHEN "status" = 'NEW' THEN 'NEW'
-  WHEN "status" = 'FAILED' THEN 'FAILED'
-  WHEN "status" = 'SENDING' THEN 'SENDING'
-  WHEN "status" = 'SENT' THEN 'SENT'
-  WHEN ("status" = 'DEAD' AND NOT (lower(coalesce("last_error", '')) LIKE 'discarded:%')) THEN 'DEAD'
-  WHEN ("status" = 'DEAD' AND (lower(coalesce("last_error", '')) LIKE 'discarded:%')) THEN 'DISCARDED' ELSE 'UNKNOWN' END,
-  coalesce(CAST("retry_count" AS INTEGER), 0), CASE
-  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END,
-  iif(("next_retry_at" IS NOT NULL AND "status" = 'NEW' AND ((CASE
-  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END > CASE
-  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000 AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0 AND CASE
-  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END > CASE
-  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000 AND NOT (coalesce("last_error", '') <> '')) IS TRUE)), CASE
-  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END,
-  NULL), CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER), NULL, 0, NULL
-FROM (SELECT rowid AS postrider_n
-FROM "outbox_events" INDEXED BY "outbox_events_retry_idx"
-WHERE "status" = 'FAILED' AND "next_retry_at" IS NOT NULL AND "next_retry_at" < '9999-12-31T23:59:59.999Z' AND iif("next_retry_at" GLOB '????-??-??T??:??:??.???Z', "next_retry_at" <= strftime('%Y-%m-%dT%H:%M:%fZ', 'now'), coalesce(CASE
-  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END,
-  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER))
-ORDER BY rowid LIMIT 500) d CROSS JOIN "outbox_events" t ON t.rowid = d.postrider_n
-WHERE "status" = 'FAILED' AND "next_retry_at" IS NOT NULL AND "next_retry_at" < '9999-12-31T23:59:59.999Z' AND iif("next_retry_at" GLOB '????-??-??T??:??:??.???Z', "next_retry_at" <= strftime('%Y-%m-%dT%H:%M:%fZ', 'now'), coalesce(CASE
-  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END,
-  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER))
-ORDER BY d.postrider_n LIMIT 500;
-
--- read
-SELECT 2, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST("aggregate_id" AS TEXT), CAST("event_type" AS TEXT), CAST("topic" AS TEXT), coalesce(CAST("message_key" AS TEXT), CAST("aggregate_id" AS TEXT)), CASE typeof("payload")
   WHEN 'blob' THEN iif(length("payload") = 0, '', "payload")
   WHEN 'null' THEN NULL ELSE CAST("payload" AS TEXT) END,
   CAST("headers" AS TEXT), CASE

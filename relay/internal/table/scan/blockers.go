@@ -80,6 +80,11 @@ func (t *Table) readBlockers(ctx context.Context, db DB, last blockerCheck, dige
 		selects = append(selects, fmt.Sprintf("SELECT '%[1]s', COALESCE((SELECT %[2]s FROM %[3]s WHERE %[4]s ORDER BY %[2]s LIMIT 1), (SELECT MAX(%[2]s) FROM %[5]s)), NULL",
 			relay.StateNew, t.ID, t.New.From, t.Backlog, t.Name))
 	}
+	add := func(state, where string) {
+		selects = append(selects, fmt.Sprintf("SELECT %[1]s, %[2]s, %[3]s FROM %[4]s WHERE %[5]s AND %[3]s IS NOT NULL%[6]s",
+			state, t.ID, t.Key, t.BlockersFrom, where, t.inLanes()))
+	}
+	var live string
 	for i, b := range t.Blockers {
 		where := b.Condition
 		switch {
@@ -90,8 +95,14 @@ func (t *Table) readBlockers(ctx context.Context, db DB, last blockerCheck, dige
 		default:
 			where += fmt.Sprintf(" AND %s >= %s", t.ID, t.IDs.Literal(last.low))
 		}
-		selects = append(selects, fmt.Sprintf("SELECT '%[1]s', %[2]s, %[3]s FROM %[4]s WHERE %[5]s AND %[3]s IS NOT NULL%[6]s",
-			b.State, t.ID, t.Key, t.BlockersFrom, where, t.inLanes()))
+		if t.LiveBlockers != "" && b.State != relay.StateDead {
+			live += fmt.Sprintf(" WHEN %s THEN '%s'", where, b.State)
+		} else {
+			add("'"+string(b.State)+"'", where)
+		}
+	}
+	if live != "" {
+		add("CASE"+live+" END", t.LiveBlockers+" AND CASE"+live+" END IS NOT NULL")
 	}
 	if len(selects) == 0 {
 		return nil, next, nil

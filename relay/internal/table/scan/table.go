@@ -49,6 +49,8 @@ type Table struct {
 	// Blockers are the states that block a key, and BlockersFrom is the FROM item that finds them.
 	Blockers     []state.Branch
 	BlockersFrom string
+	// LiveBlockers, if set, is the range of BlockersFrom that has both the failed and the claimed rows. It is searched once.
+	LiveBlockers string
 	// FindsOldest means that New.From finds the first row of Backlog quickly, and that no older row will be sent.
 	FindsOldest bool
 	// LateCommits means that a row may appear below others. Otherwise writers take turns.
