@@ -48,7 +48,8 @@ func newFile(t *testing.T, ddl string) (path string, db *sql.DB) {
 
 func open(t *testing.T, path string, table relay.Table, change ...func(*relay.StoreOptions)) *testStore {
 	t.Helper()
-	o := relay.StoreOptions{URL: "sqlite:" + path, Name: "test", Relay: "relay-1", Table: table}
+	// With a stopped clock, one Fetch surveys the whole table, which is slow under the race detector.
+	o := relay.StoreOptions{URL: "sqlite:" + path, Name: "test", Relay: "relay-1", Table: table, StatementTimeout: 10 * time.Minute}
 	for _, f := range change {
 		f(&o)
 	}
