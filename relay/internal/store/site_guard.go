@@ -132,12 +132,25 @@ func (g *Guard) save(ctx context.Context) {
 		len(was.Addresses) == len(now.Origin.Addresses) {
 		return
 	}
+	now.Origin.Addresses = g.addresses(ctx)
 	if err := g.Site.Ledger.Save(ctx, now); err != nil {
 		g.sampledAt = time.Time{}
 		g.Log.Debug("cannot record the outbox's table in the control topic", "error", err.Error())
 		return
 	}
 	g.saved = now
+}
+
+// addresses returns this relay's known addresses, and those that other relays have recorded since it started. A relay whose
+// address is lost would be refused after a restart of the server. It leaves half of the time for the write that follows.
+func (g *Guard) addresses(ctx context.Context) string {
+	deadline, _ := ctx.Deadline()
+	ctx, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
+	defer cancel()
+	if bound, err := g.Site.Ledger.Load(ctx); err == nil && bound.Table == g.Site.Table() && g.Site.HasUsed(bound.Origin) {
+		g.Site.Adopt(bound.Origin)
+	}
+	return g.Site.Binding().Origin.Addresses
 }
 
 // sample chooses the row by which copies are recognized. It keeps its choice for as long as the table has the row,

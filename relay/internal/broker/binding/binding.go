@@ -57,12 +57,17 @@ func (g *Guard) Admit(ctx context.Context) error {
 	return g.inherit(ctx, c)
 }
 
-// CheckLane refuses the takeover of a lane that another outbox, or a later release, has committed to since Admit.
+// CheckLane refuses the takeover of a lane that another outbox, or a later release, has committed to since Admit. Otherwise it
+// adopts the addresses in the lane's metadata, which this relay is about to replace.
 func (g *Guard) CheckLane(o control.Offset) error {
 	b, table := o.Metadata.Binding, g.site.Table()
-	// Whether an equal name is on the same server is for Admit and Watch to decide.
-	if err := o.CheckFormat(); err != nil || b.Table == "" || b.Table == table || b.Origin != nil && position.SameNames(b.Table, table) {
+	if err := o.CheckFormat(); err != nil {
 		return err
+	}
+	// Whether an equal name is on the same server is for Admit and Watch to decide.
+	if b.Table == "" || b.Table == table || b.Origin != nil && position.SameNames(b.Table, table) {
+		g.site.Adopt(b.Origin)
+		return nil
 	}
 	return g.refusal(comparison{Inheritance: position.Inheritance{Relation: position.Another}, bound: b})
 }

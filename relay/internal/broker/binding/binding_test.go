@@ -78,3 +78,15 @@ func TestAdmit_WaitsForRunningRelaysToFollowARestartOfTheServer(t *testing.T) {
 	})
 	require.NoError(t, g.Check(t.Context()))
 }
+
+func TestCheckLane_KeepsTheAddressesThatOnlyTheFormerOwnerKnew(t *testing.T) {
+	t.Parallel()
+	g := New(newGuard(t, kafkatest.Cluster(t).ListenAddrs()[0], "t").topic, &position.Site{Server: restartedServer{}, Address: "mine"})
+	_, err := g.site.Refresh(t.Context())
+	require.NoError(t, err)
+	for _, origin := range []position.Origin{{Server: "db", Started: 2, Addresses: "theirs"}, {Server: "db", Started: 1, Addresses: "left"}} {
+		metadata := progress.Metadata{Format: progress.Format, Binding: position.Binding{Table: "t", Origin: &origin}}
+		require.NoError(t, g.CheckLane(control.Offset{Metadata: metadata}))
+	}
+	require.Equal(t, "mine theirs", g.Current().Origin.Addresses)
+}

@@ -119,8 +119,16 @@ func torment(t *testing.T, s *servers, c chaosRun, seed uint64, long time.Durati
 	for _, r := range w.relays {
 		r.kafka.usual.Store(int64(chaosDistance))
 	}
-	w.start(t)
-	w.relays[0].ready(t)
+	// Each relay reaches the database at an address of its own. One that Kafka does not know yet would look like a copy's
+	// once the server has restarted.
+	for i, r := range w.relays {
+		if r.start(t); i == 0 || c.claim != relay.ClaimSingle {
+			r.ready(t)
+		}
+	}
+	if c.claim == relay.ClaimLanes {
+		w.shared(t)
+	}
 	tr := newTraffic(t, w.db, w.types...)
 	tr.start(t, seed)
 	began := time.Now()
