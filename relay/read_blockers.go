@@ -6,7 +6,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/db/schedule"
 	"github.com/postrider/postrider/relay/internal/engine/gate"
 )
 
@@ -96,7 +95,7 @@ func (p *poller) placeOverdue(ctx context.Context, evs []*Event) error {
 		if err != nil {
 			return err
 		}
-		if len(rows) > 0 && rows[0].Row == RowID(barrier) && schedule.Precedes(e.NotBefore, true, rows[0].CreatedAt) {
+		if len(rows) > 0 && rows[0].Row == RowID(barrier) && !rows[0].CreatedAt.Before(e.NotBefore) {
 			e.order.Scheduled = false
 		}
 	}
