@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"strings"
 	"sync"
 	"time"
@@ -61,11 +60,7 @@ func (s *tableDriver) describe(a *sqlstore.Admin) {
 	a.Dialect, a.Decode, a.Encode, a.Instant, a.ReusesIDs = l.dialect(), l.rawEvent, l.hexFilter, l.instant, l.catalog.sequence == nil
 	a.RareSource, a.KeyTerm, a.Window = a.Table, a.Key, s.window(nil)
 	a.IndexTerms = func(expr string) []string { return []string{"(" + strings.ReplaceAll(expr, `t."`, `"`) + ")", a.ID} }
-	byTime := func(x backend.Index) bool {
-		i := slices.Index(x.Columns, l.cols.NextRetryAt)
-		return i == 0 || i == 1 && x.Columns[0] == l.cols.Status
-	}
-	if l.is.Scheduled != "FALSE" && !slices.ContainsFunc(l.catalog.indexes, byTime) {
+	if l.is.Scheduled != "FALSE" && !l.hasTimeIndex() {
 		a.ScheduleIndex = l.createIndex("INDEX", l.cols.Status, l.cols.NextRetryAt, l.cols.ID)
 	}
 	if l.own || l.statusIndex {

@@ -2,10 +2,12 @@ package postgres
 
 import (
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 
+	backend "github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/db/pgscan"
 )
 
@@ -21,6 +23,18 @@ func (l *layout) scheduledQueries(s *statements, id string, mine func(param int)
 	s.scheduled = l.limitedWith("(extract(epoch FROM r.next) * 1000000)::int8", scan, "next, id", 1, 2)
 	s.nextScheduled = fmt.Sprintf("SELECT (least(extract(epoch FROM %s), 1e11) * 1000000)::int8 FROM %s t WHERE %s%s ORDER BY %s LIMIT 1",
 		l.instant(l.cols.NextRetryAt), l.table, l.is.Scheduled, mine(1), at)
+	s.early = fmt.Sprintf(`SELECT %[1]s::int8 FROM %[2]s t WHERE %[3]s AND %[4]s > %[5]s AND %[4]s <= %[6]s AND %[1]s <= $1::int8
+		AND %[7]s > %[8]s + interval '1 second' AND NOT %[9]s AND NOT %[10]s%[11]s ORDER BY %[1]s + 0 LIMIT $4::int8`,
+		id, l.table, l.is.Pending, at, l.local(l.cols.NextRetryAt, "$5::timestamptz"), l.now(l.cols.NextRetryAt),
+		l.instant(l.cols.NextRetryAt), l.instant(l.cols.CreatedAt), among(id, "$2::int8[]"), among(l.key(), "$3::text[]"), mine(6))
+}
+
+// hasTimeIndex reports whether an index keeps the rows that are due apart from those that wait.
+func (l *layout) hasTimeIndex() bool {
+	return slices.ContainsFunc(l.catalog.indexes, func(x backend.Index) bool {
+		i := slices.Index(x.Columns, l.cols.NextRetryAt)
+		return i == 0 || i == 1 && x.Columns[0] == l.cols.Status
+	})
 }
 
 func (r *reader) askScheduled(q pgscan.Request, weighed int64, a *pgscan.Response) []stmt {

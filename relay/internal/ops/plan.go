@@ -52,7 +52,7 @@ func (r *repair) describe(ctx context.Context, p *Plan, first []relay.EventRow, 
 		r.warn("if other events of these keys do not go to topic %s, Kafka keeps no order between topics", r.ToTopic)
 	}
 	p.Done, p.selection, p.Sample = int64(total), r.selection, slices.Clone(first[:min(len(first), planSample)])
-	p.scheduled = slices.ContainsFunc(first, func(e relay.EventRow) bool { return e.State == relay.StateNew })
+	p.scheduled = slices.ContainsFunc(first, isScheduled)
 	if r.verb != "discard" {
 		p.OutOfOrder = r.checkOrder(ctx, first, total)
 	}

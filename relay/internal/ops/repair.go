@@ -129,6 +129,7 @@ func (r *repair) run(ctx context.Context, filter relay.Filter) (Repair, error) {
 	if !r.deletes && (r.Confirm == nil || len(filter.EventIDs) > 0) {
 		err = r.audited(ctx, &res, func() (err error) {
 			res.Done, err = r.change(ctx, p.filter)
+			r.awaitTurn(ctx, p, res.Done)
 			return cmp.Or(err, r.missed(p, res.Done))
 		})
 		return res, err
@@ -231,6 +232,7 @@ func (r *repair) changeListed(ctx context.Context, p *Plan, res *Repair) error {
 			r.Progress(res.Done, len(p.ids), false)
 		}
 	}
+	r.awaitTurn(ctx, p, res.Done)
 	return r.missed(p, res.Done)
 }
 

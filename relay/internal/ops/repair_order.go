@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/cdc/logrelay"
 	"github.com/postrider/postrider/relay/internal/store"
 )
 
@@ -17,6 +18,8 @@ const orderCheckTimeout = 3 * time.Second
 func (r *repair) checkOrder(ctx context.Context, first []relay.EventRow, total int) int {
 	limited, cancel := context.WithTimeout(ctx, TimeLimit(orderCheckTimeout))
 	defer cancel()
+	checked := len(first)
+	first = slices.DeleteFunc(slices.Clone(first), isScheduled) // Other events were meant to pass these.
 	ids := store.RowIDs(first)
 	late, err := r.store.Overtaken(limited, first)
 	switch {
@@ -27,9 +30,24 @@ func (r *repair) checkOrder(ctx context.Context, first []relay.EventRow, total i
 		r.warn("newer events of the same keys may already be published: the check failed: %v", err)
 	case len(late) > 0:
 		r.warn("newer events of the same key are already published for %d of %d checked, starting with event %q; consumers will receive these out of order",
-			len(late), len(first), first[slices.Index(ids, late[0])].ID)
-	case total > len(first):
-		r.warn("newer events of the same keys may already be published: only the first %d were checked", len(first))
+			len(late), checked, first[slices.Index(ids, late[0])].ID)
+	case total > checked:
+		r.warn("newer events of the same keys may already be published: only the first %d were checked", checked)
 	}
 	return len(late)
+}
+
+// isScheduled is for the events that a retry or a discard has selected.
+func isScheduled(e relay.EventRow) bool { return e.State == relay.StateNew }
+
+// awaitTurn returns once scheduled events that were sent early precede whatever is written next. A log reader caches which
+// keys are blocked, and a table that keeps whole seconds can round the due time up.
+func (r *repair) awaitTurn(ctx context.Context, p *Plan, done int64) {
+	if r.verb != "retry" || !p.scheduled || done == 0 {
+		return
+	}
+	select {
+	case <-ctx.Done():
+	case <-time.After(logrelay.NoticedWithin):
+	}
 }

@@ -22,6 +22,10 @@ type blockedKeys struct {
 // reloadAfter bounds how long after it expires the cache can miss an event that was replayed, retried or has come due.
 const reloadAfter = time.Second
 
+// NoticedWithin is how soon the reader holds back a key that another process has blocked, unless the query of the blocked
+// keys takes over 100 ms.
+const NoticedWithin = 2 * reloadAfter
+
 func (b *blockedKeys) add(events []*relay.Event) {
 	for _, e := range events {
 		if b.keys != nil && e.Key != nil {

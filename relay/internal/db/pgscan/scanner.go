@@ -37,6 +37,7 @@ type Options struct {
 	Unordered   bool     // Ids are not allocated in order, so gaps mean nothing and every Fetch has a BelowQuery.
 	TrackDelays bool     // The retry index does not find new rows with a time, so the Scanner remembers their times.
 	Schedules   bool     // The table can have rows of KindByDueTime.
+	FindEarly   bool     // An index serves BelowQuery.DueSince, and the retry index does not find those rows.
 	Lanes       *LaneSet // It is the initial set, or nil in the claim modes without lanes.
 }
 
@@ -64,6 +65,7 @@ type Scanner struct {
 	exactDueUntil time.Time
 	dueFlowing    bool      // See DueQuery.Flowing.
 	nextScheduled time.Time // No scheduled row is due before then. It is zero if that is unknown.
+	earlyRead     time.Time // Rows that were brought forward to an earlier time are known. It is zero if none are.
 	recovered     int64
 }
 
@@ -141,6 +143,9 @@ func (s *Scanner) plan(f relay.Fetch, busy []int64, now time.Time) (*tracker, Re
 	t.includeNonPositive()
 
 	req := Request{Limit: f.Limit, LookupLimit: f.Limit, MaxBytes: f.MaxBytes, Lanes: s.lanes.Filter(), Due: s.dueQuery(busy, now), unordered: s.opts.Unordered}
+	if len(f.Reopened) > 0 {
+		s.earlyRead = time.Time{} // The rows of blocked keys were left out.
+	}
 	if f.HeadsOnly {
 		req.headsOnly = true
 		if len(t.ready) > 0 {
@@ -168,6 +173,8 @@ func (s *Scanner) plan(f relay.Fetch, busy []int64, now time.Time) (*tracker, Re
 	if below {
 		req.Below = &BelowQuery{UpTo: t.cursor, Limit: min(f.Limit, s.limits.lookup), Busy: busy, Blocked: allKeys(f.Blocked)}
 		req.Below.Last = s.startup != nil && len(s.startup.holders) == 0
+	} else {
+		req.Below = s.earlyQuery(f, busy)
 	}
 	return t, req
 }
@@ -215,6 +222,9 @@ func (s *Scanner) planRecheck(t *tracker, first Request, got Response) Request {
 		}
 	}
 	t.ready = t.ready.union(ofIDs(got.Below))
+	if first.Below != nil && len(got.Below) < first.Below.Limit {
+		s.earlyRead = got.Now
+	}
 	second := Request{Limit: first.Limit, LookupLimit: first.LookupLimit, MaxBytes: first.MaxBytes, Lanes: first.Lanes}
 	if first.headsOnly {
 		return second

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/schedule"
 )
 
@@ -30,6 +31,21 @@ func (s *Scanner) scheduledQuery(req *Request, busy []int64, now time.Time) *Sch
 	return q
 }
 
+// earlyMargin is how long after the new due time the change that sets it may commit. The sweep finds later ones.
+const earlyMargin = 5 * time.Second
+
+// earlyQuery looks for scheduled rows whose time an operator or a service has brought forward. It is nil while none wait.
+func (s *Scanner) earlyQuery(f relay.Fetch, busy []int64) *BelowQuery {
+	if !s.opts.FindEarly || s.nextScheduled.Equal(never) {
+		return nil
+	}
+	since := time.Unix(0, 0)
+	if !s.earlyRead.IsZero() {
+		since = s.earlyRead.Add(-earlyMargin)
+	}
+	return &BelowQuery{UpTo: s.tracker.cursor, Limit: min(f.Limit, s.limits.lookup), Busy: busy, Blocked: allKeys(f.Blocked), DueSince: since}
+}
+
 // pageMayHide reports whether a crowded page of the retry index may leave out a row whose time was brought forward.
 func (s *Scanner) pageMayHide(crowded bool) bool { return crowded && !s.opts.TrackDelays }
 
@@ -46,7 +62,7 @@ func (s *Scanner) noteScheduled(req Request, got Response) (repeat bool) {
 	for _, rows := range [][]Row{got.Due, got.Replay, got.Forward, got.Lookup} {
 		s.sight(rows, got.Now)
 	}
-	if !s.opts.Schedules || req.Scheduled != nil || req.headsOnly || got.Now.Before(s.nextScheduled) && !s.pageMayHide(got.DueFull) {
+	if !s.opts.Schedules || req.Scheduled != nil || req.headsOnly || got.Now.Before(s.nextScheduled) && !s.pageMayHide(got.DueFull) && len(got.Below) == 0 {
 		return false
 	}
 	s.nextScheduled = time.Time{}

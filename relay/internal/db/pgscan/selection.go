@@ -130,7 +130,7 @@ func (c *selection) split(first Request, got Response, second Request, more Resp
 func (c *selection) contiguous(ready []Row, first Request, got Response) []Row {
 	unseen := c.tracker.ready.minus(c.done)
 	if b := first.Below; b != nil {
-		c.noReplay = true
+		c.noReplay = b.DueSince.IsZero()
 		if len(got.Below) == b.Limit {
 			unseen = unseen.union(Spans{{got.Below[b.Limit-1] + 1, math.MaxInt64 - 1}})
 		}

@@ -121,6 +121,8 @@ type BelowQuery struct {
 	Busy    []int64
 	Blocked []string
 	Last    bool // No such query follows, so Response.Skipped is needed too.
+	// DueSince, if set, asks only for rows that were created with a delay and have come due since then, scheduled or not.
+	DueSince time.Time
 }
 
 // BlockerQuery asks for the rows that block a key, which a BelowQuery does not find.

@@ -209,3 +209,36 @@ func TestScheduled_ManyEventsGetAnIndexThatKeepsTheOrder(t *testing.T) {
 	require.NotContains(t, r.drainLog(), "many scheduled events")
 	require.Equal(t, map[string][]string{"k": {"e4", "e2", "e1", "e0"}}, r.published())
 }
+
+func TestOrder_EventSentEarlyPrecedesThoseWrittenAfterTheCommand(t *testing.T) {
+	eachScheduler(t, "own", func(t *testing.T, s scheduler) {
+		if strings.Contains(t.Name(), "shared_status/postgres") {
+			s.exec("CREATE INDEX ON " + s.table + " (status)")
+		}
+		for _, id := range []string{"reminder 1", "reminder 2", "reminder 3"} {
+			s.write(id, time.Now().Add(time.Hour))
+		}
+		relay := s.start("run")
+		var want []string
+		publish := func(id string) {
+			s.write(id, time.Time{})
+			want = append(want, id)
+			s.await(id, func() bool { return slices.Contains(s.published()["k0"], id) })
+		}
+		for _, n := range []string{"1", "2"} {
+			publish("before " + n) // The relay has just read which keys are blocked.
+			_, warnings, code := s.run("events", "retry", "reminder "+n)
+			require.Zero(t, code)
+			require.NotContains(t, warnings, "out of order")
+			want = append(want, "reminder "+n)
+			publish("after " + n)
+		}
+		if s.isPostgres() && !s.logOnly() { // A service can do the same.
+			s.exec("UPDATE " + s.table + " SET next_retry_at = now() WHERE event_id = 'reminder 3'")
+			want = append(want, "reminder 3")
+			publish("after 3")
+		}
+		require.Zero(t, relay.stop())
+		require.Equal(t, want, s.published()["k0"])
+	})
+}
