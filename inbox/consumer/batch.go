@@ -22,15 +22,11 @@ type entry struct {
 	tried bool // the handler or the fence had it
 }
 
-// together applies what it can of a worker's batch in one transaction. What it leaves over, because an
-// event has failed before, cannot be decoded or may be parked, is handled one by one after it.
+// together applies what it can of a worker's batch in one transaction or round trip. It leaves out events that have failed
+// before, cannot be decoded or may be parked.
 //
-// The transaction is first tried without savepoints, which cost a round trip an event: the events are
-// noted in one statement and the handlers run one after the other. When one of them fails everything is
-// rolled back and done again with a savepoint each, so that the failing event takes nothing with it.
-//
-// It returns false when one of the batch's partitions had to go before the end: the transaction is off, and
-// the events of the others are to be taken again. (Were it committed all the same, the fence would know them.)
+// It returns false when the work was canceled, because a partition had to go, an event was slow or the connection was lost. The
+// events are then to be taken again, each by itself. (Had the transaction committed all the same, the fence would know them.)
 func (c *Consumer) together(batch []held) (goOn bool) {
 	entries := c.gather(batch)
 	if len(entries) < 2 {
@@ -38,6 +34,36 @@ func (c *Consumer) together(batch []held) (goOn bool) {
 	}
 	ctx, cancel := lifeOf(batch)
 	defer cancel()
+	if len(batch) > 1 && c.o.BatchHandler == nil { // A BatchHandler's time belongs to no single event.
+		limit := time.AfterFunc(c.o.slowInBatch(), cancel)
+		defer limit.Stop()
+		for i := range entries {
+			entries[i].limit = limit
+		}
+	}
+	watched, end := c.supervise(ctx, entries[0].job)
+	defer end()
+	if c.o.Batch == 1 {
+		c.inTurn(watched, entries)
+	} else {
+		c.inOneTransaction(watched, entries)
+	}
+	if watched.Err() == nil {
+		return true
+	}
+	for i := range entries {
+		entries[i].item.alone = true
+	}
+	return false
+}
+
+// slowInBatch is how long one event may hold up the other keys in its batch: 5 seconds by default.
+func (o *Options) slowInBatch() time.Duration { return o.stallAfter() / 6 }
+
+// inOneTransaction first tries without savepoints, which cost a round trip an event: the events are
+// noted in one statement and the handlers run one after the other. When one of them fails everything is
+// rolled back and done again with a savepoint each, so that the failing event takes nothing with it.
+func (c *Consumer) inOneTransaction(ctx context.Context, entries []entry) {
 	began := time.Now()
 	var err error
 	if !c.allInOneGo(ctx, entries) {
@@ -50,7 +76,7 @@ func (c *Consumer) together(batch []held) (goOn bool) {
 		err = c.inOne(ctx, entries, c.carefully)
 	}
 	if err != nil && ctx.Err() != nil {
-		return false
+		return
 	}
 	took := time.Since(began) / time.Duration(len(entries))
 	for i := range entries {
@@ -64,7 +90,6 @@ func (c *Consumer) together(batch []held) (goOn bool) {
 		c.conclude(e.lane.p, e.job, e.fresh, e.err, took)
 		e.lane.stopped = !e.item.over
 	}
-	return true
 }
 
 // gather decodes the events at the front of each lane that nothing is in the way of.
@@ -73,7 +98,7 @@ func (c *Consumer) gather(batch []held) []entry {
 	for i := range batch {
 		h := &batch[i]
 		for _, it := range h.items {
-			if it.attempt > 0 || it.trouble > 0 || it.letter != nil {
+			if it.solo() {
 				break
 			}
 			j := c.read(h.p, it)
@@ -104,12 +129,12 @@ func (c *Consumer) allInOneGo(ctx context.Context, entries []entry) (done bool) 
 
 // inOne runs a way of applying the events in one transaction.
 func (c *Consumer) inOne(ctx context.Context, entries []entry, way func(context.Context, *sql.Tx, []entry) error) error {
-	tx, err := c.o.DB.BeginTx(ctx, c.o.TxOptions)
-	if err != nil {
-		return trouble("begin transaction", err)
+	tx := &transaction{o: &c.o, ctx: ctx}
+	if err := tx.begin(); err != nil {
+		return err
 	}
-	defer tx.Rollback()
-	if err := way(ctx, tx, entries); err != nil {
+	defer func() { _ = tx.Rollback() }()
+	if err := way(ctx, tx.tx, entries); err != nil {
 		return err
 	}
 	if err := tx.Commit(); err != nil {
@@ -198,7 +223,7 @@ func (c *Consumer) carefully(ctx context.Context, tx *sql.Tx, entries []entry) e
 		}
 		e.err = c.applyEntry(ctx, tx, e)
 		var t *troubleError
-		if e.err != nil && (ctx.Err() != nil || errors.As(e.err, &t) || endsTransaction(e.err)) {
+		if e.err != nil && (ctx.Err() != nil || errors.As(e.err, &t) || isDatabaseFault(e.err)) {
 			return trouble("apply event in a batch", e.err)
 		}
 		if e.err != nil {
@@ -224,6 +249,9 @@ func (c *Consumer) applyEntry(ctx context.Context, tx *sql.Tx, e *entry) error {
 
 // observed tells the hooks about one run of a handler.
 func (c *Consumer) observed(ctx context.Context, j *job, run func(context.Context) error) error {
+	if j.limit != nil {
+		j.limit.Reset(c.o.slowInBatch())
+	}
 	ctx, end := c.o.Hooks.start(ctx, j.event)
 	err := run(ctx)
 	end(err)

@@ -18,6 +18,8 @@ type transaction struct {
 	o   *Options
 	ctx context.Context // ends it
 	tx  *sql.Tx         // nil: not begun
+
+	ended bool
 }
 
 // of returns what a fence works in. One of the caller's own gets a transaction as database/sql has it, for it may do more with it
@@ -60,13 +62,28 @@ func (t *transaction) Commit() error {
 	if t.tx == nil {
 		return nil
 	}
-	return t.tx.Commit()
+	return t.end(t.tx.Commit)
 }
 
 // Rollback has nothing to do before the beginning, and after the end.
 func (t *transaction) Rollback() error {
-	if t.tx == nil {
+	if t.tx == nil || t.ended {
 		return nil
 	}
-	return t.tx.Rollback()
+	return t.end(t.tx.Rollback)
+}
+
+// end stops waiting when the context ends. MySQL's driver does not, so a silent server would keep the worker for ever.
+func (t *transaction) end(statement func() error) error {
+	if t.ended = true; t.o.Dialect != outbox.MySQL && t.o.Dialect != outbox.MariaDB {
+		return statement()
+	}
+	answer := make(chan error, 1)
+	go func() { answer <- statement() }()
+	select {
+	case err := <-answer:
+		return err
+	case <-t.ctx.Done():
+		return context.Cause(t.ctx)
+	}
 }

@@ -106,14 +106,14 @@ func (c *Consumer) awaitTables(ctx context.Context) error {
 			return nil
 		}
 		says := "database unavailable; retrying"
-		if !c.reachable(ctx) {
+		if !c.reachable(ctx) || isDatabaseFault(err) {
 			answered = 0
 		} else if answered++; answered == tableChecks || errors.Is(err, inbox.ErrNoUniqueKey) {
 			return err
 		} else {
 			says = "database rejected the consumer's startup check; retrying"
 		}
-		if c.problem(problemDatabase, err) {
+		if c.databaseFailed(ctx, err) {
 			c.o.Logger.Error(says, "group", c.o.Group, "error", err)
 		}
 		select {
@@ -132,6 +132,8 @@ func (c *Consumer) reachable(ctx context.Context) bool {
 
 // checkTables looks whether the tables are as the statements need them.
 func (c *Consumer) checkTables(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, ownWorkTimeout)
+	defer cancel()
 	if err := errors.Join(c.fence.Check(ctx, c.o.DB), c.checkPipeline(ctx)); err != nil {
 		return err
 	}

@@ -1,6 +1,7 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -8,6 +9,7 @@ import (
 	"strings"
 	"sync"
 	"sync/atomic"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -30,12 +32,14 @@ type Consumer struct {
 	running      sync.WaitGroup // workers, and loaders of parked keys
 	slots        chan struct{}
 	round        atomic.Pointer[round]
-	ill          atomic.Bool  // the database is among the problems
-	perPartition atomic.Int64 // bytes
-	repeats      atomic.Bool  // the last event that was done step by step had been applied before
+	ill          atomic.Bool               // the database is among the problems
+	perPartition atomic.Int64              // bytes
+	repeats      atomic.Bool               // the last event that was done step by step had been applied before
+	dropped      atomic.Pointer[time.Time] // when the idle connections were last closed
 
 	mu       sync.Mutex
 	started  bool
+	stopped  bool
 	joined   bool
 	parts    map[topicPartition]*partition
 	problems map[string]*problem
@@ -53,7 +57,7 @@ func New(options Options) *Consumer {
 		commits: make(chan struct{}, 1), alone: make(chan struct{}, 1), replays: replayWatch{turn: make(chan struct{}, 1)},
 	}
 	c.handlers, c.cut = context.WithCancel(context.Background())
-	if err := o.check(); err != nil {
+	if err := errors.Join(o.check(), checkHandler(options.Handler)); err != nil {
 		c.err = fmt.Errorf("configure consumer %q: %w", o.Group, err)
 		return c
 	}
@@ -69,14 +73,15 @@ func New(options Options) *Consumer {
 // Run reads and applies events until ctx ends; then it takes no more, waits for running handlers
 // within Options.ShutdownTimeout, commits what is done, leaves the group and returns nil. A Kafka that is
 // silent adds at most 5 seconds, 1.5 of them when there is nothing to commit. Run waits for
-// a database or a Kafka that is away. Errors are wrong options, a wrong table, and a lost offset where
+// a database or a Kafka that is away. Errors are wrong options or registrations, a wrong table, and a lost offset where
 // Options.OffsetLost says to stop. A consumer runs once.
 func (c *Consumer) Run(ctx context.Context) error {
+	if !c.start() {
+		return cmp.Or(c.err, errors.New("run consumer: Run can be called only once"))
+	}
+	defer c.finish()
 	if c.err != nil {
 		return c.err
-	}
-	if !c.start() {
-		return errors.New("run consumer: Run can be called only once")
 	}
 	defer c.cut()
 	if err := c.awaitTables(ctx); err != nil || ctx.Err() != nil {
@@ -93,7 +98,7 @@ func (c *Consumer) Run(ctx context.Context) error {
 	reading, stop := context.WithCancel(ctx)
 	defer stop()
 	var loops sync.WaitGroup
-	loops.Go(func() { c.awaitTopics(reading) })
+	loops.Go(func() { c.watchKafka(reading) })
 	loops.Go(func() { c.poll(reading) })
 	loops.Go(func() { c.commitOften(reading) })
 	loops.Go(func() { c.compareRetention(reading) })
@@ -114,6 +119,15 @@ func (c *Consumer) start() bool {
 	first := !c.started
 	c.started = true
 	return first
+}
+
+func (c *Consumer) finish() {
+	if c.err == nil && c.borrowsConnections() {
+		_ = c.o.DB.Close()
+	}
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	c.stopped = true
 }
 
 // fail ends Run with an error; only the first counts.

@@ -28,6 +28,7 @@ type job struct {
 	drop     bool         // a person discarded it: end its parking, handle nothing
 	releases bool         // with drop: it stands for the parked events of its key before its offset
 	broken   error        // it cannot be handled at all
+	limit    *time.Timer  // cancels its batch if it is slow
 
 	originTime  time.Time // the timestamp of the record where the event was first read
 	parkedAsNew bool      // the inbox took it for new when this copy was written

@@ -6,7 +6,7 @@
 //	err := consumer.New(consumer.Options{
 //		Group: "points", Topics: []string{"Order-events"},
 //		Kafka: []kgo.Opt{kgo.SeedBrokers("localhost:9092")},
-//		DB: db, Dialect: outbox.Postgres,
+//		DB: db, Dialect: outbox.Postgres, Retry: consumer.PatientRetry(),
 //		Handler: func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {
 //			// UPDATE points SET ... through tx
 //		},

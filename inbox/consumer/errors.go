@@ -3,6 +3,7 @@ package consumer
 import (
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/postrider/postrider/inbox"
 )
@@ -37,6 +38,28 @@ func IsPermanent(err error) bool {
 		return false
 	}
 	return true
+}
+
+// RetryAfter makes the consumer roll back and try the event again after at least delay, for example when another service
+// asks for a pause. This uses no attempt, so it can go on for ever. Later events of the key wait, and other keys continue.
+// The delay is kept in memory: after a restart or a rebalance, the event is tried at once. reason may be nil.
+func RetryAfter(delay time.Duration, reason error) error {
+	const shortest = 10 * time.Millisecond
+	return &laterError{max(delay, shortest), reason}
+}
+
+type laterError struct {
+	delay time.Duration
+	err   error
+}
+
+func (e *laterError) Unwrap() error { return e.err }
+
+func (e *laterError) Error() string {
+	if e.err == nil {
+		return fmt.Sprint("retry after ", e.delay)
+	}
+	return fmt.Sprintf("retry after %s: %v", e.delay, e.err)
 }
 
 // classed is an error with its class.

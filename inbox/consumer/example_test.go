@@ -3,10 +3,12 @@ package consumer_test
 import (
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"log"
 	"os"
 	"os/signal"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -17,6 +19,10 @@ import (
 
 type OrderCreated struct {
 	SKU string `json:"sku"`
+}
+
+func (o OrderCreated) OutboxEvent() outbox.Event {
+	return outbox.Event{AggregateType: "Order", AggregateID: o.SKU, Type: "OrderCreated"}
 }
 
 // Stock is reserved once per event, however often Kafka delivers it. DATABASE_URL names a PostgreSQL database
@@ -41,7 +47,8 @@ func Example() {
 		Kafka:   []kgo.Opt{kgo.SeedBrokers(os.Getenv("KAFKA_BROKER"))},
 		DB:      db,
 		Dialect: outbox.Postgres,
-		Handler: consumer.Types(consumer.On("OrderCreated", reserve)),
+		Retry:   consumer.PatientRetry(),
+		Handler: consumer.TypesOr(consumer.SkipUnknown, consumer.On("OrderCreated", reserve)),
 	}).Run(ctx)
 	if err != nil {
 		log.Print(err)
@@ -63,4 +70,24 @@ func ExampleTypes() {
 	// Output:
 	// reserve TEA-1
 	// permanent: true
+}
+
+// The event's name comes from the handler's type.
+func ExampleHandle() {
+	handle := consumer.Types(consumer.Handle(func(_ context.Context, _ *sql.Tx, e consumer.Event, order OrderCreated) error {
+		fmt.Println(e.Type, order.SKU)
+		return nil
+	}))
+	written, _ := outbox.Encode(OrderCreated{SKU: "TEA-1"})
+	fmt.Println(handle(context.Background(), nil, consumer.Event{Type: written.Type, Payload: written.Payload}))
+	// Output:
+	// OrderCreated TEA-1
+	// <nil>
+}
+
+// A handler that is told to slow down asks for a later attempt, and its event is not dead-lettered.
+func ExampleRetryAfter() {
+	err := consumer.RetryAfter(time.Minute, errors.New("the carrier's rate limit is reached"))
+	fmt.Println(err, consumer.IsPermanent(err))
+	// Output: retry after 1m0s: the carrier's rate limit is reached false
 }

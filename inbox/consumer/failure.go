@@ -15,7 +15,7 @@ func (c *Consumer) failed(p *partition, j *job, err error, took time.Duration) {
 	if class != ClassBehind { // that one was not tried
 		it.attempt++
 	}
-	it.trouble = 0
+	c.stopWaiting(p, it)
 	now := time.Now()
 	if it.first.IsZero() {
 		it.first = now
@@ -30,14 +30,13 @@ func (c *Consumer) failed(p *partition, j *job, err error, took time.Duration) {
 		it.due = now.Add(c.o.Retry.wait(it.attempt))
 		c.o.Hooks.handled(c.o.Group, j.event.Topic, ResultRetry, took)
 		c.logAttempt(p, j, tried).Warn("event failed; retrying", "error", err)
-	case c.o.holds():
-		if !it.held {
-			it.held = true
-			p.heldKeys.Add(1)
+		if it.due.Sub(it.first) > c.o.stallAfter() {
+			c.hold(p, j, class, err)
 		}
+	case c.o.holds():
 		it.due = now.Add(c.o.Retry.wait(it.attempt))
 		c.o.Hooks.handled(c.o.Group, j.event.Topic, ResultRetry, took)
-		if c.problem(problemHeld(p.at), holding(j, class, err)) || it.attempt == c.o.Retry.Attempts {
+		if c.hold(p, j, class, err) || it.attempt == c.o.Retry.Attempts {
 			c.logAttempt(p, j, tried).Error("event failed and is held; its key is blocked", "class", class, "error", err)
 		}
 	default:
@@ -80,7 +79,7 @@ func (c *Consumer) giveUp(p *partition, j *job, l *letter) {
 		j.item.due = time.Now().Add(c.o.Retry.pause(l.tries))
 		var t *troubleError
 		if errors.As(err, &t) {
-			c.problem(problemDatabase, err)
+			c.startWaiting(p, j.item, err)
 			return
 		}
 		if c.problem(problemLetters(p.at), err) {
@@ -89,6 +88,7 @@ func (c *Consumer) giveUp(p *partition, j *job, l *letter) {
 		return
 	}
 	j.item.over = true
+	c.stopWaiting(p, j.item)
 	log := c.logAttempt(p, j, j.past+j.item.attempt)
 	if l.record.Topic != c.o.DeadLetterTopic {
 		c.o.Hooks.handled(c.o.Group, j.event.Topic, ResultRetry, l.took)
@@ -101,8 +101,12 @@ func (c *Consumer) giveUp(p *partition, j *job, l *letter) {
 		"next", "postrider deadletters show --group "+shellquote.Word(c.o.Group)+" "+shellquote.Operand(j.id))
 }
 
-// holding says which event is held and why.
-func holding(j *job, class Class, err error) error {
-	return fmt.Errorf("event %s at %s-%d offset %d is held after %d attempts (%s): %w; later events of its key are blocked",
-		j.id, j.event.Topic, j.event.Partition, j.event.Offset, j.past+j.item.attempt, class, err)
+// hold makes Ready fail until the event is finished. It reports whether it is time to log that.
+func (c *Consumer) hold(p *partition, j *job, class Class, err error) bool {
+	if !j.item.held {
+		j.item.held = true
+		p.heldKeys.Add(1)
+	}
+	return c.problem(problemHeld(p.at), fmt.Errorf("event %s at %s-%d offset %d is held after %d attempts (%s): %w; later events of its key are blocked",
+		j.id, j.event.Topic, j.event.Partition, j.event.Offset, j.past+j.item.attempt, class, err))
 }

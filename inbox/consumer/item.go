@@ -24,9 +24,14 @@ type item struct {
 	trouble int       // times in a row that the database would not have it
 	held    bool      // it counts in partition.heldKeys
 	letter  *letter   // on its way to another topic
+	waits   bool      // it counts in partition.waiting
+	alone   bool      // it has been in a batch that did not finish it
 
 	unapplied bool // the fence took it for new
 }
+
+// solo reports whether the item gets a worker to itself, so that it holds up no other key.
+func (it *item) solo() bool { return it.alone || it.attempt > 0 || it.trouble > 0 || it.letter != nil }
 
 func newItem(r *kgo.Record) *item {
 	cost := 256 + len(r.Key) + len(r.Value)

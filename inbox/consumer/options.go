@@ -23,7 +23,7 @@ const (
 	// replayed or discarded. Other keys go on.
 	Park Policy = iota
 	// Hold keeps the event and its key waiting, with retries for ever. Other keys go on until
-	// Options.MaxBufferedBytes lie behind it, then the partition waits.
+	// the waiting events fill the partition's share of Options.MaxBufferedBytes.
 	Hold
 	// Skip sends the event to the dead letters and goes on with its key.
 	Skip
@@ -43,7 +43,8 @@ const (
 )
 
 // OffsetLost says what happens when the group's committed offset no longer exists in the partition, or the log is
-// truncated below what was already read.
+// truncated below what was already read. It also applies to a topic that is recreated while the consumer runs, if records
+// are known to be unread or offsets may identify events; otherwise the new topic is read from its start.
 type OffsetLost int
 
 // The policies for lost offsets.
@@ -69,6 +70,10 @@ type Retry struct {
 	Factor   float64       // defaults to 2
 	Jitter   float64       // 0 to 1. Defaults to 0.2
 }
+
+// PatientRetry outlasts an outage of another service, without retry topics: an event gets 40 attempts in about 14 minutes,
+// while only its key waits. The default Retry gives up after three attempts, in less than a second.
+func PatientRetry() Retry { return Retry{Attempts: 40, Max: 30 * time.Second} }
 
 // RetryTopic is a topic where events wait for a later attempt without holding up the partition.
 type RetryTopic struct {
@@ -142,6 +147,7 @@ type Options struct {
 	MaxConcurrency int
 	// Batch is how many events one transaction may hold, of one partition or of several. Their handlers run one after
 	// the other. A failing one takes nothing with it: its transaction is done again with a savepoint for each event.
+	// One that takes over 5s (a sixth of a higher SlowHandler) has its context canceled, and the events get a transaction each.
 	// Defaults to 1, with BatchHandler to 100.
 	Batch int
 
@@ -162,10 +168,12 @@ type Options struct {
 	// RevokeTimeout is how long a rebalance waits for running handlers before their context ends.
 	// Defaults to 30s; the group's rebalance timeout is set 30s above it.
 	RevokeTimeout time.Duration
-	// HandlerTimeout ends the context of a handler that runs longer, which counts as a failure.
+	// HandlerTimeout ends the context of a handler that runs longer. That counts as a failure, unless the handler was waiting
+	// for a statement of its transaction on PostgreSQL, MySQL or MariaDB.
 	// Defaults to none: a long handler does not lose the group.
 	HandlerTimeout time.Duration
-	// SlowHandler is after how long a running handler is named in the log. Defaults to 30s.
+	// SlowHandler is after how long a running handler is named in the log. Ready fails once a handler, the retries of an
+	// event or a partition have stood still for that long, and at least 30s. Defaults to 30s.
 	SlowHandler time.Duration
 	// CommitInterval is how often offsets are committed, always after the database. Defaults to 1s.
 	CommitInterval time.Duration

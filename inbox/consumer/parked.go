@@ -66,6 +66,8 @@ func (k *parkedKeys) has(key string) bool {
 
 // loadParked reads the keys of a topic.
 func (c *Consumer) loadParked(ctx context.Context, topic string) (parkedKeys, error) {
+	ctx, cancel := context.WithTimeout(ctx, ownWorkTimeout)
+	defer cancel()
 	known := parkedKeys{keys: map[string]struct{}{}}
 	rows, err := c.o.DB.QueryContext(ctx, c.parked.keys, c.o.Group, topic)
 	if err != nil {
@@ -150,15 +152,17 @@ func (c *Consumer) park(ctx context.Context, p *partition, j *job, l *letter) er
 	if l.noted {
 		return nil
 	}
-	tx, err := c.o.DB.BeginTx(ctx, c.o.TxOptions)
-	if err != nil {
-		return trouble("begin transaction", err)
-	}
-	defer tx.Rollback()
-	if err := c.occupy(ctx, tx, j); err != nil {
+	ctx, cancel := context.WithTimeout(ctx, ownWorkTimeout)
+	defer cancel()
+	tx := &transaction{o: &c.o, ctx: ctx}
+	if err := tx.begin(); err != nil {
 		return err
 	}
-	if applied, err := c.isApplied(ctx, tx, j); err != nil || applied {
+	defer func() { _ = tx.Rollback() }()
+	if err := c.occupy(ctx, tx.tx, j); err != nil {
+		return err
+	}
+	if applied, err := c.isApplied(ctx, tx.tx, j); err != nil || applied {
 		return err
 	}
 	if err := tx.Commit(); err != nil {

@@ -30,6 +30,7 @@ type partition struct {
 	cancel context.CancelFunc
 
 	heldKeys atomic.Int64
+	waiting  atomic.Int64 // events that wait for the database
 
 	mu        sync.Mutex
 	order     tracker
@@ -39,6 +40,7 @@ type partition struct {
 	busy      int // batches in the hands of workers, others' included
 	bytes     int
 	end       int64 // of the partition, as the last fetch told
+	finished  int64 // records, since the assignment
 	epoch     int32
 	committed int64
 	loaded    bool // the parked keys are known
@@ -189,7 +191,10 @@ func (p *partition) take(goOn bool) []held {
 		p.dismiss()
 		return nil
 	}
-	if p.source.kind != origin || p.c.o.Batch > 1 || p.c.o.Pipeline == nil {
+	if p.source.kind != origin || p.ready[0].items[0].solo() {
+		return p.pick(1, 1)
+	}
+	if p.c.o.Batch > 1 || p.c.o.Pipeline == nil {
 		return p.pick(p.c.o.Batch, p.c.o.Batch)
 	}
 	// Each event has a transaction of its own, and they go to the database one after the other: what others could do side
@@ -204,7 +209,7 @@ func (p *partition) canGive() bool {
 // pick takes the next lanes that are ready, with as many items as there is room for.
 func (p *partition) pick(room, lanes int) (batch []held) {
 	p.busy++
-	for room > 0 && len(p.ready) > 0 && len(batch) < lanes {
+	for room > 0 && len(p.ready) > 0 && len(batch) < lanes && (len(batch) == 0 || !p.ready[0].items[0].solo()) {
 		l := p.ready[0]
 		p.ready[0] = nil
 		p.ready = p.ready[1:]
@@ -241,7 +246,7 @@ func (p *partition) finish(batch []held, lent bool) {
 			p.schedule(l)
 		}
 	}
-	p.bytes -= p.order.settle()
+	p.bytes -= p.order.settle() + p.order.compact()
 	if p.paused && p.bytes <= p.c.share()/2 {
 		p.paused = false
 		p.fetch()
@@ -251,9 +256,11 @@ func (p *partition) finish(batch []held, lent bool) {
 
 // clear frees what a finished item held.
 func (p *partition) clear(it *item) {
-	if it.held {
-		p.heldKeys.Add(-1)
+	if it.held && p.heldKeys.Add(-1) == 0 {
+		p.c.solve(problemHeld(p.at))
 	}
+	p.finished++
+	p.order.finished++
 	it.done, it.record, it.letter = true, nil, nil
 	p.bytes -= it.cost - doneCost
 	it.cost = doneCost

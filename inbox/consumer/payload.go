@@ -2,7 +2,6 @@ package consumer
 
 import (
 	"bytes"
-	"encoding/json"
 	"errors"
 	"reflect"
 
@@ -18,7 +17,7 @@ var (
 
 // decodePayload decodes the payload in a record's value, or the wrapper around it if that is what T describes.
 func decodePayload[T any](value []byte) (body T, err error) {
-	err = json.Unmarshal(value, &body)
+	err = unmarshal(value, &body)
 	if err == nil && structType(reflect.TypeFor[T]()) == nil {
 		return body, nil // A map, an interface or raw JSON loses nothing, and its handler may expect the wrapper.
 	}

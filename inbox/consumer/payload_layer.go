@@ -61,7 +61,7 @@ func unmarshalLayer(t reflect.Type, value []byte) (l layer) {
 			l.addFields(l.body, unmarshalsItself(t), maxFieldDepth)
 		}
 	}()
-	l.err = json.Unmarshal(value, l.body.Addr().Interface())
+	l.err = unmarshal(value, l.body.Addr().Interface())
 	return l
 }
 

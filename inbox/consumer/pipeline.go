@@ -80,11 +80,7 @@ func (c *Consumer) inOneGo(ctx context.Context, all ...whole) (committed int, er
 
 // inTurn applies a worker's events in a transaction each, all of them in one round trip. What has not committed is left to
 // be handled one by one.
-func (c *Consumer) inTurn(batch []held) {
-	entries := c.gather(batch)
-	if len(entries) < 2 {
-		return
-	}
+func (c *Consumer) inTurn(ctx context.Context, entries []entry) {
 	all := make([]whole, len(entries))
 	for i := range entries {
 		var can bool
@@ -92,7 +88,7 @@ func (c *Consumer) inTurn(batch []held) {
 			return
 		}
 	}
-	began, ctx := time.Now(), batch[0].p.ctx
+	began := time.Now()
 	ends := make([]func(error), len(entries))
 	for i := range entries {
 		_, ends[i] = c.o.Hooks.start(ctx, entries[i].event)

@@ -1,6 +1,10 @@
 package consumer
 
-import "time"
+import (
+	"time"
+
+	"github.com/postrider/postrider/internal/consumerlink"
+)
 
 // database/sql keeps two idle connections unless it is told otherwise. Where handlers side by side are not always busy, many
 // a transaction then begins with a new connection, which costs the database more than the transaction does.
@@ -34,8 +38,14 @@ func (w *poolWatch) sees(closed int64, every time.Duration) bool {
 }
 
 func (c *Consumer) watchPool(w *poolWatch) {
-	if w.sees(c.o.DB.Stats().MaxIdleClosed, c.o.CommitInterval) {
+	if !c.borrowsConnections() && w.sees(c.o.DB.Stats().MaxIdleClosed, c.o.CommitInterval) {
 		c.o.Logger.Warn("the database pool keeps closing and reopening idle connections",
 			"group", c.o.Group, "next", "call db.SetMaxIdleConns with the value of Options.MaxConcurrency", "max_concurrency", c.o.MaxConcurrency)
 	}
+}
+
+// borrowsConnections reports whether Options.DB stands in front of a service's own pool, and keeps no connections.
+func (c *Consumer) borrowsConnections() bool {
+	_, borrows := c.o.DB.Driver().(consumerlink.Pool)
+	return borrows
 }

@@ -18,7 +18,7 @@ const joinPatience = 5 * time.Second
 // tellWaiting says why nothing happens when the group lets a new member wait.
 func (c *Consumer) tellWaiting() {
 	c.mu.Lock()
-	waits := !c.joined && c.problems[problemKafka] == nil
+	waits := !c.joined && c.problems[problemKafka] == nil && !c.lacksAllTopics()
 	c.mu.Unlock()
 	if waits {
 		c.o.Logger.Info("waiting for partitions", "group", c.o.Group, "meaning", "the group is waiting for its other members; "+
@@ -73,7 +73,7 @@ func (p *partition) load() {
 		if p.ctx.Err() != nil {
 			return
 		}
-		if p.c.problem(problemDatabase, err) {
+		if p.c.databaseFailed(p.ctx, err) {
 			p.log.Error("partition is waiting for the database", "error", err)
 		}
 		select {
@@ -82,6 +82,7 @@ func (p *partition) load() {
 		case <-time.After(p.c.o.Retry.pause(n)):
 		}
 	}
+	defer p.c.settleDatabase()
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.parked, p.loaded = known, true
@@ -203,7 +204,7 @@ func (c *Consumer) forget(leaving []*partition) {
 		if c.parts[p.at] == p {
 			delete(c.parts, p.at)
 		}
-		for _, key := range []string{problemLetters(p.at), problemHeld(p.at), problemFetch(p.at)} {
+		for _, key := range []string{problemLetters(p.at), problemHeld(p.at), problemFetch(p.at), problemStalled(p.at)} {
 			delete(c.problems, key)
 		}
 	}

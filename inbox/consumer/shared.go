@@ -9,7 +9,7 @@ func (c *Consumer) fill(batch []held) []held {
 	for _, h := range batch {
 		room -= len(h.items)
 	}
-	if room <= 0 || own.source.kind != origin {
+	if room <= 0 || own.source.kind != origin || batch[0].items[0].solo() {
 		return batch
 	}
 	for _, p := range c.owned() {
@@ -31,7 +31,7 @@ func (c *Consumer) fill(batch []held) []held {
 func (p *partition) lend(room int) []held {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if !p.canGive() {
+	if !p.canGive() || p.ready[0].items[0].solo() {
 		return nil
 	}
 	p.workers++

@@ -86,12 +86,16 @@ func (c *Consumer) has(key string) bool {
 
 // Ready returns nil when the consumer runs and nothing keeps events from being applied, else what
 // does: the database or Kafka is away, a topic does not exist or cannot be read, a key is held, the dead-letter topic
-// cannot be written, or Run has not joined the group yet or is not in it now.
+// cannot be written, or Run has not joined the group yet or is not in it now. It also fails once an event or a partition has
+// stood still for 30s, or a higher Options.SlowHandler, and after Run has returned.
 func (c *Consumer) Ready() error {
 	c.mu.Lock()
 	defer c.mu.Unlock()
+	if c.stopped {
+		return fmt.Errorf("consumer %s has stopped", c.o.Group)
+	}
 	var errs []error
-	if !c.joined {
+	if !c.joined && !c.lacksAllTopics() {
 		errs = append(errs, fmt.Errorf("consumer %s has not joined its group yet", c.o.Group))
 	}
 	for _, key := range slices.Sorted(maps.Keys(c.problems)) {

@@ -29,68 +29,37 @@ func problemTopic(name string) string { return "topic " + name }
 // problemKafka is the key of a cluster that does not answer.
 const problemKafka = "kafka"
 
-// awaitTopics looks until all topics are there, says which are not, and makes the group's own where
-// Options.CreateTopics says so. Nothing waits for it: what can be read is read meanwhile. The client, which looks each
-// metadataAge, is told of a topic that has come to be.
-func (c *Consumer) awaitTopics(ctx context.Context) {
-	missing := 0
-	for n := 1; ctx.Err() == nil; n++ {
-		now, made, err := c.lookAtTopics(ctx)
-		switch {
-		case ctx.Err() != nil:
-			return
-		case err != nil:
-			if c.problem(problemKafka, fmt.Errorf("fetch topic metadata from Kafka: %w", err)) {
-				c.o.Logger.Error("Kafka unavailable, retrying; check the seed brokers, TLS and SASL in Options.Kafka", "group", c.o.Group, "error", err)
-			}
-		default:
-			c.solve(problemKafka)
-			if now < missing {
-				c.client.Load().ForceMetadataRefresh()
-			}
-			if missing = now; missing == 0 {
-				return
-			}
-			if made {
-				n = 1
-			}
-		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(c.o.Retry.pause(n)):
-		}
-	}
-}
-
-// lookAtTopics asks for all topics at once and tells how many are missing, with those that it made: the brokers learn of
-// a new topic one after the other.
-func (c *Consumer) lookAtTopics(ctx context.Context) (missing int, made bool, err error) {
+// lookAtTopics reports the missing topics, and creates the group's own where Options.CreateTopics says so. Those count as
+// missing too, because the brokers learn of a new topic one after the other.
+func (c *Consumer) lookAtTopics(ctx context.Context) (topics []kmsg.MetadataResponseTopic, missing int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
 	defer cancel()
 	own := c.ownTopics()
-	topics, err := c.describeTopics(ctx, append(slices.Clone(c.o.Topics), own...))
-	if err != nil {
-		return 0, false, err
+	names := slices.Concat(c.topics(), own)
+	if topics, err = c.describeTopics(ctx, slices.Compact(slices.Sorted(slices.Values(names)))); err != nil {
+		return nil, 0, err
 	}
 	for _, t := range topics {
 		name := *t.Topic
-		if !errors.Is(kerr.ErrorForCode(t.ErrorCode), kerr.UnknownTopicOrPartition) {
-			c.solve(problemTopic(name)) // what else is wrong is told by reading and writing
+		// The first replay creates the replay topic. Other errors show in reading and writing.
+		if name == c.o.replayTopic() || !errors.Is(kerr.ErrorForCode(t.ErrorCode), kerr.UnknownTopicOrPartition) {
+			c.solve(problemTopic(name))
 			continue
 		}
 		missing++
 		mine := slices.Contains(own, name)
 		if !mine || c.o.CreateTopics == nil {
 			c.tellMissing(name, mine)
-			continue
-		}
-		if err := c.create(ctx, name); err == nil {
-			made = true
-		} else if c.problem(problemTopic(name), err) {
+		} else if err := c.create(ctx, name); err != nil && c.problem(problemTopic(name), err) {
 			c.o.Logger.Error("cannot create a topic for the group's failed events", "group", c.o.Group, "topic", name, "error", err)
 		}
 	}
-	return missing, made, nil
+	return topics, missing, nil
+}
+
+// lacksAllTopics reports that there is nothing to subscribe to, so that the client does not join the group. c.mu is held.
+func (c *Consumer) lacksAllTopics() bool {
+	return len(c.o.Topics) > 0 && !slices.ContainsFunc(c.o.Topics, func(name string) bool { return c.problems[problemTopic(name)] == nil })
 }
 
 // describeTopics asks for what the cluster knows of topics; one that does not exist comes with that error.

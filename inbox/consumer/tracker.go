@@ -7,6 +7,8 @@ type tracker struct {
 	head  int // items before it are done and gone
 	next  int64
 
+	finished int // items that were finished behind the oldest since the last compaction
+
 	stale  int   // items at the front that were read before the last rewind
 	resume int64 // where reading resumed; stale items do not move next beyond it
 }
@@ -28,6 +30,7 @@ func (t *tracker) settle() (freed int) {
 			t.stale--
 			t.next = min(t.next, t.resume)
 		}
+		t.finished = max(0, t.finished-1)
 		freed += it.cost
 		t.items[t.head] = nil
 		t.head++
@@ -36,6 +39,27 @@ func (t *tracker) settle() (freed int) {
 		t.items = append(t.items[:0], t.items[t.head:]...)
 		t.head = 0
 	}
+	return freed
+}
+
+// compactFrom is the fewest items that are worth a compaction.
+const compactFrom = 256
+
+// compact forgets finished items behind an unfinished one, and returns how many bytes that frees. Otherwise one waiting event
+// would fill the buffer with them. The last of each run stays, since it gives the offset.
+func (t *tracker) compact() (freed int) {
+	if t.stale > 0 || t.finished < compactFrom || t.finished < t.open()/8 {
+		return 0
+	}
+	open, kept := t.items[t.head:], make([]*item, 0, t.open()/2)
+	for i, it := range open {
+		if it.done && i+1 < len(open) && open[i+1].done {
+			freed += it.cost
+		} else {
+			kept = append(kept, it)
+		}
+	}
+	t.items, t.head, t.finished = kept, 0, 0
 	return freed
 }
 

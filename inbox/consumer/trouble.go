@@ -24,50 +24,59 @@ func (c *Consumer) databaseTrouble(ctx context.Context, err error) bool {
 	if classOf(err) != ClassRetriable || errors.Is(err, context.DeadlineExceeded) {
 		return false
 	}
-	if endsTransaction(err) {
-		return true
-	}
-	if s := c.o.DB.Stats(); s.MaxOpenConnections > 0 && s.InUse >= s.MaxOpenConnections {
-		return false // the question would wait for a connection, which says nothing
-	}
-	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
-	defer cancel()
-	return c.o.DB.PingContext(ctx) != nil
+	// With a full pool the question would wait for a connection, which says nothing.
+	return isDatabaseFault(err) || deniedText.MatchString(err.Error()) || !c.poolIsFull() && !c.reachable(ctx)
 }
 
-// endsTransaction knows lost connections, and serialisation failures, deadlocks and lock time-outs of the
-// four databases, after some of which the whole transaction is gone. No driver is imported: errors are
-// known by their methods and texts.
-func endsTransaction(err error) bool {
+// No driver is imported, so errors are known by their SQLSTATE on PostgreSQL, and by their text elsewhere.
+var (
+	// These are a lost connection, a read-only server, a conflict, a lack of resources, a lock or statement timeout, a
+	// shutdown, and an I/O error.
+	faultState = regexp.MustCompile(`^(08|25006|40001|40P01|53|55P03|57|58)`)
+	faultText  = regexp.MustCompile(`Error (` +
+		`1020|1205|1213|1180|3100|3101|` + // conflicts and lock timeouts
+		`1317|1969|3024|` + // interrupted statements
+		`1021|1037|1038|1040|1041|1114|1203|1226|` + // resources
+		`1047|1053|1927|4031|` + // shutdowns
+		`1412|1615` + // a table that was altered meanwhile
+		`)\b|SQLITE_BUSY|database (table )?is locked|database or disk is full|disk I/O error|readonly database`)
+	// A row security policy has the SQLSTATE of a missing privilege, but refuses only some events.
+	deniedText   = regexp.MustCompile(`permission denied for .*SQLSTATE 42501|pq: permission denied for |Error 114[23]\b`)
+	readOnlyText = regexp.MustCompile(`Error (1290|1792|1836)\b.*(?i:read.only)`)
+)
+
+// isDatabaseFault reports whether an error would have met any event. After some of them the whole transaction is gone.
+func isDatabaseFault(err error) bool {
 	if errors.Is(err, driver.ErrBadConn) || errors.Is(err, sql.ErrConnDone) {
 		return true
 	}
+	if state := sqlState(err); state != "" {
+		// After a migration, each connection fails once with its prepared statement.
+		return faultState.MatchString(state) || state == "0A000" && strings.Contains(err.Error(), "cached plan")
+	}
+	return faultText.MatchString(err.Error()) || isReadOnly(err)
+}
+
+func isReadOnly(err error) bool {
+	return sqlState(err) == "25006" || readOnlyText.MatchString(err.Error())
+}
+
+func sqlState(err error) string {
 	var state interface{ SQLState() string }
 	if errors.As(err, &state) {
-		switch state.SQLState() {
-		case "40001", "40P01", "55P03":
-			return true
-		}
-		return strings.HasPrefix(state.SQLState(), "08") || strings.HasPrefix(state.SQLState(), "57P") // connection, shutdown
+		return state.SQLState()
 	}
-	text := err.Error()
-	for _, known := range []string{"Error 1213", "Error 1205", "Error 1020", "SQLITE_BUSY", "database is locked"} {
-		if strings.Contains(text, known) {
-			return true
-		}
-	}
-	return false
+	return ""
 }
 
 // atCommit tells whose a commit's error is. Mostly nobody knows whether it has committed after all, but the inbox will. A
 // database that refuses what the transaction holds blames the event.
 func atCommit(err error) error {
-	var state interface{ SQLState() string }
 	text := err.Error()
 	switch {
 	case errors.Is(err, sql.ErrTxDone):
 		return fmt.Errorf("the handler ended the transaction; leave commit and rollback to the consumer: %w", err)
-	case errors.As(err, &state) && refusal.MatchString(state.SQLState()), strings.Contains(text, "constraint failed"):
+	case refusal.MatchString(sqlState(err)), strings.Contains(text, "constraint failed"):
 		return fmt.Errorf("commit transaction: %w", err)
 	case rolledBack.MatchString(text):
 		return fmt.Errorf("a statement failed and the handler did not return its error: %w", err)
@@ -85,17 +94,17 @@ var (
 const maxCuts = 10
 
 // cutOff tells whether a handler's error is that of a transaction whose connection was lost, though the database answers on
-// another. The handler may have lost one of its own to another server, so the transaction is asked whether it lives.
+// another. The handler may have lost one of its own to another server, so the transaction is asked whether it lives. Drivers
+// also close the connection when Options.HandlerTimeout ends during a statement, which then was waiting for the database.
 func cutOff(ctx context.Context, tx *sql.Tx, err error) bool {
 	var known *troubleError
-	if errors.As(err, &known) || !lostConnection(err) {
+	if errors.As(err, &known) {
 		return false
 	}
 	ctx, cancel := context.WithTimeout(ctx, pingTimeout)
 	defer cancel()
 	_, err = tx.ExecContext(ctx, "SELECT 1")
-	var state interface{ SQLState() string } // a statement that failed before leaves PostgreSQL's transaction alive and refusing
-	return err != nil && !errors.As(err, &state)
+	return err != nil && sqlState(err) == "" // A statement that failed before leaves PostgreSQL's transaction alive and refusing.
 }
 
 // lostConnection knows what a broken connection looks like to a driver.

@@ -6,13 +6,19 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
+	"reflect"
 	"strings"
+
+	"github.com/postrider/postrider/internal/consumerlink"
+	"github.com/postrider/postrider/internal/eventtype"
+	"github.com/postrider/postrider/outbox"
 )
 
 // Registration ties a handler to an event type; On makes one.
 type Registration struct {
 	eventType string
 	handle    Handler
+	err       error // a mistake that Types reports
 }
 
 // On registers a handler for events of one type whose payload is JSON that fits T. A payload that
@@ -31,6 +37,31 @@ func On[T any](eventType string, handle func(ctx context.Context, tx *sql.Tx, e 
 	}}
 }
 
+// Handle is On for a type that declares its event, so that the name is not repeated.
+func Handle[T outbox.Typed](handle func(ctx context.Context, tx *sql.Tx, e Event, body T) error) Registration {
+	name, err := nameOf(reflect.TypeFor[T]())
+	r := On(name, handle)
+	r.err = err
+	return r
+}
+
+// nameOf asks the zero value of a type for the name of its event.
+func nameOf(t reflect.Type) (name string, err error) {
+	zero := reflect.New(t).Elem()
+	if t.Kind() == reflect.Pointer {
+		zero = reflect.New(t.Elem())
+	}
+	defer func() {
+		if _ = recover(); name == "" { // The method may follow a nil pointer in the zero value.
+			err = fmt.Errorf("OutboxEvent must return the event's Type for the zero value of %s", t)
+		}
+	}()
+	if typed, ok := zero.Interface().(outbox.Typed); ok {
+		name = typed.OutboxEvent().Type
+	}
+	return name, eventtype.Check(t)
+}
+
 // Decode reads an event's payload as On does, for other handlers. Its error is permanent.
 func Decode[T any](e Event) (body T, err error) {
 	if e.Payload != nil {
@@ -47,6 +78,8 @@ func sanitise(err error) string {
 		return err.Error()
 	}
 	switch e := err.(type) { //nolint:errorlint // json.Unmarshal returns these unwrapped
+	case *fieldError:
+		return e.Error()
 	case *json.SyntaxError:
 		return fmt.Sprintf("not JSON (at byte %d)", e.Offset)
 	case *json.UnmarshalTypeError:
@@ -69,23 +102,22 @@ const (
 )
 
 // Types returns a handler that picks the registration by the event's type. Of other types it makes a
-// permanent failure; TypesOr says otherwise. Registering a type twice is an error of every call.
+// permanent failure; TypesOr says otherwise. A wrong registration, such as a second one for a type, makes Run fail.
 func Types(registrations ...Registration) Handler { return TypesOr(RefuseUnknown, registrations...) }
 
 // TypesOr is Types with a policy for other types.
 func TypesOr(unknown Unknown, registrations ...Registration) Handler {
 	byType := make(map[string]Handler, len(registrations))
-	var twice error
 	for _, r := range registrations {
+		if r.err != nil {
+			return refuser{r.err.Error()}.handle
+		}
 		if _, found := byType[r.eventType]; found {
-			twice = fmt.Errorf("event type %q is registered twice", r.eventType)
+			return refuser{fmt.Sprintf("event type %q is registered twice", r.eventType)}.handle
 		}
 		byType[r.eventType] = r.handle
 	}
 	return func(ctx context.Context, tx *sql.Tx, e Event) error {
-		if twice != nil {
-			return twice
-		}
 		handle, found := byType[e.Type]
 		if !found {
 			// A handler may be registered for the header as it is written, or for "" if there is no such header.
@@ -100,6 +132,22 @@ func TypesOr(unknown Unknown, registrations ...Registration) Handler {
 		case unknown == SkipUnknown:
 			return nil
 		}
-		return Permanent(fmt.Errorf("no handler for event type %q", e.Type))
+		return Permanent(fmt.Errorf("no handler for event type %q; add one, or ignore such types with TypesOr(SkipUnknown, ...)", e.Type))
 	}
+}
+
+// refuser is the handler for wrong registrations.
+type refuser struct{ reason string }
+
+func (r refuser) handle(context.Context, *sql.Tx, Event) error {
+	return &consumerlink.SetupError{Reason: r.reason}
+}
+
+// checkHandler finds wrong registrations before any event is read. A function carries no data, so it is known by its code.
+// If the user has wrapped it, the first event stops the consumer instead.
+func checkHandler(h Handler) error {
+	if h == nil || reflect.ValueOf(h).Pointer() != reflect.ValueOf(refuser{}.handle).Pointer() {
+		return nil
+	}
+	return h(context.Background(), nil, Event{})
 }

@@ -6,43 +6,46 @@ import (
 	"errors"
 	"fmt"
 	"runtime/debug"
+	"slices"
 	"time"
 
 	"github.com/postrider/postrider/inbox"
+	"github.com/postrider/postrider/internal/consumerlink"
 )
 
 // handle works on a worker's batch. What it finishes is marked over; an item that is to come again has
 // its time in due, and nothing behind it in its lane was touched.
 func (c *Consumer) handle(batch []held) {
-	several := len(batch) > 1 || len(batch[0].items) > 1
-	if several && batch[0].p.source.kind == origin {
-		if c.o.Batch == 1 {
-			c.inTurn(batch)
-		} else if !c.together(batch) {
-			return
+	h := &batch[0]
+	if (len(batch) > 1 || len(h.items) > 1) && !c.together(batch) || len(batch) > 1 {
+		// What is left goes back, to be handled side by side.
+		for _, h := range batch {
+			if i := slices.IndexFunc(h.items, func(it *item) bool { return !it.over }); i >= 0 {
+				h.items[i].alone = true
+			}
 		}
+		return
 	}
-	for i := range batch {
-		h := &batch[i]
-		for _, it := range h.items {
-			if it.over {
-				continue
-			}
-			if h.stopped || h.p.goes() {
-				break
-			}
-			c.one(h.p, it)
-			h.stopped = !it.over
+	for _, it := range h.items {
+		if it.over {
+			continue
 		}
+		if h.stopped || h.p.goes() {
+			break
+		}
+		c.one(h.p, it)
+		h.stopped = !it.over
 	}
 }
 
 // one handles an event in a transaction of its own.
 func (c *Consumer) one(p *partition, it *item) {
 	j := c.read(p, it)
+	ctx, end := c.supervise(p.ctx, j)
+	defer end()
 	if l := it.letter; l != nil && l.class == ClassBehind && !l.sent && l.answer == nil {
 		// The topic refuses it, and its key may have been released since.
-		if at, err := c.standingOf(p.ctx, p, j); err == nil && at == clear {
+		if at, err := c.standingOf(ctx, p, j); err == nil && at == clear {
 			it.letter = nil
 			c.solve(problemLetters(p.at))
 		}
@@ -53,10 +56,13 @@ func (c *Consumer) one(p *partition, it *item) {
 	}
 	began := time.Now()
 	var fresh bool
-	err := c.observed(p.ctx, j, func(ctx context.Context) (err error) {
+	err := c.observed(ctx, j, func(ctx context.Context) (err error) {
 		fresh, err = c.attempt(ctx, p, j)
 		return err
 	})
+	if cause := context.Cause(ctx); err != nil && errors.Is(cause, errTransactionLost) {
+		err = trouble("apply event", cause)
+	}
 	c.conclude(p, j, fresh, err, time.Since(began))
 }
 
@@ -77,7 +83,7 @@ func (c *Consumer) attempt(ctx context.Context, p *partition, j *job) (fresh boo
 		}
 		return false, &classed{class: ClassBehind, err: errors.New("an earlier event of its key is parked")}
 	}
-	if w, can := c.claim(j); can && !j.back {
+	if w, can := c.claim(j); can && !j.back && j.item.trouble == 0 {
 		if _, err := c.inOneGo(ctx, w); err == nil {
 			return true, nil
 		}
@@ -85,7 +91,8 @@ func (c *Consumer) attempt(ctx context.Context, p *partition, j *job) (fresh boo
 	tx := &transaction{o: &c.o, ctx: ctx}
 	defer func() { _ = tx.Rollback() }()
 	if fresh, err = c.apply(ctx, tx, j); err != nil {
-		if tx.tx != nil && j.item.trouble < maxCuts && cutOff(ctx, tx.tx, err) {
+		timedOut := errors.Is(err, errHandlerTimeout) && classOf(err) == ClassRetriable
+		if tx.tx != nil && (timedOut || j.item.trouble < maxCuts && lostConnection(err)) && cutOff(ctx, tx.tx, err) {
 			err = trouble("apply event", err)
 		}
 		return false, err
@@ -152,11 +159,13 @@ func (c *Consumer) call(ctx context.Context, tx *sql.Tx, e Event) error {
 	return c.guard(ctx, e, func(ctx context.Context) error { return handler(ctx, tx, e) })
 }
 
+var errHandlerTimeout = errors.New("handler ran longer than Options.HandlerTimeout")
+
 // guard runs a handler within its time; e is the event, or the first of them. A panic becomes an error that has its stack.
 func (c *Consumer) guard(ctx context.Context, e Event, handle func(context.Context) error) (err error) {
 	if c.o.HandlerTimeout > 0 {
 		var cancel context.CancelFunc
-		cause := fmt.Errorf("handler ran longer than Options.HandlerTimeout (%s): %w", c.o.HandlerTimeout, context.DeadlineExceeded)
+		cause := fmt.Errorf("%w (%s): %w", errHandlerTimeout, c.o.HandlerTimeout, context.DeadlineExceeded)
 		ctx, cancel = context.WithTimeoutCause(ctx, c.o.HandlerTimeout, cause)
 		defer cancel()
 	}
@@ -169,6 +178,8 @@ func (c *Consumer) guard(ctx context.Context, e Event, handle func(context.Conte
 			err = &classed{class: ClassPanic, err: fmt.Errorf("handler panicked: %v", caught), stack: string(debug.Stack())}
 		}
 	}()
+	nextPhase(ctx)
+	defer nextPhase(ctx)
 	err = handle(ctx)
 	if err != nil && ctx.Err() != nil {
 		err = fmt.Errorf("%w: %w", context.Cause(ctx), err)
@@ -195,6 +206,8 @@ func remind(after time.Duration, line func()) (end func()) {
 func (c *Consumer) conclude(p *partition, j *job, fresh bool, err error, took time.Duration) {
 	it := j.item
 	var t *troubleError
+	var setup *consumerlink.SetupError
+	var later *laterError
 	switch {
 	case err == nil:
 		it.over = true
@@ -203,12 +216,7 @@ func (c *Consumer) conclude(p *partition, j *job, fresh bool, err error, took ti
 			result = ResultOK
 		}
 		c.o.Hooks.handled(c.o.Group, j.event.Topic, result, took)
-		if c.ill.Load() {
-			c.solve(problemDatabase)
-		}
-		if it.attempt > 0 {
-			c.solve(problemHeld(p.at))
-		}
+		c.stopWaiting(p, it)
 		switch failed := j.past + it.attempt; {
 		case j.releases:
 			c.log(j.event).Info("key released: earlier events whose records are gone were given up")
@@ -224,13 +232,21 @@ func (c *Consumer) conclude(p *partition, j *job, fresh bool, err error, took ti
 	case classOf(err) == ClassBehind && p.source.kind == origin && c.replaying(p.ctx):
 		it.due = time.Now().Add(replayCheck)
 	case p.ctx.Err() != nil: // the partition goes, or the consumer stops: whoever has it next begins again
+	case errors.As(err, &setup):
+		it.due = time.Now().Add(longestPause)
+		c.fail(fmt.Errorf("configure consumer %q: %w", c.o.Group, setup))
+	case errors.As(err, &later) && !errors.As(err, &t) && classOf(err) == ClassRetriable:
+		c.stopWaiting(p, it)
+		it.due, it.alone = time.Now().Add(later.delay), true
+		c.o.Hooks.handled(c.o.Group, j.event.Topic, ResultRetry, took)
+		c.log(j.event).Debug("handler asked for a later attempt", "after", later.delay, "reason", later.err)
 	case errors.As(err, &t) || c.databaseTrouble(p.ctx, err):
 		it.trouble++
-		it.due = time.Now().Add(c.o.Retry.pause(it.trouble))
 		c.o.Hooks.handled(c.o.Group, j.event.Topic, ResultRetry, took)
-		if c.problem(problemDatabase, fmt.Errorf("cannot apply events to the database: %w", err)) {
+		if c.startWaiting(p, it, fmt.Errorf("cannot apply events to the database: %w", err)) {
 			c.log(j.event).Error("database error; retrying the event until it succeeds", "error", err)
 		}
+		it.due = time.Now().Add(c.o.Retry.pause(it.trouble))
 	default:
 		c.failed(p, j, err, took)
 	}

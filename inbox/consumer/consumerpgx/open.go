@@ -50,7 +50,7 @@ func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 	if !ok {
 		return nil, errors.Join(notPgx(of), of.Close())
 	}
-	return conn{held}, nil
+	return &conn{ofPgx: held}, nil
 }
 
 // beginner is the driver that a consumer looks for.
@@ -77,9 +77,13 @@ func (beginner) BeginWith(ctx context.Context, db *sql.DB, first consumer.Statem
 // ofPgx leaves the name Conn to the connection's method.
 type ofPgx = stdlib.Conn
 
-type conn struct{ *ofPgx }
+type conn struct {
+	*ofPgx
+	transaction context.Context // of the latest one
+}
 
-func (c conn) BeginTx(ctx context.Context, options driver.TxOptions) (driver.Tx, error) {
+func (c *conn) BeginTx(ctx context.Context, options driver.TxOptions) (driver.Tx, error) {
+	c.transaction = ctx
 	first, _ := ctx.Value(openingKey{}).(*opening)
 	if first == nil || c.Conn().IsClosed() {
 		return c.ofPgx.BeginTx(ctx, options)

@@ -1,5 +1,5 @@
-// Package consumerpgx spares a consumer round trips to PostgreSQL, with database/sql's driver of pgx. It owns the way from
-// statements to pgx's pipeline and nothing else.
+// Package consumerpgx runs a consumer on PostgreSQL with pgx. [New] and [Handle] give handlers a pgx.Tx from the service's
+// own pool. [Open] and [Pipeline] save round trips for handlers that use database/sql.
 package consumerpgx
 
 import (

@@ -51,7 +51,7 @@ var plantedBugs = []planted{
 	{"what is parked is forgotten at a restart", []change{{"rebalance.go", "known, err = p.c.loadParked(p.ctx, p.at.topic); err == nil {", "_, err = p.c.loadParked(p.ctx, p.at.topic); err == nil {\n			known = parkedKeys{keys: map[string]struct{}{}}"}}},
 	{"done before the letter is written", []change{{"failure.go", "	err := c.send(p.ctx, l)\n", "	_ = c.send(p.ctx, l)\n	var err error\n"}}},
 	{"parked before its letter, and not again", []change{{"failure.go", "	err := c.send(p.ctx, l)\n	if err == nil {", "	err := c.park(p.ctx, p, j, l)\n	if err == nil {\n		if err = c.send(p.ctx, l); err != nil {\n			return nil\n		}\n	}\n	if err == nil {"}}},
-	{"a key's later events do not wait for its retry", []change{{"work.go", "			h.stopped = !it.over\n", ""}}},
+	{"a key's later events do not wait for its retry", []change{{"work.go", "		h.stopped = !it.over\n", ""}}},
 }
 
 // TestPlantedBugs plants each bug and counts the seeds that the simulation needs to see it.

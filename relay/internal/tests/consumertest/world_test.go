@@ -23,13 +23,17 @@ import (
 	_ "modernc.org/sqlite"
 
 	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/internal/consumerlink"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/tests/leak"
 	"github.com/postrider/postrider/relay/internal/tests/testtopic"
 	"github.com/postrider/postrider/schema"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m, leak.IgnoreFakeBroker()) }
+func TestMain(m *testing.M) {
+	consumerlink.MinStall = 1500 * time.Millisecond
+	goleak.VerifyTestMain(m, leak.IgnoreFakeBroker())
+}
 
 // world is a Kafka with one topic and a database with the inbox and a table of effects.
 type world struct {
@@ -217,8 +221,12 @@ type running struct {
 // start runs a consumer until the test ends or stops it.
 func (w *world) start(change func(o *consumer.Options)) *running {
 	w.t.Helper()
+	return w.run(consumer.New(w.options(change)))
+}
+
+func (w *world) run(c *consumer.Consumer) *running {
 	ctx, stop := context.WithCancel(context.Background())
-	r := &running{Consumer: consumer.New(w.options(change)), t: w.t, stop: stop, done: make(chan struct{})}
+	r := &running{Consumer: c, t: w.t, stop: stop, done: make(chan struct{})}
 	go func() {
 		defer close(r.done)
 		r.err = r.Run(ctx)

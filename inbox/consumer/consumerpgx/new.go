@@ -1,0 +1,53 @@
+package consumerpgx
+
+import (
+	"cmp"
+	"database/sql"
+	"database/sql/driver"
+
+	"github.com/jackc/pgx/v5/pgxpool"
+	"github.com/jackc/pgx/v5/stdlib"
+
+	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/outbox"
+)
+
+// New returns a consumer that runs its transactions on a service's own pool. Build its handler with [Handle] or [Handler].
+// It replaces Options.DB and Options.Dialect, and has two defaults of its own:
+//
+//   - Retry is [consumer.PatientRetry].
+//   - MaxConcurrency is three quarters of the pool's MaxConns, up to 32, which leaves the service some connections.
+//
+// The consumer never closes the pool. It resets it when the connections lead to a server that is read-only or silent.
+func New(pool *pgxpool.Pool, options consumer.Options) *consumer.Consumer {
+	options.DB, options.Dialect = nil, outbox.Postgres
+	options.Retry = cmp.Or(options.Retry, consumer.PatientRetry())
+	if pool != nil { // Otherwise Run reports that there is no database.
+		options.DB = sql.OpenDB(poolConnector{connector{stdlib.GetPoolConnector(pool)}, pool})
+		options.DB.SetMaxIdleConns(0) // An idle connection goes back to the pool.
+		options.MaxConcurrency = cmp.Or(options.MaxConcurrency, min(32, max(1, int(pool.Stat().MaxConns())*3/4)))
+	}
+	return consumer.New(options)
+}
+
+type poolConnector struct {
+	connector
+	pool *pgxpool.Pool
+}
+
+func (c poolConnector) Driver() driver.Driver {
+	return poolDriver{beginner{c.Connector.Driver()}, c.pool}
+}
+
+// poolDriver implements consumerlink.Pool.
+type poolDriver struct {
+	beginner
+	pool *pgxpool.Pool
+}
+
+func (d poolDriver) ResetPool() { d.pool.Reset() }
+
+func (d poolDriver) PoolIsFull() bool {
+	s := d.pool.Stat()
+	return s.AcquiredConns() >= s.MaxConns()
+}

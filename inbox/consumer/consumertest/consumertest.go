@@ -1,0 +1,121 @@
+// Package consumertest runs a consumer's handlers in tests, through the inbox of a real database, without Kafka or a relay.
+//
+// Each event is delivered three times, as crashes would have it: the first transaction is rolled back, the second commits,
+// and the third is a duplicate. So a handler runs twice, and only its work in the transaction happens once. Retries, dead
+// letters and the relay's routes and formats are not involved.
+package consumertest
+
+import (
+	"cmp"
+	"fmt"
+	"maps"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/internal/consumerlink"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/outbox/outboxtest"
+)
+
+// maxRounds stops handlers that answer each other's events for ever.
+const maxRounds = 100
+
+// Deliver hands events to a consumer that is not running, in order, and returns the first error of a handler. An event is
+// an outbox.Event or a typed value. One without an id gets a new one, and NotBefore is ignored.
+func Deliver(t testing.TB, c *consumer.Consumer, events ...outbox.Typed) error {
+	t.Helper()
+	direct := open(t, c)
+	for _, body := range events {
+		e, err := outbox.Encode(body)
+		if err == nil {
+			err = deliver(t, direct, e)
+		}
+		if err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// Drain delivers the events in the outbox table of the consumer's database, and then those that its handlers write, until
+// none is left. options are those of the writer. It ends the test if a handler fails, or if no event is for the consumer.
+//
+// It leaves out events that are not due, and those for other topics. An event's topic is its Topic, or else the relay's
+// default, such as Order-events. The rows are not changed; on a second call, the inbox skips what the first has applied.
+func Drain(t testing.TB, c *consumer.Consumer, options outbox.Options) {
+	t.Helper()
+	direct := open(t, c)
+	table := outboxtest.Table{Dialect: direct.Dialect, Options: options, ReadNotBefore: true}
+	delivered, otherTopics := map[string]bool{}, map[string]bool{}
+	for round, more := 0, true; more; round++ {
+		if more = false; round == maxRounds {
+			t.Fatalf("drain the outbox: handlers still write events after %d rounds", maxRounds)
+		}
+		for _, e := range table.Events(t, direct.DB) {
+			switch {
+			case e.ID == "":
+				t.Fatal("drain the outbox: an event has no id; pass such events to Deliver")
+			case !slices.Contains(direct.Topics, topicOf(e)):
+				otherTopics[topicOf(e)] = true
+			case !delivered[e.ID] && !e.NotBefore.After(time.Now()):
+				if err := deliver(t, direct, e); err != nil {
+					t.Fatal(err)
+				}
+				delivered[e.ID], more = true, true
+			}
+		}
+	}
+	if len(delivered) == 0 {
+		t.Fatalf("drain the outbox: no event is due for the topics %q; it has events for the other topics %q\n"+
+			"if the relay routes them, read them with outboxtest and pass them to Deliver", direct.Topics, slices.Sorted(maps.Keys(otherTopics)))
+	}
+}
+
+func open(t testing.TB, c *consumer.Consumer) consumerlink.Direct {
+	t.Helper()
+	direct, err := consumerlink.Open(t.Context(), c)
+	if direct.DB != nil {
+		if _, borrowed := direct.DB.Driver().(consumerlink.Pool); borrowed {
+			t.Cleanup(func() { _ = direct.DB.Close() })
+		}
+	}
+	if err != nil {
+		t.Fatal(err)
+	}
+	return direct
+}
+
+func topicOf(e outbox.Event) string { return cmp.Or(e.Topic, e.AggregateType+"-events") }
+
+// offsets grow across runs too, for fences that go by the offset.
+var offsets atomic.Int64
+
+func init() { offsets.Store(time.Now().UnixMicro()) }
+
+// deliver builds the record that a relay with the default settings would publish.
+func deliver(t testing.TB, direct consumerlink.Direct, e outbox.Event) error {
+	if e.ID == "" {
+		e.ID = outbox.NewID()
+	}
+	r := &kgo.Record{Topic: topicOf(e), Key: e.Key, Value: e.Payload, Timestamp: time.Now(), Offset: offsets.Add(1)}
+	if r.Key == nil {
+		r.Key = []byte(e.AggregateID)
+	}
+	if !slices.Contains(direct.Topics, r.Topic) {
+		r.Topic = direct.Topics[0]
+	}
+	headers := map[string]string{"event_id": e.ID, "event_type": e.Type, "aggregate_type": e.AggregateType, "aggregate_id": e.AggregateID}
+	maps.Copy(headers, e.Headers)
+	for _, name := range slices.Sorted(maps.Keys(headers)) {
+		r.Headers = append(r.Headers, kgo.RecordHeader{Key: name, Value: []byte(headers[name])})
+	}
+	if err := direct.Deliver(t.Context(), r); err != nil {
+		return fmt.Errorf("handle event %s (%s): %w", e.ID, e.Type, err)
+	}
+	return nil
+}

@@ -1,0 +1,105 @@
+package consumer
+
+import (
+	"context"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/postrider/postrider/inbox"
+)
+
+// topicIDs tells a recreated topic by its new id. The client keeps asking for the old one.
+type topicIDs struct {
+	known    map[string][][16]byte // Former ids stay, because a broker with stale metadata can report one again.
+	replaced map[string]int64      // the topics that the client must still forget, with their known unread records
+}
+
+func newTopicIDs() topicIDs {
+	return topicIDs{known: map[string][][16]byte{}, replaced: map[string]int64{}}
+}
+
+func problemRecreated(topic string) string { return "recreated topic " + topic }
+
+// followRecreated moves the consumer to the start of each topic that was recreated. It first finishes the events that it
+// has read from the old one, since no other copy of them is left.
+func (c *Consumer) followRecreated(ctx context.Context, ids *topicIDs, topics []kmsg.MetadataResponseTopic) {
+	for _, t := range topics {
+		name := *t.Topic
+		if t.ErrorCode != 0 || t.TopicID == [16]byte{} || slices.Contains(ids.known[name], t.TopicID) {
+			continue
+		}
+		if ids.known[name] = append(ids.known[name], t.TopicID); len(ids.known[name]) > 1 {
+			ids.replaced[name] += c.restart(name, len(t.Partitions))
+		}
+	}
+	for name, unread := range ids.replaced {
+		owned := c.ownedOf(name)
+		c.commit(ctx, owned)
+		if slices.ContainsFunc(owned, (*partition).hasEvents) {
+			c.problem(problemRecreated(name), fmt.Errorf("events of the old topic are unfinished, and are lost if group %s stops now", c.o.Group))
+			continue
+		}
+		delete(ids.replaced, name)
+		c.solve(problemRecreated(name))
+		c.readAgain(name, unread)
+	}
+}
+
+// restart makes the group's offsets in a topic 0, and returns how many records are known to be gone unread. An offset of the
+// old topic may have been committed to the new one, where it would skip records.
+func (c *Consumer) restart(topic string, partitions int) (unread int64) {
+	for _, p := range c.ownedOf(topic) {
+		next := p.expected()
+		p.rewind(0)
+		p.mu.Lock()
+		unread += max(0, p.end-max(next, 0))
+		p.end, p.committed = 0, -1
+		if int(p.at.partition) >= partitions { // It is gone, so a commit would fail.
+			p.committed = 0
+		}
+		p.mu.Unlock()
+	}
+	return unread
+}
+
+// readAgain applies Options.OffsetLost if events are known to be lost, or could be taken for duplicates.
+func (c *Consumer) readAgain(topic string, unread int64) {
+	_, watermark := c.fence.(*inbox.Watermark)
+	byOffset := slices.Contains(c.o.Topics, topic) && (watermark || c.o.ID.Missing == inbox.IDFromPosition)
+	if c.o.OffsetLost == StopOnLoss && (unread > 0 || byOffset) {
+		c.fail(fmt.Errorf("read as group %s: topic %s was recreated; at least %d of its records were not read\n"+
+			"if events are identified by offset, first see docs/consume/go.md#event-ids, or new ones are dropped as duplicates\n"+
+			"then start the consumer again to read the new topic, or set Options.OffsetLost to ContinueOnLoss", c.o.Group, topic, unread))
+		return
+	}
+	c.o.Logger.Warn("topic was recreated; continuing from its start", "group", c.o.Group, "topic", topic, "known_unread", unread)
+	client := c.client.Load()
+	client.PurgeTopicsFromClient(topic)
+	if slices.Contains(c.topics(), topic) {
+		client.AddConsumeTopics(topic)
+	}
+}
+
+func (c *Consumer) ownedOf(topic string) []*partition {
+	return slices.DeleteFunc(c.owned(), func(p *partition) bool { return p.at.topic != topic })
+}
+
+func (p *partition) hasEvents() bool {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	return p.order.open() > 0
+}
+
+func byTopic(partitions []*partition) map[string]map[int32]kgo.Offset {
+	of := map[string]map[int32]kgo.Offset{}
+	for _, p := range partitions {
+		if of[p.at.topic] == nil {
+			of[p.at.topic] = map[int32]kgo.Offset{}
+		}
+		of[p.at.topic][p.at.partition] = kgo.Offset{}
+	}
+	return of
+}

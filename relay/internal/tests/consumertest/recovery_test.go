@@ -1,0 +1,299 @@
+package consumertest
+
+import (
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/postrider/postrider/inbox"
+	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay/internal/tests/testtopic"
+)
+
+// awaitUnready waits until Ready gives a reason with this text.
+func (w *world) awaitUnready(r *running, reason string) {
+	w.t.Helper()
+	w.await("Ready to say "+reason, func() bool { return strings.Contains(fmt.Sprint(r.Ready()), reason) })
+}
+
+func (w *world) awaitReady(r *running) {
+	w.t.Helper()
+	w.await("readiness", func() bool { return r.Ready() == nil })
+}
+
+func (w *world) awaitEffects(n int) {
+	w.t.Helper()
+	w.await(fmt.Sprint(n, " effects"), func() bool { return len(w.effects("")) == n })
+}
+
+func TestConsumer_WaitsOutAMigrationsLock(t *testing.T) {
+	t.Parallel()
+	for _, limit := range []string{"statement timeout", "handler timeout"} {
+		for _, batch := range []int{1, 10} {
+			t.Run(fmt.Sprint(limit, "/", batch), func(t *testing.T) {
+				t.Parallel()
+				onEach(t, func(t *testing.T, s server) { waitOutALock(mixed(t, s, 1), limit, batch) })
+			})
+		}
+	}
+}
+
+func waitOutALock(w *world, limit string, batch int) {
+	lock, unlock, timeout := "LOCK TABLES effects WRITE", "UNLOCK TABLES", "SELECT /*+ MAX_EXECUTION_TIME(50) */ count(*) FROM effects"
+	if w.dialect == outbox.Postgres {
+		lock, unlock, timeout = "BEGIN; LOCK TABLE effects", "COMMIT", "SET LOCAL statement_timeout = 50"
+	}
+	migration, err := w.db.Conn(w.t.Context())
+	require.NoError(w.t, err)
+	defer migration.Close()
+	_, err = migration.ExecContext(w.t.Context(), lock)
+	require.NoError(w.t, err)
+	w.produce(w.events(0, 0, 4, "a", "b")...)
+	r := w.start(func(o *consumer.Options) {
+		if o.Batch, o.Retry.Attempts, o.SlowHandler = batch, 1, 2*time.Second; limit == "handler timeout" {
+			o.HandlerTimeout, timeout = 200*time.Millisecond, "SELECT 1"
+		}
+		o.Handler = func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {
+			if _, err := tx.ExecContext(ctx, timeout); err != nil {
+				return err
+			}
+			return w.apply(ctx, tx, e)
+		}
+	})
+	// MySQL keeps the locks of a statement whose client has given up, so the next attempt just waits.
+	waiting := regexp.MustCompile("database|SlowHandler")
+	var unready error
+	w.await("a timeout", func() bool {
+		unready = r.Ready()
+		return waiting.MatchString(fmt.Sprint(unready)) || w.committed(w.topic, 0) == 4
+	})
+	_, err = migration.ExecContext(w.t.Context(), unlock)
+	require.NoError(w.t, err)
+	w.await("the end", func() bool { return w.committed(w.topic, 0) == 4 })
+	require.Empty(w.t, w.read("g.dead"))
+	require.Regexp(w.t, waiting, unready)
+	require.Equal(w.t, []string{"0", "2"}, w.effects("a"))
+	w.awaitReady(r)
+}
+
+// The old connections stand for a demoted primary: they are read-only, and new ones are not.
+func TestConsumer_DropsConnectionsThatBecameReadOnly(t *testing.T) {
+	t.Parallel()
+	onEach(t, func(t *testing.T, s server) {
+		w := mixed(t, s, 1)
+		db := s.connect(t, w.dsn)
+		defer db.Close()
+		db.SetMaxIdleConns(32)
+		demote := map[outbox.Dialect]string{outbox.Postgres: "SET default_transaction_read_only = on", outbox.MySQL: "SET SESSION TRANSACTION READ ONLY"}
+		var old []*sql.Conn
+		for range 8 {
+			conn, err := db.Conn(t.Context())
+			require.NoError(t, err)
+			_, err = conn.ExecContext(t.Context(), demote[s.dialect])
+			require.NoError(t, err)
+			old = append(old, conn)
+		}
+		for _, conn := range old {
+			require.NoError(t, conn.Close())
+		}
+		w.produce(w.events(0, 0, 2, "a")...)
+		r := w.start(func(o *consumer.Options) { o.DB = db })
+		w.awaitEffects(2)
+		w.awaitReady(r)
+		require.NoError(t, r.end())
+	})
+}
+
+func TestConsumer_StaysUnreadyWhileOneEventWaitsForTheDatabase(t *testing.T) {
+	t.Parallel()
+	w := small(t, 1)
+	w.produce(w.events(0, 0, 1, "locked")...)
+	r := w.start(func(o *consumer.Options) {
+		o.Retry = consumer.Retry{Initial: 10 * time.Second}
+		o.Handler = func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {
+			if string(e.Key) == "locked" {
+				return errors.New("database is locked")
+			}
+			return w.apply(ctx, tx, e)
+		}
+	})
+	w.awaitUnready(r, "database is locked")
+	w.produce(w.events(0, 1, 2, "free")...)
+	w.awaitEffects(2)
+	require.ErrorContains(t, r.Ready(), "database is locked")
+}
+
+func TestConsumer_SlowEventHoldsUpOnlyItsKey(t *testing.T) {
+	t.Parallel()
+	for name, batch := range map[string]int{"alone": 1, "in a batch": 50} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := mixed(t, servers[0], 1)
+			w.produce(w.events(0, 0, 12, "slow", "b", "c")...)
+			release := make(chan struct{})
+			r := w.start(func(o *consumer.Options) {
+				o.Batch, o.SlowHandler = batch, 300*time.Millisecond
+				o.Handler = func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {
+					if e.ID == "e-0-0" {
+						select {
+						case <-release:
+						case <-ctx.Done():
+						}
+					}
+					return w.apply(ctx, tx, e)
+				}
+			})
+			w.awaitEffects(8)
+			w.awaitUnready(r, "e-0-0")
+			close(release)
+			w.awaitEffects(12)
+			require.Equal(t, []string{"0", "3", "6", "9"}, w.effects("slow"))
+			w.awaitReady(r)
+		})
+	}
+}
+
+func TestConsumer_FinishedEventsBehindAWaitingOneDoNotFillTheBuffer(t *testing.T) {
+	t.Parallel()
+	const events = 20_000
+	w := small(t, 1)
+	w.produce(append(w.events(0, 0, 1, "held"), w.events(0, 1, events, "b")...)...)
+	var applied atomic.Int32
+	w.start(func(o *consumer.Options) {
+		o.MaxBufferedBytes, o.OnFailure, o.Batch = 1<<20, consumer.Hold, 1000
+		o.Hooks.Handled = func(_, _ string, result consumer.Result, _ time.Duration) {
+			if result == consumer.ResultOK {
+				applied.Add(1)
+			}
+		}
+		o.Handler = func(_ context.Context, _ *sql.Tx, e consumer.Event) error {
+			if string(e.Key) == "held" {
+				return errors.New("not yet")
+			}
+			return nil
+		}
+	})
+	w.await("the other key", func() bool { return applied.Load() == events })
+	require.LessOrEqual(t, w.committed(w.topic, 0), int64(0))
+}
+
+func TestConsumer_ReportsAnOpenTransactionThatHidesEvents(t *testing.T) {
+	t.Parallel()
+	w := whole(t, servers[0], 1)
+	r := w.start(func(o *consumer.Options) { o.SlowHandler = 300 * time.Millisecond })
+	w.awaitReady(r)
+	other := w.newClient(kgo.TransactionalID(w.topic))
+	require.NoError(t, other.BeginTransaction())
+	require.NoError(t, other.ProduceSync(t.Context(), w.events(0, 0, 1, "x")...).FirstErr())
+	w.produce(w.events(0, 1, 2, "a")...)
+	w.awaitUnready(r, "open transaction")
+	require.ErrorContains(t, r.Ready(), w.topic+"-0")
+	w.await("the lag", func() bool {
+		return slices.ContainsFunc(r.Status(), func(p consumer.PartitionStatus) bool { return p.Lag == 3 })
+	})
+	require.NoError(t, other.EndTransaction(t.Context(), kgo.TryAbort))
+	w.awaitEffects(2)
+	w.awaitReady(r)
+}
+
+// recreate replaces a topic. The test's client must forget the old one too.
+func (w *world) recreate(topic string, partitions int32) {
+	w.t.Helper()
+	_, err := w.admin.DeleteTopic(w.t.Context(), topic)
+	require.NoError(w.t, err)
+	testtopic.Create(w.t, w.admin, topic, partitions, nil)
+	w.client = w.newClient()
+}
+
+func TestConsumer_ReadsARecreatedTopicFromItsStart(t *testing.T) {
+	t.Parallel()
+	for name, change := range map[string]func(*consumer.Options){
+		"by default":  func(*consumer.Options) {},
+		"from latest": func(o *consumer.Options) { o.Start, o.OffsetLost = consumer.Latest, consumer.ContinueOnLoss },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			w := whole(t, servers[0], 2)
+			r := w.start(func(o *consumer.Options) {
+				change(o)
+				o.SlowHandler = time.Second
+				o.Handler = func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {
+					if string(e.Key) == "bad" {
+						return consumer.Permanent(errors.New("no"))
+					}
+					return w.apply(ctx, tx, e)
+				}
+			})
+			w.await("the start", func() bool { return w.committed(w.topic, 1) == 0 })
+			w.produce(append(w.events(0, 0, 3, "a"), w.events(1, 0, 1, "bad")...)...)
+			w.await("the old topic", func() bool { return w.committed(w.topic, 0) == 3 && w.committed(w.topic, 1) == 1 })
+			w.recreate(w.group+".dead", 1)
+			w.recreate(w.topic, 1)
+			w.produce(append(w.events(0, 3, 5, "a"), w.events(0, 8, 1, "bad")...)...)
+			w.await("the new topic", func() bool { return w.committed(w.topic, 0) == 6 })
+			require.Equal(t, []string{"0", "1", "2", "3", "4", "5", "6", "7"}, w.effects("a"))
+			require.Len(t, w.read(w.group+".dead"), 1)
+			w.awaitReady(r)
+		})
+	}
+}
+
+func TestConsumer_StopsAtARecreatedTopicIfOffsetsIdentifyEvents(t *testing.T) {
+	t.Parallel()
+	w := whole(t, servers[0], 1)
+	r := w.start(func(o *consumer.Options) { o.ID.Missing, o.SlowHandler = inbox.IDFromPosition, time.Second })
+	w.produce(w.events(0, 0, 3, "a")...)
+	w.awaitEffects(3)
+	w.recreate(w.topic, 1)
+	w.awaitStop(r)
+	require.ErrorContains(t, r.err, "was recreated")
+}
+
+func (w *world) awaitStop(r *running) {
+	w.t.Helper()
+	select {
+	case <-r.done:
+	case <-time.After(time.Minute):
+		w.t.Fatal("the consumer goes on")
+	}
+}
+
+func TestConsumer_BlamesOnlyTheTopicWhileItIsMissing(t *testing.T) {
+	t.Parallel()
+	w := small(t, 1)
+	r := w.start(func(o *consumer.Options) { o.Topics, o.OnFailure = []string{"later"}, consumer.Hold })
+	w.awaitUnready(r, "later")
+	time.Sleep(6 * time.Second) // A member that has not joined says so after five.
+	require.NotContains(t, w.log.String(), "other members")
+	require.NotContains(t, r.Ready().Error(), "joined")
+}
+
+func TestConsumer_TypeThatIsRegisteredTwiceMovesNoEvent(t *testing.T) {
+	t.Parallel()
+	w := small(t, 1)
+	on := consumer.On("Changed", func(context.Context, *sql.Tx, consumer.Event, int) error { return nil })
+	twice := consumer.Types(on, on)
+	r := w.start(func(o *consumer.Options) { o.Handler = twice })
+	w.awaitStop(r)
+	require.ErrorContains(t, r.err, `"Changed" is registered twice`)
+
+	w.produce(w.events(0, 0, 3, "a", "b")...)
+	r = w.start(func(o *consumer.Options) {
+		o.Handler = func(ctx context.Context, tx *sql.Tx, e consumer.Event) error { return twice(ctx, tx, e) }
+	})
+	w.awaitStop(r)
+	require.ErrorContains(t, r.err, `"Changed" is registered twice`)
+	require.Empty(t, w.read("g.dead"))
+	require.LessOrEqual(t, w.committed(w.topic, 0), int64(0))
+}
