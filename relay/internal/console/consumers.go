@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"net/http"
+	"slices"
 	"sync"
 	"time"
 
@@ -83,11 +84,13 @@ func (s *Server) consumerGroup(ctx context.Context, name string) (*ops.GroupDead
 	if name == "" {
 		return nil, problem(http.StatusBadRequest, "deadletters.missing_parameter", "group")
 	}
+	named := func(g ops.GroupDeadLetters) bool { return g.Name == name }
 	groups, err := s.consumerGroups(ctx)
-	for _, g := range groups {
-		if g.Name == name {
-			return &g, nil
-		}
+	if err == nil && !slices.ContainsFunc(groups, named) && s.Overview.FindTopicsOf(ctx, name) {
+		groups, err = s.consumerGroups(ctx)
+	}
+	if i := slices.IndexFunc(groups, named); i >= 0 {
+		return &groups[i], nil
 	}
 	if err != nil {
 		return nil, kafkaDown(err)

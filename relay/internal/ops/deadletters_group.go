@@ -220,22 +220,6 @@ func noTopic(err error) bool {
 	return errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.InvalidTopicException)
 }
 
-// RoutedTopics returns the topics that the configuration names, and those of the rows.
-func RoutedTopics(cfg *config.Config, rows []relay.EventRow) (names []string) {
-	router := cfg.Router()
-	for _, route := range append(slices.Clip(router.Routes), relay.Route{Topic: router.Default}) {
-		if name, static := route.Topic.Static(); static {
-			names = append(names, name)
-		}
-	}
-	for i := range rows {
-		if to, failure := router.Route(&rows[i].Event); failure == nil {
-			names = append(names, to.Topic)
-		}
-	}
-	return names
-}
-
 // CountOpen counts a group's open records by the topic that they came from, in one pass. It stops at deadLetterWindow.
 func CountOpen(ctx context.Context, cfg *config.Config, g ConsumerGroup) (open map[string]int64, exact bool, err error) {
 	open, exact = map[string]int64{}, true

@@ -35,11 +35,15 @@ func (d *doctor) expiring(ctx context.Context) error {
 	if len(d.Config.Kafka) == 0 || d.found("kafka.connection", "kafka.acl") || d.InboxOnly && len(d.groups) == 0 {
 		return nil
 	}
+	var topics []string
+	if !d.InboxOnly {
+		topics = d.eventTopics(ctx)
+	}
 	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
 	var groups []ops.GroupDeadLetters
 	if !d.InboxOnly {
-		groups, _ = ops.DeadLetterGroups(ctx, d.Config, ops.RoutedTopics(d.Config, d.seen)) // other users' groups may be unreadable
+		groups, _ = ops.DeadLetterGroups(ctx, d.Config, topics) // other users' groups may be unreadable
 	}
 	for _, g := range groups {
 		d.groups = append(d.groups, g.Name)

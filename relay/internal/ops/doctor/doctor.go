@@ -33,6 +33,7 @@ type Options struct {
 	Tailing   int              // outboxes of the configuration that read the log of this one's server
 	Ignore    []string         // findings to report as notes
 	Relays    []map[string]any // as in /api/v1/status; fetched from http.listen if nil
+
 }
 
 type doctor struct {
@@ -43,6 +44,7 @@ type doctor struct {
 	box         store.Outbox     // nil if the table cannot be inspected
 	store       store.Queue      // of box
 	seen        []relay.EventRow // their topics are checked
+	routed      []string         // cached by eventTopics
 	relays      string           // what http.listen says
 	hasPosition bool             // the outbox stores a log position
 	groups      []string         // with rows in inbox_parked

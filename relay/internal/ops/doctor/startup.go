@@ -139,6 +139,9 @@ func (d *doctor) topics() (names []string) {
 	router := d.Config.Router()
 	for _, route := range append(router.Routes, relay.Route{Topic: router.Default}) {
 		if name, static := route.Topic.Static(); static {
+			if router.Rename != nil {
+				name = router.Rename(name)
+			}
 			names = append(names, name)
 		} else if len(d.seen) == 0 {
 			d.Skip("no events from which to resolve "+route.Topic.String(), "kafka.topic")

@@ -10,17 +10,13 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/broker/topicread"
 	"github.com/postrider/postrider/relay/internal/ops"
-	"github.com/postrider/postrider/relay/internal/store"
 )
 
 const (
 	maxLagRows    = 100
-	maxMarkers    = 32 // a lag up to this may consist of transaction markers alone
-	topicRows     = 200
-	topicsRefresh = 5 * time.Minute
+	maxMarkers    = 32              // a lag up to this may consist of transaction markers alone
 	lookupTimeout = 3 * time.Second // for lookups that only refine the result
 )
 
@@ -38,25 +34,6 @@ type GroupLag struct {
 	Topic       string `json:"topic"`
 	Lag         int64  `json:"lag"`          // in offsets
 	DeadLetters int64  `json:"dead_letters"` // open records from this topic
-}
-
-// Topics returns those that the configuration names, this relay has published to, or the newest rows are routed to.
-func (m *Monitor) Topics(ctx context.Context) []string {
-	names := ops.RoutedTopics(m.o.Config, nil)
-	if read := m.topicsRead.Load(); read == nil || time.Since(*read) > topicsRefresh {
-		ctx, cancel := context.WithTimeout(ctx, ops.TimeLimit(lookupTimeout))
-		defer cancel()
-		_ = m.withStore(ctx, func(queue store.Queue) error { // the other topics are useful without the database
-			if m.topicsRead.Load() != read { // another caller was first
-				return nil
-			}
-			rows, err := queue.SQL().Newest(ctx, relay.Filter{Limit: topicRows})
-			m.o.Traffic.mergeTopics(ops.RoutedTopics(m.o.Config, rows)) // before other callers skip the query
-			m.topicsRead.Store(new(time.Now()))
-			return err
-		})
-	}
-	return m.o.Traffic.mergeTopics(names)
 }
 
 func (m *Monitor) readConsumers(ctx context.Context) (out Consumers, err error) {

@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/postrider/postrider/relay"
@@ -55,7 +54,8 @@ type Monitor struct {
 	doctor    sampler[preflight.Report]
 
 	storeTurn  chan struct{} // the samplers use one of the relay's connections at a time
-	topicsRead atomic.Pointer[time.Time]
+	topicsTurn chan struct{} // guards topicsRead, and makes callers wait for a lookup in progress
+	topicsRead time.Time
 
 	mu      sync.Mutex // orders the start of queries with Close
 	ctx     context.Context
@@ -67,7 +67,7 @@ type Monitor struct {
 // New returns an idle Monitor.
 func New(o Options) *Monitor {
 	const s = time.Second
-	m := &Monitor{o: o, storeTurn: make(chan struct{}, 1)}
+	m := &Monitor{o: o, storeTurn: make(chan struct{}, 1), topicsTurn: make(chan struct{}, 1)}
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.backlog = sampler[Backlog]{interval: 3 * s, retry: 3 * s, timeout: 10 * s, query: m.readBacklog}
 	m.unknown = sampler[relay.Count]{interval: 60 * s, retry: 30 * s, timeout: 3 * s, query: m.countUnknown}

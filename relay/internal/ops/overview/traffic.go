@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/ops"
 )
 
 // The history has one Point per Step and covers Window.
@@ -18,7 +19,7 @@ const (
 	Window = 5 * time.Minute
 
 	maxPoints = int(Window / Step)
-	maxTopics = 500 // topic names come from rows
+	maxTopics = ops.MaxTopics
 )
 
 // Point is what was published in the Step that ended at Time.

@@ -1,0 +1,151 @@
+package ops
+
+import (
+	"context"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"golang.org/x/sync/errgroup"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/deadletters"
+	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+)
+
+// A topic belongs to an outbox if its configuration names the topic or one of its rows is routed there. That a name
+// fits a template proves nothing, because other outboxes use the same templates.
+
+const (
+	// MaxTopics bounds the topics that are inspected, since their names come from rows.
+	MaxTopics = 500
+
+	topicRows    = 10_000
+	topicLookups = 20 // event ids for each topic of a group
+	topicReaders = 4  // of deadLetterReaders, so that requests keep the others
+)
+
+// Browse reads rows as sqlstore.Admin.Browse does.
+type Browse func(context.Context, relay.Filter, sqlstore.Window) (sqlstore.Listing, error)
+
+// BrowseRows reads both tables in log-only mode. Unlike Outbox.Browse, it does not ask Kafka for the events' states.
+func BrowseRows(cfg *config.Config, outbox store.Outbox) Browse {
+	return func(ctx context.Context, f relay.Filter, w sqlstore.Window) (sqlstore.Listing, error) {
+		page, err := outbox.Queue().SQL().Browse(ctx, f, w)
+		if err == nil && cfg.LogOnly() {
+			if table, err := outbox.Table(ctx); err == nil { // this mode does not require SELECT on it
+				written, _ := table.SQL().Browse(ctx, f, w)
+				page.Rows = append(page.Rows, written.Rows...)
+			}
+		}
+		return page, err
+	}
+}
+
+// ConfiguredTopics returns the topics that follow from the configuration alone.
+func ConfiguredTopics(cfg *config.Config) (names []string) {
+	router := cfg.Router()
+	for _, route := range append(slices.Clip(router.Routes), relay.Route{Topic: router.Default}) {
+		name := route.Topic.String()
+		for variable, value := range map[string]string{"${aggregate_type}": route.AggregateType, "${event_type}": route.EventType} {
+			if value != "" {
+				name = strings.ReplaceAll(name, variable, value)
+			}
+		}
+		if name == "" || strings.Contains(name, "${") {
+			continue
+		}
+		if router.Rename != nil {
+			name = router.Rename(name)
+		}
+		names = append(names, name)
+	}
+	return names
+}
+
+// RoutedTopics returns the topics of the rows, each once.
+func RoutedTopics(cfg *config.Config, rows []relay.EventRow) (names []string) {
+	router, seen := cfg.Router(), map[string]bool{}
+	for i := range rows {
+		if to, failure := router.Route(&rows[i].Event); failure == nil && !seen[to.Topic] {
+			seen[to.Topic], names = true, append(names, to.Topic)
+		}
+	}
+	return names
+}
+
+// RecentTopics returns the topics of as many of the newest rows as it can read in about the given time.
+func RecentTopics(ctx context.Context, cfg *config.Config, browse Browse, within time.Duration) ([]string, error) {
+	page, err := browse(ctx, relay.Filter{Limit: topicRows}, sqlstore.Window{Rows: topicRows, Until: time.Now().Add(TimeLimit(within))})
+	return RoutedTopics(cfg, page.Rows), err
+}
+
+// DeadLetteredTopics finds topics beyond the known ones by looking up the rows of consumers' dead-letter records,
+// which works however many newer rows there are. It tries one group, or all if group is empty, and returns what it
+// has found when ctx ends. The records only choose which rows are read, so they cannot add another outbox's topic.
+func DeadLetteredTopics(ctx context.Context, cfg *config.Config, browse Browse, known []string, group string) []string {
+	groups := groupsOfOtherTopics(ctx, cfg, known, group)
+	found := make([][]string, len(groups))
+	var readers errgroup.Group
+	readers.SetLimit(topicReaders)
+	for i, g := range groups {
+		readers.Go(func() error {
+			for _, ids := range g.newestEventIDs(ctx) {
+				// The id column may reject another service's ids, which must not fail the other lookups.
+				page, _ := browse(ctx, relay.Filter{EventIDs: ids, Limit: topicLookups}, sqlstore.Window{Rows: topicLookups})
+				found[i] = append(found[i], RoutedTopics(cfg, page.Rows)...)
+			}
+			return nil
+		})
+	}
+	_ = readers.Wait()
+	return slices.Concat(found...)
+}
+
+// groupsOfOtherTopics returns the groups that have a dead-letter topic and offsets outside the known topics.
+// It ignores errors, which the caller's own listing of groups reports.
+func groupsOfOtherTopics(ctx context.Context, cfg *config.Config, known []string, only string) (groups []GroupDeadLetters) {
+	cluster, err := OpenCluster(cfg)
+	if err != nil {
+		return nil
+	}
+	defer cluster.Close()
+	client, err := cluster.Client(kgo.WithContext(ctx), kgo.RetryTimeout(2*time.Second))
+	if err != nil {
+		return nil
+	}
+	defer client.Close()
+	admin := kadm.NewClient(client)
+	found, _ := ConsumerGroups(ctx, admin, func(topic string) bool { return !slices.Contains(known, topic) })
+	found = slices.DeleteFunc(found, func(g ConsumerGroup) bool { return only != "" && g.Name != only })
+	if len(found) == 0 {
+		return nil
+	}
+	existing, _ := admin.ListTopics(ctx)
+	for _, g := range found {
+		if existing.Has(g.DeadLetterTopic()) {
+			groups = append(groups, GroupDeadLetters{g, cfg})
+		}
+	}
+	return groups
+}
+
+// newestEventIDs returns ids by the topic that their records came from. The newest are the least likely to be pruned.
+func (g GroupDeadLetters) newestEventIDs(ctx context.Context) map[string][]string {
+	ids := map[string][]string{}
+	_ = g.withTopic(ctx, func(topic *deadletters.Topic) error { // another service's topic may be unreadable
+		states := []deadletters.State{deadletters.Open, deadletters.Replayed, deadletters.Discarded}
+		letters, _, err := topic.List(ctx, g.narrow(deadletters.Filter{States: states}), deadLetterWindow)
+		for i := range slices.Backward(letters) {
+			if l := &letters[i]; g.covers(l) && l.EventID != "" && len(ids[l.Topic]) < topicLookups {
+				ids[l.Topic] = append(ids[l.Topic], l.EventID)
+			}
+		}
+		return err
+	})
+	return ids
+}
