@@ -34,6 +34,7 @@ type Options struct {
 	Ignore    []string         // findings to report as notes
 	Relays    []map[string]any // as in /api/v1/status; fetched from http.listen if nil
 
+	OwnTopicsOnly bool // the reader may not learn about topics that could be another outbox's
 }
 
 type doctor struct {
@@ -76,6 +77,7 @@ func Run(ctx context.Context, o Options) (*preflight.Report, error) {
 			d.outbox(ctx)
 		}
 		d.check(ctx, "kafka.connection", d.kafka)
+		d.check(ctx, "kafka.open-transaction", d.kafkaTransactions)
 		d.check(ctx, "registry.connection", d.registry)
 		if connected && d.hasPosition {
 			d.check(ctx, "log.position", d.logPosition)

@@ -59,7 +59,7 @@ func (c *Checker) recorded(ctx context.Context, events func(func(*relay.EventRow
 	for name, ids := range wanted {
 		t, err := c.topic(ctx, name)
 		if err == nil {
-			err = t.settle(ctx, 90*time.Second)
+			err = t.settle(ctx, c.admin, 90*time.Second)
 		}
 		if err == nil {
 			err = c.read(ctx, t, -1, earliest[name]-zoneSkew, func(record *entry) error {

@@ -75,7 +75,7 @@ func (c *Checker) locateIn(ctx context.Context, t *topic, wanted map[string][]so
 			earliest = min(earliest, row.notBefore)
 		}
 	}
-	err := t.settle(ctx, 90*time.Second)
+	err := t.settle(ctx, c.admin, 90*time.Second)
 	if err == nil {
 		err = c.read(ctx, t, -1, earliest, func(record *entry) error {
 			rows := wanted[record.ID]

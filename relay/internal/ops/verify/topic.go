@@ -3,7 +3,6 @@ package verify
 import (
 	"context"
 	"errors"
-	"fmt"
 	"strconv"
 	"strings"
 	"time"
@@ -17,6 +16,7 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/broker/topicread"
 	"github.com/postrider/postrider/relay/internal/encoder"
+	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/kafka"
 )
 
@@ -120,18 +120,14 @@ func (t *topic) place(e *entry, key []byte) {
 }
 
 // settle fixes the offsets to read. It waits for open transactions, which hide the committed records behind them.
-func (t *topic) settle(ctx context.Context, limit time.Duration) (err error) {
+func (t *topic) settle(ctx context.Context, admin *kadm.Client, limit time.Duration) (err error) {
 	if !t.exists() {
 		return nil
 	}
-	wait, cancel := context.WithTimeout(ctx, limit)
-	defer cancel()
+	var open []ops.OpenTransaction
 	t.oldest = map[int32]int64{}
-	if t.extents, err = t.Settled(wait); err != nil && wait.Err() != nil {
-		if _, err = t.Committed(ctx); err == nil {
-			return &relay.SetupError{Kind: relay.SetupConflict, Thing: "topic " + t.Topic, Reason: fmt.Sprintf("a transaction has been open for over %s and hides later records", limit),
-				Fix: "try again after it ends, or run kafka-transactions.sh find-hanging"}
-		}
+	if t.extents, open, err = ops.AwaitTransactions(ctx, admin, t.Reader, limit); len(open) > 0 {
+		return &relay.SetupError{Kind: relay.SetupConflict, Thing: open[0].Place(), Reason: open[0].String(), Fix: open[0].Fix()}
 	}
 	return kafkaError(ctx, t.Topic, err)
 }

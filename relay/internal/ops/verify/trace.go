@@ -224,7 +224,7 @@ var errSearchLimit = fmt.Errorf("the search of the topic stopped after %s", sear
 
 // find looks for an event at its receipt or around the time it was sent, and only then in the rest of the topic.
 func (c *Checker) find(ctx context.Context, t *topic, want *entry, sent time.Time) (got *entry, k keyHistory, err error) {
-	if err := t.settle(ctx, searchLimit); err != nil {
+	if err := t.settle(ctx, c.admin, searchLimit); err != nil {
 		return nil, k, err
 	}
 	search, cancel := context.WithTimeout(ctx, searchLimit)

@@ -135,7 +135,7 @@ func (c *Checker) pass(ctx context.Context, table store.Outbox, since, until tim
 		if !t.exists() {
 			m.Notes = append(m.Notes, fmt.Sprintf("topic %q does not exist; check the routes and kafka.bootstrap.servers", t.Topic))
 		}
-		if err := t.settle(ctx, 90*time.Second); err != nil {
+		if err := t.settle(ctx, c.admin, 90*time.Second); err != nil {
 			return Report{}, err
 		}
 		if err := c.read(ctx, t, -1, first-margin, m.add); err != nil {
