@@ -19,6 +19,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/endpoints"
 	"github.com/postrider/postrider/relay/internal/share"
 )
 
@@ -60,14 +61,33 @@ func Listen(ctx context.Context, addr string, m *Metrics, log *slog.Logger) (*Se
 }
 
 func listen(ctx context.Context, addr string, s *Server, metrics prometheus.Gatherer) (*Server, error) {
-	if s.addr, s.since, s.state = Off, time.Now(), "starting"; addr == Off {
+	s.addr, s.since, s.state = Off, time.Now(), "starting"
+	if embedded := endpoints.From(ctx); embedded != nil || addr != Off {
+		if paths := s.route(metrics); embedded != nil {
+			*embedded = endpoints.Set{Handler: secured(s.mux), Paths: paths, Ready: func() error { return failure(s.ready()) }}
+		}
+	}
+	if addr == Off {
 		return s, nil
 	}
 	ln, err := new(net.ListenConfig).Listen(ctx, "tcp", addr)
 	if err != nil {
 		return nil, listenError(addr, err)
 	}
-	s.addr, s.mux = ln.Addr().String(), http.NewServeMux()
+	s.addr = ln.Addr().String()
+	s.http = &http.Server{Handler: secured(s.mux), ReadTimeout: 5 * time.Second, WriteTimeout: 30 * time.Second, IdleTimeout: time.Minute,
+		ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug)}
+	go func() {
+		if err := s.http.Serve(ln); err != nil && !errors.Is(err, http.ErrServerClosed) {
+			s.log.Error("HTTP server failed", "error", err.Error())
+		}
+	}()
+	return s, nil
+}
+
+// route creates the mux, and returns the paths that the server answers itself.
+func (s *Server) route(metrics prometheus.Gatherer) (paths []string) {
+	s.mux = http.NewServeMux()
 	own := http.NewServeMux() // answers 405 on these paths, whatever is mounted
 	for path, h := range map[string]http.Handler{
 		"/metrics":       promhttp.HandlerFor(metrics, promhttp.HandlerOpts{EnableOpenMetrics: true}),
@@ -78,15 +98,9 @@ func listen(ctx context.Context, addr string, s *Server, metrics prometheus.Gath
 	} {
 		own.Handle("GET "+path, h)
 		s.mux.Handle(path, own)
+		paths = append(paths, path)
 	}
-	s.http = &http.Server{Handler: secured(s.mux), ReadTimeout: 5 * time.Second, WriteTimeout: 30 * time.Second, IdleTimeout: time.Minute,
-		ErrorLog: slog.NewLogLogger(s.log.Handler(), slog.LevelDebug)}
-	go func() {
-		if err := s.http.Serve(ln); err != nil && !errors.Is(err, http.ErrServerClosed) {
-			s.log.Error("HTTP server failed", "error", err.Error())
-		}
-	}()
-	return s, nil
+	return paths
 }
 
 func listenError(addr string, err error) error {
@@ -158,6 +172,17 @@ type check struct {
 	tolerated bool // err does not fail the probe
 }
 
+// failure returns why a probe with these checks fails, or nil.
+func failure(checks []check) error {
+	var errs []error
+	for _, c := range checks {
+		if c.err != nil && !c.tolerated {
+			errs = append(errs, fmt.Errorf("%s failed: %w", c.name, c.err))
+		}
+	}
+	return errors.Join(errs...)
+}
+
 // live checks that the loops turn, and no server: a database or a Kafka that is down is no reason to
 // kill the relay.
 func (s *Server) live() []check {
@@ -205,10 +230,9 @@ func latest(a, b time.Time) time.Time {
 func (s *Server) probe(checks func() []check) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		var lines strings.Builder
-		failed := false
-		for _, c := range checks() {
+		all := checks()
+		for _, c := range all {
 			if c.err != nil {
-				failed = failed || !c.tolerated
 				fmt.Fprintf(&lines, "[-]%s failed: %s\n", c.name, c.err)
 			} else {
 				fmt.Fprintf(&lines, "[+]%s ok\n", c.name)
@@ -216,7 +240,7 @@ func (s *Server) probe(checks func() []check) http.HandlerFunc {
 		}
 		w.Header().Set("Content-Type", "text/plain; charset=utf-8")
 		switch {
-		case failed:
+		case failure(all) != nil:
 			w.WriteHeader(http.StatusServiceUnavailable)
 			_, _ = io.WriteString(w, lines.String())
 		case r.URL.Query().Has("verbose"):

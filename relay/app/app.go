@@ -16,6 +16,7 @@ import (
 	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/encoder"
+	"github.com/postrider/postrider/relay/internal/endpoints"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
 	"github.com/postrider/postrider/relay/internal/ops/stall"
 	"github.com/postrider/postrider/relay/internal/share"
@@ -58,8 +59,9 @@ type app struct {
 	outbox  atomic.Pointer[store.Outbox] // of the running relay
 
 	wake           wakeups
-	metricsExposed bool // by the listener or a service's registry
-	loggedIn       bool // to the database, at least once
+	host           *host  // set for the only outbox of an embedded relay
+	metricsExposed *latch // by the listener, a service's registry or its mux
+	loggedIn       bool   // to the database, at least once
 
 	idle          atomic.Bool    // the probe has found nothing unsent, and no insert since
 	stalls        stall.Detector // outlives each relay
@@ -104,11 +106,15 @@ func (o Options) withDefaults() Options {
 func newApp(o Options) *app {
 	o = o.withDefaults()
 	log := o.Logger.With("relay", o.Config.Relay.Name)
-	return &app{
+	a := &app{
 		o: o, cfg: o.Config, withLanes: o.Config, log: log, processLog: log,
-		metrics: api.NewMetrics(o.Version, o.Revision), metricsExposed: o.Config.HTTP.Listen != config.Off,
+		metrics: api.NewMetrics(o.Version, o.Revision), metricsExposed: newLatch(),
 		traffic: overview.NewTraffic(),
 	}
+	if o.Config.HTTP.Listen != config.Off {
+		a.metricsExposed.open()
+	}
+	return a
 }
 
 // run is a process with this one outbox, which ends if the outbox fails.
@@ -116,10 +122,12 @@ func (a *app) run(ctx context.Context) (err error) {
 	if err := a.prepare(ctx); err != nil {
 		return err
 	}
-	if a.server, err = api.Listen(share.WithOutbox(ctx, a.cfg.Outbox.Name), a.cfg.HTTP.Listen, a.metrics, a.log); err != nil {
+	listening, set := endpoints.Capture(share.WithOutbox(ctx, a.cfg.Outbox.Name))
+	if a.server, err = api.Listen(listening, a.cfg.HTTP.Listen, a.metrics, a.log); err != nil {
 		return err
 	}
-	return serve(ctx, a.o, a.log, a.server, a.startConsole, func(ctx context.Context) (why string, err error) {
+	p := process{log: a.log, server: a.server, endpoints: set, console: a.startConsole, host: a.host}
+	return p.serve(ctx, a.o, func(ctx context.Context) (why string, err error) {
 		a.log.Info("postrider starting", "version", a.o.Version, "http", a.server.Addr(), "outbox", a.cfg.Outbox.Name,
 			"table", a.cfg.Outbox.Table, "claim", string(a.cfg.Relay.Claim), "delivery", a.cfg.Relay.Delivery)
 		if err = a.work(ctx); err == nil && ctx.Err() == nil {

@@ -41,6 +41,7 @@ type Embedded struct {
 	options    Options
 	registerer prometheus.Registerer
 	wake       wakeups
+	host       *host
 	running    atomic.Bool
 	supervisor atomic.Pointer[supervisor] // while it runs an outboxes list
 }
@@ -81,8 +82,10 @@ func Embed(o EmbedOptions) (*Embedded, error) {
 	for _, notice := range loaded.Notices {
 		o.Logger.Info("configuration notice", "notice", notice)
 	}
+	options := Options{Config: &loaded.Config, Logger: o.Logger, Version: moduleVersion()}
 	return &Embedded{
-		options:    Options{Config: &loaded.Config, Logger: o.Logger, Version: moduleVersion()},
+		options:    options,
+		host:       newHost(options),
 		registerer: o.Registerer,
 		wake:       make(wakeups, 1),
 	}, nil
@@ -113,6 +116,7 @@ func (e *Embedded) Run(ctx context.Context) error {
 	defer e.running.Store(false)
 	if len(e.options.Config.Outboxes()) > 0 {
 		s := newSupervisor(e.options)
+		s.host = e.host
 		if e.registerer != nil {
 			s.registerers = append(s.registerers, e.registerer)
 		}
@@ -121,14 +125,17 @@ func (e *Embedded) Run(ctx context.Context) error {
 		return s.run(ctx)
 	}
 	a := newApp(e.options)
-	a.wake = e.wake
+	a.wake, a.host = e.wake, e.host
 	if e.registerer != nil {
 		registerer := prometheus.WrapRegistererWith(prometheus.Labels{"outbox": a.cfg.Outbox.Name}, e.registerer)
 		if err := registerer.Register(a.metrics.Collector()); err != nil {
 			return registrationError(a.cfg.Outbox.Name, err)
 		}
 		defer registerer.Unregister(a.metrics.Collector())
-		a.metricsExposed = true
+		a.metricsExposed.open()
+	}
+	if !a.metricsExposed.isOpen() {
+		a.metricsExposed = e.host.asked
 	}
 	return a.run(ctx)
 }

@@ -5,6 +5,8 @@ import (
 	"database/sql"
 	"fmt"
 	"log/slog"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"time"
@@ -76,6 +78,74 @@ func ExampleEmbed() {
 	group.Go(func() error { return inventory.Run(ctx) })
 	check(group.Wait())
 	// Output: OrderCreated ORD-1 {"amount":1250}
+}
+
+// The console, metrics and health checks are served below /postrider/ on the service's own mux, and the service's
+// readiness includes the relay's.
+func ExampleEmbedded_Handler() {
+	ctx, stop := context.WithTimeout(context.Background(), time.Minute)
+	defer stop()
+	databaseURL, brokers, cleanUp := exampleServers(ctx)
+	defer cleanUp()
+
+	relay, err := app.Embed(app.EmbedOptions{
+		Settings: map[string]string{
+			"database.url":            databaseURL,
+			"kafka.bootstrap.servers": brokers,
+			"http.path_prefix":        "/postrider",
+		},
+		Logger: slog.New(slog.DiscardHandler),
+	})
+	check(err)
+	mux := http.NewServeMux()
+	mux.Handle("/postrider/", relay.Handler())
+	mux.HandleFunc("GET /ready", func(w http.ResponseWriter, _ *http.Request) {
+		if err := relay.Ready(); err != nil {
+			http.Error(w, err.Error(), http.StatusServiceUnavailable)
+		}
+	})
+	get := func(path string) {
+		response := httptest.NewRecorder()
+		mux.ServeHTTP(response, httptest.NewRequest(http.MethodGet, "http://localhost"+path, nil))
+		fmt.Println(path, response.Code)
+	}
+	get("/ready")
+
+	group, ctx := errgroup.WithContext(ctx)
+	group.Go(func() error { return relay.Run(ctx) })
+	for relay.Ready() != nil && ctx.Err() == nil {
+		time.Sleep(10 * time.Millisecond)
+	}
+	get("/ready")
+	get("/postrider/")
+	get("/postrider/metrics")
+	get("/postrider/api/v1/events") // needs a token from http.auth
+	stop()
+	check(group.Wait())
+	// Output:
+	// /ready 503
+	// /ready 200
+	// /postrider/ 200
+	// /postrider/metrics 200
+	// /postrider/api/v1/events 403
+}
+
+// exampleServers replaces the real servers with SQLite and an in-process Kafka.
+func exampleServers(ctx context.Context) (databaseURL, brokers string, cleanUp func()) {
+	dir, err := os.MkdirTemp("", "shop")
+	check(err)
+	databaseURL = "sqlite:" + filepath.Join(dir, "shop.db")
+	db, err := app.OpenDatabase(ctx, databaseURL, app.CreateFile)
+	check(err)
+	_, err = schema.Apply(ctx, db, outbox.SQLite)
+	check(err)
+	check(db.Close())
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1))
+	check(err)
+	return databaseURL, cluster.ListenAddrs()[0], func() {
+		cluster.Close()
+		_ = os.RemoveAll(dir)
+	}
 }
 
 func check(err error) {

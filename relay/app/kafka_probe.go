@@ -23,8 +23,13 @@ const (
 // startKafkaProbe keeps outbox_kafka_up current until stop is called. The producers cannot tell: an idle or
 // standby relay sends nothing.
 func (a *app) startKafkaProbe(ctx context.Context) (stop func()) {
-	if !a.metricsExposed {
-		return func() {}
+	if !a.metricsExposed.isOpen() {
+		return background(context.WithoutCancel(ctx), func(ctx context.Context) {
+			if a.metricsExposed.wait(ctx) {
+				defer a.startKafkaProbe(ctx)()
+				<-ctx.Done()
+			}
+		})
 	}
 	probe, release, _ := share.Get(ctx, fmt.Sprint(a.cfg.Kafka.Reveal()), func() (*kafkaProbe, func(), error) {
 		p := &kafkaProbe{metrics: map[*api.Metrics]bool{}}

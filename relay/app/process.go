@@ -9,14 +9,24 @@ import (
 	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/console/access"
+	"github.com/postrider/postrider/relay/internal/endpoints"
 )
 
 // mountConsole puts a console on the listener. It needs neither the database nor Kafka.
 type mountConsole func(context.Context, *api.Server, *access.Control) (stop func())
 
-// serve is the life of a process around its work, with one outbox or many. It closes the server.
-// work says why it has ended if ctx has not.
-func serve(ctx context.Context, o Options, log *slog.Logger, server *api.Server, console mountConsole, work func(context.Context) (string, error)) error {
+// process is what runs around the work of one outbox or many.
+type process struct {
+	log       *slog.Logger
+	server    *api.Server
+	endpoints *endpoints.Set // of server
+	console   mountConsole
+	host      *host
+}
+
+// serve is the life of a process around its work. It closes the server. work says why it has ended if ctx has not.
+func (p process) serve(ctx context.Context, o Options, work func(context.Context) (string, error)) error {
+	log, server := p.log, p.server
 	// A service manager learns of the end when it begins, not when all is drained.
 	stopping := sync.OnceFunc(func() { o.Notify("STOPPING=1") })
 	defer stopping()
@@ -26,12 +36,22 @@ func serve(ctx context.Context, o Options, log *slog.Logger, server *api.Server,
 		defer cancel()
 		_ = server.Close(closing)
 	}()
-	if o.Config.HTTP.Listen != config.Off {
+	console := &lazyConsole{mount: func() (func(), error) {
 		control, err := access.New(o.Config, log)
 		if err != nil {
+			return nil, err
+		}
+		return p.console(context.WithoutCancel(ctx), server, control), nil
+	}}
+	defer console.close()
+	if o.Config.HTTP.Listen != config.Off || p.host != nil && p.host.asked.isOpen() {
+		if err := console.start(); err != nil {
 			return err
 		}
-		defer console(context.WithoutCancel(ctx), server, control)()
+	}
+	if p.host != nil {
+		p.host.run.Store(&hostedRun{Set: p.endpoints, console: console})
+		defer p.host.run.Store(nil)
 	}
 	told := make(chan struct{})
 	unhook := context.AfterFunc(ctx, func() {
@@ -50,4 +70,23 @@ func serve(ctx context.Context, o Options, log *slog.Logger, server *api.Server,
 		log.Info("postrider stopped", "because", why)
 	}
 	return err
+}
+
+// lazyConsole is mounted at most once, and never after close.
+type lazyConsole struct {
+	mount func() (stop func(), err error)
+	once  sync.Once
+	stop  func()
+	err   error
+}
+
+func (c *lazyConsole) start() error {
+	c.once.Do(func() { c.stop, c.err = c.mount() })
+	return c.err
+}
+
+func (c *lazyConsole) close() {
+	if c.once.Do(func() { c.err = errNotRunning }); c.err == nil {
+		c.stop()
+	}
 }

@@ -31,7 +31,7 @@ func (a *app) startRetention(ctx context.Context, outbox store.Outbox) (stop fun
 			wait = job.step(ctx)
 		}
 	}, func(ctx context.Context) {
-		if a.metricsExposed {
+		if a.metricsExposed.wait(ctx) {
 			for ; ctx.Err() == nil; sleep(ctx, share.Interval(ctx, tableSizeInterval)) {
 				size, err := outbox.Queue().TableBytes(ctx)
 				a.metrics.SetTableSize(size, err == nil)

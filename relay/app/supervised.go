@@ -44,7 +44,12 @@ func (s *supervisor) start(ctx context.Context, outbox roster.Outbox, arrivals *
 	options.Config, options.Logger, options.Notify = &outbox.Config, ops.OutboxLogger(s.o.Logger, name), nil
 	a := newApp(options)
 	a.arrivals = arrivals
-	a.processLog, a.wake, a.metricsExposed = s.log, make(wakeups, 1), s.o.Config.HTTP.Listen != api.Off || len(s.registerers) > 1
+	a.processLog, a.wake, a.metricsExposed = s.log, make(wakeups, 1), newLatch()
+	if s.o.Config.HTTP.Listen != api.Off || len(s.registerers) > 1 {
+		a.metricsExposed.open()
+	} else if s.host != nil {
+		a.metricsExposed = s.host.asked
+	}
 	a.server, _ = api.Listen(ctx, api.Off, a.metrics, a.log) // cannot fail
 	a.claimTable = func(ctx context.Context, identity string) (func(), error) {
 		return s.tables.claim(ctx, outbox, identity)

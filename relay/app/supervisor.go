@@ -16,6 +16,7 @@ import (
 
 	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/endpoints"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/share"
@@ -39,6 +40,7 @@ type supervisor struct {
 	slots       abandonedSlots
 	tables      tableOwners
 	running     sync.WaitGroup
+	host        *host // set for an embedded relay
 
 	mu       sync.Mutex
 	outboxes map[string]*supervised // until they have stopped
@@ -61,11 +63,13 @@ func (s *supervisor) run(ctx context.Context) error {
 		return registrationError("outboxes", err)
 	}
 	defer unregister()
-	server, err := api.ListenAll(ctx, s.o.Config.HTTP.Listen, s.registry, s.servers, s.log)
+	listening, set := endpoints.Capture(ctx)
+	server, err := api.ListenAll(listening, s.o.Config.HTTP.Listen, s.registry, s.servers, s.log)
 	if err != nil {
 		return err
 	}
-	return serve(ctx, s.o, s.log, server, s.startConsole, func(ctx context.Context) (string, error) {
+	p := process{log: s.log, server: server, endpoints: set, console: s.startConsole, host: s.host}
+	return p.serve(ctx, s.o, func(ctx context.Context) (string, error) {
 		s.log.Info("postrider starting", "version", s.o.Version, "http", server.Addr(), "entries", len(s.o.Config.Outboxes()))
 		return "nothing is due", s.supervise(share.With(ctx, &share.Set{Connections: sharedConnections}), server)
 	})

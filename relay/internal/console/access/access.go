@@ -62,8 +62,11 @@ func New(cfg *config.Config, log *slog.Logger) (*Control, error) {
 	if err := errors.Join(hostsErr, prefixErr, proxyErr, filesErr); err != nil {
 		return nil, err
 	}
+	if cfg.HTTP.Listen != config.Off { // "off" is not the name of a host
+		hosts = append(hosts, httpaddr.Hostname(cfg.HTTP.Listen))
+	}
 	return &Control{
-		log: log, hosts: append(hosts, httpaddr.Hostname(cfg.HTTP.Listen)), prefix: prefix, outbox: cfg.Outbox.Name,
+		log: log, hosts: hosts, prefix: prefix, outbox: cfg.Outbox.Name,
 		files: files, proxy: proxy{cfg.HTTP.Auth.Proxy, networks},
 	}, nil
 }

@@ -94,7 +94,7 @@ func (c *Control) setCookie(w http.ResponseWriter, r *http.Request, kind, value 
 	cookie := &http.Cookie{
 		Name: c.cookieName(kind), Value: value, Path: cmp.Or(c.prefix, "/"), HttpOnly: true,
 		SameSite: http.SameSiteLaxMode, // links from alerts and chat must arrive signed in
-		Secure:   strings.HasPrefix(r.Header.Get("X-Forwarded-Proto"), "https") || strings.HasPrefix(r.Header.Get("Origin"), "https:"),
+		Secure:   r.TLS != nil || strings.HasPrefix(r.Header.Get("X-Forwarded-Proto"), "https") || strings.HasPrefix(r.Header.Get("Origin"), "https:"),
 	}
 	if value == "" {
 		cookie.MaxAge = -1

@@ -1,0 +1,80 @@
+package app
+
+import (
+	"errors"
+	"log/slog"
+	"net/http"
+	"sync"
+	"sync/atomic"
+
+	"github.com/postrider/postrider/relay/internal/console/httpaddr"
+	"github.com/postrider/postrider/relay/internal/endpoints"
+)
+
+var errNotRunning = errors.New("the relay is not running")
+
+// Ready returns nil when /readyz would answer 200, and otherwise the reason that it would give. It is an error
+// before Run and after Run has returned. Like /readyz it ignores Kafka outages, and with an outboxes list one ready
+// outbox is enough. It queries no server, needs no listener, and is safe to call from any goroutine.
+func (e *Embedded) Ready() error {
+	run := e.host.run.Load()
+	if run == nil {
+		return errNotRunning
+	}
+	return run.Ready()
+}
+
+// Handler returns what the listener of http.listen serves, with the same access rules, for the service's own mux: the
+// console, its API, /metrics, /livez, /healthz, /readyz and /api/v1/status. The last five need no token, and neither
+// do the console's totals unless http.auth is set.
+//
+// To serve them below a path, set http.path_prefix to it and mount the handler there, without [http.StripPrefix].
+// The handler answers 503 while the relay is not running, and serves every later Run. If Handler is called before
+// Run, an unusable token file is an error of Run. Otherwise it is logged, and the handler answers 503.
+func (e *Embedded) Handler() http.Handler {
+	e.host.asked.open()
+	return e.host
+}
+
+// host connects each Run to the service around it. It is nil in a process that only relays.
+type host struct {
+	asked        *latch // by Handler
+	prefix       string
+	log          *slog.Logger
+	run          atomic.Pointer[hostedRun]
+	misplacedLog sync.Once
+}
+
+type hostedRun struct {
+	*endpoints.Set
+	console    *lazyConsole
+	failureLog sync.Once
+}
+
+func newHost(o Options) *host {
+	prefix, _ := httpaddr.PathPrefix(o.Config.HTTP.PathPrefix) // config.Load has checked it
+	return &host{asked: newLatch(), prefix: prefix, log: o.Logger.With("relay", o.Config.Relay.Name)}
+}
+
+const mountRemedy = "set http.path_prefix to the path where the handler is mounted, such as /postrider, and do not use http.StripPrefix"
+
+func (h *host) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	run := h.run.Load()
+	if run == nil {
+		http.Error(w, errNotRunning.Error(), http.StatusServiceUnavailable)
+		return
+	}
+	switch err := run.console.start(); {
+	case errors.Is(err, errNotRunning):
+		http.Error(w, err.Error(), http.StatusServiceUnavailable)
+	case err != nil: // it names a token file, which is not for anonymous clients
+		run.failureLog.Do(func() { h.log.Error("cannot start the console", "error", err.Error()) })
+		http.Error(w, "the console is unavailable; see the relay's log", http.StatusServiceUnavailable)
+	case run.Misplaced(r, h.prefix):
+		const cause = "the relay's handler is not mounted at http.path_prefix"
+		h.misplacedLog.Do(func() { h.log.Warn(cause, "path_prefix", h.prefix, "pattern", r.Pattern, "advice", mountRemedy) })
+		http.Error(w, cause+"\n"+mountRemedy, http.StatusNotFound)
+	default:
+		run.Serve(w, r, h.prefix)
+	}
+}
