@@ -9,7 +9,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/KimMachineGun/automemlimit/memlimit"
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"github.com/postrider/postrider/relay"
@@ -80,7 +79,7 @@ func Run(ctx context.Context, o Options) error {
 	if listed {
 		percent = sharedPercentFor
 	}
-	tuned.Go(func() { tuneMemory(tuning, memlimit.FromCgroup, percent) })
+	tuned.Go(func() { tuneMemory(tuning, o.containerLimit, percent) })
 	defer tuned.Wait()
 	defer done()
 	if listed {

@@ -18,6 +18,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/console/access"
 	"github.com/postrider/postrider/relay/internal/encoder"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/kafka"
 )
 
@@ -71,6 +72,9 @@ func Embed(o EmbedOptions) (*Embedded, error) {
 	for _, l := range outboxes {
 		if err := requireServers(&l.Config); err != nil {
 			return nil, err
+		}
+		if problems := store.DriverProblems(l); len(problems) > 0 {
+			return nil, problems
 		}
 	}
 	if problems := append(encoder.FileProblems(outboxes), access.Problems(loaded)...); len(problems) > 0 {

@@ -7,8 +7,6 @@ import (
 	"runtime/debug"
 	"runtime/metrics"
 	"time"
-
-	"github.com/KimMachineGun/automemlimit/memlimit"
 )
 
 // What the collector is told, in bytes.
@@ -24,7 +22,7 @@ const (
 // tuneMemory lets the garbage collector rest while the heap is small: it would take a quarter of the relay's time
 // otherwise. In a container it works harder before the limit is reached. Nothing is done if GOGC or GOMEMLIMIT is set.
 // It returns when ctx ends, with everything as it was.
-func tuneMemory(ctx context.Context, containerLimit memlimit.Provider, percentFor func(alive uint64) int) {
+func tuneMemory(ctx context.Context, containerLimit func() (uint64, error), percentFor func(alive uint64) int) {
 	if os.Getenv("GOGC") != "" || os.Getenv("GOMEMLIMIT") != "" {
 		return
 	}

@@ -3,8 +3,9 @@ package app
 import (
 	"errors"
 
-	"github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/postrider/postrider/relay/internal/db"
 )
 
 // awaitsRotation reports whether the database refused credentials that worked before and come from a file.
@@ -12,9 +13,8 @@ import (
 func (a *app) awaitsRotation(err error) bool {
 	const pgInvalidPassword, pgInvalidAuthorization, mysqlAccessDenied = "28P01", "28000", 1045
 	var pg *pgconn.PgError
-	var my *mysql.MySQLError
 	refused := errors.As(err, &pg) && (pg.Code == pgInvalidPassword || pg.Code == pgInvalidAuthorization) ||
-		errors.As(err, &my) && my.Number == mysqlAccessDenied
+		db.IsMySQLError(err, mysqlAccessDenied)
 	fromFile := a.cfg.StoreURL() != a.cfg.DatabaseURL()
 	return refused && fromFile && a.loggedIn
 }

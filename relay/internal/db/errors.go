@@ -4,7 +4,6 @@ import (
 	"errors"
 	"strings"
 
-	driver "github.com/go-sql-driver/mysql"
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
@@ -19,8 +18,7 @@ func NoColumn(err error) bool { return hasCode(err, "42703", 1054) || says(err, 
 
 func hasCode(err error, sqlState string, number uint16) bool {
 	var pg *pgconn.PgError
-	var my *driver.MySQLError
-	return errors.As(err, &pg) && pg.Code == sqlState || errors.As(err, &my) && my.Number == number
+	return errors.As(err, &pg) && pg.Code == sqlState || IsMySQLError(err, number)
 }
 
 // says serves SQLite, which has one code for all errors in a statement.

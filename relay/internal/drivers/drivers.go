@@ -1,4 +1,5 @@
-// Package drivers chooses the database package for a URL.
+// Package drivers chooses the database package for a URL. The build tag postrider_slim leaves only PostgreSQL, so other
+// packages that an embedded relay links must reach MySQL and SQLite through this one.
 package drivers
 
 import (
@@ -8,9 +9,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/table"
-	"github.com/postrider/postrider/relay/mysql"
 	"github.com/postrider/postrider/relay/postgres"
-	"github.com/postrider/postrider/relay/sqlite"
 )
 
 // Connect implements table.Connect.
@@ -19,9 +18,9 @@ func Connect(ctx context.Context, o relay.StoreOptions) (table.Driver, error) {
 	case outbox.Postgres:
 		return postgres.TableAccess(ctx, o)
 	case outbox.MySQL:
-		return mysql.TableAccess(ctx, o)
+		return connectMySQL(ctx, o)
 	case outbox.SQLite:
-		return sqlite.TableAccess(ctx, o)
+		return connectSQLite(ctx, o)
 	}
 	return nil, UnknownScheme()
 }

@@ -13,9 +13,9 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/drivers"
 	"github.com/postrider/postrider/relay/internal/encoder/registry"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
-	"github.com/postrider/postrider/relay/mysql"
 )
 
 // New is Load followed by Resolve, for commands that publish nothing: it never registers a schema. The Converter is
@@ -89,7 +89,7 @@ func resolveJSON(ctx context.Context, cfg *config.Config, encoder relay.Encoder)
 	schema, table := sql.NullString{String: parts[0], Valid: len(parts) > 1}, parts[len(parts)-1]
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	db, err := mysql.OpenDB(ctx, url)
+	db, err := drivers.OpenMySQL(ctx, url)
 	if err != nil {
 		return encoder, err
 	}

@@ -8,8 +8,6 @@ import (
 	"os"
 	"path/filepath"
 
-	_ "modernc.org/sqlite" // database/sql driver "sqlite"
-
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
@@ -17,7 +15,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/db/dburl"
 	"github.com/postrider/postrider/relay/internal/drivers"
 	"github.com/postrider/postrider/relay/internal/retention/partition"
-	"github.com/postrider/postrider/relay/mysql"
 	"github.com/postrider/postrider/relay/postgres"
 )
 
@@ -27,7 +24,7 @@ func OpenDatabase(ctx context.Context, raw string, create bool) (*sql.DB, error)
 	case outbox.Postgres:
 		return postgres.OpenDB(ctx, raw)
 	case outbox.MySQL:
-		return mysql.OpenDB(ctx, raw)
+		return drivers.OpenMySQL(ctx, raw)
 	case outbox.SQLite:
 		return openSQLite(ctx, raw, create)
 	}
@@ -35,6 +32,9 @@ func OpenDatabase(ctx context.Context, raw string, create bool) (*sql.DB, error)
 }
 
 func openSQLite(ctx context.Context, raw string, create bool) (*sql.DB, error) {
+	if err := drivers.Missing(outbox.SQLite); err != nil {
+		return nil, err
+	}
 	path := dburl.SQLiteFile(raw)
 	if path == "" {
 		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "database.url", Reason: "invalid SQLite path",
@@ -66,6 +66,14 @@ func openSQLite(ctx context.Context, raw string, create bool) (*sql.DB, error) {
 			Fix: "check that it is a SQLite database and that this user can read and write the file and its directory", Err: err}
 	}
 	return db, nil
+}
+
+// DriverProblems reports a database that this build has no driver for.
+func DriverProblems(l *config.Loaded) config.Problems {
+	if e := relay.AsSetup(drivers.Missing(db.EngineOf(l.StoreURL()))); e != nil {
+		return config.Problems{{Where: l.Origin(e.Thing), Key: e.Thing, Reason: e.Reason, Next: e.Fix}}
+	}
+	return nil
 }
 
 // OpenPartitions connects for partition maintenance.

@@ -11,7 +11,6 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc"
-	"github.com/postrider/postrider/relay/internal/cdc/binlog"
 	"github.com/postrider/postrider/relay/internal/cdc/pgwal"
 	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/drivers"
@@ -128,7 +127,7 @@ func changeLog(ctx context.Context, cfg *config.Config, logger *slog.Logger, sta
 	case outbox.Postgres:
 		return pgwal.Open(ctx, o)
 	case outbox.MySQL:
-		return binlog.Open(ctx, o)
+		return drivers.OpenBinlog(ctx, o)
 	}
 	return nil, Tail.refusal()
 }

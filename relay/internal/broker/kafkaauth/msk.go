@@ -1,3 +1,5 @@
+//go:build !postrider_slim
+
 package kafkaauth
 
 import (
@@ -23,6 +25,9 @@ type MSK struct {
 
 	identities cache[awsIdentity]
 }
+
+// NewMSK returns an MSK with these JAAS options. It fails only in a build without the AWS SDK.
+func NewMSK(option func(name string) string) (*MSK, error) { return &MSK{Option: option}, nil }
 
 type awsIdentity struct {
 	aws.Credentials

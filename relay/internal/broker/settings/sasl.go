@@ -77,7 +77,10 @@ func (p *parser) finishSASL() {
 			p.problem("sasl.mechanism", "is required with security.protocol="+p.cfg.Protocol, "set it to "+mechanisms)
 		}
 	case p.cfg.Mechanism == "AWS_MSK_IAM", p.cfg.Mechanism == "OAUTHBEARER" && s.iamHandler:
-		s.msk = &kafkaauth.MSK{Option: func(name string) string { return s.options[name].Reveal() }}
+		var err error
+		if s.msk, err = kafkaauth.NewMSK(func(name string) string { return s.options[name].Reveal() }); err != nil {
+			p.problem("sasl.mechanism", err.Error(), "use another mechanism, or build without the tag")
+		}
 	case p.cfg.Mechanism == "OAUTHBEARER":
 		p.finishOAuth()
 	case s.username == "" && p.given["sasl.jaas.config"] == "":

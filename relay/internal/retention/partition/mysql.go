@@ -8,14 +8,12 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
 
-	driver "github.com/go-sql-driver/mysql"
-
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay/internal/db"
 )
 
 // mysql covers MySQL and MariaDB, where every partition change needs the table's exclusive metadata lock.
@@ -188,7 +186,4 @@ func (e *mysql) lock(ctx context.Context) (err error) {
 	return err
 }
 
-func mysqlError(err error, numbers ...uint16) bool {
-	var e *driver.MySQLError
-	return errors.As(err, &e) && slices.Contains(numbers, e.Number)
-}
+func mysqlError(err error, numbers ...uint16) bool { return db.IsMySQLError(err, numbers...) }
