@@ -1,3 +1,5 @@
+//go:build !postrider_slim
+
 package app
 
 import (
@@ -9,12 +11,18 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/api"
+	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/console"
 	"github.com/postrider/postrider/relay/internal/console/access"
 	"github.com/postrider/postrider/relay/internal/db/dburl"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
 	"github.com/postrider/postrider/relay/internal/store"
 )
+
+// consoleServer lets other files hold a console without importing its package, which the slim build leaves out.
+type consoleServer = console.Server
+
+func consoleProblems(l *config.Loaded) config.Problems { return access.Problems(l) }
 
 func (a *app) startConsole(ctx context.Context, listener *api.Server, control *access.Control) (stop func()) {
 	server, stop := a.newConsole(ctx, control, control.Prefix())

@@ -5,5 +5,5 @@
 // Use [Embed] to run the relay inside a Go service, and [Run] for a process that only relays.
 //
 // The build tag postrider_slim makes a service that uses PostgreSQL smaller. It leaves out MySQL, MariaDB, SQLite,
-// MSK IAM, and JKS and PKCS12 stores; [Embed] rejects a setting that needs one of them.
+// MSK IAM, JKS and PKCS12 stores, and the console; [Embed] rejects a setting that needs one of them.
 package app

@@ -15,7 +15,6 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/console/access"
 	"github.com/postrider/postrider/relay/internal/encoder"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/store"
@@ -77,7 +76,7 @@ func Embed(o EmbedOptions) (*Embedded, error) {
 			return nil, problems
 		}
 	}
-	if problems := append(encoder.FileProblems(outboxes), access.Problems(loaded)...); len(problems) > 0 {
+	if problems := append(encoder.FileProblems(outboxes), consoleProblems(loaded)...); len(problems) > 0 {
 		return nil, problems
 	}
 	if o.Logger == nil {

@@ -31,6 +31,7 @@ func (e *Embedded) Ready() error {
 // To serve them below a path, set http.path_prefix to it and mount the handler there, without [http.StripPrefix].
 // The handler answers 503 while the relay is not running, and serves every later Run. If Handler is called before
 // Run, an unusable token file is an error of Run. Otherwise it is logged, and the handler answers 503.
+// With the build tag postrider_slim there is no console, and its paths answer 404.
 func (e *Embedded) Handler() http.Handler {
 	e.host.asked.open()
 	return e.host

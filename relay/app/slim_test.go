@@ -44,11 +44,11 @@ func TestSlim_Service(t *testing.T) {
 	service := filepath.Join(t.TempDir(), "slim")
 	output(t, "go", "build", "-tags", "postrider_slim", "-o", service, slimService)
 
-	t.Run("fits in 52 MiB", func(t *testing.T) {
+	t.Run("fits in 40 MiB", func(t *testing.T) {
 		info, err := os.Stat(service)
 		require.NoError(t, err)
 		t.Log(info.Size(), "bytes")
-		require.LessOrEqual(t, info.Size(), int64(52<<20))
+		require.LessOrEqual(t, info.Size(), int64(40<<20))
 	})
 	for name, mode := range map[string][]string{
 		"polling":  nil,
@@ -60,7 +60,7 @@ func TestSlim_Service(t *testing.T) {
 			r.kafka("")
 			settings := append(mode, "database.url="+url, "kafka.bootstrap.servers="+r.cfg["kafka.bootstrap.servers"],
 				"outbox.name=slim-"+strings.ToLower(rand.Text())) // slot names are unique across a server's databases
-			require.Equal(t, "OrderCreated ORD-1\n", output(t, service, settings...))
+			require.Equal(t, "OrderCreated ORD-1\n/metrics 200\n/livez 200\n/ 404\n", output(t, service, settings...))
 			r.until("the slot is released, so that the database can be dropped", func() bool {
 				var active bool
 				err := db.QueryRow("SELECT EXISTS (SELECT FROM pg_replication_slots WHERE database = current_database() AND active)").Scan(&active)
@@ -75,6 +75,8 @@ func TestSlim_Service(t *testing.T) {
 			{"database.url", "database.url=mysql://relay@" + nobody + "/shop"},
 			{"database.url", "database.url=mariadb://relay@" + nobody + "/shop"},
 			{"database.url", `outboxes=[{"outbox.name":"a"},{"outbox.name":"b","database.url":"sqlite:shop.db"}]`},
+			{"http.auth.operator_token_file", "http.auth.operator_token_file=" + tokenFile(t, operatorToken)},
+			{"http.auth.proxy.addresses", "http.auth.proxy.addresses=127.0.0.1"},
 			{"sasl.mechanism", "kafka.security.protocol=SASL_SSL kafka.sasl.mechanism=AWS_MSK_IAM"},
 			{"sasl.mechanism", "kafka.security.protocol=SASL_SSL kafka.sasl.mechanism=OAUTHBEARER " +
 				"kafka.sasl.login.callback.handler.class=software.amazon.msk.auth.iam.IAMOAuthBearerLoginCallbackHandler"},
@@ -85,7 +87,6 @@ func TestSlim_Service(t *testing.T) {
 			out, err := exec.CommandContext(t.Context(), service, settings...).CombinedOutput()
 			require.Error(t, err, c.settings)
 			require.Regexp(t, "Embed: .*"+c.key+".*postrider_slim.*build without the tag", string(out))
-			t.Log(string(out))
 		}
 	})
 }

@@ -10,7 +10,6 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/api"
-	"github.com/postrider/postrider/relay/internal/console"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/store"
@@ -33,7 +32,7 @@ type supervised struct {
 	mu           sync.Mutex
 	err          error // that ended its latest run
 	stopped      bool
-	console      *console.Server // opened on first use
+	console      *consoleServer // opened on first use
 	closeConsole func()
 }
 

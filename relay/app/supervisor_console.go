@@ -1,3 +1,5 @@
+//go:build !postrider_slim
+
 package app
 
 import (

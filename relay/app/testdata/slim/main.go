@@ -1,5 +1,6 @@
 // Command slim is the PostgreSQL service whose size slim_test.go checks. Its arguments are the relay's settings, as
-// KEY=VALUE. It sends one event through the embedded relay to its own consumer, and prints it.
+// KEY=VALUE. It sends one event through the embedded relay to its own consumer, and prints it and the
+// status codes of the relay's handler.
 package main
 
 import (
@@ -7,7 +8,7 @@ import (
 	"database/sql"
 	"fmt"
 	"log"
-	"net/http"
+	"net/http/httptest"
 	"os"
 	"strings"
 	"time"
@@ -60,12 +61,17 @@ func run(relay *app.Embedded, databaseURL, brokers string) error {
 	if err != nil {
 		return err
 	}
-	http.Handle("/", relay.Handler())
+	handler := relay.Handler()
 	group, ctx := errgroup.WithContext(ctx)
 	inventory := consumer.New(consumer.Options{
 		Group: "inventory", Topics: []string{"orders"}, Kafka: []kgo.Opt{kgo.SeedBrokers(brokers)}, DB: db, Dialect: outbox.Postgres,
 		Handler: func(_ context.Context, _ *sql.Tx, e consumer.Event) error {
 			fmt.Println(e.Type, e.AggregateID)
+			for _, path := range []string{"/metrics", "/livez", "/"} {
+				response := httptest.NewRecorder()
+				handler.ServeHTTP(response, httptest.NewRequest("GET", path, nil))
+				fmt.Println(path, response.Code)
+			}
 			stop()
 			return nil
 		},
