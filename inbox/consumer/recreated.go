@@ -14,11 +14,17 @@ import (
 // topicIDs tells a recreated topic by its new id. The client keeps asking for the old one.
 type topicIDs struct {
 	known    map[string][][16]byte // Former ids stay, because a broker with stale metadata can report one again.
-	replaced map[string]int64      // the topics that the client must still forget, with their known unread records
+	replaced map[string]oldTopic   // The client must still forget these.
+}
+
+// oldTopic is what the consumer had of a topic when it found it recreated.
+type oldTopic struct {
+	partitions []*partition
+	unread     int64 // records that are known to be gone
 }
 
 func newTopicIDs() topicIDs {
-	return topicIDs{known: map[string][][16]byte{}, replaced: map[string]int64{}}
+	return topicIDs{known: map[string][][16]byte{}, replaced: map[string]oldTopic{}}
 }
 
 func problemRecreated(topic string) string { return "recreated topic " + topic }
@@ -32,19 +38,22 @@ func (c *Consumer) followRecreated(ctx context.Context, ids *topicIDs, topics []
 			continue
 		}
 		if ids.known[name] = append(ids.known[name], t.TopicID); len(ids.known[name]) > 1 {
-			ids.replaced[name] += c.restart(name, len(t.Partitions))
+			ids.replaced[name] = oldTopic{c.ownedOf(name), ids.replaced[name].unread + c.restart(name, len(t.Partitions))}
 		}
 	}
-	for name, unread := range ids.replaced {
+	for name, old := range ids.replaced {
 		owned := c.ownedOf(name)
 		c.commit(ctx, owned)
-		if slices.ContainsFunc(owned, (*partition).hasEvents) {
+		if slices.ContainsFunc(owned, func(p *partition) bool { return p.unfinished() > 0 }) {
 			c.problem(problemRecreated(name), fmt.Errorf("events of the old topic are unfinished, and are lost if group %s stops now", c.o.Group))
 			continue
 		}
 		delete(ids.replaced, name)
 		c.solve(problemRecreated(name))
-		c.readAgain(name, unread)
+		for _, p := range old.partitions { // A rebalance may have taken some with their events.
+			old.unread += p.unfinished()
+		}
+		c.readAgain(name, old.unread)
 	}
 }
 
@@ -87,10 +96,13 @@ func (c *Consumer) ownedOf(topic string) []*partition {
 	return slices.DeleteFunc(c.owned(), func(p *partition) bool { return p.at.topic != topic })
 }
 
-func (p *partition) hasEvents() bool {
+func (p *partition) unfinished() (events int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	return p.order.open() > 0
+	for _, l := range p.lanes {
+		events += int64(len(l.items))
+	}
+	return events
 }
 
 func byTopic(partitions []*partition) map[string]map[int32]kgo.Offset {

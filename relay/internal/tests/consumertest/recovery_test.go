@@ -249,6 +249,39 @@ func TestConsumer_ReadsARecreatedTopicFromItsStart(t *testing.T) {
 	}
 }
 
+func TestConsumer_GroupOfTwoFinishesTheOldTopicAndReadsTheNewOne(t *testing.T) {
+	t.Parallel()
+	w := whole(t, servers[0], 2)
+	var recreated atomic.Bool
+	change := func(o *consumer.Options) {
+		o.SlowHandler, o.OnFailure = time.Second, consumer.Hold // There is no replay topic to share.
+		o.Handler = func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {
+			if e.ID == "e-1-1" && !recreated.Load() {
+				return consumer.RetryAfter(0, nil)
+			}
+			return w.apply(ctx, tx, e)
+		}
+	}
+	members := []*running{w.start(change), w.start(change)}
+	owns := func(r *running, partition int32) bool {
+		return slices.ContainsFunc(r.Status(), func(p consumer.PartitionStatus) bool { return p.Topic == w.topic && p.Partition == partition })
+	}
+	w.await("a partition each", func() bool {
+		return owns(members[0], 0) && owns(members[1], 1) || owns(members[1], 0) && owns(members[0], 1)
+	})
+	w.produce(append(w.events(0, 0, 3, "a"), w.events(1, 0, 3, "b")...)...)
+	w.awaitEffects(4)
+	w.recreate(w.topic, 2)
+	w.produce(append(w.events(0, 3, 5, "a"), w.events(1, 3, 5, "b")...)...)
+	w.await("the other member to move on", func() bool { return strings.Contains(w.log.String(), "topic was recreated") })
+	time.Sleep(time.Second) // Its rejoin makes the group rebalance.
+	recreated.Store(true)
+	w.await("the last events", func() bool { return slices.Contains(w.effects("a"), "7") && slices.Contains(w.effects("b"), "7") })
+	for _, key := range []string{"a", "b"} {
+		require.Equal(t, []string{"0", "1", "2", "3", "4", "5", "6", "7"}, w.effects(key))
+	}
+}
+
 func TestConsumer_StopsAtARecreatedTopicIfOffsetsIdentifyEvents(t *testing.T) {
 	t.Parallel()
 	w := whole(t, servers[0], 1)
