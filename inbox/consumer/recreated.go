@@ -1,7 +1,6 @@
 package consumer
 
 import (
-	"context"
 	"fmt"
 	"slices"
 
@@ -13,8 +12,9 @@ import (
 
 // topicIDs tells a recreated topic by its new id. The client keeps asking for the old one.
 type topicIDs struct {
-	known    map[string][][16]byte // Former ids stay, because a broker with stale metadata can report one again.
-	replaced map[string]oldTopic   // The client must still forget these.
+	known    map[string][][16]byte   // Former ids stay, because a broker with stale metadata can report one again.
+	owned    map[string][]*partition // as of the last look that found the topic, since its deletion can start a rebalance
+	replaced map[string]oldTopic     // The client must still forget these.
 }
 
 // oldTopic is what the consumer had of a topic when it found it recreated.
@@ -24,27 +24,28 @@ type oldTopic struct {
 }
 
 func newTopicIDs() topicIDs {
-	return topicIDs{known: map[string][][16]byte{}, replaced: map[string]oldTopic{}}
+	return topicIDs{known: map[string][][16]byte{}, owned: map[string][]*partition{}, replaced: map[string]oldTopic{}}
 }
 
 func problemRecreated(topic string) string { return "recreated topic " + topic }
 
 // followRecreated moves the consumer to the start of each topic that was recreated. It first finishes the events that it
 // has read from the old one, since no other copy of them is left.
-func (c *Consumer) followRecreated(ctx context.Context, ids *topicIDs, topics []kmsg.MetadataResponseTopic) {
+func (c *Consumer) followRecreated(ids *topicIDs, topics []kmsg.MetadataResponseTopic) {
 	for _, t := range topics {
 		name := *t.Topic
-		if t.ErrorCode != 0 || t.TopicID == [16]byte{} || slices.Contains(ids.known[name], t.TopicID) {
+		if t.ErrorCode != 0 || t.TopicID == [16]byte{} {
 			continue
 		}
-		if ids.known[name] = append(ids.known[name], t.TopicID); len(ids.known[name]) > 1 {
-			ids.replaced[name] = oldTopic{c.ownedOf(name), ids.replaced[name].unread + c.restart(name, len(t.Partitions))}
+		if !slices.Contains(ids.known[name], t.TopicID) {
+			if ids.known[name] = append(ids.known[name], t.TopicID); len(ids.known[name]) > 1 {
+				ids.replaced[name] = oldTopic{union(ids.owned[name], c.ownedOf(name)), ids.replaced[name].unread + c.restart(name, len(t.Partitions))}
+			}
 		}
+		ids.owned[name] = c.ownedOf(name)
 	}
 	for name, old := range ids.replaced {
-		owned := c.ownedOf(name)
-		c.commit(ctx, owned)
-		if slices.ContainsFunc(owned, func(p *partition) bool { return p.unfinished() > 0 }) {
+		if slices.ContainsFunc(c.ownedOf(name), func(p *partition) bool { return p.unfinished() > 0 }) {
 			c.problem(problemRecreated(name), fmt.Errorf("events of the old topic are unfinished, and are lost if group %s stops now", c.o.Group))
 			continue
 		}
@@ -114,4 +115,8 @@ func byTopic(partitions []*partition) map[string]map[int32]kgo.Offset {
 		of[p.at.topic][p.at.partition] = kgo.Offset{}
 	}
 	return of
+}
+
+func union(a, b []*partition) []*partition {
+	return append(slices.DeleteFunc(a, func(p *partition) bool { return slices.Contains(b, p) }), b...)
 }

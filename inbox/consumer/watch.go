@@ -60,7 +60,7 @@ func (w *kafkaWatch) look(ctx context.Context) bool {
 		w.client.Load().ForceMetadataRefresh()
 	}
 	w.missing = missing
-	w.followRecreated(ctx, &w.topicIDs, topics)
+	w.followRecreated(&w.topicIDs, topics)
 	w.lookAtPartitions(ctx)
 	return missing == 0
 }

@@ -249,7 +249,7 @@ func TestConsumer_ReadsARecreatedTopicFromItsStart(t *testing.T) {
 	}
 }
 
-func TestConsumer_GroupOfTwoFinishesTheOldTopicAndReadsTheNewOne(t *testing.T) {
+func TestConsumer_GroupOfTwoLosesNothingSilentlyToARecreatedTopic(t *testing.T) {
 	t.Parallel()
 	w := whole(t, servers[0], 2)
 	var recreated atomic.Bool
@@ -269,16 +269,21 @@ func TestConsumer_GroupOfTwoFinishesTheOldTopicAndReadsTheNewOne(t *testing.T) {
 	w.await("a partition each", func() bool {
 		return owns(members[0], 0) && owns(members[1], 1) || owns(members[1], 0) && owns(members[0], 1)
 	})
+	holder := members[slices.IndexFunc(members, func(r *running) bool { return owns(r, 1) })]
 	w.produce(append(w.events(0, 0, 3, "a"), w.events(1, 0, 3, "b")...)...)
 	w.awaitEffects(4)
+	time.Sleep(2 * time.Second) // The members look at their topics.
 	w.recreate(w.topic, 2)
 	w.produce(append(w.events(0, 3, 5, "a"), w.events(1, 3, 5, "b")...)...)
 	w.await("the other member to move on", func() bool { return strings.Contains(w.log.String(), "topic was recreated") })
 	time.Sleep(time.Second) // Its rejoin makes the group rebalance.
 	recreated.Store(true)
 	w.await("the last events", func() bool { return slices.Contains(w.effects("a"), "7") && slices.Contains(w.effects("b"), "7") })
-	for _, key := range []string{"a", "b"} {
-		require.Equal(t, []string{"0", "1", "2", "3", "4", "5", "6", "7"}, w.effects(key))
+	all := []string{"0", "1", "2", "3", "4", "5", "6", "7"}
+	require.Equal(t, all, w.effects("a"))
+	if !slices.Equal(all, w.effects("b")) { // A rebalance took the partition while the topic was gone.
+		w.awaitStop(holder)
+		require.ErrorContains(t, holder.err, "at least 2 of its records were not read")
 	}
 }
 
