@@ -102,6 +102,7 @@ func (l *layout) eventColumns() string {
 	return strings.Join([]string{
 		col(l.cols.ID), l.eventID(), col(l.cols.AggregateType), l.textOf(l.cols.AggregateID), col(l.cols.EventType), col(l.cols.Topic), l.key,
 		col(l.cols.Payload), col(l.cols.Headers), l.is.Name, l.attempts(col), created, due, "UNIX_TIMESTAMP(NOW(6))", stamp, primaryID, l.tag(col),
+		l.is.Delayed,
 	}, ", ")
 }
 

@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/pgscan"
+	"github.com/postrider/postrider/relay/internal/db/schedule"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
 )
 
@@ -100,6 +101,9 @@ func (d *decoder) event(r *pgscan.Row, raw [][]byte, fields []pgconn.FieldDescri
 	r.Event = e
 	e.Row, e.State, e.Key = pgscan.RowID(r.ID), r.State, r.Key
 	e.RetryCount = int(number(raw[atAttempts], fields[atAttempts].Format))
+	if raw[atWait] != nil && !d.claimed {
+		e.NotBefore = schedule.InPlace
+	}
 	texts(raw, &e.ID, &e.AggregateType, &e.AggregateID, &e.Type, &e.Topic)
 	if d.tagged {
 		e.Tag, e.ID, _ = strings.Cut(e.ID, ":")

@@ -152,7 +152,7 @@ func (l *layout) values() string {
 		l.instant(l.cols.NextRetryAt) + " AS next", l.key() + " AS key", l.taggedID() + " AS event_id", l.text(l.cols.AggregateType) + " AS aggregate_type",
 		l.text(l.cols.AggregateID) + " AS aggregate_id", l.text(l.cols.EventType) + " AS event_type", l.text(l.cols.Topic) + " AS topic",
 		l.attempts() + "::int4 AS attempts", l.instant(l.cols.CreatedAt) + " AS created", l.col(l.cols.Headers, "text") + " AS headers",
-		l.col(l.cols.Payload, "bytea") + " AS payload", token + " AS token",
+		l.col(l.cols.Payload, "bytea") + " AS payload", token + " AS token", l.is.Delayed + " AS delayed",
 	}, ", ")
 }
 
@@ -163,8 +163,9 @@ func (l *layout) limited(scan, order string, limit, bytes int) string {
 	return l.limitedWith(timeToWait, scan, order, limit, bytes)
 }
 
-// timeToWait is the column wait of a record, in microseconds.
-var timeToWait = fmt.Sprintf("CASE WHEN r.kind IN (%d, %d) THEN (least(extract(epoch FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8 END",
+// timeToWait is the column wait of a record, in microseconds. A due row has one only if it was delayed.
+var timeToWait = fmt.Sprintf("CASE WHEN r.kind IN (%d, %d) THEN (least(extract(epoch FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8 "+
+	"WHEN r.delayed THEN 0 END",
 	pgscan.KindScheduled, pgscan.KindByDueTime)
 
 func (l *layout) limitedWith(wait, scan, order string, limit, bytes int) string {

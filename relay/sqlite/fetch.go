@@ -93,6 +93,7 @@ func (l *layout) eventColumns() string {
 	return strings.Join([]string{
 		"rowid", l.eventID, text(l.cols.AggregateType), text(l.cols.AggregateID), text(l.cols.EventType), text(l.cols.Topic), l.key,
 		payload(l.cols.Payload), text(l.cols.Headers), l.is.Name, l.retries(), created, due, now, "NULL", "0", l.tag(""),
+		l.is.Delayed,
 	}, ", ")
 }
 

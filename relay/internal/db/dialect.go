@@ -126,6 +126,9 @@ type rowIDs interface {
 type statements interface {
 	// ForceIndex is the hint, after a table's alias, that rules out a scan; "" if none is needed.
 	ForceIndex(name string) string
+	// ShareLock ends a SELECT, so that it leaves out the rows that open transactions have changed or locked. It is "" if
+	// the database has no row locks.
+	ShareLock() string
 	// Delete starts a DELETE, up to its WHERE.
 	Delete(table, hint string) string
 	// DeleteIDs deletes the rows with these integer ids that meet a condition.

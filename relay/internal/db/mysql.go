@@ -215,6 +215,12 @@ func (m mysql) IndexTerm(c Column) string {
 	return m.Quote(c.Name)
 }
 
+// ShareLock has one spelling for MySQL and one for MariaDB, each of which ignores the other's comment. FOR UPDATE would need
+// more than column privileges.
+func (mysql) ShareLock() string {
+	return " /*!80000 FOR SHARE */ /*M! LOCK IN SHARE MODE */ SKIP LOCKED"
+}
+
 func (m mysql) TableExists(parts []string) string {
 	return m.Tables(parts) + " AND table_name = " + m.Literal(parts[len(parts)-1])
 }

@@ -149,6 +149,8 @@ func (p postgres) regclass(parts []string) string {
 	return "to_regclass(" + p.Literal(Join(parts, ".", p.Quote)) + ")"
 }
 
+func (postgres) ShareLock() string { return " FOR SHARE SKIP LOCKED" }
+
 func (p postgres) TableExists(parts []string) string {
 	return "SELECT 1 WHERE " + p.regclass(parts) + " IS NOT NULL"
 }

@@ -35,6 +35,7 @@ func (standard) FitInteger(c Ref, expr string) string {
 
 func (standard) FitText(_ Ref, expr string) string { return expr }
 func (standard) ForceIndex(string) string          { return "" }
+func (standard) ShareLock() string                 { return "" }
 func (standard) Delete(table, _ string) string     { return "DELETE FROM " + table + " AS t" }
 func (standard) BindID(_ *[]any, id string) string { return id }
 func (standard) TableOptions() string              { return "" }

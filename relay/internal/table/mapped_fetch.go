@@ -90,6 +90,7 @@ func (b *batch) add(r *row) bool {
 		b.More = true
 		return false
 	}
+	r.NotBefore = r.delayed // mapped.stillDue clears it
 	b.Events, b.bytes = append(b.Events, &r.Event), b.bytes+size
 	return true
 }

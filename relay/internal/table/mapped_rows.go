@@ -21,6 +21,7 @@ type row struct {
 	relay.Event
 	tag     string
 	dueIn   time.Duration // 0 when due
+	delayed time.Time     // its due time, if state.Conditions.Delayed would hold
 	tracked bool          // it has a companion row
 	replay  bool
 }
@@ -76,6 +77,10 @@ func (s *Store) decode(values [][]byte) *row {
 	r.dueIn = time.Duration(min(max(integer(values[4])-now, 0), maxDueIn.Microseconds())) * time.Microsecond
 	if r.CreatedAt = mapping.CreatedAt(time.UnixMicro(integer(values[7]))); !r.CreatedAt.IsZero() {
 		r.Age = max(time.UnixMicro(now).Sub(r.CreatedAt), 0)
+	}
+	untried := r.State == relay.StateNew && !r.tracked
+	if due := time.UnixMicro(integer(values[4])); values[4] != nil && untried && due.Sub(r.CreatedAt) > state.ClockJitter {
+		r.delayed = due
 	}
 	inputs := values[9:][:len(s.m.Inputs)]
 	s.m.Fill(&r.Event, inputs)

@@ -76,6 +76,7 @@ func open(ctx context.Context, connect Connect, o relay.StoreOptions, isMapped f
 		_ = s.Close()
 		return nil, err
 	}
+	s.chooseShareLock(ctx)
 	return s, nil
 }
 

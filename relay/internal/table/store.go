@@ -34,6 +34,9 @@ type Store struct {
 	states  relay.States // as configured, without an unused value that the column cannot hold
 	// backdated is state.Table.Backdated.
 	backdated bool
+	// held has the delayed rows that a service may be canceling, and shareLock is the clause that finds them.
+	held      sqlstore.Claims
+	shareLock string
 
 	// The fields of this group and the next two are for the mapped layout.
 	order      []string // the order columns, then the tie-breakers
@@ -58,6 +61,8 @@ type layout interface {
 	blockers(ctx context.Context, limit int) ([]relay.Doubt, error)
 	// find returns the state of those rows that exist.
 	find(ctx context.Context, ids []relay.RowID, withEventIDs bool) (map[relay.RowID]*relay.Event, error)
+	// stillDue returns those of the delayed events that their rows still hold, and that the locking clause does not skip.
+	stillDue(ctx context.Context, evs []*relay.Event, lock string) (map[relay.RowID]bool, error)
 	describe(*sqlstore.Admin)
 	countUnknown(context.Context) (relay.Count, error)
 	opaqueRows() bool
@@ -65,10 +70,16 @@ type layout interface {
 
 // Fetch implements relay.Store.
 func (s *Store) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
+	f, _ = s.held.Begin(f)
 	if f.Limit = max(f.Limit, 1); s.lanes.none() {
-		return relay.Fetched{}, nil
+		return s.held.End(relay.Fetched{}), nil
 	}
-	return s.plan.Scanner.Fetch(ctx, f)
+	got, err := s.plan.Scanner.Fetch(ctx, f)
+	if err != nil {
+		return got, err
+	}
+	got.Events = s.withoutCanceled(ctx, got.Events)
+	return s.held.End(got), nil
 }
 
 // Settle implements relay.Store.
@@ -80,7 +91,7 @@ func (s *Store) Settle(ctx context.Context, outs []relay.Outcome) (lost []relay.
 func (s *Store) Rescan(ctx context.Context) error { return s.plan.Scanner.Rescan(ctx) }
 
 // Unclaimed tells the relay which due rows could not be claimed. Later rows of their keys wait.
-func (s *Store) Unclaimed() []markerr.Unclaimed { return s.claims.List() }
+func (s *Store) Unclaimed() []markerr.Unclaimed { return append(s.claims.List(), s.held.List()...) }
 
 // SweepFound counts the new rows below PostgreSQL's cursor that only the slow sweep has found. Rows that an operator
 // makes new by SQL are among them, and any other is a bug.

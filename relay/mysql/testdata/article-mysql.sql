@@ -5,7 +5,7 @@ SELECT 0, `id`, `event_id`, `aggregate_type`, `aggregate_id`, `event_type`, `top
   WHEN `status` = 'PROCESSING' THEN 'SENDING'
   WHEN `status` = 'SENT' THEN 'SENT'
   WHEN `status` = 'FAILED' THEN 'DEAD' ELSE 'UNKNOWN' END,
-  COALESCE(`retry_count`, 0), UNIX_TIMESTAMP(`created_at`), IF((`next_retry_at` IS NOT NULL AND `status` = 'PENDING' AND ((`next_retry_at` > `created_at` + INTERVAL 1000000 MICROSECOND AND COALESCE(`retry_count`, 0) = 0 AND `next_retry_at` > `updated_at` + INTERVAL 35000000 MICROSECOND) IS TRUE)), UNIX_TIMESTAMP(`next_retry_at`), NULL), UNIX_TIMESTAMP(NOW(6)), NULL, IF((FIND_IN_SET(@@GLOBAL.read_only, '0,OFF') = 0 OR @@GLOBAL.innodb_read_only), -1, @@server_id), NULL
+  COALESCE(`retry_count`, 0), UNIX_TIMESTAMP(`created_at`), IF((`next_retry_at` IS NOT NULL AND `status` = 'PENDING' AND ((`next_retry_at` > `created_at` + INTERVAL 1000000 MICROSECOND AND COALESCE(`retry_count`, 0) = 0 AND `next_retry_at` > `updated_at` + INTERVAL 35000000 MICROSECOND) IS TRUE)), UNIX_TIMESTAMP(`next_retry_at`), NULL), UNIX_TIMESTAMP(NOW(6)), NULL, IF((FIND_IN_SET(@@GLOBAL.read_only, '0,OFF') = 0 OR @@GLOBAL.innodb_read_only), -1, @@server_id), NULL, (`next_retry_at` IS NOT NULL AND `status` = 'PENDING' AND COALESCE(`retry_count`, 0) = 0 AND (`next_retry_at` <= `created_at` + INTERVAL 10000 MICROSECOND) IS NOT TRUE)
 FROM (SELECT `id` AS postrider_n
 FROM `shop`.`outbox_event` FORCE INDEX (`idx_publish_scan`)
 WHERE (`status` = 'PROCESSING' AND (`updated_at` IS NULL OR `updated_at` <= NOW(6) - INTERVAL 60999999 MICROSECOND AND COALESCE(UNIX_TIMESTAMP(`updated_at`), 0) <= UNIX_TIMESTAMP(NOW(6)) - 60.999999 OR `updated_at` > NOW(6) + INTERVAL 60999999 MICROSECOND AND `updated_at` > FROM_UNIXTIME(UNIX_TIMESTAMP(NOW(6)) - 60.999999) + INTERVAL 60999999 MICROSECOND + INTERVAL 60999999 MICROSECOND))
@@ -20,7 +20,7 @@ SELECT 1, `id`, `event_id`, `aggregate_type`, `aggregate_id`, `event_type`, `top
   WHEN `status` = 'PROCESSING' THEN 'SENDING'
   WHEN `status` = 'SENT' THEN 'SENT'
   WHEN `status` = 'FAILED' THEN 'DEAD' ELSE 'UNKNOWN' END,
-  COALESCE(`retry_count`, 0), UNIX_TIMESTAMP(`created_at`), IF((`next_retry_at` IS NOT NULL AND `status` = 'PENDING' AND ((`next_retry_at` > `created_at` + INTERVAL 1000000 MICROSECOND AND COALESCE(`retry_count`, 0) = 0 AND `next_retry_at` > `updated_at` + INTERVAL 35000000 MICROSECOND) IS TRUE)), UNIX_TIMESTAMP(`next_retry_at`), NULL), UNIX_TIMESTAMP(NOW(6)), NULL, IF((FIND_IN_SET(@@GLOBAL.read_only, '0,OFF') = 0 OR @@GLOBAL.innodb_read_only), -1, @@server_id), NULL
+  COALESCE(`retry_count`, 0), UNIX_TIMESTAMP(`created_at`), IF((`next_retry_at` IS NOT NULL AND `status` = 'PENDING' AND ((`next_retry_at` > `created_at` + INTERVAL 1000000 MICROSECOND AND COALESCE(`retry_count`, 0) = 0 AND `next_retry_at` > `updated_at` + INTERVAL 35000000 MICROSECOND) IS TRUE)), UNIX_TIMESTAMP(`next_retry_at`), NULL), UNIX_TIMESTAMP(NOW(6)), NULL, IF((FIND_IN_SET(@@GLOBAL.read_only, '0,OFF') = 0 OR @@GLOBAL.innodb_read_only), -1, @@server_id), NULL, (`next_retry_at` IS NOT NULL AND `status` = 'PENDING' AND COALESCE(`retry_count`, 0) = 0 AND (`next_retry_at` <= `created_at` + INTERVAL 10000 MICROSECOND) IS NOT TRUE)
 FROM (SELECT `id` AS postrider_n
 FROM `shop`.`outbox_event` FORCE INDEX (`idx_publish_scan`)
 WHERE `status` = 'PENDING' AND `next_retry_at` <= NOW(6)
@@ -35,7 +35,7 @@ SELECT 2, `id`, `event_id`, `aggregate_type`, `aggregate_id`, `event_type`, `top
   WHEN `status` = 'PROCESSING' THEN 'SENDING'
   WHEN `status` = 'SENT' THEN 'SENT'
   WHEN `status` = 'FAILED' THEN 'DEAD' ELSE 'UNKNOWN' END,
-  COALESCE(`retry_count`, 0), UNIX_TIMESTAMP(`created_at`), IF((`next_retry_at` IS NOT NULL AND `status` = 'PENDING' AND ((`next_retry_at` > `created_at` + INTERVAL 1000000 MICROSECOND AND COALESCE(`retry_count`, 0) = 0 AND `next_retry_at` > `updated_at` + INTERVAL 35000000 MICROSECOND) IS TRUE)), UNIX_TIMESTAMP(`next_retry_at`), NULL), UNIX_TIMESTAMP(NOW(6)), NULL, IF((FIND_IN_SET(@@GLOBAL.read_only, '0,OFF') = 0 OR @@GLOBAL.innodb_read_only), -1, @@server_id), NULL
+  COALESCE(`retry_count`, 0), UNIX_TIMESTAMP(`created_at`), IF((`next_retry_at` IS NOT NULL AND `status` = 'PENDING' AND ((`next_retry_at` > `created_at` + INTERVAL 1000000 MICROSECOND AND COALESCE(`retry_count`, 0) = 0 AND `next_retry_at` > `updated_at` + INTERVAL 35000000 MICROSECOND) IS TRUE)), UNIX_TIMESTAMP(`next_retry_at`), NULL), UNIX_TIMESTAMP(NOW(6)), NULL, IF((FIND_IN_SET(@@GLOBAL.read_only, '0,OFF') = 0 OR @@GLOBAL.innodb_read_only), -1, @@server_id), NULL, (`next_retry_at` IS NOT NULL AND `status` = 'PENDING' AND COALESCE(`retry_count`, 0) = 0 AND (`next_retry_at` <= `created_at` + INTERVAL 10000 MICROSECOND) IS NOT TRUE)
 FROM `shop`.`outbox_event` FORCE INDEX (`idx_publish_scan`)
 WHERE `status` = 'PENDING' AND `next_retry_at` IS NULL
 ORDER BY `id` LIMIT 500;

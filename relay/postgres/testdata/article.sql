@@ -2,7 +2,8 @@
 SELECT r.id, CASE
   WHEN r.kind = 1 AND (r.nth > $2::int8 OR r.nth > 1 AND r.run > $3::int8) THEN 3 ELSE r.kind END AS kind, r.st, CASE
   WHEN r.kind IN (2, 6) THEN (least(extract(epoch
-FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8 END AS wait, CASE
+FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8
+  WHEN r.delayed THEN 0 END AS wait, CASE
   WHEN r.kind > 0 THEN r.key END AS key, CASE
   WHEN r.kind = 1 THEN r.event_id END AS event_id, CASE
   WHEN r.kind = 1 THEN r.aggregate_type END AS aggregate_type, CASE
@@ -23,7 +24,7 @@ FROM (SELECT t."id"::int8 AS id, CASE
   WHEN FALSE THEN 5
   WHEN (t."status" = 'FAILED'::character varying(16) OR t."status" = 'SENDING'::character varying(16) OR t."status" = 'DEAD'::character varying(16)) THEN 4 ELSE 0 END AS kind, CASE
   WHEN t."status" = 'FAILED'::character varying(16) THEN 1
-  WHEN t."status" = 'SENDING'::character varying(16) THEN 2 ELSE 0 END AS st, least(256::int8 + coalesce(pg_column_size(t."payload"), 0) + coalesce(pg_column_size(t."headers"), 0) + 0, 2000000000)::int4 AS size, (t."next_retry_at" AT TIME ZONE 'Etc/UTC') AS next, t."aggregate_id"::text AS key, t."event_id"::text AS event_id, t."aggregate_type"::text AS aggregate_type, t."aggregate_id"::text AS aggregate_id, t."event_type"::text AS event_type, NULL::text AS topic, coalesce(t."retry_count", 0)::int4 AS attempts, (t."created_at" AT TIME ZONE 'Etc/UTC') AS created, t."headers" AS headers, t."payload" AS payload, t."next_retry_at" AS token
+  WHEN t."status" = 'SENDING'::character varying(16) THEN 2 ELSE 0 END AS st, least(256::int8 + coalesce(pg_column_size(t."payload"), 0) + coalesce(pg_column_size(t."headers"), 0) + 0, 2000000000)::int4 AS size, (t."next_retry_at" AT TIME ZONE 'Etc/UTC') AS next, t."aggregate_id"::text AS key, t."event_id"::text AS event_id, t."aggregate_type"::text AS aggregate_type, t."aggregate_id"::text AS aggregate_id, t."event_type"::text AS event_type, NULL::text AS topic, coalesce(t."retry_count", 0)::int4 AS attempts, (t."created_at" AT TIME ZONE 'Etc/UTC') AS created, t."headers" AS headers, t."payload" AS payload, t."next_retry_at" AS token, (t."next_retry_at" IS NOT NULL AND t."status" = 'NEW'::character varying(16) AND coalesce(t."retry_count", 0) = 0 AND ((t."next_retry_at" AT TIME ZONE 'Etc/UTC') <= (t."created_at" AT TIME ZONE 'Etc/UTC') + interval '10 ms') IS NOT TRUE) AS delayed
 FROM "shop"."outbox_events" t
 WHERE t."id" > $1::int8
 ORDER BY t."id" LIMIT $4::int8) k WINDOW w AS (ORDER BY k.id ROWS UNBOUNDED PRECEDING)) r
@@ -33,7 +34,8 @@ ORDER BY r.id;
 SELECT r.id, CASE
   WHEN r.kind = 1 AND (r.nth > $2::int8 OR r.nth > 1 AND r.run > $3::int8) THEN 3 ELSE r.kind END AS kind, r.st, CASE
   WHEN r.kind IN (2, 6) THEN (least(extract(epoch
-FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8 END AS wait, CASE
+FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8
+  WHEN r.delayed THEN 0 END AS wait, CASE
   WHEN r.kind > 0 THEN r.key END AS key, CASE
   WHEN r.kind = 1 THEN r.event_id END AS event_id, CASE
   WHEN r.kind = 1 THEN r.aggregate_type END AS aggregate_type, CASE
@@ -54,7 +56,7 @@ FROM (SELECT t."next_retry_at" AS at, t."id"::int8 AS id, CASE
   WHEN FALSE THEN 5
   WHEN (t."status" = 'FAILED'::character varying(16) OR t."status" = 'SENDING'::character varying(16) OR t."status" = 'DEAD'::character varying(16)) THEN 4 ELSE 0 END AS kind, CASE
   WHEN t."status" = 'FAILED'::character varying(16) THEN 1
-  WHEN t."status" = 'SENDING'::character varying(16) THEN 2 ELSE 0 END AS st, least(256::int8 + coalesce(pg_column_size(t."payload"), 0) + coalesce(pg_column_size(t."headers"), 0) + 0, 2000000000)::int4 AS size, (t."next_retry_at" AT TIME ZONE 'Etc/UTC') AS next, t."aggregate_id"::text AS key, t."event_id"::text AS event_id, t."aggregate_type"::text AS aggregate_type, t."aggregate_id"::text AS aggregate_id, t."event_type"::text AS event_type, NULL::text AS topic, coalesce(t."retry_count", 0)::int4 AS attempts, (t."created_at" AT TIME ZONE 'Etc/UTC') AS created, t."headers" AS headers, t."payload" AS payload, t."next_retry_at" AS token
+  WHEN t."status" = 'SENDING'::character varying(16) THEN 2 ELSE 0 END AS st, least(256::int8 + coalesce(pg_column_size(t."payload"), 0) + coalesce(pg_column_size(t."headers"), 0) + 0, 2000000000)::int4 AS size, (t."next_retry_at" AT TIME ZONE 'Etc/UTC') AS next, t."aggregate_id"::text AS key, t."event_id"::text AS event_id, t."aggregate_type"::text AS aggregate_type, t."aggregate_id"::text AS aggregate_id, t."event_type"::text AS event_type, NULL::text AS topic, coalesce(t."retry_count", 0)::int4 AS attempts, (t."created_at" AT TIME ZONE 'Etc/UTC') AS created, t."headers" AS headers, t."payload" AS payload, t."next_retry_at" AS token, (t."next_retry_at" IS NOT NULL AND t."status" = 'NEW'::character varying(16) AND coalesce(t."retry_count", 0) = 0 AND ((t."next_retry_at" AT TIME ZONE 'Etc/UTC') <= (t."created_at" AT TIME ZONE 'Etc/UTC') + interval '10 ms') IS NOT TRUE) AS delayed
 FROM "shop"."outbox_events" t
 WHERE t."status" = 'FAILED'::character varying(16) AND t."next_retry_at" <= (statement_timestamp() AT TIME ZONE 'Etc/UTC')
 ORDER BY t."next_retry_at", t."id" LIMIT $1::int8) k WINDOW w AS (ORDER BY k.at, k.id ROWS UNBOUNDED PRECEDING)) r

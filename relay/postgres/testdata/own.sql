@@ -2,7 +2,8 @@
 SELECT r.id, CASE
   WHEN r.kind = 1 AND r.size > $2::int8 THEN 3 ELSE r.kind END AS kind, r.st, CASE
   WHEN r.kind IN (2, 6) THEN (least(extract(epoch
-FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8 END AS wait, CASE
+FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8
+  WHEN r.delayed THEN 0 END AS wait, CASE
   WHEN r.kind > 0 THEN r.key END AS key, CASE
   WHEN r.kind = 1 THEN r.event_id END AS event_id, CASE
   WHEN r.kind = 1 THEN r.aggregate_type END AS aggregate_type, CASE
@@ -22,7 +23,7 @@ FROM (SELECT t."id"::int8 AS id, CASE
   WHEN (t."next_retry_at" IS NULL AND (t."status" = 'FAILED'::text OR t."status" = 'SENDING'::text OR (t."status" = 'DEAD'::text AND NOT (lower(coalesce(t."last_error", '')) LIKE 'discarded:%'))) OR t."status" = 'SENDING'::text AND t."next_retry_at" > t."updated_at" + interval '60000 milliseconds' + interval '1 second') THEN 5
   WHEN (t."status" = 'FAILED'::text OR t."status" = 'SENDING'::text OR (t."status" = 'DEAD'::text AND NOT (lower(coalesce(t."last_error", '')) LIKE 'discarded:%'))) THEN 4 ELSE 0 END AS kind, CASE
   WHEN t."status" = 'FAILED'::text THEN 1
-  WHEN t."status" = 'SENDING'::text THEN 2 ELSE 0 END AS st, least(256::int8 + coalesce(octet_length(t."payload"), 0) + coalesce(pg_column_size(t."headers"), 0) + 0, 2000000000)::int4 AS size, t."next_retry_at" AS next, coalesce(t."message_key"::text, t."aggregate_id"::text) AS key, t."event_id"::text AS event_id, t."aggregate_type"::text AS aggregate_type, t."aggregate_id"::text AS aggregate_id, t."event_type"::text AS event_type, t."topic"::text AS topic, coalesce(t."retry_count", 0)::int4 AS attempts, t."created_at" AS created, t."headers" AS headers, t."payload" AS payload, t."updated_at" AS token
+  WHEN t."status" = 'SENDING'::text THEN 2 ELSE 0 END AS st, least(256::int8 + coalesce(octet_length(t."payload"), 0) + coalesce(pg_column_size(t."headers"), 0) + 0, 2000000000)::int4 AS size, t."next_retry_at" AS next, coalesce(t."message_key"::text, t."aggregate_id"::text) AS key, t."event_id"::text AS event_id, t."aggregate_type"::text AS aggregate_type, t."aggregate_id"::text AS aggregate_id, t."event_type"::text AS event_type, t."topic"::text AS topic, coalesce(t."retry_count", 0)::int4 AS attempts, t."created_at" AS created, t."headers" AS headers, t."payload" AS payload, t."updated_at" AS token, (t."next_retry_at" IS NOT NULL AND t."status" = 'NEW'::text AND coalesce(t."retry_count", 0) = 0 AND (t."next_retry_at" <= t."created_at" + interval '10 ms') IS NOT TRUE) AS delayed
 FROM "shop"."outbox_events" t
 WHERE t."id" > $1::int8
 ORDER BY t."id" LIMIT $3::int8) r
@@ -32,7 +33,8 @@ ORDER BY r.id;
 SELECT r.id, CASE
   WHEN r.kind = 1 AND (r.nth > $2::int8 OR r.nth > 1 AND r.run > $3::int8) THEN 3 ELSE r.kind END AS kind, r.st, CASE
   WHEN r.kind IN (2, 6) THEN (least(extract(epoch
-FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8 END AS wait, CASE
+FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8
+  WHEN r.delayed THEN 0 END AS wait, CASE
   WHEN r.kind > 0 THEN r.key END AS key, CASE
   WHEN r.kind = 1 THEN r.event_id END AS event_id, CASE
   WHEN r.kind = 1 THEN r.aggregate_type END AS aggregate_type, CASE
@@ -53,7 +55,7 @@ FROM (SELECT t."id"::int8 AS id, CASE
   WHEN (t."next_retry_at" IS NULL AND (t."status" = 'FAILED'::text OR t."status" = 'SENDING'::text OR (t."status" = 'DEAD'::text AND NOT (lower(coalesce(t."last_error", '')) LIKE 'discarded:%'))) OR t."status" = 'SENDING'::text AND t."next_retry_at" > t."updated_at" + interval '60000 milliseconds' + interval '1 second') THEN 5
   WHEN (t."status" = 'FAILED'::text OR t."status" = 'SENDING'::text OR (t."status" = 'DEAD'::text AND NOT (lower(coalesce(t."last_error", '')) LIKE 'discarded:%'))) THEN 4 ELSE 0 END AS kind, CASE
   WHEN t."status" = 'FAILED'::text THEN 1
-  WHEN t."status" = 'SENDING'::text THEN 2 ELSE 0 END AS st, least(256::int8 + coalesce(octet_length(t."payload"), 0) + coalesce(pg_column_size(t."headers"), 0) + 0, 2000000000)::int4 AS size, t."next_retry_at" AS next, coalesce(t."message_key"::text, t."aggregate_id"::text) AS key, t."event_id"::text AS event_id, t."aggregate_type"::text AS aggregate_type, t."aggregate_id"::text AS aggregate_id, t."event_type"::text AS event_type, t."topic"::text AS topic, coalesce(t."retry_count", 0)::int4 AS attempts, t."created_at" AS created, t."headers" AS headers, t."payload" AS payload, t."updated_at" AS token
+  WHEN t."status" = 'SENDING'::text THEN 2 ELSE 0 END AS st, least(256::int8 + coalesce(octet_length(t."payload"), 0) + coalesce(pg_column_size(t."headers"), 0) + 0, 2000000000)::int4 AS size, t."next_retry_at" AS next, coalesce(t."message_key"::text, t."aggregate_id"::text) AS key, t."event_id"::text AS event_id, t."aggregate_type"::text AS aggregate_type, t."aggregate_id"::text AS aggregate_id, t."event_type"::text AS event_type, t."topic"::text AS topic, coalesce(t."retry_count", 0)::int4 AS attempts, t."created_at" AS created, t."headers" AS headers, t."payload" AS payload, t."updated_at" AS token, (t."next_retry_at" IS NOT NULL AND t."status" = 'NEW'::text AND coalesce(t."retry_count", 0) = 0 AND (t."next_retry_at" <= t."created_at" + interval '10 ms') IS NOT TRUE) AS delayed
 FROM "shop"."outbox_events" t
 WHERE t."id" > $1::int8
 ORDER BY t."id" LIMIT $4::int8) k WINDOW w AS (ORDER BY k.id ROWS UNBOUNDED PRECEDING)) r
@@ -63,7 +65,8 @@ ORDER BY r.id;
 SELECT r.id, CASE
   WHEN r.kind = 1 AND (r.nth > $2::int8 OR r.nth > 1 AND r.run > $3::int8) THEN 3 ELSE r.kind END AS kind, r.st, CASE
   WHEN r.kind IN (2, 6) THEN (least(extract(epoch
-FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8 END AS wait, CASE
+FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8
+  WHEN r.delayed THEN 0 END AS wait, CASE
   WHEN r.kind > 0 THEN r.key END AS key, CASE
   WHEN r.kind = 1 THEN r.event_id END AS event_id, CASE
   WHEN r.kind = 1 THEN r.aggregate_type END AS aggregate_type, CASE
@@ -84,7 +87,7 @@ FROM (SELECT t."next_retry_at" AS at, t."id"::int8 AS id, CASE
   WHEN (t."next_retry_at" IS NULL AND (t."status" = 'FAILED'::text OR t."status" = 'SENDING'::text OR (t."status" = 'DEAD'::text AND NOT (lower(coalesce(t."last_error", '')) LIKE 'discarded:%'))) OR t."status" = 'SENDING'::text AND t."next_retry_at" > t."updated_at" + interval '60000 milliseconds' + interval '1 second') THEN 5
   WHEN (t."status" = 'FAILED'::text OR t."status" = 'SENDING'::text OR (t."status" = 'DEAD'::text AND NOT (lower(coalesce(t."last_error", '')) LIKE 'discarded:%'))) THEN 4 ELSE 0 END AS kind, CASE
   WHEN t."status" = 'FAILED'::text THEN 1
-  WHEN t."status" = 'SENDING'::text THEN 2 ELSE 0 END AS st, least(256::int8 + coalesce(octet_length(t."payload"), 0) + coalesce(pg_column_size(t."headers"), 0) + 0, 2000000000)::int4 AS size, t."next_retry_at" AS next, coalesce(t."message_key"::text, t."aggregate_id"::text) AS key, t."event_id"::text AS event_id, t."aggregate_type"::text AS aggregate_type, t."aggregate_id"::text AS aggregate_id, t."event_type"::text AS event_type, t."topic"::text AS topic, coalesce(t."retry_count", 0)::int4 AS attempts, t."created_at" AS created, t."headers" AS headers, t."payload" AS payload, t."updated_at" AS token
+  WHEN t."status" = 'SENDING'::text THEN 2 ELSE 0 END AS st, least(256::int8 + coalesce(octet_length(t."payload"), 0) + coalesce(pg_column_size(t."headers"), 0) + 0, 2000000000)::int4 AS size, t."next_retry_at" AS next, coalesce(t."message_key"::text, t."aggregate_id"::text) AS key, t."event_id"::text AS event_id, t."aggregate_type"::text AS aggregate_type, t."aggregate_id"::text AS aggregate_id, t."event_type"::text AS event_type, t."topic"::text AS topic, coalesce(t."retry_count", 0)::int4 AS attempts, t."created_at" AS created, t."headers" AS headers, t."payload" AS payload, t."updated_at" AS token, (t."next_retry_at" IS NOT NULL AND t."status" = 'NEW'::text AND coalesce(t."retry_count", 0) = 0 AND (t."next_retry_at" <= t."created_at" + interval '10 ms') IS NOT TRUE) AS delayed
 FROM "shop"."outbox_events" t
 WHERE t."next_retry_at" <= statement_timestamp() AND (t."status" IN ('NEW'::text, 'FAILED'::text) OR (t."status" = 'SENDING'::text AND (t."updated_at" > (statement_timestamp() - interval '60000 milliseconds') AND t."updated_at" <= greatest(statement_timestamp() + interval '60000 milliseconds', (statement_timestamp() - interval '60000 milliseconds') + 2 * interval '60000 milliseconds')) IS NOT TRUE))
 ORDER BY t."next_retry_at", t."id" LIMIT $1::int8) k WINDOW w AS (ORDER BY k.at, k.id ROWS UNBOUNDED PRECEDING)) r

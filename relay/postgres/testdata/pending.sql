@@ -2,7 +2,8 @@
 SELECT r.id, CASE
   WHEN r.kind = 1 AND (r.nth > $2::int8 OR r.nth > 1 AND r.run > $3::int8) THEN 3 ELSE r.kind END AS kind, r.st, CASE
   WHEN r.kind IN (2, 6) THEN (least(extract(epoch
-FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8 END AS wait, CASE
+FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8
+  WHEN r.delayed THEN 0 END AS wait, CASE
   WHEN r.kind > 0 THEN r.key END AS key, CASE
   WHEN r.kind = 1 THEN r.event_id END AS event_id, CASE
   WHEN r.kind = 1 THEN r.aggregate_type END AS aggregate_type, CASE
@@ -22,7 +23,7 @@ FROM (SELECT t."id"::int8 AS id, CASE
   WHEN FALSE THEN 5
   WHEN ((t."status" = 'PENDING'::character varying(10) AND t."next_retry_time" IS NOT NULL AND (coalesce(t."retry_count", 0) > 0 OR (coalesce(t."last_error", '') <> ''))) OR t."status" = 'PROCESSING'::character varying(10) OR (t."status" = 'FAILED'::character varying(10) AND NOT (lower(coalesce(t."last_error", '')) LIKE 'discarded:%'))) THEN 4 ELSE 0 END AS kind, CASE
   WHEN (t."status" = 'PENDING'::character varying(10) AND t."next_retry_time" IS NOT NULL AND (coalesce(t."retry_count", 0) > 0 OR (coalesce(t."last_error", '') <> ''))) THEN 1
-  WHEN t."status" = 'PROCESSING'::character varying(10) THEN 2 ELSE 0 END AS st, least(256::int8 + coalesce(pg_column_size(t."payload"), 0) + 0 + 0, 2000000000)::int4 AS size, (t."next_retry_time" AT TIME ZONE 'Asia/Kolkata') AS next, coalesce(t."message_key"::text, t."aggregate_id"::text) AS key, t."event_id"::text AS event_id, t."aggregate_type"::text AS aggregate_type, t."aggregate_id"::text AS aggregate_id, t."event_type"::text AS event_type, t."topic"::text AS topic, coalesce(t."retry_count", 0)::int4 AS attempts, (t."created_at" AT TIME ZONE 'Asia/Kolkata') AS created, NULL::text AS headers, t."payload" AS payload, t."updated_at" AS token
+  WHEN t."status" = 'PROCESSING'::character varying(10) THEN 2 ELSE 0 END AS st, least(256::int8 + coalesce(pg_column_size(t."payload"), 0) + 0 + 0, 2000000000)::int4 AS size, (t."next_retry_time" AT TIME ZONE 'Asia/Kolkata') AS next, coalesce(t."message_key"::text, t."aggregate_id"::text) AS key, t."event_id"::text AS event_id, t."aggregate_type"::text AS aggregate_type, t."aggregate_id"::text AS aggregate_id, t."event_type"::text AS event_type, t."topic"::text AS topic, coalesce(t."retry_count", 0)::int4 AS attempts, (t."created_at" AT TIME ZONE 'Asia/Kolkata') AS created, NULL::text AS headers, t."payload" AS payload, t."updated_at" AS token, (t."next_retry_time" IS NOT NULL AND t."status" = 'PENDING'::character varying(10) AND coalesce(t."retry_count", 0) = 0 AND ((t."next_retry_time" AT TIME ZONE 'Asia/Kolkata') <= (t."created_at" AT TIME ZONE 'Asia/Kolkata') + interval '10 ms') IS NOT TRUE) AS delayed
 FROM "shop"."Outbox.Event" t
 WHERE t."id" > $1::int8
 ORDER BY t."id" LIMIT $4::int8) k WINDOW w AS (ORDER BY k.id ROWS UNBOUNDED PRECEDING)) r
@@ -32,7 +33,8 @@ ORDER BY r.id;
 SELECT r.id, CASE
   WHEN r.kind = 1 AND (r.nth > $2::int8 OR r.nth > 1 AND r.run > $3::int8) THEN 3 ELSE r.kind END AS kind, r.st, CASE
   WHEN r.kind IN (2, 6) THEN (least(extract(epoch
-FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8 END AS wait, CASE
+FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8
+  WHEN r.delayed THEN 0 END AS wait, CASE
   WHEN r.kind > 0 THEN r.key END AS key, CASE
   WHEN r.kind = 1 THEN r.event_id END AS event_id, CASE
   WHEN r.kind = 1 THEN r.aggregate_type END AS aggregate_type, CASE
@@ -52,7 +54,7 @@ FROM (SELECT t."next_retry_time" AS at, t."id"::int8 AS id, CASE
   WHEN FALSE THEN 5
   WHEN ((t."status" = 'PENDING'::character varying(10) AND t."next_retry_time" IS NOT NULL AND (coalesce(t."retry_count", 0) > 0 OR (coalesce(t."last_error", '') <> ''))) OR t."status" = 'PROCESSING'::character varying(10) OR (t."status" = 'FAILED'::character varying(10) AND NOT (lower(coalesce(t."last_error", '')) LIKE 'discarded:%'))) THEN 4 ELSE 0 END AS kind, CASE
   WHEN (t."status" = 'PENDING'::character varying(10) AND t."next_retry_time" IS NOT NULL AND (coalesce(t."retry_count", 0) > 0 OR (coalesce(t."last_error", '') <> ''))) THEN 1
-  WHEN t."status" = 'PROCESSING'::character varying(10) THEN 2 ELSE 0 END AS st, least(256::int8 + coalesce(pg_column_size(t."payload"), 0) + 0 + 0, 2000000000)::int4 AS size, (t."next_retry_time" AT TIME ZONE 'Asia/Kolkata') AS next, coalesce(t."message_key"::text, t."aggregate_id"::text) AS key, t."event_id"::text AS event_id, t."aggregate_type"::text AS aggregate_type, t."aggregate_id"::text AS aggregate_id, t."event_type"::text AS event_type, t."topic"::text AS topic, coalesce(t."retry_count", 0)::int4 AS attempts, (t."created_at" AT TIME ZONE 'Asia/Kolkata') AS created, NULL::text AS headers, t."payload" AS payload, t."updated_at" AS token
+  WHEN t."status" = 'PROCESSING'::character varying(10) THEN 2 ELSE 0 END AS st, least(256::int8 + coalesce(pg_column_size(t."payload"), 0) + 0 + 0, 2000000000)::int4 AS size, (t."next_retry_time" AT TIME ZONE 'Asia/Kolkata') AS next, coalesce(t."message_key"::text, t."aggregate_id"::text) AS key, t."event_id"::text AS event_id, t."aggregate_type"::text AS aggregate_type, t."aggregate_id"::text AS aggregate_id, t."event_type"::text AS event_type, t."topic"::text AS topic, coalesce(t."retry_count", 0)::int4 AS attempts, (t."created_at" AT TIME ZONE 'Asia/Kolkata') AS created, NULL::text AS headers, t."payload" AS payload, t."updated_at" AS token, (t."next_retry_time" IS NOT NULL AND t."status" = 'PENDING'::character varying(10) AND coalesce(t."retry_count", 0) = 0 AND ((t."next_retry_time" AT TIME ZONE 'Asia/Kolkata') <= (t."created_at" AT TIME ZONE 'Asia/Kolkata') + interval '10 ms') IS NOT TRUE) AS delayed
 FROM "shop"."Outbox.Event" t
 WHERE (t."status" = 'PENDING'::character varying(10) AND t."next_retry_time" IS NOT NULL AND (coalesce(t."retry_count", 0) > 0 OR (coalesce(t."last_error", '') <> ''))) AND t."next_retry_time" <= (statement_timestamp() AT TIME ZONE 'Asia/Kolkata')
 ORDER BY t."next_retry_time", t."id" LIMIT $1::int8) k WINDOW w AS (ORDER BY k.at, k.id ROWS UNBOUNDED PRECEDING)) r

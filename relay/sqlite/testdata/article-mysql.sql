@@ -36,7 +36,11 @@ SELECT 0, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST(
   WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 35000) IS TRUE)), CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END,
-  NULL), CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER), NULL, 0, NULL
+  NULL), CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER), NULL, 0, NULL, ("next_retry_time" IS NOT NULL AND "status" = 'PENDING' AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0 AND (CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END <= CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 10) IS NOT TRUE)
 FROM (SELECT rowid AS postrider_n
 FROM "outbox_event" INDEXED BY "idx_publish_scan"
 WHERE ("status" = 'PROCESSING' AND abs(coalesce(CASE
@@ -88,7 +92,11 @@ SELECT 1, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST(
   WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 35000) IS TRUE)), CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END,
-  NULL), CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER), NULL, 0, NULL
+  NULL), CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER), NULL, 0, NULL, ("next_retry_time" IS NOT NULL AND "status" = 'PENDING' AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0 AND (CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END <= CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 10) IS NOT TRUE)
 FROM (SELECT rowid AS postrider_n
 FROM "outbox_event" INDEXED BY "idx_publish_scan"
 WHERE "status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND coalesce(CASE
@@ -140,7 +148,11 @@ SELECT 2, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST(
   WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 35000) IS TRUE)), CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END,
-  NULL), CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER), NULL, 0, NULL
+  NULL), CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER), NULL, 0, NULL, ("next_retry_time" IS NOT NULL AND "status" = 'PENDING' AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0 AND (CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END <= CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 10) IS NOT TRUE)
 FROM "outbox_event" INDEXED BY "idx_publish_scan"
 WHERE "status" = 'PENDING' AND "next_retry_time" IS NULL
 ORDER BY rowid LIMIT 500;

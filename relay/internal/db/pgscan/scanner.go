@@ -296,7 +296,9 @@ func (s *Scanner) commit(t *tracker, c *selection) relay.Fetched {
 		if s.opts.Claims && r.State == relay.StateSending {
 			got.Reclaimed++
 		}
-		r.Event.NotBefore = r.Due
+		if !r.Due.IsZero() {
+			r.Event.NotBefore = r.Due
+		}
 		got.Events = append(got.Events, r.Event)
 	}
 	for _, r := range c.blockers {

@@ -8,6 +8,10 @@ import "time"
 // next_retry_at, and their events must stay in commit order although clocks differ a little.
 const MinDelay = time.Second
 
+// InPlace is the NotBefore that a scan gives an event whose writer has delayed it, but which keeps the place of its row. It
+// tells the store that a service may be canceling the event, and never leaves the store.
+var InPlace = time.Unix(0, 1)
+
 // Precedes reports whether a scheduled event goes before an event without a schedule: it was written first, and was due by
 // the time that the other was created. A zero time means that this is unknown.
 func Precedes(due time.Time, writtenFirst bool, created time.Time) bool {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db/schedule"
 )
 
 // rowReader scans the number of a part and Table.Columns, which are its fields in this order.
@@ -21,6 +22,7 @@ type rowReader struct {
 	stamp                               sql.NullString // see Lock
 	server                              int64          // see Table.CheckServer
 	tag                                 sql.NullString
+	delayed                             sql.NullBool // see state.Conditions.Delayed
 
 	table *Table
 	dest  []any
@@ -29,7 +31,7 @@ type rowReader struct {
 func newRowReader(t *Table) *rowReader {
 	c := &rowReader{table: t}
 	c.dest = []any{&c.part, &c.row, &c.eventID, &c.aggregateType, &c.aggregateID, &c.eventType, &c.topic, &c.key,
-		&c.payload, &c.headers, &c.state, &c.attempts, &c.created, &c.due, &c.now, &c.stamp, &c.server, &c.tag}
+		&c.payload, &c.headers, &c.state, &c.attempts, &c.created, &c.due, &c.now, &c.stamp, &c.server, &c.tag, &c.delayed}
 	return c
 }
 
@@ -50,6 +52,9 @@ func (c *rowReader) read(rows *sql.Rows) (r row, err error) {
 	e := &r.event
 	if c.key.Valid {
 		e.Key = new(c.key.String)
+	}
+	if c.delayed.Bool {
+		e.NotBefore = schedule.InPlace
 	}
 	e.Headers, e.Malformed = relay.DecodeHeaders(c.headers)
 	if r.number, err = c.table.IDs.Number(e.Row); err != nil || !c.created.Valid {

@@ -8,7 +8,9 @@ import (
 	"github.com/postrider/postrider/relay/internal/db/schedule"
 )
 
-func (r *row) scheduled() bool { return !r.event.NotBefore.IsZero() }
+func (r *row) scheduled() bool {
+	return !r.event.NotBefore.IsZero() && !r.event.NotBefore.Equal(schedule.InPlace)
+}
 
 func anyScheduled(rows []row) bool {
 	return slices.ContainsFunc(rows, func(r row) bool { return r.scheduled() })

@@ -19,6 +19,18 @@ func (t Table) scheduled(c *Conditions, sql SQL) string {
 	return t.HasSchedule(sql, c.Pending, delay)
 }
 
+// delayed is Conditions.Delayed.
+func (t Table) delayed(c *Conditions, sql SQL) string {
+	cols, later := &t.Columns, "TRUE"
+	if cols.NextRetryAt == "" {
+		return "FALSE"
+	}
+	if cols.CreatedAt != "" {
+		later = "(" + sql.Time(cols.NextRetryAt) + " <= " + sql.Plus(sql.Time(cols.CreatedAt), ClockJitter) + ") IS NOT TRUE"
+	}
+	return all(sql.Column(cols.NextRetryAt)+" IS NOT NULL", c.Pending, sql.Attempts+" = 0", later)
+}
+
 // HasSchedule is the condition that a pending row's retry time can only be a schedule from its writer, or FALSE if the table
 // cannot show that. Relays and operators' commands write that column too, and leave an attempt, an error, or a time within
 // afterUpdate of updated_at.

@@ -43,6 +43,9 @@ type Conditions struct {
 	// Scheduled rows are pending, and stand among their key's rows at their due time instead of their id. It is stricter
 	// than HadSchedule, because a mistake would reorder ordinary events. It is never NULL for a row with a status.
 	Scheduled string
+	// Delayed rows are those that a service could cancel until they were due. It is looser than Scheduled, because a
+	// mistake only costs a query.
+	Delayed string
 
 	Claimed, Abandoned string
 	// Dead excludes the rows that an operator has Discarded.
@@ -90,6 +93,7 @@ func (t Table) Conditions(sql SQL) Conditions {
 	}
 	t.addFailures(&c, sql)
 	c.Scheduled = t.scheduled(&c, sql)
+	c.Delayed = t.delayed(&c, sql)
 	var blocking []string
 	for _, part := range []Branch{{c.Failed, relay.StateFailed}, {c.Claimed, relay.StateSending}, {c.Dead, relay.StateDead}} {
 		if part.Condition != "FALSE" && Blocks(part.State, t.SkipDead) {

@@ -1,0 +1,110 @@
+package table
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db/markerr"
+	"github.com/postrider/postrider/relay/internal/db/schedule"
+	"github.com/postrider/postrider/relay/internal/table/mapping"
+)
+
+// withoutCanceled leaves out the events that a service has canceled or may be canceling, and the later events of their keys.
+// Following calls of Fetch read those again.
+//
+// Scans take no locks, so they still see a row that an open transaction has deleted. The writer cancels an event only if it
+// holds the row's lock before the due time, and a scan returns the row only after that time. So a row that is unlocked and
+// unchanged after the scan can no longer be canceled, and no lock needs to outlast this check.
+func (s *Store) withoutCanceled(ctx context.Context, evs []*relay.Event) []*relay.Event {
+	var delayed []*relay.Event
+	for _, e := range evs {
+		if !e.NotBefore.IsZero() && e.Claim == "" { // A claim has locked the row already.
+			delayed = append(delayed, e)
+		}
+		if e.NotBefore.Equal(schedule.InPlace) {
+			e.NotBefore = time.Time{}
+		}
+	}
+	if len(delayed) == 0 {
+		return evs
+	}
+	var due map[relay.RowID]bool
+	var err error
+	if s.SingleWriter() { // Without row locks, an empty write waits for the one transaction that could be deleting a row.
+		_, err = s.db.Write(ctx)
+	}
+	if err == nil {
+		due, err = s.layout.stillDue(ctx, delayed, s.shareLock)
+	}
+	// An error holds the rows back too, since the scan has moved past the whole batch. The relay logs it if it lasts.
+	held := map[relay.RowID]bool{}
+	for _, e := range delayed {
+		held[e.Row] = !due[e.Row]
+	}
+	return s.held.Skip(evs, held, cmp.Or(err, markerr.ErrLocked))
+}
+
+// chooseShareLock does without the lock if the user may not take it, since earlier releases did not need the privilege.
+func (s *Store) chooseShareLock(ctx context.Context) {
+	lock := s.sql.ShareLock()
+	if lock == "" || s.options.ReadOnly || s.options.Claim == relay.ClaimRows || s.m.Columns.NextRetryAt == "" {
+		return
+	}
+	if _, _, err := s.scalar(ctx, "EXPLAIN SELECT 1 FROM "+s.Table+" WHERE FALSE"+lock); !s.db.Denied(err) {
+		s.shareLock = lock
+		return
+	}
+	s.warn("user %[1]s may not lock its rows, so a scheduled event is published if its cancellation commits after the due time; "+
+		"if services cancel events, run: GRANT UPDATE ON %[2]s TO %[1]s", s.User, s.Table)
+}
+
+// stillDue compares event ids and times, because a service may have written another event in place of the one it canceled.
+func (p *plain) stillDue(ctx context.Context, evs []*relay.Event, lock string) (map[relay.RowID]bool, error) {
+	a, due := p.store.SQL(), make(map[relay.RowID]bool, len(evs))
+	for part := range slices.Chunk(evs, idsPerStatement) {
+		ids, read := make([]string, len(part)), make(map[relay.RowID]*relay.Event, len(part))
+		for i, e := range part {
+			ids[i], read[e.Row] = string(e.Row), e
+		}
+		where, args := a.LookUp(ids)
+		rows, err := p.query(ctx, a, fmt.Sprintf("SELECT %s, %s FROM %s WHERE %s AND %s%s",
+			a.Row, a.EventID, cmp.Or(a.IDSource, a.Table), where, unindexed(a.Is.Delayed+" AND "+a.Is.Due), lock), args...)
+		if err != nil {
+			return nil, err
+		}
+		for _, r := range rows {
+			now := relay.Event{Row: relay.RowID(r[0].String), ID: r[1].String}
+			if a.Decode != nil {
+				a.Decode(&now)
+			}
+			due[now.Row] = read[now.Row] != nil && read[now.Row].ID == now.ID
+		}
+	}
+	return due, nil
+}
+
+// stillDue reads the rows again after the lock, which cannot be taken through the join with the companion. It clears
+// NotBefore, because a pass has already put the events in order.
+func (s *mapped) stillDue(ctx context.Context, evs []*relay.Event, lock string) (map[relay.RowID]bool, error) {
+	ids := make([]relay.RowID, len(evs))
+	for i, e := range evs {
+		ids[i] = e.Row
+	}
+	// The condition reads a column outside the id's index, so that MySQL locks the row and not only the index entry.
+	ids, err := s.filter(ctx, ids, s.col(s.m.Columns.NextRetryAt)+" IS NOT NULL", lock)
+	var rows map[relay.RowID]*row
+	if err == nil {
+		rows, err = s.lookup(ctx, ids, mapping.EventID)
+	}
+	due := make(map[relay.RowID]bool, len(rows))
+	for _, e := range evs {
+		r := rows[e.Row]
+		due[e.Row] = r != nil && r.sendable() && r.ID == e.ID && r.delayed.Equal(e.NotBefore)
+		e.NotBefore = time.Time{}
+	}
+	return due, err
+}
