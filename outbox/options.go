@@ -103,6 +103,12 @@ type Options struct {
 	// table and SQLite use UTC.
 	TimeZone *time.Location
 
+	// Untried is an SQL condition that holds for a row only if no relay has claimed it or tried to send it, such as
+	// "status = 'NEW' AND retry_count = 0 AND last_error IS NULL". Writer.Cancel needs it, because a failed row has a
+	// future time too and may be in Kafka. Not every failure raises the retry count. The condition is pasted as it is:
+	// never build it from input. It has a default only for the product's own table.
+	Untried string
+
 	// Set fills further columns of every row with SQL expressions, which the database evaluates:
 	// {"created_at": "NOW()", "status": "'PENDING'"}. Column names are quoted, expressions are
 	// pasted as they are: never build one from input. Nil: no further columns.
@@ -149,6 +155,7 @@ func (o Options) WithDefaults(d Dialect) Options {
 	c.setDefaults()
 	if c.own() {
 		c.NextRetryAt = "next_retry_at"
+		setDefault(&o.Untried, "status = 'NEW' AND retry_count = 0 AND last_error IS NULL")
 		if d == MySQL || d == MariaDB {
 			setDefault(&o.TimeZone, time.UTC)
 		}

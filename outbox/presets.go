@@ -10,6 +10,7 @@ func ArticlePostgres() Options {
 		Required:    Required{Payload: true},
 		PayloadType: JSONB,
 		HeadersType: JSONB,
+		Untried:     "status = 'NEW' AND retry_count = 0",
 	}
 }
 
@@ -28,6 +29,8 @@ func ArticleMySQL() Options {
 		Required:    Required{Topic: true, Payload: true},
 		PayloadType: JSON,
 		Set:         map[string]string{"status": "'PENDING'", "created_at": "NOW()", "updated_at": "NOW()"},
+		// A failure that costs no attempt leaves the row PENDING, and only its short delay shows it.
+		Untried: "status = 'PENDING' AND retry_count = 0 AND next_retry_at > updated_at + INTERVAL 35 SECOND",
 	}
 }
 

@@ -4,9 +4,9 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"hash/crc32"
 	"strings"
 
+	"github.com/postrider/postrider/internal/parkedname"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db"
@@ -14,7 +14,7 @@ import (
 
 const (
 	eventsSuffix = "_parked"
-	stateSuffix  = "_parked_state"
+	stateSuffix  = parkedname.StateSuffix
 )
 
 // derive returns the parts of a name in the outbox table's schema. It fits PostgreSQL's 63 bytes.
@@ -23,12 +23,7 @@ func derive(table, suffix string) []string {
 	if err != nil { // the configuration check reports it
 		parts = []string{table}
 	}
-	name := &parts[len(parts)-1]
-	if len(*name) > 48 {
-		*name = fmt.Sprintf("%s_%08x", strings.ToValidUTF8((*name)[:39], ""), crc32.ChecksumIEEE([]byte(*name)))
-	}
-	*name += suffix
-	return parts
+	return parkedname.Of(parts, suffix)
 }
 
 func quoted(d db.Dialect, table, suffix string) string {
