@@ -112,7 +112,7 @@ func (r *reader) Read(ctx context.Context, q pgscan.Request) (pgscan.Response, e
 	if b := q.Below; b != nil {
 		text, args := sql.below, []any{b.UpTo, b.Busy, b.Blocked, b.Limit}
 		if !b.DueSince.IsZero() {
-			text, args = sql.early, append(args, b.DueSince)
+			text, args = sql.early, append(args, b.DueSince, q.Scheduled == nil)
 		}
 		stmts = append(stmts, stmt{sql: text, args: inLanes(q, args), read: readIDs(&a.Below)})
 		if b.Last && len(b.Blocked) > 0 {

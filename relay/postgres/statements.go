@@ -24,7 +24,7 @@ type statements struct {
 	scheduled      string // limit, bytes, closed keys, busy, keys in replay, whether to return those or the others
 	nextScheduled  string
 	below          string // up to, busy, closed keys, limit
-	early          string // the same, and since when
+	early          string // the same, since when, and whether to include scheduled rows
 	passed         string // up to, closed keys
 	doubts         string // busy, closed keys, limit
 	locks          string // own processes

@@ -129,8 +129,8 @@ func (c *selection) split(first Request, got Response, second Request, more Resp
 // contiguous drops the ready rows above the first ready id that was not read, because they might overtake it.
 func (c *selection) contiguous(ready []Row, first Request, got Response) []Row {
 	unseen := c.tracker.ready.minus(c.done)
-	if b := first.Below; b != nil {
-		c.noReplay = b.DueSince.IsZero()
+	if b := first.Below; b != nil && b.DueSince.IsZero() { // A full page of early rows may be waiting for the replay, so it must not stop that.
+		c.noReplay = true
 		if len(got.Below) == b.Limit {
 			unseen = unseen.union(Spans{{got.Below[b.Limit-1] + 1, math.MaxInt64 - 1}})
 		}

@@ -121,7 +121,8 @@ type BelowQuery struct {
 	Busy    []int64
 	Blocked []string
 	Last    bool // No such query follows, so Response.Skipped is needed too.
-	// DueSince, if set, asks only for rows that were created with a delay and have come due since then, scheduled or not.
+	// DueSince, if set, asks only for rows that were created with a delay and have come due since then. It leaves
+	// those of KindByDueTime to the request's ScheduledQuery, if it has one.
 	DueSince time.Time
 }
 
