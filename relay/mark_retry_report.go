@@ -12,7 +12,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/engine/gate"
 )
 
-const unmarkedHint = "allow the update: look for a lock, constraint, trigger, policy or missing privilege"
+const unmarkedHint = "allow the update: look for a lock (such as an uncommitted Cancel), constraint, trigger, policy or missing privilege"
 
 // firstToName returns the oldest few rows, preferring those known to be rejected on their own.
 func firstToName(rows []*unmarkedRow) []*unmarkedRow {

@@ -23,7 +23,8 @@ type Consumer struct {
 	fence  inbox.Fence
 	parked parkedTable
 
-	replays replayWatch
+	replays   replayWatch
+	recreated sync.Map // the names of such topics, which are read from their start whatever Options.Start says
 
 	client       atomic.Pointer[kgo.Client]
 	cutOff       context.CancelFunc // ends the client's requests, those that wait for other members too
@@ -83,28 +84,48 @@ func (c *Consumer) Run(ctx context.Context) error {
 	if c.err != nil {
 		return c.err
 	}
-	defer c.cut()
+	defer func() { c.cut() }()
 	if err := c.awaitTables(ctx); err != nil || ctx.Err() != nil {
 		return err
 	}
+	c.o.Logger.Info("consumer starting", "group", c.o.Group, "topics", c.o.Topics, "on_failure", c.o.OnFailure.String())
+	for {
+		if err := c.session(ctx); err != nil || ctx.Err() != nil {
+			return err
+		}
+		select {
+		case err := <-c.fatal:
+			return err
+		default:
+		}
+		c.handlers, c.cut = context.WithCancel(context.Background())
+		c.mu.Lock()
+		c.joined = false
+		c.problems = map[string]*problem{}
+		c.ill.Store(false)
+		c.mu.Unlock()
+	}
+}
+
+// session is the life of one Kafka client. It also ends, with nil, when a recreated topic calls for a new client.
+func (c *Consumer) session(ctx context.Context) error {
 	client, err := c.newClient()
 	if err != nil {
 		return err
 	}
 	defer c.cutOff()
 	c.client.Store(client)
-	c.o.Logger.Info("consumer starting", "group", c.o.Group, "topics", c.o.Topics, "on_failure", c.o.OnFailure.String())
 	defer remind(joinPatience, c.tellWaiting)()
 	reading, stop := context.WithCancel(ctx)
 	defer stop()
 	var loops sync.WaitGroup
-	loops.Go(func() { c.watchKafka(reading) })
+	loops.Go(func() { c.watchKafka(reading); stop() })
 	loops.Go(func() { c.poll(reading) })
 	loops.Go(func() { c.commitOften(reading) })
 	loops.Go(func() { c.compareRetention(reading) })
 	loops.Go(func() { c.reportBlocked(reading) })
 	select {
-	case <-ctx.Done():
+	case <-reading.Done():
 	case err = <-c.fatal:
 	}
 	stop()

@@ -33,7 +33,7 @@ const cutTimeout = 2 * time.Second
 
 // assigned takes partitions on. The client fetches them after it returns.
 func (c *Consumer) assigned(_ context.Context, client *kgo.Client, added map[string][]int32) {
-	c.client.CompareAndSwap(nil, client) // callbacks may run before the client's maker returns
+	c.client.Store(client) // callbacks may run before the client's maker returns
 	c.settlePoll()
 	c.mu.Lock()
 	c.joined = true

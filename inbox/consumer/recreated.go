@@ -10,11 +10,12 @@ import (
 	"github.com/postrider/postrider/inbox"
 )
 
-// topicIDs tells a recreated topic by its new id. The client keeps asking for the old one.
+// topicIDs tells a recreated topic by its new id. The client keeps asking for the old one, and some of its
+// versions never resume a topic that is purged and added again. So the consumer replaces the client.
 type topicIDs struct {
 	known    map[string][][16]byte   // Former ids stay, because a broker with stale metadata can report one again.
 	owned    map[string][]*partition // as of the last look that found the topic, since its deletion can start a rebalance
-	replaced map[string]oldTopic     // The client must still forget these.
+	replaced map[string]oldTopic     // the topics that were recreated
 }
 
 // oldTopic is what the consumer had of a topic when it found it recreated.
@@ -27,11 +28,9 @@ func newTopicIDs() topicIDs {
 	return topicIDs{known: map[string][][16]byte{}, owned: map[string][]*partition{}, replaced: map[string]oldTopic{}}
 }
 
-func problemRecreated(topic string) string { return "recreated topic " + topic }
+const problemRecreated = "recreated topic"
 
-// followRecreated moves the consumer to the start of each topic that was recreated. It first finishes the events that it
-// has read from the old one, since no other copy of them is left.
-func (c *Consumer) followRecreated(ids *topicIDs, topics []kmsg.MetadataResponseTopic) {
+func (c *Consumer) findRecreated(ids *topicIDs, topics []kmsg.MetadataResponseTopic) {
 	for _, t := range topics {
 		name := *t.Topic
 		if t.ErrorCode != 0 || t.TopicID == [16]byte{} {
@@ -44,18 +43,24 @@ func (c *Consumer) followRecreated(ids *topicIDs, topics []kmsg.MetadataResponse
 		}
 		ids.owned[name] = c.ownedOf(name)
 	}
-	for name, old := range ids.replaced {
+}
+
+// oldTopicsAreDone reports that topics were recreated, and that the events read from the old ones are finished. No other copy
+// of those is left.
+func (c *Consumer) oldTopicsAreDone(ids *topicIDs) bool {
+	for name := range ids.replaced {
 		if slices.ContainsFunc(c.ownedOf(name), func(p *partition) bool { return p.unfinished() > 0 }) {
-			c.problem(problemRecreated(name), fmt.Errorf("events of the old topic are unfinished, and are lost if group %s stops now", c.o.Group))
-			continue
+			c.problem(problemRecreated, fmt.Errorf("events of the old topic %s are unfinished, and are lost if this consumer stops now", name))
+			return false
 		}
-		delete(ids.replaced, name)
-		c.solve(problemRecreated(name))
+	}
+	for name, old := range ids.replaced {
 		for _, p := range old.partitions { // A rebalance may have taken some with their events.
 			old.unread += p.unfinished()
 		}
-		c.readAgain(name, old.unread)
+		c.reportRecreated(name, old.unread)
 	}
+	return len(ids.replaced) > 0
 }
 
 // restart makes the group's offsets in a topic 0, and returns how many records are known to be gone unread. An offset of the
@@ -75,8 +80,8 @@ func (c *Consumer) restart(topic string, partitions int) (unread int64) {
 	return unread
 }
 
-// readAgain applies Options.OffsetLost if events are known to be lost, or could be taken for duplicates.
-func (c *Consumer) readAgain(topic string, unread int64) {
+// reportRecreated applies Options.OffsetLost if events are known to be lost, or could be taken for duplicates.
+func (c *Consumer) reportRecreated(topic string, unread int64) {
 	_, watermark := c.fence.(*inbox.Watermark)
 	byOffset := slices.Contains(c.o.Topics, topic) && (watermark || c.o.ID.Missing == inbox.IDFromPosition)
 	if c.o.OffsetLost == StopOnLoss && (unread > 0 || byOffset) {
@@ -86,11 +91,7 @@ func (c *Consumer) readAgain(topic string, unread int64) {
 		return
 	}
 	c.o.Logger.Warn("topic was recreated; continuing from its start", "group", c.o.Group, "topic", topic, "known_unread", unread)
-	client := c.client.Load()
-	client.PurgeTopicsFromClient(topic)
-	if slices.Contains(c.topics(), topic) {
-		client.AddConsumeTopics(topic)
-	}
+	c.recreated.Store(topic, true)
 }
 
 func (c *Consumer) ownedOf(topic string) []*partition {

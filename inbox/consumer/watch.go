@@ -29,7 +29,8 @@ type standstill struct {
 	since time.Time
 }
 
-// watchKafka runs beside the readers. Nothing waits for it: what can be read is read meanwhile.
+// watchKafka runs beside the readers. Nothing waits for it: what can be read is read meanwhile. It returns early if the
+// client must be replaced.
 func (c *Consumer) watchKafka(ctx context.Context) {
 	w := kafkaWatch{Consumer: c, topicIDs: newTopicIDs()}
 	every := min(lookEvery, c.o.stallAfter()/2)
@@ -37,6 +38,9 @@ func (c *Consumer) watchKafka(ctx context.Context) {
 		pause := min(every, c.o.Retry.pause(n))
 		if w.look(ctx) {
 			n, pause = 0, every
+		}
+		if w.oldTopicsAreDone(&w.topicIDs) {
+			return
 		}
 		c.settleDatabase()
 		sleep(ctx, pause)
@@ -60,7 +64,7 @@ func (w *kafkaWatch) look(ctx context.Context) bool {
 		w.client.Load().ForceMetadataRefresh()
 	}
 	w.missing = missing
-	w.followRecreated(&w.topicIDs, topics)
+	w.findRecreated(&w.topicIDs, topics)
 	w.lookAtPartitions(ctx)
 	return missing == 0
 }

@@ -26,7 +26,8 @@ import (
 const maxRounds = 100
 
 // Deliver hands events to a consumer that is not running, in order, and returns the first error of a handler. An event is
-// an outbox.Event or a typed value. One without an id gets a new one, and NotBefore is ignored.
+// an outbox.Event or a typed value. One without an id gets a new one. Its NotBefore and its topic are ignored.
+// Wrong options, registrations or tables end the test.
 func Deliver(t testing.TB, c *consumer.Consumer, events ...outbox.Typed) error {
 	t.Helper()
 	direct := open(t, c)
