@@ -69,7 +69,11 @@ func (r *rig) consumeInto(source *rig, deadTopic string, policy consumer.Policy,
 		cancel()
 		running.Wait()
 	}
-	r.t.Cleanup(c.stop)
+	r.t.Cleanup(func() {
+		if c.stop(); r.t.Failed() {
+			r.t.Log("the consumer's log:\n" + c.log.String())
+		}
+	})
 	return c
 }
 
