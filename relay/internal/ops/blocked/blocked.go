@@ -103,7 +103,8 @@ func (g *Group) match(ctx context.Context, key string, rows, records map[place][
 			known[row.ID] = row
 		}
 		for _, record := range records[at] {
-			if row, ok := known[record.ID]; ok {
+			// An event that has failed again is dead, although its retry looks unread until the group's next commit.
+			if row, ok := known[record.ID]; ok && (row.State != Dead || record.State != Retrying) {
 				record.At, record.State = row.At, strings.Replace(record.State, orphan, Dead, 1)
 				known[record.ID] = record
 			}

@@ -52,9 +52,9 @@ func (r *rig) consumeInto(source *rig, deadTopic string, policy consumer.Policy,
 		assert.NoError(r.t, consumer.New(consumer.Options{
 			Group: name, Topics: []string{name}, DB: r.db, Dialect: dialectOfRig(r), OnFailure: policy, RetryTopics: retries, DeadLetterTopic: deadTopic,
 			Kafka:        []kgo.Opt{kgo.SeedBrokers(r.brokers), kgo.MetadataMinAge(100 * time.Millisecond)},
-			CreateTopics: &consumer.CreateTopics{Partitions: 1},
-			Logger:       slog.New(slog.NewJSONHandler(&c.log, nil)),
-			Hooks:        consumer.Hooks{Blocked: func(_, _ string, keys int) { c.blocked.Store(int64(keys)) }},
+			CreateTopics: &consumer.CreateTopics{Partitions: 1}, CommitInterval: r.commitInterval,
+			Logger: slog.New(slog.NewJSONHandler(&c.log, nil)),
+			Hooks:  consumer.Hooks{Blocked: func(_, _ string, keys int) { c.blocked.Store(int64(keys)) }},
 			Handler: func(ctx context.Context, tx *sql.Tx, e consumer.Event) (err error) {
 				if err = errors.New("no such account"); e.ID != "e1" || c.fixed.Load() {
 					_, err = tx.ExecContext(ctx, fmt.Sprintf("INSERT INTO effects (event_id, message_key) VALUES ('%s', '%s')", e.ID, e.Key))

@@ -49,6 +49,7 @@ func TestPrunedInbox_ReplayAndReleaseDoNotApplyAnEventAgain(t *testing.T) {
 		r.ownTable()
 		r.pruneInbox()
 		r.produceRecords(r.agedRecord("old1", 40), r.agedRecord("old2", 39), r.agedRecord("new", 0))
+		r.commitInterval = time.Hour // The replayed records still look unread when they have failed again.
 		c := r.consumeWith(r, consumer.Park, consumer.RetryTopic{Delay: time.Millisecond})
 		c.awaitDeadLetters(3)
 		r.replayDeadLetters()

@@ -48,6 +48,8 @@ type rig struct {
 	env     []string
 	written int // events that insert has written
 
+	commitInterval time.Duration // of the consumers that consumeInto starts; 0 for the default
+
 	release *release // whose binary runs the commands; nil for the checkout's
 }
 
