@@ -63,6 +63,9 @@ func (s *tableDriver) describe(a *sqlstore.Admin) {
 	if l.is.Scheduled != "FALSE" && !l.hasTimeIndex() {
 		a.ScheduleIndex = l.createIndex("INDEX", l.cols.Status, l.cols.NextRetryAt, l.cols.ID)
 	}
+	if l.hasStatusTimeIndex() && !l.is.FailedIsNew { // Otherwise new rows that are not due may block their keys.
+		a.DueSource = l.dueSource
+	}
 	if l.own || l.statusIndex {
 		a.RareOrder = a.Row + " + 0" // keeps the planner from walking the primary key
 	}

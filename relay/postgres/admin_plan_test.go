@@ -61,3 +61,32 @@ func TestAdmin_ListsTheBacklogWithoutReadingTheHistory(t *testing.T) {
 	require.Len(t, rows, 2)
 	require.Equal(t, []string{"e1", "e19990"}, []string{rows[0].ID, rows[1].ID})
 }
+
+func TestAdmin_FindsTheNextEventWithoutReadingScheduledOnes(t *testing.T) {
+	t.Parallel()
+	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), articleDDL)
+	const insert = "INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, next_retry_at) "
+	exec(t, s.conn(), "ALTER TABLE outbox_events ALTER next_retry_at DROP NOT NULL; "+
+		insert+`SELECT 's' || n, 'Order', 'k' || n, 'T', '{}', now() + interval '2 days' FROM generate_series(1, 20000) n; ANALYZE outbox_events`)
+	a := s.open(func(o *relay.StoreOptions) { o.Table = articleTable() }).SQL()
+	query := a.Query
+	a.Query = func(ctx context.Context, sql string, args ...any) ([]backend.Row, error) {
+		plan, err := query(ctx, "EXPLAIN (ANALYZE, TIMING OFF) "+sql, args...)
+		require.NoError(t, err)
+		for _, line := range plan {
+			require.NotRegexp(t, `Rows Removed by Filter: \d{4}`, line[0].String, sql)
+		}
+		return query(ctx, sql, args...)
+	}
+	next, err := a.NextDue(t.Context())
+	require.NoError(t, err)
+	require.Nil(t, next)
+	for _, at := range []string{"NULL", "now() - interval '2 days'", "'infinity'"} {
+		exec(t, s.conn(), insert+"VALUES ('due', 'Order', 'k', 'T', '{}', "+at+")")
+		next, err = a.NextDue(t.Context())
+		require.NoError(t, err)
+		require.NotNil(t, next, at)
+		require.Equal(t, "due", next.ID)
+		exec(t, s.conn(), "DELETE FROM outbox_events WHERE event_id = 'due'")
+	}
+}

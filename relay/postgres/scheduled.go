@@ -3,6 +3,7 @@ package postgres
 import (
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -31,10 +32,28 @@ func (l *layout) scheduledQueries(s *statements, id string, mine func(param int)
 
 // hasTimeIndex reports whether an index keeps the rows that are due apart from those that wait.
 func (l *layout) hasTimeIndex() bool {
+	return l.hasStatusTimeIndex() || l.hasIndexOn(l.cols.NextRetryAt)
+}
+
+func (l *layout) hasStatusTimeIndex() bool { return l.hasIndexOn(l.cols.Status, l.cols.NextRetryAt) }
+
+// hasIndexOn reports whether an index begins with the columns.
+func (l *layout) hasIndexOn(columns ...string) bool {
 	return slices.ContainsFunc(l.catalog.indexes, func(x backend.Index) bool {
-		i := slices.Index(x.Columns, l.cols.NextRetryAt)
-		return i == 0 || i == 1 && x.Columns[0] == l.cols.Status
+		return len(x.Columns) >= len(columns) && slices.Equal(x.Columns[:len(columns)], columns)
 	})
+}
+
+// dueSource implements sqlstore.Indexes.DueSource. It splits itsTime into three ranges of the index on the status and the
+// time, because PostgreSQL uses no index for OR without bitmap scans.
+func (l *layout) dueSource(limit int) string {
+	at := l.col(l.cols.NextRetryAt, "timestamptz")
+	var ranges []string
+	for _, due := range []string{" IS NULL", " <= " + l.now(l.cols.NextRetryAt), " = 'infinity'"} {
+		ranges = append(ranges, fmt.Sprintf("(SELECT %s FROM %s t WHERE %s AND %s%s ORDER BY %[4]s LIMIT %[6]d)",
+			l.mappedColumns(), l.table, l.is.Pending, at, due, limit))
+	}
+	return "(" + strings.Join(ranges, " UNION ALL ") + ") t"
 }
 
 func (r *reader) askScheduled(q pgscan.Request, weighed int64, a *pgscan.Response) []stmt {

@@ -80,7 +80,11 @@ func (a *Admin) NextDue(ctx context.Context) (next *relay.EventRow, err error) {
 	if err != nil {
 		return nil, err
 	}
-	l.from = a.newSource(ctx, maxCounted)
+	if a.DueSource != nil {
+		l.from = a.DueSource(maxCounted)
+	} else {
+		l.from = a.newSource(ctx, maxCounted)
+	}
 	var blocked map[string]int64
 	visited := 0
 	err = a.candidates(ctx, l, func(ids []string) (err error) {
