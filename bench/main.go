@@ -52,6 +52,9 @@ type settings struct {
 	profile  string
 	env      []string      // further settings of a tailing contender
 	away     time.Duration // to the database and back
+	trip     time.Duration // from a contender to the database or the broker, and back
+	network  network       // adds that trip
+	bulk     bool          // tail-drain: large transactions of identical payloads
 	plans    bool          // show how the article's claim is planned
 }
 
@@ -78,9 +81,11 @@ func main() {
 	flag.IntVar(&s.batch, "batch", 100, "inbox: events a transaction, where it is more than one")
 	flag.IntVar(&s.handlers, "handlers", 32, "inbox: handlers side by side")
 	flag.StringVar(&s.topic, "topic", "", "inbox-alone: a topic that inbox-memory has filled")
-	flag.StringVar(&s.only, "only", "", "tail-*, idle: a comma-separated list of raw, debezium, pg_recvlogical, leave, mark, mark-at-least-once, poll, poll-at-least-once, each relay also with @before; scheduled: companion or log-only; lanes: just this ending; inbox: just this contender, as it is shown; drain: just this contender: row-at-a-time, ceiling, single, at-least-once, exactly-once, debezium, debezium tuned")
+	flag.StringVar(&s.only, "only", "", "tail-*, idle: a comma-separated list of raw, debezium, pg_recvlogical, leave, mark, mark-at-least-once, poll, poll-article, poll-at-least-once, each relay also with @before; scheduled: companion or log-only; lanes: just this ending; inbox: just this contender, as it is shown; drain: just this contender: row-at-a-time, ceiling, single, at-least-once, exactly-once, debezium, debezium tuned")
 	flag.StringVar(&s.delivery, "delivery", "", "latency, wake, lanes, flat, uuid, protect, idle, memory: at-least-once or exactly-once, with claim: lanes, or single; empty: the product's defaults")
 	flag.DurationVar(&s.away, "away", 0, "put a network with this round trip before the database, as between two machines: 500us")
+	flag.DurationVar(&s.trip, "round-trip", 0, "tail-*: put a network with this round trip between the contender and both the database and the broker: 2ms")
+	flag.BoolVar(&s.bulk, "bulk", false, "tail-drain: write the backlog in large transactions of identical payloads, instead of one varied event per transaction")
 	flag.StringVar(&s.profile, "cpuprofile", "", "write a CPU profile of the run to this file")
 	flag.IntVar(&s.seconds, "seconds", 20, "latency, tail-latency, wake, inbox-memory: how long")
 	flag.Usage = func() {
@@ -91,9 +96,11 @@ func main() {
 			"  convert    drain in each record format, compared with raw payloads\n"+
 			"  kafka3     exactly-once drain on the broker at -kafka3, compared with the one at -kafka\n"+
 			"  debezium   the same backlog and the same traffic for Debezium, the ceiling and both deliveries\n"+
-			"  tail-drain    speed and CPU on a backlog of -events: log-only mode, polling, tuned Debezium and a raw decode-and-produce loop\n"+
+			"  tail-drain    speed and CPU on a backlog of -events: log-only mode, polling and tuned Debezium, with one event per transaction\n"+
 			"  tail-latency  latency and CPU of every mode and tuned Debezium at each of -rates\n"+
 			"  tail-memory   peak memory of both tailing modes for one transaction of -events\n"+
+			"  replicas   database CPU and latency with 8 relays against 1, on a backlog of -events and at -rate\n"+
+			"  replicas-limited  drain of -events by 1, 2 and 4 relays that each get a tenth of a core\n"+
 			"  lanes      two relays beside one: drain, and how long lanes stand still when one of two is killed, frozen, stopped\n"+
 			"  tenants    one process over -tenants schemas: drain of -events compared with one outbox, a quiet tenant's latency, and the cost at rest\n"+
 			"  inbox      events a second that a consumer applies, compared with a row-at-a-time consumer, without the inbox, and the raw loop\n"+
@@ -146,8 +153,15 @@ func run(ctx context.Context, s settings, what []string) error {
 		defer pprof.StopCPUProfile()
 	}
 	if s.away > 0 {
+		far, err := newNetwork(ctx, s, s.away)
+		if err != nil {
+			return err
+		}
+		s.database = far.databaseURL(s.database)
+	}
+	if s.trip > 0 {
 		var err error
-		if s.database, err = away(ctx, s.database, s.away); err != nil {
+		if s.network, err = newNetwork(ctx, s, s.trip); err != nil {
 			return err
 		}
 	}
@@ -160,6 +174,7 @@ func run(ctx context.Context, s settings, what []string) error {
 		"tenants": tenants, "soak": soak, "uuid": uuidDrain, "kafka3": kafka3, "protect": protectCost, "convert": convertCost,
 		"console-pages": consolePages, "console-drain": consoleDrain,
 		"tail-drain": tailDrain, "tail-latency": tailLatency, "tail-memory": tailMemory,
+		"replicas": replicas, "replicas-limited": limitedReplicas,
 		"prune": pruneSpeed, "prune-load": pruneLoad, "prune-memory": pruneMemory,
 		"inbox": inboxBeside, "inbox-memory": inboxMemory, "inbox-alone": inboxAlone,
 	}

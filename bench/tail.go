@@ -13,7 +13,7 @@ import (
 
 // tailDrain measures -rounds drains per contender, in alternating order. Those that only read the log share a backlog.
 func tailDrain(ctx context.Context, s settings) error {
-	names, err := selectTailers(ctx, s, "raw", "debezium", "leave", "poll")
+	names, err := selectTailers(ctx, s, "debezium", "leave", "poll")
 	if err != nil {
 		return err
 	}
@@ -78,7 +78,12 @@ func drainBacklog(ctx context.Context, s settings, names []string, report func(s
 			return err
 		}
 	}
-	if err := b.fill(ctx, s.events, s.size, s.keys, b.topic); err != nil {
+	if s.bulk {
+		err = b.fill(ctx, s.events, s.size, s.keys, b.topic)
+	} else {
+		err = b.commitEach(ctx)
+	}
+	if err != nil {
 		return err
 	}
 	if stream {
@@ -171,6 +176,13 @@ func tailLatency(ctx context.Context, s settings) error {
 			medians = append(medians, median(column))
 		}
 		printLatency(row, medians)
+	}
+	fmt.Println("\nmedians of each round's ratio to Debezium")
+	for _, row := range rows {
+		name, rate, _ := strings.Cut(row, " ")
+		if peer := results[fmt.Sprintf("%-20s %6s", "debezium", strings.TrimSpace(rate))]; peer != nil && name != "debezium" {
+			fmt.Printf("%s %8.2f %8.2f\n", row, median(pairs(results[row][0], peer[0], quotient)), median(pairs(results[row][1], peer[1], quotient)))
+		}
 	}
 	return nil
 }

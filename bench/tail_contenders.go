@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"net"
 	"net/http"
 	"net/url"
 	"slices"
@@ -27,7 +28,11 @@ var relayModes = map[string][]string{
 	"mark-at-least-once": {"POSTRIDER_RELAY_SOURCE=tail", "POSTRIDER_RELAY_DELIVERY=at-least-once"},
 	"poll-at-least-once": {"POSTRIDER_RELAY_DELIVERY=at-least-once"},
 	"poll":               {"POSTRIDER_RELAY_SOURCE=poll"},
+	pollArticle:          {"POSTRIDER_OUTBOX_PRESET=article-postgres", "POSTRIDER_TOPIC=${aggregate_type}"},
 }
+
+// pollArticle polls the table of the article about PostgreSQL, which has a status index and JSONB payloads.
+const pollArticle = "poll-article"
 
 // before is the suffix that runs a relay mode with the binary at -before.
 const before = "@before"
@@ -73,6 +78,11 @@ func (b *tailBed) launch(ctx context.Context, name string) (t tailer, pid int, e
 		return nil, 0, errors.New(streamOnly + " publishes nothing, so only tail-drain measures it")
 	default:
 		mode, earlier := strings.CutSuffix(name, before)
+		if mode == pollArticle {
+			if err := b.useArticleTable(ctx); err != nil {
+				return nil, 0, err
+			}
+		}
 		r := &relayTailer{b: b, env: slices.Concat(relayModes[mode], b.s.env), binary: b.s.before}
 		if !earlier {
 			if r.binary, err = buildProgram(ctx); err != nil {
@@ -90,7 +100,7 @@ func (b *tailBed) launch(ctx context.Context, name string) (t tailer, pid int, e
 	}
 	b.atClose(func(context.Context) { t.stop() })
 	for began := time.Now(); time.Since(began) < stallLimit; {
-		if err := b.insert(ctx, b.db, 1, b.s.size, 1, b.primer); err != nil {
+		if err := b.prime(ctx); err != nil {
 			return nil, 0, err
 		}
 		time.Sleep(250 * time.Millisecond)
@@ -101,6 +111,25 @@ func (b *tailBed) launch(ctx context.Context, name string) (t tailer, pid int, e
 	return nil, 0, fmt.Errorf("%s published nothing in %s", name, stallLimit)
 }
 
+// prime writes an event that shows whether a contender has started.
+func (b *tailBed) prime(ctx context.Context) error {
+	if !b.article {
+		return b.insert(ctx, b.db, 1, b.s.size, 1, b.primer)
+	}
+	_, err := b.db.ExecContext(ctx, insertHead+") VALUES (gen_random_uuid(), $1, 'primer', 'OrderCreated', '{}', NULL)", b.primer)
+	return err
+}
+
+// useArticleTable replaces Postrider's table.
+func (b *tailBed) useArticleTable(ctx context.Context) error {
+	if b.dialect != outbox.Postgres || b.s.bulk {
+		return errors.New(pollArticle + " needs PostgreSQL, and has no -bulk backlog")
+	}
+	b.article = true
+	_, err := b.db.ExecContext(ctx, "DROP SCHEMA public CASCADE; CREATE SCHEMA public; "+articlePostgres.create)
+	return err
+}
+
 type relayTailer struct {
 	b      *tailBed
 	binary string
@@ -109,17 +138,25 @@ type relayTailer struct {
 }
 
 func (t *relayTailer) start(ctx context.Context) (int, error) {
-	apply, err := startBinary(ctx, t.binary, t.b.bed, t.b.s, "bench", t.env, []string{"schema", "apply"})
+	err := t.applySchema(ctx)
 	if err != nil {
-		return 0, err
-	}
-	if err := apply.wait(); err != nil {
 		return 0, fmt.Errorf("schema apply: %w", err)
 	}
 	if t.child, err = startBinary(ctx, t.binary, t.b.bed, t.b.s, "bench", t.env, []string{"run"}); err != nil {
 		return 0, err
 	}
 	return t.child.cmd.Process.Pid, nil
+}
+
+func (t *relayTailer) applySchema(ctx context.Context) error {
+	if t.b.article {
+		return nil
+	}
+	apply, err := startBinary(ctx, t.binary, t.b.bed, t.b.s, "bench", t.env, []string{"schema", "apply"})
+	if err != nil {
+		return err
+	}
+	return apply.wait()
 }
 
 func (t *relayTailer) stop() {
@@ -148,6 +185,10 @@ func (t *connectTailer) start(ctx context.Context) (int, error) {
 	config, err := d.connector(b.bed)
 	if err != nil {
 		return 0, err
+	}
+	if far := b.s.network; far.kafka != "" {
+		_, config["database.port"], _ = net.SplitHostPort(far.database)
+		config["producer.override.bootstrap.servers"] = far.kafka
 	}
 	if b.dialect != outbox.Postgres {
 		maps.Copy(config, map[string]string{

@@ -29,6 +29,7 @@ type tailBed struct {
 	topic, primer          string // primer takes the events that show that a contender has started
 	brokerPID, databasePID int
 	created                time.Time
+	article                bool // The table is that of pollArticle.
 }
 
 func newTailBed(ctx context.Context, s settings) (*tailBed, error) {

@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"fmt"
-	"strings"
 	"sync"
 	"time"
 
@@ -41,14 +40,13 @@ func (p *probe) of(id string) *passage {
 // write commits n transactions at the rate, over eight connections.
 func (p *probe) write(ctx context.Context, b *bed, s settings, topic string, n int) error {
 	w := outbox.New(b.dialect, outbox.Options{})
-	body := []byte(`{"note":"` + strings.Repeat("x", max(s.size-11, 0)) + `"}`)
 	due := make(chan int)
 	g, ctx := errgroup.WithContext(ctx)
 	for range 8 {
 		g.Go(func() error {
 			for i := range due {
-				e := outbox.Event{ID: outbox.NewID(), AggregateType: "Order", AggregateID: fmt.Sprintf("ORD-%d", i%s.keys),
-					Type: "OrderCreated", Topic: topic, Payload: body}
+				e := outbox.Event{ID: outbox.NewID(), AggregateType: "Order", AggregateID: orderKey(i, s.keys),
+					Type: "OrderCreated", Topic: topic, Payload: orderPayload(i, s.size)}
 				if err := b.commit(ctx, w, e); err != nil {
 					return err
 				}
