@@ -47,6 +47,10 @@ type Batch struct {
 	After   Position // at or past the last change; it also advances while the outbox is idle
 	// CaughtUp means that everything committed before the stream was opened has now been returned.
 	CaughtUp bool
+	// Behind means that the reader has fallen behind the writers, if it can tell.
+	Behind bool
+	// More means that further changes are ready, for which the batch had no room.
+	More bool
 }
 
 // ErrPositionLost means that the log no longer holds a position, or is not the log that it came from.

@@ -42,6 +42,15 @@ type position struct {
 	table   tableState // cdc.Position.Table
 }
 
+// add records that a transaction is done. It avoids parsing the usual kind of GTID, which costs a tenth of a small transaction.
+func (p *position) add(t *transaction) error {
+	if set, ok := p.done.(*gomysql.MysqlGTIDSet); ok && t.plain != nil {
+		set.AddGTID([16]byte(t.plain.SID), t.plain.GNO)
+		return nil
+	}
+	return p.done.Update(t.gtid)
+}
+
 // format returns the fields that are the same on every server.
 func (p *position) format(flavor string) string {
 	text := flavor + "=" + p.done.String()

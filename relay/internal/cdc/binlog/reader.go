@@ -125,7 +125,7 @@ func (r *reader) apply(ctx context.Context, t *transaction) (err error) {
 	if err != nil {
 		return err
 	}
-	if err := r.position.done.Update(t.gtid); err != nil {
+	if err := r.position.add(t); err != nil {
 		return err
 	}
 	return r.follow(ctx, t)

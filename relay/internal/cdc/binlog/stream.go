@@ -128,6 +128,7 @@ func (s *stream) take(maxEvents int, maxBytes int64) (b cdc.Batch, news bool, er
 		c := head.Changes[0]
 		n := c.Event.Size()
 		if len(b.Changes) > 0 && (len(b.Changes) >= maxEvents || size+n > maxBytes) {
+			b.More = true
 			break
 		}
 		size += n

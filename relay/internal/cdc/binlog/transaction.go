@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"regexp"
 	"slices"
+	"strconv"
 	"strings"
 	"time"
 	"unicode"
@@ -34,6 +35,7 @@ type insert struct {
 // transaction is the group of events under one GTID.
 type transaction struct {
 	gtid, xid  string
+	plain      *replication.GTIDEvent // It is set for a MySQL GTID without a tag.
 	start      coordinate
 	outcome    outcome
 	begun      bool       // otherwise the group ends with its first statement
@@ -147,7 +149,7 @@ func begin(e *replication.BinlogEvent, end coordinate) *transaction {
 		if body.GNO == 0 {
 			return &transaction{start: start}
 		}
-		return &transaction{start: start, gtid: fmt.Sprintf("%s:%d", formatUUID(body.SID), body.GNO)}
+		return &transaction{start: start, plain: body, gtid: string(strconv.AppendInt(append(formatUUID(body.SID), ':'), body.GNO, 10))}
 	}
 	return nil
 }

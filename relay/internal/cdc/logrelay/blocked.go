@@ -17,6 +17,15 @@ const maxBlockedKeys = 50_000
 type blockedKeys struct {
 	keys    map[string]bool // nil until loaded
 	expires time.Time
+	next    chan keyLookup // It is nil unless a reload is under way, and nothing was parked since that began.
+}
+
+// keyLookup is the result of a query for the blocked keys.
+type keyLookup struct {
+	keys  []string
+	err   error
+	ended time.Time
+	rest  time.Duration // The query gets a tenth of the time at most.
 }
 
 // reloadAfter bounds how long after it expires the cache can miss an event that was replayed, retried or has come due.
@@ -27,6 +36,7 @@ const reloadAfter = time.Second
 const NoticedWithin = 2 * reloadAfter
 
 func (b *blockedKeys) add(events []*relay.Event) {
+	b.next = nil // Its query may have run before these were stored.
 	for _, e := range events {
 		if b.keys != nil && e.Key != nil {
 			b.keys[*e.Key] = true
@@ -42,34 +52,56 @@ func (b *blockedKeys) needsRefresh(changes []cdc.Change) bool {
 		slices.ContainsFunc(changes, func(c cdc.Change) bool { return c.Event.Key != nil && b.keys[*c.Event.Key] })
 }
 
+// refreshBlocked reloads the cache a little early and beside the publishing, so that steady traffic does not wait for the
+// query's round trips.
 func (s *session) refreshBlocked(ctx context.Context, changes []cdc.Change) error {
+	select {
+	case found := <-s.blocked.next:
+		if found.err == nil && len(found.keys) <= maxBlockedKeys { // Otherwise the query below meets the problem again.
+			s.useBlocked(found)
+		}
+	default:
+	}
 	if !s.blocked.needsRefresh(changes) {
+		if s.blocked.next == nil && time.Since(s.blocked.expires) > reloadAfter*3/4 {
+			next := make(chan keyLookup, 1)
+			s.blocked.next = next
+			s.lookups.Go(func() { next <- s.lookUpBlocked(ctx) })
+		}
 		return nil
 	}
 	for first := true; ; first = false {
-		began := time.Now()
-		keys, err := s.o.Parked.BlockedKeys(ctx, maxBlockedKeys+1)
-		if err != nil {
-			return err
+		found := s.lookUpBlocked(ctx)
+		if found.err != nil {
+			return found.err
 		}
-		rest := 9 * time.Since(began) // the query gets a tenth of the time at most
-		if len(keys) <= maxBlockedKeys {
-			before := s.blocked.keys
-			s.blocked = blockedKeys{make(map[string]bool, len(keys)), time.Now().Add(min(rest, time.Minute))}
-			for _, key := range keys {
-				s.blocked.keys[key] = true
-				delete(before, key)
-			}
-			if before == nil || len(before) > 0 {
-				s.term.KeysUnblocked()
-			}
+		if len(found.keys) <= maxBlockedKeys {
+			s.useBlocked(found)
 			return nil
 		}
 		if first {
 			s.o.Logger.Warn("too many keys have parked events; new events wait in the log until those are sent or discarded", "limit", maxBlockedKeys)
 		}
-		if err := sleep(ctx, min(max(rest, time.Second), time.Minute)); err != nil {
+		if err := sleep(ctx, max(found.rest, time.Second)); err != nil {
 			return err
 		}
+	}
+}
+
+func (s *session) lookUpBlocked(ctx context.Context) keyLookup {
+	began := time.Now()
+	keys, err := s.o.Parked.BlockedKeys(ctx, maxBlockedKeys+1)
+	return keyLookup{keys, err, time.Now(), min(9*time.Since(began), time.Minute)}
+}
+
+func (s *session) useBlocked(found keyLookup) {
+	before := s.blocked.keys
+	s.blocked = blockedKeys{keys: make(map[string]bool, len(found.keys)), expires: found.ended.Add(found.rest)}
+	for _, key := range found.keys {
+		s.blocked.keys[key] = true
+		delete(before, key)
+	}
+	if before == nil || len(before) > 0 {
+		s.term.KeysUnblocked()
 	}
 }

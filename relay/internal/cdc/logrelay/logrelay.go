@@ -43,7 +43,7 @@ const (
 	SnapshotNever
 )
 
-// Options configures a Relay. All fields but Snapshot and OnDrained are required.
+// Options configures a Relay. All fields but BatchInterval, Snapshot and OnDrained are required.
 type Options struct {
 	Name       string // outbox.name
 	Log        cdc.Log
@@ -55,6 +55,8 @@ type Options struct {
 	Snapshot   Snapshot
 	Hooks      relay.Hooks
 	Logger     *slog.Logger
+	// BatchInterval is relay.Options.BatchInterval.
+	BatchInterval time.Duration
 	// OnPhase is called when the leader starts a snapshot, and with false when it starts streaming.
 	OnPhase func(snapshot bool)
 	// OnParked is called after events were parked.

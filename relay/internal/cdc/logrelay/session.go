@@ -3,11 +3,11 @@ package logrelay
 import (
 	"context"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
-	"github.com/postrider/postrider/relay/internal/engine/budget"
 )
 
 // idleCheckpoint is how often a position that moved without events is committed, so that the log can be discarded.
@@ -20,16 +20,19 @@ type session struct {
 	stored    *Checkpoint  // the last one committed
 	done      cdc.Position // everything up to here is published or parked
 	blocked   blockedKeys
+	lookups   sync.WaitGroup // of blocked keys, in the background
 	sentRows  sentRows
 	records   []relay.Record // reused between batches
 	bookmarks bookmarks
-	pacer     budget.Pacer
 
 	parkedBehind bool // The parked table is older than the checkpoint, or does not exist.
 }
 
 // run never returns nil.
 func (s *session) run(ctx context.Context) error {
+	defer s.lookups.Wait()
+	ctx, cancel := context.WithCancel(ctx)
+	defer cancel()
 	if err := s.locate(ctx); err != nil {
 		return err
 	}
@@ -86,13 +89,26 @@ func (s *session) run(ctx context.Context) error {
 			s.o.OnDrained()
 			<-ctx.Done()
 		}
-		if n := len(batch.Changes); n > 0 && n < s.o.Batch && batch.CaughtUp {
-			s.pacer.Started(began)
-			s.pacer.Observe(n, time.Since(began))
-			_ = sleep(ctx, s.pacer.Wait(time.Now())) // the loop's condition sees a cancellation
+		if wait := s.spacingAfter(batch) - time.Since(began); wait > 0 {
+			_ = sleep(ctx, wait) // The loop's condition sees a cancellation.
 		}
 	}
 	return ctx.Err()
+}
+
+// catchUpSpacing lets batches fill while the reader is behind. A small transaction costs a broker nearly as much as a
+// large one, and these events are late already.
+const catchUpSpacing = 50 * time.Millisecond
+
+// spacingAfter returns how long after the start of a batch the next may start.
+func (s *session) spacingAfter(batch cdc.Batch) time.Duration {
+	switch n := len(batch.Changes); {
+	case n == 0 || n >= s.o.Batch || batch.More:
+		return 0
+	case batch.Behind || !batch.CaughtUp:
+		return max(catchUpSpacing, s.o.BatchInterval)
+	}
+	return s.o.BatchInterval
 }
 
 // replay rereads the last committed batch if it parks events, in case its leader died before parking them.

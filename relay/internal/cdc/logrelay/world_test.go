@@ -8,13 +8,14 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+	"sync/atomic"
 	"time"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
 )
 
-// world models the log, the parked table and Kafka on one goroutine. A relay freezes by running its successor inside
+// world models the log, the parked table and Kafka, for one goroutine at a time. A relay freezes by running its successor inside
 // one of its own calls, and then carries on as a deposed leader.
 type world struct {
 	rand   *rand.Rand
@@ -31,6 +32,7 @@ type world struct {
 	bookmark   string
 	parked     []*relay.Event
 	everParked int
+	lookups    atomic.Int64
 
 	leader     *node
 	checkpoint []byte
@@ -213,7 +215,10 @@ func (n *node) SetBookmark(ctx context.Context, next func(string) (string, error
 // Lag is asked only whether a position is from a former primary, which this log never has.
 func (*node) Lag(context.Context, cdc.Position) (cdc.Lag, error) { return cdc.Lag{}, nil }
 
+// BlockedKeys may be called in the background. Virtual time passes only while all goroutines wait, so the sleep makes
+// them take turns.
 func (n *node) BlockedKeys(ctx context.Context, _ int) (keys []string, _ error) {
+	time.Sleep(time.Duration(n.lookups.Add(1)))
 	for _, e := range n.parked {
 		keys = append(keys, *e.Key)
 	}

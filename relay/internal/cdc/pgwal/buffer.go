@@ -3,6 +3,7 @@ package pgwal
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/jackc/pglogrepl"
@@ -21,6 +22,7 @@ const (
 type buffer struct {
 	end           pglogrepl.LSN // of the WAL when the stream was opened
 	filled, freed chan struct{}
+	behind        *atomic.Bool // The server sent the latest transaction long after its commit.
 
 	mu       sync.Mutex
 	changes  []cdc.Change
@@ -33,7 +35,7 @@ type buffer struct {
 }
 
 func newBuffer(from position, end pglogrepl.LSN) *buffer {
-	return &buffer{head: from, end: end, filled: make(chan struct{}, 1), freed: make(chan struct{}, 1)}
+	return &buffer{head: from, end: end, behind: new(atomic.Bool), filled: make(chan struct{}, 1), freed: make(chan struct{}, 1)}
 }
 
 func signal(c chan struct{}) {
@@ -129,13 +131,13 @@ func (b *buffer) take(maxEvents int, maxBytes int64) cdc.Batch {
 		batch.Changes[i].After.Table = b.layout
 	}
 	if n < len(b.changes) {
-		batch.After, b.changes = batch.Changes[n-1].After, b.changes[n:]
+		batch.After, b.changes, batch.More = batch.Changes[n-1].After, b.changes[n:], true
 	} else {
 		batch.After, b.changes = b.head.encode(), b.changes[:0]
 	}
 	b.bytes, b.backlog = b.bytes-bytes, max(0, b.backlog-n)
 	b.caughtUp = b.backlog == 0 && b.head.lsn >= b.end
-	batch.CaughtUp, batch.After.Table = b.caughtUp, b.layout
+	batch.CaughtUp, batch.Behind, batch.After.Table = b.caughtUp, b.behind.Load(), b.layout
 	signal(b.freed)
 	return batch
 }

@@ -66,6 +66,7 @@ func (d *decoder) message(ctx context.Context, x pglogrepl.XLogData) (err error)
 		}
 		d.commit, d.last = msg.FinalLSN, position{origin: d.from.origin, lsn: msg.FinalLSN}.encode()
 		d.committedAt = msg.CommitTime
+		d.out.behind.Store(x.ServerTime.Sub(msg.CommitTime) > behindAfter)
 	case *pglogrepl.CommitMessage:
 		d.commit = 0
 		d.out.advance(msg.TransactionEndLSN)

@@ -27,7 +27,17 @@ type position struct {
 }
 
 func (p position) encode() cdc.Position {
-	return cdc.Position{Log: p.lsn.String() + " " + p.server + " " + p.publication, Ordinal: p.ordinal}
+	text := appendHex(append(appendHex(make([]byte, 0, 128), uint32(p.lsn>>32)), '/'), uint32(p.lsn))
+	text = append(append(append(append(text, ' '), p.server...), ' '), p.publication...)
+	return cdc.Position{Log: string(text), Ordinal: p.ordinal}
+}
+
+// appendHex is fmt's %X, which is too slow to call for every transaction.
+func appendHex(text []byte, n uint32) []byte {
+	if n >= 16 {
+		text = appendHex(text, n/16)
+	}
+	return append(text, "0123456789ABCDEF"[n%16])
 }
 
 func parsePosition(p cdc.Position) (position, error) {

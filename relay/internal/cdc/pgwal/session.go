@@ -38,6 +38,7 @@ type session struct {
 	conn      *pgconn.PgConn
 	timeout   time.Duration
 	socket    socket
+	behind    atomic.Bool   // The decoder sets it; see gatheringConn.
 	confirmed atomic.Uint64 // the only LSN ever reported to the server
 }
 
@@ -83,6 +84,7 @@ func (l *walLog) connect(ctx context.Context, t timeouts) (_ *session, err error
 	config := l.access.Config.Config.Copy()
 	config.RuntimeParams["replication"] = "database"
 	config.RuntimeParams["wal_sender_timeout"] = cmp.Or(config.RuntimeParams["wal_sender_timeout"], fmt.Sprint(t.server.Milliseconds()))
+	config.DialFunc = gathering(config.DialFunc, &c.behind)
 	config.BuildFrontend = func(r io.Reader, w io.Writer) *pgproto3.Frontend {
 		c.socket.Reader = r
 		return pgproto3.NewFrontend(bufio.NewReaderSize(&c.socket, readBuffer), w)

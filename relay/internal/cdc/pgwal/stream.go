@@ -53,7 +53,7 @@ func (l *walLog) Open(ctx context.Context, after cdc.Position) (cdc.Stream, erro
 	}
 	running, stop := context.WithCancelCause(context.WithoutCancel(ctx))
 	b := newBuffer(from, end)
-	b.layout = table
+	b.layout, b.behind = table, &c.behind
 	s := &stream{buffer: b, decoder: newDecoder(l, t, from, b), session: c, stop: stop, done: make(chan struct{})}
 	s.gate.enabled.Store(before.synchronous)
 	go func() {

@@ -1,0 +1,30 @@
+package logrelay
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay/internal/cdc"
+)
+
+func TestSession_GathersEventsOnlyWhileItIsBehindOrIsToldTo(t *testing.T) {
+	const ms = time.Millisecond
+	few, full := make([]cdc.Change, 3), make([]cdc.Change, 10)
+	for name, c := range map[string]struct {
+		batch          cdc.Batch
+		interval, want time.Duration
+	}{
+		"steady traffic":        {cdc.Batch{Changes: few, CaughtUp: true}, 0, 0},
+		"batch_interval":        {cdc.Batch{Changes: few, CaughtUp: true}, 20 * ms, 20 * ms},
+		"idle":                  {cdc.Batch{CaughtUp: true}, 20 * ms, 0},
+		"backlog at the start":  {cdc.Batch{Changes: few}, 0, catchUpSpacing},
+		"later backlog":         {cdc.Batch{Changes: few, CaughtUp: true, Behind: true}, 0, catchUpSpacing},
+		"full by count":         {cdc.Batch{Changes: full}, 20 * ms, 0},
+		"full of large payload": {cdc.Batch{Changes: few, More: true}, 20 * ms, 0},
+	} {
+		s := &session{Relay: New(Options{Batch: len(full), BatchInterval: c.interval})}
+		require.Equal(t, c.want, s.spacingAfter(c.batch), name)
+	}
+}
