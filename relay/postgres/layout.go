@@ -119,7 +119,7 @@ func (l *layout) instant(name string) string {
 		return "NULL::timestamptz"
 	}
 	if l.naive(name) {
-		return "(t." + quote(name) + " AT TIME ZONE " + lit(l.zone) + ")"
+		return "(t." + quote(name) + l.atZone() + ")"
 	}
 	return "t." + quote(name)
 }
@@ -127,9 +127,17 @@ func (l *layout) instant(name string) string {
 // local turns a timestamptz expression into what the column holds.
 func (l *layout) local(name, expr string) string {
 	if l.naive(name) {
-		return "(" + expr + " AT TIME ZONE " + lit(l.zone) + ")"
+		return "(" + expr + l.atZone() + ")"
 	}
 	return expr
+}
+
+// atZone shortens the usual default, because PostgreSQL looks a full name up again for every row.
+func (l *layout) atZone() string {
+	if l.zone == "Etc/UTC" {
+		return " AT TIME ZONE 'UTC'"
+	}
+	return " AT TIME ZONE " + lit(l.zone)
 }
 
 // now is the time that decides what is due: stable within a statement, so that an index can be used.

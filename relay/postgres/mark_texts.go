@@ -128,10 +128,10 @@ func (l *layout) update(sentOnly bool, topic, from, where string) string {
 	next := l.cols.NextRetryAt
 	sentError := sqlstore.KeepRedirect(&l.cols, keep(l.cols.LastError), l.cleared(l.cols.LastError))
 	sentNext, lastError := l.cleared(next), pick(sentError, "o.err", "o.err", keep(l.cols.LastError))
-	if !l.own {
-		sentNext = fmt.Sprintf("CASE WHEN %s THEN %s ELSE %s END", l.is.HadSchedule, keep(next), sentNext)
-	} else {
+	if l.own {
 		lastError = sqlstore.KeepNote(l.is.HadSchedule, keep(l.cols.LastError), lastError)
+	} else if sentNext != keep(next) {
+		sentNext = fmt.Sprintf("CASE WHEN %s THEN %s ELSE %s END", l.is.HadSchedule, keep(next), sentNext)
 	}
 	add(next, pick(sentNext, l.local(next, "(clock_timestamp() + o.after * interval '1 microsecond')"), l.never(), l.backAt()))
 	add(l.cols.LastError, lastError)
