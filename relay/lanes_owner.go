@@ -145,6 +145,12 @@ func (w *owner) Low(lane int32) (low string, ok bool) {
 	return low, low != "" && before == after
 }
 
+// Load tells the group whether more relays are needed. It counts the events that were marked, and the reads that left no
+// backlog or failed.
+func (w *owner) Load() (marked, caughtUp uint64) {
+	return w.status.settled.Load(), w.status.caughtUp.Load()
+}
+
 // generationOf returns the generation of the assignment, and whether it includes the lane.
 func (w *owner) generationOf(lane int32) (generation int, owned bool) {
 	w.mu.Lock()

@@ -138,7 +138,35 @@ func (s *settler) run(ctx context.Context) {
 		case len(batch) == 0:
 			<-s.ready
 		default:
-			s.settle(ctx, batch)
+			began := time.Now()
+			if s.settle(ctx, batch); len(batch) < smallMarks {
+				s.gather(began.Add(markSpacing))
+			}
+		}
+	}
+}
+
+// Small batches of marks start markSpacing apart. Each is a commit in the database, and no consumer waits for it.
+const (
+	markSpacing = 20 * time.Millisecond
+	smallMarks  = 100
+)
+
+// gather waits for marks to accumulate. It returns early if enough have, or the relay stops.
+func (s *settler) gather(until time.Time) {
+	timer := time.NewTimer(time.Until(until))
+	defer timer.Stop()
+	for {
+		s.mu.Lock()
+		enough := s.ended || len(s.queue) >= min(smallMarks, s.maxBatch/2)
+		s.mu.Unlock()
+		if enough {
+			return
+		}
+		select {
+		case <-s.ready:
+		case <-timer.C:
+			return
 		}
 	}
 }
@@ -303,6 +331,7 @@ func (s *settler) write(ctx context.Context, w *markWrite) (markResult, error) {
 		if err == nil {
 			s.errorDelay.reset()
 			s.status.marked()
+			s.status.settled.Add(uint64(len(w.outs)))
 			return result, nil
 		}
 		w.repeated = true

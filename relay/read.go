@@ -21,6 +21,9 @@ func (r *Relay) read(ctx, fetchCtx context.Context) error {
 		evs, err := r.poller.read(fetchCtx, min(free.Events, r.o.Batch), min(free.Bytes, r.o.BatchBytes))
 		r.budget.Acquire(amountOf(evs))
 		backlog = len(evs) > 0 && r.poller.more
+		if err != nil || !r.poller.more {
+			r.status.caughtUp.Add(1)
+		}
 		if err != nil {
 			if ctx.Err() != nil {
 				return nil
@@ -42,8 +45,12 @@ func (r *Relay) read(ctx, fetchCtx context.Context) error {
 			r.poller.waitForNextRead(ctx)
 			continue
 		}
+		select {
+		case <-r.poller.sent: // It is about an earlier batch.
+		default:
+		}
 		r.dispatch(evs)
-		r.poller.waitForNextRead(ctx)
+		r.poller.waitForSend(ctx)
 	}
 	return nil
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// minPause is the shortest pause after a read that did not fill its batch, so under load the table is polled every few
+// minPause is the shortest time between reads that do not fill their batches, so under load the table is polled every few
 // milliseconds. The pause doubles up to the poll interval, but only after shortPauses: at a few hundred events a second
 // a single empty read is chance, and the next events would wait for the longer pause.
 const (
@@ -21,20 +21,34 @@ const (
 	readShare   = 20
 )
 
-// waitForNextRead returns at once after a full batch. Otherwise it pauses, for longer the longer the table is idle, or
-// until Wake.
+// sendWait bounds the wait for a batch to be sent, since other flows and lanes must not wait for a slow one.
+const sendWait = 20 * time.Millisecond
+
+// waitForNextRead follows a read without events. It pauses, for longer the longer the table is idle, or until Wake.
 func (p *poller) waitForNextRead(ctx context.Context) {
+	if !p.more {
+		p.sleep(ctx, p.nextPause())
+	}
+}
+
+// waitForSend follows a read with events, and returns at once if that left a backlog. Otherwise the next read begins when a
+// flow is free: what an earlier one found would only wait in a queue, and miss the events that commit meanwhile. Wake does
+// not end this wait, since it comes with every commit.
+func (p *poller) waitForSend(ctx context.Context) {
 	if p.more {
 		return
 	}
-	if gather := min(p.pacer.Wait(time.Now()), p.longestPause()); gather > minPause {
-		select { // Wake does not end this pause, since it comes with every commit.
-		case <-ctx.Done():
-		case <-time.After(gather):
-		}
-		return
+	select {
+	case <-ctx.Done():
+	case <-p.sent:
+	case <-time.After(sendWait):
 	}
-	p.sleep(ctx, p.nextPause())
+	if rest := max(p.spacing, minPause) - time.Since(p.foundAt); rest > 0 {
+		select {
+		case <-ctx.Done():
+		case <-time.After(rest):
+		}
+	}
 }
 
 // nextPause counts a pause and returns its length.
@@ -55,7 +69,6 @@ func (p *poller) idlePause() time.Duration {
 func (p *poller) measure(began time.Time, events int) {
 	if events > 0 {
 		p.pauses, p.foundAt = 0, began
-		p.pacer.Started(began)
 	} else {
 		p.emptyRead += (time.Since(began) - p.emptyRead) / 8
 	}

@@ -32,21 +32,28 @@ func TestPoller_IdlePauseFollowsTrafficAndCost(t *testing.T) {
 	}
 }
 
-func TestPoller_CommitsDoNotCutAGatheringPauseShort(t *testing.T) {
-	synctest.Test(t, func(t *testing.T) {
-		p := &poller{interval: time.Second, wake: make(chan struct{}, 1)}
-		for range 100 {
-			p.pacer.Observe(1, time.Second)
-		}
-		rested := func() time.Duration {
-			began := time.Now()
-			p.measure(began, 1)
-			p.waitForNextRead(t.Context())
-			return time.Since(began)
-		}
-		p.wake <- struct{}{}
-		require.Equal(t, 20*time.Millisecond, rested())
-		p.more = true
-		require.Zero(t, rested(), "a backlog is not paced")
-	})
+func TestPoller_ReadsAgainWhenAFlowIsFree(t *testing.T) {
+	const ms = time.Millisecond
+	for name, c := range map[string]struct {
+		more                bool
+		spacing, send, want time.Duration
+	}{
+		"an ordinary send":    {send: 5 * ms, want: 5 * ms},
+		"a very quick send":   {send: ms, want: minPause},
+		"a slow destination":  {send: time.Second, want: sendWait},
+		"with batch_interval": {spacing: 50 * ms, send: 5 * ms, want: 50 * ms},
+		"a backlog":           {more: true, spacing: 50 * ms, send: 5 * ms},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				p := &poller{more: c.more, spacing: c.spacing, wake: make(chan struct{}, 1), sent: make(chan struct{}, 1)}
+				notify(p.wake) // Commits do not cut the wait short.
+				defer time.AfterFunc(c.send, func() { notify(p.sent) }).Stop()
+				began := time.Now()
+				p.measure(began, 1)
+				p.waitForSend(t.Context())
+				require.Equal(t, c.want, time.Since(began))
+			})
+		})
+	}
 }

@@ -7,11 +7,10 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/engine/budget"
 	"github.com/postrider/postrider/relay/internal/engine/gate"
 )
 
-// poller turns a Store into a stream of batches. Only the reader's goroutine changes it, except for override and pacer.
+// poller turns a Store into a stream of batches. Only the reader's goroutine changes it, except for override.
 type poller struct {
 	store   *resolvedStore
 	owner   *owner
@@ -25,8 +24,9 @@ type poller struct {
 	interval   time.Duration // The longest idle pause.
 	override   atomic.Int64  // It replaces interval if positive.
 	adaptive   bool          // See Options.AdaptivePolling.
-	pacer      budget.Pacer  // The senders report their writes to it.
+	spacing    time.Duration // See Options.BatchInterval.
 	wake       chan struct{}
+	sent       chan struct{} // A sender signals that it has emptied its queue.
 	more       bool          // The last read left due events behind.
 	pauses     int           // Pauses since the last read with events.
 	foundAt    time.Time     // The start of that read.
@@ -49,8 +49,8 @@ type poller struct {
 func newPoller(o Options, store *resolvedStore, w *owner, g *gate.Gate, s *spread, wake chan struct{}) *poller {
 	return &poller{
 		store: store, owner: w, gate: g, spread: s, interval: o.PollInterval, maxKeys: o.MaxBlockedKeys,
-		log: o.Logger, hooks: o.Hooks, wake: wake, more: true, adaptive: o.AdaptivePolling,
-		errorDelay: retryDelay{first: 100 * time.Millisecond, longest: 3 * time.Second},
+		log: o.Logger, hooks: o.Hooks, wake: wake, more: true, adaptive: o.AdaptivePolling, spacing: o.BatchInterval,
+		sent: make(chan struct{}, 1), errorDelay: retryDelay{first: 100 * time.Millisecond, longest: 3 * time.Second},
 	}
 }
 
@@ -124,7 +124,7 @@ func (p *poller) fetch(ctx context.Context, f Fetch, now time.Time) (got Fetched
 			evs, views = append(evs, e), append(views, &e.order)
 		}
 	}
-	p.spread.assign(got.More, now)
+	p.spread.assign(got.More, len(evs), now)
 	if p.gate.ApplyBarriers(views, !got.More && len(p.store.unclaimed()) == 0) {
 		got.More = true // The new heads may be due.
 	}

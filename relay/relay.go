@@ -40,6 +40,8 @@ type Options struct {
 	Batch        int           // events per batch; defaults to 3000
 	BatchBytes   int64         // bytes per batch; defaults to 8 MiB
 	PollInterval time.Duration // longest pause when idle; defaults to 500 ms
+	// BatchInterval is the least time between batches that are not full. An event that arrives alone does not wait.
+	BatchInterval time.Duration
 	// AdaptivePolling polls more often than PollInterval if an empty read is cheap, above all after recent events.
 	AdaptivePolling bool
 	// MaxBlockedKeys bounds the gate's memory: with this many blocked keys, new events wait. Defaults to 50,000.
@@ -145,7 +147,7 @@ func New(o Options) *Relay {
 	r.settle = newSettlers(o, store, r.owner, r.gate, r.budget, &r.status)
 	for i, sink := range sinks {
 		s := newSender(o, sink, r.owner, r.gate, r.budget, r.settle.of(i), &r.status)
-		s.pacer, r.send = &r.poller.pacer, append(r.send, s)
+		s.idle, r.send = r.poller.sent, append(r.send, s)
 	}
 	return r
 }

@@ -25,7 +25,7 @@ type sender struct {
 	budget *budget.Budget
 	settle *settler
 	status *status
-	pacer  *budget.Pacer
+	idle   chan struct{} // It tells the reader that the queue is empty.
 	wake   chan struct{} // It signals a late result or a pending dead-letter write.
 
 	setupDelay retryDelay // It follows errors in the relay's own setup.
@@ -58,6 +58,7 @@ func (s *sender) run(readCtx, drainCtx context.Context) {
 			s.shutDown(drainCtx)
 			return
 		case len(evs) == 0:
+			notify(s.idle)
 			select {
 			case <-s.queue.Ready():
 			case <-s.wake:
@@ -153,7 +154,6 @@ func (s *sender) writeBatch(ctx context.Context, evs []*Event) (resend []*Event,
 	}
 	if len(b.recs) > 0 {
 		s.sink.Write(ctx, b.recs, b.report)
-		s.pacer.Observe(len(evs), time.Since(b.started))
 	}
 	return b.finish()
 }

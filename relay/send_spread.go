@@ -59,12 +59,12 @@ func (s *spread) preferredFlow(lane int, now time.Time) int32 {
 }
 
 // assign moves each idle lane to its preferred flow. Call it after a read and before its events are admitted to the
-// gate. more says that the read left a backlog.
-func (s *spread) assign(more bool, now time.Time) {
+// gate. more says that the read left a backlog, and read is the number of its events.
+func (s *spread) assign(more bool, read int, now time.Time) {
 	if s.flows == 1 {
 		return
 	}
-	if more || s.queued() >= s.threshold {
+	if more || s.queued()+read >= s.threshold {
 		s.busyUntil = now.Add(calmPeriod)
 	}
 	s.gate.EachIdleLane(func(lane int) { s.flowOf[lane] = s.preferredFlow(lane, now) })

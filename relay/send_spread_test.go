@@ -26,7 +26,7 @@ func newSpreading() *spreading {
 
 // read is what a read does that found an event of the lane, or nothing.
 func (s *spreading) read(more bool, lanes ...int32) (evs []*Event) {
-	s.assign(more, time.Now())
+	s.assign(more, len(lanes), time.Now())
 	for _, lane := range lanes {
 		evs = append(evs, &Event{order: gate.Event{Row: gate.RowID(strconv.Itoa(int(lane))), Lane: lane}})
 		s.gate.Admit([]*gate.Event{&evs[len(evs)-1].order})
@@ -90,9 +90,16 @@ func TestSpread_LaneAtWorkKeepsItsFlow(t *testing.T) {
 func TestSpread_WithoutLanes(t *testing.T) {
 	t.Parallel()
 	still := newSpread(Options{Flows: make([]Sink, 2), LaneCount: 3}, gate.NewGate(gate.Options{Lanes: 3}), func() int { return 0 })
-	still.assign(false, time.Now())
+	still.assign(false, 0, time.Now())
 	require.Equal(t, []int32{0, 1, 0}, still.flowOf)
 	single := newSpread(Options{Flows: make([]Sink, 2), SpreadFrom: 10}, gate.NewGate(gate.Options{Lanes: 0}), func() int { return 0 })
-	single.assign(true, time.Now())
+	single.assign(true, 0, time.Now())
 	require.EqualValues(t, 1, single.flow(&Event{order: gate.Event{Lane: 1}}))
+}
+
+func TestSpread_AllFlowsAfterALargeRead(t *testing.T) {
+	t.Parallel()
+	s := newSpreading()
+	s.assign(false, s.threshold, time.Now()) // No queue forms, since the reader waits for the sender.
+	require.Equal(t, []int32{0, 1, 0, 1}, s.flowOf)
 }

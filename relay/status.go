@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 )
 
@@ -52,6 +53,8 @@ type status struct {
 	mu       sync.Mutex
 	s        Status
 	loggedAt map[string]time.Time // When each failure code was last logged.
+
+	settled, caughtUp atomic.Uint64 // See owner.Load.
 }
 
 func (s *status) snapshot() Status {

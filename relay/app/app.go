@@ -58,9 +58,10 @@ type app struct {
 	outbox  atomic.Pointer[store.Outbox] // of the running relay
 
 	wake           wakeups
-	host           *host  // set for the only outbox of an embedded relay
-	metricsExposed *latch // by the listener, a service's registry or its mux
-	loggedIn       bool   // to the database, at least once
+	woken          *atomic.Bool // Set like host. It is true once the service has called Wake.
+	host           *host        // set for the only outbox of an embedded relay
+	metricsExposed *latch       // by the listener, a service's registry or its mux
+	loggedIn       bool         // to the database, at least once
 
 	idle          atomic.Bool    // the probe has found nothing unsent, and no insert since
 	stalls        stall.Detector // outlives each relay
@@ -260,8 +261,10 @@ func (a *app) once(ctx context.Context) error {
 	defer a.adviseScheduleIndex(ctx, queue)()
 	defer a.watchUnknownStatus(ctx, outbox)()
 	defer a.startRetention(ctx, outbox)()
-	defer a.watchStall(ctx, queue, reader)()
+	lanes := newOwnedLanes()
+	defer a.watchStall(ctx, queue, reader, lanes)()
 	o := a.relayOptions(queue)
+	lanes.Hooks, o.Hooks = o.Hooks, lanes
 	if o.Encode, err = encoder.Resolve(ctx, a.cfg, a.encoder, a.log); err != nil {
 		return err
 	}
@@ -275,10 +278,13 @@ func (a *app) once(ctx context.Context) error {
 		return err
 	}
 	defer stopGuard()
+	if group := o.Lanes; group != nil {
+		lanes.group.Store(&group)
+	}
 	r := newRelay(o)
 	defer a.wake.forward(ctx, r.Wake, r.Status)()
 	if reader == nil {
-		defer a.startTailing(ctx, queue, r)()
+		defer a.startTailing(ctx, queue, r, lanes)()
 		defer a.startProbing(ctx, queue, r)()
 	}
 	// Connections that fail have no record to tell of it: the sinks' own word fills in.
@@ -365,6 +371,7 @@ func (a *app) relayOptions(store relay.Store) relay.Options {
 		DeadLetterTopic: c.Relay.Retry.DeadLetterTopic,
 		Batch:           c.Relay.Batch,
 		BatchBytes:      int64(c.Relay.BatchBytes),
+		BatchInterval:   c.Relay.BatchInterval,
 		PollInterval:    c.Relay.PollInterval,
 		AdaptivePolling: c.AdaptivePolling(),
 		ClaimTimeout:    c.Relay.ClaimTimeout,

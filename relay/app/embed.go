@@ -41,6 +41,7 @@ type Embedded struct {
 	options    Options
 	registerer prometheus.Registerer
 	wake       wakeups
+	woken      atomic.Bool
 	host       *host
 	running    atomic.Bool
 	supervisor atomic.Pointer[supervisor] // while it runs an outboxes list
@@ -128,7 +129,7 @@ func (e *Embedded) Run(ctx context.Context) error {
 		return s.run(ctx)
 	}
 	a := newApp(e.options)
-	a.wake, a.host = e.wake, e.host
+	a.wake, a.woken, a.host = e.wake, &e.woken, e.host
 	if e.registerer != nil {
 		registerer := prometheus.WrapRegistererWith(prometheus.Labels{"outbox": a.cfg.Outbox.Name}, e.registerer)
 		if err := registerer.Register(a.metrics.Collector()); err != nil {
@@ -147,6 +148,7 @@ func (e *Embedded) Run(ctx context.Context) error {
 // and is safe to call from any goroutine, whether or not the relay is running. It affects latency only, and
 // does not reach relays in other processes. With an outboxes list it wakes them all; prefer [Embedded.WakeOutbox].
 func (e *Embedded) Wake() {
+	e.woken.Store(true)
 	e.wake.signal()
 	if s := e.supervisor.Load(); s != nil {
 		for _, o := range s.all() {
@@ -162,7 +164,7 @@ func (e *Embedded) WakeOutbox(name string) {
 			o.wake.signal()
 		}
 	} else if name == e.options.Config.Outbox.Name {
-		e.wake.signal()
+		e.Wake()
 	}
 }
 

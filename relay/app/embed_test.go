@@ -157,3 +157,19 @@ func TestEmbed_WakeCausesAPoll(t *testing.T) {
 		return len(polls) > 100
 	})
 }
+
+func TestEmbed_LanesGoToTheReplicaThatCallsWake(t *testing.T) {
+	t.Parallel()
+	idleMetrics, writerMetrics := prometheus.NewRegistry(), prometheus.NewRegistry()
+	r, idle := embed(t, "shop", idleMetrics)
+	runEmbedded(t, idle)
+	r.until("the first replica has the lanes", func() bool { return byOutbox(t, idleMetrics, "outbox_lanes_owned")["shop"] == 16 })
+	r.cfg["relay.name"] = "writer"
+	writer, err := app.Embed(app.EmbedOptions{Settings: r.cfg, Logger: r.opts.Logger, Registerer: writerMetrics})
+	require.NoError(t, err)
+	runEmbedded(t, writer)
+	r.until("the second has joined", func() bool { return byOutbox(t, writerMetrics, "outbox_rebalances_total")["shop"] > 0 })
+	require.Zero(t, byOutbox(t, writerMetrics, "outbox_lanes_owned")["shop"])
+	writer.Wake()
+	r.until("the second has the lanes", func() bool { return byOutbox(t, writerMetrics, "outbox_lanes_owned")["shop"] == 16 })
+}

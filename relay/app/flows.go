@@ -118,6 +118,7 @@ func (a *app) newGroup(ctx context.Context, queue store.Queue, engine *relay.Opt
 	engine.Hooks = witnessHooks{engine.Hooks, site}
 	c := a.withLanes.Relay
 	o.GiveTimeout, o.Hooks = c.ShutdownTimeout, a.metrics
+	o.Standbys.MinActive, o.Standbys.Woken = max(c.MinActive, 1), a.woken
 	if c.Delivery == config.ExactlyOnce {
 		o.Flows = min(c.Flows, c.Lanes)
 		o.TransactionsV1 = c.TransactionProtocol == config.TransactionsV1

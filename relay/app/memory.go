@@ -13,11 +13,14 @@ import (
 const (
 	// heapGoal is the size up to which the heap may grow before it is collected. Go's own goal is twice what is alive,
 	// which is next to nothing in a relay: at the rate of a drain it would collect a hundred times a second.
-	heapGoal = 96 << 20
+	heapGoal = 112 << 20
 	// usuallyAlive is what a drain keeps alive. A heap that is smaller is about to grow when there is work, and the
 	// collector hears of it a moment later.
-	usuallyAlive = 32 << 20
+	usuallyAlive = heapGoal / 3
 )
+
+// retuneEvery is shorter than the time between collections in a drain, so that the heap does not outgrow its goal as one begins.
+const retuneEvery = 200 * time.Millisecond
 
 // tuneMemory lets the garbage collector rest while the heap is small: it would take a quarter of the relay's time
 // otherwise. In a container it works harder before the limit is reached. Nothing is done if GOGC or GOMEMLIMIT is set.
@@ -32,7 +35,7 @@ func tuneMemory(ctx context.Context, containerLimit func() (uint64, error), perc
 	before := debug.SetGCPercent(percentFor(0))
 	defer func() { debug.SetGCPercent(before) }()
 	alive := []metrics.Sample{{Name: "/gc/heap/live:bytes"}}
-	tick := time.NewTicker(time.Second)
+	tick := time.NewTicker(retuneEvery)
 	defer tick.Stop()
 	for last := percentFor(0); ; {
 		select {

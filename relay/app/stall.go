@@ -14,13 +14,14 @@ import (
 const (
 	stallInterval = 5 * time.Second
 	// Among several outboxes the search is rarer, and rarer still for one that is idle or sending without errors.
+	// So it is on a standby of the lane group, since the relays with lanes search too.
 	sharedStallInterval = 15 * time.Second
 	calmStallInterval   = time.Minute
 )
 
 // watchStall reports a stall until stop is called. A standby does too, since the active relay may be the cause.
 // reader is nil in the marking modes.
-func (a *app) watchStall(ctx context.Context, queue store.Queue, reader *logReader) (stop func()) {
+func (a *app) watchStall(ctx context.Context, queue store.Queue, reader *logReader, lanes *ownedLanes) (stop func()) {
 	return background(ctx, func(ctx context.Context) {
 		var queued []store.Work
 		var stalled bool
@@ -29,7 +30,7 @@ func (a *app) watchStall(ctx context.Context, queue store.Queue, reader *logRead
 			interval, first = sharedStallInterval, sharedStallInterval
 		}
 		for began, pause := time.Now(), first; sleep(ctx, pause); {
-			if shared && !stalled && time.Since(began) < calmStallInterval && a.calm() {
+			if !stalled && time.Since(began) < calmStallInterval && (shared && a.calm() || lanes.standsBy()) {
 				queued = nil // too old to stand in for a scan that fails
 				continue
 			}

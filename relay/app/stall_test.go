@@ -38,7 +38,7 @@ func TestAnOutageAfterSkippedScansIsNoStall(t *testing.T) {
 		a.server.Follow(func() relay.Status {
 			return relay.Status{Active: true, LastAck: time.Now(), DatabaseTrouble: map[bool]string{true: "unreachable"}[down.Load()]}
 		}, "")
-		defer a.watchStall(ctx, opened.Queue(), nil)()
+		defer a.watchStall(ctx, opened.Queue(), nil, newOwnedLanes())()
 		<-time.After(calmStallInterval + 40*time.Second) // one scan has seen the event, which may have been sent since
 		require.NoError(t, opened.Close())
 		down.Store(true)

@@ -16,12 +16,27 @@ import (
 	"github.com/postrider/postrider/relay/internal/store"
 )
 
-// startTailing wakes r from the change log until stop is called. A run that ends when it is drained never idles,
-// so it needs no stream.
-func (a *app) startTailing(ctx context.Context, queue store.Queue, r *relay.Relay) (stop func()) {
+// startTailing follows the change log until stop is called, and with lanes only while the relay has some: each stream
+// makes the database decode the log again. A run that ends when it is drained never idles, so it needs no stream.
+func (a *app) startTailing(ctx context.Context, queue store.Queue, r *relay.Relay, lanes *ownedLanes) (stop func()) {
 	if a.cfg.Relay.Source != config.SourceTail || a.o.UntilDrained {
 		return func() {}
 	}
+	if a.cfg.Relay.Claim != relay.ClaimLanes {
+		return a.followLog(ctx, queue, r)
+	}
+	return background(ctx, func(ctx context.Context) {
+		defer a.metrics.SetSource("", "")
+		for a.metrics.SetSource(api.SourceStandby, ""); lanes.await(ctx, true); a.metrics.SetSource(api.SourceStandby, "") {
+			stop := a.followLog(ctx, queue, r)
+			lanes.await(ctx, false)
+			stop()
+		}
+	})
+}
+
+// followLog wakes r from the change log until stop is called.
+func (a *app) followLog(ctx context.Context, queue store.Queue, r *relay.Relay) (stop func()) {
 	commits := make(wakeups, 1)
 	stopWaking := commits.forward(ctx, r.Wake, r.Status)
 	f := &tail.Follower{Watch: a.watchCommits, Counts: queue.Counts, Poller: r, Wake: commits.signal, Report: a.reportTailing, Logger: a.log}

@@ -13,6 +13,9 @@ func (c *checker) relay() {
 	c.source()
 	c.choice("relay.claim", string(r.Claim), []string{string(relay.ClaimSingle), string(relay.ClaimLanes), string(relay.ClaimRows)})
 	within(c, "relay.lanes", r.Lanes, 1, 1000)
+	if r.MinActive != 0 { // A Relay built in Go may leave it out.
+		within(c, "relay.min_active", r.MinActive, 1, 1000)
+	}
 	within(c, "relay.flows", r.Flows, 1, 16)
 	c.duration("relay.session_timeout", r.SessionTimeout, time.Second, 30*time.Minute)
 	c.choice("relay.delivery", r.Delivery, []string{AtLeastOnce, ExactlyOnce})
@@ -25,6 +28,7 @@ func (c *checker) relay() {
 	c.group()
 	within(c, "relay.batch", r.Batch, 1, 100_000)
 	within(c, "relay.batch_bytes", r.BatchBytes, KiB, GiB)
+	c.duration("relay.batch_interval", r.BatchInterval, 0, time.Second)
 	c.duration("relay.poll_interval", r.PollInterval, time.Millisecond, time.Hour)
 	c.duration("relay.claim_timeout", r.ClaimTimeout, time.Second, 24*time.Hour)
 	c.duration("relay.shutdown_timeout", r.ShutdownTimeout, time.Second, time.Hour)

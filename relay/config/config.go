@@ -131,11 +131,13 @@ type Relay struct {
 	Source            string // "poll" or SourceTail
 	Claim             relay.ClaimMode
 	Lanes             int           // claim: lanes: how many; fixed by the control topic once it exists
+	MinActive         int           // claim: lanes: how many relays hold lanes even without a backlog
 	Flows             int           // how many send side by side, each its share of the keys
 	SessionTimeout    time.Duration // claim: lanes: how long a silent relay keeps its lanes
 	Delivery          string        // ExactlyOnce, AtLeastOnce; without lanes at least once is all there is, and the default
 	Batch             int           // events
 	BatchBytes        Size
+	BatchInterval     time.Duration // the least time between batches that are not full
 	PollInterval      time.Duration // idle sleep
 	Retry             Retry
 	ClaimTimeout      time.Duration
@@ -201,6 +203,7 @@ func Default() Config {
 			Source:       "poll",
 			Claim:        relay.ClaimLanes,
 			Lanes:        16,
+			MinActive:    1,
 			Flows:        2,
 			Delivery:     ExactlyOnce,
 			Batch:        3000,

@@ -43,6 +43,8 @@ type GroupOptions struct {
 	TransactionsV1 bool
 	// EventIDPrefix is outbox.event_id_prefix. It is needed to recognize event ids that are only row ids.
 	EventIDPrefix string
+	// Standbys is set by package app. With the zero value, every relay gets a share of the lanes.
+	Standbys lanes.Standbys
 }
 
 // GroupHooks reports what happens in the group, for metrics. Its methods are called one after the other and must not block.
@@ -68,7 +70,7 @@ func NewGroup(cfg Config, opts Options, o GroupOptions) (*Group, error) {
 		return nil, err
 	}
 	guard := binding.New(topic, o.Server)
-	return &Group{topic, guard, lanes.New(topic, guard, cmp.Or(max(o.GiveTimeout, 0), 30*time.Second), o.Hooks)}, nil
+	return &Group{topic, guard, lanes.New(topic, guard, cmp.Or(max(o.GiveTimeout, 0), 30*time.Second), o.Hooks, o.Standbys)}, nil
 }
 
 func openControl(cfg Config, opts Options, o GroupOptions) (*control.Topic, error) {

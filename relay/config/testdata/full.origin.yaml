@@ -102,11 +102,13 @@ relay:
   source: poll                                    # default
   claim: rows                                     # f.yaml:27:10
   lanes: 16                                       # default
+  min_active: 1                                   # default
   flows: 2                                        # default
   session_timeout: 10s                            # default
   delivery: at-least-once                         # default
   batch: 500                                      # POSTRIDER_RELAY_BATCH
   batch_bytes: 1MB                                # f.yaml:29:16
+  batch_interval: 0s                              # default
   poll_interval: 500ms                            # default
   retry:
     schedule: [1m, 5m, 30m, 2h]                   # f.yaml:31:15

@@ -102,11 +102,13 @@ relay:
   source: poll
   claim: rows
   lanes: 16
+  min_active: 1
   flows: 2
   session_timeout: 10s
   delivery: at-least-once
   batch: 500
   batch_bytes: 1MB
+  batch_interval: 0s
   poll_interval: 500ms
   retry:
     schedule: [1m, 5m, 30m, 2h]

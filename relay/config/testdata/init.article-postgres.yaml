@@ -191,6 +191,8 @@ relay:
   #claim: lanes
   # Number of lanes in lanes mode. Fixed once the control topic <outbox.name>.postrider exists. Under outboxes: the count of that topic, or 6.
   #lanes: 16
+  # Relays that always hold lanes. The others stand by without polling, and help with a lasting backlog if that is faster.
+  #min_active: 1
   # Concurrent publishing pipelines, each with a share of the keys. Light traffic uses one. Under outboxes: 1.
   #flows: 2
   # How long an unresponsive relay keeps its lanes. Brokers require at least 6s by default.
@@ -203,6 +205,8 @@ relay:
   #batch: 3000
   # Maximum bytes per read.
   #batch_bytes: 8MiB
+  # Least time between batches that are not full. 20ms spares the brokers under steady traffic, and adds about half of it to the latency.
+  #batch_interval: 0s
   # Delay between polls while idle. Unless it is set, the relay polls more often when that is cheap.
   #poll_interval: 500ms
   # Retries of events that Kafka rejects. A Kafka outage does not count as an attempt.

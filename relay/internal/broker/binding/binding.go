@@ -26,6 +26,8 @@ type Guard struct {
 	site    *position.Site
 	member  Member      // set by Watch, for its own use
 	unsaved atomic.Bool // The record could not be written.
+	// unlisted means that the lanes' metadata, when Watch last read it, lacked this relay's database address.
+	unlisted atomic.Bool
 }
 
 // New makes no request. server may be nil.

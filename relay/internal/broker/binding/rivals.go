@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/postrider/postrider/relay"
@@ -161,11 +162,18 @@ func (g *Guard) Watch(ctx context.Context, member Member) error {
 		if err == nil && g.unsaved.Load() {
 			g.Save(ctx)
 		}
+		var listed []string
 		for _, l := range s.lanes {
 			if g.site.HasUsed(l.Metadata.Origin) { // Its relay may reach this server under another address.
 				g.site.Adopt(l.Metadata.Origin)
+				listed = append(listed, strings.Fields(l.Metadata.Origin.Addresses)...)
 			}
 		}
+		g.unlisted.Store(len(listed) > 0 && g.site.Address != "" && !slices.Contains(listed, g.site.Address))
 	}
 	return nil
 }
+
+// AddressUnlisted reports whether this relay needs a lane to record its database address. Until it has, a restart of the
+// server would make that address look like a copy's.
+func (g *Guard) AddressUnlisted() bool { return g.unlisted.Load() }

@@ -14,9 +14,12 @@
 // also makes it safe to go on if step 1 times out. With at-least-once delivery there are no transactions and no progress: a
 // new owner publishes from step 3 on, and repeats what the old one has not marked.
 //
+// Not every member gets lanes. The leader keeps the others as standbys (balancer.go), by what each offers when it joins
+// (standby.go). A relay that stays behind asks for more of them (scaler.go).
+//
 // Ownership holds the state of each lane under one lock, and does no I/O. Group.Run starts one goroutine each for
-// takeovers and periodic commits, for fencing, for unmarked rows, for the binding, and for noticing a deleted control
-// topic. The client library calls the group's callbacks from one more. Calls to the LaneKeeper never overlap.
+// takeovers and periodic commits, for fencing, for unmarked rows, for the binding, for the offer, and for noticing a deleted
+// control topic. The client library calls the group's callbacks from one more. Calls to the LaneKeeper never overlap.
 package lanes
 
 import (
@@ -35,6 +38,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/control"
 	"github.com/postrider/postrider/relay/internal/broker/progress"
+	"github.com/postrider/postrider/relay/internal/share"
 )
 
 // Hooks tells the metrics what happens in the group. Package kafka exports it as GroupHooks.
@@ -53,22 +57,25 @@ type Group struct {
 	keeper    *keeper
 	committer *committer
 	unmarked  *unmarkedWriter
+	standby   *standby
 	assigned  chan struct{} // wakes the takeover
 	fatal     chan error
 }
 
 // New makes no request. drainTimeout bounds the wait for a revoked lane's events in flight. hooks may be nil.
-func New(topic *control.Topic, guard *binding.Guard, drainTimeout time.Duration, hooks Hooks) *Group {
+func New(topic *control.Topic, guard *binding.Guard, drainTimeout time.Duration, hooks Hooks, standbys Standbys) *Group {
 	own := newOwnership(topic, hooks, func() progress.Metadata {
 		return progress.Metadata{Format: progress.Format, Binding: guard.Current(), Run: topic.Run, Flows: topic.Flows}
 	})
-	return &Group{
+	g := &Group{
 		Ownership: own, topic: topic, guard: guard, log: topic.Conn.Log,
 		keeper:    &keeper{drainTimeout: drainTimeout, busy: make(chan struct{}, 1)},
 		committer: newCommitter(topic, own),
 		unmarked:  newUnmarkedWriter(topic, own),
 		assigned:  make(chan struct{}, 1), fatal: make(chan error, 1),
 	}
+	g.standby = &standby{Standbys: standbys, group: g}
+	return g
 }
 
 // Close releases the clients that the Group has created. It leaves the topic's Conn open.
@@ -78,6 +85,8 @@ func (g *Group) Close() { g.committer.close() }
 func (g *Group) Run(ctx context.Context, k relay.LaneKeeper) error {
 	g.keeper.LaneKeeper = k
 	g.unmarked.source, _ = k.(unmarkedSource)
+	g.standby.source, _ = k.(loadSource)
+	g.standby.manyOutboxes = share.From(ctx) != nil
 	for ctx.Err() == nil {
 		if err := g.prepare(ctx); err != nil || ctx.Err() != nil {
 			return err
@@ -146,6 +155,7 @@ func (g *Group) participate(ctx context.Context) (topicDeleted bool, err error) 
 	workers.Go(func() { g.maintain(working) })
 	workers.Go(func() { g.topic.FenceInBackground(working) })
 	workers.Go(func() { g.unmarked.run(working) })
+	workers.Go(func() { g.standby.run(working, client.ForceRebalance) })
 	workers.Go(func() { g.fail(g.guard.Watch(working, g)) })
 	workers.Go(func() {
 		if g.topic.AwaitDeletion(working) {

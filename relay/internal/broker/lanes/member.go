@@ -72,24 +72,6 @@ func (g *Group) onRevoked(ctx context.Context, s session, lanes []int32) {
 	g.Ownership.awaitTakeover(ctx, lanes)
 }
 
-// balancer makes a member claim only the lanes that a callback has assigned, with the generation of that callback. The
-// library would claim what it last knew, with the generation that it has just joined. A relay that was evicted, rejoined as
-// a new member and was interrupted before its assignment could then be given lanes in which their owner is still sending.
-type balancer struct {
-	kgo.GroupBalancer
-	group *Group
-}
-
-// JoinGroupMetadata implements kgo.GroupBalancer.
-func (b balancer) JoinGroupMetadata(topics []string, _ map[string][]int32, _ int32) []byte {
-	var claimed map[string][]int32
-	lanes, generation, isMember := b.group.Ownership.assignment()
-	if isMember {
-		claimed = map[string][]int32{b.group.topic.Name: lanes}
-	}
-	return b.GroupBalancer.JoinGroupMetadata(topics, claimed, generation)
-}
-
 // sessionErrors handles the errors that no callback reports. Only the client's management goroutine uses it.
 type sessionErrors struct {
 	group       *Group

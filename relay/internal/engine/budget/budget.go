@@ -1,5 +1,5 @@
-// Package budget bounds how much the relay holds in memory and how often it writes. A Budget limits the events between
-// read and mark, a Queue holds those that wait for a sender, and a Pacer spaces small batches.
+// Package budget bounds how much the relay holds in memory. A Budget limits the events between read and mark, and a Queue
+// holds those that wait for a sender.
 //
 // # Invariants
 //

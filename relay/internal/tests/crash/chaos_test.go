@@ -26,22 +26,25 @@ type chaosRun struct {
 	server server
 	claim  relay.ClaimMode
 	relays int
+	// standbys leaves relay.min_active at its default, so that all lanes move together.
+	standbys bool
 }
 
 func (c chaosRun) name() string { return c.server.name + "-" + string(c.claim) }
 
 var chaosRuns = []chaosRun{
-	{postgres, relay.ClaimSingle, 2},
-	{postgres, relay.ClaimLanes, 3},
-	{mysqlServer, relay.ClaimLanes, 3},
-	{mariadb, relay.ClaimLanes, 3},
-	{postgres, relay.ClaimRows, 3},
-	{mariadb, relay.ClaimRows, 3},
-	{mysqlServer, relay.ClaimSingle, 2},
-	{mysqlServer, relay.ClaimRows, 3},
-	{mariadb, relay.ClaimSingle, 2},
-	{postgresNewest, relay.ClaimSingle, 2},
-	{postgresNewest, relay.ClaimRows, 3},
+	{postgres, relay.ClaimSingle, 2, false},
+	{postgres, relay.ClaimLanes, 3, false},
+	{mysqlServer, relay.ClaimLanes, 3, false},
+	{mariadb, relay.ClaimLanes, 3, false},
+	{postgres, relay.ClaimRows, 3, false},
+	{mariadb, relay.ClaimRows, 3, false},
+	{mysqlServer, relay.ClaimSingle, 2, false},
+	{mysqlServer, relay.ClaimRows, 3, false},
+	{mariadb, relay.ClaimSingle, 2, false},
+	{postgresNewest, relay.ClaimSingle, 2, false},
+	{postgresNewest, relay.ClaimRows, 3, false},
+	{postgresNewest, relay.ClaimLanes, 3, true},
 }
 
 // TestChaos torments relays, Kafka and databases while services write, heals everything, and compares
@@ -108,6 +111,9 @@ func chaosSettings(c chaosRun) settings {
 	if c.claim == relay.ClaimLanes {
 		s.delivery = exactlyOnce
 	}
+	if c.standbys {
+		s.env = append(s.env, "POSTRIDER_RELAY_MIN_ACTIVE=1")
+	}
 	return s
 }
 
@@ -126,7 +132,7 @@ func torment(t *testing.T, s *servers, c chaosRun, seed uint64, long time.Durati
 			r.ready(t)
 		}
 	}
-	if c.claim == relay.ClaimLanes {
+	if c.claim == relay.ClaimLanes && !c.standbys {
 		w.shared(t)
 	}
 	tr := newTraffic(t, w.db, w.types...)

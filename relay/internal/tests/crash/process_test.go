@@ -87,6 +87,9 @@ func (p *process) start(t testing.TB) {
 	run := &life{cmd: exec.Command(file, p.args...), done: make(chan struct{})}
 	run.started, _ = log.Seek(0, io.SeekEnd)
 	run.cmd.Env, run.cmd.Dir = p.env, filepath.Dir(p.log)
+	if p.binary == "" { // Most faults are about handovers, so all relays get lanes unless p.env says otherwise. Older builds lack the setting.
+		run.cmd.Env = append([]string{"POSTRIDER_RELAY_MIN_ACTIVE=1000"}, p.env...)
+	}
 	run.cmd.Stdout, run.cmd.Stderr = log, log
 	require.NoError(t, run.cmd.Start())
 	p.run.Store(run)

@@ -18,6 +18,7 @@ import (
 )
 
 func (r *rig) twoConsoles() (a, b actionsAPI) {
+	r.set("relay.min_active", "2")
 	a, b = r.startActionsAPI("--set=relay.name=a"), r.startActionsAPI("--set=relay.name=b")
 	a.awaitMetric("outbox_lanes_owned 8")
 	b.awaitMetric("outbox_lanes_owned 8")

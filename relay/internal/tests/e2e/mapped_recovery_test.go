@@ -65,6 +65,7 @@ func TestMappedRecovery_KilledRelaysDeliverExactlyOnce(t *testing.T) {
 	eachDatabase(t, nil, func(t *testing.T, r *rig) {
 		m := newMessageTable(r)
 		r.set("relay.batch", "200")
+		r.set("relay.min_active", "2")
 		start := func(n int) *process { return r.start("run", "--set", fmt.Sprint("relay.name=relay-", n)) }
 		relays := []*process{start(0), start(1)}
 		for round := range 3 {

@@ -50,6 +50,7 @@ func TestOrder_KeyMovesOnceWhenItsTopicGainsPartitions(t *testing.T) {
 		r.insert(n, keys)
 		r.awaitCount("status <> 'SENT'", 0)
 	}
+	r.set("relay.min_active", "2")
 	first := r.start("run")
 	write(5_000)
 	_, err := r.admin.UpdatePartitions(t.Context(), 8, r.name)

@@ -256,7 +256,7 @@ func TestOutboxes_MoveBetweenTheirOwnProcessAndASharedOne(t *testing.T) {
 		old.ownTable()
 		born.ownTable()
 		sent[old].add(old.insert(50, 9))
-		own := old.start("run")
+		own := old.start("run", "--set", "relay.min_active=2")
 		old.awaitTopic(sent[old])
 
 		host := new(*old)

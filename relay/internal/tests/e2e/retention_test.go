@@ -229,7 +229,7 @@ func TestRetention_RelaysPruneUnderLoad(t *testing.T) {
 				r.set("retention.batch", "50")
 				var relays []*process
 				for i := range tier.Pick(2, 3) {
-					relays = append(relays, r.start("run", "--set", fmt.Sprint("relay.name=r", i)))
+					relays = append(relays, r.start("run", "--set", "relay.min_active=16", "--set", fmt.Sprint("relay.name=r", i)))
 				}
 				want := map[string][]string{}
 				write := func() {

@@ -103,6 +103,7 @@ func TestTail_CommitWakesAnIdleRelay(t *testing.T) {
 
 func TestTail_RunsBesideAPollingRelay(t *testing.T) {
 	eachTailedDatabase(t, nil, func(t *testing.T, r *rig) {
+		r.set("relay.min_active", "2")
 		r.set("relay.name", "tailing")
 		tailing := r.start("run")
 		r.set("relay.name", "polling")

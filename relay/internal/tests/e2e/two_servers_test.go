@@ -51,7 +51,7 @@ func TestTwoServers_ACopyIsRefusedWhileTheOriginalRuns(t *testing.T) {
 			reset := second.start("lanes", "reset", "--yes")
 			require.Equal(t, 5, reset.wait())
 			require.Equal(t, 5, second.start("run").wait())
-			peer := first.start("run")
+			peer := first.start("run", "--set", "relay.min_active=2")
 			peer.awaitMetric("outbox_lanes_owned 2")
 			require.Zero(t, peer.stop())
 			relay.awaitMetric("outbox_lanes_owned 4")
@@ -118,7 +118,7 @@ func TestTwoServers_FailoverIsAccepted(t *testing.T) {
 	sever()
 	want = followedBy(want, replica.insert(20, 7))
 	// A rolling deploy starts the new relay while the one that has lost its database is still a member.
-	replica.start("run").awaitMetric("outbox_lanes_owned 2")
+	replica.start("run", "--set", "relay.min_active=2").awaitMetric("outbox_lanes_owned 2")
 	stranded.stop()
 	replica.awaitCount("status = 'SENT'", 40)
 	require.Equal(t, want, primary.published())
