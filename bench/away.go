@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net"
 	"net/url"
+	"runtime"
 	"strconv"
 	"strings"
 	"syscall"
@@ -23,6 +24,8 @@ func newNetwork(ctx context.Context, s settings, trip time.Duration) (n network,
 	if err != nil {
 		return n, fmt.Errorf("database URL cannot be read")
 	}
+	// A goroutine that sleeps in the system keeps its processor for a while, which would delay the others.
+	runtime.GOMAXPROCS(runtime.NumCPU() + 32)
 	if n.database, err = delay(ctx, u.Host, trip, false); err == nil {
 		n.kafka, err = delay(ctx, s.kafka, trip, true)
 	}

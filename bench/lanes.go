@@ -109,7 +109,7 @@ func (f *fleet) start(ctx context.Context, relays int) error {
 
 // add starts a relay; what it says of lanes that come and go is not asked for.
 func (f *fleet) add(ctx context.Context, name string) error {
-	c, err := startChild(ctx, f.b, f.s, name, []string{"POSTRIDER_LOG_LEVEL=error"})
+	c, err := startChild(ctx, f.b, f.s, name, []string{"POSTRIDER_LOG_LEVEL=error", "POSTRIDER_RELAY_MIN_ACTIVE=2"})
 	if err == nil {
 		f.relays = append(f.relays, c)
 	}

@@ -70,12 +70,15 @@ func (b *tailBed) commitEachPostgres(ctx context.Context) error {
 	return err
 }
 
-// commitEachMySQL uses several connections, so that commits share their flushes.
+// commitEachMySQL uses many connections, so that commits share their flushes.
 func (b *tailBed) commitEachMySQL(ctx context.Context) error {
+	const writers = 96
+	b.db.SetMaxIdleConns(writers)
+	defer b.db.SetMaxIdleConns(idleConns)
 	g, ctx := errgroup.WithContext(ctx)
-	for first := range idleConns {
+	for first := range writers {
 		g.Go(func() (err error) {
-			for n := first; n < b.s.events && err == nil; n += idleConns {
+			for n := first; n < b.s.events && err == nil; n += writers {
 				err = b.insertOrders(ctx, b.db, n, n+1)
 			}
 			return err

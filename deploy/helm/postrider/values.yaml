@@ -1,7 +1,7 @@
 # Required: an image built from deploy/Dockerfile, with its tag or digest.
 image: ""
 imagePullSecrets: []
-# The 6 lanes that each entry of config.outboxes has by default divide evenly over 2, 3 or 6 replicas.
+# One replica works on an outbox, and the others stand by or help with a backlog. The entries of config.outboxes are spread over them.
 replicas: 2
 
 # The relay's configuration file. It is stored in a ConfigMap, so keep passwords out of it.
