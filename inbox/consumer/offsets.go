@@ -37,6 +37,7 @@ const (
 // A partition that does not tell its bounds now, since it has no leader or a new one, keeps what the client has for it and
 // holds up no other. The client asks until it is told, and an offset that is lost shows with the first fetch.
 func (c *Consumer) begin(ctx context.Context, from map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
+	ids := c.currentIDs(ctx, from) // They come first, so that the bounds cannot be those of an older topic.
 	known, unknown := c.listBounds(ctx, from)
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
@@ -82,7 +83,7 @@ func (c *Consumer) begin(ctx context.Context, from map[string]map[int32]kgo.Offs
 				partitions[n] = offset // with its leader epoch
 			}
 			if p := c.partition(at); p != nil {
-				begun = append(begun, func() { p.begin(start, committed, max(start, b.end)) })
+				begun = append(begun, func() { p.begin(ids[topic], start, committed, max(start, b.end)) })
 			}
 		}
 	}
@@ -98,10 +99,10 @@ func (c *Consumer) begin(ctx context.Context, from map[string]map[int32]kgo.Offs
 }
 
 // begin notes where the partition is read from.
-func (p *partition) begin(start, committed, end int64) {
+func (p *partition) begin(topicID [16]byte, start, committed, end int64) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.order.next, p.end = start, end
+	p.topicID, p.order.next, p.end = topicID, start, end
 	if start == committed {
 		p.committed = committed
 	}

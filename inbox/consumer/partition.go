@@ -33,6 +33,7 @@ type partition struct {
 	waiting  atomic.Int64 // events that wait for the database
 
 	mu        sync.Mutex
+	topicID   [16]byte // at the assignment, or zero if it is unknown
 	order     tracker
 	lanes     map[string]*lane
 	ready     []*lane

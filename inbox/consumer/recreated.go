@@ -1,8 +1,11 @@
 package consumer
 
 import (
+	"context"
 	"fmt"
+	"maps"
 	"slices"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
@@ -38,11 +41,23 @@ func (c *Consumer) findRecreated(ids *topicIDs, topics []kmsg.MetadataResponseTo
 		}
 		if !slices.Contains(ids.known[name], t.TopicID) {
 			if ids.known[name] = append(ids.known[name], t.TopicID); len(ids.known[name]) > 1 {
-				ids.replaced[name] = oldTopic{union(ids.owned[name], c.ownedOf(name)), ids.replaced[name].unread + c.restart(name, len(t.Partitions))}
+				ids.replaced[name] = oldTopic{union(ids.owned[name], c.ownedOf(name)), ids.replaced[name].unread + c.restart(t)}
 			}
 		}
 		ids.owned[name] = c.ownedOf(name)
 	}
+}
+
+// currentIDs returns the ids of topics. It leaves out those that Kafka does not tell promptly, because a rebalance waits for it.
+func (c *Consumer) currentIDs(ctx context.Context, of map[string]map[int32]kgo.Offset) map[string][16]byte {
+	ctx, cancel := context.WithTimeout(ctx, time.Second)
+	defer cancel()
+	topics, _ := c.describeTopics(ctx, slices.Collect(maps.Keys(of)))
+	ids := map[string][16]byte{}
+	for _, t := range topics {
+		ids[*t.Topic] = t.TopicID
+	}
+	return ids
 }
 
 // oldTopicsAreDone reports that topics were recreated, and that the events read from the old ones are finished. No other copy
@@ -65,14 +80,16 @@ func (c *Consumer) oldTopicsAreDone(ids *topicIDs) bool {
 
 // restart makes the group's offsets in a topic 0, and returns how many records are known to be gone unread. An offset of the
 // old topic may have been committed to the new one, where it would skip records.
-func (c *Consumer) restart(topic string, partitions int) (unread int64) {
-	for _, p := range c.ownedOf(topic) {
+func (c *Consumer) restart(created kmsg.MetadataResponseTopic) (unread int64) {
+	for _, p := range c.ownedOf(*created.Topic) {
 		next := p.expected()
 		p.rewind(0)
 		p.mu.Lock()
-		unread += max(0, p.end-max(next, 0))
+		if p.topicID != created.TopicID { // A partition that was assigned after the recreation has lost nothing.
+			unread += max(0, p.end-max(next, 0))
+		}
 		p.end, p.committed = 0, -1
-		if int(p.at.partition) >= partitions { // It is gone, so a commit would fail.
+		if int(p.at.partition) >= len(created.Partitions) { // It is gone, so a commit would fail.
 			p.committed = 0
 		}
 		p.mu.Unlock()

@@ -287,6 +287,27 @@ func TestConsumer_GroupOfTwoLosesNothingSilentlyToARecreatedTopic(t *testing.T) 
 	}
 }
 
+func TestConsumer_DoesNotCountTheRecordsOfARecreatedTopicAsLost(t *testing.T) {
+	t.Parallel()
+	w := whole(t, servers[0], 2)
+	change := func(o *consumer.Options) { o.OnFailure, o.Handler = consumer.Hold, w.apply }
+	stays, leaves := w.start(change), w.start(change)
+	w.await("a partition each", func() bool { return len(stays.Status()) == 1 && len(leaves.Status()) == 1 })
+	w.produce(append(w.events(0, 0, 3, "a"), w.events(1, 0, 3, "b")...)...)
+	w.await("the old topic", func() bool { return w.committed(w.topic, 0) == 3 && w.committed(w.topic, 1) == 3 })
+	w.recreate(w.topic, 2)
+	w.produce(append(w.events(0, 3, 5, "a"), w.events(1, 3, 5, "b")...)...)
+	leaves.stop() // The other member gets a partition of the new topic, usually before it has noticed that topic.
+	w.await("the new topic", func() bool {
+		select {
+		case <-stays.done:
+			require.NoError(t, stays.err)
+		default:
+		}
+		return len(w.effects("a")) == 8 && len(w.effects("b")) == 8
+	})
+}
+
 func TestConsumer_StopsAtARecreatedTopicIfOffsetsIdentifyEvents(t *testing.T) {
 	t.Parallel()
 	w := whole(t, servers[0], 1)
