@@ -56,7 +56,7 @@ func (c *cli) statusAll(ctx context.Context, loaded *config.Loaded) error {
 
 func seconds64(s float64) time.Duration { return time.Duration(s * float64(time.Second)) }
 
-// relayCount is how many relays own lanes, or else answer at http.listen.
+// relayCount is how many relays own lanes or stand by, or else answer at http.listen.
 func relayCount(s *ops.Status) int {
 	if len(s.Lanes) == 0 && len(s.Relays) > 0 && relayFailure(s) == "" {
 		return 1

@@ -55,7 +55,14 @@ func shares(lanes []ops.Lane) (relays int, line string) {
 	if free > 0 {
 		parts = append(parts, number(free, "lane")+" unassigned")
 	}
-	return len(counts), strings.Join(parts, ", ")
+	var standbys []string
+	for _, s := range ops.Standbys(lanes) {
+		standbys = append(standbys, s.Relay)
+	}
+	if line = strings.Join(parts, ", "); len(standbys) > 0 {
+		line += "; on standby: " + strings.Join(standbys, ", ")
+	}
+	return len(counts) + len(standbys), line
 }
 
 func number(n int, of string) string {

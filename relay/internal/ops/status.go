@@ -11,6 +11,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/broker/control"
 	"github.com/postrider/postrider/relay/internal/ops/stall"
 	"github.com/postrider/postrider/relay/internal/store"
 )
@@ -30,11 +31,12 @@ type Status struct {
 		BlockedKeys      relay.Count `json:"blocked_keys"`
 		OldestPendingAge float64     `json:"oldest_pending_age_seconds"`
 	} `json:"outbox"`
-	Stalled      *string          `json:"stalled"` // what waits and why, or null
-	Relays       []map[string]any `json:"relays"`
-	Lanes        []Lane           `json:"lanes"`
-	LanesUnknown *string          `json:"lanes_unknown"` // why the lanes could not be read, or null
-	Source       map[string]any   `json:"source"`
+	Stalled      *string           `json:"stalled"` // what waits and why, or null
+	Relays       []map[string]any  `json:"relays"`
+	Lanes        []Lane            `json:"lanes"`
+	Standbys     []control.Standby `json:"standbys,omitempty"`
+	LanesUnknown *string           `json:"lanes_unknown"` // why the lanes could not be read, or null
+	Source       map[string]any    `json:"source"`
 
 	Log     *store.SourceStatus `json:"-"` // in log-only mode; also part of Source
 	Warning error               `json:"-"` // why UnknownStatus could not be counted
@@ -59,7 +61,7 @@ func ReadStatus(ctx context.Context, cfg *config.Config, outbox store.Outbox) (S
 		s.LanesUnknown = NullString(err.Error())
 	} else if len(lanes) > 0 {
 		AddLaneLag(ctx, outbox.Queue(), lanes, n)
-		s.Lanes = lanes
+		s.Lanes, s.Standbys = lanes, Standbys(lanes)
 	}
 	return s, nil
 }

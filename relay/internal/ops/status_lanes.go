@@ -10,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/broker/control"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 	"github.com/postrider/postrider/relay/kafka"
@@ -21,6 +22,14 @@ type Lane struct {
 	// Waiting counts the lane's share of the oldest unsent events. It is nil if the query fails or times out.
 	Waiting          *relay.Count `json:"waiting,omitempty"`
 	OldestWaitingAge float64      `json:"oldest_waiting_age_seconds"`
+}
+
+// Standbys lists the running relays that own none of the lanes.
+func Standbys(lanes []Lane) []control.Standby {
+	if len(lanes) == 0 {
+		return nil
+	}
+	return control.Standbys(lanes[0].LaneStatus)
 }
 
 // DescribeLanes reads the owner and progress of each lane from Kafka.

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -38,7 +39,28 @@ type LaneStatus struct {
 	UnmarkedEvents int         `json:"unmarked_events,omitempty"`
 	UnmarkedRow    relay.RowID `json:"unmarked_row,omitempty"`
 
-	member string // of a static member; see Members.Has
+	member string   // of a static member; see Members.Has
+	group  *Members // It is a pointer, so that the type stays comparable.
+}
+
+// Standby is a member of the group that has no lanes.
+type Standby struct {
+	Relay string `json:"relay"`
+	Host  string `json:"host"`
+}
+
+// Standbys lists the relays that had no lanes when this status was read.
+func Standbys(l LaneStatus) (standbys []Standby) {
+	if l.group == nil {
+		return nil
+	}
+	for _, m := range *l.group {
+		if len(m.Lanes) == 0 {
+			standbys = append(standbys, Standby{Relay: RelayOf(m.Client), Host: m.Host})
+		}
+	}
+	slices.SortFunc(standbys, func(a, b Standby) int { return cmp.Or(cmp.Compare(a.Relay, b.Relay), cmp.Compare(a.Host, b.Host)) })
+	return standbys
 }
 
 // NoControlTopicError reports that a cluster has no control topic for an outbox: no relay has shared it by lanes yet, or
@@ -170,6 +192,9 @@ func (t *Topic) addOwners(ctx context.Context, lanes []LaneStatus) error {
 	}
 	for i := range lanes {
 		l := &lanes[i]
+		if len(owned) > 0 { // During the first rebalance nobody has lanes, and nobody stands by.
+			l.group = &members
+		}
 		m, ok := owned[l.Lane]
 		switch {
 		case !ok:

@@ -59,7 +59,10 @@ func (s *standby) run(ctx context.Context, rebalance func()) {
 	}
 	defer s.wanted.Store(0)
 	scale := scaler{least: s.MinActive}
-	census := func() (members, active int) { return s.census(ctx) }
+	census := func() (members, active int) {
+		members, active = s.census(ctx)
+		return min(members, int(topic.Lanes)), active // More relays than lanes cannot help.
+	}
 	for patientUntil := time.Now().Add(topic.SessionTimeout); conn.Sleep(ctx, share.Interval(ctx, time.Second)) == nil; {
 		now := load{at: time.Now(), lanes: len(s.group.Ownership.inPhase(owned))}
 		now.marked, now.caughtUp = s.source.Load()
@@ -96,7 +99,7 @@ func (s *standby) hasStandby(ctx context.Context) bool {
 	return active < members
 }
 
-// census counts the members that could hold lanes, and those that do. It returns zeros if the coordinator does not answer.
+// census counts the members, and those that hold lanes. It returns zeros if the coordinator does not answer.
 func (s *standby) census(ctx context.Context) (members, active int) {
 	topic := s.group.topic
 	ctx, cancel := context.WithTimeout(ctx, topic.Conn.Stretch(2*time.Second))
@@ -107,5 +110,5 @@ func (s *standby) census(ctx context.Context) (members, active int) {
 			active++
 		}
 	}
-	return min(len(all), int(topic.Lanes)), active
+	return len(all), active
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/broker/control"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/doctor"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
@@ -34,11 +35,12 @@ type Backlog struct {
 
 // Lanes says which relays share the outbox.
 type Lanes struct {
-	Total      int        `json:"total"`
-	Owned      int        `json:"owned"`
-	RelayCount int        `json:"relay_count"`
-	Relays     []Owner    `json:"relays,omitempty"`
-	Lanes      []ops.Lane `json:"lanes,omitempty"`
+	Total      int               `json:"total"`
+	Owned      int               `json:"owned"`
+	RelayCount int               `json:"relay_count"`
+	Relays     []Owner           `json:"relays,omitempty"`
+	Standbys   []control.Standby `json:"standbys,omitempty"`
+	Lanes      []ops.Lane        `json:"lanes,omitempty"`
 }
 
 // Owner is a relay that owns at least one lane.
@@ -141,7 +143,7 @@ func (m *Monitor) readLanes(ctx context.Context) (Lanes, error) {
 }
 
 func groupByOwner(lanes []ops.Lane) Lanes {
-	out := Lanes{Total: len(lanes), Lanes: lanes}
+	out := Lanes{Total: len(lanes), Lanes: lanes, Standbys: ops.Standbys(lanes)}
 	for _, l := range lanes {
 		if l.Relay == "" {
 			continue

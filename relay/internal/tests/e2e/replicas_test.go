@@ -43,6 +43,8 @@ func TestReplicas_AStandbyNeitherPollsNorTailsUntilItTakesOver(t *testing.T) {
 		require.Equal(t, http.StatusOK, status)
 		require.NotRegexp(t, "lanes assigned|tailing the log", standby.stderr.String())
 		require.NotContains(t, active.stderr.String(), "lanes released")
+		require.Regexp(t, `relays +2 +\S+ 16 lanes; on standby: second\n`, r.ok("status"))
+		require.Regexp(t, `"standbys": \[\s*\{\s*"relay": "second",\s*"host": "127.0.0.1"`, r.ok("status", "-o", "json"))
 
 		for key, ids := range r.insert(2000, 50) {
 			want[key] = append(want[key], ids...)
@@ -61,17 +63,18 @@ func TestReplicas_AStandbyTakesOverFromARelayThatHasLostItsDatabase(t *testing.T
 		}
 		r.ownTable()
 		r.set("relay.session_timeout", "6s")
+		r.set("relay.lanes", "1") // There are then more relays than lanes.
 		standby := r.start("run")
-		standby.awaitMetric("outbox_lanes_owned 16")
+		standby.awaitMetric("outbox_lanes_owned 1")
 		proxy := r.proxyDatabase()
 		r.set("relay.name", "second")
-		r.start("run").awaitMetric("outbox_lanes_owned 16") // It takes the lanes to record its address.
+		r.start("run").awaitMetric("outbox_lanes_owned 1") // It takes the lanes to record its address.
 		want := map[string][]string{}
 		r.publishMore(want, 200)
 
 		proxy.cut()
 		r.publishMore(want, 200)
-		standby.awaitMetric("outbox_lanes_owned 16")
+		standby.awaitMetric("outbox_lanes_owned 1")
 		proxy.restore()
 		require.Zero(t, standby.stop())
 		r.publishMore(want, 200)
