@@ -3,8 +3,10 @@ package app
 import (
 	"context"
 	"sync/atomic"
+	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/api"
 )
 
 // ownedLanes follows how many lanes a relay has, so that a standby can leave the database alone.
@@ -30,12 +32,34 @@ func (l *ownedLanes) standsBy() bool {
 	return group != nil && l.count.Load() == 0 && (*group).Settled()
 }
 
-// await waits until the relay has some lanes, or has none. It returns false if ctx ends first. It has one caller at a time.
-func (l *ownedLanes) await(ctx context.Context, some bool) bool {
-	for ctx.Err() == nil && (l.count.Load() > 0) != some {
+// awaitRelease waits until the relay has no lanes, or ctx ends. It must not run beside awaitLanes.
+func (l *ownedLanes) awaitRelease(ctx context.Context) {
+	for ctx.Err() == nil && l.count.Load() > 0 {
 		select {
 		case <-ctx.Done():
 		case <-l.changed:
+		}
+	}
+}
+
+// awaitLanes waits until the relay has lanes, and meanwhile reports whether it is a standby. It returns false if ctx ends first.
+func (a *app) awaitLanes(ctx context.Context, l *ownedLanes) bool {
+	defer a.metrics.SetSource("", "")
+	for reported := false; ctx.Err() == nil && l.count.Load() == 0; {
+		var recheck <-chan time.Time // No hook tells that the group has settled.
+		switch {
+		case reported:
+		case l.standsBy():
+			a.metrics.SetSource(api.SourceStandby, "")
+			a.log.Info("other relays hold the lanes; standing by")
+			reported = true
+		default:
+			recheck = time.After(250 * time.Millisecond)
+		}
+		select {
+		case <-ctx.Done():
+		case <-l.changed:
+		case <-recheck:
 		}
 	}
 	return ctx.Err() == nil

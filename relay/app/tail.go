@@ -19,17 +19,20 @@ import (
 // startTailing follows the change log until stop is called, and with lanes only while the relay has some: each stream
 // makes the database decode the log again. A run that ends when it is drained never idles, so it needs no stream.
 func (a *app) startTailing(ctx context.Context, queue store.Queue, r *relay.Relay, lanes *ownedLanes) (stop func()) {
-	if a.cfg.Relay.Source != config.SourceTail || a.o.UntilDrained {
-		return func() {}
-	}
-	if a.cfg.Relay.Claim != relay.ClaimLanes {
+	tailing := a.cfg.Relay.Source == config.SourceTail && !a.o.UntilDrained
+	follow := func(ctx context.Context) (stop func()) {
+		if !tailing {
+			return func() {}
+		}
 		return a.followLog(ctx, queue, r)
 	}
+	if a.cfg.Relay.Claim != relay.ClaimLanes {
+		return follow(ctx)
+	}
 	return background(ctx, func(ctx context.Context) {
-		defer a.metrics.SetSource("", "")
-		for a.metrics.SetSource(api.SourceStandby, ""); lanes.await(ctx, true); a.metrics.SetSource(api.SourceStandby, "") {
-			stop := a.followLog(ctx, queue, r)
-			lanes.await(ctx, false)
+		for a.awaitLanes(ctx, lanes) {
+			stop := follow(ctx)
+			lanes.awaitRelease(ctx)
 			stop()
 		}
 	})

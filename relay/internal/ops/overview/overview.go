@@ -167,7 +167,9 @@ func (m *Monitor) Totals() Overview {
 		Relay: api.RelayStatus{State: r.State, InFlightEvents: r.InFlightEvents, InFlightBytes: r.InFlightBytes,
 			LateRecords: r.LateRecords, BlockedKeys: r.BlockedKeys, UnmarkedEvents: r.UnmarkedEvents},
 		Backlog: redact(v.Backlog, whole), UnknownStatus: redact(v.UnknownStatus, whole), Kafka: redact(v.Kafka, whole),
-		Lanes: redact(v.Lanes, func(l Lanes) Lanes { return Lanes{Total: l.Total, Owned: l.Owned, RelayCount: l.RelayCount} }),
+		Lanes: redact(v.Lanes, func(l Lanes) Lanes {
+			return Lanes{Total: l.Total, Owned: l.Owned, RelayCount: l.RelayCount, StandbyCount: l.StandbyCount}
+		}),
 		Log: redact(v.Log, func(s store.SourceStatus) store.SourceStatus {
 			return store.SourceStatus{State: s.State, BehindBytes: s.BehindBytes, RetainedBytes: s.RetainedBytes}
 		}),

@@ -35,12 +35,13 @@ type Backlog struct {
 
 // Lanes says which relays share the outbox.
 type Lanes struct {
-	Total      int               `json:"total"`
-	Owned      int               `json:"owned"`
-	RelayCount int               `json:"relay_count"`
-	Relays     []Owner           `json:"relays,omitempty"`
-	Standbys   []control.Standby `json:"standbys,omitempty"`
-	Lanes      []ops.Lane        `json:"lanes,omitempty"`
+	Total        int               `json:"total"`
+	Owned        int               `json:"owned"`
+	RelayCount   int               `json:"relay_count"`
+	StandbyCount int               `json:"standby_count"`
+	Relays       []Owner           `json:"relays,omitempty"`
+	Standbys     []control.Standby `json:"standbys,omitempty"`
+	Lanes        []ops.Lane        `json:"lanes,omitempty"`
 }
 
 // Owner is a relay that owns at least one lane.
@@ -156,7 +157,7 @@ func groupByOwner(lanes []ops.Lane) Lanes {
 		out.Owned++
 	}
 	slices.SortStableFunc(out.Relays, func(a, b Owner) int { return cmp.Compare(a.Name, b.Name) })
-	out.RelayCount = len(out.Relays)
+	out.RelayCount, out.StandbyCount = len(out.Relays), len(out.Standbys)
 	return out
 }
 

@@ -5,6 +5,7 @@ import (
 	"net/http"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -18,6 +19,8 @@ func (r *rig) startStandby(name string) *process {
 	p := r.start("run")
 	p.awaitMetric(`outbox_rebalances_total [1-9]\d*`)
 	p.awaitMetric("outbox_lanes_owned 0")
+	p.awaitSourceState("standby")
+	p.awaitLog("standing by")
 	return p
 }
 
@@ -36,7 +39,6 @@ func TestReplicas_AStandbyNeitherPollsNorTailsUntilItTakesOver(t *testing.T) {
 		active := r.start("run")
 		active.awaitSourceState("tailing")
 		standby := r.startStandby("second")
-		standby.awaitSourceState("standby")
 		want := map[string][]string{}
 		r.publishMore(want, 500)
 		status, _ := standby.get("/readyz")
@@ -69,12 +71,18 @@ func TestReplicas_AStandbyTakesOverFromARelayThatHasLostItsDatabase(t *testing.T
 		proxy := r.proxyDatabase()
 		r.set("relay.name", "second")
 		r.start("run").awaitMetric("outbox_lanes_owned 1") // It takes the lanes to record its address.
+		standby.awaitSourceState("standby")
+		require.Eventually(t, func() bool {
+			_, page := standby.get("/")
+			return strings.Contains(page, "<dt>Standby</dt><dd>1</dd>")
+		}, time.Minute, 100*time.Millisecond)
 		want := map[string][]string{}
 		r.publishMore(want, 200)
 
 		proxy.cut()
 		r.publishMore(want, 200)
 		standby.awaitMetric("outbox_lanes_owned 1")
+		standby.awaitSourceState("polling")
 		proxy.restore()
 		require.Zero(t, standby.stop())
 		r.publishMore(want, 200)
