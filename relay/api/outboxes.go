@@ -44,6 +44,20 @@ func (s *Server) anyReady() []check {
 	return all
 }
 
+// whyNoneStarted remembers the first start, because the outbox that made it may be removed or restarted.
+func (s *Server) whyNoneStarted() (err error) {
+	outboxes := s.outboxes()
+	for _, name := range slices.Sorted(maps.Keys(outboxes)) {
+		if err = outboxes[name].whyNotStarted(); err == nil {
+			s.started.Store(true)
+		}
+	}
+	if s.started.Load() {
+		return nil
+	}
+	return err
+}
+
 // relays describes the outboxes, worst first, or the one that the request names.
 func (s *Server) relays(r *http.Request) []RelayStatus {
 	all, rank, only := []RelayStatus{}, map[string]int{}, r.URL.Query().Get("outbox")

@@ -12,6 +12,7 @@ import (
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"syscall"
 	"time"
 
@@ -46,6 +47,8 @@ type Server struct {
 	since  time.Time
 	state  string // what the process is doing while there is no relay: "waiting for the database", …
 	kafka  bool   // only Kafka is waited for: the database answered
+
+	started atomic.Bool // A relay has run, so Kafka has answered once.
 }
 
 // Off is the address of a server that serves nobody.
@@ -93,7 +96,7 @@ func (s *Server) route(metrics prometheus.Gatherer) (paths []string) {
 		"/metrics":       promhttp.HandlerFor(metrics, promhttp.HandlerOpts{EnableOpenMetrics: true}),
 		"/livez":         s.probe(s.live),
 		"/healthz":       s.probe(s.live),
-		"/readyz":        s.probe(s.ready),
+		"/readyz":        http.HandlerFunc(s.serveReady),
 		"/api/v1/status": http.HandlerFunc(s.serveStatus),
 	} {
 		own.Handle("GET "+path, h)
@@ -139,6 +142,9 @@ func (s *Server) Follow(status func() relay.Status, state string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.status, s.state, s.since, s.kafka = status, state, time.Now(), false
+	if status != nil {
+		s.started.Store(true)
+	}
 }
 
 // WaitForKafka is Follow(nil, state) for a relay whose database answered: it is ready, since a Kafka
@@ -217,6 +223,26 @@ func (s *Server) ready() []check {
 		return []check{{name: "database", err: fmt.Errorf("no successful poll for %s", silent.Round(time.Second))}}
 	}
 	return []check{{name: "database"}}
+}
+
+// serveReady answers /readyz. With ?started it also fails until Kafka has answered once, so that a rolling update does not
+// replace a working relay with one that has the wrong brokers.
+func (s *Server) serveReady(w http.ResponseWriter, r *http.Request) {
+	checks := s.ready()
+	if r.URL.Query().Has("started") {
+		checks = append(checks, check{name: "started", err: s.whyNotStarted()})
+	}
+	s.probe(func() []check { return checks })(w, r)
+}
+
+func (s *Server) whyNotStarted() error {
+	if s.outboxes != nil {
+		return s.whyNoneStarted()
+	}
+	if _, _, state, _ := s.look(); !s.started.Load() {
+		return errors.New(state)
+	}
+	return nil
 }
 
 func latest(a, b time.Time) time.Time {
