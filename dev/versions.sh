@@ -68,6 +68,8 @@ REGISTRY_PORT=18081
 GOLANGCI_LINT_VERSION=v2.15.0
 GOTESTSUM_VERSION=v1.13.0
 HELM_VERSION=4.2.0
+KUBERNETES_VERSION=1.34.3
+ETCD_VERSION=3.4.16
 APIDIFF_VERSION=v0.0.0-20261211212107-2c960c75c82f
 
 # The releases whose users must be able to upgrade, oldest first. The API check and the upgrade tests cover each.

@@ -23,7 +23,7 @@ config: {}
 existingSecret: ""
 # Further variables, as {name, value} or {name, valueFrom}.
 env: []
-# For certificates and archives.
+# For certificates and archives. /tmp is an emptyDir unless you mount something there.
 volumes: []
 volumeMounts: []
 
@@ -38,9 +38,41 @@ resources:
   requests: {cpu: 100m, memory: 256Mi}
 # Keep this above the longest relay.shutdown_timeout.
 terminationGracePeriodSeconds: 45
+
+# Without a name or create, the pods use the namespace's default account.
+serviceAccount:
+  create: false
+  name: ""
+  # For a cloud identity, such as eks.amazonaws.com/role-arn. They need create.
+  annotations: {}
+  # Mounts a token for the Kubernetes API. The relay needs none, but a sidecar may.
+  automount: false
+
+# commonLabels go on every object, including the pods.
+commonLabels: {}
+podLabels: {}
 podAnnotations: {}
+
+# Containers, as Kubernetes defines them. Put a database proxy into initContainers with restartPolicy: Always,
+# so that it starts before the relay and stops after it.
+initContainers: []
+extraContainers: []
+
 nodeSelector: {}
 tolerations: []
+affinity: {}
+topologySpreadConstraints: []
+priorityClassName: ""
+
+# Your fields are merged with these. On OpenShift, which assigns the group, set fsGroup: null.
+podSecurityContext:
+  runAsNonRoot: true
+  fsGroup: 65532
+  seccompProfile: {type: RuntimeDefault}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
 
 # Needs the Prometheus Operator.
 podMonitor:

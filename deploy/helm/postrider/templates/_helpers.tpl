@@ -2,8 +2,29 @@
 {{ printf "%s-postrider" .Release.Name }}
 {{- end }}
 
-{{- define "postrider.labels" -}}
+{{- define "postrider.selector" -}}
 {app.kubernetes.io/name: postrider, app.kubernetes.io/instance: {{ quote .Release.Name }}}
+{{- end }}
+
+{{- /* Takes the root context and further labels. The selector's labels win, because a Deployment cannot change them. */}}
+{{- define "postrider.labels" -}}
+{{- $labels := dict }}
+{{- range concat (list (first .).Values.commonLabels) (rest .) (list (include "postrider.selector" (first .) | fromYaml)) }}
+{{- range $name, $value := . }}{{ $_ := set $labels $name $value }}{{ end }}
+{{- end }}
+{{- include "postrider.strings" $labels }}
+{{- end }}
+
+{{- define "postrider.strings" -}}
+{ {{- range $name, $value := . }}{{ quote $name }}: {{ include "postrider.string" $value }}, {{ end -}} }
+{{- end }}
+
+{{- define "postrider.serviceAccount" -}}
+{{- $account := .Values.serviceAccount | default dict }}
+{{- if and $account.annotations (not $account.create) }}
+{{- fail "serviceAccount.annotations need serviceAccount.create: true; annotate an existing account yourself" }}
+{{- end }}
+{{- $account.name | default (and $account.create (include "postrider.name" .)) | default "" }}
 {{- end }}
 
 {{- /* A scalar as a quoted string. Helm reads numbers as floats, and quote alone would print 10000000 as 1e+07. */}}

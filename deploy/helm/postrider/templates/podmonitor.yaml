@@ -3,11 +3,11 @@ apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:
   name: {{ include "postrider.name" . }}
-  labels: {{ toJson .Values.podMonitor.labels }}
+  labels: {{ include "postrider.strings" (merge dict (.Values.podMonitor.labels | default dict) (.Values.commonLabels | default dict)) }}
 spec:
   jobLabel: app.kubernetes.io/instance
   selector:
-    matchLabels: {{ include "postrider.labels" . }}
+    matchLabels: {{ include "postrider.selector" . }}
   podMetricsEndpoints:
     - port: http
 {{- end }}

@@ -3,9 +3,9 @@ apiVersion: v1
 kind: Service
 metadata:
   name: {{ include "postrider.name" . }}
-  labels: {{ include "postrider.labels" . }}
+  labels: {{ include "postrider.labels" (list .) }}
 spec:
-  selector: {{ include "postrider.labels" . }}
+  selector: {{ include "postrider.selector" . }}
   # A database outage fails readiness, and the console must stay reachable to report it.
   publishNotReadyAddresses: true
   ports:

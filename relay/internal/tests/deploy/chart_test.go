@@ -82,6 +82,17 @@ func TestDeploy_ChartNeedsAnImage(t *testing.T) {
 	require.Contains(t, errs, "image is required")
 }
 
+func TestDeploy_ChartRefusesValuesThatItWouldIgnore(t *testing.T) {
+	for set, want := range map[string]string{
+		"replicaCount=3": "replicaCount", "serviceAccount.nmae=a": "nmae", "console.enabled=true": "enabled",
+		"serviceAccount.annotations.a=b": "serviceAccount.create",
+	} {
+		_, errs, err := helm(t, "template", "shop", chart, "--set", "image=postrider:1", "--set", set)
+		require.Error(t, err, set)
+		require.Contains(t, errs, want)
+	}
+}
+
 func TestDeploy_ChartWithDefaults(t *testing.T) {
 	m := render(t, "")
 	require.Equal(t, []string{"ConfigMap", "Deployment", "PodDisruptionBudget"}, m.kinds())
@@ -96,7 +107,7 @@ func TestDeploy_ChartWithAllOptions(t *testing.T) {
 	require.Equal(t, slices.Sorted(maps.Keys(defaults)), slices.Sorted(maps.Keys(all)), "set every value in "+allOptions)
 
 	m := render(t, read(t, allOptions))
-	require.Equal(t, []string{"ConfigMap", "Deployment", "PodDisruptionBudget", "PodMonitor", "Service"}, m.kinds())
+	require.Equal(t, []string{"ConfigMap", "Deployment", "PodDisruptionBudget", "PodMonitor", "Service", "ServiceAccount"}, m.kinds())
 	loaded := m.load(t)
 	require.Equal(t, "10000000", loaded.Kafka["max.request.size"].Reveal())
 	require.Equal(t, "2000000", loaded.Outboxes()[0].Kafka["max.request.size"].Reveal())

@@ -25,3 +25,24 @@ podAnnotations: {example.com/build: 20260101, example.com/scrape: true}
 nodeSelector: {kubernetes.io/os: linux}
 tolerations: [{key: dedicated, operator: Exists}]
 podMonitor: {enabled: true, labels: {release: prometheus}}
+serviceAccount: {create: true, name: shop-relay, annotations: {eks.amazonaws.com/role-arn: "arn:aws:iam::1:role/relay"}, automount: true}
+commonLabels: {team: payments, cost-center: 20260101}
+podLabels: {azure.workload.identity/use: true, team: shop, app.kubernetes.io/name: other}
+initContainers:
+  - name: proxy
+    image: registry.example.com/proxy:1
+    restartPolicy: Always
+    securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+extraContainers:
+  - name: refresher
+    image: registry.example.com/refresher:1
+    securityContext: {allowPrivilegeEscalation: false, capabilities: {drop: [ALL]}}
+affinity:
+  nodeAffinity:
+    requiredDuringSchedulingIgnoredDuringExecution:
+      nodeSelectorTerms: [{matchExpressions: [{key: pool, operator: Exists}]}]
+topologySpreadConstraints:
+  - {maxSkew: 1, topologyKey: topology.kubernetes.io/zone, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {team: shop}}}
+priorityClassName: system-cluster-critical
+podSecurityContext: {fsGroup: null, runAsUser: 1000650000}
+securityContext: {runAsGroup: 1000650000}
