@@ -207,6 +207,9 @@ type diagnostics interface {
 	// Failover reports the settings under which promoting a standby would lose or repeat events, or lose the log position
 	// if there is one. notes are about choices, such as asynchronous replication. Without a standby it reports nothing.
 	Failover(ctx context.Context, query Query, hosts []Standby, position bool) (problems []Problem, notes []string, err error)
+	// LogRetention reports what may discard the change log before the relay has read it. notes state limits that look safe,
+	// and risks that this user cannot check.
+	LogRetention(ctx context.Context, query Query) (problems []Problem, notes []string, err error)
 	// IDRange reports an integer id that is close to its limit.
 	IDRange(ctx context.Context, query Query, table, column string) ([]Problem, error)
 	// HiddenCascades returns a warning if the user lacks the privileges to see what a DELETE cascades to.

@@ -54,12 +54,15 @@ func (p postgres) Failover(ctx context.Context, query Query, hosts []Standby, po
 	case absent != "":
 		add("synchronized_standby_slots lists "+absent+", which no standby is using, so the relay cannot read the log", "start that standby\nor remove the slot from the setting")
 	}
-	slots, err := query(ctx, "SELECT slot_name::text, failover::text "+ourSlots+" AND NOT temporary ORDER BY 1")
+	slots, err := query(ctx, "SELECT slot_name::text, failover::text, synced::text "+ourSlots+" AND NOT temporary ORDER BY 1")
 	if err != nil {
 		return nil, nil, err
 	}
-	var copied []string
+	var copied, inherited []string
 	for _, slot := range slots {
+		if slot[2].String == "true" { // The flag stays after a promotion.
+			inherited = append(inherited, slot[0].String)
+		}
 		if slot[1].String == "true" {
 			copied = append(copied, slot[0].String)
 		} else {
@@ -79,6 +82,10 @@ func (p postgres) Failover(ctx context.Context, query Query, hosts []Standby, po
 		add("no standby reports a copy of slot "+copied[0], "on each standby that may be promoted, set "+standbySettings)
 	default:
 		notes = append(notes, "no standby was inspected; each needs "+standbySettings+", which doctor checks if database.url lists its host")
+		for _, slot := range inherited {
+			notes = append(notes, "this server was promoted, and a former primary that is now its standby still has its own slot "+slot+staleSlotEffect+
+				"; unless you already have, run this there: "+dropStaleSlot(slot))
+		}
 	}
 	if len(problems) == 0 && inspected {
 		notes = append(notes, "the log position would survive a failover")
@@ -86,9 +93,17 @@ func (p postgres) Failover(ctx context.Context, query Query, hosts []Standby, po
 	return problems, notes, nil
 }
 
+const staleSlotEffect = ", which retains WAL and cannot be synchronized"
+
+// dropStaleSlot does nothing on a primary, where the slot holds the log position.
+func dropStaleSlot(slot string) string {
+	return "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = '" + slot + "' AND NOT synced AND pg_is_in_recovery()"
+}
+
 func inspectStandby(ctx context.Context, s Standby, slots []string) (problems []Problem, standby bool, err error) {
 	rows, err := s.Query(ctx, `SELECT current_setting('sync_replication_slots'), current_setting('hot_standby_feedback'), current_setting('primary_slot_name'),
-		(SELECT string_agg(slot_name, ' ') `+ourSlots+` AND synced AND NOT temporary AND invalidation_reason IS NULL) WHERE pg_is_in_recovery()`)
+		(SELECT string_agg(slot_name, ' ') `+ourSlots+` AND synced AND NOT temporary AND invalidation_reason IS NULL),
+		(SELECT string_agg(slot_name, ' ') `+ourSlots+` AND NOT synced) WHERE pg_is_in_recovery()`)
 	if len(rows) == 0 {
 		return nil, false, err
 	}
@@ -102,7 +117,9 @@ func inspectStandby(ctx context.Context, s Standby, slots []string) (problems []
 		problems = append(problems, Problem{"primary_slot_name is empty on standby " + s.Host, "create a physical slot on the primary, and name it in that setting"})
 	}
 	for _, slot := range slots {
-		if len(problems) == 0 && !slices.Contains(strings.Fields(r[3].String), slot) {
+		if slices.Contains(strings.Fields(r[4].String), slot) {
+			problems = append(problems, Problem{"standby " + s.Host + " still has slot " + slot + " from when it was the primary" + staleSlotEffect, "there: " + dropStaleSlot(slot)})
+		} else if len(problems) == 0 && !slices.Contains(strings.Fields(r[3].String), slot) {
 			problems = append(problems, Problem{"standby " + s.Host + " has no usable copy of slot " + slot + " yet",
 				"keep a relay running, and check again in a minute\nif it stays so, add dbname to the standby's primary_conninfo, and see its log"})
 		}

@@ -61,6 +61,10 @@ func (standard) UnreadSlots(context.Context, Query, int64, bool) ([]Problem, err
 func (standard) IDRange(context.Context, Query, string, string) ([]Problem, error)   { return nil, nil }
 func (standard) HiddenCascades(context.Context, Query, string, string) string        { return "" }
 
+func (standard) LogRetention(context.Context, Query) ([]Problem, []string, error) {
+	return nil, nil, nil
+}
+
 func (standard) Failover(context.Context, Query, []Standby, bool) ([]Problem, []string, error) {
 	return nil, nil, nil
 }

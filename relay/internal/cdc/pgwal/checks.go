@@ -8,6 +8,7 @@ import (
 	"github.com/jackc/pgx/v5"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/db/pgtable"
 )
 
@@ -182,6 +183,14 @@ func (l *walLog) preparePublication(ctx context.Context, t *pgtable.Table, s *st
 		return fmt.Errorf("publication %s changed while it was being created", l.name)
 	}
 	return nil
+}
+
+// warnOfPatroni tells the operator of a new slot how to keep it. An ordinary role cannot see whether that has been done.
+func (l *walLog) warnOfPatroni(ctx context.Context) {
+	var entry *string
+	if err := l.query(ctx, "SELECT "+db.PatroniEntry, nil, &entry); err == nil && entry != nil {
+		l.options.Logger.Warn(db.PatroniRisk, "fix", "unless you already have, "+db.PatroniFix+*entry)
+	}
 }
 
 // checkLimit reports a setting that limits the rows of a view, if it has been reached.

@@ -66,6 +66,9 @@ func (l *walLog) createSlot(ctx context.Context, c *session, name string, o pglo
 	if err != nil {
 		return 0, "", l.explainLimits(ctx, fmt.Errorf("create replication slot %s: %w", name, err))
 	}
+	if !o.Temporary {
+		l.warnOfPatroni(ctx)
+	}
 	lsn, err = pglogrepl.ParseLSN(slot.ConsistentPoint)
 	return lsn, slot.SnapshotName, err
 }

@@ -29,6 +29,7 @@ var causes = map[string]string{
 	"log.setup":                 "the change log cannot be read",
 	"log.slot":                  "an inactive replication slot retains WAL",
 	"log.position":              "the relay is not following the change log",
+	"log.retention":             "the server may discard the log before the relay has read it",
 	"log.upgrade":               "a major upgrade of the database needs its steps in order",
 	"kafka.connection":          "cannot connect to Kafka",
 	"kafka.topic":               "a topic is missing or unusable",

@@ -21,9 +21,12 @@ func (d *doctor) query(ctx context.Context, query string, args ...any) ([]db.Row
 	return db.Querier(d.db, context.WithCancel)(ctx, query, args...)
 }
 
-func (d *doctor) addAll(id string, problems []db.Problem) {
+func (d *doctor) addAll(id string, problems []db.Problem, notes ...string) {
 	for _, p := range problems {
 		d.Add(id, p.Evidence, p.Fix)
+	}
+	for _, note := range notes {
+		d.Note(id, note)
 	}
 }
 
@@ -108,9 +111,12 @@ func (d *doctor) failover(ctx context.Context) error {
 		standbys = append(standbys, db.Standby{Host: host, Query: db.Querier(pool, context.WithCancel)})
 	}
 	problems, notes, err := d.dialect.Failover(ctx, d.query, standbys, d.hasPosition)
-	d.addAll("database.failover", problems)
-	for _, note := range notes {
-		d.Note("database.failover", note)
-	}
+	d.addAll("database.failover", problems, notes...)
+	return err
+}
+
+func (d *doctor) logRetention(ctx context.Context) error {
+	problems, notes, err := d.dialect.LogRetention(ctx, d.query)
+	d.addAll("log.retention", problems, notes...)
 	return err
 }

@@ -188,6 +188,16 @@ func TestStatus_DoesNotCountAnotherOutboxsRelay(t *testing.T) {
 	require.Empty(t, relays(second))
 }
 
+func TestDoctor_ReportsTheLogRetentionInLogOnlyMode(t *testing.T) {
+	eachLogOps(t, replicatedServers, func(t *testing.T, r logOps) {
+		r.ownTable()
+		report, _, _ := r.diagnose()
+		require.True(t, slices.ContainsFunc(slices.Concat(report.Notes, report.Findings), func(f preflight.Finding) bool {
+			return f.ID == "log.retention" && (strings.Contains(f.Evidence, "binlog_expire_logs_seconds") || strings.Contains(f.Evidence, "max_slot_wal_keep_size is 4GB"))
+		}), report)
+	})
+}
+
 func TestDoctor_GivesTheOrderOfAnUpgradeInLogOnlyMode(t *testing.T) {
 	eachLogOps(t, []string{onPostgres}, func(t *testing.T, r logOps) {
 		r.ownTable()

@@ -115,12 +115,15 @@ func (r *pair) configure(db *sql.DB, setting string) {
 
 // awaitSlotCopy waits until a PostgreSQL standby could take over the relay's slot.
 func (r *pair) awaitSlotCopy() {
-	if !r.isPostgres() {
-		return
+	if r.isPostgres() {
+		r.awaitSlotCopyOn(r.standby)
 	}
+}
+
+func (r *rig) awaitSlotCopyOn(standby *sql.DB) {
 	r.await("the standby's copy of the slot", func() (copied bool) {
 		r.exec("SELECT pg_log_standby_snapshot()") // as the server does every 15 s
-		require.NoError(r.t, r.standby.QueryRow("SELECT EXISTS (SELECT FROM pg_replication_slots WHERE synced AND NOT temporary)").Scan(&copied))
+		require.NoError(r.t, standby.QueryRow("SELECT EXISTS (SELECT FROM pg_replication_slots WHERE synced AND NOT temporary)").Scan(&copied))
 		return copied
 	})
 }

@@ -1,0 +1,106 @@
+package db
+
+import (
+	"context"
+	"fmt"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Below minRetention, an outage over one night can cost the log position.
+const minRetention = 24 * time.Hour
+
+// PatroniEntry is the expression for the ignore_slots entry that protects the relay's slots. It is NULL without Patroni, whose
+// sessions every role can see by name.
+const PatroniEntry = `(SELECT format('{type: logical, plugin: pgoutput, database: %s}', to_json(current_database()::text))
+	WHERE EXISTS (SELECT FROM pg_stat_activity WHERE application_name LIKE 'Patroni%'))`
+
+// PatroniRisk and PatroniFix explain a PatroniEntry, which follows the latter.
+const (
+	PatroniRisk = "Patroni manages this server, and drops replication slots that it does not know when PostgreSQL restarts"
+	PatroniFix  = "with patronictl edit-config, add this to the list ignore_slots: "
+)
+
+// patroniSpares asks whether Patroni's copy of its dynamic configuration protects each slot, or the ones to come.
+const patroniSpares = `SELECT bool_and(config->'slots'->slot IS NOT NULL OR EXISTS (
+		SELECT FROM jsonb_path_query(config, '$.ignore_slots[*]') m WHERE coalesce(m->>'name', slot) = slot AND coalesce(m->>'type', 'logical') = 'logical'
+			AND coalesce(m->>'plugin', 'pgoutput') = 'pgoutput' AND coalesce(m->>'database', current_database()) = current_database()))::text
+	FROM (SELECT pg_read_file('patroni.dynamic.json', 0, 1048576, true)::jsonb) f(config),
+		unnest(coalesce((SELECT array_agg(slot_name::text) ` + ourSlots + ` AND NOT temporary), '{""}')) slot WHERE config IS NOT NULL`
+
+func (postgres) LogRetention(ctx context.Context, query Query) (problems []Problem, notes []string, err error) {
+	rows, err := query(ctx, `SELECT current_setting('max_slot_wal_keep_size'), `+PatroniEntry+`,
+		has_function_privilege('pg_read_file(text, bigint, bigint, boolean)', 'execute')::text, current_setting('server_version_num')`)
+	if err != nil {
+		return nil, nil, err
+	}
+	limit, entry, readable, failoverSlots := rows[0][0].String, rows[0][1].String, rows[0][2].String == "true", rows[0].Int(3) >= 170000
+	if limit != "-1" {
+		notes = append(notes, "max_slot_wal_keep_size is "+limit+": the log position is lost if the relay falls further behind")
+	}
+	if entry == "" {
+		return nil, notes, nil
+	}
+	spared := "" // The usual role may not read the file, so it cannot know.
+	if readable {
+		if rows, err = query(ctx, patroniSpares); err != nil {
+			return nil, nil, err
+		}
+		spared = rows[0][0].String
+	}
+	switch {
+	case spared == "true":
+	case failoverSlots:
+		notes = append(notes, "Patroni manages this server; 4.1 keeps the relay's failover slot, but an older release may drop it at a restart; "+PatroniFix+entry)
+	case spared == "false":
+		problems = append(problems, Problem{PatroniRisk, PatroniFix + entry})
+	default:
+		notes = append(notes, PatroniRisk+"; unless you already have, "+PatroniFix+entry)
+	}
+	return problems, notes, nil
+}
+
+func (mysql) LogRetention(ctx context.Context, query Query) (problems []Problem, notes []string, err error) {
+	rows, err := query(ctx, "SHOW GLOBAL VARIABLES WHERE Variable_name IN ('basedir', 'binlog_expire_logs_seconds', 'binlog_expire_logs_auto_purge')")
+	if err != nil {
+		return nil, nil, err
+	}
+	variables := map[string]string{}
+	for _, r := range rows {
+		variables[r[0].String] = r[1].String
+	}
+	if strings.HasPrefix(variables["basedir"], "/rdsdbbin/") {
+		problems, notes = rdsRetention(ctx, query)
+		return problems, notes, nil
+	}
+	seconds, _ := strconv.Atoi(variables["binlog_expire_logs_seconds"])
+	if seconds == 0 || variables["binlog_expire_logs_auto_purge"] == "OFF" {
+		return nil, []string{"the server does not expire its binlog by age; a managed service or a backup job may still purge it, so check binlog_expire_logs_seconds or its equivalent there"}, nil
+	}
+	problems, notes = judgeRetention("binlog_expire_logs_seconds", time.Duration(seconds)*time.Second,
+		"SET GLOBAL binlog_expire_logs_seconds = 604800; -- also set it in the option file, and on the replicas")
+	return problems, notes, nil
+}
+
+// rdsRetention is for RDS and Aurora, which purge the binlog by a setting of their own.
+func rdsRetention(ctx context.Context, query Query) ([]Problem, []string) {
+	const setting, fix = "binlog retention hours", "CALL mysql.rds_set_configuration('binlog retention hours', 168)"
+	const unset = "RDS purges the binlog as soon as it can unless " + setting + " is set"
+	rows, err := query(ctx, "SELECT value FROM mysql.rds_configuration WHERE name = '"+setting+"'")
+	switch {
+	case err != nil || len(rows) == 0:
+		return nil, []string{unset + ", which this user cannot check; to set it: " + fix}
+	case rows[0].Int(0) == 0:
+		return []Problem{{unset + ", so even a short outage loses the log position", fix}}, nil
+	}
+	return judgeRetention(setting, time.Duration(rows[0].Int(0))*time.Hour, fix)
+}
+
+func judgeRetention(setting string, kept time.Duration, fix string) ([]Problem, []string) {
+	evidence := fmt.Sprintf("the binlog is kept for %.4g hours (%s); a longer outage of the relay or Kafka loses the log position", kept.Hours(), setting)
+	if kept < minRetention {
+		return []Problem{{evidence, fix}}, nil
+	}
+	return nil, []string{evidence}
+}
