@@ -2,8 +2,10 @@ package kafka
 
 import (
 	"context"
+	"errors"
 	"fmt"
 
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay/internal/broker/control"
@@ -44,6 +46,9 @@ func WriteCheckpoint(ctx context.Context, cfg Config, o Options, outbox string, 
 	ctx, cancel := context.WithTimeout(ctx, topic.Conn.Config.RequestTimeout)
 	defer cancel()
 	if err := client.ProduceSync(ctx, new(progress.CheckpointRecord(topic.Name, "", checkpoint))).FirstErr(); err != nil {
+		if errors.Is(err, kerr.UnsupportedForMessageFormat) || errors.Is(err, kerr.UnsupportedCompressionType) {
+			err = topic.Conn.Failure(topic.Name, err) // Its hint names the setting.
+		}
 		return fmt.Errorf("write the log position: %w", err)
 	}
 	return nil

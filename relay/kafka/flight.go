@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/recordsize"
+	"github.com/postrider/postrider/relay/internal/broker/settings"
 	"github.com/postrider/postrider/relay/internal/broker/topics"
 )
 
@@ -66,10 +67,7 @@ func (m *message) Place(partitions int, newBatch bool) int {
 
 // producerFor returns the client for a round that starts with m. Only one round is in flight, so a change keeps the order.
 func (f *flight) producerFor(m *message) *kgo.Client {
-	if f.conn.Config.Oversize(m.Size, f.to.Topic, "") {
-		return f.conn.OversizeClient(f.client)
-	}
-	return f.client.Client
+	return f.conn.ProducerFor(f.client, f.to.Topic, m.Size)
 }
 
 // sendRound buffers the next round, which leaves with the next flush. It reports false if the sink is closed.
@@ -95,7 +93,7 @@ func (f *flight) roundSize() (n int) {
 	if f.suspects > 0 {
 		most = max(1, f.suspects/2)
 	}
-	limit := f.conn.Config.BatchLimit(f.plan.Limit.Bytes, f.to.Topic, "")
+	limit := min(f.plan.Limit.Bytes, settings.MaxBatch, f.conn.BatchRoom(f.client, f.to.Topic))
 	for size := recordsize.BatchOverhead; n < most; n++ {
 		if size += f.pending[n].Size + recordsize.InBatch; n > 0 && size > limit {
 			break
@@ -153,7 +151,7 @@ func (f *flight) endRound() {
 		f.producerFor(unacknowledged[0]).ForceMetadataRefresh()
 		f.failPending(errUnknownPartition)
 	case rejected == 0: // Any others were turned away because their batch had already left.
-	case !conn.RejectsBatch(firstRejected.Result):
+	case !conn.RejectsBatch(firstRejected.Result), f.replaceRejectedProducer(f.producerFor(firstRejected)):
 		f.failPending(firstRejected.Result)
 	case rejected > 1:
 		f.suspects = rejected
@@ -177,10 +175,10 @@ func (f *flight) failRecord(bad *message) {
 
 // failPending handles an error that is not the fault of one record.
 func (f *flight) failPending(err error) {
-	failure := f.conn.Failure(f.to.Topic, err)
+	failure := f.conn.RequestFailure(f.to.Topic, err)
 	if deleted := f.cache.Invalidate(f.to.Topic, err); !deleted {
 		if f.client.ForceMetadataRefresh(); failure.Class == relay.ClassRelay {
-			f.replaceRejectedProducer()
+			f.replaceRejectedProducer(f.client.Client)
 		}
 	}
 	for _, m := range f.pending {
@@ -189,12 +187,16 @@ func (f *flight) failPending(err error) {
 	f.pending = nil
 }
 
-func (f *flight) replaceRejectedProducer() {
+// replaceRejectedProducer reports whether brokers have refused the client a producer id. The library then fails every record
+// with that error, without sending it.
+func (f *flight) replaceRejectedProducer(client *kgo.Client) (rejected bool) {
 	ctx, cancel := f.conn.Step(context.Background(), f.conn.Options.ResponseTimeout)
 	defer cancel()
-	if _, _, err := f.client.ProducerID(ctx); err != nil && ctx.Err() == nil {
+	_, _, err := client.ProducerID(ctx)
+	if rejected = err != nil && ctx.Err() == nil; rejected {
 		f.conn.Replace(f.client, "the producer id was rejected: "+err.Error())
 	}
+	return rejected
 }
 
 // finish frees the partition for the next write.

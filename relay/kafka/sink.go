@@ -30,7 +30,7 @@ const (
 type Health = conn.Health
 
 // Finding is something about a Topic that an operator should know before events depend on it: a Problem and perhaps Advice.
-// It is Severe if no record can be written, and Minor if nothing can be done about it.
+// It is Severe if no record can be written, and Minor if it needs no action.
 type Finding = topics.Finding
 
 var _ relay.Sink = (*Sink)(nil)
@@ -154,7 +154,7 @@ func (s *Sink) signalIfDrained() {
 
 // Health never blocks on the network.
 func (s *Sink) Health() Health {
-	h := Health{Trouble: s.conn.ConnectError()}
+	h := Health{Trouble: s.conn.Trouble()}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	h.Unanswered, h.Bytes = len(s.inFlight), s.bytes

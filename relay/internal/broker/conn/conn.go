@@ -67,6 +67,7 @@ type Conn struct {
 	probes        probes
 	throttle      throttle
 	produces      produceWatch
+	requests      requestLimit
 	overrun       Peak         // how much longer than usual recent steps took
 	brokers       atomic.Int32 // 0 until the first metadata response
 
@@ -88,6 +89,7 @@ func New(cfg settings.Config, network *Network, o Options) (*Conn, error) {
 	c := &Conn{Config: cfg, Options: o, Log: o.Logger, Network: network, stop: make(chan struct{})}
 	c.probes.running = map[string]bool{}
 	c.throttle.conn, c.produces.network = c, network
+	c.requests.conn, c.requests.streaks = c, map[streakKey]streak{}
 	first, err := c.newShared()
 	if err != nil {
 		return nil, fmt.Errorf("create a Kafka client: %w", err)

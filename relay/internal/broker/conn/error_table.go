@@ -48,6 +48,9 @@ var (
 	maybeTransient  = meaning{class: relay.ClassRetriable, batch: true, hint: "check the broker's log for the cause"}
 	badEventTime    = meaning{class: relay.ClassPermanent, batch: true,
 		hint: "fix the row, or raise the topic's message.timestamp.after.max.ms or message.timestamp.before.max.ms, then run postrider events retry EVENT_ID"}
+	// Azure Event Hubs reports a codec that it lacks as an unsupported message format.
+	badFormat = meaning{class: relay.ClassRelay, perTopic: true,
+		hint: "set kafka.compression.type to none or to a codec that the cluster accepts; if it is none, check the topic's compression.type and message.format.version"}
 	// unexpected is for codes that a Produce request should not get. They say nothing about the record.
 	unexpected = meaning{class: relay.ClassUnavailable, hint: hintUnexpected}
 )
@@ -55,12 +58,11 @@ var (
 // meanings has every error code of the protocol. A test fails if the client library knows one that is missing.
 var meanings = map[*kerr.Error]meaning{
 	// The broker rejects a record, or the batch that holds it.
-	kerr.MessageTooLarge:             tooLarge,
-	kerr.RecordListTooLarge:          tooLarge,
-	kerr.InvalidRecord:               badRecord,
-	kerr.UnsupportedForMessageFormat: badRecord,
-	kerr.CorruptMessage:              maybeTransient, // It was damaged in transit, or the broker cannot parse it.
-	kerr.UnknownServerError:          maybeTransient,
+	kerr.MessageTooLarge:    tooLarge,
+	kerr.RecordListTooLarge: tooLarge,
+	kerr.InvalidRecord:      badRecord,
+	kerr.CorruptMessage:     maybeTransient, // It was damaged in transit, or the broker cannot parse it.
+	kerr.UnknownServerError: maybeTransient,
 
 	// The broker rejects a topic.
 	kerr.UnknownTopicOrPartition:  missingTopic,
@@ -123,7 +125,8 @@ var meanings = map[*kerr.Error]meaning{
 	kerr.InvalidRequiredAcks:                badTopicSetup,
 	kerr.InvalidRequest:                     {class: relay.ClassRelay, perTopic: true, hint: "the broker rejected the request as invalid; check that it runs a supported version of Kafka"},
 	kerr.InvalidTimestamp:                   {class: relay.ClassRelay, perTopic: true, hint: "record timestamps come from this host; compare its clock with the brokers' clocks, and check the topic's message.timestamp settings"},
-	kerr.UnsupportedCompressionType:         {class: relay.ClassRelay, perTopic: true, hint: "choose another compression.type"},
+	kerr.UnsupportedCompressionType:         badFormat,
+	kerr.UnsupportedForMessageFormat:        badFormat,
 	kerr.PolicyViolation:                    {class: relay.ClassRelay, perTopic: true, hint: "a cluster policy rejected the request; contact the cluster's operators"},
 	kerr.SecurityDisabled:                   badSetup,
 	kerr.MismatchedEndpointType:             {class: relay.ClassRelay, hint: "bootstrap.servers points to a controller; list brokers instead"},

@@ -114,6 +114,18 @@ func (c *Conn) Failure(topic string, err error) *relay.Failure {
 	return f
 }
 
+// RequestFailure is Failure for an error that no single record has caused, even if its code can also reject one.
+func (c *Conn) RequestFailure(topic string, err error) *relay.Failure {
+	f := c.Failure(topic, err)
+	switch {
+	case RejectsBatch(err):
+		f.Class, f.Hint = relay.ClassUnavailable, maybeTransient.hint
+	case errors.Is(err, kgo.ErrClientClosed) && c.LoweredLimit() > 0:
+		f.Code, f.Text = CodeUnreachable, "topic "+topic+": a broker closed the connection on a large request; retrying with smaller ones"
+	}
+	return f
+}
+
 // Held is the failure of a record that follows a rejected one with the same key.
 func Held(topic string) *relay.Failure {
 	return &relay.Failure{Class: relay.ClassHeld, Code: CodeHeld, Text: "topic " + topic + ": an earlier record with the same key has failed"}

@@ -1,6 +1,7 @@
 package conn
 
 import (
+	"cmp"
 	"slices"
 	"time"
 )
@@ -12,9 +13,13 @@ type Health struct {
 	Oldest     time.Duration // the longest of those waits; 0 if there is none
 	Topics     []string      // of the partitions whose response is overdue; at most 10
 	// Trouble is why connections fail: set by a failed attempt, cleared by one that succeeds. A network
-	// failure is also cleared when the broker answers on an open connection. It is a *relay.SetupError, or nil.
+	// failure is also cleared when the broker answers on an open connection. It is also set while a broker keeps
+	// closing the connection on a request. It is a *relay.SetupError, or nil.
 	Trouble error
 }
+
+// Trouble returns Health.Trouble.
+func (c *Conn) Trouble() error { return cmp.Or(c.ConnectError(), c.RequestError()) }
 
 // Stalled reports whether a partition's response is overdue.
 func (h Health) Stalled() bool { return len(h.Topics) > 0 }

@@ -19,6 +19,8 @@ type Network struct {
 	bootstrap []string
 	seeded    seeded
 
+	limitLogged sync.Once // Each Conn lowers its own request limit.
+
 	mu      sync.Mutex
 	brokers []string             // advertised addresses
 	peers   map[string]*endpoint // by address

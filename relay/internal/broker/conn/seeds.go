@@ -29,7 +29,7 @@ func (c *Conn) NewClient(more ...kgo.Opt) (*kgo.Client, error) {
 	all.mu.Lock()
 	defer all.mu.Unlock()
 	seeds := c.Network.Seeds()
-	client, err := kgo.NewClient(append(c.ClientOptions(more...), kgo.SeedBrokers(seeds...), kgo.WithHooks(all))...)
+	client, err := kgo.NewClient(append(c.ClientOptions(more...), kgo.SeedBrokers(seeds...), kgo.WithHooks(all, &c.requests), kgo.Dialer(c.requests.dial))...)
 	if err == nil {
 		all.clients[client] = seeds
 	}

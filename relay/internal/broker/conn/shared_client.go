@@ -1,11 +1,15 @@
 package conn
 
 import (
+	"cmp"
+	"math"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/postrider/postrider/relay/internal/broker/recordsize"
 )
 
 // maxClients bounds the shared clients that are open at once: the current one, and replaced ones that are still in use.
@@ -14,10 +18,11 @@ const maxClients = 4
 // Client is a shared client, for single requests and for records outside transactions.
 type Client struct {
 	*kgo.Client
-	users int // guarded by clients.mu
+	users        int // guarded by clients.mu
+	requestLimit int // in bytes; 0 if there is none
 
-	oversizeOnce sync.Once
-	oversize     *kgo.Client
+	mu         sync.Mutex
+	companions map[int]*kgo.Client // by their request limit; nil after Close
 }
 
 // clients holds the shared client and its predecessors.
@@ -30,8 +35,9 @@ type clients struct {
 }
 
 func (c *Conn) newShared() (*Client, error) {
-	client, err := c.NewClient()
-	return &Client{Client: client}, err
+	limit := cmp.Or(c.LoweredLimit(), c.Config.MaxRequestSize)
+	client, err := c.NewClient(requestOptions(limit)...)
+	return &Client{Client: client, requestLimit: limit, companions: map[int]*kgo.Client{}}, err
 }
 
 // Client returns the current shared client. It can be replaced and closed at any time, which fails its requests.
@@ -106,20 +112,78 @@ func (c *Conn) Stale(topic string) *Client {
 	return nil
 }
 
-// OversizeClient returns the companion of a shared client for records that are settings.Config.Oversize.
-func (c *Conn) OversizeClient(of *Client) *kgo.Client {
-	of.oversizeOnce.Do(func() { of.oversize, _ = c.NewClient(c.Config.OversizeOptions("")...) })
-	if of.oversize == nil { // The shared client is closed, and fails the record.
-		return of.Client
+// abandonClients replaces the shared client and closes all earlier ones, which is the only way to withdraw a request that
+// an idempotent producer has sent. Their records fail with kgo.ErrClientClosed.
+func (c *Conn) abandonClients() {
+	all := &c.clients
+	all.mu.Lock()
+	defer all.mu.Unlock()
+	if c.Closed() {
+		return
 	}
-	return of.oversize
+	fresh, err := c.newShared()
+	if err != nil {
+		c.Log.Warn("cannot recreate the Kafka client", "error", err.Error())
+		return
+	}
+	for old := range all.open {
+		if c.Go(old.Close) {
+			delete(all.open, old)
+		}
+	}
+	all.current, all.open[fresh] = fresh, true
+	clear(all.staleTopics)
 }
 
-// Close also closes the client for oversize records.
+// BatchRoom returns how large a batch for a topic may be for the client's requests to stay within their limit.
+func (c *Conn) BatchRoom(of *Client, topic string) int {
+	if of.requestLimit == 0 {
+		return math.MaxInt
+	}
+	return of.requestLimit - c.Config.RequestHeader(topic, "")
+}
+
+// ProducerFor returns a shared client, or one of its companions for a record that does not fit its requests. The library
+// has one limit for each client, and a companion's leaves room for such a record, but not for two.
+func (c *Conn) ProducerFor(of *Client, topic string, recordSize int) *kgo.Client {
+	limit, needed := of.requestLimit, recordsize.BatchOverhead+recordSize+c.Config.RequestHeader(topic, "")
+	if limit == 0 || needed <= limit {
+		return of.Client
+	}
+	for limit < needed {
+		limit += limit / 4
+	}
+	of.mu.Lock()
+	defer of.mu.Unlock()
+	if of.companions == nil { // The shared client is closed, and fails the record.
+		return of.Client
+	}
+	if of.companions[limit] == nil {
+		companion, err := c.NewClient(requestOptions(limit)...)
+		if err != nil {
+			return of.Client
+		}
+		of.companions[limit] = companion
+	}
+	return of.companions[limit]
+}
+
+func requestOptions(limit int) []kgo.Opt {
+	if limit == 0 {
+		return nil
+	}
+	return []kgo.Opt{kgo.BrokerMaxWriteBytes(int32(limit)), kgo.ProducerBatchMaxBytes(int32(limit))}
+}
+
+// Close also closes the client's companions.
 func (c *Client) Close() {
 	c.Client.Close()
-	if c.oversizeOnce.Do(func() {}); c.oversize != nil {
-		c.oversize.Close()
+	c.mu.Lock()
+	companions := c.companions
+	c.companions = nil
+	c.mu.Unlock()
+	for _, companion := range companions {
+		companion.Close()
 	}
 }
 

@@ -56,6 +56,7 @@ type Topic struct {
 
 	suspected chan struct{} // wakes AwaitDeletion
 	fences    fences
+	warned    sync.Map // the problems that are logged, because Prepare repeats while a coordinator is elected
 
 	mu       sync.Mutex
 	id       [16]byte
@@ -141,7 +142,8 @@ func (t *Topic) Produce(ctx context.Context, records ...*kgo.Record) (kgo.Produc
 	ctx, cancel := context.WithTimeout(ctx, t.Conn.Config.RequestTimeout)
 	defer cancel()
 	limit := t.Conn.Config.BatchLimit(progress.MaxRecord, t.Name, "")
-	client, err := t.Conn.NewClient(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(int32(limit)))
+	client, err := t.Conn.NewClient(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(int32(limit)),
+		kgo.ProducerBatchCompression(kgo.NoCompression())) // The cluster may refuse the configured codec.
 	if err != nil {
 		return nil, fmt.Errorf("create a Kafka client: %w", err)
 	}

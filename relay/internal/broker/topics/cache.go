@@ -167,7 +167,7 @@ func (c *Cache) load(ctx context.Context, names []string) []*Info {
 	loaded, err := c.Describe(ctx, names)
 	if err != nil {
 		c.conn.Probe()
-		failure := c.conn.Failure(strings.Join(names, ", "), err)
+		failure := c.conn.RequestFailure(strings.Join(names, ", "), err)
 		for _, name := range names {
 			loaded = append(loaded, &Info{Name: name, Failure: failure, fetchedAt: time.Now()})
 		}

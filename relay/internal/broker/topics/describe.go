@@ -86,7 +86,7 @@ func (c *Cache) layout(ctx context.Context, names []string) (map[string]*Info, e
 }
 
 func (c *Cache) topicFailure(name string, err error) *relay.Failure {
-	f := c.conn.Failure(name, err)
+	f := c.conn.RequestFailure(name, err)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
 		f.Text = "topic " + name + ": does not exist"
 	}

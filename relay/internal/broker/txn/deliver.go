@@ -80,6 +80,9 @@ func (x *transaction) sendRound(queues []*queue) (n int) {
 	if x.slot.oversize { // The library would fill requests beyond the limit, so a round is at most one request.
 		room = x.conn.Config.MaxRequestSize
 	}
+	if x.loweredLimit = x.conn.LoweredLimit(); x.loweredLimit > 0 {
+		room = x.loweredLimit
+	}
 	for _, q := range queues {
 		header := x.conn.Config.RequestHeader(q.to.Topic, x.id)
 		var size int
@@ -123,6 +126,9 @@ func (x *transaction) awaitRound(ctx context.Context, n int, queues []*queue) bo
 	throttled := c.ThrottledAfter(began)
 	done := c.AwaitRound(ctx, x.roundDone, func() time.Duration {
 		x.waited = c.RoundTimeout(began, timeout.next, bytes)
+		if c.LoweredLimit() != x.loweredLimit { // The round is too large ever to be answered.
+			return 0
+		}
 		return x.waited - time.Since(began)
 	})
 	took := time.Since(began)

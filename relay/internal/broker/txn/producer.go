@@ -184,7 +184,7 @@ func (p *Producer) Close(ctx context.Context) error {
 
 // Health never blocks on the network. A write that makes no progress counts against all of its topics.
 func (p *Producer) Health() conn.Health {
-	h := conn.Health{Trouble: p.conn.ConnectError()}
+	h := conn.Health{Trouble: p.conn.Trouble()}
 	p.unresponsive.report(&h)
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"sync/atomic"
@@ -78,7 +79,7 @@ func (x *transaction) progressLanes() []int32 {
 // progressRecords returns one record for each lane, or several if its rows do not fit.
 func (x *transaction) progressRecords() (records []message) {
 	rows, now := x.rows(), time.Now()
-	limit := x.conn.Config.BatchLimit(progress.MaxRecord, x.control.Name, x.id) - progress.RecordOverhead - len(x.id)
+	limit := x.conn.Config.BatchLimit(min(progress.MaxRecord, cmp.Or(x.conn.LoweredLimit(), progress.MaxRecord)), x.control.Name, x.id) - progress.RecordOverhead - len(x.id)
 	for _, lane := range x.progressLanes() {
 		for n, part := range progress.Split(rows[lane], limit) {
 			key := progress.SlotKey(x.flow, x.slot.number, len(x.rowLanes) > 0, n)

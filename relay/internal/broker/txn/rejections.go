@@ -38,8 +38,7 @@ func (w *write) reportErrors(x *transaction) (suspects []int, shrunk bool) {
 			w.unresponsive.remove(q.to)
 		case errors.Is(bad[0].Result, kgo.ErrClientClosed):
 			w.unresponsive.add(q.to, w.conn.Options.ResponseTimeout)
-			w.failPartition(q, &relay.Failure{Class: relay.ClassUnavailable, Code: kerr.RequestTimedOut.Message, Hint: conn.HintCluster,
-				Text: fmt.Sprintf("topic %s: partition %d did not respond within %s", q.to.Topic, q.to.Number, x.waited)})
+			w.failPartition(q, x.unanswered(q))
 		case !conn.RejectsBatch(bad[0].Result):
 			if deleted := w.cache.Invalidate(q.to.Topic, bad[0].Result); deleted {
 				x.slot.close()
@@ -49,7 +48,7 @@ func (w *write) reportErrors(x *transaction) (suspects []int, shrunk bool) {
 			w.failPartition(q, w.conn.Failure(q.to.Topic, bad[0].Result))
 		case len(bad) == 1:
 			w.fail(w.cache.Rejection(q.topic, &bad[0].Message), func(i int) bool { return i == bad[0].Index })
-		case errors.Is(bad[0].Result, kerr.MessageTooLarge):
+		case errors.Is(bad[0].Result, kerr.MessageTooLarge), errors.Is(bad[0].Result, kerr.RecordListTooLarge):
 			w.shrinkBatches(bad)
 			shrunk = true
 		default:
@@ -60,6 +59,19 @@ func (w *write) reportErrors(x *transaction) (suspects []int, shrunk bool) {
 	}
 	slices.Sort(suspects)
 	return suspects, shrunk
+}
+
+// unanswered is the failure of a partition whose round was given up.
+func (x *transaction) unanswered(q *queue) *relay.Failure {
+	if x.conn.LoweredLimit() != x.loweredLimit {
+		return x.conn.RequestFailure(q.to.Topic, kgo.ErrClientClosed)
+	}
+	f := &relay.Failure{Class: relay.ClassUnavailable, Code: kerr.RequestTimedOut.Message, Hint: conn.HintCluster,
+		Text: fmt.Sprintf("topic %s: partition %d did not respond within %s", q.to.Topic, q.to.Number, x.waited)}
+	if cause := x.conn.RequestError(); cause != nil {
+		f.Hint = cause.Error()
+	}
+	return f
 }
 
 // shrinkBatches handles a topic whose limit was lowered or is unknown, since that applies to a batch too. A record that is too

@@ -115,6 +115,7 @@ func (t *term) run(ctx context.Context, x *transaction, checkpoint []byte) (outc
 		return x.abandon(ctx, err)
 	}
 	records[0] = controlMessage(progress.CheckpointRecord(name, x.id, checkpoint))
+	records[0].Size = len(checkpoint) + progress.RecordOverhead + len(x.id)
 	timedOut, err := x.deliver(ctx, x.queues)
 	x.queues, x.records, x.controlTopicID = events, records, id
 	switch {

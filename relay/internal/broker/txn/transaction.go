@@ -37,9 +37,10 @@ type transaction struct {
 	recordsAdded   bool      // They are in the ledger.
 	controlTopicID [16]byte  // when they were written
 
-	outstanding atomic.Int64  // messages of the current round without a response
-	roundDone   chan struct{} // has a buffer of one
-	waited      time.Duration // the timeout of the latest round
+	outstanding  atomic.Int64  // messages of the current round without a response
+	roundDone    chan struct{} // has a buffer of one
+	waited       time.Duration // the timeout of the latest round
+	loweredLimit int           // conn.Conn.LoweredLimit when that was sent
 }
 
 // outcome is how a transaction has ended.
