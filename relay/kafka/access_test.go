@@ -130,7 +130,7 @@ func TestGroup_NamesAMissingACL(t *testing.T) {
 		want  []string
 	}{
 		"no group":                {[]kfake.ACL{topic(kmsg.ACLOperationRead), topic(kmsg.ACLOperationWrite), topic(kmsg.ACLOperationCreate)}, 0, []string{"group shop.postrider", "--operation Read --group 'shop.postrider'"}},
-		"no topic":                {[]kfake.ACL{group}, 0, []string{"topic shop.postrider", "--operation Create --topic 'shop.postrider'"}},
+		"no topic":                {[]kfake.ACL{group}, 0, []string{"topic shop.postrider", "--operation Create --operation DescribeConfigs --topic 'shop.postrider'"}},
 		"no reading of the topic": {[]kfake.ACL{group, topic(kmsg.ACLOperationWrite), topic(kmsg.ACLOperationCreate)}, 0, []string{"topic shop.postrider", "--operation Read --operation Write"}},
 		"no writing to it":        {[]kfake.ACL{group, topic(kmsg.ACLOperationRead), topic(kmsg.ACLOperationCreate)}, 0, []string{"topic shop.postrider", "--operation Read --operation Write"}},
 		"a look at the group only": {[]kfake.ACL{describe, topic(kmsg.ACLOperationRead), topic(kmsg.ACLOperationWrite), topic(kmsg.ACLOperationCreate)}, 0,
@@ -217,7 +217,8 @@ func grant(t *testing.T, seed, hint string) {
 	}
 	var ops []kadm.ACLOperation
 	for op := range strings.SplitSeq(strings.TrimPrefix(m[2], " --operation "), " --operation ") {
-		operation, known := map[string]kadm.ACLOperation{"Read": kadm.OpRead, "Write": kadm.OpWrite, "Create": kadm.OpCreate, "Describe": kadm.OpDescribe}[op]
+		operation, known := map[string]kadm.ACLOperation{"Read": kadm.OpRead, "Write": kadm.OpWrite, "Create": kadm.OpCreate, "Describe": kadm.OpDescribe,
+			"DescribeConfigs": kadm.OpDescribeConfigs}[op]
 		require.True(t, known, op)
 		ops = append(ops, operation)
 	}

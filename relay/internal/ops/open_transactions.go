@@ -129,7 +129,7 @@ func (t OpenTransaction) Fix() string {
 	}
 	fix := "have its producer commit or abort it, or wait: Kafka aborts it " + timeout + ", and the events behind it are then delivered\n"
 	if t.id == "" {
-		fix += "to see its id, run this again as a user with Read on the topic and Describe on all transactional ids\n"
+		fix += "to see its id, run this again as a user with Read on the topic and Describe on all transactional ids (Kafka 3.0 or later)\n"
 	}
 	return fix + fmt.Sprintf("if it outlasts that timeout, abort it only if this lists it: kafka-transactions.sh --bootstrap-server BROKER find-hanging --topic %s --partition %d", t.Topic, t.Partition)
 }

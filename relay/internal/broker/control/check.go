@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"math"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -101,12 +102,36 @@ func (t *Topic) checkLayout(ctx context.Context, detail kadm.TopicDetail) error 
 		return &relay.SetupError{Kind: relay.SetupConflict, Thing: "topic " + t.Name, Reason: reason,
 			Fix: fmt.Sprintf("set %s=%s on the topic\nor %s", name, value, HintReset)}
 	}
-	info.Policy = "" // Compaction is a finding for other topics, but required here.
-	for _, f := range t.Cache.Findings(info) {
-		t.Conn.Log.Warn("control topic configuration problem", "topic", f.Topic, "problem", f.Problem, "advice", f.Advice)
+	var findings []topics.Finding
+	if info.ConfigErr != nil {
+		findings = append(findings, t.unchecked(info))
+	}
+	for _, f := range append(findings, t.Cache.Findings(asOrdinary(info))...) {
+		if _, logged := t.warned.LoadOrStore(f.Problem, true); !logged {
+			t.Conn.Log.Warn("control topic configuration problem", "topic", f.Topic, "problem", f.Problem, "advice", f.Advice)
+		}
 	}
 	t.setID(detail.ID)
 	return nil
+}
+
+// unchecked describes what a control topic whose settings are unknown can cost.
+func (t *Topic) unchecked(info *topics.Info) topics.Finding {
+	f := t.Cache.Unread(info, "compaction is unchecked, and without it a stop that outlasts the topic's retention loses the log position or repeats events")
+	if f.Advice != "" {
+		f.Advice = "; or " + f.Advice
+	}
+	f.Advice = "make sure that it has cleanup.policy=compact" + f.Advice
+	return f
+}
+
+// asOrdinary hides what this package reports itself from the checks for event topics, for which compaction is a finding.
+func asOrdinary(info *topics.Info) *topics.Info {
+	ordinary := *info
+	if ordinary.Policy = ""; info.ConfigErr != nil {
+		ordinary.ConfigErr, ordinary.MaxBytes = nil, math.MaxInt32
+	}
+	return &ordinary
 }
 
 func (t *Topic) describe(ctx context.Context) (*topics.Info, error) {

@@ -8,6 +8,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/broker/conn"
@@ -87,12 +88,12 @@ func (t *Topic) Resize(ctx context.Context, from int32, then func(ends map[int32
 			replication = int16(len(partitions[0].Replicas))
 		}
 		if _, err := t.Conn.Admin().DeleteTopic(ctx, t.Name); err != nil {
-			return t.changeFailed("Delete", err)
+			return t.changeFailed(ctx, kmsg.DeleteTopics, "Delete", "delete it", err)
 		}
 	case from > 0:
 		results, err := t.Conn.Admin().UpdatePartitions(ctx, int(t.Lanes), t.Name)
 		if err := errors.Join(err, results.Error()); err != nil {
-			return t.changeFailed("Alter", err)
+			return t.changeFailed(ctx, kmsg.CreatePartitions, "Alter", fmt.Sprintf("give it %d partitions", t.Lanes), err)
 		}
 	}
 	return t.Retry(ctx, func() error {
@@ -131,14 +132,18 @@ func (t *Topic) RepairSettings(ctx context.Context) error {
 			err = errors.Join(err, r.Err)
 		}
 		if err != nil {
-			return t.changeFailed("AlterConfigs", err)
+			return t.changeFailed(ctx, kmsg.IncrementalAlterConfigs, "AlterConfigs", "set "+name+"="+value, err)
 		}
 		return fmt.Errorf("wait for %s=%s on %s: %w", name, value, t.Name, errNoResult)
 	})
 }
 
-// changeFailed explains a rejected change of the topic. Relays do not need these ACLs, so they are often missing.
-func (t *Topic) changeFailed(operation string, err error) error {
+// changeFailed explains a rejected change of the topic. Relays do not need these APIs or ACLs, so they are often missing.
+func (t *Topic) changeFailed(ctx context.Context, api kmsg.Key, operation, change string, err error) error {
+	if broker, _ := brokerWithout(ctx, t.Conn.Client().Client, api, 0); broker != "" {
+		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "topic " + t.Name, Err: err,
+			Reason: "cannot be changed, because broker " + broker + " lacks " + api.Name(), Fix: change + " with the cluster's own tools, then repeat the command"}
+	}
 	if !conn.IsForbidden(err) {
 		return fmt.Errorf("change topic %s (%s): %w", t.Name, operation, err)
 	}

@@ -26,7 +26,7 @@ func (t *Topic) GrantHint(err error) string {
 	case errors.Is(err, kerr.GroupAuthorizationFailed):
 		grant = "--operation Read --group '{topic}'"
 	case conn.IsForbidden(err):
-		grant = "--operation Read --operation Write --operation Create --topic '{topic}'"
+		grant = "--operation Read --operation Write --operation Create --operation DescribeConfigs --topic '{topic}'"
 	default:
 		return ""
 	}

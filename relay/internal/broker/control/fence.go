@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"log/slog"
 	"maps"
 	"regexp"
 	"slices"
@@ -12,6 +13,7 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
 	"github.com/postrider/postrider/relay/internal/broker/conn"
@@ -26,7 +28,8 @@ const FenceAfter = time.Second
 
 // fences tracks other relays by their Run.
 type fences struct {
-	wake chan struct{} // wakes FenceInBackground
+	wake     chan struct{} // wakes FenceInBackground
+	unlisted sync.Once     // logs that brokers lack ListTransactions
 
 	mu     sync.Mutex
 	done   map[string]bool
@@ -206,8 +209,27 @@ func (t *Topic) listTransactions(ctx context.Context, prefix string, states ...s
 	// Brokers before 4.1 ignore the pattern.
 	list, err := t.Conn.Admin().ListTransactionsByTxPattern(ctx, nil, states, regexp.QuoteMeta(prefix)+".*")
 	maps.DeleteFunc(list, func(id string, _ kadm.ListedTransaction) bool { return !strings.HasPrefix(id, prefix) })
-	if err != nil {
+	if err != nil && !t.lacksListing(ctx) {
 		return list, fmt.Errorf("list the transactions %s…: %w", prefix, err)
 	}
 	return list, nil
+}
+
+// lacksListing reports whether a broker lacks ListTransactions. That costs only time: progress is not read until the open
+// transactions have ended, and a relay that has left the group cannot add its offsets to one.
+func (t *Topic) lacksListing(ctx context.Context) bool {
+	ctx, cancel := context.WithTimeout(ctx, t.Conn.Stretch(2*time.Second)) // A broker that is down must not delay fencing.
+	defer cancel()
+	broker, _ := brokerWithout(ctx, t.Conn.Client().Client, kmsg.ListTransactions, 0)
+	if broker == "" {
+		return false
+	}
+	t.fences.unlisted.Do(func() {
+		level := slog.LevelInfo
+		if t.Flows > 0 {
+			level = slog.LevelWarn
+		}
+		t.Conn.Log.Log(ctx, level, "a broker lacks ListTransactions; if a relay dies in a transaction, its lanes wait for the transaction timeout", "broker", broker)
+	})
+	return true
 }

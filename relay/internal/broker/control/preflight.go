@@ -75,8 +75,10 @@ func (t *Topic) preflightTopic(ctx context.Context, r *preflight.Report, checkBi
 	if err != nil {
 		return err
 	}
-	info.Policy = "" // Compaction is required here.
-	t.Cache.Report(r, info, detail)
+	if info.ConfigErr != nil { // The relay works without DescribeConfigs.
+		r.Skip(t.unchecked(info).String(), idControl)
+	}
+	t.Cache.Report(r, asOrdinary(info), detail)
 	if t.Table == "" {
 		r.Skip("cannot verify that it belongs to this table, which could not be opened", idControl)
 		return nil

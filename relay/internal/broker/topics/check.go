@@ -19,7 +19,7 @@ type Finding struct {
 	Problem string
 	Advice  string // the next step, a command where there is one; may be empty
 	Severe  bool   // no record can be written as things stand
-	Minor   bool   // nothing can be done about it here; at most one of a check is
+	Minor   bool   // it needs no action
 }
 
 // String is one line.
@@ -115,9 +115,19 @@ func (c *Cache) inspect(t *Info, report func(id string, f Finding)) {
 		add(idCompacted, "compacted (cleanup.policy): records without a key are rejected, and only the latest record per key is kept", "")
 	}
 	if t.ConfigErr != nil {
-		add(IDACL, fmt.Sprintf("cannot read the topic configuration (%s); assuming Kafka's default max.message.bytes of %d", codeOf(t.ConfigErr), defaultMax),
-			"add the ACL: kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' --operation DescribeConfigs --topic '{topic}'")
+		f := c.Unread(t, fmt.Sprintf("assuming Kafka's default max.message.bytes of %d", defaultMax))
+		f.Minor = true // Brokers enforce the real limit.
+		report(IDACL, f)
 	}
+}
+
+// Unread describes a topic whose settings could not be fetched, and the effect of that.
+func (c *Cache) Unread(t *Info, effect string) Finding {
+	f := Finding{Topic: t.Name, Problem: fmt.Sprintf("cannot read the topic configuration (%s); %s", codeOf(t.ConfigErr), effect)}
+	if conn.IsForbidden(t.ConfigErr) {
+		f.Advice = c.conn.Hint("add the ACL: kafka-acls.sh --bootstrap-server {servers} --add --allow-principal '{principal}' --operation DescribeConfigs --topic '{topic}'", t.Name)
+	}
+	return f
 }
 
 func codeOf(err error) string {

@@ -162,7 +162,7 @@ func TestWrite_ReportsAMissingACLWithoutRetrying(t *testing.T) {
 	}{
 		{kmsg.InitProducerID, kerr.TransactionalIDAuthorizationFailed, "--operation Write --operation Describe --transactional-id"},
 		{kmsg.TxnOffsetCommit, kerr.GroupAuthorizationFailed, "--operation Read --group"},
-		{kmsg.TxnOffsetCommit, kerr.TopicAuthorizationFailed, "--operation Read --operation Write --operation Create --topic"},
+		{kmsg.TxnOffsetCommit, kerr.TopicAuthorizationFailed, "--operation Read --operation Write --operation Create --operation DescribeConfigs --topic"},
 	} {
 		t.Run(c.err.Message, func(t *testing.T) {
 			t.Parallel()
