@@ -30,6 +30,7 @@ func (c *cli) doctorAll(ctx context.Context, loaded *config.Loaded, o doctor.Opt
 			tailing[server]++
 		}
 	}
+	o.Capacity = new(doctor.Capacity)
 	diagnoses := inspectAll(ctx, outboxes, diagnosesAtOnce, func(ctx context.Context, outbox roster.Outbox) outboxDiagnosis {
 		o := o
 		server, _ := dburl.Locate(outbox.DatabaseURL())
@@ -48,7 +49,8 @@ func (c *cli) doctorAll(ctx context.Context, loaded *config.Loaded, o doctor.Opt
 	slices.SortStableFunc(diagnoses, func(a, b outboxDiagnosis) int {
 		return cmp.Or(diagnosisCode(b.Report)-diagnosisCode(a.Report), len(b.Findings)-len(a.Findings))
 	})
-	printed := c.print(map[string]any{"outboxes": diagnoses, "problems": messages(errs)}, func(t *table) {
+	shared := o.Capacity.Report(o.Ignore)
+	printed := c.print(map[string]any{"outboxes": diagnoses, "shared": shared, "problems": messages(errs)}, func(t *table) {
 		healthy := 0
 		for _, d := range diagnoses {
 			if diagnosisCode(d.Report) == exitDone {
@@ -59,6 +61,11 @@ func (c *cli) doctorAll(ctx context.Context, loaded *config.Loaded, o doctor.Opt
 			drawDiagnosis(t, d.Report)
 			t.row("")
 		}
+		if len(shared.Findings)+len(shared.Notes) > 0 {
+			t.row("== all outboxes")
+			drawDiagnosis(t, shared)
+			t.row("")
+		}
 		t.row(fmt.Sprintf("outboxes: %d, without findings: %d; --outbox NAME also shows their notes", len(diagnoses), healthy))
 	})
 	if ctx.Err() != nil {
@@ -67,5 +74,5 @@ func (c *cli) doctorAll(ctx context.Context, loaded *config.Loaded, o doctor.Opt
 	for _, d := range diagnoses {
 		errs = append(errs, withCode(diagnosisCode(d.Report), nil))
 	}
-	return c.finish(append(errs, printed))
+	return c.finish(append(errs, withCode(diagnosisCode(shared), nil), printed))
 }

@@ -31,6 +31,7 @@ type Options struct {
 	InboxOnly bool
 	Listed    bool             // under outboxes, so commands need --outbox
 	Tailing   int              // outboxes of the configuration that read the log of this one's server
+	Capacity  *Capacity        // collects the needs of a list, in place of a note for each outbox
 	Ignore    []string         // findings to report as notes
 	Relays    []map[string]any // as in /api/v1/status; fetched from http.listen if nil
 
@@ -77,6 +78,7 @@ func Run(ctx context.Context, o Options) (*preflight.Report, error) {
 			d.outbox(ctx)
 		}
 		d.check(ctx, "kafka.connection", d.kafka)
+		d.capacity()
 		d.check(ctx, "kafka.open-transaction", d.kafkaTransactions)
 		d.check(ctx, "registry.connection", d.registry)
 		if connected && d.hasPosition {

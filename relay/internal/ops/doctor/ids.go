@@ -39,6 +39,7 @@ var causes = map[string]string{
 	"kafka.acl":                 "an ACL is missing",
 	"kafka.control-topic":       "the control topic does not match this outbox",
 	"kafka.open-transaction":    "an open Kafka transaction hides published events from consumers",
+	"kafka.capacity":            "the outboxes count against the cluster's limits",
 	"kafka.features":            "the brokers lack a required feature",
 	"registry.connection":       "the schema registry does not answer, or refuses the relay",
 	"registry.subject":          "a subject is missing or unusable",
