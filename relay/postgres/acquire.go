@@ -127,7 +127,7 @@ func (s *tableDriver) Acquire(ctx context.Context, standby func(holder string)) 
 	for first := true; ; first = false {
 		var holder string
 		held, err := locks.Try(ctx, func(ctx context.Context, conn session) (*heldLock, error) {
-			if s.db.pooled {
+			if s.lockless {
 				return &heldLock{Invalid: l.replaced, Unlock: func(context.Context, session) error { return nil }}, nil
 			}
 			held, err := l.try(ctx, conn)

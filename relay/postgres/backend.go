@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/hex"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/jackc/pgx/v5"
@@ -23,9 +24,7 @@ func (s *tableDriver) Catalog() backend.Catalog {
 		out.Columns = append(out.Columns, backend.Column{Name: c.name, Type: c.kind, FullType: c.sqlType, Nullable: !c.notNull, MaxChars: c.maxChars(),
 			Default: c.fallback, Generated: c.identity != "" || c.fallback != ""})
 	}
-	if s.db.pooled && !s.options.ReadOnly {
-		out.Warnings = []string{poolerWarning}
-	}
+	out.Warnings = slices.Clone(s.warnings)
 	return out
 }
 
@@ -105,7 +104,7 @@ func hasCode(err error, code string) bool {
 }
 
 func (s *tableDriver) CheckServer(context.Context) error {
-	if s.db.pooled && s.options.Claim == relay.ClaimSingle {
+	if s.lockless && s.options.Claim == relay.ClaimSingle {
 		return poolerRefusal()
 	}
 	return s.layout.checkServer()

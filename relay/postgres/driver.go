@@ -35,6 +35,9 @@ type tableDriver struct {
 	keeper  *keeper
 	owner   locksession.Owner[session]
 
+	lockless bool     // the sessions are shared, so they can hold no lock
+	warnings []string // about the server
+
 	moves   primary.Moves // for a mapped table; the scanner of a plain one has its anchor
 	unsure  unsure
 	counted atomic.Pointer[countedFrom]
@@ -62,6 +65,15 @@ func TableAccess(ctx context.Context, o relay.StoreOptions) (table.Driver, error
 	if err != nil {
 		return nil, err
 	}
+	var warnings []string
+	if !o.ReadOnly {
+		if warnings, err = functionWarnings(looking, p.Conn); err != nil {
+			return nil, err
+		}
+		if p.SharedSessions {
+			warnings = append(warnings, poolerWarning)
+		}
+	}
 	unprepared := p.Config.Copy() // The mapped layout's statements contain their row ids, so none is run twice.
 	unprepared.DefaultQueryExecMode = pgx.QueryExecModeExec
 	d, err := openDB(ctx, unprepared, o, p.Pooled, c.charset)
@@ -69,7 +81,7 @@ func TableAccess(ctx context.Context, o relay.StoreOptions) (table.Driver, error
 		return nil, err
 	}
 	l := &layout{catalog: c, table: c.quoted(), delete: o.Table.AfterSend == "delete", zone: cmp.Or(o.Table.TimeZone, c.zone)}
-	return &tableDriver{options: o, config: p.Config, layout: l, db: d}, nil
+	return &tableDriver{options: o, config: p.Config, layout: l, db: d, lockless: p.SharedSessions, warnings: warnings}, nil
 }
 
 // Plan implements table.Driver.
@@ -110,12 +122,14 @@ func (s *tableDriver) newScanner(source pgscan.Source) *pgscan.Scanner {
 }
 
 const poolerWarning = "the connection goes through a pooler, so no advisory lock excludes relays with a different relay.claim or outbox.name; " +
-	"stop all relays before changing either, or connect directly to PostgreSQL"
+	"stop all relays before changing either or relay.after_send, or connect directly to PostgreSQL, " +
+	"or add pool_mode=session to database.url if each client keeps its session"
 
 func poolerRefusal() error {
 	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "database.url",
-		Reason: "the connection goes through a pooler, which cannot hold the advisory lock that gives this relay exclusive use of the table",
-		Fix:    "connect directly to PostgreSQL\nor set relay.claim: lanes"}
+		Reason: "the connection goes through a pooler, which may not hold the advisory lock that gives this relay exclusive use of the table",
+		Fix: "connect directly to PostgreSQL\nor set relay.claim: lanes\n" +
+			"or, if each client keeps its session (PgBouncer in session mode, Neon's direct endpoint), set pool_mode=session in database.url"}
 }
 
 // Fetch implements table.Scanner.

@@ -1,16 +1,17 @@
 package postgres
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/locksession"
 	"github.com/postrider/postrider/relay/internal/db/pgconnect"
 )
@@ -42,7 +43,7 @@ var errAway = errors.New("advisory lock lost, reacquiring")
 
 func (s *tableDriver) lockSession(ctx context.Context) *locksession.Session[session] {
 	key, dial := s.options.URL+"\x00"+s.options.Relay, s.dialForLocks
-	if s.db.pooled {
+	if s.lockless {
 		key, dial = fmt.Sprintf("%p", s.db.pool), func(context.Context) (session, error) { return pooledSession{s.db.pool}, nil }
 	}
 	return locksession.Open(ctx, key, locksession.Driver[session]{
@@ -62,24 +63,44 @@ func (s *tableDriver) lockSession(ctx context.Context) *locksession.Session[sess
 // dialForLocks connects so that the server notices within seconds when this relay's machine is gone.
 func (s *tableDriver) dialForLocks(ctx context.Context) (session, error) {
 	config := s.config.Copy()
-	for name, value := range map[string]string{
-		"tcp_keepalives_idle": "3", "tcp_keepalives_interval": "2", "tcp_keepalives_count": "3",
-		"tcp_user_timeout": "9000", "statement_timeout": strconv.FormatInt(lockTimeout.Milliseconds(), 10),
-	} {
-		config.RuntimeParams[name] = value
-	}
 	config.StatementCacheCapacity = 16 // the check's text changes with every table that is added
 	conn, err := pgx.ConnectConfig(ctx, config)
 	if err != nil {
 		return nil, pgconnect.Explain(config, err)
 	}
+	// A pooler would refuse these as startup parameters.
+	set := fmt.Sprintf("SET tcp_keepalives_idle = 3; SET tcp_keepalives_interval = 2; SET tcp_keepalives_count = 3; "+
+		"SET tcp_user_timeout = 9000; SET statement_timeout = %d", lockTimeout.Milliseconds())
 	if pgconnect.HasIdleSessionTimeout(conn.PgConn()) {
-		limited, cancel := context.WithTimeout(ctx, lockTimeout)
-		defer cancel()
-		if _, err := conn.Exec(limited, "SET idle_session_timeout = 0"); err != nil {
-			_ = conn.Close(limited)
-			return nil, pgconnect.Explain(config, err)
-		}
+		set += "; SET idle_session_timeout = 0"
 	}
-	return conn, nil
+	limited, cancel := context.WithTimeout(ctx, lockTimeout)
+	defer cancel()
+	if err = s.checkOwnSession(limited, conn); err == nil {
+		if _, err = conn.Exec(limited, set); err == nil {
+			return conn, nil
+		}
+		err = pgconnect.Explain(config, err)
+	}
+	_ = conn.Close(limited)
+	return nil, err
+}
+
+// checkOwnSession catches a wrong pool_mode=session before a lock is left on a shared session. A pooler can pass it by chance.
+func (s *tableDriver) checkOwnSession(ctx context.Context, conn *pgx.Conn) error {
+	if !s.db.pooled {
+		return nil
+	}
+	const query = "SELECT pg_backend_pid()"
+	var before, other, after int
+	err := cmp.Or(conn.QueryRow(ctx, query, pgx.QueryExecModeExec).Scan(&before), s.query(ctx, query, nil, &other),
+		conn.QueryRow(ctx, query, pgx.QueryExecModeExec).Scan(&after))
+	if err != nil {
+		return fmt.Errorf("check the pooler's mode: %w", err)
+	}
+	if before == other || before != after {
+		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "database.url", Reason: "has pool_mode=session, but the pooler shares sessions between clients",
+			Fix: "remove that parameter\nor switch the pooler to session mode"}
+	}
+	return nil
 }

@@ -31,6 +31,10 @@ func (postgres) OpenTransactions(ctx context.Context, query Query, age time.Dura
 }
 
 func (postgres) UnreadSlots(ctx context.Context, query Query, maxBytes int64, ours bool) (found []Problem, err error) {
+	// The WAL functions may be unavailable on a server that has no use for slots.
+	if idle, err := query(ctx, "SELECT 1 FROM pg_replication_slots WHERE NOT active AND NOT temporary"); len(idle) == 0 {
+		return nil, err
+	}
 	rows, err := query(ctx, fmt.Sprintf(`SELECT slot_name::text, pg_size_pretty(bytes) FROM pg_replication_slots, `+retainedBytes+` bytes
 		WHERE NOT active AND NOT temporary AND (bytes > %d OR bytes >= 0 AND %t AND database = current_database() AND starts_with(slot_name, 'postrider_'))
 		ORDER BY 1`, maxBytes, ours))

@@ -18,7 +18,7 @@ func (s Slot) Problem() Problem {
 }
 
 // retainedBytes is a column for pg_replication_slots.
-const retainedBytes = "pg_wal_lsn_diff(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_lsn() END, restart_lsn)"
+const retainedBytes = "pg_wal_lsn_diff(CASE WHEN pg_is_in_recovery() THEN pg_last_wal_replay_lsn() ELSE pg_current_wal_flush_lsn() END, restart_lsn)"
 
 // AbandonedSlots lists those of the current PostgreSQL database. A slot has the name of its publication.
 func AbandonedSlots(ctx context.Context, query Query) (slots []Slot, err error) {

@@ -19,6 +19,13 @@ func GroupOptions(ctx context.Context, cfg *config.Config, q Queue) (kafka.Group
 		History: func(ctx context.Context, last position.Witness) (position.History, error) {
 			return history(ctx, q, last)
 		},
+		Reused: func(ctx context.Context, last position.Witness) (bool, error) {
+			if !isRowID(q, last.Row) {
+				return false, nil
+			}
+			rows, err := q.SQL().Rows(ctx, []string{last.Row})
+			return len(rows) > 0 && position.WitnessOf(last.Row, rows[0].ID, rows[0].AggregateID) != last, err
+		},
 		Holds: func(ctx context.Context, sample position.Witness) (bool, error) {
 			own, err := sampleOf(ctx, cfg, q, sample.Row)
 			return own.Row != "" && own == sample, err

@@ -34,9 +34,8 @@ func combine(errs ...error) error {
 }
 
 func (l *walLog) inspect(ctx context.Context) (t *pgtable.Table, s *state, err error) {
-	if l.access.Pooled {
-		return nil, nil, setupError(relay.SetupUsage, "the connection goes through a pooler",
-			"point database.url directly at PostgreSQL\nor set relay.source: poll")
+	if err := l.checkPooler(ctx); err != nil {
+		return nil, nil, err
 	}
 	err = l.withConn(ctx, func(ctx context.Context, conn *pgx.Conn) error {
 		t, err = l.access.Describe(ctx, conn, l.options.Table)

@@ -43,6 +43,9 @@ type walLog struct {
 	name    string // of the publication and the durable slot; needs no quoting
 
 	histories sync.Map // by timeline
+
+	poolerTried sync.Once
+	poolerErr   error
 }
 
 // Open connects and changes nothing. Settings and privileges are checked by the methods that need them, so that

@@ -55,7 +55,7 @@ func (l *walLog) end(ctx context.Context) (lsn pglogrepl.LSN, err error) {
 	err = l.query(ctx, `SELECT lsn::text, CASE WHEN lsn > pg_current_wal_flush_lsn() THEN pg_current_xact_id()::text END
 		FROM pg_current_wal_insert_lsn() lsn`, nil, &lsn, nil)
 	if err != nil {
-		return 0, fmt.Errorf("read the end of the WAL: %w", err)
+		return 0, explainRevoked(fmt.Errorf("read the end of the WAL: %w", err))
 	}
 	return lsn, nil
 }

@@ -2,7 +2,6 @@ package pgwal
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -36,6 +35,7 @@ var (
 // session is a replication connection.
 type session struct {
 	conn      *pgconn.PgConn
+	pid       uint32 // of the backend; behind a proxy, the handshake names another
 	timeout   time.Duration
 	socket    socket
 	behind    atomic.Bool   // The decoder sets it; see gatheringConn.
@@ -54,15 +54,15 @@ func (s *socket) Read(p []byte) (int, error) {
 	return s.Reader.Read(p)
 }
 
-// dial opens a connection that reads rows for as long as it takes, whatever the role's defaults are.
+// liftTimeouts lets a session read rows for as long as it takes, whatever the role's defaults are. Its argument says
+// whether that ends with the transaction.
+const liftTimeouts = `SELECT set_config(name, '0', %t) FROM unnest(ARRAY['statement_timeout', 'lock_timeout', 'transaction_timeout',
+	'idle_session_timeout', 'idle_in_transaction_session_timeout']) name WHERE current_setting(name, true) <> '0'`
+
+// dial leaves settings to the caller, because a pooler refuses most of them as startup parameters.
 func (l *walLog) dial(ctx context.Context, config *pgconn.Config) (*pgconn.PgConn, error) {
-	config.RuntimeParams["bytea_output"] = "hex"
 	if l.access.Charset != nil {
 		config.RuntimeParams["client_encoding"] = pgtable.Unconverted
-	}
-	config.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
-		return conn.Exec(ctx, `SELECT set_config(name, '0', false) FROM unnest(ARRAY['statement_timeout', 'lock_timeout', 'transaction_timeout',
-			'idle_session_timeout', 'idle_in_transaction_session_timeout']) name WHERE current_setting(name, true) <> '0'`).Close()
 	}
 	limited, cancel := context.WithTimeout(ctx, queryTimeout)
 	defer cancel()
@@ -83,13 +83,31 @@ func (l *walLog) connect(ctx context.Context, t timeouts) (_ *session, err error
 	c := &session{timeout: t.client}
 	config := l.access.Config.Config.Copy()
 	config.RuntimeParams["replication"] = "database"
-	config.RuntimeParams["wal_sender_timeout"] = cmp.Or(config.RuntimeParams["wal_sender_timeout"], fmt.Sprint(t.server.Milliseconds()))
+	setup := fmt.Sprintf(liftTimeouts, false) + "; SET bytea_output = hex"
+	if config.RuntimeParams["wal_sender_timeout"] == "" {
+		setup += fmt.Sprintf("; SET wal_sender_timeout = %d", t.server.Milliseconds())
+	}
+	config.AfterConnect = func(ctx context.Context, conn *pgconn.PgConn) error {
+		if l.access.Pooled { // A pooler that ignores the replication parameter gives an ordinary, shared session.
+			if _, err := pglogrepl.IdentifySystem(ctx, conn); err != nil {
+				return err
+			}
+		}
+		results, err := conn.Exec(ctx, "SELECT pg_backend_pid(); "+setup).ReadAll()
+		if err == nil {
+			_, err = fmt.Sscan(string(results[0].Rows[0][0]), &c.pid)
+		}
+		return err
+	}
 	config.DialFunc = gathering(config.DialFunc, &c.behind)
 	config.BuildFrontend = func(r io.Reader, w io.Writer) *pgproto3.Frontend {
 		c.socket.Reader = r
 		return pgproto3.NewFrontend(bufio.NewReaderSize(&c.socket, readBuffer), w)
 	}
 	if c.conn, err = l.dial(ctx, config); err != nil {
+		if l.access.Pooled && refusesReplication(err) {
+			return nil, errNoReplication
+		}
 		return nil, l.explainLimits(ctx, err)
 	}
 	return c, nil

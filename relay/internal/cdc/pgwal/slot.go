@@ -85,7 +85,7 @@ func (s *state) checkSlotOwner() error {
 
 // Drop keeps the publication: it retains nothing, and the relay may lack the privilege to create it again.
 func (l *walLog) Drop(ctx context.Context) error {
-	s, err := l.state(ctx, l.name)
+	s, err := l.slotState(ctx, l.name)
 	if err != nil {
 		return err
 	}

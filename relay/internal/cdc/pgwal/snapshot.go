@@ -75,6 +75,7 @@ func (l *walLog) snapshot(ctx context.Context, t *pgtable.Table, exported string
 	if exported != "" { // a preview has no slot
 		begin += "; SET TRANSACTION SNAPSHOT '" + exported + "'"
 	}
+	begin += "; SELECT set_config('bytea_output', 'hex', true); " + fmt.Sprintf(liftTimeouts, true) // A pooler may hand the session on.
 	if err := conn.Exec(ctx, begin).Close(); err != nil {
 		return err
 	}

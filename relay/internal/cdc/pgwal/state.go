@@ -10,13 +10,15 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/db"
+	"github.com/postrider/postrider/relay/internal/db/pgconnect"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 // state is everything that can change under a stream without the stream failing.
 type state struct {
 	origin
-	flushed pglogrepl.LSN
+	incarnation string // see pgconnect.Incarnation
+	flushed     pglogrepl.LSN
 
 	walLevel       string
 	user           string // quoted
@@ -42,12 +44,13 @@ type state struct {
 	confirmed, restart pglogrepl.LSN
 }
 
-// stateQuery walks pg_inherits because pg_partition_tree would wait for table locks.
+// stateQuery walks pg_inherits because pg_partition_tree would wait for table locks. It calls no WAL function
+// on a server that is not set up for streaming, where Aurora refuses them.
 const stateQuery = `WITH RECURSIVE tree(oid) AS (
 	SELECT to_regclass($1::text)::oid UNION SELECT inhrelid FROM pg_inherits JOIN tree ON inhparent = tree.oid),
 members AS (SELECT c.* FROM pg_class c WHERE c.oid = ANY (ARRAY(SELECT oid FROM tree)))
-SELECT (SELECT system_identifier FROM pg_control_system()) || '.' || ltrim(left(pg_walfile_name(pg_current_wal_lsn()), 8), '0'),
-	coalesce(r.oid::text || '.' || p.xmin::text, ''), pg_current_wal_flush_lsn()::text,
+SELECT ` + pgconnect.Incarnation + `, coalesce(r.oid::text || '.' || p.xmin::text, ''),
+	CASE WHEN current_setting('wal_level') = 'logical' OR s.slot_name IS NOT NULL THEN pg_current_wal_flush_lsn()::text ELSE '0/0' END,
 	current_setting('wal_level'), quote_ident(u.rolname),
 	u.rolsuper OR u.rolreplication OR coalesce(pg_has_role(u.oid, to_regrole('rds_replication')::oid, 'member'), false),
 	current_setting('synchronous_standby_names') LIKE '%*%',
@@ -68,18 +71,29 @@ LEFT JOIN pg_publication_rel r ON r.prpubid = p.oid AND r.prrelid = t.oid
 LEFT JOIN pg_replication_slots s ON s.slot_name = $3::text AND s.database = current_database()
 WHERE u.rolname = session_user`
 
+// state leaves the server unnamed if it can have no position.
 func (l *walLog) state(ctx context.Context, slot string) (*state, error) {
+	s, err := l.slotState(ctx, slot)
+	if err != nil || s.walLevel != "logical" && !s.slotExists {
+		return s, err
+	}
+	s.server, err = l.identify(ctx, s)
+	return s, err
+}
+
+// slotState is state without the server's name.
+func (l *walLog) slotState(ctx context.Context, slot string) (*state, error) {
 	table, err := outbox.Postgres.QuoteTable(l.options.Table.Name)
 	if err != nil {
 		return nil, fmt.Errorf("outbox.table: %w", err)
 	}
 	s := &state{table: table, slot: slot}
-	err = l.query(ctx, stateQuery, []any{table, l.name, slot}, &s.server, &s.publication, &s.flushed,
+	err = l.query(ctx, stateQuery, []any{table, l.name, slot}, &s.incarnation, &s.publication, &s.flushed,
 		&s.walLevel, &s.user, &s.canReplicate, &s.anyStandby, &s.tableOID, &s.unlogged, &s.unpublished,
 		&s.publicationExists, &s.publicationUsable, &s.otherTable,
 		&s.slotExists, &s.invalidated, &s.holder, &s.confirmed, &s.restart, &s.synchronous, &s.failover, &s.absentStandbys)
 	if err != nil {
-		return nil, fmt.Errorf("inspect replication slot %s: %w", slot, err)
+		return nil, explainRevoked(fmt.Errorf("inspect replication slot %s: %w", slot, err))
 	}
 	return s, nil
 }
@@ -91,7 +105,7 @@ func lost(p position, format string, args ...any) error {
 // checkOrigin verifies that the slot still yields the changes that p belongs to.
 func (s *state) checkOrigin(p position) error {
 	switch {
-	case s.server != p.server:
+	case s.server != p.server && s.server != "":
 		return lost(p, "the server was replaced or restored (system and timeline %s, expected %q)", s.server, p.server)
 	case !s.slotExists:
 		return lost(p, "replication slot %s does not exist", s.slot)

@@ -28,7 +28,7 @@ func (l *walLog) Open(ctx context.Context, after cdc.Position) (cdc.Stream, erro
 	}
 	end, err := l.end(ctx)
 	if err != nil {
-		return nil, err
+		return nil, l.diagnose(ctx, from, err)
 	}
 	t, before, err := l.inspect(ctx)
 	if err != nil {
@@ -117,7 +117,7 @@ func (s *stream) check(ctx context.Context) error {
 	if err := s.log.verify(ctx, now, at); err != nil {
 		return err
 	}
-	if now.server != at.server || now.holder != s.session.conn.PID() {
+	if now.server != at.server || now.holder != s.session.pid {
 		return fmt.Errorf("this relay no longer holds replication slot %s", now.slot)
 	}
 	table, err := s.log.checkLayout(ctx, now, s.layout) // only this goroutine writes it

@@ -20,7 +20,7 @@ func (l *walLog) Watch(ctx context.Context, ready, committed func()) error {
 		return err
 	}
 	defer c.close()
-	w := &watcher{log: l, session: c, origin: s.origin, slot: fmt.Sprintf("%s_tmp%d", l.name, c.conn.PID()), committed: committed}
+	w := &watcher{log: l, session: c, origin: s.origin, slot: fmt.Sprintf("%s_tmp%d", l.name, c.pid), committed: committed}
 	lsn, _, err := l.createSlot(ctx, c, w.slot, pglogrepl.CreateReplicationSlotOptions{Temporary: true, SnapshotAction: "NOEXPORT_SNAPSHOT"})
 	if err != nil {
 		return err

@@ -9,7 +9,8 @@
 //
 // # Goroutines
 //
-// The package starts none and keeps no state. Package primary remembers which host is writable.
+// The package starts none. It remembers only which functions a server has refused; package primary remembers which
+// host is writable.
 package pgconnect
 
 import (
@@ -36,7 +37,10 @@ const Grace = 5 * time.Second
 type Probe struct {
 	Conn   *pgx.Conn       // It prepares no statements, so it works through a pooler.
 	Config *pgx.ConnConfig // It is the configuration for further connections.
+	// Pooled means that a pooler or proxy is in between, which may refuse startup parameters and hides the backend's pid.
 	Pooled bool
+	// SharedSessions means that a session may pass to another client after each transaction, so it can hold no lock.
+	SharedSessions bool
 }
 
 // Open connects once. It refuses a server whose major version is below minVersion.
@@ -45,9 +49,13 @@ func Open(ctx context.Context, o relay.StoreOptions, minVersion int) (*Probe, er
 	if err != nil {
 		return nil, err
 	}
+	mode, err := takePoolMode(config)
+	if err != nil {
+		return nil, err
+	}
 	unprepared := config.Copy()
 	unprepared.DefaultQueryExecMode = pgx.QueryExecModeExec
-	p := &Probe{Config: config}
+	p := &Probe{Config: config, Pooled: mode == transactionMode}
 	if p.Conn, err = pgx.ConnectConfig(ctx, unprepared); err != nil {
 		return nil, ExplainContext(ctx, config, err)
 	}
@@ -55,6 +63,7 @@ func Open(ctx context.Context, o relay.StoreOptions, minVersion int) (*Probe, er
 		_ = p.Conn.Close(ctx)
 		return nil, err
 	}
+	p.SharedSessions = p.Pooled && mode != sessionMode
 	return p, nil
 }
 
@@ -71,7 +80,7 @@ func (p *Probe) inspect(ctx context.Context, timeout time.Duration, minVersion i
 		return ExplainContext(ctx, p.Config, err)
 	}
 	// Behind a pooler, the process that runs a statement is not the one that the handshake named.
-	if p.Pooled = pid != conn.PID(); !p.Pooled {
+	if p.Pooled = p.Pooled || pid != conn.PID(); !p.Pooled {
 		_, err = p.Conn.Exec(limited, fmt.Sprintf("SET statement_timeout = %d", timeout.Milliseconds()))
 	}
 	return err

@@ -120,6 +120,11 @@ func onlyReplica(e *relay.SetupError) {
 }
 
 func serverRefusal(e *relay.SetupError, config *pgx.ConnConfig, pg *pgconn.PgError) {
+	if translated := withServerCode(pg); translated != pg {
+		pg, e.Err = translated, translated // Callers go by the code, as when they wait for a rotated password.
+	} else if poolerRefusal(e, pg.Message) {
+		return
+	}
 	switch pg.Code {
 	case "28P01": // invalid_password
 		e.Kind, e.Reason = relay.SetupPermission, fmt.Sprintf("user %q was denied access: wrong user or password", config.User)

@@ -18,3 +18,15 @@ func TestExplain_WaitsOutAReplica(t *testing.T) {
 	require.Equal(t, relay.SetupUnreachable, setup.Kind)
 	require.Contains(t, setup.Error(), "read-only replica")
 }
+
+// The relay waits for a rotated password only if the error has PostgreSQL's code for a wrong one.
+func TestExplain_GivesAPoolersLoginFailureTheServersCode(t *testing.T) {
+	t.Parallel()
+	config, err := newConfig(relay.StoreOptions{URL: "postgres://app:pw@db/shop"})
+	require.NoError(t, err)
+	var pg *pgconn.PgError
+	require.ErrorAs(t, Explain(config, &pgconn.PgError{Code: "08P01", Message: "SASL authentication failed"}), &pg)
+	require.Equal(t, "28P01", pg.Code)
+	busy := Explain(config, &pgconn.PgError{Code: "08P01", Message: "no more connections allowed (max_client_conn)"})
+	require.Equal(t, relay.SetupUnreachable, relay.AsSetup(busy).Kind)
+}

@@ -57,10 +57,6 @@ func followPrimary(config *pgx.ConnConfig, url string) {
 	}
 }
 
-// serverQuery identifies a server by its timeline, which every promotion changes and no restart does.
-const serverQuery = `SELECT (SELECT system_identifier FROM pg_control_system()), current_setting('transaction_read_only') = 'off',
-	CASE WHEN NOT pg_is_in_recovery() THEN left(pg_walfile_name(pg_current_wal_lsn()), 8) END`
-
 func probeHost(ctx context.Context, url, host string) (primary.Server, error) {
 	config, err := parseURL(url)
 	if err != nil {
@@ -72,16 +68,30 @@ func probeHost(ctx context.Context, url, host string) (primary.Server, error) {
 	}
 	config.Host, config.Port, config.TLSConfig, config.Fallbacks = only[0].Host, only[0].Port, only[0].TLSConfig, only[1:]
 	config.ValidateConnect, config.RuntimeParams["application_name"] = nil, "postrider-probe"
+	delete(config.RuntimeParams, poolModeParam)
 	conn, err := pgconn.ConnectConfig(ctx, &config.Config)
 	if err != nil {
 		return primary.Server{}, Explain(config, err)
 	}
 	defer func() { _ = conn.Close(ctx) }()
-	results, err := conn.Exec(ctx, serverQuery).ReadAll()
+	return describeServer(ctx, conn)
+}
+
+// describeServer identifies a server by its timeline, which every promotion changes and no restart does. Without
+// that it uses the server's start, so a restart counts as a failover. So it does on Aurora, whose instances share
+// their storage and need not change the timeline.
+func describeServer(ctx context.Context, conn *pgconn.PgConn) (primary.Server, error) {
+	row, err := firstRow(ctx, conn, "SELECT current_setting('transaction_read_only') = 'off', to_regproc('aurora_version') IS NOT NULL, "+Incarnation)
 	if err != nil {
 		return primary.Server{}, err
 	}
-	row := results[0].Rows[0]
-	timeline, _ := strconv.ParseInt(string(row[2]), 16, 64) // It is 0 on a standby.
-	return primary.Server{ID: string(row[0]) + "." + string(row[2]), Writable: string(row[1]) == "t", Timeline: timeline}, nil
+	server := primary.Server{ID: row[2], Writable: row[0] == "t"}
+	control, err := Evaluate(ctx, conn, SystemID, Timeline)
+	if err != nil {
+		return primary.Server{}, err
+	}
+	if server.Timeline, _ = strconv.ParseInt(control[1], 10, 64); !slices.Contains(control, "") && row[1] != "t" {
+		server.ID = control[0] + "." + control[1]
+	}
+	return server, nil
 }

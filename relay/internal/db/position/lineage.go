@@ -44,6 +44,13 @@ const (
 // incarnation matches the parts of an identity that an upgrade or a restore changes.
 var incarnation = regexp.MustCompile(`^PostgreSQL -?\d+, |, made [^,]*$`)
 
+// UnknownSystem takes the place of a PostgreSQL system identifier that cannot be read. Earlier releases take it for an upgrade's.
+const UnknownSystem = "0"
+
+func lacksSystem(identity string) bool {
+	return strings.HasPrefix(identity, "PostgreSQL "+UnknownSystem+", ")
+}
+
 // SameNames reports whether two identities have the same database and table name.
 func SameNames(a, b string) bool {
 	return incarnation.ReplaceAllString(a, "") == incarnation.ReplaceAllString(b, "")
@@ -60,7 +67,8 @@ func SameDatabase(a, b string) bool {
 //
 // A copy and a successor can have equal contents. What tells them apart is that a failover happens behind the address
 // that the relays already use, while a copy gets an address of its own. A new address is therefore accepted only if the
-// old server was last seen down and this one has everything that was published.
+// old server was last seen down and this one has everything that was published. Without a system identifier it never
+// is, because a restored dump would pass too.
 //
 // Relate does not know who is running. A relay that is at work on another writable server makes any table a copy.
 func (s *Site) Relate(ctx context.Context, b Binding) (Relation, error) {
@@ -94,7 +102,13 @@ func (s *Site) relate(ctx context.Context, b Binding) (Relation, error) {
 	// Earlier releases, and programs that assemble a relay themselves, record no address.
 	unrecorded := b.Origin.Addresses == "" || s.Address == ""
 	known := slices.Contains(strings.Fields(b.Origin.Addresses), s.Address)
+	unidentified := !unrecorded && (lacksSystem(b.Table) || lacksSystem(table))
 	switch {
+	case unidentified && known: // Only another event in the last row can show that this is another database.
+		if reused, err := s.Reused(ctx, b.Origin.Last); reused || err != nil {
+			return Another, err
+		}
+		return Successor, nil
 	case b.Table == table && (known || unrecorded):
 		return Successor, nil
 	case known && b.Origin.Server == s.Binding().Origin.Server: // The table was recreated on a server that has restarted.
@@ -104,7 +118,7 @@ func (s *Site) relate(ctx context.Context, b Binding) (Relation, error) {
 	}
 	history, err := s.History(ctx, b.Origin.Last)
 	switch {
-	case history != Lacks && (known || b.Table == table && b.Origin.Down):
+	case history != Lacks && (known || b.Table == table && b.Origin.Down && !unidentified):
 		return Successor, err
 	case history != Lacks, b.Table == table:
 		return Copy, err

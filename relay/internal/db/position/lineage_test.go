@@ -57,3 +57,29 @@ func TestRelate_TellsTheFourCasesApart(t *testing.T) {
 		})
 	}
 }
+
+func TestRelate_WithoutASystemIdentifierOnlyAKnownAddressInherits(t *testing.T) {
+	const named, unknown = "PostgreSQL 1, database shop, table outbox", "PostgreSQL 0, database shop, table outbox"
+	for name, c := range map[string]struct {
+		server, address string
+		history         History
+		reused          bool
+		want            Relation
+	}{
+		"the same server":                   {"a", "pooler", Lacks, false, Same},
+		"restart with deleted rows":         {"b", "primary", Lacks, false, Successor},
+		"other events at the address":       {"b", "primary", Lacks, true, Another},
+		"a dump elsewhere during an outage": {"b", "staging", Continues, false, Copy},
+	} {
+		for _, tables := range [][2]string{{named, unknown}, {unknown, named}, {unknown, unknown}} {
+			site := SiteOf(tables[1], &Site{Server: fixedServer{origin: Origin{Server: c.server}}, Address: c.address,
+				History: func(context.Context, Witness) (History, error) { return c.history, nil },
+				Reused:  func(context.Context, Witness) (bool, error) { return c.reused, nil }})
+			_, err := site.Refresh(t.Context())
+			require.NoError(t, err)
+			relation, err := site.Relate(t.Context(), Binding{Table: tables[0], Origin: &Origin{Server: "a", Addresses: "primary", Down: true}})
+			require.NoError(t, err)
+			require.Equal(t, c.want, relation, "%s: %q", name, tables)
+		}
+	}
+}

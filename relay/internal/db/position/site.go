@@ -26,6 +26,8 @@ type Site struct {
 	Identity func(context.Context) (string, error)
 	// History looks for the event that was published last.
 	History func(context.Context, Witness) (History, error)
+	// Reused reports whether a witness's row now holds another event.
+	Reused func(context.Context, Witness) (bool, error)
 	// Inherit runs before a relay joins a group without members, and may mark rows that were already published.
 	Inherit func(context.Context, Inheritance) error
 	// MoveCommand is what an operator runs to confirm that this table replaces the bound one.

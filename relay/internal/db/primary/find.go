@@ -54,7 +54,7 @@ func choose(answers []answer) (answer, error) {
 		case a.Writable && a.Timeline == 0 && a.ID != best.ID:
 			return answer{}, &relay.SetupError{Kind: relay.SetupUnreachable, Thing: "database.url",
 				Reason: fmt.Sprintf("both %s and %s are writable, so the primary is unknown", best.host, a.host),
-				Fix:    "on every replica: SET GLOBAL read_only = ON\nor list only the primary"}
+				Fix:    "make every other host read-only; on MySQL or MariaDB: SET GLOBAL read_only = ON\nor list only the primary"}
 		}
 	}
 	if best != nil && !best.Writable && slices.ContainsFunc(failures, refused) { // that host may be the primary

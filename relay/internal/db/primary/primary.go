@@ -16,7 +16,7 @@ import (
 
 // Server is a host's answer to a Probe.
 type Server struct {
-	ID       string // the same after a restart, and different after a failover
+	ID       string // different after a failover, and the same after a restart if the server can tell the two apart
 	Writable bool
 	Timeline int64 // grows with each promotion; 0 if the database has none
 }

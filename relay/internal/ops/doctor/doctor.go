@@ -115,6 +115,9 @@ func (d *doctor) outbox(ctx context.Context) {
 	d.check(ctx, "table.cascade", d.cascade)
 	if d.box.Can(ctx, store.CountBacklog) != nil {
 		d.check(ctx, "outbox.growing", d.logOnlyGrowth)
+		for _, warning := range d.store.Warnings() {
+			d.Note("table.warning", warning)
+		}
 		d.Skip("in log-only mode, only parked events are inspected", "table.time-zone", "events.postponed", "duplicates.event-id", "order.*")
 		return
 	}
