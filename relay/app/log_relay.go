@@ -198,6 +198,8 @@ func (l *logReader) read(ctx context.Context) error {
 func (l *logReader) watchRetainedLog(ctx context.Context) {
 	defer l.a.metrics.SetRetainedLog(0, false)
 	var position *cdc.Position
+	var start []store.Work // the first start, while the database holds it up
+	askedAt := time.Now()
 	for pause := firstWait; sleep(ctx, pause); {
 		// A Kafka outage ends the term just when the log starts to pile up, so the last position stays in use.
 		status := l.engine.Status()
@@ -211,6 +213,15 @@ func (l *logReader) watchRetainedLog(ctx context.Context) {
 		}
 		if position == nil {
 			l.a.metrics.SetRetainedLog(0, false)
+			if !l.standby.Load() && time.Since(askedAt) >= retainedLogInterval {
+				within, cancel := context.WithTimeout(ctx, retainedLogInterval)
+				start, _ = l.StartWork(within) // outbox_database_up reports a failure.
+				askedAt = time.Now()
+				cancel()
+			}
+			if start != nil && !l.standby.Load() {
+				unread = start
+			}
 			l.unread.Store(&unread)
 			continue
 		}

@@ -95,6 +95,19 @@ type Checker interface {
 	Check(ctx context.Context, durable bool) error
 }
 
+// Waiter is implemented by a Log whose Init waits for other sessions.
+type Waiter interface {
+	// Waiting returns what an Init of any process is waiting for now, or nil.
+	Waiting(ctx context.Context) (*Wait, error)
+}
+
+// Wait describes an Init that is held up.
+type Wait struct {
+	What     string        // the step
+	Obstacle string        // the cause, then each remedy on its own line
+	Age      time.Duration // it has waited no longer than this; 0 if unknown
+}
+
 // Retainer is implemented by a Log whose server keeps a position of its own.
 type Retainer interface {
 	// Retained returns that position, or nil unless every unpublished event follows it. published is the last position

@@ -41,6 +41,19 @@ func UnreadLog(at cdc.Position, lag cdc.Lag) []Work {
 	return []Work{{What: "the log after " + position, Obstacle: lag.Obstacle}}
 }
 
+// StartWork returns the first start, if the database is holding it up.
+func (r *LogReader) StartWork(ctx context.Context) ([]Work, error) {
+	log, ok := r.Log.(cdc.Waiter)
+	if !ok {
+		return nil, nil
+	}
+	w, err := log.Waiting(ctx)
+	if w == nil {
+		return nil, err
+	}
+	return []Work{{What: w.What, Age: w.Age, Obstacle: w.Obstacle}}, nil
+}
+
 func (m *marked) Work(ctx context.Context) ([]Work, error) { return QueuedWork(ctx, m.queue) }
 
 // Work goes by the checkpoint alone, so that it also answers when the relay cannot read its state table.
@@ -55,8 +68,12 @@ func (l *logOnly) Work(ctx context.Context) ([]Work, error) {
 	}
 	defer s.Close()
 	c, err := s.checkpoint(ctx)
-	if err != nil || c == nil || c.Position == nil {
+	if err != nil {
 		return parked, err
+	}
+	if c == nil || c.Position == nil {
+		start, err := s.StartWork(ctx)
+		return append(start, parked...), err
 	}
 	lag, err := s.Log.Lag(ctx, *c.Position)
 	if err != nil {

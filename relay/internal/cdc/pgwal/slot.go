@@ -55,7 +55,11 @@ func (l *walLog) Init(ctx context.Context, snapshot func([]*relay.Event) error) 
 
 func (l *walLog) createSlot(ctx context.Context, c *session, name string, o pglogrepl.CreateReplicationSlotOptions) (lsn pglogrepl.LSN, snapshot string, err error) {
 	slow := time.AfterFunc(5*time.Second, func() {
-		l.options.Logger.Warn("creating the replication slot is waiting for open write transactions; see pg_stat_activity and pg_prepared_xacts", "slot", name)
+		details := []any{"slot", name}
+		if w, _ := l.slotWait(ctx, name); w != nil {
+			details = append(details, "reason", w.Obstacle)
+		}
+		l.options.Logger.Warn("creating the replication slot is waiting for open write transactions; see pg_stat_activity and pg_prepared_xacts", details...)
 	})
 	defer slow.Stop()
 	o.Mode = pglogrepl.LogicalReplication
