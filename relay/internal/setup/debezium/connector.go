@@ -7,11 +7,13 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 
-	"github.com/postrider/postrider/relay/internal/text/javaprops"
 	"golang.org/x/text/encoding/unicode"
 	"golang.org/x/text/transform"
+
+	"github.com/postrider/postrider/relay/internal/text/javaprops"
 )
 
 const (
@@ -37,14 +39,17 @@ type Connector struct {
 // may hold secrets.
 func Read(r io.Reader, name string) (connector, worker map[string]string, err error) {
 	text, err := readAll(r)
-	switch start := bytes.TrimSpace(text); {
+	bare := withoutComments(text)
+	switch {
 	case err != nil:
 	case strimziKind.Match(text):
 		connector, worker, err = parseStrimzi(text, name)
-	case len(start) > 0 && (start[0] == '{' || start[0] == '['):
-		connector, err = parseJSON(text)
+	case bytes.HasPrefix(bytes.TrimSpace(bare), []byte("{")), bytes.HasPrefix(bytes.TrimSpace(text), []byte("[")):
+		connector, err = parseJSON(bare)
 	default:
-		connector, err = parseProperties(text)
+		if connector, err = parseProperties(text); connector["connector.class"] == "" && bytes.Contains(bare, []byte(`"connector.class"`)) {
+			err = errors.New("has text around its JSON, or lacks the opening brace")
+		}
 	}
 	return trimmed(connector), trimmed(worker), err
 }
@@ -100,13 +105,25 @@ func parseProperties(text []byte) (map[string]string, error) {
 	return settings, nil
 }
 
+var stringOrComment = regexp.MustCompile(`"(?:[^"\\\n]|\\.)*"|(?://|#)[^\r\n]*|/\*(?s:.*?)\*/`)
+
+// withoutComments removes the comments that people add to JSON. Line numbers stay the same.
+func withoutComments(text []byte) []byte {
+	return stringOrComment.ReplaceAllFunc(text, func(match []byte) []byte {
+		if match[0] == '"' {
+			return match
+		}
+		return append([]byte(" "), bytes.Repeat([]byte("\n"), bytes.Count(match, []byte("\n")))...)
+	})
+}
+
 func parseJSON(text []byte) (map[string]string, error) {
 	var object map[string]json.RawMessage
 	if err := json.Unmarshal(text, &object); err != nil {
 		var syntax *json.SyntaxError
 		if errors.As(err, &syntax) {
 			line := 1 + bytes.Count(text[:syntax.Offset], []byte("\n"))
-			return nil, fmt.Errorf("has invalid JSON on line %d (check for comments, trailing commas and unescaped backslashes)", line)
+			return nil, fmt.Errorf("has invalid JSON on line %d (check for trailing commas and unescaped backslashes)", line)
 		}
 		return nil, errors.New("must hold one JSON object")
 	}

@@ -16,6 +16,8 @@ const anyTenant = "PostriderAnyTenant"
 var (
 	toDiscover = strings.NewReplacer(anyText, "*", anyChar, "?")
 	toRegexp   = strings.NewReplacer(anyText, ".*", anyChar, `[^\x00]`)
+	// unqualified matches what spell returns for .*outbox, where the wildcard stands for the schema and its dot.
+	unqualified = regexp.MustCompile(`^([^.]*` + anyText + `)(\pL[\pL\pN_]*)$`)
 )
 
 // outboxes returns the entries of an outboxes list, or nil if a file with one outbox will do.
@@ -23,7 +25,10 @@ func (m *importer) outboxes() (tables []chosenTable) {
 	if m.Table != "" {
 		return nil
 	}
-	names, leftOut := m.fork().captured()
+	names, leftOut, narrowed := m.fork().captured()
+	for _, reading := range narrowed {
+		m.note(tableKey, reading+"; if a table has a longer name with that ending, import it with --connector-table")
+	}
 	if len(names) < 2 && !slices.ContainsFunc(names, hasWildcard) {
 		return nil
 	}
@@ -60,8 +65,8 @@ func (m *importer) fork() *importer {
 }
 
 // captured lists the connector's outbox tables, whose schemas may have wildcards, and what it leaves out. A pattern is
-// never widened, since that would publish tables that the connector does not.
-func (m *importer) captured() (names, leftOut []string) {
+// never widened, since that would publish tables that the connector does not. narrowed says where one was narrowed.
+func (m *importer) captured() (names, leftOut, narrowed []string) {
 	for _, pattern := range list(m.known(tableKey, m.take(tableKey, "table.whitelist"))) {
 		var found []string
 		if len(names) < maxTables {
@@ -69,6 +74,12 @@ func (m *importer) captured() (names, leftOut []string) {
 		}
 		complete := len(found) > 0
 		for _, name := range found {
+			if parts := unqualified.FindStringSubmatch(name); parts != nil {
+				// A wrong guess stops an outbox in a listed schema, whereas discovery would silently find nothing.
+				if listed, _ := m.schemas(parts[1]); len(listed) > 0 && !slices.ContainsFunc(listed, hasWildcard) {
+					name, narrowed = parts[1]+"."+parts[2], append(narrowed, pattern+" was read as the table "+parts[2])
+				}
+			}
 			schema, table, _ := strings.Cut(name, ".")
 			schemas, exact := m.schemas(schema)
 			if strings.Count(name, ".") != 1 || hasWildcard(table) || !exact {
@@ -89,7 +100,7 @@ func (m *importer) captured() (names, leftOut []string) {
 			leftOut = append(leftOut, "any other table that matches "+pattern)
 		}
 	}
-	return names, leftOut
+	return names, leftOut, narrowed
 }
 
 // schemas applies the connector's filters on schemas, or MySQL databases, to a name that may have wildcards.

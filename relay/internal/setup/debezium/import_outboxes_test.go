@@ -91,3 +91,22 @@ func TestImportListsOnlyWhatTheConnectorRoutes(t *testing.T) {
 		}
 	}
 }
+
+func TestImportReadsAWildcardAsTheDatabase(t *testing.T) {
+	file := importTables(t, mysqlConnector, ".*outbox", "database.include.list=shop1,shop2", "")
+	require.NotContains(t, file, differs)
+	entries := load(t, file).Outboxes()
+	require.Len(t, entries, 2, file)
+	for i, database := range []string{"/shop1", "/shop2"} {
+		require.Contains(t, entries[i].DatabaseURL(), database)
+		require.Equal(t, "outbox", entries[i].Outbox.Table)
+	}
+	for _, pattern := range []string{".*outbox", `.*\.outbox`} {
+		file = importTables(t, mysqlConnector, pattern, "database.include.list=shop1", "")
+		require.NotContains(t, file, differs)
+		require.Contains(t, load(t, file).DatabaseURL(), "/shop1")
+		require.Equal(t, "outbox", load(t, file).Outbox.Table)
+	}
+	require.Contains(t, importTables(t, mysqlConnector, ".*outbox", "", ""), "names no table")
+	require.Contains(t, importTables(t, mysqlConnector, ".*_outbox", "database.include.list=shop1,shop2", ""), "names no table")
+}

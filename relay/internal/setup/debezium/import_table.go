@@ -29,11 +29,15 @@ func nameSuffix(qualified string) string { return "-" + notTopicText.ReplaceAllS
 
 // table picks the table for a file with one outbox, and reports the others.
 func (m *importer) table() (chosenTable, error) {
+	filtered, leftOut, _ := m.fork().captured()
 	patterns := m.take(tableKey, "table.whitelist")
 	if placeholder.MatchString(patterns) && m.Table == "" && !strings.ContainsAny(patterns, ",|") {
 		return chosenTable{qualified: m.carry(tableKey, strings.NewReplacer(`\.`, ".", "[.]", ".").Replace(patterns))}, nil
 	}
 	names, complete := m.tableNames(m.known(tableKey, patterns))
+	if len(names) == 0 && m.Table == "" { // The filter on schemas or databases may leave one table of a wildcard.
+		names, complete = filtered, len(leftOut) == 0
+	}
 	chosen := chosenTable{qualified: m.Table}
 	i := slices.IndexFunc(names, func(name string) bool { return strings.EqualFold(name, m.Table) })
 	switch {

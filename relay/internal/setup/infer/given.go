@@ -23,7 +23,7 @@ func (in *inference) keep(given *config.Loaded) {
 			if source == "default" || strings.HasPrefix(source, "preset ") || strings.HasPrefix(source, "profile ") {
 				continue
 			}
-			if prefix == "kafka." && source == given.KafkaPropertiesFile {
+			if source == given.KafkaPropertiesFile {
 				continue // a copy would override later edits of that file
 			}
 			if redacted(key, value) {

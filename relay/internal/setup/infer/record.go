@@ -47,17 +47,6 @@ func (in *inference) record(id []*column) {
 // inUse is false for a column that is empty in every sampled row.
 func (in *inference) inUse(c *column) bool { return in.sampled == 0 || len(c.values) > 0 }
 
-func (in *inference) headers() {
-	in.pick("headers", headersRole, func(c *column) bool { return holdsJSON(c) || len(whole(c)) == 0 && c.kind != binary })
-	if in.has(columnKeys + "headers") {
-		return
-	}
-	for _, c := range in.free(func(c *column) bool { return strings.Contains(c.forms[0], "header") }) {
-		in.used[c] = true
-		in.warn("%s is not published: outbox.columns.headers needs a JSON object", c.name)
-	}
-}
-
 func (in *inference) payload() {
 	if in.has(columnKeys + "payload") {
 		return

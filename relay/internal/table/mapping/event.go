@@ -196,6 +196,12 @@ func (r *row) eval(s *source, quoted bool) ([]byte, error) {
 	}
 	value, err := r.eval(s.args[0], false)
 	switch {
+	case s.op == opJSONObject && err == nil:
+		values, err := r.eval(s.args[1], false)
+		if err != nil {
+			return nil, err
+		}
+		return jsonObject(value, values)
 	case s.op == opPending:
 		value = pendingValue(s.text, value)
 	case value == nil:

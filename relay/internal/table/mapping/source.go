@@ -20,9 +20,10 @@ const (
 	opLastSegment = "last_segment"
 	opText        = "text"
 	opBase64      = "base64"
+	opJSONObject  = "json_object"
 )
 
-var functions = []string{opCoalesce, opLastSegment, opText, opBase64}
+var functions = []string{opCoalesce, opLastSegment, opText, opBase64, opJSONObject}
 
 // source says where a record field comes from.
 type source struct {
@@ -100,7 +101,9 @@ func cutCall(name, text string, depth int) (*source, string, error) {
 		return nil, "", err
 	case !closed:
 		return nil, "", fmt.Errorf("lacks the closing parenthesis of %s", name)
-	case len(args) > 1 && name != opCoalesce:
+	case name == opJSONObject && len(args) != 2:
+		return nil, "", fmt.Errorf("%s takes two arguments: an array of names and one of values", name)
+	case len(args) > 1 && name != opCoalesce && name != opJSONObject:
 		return nil, "", fmt.Errorf("%s takes one argument", name)
 	}
 	return &source{op: name, args: args}, rest, nil

@@ -128,7 +128,7 @@
     kafka_value varchar(10000), kafka_header_keys text[] NOT NULL, kafka_header_values text[] NOT NULL, leader_id uuid
   row: DEFAULT, $time, '$topic', $key, $payload, '{}', '{}', NULL
   asks: [relay.after_send=delete]
-  want: {after_send: delete, topic: kafka_topic, message_key: kafka_key}
+  want: {after_send: delete, topic: kafka_topic, message_key: kafka_key, headers: "json_object(kafka_header_keys, kafka_header_values)"}
 - name: eShop
   server: postgres
   table: ordering."IntegrationEventLog"
