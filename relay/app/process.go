@@ -10,6 +10,7 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/console/access"
 	"github.com/postrider/postrider/relay/internal/endpoints"
+	"github.com/postrider/postrider/relay/internal/reload"
 )
 
 // mountConsole puts a console on the listener. It needs neither the database nor Kafka.
@@ -27,6 +28,7 @@ type process struct {
 // serve is the life of a process around its work. It closes the server. work says why it has ended if ctx has not.
 func (p process) serve(ctx context.Context, o Options, work func(context.Context) (string, error)) error {
 	log, server := p.log, p.server
+	reload.SetLogger(log)
 	// A service manager learns of the end when it begins, not when all is drained.
 	stopping := sync.OnceFunc(func() { o.Notify("STOPPING=1") })
 	defer stopping()

@@ -21,11 +21,12 @@ type checker struct {
 	*Loaded
 	problems Problems
 	unread   map[string]bool // keys that were reported already
+	offline  bool            // The Kafka properties, which may name the schema registry, were not read.
 }
 
 // check returns what is wrong with the values of l; before are the problems of reading them.
 func check(l *Loaded, o Options, before Problems) Problems {
-	c := &checker{Loaded: l, unread: map[string]bool{}}
+	c := &checker{Loaded: l, unread: map[string]bool{}, offline: o.Offline}
 	for _, p := range before {
 		c.unread[p.Key] = true
 	}
@@ -96,7 +97,8 @@ func (c *checker) duration(path string, value, low, high time.Duration) {
 
 // masks finds secrets that were lost when a printed configuration became a file.
 func (c *checker) masks() {
-	secrets := map[string]Secret{"database.password": c.Database.Password, "schema_registry.password": c.SchemaRegistry.Password}
+	secrets := map[string]Secret{"database.password": c.Database.Password, "schema_registry.password": c.SchemaRegistry.Password,
+		"schema_registry.token": c.SchemaRegistry.Token}
 	for name, value := range c.Kafka {
 		secrets[join("kafka", showKey(name))] = value
 	}

@@ -3,13 +3,14 @@ package config
 import (
 	"cmp"
 	"errors"
-	"io"
 	"io/fs"
 	"maps"
 	"os"
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/postrider/postrider/relay/internal/reload"
 )
 
 const environPrefix = "POSTRIDER_"
@@ -133,17 +134,12 @@ const maxSecret = 256 << 10
 
 // readSecret returns a file's content.
 func readSecret(path string) (value, reason string) {
-	f, err := os.Open(path)
+	data, err := reload.File(path)
+	if info, _ := os.Stat(path); len(data) > maxSecret || info != nil && info.Size() > maxSecret {
+		return "", "is larger than 256 KiB"
+	}
 	if err != nil {
 		return "", fileTrouble(err)
-	}
-	defer f.Close()
-	data, err := io.ReadAll(io.LimitReader(f, maxSecret+1))
-	switch {
-	case err != nil:
-		return "", fileTrouble(err)
-	case len(data) > maxSecret:
-		return "", "is larger than 256 KiB"
 	}
 	if value = string(data); withoutLineEnd(value) == "" {
 		return "", "is empty"

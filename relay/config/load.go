@@ -129,6 +129,7 @@ func (s sources) decode(root *node, v variant) (*Loaded, *decoder) {
 	d.decode("", root, reflect.ValueOf(&l.Config).Elem())
 	l.mergeKafkaFile(d)
 	l.presetDefaults()
+	l.inheritRegistry()
 	if l.Relay.Name == "" {
 		l.Relay.Name = s.Hostname
 	}

@@ -57,6 +57,7 @@ type SchemaRegistry struct {
 	CertFile   string
 	KeyFile    string
 	NewSchemas string // "register" or "refuse"
+	Token      Secret // a bearer token, instead of User and Password
 }
 
 const (
@@ -174,7 +175,7 @@ func (c *checker) format(path, format, subject string) {
 	switch {
 	case subject == "":
 		c.bad(path+".subject", "is empty", `use a template such as "${topic}-value"`)
-	case slices.Contains(registryFormats, format) && c.SchemaRegistry.URL == "":
+	case slices.Contains(registryFormats, format) && c.SchemaRegistry.URL == "" && !c.offline:
 		c.bad(path+".format", format+" needs a schema registry", "set schema_registry.url")
 	}
 }
@@ -240,6 +241,9 @@ func (c *checker) schemaRegistry() {
 	}
 	if s.User == "" && !s.Password.Empty() {
 		c.bad("schema_registry.password", "needs schema_registry.user", "")
+	}
+	if s.User != "" && !s.Token.Empty() {
+		c.bad("schema_registry.token", "conflicts with schema_registry.user", "set one of them")
 	}
 	if s.CertFile == "" != (s.KeyFile == "") {
 		c.bad("schema_registry", "cert_file and key_file must be set together", "")

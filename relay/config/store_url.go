@@ -31,6 +31,7 @@ func (l *Loaded) recordCredentialFiles(env *environment) {
 	l.Database.URL = withFile("database.url", l.Database.URL)
 	l.Database.Password = withFile("database.password", l.Database.Password)
 	l.SchemaRegistry.Password = withFile("schema_registry.password", l.SchemaRegistry.Password)
+	l.SchemaRegistry.Token = withFile("schema_registry.token", l.SchemaRegistry.Token)
 	for name, secret := range l.Kafka {
 		l.Kafka[name] = withFile(join("kafka", name), secret)
 	}

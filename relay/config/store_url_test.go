@@ -32,7 +32,7 @@ func TestStoreURL_FollowsCredentialFiles(t *testing.T) {
 			require.NoError(t, os.WriteFile(file, []byte(c.after), 0o600))
 			require.Equal(t, c.want, dburl.Refresh(url))
 			require.NoError(t, os.Remove(file))
-			require.Equal(t, l.DatabaseURL(), dburl.Refresh(url))
+			require.Equal(t, c.want, dburl.Refresh(url), "a missing file must not bring back the first password")
 		})
 	}
 }

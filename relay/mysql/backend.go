@@ -60,7 +60,7 @@ func (*tableDriver) Denied(err error) bool {
 
 func (s *tableDriver) Ready(context.Context, bool) error {
 	if s.owner.Away() {
-		return errAway
+		return s.owner.Explain(errAway)
 	}
 	return nil
 }

@@ -119,7 +119,7 @@ func setup(err error, c *driver.Config) error {
 			e.Kind, e.Reason, e.Fix = relay.SetupUsage, "does not support TLS", "enable TLS on the server\nor set tls=preferred in database.url if the network is trusted"
 		case errors.Is(err, driver.ErrCleartextPassword):
 			e.Kind, e.Reason = relay.SetupUsage, "requests the password of "+login+" in clear text, which requires verified TLS"
-			e.Fix = "set tls=true in database.url, and tls_ca if the server's CA is private"
+			e.Fix = "set tls=true in database.url, and tls_ca if the server's CA is private\nor, for a tunnel on a loopback address or Unix socket, set allowCleartextPasswords=true"
 		case isTLS(err):
 			e.Kind, e.Reason, e.Fix = relay.SetupUsage, "certificate verification failed: "+reason(err), "set tls_ca to the CA certificate\nor set tls_server_name to the name in the server's certificate"
 		case errors.Is(err, context.DeadlineExceeded), errors.As(err, &netErr), errors.Is(err, driver.ErrInvalidConn), strings.Contains(err.Error(), "bad connection"):

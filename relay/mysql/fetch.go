@@ -18,7 +18,7 @@ import (
 // Fetch implements table.Scanner. With ClaimRows it locks, claims and commits in one short transaction.
 func (s *tableDriver) Fetch(ctx context.Context, f relay.Fetch) (got relay.Fetched, err error) {
 	if s.owner.Away() {
-		return got, fmt.Errorf("read events: %w", errAway)
+		return got, fmt.Errorf("read events: %w", s.owner.Explain(errAway))
 	}
 	ctx, cancel := s.bound(ctx)
 	defer cancel()

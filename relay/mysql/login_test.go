@@ -70,7 +70,7 @@ func TestCleartextPasswordNeedsVerifiedTLS(t *testing.T) {
 	t.Parallel()
 	s := &tokenServer{version: "8.0.33"}
 	url, ca := s.start(t)
-	for _, options := range []string{"", "tls=false", "tls=skip-verify&tls_ca=" + ca, "allowCleartextPasswords=true"} {
+	for _, options := range []string{"", "tls=false", "tls=skip-verify&tls_ca=" + ca} {
 		_, err := OpenDB(t.Context(), url+options)
 		require.ErrorContains(t, err, "requires verified TLS", options)
 		require.Nil(t, s.received.Load(), options)
@@ -80,6 +80,38 @@ func TestCleartextPasswordNeedsVerifiedTLS(t *testing.T) {
 		require.NoError(t, err, options)
 		require.NoError(t, db.Close())
 		require.Equal(t, "token", s.received.Swap(""), options)
+	}
+}
+
+func TestCleartextPasswordIsAllowedThroughALocalTunnel(t *testing.T) {
+	t.Parallel()
+	s := &tokenServer{version: "8.0.33"}
+	url, _ := s.start(t)
+	address, _, _ := strings.Cut(strings.TrimPrefix(url, "mysql://app:token@"), "/")
+	for _, raw := range []string{url + "tls=false&allowCleartextPasswords=1", "app:token@tcp(" + address + ")/shop?allowCleartextPasswords=true"} {
+		db, err := OpenDB(t.Context(), raw)
+		require.NoError(t, err)
+		require.NoError(t, db.Close())
+		require.Equal(t, "token", s.received.Swap(""))
+	}
+	for place, want := range map[string]bool{
+		"localhost/shop?": true, "[::1]/shop?": true, "db.example/shop?socket=/run/mysql.sock&": true,
+		"db.example/shop?": false, "192.0.2.1/shop?tls=skip-verify&": false, "127.0.0.1,db.example/shop?": false, "127.0.0.1.example/shop?": false,
+	} {
+		c, _, err := parseHost("mysql://app@"+place+"allowCleartextPasswords=true", "")
+		require.NoError(t, err)
+		require.Equal(t, want, c.AllowCleartextPasswords, place)
+	}
+}
+
+func TestConnectsWhileTheCAFileIsReplaced(t *testing.T) {
+	t.Parallel()
+	url, ca := (&tokenServer{version: "8.0.33"}).start(t)
+	for range 2 {
+		db, err := OpenDB(t.Context(), url+"tls_ca="+ca)
+		require.NoError(t, err)
+		require.NoError(t, db.Close())
+		require.NoError(t, os.WriteFile(ca, nil, 0o600))
 	}
 }
 

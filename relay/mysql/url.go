@@ -3,7 +3,7 @@ package mysql
 import (
 	"cmp"
 	"crypto/tls"
-	"crypto/x509"
+	"errors"
 	"fmt"
 	"net"
 	"net/url"
@@ -13,9 +13,9 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
-	"github.com/postrider/postrider/internal/smallfile"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/dburl"
+	"github.com/postrider/postrider/relay/internal/reload"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 )
 
@@ -25,7 +25,8 @@ const urlForm = "use mysql://user:password@host:3306/database or mariadb://…, 
 // holds the password.
 //
 // Options: tls (preferred, the default; true, verify-ca, skip-verify, false), tls_ca, tls_cert, tls_key (files),
-// tls_server_name, socket (a Unix socket's path instead of a host), connect_timeout (defaults to 5s).
+// tls_server_name, socket (a Unix socket's path instead of a host), connect_timeout (defaults to 5s),
+// allowCleartextPasswords=true (without verified TLS, only on loopback and Unix sockets).
 func parseURL(raw string) (*driver.Config, error) {
 	c, hosts, err := parseHost(raw, "")
 	if err != nil {
@@ -78,14 +79,25 @@ func parseHost(raw, host string) (c *driver.Config, hosts []string, err error) {
 	case slices.ContainsFunc(hosts, func(h string) bool { return strings.HasPrefix(h, ":") }):
 		return nil, nil, bad("has no host")
 	}
+	// A tunnel on this machine, such as the Cloud SQL proxy, does the encrypting.
+	if values.Has(allowCleartext) && (c.Net == "unix" || !slices.ContainsFunc(hosts, isRemote)) {
+		c.AllowCleartextPasswords = true
+	}
 	return c, hosts, nil
 }
+
+func isRemote(address string) bool {
+	host, _, _ := net.SplitHostPort(address)
+	return !strings.EqualFold(host, "localhost") && !net.ParseIP(host).IsLoopback()
+}
+
+const allowCleartext = "allowCleartextPasswords"
 
 var urlOptions = []string{"tls", "tls_ca", "tls_cert", "tls_key", "tls_server_name", "socket", "connect_timeout"}
 
 func setOptions(c *driver.Config, values url.Values) error {
 	for name := range values {
-		if !slices.Contains(urlOptions, name) {
+		if !slices.Contains(urlOptions, name) && (name != allowCleartext || values.Get(name) != "true") {
 			return usage("database.url", fmt.Sprintf("option %q is not recognized", name), "remove it, or use "+strings.Join(urlOptions, ", "))
 		}
 	}
@@ -104,7 +116,7 @@ func setOptions(c *driver.Config, values url.Values) error {
 }
 
 // setTLS follows the servers' own clients: encrypted where the server can, unless told otherwise.
-func setTLS(c *driver.Config, values url.Values) error {
+func setTLS(c *driver.Config, values url.Values) (err error) {
 	mode := values.Get("tls")
 	files := values.Get("tls_ca") + values.Get("tls_cert") + values.Get("tls_key") + values.Get("tls_server_name")
 	if mode == "" {
@@ -138,40 +150,22 @@ func setTLS(c *driver.Config, values url.Values) error {
 		t.ServerName = name
 	}
 	if path := values.Get("tls_ca"); path != "" {
-		pem, err := smallfile.Read(path)
-		if err != nil {
+		if t.RootCAs, err = reload.Authorities(path); errors.Is(err, reload.ErrNoCertificate) {
+			return usage("database.url", fmt.Sprintf("tls_ca: %v", err), "use the CA certificate in PEM format")
+		} else if err != nil {
 			return usage("database.url", fmt.Sprintf("tls_ca: %v", err), "use a readable PEM file")
-		}
-		t.RootCAs = x509.NewCertPool()
-		if !t.RootCAs.AppendCertsFromPEM(pem) {
-			return usage("database.url", fmt.Sprintf("tls_ca: %s contains no certificate", path),
-				"use the CA certificate in PEM format")
 		}
 	}
 	if cert, key := values.Get("tls_cert"), values.Get("tls_key"); cert != "" || key != "" {
-		pair, err := tls.LoadX509KeyPair(cert, key)
-		if err != nil {
+		if t.Certificates, err = reload.KeyPair(cert, key); err != nil {
 			return usage("database.url", fmt.Sprintf("tls_cert and tls_key: %v", err),
 				"use a matching certificate and key in PEM format")
 		}
-		t.Certificates = []tls.Certificate{pair}
 	}
-	if mode == "verify-ca" {
-		t.VerifyConnection = func(s tls.ConnectionState) error { return verifyChain(s.PeerCertificates, t.RootCAs) }
+	if mode == "verify-ca" { // MySQL's generated certificates name no host.
+		t.VerifyConnection = func(s tls.ConnectionState) error { return reload.Verify(s, t.RootCAs, "") }
 	}
 	c.TLS = t
-	return nil
-}
-
-// verifyChain checks the issuer but not the host name, which MySQL's generated certificates lack.
-func verifyChain(chain []*x509.Certificate, roots *x509.CertPool) error {
-	o := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
-	for _, cert := range chain[1:] {
-		o.Intermediates.AddCert(cert)
-	}
-	if _, err := chain[0].Verify(o); err != nil {
-		return &tls.CertificateVerificationError{UnverifiedCertificates: chain, Err: err}
-	}
 	return nil
 }
 

@@ -135,7 +135,7 @@ func (s *tableDriver) CheckUnsent(ctx context.Context, idColumn string, unsent b
 
 func (s *tableDriver) Ready(ctx context.Context, fresh bool) error {
 	if s.owner.Away() {
-		return errAway
+		return s.owner.Explain(errAway)
 	}
 	if fresh {
 		return s.checkVisible(ctx, 0)

@@ -136,7 +136,7 @@ func poolerRefusal() error {
 func (s *tableDriver) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
 	s.unsure.keep(f.Busy)
 	if s.owner.Away() {
-		return relay.Fetched{}, fmt.Errorf("fetch: %w", errAway)
+		return relay.Fetched{}, fmt.Errorf("fetch: %w", s.owner.Explain(errAway))
 	}
 	if err := s.begin(ctx); err != nil {
 		return relay.Fetched{}, err

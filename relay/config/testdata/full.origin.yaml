@@ -90,6 +90,7 @@ schema_registry:
   cert_file: ""                                   # default
   key_file: ""                                    # default
   new_schemas: register                           # default
+  token: ""                                       # default
 catalog:
   dir: ""                                         # default
 protect:

@@ -90,6 +90,7 @@ schema_registry:
   cert_file: ""
   key_file: ""
   new_schemas: register
+  token: ""
 catalog:
   dir: ""
 protect:

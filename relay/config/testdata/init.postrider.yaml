@@ -148,7 +148,7 @@ record:
 
 # A registry with Confluent's API, for the formats avro, json-schema and connect-avro.
 schema_registry:
-  # One or more URLs, separated by commas.
+  # One or more URLs, separated by commas. The default is the Kafka property schema.registry.url.
   #url: ""
   # User for basic authentication.
   #user: ""
@@ -162,6 +162,8 @@ schema_registry:
   #key_file: ""
   # register: connect-avro registers a schema for each new shape of payload. refuse: such an event becomes DEAD.
   #new_schemas: register
+  # Bearer token, instead of a user. Prefer POSTRIDER_SCHEMA_REGISTRY_TOKEN_FILE, which is read for each request.
+  #token: ""
 
 catalog:
   # Directory of JSON Schemas named <event_type>.json. Events that do not match their schema become DEAD.

@@ -32,11 +32,7 @@ type keyReader struct{ properties config.Properties }
 
 // last implements registry.Options.LastKey.
 func (k keyReader) last(ctx context.Context, topic string, accept func([]byte) bool) ([]byte, error) {
-	current, err := k.properties.Reload()
-	if err != nil {
-		current = k.properties.Reveal()
-	}
-	properties, problems, _ := kafka.Parse(current)
+	properties, problems, _ := kafka.Parse(k.properties.Current())
 	if len(problems) > 0 {
 		return nil, fmt.Errorf("kafka.%s: %s", problems[0].Property, problems[0].Reason)
 	}

@@ -141,8 +141,5 @@ func orDiscard(logger *slog.Logger) *slog.Logger {
 
 // KafkaProperties rereads the client properties, because credentials may have been rotated since startup.
 func KafkaProperties(cfg *config.Config) map[string]string {
-	if current, err := cfg.Kafka.Reload(); err == nil {
-		return current
-	}
-	return cfg.Kafka.Reveal()
+	return cfg.Kafka.Current()
 }

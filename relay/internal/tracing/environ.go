@@ -3,8 +3,6 @@ package tracing
 import (
 	"cmp"
 	"crypto/tls"
-	"crypto/x509"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/url"
@@ -13,7 +11,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/postrider/postrider/internal/smallfile"
+	"github.com/postrider/postrider/relay/internal/reload"
 )
 
 func env(name string) string { return strings.TrimSpace(os.Getenv(name)) }
@@ -75,25 +73,30 @@ func httpClient() (*http.Client, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%s is %q; use a number of milliseconds", name, timeout)
 	}
+	transport, err := reload.NewTransport(tlsConfig)
+	if err != nil {
+		return nil, err
+	}
+	return &http.Client{
+		Timeout:   time.Duration(millis) * time.Millisecond,
+		Transport: transport,
+		// A redirect would pass API keys to another host.
+		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
+	}, nil
+}
+
+func tlsConfig() (_ *tls.Config, err error) {
 	config := &tls.Config{}
 	if file, name := otlpEnv("CERTIFICATE"); file != "" {
-		pem, err := smallfile.Read(file)
-		if config.RootCAs = x509.NewCertPool(); !config.RootCAs.AppendCertsFromPEM(pem) {
-			return nil, fmt.Errorf("%s must name a PEM file: %w", name, cmp.Or(err, errors.New("no certificate found")))
+		if config.RootCAs, err = reload.Authorities(file); err != nil {
+			return nil, fmt.Errorf("%s must name a PEM file: %w", name, err)
 		}
 	}
 	if file, name := otlpEnv("CLIENT_CERTIFICATE"); file != "" {
 		key, keyName := otlpEnv("CLIENT_KEY")
-		pair, err := tls.LoadX509KeyPair(file, key)
-		if err != nil { // not wrapped: it would quote a key that was given in place of a path
+		if config.Certificates, err = reload.KeyPair(file, key); err != nil { // not wrapped: it would quote a key that was given in place of a path
 			return nil, fmt.Errorf("%s and %s must name readable PEM files with a certificate and its key", name, keyName)
 		}
-		config.Certificates = []tls.Certificate{pair}
 	}
-	return &http.Client{
-		Timeout:   time.Duration(millis) * time.Millisecond,
-		Transport: &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: config, IdleConnTimeout: 30 * time.Second},
-		// A redirect would pass API keys to another host.
-		CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse },
-	}, nil
+	return config, nil
 }

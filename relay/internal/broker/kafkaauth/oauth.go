@@ -1,6 +1,7 @@
 package kafkaauth
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"encoding/base64"
@@ -16,9 +17,10 @@ import (
 
 // OAuth fetches tokens with the client credentials grant.
 type OAuth struct {
-	URL, Scope string
-	Client     func() (id, secret string)
-	TLS        func() (*tls.Config, error) // called for each request
+	URL, Scope, Audience string
+	GrantType            string // Some servers have their own name for client_credentials.
+	Client               func() (id, secret string)
+	TLS                  func() (*tls.Config, error) // called for each request
 
 	tokens cache[string]
 }
@@ -37,7 +39,10 @@ func (o *OAuth) Token(ctx context.Context) (string, error) {
 func (o *OAuth) Rejected() { o.tokens.current.Store(nil) }
 
 func (o *OAuth) fetch(ctx context.Context) (string, time.Duration, error) {
-	form := url.Values{"grant_type": {"client_credentials"}}
+	form := url.Values{"grant_type": {cmp.Or(o.GrantType, "client_credentials")}}
+	if o.Audience != "" {
+		form.Set("audience", o.Audience)
+	}
 	if o.Scope != "" {
 		form.Set("scope", o.Scope)
 	}

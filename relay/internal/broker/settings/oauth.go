@@ -5,17 +5,14 @@ import (
 	"context"
 	"crypto/tls"
 	"errors"
-	"fmt"
-	"maps"
 	"net/url"
-	"slices"
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/sasl"
 	"github.com/twmb/franz-go/pkg/sasl/oauth"
 
-	"github.com/postrider/postrider/internal/smallfile"
 	"github.com/postrider/postrider/relay/internal/broker/kafkaauth"
+	"github.com/postrider/postrider/relay/internal/reload"
 )
 
 func setEndpoint(c *Config, v string) error {
@@ -60,6 +57,9 @@ func (s *saslSettings) setExtension(name, value string) {
 
 func (p *parser) finishOAuth() {
 	s := &p.cfg.sasl
+	if s.strimzi && !p.translateStrimzi() {
+		return
+	}
 	switch {
 	case !s.token.Empty():
 	case s.endpoint == "":
@@ -68,11 +68,13 @@ func (p *parser) finishOAuth() {
 		if _, err := readToken(s.tokenFile); err != nil {
 			p.problem("sasl.oauthbearer.token.endpoint.url", err.Error(), "")
 		}
+	case s.strimzi && (s.clientID == "" || s.clientSecret.Empty()):
+		p.problem("sasl.jaas.config", "needs oauth.client.id and oauth.client.secret", "")
 	case s.clientID == "" || s.clientSecret.Empty():
 		p.problem("sasl.oauthbearer.client.credentials.client.id", "the OAuth client id or secret is missing", "set sasl.oauthbearer.client.credentials.client.id and .client.secret, or clientId and clientSecret in sasl.jaas.config")
 	default:
 		serverTLS := p.oauthTLS()
-		s.oauth = &kafkaauth.OAuth{URL: s.endpoint, Scope: s.scope, Client: s.oauthClient,
+		s.oauth = &kafkaauth.OAuth{URL: s.endpoint, Scope: s.scope, Audience: s.audience, GrantType: s.grantType, Client: s.oauthClient,
 			TLS: func() (*tls.Config, error) { return serverTLS.config("") }}
 	}
 }
@@ -89,20 +91,11 @@ func (p *parser) oauthTLS() *tlsSettings {
 	if strings.HasPrefix(p.cfg.sasl.endpoint, "http:") {
 		return &tlsSettings{verifyHost: true}
 	}
-	options := p.cfg.sasl.options
-	inner := parser{cfg: defaultConfig()}
-	inner.cfg.Protocol = "SSL"
-	for _, name := range slices.Sorted(maps.Keys(options)) {
-		if _, known := propertiesByName[name]; known && strings.HasPrefix(name, "ssl.") {
-			inner.given = map[string]string{name: options[name].Reveal()}
-			inner.property(name, inner.given[name])
-		}
-	}
-	inner.finishTLS()
-	for _, problem := range inner.problems {
+	t, problems := nestedTLS(p.cfg.sasl.options)
+	for _, problem := range problems {
 		p.problem("sasl.jaas.config", problem.Error(), "")
 	}
-	return &inner.cfg.tls
+	return t
 }
 
 func (s *saslSettings) bearerToken(ctx context.Context, broker string) (string, error) {
@@ -118,15 +111,8 @@ func (s *saslSettings) bearerToken(ctx context.Context, broker string) (string, 
 }
 
 func readToken(path string) (string, error) {
-	data, err := smallfile.Read(path)
-	if err != nil {
-		return "", err
-	}
-	token := strings.TrimSpace(string(data))
-	if token == "" {
-		return "", fmt.Errorf("%s contains no token", path)
-	}
-	return token, nil
+	token, err := reload.Line(path)
+	return strings.TrimSpace(token), err
 }
 
 func (s *saslSettings) authenticateBearer(ctx context.Context, broker string) (sasl.Session, []byte, error) {

@@ -49,8 +49,9 @@ func TestOAuth_TokenFromPropertyAndFile(t *testing.T) {
 	require.NoError(t, err)
 	require.Contains(t, first, "Bearer two", "a renewed file is used for the next connection")
 	require.NoError(t, os.WriteFile(path, nil, 0o600))
-	_, err = login(t, cfg)
-	require.ErrorContains(t, err, "contains no token")
+	first, err = login(t, cfg)
+	require.NoError(t, err)
+	require.Contains(t, first, "Bearer two", "a file that is being replaced changes nothing")
 }
 
 func TestOAuth_ClientCredentials(t *testing.T) {

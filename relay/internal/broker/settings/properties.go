@@ -139,7 +139,9 @@ func (p *parser) property(name, value string) {
 
 func (p *parser) unknown(name string) {
 	if slices.ContainsFunc(pluginPrefixes, func(prefix string) bool { return strings.HasPrefix(name, prefix) }) {
-		p.notices = append(p.notices, Notice{Property: name, Text: "has no effect: the relay uses no schema registry, serializers or plugins"})
+		if text := registryNotice(name, strings.TrimSpace(p.given[name])); text != "" {
+			p.notices = append(p.notices, Notice{Property: name, Text: text})
+		}
 		return
 	}
 	if near := nearest(name); near != "" {

@@ -91,7 +91,7 @@ var securityProperties = []Property{
 		text(func(c *Config, v string) { c.sasl.scope = v })),
 	applied("sasl.oauthbearer.header.urlencode", "false", "whether to URL-encode the client id and secret; the standard requires this, but some servers do not expect it",
 		boolean(func(c *Config, v bool) { c.sasl.urlEncode = v })),
-	applied("sasl.login.callback.handler.class", "", "Kafka's OAuthBearerLoginCallbackHandler or a handler of aws-msk-iam-auth; their behavior is built in",
+	applied("sasl.login.callback.handler.class", "", "Kafka's OAuthBearerLoginCallbackHandler, Strimzi's JaasClientOauthLoginCallbackHandler or a handler of aws-msk-iam-auth; their behavior is built in",
 		callbackHandler),
 	applied("sasl.client.callback.handler.class", "", "as sasl.login.callback.handler.class", callbackHandler),
 

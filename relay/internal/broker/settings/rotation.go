@@ -3,8 +3,9 @@ package settings
 import (
 	"log/slog"
 	"maps"
-	"sync"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/reload"
 )
 
 // RotationGrace is how long a new password may take to reach the relay's files after the brokers have switched to it.
@@ -14,12 +15,16 @@ const RotationGrace = 15 * time.Minute
 // sasl.* values it returns. Invalid values are logged, and the last valid ones stay in use. Other properties,
 // security.protocol and sasl.mechanism do not change.
 func (c *Config) WithReload(properties func() (map[string]string, error), log *slog.Logger) Config {
-	initial, reloading := *c, *c
-	r := &rotation{config: &initial, read: properties, log: log}
 	if log == nil {
-		r.log = slog.New(slog.DiscardHandler)
+		log = slog.New(slog.DiscardHandler)
 	}
-	reloading.reloaded = r.current
+	initial, reloading := *c, *c
+	last := &reload.Value[rotated]{Name: "Kafka credentials", Log: log}
+	_, _ = last.Get(func(rotated) (rotated, error) { return rotated{config: &initial}, nil })
+	reloading.reloaded = func() *Config {
+		r, _ := last.Get(func(r rotated) (rotated, error) { return r.next(properties, log) })
+		return r.config
+	}
 	return reloading
 }
 
@@ -34,42 +39,25 @@ func (c *Config) credentials() *Config {
 	return c.reloaded()
 }
 
-type rotation struct {
-	read func() (map[string]string, error)
-	log  *slog.Logger
-
-	mu         sync.Mutex
+// rotated is a Config and the properties that it was parsed from, which are nil before the first reload.
+type rotated struct {
 	config     *Config
-	properties map[string]string // of config; nil before the first reload
-	lastError  string
+	properties map[string]string
 }
 
-func (r *rotation) current() *Config {
-	r.mu.Lock()
-	defer r.mu.Unlock()
-	if err := r.reload(); err == nil {
-		r.lastError = ""
-	} else if err.Error() != r.lastError {
-		r.lastError = err.Error()
-		r.log.Warn("cannot reload the Kafka credentials; keeping the previous ones", "error", r.lastError)
-	}
-	return r.config
-}
-
-func (r *rotation) reload() error {
-	properties, err := r.read()
+func (r rotated) next(read func() (map[string]string, error), log *slog.Logger) (rotated, error) {
+	properties, err := read()
 	if err != nil || maps.Equal(properties, r.properties) {
-		return err
+		return r, err
 	}
 	next, problems, _ := Parse(properties)
 	switch {
 	case len(problems) > 0:
-		return problems[0]
+		return r, problems[0]
 	case next.Protocol != r.config.Protocol || next.Mechanism != r.config.Mechanism:
-		return Problem{Property: "security.protocol or sasl.mechanism", Reason: "has changed", Fix: "restart to apply it"}
+		return r, Problem{Property: "security.protocol or sasl.mechanism", Reason: "has changed", Fix: "restart to apply it"}
 	case r.properties != nil:
-		r.log.Info("Kafka credentials reloaded")
+		log.Info("Kafka credentials reloaded")
 	}
-	r.config, r.properties = &next, maps.Clone(properties)
-	return nil
+	return rotated{&next, maps.Clone(properties)}, nil
 }

@@ -25,12 +25,15 @@ type saslSettings struct {
 	tokenFile  string
 	clientID   string
 	scope      string
+	audience   string
+	grantType  string
 	urlEncode  bool
 	extensions map[string]string
 
 	clientSecret Secret
 	options      map[string]Secret // the remaining JAAS options
 	iamHandler   bool              // OAUTHBEARER tokens are signed with AWS credentials
+	strimzi      bool              // the oauth.* options apply
 
 	// All clients of a Config share these, and so one token.
 	oauth *kafkaauth.OAuth
@@ -46,8 +49,10 @@ func callbackHandler(c *Config, v string) error {
 		"software.amazon.msk.auth.iam.IAMClientCallbackHandler":
 	case "software.amazon.msk.auth.iam.IAMOAuthBearerLoginCallbackHandler":
 		c.sasl.iamHandler = true
+	case "io.strimzi.kafka.oauth.client.JaasClientOauthLoginCallbackHandler":
+		c.sasl.strimzi = true
 	default:
-		return errors.New("cannot load Java classes; only Kafka's OAuthBearerLoginCallbackHandler and the handlers of aws-msk-iam-auth are built in")
+		return errors.New("cannot load Java classes; only Kafka's OAuthBearerLoginCallbackHandler, Strimzi's JaasClientOauthLoginCallbackHandler and the handlers of aws-msk-iam-auth are built in")
 	}
 	return nil
 }

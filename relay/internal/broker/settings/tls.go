@@ -3,12 +3,13 @@ package settings
 import (
 	"context"
 	"crypto/tls"
-	"crypto/x509"
 	"errors"
 	"fmt"
 	"net"
 	"slices"
 	"strings"
+
+	"github.com/postrider/postrider/relay/internal/reload"
 )
 
 // tlsSettings is what the ssl.* properties say.
@@ -83,32 +84,20 @@ func (t *tlsSettings) config(host string) (*tls.Config, error) {
 	if t.capped {
 		cfg.MaxVersion = tls.VersionTLS12
 	}
-	roots, err := t.roots()
+	roots, err := current("CA certificates", t.roots, []Secret{t.trustPassword}, t.trust)
 	if err != nil {
 		return nil, err
 	}
 	cfg.RootCAs = roots
-	if cfg.Certificates, err = t.certificates(); err != nil {
+	if cfg.Certificates, err = current("client certificate and key", t.certificates, []Secret{t.storePassword, t.keyPassword}, t.store, t.key, t.chain); err != nil {
 		return nil, err
 	}
 	if !t.verifyHost {
 		// The chain is still checked: only the name is left out.
 		cfg.InsecureSkipVerify = true // VerifyConnection takes its place
-		cfg.VerifyConnection = func(s tls.ConnectionState) error { return verifyChain(s, roots) }
+		cfg.VerifyConnection = func(s tls.ConnectionState) error { return reload.Verify(s, roots, "") }
 	}
 	return cfg, nil
-}
-
-func verifyChain(s tls.ConnectionState, roots *x509.CertPool) error {
-	if len(s.PeerCertificates) == 0 {
-		return errors.New("the broker presented no certificate")
-	}
-	opts := x509.VerifyOptions{Roots: roots, Intermediates: x509.NewCertPool()}
-	for _, cert := range s.PeerCertificates[1:] {
-		opts.Intermediates.AddCert(cert)
-	}
-	_, err := s.PeerCertificates[0].Verify(opts)
-	return err
 }
 
 // PropertyError is a fault in a file or value that a property names. It can appear after Parse, when a file changes.

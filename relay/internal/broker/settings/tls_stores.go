@@ -9,8 +9,8 @@ import (
 	"os"
 	"path/filepath"
 
-	"github.com/postrider/postrider/internal/smallfile"
 	"github.com/postrider/postrider/relay/internal/broker/keystore"
+	"github.com/postrider/postrider/relay/internal/reload"
 )
 
 // tlsSource is a file or inline PEM, with the property that set it.
@@ -46,14 +46,26 @@ func (s tlsSource) read() (data []byte, err error) {
 	return data, nil
 }
 
+// current calls read, or returns its last valid result while a store is being replaced.
+func current[T any](name string, read func() (T, error), passwords []Secret, sources ...tlsSource) (T, error) {
+	var key []string
+	for _, s := range sources {
+		key = append(key, s.property, s.path, s.inline.Reveal())
+	}
+	for _, password := range passwords {
+		key = append(key, password.Reveal())
+	}
+	return reload.Shared[T](name, key...).Get(func(T) (T, error) { return read() })
+}
+
 // readFileOrDirectory concatenates the PEM files of a directory such as /etc/ssl/certs.
 func readFileOrDirectory(path string) (all []byte, err error) {
 	entries, err := os.ReadDir(path)
 	if err != nil {
-		return smallfile.Read(path)
+		return reload.File(path)
 	}
 	for _, entry := range entries {
-		if data, err := smallfile.Read(filepath.Join(path, entry.Name())); err == nil && keystore.IsPEM(data) {
+		if data, err := reload.File(filepath.Join(path, entry.Name())); err == nil && keystore.IsPEM(data) {
 			all = append(all, data...)
 		}
 	}

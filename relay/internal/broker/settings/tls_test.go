@@ -26,9 +26,12 @@ func TestTLS_UsesARenewedKeyForTheNextConnection(t *testing.T) {
 	require.Equal(t, "User:CN=old", cfg.Principal())
 	write("new")
 	require.Equal(t, "User:CN=new", cfg.Principal())
-	tlsConfig, err := cfg.tls.config("host")
-	require.NoError(t, err)
-	require.Equal(t, "CN=new", tlsConfig.Certificates[0].Leaf.Subject.String())
+	for range 2 { // The second time, the store is missing.
+		tlsConfig, err := cfg.tls.config("host")
+		require.NoError(t, err)
+		require.Equal(t, "CN=new", tlsConfig.Certificates[0].Leaf.Subject.String())
+		require.NoError(t, os.RemoveAll(path))
+	}
 }
 
 func TestParse_KeysAndStores(t *testing.T) {

@@ -2,10 +2,11 @@ package dburl
 
 import (
 	"cmp"
-	"io"
+	"fmt"
 	"net/url"
-	"os"
 	"strings"
+
+	"github.com/postrider/postrider/relay/internal/reload"
 )
 
 // The parameters that carry Files.
@@ -15,8 +16,6 @@ const (
 	paramURLWithPassword = filePrefix + "url_password"
 	paramURLWithUser     = filePrefix + "url_user"
 )
-
-const maxFileSize = 256 << 10
 
 // Files are the paths that a URL's credentials were read from. Any may be empty.
 type Files struct {
@@ -37,30 +36,47 @@ func (f Files) Attach(normalized string) string {
 	return c.url()
 }
 
-// Refresh replaces the paths that Attach added with the credentials that the files hold now. If a file
-// is missing, empty or malformed, as it may be during a rotation, the URL's own credentials apply.
+// Refresh replaces the paths that Attach added with the credentials that the files hold now. If a file is
+// missing, empty or malformed, as it may be during a rotation, its last valid credentials or the URL's own apply.
 func Refresh(raw string) string {
 	c, err := parse(raw)
 	if err != nil || !strings.Contains(raw, filePrefix) {
 		return raw
 	}
-	contents := map[string]string{} // each file is read once, so that user and password match
-	read := func(param string) string {
-		path, _ := c.take(param)
-		if _, ok := contents[path]; !ok {
-			contents[path] = readLine(path)
-		}
-		return contents[path]
-	}
-	if user := credentials(read(paramURLWithUser)).Username(); user != "" {
+	userFile, _ := c.take(paramURLWithUser)
+	urlFile, _ := c.take(paramURLWithPassword)
+	passwordFile, _ := c.take(paramPassword)
+	login := readCredentials(cmp.Or(userFile, urlFile)) // Both name the same file. One read makes user and password match.
+	if user := login.Username(); userFile != "" && user != "" {
 		c.set("user", user)
 	}
-	password, _ := credentials(read(paramURLWithPassword)).Password()
-	if password = cmp.Or(read(paramPassword), password); password != "" {
+	var password string
+	if passwordFile != "" {
+		password, _ = reload.Line(passwordFile)
+	} else if urlFile != "" {
+		password, _ = login.Password()
+	}
+	if password != "" {
 		c.set("password", password)
 	}
 	_ = c.moveCredentials() // the store rejects a malformed address
 	return c.url()
+}
+
+// readCredentials returns nil if the file has never held a connection string with credentials.
+func readCredentials(path string) *url.Userinfo {
+	if path == "" {
+		return nil
+	}
+	login, _ := reload.Shared[*url.Userinfo]("database credentials", path).Get(func(*url.Userinfo) (*url.Userinfo, error) {
+		content, err := reload.File(path)
+		login := credentials(string(content))
+		if err == nil && login == nil {
+			err = fmt.Errorf("%s holds no connection string with a user", path)
+		}
+		return login, err
+	})
+	return login
 }
 
 // credentials returns nil if the connection string has none or is malformed.
@@ -74,21 +90,4 @@ func credentials(raw string) *url.Userinfo {
 		return nil
 	}
 	return u.User
-}
-
-// readLine returns a file's content without the final line ending, or "" if it cannot be read.
-func readLine(path string) string {
-	if info, err := os.Stat(path); err != nil || !info.Mode().IsRegular() {
-		return "" // reading a pipe again would block
-	}
-	f, err := os.Open(path)
-	if err != nil {
-		return ""
-	}
-	defer f.Close()
-	data, err := io.ReadAll(io.LimitReader(f, maxFileSize))
-	if err != nil {
-		return ""
-	}
-	return strings.TrimSuffix(strings.TrimSuffix(string(data), "\n"), "\r")
 }

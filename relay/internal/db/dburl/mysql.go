@@ -55,7 +55,7 @@ func (c *conn) mysql() error {
 		c.set("connect_timeout", timeout+unit)
 	}
 	if allow := c.get("allowCleartextPasswords"); allow == "true" || allow == "1" {
-		c.take("allowCleartextPasswords") // implied by verified TLS, and refused without it
+		c.set("allowCleartextPasswords", "true")
 	}
 	c.ignoreTimeZone("serverTimezone connectionTimeZone loc time_zone")
 	c.ignore(poolParams + `parseTime collation connectionCollation characterSetResults interpolateParams

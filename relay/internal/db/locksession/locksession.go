@@ -6,6 +6,7 @@ import (
 	"context"
 	"slices"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/share"
@@ -36,6 +37,8 @@ type keeper[C any] struct {
 	life  context.Context
 	tasks chan func()
 	check chan struct{}
+
+	refused atomic.Pointer[error] // why the last attempt to connect failed, if it did
 
 	conn      C
 	connected bool
@@ -111,8 +114,10 @@ func (s *Session[C]) Try(ctx context.Context, take func(context.Context, C) (*Lo
 func (k *keeper[C]) try(take func(context.Context, C) (*Lock[C], error)) (lock *Lock[C], err error) {
 	if !k.connected {
 		if k.conn, err = k.Dial(k.life); err != nil {
+			k.refused.Store(new(err))
 			return nil, err
 		}
+		k.refused.Store(nil)
 		k.connected = true
 	}
 	if lock, err = take(k.life, k.conn); err != nil && k.Broken(k.conn) {

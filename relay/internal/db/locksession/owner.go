@@ -2,6 +2,7 @@ package locksession
 
 import (
 	"context"
+	"fmt"
 	"sync"
 	"sync/atomic"
 )
@@ -55,6 +56,18 @@ func (o *Owner[C]) Held() bool {
 
 // Away reports whether the lock is lost at the moment. Another relay may have the table, so nothing may be read.
 func (o *Owner[C]) Away() bool { return o.away.Load() }
+
+// Explain adds to lost why the session cannot connect. The cause is only text, so that callers keep waiting for the lock.
+func (o *Owner[C]) Explain(lost error) error {
+	o.mu.Lock()
+	defer o.mu.Unlock()
+	if o.session != nil {
+		if cause := o.session.refused.Load(); cause != nil {
+			return fmt.Errorf("%w: %s", lost, (*cause).Error())
+		}
+	}
+	return lost
+}
 
 // Suspect has the lock checked now: what broke another connection may have ended its session too.
 func (o *Owner[C]) Suspect() {

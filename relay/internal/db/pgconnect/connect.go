@@ -5,7 +5,7 @@
 //
 //  1. No error quotes the URL, since the part that is malformed is often the password.
 //  2. A connection never settles on a replica, unless the URL sets target_session_attrs to allow that.
-//  3. Each new connection rereads the credentials, so that they can be rotated.
+//  3. Each new connection rereads the credentials and certificates, so that they can be rotated.
 //
 // # Goroutines
 //
@@ -14,10 +14,8 @@
 package pgconnect
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"net"
 	"strings"
 	"time"
 
@@ -115,12 +113,6 @@ func newConfig(o relay.StoreOptions) (*pgx.ConnConfig, error) {
 		config.ValidateConnect = pgconn.ValidateConnectTargetSessionAttrsPrimary
 	}
 	followPrimary(config, o.URL)
-	// Credentials may have been rotated. pgx gives each connection its own copy of the configuration.
-	config.AfterNetConnect = func(_ context.Context, c *pgconn.Config, conn net.Conn) (net.Conn, error) {
-		if current, err := parseURL(o.URL); err == nil {
-			c.User, c.Password = current.User, cmp.Or(current.Password, c.Password)
-		}
-		return conn, nil
-	}
+	followFiles(config, o.URL)
 	return config, nil
 }

@@ -11,8 +11,8 @@ import (
 )
 
 // parseURL reads database.url. It drops pgx's errors, which may quote the password.
-func parseURL(text string) (*pgx.ConnConfig, error) {
-	text = dburl.Refresh(text)
+func parseURL(raw string) (*pgx.ConnConfig, error) {
+	text := dburl.Refresh(raw)
 	if text != "" && !dburl.IsKeywords(text) { // pgx parses keyword/value strings itself.
 		var err error
 		if text, _, err = dburl.Normalize(text); err != nil {
@@ -28,7 +28,7 @@ func parseURL(text string) (*pgx.ConnConfig, error) {
 			Fix:    "write % as %25, @ as %40, / as %2F, # as %23, ? as %3F, : as %3A, > as %3E and so on",
 		}
 	}
-	config, err := pgx.ParseConfig(text)
+	config, err := parseFiles(raw, text)
 	if err != nil {
 		return nil, &relay.SetupError{
 			Kind: relay.SetupUsage, Thing: "database.url",

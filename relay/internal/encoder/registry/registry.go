@@ -2,15 +2,11 @@
 package registry
 
 import (
-	"cmp"
 	"context"
-	"crypto/tls"
-	"crypto/x509"
 	"encoding/binary"
 	"errors"
 	"fmt"
 	"net/http"
-	"os"
 	"strings"
 	"sync"
 	"time"
@@ -19,6 +15,8 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/broker/kafkaauth"
+	"github.com/postrider/postrider/relay/internal/reload"
 )
 
 const (
@@ -41,7 +39,7 @@ type Options struct {
 type Registry struct {
 	o          Options
 	client     *sr.Client
-	transport  *http.Transport
+	transport  *reload.Transport
 	grace      time.Duration
 	register   bool
 	keyVersion int
@@ -61,29 +59,14 @@ type Registry struct {
 // New reads the TLS files and contacts nothing.
 func New(cfg *config.Config, o Options) (*Registry, error) {
 	c := &cfg.SchemaRegistry
-	settings, err := tlsConfig(c)
+	login, err := newLogin(cfg)
 	if err != nil {
 		return nil, err
 	}
-	transport := &http.Transport{Proxy: http.ProxyFromEnvironment, TLSClientConfig: settings}
-	opts := []sr.ClientOpt{sr.URLs(strings.Fields(strings.ReplaceAll(c.URL, ",", " "))...), sr.UserAgent("postrider"),
-		sr.HTTPClient(&http.Client{Transport: transport, Timeout: requestTimeout / 2})}
-	if c.User != "" {
-		opts = append(opts, sr.PreReq(func(req *http.Request) error {
-			req.SetBasicAuth(c.User, currentPassword(c.Password))
-			return nil
-		}))
-	}
-	client, err := sr.NewClient(opts...)
-	return &Registry{o: o, client: client, transport: transport, grace: cfg.Relay.UnknownTopicGrace,
+	client, err := sr.NewClient(sr.URLs(strings.Fields(strings.ReplaceAll(c.URL, ",", " "))...), sr.UserAgent("postrider"),
+		sr.HTTPClient(&http.Client{Transport: login, Timeout: requestTimeout / 2}), sr.PreReq(login.authorize))
+	return &Registry{o: o, client: client, transport: login.next, grace: cfg.Relay.UnknownTopicGrace,
 		register: c.NewSchemas == "register", keyVersion: cfg.Record.Key.Version}, err
-}
-
-// currentPassword reads a password that came from a file again, in the same way as Kafka's.
-func currentPassword(password config.Secret) string {
-	const name = "sasl.password"
-	current, _ := config.Properties{name: password}.Reload() // The file may be missing or empty while it is replaced.
-	return cmp.Or(current[name], password.Reveal())
 }
 
 func (r *Registry) warn(problem, remedy string) {
@@ -91,33 +74,6 @@ func (r *Registry) warn(problem, remedy string) {
 		r.o.Warn(problem, remedy)
 	}
 	r.warned.put(problem, true)
-}
-
-func tlsConfig(c *config.SchemaRegistry) (*tls.Config, error) {
-	unusable := func(key string, err error) error {
-		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "schema_registry." + key, Reason: err.Error(), Fix: "name a readable PEM file"}
-	}
-	settings := &tls.Config{MinVersion: tls.VersionTLS12}
-	if c.CAFile != "" {
-		text, err := os.ReadFile(c.CAFile)
-		if settings.RootCAs = x509.NewCertPool(); err == nil && !settings.RootCAs.AppendCertsFromPEM(text) {
-			err = errors.New("contains no certificate")
-		}
-		if err != nil {
-			return nil, unusable("ca_file", err)
-		}
-	}
-	if c.CertFile != "" {
-		load := func(*tls.CertificateRequestInfo) (*tls.Certificate, error) { // for each connection, since certificates are renewed
-			pair, err := tls.LoadX509KeyPair(c.CertFile, c.KeyFile)
-			return &pair, err
-		}
-		if _, err := load(nil); err != nil {
-			return nil, unusable("cert_file", err)
-		}
-		settings.GetClientCertificate = load
-	}
-	return settings, nil
 }
 
 // Framed reports whether a value is in the wire format already. No JSON starts with a zero byte.
@@ -148,13 +104,16 @@ func (r *Registry) failed(subject string, err error) *relay.Failure {
 	f := &relay.Failure{Class: relay.ClassUnavailable, Code: codeUnavailable, Text: fmt.Sprintf("schema registry: %.300s", err),
 		Hint: "publishing resumes when the registry answers; check schema_registry.url"}
 	e, answered := errors.AsType[*sr.ResponseError](err)
+	if _, noToken := errors.AsType[*kafkaauth.Error](err); noToken {
+		f.Hint = "check bearer.auth.issuer.endpoint.url and the client id, secret and scope"
+	}
 	if !answered {
 		return f
 	}
 	f.Text = fmt.Sprintf("schema registry: subject %.200q: HTTP %d: %.300q", subject, e.StatusCode, e.Message)
 	switch {
 	case e.StatusCode == http.StatusUnauthorized || e.StatusCode == http.StatusForbidden:
-		f.Code, f.Hint = "SCHEMA_REGISTRY_DENIED", "check schema_registry.user, its password and its access to the subject"
+		f.Code, f.Hint = "SCHEMA_REGISTRY_DENIED", "check schema_registry.user and its password, or schema_registry.token, and their access to the subject"
 	case notFound(err):
 		return r.missing(subject, "is not registered")
 	case e.StatusCode == http.StatusConflict || e.StatusCode == http.StatusUnprocessableEntity:
