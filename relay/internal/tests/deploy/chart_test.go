@@ -84,7 +84,7 @@ func TestDeploy_ChartNeedsAnImage(t *testing.T) {
 
 func TestDeploy_ChartRefusesValuesThatItWouldIgnore(t *testing.T) {
 	for set, want := range map[string]string{
-		"replicaCount=3": "replicaCount", "serviceAccount.nmae=a": "nmae", "console.enabled=true": "enabled",
+		"replicaCount=3": "replicaCount", "serviceAccount.role=a": "role", "console.enabled=true": "enabled",
 		"serviceAccount.annotations.a=b": "serviceAccount.create",
 	} {
 		_, errs, err := helm(t, "template", "shop", chart, "--set", "image=postrider:1", "--set", set)

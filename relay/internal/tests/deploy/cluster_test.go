@@ -72,7 +72,7 @@ func startServer(t *testing.T, name string, args ...string) {
 		t.Skip(name + " is not installed")
 	}
 	var log bytes.Buffer
-	cmd := exec.Command(name, args...) //nolint:noctx // The cleanup ends it.
+	cmd := exec.Command(name, args...)
 	cmd.Stderr = &log
 	require.NoError(t, cmd.Start())
 	t.Cleanup(func() {

@@ -43,7 +43,7 @@ func newPatroni(t *testing.T, release string) *patroni {
 	}
 	instance := "patroni-" + strings.ToLower(rand.Text()[:8])
 	servers := func(command string) string {
-		cmd := exec.Command(checkout+"/dev/servers", command, "patroni") //nolint:noctx // It also runs in the cleanup.
+		cmd := exec.Command(checkout+"/dev/servers", command, "patroni")
 		cmd.Env = append(os.Environ(), "POSTRIDER_DEV_INSTANCE="+instance, "POSTRIDER_DEV_PORT_OFFSET=", "POSTRIDER_DEV_PATRONI_POSTGRES="+release)
 		out, err := cmd.CombinedOutput()
 		require.NoError(t, err, "%s", out)
