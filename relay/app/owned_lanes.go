@@ -48,7 +48,7 @@ func (a *app) awaitLanes(ctx context.Context, l *ownedLanes) bool {
 	for reported := false; ctx.Err() == nil && l.count.Load() == 0; {
 		var recheck <-chan time.Time // No hook tells that the group has settled.
 		switch {
-		case reported:
+		case reported, a.o.UntilDrained: // Such a run leaves the group before ctx ends.
 		case l.standsBy():
 			a.metrics.SetSource(api.SourceStandby, "")
 			a.log.Info("other relays hold the lanes; standing by")

@@ -4,7 +4,7 @@ imagePullSecrets: []
 # One replica works on an outbox, and the others stand by or help with a backlog. The entries of config.outboxes are spread over them.
 replicas: 2
 
-# The relay's configuration file. It is stored in a ConfigMap, so keep passwords out of it.
+# The relay's configuration file. It is stored in a ConfigMap, so keep passwords out of it. The chart sets http.listen.
 # Quote off, on, yes and no, which Helm would turn into booleans.
 config: {}
 # To run several outboxes in each pod (see docs/relay/outboxes.md), with BILLING_PASSWORD in existingSecret:
@@ -54,7 +54,7 @@ podLabels: {}
 podAnnotations: {}
 
 # Containers, as Kubernetes defines them. Put a database proxy into initContainers with restartPolicy: Always,
-# so that it starts before the relay and stops after it.
+# so that it starts before the relay and stops after it. Each needs its own securityContext in a restricted namespace.
 initContainers: []
 extraContainers: []
 

@@ -13,13 +13,13 @@ const minRetention = 24 * time.Hour
 
 // PatroniEntry is the expression for the ignore_slots entry that protects the relay's slots. It is NULL without Patroni, whose
 // sessions every role can see by name.
-const PatroniEntry = `(SELECT format('{type: logical, plugin: pgoutput, database: %s}', to_json(current_database()::text))
+const PatroniEntry = `(SELECT format('ignore_slots: [{type: logical, plugin: pgoutput, database: %s}]', to_json(current_database()::text))
 	WHERE EXISTS (SELECT FROM pg_stat_activity WHERE application_name LIKE 'Patroni%'))`
 
 // PatroniRisk and PatroniFix explain a PatroniEntry, which follows the latter.
 const (
 	PatroniRisk = "Patroni manages this server, and drops replication slots that it does not know when PostgreSQL restarts"
-	PatroniFix  = "with patronictl edit-config, add this to the list ignore_slots: "
+	PatroniFix  = "with patronictl edit-config, add this beside any other entries: "
 )
 
 // patroniSpares asks whether Patroni's copy of its dynamic configuration protects each slot, or the ones to come.

@@ -46,7 +46,7 @@ func (p postgres) Failover(ctx context.Context, query Query, hosts []Standby, po
 		return problems, notes, nil
 	case version < 170000:
 		add("before PostgreSQL 17 a standby has no copy of the replication slot, so a failover loses the log position",
-			"upgrade to PostgreSQL 17 or later\nor use relay.after_send: mark, which needs no slot\nor, after each failover, run postrider source reset --snapshot")
+			"upgrade to PostgreSQL 17 or later\nor use relay.after_send: mark, which needs no slot\nor, after each failover, stop the relays and run postrider source resume")
 		return problems, notes, nil
 	case awaited == "":
 		add("synchronized_standby_slots is empty, so the relay can read past the standby and lose its position in a failover",

@@ -15,6 +15,11 @@
 {{- include "postrider.strings" $labels }}
 {{- end }}
 
+{{- /* A template takes the string "false", as from --set-string, for true. */}}
+{{- define "postrider.enabled" -}}
+{{ if and . (ne (toString .) "false") }}true{{ end }}
+{{- end }}
+
 {{- define "postrider.strings" -}}
 { {{- range $name, $value := . }}{{ quote $name }}: {{ include "postrider.string" $value }}, {{ end -}} }
 {{- end }}

@@ -26,7 +26,7 @@ spec:
       {{- end }}
       automountServiceAccountToken: {{ (.Values.serviceAccount).automount | default false }}
       enableServiceLinks: false
-      terminationGracePeriodSeconds: {{ int .Values.terminationGracePeriodSeconds }}
+      terminationGracePeriodSeconds: {{ kindIs "invalid" .Values.terminationGracePeriodSeconds | ternary 45 (int .Values.terminationGracePeriodSeconds) }}
       imagePullSecrets: {{ toJson .Values.imagePullSecrets }}
       nodeSelector: {{ toJson .Values.nodeSelector }}
       tolerations: {{ toJson .Values.tolerations }}

@@ -1,4 +1,4 @@
-{{- if .Values.console.service }}
+{{- if include "postrider.enabled" .Values.console.service }}
 apiVersion: v1
 kind: Service
 metadata:

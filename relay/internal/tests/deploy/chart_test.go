@@ -85,12 +85,18 @@ func TestDeploy_ChartNeedsAnImage(t *testing.T) {
 func TestDeploy_ChartRefusesValuesThatItWouldIgnore(t *testing.T) {
 	for set, want := range map[string]string{
 		"replicaCount=3": "replicaCount", "serviceAccount.role=a": "role", "console.enabled=true": "enabled",
-		"serviceAccount.annotations.a=b": "serviceAccount.create",
+		"serviceAccount.annotations.a=b": "serviceAccount.create", "terminationGracePeriodSeconds=60s": "terminationGracePeriodSeconds",
 	} {
 		_, errs, err := helm(t, "template", "shop", chart, "--set", "image=postrider:1", "--set", set)
 		require.Error(t, err, set)
 		require.Contains(t, errs, want)
 	}
+}
+
+func TestDeploy_ChartReadsNullAndQuotedValuesAsMeant(t *testing.T) {
+	m := render(t, `{terminationGracePeriodSeconds: null, console: {service: "false"}, podMonitor: {enabled: "false"}}`)
+	require.Equal(t, []string{"ConfigMap", "Deployment", "PodDisruptionBudget"}, m.kinds())
+	require.Contains(t, m["Deployment"], "terminationGracePeriodSeconds: 45\n")
 }
 
 func TestDeploy_ChartWithDefaults(t *testing.T) {

@@ -123,18 +123,18 @@ func (r *patroni) awaitProgress() {
 
 // followAdvice gives Patroni the entry that doctor prints.
 func (r *patroni) followAdvice(p *process) {
-	advice := regexp.MustCompile(`ignore_slots: (\{.*\})`)
+	advice := regexp.MustCompile(`ignore_slots: \[.*\]`)
 	p.awaitLog("Patroni manages this server")
 	printed := advice.FindStringSubmatch(r.doctorText())
 	require.NotNil(r.t, printed)
-	var entry map[string]string
-	require.NoError(r.t, yaml.Unmarshal([]byte(printed[1]), &entry))
+	var patch map[string]any
+	require.NoError(r.t, yaml.Unmarshal([]byte(printed[0]), &patch))
 
 	r.exec("CREATE ROLE reader LOGIN; GRANT SELECT ON ALL TABLES IN SCHEMA public TO reader")
 	require.Contains(r.t, r.doctorText("--set", "database.url="+strings.Replace(r.url, "postgres@", "reader@", 1)), printed[0], "an ordinary role is told too")
 
 	primary, _ := r.roles()
-	r.order(primary, http.MethodPatch, "/config", map[string]any{"ignore_slots": []any{entry}})
+	r.order(primary, http.MethodPatch, "/config", patch)
 	r.await("doctor to see the entry", func() bool { return !strings.Contains(r.doctorText(), "ignore_slots") })
 }
 
