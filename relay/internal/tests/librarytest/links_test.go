@@ -40,13 +40,13 @@ func resolves(root fs.FS, page, link string) bool {
 			return true
 		}
 	}
-	return false
+	return strings.Contains(string(text), `<a id="`+anchor+`">`) // A section that has moved leaves this behind.
 }
 
 func brokenLinks(t *testing.T, root fs.FS) (broken []string) {
 	t.Helper()
 	var pages []string
-	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "examples/*/*.md"} {
+	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md", "examples/*/*.md", "bench/*.md", "relay/*.md", "relay/internal/*/*.md", "relay/internal/*/*/*.md", "payload/*.md", "inbox/*.md"} {
 		matches, err := fs.Glob(root, pattern)
 		require.NoError(t, err)
 		pages = append(pages, matches...)
@@ -96,6 +96,19 @@ func TestDocs_PagesThatTheProductNamesExist(t *testing.T) {
 		return err
 	}))
 	require.Positive(t, named)
+}
+
+// Each line of the fixture is a page of the last release, followed by its anchors.
+func TestDocs_ReleasedLinksResolve(t *testing.T) {
+	t.Parallel()
+	released, err := os.ReadFile("testdata/released-links.txt")
+	require.NoError(t, err)
+	for line := range strings.Lines(string(released)) {
+		page, anchors, _ := strings.Cut(strings.TrimSpace(line), " ")
+		for _, anchor := range append(strings.Fields(anchors), "") {
+			assert.True(t, resolves(os.DirFS(repository()), "README.md", page+"#"+anchor), "%s#%s", page, anchor)
+		}
+	}
 }
 
 func TestDocs_RunbookLinksOfReleasedAlertsResolve(t *testing.T) {
