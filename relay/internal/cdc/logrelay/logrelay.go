@@ -1,5 +1,5 @@
 // Package logrelay publishes events straight from a change log, for after_send: leave. Events that Kafka rejects, and
-// later events of their keys, go to the parked table, which an ordinary relay serves. See docs/internals/protocol.md.
+// later events of their keys, go to the parked table, which an ordinary relay serves. See relay/PROTOCOL.md.
 package logrelay
 
 import (

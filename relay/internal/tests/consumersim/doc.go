@@ -3,5 +3,5 @@
 // database, the dead letters and the group's offsets.
 //
 // It owns the scenarios, the faults and the promises. It refuses to know how the consumer keeps them. All of it is tests,
-// built with -tags synctests (docs/internals/testing.md).
+// built with -tags synctests (../sim/README.md).
 package consumersim

@@ -1,11 +1,11 @@
 package librarytest
 
 import (
-	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -61,81 +61,68 @@ func knownNames(t *testing.T) known {
 	return k
 }
 
-// promised is how many promises a page of guarantees has sections for.
-const promised = 11
+var (
+	listItem = regexp.MustCompile(`(?m)^- (.+(?:\n  .+)*)`)
+	linkText = regexp.MustCompile(`\[([^]]*)\]\([^)]*\)`)
+	mapRow   = regexp.MustCompile(`(?m)^\| (.+) \| (.*) \|$`)
+	// These sections list limits rather than promises.
+	limits = regexp.MustCompile(`(?s)#+ (The cost of order|What is not guaranteed)\n.*?(\n## |$)`)
+)
 
-// problems says what is wrong with a page of guarantees: a row that no test holds, a name that there is not, a table
-// without a place for tests, a promise without a row. Only the table of the overview needs no tests.
-func problems(page string, k known) (found []string) {
-	section, held, inTable := "", false, false
-	rows := map[string]int{}
-	for n, line := range strings.Split(page, "\n") {
-		at := func(format string, args ...any) {
-			found = append(found, fmt.Sprintf("line %d: ", n+1)+fmt.Sprintf(format, args...))
-		}
-		for _, m := range quoted.FindAllStringSubmatch(line, -1) {
-			test, of, sub := strings.Cut(m[1], "/")
-			if !k.tests[test] || sub && !k.cases[of] {
-				at("there is no %s", m[1])
-			}
-		}
-		if title, ok := strings.CutPrefix(line, "## "); ok {
-			section = title
-		}
-		if !strings.HasPrefix(line, "|") {
-			inTable = false
+// problems compares the page of guarantees with the map of their tests.
+func problems(page, tests string, k known) (found []string) {
+	var unmapped []string
+	for _, m := range listItem.FindAllStringSubmatch(limits.ReplaceAllString(page, ""), -1) {
+		unmapped = append(unmapped, linkText.ReplaceAllString(strings.ReplaceAll(m[1], "\n  ", " "), "$1"))
+	}
+	for _, row := range mapRow.FindAllStringSubmatch(tests, -1) {
+		start, names := row[1], quoted.FindAllStringSubmatch(row[2], -1)
+		if row[2] == "Tests" {
 			continue
 		}
-		cells := strings.Split(strings.Trim(line, "|"), "|")
-		last := strings.TrimSpace(cells[len(cells)-1])
-		switch {
-		case !inTable:
-			inTable, held = true, last == "Tests"
-			if !held && section != "Summary" {
-				at("the table has no last column \"Tests\"")
-			}
-		case strings.HasPrefix(last, "---"):
-		case held:
-			rows[strings.SplitN(section, " ", 2)[0]]++
-			if !quoted.MatchString(last) {
-				at("no test holds %q", strings.TrimSpace(cells[0]))
+		if i := slices.IndexFunc(unmapped, func(promise string) bool { return strings.HasPrefix(promise, start) }); i >= 0 {
+			unmapped = slices.Delete(unmapped, i, i+1)
+		} else {
+			found = append(found, "no guarantee begins with: "+start)
+		}
+		if len(names) == 0 {
+			found = append(found, "no test is named for: "+start)
+		}
+		for _, name := range names {
+			if test, of, sub := strings.Cut(name[1], "/"); !k.tests[test] || sub && !k.cases[of] {
+				found = append(found, "there is no "+name[1])
 			}
 		}
 	}
-	for p := 1; p <= promised; p++ {
-		if rows[fmt.Sprint("P", p)] == 0 {
-			found = append(found, fmt.Sprintf("nothing is said of P%d", p))
-		}
+	for _, promise := range unmapped {
+		found = append(found, "the map lacks: "+promise)
 	}
 	return found
 }
 
-// TestGuarantees: every row of docs/reference/guarantees.md names the tests that hold it, and these exist.
+// TestGuarantees checks that each promise of the manual has tests, and that they exist.
 func TestGuarantees(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile(filepath.Join(repository(), "docs", "reference", "guarantees.md"))
 	require.NoError(t, err)
-	require.Empty(t, problems(string(page), knownNames(t)))
+	tests, err := os.ReadFile("../GUARANTEES.md")
+	require.NoError(t, err)
+	require.Empty(t, problems(string(page), string(tests), knownNames(t)))
 }
 
-// TestGuarantees_Problems: what the test above must not let pass.
-func TestGuarantees_Problems(t *testing.T) {
+func TestGuarantees_GapsInTheMapAreFound(t *testing.T) {
 	t.Parallel()
 	k := known{map[string]bool{"TestA": true}, map[string]bool{"a case": true}}
-	var good strings.Builder
-	for p := 1; p <= promised; p++ {
-		fmt.Fprintf(&good, "## P%d It holds\n\n| What | Tests |\n|---|---|\n| this | `TestA`, `TestA/a case` |\n\n", p)
-	}
-	require.Empty(t, problems(good.String(), k))
+	const page = "## P1\n\n- It [holds](a.md)\n  always.\n\n## What is not guaranteed\n\n- That.\n"
+	const tests = "| Guarantee | Tests |\n|---|---|\n| It holds always | `TestA`, `TestA/a case` |\n"
+	require.Empty(t, problems(page, tests, k))
 	for change, want := range map[[2]string]string{
-		{"`TestA`, `TestA/a case`", "-"}:    `no test holds "this"`,
+		{"`TestA`, `TestA/a case`", "-"}:    "no test is named",
 		{"`TestA`", "`TestB`"}:              "there is no TestB",
 		{"`TestA/a case`", "`TestA/other`"}: "there is no TestA/other",
-		{"Tests", "Because"}:                "no last column",
-		{"P3", "Q3"}:                        "nothing is said of P3",
+		{"It holds", "It held"}:             "no guarantee begins with: It held",
+		{"| It holds", "It holds"}:          "the map lacks: It holds always.",
 	} {
-		found := problems(strings.Replace(good.String(), change[0], change[1], 1), k)
-		require.NotEmpty(t, found, change)
-		require.Contains(t, found[0], want)
+		require.Contains(t, strings.Join(problems(page, strings.Replace(tests, change[0], change[1], 1), k), "\n"), want)
 	}
 }

@@ -4,5 +4,5 @@
 // and goroutines.
 //
 // It owns the scenarios, the faults and the promises as invariants. It refuses to know how the relay keeps them: it
-// speaks to it as its environment does. All of it is tests, built with -tags synctests (docs/internals/testing.md).
+// speaks to it as its environment does. All of it is tests, built with -tags synctests (README.md).
 package sim
