@@ -10,14 +10,14 @@ import (
 )
 
 func TestManualHasTheCapabilityTable(t *testing.T) {
-	page, err := os.ReadFile("../../../docs/operate/repair.md")
+	page, err := os.ReadFile("../../../docs/reference/events.md")
 	require.NoError(t, err)
 	const marker = "<!-- Generated from relay/internal/store/capabilities.go -->\n"
 	before, rest, found := strings.Cut(string(page), marker)
 	require.True(t, found)
 	table, after, _ := strings.Cut(rest, "\n\n")
 	if *update {
-		require.NoError(t, os.WriteFile("../../../docs/operate/repair.md", []byte(before+marker+capabilityTable()+"\n"+after), 0o600))
+		require.NoError(t, os.WriteFile("../../../docs/reference/events.md", []byte(before+marker+capabilityTable()+"\n"+after), 0o600))
 		return
 	}
 	require.Equal(t, capabilityTable(), table+"\n", "run: go test ./relay/internal/store -run Capability -update")

@@ -10,7 +10,7 @@ import (
 )
 
 func TestEveryDocumentedFindingHasACauseAndCanBeIgnored(t *testing.T) {
-	page, err := os.ReadFile("../../../../docs/operate/diagnose.md")
+	page, err := os.ReadFile("../../../../docs/reference/diagnostics.md")
 	require.NoError(t, err)
 	var documented []string
 	for _, cell := range regexp.MustCompile("(?m)^\\| `[a-z]+\\.[^|]+").FindAll(page, -1) {

@@ -1,5 +1,5 @@
 // Package archive saves outbox rows to compressed JSON Lines files and restores them.
-// docs/relay/retention.md specifies the format.
+// ../README.md specifies the format.
 package archive
 
 import (

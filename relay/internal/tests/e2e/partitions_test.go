@@ -322,7 +322,7 @@ func TestPartitions_EventIDUniqueness(t *testing.T) {
 
 func TestPartitions_DocumentedConversion(t *testing.T) {
 	tier.Full(t)
-	page, err := os.ReadFile("../../../../docs/relay/retention.md")
+	page, err := os.ReadFile("../../../../docs/reference/tables.md")
 	require.NoError(t, err)
 	eachPartitioning(t, func(t *testing.T, r *rig) {
 		r.ownTable()

@@ -138,7 +138,7 @@ func TestPayloadTypes_DocumentedConversionKeepsEvents(t *testing.T) {
 			for i := 0; i < len(want); i += 2 { // every other value is a tombstone
 				want[i] = r.storedJSON(outbox.JSON, awkwardJSON)
 			}
-			r.exec(fromManual(t, "relay/running.md", regexp.QuoteMeta(row+" | ")+"`(ALTER .*)`"))
+			r.exec(fromManual(t, "reference/tables.md", regexp.QuoteMeta(row+" | ")+"`(ALTER .*)`"))
 			r.ok("schema", "apply", "--payload", "json")
 			require.Equal(t, want, r.drainValues())
 		})
