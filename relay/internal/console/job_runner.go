@@ -12,6 +12,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/console/journal"
 )
 
 const (
@@ -75,16 +77,14 @@ type jobs struct {
 
 func (js *jobs) addPlan(p *plan) {
 	p.ID, p.ExpiresAt = rand.Text(), time.Now().UTC().Add(planLifetime)
-	if p.shared = js.peers.send(message{Plan: p}) == nil; !p.shared {
-		p.ID = rand.Text() // it may have been written after all, and must not run twice
-	}
+	js.share(p)
 	js.keepPlan(p)
 }
 
 func (js *jobs) keepPlan(p *plan) {
 	js.mu.Lock()
 	defer js.mu.Unlock()
-	if time.Until(p.ExpiresAt) <= 0 {
+	if time.Until(p.ExpiresAt) <= 0 || js.findPlan(p.ID) != nil || js.find(p.ID) != nil { // a write can be repeated
 		return
 	}
 	if js.plans = append(js.plans, p); len(js.plans) > maxPlans {
@@ -149,8 +149,12 @@ func (js *jobs) start(id, actor, reason string, log *slog.Logger) (job, error) {
 		js.wg.Go(func() { js.keepReporting(ctx, j) })
 		out, err := js.run(ctx, p, j)
 		end := js.finish(ctx, p, j, out, err)
-		js.report(j)
 		log.Info("console job ended", "state", end.State, "events", end.Done, "remaining", end.Remaining, "canceled_by", end.CanceledBy, "error", end.Error)
+		effort := journal.Once
+		if p.shared { // without this report, the other relays would show the job as stopped
+			effort = journal.Persist
+		}
+		js.report(effort, j)
 	})
 	return *j, nil
 }
@@ -165,7 +169,7 @@ func (js *jobs) run(ctx context.Context, p *plan, j *job) (out outcome, err erro
 		Progress: func(done int64, waiting bool) { js.locked(func() { j.Done, j.Waiting = done, waiting }) },
 		Checkpoint: func(resume string) {
 			js.locked(func() { j.Resume = resume })
-			js.report(j)
+			js.report(journal.Once, j)
 		},
 		Warn: func(text string) { js.locked(func() { j.Warnings = append(j.Warnings, text) }) },
 	})

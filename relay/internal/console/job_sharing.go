@@ -3,10 +3,43 @@ package console
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
+	"net/url"
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/broker/topicread"
+	"github.com/postrider/postrider/relay/internal/console/journal"
 )
+
+const unsharedWarning = "Kafka is unavailable, so only this relay can confirm this preview"
+
+// share offers a plan to the other relays.
+func (js *jobs) share(p *plan) {
+	if js.peers == nil {
+		return
+	}
+	err := js.peers.send(journal.Persist, message{Plan: p})
+	if p.shared = err == nil; p.shared {
+		return
+	}
+	p.ID = rand.Text() // it may have been written after all, and must not run twice
+	if !journal.Refused(err) {
+		p.Warnings = append(p.Warnings, unsharedWarning)
+	}
+}
+
+// selection returns the action and filter of a plan or job, or "" if this relay does not know it.
+func (js *jobs) selection(id string) (action string, filter url.Values) {
+	js.mu.Lock()
+	defer js.mu.Unlock()
+	if p := js.findPlan(id); p != nil {
+		return p.Action, p.Filter
+	}
+	if j := js.find(id); j != nil {
+		return j.Action, j.Filter
+	}
+	return "", nil
+}
 
 // draft returns the job that a shared plan would become, or nil if start needs no claim to run or to refuse it.
 func (js *jobs) draft(id, actor, reason string) *job {
@@ -56,16 +89,16 @@ func (js *jobs) stopSilent() {
 }
 
 // report tells the other relays how far a job is.
-func (js *jobs) report(j *job) {
+func (js *jobs) report(effort journal.Effort, j *job) {
 	var now job
 	js.locked(func() { now = *j })
-	_ = js.peers.send(message{Job: &now}) // the journal logs an outage
+	_ = js.peers.send(effort, message{Job: &now}) // the journal logs an outage
 }
 
 // keepReporting also picks up a cancellation, until ctx ends.
 func (js *jobs) keepReporting(ctx context.Context, j *job) {
 	for js.peers != nil && topicread.Sleep(ctx, jobHeartbeat) == nil {
-		js.report(j)
-		_ = js.peers.sync()
+		js.report(journal.Once, j)
+		_ = js.peers.sync(journal.Once)
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"unicode"
 	"unicode/utf8"
+
+	"github.com/postrider/postrider/relay/internal/console/journal"
 )
 
 const maxReasonLength = 500
@@ -54,8 +56,11 @@ func (s *Server) startJob(r *http.Request) (job, error) {
 		return job{}, problem(http.StatusBadRequest, "job.invalid_reason", maxReasonLength)
 	}
 	actor := identityFrom(r.Context()).Name
+	if err := s.jobs.peers.learn(c.Plan); err != nil {
+		return job{}, notCoordinated(err)
+	}
 	if err := s.jobs.peers.claim(c.Plan, actor, reason); err != nil {
-		return job{}, err
+		return job{}, notCoordinated(err)
 	}
 	return s.jobs.start(c.Plan, actor, reason, s.Log)
 }
@@ -90,12 +95,14 @@ func readConfirmation(r *http.Request) (c confirmation, err error) {
 }
 
 func (s *Server) getJob(r *http.Request) (job, error) {
-	s.syncPeers()
+	if err := s.jobs.peers.learn(r.PathValue("id")); err != nil {
+		return job{}, kafkaDown(err)
+	}
 	return s.jobs.get(r.PathValue("id"))
 }
 
 // syncPeers is for pages, which are useful with this relay's knowledge alone.
-func (s *Server) syncPeers() { _ = s.jobs.peers.sync() }
+func (s *Server) syncPeers() { _ = s.jobs.peers.sync(journal.Once) }
 
 func (s *Server) listJobs(*http.Request) (map[string][]job, error) {
 	s.syncPeers()
@@ -106,7 +113,7 @@ func (s *Server) cancelJob(r *http.Request) (job, error) {
 	j, err := s.getJob(r)
 	actor := identityFrom(r.Context()).Name
 	if err == nil && j.owner != "" && j.State == jobRunning {
-		if err := s.jobs.peers.send(message{Cancel: j.ID, By: actor}); err != nil {
+		if err := s.jobs.peers.send(journal.Persist, message{Cancel: j.ID, By: actor}); err != nil {
 			return job{}, kafkaDown(err)
 		}
 	}

@@ -2,7 +2,6 @@ package console
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/gob"
@@ -55,12 +54,12 @@ func newPeers(s *Server) *peers {
 func (p *peers) close() {
 	if p != nil {
 		p.stop()
-		<-p.done
 		p.journal.Close()
+		<-p.done
 	}
 }
 
-func (p *peers) send(m message) error {
+func (p *peers) send(effort journal.Effort, m message) error {
 	if p == nil {
 		return errors.ErrUnsupported
 	}
@@ -69,15 +68,15 @@ func (p *peers) send(m message) error {
 	if err := gob.NewEncoder(&b).Encode(m); err != nil {
 		return err
 	}
-	return p.journal.Append(b.Bytes())
+	return p.journal.Append(effort, b.Bytes())
 }
 
 // sync applies what the relays have written. After an error, this relay goes on with what it knows.
-func (p *peers) sync() error {
+func (p *peers) sync(effort journal.Effort) error {
 	if p == nil {
 		return nil
 	}
-	err := p.journal.ReadNew(func(written time.Time, value []byte) {
+	err := p.journal.ReadNew(effort, func(written time.Time, value []byte) {
 		var m message
 		if gob.NewDecoder(bytes.NewReader(value)).Decode(&m) == nil { // others are from a newer version
 			p.apply(m, written)
@@ -113,9 +112,23 @@ func (p *peers) apply(m message, written time.Time) {
 	}
 }
 
+// learn catches up with the other relays. It fails if id is unknown here and may be a plan or job of theirs.
+func (p *peers) learn(id string) error {
+	if p == nil {
+		return nil
+	}
+	if action, _ := p.s.jobs.selection(id); action != "" {
+		_ = p.sync(journal.Once)
+		return nil
+	}
+	if err := p.sync(journal.Persist); !journal.Refused(err) { // a relay that is refused works alone
+		return err
+	}
+	return nil
+}
+
 // claim lets this relay start a shared plan, unless another has asked first.
 func (p *peers) claim(id, actor, reason string) error {
-	_ = p.sync() // a plan that is not shared needs no Kafka
 	if p == nil {
 		return nil
 	}
@@ -123,10 +136,14 @@ func (p *peers) claim(id, actor, reason string) error {
 	if draft == nil {
 		return nil
 	}
-	if err := cmp.Or(p.send(message{Job: draft}), p.sync()); err != nil {
-		return &httpError{status: http.StatusServiceUnavailable, key: "job.not_coordinated", cause: err}
+	if err := p.send(journal.Persist, message{Job: draft}); err != nil {
+		return err
 	}
-	return nil
+	return p.sync(journal.Persist)
+}
+
+func notCoordinated(cause error) error {
+	return &httpError{status: http.StatusServiceUnavailable, key: "job.not_coordinated", cause: cause}
 }
 
 func (p *peers) shareTraffic(ctx context.Context) {
@@ -142,7 +159,7 @@ func (p *peers) shareTraffic(ctx context.Context) {
 		if len(topics) == known && time.Since(announced) < topicsEvery {
 			topics = nil
 		}
-		if len(points)+len(topics) == 0 || p.send(message{Points: points, Topics: topics}) != nil {
+		if len(points)+len(topics) == 0 || p.send(journal.Once, message{Points: points, Topics: topics}) != nil {
 			continue
 		}
 		if len(points) > 0 {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -20,18 +19,44 @@ import (
 
 const (
 	timeout    = 3 * time.Second
-	toCreate   = 15 * time.Second // a busy cluster takes seconds to make a new topic usable
+	patience   = 15 * time.Second // a busy cluster takes seconds to elect a leader, or to make a new topic usable
 	retryAfter = 10 * time.Second // so that an outage of Kafka does not slow down every page
-	history    = 20_000           // records that a starting relay reads
+	pause      = 100 * time.Millisecond
+	history    = 20_000 // records that a starting relay reads
 	maxBytes   = 8 << 20
 )
 
+// Effort says how hard a call tries.
+type Effort int
+
+const (
+	// Once makes one short attempt, and none soon after a failure. It suits calls that are repeated anyway.
+	Once Effort = iota
+	// Persist retries until Kafka refuses or 15 seconds have passed. It suits calls whose loss a user would notice.
+	Persist
+)
+
+func (e Effort) limit() time.Duration {
+	if e == Persist {
+		return ops.TimeLimit(patience)
+	}
+	return ops.TimeLimit(timeout)
+}
+
+// Refused reports whether Kafka gave an answer that waiting does not change, such as a missing ACL.
+func Refused(err error) bool {
+	answer, ok := errors.AsType[*kerr.Error](err)
+	return ok && !answer.Retriable
+}
+
 // Topic is safe for concurrent use. It connects, and creates the topic, on first use.
 type Topic struct {
-	cfg *config.Config
-	log *slog.Logger
+	cfg  *config.Config
+	log  *slog.Logger
+	open context.Context // until Close
+	stop context.CancelFunc
 
-	mu      sync.Mutex
+	busy    chan struct{} // a lock on the fields below, for which a caller can stop waiting
 	cluster *kafka.Cluster
 	client  *kgo.Client
 	reader  *topicread.Reader
@@ -41,14 +66,17 @@ type Topic struct {
 }
 
 // New returns the journal of an outbox.
-func New(cfg *config.Config, log *slog.Logger) *Topic { return &Topic{cfg: cfg, log: log} }
+func New(cfg *config.Config, log *slog.Logger) *Topic {
+	open, stop := context.WithCancel(context.Background())
+	return &Topic{cfg: cfg, log: log, open: open, stop: stop, busy: make(chan struct{}, 1)}
+}
 
 // name has the suffix to which no event can be routed.
 func (t *Topic) name() string { return t.cfg.Outbox.Name + ".console.postrider" }
 
-// Append writes a record. After an error it may have been written all the same.
-func (t *Topic) Append(value []byte) error {
-	return t.use(func(ctx context.Context) error {
+// Append writes a record, possibly twice. After an error it may have been written all the same.
+func (t *Topic) Append(effort Effort, value []byte) error {
+	return t.use(effort, func(ctx context.Context) error {
 		done := make(chan error, 1)
 		t.client.Produce(ctx, &kgo.Record{Topic: t.name(), Value: value}, func(_ *kgo.Record, err error) { done <- err })
 		select {
@@ -61,8 +89,8 @@ func (t *Topic) Append(value []byte) error {
 }
 
 // ReadNew visits the records that it has not visited yet, in order.
-func (t *Topic) ReadNew(visit func(written time.Time, value []byte)) error {
-	return t.use(func(ctx context.Context) error {
+func (t *Topic) ReadNew(effort Effort, visit func(written time.Time, value []byte)) error {
+	return t.use(effort, func(ctx context.Context) error {
 		parts, err := t.reader.Committed(ctx)
 		if err != nil {
 			return err
@@ -79,17 +107,38 @@ func (t *Topic) ReadNew(visit func(written time.Time, value []byte)) error {
 	})
 }
 
-func (t *Topic) use(f func(context.Context) error) error {
-	t.mu.Lock()
-	defer t.mu.Unlock()
-	if time.Now().Before(t.retryAt) {
+func (t *Topic) use(effort Effort, f func(context.Context) error) error {
+	select {
+	case t.busy <- struct{}{}:
+		defer func() { <-t.busy }()
+	case <-time.After(effort.limit()):
+		return context.DeadlineExceeded
+	}
+	if t.open.Err() != nil {
+		return kgo.ErrClientClosed
+	}
+	if effort == Once && t.failure != nil && time.Now().Before(t.retryAt) {
 		return t.failure
 	}
-	ctx, cancel := context.WithTimeout(context.Background(), ops.TimeLimit(timeout))
+	ctx, cancel := context.WithTimeout(t.open, effort.limit())
 	defer cancel()
+	err := t.attempt(ctx, f)
+	for err != nil && effort == Persist && !Refused(err) && topicread.Sleep(ctx, pause) == nil {
+		err = t.attempt(ctx, f)
+	}
+	if err != nil && t.failure == nil && t.open.Err() == nil {
+		t.log.Warn("the console cannot share previews, jobs and charts with other relays", "topic", t.name(), "error", err.Error(),
+			"hint", "allow this user to create, read and write that topic")
+	}
+	t.failure, t.retryAt = err, time.Now().Add(retryAfter)
+	return err
+}
+
+func (t *Topic) attempt(ctx context.Context, f func(context.Context) error) error {
 	err := t.connect(ctx)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
-		ctx, cancel = context.WithTimeout(context.Background(), ops.TimeLimit(toCreate))
+		var cancel context.CancelFunc
+		ctx, cancel = context.WithTimeout(t.open, Persist.limit())
 		defer cancel()
 		err = t.create(ctx)
 	}
@@ -97,14 +146,8 @@ func (t *Topic) use(f func(context.Context) error) error {
 		err = f(ctx)
 	}
 	if err != nil {
-		if t.failure == nil {
-			t.log.Warn("the console cannot share previews, jobs and charts with other relays", "topic", t.name(), "error", err.Error(),
-				"hint", "allow this user to create, read and write that topic")
-		}
 		t.disconnect()
-		t.retryAt = time.Now().Add(retryAfter)
 	}
-	t.failure = err
 	return err
 }
 
@@ -129,7 +172,7 @@ func (t *Topic) create(ctx context.Context) error {
 		return err
 	}
 	for {
-		if err := topicread.Sleep(ctx, 100*time.Millisecond); err != nil {
+		if err := topicread.Sleep(ctx, pause); err != nil {
 			return err
 		}
 		if t.reader, err = topicread.New(ctx, t.client, t.name()); !errors.Is(err, kerr.UnknownTopicOrPartition) {
@@ -148,10 +191,10 @@ func (t *Topic) disconnect() {
 	t.client, t.cluster = nil, nil
 }
 
-// Close makes later calls fail.
+// Close makes current and later calls fail.
 func (t *Topic) Close() {
-	t.mu.Lock()
-	defer t.mu.Unlock()
+	t.stop()
+	t.busy <- struct{}{}
 	t.disconnect()
-	t.failure, t.retryAt = kgo.ErrClientClosed, time.Now().Add(time.Hour)
+	<-t.busy
 }

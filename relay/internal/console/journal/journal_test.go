@@ -13,10 +13,19 @@ import (
 )
 
 func TestAppend_WaitsForATopicThatIsSlowToCreate(t *testing.T) {
+	appendDespiteSlow(t, kmsg.CreateTopics, Once)
+}
+
+func TestAppend_PersistsWithASlowBroker(t *testing.T) {
+	appendDespiteSlow(t, kmsg.Produce, Persist)
+}
+
+func appendDespiteSlow(t *testing.T, request kmsg.Key, effort Effort) {
+	t.Parallel()
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1))
 	require.NoError(t, err)
 	defer cluster.Close()
-	cluster.ControlKey(int16(kmsg.CreateTopics), func(kmsg.Request) (kmsg.Response, error, bool) {
+	cluster.ControlKey(int16(request), func(kmsg.Request) (kmsg.Response, error, bool) {
 		cluster.DropControl()
 		cluster.SleepControl(func() { time.Sleep(timeout + time.Second) })
 		return nil, nil, false
@@ -26,8 +35,8 @@ func TestAppend_WaitsForATopicThatIsSlowToCreate(t *testing.T) {
 	topic := New(&loaded.Config, slog.New(slog.DiscardHandler))
 	defer topic.Close()
 
-	require.NoError(t, topic.Append([]byte("first")))
+	require.NoError(t, topic.Append(effort, []byte("first")))
 	var values []string
-	require.NoError(t, topic.ReadNew(func(_ time.Time, value []byte) { values = append(values, string(value)) }))
+	require.NoError(t, topic.ReadNew(Persist, func(_ time.Time, value []byte) { values = append(values, string(value)) }))
 	require.Equal(t, []string{"first"}, values)
 }

@@ -7,7 +7,6 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
 
@@ -35,25 +34,31 @@ func (r *rig) startActionsAPI(args ...string) actionsAPI {
 	return actionsAPI{r.start(append([]string{"run", "--set=http.auth.operator_token_file=" + file}, args...)...)}
 }
 
-// call repeats a request that times out, finds the console still connecting, or gets one of the transient error codes.
-func (a actionsAPI) call(method, path, body string, transient ...string) (reply actionsReply) {
+func (a actionsAPI) send(method, path, body string) (status int, text []byte) {
 	t := a.r.t
 	t.Helper()
 	host := a.awaitLog(`"http":"(?:http://)?(127\.0\.0\.1:\d+)`)[1]
+	req, err := http.NewRequestWithContext(t.Context(), method, "http://"+host+"/api/v1/"+path, strings.NewReader(body))
+	require.NoError(t, err)
+	req.Header = http.Header{"Authorization": {"Bearer " + actionsToken}, "Content-Type": {"application/json"}}
+	resp, err := http.DefaultClient.Do(req)
+	require.NoError(t, err)
+	defer resp.Body.Close()
+	text, err = io.ReadAll(resp.Body)
+	require.NoError(t, err)
+	return resp.StatusCode, text
+}
+
+// call repeats a request that times out or finds the console still connecting.
+func (a actionsAPI) call(method, path, body string) (reply actionsReply) {
+	t := a.r.t
+	t.Helper()
 	a.r.await(path, func() bool {
-		req, err := http.NewRequestWithContext(t.Context(), method, "http://"+host+"/api/v1/"+path, strings.NewReader(body))
-		require.NoError(t, err)
-		req.Header = http.Header{"Authorization": {"Bearer " + actionsToken}, "Content-Type": {"application/json"}}
-		resp, err := http.DefaultClient.Do(req)
-		require.NoError(t, err)
-		defer resp.Body.Close()
-		text, err := io.ReadAll(resp.Body)
-		require.NoError(t, err)
-		if resp.StatusCode == http.StatusServiceUnavailable ||
-			slices.ContainsFunc(transient, func(code string) bool { return strings.Contains(string(text), `"code":"`+code+`"`) }) {
+		status, text := a.send(method, path, body)
+		if status == http.StatusServiceUnavailable {
 			return false
 		}
-		require.Less(t, resp.StatusCode, 300, "%s", text)
+		require.Less(t, status, 300, "%s", text)
 		require.NoError(t, json.Unmarshal(text, &reply))
 		return true
 	})

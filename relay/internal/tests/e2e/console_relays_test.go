@@ -1,17 +1,13 @@
 package e2e
 
 import (
-	"bytes"
 	"encoding/json"
-	"io"
 	"net/http"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay/internal/ops/overview"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
@@ -26,33 +22,18 @@ func (r *rig) twoConsoles() (a, b actionsAPI) {
 }
 
 func (a actionsAPI) read(path string, into any) {
-	t := a.r.t
-	req, err := http.NewRequestWithContext(t.Context(), "GET", "http://"+a.awaitLog(`"http":"(?:http://)?(127\.0\.0\.1:\d+)`)[1]+"/api/v1/"+path, nil)
-	require.NoError(t, err)
-	req.Header.Set("Authorization", "Bearer "+actionsToken)
-	resp, err := http.DefaultClient.Do(req)
-	require.NoError(t, err)
-	defer resp.Body.Close()
-	text, err := io.ReadAll(resp.Body)
-	require.NoError(t, err)
-	require.NoError(t, json.Unmarshal(text, into))
+	_, text := a.send("GET", path, "")
+	require.NoError(a.r.t, json.Unmarshal(text, into))
 }
 
-// sharedPreview repeats a preview until the relay has shared it. One that Kafka is slow to take stays with that relay.
-func (a actionsAPI) sharedPreview(action string) (plan string) {
-	topic := a.r.name + ".console.postrider"
-	a.r.await("a shared preview", func() bool {
-		plan = a.call("GET", "actions/"+action, "").Plan
-		ends, err := a.r.admin.ListEndOffsets(a.r.t.Context(), topic)
-		return err == nil && ends.Error() == nil && len(ends) > 0 &&
-			slices.ContainsFunc(a.r.recordsIn(topic), func(r *kgo.Record) bool { return bytes.Contains(r.Value, []byte(plan)) })
-	})
-	return plan
+func (a actionsAPI) preview(action string) (plan string) {
+	return a.call("GET", "actions/"+action, "").Plan
 }
 
-// confirm waits for the relay to learn of a shared preview.
+// confirm sends one request, as a user would.
 func (a actionsAPI) confirm(plan string) {
-	a.call("POST", "jobs", `{"plan": "`+plan+`", "reason": "lost"}`, "plan_expired")
+	status, text := a.send("POST", "jobs", `{"plan": "`+plan+`", "reason": "lost"}`)
+	require.Equal(a.r.t, http.StatusAccepted, status, "%s", text)
 }
 
 func (a actionsAPI) awaitJob(id, state string) (job actionsReply) {
@@ -71,7 +52,7 @@ func TestConsoles_ShareAJobThatRunsOnceAndTheirCharts(t *testing.T) {
 	r.insert(100, 50)
 	r.awaitCount("status = 'SENT'", 100)
 
-	plan := a.sharedPreview("replay?status=SENT")
+	plan := a.preview("replay?status=SENT")
 	var both sync.WaitGroup
 	both.Go(func() { a.confirm(plan) })
 	b.confirm(plan)
@@ -103,8 +84,8 @@ func TestConsoles_JobThroughARollingRestart(t *testing.T) {
 	// The dead events leave room for one batch of a replay, and keep it from being published.
 	r.exec("UPDATE outbox_events SET status = CASE WHEN id <= 9000 THEN 'DEAD' ELSE 'SENT' END, next_retry_at = '2099-01-01'")
 	a, b := r.twoConsoles()
-	preview := a.sharedPreview("replay?id=e10500")
-	plan := b.sharedPreview("replay?status=SENT")
+	preview := a.preview("replay?id=e10500")
+	plan := b.preview("replay?status=SENT")
 	a.confirm(plan)
 	r.await("the first batch", func() bool { return b.call("GET", "jobs/"+plan, "").Done == 1000 })
 	require.Zero(t, a.stop())
@@ -121,7 +102,7 @@ func TestConsoles_JobThroughARollingRestart(t *testing.T) {
 	a.awaitJob(preview, "canceled")
 	b.awaitJob(preview, "canceled")
 
-	killed := a.sharedPreview("replay?status=SENT")
+	killed := a.preview("replay?status=SENT")
 	a.confirm(killed)
 	a.kill()
 	b.awaitJob(killed, "stopped")

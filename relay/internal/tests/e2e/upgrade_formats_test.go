@@ -1,10 +1,13 @@
 package e2e
 
 import (
+	"slices"
+	"strings"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
 )
 
 // These tests cover the stored formats that came in the same release as mode apply.
@@ -109,6 +112,18 @@ func TestUpgrade_ResumesFailoverSlot(t *testing.T) {
 	})
 }
 
+// sharedPreview repeats a preview until it is in the topic, because released relays keep one that Kafka is slow to take.
+func (a actionsAPI) sharedPreview(action string) (plan string) {
+	topic := a.r.name + ".console.postrider"
+	a.r.await("a shared preview", func() bool {
+		plan = a.preview(action)
+		ends, err := a.r.admin.ListEndOffsets(a.r.t.Context(), topic)
+		return err == nil && ends.Error() == nil && len(ends) > 0 &&
+			slices.ContainsFunc(a.r.recordsIn(topic), func(r *kgo.Record) bool { return strings.Contains(string(r.Value), plan) })
+	})
+	return plan
+}
+
 func TestUpgrade_ReadsTheConsolesTopic(t *testing.T) {
 	eachRelease(t, "mode apply", func(t *testing.T, rel *release) {
 		rel.on(t, []string{onPostgres}, "", func(t *testing.T, r *rig) {
@@ -117,7 +132,7 @@ func TestUpgrade_ReadsTheConsolesTopic(t *testing.T) {
 			old := r.startActionsAPI("--set=relay.name=old")
 			r.awaitCount("status = 'SENT'", 2)
 			finished := old.sharedPreview("replay?id=e1")
-			old.confirm(finished)
+			old.call("POST", "jobs", `{"plan": "`+finished+`", "reason": "lost"}`)
 			old.awaitJob(finished, "completed")
 			previewed := old.sharedPreview("replay?id=e2")
 
