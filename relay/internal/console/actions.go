@@ -32,7 +32,7 @@ var planners = map[string]planner{
 
 // plan is an action that awaits confirmation. It is not modified once it is stored.
 type plan struct {
-	// Set by planAction.
+	// Set by newPlan.
 	ID        string     `json:"plan,omitempty"` // empty if there is nothing to do
 	ExpiresAt time.Time  `json:"expires_at,omitzero"`
 	Action    string     `json:"action"`
@@ -98,8 +98,7 @@ type outcome struct {
 
 func (s *Server) planAction(r *http.Request) (*plan, error) {
 	action := r.PathValue("action")
-	newPlan, ok := planners[action]
-	if !ok {
+	if planners[action] == nil {
 		return nil, problem(http.StatusNotFound, "error.not_found")
 	}
 	// URL.Query drops malformed parameters and filters ignore empty ones. Either would widen the selection.
@@ -112,7 +111,11 @@ func (s *Server) planAction(r *http.Request) (*plan, error) {
 			return nil, problem(http.StatusBadRequest, "action.empty_filter", name)
 		}
 	}
-	p, err := newPlan(s, r.Context(), query)
+	return s.newPlan(r.Context(), action, query)
+}
+
+func (s *Server) newPlan(ctx context.Context, action string, query url.Values) (*plan, error) {
+	p, err := planners[action](s, ctx, query)
 	if err != nil {
 		return nil, err
 	}

@@ -13,7 +13,7 @@ import (
 	"github.com/postrider/postrider/relay"
 )
 
-func (s *Server) templateFuncs(l locale) template.FuncMap {
+func (s *Server) templateFuncs(l locale, canOperate bool) template.FuncMap {
 	return template.FuncMap{
 		"t":        l.translate,
 		"url":      s.url,
@@ -21,6 +21,8 @@ func (s *Server) templateFuncs(l locale) template.FuncMap {
 		"static":   s.staticURL,
 		"lower":    func(v any) string { return strings.ToLower(plainText(v)) },
 		"clip":     clipText,
+		"remedy":   func(text string, events ...string) template.HTML { return s.linkRemedy(l, canOperate, text, events...) },
+		"cause":    func(v any) string { return withoutRemedy(plainText(v)) },
 		"name":     formatName,
 		"number":   formatNumber,
 		"bytes":    formatBytes,

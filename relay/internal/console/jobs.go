@@ -17,7 +17,7 @@ const maxReasonLength = 500
 
 func init() {
 	register(
-		route{"POST", "/jobs", Operator, acceptJob((*Server).startJob)},
+		route{"POST", "/jobs", Operator, confirmForm},
 		route{"GET", "/jobs/{id}", Viewer, asPage("job", (*Server).getJob)},
 		route{"POST", "/jobs/{id}/cancel", Operator, acceptJob((*Server).cancelJob)},
 		route{"GET", "/api/v1/jobs", Viewer, asJSON((*Server).listJobs)},

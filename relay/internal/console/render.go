@@ -16,7 +16,7 @@ type view struct {
 	Data                any // the operation's result
 	User                Identity
 	CanView, CanOperate bool
-	Query               url.Values
+	Query, Form         url.Values
 	Self                string // where to return after changing a preference
 	Section             string // first path segment
 	Lang, Theme         string
@@ -26,17 +26,18 @@ type view struct {
 }
 
 type templateKey struct {
-	page   string
-	locale locale
+	page       string
+	locale     locale
+	canOperate bool
 }
 
 // template parses a page together with the shared templates, whose file names start with "_".
-func (s *Server) template(page string, l locale) (*template.Template, error) {
-	key := templateKey{page, l}
+func (s *Server) template(page string, l locale, canOperate bool) (*template.Template, error) {
+	key := templateKey{page, l, canOperate}
 	if t, ok := s.templates.Load(key); ok {
 		return t.(*template.Template), nil
 	}
-	t, err := template.New("_layout.html").Funcs(s.templateFuncs(l)).ParseFS(assets, "templates/_*.html", "templates/"+page+".html")
+	t, err := template.New("_layout.html").Funcs(s.templateFuncs(l, canOperate)).ParseFS(assets, "templates/_*.html", "templates/"+page+".html")
 	if err == nil {
 		s.templates.Store(key, t)
 	}
@@ -46,7 +47,7 @@ func (s *Server) template(page string, l locale) (*template.Template, error) {
 func (s *Server) render(w http.ResponseWriter, r *http.Request, status int, page string, data any) {
 	l, user := s.locale(r), identityFrom(r.Context())
 	v := view{Data: data, User: user, CanView: user.Role >= Viewer, CanOperate: user.Role >= Operator,
-		Query: r.URL.Query(), Self: r.URL.RequestURI(), Lang: l.String(), Theme: cmp.Or(preference(r, "theme"), "system")}
+		Query: r.URL.Query(), Form: r.PostForm, Self: r.URL.RequestURI(), Lang: l.String(), Theme: cmp.Or(preference(r, "theme"), "system")}
 	v.Section, _, _ = strings.Cut(strings.TrimPrefix(r.URL.Path, s.Prefix+"/"), "/")
 	if v.CanView {
 		v.Outbox, v.Version = s.Config.Outbox.Name, s.Version
@@ -64,7 +65,7 @@ func (s *Server) render(w http.ResponseWriter, r *http.Request, status int, page
 		}
 	}
 	var body bytes.Buffer
-	t, err := s.template(page, l)
+	t, err := s.template(page, l, v.CanOperate)
 	if err == nil {
 		err = t.Execute(&body, v)
 	}

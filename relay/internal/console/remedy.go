@@ -1,0 +1,131 @@
+package console
+
+import (
+	"cmp"
+	"html/template"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+)
+
+// Remedies are written for a terminal, and other releases have stored theirs in last_error. The console therefore
+// finds their commands in the text.
+
+// shellWord ends before the punctuation of the sentence around it.
+const shellWord = `(?:'[^']*'|\\'|[.,]*[^\s'";.,()\\])+`
+
+var (
+	suggestion = regexp.MustCompile(`(\brun:? )?\bpostrider(?: (?:-c|--config|--outbox) ` + shellWord + `)* ` +
+		`(events (?:list|retry|discard|replay)|deadletters (?:list|show|replay|discard)|inbox (?:blocked|release))\b|\bretry with --to-topic [A-Z]+`)
+	nextWord    = regexp.MustCompile(`^ (` + shellWord + `)`)
+	quotedPart  = regexp.MustCompile(`'([^']*)'|\\(')`)
+	placeholder = regexp.MustCompile(`^[A-Z_]+$`)
+
+	// proseWords continue the sentence after a command.
+	proseWords = []string{"after", "again", "and", "for", "if", "in", "on", "once", "or", "then", "to", "when", "with"}
+	switches   = []string{"--", "--yes", "--dry-run", "--all-outboxes"}
+	notFilters = []string{"-c", "--config", "--outbox", "--reason"}
+)
+
+// suggested is a command in a remedy.
+type suggested struct {
+	name    string     // such as "events retry"
+	filter  url.Values // nil if it cannot be read in full, since a part of it would select more
+	toTopic bool
+}
+
+// readArguments consumes a command's arguments at the start of text.
+func (c *suggested) readArguments(text string) (rest string) {
+	filter, readable, flag := url.Values{}, true, ""
+	for m := nextWord.FindStringSubmatch(text); m != nil; m = nextWord.FindStringSubmatch(text) {
+		word := m[1]
+		if flag == "" && slices.Contains(proseWords, word) {
+			break
+		}
+		text = text[len(m[0]):]
+		if flag == "" && word[0] == '-' {
+			if slices.Contains(switches, word) {
+				continue
+			}
+			if flag, word, _ = strings.Cut(word, "="); word == "" {
+				continue
+			}
+		}
+		switch {
+		case flag == "--to-topic":
+			c.toTopic = true
+		case slices.Contains(notFilters, flag):
+		case strings.HasPrefix(word, "$"), flag != "--status" && placeholder.MatchString(word):
+			readable = false
+		default:
+			name := strings.ReplaceAll(strings.TrimLeft(flag, "-"), "-", "_")
+			filter.Add(cmp.Or(name, "id"), quotedPart.ReplaceAllString(word, "$1$2"))
+		}
+		flag = ""
+	}
+	if readable {
+		c.filter = filter
+	}
+	return text
+}
+
+// page returns the path that does the command's job, and the message that names it.
+func (c *suggested) page() (path, label string) {
+	family, verb, _ := strings.Cut(c.name, " ")
+	query := "?" + c.filter.Encode()
+	switch {
+	case family != "events" && !c.filter.Has("group"):
+		return "/consumers", "deadletters.title"
+	case family == "deadletters":
+		return "/deadletters" + query, "deadletters.title"
+	case family == "inbox":
+		return "/blocked" + query, "failures.blocked"
+	case verb == "list", verb == "replay" && len(c.filter) == 0:
+		return strings.TrimSuffix("/events"+query, "?"), "nav.events"
+	case len(c.filter) == 0:
+		return "/failures", "nav.failures"
+	case c.toTopic:
+		return "/actions/retry" + query + "#to-topic", "action.retry_to_topic"
+	}
+	return "/actions/" + verb + query, "events." + verb
+}
+
+// linkRemedy replaces the commands in a text with links. The events that the page shows, given as the names and
+// values of a filter, take the place of those that a repair names. A user who cannot operate keeps the repair's command.
+func (s *Server) linkRemedy(l locale, canOperate bool, text string, events ...string) template.HTML {
+	var b strings.Builder
+	for at := suggestion.FindStringSubmatchIndex(text); at != nil; at = suggestion.FindStringSubmatchIndex(text) {
+		c, rest, lead := suggested{name: "events retry", toTopic: true}, text[at[1]:], "use "
+		if at[4] >= 0 {
+			c = suggested{name: text[at[4]:at[5]]}
+			if rest = c.readArguments(rest); at[2] < 0 {
+				lead = ""
+			}
+		}
+		if len(events) > 0 && !slices.Contains(events, "") && strings.HasPrefix(c.name, "events ") && c.name != "events list" {
+			c.filter = url.Values{}
+			for pair := range slices.Chunk(events, 2) {
+				c.filter.Add(pair[0], pair[1])
+			}
+		}
+		if path, label := c.page(); canOperate || !strings.HasPrefix(path, "/actions/") {
+			b.WriteString(template.HTMLEscapeString(text[:at[0]]+lead) +
+				`<a href="` + template.HTMLEscapeString(s.url(path)) + `">` + template.HTMLEscapeString(l.translate(label)) + "</a>")
+		} else {
+			b.WriteString(template.HTMLEscapeString(text[:len(text)-len(rest)]))
+		}
+		text = rest
+	}
+	return template.HTML(b.String() + template.HTMLEscapeString(text))
+}
+
+// withoutRemedy cuts off an error's remedy if it has a command, for tables that would show only a piece of it.
+func withoutRemedy(lastError string) string {
+	if at := suggestion.FindStringIndex(lastError); at != nil {
+		if start := strings.LastIndex(lastError[:at[0]], " ("); start >= 0 {
+			return lastError[:start]
+		}
+	}
+	return lastError
+}

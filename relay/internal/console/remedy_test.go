@@ -1,0 +1,89 @@
+package console
+
+import (
+	"html"
+	"net/url"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestRemedyLinksToTheConsolesOwnAction(t *testing.T) {
+	t.Parallel()
+	s := newFixture(t).server
+	links := regexp.MustCompile(`<a href="([^"]+)">[^<]+</a>`)
+	for text, want := range map[string]string{
+		"correct the cause, then run: postrider events retry --status FAILED,DEAD":        "correct the cause, then use [/actions/retry?status=FAILED%2CDEAD]",
+		"run postrider events retry -c 'my relay.yaml' --outbox a e1 --to-topic NAME; or": "use [/actions/retry?id=e1#to-topic]; or",
+		"postrider -c a.yaml events discard --reason REASON --yes -- '-it'\\''s'\nthen":   "[/actions/discard?id=-it%27s]\nthen",
+		"then run postrider events retry for any events that are DEAD":                    "then use [/failures] for any events that are DEAD",
+		"(run postrider events retry EVENT_ID, or postrider events replay --since=1h.)":   "(use [/failures], or [/actions/replay?since=1h].)",
+		"run postrider events retry --status DEAD --key $'a\\nb'":                         "use [/failures]",
+		"see postrider events list --status UNKNOWN":                                      "see [/events?status=UNKNOWN]",
+		"see postrider deadletters list --group 'a b'":                                    "see [/deadletters?group=a+b]",
+		"replay some with postrider deadletters replay":                                   "replay some with [/consumers]",
+		"run postrider inbox release --group g --key k":                                   "use [/blocked?group=g&key=k]",
+		"run postrider inbox prune --group g, or postrider doctor <now>":                  "run postrider inbox prune --group g, or postrider doctor <now>",
+	} {
+		got := string(s.linkRemedy(english, true, text))
+		require.Equal(t, want, html.UnescapeString(links.ReplaceAllString(got, "[$1]")))
+		require.NotContains(t, got, "<now>")
+	}
+}
+
+func TestPagesLinkRemediesToTheEventsThatTheyShow(t *testing.T) {
+	f := newActionFixture(t)
+	const lastError = "[permanent] TOO_LARGE: too large (run postrider events retry e1; or retry with --to-topic NAME)"
+	f.insert("e1", columns{"status": "DEAD", "last_error": lastError})
+	f.insert("e2", columns{"status": "DEAD", "last_error": lastError})
+	f.insert("e3", columns{"aggregate_id": "e1"})
+	f.insert("other", columns{"status": "DEAD", "last_error": "timeout"})
+	for path, count := range map[string]string{"/failures": `"count":2,`, "/event?id=e2": `"count":1,`} {
+		page := f.get(path).want(200, "Retry to another topic").without("postrider events", "--to-topic")
+		f.get("/api/v1"+page.urlIn(`href="(/actions/retry[^"]+)#to-topic"`)).want(200, count, `"event_id":"e2"`)
+	}
+	for _, path := range []string{"/events", "/event?id=e3", "/actions/retry?id=e1"} {
+		f.get(path).want(200, "too large").without("run postrider events")
+	}
+	f.header.Set("Accept-Language", "zh")
+	f.get("/failures").want(200, "重试并改发到其他主题")
+	f.role = Viewer
+	f.get("/failures").want(200, "run postrider events retry e1").without("/actions/")
+}
+
+func TestRetryFormKeepsItsReasonAndTopic(t *testing.T) {
+	f := newActionFixture(t)
+	f.insert("e1", columns{"status": "DEAD", "topic": "ordres"})
+	submit := func(page response, topic string) response {
+		return f.post("/jobs", url.Values{"plan": {page.urlIn(`name="plan" value="(\w+)"`)}, "reason": {"a typo"}, "to_topic": {topic}})
+	}
+	first := f.get("/actions/retry?id=e1").want(200)
+	require.Regexp(t, `(?s)action="/jobs".*name="to_topic".*id="confirm"`, first.Body.String())
+	submit(first, "a b").want(400)
+	second := submit(first, " orders ").want(200, `value="a typo"`, `value="orders"`, "no order between topics", "Nothing has changed yet")
+	submit(second, "").want(200).without("to_topic=orders")
+	require.Equal(t, "DEAD ordres", f.query("SELECT status || ' ' || topic FROM outbox_events"))
+
+	submit(second, "orders").want(303)
+	f.server.jobs.wg.Wait()
+	require.Equal(t, "FAILED orders", f.query("SELECT status || ' ' || topic FROM outbox_events"))
+	require.Equal(t, "a typo", f.query("SELECT reason FROM outbox_audit"))
+	submit(second, "orders").want(303)
+	submit(first, "").want(303)
+
+	f.post("/jobs", url.Values{"plan": {"unknown"}, "reason": {"x"}, "to_topic": {"orders"}}).want(409)
+	f.post("/api/v1/jobs", url.Values{"plan": {f.plan("retry?id=e1").ID}, "reason": {"x"}, "to_topic": {"orders"}}).want(400)
+}
+
+func FuzzLinkRemedy(f *testing.F) {
+	f.Add(`run postrider events retry '"><b>' --to-topic x; or retry with --to-topic NAME`)
+	f.Add("postrider --outbox a inbox blocked --group")
+	link := regexp.MustCompile(`<a href="/[a-z][^"<>]*">[^<>]+</a>`)
+	f.Fuzz(func(t *testing.T, text string) {
+		rest := link.ReplaceAllString(string(new(Server).linkRemedy(english, true, text)), "")
+		require.False(t, strings.ContainsAny(rest, `<>"`), rest)
+		require.True(t, strings.HasPrefix(text, withoutRemedy(text)))
+	})
+}
