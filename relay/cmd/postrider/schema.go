@@ -15,6 +15,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/setup/sqlnotes"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -127,6 +128,7 @@ func schemaPrint(c *cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
+			text = sqlnotes.Correct(text)
 			if format == "json" {
 				return printJSON(c.out, map[string]any{"dialect": d, "version": schema.Latest(d, only...), "sql": text})
 			}
