@@ -194,7 +194,7 @@ func (e *environment) unknown(name string, known map[string]key) {
 	case near != "":
 		e.bad(name, "", "unknown variable", "did you mean "+near+"?")
 	default:
-		e.bad(name, "", "unknown variable", "`postrider config init` lists the keys; variable names are "+environPrefix+" plus the key in upper case with underscores")
+		e.bad(name, "", "unknown variable", "`postrider config init --annotated` lists the keys; variable names are "+environPrefix+" plus the key in upper case with underscores")
 	}
 }
 

@@ -23,7 +23,7 @@ func TestLoad_EnvironProblems(t *testing.T) {
 	for variable, want := range map[string]string{
 		"POSTRIDER_RELAY_BACTH=5":                               "POSTRIDER_RELAY_BACTH: unknown variable; did you mean POSTRIDER_RELAY_BATCH?",
 		"POSTRIDER_RELY_BATCH=5":                                "POSTRIDER_RELY_BATCH: unknown variable; did you mean POSTRIDER_RELAY_BATCH?",
-		"POSTRIDER_HTTP_PORT=9090":                              "POSTRIDER_HTTP_PORT: unknown variable; `postrider config init` lists the keys; variable names are POSTRIDER_ plus the key in upper case with underscores",
+		"POSTRIDER_HTTP_PORT=9090":                              "POSTRIDER_HTTP_PORT: unknown variable; `postrider config init --annotated` lists the keys; variable names are POSTRIDER_ plus the key in upper case with underscores",
 		"POSTRIDER_PROTECT_RULE=x":                              "POSTRIDER_PROTECT_RULE: unknown variable; did you mean POSTRIDER_PROTECT_RULES?",
 		"POSTRIDER_RELAY_BATCH=x":                               `POSTRIDER_RELAY_BATCH: relay.batch: "x" is not a whole number; use a value such as 2000`,
 		"POSTRIDER_RELAY=fast":                                  "POSTRIDER_RELAY: relay: must be a mapping of keys, not a single value",

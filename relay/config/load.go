@@ -238,7 +238,7 @@ func readFlags(flags []Flag) (out []assignment, problems Problems) {
 			if near := nearestPath(f.Key); near != "" {
 				p.Next = "did you mean " + near + "?"
 			} else {
-				p.Next = "`postrider config init` lists the keys"
+				p.Next = "`postrider config init --annotated` lists the keys"
 			}
 			problems = append(problems, p)
 			continue

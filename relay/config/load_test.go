@@ -161,7 +161,7 @@ func TestLoad_AllAtOnce(t *testing.T) {
 		`f.yaml:4:14: log.level: "loud" is not recognized; use debug, info, warn or error`,
 		"POSTRIDER_RELAY_POLLINTERVAL: unknown variable; did you mean POSTRIDER_RELAY_POLL_INTERVAL?",
 		`POSTRIDER_RELAY_POLL_INTERVAL: relay.poll_interval: "5" has no unit; use a value such as 5ms, 5s or 5m`,
-		"--set relay.x: unknown key; `postrider config init` lists the keys",
+		"--set relay.x: unknown key; `postrider config init --annotated` lists the keys",
 		`--set topic: topic "a b" contains ' '; Kafka allows only letters, digits, '.', '_' and '-'`,
 		"database.url: is not set; set it in the file, as POSTRIDER_DATABASE_URL or with --set database.url=…",
 		"kafka.bootstrap.servers: is not set; set it in the file, as POSTRIDER_KAFKA_BOOTSTRAP_SERVERS or with --set kafka.bootstrap.servers=…",

@@ -10,7 +10,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/text/credential"
 )
 
-// docs says what each key is for, as `postrider config init` prints it above the key. Every key has
+// docs says what each key is for, as `postrider config init --annotated` prints it above the key. Every key has
 // a line here.
 var docs = map[string]string{
 	"kafka_properties_file": "Path of a Java or librdkafka client.properties. The kafka section overrides it.",

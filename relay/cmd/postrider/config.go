@@ -17,6 +17,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/encoder"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/setup/infer"
+	"github.com/postrider/postrider/relay/internal/setup/starter"
 )
 
 func configCommand(c *cli) *cobra.Command {
@@ -156,12 +157,13 @@ func (c *cli) printFindings(problems config.Problems) error {
 
 func configInit(c *cli) *cobra.Command {
 	var preset, tableName string
+	var annotated bool
 	var connector connectorFlags
 	var answers infer.Answers
 	cmd := &cobra.Command{
 		Use:   "init [FILE]",
-		Short: "Generate a commented configuration file",
-		Long: "Writes a file with the required keys set and all other keys commented out at their defaults.\n" +
+		Short: "Generate a configuration file",
+		Long: "Writes a short file with the keys to set first. --annotated lists every key with its default.\n" +
 			"Writes to stdout if FILE is omitted or -. Never overwrites an existing file.\n\n" +
 			"With --from-table, inspects that table at database.url and writes its mapping, with the evidence\n" +
 			"for each value and the numbers of pending and sent rows. If the table is ambiguous, it writes\n" +
@@ -173,6 +175,9 @@ func configInit(c *cli) *cobra.Command {
 			text, err := config.Template(preset)
 			if err != nil {
 				return &usageError{thing: "--preset", reason: err.Error()}
+			}
+			if annotated && (cmd.Flags().Changed("from-table") || cmd.Flags().Changed("from-debezium")) {
+				return &usageError{thing: "--annotated", reason: "conflicts with --from-table and --from-debezium", next: "remove --annotated"}
 			}
 			if cmd.Flags().Changed("from-table") {
 				return c.initFromTable(cmd, tableName, answers, files)
@@ -189,6 +194,10 @@ func configInit(c *cli) *cobra.Command {
 				}
 			} else if connector != (connectorFlags{}) {
 				return &usageError{thing: "--connect-worker, --connector-name and --connector-table", reason: "apply only to --from-debezium", next: "add --from-debezium FILE, or remove them"}
+			} else if !annotated {
+				if text, err = starter.File(text); err != nil {
+					return err
+				}
 			}
 			for _, name := range []string{"database-url", "bootstrap-servers", "set"} {
 				if cmd.Flags().Changed(name) && (name != "bootstrap-servers" || connector.file == "") {
@@ -202,7 +211,7 @@ func configInit(c *cli) *cobra.Command {
 			if err := writeNew(files[0], text); err != nil {
 				return err
 			}
-			next := "set database.url and kafka in it, then postrider config validate"
+			next := "set database.url, kafka and outbox.name in it, then postrider config validate"
 			if connector.file != "" {
 				next = "resolve the notes at its top, then postrider compare"
 				if strings.Contains(text, "\noutboxes:") {
@@ -214,6 +223,7 @@ func configInit(c *cli) *cobra.Command {
 		},
 	}
 	cmd.Flags().StringVar(&preset, "preset", config.DefaultPreset, "table layout to start from")
+	cmd.Flags().BoolVar(&annotated, "annotated", false, "list every key with its description and default")
 	connector.add(cmd)
 	cmd.Flags().StringVar(&tableName, "from-table", "", "infer the mapping from this live table (NAME or SCHEMA.NAME)")
 	answerFlags(cmd, &answers)

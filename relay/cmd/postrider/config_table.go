@@ -50,7 +50,7 @@ func (c *cli) initFromTable(cmd *cobra.Command, name string, answers infer.Answe
 		c.talk("postrider: warning: %s", printable(warning))
 	}
 	if file != "" {
-		c.talk("wrote %s; next: postrider run --dry-run -c %[2]s, then postrider schema apply -c %[2]s", file, shellquote.Word(file))
+		c.talk("wrote %s; next: check outbox.name in it, then postrider run --dry-run -c %[2]s, then postrider schema apply -c %[2]s", file, shellquote.Word(file))
 	}
 	return err
 }

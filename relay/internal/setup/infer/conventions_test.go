@@ -3,6 +3,7 @@ package infer
 import (
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -69,4 +70,14 @@ func TestCAPMessageIDsAreKept(t *testing.T) {
 	outbox := load(t, result.YAML).Outbox
 	require.Equal(t, "cap", outbox.Preset)
 	require.Empty(t, outbox.EventIDPrefix)
+}
+
+func TestFileNamesTheOutbox(t *testing.T) {
+	t.Parallel()
+	for want, settings := range map[string][]string{"outbox": nil, "billing": {"outbox.name=billing"}} {
+		result, err := fromSQL(t, "outbox", outboxWith("topic TEXT, sent_at DATETIME"), settings...)
+		require.NoError(t, err)
+		require.Regexp(t, `(?m)^  name: `+want+` `, result.YAML)
+		require.Less(t, strings.Count(result.YAML, "\n"), 40)
+	}
 }

@@ -79,6 +79,7 @@ func FromTable(ctx context.Context, db *sql.DB, dialect outbox.Dialect, name str
 func (in *inference) run(ctx context.Context, given *config.Loaded) error {
 	in.set("outbox.table", in.Table, "given by --from-table")
 	in.keep(given)
+	in.set("outbox.name", config.Default().Outbox.Name, "the default; each outbox on a Kafka cluster needs its own name")
 	if !in.preset(ctx) {
 		in.custom(ctx)
 	}
