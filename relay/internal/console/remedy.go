@@ -16,7 +16,7 @@ import (
 const shellWord = `(?:'[^']*'|\\'|[.,]*[^\s'";.,()\\])+`
 
 var (
-	suggestion = regexp.MustCompile(`(\brun:? )?\bpostrider(?: (?:-c|--config|--outbox) ` + shellWord + `)* ` +
+	suggestion = regexp.MustCompile(`(\brun:? )?\bpostrider(?: --?[a-z-]+[ =]` + shellWord + `)* ` +
 		`(events (?:list|retry|discard|replay)|deadletters (?:list|show|replay|discard)|inbox (?:blocked|release))\b|\bretry with --to-topic [A-Z]+`)
 	nextWord    = regexp.MustCompile(`^ (` + shellWord + `)`)
 	quotedPart  = regexp.MustCompile(`'([^']*)'|\\(')`)
@@ -24,7 +24,7 @@ var (
 
 	// proseWords continue the sentence after a command.
 	proseWords = []string{"after", "again", "and", "for", "if", "in", "on", "once", "or", "then", "to", "when", "with"}
-	switches   = []string{"--", "--yes", "--dry-run", "--all-outboxes"}
+	switches   = []string{"--yes", "--dry-run", "--all-outboxes"}
 	notFilters = []string{"-c", "--config", "--outbox", "--reason"}
 )
 
@@ -37,15 +37,15 @@ type suggested struct {
 
 // readArguments consumes a command's arguments at the start of text.
 func (c *suggested) readArguments(text string) (rest string) {
-	filter, readable, flag := url.Values{}, true, ""
+	filter, readable, flag, flagsEnded := url.Values{}, true, "", false
 	for m := nextWord.FindStringSubmatch(text); m != nil; m = nextWord.FindStringSubmatch(text) {
 		word := m[1]
 		if flag == "" && slices.Contains(proseWords, word) {
 			break
 		}
 		text = text[len(m[0]):]
-		if flag == "" && word[0] == '-' {
-			if slices.Contains(switches, word) {
+		if flag == "" && word[0] == '-' && !flagsEnded {
+			if flagsEnded = word == "--"; flagsEnded || slices.Contains(switches, word) {
 				continue
 			}
 			if flag, word, _ = strings.Cut(word, "="); word == "" {

@@ -21,6 +21,7 @@ func TestRemedyLinksToTheConsolesOwnAction(t *testing.T) {
 		"then run postrider events retry for any events that are DEAD":                    "then use [/failures] for any events that are DEAD",
 		"(run postrider events retry EVENT_ID, or postrider events replay --since=1h.)":   "(use [/failures], or [/actions/replay?since=1h].)",
 		"run postrider events retry --status DEAD --key $'a\\nb'":                         "use [/failures]",
+		"run postrider --set a=b --outbox=a events retry --to-topic NAME -- --all":        "use [/actions/retry?id=--all#to-topic]",
 		"see postrider events list --status UNKNOWN":                                      "see [/events?status=UNKNOWN]",
 		"see postrider deadletters list --group 'a b'":                                    "see [/deadletters?group=a+b]",
 		"replay some with postrider deadletters replay":                                   "replay some with [/consumers]",

@@ -49,6 +49,9 @@ func (s *Server) render(w http.ResponseWriter, r *http.Request, status int, page
 	v := view{Data: data, User: user, CanView: user.Role >= Viewer, CanOperate: user.Role >= Operator,
 		Query: r.URL.Query(), Form: r.PostForm, Self: r.URL.RequestURI(), Lang: l.String(), Theme: cmp.Or(preference(r, "theme"), "system")}
 	v.Section, _, _ = strings.Cut(strings.TrimPrefix(r.URL.Path, s.Prefix+"/"), "/")
+	if page == "action" { // a form posted to /jobs can lead to another preview
+		v.Section = "actions"
+	}
 	if v.CanView {
 		v.Outbox, v.Version = s.Config.Outbox.Name, s.Version
 	}
