@@ -522,7 +522,7 @@ func TestCase_D01(t *testing.T) {
 		time.Sleep(500 * time.Millisecond)
 		require.Len(t, r.arrived("t"), 1000)
 		require.Equal(t, relay.StateDead, r.state("bad7-x").State)
-		require.Equal(t, "[permanent] ROW_MALFORMED: headers: invalid JSON at 14 (fix the row, then run postrider events retry)", r.state("bad7-x").LastError)
+		require.Equal(t, "[permanent] ROW_MALFORMED: headers: invalid JSON at 14 (fix the row, then run postrider events retry EVENT_ID)", r.state("bad7-x").LastError)
 		r.commit("a-more")
 		time.Sleep(500 * time.Millisecond)
 		require.Len(t, r.arrived("t"), 1001)

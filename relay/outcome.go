@@ -123,7 +123,7 @@ type SetupError struct {
 func (e *SetupError) Error() string {
 	s := e.Thing + ": " + e.Reason
 	if e.Fix != "" {
-		s += "; " + strings.ReplaceAll(e.Fix, "\n", "; ")
+		s += "; " + strings.NewReplacer(";\n", "; ", "\n", "; ").Replace(e.Fix)
 	}
 	return s
 }

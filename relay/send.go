@@ -168,7 +168,7 @@ func (s *sender) claimHalfExpired(e *Event) bool {
 func (s *sender) encode(e *Event) (Record, *Failure) {
 	if e.Malformed != nil {
 		return Record{}, &Failure{Class: ClassPermanent, Code: "ROW_MALFORMED", Text: e.Malformed.Error(),
-			Hint: "fix the row, then run postrider events retry"}
+			Hint: "fix the row, then run postrider events retry EVENT_ID"}
 	}
 	d, failure := s.o.Router.Route(e)
 	if failure != nil {

@@ -10,9 +10,11 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/internal/copytopic"
+	"github.com/postrider/postrider/internal/shellquote"
 )
 
 // CreateTopics says how the group's own topics are made: the dead-letter topic and the retry topics.
@@ -89,10 +91,12 @@ func (c *Consumer) ownTopics() (own []string) {
 }
 
 func (c *Consumer) tellMissing(name string, own bool) {
-	means, remedy := "nothing is consumed from it until it is created", "kafka-topics.sh --create --topic "+name
+	seeds, _ := c.client.Load().OptValue(kgo.SeedBrokers).([]string)
+	means := "nothing is consumed from it until it is created"
+	remedy := "kafka-topics.sh " + shellquote.Join([]string{"--bootstrap-server", strings.Join(seeds, ","), "--create", "--topic", name})
 	if own {
 		means, remedy = "failed events cannot be moved to it and block their keys until it is created",
-			fmt.Sprintf("%s --config max.message.bytes=%d …, or set Options.CreateTopics", remedy, copytopic.MaxBytes)
+			fmt.Sprintf("%s --config max.message.bytes=%d; or set Options.CreateTopics", remedy, copytopic.MaxBytes)
 	}
 	if c.problem(problemTopic(name), fmt.Errorf("does not exist: %s; create it: %s", means, remedy)) {
 		c.o.Logger.Warn("topic does not exist", "group", c.o.Group, "topic", name, "meaning", means, "next", remedy)

@@ -1,6 +1,7 @@
 package app
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,9 +64,10 @@ type app struct {
 	metricsExposed *latch       // by the listener, a service's registry or its mux
 	loggedIn       bool         // to the database, at least once
 
-	idle          atomic.Bool    // the probe has found nothing unsent, and no insert since
-	stalls        stall.Detector // outlives each relay
-	unknownStatus atomic.Int64   // rows at the latest check of watchUnknownStatus
+	idle          atomic.Bool            // the probe has found nothing unsent, and no insert since
+	holdup        atomic.Pointer[holdup] // only with UntilDrained
+	stalls        stall.Detector         // outlives each relay
+	unknownStatus atomic.Int64           // rows at the latest check of watchUnknownStatus
 }
 
 // Run relays until ctx ends, then drains and returns nil. With UntilDrained it also returns nil once
@@ -195,7 +197,7 @@ func (a *app) loop(ctx context.Context) error {
 		setup := relay.AsSetup(err)
 		switch {
 		case ctx.Err() != nil && a.o.UntilDrained:
-			return fmt.Errorf("stopped before the outbox was drained: %w", context.Cause(ctx))
+			return cmp.Or(a.heldUp(ctx, ""), fmt.Errorf("stopped before the outbox was drained: %w", context.Cause(ctx)))
 		case err == nil, ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, relay.ErrOwnershipLost)):
 			return nil
 		case errors.Is(err, errLanesAdopted):
@@ -264,6 +266,9 @@ func (a *app) once(ctx context.Context) error {
 	lanes := newOwnedLanes()
 	defer a.watchStall(ctx, queue, reader, lanes)()
 	o := a.relayOptions(queue)
+	if o.UntilDrained {
+		o.Hooks = holdupHooks{o.Hooks, &a.holdup}
+	}
 	lanes.Hooks, o.Hooks = o.Hooks, lanes
 	if o.Encode, err = encoder.Resolve(ctx, a.cfg, a.encoder, a.log); err != nil {
 		return err

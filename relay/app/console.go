@@ -17,6 +17,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/db/dburl"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 // consoleServer lets other files hold a console without importing its package, which the slim build leaves out.
@@ -37,7 +38,7 @@ func (a *app) newConsole(ctx context.Context, control *access.Control, prefix st
 		relayConnected: func() bool { return a.outbox.Load() != nil },
 		file:           dburl.SQLiteFile(a.cfg.StoreURL()),
 	}
-	monitor := a.newMonitor(own, prefix != control.Prefix())
+	monitor := a.newMonitor(advice.From(ctx), own, prefix != control.Prefix())
 	server := console.New(console.Options{
 		Config: a.cfg, Prefix: prefix, Access: control, Version: a.o.Version, Log: a.log, Backend: own.backend,
 		Overview: monitor, Shared: control.Authenticates(),
@@ -51,9 +52,9 @@ func (a *app) newConsole(ctx context.Context, control *access.Control, prefix st
 }
 
 // newMonitor samples through the running relay's store, or through fallback while there is none.
-func (a *app) newMonitor(fallback *consoleStore, listed bool) *overview.Monitor {
+func (a *app) newMonitor(in advice.Invocation, fallback *consoleStore, listed bool) *overview.Monitor {
 	return overview.New(overview.Options{
-		Config: a.cfg, Traffic: a.traffic, Relay: a.server.Status, Listed: listed,
+		Config: a.cfg, Traffic: a.traffic, Relay: a.server.Status, Listed: listed, Invocation: in,
 		Connect: func(ctx context.Context) (*sql.DB, error) { return OpenDatabase(ctx, a.cfg.StoreURL(), ExistingFile) },
 		Store: func(ctx context.Context) (store.Queue, error) {
 			if outbox := a.outbox.Load(); outbox != nil {

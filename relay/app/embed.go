@@ -18,6 +18,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/encoder"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 	"github.com/postrider/postrider/relay/kafka"
 )
 
@@ -86,7 +87,7 @@ func Embed(o EmbedOptions) (*Embedded, error) {
 	for _, notice := range loaded.Notices {
 		o.Logger.Info("configuration notice", "notice", notice)
 	}
-	options := Options{Config: &loaded.Config, Logger: o.Logger, Version: moduleVersion()}
+	options := Options{Config: &loaded.Config, Logger: advice.Invocation{}.Logger(o.Logger), Version: moduleVersion()}
 	return &Embedded{
 		options:    options,
 		host:       newHost(options),

@@ -1,14 +1,11 @@
 package app
 
 import (
-	"regexp"
 	"strings"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 )
-
-// moveCommand matches the commands that confirm a move, which a list refuses without --outbox.
-var moveCommand = regexp.MustCompile(`postrider (source resume|source reset|lanes reset)`)
 
 const fixTenantGone = "if the tenant was renamed, it is discovered under its new name\n" +
 	"if it was dropped, its outbox retires by itself\n" +
@@ -21,7 +18,7 @@ func (o *supervised) withListedAdvice(err error) error {
 		return err
 	}
 	adapted := *setup // Some errors are shared between outboxes.
-	adapted.Fix = moveCommand.ReplaceAllString(setup.Fix, "$0 --outbox "+o.cfg.Outbox.Name)
+	adapted.Fix = advice.Invocation{Outbox: o.cfg.Outbox.Name}.Complete(setup.Fix)
 	// A tenant's outbox.table is not its own to change, and a new table would hide the renamed one.
 	if o.arrivals != nil && setup.Kind == relay.SetupNotFound && strings.Contains(setup.Fix, "outbox.table") {
 		adapted.Fix = fixTenantGone

@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 // Waits before an outbox is started again after an error that would have ended a process of its own.
@@ -40,7 +41,7 @@ type supervised struct {
 func (s *supervisor) start(ctx context.Context, outbox roster.Outbox, arrivals *store.Arrivals) *supervised {
 	name := outbox.Outbox.Name
 	options := s.o
-	options.Config, options.Logger, options.Notify = &outbox.Config, ops.OutboxLogger(s.o.Logger, name), nil
+	options.Config, options.Logger, options.Notify = &outbox.Config, advice.Invocation{Outbox: name}.Logger(s.o.Logger.With("outbox", name)), nil
 	a := newApp(options)
 	a.arrivals = arrivals
 	a.processLog, a.wake, a.metricsExposed = s.log, make(wakeups, 1), newLatch()

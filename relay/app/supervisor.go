@@ -107,7 +107,13 @@ func (s *supervisor) supervise(ctx context.Context, server *api.Server) error {
 		return nil
 	}
 	if ctx.Err() != nil {
-		return fmt.Errorf("stopped before the outboxes were drained: %w", context.Cause(ctx))
+		var held []error
+		for _, o := range s.all() {
+			if err := o.heldUp(ctx, o.cfg.Outbox.Name); err != nil {
+				held = append(held, fmt.Errorf("outbox %s: %w", o.cfg.Outbox.Name, err))
+			}
+		}
+		return cmp.Or(errors.Join(held...), fmt.Errorf("stopped before the outboxes were drained: %w", context.Cause(ctx)))
 	}
 	for _, o := range s.all() {
 		if err := o.failure(); err != nil {

@@ -15,8 +15,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/internal/copytopic"
-	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 // Act is what to do with letters.
@@ -89,11 +89,12 @@ func (a *Act) refuse(no *refusals, l *Letter, check *copyCheck) {
 // copyCheck says whether a copy written by the relay can be replayed.
 type copyCheck struct {
 	reason string // why it cannot, or ""
+	at     string // the copy's position
 	retry  string // the command that sends its event from the outbox
 }
 
 func (c *copyCheck) fix() string {
-	return "fix the cause (see postrider deadletters show), then run: " + c.retry + "\nthen discard this record"
+	return "fix the cause (see postrider deadletters show --group GROUP " + c.at + "), then run: " + c.retry + "\nthen discard this record"
 }
 
 // checkCopy returns nil for a consumer's record, and in a discard.
@@ -101,17 +102,16 @@ func (a *Act) checkCopy(l *Letter, r *kgo.Record) *copyCheck {
 	if l.Group != "" || a.Do == Discarded {
 		return nil
 	}
-	c := &copyCheck{reason: a.unpublishable(l), retry: "postrider events retry "}
+	c := &copyCheck{reason: a.unpublishable(l), at: l.Position.String()}
+	in := advice.Invocation{EventID: l.EventID}
 	if a.CheckCopy != nil {
 		reason, outbox := a.CheckCopy(l, r)
-		if c.reason = cmp.Or(c.reason, reason); outbox != "" {
-			c.retry += "--outbox " + shellquote.Word(outbox) + " "
-		}
+		c.reason, in.Outbox = cmp.Or(c.reason, reason), outbox
 	}
 	if c.reason == "" && (headers(r)[headerUnconverted] != "" || slices.Contains(conversionCodes, l.Code)) {
 		c.reason = "lacks the relay's record settings or route, which a replay does not apply"
 	}
-	c.retry += shellquote.Operand(cmp.Or(l.EventID, "EVENT_ID"))
+	c.retry = in.Complete("postrider events retry EVENT_ID")
 	return c
 }
 

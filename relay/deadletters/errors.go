@@ -6,7 +6,10 @@ import (
 	"strings"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/internal/copytopic"
+	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay"
 )
 
@@ -29,7 +32,11 @@ func (t *Topic) explain(err error) error {
 		e.Kind, e.Reason, e.Fix = relay.SetupNotFound, "does not exist", "create it, then try again"
 	case errors.Is(err, kerr.UnknownTopicOrPartition), errors.Is(err, kerr.UnknownTopicID):
 		e.Kind, e.Reason = relay.SetupNotFound, "does not exist"
-		e.Fix = "if no event has been dead-lettered yet, create it before the consumer needs it: kafka-topics.sh --create --topic NAME, or the consumer's Options.CreateTopics\nif the consumer uses a different topic, pass --group NAME or --topic NAME"
+		seeds, _ := t.c.OptValue(kgo.SeedBrokers).([]string)
+		e.Fix = fmt.Sprintf("if no event has been dead-lettered yet, create it before the consumer needs it: "+
+			"kafka-topics.sh --bootstrap-server %s --create --topic %s --config max.message.bytes=%d\nor set the consumer's Options.CreateTopics\n"+
+			"if the consumer uses a different topic, pass --group NAME or --topic NAME",
+			shellquote.Word(strings.Join(seeds, ",")), shellquote.Word(t.name), copytopic.MaxBytes)
 	case errors.Is(err, kerr.InvalidTopicException):
 		e.Kind, e.Reason, e.Fix = relay.SetupUsage, "invalid name: only letters, digits, '.', '_' and '-' are allowed", "correct --group or --topic"
 	case errors.Is(err, kerr.MessageTooLarge) && other:
@@ -48,7 +55,7 @@ func (t *Topic) explain(err error) error {
 		e.Fix = "grant Write on it"
 	case isFenced(err):
 		e.Kind, e.Reason = relay.SetupConflict, "another process started replaying or discarding its records"
-		e.Fix = "check what remains with postrider deadletters list, then try again"
+		e.Fix = "check what remains with postrider deadletters list --group GROUP, then try again"
 	case errors.Is(err, kerr.InvalidRecord):
 		e.Kind, e.Reason, e.Fix = relay.SetupConflict, "is compacted and rejects records without a key", fixCompacted
 	default:
@@ -64,7 +71,7 @@ func isFenced(err error) bool {
 
 func notThere(topic, id string) error {
 	return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "dead-letter record " + id, Reason: "is not in " + topic,
-		Fix: "check postrider deadletters list; old records expire with the topic's retention"}
+		Fix: "check postrider deadletters list --group GROUP; old records expire with the topic's retention"}
 }
 
 // refusals are the reasons why nothing was done, of which the first ones are told.

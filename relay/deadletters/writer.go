@@ -112,7 +112,7 @@ func (w *writer) commit(ctx context.Context, recs []*kgo.Record) error {
 		return nil
 	}
 	// Also one who was overtaken may have been so after the commit.
-	return fmt.Errorf("commit transaction: %w; the outcome is unknown: check postrider deadletters list; it is safe to try again", because(ctx, err))
+	return fmt.Errorf("commit transaction: %w; the outcome is unknown: list the records again to see it; it is safe to try again", because(ctx, err))
 }
 
 // produce begins a transaction and hands the records over. All of them must be acknowledged: the client would commit

@@ -27,7 +27,7 @@ func TestSink_MissingTopicIsNoticedOnceItExists(t *testing.T) {
 		require.Equal(t, "topic "+name+": does not exist", f.Text)
 		require.Contains(t, f.Hint, "kafka-topics.sh --bootstrap-server "+seed+" --create --topic '"+name+"' --partitions 12 --replication-factor ")
 		require.NotContains(t, f.Hint, "{")
-		require.Contains(t, f.Hint, "or set relay.create_topics.partitions and .replication_factor; then run postrider events retry for any events that are already DEAD")
+		require.Contains(t, f.Hint, "or set relay.create_topics.partitions and .replication_factor; then, if events are already DEAD, run postrider events retry --status DEAD")
 		kafkatest.CreateTopic(t, seed, name, 1, nil)
 		require.Eventually(t, func() bool { return kafkatest.Send(t, s, kafkatest.Record(name, "k", "v"))[0].Failure == nil }, kafkatest.HangLimit, 20*time.Millisecond)
 	})

@@ -61,9 +61,9 @@ func (s *tableDriver) explainOpen(err error) error {
 	return nameTable(setup(err, s.config), s.options.Table.Name, s.config)
 }
 
-func (s *tableDriver) open(ctx context.Context) error {
+func (s *tableDriver) open(ctx context.Context) (err error) {
 	o := s.options
-	var err error
+	defer func() { addDeletePrivilege(err, o) }()
 	if s.server, err = probe(ctx, s.config); err != nil {
 		return err
 	}

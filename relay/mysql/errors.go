@@ -90,7 +90,7 @@ func setup(err error, c *driver.Config) error {
 		}
 	case errPluginNotLoaded: // MySQL 8.4 also gives this answer for some unknown users
 		e.Reason = login + " was denied access: wrong user, or its authentication plugin is disabled"
-		e.Fix = "check database.user\nor run ALTER USER … IDENTIFIED WITH caching_sha2_password BY …"
+		e.Fix = "check database.user\nor change the plugin of that user to caching_sha2_password, with ALTER USER"
 	case errNoDatabaseRight:
 		e.Reason = fmt.Sprintf("%s was denied access to database %q", login, c.DBName)
 		account := quote(c.User)
@@ -104,7 +104,7 @@ func setup(err error, c *driver.Config) error {
 	case errHostBlocked, errHostNotAllowed:
 		e.Reason, e.Fix = "rejects connections from this host", "create the user for this host\nor run mysqladmin flush-hosts"
 	case errPasswordExpired:
-		e.Reason, e.Fix = "the password of "+login+" has expired", "ALTER USER … IDENTIFIED BY …"
+		e.Reason, e.Fix = "the password of "+login+" has expired", "set a new one with ALTER USER"
 	case errTLSRequired:
 		e.Kind, e.Reason, e.Fix = relay.SetupUsage, "requires an encrypted connection", "add tls=true to database.url"
 	case errTooManyConnections:
@@ -135,6 +135,13 @@ func setup(err error, c *driver.Config) error {
 
 // unnamedTable is a syntax error, for advice given before the table is known.
 const unnamedTable = "<table>"
+
+// addDeletePrivilege completes the advice for a table that cannot be read, and so cannot be checked any further.
+func addDeletePrivilege(err error, o relay.StoreOptions) {
+	if e := relay.AsSetup(err); e != nil && o.Table.AfterSend == "delete" && !o.ReadOnly {
+		e.Fix = strings.Replace(e.Fix, "GRANT SELECT, UPDATE ON", "GRANT SELECT, UPDATE, DELETE ON", 1)
+	}
+}
 
 // nameTable completes such advice if the table is in the URL's database.
 func nameTable(err error, table string, c *driver.Config) error {

@@ -127,7 +127,7 @@ func (k *keeper) noteRights(ctx context.Context) error {
 		return err
 	}
 	k.warnings = append(k.warnings, fmt.Sprintf("user %q lacks read or write access to %s, so every start rescans sent rows; "+
-		"GRANT SELECT, INSERT, UPDATE ON %s TO %s (if it does not exist: postrider schema apply)",
+		"GRANT SELECT, INSERT, UPDATE ON %s TO %s; -- if it does not exist, run postrider schema apply",
 		k.store.layout.catalog.user, cursorTable, k.cursorTableName(), quote(k.store.layout.catalog.user)))
 	return nil
 }

@@ -42,6 +42,7 @@ func (c *cli) compare(ctx context.Context, o verify.CompareOptions) error {
 	if err != nil {
 		return err
 	}
+	c.suggestAll(result.Notes)
 	if err := c.print(result, func(t *table) { drawComparison(t, result) }); err != nil || result.Proven() {
 		return err
 	}

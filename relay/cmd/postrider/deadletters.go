@@ -253,7 +253,7 @@ func (c *cli) showLetter(cfg *config.Config, found []deadletters.Full, chain ops
 	}
 	err := c.print(doc, func(t *table) { drawLetter(t, cfg, l, chain, payload, doc.text) })
 	if l.State == deadletters.Open && l.Group != "" && len(l.Key) > 0 {
-		c.talk("fix the cause, then run: postrider deadletters replay --group %s --key %s", shellquote.Word(printable(l.Group)), shellquote.Word(printable(string(l.Key))))
+		c.advise("fix the cause, then run: postrider deadletters replay --group %s --key %s", shellquote.Word(l.Group), shellquote.Word(string(l.Key)))
 	}
 	for i := range found[:len(found)-1] {
 		c.talk("earlier dead-letter record for this event: %s (%s)", found[i].Position, found[i].State)

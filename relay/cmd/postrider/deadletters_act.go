@@ -126,7 +126,7 @@ func (a *letterAct) run(ctx context.Context, c *cli, cfg *config.Config, topic *
 		a.flags.explainTopic(c)
 	}
 	if !a.act.DryRun && err == nil && res.Behind > 0 {
-		c.talk("keys are still blocked by %s for later events; replay or discard with --class behind, or see postrider inbox blocked", letters(res.Behind))
+		c.advise("keys are still blocked by %s for later events; replay or discard with --class behind, or see postrider inbox blocked --group GROUP", letters(res.Behind))
 	}
 	return errors.Join(append([]error{err, printed}, res.Absent...)...)
 }

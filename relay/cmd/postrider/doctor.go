@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/ops/doctor"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 )
 
@@ -56,7 +57,7 @@ func (c *cli) doctor(ctx context.Context, o doctor.Options) (err error) {
 	if err := checkDoctorFlags(o); err != nil {
 		return err
 	}
-	c.outbox.topLevel = o.InboxOnly
+	c.outbox.topLevel, o.Invocation = o.InboxOnly, c.invocation()
 	loaded, err := c.loadAll(needDatabase)
 	if err != nil {
 		return err
@@ -105,6 +106,10 @@ func drawDiagnosis(t *table, r *preflight.Report) {
 		t.row(f.ID + ": " + f.Cause)
 		t.row("  evidence", f.Evidence)
 		label := "  fix"
+		if len(f.Fix) > 0 && advice.IsSQL(f.Fix[0]) { // the statement's line is copied whole
+			t.row(label, "run this SQL:")
+			label = ""
+		}
 		for _, step := range f.Fix {
 			t.row(label, step)
 			label = ""

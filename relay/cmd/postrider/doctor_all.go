@@ -50,6 +50,7 @@ func (c *cli) doctorAll(ctx context.Context, loaded *config.Loaded, o doctor.Opt
 		return cmp.Or(diagnosisCode(b.Report)-diagnosisCode(a.Report), len(b.Findings)-len(a.Findings))
 	})
 	shared := o.Capacity.Report(o.Ignore)
+	shared.Complete(o.Invocation)
 	printed := c.print(map[string]any{"outboxes": diagnoses, "shared": shared, "problems": messages(errs)}, func(t *table) {
 		healthy := 0
 		for _, d := range diagnoses {

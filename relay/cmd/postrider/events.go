@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -164,7 +165,7 @@ func (c *cli) whereOrError(r *relay.EventRow) string {
 	if r.Receipt != nil && (r.State == relay.StateSent || r.LastError == "") { // a replay can fail
 		return receipt(r.Receipt)
 	}
-	return c.fit(r.LastError)
+	return c.fit(c.invocation().LastError(r.LastError, r.ID))
 }
 
 func (c *cli) fit(text string) string {
@@ -269,7 +270,7 @@ func (c *cli) showEvent(ctx context.Context, cfg *config.Config, store store.Out
 		if row.Receipt != nil {
 			t.row("receipt", receipt(row.Receipt))
 		}
-		t.row("last error", deref(ops.NullString(row.LastError)))
+		t.row("last error", c.invocation().LastError(cmp.Or(row.LastError, "-"), row.ID))
 		t.row("payload", fmt.Sprintf("%d bytes", len(row.Payload)))
 		if payload {
 			t.row("", doc.text)

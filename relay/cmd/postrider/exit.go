@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 // The exit codes.
@@ -85,7 +86,7 @@ func (e *timeoutError) Error() string {
 }
 
 // report prints each problem in err on one line, with its remedies indented below, and returns the exit code.
-func report(w io.Writer, err error) int {
+func report(w io.Writer, err error, in advice.Invocation) int {
 	if err == nil {
 		return exitDone
 	}
@@ -94,7 +95,7 @@ func report(w io.Writer, err error) int {
 	if errors.As(err, &coded) && coded.err == nil {
 		return code
 	}
-	message := strings.NewReplacer(remedyLayouts(err)...).Replace(err.Error())
+	message := strings.NewReplacer(remedyLayouts(err, in)...).Replace(err.Error())
 	for line := range strings.SplitSeq(strings.TrimRight(message, "\n"), "\n") {
 		if !strings.HasPrefix(line, remedyIndent) {
 			line = "postrider: " + line
@@ -104,11 +105,14 @@ func report(w io.Writer, err error) int {
 	return code
 }
 
-const remedyIndent = "  "
+const (
+	remedyIndent = "  "
+	usagePrefix  = "usage: "
+)
 
 // remedyLayouts returns a pair for each error in err's tree that has remedies: its message, and the same with one
 // remedy per line. Replacing text keeps the context that wrapping errors have added.
-func remedyLayouts(err error) (pairs []string) {
+func remedyLayouts(err error, in advice.Invocation) (pairs []string) {
 	var cause, remedies string
 	var wrapped []error
 	switch e := err.(type) { //nolint:errorlint // visits every error of the tree itself
@@ -123,6 +127,8 @@ func remedyLayouts(err error) (pairs []string) {
 	case config.Problem:
 		remedies, e.Next = e.Next, ""
 		cause = e.Error()
+	case *outboxError:
+		in.Outbox, wrapped = e.outbox, []error{e.err}
 	case config.Problems:
 		for _, p := range e {
 			wrapped = append(wrapped, p)
@@ -133,10 +139,16 @@ func remedyLayouts(err error) (pairs []string) {
 		wrapped = e.Unwrap()
 	}
 	if remedies != "" {
-		pairs = []string{err.Error(), cause + strings.ReplaceAll("\n"+remedies, "\n", "\n"+remedyIndent)}
+		for _, step := range advice.Steps(remedies) {
+			if !strings.HasPrefix(step, usagePrefix) {
+				step = in.Complete(step)
+			}
+			cause += "\n" + remedyIndent + step
+		}
+		pairs = []string{err.Error(), cause}
 	}
 	for _, inner := range wrapped {
-		pairs = append(pairs, remedyLayouts(inner)...)
+		pairs = append(pairs, remedyLayouts(inner, in)...)
 	}
 	return pairs
 }
@@ -250,7 +262,7 @@ func args(check cobra.PositionalArgs) cobra.PositionalArgs {
 		if check(cmd, args) == nil {
 			return nil
 		}
-		err := &usageError{thing: commandName(cmd), reason: "invalid arguments", next: "usage: " + cmd.UseLine()}
+		err := &usageError{thing: commandName(cmd), reason: "invalid arguments", next: usagePrefix + cmd.UseLine()}
 		switch {
 		case len(args) == 0:
 			err.reason = "needs an argument"

@@ -10,19 +10,21 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 func TestReport_PutsEachRemedyOnItsOwnLine(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
 	report(&out, errors.Join(
-		fmt.Errorf("open: %w", &relay.SetupError{Thing: "table t", Reason: "does not exist", Fix: "run BEGIN; CREATE TABLE t\nor set outbox.table"}),
+		fmt.Errorf("open: %w", &relay.SetupError{Thing: "table t", Reason: "does not exist", Fix: "run: BEGIN; CREATE TABLE t\nor set outbox.table"}),
 		config.Problems{{Key: "a", Reason: "unknown key", Next: "did you mean b?"}, {Key: "c", Reason: "is empty"}},
 		&usageError{thing: "--limit", reason: "is too small", next: "raise it"},
 		errors.New("plain; unchanged"),
-	))
+	), advice.Invocation{})
 	require.Equal(t, `postrider: open: table t: does not exist
-  run BEGIN; CREATE TABLE t
+  run:
+  BEGIN; CREATE TABLE t;
   or set outbox.table
 postrider: a: unknown key
   did you mean b?

@@ -76,7 +76,11 @@ func inboxBlockedCommand(c *cli) *cobra.Command {
 				if len(keys) == 0 {
 					c.talk("no blocked keys of group %s in this database", printable(f.group))
 				} else {
-					c.talk("fix the cause, then free a key with: postrider inbox release --group %s --key KEY --reason TEXT", shellquote.Word(printable(f.group)))
+					key := "KEY"
+					if f.key != "" {
+						key = shellquote.Word(f.key)
+					}
+					c.advise("fix the cause, then free a key with: postrider inbox release --group GROUP --key %s --reason TEXT", key)
 				}
 				return err
 			})
@@ -111,7 +115,7 @@ func inboxReleaseCommand(c *cli) *cobra.Command {
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			switch {
 			case r.key == "":
-				return &usageError{thing: "--key", reason: "is required", next: "pass a key from postrider inbox blocked"}
+				return &usageError{thing: "--key", reason: "is required", next: "pass a key from postrider inbox blocked --group GROUP"}
 			case r.audit.Reason == "":
 				return &usageError{thing: "--reason", reason: "is required", next: "say why the key is released"}
 			}
@@ -130,7 +134,7 @@ func inboxReleaseCommand(c *cli) *cobra.Command {
 
 func (r *inboxRelease) run(ctx context.Context, c *cli, cfg *config.Config, g *blocked.Group, keys []blocked.Key) (err error) {
 	if len(keys) == 0 {
-		return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "key " + r.key, Reason: "is not blocked for group " + r.group, Fix: "see postrider inbox blocked"}
+		return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "key " + r.key, Reason: "is not blocked for group " + r.group, Fix: "see postrider inbox blocked --group GROUP"}
 	}
 	selection := blocked.Selection(r.group, keys)
 	doc := struct {

@@ -32,7 +32,7 @@ func keysCommand(c *cli) *cobra.Command {
 	promote := c.keyFileCommand("promote FILE KEY_ID", "Finish a rotation: encrypt with this key", "promote keys.json 1234567890", 2, func(a []string) error {
 		id, err := strconv.ParseUint(a[1], 10, 32)
 		if err != nil {
-			return errors.New("KEY_ID must be a number from postrider keys list")
+			return errors.New("KEY_ID must be a number from postrider keys list " + shellquote.Operand(a[0]))
 		}
 		if err = protect.PromoteEncryptionKey(a[0], uint32(id)); err == nil {
 			c.talk("deploy the file, then restart the writers and relays")
@@ -75,7 +75,7 @@ func keyFileError(err error) error {
 	e := &relay.SetupError{Kind: relay.SetupUsage, Thing: "keys", Reason: err.Error()}
 	switch {
 	case errors.Is(err, fs.ErrExist):
-		e.Kind, e.Fix = relay.SetupConflict, "choose another name, or rotate with postrider keys add"
+		e.Kind, e.Fix = relay.SetupConflict, "choose another name, or rotate with postrider keys add FILE"
 	case errors.Is(err, fs.ErrNotExist):
 		e.Kind, e.Fix = relay.SetupNotFound, "check the path"
 	case errors.Is(err, fs.ErrPermission):

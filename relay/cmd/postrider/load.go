@@ -3,6 +3,7 @@ package main
 import (
 	"errors"
 	"os"
+	"slices"
 	"strings"
 
 	"github.com/spf13/pflag"
@@ -73,6 +74,9 @@ func (c *cli) loadOffline() (*config.Loaded, error) {
 func (c *cli) loadFile(options config.Options) (*config.Loaded, error) {
 	loaded, err := config.Load(options)
 	if err != nil {
+		if problems, ok := errors.AsType[config.Problems](err); ok && options.File == "" {
+			suggestFile(problems, options.Require)
+		}
 		return nil, err
 	}
 	c.stopper.allow(commandGrace)
@@ -80,6 +84,15 @@ func (c *cli) loadFile(options config.Options) (*config.Loaded, error) {
 		c.talk("postrider: %s", notice)
 	}
 	return loaded, nil
+}
+
+// suggestFile names the likeliest cause of a missing setting: the file has it, and was not passed.
+func suggestFile(problems config.Problems, required []string) {
+	for i, p := range problems {
+		if rest, ok := strings.CutPrefix(p.Next, "set it in the file, "); ok && slices.Contains(required, p.Key) {
+			problems[i].Next = "pass the configuration file with -c FILE or POSTRIDER_CONFIG, or set it " + rest
+		}
+	}
 }
 
 // loadConfig reads the configuration of a verb that works on the outbox table; need adds keys to

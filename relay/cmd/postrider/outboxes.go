@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,8 +12,8 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/db"
-	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 // selection is which outboxes of an outboxes list a command works on.
@@ -28,11 +27,6 @@ type selection struct {
 	heading  string          // begins the messages about that outbox, if the output does not name it
 
 	abandoned []db.Problem // the slots of dropped tenants, found by listOutboxes
-}
-
-// suggest makes the commands in a message select the outbox that it is about.
-func (s *selection) suggest(message string) string {
-	return ops.SelectOutbox(cmp.Or(s.visiting, s.name), message)
 }
 
 // forConsumers makes a command and those below it use the top-level settings, unless --outbox is given.
@@ -56,7 +50,7 @@ func (c *cli) loadOutboxes(options config.Options) (*config.Loaded, error) {
 	}
 	if len(loaded.Outboxes()) == 0 {
 		if name != loaded.Outbox.Name {
-			return nil, unknownOutbox([]string{loaded.Outbox.Name})
+			return nil, c.unknownOutbox([]string{loaded.Outbox.Name})
 		}
 		return loaded, nil
 	}
@@ -80,7 +74,7 @@ func (c *cli) loadOutboxes(options config.Options) (*config.Loaded, error) {
 			return outboxes[i].Loaded, err
 		}
 	}
-	return nil, because(c.outbox.ctx, errors.Join(append(problems, unknownOutbox(names))...))
+	return nil, because(c.outbox.ctx, errors.Join(append(problems, c.unknownOutbox(names))...))
 }
 
 func outboxNames(outboxes []roster.Outbox) []string {
@@ -92,7 +86,8 @@ func outboxNames(outboxes []roster.Outbox) []string {
 }
 
 // unknownOutbox suggests no similar name, which is likely to be another tenant's.
-func unknownOutbox(known []string) error {
+func (c *cli) unknownOutbox(known []string) error {
+	c.outbox.name = "" // the suggested command must not repeat it
 	fix := "list them with postrider status"
 	if len(known) > 0 && len(known) <= 10 {
 		fix = "it has: " + strings.Join(known, ", ")
@@ -119,11 +114,11 @@ func (c *cli) listOutboxes(ctx context.Context, loaded *config.Loaded, withEmpty
 	list.Discover(ctx)
 	outboxes, problems := list.List(withEmpty)
 	if all, _ := list.List(true); len(all) > len(outboxes) {
-		c.talk("postrider: %s without the outbox table left out; postrider schema status lists them", number(len(all)-len(outboxes), "tenant"))
+		c.advise("postrider: %s without the outbox table left out; postrider schema status lists them", number(len(all)-len(outboxes), "tenant"))
 	}
 	for _, slot := range list.AbandonedSlots(ctx) {
 		c.outbox.abandoned = append(c.outbox.abandoned, slot.Problem())
-		c.talk("postrider: warning: %s\n  %s", slot.Problem().Evidence, slot.Problem().Fix)
+		c.talk("postrider: warning: %s\n  %s", slot.Problem().Evidence, strings.Join(advice.Steps(slot.Problem().Fix), "\n"+remedyIndent))
 	}
 	slices.SortFunc(outboxes, func(a, b roster.Outbox) int { return strings.Compare(a.Outbox.Name, b.Outbox.Name) })
 	return outboxes, problems
@@ -153,16 +148,25 @@ func (o *outboxErrors) list() (errs []error) {
 		if more := len(o.names[i]) - shown; more > 0 {
 			names += fmt.Sprintf(" and %d more", more)
 		}
-		errs = append(errs, fmt.Errorf("outbox %s: %w", names, err))
+		errs = append(errs, &outboxError{o.names[i][0], fmt.Errorf("outbox %s: %w", names, err)})
 	}
 	return errs
 }
+
+// outboxError is an error whose remedies are for one outbox of a list.
+type outboxError struct {
+	outbox string
+	err    error
+}
+
+func (e *outboxError) Error() string { return e.err.Error() }
+func (e *outboxError) Unwrap() error { return e.err }
 
 // finish prints each error, and ends with the highest of their exit codes.
 func (c *cli) finish(errs []error) error {
 	code := exitDone
 	for _, err := range errs {
-		code = max(code, report(c.errOut, err))
+		code = max(code, report(c.errOut, err, c.invocation()))
 	}
 	if code == exitDone {
 		return nil

@@ -7,10 +7,12 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 	"golang.org/x/sync/errgroup"
 
+	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/share"
@@ -70,11 +72,12 @@ func (c *cli) inTurn(ctx context.Context, withEmpty bool, run func() error) erro
 			fmt.Fprintf(out, "== %s\n", name)
 		}
 		err := run()
-		c.out, c.outbox.heading, results = out, "", append(results, outboxResult{name, printed.Bytes(), errorText(err)})
+		results = append(results, outboxResult{name, printed.Bytes(), c.errorText(err)})
+		c.out, c.outbox.heading, c.outbox.visiting = out, "", ""
 		if errors.Is(err, ops.ErrNoSuchEvent) { // matters only if no outbox has it
 			absent.add(name, err)
 		} else {
-			found = found || errorText(err) == nil
+			found = found || c.errorText(err) == nil
 			failed.add(name, err)
 		}
 	}
@@ -87,12 +90,18 @@ func (c *cli) inTurn(ctx context.Context, withEmpty bool, run func() error) erro
 	return c.finish(errs)
 }
 
-func errorText(err error) *string {
+func (c *cli) errorText(err error) *string {
 	var coded *codeError
 	if err == nil || errors.As(err, &coded) && coded.err == nil {
 		return nil
 	}
-	return ops.NullString(err.Error())
+	text := err.Error()
+	if setup := relay.AsSetup(err); setup != nil {
+		completed := *setup
+		completed.Fix = c.suggest(setup.Fix)
+		text = strings.Replace(text, setup.Error(), completed.Error(), 1)
+	}
+	return ops.NullString(text)
 }
 
 // inspectAll looks at outboxes side by side. They share a few connections for each database.

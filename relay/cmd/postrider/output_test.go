@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 // TestTable_Aligns: columns stand below each other at a terminal, where Chinese takes two places and an accent none.
@@ -47,7 +48,7 @@ func TestOutput_LeavesTheTerminalAlone(t *testing.T) {
 	require.NoError(t, json.Unmarshal(out.Bytes(), &back))
 	require.Equal(t, evil, back)
 	out.Reset()
-	require.Equal(t, exitNotFound, report(&out, &relay.SetupError{Kind: relay.SetupNotFound, Thing: "event " + evil}))
+	require.Equal(t, exitNotFound, report(&out, &relay.SetupError{Kind: relay.SetupNotFound, Thing: "event " + evil}, advice.Invocation{}))
 	require.Contains(t, out.String(), `event a\x1b[2J`)
 }
 

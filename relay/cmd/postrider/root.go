@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/postrider/postrider/relay/internal/text/advice"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 )
 
@@ -25,6 +26,7 @@ type cli struct {
 	timeout time.Duration // --timeout; 0: no limit
 	config  configFlags
 	outbox  selection
+	subject advice.Invocation // the event or group of the command
 
 	stop    context.CancelFunc   // releases the timer of --timeout
 	limited chan context.Context // passes the context with that limit to execute
@@ -44,7 +46,8 @@ func newRoot(c *cli) *cobra.Command {
 		SilenceErrors:     true,
 		SilenceUsage:      true,
 		CompletionOptions: cobra.CompletionOptions{DisableDefaultCmd: true},
-		PersistentPreRunE: func(cmd *cobra.Command, _ []string) error {
+		PersistentPreRunE: func(cmd *cobra.Command, args []string) error {
+			c.noteSubject(cmd, args)
 			err := cmp.Or(c.checkUsage(cmd), c.startTimer(cmd))
 			c.outbox.ctx, c.outbox.changes = cmd.Context(), changesData(cmd)
 			return err
@@ -158,5 +161,5 @@ func (c *cli) stopTimer() {
 
 // talk prints a line for people on stderr.
 func (c *cli) talk(format string, args ...any) {
-	fmt.Fprintln(c.errOut, c.outbox.heading+c.outbox.suggest(fmt.Sprintf(format, args...)))
+	fmt.Fprintln(c.errOut, c.outbox.heading+fmt.Sprintf(format, args...))
 }

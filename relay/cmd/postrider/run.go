@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/ops/preview"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 func runCommand(c *cli) *cobra.Command {
@@ -48,7 +49,7 @@ func runCommand(c *cli) *cobra.Command {
 				return err
 			}
 			cfg, b := &loaded.Config, buildInfo()
-			err = app.Run(cmd.Context(), app.Options{
+			err = app.Run(advice.With(cmd.Context(), c.invocation()), app.Options{
 				Config: cfg, Logger: c.logger(cfg), Version: b.Version, Revision: b.Revision,
 				UntilDrained: untilDrained,
 				Notify: func(state string) {
@@ -68,15 +69,19 @@ func runCommand(c *cli) *cobra.Command {
 	return cmd
 }
 
-// logger writes to stderr in the configured form.
+// logger writes to stderr in the configured form, with complete remedies.
 func (c *cli) logger(cfg *config.Config) *slog.Logger {
+	return c.invocation().Logger(slog.New(c.logHandler(cfg)))
+}
+
+func (c *cli) logHandler(cfg *config.Config) slog.Handler {
 	var level slog.Level
 	_ = level.UnmarshalText([]byte(cfg.Log.Level)) // the configuration was checked
 	o := &slog.HandlerOptions{Level: level}
 	if cfg.Log.Format == "text" || cfg.Log.Format == "auto" && isTerminal(c.errOut) {
-		return slog.New(slog.NewTextHandler(c.errOut, o))
+		return slog.NewTextHandler(c.errOut, o)
 	}
-	return slog.New(slog.NewJSONHandler(c.errOut, o))
+	return slog.NewJSONHandler(c.errOut, o)
 }
 
 // withStore runs f on the configured table, for verbs that repair it; lookStore for those that look at it.
@@ -99,7 +104,7 @@ func (c *cli) onStore(ctx context.Context, role store.Role, f func(*config.Confi
 	}
 	defer func() { _ = outbox.Close() }()
 	if warning := store.WrongMode(ctx, outbox); warning != "" {
-		c.talk("warning: %s", warning)
+		c.advise("warning: %s", warning)
 	}
 	err = f(cfg, outbox)
 	if ctx.Err() == nil {

@@ -33,6 +33,7 @@ func (c *cli) dryRun(ctx context.Context, o preview.Options) error {
 		}
 		return because(ctx, err)
 	}
+	c.suggestAll(r.Notes)
 	if format == "json" {
 		err = printJSON(c.out, r)
 	} else {

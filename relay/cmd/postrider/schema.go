@@ -297,7 +297,7 @@ func schemaStatus(c *cli) *cobra.Command {
 			for _, part := range only {
 				next += " --only " + string(part)
 			}
-			c.talk("the schema is incomplete; next: %s", next)
+			c.advise("the schema is incomplete; next: %s", next)
 			return withCode(exitFindings, nil)
 		},
 	}

@@ -20,12 +20,12 @@ const auditTableName = "outbox_audit"
 // so that deployment scripts keep passing on an older schema or without the CREATE privilege.
 type auditedPlan struct {
 	store.SchemaPlan
-	audit *schema.Layout // nil if the plan creates no outbox
-	talk  func(format string, args ...any)
+	audit  *schema.Layout // nil if the plan creates no outbox
+	advise func(format string, args ...any)
 }
 
 func (c *cli) auditedPlan(loaded *config.Loaded, d outbox.Dialect, flags layoutFlags, only []schema.Part) (p auditedPlan, err error) {
-	p.talk = c.talk
+	p.advise = c.advise
 	if !slices.Contains(only, auditPart) {
 		p.SchemaPlan, err = c.schemaPlan(loaded, d, flags, only)
 	} else if flags != (layoutFlags{}) {
@@ -61,7 +61,7 @@ func (p auditedPlan) Apply(ctx context.Context, db *sql.DB, d outbox.Dialect, on
 		applied = append(applied, auditTableName)
 	}
 	if err != nil && !required && ctx.Err() == nil {
-		p.talk("warning: the optional audit table was not created: %s", printable(err.Error()))
+		p.advise("warning: the optional audit table was not created: %s", printable(err.Error()))
 		return applied, nil
 	}
 	return applied, err
@@ -77,7 +77,7 @@ func (p auditedPlan) Status(ctx context.Context, db *sql.DB, d outbox.Dialect, o
 	state, err := p.SchemaPlan.Status(ctx, db, d, only...)
 	if err == nil && p.audit != nil && state.Complete() {
 		if exists, _ := p.audit.HasAudit(ctx, db, d); !exists {
-			p.talk("repairs are not audited; to add the optional table, run: postrider schema apply --only audit")
+			p.advise("repairs are not audited; to add the optional table, run: postrider schema apply --only audit")
 		}
 	}
 	return state, err

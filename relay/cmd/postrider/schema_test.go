@@ -17,6 +17,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/app"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -91,7 +92,7 @@ func TestSchema_OnServers(t *testing.T) {
 			code, out, errOut := postrider(t, "schema", "status", "--database-url", place, "-o", "json")
 			require.Equal(t, exitFindings, code, errOut)
 			require.Contains(t, out, `"installed": 0`)
-			require.Contains(t, errOut, "next: postrider schema apply")
+			require.Regexp(t, "next: postrider --database-url \\S+ schema apply", errOut)
 
 			code, out, errOut = postrider(t, "schema", "apply", "--database-url", place)
 			require.Equal(t, exitDone, code, errOut)
@@ -240,7 +241,7 @@ func TestSchemaError_ExitCodes(t *testing.T) {
 		exitFailed:     errors.New("something else\nin two lines"),
 	} {
 		var out bytes.Buffer
-		require.Equal(t, code, report(&out, schemaError(err)))
+		require.Equal(t, code, report(&out, schemaError(err), advice.Invocation{}))
 		require.Equal(t, 1, strings.Count(out.String(), "postrider: "), out.String())
 	}
 }

@@ -48,7 +48,7 @@ func sourceShowCommand(c *cli) *cobra.Command {
 				return err
 			}
 			for step := range strings.Lines(st.Recovery()) {
-				c.talk("next: %s", printable(strings.TrimSpace(step)))
+				c.advise("next: %s", printable(strings.TrimSpace(step)))
 			}
 			return withCode(exitFindings, nil)
 		}),
@@ -180,7 +180,7 @@ func sourceDropCommand(c *cli) *cobra.Command {
 			if res.DryRun {
 				t.row("dry run", "nothing was changed")
 			} else {
-				t.row("next", "to poll the table, change relay.after_send and run: postrider lanes reset")
+				t.row("next", c.suggest("to poll the table, change relay.after_send and run: postrider lanes reset"))
 			}
 		})
 	})

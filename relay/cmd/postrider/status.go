@@ -53,9 +53,12 @@ func (c *cli) status(ctx context.Context, cfg *config.Config, store store.Outbox
 		return err
 	}
 	if doc.Warning != nil {
-		c.talk("warning: %v", doc.Warning)
+		c.advise("warning: %v", doc.Warning)
 	}
-	n, relays, list := doc.Outbox, doc.Relays, c.outbox.suggest("postrider events list --status ")
+	if doc.Stalled != nil {
+		doc.Stalled = new(c.suggest(*doc.Stalled))
+	}
+	n, relays, list := doc.Outbox, doc.Relays, c.suggest("postrider events list")+" --status "
 	return c.print(doc, func(t *table) {
 		if doc.Stalled != nil {
 			t.row("stalled", "yes", *doc.Stalled)
@@ -84,7 +87,7 @@ func (c *cli) status(ctx context.Context, cfg *config.Config, store store.Outbox
 			t.row("relay", "none", reason)
 		}
 		for _, r := range relays {
-			t.row("relay", r["state"], relayLine(r))
+			t.row("relay", r["state"], c.suggest(relayLine(r)))
 			if detail, there := r["unmarked_detail"]; there {
 				t.row("unmarked", r["unmarked_events"], fmt.Sprint("cannot mark ", detail))
 			}
@@ -99,7 +102,7 @@ func (c *cli) status(ctx context.Context, cfg *config.Config, store store.Outbox
 			t.row(fmt.Sprint("lane ", l.Lane), names[i], laneLine(l, time.Now()))
 		}
 		if doc.LanesUnknown != nil {
-			t.row("lanes", "unknown", strings.ReplaceAll(*doc.LanesUnknown, "\n", "; "))
+			t.row("lanes", "unknown", c.suggest(strings.ReplaceAll(*doc.LanesUnknown, "\n", "; ")))
 		}
 	})
 }

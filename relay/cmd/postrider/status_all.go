@@ -36,9 +36,11 @@ func (c *cli) statusAll(ctx context.Context, loaded *config.Loaded) error {
 	printed := c.print(map[string]any{"outboxes": statuses, "problems": messages(errs)}, func(t *table) {
 		t.header("OUTBOX", "HEALTH", "WAITING", "FAILED", "DEAD", "OLDEST", "RELAYS", "REASON")
 		for _, s := range statuses {
-			reason := cut(strings.ReplaceAll(*cmp.Or(s.Reason, new("")), "\n", "; "), 200)
+			in := c.invocation()
+			in.Outbox = s.Name
+			reason := in.Complete(cut(strings.ReplaceAll(*cmp.Or(s.Reason, new("")), "\n", "; "), 200))
 			if s.Health == ops.HealthFailing && len(s.StatesToRepair) > 0 {
-				reason += ops.SelectOutbox(s.Name, "; see postrider events list --status "+strings.Join(s.StatesToRepair, ","))
+				reason += in.Complete("; see postrider events list --status " + strings.Join(s.StatesToRepair, ","))
 			}
 			if s.Status == nil {
 				t.row(s.Name, s.Health, "-", "-", "-", "-", "-", reason)

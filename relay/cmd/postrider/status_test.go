@@ -109,7 +109,8 @@ func TestStatus_HintsNameNoOutboxWithoutAList(t *testing.T) {
 	t.Parallel()
 	code, out, errOut := newDesk(t).do(t, "status")
 	require.Zero(t, code, errOut)
-	require.Contains(t, out, "postrider events list --status DEAD")
+	require.Regexp(t, "postrider .*events list --status DEAD", out)
+	require.NotContains(t, out, "--outbox")
 }
 
 // freePort is an address where nobody listens.

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+
+	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 // How long a command may go on after a signal or --timeout.
@@ -50,9 +52,9 @@ func (c *cli) execute(ctx context.Context, root *cobra.Command) int {
 			err = because(cmd.Context(), err)
 		}
 		var message strings.Builder
-		code := report(&message, err)
+		code := report(&message, err, c.invocation())
 		if message.Len() > 0 {
-			fmt.Fprint(c.errOut, c.outbox.suggest(message.String()))
+			fmt.Fprint(c.errOut, message.String())
 		}
 		done <- code
 		c.stopTimer()
@@ -82,7 +84,8 @@ func (c *cli) awaitEnd(done <-chan int, cause error) int {
 // abandon does not depend on stderr, which may be the pipe that blocks the command.
 func abandon(errOut io.Writer, cause error) int {
 	reported := make(chan int, 1)
-	go func() { reported <- report(errOut, fmt.Errorf("exiting with work in progress: %w", cause)) }()
+	err := fmt.Errorf("exiting with work in progress: %w", cause)
+	go func() { reported <- report(errOut, err, advice.Invocation{}) }()
 	select {
 	case <-reported:
 	case <-time.After(time.Second):

@@ -65,6 +65,9 @@ func traceCommand(c *cli) *cobra.Command {
 					return "(" + t.Key + ")"
 				})
 			}
+			for i := range traces {
+				traces[i].Waiting = c.suggest(traces[i].Waiting)
+			}
 			var doc any = traces
 			if o.EventID != "" {
 				doc = traces[0]
@@ -119,10 +122,10 @@ func (c *cli) drawTrace(t *table, trace *verify.Trace) {
 		t.row("created", deref(row.CreatedAt))
 		t.row("sent", deref(row.SentAt))
 		t.row("failed attempts", row.RetryCount)
-		t.row("last error", deref(row.LastError))
+		t.row("last error", c.invocation().LastError(deref(row.LastError), trace.EventID))
 	}
 	if trace.Waiting != "" {
-		t.row("waiting", c.outbox.suggest(trace.Waiting))
+		t.row("waiting", trace.Waiting)
 	}
 	record := trace.Record.State
 	if len(trace.Record.Differences) > 0 {
@@ -142,6 +145,6 @@ func (c *cli) drawTrace(t *table, trace *verify.Trace) {
 		t.row("group "+g.Group, fmt.Sprintf("%s; dead letter: %s; inbox: %s %s", offset, g.DeadLetter, g.Inbox, g.ProcessedAt))
 	}
 	for _, what := range trace.Unseen {
-		t.row("not seen", what)
+		t.row("not seen", c.suggest(what))
 	}
 }

@@ -81,6 +81,7 @@ func (f *verifyFlags) run(ctx context.Context, c *cli) error {
 		if err != nil {
 			return indexAdvice(ctx, err, store, func(t *sqlstore.Admin) string { return t.Columns.CreatedAt })
 		}
+		c.suggestAll(report.Notes)
 		doc := struct {
 			verify.Report
 			Repair *ops.Repair `json:"repair,omitempty"`

@@ -53,7 +53,7 @@ func (v validator) validate(e *relay.Event) *relay.Failure {
 		}
 	}
 	return &relay.Failure{Class: relay.ClassPermanent, Code: "PAYLOAD_INVALID", Text: err.Error(),
-		Hint: hint + ", then run postrider events retry"}
+		Hint: hint + ", then run postrider events retry EVENT_ID"}
 }
 
 // plaintext restores the fields that the writer encrypted. With an error it returns the stored payload, which a

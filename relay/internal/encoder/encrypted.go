@@ -46,7 +46,7 @@ func (c idCheck) validate(e *relay.Event) *relay.Failure {
 	default:
 		return nil
 	}
-	failure.Hint += "; then run postrider events retry"
+	failure.Hint += "; then run postrider events retry EVENT_ID"
 	return failure
 }
 

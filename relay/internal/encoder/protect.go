@@ -49,7 +49,7 @@ func addRules(encoder *relay.Encoder, o protect.Options) (*protect.Protector, er
 		payload, err := p.Apply(e.ID, e.Type, e.Payload)
 		if err != nil {
 			return nil, &relay.Failure{Class: relay.ClassPermanent, Code: "PAYLOAD_NOT_PROTECTED", Text: err.Error(),
-				Hint: "fix the row or protect.rules, then run postrider events retry"}
+				Hint: "fix the row or protect.rules, then run postrider events retry EVENT_ID"}
 		}
 		return payload, nil
 	}

@@ -1,14 +1,18 @@
 package ops
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
+	"net"
 	"slices"
+	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay/internal/broker/topicread"
 )
 
@@ -28,6 +32,7 @@ type OpenTransaction struct {
 	timeout  time.Duration
 
 	watched time.Duration // how long it was seen to stay open
+	broker  string        // any of the cluster, for the suggested command
 }
 
 // AwaitTransactions waits until everything that a topic holds now is committed or aborted, and returns its extents.
@@ -56,7 +61,7 @@ func AwaitTransactions(ctx context.Context, admin *kadm.Client, topic *topicread
 		}
 		// A transaction that began during the wait starts at or after the earlier end.
 		if stable := extents[partition].To; stable < end.Offset {
-			t := OpenTransaction{Topic: topic.Topic, Partition: partition, Offset: stable, producer: -1, watched: limit}
+			t := OpenTransaction{Topic: topic.Topic, Partition: partition, Offset: stable, producer: -1, watched: limit, broker: anyBroker(describe, admin)}
 			t.identify(describe, admin)
 			open = append(open, t)
 		}
@@ -104,6 +109,15 @@ func (t OpenTransaction) OlderThan(ctx context.Context, admin *kadm.Client, age 
 	return listed && first.Err == nil && first.Offset > t.Offset
 }
 
+// anyBroker returns "" if the cluster does not answer.
+func anyBroker(ctx context.Context, admin *kadm.Client) string {
+	brokers, _ := admin.ListBrokers(ctx)
+	if len(brokers) == 0 {
+		return ""
+	}
+	return net.JoinHostPort(brokers[0].Host, strconv.Itoa(int(brokers[0].Port)))
+}
+
 // String describes the transaction within its partition. The id is quoted, because any client can choose it.
 func (t OpenTransaction) String() string {
 	name, age := "a transaction", "over "+t.watched.String()
@@ -131,5 +145,6 @@ func (t OpenTransaction) Fix() string {
 	if t.id == "" {
 		fix += "to see its id, run this again as a user with Read on the topic and Describe on all transactional ids (Kafka 3.0 or later)\n"
 	}
-	return fix + fmt.Sprintf("if it outlasts that timeout, abort it only if this lists it: kafka-transactions.sh --bootstrap-server BROKER find-hanging --topic %s --partition %d", t.Topic, t.Partition)
+	return fix + fmt.Sprintf("if it outlasts that timeout, abort it only if this lists it: kafka-transactions.sh --bootstrap-server %s find-hanging --topic %s --partition %d",
+		shellquote.Word(cmp.Or(t.broker, "BROKER")), t.Topic, t.Partition)
 }

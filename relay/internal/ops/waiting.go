@@ -9,6 +9,7 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 const unconfirmed = store.Unconfirmed
@@ -29,7 +30,8 @@ func WhyWaiting(ctx context.Context, cfg *config.Config, store store.Outbox, row
 	case row.Discarded:
 		return &Waiting{Reason: "discarded", Message: "discarded by an operator; it will not be sent"}, nil
 	case row.State == relay.StateDead:
-		return &Waiting{Reason: "dead", Message: "dead; fix the cause and run postrider events retry, or postrider events discard"}, nil
+		const dead = "dead; fix the cause and run postrider events retry EVENT_ID, or postrider events discard EVENT_ID --reason TEXT"
+		return &Waiting{Reason: "dead", Message: advice.Invocation{EventID: row.ID}.Complete(dead)}, nil
 	case row.Status == unconfirmed:
 		return &Waiting{Reason: "unconfirmed", Message: "it is not known whether the log position has passed this row; see postrider source show"}, nil
 	case row.State == relay.StateUnknown:

@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
 	"github.com/postrider/postrider/relay/internal/drivers"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
@@ -42,22 +43,51 @@ func openLogOnly(ctx context.Context, cfg *config.Config, role Role) (Outbox, er
 		missing, err = table.Missing(ctx)
 	}
 	if len(missing) > 0 {
-		return nil, &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + strings.Join(missing, ", "), Reason: "does not exist or is not accessible",
+		e := &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + strings.Join(missing, ", "), Reason: "does not exist or is not accessible",
 			Fix: "start a relay, or run with this configuration: postrider schema apply"}
+		if role == Check { // MySQL hides the tables that a user may not access
+			if denied := relay.AsSetup(table.CheckPrivileges(ctx)); denied != nil {
+				e.Fix += "\n" + denied.Fix
+			}
+		}
+		return nil, e
 	}
 	if err == nil && role == Check {
-		err = preflight.Run(ctx, []preflight.Check{{ID: "table.privileges", Run: func() error { return table.CheckPrivileges(ctx) }}})
+		err = table.CheckPrivileges(ctx)
 	}
 	if err != nil {
-		return nil, err
+		return nil, withOtherPrivileges(ctx, cfg, table, role, err)
 	}
 	o := options(cfg, role)
 	o.Table = parked.Mapping(o.Table.Name)
 	q, err := openTable(ctx, o)
 	if err != nil {
-		return nil, err
+		return nil, withOtherPrivileges(ctx, cfg, table, role, err)
 	}
 	return &logOnly{marked: marked{q, cfg}, table: q, role: role}, nil
+}
+
+// withOtherPrivileges adds to a permission error what else the first start needs, so that one round of GRANTs is enough.
+func withOtherPrivileges(ctx context.Context, cfg *config.Config, table *parked.Table, role Role, err error) error {
+	if setup := relay.AsSetup(err); setup == nil || setup.Kind != relay.SetupPermission || role != Check && role != Relay {
+		return err
+	}
+	others := []error{table.CheckPrivileges(ctx)}
+	if cfg.Relay.Snapshot != config.SnapshotNever {
+		others = append(others, table.CheckOutbox(ctx))
+	}
+	if role == Relay { // doctor checks the log itself
+		if log, unopened := ChangeLog(ctx, cfg, nil); unopened == nil {
+			others = append(others, log.(cdc.Checker).Check(ctx, true))
+			_ = log.Close()
+		}
+	}
+	for _, other := range others {
+		if setup := relay.AsSetup(other); setup != nil && !strings.Contains(relay.AsSetup(err).Fix, setup.Fix) {
+			err = preflight.Join(err, other)
+		}
+	}
+	return err
 }
 
 // OpenParked connects to the parked table of the configured outbox table, which need not exist.
@@ -178,7 +208,7 @@ func (l *logOnly) OpenLog(ctx context.Context, logger *slog.Logger) (_ *LogReade
 	if r.Table, err = OpenParked(ctx, l.cfg); err != nil {
 		return nil, err
 	}
-	if err = r.CheckPrivileges(ctx); err == nil {
+	if err = withOtherPrivileges(ctx, l.cfg, r.Table, Relay, r.CheckPrivileges(ctx)); err == nil {
 		err = r.excludeMarking(ctx)
 	}
 	if err == nil {

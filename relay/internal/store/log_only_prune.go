@@ -36,7 +36,7 @@ func (l *logOnly) Pruner(_ context.Context, o PruneOptions) (*retention.Pruner, 
 			n, err := l.prunePublished(ctx, o, unrecorded, dryRun)
 			if len(unrecorded) > before {
 				orDiscard(o.Logger).Warn("expired rows are kept because Kafka has no record of them; an UPDATE may have brought them into outbox.where",
-					"rows", len(unrecorded), "fix", "list them with postrider verify, and publish them with postrider events replay")
+					"rows", len(unrecorded), "fix", "list them with postrider verify, and publish them with postrider events replay EVENT_ID")
 			}
 			return n, err
 		}

@@ -76,7 +76,8 @@ func (r *LogReader) checkEntry(ctx context.Context, skipsRows bool) error {
 		return nil
 	}
 	return r.refusal("has unsent events, which a start without a snapshot would skip",
-		"set relay.snapshot: initial, which does not republish sent rows\nto skip them anyway: postrider source reset --no-snapshot")
+		"to carry them over, without republishing sent rows, run: postrider mode apply --set relay.snapshot=initial\n"+
+			"to skip them anyway: postrider source reset --no-snapshot")
 }
 
 func (r *LogReader) hasMarks(ctx context.Context) (bool, error) {

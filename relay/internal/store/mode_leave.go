@@ -15,6 +15,9 @@ import (
 	"github.com/postrider/postrider/relay/kafka"
 )
 
+// asLogOnly is for suggested commands, which get the configuration that the user is changing to.
+const asLogOnly = " --set relay.source=tail --set relay.after_send=leave"
+
 // SourceDrop is the plan or the result of DropSource.
 type SourceDrop struct {
 	Previous  SourceStatus `json:"previous"`
@@ -136,7 +139,7 @@ func (d *departure) plan(ctx context.Context, res *SourceDrop, movesUnsent bool)
 	case st.State == PositionLost:
 		return d.conflict("the log position is lost, so published rows cannot be told from the others", st.Recovery()+d.orForce)
 	case st.parking:
-		return d.conflict("a relay was stopped while it parked events", "let it finish, with the log-only configuration: postrider run --until-drained"+d.orForce)
+		return d.conflict("a relay was stopped while it parked events", "let it finish, with the log-only configuration: postrider run --until-drained"+asLogOnly+d.orForce)
 	}
 	var stuck []string
 	if d.moves, stuck, err = planMoves(ctx, d.queue.SQL(), d.rows, d.next != nil, movesUnsent); err != nil {
@@ -148,7 +151,7 @@ func (d *departure) plan(ctx context.Context, res *SourceDrop, movesUnsent bool)
 			why = ", because they have no row in the outbox table"
 		}
 		return d.conflict(fmt.Sprintf("has parked events that would never be sent%s: %d, such as %q", why, len(stuck), stuck[0]),
-			"with the log-only configuration, retry or discard them (postrider events list), then: postrider run --until-drained"+d.orForce)
+			"with the log-only configuration, retry or discard them (postrider events list"+asLogOnly+"), then: postrider run --until-drained"+asLogOnly+d.orForce)
 	}
 	if d.next != nil && !d.Delete {
 		if d.topics, err = sentRedirects(ctx, d.queue.SQL(), d.rows.SQL()); err != nil {

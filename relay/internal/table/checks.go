@@ -42,6 +42,14 @@ func (c *checks) add(err error) {
 	}
 }
 
+// lacksOnlyPrivileges is also true if there is no problem.
+func (c *checks) lacksOnlyPrivileges() bool {
+	return !slices.ContainsFunc(c.problems, func(err error) bool {
+		setup := relay.AsSetup(err)
+		return setup == nil || setup.Kind != relay.SetupPermission
+	})
+}
+
 // check reports all problems that it can find in one run. unresolved is the error of resolve.
 func (s *Store) check(ctx context.Context, unresolved error, mapped bool) error {
 	c := &checks{ctx: ctx, readOnly: s.options.ReadOnly}
@@ -86,7 +94,7 @@ func (s *Store) checkMapped(c *checks) {
 		c.run("table.types", false, s.checkBackdating)
 		c.run("table.row-security", false, s.checkPolicies)
 	}
-	if len(c.problems) == 0 && !s.hasCompanion {
+	if c.lacksOnlyPrivileges() && !s.hasCompanion {
 		c.run("table.privileges", true, s.ensureCompanion)
 	}
 	s.adviseIndex()

@@ -89,7 +89,7 @@ func (s *Store) ensureCompanion(ctx context.Context) error {
 			return &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + s.companion, Err: failure,
 				Reason: fmt.Sprintf("is needed for retries, but is missing or not accessible, and cannot be created: %v", failure),
 				Fix: "run with this configuration, as a user who may create tables: postrider schema apply\n" +
-					fmt.Sprintf("then GRANT %s ON %s TO %s", privileges, s.companion, s.User)}
+					fmt.Sprintf("then run: GRANT %s ON %s TO %s", privileges, s.companion, s.User)}
 		}
 	}
 	read := "SELECT * FROM " + s.companion

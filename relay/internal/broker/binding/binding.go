@@ -200,6 +200,10 @@ func (g *Guard) refusal(s comparison) error {
 			Reason: "its table is a copy of " + b.Table + ", and has unsent events of that outbox",
 			Fix: "if it is a backup, leave it out with discover.except\n" +
 				"to relay it, delete the rows that it must not publish, then run: postrider lanes reset"}
+	case g.site.MoveCommand != "" && s.Relation != position.Copy && isParkedTableOf(table, b.Table):
+		return &relay.SetupError{Kind: relay.SetupConflict, Thing: "outbox.name " + g.topic.Outbox,
+			Reason: fmt.Sprintf("belongs to %s, which was polled (relay %s); this relay is in log-only mode", b.Table, b.Relay),
+			Fix:    "to change the mode, stop all relays and run: postrider mode apply\nif that is another outbox, give this one a unique outbox.name"}
 	case s.Relation == position.Copy && position.SameNames(b.Table, table):
 		return g.copyRefused(fmt.Sprintf("belongs to %s (relay %s) on a server at another address, and nothing shows that this server has replaced it", b.Table, b.Relay))
 	case b.Table == table:
@@ -208,6 +212,12 @@ func (g *Guard) refusal(s comparison) error {
 		return g.copyRefused(fmt.Sprintf("belongs to %s (relay %s); this relay is on %s", b.Table, b.Relay, table))
 	}
 	return g.boundElsewhere(fmt.Sprintf("belongs to %s (relay %s); this relay is on %s", b.Table, b.Relay, table))
+}
+
+// isParkedTableOf compares two identities. It does not recognize a long name, whose parked table is named with a hash.
+func isParkedTableOf(parked, polled string) bool {
+	i := strings.LastIndex(parked, "_parked")
+	return i >= 0 && position.SameNames(parked[:i]+parked[i+len("_parked"):], polled)
 }
 
 func (g *Guard) copyRefused(reason string) error {
@@ -219,5 +229,6 @@ func (g *Guard) copyRefused(reason string) error {
 func (g *Guard) boundElsewhere(reason string) error {
 	return &relay.SetupError{Kind: relay.SetupConflict, Thing: "outbox.name " + g.topic.Outbox, Reason: reason,
 		Fix: "if that is another outbox, give this one a unique outbox.name\n" +
-			"if this table replaces the other (a rename, a move, a restore) or relay.after_send changed to or from leave, " + control.HintReset}
+			"if relay.after_send changed to or from leave, stop all relays and run: postrider mode apply\n" +
+			"if this table replaces the other (a rename, a move, a restore), " + control.HintReset}
 }

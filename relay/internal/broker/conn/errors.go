@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/broker/settings"
 )
@@ -148,7 +149,8 @@ func (c *Conn) Hint(hint, topic string) string {
 	if principal == settings.Anonymous {
 		hint = "set credentials, or, for every unauthenticated client, " + hint
 	}
+	inQuotes := strings.NewReplacer("'", `'\''`).Replace
 	replicas := min(max(c.Brokers(), 1), 3)
-	return strings.NewReplacer("{replicas}", strconv.Itoa(int(replicas)), "{servers}", strings.Join(c.Config.Seeds, ","), "{topic}", topic,
-		"{principal}", strings.ReplaceAll(principal, "'", `'\''`)).Replace(hint)
+	return strings.NewReplacer("{replicas}", strconv.Itoa(int(replicas)), "{servers}", shellquote.Word(strings.Join(c.Config.Seeds, ",")),
+		"{topic}", inQuotes(topic), "{principal}", inQuotes(principal)).Replace(hint)
 }

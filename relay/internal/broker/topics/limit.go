@@ -25,7 +25,7 @@ type Limit struct {
 // Limit returns the limit for a topic's records.
 func (c *Cache) Limit(t *Info) Limit {
 	if own := c.conn.Config.MaxRequestSize; own > 0 && own < t.MaxBytes {
-		return Limit{own, "client limit", "max.request.size", "raise kafka.max.request.size, restart the relays, then run postrider events retry"}
+		return Limit{own, "client limit", "max.request.size", "raise kafka.max.request.size, restart the relays, then run postrider events retry EVENT_ID"}
 	}
 	if t.MaxBytes > recordsize.Max {
 		return Limit{recordsize.Max, "client limit", "100 MiB per request", "make the event smaller"}

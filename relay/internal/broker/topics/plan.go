@@ -118,7 +118,7 @@ func (p *Planner) place(ctx context.Context, plan *Plan, r *relay.Record) (int32
 		if count := plan.Info.Partitions; n < 0 || n >= count {
 			return 0, &relay.Failure{Class: relay.ClassPermanent, Code: conn.CodePartitionOutOfRange,
 				Text: fmt.Sprintf("topic %s: partition %d does not exist, the topic has %d (0 to %d)", r.Topic, n, count, count-1),
-				Hint: "correct the route's partition, or add partitions, which moves the topic's keys and can reorder their events; then run postrider events retry"}
+				Hint: "correct the route's partition, or add partitions, which moves the topic's keys and can reorder their events; then run postrider events retry EVENT_ID"}
 		}
 		return n, plan.failIfBusy(n)
 	case r.Key != nil:

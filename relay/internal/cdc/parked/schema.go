@@ -114,7 +114,7 @@ func (t *Table) Create(ctx context.Context) ([]string, error) {
 	if err != nil || len(missing) == 0 {
 		return nil, err
 	}
-	if err := t.checkOutbox(ctx); err != nil { // a mistyped outbox.table must leave nothing behind
+	if err := t.CheckOutbox(ctx); err != nil { // a mistyped outbox.table must leave nothing behind
 		return nil, err
 	}
 	ddl := statements(t.dialect, t.options.Table.Name)
@@ -133,7 +133,8 @@ func (t *Table) Create(ctx context.Context) ([]string, error) {
 	return missing, nil
 }
 
-func (t *Table) checkOutbox(ctx context.Context) error {
+// CheckOutbox fails if the outbox table is missing or cannot be read.
+func (t *Table) CheckOutbox(ctx context.Context) error {
 	name, err := db.EngineOf(t.options.URL).QuoteTable(t.options.Table.Name)
 	if err == nil {
 		err = t.exec(ctx, "SELECT 1 FROM "+name+" WHERE 1 = 0")

@@ -137,7 +137,7 @@ func describe(at place, events []Event) Key {
 
 func tooMany() error {
 	return &relay.SetupError{Kind: relay.SetupConflict, Thing: "blocked keys", Reason: fmt.Sprintf("more than %d events are set aside", maxEvents),
-		Fix: "select one key, or replay some with postrider deadletters replay"}
+		Fix: "select one key, or replay some with postrider deadletters replay --group GROUP --key KEY"}
 }
 
 // selects accepts a key as it is, or as a listing shows it.

@@ -12,9 +12,9 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/encoder"
-	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 const (
@@ -35,7 +35,8 @@ type Options struct {
 	Ignore    []string         // findings to report as notes
 	Relays    []map[string]any // as in /api/v1/status; fetched from http.listen if nil
 
-	OwnTopicsOnly bool // the reader may not learn about topics that could be another outbox's
+	Invocation    advice.Invocation // completes the suggested commands
+	OwnTopicsOnly bool              // the reader may not learn about topics that could be another outbox's
 }
 
 type doctor struct {
@@ -137,16 +138,13 @@ func (d *doctor) check(ctx context.Context, id string, run func(context.Context)
 }
 
 func (d *doctor) finish() {
-	var selected string
 	if d.Listed {
-		selected = d.Config.Outbox.Name
+		d.Invocation.Outbox = d.Config.Outbox.Name
 	}
+	d.Complete(d.Invocation)
 	for _, list := range [][]preflight.Finding{d.Findings, d.Notes} {
 		for i := range list {
 			list[i].Cause = cmp.Or(causes[list[i].ID], "the check failed")
-			for j, fix := range list[i].Fix {
-				list[i].Fix[j] = ops.SelectOutbox(selected, fix)
-			}
 		}
 	}
 	kept := d.Findings[:0]

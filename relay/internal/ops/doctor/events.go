@@ -1,10 +1,12 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"strconv"
+	"strings"
 	"time"
 
 	"github.com/postrider/postrider/relay"
@@ -111,9 +113,25 @@ func (d *doctor) stalled(ctx context.Context) error {
 	}
 	verdict, _ := stall.Check(ctx, d.Config, d.box, max(stall.Limit(d.Config), d.MaxAge), stall.Observed{Relays: d.Relays, NoRelay: d.noRelay}) // other checks report errors
 	if verdict != "" {
-		d.Add("events.stalled", verdict, "correct that cause, or restart the relays; events wait in the database meanwhile")
+		d.Add("events.stalled", verdict, d.stallFix(ctx))
 	}
 	return nil
+}
+
+// stallFix offers a restart only if the database shows no obstacle, which would outlast it.
+func (d *doctor) stallFix(ctx context.Context) string {
+	const meanwhile = "events wait in the database meanwhile"
+	work, _ := d.box.Work(ctx) // other checks report errors
+	for _, w := range work {
+		if w.Obstacle != "" {
+			_, fix, _ := strings.Cut(w.Obstacle, "\n")
+			return cmp.Or(fix, "correct that cause") + "\nthe relay then continues by itself; " + meanwhile
+		}
+	}
+	if d.noRelay {
+		return fixRun
+	}
+	return "correct that cause, or restart the relays; " + meanwhile
 }
 
 func (d *doctor) abandoned(ctx context.Context) error {

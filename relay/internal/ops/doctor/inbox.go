@@ -18,7 +18,7 @@ func (d *doctor) inbox(ctx context.Context) error {
 		if d.InboxOnly {
 			d.Add("inbox.table", missing, "if the consumer has run before, correct database.url or grant this user SELECT on both\nfor a new consumer: postrider schema apply --only inbox")
 		} else {
-			d.Skip(missing+"; run postrider doctor --inbox on each consumer's database", "inbox.growing", "duplicates.inbox-key")
+			d.Skip(missing+"; run postrider doctor --inbox --database-url URL on each consumer's database", "inbox.growing", "duplicates.inbox-key")
 		}
 		return nil
 	}

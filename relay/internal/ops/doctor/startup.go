@@ -31,23 +31,23 @@ func (d *doctor) openStore(ctx context.Context) error {
 
 func (d *doctor) released(ctx context.Context) error { return store.CheckMode(ctx, d.box) }
 
-// advice splits a store's warning or notice from the statement that it recommends.
-var advice = regexp.MustCompile(`^(.*?)[:;] (?:consider: )?((?:` + db.BlocksWriters + `)?(CREATE|GRANT|ALTER) .*?)(?: \((if .*)\))?$`)
+// recommendation splits a store's warning or notice from the statement that it recommends.
+var recommendation = regexp.MustCompile(`^(.*?)[:;] (?:consider: )?((?:` + db.BlocksWriters + `)?(CREATE|GRANT|ALTER) .*)$`)
 
 func (d *doctor) tableWarnings() {
 	for _, notice := range d.store.Notices() {
-		if m := advice.FindStringSubmatch(notice); m != nil && m[3] == "CREATE" {
+		if m := recommendation.FindStringSubmatch(notice); m != nil && m[3] == "CREATE" {
 			d.Add("table.index", m[1], m[2])
 		}
 	}
 	for _, warning := range d.store.Warnings() {
-		switch m := advice.FindStringSubmatch(warning); {
+		switch m := recommendation.FindStringSubmatch(warning); {
 		case m == nil:
 			d.Note("table.warning", warning)
 		case strings.HasPrefix(strings.TrimPrefix(m[2], db.BlocksWriters), "CREATE INDEX"):
 			d.Add("table.index", m[1], m[2])
 		case m[3] == "GRANT":
-			d.Add("table.privileges", m[1], m[2]+"\n"+m[4])
+			d.Add("table.privileges", m[1], strings.Replace(m[2], "; -- ", "\n", 1))
 		default:
 			d.Add("table.warning", m[1], m[2])
 		}

@@ -14,9 +14,10 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
-// Options configures a Monitor. All fields but Listed are required.
+// Options configures a Monitor. All fields but Listed and Invocation are required.
 type Options struct {
 	Config  *config.Config
 	Traffic *Traffic
@@ -25,6 +26,8 @@ type Options struct {
 	Store   func(context.Context) (store.Queue, error)
 	Connect func(context.Context) (*sql.DB, error) // see doctor.Options
 	Listed  bool                                   // likewise
+
+	Invocation advice.Invocation // likewise
 }
 
 // Overview is the state of an outbox. Its JSON form is public. Parts that do not apply are nil.

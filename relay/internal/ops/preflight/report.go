@@ -3,9 +3,9 @@ package preflight
 
 import (
 	"slices"
-	"strings"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 // Finding is one observation. Its JSON form and its ids are public.
@@ -48,7 +48,22 @@ func (r *Report) Add(id, evidence, fix string) {
 func (r *Report) Note(id, evidence string) { r.Notes = append(r.Notes, newFinding(id, evidence, "")) }
 
 func newFinding(id, evidence, fix string) Finding {
-	return Finding{ID: id, Evidence: evidence, Fix: strings.FieldsFunc(fix, func(r rune) bool { return r == '\n' })}
+	return Finding{ID: id, Evidence: evidence, Fix: advice.Steps(fix)}
+}
+
+// Complete completes the suggested commands. Notes and skipped checks have theirs within the text.
+func (r *Report) Complete(in advice.Invocation) {
+	for _, f := range slices.Concat(r.Findings, r.Notes) {
+		for i, step := range f.Fix {
+			f.Fix[i] = in.Complete(step)
+		}
+	}
+	for i, n := range r.Notes {
+		r.Notes[i].Evidence = advice.EndSQL(in.Complete(n.Evidence))
+	}
+	for i, s := range r.Skipped {
+		r.Skipped[i].Reason = advice.EndSQL(in.Complete(s.Reason))
+	}
 }
 
 // Skip records checks that could not run.

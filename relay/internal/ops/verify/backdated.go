@@ -9,7 +9,7 @@ import (
 )
 
 const undatedNote = "some events count as expired by their record.timestamp, and no column says when they were sent; " +
-	"if that was recently, raise the topic's retention.ms and run postrider events replay"
+	"if that was recently, raise the topic's retention.ms and run postrider verify --repair"
 
 // sentAt returns the latest time that a sent row shows, in milliseconds, and whether it is that of the sending.
 func (c *Checker) sentAt(row *relay.EventRow) (millis int64, exact bool) {

@@ -188,6 +188,14 @@ func (e Expiry) DeleteNext(ctx context.Context, after string, count int) (delete
 	return deleted, last, err
 }
 
+// grantee returns the user as GRANT needs it, or a placeholder.
+func (e Expiry) grantee(ctx context.Context) string {
+	if rows, err := e.a.Query(ctx, "SELECT CURRENT_USER"); err == nil && len(rows) == 1 {
+		return e.a.DB().Grantee(rows[0][0].String)
+	}
+	return "relay_user"
+}
+
 func (e Expiry) delete(ctx context.Context, statement string, args []any) (int64, error) {
 	n, err := e.a.Exec(ctx, statement, args...)
 	if err == nil {
@@ -196,7 +204,7 @@ func (e Expiry) delete(ctx context.Context, statement string, args []any) (int64
 	refused := &relay.SetupError{Thing: "table " + e.a.Name, Reason: "cannot delete expired rows: " + err.Error(), Err: err}
 	switch e.a.SQLState(err) {
 	case "42501":
-		refused.Kind, refused.Fix = relay.SetupPermission, "GRANT DELETE ON "+e.a.Name+" to this user"
+		refused.Kind, refused.Fix = relay.SetupPermission, "GRANT DELETE ON "+e.a.Name+" TO "+e.grantee(ctx)
 	case "23503", "23001":
 		refused.Kind, refused.Fix = relay.SetupConflict, "to keep the referenced events, turn retention off or raise retention.sent\n"+
 			"to delete them and keep the referencing rows, declare the foreign key ON DELETE SET NULL"

@@ -27,7 +27,7 @@ func TestConsumer_MissingTopics(t *testing.T) {
 		err := r.Ready()
 		return err != nil && strings.Contains(err.Error(), "topic nowhere") && strings.Contains(err.Error(), "topic grave")
 	})
-	require.ErrorContains(t, r.Ready(), "kafka-topics.sh --create --topic nowhere")
+	require.Regexp(t, `kafka-topics.sh --bootstrap-server \S+:\d+ --create --topic nowhere`, r.Ready().Error())
 	require.ErrorContains(t, r.Ready(), "Options.CreateTopics")
 	w.produce(w.events(0, 0, 3, "a")...)
 	w.await("what can be applied is", func() bool { return len(w.effects("a")) == 3 })

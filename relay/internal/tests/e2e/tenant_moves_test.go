@@ -75,9 +75,9 @@ func TestTenants_FirstCommandPrintedAfterALogOnlyRenameResumesTheTenant(t *testi
 		r.await("an error", func() bool {
 			return strings.Contains(relay.stderr.String(), `the others continue","outbox":"`+after.name)
 		})
-		printed := regexp.MustCompile(`postrider ((source|lanes) [-\w ]+)`).FindStringSubmatch(relay.stderr.String())
+		printed := regexp.MustCompile(`postrider (--outbox [-\w]+ (source|lanes) [-\w ]+)`).FindStringSubmatch(relay.stderr.String())
 		require.NotNil(t, printed, relay.stderr.String())
-		require.Equal(t, "source resume --outbox "+after.name, printed[1], relay.stderr.String())
+		require.Equal(t, "--outbox "+after.name+" source resume", printed[1], relay.stderr.String())
 		r.ok(append(strings.Fields(printed[1]), "--yes")...)
 		r.await("the later events", func() bool { return len(before.records())+len(after.records()) >= 8 })
 		require.Equal(t, want, followedBy(before.published(), after.published()))

@@ -1,0 +1,103 @@
+package main
+
+import (
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/spf13/cobra"
+
+	"github.com/postrider/postrider/internal/shellquote"
+	"github.com/postrider/postrider/relay/internal/text/advice"
+)
+
+// invocation returns what the commands that this one suggests need to reach the same outbox.
+func (c *cli) invocation() advice.Invocation {
+	in := c.subject
+	add := func(name, value string) { in.Config = append(in.Config, advice.Flag{Name: name, Value: value}) }
+	switch file := c.config.file; {
+	case file == "-" || strings.HasPrefix(file, "/dev/"): // a pipe cannot be read again
+		add("-c", "FILE")
+	case file != "":
+		add("-c", shellquote.Word(file))
+	}
+	for _, entry := range c.config.set {
+		if key, value, ok := strings.Cut(entry, "="); ok && settingName.MatchString(key) {
+			add("--set", key+"="+c.shown(key, value))
+		}
+	}
+	if url := c.config.databaseURL; url != "" {
+		add("--database-url", c.shown(needDatabase, url))
+	}
+	if servers := c.config.bootstrapServers; servers != "" {
+		add("--bootstrap-servers", c.shown(needKafka, servers))
+	}
+	if c.outbox.name != "" {
+		add("--outbox", shellquote.Word(c.outbox.name))
+	}
+	in.Outbox = c.outbox.visiting
+	return in
+}
+
+// noteSubject remembers the consumer group or the one event that a command is about.
+func (c *cli) noteSubject(cmd *cobra.Command, args []string) {
+	if !c.outbox.topLevel {
+		if len(args) == 1 && strings.Contains(cmd.Use, "EVENT_ID") {
+			c.subject.EventID = args[0]
+		}
+		return
+	}
+	for _, name := range []string{"group", "topic"} {
+		if value, _ := cmd.Flags().GetString(name); value != "" {
+			c.subject.Group = append(c.subject.Group, advice.Flag{Name: "--" + name, Value: shellquote.Word(value)})
+		}
+	}
+}
+
+var (
+	settingName  = regexp.MustCompile(`^[\w.-]+$`)
+	variableName = regexp.MustCompile(`^[A-Za-z]\w*$`)
+	// plainURL matches only database URLs that cannot hold a secret.
+	plainURL = regexp.MustCompile(`^(sqlite:[^?@]+|[a-z]+://([\w.-]+@)?((\[[\da-f:]+\]|[\w.-]+)(:\d+)?(,[\w.-]+(:\d+)?)*)?(/[\w.-]*)?` +
+		`(\?((sslmode|sslrootcert|tls|host|port|user|search_path|target_session_attrs)=[\w./,-]*&?)+)?)$`)
+	soundsSecret = regexp.MustCompile(`(?i)pass|pwd|secret|token|jaas|credential|assertion|license|user\.info|[@?\n]`)
+	// These sections describe tables and records, so "key" means a message key there, and braces a template.
+	plainSection = regexp.MustCompile(`^(outbox|record|relay|retention|routes|topic)(\.|$)`)
+)
+
+func maybeSecret(key, value string) bool {
+	if key == needDatabase {
+		return !plainURL.MatchString(value)
+	}
+	return soundsSecret.MatchString(key+" "+value) ||
+		!plainSection.MatchString(key) && (strings.Contains(strings.ToLower(key), "key") || strings.Contains(value, "{"))
+}
+
+// shown quotes a setting's value. In place of one that may be a secret it returns the variable that holds it, or else
+// a placeholder: without the flag, the command could reach another database.
+func (c *cli) shown(key, value string) string {
+	if value == "" || !maybeSecret(key, value) {
+		return shellquote.Word(value)
+	}
+	for _, entry := range c.environ {
+		if name, held, _ := strings.Cut(entry, "="); held == value && variableName.MatchString(name) {
+			return `"$` + name + `"`
+		}
+	}
+	return strings.ToUpper(strings.NewReplacer(".", "_", "-", "_").Replace(key))
+}
+
+// suggest completes the commands in a text. User data in it must be quoted.
+func (c *cli) suggest(text string) string { return advice.EndSQL(c.invocation().Complete(text)) }
+
+// suggestAll completes the notes of a report in place.
+func (c *cli) suggestAll(notes []string) {
+	for i, note := range notes {
+		notes[i] = c.suggest(note)
+	}
+}
+
+// advise is talk for a line with a remedy.
+func (c *cli) advise(format string, args ...any) {
+	c.talk("%s", c.suggest(fmt.Sprintf(format, args...)))
+}

@@ -1,0 +1,84 @@
+package advice
+
+import (
+	"bytes"
+	"log/slog"
+	"strconv"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/internal/shellquote"
+)
+
+var withFile = Invocation{Config: []Flag{{"-c", "p.yaml"}}}
+
+func TestCommandsAreCompleted(t *testing.T) {
+	in := Invocation{Config: []Flag{{"-c", "p.yaml"}, {"--set", "retention.sent=1d"}}, Outbox: "a", EventID: "it's", Group: []Flag{{"--topic", "t"}}}
+	const start = "postrider -c p.yaml --set retention.sent=1d "
+	for text, want := range map[string]string{
+		"run postrider schema apply":                                 "run " + start + "schema apply",
+		"the relay's (postrider status), then postrider lanes reset": "the relay's (" + start + "status), then " + start + "--outbox a lanes reset",
+		"postrider lanes reset and postrider run --until-drained":    start + "--outbox a lanes reset and " + start + "run --until-drained",
+		"postrider events retry EVENT_ID --to-topic NAME, or":        start + `--outbox a events retry 'it'\''s' --to-topic NAME, or`,
+		"postrider events list --status FAILED,DEAD, then":           start + "--outbox a events list --status FAILED,DEAD, then",
+		"postrider prune --dry-run --set retention.sent=7d":          "postrider -c p.yaml --outbox a prune --dry-run --set retention.sent=7d",
+		"postrider trace EVENT_ID --all-outboxes finds it":           start + `trace 'it'\''s' --all-outboxes finds it`,
+		"postrider --outbox b verify":                                start + "--outbox b verify",
+		"postrider deadletters list --group GROUP; x":                start + "deadletters list --topic t; x",
+		"postrider inbox blocked --group 'a; postrider run'":         start + "inbox blocked --group 'a; postrider run'",
+	} {
+		assert.Equal(t, want, in.Complete(text))
+	}
+	for _, text := range []string{
+		"postrider stopped", "postrider: events e1", "postrider config init", "postrider keys list", "see postrider events list --help",
+		"postrider run --dry-run -c new.yaml", "topic a.postrider status", `event "x postrider run" failed`, "postrider -c p.yaml run",
+	} {
+		assert.Equal(t, text, in.Complete(text))
+	}
+	assert.Equal(t, "postrider events retry --to-topic NAME -- --all", Invocation{EventID: "--all"}.Complete("postrider events retry EVENT_ID --to-topic NAME"))
+	chosen := Invocation{Config: []Flag{{"--outbox", "a"}}, Outbox: "a"}
+	assert.Equal(t, "postrider --outbox a doctor, postrider --outbox a verify", chosen.Complete(chosen.Complete("postrider doctor, postrider verify")))
+}
+
+func TestOnlyTheRelaysOwnRetryIsCompletedInAStoredError(t *testing.T) {
+	for _, stored := range []string{"(then run postrider events retry)", "(then run postrider events retry EVENT_ID)"} {
+		assert.Equal(t, "(then run postrider -c p.yaml events retry 'e 1')", withFile.LastError(stored, "e 1"))
+	}
+	for _, stored := range []string{"run postrider source drop --yes", "(run postrider events retry --status FAILED --yes)"} {
+		assert.Equal(t, stored, withFile.LastError(stored, "e1"))
+	}
+}
+
+func TestStatementsGetALineAndASemicolon(t *testing.T) {
+	assert.Equal(t, []string{
+		"ALTER ROLE r REPLICATION;", "or, if it is gone:", "DROP PUBLICATION p; CREATE PUBLICATION p;", "SET GLOBAL a = 1; -- also in the file",
+		"GRANT x ON y TO z;", "grant this user SELECT on it", "postrider trace 'a: DROP TABLE t'",
+	}, Steps("ALTER ROLE r REPLICATION\nor, if it is gone: DROP PUBLICATION p; CREATE PUBLICATION p\nSET GLOBAL a = 1; -- also in the file\n"+
+		"GRANT x ON y TO z;\n\ngrant this user SELECT on it\npostrider trace 'a: DROP TABLE t'"))
+	assert.Equal(t, "slow; CREATE INDEX i ON t (c);", EndSQL(EndSQL("slow; CREATE INDEX i ON t (c)")))
+	assert.Equal(t, "denied; GRANT x ON y TO z; then start again", EndSQL("denied; GRANT x ON y TO z; then start again"))
+}
+
+func TestLogLinesAreCompletedWithTheirEvent(t *testing.T) {
+	var out bytes.Buffer
+	log := Invocation{Outbox: "a"}.Logger(withFile.Logger(slog.New(slog.NewJSONHandler(&out, nil)))).With("relay", "r")
+	log.Error("dead", "event_id", "e1", "error", "topic postrider run", "hint", "run postrider events retry EVENT_ID")
+	require.Contains(t, out.String(), `"error":"topic postrider run","hint":"run postrider -c p.yaml --outbox a events retry e1"`)
+}
+
+func FuzzUserTextStaysOneArgument(f *testing.F) {
+	for _, id := range []string{"e1", "a postrider run", "'; rm x", "-x postrider run", "a\npostrider run", `"`, "x: DROP TABLE t", "$1"} {
+		f.Add(id)
+	}
+	f.Fuzz(func(t *testing.T, id string) {
+		if id == "" {
+			return
+		}
+		first := Invocation{EventID: id}.Complete("event " + strconv.Quote(id) + ": postrider events retry EVENT_ID")
+		want := "event " + strconv.Quote(id) + ": postrider -c p.yaml events retry " + shellquote.Operand(id)
+		require.Equal(t, want, withFile.Complete(strings.Join(Steps(first), "\n")))
+	})
+}

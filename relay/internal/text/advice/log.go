@@ -1,0 +1,51 @@
+package advice
+
+import (
+	"context"
+	"log/slog"
+)
+
+// Logger returns a logger that completes the remedies in its lines, each with the line's event_id.
+func (in Invocation) Logger(log *slog.Logger) *slog.Logger {
+	return slog.New(handler{log.Handler(), in})
+}
+
+type handler struct {
+	slog.Handler
+	in Invocation
+}
+
+func (h handler) Handle(ctx context.Context, r slog.Record) error {
+	in, aboutEvent := h.in, false
+	for a := range r.Attrs {
+		if a.Key == "event_id" {
+			in.EventID, aboutEvent = a.Value.String(), true
+		}
+	}
+	out := slog.NewRecord(r.Time, r.Level, r.Message, r.PC)
+	for a := range r.Attrs {
+		if a.Value.Kind() == slog.KindString && holdsRemedy(a.Key, aboutEvent) {
+			a.Value = slog.StringValue(EndSQL(in.Complete(a.Value.String())))
+		}
+		out.AddAttrs(a)
+	}
+	return h.Handler.Handle(ctx, out)
+}
+
+func holdsRemedy(key string, aboutEvent bool) bool {
+	switch key {
+	case "hint", "fix", "advice", "warning", "notice":
+		return true
+	case "error": // An event's error may repeat its contents, and its remedy is in the hint.
+		return !aboutEvent
+	}
+	return false
+}
+
+func (h handler) WithAttrs(attrs []slog.Attr) slog.Handler {
+	return handler{h.Handler.WithAttrs(attrs), h.in}
+}
+
+func (h handler) WithGroup(name string) slog.Handler {
+	return handler{h.Handler.WithGroup(name), h.in}
+}
