@@ -117,7 +117,7 @@ func TestSchema_OnServers(t *testing.T) {
 			execute(t, db, "ALTER TABLE outbox_events DROP COLUMN kafka_offset")
 			code, _, errOut = postrider(t, "schema", "apply", "--database-url", place)
 			require.Equal(t, exitConflict, code, errOut)
-			require.Regexp(t, `(?s)schema: table outbox_events lacks kafka_offset\n.*: ALTER TABLE outbox_events ADD COLUMN kafka_offset BIGINT\n`, errOut)
+			require.Regexp(t, `(?s)schema: table outbox_events lacks kafka_offset\n.*\n  ALTER TABLE outbox_events ADD COLUMN kafka_offset BIGINT;\n`, errOut)
 		})
 	}
 }

@@ -229,6 +229,6 @@ func (g *Guard) copyRefused(reason string) error {
 func (g *Guard) boundElsewhere(reason string) error {
 	return &relay.SetupError{Kind: relay.SetupConflict, Thing: "outbox.name " + g.topic.Outbox, Reason: reason,
 		Fix: "if that is another outbox, give this one a unique outbox.name\n" +
-			"if relay.after_send changed to or from leave, stop all relays and run: postrider mode apply\n" +
-			"if this table replaces the other (a rename, a move, a restore), " + control.HintReset}
+			"if this table replaces the other (a rename, a move, a restore), " + control.HintReset + "\n" +
+			"if relay.after_send changed to or from leave, stop all relays and run: postrider mode apply"}
 }

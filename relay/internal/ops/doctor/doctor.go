@@ -59,7 +59,7 @@ func Run(ctx context.Context, o Options) (*preflight.Report, error) {
 	d := &doctor{Options: o, Report: preflight.NewReport(), dialect: store.Dialect(o.Config), hasPosition: store.LogPosition.RuledOut(o.Config) == nil}
 	connected := d.check(ctx, "database.connection", func(ctx context.Context) (err error) {
 		d.db, err = o.Connect(ctx)
-		return err
+		return d.withTableGrant(ctx, err)
 	})
 	if connected {
 		defer func() { _ = d.db.Close() }()

@@ -29,6 +29,21 @@ func (d *doctor) openStore(ctx context.Context) error {
 	return err
 }
 
+// withTableGrant replaces a refused connection's GRANT with the relay's, which names the table and what it needs.
+func (d *doctor) withTableGrant(ctx context.Context, refused error) error {
+	if setup := relay.AsSetup(refused); setup == nil || d.InboxOnly || !strings.Contains(setup.Fix, "GRANT SELECT") {
+		return refused
+	}
+	outbox, err := store.Open(ctx, d.Config, store.Check)
+	if err == nil {
+		_ = outbox.Close()
+	}
+	if relay.AsSetup(err) == nil {
+		return refused
+	}
+	return err
+}
+
 func (d *doctor) released(ctx context.Context) error { return store.CheckMode(ctx, d.box) }
 
 // recommendation splits a store's warning or notice from the statement that it recommends.

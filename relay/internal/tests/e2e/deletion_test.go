@@ -40,7 +40,7 @@ func TestConfigInit_KeepsHistoryUntilRetentionIsSet(t *testing.T) {
 		r.ok("run", "-c", "postrider.yaml", "--until-drained")
 		require.Equal(t, want, r.published())
 		require.Equal(t, 153, r.count("TRUE"))
-		require.Contains(t, r.refusal(3, "doctor", "-c", "postrider.yaml"), "postrider prune --dry-run")
+		require.Contains(t, r.refusal(3, "doctor", "-c", "postrider.yaml"), "postrider -c postrider.yaml prune --dry-run")
 
 		_, stderr, code := r.run("run", "-c", "postrider.yaml", "--until-drained", "--set", "retention.sent=7d")
 		require.Zero(t, code)

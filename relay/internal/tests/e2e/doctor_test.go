@@ -67,7 +67,7 @@ func (r *rig) cures(want string, args ...string) {
 	for _, m := range each(`--add-config max.message.bytes=(\d+)`) {
 		r.limitRecords(m[1])
 	}
-	for _, m := range each(`(?:^|: )postrider ((run|events|prune|inbox|schema).*)`) {
+	for _, m := range each(`(?:^|: )postrider ((?:--set \S+ )*(run|events|prune|inbox|schema).*)`) {
 		unattended := map[string]string{"run": " --until-drained", "events": " --yes", "prune": " --yes"}[m[2]]
 		r.ok(strings.Fields(strings.NewReplacer("TOPICS", r.name+".expiring", "--dry-run", "").Replace(m[1]) + unattended)...)
 	}
@@ -145,13 +145,13 @@ func TestDoctor_BacklogOfBlockedKeysAsksForARepairNotARelay(t *testing.T) {
 	r.ownTable()
 	r.insert(3, 1)
 	r.exec("UPDATE outbox_events SET created_at = " + r.inYear(2020))
-	require.Contains(t, r.finds("events.stalled"), "postrider run")
+	require.Contains(t, r.finds("events.stalled"), "postrider --set http.listen=off run")
 	r.exec("UPDATE outbox_events SET status = 'DEAD' WHERE id = 1")
 	fixes := r.finds("events.stalled events.dead")
 	require.Contains(t, fixes, "--status FAILED,DEAD")
-	require.NotContains(t, fixes, "postrider run")
+	require.NotContains(t, fixes, "postrider --set http.listen=off run")
 	r.exec("UPDATE outbox_events SET status = 'SENDING', updated_at = created_at, next_retry_at = created_at WHERE id = 2")
-	require.NotContains(t, r.finds("events.abandoned events.dead", "--ignore", "events.stalled"), "postrider run", "no relay reclaims it behind the dead event")
+	require.NotContains(t, r.finds("events.abandoned events.dead", "--ignore", "events.stalled"), "postrider --set http.listen=off run", "no relay reclaims it behind the dead event")
 }
 
 func TestDoctor_MappedAndPartitionedTables(t *testing.T) {
@@ -265,8 +265,7 @@ func TestDoctor_LogOnlyCreatesNothing(t *testing.T) {
 			r.set("relay.after_send", "mark")
 			report, ids, _ := r.diagnose()
 			require.Subset(t, ids, []string{"log.slot", "table.mode"})
-			_, drop, _ := strings.Cut(report.Findings[0].Fix[1], ": ")
-			r.exec(drop)
+			r.exec(report.Findings[0].Fix[2])
 			r.set("relay.after_send", "leave")
 			r.finds("log.position")
 		}

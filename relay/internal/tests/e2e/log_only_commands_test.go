@@ -276,7 +276,7 @@ func TestModeChangesAfterAKillAndDuringWrites(t *testing.T) {
 		r.await("the records", func() bool { return len(r.records()) == 20 })
 		killed.kill()
 		r.exec("ALTER TABLE outbox_events DROP CONSTRAINT no_marks")
-		r.refuses("lanes reset", "run", "--until-drained", snapshot)
+		r.refuses("mode apply", "run", "--until-drained", snapshot)
 		require.EqualValues(t, 20, r.result("lanes", "reset", "--yes")["unmarked"])
 		want = followedBy(want, r.insert(20, 3))
 		r.drain(snapshot)

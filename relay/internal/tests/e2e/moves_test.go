@@ -203,7 +203,7 @@ func TestDoctor_GivesTheOrderOfAnUpgradeInLogOnlyMode(t *testing.T) {
 		r.ownTable()
 		report, _, _ := r.diagnose()
 		require.Equal(t, r.isPostgres(), slices.ContainsFunc(report.Notes, func(f preflight.Finding) bool {
-			return f.ID == "log.upgrade" && strings.Contains(f.Evidence, "postrider source resume")
+			return f.ID == "log.upgrade" && strings.Contains(f.Evidence, "postrider --set http.listen=off source resume")
 		}))
 	})
 }

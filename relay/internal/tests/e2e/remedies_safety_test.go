@@ -19,7 +19,7 @@ func statementIn(t *testing.T, remedy string) string {
 	t.Helper()
 	m := regexp.MustCompile(`(?m)(?:^ *|: )((?:ALTER|GRANT|SELECT|UPDATE) .*)`).FindStringSubmatch(remedy)
 	require.NotNil(t, m, remedy)
-	return m[1]
+	return strings.TrimSuffix(m[1], ";")
 }
 
 func TestRemedy_CharacterSetConversionTruncatesNothing(t *testing.T) {
@@ -88,7 +88,7 @@ func TestRemedy_PostponedEventsOfAMappedTable(t *testing.T) {
 		i := slices.IndexFunc(report.Findings, func(f preflight.Finding) bool { return f.ID == "events.postponed" })
 		require.GreaterOrEqual(t, i, 0, "%+v", report)
 		r.exec("UPDATE outbox_events SET status = 'SENT' WHERE id = 'a'")
-		r.exec(statementIn(t, report.Findings[i].Fix[0]))
+		r.exec(statementIn(t, strings.Join(report.Findings[i].Fix, "\n")))
 		require.Equal(t, 1, r.count("next_retry_at < "+r.inYear(2035)))
 		require.Equal(t, 1, r.count("id = 'b' AND created_at = "+r.inYear(2020)), "the column orders the events")
 		r.drainLog()

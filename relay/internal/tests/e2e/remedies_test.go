@@ -199,7 +199,7 @@ func TestRemedy_Privileges(t *testing.T) {
 		want := r.insert(3, 1)
 		r.unprivilegedUser()
 		r.set("relay.after_send", "delete")
-		steps := []string{"GRANT SELECT", "GRANT DELETE"}
+		steps := []string{"GRANT SELECT, UPDATE, DELETE"}
 		if r.isPostgres() {
 			r.exec("REVOKE ALL ON SCHEMA public FROM PUBLIC; DROP INDEX outbox_events_retry_idx; ALTER ROLE " + r.name + " SET default_transaction_read_only = on")
 			r.set("outbox.table", `"public".outbox_events`)

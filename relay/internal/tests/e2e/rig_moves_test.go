@@ -15,7 +15,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 )
 
-var printedCommand = regexp.MustCompile(`: postrider ([a-z]+ [a-z]+(?: --[a-z-]+)*)`)
+var printedCommand = regexp.MustCompile(`: postrider (?:--set \S+ )*([a-z]+ [a-z]+(?: --[a-z-]+)*)`)
 
 // drainAfterMove runs a relay. If that is refused, it runs the first command that the error prints, and returns it.
 func (r *rig) drainAfterMove(args ...string) (command string) {
