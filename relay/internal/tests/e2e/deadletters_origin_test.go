@@ -69,7 +69,7 @@ func TestReplayToOrigin_RefusesACopyThatDiffersFromTheRecord(t *testing.T) {
 				refusal := r.refusal(5, replay...)
 				require.Empty(t, r.records())
 
-				r.ok(strings.Fields(regexp.MustCompile(`events retry .*`).FindString(refusal))...)
+				r.ok(strings.Fields(regexp.MustCompile(`(--outbox \S+ )?events retry .*`).FindString(refusal))...)
 				r.rewriteConfig(setting)
 				r.drainLog()
 				require.Equal(t, "identical", r.traceOf("e1").Record.State)

@@ -345,7 +345,7 @@ func TestRelayStopsWhenADiscardedRowCannotBeIdentified(t *testing.T) {
 		r.exec("CREATE UNIQUE INDEX by_event ON outbox_events (event_id)")
 		r.exec("ALTER TABLE outbox_events DROP COLUMN id")
 		r.set("outbox.columns.id", "event_id")
-		_, remedy, _ := strings.Cut(r.refusal(5, "run", "--until-drained"), "to keep it discarded: ")
+		_, remedy, _ := strings.Cut(r.refusal(5, "run", "--until-drained"), "to keep it discarded:\n")
 		remedy, _, _ = strings.Cut(remedy, "\n")
 		r.exec(remedy)
 		r.insert(1, 1)
