@@ -204,7 +204,7 @@ func TestDoctor_LongTransaction(t *testing.T) {
 			return func() bool { _, _, code := r.diagnose("--max-age", "1s"); return code == want }
 		}
 		r.await("the transaction to be reported", exits(3))
-		_, statement, _ := strings.Cut(r.finds("database.long-transaction", "--max-age", "1s"), ": ")
+		_, statement, _ := strings.Cut(r.finds("database.long-transaction", "--max-age", "1s"), ":\n")
 		r.exec(statement)
 		r.await("the session to end", exits(0))
 	})
