@@ -79,7 +79,7 @@ func (c catalogue) checkPartitioned(ctx context.Context) error {
 	}
 	if plain > 0 {
 		return fmt.Errorf("table %s %w\nto keep it, omit --partitioned (Layout.Partitioned in Go)\n"+
-			"to convert it, see docs/relay/retention.md#converting-an-existing-table", c.at.label(defaultOutbox), ErrNotPartitioned)
+			"to convert it, see docs/reference/tables.md#converting-to-partitions", c.at.label(defaultOutbox), ErrNotPartitioned)
 	}
 	return nil
 }

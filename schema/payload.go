@@ -37,7 +37,7 @@ type PayloadError struct {
 func (e *PayloadError) Error() string {
 	return fmt.Sprintf("table %s already exists with payload type %s, not %s\n"+
 		"to keep it, omit --payload (Layout.Payload in Go)\n"+
-		"to convert it, see docs/relay/running.md#payload-types", e.Table, e.Have, e.Want)
+		"to convert it, see docs/reference/tables.md#payload-types", e.Table, e.Have, e.Want)
 }
 
 func (l Layout) validatePayload(d outbox.Dialect) error {

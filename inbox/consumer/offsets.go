@@ -112,7 +112,7 @@ func (p *partition) begin(topicID [16]byte, start, committed, end int64) {
 func (c *Consumer) offsetLost(err error, resume int64, reused bool) error {
 	var first string
 	if reused {
-		first = "\nif events are identified by offset, first see docs/consume/go.md#event-ids, or new ones are dropped as duplicates"
+		first = "\nif events are identified by offset, first see docs/consume/inbox.md#event-ids, or new ones are dropped as duplicates"
 	}
 	return fmt.Errorf("read as group %s: %w%s\nto continue without the lost records, reset the group's offset in this partition to %d\n"+
 		"to also accept every later loss, set Options.OffsetLost to ContinueOnLoss", c.o.Group, err, first, resume)

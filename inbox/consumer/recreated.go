@@ -103,7 +103,7 @@ func (c *Consumer) reportRecreated(topic string, unread int64) {
 	byOffset := slices.Contains(c.o.Topics, topic) && (watermark || c.o.ID.Missing == inbox.IDFromPosition)
 	if c.o.OffsetLost == StopOnLoss && (unread > 0 || byOffset) {
 		c.fail(fmt.Errorf("read as group %s: topic %s was recreated; at least %d of its records were not read\n"+
-			"if events are identified by offset, first see docs/consume/go.md#event-ids, or new ones are dropped as duplicates\n"+
+			"if events are identified by offset, first see docs/consume/inbox.md#event-ids, or new ones are dropped as duplicates\n"+
 			"then start the consumer again to read the new topic, or set Options.OffsetLost to ContinueOnLoss", c.o.Group, topic, unread))
 		return
 	}

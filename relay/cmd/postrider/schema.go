@@ -246,7 +246,7 @@ func schemaApply(c *cli) *cobra.Command {
 				c.talk("the tables are up to date")
 			}
 			if layout.Partitioned && len(applied) > 0 {
-				c.talk("a partitioned outbox does not reject every repeated event id; see docs/relay/retention.md#event-id-uniqueness")
+				c.talk("a partitioned outbox does not reject every repeated event id; see docs/relay/partitions.md#event-id-uniqueness")
 			}
 			result := map[string]any{"dialect": d, "version": schema.Latest(d, only...), "applied": append([]string{}, applied...)}
 			return c.print(result, func(t *table) {

@@ -24,7 +24,7 @@ func (t *Table) fit(ctx context.Context, tx *sql.Tx, row relay.EventRow) (relay.
 	}
 	// The relay never publishes a malformed row. It reports it and makes it dead, like any other that it cannot send.
 	row.Malformed = fmt.Errorf("the event has %d bytes, more than max_allowed_packet (%d), so its payload is parked compressed; "+
-		"discard it, or see docs/relay/log-only.md#oversize-parked-events", size, limit)
+		"discard it, or see docs/runbook.md#oversize-parked-events", size, limit)
 	row.Payload = compress(row.Payload)
 	return row, nil
 }

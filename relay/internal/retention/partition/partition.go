@@ -162,7 +162,7 @@ func (t *Table) foreign(partition string) error {
 
 func (t *Table) unsupported(reason string) error {
 	return &relay.SetupError{Kind: relay.SetupUsage, Thing: "table " + t.label, Reason: reason,
-		Fix: "use retention.mode: delete\nor see docs/relay/retention.md#converting-an-existing-table"}
+		Fix: "use retention.mode: delete\nor see docs/reference/tables.md#converting-to-partitions"}
 }
 
 func (t *Table) exec(ctx context.Context, statement string) error {
