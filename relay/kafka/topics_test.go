@@ -52,7 +52,7 @@ func TestSink_CreatesTopicsByChoiceOnly(t *testing.T) {
 // A command that the cluster would reject is no help.
 func TestSink_HintAsksForReplicasThatTheClusterHas(t *testing.T) {
 	t.Parallel()
-	for brokers, want := range map[int]string{1: "--replication-factor 1,", 2: "--replication-factor 2,", 5: "--replication-factor 3,"} {
+	for brokers, want := range map[int]string{1: "--replication-factor 1;", 2: "--replication-factor 2;", 5: "--replication-factor 3;"} {
 		cluster, err := kfake.NewCluster(kfake.NumBrokers(brokers))
 		require.NoError(t, err)
 		defer cluster.Close()

@@ -87,5 +87,9 @@ func (p *params) bind(values ...any) string {
 func (t *Table) grant(ctx context.Context, privileges, table string) string {
 	user := "relay_user"
 	_ = t.db.QueryRowContext(ctx, "SELECT CURRENT_USER").Scan(&user) // the advice is useful without it
+	var database string                                              // A MySQL administrator's session may have none selected.
+	if strings.HasPrefix(table, "`") && !strings.Contains(table, "`.`") && t.db.QueryRowContext(ctx, "SELECT DATABASE()").Scan(&database) == nil {
+		table = t.dialect.Quote(database) + "." + table
+	}
 	return fmt.Sprintf("GRANT %s ON %s TO %s", privileges, table, t.dialect.Grantee(user))
 }

@@ -23,7 +23,6 @@ const (
 	retryAfter = 10 * time.Second // so that an outage of Kafka does not slow down every page
 	pause      = 100 * time.Millisecond
 	history    = 20_000 // records that a starting relay reads
-	maxBytes   = 8 << 20
 )
 
 // Effort says how hard a call tries.
@@ -158,7 +157,7 @@ func (t *Topic) connect(ctx context.Context) (err error) {
 	if t.cluster, err = ops.OpenCluster(t.cfg); err != nil {
 		return err
 	}
-	t.client, err = t.cluster.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerBatchMaxBytes(maxBytes), kgo.ProducerLinger(0),
+	t.client, err = t.cluster.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
 		kgo.MetadataMinAge(50*time.Millisecond), kgo.DisableClientMetrics())
 	if err == nil {
 		t.reader, err = topicread.New(ctx, t.client, t.name())

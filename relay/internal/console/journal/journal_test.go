@@ -20,6 +20,19 @@ func TestAppend_PersistsWithASlowBroker(t *testing.T) {
 	appendDespiteSlow(t, kmsg.Produce, Persist)
 }
 
+func TestAppend_WorksUnderARequestLimit(t *testing.T) {
+	t.Parallel()
+	cluster, err := kfake.NewCluster(kfake.NumBrokers(1))
+	require.NoError(t, err)
+	defer cluster.Close()
+	loaded, err := config.Load(config.Options{Environ: []string{
+		"POSTRIDER_KAFKA_BOOTSTRAP_SERVERS=" + cluster.ListenAddrs()[0], "POSTRIDER_KAFKA_MAX_REQUEST_SIZE=1000000"}})
+	require.NoError(t, err)
+	topic := New(&loaded.Config, slog.New(slog.DiscardHandler))
+	defer topic.Close()
+	require.NoError(t, topic.Append(Once, []byte("first")))
+}
+
 func appendDespiteSlow(t *testing.T, request kmsg.Key, effort Effort) {
 	t.Parallel()
 	cluster, err := kfake.NewCluster(kfake.NumBrokers(1))
