@@ -5,6 +5,7 @@ package crash
 import (
 	"fmt"
 	"os"
+	"strings"
 	"testing"
 	"time"
 
@@ -157,7 +158,8 @@ func (p *process) refused(t *testing.T, names ...string) {
 		t.Fatalf("%s works on:\n%s", p.name, p.tail(10))
 	}
 	require.Equal(t, conflict, p.run.Load().cmd.ProcessState.ExitCode(), p.tail(10))
+	_, refusal, _ := strings.Cut("\n"+p.tail(10), "\npostrider: ") // It follows the log, and precedes its remedies.
 	for _, name := range names {
-		require.Contains(t, p.tail(3), name)
+		require.Contains(t, refusal, name)
 	}
 }
