@@ -35,6 +35,7 @@ type sender struct {
 	late         lateEvents
 	deadLetters  []pendingDeadLetter
 	firstRefused map[string]time.Time // By topic, the start of its grace period.
+	outageRetry  time.Time            // When the latest event that found its destination unavailable is tried again.
 }
 
 func newSender(o Options, sink resolvedSink, w *owner, g *gate.Gate, b *budget.Budget, s *settler,

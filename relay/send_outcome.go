@@ -41,7 +41,7 @@ func (s *sender) handleFailure(outs []pendingMark, r failedEvent) []pendingMark 
 		// An outage is not the event's fault, so its row stays unchanged, however long the outage lasts and however
 		// often the event is tried.
 		s.reportFailure(e, r.topic, f, StateNew)
-		s.gate.BlockUnavailable(&e.order, r.topic, time.Now().Add(unavailableWait))
+		s.gate.BlockUnavailable(&e.order, r.topic, s.retryAfterOutage(e, f))
 		s.returnUnsent(e)
 		return outs
 	}
@@ -59,12 +59,26 @@ func (s *sender) handleFailure(outs []pendingMark, r failedEvent) []pendingMark 
 	return append(outs, pendingMark{event: e, out: out})
 }
 
+// retryAfterOutage returns when to try an event again. A sink reports a partition as busy for a while after a failed write.
+// An event refused for that reason is retried with those of that write, or the two waits would add up.
+func (s *sender) retryAfterOutage(e *Event, f *Failure) time.Time {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	at := time.Now().Add(unavailableWait)
+	if f.Code != CodePartitionBusy {
+		s.outageRetry = at
+	} else if e.readAt.Before(s.outageRetry) {
+		return s.outageRetry
+	}
+	return at
+}
+
 // decideOutcome chooses between FAILED and DEAD, and whether the failure uses an attempt.
 func (s *sender) decideOutcome(out *Outcome, e *Event, f *Failure, topic string) {
 	out.LastError = f.Error()
 	if f.Class != ClassRetriable && f.Class != ClassPermanent {
 		// An event without a key cannot wait in the gate, so the table schedules its retry.
-		out.State, out.RetryAfter = StateFailed, unavailableWait
+		out.State, out.RetryAfter = StateFailed, max(0, time.Until(s.retryAfterOutage(e, f)))
 		return
 	}
 	wait, more := s.o.Retry.Next(e.RetryCount+1, rand.Float64())

@@ -29,6 +29,7 @@ import (
 	"slices"
 	"sync"
 	"sync/atomic"
+	"time"
 )
 
 // State is the status of a row. The values must stay those of relay.State, which is converted to it.
@@ -79,7 +80,8 @@ type Gate struct {
 	keys        map[string]*keyState     // Keys that have an event in flight, are blocked, or are in reopened.
 	blockedKeys int                      // The number of blocked entries in keys.
 	reopened    []string                 // Keys that have reopened since the last snapshot.
-	waits       []topicWait              // Keys that wait for an unavailable topic, by deadline.
+	waits       []topicWait              // Keys that wait for an unavailable topic.
+	nextExpiry  time.Time                // No wait ends before this.
 	unverified  map[RowID]struct{}       // Blockers whose state must be checked in the table.
 	barriers    map[string][]BlockingRow // By key, oldest first.
 	cache       snapshotCache

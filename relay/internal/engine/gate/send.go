@@ -65,12 +65,12 @@ func (g *Gate) BlockReturning(e *Event) {
 }
 
 // BlockUnavailable blocks the key of an event until its topic responds or the deadline passes. The event must have a
-// key. All waits must be equally long, which keeps them sorted by deadline.
+// key.
 func (g *Gate) BlockUnavailable(e *Event, topic string, deadline time.Time) {
 	g.blockBehind(e, blocker{reason: topicUnavailable, topic: topic, wasFailed: e.State == Failed})
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	g.waits = append(g.waits, topicWait{key: *e.Key, topic: topic, deadline: deadline})
+	g.addWait(topicWait{key: *e.Key, topic: topic, deadline: deadline})
 }
 
 func (g *Gate) blockBehind(e *Event, b blocker) {
@@ -89,6 +89,14 @@ type topicWait struct {
 	deadline   time.Time
 }
 
+// addWait keeps the earliest deadline up to date, so that a read need not look at every wait. The caller holds the lock.
+func (g *Gate) addWait(w topicWait) {
+	if len(g.waits) == 0 || w.deadline.Before(g.nextExpiry) {
+		g.nextExpiry = w.deadline
+	}
+	g.waits = append(g.waits, w)
+}
+
 // TopicResponded ends the waits for a topic.
 func (g *Gate) TopicResponded(topic string) {
 	g.mu.Lock()
@@ -100,17 +108,18 @@ func (g *Gate) TopicResponded(topic string) {
 func (g *Gate) ExpireWaits(now time.Time) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
-	if len(g.waits) > 0 && !g.waits[0].deadline.After(now) {
+	if len(g.waits) > 0 && !g.nextExpiry.After(now) {
 		g.endWaits(func(w *topicWait) bool { return !w.deadline.After(now) })
 	}
 }
 
 // endWaits ends the matching waits. The caller holds the lock.
 func (g *Gate) endWaits(match func(*topicWait) bool) {
-	kept := g.waits[:0]
-	for _, w := range g.waits {
+	all := g.waits
+	g.waits = all[:0]
+	for _, w := range all {
 		if !match(&w) {
-			kept = append(kept, w)
+			g.addWait(w)
 			continue
 		}
 		g.removeBlockers(w.key, func(b *blocker) bool {
@@ -123,6 +132,5 @@ func (g *Gate) endWaits(match func(*topicWait) bool) {
 			return ended
 		})
 	}
-	clear(g.waits[len(kept):])
-	g.waits = kept
+	clear(all[len(g.waits):])
 }
