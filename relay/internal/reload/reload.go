@@ -7,6 +7,7 @@ package reload
 
 import (
 	"cmp"
+	"crypto/sha256"
 	"log/slog"
 	"strings"
 	"sync"
@@ -54,7 +55,10 @@ var shared sync.Map
 // Shared returns the process's Value for a name and a key, which must identify everything that is read. It outlives
 // stores and clients, which a relay opens again after an outage.
 func Shared[T any](name string, key ...string) *Value[T] {
-	type id struct{ name, key string } // Each T has its own id type, so keys of different types never collide.
-	v, _ := shared.LoadOrStore(id{name, strings.Join(key, "\x00")}, &Value[T]{Name: name})
+	type id struct { // Each T has its own id type, so keys of different types never collide.
+		name string
+		key  [sha256.Size]byte // A key may hold a password, which must not outlive its rotation here.
+	}
+	v, _ := shared.LoadOrStore(id{name, sha256.Sum256([]byte(strings.Join(key, "\x00")))}, &Value[T]{Name: name})
 	return v.(*Value[T])
 }
