@@ -3,6 +3,7 @@ package console
 import (
 	"errors"
 	"fmt"
+	"net/url"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -42,6 +43,32 @@ func TestFailureLinksSelectTheirGroup(t *testing.T) {
 	f.get("/failures").want(200).without("/actions/")
 	f.down = errors.New("refused")
 	f.get("/failures").want(503, "Database unavailable")
+}
+
+func TestSizeLimitsAreSeparateCauses(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	const (
+		start  = "[permanent] MESSAGE_TOO_LARGE: topic %[1]s: record is %[2]d bytes, "
+		client = start + "client limit 2000 (max.request.size) (raise kafka.max.request.size, restart the relays)"
+		topic  = start + "topic limit 1000 (max.message.bytes) (raise the limit: kafka-configs.sh --alter --entity-name '%[1]s' --add-config max.message.bytes=%[2]d)"
+	)
+	for i, e := range [][2]string{{client, "a"}, {client, "a"}, {client, "b"}, {topic, "a"}, {topic, "a"}, {topic, "ab"}} {
+		f.insert(fmt.Sprint("e", i), columns{"status": "DEAD", "last_error": fmt.Sprintf(e[0], e[1], 3000+i)})
+	}
+	var list ops.Failures
+	f.get("/api/v1/failures").decode(&list)
+	require.Len(t, list.Causes, 3)
+	for i, want := range []struct {
+		topic, remedy string
+		dead          int64
+	}{{"", "max.request.size", 3}, {"a", "--entity-name 'a'", 2}, {"ab", "--entity-name 'ab'", 1}} {
+		c := list.Causes[i]
+		require.Equal(t, want.topic, c.Topic)
+		require.Contains(t, c.Remedy, want.remedy)
+		require.Equal(t, want.dead, c.Dead.Value)
+		f.get("/api/v1/actions/retry?status=DEAD&error="+url.QueryEscape(c.Match)).want(200, fmt.Sprintf(`"count":%d,`, want.dead))
+	}
 }
 
 func TestSkippedEventWithoutAnErrorHasNoFilterAndBlocksNoKey(t *testing.T) {

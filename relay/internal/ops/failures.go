@@ -117,6 +117,9 @@ func (c *Cause) add(row *relay.EventRow) {
 	} else {
 		c.Failed.Value++
 	}
+	if !strings.Contains(row.LastError, " topic "+c.Topic+":") { // the client's size limit spans topics
+		c.Topic = ""
+	}
 	if len(c.Examples) < maxExamples {
 		c.Examples = append(c.Examples, EventOf(row))
 	}
@@ -125,6 +128,8 @@ func (c *Cause) add(row *relay.EventRow) {
 var (
 	// relayError matches the start of relay.Failure.Error.
 	relayError = regexp.MustCompile(`^(\[[a-z]+\] ([A-Z0-9_]+):)(?: topic ([\w.-]+):)?`)
+	// sizeLimit matches what tells the size limits apart. It follows the record's size, so the topic is taken from the remedy.
+	sizeLimit = regexp.MustCompile(`^ record is \d+ bytes, (client limit \d+ \([^()]+\)|topic limit [ -~]+? --entity-name '[\w.-]+')`)
 	// foreignError matches the first line of another program's error, up to where ids and sizes make it unique.
 	// It leaves out NUL and invalid UTF-8, which a filter cannot hold.
 	foreignError = regexp.MustCompile(`[^\pZ\p{Cc}\x{FFFD}][^\p{Cc}\x{FFFD}]{0,19}[^\p{Cc}\x{FFFD}0-9]{0,180}`)
@@ -137,6 +142,9 @@ func parseCause(lastError string) Cause {
 		return Cause{Match: strings.TrimSpace(foreignError.FindString(text)), Message: text}
 	}
 	c := Cause{Match: m[0], Code: m[2], Topic: m[3]}
+	if limit := sizeLimit.FindStringSubmatch(text[len(m[0]):]); limit != nil {
+		c.Match = limit[1]
+	}
 	c.Message, c.Remedy = cutHint(strings.TrimSpace(text[len(m[1]):]))
 	return c
 }
