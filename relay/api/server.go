@@ -321,6 +321,7 @@ func (s *Server) Status() RelayStatus {
 	return out
 }
 
+// serveStatus needs no token, so its remedies leave out the relay's command line, with its paths and addresses.
 func (s *Server) serveStatus(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/json; charset=utf-8")
 	_ = json.NewEncoder(w).Encode(map[string]any{"relays": s.relays(r)})

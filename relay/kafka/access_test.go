@@ -60,7 +60,7 @@ func TestSink_ForbiddenTopicWaitsForItsACL(t *testing.T) {
 				f := results[i].Failure
 				require.Equal(t, relay.ClassUnavailable, f.Class, "no attempt is used up")
 				require.Equal(t, "TOPIC_AUTHORIZATION_FAILED", f.Code)
-				require.Equal(t, "add the ACL: kafka-acls.sh --bootstrap-server "+seed+" --add --allow-principal 'User:app' --operation Write --operation Describe --topic '"+forbidden+"'", f.Hint)
+				require.Equal(t, "add the ACL: kafka-acls.sh --bootstrap-server "+seed+" --command-config CLIENT_PROPERTIES_FILE --add --allow-principal 'User:app' --operation Write --operation Describe --topic '"+forbidden+"'", f.Hint)
 			}
 		}
 		allow(t, seed, kadm.OpDescribe, forbidden)
@@ -106,7 +106,7 @@ func TestSink_AssumesDefaultsWithoutTheDescribeConfigsACL(t *testing.T) {
 	for _, f := range findings {
 		text += f.String() + "\n"
 	}
-	require.Contains(t, text, "topic orders.a: cannot read the topic configuration (TOPIC_AUTHORIZATION_FAILED); assuming Kafka's default max.message.bytes of 1048588; add the ACL: kafka-acls.sh --bootstrap-server "+k.ListenAddrs()[0]+" --add --allow-principal 'User:app' --operation DescribeConfigs --topic 'orders.a'")
+	require.Contains(t, text, "topic orders.a: cannot read the topic configuration (TOPIC_AUTHORIZATION_FAILED); assuming Kafka's default max.message.bytes of 1048588; add the ACL: kafka-acls.sh --bootstrap-server "+k.ListenAddrs()[0]+" --command-config CLIENT_PROPERTIES_FILE --add --allow-principal 'User:app' --operation DescribeConfigs --topic 'orders.a'")
 	require.Contains(t, text, "topic hidden: Not authorized")
 	require.Contains(t, text, "(TOPIC_AUTHORIZATION_FAILED)")
 	require.Contains(t, text, "topic orders.missing: does not exist")
@@ -196,7 +196,7 @@ func TestGroup_SuggestedACLsSuffice(t *testing.T) {
 	}
 }
 
-var grantForm = regexp.MustCompile(`^add the ACL: kafka-acls\.sh --bootstrap-server \S+ --add --allow-principal '([^']+)'((?: --operation \w+)+) --(topic|group|transactional-id) '([^']+)'( --resource-pattern-type prefixed)?$`)
+var grantForm = regexp.MustCompile(`^add the ACL: kafka-acls\.sh --bootstrap-server \S+ --command-config CLIENT_PROPERTIES_FILE --add --allow-principal '([^']+)'((?: --operation \w+)+) --(topic|group|transactional-id) '([^']+)'( --resource-pattern-type prefixed)?$`)
 
 // grant applies a kafka-acls.sh command.
 func grant(t *testing.T, seed, hint string) {

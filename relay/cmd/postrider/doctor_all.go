@@ -51,7 +51,7 @@ func (c *cli) doctorAll(ctx context.Context, loaded *config.Loaded, o doctor.Opt
 	})
 	shared := o.Capacity.Report(o.Ignore)
 	shared.Complete(o.Invocation)
-	printed := c.print(map[string]any{"outboxes": diagnoses, "shared": shared, "problems": messages(errs)}, func(t *table) {
+	printed := c.print(map[string]any{"outboxes": diagnoses, "shared": shared, "problems": c.messages(errs)}, func(t *table) {
 		healthy := 0
 		for _, d := range diagnoses {
 			if diagnosisCode(d.Report) == exitDone {

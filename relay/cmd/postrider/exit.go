@@ -102,6 +102,9 @@ func report(w io.Writer, err error, in advice.Invocation) int {
 		}
 		fmt.Fprintln(w, printable(line)) // event ids are user data
 	}
+	if note := in.Explain(message); note != "" {
+		fmt.Fprintln(w, remedyIndent+note)
+	}
 	return code
 }
 

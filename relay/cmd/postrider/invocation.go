@@ -23,19 +23,19 @@ func (c *cli) invocation() advice.Invocation {
 	}
 	for _, entry := range c.config.set {
 		if key, value, ok := strings.Cut(entry, "="); ok && settingName.MatchString(key) {
-			add("--set", key+"="+c.shown(key, value))
+			add("--set", key+"="+c.shown(&in, key, value))
 		}
 	}
 	if url := c.config.databaseURL; url != "" {
-		add("--database-url", c.shown(needDatabase, url))
+		add("--database-url", c.shown(&in, needDatabase, url))
 	}
 	if servers := c.config.bootstrapServers; servers != "" {
-		add("--bootstrap-servers", c.shown(needKafka, servers))
+		add("--bootstrap-servers", c.shown(&in, needKafka, servers))
 	}
 	if c.outbox.name != "" {
 		add("--outbox", shellquote.Word(c.outbox.name))
 	}
-	in.Outbox = c.outbox.visiting
+	in.Outbox, in.CommandConfig = c.outbox.visiting, c.commandConfig
 	return in
 }
 
@@ -75,7 +75,7 @@ func maybeSecret(key, value string) bool {
 
 // shown quotes a setting's value. In place of one that may be a secret it returns the variable that holds it, or else
 // a placeholder: without the flag, the command could reach another database.
-func (c *cli) shown(key, value string) string {
+func (c *cli) shown(in *advice.Invocation, key, value string) string {
 	if value == "" || !maybeSecret(key, value) {
 		return shellquote.Word(value)
 	}
@@ -84,7 +84,9 @@ func (c *cli) shown(key, value string) string {
 			return `"$` + name + `"`
 		}
 	}
-	return strings.ToUpper(strings.NewReplacer(".", "_", "-", "_").Replace(key))
+	placeholder := strings.ToUpper(strings.NewReplacer(".", "_", "-", "_").Replace(key))
+	in.Hidden = append(in.Hidden, placeholder)
+	return placeholder
 }
 
 // suggest completes the commands in a text. User data in it must be quoted.
@@ -99,5 +101,14 @@ func (c *cli) suggestAll(notes []string) {
 
 // advise is talk for a line with a remedy.
 func (c *cli) advise(format string, args ...any) {
-	c.talk("%s", c.suggest(fmt.Sprintf(format, args...)))
+	line := c.suggest(fmt.Sprintf(format, args...))
+	c.talk("%s", line)
+	c.explainHidden(line)
+}
+
+// explainHidden follows printed text whose commands may have a placeholder for a secret.
+func (c *cli) explainHidden(printed string) {
+	if note := c.invocation().Explain(printed); note != "" {
+		c.talk("%s", note)
+	}
 }

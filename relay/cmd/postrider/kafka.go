@@ -3,9 +3,13 @@ package main
 import (
 	"context"
 	"errors"
+	"regexp"
+	"strings"
 
+	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 	"github.com/postrider/postrider/relay/kafka"
 )
 
@@ -30,6 +34,38 @@ func kafkaNotices(cfg *config.Loaded) []string {
 		lines[i] = "kafka." + n.String()
 	}
 	return lines
+}
+
+var (
+	securityProperty   = regexp.MustCompile(`^(security|ssl|sasl)\.`)
+	librdkafkaProperty = regexp.MustCompile(`^(sasl\.(username|password|mechanisms|oauthbearer\.(method|client\.(id|secret)))$|ssl\.(ca\.|certificate\.|key\.(location|pem)))`)
+)
+
+// commandConfig returns the --command-config for Kafka's tools: kafka_properties_file if Java can connect with it
+// alone, or else a placeholder. It is empty for a plaintext connection, and for a list whose outboxes differ.
+func commandConfig(loaded *config.Loaded) string {
+	if entries := loaded.Outboxes(); len(entries) > 0 {
+		shared := commandConfig(entries[0].Loaded)
+		for _, e := range entries[1:] {
+			if commandConfig(e.Loaded) != shared {
+				return ""
+			}
+		}
+		return shared
+	}
+	if protocol := strings.TrimSpace(loaded.Kafka["security.protocol"].Reveal()); protocol == "" || strings.EqualFold(protocol, "PLAINTEXT") {
+		return ""
+	}
+	file := loaded.KafkaPropertiesFile
+	if file == "" || strings.HasPrefix(file, "/dev/") { // a pipe cannot be read again
+		return advice.ClientProperties
+	}
+	for name := range loaded.Kafka {
+		if securityProperty.MatchString(name) && loaded.Origin("kafka."+name).Source != file || librdkafkaProperty.MatchString(name) {
+			return advice.ClientProperties
+		}
+	}
+	return shellquote.Word(file)
 }
 
 // withCluster works on the configured cluster, once that answers.

@@ -53,7 +53,11 @@ func (c *cli) loadAll(need ...string) (*config.Loaded, error) {
 		return nil, err
 	}
 	options.Require = need
-	return c.loadOutboxes(options)
+	loaded, err := c.loadOutboxes(options)
+	if err == nil {
+		c.commandConfig = commandConfig(loaded)
+	}
+	return loaded, err
 }
 
 // loadOffline reads the configuration for a verb that connects to nothing, and may run in a build step where neither

@@ -175,10 +175,10 @@ func (c *cli) finish(errs []error) error {
 }
 
 // messages returns errors for a JSON document.
-func messages(errs []error) []string {
+func (c *cli) messages(errs []error) []string {
 	texts := []string{}
 	for _, err := range errs {
-		texts = append(texts, err.Error())
+		texts = append(texts, c.completed(err))
 	}
 	return texts
 }

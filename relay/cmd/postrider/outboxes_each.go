@@ -85,7 +85,7 @@ func (c *cli) inTurn(ctx context.Context, withEmpty bool, run func() error) erro
 		errs = append(errs, absent.list()...)
 	}
 	if c.format == "json" {
-		errs = append(errs, printJSON(out, map[string]any{"outboxes": results, "problems": messages(problems)}))
+		errs = append(errs, printJSON(out, map[string]any{"outboxes": results, "problems": c.messages(problems)}))
 	}
 	return c.finish(errs)
 }
@@ -95,13 +95,18 @@ func (c *cli) errorText(err error) *string {
 	if err == nil || errors.As(err, &coded) && coded.err == nil {
 		return nil
 	}
+	return ops.NullString(c.completed(err))
+}
+
+// completed returns an error's message with complete remedies.
+func (c *cli) completed(err error) string {
 	text := err.Error()
 	if setup := relay.AsSetup(err); setup != nil {
 		completed := *setup
 		completed.Fix = c.suggest(setup.Fix)
 		text = strings.Replace(text, setup.Error(), completed.Error(), 1)
 	}
-	return ops.NullString(text)
+	return text
 }
 
 // inspectAll looks at outboxes side by side. They share a few connections for each database.

@@ -38,7 +38,9 @@ func (c *cli) print(value any, draw func(t *table)) error {
 	}
 	t := newTable(c.out)
 	draw(t)
-	return t.flush()
+	err = t.flush()
+	c.explainHidden(fmt.Sprint(t.rows))
+	return err
 }
 
 // printJSON writes value indented, with < > & as they are.

@@ -28,6 +28,8 @@ type cli struct {
 	outbox  selection
 	subject advice.Invocation // the event or group of the command
 
+	commandConfig string // for Kafka's tools, once the configuration is loaded
+
 	stop    context.CancelFunc   // releases the timer of --timeout
 	limited chan context.Context // passes the context with that limit to execute
 	stopper stopper

@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 func statusCommand(c *cli) *cobra.Command {
@@ -47,6 +48,26 @@ func readStatus(ctx context.Context, cfg *config.Config, outbox store.Outbox) (d
 	return doc, reason, err
 }
 
+// completeStatus completes the remedies in place. A relay serves its own without its command line.
+func completeStatus(in advice.Invocation, doc *ops.Status) {
+	texts := []*string{doc.Stalled, doc.LanesUnknown}
+	if doc.Log != nil {
+		texts = append(texts, doc.Log.Error) // shared with doc.Source
+	}
+	for _, text := range texts {
+		if text != nil {
+			*text = advice.EndSQL(in.Complete(*text))
+		}
+	}
+	for _, r := range doc.Relays {
+		for _, key := range []string{"state", "standby_for", "database_trouble", "kafka_trouble", "source_trouble", "stalled"} {
+			if text, ok := r[key].(string); ok {
+				r[key] = advice.EndSQL(in.Complete(text))
+			}
+		}
+	}
+}
+
 func (c *cli) status(ctx context.Context, cfg *config.Config, store store.Outbox) error {
 	doc, reason, err := readStatus(ctx, cfg, store)
 	if err != nil {
@@ -55,9 +76,7 @@ func (c *cli) status(ctx context.Context, cfg *config.Config, store store.Outbox
 	if doc.Warning != nil {
 		c.advise("warning: %v", doc.Warning)
 	}
-	if doc.Stalled != nil {
-		doc.Stalled = new(c.suggest(*doc.Stalled))
-	}
+	completeStatus(c.invocation(), &doc)
 	n, relays, list := doc.Outbox, doc.Relays, c.suggest("postrider events list")+" --status "
 	return c.print(doc, func(t *table) {
 		if doc.Stalled != nil {
@@ -87,7 +106,7 @@ func (c *cli) status(ctx context.Context, cfg *config.Config, store store.Outbox
 			t.row("relay", "none", reason)
 		}
 		for _, r := range relays {
-			t.row("relay", r["state"], c.suggest(relayLine(r)))
+			t.row("relay", r["state"], relayLine(r))
 			if detail, there := r["unmarked_detail"]; there {
 				t.row("unmarked", r["unmarked_events"], fmt.Sprint("cannot mark ", detail))
 			}
@@ -102,7 +121,7 @@ func (c *cli) status(ctx context.Context, cfg *config.Config, store store.Outbox
 			t.row(fmt.Sprint("lane ", l.Lane), names[i], laneLine(l, time.Now()))
 		}
 		if doc.LanesUnknown != nil {
-			t.row("lanes", "unknown", c.suggest(strings.ReplaceAll(*doc.LanesUnknown, "\n", "; ")))
+			t.row("lanes", "unknown", advice.EndSQL(strings.ReplaceAll(*doc.LanesUnknown, "\n", "; ")))
 		}
 	})
 }

@@ -33,7 +33,16 @@ func (c *cli) statusAll(ctx context.Context, loaded *config.Loaded) error {
 		return because(ctx, ctx.Err())
 	}
 	slices.SortFunc(statuses, func(a, b outboxStatus) int { return ops.WorstFirst(a.Summary, b.Summary) })
-	printed := c.print(map[string]any{"outboxes": statuses, "problems": messages(errs)}, func(t *table) {
+	for _, s := range statuses {
+		in := c.invocation()
+		if in.Outbox = s.Name; s.Status != nil {
+			completeStatus(in, s.Status)
+		}
+		if s.Reason != nil && c.format == "json" { // the table shortens it first
+			*s.Reason = in.Complete(*s.Reason)
+		}
+	}
+	printed := c.print(map[string]any{"outboxes": statuses, "problems": c.messages(errs)}, func(t *table) {
 		t.header("OUTBOX", "HEALTH", "WAITING", "FAILED", "DEAD", "OLDEST", "RELAYS", "REASON")
 		for _, s := range statuses {
 			in := c.invocation()

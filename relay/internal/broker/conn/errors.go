@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/broker/settings"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 // Codes of failures that do not come from a broker. Package kafka documents them.
@@ -151,6 +152,10 @@ func (c *Conn) Hint(hint, topic string) string {
 	}
 	inQuotes := strings.NewReplacer("'", `'\''`).Replace
 	replicas := min(max(c.Brokers(), 1), 3)
-	return strings.NewReplacer("{replicas}", strconv.Itoa(int(replicas)), "{servers}", shellquote.Word(strings.Join(c.Config.Seeds, ",")),
+	servers := shellquote.Word(strings.Join(c.Config.Seeds, ","))
+	if c.Config.UsesTLS() || c.Config.UsesSASL() { // Hints are stored and served, so the file's path is left to package advice.
+		servers += " --command-config " + advice.ClientProperties
+	}
+	return strings.NewReplacer("{replicas}", strconv.Itoa(int(replicas)), "{servers}", servers,
 		"{topic}", inQuotes(topic), "{principal}", inQuotes(principal)).Replace(hint)
 }

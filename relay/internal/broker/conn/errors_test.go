@@ -122,7 +122,7 @@ func TestFailure_FillsInItsHint(t *testing.T) {
 	t.Parallel()
 	s := open(t, kafkatest.Properties("a:1", "security.protocol", "SASL_PLAINTEXT", "sasl.mechanism", "PLAIN", "sasl.username", "app", "sasl.password", "hidden"), Options{})
 	f := s.Failure("orders", kerr.TopicAuthorizationFailed)
-	require.Equal(t, "add the ACL: kafka-acls.sh --bootstrap-server a:1 --add --allow-principal 'User:app' --operation Write --operation Describe --topic 'orders'", f.Hint)
+	require.Equal(t, "add the ACL: kafka-acls.sh --bootstrap-server a:1 --command-config CLIENT_PROPERTIES_FILE --add --allow-principal 'User:app' --operation Write --operation Describe --topic 'orders'", f.Hint)
 	require.NotContains(t, f.Error(), "hidden")
 	require.Zero(t, f.Grace)
 	f = s.Failure("orders", kerr.UnknownTopicOrPartition)

@@ -22,6 +22,9 @@ type Invocation struct {
 	Outbox  string // of a list; only for the commands that work on one outbox, unless Config has --outbox
 	Group   []Flag // replaces --group GROUP
 	EventID string // replaces EVENT_ID
+
+	Hidden        []string // the placeholders in Config that stand for secrets
+	CommandConfig string   // for Kafka's tools, quoted for a shell; empty if the connection needs none
 }
 
 const (
@@ -47,7 +50,7 @@ var (
 // Complete adds what is known to each command in a remedy. A text may be completed with Outbox or EventID first, and
 // with Config later.
 func (in Invocation) Complete(text string) string {
-	if !strings.Contains(text, "postrider ") {
+	if text = in.completeKafka(text); !strings.Contains(text, "postrider ") {
 		return text
 	}
 	return command.ReplaceAllStringFunc(text, func(found string) string {
@@ -70,6 +73,17 @@ func (in Invocation) Complete(text string) string {
 		}
 		return line + part("outbox") + " " + strings.Join(in.fill(words), " ")
 	})
+}
+
+// Explain says what to put in place of the hidden values in a completed text. It returns "" if the text has none.
+func (in Invocation) Explain(text string) string {
+	used := slices.DeleteFunc(slices.Clone(in.Hidden), func(name string) bool {
+		return !strings.Contains(text, " "+name+" ") && !strings.Contains(text, "="+name+" ")
+	})
+	if len(used) == 0 {
+		return ""
+	}
+	return "replace " + strings.Join(used, " and ") + " with what you passed on the command line; it may hold a secret, so it is not shown"
 }
 
 // overridden reports whether a command sets the same key as the user's --set.
@@ -99,7 +113,8 @@ func (in Invocation) fill(words []string) []string {
 var storedRetry = regexp.MustCompile(`\brun postrider events retry(?:( --status DEAD)| EVENT_ID)?( --to-topic NAME)?([,;)]| for any |$)`)
 
 // LastError completes the remedy in an event's stored error. Anyone who writes the table can write that text, so only
-// the relay's own retry commands are recognized, and nothing of the text becomes part of them.
+// the relay's own retry commands are recognized, and nothing of the text becomes part of them. Kafka's tools get no
+// credentials here, because the text names the server that would receive them.
 func (in Invocation) LastError(text, eventID string) string {
 	in.EventID = eventID
 	return storedRetry.ReplaceAllStringFunc(text, func(found string) string {

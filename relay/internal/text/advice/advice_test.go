@@ -52,6 +52,26 @@ func TestOnlyTheRelaysOwnRetryIsCompletedInAStoredError(t *testing.T) {
 	}
 }
 
+func TestKafkasToolsGetThePropertiesFile(t *testing.T) {
+	in := Invocation{CommandConfig: "'my file'"}
+	const start = "run kafka-acls.sh --bootstrap-server a:1,b:2"
+	for _, had := range []string{"", " --command-config " + ClientProperties, " --command-config 'my file'"} {
+		assert.Equal(t, start+" --command-config 'my file' --add", in.Complete(start+had+" --add"))
+	}
+	assert.Equal(t, strconv.Quote(start), in.Complete(strconv.Quote(start)))
+	assert.Equal(t, start, in.LastError(start, "e1"))
+}
+
+func TestHiddenValueIsExplainedInALogLine(t *testing.T) {
+	var out bytes.Buffer
+	in := Invocation{Config: []Flag{{"--set", "a.key=A_KEY"}}, Hidden: []string{"A_KEY"}}
+	log := in.Logger(slog.New(slog.NewJSONHandler(&out, nil)))
+	log.Warn("slow", "hint", "wait")
+	require.NotContains(t, out.String(), "replace")
+	log.Warn("dead", "hint", "run postrider status")
+	require.Contains(t, out.String(), "replace A_KEY with")
+}
+
 func TestStatementsGetALineAndASemicolon(t *testing.T) {
 	assert.Equal(t, []string{
 		"ALTER ROLE r REPLICATION;", "or, if it is gone:", "DROP PUBLICATION p; CREATE PUBLICATION p;", "SET GLOBAL a = 1; -- also in the file",
@@ -67,6 +87,30 @@ func TestLogLinesAreCompletedWithTheirEvent(t *testing.T) {
 	log := Invocation{Outbox: "a"}.Logger(withFile.Logger(slog.New(slog.NewJSONHandler(&out, nil)))).With("relay", "r")
 	log.Error("dead", "event_id", "e1", "error", "topic postrider run", "hint", "run postrider events retry EVENT_ID")
 	require.Contains(t, out.String(), `"error":"topic postrider run","hint":"run postrider -c p.yaml --outbox a events retry e1"`)
+}
+
+func TestLoggedSQLIsQuotedOnlyWhereItMustBe(t *testing.T) {
+	logged := func(fix string) string {
+		var out bytes.Buffer
+		Invocation{}.Logger(withFile.Logger(slog.New(slog.NewJSONHandler(&out, nil)))).Warn("denied", "fix", fix)
+		return out.String()
+	}
+	assert.Contains(t, logged(`user "app" is denied; GRANT SELECT ON "public"."outbox_2" TO "app"`),
+		`"fix":"user \"app\" is denied; GRANT SELECT ON public.outbox_2 TO app;"}`)
+	assert.Contains(t, logged("SELECT f('\"a\"', `\"b\"`)"), `'\"a\"', `+"`"+`\"b\"`)
+	for _, name := range []string{`"Outbox"`, `"user"`, `"index"`, `"a b"`, `"a""b"`, `"1a"`, `"current_user"`, `"é"`} {
+		line := logged(`GRANT SELECT ON "t" TO ` + name)
+		assert.Contains(t, line, "ON t TO "+strings.ReplaceAll(name, `"`, `\"`)+";")
+		assert.Equal(t, 1, strings.Count(line, "backslash"), line)
+	}
+}
+
+func FuzzUnquotingRemovesOnlyQuotes(f *testing.F) {
+	f.Add("a \"b\": GRANT \"c\"\"d\" ON '\"e\"' TO \"f\"\n\"")
+	f.Fuzz(func(t *testing.T, text string) {
+		got, _ := unquoteNames(text)
+		require.Equal(t, strings.ReplaceAll(text, `"`, ""), strings.ReplaceAll(got, `"`, ""))
+	})
 }
 
 func FuzzUserTextStaysOneArgument(f *testing.F) {

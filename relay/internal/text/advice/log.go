@@ -10,6 +10,8 @@ func (in Invocation) Logger(log *slog.Logger) *slog.Logger {
 	return slog.New(handler{log.Handler(), in})
 }
 
+const sqlNote = "sql_note"
+
 type handler struct {
 	slog.Handler
 	in Invocation
@@ -23,11 +25,22 @@ func (h handler) Handle(ctx context.Context, r slog.Record) error {
 		}
 	}
 	out := slog.NewRecord(r.Time, r.Level, r.Message, r.PC)
+	var remedies string
+	var escaped, noted bool
 	for a := range r.Attrs {
 		if a.Value.Kind() == slog.KindString && holdsRemedy(a.Key, aboutEvent) {
-			a.Value = slog.StringValue(EndSQL(in.Complete(a.Value.String())))
+			// Both log formats escape double quotes, which a database then rejects.
+			text, quotesLeft := unquoteNames(EndSQL(in.Complete(a.Value.String())))
+			a.Value, remedies, escaped = slog.StringValue(text), remedies+text, escaped || quotesLeft
 		}
+		noted = noted || a.Key == sqlNote // by an outer handler
 		out.AddAttrs(a)
+	}
+	if escaped && !noted {
+		out.AddAttrs(slog.String(sqlNote, "if the log shows a backslash before each quote, remove it before you run the SQL"))
+	}
+	if note := in.Explain(remedies); note != "" {
+		out.AddAttrs(slog.String("command_note", note))
 	}
 	return h.Handler.Handle(ctx, out)
 }
