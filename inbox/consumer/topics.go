@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl"
 
 	"github.com/postrider/postrider/internal/copytopic"
 	"github.com/postrider/postrider/internal/shellquote"
@@ -90,10 +91,20 @@ func (c *Consumer) ownTopics() (own []string) {
 	return own
 }
 
+// createCommand returns the command that creates a topic. Kafka's tools read their TLS and SASL settings from a file.
+func createCommand(client *kgo.Client, topic string) string {
+	seeds, _ := client.OptValue(kgo.SeedBrokers).([]string)
+	args := []string{"--bootstrap-server", strings.Join(seeds, ",")}
+	usesTLS, _ := client.OptValue(kgo.DialTLS).(bool)
+	if mechanisms, _ := client.OptValue(kgo.SASL).([]sasl.Mechanism); usesTLS || len(mechanisms) > 0 {
+		args = append(args, "--command-config", "CLIENT_PROPERTIES_FILE")
+	}
+	return "kafka-topics.sh " + shellquote.Join(append(args, "--create", "--topic", topic))
+}
+
 func (c *Consumer) tellMissing(name string, own bool) {
-	seeds, _ := c.client.Load().OptValue(kgo.SeedBrokers).([]string)
 	means := "nothing is consumed from it until it is created"
-	remedy := "kafka-topics.sh " + shellquote.Join([]string{"--bootstrap-server", strings.Join(seeds, ","), "--create", "--topic", name})
+	remedy := createCommand(c.client.Load(), name)
 	if own {
 		means, remedy = "failed events cannot be moved to it and block their keys until it is created",
 			fmt.Sprintf("%s --config max.message.bytes=%d; or set Options.CreateTopics", remedy, copytopic.MaxBytes)
