@@ -44,11 +44,17 @@ func (g *Group) Reset(ctx context.Context, dryRun bool, settle func(GroupState) 
 	}
 	var state control.State
 	var ends map[int32]control.Edge
-	if err := t.Retry(ctx, func() (err error) { state, ends, err = t.ReadState(ctx, !dryRun); return err }); err != nil {
+	read := func() (err error) { state, ends, err = t.ReadState(ctx, !dryRun); return err }
+	if err := t.Retry(ctx, read); err != nil {
 		return err
 	}
 	if err := t.Retry(ctx, func() error { return g.guard.AdmitReset(ctx, state.Lanes) }); err != nil {
 		return err
+	}
+	if state.Table != t.Table && t.IsOwn(state.Table) { // The first read took its progress for another table's.
+		if err := t.Retry(ctx, read); err != nil {
+			return err
+		}
 	}
 	if err := settle(GroupState(state)); err != nil || dryRun {
 		return err

@@ -23,7 +23,7 @@ func (s *tableDriver) Identity(ctx context.Context) (string, error) {
 		return id + ", made " + made, nil
 	}
 	if errors.Is(err, sql.ErrNoRows) || slices.Contains([]uint16{errNoTable, errNoColumn, errNoTableRight, errNoColumnRight}, number(err)) {
-		return id, nil // another's table
+		return id, nil // Another program's table, or a user without the privilege: see position.SameTable.
 	}
 	return "", fmt.Errorf("identify the table: %w", err)
 }

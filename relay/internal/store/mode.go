@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/cdc/logrelay"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
+	"github.com/postrider/postrider/relay/internal/db/position"
 )
 
 // The modes that differ in where they keep the state of events.
@@ -118,7 +119,7 @@ func (c *modeChange) stay(ctx context.Context, table *parked.Table) error {
 		return err
 	}
 	lanes, err := resetLanes(ctx, c.cfg, lanesOptions{logger: c.Logger, dryRun: true})
-	if errors.Is(err, errRelayRunning) || err == nil && lanes.PreviousTable != parkedTable {
+	if errors.Is(err, errRelayRunning) || err == nil && !position.SameTable(lanes.PreviousTable, parkedTable) {
 		return nil
 	} else if err != nil {
 		return err
@@ -227,7 +228,7 @@ func (c *modeChange) planEntry(ctx context.Context, table *parked.Table) (snapsh
 		if lanes, err = bindLanes(ctx, c.cfg, s.polled, lanesOptions{logger: c.Logger, dryRun: true}); err != nil {
 			return false, err
 		}
-		if p := lanes.PreviousTable; p != "" && p != lanes.Table && p != parkedTable {
+		if p := lanes.PreviousTable; p != "" && p != lanes.Table && !position.SameTable(p, parkedTable) {
 			return false, s.conflict("belongs to "+p, "if that is this outbox, first run: postrider lanes reset\notherwise give this outbox a unique outbox.name")
 		}
 	}

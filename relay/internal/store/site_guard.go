@@ -147,7 +147,7 @@ func (g *Guard) addresses(ctx context.Context) string {
 	deadline, _ := ctx.Deadline()
 	ctx, cancel := context.WithTimeout(ctx, time.Until(deadline)/2)
 	defer cancel()
-	if bound, err := g.Site.Ledger.Load(ctx); err == nil && bound.Table == g.Site.Table() && g.Site.HasUsed(bound.Origin) {
+	if bound, err := g.Site.Ledger.Load(ctx); err == nil && position.SameTable(bound.Table, g.Site.Table()) && g.Site.HasUsed(bound.Origin) {
 		g.Site.Adopt(bound.Origin)
 	}
 	return g.Site.Binding().Origin.Addresses

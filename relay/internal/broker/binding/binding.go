@@ -67,7 +67,7 @@ func (g *Guard) CheckLane(o control.Offset) error {
 		return err
 	}
 	// Whether an equal name is on the same server is for Admit and Watch to decide.
-	if b.Table == "" || b.Table == table || b.Origin != nil && position.SameNames(b.Table, table) {
+	if b.Table == "" || position.SameTable(b.Table, table) || b.Origin != nil && position.SameNames(b.Table, table) {
 		g.site.Adopt(b.Origin)
 		return nil
 	}
@@ -83,6 +83,7 @@ func (g *Guard) AdmitReset(ctx context.Context, lanes int32) (err error) {
 	if _, err = g.site.Refresh(ctx); err == nil && lanes > 0 {
 		c, err = g.compare(ctx, lanes)
 	}
+	g.topic.Recognized.Store(err == nil && c.Relation <= position.Successor)
 	if c.Relation <= position.Successor {
 		g.site.Adopt(c.bound.Origin)
 	}

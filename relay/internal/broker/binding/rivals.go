@@ -54,7 +54,7 @@ func (g *Guard) admit(ctx context.Context, joined bool) (comparison, error) {
 
 // othersMayFollow reports whether running relays may yet show that what looks like a copy is their own server after a restart.
 func (g *Guard) othersMayFollow(ctx context.Context, s comparison) bool {
-	if s.Relation != position.Copy || s.bound.Table != g.site.Table() {
+	if s.Relation != position.Copy || !position.SameTable(s.bound.Table, g.site.Table()) {
 		return false
 	}
 	members, _ := g.members(ctx) // Without an answer, the refusal stands.

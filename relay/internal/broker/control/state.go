@@ -10,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/broker/progress"
+	"github.com/postrider/postrider/relay/internal/db/position"
 )
 
 // State is what Kafka holds for the lanes of an outbox.
@@ -58,6 +59,9 @@ func (t *Topic) ReadState(ctx context.Context, final bool) (state State, ends ma
 		if i := slices.IndexFunc(offsets, func(o Offset) bool { return o.Lane == lane }); i >= 0 {
 			o = offsets[i]
 		}
+		if t.IsOwn(o.Metadata.Table) {
+			o.Metadata.Table = t.Table
+		}
 		if table := o.Metadata.Table; table != "" && (state.Table == "" || table != t.Table) {
 			state.Table = table
 		}
@@ -77,6 +81,11 @@ func (t *Topic) ReadState(ctx context.Context, final bool) (state State, ends ma
 		}
 	}
 	return state, ends, newer
+}
+
+// IsOwn reports whether a stored identity is this table's, though its relay may have had other privileges.
+func (t *Topic) IsOwn(table string) bool {
+	return table == t.Table || t.Recognized.Load() && position.SameTable(table, t.Table)
 }
 
 // WithOwnEventIDs drops the rows whose event id is only the row's id, for progress that may be another table's. Such a row

@@ -14,6 +14,7 @@ import (
 	"fmt"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -53,6 +54,8 @@ type Topic struct {
 	Run   string
 	Conn  *conn.Conn
 	Cache *topics.Cache
+	// Recognized is set once a reset has found that Table is the bound table, or its successor.
+	Recognized atomic.Bool
 
 	suspected chan struct{} // wakes AwaitDeletion
 	fences    fences

@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/db"
+	"github.com/postrider/postrider/relay/internal/db/position"
 )
 
 // FormerName returns the outbox table whose parked table has the identity previous, if that is another table in the
@@ -17,7 +18,8 @@ func FormerName(previous, current string) string {
 	database, table, _ := strings.Cut(previous, separator)
 	table, _, _ = strings.Cut(table, ", made ")
 	parts, err := outbox.SplitTable(table)
-	if err != nil || !strings.HasPrefix(current, database+separator) || strings.HasPrefix(current+",", database+separator+table+",") {
+	currentDatabase, currentTable, _ := strings.Cut(current, separator)
+	if err != nil || !position.SameTable(database, currentDatabase) || strings.HasPrefix(currentTable+",", table+",") {
 		return ""
 	}
 	name, isParked := strings.CutSuffix(parts[len(parts)-1], eventsSuffix)

@@ -51,6 +51,13 @@ func lacksSystem(identity string) bool {
 	return strings.HasPrefix(identity, "PostgreSQL "+UnknownSystem+", ")
 }
 
+// SameTable reports whether two identities are equal in all that both of their users could read. Privileges decide
+// whether an identity has PostgreSQL's system identifier, or the time at which a MySQL schema was made.
+func SameTable(a, b string) bool {
+	partial := func(identity string) bool { return lacksSystem(identity) || !incarnation.MatchString(identity) }
+	return a == b || (partial(a) || partial(b)) && SameNames(a, b)
+}
+
 // SameNames reports whether two identities have the same database and table name.
 func SameNames(a, b string) bool {
 	return incarnation.ReplaceAllString(a, "") == incarnation.ReplaceAllString(b, "")
@@ -88,8 +95,10 @@ func (s *Site) Relate(ctx context.Context, b Binding) (Relation, error) {
 
 func (s *Site) relate(ctx context.Context, b Binding) (Relation, error) {
 	table := s.Table()
+	// A missing system identifier has rules of its own below, because nothing else tells a server from its dump.
+	same := SameTable(b.Table, table) && lacksSystem(b.Table) == lacksSystem(table)
 	switch {
-	case b.Table == "", b.Table == table && (b.Origin == nil || s.Server == nil), s.HasUsed(b.Origin) && SameNames(b.Table, table):
+	case b.Table == "", same && (b.Origin == nil || s.Server == nil), s.HasUsed(b.Origin) && SameNames(b.Table, table):
 		return Same, nil
 	case b.Cloned:
 		return Copy, nil
@@ -109,7 +118,7 @@ func (s *Site) relate(ctx context.Context, b Binding) (Relation, error) {
 			return Another, err
 		}
 		return Successor, nil
-	case b.Table == table && (known || unrecorded):
+	case same && (known || unrecorded):
 		return Successor, nil
 	case known && b.Origin.Server == s.Binding().Origin.Server: // The table was recreated on a server that has restarted.
 		return Successor, nil
@@ -118,9 +127,9 @@ func (s *Site) relate(ctx context.Context, b Binding) (Relation, error) {
 	}
 	history, err := s.History(ctx, b.Origin.Last)
 	switch {
-	case history != Lacks && (known || b.Table == table && b.Origin.Down && !unidentified):
+	case history != Lacks && (known || same && b.Origin.Down && !unidentified):
 		return Successor, err
-	case history != Lacks, b.Table == table:
+	case history != Lacks, same:
 		return Copy, err
 	}
 	return Another, err

@@ -83,3 +83,45 @@ func TestRelate_WithoutASystemIdentifierOnlyAKnownAddressInherits(t *testing.T) 
 		}
 	}
 }
+
+func TestSameTable_IgnoresOnlyWhatAUserCouldNotRead(t *testing.T) {
+	const mysql, postgres = "MySQL database shop, table outbox", ", database shop, table outbox"
+	for pair, want := range map[[2]string]bool{
+		{mysql, mysql + ", made 2026"}:                               true,
+		{mysql + ", made 2025", mysql + ", made 2026"}:               false,
+		{mysql, mysql + "2, made 2026"}:                              false,
+		{"", mysql}:                                                  false,
+		{"PostgreSQL 0" + postgres, "PostgreSQL 1" + postgres}:       true,
+		{"PostgreSQL 2" + postgres, "PostgreSQL 1" + postgres}:       false,
+		{"PostgreSQL 0" + postgres, "PostgreSQL 1" + postgres + "2"}: false,
+	} {
+		require.Equal(t, want, SameTable(pair[0], pair[1]), pair)
+		require.Equal(t, want, SameTable(pair[1], pair[0]), pair)
+	}
+}
+
+func TestRelate_DoesNotDependOnPrivilegesOnMySQL(t *testing.T) {
+	const short, long = "MySQL database shop, table outbox", "MySQL database shop, table outbox, made 2026"
+	bound := &Origin{Server: "a", Addresses: "primary"}
+	for name, c := range map[string]struct {
+		bound   *Origin
+		address string
+		differs bool
+		want    Relation
+	}{
+		"bound without an origin":    {nil, "primary", false, Same},
+		"failover with deleted rows": {bound, "primary", false, Successor},
+		"a copy":                     {bound, "staging", false, Copy},
+		"other events":               {bound, "primary", true, Another},
+	} {
+		for _, tables := range [][2]string{{short, long}, {long, short}, {short, short}, {long, long}} {
+			site := SiteOf(tables[1], &Site{Server: fixedServer{Origin{Server: "b"}, c.differs}, Address: c.address,
+				History: func(context.Context, Witness) (History, error) { return Lacks, nil }})
+			_, err := site.Refresh(t.Context())
+			require.NoError(t, err)
+			relation, err := site.Relate(t.Context(), Binding{Table: tables[0], Origin: c.bound})
+			require.NoError(t, err)
+			require.Equal(t, c.want, relation, "%s: %q", name, tables)
+		}
+	}
+}
