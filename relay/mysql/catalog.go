@@ -57,7 +57,7 @@ func readCatalog(ctx context.Context, db *sql.DB, s server, spec string) (catalo
 	case errNoTable, errUnknownDatabase:
 		return c, c.missing(ctx, db)
 	case errNoTableRight, errNoColumnRight, errNoDatabaseRight:
-		return c, c.right(s, "read access denied", "SELECT, UPDATE", err)
+		return c, c.right(s, "read access denied", "SELECT, UPDATE", &backend.HiddenError{Engine: outbox.MySQL, Schema: c.schema, User: s.user, Err: err})
 	}
 	if err != nil {
 		return c, fmt.Errorf("inspect table %s: %w", c.table(), err)

@@ -15,6 +15,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	backend "github.com/postrider/postrider/relay/internal/db"
 )
 
 // Numbers of the servers' errors; both share them.
@@ -99,6 +100,7 @@ func setup(err error, c *driver.Config) error {
 			account += "@" + quote(host)
 		}
 		e.Fix = fmt.Sprintf("check the database name in database.url\nor, for the outbox table: GRANT SELECT, UPDATE ON %s.%s TO %s", ident(c.DBName), unnamedTable, account)
+		e.Err = &backend.HiddenError{Engine: outbox.MySQL, Schema: c.DBName, User: account, Err: err}
 	case errUnknownDatabase:
 		e.Kind, e.Reason, e.Fix = relay.SetupNotFound, fmt.Sprintf("has no database %q", c.DBName), "correct the database name in database.url"
 	case errHostBlocked, errHostNotAllowed:
@@ -140,6 +142,15 @@ const unnamedTable = "<table>"
 func addDeletePrivilege(err error, o relay.StoreOptions) {
 	if e := relay.AsSetup(err); e != nil && o.Table.AfterSend == "delete" && !o.ReadOnly {
 		e.Fix = strings.Replace(e.Fix, "GRANT SELECT, UPDATE ON", "GRANT SELECT, UPDATE, DELETE ON", 1)
+	}
+}
+
+// adviseLogReader adapts such advice to a reader of the binlog, which does not update the table.
+func adviseLogReader(err error) {
+	if hidden, ok := errors.AsType[*backend.HiddenError](err); ok {
+		e := relay.AsSetup(err)
+		e.Fix = strings.Replace(e.Fix, "GRANT SELECT, UPDATE ON", "GRANT SELECT ON", 1) +
+			"\nto read the binlog, which holds the changes of every database: GRANT REPLICATION CLIENT, REPLICATION SLAVE ON *.* TO " + hidden.User
 	}
 }
 

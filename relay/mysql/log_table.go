@@ -30,7 +30,8 @@ func OpenLogTable(ctx context.Context, url string, table relay.Table) (_ *sqlsto
 	}
 	defer func() {
 		if ctx.Err() == nil {
-			err = setup(err, c)
+			err = nameTable(setup(err, c), table.Name, c)
+			adviseLogReader(err)
 		}
 	}()
 	s, err := probe(ctx, c)

@@ -103,8 +103,8 @@ func quote(name string) string { return outbox.Postgres.QuoteIdent(name) }
 // lit quotes a text as an SQL literal.
 func lit(s string) string { return backend.For(outbox.Postgres).Literal(s) }
 
-// readCatalog finds the table and reads all that matters of it.
-func readCatalog(ctx context.Context, conn *pgx.Conn, name string) (*catalog, error) {
+// readCatalog finds the table and reads all that matters of it. privileges are those that the caller needs on it.
+func readCatalog(ctx context.Context, conn *pgx.Conn, name string, privileges ...string) (*catalog, error) {
 	quoted, err := outbox.Postgres.QuoteTable(name)
 	if err != nil {
 		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "outbox.table", Reason: err.Error(),
@@ -120,10 +120,14 @@ func readCatalog(ctx context.Context, conn *pgx.Conn, name string) (*catalog, er
 		(SELECT oid FROM pg_database WHERE datname = current_database())`, quoted).
 		Scan(&oid, &c.user, &c.zone, &c.recovery, &c.readOnly, &c.database)
 	var pg *pgconn.PgError
-	if errors.As(err, &pg) && pg.Code == codePrivilege {
-		parts, _ := outbox.SplitTable(name)
-		return nil, &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + quoted, Reason: pg.Message,
-			Fix: fmt.Sprintf("GRANT USAGE ON SCHEMA %s TO %s", quote(parts[0]), quote(conn.Config().User)), Err: err}
+	parts, _ := outbox.SplitTable(name)
+	if errors.As(err, &pg) && pg.Code == codePrivilege && len(parts) == 2 {
+		return nil, lacksUsage(ctx, conn, parts[0], parts[1], privileges)
+	}
+	if err == nil && oid == nil && len(parts) == 1 {
+		if schema := skippedSchema(ctx, conn, parts[0]); schema != "" {
+			return nil, lacksUsage(ctx, conn, schema, parts[0], privileges)
+		}
 	}
 	if c.readOnly {
 		c.readOnlyFix = readOnlyFix(ctx, conn, c.user)

@@ -61,7 +61,7 @@ func TableAccess(ctx context.Context, o relay.StoreOptions) (table.Driver, error
 	defer func() { _ = p.Conn.Close(context.WithoutCancel(ctx)) }()
 	looking, cancel := context.WithTimeout(ctx, o.StatementTimeout+grace)
 	defer cancel()
-	c, err := readCatalog(looking, p.Conn, o.Table.Name)
+	c, err := readCatalog(looking, p.Conn, o.Table.Name, tablePrivileges(o)...)
 	if err != nil {
 		return nil, err
 	}

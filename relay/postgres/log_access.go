@@ -35,7 +35,7 @@ func LogAccess(ctx context.Context, url string) (*pgtable.Access, error) {
 }
 
 func describeForLog(ctx context.Context, conn *pgx.Conn, table relay.Table) (*pgtable.Table, error) {
-	c, err := readCatalog(ctx, conn, table.Name)
+	c, err := readCatalog(ctx, conn, table.Name, "SELECT")
 	if err != nil {
 		return nil, sqlstore.Renamed(err)
 	}

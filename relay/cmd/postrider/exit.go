@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
@@ -169,6 +170,8 @@ func exitCode(err error) int {
 		return exitUsage
 	case setup != nil && setup.Kind > 0:
 		return int(setup.Kind)
+	case db.Denied(err):
+		return exitPermission
 	default:
 		return exitFailed
 	}

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -103,7 +104,7 @@ func (c *cli) onStore(ctx context.Context, role store.Role, f func(*config.Confi
 		return because(ctx, err)
 	}
 	defer func() { _ = outbox.Close() }()
-	if warning := store.WrongMode(ctx, outbox); warning != "" {
+	if warning := cmp.Or(store.WrongMode(ctx, outbox), store.NotStarted(ctx, outbox)); warning != "" {
 		c.advise("warning: %s", warning)
 	}
 	err = f(cfg, outbox)

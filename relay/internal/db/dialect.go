@@ -52,6 +52,7 @@ type Traits struct {
 	NullsLast       bool // in ascending order
 	RangeLocks      bool // deleting a range of ids also locks rows that others are inserting
 	MarksNeedStatus bool // a plain table without a status column is never updated
+	HidesTables     bool // to a user without a privilege on it, a table looks as if it did not exist
 	CompositeIDs    int  // how many of them one statement can look up without a scan; 0 for as many as simple ids
 }
 
@@ -155,6 +156,9 @@ type statements interface {
 	// CurrentUser is an expression, and Grantee quotes its value for GRANT.
 	CurrentUser() string
 	Grantee(user string) string
+	// GrantSchema is the expression that a GRANT must qualify a table's name with, or "". A MySQL administrator's session
+	// may have no database selected.
+	GrantSchema() string
 	// Parking is nil if the database has no change log.
 	Parking() *Parking
 }

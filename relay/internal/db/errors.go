@@ -7,8 +7,8 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 )
 
-// Denied reports whether err is a missing privilege on a table.
-func Denied(err error) bool { return hasCode(err, "42501", 1142) }
+// Denied reports whether err is a missing privilege on a table or a column.
+func Denied(err error) bool { return hasCode(err, "42501", 1142) || IsMySQLError(err, 1143) }
 
 // NoTable reports whether err says that a table does not exist.
 func NoTable(err error) bool { return hasCode(err, "42P01", 1146) || says(err, "no such table") }

@@ -23,7 +23,7 @@ var (
 )
 
 func (mysql) Traits() Traits {
-	return Traits{NumericFlags: true, RangeLocks: true, CompositeIDs: tuplesPerList}
+	return Traits{NumericFlags: true, RangeLocks: true, HidesTables: true, CompositeIDs: tuplesPerList}
 }
 func (mysql) Quote(name string) string       { return outbox.MySQL.QuoteIdent(name) }
 func (mysql) Literal(text string) string     { return "'" + mysqlEscaper.Replace(text) + "'" }
@@ -232,6 +232,8 @@ func (m mysql) Tables(parts []string) string {
 	}
 	return "SELECT table_name AS name FROM information_schema.tables WHERE table_schema = " + schema
 }
+
+func (mysql) GrantSchema() string { return "DATABASE()" }
 
 func (m mysql) Grantee(user string) string {
 	if at := strings.LastIndex(user, "@"); at >= 0 {

@@ -42,6 +42,7 @@ func (standard) TableOptions() string              { return "" }
 func (s standard) IndexTerm(c Column) string       { return s.Quote(c.Name) }
 func (standard) Unused(string) string              { return "SELECT 1 FROM (SELECT 1) one WHERE FALSE" }
 func (standard) CurrentUser() string               { return "CURRENT_USER" }
+func (standard) GrantSchema() string               { return "" }
 func (s standard) Grantee(user string) string      { return s.Quote(user) }
 
 func (standard) DeleteIDs(from, id string, ids []string, condition string) (string, []any) {

@@ -1,17 +1,18 @@
 package store
 
 import (
+	"cmp"
 	"context"
+	"errors"
 	"log/slog"
 	"strings"
 	"sync"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
+	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/drivers"
-	"github.com/postrider/postrider/relay/internal/ops/preflight"
 	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/internal/table"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
@@ -30,12 +31,13 @@ type logOnly struct {
 	passage passage
 }
 
-func openLogOnly(ctx context.Context, cfg *config.Config, role Role) (Outbox, error) {
+func openLogOnly(ctx context.Context, cfg *config.Config, role Role) (_ Outbox, err error) {
 	table, err := OpenParked(ctx, cfg)
 	if err != nil {
 		return nil, err
 	}
 	defer func() { _ = table.Close() }()
+	defer func() { err = explainHidden(ctx, cfg, err) }()
 	var missing []string
 	if role >= Repair {
 		_, err = table.Create(ctx)
@@ -53,7 +55,7 @@ func openLogOnly(ctx context.Context, cfg *config.Config, role Role) (Outbox, er
 		return nil, e
 	}
 	if err == nil && role == Check {
-		err = table.CheckPrivileges(ctx)
+		err = cmp.Or(table.CheckPrivileges(ctx), checkSnapshotAccess(ctx, cfg, table))
 	}
 	if err != nil {
 		return nil, withOtherPrivileges(ctx, cfg, table, role, err)
@@ -67,36 +69,15 @@ func openLogOnly(ctx context.Context, cfg *config.Config, role Role) (Outbox, er
 	return &logOnly{marked: marked{q, cfg}, table: q, role: role}, nil
 }
 
-// withOtherPrivileges adds to a permission error what else the first start needs, so that one round of GRANTs is enough.
-func withOtherPrivileges(ctx context.Context, cfg *config.Config, table *parked.Table, role Role, err error) error {
-	if setup := relay.AsSetup(err); setup == nil || setup.Kind != relay.SetupPermission || role != Check && role != Relay {
-		return err
-	}
-	others := []error{table.CheckPrivileges(ctx)}
-	if cfg.Relay.Snapshot != config.SnapshotNever {
-		others = append(others, table.CheckOutbox(ctx))
-	}
-	if role == Relay { // doctor checks the log itself
-		if log, unopened := ChangeLog(ctx, cfg, nil); unopened == nil {
-			others = append(others, log.(cdc.Checker).Check(ctx, true))
-			_ = log.Close()
-		}
-	}
-	for _, other := range others {
-		if setup := relay.AsSetup(other); setup != nil && !strings.Contains(relay.AsSetup(err).Fix, setup.Fix) {
-			err = preflight.Join(err, other)
-		}
-	}
-	return err
-}
-
 // OpenParked connects to the parked table of the configured outbox table, which need not exist.
 func OpenParked(ctx context.Context, cfg *config.Config) (*parked.Table, error) {
 	if err := Tail.RuledOut(cfg); err != nil {
 		return nil, err
 	}
 	pool, err := OpenDatabase(ctx, cfg.StoreURL(), false)
-	if err != nil {
+	if _, hidden := errors.AsType[*db.HiddenError](err); hidden {
+		return nil, explainHidden(ctx, cfg, err)
+	} else if err != nil {
 		return nil, err
 	}
 	return parked.New(pool, options(cfg, Repair)), nil
@@ -109,6 +90,21 @@ func (l *logOnly) withParked(ctx context.Context, f func(*parked.Table) error) e
 	}
 	defer func() { _ = table.Close() }()
 	return f(table)
+}
+
+// NotStarted returns a warning for a log-only configuration that no relay has started with, or "".
+func NotStarted(ctx context.Context, o Outbox) (warning string) {
+	if l, ok := o.(*logOnly); ok {
+		_ = l.withParked(ctx, func(table *parked.Table) error { // The command reports its own errors.
+			seq, _, err := table.State(ctx)
+			if err == nil && seq == 0 {
+				warning = "log-only mode has not started, so unsent, failed and dead events in the outbox table may be left out\n" +
+					"  if the table was polled, use its former configuration, or stop the relays and run: postrider mode apply"
+			}
+			return err
+		})
+	}
+	return warning
 }
 
 func (l *logOnly) outboxRows(ctx context.Context) (_ *table.Unmarked, err error) {

@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/cdc/logrelay"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
 	"github.com/postrider/postrider/relay/internal/db/position"
+	"github.com/postrider/postrider/relay/internal/ops/preflight"
 )
 
 // The modes that differ in where they keep the state of events.
@@ -214,7 +215,7 @@ func (c *modeChange) planEntry(ctx context.Context, table *parked.Table) (snapsh
 	}
 	defer s.Close()
 	if err := s.Log.(cdc.Checker).Check(ctx, true); err != nil {
-		return false, err
+		return false, preflight.Join(err, checkSnapshotAccess(ctx, c.cfg, table))
 	}
 	parkedTable, err := c.parkedIdentity(ctx, table)
 	if err != nil {

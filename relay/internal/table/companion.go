@@ -2,6 +2,7 @@ package table
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"strings"
@@ -11,11 +12,15 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
+	"github.com/postrider/postrider/relay/internal/table/mapping"
 )
 
 const (
 	sweepEvery    = time.Minute
 	maxErrorChars = 4000
+
+	companionPrivileges = "SELECT, INSERT, UPDATE, DELETE"
+	createCompanion     = "run with this configuration, as a user who may create tables: postrider schema apply\nthen run: "
 )
 
 // The state is FAILED, DEAD, DISCARDED or REDIRECTED, and times are in microseconds since 1970. For tag, see Store.tag.
@@ -72,12 +77,18 @@ func (s *Store) findCompanion(ctx context.Context) (err error) {
 
 // ensureCompanion creates the companion if it is missing, and checks the privileges on it.
 func (s *Store) ensureCompanion(ctx context.Context) error {
-	const privileges = "SELECT, INSERT, UPDATE, DELETE"
 	switch {
 	case s.hasCompanion:
 	case s.options.ReadOnly:
 		return nil
 	case preflight.Reporting(ctx):
+		if s.sql.Traits().HidesTables && s.beyondBasic() {
+			// Whether or not it exists, a relay could not read it.
+			if denied := relay.AsSetup(s.checkPrivilege(ctx, companionPrivileges, s.companion, "SELECT * FROM "+s.companion)); denied != nil {
+				denied.Fix = "unless it exists, " + createCompanion + denied.Fix
+				return denied
+			}
+		}
 		s.warn("its companion table %s does not exist; a relay creates it if allowed to, or run: postrider schema apply", s.companion)
 		return nil
 	default:
@@ -88,16 +99,25 @@ func (s *Store) ensureCompanion(ctx context.Context) error {
 		if !s.hasCompanion {
 			return &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + s.companion, Err: failure,
 				Reason: fmt.Sprintf("is needed for retries, but is missing or not accessible, and cannot be created: %v", failure),
-				Fix: "run with this configuration, as a user who may create tables: postrider schema apply\n" +
-					fmt.Sprintf("then run: GRANT %s ON %s TO %s", privileges, s.companion, s.User)}
+				Fix:    createCompanion + fmt.Sprintf("GRANT %s ON %s TO %s", companionPrivileges, s.companion, s.User)}
 		}
 	}
 	read := "SELECT * FROM " + s.companion
 	if s.options.ReadOnly {
 		return s.checkPrivilege(ctx, "SELECT", s.companion, read)
 	}
-	return s.checkPrivilege(ctx, privileges, s.companion,
+	return s.checkPrivilege(ctx, companionPrivileges, s.companion,
 		"INSERT INTO "+s.companion+" "+read, "UPDATE "+s.companion+" SET attempts = 0", "DELETE FROM "+s.companion)
+}
+
+// adviseCompanion completes the advice for a table that cannot be inspected, if its mapping alone calls for a companion.
+func adviseCompanion(err error, o relay.StoreOptions) {
+	c := &o.Table.Columns
+	wanted := c.Status == "" || c.RetryCount == "" || c.NextRetryAt == "" || mapping.Extended(o.Table) && !mapping.Listed(o.Table)
+	if hidden, ok := errors.AsType[*db.HiddenError](err); ok && wanted && !o.ReadOnly {
+		relay.AsSetup(err).Fix += "\nunless the companion table exists, " + createCompanion +
+			hidden.Grant(companionPrivileges, CompanionName(hidden.Engine, o.Table.Name))
+	}
 }
 
 // sameEvent matches a row with its companion row. Tags taken from different columns cannot be compared; trusting the

@@ -3,6 +3,7 @@ package table
 import (
 	"context"
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -81,6 +82,9 @@ func (a adminTable) repair(ctx context.Context, ids []string, condition string, 
 		statements = append(statements, a.update(rows, sets, guard))
 	}
 	if _, err := a.db.Write(ctx, statements...); err != nil {
+		if admin := a.SQL(); len(sets) > 0 { // The privileges on the companion were checked when it was opened.
+			err = admin.Needs(ctx, err, admin.Updating(slices.Sorted(maps.Keys(a.complete(sets)))...))
+		}
 		return nil, err
 	}
 	return rows, nil

@@ -19,7 +19,9 @@ func Open(ctx context.Context, connect Connect, o relay.StoreOptions) (*Store, e
 	if o.Table.Own && !mapping.Extended(o.Table) {
 		return OpenPlain(ctx, connect, o)
 	}
-	return open(ctx, connect, o, func(s *Store) (bool, error) { return s.chooseLayout(ctx, false) })
+	s, err := open(ctx, connect, o, func(s *Store) (bool, error) { return s.chooseLayout(ctx, false) })
+	adviseCompanion(err, o)
+	return s, err
 }
 
 // OpenMapped is Open with the mapped layout for any table.

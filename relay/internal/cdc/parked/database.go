@@ -3,7 +3,6 @@ package parked
 import (
 	"context"
 	"database/sql"
-	"fmt"
 	"strings"
 	"time"
 
@@ -85,11 +84,8 @@ func (p *params) bind(values ...any) string {
 }
 
 func (t *Table) grant(ctx context.Context, privileges, table string) string {
-	user := "relay_user"
-	_ = t.db.QueryRowContext(ctx, "SELECT CURRENT_USER").Scan(&user) // the advice is useful without it
-	var database string                                              // A MySQL administrator's session may have none selected.
-	if strings.HasPrefix(table, "`") && !strings.Contains(table, "`.`") && t.db.QueryRowContext(ctx, "SELECT DATABASE()").Scan(&database) == nil {
-		table = t.dialect.Quote(database) + "." + table
+	bound := func(ctx context.Context) (context.Context, context.CancelFunc) {
+		return context.WithTimeout(ctx, statementTimeout)
 	}
-	return fmt.Sprintf("GRANT %s ON %s TO %s", privileges, table, t.dialect.Grantee(user))
+	return db.Grant(ctx, t.dialect, db.Querier(t.db, bound), privileges, table)
 }

@@ -171,6 +171,9 @@ func (t *Table) AddReplays(ctx context.Context, rows []relay.EventRow) error {
 		}
 		return t.insert(ctx, tx, rows, id)
 	})
+	if db.Denied(err) {
+		return t.mayNotPark(ctx, err)
+	}
 	if err != nil {
 		return fmt.Errorf("park events in %s: %w", t.events, err)
 	}

@@ -15,6 +15,9 @@ import (
 const (
 	eventsSuffix = "_parked"
 	stateSuffix  = parkedname.StateSuffix
+
+	eventsPrivileges = "SELECT, INSERT, UPDATE, DELETE"
+	statePrivileges  = "SELECT, INSERT, UPDATE"
 )
 
 // derive returns the parts of a name in the outbox table's schema. It fits PostgreSQL's 63 bytes.
@@ -157,11 +160,22 @@ func (t *Table) CheckPrivileges(ctx context.Context) error {
 		fmt.Sprintf("INSERT INTO %[1]s SELECT * FROM %[1]s WHERE 1 = 0", t.state),
 		"UPDATE "+t.state+" SET seq = seq WHERE id = 0")
 	if db.Denied(err) {
-		return &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + t.events, Reason: "this user may not park events", Fix: t.grants(ctx), Err: err}
+		return t.mayNotPark(ctx, err)
 	}
 	return err
 }
 
+func (t *Table) mayNotPark(ctx context.Context, denied error) error {
+	return &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + t.events, Reason: "this user may not park events", Fix: t.grants(ctx), Err: denied}
+}
+
 func (t *Table) grants(ctx context.Context) string {
-	return t.grant(ctx, "SELECT, INSERT, UPDATE, DELETE", t.events) + "\n" + t.grant(ctx, "SELECT, INSERT, UPDATE", t.state)
+	return t.grant(ctx, eventsPrivileges, t.events) + "\n" + t.grant(ctx, statePrivileges, t.state)
+}
+
+// Remedies returns what a relay needs of the parked tables, for a user who cannot find out what it has.
+func Remedies(hidden *db.HiddenError, table string) string {
+	d := db.For(hidden.Engine)
+	return "if the parked tables do not exist yet, run with this configuration, as a user who may create tables: postrider schema apply\n" +
+		"for a relay: " + hidden.Grant(eventsPrivileges, quoted(d, table, eventsSuffix)) + "\n" + hidden.Grant(statePrivileges, quoted(d, table, stateSuffix))
 }

@@ -42,7 +42,7 @@ func CheckReleased(ctx context.Context, a *sqlstore.Admin) error {
 	switch {
 	case db.Denied(err):
 		return &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + state, Err: err,
-			Reason: "cannot be read to rule out log-only mode", Fix: "grant SELECT on it to this user"}
+			Reason: "cannot be read to rule out log-only mode", Fix: db.Grant(ctx, d, a.Query, "SELECT", state)}
 	case err != nil:
 		return fmt.Errorf("check for log-only mode: %w", err)
 	case len(rows) == 0:

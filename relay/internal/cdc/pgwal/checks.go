@@ -7,9 +7,11 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/db/pgtable"
+	"github.com/postrider/postrider/relay/internal/ops/preflight"
 )
 
 func setupError(kind relay.SetupKind, reason, fix string) error {
@@ -112,7 +114,9 @@ func (l *walLog) checkColumns(ctx context.Context, t *pgtable.Table) error {
 // Check implements cdc.Checker.
 func (l *walLog) Check(ctx context.Context, durable bool) error {
 	t, s, err := l.inspect(ctx)
-	if err != nil {
+	if hidden, ok := errors.AsType[*db.HiddenError](err); ok {
+		return preflight.Join(err, l.checkWithoutTable(ctx, hidden.Schema))
+	} else if err != nil {
 		return err
 	}
 	err = l.preparePublication(ctx, t, s, true)
@@ -128,6 +132,26 @@ func (l *walLog) Check(ctx context.Context, durable bool) error {
 	return err
 }
 
+// checkWithoutTable is Check for a user who may not use the table's schema.
+func (l *walLog) checkWithoutTable(ctx context.Context, schema string) error {
+	s, err := l.readState(ctx, &state{slot: l.name}, nil)
+	if err != nil {
+		return err
+	}
+	if err = s.checkServer(); !s.publicationExists {
+		parts, _ := outbox.SplitTable(l.options.Table.Name) // The catalog has accepted the name.
+		table := quote(schema) + "." + quote(parts[len(parts)-1])
+		err = combine(err, setupError(relay.SetupPermission, "table "+table+" is not published", l.createPublication(table)))
+	}
+	return err
+}
+
+// createPublication publishes only inserts. Publishing updates or deletes would make them fail on a table without a
+// primary key, and a column list would block ALTER TABLE.
+func (l *walLog) createPublication(table string) string {
+	return fmt.Sprintf("CREATE PUBLICATION %s FOR TABLE ONLY %s WITH (publish = 'insert', publish_via_partition_root = true)", l.name, table)
+}
+
 // publish creates the publication if the server is ready for it. It must exist before the slot, because decoding
 // sees the catalog as it was at each change.
 func (l *walLog) publish(ctx context.Context, t *pgtable.Table, s *state) error {
@@ -138,9 +162,7 @@ func (l *walLog) preparePublication(ctx context.Context, t *pgtable.Table, s *st
 	if err := s.checkComplete(); err != nil {
 		return combine(s.checkServer(), err)
 	}
-	// Publishing updates or deletes would make them fail on a table without a primary key, and a column list
-	// would block ALTER TABLE.
-	statement := fmt.Sprintf("CREATE PUBLICATION %s FOR TABLE ONLY %s WITH (publish = 'insert', publish_via_partition_root = true)", l.name, t.Name)
+	statement := l.createPublication(t.Name)
 	switch {
 	case !s.publicationExists:
 	case !s.publicationUsable:

@@ -17,6 +17,7 @@ func TestMissingPrivilegesComeWithTheirFix(t *testing.T) {
 	eachServer(t, plainTable+"; ALTER TABLE outbox ENABLE ROW LEVEL SECURITY", func(r *rig) {
 		r.useNewRole("")
 		r.fix(r.tryInit(), "schema")
+		r.exec("REVOKE SELECT ON outbox FROM $name") // It came with the schema's fix.
 		r.fix(r.tryInit(), "REPLICATION", "not published", "SELECT", "row security")
 		require.NoError(r, r.tryInit())
 		at := r.init()

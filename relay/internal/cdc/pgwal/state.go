@@ -87,13 +87,17 @@ func (l *walLog) slotState(ctx context.Context, slot string) (*state, error) {
 	if err != nil {
 		return nil, fmt.Errorf("outbox.table: %w", err)
 	}
-	s := &state{table: table, slot: slot}
-	err = l.query(ctx, stateQuery, []any{table, l.name, slot}, &s.incarnation, &s.publication, &s.flushed,
+	return l.readState(ctx, &state{table: table, slot: slot}, &table)
+}
+
+// readState fills in s. Without a table, it reads only what does not depend on one.
+func (l *walLog) readState(ctx context.Context, s *state, table *string) (*state, error) {
+	err := l.query(ctx, stateQuery, []any{table, l.name, s.slot}, &s.incarnation, &s.publication, &s.flushed,
 		&s.walLevel, &s.user, &s.canReplicate, &s.anyStandby, &s.tableOID, &s.unlogged, &s.unpublished,
 		&s.publicationExists, &s.publicationUsable, &s.otherTable,
 		&s.slotExists, &s.invalidated, &s.holder, &s.confirmed, &s.restart, &s.synchronous, &s.failover, &s.absentStandbys)
 	if err != nil {
-		return nil, explainRevoked(fmt.Errorf("inspect replication slot %s: %w", slot, err))
+		return nil, explainRevoked(fmt.Errorf("inspect replication slot %s: %w", s.slot, err))
 	}
 	return s, nil
 }

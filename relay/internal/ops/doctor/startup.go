@@ -2,6 +2,7 @@ package doctor
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"regexp"
 	"slices"
@@ -31,7 +32,7 @@ func (d *doctor) openStore(ctx context.Context) error {
 
 // withTableGrant replaces a refused connection's GRANT with the relay's, which names the table and what it needs.
 func (d *doctor) withTableGrant(ctx context.Context, refused error) error {
-	if setup := relay.AsSetup(refused); setup == nil || d.InboxOnly || !strings.Contains(setup.Fix, "GRANT SELECT") {
+	if _, hidden := errors.AsType[*db.HiddenError](refused); !hidden || d.InboxOnly {
 		return refused
 	}
 	outbox, err := store.Open(ctx, d.Config, store.Check)

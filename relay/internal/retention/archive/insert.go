@@ -86,7 +86,7 @@ func (t *table) insert(ctx context.Context, columns []column, rows []record) err
 		tuples[i] = params
 	}
 	_, err := t.Exec(ctx, t.sql.Insert(t.Name, names, tuples), args...)
-	return err
+	return t.Needs(ctx, err, "INSERT")
 }
 
 // noteTopics restores the redirects that insert had no column for, unless a row already has one.

@@ -48,7 +48,7 @@ func (l AuditLog) Insert(ctx context.Context, e *AuditEntry) error {
 		values += ", " + l.a.binder(&args)(strings.ToValidUTF8(v, "\uFFFD"))
 	}
 	_, err := l.a.Exec(ctx, "INSERT INTO "+l.name+" (database_user, id, actor, action, table_name, selection, reason) VALUES ("+values+")", args...)
-	return l.explain(err, "SELECT, INSERT, UPDATE")
+	return l.explain(ctx, err, "SELECT, INSERT, UPDATE")
 }
 
 // Update records how far a repair has got.
@@ -57,7 +57,7 @@ func (l AuditLog) Update(ctx context.Context, id string, events int64, outcome s
 	bind := l.a.binder(&args)
 	query := fmt.Sprintf("UPDATE %s SET events = %d, outcome = %s WHERE id = %s", l.name, events, bind(outcome), bind(id))
 	_, err := l.a.Exec(ctx, query, args...)
-	return l.explain(err, "SELECT, INSERT, UPDATE")
+	return l.explain(ctx, err, "SELECT, INSERT, UPDATE")
 }
 
 // List returns the newest entries first, starting after the entry with the id after if that is not empty.
@@ -78,10 +78,10 @@ func (l AuditLog) List(ctx context.Context, after string, limit int) ([]AuditEnt
 			Table: r[5].String, Selection: json.RawMessage(r[6].String), Reason: r[7].String, Events: r.Int(8), Outcome: r[9].String,
 		}
 	}
-	return entries, l.explain(err, "SELECT")
+	return entries, l.explain(ctx, err, "SELECT")
 }
 
-func (l AuditLog) explain(err error, privileges string) error {
+func (l AuditLog) explain(ctx context.Context, err error, privileges string) error {
 	if err == nil {
 		return nil
 	}
@@ -92,7 +92,7 @@ func (l AuditLog) explain(err error, privileges string) error {
 	case db.NoColumn(err):
 		e.Kind, e.Reason, e.Fix = relay.SetupConflict, "is not Postrider's audit table", "if no other program uses it, rename it, then run: postrider schema apply --only audit"
 	case db.Denied(err):
-		e.Kind, e.Reason, e.Fix = relay.SetupPermission, "permission denied", "grant "+privileges+" on it to this user"
+		e.Kind, e.Reason, e.Fix = relay.SetupPermission, "permission denied", db.Grant(ctx, l.a.DB(), l.a.Query, privileges, l.name)
 	default:
 		return fmt.Errorf("table %s: %w", l.name, err)
 	}

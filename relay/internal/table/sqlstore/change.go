@@ -76,9 +76,10 @@ func (a *Admin) set(column, value string) string {
 // changeFunc changes the rows among ids that meet a condition, and returns their number.
 type changeFunc func(ctx context.Context, ids []string, condition string) (int64, error)
 
-// execute completes an UPDATE or DELETE.
-func (a *Admin) execute(ctx context.Context, statement string, ids []string, condition string, args ...any) (int64, error) {
-	return a.Exec(ctx, statement+" WHERE "+a.RowIn(ids)+" AND "+condition, args...)
+// execute completes an UPDATE or DELETE. privilege is what to grant if it is denied.
+func (a *Admin) execute(ctx context.Context, privilege, statement string, ids []string, condition string, args ...any) (int64, error) {
+	n, err := a.Exec(ctx, statement+" WHERE "+a.RowIn(ids)+" AND "+condition, args...)
+	return n, a.Needs(ctx, err, privilege)
 }
 
 // change applies a change to those rows of the filter that are in one of the states.

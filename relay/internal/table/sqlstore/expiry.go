@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db"
 )
 
 // Retention says how long settled rows are kept. Zero keeps them forever.
@@ -188,14 +189,6 @@ func (e Expiry) DeleteNext(ctx context.Context, after string, count int) (delete
 	return deleted, last, err
 }
 
-// grantee returns the user as GRANT needs it, or a placeholder.
-func (e Expiry) grantee(ctx context.Context) string {
-	if rows, err := e.a.Query(ctx, "SELECT CURRENT_USER"); err == nil && len(rows) == 1 {
-		return e.a.DB().Grantee(rows[0][0].String)
-	}
-	return "relay_user"
-}
-
 func (e Expiry) delete(ctx context.Context, statement string, args []any) (int64, error) {
 	n, err := e.a.Exec(ctx, statement, args...)
 	if err == nil {
@@ -204,7 +197,7 @@ func (e Expiry) delete(ctx context.Context, statement string, args []any) (int64
 	refused := &relay.SetupError{Thing: "table " + e.a.Name, Reason: "cannot delete expired rows: " + err.Error(), Err: err}
 	switch e.a.SQLState(err) {
 	case "42501":
-		refused.Kind, refused.Fix = relay.SetupPermission, "GRANT DELETE ON "+e.a.Name+" TO "+e.grantee(ctx)
+		refused.Kind, refused.Fix = relay.SetupPermission, db.Grant(ctx, e.a.DB(), e.a.Query, "DELETE", e.a.Name)
 	case "23503", "23001":
 		refused.Kind, refused.Fix = relay.SetupConflict, "to keep the referenced events, turn retention off or raise retention.sent\n"+
 			"to delete them and keep the referencing rows, declare the foreign key ON DELETE SET NULL"

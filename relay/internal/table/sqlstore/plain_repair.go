@@ -12,15 +12,15 @@ import (
 )
 
 func (a plain) Retry(ctx context.Context, ids []string, condition, topic string) (int64, error) {
-	c, attempts, more := &a.Columns, a.resetAttempts(), ""
+	c, attempts, more, privilege := &a.Columns, a.resetAttempts(), "", a.Updating()
 	switch inColumn := a.HasOwnTopic(); {
 	case topic != "" && inColumn:
-		more = ", " + a.Quote(c.Topic) + " = " + a.DB().Literal(topic)
+		more, privilege = ", "+a.Quote(c.Topic)+" = "+a.DB().Literal(topic), a.Updating(c.Topic)
 	case topic != "":
 		attempts, more = "1", ", "+a.Quote(c.LastError)+" = "+a.DB().Literal(redirect.Note(topic)+": ")
 	}
 	set := fmt.Sprintf("%s = %s, %s = %s%s", a.Quote(c.RetryCount), attempts, a.Quote(c.NextRetryAt), a.Clock(c.NextRetryAt), more)
-	return a.execute(ctx, a.update(a.States.Failed, set), ids, condition)
+	return a.execute(ctx, privilege, a.update(a.States.Failed, set), ids, condition)
 }
 
 // resetAttempts is the retry count of a row that is queued again. Relays look for a redirect note only if it is not 0.
@@ -28,17 +28,17 @@ func (a plain) resetAttempts() string { return "CASE WHEN " + a.redirected() + "
 
 func (a plain) Discard(ctx context.Context, ids []string, condition, reason string) (int64, error) {
 	if !a.KeepsDiscarded() {
-		return a.execute(ctx, "DELETE FROM "+a.Table, ids, condition)
+		return a.execute(ctx, "DELETE", "DELETE FROM "+a.Table, ids, condition)
 	}
 	set := a.Quote(a.Columns.LastError) + " = " + a.PrependError(DiscardedPrefix+" "+reason)
 	if a.Never != "" {
 		set += ", " + a.Quote(a.Columns.NextRetryAt) + " = " + a.Never
 	}
-	return a.execute(ctx, a.update(a.States.Dead, set), ids, condition)
+	return a.execute(ctx, a.Updating(), a.update(a.States.Dead, set), ids, condition)
 }
 
 func (a plain) Requeue(ctx context.Context, ids []string, condition string, addHeader bool) (int64, error) {
-	c, attempts := &a.Columns, a.resetAttempts()
+	c, attempts, privilege := &a.Columns, a.resetAttempts(), a.Updating()
 	if a.States.Failed == a.States.New {
 		attempts = "1" // only the count distinguishes the two states
 	}
@@ -56,10 +56,11 @@ func (a plain) Requeue(ctx context.Context, ids []string, condition string, addH
 			}
 		}
 		if len(cases) > 0 {
+			privilege = a.Updating(c.Headers)
 			set += fmt.Sprintf(", %s = CASE %s %s ELSE %[1]s END", a.Quote(c.Headers), a.Row, strings.Join(cases, " "))
 		}
 	}
-	return a.execute(ctx, a.update(a.States.Failed, set), ids, condition, args...)
+	return a.execute(ctx, privilege, a.update(a.States.Failed, set), ids, condition, args...)
 }
 
 // withReplayHeader edits the JSON as text, which preserves the order and spelling of the other headers.

@@ -61,7 +61,7 @@ func (a *Admin) readRouted(ctx context.Context, where string, payloads bool) ([]
 func (a *Admin) SetTopic(ctx context.Context, row relay.RowID, topic string) error {
 	c, ids := &a.Columns, []string{string(row)}
 	if a.HasOwnTopic() {
-		_, err := a.execute(ctx, a.set(c.Topic, a.DB().Literal(topic)), ids, "TRUE")
+		_, err := a.execute(ctx, a.Updating(c.Topic), a.set(c.Topic, a.DB().Literal(topic)), ids, "TRUE")
 		return err
 	}
 	if notes, ok := a.Mapped.(companionNotes); ok {
@@ -79,7 +79,7 @@ func (a *Admin) SetTopic(ctx context.Context, row relay.RowID, topic string) err
 		if c.RetryCount != "" && e.RetryCount == 0 { // the relay looks for the note only if there is a retry count
 			update += ", " + a.Quote(c.RetryCount) + " = 1"
 		}
-		_, err := a.execute(ctx, update, ids, "TRUE")
+		_, err := a.execute(ctx, a.Updating(c.LastError, c.RetryCount), update, ids, "TRUE")
 		return err
 	})
 }
@@ -161,7 +161,7 @@ func (a *Admin) redirectWaiting(ctx context.Context, ids []string, condition, to
 	}
 	waiting, err := a.Misrouted(ctx, failed)
 	for batch := range slices.Chunk(waiting, batchRows) {
-		if _, err := a.execute(ctx, a.set(a.Columns.Topic, a.DB().Literal(topic)), batch, opaque(a.is(relay.StateNew))); err != nil {
+		if _, err := a.execute(ctx, a.Updating(a.Columns.Topic), a.set(a.Columns.Topic, a.DB().Literal(topic)), batch, opaque(a.is(relay.StateNew))); err != nil {
 			return err
 		}
 	}

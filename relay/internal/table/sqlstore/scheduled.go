@@ -76,7 +76,7 @@ func (a *Admin) orMakeDue(retry changeFunc) changeFunc {
 		if err != nil || retried == int64(len(ids)) {
 			return retried, err
 		}
-		advanced, err := a.execute(ctx, a.sendEarly(), ids, condition+" AND "+opaque(scheduled))
+		advanced, err := a.execute(ctx, a.Updating(a.Columns.NextRetryAt, a.Columns.UpdatedAt), a.sendEarly(), ids, condition+" AND "+opaque(scheduled))
 		return retried + advanced, err
 	}
 }

@@ -353,3 +353,20 @@ func TestRelayStopsWhenADiscardedRowCannotBeIdentified(t *testing.T) {
 		r.requirePublished("e2")
 	})
 }
+
+func TestModeApply_AListingSaysThatItIsStillToCome(t *testing.T) {
+	tier.Full(t)
+	eachLogOps(t, []string{onPostgres}, func(t *testing.T, r logOps) {
+		r.dropSlotsAtEnd()
+		r.ownTable()
+		r.insertLarge()
+		r.drain(withMarks, smallRecords)
+		_, warning, code := r.run("events", "list", "--status", "DEAD")
+		require.Zero(t, code)
+		require.Contains(t, warning, "log-only mode has not started")
+		r.pasteCommand(warning, "mode apply", "--yes")
+		listed, warning, _ := r.run("events", "list", "--status", "DEAD")
+		require.Contains(t, listed, "e1")
+		require.Empty(t, warning)
+	})
+}

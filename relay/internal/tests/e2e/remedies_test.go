@@ -203,7 +203,7 @@ func TestRemedy_Privileges(t *testing.T) {
 		if r.isPostgres() {
 			r.exec("REVOKE ALL ON SCHEMA public FROM PUBLIC; DROP INDEX outbox_events_retry_idx; ALTER ROLE " + r.name + " SET default_transaction_read_only = on")
 			r.set("outbox.table", `"public".outbox_events`)
-			steps = []string{"GRANT USAGE", "ALTER ROLE", "GRANT UPDATE", "CREATE INDEX"} // The table's grants come together.
+			steps = []string{"GRANT USAGE", "ALTER ROLE", "CREATE INDEX"} // The table's grants come with the schema's.
 		}
 		for _, step := range steps {
 			r.followAdvice(r.refusedStart(), step)
