@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/console/journal"
+	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
 )
 
@@ -20,6 +21,8 @@ const (
 	jobSilence = 30 * time.Second
 	// topicsEvery keeps the list of topics from expiring.
 	topicsEvery = time.Hour
+	// lastShareWait is how long a relay that stops tries to share the topics and traffic of its last seconds.
+	lastShareWait = 2 * time.Second
 )
 
 // peers shares plans, jobs and traffic with the outbox's other relays. A nil *peers shares nothing.
@@ -54,6 +57,10 @@ func newPeers(s *Server) *peers {
 func (p *peers) close() {
 	if p != nil {
 		p.stop()
+		select {
+		case <-p.done:
+		case <-time.After(ops.TimeLimit(lastShareWait)):
+		}
 		p.journal.Close()
 		<-p.done
 	}
@@ -150,9 +157,10 @@ func (p *peers) shareTraffic(ctx context.Context) {
 	defer close(p.done)
 	var sentTo, announced time.Time
 	var known int
-	for ctx.Err() == nil {
+	for stopping := false; !stopping; {
 		select {
 		case <-ctx.Done():
+			stopping = true
 		case <-time.After(overview.Step):
 		}
 		points, topics := p.s.Overview.Traffic().Since(sentTo)

@@ -5,7 +5,9 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kerr"
 
+	"github.com/postrider/postrider/relay/internal/console/journal"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
 )
 
@@ -27,4 +29,14 @@ func TestPeers_CountResentTrafficOnce(t *testing.T) {
 		return sent > 0
 	})
 	require.InDelta(t, 12, sent, 0)
+}
+
+// With after_send: delete, no row is left from which a later relay could learn the topic.
+func TestPeers_ShareANewTopicBeforeStopping(t *testing.T) {
+	a, b, _ := twoRelays(t, kerr.LeaderNotAvailable)
+	a.server.Overview.Traffic().Merge(nil, []string{"refunds"})
+	a.server.Close()
+	require.NoError(t, b.server.jobs.peers.sync(journal.Persist))
+	_, topics := b.server.Overview.Traffic().Since(time.Time{})
+	require.Contains(t, topics, "refunds")
 }
