@@ -91,7 +91,8 @@ func TestRemedy_PostponedEventsOfAMappedTable(t *testing.T) {
 		r.exec(statementIn(t, strings.Join(report.Findings[i].Fix, "\n")))
 		require.Equal(t, 1, r.count("next_retry_at < "+r.inYear(2035)))
 		require.Equal(t, 1, r.count("id = 'b' AND created_at = "+r.inYear(2020)), "the column orders the events")
-		r.drainLog()
+		r.start("run") // MySQL rounds the new time to a whole second, which may be the next one.
+		r.awaitCount("id = 'b' AND status = 'SENT'", 1)
 		require.Equal(t, map[string][]string{"k": {"b"}}, r.published())
 	})
 }
