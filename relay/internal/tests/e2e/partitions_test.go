@@ -332,7 +332,7 @@ func TestPartitions_DocumentedConversion(t *testing.T) {
 		for _, command := range [][]string{{"schema", "apply", "--partitioned"}, {"partitions", "list"}} {
 			_, stderr, code := r.run(command...)
 			require.NotZero(t, code)
-			require.Regexp(t, `(?s)is not partitioned.*converting-an-existing-table`, stderr)
+			require.Regexp(t, `(?s)is not partitioned.*converting-to-partitions`, stderr)
 		}
 		language := "mysql"
 		if r.isPostgres() {
