@@ -59,12 +59,18 @@ wait_until_answers() {
     done
 }
 
+# has_other_threads PID is true even if the main thread has ended. The others keep the process's ports open.
+has_other_threads() {
+    local threads=("/proc/$1/task/"*)
+    ((${#threads[@]} > 1))
+}
+
 # wait_until_gone SECONDS PID… is told pids that are not this shell's children.
 wait_until_gone() {
     local deadline=$((SECONDS + $1)) pid
     shift
     for pid in "$@"; do
-        while process_identity "$pid" >/dev/null; do
+        while process_identity "$pid" >/dev/null || has_other_threads "$pid"; do
             ((SECONDS < deadline)) || return 1
             sleep 0.05
         done
