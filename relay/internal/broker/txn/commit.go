@@ -171,8 +171,19 @@ func (p *Producer) abortInBackground(id string) {
 		defer func() { <-p.aborting }()
 		ctx, cancel := context.WithTimeout(p.life, p.conn.Stretch(2*settings.DefaultTransactionTimeout))
 		defer cancel()
-		for try := 1; ctx.Err() == nil && p.fence(ctx, id) != nil; try++ {
+		for try := 1; ctx.Err() == nil; try++ {
+			if p.fence(ctx, id) == nil {
+				return
+			}
 			_ = conn.Sleep(ctx, max(p.conn.Config.Backoff(try), 50*time.Millisecond))
 		}
+		p.fenceOnceMore(ctx, id) // The brokers may have come back just before Close.
 	})
+}
+
+// fenceOnceMore makes a short attempt to end a transaction, even if ctx has ended.
+func (p *Producer) fenceOnceMore(ctx context.Context, id string) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), control.LastTry)
+	defer cancel()
+	_ = p.fence(ctx, id) // The transaction's timeout remains.
 }

@@ -172,9 +172,7 @@ func (p *Producer) Close(ctx context.Context) error {
 	}
 	closing.Wait()
 	if id, open := w.transactionalID.Load().(string); open && unreported > 0 {
-		last, cancel := context.WithTimeout(context.WithoutCancel(ctx), control.LastTry)
-		_ = p.fence(last, id) // Readers of committed records would otherwise wait for its timeout.
-		cancel()
+		p.fenceOnceMore(ctx, id) // Readers of committed records would otherwise wait for its timeout.
 	}
 	if p.conn.Close(); unreported > 0 {
 		return fmt.Errorf("close the Kafka client: up to %d records are unacknowledged: %w", unreported, context.Cause(ctx))

@@ -19,6 +19,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/broker/txn"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 	"github.com/postrider/postrider/relay/kafka"
@@ -211,6 +212,34 @@ func (c *stuckConn) Write(b []byte) (int, error) {
 		return len(b), nil
 	}
 	return c.Conn.Write(b)
+}
+
+// The abort of an abandoned transaction is retried during an outage. A stop just after that must not cancel it.
+func TestClose_FinishesAnAbortThatAnOutageDelayed(t *testing.T) {
+	inVirtualTime(t, func(t *testing.T, k *timed) {
+		var outage atomic.Bool
+		drop := func(key kmsg.Key) bool {
+			return outage.Load() && (key == kmsg.TxnOffsetCommit || key == kmsg.InitProducerID)
+		}
+		dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+			c, err := k.net.DialContext(ctx, network, address)
+			if err != nil {
+				return nil, err
+			}
+			return &stuckConn{Conn: c, drop: drop}, nil
+		}
+		s := k.transactions("shop", kafka.Options{Dial: dial, Patience: time.Second}, "transaction.timeout.ms", "600000")
+		var unmarked []relay.Result
+		for n := range txn.Slots { // Every slot then has a client, so the next write gets as far as its offsets.
+			unmarked = append(unmarked, kafkatest.SendUntilAcked(t, s, []relay.Record{kafkatest.Row("t", "k", fmt.Sprint(n), 0)})...)
+		}
+		kafkatest.Mark(unmarked)
+		outage.Store(true)
+		require.NotNil(t, kafkatest.SendNow(t, s, kafkatest.Row("t", "k", "abandoned", 0))[0].Failure)
+		outage.Store(false)
+		require.NoError(t, s.Close(t.Context()))
+		require.Equal(t, map[string][]string{"k": counter(txn.Slots)}, k.committed("t"))
+	})
 }
 
 // Readers do not wait for the transaction's timeout, which is far beyond the hang limit here.
