@@ -31,7 +31,25 @@ kafka_prepare() {
         (cd "$dir/new/data" &&
             kafka_storage format --standalone -t "$id" -c "$dir/server.properties")
         mv "$dir/new/data" "$dir/data"
+    elif [[ ! -f $dir/data/.kafka_cleanshutdown ]]; then
+        (cd "$dir/data" && fence_crashed_broker)
     fi
+}
+
+# fence_crashed_broker runs only the controller until it has noticed the crash, as a separate controller would have.
+# A broker that starts before that can leave a transaction hanging: see "Exactly-once delivery" in relay/PROTOCOL.md.
+fence_crashed_broker() {
+    local pid
+    sed -E '/^(advertised|inter\.broker)/d; s/^(process.roles|listeners)=.*,/\1=/' ../server.properties >../controller.properties
+    : >../controller.log
+    timeout 30 "$(kafka_java_command)" -Xmx256m -XX:TieredStopAtLevel=1 -Dlog4j.configuration=file:../log4j2.properties \
+        -Dlog4j2.configurationFile=../log4j2.properties -cp "$KAFKA_DIR/lib/*" \
+        kafka.Kafka ../controller.properties >>../controller.log 2>&1 &
+    pid=$!
+    # A broker that died before it had started is already fenced, and the timeout ends the wait.
+    while process_identity "$pid" >/dev/null && ! grep -q 'Fencing broker 1' ../controller.log; do sleep 0.1; done
+    kill "$pid" 2>/dev/null || true
+    wait "$pid" || true
 }
 
 # kafka_storage runs Kafka's tool for data directories, which is done before the compiler would pay.
