@@ -226,6 +226,17 @@ func (t *takeover) claim(ctx context.Context, taken []relay.TakenLane, ends map[
 	}
 	lost, drain := t.Ownership.endClaim(lanes, m, err == nil)
 	t.keeper.lose(lost)
-	t.keeper.drain(context.WithoutCancel(ctx), drain)
+	t.giveBack(ctx, drain)
 	return err
+}
+
+// giveBack drains lanes whose claim did not complete. With at-least-once delivery their events are being sent already, so
+// the next owner must learn of those that could not be marked.
+func (t *takeover) giveBack(ctx context.Context, lanes []int32) {
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), t.keeper.drainTimeout)
+	defer cancel()
+	t.keeper.drain(ctx, lanes)
+	if len(lanes) > 0 && t.topic.Flows == 0 {
+		t.unmarked.trySave(ctx, lanes)
+	}
 }
