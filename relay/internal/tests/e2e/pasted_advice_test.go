@@ -52,9 +52,7 @@ func (r *rig) pasteSQL(printed string) {
 		client = exec.CommandContext(r.t.Context(), "mysql", "--no-defaults", "--protocol=tcp", "-h", u.Hostname(), "-P", u.Port(),
 			"-u", u.User.Username(), "--password="+password, r.name)
 	}
-	if client.Err != nil {
-		r.t.Skip(client.Err)
-	}
+	needRuntime(r.t, client.Args[0], client.Err)
 	// The last statement runs only if those before it have ended.
 	client.Stdin = strings.NewReader(strings.Join(lines, "\n") + "\nSELECT 1;\n")
 	out, err := client.CombinedOutput()

@@ -37,9 +37,8 @@ func (r *rig) installKafkaTools() {
 	require.NoError(r.t, err)
 	version := regexp.MustCompile(`(?m)^KAFKA_VERSION=(.*)`).FindSubmatch(versions)[1]
 	jars := filepath.Join(cmp.Or(os.Getenv("POSTRIDER_DEV_DIR"), "/var/lib/postrider-dev"), "cache", "kafka-"+string(version), "lib")
-	if _, err := os.Stat(jars); err != nil {
-		r.t.Skip("needs the Kafka of dev/servers: ", err)
-	}
+	_, err = os.Stat(jars)
+	needRuntime(r.t, "the Kafka of dev/servers", err)
 	_, err = exec.LookPath("java")
 	needRuntime(r.t, "Java", err)
 	for name, class := range kafkaTools {
