@@ -59,9 +59,12 @@ func (r *Router) Route(e *Event) (Destination, *Failure) {
 		d.Topic = r.Rename(d.Topic)
 	}
 	if reason := illegalTopic(d.Topic); reason != "" {
+		hint := "run postrider events retry EVENT_ID --to-topic NAME"
+		if e.Topic == "" { // No route overrides a row's own topic.
+			hint += ", or add a route for this event type and retry the event"
+		}
 		return d, &Failure{Class: ClassPermanent, Code: "INVALID_TOPIC_EXCEPTION",
-			Text: fmt.Sprintf("topic %q %s", clip(d.Topic, 64), reason),
-			Hint: "run postrider events retry EVENT_ID --to-topic NAME, or add a route for this event type and retry the event"}
+			Text: fmt.Sprintf("topic %q %s", clip(d.Topic, 64), reason), Hint: hint}
 	}
 	return d, nil
 }

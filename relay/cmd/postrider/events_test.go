@@ -134,7 +134,7 @@ func TestEvents_DeadEventIsExplainedAndRepaired(t *testing.T) {
 
 	code, out, _ := d.do(t, "events", "list", "--status", "DEAD")
 	require.Zero(t, code)
-	require.Contains(t, out, "events retry bad --to-topic NAME, or add a route for this event type and retry the event)", "a pipe gets the whole hint")
+	require.Contains(t, out, "events retry bad --to-topic NAME)", "a pipe gets the whole hint, and no route would override the row's topic")
 	require.Greater(t, len(*dead[0].LastError), 100)
 	code, out, _ = d.do(t, "events", "show", "bad")
 	require.Zero(t, code)
