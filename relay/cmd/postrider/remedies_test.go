@@ -8,6 +8,7 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -51,7 +52,7 @@ func TestStatusCompletesTheRelaysRemediesOnce(t *testing.T) {
 				c.execute(t.Context(), root)
 				n := strings.Count(out.String(), "schema apply")
 				assert.Positive(t, n, out.String())
-				assert.Equal(t, n, strings.Count(out.String(), "run postrider --set log.level=warn schema apply"), out.String())
+				assert.Len(t, regexp.MustCompile(`run postrider --set log.level=warn (--outbox a )?schema apply`).FindAllString(out.String(), -1), n, out.String())
 			}
 		})
 	}

@@ -19,7 +19,7 @@ func TestCommandsAreCompleted(t *testing.T) {
 	in := Invocation{Config: []Flag{{"-c", "p.yaml"}, {"--set", "retention.sent=1d"}}, Outbox: "a", EventID: "it's", Group: []Flag{{"--topic", "t"}}}
 	const start = "postrider -c p.yaml --set retention.sent=1d "
 	for text, want := range map[string]string{
-		"run postrider schema apply":                                 "run " + start + "schema apply",
+		"run postrider schema apply":                                 "run " + start + "--outbox a schema apply",
 		"the relay's (postrider status), then postrider lanes reset": "the relay's (" + start + "status), then " + start + "--outbox a lanes reset",
 		"postrider lanes reset and postrider run --until-drained":    start + "--outbox a lanes reset and " + start + "run --until-drained",
 		"postrider events retry EVENT_ID --to-topic NAME, or":        start + `--outbox a events retry 'it'\''s' --to-topic NAME, or`,
