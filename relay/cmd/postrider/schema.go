@@ -345,7 +345,7 @@ func schemaError(err error) error {
 	var conflict *schema.ConflictError
 	var incomplete *schema.IncompleteError
 	var payload *schema.PayloadError
-	setup := func(kind relay.SetupKind, cause error) error {
+	setup := func(kind relay.SetupKind, cause error) *relay.SetupError {
 		reason, fix, _ := strings.Cut(cause.Error(), "\n")
 		return &relay.SetupError{Kind: kind, Thing: "schema", Reason: reason, Fix: fix, Err: cause}
 	}
@@ -353,7 +353,11 @@ func schemaError(err error) error {
 	case relay.AsSetup(err) != nil:
 		return err
 	case errors.As(err, &right):
-		return setup(relay.SetupPermission, right)
+		denied := setup(relay.SetupPermission, right)
+		if right.User != "" { // SQLite has no users.
+			denied.Fix = "to connect as another user, add --set database.user=NAME and set POSTRIDER_DATABASE_PASSWORD"
+		}
+		return denied
 	case errors.As(err, &conflict):
 		return setup(relay.SetupConflict, conflict)
 	case errors.As(err, &incomplete):

@@ -169,6 +169,7 @@ type Parking struct {
 
 	Session                  string // starts a durable transaction that the server ends if the client freezes
 	LockCreation             string // keeps two sessions from creating the tables at once; may be ""
+	MayCreate                string // the query for whether the user may create tables in a schema ("" is the default); may be ""
 	Serial, Bytes, Time, Now string
 	StatementTime            string // Now as it was when the statement began, which can bound an index scan
 	Headers                  string // the column's type

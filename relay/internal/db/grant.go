@@ -7,6 +7,10 @@ import (
 	"github.com/postrider/postrider/outbox"
 )
 
+// ApplyAsAdministrator is the remedy for a missing table that the configured user may not create.
+const ApplyAsAdministrator = "as an administrator, with the password in POSTRIDER_DATABASE_PASSWORD, " +
+	"run with this configuration: postrider schema apply --set database.user=ADMIN"
+
 // Grant returns the statement that gives the connected user privileges on a quoted table. It has a placeholder if the
 // server does not name the user.
 func Grant(ctx context.Context, d Dialect, query Query, privileges, table string) string {

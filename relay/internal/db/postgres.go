@@ -170,6 +170,7 @@ func (postgres) Parking() *Parking {
 			"set_config('synchronous_commit', replace(current_setting('synchronous_commit'), 'off', 'on'), true)",
 		// IF NOT EXISTS does not see a table that is being created.
 		LockCreation: "SELECT pg_advisory_xact_lock(hashtext('postrider parked'))",
+		MayCreate:    "SELECT has_schema_privilege(coalesce(nullif($1, ''), current_schema()), 'CREATE')",
 		Serial:       "GENERATED ALWAYS AS IDENTITY", Bytes: "BYTEA", Time: "TIMESTAMPTZ", Now: "clock_timestamp()", StatementTime: "statement_timestamp()",
 		Headers: "TEXT", TextHeaders: true, ExplicitID: " OVERRIDING SYSTEM VALUE",
 	}

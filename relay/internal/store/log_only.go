@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"log/slog"
-	"strings"
 	"sync"
 
 	"github.com/postrider/postrider/relay"
@@ -45,14 +44,7 @@ func openLogOnly(ctx context.Context, cfg *config.Config, role Role) (_ Outbox, 
 		missing, err = table.Missing(ctx)
 	}
 	if len(missing) > 0 {
-		e := &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + strings.Join(missing, ", "), Reason: "does not exist or is not accessible",
-			Fix: "start a relay, or run with this configuration: postrider schema apply"}
-		if role == Check { // MySQL hides the tables that a user may not access
-			if denied := relay.AsSetup(table.CheckPrivileges(ctx)); denied != nil {
-				e.Fix += "\n" + denied.Fix
-			}
-		}
-		return nil, e
+		return nil, parkedTablesMissing(ctx, cfg, table, role, missing)
 	}
 	if err == nil && role == Check {
 		err = cmp.Or(table.CheckPrivileges(ctx), checkSnapshotAccess(ctx, cfg, table))

@@ -38,6 +38,21 @@ func withOtherPrivileges(ctx context.Context, cfg *config.Config, table *parked.
 	return err
 }
 
+// parkedTablesMissing is the error of a command that does not create the tables. For doctor, which checks on the
+// relay's behalf, it includes the GRANTs.
+func parkedTablesMissing(ctx context.Context, cfg *config.Config, table *parked.Table, role Role, names []string) error {
+	missing := &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + strings.Join(names, ", "), Reason: "does not exist or is not accessible",
+		Fix: "start a relay, or run with this configuration: postrider schema apply"}
+	if role != Check {
+		missing.Fix += "\nif that is denied, " + db.ApplyAsAdministrator
+		return missing
+	}
+	if denied := relay.AsSetup(table.CheckPrivileges(ctx)); denied != nil {
+		missing.Fix = denied.Fix
+	}
+	return preflight.Join(missing, checkSnapshotAccess(ctx, cfg, table))
+}
+
 // checkSnapshotAccess fails if the first start is still to come, and may not read the rows for its snapshot.
 func checkSnapshotAccess(ctx context.Context, cfg *config.Config, table *parked.Table) error {
 	if seq, _, _ := table.State(ctx); seq > 0 || cfg.Relay.Snapshot == config.SnapshotNever {

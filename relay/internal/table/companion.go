@@ -20,7 +20,7 @@ const (
 	maxErrorChars = 4000
 
 	companionPrivileges = "SELECT, INSERT, UPDATE, DELETE"
-	createCompanion     = "run with this configuration, as a user who may create tables: postrider schema apply\nthen run: "
+	createCompanion     = db.ApplyAsAdministrator + "\nthen run: "
 )
 
 // The state is FAILED, DEAD, DISCARDED or REDIRECTED, and times are in microseconds since 1970. For tag, see Store.tag.

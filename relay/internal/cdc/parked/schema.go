@@ -128,7 +128,7 @@ func (t *Table) Create(ctx context.Context) ([]string, error) {
 	if db.Denied(err) {
 		return nil, &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + missing[0], Err: err,
 			Reason: "is missing or not accessible, and this user may not create it",
-			Fix:    "as a user who may, run with this configuration: postrider schema apply\n" + t.grants(ctx)}
+			Fix:    t.creation(ctx)}
 	}
 	if err != nil {
 		return nil, fmt.Errorf("create the parked table: %w", err)
@@ -159,10 +159,35 @@ func (t *Table) CheckPrivileges(ctx context.Context) error {
 		fmt.Sprintf("INSERT INTO %[1]s (event_id) SELECT event_id FROM %[1]s WHERE 1 = 0", t.events),
 		fmt.Sprintf("INSERT INTO %[1]s SELECT * FROM %[1]s WHERE 1 = 0", t.state),
 		"UPDATE "+t.state+" SET seq = seq WHERE id = 0")
-	if db.Denied(err) {
-		return t.mayNotPark(ctx, err)
+	if needsAdministrator := db.Denied(err) || db.NoTable(err) && t.mayNotCreate(ctx); !needsAdministrator {
+		return err
 	}
-	return err
+	// MySQL denies access to a table whether or not it exists, and a GRANT on a missing one fails.
+	if missing, _ := t.Missing(ctx); len(missing) > 0 {
+		return &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + missing[0], Err: err,
+			Reason: "is missing or not accessible", Fix: t.creation(ctx)}
+	}
+	return t.mayNotPark(ctx, err)
+}
+
+// mayNotCreate is false if the database cannot tell.
+func (t *Table) mayNotCreate(ctx context.Context) bool {
+	query, name := t.dialect.Parking().MayCreate, derive(t.options.Table.Name, eventsSuffix)
+	if query == "" {
+		return false
+	}
+	var schema string
+	if len(name) > 1 {
+		schema = name[len(name)-2]
+	}
+	var may bool
+	err := t.within(ctx, func(ctx context.Context, tx *sql.Tx) error { return tx.QueryRowContext(ctx, query, schema).Scan(&may) })
+	return err == nil && !may
+}
+
+// creation returns the steps that give the parked tables to a user who may not create them.
+func (t *Table) creation(ctx context.Context) string {
+	return db.ApplyAsAdministrator + "\n" + t.grants(ctx)
 }
 
 func (t *Table) mayNotPark(ctx context.Context, denied error) error {
@@ -176,6 +201,6 @@ func (t *Table) grants(ctx context.Context) string {
 // Remedies returns what a relay needs of the parked tables, for a user who cannot find out what it has.
 func Remedies(hidden *db.HiddenError, table string) string {
 	d := db.For(hidden.Engine)
-	return "if the parked tables do not exist yet, run with this configuration, as a user who may create tables: postrider schema apply\n" +
+	return "unless the parked tables exist, " + db.ApplyAsAdministrator + "\n" +
 		"for a relay: " + hidden.Grant(eventsPrivileges, quoted(d, table, eventsSuffix)) + "\n" + hidden.Grant(statePrivileges, quoted(d, table, stateSuffix))
 }
