@@ -17,7 +17,7 @@ const shellWord = `(?:'[^']*'|\\'|[.,]*[^\s'";.,()\\])+`
 
 var (
 	suggestion = regexp.MustCompile(`(\brun:? )?\bpostrider(?: --?[a-z-]+[ =]` + shellWord + `)* ` +
-		`(events (?:list|retry|discard|replay)|deadletters (?:list|show|replay|discard)|inbox (?:blocked|release))\b|\bretry with --to-topic [A-Z]+`)
+		`(events (?:list|show|retry|discard|replay)|deadletters (?:list|show|replay|discard)|inbox (?:blocked|release))\b|\bretry with --to-topic [A-Z]+`)
 	nextWord    = regexp.MustCompile(`^ (` + shellWord + `)`)
 	quotedPart  = regexp.MustCompile(`'([^']*)'|\\(')`)
 	placeholder = regexp.MustCompile(`^[A-Z_]+$`)
@@ -81,6 +81,8 @@ func (c *suggested) page() (path, label string) {
 		return "/deadletters" + query, "deadletters.title"
 	case family == "inbox":
 		return "/blocked" + query, "failures.blocked"
+	case verb == "show" && c.filter.Has("id"):
+		return "/event" + query, "event.details"
 	case verb == "list", verb == "replay" && len(c.filter) == 0:
 		return strings.TrimSuffix("/events"+query, "?"), "nav.events"
 	case len(c.filter) == 0:

@@ -23,6 +23,7 @@ func TestRemedyLinksToTheConsolesOwnAction(t *testing.T) {
 		"run postrider events retry --status DEAD --key $'a\\nb'":                         "use [/failures]",
 		"run postrider --set a=b --outbox=a events retry --to-topic NAME -- --all":        "use [/actions/retry?id=--all#to-topic]",
 		"see postrider events list --status UNKNOWN":                                      "see [/events?status=UNKNOWN]",
+		"see its remedy: postrider events show 'a b'":                                     "see its remedy: [/event?id=a+b]",
 		"see postrider deadletters list --group 'a b'":                                    "see [/deadletters?group=a+b]",
 		"replay some with postrider deadletters replay":                                   "replay some with [/consumers]",
 		"run postrider inbox release --group g --key k":                                   "use [/blocked?group=g&key=k]",

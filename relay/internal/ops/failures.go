@@ -149,6 +149,14 @@ func parseCause(lastError string) Cause {
 	return c
 }
 
+// WithoutRemedy returns a stored error without the remedy that a relay has appended.
+func WithoutRemedy(lastError string) string {
+	if relayError.MatchString(lastError) {
+		lastError, _ = cutHint(lastError)
+	}
+	return lastError
+}
+
 // cutHint splits "text (hint)". Both parts may contain parentheses; a single word in them is not a hint.
 func cutHint(s string) (text, hint string) {
 	depth := 0

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -92,7 +93,7 @@ func (c *Cache) Report(r *preflight.Report, t *Info, detail kadm.TopicDetail) {
 			r.Skip(f.String(), idSize)
 		case id == idSize && t.ConfigErr != nil: // The limit is only assumed.
 		default:
-			r.Add(id, "topic "+f.Topic+": "+f.Problem, f.Advice)
+			r.Add(id, "topic "+f.Topic+": "+f.Problem, strings.ReplaceAll(f.Advice, "; ", "\n"))
 		}
 	})
 	for _, p := range detail.Partitions.Sorted() {

@@ -14,6 +14,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/stall"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 const (
@@ -72,10 +74,8 @@ func (d *doctor) backlog(ctx context.Context) error {
 	}
 	if n.OldestPendingAge > d.MaxAge {
 		fix := fixRun
-		if n.BlockedKeys.Value > 0 {
-			if due, err := store.QueuedWork(ctx, d.store); err == nil && len(due) == 0 {
-				fix = "only blocked keys have events waiting; repair what blocks them: postrider events list --status FAILED,DEAD"
-			}
+		if n.BlockedKeys.Value > 0 && d.nothingDue(ctx) {
+			fix = "only blocked keys have events waiting; repair what blocks them: postrider events list --status FAILED,DEAD"
 		}
 		d.Add("events.stalled", fmt.Sprintf("the oldest unsent event is %s old; new: %s, sending: %s, failed: %s, blocked keys: %s; %s",
 			n.OldestPendingAge.Round(time.Second), count(n.New), count(n.Sending), count(n.Failed), count(n.BlockedKeys), d.relays), fix)
@@ -99,11 +99,22 @@ func (d *doctor) backlog(ctx context.Context) error {
 		if i := slices.IndexFunc(rows, func(e relay.EventRow) bool {
 			return e.State == relay.StateDead || e.RetryCount > 0 // a manual retry resets the count
 		}); i >= 0 {
-			d.Add(s.id, fmt.Sprintf("%s %s, such as %.100q (attempts: %d, last error: %.300q)", count(s.count), s.state, rows[i].ID, rows[i].RetryCount, rows[i].LastError),
-				fmt.Sprintf("correct the cause, then run: postrider events retry --status %s", s.state))
+			e := &rows[i]
+			show := advice.Invocation{EventID: e.ID}.Complete("see the whole error and its remedy: postrider events show EVENT_ID")
+			d.Add(s.id, fmt.Sprintf("%s %s, such as %.100q (attempts: %d, last error: %.300q)", count(s.count), s.state, e.ID, e.RetryCount, ops.WithoutRemedy(e.LastError)),
+				fmt.Sprintf("%s\ncorrect the cause, then run: postrider events retry --status %s", show, s.state))
 		}
 	}
 	return nil
+}
+
+// nothingDue reports whether a relay would find neither a new event to send, nor a failed one to retry.
+func (d *doctor) nothingDue(ctx context.Context) bool {
+	if due, err := store.QueuedWork(ctx, d.store); err != nil || len(due) > 0 {
+		return false
+	}
+	failed, err := d.store.List(ctx, relay.Filter{States: []relay.State{relay.StateFailed}, Limit: sampleRows})
+	return err == nil && !slices.ContainsFunc(failed, func(e relay.EventRow) bool { return !sqlstore.NotDue(&e) })
 }
 
 // stalled finds what backlog cannot: unread log, and events without a creation time.

@@ -144,6 +144,7 @@ func (d *doctor) kafka(ctx context.Context) error {
 	}
 	defer func() { _ = group.Close(ctx) }()
 	group.Preflight(ctx, d.Report, d.topics())
+	d.nameFailedEvents()
 	if o.Lanes > 0 && !d.found("kafka.connection", "kafka.acl", "kafka.control-topic") {
 		d.Record("kafka.control-topic", d.lanes(ctx, properties))
 	}

@@ -2,9 +2,13 @@ package doctor
 
 import (
 	"context"
+	"slices"
+	"strings"
 	"time"
 
+	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 // topicSearch bounds each of the two searches for topics.
@@ -25,4 +29,22 @@ func (d *doctor) eventTopics(ctx context.Context) []string {
 		d.routed = append(d.routed, ops.DeadLetteredTopics(ctx, d.Config, browse, d.routed, "")...)
 	}
 	return d.routed
+}
+
+// nameFailedEvents completes the remedies for a topic with the id of a sampled event that has failed on it.
+func (d *doctor) nameFailedEvents() {
+	router := d.Config.Router()
+	for _, f := range d.Findings {
+		i := slices.IndexFunc(d.seen, func(e relay.EventRow) bool {
+			to, _ := router.Route(&e.Event)
+			failed := e.State == relay.StateFailed || e.State == relay.StateDead && !e.Discarded
+			return failed && strings.HasPrefix(f.Evidence, "topic "+to.Topic+":")
+		})
+		if i < 0 {
+			continue
+		}
+		for step, text := range f.Fix {
+			f.Fix[step] = advice.Invocation{EventID: d.seen[i].ID}.Complete(text)
+		}
+	}
 }

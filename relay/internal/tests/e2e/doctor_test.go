@@ -69,6 +69,9 @@ func (r *rig) cures(want string, args ...string) {
 	}
 	for _, m := range each(`(?:^|: )postrider ((?:--set \S+ )*(run|events|prune|inbox|schema).*)`) {
 		unattended := map[string]string{"run": " --until-drained", "events": " --yes", "prune": " --yes"}[m[2]]
+		if strings.Contains(m[1], "events show") {
+			unattended = ""
+		}
 		r.ok(strings.Fields(strings.NewReplacer("TOPICS", r.name+".expiring", "--dry-run", "").Replace(m[1]) + unattended)...)
 	}
 	r.finds("", args...)
@@ -152,6 +155,17 @@ func TestDoctor_BacklogOfBlockedKeysAsksForARepairNotARelay(t *testing.T) {
 	require.NotContains(t, fixes, "postrider --set http.listen=off run")
 	r.exec("UPDATE outbox_events SET status = 'SENDING', updated_at = created_at, next_retry_at = created_at WHERE id = 2")
 	require.NotContains(t, r.finds("events.abandoned events.dead", "--ignore", "events.stalled"), "postrider --set http.listen=off run", "no relay reclaims it behind the dead event")
+}
+
+func TestDoctor_RetriedEventThatIsDueAsksForARelay(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, onSQLite)
+	r.ownTable()
+	r.insert(3, 1)
+	r.exec("UPDATE outbox_events SET created_at = " + r.inYear(2020))
+	r.exec("UPDATE outbox_events SET status = 'DEAD' WHERE id = 1")
+	r.ok("events", "retry", "--status", "DEAD", "--yes")
+	r.cures("events.stalled")
 }
 
 func TestDoctor_MappedAndPartitionedTables(t *testing.T) {

@@ -148,3 +148,69 @@ func TestPastedAdvice_GrantsEveryMissingPrivilegeAtOnce(t *testing.T) {
 		}
 	}
 }
+
+func TestPastedAdvice_LetsAnAdministratorCreateTheParkedTables(t *testing.T) {
+	t.Parallel()
+	for _, command := range []string{"doctor", "run --until-drained"} {
+		t.Run(command, func(t *testing.T) {
+			onlyOn(t, []string{onPostgres, onMySQL, onMariaDB}, func(t *testing.T, r *rig) {
+				tier.Full(t)
+				r.ownTable()
+				want := r.insert(1, 1)
+				r.set("relay.after_send", "leave")
+				r.set("relay.source", "tail")
+				r.set("relay.snapshot", "initial")
+				admin := r.administrator("admin-pw")
+				account := r.unprivilegedUser()
+				if r.dropSlotsAtEnd(); !r.isPostgres() { // or it could not connect to the database
+					r.exec("GRANT SELECT ON outbox_events TO " + account)
+				}
+				stdout, stderr, code := r.run(strings.Fields(command)...)
+				require.NotZero(t, code)
+				_, refusal, _ := strings.Cut("\n"+stderr, "\npostrider: ")
+
+				relayEnv := slices.Clone(r.env)
+				require.Contains(t, stdout+refusal, "POSTRIDER_DATABASE_PASSWORD")
+				r.set("database.password", "admin-pw")
+				r.pasteCommand(strings.ReplaceAll(stdout+refusal, "=ADMIN", "="+admin), "schema apply", "")
+				r.env = relayEnv
+				r.pasteSQL(stdout + refusal)
+				r.drainLog()
+				require.Equal(t, want, r.published())
+			})
+		})
+	}
+}
+
+// administrator creates a user who has every privilege on the rig's database.
+func (r *rig) administrator(password string) (user string) {
+	user = r.name + "_a"
+	if r.isPostgres() {
+		r.exec("CREATE ROLE " + user + " SUPERUSER LOGIN PASSWORD '" + password + "'")
+		r.t.Cleanup(func() { r.exec("DROP OWNED BY " + user + "; DROP ROLE " + user) })
+		return user
+	}
+	u, err := url.Parse(r.url)
+	require.NoError(r.t, err)
+	account := user + "@'" + u.Hostname() + "'"
+	r.exec("CREATE USER " + account + " IDENTIFIED BY '" + password + "'")
+	r.t.Cleanup(func() { r.exec("DROP USER " + account) })
+	r.exec("GRANT ALL ON " + r.name + ".* TO " + account)
+	return user
+}
+
+func TestPastedAdvice_DoctorNamesTheDeadEvent(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, onSQLite)
+	r.ownTable()
+	r.exec(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, topic, payload, status, last_error)
+		VALUES ('e $(1)', 'Order', 'k', 'T', ?, '{}', 'DEAD', ?)`,
+		r.name+"_missing", "[permanent] UNKNOWN_TOPIC_OR_PARTITION: no such topic ("+strings.Repeat("a long remedy ", 30)+")")
+	report, _, _ := r.diagnose()
+	require.Contains(t, report.Findings[0].Evidence, `no such topic"`, "a part of a remedy is of no use")
+	fixes := r.finds("events.dead kafka.topic")
+	r.pasteCommand(fixes, "events show", "")
+	r.pasteCommand(strings.ReplaceAll(fixes, "--to-topic NAME", "--to-topic "+r.name), "events retry '[^']*'", "")
+	r.drainLog()
+	require.Equal(t, 1, r.count("status = 'SENT'"))
+}
