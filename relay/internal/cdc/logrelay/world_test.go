@@ -33,6 +33,7 @@ type world struct {
 	parked     []*relay.Event
 	everParked int
 	lookups    atomic.Int64
+	turns      atomic.Int64
 
 	leader     *node
 	checkpoint []byte
@@ -44,6 +45,13 @@ type world struct {
 
 func newWorld(seed uint64) *world {
 	return &world{rand: rand.New(rand.NewPCG(seed, 0)), published: map[string][]string{}, rejected: map[string]bool{}, snapshot: SnapshotInitial}
+}
+
+// turn surrounds a use of the world, as in "defer w.turn()()". The race detector cannot see that virtual time makes
+// goroutines take turns, but it does see the order of atomic operations.
+func (w *world) turn() (end func()) {
+	w.turns.Add(1)
+	return func() { w.turns.Add(1) }
 }
 
 func (w *world) write(n int) {
@@ -88,6 +96,7 @@ func (w *world) lead(ctx context.Context) {
 		Log: n, Parked: n, Batch: 1 + w.rand.IntN(12), BatchBytes: 1 << 20, Snapshot: w.snapshot, Hooks: n,
 		Logger: slog.New(slog.DiscardHandler), OnPhase: func(bool) {}, OnParked: func() {}, OnDrained: cancel,
 	}).Lead(ctx, n)
+	defer w.turn()()
 	w.fatal = errors.Join(w.fatal, err)
 }
 
@@ -135,6 +144,7 @@ func at(i int) cdc.Position    { return cdc.Position{Log: strconv.Itoa(i / 4), O
 func index(p cdc.Position) int { tx, _ := strconv.Atoi(p.Log); return 4*tx + int(p.Ordinal) }
 
 func (n *node) Init(ctx context.Context, snapshot func([]*relay.Event) error) (cdc.Position, error) {
+	defer n.turn()()
 	if n.dead || n.leader != n {
 		return cdc.Position{}, errInjected // the term's context has ended
 	}
@@ -149,6 +159,7 @@ func (n *node) Init(ctx context.Context, snapshot func([]*relay.Event) error) (c
 }
 
 func (n *node) Open(ctx context.Context, after cdc.Position) (cdc.Stream, error) {
+	defer n.turn()()
 	if err := n.step(ctx); err != nil {
 		return nil, err
 	}
@@ -159,6 +170,7 @@ func (n *node) Open(ctx context.Context, after cdc.Position) (cdc.Stream, error)
 }
 
 func (n *node) Next(ctx context.Context, limit int, _ int64) (b cdc.Batch, _ error) {
+	defer n.turn()()
 	for end := min(len(n.log), n.next+n.rand.IntN(limit+1)); n.next < end; n.next++ {
 		b.Changes = append(b.Changes, cdc.Change{Event: n.log[n.next], After: at(n.next + 1)})
 	}
@@ -166,16 +178,27 @@ func (n *node) Next(ctx context.Context, limit int, _ int64) (b cdc.Batch, _ err
 	return b, n.step(ctx)
 }
 
-func (n *node) Confirm(p cdc.Position)     { n.confirmed = max(n.confirmed, index(p)) }
-func (n *node) Drop(context.Context) error { n.slot = false; return nil }
-func (n *node) Close() error               { return nil }
+func (n *node) Confirm(p cdc.Position) {
+	defer n.turn()()
+	n.confirmed = max(n.confirmed, index(p))
+}
+
+func (n *node) Drop(context.Context) error {
+	defer n.turn()()
+	n.slot = false
+	return nil
+}
+
+func (n *node) Close() error { return nil }
 
 func (n *node) State(ctx context.Context) (int64, string, error) {
+	defer n.turn()()
 	seq, start := n.seq, n.start
 	return seq, start, n.step(ctx)
 }
 
 func (n *node) Park(ctx context.Context, seq int64, fill func(func([]*relay.Event) error) (string, error)) error {
+	defer n.turn()()
 	var added []*relay.Event
 	start, err := fill(func(events []*relay.Event) error { added = append(added, events...); return nil })
 	if err := errors.Join(err, n.step(ctx)); err != nil {
@@ -197,11 +220,13 @@ func (n *node) CreatedAt(context.Context) (time.Time, error) { return time.Time{
 func (n *node) ScheduledSoon(context.Context) (bool, error) { return false, nil }
 
 func (n *node) Bookmark(ctx context.Context) (string, error) {
+	defer n.turn()()
 	bookmark := n.bookmark
 	return bookmark, n.step(ctx)
 }
 
 func (n *node) SetBookmark(ctx context.Context, next func(string) (string, error)) error {
+	defer n.turn()()
 	if err := n.step(ctx); err != nil {
 		return err
 	}
@@ -219,6 +244,7 @@ func (*node) Lag(context.Context, cdc.Position) (cdc.Lag, error) { return cdc.La
 // them take turns.
 func (n *node) BlockedKeys(ctx context.Context, _ int) (keys []string, _ error) {
 	time.Sleep(time.Duration(n.lookups.Add(1)))
+	defer n.turn()()
 	for _, e := range n.parked {
 		keys = append(keys, *e.Key)
 	}
@@ -226,11 +252,13 @@ func (n *node) BlockedKeys(ctx context.Context, _ int) (keys []string, _ error) 
 }
 
 func (n *node) Checkpoint(ctx context.Context) ([]byte, error) {
+	defer n.turn()()
 	checkpoint := n.checkpoint
 	return checkpoint, n.step(ctx)
 }
 
 func (n *node) Commit(ctx context.Context, records []relay.Record, checkpoint []byte) ([]relay.Result, error) {
+	defer n.turn()()
 	results, down := make([]relay.Result, len(records)), &relay.Failure{Class: relay.ClassUnavailable}
 	if n.step(ctx) != nil {
 		return nil, down
@@ -257,7 +285,11 @@ func (n *node) Commit(ctx context.Context, records []relay.Record, checkpoint []
 	return results, nil
 }
 
-func (n *node) KeysUnblocked()                                               {}
-func (n *node) NextWriteBytes(int64) int64                                   { return n.rand.Int64N(2000) }
+func (n *node) KeysUnblocked() {}
+func (n *node) NextWriteBytes(int64) int64 {
+	defer n.turn()()
+	return n.rand.Int64N(2000)
+}
+
 func (*node) Sent(*relay.Event, relay.Receipt, time.Duration, time.Duration) {}
 func (*node) Failed(*relay.Event, *relay.Failure, relay.State)               {}
