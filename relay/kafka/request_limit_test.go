@@ -158,19 +158,24 @@ func TestRequestsShrinkWhenTheBrokerClosesTheConnection(t *testing.T) {
 				var log logLines
 				s := open(seed, Options{Logger: log.logger()})
 				sendAll(t, s, padded(0, 1, 1)) // The client now knows the partitions, and sends their batches together.
-				sendAll(t, s, padded(1, 13, size))
+				sent := 1
+				// A client that begins to send before it has buffered the whole write may stay below the limit.
+				kafkatest.Until(t, "a request is too large", func() bool {
+					sendAll(t, s, padded(sent, sent+12, size))
+					sent += 12
+					return closes.Load() > 0
+				})
 				before := closes.Load()
-				require.Positive(t, before)
 
 				// Each of these is above the lowered limit and below the broker's, which two of them exceed.
-				large := padded(13, 14, 1)
+				large := padded(sent, sent+1, 1)
 				for i := range 6 {
 					large[i].Headers[0].Value = make([]byte, 1_010_000)
 				}
 				sendAll(t, s, large)
-				sendAll(t, s, padded(14, 26, size))
+				sendAll(t, s, padded(sent+1, sent+13, size))
 				require.Equal(t, before, closes.Load())
-				kafkatest.RequireCommittedInOrder(t, seed, "t", 50, 26)
+				kafkatest.RequireCommittedInOrder(t, seed, "t", 50, sent+13)
 				require.Len(t, log.with("max.request.size"), 1)
 				require.NoError(t, s.Health().Trouble)
 			})
