@@ -10,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/db/position"
 	"github.com/postrider/postrider/relay/internal/db/rowtag"
 	"github.com/postrider/postrider/relay/kafka"
 )
@@ -118,11 +119,11 @@ func inspectGroup(ctx context.Context, client kafka.Config, o kafka.GroupOptions
 // takeProgress marks the rows that the table's relays had published under a former outbox.name, and counts them.
 // formerTable is what the table was called then, or "" if that is not certain.
 func takeProgress(ctx context.Context, cfg *config.Config, former, formerTable string, q Queue, log *slog.Logger) (marked int, err error) {
-	o, _, err := GroupOptions(ctx, cfg, q)
+	o, site, err := GroupOptions(ctx, cfg, q)
 	if err != nil {
 		return 0, err
 	}
-	o.Name, o.Table, o.Server = former, cmp.Or(formerTable, o.Table), nil
+	o.Name, o.Table, o.Server = former, cmp.Or(formerTable, o.Table), &position.Site{WithoutReplays: site.WithoutReplays}
 	client, _, _ := kafka.Parse(KafkaProperties(cfg)) // checked when the configuration was loaded
 	err = inspectGroup(ctx, client, o, log, false, func(state kafka.GroupState) (err error) {
 		marked, err = markSent(ctx, q, state.Sent)

@@ -2,7 +2,9 @@ package store
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
+	"slices"
 	"time"
 
 	"github.com/postrider/postrider/relay"
@@ -127,4 +129,31 @@ func mayBeReplay(row *relay.EventRow) bool {
 	}
 	noError := row.LastError == "" || row.LastError == redirect.With("", redirect.Topic(row.LastError))
 	return row.State == relay.StateFailed && (row.RetryCount == 0 || noError)
+}
+
+// withoutReplays drops the rows that are FAILED and may be replays.
+func withoutReplays(ctx context.Context, q Queue, sent []relay.SentRow) ([]relay.SentRow, error) {
+	table, replays := q.SQL(), map[relay.RowID]bool{}
+	listed := make(map[string]bool, len(sent))
+	for _, s := range sent {
+		listed[string(s.Row)] = true
+	}
+	f := relay.Filter{States: []relay.State{relay.StateFailed}, Limit: 5000}
+	for {
+		page, err := table.List(ctx, f)
+		if err == nil {
+			ids := slices.DeleteFunc(RowIDs(page), func(id string) bool { return !listed[id] })
+			err = table.ReadRows(ctx, ids, func(row *relay.EventRow) error {
+				replays[row.Row] = mayBeReplay(row)
+				return nil
+			})
+		}
+		if err != nil {
+			return nil, fmt.Errorf("look for replays: %w", err)
+		}
+		if len(page) < f.Limit {
+			return slices.DeleteFunc(sent, func(s relay.SentRow) bool { return replays[s.Row] }), nil
+		}
+		f.After = page[len(page)-1].Row
+	}
 }

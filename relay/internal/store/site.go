@@ -29,6 +29,9 @@ func GroupOptions(ctx context.Context, cfg *config.Config, q Queue) (kafka.Group
 		Holds: func(ctx context.Context, sample position.Witness) (bool, error) {
 			own, err := sampleOf(ctx, cfg, q, sample.Row)
 			return own.Row != "" && own == sample, err
+		},
+		WithoutReplays: func(ctx context.Context, sent []relay.SentRow) ([]relay.SentRow, error) {
+			return withoutReplays(ctx, q, sent)
 		}}
 	if cfg.LogOnly() {
 		site.MoveCommand = "postrider source resume"

@@ -33,7 +33,7 @@ type Guard struct {
 // New makes no request. server may be nil.
 func New(topic *control.Topic, server position.Server) *Guard {
 	g := &Guard{topic: topic, site: position.SiteOf(topic.Table, server)}
-	g.site.Ledger = ledger{g}
+	g.site.Ledger, topic.WithoutReplays = ledger{g}, g.site.WithoutReplays
 	return g
 }
 

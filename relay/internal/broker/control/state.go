@@ -55,7 +55,7 @@ func (t *Topic) ReadState(ctx context.Context, final bool) (state State, ends ma
 		}
 	}
 	for _, lane := range lanes {
-		o := Offset{Lane: lane}
+		o, first, expired := Offset{Lane: lane}, len(state.Sent), false
 		if i := slices.IndexFunc(offsets, func(o Offset) bool { return o.Lane == lane }); i >= 0 {
 			o = offsets[i]
 		}
@@ -71,7 +71,7 @@ func (t *Topic) ReadState(ctx context.Context, final bool) (state State, ends ma
 		}
 		add(o, rows, err, true)
 		if o.Metadata.Format == 0 { // The offset has expired, or another tool has overwritten it.
-			o.Offset = 0
+			o.Offset, expired = 0, true
 		}
 		if err := t.Read(ctx, Range{lane, o.Offset, ends[lane].Offset, func(r *kgo.Record) {
 			rows, err := progress.Decode(r.Value)
@@ -79,8 +79,24 @@ func (t *Topic) ReadState(ctx context.Context, final bool) (state State, ends ma
 		}}); err != nil {
 			return state, nil, err
 		}
+		if expired {
+			rows, err := t.FilterExpired(ctx, state.Sent[first:])
+			if err != nil {
+				return state, nil, err
+			}
+			state.Sent = append(state.Sent[:first], rows...)
+		}
 	}
 	return state, ends, newer
+}
+
+// FilterExpired filters the progress of a lane whose offset has expired. It includes rows that were marked long ago, and
+// marking one again would cancel an operator's replay.
+func (t *Topic) FilterExpired(ctx context.Context, rows []relay.SentRow) ([]relay.SentRow, error) {
+	if len(rows) == 0 || t.WithoutReplays == nil {
+		return rows, nil
+	}
+	return t.WithoutReplays(ctx, rows)
 }
 
 // IsOwn reports whether a stored identity is this table's, though its relay may have had other privileges.

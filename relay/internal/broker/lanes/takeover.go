@@ -157,6 +157,14 @@ func (t *takeover) recover(ctx context.Context, lanes []int32) (taken []relay.Ta
 		}
 		return nil, nil, err
 	}
+	for i := range taken {
+		if offsets[taken[i].Lane].Offset >= 0 {
+			continue
+		}
+		if taken[i].Sent, err = t.topic.FilterExpired(ctx, taken[i].Sent); err != nil {
+			return nil, nil, err
+		}
+	}
 	return taken, ends, unanswered
 }
 

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
@@ -219,6 +220,28 @@ func TestExpiredOffsets_ReplayIsStillPublished(t *testing.T) {
 				r.requireRedirected(1)
 				r.expireOffsets()
 				r.requireReplayRedirected(2)
+			})
+		})
+	}
+}
+
+// Without offsets, all progress is read, also that of rows which were marked long ago.
+func TestExpiredOffsets_OldProgressDoesNotCancelAReplay(t *testing.T) {
+	t.Parallel()
+	for _, next := range []string{"run --until-drained", "lanes reset --yes"} {
+		t.Run(next, func(t *testing.T) {
+			eachDatabase(t, []string{onSQLite}, func(t *testing.T, r *rig) {
+				const events = 900 // Their progress does not fit the offset metadata.
+				r.createMapped(redirectTables["last error"])
+				r.exec(fmt.Sprintf(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload)
+					WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < %d)
+					SELECT CONCAT('e', i), 'Order', 'k', 'Created', '{}' FROM n ORDER BY i`, events))
+				r.drainLog()
+				r.expireOffsets()
+				r.ok("events", "replay", "e450", "--yes")
+				r.ok(strings.Fields(next)...)
+				r.drainLog()
+				require.Equal(t, []string{"e450"}, r.published()["k"][events:])
 			})
 		})
 	}
