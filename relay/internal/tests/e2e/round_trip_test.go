@@ -195,9 +195,10 @@ func (r *trip) createTable() (settings []string) {
 		columns.EventID = "id"
 		r.writer = outbox.Options{Columns: columns, PayloadType: outbox.JSON, HeadersType: outbox.Text}
 	}
+	const unicode = " CHARACTER SET utf8mb4" // It is not the default of every build.
 	r.exec("CREATE TABLE outbox_events (" + definitions + ", aggregate_type TEXT, aggregate_id TEXT, event_type TEXT, " +
 		"headers TEXT, next_retry_at TIMESTAMP(6) NULL, created_at TIMESTAMP(6) NOT NULL DEFAULT " + now + ")" +
-		map[string]string{onMariaDB: " CHARACTER SET utf8mb4"}[r.server])
+		map[string]string{onMySQL: unicode, onMariaDB: unicode}[r.server])
 	for column := range strings.FieldsSeq(mapped) {
 		settings = append(settings, "outbox.columns."+column+": "+column)
 	}
