@@ -8,7 +8,6 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -41,7 +40,11 @@ func TestStatusCompletesTheRelaysRemediesOnce(t *testing.T) {
 	single := savedAs(t, "one.yaml", common)
 	code, _, errOut := postrider(t, "schema", "apply", "-c", single)
 	require.Zero(t, code, errOut)
-	for _, file := range []string{single, savedAs(t, "list.yaml", common+"outboxes: [{outbox: {name: a}}]\n")} {
+	list := savedAs(t, "list.yaml", common+"outboxes: [{outbox: {name: a}}]\n")
+	for file, want := range map[string]string{
+		single: "run postrider --set log.level=warn schema apply",
+		list:   "run postrider --set log.level=warn --outbox a schema apply",
+	} {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			for _, format := range []string{"table", "json"} {
 				// Unlike -c, --set does not show that a command is complete already.
@@ -52,7 +55,7 @@ func TestStatusCompletesTheRelaysRemediesOnce(t *testing.T) {
 				c.execute(t.Context(), root)
 				n := strings.Count(out.String(), "schema apply")
 				assert.Positive(t, n, out.String())
-				assert.Len(t, regexp.MustCompile(`run postrider --set log.level=warn (--outbox a )?schema apply`).FindAllString(out.String(), -1), n, out.String())
+				assert.Equal(t, n, strings.Count(out.String(), want), out.String())
 			}
 		})
 	}

@@ -149,23 +149,30 @@ func TestPastedAdvice_GrantsEveryMissingPrivilegeAtOnce(t *testing.T) {
 	}
 }
 
-func TestPastedAdvice_LetsAnAdministratorCreateTheParkedTables(t *testing.T) {
+func TestPastedAdvice_LetsAnAdministratorCreateTheMissingTables(t *testing.T) {
 	t.Parallel()
-	for _, command := range []string{"doctor", "run --until-drained"} {
-		t.Run(command, func(t *testing.T) {
+	for _, c := range []struct{ tables, command string }{
+		{"parked", "doctor"}, {"parked", "run --until-drained"}, {"companion", "run --until-drained"},
+	} {
+		t.Run(c.tables+"/"+c.command, func(t *testing.T) {
 			onlyOn(t, []string{onPostgres, onMySQL, onMariaDB}, func(t *testing.T, r *rig) {
 				tier.Full(t)
 				r.ownTable()
 				want := r.insert(1, 1)
-				r.set("relay.after_send", "leave")
-				r.set("relay.source", "tail")
-				r.set("relay.snapshot", "initial")
 				admin := r.administrator("admin-pw")
 				account := r.unprivilegedUser()
-				if r.dropSlotsAtEnd(); !r.isPostgres() { // or it could not connect to the database
-					r.exec("GRANT SELECT ON outbox_events TO " + account)
+				if c.tables == "companion" {
+					r.set("record.timestamp", "created_at")
+					r.grant("SELECT, UPDATE", "outbox_events", account)
+				} else {
+					r.set("relay.after_send", "leave")
+					r.set("relay.source", "tail")
+					r.set("relay.snapshot", "initial")
+					if r.dropSlotsAtEnd(); !r.isPostgres() { // or it could not connect to the database
+						r.exec("GRANT SELECT ON outbox_events TO " + account)
+					}
 				}
-				stdout, stderr, code := r.run(strings.Fields(command)...)
+				stdout, stderr, code := r.run(strings.Fields(c.command)...)
 				require.NotZero(t, code)
 				_, refusal, _ := strings.Cut("\n"+stderr, "\npostrider: ")
 
@@ -174,12 +181,32 @@ func TestPastedAdvice_LetsAnAdministratorCreateTheParkedTables(t *testing.T) {
 				r.set("database.password", "admin-pw")
 				r.pasteCommand(strings.ReplaceAll(stdout+refusal, "=ADMIN", "="+admin), "schema apply", "")
 				r.env = relayEnv
-				r.pasteSQL(stdout + refusal)
+				_, remedies, _ := strings.Cut(stdout+refusal, "\n") // The cause may quote a statement's name.
+				r.pasteSQL(remedies)
 				r.drainLog()
 				require.Equal(t, want, r.published())
 			})
 		})
 	}
+}
+
+func TestPastedAdvice_DeniedSchemaApplySaysHowToConnectAsAnotherUser(t *testing.T) {
+	onlyOn(t, []string{onPostgres, onMySQL}, func(t *testing.T, r *rig) {
+		tier.Full(t)
+		r.exec("CREATE TABLE orders (id integer)")
+		admin := r.administrator("admin-pw")
+		r.grant("SELECT", "orders", r.unprivilegedUser()) // MySQL lets only a user with some privilege connect.
+		if r.isPostgres() {
+			r.exec("REVOKE CREATE ON SCHEMA public FROM PUBLIC") // It is granted before PostgreSQL 15.
+		}
+		_, refusal, code := r.run("schema", "apply")
+		require.Equal(t, 7, code, refusal)
+		require.Contains(t, refusal, "add --set database.user=NAME and set POSTRIDER_DATABASE_PASSWORD")
+
+		r.set("database.password", "admin-pw")
+		r.ok("schema", "apply", "--set", "database.user="+admin)
+		require.Zero(t, r.count("1 = 1"))
+	})
 }
 
 // administrator creates a user who has every privilege on the rig's database.
