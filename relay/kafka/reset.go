@@ -44,7 +44,12 @@ func (g *Group) Reset(ctx context.Context, dryRun bool, settle func(GroupState) 
 	}
 	var state control.State
 	var ends map[int32]control.Edge
-	read := func() (err error) { state, ends, err = t.ReadState(ctx, !dryRun); return err }
+	read := func() (err error) {
+		if state, ends, err = t.ReadState(ctx, !dryRun); err != nil {
+			return err
+		}
+		return t.DropReplays(ctx, &state.Old)
+	}
 	if err := t.Retry(ctx, read); err != nil {
 		return err
 	}
@@ -56,7 +61,8 @@ func (g *Group) Reset(ctx context.Context, dryRun bool, settle func(GroupState) 
 			return err
 		}
 	}
-	if err := settle(GroupState(state)); err != nil || dryRun {
+	found := GroupState{Lanes: state.Lanes, Table: state.Table, Sent: append(state.Sent, state.Old...), Unreadable: state.Unreadable}
+	if err := settle(found); err != nil || dryRun {
 		return err
 	}
 	if state.Lanes > 0 {

@@ -123,7 +123,7 @@ func takeProgress(ctx context.Context, cfg *config.Config, former, formerTable s
 	if err != nil {
 		return 0, err
 	}
-	o.Name, o.Table, o.Server = former, cmp.Or(formerTable, o.Table), &position.Site{WithoutReplays: site.WithoutReplays}
+	o.Name, o.Table, o.Server = former, cmp.Or(formerTable, o.Table), &position.Site{FindReplays: site.FindReplays}
 	client, _, _ := kafka.Parse(KafkaProperties(cfg)) // checked when the configuration was loaded
 	err = inspectGroup(ctx, client, o, log, false, func(state kafka.GroupState) (err error) {
 		marked, err = markSent(ctx, q, state.Sent)

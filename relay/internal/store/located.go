@@ -131,18 +131,14 @@ func mayBeReplay(row *relay.EventRow) bool {
 	return row.State == relay.StateFailed && (row.RetryCount == 0 || noError)
 }
 
-// withoutReplays drops the rows that are FAILED and may be replays.
-func withoutReplays(ctx context.Context, q Queue, sent []relay.SentRow) ([]relay.SentRow, error) {
+// findReplays tells which of the listed rows are FAILED and may be replays.
+func findReplays(ctx context.Context, q Queue, listed map[relay.RowID]bool) (map[relay.RowID]bool, error) {
 	table, replays := q.SQL(), map[relay.RowID]bool{}
-	listed := make(map[string]bool, len(sent))
-	for _, s := range sent {
-		listed[string(s.Row)] = true
-	}
 	f := relay.Filter{States: []relay.State{relay.StateFailed}, Limit: 5000}
 	for {
 		page, err := table.List(ctx, f)
 		if err == nil {
-			ids := slices.DeleteFunc(RowIDs(page), func(id string) bool { return !listed[id] })
+			ids := slices.DeleteFunc(RowIDs(page), func(id string) bool { return !listed[relay.RowID(id)] })
 			err = table.ReadRows(ctx, ids, func(row *relay.EventRow) error {
 				replays[row.Row] = mayBeReplay(row)
 				return nil
@@ -152,7 +148,7 @@ func withoutReplays(ctx context.Context, q Queue, sent []relay.SentRow) ([]relay
 			return nil, fmt.Errorf("look for replays: %w", err)
 		}
 		if len(page) < f.Limit {
-			return slices.DeleteFunc(sent, func(s relay.SentRow) bool { return replays[s.Row] }), nil
+			return replays, nil
 		}
 		f.After = page[len(page)-1].Row
 	}

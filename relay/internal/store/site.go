@@ -30,8 +30,8 @@ func GroupOptions(ctx context.Context, cfg *config.Config, q Queue) (kafka.Group
 			own, err := sampleOf(ctx, cfg, q, sample.Row)
 			return own.Row != "" && own == sample, err
 		},
-		WithoutReplays: func(ctx context.Context, sent []relay.SentRow) ([]relay.SentRow, error) {
-			return withoutReplays(ctx, q, sent)
+		FindReplays: func(ctx context.Context, rows map[relay.RowID]bool) (map[relay.RowID]bool, error) {
+			return findReplays(ctx, q, rows)
 		}}
 	if cfg.LogOnly() {
 		site.MoveCommand = "postrider source resume"

@@ -33,7 +33,7 @@ type Guard struct {
 // New makes no request. server may be nil.
 func New(topic *control.Topic, server position.Server) *Guard {
 	g := &Guard{topic: topic, site: position.SiteOf(topic.Table, server)}
-	g.site.Ledger, topic.WithoutReplays = ledger{g}, g.site.WithoutReplays
+	g.site.Ledger, topic.FindReplays = ledger{g}, g.site.FindReplays
 	return g
 }
 
@@ -146,7 +146,7 @@ func (g *Guard) compare(ctx context.Context, lanes int32) (s comparison, err err
 // listed implements position.Inheritance.Listed.
 func (g *Guard) listed(ctx context.Context, row relay.RowID) (bool, error) {
 	state, _, err := g.topic.ReadState(ctx, false)
-	return slices.ContainsFunc(state.Sent, func(s relay.SentRow) bool { return s.Row == row }), err
+	return slices.ContainsFunc(append(state.Sent, state.Old...), func(s relay.SentRow) bool { return s.Row == row }), err
 }
 
 // inherit takes over what is known of the outbox, once admit has accepted this table.

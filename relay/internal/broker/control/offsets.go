@@ -19,6 +19,10 @@ type Offset struct {
 	Metadata progress.Metadata
 }
 
+// Lost reports whether the relays' own offset has expired, or another tool has overwritten it. The lane's progress may
+// then include rows that were marked long ago, and rows of an earlier table.
+func (o Offset) Lost() bool { return o.Metadata.Format == 0 }
+
 // Commit is an offset to store, with its encoded metadata.
 type Commit struct {
 	Offset   int64

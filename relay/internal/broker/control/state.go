@@ -18,6 +18,7 @@ type State struct {
 	Lanes      int32           // partitions of the control topic; 0 if it does not exist
 	Table      string          // the table that the outbox name is bound to, if any
 	Sent       []relay.SentRow // committed to Kafka, and perhaps not marked
+	Old        []relay.SentRow // like Sent, of lanes whose offsets are lost; call DropReplays before marking them
 	Unreadable int             // progress records and offset metadata that are damaged
 }
 
@@ -46,7 +47,11 @@ func (t *Topic) ReadState(ctx context.Context, final bool) (state State, ends ma
 		if o.Metadata.Table != t.Table {
 			rows = t.WithOwnEventIDs(rows)
 		}
-		if state.Sent = append(state.Sent, rows...); err != nil {
+		list := &state.Sent
+		if o.Lost() {
+			list = &state.Old
+		}
+		if *list = append(*list, rows...); err != nil {
 			state.Unreadable++
 		}
 		if byRelay && errors.Is(err, progress.ErrNewer) {
@@ -55,7 +60,7 @@ func (t *Topic) ReadState(ctx context.Context, final bool) (state State, ends ma
 		}
 	}
 	for _, lane := range lanes {
-		o, first, expired := Offset{Lane: lane}, len(state.Sent), false
+		o := Offset{Lane: lane}
 		if i := slices.IndexFunc(offsets, func(o Offset) bool { return o.Lane == lane }); i >= 0 {
 			o = offsets[i]
 		}
@@ -70,8 +75,8 @@ func (t *Topic) ReadState(ctx context.Context, final bool) (state State, ends ma
 			err = progress.ErrNewer
 		}
 		add(o, rows, err, true)
-		if o.Metadata.Format == 0 { // The offset has expired, or another tool has overwritten it.
-			o.Offset, expired = 0, true
+		if o.Lost() {
+			o.Offset = 0
 		}
 		if err := t.Read(ctx, Range{lane, o.Offset, ends[lane].Offset, func(r *kgo.Record) {
 			rows, err := progress.Decode(r.Value)
@@ -79,24 +84,30 @@ func (t *Topic) ReadState(ctx context.Context, final bool) (state State, ends ma
 		}}); err != nil {
 			return state, nil, err
 		}
-		if expired {
-			rows, err := t.FilterExpired(ctx, state.Sent[first:])
-			if err != nil {
-				return state, nil, err
-			}
-			state.Sent = append(state.Sent[:first], rows...)
-		}
 	}
 	return state, ends, newer
 }
 
-// FilterExpired filters the progress of a lane whose offset has expired. It includes rows that were marked long ago, and
-// marking one again would cancel an operator's replay.
-func (t *Topic) FilterExpired(ctx context.Context, rows []relay.SentRow) ([]relay.SentRow, error) {
-	if len(rows) == 0 || t.WithoutReplays == nil {
-		return rows, nil
+// DropReplays filters the progress of lanes whose offsets are lost, because marking a row again would cancel an operator's
+// replay. It searches the table once for all lists.
+func (t *Topic) DropReplays(ctx context.Context, lists ...*[]relay.SentRow) error {
+	listed := map[relay.RowID]bool{}
+	for _, list := range lists {
+		for _, s := range *list {
+			listed[s.Row] = true
+		}
 	}
-	return t.WithoutReplays(ctx, rows)
+	if len(listed) == 0 || t.FindReplays == nil {
+		return nil
+	}
+	replays, err := t.FindReplays(ctx, listed)
+	if err != nil {
+		return err
+	}
+	for _, list := range lists {
+		*list = slices.DeleteFunc(*list, func(s relay.SentRow) bool { return replays[s.Row] })
+	}
+	return nil
 }
 
 // IsOwn reports whether a stored identity is this table's, though its relay may have had other privileges.

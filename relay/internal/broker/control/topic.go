@@ -56,8 +56,8 @@ type Topic struct {
 	Cache *topics.Cache
 	// Recognized is set once a reset has found that Table is the bound table, or its successor.
 	Recognized atomic.Bool
-	// WithoutReplays is that of the table's position.Site, and may be nil.
-	WithoutReplays func(context.Context, []relay.SentRow) ([]relay.SentRow, error)
+	// FindReplays is that of the table's position.Site, and may be nil.
+	FindReplays func(context.Context, map[relay.RowID]bool) (map[relay.RowID]bool, error)
 
 	suspected chan struct{} // wakes AwaitDeletion
 	fences    fences

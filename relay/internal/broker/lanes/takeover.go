@@ -137,12 +137,9 @@ func (t *takeover) recover(ctx context.Context, lanes []int32) (taken []relay.Ta
 		taken[i] = relay.TakenLane{Lane: lane, Low: o.Metadata.Low, Sent: inline}
 		ranges[i] = control.Range{Lane: lane, From: max(o.Offset, 0), To: ends[lane].Offset, Visit: func(r *kgo.Record) {
 			rows, err := progress.Decode(r.Value)
-			switch {
-			case o.Offset < 0:
-				// The offset has expired, so the whole partition is read. That includes records which `postrider lanes reset`
-				// skipped because they are unreadable or belong to an earlier table, so neither kind may stop the takeover.
-				rows = t.topic.WithOwnEventIDs(rows)
-			case err != nil && damaged[i] == nil:
+			// Without an offset the whole partition is read. That includes unreadable records which `postrider lanes reset`
+			// has skipped, so they must not stop the takeover.
+			if err != nil && o.Offset >= 0 && damaged[i] == nil {
 				damaged[i] = control.Unreadable(lane, fmt.Sprint("offset ", r.Offset), err)
 			}
 			taken[i].Sent = append(taken[i].Sent, rows...)
@@ -157,13 +154,15 @@ func (t *takeover) recover(ctx context.Context, lanes []int32) (taken []relay.Ta
 		}
 		return nil, nil, err
 	}
+	var old []*[]relay.SentRow
 	for i := range taken {
-		if offsets[taken[i].Lane].Offset >= 0 {
-			continue
+		if offsets[taken[i].Lane].Lost() {
+			taken[i].Sent = t.topic.WithOwnEventIDs(taken[i].Sent)
+			old = append(old, &taken[i].Sent)
 		}
-		if taken[i].Sent, err = t.topic.FilterExpired(ctx, taken[i].Sent); err != nil {
-			return nil, nil, err
-		}
+	}
+	if err := t.topic.DropReplays(ctx, old...); err != nil {
+		return nil, nil, err
 	}
 	return taken, ends, unanswered
 }

@@ -39,6 +39,9 @@ func leaveUnmarked(t *testing.T, seed string, o control.Options, times int) {
 		for lane := range o.Lanes {
 			r := kafkatest.Row(topic, fmt.Sprint("k", lane), fmt.Sprint(n, "-", lane), lane)
 			r.Row = kafkatest.LongRowID + r.Row // This forces a progress record.
+			if n == 1 { // The second transaction's events have no ids of their own.
+				r.Event = relay.HashEvent(string(r.Row))
+			}
 			recs = append(recs, r)
 		}
 		kafkatest.RequireAcked(t, kafkatest.SendNow(t, s, recs...))
@@ -360,6 +363,21 @@ func TestTakeover_RefusesProgressOfANewerRelease(t *testing.T) {
 			require.Equal(t, relay.SetupConflict, setup.Kind)
 		})
 	}
+}
+
+// Rewinding the offsets frees the name for another table, whose rows may have the same ids.
+func TestTakeover_RewoundOffsetsMarkNoRowOnItsIDAlone(t *testing.T) {
+	t.Parallel()
+	seed := kafkatest.Cluster(t).ListenAddrs()[0]
+	b := successor(t, seed, conn.Options{}, 1)
+	var earliest kadm.Offsets
+	earliest.AddOffset(b.topic.Name, 0, 0, -1)
+	require.NoError(t, kafkatest.Admin(t, seed).CommitAllOffsets(t.Context(), b.topic.Name, earliest))
+
+	taken, err := recoverAll(t, b)
+	require.NoError(t, err)
+	require.Len(t, taken[0].Sent, 1)
+	require.Equal(t, relay.HashEvent("0-0"), taken[0].Sent[0].Event)
 }
 
 // recoverAll runs the first half of a takeover of every lane.

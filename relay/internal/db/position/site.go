@@ -30,8 +30,8 @@ type Site struct {
 	Reused func(context.Context, Witness) (bool, error)
 	// Inherit runs before a relay joins a group without members, and may mark rows that were already published.
 	Inherit func(context.Context, Inheritance) error
-	// WithoutReplays drops the rows that an operator may have queued again since they were published.
-	WithoutReplays func(context.Context, []relay.SentRow) ([]relay.SentRow, error)
+	// FindReplays tells which of the given rows an operator may have queued again since they were published.
+	FindReplays func(context.Context, map[relay.RowID]bool) (map[relay.RowID]bool, error)
 	// MoveCommand is what an operator runs to confirm that this table replaces the bound one.
 	MoveCommand string
 	// Confirmed is set while that command runs. Other commands that bind the name refuse a copy.

@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
-	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
@@ -150,10 +149,7 @@ func TestExpiredOffsets_UnmarkedEventIsNotRepeated(t *testing.T) {
 	require.Contains(t, other.refusedStart(), "belongs to", "the binding outlasts the offsets")
 
 	// Resetting the offsets with Kafka's own tools frees the name.
-	var earliest kadm.Offsets
-	earliest.AddOffset(r.name+".postrider", 0, 0, -1)
-	earliest.AddOffset(r.name+".postrider", 1, 0, -1)
-	require.NoError(t, r.admin.CommitAllOffsets(t.Context(), r.name+".postrider", earliest))
+	r.rewindOffsets()
 	other.drainLog()
 	require.Equal(t, want, r.published())
 }
@@ -225,24 +221,26 @@ func TestExpiredOffsets_ReplayIsStillPublished(t *testing.T) {
 	}
 }
 
-// Without offsets, all progress is read, also that of rows which were marked long ago.
+// Without the relays' own offsets, all progress is read, also that of rows which were marked long ago.
 func TestExpiredOffsets_OldProgressDoesNotCancelAReplay(t *testing.T) {
 	t.Parallel()
-	for _, next := range []string{"run --until-drained", "lanes reset --yes"} {
-		t.Run(next, func(t *testing.T) {
-			eachDatabase(t, []string{onSQLite}, func(t *testing.T, r *rig) {
-				const events = 900 // Their progress does not fit the offset metadata.
-				r.createMapped(redirectTables["last error"])
-				r.exec(fmt.Sprintf(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload)
-					WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < %d)
-					SELECT CONCAT('e', i), 'Order', 'k', 'Created', '{}' FROM n ORDER BY i`, events))
-				r.drainLog()
-				r.expireOffsets()
-				r.ok("events", "replay", "e450", "--yes")
-				r.ok(strings.Fields(next)...)
-				r.drainLog()
-				require.Equal(t, []string{"e450"}, r.published()["k"][events:])
+	for name, lose := range map[string]func(*rig){"expired": (*rig).expireOffsets, "rewound": (*rig).rewindOffsets} {
+		for _, next := range []string{"run --until-drained", "lanes reset --yes"} {
+			t.Run(name+"/"+next, func(t *testing.T) {
+				eachDatabase(t, []string{onSQLite}, func(t *testing.T, r *rig) {
+					const events = 900 // Their progress does not fit the offset metadata.
+					r.createMapped(redirectTables["last error"])
+					r.exec(fmt.Sprintf(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload)
+						WITH RECURSIVE n(i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n WHERE i < %d)
+						SELECT CONCAT('e', i), 'Order', 'k', 'Created', '{}' FROM n ORDER BY i`, events))
+					r.drainLog()
+					lose(r)
+					r.ok("events", "replay", "e450", "--yes")
+					r.ok(strings.Fields(next)...)
+					r.drainLog()
+					require.Equal(t, []string{"e450"}, r.published()["k"][events:])
+				})
 			})
-		})
+		}
 	}
 }

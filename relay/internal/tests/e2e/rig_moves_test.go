@@ -127,6 +127,16 @@ func (r *rig) expireOffsets() {
 	})
 }
 
+// rewindOffsets does what kafka-consumer-groups.sh --reset-offsets --to-earliest does.
+func (r *rig) rewindOffsets() {
+	r.t.Helper()
+	name := r.name + ".postrider"
+	earliest, err := r.admin.ListStartOffsets(r.t.Context(), name)
+	require.NoError(r.t, err)
+	require.NotEmpty(r.t, earliest[name])
+	require.NoError(r.t, r.admin.CommitAllOffsets(r.t.Context(), name, earliest.Offsets()))
+}
+
 // forgetOutbox leaves Kafka as a new cluster is after only the events' topics were mirrored to it.
 func (r *rig) forgetOutbox() {
 	r.t.Helper()
