@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -60,15 +61,28 @@ func waitOutALock(w *world, limit string, batch int) {
 	_, err = migration.ExecContext(w.t.Context(), lock)
 	require.NoError(w.t, err)
 	w.produce(w.events(0, 0, 4, "a", "b")...)
+	// A HandlerTimeout that ends between two round trips rightly uses an attempt. So the lock is released while no
+	// handler runs, and later handlers ignore their deadline.
+	var handlers sync.RWMutex
+	migrated := false
 	r := w.start(func(o *consumer.Options) {
-		if o.Batch, o.Retry.Attempts, o.SlowHandler = batch, 1, 2*time.Second; limit == "handler timeout" {
-			o.HandlerTimeout, timeout = 200*time.Millisecond, "SELECT 1"
-		}
+		o.Batch, o.Retry.Attempts, o.SlowHandler = batch, 1, 2*time.Second
 		o.Handler = func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {
 			if _, err := tx.ExecContext(ctx, timeout); err != nil {
 				return err
 			}
 			return w.apply(ctx, tx, e)
+		}
+		if limit == "handler timeout" {
+			o.HandlerTimeout = 500 * time.Millisecond
+			o.Handler = func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {
+				handlers.RLock()
+				defer handlers.RUnlock()
+				if migrated {
+					ctx = context.WithoutCancel(ctx)
+				}
+				return w.apply(ctx, tx, e)
+			}
 		}
 	})
 	// MySQL keeps the locks of a statement whose client has given up, so the next attempt just waits.
@@ -78,7 +92,10 @@ func waitOutALock(w *world, limit string, batch int) {
 		unready = r.Ready()
 		return waiting.MatchString(fmt.Sprint(unready)) || w.committed(w.topic, 0) == 4
 	})
+	handlers.Lock()
 	_, err = migration.ExecContext(w.t.Context(), unlock)
+	migrated = true
+	handlers.Unlock()
 	require.NoError(w.t, err)
 	w.await("the end", func() bool { return w.committed(w.topic, 0) == 4 })
 	require.Empty(w.t, w.read("g.dead"))
