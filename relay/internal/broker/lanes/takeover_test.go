@@ -39,7 +39,8 @@ func leaveUnmarked(t *testing.T, seed string, o control.Options, times int) {
 		for lane := range o.Lanes {
 			r := kafkatest.Row(topic, fmt.Sprint("k", lane), fmt.Sprint(n, "-", lane), lane)
 			r.Row = kafkatest.LongRowID + r.Row // This forces a progress record.
-			if n == 1 { // The second transaction's events have no ids of their own.
+			// The second transaction's events have no ids of their own.
+			if n == 1 {
 				r.Event = relay.HashEvent(string(r.Row))
 			}
 			recs = append(recs, r)
