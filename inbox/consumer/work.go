@@ -3,6 +3,7 @@ package consumer
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"runtime/debug"
@@ -92,7 +93,9 @@ func (c *Consumer) attempt(ctx context.Context, p *partition, j *job) (fresh boo
 	defer func() { _ = tx.Rollback() }()
 	if fresh, err = c.apply(ctx, tx, j); err != nil {
 		timedOut := errors.Is(err, errHandlerTimeout) && classOf(err) == ClassRetriable
-		if tx.tx != nil && (timedOut || j.item.trouble < maxCuts && lostConnection(err)) && cutOff(ctx, tx.tx, err) {
+		// pgx reports a bad connection, yet keeps it open, when the deadline ends between a statement's round trips.
+		interrupted := timedOut && errors.Is(err, driver.ErrBadConn)
+		if interrupted || tx.tx != nil && (timedOut || j.item.trouble < maxCuts && lostConnection(err)) && cutOff(ctx, tx.tx, err) {
 			err = trouble("apply event", err)
 		}
 		return false, err

@@ -3,6 +3,7 @@ package consumertest
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"regexp"
@@ -61,7 +62,7 @@ func waitOutALock(w *world, limit string, batch int) {
 	_, err = migration.ExecContext(w.t.Context(), lock)
 	require.NoError(w.t, err)
 	w.produce(w.events(0, 0, 4, "a", "b")...)
-	// A HandlerTimeout that ends between two round trips rightly uses an attempt. So the lock is released while no
+	// A HandlerTimeout that ends before a statement begins rightly uses an attempt. So the lock is released while no
 	// handler runs, and later handlers ignore their deadline.
 	var handlers sync.RWMutex
 	migrated := false
@@ -102,6 +103,55 @@ func waitOutALock(w *world, limit string, batch int) {
 	require.Regexp(w.t, waiting, unready)
 	require.Equal(w.t, []string{"0", "2"}, w.effects("a"))
 	w.awaitReady(r)
+}
+
+// lateValue is an argument that is ready only when its context has ended.
+type lateValue struct{ ended <-chan struct{} }
+
+func (v lateValue) Value() (driver.Value, error) {
+	<-v.ended
+	return "late", nil
+}
+
+// pgx prepares a statement, which waits for locks, then encodes its arguments and runs it. A deadline that ends in between
+// leaves the connection open.
+func TestConsumer_HandlerTimeoutWithinAStatementUsesNoAttempt(t *testing.T) {
+	t.Parallel()
+	w := mixed(t, servers[0], 1)
+	w.produce(w.events(0, 0, 1, "a")...)
+	var timedOut atomic.Bool
+	w.start(func(o *consumer.Options) {
+		o.Batch, o.Retry.Attempts, o.HandlerTimeout = 1, 1, time.Second
+		o.Handler = func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {
+			if timedOut.Swap(true) {
+				return w.apply(context.WithoutCancel(ctx), tx, e)
+			}
+			_, err := tx.ExecContext(ctx, "SELECT $1::text", lateValue{ctx.Done()})
+			return err
+		}
+	})
+	w.await("the end", func() bool { return w.committed(w.topic, 0) == 1 })
+	require.Empty(t, w.read("g.dead"))
+	require.Equal(t, []string{"0"}, w.effects("a"))
+}
+
+// A handler that is slow by itself must not be retried forever.
+func TestConsumer_HandlerTimeoutBetweenStatementsUsesAnAttempt(t *testing.T) {
+	t.Parallel()
+	onEach(t, func(t *testing.T, s server) {
+		w := mixed(t, s, 1)
+		w.produce(w.events(0, 0, 1, "a")...)
+		w.start(func(o *consumer.Options) {
+			o.Batch, o.Retry.Attempts, o.HandlerTimeout = 1, 1, 50*time.Millisecond
+			o.Handler = func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {
+				<-ctx.Done()
+				return w.apply(ctx, tx, e)
+			}
+		})
+		w.await("the end", func() bool { return w.committed(w.topic, 0) == 1 })
+		require.Len(t, w.read("g.dead"), 1)
+		require.Empty(t, w.effects("a"))
+	})
 }
 
 // The old connections stand for a demoted primary: they are read-only, and new ones are not.
