@@ -24,7 +24,7 @@ require (
 	github.com/pavlo-v-chernykh/keystore-go/v4 v4.6.0
 	github.com/pierrec/lz4/v4 v4.1.33
 	github.com/postrider/postrider v0.0.0-20261230120612-09483a2a4418
-	github.com/postrider/postrider/payload v0.0.0-20261230012947-f8f2a81a05a7
+	github.com/postrider/postrider/payload v0.0.0-20261230120641-e5bb251d97e3
 	github.com/prometheus/client_golang v1.25.0
 	github.com/rogpeppe/go-internal v1.16.0
 	github.com/spf13/cobra v1.10.2
