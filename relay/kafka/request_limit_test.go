@@ -160,9 +160,10 @@ func TestRequestsShrinkWhenTheBrokerClosesTheConnection(t *testing.T) {
 				sendAll(t, s, padded(0, 1, 1)) // The client now knows the partitions, and sends their batches together.
 				sent := 1
 				// A client that begins to send before it has buffered the whole write may stay below the limit.
+				// Few large records are buffered sooner than many small ones, which matters on a busy machine.
 				kafkatest.Until(t, "a request is too large", func() bool {
-					sendAll(t, s, padded(sent, sent+12, size))
-					sent += 12
+					sendAll(t, s, padded(sent, sent+1, 12*size))
+					sent++
 					return closes.Load() > 0
 				})
 				before := closes.Load()
