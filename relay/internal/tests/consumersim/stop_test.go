@@ -98,7 +98,10 @@ func (w *world) holdRequests(key kmsg.Key) (asked chan struct{}, release func())
 		w.cluster.SleepControl(func() { <-open })
 		return nil, nil, false
 	})
-	return asked, func() { close(open) }
+	return asked, func() {
+		close(open)
+		synctest.Wait() // The fake broker can deadlock if it is closed while held requests resume.
+	}
 }
 
 // startConsumer keeps the default timeouts, so that a shutdown which waits for one of them is slow. stop returns how
