@@ -162,8 +162,8 @@ func TestRequestsShrinkWhenTheBrokerClosesTheConnection(t *testing.T) {
 				// A client that begins to send before it has buffered the whole write may stay below the limit.
 				// Few large records are buffered sooner than many small ones, which matters on a busy machine.
 				kafkatest.Until(t, "a request is too large", func() bool {
-					sendAll(t, s, padded(sent, sent+1, 12*size))
-					sent++
+					sendAll(t, s, padded(sent, sent+3, 4*size))
+					sent += 3
 					return closes.Load() > 0
 				})
 				before := closes.Load()
