@@ -96,7 +96,8 @@ func (d *decoder) decode(path string, n *node, v reflect.Value) {
 			v.SetString("")
 		}
 	case reflect.Int:
-		d.text(path, n, parseInto(v.Addr().Interface().(*int), "a whole number", "2000", strconv.Atoi))
+		example := strconv.FormatInt(max(v.Int(), 1), 10) // The ranges differ widely, and each includes its key's default.
+		d.text(path, n, parseInto(v.Addr().Interface().(*int), "a whole number", example, strconv.Atoi))
 	case reflect.Float64:
 		d.text(path, n, parseInto(v.Addr().Interface().(*float64), "a number", "0.2", readFloat))
 	default:

@@ -25,7 +25,7 @@ func TestLoad_EnvironProblems(t *testing.T) {
 		"POSTRIDER_RELY_BATCH=5":                                "POSTRIDER_RELY_BATCH: unknown variable; did you mean POSTRIDER_RELAY_BATCH?",
 		"POSTRIDER_HTTP_PORT=9090":                              "POSTRIDER_HTTP_PORT: unknown variable; `postrider config init --annotated` lists the keys; variable names are POSTRIDER_ plus the key in upper case with underscores",
 		"POSTRIDER_PROTECT_RULE=x":                              "POSTRIDER_PROTECT_RULE: unknown variable; did you mean POSTRIDER_PROTECT_RULES?",
-		"POSTRIDER_RELAY_BATCH=x":                               `POSTRIDER_RELAY_BATCH: relay.batch: "x" is not a whole number; use a value such as 2000`,
+		"POSTRIDER_RELAY_BATCH=x":                               `POSTRIDER_RELAY_BATCH: relay.batch: "x" is not a whole number; use a value such as 3000`,
 		"POSTRIDER_RELAY=fast":                                  "POSTRIDER_RELAY: relay: must be a mapping of keys, not a single value",
 		"POSTRIDER_RELAY={batch: [}":                            "POSTRIDER_RELAY: relay: is not valid YAML: could not find '{' character corresponding to '}'; quote a value that begins with a special character or contains \": \" or \" #\"",
 		"POSTRIDER_RELAY={bacth: 1}":                            "POSTRIDER_RELAY: relay.bacth: unknown key; did you mean relay.batch?",
@@ -37,6 +37,17 @@ func TestLoad_EnvironProblems(t *testing.T) {
 	} {
 		_, got := load(t, "", config.Options{Environ: []string{variable}})
 		require.Equal(t, want, got, variable)
+	}
+}
+
+func TestLoad_SuggestsANumberThatTheKeyAccepts(t *testing.T) {
+	t.Parallel()
+	for _, name := range []string{"RELAY_MIN_ACTIVE", "RELAY_LANES", "RELAY_FLOWS", "RELAY_BATCH", "RELAY_RETRY_MAX_ATTEMPTS", "RETENTION_BATCH"} {
+		_, problem := load(t, "", config.Options{Environ: []string{"POSTRIDER_" + name + "=two"}})
+		_, example, found := strings.Cut(problem, "use a value such as ")
+		require.True(t, found, problem)
+		_, problem = load(t, "", config.Options{Environ: []string{"POSTRIDER_" + name + "=" + example}})
+		require.Empty(t, problem)
 	}
 }
 
