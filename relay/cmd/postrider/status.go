@@ -106,7 +106,7 @@ func (c *cli) status(ctx context.Context, cfg *config.Config, store store.Outbox
 			t.row("relay", "none", reason)
 		}
 		for _, r := range relays {
-			t.row("relay", r["state"], relayLine(r))
+			t.row("relay", r["state"], "at "+cfg.HTTP.Listen+": "+relayLine(r))
 			if detail, there := r["unmarked_detail"]; there {
 				t.row("unmarked", r["unmarked_events"], fmt.Sprint("cannot mark ", detail))
 			}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"net"
 	"net/http"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -73,6 +74,8 @@ func TestStatus_Lanes(t *testing.T) {
 	require.Regexp(t, `(?m)^relays +1 +till-1 4 lanes$`, out)
 	require.Regexp(t, `(?m)^lane 0 +till-1 +at 127\.0\.0\.1\S*, flow 0`, out)
 	require.Regexp(t, `(?m)^lane [0-3] +till-1 +at 127\.0\.0\.1\S*, flow [01], no backlog, last progress [0-9.]+m?s ago$`, out)
+	_, out, _ = d.do(t, append([]string{"status", "--set", "http.listen=" + listen}, lanes...)...)
+	require.Regexp(t, `(?m)^relay +\w+ +at `+regexp.QuoteMeta(listen)+`: \d+ in flight`, out, "the line is about one relay, which may be a standby")
 
 	metrics := get(t, "http://"+listen+"/metrics")
 	for _, want := range []string{"outbox_lanes_owned 4", "outbox_fenced_total 0", "outbox_reclaimed_total 0", "outbox_takeover_seconds_count 1"} {
