@@ -3,11 +3,8 @@ package kafka
 import (
 	"bytes"
 	"context"
-	"encoding/binary"
 	"fmt"
-	"io"
 	"log/slog"
-	"net"
 	"slices"
 	"strconv"
 	"strings"
@@ -46,52 +43,10 @@ func (l *logLines) with(word string) []string {
 	return slices.DeleteFunc(strings.Split(l.text.String(), "\n"), func(line string) bool { return !strings.Contains(line, word) })
 }
 
-// strictListener closes a connection as soon as it has read the length of a request over its limit, as brokers do.
-type strictListener struct {
-	net.Listener
-	limit  int
-	closes *atomic.Int32
-}
-
-func (l strictListener) Accept() (net.Conn, error) {
-	c, err := l.Listener.Accept()
-	if err != nil {
-		return nil, err
-	}
-	return &strictConn{Conn: c, listener: l, request: strings.NewReader("")}, nil
-}
-
-type strictConn struct {
-	net.Conn
-	listener strictListener
-	request  io.Reader
-}
-
-func (c *strictConn) Read(b []byte) (int, error) {
-	if n, _ := c.request.Read(b); n > 0 {
-		return n, nil
-	}
-	length := make([]byte, 4)
-	if _, err := io.ReadFull(c.Conn, length); err != nil {
-		return 0, err
-	}
-	size := int(binary.BigEndian.Uint32(length))
-	if size > c.listener.limit {
-		c.listener.closes.Add(1)
-		_ = c.Close()
-		return 0, io.EOF
-	}
-	c.request = io.MultiReader(bytes.NewReader(length), io.LimitReader(c.Conn, int64(size)))
-	return c.request.Read(b)
-}
-
 // strictCluster has the topic t with 8 partitions, which accepts records of any size.
 func strictCluster(t *testing.T, limit int) (seed string, closes *atomic.Int32) {
 	closes = new(atomic.Int32)
-	seed = kafkatest.Cluster(t, kfake.ListenFn(func(network, address string) (net.Listener, error) {
-		l, err := new(net.ListenConfig).Listen(t.Context(), network, address)
-		return strictListener{l, limit, closes}, err
-	})).ListenAddrs()[0]
+	seed = kafkatest.Cluster(t, kafkatest.RequestLimit(t, limit, closes)).ListenAddrs()[0]
 	kafkatest.CreateTopic(t, seed, "t", 8, map[string]string{"max.message.bytes": "50000000"})
 	return seed, closes
 }

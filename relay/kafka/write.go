@@ -40,7 +40,7 @@ func (w *write) plan(ctx context.Context, recs []relay.Record) {
 	ctx, cancel := w.conn.Step(ctx, w.conn.Options.ResponseTimeout)
 	defer cancel()
 	if used, limit := w.bytesInFlight(), w.conn.Config.BufferMemory; used > limit {
-		w.failAll(recs, &relay.Failure{Class: relay.ClassUnavailable, Code: CodeBufferFull, Hint: conn.HintCluster,
+		w.failAll(recs, &relay.Failure{Class: relay.ClassUnavailable, Code: CodeBufferFull, Hint: w.conn.WaitHint(),
 			Text: fmt.Sprintf("unacknowledged records use %d bytes; the limit is %d (buffer.memory)", used, limit)})
 		return
 	}

@@ -113,6 +113,15 @@ func (c *Conn) RequestError() error {
 	return nil
 }
 
+// WaitHint is the hint for a record that waits for a response, its own or an earlier record's. A request that the broker
+// keeps refusing is never answered, so waiting for the cluster would not help then.
+func (c *Conn) WaitHint() string {
+	if cause := c.RequestError(); cause != nil {
+		return cause.Error()
+	}
+	return HintCluster
+}
+
 // LoweredLimit returns the size to which requests with several records have been lowered, or 0. Unlike max.request.size it
 // is a guess, so a larger record is sent alone rather than rejected.
 func (c *Conn) LoweredLimit() int { return int(c.requests.bytes.Load()) }

@@ -120,10 +120,10 @@ func (p *Planner) place(ctx context.Context, plan *Plan, r *relay.Record) (int32
 				Text: fmt.Sprintf("topic %s: partition %d does not exist, the topic has %d (0 to %d)", r.Topic, n, count, count-1),
 				Hint: "correct the route's partition, or add partitions, which moves the topic's keys and can reorder their events; then run postrider events retry EVENT_ID"}
 		}
-		return n, plan.failIfBusy(n)
+		return n, p.failIfBusy(plan, n)
 	case r.Key != nil:
 		n := PartitionOf(r.Key, plan.Info.Partitions)
-		return n, plan.failIfBusy(n)
+		return n, p.failIfBusy(plan, n)
 	}
 	return p.placeKeyless(plan, recordsize.Of(r))
 }
@@ -146,11 +146,11 @@ func (p *Planner) checkSize(ctx context.Context, plan *Plan, r *relay.Record) *r
 	return plan.Limit.exceeded(r.Topic, size)
 }
 
-func (plan *Plan) failIfBusy(partition int32) *relay.Failure {
+func (p *Planner) failIfBusy(plan *Plan, partition int32) *relay.Failure {
 	if !plan.busy[partition] {
 		return nil
 	}
-	return &relay.Failure{Class: relay.ClassUnavailable, Code: relay.CodePartitionBusy, Hint: conn.HintCluster,
+	return &relay.Failure{Class: relay.ClassUnavailable, Code: relay.CodePartitionBusy, Hint: p.cache.conn.WaitHint(),
 		Text: fmt.Sprintf("topic %s: partition %d has not yet acknowledged earlier records", plan.Info.Name, partition)}
 }
 
@@ -168,7 +168,7 @@ func (p *Planner) placeKeyless(plan *Plan, size int) (int32, *relay.Failure) {
 			return int32(n), nil
 		}
 	}
-	return 0, plan.failIfBusy(int32(start))
+	return 0, p.failIfBusy(plan, int32(start))
 }
 
 // recheck fetches a topic's metadata again before that rejects a record, at most once for each write.

@@ -66,12 +66,8 @@ func (x *transaction) unanswered(q *queue) *relay.Failure {
 	if x.conn.LoweredLimit() != x.loweredLimit {
 		return x.conn.RequestFailure(q.to.Topic, kgo.ErrClientClosed)
 	}
-	f := &relay.Failure{Class: relay.ClassUnavailable, Code: kerr.RequestTimedOut.Message, Hint: conn.HintCluster,
+	return &relay.Failure{Class: relay.ClassUnavailable, Code: kerr.RequestTimedOut.Message, Hint: x.conn.WaitHint(),
 		Text: fmt.Sprintf("topic %s: partition %d did not respond within %s", q.to.Topic, q.to.Number, x.waited)}
-	if cause := x.conn.RequestError(); cause != nil {
-		f.Hint = cause.Error()
-	}
-	return f
 }
 
 // shrinkBatches handles a topic whose limit was lowered or is unknown, since that applies to a batch too. A record that is too
