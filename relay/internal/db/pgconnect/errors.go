@@ -136,6 +136,9 @@ func serverRefusal(e *relay.SetupError, config *pgx.ConnConfig, pg *pgconn.PgErr
 	case "28000": // invalid_authorization_specification
 		e.Kind, e.Reason = relay.SetupPermission, pg.Message
 		e.Fix = "add the user to the server's pg_hba.conf\nor correct the user in database.url"
+		if strings.Contains(pg.Message, "certificate") {
+			e.Fix = "set sslcert and sslkey in database.url to a certificate for this user from a CA that the server trusts"
+		}
 	case "42501": // insufficient_privilege
 		e.Reason, e.Fix = pg.Message, fmt.Sprintf("GRANT CONNECT ON DATABASE %s TO %s", outbox.Postgres.QuoteIdent(config.Database), outbox.Postgres.QuoteIdent(config.User))
 	case "3D000": // invalid_catalog_name

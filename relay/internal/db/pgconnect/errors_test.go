@@ -30,3 +30,20 @@ func TestExplain_GivesAPoolersLoginFailureTheServersCode(t *testing.T) {
 	busy := Explain(config, &pgconn.PgError{Code: "08P01", Message: "no more connections allowed (max_client_conn)"})
 	require.Equal(t, relay.SetupUnreachable, relay.AsSetup(busy).Kind)
 }
+
+func TestExplain_NamesTheClientCertificateThatTheServerRefuses(t *testing.T) {
+	t.Parallel()
+	config, err := newConfig(relay.StoreOptions{URL: "postgres://app@db/shop"})
+	require.NoError(t, err)
+	for _, message := range []string{"connection requires a valid client certificate", `certificate authentication failed for user "app"`} {
+		require.Contains(t, relay.AsSetup(Explain(config, &pgconn.PgError{Code: "28000", Message: message})).Fix, "sslcert and sslkey")
+	}
+}
+
+// Whoever pasted an example with sslmode=require would stop checking the server's certificate.
+func TestAnUnreadableCAIsNotAnsweredWithAWeakerSSLMode(t *testing.T) {
+	t.Parallel()
+	_, err := newConfig(relay.StoreOptions{URL: "postgres://app@db/shop?sslmode=verify-full&sslrootcert=" + t.TempDir() + "/ca.pem"})
+	require.ErrorContains(t, err, "sslrootcert")
+	require.NotContains(t, err.Error(), "sslmode=require")
+}

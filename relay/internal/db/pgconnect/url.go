@@ -30,10 +30,13 @@ func parseURL(raw string) (*pgx.ConnConfig, error) {
 	}
 	config, err := parseFiles(raw, text)
 	if err != nil {
+		fix := "use postgres://user:password@host:5432/database?sslmode=require, special characters percent-encoded"
+		if strings.Contains(text, "sslrootcert") || strings.Contains(text, "sslcert") {
+			fix = "check that the files in sslrootcert, sslcert and sslkey are readable and hold PEM\nor correct the connection string"
+		}
 		return nil, &relay.SetupError{
 			Kind: relay.SetupUsage, Thing: "database.url",
-			Reason: "is not a valid PostgreSQL connection string, or a TLS file in it is unreadable",
-			Fix:    "use postgres://user:password@host:5432/database?sslmode=require, special characters percent-encoded",
+			Reason: "is not a valid PostgreSQL connection string, or a TLS file in it is unreadable", Fix: fix,
 		}
 	}
 	return config, nil
