@@ -49,6 +49,7 @@ type doctor struct {
 	seen        []relay.EventRow // their topics are checked
 	routed      []string         // cached by eventTopics
 	relays      string           // what http.listen says
+	relayError  bool             // that relay reports why it cannot publish
 	hasPosition bool             // the outbox stores a log position
 	groups      []string         // with rows in inbox_parked
 	noRelay     bool             // no lane has an owner

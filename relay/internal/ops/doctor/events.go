@@ -50,6 +50,7 @@ func (d *doctor) runningRelay(ctx context.Context) {
 		for _, key := range []string{"standby_for", "database_trouble", "kafka_trouble", "source_trouble"} {
 			if detail, ok := r[key]; ok {
 				d.relays += fmt.Sprint(", ", detail)
+				d.relayError = d.relayError || key == "database_trouble" || key == "kafka_trouble"
 			}
 		}
 		if detail, ok := r["unmarked_detail"]; ok {
@@ -76,6 +77,8 @@ func (d *doctor) backlog(ctx context.Context) error {
 		fix := fixRun
 		if n.BlockedKeys.Value > 0 && d.nothingDue(ctx) {
 			fix = "only blocked keys have events waiting; repair what blocks them: postrider events list --status FAILED,DEAD"
+		} else if d.relayError {
+			fix = "correct the error that the relay reports; events wait in the database meanwhile"
 		}
 		d.Add("events.stalled", fmt.Sprintf("the oldest unsent event is %s old; new: %s, sending: %s, failed: %s, blocked keys: %s; %s",
 			n.OldestPendingAge.Round(time.Second), count(n.New), count(n.Sending), count(n.Failed), count(n.BlockedKeys), d.relays), fix)
