@@ -136,7 +136,7 @@ func serverRefusal(e *relay.SetupError, config *pgx.ConnConfig, pg *pgconn.PgErr
 	case "28000": // invalid_authorization_specification
 		e.Kind, e.Reason = relay.SetupPermission, pg.Message
 		e.Fix = "add the user to the server's pg_hba.conf\nor correct the user in database.url"
-		if strings.Contains(pg.Message, "certificate") {
+		if strings.HasSuffix(pg.Message, "client certificate") || strings.HasPrefix(pg.Message, "certificate authentication") {
 			e.Fix = "set sslcert and sslkey in database.url to a certificate for this user from a CA that the server trusts"
 		}
 	case "42501": // insufficient_privilege

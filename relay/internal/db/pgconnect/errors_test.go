@@ -38,6 +38,8 @@ func TestExplain_NamesTheClientCertificateThatTheServerRefuses(t *testing.T) {
 	for _, message := range []string{"connection requires a valid client certificate", `certificate authentication failed for user "app"`} {
 		require.Contains(t, relay.AsSetup(Explain(config, &pgconn.PgError{Code: "28000", Message: message})).Fix, "sslcert and sslkey")
 	}
+	other := &pgconn.PgError{Code: "28000", Message: `no pg_hba.conf entry for host "::1", user "app", database "certificates", no encryption`}
+	require.Contains(t, relay.AsSetup(Explain(config, other)).Fix, "pg_hba.conf")
 }
 
 // Whoever pasted an example with sslmode=require would stop checking the server's certificate.
