@@ -52,6 +52,9 @@ func pollBesideSent(t *testing.T, url, ddl string, table relay.Table, sent int) 
 	conn := s.conn()
 	exec(t, conn, fmt.Sprintf(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, status, sent_at)
 		SELECT 'event-' || g, 'order', 'key-' || g %% 1000, 'OrderCreated', '{}', 'SENT', now() FROM generate_series(1, %d) g`, sent))
+	// With statistics, the planner reads a few pages at the end of the index for each poll. Autovacuum would get to only
+	// the large table in time, so the two sizes would not be comparable.
+	exec(t, conn, "ANALYZE outbox_events")
 	require.NoError(t, conn.QueryRow(t.Context(), "SELECT pg_total_relation_size('outbox_events') / current_setting('block_size')::int").Scan(&p.table))
 	open := func() meteredStore {
 		st := s.openMetered(func(o *relay.StoreOptions) { o.Table = table })
