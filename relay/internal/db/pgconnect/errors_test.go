@@ -1,6 +1,8 @@
 package pgconnect
 
 import (
+	"os"
+	"path/filepath"
 	"testing"
 
 	"github.com/jackc/pgx/v5/pgconn"
@@ -48,4 +50,26 @@ func TestAnUnreadableCAIsNotAnsweredWithAWeakerSSLMode(t *testing.T) {
 	_, err := newConfig(relay.StoreOptions{URL: "postgres://app@db/shop?sslmode=verify-full&sslrootcert=" + t.TempDir() + "/ca.pem"})
 	require.ErrorContains(t, err, "sslrootcert")
 	require.NotContains(t, err.Error(), "sslmode=require")
+}
+
+func TestAFaultyTLSFileIsToldFromAFaultyConnectionString(t *testing.T) {
+	missing, garbled := filepath.Join(t.TempDir(), "hunter2.pem"), filepath.Join(t.TempDir(), "ca.pem")
+	require.NoError(t, os.WriteFile(garbled, []byte("no PEM"), 0o600))
+	for _, c := range []struct{ name, variable, query, reason, fix string }{
+		{"missing", "", "sslmode=verify-full&sslrootcert=" + missing, "CA file: no such file or directory", "readable"},
+		{"missing in the environment", missing, "sslmode=verify-ca", "CA file: no such file or directory", "PGSSLROOTCERT"},
+		{"garbled", "", "sslmode=verify-full&sslrootcert=" + garbled, "unable to add CA", "PEM"},
+		{"wrong option", "", "connect_timeout=soon&sslrootcert=" + garbled, "not a valid PostgreSQL connection string", "postgres://"},
+		{"wrong mode", "", "sslmode=sometimes", "not a valid PostgreSQL connection string", "postgres://"},
+	} {
+		t.Run(c.name, func(t *testing.T) {
+			t.Setenv("PGSSLROOTCERT", c.variable)
+			_, err := newConfig(relay.StoreOptions{URL: "postgres://app:hunter2@db/shop?" + c.query})
+			setup := relay.AsSetup(err)
+			require.NotNil(t, setup)
+			require.Contains(t, setup.Reason, c.reason)
+			require.Contains(t, setup.Fix, c.fix)
+			require.NotContains(t, err.Error(), "hunter2")
+		})
+	}
 }

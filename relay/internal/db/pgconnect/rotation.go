@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/tls"
-	"errors"
 	"net"
 	"os"
 
@@ -20,8 +19,8 @@ func parseFiles(url, current string) (*pgx.ConnConfig, error) {
 	config, err := value.Get(func(last *pgx.ConnConfig) (*pgx.ConnConfig, error) {
 		next, err := pgx.ParseConfig(current)
 		switch {
-		case err != nil: // It may quote the password.
-			return nil, errors.New("sslrootcert, sslcert or sslkey is unreadable or invalid")
+		case err != nil:
+			return nil, parseError(err)
 		case last != nil && next.User == last.User && next.Password == "" && last.Password != "":
 			next.Password = last.Password // pgx ignores a passfile that it cannot read.
 		}

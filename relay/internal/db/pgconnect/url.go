@@ -1,6 +1,8 @@
 package pgconnect
 
 import (
+	"errors"
+	"io/fs"
 	"net/url"
 	"strings"
 
@@ -28,18 +30,27 @@ func parseURL(raw string) (*pgx.ConnConfig, error) {
 			Fix:    "write % as %25, @ as %40, / as %2F, # as %23, ? as %3F, : as %3A, > as %3E and so on",
 		}
 	}
-	config, err := parseFiles(raw, text)
-	if err != nil {
-		fix := "use postgres://user:password@host:5432/database?sslmode=require, special characters percent-encoded"
-		if strings.Contains(text, "sslrootcert") || strings.Contains(text, "sslcert") {
-			fix = "check that the files in sslrootcert, sslcert and sslkey are readable and hold PEM\nor correct the connection string"
-		}
-		return nil, &relay.SetupError{
-			Kind: relay.SetupUsage, Thing: "database.url",
-			Reason: "is not a valid PostgreSQL connection string, or a TLS file in it is unreadable", Fix: fix,
-		}
+	return parseFiles(raw, text)
+}
+
+// parseError explains an error of pgx.ParseConfig without its values. Even a file's path may be a secret: a key that was
+// pasted in its place, or the rest of a mistyped URL.
+func parseError(err error) error {
+	e := &relay.SetupError{
+		Kind: relay.SetupUsage, Thing: "database.url", Reason: "is not a valid PostgreSQL connection string",
+		Fix: "use postgres://user:password@host:5432/database?sslmode=verify-full, special characters percent-encoded",
 	}
-	return config, nil
+	cause := errors.Unwrap(err)
+	if cause == nil || !strings.Contains(err.Error(), "failed to configure TLS") || strings.HasPrefix(cause.Error(), "sslmode") {
+		return e
+	}
+	step, _, _ := strings.Cut(cause.Error(), ":")
+	e.Reason = "cannot load its TLS files: " + step
+	if file, ok := errors.AsType[*fs.PathError](cause); ok {
+		e.Reason += ": " + file.Err.Error()
+	}
+	e.Fix = "check that the files in sslrootcert, sslcert and sslkey (or PGSSLROOTCERT, PGSSLCERT and PGSSLKEY) are readable and hold PEM"
+	return e
 }
 
 // unambiguous reports whether the URL parses, and no part of it looks like the rest of a password with a bare #, ? or /.
