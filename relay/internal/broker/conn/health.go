@@ -19,7 +19,7 @@ type Health struct {
 }
 
 // Trouble returns Health.Trouble.
-func (c *Conn) Trouble() error { return cmp.Or(c.ConnectError(), c.RequestError()) }
+func (c *Conn) Trouble() error { return cmp.Or(c.ConnectError(), c.requestError()) }
 
 // Stalled reports whether a partition's response is overdue.
 func (h Health) Stalled() bool { return len(h.Topics) > 0 }

@@ -99,8 +99,8 @@ func (l *requestLimit) closed(broker string, size int, sentAt time.Time) {
 	})
 }
 
-// RequestError returns a *relay.SetupError if a broker keeps closing the connection on requests that cannot shrink, or nil.
-func (c *Conn) RequestError() error {
+// requestError returns a *relay.SetupError if a broker keeps closing the connection on requests that cannot shrink, or nil.
+func (c *Conn) requestError() error {
 	l := &c.requests
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -116,7 +116,7 @@ func (c *Conn) RequestError() error {
 // WaitHint is the hint for a record that waits for a response, its own or an earlier record's. A request that the broker
 // keeps refusing is never answered, so waiting for the cluster would not help then.
 func (c *Conn) WaitHint() string {
-	if cause := c.RequestError(); cause != nil {
+	if cause := c.requestError(); cause != nil {
 		return cause.Error()
 	}
 	return HintCluster
