@@ -91,6 +91,7 @@ func NotStarted(ctx context.Context, o Outbox) (warning string) {
 			seq, _, err := table.State(ctx)
 			if err == nil && seq == 0 {
 				warning = "log-only mode has not started, so unsent, failed and dead events in the outbox table may be left out\n" +
+					"  if a relay is starting on a table that was never polled, wait for it\n" +
 					"  if the table was polled, use its former configuration, or stop the relays and run: postrider mode apply"
 			}
 			return err

@@ -363,7 +363,7 @@ func TestModeApply_AListingSaysThatItIsStillToCome(t *testing.T) {
 		r.drain(withMarks, smallRecords)
 		_, warning, code := r.run("events", "list", "--status", "DEAD")
 		require.Zero(t, code)
-		require.Contains(t, warning, "log-only mode has not started")
+		require.Regexp(t, `(?s)log-only mode has not started.*wait for it.*mode apply`, warning)
 		r.pasteCommand(warning, "mode apply", "--yes")
 		listed, warning, _ := r.run("events", "list", "--status", "DEAD")
 		require.Contains(t, listed, "e1")
