@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 	"math/rand/v2"
+	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -402,6 +403,28 @@ func TestRelay_LanesWithoutDatabase(t *testing.T) {
 		}
 		time.Sleep(15 * time.Second)
 		require.Empty(t, l.Status().DatabaseTrouble)
+		r.end(l)
+	})
+}
+
+func TestRelay_LogsOnceThatItReadsAgain(t *testing.T) {
+	sharing(t, 1, 2, func(t *testing.T, r *rig) {
+		var down atomic.Bool
+		r.store.Fault = func(c relaytest.FakeCall) (f relaytest.FakeFault) {
+			if down.Load() && c.Op == "Fetch" {
+				f.Before = errors.New("connection refused")
+			}
+			return f
+		}
+		l := r.run()
+		time.Sleep(5 * time.Second)
+		down.Store(true)
+		time.Sleep(5 * time.Second)
+		require.Contains(t, r.log.String(), "cannot read events")
+		require.NotContains(t, r.log.String(), "reading events again")
+		down.Store(false)
+		time.Sleep(time.Minute)
+		require.Equal(t, 1, strings.Count(r.log.String(), "reading events again"))
 		r.end(l)
 	})
 }

@@ -7,6 +7,7 @@ import (
 
 // read is the reader's loop. It queues events for the senders until ctx ends or, with UntilDrained, nothing is left.
 func (r *Relay) read(ctx, fetchCtx context.Context) error {
+	var failing bool // The last message about reading is a warning.
 	for backlog := false; ctx.Err() == nil; {
 		if err := r.awaitMarks(ctx); err != nil || ctx.Err() != nil {
 			return err
@@ -30,6 +31,7 @@ func (r *Relay) read(ctx, fetchCtx context.Context) error {
 			}
 			r.status.databaseError(err)
 			r.o.Logger.Warn("cannot read events; retrying", "error", err.Error())
+			failing = true
 			r.poller.backOff(ctx)
 			continue
 		}
@@ -37,6 +39,10 @@ func (r *Relay) read(ctx, fetchCtx context.Context) error {
 			r.status.pollSkipped()
 		} else {
 			r.status.polled()
+			if failing {
+				r.o.Logger.Info("reading events again")
+				failing = false
+			}
 		}
 		if len(evs) == 0 {
 			if r.o.UntilDrained && drainedBefore && r.confirmDrained(ctx) {
