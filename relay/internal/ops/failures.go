@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/text/redirect"
 )
 
 const (
@@ -136,7 +137,7 @@ var (
 )
 
 func parseCause(lastError string) Cause {
-	text := strings.TrimSpace(lastError)
+	text := afterRedirect(strings.TrimSpace(lastError))
 	m := relayError.FindStringSubmatch(text)
 	if m == nil {
 		return Cause{Match: strings.TrimSpace(foreignError.FindString(text)), Message: text}
@@ -149,9 +150,17 @@ func parseCause(lastError string) Cause {
 	return c
 }
 
+// afterRedirect drops the note that precedes a relay's error if an operator has redirected the event.
+func afterRedirect(lastError string) string {
+	if rest, ok := strings.CutPrefix(lastError, redirect.With("", redirect.Topic(lastError))); ok && relayError.MatchString(rest) {
+		return rest
+	}
+	return lastError
+}
+
 // WithoutRemedy returns a stored error without the remedy that a relay has appended.
 func WithoutRemedy(lastError string) string {
-	if relayError.MatchString(lastError) {
+	if relayError.MatchString(afterRedirect(lastError)) {
 		lastError, _ = cutHint(lastError)
 	}
 	return lastError

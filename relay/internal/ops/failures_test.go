@@ -14,6 +14,8 @@ func TestParseCause(t *testing.T) {
 		"[permanent] MESSAGE_TOO_LARGE: topic a.b: 9 bytes (max.message.bytes) (raise it (or not))": {
 			Match: "[permanent] MESSAGE_TOO_LARGE: topic a.b:", Code: "MESSAGE_TOO_LARGE", Topic: "a.b",
 			Message: "topic a.b: 9 bytes (max.message.bytes)", Remedy: "raise it (or not)"},
+		"redirected to topic a: [permanent] X: topic a: missing (create it)": {
+			Match: "[permanent] X: topic a:", Code: "X", Topic: "a", Message: "topic a: missing", Remedy: "create it"},
 		"[relay] X: full (buffer.memory)":      {Match: "[relay] X:", Code: "X", Message: "full (buffer.memory)"},
 		"[relay] X: cut (by the col":           {Match: "[relay] X:", Code: "X", Message: "cut (by the col"},
 		"TimeoutException: expiring 3 records": {Match: "TimeoutException: expiring", Message: "TimeoutException: expiring 3 records"},
