@@ -271,6 +271,9 @@ func (c *cli) showEvent(ctx context.Context, cfg *config.Config, store store.Out
 			t.row("receipt", receipt(row.Receipt))
 		}
 		t.row("last error", c.invocation().LastError(cmp.Or(row.LastError, "-"), row.ID))
+		if waiting, _ := ops.WhyWaiting(ctx, cfg, store, &row); waiting != nil { // The row is worth showing even if this search fails.
+			t.row("waiting", c.suggest(waiting.Message))
+		}
 		t.row("payload", fmt.Sprintf("%d bytes", len(row.Payload)))
 		if payload {
 			t.row("", doc.text)

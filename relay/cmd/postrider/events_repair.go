@@ -103,6 +103,9 @@ func (c *cli) repairCommand(verb repairVerb, cmd *cobra.Command) *cobra.Command 
 		return c.onStore(cmd.Context(), role, func(cfg *config.Config, store store.Outbox) error {
 			c.warnStatusCollisions(cfg.Table().States, filter.States)
 			options.Logger, options.Audit.Table = c.logger(cfg), cfg.Table().Name
+			if options.ToTopic == "NAME" && ops.FindTopic(cmd.Context(), cfg, options.ToTopic) != nil { // A remedy was pasted as it is.
+				return &usageError{thing: "--to-topic", reason: "NAME is a placeholder, and no such topic was found", next: "replace NAME with the topic's name"}
+			}
 			if missing := ops.TopicWarning(cmd.Context(), cfg, options.ToTopic); missing != "" {
 				options.Warn(missing)
 			}

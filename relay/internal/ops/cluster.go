@@ -26,23 +26,29 @@ func OpenCluster(cfg *config.Config) (*kafka.Cluster, error) {
 
 // TopicWarning says so if Kafka is configured, answers soon, and has no such topic that the relay would not create.
 func TopicWarning(ctx context.Context, cfg *config.Config, topic string) string {
-	if topic == "" || len(cfg.Kafka) == 0 || cfg.Relay.CreateTopics.Partitions != 0 {
+	if topic == "" || cfg.Relay.CreateTopics.Partitions != 0 || !errors.Is(FindTopic(ctx, cfg, topic), kerr.UnknownTopicOrPartition) {
 		return ""
+	}
+	return "topic " + topic + " does not exist; check its name, or create it first"
+}
+
+// FindTopic returns nil if Kafka is configured, answers soon, and has the topic.
+func FindTopic(ctx context.Context, cfg *config.Config, topic string) error {
+	if len(cfg.Kafka) == 0 {
+		return errors.New("no Kafka cluster is configured")
 	}
 	ctx, cancel := context.WithTimeout(ctx, TimeLimit(2*time.Second))
 	defer cancel()
 	cluster, err := OpenCluster(cfg)
 	if err != nil {
-		return ""
+		return err
 	}
 	defer cluster.Close()
 	client, err := cluster.Client(kgo.WithContext(ctx))
 	if err != nil {
-		return ""
+		return err
 	}
 	defer client.Close()
-	if _, err := topicread.New(ctx, client, topic); !errors.Is(err, kerr.UnknownTopicOrPartition) {
-		return ""
-	}
-	return "topic " + topic + " does not exist; check its name, or create it first"
+	_, err = topicread.New(ctx, client, topic)
+	return err
 }

@@ -51,7 +51,10 @@ func (a *Admin) readRouted(ctx context.Context, where string, payloads bool) ([]
 	rows, err := a.layout().Read(ctx, where, payloads)
 	if !a.HasOwnTopic() {
 		for i := range rows {
-			rows[i].Topic = cmp.Or(redirect.Topic(rows[i].LastError), rows[i].Topic)
+			topic := redirect.Topic(rows[i].LastError)
+			if rows[i].Topic = cmp.Or(topic, rows[i].Topic); topic != "" && rows[i].State == relay.StateSent {
+				rows[i].LastError = redirect.With("", topic) // The mark had to keep the note, and kept the old error with it.
+			}
 		}
 	}
 	return rows, err
