@@ -23,8 +23,8 @@ type Consumer struct {
 	fence  inbox.Fence
 	parked parkedTable
 
-	replays   replayWatch
-	recreated sync.Map // the names of such topics, which are read from their start whatever Options.Start says
+	replays  replayWatch
+	topicIDs *topicIDs
 
 	client       atomic.Pointer[kgo.Client]
 	cutOff       context.CancelFunc // ends the client's requests, those that wait for other members too
@@ -56,6 +56,7 @@ func New(options Options) *Consumer {
 	c := &Consumer{
 		o: o, parts: map[topicPartition]*partition{}, problems: map[string]*problem{}, fatal: make(chan error, 1),
 		commits: make(chan struct{}, 1), alone: make(chan struct{}, 1), replays: replayWatch{turn: make(chan struct{}, 1)},
+		topicIDs: newTopicIDs(),
 	}
 	c.handlers, c.cut = context.WithCancel(context.Background())
 	if err := errors.Join(o.check(), checkHandler(options.Handler)); err != nil {

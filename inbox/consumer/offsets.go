@@ -66,7 +66,7 @@ func (c *Consumer) begin(ctx context.Context, from map[string]map[int32]kgo.Offs
 				if err != nil {
 					return nil, err
 				}
-				if _, recreated := c.recreated.Load(topic); recreated || topics[topic] { // the partition is new
+				if topics[topic] || c.topicIDs.recreated(topic, ids[topic]) { // the partition is new
 					break
 				}
 				if !told { // once the group has an offset of the topic it would read the whole past of this one

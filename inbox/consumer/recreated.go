@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -15,10 +16,13 @@ import (
 
 // topicIDs tells a recreated topic by its new id. The client keeps asking for the old one, and some of its
 // versions never resume a topic that is purged and added again. So the consumer replaces the client.
+// The ids outlast each client, because a second topic may be recreated while the client is being replaced.
 type topicIDs struct {
-	known    map[string][][16]byte   // Former ids stay, because a broker with stale metadata can report one again.
+	mu    sync.Mutex            // guards known; only the watch uses the other fields
+	known map[string][][16]byte // Former ids stay, because a broker with stale metadata can report one again.
+
 	owned    map[string][]*partition // as of the last look that found the topic, since its deletion can start a rebalance
-	replaced map[string]oldTopic     // the topics that were recreated
+	replaced map[string]oldTopic     // the topics that were recreated under the current client
 }
 
 // oldTopic is what the consumer had of a topic when it found it recreated.
@@ -27,22 +31,41 @@ type oldTopic struct {
 	unread     int64 // records that are known to be gone
 }
 
-func newTopicIDs() topicIDs {
-	return topicIDs{known: map[string][][16]byte{}, owned: map[string][]*partition{}, replaced: map[string]oldTopic{}}
+func newTopicIDs() *topicIDs {
+	return &topicIDs{known: map[string][][16]byte{}, owned: map[string][]*partition{}}
+}
+
+// note remembers a topic's id, and reports whether it is new and replaces another.
+func (ids *topicIDs) note(name string, id [16]byte) (replaces bool) {
+	ids.mu.Lock()
+	defer ids.mu.Unlock()
+	if slices.Contains(ids.known[name], id) {
+		return false
+	}
+	ids.known[name] = append(ids.known[name], id)
+	return len(ids.known[name]) > 1
+}
+
+// recreated reports whether the consumer has seen an earlier topic of this name. A rebalance can bring the new topic's id
+// before the watch has noted it. The id is zero if Kafka has not told it.
+func (ids *topicIDs) recreated(name string, id [16]byte) bool {
+	ids.mu.Lock()
+	defer ids.mu.Unlock()
+	known := ids.known[name]
+	return len(known) > 1 || len(known) == 1 && id != known[0] && id != [16]byte{}
 }
 
 const problemRecreated = "recreated topic"
 
-func (c *Consumer) findRecreated(ids *topicIDs, topics []kmsg.MetadataResponseTopic) {
+func (c *Consumer) findRecreated(topics []kmsg.MetadataResponseTopic) {
+	ids := c.topicIDs
 	for _, t := range topics {
 		name := *t.Topic
 		if t.ErrorCode != 0 || t.TopicID == [16]byte{} {
 			continue
 		}
-		if !slices.Contains(ids.known[name], t.TopicID) {
-			if ids.known[name] = append(ids.known[name], t.TopicID); len(ids.known[name]) > 1 {
-				ids.replaced[name] = oldTopic{union(ids.owned[name], c.ownedOf(name)), ids.replaced[name].unread + c.restart(t)}
-			}
+		if ids.note(name, t.TopicID) {
+			ids.replaced[name] = oldTopic{union(ids.owned[name], c.ownedOf(name)), ids.replaced[name].unread + c.restart(t)}
 		}
 		ids.owned[name] = c.ownedOf(name)
 	}
@@ -62,7 +85,8 @@ func (c *Consumer) currentIDs(ctx context.Context, of map[string]map[int32]kgo.O
 
 // oldTopicsAreDone reports that topics were recreated, and that the events read from the old ones are finished. No other copy
 // of those is left.
-func (c *Consumer) oldTopicsAreDone(ids *topicIDs) bool {
+func (c *Consumer) oldTopicsAreDone() bool {
+	ids := c.topicIDs
 	for name := range ids.replaced {
 		if slices.ContainsFunc(c.ownedOf(name), func(p *partition) bool { return p.unfinished() > 0 }) {
 			c.problem(problemRecreated, fmt.Errorf("events of the old topic %s are unfinished, and are lost if this consumer stops now", name))
@@ -108,7 +132,6 @@ func (c *Consumer) reportRecreated(topic string, unread int64) {
 		return
 	}
 	c.o.Logger.Warn("topic was recreated; continuing from its start", "group", c.o.Group, "topic", topic, "known_unread", unread)
-	c.recreated.Store(topic, true)
 }
 
 func (c *Consumer) ownedOf(topic string) []*partition {

@@ -16,7 +16,6 @@ func problemStalled(at topicPartition) string { return "partition " + at.String(
 // still. One goroutine owns it.
 type kafkaWatch struct {
 	*Consumer
-	topicIDs  topicIDs
 	missing   int  // topics at the last look
 	connected bool // Kafka answered the last look
 	standing  map[*partition]standstill
@@ -32,14 +31,15 @@ type standstill struct {
 // watchKafka runs beside the readers. Nothing waits for it: what can be read is read meanwhile. It returns early if the
 // client must be replaced.
 func (c *Consumer) watchKafka(ctx context.Context) {
-	w := kafkaWatch{Consumer: c, topicIDs: newTopicIDs()}
+	w := kafkaWatch{Consumer: c}
+	c.topicIDs.replaced = map[string]oldTopic{} // This client knows only the new topics.
 	every := min(lookEvery, c.o.stallAfter()/2)
 	for n := 1; ctx.Err() == nil; n++ {
 		pause := min(every, c.o.Retry.pause(n))
 		if w.look(ctx) {
 			n, pause = 0, every
 		}
-		if w.oldTopicsAreDone(&w.topicIDs) {
+		if w.oldTopicsAreDone() {
 			return
 		}
 		c.settleDatabase()
@@ -64,7 +64,7 @@ func (w *kafkaWatch) look(ctx context.Context) bool {
 		w.client.Load().ForceMetadataRefresh()
 	}
 	w.missing = missing
-	w.findRecreated(&w.topicIDs, topics)
+	w.findRecreated(topics)
 	w.lookAtPartitions(ctx)
 	return missing == 0
 }
