@@ -3,8 +3,10 @@ package postgres
 import (
 	"context"
 	"fmt"
+	"strings"
 	"time"
 
+	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/table"
 	"github.com/postrider/postrider/relay/internal/table/state"
 )
@@ -38,12 +40,29 @@ func (s *tableDriver) blockers(context.Context) (table.Search, error) {
 	return table.Search{From: l.table + " t", Filter: filter, Order: l.col(l.cols.ID, "int8") + " + 0"}, nil
 }
 
-// indexed restricts a condition on such rows to what the own table's retry index holds.
+// indexed restricts a condition on blocking rows to what an index finds: the own table's retry index, or one on the status.
 func (l *layout) indexed(condition string) string {
 	if l.own {
 		return l.col(l.cols.NextRetryAt, "timestamptz") + " IS NOT NULL AND " + condition
 	}
-	return condition
+	var states []relay.State
+	for _, b := range l.is.BlockingStates {
+		states = append(states, b.State)
+	}
+	return l.inStates(condition, states...)
+}
+
+// inStates adds the list of statuses that a condition implies. Without bitmap scans, PostgreSQL uses an index for such a
+// list, but reads the whole table for an OR.
+func (l *layout) inStates(condition string, states ...relay.State) string {
+	if len(states) < 2 {
+		return condition
+	}
+	var values []string
+	for _, s := range states {
+		values = append(values, state.Word(l.is.Values, s))
+	}
+	return fmt.Sprintf("%s IN (%s) AND %s", l.status(), strings.Join(values, ", "), condition)
 }
 
 // unindexed is the condition for blocking rows of the own table that its retry index would find late or never, because

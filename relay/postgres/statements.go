@@ -252,6 +252,9 @@ func (l *layout) dueQueries(s *statements, id string, mine func(param int) strin
 	leftover := l.is.Abandoned
 	if c, _ := l.catalog.column(l.cols.NextRetryAt); !c.notNull && !l.is.FailedIsNew {
 		leftover = fmt.Sprintf("(%s OR %s AND %s IS NULL)", leftover, l.is.Failed, at)
+		if l.is.HasClaims {
+			leftover = l.inStates(leftover, relay.StateSending, relay.StateFailed)
+		}
 	}
 	if leftover != "FALSE" {
 		s.reclaim, s.reclaimExact = queries(leftover, id+" + 0")
