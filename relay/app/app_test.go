@@ -143,12 +143,18 @@ func (r *rig) kafka(addr string) *kfake.Cluster {
 
 func (r *rig) write(n int) {
 	r.Helper()
+	r.writeOrder("o-1", []byte(`{}`), n)
+}
+
+// writeOrder commits n events of one order.
+func (r *rig) writeOrder(id string, payload []byte, n int) {
+	r.Helper()
 	tx, err := r.db.BeginTx(r.Context(), nil)
 	require.NoError(r, err)
 	w := outbox.New(outbox.SQLite, outbox.Options{})
 	for range n {
-		require.NoError(r, w.Write(r.Context(), tx, outbox.Event{AggregateType: "Order", AggregateID: "o-1",
-			Type: "OrderCreated", Topic: "orders", Payload: []byte(`{}`)}))
+		require.NoError(r, w.Write(r.Context(), tx, outbox.Event{AggregateType: "Order", AggregateID: id,
+			Type: "OrderCreated", Topic: "orders", Payload: payload}))
 	}
 	require.NoError(r, tx.Commit())
 }

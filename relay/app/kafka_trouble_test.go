@@ -29,11 +29,7 @@ func TestStatus_NamesTheRequestLimitWhileEventsWaitBehindALargeRecord(t *testing
 			write := func(size int) {
 				payload := make([]byte, size)
 				_, _ = rand.Read(payload) // It never fails, and random bytes do not compress.
-				tx, err := r.db.BeginTx(t.Context(), nil)
-				require.NoError(t, err)
-				require.NoError(t, outbox.New(outbox.SQLite, outbox.Options{}).Write(t.Context(), tx,
-					outbox.Event{AggregateType: "Order", AggregateID: outbox.NewID(), Type: "OrderCreated", Topic: "orders", Payload: payload}))
-				require.NoError(t, tx.Commit())
+				r.writeOrder(outbox.NewID(), payload, 1)
 			}
 			write(250_000)
 			end := r.start()
