@@ -56,11 +56,13 @@ func TestRowsThatBypassTheWALStopTheReader(t *testing.T) {
 				at, err = l.Accept(r.ctx, at, r.gap(err, c.reason))
 				require.NoError(r, err)
 				r.exec(insert(2, 2))
-				want := numbers(1, 2)
+				allowed := [][]string{numbers(1, 2)}
 				if name == "detached in between" && r.value("SELECT current_setting('server_version_num')") < "150000" {
-					want = []string{"1", "b", "2"} // the WAL sender still takes the detached table for a partition
+					// The WAL sender takes the detached table for a partition until any publication in the database
+					// changes, and other tests change theirs at any time.
+					allowed = append(allowed, []string{"1", "b", "2"})
 				}
-				require.Equal(r, want, payloads(r.drain(at)))
+				require.Contains(r, allowed, payloads(r.drain(at)))
 			})
 		})
 	}
