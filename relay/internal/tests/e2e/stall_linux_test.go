@@ -205,10 +205,11 @@ var stallFaults = map[string]func(r *rig, mode string){
 		s := scraper{process: r.startRelaying(mode)}
 		s.scrapeUntil(func(map[string]string) bool { return true })
 		require.Zero(r.t, s.stop())
+		r.insert(1, 1)
+		// This comes before promtool, which can take longer on a busy machine than a stall needs to be reported.
+		require.Contains(r.t, r.ok("status", "-o", "json"), `"stalled": null`)
 		s.scrapes = append(s.scrapes, nil)
 		s.requireFiring("OutboxRelayDown")
-		r.insert(1, 1)
-		require.Contains(r.t, r.ok("status", "-o", "json"), `"stalled": null`)
 		r.await("status to report the stall", func() bool {
 			time.Sleep(scrapeInterval)
 			return regexp.MustCompile("stalled +yes").MatchString(r.ok("status"))
