@@ -216,14 +216,20 @@ func openFlow(t testing.TB, seed string, topic *control.Topic, lanes Lanes, o co
 }
 
 // useEverySlot commits a transaction in each slot, so that all have a client and an id. A slot stays busy until its
-// records are marked.
+// records are marked. If a partition is slow, a batch takes two transactions, so the slots can run out before the batches.
 func useEverySlot(t *testing.T, s relay.Sink, records func(n int) []relay.Record) {
 	t.Helper()
-	var sent []relay.Result
+	var unmarked []relay.Result
+	commits := 0
 	for n := range Slots {
-		sent = append(sent, kafkatest.SendUntilAcked(t, s, records(n))...)
+		kafkatest.SendUntilAcked(t, s, records(n), func(sent []relay.Result) {
+			unmarked = append(unmarked, sent...)
+			if commits++; commits >= Slots {
+				kafkatest.Mark(unmarked)
+				unmarked = nil
+			}
+		})
 	}
-	kafkatest.Mark(sent)
 }
 
 // connect returns a Conn that is closed with the test. more holds pairs of property and value.

@@ -98,29 +98,33 @@ func SendNow(t testing.TB, s relay.Sink, recs ...relay.Record) []relay.Result {
 	return out
 }
 
-// Deliver resends records while they are reported as unavailable, as the engine does, and then marks them.
+// Deliver resends records while they are reported as unavailable, and marks each once it is sent, as the engine does.
 func Deliver(t *testing.T, s relay.Sink, recs ...relay.Record) {
 	t.Helper()
-	Mark(SendUntilAcked(t, s, recs))
+	SendUntilAcked(t, s, recs, Mark)
 }
 
-// SendUntilAcked is Deliver without the marks.
-func SendUntilAcked(t *testing.T, s relay.Sink, recs []relay.Record) (sent []relay.Result) {
+// SendUntilAcked is Deliver, but leaves the marks to onSent. It calls that for each write that has sent any records.
+func SendUntilAcked(t *testing.T, s relay.Sink, recs []relay.Record, onSent func([]relay.Result)) {
 	t.Helper()
 	deadline := time.Now().Add(HangLimit)
 	for len(recs) > 0 {
 		require.True(t, time.Now().Before(deadline), "records are left")
 		var again []relay.Record
-		results := SendNow(t, s, recs...)
-		for i, r := range results {
-			if r.Failure != nil {
-				require.Equal(t, relay.ClassUnavailable, r.Failure.Class, "%v", r.Failure)
-				again = append(again, recs[i])
+		var sent []relay.Result
+		for i, r := range SendNow(t, s, recs...) {
+			if r.Failure == nil {
+				sent = append(sent, r)
+				continue
 			}
+			require.Equal(t, relay.ClassUnavailable, r.Failure.Class, "%v", r.Failure)
+			again = append(again, recs[i])
 		}
-		sent, recs = append(sent, results...), again
+		if len(sent) > 0 {
+			onSent(sent)
+		}
+		recs = again
 	}
-	return sent
 }
 
 // Mark tells the sink that the table shows these records as sent.

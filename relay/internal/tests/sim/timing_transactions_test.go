@@ -231,7 +231,9 @@ func TestClose_FinishesAnAbortThatAnOutageDelayed(t *testing.T) {
 		s := k.transactions("shop", kafka.Options{Dial: dial, Patience: time.Second}, "transaction.timeout.ms", "600000")
 		var unmarked []relay.Result
 		for n := range txn.Slots { // Every slot then has a client, so the next write gets as far as its offsets.
-			unmarked = append(unmarked, kafkatest.SendUntilAcked(t, s, []relay.Record{kafkatest.Row("t", "k", fmt.Sprint(n), 0)})...)
+			kafkatest.SendUntilAcked(t, s, []relay.Record{kafkatest.Row("t", "k", fmt.Sprint(n), 0)}, func(sent []relay.Result) {
+				unmarked = append(unmarked, sent...)
+			})
 		}
 		kafkatest.Mark(unmarked)
 		outage.Store(true)
