@@ -114,11 +114,6 @@ func whole(t testing.TB, s server, partitions int32) *world {
 		_, _ = w.admin.DeleteTopics(ctx, topics...)
 		_, _ = w.admin.DeleteGroups(ctx, w.group)
 	})
-	// A new broker creates its offsets topic when it is first asked for a group, and has no coordinator until then.
-	w.await("the group has a coordinator", func() bool {
-		_, err := w.admin.FetchOffsets(t.Context(), w.group)
-		return err == nil || errors.Is(err, kerr.GroupIDNotFound)
-	})
 	return w
 }
 

@@ -2,15 +2,18 @@
 package testtopic
 
 import (
+	"errors"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 )
 
 // Create creates a topic with the cluster's default replication and waits until every partition has a working
 // leader. The controller confirms a topic before the brokers know it, by several seconds on a busy machine.
+// It also waits until groups can commit offsets, so that a test can be the first on a new broker.
 func Create(t testing.TB, admin *kadm.Client, name string, partitions int32, configs map[string]*string) {
 	t.Helper()
 	_, err := admin.CreateTopic(t.Context(), partitions, -1, configs, name)
@@ -19,4 +22,9 @@ func Create(t testing.TB, admin *kadm.Client, name string, partitions int32, con
 		ends, err := admin.ListEndOffsets(t.Context(), name)
 		return err == nil && ends.Error() == nil && len(ends[name]) == int(partitions)
 	}, time.Minute, 20*time.Millisecond, "topic %s has no leaders", name)
+	// A broker creates its offsets topic when it is first asked for a group, and has no coordinator until then.
+	require.Eventually(t, func() bool {
+		_, err := admin.FetchOffsets(t.Context(), name)
+		return err == nil || errors.Is(err, kerr.GroupIDNotFound)
+	}, time.Minute, 20*time.Millisecond, "the cluster has no group coordinator")
 }
