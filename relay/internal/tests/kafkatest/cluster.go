@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
+	"github.com/postrider/postrider/relay/internal/tests/testtopic"
 	"github.com/postrider/postrider/relay/relaytest"
 )
 
@@ -90,29 +91,15 @@ func NewTopic(t testing.TB, seed string, partitions int32, configs map[string]st
 	return name
 }
 
-// CreateTopic waits until every partition has a leader. The topic is deleted with the test.
+// CreateTopic creates a topic that is ready for use and is deleted with the test.
 func CreateTopic(t testing.TB, seed, name string, partitions int32, configs map[string]string) {
 	t.Helper()
-	adm := Admin(t, seed)
 	values := map[string]*string{}
 	for k, v := range configs {
 		values[k] = &v
 	}
-	_, err := adm.CreateTopic(t.Context(), partitions, 1, values, name)
-	require.NoError(t, err)
+	testtopic.Create(t, Admin(t, seed), name, partitions, values)
 	t.Cleanup(func() { _, _ = Admin(t, seed).DeleteTopics(context.Background(), name) })
-	require.Eventually(t, func() bool {
-		m, err := adm.Metadata(t.Context(), name)
-		if err != nil || m.Topics[name].Err != nil || len(m.Topics[name].Partitions) != int(partitions) {
-			return false
-		}
-		for _, p := range m.Topics[name].Partitions {
-			if p.Leader < 0 {
-				return false
-			}
-		}
-		return true
-	}, HangLimit, 10*time.Millisecond, "topic %s", name)
 }
 
 // SetTopicConfig changes one setting of a topic. The broker may enforce it a moment later.
