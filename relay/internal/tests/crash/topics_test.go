@@ -31,7 +31,10 @@ type topics struct {
 // newTopics creates topics that are deleted at the end.
 func newTopics(t testing.TB, addr string, partitions int32, names ...string) *topics {
 	t.Helper()
-	client, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(addr, ",")...), kgo.MetadataMinAge(100*time.Millisecond))
+	// Connections must not outlive a restart of the brokers. The client tries only four connections for metadata,
+	// and it can hold that many dead ones to a cluster of three.
+	client, err := kgo.NewClient(kgo.SeedBrokers(strings.Split(addr, ",")...), kgo.MetadataMinAge(100*time.Millisecond),
+		kgo.ConnIdleTimeout(time.Second))
 	require.NoError(t, err)
 	t.Cleanup(client.Close)
 	k := &topics{addr: addr, admin: kadm.NewClient(client)}
