@@ -66,10 +66,18 @@ run_fuzzers() {
     local dir target
     for dir in "${SELECTED[@]}"; do
         for target in $(grep -shoE '^func Fuzz\w*' "$dir"/*_test.go | cut -c6-); do
-            stage "fuzz ${dir#"$ROOT"/} $target" in_dir "$dir" quietly go test -tags "$VIRTUAL_TAG" -vet=off \
-                -run '^$' -fuzz "^$target\$" -fuzztime "${POSTRIDER_TEST_FUZZTIME:-30s}"
+            stage "fuzz ${dir#"$ROOT"/} $target" in_dir "$dir" fuzz "$target"
         done
     done
+}
+
+# fuzz TARGET fuzzes one target of the current package, and prints the output only if it fails.
+fuzz() {
+    local out time_is_up=$'s)\n    context deadline exceeded\nFAIL\n'
+    out=$(go test -tags "$VIRTUAL_TAG" -vet=off -run '^$' -fuzz "^$1\$" \
+        -fuzztime "${POSTRIDER_TEST_FUZZTIME:-30s}" 2>&1) && return
+    # Go 1.26 sometimes reports the end of -fuzztime as a failure, though no input failed: go.dev/issue/75804.
+    [[ $out == *"$time_is_up"* && $out != *[Ff]'ailing input'* ]] || { say "$out" && return 1; }
 }
 
 # quietly COMMAND… prints a command's output only if it fails.
