@@ -73,4 +73,4 @@ ETCD_VERSION=3.4.16
 APIDIFF_VERSION=v0.0.0-20261211212107-2c960c75c82f
 
 # The releases whose users must be able to upgrade, oldest first. The API check and the upgrade tests cover each.
-RELEASED_COMMITS=6cf61d8,66410a9,79f214bc
+RELEASED_COMMITS=6cf61d8,66410a9,79f214bc,88c3a8a2

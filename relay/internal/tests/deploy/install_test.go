@@ -84,7 +84,7 @@ func TestDeploy_ChartInstalls(t *testing.T) {
 	// Users of the released charts had to mount /tmp themselves.
 	const released = `{image: "postrider:1", replicas: "3", resources: null, global: {a: b}, console: {service: true},
   volumes: [{name: tmp, emptyDir: {}}], volumeMounts: [{name: tmp, mountPath: /tmp}]}`
-	for _, commit := range []string{"66410a9", "79f214bc"} {
+	for _, commit := range []string{"66410a9", "79f214bc", "88c3a8a2"} {
 		t.Run("over "+commit, func(t *testing.T) {
 			dir := t.TempDir()
 			out, err := exec.CommandContext(t.Context(), "sh", "-c", `git -C "$0" archive "$1" deploy/helm | tar -xC "$2"`, root, commit, dir).CombinedOutput()

@@ -147,23 +147,36 @@ func (rel *release) find(t *testing.T, dir string, pattern *regexp.Regexp) (foun
 	return slices.Compact(found)
 }
 
-// eachRelease runs f in parallel for the releases that have a command. The default tier takes only the newest.
+// eachRelease runs f in parallel for the releases that have a command.
 func eachRelease(t *testing.T, command string, f func(t *testing.T, rel *release)) {
+	eachReleaseSince(t, releases[0].commit, func(t *testing.T, rel *release) {
+		if rel.has(t, command) {
+			f(t, rel)
+		} else {
+			require.NotSame(t, releases[len(releases)-1], rel, "no release has the command %q", command)
+		}
+	})
+}
+
+// eachReleaseSince runs f in parallel for a release and those after it. The default tier takes only the newest, so
+// that it builds no other, and the wide tier the newest two.
+func eachReleaseSince(t *testing.T, commit string, f func(t *testing.T, rel *release)) {
 	if testing.Short() {
 		t.Skip("builds the earlier releases")
 	}
 	t.Parallel()
-	newest := releases[len(releases)-1]
-	require.True(t, newest.has(t, command), "no release has the command %q", command)
-	for _, rel := range releases {
-		t.Run(rel.commit, func(t *testing.T) {
-			if rel != newest {
+	first := slices.IndexFunc(releases, func(rel *release) bool { return rel.commit == commit })
+	require.GreaterOrEqual(t, first, 0, "%s is not a release", commit)
+	for i := first; i < len(releases); i++ {
+		t.Run(releases[i].commit, func(t *testing.T) {
+			switch newer := len(releases) - 1 - i; {
+			case newer > 1:
 				tier.Full(t)
+			case newer == 1:
+				tier.Wide(t)
 			}
-			if rel.has(t, command) {
-				t.Parallel()
-				f(t, rel)
-			}
+			t.Parallel()
+			f(t, releases[i])
 		})
 	}
 }

@@ -38,6 +38,7 @@ func TestUpgrade_PublishesTheSameRecords(t *testing.T) {
 					require.Len(t, want, 3)
 					r.upgrade()
 					r.exec("DELETE FROM outbox_events")
+					r.forgetOutbox() // Otherwise the same events in new rows are a restore, which is not published again.
 					r.exec(rows)
 					r.drainLog()
 					require.ElementsMatch(t, append(want, want...), r.recordTexts())

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -85,6 +86,9 @@ func TestUpgrade_SharesLanesWithReleasedRelay(t *testing.T) {
 	eachRelease(t, "run", func(t *testing.T, rel *release) {
 		rel.on(t, everyDatabase, onMySQL, func(t *testing.T, r *rig) {
 			want := crashReleased(r)
+			if strings.Contains(r.ok("config", "print"), "min_active:") { // Without it, one of the two would stand by.
+				r.set("relay.min_active", "2")
+			}
 			old := r.start("run", "--set", "relay.name=old")
 			r.upgrade()
 			relay := r.start("run", "--set", "relay.name=new")

@@ -1,4 +1,4 @@
-// Package tier tells tests which tier of dev/test is running: quick, default or full.
+// Package tier tells tests which tier of dev/test is running: quick, default, wide or full.
 package tier
 
 import (
@@ -73,5 +73,13 @@ func Full(t testing.TB) {
 	t.Helper()
 	if !IsFull() {
 		t.Skip("full tier only: set " + variable + "=full")
+	}
+}
+
+// Wide skips the test in the quick and default tiers. It runs under plain go test.
+func Wide(t testing.TB) {
+	t.Helper()
+	if name := os.Getenv(variable); name == "quick" || name == "default" {
+		t.Skip("wide tier only: run dev/test wide")
 	}
 }
