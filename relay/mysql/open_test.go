@@ -291,3 +291,41 @@ KEY due (status, next_retry_at, aggregate_id DESC))`)
 		require.Equal(t, v == mysqlServer, strings.Contains(notices, `column "payload" is JSON`), notices)
 	})
 }
+
+// A mark also empties the padding column, which is in no mapping. Deleting the row does not.
+func TestOpen_SuggestedGrantLetsTheRelayMarkRows(t *testing.T) {
+	onBoth(t, func(t *testing.T, v flavour) {
+		for _, c := range []struct {
+			afterSend, alter string
+			needsPadding     bool
+		}{
+			{afterSend: "mark", needsPadding: true},
+			{afterSend: "mark", alter: "DROP COLUMN padding"},
+			{afterSend: "delete"},
+		} {
+			dsn, db := v.newDatabase(t, "")
+			name := "pr_" + strings.ToLower(rand.Text())[:20]
+			t.Cleanup(func() { _, _ = db.ExecContext(context.Background(), "DROP USER "+name) })
+			for _, statement := range []string{"CREATE USER " + name, "GRANT SELECT, DELETE ON outbox_events TO " + name, "ALTER TABLE outbox_events " + c.alter} {
+				_, err := db.ExecContext(t.Context(), statement)
+				require.NoError(t, err)
+			}
+			u, err := url.Parse(dsn)
+			require.NoError(t, err)
+			u.User = url.User(name)
+			table := ownTable()
+			table.AfterSend = c.afterSend
+
+			grant := refused(t, u.String(), table, relay.SetupPermission, "UPDATE").Fix
+			_, err = db.ExecContext(t.Context(), grant)
+			require.NoError(t, err)
+			write(t, db, "a-1")
+			s := openStore(t, u.String(), table)
+			event := fetch(t, s, relay.Fetch{})[0]
+			lost, err := s.Settle(t.Context(), []relay.Outcome{{Row: event.Row, EventID: event.ID, From: relay.StateNew, State: relay.StateSent}})
+			require.NoError(t, err, "%+v", c)
+			require.Empty(t, lost)
+			require.Equal(t, c.needsPadding, strings.Contains(grant, "padding"), grant)
+		}
+	})
+}

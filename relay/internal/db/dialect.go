@@ -52,6 +52,7 @@ type Traits struct {
 	NullsLast       bool // in ascending order
 	RangeLocks      bool // deleting a range of ids also locks rows that others are inserting
 	MarksNeedStatus bool // a plain table without a status column is never updated
+	PadsRows        bool // Postrider's own table has a padding column, which marking a row as sent empties
 	HidesTables     bool // to a user without a privilege on it, a table looks as if it did not exist
 	CompositeIDs    int  // how many of them one statement can look up without a scan; 0 for as many as simple ids
 }

@@ -23,7 +23,7 @@ var (
 )
 
 func (mysql) Traits() Traits {
-	return Traits{NumericFlags: true, RangeLocks: true, HidesTables: true, CompositeIDs: tuplesPerList}
+	return Traits{NumericFlags: true, RangeLocks: true, PadsRows: true, HidesTables: true, CompositeIDs: tuplesPerList}
 }
 func (mysql) Quote(name string) string       { return outbox.MySQL.QuoteIdent(name) }
 func (mysql) Literal(text string) string     { return "'" + mysqlEscaper.Replace(text) + "'" }

@@ -35,7 +35,11 @@ func (s *Store) written() []string {
 	if s.m.Columns.Status == "" && s.sql.Traits().MarksNeedStatus {
 		return nil
 	}
-	return sqlstore.Written(&s.m.Columns)
+	columns := sqlstore.Written(&s.m.Columns)
+	if padding := s.column("padding").Name; padding != "" && s.sql.Traits().PadsRows && s.options.Table.Own && !s.deletes() {
+		columns = append(columns, padding)
+	}
+	return columns
 }
 
 // checkPlainStates requires the status column to accept each value that the relay writes, and forgets the others that
