@@ -163,7 +163,11 @@ func TestUpgrade_KeepsKafkaProperties(t *testing.T) {
 		old, now := rel.offline(t), (*release)(nil).offline(t)
 		old.env, now.env = requiredSettings, requiredSettings
 		accepted := 0
-		for _, name := range rel.find(t, "relay/kafka", regexp.MustCompile(`"(acks|retries|[a-z]+(?:\.[a-z0-9]+)+)"`)) {
+		dir := "relay/internal/broker/settings"
+		if _, err := os.Stat(rel.path(t, dir)); err != nil { // The first releases have the properties in another package.
+			dir = "relay/kafka"
+		}
+		for _, name := range rel.find(t, dir, regexp.MustCompile(`"(acks|retries|[a-z]+(?:\.[a-z0-9]+)+)"`)) {
 			for _, value := range []string{"5", "60000", "true", "false", "all", "x"} {
 				args := []string{"config", "validate", "--set", "kafka." + name + "=" + value}
 				if _, _, code := old.run(args...); code == 0 {

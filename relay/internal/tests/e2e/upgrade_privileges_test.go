@@ -122,6 +122,9 @@ func TestUpgrade_NeedsNoFurtherPrivileges(t *testing.T) {
 						r.requireReadable()
 					}
 					r.grantUntilAccepted("run", "--until-drained")
+					if name == "own table" && !r.isPostgres() && rel.commit == "88c3a8a2" { // It needs this, but does not ask for it.
+						r.grant("UPDATE (padding)", r.table, account)
+					}
 					table.leaveFailures()
 					r.upgrade(unsentEvents)
 					r.ok("status")
