@@ -2,7 +2,7 @@
 #
 #   docker compose --env-file dev/versions.sh -f dev/compose.yaml up -d --wait
 #
-# dev/test does this by itself. Versions and ports are those of versions.sh.
+# dev/test does this by itself, for the servers that its tier needs. Versions and ports are those of versions.sh.
 name: postrider-dev
 
 x-check: &check

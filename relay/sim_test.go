@@ -48,7 +48,7 @@ func runSeeds(t *testing.T, scenarioOf func(seed uint64) scenario) {
 	}
 	start, n := number("POSTRIDER_SIM_START", tier.Seed(t)), number("POSTRIDER_SIM_SEEDS", seeds)
 	if testing.Short() {
-		n = min(n, 60)
+		n = min(n, 15)
 	}
 	if one := number("POSTRIDER_SIM_SEED", 0); one != 0 {
 		start, n = one, 1

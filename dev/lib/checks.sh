@@ -67,20 +67,23 @@ check_tidy() { (cd "$1" && standalone go mod tidy -diff); }
 # check_lint type-checks, vets and lints a module, tests included. A file that build constraints hide from the
 # linter is a failure; that is checked on Linux, where CI runs.
 check_lint() {
-    local hidden slim
+    local hidden slim simulations
     local lint=(tool golangci-lint run --config "$ROOT/.golangci.yml" --allow-parallel-runners --show-stats=false)
-    in_all "$1" "${lint[@]}" --build-tags "$VIRTUAL_TAG" || return 1
-    [[ $(go env GOOS) == linux ]] || return 0
+    # Each package is linted with the tags that it is tested with, so that both use the same compiled code.
+    in_all "$1" "${lint[@]}" || return 1
     # shellcheck disable=SC2016  # a Go template
-    hidden=$(in_all "$1" go list -tags "$VIRTUAL_TAG" -f '{{range .IgnoredGoFiles}}{{$.Dir}}/{{.}} {{end}}') || return 1
+    hidden=$(in_all "$1" go list -f '{{range .IgnoredGoFiles}}{{$.Dir}}/{{.}} {{end}}') || return 1
+    mapfile -t simulations < <(xargs -r grep -lx "//go:build $VIRTUAL_TAG" <<<"$hidden" | xargs -r dirname | sort -u)
+    if ((${#simulations[@]})); then in_dir "$1" "${lint[@]}" --build-tags "$VIRTUAL_TAG" "${simulations[@]}" || return 1; fi
+    [[ $(go env GOOS) == linux ]] || return 0
     # Only the packages with files for the slim build are linted again. Their tests need the full build, and so does
     # the search for unused code.
     mapfile -t slim < <(xargs -r grep -lx '//go:build postrider_slim' <<<"$hidden" | xargs -r dirname | sort -u)
     if ((${#slim[@]})); then
-        in_dir "$1" "${lint[@]}" --build-tags "$VIRTUAL_TAG,postrider_slim" --tests=false --disable unused "${slim[@]}" || return 1
+        in_dir "$1" "${lint[@]}" --build-tags postrider_slim --tests=false --disable unused "${slim[@]}" || return 1
     fi
     # Fallbacks for other operating systems cannot be linted in the same run.
-    hidden=$(xargs -r grep -LE '^//go:build (!linux|!unix|windows|postrider_slim)$' <<<"$hidden") || true
+    hidden=$(xargs -r grep -LE "^//go:build (!linux|!unix|windows|postrider_slim|$VIRTUAL_TAG)\$" <<<"$hidden") || true
     [[ -z $hidden ]] || { printf 'not linted; add their build tags to check_lint:\n%s\n' "$hidden" && return 1; }
 }
 

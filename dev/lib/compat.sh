@@ -40,12 +40,12 @@ can_install() { ((EUID == 0)) && debian && { [[ $1 == kafka-* ]] || command -v m
 test_release() {
     local kind=${1%%-*} variable counterpart=POSTRIDER_TEST_KAFKA e2e_tier=full
     # Only the full tier has every case for every database, which Kafka does not need.
-    [[ $kind != kafka ]] || counterpart=POSTRIDER_TEST_POSTGRES e2e_tier=default
+    [[ $kind != kafka ]] || counterpart=POSTRIDER_TEST_POSTGRES e2e_tier=wide
     for variable in CI "${TEST_VARIABLES[@]}" "POSTRIDER_DEV_${kind^^}"; do
         [[ $variable == "$counterpart" ]] || local -x "$variable="
     done
     eval "$("$DEV_DIR/servers" env "$1")"
-    POSTRIDER_TEST_TIER=default run_tests "$1" "${kind}_suites" -parallel 8
+    POSTRIDER_TEST_TIER=wide run_tests "$1" "${kind}_suites" -parallel 8
     POSTRIDER_TEST_TIER=$e2e_tier run_tests "$1-e2e" database_matrices -parallel 4 -skip "$VERSION_NEUTRAL|./^sqlite\$"
     [[ $kind != kafka ]] || POSTRIDER_TEST_TIER=full run_tests "$1-cluster" crash_suite -run '^TestCluster$'
 }

@@ -8,30 +8,43 @@ TEST_VARIABLES=(
     POSTRIDER_TEST_MYSQL POSTRIDER_TEST_MARIADB POSTRIDER_TEST_KAFKA
 )
 
+# The names of those servers for dev/servers and Compose. An empty list stands for all.
+TEST_SERVERS=()
+
 # What provide_servers found out, for the last lines of the run.
 SERVERS_FAILED=
 HOW_TO_STOP=
 
-# provide_servers starts what this machine can run and exports the addresses.
+# use_only_servers NAME… hides the other servers from the tests, even if they are running.
+use_only_servers() {
+    local name
+    TEST_SERVERS=("$@")
+    for name in "${TEST_VARIABLES[@]}"; do [[ " ${*^^} " == *" ${name#POSTRIDER_TEST_} "* ]] || unset "$name"; done
+    TEST_VARIABLES=("${@^^}") && TEST_VARIABLES=("${TEST_VARIABLES[@]/#/POSTRIDER_TEST_}")
+}
+
+# provide_servers starts what this machine can run and exports the addresses. With CI=true, all must be up.
 provide_servers() {
     local lines
     if [[ -z $(missing_servers) ]]; then
         say 'servers: as the environment names them'
     elif ((EUID == 0)) && debian; then
         say 'servers: dev/servers up'
-        "$DEV_DIR/servers" up || SERVERS_FAILED=1
-        lines=$("$DEV_DIR/servers" env)
+        "$DEV_DIR/servers" up "${TEST_SERVERS[@]}" || SERVERS_FAILED=1
+        lines=$("$DEV_DIR/servers" env "${TEST_SERVERS[@]}")
         adopt_environment "$lines"
         HOW_TO_STOP='dev/servers down'
     elif docker_works; then
         say 'servers: docker compose'
-        compose up -d --wait || SERVERS_FAILED=1
-        adopt_environment "$(compose_environment)"
+        compose up -d --wait "${TEST_SERVERS[@]}" || SERVERS_FAILED=1
+        adopt_environment "$(compose_environment | grep -F "$(printf '%s=\n' "${TEST_VARIABLES[@]}")")"
         HOW_TO_STOP='docker compose --env-file dev/versions.sh -f dev/compose.yaml down'
     else
         say 'servers: none to start; that takes root on Debian, or Docker Compose and its engine'
     fi
     [[ $TIER != full ]] || provide_connect
+    [[ ${CI:-} != true || -z $(missing_servers)$SERVERS_FAILED ]] ||
+        die "CI=true asks for every server; not up: $(missing_servers | xargs)"
 }
 
 # provide_connect starts Kafka Connect and a schema registry if the tests use the Kafka of dev/servers, to which it writes.

@@ -14,6 +14,9 @@ short_timeouts() { [[ ${1#"$ROOT"} =~ ^/relay/(kafka|internal/broker/(lanes|txn)
 heavy() { [[ ${1#"$ROOT"} =~ ^/(examples/orders/app|relay/(postgres|mysql|internal/tests/(consumertest|crash|librarytest)))$ ]]; }
 end_to_end() { [[ $1 == "$ROOT/relay/internal/tests/e2e" ]]; }
 ordinary() { real_time "$1" && ! short_timeouts "$1" && ! heavy "$1" && ! end_to_end "$1"; }
+library() { [[ ! ${1#"$ROOT"} =~ ^/(relay|examples)(/|$) ]]; } # Its tests need no server.
+runs_binary() { [[ ${1#"$ROOT"} =~ ^/relay/internal/tests/(crash|e2e)$ ]]; }
+light() { real_time "$1" && ! library "$1" && ! runs_binary "$1"; }
 reduced_under_race() { [[ ${1#"$ROOT"} =~ ^/relay(/sqlite|/internal/table)?$ ]]; }
 has_big_tables() { tests_mention "$1" POSTRIDER_TEST_BIG; }
 measures_memory() { tests_mention "$1" '^func Test\w+FitsIn[0-9]+MiB'; }
@@ -25,21 +28,71 @@ use_seed() {
     export RAPID_SEED=${RAPID_SEED:-$POSTRIDER_TEST_SEED}
 }
 
+# use_selection RULES limits the run to the tests of dev/selection.txt, unless the user has chosen others with -run.
+# Packages with one of these rules are not even built.
+use_selection() {
+    local dir kept=()
+    ! has_run_flag || return 0
+    TEST_FLAGS+=(-exec "'$DEV_DIR/lib/run-selected'")
+    for dir in "${SELECTED[@]}"; do
+        if tests_mention "$dir" '^func Test' && ! has_rule "$dir" "$1"; then kept+=("$dir"); fi
+    done
+    ((${#kept[@]})) || die "these packages have no tests in the $TIER tier; try dev/test wide ${PATTERNS[*]}"
+    SELECTED=("${kept[@]}")
+}
+
+has_rule() { grep -qxE "${1#"$ROOT"/} ($2)" "$DEV_DIR/selection.txt"; }
+has_run_flag() { [[ " ${USER_FLAGS[*]}" =~ \ --?run[\ =] ]]; }
+
 tier_quick() {
     use_seed 1
     unset CI "${TEST_VARIABLES[@]}" # with CI=true a test fails when its server is missing
-    TEST_FLAGS=(-short -timeout 10m)
+    TEST_FLAGS=(-short -vet=off -timeout 10m)
+    use_selection 'none|only'
     run_tests tests real_time -p 3 -parallel 8
+    # These need the Kafka client and all above it compiled once more, so they run only if the user names packages.
+    ((${#PATTERNS[@]} == 0)) || run_tests simulations simulated -tags "$VIRTUAL_TAG"
+}
+
+# The default tier needs no tool but gotestsum, and no release but the newest.
+tier_default() {
+    local began
+    use_seed 1
+    use_only_servers kafka mysql postgres
+    TEST_FLAGS=(-vet=off -timeout 10m)
+    use_selection none
+    # A fresh machine takes minutes to install the servers, so the work that needs none comes first.
+    provide_servers >/dev/null 2>&1 &
+    run_tests library library -p 3 -parallel 8
     run_tests simulations simulated -tags "$VIRTUAL_TAG"
+    share_binary
+    if is_selected relay/internal/tests/e2e; then stage "build ${RELEASED[-1]}" build_release "${RELEASED[-1]}"; fi
+    began=$(now_ms)
+    wait
+    provide_servers # This time it only reports the servers, or their failure.
+    TIMES+=("$(seconds_since "$began")" 'wait for the servers')
+    unset CI # A test would take a server that is hidden from it for a missing one.
+    run_tests tests light -p 4 -parallel 8
+    run_tests binary runs_binary -p 2 -parallel 12
+    if ((${#PATTERNS[@]} + ${#USER_FLAGS[@]} == 0)); then stage guarantees check_guarantees; fi
+}
+
+# check_guarantees holds that a test of each guarantee has run, as the logs show.
+check_guarantees() {
+    # Without root, the failover test cannot start servers of its own.
+    if [[ -n $(missing_servers) ]] || ((EUID != 0)) || ! debian; then
+        say 'not checked that every guarantee was tested: that takes every server, and root on Debian'
+        return
+    fi
+    POSTRIDER_TEST_LOGS=$LOGS quietly go -C "$ROOT" test -count=1 -vet=off ./relay/internal/tests/guarantees
 }
 
 # Most tests wait for a server or a timer, so more run at once than there are cores. The counts are fixed
 # because the servers' connection limits do not grow with the machine.
-tier_default() {
+tier_wide() {
     use_seed 1
     TEST_FLAGS=(-vet=off -timeout 30m) # golangci-lint runs vet
-    # With flags such as -race or -cover, each package builds the binary that it needs.
-    if is_selected relay/internal/tests/e2e && ((${#USER_FLAGS[@]} == 0)); then stage 'build postrider' share_binary; fi
+    share_binary
     run_tests tests ordinary -p 3 -parallel 8
     # Each of these fills two cores by itself. Linux also divides the CPU between sessions, and every PostgreSQL
     # connection is one, so busy connections would starve MySQL and Kafka until other packages' timeouts expire.
@@ -54,7 +107,9 @@ tier_default() {
 
 # share_binary links the relay once for the packages that run it.
 share_binary() {
-    go -C "$ROOT" build -ldflags=-w -o "$WORK/postrider" ./relay/cmd/postrider || return 1
+    # With flags such as -race or -cover, each package builds the binary that it needs.
+    is_selected relay/internal/tests/e2e && ((${#USER_FLAGS[@]} == 0)) || return 0
+    stage 'build postrider' go -C "$ROOT" build -ldflags=-w -o "$WORK/postrider" ./relay/cmd/postrider
     export POSTRIDER_TEST_BINARY=${POSTRIDER_TEST_BINARY:-$WORK/postrider}
 }
 
@@ -68,7 +123,7 @@ tier_full() {
     TEST_FLAGS=(-vet=off -timeout 3h -p 2)
     if ((${#PARTS[@]} == 0)); then
         PARTS=("${FULL_PARTS[@]}")
-        if [[ " ${USER_FLAGS[*]}" =~ \ --?run[\ =] ]]; then
+        if has_run_flag; then
             say "skipped because of -run: ${PARTS[*]:3}"
             PARTS=("${PARTS[@]:0:3}")
         fi

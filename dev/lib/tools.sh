@@ -25,7 +25,7 @@ build_tool() {
     local name=$1 path=$2
     [[ ! -x $path ]] || return 0
     warn "building $name"
-    if ! (cd "$ROOT" && GOFLAGS='' GOBIN=$path.part twice go install "${TOOLS[$name]}") >"$path.log" 2>&1; then
+    if ! (cd "$ROOT" && GOFLAGS=$BUILD_FLAGS GOBIN=$path.part twice go install "${TOOLS[$name]}") >"$path.log" 2>&1; then
         tail -n 20 "$path.log" >&2
         die "cannot build ${TOOLS[$name]}: see $path.log"
     fi

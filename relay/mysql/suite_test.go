@@ -107,7 +107,7 @@ func TestStore_Conformance(t *testing.T) {
 		for _, k := range kinds(v) {
 			t.Run(k.name, func(t *testing.T) {
 				t.Parallel()
-				// The default tier runs the product's table on both servers, and a third of each other shape's cases on one.
+				// The wide tier runs the product's table on both servers, and a third of each other shape's cases on one.
 				if k.name != "own" && (k.name == "article-mysql") != (v == mysqlServer) {
 					tier.Full(t)
 				}

@@ -165,7 +165,7 @@ type shape struct {
 	claims []relay.ClaimMode
 	// through is the variable of the server that the store connects to, if not the one under test.
 	through string
-	newest  bool // the default tier runs it on the newest server instead of the oldest
+	newest  bool // the wide tier runs it on the newest server instead of the oldest
 	// zone is the time zone of the service's sessions; the store is told by Table.TimeZone.
 	zone string
 	// variant leaves out the cases with thousands of rows, see relaytest.Harness.

@@ -91,7 +91,7 @@ func shapes() []shape {
 	}
 }
 
-// The default tier runs the product's table under lanes and rows and a quarter of the other shapes' cases under
+// The wide tier runs the product's table under lanes and rows and a quarter of the other shapes' cases under
 // lanes, each on one server. The full tier runs every combination.
 func TestStore_Conformance(t *testing.T) {
 	t.Parallel()

@@ -20,7 +20,7 @@ type matrixCase struct {
 	delivery string
 	point    killPoint
 	freeze   bool
-	short    bool // runs in the default tier
+	short    bool // runs in the wide tier
 }
 
 func (c matrixCase) name() string {
@@ -44,7 +44,7 @@ func matrix() (cases []matrixCase) {
 						continue
 					}
 					short := s == postgres && p.much && (delivery == exactlyOnce || !freeze) ||
-						s == mysqlServer && p.mark && delivery == exactlyOnce && freeze
+						s == mysqlServer && p.mark && delivery == exactlyOnce
 					cases = append(cases, matrixCase{s, delivery, p, freeze, short})
 				}
 			}

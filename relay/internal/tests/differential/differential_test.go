@@ -40,7 +40,7 @@ var encodings = map[string][]string{
 func TestPollingAndTheLogReadTheSameEvents(t *testing.T) {
 	for _, c := range []struct {
 		server, encoding string
-		tables           int // in the default tier
+		tables           int // in the wide tier
 	}{
 		{"postgres", "UTF8", 8}, {"postgres", "WIN1252", 3}, {"postgres", "SQL_ASCII", 3}, {"postgres", "EUC_JP", 2},
 		{"postgres", "EUC_KR", 0}, {"postgres", "LATIN1", 0}, {"postgres_newest", "UTF8", 0},

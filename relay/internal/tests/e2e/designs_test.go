@@ -30,7 +30,7 @@ type tableDesign struct {
 }
 
 // eachDesign runs f on a table with the pending events 1 to 6 and, if it can hold one, a sent event 0.
-// Only the case named by always runs in the default tier.
+// Only the case named by always runs in the wide tier.
 func eachDesign(t *testing.T, always string, f func(t *testing.T, r *rig, d tableDesign)) {
 	t.Parallel()
 	text, err := os.ReadFile("testdata/designs.yaml")

@@ -10,7 +10,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
-// eachLeftoverMode runs f on the own table in every claim mode; the default tier runs lanes on one database.
+// eachLeftoverMode runs f on the own table in every claim mode; the wide tier runs lanes on one database.
 func eachLeftoverMode(t *testing.T, database string, f func(t *testing.T, r *rig)) {
 	t.Parallel()
 	for _, claim := range tier.Subset(t, []string{"lanes", "single", "rows"}, "lanes") {

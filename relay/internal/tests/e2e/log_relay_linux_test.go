@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"os"
+	"regexp"
 	"strings"
 	"syscall"
 	"testing"
@@ -66,18 +67,28 @@ func TestLogRelay_ExactlyOnceThroughKillsAndFreezes(t *testing.T) {
 }
 
 func TestLogRelay_MillionEventTransactionFitsIn256MiB(t *testing.T) {
+	transactionFitsIn256MiB(t, nil, 1000, 200)
+}
+
+// The payloads alone are 300 MB, but few events are quick to publish.
+func TestLogRelay_LargeTransactionFitsIn256MiB(t *testing.T) {
+	transactionFitsIn256MiB(t, []string{onPostgres}, 100, 30_000)
+}
+
+// transactionFitsIn256MiB commits n events for each of n keys in one transaction, and checks the relay's peak memory.
+func transactionFitsIn256MiB(t *testing.T, always []string, n, payloadBytes int) {
 	if tier.Race() {
 		t.Skip("the race detector multiplies memory use")
 	}
-	eachLogRelay(t, nil, func(t *testing.T, r *rig) {
+	eachLogRelay(t, always, func(t *testing.T, r *rig) {
 		r.exec("CREATE TABLE outboxevent (id int PRIMARY KEY, aggregatetype text, aggregateid text, type text, payload text)")
 		r.set("outbox.preset", "debezium")
 		r.set("outbox.table", "outboxevent")
 		p := r.start("run")
 		p.awaitLog(readingLog)
-		r.exec(`INSERT INTO outboxevent WITH RECURSIVE s(n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM s WHERE n < 999)
-			SELECT 1000 * a.n + b.n, 'Order', CONCAT('k', b.n), 'Created', REPEAT('1', 200) FROM s a, s b ORDER BY 1`)
-		p.awaitMetric(`outbox_publish_success_total 1e\+06`)
+		r.exec(fmt.Sprintf(`INSERT INTO outboxevent WITH RECURSIVE s(n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM s WHERE n < %d)
+			SELECT 1000 * a.n + b.n, 'Order', CONCAT('k', b.n), 'Created', REPEAT('1', %d) FROM s a, s b ORDER BY 1`, n-1, payloadBytes))
+		p.awaitMetric(regexp.QuoteMeta(fmt.Sprint("outbox_publish_success_total ", float64(n*n))))
 		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
 		require.NoError(t, err)
 		_, peak, _ := strings.Cut(string(status), "VmHWM:")

@@ -39,7 +39,7 @@ var modelOperations = map[string]func(*modelRun){
 	"cluster":          (*modelRun).moveCluster,
 }
 
-// shortModelRuns are those of the default tier, and together have every operation but the moves. They keep their order, because
+// shortModelRuns are those of the wide tier, and together have every operation but the moves. They keep their order, because
 // a shuffle of so few would rarely carry a state through a change of mode; the seed draws the keys and events.
 var shortModelRuns = map[string]string{
 	"own/" + onPostgres:    "tail-mode discard mode restart replay interrupted-mode prune-dead",

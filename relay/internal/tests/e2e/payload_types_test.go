@@ -25,7 +25,7 @@ func payloadTypesOn(server string) []outbox.ColumnType {
 	return types
 }
 
-// eachPayloadType runs f on a new table of each type. The default tier covers json on PostgreSQL and MySQL.
+// eachPayloadType runs f on a new table of each type. The wide tier covers json on PostgreSQL and MySQL.
 func eachPayloadType(t *testing.T, f func(t *testing.T, r *rig, payload outbox.ColumnType)) {
 	for _, server := range []string{onPostgres, onMySQL, onMariaDB, onSQLite} {
 		for _, payload := range payloadTypesOn(server) {

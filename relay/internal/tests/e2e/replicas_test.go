@@ -59,6 +59,7 @@ func TestReplicas_AStandbyNeitherPollsNorTailsUntilItTakesOver(t *testing.T) {
 }
 
 func TestReplicas_AStandbyTakesOverFromARelayThatHasLostItsDatabase(t *testing.T) {
+	t.Parallel()
 	eachDatabase(t, []string{onPostgres}, func(t *testing.T, r *rig) {
 		if r.server == onSQLite {
 			t.Skip("a file has no connection to lose")

@@ -19,7 +19,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
-// sampleTrips run in the default tier. Together they have every table, database, mode, profile, envelope and path.
+// sampleTrips run in the wide tier. Together they have every table, database, mode, profile, envelope and path.
 var sampleTrips = []string{
 	"own,postgres,poll,postrider,none,avro,avro,encrypt,single,now,repair",
 	"own,mysql,log-only,debezium,json,raw,raw,redact,list,scheduled,redirect",

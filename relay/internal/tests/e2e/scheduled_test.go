@@ -46,7 +46,7 @@ func (s scheduler) requireCounts(due, scheduled int64, args ...string) (age floa
 	return status.Outbox.OldestPendingAge
 }
 
-// eachScheduler runs f on every kind of outbox that can hold a time. always names one of them for SQLite's default tier.
+// eachScheduler runs f on every kind of outbox that can hold a time. always names one of them for SQLite's wide tier.
 func eachScheduler(t *testing.T, always string, f func(*testing.T, scheduler)) {
 	t.Parallel()
 	for kind, create := range map[string]func(*rig) outbox.Options{

@@ -4,6 +4,7 @@ import (
 	"io/fs"
 	"os"
 	"path"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -20,6 +21,12 @@ var (
 	heading     = regexp.MustCompile(`(?m)^#+ (.+)$`)
 	punctuation = regexp.MustCompile(`[^\pL\pN _-]`)
 )
+
+// repository is the root of the checkout.
+func repository() string {
+	root, _ := filepath.Abs("../../../..")
+	return root
+}
 
 // resolves reports whether a link on page leads to a file and, if it has an anchor, to a heading as GitHub names it.
 func resolves(root fs.FS, page, link string) bool {

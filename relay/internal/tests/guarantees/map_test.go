@@ -1,4 +1,4 @@
-package librarytest
+package guarantees
 
 import (
 	"io/fs"
@@ -21,22 +21,21 @@ var (
 	quoted   = regexp.MustCompile("`(Test[^`]*)`")
 )
 
-// repository is the root of the checkout.
-func repository() string {
-	root, _ := filepath.Abs("../../../..")
-	return root
-}
+const (
+	repository = "../../../.."
+	mapFile    = "../GUARANTEES.md"
+)
 
 // knownNames looks through the whole checkout, behind build tags too.
 func knownNames(t *testing.T) known {
 	t.Helper()
 	k := known{tests: map[string]bool{}, cases: map[string]bool{}}
-	err := filepath.WalkDir(repository(), func(path string, d fs.DirEntry, err error) error {
+	err := filepath.WalkDir(repository, func(path string, d fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
 		name := d.Name()
-		if d.IsDir() && (name == "testdata" || len(name) > 1 && strings.HasPrefix(name, ".")) {
+		if d.IsDir() && path != repository && (name == "testdata" || len(name) > 1 && strings.HasPrefix(name, ".")) {
 			return filepath.SkipDir
 		}
 		suite := filepath.Base(filepath.Dir(path)) == "relaytest"
@@ -69,17 +68,34 @@ var (
 	limits = regexp.MustCompile(`(?s)#+ (The cost of order|What is not guaranteed)\n.*?(\n## |$)`)
 )
 
+// row is a line of the map: the first words of a guarantee, and its tests.
+type row struct {
+	start string
+	tests []string
+}
+
+func rowsOf(tests string) (rows []row) {
+	for _, m := range mapRow.FindAllStringSubmatch(tests, -1) {
+		if m[2] == "Tests" {
+			continue
+		}
+		r := row{start: m[1]}
+		for _, name := range quoted.FindAllStringSubmatch(m[2], -1) {
+			r.tests = append(r.tests, name[1])
+		}
+		rows = append(rows, r)
+	}
+	return rows
+}
+
 // problems compares the page of guarantees with the map of their tests.
 func problems(page, tests string, k known) (found []string) {
 	var unmapped []string
 	for _, m := range listItem.FindAllStringSubmatch(limits.ReplaceAllString(page, ""), -1) {
 		unmapped = append(unmapped, linkText.ReplaceAllString(strings.ReplaceAll(m[1], "\n  ", " "), "$1"))
 	}
-	for _, row := range mapRow.FindAllStringSubmatch(tests, -1) {
-		start, names := row[1], quoted.FindAllStringSubmatch(row[2], -1)
-		if row[2] == "Tests" {
-			continue
-		}
+	for _, row := range rowsOf(tests) {
+		start, names := row.start, row.tests
 		if i := slices.IndexFunc(unmapped, func(promise string) bool { return strings.HasPrefix(promise, start) }); i >= 0 {
 			unmapped = slices.Delete(unmapped, i, i+1)
 		} else {
@@ -89,8 +105,8 @@ func problems(page, tests string, k known) (found []string) {
 			found = append(found, "no test is named for: "+start)
 		}
 		for _, name := range names {
-			if test, of, sub := strings.Cut(name[1], "/"); !k.tests[test] || sub && !k.cases[of] {
-				found = append(found, "there is no "+name[1])
+			if test, of, sub := strings.Cut(name, "/"); !k.tests[test] || sub && !k.cases[of] {
+				found = append(found, "there is no "+name)
 			}
 		}
 	}
@@ -103,9 +119,9 @@ func problems(page, tests string, k known) (found []string) {
 // TestGuarantees checks that each promise of the manual has tests, and that they exist.
 func TestGuarantees(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile(filepath.Join(repository(), "docs", "reference", "guarantees.md"))
+	page, err := os.ReadFile(filepath.Join(repository, "docs", "reference", "guarantees.md"))
 	require.NoError(t, err)
-	tests, err := os.ReadFile("../GUARANTEES.md")
+	tests, err := os.ReadFile(mapFile)
 	require.NoError(t, err)
 	require.Empty(t, problems(string(page), string(tests), knownNames(t)))
 }
