@@ -20,7 +20,8 @@ use_only_servers() {
     local name
     TEST_SERVERS=("$@")
     for name in "${TEST_VARIABLES[@]}"; do [[ " ${*^^} " == *" ${name#POSTRIDER_TEST_} "* ]] || unset "$name"; done
-    TEST_VARIABLES=("${@^^}") && TEST_VARIABLES=("${TEST_VARIABLES[@]/#/POSTRIDER_TEST_}")
+    TEST_VARIABLES=()
+    for name; do TEST_VARIABLES+=("POSTRIDER_TEST_${name^^}"); done
 }
 
 # provide_servers starts what this machine can run and exports the addresses. With CI=true, all must be up.

@@ -16,7 +16,7 @@ end_to_end() { [[ $1 == "$ROOT/relay/internal/tests/e2e" ]]; }
 ordinary() { real_time "$1" && ! short_timeouts "$1" && ! heavy "$1" && ! end_to_end "$1"; }
 library() { [[ ! ${1#"$ROOT"} =~ ^/(relay|examples)(/|$) ]]; } # Its tests need no server.
 runs_binary() { [[ ${1#"$ROOT"} =~ ^/relay/internal/tests/(crash|e2e)$ ]]; }
-light() { real_time "$1" && ! library "$1" && ! runs_binary "$1"; }
+light() { real_time "$1" && ! library "$1" && ! runs_binary "$1" && ! short_timeouts "$1"; }
 reduced_under_race() { [[ ${1#"$ROOT"} =~ ^/relay(/sqlite|/internal/table)?$ ]]; }
 has_big_tables() { tests_mention "$1" POSTRIDER_TEST_BIG; }
 measures_memory() { tests_mention "$1" '^func Test\w+FitsIn[0-9]+MiB'; }
@@ -35,7 +35,7 @@ use_selection() {
     ! has_run_flag || return 0
     TEST_FLAGS+=(-exec "'$DEV_DIR/lib/run-selected'")
     for dir in "${SELECTED[@]}"; do
-        if tests_mention "$dir" '^func Test' && ! has_rule "$dir" "$1"; then kept+=("$dir"); fi
+        if tests_mention "$dir" '^func ' && ! has_rule "$dir" "$1"; then kept+=("$dir"); fi
     done
     ((${#kept[@]})) || die "these packages have no tests in the $TIER tier; try dev/test wide ${PATTERNS[*]}"
     SELECTED=("${kept[@]}")
@@ -71,8 +71,9 @@ tier_default() {
     wait
     provide_servers # This time it only reports the servers, or their failure.
     TIMES+=("$(seconds_since "$began")" 'wait for the servers')
-    unset CI # A test would take a server that is hidden from it for a missing one.
+    local -x CI= # With CI=true, a test would fail for lack of a server that this tier leaves out.
     run_tests tests light -p 4 -parallel 8
+    run_tests kafka short_timeouts -p 3 -parallel 12
     run_tests binary runs_binary -p 2 -parallel 12
     if ((${#PATTERNS[@]} + ${#USER_FLAGS[@]} == 0)); then stage guarantees check_guarantees; fi
 }
