@@ -72,25 +72,30 @@ check_lint() {
     # Each package is linted with the tags that it is tested with, so that both use the same compiled code.
     in_all "$1" "${lint[@]}" || return 1
     # shellcheck disable=SC2016  # a Go template
-    hidden=$(in_all "$1" go list -f '{{range .IgnoredGoFiles}}{{$.Dir}}/{{.}} {{end}}') || return 1
-    mapfile -t simulations < <(xargs -r grep -lx "//go:build $VIRTUAL_TAG" <<<"$hidden" | xargs -r dirname | sort -u)
+    hidden=$(in_all "$1" go list -f '{{range .IgnoredGoFiles}}{{$.Dir}}/{{.}}{{"\n"}}{{end}}') || return 1
+    mapfile -t simulations < <(packages_with_tag "$VIRTUAL_TAG" <<<"$hidden")
     if ((${#simulations[@]})); then in_dir "$1" "${lint[@]}" --build-tags "$VIRTUAL_TAG" "${simulations[@]}" || return 1; fi
     [[ $(go env GOOS) == linux ]] || return 0
     # Only the packages with files for the slim build are linted again. Their tests need the full build, and so does
     # the search for unused code.
-    mapfile -t slim < <(xargs -r grep -lx '//go:build postrider_slim' <<<"$hidden" | xargs -r dirname | sort -u)
+    mapfile -t slim < <(packages_with_tag postrider_slim <<<"$hidden")
     if ((${#slim[@]})); then
         in_dir "$1" "${lint[@]}" --build-tags postrider_slim --tests=false --disable unused "${slim[@]}" || return 1
     fi
     # Fallbacks for other operating systems cannot be linted in the same run.
-    hidden=$(xargs -r grep -LE "^//go:build (!linux|!unix|windows|postrider_slim|$VIRTUAL_TAG)\$" <<<"$hidden") || true
+    hidden=$(grep_files -LE "^//go:build (!linux|!unix|windows|postrider_slim|$VIRTUAL_TAG)\$" <<<"$hidden") || true
     [[ -z $hidden ]] || { printf 'not linted; add their build tags to check_lint:\n%s\n' "$hidden" && return 1; }
 }
+
+# grep_files ARGUMENT… searches the files that its input names, one on each line.
+grep_files() { sed '/^$/d' | tr '\n' '\0' | xargs -0 -r grep "$@"; }
+packages_with_tag() { grep_files -lx "//go:build $1" | sed 's|/[^/]*$||' | sort -u; }
 
 run_checks() {
     local module
     stage gofmt check_format
     [[ $TIER != quick ]] || return 0
+    local -x GOGC=400 GOMEMLIMIT=4GiB # The linter and apidiff otherwise spend much of their time collecting garbage.
     stage 'ruff, mypy' check_python
     stage pin check_pin
     stage 'go install, go get' check_install
