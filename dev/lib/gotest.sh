@@ -35,7 +35,7 @@ select_packages() {
         for dir in "${!MODULE_OF[@]}"; do
             if [[ $dir == "$base" || ($pattern == */... && $dir == "$base"/*) ]]; then SELECTED+=("$dir") found=1; fi
         done
-        [[ -n $found ]] || die "'$pattern' is neither a tier (quick, wide, full) nor a package; see dev/test --help"
+        [[ -n $found ]] || die "'$pattern' is no package; a tier (quick, wide, full) must come first; see dev/test --help"
     done
     mapfile -t SELECTED < <(printf '%s\n' "${SELECTED[@]}" | sort -u)
 }

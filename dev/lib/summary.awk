@@ -20,6 +20,7 @@ function field(name, text) {
 
 /"Action":"skip".*"Test":/ {
     reason = last[field("Package"), field("Test")]
+    if (hidden != "" && reason ~ hidden) reason = "wide tier only: run dev/test wide"
     skips[reason == "" ? "no reason given" : reason]++
 }
 

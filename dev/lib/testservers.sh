@@ -15,13 +15,22 @@ TEST_SERVERS=()
 SERVERS_FAILED=
 HOW_TO_STOP=
 
-# use_only_servers NAME… hides the other servers from the tests, even if they are running.
+# The variables of the servers that a tier leaves out, and a pattern for them if they are hidden from the tests.
+OTHER_VARIABLES=()
+HIDDEN_SERVERS=
+
+# use_only_servers NAME… limits the servers that are started and required.
 use_only_servers() {
-    local name
-    TEST_SERVERS=("$@")
-    for name in "${TEST_VARIABLES[@]}"; do [[ " ${*^^} " == *" ${name#POSTRIDER_TEST_} "* ]] || unset "$name"; done
-    TEST_VARIABLES=()
-    for name; do TEST_VARIABLES+=("POSTRIDER_TEST_${name^^}"); done
+    local name all=("${TEST_VARIABLES[@]}")
+    TEST_SERVERS=("$@") TEST_VARIABLES=()
+    for name in "${all[@]}"; do
+        if [[ " ${*^^} " == *" ${name#POSTRIDER_TEST_} "* ]]; then TEST_VARIABLES+=("$name"); else OTHER_VARIABLES+=("$name"); fi
+    done
+}
+
+hide_other_servers() {
+    unset "${OTHER_VARIABLES[@]}"
+    HIDDEN_SERVERS=$(IFS='|' && echo "${OTHER_VARIABLES[*]}")
 }
 
 # provide_servers starts what this machine can run and exports the addresses. With CI=true, all must be up.

@@ -28,20 +28,6 @@ use_seed() {
     export RAPID_SEED=${RAPID_SEED:-$POSTRIDER_TEST_SEED}
 }
 
-# use_selection RULES limits the run to the tests of dev/selection.txt, unless the user has chosen others with -run.
-# Packages with one of these rules are not even built.
-use_selection() {
-    local dir kept=()
-    ! has_run_flag || return 0
-    TEST_FLAGS+=(-exec "'$DEV_DIR/lib/run-selected'")
-    for dir in "${SELECTED[@]}"; do
-        if tests_mention "$dir" '^func ' && ! has_rule "$dir" "$1"; then kept+=("$dir"); fi
-    done
-    ((${#kept[@]})) || die "these packages have no tests in the $TIER tier; try dev/test wide ${PATTERNS[*]}"
-    SELECTED=("${kept[@]}")
-}
-
-has_rule() { grep -qxE "${1#"$ROOT"/} ($2)" "$DEV_DIR/selection.txt"; }
 has_run_flag() { [[ " ${USER_FLAGS[*]}" =~ \ --?run[\ =] ]]; }
 
 tier_quick() {
@@ -59,6 +45,8 @@ tier_default() {
     local began
     use_seed 1
     use_only_servers kafka mysql postgres
+    # Other servers would make the time depend on what happens to be running. A test chosen with -run may use them.
+    has_run_flag || hide_other_servers
     TEST_FLAGS=(-vet=off -timeout 10m)
     use_selection none
     # A fresh machine takes minutes to install the servers, so the work that needs none comes first.

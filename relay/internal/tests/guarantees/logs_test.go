@@ -79,15 +79,31 @@ func unmatched(selection string, ran []test) (patterns []string) {
 		switch words := strings.Fields(line); {
 		case len(words) == 0 || words[0][0] == '#':
 		case line[0] != ' ':
-			dir, rule, _ = strings.Cut(strings.TrimSpace(line), " ")
+			dir, rule = words[0], words[len(words)-1]
 		case rule == "only":
-			pattern := regexp.MustCompile("^(" + strings.ReplaceAll(words[0], "/", ")/(") + ")(/|$)")
-			if !slices.ContainsFunc(ran, func(t test) bool { return t.dir == dir && pattern.MatchString(t.name) }) {
-				patterns = append(patterns, dir+" "+words[0])
+			for _, choice := range choices(words[0]) {
+				pattern := regexp.MustCompile("^(" + strings.ReplaceAll(choice, "/", ")/(") + ")(/|$)")
+				if !slices.ContainsFunc(ran, func(t test) bool { return t.dir == dir && pattern.MatchString(t.name) }) {
+					patterns = append(patterns, dir+" "+choice)
+				}
 			}
 		}
 	}
 	return patterns
+}
+
+var alternatives = regexp.MustCompile(`^(.*)\(([^()]*)\)(.*)$`)
+
+// choices expands Test(A|B) into TestA and TestB, so that one cannot stand in for the other.
+func choices(pattern string) (all []string) {
+	m := alternatives.FindStringSubmatch(pattern)
+	if m == nil {
+		return []string{pattern}
+	}
+	for choice := range strings.SplitSeq(m[2], "|") {
+		all = append(all, choices(m[1]+choice+m[3])...)
+	}
+	return all
 }
 
 func TestGuarantees_EachWasTestedInTheDefaultTier(t *testing.T) {
@@ -95,7 +111,7 @@ func TestGuarantees_EachWasTestedInTheDefaultTier(t *testing.T) {
 	ran := testsThatRan(t, defaultTierLogs(t))
 	tests, err := os.ReadFile(mapFile)
 	require.NoError(t, err)
-	require.Empty(t, untested(string(tests), ran), "every test of these guarantees was skipped or left out; select one in dev/selection.txt")
+	require.Empty(t, untested(string(tests), ran), "every test in these rows of GUARANTEES.md was skipped or left out; select one in dev/selection.txt")
 }
 
 func TestSelection_EachPatternRanATest(t *testing.T) {
@@ -152,5 +168,5 @@ schema except
 outbox only
     TestPassed
 `
-	require.Equal(t, []string{"relay TestSuite/mysql", "relay TestPass", "outbox TestPassed"}, unmatched(selection, sampleRun(t)))
+	require.Equal(t, []string{"relay TestRenamed", "relay TestSuite/mysql", "relay TestPass", "outbox TestPassed"}, unmatched(selection, sampleRun(t)))
 }
