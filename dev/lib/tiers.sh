@@ -17,6 +17,7 @@ ordinary() { real_time "$1" && ! short_timeouts "$1" && ! heavy "$1" && ! end_to
 library() { [[ ! ${1#"$ROOT"} =~ ^/(relay|examples)(/|$) ]]; } # Its tests need no server.
 runs_binary() { [[ ${1#"$ROOT"} =~ ^/relay/internal/tests/(crash|e2e)$ ]]; }
 light() { real_time "$1" && ! library "$1" && ! runs_binary "$1" && ! short_timeouts "$1"; }
+quick_to_build() { real_time "$1" && [[ ! ${1#"$ROOT"} =~ ^/(examples|relay/(app|cmd|internal/(console|ops|store)))(/|$) ]]; }
 reduced_under_race() { [[ ${1#"$ROOT"} =~ ^/relay(/sqlite|/internal/table)?$ ]]; }
 has_big_tables() { tests_mention "$1" POSTRIDER_TEST_BIG; }
 measures_memory() { tests_mention "$1" '^func Test\w+FitsIn[0-9]+MiB'; }
@@ -35,9 +36,13 @@ tier_quick() {
     unset CI "${TEST_VARIABLES[@]}" # with CI=true a test fails when its server is missing
     TEST_FLAGS=(-short -vet=off -timeout 10m)
     use_selection 'none|only'
-    run_tests tests real_time -p 3 -parallel 8
-    # These need the Kafka client and all above it compiled once more, so they run only if the user names packages.
-    ((${#PATTERNS[@]} == 0)) || run_tests simulations simulated -tags "$VIRTUAL_TAG"
+    # Building takes most of this tier's time, so the packages that are slowest to build run only if they are named.
+    if ((${#PATTERNS[@]})); then
+        run_tests tests real_time -p 3 -parallel 8
+        run_tests simulations simulated -tags "$VIRTUAL_TAG"
+    else
+        run_tests tests quick_to_build -p 3 -parallel 8
+    fi
 }
 
 # The default tier needs no tool but gotestsum, and no release but the newest.
