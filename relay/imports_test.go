@@ -15,6 +15,8 @@ const (
 	library = "github.com/postrider/postrider"
 	payload = library + "/payload"
 	daemon  = library + "/relay"
+
+	consumerPart = library + "/inbox/consumer/internal/"
 )
 
 // mayImport holds, for each package of the library, the packages of the project that it may import. A package that is
@@ -38,8 +40,15 @@ var mayImport = map[string][]string{
 	library + "/inbox":                 {library + "/internal/cascade", library + "/outbox", library + "/internal/sqlitebusy", library + "/internal/replaytime"},
 	library + "/inbox/inboxpgx":        {library + "/outbox", library + "/outbox/outboxpgx", library + "/inbox"},
 	library + "/inbox/consumer": {library + "/internal/shellquote", library + "/internal/cloudevents", library + "/outbox", library + "/inbox", library + "/internal/copytopic",
-		library + "/internal/jsonpath", library + "/internal/wrapper", library + "/internal/replaytime", library + "/internal/consumerlink", library + "/internal/eventtype"},
-	library + "/inbox/consumer/consumerpgx":  {library + "/inbox/consumer", library + "/internal/consumerlink", library + "/outbox"},
+		library + "/internal/jsonpath", library + "/internal/wrapper", library + "/internal/replaytime", library + "/internal/consumerlink", library + "/internal/eventtype",
+		library + "/internal/failure", consumerPart + "health", consumerPart + "keyqueue", consumerPart + "member", consumerPart + "txn", consumerPart + "wait"},
+	consumerPart + "health":                  {},
+	consumerPart + "keyqueue":                {},
+	consumerPart + "wait":                    {},
+	consumerPart + "member":                  {consumerPart + "health", consumerPart + "keyqueue", consumerPart + "wait", library + "/internal/copytopic", library + "/internal/shellquote"},
+	consumerPart + "txn":                     {consumerPart + "health", consumerPart + "wait", library + "/internal/consumerlink", library + "/internal/failure", library + "/outbox"},
+	library + "/internal/failure":            {library + "/inbox", library + "/internal/consumerlink", library + "/outbox"},
+	library + "/inbox/consumer/consumerpgx":  {library + "/inbox/consumer", library + "/internal/consumerlink", library + "/internal/failure", library + "/outbox"},
 	library + "/inbox/consumer/consumertest": {library + "/inbox/consumer", library + "/internal/consumerlink", library + "/outbox", library + "/outbox/outboxtest"},
 	library + "/schema":                      {library + "/outbox"},
 	library + "/inbox/observe":               {library + "/inbox/consumer"},
@@ -114,6 +123,8 @@ func mayBeImported(from, imp string) bool {
 // thirdParty holds the modules that a package of the library may use. The library's users have their
 // own versions of drivers: what it does not need it does not name.
 var thirdParty = map[string][]string{
+	consumerPart + "keyqueue":                {"github.com/twmb/franz-go"},
+	consumerPart + "member":                  {"github.com/twmb/franz-go"},
 	library + "/internal/copytopic":          {"github.com/twmb/franz-go"},
 	library + "/internal/consumerlink":       {"github.com/twmb/franz-go"},
 	library + "/inbox/consumer/consumertest": {"github.com/twmb/franz-go"},

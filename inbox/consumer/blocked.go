@@ -2,44 +2,40 @@ package consumer
 
 import (
 	"context"
+	"slices"
+	"sync"
 	"time"
+
+	"github.com/postrider/postrider/inbox/consumer/internal/keyqueue"
+	"github.com/postrider/postrider/inbox/consumer/internal/wait"
 )
 
-// blockedEvery is how often Hooks.Blocked is called.
-const blockedEvery = 5 * time.Second
-
-func (c *Consumer) reportBlocked(ctx context.Context) {
-	for c.o.Hooks.Blocked != nil && ctx.Err() == nil {
-		for _, topic := range c.o.Topics {
-			if keys, err := c.countBlocked(ctx, topic); err == nil { // a database outage is reported elsewhere
-				c.o.Hooks.Blocked(c.o.Group, topic, keys)
+// reportBlocked calls Hooks.Blocked every five seconds, until stop is called.
+func (a *applier) reportBlocked(ctx context.Context) (stop func()) {
+	ctx, cancel := context.WithCancel(ctx)
+	var loop sync.WaitGroup
+	loop.Go(func() {
+		for ; a.Hooks.Blocked != nil && ctx.Err() == nil; wait.For(ctx.Done(), 5*time.Second) {
+			for _, topic := range a.Topics {
+				if keys, err := a.countBlocked(ctx, topic); err == nil { // A database outage is reported elsewhere.
+					a.Hooks.Blocked(a.Group, topic, keys)
+				}
 			}
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(blockedEvery):
-		}
-	}
+	})
+	return func() { cancel(); loop.Wait() }
 }
 
-func (c *Consumer) countBlocked(ctx context.Context, topic string) (keys int, err error) {
+func (a *applier) countBlocked(ctx context.Context, topic string) (int, error) {
 	switch {
-	case c.o.holds():
-		for _, p := range c.owned() {
-			if p.at.topic == topic {
-				keys += int(p.heldKeys.Load())
-			}
-		}
-		return keys, nil
-	case c.o.OnFailure == Skip:
+	case a.holds():
+		return a.health.Count(problemHeld(topic)), nil
+	case a.OnFailure == Skip:
 		return 0, nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, lookTimeout)
+	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
 	defer cancel()
-	known, err := c.loadParked(ctx, topic)
-	if known.ask {
-		return maxParkedKeys, err
-	}
-	delete(known.keys, "") // events without a key block nothing
-	return len(known.keys), err
+	keys, err := a.parkedKeys(ctx, topic)
+	keys = slices.DeleteFunc(keys, func(key string) bool { return key == "" }) // Events without a key block nothing.
+	return min(len(keys), keyqueue.MaxParkedKeys), err
 }

@@ -22,7 +22,7 @@ func unwrap(e *Event, ids inbox.IDSource) error {
 	}
 	event, err := cloudevents.Parse(wrapper.Plain(e.Payload))
 	if err != nil {
-		return &classed{class: ClassUndecodable, err: err}
+		return classify(ClassUndecodable, err)
 	}
 	e.Payload, e.Type = event.Data, cmp.Or(e.Type, event.Type)
 	e.Headers = slices.DeleteFunc(e.Headers, func(h Header) bool { return h.Name == "content-type" || h.Name == cloudevents.WrappedHeader })

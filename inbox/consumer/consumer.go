@@ -5,198 +5,119 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"log/slog"
-	"strings"
-	"sync"
+	"slices"
 	"sync/atomic"
-	"time"
-
-	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox"
+	"github.com/postrider/postrider/inbox/consumer/internal/member"
 )
 
-// Consumer is one member of a consumer group. New makes one; it runs once.
+// Consumer is one member of a consumer group. It runs once, and its methods are safe for concurrent use.
 type Consumer struct {
-	o      Options
-	err    error
-	fence  inbox.Fence
-	parked parkedTable
-
-	replays  replayWatch
-	topicIDs *topicIDs
-
-	client       atomic.Pointer[kgo.Client]
-	cutOff       context.CancelFunc // ends the client's requests, those that wait for other members too
-	handlers     context.Context    // parent of every handler's; ends when a stop has waited long enough
-	cut          context.CancelFunc
-	running      sync.WaitGroup // workers, and loaders of parked keys
-	slots        chan struct{}
-	round        atomic.Pointer[round]
-	ill          atomic.Bool               // the database is among the problems
-	perPartition atomic.Int64              // bytes
-	repeats      atomic.Bool               // the last event that was done step by step had been applied before
-	dropped      atomic.Pointer[time.Time] // when the idle connections were last closed
-
-	mu       sync.Mutex
-	started  bool
-	stopped  bool
-	joined   bool
-	parts    map[topicPartition]*partition
-	problems map[string]*problem
-
-	commits chan struct{} // one commit at a time, gathering included
-	alone   chan struct{} // one letter at a time, of those that were too large together
-	fatal   chan error
+	o                Options
+	err              error    // What is wrong with the options.
+	applier          *applier // It is nil if they are wrong.
+	started, stopped atomic.Bool
 }
 
-// New returns a consumer. It opens nothing. Wrong options are reported by Run, all at once.
+// New returns a consumer that has not connected yet. Run reports any mistakes in the options.
 func New(options Options) *Consumer {
-	o := options.withDefaults()
-	c := &Consumer{
-		o: o, parts: map[topicPartition]*partition{}, problems: map[string]*problem{}, fatal: make(chan error, 1),
-		commits: make(chan struct{}, 1), alone: make(chan struct{}, 1), replays: replayWatch{turn: make(chan struct{}, 1)},
-		topicIDs: newTopicIDs(),
+	c := &Consumer{o: options.withDefaults()}
+	if err := errors.Join(c.o.check(), checkHandler(options.Handler)); err != nil {
+		c.err = fmt.Errorf("configure consumer %q: %w", c.o.Group, err)
+	} else if c.o.Fence == nil {
+		box := inbox.New(c.o.Dialect, c.o.Group, c.o.Inbox)
+		c.o.Fence, c.err = box, box.Err()
 	}
-	c.handlers, c.cut = context.WithCancel(context.Background())
-	if err := errors.Join(o.check(), checkHandler(options.Handler)); err != nil {
-		c.err = fmt.Errorf("configure consumer %q: %w", o.Group, err)
-		return c
+	if c.err == nil {
+		c.applier = newApplier(&c.o)
+		c.applier.member = newMember(c.applier)
 	}
-	if c.fence = o.Fence; c.fence == nil {
-		box := inbox.New(o.Dialect, o.Group, o.Inbox)
-		c.fence, c.err = box, box.Err()
-	}
-	c.parked = newParkedTable(o.Dialect, o.ParkedTable)
-	c.slots = make(chan struct{}, o.MaxConcurrency)
 	return c
 }
 
-// Run reads and applies events until ctx ends; then it takes no more, waits for running handlers
-// within Options.ShutdownTimeout, commits what is done, leaves the group and returns nil. A Kafka that is
-// silent adds at most 5 seconds, 1.5 of them when there is nothing to commit. Run waits for
-// a database or a Kafka that is away. Errors are wrong options or registrations, a wrong table, and a lost offset where
-// Options.OffsetLost says to stop. A consumer runs once.
+func newMember(a *applier) *member.Member {
+	_, watermark := a.Fence.(*inbox.Watermark)
+	c := member.Config{
+		Group: a.Group, InstanceID: a.InstanceID, Topics: a.Topics, CreateTopics: (*member.TopicLayout)(a.CreateTopics), Kafka: a.Kafka,
+		FromLatest: a.Start == Latest, ContinueOnLoss: a.OffsetLost == ContinueOnLoss, KeylessUnordered: a.KeylessUnordered,
+		IDsByOffset: watermark || a.ID.Missing == inbox.IDFromPosition,
+		Concurrency: a.Concurrency, Batch: a.Batch, MaxBufferedBytes: a.MaxBufferedBytes, PipelineDepth: 1,
+		CommitInterval: a.CommitInterval, RevokeTimeout: a.RevokeTimeout, ShutdownTimeout: a.ShutdownTimeout, StallAfter: a.pool.StallAfter,
+		Backoff: a.backoff, Applier: a, Health: &a.health, Log: a.Logger, OnLag: a.Hooks.Lag, OnSession: a.compareRetention,
+	}
+	for _, r := range a.RetryTopics {
+		c.RetryTopics = append(c.RetryTopics, r.Topic)
+	}
+	if !a.holds() {
+		c.DeadLetterTopic, c.ReplayTopic = a.DeadLetterTopic, a.replayTopic()
+	}
+	if a.Pipeline != nil {
+		c.PipelineDepth = a.PipelineDepth
+	}
+	return member.New(c)
+}
+
+// Run applies events until ctx ends. It then waits up to Options.ShutdownTimeout for running handlers, commits its offsets,
+// leaves the group and returns nil. If Kafka does not answer, that takes up to 5 seconds longer.
+//
+// Run waits out an unavailable database or Kafka. It returns an error for wrong options or registrations, for a missing or
+// unsuitable table, and for lost records unless Options.OffsetLost accepts them.
 func (c *Consumer) Run(ctx context.Context) error {
-	if !c.start() {
+	if c.started.Swap(true) {
 		return cmp.Or(c.err, errors.New("run consumer: Run can be called only once"))
 	}
-	defer c.finish()
+	defer c.stopped.Store(true)
 	if c.err != nil {
 		return c.err
 	}
-	defer func() { c.cut() }()
-	if err := c.awaitTables(ctx); err != nil || ctx.Err() != nil {
+	a := c.applier
+	defer a.pool.Open()()
+	if err := a.awaitTables(ctx); err != nil || ctx.Err() != nil {
 		return err
 	}
-	c.o.Logger.Info("consumer starting", "group", c.o.Group, "topics", c.o.Topics, "on_failure", c.o.OnFailure.String())
-	for {
-		if err := c.session(ctx); err != nil || ctx.Err() != nil {
-			return err
-		}
-		select {
-		case err := <-c.fatal:
-			return err
-		default:
-		}
-		c.handlers, c.cut = context.WithCancel(context.Background())
-		c.mu.Lock()
-		c.joined = false
-		c.problems = map[string]*problem{}
-		c.ill.Store(false)
-		c.mu.Unlock()
-	}
+	a.Logger.Info("consumer starting", "topics", a.Topics, "on_failure", a.OnFailure.String())
+	defer a.reportBlocked(ctx)()
+	return a.member.Run(ctx)
 }
 
-// session is the life of one Kafka client. It also ends, with nil, when a recreated topic calls for a new client.
-func (c *Consumer) session(ctx context.Context) error {
-	client, err := c.newClient()
-	if err != nil {
-		return err
+// Ready returns nil while the consumer is in its group and can apply events. Otherwise the error gives every reason: the
+// database or Kafka is unavailable, a topic is missing, unreadable or unwritable, or an event, a partition or the connection
+// pool has stood still for 30 seconds (or a higher Options.SlowHandler).
+//
+// Use it for alerts. One failing event makes it fail, so it should not stop a service's own traffic.
+func (c *Consumer) Ready() error {
+	switch {
+	case c.stopped.Load():
+		return fmt.Errorf("consumer %s has stopped", c.o.Group)
+	case c.applier == nil:
+		return cmp.Or(c.err, errors.New("the consumer was not created by New"))
+	case c.applier.member.Joining():
+		return errors.Join(fmt.Errorf("consumer %s has not joined its group yet", c.o.Group), c.applier.health.Err())
 	}
-	defer c.cutOff()
-	c.client.Store(client)
-	defer remind(joinPatience, c.tellWaiting)()
-	reading, stop := context.WithCancel(ctx)
-	defer stop()
-	var loops sync.WaitGroup
-	loops.Go(func() { c.watchKafka(reading); stop() })
-	loops.Go(func() { c.poll(reading) })
-	loops.Go(func() { c.commitOften(reading) })
-	loops.Go(func() { c.compareRetention(reading) })
-	loops.Go(func() { c.reportBlocked(reading) })
-	select {
-	case <-reading.Done():
-	case err = <-c.fatal:
-	}
-	stop()
-	loops.Wait()
-	c.drain()
-	return err
+	return c.applier.health.Err()
 }
 
-func (c *Consumer) start() bool {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	first := !c.started
-	c.started = true
-	return first
+// PartitionStatus describes a partition that the consumer owns.
+type PartitionStatus struct {
+	Topic         string
+	Partition     int32
+	Committed     int64 // The group's offset as this consumer last committed it, or -1.
+	Lag           int64 // The records from the oldest unfinished one to the end, as of the last fetch.
+	BufferedBytes int
+	Paused        bool // Its share of Options.MaxBufferedBytes is full.
 }
 
-func (c *Consumer) finish() {
-	if c.err == nil && c.borrowsConnections() {
-		_ = c.o.DB.Close()
-	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	c.stopped = true
-}
-
-// fail ends Run with an error; only the first counts.
-func (c *Consumer) fail(err error) {
-	select {
-	case c.fatal <- err:
-	default:
-	}
-}
-
-// log returns a logger that names an event, without anything of its content. Names that it does not have are left out;
-// its place it always has.
-func (c *Consumer) log(e Event) *slog.Logger {
-	about := []any{"group", c.o.Group}
-	for _, name := range [][2]string{{"event_id", e.ID}, {"event_type", e.Type}, {"aggregate_id", e.AggregateID}, {"trace_id", traceID(e)}} {
-		if name[1] != "" {
-			about = append(about, name[0], name[1])
+// Status returns the partitions that the consumer owns, ordered by topic and number.
+func (c *Consumer) Status() []PartitionStatus {
+	status := []PartitionStatus{}
+	if c.applier != nil {
+		for _, p := range c.applier.member.Owned() {
+			status = append(status, PartitionStatus(p.Status()))
 		}
 	}
-	return c.o.Logger.With(append(about, "topic", e.Topic, "partition", e.Partition, "offset", e.Offset)...)
+	slices.SortFunc(status, func(a, b PartitionStatus) int {
+		return cmp.Or(cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition))
+	})
+	return status
 }
-
-// traceID returns the trace id of a W3C traceparent header, or "".
-func traceID(e Event) string {
-	if parts := strings.Split(string(e.Header("traceparent")), "-"); len(parts) >= 4 && len(parts[1]) == 32 {
-		return parts[1]
-	}
-	return ""
-}
-
-// logAttempt is log for the nth attempt at an event; from is the topic that it came back by.
-func (c *Consumer) logAttempt(p *partition, j *job, n int) *slog.Logger {
-	log := c.log(j.event).With("attempt", n, "retry_count", j.past+j.item.attempt)
-	if p.source.kind != origin {
-		log = log.With("from", p.at.topic)
-	}
-	return log
-}
-
-// slot waits until one more handler may run; false when the partition closes first.
-func (c *Consumer) slot(shut <-chan struct{}) bool {
-	select {
-	case c.slots <- struct{}{}:
-		return true
-	case <-shut:
-		return false
-	}
-}
-
-func (c *Consumer) freeSlot() { <-c.slots }

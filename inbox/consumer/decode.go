@@ -1,6 +1,8 @@
 package consumer
 
 import (
+	"cmp"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -8,63 +10,44 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox"
+	"github.com/postrider/postrider/inbox/consumer/internal/keyqueue"
+	"github.com/postrider/postrider/inbox/consumer/internal/member"
 	"github.com/postrider/postrider/internal/copytopic"
 	"github.com/postrider/postrider/internal/replaytime"
 )
 
-// maxParkedID is the limit of the table of parked events, in bytes; an event with a longer id stands there
-// by its place.
+// maxParkedID is the parked table's limit, in bytes. An event with a longer id is parked under its position.
 const maxParkedID = 255
 
-// job is an item with what its record says.
-type job struct {
-	item     *item
-	event    Event
-	record   inbox.Record // the event as the fence sees it
-	id       string       // by which the table of parked events knows it
-	past     int          // attempts before it came here
-	first    time.Time    // when it first failed, before it came here
-	back     bool         // it was parked, and comes to be applied: that ends its parking
-	drop     bool         // a person discarded it: end its parking, handle nothing
-	releases bool         // with drop: it stands for the parked events of its key before its offset
-	broken   error        // it cannot be handled at all
-	limit    *time.Timer  // cancels its batch if it is slow
-
-	originTime  time.Time // the timestamp of the record where the event was first read
-	parkedAsNew bool      // the inbox took it for new when this copy was written
-}
-
-// pass says that the event is to be handled without a fence.
-func (j *job) pass() bool { return j.event.ID == "" }
-
-// read decodes an item.
-func (c *Consumer) read(p *partition, it *item) *job {
-	r := it.record
+// read decodes an item for one attempt.
+func (o *Options) read(from *member.Partition, it *keyqueue.Item) *job {
+	if it.State == nil {
+		it.State = &tries{}
+	}
+	r := it.Record
 	e := Event{
 		Key: r.Key, Payload: r.Value, Time: r.Timestamp,
 		Topic: r.Topic, Partition: r.Partition, Offset: r.Offset,
 		Headers: make([]Header, 0, len(r.Headers)),
 	}
-	j := &job{item: it, back: p.source.kind != origin, originTime: r.Timestamp}
+	j := &job{tries: it.State.(*tries), item: it, from: from, wasParked: o.isOwnTopic(r.Topic), originTime: r.Timestamp}
 	for _, h := range r.Headers {
-		if j.back && j.own(&e, h) {
+		if j.wasParked && j.readCopyHeader(&e, h) {
 			continue
 		}
 		j.originTime = replaytime.Earliest(j.originTime, h.Key, h.Value)
 		e.Headers = append(e.Headers, Header{Name: h.Key, Value: h.Value})
 	}
-	describe(&e, c.o.TypeHeaders)
-	e.Attempt = j.past + it.attempt + 1
-	undecodable := unwrap(&e, c.o.ID)
+	describe(&e, o.TypeHeaders)
+	e.Attempt = j.past + j.failures + 1
+	undecodable := unwrap(&e, o.ID)
 	j.record = inbox.Record{
-		Topic: e.Topic, Partition: e.Partition, Offset: e.Offset, Time: e.Time,
+		Topic: e.Topic, Partition: e.Partition, Offset: e.Offset, Time: r.Timestamp,
 		Key: e.Key, Value: e.Payload, Headers: e.Headers,
 	}
-	e.ID, j.broken = c.o.ID.ID(j.record)
-	if undecodable != nil {
-		j.broken = undecodable
-	}
-	if j.drop && j.id != "" { // it has left its payload behind, where the id may have been
+	e.ID, j.invalid = o.ID.ID(j.record)
+	j.invalid = cmp.Or(undecodable, j.invalid)
+	if j.discard && j.id != "" { // A discard has no payload, where the id may have been.
 		e.ID = j.id
 	}
 	j.record.EventID, j.id = e.ID, e.ID
@@ -75,8 +58,8 @@ func (c *Consumer) read(p *partition, it *item) *job {
 	return j
 }
 
-// own reads a header that this package wrote and reports whether it was one.
-func (j *job) own(e *Event, h kgo.RecordHeader) bool {
+// readCopyHeader reads a header that this package wrote and reports whether it was one.
+func (j *job) readCopyHeader(e *Event, h kgo.RecordHeader) bool {
 	value := string(h.Value)
 	switch h.Key {
 	case HeaderTopic:
@@ -89,19 +72,19 @@ func (j *job) own(e *Event, h kgo.RecordHeader) bool {
 	case HeaderAttempts:
 		j.past, _ = strconv.Atoi(value)
 	case HeaderFirst:
-		j.first, _ = time.Parse(time.RFC3339, value)
+		j.pastFailure, _ = time.Parse(time.RFC3339, value)
 	case copytopic.HeaderTime:
 		if at, err := time.Parse(time.RFC3339, value); err == nil {
-			j.originTime = at
+			j.originTime, e.Time = at, at.Local()
 		}
 	case copytopic.HeaderUnapplied:
 		j.parkedAsNew = true
 	case HeaderEventID:
 		j.id = value
 	case HeaderReplayDiscard:
-		j.drop = true
+		j.discard = true
 	case HeaderReplayRelease:
-		j.releases = true
+		j.release = true
 	}
 	return describesCopy(h.Key)
 }
@@ -111,14 +94,9 @@ func describesCopy(header string) bool {
 		header == replaytime.Header
 }
 
-// follows says whether a record stands in a topic of the group's own only because an earlier one of its key was parked.
+// follows reports whether a record was copied only because an earlier event of its key was parked.
 func follows(r *kgo.Record) bool {
-	for _, h := range r.Headers {
-		if h.Key == HeaderClass {
-			return string(h.Value) == string(ClassBehind)
-		}
-	}
-	return false
+	return slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key == HeaderClass && Class(h.Value) == ClassBehind })
 }
 
 func firstHeader(e Event, names ...string) string {
@@ -128,4 +106,25 @@ func firstHeader(e Event, names ...string) string {
 		}
 	}
 	return ""
+}
+
+// decrypted returns the events for a handler. Decrypting only now means that duplicates need no key, and that hooks and
+// copies never see the plaintext.
+func (o *Options) decrypted(b batch) (events []Event, err error) {
+	events = make([]Event, len(b))
+	for i, j := range b {
+		e := &events[i]
+		if *e = j.event; o.Decrypt == nil || e.Payload == nil {
+			continue
+		}
+		// An id from a JSON header keeps its quotes, because inboxes hold it so. Fields are encrypted for the id inside.
+		id, isJSON := headerText([]byte(e.ID))
+		if e.Payload, err = o.Decrypt(id, j.event.Payload); err != nil && isJSON {
+			e.Payload, err = o.Decrypt(e.ID, j.event.Payload)
+		}
+		if err != nil {
+			return nil, classify(ClassUndecodable, err)
+		}
+	}
+	return events, nil
 }

@@ -6,39 +6,38 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/inbox/consumer/internal/keyqueue"
+	"github.com/postrider/postrider/inbox/consumer/internal/member"
+	"github.com/postrider/postrider/inbox/consumer/internal/txn"
 	"github.com/postrider/postrider/internal/consumerlink"
 )
 
 func init() {
 	consumerlink.Open = func(ctx context.Context, consumer any) (consumerlink.Direct, error) {
 		c, _ := consumer.(*Consumer)
-		direct := consumerlink.Direct{DB: c.o.DB, Dialect: c.o.Dialect, Topics: c.o.Topics, Deliver: c.deliver}
+		direct := consumerlink.Direct{DB: c.o.DB, Dialect: c.o.Dialect, Topics: c.o.Topics, Deliver: c.applier.deliver}
 		if c.err != nil {
 			return direct, c.err
 		}
-		return direct, c.checkTables(ctx)
+		return direct, c.applier.checkTables(ctx)
 	}
 }
 
 // deliver takes a record through a crash before the commit, a successful attempt, and a crash before the offset's commit.
-func (c *Consumer) deliver(ctx context.Context, r *kgo.Record) error {
-	p := newPartition(c, topicPartition{r.Topic, r.Partition})
-	defer p.cancel()
-	j := c.read(p, newItem(r))
-	if j.broken != nil {
-		return j.broken
+func (a *applier) deliver(ctx context.Context, r *kgo.Record) error {
+	j := a.read(&member.Partition{Ctx: ctx}, keyqueue.NewItem(r))
+	err := j.invalid
+	for _, step := range []func(*attempt, context.Context) error{(*attempt).apply, (*attempt).run, (*attempt).run} {
+		if err == nil {
+			err = a.pool.Run(ctx, rowLocks{a, batch{j}}, func(ctx context.Context, tx *txn.Tx) error {
+				return step(&attempt{applier: a, tx: tx, jobs: batch{j}}, ctx)
+			}).Err
+		}
 	}
-	tx := &transaction{o: &c.o, ctx: ctx}
-	_, err := c.apply(ctx, tx, j)
-	if _ = tx.Rollback(); err != nil {
-		return err
-	}
-	if _, err := c.attempt(ctx, p, j); err != nil {
-		return err
-	}
-	again, err := c.attempt(ctx, p, j)
-	if again {
+	if err == nil && j.fresh {
 		return errors.New("a duplicate was applied again; check Options.Fence and Options.ID")
+	} else if err == nil && j.skippedType != "" {
+		a.reportSkip(j)
 	}
 	return err
 }

@@ -8,8 +8,7 @@ import (
 	"github.com/postrider/postrider/inbox"
 )
 
-// Event is one record, decoded. Its bytes are the record's own: they may be kept until the handler
-// returns and must not be changed.
+// Event is a decoded record. Do not change its bytes, or keep them after the handler returns.
 type Event struct {
 	ID            string // as Options.ID finds it; empty only where that lets it pass
 	Type          string // as Options.TypeHeaders finds it
@@ -19,14 +18,13 @@ type Event struct {
 	Payload       []byte // nil: a tombstone. With the relay's cloudevents-structured profile, the event's data
 	Headers       []Header
 
-	// Topic, Partition and Offset are where the event was first read, also when it comes back from a
-	// retry topic or from a replay.
+	// These describe the original record, also when the event comes from a retry topic or is a replayed dead letter.
 	Topic     string
 	Partition int32
 	Offset    int64
 	Time      time.Time // the record's timestamp
 
-	Attempt int // 1 for the first; attempts before a restart are not known, those of earlier retry topics are
+	Attempt int // from 1; it includes attempts in earlier topics, but not those before a restart or a rebalance
 }
 
 // Header is one header of a record, in the record's order.
@@ -42,18 +40,12 @@ func (e Event) Header(name string) []byte {
 	return nil
 }
 
-// Handler applies one event through tx. It neither commits nor rolls back. A returned error, a panic
-// or a transaction that cannot commit undoes everything of this event. ctx ends when the partition is
-// lost, when Options.HandlerTimeout is over, or when a stop has waited long enough.
+// Handler applies one event through tx, which it must not commit or roll back. An error or a panic rolls the event back, so
+// work outside tx can happen more than once. ctx ends after Options.HandlerTimeout, when the partition or the connection
+// is lost, and when a rebalance or a shutdown has waited long enough.
 type Handler func(ctx context.Context, tx *sql.Tx, e Event) error
 
-// BatchHandler applies several events through tx, for work that one statement does for all of them. They
-// are of several keys and may be of several partitions; those of a key come in their order. The rules of
-// Handler hold, and Options.HandlerTimeout is for the whole call. When it fails, all is undone and it gets
-// the same events again one at a time: the failing event is found and takes nothing with it.
+// BatchHandler applies several events through tx, for work that one statement can do for all. They may be from several
+// partitions, and those of one key are in order. The rules of Handler apply to the whole call. Its error names no event, so
+// after any error, even RetryAfter, it gets the same events again one at a time.
 type BatchHandler func(ctx context.Context, tx *sql.Tx, events []Event) error
-
-// single is the handler of one event.
-func (h BatchHandler) single(ctx context.Context, tx *sql.Tx, e Event) error {
-	return h(ctx, tx, []Event{e})
-}

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/postrider/postrider/inbox/consumer/internal/keyqueue"
 )
 
 // eventOf reads a record whose headers are given as pairs of name and value.
@@ -15,7 +17,8 @@ func eventOf(o Options, value string, headers ...string) Event {
 	for i := 0; i < len(headers); i += 2 {
 		record.Headers = append(record.Headers, kgo.RecordHeader{Key: headers[i], Value: []byte(headers[i+1])})
 	}
-	return (&Consumer{o: o.withDefaults()}).read(&partition{source: source{kind: origin}}, &item{record: record}).event
+	o = o.withDefaults()
+	return o.read(nil, keyqueue.NewItem(record)).event
 }
 
 func handles(t *testing.T, eventType string, e Event) {
@@ -62,8 +65,9 @@ func TestRecordWithoutTypeIsNeverSkipped(t *testing.T) {
 func TestJSONHeadersKeepTheInboxIDAndDecryptWithTheWritersID(t *testing.T) {
 	for _, id := range []string{`"e1"`, withSchema(`"e1"`)} {
 		e := eventOf(Options{}, tea, "event_id", id, "event_type", `"T"`, "aggregate_id", `"a1"`)
-		err := decrypter(func(id string, _ []byte) ([]byte, error) { return []byte(id), nil }).decrypt(&e)
-		if err != nil || e.ID != id || e.AggregateID != "a1" || string(e.Payload) != "e1" {
+		o := Options{Decrypt: func(id string, _ []byte) ([]byte, error) { return []byte(id), nil }}
+		events, err := o.decrypted(batch{{event: e}})
+		if e = events[0]; err != nil || e.ID != id || e.AggregateID != "a1" || string(e.Payload) != "e1" {
 			t.Errorf("got id %s, aggregate %s, decrypted for %s, %v", e.ID, e.AggregateID, e.Payload, err)
 		}
 	}

@@ -48,7 +48,7 @@ func Example() {
 		DB:      db,
 		Dialect: outbox.Postgres,
 		Retry:   consumer.PatientRetry(),
-		Handler: consumer.TypesOr(consumer.SkipUnknown, consumer.On("OrderCreated", reserve)),
+		Handler: consumer.TypesOr(consumer.RetryUnknown, consumer.On("OrderCreated", reserve), consumer.Ignore("OrderShipped")),
 	}).Run(ctx)
 	if err != nil {
 		log.Print(err)

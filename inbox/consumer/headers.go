@@ -3,7 +3,7 @@ package consumer
 // Headers of a dead letter, and of an event in a retry topic, beside the event's own. Numbers are
 // decimal, times RFC 3339 in UTC by the consumer's clock.
 const (
-	HeaderGroup     = "postrider_dead_group"     // whose letter it is
+	HeaderGroup     = "postrider_dead_group"     // the consumer group
 	HeaderTopic     = "postrider_dead_topic"     // where the event was first read
 	HeaderPartition = "postrider_dead_partition" // of that topic
 	HeaderOffset    = "postrider_dead_offset"    // of that partition
@@ -12,11 +12,11 @@ const (
 	HeaderAttempts  = "postrider_dead_attempts"  // how often the handler was tried
 	HeaderFirst     = "postrider_dead_first"     // when it first failed
 	HeaderLast      = "postrider_dead_last"      // when it last failed
-	HeaderEventID   = "postrider_dead_event_id"  // by which the table of parked events knows it
+	HeaderEventID   = "postrider_dead_event_id"  // its id in Options.ParkedTable
 )
 
-// Headers of what a person did about a letter. A replayed event in the group's replay topic has the
-// headers of its origin beside them; one with HeaderReplayDiscard is not handled, its parking ends.
+// Headers that say who replayed or discarded a dead letter, when, and which one. They are on the records of the group's
+// replay topic. An event with HeaderReplayDiscard stops blocking its key without being handled.
 const (
 	HeaderReplayBy      = "postrider_replay_by"
 	HeaderReplayAt      = "postrider_replay_at"

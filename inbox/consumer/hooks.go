@@ -10,7 +10,7 @@ type Result string
 
 // The results.
 const (
-	ResultOK        Result = "ok"        // applied
+	ResultOK        Result = "ok"        // applied, or skipped on request
 	ResultDuplicate Result = "duplicate" // was applied before
 	ResultRetry     Result = "retry"     // failed, comes again
 	ResultDead      Result = "dead"      // failed for good
@@ -19,10 +19,8 @@ const (
 // Hooks are called by the consumer, from several goroutines at once, and must return quickly. Each may
 // be nil. Topic is the topic where the event was first read.
 type Hooks struct {
-	// Start is called before an event is handled. The handler gets the returned context; end is called
-	// once with the outcome, nil when the event was applied or was applied before. What handles several
-	// events at once (a BatchHandler, a StatementHandler with a Pipeline) gets the consumer's own context, since they have
-	// one each.
+	// Start is called before an event is handled, and end afterwards, with nil if it was applied or a duplicate.
+	// The handler gets the returned context, unless it is called for several events at once.
 	Start func(ctx context.Context, e Event) (handlerContext context.Context, end func(error))
 
 	// Handled is called after each attempt, with the time of handler and transaction.
@@ -37,29 +35,31 @@ type Hooks struct {
 	// Blocked is called every 5 seconds for each topic, with the number of keys whose later events wait for a failed
 	// one, up to 10,000. It covers the whole group, except with the policy Hold, where it covers this consumer.
 	Blocked func(group, topic string, keys int)
+	// Skipped is called, in addition to Handled, for each event that SkipUnknown has recorded as applied. The type is
+	// "(other)" after 100 different ones, and if it is over 255 bytes or not UTF-8.
+	Skipped func(group, topic, eventType string)
 }
 
-func (h Hooks) start(ctx context.Context, e Event) (context.Context, func(error)) {
-	if h.Start == nil {
-		return ctx, func(error) {}
+// observe runs f between the Start hook and its end, for each of the events.
+func (h Hooks) observe(ctx context.Context, b batch, f func(context.Context) error) (err error) {
+	for i := 0; i < len(b) && h.Start != nil; i++ {
+		own, end := h.Start(ctx, b[i].event)
+		if len(b) == 1 {
+			ctx = own
+		}
+		defer func() {
+			if b[i].committed { // A pipeline can fail after some of its transactions.
+				end(nil)
+			} else {
+				end(err)
+			}
+		}()
 	}
-	return h.Start(ctx, e)
+	return f(ctx)
 }
 
 func (h Hooks) handled(group, topic string, result Result, took time.Duration) {
 	if h.Handled != nil {
 		h.Handled(group, topic, result, took)
-	}
-}
-
-func (h Hooks) lag(group, topic string, partition int32, records int64) {
-	if h.Lag != nil {
-		h.Lag(group, topic, partition, records)
-	}
-}
-
-func (h Hooks) deadLettered(group, topic string, class Class) {
-	if h.DeadLettered != nil {
-		h.DeadLettered(group, topic, class)
 	}
 }

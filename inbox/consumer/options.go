@@ -1,10 +1,12 @@
 package consumer
 
 import (
+	"cmp"
 	"database/sql"
 	"errors"
 	"fmt"
 	"log/slog"
+	"regexp"
 	"slices"
 	"time"
 
@@ -14,18 +16,17 @@ import (
 	"github.com/postrider/postrider/outbox"
 )
 
-// Policy says what becomes of the later events of a key when one of them fails for good.
+// Policy says what happens to a key's later events when one of its events has no attempts left.
 type Policy int
 
 // The policies.
 const (
-	// Park sends the event to the dead letters and later events of its key after it, until it is
-	// replayed or discarded. Other keys go on.
+	// Park dead-letters the event, and the key's later events too, until it is replayed or discarded.
 	Park Policy = iota
-	// Hold keeps the event and its key waiting, with retries for ever. Other keys go on until
-	// the waiting events fill the partition's share of Options.MaxBufferedBytes.
+	// Hold retries the event without limit while its key waits. Other keys continue until the waiting events fill the
+	// partition's share of Options.MaxBufferedBytes.
 	Hold
-	// Skip sends the event to the dead letters and goes on with its key.
+	// Skip dead-letters the event, and continues with the key's later events.
 	Skip
 )
 
@@ -56,13 +57,12 @@ const (
 	ContinueOnLoss
 )
 
-// NoDeadLetters as Options.DeadLetterTopic says that there is none: an event that fails for good is
-// held.
+// NoDeadLetters, as Options.DeadLetterTopic, holds failed events as the Hold policy does.
 const NoDeadLetters = "-"
 
-// Retry describes attempts in place, before anything else is done about a failing event. The waits
-// grow by Factor from Initial to Max; each is shortened by up to the share Jitter, at random. The same waits, but
-// none above 10s, lie between attempts at what is away: the database, Kafka, a topic that is missing.
+// Retry describes the attempts that a failing event gets before it moves to a retry or dead-letter topic. The delays grow by
+// Factor from Initial to Max, and each is shortened at random by up to the fraction Jitter. An unavailable database or
+// Kafka is retried with the same delays, but at least every 10s.
 type Retry struct {
 	Attempts int           // including the first. Defaults to 3
 	Initial  time.Duration // defaults to 100ms
@@ -71,7 +71,7 @@ type Retry struct {
 	Jitter   float64       // 0 to 1. Defaults to 0.2
 }
 
-// PatientRetry outlasts an outage of another service, without retry topics: an event gets 40 attempts in about 14 minutes,
+// PatientRetry outlasts a rolling deploy or an outage of another service: an event gets 40 attempts in about 14 minutes,
 // while only its key waits. The default Retry gives up after three attempts, in less than a second.
 func PatientRetry() Retry { return Retry{Attempts: 40, Max: 30 * time.Second} }
 
@@ -81,35 +81,35 @@ type RetryTopic struct {
 	Delay time.Duration // from when the event was written there. Required
 }
 
-// Options describe a consumer. Group, Topics, DB, Dialect and one of the three handlers are required, and Kafka
-// must say where the brokers are; the rest has defaults.
+// CreateTopics describes the dead-letter and retry topics that the consumer creates.
+type CreateTopics struct {
+	Partitions        int32 // 0 or -1 is the brokers' default
+	ReplicationFactor int16 // 0 or -1 is the brokers' default
+}
+
+// Options describe a consumer. Group, Topics, Kafka, DB, Dialect and one of the three handlers are required.
 type Options struct {
-	Group  string   // the consumer group, and the inbox's group
+	Group  string   // the consumer group; all of its members must have the same Topics
 	Topics []string // the topics to read
 
-	// Kafka holds the client's seeds, TLS, SASL and whatever else the caller decides. The consumer sets
-	// group, topics, isolation, offsets and callbacks itself; the balancer is cooperative-sticky unless
-	// one is named here. With a client library that has it, kgo.ServerSideBalancer may be named. kgo.RetryBackoffFn
-	// defaults to 100ms, doubled up to 2s with a fifth more or less at random, kgo.DialTimeout to 5s, kgo.FetchMaxWait to 500ms.
-	// kgo.BlockRebalanceOnPoll is refused.
+	// Kafka holds the client's options: kgo.SeedBrokers, and TLS or SASL if needed. The consumer sets the group, topics,
+	// isolation, offsets and callbacks itself, and refuses kgo.BlockRebalanceOnPoll. Its defaults are the cooperative-sticky
+	// balancer, a retry backoff from 100ms to 2s, a dial timeout of 5s and a fetch wait of 500ms.
 	Kafka []kgo.Opt
 
-	DB        *sql.DB        // the database that the handler changes; it holds the inbox. On PostgreSQL consumerpgx.Open makes it quicker
-	Dialect   outbox.Dialect // its SQL
-	TxOptions *sql.TxOptions // for each transaction. Defaults to the driver's own
+	DB        *sql.DB        // the database of the handler and the inbox; on PostgreSQL, consumerpgx.Open is fastest
+	Dialect   outbox.Dialect // its SQL dialect
+	TxOptions *sql.TxOptions // for each transaction; defaults to the driver's
 
-	Handler Handler // or Types(On[OrderCreated](...), ...)
-	// BatchHandler stands in for Handler: it gets up to Batch events at once. Fences other than the inbox table
-	// (Fence) tell one event at a time, and so it gets them.
+	Handler Handler // usually from TypesOr
+	// BatchHandler replaces Handler, and gets up to Batch events in one call. With a Fence, it gets one at a time.
 	BatchHandler BatchHandler
-	// StatementHandler stands in for Handler: it returns the statements that it wants executed.
+	// StatementHandler replaces Handler, and returns statements instead of executing them.
 	StatementHandler StatementHandler
-	// Pipeline sends what a StatementHandler wants, the notes in the inbox and the commit in one round trip:
-	// consumerpgx.Pipeline, with the driver of pgx. With TxOptions, with another Fence than the table, and for what was
-	// applied before or fails, it is a statement after the other all the same. Defaults to none.
+	// Pipeline, if set to consumerpgx.Pipeline, sends a StatementHandler's whole transaction in one round trip. It is not
+	// used with TxOptions or a Fence, nor for duplicates and retries.
 	Pipeline Pipeline
-	// PipelineDepth is how many transactions a Pipeline gets at once where Batch is 1 and more events wait than handlers may
-	// run. Defaults to 8.
+	// PipelineDepth is how many transactions may share a round trip if Batch is 1 and there is a backlog. Defaults to 8.
 	PipelineDepth int
 
 	// Decrypt returns the payload that handlers receive; use protect.EncryptionKeys.Decrypt. It is
@@ -123,38 +123,32 @@ type Options struct {
 	// from the relay's envelope, or from a field of one of these names beside the payload. Defaults to event_type,
 	// ce_type and eventType.
 	TypeHeaders []string
-	// Inbox describes the inbox table; the zero value is the product's own.
+	// Inbox describes the inbox table. The zero value is inbox_events.
 	Inbox inbox.Options
-	// Fence tells repetitions in another way than by the inbox table: inbox.BusinessKey or
-	// inbox.Watermark. Defaults to the table.
+	// Fence replaces the inbox table with another way to detect duplicates: inbox.BusinessKey or inbox.Watermark.
 	Fence inbox.Fence
-	// InboxRetention is how long notes stay in the inbox when something prunes it. At start it is compared
-	// with how long the topics keep records; a warning says when a record may outlive its note. Defaults
-	// to 0: nothing prunes.
+	// InboxRetention is the age at which you prune the inbox, if you do. It deletes nothing, but the consumer warns at
+	// startup if a topic keeps its records for longer.
 	InboxRetention time.Duration
-	// ParkedTable notes the events that went to a retry topic or to the dead letters. The policy Hold
-	// does not use it. Defaults to inbox_parked.
+	// ParkedTable lists the events that are in a retry or dead-letter topic. Hold does not use it. Defaults to inbox_parked.
 	ParkedTable string
 
-	// Concurrency is how many handlers run side by side within a partition, never two for one key.
-	// Defaults to 4.
+	// Concurrency is how many handlers may run at once in each partition, never two for one key. Defaults to 4.
 	Concurrency int
-	// KeylessUnordered lets records without a key (null, not empty) be handled side by side too, in no order.
-	// Defaults to false: those of a partition are handled one after the other, as if they had one key.
+	// KeylessUnordered lets records with a null key run concurrently. By default, those of a partition run in order.
 	KeylessUnordered bool
-	// MaxConcurrency bounds the handlers of all partitions, and so the database connections in use. Let the pool keep
-	// as many (DB.SetMaxIdleConns): database/sql keeps two, and opens the others again and again. Defaults to 32.
+	// MaxConcurrency is how many handlers may run at once in all partitions. Each holds a connection, so pass the same number
+	// to DB.SetMaxIdleConns. It defaults to 32, but the consumers of a limited pool then together use at most three quarters
+	// of it, and at least one connection. An explicit value is obeyed whatever the pool's size.
 	MaxConcurrency int
-	// Batch is how many events one transaction may hold, of one partition or of several. Their handlers run one after
-	// the other. A failing one takes nothing with it: its transaction is done again with a savepoint for each event.
-	// One that takes over 5s (a sixth of a higher SlowHandler) has its context canceled, and the events get a transaction each.
-	// Defaults to 1, with BatchHandler to 100.
+	// Batch is how many events, of any partitions, may share a transaction. If one fails or takes over 5s (a sixth of a higher
+	// SlowHandler), the batch is rolled back and each event gets its own transaction, so handlers can run twice.
+	// Defaults to 1, or to 100 with a BatchHandler. The limit is 1000.
 	Batch int
 
 	Retry       Retry
 	RetryTopics []RetryTopic // defaults to none
-	// CreateTopics makes the dead-letter and the retry topics where they are missing. Defaults to nil: they must
-	// exist, and Ready says which do not.
+	// CreateTopics, if set, creates missing dead-letter and retry topics. Otherwise Ready reports them.
 	CreateTopics    *CreateTopics
 	DeadLetterTopic string // defaults to "<group>.dead"; NoDeadLetters for none
 	OnFailure       Policy // defaults to Park
@@ -162,26 +156,29 @@ type Options struct {
 	Start      Start      // defaults to Earliest
 	OffsetLost OffsetLost // defaults to StopOnLoss
 
-	// MaxBufferedBytes bounds the records in memory that are not yet done, shared evenly among the
-	// partitions; one whose share is full is not fetched until half of it is free. Defaults to 64 MiB.
+	// MaxBufferedBytes limits the memory for unfinished records, and is shared evenly among the partitions. One whose share
+	// is full is not fetched until half of it is free. Defaults to 64 MiB.
 	MaxBufferedBytes int
 	// RevokeTimeout is how long a rebalance waits for running handlers before their context ends.
 	// Defaults to 30s; the group's rebalance timeout is set 30s above it.
 	RevokeTimeout time.Duration
-	// HandlerTimeout ends the context of a handler that runs longer. That counts as a failure, unless the handler was waiting
-	// for a statement of its transaction on PostgreSQL, MySQL or MariaDB.
-	// Defaults to none: a long handler does not lose the group.
+	// HandlerTimeout ends the context of a handler that runs longer. That uses an attempt, but if it interrupts a statement,
+	// TimeoutGrace applies first. It never interrupts a COMMIT. Defaults to none: a long handler does not lose the group.
 	HandlerTimeout time.Duration
-	// SlowHandler is after how long a running handler is named in the log. Ready fails once a handler, the retries of an
-	// event or a partition have stood still for that long, and at least 30s. Defaults to 30s.
+	// TimeoutGrace is how long an event is retried without using attempts after an error that either it or the database
+	// can have caused: a statement or transaction timeout, a cancellation, a protocol error, a stale prepared statement or
+	// a lack of memory. Make it longer than the locks of your migrations. It runs from the event's first such error, and
+	// starts again after a restart or a rebalance. Defaults to 15 minutes; a negative value means no limit.
+	TimeoutGrace time.Duration
+	// SlowHandler is how long a handler may run before it is logged. After that time, but at least 30s, Ready reports
+	// whatever stands still, and the consumer checks for dead connections. Defaults to 30s.
 	SlowHandler time.Duration
 	// CommitInterval is how often offsets are committed, always after the database. Defaults to 1s.
 	CommitInterval time.Duration
-	// ShutdownTimeout is how long Run, once its context has ended, waits for running handlers. A Kafka that
-	// does not answer adds 3s for the last commit and 1.5s for leaving the group, at most. Defaults to 30s.
+	// ShutdownTimeout is how long Run waits for running handlers once its context has ended. It then cancels them, but lets
+	// a COMMIT continue in the background. Defaults to 30s.
 	ShutdownTimeout time.Duration
-	// InstanceID makes the consumer a static member: restarted within the session timeout it keeps its
-	// partitions and nobody else gets them meanwhile. Defaults to none.
+	// InstanceID makes the consumer a static member, which keeps its partitions if it restarts within the session timeout.
 	InstanceID string
 
 	Logger *slog.Logger // defaults to slog.Default()
@@ -190,11 +187,13 @@ type Options struct {
 
 const minBufferedBytes = 1 << 20
 
+var topicName = regexp.MustCompile(`^[\w.-]{1,249}$`)
+
 func (o Options) withDefaults() Options {
 	setDefault(&o.ParkedTable, "inbox_parked")
 	setDefault(&o.DeadLetterTopic, o.Group+".dead")
 	setDefault(&o.Concurrency, 4)
-	setDefault(&o.MaxConcurrency, 32)
+	setDefault(&o.TimeoutGrace, 15*time.Minute)
 	if o.BatchHandler != nil {
 		setDefault(&o.Batch, 100)
 	}
@@ -217,12 +216,7 @@ func (o Options) withDefaults() Options {
 	if o.TypeHeaders == nil {
 		o.TypeHeaders = []string{"event_type", "ce_type", "eventType"}
 	}
-	if o.Logger == nil {
-		o.Logger = slog.Default()
-	}
-	if o.Decrypt != nil {
-		decrypter(o.Decrypt).wrap(&o)
-	}
+	o.Logger = cmp.Or(o.Logger, slog.Default()).With("group", o.Group)
 	return o
 }
 
@@ -281,7 +275,7 @@ func (o Options) check() error {
 		used = own[1:]
 	}
 	for _, t := range used {
-		bad(!legalTopic(t), "Options.Group: %q is not a valid topic name for failed events (up to 249 letters, digits, '.', '_' or '-'); "+
+		bad(!topicName.MatchString(t) || t == "." || t == "..", "Options.Group: %q is not a valid topic name for failed events (up to 249 letters, digits, '.', '_' or '-'); "+
 			"rename the group, set the name explicitly if it is a dead-letter or retry topic, or set OnFailure to Hold", t)
 	}
 	slices.Sort(own)
@@ -296,7 +290,7 @@ func (o Options) check() error {
 const maxBatch = 1000
 
 // replayTopic is where `postrider deadletters replay` writes what the group is to read again.
-func (o Options) replayTopic() string { return o.Group + ".replay" }
+func (o *Options) replayTopic() string { return o.Group + ".replay" }
 
 // holds says whether a failed event waits in its place.
-func (o Options) holds() bool { return o.OnFailure == Hold || o.DeadLetterTopic == NoDeadLetters }
+func (o *Options) holds() bool { return o.OnFailure == Hold || o.DeadLetterTopic == NoDeadLetters }

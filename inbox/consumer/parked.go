@@ -1,23 +1,22 @@
 package consumer
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
 	"fmt"
+	"slices"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/postrider/postrider/inbox"
+	"github.com/postrider/postrider/inbox/consumer/internal/keyqueue"
 	"github.com/postrider/postrider/outbox"
 )
 
-// maxParkedKeys bounds the keys that a partition keeps in memory; above it the table is asked for each
-// event.
-const maxParkedKeys = 10_000
-
-// parkedTable knows the statements for the table of parked events: those that went to a retry topic or
-// to the dead letters and are not applied.
+// parkedTable holds the statements for the table of unapplied events that are in a retry or dead-letter topic.
 type parkedTable struct {
 	insert, remove, own, any, earlier, keys, release string
 }
@@ -48,218 +47,157 @@ func newParkedTable(d outbox.Dialect, name string) parkedTable {
 		any:     bind(ofKey + " LIMIT 1"),
 		earlier: bind(ofKey + " AND kafka_partition = ? AND kafka_offset < ? LIMIT 1"),
 		keys: bind("SELECT DISTINCT record_key FROM TABLE WHERE consumer_group = ? AND topic = ? LIMIT " +
-			strconv.Itoa(maxParkedKeys+1)),
+			strconv.Itoa(keyqueue.MaxParkedKeys+1)),
 	}
 }
 
-// parkedKeys are the keys of a topic of which something is parked, as known by the partition's owner,
-// who alone adds to them. Others may take rows away, so a key found here is looked up again.
-type parkedKeys struct {
-	ask  bool // too many to keep, or the events are not the owner's
-	keys map[string]struct{}
-}
-
-func (k *parkedKeys) has(key string) bool {
-	_, found := k.keys[key]
-	return found || k.ask
-}
-
-// loadParked reads the keys of a topic.
-func (c *Consumer) loadParked(ctx context.Context, topic string) (parkedKeys, error) {
-	ctx, cancel := context.WithTimeout(ctx, ownWorkTimeout)
-	defer cancel()
-	known := parkedKeys{keys: map[string]struct{}{}}
-	rows, err := c.o.DB.QueryContext(ctx, c.parked.keys, c.o.Group, topic)
+// parkedKeys returns a topic's parked keys, and at most one more than a partition remembers.
+func (a *applier) parkedKeys(ctx context.Context, topic string) (keys []string, err error) {
+	if a.holds() {
+		return nil, nil
+	}
+	rows, err := a.DB.QueryContext(ctx, a.parked.keys, a.Group, topic)
 	if err != nil {
-		return known, fmt.Errorf("read %s: %w", c.o.ParkedTable, err)
+		return nil, fmt.Errorf("read %s: %w", a.ParkedTable, err)
 	}
 	defer rows.Close()
-	for rows.Next() {
-		var key sql.NullString // NULL: events without a key
-		if err := rows.Scan(&key); err != nil {
-			return known, fmt.Errorf("read %s: %w", c.o.ParkedTable, err)
-		}
-		known.keys[key.String] = struct{}{}
+	for err == nil && rows.Next() {
+		var key sql.NullString
+		err = rows.Scan(&key)
+		keys = append(keys, key.String)
 	}
-	if len(known.keys) > maxParkedKeys {
-		known = parkedKeys{ask: true}
-	}
-	return known, rows.Err()
+	return keys, cmp.Or(err, rows.Err())
 }
 
-// standing says what the table knows about an event.
-type standing int
-
-const (
-	clear  standing = iota // nothing is in its way
-	parked                 // it is parked itself
-	behind                 // an earlier event of its key is
-)
-
-// standingOf looks an event up. Only one that comes from its origin can be found parked: one that
-// comes from a retry topic or a replay is there to be handled.
-func (c *Consumer) standingOf(ctx context.Context, p *partition, j *job) (standing, error) {
-	key := inbox.KeyText(j.event.Key)
-	if j.drop || !p.mayBeParked(key) {
-		return clear, nil
-	}
-	exists := func(query string, args ...any) (bool, error) {
-		var one int
-		err := c.o.DB.QueryRowContext(ctx, query, args...).Scan(&one)
-		if err == nil || errors.Is(err, sql.ErrNoRows) {
-			return err == nil, nil
-		}
-		return false, trouble("look up event in "+c.o.ParkedTable, err)
-	}
-	if !j.back {
-		if found, err := exists(c.parked.own, c.o.Group, j.id); err != nil || found {
-			if j.back = found && !c.remembers(j); !j.back {
-				return parked, err
-			}
-		}
-	}
-	if len(j.event.Key) == 0 || c.o.OnFailure != Park && j.back {
-		return clear, nil
-	}
-	query, args := c.parked.any, []any{c.o.Group, j.event.Topic, key, j.id}
-	if j.back {
-		query, args = c.parked.earlier, append(args, j.event.Partition, j.event.Offset)
-	}
-	found, err := exists(query, args...)
-	if err != nil || found && c.o.OnFailure == Park {
-		return behind, err
-	}
-	if !found && !j.back { // else its own row is there still
-		p.noteFree(key)
-	}
-	return clear, nil
+// mayBeParked is always true for a copy, because its key was parked by the owner of another partition.
+func (a *applier) mayBeParked(j *job) bool {
+	return !a.holds() && (j.wasParked || j.from.Parked.MayHave(inbox.KeyText(j.event.Key)))
 }
 
-// remembers says whether the fence can tell afterwards that the event was applied. A business key cannot, since only the
-// handler's own INSERT runs into it, and where an event has no id there is no fence. Of another's fence nothing is known.
-func (c *Consumer) remembers(j *job) bool {
-	switch c.fence.(type) {
-	case *inbox.Inbox, *inbox.Watermark:
-		return !j.pass()
+// checkParking returns true for a redelivered event that is already parked, and an error for one that must be parked
+// without running its handler.
+func (t *attempt) checkParking(ctx context.Context, j *job) (parked bool, err error) {
+	if j.discard {
+		return false, nil
+	} else if j.invalid != nil {
+		return false, j.invalid
+	} else if err := t.dateCopy(ctx, j); err != nil {
+		return false, err
 	}
-	return false
+	var reason error
+	switch parked, behind, err := t.lookUpParked(ctx, j); {
+	case err == nil && behind:
+		reason = classify(ClassBehind, errors.New("an earlier event of its key is parked"))
+	case err == nil && j.wasParked && !slices.Contains(t.Topics, j.event.Topic) && !t.isOwnTopic(j.event.Topic):
+		reason = Permanent(fmt.Errorf("the event is from topic %q, which this member of the group does not read\n"+
+			"replay it while only members that read that topic are running\n"+
+			"give consumers with different topics different groups", j.event.Topic))
+	default:
+		return parked, err
+	}
+	// After a later prune, the inbox could no longer tell whether the event is new, so it is asked now and rolled back.
+	if !j.unapplied && t.usesInbox(j) {
+		if j.unapplied, err = t.Fence.Apply(ctx, t.tx, j.record, doNothing); err != nil && !errors.Is(err, inbox.ErrEventID) {
+			return false, err
+		}
+	}
+	return false, reason
 }
 
-// park notes that an event is in another topic, not applied. By the time it comes to that the event may
-// have been applied from there: then it is not parked, since nobody would ever end it. The two take the
-// row of the event first and the fence second, so one of them waits for the other and sees what it did.
-func (c *Consumer) park(ctx context.Context, p *partition, j *job, l *letter) error {
-	if l.noted {
+// dateCopy sets the time that is compared with the inbox's horizon. A copy's own timestamp would make an event whose inbox
+// row was pruned look new. But one that was new when it was parked, and still is parked, cannot have been applied.
+func (a *applier) dateCopy(ctx context.Context, j *job) error {
+	if !j.wasParked {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, ownWorkTimeout)
-	defer cancel()
-	tx := &transaction{o: &c.o, ctx: ctx}
-	if err := tx.begin(); err != nil {
-		return err
+	if j.record.Time = j.originTime; !j.parkedAsNew || !a.usesInbox(j) {
+		return nil
 	}
-	defer func() { _ = tx.Rollback() }()
-	if err := c.occupy(ctx, tx.tx, j); err != nil {
-		return err
+	stillParked, err := a.exists(ctx, a.parked.own, a.Group, j.id)
+	if stillParked {
+		j.record.Time = time.Now()
 	}
-	if applied, err := c.isApplied(ctx, tx.tx, j); err != nil || applied {
-		return err
-	}
-	if err := tx.Commit(); err != nil {
-		return trouble("commit transaction", err)
-	}
-	l.noted = true
-	p.noteParked(inbox.KeyText(j.event.Key))
-	return nil
+	return err
 }
 
-// occupy takes the event's row, there or not.
-func (c *Consumer) occupy(ctx context.Context, tx *sql.Tx, j *job) error {
+// lookUpParked reports whether an original record is parked itself, or else whether the event is behind a parked one.
+func (a *applier) lookUpParked(ctx context.Context, j *job) (parked, behind bool, err error) {
+	if !a.mayBeParked(j) {
+		return false, false, nil
+	}
+	if !j.wasParked {
+		if parked, err = a.exists(ctx, a.parked.own, a.Group, j.id); err != nil || parked && a.remembers(j) {
+			return parked, false, err
+		}
+		j.wasParked = parked // Its row may have no copy; see forward.
+	}
+	if len(j.event.Key) == 0 || a.OnFailure != Park && j.wasParked {
+		return false, false, nil
+	}
 	key := inbox.KeyText(j.event.Key)
-	_, err := tx.ExecContext(ctx, c.parked.insert, c.o.Group, j.id, j.event.Topic,
-		sql.NullString{String: key, Valid: key != ""}, j.event.Partition, j.event.Offset)
-	if err != nil {
-		return trouble("record parked event in "+c.o.ParkedTable, err)
+	query, args := a.parked.any, []any{a.Group, j.event.Topic, key, j.id}
+	if j.wasParked {
+		query, args = a.parked.earlier, append(args, j.event.Partition, j.event.Offset)
+	}
+	if behind, err = a.exists(ctx, query, args...); err == nil && !behind && !j.wasParked {
+		j.from.Parked.Set(key, false)
+	}
+	return false, behind && a.OnFailure == Park, err
+}
+
+func (a *applier) exists(ctx context.Context, query string, args ...any) (bool, error) {
+	err := a.DB.QueryRowContext(ctx, query, args...).Scan(new(int))
+	if err == nil || errors.Is(err, sql.ErrNoRows) {
+		return err == nil, nil
+	}
+	return false, fmt.Errorf("look up event in %s: %w", a.ParkedTable, err)
+}
+
+// insertParked adds an event's row if it is missing, and waits for any other transaction that is changing it.
+func (a *applier) insertParked(ctx context.Context, tx outbox.Tx, j *job) error {
+	key := sql.NullString{String: inbox.KeyText(j.event.Key)}
+	key.Valid = key.String != ""
+	if _, err := tx.ExecContext(ctx, a.parked.insert, a.Group, j.id, j.event.Topic, key, j.event.Partition, j.event.Offset); err != nil {
+		return fmt.Errorf("record parked event in %s: %w", a.ParkedTable, err)
 	}
 	return nil
 }
 
-// isApplied asks the fence and takes the question back.
-func (c *Consumer) isApplied(ctx context.Context, tx *sql.Tx, j *job) (bool, error) {
-	if !c.remembers(j) {
+// unpark ends an event's parking, in the transaction that applies or discards it.
+func (t *attempt) unpark(ctx context.Context, j *job) error {
+	purpose := "remove parked events from " + t.ParkedTable
+	if e := &j.event; j.release {
+		return t.exec(ctx, purpose, t.parked.release, t.Group, e.Topic, inbox.KeyText(e.Key), e.Partition, e.Offset)
+	}
+	err := t.insertParked(ctx, t.tx, j)
+	if err == nil {
+		err = t.exec(ctx, purpose, t.parked.remove, t.Group, j.id)
+	}
+	// A discarded event gets an inbox row, in case its original is read again. A watermark would discard older events too.
+	if err == nil && j.discard && t.usesInbox(j) {
+		_, err = t.isApplied(ctx, t.tx, j)
+	}
+	return err
+}
+
+// isApplied asks the fence, which records a new event as applied unless the caller rolls back.
+func (a *applier) isApplied(ctx context.Context, tx outbox.Tx, j *job) (bool, error) {
+	fresh, err := a.Fence.Apply(ctx, tx, j.record, doNothing)
+	if inbox.Refused(err) {
 		return false, nil
 	}
-	if _, err := tx.ExecContext(ctx, "SAVEPOINT "+savepoint); err != nil {
-		return false, trouble("set savepoint", err)
-	}
-	fresh, err := c.fence.Apply(ctx, tx, j.record, func(context.Context) error { return nil })
-	if err != nil && !inbox.Refused(err) {
-		return false, trouble("check whether the event was applied", err)
-	}
-	if _, err := tx.ExecContext(ctx, "ROLLBACK TO SAVEPOINT "+savepoint); err != nil {
-		return false, trouble("roll back to savepoint", err)
-	}
-	return !fresh && err == nil, nil
+	return !fresh, err
 }
 
-// unpark ends an event's parking, in the transaction that applies it.
-func (c *Consumer) unpark(ctx context.Context, tx *sql.Tx, j *job) error {
-	if err := c.occupy(ctx, tx, j); err != nil {
-		return err
-	}
-	if _, err := tx.ExecContext(ctx, c.parked.remove, c.o.Group, j.id); err != nil {
-		return trouble("remove parked event from "+c.o.ParkedTable, err)
-	}
-	return nil
+func doNothing(context.Context) error { return nil }
+
+// remembers reports whether the fence knows an applied event without running the handler. A business key does not.
+func (a *applier) remembers(j *job) bool {
+	_, watermark := a.Fence.(*inbox.Watermark)
+	return a.usesInbox(j) || watermark && j.hasID()
 }
 
-// release gives up on the events that block a key, for an operator who cannot reach this database.
-func (c *Consumer) release(ctx context.Context, tx *sql.Tx, j *job) error {
-	e := &j.event
-	if _, err := tx.ExecContext(ctx, c.parked.release, c.o.Group, e.Topic, inbox.KeyText(e.Key), e.Partition, e.Offset); err != nil {
-		return trouble("remove parked events from "+c.o.ParkedTable, err)
-	}
-	return nil
-}
-
-// forgo notes a discarded event as if it were applied, so that it is not when it is read again: an older event may still hold
-// the group's offset before it. A watermark would forgo older events too, which a person may want to replay.
-func (c *Consumer) forgo(ctx context.Context, tx *sql.Tx, j *job) error {
-	table, notes := c.fence.(*inbox.Inbox)
-	if !notes || j.pass() {
-		return nil
-	}
-	_, err := table.Apply(ctx, tx, j.record, func(context.Context) error { return nil })
-	if err != nil && !inbox.Refused(err) {
-		return trouble("record discarded event", err)
-	}
-	return nil
-}
-
-func (p *partition) mayBeParked(key string) bool {
-	if p.c.o.holds() {
-		return false // nothing ever is
-	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	return p.parked.has(key)
-}
-
-func (p *partition) noteParked(key string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	if p.parked.ask {
-		return
-	}
-	if p.parked.keys[key] = struct{}{}; len(p.parked.keys) > maxParkedKeys {
-		p.parked = parkedKeys{ask: true}
-	}
-}
-
-// noteFree forgets a key of which nothing is parked. Keyless events are never noted free: each stands
-// for itself.
-func (p *partition) noteFree(key string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	delete(p.parked.keys, key)
+func (a *applier) usesInbox(j *job) bool {
+	_, ok := a.Fence.(*inbox.Inbox)
+	return ok && j.hasID()
 }

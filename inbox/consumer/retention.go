@@ -13,13 +13,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 )
 
-// TopicRetention asks the cluster how long a record of these topics can come again, the longest of them, for
-// inbox.PruneOptions: of the topics that a group reads as TopicRetention, of its dead-letter topic as
-// LongestReplay. It is negative, for ever, when one of them is compacted or has no limit of time.
+// TopicRetention returns the longest time for which any of the topics can keep a record: retention.ms plus segment.ms,
+// because Kafka deletes whole segments. It is negative if one is compacted or has no time limit. It needs the
+// DescribeConfigs ACL.
 //
-// It is more than retention.ms: Kafka deletes segments as a whole, so the first record of a segment lives as
-// long as the segment grows, segment.ms at most, and retention.ms from there on. It needs the right
-// DescribeConfigs on the topics; a topic that cannot be read is an error that names it.
+// For inbox.PruneOptions, pass a group's topics to get TopicRetention, and its dead-letter topic to get LongestReplay.
 func TopicRetention(ctx context.Context, client *kgo.Client, topics ...string) (time.Duration, error) {
 	if len(topics) == 0 {
 		return 0, errors.New("read retention of topics: no topics given")
@@ -80,20 +78,20 @@ func retentionOf(topic *kmsg.DescribeConfigsResponseResource) (time.Duration, er
 // forEver is what nobody waits for, and less than half of what a Duration holds.
 const forEver = 100 * 365 * 24 * time.Hour
 
-// compareRetention warns when notes are deleted while the record may still come again.
-func (c *Consumer) compareRetention(ctx context.Context) {
-	if c.o.InboxRetention == 0 {
+// compareRetention warns if inbox rows are pruned while their records can still be redelivered.
+func (o *Options) compareRetention(ctx context.Context, client *kgo.Client) {
+	if o.InboxRetention == 0 {
 		return
 	}
-	kept, err := TopicRetention(ctx, c.client.Load(), c.o.Topics...)
-	log := c.o.Logger.With("group", c.o.Group, "inbox_retention", c.o.InboxRetention)
+	kept, err := TopicRetention(ctx, client, o.Topics...)
+	log := o.Logger.With("inbox_retention", o.InboxRetention)
 	switch {
 	case ctx.Err() != nil:
 	case err != nil:
 		log.Warn("cannot compare inbox retention with topic retention", "error", err)
 	case kept < 0:
 		log.Warn("inbox rows are pruned but a topic has unlimited retention; a redelivered record could be applied twice")
-	case kept > c.o.InboxRetention:
+	case kept > o.InboxRetention:
 		log.Warn("inbox retention is shorter than topic retention; a redelivered record could be applied twice",
 			"topic_retention", kept, "setting", "Options.InboxRetention")
 	}

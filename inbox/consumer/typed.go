@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"reflect"
+	"slices"
 	"strings"
 
 	"github.com/postrider/postrider/internal/consumerlink"
@@ -14,11 +15,11 @@ import (
 	"github.com/postrider/postrider/outbox"
 )
 
-// Registration ties a handler to an event type; On makes one.
+// Registration ties a handler to event types. On, Handle and Ignore return one, for Types or TypesOr.
 type Registration struct {
-	eventType string
-	handle    Handler
-	err       error // a mistake that Types reports
+	types  []string
+	handle Handler
+	err    error // a mistake that Types reports
 }
 
 // On registers a handler for events of one type whose payload is JSON that fits T. A payload that
@@ -28,7 +29,7 @@ type Registration struct {
 // The relay's envelopes and JSON formats are removed first, unless T describes the wrapper itself: a struct with
 // its fields, or a map, interface or json.RawMessage that the whole value fits. Binary Avro is a permanent failure.
 func On[T any](eventType string, handle func(ctx context.Context, tx *sql.Tx, e Event, body T) error) Registration {
-	return Registration{eventType: eventType, handle: func(ctx context.Context, tx *sql.Tx, e Event) error {
+	return Registration{types: []string{eventType}, handle: func(ctx context.Context, tx *sql.Tx, e Event) error {
 		body, err := Decode[T](e)
 		if err != nil {
 			return err
@@ -43,6 +44,12 @@ func Handle[T outbox.Typed](handle func(ctx context.Context, tx *sql.Tx, e Event
 	r := On(name, handle)
 	r.err = err
 	return r
+}
+
+// Ignore registers event types that this consumer does not need. Their events are recorded as applied, without a warning.
+func Ignore(eventTypes ...string) Registration {
+	types := slices.Compact(slices.Sorted(slices.Values(eventTypes)))
+	return Registration{types: types, handle: func(context.Context, *sql.Tx, Event) error { return nil }}
 }
 
 // nameOf asks the zero value of a type for the name of its event.
@@ -66,7 +73,7 @@ func nameOf(t reflect.Type) (name string, err error) {
 func Decode[T any](e Event) (body T, err error) {
 	if e.Payload != nil {
 		if body, err = decodePayload[T](e.Payload); err != nil {
-			return body, &classed{class: ClassUndecodable, err: fmt.Errorf("decode %s: %s", e.Type, sanitise(err))}
+			return body, classify(ClassUndecodable, fmt.Errorf("decode %s: %s", e.Type, sanitise(err)))
 		}
 	}
 	return body, nil
@@ -89,33 +96,39 @@ func sanitise(err error) string {
 	return "cannot decode the payload into the handler's type"
 }
 
-// Unknown says what happens to an event of a type that no handler is registered for.
+// Unknown says what happens to an event whose type has no handler. A record with no type at all is always a permanent
+// failure, unless the type "" is registered.
 type Unknown int
 
 // The policies for unknown types.
 const (
-	// RefuseUnknown makes it a permanent failure: nothing is overlooked.
+	// RefuseUnknown makes the event a permanent failure, so it is dead-lettered at once.
 	RefuseUnknown Unknown = iota
-	// SkipUnknown takes it as applied: for topics with types that are not this service's business. A record
-	// without a type still fails, since it may be of any type.
+	// SkipUnknown records the event as applied, so a handler that is deployed later never sees it. Each type is logged once
+	// as a warning, and Hooks.Skipped counts the events. It suits another team's topic, whose types you cannot list.
 	SkipUnknown
+	// RetryUnknown makes it an ordinary failure. In a rolling deploy, the event then waits for a replica that has the
+	// handler, for as long as Options.Retry lasts. Use it with PatientRetry, and list the types to leave out with Ignore.
+	RetryUnknown
 )
 
-// Types returns a handler that picks the registration by the event's type. Of other types it makes a
-// permanent failure; TypesOr says otherwise. A wrong registration, such as a second one for a type, makes Run fail.
+// Types is TypesOr with RefuseUnknown.
 func Types(registrations ...Registration) Handler { return TypesOr(RefuseUnknown, registrations...) }
 
-// TypesOr is Types with a policy for other types.
+// TypesOr returns a handler that calls the registration for each event's type, and applies a policy to other types.
+// A wrong registration, such as a second one for a type, makes Run fail.
 func TypesOr(unknown Unknown, registrations ...Registration) Handler {
 	byType := make(map[string]Handler, len(registrations))
 	for _, r := range registrations {
 		if r.err != nil {
 			return refuser{r.err.Error()}.handle
 		}
-		if _, found := byType[r.eventType]; found {
-			return refuser{fmt.Sprintf("event type %q is registered twice", r.eventType)}.handle
+		for _, name := range r.types {
+			if _, found := byType[name]; found {
+				return refuser{fmt.Sprintf("event type %q is registered twice", name)}.handle
+			}
+			byType[name] = r.handle
 		}
-		byType[r.eventType] = r.handle
 	}
 	return func(ctx context.Context, tx *sql.Tx, e Event) error {
 		handle, found := byType[e.Type]
@@ -130,9 +143,14 @@ func TypesOr(unknown Unknown, registrations ...Registration) Handler {
 			return Permanent(errors.New("the record has no event type\n" +
 				`name its header in Options.TypeHeaders, or register a handler for the type ""`))
 		case unknown == SkipUnknown:
+			markSkipped(ctx, e)
 			return nil
 		}
-		return Permanent(fmt.Errorf("no handler for event type %q; add one, or ignore such types with TypesOr(SkipUnknown, ...)", e.Type))
+		err := fmt.Errorf("no handler for event type %q; deploy one, or list the type in consumer.Ignore", e.Type)
+		if unknown == RetryUnknown {
+			return err
+		}
+		return Permanent(err)
 	}
 }
 

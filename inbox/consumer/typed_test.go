@@ -76,7 +76,7 @@ func TestPatientRetry_LastsAboutFourteenMinutes(t *testing.T) {
 	r := Options{Retry: PatientRetry()}.withDefaults().Retry
 	var total time.Duration
 	for n := 1; n < r.Attempts; n++ {
-		total += r.wait(n)
+		total += newApplier(&Options{Retry: r}).backoff.Delay(n)
 	}
 	if total < 12*time.Minute || total > 16*time.Minute {
 		t.Errorf("the attempts take %s", total)

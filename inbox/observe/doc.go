@@ -50,6 +50,13 @@ func Join(all ...consumer.Hooks) consumer.Hooks {
 				}
 			}
 		},
+		Skipped: func(group, topic, eventType string) {
+			for _, h := range all {
+				if h.Skipped != nil {
+					h.Skipped(group, topic, eventType)
+				}
+			}
+		},
 		DeadLettered: func(group, topic string, class consumer.Class) {
 			for _, h := range all {
 				if h.DeadLettered != nil {

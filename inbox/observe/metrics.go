@@ -18,11 +18,13 @@ import (
 //	inbox_process_duration_seconds{group,topic}            histogram of handler and transaction
 //	inbox_consumer_lag{group,topic,partition}              records between the offset that may be committed and the end
 //	inbox_dead_letter_total{group,topic,class}             events that were given up
+//	inbox_skipped_total{group,topic,event_type}            events without a handler that SkipUnknown recorded as applied
 //	inbox_blocked_keys{group,topic}                        keys whose later events wait for a failed one
 type Metrics struct {
 	processed *prometheus.CounterVec
 	duration  *prometheus.HistogramVec
 	dead      *prometheus.CounterVec
+	skipped   *prometheus.CounterVec
 	blocked   *prometheus.GaugeVec
 	lag       *prometheus.Desc
 
@@ -60,6 +62,9 @@ func NewMetrics() *Metrics {
 		dead: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "inbox_dead_letter_total", Help: "Events written to the dead-letter topic, by class of failure.",
 		}, []string{"group", "topic", "class"}),
+		skipped: prometheus.NewCounterVec(prometheus.CounterOpts{
+			Name: "inbox_skipped_total", Help: "Events without a handler that SkipUnknown recorded as applied.",
+		}, []string{"group", "topic", "event_type"}),
 		blocked: prometheus.NewGaugeVec(prometheus.GaugeOpts{
 			Name: "inbox_blocked_keys", Help: "Keys whose later events wait for a failed one, up to 10,000.",
 		}, []string{"group", "topic"}),
@@ -81,6 +86,7 @@ func (m *Metrics) Hooks() consumer.Hooks {
 		DeadLettered: func(group, topic string, class consumer.Class) {
 			m.dead.WithLabelValues(group, topic, string(class)).Inc()
 		},
+		Skipped: func(group, topic, eventType string) { m.skipped.WithLabelValues(group, topic, eventType).Inc() },
 		Blocked: func(group, topic string, keys int) { m.blocked.WithLabelValues(group, topic).Set(float64(keys)) },
 		Lag: func(group, topic string, partition int32, records int64) {
 			m.mu.Lock()
@@ -95,6 +101,7 @@ func (m *Metrics) Describe(ch chan<- *prometheus.Desc) {
 	m.processed.Describe(ch)
 	m.duration.Describe(ch)
 	m.dead.Describe(ch)
+	m.skipped.Describe(ch)
 	m.blocked.Describe(ch)
 	ch <- m.lag
 }
@@ -104,6 +111,7 @@ func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 	m.processed.Collect(ch)
 	m.duration.Collect(ch)
 	m.dead.Collect(ch)
+	m.skipped.Collect(ch)
 	m.blocked.Collect(ch)
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -22,8 +22,15 @@ func (e *SetupError) Error() string { return e.Reason }
 type Pool interface {
 	// ResetPool replaces the pool's connections.
 	ResetPool()
-	// PoolIsFull reports that a request would wait for a connection.
-	PoolIsFull() bool
+	// PoolUsage returns the number of connections in use, and their limit.
+	PoolUsage() (inUse, size int)
+	// PoolID is the same for all consumers of one pool.
+	PoolID() any
+}
+
+// Beginner is a driver that sends BEGIN together with the first statement.
+type Beginner interface {
+	BeginExec(ctx context.Context, db *sql.DB, query string, args []any) (*sql.Tx, sql.Result, error)
 }
 
 // MinStall is the shortest wait that counts as a stall, however low Options.SlowHandler is. Only tests change it.

@@ -10,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/internal/consumerlink"
+	"github.com/postrider/postrider/internal/failure"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -83,7 +84,8 @@ func (c *conn) lend(ctx context.Context, run func(pgx.Tx) error) error {
 	case err != nil:
 		return err
 	case pg.IsBusy():
-		return errBusy
+		// The rollback will fail too, which must not be taken for a lost connection.
+		return &failure.Classified{Class: string(consumer.ClassRetriable), Err: errBusy}
 	case tx.ended || pg.TxStatus() == 'I':
 		return errEnded
 	}

@@ -13,10 +13,8 @@ import (
 )
 
 // New returns a consumer that runs its transactions on a service's own pool. Build its handler with [Handle] or [Handler].
-// It replaces Options.DB and Options.Dialect, and has two defaults of its own:
-//
-//   - Retry is [consumer.PatientRetry].
-//   - MaxConcurrency is three quarters of the pool's MaxConns, up to 32, which leaves the service some connections.
+// It replaces Options.DB and Options.Dialect, and Options.Retry defaults to [consumer.PatientRetry]. Unless you set
+// Options.MaxConcurrency, the consumers of one pool together leave a quarter of its connections free.
 //
 // The consumer never closes the pool. It resets it when the connections lead to a server that is read-only or silent.
 func New(pool *pgxpool.Pool, options consumer.Options) *consumer.Consumer {
@@ -25,7 +23,6 @@ func New(pool *pgxpool.Pool, options consumer.Options) *consumer.Consumer {
 	if pool != nil { // Otherwise Run reports that there is no database.
 		options.DB = sql.OpenDB(poolConnector{connector{stdlib.GetPoolConnector(pool)}, pool})
 		options.DB.SetMaxIdleConns(0) // An idle connection goes back to the pool.
-		options.MaxConcurrency = cmp.Or(options.MaxConcurrency, min(32, max(1, int(pool.Stat().MaxConns())*3/4)))
 	}
 	return consumer.New(options)
 }
@@ -47,7 +44,9 @@ type poolDriver struct {
 
 func (d poolDriver) ResetPool() { d.pool.Reset() }
 
-func (d poolDriver) PoolIsFull() bool {
+func (d poolDriver) PoolID() any { return d.pool }
+
+func (d poolDriver) PoolUsage() (inUse, size int) {
 	s := d.pool.Stat()
-	return s.AcquiredConns() >= s.MaxConns()
+	return int(s.AcquiredConns()), int(s.MaxConns())
 }

@@ -6,6 +6,8 @@ import (
 	"database/sql/driver"
 	"errors"
 	"io"
+	"net"
+	"time"
 
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
@@ -14,14 +16,15 @@ import (
 	"github.com/postrider/postrider/inbox/consumer"
 )
 
-// Open opens a database for consumer.Options.DB. It is what sql.Open("pgx", url) returns, but that a consumer's transactions
-// begin in one round trip with the note in the inbox, which spares one of four for a Handler that executes a statement. A
-// wrong url is an error; nothing connects yet.
+// Open opens a database for consumer.Options.DB, without connecting yet. Unlike sql.Open("pgx", url), it sends BEGIN together
+// with the inbox row, which saves a round trip for each event, and its TCP keepalives detect a dead host in 30 seconds.
 func Open(url string) (*sql.DB, error) {
 	config, err := pgx.ParseConfig(url)
 	if err != nil {
 		return nil, err
 	}
+	keepAlive := net.KeepAliveConfig{Enable: true, Idle: 15 * time.Second, Interval: 5 * time.Second, Count: 3}
+	config.DialFunc = (&net.Dialer{Timeout: config.ConnectTimeout, KeepAliveConfig: keepAlive}).DialContext
 	return sql.OpenDB(Connector(stdlib.GetConnector(*config))), nil
 }
 
@@ -64,12 +67,12 @@ type opening struct {
 
 type openingKey struct{}
 
-// BeginWith begins a transaction with a statement, and returns what that did.
-func (beginner) BeginWith(ctx context.Context, db *sql.DB, first consumer.Statement) (*sql.Tx, sql.Result, error) {
-	o := &opening{Statement: first}
+// BeginExec begins a transaction with a statement, and returns what that did.
+func (beginner) BeginExec(ctx context.Context, db *sql.DB, query string, args []any) (*sql.Tx, sql.Result, error) {
+	o := &opening{Statement: consumer.Statement{Query: query, Args: args}}
 	tx, err := db.BeginTx(context.WithValue(ctx, openingKey{}, o), nil)
 	if err == nil && o.result == nil { // the connection is not one of Connector's
-		o.result, err = tx.ExecContext(ctx, first.Query, first.Args...)
+		o.result, err = tx.ExecContext(ctx, query, args...)
 	}
 	return tx, o.result, err
 }

@@ -35,8 +35,9 @@ func databaseSleep(_ *libc.TLS, _ uintptr, microseconds int32) int32 {
 
 // base is one process's way to the database.
 type base struct {
-	w    *world
-	dead atomic.Bool
+	w      *world
+	dead   atomic.Bool
+	exited <-chan struct{}
 }
 
 var errBroken = errors.New("the connection to the database broke")
@@ -82,7 +83,7 @@ func (s *session) BeginTx(ctx context.Context, opts driver.TxOptions) (driver.Tx
 	if err != nil {
 		return nil, err
 	}
-	return &transaction{tx, s}, nil
+	return &transaction{tx, s, ctx}, nil
 }
 
 func (s *session) Ping(context.Context) error {
@@ -95,10 +96,17 @@ func (s *session) Ping(context.Context) error {
 // transaction is one whose commit may fail, or succeed and look as if it had failed.
 type transaction struct {
 	driver.Tx
-	s *session
+	s   *session
+	ctx context.Context
 }
 
 func (t *transaction) Commit() error {
+	w := t.s.b.w
+	if w.draw(w.commitRate/4) && t.ctx.Err() == nil { // The server waits for its standby, for longer than a batch or a rebalance may take.
+		if sleepOr(6*time.Second, t.s.b.exited); t.ctx.Err() != nil {
+			w.fail("P5: a COMMIT was canceled on a live server: %v", context.Cause(t.ctx))
+		}
+	}
 	if t.s.fails() {
 		_ = t.Tx.Rollback()
 		return errBroken
@@ -106,7 +114,14 @@ func (t *transaction) Commit() error {
 	if err := t.Tx.Commit(); err != nil {
 		return err
 	}
-	if t.s.fails() {
+	if w.pool != 1 && w.draw(w.commitRate/4) { // The connection goes silent. Only a probe on another one can tell.
+		select {
+		case <-t.ctx.Done():
+		case <-t.s.b.exited:
+		}
+		return errBroken
+	}
+	if t.s.fails() || w.draw(w.commitRate) {
 		return errBroken
 	}
 	return nil

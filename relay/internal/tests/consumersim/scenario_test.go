@@ -12,6 +12,7 @@ import (
 
 // scenario is what a seed draws.
 type scenario struct {
+	deployment
 	seed       uint64
 	partitions int32
 	keys       int
@@ -90,5 +91,6 @@ func newScenario(seed uint64) scenario {
 		}
 		s.trouble[eventID(n)] = t
 	}
+	s.deployment = newDeployment(s)
 	return s
 }

@@ -93,9 +93,11 @@ func (w *world) produce() {
 		key := fmt.Sprintf("k%d", w.number(w.keys))
 		r := &kgo.Record{
 			Topic: topic, Key: []byte(key), Value: []byte(strconv.Itoa(seq[key])),
-			Headers: []kgo.RecordHeader{{Key: "event_id", Value: []byte(eventID(n))}},
+			Headers: []kgo.RecordHeader{{Key: "event_id", Value: []byte(eventID(n))}, {Key: "event_type", Value: []byte(w.types[eventID(n)])}},
 		}
-		seq[key]++
+		if w.types[eventID(n)] != ignoredType {
+			seq[key]++
+		}
 		written = append(written, r)
 		write(r)
 		if n%(w.events/(w.repeats+1)+1) == 5 {
@@ -111,7 +113,7 @@ func (w *world) slot(i int) *process {
 		p := w.launch(i, life)
 		time.Sleep(time.Duration(w.number(int(w.span / 2))))
 		switch {
-		case time.Since(w.start) > w.span:
+		case time.Since(w.start) > w.span && p.upgraded:
 			return p
 		case w.number(2) == 0:
 			p.kill()
@@ -195,6 +197,7 @@ func (w *world) settle() {
 			w.fail("P5: %d events stay parked after everything was replayed", parked)
 			return
 		}
+		w.repaired.Store(true)
 		w.replay(replayed)
 	}
 }
@@ -263,7 +266,10 @@ func (w *world) check() {
 	}
 	require.NoError(w.t, rows.Err())
 	for n := range w.events {
-		if seen[eventID(n)] == 0 && !w.stuck {
+		switch ignored := w.types[eventID(n)] == ignoredType; {
+		case ignored && seen[eventID(n)] > 0:
+			w.fail("P5: event %s was to be ignored", eventID(n))
+		case !ignored && seen[eventID(n)] == 0 && !w.stuck:
 			w.fail("P5: event %s is missing", eventID(n))
 		}
 	}

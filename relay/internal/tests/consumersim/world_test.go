@@ -49,6 +49,7 @@ type world struct {
 	admin     *kadm.Client
 	lingering sync.WaitGroup
 	calm      atomic.Bool // no faults any more
+	repaired  atomic.Bool // The handlers accept poison events.
 	checked   []int64     // by partition: up to where the group's offset was compared with the database
 	stuck     bool        // the coordinator, at the end
 
@@ -152,7 +153,7 @@ func (w *world) save() {
 	name := filepath.Join(os.TempDir(), fmt.Sprintf("consumersim-%d.log", w.seed))
 	if err := os.WriteFile(name, w.journal.Bytes(), 0o600); err == nil {
 		s := w.scenario
-		s.trouble = nil
+		s.trouble, s.types = nil, nil
 		w.t.Logf("what happened stands in %s; %+v", name, s)
 	}
 }
@@ -221,6 +222,8 @@ type process struct {
 	db   *sql.DB
 	stop context.CancelFunc
 	done chan struct{}
+
+	upgraded bool
 }
 
 func (w *world) launch(slot, life int) *process {
@@ -228,8 +231,10 @@ func (w *world) launch(slot, life int) *process {
 		name: fmt.Sprintf("c%d.%d", slot, life), w: w, link: &link{w: w, open: map[*conn]bool{}}, done: make(chan struct{}),
 	}
 	p.db, p.base = w.open()
+	p.db.SetMaxOpenConns(w.pool)
+	p.base.exited, p.upgraded = p.done, time.Since(w.start) >= w.deployAt
 	o := consumer.Options{
-		Group: group, Topics: []string{topic}, DB: p.db, Dialect: outbox.SQLite, Handler: p.handle,
+		Group: group, Topics: []string{topic}, DB: p.db, Dialect: outbox.SQLite, Handler: p.handleByType,
 		Kafka: []kgo.Opt{
 			kgo.SeedBrokers(seedAddress), kgo.Dialer(p.link.dial), kgo.DisableClientMetrics(), kgo.ClientID(p.name),
 			kgo.SessionTimeout(w.session), kgo.HeartbeatInterval(w.session / 5), kgo.RequestTimeoutOverhead(time.Second),
@@ -245,11 +250,14 @@ func (w *world) launch(slot, life int) *process {
 			return a
 		}})),
 	}
+	if len(w.poison) > 0 {
+		o.HandlerTimeout, o.TimeoutGrace = handlerTimeout, timeoutGrace
+	}
 	if w.atOnce {
 		o.Handler, o.BatchHandler = nil, p.handleAll
 	}
 	if w.statements {
-		o.Handler, o.StatementHandler, o.Pipeline = nil, p.want, pipeline
+		o.Handler, o.StatementHandler, o.Pipeline = nil, p.wantByType, pipeline
 	}
 	for n := range w.retries {
 		o.RetryTopics = append(o.RetryTopics, consumer.RetryTopic{Delay: time.Duration(n+1) * 300 * time.Millisecond})
@@ -292,7 +300,7 @@ var errNotYet = errors.New("not yet")
 
 func (p *process) handleAll(ctx context.Context, tx *sql.Tx, events []consumer.Event) error {
 	for _, e := range events {
-		if err := p.handle(ctx, tx, e); err != nil {
+		if err := p.handleByType(ctx, tx, e); err != nil {
 			return err
 		}
 	}

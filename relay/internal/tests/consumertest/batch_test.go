@@ -13,7 +13,7 @@ import (
 )
 
 // TestConsumer_BatchLosesOnlyTheEventThatFails holds that several events of one transaction cost each
-// other nothing: the failing one is rolled back to its savepoint with its note in the inbox, though its
+// other nothing: the failing one is rolled back with its inbox row, though its
 // handler has written already, its key goes after it, and the rest commits.
 func TestConsumer_BatchLosesOnlyTheEventThatFails(t *testing.T) {
 	t.Parallel()

@@ -17,6 +17,7 @@ import (
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/inbox/consumer/consumerpgx"
+	"github.com/postrider/postrider/internal/consumerlink"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -99,9 +100,9 @@ func TestOpen_BeginWith(t *testing.T) {
 		require.NoError(t, conn.Close())
 		db := w.db
 		db.SetMaxOpenConns(1)
-		begins := db.Driver().(interface {
-			BeginWith(ctx context.Context, db *sql.DB, first consumer.Statement) (*sql.Tx, sql.Result, error)
-		})
+		beginWith := func(ctx context.Context, db *sql.DB, first consumer.Statement) (*sql.Tx, sql.Result, error) {
+			return db.Driver().(consumerlink.Beginner).BeginExec(ctx, db, first.Query, first.Args)
+		}
 		backend := func() (pid int) {
 			require.NoError(t, db.QueryRow("SELECT pg_backend_pid()").Scan(&pid))
 			return pid
@@ -109,7 +110,7 @@ func TestOpen_BeginWith(t *testing.T) {
 		effect := w.effect(consumer.Event{ID: "e-1"})
 
 		first := backend()
-		tx, result, err := begins.BeginWith(t.Context(), db, effect)
+		tx, result, err := beginWith(t.Context(), db, effect)
 		require.NoError(t, err)
 		rows, err := result.RowsAffected()
 		require.NoError(t, err)
@@ -117,29 +118,29 @@ func TestOpen_BeginWith(t *testing.T) {
 		require.NoError(t, tx.Rollback())
 		require.Zero(t, w.count("SELECT count(*) FROM effects"))
 
-		_, _, err = begins.BeginWith(t.Context(), db, consumer.Statement{Query: "SELECT 1/$1::int", Args: []any{0}})
+		_, _, err = beginWith(t.Context(), db, consumer.Statement{Query: "SELECT 1/$1::int", Args: []any{0}})
 		require.ErrorContains(t, err, "division by zero")
 		require.Equal(t, first, backend(), "the connection is kept")
 
-		tx, _, err = begins.BeginWith(t.Context(), db, consumer.Statement{Query: "INSERT INTO accounts VALUES (1, 2)"})
+		tx, _, err = beginWith(t.Context(), db, consumer.Statement{Query: "INSERT INTO accounts VALUES (1, 2)"})
 		require.NoError(t, err)
 		require.ErrorContains(t, tx.Commit(), "foreign key")
 		require.Equal(t, first, backend(), "the connection is kept")
 
 		ctx, cancel := context.WithTimeout(t.Context(), 100*time.Millisecond)
-		_, _, err = begins.BeginWith(ctx, db, consumer.Statement{Query: "SELECT pg_sleep(30)"})
+		_, _, err = beginWith(ctx, db, consumer.Statement{Query: "SELECT pg_sleep(30)"})
 		cancel()
 		require.ErrorIs(t, err, context.DeadlineExceeded)
 
 		ctx, cancel = context.WithCancel(t.Context())
-		tx, _, err = begins.BeginWith(ctx, db, effect)
+		tx, _, err = beginWith(ctx, db, effect)
 		require.NoError(t, err)
 		cancel()
 		require.Error(t, tx.Commit())
 		require.Positive(t, backend(), "the only connection is free again")
 		require.Zero(t, w.count("SELECT count(*) FROM effects"))
 
-		tx, _, err = begins.BeginWith(t.Context(), db, effect)
+		tx, _, err = beginWith(t.Context(), db, effect)
 		require.NoError(t, err)
 		_, err = tx.Exec("INSERT INTO accounts VALUES (1, 1)")
 		require.NoError(t, err)

@@ -90,6 +90,8 @@ type wire struct {
 	db    *sql.DB
 	mu    sync.Mutex
 	links map[net.Conn]struct{}
+
+	upstream, muted sync.Map // sets of connections to the server
 }
 
 func (w *world) overAWire(s server) *wire {
@@ -117,9 +119,14 @@ func (w *world) overAWire(s server) *wire {
 				continue
 			}
 			l.add(client, server)
+			l.upstream.Store(server, true)
 			carry := func(to, from net.Conn) {
 				_, _ = io.Copy(to, from)
-				_, _ = to.Close(), from.Close()
+				if _, muted := l.muted.Load(server); !muted {
+					_, _ = to.Close(), from.Close()
+				} else if from == client {
+					_, _ = io.Copy(io.Discard, client)
+				}
 			}
 			all.Go(func() { carry(server, client) })
 			all.Go(func() { carry(client, server) })
@@ -145,5 +152,13 @@ func (l *wire) cut() {
 			continue
 		}
 		delete(l.links, c)
+	}
+}
+
+// mute ends the open connections for the server, but leaves their clients without an answer, as a failover can.
+func (l *wire) mute() {
+	for server := range l.upstream.Range {
+		l.muted.Store(server, true)
+		server.(net.Conn).Close()
 	}
 }

@@ -75,7 +75,21 @@ func (c *doorConn) BeginTx(ctx context.Context, opts driver.TxOptions) (driver.T
 	if c.d.closed() {
 		return nil, driver.ErrBadConn
 	}
-	return c.Conn.(driver.ConnBeginTx).BeginTx(ctx, opts)
+	tx, err := c.Conn.(driver.ConnBeginTx).BeginTx(ctx, opts)
+	return doorTx{tx, c.d}, err
+}
+
+// doorTx gets no answer to its ROLLBACK while the door is shut, as on a real connection.
+type doorTx struct {
+	driver.Tx
+	d *door
+}
+
+func (t doorTx) Rollback() error {
+	if err := t.Tx.Rollback(); !t.d.closed() {
+		return err
+	}
+	return driver.ErrBadConn
 }
 
 func (c *doorConn) Ping(context.Context) error {

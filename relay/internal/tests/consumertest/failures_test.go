@@ -71,7 +71,7 @@ func TestConsumer_HoldKeepsTheKeyWaiting(t *testing.T) {
 	w.await("held for long", func() bool { return f.tried("e-0-2") > 5 && len(w.effects("b")) == 5 })
 	require.Equal(t, []string{"0"}, w.effects("a"))
 	require.Equal(t, int64(2), w.committed(w.topic, 0))
-	require.ErrorContains(t, r.Ready(), "e-0-2 at orders-0 offset 2 is held")
+	require.ErrorContains(t, r.Ready(), `"e-0-2" at orders-0 offset 2 is held`)
 	f.heal()
 	w.await("healed", func() bool { return w.committed(w.topic, 0) == 10 })
 	require.NoError(t, r.Ready())

@@ -279,6 +279,11 @@ func (w *world) recreate(topic string, partitions int32) {
 	w.t.Helper()
 	_, err := w.admin.DeleteTopic(w.t.Context(), topic)
 	require.NoError(w.t, err)
+	// The broker learns of the deletion after the controller, and until then the old topic would pass for the new one.
+	w.await("the deletion", func() bool {
+		topics, err := w.admin.ListTopics(w.t.Context())
+		return err == nil && !topics.Has(topic)
+	})
 	testtopic.Create(w.t, w.admin, topic, partitions, nil)
 	w.client = w.newClient()
 }

@@ -98,7 +98,7 @@ func TestDeliver_ReturnsTheHandlersErrorAndLeavesNothing(t *testing.T) {
 		}))
 	}))
 	require.ErrorIs(t, consumertest.Deliver(t, c, placed{No: "1"}), refused)
-	require.ErrorContains(t, consumertest.Deliver(t, c, billed{No: "1"}), "SkipUnknown")
+	require.ErrorContains(t, consumertest.Deliver(t, c, billed{No: "1"}), "consumer.Ignore")
 	require.Empty(t, w.effects(""))
 	require.Zero(t, w.count("SELECT count(*) FROM inbox_events"))
 }

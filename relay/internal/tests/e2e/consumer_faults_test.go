@@ -50,11 +50,12 @@ func (r *rig) setting(variable, fallback string) string {
 	return fallback
 }
 
+func countingUpdate(e consumer.Event) string {
+	return fmt.Sprintf("UPDATE counters SET calls = calls + 1, n = CASE WHEN n = %s THEN n + 1 ELSE n END WHERE k = '%s'", e.Payload, e.Key)
+}
+
 // startCounting runs a consumer on the addresses that a relay would get. Any failure that counts would be a dead letter.
-func (r *rig) startCounting(onPool bool) *faultedConsumer {
-	update := func(e consumer.Event) string {
-		return fmt.Sprintf("UPDATE counters SET calls = calls + 1, n = CASE WHEN n = %s THEN n + 1 ELSE n END WHERE k = '%s'", e.Payload, e.Key)
-	}
+func (r *rig) startCounting(onPool bool, changes ...func(*consumer.Options)) *faultedConsumer {
 	address := r.setting("POSTRIDER_DATABASE_URL", r.url)
 	if u, err := url.Parse(address); r.isPostgres() && assert.NoError(r.t, err) {
 		query := u.Query()
@@ -69,24 +70,28 @@ func (r *rig) startCounting(onPool bool) *faultedConsumer {
 	}
 	o.Hooks.DeadLettered = func(string, string, consumer.Class) { r.t.Error("a good event was dead-lettered") }
 	c := &faultedConsumer{rig: r}
+	build := consumer.New
 	if onPool {
 		pool, err := pgxpool.New(context.Background(), address)
 		require.NoError(r.t, err)
 		r.t.Cleanup(pool.Close)
 		o.Handler = consumerpgx.Handler(func(ctx context.Context, tx pgx.Tx, e consumer.Event) error {
-			_, err := tx.Exec(ctx, update(e))
+			_, err := tx.Exec(ctx, countingUpdate(e))
 			return err
 		})
-		c.Consumer = consumerpgx.New(pool, o)
+		build = func(o consumer.Options) *consumer.Consumer { return consumerpgx.New(pool, o) }
 	} else {
 		o.DB = openDB(r.t, address)
 		o.DB.SetMaxIdleConns(32)
 		o.Handler = func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {
-			_, err := tx.ExecContext(ctx, update(e))
+			_, err := tx.ExecContext(ctx, countingUpdate(e))
 			return err
 		}
-		c.Consumer = consumer.New(o)
 	}
+	for _, change := range changes {
+		change(&o)
+	}
+	c.Consumer = build(o)
 	var err error
 	c.producer, err = kgo.NewClient(kgo.SeedBrokers(r.brokers))
 	require.NoError(r.t, err)

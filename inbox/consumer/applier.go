@@ -1,0 +1,114 @@
+package consumer
+
+import (
+	"slices"
+	"sync/atomic"
+	"time"
+
+	"github.com/postrider/postrider/inbox/consumer/internal/health"
+	"github.com/postrider/postrider/inbox/consumer/internal/keyqueue"
+	"github.com/postrider/postrider/inbox/consumer/internal/member"
+	"github.com/postrider/postrider/inbox/consumer/internal/txn"
+	"github.com/postrider/postrider/internal/consumerlink"
+	"github.com/postrider/postrider/internal/failure"
+)
+
+// applier turns the member's records into transactions (attempt.go), and acts on how they end (outcome.go).
+//
+// # Invariants
+//
+//  1. An item is done only after a confirmed COMMIT, or once its copy is both in another topic and in the parked table.
+//  2. Only an attempt with one event can count against that event. A batch that fails is split instead.
+//  3. failure.Decide alone says what an error means.
+//  4. After a COMMIT with an unknown outcome, finding the inbox row is not enough: that transaction must write too.
+type applier struct {
+	*Options
+	member  *member.Member
+	pool    *txn.Pool
+	health  health.Board
+	backoff keyqueue.Backoff
+	parked  parkedTable
+	skipped skippedTypes
+
+	duplicates atomic.Bool // The last transaction met a duplicate, so a pipeline would probably fail.
+}
+
+func newApplier(o *Options) *applier {
+	a := &applier{Options: o, parked: newParkedTable(o.Dialect, o.ParkedTable),
+		backoff: keyqueue.Backoff{Initial: o.Retry.Initial, Max: o.Retry.Max, Factor: o.Retry.Factor, Jitter: o.Retry.Jitter}}
+	a.pool = txn.NewPool(txn.Config{DB: o.DB, Dialect: o.Dialect, TxOptions: o.TxOptions, MaxConcurrency: o.MaxConcurrency,
+		StallAfter: max(o.SlowHandler, consumerlink.MinStall), Health: &a.health, Log: o.Logger})
+	return a
+}
+
+func (a *applier) Acquire(stop <-chan struct{}) (release func()) { return a.pool.Acquire(stop) }
+
+// Admit keeps copies out of batches, and delays those of a retry topic.
+func (a *applier) Admit(it *keyqueue.Item) {
+	it.Solo = a.isOwnTopic(it.Record.Topic)
+	if stage := a.retryStage(it.Record.Topic); stage >= 0 {
+		// The record's timestamp may be from a clock that is ahead, so the wait is never longer than the delay.
+		due := time.Now().Add(a.RetryTopics[stage].Delay - max(0, time.Since(it.Record.Timestamp)))
+		if follows(it.Record) { // It has not failed itself, so it can run as soon as its key is free.
+			it.State = &tries{followUntil: due}
+		} else {
+			it.Due = due
+		}
+	}
+}
+
+// Apply makes one attempt at the events that can share it. The others go back to their queues.
+func (a *applier) Apply(runs []member.Run) {
+	var b batch
+	for _, r := range runs {
+		for _, it := range r.Items {
+			j := a.read(r.From, it)
+			if (len(runs) > 1 || len(r.Items) > 1) && (j.invalid != nil || a.mayBeParked(j)) {
+				it.Solo = true
+				break
+			}
+			b = append(b, j)
+		}
+	}
+	began := time.Now()
+	switch {
+	case len(b) == 0:
+	case len(b) > 1:
+		result := a.attempt(b, len(runs) > 1)
+		a.concludeBatch(b, result, time.Since(began)/time.Duration(len(b)))
+	case b[0].copy != nil && !a.withdrawCopy(b[0]):
+		a.forward(b[0])
+	default:
+		result := a.attempt(b, false)
+		a.conclude(b[0], result, time.Since(began))
+	}
+}
+
+// concludeBatch finishes the events that have committed. Each of the others gets a transaction of its own next.
+func (a *applier) concludeBatch(b batch, result failure.Attempt, took time.Duration) {
+	var action failure.Action
+	if result.Err != nil {
+		action, _ = failure.Decide(result, failure.History{}, time.Now(), a.TimeoutGrace)
+		a.Logger.Debug("batch failed; retrying its events one at a time", "events", len(b), "error", result.Err)
+	}
+	for _, j := range b {
+		switch {
+		case j.committed:
+			a.succeed(j, took)
+		case j.handlerFailed && action == failure.Delay:
+			a.conclude(j, result, took)
+		case action != failure.Requeue:
+			j.item.Solo = true
+		}
+	}
+}
+
+// retryStage returns a topic's index in RetryTopics, or -1.
+func (o *Options) retryStage(topic string) int {
+	return slices.IndexFunc(o.RetryTopics, func(r RetryTopic) bool { return r.Topic == topic })
+}
+
+// isOwnTopic reports whether a topic holds copies: it is one of the group's retry topics, or its replay topic.
+func (o *Options) isOwnTopic(topic string) bool {
+	return topic == o.replayTopic() || o.retryStage(topic) >= 0
+}

@@ -1,0 +1,225 @@
+package consumer
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"runtime/debug"
+	"slices"
+	"time"
+
+	"github.com/postrider/postrider/inbox"
+	"github.com/postrider/postrider/inbox/consumer/internal/txn"
+	"github.com/postrider/postrider/inbox/consumer/internal/wait"
+	"github.com/postrider/postrider/internal/failure"
+	"github.com/postrider/postrider/outbox"
+)
+
+var errSlowInBatch = errors.New("an event has held up the other keys of its batch")
+
+// attempt is one try at one or more events, in one transaction. Only a pipeline may use one for each.
+type attempt struct {
+	*applier
+	tx    *txn.Tx
+	jobs  batch
+	limit time.Duration // How long one event may hold up other keys, or zero if there are none.
+	slow  *time.Timer   // It enforces the limit.
+}
+
+// attempt applies events, and marks the jobs that it has committed.
+func (a *applier) attempt(b batch, severalKeys bool) failure.Attempt {
+	return a.pool.Run(b[0].from.Ctx, rowLocks{a, b}, func(ctx context.Context, tx *txn.Tx) error {
+		t := &attempt{applier: a, tx: tx, jobs: b}
+		if len(b) == 1 { // The span of a single event covers its whole transaction.
+			return a.Hooks.observe(ctx, b, t.run)
+		}
+		for i, j := range b[1:] {
+			if j.from != b[i].from {
+				defer context.AfterFunc(j.from.Ctx, func() { tx.Abort(context.Canceled) })()
+			}
+		}
+		if severalKeys && a.BatchHandler == nil { // A BatchHandler's time belongs to no single event.
+			t.limit = a.pool.StallAfter / 6
+			t.slow = time.AfterFunc(t.limit, func() { tx.Abort(errSlowInBatch) })
+			defer t.slow.Stop()
+		}
+		return t.run(ctx)
+	})
+}
+
+func (t *attempt) run(ctx context.Context) error {
+	if len(t.jobs) == 1 {
+		if parked, err := t.checkParking(ctx, t.jobs[0]); parked || err != nil {
+			return err
+		}
+	}
+	// A pipeline's error names neither the event nor the step, so the same work is then repeated statement by statement.
+	err := t.pipeline(ctx)
+	if err == nil || errors.As(err, new(*failure.RetryAfter)) || len(t.jobs) > t.Batch {
+		return err
+	}
+	if err := t.apply(ctx); err != nil {
+		return err
+	}
+	if err := t.confirm(ctx); err != nil {
+		return err
+	}
+	if err := t.tx.Commit(); err != nil {
+		t.record(0, err)
+		return err
+	}
+	t.record(len(t.jobs), nil)
+	t.duplicates.Store(slices.ContainsFunc(t.jobs, func(j *job) bool { return !j.fresh }))
+	return nil
+}
+
+// record marks the first jobs as committed. If err leaves the outcome of the others unknown, they are in doubt.
+func (t *attempt) record(committed int, err error) {
+	unknown := err != nil && t.tx.Outcome(err).MayHaveCommitted()
+	for i, j := range t.jobs {
+		j.committed, j.inDoubt = i < committed, j.inDoubt || unknown
+	}
+}
+
+// apply deduplicates the events, and runs the handler for those that are new.
+func (t *attempt) apply(ctx context.Context) error {
+	if j := t.jobs[0]; j.wasParked {
+		if err := t.unpark(ctx, j); err != nil || j.discard || j.release {
+			return err
+		}
+	}
+	if len(t.jobs) == 1 {
+		return t.applyOne(ctx, t.jobs)
+	}
+	if err := t.tx.Begin(ctx); err != nil {
+		return err
+	}
+	todo, perCall, step := t.jobs, 1, t.applyOne
+	if taker, ok := t.Fence.(inbox.Taker); ok { // One statement deduplicates them all.
+		fresh, err := taker.Take(ctx, t.tx.SQL, t.jobs.records())
+		if err != nil {
+			return fmt.Errorf("deduplicate events: %w", err)
+		}
+		if todo, step = t.jobs.keepFresh(fresh), t.handle; t.BatchHandler != nil {
+			perCall = t.Batch
+		}
+	}
+	for b := range slices.Chunk(todo, perCall) {
+		if t.slow != nil {
+			t.slow.Reset(t.limit)
+		}
+		if err := t.Hooks.observe(ctx, b, func(ctx context.Context) error { return step(ctx, b) }); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+// applyOne lets the fence decide whether the handler runs for a single event.
+func (t *attempt) applyOne(ctx context.Context, one batch) (err error) {
+	j := one[0]
+	if j.fresh = !j.hasID(); j.fresh {
+		return t.handle(ctx, one)
+	}
+	var tx outbox.Tx = t.tx
+	switch t.Fence.(type) {
+	case *inbox.Inbox, *inbox.BusinessKey, *inbox.Watermark:
+	default: // A user's own fence may expect a *sql.Tx.
+		if err := t.tx.Begin(ctx); err != nil {
+			return err
+		}
+		tx = t.tx.SQL
+	}
+	j.fresh, err = t.Fence.Apply(ctx, tx, j.record, func(ctx context.Context) error {
+		j.unapplied = true
+		return t.handle(ctx, one)
+	})
+	return err
+}
+
+// handle calls whichever kind of handler the consumer has. Only a BatchHandler is given more than one event.
+func (t *attempt) handle(ctx context.Context, b batch) error {
+	if err := t.tx.Begin(ctx); err != nil {
+		return err
+	}
+	t.tx.Enter(failure.Handler)
+	err := t.guard(context.WithValue(ctx, batchKey{}, b), b[0], func(ctx context.Context) error {
+		events, err := t.decrypted(b)
+		switch {
+		case err != nil:
+			return err
+		case t.BatchHandler != nil:
+			return t.BatchHandler(ctx, t.tx.SQL, events)
+		case t.StatementHandler != nil:
+			return t.StatementHandler.execute(ctx, t.tx.SQL, events[0])
+		}
+		return t.Handler(ctx, t.tx.SQL, events[0])
+	})
+	// After an error the phase stays, so the error is the handler's whatever its type, and however a fence wraps it.
+	if b[0].handlerFailed = err != nil && len(b) == 1; err == nil {
+		t.tx.Enter(failure.Own)
+	}
+	return err
+}
+
+// guard runs the user's code under HandlerTimeout, and turns a panic into an error.
+func (a *applier) guard(ctx context.Context, first *job, f func(context.Context) error) (err error) {
+	if a.HandlerTimeout > 0 {
+		var cancel context.CancelFunc
+		cause := fmt.Errorf("%w (%s): %w", failure.ErrHandlerTimeout, a.HandlerTimeout, context.DeadlineExceeded)
+		ctx, cancel = context.WithTimeoutCause(ctx, a.HandlerTimeout, cause)
+		defer cancel()
+	}
+	defer wait.AfterFunc(a.SlowHandler, func() {
+		a.log(first).Warn("slow handler; other keys in its partition continue, but a rebalance would wait for it",
+			"after", a.SlowHandler, "rebalance_waits", a.RevokeTimeout, "setting", "Options.SlowHandler, RevokeTimeout, HandlerTimeout")
+	})()
+	defer recoverInto(&err)
+	if err = f(ctx); err != nil && ctx.Err() != nil {
+		err = fmt.Errorf("%w: %w", context.Cause(ctx), err)
+	}
+	return err
+}
+
+func recoverInto(err *error) {
+	if caught := recover(); caught != nil {
+		*err = &failure.Classified{Class: string(ClassPanic), Err: fmt.Errorf("handler panicked: %v", caught), Stack: string(debug.Stack())}
+	}
+}
+
+// confirm makes a transaction write if it has found the inbox row of an event that is in doubt. That row may exist only on
+// the primary, and PostgreSQL waits for its standby only in a transaction that wrote. An INSERT that violates the key is such
+// a write, needs no other privilege, and leaves nothing behind. The other fences write for every duplicate anyway.
+func (t *attempt) confirm(ctx context.Context) error {
+	i := slices.IndexFunc(t.jobs, func(j *job) bool { return j.inDoubt && !j.fresh })
+	fence, ok := t.Fence.(claimer)
+	if i < 0 || !ok || t.Dialect != outbox.Postgres {
+		return nil
+	}
+	return t.undone(ctx, func() (err error) {
+		if claim := fence.Claim(t.jobs[i : i+1].records()); len(claim) > 0 {
+			if _, err = t.tx.ExecContext(ctx, claim[0].Query, claim[0].Args...); failure.HasSQLState(err, "23505") {
+				return nil
+			}
+		}
+		return err
+	})
+}
+
+// undone runs statements for their result, and then rolls them back.
+func (t *attempt) undone(ctx context.Context, f func() error) error {
+	if err := t.exec(ctx, "set savepoint", "SAVEPOINT postrider_event"); err != nil {
+		return err
+	}
+	if err := f(); err != nil {
+		return fmt.Errorf("check whether the event was applied: %w", err)
+	}
+	return t.exec(ctx, "roll back to savepoint", "ROLLBACK TO SAVEPOINT postrider_event")
+}
+
+func (t *attempt) exec(ctx context.Context, purpose, query string, args ...any) error {
+	if _, err := t.tx.ExecContext(ctx, query, args...); err != nil {
+		return fmt.Errorf("%s: %w", purpose, err)
+	}
+	return nil
+}

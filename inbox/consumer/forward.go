@@ -1,0 +1,129 @@
+package consumer
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/postrider/postrider/inbox"
+	"github.com/postrider/postrider/inbox/consumer/internal/member"
+	"github.com/postrider/postrider/inbox/consumer/internal/txn"
+	"github.com/postrider/postrider/internal/copytopic"
+	"github.com/postrider/postrider/internal/shellquote"
+)
+
+const maxReason = 1 << 10
+
+// pendingCopy is a failed event on its way to a retry topic or to the dead-letter topic.
+type pendingCopy struct {
+	member.Write
+	cause  error
+	took   time.Duration // The duration of its last attempt.
+	parked bool          // Its row is in the parked table.
+}
+
+// newCopy copies the record, with headers that describe its failure, for the next topic.
+func (a *applier) newCopy(j *job, cause error, took time.Duration) *pendingCopy {
+	e, r, class, reason := j.event, j.item.Record, classOf(cause), cause.Error()
+	topic, stage := a.DeadLetterTopic, a.retryStage(r.Topic)+1
+	if stage < len(a.RetryTopics) && r.Topic != a.replayTopic() && (!IsPermanent(cause) || class == ClassBehind) {
+		topic = a.RetryTopics[stage].Topic
+	}
+	if len(reason) > maxReason {
+		reason = strings.ToValidUTF8(reason[:maxReason], "")
+	}
+	stamp := func(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z07:00") }
+	headers := slices.DeleteFunc(slices.Clone(r.Headers), func(h kgo.RecordHeader) bool { return describesCopy(h.Key) })
+	for _, h := range [][2]string{
+		{HeaderGroup, a.Group}, {HeaderTopic, e.Topic},
+		{HeaderPartition, strconv.Itoa(int(e.Partition))}, {HeaderOffset, strconv.FormatInt(e.Offset, 10)},
+		{HeaderEventID, j.id}, {HeaderClass, string(class)}, {HeaderReason, reason}, {HeaderAttempts, strconv.Itoa(j.past + j.failures)},
+		{HeaderFirst, stamp(cmp.Or(j.pastFailure, j.firstFailure))}, {HeaderLast, stamp(time.Now())}, {copytopic.HeaderTime, stamp(j.originTime)},
+	} {
+		headers = append(headers, kgo.RecordHeader{Key: h[0], Value: []byte(h[1])})
+	}
+	if j.unapplied && !errors.Is(cause, inbox.ErrBeforeHorizon) {
+		headers = append(headers, kgo.RecordHeader{Key: copytopic.HeaderUnapplied, Value: []byte("1")})
+	}
+	record := &kgo.Record{Topic: topic, Key: r.Key, Value: r.Value, Headers: headers}
+	return &pendingCopy{Write: member.Write{Record: record}, cause: cause, took: took}
+}
+
+// forward writes an event's copy and then parks it. A row without a copy would lose the event, whereas a copy without a row
+// is at worst written twice.
+//
+// If the fence cannot tell that the copy was applied meanwhile, a late row would block the key for ever. The row then comes
+// first, and a redelivered event is handled again although it has one.
+func (a *applier) forward(j *job) {
+	c, to := j.copy, j.copy.Record.Topic
+	if !a.remembers(j) && !a.park(j) {
+		return
+	}
+	if err := a.member.Produce(j.from.Ctx, &c.Write); err != nil {
+		j.waits++
+		j.item.Due = time.Now().Add(a.backoff.Pause(j.waits))
+		if j.from.Ctx.Err() == nil && a.health.ReportWait(j.from.Ctx, &j.waiting, "writes to "+to, err) {
+			a.log(j).Error("cannot forward failed event; its key is blocked until the write succeeds", "to", to, "error", err)
+		}
+		return
+	}
+	if !a.park(j) {
+		return
+	}
+	j.finish()
+	log := a.logAttempt(j, j.past+j.failures).With("to", to, "class", classOf(c.cause), "error", c.cause)
+	if to != a.DeadLetterTopic {
+		a.Hooks.handled(a.Group, j.event.Topic, ResultRetry, c.took)
+		log.Warn("event failed; moved to a retry topic")
+		return
+	}
+	if a.Hooks.handled(a.Group, j.event.Topic, ResultDead, c.took); a.Hooks.DeadLettered != nil {
+		a.Hooks.DeadLettered(a.Group, j.event.Topic, classOf(c.cause))
+	}
+	log.Error("event is dead", "next", "postrider deadletters show --group "+shellquote.Word(a.Group)+" "+shellquote.Operand(j.id))
+}
+
+// park records that an event is in another topic, unless it was already applied from there. Both sides lock the event's
+// row first and the fence second, so one waits for the other and sees what it did.
+func (a *applier) park(j *job) bool {
+	if j.copy.parked {
+		return true
+	}
+	result := a.pool.Run(j.from.Ctx, rowLocks{a, batch{j}}, func(ctx context.Context, tx *txn.Tx) error {
+		t, applied := &attempt{applier: a, tx: tx}, false
+		err := a.insertParked(ctx, tx, j)
+		if err == nil && a.remembers(j) {
+			err = t.undone(ctx, func() (err error) { applied, err = a.isApplied(ctx, tx, j); return err })
+		}
+		if err != nil || applied {
+			return err
+		}
+		j.from.Parked.Set(inbox.KeyText(j.event.Key), true)
+		return tx.Commit()
+	})
+	if j.copy.parked = result.Err == nil; !j.copy.parked {
+		j.item.Due = time.Now().Add(a.reportOwnFailure(j.from.Ctx, j.tries, result.Err, "cannot park a failed event; retrying"))
+	}
+	return j.copy.parked
+}
+
+// withdrawCopy gives up the unsent copy of an event that only followed its key, if that key has been freed since.
+func (a *applier) withdrawCopy(j *job) (free bool) {
+	if classOf(j.copy.cause) == ClassBehind && j.copy.Unsent() {
+		a.pool.Run(j.from.Ctx, nil, func(ctx context.Context, _ *txn.Tx) error {
+			parked, behind, err := a.lookUpParked(ctx, j)
+			free = err == nil && !parked && !behind
+			return err
+		})
+	}
+	if free {
+		j.copy = nil
+	}
+	return free
+}

@@ -1,0 +1,92 @@
+package member
+
+import (
+	"errors"
+	"fmt"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/postrider/postrider/inbox/consumer/internal/wait"
+)
+
+// checkTruncation applies Options.OffsetLost when a new leader lacks records that were already read. The client has
+// by then moved back to where the logs diverge, whatever its reset policy.
+func (m *Member) checkTruncation(topic string, number int32, err error) {
+	var loss *kgo.ErrDataLoss
+	if !errors.As(err, &loss) {
+		return
+	}
+	p := m.partition(TopicPartition{topic, number})
+	if p == nil {
+		return
+	}
+	err = fmt.Errorf("%s: the log was truncated from offset %d to %d: %d messages are gone",
+		p.At, loss.ConsumedTo, loss.ResetTo, max(0, loss.ConsumedTo-loss.ResetTo))
+	if m.ContinueOnLoss {
+		p.log.Error("the group's offset is lost; continuing where the log was truncated", "offset", loss.ConsumedTo, "error", err)
+		p.rewind(loss.ResetTo)
+		return
+	}
+	p.close()
+	m.Fail(m.offsetLost(err, loss.ResetTo, true))
+}
+
+// rewind makes the committed offset follow the reader back to an earlier one. Otherwise the partition's next owner
+// would skip the records that reuse the truncated offsets.
+func (p *Partition) rewind(to int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	p.queue.Rewind(to)
+	p.epoch = -1
+}
+
+// offsetLost adds the remedies. reused says that new records may get offsets that the group has read.
+func (m *Member) offsetLost(err error, resume int64, reused bool) error {
+	var first string
+	if reused {
+		first = "\nif events are identified by offset, first see docs/consume/inbox.md#event-ids, or new ones are dropped as duplicates"
+	}
+	return fmt.Errorf("read as group %s: %w%s\nto continue without the lost records, reset the group's offset in this partition to %d\n"+
+		"to also accept every later loss, set Options.OffsetLost to ContinueOnLoss", m.Group, err, first, resume)
+}
+
+// lostAt applies Options.OffsetLost to an offset outside the bounds, and returns where to continue.
+func (m *Member) lostAt(at TopicPartition, offset int64, b bounds) (int64, error) {
+	err := fmt.Errorf("%s: offset %d no longer exists, oldest is %d: %d messages are gone", at, offset, b.start, b.start-offset)
+	if offset > b.end {
+		err = fmt.Errorf("%s: offset %d does not exist, the partition ends at %d: it was truncated or recreated", at, offset, b.end)
+	}
+	if m.ContinueOnLoss {
+		m.Log.Error("the group's offset is lost; continuing from the oldest record", "topic", at.Topic,
+			"partition", at.Partition, "offset", offset, "oldest", b.start, "error", err)
+		return b.start, nil
+	}
+	err = m.offsetLost(err, b.start, offset > b.end)
+	m.Fail(err)
+	return 0, err
+}
+
+// recoverOffset handles a fetch that was out of range. The partition stays paused until it has a new position.
+func (p *Partition) recoverOffset(resumeLater func()) {
+	for n := 1; ; n++ {
+		known, err := p.m.listBounds(p.Ctx, []TopicPartition{p.At})
+		if b, listed := known[p.At]; listed {
+			start := p.expected()
+			if start < 0 { // The group has no offset yet.
+				start = b.start
+			} else if !b.contain(start) {
+				if start, err = p.m.lostAt(p.At, start, b); err != nil {
+					return
+				}
+				p.rewind(start)
+			}
+			p.m.client.Load().SetOffsets(map[string]map[int32]kgo.EpochOffset{p.At.Topic: {p.At.Partition: {Epoch: -1, Offset: start}}})
+			resumeLater()
+			return
+		}
+		p.log.Error("cannot look up the oldest offset", "error", err)
+		if wait.For(p.closed, p.m.Backoff.Pause(n)) {
+			return
+		}
+	}
+}

@@ -1,0 +1,169 @@
+// Package member is the Kafka side of a consumer: it polls, takes part in rebalances and commits offsets. It keeps a
+// keyqueue for each partition, and hands what is ready to an Applier. It knows no database and decodes no event.
+//
+// # Invariants
+//
+//  1. The only offset that is committed is the queue's, so it never passes a record that the Applier has not marked done.
+//  2. A Partition is one assignment. No record that was fetched for it reaches a later one (poll.go).
+//  3. A revoked partition starts no new work, and commits before the group moves on. A lost one commits nothing.
+//  4. Polling never waits for a handler. A partition that has filled its share of the buffer is paused instead.
+//  5. Records that are gone unread are never passed over in silence (lost.go, recreated.go).
+//
+// # Goroutines
+//
+// Each client has three loops: poll, commitOften and watchKafka. The client's own goroutine runs the rebalance callbacks.
+// A partition has up to Concurrency workers while it has work. No goroutine holds the mutexes of two partitions.
+package member
+
+import (
+	"context"
+	"log/slog"
+	"maps"
+	"slices"
+	"sync"
+	"sync/atomic"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/postrider/postrider/inbox/consumer/internal/health"
+	"github.com/postrider/postrider/inbox/consumer/internal/keyqueue"
+	"github.com/postrider/postrider/inbox/consumer/internal/wait"
+)
+
+// Applier does the work on the records. Its methods are called concurrently.
+type Applier interface {
+	// Prepare runs before a partition's first record. It returns false if the partition's context ends first.
+	Prepare(*Partition) bool
+	// Admit may set Due and Solo before an item is queued. It must not block.
+	Admit(*keyqueue.Item)
+	// Acquire waits until one more worker may run. It returns nil if stop is closed first.
+	Acquire(stop <-chan struct{}) (release func())
+	// Apply works on a batch. An item that it does not mark as done comes again when it is due.
+	Apply([]Run)
+}
+
+// Config describes a member. Fields without a comment follow from consumer.Options.
+type Config struct {
+	Group, InstanceID            string
+	Topics, RetryTopics          []string
+	DeadLetterTopic, ReplayTopic string // Both are empty if failed events are held.
+	CreateTopics                 *TopicLayout
+	Kafka                        []kgo.Opt
+
+	FromLatest, ContinueOnLoss, KeylessUnordered bool
+	IDsByOffset                                  bool // A recreated topic's events would look like duplicates.
+
+	Concurrency, Batch, MaxBufferedBytes                       int
+	PipelineDepth                                              int // It is 1 without a pipeline.
+	CommitInterval, RevokeTimeout, ShutdownTimeout, StallAfter time.Duration
+
+	Backoff   keyqueue.Backoff
+	Applier   Applier
+	Health    *health.Board
+	Log       *slog.Logger
+	OnLag     func(group, topic string, partition int32, records int64)
+	OnSession func(context.Context, *kgo.Client) // It runs beside the loops of each client.
+}
+
+// TopicLayout is consumer.CreateTopics.
+type TopicLayout struct {
+	Partitions        int32
+	ReplicationFactor int16
+}
+
+// These name the member's problems on the health board.
+const problemKafka, problemGroup, problemOffsets, problemRecreated = "kafka", "group", "offsets", "recreated topic"
+
+func problemTopic(name string) string         { return "topic " + name }
+func problemFetch(at TopicPartition) string   { return "fetch " + at.String() }
+func problemStalled(at TopicPartition) string { return "partition " + at.String() }
+
+// Member is one member of a consumer group.
+type Member struct {
+	Config
+	replays  replayWatch
+	topicIDs *topicIDs
+
+	client     atomic.Pointer[kgo.Client]
+	abort      context.CancelFunc // It ends the client's requests, even those that wait for other members.
+	work       context.Context    // It is the parent of the partitions' contexts.
+	cancelWork context.CancelFunc
+	running    sync.WaitGroup
+	round      atomic.Pointer[round]
+	joined     atomic.Bool
+	partitions atomic.Int64 // The length of parts, which a partition reads without mu.
+
+	commits, oversized chan struct{} // Each admits one goroutine at a time.
+	fatal              chan error
+
+	mu    sync.Mutex
+	parts map[TopicPartition]*Partition
+}
+
+// New returns a member that has not connected yet.
+func New(c Config) *Member {
+	return &Member{
+		Config: c, parts: map[TopicPartition]*Partition{}, topicIDs: newTopicIDs(), fatal: make(chan error, 1),
+		commits: make(chan struct{}, 1), oversized: make(chan struct{}, 1), replays: replayWatch{turn: make(chan struct{}, 1)},
+	}
+}
+
+// Run consumes until ctx ends or Fail is called, and then leaves the group.
+func (m *Member) Run(ctx context.Context) error {
+	for {
+		if err := m.session(ctx); err != nil || ctx.Err() != nil {
+			return err
+		} else if len(m.fatal) > 0 {
+			return <-m.fatal
+		}
+		m.joined.Store(false)
+		m.Health.Clear(problemOffsets, problemRecreated)
+	}
+}
+
+// session is the life of one Kafka client. It also ends, with nil, when a recreated topic calls for a new client.
+func (m *Member) session(ctx context.Context) error {
+	m.work, m.cancelWork = context.WithCancel(context.Background())
+	client, err := m.newClient()
+	if err != nil {
+		return err
+	}
+	defer m.abort()
+	m.client.Store(client)
+	defer wait.AfterFunc(quietJoin, m.logJoinWait)()
+	reading, stop := context.WithCancel(ctx)
+	var loops sync.WaitGroup
+	loops.Go(func() { m.watchKafka(reading); stop() })
+	loops.Go(func() { m.poll(reading) })
+	loops.Go(func() { m.commitOften(reading) })
+	loops.Go(func() { m.OnSession(reading, client) })
+	select {
+	case <-reading.Done():
+	case err = <-m.fatal:
+	}
+	stop()
+	loops.Wait()
+	m.drain()
+	return err
+}
+
+// Fail ends Run with an error. Only the first one counts.
+func (m *Member) Fail(err error) {
+	select {
+	case m.fatal <- err:
+	default:
+	}
+}
+
+// Joining reports whether the member waits for its first assignment. It does not join while all of its topics are missing.
+func (m *Member) Joining() bool {
+	return !m.joined.Load() && slices.ContainsFunc(m.Topics, func(name string) bool { return m.Health.Count(problemTopic(name)) == 0 })
+}
+
+// Owned returns the member's partitions, in no order.
+func (m *Member) Owned() []*Partition {
+	m.mu.Lock()
+	defer m.mu.Unlock()
+	return slices.Collect(maps.Values(m.parts))
+}

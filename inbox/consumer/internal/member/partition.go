@@ -1,0 +1,141 @@
+package member
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"log/slog"
+	"sync"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/postrider/postrider/inbox/consumer/internal/keyqueue"
+)
+
+// TopicPartition names a partition.
+type TopicPartition struct {
+	Topic     string
+	Partition int32
+}
+
+func (at TopicPartition) String() string {
+	if at.Partition < 0 {
+		return cmp.Or(at.Topic, "from a broker")
+	}
+	return fmt.Sprintf("%s-%d", at.Topic, at.Partition)
+}
+
+// Partition is one assignment of a partition, which lasts until it is revoked or lost.
+type Partition struct {
+	At     TopicPartition
+	Ctx    context.Context // It ends when the partition's handlers must stop.
+	Parked keyqueue.ParkedKeys
+
+	m            *Member
+	log          *slog.Logger
+	cancel       context.CancelFunc
+	closed, idle chan struct{} // They are closed when no work may start, and when all work has then ended.
+
+	mu                sync.Mutex
+	queue             *keyqueue.Queue
+	timer             *time.Timer // It fires when the next delayed key is due. Firing earlier is harmless.
+	workers, busy     int         // Its own goroutines, and the batches of any goroutine that hold its items.
+	prepared, closing bool
+	full, backingOff  bool     // Fetching has stopped for a full buffer, or after an error.
+	fetchErrors       int      // The number of them in a row.
+	topicID           [16]byte // As of the assignment, or zero if it is unknown.
+	end, committed    int64
+	epoch             int32
+}
+
+func newPartition(m *Member, at TopicPartition) *Partition {
+	ctx, cancel := context.WithCancel(m.work)
+	p := &Partition{
+		At: at, Ctx: ctx, m: m, cancel: cancel, log: m.Log.With("topic", at.Topic, "partition", at.Partition),
+		queue: keyqueue.New(m.KeylessUnordered), committed: -1, epoch: -1, closed: make(chan struct{}), idle: make(chan struct{}),
+	}
+	p.timer = time.AfterFunc(time.Hour, func() { p.locked(p.startWorkers) })
+	return p
+}
+
+func (p *Partition) locked(f func()) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	f()
+}
+
+func (p *Partition) prepare() {
+	if p.m.Applier.Prepare(p) {
+		p.locked(func() { p.prepared = true; p.startWorkers() })
+	}
+}
+
+// push queues fetched records. A closing partition drops them, because its next owner reads them again.
+func (p *Partition) push(records []*kgo.Record, end int64) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.end, p.fetchErrors = end, 0; p.closing {
+		return
+	}
+	for _, r := range records {
+		it := keyqueue.NewItem(r)
+		p.m.Applier.Admit(it)
+		p.queue.Push(it)
+		p.epoch = r.LeaderEpoch
+	}
+	p.limitBuffer()
+}
+
+// limitBuffer pauses a partition that has filled its share, until half of that is free. p.mu is held.
+func (p *Partition) limitBuffer() {
+	used, share := int64(p.queue.Bytes), int64(p.m.MaxBufferedBytes)/max(1, p.m.partitions.Load())
+	p.setPaused(&p.full, used > share || p.full && used > share/2)
+}
+
+// close stops handing out work. The returned channel is closed once no batch holds an item of the partition.
+func (p *Partition) close() <-chan struct{} {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.closing {
+		p.closing = true
+		p.timer.Stop()
+		if close(p.closed); p.busy == 0 {
+			close(p.idle)
+		}
+	}
+	return p.idle
+}
+
+// progress returns the offset to commit, and whether it has moved.
+func (p *Partition) progress() (kgo.EpochOffset, bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	offset := p.queue.Offset()
+	return kgo.EpochOffset{Epoch: p.epoch, Offset: offset}, offset >= 0 && offset != p.committed
+}
+
+func (p *Partition) expected() (offset int64) {
+	p.locked(func() { offset = p.queue.Expected() })
+	return offset
+}
+
+// Status is consumer.PartitionStatus.
+type Status struct {
+	Topic          string
+	Partition      int32
+	Committed, Lag int64
+	BufferedBytes  int
+	Paused         bool
+}
+
+// Status returns a snapshot of the partition.
+func (p *Partition) Status() Status {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	s := Status{Topic: p.At.Topic, Partition: p.At.Partition, Committed: p.committed, BufferedBytes: p.queue.Bytes, Paused: p.full}
+	if offset := p.queue.Offset(); offset >= 0 {
+		s.Lag = max(0, p.end-offset)
+	}
+	return s
+}

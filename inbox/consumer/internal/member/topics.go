@@ -1,0 +1,103 @@
+package member
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+	"strings"
+	"time"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
+	"github.com/twmb/franz-go/pkg/sasl"
+
+	"github.com/postrider/postrider/internal/copytopic"
+	"github.com/postrider/postrider/internal/shellquote"
+)
+
+// metadataTimeout bounds one check of the topics.
+const metadataTimeout = 10 * time.Second
+
+// checkTopics reports the missing topics, and creates the group's own where Options.CreateTopics says so. Those count as
+// missing too, because the brokers learn of a new topic one after the other.
+func (m *Member) checkTopics(ctx context.Context) (topics []kmsg.MetadataResponseTopic, missing int, err error) {
+	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
+	defer cancel()
+	names := m.topicsWith(m.ReplayTopic, m.DeadLetterTopic)
+	if topics, err = m.describeTopics(ctx, slices.Compact(slices.Sorted(slices.Values(names)))); err != nil {
+		return nil, 0, err
+	}
+	for _, t := range topics {
+		name := *t.Topic
+		// The first replay creates the replay topic. Other errors show in reading and writing.
+		if name == m.ReplayTopic || !errors.Is(kerr.ErrorForCode(t.ErrorCode), kerr.UnknownTopicOrPartition) {
+			m.Health.Clear(problemTopic(name))
+			continue
+		}
+		missing++
+		mine := !slices.Contains(m.Topics, name)
+		if !mine || m.CreateTopics == nil {
+			m.reportMissing(name, mine)
+		} else if err := m.create(ctx, name); err != nil && m.Health.Report(problemTopic(name), err) {
+			m.Log.Error("cannot create a topic for the group's failed events", "topic", name, "error", err)
+		}
+	}
+	return topics, missing, nil
+}
+
+// topicsWith returns the user's topics, the retry topics, and those of the others that are not empty.
+func (m *Member) topicsWith(others ...string) []string {
+	return slices.Concat(m.Topics, m.RetryTopics, slices.DeleteFunc(others, func(name string) bool { return name == "" }))
+}
+
+// describeTopics returns the metadata of topics. One that does not exist has an error code.
+func (m *Member) describeTopics(ctx context.Context, names []string) ([]kmsg.MetadataResponseTopic, error) {
+	request := kmsg.NewPtrMetadataRequest()
+	for _, name := range names {
+		t := kmsg.NewMetadataRequestTopic()
+		t.Topic = kmsg.StringPtr(name)
+		request.Topics = append(request.Topics, t)
+	}
+	response, err := request.RequestWith(ctx, m.client.Load())
+	if err != nil {
+		return nil, err
+	}
+	return slices.DeleteFunc(response.Topics, func(t kmsg.MetadataResponseTopic) bool { return t.Topic == nil }), nil
+}
+
+// createCommand returns the command that creates a topic. Kafka's tools read their TLS and SASL settings from a file.
+func createCommand(client *kgo.Client, topic string) string {
+	seeds, _ := client.OptValue(kgo.SeedBrokers).([]string)
+	args := []string{"--bootstrap-server", strings.Join(seeds, ",")}
+	usesTLS, _ := client.OptValue(kgo.DialTLS).(bool)
+	if mechanisms, _ := client.OptValue(kgo.SASL).([]sasl.Mechanism); usesTLS || len(mechanisms) > 0 {
+		args = append(args, "--command-config", "CLIENT_PROPERTIES_FILE")
+	}
+	return "kafka-topics.sh " + shellquote.Join(append(args, "--create", "--topic", topic))
+}
+
+func (m *Member) reportMissing(name string, own bool) {
+	means := "nothing is consumed from it until it is created"
+	remedy := createCommand(m.client.Load(), name)
+	if own {
+		means, remedy = "failed events cannot be moved to it and block their keys until it is created",
+			fmt.Sprintf("%s --config max.message.bytes=%d; or set Options.CreateTopics", remedy, copytopic.MaxBytes)
+	}
+	if m.Health.Report(problemTopic(name), fmt.Errorf("does not exist: %s; create it: %s", means, remedy)) {
+		m.Log.Warn("topic does not exist", "topic", name, "meaning", means, "next", remedy)
+	}
+}
+
+func (m *Member) create(ctx context.Context, name string) error {
+	err := copytopic.Create(ctx, m.client.Load(), name, cmp.Or(m.CreateTopics.Partitions, -1), cmp.Or(m.CreateTopics.ReplicationFactor, -1))
+	switch {
+	case err == nil:
+		m.Log.Info("topic created", "topic", name)
+	case !errors.Is(err, kerr.TopicAlreadyExists): // It may exist before every broker knows of it.
+		return fmt.Errorf("create topic %s: %w", name, err)
+	}
+	return nil
+}

@@ -1,0 +1,111 @@
+package consumer
+
+import (
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/postrider/postrider/inbox"
+	"github.com/postrider/postrider/inbox/consumer/internal/health"
+	"github.com/postrider/postrider/inbox/consumer/internal/keyqueue"
+	"github.com/postrider/postrider/inbox/consumer/internal/member"
+	"github.com/postrider/postrider/inbox/consumer/internal/txn"
+	"github.com/postrider/postrider/internal/failure"
+	"github.com/postrider/postrider/outbox"
+)
+
+// job is a decoded record during one attempt.
+type job struct {
+	*tries
+	item    *keyqueue.Item
+	from    *member.Partition
+	event   Event
+	record  inbox.Record // The event as the fence sees it.
+	id      string       // Its id in the parked table.
+	invalid error        // Why no handler can take it.
+
+	originTime  time.Time // The timestamp of the original record.
+	past        int       // The attempts before this copy was written.
+	pastFailure time.Time // When the first of them failed.
+	wasParked   bool      // Applying it ends its parking.
+	parkedAsNew bool      // The inbox took it for new when this copy was written.
+	discard     bool      // An operator has discarded it.
+	release     bool      // The discard stands for all of its key's parked events before its offset.
+
+	fresh, committed, handlerFailed bool
+	skippedType                     string // It is set by SkipUnknown.
+}
+
+// tries is what the consumer remembers about a record between attempts. A restart or a rebalance forgets it.
+type tries struct {
+	history      failure.History
+	failures     int // The attempts that it has used in this topic.
+	waits        int // The tries in a row that have used none.
+	firstFailure time.Time
+	followUntil  time.Time // Until then it stays in its retry topic while its key is parked.
+	inDoubt      bool      // One of its commits had an unknown outcome.
+	unapplied    bool      // The fence has taken it for new.
+	copy         *pendingCopy
+
+	waiting, held health.Waiter
+}
+
+// hasID is false for an event that Options.ID lets pass without deduplication.
+func (j *job) hasID() bool { return j.event.ID != "" }
+
+func (j *job) String() string {
+	return fmt.Sprintf("event %q at %s-%d offset %d", j.id, j.event.Topic, j.event.Partition, j.event.Offset)
+}
+
+// batch holds the jobs of one attempt. Those of one key are in order.
+type batch []*job
+
+// records returns the events that the fence must see.
+func (b batch) records() []inbox.Record {
+	records := make([]inbox.Record, 0, len(b))
+	for _, j := range b {
+		if j.hasID() {
+			records = append(records, j.record)
+		}
+	}
+	return records
+}
+
+// keepFresh takes the fence's answers for records, and returns the jobs that are no duplicates.
+func (b batch) keepFresh(answers []bool) batch {
+	for _, j := range b {
+		if j.fresh = true; j.hasID() {
+			j.fresh, answers = answers[0], answers[1:]
+		}
+	}
+	return slices.DeleteFunc(slices.Clone(b), func(j *job) bool { return !j.fresh })
+}
+
+// rowLocks is the txn.Subject of a batch. Its transaction locks the events' rows in the parked table and in the fence.
+type rowLocks struct {
+	*applier
+	jobs batch
+}
+
+func (l rowLocks) String() string { return l.jobs[0].String() }
+
+func (l rowLocks) HasLocks() bool {
+	return !slices.ContainsFunc(l.jobs, func(j *job) bool { return !l.remembers(j) || j.release })
+}
+
+// Lock tries every event, because duplicates hold no lock, and neither do those that a pipeline has already committed.
+func (l rowLocks) Lock(ctx context.Context, tx outbox.Tx) (err error) {
+	for i := 0; i < len(l.jobs) && err == nil; i++ {
+		ctx, cancel := context.WithTimeout(ctx, txn.ProbeTimeout)
+		j := l.jobs[i]
+		if j.wasParked || j.copy != nil {
+			err = l.insertParked(ctx, tx, j)
+		}
+		if err == nil {
+			_, err = l.isApplied(ctx, tx, j)
+		}
+		cancel()
+	}
+	return err
+}

@@ -1,0 +1,121 @@
+package failure
+
+import (
+	"cmp"
+	"errors"
+	"fmt"
+	"regexp"
+	"strings"
+
+	"github.com/postrider/postrider/outbox"
+)
+
+// cause is what an error points to.
+type cause int
+
+const (
+	unstated cause = iota // The error is not an answer of the consumer's kind of database.
+	event
+	either
+	disconnect
+	database
+	readOnly
+	privilege
+)
+
+// postgresCodes holds SQLSTATEs, and whole classes by their first two characters.
+var postgresCodes = map[string]cause{
+	"40001": database, "40003": database, "40P01": database, "55P03": database, // conflicts and lock timeouts
+	"53100": database, "53300": database, "57P03": database, "58030": database, // full, starting or broken
+	"57014": either, "25P03": either, "25P04": either, // timeouts and cancellations
+	"26000": either, "42P05": either, // prepared statements behind a pooler
+	"08": either, "53": either, "58": either, // protocol errors, memory and files
+	"57": disconnect, "25006": readOnly,
+}
+
+var mysqlCodes = map[string]cause{
+	"1020": database, "1205": database, "1213": database, "3101": database, "3572": database, // conflicts and locks
+	"1021": database, "1114": database, "1040": database, "1203": database, "1226": database, // full
+	"1047": database, "1053": database, // not ready, or shutting down
+	"1317": either, "1969": either, "3024": either, // timeouts and cancellations
+	"1037": either, "1038": either, "1041": either, // memory
+	"1180": either, "3100": either, // a commit that the cluster refuses, perhaps for its size
+	"1412": either, "1615": either, // a table that was altered meanwhile
+	"1927": disconnect, "4031": disconnect, "1142": privilege, "1143": privilege, "1792": readOnly, "1836": readOnly,
+}
+
+// No driver is imported, so their errors are recognized by their methods or by the exact form of their messages.
+var (
+	mysqlMessage = regexp.MustCompile(`\bError (\d{4})( \([0-9A-Z]{5}\))?: `)
+	sqliteFault  = regexp.MustCompile(`(?m)(^|: )(database (table |schema )?is locked|database or disk is full|disk I/O error|` +
+		`attempt to write a readonly database)($|: | \(\d+\))`)
+	readOnlyOption = regexp.MustCompile(`(?i)read.only`)
+	rolledBack     = regexp.MustCompile(`resulted in rollback|transaction was rolled back|in a failed transaction`)
+)
+
+// statedCause returns the cause that the first of the database's errors in err's tree stands for.
+func statedCause(d outbox.Dialect, err error) (stated cause) {
+	switch {
+	case err == nil:
+		return unstated
+	case d == outbox.Postgres:
+		return postgresCause(sqlState(err))
+	case d != outbox.SQLite:
+		stated = mysqlCause(err)
+	case sqliteFault.MatchString(err.Error()):
+		return database
+	case strings.Contains(err.Error(), "constraint failed"):
+		return event
+	}
+	if joined, ok := err.(interface{ Unwrap() []error }); ok {
+		for _, inner := range joined.Unwrap() {
+			stated = cmp.Or(stated, statedCause(d, inner))
+		}
+	}
+	return cmp.Or(stated, statedCause(d, errors.Unwrap(err)))
+}
+
+func postgresCause(state, message string) cause {
+	switch {
+	case len(state) != 5:
+		return unstated
+	case state == "42501" && strings.Contains(message, "permission denied for "): // Row security has the same code.
+		return privilege
+	case state == "0A000" && strings.Contains(message, "cached plan"):
+		return either
+	case state == "57014" && strings.Contains(message, "COPY from stdin failed"): // The client could not encode a row.
+		return event
+	}
+	return cmp.Or(postgresCodes[state], postgresCodes[state[:2]], event)
+}
+
+func mysqlCause(err error) cause {
+	// Without an SQLSTATE, the text could be any service's, so it counts only in the driver's own type.
+	match := mysqlMessage.FindStringSubmatch(err.Error())
+	switch {
+	case match == nil, match[2] == "" && fmt.Sprintf("%T", err) != "*mysql.MySQLError":
+		return unstated
+	case match[1] == "1290" && readOnlyOption.MatchString(err.Error()): // Other server options have the same code.
+		return readOnly
+	}
+	return cmp.Or(mysqlCodes[match[1]], event)
+}
+
+func sqlState(err error) (state, message string) {
+	if pg := (interface{ SQLState() string })(nil); errors.As(err, &pg) { // pgx and lib/pq
+		return pg.SQLState(), fmt.Sprint(pg)
+	}
+	if bun := (interface{ Field(byte) string })(nil); errors.As(err, &bun) {
+		return bun.Field('C'), bun.Field('M')
+	}
+	return "", ""
+}
+
+// HasSQLState reports whether err holds a PostgreSQL error with this code.
+func HasSQLState(err error, code string) bool {
+	state, _ := sqlState(err)
+	return state == code
+}
+
+// Aborted reports whether PostgreSQL has refused a statement or a COMMIT because an earlier statement failed.
+func Aborted(err error) bool { return HasSQLState(err, "25P02") || rolledBack.MatchString(err.Error()) }
