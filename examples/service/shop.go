@@ -71,6 +71,6 @@ func recordInvoice(ctx context.Context, tx pgx.Tx, _ consumer.Event, o OrderInvo
 func newConsumer(pool *pgxpool.Pool, kafka ...kgo.Opt) *consumer.Consumer {
 	return consumerpgx.New(pool, consumer.Options{
 		Group: "shop", Topics: []string{"Order-events"}, Kafka: kafka, CreateTopics: &consumer.CreateTopics{},
-		Handler: consumer.TypesOr(consumer.SkipUnknown, consumerpgx.Handle(issueInvoice), consumerpgx.Handle(recordInvoice)),
+		Handler: consumer.TypesOr(consumer.RetryUnknown, consumerpgx.Handle(issueInvoice), consumerpgx.Handle(recordInvoice)),
 	})
 }

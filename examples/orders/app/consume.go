@@ -109,8 +109,8 @@ func handler(s *downstream.Service) consumer.StatementHandler {
 			return s.Created(body), nil
 		}
 		change, known := changes[e.Type]
-		if !known {
-			return nil, consumer.Permanent(fmt.Errorf("no handler for event type %q", e.Type))
+		if !known { // As with consumer.RetryUnknown, an ordinary error lets a newer replica take the event.
+			return nil, fmt.Errorf("no handler for event type %q", e.Type)
 		}
 		body, err := consumer.Decode[event.Changed](e)
 		if err != nil || change == nil {
