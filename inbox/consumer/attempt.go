@@ -15,8 +15,6 @@ import (
 	"github.com/postrider/postrider/outbox"
 )
 
-var errSlowInBatch = errors.New("an event has held up the other keys of its batch")
-
 // attempt is one try at one or more events, in one transaction. Only a pipeline may use one for each.
 type attempt struct {
 	*applier
@@ -40,7 +38,7 @@ func (a *applier) attempt(b batch, severalKeys bool) failure.Attempt {
 		}
 		if severalKeys && a.BatchHandler == nil { // A BatchHandler's time belongs to no single event.
 			t.limit = a.pool.StallAfter / 6
-			t.slow = time.AfterFunc(t.limit, func() { tx.Abort(errSlowInBatch) })
+			t.slow = time.AfterFunc(t.limit, func() { tx.Abort(errors.New("an event has held up the other keys of its batch")) })
 			defer t.slow.Stop()
 		}
 		return t.run(ctx)
@@ -130,10 +128,15 @@ func (t *attempt) applyOne(ctx context.Context, one batch) (err error) {
 		}
 		tx = t.tx.SQL
 	}
+	handled := false
 	j.fresh, err = t.Fence.Apply(ctx, tx, j.record, func(ctx context.Context) error {
-		j.unapplied = true
+		j.unapplied, handled = true, true
 		return t.handle(ctx, one)
 	})
+	// A fence may take the handler's error for a duplicate, or fail because of what the handler did to the transaction.
+	if j.handlerFailed = handled && err != nil; j.handlerFailed {
+		t.tx.Enter(failure.Handler)
+	}
 	return err
 }
 

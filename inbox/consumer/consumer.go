@@ -52,7 +52,7 @@ func newMember(a *applier) *member.Member {
 	if !a.holds() {
 		c.DeadLetterTopic, c.ReplayTopic = a.DeadLetterTopic, a.replayTopic()
 	}
-	if a.Pipeline != nil {
+	if a.Pipeline != nil && a.TxOptions == nil {
 		c.PipelineDepth = a.PipelineDepth
 	}
 	return member.New(c)

@@ -79,11 +79,11 @@ func (a *applier) forward(j *job) {
 	j.finish()
 	log := a.logAttempt(j, j.past+j.failures).With("to", to, "class", classOf(c.cause), "error", c.cause)
 	if to != a.DeadLetterTopic {
-		a.Hooks.handled(a.Group, j.event.Topic, ResultRetry, c.took)
+		a.Hooks.Handled(a.Group, j.event.Topic, ResultRetry, c.took)
 		log.Warn("event failed; moved to a retry topic")
 		return
 	}
-	if a.Hooks.handled(a.Group, j.event.Topic, ResultDead, c.took); a.Hooks.DeadLettered != nil {
+	if a.Hooks.Handled(a.Group, j.event.Topic, ResultDead, c.took); a.Hooks.DeadLettered != nil {
 		a.Hooks.DeadLettered(a.Group, j.event.Topic, classOf(c.cause))
 	}
 	log.Error("event is dead", "next", "postrider deadletters show --group "+shellquote.Word(a.Group)+" "+shellquote.Operand(j.id))
@@ -114,16 +114,15 @@ func (a *applier) park(j *job) bool {
 }
 
 // withdrawCopy gives up the unsent copy of an event that only followed its key, if that key has been freed since.
-func (a *applier) withdrawCopy(j *job) (free bool) {
+func (a *applier) withdrawCopy(j *job) bool {
 	if classOf(j.copy.cause) == ClassBehind && j.copy.Unsent() {
 		a.pool.Run(j.from.Ctx, nil, func(ctx context.Context, _ *txn.Tx) error {
 			parked, behind, err := a.lookUpParked(ctx, j)
-			free = err == nil && !parked && !behind
+			if err == nil && !parked && !behind {
+				j.copy = nil
+			}
 			return err
 		})
 	}
-	if free {
-		j.copy = nil
-	}
-	return free
+	return j.copy == nil
 }

@@ -57,9 +57,3 @@ func (h Hooks) observe(ctx context.Context, b batch, f func(context.Context) err
 	}
 	return f(ctx)
 }
-
-func (h Hooks) handled(group, topic string, result Result, took time.Duration) {
-	if h.Handled != nil {
-		h.Handled(group, topic, result, took)
-	}
-}

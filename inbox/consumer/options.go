@@ -57,7 +57,7 @@ const (
 	ContinueOnLoss
 )
 
-// NoDeadLetters, as Options.DeadLetterTopic, holds failed events as the Hold policy does.
+// NoDeadLetters is the Options.DeadLetterTopic that holds failed events instead, as the Hold policy does.
 const NoDeadLetters = "-"
 
 // Retry describes the attempts that a failing event gets before it moves to a retry or dead-letter topic. The delays grow by
@@ -176,7 +176,7 @@ type Options struct {
 	// CommitInterval is how often offsets are committed, always after the database. Defaults to 1s.
 	CommitInterval time.Duration
 	// ShutdownTimeout is how long Run waits for running handlers once its context has ended. It then cancels them, but lets
-	// a COMMIT continue in the background. Defaults to 30s.
+	// a COMMIT or a pipeline continue in the background. Defaults to 30s.
 	ShutdownTimeout time.Duration
 	// InstanceID makes the consumer a static member, which keeps its partitions if it restarts within the session timeout.
 	InstanceID string
@@ -216,16 +216,14 @@ func (o Options) withDefaults() Options {
 	if o.TypeHeaders == nil {
 		o.TypeHeaders = []string{"event_type", "ce_type", "eventType"}
 	}
+	if o.Hooks.Handled == nil {
+		o.Hooks.Handled = func(string, string, Result, time.Duration) {}
+	}
 	o.Logger = cmp.Or(o.Logger, slog.Default()).With("group", o.Group)
 	return o
 }
 
-func setDefault[T comparable](field *T, value T) {
-	var zero T
-	if *field == zero {
-		*field = value
-	}
-}
+func setDefault[T comparable](field *T, value T) { *field = cmp.Or(*field, value) }
 
 // check reports everything that is wrong with options whose defaults are filled in.
 func (o Options) check() error {
@@ -267,10 +265,10 @@ func (o Options) check() error {
 		bad(i > 0 && r.Delay < o.RetryTopics[i-1].Delay, "Options.RetryTopics: the delay of %s is shorter than the previous topic's", r.Topic)
 		own = append(own, r.Topic)
 	}
-	for _, t := range append(slices.Clone(own), o.replayTopic()) {
+	used := append(slices.Clone(own), o.replayTopic())
+	for _, t := range used {
 		bad(slices.Contains(o.Topics, t), "Options.Topics: %s is reserved for this group's failed events", t)
 	}
-	used := append(slices.Clone(own), o.replayTopic())
 	if o.holds() {
 		used = own[1:]
 	}

@@ -58,7 +58,7 @@ func (a *applier) succeed(j *job, took time.Duration) {
 	if j.finish(); j.fresh {
 		result = ResultOK
 	}
-	a.Hooks.handled(a.Group, j.event.Topic, result, took)
+	a.Hooks.Handled(a.Group, j.event.Topic, result, took)
 	switch {
 	case j.release:
 		a.log(j).Info("key released: earlier events whose records are gone were given up")
@@ -117,7 +117,7 @@ func (a *applier) fail(j *job, err error, took time.Duration) {
 
 func (a *applier) retryIn(j *job, delay, took time.Duration) {
 	j.item.Due = time.Now().Add(delay)
-	a.Hooks.handled(a.Group, j.event.Topic, ResultRetry, took)
+	a.Hooks.Handled(a.Group, j.event.Topic, ResultRetry, took)
 }
 
 func (j *job) stopWaiting() {

@@ -26,8 +26,6 @@ type Statement struct {
 // must have no side effects. Its errors mean the same as a Handler's.
 type StatementHandler func(ctx context.Context, e Event) ([]Statement, error)
 
-var errNoChange = errors.New("changed no rows, expected at least one")
-
 // execute runs the statements one at a time.
 func (h StatementHandler) execute(ctx context.Context, tx *sql.Tx, e Event) error {
 	statements, err := h(ctx, e)
@@ -39,7 +37,7 @@ func (h StatementHandler) execute(ctx context.Context, tx *sql.Tx, e Event) erro
 		if err == nil && s.MustChange {
 			var rows int64
 			if rows, err = result.RowsAffected(); err == nil && rows == 0 {
-				err = errNoChange
+				err = errors.New("changed no rows, expected at least one")
 			}
 		}
 		if err != nil {
@@ -84,8 +82,21 @@ func (t *attempt) pipeline(ctx context.Context) error {
 			return err
 		}
 		defer conn.Close()
-		t.tx.Enter(failure.Commit)
-		committed, err := t.Pipeline(ctx, conn, transactions)
+		// MustChange takes a round trip of its own anyway. A call for each lets the watchdog see the progress.
+		committed := 0
+		for rest := transactions; len(rest) > 0 && err == nil; rest = transactions[committed:] {
+			n := slices.IndexFunc(rest, func(s []Statement) bool {
+				return slices.ContainsFunc(s, func(s Statement) bool { return s.MustChange })
+			})
+			if n >= 0 {
+				rest = rest[:max(n, 1)]
+			}
+			t.tx.Enter(failure.Commit)
+			if n, err = t.Pipeline(ctx, conn, rest); n < len(rest) {
+				err = cmp.Or(err, errNoPipeline)
+			}
+			committed += n
+		}
 		t.record(committed*t.Batch, err)
 		return err
 	}

@@ -1,6 +1,7 @@
 package consumerpgx
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"database/sql/driver"
@@ -81,11 +82,11 @@ func (c *conn) lend(ctx context.Context, run func(pgx.Tx) error) error {
 	tx := &handlerTx{Tx: views.open}
 	defer func() { tx.Tx = views.closed }()
 	switch err := run(tx); {
+	case pg.IsBusy() && !consumer.IsPermanent(err) && !errors.As(err, new(*failure.RetryAfter)):
+		// The rollback will fail too, which must not be taken for a lost connection.
+		return &failure.Classified{Class: string(consumer.ClassRetriable), Err: cmp.Or(err, errBusy)}
 	case err != nil:
 		return err
-	case pg.IsBusy():
-		// The rollback will fail too, which must not be taken for a lost connection.
-		return &failure.Classified{Class: string(consumer.ClassRetriable), Err: errBusy}
 	case tx.ended || pg.TxStatus() == 'I':
 		return errEnded
 	}

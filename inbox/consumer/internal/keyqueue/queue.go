@@ -76,8 +76,7 @@ func (q *Queue) Advance(now time.Time) time.Time {
 		if due := q.delayed[0].items[0].Due; due.After(now) {
 			return due
 		}
-		q.ready = append(q.ready, q.delayed[0])
-		heap.Pop(&q.delayed)
+		q.ready = append(q.ready, heap.Pop(&q.delayed).(*key))
 	}
 	return time.Time{}
 }

@@ -13,18 +13,15 @@ import (
 // by then moved back to where the logs diverge, whatever its reset policy.
 func (m *Member) checkTruncation(topic string, number int32, err error) {
 	var loss *kgo.ErrDataLoss
-	if !errors.As(err, &loss) {
-		return
-	}
 	p := m.partition(TopicPartition{topic, number})
-	if p == nil {
+	if p == nil || !errors.As(err, &loss) {
 		return
 	}
 	err = fmt.Errorf("%s: the log was truncated from offset %d to %d: %d messages are gone",
 		p.At, loss.ConsumedTo, loss.ResetTo, max(0, loss.ConsumedTo-loss.ResetTo))
 	if m.ContinueOnLoss {
 		p.log.Error("the group's offset is lost; continuing where the log was truncated", "offset", loss.ConsumedTo, "error", err)
-		p.rewind(loss.ResetTo)
+		p.locked(func() { p.rewind(loss.ResetTo) })
 		return
 	}
 	p.close()
@@ -32,10 +29,8 @@ func (m *Member) checkTruncation(topic string, number int32, err error) {
 }
 
 // rewind makes the committed offset follow the reader back to an earlier one. Otherwise the partition's next owner
-// would skip the records that reuse the truncated offsets.
+// would skip the records that reuse the truncated offsets. p.mu is held.
 func (p *Partition) rewind(to int64) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
 	p.queue.Rewind(to)
 	p.epoch = -1
 }
@@ -71,14 +66,15 @@ func (p *Partition) recoverOffset(resumeLater func()) {
 	for n := 1; ; n++ {
 		known, err := p.m.listBounds(p.Ctx, []TopicPartition{p.At})
 		if b, listed := known[p.At]; listed {
-			start := p.expected()
+			var start int64
+			p.locked(func() { start = p.queue.Expected() })
 			if start < 0 { // The group has no offset yet.
 				start = b.start
 			} else if !b.contain(start) {
 				if start, err = p.m.lostAt(p.At, start, b); err != nil {
 					return
 				}
-				p.rewind(start)
+				p.locked(func() { p.rewind(start) })
 			}
 			p.m.client.Load().SetOffsets(map[string]map[int32]kgo.EpochOffset{p.At.Topic: {p.At.Partition: {Epoch: -1, Offset: start}}})
 			resumeLater()

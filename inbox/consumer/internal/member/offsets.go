@@ -24,10 +24,7 @@ func (b bounds) contain(offset int64) bool { return b.start <= offset && offset 
 const boundsTimeout = 5 * time.Second
 
 // ListOffsets takes these values in place of a timestamp.
-const (
-	askStart = -2
-	askEnd   = -1
-)
+const askStart, askEnd = -2, -1
 
 // begin decides where each newly assigned partition is read from: at the group's offset if that still exists, and
 // otherwise as Options.Start and Options.OffsetLost say. The client calls it before the first fetch.
@@ -69,7 +66,7 @@ func (m *Member) begin(ctx context.Context, from map[string]map[int32]kgo.Offset
 			if err != nil {
 				return nil, err
 			}
-			if _, read := topics[topic]; read || m.topicIDs.recreated(topic, ids[topic]) { // The partition is new.
+			if _, hasOffsets := topics[topic]; hasOffsets || m.topicIDs.recreated(topic, ids[topic]) { // The partition is new.
 				break
 			}
 			if !listed { // Later it would count as new, and be read from its start.

@@ -115,11 +115,6 @@ func (p *Partition) progress() (kgo.EpochOffset, bool) {
 	return kgo.EpochOffset{Epoch: p.epoch, Offset: offset}, offset >= 0 && offset != p.committed
 }
 
-func (p *Partition) expected() (offset int64) {
-	p.locked(func() { offset = p.queue.Expected() })
-	return offset
-}
-
 // Status is consumer.PartitionStatus.
 type Status struct {
 	Topic          string

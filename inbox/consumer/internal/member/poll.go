@@ -20,7 +20,7 @@ type round struct {
 }
 
 // poll moves fetched records to their partitions. It never waits for a handler, so the group's
-// partitions do not wait for each other.
+// partitions do not wait for each other. The client is closed only after it has returned.
 func (m *Member) poll(ctx context.Context) {
 	client := m.client.Load()
 	for ctx.Err() == nil {
@@ -31,9 +31,6 @@ func (m *Member) poll(ctx context.Context) {
 		m.distribute(fetches, waiting.Err())
 		close(r.done)
 		stop()
-		if fetches.IsClientClosed() {
-			return
-		}
 	}
 }
 

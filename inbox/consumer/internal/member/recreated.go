@@ -103,9 +103,9 @@ func (m *Member) oldTopicsAreDone() bool {
 // old topic may have been committed to the new one, where it would skip records.
 func (m *Member) restart(created kmsg.MetadataResponseTopic) (unread int64) {
 	for _, p := range m.ownedOf(*created.Topic) {
-		next := p.expected()
-		p.rewind(0)
 		p.mu.Lock()
+		next := p.queue.Expected()
+		p.rewind(0)
 		if p.topicID != created.TopicID { // A partition that was assigned after the recreation has lost nothing.
 			unread += max(0, p.end-max(next, 0))
 		}

@@ -55,7 +55,11 @@ func (p *Pool) Run(parent context.Context, subject Subject, f func(context.Conte
 	t.ctx, t.cancel = context.WithCancelCause(context.WithoutCancel(parent))
 	defer context.AfterFunc(parent, func() { t.Abort(context.Cause(parent)) })()
 	watching, stop := context.WithCancel(context.Background())
-	defer wait.AfterFunc(p.StallAfter, func() { t.watch(watching, parent, subject) })()
+	limit := p.StallAfter
+	if subject == nil { // No handler is involved, however slow they may be.
+		limit = 30 * time.Second
+	}
+	defer wait.AfterFunc(limit, func() { t.watch(watching, parent, subject, limit) })()
 	defer stop()
 
 	a := t.Outcome(f(t.ctx, t))
@@ -106,7 +110,7 @@ func (t *Tx) Abort(cause error) {
 // Begin begins the transaction if that is still to do, and prepares for one of the consumer's own statements.
 func (t *Tx) Begin(ctx context.Context) (err error) {
 	if t.SQL == nil {
-		if t.SQL, err = t.pool.DB.BeginTx(ctx, t.pool.TxOptions); err != nil {
+		if t.SQL, err = t.pool.DB.BeginTx(t.lifetime(ctx), t.pool.TxOptions); err != nil {
 			return fmt.Errorf("begin transaction: %w", err)
 		}
 	}
@@ -114,10 +118,18 @@ func (t *Tx) Begin(ctx context.Context) (err error) {
 	return nil
 }
 
+// lifetime returns the context for BEGIN. A hook's context adds its span, but must not be able to end the transaction.
+func (t *Tx) lifetime(ctx context.Context) context.Context {
+	if ctx.Done() != t.ctx.Done() {
+		return t.ctx
+	}
+	return ctx
+}
+
 // ExecContext runs one of the consumer's own statements.
 func (t *Tx) ExecContext(ctx context.Context, query string, args ...any) (result sql.Result, err error) {
 	if driver, ok := t.pool.DB.Driver().(consumerlink.Beginner); ok && t.SQL == nil && t.pool.TxOptions == nil {
-		if t.SQL, result, err = driver.BeginExec(ctx, t.pool.DB, query, args); err == nil {
+		if t.SQL, result, err = driver.BeginExec(t.lifetime(ctx), t.pool.DB, query, args); err == nil {
 			t.Enter(failure.Own)
 		}
 		return result, err

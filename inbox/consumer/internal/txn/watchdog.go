@@ -31,37 +31,37 @@ type Subject interface {
 	Lock(context.Context, outbox.Tx) error
 }
 
-// watch runs from the time that an attempt has taken StallAfter until ctx ends. A proxy or a frozen server can leave a
+// watch runs from the time that an attempt has taken the limit until ctx ends. A proxy or a frozen server can leave a
 // connection silent for ever while it answers TCP keepalives. Nothing is reported once the owner's context has ended.
-func (t *Tx) watch(ctx, owner context.Context, subject Subject) {
+func (t *Tx) watch(ctx, owner context.Context, subject Subject, limit time.Duration) {
 	p := t.pool
 	var stalled health.Waiter
 	defer stalled.Release()
 	var nextProbe time.Time
 	var probeErr error
-	for ; ctx.Err() == nil; wait.For(ctx.Done(), p.StallAfter/30) {
+	for ; ctx.Err() == nil; wait.For(ctx.Done(), limit/30) {
 		t.mu.Lock()
 		s := t.step
 		t.mu.Unlock()
-		if s.phase != failure.Begin && time.Since(s.began) >= p.StallAfter && owner.Err() == nil {
+		if s.phase != failure.Begin && time.Since(s.began) >= limit && owner.Err() == nil {
 			if err := p.describeStall(s, subject, probeErr); p.Health.ReportWait(owner, &stalled, "transaction", err) {
 				p.Log.Warn("a transaction is still open", "error", err)
 			}
 		}
 		var cause error
 		switch {
-		case time.Since(s.entered) < p.StallAfter || t.ctx.Err() != nil:
+		case time.Since(s.entered) < limit || t.ctx.Err() != nil:
 		case s.phase == failure.Begin && p.full():
 			cause = failure.ErrPoolFull
 		case s.phase == failure.Begin, s.phase == failure.Own: // Starting again costs nothing, so it needs no evidence.
-			cause = fmt.Errorf("%w in %s; it is unreachable, the inbox is locked, or a pooler has no free connection", failure.ErrSilent, p.StallAfter)
+			cause = fmt.Errorf("%w in %s; it is unreachable, the inbox is locked, or a pooler has no free connection", failure.ErrSilent, limit)
 		case s.open && time.Now().After(nextProbe):
 			var gone bool
 			if gone, probeErr = p.probe(ctx, subject); gone {
 				cause = fmt.Errorf("%w: the transaction's connection is silent or lost", failure.ErrSilent)
 			}
-			if nextProbe = time.Now().Add(p.StallAfter); probeErr != nil { // A new primary may appear at any moment.
-				nextProbe = time.Now().Add(p.StallAfter / 6)
+			if nextProbe = time.Now().Add(limit); probeErr != nil { // A new primary may appear at any moment.
+				nextProbe = time.Now().Add(limit / 6)
 			}
 		}
 		t.mu.Lock()
@@ -80,7 +80,7 @@ func (p *Pool) describeStall(s step, subject Subject, probeErr error) error {
 	case p.full():
 		detail = failure.ErrPoolFull.Error()
 	}
-	if probeErr != nil && !errors.Is(probeErr, failure.ErrPoolFull) {
+	if probeErr != nil {
 		detail += "; no other connection is available to check it: " + probeErr.Error()
 	}
 	return fmt.Errorf("%s has taken more than %s; %s", subject, p.StallAfter, detail)
@@ -99,10 +99,8 @@ func (p *Pool) probe(ctx context.Context, subject Subject) (gone bool, err error
 		p.dropIdle(ctx)
 		err = p.Ping(ctx, connectTimeout)
 	}
-	if !subject.HasLocks() { // The only evidence left is that the server cannot be reached at all.
-		return errors.Is(err, failure.ErrSilent), err
-	} else if err != nil {
-		return false, err
+	if dial := new(net.OpError); err != nil || !subject.HasLocks() { // Without locks, only an unreachable host is evidence.
+		return !subject.HasLocks() && errors.As(err, &dial) && dial.Op == "dial" && !failure.HasSQLState(err, tooManyConnections), err
 	}
 	ctx, cancel := context.WithTimeout(ctx, connectTimeout)
 	defer cancel()
@@ -114,7 +112,7 @@ func (p *Pool) probe(ctx context.Context, subject Subject) (gone bool, err error
 	return subject.Lock(ctx, other.SQL) == nil, nil
 }
 
-// Ping returns nil, failure.ErrPoolFull, failure.ErrSilent, or the error with which the server has refused a connection.
+// Ping explains a timeout with failure.ErrPoolFull or failure.ErrSilent.
 func (p *Pool) Ping(ctx context.Context, timeout time.Duration) error {
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
@@ -122,7 +120,7 @@ func (p *Pool) Ping(ctx context.Context, timeout time.Duration) error {
 	switch err := p.DB.PingContext(ctx); {
 	case err != nil && (wasFull || p.full()):
 		return failure.ErrPoolFull
-	case err != nil && ctx.Err() != nil, errors.As(err, new(net.Error)) && !failure.HasSQLState(err, tooManyConnections):
+	case err != nil && ctx.Err() != nil:
 		return fmt.Errorf("%w: %w", failure.ErrSilent, err)
 	default:
 		return err

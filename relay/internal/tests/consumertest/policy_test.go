@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 	_ "github.com/uptrace/bun/driver/pgdriver"
 
+	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/inbox/consumer/consumerpgx"
 	"github.com/postrider/postrider/outbox"
@@ -365,4 +366,57 @@ func TestRetryAfter_IsObeyedInABatchAndInAPipeline(t *testing.T) {
 		require.Equal(t, []string{"0"}, w.effects("a"), name)
 		require.Equal(t, 1, asked, name)
 	}
+}
+
+// businessKey makes the event id the unique key of the effects.
+func (w *world) businessKey() inbox.Fence {
+	w.exec("ALTER TABLE effects ADD CONSTRAINT once UNIQUE (event_id)")
+	return inbox.NewBusinessKey(w.dialect, inbox.BusinessKeyOptions{Table: "effects", Constraint: "once"})
+}
+
+func TestFailurePolicy_CoversAFencesStatementsAfterTheHandler(t *testing.T) {
+	t.Parallel()
+	w, hide := mixed(t, servers[0], 1), func(error) error { return nil }
+	w.requireDecisions(map[string]fault{
+		"lost connection": {reconnects, wraps(executes("SELECT pg_terminate_backend(pg_backend_pid()), pg_sleep(10)"), hide)},
+		"hidden error":    {usesAnAttempt, wraps(executes("UPSERT"), hide)},
+	}, func(o *consumer.Options) { o.Fence = w.businessKey() })
+}
+
+func TestFailurePolicy_UntidyHandlersAndHooksAreNoLostConnection(t *testing.T) {
+	t.Parallel()
+	leavesRowsOpen := func(err error) consumer.Handler {
+		return consumerpgx.Handler(func(ctx context.Context, tx pgx.Tx, _ consumer.Event) error {
+			_, _ = tx.Query(ctx, "SELECT generate_series(1, 10)") //nolint:sqlclosecheck // That is the mistake.
+			return err
+		})
+	}
+	mixed(t, servers[0], 1).requireDecisions(map[string]fault{
+		"error":                    {usesAnAttempt, returns(errors.New("no"))},
+		"open rows and an error":   {usesAnAttempt, leavesRowsOpen(errors.New("no"))},
+		"open rows and RetryAfter": {waits, leavesRowsOpen(consumer.RetryAfter(0, nil))},
+	}, func(o *consumer.Options) {
+		o.Hooks.Start = func(ctx context.Context, _ consumer.Event) (context.Context, func(error)) {
+			ctx, cancel := context.WithCancel(ctx)
+			return ctx, func(error) { cancel() }
+		}
+	})
+}
+
+func TestRetryAfter_DoesNotDelayADuplicateInItsBatch(t *testing.T) {
+	t.Parallel()
+	w := mixed(t, servers[0], 1)
+	w.exec("INSERT INTO effects (event_id, record_key, value) VALUES ('e-0-0', 'a', '0')")
+	w.produce(w.events(0, 0, 3, "a", "b")...)
+	w.start(func(o *consumer.Options) {
+		o.Batch, o.Fence = 10, w.businessKey()
+		o.Handler = func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {
+			if string(e.Key) == "b" {
+				return consumer.RetryAfter(time.Hour, nil)
+			}
+			return w.apply(ctx, tx, e)
+		}
+	})
+	w.awaitEffects(2)
+	require.Equal(t, []string{"0", "2"}, w.effects("a"))
 }

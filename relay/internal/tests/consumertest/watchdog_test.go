@@ -16,6 +16,7 @@ import (
 
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/inbox/consumer/consumerpgx"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -125,4 +126,30 @@ func TestPgxPool_IsSharedByItsConsumers(t *testing.T) {
 	require.EqualValues(t, 3, entered.Load())
 	proceed()
 	w.awaitEffects(40)
+}
+
+// The whole pipeline takes longer than the stall limit, and holds no lock between its transactions.
+func TestWatchdog_LeavesAPipelineAloneThatMakesProgress(t *testing.T) {
+	t.Parallel()
+	w := mixed(t, servers[0], 1)
+	w.produce(w.events(0, 0, 8, "a")...)
+	var runs atomic.Int32
+	w.start(func(o *consumer.Options) {
+		o.Handler, o.SlowHandler = nil, time.Second
+		o.Pipeline = func(ctx context.Context, conn *sql.Conn, all [][]consumer.Statement) (int, error) {
+			for i := range all {
+				time.Sleep(50 * time.Millisecond) // This stands for the network.
+				if _, err := consumerpgx.Pipeline(ctx, conn, all[i:i+1]); err != nil {
+					return i, err
+				}
+			}
+			return len(all), nil
+		}
+		o.StatementHandler = func(_ context.Context, e consumer.Event) ([]consumer.Statement, error) {
+			runs.Add(1)
+			return []consumer.Statement{w.effect(e), {Query: "SELECT pg_sleep(0.4)", MustChange: true}}, nil
+		}
+	})
+	w.awaitEffects(8)
+	require.EqualValues(t, 8, runs.Load())
 }
