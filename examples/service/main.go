@@ -47,7 +47,8 @@ func run(databaseURL, broker, address string) error {
 	mux := http.NewServeMux()
 	mux.Handle("/postrider/", relay.Handler())
 	mux.HandleFunc("POST /orders/{no}", func(w http.ResponseWriter, r *http.Request) {
-		if err := placeOrder(r.Context(), pool, r.PathValue("no")); err != nil {
+		// A client that hangs up must not cancel a COMMIT that is waiting for a standby.
+		if err := placeOrder(context.WithoutCancel(r.Context()), pool, r.PathValue("no")); err != nil {
 			http.Error(w, err.Error(), http.StatusInternalServerError)
 		}
 		relay.Wake()
