@@ -74,23 +74,23 @@ func (a *applier) Apply(runs []member.Run) {
 	switch {
 	case len(b) == 0:
 	case len(b) > 1:
-		result := a.attempt(b, len(runs) > 1)
-		a.concludeBatch(b, result, time.Since(began)/time.Duration(len(b)))
+		a.concludeBatch(b, a.attempt(b, len(runs) > 1), time.Since(began)/time.Duration(len(b)))
 	case b[0].copy != nil && !a.withdrawCopy(b[0]):
 		a.forward(b[0])
 	default:
-		result := a.attempt(b, false)
-		a.conclude(b[0], result, time.Since(began))
+		a.conclude(b[0], a.attempt(b, false), time.Since(began))
 	}
 }
 
-// concludeBatch finishes the events that have committed. Each of the others gets a transaction of its own next.
+// concludeBatch finishes the events that have committed. If one event has failed the batch, the others may share a
+// transaction again, but in three failed batches at most. Otherwise each gets its own.
 func (a *applier) concludeBatch(b batch, result failure.Attempt, took time.Duration) {
 	var action failure.Action
 	if result.Err != nil {
 		action, _ = failure.Decide(result, failure.History{}, time.Now(), a.TimeoutGrace)
-		a.Logger.Debug("batch failed; retrying its events one at a time", "events", len(b), "error", result.Err)
+		a.Logger.Debug("batch failed; splitting it", "events", len(b), "error", result.Err)
 	}
+	oneFailed := (action == failure.Fail || action == failure.Delay) && slices.ContainsFunc(b, func(j *job) bool { return j.handlerFailed })
 	for _, j := range b {
 		switch {
 		case j.committed:
@@ -98,7 +98,8 @@ func (a *applier) concludeBatch(b batch, result failure.Attempt, took time.Durat
 		case j.handlerFailed && action == failure.Delay:
 			a.conclude(j, result, took)
 		case action != failure.Requeue:
-			j.item.Solo = true
+			j.rollbacks++
+			j.item.Solo = !oneFailed || j.handlerFailed || j.rollbacks >= 3
 		}
 	}
 }

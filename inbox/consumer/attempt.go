@@ -120,9 +120,7 @@ func (t *attempt) applyOne(ctx context.Context, one batch) (err error) {
 		return t.handle(ctx, one)
 	}
 	var tx outbox.Tx = t.tx
-	switch t.Fence.(type) {
-	case *inbox.Inbox, *inbox.BusinessKey, *inbox.Watermark:
-	default: // A user's own fence may expect a *sql.Tx.
+	if _, businessKey := t.Fence.(*inbox.BusinessKey); !businessKey && !t.remembers(j) { // A user's own fence may expect a *sql.Tx.
 		if err := t.tx.Begin(ctx); err != nil {
 			return err
 		}
@@ -174,7 +172,7 @@ func (a *applier) guard(ctx context.Context, first *job, f func(context.Context)
 		defer cancel()
 	}
 	defer wait.AfterFunc(a.SlowHandler, func() {
-		a.log(first).Warn("slow handler; other keys in its partition continue, but a rebalance would wait for it",
+		a.log(first).Warn("slow handler; its key waits for it, and so would a rebalance",
 			"after", a.SlowHandler, "rebalance_waits", a.RevokeTimeout, "setting", "Options.SlowHandler, RevokeTimeout, HandlerTimeout")
 	})()
 	defer recoverInto(&err)

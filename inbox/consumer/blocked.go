@@ -3,27 +3,24 @@ package consumer
 import (
 	"context"
 	"slices"
-	"sync"
 	"time"
+
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox/consumer/internal/keyqueue"
 	"github.com/postrider/postrider/inbox/consumer/internal/wait"
 )
 
-// reportBlocked calls Hooks.Blocked every five seconds, until stop is called.
-func (a *applier) reportBlocked(ctx context.Context) (stop func()) {
-	ctx, cancel := context.WithCancel(ctx)
-	var loop sync.WaitGroup
-	loop.Go(func() {
-		for ; a.Hooks.Blocked != nil && ctx.Err() == nil; wait.For(ctx.Done(), 5*time.Second) {
-			for _, topic := range a.Topics {
-				if keys, err := a.countBlocked(ctx, topic); err == nil { // A database outage is reported elsewhere.
-					a.Hooks.Blocked(a.Group, topic, keys)
-				}
+// monitor runs beside each Kafka client. It checks the topics' retention, and calls Hooks.Blocked every five seconds.
+func (a *applier) monitor(ctx context.Context, client *kgo.Client) {
+	a.compareRetention(ctx, client)
+	for ; a.Hooks.Blocked != nil && ctx.Err() == nil; wait.For(ctx.Done(), 5*time.Second) {
+		for _, topic := range a.Topics {
+			if keys, err := a.countBlocked(ctx, topic); err == nil { // A database outage is reported elsewhere.
+				a.Hooks.Blocked(a.Group, topic, keys)
 			}
 		}
-	})
-	return func() { cancel(); loop.Wait() }
+	}
 }
 
 func (a *applier) countBlocked(ctx context.Context, topic string) (int, error) {

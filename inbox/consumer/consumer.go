@@ -44,7 +44,7 @@ func newMember(a *applier) *member.Member {
 		IDsByOffset: watermark || a.ID.Missing == inbox.IDFromPosition,
 		Concurrency: a.Concurrency, Batch: a.Batch, MaxBufferedBytes: a.MaxBufferedBytes, PipelineDepth: 1,
 		CommitInterval: a.CommitInterval, RevokeTimeout: a.RevokeTimeout, ShutdownTimeout: a.ShutdownTimeout, StallAfter: a.pool.StallAfter,
-		Backoff: a.backoff, Applier: a, Health: &a.health, Log: a.Logger, OnLag: a.Hooks.Lag, OnSession: a.compareRetention,
+		Backoff: a.backoff, Applier: a, Health: &a.health, Log: a.Logger, OnLag: a.Hooks.Lag, OnSession: a.monitor,
 	}
 	for _, r := range a.RetryTopics {
 		c.RetryTopics = append(c.RetryTopics, r.Topic)
@@ -77,7 +77,6 @@ func (c *Consumer) Run(ctx context.Context) error {
 		return err
 	}
 	a.Logger.Info("consumer starting", "topics", a.Topics, "on_failure", a.OnFailure.String())
-	defer a.reportBlocked(ctx)()
 	return a.member.Run(ctx)
 }
 

@@ -42,6 +42,7 @@ type tries struct {
 	history      failure.History
 	failures     int // The attempts that it has used in this topic.
 	waits        int // The tries in a row that have used none.
+	rollbacks    int // The batches that have failed with it.
 	firstFailure time.Time
 	followUntil  time.Time // Until then it stays in its retry topic while its key is parked.
 	inDoubt      bool      // One of its commits had an unknown outcome.
@@ -97,7 +98,7 @@ func (l rowLocks) HasLocks() bool {
 // Lock tries every event, because duplicates hold no lock, and neither do those that a pipeline has already committed.
 func (l rowLocks) Lock(ctx context.Context, tx outbox.Tx) (err error) {
 	for i := 0; i < len(l.jobs) && err == nil; i++ {
-		ctx, cancel := context.WithTimeout(ctx, txn.ProbeTimeout)
+		ctx, cancel := context.WithTimeout(ctx, txn.LockTimeout)
 		j := l.jobs[i]
 		if j.wasParked || j.copy != nil {
 			err = l.insertParked(ctx, tx, j)

@@ -139,10 +139,10 @@ type Options struct {
 	KeylessUnordered bool
 	// MaxConcurrency is how many handlers may run at once in all partitions. Each holds a connection, so pass the same number
 	// to DB.SetMaxIdleConns. It defaults to 32, but the consumers of a limited pool then together use at most three quarters
-	// of it, and at least one connection. An explicit value is obeyed whatever the pool's size.
+	// of it (at least one connection), within which one is reserved for each. An explicit value is always obeyed.
 	MaxConcurrency int
-	// Batch is how many events, of any partitions, may share a transaction. If one fails or takes over 5s (a sixth of a higher
-	// SlowHandler), the batch is rolled back and each event gets its own transaction, so handlers can run twice.
+	// Batch is how many events, of any partitions, may share a transaction. If an event fails or takes over 5s (a sixth of a
+	// higher SlowHandler), the batch is rolled back and split, so the handlers of its other events run again.
 	// Defaults to 1, or to 100 with a BatchHandler. The limit is 1000.
 	Batch int
 

@@ -25,7 +25,11 @@ func (a *applier) conclude(j *job, result failure.Attempt, took time.Duration) {
 		return
 	}
 	var action failure.Action
-	switch action, j.history = failure.Decide(result, j.history, time.Now(), a.TimeoutGrace); action {
+	if action, j.history = failure.Decide(result, j.history, time.Now(), a.TimeoutGrace); action != failure.Wait && action != failure.Grace {
+		j.waits = 0
+		j.waiting.Release()
+	}
+	switch action {
 	case failure.Requeue: // The pool's monitor reports it.
 	case failure.Stop:
 		j.item.Due = time.Now().Add(time.Hour)
@@ -33,7 +37,6 @@ func (a *applier) conclude(j *job, result failure.Attempt, took time.Duration) {
 	case failure.Delay:
 		var request *failure.RetryAfter
 		errors.As(result.Err, &request)
-		j.stopWaiting()
 		a.retryIn(j, request.Delay, took)
 		a.log(j).Debug("handler asked for a later attempt", "after", request.Delay, "reason", request.Reason)
 	case failure.Wait, failure.Grace:
@@ -48,7 +51,6 @@ func (a *applier) conclude(j *job, result failure.Attempt, took time.Duration) {
 			a.log(j).Error("database error; the event waits", "next", plan, "error", result.Err)
 		}
 	case failure.Fail:
-		j.stopWaiting()
 		a.fail(j, result.Err, took)
 	}
 }
@@ -118,11 +120,6 @@ func (a *applier) fail(j *job, err error, took time.Duration) {
 func (a *applier) retryIn(j *job, delay, took time.Duration) {
 	j.item.Due = time.Now().Add(delay)
 	a.Hooks.Handled(a.Group, j.event.Topic, ResultRetry, took)
-}
-
-func (j *job) stopWaiting() {
-	j.waits = 0
-	j.waiting.Release()
 }
 
 func (j *job) finish() {

@@ -89,9 +89,8 @@ func (t *attempt) checkParking(ctx context.Context, j *job) (parked bool, err er
 	case err == nil && behind:
 		reason = classify(ClassBehind, errors.New("an earlier event of its key is parked"))
 	case err == nil && j.wasParked && !slices.Contains(t.Topics, j.event.Topic) && !t.isOwnTopic(j.event.Topic):
-		reason = Permanent(fmt.Errorf("the event is from topic %q, which this member of the group does not read\n"+
-			"replay it while only members that read that topic are running\n"+
-			"give consumers with different topics different groups", j.event.Topic))
+		reason = Permanent(fmt.Errorf("the event is from topic %q, which this member of the group does not read; "+
+			"replay it while only members that read that topic are running, and give consumers with different topics different groups", j.event.Topic))
 	default:
 		return parked, err
 	}

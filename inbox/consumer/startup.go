@@ -25,7 +25,7 @@ func (a *applier) awaitTables(ctx context.Context) error {
 		if result.Err == nil || ctx.Err() != nil {
 			return nil
 		}
-		result.Phase, result.Disconnected = failure.Startup, !errors.Is(result.Err, failure.ErrPoolFull) && a.pool.Ping(ctx, txn.ProbeTimeout) != nil
+		result.Phase, result.Disconnected = failure.Startup, !errors.Is(result.Err, failure.ErrPoolFull) && a.pool.Ping(ctx, txn.PingTimeout) != nil
 		message := "database rejected the consumer's startup check; retrying"
 		if action, _ := failure.Decide(result, failure.History{}, time.Now(), 0); action != failure.Fail {
 			state.failures, message = 0, "database unavailable; retrying"

@@ -83,11 +83,9 @@ func (t *attempt) pipeline(ctx context.Context) error {
 		}
 		defer conn.Close()
 		// MustChange takes a round trip of its own anyway. A call for each lets the watchdog see the progress.
-		committed := 0
+		committed, mustChange := 0, func(s Statement) bool { return s.MustChange }
 		for rest := transactions; len(rest) > 0 && err == nil; rest = transactions[committed:] {
-			n := slices.IndexFunc(rest, func(s []Statement) bool {
-				return slices.ContainsFunc(s, func(s Statement) bool { return s.MustChange })
-			})
+			n := slices.IndexFunc(rest, func(t []Statement) bool { return slices.ContainsFunc(t, mustChange) })
 			if n >= 0 {
 				rest = rest[:max(n, 1)]
 			}

@@ -104,8 +104,9 @@ type Member struct {
 // New returns a member that has not connected yet.
 func New(c Config) *Member {
 	return &Member{
-		Config: c, parts: map[TopicPartition]*Partition{}, topicIDs: newTopicIDs(), fatal: make(chan error, 1),
-		commits: make(chan struct{}, 1), oversized: make(chan struct{}, 1), replays: replayWatch{turn: make(chan struct{}, 1)},
+		Config: c, parts: map[TopicPartition]*Partition{}, fatal: make(chan error, 1),
+		topicIDs: &topicIDs{known: map[string][][16]byte{}, owned: map[string][]*Partition{}},
+		commits:  make(chan struct{}, 1), oversized: make(chan struct{}, 1), replays: replayWatch{turn: make(chan struct{}, 1)},
 	}
 }
 

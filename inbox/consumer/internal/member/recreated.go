@@ -29,10 +29,6 @@ type oldTopic struct {
 	unread     int64 // records that are known to be gone
 }
 
-func newTopicIDs() *topicIDs {
-	return &topicIDs{known: map[string][][16]byte{}, owned: map[string][]*Partition{}}
-}
-
 // note remembers a topic's id, and reports whether it is new and replaces another.
 func (ids *topicIDs) note(name string, id [16]byte) (replaces bool) {
 	ids.mu.Lock()

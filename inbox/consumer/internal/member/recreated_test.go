@@ -5,7 +5,7 @@ import "testing"
 // With Options.Start at Latest, a partition of a topic that counted as the old one would skip the new topic's records.
 func TestTopicIDs_ARebalanceKnowsARecreatedTopicBeforeTheWatch(t *testing.T) {
 	t.Parallel()
-	ids, first, second, untold := newTopicIDs(), [16]byte{1}, [16]byte{2}, [16]byte{}
+	ids, first, second, untold := New(Config{}).topicIDs, [16]byte{1}, [16]byte{2}, [16]byte{}
 	if ids.recreated("t", first) || ids.note("t", first) || ids.recreated("t", first) || ids.recreated("t", untold) {
 		t.Fatal("the first topic counts as recreated")
 	}

@@ -21,7 +21,7 @@ func (p *Pool) monitor(stop <-chan struct{}) {
 		if inUse, size := p.usage(); p.full() && p.active.Load() > 0 {
 			reason = fmt.Errorf("%w (%d of %d in use)\nenlarge it, or keep Options.MaxConcurrency below its size\n"+
 				"in handlers, query through the transaction instead of the pool\nif queries hang, check the server and its locks", failure.ErrPoolFull, inUse, size)
-		} else if p.queued.Load() > 0 && p.active.Load() == 0 {
+		} else if size > 0 && p.queued.Load() > 0 && p.active.Load() == 0 {
 			reason = fmt.Errorf("other consumers hold the handlers' share of %d connections\nenlarge the pool, or set Options.MaxConcurrency", size)
 		}
 		if n := p.share.begun.Load(); n != begun || reason == nil {

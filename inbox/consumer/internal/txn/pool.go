@@ -31,30 +31,29 @@ type Pool struct {
 	Config
 	borrowed consumerlink.Pool // It is set if DB only borrows the connections of a pgx pool.
 	share    *share
-	slots    chan struct{}
-	probing  chan struct{}
 
-	active, queued atomic.Int64              // Running attempts, and workers that wait for the share.
-	dropped        atomic.Pointer[time.Time] // When the idle connections were last closed.
+	slots, reserved, probing semaphore
+	active, queued           atomic.Int64              // Running attempts, and workers that wait in Acquire.
+	dropped                  atomic.Pointer[time.Time] // When the idle connections were last closed.
 }
 
 // share is the part of a limited pool that its consumers use by default. The rest is left for the service, for handlers
 // that need a second connection, and for probes.
 type share struct {
-	consumers int
-	slots     chan struct{}
-	begun     atomic.Int64 // The number of transactions that have got a connection.
+	consumers     int
+	total, common semaphore    // All of it, and what remains once each consumer has reserved one connection.
+	begun         atomic.Int64 // The number of transactions that have got a connection.
 }
 
 var (
-	sharesMu sync.Mutex // It also guards the first two fields of each share.
+	sharesMu sync.Mutex // It also guards the fields of each share, except begun.
 	shares   = map[any]*share{}
 )
 
 // NewPool returns a pool that shares nothing until it is opened.
 func NewPool(c Config) *Pool {
 	return &Pool{Config: c, share: &share{},
-		slots: make(chan struct{}, cmp.Or(c.MaxConcurrency, 32)), probing: make(chan struct{}, 1)}
+		slots: make(semaphore, cmp.Or(c.MaxConcurrency, 32)), reserved: make(semaphore, 1), probing: make(semaphore, 1)}
 }
 
 // Open joins the other consumers of the same connections, and monitors the pool until leave is called.
@@ -86,30 +85,47 @@ func (p *Pool) Open() (leave func()) {
 
 // Acquire waits until one more handler may run. It returns nil if stop is closed first.
 func (p *Pool) Acquire(stop <-chan struct{}) (release func()) {
-	select {
-	case p.slots <- struct{}{}:
-	case <-stop:
-		return nil
-	}
-	_, size := p.usage()
-	if size == 0 || p.MaxConcurrency > 0 {
-		return func() { <-p.slots }
-	}
-	sharesMu.Lock()
-	if limit := max(1, int(0.75*float64(size))); cap(p.share.slots) != limit { // A service can resize its pool at any time.
-		p.share.slots = make(chan struct{}, limit)
-	}
-	shared := p.share.slots
-	sharesMu.Unlock()
 	p.queued.Add(1)
 	defer p.queued.Add(-1)
-	select {
-	case shared <- struct{}{}:
-		return func() { <-shared; <-p.slots }
-	case <-stop:
-		<-p.slots
-		return nil
+	var held []semaphore
+	release = func() {
+		for _, s := range held {
+			<-s
+		}
 	}
+	for _, either := range p.limits() {
+		select {
+		case either[0] <- struct{}{}:
+			held = append(held, either[0])
+		case either[1] <- struct{}{}:
+			held = append(held, either[1])
+		case <-stop:
+			release()
+			return nil
+		}
+	}
+	return release
+}
+
+// limits returns pairs of semaphores, and a handler needs one of each pair. They follow the pool's current size.
+func (p *Pool) limits() [][2]semaphore {
+	_, size := p.usage()
+	if size == 0 || p.MaxConcurrency > 0 {
+		return [][2]semaphore{{p.slots}}
+	}
+	sharesMu.Lock()
+	defer sharesMu.Unlock()
+	s, total := p.share, max(1, int(0.75*float64(size)))
+	return [][2]semaphore{{p.slots}, {p.reserved, s.common.resize(max(0, total-s.consumers))}, {s.total.resize(total)}}
+}
+
+type semaphore chan struct{}
+
+func (s *semaphore) resize(n int) semaphore {
+	if cap(*s) != n {
+		*s = make(semaphore, n)
+	}
+	return *s
 }
 
 // usage returns a size of zero for an unlimited pool.

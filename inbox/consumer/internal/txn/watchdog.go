@@ -14,8 +14,8 @@ import (
 )
 
 const (
-	// ProbeTimeout bounds a ping, or a probe's wait for one lock.
-	ProbeTimeout = 2 * time.Second
+	// PingTimeout bounds a ping, and LockTimeout a probe's wait for one lock.
+	PingTimeout, LockTimeout = 2 * time.Second, time.Second
 	// connectTimeout leaves a driver time to pass over a silent host in a list.
 	connectTimeout = 15 * time.Second
 	// tooManyConnections shows that a server is alive, even if pgx joins it with the network error of another address.
@@ -27,7 +27,7 @@ type Subject interface {
 	fmt.Stringer
 	// HasLocks reports whether the transaction holds a row lock that Lock would wait for.
 	HasLocks() bool
-	// Lock takes the same locks in another transaction, waiting at most ProbeTimeout for each.
+	// Lock takes the same locks in another transaction, waiting at most LockTimeout for each.
 	Lock(context.Context, outbox.Tx) error
 }
 
@@ -95,7 +95,7 @@ func (p *Pool) probe(ctx context.Context, subject Subject) (gone bool, err error
 	case <-ctx.Done():
 		return false, nil
 	}
-	if err = p.Ping(ctx, ProbeTimeout); errors.Is(err, failure.ErrSilent) {
+	if err = p.Ping(ctx, PingTimeout); errors.Is(err, failure.ErrSilent) {
 		p.dropIdle(ctx)
 		err = p.Ping(ctx, connectTimeout)
 	}
@@ -108,8 +108,11 @@ func (p *Pool) probe(ctx context.Context, subject Subject) (gone bool, err error
 	if other.SQL, err = p.DB.BeginTx(ctx, p.TxOptions); err != nil {
 		return false, err
 	}
-	defer func() { _ = other.Rollback() }()
-	return subject.Lock(ctx, other.SQL) == nil, nil
+	gone = subject.Lock(ctx, other.SQL) == nil
+	if _ = other.Rollback(); !gone { // The next probe would probably block too, so the service gets the connection first.
+		wait.For(ctx.Done(), p.StallAfter/2)
+	}
+	return gone, nil
 }
 
 // Ping explains a timeout with failure.ErrPoolFull or failure.ErrSilent.

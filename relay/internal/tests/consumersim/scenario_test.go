@@ -92,5 +92,10 @@ func newScenario(seed uint64) scenario {
 		s.trouble[eventID(n)] = t
 	}
 	s.deployment = newDeployment(s)
+	// Unlike a broker, the in-process coordinator expires members that are waiting for their join. A handler that outlasts the
+	// session in every rebalance would therefore keep the group rebalancing for ever.
+	if len(s.poison) > 0 {
+		s.revoke = min(s.revoke, s.session/2)
+	}
 	return s
 }

@@ -6,6 +6,7 @@ import (
 	"context"
 	"fmt"
 	"os"
+	"slices"
 	"strconv"
 	"strings"
 	"sync"
@@ -65,6 +66,7 @@ func (w *world) live() {
 	})
 	all.Wait()
 	w.calm.Store(true)
+	w.survivors = last
 	w.note("no faults any more")
 	w.settle()
 	for _, p := range last {
@@ -240,9 +242,17 @@ func (w *world) drained() bool {
 	all := true
 	ends.Each(func(e kadm.ListedOffset) {
 		o, _ := offsets.Lookup(e.Topic, e.Partition)
-		all = all && (e.Offset == 0 || o.At == e.Offset || strings.Contains(e.Topic, ".retry.") && w.retries == 0)
+		all = all && (e.Offset == 0 || o.At == e.Offset || w.wasCommitted(e) || strings.Contains(e.Topic, ".retry.") && w.retries == 0)
 	})
 	return all
+}
+
+// wasCommitted reports whether the broker has acknowledged a partition's end to its owner. After network faults, a former
+// owner can overwrite that with an older offset, as checkOffsets allows, and only a new record would move it again.
+func (w *world) wasCommitted(end kadm.ListedOffset) bool {
+	return w.cutRate+w.delayRate > 0 && slices.ContainsFunc(w.survivors, func(p *process) bool {
+		return slices.Contains(p.Status(), consumer.PartitionStatus{Topic: end.Topic, Partition: end.Partition, Committed: end.Offset})
+	})
 }
 
 // check holds the promises after the end.

@@ -9,6 +9,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"net"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -55,7 +56,11 @@ func withService(t *testing.T, name string, poolSize, events int, f func(s *serv
 func (s *service) consume(o consumer.Options, handle func(context.Context) error) *consumer.Consumer {
 	o.Topics, o.DB, o.Dialect, o.Concurrency, o.DeadLetterTopic = []string{topic}, s.pool, outbox.SQLite, 64, group+".dead"
 	o.ID = inbox.IDSource{Headers: []string{"none"}, Path: "-", Missing: inbox.PassMissingID}
-	o.Kafka = []kgo.Opt{kgo.SeedBrokers(seedAddress), kgo.Dialer(s.net.DialContext), kgo.DisableClientMetrics(), kgo.FetchMaxWait(5 * time.Second)}
+	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
+		time.Sleep(time.Millisecond) // All consumers start before the first has an event.
+		return s.net.DialContext(ctx, network, address)
+	}
+	o.Kafka = []kgo.Opt{kgo.SeedBrokers(seedAddress), kgo.Dialer(dial), kgo.DisableClientMetrics(), kgo.FetchMaxWait(5 * time.Second)}
 	o.Logger = slog.New(slog.NewTextHandler(s.world, nil))
 	o.Handler = func(ctx context.Context, _ *sql.Tx, _ consumer.Event) error { return handle(ctx) }
 	o.Hooks.DeadLettered = func(string, string, consumer.Class) { s.dead.Add(1) }
@@ -99,6 +104,16 @@ func TestPool_HandlersLeaveAQuarterFreeByDefault(t *testing.T) {
 			s.awaitRecovery(last, int32(50*c.consumers))
 		})
 	}
+}
+
+func TestPool_KeepsAConnectionForEachConsumer(t *testing.T) {
+	withService(t, "two of three are stuck", 8, 50, func(s *service) {
+		for _, name := range []string{"a", "b"} {
+			s.consume(consumer.Options{Group: name}, func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() })
+		}
+		c := s.consume(consumer.Options{Group: group}, func(context.Context) error { time.Sleep(100 * time.Millisecond); return nil })
+		s.awaitRecovery(c, 50)
+	})
 }
 
 func TestPool_IsReportedOnlyWhenNothingMoves(t *testing.T) {

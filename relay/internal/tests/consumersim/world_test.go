@@ -50,6 +50,7 @@ type world struct {
 	lingering sync.WaitGroup
 	calm      atomic.Bool // no faults any more
 	repaired  atomic.Bool // The handlers accept poison events.
+	survivors []*process  // The processes that run once the faults have ended.
 	checked   []int64     // by partition: up to where the group's offset was compared with the database
 	stuck     bool        // the coordinator, at the end
 

@@ -4,6 +4,8 @@ import (
 	"context"
 	"database/sql"
 	"errors"
+	"maps"
+	"slices"
 	"sync/atomic"
 	"testing"
 
@@ -113,5 +115,29 @@ func TestConsumer_BatchHandler(t *testing.T) {
 			want = append(want, numbers(200)[n])
 		}
 		require.Equal(t, want, w.effects(key), key)
+	}
+}
+
+func TestConsumer_BatchGoesOnWithoutItsFailedEventsUnlessTheyAreMany(t *testing.T) {
+	t.Parallel()
+	for every, maxTransactions := range map[int64]int{100: 10, 2: 110} {
+		w := small(t, 1)
+		w.produce(w.events(0, 0, 100, numbers(100)...)...)
+		transactions, runs := map[*sql.Tx]bool{}, map[string]int{}
+		r := w.start(func(o *consumer.Options) {
+			o.Batch, o.Concurrency = 100, 1
+			o.Handler = func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {
+				transactions[tx] = true
+				if runs[e.ID]++; e.Offset%every == every-1 {
+					return consumer.Permanent(errors.New("no"))
+				}
+				return w.apply(ctx, tx, e)
+			}
+		})
+		w.await("the end", func() bool { return w.committed(w.topic, 0) == 100 })
+		require.NoError(t, r.end())
+		require.Len(t, w.effects(""), int(100-100/every))
+		require.LessOrEqual(t, len(transactions), maxTransactions)
+		require.LessOrEqual(t, slices.Max(slices.Collect(maps.Values(runs))), 4)
 	}
 }
