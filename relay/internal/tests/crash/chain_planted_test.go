@@ -10,26 +10,27 @@ import (
 
 // chainBugs are in the consumers, so in what the parts of a chain run.
 var chainBugs = []planted{
-	{"the note is not in the handler's transaction", []change{{"../inbox/consumer/work.go",
-		"\tfresh, err = c.fence.Apply(ctx, in, j.record, handle)\n", `	_ = in
-	note, err := c.o.DB.BeginTx(ctx, c.o.TxOptions)
-	if err != nil {
-		return false, trouble("begin transaction", err)
+	{"the note is not in the handler's transaction", []change{{"../inbox/consumer/attempt.go",
+		"\thandled := false\n", `	if note, err := t.DB.BeginTx(ctx, t.TxOptions); err == nil {
+		defer func() { _ = note.Rollback() }()
+		if j.fresh, err = t.Fence.Apply(ctx, note, j.record, doNothing); err != nil || !j.fresh {
+			return err
+		}
+		if err := note.Commit(); err != nil {
+			return err
+		}
+		return t.handle(ctx, one)
 	}
-	fresh, err = c.fence.Apply(ctx, note, j.record, func(context.Context) error { return nil })
-	if err = errors.Join(err, note.Commit()); err != nil || !fresh {
-		return false, err
-	}
-	err = handle(ctx)
+	handled := false
 `}}, "TestChain$/postgres"},
-	{"offsets are committed before the handler's transaction", []change{{"../inbox/consumer/partition.go",
-		"\t\tp.queue(it)\n\t}\n\tp.bytes", "\t\tp.queue(it)\n\t\tit.done = true\n\t}\n\tp.bytes"}}, "TestChain$/postgres"},
-	{"events of a key are handled side by side", []change{{"../inbox/consumer/partition.go",
-		"key := string(it.record.Key)\n", "key := string(it.record.Key) + string(rune(it.offset))\n"}}, "TestChain$/postgres"},
-	{"repetitions are not told", []change{{"../inbox/consumer/work.go",
-		"\tfresh, err = c.fence.Apply(ctx, in, j.record, handle)\n", "\t_ = in\n\tfresh, err = true, handle(ctx)\n"}}, "TestChain$/postgres"},
+	{"offsets are committed before the handler's transaction", []change{{"../inbox/consumer/internal/keyqueue/queue.go",
+		"\tq.add(it)\n", "\tq.add(it)\n\tit.finished = true\n\tq.settle()\n"}}, "TestChain$/postgres"},
+	{"events of a key are handled side by side", []change{{"../inbox/consumer/internal/keyqueue/queue.go",
+		"name := string(it.Record.Key)\n", "name := string(it.Record.Key) + string(rune(it.offset))\n"}}, "TestChain$/postgres"},
+	{"repetitions are not told", []change{{"../inbox/consumer/attempt.go",
+		"j.fresh = !j.hasID();", "j.fresh = true;"}}, "TestChain$/postgres"},
 	{"later events of a key do not wait for what is parked", []change{{"../inbox/consumer/parked.go",
-		"\tfound, err := exists(query, args...)\n", "\tfound, err := false, error(nil)\n\t_, _ = query, args\n"}}, "TestChain$/mysql"},
+		"behind && a.OnFailure == Park", "false"}}, "TestChain$/mysql"},
 }
 
 // TestPlantedBugs_Chain plants one bug after the other in the parts of a chain. POSTRIDER_PLANTED is as for TestPlantedBugs.
