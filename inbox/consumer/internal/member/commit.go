@@ -45,7 +45,7 @@ func (m *Member) commit(ctx context.Context, owned []*Partition) {
 	}
 	offsets := map[string]map[int32]kgo.EpochOffset{}
 	for _, p := range owned {
-		if offset, moved := p.progress(); moved {
+		if offset, moved := p.progress(); moved && m.partition(p.At) == p { // A rebalance may have taken it meanwhile.
 			if offsets[p.At.Topic] == nil {
 				offsets[p.At.Topic] = map[int32]kgo.EpochOffset{}
 			}

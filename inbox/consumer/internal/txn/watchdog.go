@@ -14,8 +14,10 @@ import (
 )
 
 const (
-	// PingTimeout bounds a ping, and LockTimeout a probe's wait for one lock.
-	PingTimeout, LockTimeout = 2 * time.Second, time.Second
+	// PingTimeout bounds a ping.
+	PingTimeout = 2 * time.Second
+	// LockTimeout bounds a probe's wait for one lock.
+	LockTimeout = time.Second
 	// connectTimeout leaves a driver time to pass over a silent host in a list.
 	connectTimeout = 15 * time.Second
 	// tooManyConnections shows that a server is alive, even if pgx joins it with the network error of another address.
