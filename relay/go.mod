@@ -23,7 +23,7 @@ require (
 	github.com/magiconair/properties v1.8.10
 	github.com/pavlo-v-chernykh/keystore-go/v4 v4.6.0
 	github.com/pierrec/lz4/v4 v4.1.33
-	github.com/postrider/postrider v0.0.0-20261231215206-32f97e4fe9bf
+	github.com/postrider/postrider v0.0.0-20261231222305-a3cbbfa9d908
 	github.com/postrider/postrider/payload v0.0.0-20261231215207-e055ba5a4b78
 	github.com/prometheus/client_golang v1.25.0
 	github.com/rogpeppe/go-internal v1.16.0
