@@ -25,10 +25,7 @@ func newParkedTable(d outbox.Dialect, name string) parkedTable {
 	quoted, _ := d.QuoteTable(name)
 	bind := func(query string) string {
 		query = strings.ReplaceAll(query, "TABLE", quoted)
-		if d != outbox.Postgres {
-			return query
-		}
-		for n := 1; strings.Contains(query, "?"); n++ {
+		for n := 1; d == outbox.Postgres && strings.Contains(query, "?"); n++ {
 			query = strings.Replace(query, "?", "$"+strconv.Itoa(n), 1)
 		}
 		return query

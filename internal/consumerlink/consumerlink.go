@@ -26,6 +26,8 @@ type Pool interface {
 	PoolUsage() (inUse, size int)
 	// PoolID is the same for all consumers of one pool.
 	PoolID() any
+	// Spare returns a DB with one connection that is set up like those of the pool, but does not count against it.
+	Spare() (db *sql.DB, release func())
 }
 
 // Beginner is a driver that sends BEGIN together with the first statement.

@@ -2,8 +2,10 @@ package consumerpgx
 
 import (
 	"cmp"
+	"context"
 	"database/sql"
 	"database/sql/driver"
+	"time"
 
 	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/jackc/pgx/v5/stdlib"
@@ -17,6 +19,7 @@ import (
 // Options.MaxConcurrency, the consumers of one pool together leave a quarter of its connections free.
 //
 // The consumer never closes the pool. It resets it when the connections lead to a server that is read-only or silent.
+// To check a stalled transaction, it briefly opens one connection beside the pool.
 func New(pool *pgxpool.Pool, options consumer.Options) *consumer.Consumer {
 	options.DB, options.Dialect = nil, outbox.Postgres
 	options.Retry = cmp.Or(options.Retry, consumer.PatientRetry())
@@ -49,4 +52,14 @@ func (d poolDriver) PoolID() any { return d.pool }
 func (d poolDriver) PoolUsage() (inUse, size int) {
 	s := d.pool.Stat()
 	return int(s.AcquiredConns()), int(s.MaxConns())
+}
+
+// Spare keeps probes out of the pool. There, one attempt to reach a frozen host would take the free connection for two minutes.
+func (d poolDriver) Spare() (db *sql.DB, release func()) {
+	config := d.pool.Config()
+	config.MaxConns, config.MinConns, config.MinIdleConns = 1, 0, 0
+	config.ConnConfig.ConnectTimeout = cmp.Or(config.ConnConfig.ConnectTimeout, 5*time.Second)
+	spare, _ := pgxpool.NewWithConfig(context.Background(), config) // It fails only for a size below one.
+	db = stdlib.OpenDBFromPool(spare)
+	return db, func() { _ = db.Close(); spare.Close() }
 }

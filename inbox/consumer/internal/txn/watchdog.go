@@ -97,6 +97,12 @@ func (p *Pool) probe(ctx context.Context, subject Subject) (gone bool, err error
 	case <-ctx.Done():
 		return false, nil
 	}
+	if p.borrowed != nil {
+		db, release := p.borrowed.Spare()
+		defer release()
+		p = &Pool{Config: p.Config, probing: p.probing}
+		p.DB = db
+	}
 	if err = p.Ping(ctx, PingTimeout); errors.Is(err, failure.ErrSilent) {
 		p.dropIdle(ctx)
 		err = p.Ping(ctx, connectTimeout)

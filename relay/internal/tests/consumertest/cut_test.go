@@ -88,6 +88,7 @@ func TestConsumer_AnEventThatCutsConnectionsDies(t *testing.T) {
 // wire is a database behind connections that can be cut.
 type wire struct {
 	db    *sql.DB
+	dsn   string
 	mu    sync.Mutex
 	links map[net.Conn]struct{}
 
@@ -100,7 +101,8 @@ func (w *world) overAWire(s server) *wire {
 	require.NoError(w.t, err)
 	l := &wire{links: map[net.Conn]struct{}{}}
 	host := s.host(w.t)
-	l.db = s.connect(w.t, strings.Replace(w.dsn, host, listener.Addr().String(), 1))
+	l.dsn = strings.Replace(w.dsn, host, listener.Addr().String(), 1)
+	l.db = s.connect(w.t, l.dsn)
 	var all sync.WaitGroup
 	w.t.Cleanup(func() {
 		_, _ = l.db.Close(), listener.Close()

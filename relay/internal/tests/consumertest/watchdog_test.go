@@ -153,3 +153,28 @@ func TestWatchdog_LeavesAPipelineAloneThatMakesProgress(t *testing.T) {
 	w.awaitEffects(8)
 	require.EqualValues(t, 8, runs.Load())
 }
+
+func TestWatchdog_ProbesBesideAFullPgxPool(t *testing.T) {
+	t.Parallel()
+	for state, want := range map[string]int32{"silent": 2, "slow": 1} {
+		t.Run(state, func(t *testing.T) {
+			t.Parallel()
+			w := mixed(t, servers[0], 1)
+			w.produce(w.events(0, 0, 1, "a")...)
+			wire := w.overAWire(servers[0])
+			w.dsn = wire.dsn
+			var runs atomic.Int32
+			w.startOnPool(w.pool("&pool_max_conns=1"), func(ctx context.Context, tx pgx.Tx, e consumer.Event) error {
+				if runs.Add(1) == 1 {
+					if state == "silent" {
+						wire.mute()
+					}
+					tx.Exec(ctx, "SELECT pg_sleep(4)")
+				}
+				return applyWithPgx(ctx, tx, e)
+			}, func(o *consumer.Options) { o.SlowHandler = time.Second })
+			w.awaitEffects(1)
+			require.Equal(t, want, runs.Load())
+		})
+	}
+}
