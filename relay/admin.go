@@ -22,7 +22,7 @@ type Counts struct {
 	// OldestPendingAge is the age, by the database clock, of the oldest event that is neither SENT nor DEAD.
 	// A scheduled event counts from the time it is due.
 	OldestPendingAge time.Duration
-	// BlockedKeys counts keys with a FAILED or blocking DEAD row.
+	// BlockedKeys counts keys with a FAILED or blocking DEAD row, or with a NEW one that blocks them for over a second.
 	BlockedKeys Count
 }
 
@@ -30,8 +30,8 @@ type Counts struct {
 const (
 	// StateAbandoned selects the SENDING rows whose claim has expired. Their state is StateSending.
 	StateAbandoned State = "ABANDONED"
-	// StateScheduled selects the NEW rows whose next_retry_at is in the future. Their state is StateNew, which
-	// selects them too.
+	// StateScheduled selects the NEW rows whose next_retry_at is in the future, except those with EventRow.BlocksKey. Their
+	// state is StateNew, which selects them too.
 	StateScheduled State = "SCHEDULED"
 	// StateUnknown is the state of a row whose status is NULL or none of Table.States. Such a row is never sent.
 	StateUnknown State = "UNKNOWN"
@@ -69,6 +69,9 @@ type EventRow struct {
 	SentAt      time.Time
 	Receipt     *Receipt
 	Discarded   bool
+	// BlocksKey is set for a NEW row that is neither due nor scheduled, as when its writer's clock is ahead. Later events of its
+	// key wait for it. Retry and Discard apply to it if they select it by event id.
+	BlocksKey bool
 	// OutboxRow and ParkedRow are the event's rows in the two tables of log-only mode, where Row may be either.
 	// Each is empty if no such row was read, and in the other modes.
 	OutboxRow, ParkedRow RowID

@@ -64,7 +64,7 @@ var mayImport = map[string][]string{
 // layers orders the packages of the relay module, as ARCHITECTURE.md does. A package may import those of its own
 // layer and of earlier ones. A name covers its subpackages, unless they are listed themselves.
 var layers = [][]string{
-	{"internal/engine", "internal/text", "internal/share", "internal/reload", "internal/endpoints", "internal/db/markerr", "internal/db/rowtag", "protect", "catalog"},
+	{"internal/engine", "internal/text", "internal/share", "internal/reload", "internal/endpoints", "internal/db/markerr", "internal/db/rowtag", "internal/db/schedule", "protect", "catalog"},
 	{""}, // the engine
 	{"internal/db", "internal/broker", "internal/table/mapping", "internal/table/state", "internal/ops/preflight", "internal/console/httpaddr", "internal/cdc", "relaytest"},
 	{"internal/broker/settings", "internal/broker/progress"},

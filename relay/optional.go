@@ -19,6 +19,7 @@ type resolvedStore struct {
 	rescanner  rescanner
 	sweeper    sweeper
 	claims     claimReporter
+	holds      markerr.HeldKeys
 
 	opaqueRows   bool // Even numeric row ids do not give the order of a key's rows.
 	singleWriter bool // Concurrent marks would only wait for each other.
@@ -55,6 +56,9 @@ func resolveStore(store Store) *resolvedStore {
 	s.rescanner, _ = store.(rescanner)
 	s.sweeper, _ = store.(sweeper)
 	s.claims, _ = store.(claimReporter)
+	if with, ok := store.(interface{ HeldKeys() markerr.HeldKeys }); ok {
+		s.holds = with.HeldKeys()
+	}
 	if with, ok := store.(interface{ OpaqueRows() bool }); ok {
 		s.opaqueRows = with.OpaqueRows()
 	}
@@ -78,6 +82,15 @@ func (s *resolvedStore) unclaimed() []markerr.Unclaimed {
 		return nil
 	}
 	return s.claims.Unclaimed()
+}
+
+func (s *resolvedStore) holdsBack(key string) bool { return s.holds != nil && s.holds.Has(key) }
+
+func (s *resolvedStore) ahead() markerr.Ahead {
+	if s.holds == nil {
+		return markerr.Ahead{}
+	}
+	return s.holds.Summary()
 }
 
 // resolvedSink is a Sink with its optional methods. A field is nil or false if the sink lacks the method.

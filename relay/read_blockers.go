@@ -3,7 +3,6 @@ package relay
 import (
 	"context"
 	"fmt"
-	"strconv"
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/engine/gate"
@@ -79,29 +78,6 @@ func (p *poller) reloadBlockingRows(ctx context.Context) ([]Doubt, error) {
 	return ds, err
 }
 
-// placeOverdue lets a scheduled event go before a barrier that was created after its due time. Other software can leave such
-// a pair, because it fails a key's events in any order.
-func (p *poller) placeOverdue(ctx context.Context, evs []*Event) error {
-	for _, e := range evs {
-		barrier, found := p.gate.BarrierAfter(&e.order)
-		if !found || p.store.admin == nil {
-			continue
-		}
-		id, err := strconv.ParseInt(string(barrier), 10, 64)
-		if err != nil {
-			continue
-		}
-		rows, err := p.store.admin.List(ctx, Filter{After: RowID(strconv.FormatInt(id-1, 10)), Limit: 1})
-		if err != nil {
-			return err
-		}
-		if len(rows) > 0 && rows[0].Row == RowID(barrier) && !rows[0].CreatedAt.Before(e.NotBefore) {
-			e.order.Scheduled = false
-		}
-	}
-	return nil
-}
-
 // Blocking rows are rechecked this often, and this many at a time.
 const (
 	recheckEvery = 2 * time.Second
@@ -140,6 +116,19 @@ func (p *poller) tooManyBlocked() bool {
 	return over
 }
 
+// logAhead warns once a minute while keys wait behind events that are dated ahead.
+func (p *poller) logAhead(now time.Time) {
+	if now.Sub(p.aheadLogged) < time.Minute {
+		return
+	}
+	if ahead := p.store.ahead(); ahead.Keys > 0 {
+		p.aheadLogged = now
+		p.log.Warn("an event is dated in the future without being scheduled; later events of its key wait until it is due",
+			"event_id", ahead.EventID, "row", ahead.Row, "due_in", ahead.Wait.Round(time.Second).String(), "blocked_keys", ahead.Keys,
+			"hint", "check the writer's clock and time zone, and outbox.time_zone; to send the event now, run postrider events retry EVENT_ID")
+	}
+}
+
 func appendBlocked(to []Blocked, keys []gate.KeyRow) []Blocked {
 	for _, k := range keys {
 		to = append(to, Blocked{Key: k.Key, Head: RowID(k.Row)})
@@ -160,7 +149,7 @@ func blockingRows(ds []Doubt) []gate.BlockingRow {
 	rows := make([]gate.BlockingRow, 0, len(ds))
 	for _, d := range ds {
 		if !d.Keyless {
-			rows = append(rows, gate.BlockingRow{Row: gate.RowID(d.Row), Key: d.Key, State: gate.State(d.State)})
+			rows = append(rows, gate.BlockingRow{Row: gate.RowID(d.Row), Key: d.Key, State: gate.State(d.State), Created: d.CreatedAt})
 		}
 	}
 	return rows
@@ -172,7 +161,10 @@ func prepareForGate(evs []*Event) []*gate.Event {
 	for i, e := range evs {
 		e.order = gate.Event{
 			Row: gate.RowID(e.Row), Key: e.Key, State: gate.State(e.State),
-			ID: e.ID, Tag: e.Tag, Claimed: e.Claim != "", Scheduled: e.State == StateNew && !e.NotBefore.IsZero(),
+			ID: e.ID, Tag: e.Tag, Claimed: e.Claim != "",
+		}
+		if e.State == StateNew {
+			e.order.Due = e.NotBefore
 		}
 		views[i] = &e.order
 	}

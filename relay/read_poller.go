@@ -38,10 +38,13 @@ type poller struct {
 	blockedVersion uint64
 	recheckedAt    time.Time
 	overLimit      bool
+	aheadLogged    time.Time
 
 	reads        uint64               // Events read so far.
 	swept        int64                // The last value of SweepFound.
 	interrupted  bool                 // The last read failed, so the next may be from another server.
+	claimsRows   bool                 // The claim mode is ClaimRows.
+	strayClaims  bool                 // The last read failed, and may have claimed rows. Their keys wait until those claims expire.
 	claimsLogged map[string]time.Time // When each unclaimable row was last logged.
 	rescannedIn  *int                 // The owner's generation at the last rescan.
 }
@@ -51,6 +54,7 @@ func newPoller(o Options, store *resolvedStore, w *owner, g *gate.Gate, s *sprea
 		store: store, owner: w, gate: g, spread: s, interval: o.PollInterval, maxKeys: o.MaxBlockedKeys,
 		log: o.Logger, hooks: o.Hooks, wake: wake, more: true, adaptive: o.AdaptivePolling, spacing: o.BatchInterval,
 		sent: make(chan struct{}, 1), errorDelay: retryDelay{first: 100 * time.Millisecond, longest: 3 * time.Second},
+		claimsRows: o.Claim == ClaimRows,
 	}
 }
 
@@ -77,6 +81,7 @@ func (p *poller) read(ctx context.Context, limit int, maxBytes int64) ([]*Event,
 	}
 	p.interrupted = false
 	p.errorDelay.reset()
+	p.logAhead(now)
 	p.reportReclaimed(got.Reclaimed)
 	p.more = got.More
 	p.measure(now, len(evs))
@@ -95,24 +100,10 @@ func (p *poller) fetch(ctx context.Context, f Fetch, now time.Time) (got Fetched
 	}
 	excluded := p.owner.unmarked.excluded()
 	snapshot := p.snapshot(&f)
-	if got, err = p.store.Fetch(ctx, f); err == nil {
-		err = p.redirect(ctx, got.Events)
-	}
-	var views []*gate.Event
-	if err == nil {
-		views = prepareForGate(got.Events)
-		p.gate.AddBarriers(blockingRows(got.Doubts))
-		if p.gate.HasUnknownRetry(views) {
-			// Someone else made it due, perhaps with older rows of its key
-			// that a scan by retry time has yet to return.
-			_, err = p.reloadBlockingRows(ctx)
-		}
-	}
-	if err == nil {
-		err = p.placeOverdue(ctx, got.Events)
-	}
+	got, views, err := p.query(ctx, f)
 	if err != nil {
 		p.gate.Restore(snapshot)
+		p.gate.Reread(views) // The store has moved past these events.
 		return got, nil, cmp.Or(context.Cause(ctx), err)
 	}
 	evs, views = got.Events[:0], views[:0]
@@ -135,6 +126,26 @@ func (p *poller) fetch(ctx context.Context, f Fetch, now time.Time) (got Fetched
 	}
 	p.gate.Admit(views)
 	return got, evs, nil
+}
+
+// query runs the statements of one read. If one fails after the Fetch, it returns the fetched events with the error.
+func (p *poller) query(ctx context.Context, f Fetch) (got Fetched, views []*gate.Event, err error) {
+	if p.strayClaims {
+		if _, err := p.reloadBlockingRows(ctx); err != nil {
+			return got, nil, err
+		}
+	}
+	defer func() { p.strayClaims = err != nil && p.claimsRows }()
+	if got, err = p.store.Fetch(ctx, f); err != nil {
+		return Fetched{}, nil, err
+	}
+	views = prepareForGate(got.Events)
+	p.gate.AddBarriers(blockingRows(got.Doubts))
+	if err = p.redirect(ctx, got.Events); err == nil && p.gate.HasUnknownRetry(views) {
+		// Someone else made it due, perhaps with older rows of its key that a scan by retry time has yet to return.
+		_, err = p.reloadBlockingRows(ctx)
+	}
+	return got, views, err
 }
 
 // logSweep reports events that polling should have found long ago.

@@ -138,7 +138,7 @@ func New(o Options) *Relay {
 	}
 	r.budget = budget.New(budget.Amount{Events: events, Bytes: 3 * o.BatchBytes})
 	r.gate = gate.NewGate(gate.Options{
-		SkipDead: o.OnDead == OnDeadSkip, OpaqueRows: store.opaqueRows,
+		SkipDead: o.OnDead == OnDeadSkip, OpaqueRows: store.opaqueRows, HeldByStore: store.holdsBack,
 		Lanes: o.LaneCount, LaneOf: LaneOf, OnReopen: r.Wake,
 	})
 	r.owner = newOwner(o, store, r.gate, r.Wake, r.maxBlockingRows(), &r.status)

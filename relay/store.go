@@ -55,6 +55,8 @@ type Doubt struct {
 	DueIn time.Duration // FAILED: until next_retry_at by the database clock, 0 when due
 	// Keyless is set for a SENDING row without a key. It blocks nothing, but the outbox is not drained.
 	Keyless bool
+	// CreatedAt is optional. With it, a scheduled event that was due before then goes before this row.
+	CreatedAt time.Time
 }
 
 // UnsettledRow is a row that does not say that it was sent or discarded.

@@ -17,6 +17,9 @@ type Table struct {
 	// TimeZone is the zone of time columns without zone: an IANA name, or empty for the session's
 	// default, which is what a service's own NOW() used.
 	TimeZone string
+	// ScheduleMargin is how long after a row was written its next_retry_at must be for the event to join its key's order at that
+	// time. Zero means one minute, and a negative value that the table has no schedules. It does not apply if Own is set.
+	ScheduleMargin time.Duration
 	// Own is true for the product's own layout (preset postrider), which the Store may read and mark
 	// in ways that rely on its indexes.
 	Own bool

@@ -200,6 +200,7 @@ func (c *checker) outbox() {
 			c.bad("outbox.time_zone", show(zone)+" is not an IANA time zone", "use a value such as UTC or Asia/Shanghai")
 		}
 	}
+	c.scheduleMargin()
 }
 
 // topicTrouble says why a name cannot be a topic, by the rule that the relay goes by, or "".

@@ -62,6 +62,8 @@ type Outbox struct {
 	Columns  relay.Columns
 	States   relay.States
 	TimeZone string // IANA name for time columns without zone; empty: the session's default
+	// ScheduleMargin is a duration or "never": see relay.Table.ScheduleMargin. Empty means one minute.
+	ScheduleMargin string
 
 	OrderBy       string // columns separated by commas, or "none"
 	EventIDPrefix string
@@ -226,7 +228,7 @@ func Default() Config {
 		HTTP:      HTTP{Listen: "127.0.0.1:8080", Auth: Auth{Proxy: AuthProxy{UserHeader: "X-Forwarded-User", Viewers: "viewer", Operators: "operator"}}},
 		Log:       Log{Level: "info", Format: "auto"},
 	}
-	c.Outbox.Cascade = "refuse"
+	c.Outbox.Cascade, c.Outbox.ScheduleMargin = "refuse", defaultScheduleMargin
 	c.Outbox.startFrom(mapping.Presets[DefaultPreset])
 	return c
 }
@@ -248,6 +250,7 @@ func (c *Config) DatabaseURL() string {
 // Table returns the outbox table as the relay takes it.
 func (c *Config) Table() relay.Table {
 	own := mapping.Presets[DefaultPreset]
+	margin, _ := parseScheduleMargin(c.Outbox.ScheduleMargin) // Load has checked it.
 	return relay.Table{
 		Name:     c.Outbox.Table,
 		Columns:  c.Outbox.Columns,
@@ -262,6 +265,8 @@ func (c *Config) Table() relay.Table {
 		OnSent:        c.Outbox.OnSent,
 		ExtraColumns:  c.Record.extraColumns(),
 		AllowCascade:  c.Outbox.Cascade == "allow",
+
+		ScheduleMargin: margin,
 	}
 }
 

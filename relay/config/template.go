@@ -31,6 +31,7 @@ var docs = map[string]string{
 	"outbox.event_id_prefix": "Text put before every event ID. Set it if the IDs are numbers, which other outboxes also use.",
 	"outbox.where":           "Relay only the rows with these values, such as {tenant: [eu, us], deleted_at: null}.",
 	"outbox.on_sent":         "Further columns to set when a row is marked as sent, such as {expires_at: now + 24h}.",
+	"outbox.schedule_margin": "In a table of your own, an event that is due more than this long after it was written is ordered by its due time.\nnever: the table has no schedules, so every event keeps its place.",
 	"outbox.cascade":         "refuse: delete no outbox row if a foreign key or trigger would delete other rows with it. allow: delete those too.",
 
 	"routes": "Topics for events whose row has none. The first matching route applies. For example:\n" +

@@ -74,6 +74,12 @@ func (l *layout) describeScan() {
 	if p.noTimeIndex != "" {
 		l.scan.Untimed = scan.Source{From: l.table + p.noTimeIndex, Where: l.is.Pending + " AND " + col(l.cols.NextRetryAt) + " IS NULL", InOrder: true}
 	}
+	if l.is.Ahead != "FALSE" && p.retriesByTime {
+		next := col(l.cols.NextRetryAt)
+		l.scan.Ahead = scan.Source{From: l.table + p.retryIndex, Where: next + " > NOW(6) AND " + l.is.Ahead}
+		l.scan.NewHasAhead, l.scan.DueSoon = !p.freshByTime, next+" <= NOW(6) + INTERVAL 10 SECOND"
+	}
+	l.Lookahead.ByTime = l.is.Ahead != "FALSE" && p.freshByTime
 	if l.is.HasClaims {
 		l.scan.Abandoned = scan.Source{From: l.table + p.statusIndex, Where: l.is.Abandoned}
 	}
@@ -90,8 +96,8 @@ func laneOf(bytes string, n int32) string {
 // eventColumns is scan.Table.Columns.
 func (l *layout) eventColumns() string {
 	created, due, stamp := "NULL", "NULL", "NULL"
-	if l.is.Scheduled != "FALSE" {
-		due = "IF(" + l.is.Scheduled + ", " + instant(l.cols.NextRetryAt) + ", NULL)"
+	if l.cols.NextRetryAt != "" {
+		due = instant(l.cols.NextRetryAt)
 	}
 	if l.cols.CreatedAt != "" {
 		created = instant(l.cols.CreatedAt)
@@ -102,7 +108,7 @@ func (l *layout) eventColumns() string {
 	return strings.Join([]string{
 		col(l.cols.ID), l.eventID(), col(l.cols.AggregateType), l.textOf(l.cols.AggregateID), col(l.cols.EventType), col(l.cols.Topic), l.key,
 		col(l.cols.Payload), col(l.cols.Headers), l.is.Name, l.attempts(col), created, due, "UNIX_TIMESTAMP(NOW(6))", stamp, primaryID, l.tag(col),
-		l.is.Delayed,
+		scan.Timing(&l.is),
 	}, ", ")
 }
 

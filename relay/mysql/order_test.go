@@ -58,7 +58,7 @@ func TestFetch_KeepsKeyOrderBesideManyScheduledRows(t *testing.T) {
 			require.NoError(t, err)
 			write(t, db, "k-2", "s-1")
 			s.db.SetMaxOpenConns(1)
-			cost := work(t, s, func() { require.Equal(t, []string{"k-1", "due", "k-2", "s-1"}, ids(fetchSome(t, s, f).Events)) })
+			cost := work(t, s, func() { require.Equal(t, []string{"k-1", "k-2", "due", "s-1"}, ids(fetchSome(t, s, f).Events)) })
 			require.Less(t, cost.reads, 2_000, "the scheduled rows are not read again")
 		}
 	})

@@ -16,6 +16,7 @@ type plan struct {
 	untimed       string // WHERE of FAILED rows without a time; "" where there can be none
 	statusIndex   string // for any other question about states
 	sorted        bool   // freshIndex gives the rows of a state but not in order
+	freshByTime   bool   // fresh is a range of next_retry_at, and so leaves out the rows that are dated ahead
 	byTimeOnly    bool   // an index for retries begins with next_retry_at, so sent rows must leave it
 	retriesByTime bool   // retryIndex gives the rows of a state in the order of next_retry_at
 }
@@ -29,7 +30,7 @@ func (l *layout) choosePlan() (notices []string) {
 	l.plan = plan{}
 	p := &l.plan
 	if l.cols.Status == "" {
-		p.fresh, p.line, p.freshIndex = l.is.Due, "TRUE", l.force(l.uniqueIndex())
+		p.fresh, p.line, p.freshIndex = l.is.InLine(), "TRUE", l.force(l.uniqueIndex())
 		return nil
 	}
 	isNew, next := l.is.Pending, col(l.cols.NextRetryAt)
@@ -45,7 +46,7 @@ func (l *layout) choosePlan() (notices []string) {
 		p.noTimeIndex = l.force(byTime)
 	}
 	due := next + " <= NOW(6)"
-	p.line, p.fresh = isNew, isNew+" AND "+l.is.Due
+	p.line, p.fresh = isNew, isNew+" AND "+l.is.InLine()
 	if !l.is.FailedIsNew {
 		if p.retry = l.is.Failed + " AND " + due; l.NullableRetryTime {
 			p.untimed = l.is.Failed + " AND " + next + " IS NULL"
@@ -56,8 +57,11 @@ func (l *layout) choosePlan() (notices []string) {
 	case l.NullableRetryTime && timeInOrder && (byStatus == "" || l.is.FailedIsNew || offered != ""):
 		// New rows have no time and stand in order at the head of the index; those with one come beside.
 		p.line = isNew + " AND " + next + " IS NULL"
-		p.fresh, p.retry, inOrder = p.line, l.is.Open+" AND "+due, byTime
+		p.fresh, p.retry, p.freshByTime, inOrder = p.line, l.is.Open+" AND "+due, true, byTime
 	case byStatus == "":
+		if p.freshByTime = p.retriesByTime; p.freshByTime {
+			p.fresh = isNew + " AND " + l.is.Due
+		}
 		p.sorted, p.freshIndex = true, l.force(cmp.Or(byTime, l.find(l.cols.Status)))
 		return []string{fmt.Sprintf("no index returns new rows in order, so each read sorts the backlog: CREATE INDEX outbox_new ON %s (%s, %s)",
 			l.table, col(l.cols.Status), col(l.cols.ID))}

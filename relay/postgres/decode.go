@@ -14,7 +14,6 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/pgscan"
-	"github.com/postrider/postrider/relay/internal/db/schedule"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
 )
 
@@ -37,6 +36,9 @@ const (
 	atToken
 	atSize
 )
+
+// stateAhead is the code of a new row that is dated ahead. The lower ones are new, failed and claimed.
+const stateAhead = 3
 
 // decoder turns result rows into records. Values are read as the server sent them, binary or text, without
 // reflection: this is the hot path.
@@ -74,7 +76,11 @@ func (d *decoder) records(rows pgx.Rows) (recs []pgscan.Row, marker int64, err e
 		if raw[atKey] != nil && r.Kind != pgscan.KindOther {
 			r.Key = new(string(raw[atKey]))
 		}
-		r.State = [...]relay.State{relay.StateNew, relay.StateFailed, relay.StateSending}[number(raw[atState], fields[atState].Format)]
+		state := number(raw[atState], fields[atState].Format)
+		r.State = [...]relay.State{relay.StateNew, relay.StateFailed, relay.StateSending, stateAhead: relay.StateNew}[state]
+		if state == stateAhead { // A local time that a change of the clocks skips can be ahead although its instant is not.
+			r.Wait = max(time.Duration(number(raw[atWait], fields[atWait].Format)), 1) * time.Microsecond
+		}
 		if d.scheduled {
 			r.Due = time.UnixMicro(number(raw[atWait], fields[atWait].Format)).UTC()
 		}
@@ -101,8 +107,8 @@ func (d *decoder) event(r *pgscan.Row, raw [][]byte, fields []pgconn.FieldDescri
 	r.Event = e
 	e.Row, e.State, e.Key = pgscan.RowID(r.ID), r.State, r.Key
 	e.RetryCount = int(number(raw[atAttempts], fields[atAttempts].Format))
-	if raw[atWait] != nil && !d.claimed {
-		e.NotBefore = schedule.InPlace
+	if raw[atWait] != nil && !d.claimed && r.Wait == 0 {
+		e.NotBefore = time.UnixMicro(number(raw[atWait], fields[atWait].Format)).UTC()
 	}
 	texts(raw, &e.ID, &e.AggregateType, &e.AggregateID, &e.Type, &e.Topic)
 	if d.tagged {

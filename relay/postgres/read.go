@@ -109,12 +109,12 @@ func (r *reader) Read(ctx context.Context, q pgscan.Request) (pgscan.Response, e
 	if q.Scheduled != nil {
 		stmts = append(stmts, r.askScheduled(q, weighed, &a)...)
 	}
+	if e := q.Early; e != nil {
+		args := []any{e.UpTo, e.Busy, e.Blocked, e.Limit, e.DueSince, q.Scheduled == nil}
+		stmts = append(stmts, stmt{sql: sql.early, args: inLanes(q, args), read: readIDs(&a.Early)})
+	}
 	if b := q.Below; b != nil {
-		text, args := sql.below, []any{b.UpTo, b.Busy, b.Blocked, b.Limit}
-		if !b.DueSince.IsZero() {
-			text, args = sql.early, append(args, b.DueSince, q.Scheduled == nil)
-		}
-		stmts = append(stmts, stmt{sql: text, args: inLanes(q, args), read: readIDs(&a.Below)})
+		stmts = append(stmts, stmt{sql: sql.below, args: inLanes(q, []any{b.UpTo, b.Busy, b.Blocked, b.Limit}), read: readIDs(&a.Below)})
 		if b.Last && len(b.Blocked) > 0 {
 			stmts = append(stmts, stmt{sql: sql.passed, args: []any{b.UpTo, b.Blocked}, read: func(rows pgx.Rows) (err error) {
 				a.Skipped, err = pgx.CollectRows(rows, func(row pgx.CollectableRow) (rec pgscan.Row, err error) {

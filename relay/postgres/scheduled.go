@@ -10,6 +10,7 @@ import (
 
 	backend "github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/db/pgscan"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 // scheduledQueries implement pgscan.ScheduledQuery. In their records, wait is the due time since 1970.
@@ -44,14 +45,20 @@ func (l *layout) hasIndexOn(columns ...string) bool {
 	})
 }
 
-// dueSource implements sqlstore.Indexes.DueSource. It splits itsTime into three ranges of the index on the status and the
+// dueSource implements sqlstore.Indexes.DueSource. It splits itsTime into ranges of the index on the status and the
 // time, because PostgreSQL uses no index for OR without bitmap scans.
 func (l *layout) dueSource(limit int) string {
 	at := l.col(l.cols.NextRetryAt, "timestamptz")
 	var ranges []string
-	for _, due := range []string{" IS NULL", " <= " + l.now(l.cols.NextRetryAt), " = 'infinity'"} {
+	add := func(due string, limit int) {
 		ranges = append(ranges, fmt.Sprintf("(SELECT %s FROM %s t WHERE %s AND %s%s ORDER BY %[4]s LIMIT %[6]d)",
 			l.mappedColumns(), l.table, l.is.Pending, at, due, limit))
+	}
+	for _, due := range []string{" IS NULL", " <= " + l.now(l.cols.NextRetryAt), " = 'infinity'"} {
+		add(due, limit)
+	}
+	if l.is.Ahead != "FALSE" { // These lie among the scheduled rows, so only the nearest are read.
+		add(" > "+l.now(l.cols.NextRetryAt)+" AND "+at+" < 'infinity'", limit/sqlstore.WindowFactor)
 	}
 	return "(" + strings.Join(ranges, " UNION ALL ") + ") t"
 }
@@ -59,12 +66,12 @@ func (l *layout) dueSource(limit int) string {
 func (r *reader) askScheduled(q pgscan.Request, weighed int64, a *pgscan.Response) []stmt {
 	sql, ask := r.texts(q), q.Scheduled
 	page := func(replaying bool, into *pgscan.ScheduledRows) stmt {
-		args := []any{q.Limit, weighed, ask.Blocked, ask.Busy, ask.Replaying, replaying}
+		args := []any{ask.Limit, weighed, ask.Blocked, ask.Busy, ask.Replaying, replaying}
 		return stmt{sql: sql.scheduled, args: inLanes(q, args), read: func(rows pgx.Rows) (err error) {
 			d := r.decoder(q)
 			d.scheduled = true
 			into.Rows, _, err = d.records(rows)
-			into.Full = len(into.Rows) == q.Limit
+			into.Full = len(into.Rows) == ask.Limit
 			return err
 		}}
 	}

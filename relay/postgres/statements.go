@@ -75,7 +75,7 @@ func newStatements(l *layout, laned bool) *statements {
 	s.replay = l.replay(id)
 	s.below = fmt.Sprintf(`SELECT %s::int8 FROM %s t WHERE %s AND %s <= $1::int8 AND %s AND NOT %s AND NOT %s
 		AND NOT %s%s ORDER BY %s + 0 LIMIT $4::int8`,
-		id, l.table, l.is.Pending, id, l.itsTime(), l.is.Scheduled, among(id, "$2::int8[]"), among(l.key(), "$3::text[]"), only(5), id)
+		id, l.table, l.is.Pending, id, l.is.InLine(), l.is.Scheduled, among(id, "$2::int8[]"), among(l.key(), "$3::text[]"), only(5), id)
 	s.passed = fmt.Sprintf("SELECT %s, min(%s)::int8 FROM %s t WHERE %s AND %s <= $1::int8 AND %s GROUP BY 1",
 		l.key(), id, l.table, l.is.Pending, id, among(l.key(), "$2::text[]"))
 	s.locks = l.lockQuery()
@@ -126,7 +126,7 @@ func (l *layout) scanOf(blocked, mine, scheduled string) string {
 	if scheduled != "FALSE" {
 		kind += fmt.Sprintf("WHEN %s THEN %d ", scheduled, pgscan.KindByDueTime)
 	}
-	kind += fmt.Sprintf("WHEN %s THEN CASE WHEN %s THEN %s ELSE %d END", l.is.Pending, l.itsTime(), fresh, pgscan.KindScheduled)
+	kind += fmt.Sprintf("WHEN %s THEN CASE WHEN %s THEN %s ELSE %d END", l.is.Pending, l.is.InLine(), fresh, pgscan.KindScheduled)
 	if !l.is.FailedIsNew && l.cols.Status != "" {
 		kind += fmt.Sprintf(" WHEN %s AND %s THEN %d", tried, l.itsTime(), pgscan.KindDue)
 	}
@@ -138,6 +138,9 @@ func (l *layout) scanOf(blocked, mine, scheduled string) string {
 	state := fmt.Sprintf("CASE WHEN %s THEN 1 ELSE 0 END", tried)
 	if l.is.HasClaims {
 		state = fmt.Sprintf("CASE WHEN %s THEN 1 WHEN %s = %s THEN 2 ELSE 0 END", tried, l.status(), l.is.Values.Sending)
+	}
+	if l.is.Ahead != "FALSE" {
+		state = fmt.Sprintf("CASE WHEN %s THEN %d ELSE %s END", l.is.Ahead, stateAhead, state)
 	}
 	return fmt.Sprintf("SELECT %s::int8 AS id, %s AS kind, %s AS st, %s AS size, %s", l.col(l.cols.ID, "int8"), kind, state, l.size(false), l.values())
 }
@@ -163,10 +166,10 @@ func (l *layout) limited(scan, order string, limit, bytes int) string {
 	return l.limitedWith(timeToWait, scan, order, limit, bytes)
 }
 
-// timeToWait is the column wait of a record, in microseconds. A due row has one only if it was delayed.
-var timeToWait = fmt.Sprintf("CASE WHEN r.kind IN (%d, %d) THEN (least(extract(epoch FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8 "+
-	"WHEN r.delayed THEN 0 END",
-	pgscan.KindScheduled, pgscan.KindByDueTime)
+// timeToWait is the column wait of a record, in microseconds. For a due row that was delayed, it is the due time since 1970.
+var timeToWait = fmt.Sprintf("CASE WHEN r.kind IN (%d, %d) OR r.st = %d THEN (least(extract(epoch FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8 "+
+	"WHEN r.delayed THEN (least(greatest(date_part('epoch', r.next), 0), 1e11) * 1000000)::int8 END",
+	pgscan.KindScheduled, pgscan.KindByDueTime, stateAhead)
 
 func (l *layout) limitedWith(wait, scan, order string, limit, bytes int) string {
 	take := fmt.Sprintf("%s AND (r.nth = 1 OR r.nth <= $%d::int8 AND r.run <= $%d::int8)", isDue, limit, bytes)

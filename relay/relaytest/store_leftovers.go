@@ -55,7 +55,7 @@ func freshClaim(b *bed) {
 	c := b.open(longClaims)
 	ds, err := c.Doubts(b.ctx, 10)
 	require.NoError(b, err)
-	require.Equal(b, []relay.Doubt{{Row: row, Key: "a", State: relay.StateSending}}, ds)
+	require.Equal(b, []relay.Doubt{{Row: row, Key: "a", State: relay.StateSending}}, withoutTimes(ds))
 	c.block("a", "e1")
 	require.Equal(b, []string{"e3"}, c.fetch())
 	still, err := c.StillBlocking(b.ctx, []relay.RowID{row})
@@ -81,7 +81,7 @@ func lateClaim(b *bed) {
 		require.NotContains(b, ids(got.Events), "e1")
 		return len(got.Events) > 0
 	})
-	require.Contains(b, ds, relay.Doubt{Row: b.row("e1").ID, Key: "a", State: relay.StateSending})
+	require.Contains(b, withoutTimes(ds), relay.Doubt{Row: b.row("e1").ID, Key: "a", State: relay.StateSending})
 }
 
 func claimedAndSent(b *bed) {
@@ -104,4 +104,12 @@ func failedWithoutTime(b *bed) {
 	c.await("e1", "e2")
 	c.sent("e1", "e2")
 	require.Equal(b, relay.StateSent, b.row("e1").State)
+}
+
+// withoutTimes clears Doubt.CreatedAt, which is optional.
+func withoutTimes(ds []relay.Doubt) []relay.Doubt {
+	for i := range ds {
+		ds[i].CreatedAt = time.Time{}
+	}
+	return ds
 }

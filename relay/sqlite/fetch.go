@@ -84,8 +84,8 @@ func (l *layout) describeScan() {
 // eventColumns is scan.Table.Columns.
 func (l *layout) eventColumns() string {
 	created, due := "NULL", "NULL"
-	if l.is.Scheduled != "FALSE" {
-		due = "iif(" + l.is.Scheduled + ", " + columnMillis(col(l.cols.NextRetryAt)) + ", NULL)"
+	if next := col(l.cols.NextRetryAt); l.cols.NextRetryAt != "" {
+		due = "iif(" + next + " IS NULL, NULL, " + columnMillis(next) + ")"
 	}
 	if l.cols.CreatedAt != "" {
 		created = columnMillis(col(l.cols.CreatedAt))
@@ -93,7 +93,7 @@ func (l *layout) eventColumns() string {
 	return strings.Join([]string{
 		"rowid", l.eventID, text(l.cols.AggregateType), text(l.cols.AggregateID), text(l.cols.EventType), text(l.cols.Topic), l.key,
 		payload(l.cols.Payload), text(l.cols.Headers), l.is.Name, l.retries(), created, due, now, "NULL", "0", l.tag(""),
-		l.is.Delayed,
+		scan.Timing(&l.is),
 	}, ", ")
 }
 

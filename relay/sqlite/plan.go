@@ -54,7 +54,7 @@ func (l *layout) freshWhere() string {
 	case l.timed():
 		return l.is.Pending + " AND " + next + " IS NULL"
 	default:
-		return l.is.Pending + " AND (" + next + " IS NULL OR " + l.is.Due + ")"
+		return l.is.Pending + " AND (" + next + " IS NULL OR " + l.is.InLine() + ")"
 	}
 }
 
@@ -70,7 +70,7 @@ func (l *layout) backlog() string {
 func (l *layout) retryWhere() string {
 	switch {
 	case l.timed():
-		return l.is.Pending + " AND " + l.is.Retried + " AND " + l.is.Due
+		return l.is.Pending + " AND " + l.is.Retried + " AND " + l.is.InLine()
 	case l.is.FailedIsNew:
 		return ""
 	}

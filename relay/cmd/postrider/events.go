@@ -159,7 +159,7 @@ func receipt(r *relay.Receipt) string {
 
 // whereOrError keeps a line short at a terminal; elsewhere nothing is cut.
 func (c *cli) whereOrError(r *relay.EventRow) string {
-	if ops.Scheduled(r) && r.LastError == "" {
+	if (ops.Scheduled(r) || r.BlocksKey) && r.LastError == "" {
 		return "due " + short(r.NextRetryAt)
 	}
 	if r.Receipt != nil && (r.State == relay.StateSent || r.LastError == "") { // a replay can fail
@@ -260,7 +260,7 @@ func (c *cli) showEvent(ctx context.Context, cfg *config.Config, store store.Out
 		t.row("topic column", deref(ops.NullString(row.Topic)))
 		t.row("status", ops.StatusLabel(&row))
 		t.row("retries", row.RetryCount)
-		if ops.Scheduled(&row) {
+		if ops.Scheduled(&row) || row.BlocksKey {
 			t.row("due", short(row.NextRetryAt))
 		} else {
 			t.row("next retry", short(row.NextRetryAt))

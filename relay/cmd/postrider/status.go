@@ -101,7 +101,7 @@ func (c *cli) status(ctx context.Context, cfg *config.Config, store store.Outbox
 			t.row("unknown status", count(u), "not all rows were checked")
 		}
 		t.row("oldest", age(seconds64(n.OldestPendingAge)), "age of the oldest waiting, sending or failed event")
-		t.row("blocked keys", count(n.BlockedKeys), "keys blocked by a failed or dead event")
+		t.row("blocked keys", count(n.BlockedKeys), "keys blocked by an event that has failed, is dead or is dated ahead")
 		if len(relays) == 0 {
 			t.row("relay", "none", reason)
 		}

@@ -42,6 +42,7 @@ outbox:
     failed: PENDING                               # preset article-mysql
     dead: GIVEN_UP                                # f.yaml:14:11
   time_zone: Asia/Shanghai                        # f.yaml:15:14
+  schedule_margin: "1m"                           # default
   order_by: ""                                    # default
   event_id_prefix: ""                             # default
   where: {}                                       # default

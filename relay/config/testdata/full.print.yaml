@@ -42,6 +42,7 @@ outbox:
     failed: PENDING
     dead: GIVEN_UP
   time_zone: Asia/Shanghai
+  schedule_margin: "1m"
   order_by: ""
   event_id_prefix: ""
   where: {}

@@ -61,6 +61,9 @@ outbox:
     #dead: DEAD
   # Time zone of timestamp columns that store none, such as Asia/Shanghai. Empty: the session's.
   #time_zone: ""
+  # In a table of your own, an event that is due more than this long after it was written is ordered by its due time.
+  # never: the table has no schedules, so every event keeps its place.
+  #schedule_margin: "1m"
   # Columns that order the events, or none. Empty: an integer id, otherwise created_at.
   #order_by: ""
   # Text put before every event ID. Set it if the IDs are numbers, which other outboxes also use.

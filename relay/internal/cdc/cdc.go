@@ -37,6 +37,8 @@ type Change struct {
 	Event *relay.Event // with Malformed set if the row cannot become a record
 	After Position     // resumes right after this event; the same each time the event is read
 	Sent  SentTime
+	// Written is the later of the row's updated_at and its commit, if the event has a NotBefore. Its delay counts from then.
+	Written time.Time
 	// Recreated is when this row was inserted, if it is the first since the table was dropped and created again.
 	Recreated time.Time
 }

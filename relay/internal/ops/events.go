@@ -72,13 +72,18 @@ func NullTime(t time.Time) *string {
 	return &s
 }
 
-// Scheduled reports whether a row is new and not due yet.
-func Scheduled(r *relay.EventRow) bool { return r.State == relay.StateNew && sqlstore.NotDue(r) }
+// Scheduled reports whether a row is new and not due yet, and holds back nothing.
+func Scheduled(r *relay.EventRow) bool {
+	return r.State == relay.StateNew && sqlstore.NotDue(r) && !r.BlocksKey
+}
 
 // StatusLabel returns the status as the table spells it, and says if it is discarded, scheduled or unknown.
 func StatusLabel(r *relay.EventRow) string {
 	if r.Discarded {
 		return r.Status + " (discarded)"
+	}
+	if r.BlocksKey {
+		return r.Status + " (dated ahead)"
 	}
 	if Scheduled(r) {
 		return r.Status + " (scheduled)"

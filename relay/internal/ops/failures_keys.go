@@ -15,7 +15,7 @@ const (
 	backlogTimeout = 2 * time.Second
 )
 
-// BlockedKey is a key whose later events wait for a failed or dead one.
+// BlockedKey is a key whose later events wait for one that has failed, is dead or is dated ahead.
 type BlockedKey struct {
 	Key     string      `json:"message_key"`
 	Head    Event       `json:"head"`
@@ -26,6 +26,11 @@ type BlockedKey struct {
 func blockedKeys(ctx context.Context, table *sqlstore.Admin, rows []relay.EventRow) (keys []BlockedKey, complete bool, err error) {
 	if table.SkipDead { // dead rows block nothing, and may fill the sample
 		rows, err = table.List(ctx, relay.Filter{States: []relay.State{relay.StateFailed}, Limit: failureSample})
+	}
+	if err == nil {
+		var ahead []relay.EventRow
+		ahead, err = table.ListAhead(ctx)
+		rows = slices.Concat(rows, ahead)
 	}
 	keys = []BlockedKey{}
 	if err != nil || len(rows) == 0 {
@@ -46,8 +51,13 @@ func blockedKeys(ctx context.Context, table *sqlstore.Admin, rows []relay.EventR
 			continue
 		}
 		if at, seen := index[*key]; seen {
-			keys[at].Waiting.Value++
+			if !rows[i].BlocksKey { // The backlog has the new rows.
+				keys[at].Waiting.Value++
+			}
 			continue
+		}
+		if rows[i].BlocksKey && backlog[*key] > 0 {
+			backlog[*key]--
 		}
 		index[*key] = len(keys)
 		keys = append(keys, BlockedKey{*key, EventOf(&rows[i]), relay.Count{Value: backlog[*key], Exact: exact && complete && err == nil}})

@@ -254,8 +254,8 @@ func (r *repair) eligibleStates(filter relay.Filter) []relay.State {
 		len(filter.States) == 0 && (r.resends || len(filter.EventIDs) > 0) {
 		states = append(states, relay.StateAbandoned)
 	}
-	if r.verb != "replay" && r.ToTopic == "" && sqlstore.SelectsScheduled(filter) {
-		states = append(states, relay.StateScheduled)
+	if r.verb != "replay" && r.ToTopic == "" {
+		states = append(states, sqlstore.NotDueStates(filter)...)
 	}
 	if r.resends && len(filter.EventIDs) > 0 && (len(filter.States) == 0 || slices.Contains(filter.States, relay.StateDiscarded)) {
 		states = append(states, relay.StateDiscarded)
@@ -296,7 +296,7 @@ func (r *repair) refusals(ctx context.Context, filter relay.Filter) (refused []e
 		return nil, err
 	}
 	if byID.States = []relay.State{relay.StateAbandoned}; r.ToTopic == "" {
-		byID.States = append(byID.States, relay.StateScheduled)
+		byID.States = append(byID.States, relay.StateScheduled, sqlstore.StateAhead)
 	}
 	eligible, err := r.store.List(ctx, byID)
 	if err != nil {

@@ -43,9 +43,15 @@ func WhyWaiting(ctx context.Context, cfg *config.Config, store store.Outbox, row
 		return nil, err
 	case row.State == relay.StateSending && (older == nil || older.State == relay.StateSending): // claims come in batches
 		return &Waiting{Reason: "claimed", Message: fmt.Sprintf("claimed by a relay; a claim expires after %s", cfg.Relay.ClaimTimeout)}, nil
+	case older != nil && older.BlocksKey:
+		return &Waiting{Reason: "blocked", BlockedBy: new(EventOf(older)),
+			Message: fmt.Sprintf("blocked by the older event %s of its key, which is not due until %s", older.ID, older.NextRetryAt.Format(time.RFC3339))}, nil
 	case older != nil:
 		return &Waiting{Reason: "blocked", BlockedBy: new(EventOf(older)),
 			Message: fmt.Sprintf("blocked by the older event %s of its key, which is %s", older.ID, older.State)}, nil
+	case row.BlocksKey:
+		const why = ", and blocks its key because it is not scheduled; check its writer's clock and time zone, or send it now: postrider events retry EVENT_ID"
+		return &Waiting{Reason: "not_due", Message: "not due until " + row.NextRetryAt.Format(time.RFC3339) + advice.Invocation{EventID: row.ID}.Complete(why)}, nil
 	}
 	if sqlstore.NotDue(row) {
 		return &Waiting{Reason: "not_due", Message: "not due until " + row.NextRetryAt.Format(time.RFC3339)}, nil
@@ -58,6 +64,9 @@ func blockingEvent(ctx context.Context, cfg *config.Config, store store.Outbox, 
 		return nil, nil
 	}
 	blocking := []relay.State{relay.StateFailed, relay.StateSending}
+	if !cfg.Table().Own && cfg.Outbox.Columns.NextRetryAt != "" {
+		blocking = append(blocking, sqlstore.StateAhead)
+	}
 	if cfg.Relay.Retry.OnDead != relay.OnDeadSkip {
 		blocking = append(blocking, relay.StateDead)
 	}
@@ -71,15 +80,15 @@ func blockingEvent(ctx context.Context, cfg *config.Config, store store.Outbox, 
 	return &first[0], nil
 }
 
-// WaitingBehind returns the first few events that a failed or dead one holds back.
+// WaitingBehind returns the first few events that a failed, dead or future one holds back.
 func WaitingBehind(ctx context.Context, cfg *config.Config, store store.Outbox, row *relay.EventRow) (events []Event, err error) {
-	blocks := row.State == relay.StateFailed || row.State == relay.StateDead && !row.Discarded && cfg.Relay.Retry.OnDead != relay.OnDeadSkip
+	blocks := row.BlocksKey || row.State == relay.StateFailed || row.State == relay.StateDead && !row.Discarded && cfg.Relay.Retry.OnDead != relay.OnDeadSkip
 	if !blocks || row.Key == nil || *row.Key == "" {
 		return nil, nil
 	}
 	rows, err := store.Queue().SQL().BacklogOfKey(ctx, *row.Key, planSample)
 	for i := range rows {
-		if !Scheduled(&rows[i]) {
+		if !Scheduled(&rows[i]) && rows[i].ID != row.ID {
 			events = append(events, EventOf(&rows[i]))
 		}
 	}

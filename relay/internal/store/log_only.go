@@ -14,7 +14,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/drivers"
 	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/internal/table"
-	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 // logOnly is an outbox whose rows are published from the change log and never marked. The first of these that applies
@@ -52,9 +51,7 @@ func openLogOnly(ctx context.Context, cfg *config.Config, role Role) (_ Outbox, 
 	if err != nil {
 		return nil, withOtherPrivileges(ctx, cfg, table, role, err)
 	}
-	o := options(cfg, role)
-	o.Table = parked.Mapping(o.Table.Name)
-	q, err := openTable(ctx, o)
+	q, err := openParkedQueue(ctx, options(cfg, role))
 	if err != nil {
 		return nil, withOtherPrivileges(ctx, cfg, table, role, err)
 	}
@@ -123,8 +120,6 @@ func (l *logOnly) Can(ctx context.Context, op Operation) error {
 	}
 	return op.check(ctx, l.cfg, l)
 }
-
-func (l *logOnly) WasScheduled(row *relay.EventRow) bool { return sqlstore.WasScheduled(row, false) }
 
 func (l *logOnly) Position(ctx context.Context) (*SourceStatus, error) {
 	st, err := ShowSource(ctx, l.cfg)

@@ -68,7 +68,7 @@ func (l *logOnly) overlay(ctx context.Context, rows []relay.EventRow, sent *sent
 		case passed == nil:
 			row.State, row.Status = relay.StateNew, Unconfirmed
 		case passed(row.ID):
-			row.State, row.Status, row.LastError = relay.StateSent, string(relay.StateSent), ""
+			row.State, row.Status, row.LastError, row.BlocksKey = relay.StateSent, string(relay.StateSent), "", false
 		}
 		if row, last := &rows[i], copies.of(events[i]); last != nil && row.State == relay.StateSent {
 			row.Topic, row.SentAt = cmp.Or(last.Topic, row.Topic), last.SentAt
@@ -117,7 +117,7 @@ func (l *logOnly) overlaid(ctx context.Context, size int, sent *sentCopies,
 }
 
 func selects(f relay.Filter, row *relay.EventRow) bool {
-	scheduled := row.State == relay.StateNew && sqlstore.NotDue(row)
+	scheduled := row.State == relay.StateNew && sqlstore.NotDue(row) && !row.BlocksKey
 	return (f.Topic == "" || f.Topic == row.Topic) &&
 		(len(f.States) == 0 || slices.Contains(f.States, stateOf(row)) || scheduled && slices.Contains(f.States, relay.StateScheduled))
 }

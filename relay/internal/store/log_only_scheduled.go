@@ -1,6 +1,7 @@
 package store
 
 import (
+	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -8,6 +9,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc/logrelay"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
+	"github.com/postrider/postrider/relay/internal/drivers"
 	"github.com/postrider/postrider/relay/internal/table"
 )
 
@@ -24,22 +26,38 @@ type parkedQueue struct {
 	since time.Time // when it first saw that one
 }
 
+func openParkedQueue(ctx context.Context, o relay.StoreOptions) (*table.Store, error) {
+	return table.OpenParked(ctx, drivers.Connect, o, parked.Mapping(o.Table.Name))
+}
+
 func (l *logOnly) Queue() Queue { return &parkedQueue{Store: l.table, outbox: l} }
 
 // Fetch holds a scheduled event back until the log has been read up to its due time, because the log may still have earlier
-// events of its key. It then looks at the outbox row, since the log does not show that a service has postponed it.
+// events of its key. It then looks at the outbox row, since the log does not show that a service has postponed it. An event
+// with a short delay keeps its place, and so needs only the second step.
 func (q *parkedQueue) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
-	got, err := q.Store.Fetch(ctx, f)
-	scheduled := slices.DeleteFunc(slices.Clone(got.Events), func(e *relay.Event) bool { return e.NotBefore.IsZero() })
-	if err != nil || len(scheduled) == 0 {
+	got, due, err := table.FetchWithShortDelays(ctx, q.Store, f)
+	if q.outbox.cfg.Table().Own { // There an operator's retry leaves a short delay, and the outbox row's time must not undo it.
+		clear(due)
+	}
+	anyScheduled := slices.ContainsFunc(got.Events, func(e *relay.Event) bool { return !e.NotBefore.IsZero() })
+	if err != nil || len(due) == 0 && !anyScheduled {
 		return got, err
 	}
 	read := q.read // A newer bookmark may cover rows that were parked after this read.
 	early := func(e *relay.Event) bool { return e.NotBefore.After(read) }
-	if err := q.readBookmark(ctx); err != nil {
-		return relay.Fetched{}, err
+	if anyScheduled {
+		if err := q.readBookmark(ctx); err != nil {
+			return relay.Fetched{}, err
+		}
 	}
-	postponed, err := q.outbox.postpone(ctx, slices.DeleteFunc(scheduled, early))
+	var delayed []*relay.Event
+	for _, e := range got.Events {
+		if at := cmp.Or(e.NotBefore, due[e.Row]); !at.IsZero() && !early(e) {
+			delayed, due[e.Row] = append(delayed, e), at
+		}
+	}
+	postponed, err := q.outbox.postpone(ctx, delayed, due)
 	if err != nil {
 		return relay.Fetched{}, err
 	}
@@ -77,7 +95,7 @@ func (q *parkedQueue) readBookmark(ctx context.Context) error {
 
 // postpone gives parked events the later times that their outbox rows have, and returns those. A missing row changes nothing,
 // since many services delete it in the transaction that writes it.
-func (l *logOnly) postpone(ctx context.Context, events []*relay.Event) (later map[relay.RowID]time.Time, err error) {
+func (l *logOnly) postpone(ctx context.Context, events []*relay.Event, due map[relay.RowID]time.Time) (later map[relay.RowID]time.Time, err error) {
 	if len(events) == 0 {
 		return nil, nil
 	}
@@ -93,7 +111,7 @@ func (l *logOnly) postpone(ctx context.Context, events []*relay.Event) (later ma
 	}
 	later = map[relay.RowID]time.Time{}
 	for _, e := range events {
-		if row := current.of(e); row != nil && row.NextRetryAt.Sub(e.NotBefore) > time.Millisecond {
+		if row := current.of(e); row != nil && row.NextRetryAt.Sub(due[e.Row]) > time.Millisecond {
 			later[e.Row] = row.NextRetryAt
 		}
 	}

@@ -122,8 +122,8 @@ func (r *LogReader) Snapshot(ctx context.Context, seq int64, fill func(add func(
 				return nil
 			}
 			// The snapshot has begun, and has the due times that were then in the future. It cannot tell the others from
-			// those of ordinary rows.
-			err := table.WalkOverdue(ctx, func(row *relay.EventRow) error {
+			// those of ordinary rows, and it does not read updated_at.
+			err := table.WalkTimed(ctx, func(row *relay.EventRow) error {
 				stored.add(row)
 				return nil
 			})
@@ -146,6 +146,7 @@ func (r *LogReader) Snapshot(ctx context.Context, seq int64, fill func(add func(
 				row := parked.RowOf(e)
 				if state := stored.of(e); state != nil {
 					row.State, row.RetryCount, row.NextRetryAt, row.LastError = state.State, state.RetryCount, state.NextRetryAt, state.LastError
+					row.UpdatedAt = state.UpdatedAt
 					row.Headers, row.Topic = state.Headers, state.Topic // these include a replay's header and a redirect
 				}
 				if waiting.of(e) == nil {

@@ -68,8 +68,6 @@ func (m *marked) Overtaken(ctx context.Context, rows []relay.EventRow) ([]string
 	return m.SQL().Overtaken(ctx, RowIDs(rows))
 }
 
-func (m *marked) WasScheduled(row *relay.EventRow) bool { return sqlstore.WasScheduled(row, true) }
-
 func (m *marked) Sorted(ctx context.Context, ids []string) ([]string, error) {
 	return m.SQL().Sorted(ctx, ids)
 }

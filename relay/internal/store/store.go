@@ -45,8 +45,6 @@ type Outbox interface {
 	Precedes(ctx context.Context, a, b *relay.EventRow) (bool, error)
 	// Overtaken returns the row ids of those events, listed oldest first, whose key has a newer sent event.
 	Overtaken(ctx context.Context, rows []relay.EventRow) ([]string, error)
-	// WasScheduled reports whether a sent event shows that it was scheduled.
-	WasScheduled(row *relay.EventRow) bool
 	// Sorted returns the row ids of sent events in sending order.
 	Sorted(ctx context.Context, ids []string) ([]string, error)
 	// Requeue makes sent events due again, and returns their number.

@@ -19,20 +19,19 @@ import (
 // Scans take no locks, so they still see a row that an open transaction has deleted. The writer cancels an event only if it
 // holds the row's lock before the due time, and a scan returns the row only after that time. So a row that is unlocked and
 // unchanged after the scan can no longer be canceled, and no lock needs to outlast this check.
-func (s *Store) withoutCanceled(ctx context.Context, evs []*relay.Event) []*relay.Event {
+//
+// It also leaves NotBefore only on scheduled events, and returns it apart for those with a short delay.
+func (s *Store) withoutCanceled(ctx context.Context, evs []*relay.Event) (_ []*relay.Event, short map[relay.RowID]time.Time) {
 	var delayed []*relay.Event
 	for _, e := range evs {
 		if !e.NotBefore.IsZero() && e.Claim == "" { // A claim has locked the row already.
 			delayed = append(delayed, e)
 		}
-		if e.NotBefore.Equal(schedule.InPlace) {
-			e.NotBefore = time.Time{}
-		}
 	}
 	if len(delayed) == 0 {
-		return evs
+		return evs, nil
 	}
-	var due map[relay.RowID]bool
+	var due map[relay.RowID]schedule.Kind
 	var err error
 	if s.SingleWriter() { // Without row locks, an empty write waits for the one transaction that could be deleting a row.
 		_, err = s.db.Write(ctx)
@@ -41,11 +40,17 @@ func (s *Store) withoutCanceled(ctx context.Context, evs []*relay.Event) []*rela
 		due, err = s.layout.stillDue(ctx, delayed, s.shareLock)
 	}
 	// An error holds the rows back too, since the scan has moved past the whole batch. The relay logs it if it lasts.
-	held := map[relay.RowID]bool{}
+	held, short := map[relay.RowID]bool{}, map[relay.RowID]time.Time{}
 	for _, e := range delayed {
-		held[e.Row] = !due[e.Row]
+		kind, found := due[e.Row]
+		if held[e.Row] = !found; kind == schedule.Short {
+			short[e.Row] = e.NotBefore
+		}
+		if kind != schedule.Scheduled {
+			e.NotBefore = time.Time{}
+		}
 	}
-	return s.held.Skip(evs, held, cmp.Or(err, markerr.ErrLocked))
+	return s.held.Skip(evs, held, cmp.Or(err, markerr.ErrLocked)), short
 }
 
 // chooseShareLock does without the lock if the user may not take it, since earlier releases did not need the privilege.
@@ -63,16 +68,17 @@ func (s *Store) chooseShareLock(ctx context.Context) {
 }
 
 // stillDue compares event ids and times, because a service may have written another event in place of the one it canceled.
-func (p *plain) stillDue(ctx context.Context, evs []*relay.Event, lock string) (map[relay.RowID]bool, error) {
-	a, due := p.store.SQL(), make(map[relay.RowID]bool, len(evs))
+func (p *plain) stillDue(ctx context.Context, evs []*relay.Event, lock string) (map[relay.RowID]schedule.Kind, error) {
+	a, due := p.store.SQL(), make(map[relay.RowID]schedule.Kind, len(evs))
+	kind := fmt.Sprintf("CASE WHEN %s THEN %d WHEN %s THEN %d ELSE %d END", a.Is.Short, schedule.Short, a.Is.Scheduled, schedule.Scheduled, schedule.Ordinary)
 	for part := range slices.Chunk(evs, idsPerStatement) {
 		ids, read := make([]string, len(part)), make(map[relay.RowID]*relay.Event, len(part))
 		for i, e := range part {
 			ids[i], read[e.Row] = string(e.Row), e
 		}
 		where, args := a.LookUp(ids)
-		rows, err := p.query(ctx, a, fmt.Sprintf("SELECT %s, %s FROM %s WHERE %s AND %s%s",
-			a.Row, a.EventID, cmp.Or(a.IDSource, a.Table), where, unindexed(a.Is.Delayed+" AND "+a.Is.Due), lock), args...)
+		rows, err := p.query(ctx, a, fmt.Sprintf("SELECT %s, %s, %s FROM %s WHERE %s AND %s%s",
+			a.Row, a.EventID, kind, cmp.Or(a.IDSource, a.Table), where, unindexed(a.Is.Delayed+" AND "+a.Is.Due), lock), args...)
 		if err != nil {
 			return nil, err
 		}
@@ -81,15 +87,17 @@ func (p *plain) stillDue(ctx context.Context, evs []*relay.Event, lock string) (
 			if a.Decode != nil {
 				a.Decode(&now)
 			}
-			due[now.Row] = read[now.Row] != nil && read[now.Row].ID == now.ID
+			if e := read[now.Row]; e != nil && e.ID == now.ID {
+				due[now.Row] = schedule.Kind(r.Int(2))
+			}
 		}
 	}
 	return due, nil
 }
 
-// stillDue reads the rows again after the lock, which cannot be taken through the join with the companion. It clears
-// NotBefore, because a pass has already put the events in order.
-func (s *mapped) stillDue(ctx context.Context, evs []*relay.Event, lock string) (map[relay.RowID]bool, error) {
+// stillDue reads the rows again after the lock, which cannot be taken through the join with the companion. It calls no
+// event scheduled, because a pass has already put them in order.
+func (s *mapped) stillDue(ctx context.Context, evs []*relay.Event, lock string) (map[relay.RowID]schedule.Kind, error) {
 	ids := make([]relay.RowID, len(evs))
 	for i, e := range evs {
 		ids[i] = e.Row
@@ -100,11 +108,11 @@ func (s *mapped) stillDue(ctx context.Context, evs []*relay.Event, lock string) 
 	if err == nil {
 		rows, err = s.lookup(ctx, ids, mapping.EventID)
 	}
-	due := make(map[relay.RowID]bool, len(rows))
+	due := make(map[relay.RowID]schedule.Kind, len(rows))
 	for _, e := range evs {
-		r := rows[e.Row]
-		due[e.Row] = r != nil && r.sendable() && r.ID == e.ID && r.delayed.Equal(e.NotBefore)
-		e.NotBefore = time.Time{}
+		if r := rows[e.Row]; r != nil && r.sendable() && r.ID == e.ID && r.delayed.Equal(e.NotBefore) {
+			due[e.Row] = schedule.Ordinary
+		}
 	}
 	return due, err
 }

@@ -47,6 +47,8 @@ type Layout struct {
 	Retries sqlstore.Retries
 	// Claims has the rows that cannot be claimed, with relay.claim: rows.
 	Claims sqlstore.Claims
+	// Lookahead has the keys that wait behind a row that is dated ahead.
+	Lookahead *Lookahead
 }
 
 // Plan is how a driver works on a plain table.
@@ -68,6 +70,8 @@ type Plan struct {
 
 // Scanner finds the events that are due. Its methods are those of relay.LaneStore. Fetch is called only while the relay
 // has a lane, and with a limit of at least 1. Rescan makes the next Fetch start at the oldest pending row.
+//
+// Fetch sets NotBefore for every event that meets state.Conditions.Delayed. The store clears it unless the event is scheduled.
 type Scanner interface {
 	Fetch(context.Context, relay.Fetch) (relay.Fetched, error)
 	Own(context.Context, []relay.OwnLane) error

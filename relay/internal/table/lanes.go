@@ -55,6 +55,7 @@ func (s *Store) Own(ctx context.Context, lanes []relay.OwnLane) error {
 	}
 	if err == nil {
 		s.lanes.own.Store(&numbers)
+		s.lookahead.EndAll()
 	}
 	return err
 }

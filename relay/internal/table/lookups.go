@@ -23,7 +23,7 @@ func (s *Store) Doubts(ctx context.Context, limit int) ([]relay.Doubt, error) {
 }
 
 func blocker(e *relay.Event, dueIn time.Duration) relay.Doubt {
-	d := relay.Doubt{Row: e.Row, State: e.State, Keyless: e.Key == nil}
+	d := relay.Doubt{Row: e.Row, State: e.State, Keyless: e.Key == nil, CreatedAt: e.CreatedAt}
 	if e.Key != nil {
 		d.Key = *e.Key
 	}

@@ -89,11 +89,10 @@ func (s *mapped) find(ctx context.Context, ids []relay.RowID, withEventIDs bool)
 func (s *mapped) opaqueRows() bool { return !s.integerID() || s.order[0] != s.m.ID[0] }
 
 func (s *mapped) describe(a *sqlstore.Admin) {
-	table := s.Table + " t"
+	table, is := s.Table+" t", s.schedules()
 	a.Dialect = sqlstore.Dialect{
 		Table: table, Row: s.rowID(), Key: sqlstore.KeyExpr(&s.m.Columns, s.col), Now: s.sql.Now(),
-		Due: fmt.Sprintf("coalesce(%s, 0) <= %s", s.micros(s.m.Columns.NextRetryAt), s.sql.Now()),
-		Is:  state.Conditions{Scheduled: s.scheduled()}, Text: s.text, Micros: s.micros, Clock: s.clock, ExtraSet: s.completeDelay,
+		Due: is.Due, Is: is, Text: s.text, Micros: s.micros, Clock: s.clock, ExtraSet: s.completeDelay,
 	}
 	a.Indexes = sqlstore.Indexes{NewSource: table, RareSource: table, ScheduleIndex: s.scheduleIndex()}
 	a.States, a.Mapped = relay.States{Sent: s.statusValue(s.states.Sent)}, adminTable{s.Store}

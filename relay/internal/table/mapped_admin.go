@@ -148,7 +148,7 @@ func (a adminTable) details(ctx context.Context, where string, fields []mapping.
 			return time.UnixMicro(integer(v[i])).UTC()
 		}
 		e := relay.EventRow{Event: r.Event, Status: string(v[status]), LastError: cmp.Or(string(v[storedError]), string(v[ownError])),
-			UpdatedAt: at(updated), SentAt: at(sent), Discarded: r.State == relay.StateDiscarded}
+			UpdatedAt: at(updated), SentAt: at(sent), Discarded: r.State == relay.StateDiscarded, BlocksKey: r.ahead && r.Key != nil}
 		if e.Discarded {
 			if e.State = relay.StateDead; !state.HasDiscardNote(e.LastError) {
 				e.LastError = string(v[ownError])

@@ -29,6 +29,7 @@ func (s *mapped) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error
 	for _, blocked := range f.Blocked {
 		b.blocked[hashKey(&blocked.Key)] = true
 	}
+	s.lookahead.Begin(f) // Each pass holds keys back by itself, so the holds only tell the relay about them.
 	err := b.fill(ctx)
 	if driver, ok := s.db.(interface{ CheckMoved(busy bool) error }); ok && err == nil {
 		err = driver.CheckMoved(len(f.Busy) > 0)
@@ -90,7 +91,7 @@ func (b *batch) add(r *row) bool {
 		b.More = true
 		return false
 	}
-	r.NotBefore = r.delayed // mapped.stillDue clears it
+	r.NotBefore = r.delayed
 	b.Events, b.bytes = append(b.Events, &r.Event), b.bytes+size
 	return true
 }
@@ -201,12 +202,11 @@ func (b *batch) visit(e *entry, r *row) visit {
 	switch {
 	case !r.sendable():
 		r.Payload, r.Headers, p.waiting[r.Row] = nil, nil, r
-		if r.Key != nil && state.Blocks(r.State, b.skipsDead()) && !p.held[e.key] {
-			p.held[e.key] = true
-			b.report(r)
+		if r.Key != nil && !p.held[e.key] {
+			b.waitFor(e.key, r)
 		}
 		return skipped
-	case p.held[e.key] || b.blocked[e.key]:
+	case p.held[e.key] || b.blocked[e.key] || p.cameDue(e.key, r.readAt):
 		p.held[e.key] = true
 		return skipped
 	case !b.lanes.owns(r.Row, r.Key):
@@ -218,6 +218,21 @@ func (b *batch) visit(e *entry, r *row) visit {
 		return unvisited
 	}
 	return inFlight
+}
+
+// waitFor records what a row that cannot be sent means for the later rows of its key.
+func (b *batch) waitFor(key uint64, r *row) {
+	switch p, due := &b.pass, r.readAt.Add(r.dueIn); {
+	case state.Blocks(r.State, b.skipsDead()):
+		p.held[key] = true
+		b.report(r)
+	case r.ahead:
+		if p.held[key] = true; !b.blocked[key] && b.lanes.owns(r.Row, r.Key) {
+			b.lookahead.Add(&r.Event, r.dueIn)
+		}
+	case r.State == relay.StateNew && !p.cameDue(key, due):
+		p.firstDue[key] = due
+	}
 }
 
 // report tells the relay of a row that blocks its key. With opaque row ids that would also block older rows that are

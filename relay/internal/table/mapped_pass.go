@@ -31,8 +31,9 @@ const (
 type pass struct {
 	entries     []entry
 	next        int
-	held        map[uint64]bool // keys whose remaining rows are skipped, because an earlier one was
-	large       *entry          // the last batch had no room for it
+	held        map[uint64]bool      // keys whose remaining rows are skipped, because an earlier one was
+	firstDue    map[uint64]time.Time // for each key, when the first of its skipped rows with a short delay is due
+	large       *entry               // the last batch had no room for it
 	truncated   bool
 	unplaced    int       // scheduled rows that were listed and dropped
 	anyInFlight bool      // among the visited entries
@@ -71,6 +72,12 @@ func hashKey(key *string) uint64 {
 
 func (p *pass) finished() bool { return p.next == len(p.entries) }
 
+// cameDue reports whether a row of the key that this pass has skipped is due at a time. The rest of the key then waits for the next pass.
+func (p *pass) cameDue(key uint64, at time.Time) bool {
+	due, skipped := p.firstDue[key]
+	return skipped && !at.Before(due)
+}
+
 // reopen goes back to the rows that were skipped or may have been handed back, for the reopened keys and those of
 // rows that have failed.
 func (p *pass) reopen(reopened []relay.Blocked, failed map[relay.RowID]bool) {
@@ -81,6 +88,7 @@ func (p *pass) reopen(reopened []relay.Blocked, failed map[relay.RowID]bool) {
 	for _, b := range reopened {
 		keys[hashKey(&b.Key)] = true
 		delete(p.held, hashKey(&b.Key))
+		delete(p.firstDue, hashKey(&b.Key))
 	}
 	for _, e := range p.entries {
 		if failed[e.row] {
@@ -110,7 +118,7 @@ func (s *Store) listed() string {
 // they never starve the rest.
 func (s *mapped) startPass(ctx context.Context, busy int) error {
 	began, last := time.Now(), &s.pass
-	p := pass{held: map[uint64]bool{}, keysSince: last.keysSince}
+	p := pass{held: map[uint64]bool{}, firstDue: map[uint64]time.Time{}, keysSince: last.keysSince}
 	limit, known := s.passRows+busy+last.unplaced, map[relay.RowID]*entry{}
 	for i := range last.entries {
 		switch e := &last.entries[i]; e.visit {
@@ -151,12 +159,14 @@ func (s *mapped) startPass(ctx context.Context, busy int) error {
 		return err
 	}
 	for id, r := range p.waiting {
-		if r.Key = last.waiting[id].Key; r.sendable() {
+		if r.Key, r.ID = last.waiting[id].Key, last.waiting[id].ID; r.sendable() {
 			delete(p.waiting, id)
 		}
 	}
 	listed := len(p.entries)
-	p.entries = times.place(p.entries, listed == limit)
+	if p.entries, err = s.placeScheduled(ctx, p.entries, &times, listed == limit); err != nil {
+		return err
+	}
 	p.truncated, p.unplaced = listed == limit, listed-len(p.entries)
 	if took := time.Since(began); took > cheapListing && !p.truncated {
 		p.notBefore = time.Now().Add(min(pauseFactor*took, s.maxPause))
@@ -180,11 +190,11 @@ func (s *mapped) readListing(ctx context.Context, limit int, each func([][]byte)
 // whether the query asks for several ranges of an index.
 func (s *mapped) listing(limit int) (query string, ranges bool) {
 	columns, where := s.rowID()+", "+s.tag(), s.listed()
-	if scheduled, c := s.scheduled(), &s.m.Columns; scheduled != "FALSE" {
+	if scheduled, c := s.schedules().Scheduled, &s.m.Columns; scheduled != "FALSE" {
 		due := s.micros(c.NextRetryAt)
 		columns += fmt.Sprintf(", CASE WHEN %s THEN %s END, %s", scheduled, due, s.micros(c.CreatedAt))
-		if near := s.withoutDistantRows(); near != "" {
-			where, ranges = where+" AND "+near, true
+		if s.lookahead.Crowded || s.rule.Own && s.skipsDistantRows() { // Otherwise a distant row may be dated ahead, and must hold its key.
+			where, ranges = where+" AND "+s.withoutDistantRows(), true
 		}
 		where += fmt.Sprintf(" AND CASE WHEN %s > %s THEN NOT %s ELSE TRUE END", due, s.sql.Now(), scheduled)
 	}

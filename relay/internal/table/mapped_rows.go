@@ -22,6 +22,8 @@ type row struct {
 	tag     string
 	dueIn   time.Duration // 0 when due
 	delayed time.Time     // its due time, if state.Conditions.Delayed would hold
+	readAt  time.Time     // by the database's clock
+	ahead   bool          // it is neither due nor scheduled, and so blocks its key
 	tracked bool          // it has a companion row
 	replay  bool
 }
@@ -54,7 +56,8 @@ func (s *Store) input(column string) string {
 
 // selectList reads what decode needs from joined. Only the given record fields are meaningful afterwards.
 func (s *Store) selectList(fields ...mapping.Field) string {
-	list := []string{s.rowID(), s.tag(), s.state(), s.attempts(), s.due(), "c.replay", s.sql.Now(), s.sql.EventMicros(s.ref(s.m.Columns.CreatedAt)), "NULL"}
+	list := []string{s.rowID(), s.tag(), s.state(), s.attempts(), s.due(), "c.replay", s.sql.Now(), s.sql.EventMicros(s.ref(s.m.Columns.CreatedAt)),
+		"CASE WHEN " + s.schedules().Ahead + " THEN 1 END", "NULL"}
 	if slices.Contains(fields, mapping.EventID) {
 		list[len(list)-1] = cmp.Or(s.digest(), "NULL")
 	}
@@ -82,9 +85,10 @@ func (s *Store) decode(values [][]byte) *row {
 	if due := time.UnixMicro(integer(values[4])); values[4] != nil && untried && due.Sub(r.CreatedAt) > state.ClockJitter {
 		r.delayed = due
 	}
-	inputs := values[9:][:len(s.m.Inputs)]
+	r.readAt, r.ahead = time.UnixMicro(now), untried && values[8] != nil && r.dueIn > 0
+	inputs := values[10:][:len(s.m.Inputs)]
 	s.m.Fill(&r.Event, inputs)
-	r.Tag = string(values[8])
+	r.Tag = string(values[9])
 	r.Payload = bytes.Clone(r.Payload)
 	for i := range r.Headers {
 		r.Headers[i].Value = bytes.Clone(r.Headers[i].Value)

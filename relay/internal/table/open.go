@@ -24,6 +24,16 @@ func Open(ctx context.Context, connect Connect, o relay.StoreOptions) (*Store, e
 	return s, err
 }
 
+// OpenParked is Open for a table that holds copies of another table's events, and so follows that table's rule for schedules.
+func OpenParked(ctx context.Context, connect Connect, o relay.StoreOptions, parked relay.Table) (*Store, error) {
+	rule := mapping.ScheduleRule(o.Table)
+	o.Table = parked
+	return open(ctx, connect, o, func(s *Store) (bool, error) {
+		s.rule = rule
+		return s.chooseLayout(ctx, false)
+	})
+}
+
 // OpenMapped is Open with the mapped layout for any table.
 func OpenMapped(ctx context.Context, connect Connect, o relay.StoreOptions) (*Store, error) {
 	return open(ctx, connect, o, func(s *Store) (bool, error) { return s.chooseLayout(ctx, true) })
@@ -72,6 +82,7 @@ func open(ctx context.Context, connect Connect, o relay.StoreOptions, isMapped f
 		err = s.check(ctx, unresolved, mapped)
 	}
 	if err == nil && mapped {
+		s.lookahead.ByTime = s.skipsDistantRows() && s.hasTimeIndex() && !s.rule.Own
 		err = s.recoverStates(ctx)
 	}
 	if err != nil {
@@ -124,7 +135,7 @@ func newStore(ctx context.Context, connect Connect, o relay.StoreOptions) (*Stor
 	catalog := driver.Catalog()
 	s := &Store{
 		dialect: dialect{Catalog: catalog, sql: catalog.Dialect(), formats: map[string]*db.TimeFormat{}},
-		db:      driver, options: o, states: o.Table.States, companion: CompanionName(catalog.Engine, catalog.Table),
+		db:      driver, options: o, rule: mapping.ScheduleRule(o.Table), states: o.Table.States, companion: CompanionName(catalog.Engine, catalog.Table),
 		notices: slices.Clone(catalog.Notices), warnings: catalog.Warnings, lanes: newLanes(o), claims: &sqlstore.Claims{},
 	}
 	m := &mapped{Store: s, passRows: defaultPassRows, maxPause: defaultMaxPause}

@@ -25,7 +25,7 @@ type plain struct {
 // planPlain hands a checked table to its driver.
 func (s *Store) planPlain(ctx context.Context) error {
 	retryTime := s.column(s.m.Columns.NextRetryAt)
-	l := &Layout{Options: s.options, Lanes: s.lanes, Table: state.Table{Columns: s.m.Columns, Values: s.states, SkipDead: s.skipsDead(),
+	l := &Layout{Options: s.options, Lanes: s.lanes, Lookahead: &s.lookahead, Table: state.Table{Rule: s.rule, Columns: s.m.Columns, Values: s.states, SkipDead: s.skipsDead(),
 		ClaimsRows: s.options.Claim == relay.ClaimRows, NullableRetryTime: retryTime.Nullable, DefaultRetryTime: retryTime.Default != "", Backdated: s.backdated}}
 	plan, err := s.db.Plan(ctx, l)
 	if err != nil {
@@ -109,15 +109,19 @@ func (p *plain) blockers(ctx context.Context, limit int) ([]relay.Doubt, error) 
 	if search.ByState {
 		branches = a.Is.BlockingStates
 	}
+	created := "NULL"
+	if a.Is.Scheduled != "FALSE" {
+		created = a.Micros(a.Columns.CreatedAt)
+	}
 	var parts []string
 	for _, b := range branches {
-		parts = append(parts, fmt.Sprintf("SELECT * FROM (SELECT %s AS n, %s AS s, %s AS k, %s - %s AS w FROM %s WHERE %s AND (%[3]s IS NOT NULL OR %[8]s)%s ORDER BY %s LIMIT %d) part",
-			a.Row, a.Is.Name, a.Key, a.Micros(a.Columns.NextRetryAt), a.Now, search.From, b.Condition, a.Is.Claimed, search.Filter, search.Order, limit))
+		parts = append(parts, fmt.Sprintf("SELECT * FROM (SELECT %s AS n, %s AS s, %s AS k, %s - %s AS w, %s AS c FROM %s WHERE %s AND (%[3]s IS NOT NULL OR %[9]s)%s ORDER BY %s LIMIT %d) part",
+			a.Row, a.Is.Name, a.Key, a.Micros(a.Columns.NextRetryAt), a.Now, created, search.From, b.Condition, a.Is.Claimed, search.Filter, search.Order, limit))
 	}
 	rows, err := p.query(ctx, a, fmt.Sprintf("%s ORDER BY 1 LIMIT %d", strings.Join(parts, " UNION ALL "), limit))
 	var doubts []relay.Doubt
 	for _, r := range rows {
-		e := relay.Event{Row: relay.RowID(r[0].String), State: relay.State(r[1].String)}
+		e := relay.Event{Row: relay.RowID(r[0].String), State: relay.State(r[1].String), CreatedAt: r.Time(4)}
 		if r[2].Valid {
 			e.Key = &r[2].String
 		}

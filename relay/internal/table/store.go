@@ -10,11 +10,13 @@ package table
 import (
 	"context"
 	"strconv"
+	"time"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/db/markerr"
 	"github.com/postrider/postrider/relay/internal/db/position"
+	"github.com/postrider/postrider/relay/internal/db/schedule"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
@@ -32,8 +34,10 @@ type Store struct {
 	options relay.StoreOptions
 	m       *mapping.Mapping
 	states  relay.States // as configured, without an unused value that the column cannot hold
-	// backdated is state.Table.Backdated.
+	// rule and backdated are those of state.Table.
+	rule      schedule.Rule
 	backdated bool
+	lookahead Lookahead
 	// held has the delayed rows that a service may be canceling, and shareLock is the clause that finds them.
 	held      sqlstore.Claims
 	shareLock string
@@ -61,8 +65,8 @@ type layout interface {
 	blockers(ctx context.Context, limit int) ([]relay.Doubt, error)
 	// find returns the state of those rows that exist.
 	find(ctx context.Context, ids []relay.RowID, withEventIDs bool) (map[relay.RowID]*relay.Event, error)
-	// stillDue returns those of the delayed events that their rows still hold, and that the locking clause does not skip.
-	stillDue(ctx context.Context, evs []*relay.Event, lock string) (map[relay.RowID]bool, error)
+	// stillDue returns the kinds of those delayed events that their rows still hold, and that the locking clause does not skip.
+	stillDue(ctx context.Context, evs []*relay.Event, lock string) (map[relay.RowID]schedule.Kind, error)
 	describe(*sqlstore.Admin)
 	countUnknown(context.Context) (relay.Count, error)
 	opaqueRows() bool
@@ -70,16 +74,27 @@ type layout interface {
 
 // Fetch implements relay.Store.
 func (s *Store) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
+	got, _, err := FetchWithShortDelays(ctx, s, f)
+	return got, err
+}
+
+// FetchWithShortDelays is Store.Fetch, and also returns the due times of the events of the kind schedule.Short.
+func FetchWithShortDelays(ctx context.Context, s *Store, f relay.Fetch) (got relay.Fetched, short map[relay.RowID]time.Time, err error) {
 	f, _ = s.held.Begin(f)
 	if f.Limit = max(f.Limit, 1); s.lanes.none() {
-		return s.held.End(relay.Fetched{}), nil
+		return s.held.End(got), nil, nil
 	}
-	got, err := s.plan.Scanner.Fetch(ctx, f)
-	if err != nil {
-		return got, err
+	if err := s.refreshLookahead(ctx); err != nil {
+		return got, nil, err
 	}
-	got.Events = s.withoutCanceled(ctx, got.Events)
-	return s.held.End(got), nil
+	began := time.Now()
+	if got, err = s.plan.Scanner.Fetch(ctx, f); err != nil {
+		s.lookahead.EndAll() // Older rows of a waiting key may have been lost with the batch.
+		return got, nil, err
+	}
+	s.lookahead.lastFetch = time.Since(began)
+	got.Events, short = s.withoutCanceled(ctx, got.Events)
+	return s.held.End(got), short, nil
 }
 
 // Settle implements relay.Store.

@@ -1,7 +1,10 @@
 -- read
 SELECT 0, `row`, `event id`, `aggregatetype`, `aggregateid`, `type`, NULL, CAST(CONVERT(`aggregateid` USING utf8mb4) AS BINARY), `payload`, NULL, CASE
   WHEN TRUE THEN 'NEW' ELSE 'UNKNOWN' END,
-  0, UNIX_TIMESTAMP(`at`), NULL, UNIX_TIMESTAMP(NOW(6)), NULL, IF((FIND_IN_SET(@@GLOBAL.read_only, '0,OFF') = 0 OR @@GLOBAL.innodb_read_only), -1, @@server_id), NULL, FALSE
+  0, UNIX_TIMESTAMP(`at`), NULL, UNIX_TIMESTAMP(NOW(6)), NULL, IF((FIND_IN_SET(@@GLOBAL.read_only, '0,OFF') = 0 OR @@GLOBAL.innodb_read_only), -1, @@server_id), NULL, CASE
+  WHEN FALSE THEN 1
+  WHEN FALSE THEN CASE
+  WHEN FALSE THEN 2 ELSE 3 END ELSE 0 END
 FROM `shop`.`Out Box` FORCE INDEX (`row`)
 WHERE TRUE
 ORDER BY `row` LIMIT 500;

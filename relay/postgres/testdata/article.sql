@@ -1,9 +1,9 @@
 -- read forward, with sizes
 SELECT r.id, CASE
   WHEN r.kind = 1 AND (r.nth > $2::int8 OR r.nth > 1 AND r.run > $3::int8) THEN 3 ELSE r.kind END AS kind, r.st, CASE
-  WHEN r.kind IN (2, 6) THEN (least(extract(epoch
+  WHEN r.kind IN (2, 6) OR r.st = 3 THEN (least(extract(epoch
 FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8
-  WHEN r.delayed THEN 0 END AS wait, CASE
+  WHEN r.delayed THEN (least(greatest(date_part('epoch', r.next), 0), 1e11) * 1000000)::int8 END AS wait, CASE
   WHEN r.kind > 0 THEN r.key END AS key, CASE
   WHEN r.kind = 1 THEN r.event_id END AS event_id, CASE
   WHEN r.kind = 1 THEN r.aggregate_type END AS aggregate_type, CASE
@@ -16,15 +16,16 @@ FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8
   WHEN r.kind = 1 AND (r.nth = 1 OR r.nth <= $2::int8 AND r.run <= $3::int8) THEN r.payload::text END AS payload, r.token, r.size
 FROM (SELECT k.*, count(*) FILTER (WHERE k.kind = 1) OVER w AS nth, sum(k.size) FILTER (WHERE k.kind = 1) OVER w AS run
 FROM (SELECT t."id"::int8 AS id, CASE
-  WHEN (t."next_retry_at" IS NOT NULL AND t."status" = 'NEW'::character varying(16) AND (((t."next_retry_at" AT TIME ZONE 'UTC') > (t."created_at" AT TIME ZONE 'UTC') + interval '1000 ms' AND coalesce(t."retry_count", 0) = 0) IS TRUE)) THEN 6
+  WHEN (t."next_retry_at" IS NOT NULL AND t."status" = 'NEW'::character varying(16) AND (((t."next_retry_at" AT TIME ZONE 'UTC') > (t."created_at" AT TIME ZONE 'UTC') + interval '60000 ms') IS TRUE) AND coalesce(t."retry_count", 0) = 0) THEN 6
   WHEN t."status" = 'NEW'::character varying(16) THEN CASE
-  WHEN (t."next_retry_at" IS NULL OR t."next_retry_at" <= (statement_timestamp() AT TIME ZONE 'UTC') OR t."next_retry_at" = 'infinity') THEN 1 ELSE 2 END
+  WHEN ((t."next_retry_at" IS NULL OR t."next_retry_at" <= (statement_timestamp() AT TIME ZONE 'UTC') OR t."next_retry_at" = 'infinity') OR ((t."next_retry_at" IS NOT NULL AND t."status" = 'NEW'::character varying(16) AND NOT ((t."next_retry_at" IS NULL OR t."next_retry_at" <= (statement_timestamp() AT TIME ZONE 'UTC') OR t."next_retry_at" = 'infinity')) AND (((t."next_retry_at" AT TIME ZONE 'UTC') > (t."created_at" AT TIME ZONE 'UTC') + interval '1000 ms') IS FALSE) AND coalesce(t."retry_count", 0) = 0) AND t."aggregate_id" IS NOT NULL)) THEN 1 ELSE 2 END
   WHEN t."status" = 'FAILED'::character varying(16) AND (t."next_retry_at" IS NULL OR t."next_retry_at" <= (statement_timestamp() AT TIME ZONE 'UTC') OR t."next_retry_at" = 'infinity') THEN 1
   WHEN (t."status" = 'SENDING'::character varying(16) AND (t."next_retry_at" > ((statement_timestamp() - interval '60000 milliseconds') AT TIME ZONE 'UTC') AND t."next_retry_at" <= greatest((statement_timestamp() AT TIME ZONE 'UTC') + interval '60000 milliseconds', ((statement_timestamp() - interval '60000 milliseconds') AT TIME ZONE 'UTC') + 2 * interval '60000 milliseconds')) IS NOT TRUE) THEN 1
   WHEN FALSE THEN 5
   WHEN (t."status" = 'FAILED'::character varying(16) OR t."status" = 'SENDING'::character varying(16) OR t."status" = 'DEAD'::character varying(16)) THEN 4 ELSE 0 END AS kind, CASE
+  WHEN ((t."next_retry_at" IS NOT NULL AND t."status" = 'NEW'::character varying(16) AND NOT ((t."next_retry_at" IS NULL OR t."next_retry_at" <= (statement_timestamp() AT TIME ZONE 'UTC') OR t."next_retry_at" = 'infinity')) AND (((t."next_retry_at" AT TIME ZONE 'UTC') > (t."created_at" AT TIME ZONE 'UTC') + interval '1000 ms') IS FALSE) AND coalesce(t."retry_count", 0) = 0) AND t."aggregate_id" IS NOT NULL) THEN 3 ELSE CASE
   WHEN t."status" = 'FAILED'::character varying(16) THEN 1
-  WHEN t."status" = 'SENDING'::character varying(16) THEN 2 ELSE 0 END AS st, least(256::int8 + coalesce(pg_column_size(t."payload"), 0) + coalesce(pg_column_size(t."headers"), 0) + 0, 2000000000)::int4 AS size, (t."next_retry_at" AT TIME ZONE 'UTC') AS next, t."aggregate_id"::text AS key, t."event_id"::text AS event_id, t."aggregate_type"::text AS aggregate_type, t."aggregate_id"::text AS aggregate_id, t."event_type"::text AS event_type, NULL::text AS topic, coalesce(t."retry_count", 0)::int4 AS attempts, (t."created_at" AT TIME ZONE 'UTC') AS created, t."headers" AS headers, t."payload" AS payload, t."next_retry_at" AS token, (t."next_retry_at" IS NOT NULL AND t."status" = 'NEW'::character varying(16) AND coalesce(t."retry_count", 0) = 0 AND ((t."next_retry_at" AT TIME ZONE 'UTC') <= (t."created_at" AT TIME ZONE 'UTC') + interval '10 ms') IS NOT TRUE) AS delayed
+  WHEN t."status" = 'SENDING'::character varying(16) THEN 2 ELSE 0 END END AS st, least(256::int8 + coalesce(pg_column_size(t."payload"), 0) + coalesce(pg_column_size(t."headers"), 0) + 0, 2000000000)::int4 AS size, (t."next_retry_at" AT TIME ZONE 'UTC') AS next, t."aggregate_id"::text AS key, t."event_id"::text AS event_id, t."aggregate_type"::text AS aggregate_type, t."aggregate_id"::text AS aggregate_id, t."event_type"::text AS event_type, NULL::text AS topic, coalesce(t."retry_count", 0)::int4 AS attempts, (t."created_at" AT TIME ZONE 'UTC') AS created, t."headers" AS headers, t."payload" AS payload, t."next_retry_at" AS token, (t."next_retry_at" IS NOT NULL AND t."status" = 'NEW'::character varying(16) AND coalesce(t."retry_count", 0) = 0 AND ((t."next_retry_at" AT TIME ZONE 'UTC') <= (t."created_at" AT TIME ZONE 'UTC') + interval '10 ms') IS NOT TRUE) AS delayed
 FROM "shop"."outbox_events" t
 WHERE t."id" > $1::int8
 ORDER BY t."id" LIMIT $4::int8) k WINDOW w AS (ORDER BY k.id ROWS UNBOUNDED PRECEDING)) r
@@ -33,9 +34,9 @@ ORDER BY r.id;
 -- read due rows
 SELECT r.id, CASE
   WHEN r.kind = 1 AND (r.nth > $2::int8 OR r.nth > 1 AND r.run > $3::int8) THEN 3 ELSE r.kind END AS kind, r.st, CASE
-  WHEN r.kind IN (2, 6) THEN (least(extract(epoch
+  WHEN r.kind IN (2, 6) OR r.st = 3 THEN (least(extract(epoch
 FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8
-  WHEN r.delayed THEN 0 END AS wait, CASE
+  WHEN r.delayed THEN (least(greatest(date_part('epoch', r.next), 0), 1e11) * 1000000)::int8 END AS wait, CASE
   WHEN r.kind > 0 THEN r.key END AS key, CASE
   WHEN r.kind = 1 THEN r.event_id END AS event_id, CASE
   WHEN r.kind = 1 THEN r.aggregate_type END AS aggregate_type, CASE
@@ -48,15 +49,16 @@ FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8
   WHEN r.kind = 1 AND (r.nth = 1 OR r.nth <= $2::int8 AND r.run <= $3::int8) THEN r.payload::text END AS payload, r.token, r.size
 FROM (SELECT k.*, count(*) FILTER (WHERE k.kind = 1) OVER w AS nth, sum(k.size) FILTER (WHERE k.kind = 1) OVER w AS run
 FROM (SELECT t."next_retry_at" AS at, t."id"::int8 AS id, CASE
-  WHEN (t."next_retry_at" IS NOT NULL AND t."status" = 'NEW'::character varying(16) AND (((t."next_retry_at" AT TIME ZONE 'UTC') > (t."created_at" AT TIME ZONE 'UTC') + interval '1000 ms' AND coalesce(t."retry_count", 0) = 0) IS TRUE)) THEN 6
+  WHEN (t."next_retry_at" IS NOT NULL AND t."status" = 'NEW'::character varying(16) AND (((t."next_retry_at" AT TIME ZONE 'UTC') > (t."created_at" AT TIME ZONE 'UTC') + interval '60000 ms') IS TRUE) AND coalesce(t."retry_count", 0) = 0) THEN 6
   WHEN t."status" = 'NEW'::character varying(16) THEN CASE
-  WHEN (t."next_retry_at" IS NULL OR t."next_retry_at" <= (statement_timestamp() AT TIME ZONE 'UTC') OR t."next_retry_at" = 'infinity') THEN 1 ELSE 2 END
+  WHEN ((t."next_retry_at" IS NULL OR t."next_retry_at" <= (statement_timestamp() AT TIME ZONE 'UTC') OR t."next_retry_at" = 'infinity') OR ((t."next_retry_at" IS NOT NULL AND t."status" = 'NEW'::character varying(16) AND NOT ((t."next_retry_at" IS NULL OR t."next_retry_at" <= (statement_timestamp() AT TIME ZONE 'UTC') OR t."next_retry_at" = 'infinity')) AND (((t."next_retry_at" AT TIME ZONE 'UTC') > (t."created_at" AT TIME ZONE 'UTC') + interval '1000 ms') IS FALSE) AND coalesce(t."retry_count", 0) = 0) AND t."aggregate_id" IS NOT NULL)) THEN 1 ELSE 2 END
   WHEN t."status" = 'FAILED'::character varying(16) AND (t."next_retry_at" IS NULL OR t."next_retry_at" <= (statement_timestamp() AT TIME ZONE 'UTC') OR t."next_retry_at" = 'infinity') THEN 1
   WHEN (t."status" = 'SENDING'::character varying(16) AND (t."next_retry_at" > ((statement_timestamp() - interval '60000 milliseconds') AT TIME ZONE 'UTC') AND t."next_retry_at" <= greatest((statement_timestamp() AT TIME ZONE 'UTC') + interval '60000 milliseconds', ((statement_timestamp() - interval '60000 milliseconds') AT TIME ZONE 'UTC') + 2 * interval '60000 milliseconds')) IS NOT TRUE) THEN 1
   WHEN FALSE THEN 5
   WHEN (t."status" = 'FAILED'::character varying(16) OR t."status" = 'SENDING'::character varying(16) OR t."status" = 'DEAD'::character varying(16)) THEN 4 ELSE 0 END AS kind, CASE
+  WHEN ((t."next_retry_at" IS NOT NULL AND t."status" = 'NEW'::character varying(16) AND NOT ((t."next_retry_at" IS NULL OR t."next_retry_at" <= (statement_timestamp() AT TIME ZONE 'UTC') OR t."next_retry_at" = 'infinity')) AND (((t."next_retry_at" AT TIME ZONE 'UTC') > (t."created_at" AT TIME ZONE 'UTC') + interval '1000 ms') IS FALSE) AND coalesce(t."retry_count", 0) = 0) AND t."aggregate_id" IS NOT NULL) THEN 3 ELSE CASE
   WHEN t."status" = 'FAILED'::character varying(16) THEN 1
-  WHEN t."status" = 'SENDING'::character varying(16) THEN 2 ELSE 0 END AS st, least(256::int8 + coalesce(pg_column_size(t."payload"), 0) + coalesce(pg_column_size(t."headers"), 0) + 0, 2000000000)::int4 AS size, (t."next_retry_at" AT TIME ZONE 'UTC') AS next, t."aggregate_id"::text AS key, t."event_id"::text AS event_id, t."aggregate_type"::text AS aggregate_type, t."aggregate_id"::text AS aggregate_id, t."event_type"::text AS event_type, NULL::text AS topic, coalesce(t."retry_count", 0)::int4 AS attempts, (t."created_at" AT TIME ZONE 'UTC') AS created, t."headers" AS headers, t."payload" AS payload, t."next_retry_at" AS token, (t."next_retry_at" IS NOT NULL AND t."status" = 'NEW'::character varying(16) AND coalesce(t."retry_count", 0) = 0 AND ((t."next_retry_at" AT TIME ZONE 'UTC') <= (t."created_at" AT TIME ZONE 'UTC') + interval '10 ms') IS NOT TRUE) AS delayed
+  WHEN t."status" = 'SENDING'::character varying(16) THEN 2 ELSE 0 END END AS st, least(256::int8 + coalesce(pg_column_size(t."payload"), 0) + coalesce(pg_column_size(t."headers"), 0) + 0, 2000000000)::int4 AS size, (t."next_retry_at" AT TIME ZONE 'UTC') AS next, t."aggregate_id"::text AS key, t."event_id"::text AS event_id, t."aggregate_type"::text AS aggregate_type, t."aggregate_id"::text AS aggregate_id, t."event_type"::text AS event_type, NULL::text AS topic, coalesce(t."retry_count", 0)::int4 AS attempts, (t."created_at" AT TIME ZONE 'UTC') AS created, t."headers" AS headers, t."payload" AS payload, t."next_retry_at" AS token, (t."next_retry_at" IS NOT NULL AND t."status" = 'NEW'::character varying(16) AND coalesce(t."retry_count", 0) = 0 AND ((t."next_retry_at" AT TIME ZONE 'UTC') <= (t."created_at" AT TIME ZONE 'UTC') + interval '10 ms') IS NOT TRUE) AS delayed
 FROM "shop"."outbox_events" t
 WHERE t."status" = 'FAILED'::character varying(16) AND t."next_retry_at" <= (statement_timestamp() AT TIME ZONE 'UTC')
 ORDER BY t."next_retry_at", t."id" LIMIT $1::int8) k WINDOW w AS (ORDER BY k.at, k.id ROWS UNBOUNDED PRECEDING)) r
@@ -65,7 +67,7 @@ ORDER BY r.at, r.id;
 -- read below the cursor
 SELECT t."id"::int8
 FROM "shop"."outbox_events" t
-WHERE t."status" = 'NEW'::character varying(16) AND t."id" <= $1::int8 AND (t."next_retry_at" IS NULL OR t."next_retry_at" <= (statement_timestamp() AT TIME ZONE 'UTC') OR t."next_retry_at" = 'infinity') AND NOT (t."next_retry_at" IS NOT NULL AND t."status" = 'NEW'::character varying(16) AND (((t."next_retry_at" AT TIME ZONE 'UTC') > (t."created_at" AT TIME ZONE 'UTC') + interval '1000 ms' AND coalesce(t."retry_count", 0) = 0) IS TRUE)) AND NOT ((t."id" IN (SELECT unnest($2::int8[]))) IS TRUE) AND NOT ((t."aggregate_id"::text IN (SELECT unnest($3::text[]))) IS TRUE)
+WHERE t."status" = 'NEW'::character varying(16) AND t."id" <= $1::int8 AND ((t."next_retry_at" IS NULL OR t."next_retry_at" <= (statement_timestamp() AT TIME ZONE 'UTC') OR t."next_retry_at" = 'infinity') OR ((t."next_retry_at" IS NOT NULL AND t."status" = 'NEW'::character varying(16) AND NOT ((t."next_retry_at" IS NULL OR t."next_retry_at" <= (statement_timestamp() AT TIME ZONE 'UTC') OR t."next_retry_at" = 'infinity')) AND (((t."next_retry_at" AT TIME ZONE 'UTC') > (t."created_at" AT TIME ZONE 'UTC') + interval '1000 ms') IS FALSE) AND coalesce(t."retry_count", 0) = 0) AND t."aggregate_id" IS NOT NULL)) AND NOT (t."next_retry_at" IS NOT NULL AND t."status" = 'NEW'::character varying(16) AND (((t."next_retry_at" AT TIME ZONE 'UTC') > (t."created_at" AT TIME ZONE 'UTC') + interval '60000 ms') IS TRUE) AND coalesce(t."retry_count", 0) = 0) AND NOT ((t."id" IN (SELECT unnest($2::int8[]))) IS TRUE) AND NOT ((t."aggregate_id"::text IN (SELECT unnest($3::text[]))) IS TRUE)
 ORDER BY t."id" + 0 LIMIT $4::int8;
 
 -- mark new rows as sent

@@ -1,9 +1,9 @@
 -- read forward
 SELECT r.id, CASE
   WHEN r.kind = 1 AND r.size > $2::int8 THEN 3 ELSE r.kind END AS kind, r.st, CASE
-  WHEN r.kind IN (2, 6) THEN (least(extract(epoch
+  WHEN r.kind IN (2, 6) OR r.st = 3 THEN (least(extract(epoch
 FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8
-  WHEN r.delayed THEN 0 END AS wait, CASE
+  WHEN r.delayed THEN (least(greatest(date_part('epoch', r.next), 0), 1e11) * 1000000)::int8 END AS wait, CASE
   WHEN r.kind > 0 THEN r.key END AS key, CASE
   WHEN r.kind = 1 THEN r.event_id END AS event_id, CASE
   WHEN r.kind = 1 THEN r.aggregate_type END AS aggregate_type, CASE
@@ -15,7 +15,7 @@ FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8
   WHEN r.kind = 1 AND r.size <= $2::int8 THEN r.headers END AS headers, CASE
   WHEN r.kind = 1 AND r.size <= $2::int8 THEN r.payload END AS payload, r.token, r.size
 FROM (SELECT t."id"::int8 AS id, CASE
-  WHEN (t."next_retry_at" IS NOT NULL AND t."status" = 'NEW'::text AND ((t."next_retry_at" > t."created_at" + interval '1000 ms' AND coalesce(t."retry_count", 0) = 0 AND t."next_retry_at" > t."updated_at" + interval '1000 ms' AND NOT (coalesce(t."last_error", '') <> '')) IS TRUE)) THEN 6
+  WHEN (t."next_retry_at" IS NOT NULL AND t."status" = 'NEW'::text AND (((t."next_retry_at" > t."created_at" + interval '1000 ms' AND t."next_retry_at" > t."updated_at" + interval '1000 ms')) IS TRUE) AND (coalesce(t."retry_count", 0) = 0 AND NOT (coalesce(t."last_error", '') <> ''))) THEN 6
   WHEN t."status" = 'NEW'::text THEN CASE
   WHEN (t."next_retry_at" IS NULL OR t."next_retry_at" <= statement_timestamp() OR t."next_retry_at" = 'infinity') THEN 1 ELSE 2 END
   WHEN t."status" = 'FAILED'::text AND (t."next_retry_at" IS NULL OR t."next_retry_at" <= statement_timestamp() OR t."next_retry_at" = 'infinity') THEN 1
@@ -32,9 +32,9 @@ ORDER BY r.id;
 -- read forward, with sizes
 SELECT r.id, CASE
   WHEN r.kind = 1 AND (r.nth > $2::int8 OR r.nth > 1 AND r.run > $3::int8) THEN 3 ELSE r.kind END AS kind, r.st, CASE
-  WHEN r.kind IN (2, 6) THEN (least(extract(epoch
+  WHEN r.kind IN (2, 6) OR r.st = 3 THEN (least(extract(epoch
 FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8
-  WHEN r.delayed THEN 0 END AS wait, CASE
+  WHEN r.delayed THEN (least(greatest(date_part('epoch', r.next), 0), 1e11) * 1000000)::int8 END AS wait, CASE
   WHEN r.kind > 0 THEN r.key END AS key, CASE
   WHEN r.kind = 1 THEN r.event_id END AS event_id, CASE
   WHEN r.kind = 1 THEN r.aggregate_type END AS aggregate_type, CASE
@@ -47,7 +47,7 @@ FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8
   WHEN r.kind = 1 AND (r.nth = 1 OR r.nth <= $2::int8 AND r.run <= $3::int8) THEN r.payload END AS payload, r.token, r.size
 FROM (SELECT k.*, count(*) FILTER (WHERE k.kind = 1) OVER w AS nth, sum(k.size) FILTER (WHERE k.kind = 1) OVER w AS run
 FROM (SELECT t."id"::int8 AS id, CASE
-  WHEN (t."next_retry_at" IS NOT NULL AND t."status" = 'NEW'::text AND ((t."next_retry_at" > t."created_at" + interval '1000 ms' AND coalesce(t."retry_count", 0) = 0 AND t."next_retry_at" > t."updated_at" + interval '1000 ms' AND NOT (coalesce(t."last_error", '') <> '')) IS TRUE)) THEN 6
+  WHEN (t."next_retry_at" IS NOT NULL AND t."status" = 'NEW'::text AND (((t."next_retry_at" > t."created_at" + interval '1000 ms' AND t."next_retry_at" > t."updated_at" + interval '1000 ms')) IS TRUE) AND (coalesce(t."retry_count", 0) = 0 AND NOT (coalesce(t."last_error", '') <> ''))) THEN 6
   WHEN t."status" = 'NEW'::text THEN CASE
   WHEN (t."next_retry_at" IS NULL OR t."next_retry_at" <= statement_timestamp() OR t."next_retry_at" = 'infinity') THEN 1 ELSE 2 END
   WHEN t."status" = 'FAILED'::text AND (t."next_retry_at" IS NULL OR t."next_retry_at" <= statement_timestamp() OR t."next_retry_at" = 'infinity') THEN 1
@@ -64,9 +64,9 @@ ORDER BY r.id;
 -- read due rows
 SELECT r.id, CASE
   WHEN r.kind = 1 AND (r.nth > $2::int8 OR r.nth > 1 AND r.run > $3::int8) THEN 3 ELSE r.kind END AS kind, r.st, CASE
-  WHEN r.kind IN (2, 6) THEN (least(extract(epoch
+  WHEN r.kind IN (2, 6) OR r.st = 3 THEN (least(extract(epoch
 FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8
-  WHEN r.delayed THEN 0 END AS wait, CASE
+  WHEN r.delayed THEN (least(greatest(date_part('epoch', r.next), 0), 1e11) * 1000000)::int8 END AS wait, CASE
   WHEN r.kind > 0 THEN r.key END AS key, CASE
   WHEN r.kind = 1 THEN r.event_id END AS event_id, CASE
   WHEN r.kind = 1 THEN r.aggregate_type END AS aggregate_type, CASE
@@ -79,7 +79,7 @@ FROM r.next - statement_timestamp()), 3e9) * 1000000)::int8
   WHEN r.kind = 1 AND (r.nth = 1 OR r.nth <= $2::int8 AND r.run <= $3::int8) THEN r.payload END AS payload, r.token, r.size
 FROM (SELECT k.*, count(*) FILTER (WHERE k.kind = 1) OVER w AS nth, sum(k.size) FILTER (WHERE k.kind = 1) OVER w AS run
 FROM (SELECT t."next_retry_at" AS at, t."id"::int8 AS id, CASE
-  WHEN (t."next_retry_at" IS NOT NULL AND t."status" = 'NEW'::text AND ((t."next_retry_at" > t."created_at" + interval '1000 ms' AND coalesce(t."retry_count", 0) = 0 AND t."next_retry_at" > t."updated_at" + interval '1000 ms' AND NOT (coalesce(t."last_error", '') <> '')) IS TRUE)) THEN 6
+  WHEN (t."next_retry_at" IS NOT NULL AND t."status" = 'NEW'::text AND (((t."next_retry_at" > t."created_at" + interval '1000 ms' AND t."next_retry_at" > t."updated_at" + interval '1000 ms')) IS TRUE) AND (coalesce(t."retry_count", 0) = 0 AND NOT (coalesce(t."last_error", '') <> ''))) THEN 6
   WHEN t."status" = 'NEW'::text THEN CASE
   WHEN (t."next_retry_at" IS NULL OR t."next_retry_at" <= statement_timestamp() OR t."next_retry_at" = 'infinity') THEN 1 ELSE 2 END
   WHEN t."status" = 'FAILED'::text AND (t."next_retry_at" IS NULL OR t."next_retry_at" <= statement_timestamp() OR t."next_retry_at" = 'infinity') THEN 1
@@ -96,7 +96,7 @@ ORDER BY r.at, r.id;
 -- read below the cursor
 SELECT t."id"::int8
 FROM "shop"."outbox_events" t
-WHERE t."status" = 'NEW'::text AND t."id" <= $1::int8 AND (t."next_retry_at" IS NULL OR t."next_retry_at" <= statement_timestamp() OR t."next_retry_at" = 'infinity') AND NOT (t."next_retry_at" IS NOT NULL AND t."status" = 'NEW'::text AND ((t."next_retry_at" > t."created_at" + interval '1000 ms' AND coalesce(t."retry_count", 0) = 0 AND t."next_retry_at" > t."updated_at" + interval '1000 ms' AND NOT (coalesce(t."last_error", '') <> '')) IS TRUE)) AND NOT ((t."id" IN (SELECT unnest($2::int8[]))) IS TRUE) AND NOT ((coalesce(t."message_key"::text, t."aggregate_id"::text) IN (SELECT unnest($3::text[]))) IS TRUE)
+WHERE t."status" = 'NEW'::text AND t."id" <= $1::int8 AND (t."next_retry_at" IS NULL OR t."next_retry_at" <= statement_timestamp() OR t."next_retry_at" = 'infinity') AND NOT (t."next_retry_at" IS NOT NULL AND t."status" = 'NEW'::text AND (((t."next_retry_at" > t."created_at" + interval '1000 ms' AND t."next_retry_at" > t."updated_at" + interval '1000 ms')) IS TRUE) AND (coalesce(t."retry_count", 0) = 0 AND NOT (coalesce(t."last_error", '') <> ''))) AND NOT ((t."id" IN (SELECT unnest($2::int8[]))) IS TRUE) AND NOT ((coalesce(t."message_key"::text, t."aggregate_id"::text) IN (SELECT unnest($3::text[]))) IS TRUE)
 ORDER BY t."id" + 0 LIMIT $4::int8;
 
 -- mark new rows as sent

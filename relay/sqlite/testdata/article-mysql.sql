@@ -25,22 +25,65 @@ SELECT 0, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST(
   coalesce(CAST("retry_count" AS INTEGER), 0), CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END,
-  iif(("next_retry_time" IS NOT NULL AND "status" = 'PENDING' AND ((CASE
+  iif("next_retry_time" IS NULL, NULL, CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END), CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER), NULL, 0, NULL, CASE
+  WHEN ((("next_retry_time" IS NOT NULL AND "status" = 'PENDING' AND NOT (coalesce(CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END,
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND ((coalesce((CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000 AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0 AND CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000 AND CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 35000) IS TRUE)), CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000), CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END,
-  NULL), CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER), NULL, 0, NULL, ("next_retry_time" IS NOT NULL AND "status" = 'PENDING' AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0 AND (CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000, CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000)) IS FALSE) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND ("message_key" IS NOT NULL OR "aggregate_id" IS NOT NULL)) AND (("status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CAST("retry_count" AS INTEGER), 0) > 0 OR ((((CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 10 AND CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END <= CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 35000) AND (CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END = CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END AND CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END % 1000 <> 0) IS NOT TRUE)) IS TRUE)))) IS NOT TRUE) THEN 1
+  WHEN ("next_retry_time" IS NOT NULL AND "status" = 'PENDING' AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0 AND (CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END <= CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 10) IS NOT TRUE)
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 10) IS NOT TRUE) THEN CASE
+  WHEN ("next_retry_time" IS NOT NULL AND "status" = 'PENDING' AND ((coalesce((CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 60000 AND CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 60000), CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 60000, CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 60000)) IS TRUE) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) THEN 2 ELSE 3 END ELSE 0 END
 FROM (SELECT rowid AS postrider_n
 FROM "outbox_event" INDEXED BY "idx_publish_scan"
 WHERE ("status" = 'PROCESSING' AND abs(coalesce(CASE
@@ -81,33 +124,142 @@ SELECT 1, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST(
   coalesce(CAST("retry_count" AS INTEGER), 0), CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END,
-  iif(("next_retry_time" IS NOT NULL AND "status" = 'PENDING' AND ((CASE
+  iif("next_retry_time" IS NULL, NULL, CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END), CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER), NULL, 0, NULL, CASE
+  WHEN ((("next_retry_time" IS NOT NULL AND "status" = 'PENDING' AND NOT (coalesce(CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END,
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND ((coalesce((CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000 AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0 AND CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000 AND CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 35000) IS TRUE)), CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000), CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END,
-  NULL), CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER), NULL, 0, NULL, ("next_retry_time" IS NOT NULL AND "status" = 'PENDING' AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0 AND (CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000, CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000)) IS FALSE) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND ("message_key" IS NOT NULL OR "aggregate_id" IS NOT NULL)) AND (("status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CAST("retry_count" AS INTEGER), 0) > 0 OR ((((CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 10 AND CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END <= CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 35000) AND (CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END = CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END AND CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END % 1000 <> 0) IS NOT TRUE)) IS TRUE)))) IS NOT TRUE) THEN 1
+  WHEN ("next_retry_time" IS NOT NULL AND "status" = 'PENDING' AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0 AND (CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END <= CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 10) IS NOT TRUE)
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 10) IS NOT TRUE) THEN CASE
+  WHEN ("next_retry_time" IS NOT NULL AND "status" = 'PENDING' AND ((coalesce((CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 60000 AND CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 60000), CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 60000, CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 60000)) IS TRUE) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) THEN 2 ELSE 3 END ELSE 0 END
 FROM (SELECT rowid AS postrider_n
 FROM "outbox_event" INDEXED BY "idx_publish_scan"
-WHERE "status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND coalesce(CASE
+WHERE "status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END,
-  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER) OR ((("next_retry_time" IS NOT NULL AND "status" = 'PENDING' AND NOT (coalesce(CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END,
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND ((coalesce((CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000 AND CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000), CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000, CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000)) IS FALSE) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND ("message_key" IS NOT NULL OR "aggregate_id" IS NOT NULL)) AND (("status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CAST("retry_count" AS INTEGER), 0) > 0 OR ((((CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 10 AND CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END <= CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 35000) AND (CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END = CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END AND CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END % 1000 <> 0) IS NOT TRUE)) IS TRUE)))) IS NOT TRUE))
 ORDER BY rowid LIMIT 500) d CROSS JOIN "outbox_event" t ON t.rowid = d.postrider_n
-WHERE "status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND coalesce(CASE
+WHERE "status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END,
-  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER) OR ((("next_retry_time" IS NOT NULL AND "status" = 'PENDING' AND NOT (coalesce(CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END,
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND ((coalesce((CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000 AND CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000), CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000, CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000)) IS FALSE) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND ("message_key" IS NOT NULL OR "aggregate_id" IS NOT NULL)) AND (("status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CAST("retry_count" AS INTEGER), 0) > 0 OR ((((CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 10 AND CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END <= CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 35000) AND (CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END = CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END AND CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END % 1000 <> 0) IS NOT TRUE)) IS TRUE)))) IS NOT TRUE))
 ORDER BY d.postrider_n LIMIT 500;
 
 -- read
@@ -137,22 +289,65 @@ SELECT 2, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST(
   coalesce(CAST("retry_count" AS INTEGER), 0), CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END,
-  iif(("next_retry_time" IS NOT NULL AND "status" = 'PENDING' AND ((CASE
+  iif("next_retry_time" IS NULL, NULL, CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END), CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER), NULL, 0, NULL, CASE
+  WHEN ((("next_retry_time" IS NOT NULL AND "status" = 'PENDING' AND NOT (coalesce(CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END,
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND ((coalesce((CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000 AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0 AND CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000 AND CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 35000) IS TRUE)), CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000), CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END,
-  NULL), CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER), NULL, 0, NULL, ("next_retry_time" IS NOT NULL AND "status" = 'PENDING' AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0 AND (CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000, CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000)) IS FALSE) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND ("message_key" IS NOT NULL OR "aggregate_id" IS NOT NULL)) AND (("status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CAST("retry_count" AS INTEGER), 0) > 0 OR ((((CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 10 AND CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END <= CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 35000) AND (CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END = CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END AND CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END % 1000 <> 0) IS NOT TRUE)) IS TRUE)))) IS NOT TRUE) THEN 1
+  WHEN ("next_retry_time" IS NOT NULL AND "status" = 'PENDING' AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0 AND (CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END <= CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 10) IS NOT TRUE)
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 10) IS NOT TRUE) THEN CASE
+  WHEN ("next_retry_time" IS NOT NULL AND "status" = 'PENDING' AND ((coalesce((CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 60000 AND CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 60000), CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 60000, CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 60000)) IS TRUE) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) THEN 2 ELSE 3 END ELSE 0 END
 FROM "outbox_event" INDEXED BY "idx_publish_scan"
 WHERE "status" = 'PENDING' AND "next_retry_time" IS NULL
 ORDER BY rowid LIMIT 500;

@@ -11,18 +11,27 @@ SELECT 0, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST(
   coalesce(CAST("retry_count" AS INTEGER), 0), CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END,
-  iif(("next_retry_at" IS NOT NULL AND "status" = 'NEW' AND ((CASE
+  iif("next_retry_at" IS NULL, NULL, CASE
+  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END), CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER), NULL, 0, NULL, CASE
+  WHEN (("next_retry_at" IS NOT NULL AND "status" = 'NEW' AND NOT (coalesce(CASE
+  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END,
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND ((CASE
   WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000 AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) IS TRUE)), CASE
-  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END,
-  NULL), CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER), NULL, 0, NULL, ("next_retry_at" IS NOT NULL AND "status" = 'NEW' AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0 AND (CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000) IS FALSE) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND "aggregate_id" IS NOT NULL) THEN 1
+  WHEN ("next_retry_at" IS NOT NULL AND "status" = 'NEW' AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0 AND (CASE
   WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END <= CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 10) IS NOT TRUE)
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 10) IS NOT TRUE) THEN CASE
+  WHEN ("next_retry_at" IS NOT NULL AND "status" = 'NEW' AND ((CASE
+  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 60000) IS TRUE) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) THEN 2 ELSE 3 END ELSE 0 END
 FROM (SELECT rowid AS postrider_n
 FROM "outbox_events" INDEXED BY "idx_outbox_status_next_retry"
 WHERE ("status" = 'SENDING' AND abs(coalesce(CASE
@@ -49,18 +58,27 @@ SELECT 1, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST(
   coalesce(CAST("retry_count" AS INTEGER), 0), CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END,
-  iif(("next_retry_at" IS NOT NULL AND "status" = 'NEW' AND ((CASE
+  iif("next_retry_at" IS NULL, NULL, CASE
+  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END), CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER), NULL, 0, NULL, CASE
+  WHEN (("next_retry_at" IS NOT NULL AND "status" = 'NEW' AND NOT (coalesce(CASE
+  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END,
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND ((CASE
   WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000 AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) IS TRUE)), CASE
-  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END,
-  NULL), CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER), NULL, 0, NULL, ("next_retry_at" IS NOT NULL AND "status" = 'NEW' AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0 AND (CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000) IS FALSE) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND "aggregate_id" IS NOT NULL) THEN 1
+  WHEN ("next_retry_at" IS NOT NULL AND "status" = 'NEW' AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0 AND (CASE
   WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END <= CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 10) IS NOT TRUE)
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 10) IS NOT TRUE) THEN CASE
+  WHEN ("next_retry_at" IS NOT NULL AND "status" = 'NEW' AND ((CASE
+  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 60000) IS TRUE) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) THEN 2 ELSE 3 END ELSE 0 END
 FROM (SELECT rowid AS postrider_n
 FROM "outbox_events" INDEXED BY "idx_outbox_status_next_retry"
 WHERE "status" = 'FAILED' AND coalesce(CASE
@@ -87,29 +105,52 @@ SELECT 2, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST(
   coalesce(CAST("retry_count" AS INTEGER), 0), CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END,
-  iif(("next_retry_at" IS NOT NULL AND "status" = 'NEW' AND ((CASE
+  iif("next_retry_at" IS NULL, NULL, CASE
+  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END), CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER), NULL, 0, NULL, CASE
+  WHEN (("next_retry_at" IS NOT NULL AND "status" = 'NEW' AND NOT (coalesce(CASE
+  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END,
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND ((CASE
   WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000 AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) IS TRUE)), CASE
-  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END,
-  NULL), CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER), NULL, 0, NULL, ("next_retry_at" IS NOT NULL AND "status" = 'NEW' AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0 AND (CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000) IS FALSE) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND "aggregate_id" IS NOT NULL) THEN 1
+  WHEN ("next_retry_at" IS NOT NULL AND "status" = 'NEW' AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0 AND (CASE
   WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END <= CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 10) IS NOT TRUE)
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 10) IS NOT TRUE) THEN CASE
+  WHEN ("next_retry_at" IS NOT NULL AND "status" = 'NEW' AND ((CASE
+  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 60000) IS TRUE) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) THEN 2 ELSE 3 END ELSE 0 END
 FROM (SELECT rowid AS postrider_n
 FROM "outbox_events"
-WHERE "status" = 'NEW' AND ("next_retry_at" IS NULL OR coalesce(CASE
+WHERE "status" = 'NEW' AND ("next_retry_at" IS NULL OR (coalesce(CASE
   WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END,
-  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER))
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER) OR (("next_retry_at" IS NOT NULL AND "status" = 'NEW' AND NOT (coalesce(CASE
+  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END,
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND ((CASE
+  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000) IS FALSE) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND "aggregate_id" IS NOT NULL)))
 ORDER BY rowid LIMIT 500) d CROSS JOIN "outbox_events" t ON t.rowid = d.postrider_n
-WHERE "status" = 'NEW' AND ("next_retry_at" IS NULL OR coalesce(CASE
+WHERE "status" = 'NEW' AND ("next_retry_at" IS NULL OR (coalesce(CASE
   WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END,
-  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER))
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER) OR (("next_retry_at" IS NOT NULL AND "status" = 'NEW' AND NOT (coalesce(CASE
+  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END,
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND ((CASE
+  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000) IS FALSE) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND "aggregate_id" IS NOT NULL)))
 ORDER BY d.postrider_n LIMIT 500;
 
 -- mark

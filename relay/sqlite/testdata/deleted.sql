@@ -7,7 +7,10 @@ SELECT 0, rowid, CAST("event id" AS TEXT), CAST("aggregatetype" AS TEXT), CAST("
   0, CASE
   WHEN typeof("at") = 'text' AND CAST("at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("at") > 100000000000 THEN "at" ELSE "at" * 1000 END AS INTEGER) END,
-  NULL, CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER), NULL, 0, CAST(postrider_digest("event id", "at", "aggregateid", "type", "payload") AS TEXT), FALSE
+  NULL, CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER), NULL, 0, CAST(postrider_digest("event id", "at", "aggregateid", "type", "payload") AS TEXT), CASE
+  WHEN FALSE THEN 1
+  WHEN FALSE THEN CASE
+  WHEN FALSE THEN 2 ELSE 3 END ELSE 0 END
 FROM (SELECT rowid AS postrider_n
 FROM "Out Box"
 WHERE TRUE

@@ -37,6 +37,7 @@ type decoder struct {
 	mapping    *mapping.Log
 	columns    []*column // of mapping.Read
 	createdAt  *column
+	updatedAt  *column
 	sentAt     *column
 	due        *column // next_retry_at
 	rowEnd     int     // the index of a system-versioned table's ROW END column, or -1
@@ -79,6 +80,9 @@ func (d *decoder) define(ctx context.Context, gtid string, t *replication.TableM
 		return c, err
 	}
 	if d.createdAt, err = timeColumn(m.Columns.CreatedAt); err != nil {
+		return err
+	}
+	if d.updatedAt, err = timeColumn(m.UpdatedAt); err != nil {
 		return err
 	}
 	if d.due, err = timeColumn(m.Columns.NextRetryAt); err != nil {
@@ -139,7 +143,7 @@ func (d *decoder) decode(ctx context.Context, gtid string, i insert) ([]relay.Ev
 		if !e.CreatedAt.IsZero() {
 			e.Age = max(0, now.Sub(e.CreatedAt))
 		}
-		e.NotBefore = mapping.NotBefore(e.NotBefore, i.at.Add(time.Second), now) // The log has whole seconds.
+		e.NotBefore = d.mapping.NotBefore(e.NotBefore, i.at.Add(time.Second), now) // The log has whole seconds.
 		events[n] = e
 	}
 	return events, nil

@@ -159,7 +159,11 @@ func (r *reader) publish(ctx context.Context, commit, t *transaction) error {
 				if err != nil {
 					return err
 				}
-				changes = append(changes, cdc.Change{Event: &events[j], After: after, Sent: sent})
+				written, err := r.decoder.written(ctx, &events[j], i.rows.Rows[j], i.at)
+				if err != nil {
+					return err
+				}
+				changes = append(changes, cdc.Change{Event: &events[j], After: after, Sent: sent, Written: written})
 			}
 		}
 		if len(changes) == 0 {

@@ -8,8 +8,10 @@ import (
 
 	gomysql "github.com/go-mysql-org/go-mysql/mysql"
 
+	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/db"
+	"github.com/postrider/postrider/relay/internal/db/schedule"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
 )
 
@@ -29,6 +31,17 @@ func (d *decoder) instant(ctx context.Context, c *column, value any) (time.Time,
 		return d.parseTime(ctx, c, []byte(v))
 	}
 	return mapping.EpochTime(fmt.Sprint(value)), nil
+}
+
+// written implements cdc.Change.Written.
+func (d *decoder) written(ctx context.Context, e *relay.Event, row []any, logged time.Time) (updated time.Time, err error) {
+	if e.NotBefore.IsZero() {
+		return time.Time{}, nil
+	}
+	if c := d.updatedAt; c != nil {
+		updated, err = d.instant(ctx, c, row[c.index])
+	}
+	return schedule.Latest(mapping.CreatedAt(updated), logged), err
 }
 
 // parseTime leaves unusual spellings to the server.

@@ -5,7 +5,6 @@ import (
 	"slices"
 	"time"
 
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
 )
 
@@ -35,11 +34,11 @@ const reloadAfter = time.Second
 // keys takes over 100 ms.
 const NoticedWithin = 2 * reloadAfter
 
-func (b *blockedKeys) add(events []*relay.Event) {
+func (b *blockedKeys) add(changes []cdc.Change) {
 	b.next = nil // Its query may have run before these were stored.
-	for _, e := range events {
-		if b.keys != nil && e.Key != nil {
-			b.keys[*e.Key] = true
+	for _, c := range changes {
+		if b.keys != nil && c.Event.Key != nil {
+			b.keys[*c.Event.Key] = true
 		}
 	}
 }

@@ -49,7 +49,7 @@ func TestBlockedKeys_AnEarlierQueryDoesNotUnblockAKeyThatWasJustParked(t *testin
 		time.Sleep(900 * time.Millisecond)
 		require.NoError(t, s.refreshBlocked(t.Context(), nil))
 		require.NotNil(t, s.blocked.next)
-		s.blocked.add([]*relay.Event{{Key: new("k")}})
+		s.blocked.add([]cdc.Change{{Event: &relay.Event{Key: new("k")}}})
 		s.lookups.Wait()
 		require.NoError(t, s.refreshBlocked(t.Context(), nil))
 		require.True(t, s.blocked.keys["k"])

@@ -18,9 +18,9 @@ import (
 type Parked interface {
 	// State returns the sequence number and start position of the last Park that took effect.
 	State(ctx context.Context) (seq int64, start string, err error)
-	// Park atomically stores seq and what fill adds and returns. It has no effect unless seq exceeds the stored one.
-	Park(ctx context.Context, seq int64, fill func(add func([]*relay.Event) error) (start string, err error)) error
-	// Snapshot is Park for rows that were in the table before, and so may have a state already.
+	// Park atomically stores seq and the changes' events, without a start. It has no effect unless seq exceeds the stored one.
+	Park(ctx context.Context, seq int64, changes []cdc.Change) error
+	// Snapshot is Park for what fill adds and returns. Those rows were in the table before, and so may have a state already.
 	Snapshot(ctx context.Context, seq int64, fill func(add func([]*relay.Event) error) (start string, err error)) error
 	// BlockedKeys lists up to limit keys whose next event must wait behind a parked one, now or in the next two minutes.
 	BlockedKeys(ctx context.Context, limit int) ([]string, error)

@@ -129,21 +129,17 @@ func (s *session) replay(ctx context.Context, stream cdc.Stream) error {
 
 // apply parks what the committed checkpoint lists. Any relay may repeat this at any time.
 func (s *session) apply(ctx context.Context, changes []cdc.Change) error {
-	events := make([]*relay.Event, len(s.stored.Park))
+	parked := make([]cdc.Change, len(s.stored.Park))
 	for n, i := range s.stored.Park {
-		events[n] = changes[i].Event
-		s.bookmarks.awaited = s.bookmarks.awaited || !events[n].NotBefore.IsZero()
+		parked[n] = changes[i]
+		s.bookmarks.awaited = s.bookmarks.awaited || !changes[i].Event.NotBefore.IsZero()
 	}
-	if err := s.park(ctx, s.stored.Seq, events); err != nil {
+	if err := s.o.Parked.Park(ctx, s.stored.Seq, parked); err != nil {
 		return err
 	}
-	s.blocked.add(events)
+	s.blocked.add(parked)
 	s.o.OnParked()
 	return nil
-}
-
-func (s *session) park(ctx context.Context, seq int64, events []*relay.Event) error {
-	return s.o.Parked.Park(ctx, seq, func(add func([]*relay.Event) error) (string, error) { return "", add(events) })
 }
 
 // save commits a checkpoint without records.

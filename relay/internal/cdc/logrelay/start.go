@@ -116,7 +116,7 @@ func (s *session) locate(ctx context.Context) error {
 
 // restart takes over an unfinished first start. Using up its sequence number keeps it from completing later.
 func (s *session) restart(ctx context.Context) error {
-	if err := s.park(ctx, s.stored.Seq+1, nil); err != nil {
+	if err := s.o.Parked.Park(ctx, s.stored.Seq+1, nil); err != nil {
 		return err
 	}
 	seq, start, err := s.o.Parked.State(ctx)

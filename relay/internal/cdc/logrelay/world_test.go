@@ -197,7 +197,15 @@ func (n *node) State(ctx context.Context) (int64, string, error) {
 	return seq, start, n.step(ctx)
 }
 
-func (n *node) Park(ctx context.Context, seq int64, fill func(func([]*relay.Event) error) (string, error)) error {
+func (n *node) Park(ctx context.Context, seq int64, changes []cdc.Change) error {
+	var events []*relay.Event
+	for _, c := range changes {
+		events = append(events, c.Event)
+	}
+	return n.Snapshot(ctx, seq, func(add func([]*relay.Event) error) (string, error) { return "", add(events) })
+}
+
+func (n *node) Snapshot(ctx context.Context, seq int64, fill func(func([]*relay.Event) error) (string, error)) error {
 	defer n.turn()()
 	var added []*relay.Event
 	start, err := fill(func(events []*relay.Event) error { added = append(added, events...); return nil })
@@ -209,10 +217,6 @@ func (n *node) Park(ctx context.Context, seq int64, fill func(func([]*relay.Even
 		n.everParked += len(added)
 	}
 	return n.step(ctx)
-}
-
-func (n *node) Snapshot(ctx context.Context, seq int64, fill func(func([]*relay.Event) error) (string, error)) error {
-	return n.Park(ctx, seq, fill)
 }
 
 func (n *node) CreatedAt(context.Context) (time.Time, error) { return time.Time{}, nil }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/table/state"
 )
@@ -22,6 +23,7 @@ type Table struct {
 	dialect       db.Dialect
 	options       relay.StoreOptions // of the outbox table
 	events, state string             // quoted
+	ahead         aheadSearch
 }
 
 // New takes ownership of connections to the database of the outbox table that o describes, which must have a change
@@ -47,16 +49,13 @@ func (t *Table) State(ctx context.Context) (seq int64, start string, err error) 
 }
 
 // Park is ParkRows for events from the log.
-func (t *Table) Park(ctx context.Context, seq int64, fill func(add func([]*relay.Event) error) (start string, err error)) error {
-	return t.ParkRows(ctx, seq, func(add func([]relay.EventRow) error) (string, error) {
-		return fill(func(events []*relay.Event) error {
-			rows := make([]relay.EventRow, len(events))
-			for i, e := range events {
-				rows[i] = RowOf(e)
-			}
-			return add(rows)
-		})
-	})
+func (t *Table) Park(ctx context.Context, seq int64, changes []cdc.Change) error {
+	rows := make([]relay.EventRow, len(changes))
+	for i, c := range changes {
+		rows[i] = RowOf(c.Event)
+		rows[i].UpdatedAt = c.Written
+	}
+	return t.ParkRows(ctx, seq, func(add func([]relay.EventRow) error) (string, error) { return "", add(rows) })
 }
 
 // ParkRows atomically stores the rows that fill adds, with seq and the start that it returns. It stores nothing if seq
@@ -138,7 +137,7 @@ func (t *Table) insert(ctx context.Context, tx *sql.Tx, events []relay.EventRow,
 				values = append([]any{id}, values...)
 				id++
 			}
-			rows = append(rows, "("+p.bind(values...)+", COALESCE("+p.bind(updatedAt(&row))+", "+t.dialect.Parking().Now+"))")
+			rows = append(rows, "("+p.bind(values...)+", COALESCE("+p.bind(t.updatedAt(&row))+", "+t.dialect.Parking().Now+"))")
 		}
 		if insert := "INSERT INTO " + t.events + " " + columns + " VALUES " + strings.Join(rows, ", "); large {
 			err = execPrepared(ctx, tx, insert, p.args)
@@ -225,11 +224,16 @@ func (t *Table) BlockedKeys(ctx context.Context, limit int) (keys []string, err 
 	}
 	query := fmt.Sprintf("SELECT DISTINCT message_key FROM %s WHERE (%s) AND message_key IS NOT NULL LIMIT %d", t.events, blocks, limit)
 	err = t.within(ctx, func(ctx context.Context, tx *sql.Tx) error {
-		keys, err = column[string](ctx, tx, query)
+		// A row only moves from the first result to the second, so this order cannot miss it.
+		ahead, err := t.keysDatedAhead(ctx, tx, limit)
+		if err == nil {
+			keys, err = column[string](ctx, tx, query)
+		}
+		keys = slices.Compact(slices.Sorted(slices.Values(append(keys, ahead...))))
 		return err
 	})
 	if err != nil {
 		return nil, fmt.Errorf("read the blocked keys of %s: %w", t.events, err)
 	}
-	return keys, nil
+	return keys[:min(len(keys), limit)], nil
 }

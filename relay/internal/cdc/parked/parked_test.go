@@ -54,9 +54,13 @@ func concurrently(t *testing.T, f func() error) {
 	running.Wait()
 }
 
-func filling(failure error, events ...*relay.Event) func(func([]*relay.Event) error) (string, error) {
-	return func(add func([]*relay.Event) error) (string, error) {
-		return "start", errors.Join(add(events), failure)
+func filling(failure error, events ...*relay.Event) func(func([]relay.EventRow) error) (string, error) {
+	return func(add func([]relay.EventRow) error) (string, error) {
+		var rows []relay.EventRow
+		for _, e := range events {
+			rows = append(rows, RowOf(e))
+		}
+		return "start", errors.Join(add(rows), failure)
 	}
 }
 
@@ -90,7 +94,7 @@ func TestParkedEventsAreReadBackUnchanged(t *testing.T) {
 		{ID: "malformed", Malformed: malformed},
 	}
 	eachTable(t, func(t *testing.T, table *Table) {
-		require.NoError(t, table.Park(t.Context(), 1, filling(nil, events...)))
+		require.NoError(t, table.ParkRows(t.Context(), 1, filling(nil, events...)))
 		store := reader(t, table)
 		for i, want := range events {
 			got, _, err := store.Get(t.Context(), want.ID)
@@ -107,9 +111,9 @@ func TestParkedEventsAreReadBackUnchanged(t *testing.T) {
 func TestParkIsAtomicAndIdempotent(t *testing.T) {
 	eachTable(t, func(t *testing.T, table *Table) {
 		ctx, e := t.Context(), &relay.Event{ID: "repeated"}
-		require.ErrorIs(t, table.Park(ctx, 2, filling(assert.AnError, e)), assert.AnError)
-		concurrently(t, func() error { return table.Park(ctx, 2, filling(nil, e, e)) })
-		require.NoError(t, table.Park(ctx, 1, filling(nil, e)))
+		require.ErrorIs(t, table.ParkRows(ctx, 2, filling(assert.AnError, e)), assert.AnError)
+		concurrently(t, func() error { return table.ParkRows(ctx, 2, filling(nil, e, e)) })
+		require.NoError(t, table.ParkRows(ctx, 1, filling(nil, e)))
 		rows, err := reader(t, table).List(ctx, relay.Filter{})
 		require.NoError(t, err)
 		require.Len(t, rows, 2)

@@ -13,6 +13,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db"
+	"github.com/postrider/postrider/relay/internal/db/schedule"
 )
 
 const rowColumns = "event_id, aggregate_type, aggregate_id, event_type, topic, message_key, payload, headers, created_at"
@@ -61,13 +62,16 @@ func rowValues(d db.Dialect, r *relay.EventRow) []any {
 		string(e.State), e.RetryCount, due, lastError}
 }
 
-// updatedAt is nil for the current time. A scheduled event keeps the time of its writing, because a store takes a due time
-// that is not after updated_at for an operator's.
-func updatedAt(r *relay.EventRow) any {
-	if r.State != relay.StateNew || r.NextRetryAt.IsZero() || r.CreatedAt.IsZero() {
+// updatedAt is nil for the current time. An event with a due time keeps the time of its writing, from which a store measures its delay.
+func (t *Table) updatedAt(r *relay.EventRow) any {
+	written := r.CreatedAt
+	if !t.options.Table.Own {
+		written = schedule.Latest(written, r.UpdatedAt)
+	}
+	if r.State != relay.StateNew || r.NextRetryAt.IsZero() || written.IsZero() {
 		return nil
 	}
-	return r.CreatedAt.UTC()
+	return written.UTC()
 }
 
 // headersValue returns the headers column. That of a malformed event is no JSON object, so the relay marks the row

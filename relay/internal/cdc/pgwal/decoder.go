@@ -123,8 +123,12 @@ func (d *decoder) insert(ctx context.Context, x pglogrepl.XLogData) error {
 	if e == nil {
 		return err
 	}
+	written, err := d.mapper.written(ctx, e, d.row, d.committedAt)
+	if err != nil {
+		return err
+	}
 	sent := cdc.SentTimeOf(string(d.mapper.sentAt.raw(d.row)), d.committedAt)
-	return d.out.add(ctx, cdc.Change{Event: e, After: d.last, Sent: sent}, d.commit)
+	return d.out.add(ctx, cdc.Change{Event: e, After: d.last, Sent: sent, Written: written}, d.commit)
 }
 
 var errTruncated = errors.New("the row is truncated")

@@ -15,6 +15,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/pgtable"
+	"github.com/postrider/postrider/relay/internal/db/schedule"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
 )
 
@@ -74,15 +75,17 @@ func (f field) value(dst []byte, row [][]byte) ([]byte, error) {
 // mapper turns rows in PostgreSQL's text format into events, for one version of the table.
 type mapper struct {
 	*mapping.Log
-	width     int
-	charset   *pgtable.Charset
-	times     *timeParser
-	fields    []field // of Log.Read
-	id        []field
-	createdAt field
-	sentAt    field
-	due       field
-	dueTimes  *timeParser
+	width       int
+	charset     *pgtable.Charset
+	times       *timeParser
+	fields      []field // of Log.Read
+	id          []field
+	createdAt   field
+	sentAt      field
+	due         field
+	dueTimes    *timeParser
+	updatedAt   field
+	updateTimes *timeParser
 
 	values, buffers [][]byte // reused from row to row
 }
@@ -115,6 +118,8 @@ func (l *walLog) newMapper(t *pgtable.Table, columns []column) (*mapper, error) 
 	m.times = newTimeParser(l, t.Zone, m.createdAt.oid)
 	m.due, m.sentAt = find(resolved.Columns.NextRetryAt), find(resolved.SentTime())
 	m.dueTimes = newTimeParser(l, t.Zone, m.due.oid)
+	m.updatedAt = find(resolved.UpdatedAt)
+	m.updateTimes = newTimeParser(l, t.Zone, m.updatedAt.oid)
 	m.IgnoresCase = func(name string) bool { return find(name).oid == pgtype.UUIDOID }
 	for _, name := range m.Read {
 		m.fields, m.buffers = append(m.fields, find(name)), append(m.buffers, make([]byte, 0, 4096))
@@ -156,6 +161,18 @@ func (m *mapper) event(ctx context.Context, row [][]byte, written, now time.Time
 	if err != nil {
 		return nil, fmt.Errorf("read next_retry_at of row %q: %w", e.Row, err)
 	}
-	e.NotBefore = mapping.NotBefore(due, written, now)
+	e.NotBefore = m.NotBefore(due, written, now)
 	return e, nil
+}
+
+// written implements cdc.Change.Written.
+func (m *mapper) written(ctx context.Context, e *relay.Event, row [][]byte, committed time.Time) (time.Time, error) {
+	if e.NotBefore.IsZero() {
+		return time.Time{}, nil
+	}
+	updated, err := m.updateTimes.parse(ctx, m.updatedAt.raw(row))
+	if err != nil {
+		return time.Time{}, fmt.Errorf("read updated_at of row %q: %w", e.Row, err)
+	}
+	return schedule.Latest(mapping.CreatedAt(updated), committed), nil
 }

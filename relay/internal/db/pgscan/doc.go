@@ -10,7 +10,7 @@
 // A Fetch (scanner.go) makes one or two requests (source.go), selects what to return (selection.go), and records the
 // rest in the tracker (tracker.go). A key is blocked while the relay's gate holds it back; its head is the blocking row.
 // The forward read is the query for rows above the cursor, and a replay rereads the skipped rows of a reopened key.
-// Scheduled events are read apart, by due time (scheduled.go).
+// Scheduled events are read apart, by due time (scheduled.go). Other rows that are not due keep their place (delayed.go).
 //
 // # Invariants
 //

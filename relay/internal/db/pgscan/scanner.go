@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db/keyhold"
+	"github.com/postrider/postrider/relay/internal/db/schedule"
 )
 
 // MinWindow is the least number of rows that a forward read examines.
@@ -33,12 +35,13 @@ var defaultLimits = limits{lookup: 5_000, replay: 10_000, due: 1_000, blockers: 
 
 // Options describe the table and the claim mode.
 type Options struct {
-	Claims      bool     // Rows are claimed before they are returned.
-	Unordered   bool     // Ids are not allocated in order, so gaps mean nothing and every Fetch has a BelowQuery.
-	TrackDelays bool     // The retry index does not find new rows with a time, so the Scanner remembers their times.
-	Schedules   bool     // The table can have rows of KindByDueTime.
-	FindEarly   bool     // An index serves BelowQuery.DueSince, and the retry index does not find those rows.
-	Lanes       *LaneSet // It is the initial set, or nil in the claim modes without lanes.
+	Claims      bool           // Rows are claimed before they are returned.
+	Unordered   bool           // Ids are not allocated in order, so gaps mean nothing and every Fetch has a BelowQuery.
+	TrackDelays bool           // The retry index does not find new rows with a time, so the Scanner remembers their times.
+	Schedules   bool           // The table can have rows of KindByDueTime.
+	FindEarly   bool           // An index serves the EarlyQuery, and the retry index does not find those rows.
+	Holds       *keyhold.Holds // It has the keys that wait behind a row that is dated ahead. It may be nil if no row can be.
+	Lanes       *LaneSet       // It is the initial set, or nil in the claim modes without lanes.
 }
 
 // Scanner reads one table.
@@ -65,6 +68,7 @@ type Scanner struct {
 	exactDueUntil time.Time
 	dueFlowing    bool      // See DueQuery.Flowing.
 	nextScheduled time.Time // No scheduled row is due before then. It is zero if that is unknown.
+	lastShort     time.Time // No new row that keeps its place is due after then.
 	earlyRead     time.Time // Rows that were brought forward to an earlier time are known. It is zero if none are.
 	recovered     int64
 }
@@ -99,13 +103,15 @@ func (g *blockedKeys) update(list []relay.Blocked) {
 // Fetch returns the next events, as relay.Store.Fetch specifies. now is the caller's estimate of the database's clock.
 func (s *Scanner) Fetch(ctx context.Context, f relay.Fetch, now time.Time) (relay.Fetched, error) {
 	busy := ParseIDs(f.Busy)
+	given := f
+	f = s.opts.Holds.Begin(f)
 	t, first := s.plan(f, busy, now)
 	got, err := s.source.Read(ctx, first)
 	if err != nil {
 		return relay.Fetched{}, err
 	}
 	if s.noteScheduled(first, got) {
-		return s.Fetch(ctx, f, now)
+		return s.Fetch(ctx, given, now)
 	}
 	second := s.planRecheck(t, first, got)
 	var more Response
@@ -115,6 +121,7 @@ func (s *Scanner) Fetch(ctx context.Context, f relay.Fetch, now time.Time) (rela
 		}
 	}
 	c := s.selectRows(t, f, busy, first, got, second, more)
+	c.holdAhead(s.opts.Holds)
 	if s.opts.Claims && len(c.picks) > 0 {
 		claimed, err := s.source.Claim(ctx, c.picks, f.Limit, f.MaxBytes)
 		if err != nil {
@@ -142,7 +149,7 @@ func (s *Scanner) plan(f relay.Fetch, busy []int64, now time.Time) (*tracker, Re
 	t.wakeDelayed(now)
 	t.includeNonPositive()
 
-	req := Request{Limit: f.Limit, LookupLimit: f.Limit, MaxBytes: f.MaxBytes, Lanes: s.lanes.Filter(), Due: s.dueQuery(busy, now), unordered: s.opts.Unordered}
+	req := Request{Limit: f.Limit, LookupLimit: f.Limit, MaxBytes: f.MaxBytes, Lanes: s.lanes.Filter(), Due: s.dueQuery(busy, now), unordered: s.opts.Unordered, planned: now}
 	if len(f.Reopened) > 0 {
 		s.earlyRead = time.Time{} // The rows of blocked keys were left out.
 	}
@@ -155,6 +162,9 @@ func (s *Scanner) plan(f relay.Fetch, busy []int64, now time.Time) (*tracker, Re
 	}
 	// A BelowQuery finds the rows of reopened keys too, so it replaces the replay.
 	below := s.opts.Unordered || s.startup != nil
+	if s.opts.Unordered && s.opts.TrackDelays { // No replay will ever run, and no position is saved.
+		clear(t.replay)
+	}
 	if len(t.replay) > 0 && !below {
 		req.Replay = &ReplayQuery{From: t.replayFrom(), To: t.cursor, Keys: slices.Sorted(maps.Keys(t.replay)), Window: s.limits.replay}
 	}
@@ -174,7 +184,7 @@ func (s *Scanner) plan(f relay.Fetch, busy []int64, now time.Time) (*tracker, Re
 		req.Below = &BelowQuery{UpTo: t.cursor, Limit: min(f.Limit, s.limits.lookup), Busy: busy, Blocked: allKeys(f.Blocked)}
 		req.Below.Last = s.startup != nil && len(s.startup.holders) == 0
 	} else {
-		req.Below = s.earlyQuery(f, busy)
+		req.Early = s.earlyQuery(f, busy, now)
 	}
 	return t, req
 }
@@ -221,8 +231,8 @@ func (s *Scanner) planRecheck(t *tracker, first Request, got Response) Request {
 			s.startupEnded = s.startup.refresh(got.LocksAfter)
 		}
 	}
-	t.ready = t.ready.union(ofIDs(got.Below))
-	if first.Below != nil && len(got.Below) < first.Below.Limit {
+	t.ready = t.ready.union(ofIDs(slices.Concat(got.Below, got.Early)))
+	if first.Below != nil && len(got.Below) < first.Below.Limit || first.Early != nil && len(got.Early) < first.Early.Limit {
 		s.earlyRead = got.Now
 	}
 	second := Request{Limit: first.Limit, LookupLimit: first.LookupLimit, MaxBytes: first.MaxBytes, Lanes: first.Lanes}
@@ -265,6 +275,9 @@ func (s *Scanner) commit(t *tracker, c *selection) relay.Fetched {
 	for _, r := range c.scheduled {
 		if s.opts.TrackDelays {
 			t.delay(r.ID, c.now.Add(r.Wait))
+		}
+		if r.State == relay.StateNew {
+			s.lastShort = schedule.Latest(s.lastShort, c.now.Add(r.Wait))
 		}
 	}
 	pinned := c.setAside

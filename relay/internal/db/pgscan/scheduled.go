@@ -24,7 +24,7 @@ func (s *Scanner) scheduledQuery(req *Request, busy []int64, now time.Time) *Sch
 	if !s.opts.Schedules || now.Before(s.nextScheduled) && !unseen && !s.pageMayHide(req.Due.Exact) {
 		return nil
 	}
-	q := &ScheduledQuery{Busy: busy, Blocked: allKeys(s.blocked.list)}
+	q := &ScheduledQuery{Limit: max(req.Limit, schedule.MinPage), Busy: busy, Blocked: allKeys(s.blocked.list)}
 	if req.Replay != nil {
 		q.Replaying = req.Replay.Keys
 	}
@@ -35,15 +35,15 @@ func (s *Scanner) scheduledQuery(req *Request, busy []int64, now time.Time) *Sch
 const earlyMargin = 5 * time.Second
 
 // earlyQuery looks for scheduled rows whose time an operator or a service has brought forward. It is nil while none wait.
-func (s *Scanner) earlyQuery(f relay.Fetch, busy []int64) *BelowQuery {
-	if !s.opts.FindEarly || s.nextScheduled.Equal(never) {
+func (s *Scanner) earlyQuery(f relay.Fetch, busy []int64, now time.Time) *EarlyQuery {
+	if !s.opts.FindEarly || s.nextScheduled.Equal(never) && now.After(s.lastShort) {
 		return nil
 	}
 	since := time.Unix(0, 0)
 	if !s.earlyRead.IsZero() {
 		since = s.earlyRead.Add(-earlyMargin)
 	}
-	return &BelowQuery{UpTo: s.tracker.cursor, Limit: min(f.Limit, s.limits.lookup), Busy: busy, Blocked: allKeys(f.Blocked), DueSince: since}
+	return &EarlyQuery{UpTo: s.tracker.cursor, Limit: min(f.Limit, s.limits.lookup), Busy: busy, Blocked: allKeys(f.Blocked), DueSince: since}
 }
 
 // pageMayHide reports whether a crowded page of the retry index may leave out a row whose time was brought forward.
@@ -62,7 +62,7 @@ func (s *Scanner) noteScheduled(req Request, got Response) (repeat bool) {
 	for _, rows := range [][]Row{got.Due, got.Replay, got.Forward, got.Lookup} {
 		s.sight(rows, got.Now)
 	}
-	if !s.opts.Schedules || req.Scheduled != nil || req.headsOnly || got.Now.Before(s.nextScheduled) && !s.pageMayHide(got.DueFull) && len(got.Below) == 0 {
+	if !s.opts.Schedules || req.Scheduled != nil || req.headsOnly || got.Now.Before(s.nextScheduled) && !s.pageMayHide(got.DueFull) && len(got.Early) == 0 {
 		return false
 	}
 	s.nextScheduled = time.Time{}
@@ -87,47 +87,71 @@ func (s *Scanner) sight(rows []Row, now time.Time) (firstDue int64) {
 	return firstDue
 }
 
-// queueOf returns the scheduled rows that are merged with r. Keys that are being replayed have their own, because the replay
-// is behind the forward read.
-func (c *selection) queueOf(r Row) *ScheduledRows {
-	if _, yes := c.replaying(r); yes {
-		return &c.replayQueue
-	}
-	return &c.queue
+// scheduledQueue is one result of a ScheduledQuery while it is merged with the other rows.
+type scheduledQueue struct {
+	*schedule.Queue[int64]
+	rows  []Row
+	place int64 // It is that of the last pick.
 }
 
-// admitInOrder is admit, after the scheduled rows that precede r.
+func newScheduledQueue(page ScheduledRows) scheduledQueue {
+	var rows []schedule.Row[int64]
+	for _, r := range page.Rows {
+		if r.Kind == KindOverLimit { // The queue may offer any of its rows first, so each needs its content.
+			break
+		}
+		rows = append(rows, schedule.Row[int64]{Key: r.Key, ID: r.ID, At: r.Due})
+	}
+	return scheduledQueue{Queue: schedule.NewQueue(rows, page.Full || len(rows) < len(page.Rows)), rows: page.Rows}
+}
+
+// before returns the function that picks a queue's rows ahead of the row with this id.
+func (c *selection) before(q *scheduledQueue, id int64) func(int) bool {
+	return func(i int) bool {
+		q.place = max(q.place, id)
+		q.rows[i].place = q.place
+		return c.admit(q.rows[i])
+	}
+}
+
+func unscheduled(r *Row) schedule.Row[int64] {
+	return schedule.Row[int64]{Key: r.Key, ID: r.ID, At: r.Event.CreatedAt}
+}
+
+// admitInOrder is admit, after the scheduled rows that precede r. Keys that are being replayed have their own queue, because the
+// replay is behind the forward read.
 func (c *selection) admitInOrder(r Row) bool {
-	if q := c.queueOf(r); q.unfinished() && r.Event != nil && !c.taken[r.ID] && !c.takeScheduled(q, r.ID, r.Event.CreatedAt) {
+	q := &c.queue
+	if _, yes := c.replaying(r); yes {
+		q = &c.replayQueue
+	}
+	if q.Unfinished() && r.Event != nil && !c.taken[r.ID] && !q.Before(unscheduled(&r), c.before(q, r.ID)) {
 		return false
 	}
 	return c.admit(r)
 }
 
-// takeScheduled picks the rows that precede an event with this id and creation time. It reports whether those were all.
-func (c *selection) takeScheduled(q *ScheduledRows, id int64, created time.Time) bool {
-	for ; len(q.Rows) > 0; q.Rows = q.Rows[1:] {
-		r := q.Rows[0]
-		if !schedule.Precedes(r.Due, r.ID < id, created) {
-			return true
-		}
-		q.place = max(q.place, id)
-		if r.place = q.place; !c.admit(r) {
-			return false
+// takeLongDue picks the scheduled rows that were due well before the rows of the forward read were created.
+func (c *selection) takeLongDue(forward []Row) {
+	if !c.queue.Unfinished() {
+		return
+	}
+	var upcoming []schedule.Row[int64]
+	for i := range forward {
+		if r := &forward[i]; r.Event != nil {
+			upcoming = append(upcoming, unscheduled(r))
 		}
 	}
-	return !q.Full
+	c.queue.LongDue(upcoming, c.before(&c.queue, successor(c.cursor)))
 }
 
 // takeLastScheduled picks the scheduled rows that follow every other row, once all of those are picked.
 func (c *selection) takeLastScheduled() {
-	c.takeScheduled(&c.queue, successor(c.cursor), time.Time{})
+	c.queue.UpTo(c.cursor, time.Time{}, c.before(&c.queue, successor(c.cursor)))
 	if c.replayDone {
-		c.takeScheduled(&c.replayQueue, successor(c.cursor), time.Time{})
+		c.replayQueue.UpTo(c.cursor, time.Time{}, c.before(&c.replayQueue, successor(c.cursor)))
 	}
 }
-
-func (q *ScheduledRows) unfinished() bool { return len(q.Rows) > 0 || q.Full }
 
 // sortPicks puts rows in sending order: by id, with each scheduled row before the row that it was picked ahead of.
 func sortPicks(picks []Row) {

@@ -24,8 +24,9 @@ type selection struct {
 	taken map[int64]bool // It has the ids of picks, since several queries may return the same row.
 	bound int64          // From this id on, rows from the second request may have overtaken a gap.
 
-	queue, replayQueue ScheduledRows // These are not picked yet.
-	forwardCut         bool          // The forward read had rows behind an id that was not looked up.
+	queue, replayQueue scheduledQueue // These are not picked yet.
+	firstDue           time.Time      // See mayOvertake.
+	forwardCut         bool           // The forward read had rows behind an id that was not looked up.
 
 	done, appeared, keep Spans // See tracker.resolve.
 	readyDone            bool  // Every ready id was read, and is picked or no longer ready.
@@ -53,7 +54,7 @@ func (s *Scanner) selectRows(t *tracker, f relay.Fetch, busy []int64, first Requ
 	c := &selection{
 		limit: f.Limit, bytes: f.MaxBytes, partial: first.Lanes != nil, busy: busy, heads: s.blocked.heads, tracker: t, now: got.Now,
 		taken: map[int64]bool{}, bound: math.MaxInt64, replayed: math.MinInt64, cursor: t.cursor, window: s.window, replayDone: first.Replay == nil,
-		more: first.Forward == nil && !f.HeadsOnly, queue: got.Scheduled, replayQueue: got.ScheduledReplay,
+		more: first.Forward == nil && !f.HeadsOnly, queue: newScheduledQueue(got.Scheduled), replayQueue: newScheduledQueue(got.ScheduledReplay),
 	}
 	if more.LocksAfter != nil && second.LocksAfter {
 		c.bound = t.firstUncertain(more.LocksAfter, covered(second, more))
@@ -62,6 +63,9 @@ func (s *Scanner) selectRows(t *tracker, f relay.Fetch, busy []int64, first Requ
 		}
 	}
 	c.bound = min(c.bound, s.sight(more.Lookup, got.Now)) // The ScheduledQuery ran too early to see such a row.
+	if s.opts.TrackDelays {
+		c.findFirstDue(first.planned, got.Replay, got.Forward, got.Lookup)
+	}
 	for _, r := range got.Blockers {
 		c.addBlocker(r)
 	}
@@ -90,7 +94,7 @@ func (s *Scanner) selectRows(t *tracker, f relay.Fetch, busy []int64, first Requ
 		c.keepBusy(forward)
 	}
 	due = c.takeShare(due, f.Limit, f.MaxBytes, c.admit)
-	c.more = c.more || c.queue.unfinished() || c.replayQueue.unfinished()
+	c.more = c.more || c.queue.Unfinished() || c.replayQueue.Unfinished()
 	c.more = c.more || !c.readyDone || !c.replayDone || len(due) > 0 || got.DueFull && len(c.picks) > 0 || c.tooManyDue
 	return c
 }
@@ -129,7 +133,7 @@ func (c *selection) split(first Request, got Response, second Request, more Resp
 // contiguous drops the ready rows above the first ready id that was not read, because they might overtake it.
 func (c *selection) contiguous(ready []Row, first Request, got Response) []Row {
 	unseen := c.tracker.ready.minus(c.done)
-	if b := first.Below; b != nil && b.DueSince.IsZero() { // A full page of early rows may be waiting for the replay, so it must not stop that.
+	if b := first.Below; b != nil {
 		c.noReplay = true
 		if len(got.Below) == b.Limit {
 			unseen = unseen.union(Spans{{got.Below[b.Limit-1] + 1, math.MaxInt64 - 1}})
@@ -147,7 +151,7 @@ func (c *selection) admit(r Row) bool {
 	switch {
 	case c.taken[r.ID]:
 		return true
-	case r.Kind == KindOverLimit || r.late && r.ID >= c.bound || len(c.picks) >= c.limit:
+	case r.Kind == KindOverLimit || r.late && r.ID >= c.bound || len(c.picks) >= c.limit || c.mayOvertake(&r):
 		return false
 	case len(c.picks) > 0 && c.used+r.Size > c.bytes:
 		c.oversize = c.oversize || r.Size > c.bytes
@@ -349,6 +353,7 @@ func (c *selection) takeReplay(got Response, query *ReplayQuery) {
 func (c *selection) takeForward(forward []Row, query *ForwardQuery, end bool) {
 	before := len(c.picks)
 	cut := false
+	c.takeLongDue(forward)
 	for _, r := range forward {
 		if c.screen(r) {
 			// Until the replay has caught up, it is left to bring the rows of its keys.

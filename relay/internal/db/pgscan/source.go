@@ -26,7 +26,7 @@ type Kind int8
 // The kinds of row.
 const (
 	KindOther     Kind = iota // It is settled, claimed, in another relay's lane or in an unknown state.
-	KindDue                   // It is NEW or FAILED, and its time has come.
+	KindDue                   // It is NEW or FAILED, and its time has come. With a Wait, it is dated ahead instead.
 	KindScheduled             // It is NEW and its next_retry_at is in the future, but it keeps the place of its id.
 	KindOverLimit             // It is due, but came without content because of the statement's limits.
 	KindBlocking              // It blocks its key: it is FAILED and not due, DEAD, or claimed.
@@ -45,7 +45,7 @@ type Row struct {
 	Kind     Kind
 	State    relay.State // It is set for due rows.
 	Key      *string
-	Wait     time.Duration // For KindScheduled and KindByDueTime, it is the time until the row is due.
+	Wait     time.Duration // It is the time until the row is due.
 	Due      time.Time     // A ScheduledQuery sets it.
 	place    int64         // See position.
 	Size     int64
@@ -69,11 +69,13 @@ type Request struct {
 	Forward     *ForwardQuery
 	Lookup      Spans // It asks for the unsent rows among these ids.
 	Scheduled   *ScheduledQuery
+	Early       *EarlyQuery
 	Below       *BelowQuery
 	Blockers    *BlockerQuery
 	LocksAfter  bool
 
 	unordered, headsOnly bool
+	planned              time.Time // Lookup has the delayed rows that were due by then.
 }
 
 // DueQuery asks for a page of rows whose next_retry_at has passed, oldest first.
@@ -102,6 +104,7 @@ type ForwardQuery struct {
 
 // ScheduledQuery asks for the scheduled rows that are due, by due time and then id, and for Response.NextScheduled.
 type ScheduledQuery struct {
+	Limit     int
 	Busy      []int64
 	Blocked   []string
 	Replaying []string // Rows of these keys come apart from the others.
@@ -109,9 +112,8 @@ type ScheduledQuery struct {
 
 // ScheduledRows is one result of a ScheduledQuery.
 type ScheduledRows struct {
-	Rows  []Row
-	Full  bool  // There may be more.
-	place int64 // It is that of the last pick.
+	Rows []Row
+	Full bool // There may be more.
 }
 
 // BelowQuery asks the status index for the ids of NEW rows up to the cursor, when their gaps cannot be known.
@@ -121,8 +123,15 @@ type BelowQuery struct {
 	Busy    []int64
 	Blocked []string
 	Last    bool // No such query follows, so Response.Skipped is needed too.
-	// DueSince, if set, asks only for rows that were created with a delay and have come due since then. It leaves
-	// those of KindByDueTime to the request's ScheduledQuery, if it has one.
+}
+
+// EarlyQuery asks for the ids of NEW rows up to the cursor that were created with a delay and have come due since a time. It
+// leaves those of KindByDueTime to the request's ScheduledQuery, if it has one.
+type EarlyQuery struct {
+	UpTo     int64
+	Limit    int
+	Busy     []int64
+	Blocked  []string
 	DueSince time.Time
 }
 
@@ -138,7 +147,7 @@ type Response struct {
 	Now time.Time // It is the database's clock.
 
 	Due, Replay, Forward, Lookup, Blockers []Row
-	Below                                  []int64
+	Early, Below                           []int64
 	LocksBefore, LocksAfter                *Locks
 
 	Scheduled, ScheduledReplay ScheduledRows

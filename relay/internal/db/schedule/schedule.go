@@ -1,18 +1,85 @@
-// Package schedule says where a scheduled event stands among the events of its key. Every reader of a table or a log uses
-// it, so that the order is the same whether a relay was running when the event came due, or reads it from a backlog.
+// Package schedule says which events count as scheduled, and where such an event stands among those of its key. The scans,
+// the log readers and verify all use it, so that the order is the same however and whenever an event is read.
 package schedule
 
-import "time"
+import (
+	"cmp"
+	"time"
+)
 
-// MinDelay is the longest delay that does not make an event scheduled. Many writers put the current time into
-// next_retry_at, and their events must stay in commit order although clocks differ a little.
-const MinDelay = time.Second
+const (
+	// MinDelay is the longest delay that means "at once". Many writers put the current time into next_retry_at.
+	MinDelay = time.Second
+	// DefaultMargin is the default of outbox.schedule_margin.
+	DefaultMargin = time.Minute
+	// Never is the margin of a table that has no schedules.
+	Never time.Duration = -1
+)
 
-// InPlace is the NotBefore that a scan gives an event whose writer has delayed it, but which keeps the place of its row. It
-// tells the store that a service may be canceling the event, and never leaves the store.
-var InPlace = time.Unix(0, 1)
+// Kind says how a row that no relay has tried to send is treated. No kind is published before it is due.
+type Kind uint8
 
-// Precedes reports whether a scheduled event goes before an event without a schedule: it was written first, and was due by
+const (
+	// Ordinary rows keep their place. One that is not due comes from a clock that is ahead, and blocks its key.
+	Ordinary Kind = iota
+	// Short rows have a delay that a slow transaction could explain. They hold back nothing while they wait, and keep their
+	// place once they are due.
+	Short
+	// Scheduled rows hold back nothing, and join their key's order at their due time.
+	Scheduled
+)
+
+// Rule classifies a row by its delay, which is its due time minus the latest time at which it is known to have been written.
+// The zero value is the default for a table that Postrider did not create.
+type Rule struct {
+	// Own is true for Postrider's own table. Writers leave its due time NULL unless they want a delay, so Margin does not apply.
+	Own bool
+	// Margin is the longest Short delay. Zero means DefaultMargin, and a negative one Never.
+	Margin time.Duration
+}
+
+// decide is the rule, for Go and SQL alike. within and beyond compare the delay with a bound, and neither holds if the delay
+// is unknown.
+func decide[T any](r Rule, yes, no T, within, beyond func(time.Duration) T) (ordinary, scheduled T) {
+	switch {
+	case r.Own:
+		return no, beyond(MinDelay)
+	case r.Margin < 0:
+		return yes, no
+	}
+	return within(MinDelay), beyond(max(cmp.Or(r.Margin, DefaultMargin), MinDelay))
+}
+
+// Kind classifies a row that has been read. A zero time stands for NULL.
+func (r Rule) Kind(due, written time.Time) Kind {
+	ordinary, scheduled := decide(r, true, false,
+		func(bound time.Duration) bool { return !written.IsZero() && due.Sub(written) <= bound },
+		func(bound time.Duration) bool { return !written.IsZero() && due.Sub(written) > bound })
+	switch {
+	case due.IsZero() || ordinary:
+		return Ordinary
+	case scheduled:
+		return Scheduled
+	}
+	return Short
+}
+
+// Conditions is Kind in SQL, for rows that have a due time. A condition that no row can meet is FALSE.
+func (r Rule) Conditions(within, beyond func(time.Duration) string) (ordinary, scheduled string) {
+	return decide(r, "TRUE", "FALSE", within, beyond)
+}
+
+// Latest returns the latest of the times at which a row was created, updated or committed.
+func Latest(times ...time.Time) (latest time.Time) {
+	for _, t := range times {
+		if t.After(latest) {
+			latest = t
+		}
+	}
+	return latest
+}
+
+// Precedes reports whether a scheduled event goes before an unscheduled one of its key: it was written first, and was due by
 // the time that the other was created. A zero time means that this is unknown.
 func Precedes(due time.Time, writtenFirst bool, created time.Time) bool {
 	return writtenFirst && (created.IsZero() || !created.Before(due))

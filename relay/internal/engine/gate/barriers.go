@@ -1,6 +1,12 @@
 package gate
 
-import "slices"
+import (
+	"cmp"
+	"slices"
+	"time"
+
+	"github.com/postrider/postrider/relay/internal/db/schedule"
+)
 
 // A barrier is a FAILED, DEAD or claimed row that the relay found in the table rather than wrote itself: at startup, at
 // a takeover, or because a former owner of the lane marked it late. Its key may have older unsent rows, so blocking the
@@ -14,9 +20,20 @@ const manyBarriers = 1000
 
 // BlockingRow is a row of the table that blocks the later rows of its key. Its state is Failed, Dead or Sending.
 type BlockingRow struct {
-	Row   RowID
-	Key   string
-	State State
+	Row     RowID
+	Key     string
+	State   State
+	Created time.Time // It is zero if that is unknown.
+}
+
+// precedes reports whether an event must wait for this row. A relay fails only a key's first unsent event, so a scheduled one that
+// is still new came due after it. Other software fails them in any order, which only the row's creation time can show.
+func (r BlockingRow) precedes(e *Event) bool {
+	older := CompareRows(r.Row, e.Row) < 0
+	if e.Due.IsZero() {
+		return older
+	}
+	return r.Created.IsZero() || !schedule.Precedes(e.Due, !older, r.Created)
 }
 
 func (r BlockingRow) blocker() blocker {
@@ -42,6 +59,7 @@ func (g *Gate) AddBarriers(rows []BlockingRow) {
 		if g.opts.OpaqueRows || !numeric(r.Row) {
 			unordered = append(unordered, r)
 		} else if i, known := g.findBarrier(r.Key, r.Row); known {
+			r.Created = cmp.Or(r.Created, g.barriers[r.Key][i].Created)
 			g.barriers[r.Key][i] = r
 		} else {
 			g.barriers[r.Key] = slices.Insert(g.barriers[r.Key], i, r)
@@ -63,19 +81,6 @@ func (g *Gate) HasUnknownRetry(evs []*Event) bool {
 		k := g.keys[*e.Key]
 		return !known && (k == nil || k.find(e.Row) < 0)
 	})
-}
-
-// BarrierAfter returns the barrier that a scheduled event would wait for although its own row is older.
-func (g *Gate) BarrierAfter(e *Event) (row RowID, found bool) {
-	if e.Key == nil || !e.Scheduled {
-		return "", false
-	}
-	g.mu.Lock()
-	defer g.mu.Unlock()
-	if bs := g.barriers[*e.Key]; len(bs) > 0 && CompareRows(e.Row, bs[0].Row) < 0 {
-		return bs[0].Row, true
-	}
-	return "", false
 }
 
 // ApplyBarriers flags the events that are behind a barrier, and blocks the keys that have reached theirs. Call it
@@ -137,8 +142,7 @@ func (g *Gate) reachedBarriers(evs []*Event, exhausted bool) (waitedFor, idle []
 			bs = bs[1:]
 		}
 		unread[*e.Key] = bs
-		// A relay fails only a key's first unsent event, so a scheduled one that is still new came due after it.
-		e.Behind = len(bs) > 0 && (e.Scheduled || CompareRows(bs[0].Row, e.Row) < 0)
+		e.Behind = len(bs) > 0 && bs[0].precedes(e)
 		if e.Behind && !seen && g.keys[*e.Key] == nil {
 			waitedFor = append(waitedFor, bs[0])
 		}
@@ -150,7 +154,7 @@ func (g *Gate) reachedBarriers(evs []*Event, exhausted bool) (waitedFor, idle []
 	if exhausted || len(g.barriers) > manyBarriers && newest != "" {
 		for key, bs := range g.barriers {
 			_, seen := unread[key]
-			if !seen && g.keys[key] == nil && (exhausted || CompareRows(bs[0].Row, newest) < 0) {
+			if !seen && g.isIdle(key) && (exhausted || CompareRows(bs[0].Row, newest) < 0) {
 				idle = append(idle, bs[0])
 			}
 		}
@@ -166,7 +170,7 @@ func (g *Gate) AwaitsClaim() bool {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	for key := range g.barriers {
-		if g.keys[key] == nil {
+		if g.isIdle(key) {
 			return true
 		}
 	}
@@ -182,6 +186,11 @@ func (g *Gate) AwaitsClaim() bool {
 func (g *Gate) findBarrier(key string, row RowID) (int, bool) {
 	compare := func(r BlockingRow, row RowID) int { return CompareRows(r.Row, row) }
 	return slices.BinarySearchFunc(g.barriers[key], row, compare)
+}
+
+// isIdle is false for a key that the store holds back, since rows older than its barrier may be waiting there.
+func (g *Gate) isIdle(key string) bool {
+	return g.keys[key] == nil && (g.opts.HeldByStore == nil || !g.opts.HeldByStore(key))
 }
 
 func (g *Gate) removeBarrier(key string, row RowID) {
@@ -221,10 +230,7 @@ func (g *Gate) liftBarriers(resolved map[RowID]bool) {
 		if i < 0 {
 			continue
 		}
-		k := g.key(key)
-		g.undoReopen(key, k)
-		g.block(k, bs[i].Row)
-		g.tryReopen(key, k)
+		g.reread(key, bs[i].Row)
 		if g.barriers[key] = slices.DeleteFunc(bs, lifted); len(g.barriers[key]) == 0 {
 			delete(g.barriers, key)
 		}

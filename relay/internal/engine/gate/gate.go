@@ -46,15 +46,15 @@ const (
 
 // Event is what the gate needs to know about one read of a row.
 type Event struct {
-	Row       RowID
-	Key       *string // An event without a key never waits and blocks nothing.
-	State     State   // The row's state when it was read.
-	ID, Tag   string  // They tell events apart if a row id is reused.
-	Seq       uint64  // The position in read order, from 1.
-	Lane      int32
-	Claimed   bool // This relay has claimed the row (claim: rows).
-	Scheduled bool // It stands at its due time, so its row id does not tell whether it is older than a barrier.
-	Behind    bool // An older row of its key is still to be sent, so it is returned unsent even though the key is open.
+	Row     RowID
+	Key     *string // An event without a key never waits and blocks nothing.
+	State   State   // The row's state when it was read.
+	ID, Tag string  // They tell events apart if a row id is reused.
+	Seq     uint64  // The position in read order, from 1.
+	Lane    int32
+	Claimed bool      // This relay has claimed the row (claim: rows).
+	Due     time.Time // It is set for a scheduled event, which stands at that time and not at its row.
+	Behind  bool      // An older row of its key is still to be sent, so it is returned unsent even though the key is open.
 }
 
 // Options configures a Gate. The zero value is a gate without lanes on which dead events block their keys.
@@ -66,6 +66,8 @@ type Options struct {
 	// Lanes is the number of lanes, or 0 in other claim modes. LaneOf is required with lanes.
 	Lanes  int32
 	LaneOf func(key string, lanes int32) int32
+	// HeldByStore, if set, reports whether the store holds a key back. It runs under the lock and must not call the Gate.
+	HeldByStore func(key string) bool
 	// OnReopen, if set, is called when a key reopens. It runs under the lock and must not call the Gate.
 	OnReopen func()
 }
@@ -141,7 +143,7 @@ func (g *Gate) BlockedKeys() int {
 	defer g.mu.Unlock()
 	n := g.blockedKeys
 	for key := range g.barriers {
-		if g.keys[key] == nil {
+		if g.isIdle(key) {
 			n++
 		}
 	}

@@ -242,20 +242,50 @@ func TestGate_FailedFetch(t *testing.T) {
 	require.Empty(t, g.keys)
 }
 
-// TestOlderOf covers ids of every kind.
 func TestGate_ScheduledEventWaitsForAFailedRowWithAHigherID(t *testing.T) {
 	t.Parallel()
-	for _, scheduled := range []bool{false, true} {
+	due := time.Unix(100, 0)
+	for name, c := range map[string]struct {
+		due, created time.Time
+		waits        bool
+	}{
+		"not scheduled":           {},
+		"unknown creation time":   {due: due, waits: true},
+		"created before it's due": {due: due, created: due.Add(-time.Second), waits: true},
+		"created once it was due": {due: due, created: due},
+	} {
 		g := NewGate(Options{})
+		g.AddBarriers([]BlockingRow{{Row: "2", Key: "k", State: Dead, Created: c.created}})
 		g.AddBarriers([]BlockingRow{{Row: "2", Key: "k", State: Dead}})
 		e := keyed("1", "k", 1)
-		e.State, e.Scheduled = New, scheduled
+		e.State, e.Due = New, c.due
 		g.ApplyBarriers([]*Event{e}, true)
 		taken(g, e)
-		require.Equal(t, !scheduled, g.MaySend(e), "scheduled: %v", scheduled)
+		require.Equal(t, !c.waits, g.MaySend(e), name)
 	}
 }
 
+func TestGate_FailedRowIsNotRetriedAheadOfRowsThatTheStoreHoldsBack(t *testing.T) {
+	t.Parallel()
+	g := NewGate(Options{HeldByStore: func(key string) bool { return key == "held" }})
+	g.AddBarriers([]BlockingRow{{Row: "2", Key: "held", State: Failed}, {Row: "3", Key: "free", State: Failed}})
+	g.ApplyBarriers(nil, true)
+	require.Equal(t, []KeyRow{{"free", "3"}}, g.Snapshot(false).Blocked)
+	require.False(t, g.AwaitsClaim(), "a drain must not wait for the held key")
+}
+
+func TestGate_EventsOfAFailedReadAreReadAgainAfterThoseInFlight(t *testing.T) {
+	t.Parallel()
+	g, inFlight := NewGate(Options{}), keyed("1", "busy", 1)
+	taken(g, inFlight)
+	g.Reread([]*Event{keyed("2", "busy", 0), keyed("3", "idle", 0), keyed("4", "idle", 0), {Row: "5"}})
+	require.Equal(t, []KeyRow{{"idle", "3"}}, g.Snapshot(false).Reopened)
+	g.Settle(inFlight, Sent)
+	require.Equal(t, []KeyRow{{"busy", "2"}}, g.Snapshot(false).Reopened)
+	require.Empty(t, g.Dump())
+}
+
+// TestOlderOf covers ids of every kind.
 func TestOlderOf(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct{ a, b, want RowID }{

@@ -97,6 +97,25 @@ func (g *Gate) Restore(s Snapshot) {
 	}
 }
 
+// Reread has the store return events again that it has returned once, but that were never admitted.
+func (g *Gate) Reread(evs []*Event) {
+	g.mu.Lock()
+	defer g.mu.Unlock()
+	for _, e := range evs {
+		if e.Key != nil {
+			g.reread(*e.Key, e.Row)
+		}
+	}
+}
+
+// reread reports a key as reopened from this row on, as soon as invariant 3 allows. The caller holds the lock.
+func (g *Gate) reread(key string, row RowID) {
+	k := g.key(key)
+	g.undoReopen(key, k)
+	g.block(k, row)
+	g.tryReopen(key, k)
+}
+
 // Admit puts the events of a read in flight. Each must later be settled or returned.
 //
 // If a key was blocked and reopened since the snapshot, its events here would overtake the ones that were returned

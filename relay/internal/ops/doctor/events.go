@@ -73,10 +73,18 @@ func (d *doctor) backlog(ctx context.Context) error {
 	if index := d.store.SQL().ScheduleIndex; index != "" && n.Scheduled.Value >= sampleRows {
 		d.Note("table.index", fmt.Sprintf("%s scheduled events can slow down polling; if they do, run this and restart the relays: %s", count(n.Scheduled), index))
 	}
+	if n.BlockedKeys.Value > 0 {
+		if err := d.datedAhead(ctx); err != nil {
+			return err
+		}
+	}
 	if n.OldestPendingAge > d.MaxAge {
 		fix := fixRun
 		if n.BlockedKeys.Value > 0 && d.nothingDue(ctx) {
 			fix = "only blocked keys have events waiting; repair what blocks them: postrider events list --status FAILED,DEAD"
+			if d.found("events.dated-ahead") {
+				fix = "only blocked keys have events waiting; see the finding events.dated-ahead"
+			}
 		} else if d.relayError {
 			fix = "correct the error that the relay reports; events wait in the database meanwhile"
 		}
@@ -108,6 +116,19 @@ func (d *doctor) backlog(ctx context.Context) error {
 				fmt.Sprintf("%s\ncorrect the cause, then run: postrider events retry --status %s", show, s.state))
 		}
 	}
+	return nil
+}
+
+// datedAhead reports new events that block their keys because they are neither due nor scheduled.
+func (d *doctor) datedAhead(ctx context.Context) error {
+	rows, err := d.store.SQL().ListAhead(ctx)
+	if len(rows) == 0 {
+		return err
+	}
+	e := &rows[0]
+	d.Add("events.dated-ahead", fmt.Sprintf("%d of the sampled events, such as %.100q, due at %s", len(rows), e.ID, e.NextRetryAt.Format(time.RFC3339)),
+		"correct the writer's clock or time zone, or outbox.time_zone; each key goes on by itself when its event is due\n"+
+			advice.Invocation{EventID: e.ID}.Complete("to send an event now: postrider events retry EVENT_ID"))
 	return nil
 }
 

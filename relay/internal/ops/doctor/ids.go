@@ -49,6 +49,7 @@ var causes = map[string]string{
 	"events.abandoned":          "events are stuck in SENDING",
 	"events.failed":             "events have failed and are waiting for a retry",
 	"events.dead":               "dead events need an operator",
+	"events.dated-ahead":        "events that are not scheduled are dated in the future, and block their keys",
 	"events.postponed":          "failed events are not due until far in the future",
 	"events.unknown-status":     "rows with an unknown status are never sent",
 	"duplicates.delivery":       "consumers must deduplicate",

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db/schedule"
 )
 
 const (
@@ -58,7 +59,7 @@ type entry struct {
 	RowKey uint64 // the key that the relay orders by, which a route may replace in the record
 	Found  bool   // At is where the row's first record is
 
-	Scheduled bool // later rows of its key may go first
+	Kind schedule.Kind // unless it is ordinary, later rows of its key may go first
 
 	Stamp, Sent int64 // in milliseconds, with record.timestamp: that time, and the result of sentAt
 	SentKnown   bool

@@ -3,7 +3,6 @@ package verify
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"slices"
 	"strings"
 )
@@ -18,6 +17,7 @@ type matcher struct {
 	limit       int
 	differ      differ
 	unordered   bool
+	overtaken   int64 // rows with a short delay that a later row of their key preceded
 	byID, byKey sorter
 }
 
@@ -176,7 +176,8 @@ type keyHistory struct {
 	lastSeq   int64  // the last row that supersedes earlier ones under compaction
 	other     *entry // the last record that has no place among the rows
 	anonymous *entry // the last record without an event id
-	previous  *entry // the preceding row that has a record
+	previous  *entry // the preceding ordinary row that has a record
+	short     shortRows
 }
 
 func later(a, b *entry) *entry {
@@ -207,17 +208,11 @@ func (m *matcher) walk(ctx context.Context, k *keyHistory, e *entry) error {
 		}
 		return nil
 	}
-	previous := k.previous
-	ordered := !m.unordered && previous != nil && e.RowKey != 0 && previous.RowKey == e.RowKey && previous.At.Partition == e.At.Partition
 	if e.Found {
-		if e.Replay || e.Scheduled {
-			return nil
-		}
-		if k.previous = e; ordered && e.At.Offset < previous.At.Offset {
-			m.report(&m.OutOfOrder, &m.Totals.OutOfOrder, e, fmt.Sprintf("published before the older event %s at %s", previous.ID, previous.At), e)
-		}
+		m.checkOrder(k, e)
 		return nil
 	}
+	ordered := m.inOneOrder(k.previous, e)
 	t := m.topics[e.At.Topic]
 	superseded := t.compacted && (k.lastSeq >= e.Seq || mayFollow(k.other, e))
 	expired, err := t.expired(ctx, e)

@@ -9,6 +9,8 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/table/mapping"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 // Bound is one end of a range: a time, or an age by the database clock. The zero value is no bound.
@@ -99,7 +101,7 @@ func (c *Checker) pass(ctx context.Context, table store.Outbox, since, until tim
 	case !rows.SQL().Ordered():
 		m.unordered, m.Notes = true, append(m.Notes, "order was not checked: no column gives the order of the rows; see outbox.order_by")
 	}
-	earliest, unconfirmed := map[*topic]int64{}, false
+	earliest, unconfirmed, rule := map[*topic]int64{}, false, mapping.ScheduleRule(c.cfg.Table())
 	err = table.Scan(ctx, since, until, func(row *relay.EventRow) error {
 		if row.State != relay.StateSent {
 			m.Unsent++
@@ -125,7 +127,7 @@ func (c *Checker) pass(ctx context.Context, table store.Outbox, since, until tim
 		if first, ok := earliest[t]; !ok || e.Time < first {
 			earliest[t] = e.Time
 		}
-		e.Seq, e.Scheduled = m.Checked, table.WasScheduled(row)
+		e.Seq, e.Kind = m.Checked, sqlstore.KindOfSent(rule, row, !c.cfg.LogOnly())
 		return m.add(e)
 	})
 	if err != nil {
@@ -146,6 +148,7 @@ func (c *Checker) pass(ctx context.Context, table store.Outbox, since, until tim
 		m.Notes = append(m.Notes, "some rows count as unsent because it is not known whether the log position has passed them; see postrider source show")
 	}
 	err = m.finish(ctx)
+	m.noteOvertaken()
 	if m.Unidentified > 0 {
 		m.Notes = append(m.Notes, "unidentified events could not be checked: their keys have records without an event_id or id header")
 	}

@@ -15,6 +15,8 @@ type Log struct {
 	*Mapping
 	// Read lists the columns that Event takes. It starts with Inputs.
 	Read []string
+	// UpdatedAt is that column, if it is there and the table's rule for schedules needs it.
+	UpdatedAt string
 	// IgnoresCase, if set, reports whether the database compares a column's values without case.
 	IgnoresCase func(column string) bool
 
@@ -24,7 +26,7 @@ type Log struct {
 
 // ResolveLog is Resolve without the columns that only marking needs, so that changes to them cannot stop a stream.
 func ResolveLog(t relay.Table, catalog Catalog) (*Log, error) {
-	c := &t.Columns
+	c, updatedAt := &t.Columns, t.Columns.UpdatedAt
 	c.RetryCount, c.UpdatedAt, c.KafkaTopic, c.KafkaPartition, c.KafkaOffset, t.OnSent = "", "", "", "", "", ""
 	MakeOptional(&c.LastError, &c.SentAt, &c.NextRetryAt)
 	m, err := Resolve(t, catalog)
@@ -32,6 +34,9 @@ func ResolveLog(t relay.Table, catalog Catalog) (*Log, error) {
 		return nil, err
 	}
 	l := &Log{Mapping: m, Read: slices.Clone(m.Inputs)}
+	if catalog.Hidden = nil; updatedAt != "" && !t.Own {
+		l.UpdatedAt = catalog.Column(updatedAt)
+	}
 	for _, column := range m.ID {
 		l.id = append(l.id, include(&l.Read, column))
 	}

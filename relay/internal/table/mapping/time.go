@@ -6,6 +6,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/schedule"
 )
 
@@ -65,11 +66,18 @@ func CreatedAt(t time.Time) time.Time {
 	return t.UTC()
 }
 
-// NotBefore returns a row's next_retry_at in UTC if it is after now, or was well ahead when the row was written: such an event
-// must take its place by that time. Otherwise it returns the zero time. As with polling, the "never" of a dead row delays nothing.
-func NotBefore(t, written, now time.Time) time.Time {
-	if !t.After(now) && t.Sub(written) <= schedule.MinDelay {
+// ScheduleRule returns what counts as a schedule in a table.
+func ScheduleRule(t relay.Table) schedule.Rule {
+	return schedule.Rule{Own: t.Own, Margin: t.ScheduleMargin}
+}
+
+// NotBefore returns a row's next_retry_at in UTC if the event must go through the parked table, where the table's rule places it.
+// That is so if it is not due, or if it had a delay, which a service may have extended since. Otherwise it returns the zero time.
+// As with polling, the "never" of a dead row delays nothing.
+func (l *Log) NotBefore(due, written, now time.Time) time.Time {
+	rule := ScheduleRule(l.Table)
+	if kind := rule.Kind(due, written); !due.After(now) && (kind == schedule.Ordinary || kind == schedule.Short && rule.Own) {
 		return time.Time{}
 	}
-	return CreatedAt(t)
+	return CreatedAt(due)
 }

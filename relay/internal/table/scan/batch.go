@@ -4,17 +4,21 @@ import (
 	"cmp"
 	"context"
 	"slices"
+	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db/keyhold"
 )
 
 // row is an event that a part has returned, before it is known to fit the batch.
 type row struct {
-	part    int
-	number  uint64
-	event   relay.Event
-	dropped bool   // its payload was beyond the batch's size, and was not kept
-	stamp   string // see Lock
+	part      int
+	number    uint64
+	event     relay.Event
+	scheduled bool
+	wait      time.Duration // It is positive if the row is dated ahead.
+	dropped   bool          // its payload was beyond the batch's size, and was not kept
+	stamp     string        // see Lock
 }
 
 func byNumber(a, b row) int { return cmp.Compare(a.number, b.number) }
@@ -90,7 +94,7 @@ func (s *Scanner) collect(ctx context.Context, db DB, r *read, query string, par
 			e.Payload, next.dropped = nil, true
 		}
 		stop := next.dropped && part == len(parts)-1 && next.number > s.sizer.leftOut.row
-		if count == r.page || stop {
+		if count == r.pageOf(parts[part]) || stop {
 			r.endPart(parts[part], next.number)
 		}
 		if r.rows = append(r.rows, next); stop {
@@ -111,6 +115,14 @@ func (r *read) endPart(p part, last uint64) {
 }
 
 func (r *read) exceeds(bytes int64) bool { return r.fetch.MaxBytes > 0 && bytes > r.fetch.MaxBytes }
+
+// batch returns the rows to send, and reports whether there are more.
+func (s *Scanner) batch(r *read) (batch []row, more bool) {
+	batch, more = s.sizer.batch(r)
+	filter := keyhold.Filter{Holds: &r.Layout.Lookahead.Holds}
+	batch = slices.DeleteFunc(batch, func(next row) bool { return !filter.Passes(&next.event, next.wait) })
+	return batch, more || filter.Held
+}
 
 // batch returns the first rows that are within the limits, and at least one.
 func (z *sizer) batch(r *read) (batch []row, more bool) {

@@ -29,7 +29,7 @@ func (s *Scanner) Lock(ctx context.Context, tx *sql.Tx, t *Table, eventID string
 		return relay.Fetched{More: !valid}, "", err
 	}
 	r.dropBehindLocked(due)
-	batch, more := s.sizer.batch(r)
+	batch, more := s.batch(r)
 	if len(batch) > 0 {
 		stamp = batch[len(batch)-1].stamp
 	}
@@ -55,7 +55,7 @@ func (r *read) listDue(ctx context.Context, tx *sql.Tx, parts []part, eventID st
 		if next.number, err = r.IDs.Number(next.event.Row); err != nil {
 			return nil, err
 		}
-		if counts[next.part]++; counts[next.part] == r.page {
+		if counts[next.part]++; counts[next.part] == r.pageOf(parts[next.part]) {
 			r.endPart(parts[next.part], next.number)
 		}
 		due = append(due, next)

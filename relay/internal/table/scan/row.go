@@ -3,10 +3,11 @@ package scan
 import (
 	"cmp"
 	"database/sql"
+	"fmt"
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/db/schedule"
+	"github.com/postrider/postrider/relay/internal/table/state"
 )
 
 // rowReader scans the number of a part and Table.Columns, which are its fields in this order.
@@ -18,11 +19,11 @@ type rowReader struct {
 	payload, headers                    []byte
 	state                               sql.NullString
 	attempts                            int
-	created, due, now                   sql.NullString // for Table.ParseTime; due is NULL unless the row is Table.Scheduled
+	created, due, now                   sql.NullString // for Table.ParseTime
 	stamp                               sql.NullString // see Lock
 	server                              int64          // see Table.CheckServer
 	tag                                 sql.NullString
-	delayed                             sql.NullBool // see state.Conditions.Delayed
+	timing                              int
 
 	table *Table
 	dest  []any
@@ -31,7 +32,7 @@ type rowReader struct {
 func newRowReader(t *Table) *rowReader {
 	c := &rowReader{table: t}
 	c.dest = []any{&c.part, &c.row, &c.eventID, &c.aggregateType, &c.aggregateID, &c.eventType, &c.topic, &c.key,
-		&c.payload, &c.headers, &c.state, &c.attempts, &c.created, &c.due, &c.now, &c.stamp, &c.server, &c.tag, &c.delayed}
+		&c.payload, &c.headers, &c.state, &c.attempts, &c.created, &c.due, &c.now, &c.stamp, &c.server, &c.tag, &c.timing}
 	return c
 }
 
@@ -53,23 +54,45 @@ func (c *rowReader) read(rows *sql.Rows) (r row, err error) {
 	if c.key.Valid {
 		e.Key = new(c.key.String)
 	}
-	if c.delayed.Bool {
-		e.NotBefore = schedule.InPlace
-	}
 	e.Headers, e.Malformed = relay.DecodeHeaders(c.headers)
-	if r.number, err = c.table.IDs.Number(e.Row); err != nil || !c.created.Valid {
+	if r.number, err = c.table.IDs.Number(e.Row); err != nil {
 		return r, err
 	}
-	if c.due.Valid {
-		if e.NotBefore, err = c.table.ParseTime(c.due.String); err != nil {
-			return r, err
-		}
-		e.NotBefore = cmp.Or(e.NotBefore, time.Unix(0, 0)) // The zero time would mean that it is not scheduled.
-	}
-	if e.CreatedAt, err = c.table.ParseTime(c.created.String); err != nil || e.CreatedAt.IsZero() {
-		return r, err
-	}
-	now, err := c.table.ParseTime(c.now.String)
-	e.Age = max(0, now.Sub(e.CreatedAt))
+	err = c.readTimes(&r)
 	return r, err
+}
+
+func (c *rowReader) readTimes(r *row) (err error) {
+	parse := func(text sql.NullString) (t time.Time) {
+		if text.Valid && err == nil {
+			t, err = c.table.ParseTime(text.String)
+		}
+		return t
+	}
+	e, now, due := &r.event, parse(c.now), parse(c.due)
+	if e.CreatedAt = parse(c.created); !e.CreatedAt.IsZero() {
+		e.Age = max(0, now.Sub(e.CreatedAt))
+	}
+	switch r.scheduled = c.timing == timingScheduled; {
+	case c.timing == timingAhead && due.After(now):
+		r.wait = due.Sub(now)
+	case c.timing == timingAhead: // The time is out of the database's range, or in the hour that repeats when clocks go back.
+		r.wait = time.Hour
+	case c.timing != 0:
+		e.NotBefore = cmp.Or(due, time.Unix(0, 0)) // The zero time would mean that it has none.
+	}
+	return err
+}
+
+// A row's timing is the first of these conditions that it meets, or 0.
+const (
+	timingAhead = iota + 1
+	timingScheduled
+	timingDelayed
+)
+
+// Timing returns that column of Table.Columns.
+func Timing(is *state.Conditions) string {
+	return fmt.Sprintf("CASE WHEN %s THEN %d WHEN %s THEN CASE WHEN %s THEN %d ELSE %d END ELSE 0 END",
+		is.Ahead, timingAhead, is.Delayed, is.Scheduled, timingScheduled, timingDelayed)
 }

@@ -9,6 +9,7 @@
 //   - Retries and new rows are read in one statement, and so in one snapshot (statement.go).
 //   - A batch is a prefix of the due rows in sending order, so no row overtakes an earlier one of its key (batch.go). That
 //     is id order, except that a scheduled row stands at its due time (schedule.go).
+//   - A row that is dated ahead is read in its place too, and then holds back its key (package keyhold).
 //   - Rows that the relay cannot send are stepped over once, not in every read (survey.go).
 //   - A row that blocks its key is reported no later than the next row of that key (blockers.go).
 //
@@ -24,6 +25,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db/schedule"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
@@ -54,6 +56,7 @@ type read struct {
 	fetch      relay.Fetch
 	began      time.Time
 	page       int      // the LIMIT of each part
+	timedPage  int      // the LIMIT of the part for scheduled rows
 	busy       []uint64 // ascending
 	remembered map[relay.RowID]sqlstore.Retry
 	blocked    keyList
@@ -76,7 +79,7 @@ func (s *Scanner) Fetch(ctx context.Context, db DB, t *Table, f relay.Fetch) (re
 	if valid, err := s.search(ctx, db, r); !valid {
 		return relay.Fetched{More: true}, err
 	}
-	batch, more := s.sizer.batch(r)
+	batch, more := s.batch(r)
 	got := relay.Fetched{Events: events(batch), More: more}
 	if got.Doubts, err = s.newBlockers(ctx, db, r, batch); err != nil {
 		return relay.Fetched{}, err
@@ -91,7 +94,7 @@ func (s *Scanner) Peek(ctx context.Context, db DB, t *Table, f relay.Fetch) (due
 		return false, false, err
 	}
 	defer func(z sizer) { s.sizer = z }(s.sizer) // One row of each part says nothing about the sizes in a batch.
-	r.page = 1
+	r.page, r.timedPage = 1, 1
 	valid, err := s.search(ctx, db, r)
 	return len(r.rows) > 0, !valid, err
 }
@@ -121,7 +124,9 @@ func (s *Scanner) now() time.Time {
 func (s *Scanner) limits() Limits { return cmp.Or(s.Limits, DefaultLimits) }
 
 func (s *Scanner) begin(t *Table, f relay.Fetch) (*read, error) {
+	f = t.Layout.Lookahead.Begin(f)
 	r := &read{Table: t, fetch: f, began: s.now(), page: s.sizer.page(f), remembered: t.Layout.Retries.Snapshot(), horizon: math.MaxUint64}
+	r.timedPage = s.sizer.page(relay.Fetch{Limit: max(f.Limit, schedule.MinPage), MaxBytes: f.MaxBytes})
 	r.busy = make([]uint64, 0, len(f.Busy)+len(r.remembered))
 	for _, id := range f.Busy {
 		n, err := t.IDs.Number(id)

@@ -98,7 +98,7 @@ func TestBatch_MergesScheduledRowsByTheirDueTimes(t *testing.T) {
 	at := func(number uint64, created, due int64) row {
 		r := testRow(number, "k", 1)
 		if r.event.CreatedAt = time.Unix(created, 0); due > 0 {
-			r.event.NotBefore = time.Unix(due, 0)
+			r.event.NotBefore, r.scheduled = time.Unix(due, 0), true
 		}
 		return r
 	}

@@ -4,29 +4,26 @@ import (
 	"cmp"
 	"math"
 	"slices"
+	"time"
 
 	"github.com/postrider/postrider/relay/internal/db/schedule"
 )
 
-func (r *row) scheduled() bool {
-	return !r.event.NotBefore.IsZero() && !r.event.NotBefore.Equal(schedule.InPlace)
-}
-
 func anyScheduled(rows []row) bool {
-	return slices.ContainsFunc(rows, func(r row) bool { return r.scheduled() })
+	return slices.ContainsFunc(rows, func(r row) bool { return r.scheduled })
 }
 
 // order sorts the rows that were read as they must be sent, and drops those that an unread row might precede. It reports
 // whether there are more.
 //
-// Scheduled rows are in the order of their due times, all others in the order of their ids. schedule.Precedes merges the two.
+// Scheduled rows are in the order of their due times, all others in the order of their ids. A schedule.Queue merges the two.
 func (r *read) order() (more bool) {
 	var timed []row
 	others := slices.DeleteFunc(r.rows, func(next row) bool {
-		if next.scheduled() {
+		if next.scheduled {
 			timed = append(timed, next)
 		}
-		return next.scheduled() || next.number > r.horizon
+		return next.scheduled || next.number > r.horizon
 	})
 	slices.SortFunc(others, byNumber)
 	// Two parts return the same row if an operator has changed a head's key.
@@ -35,19 +32,39 @@ func (r *read) order() (more bool) {
 		return more
 	}
 	slices.SortFunc(timed, func(a, b row) int { return cmp.Or(a.event.NotBefore.Compare(b.event.NotBefore), byNumber(a, b)) })
-	others, r.rows = r.rows, nil
-	for len(timed) > 0 && len(others) > 0 {
-		next := &others
-		if schedule.Precedes(timed[0].event.NotBefore, timed[0].number < others[0].number, others[0].event.CreatedAt) {
-			next = &timed
+	if i := slices.IndexFunc(timed, func(next row) bool { return next.dropped }); i >= 0 {
+		timed, r.moreScheduled, more = timed[:i], true, true // The queue may offer any of its rows first, so each needs its payload.
+	}
+	r.merge(timed, r.rows)
+	return more
+}
+
+func (r *read) merge(timed, others []row) {
+	r.rows = nil
+	queue, upcoming := schedule.NewQueue(places(timed), r.moreScheduled), places(others)
+	take := func(i int) bool {
+		r.rows = append(r.rows, timed[i])
+		return true
+	}
+	queue.LongDue(upcoming, take)
+	for i, next := range upcoming {
+		if !queue.Before(next, take) {
+			return
 		}
-		r.rows, *next = append(r.rows, (*next)[0]), (*next)[1:]
+		r.rows = append(r.rows, others[i])
 	}
 	if r.horizon == math.MaxUint64 {
-		r.rows = append(r.rows, timed...)
+		queue.UpTo(math.MaxUint64, time.Time{}, take)
 	}
-	if !r.moreScheduled {
-		r.rows = append(r.rows, others...)
+}
+
+func places(rows []row) []schedule.Row[uint64] {
+	list := make([]schedule.Row[uint64], len(rows))
+	for i := range rows {
+		e := &rows[i].event
+		if list[i] = (schedule.Row[uint64]{Key: e.Key, ID: rows[i].number, At: e.CreatedAt}); rows[i].scheduled {
+			list[i].At = e.NotBefore
+		}
 	}
-	return more
+	return list
 }

@@ -1,6 +1,7 @@
 package scan
 
 import (
+	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"slices"
@@ -34,14 +35,19 @@ func (k *keyList) is(blocked []relay.Blocked) bool {
 	return len(k.blocked) == len(blocked) && (len(blocked) == 0 || &k.blocked[0] == &blocked[0])
 }
 
-func (k *keyList) set(ids IDs, blocked []relay.Blocked) (err error) {
-	heads := make([]uint64, len(blocked))
-	for i, b := range blocked {
-		if heads[i], err = ids.Number(b.Head); err != nil {
+func (k *keyList) set(ids IDs, blocked []relay.Blocked) error {
+	var heads []uint64
+	for _, b := range blocked {
+		if b.Head == "" { // The key waits behind a row that is dated ahead.
+			continue
+		}
+		head, err := ids.Number(b.Head)
+		if err != nil {
 			return err
 		}
+		heads = append(heads, head)
 	}
-	k.blocked, k.heads = blocked, ids.List(heads)
+	k.blocked, k.heads = blocked, cmp.Or(ids.List(heads), "NULL")
 	k.tokens = db.Join(blocked, ",", func(b relay.Blocked) string { return fmt.Sprintf("x'%x'", Token(b.Key)) })
 	return nil
 }
@@ -89,6 +95,12 @@ func (r *read) parts() (parts []part) {
 	}
 	if r.skips.sparse != "" {
 		parts = append(parts, part{Source: r.Untimed, filter: and("("+r.skips.sparse+")") + free + and(isOpen)})
+	}
+	if ahead := r.Ahead; ahead.Where != "" && (!r.NewHasAhead || r.skips.sparse != "") {
+		if r.Layout.Lookahead.Crowded || r.NewHasAhead { // A sparse range has many scheduled rows too.
+			ahead.Where += and(r.DueSoon)
+		}
+		parts = append(parts, part{Source: ahead, filter: free + and(isOpen)})
 	}
 	return append(parts, part{Source: r.New, filter: r.skips.where + free + and(isOpen)})
 }
@@ -139,13 +151,20 @@ func (r *read) notBusy() string {
 	return strings.Join(ranges, "")
 }
 
+func (r *read) pageOf(p part) int {
+	if p.byTime {
+		return r.timedPage
+	}
+	return r.page
+}
+
 // selectFirst asks for columns of a part's first rows.
 func (r *read) selectFirst(columns string, p part) string {
 	order := r.ID
 	if p.byTime {
 		order = r.DueTime + ", " + r.ID
 	}
-	return fmt.Sprintf("SELECT %s FROM %s WHERE %s%s ORDER BY %s LIMIT %d", columns, p.From, p.Where, p.filter, order, r.page)
+	return fmt.Sprintf("SELECT %s FROM %s WHERE %s%s ORDER BY %s LIMIT %d", columns, p.From, p.Where, p.filter, order, r.pageOf(p))
 }
 
 // selectEvents asks for the first events of part n. If they must be sorted, it sorts only their ids, so that it neither
@@ -159,7 +178,7 @@ func (r *read) selectEvents(n int, p part) string {
 		sorted, order = sorted+", "+r.DueTime+" AS postrider_at", "d.postrider_at, "+order
 	}
 	return fmt.Sprintf("SELECT %s FROM (%s) d %s %s t%s ON t.%s = d.postrider_n WHERE %s ORDER BY %s LIMIT %d",
-		columns, r.selectFirst(sorted, p), r.Join, r.Name, r.ByID, r.ID, p.Where, order, r.page)
+		columns, r.selectFirst(sorted, p), r.Join, r.Name, r.ByID, r.ID, p.Where, order, r.pageOf(p))
 }
 
 // Statements returns the SELECTs of a read when nothing is busy or blocked. Golden files record them.

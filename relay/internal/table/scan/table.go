@@ -46,6 +46,12 @@ type Table struct {
 	// Untimed are the other pending rows, from an index that has no row with a time among them. It is empty without one.
 	Untimed Source
 
+	// Ahead are the rows that are dated ahead, from an index on their time. It may be empty if NewHasAhead, which means that New
+	// or Retries has them. DueSoon bounds the range of that index.
+	Ahead       Source
+	NewHasAhead bool
+	DueSoon     string
+
 	// Blockers are the states that block a key, and BlockersFrom is the FROM item that finds them.
 	Blockers     []state.Branch
 	BlockersFrom string

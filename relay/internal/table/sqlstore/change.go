@@ -19,8 +19,8 @@ func (a *Admin) Retry(ctx context.Context, f relay.Filter, dryRun bool) (done, s
 	states, retry := retriable(f), changeFunc(func(ctx context.Context, ids []string, condition string) (int64, error) {
 		return a.layout().Retry(ctx, ids, condition, "")
 	})
-	if SelectsScheduled(f) && a.Columns.NextRetryAt != "" {
-		states, retry = append(states, relay.StateScheduled), a.orMakeDue(retry)
+	if notDue := NotDueStates(f); len(notDue) > 0 && a.Columns.NextRetryAt != "" {
+		states, retry = append(states, notDue...), a.orMakeDue(retry)
 	}
 	return a.change(ctx, f, states, retry, dryRun)
 }
@@ -48,8 +48,8 @@ func (a *Admin) Discard(ctx context.Context, f relay.Filter, reason string, dryR
 		return a.discard(ctx, ids, condition, reason)
 	}
 	var late bool
-	if SelectsScheduled(f) && a.Columns.NextRetryAt != "" {
-		states, discard = append(states, relay.StateScheduled), a.watchDue(discard, &late)
+	if notDue := NotDueStates(f); len(notDue) > 0 && a.Columns.NextRetryAt != "" {
+		states, discard = append(states, notDue...), a.watchDue(discard, &late)
 	}
 	if done, skipped, err = a.change(ctx, f, states, discard, dryRun); err == nil && late {
 		err = errDueMeanwhile()

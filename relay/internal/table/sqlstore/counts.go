@@ -11,7 +11,7 @@ import (
 // Counts implements relay.Admin. The backlog age is that of the oldest row counted.
 func (a *Admin) Counts(ctx context.Context, bound int) (relay.Counts, error) {
 	bound = max(bound, 1)
-	c, err := a.countNew(ctx, bound)
+	c, anyAhead, err := a.countNew(ctx, bound)
 	if err != nil {
 		return relay.Counts{}, during("count events", err)
 	}
@@ -26,7 +26,11 @@ func (a *Admin) Counts(ctx context.Context, bound int) (relay.Counts, error) {
 		*s.into, c.OldestPendingAge = n, max(c.OldestPendingAge, age)
 	}
 	keys, rows, err := a.blockedKeys(ctx, bound+1)
-	c.BlockedKeys = relay.Count{Value: int64(min(len(keys), bound)), Exact: rows <= bound}
+	var ahead int
+	if anyAhead && err == nil {
+		ahead, err = a.addAheadKeys(ctx, keys, bound+1)
+	}
+	c.BlockedKeys = bounded(int64(len(keys)), bound, max(rows, ahead) <= bound)
 	return c, during("count blocked keys", err)
 }
 
@@ -54,10 +58,10 @@ func bounded(n int64, bound int, complete bool) relay.Count {
 
 // countNew sets New, Scheduled and the age. It counts both in one pass, because a search for either would read all
 // rows of the other.
-func (a *Admin) countNew(ctx context.Context, bound int) (c relay.Counts, err error) {
+func (a *Admin) countNew(ctx context.Context, bound int) (c relay.Counts, anyAhead bool, err error) {
 	l, err := a.listing(ctx, relay.Filter{States: []relay.State{relay.StateNew}}, "TRUE")
 	if err != nil {
-		return c, err
+		return c, false, err
 	}
 	from, where, window := a.NewSource, l.where, ""
 	var timed tally
@@ -65,7 +69,7 @@ func (a *Admin) countNew(ctx context.Context, bound int) (c relay.Counts, err er
 	if indexed {
 		order := " ORDER BY " + a.Quote(a.Columns.NextRetryAt)
 		if timed, err = a.tally(ctx, a.RareSource+" WHERE "+where+" AND "+a.Partial+order, "", bound); err != nil {
-			return c, err
+			return c, false, err
 		}
 		where += " AND NOT (" + a.Partial + ")"
 	}
@@ -77,13 +81,14 @@ func (a *Admin) countNew(ctx context.Context, bound int) (c relay.Counts, err er
 	c.New = bounded(t.due+timed.due, bound, !t.partial && !timed.partial)
 	c.Scheduled = bounded(t.later+timed.later, bound, !timed.partial && (!t.partial || indexed || a.Columns.NextRetryAt == ""))
 	c.OldestPendingAge = max(t.age, timed.age)
-	return c, err
+	return c, t.ahead, err
 }
 
 // tally describes some new rows.
 type tally struct {
 	due, later int64
 	age        time.Duration
+	ahead      bool // some are Admin.farAhead
 	partial    bool // there may be more
 }
 
@@ -99,13 +104,14 @@ func (a *Admin) tally(ctx context.Context, from, window string, bound int) (t ta
 		windowFull = fmt.Sprintf("CASE WHEN (SELECT count(*) FROM %s) < %d THEN 0 ELSE 1 END", window, bound*WindowFactor)
 	}
 	for _, limit := range []int{bound + 1, bound * WindowFactor} {
-		rows, err := a.Query(ctx, fmt.Sprintf("SELECT count(*), count(later), CASE WHEN count(*) = %[1]d THEN 1 ELSE %[2]s END, min(since), %[3]s "+
-			"FROM (SELECT CASE WHEN %[4]s THEN 1 END AS later, %[5]s AS since FROM %[6]s LIMIT %[1]d) x", limit, windowFull, a.Now, a.later(), since, from))
+		rows, err := a.Query(ctx, fmt.Sprintf("SELECT count(*), count(later), CASE WHEN count(*) = %[1]d THEN 1 ELSE %[2]s END, min(since), %[3]s, count(ahead) "+
+			"FROM (SELECT CASE WHEN %[4]s THEN 1 END AS later, %[5]s AS since, CASE WHEN %[7]s THEN 1 END AS ahead FROM %[6]s LIMIT %[1]d) x",
+			limit, windowFull, a.Now, a.later(), since, from, a.farAhead()))
 		if err != nil {
 			return t, err
 		}
 		r := rows[0]
-		t = tally{due: r.Int(0) - r.Int(1), later: r.Int(1), partial: r.Int(2) == 1}
+		t = tally{due: r.Int(0) - r.Int(1), later: r.Int(1), partial: r.Int(2) == 1, ahead: r.Int(5) > 0}
 		if t.due > 0 {
 			t.age = r.Age(3, 4)
 		}

@@ -85,7 +85,7 @@ type Indexes struct {
 	NewSource  string // for new rows
 	RareSource string // for claimed, failed and dead rows
 	RareOrder  string // ORDER BY for RareSource; defaults to Dialect.Row
-	// DueSource, if set, returns a source of the new rows that are due, about limit at most, and reads no scheduled ones.
+	// DueSource, if set, returns a source of the new rows that are due or dated ahead. It reads about limit rows at most.
 	DueSource func(limit int) string
 	// StatusSource has an index ordered by status over all rows; "" if there is none.
 	StatusSource string

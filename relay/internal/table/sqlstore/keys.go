@@ -98,7 +98,7 @@ func (a *Admin) NextDue(ctx context.Context) (next *relay.EventRow, err error) {
 			switch visited++; {
 			case visited > maxCounted:
 				return errEnough
-			case row.Key != nil && (blocked[*row.Key] > 0 || NotDue(row)): // the latter has failed at no cost
+			case row.Key != nil && (blocked[*row.Key] > 0 || NotDue(row)): // the latter has failed at no cost, or is dated ahead
 				blocked[*row.Key]++
 			case !NotDue(row):
 				next = row

@@ -142,6 +142,7 @@ func (a plain) Read(ctx context.Context, where string, payloads bool) ([]relay.E
 	topic, headers, status, lastError := text(c.Topic), text(c.Headers), text(c.Status), text(c.LastError)
 	created, next, updated, sent := at(c.CreatedAt), at(c.NextRetryAt), at(c.UpdatedAt), at(c.SentAt)
 	kafkaTopic, partition, offset := text(c.KafkaTopic), text(c.KafkaPartition), text(c.KafkaOffset)
+	ahead := add("CASE WHEN " + a.ahead() + " THEN 1 END")
 	rows, err := a.Query(ctx, "SELECT "+strings.Join(list, ", ")+" FROM "+a.Table+" WHERE "+where)
 	if err != nil {
 		return nil, err
@@ -154,7 +155,7 @@ func (a plain) Read(ctx context.Context, where string, payloads bool) ([]relay.E
 				AggregateType: r[aggregateType].String, AggregateID: r[aggregateID].String, Type: r[eventType].String,
 				Topic: r[topic].String, RetryCount: int(r.Int(attempts)), CreatedAt: r.Time(created),
 			},
-			Status: r[status].String, LastError: r[lastError].String, UpdatedAt: r.Time(updated), SentAt: r.Time(sent),
+			Status: r[status].String, LastError: r[lastError].String, UpdatedAt: r.Time(updated), SentAt: r.Time(sent), BlocksKey: r[ahead].Valid,
 		}
 		if e.State == relay.StateDiscarded {
 			e.State, e.Discarded = relay.StateDead, true

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db/schedule"
 	"github.com/postrider/postrider/relay/internal/table/state"
 )
 
@@ -28,17 +29,25 @@ func KeepNote(scheduled, lastError, value string) string {
 		scheduled, HasNote(lastError), HasNote("("+value+")"), value, ScheduledNote)
 }
 
-// WasScheduled reports whether a sent row shows that it was scheduled. retriesMoveTime is false if relays never write
-// its next_retry_at.
-func WasScheduled(row *relay.EventRow, retriesMoveTime bool) bool {
-	return strings.HasSuffix(row.LastError, ScheduledNote) ||
-		row.NextRetryAt.Sub(row.CreatedAt) > state.ClockJitter && (row.RetryCount == 0 || !retriesMoveTime)
+// KindOfSent returns the kind that a sent row shows. It leaves out updated_at, which may have changed since. retriesMoveTime is
+// false if relays never write next_retry_at.
+func KindOfSent(rule schedule.Rule, row *relay.EventRow, retriesMoveTime bool) schedule.Kind {
+	switch {
+	case strings.HasSuffix(row.LastError, ScheduledNote) && (rule.Own || rule.Margin >= 0):
+		return schedule.Scheduled
+	case retriesMoveTime && row.RetryCount > 0, row.NextRetryAt.Sub(row.CreatedAt) <= state.ClockJitter:
+		return schedule.Ordinary
+	case rule.Own:
+		return schedule.Scheduled
+	}
+	return rule.Kind(row.NextRetryAt, row.CreatedAt)
 }
 
-// SelectsScheduled reports whether a repair applies to the filter's scheduled events. A broad filter must neither send
-// them early nor cancel them.
-func SelectsScheduled(f relay.Filter) bool {
-	return slices.Contains(f.States, relay.StateScheduled) || len(f.EventIDs) > 0 && (len(f.States) == 0 || slices.Contains(f.States, relay.StateNew))
+// NotDueStates returns the states of those new events that are not due to which a repair with this filter applies. A broad
+// filter must neither send them early nor cancel them.
+func NotDueStates(f relay.Filter) []relay.State {
+	byID := len(f.EventIDs) > 0 && (len(f.States) == 0 || slices.Contains(f.States, relay.StateNew))
+	return slices.DeleteFunc([]relay.State{relay.StateScheduled, StateAhead}, func(s relay.State) bool { return !byID && !slices.Contains(f.States, s) })
 }
 
 // NotDue reports whether a row's next_retry_at was in the future, by the database clock if the row's age shows it.
@@ -57,21 +66,22 @@ func (a *Admin) later() string {
 	if a.Columns.NextRetryAt == "" {
 		return "FALSE"
 	}
-	return "(NOT (" + a.Due + ") AND " + a.untried() + ")"
+	return "(NOT (" + a.Due + ") AND " + a.untried() + " AND NOT " + a.ahead() + ")"
 }
 
-// WalkOverdue visits the scheduled events that are due and still new, without their payloads.
-func (a *Admin) WalkOverdue(ctx context.Context, visit func(*relay.EventRow) error) error {
-	if cmp.Or(a.Is.Scheduled, "FALSE") == "FALSE" {
+// WalkTimed visits the scheduled events that are due and the events that are dated ahead, without their payloads.
+func (a *Admin) WalkTimed(ctx context.Context, visit func(*relay.EventRow) error) error {
+	scheduled := cmp.Or(a.Is.Scheduled, "FALSE")
+	if scheduled == "FALSE" && a.ahead() == "FALSE" {
 		return nil
 	}
-	return a.walk(ctx, relay.Filter{States: []relay.State{StateDue}}, a.Is.Scheduled, false, visit)
+	return a.walk(ctx, relay.Filter{States: []relay.State{StateDue}}, "("+scheduled+" OR "+a.ahead()+")", false, visit)
 }
 
 // orMakeDue extends a retry to scheduled rows. They stay new, so that their mark records that they were scheduled.
 func (a *Admin) orMakeDue(retry changeFunc) changeFunc {
 	return func(ctx context.Context, ids []string, condition string) (int64, error) {
-		scheduled := a.is(relay.StateScheduled)
+		scheduled := a.is(relay.StateScheduled, StateAhead)
 		retried, err := retry(ctx, ids, condition+" AND NOT "+opaque(scheduled))
 		if err != nil || retried == int64(len(ids)) {
 			return retried, err
@@ -96,7 +106,7 @@ func (a *Admin) sendEarly() string {
 func (a *Admin) watchDue(discard changeFunc, late *bool) changeFunc {
 	return func(ctx context.Context, ids []string, condition string) (int64, error) {
 		first, err := a.Query(ctx, fmt.Sprintf("SELECT min(%s) FROM %s WHERE %s AND %s",
-			a.Micros(a.Columns.NextRetryAt), a.Table, a.RowIn(ids), opaque(a.is(relay.StateScheduled))))
+			a.Micros(a.Columns.NextRetryAt), a.Table, a.RowIn(ids), opaque(a.is(relay.StateScheduled, StateAhead))))
 		if err != nil {
 			return 0, err
 		}

@@ -41,6 +41,8 @@ func (a *Admin) condition(s relay.State) string {
 	switch s {
 	case relay.StateScheduled:
 		return a.condition(relay.StateNew) + " AND " + a.later()
+	case StateAhead:
+		return a.condition(relay.StateNew) + " AND " + a.ahead()
 	case StateDue:
 		return a.condition(relay.StateNew) + " AND NOT " + a.later()
 	}

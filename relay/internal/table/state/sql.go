@@ -27,6 +27,14 @@ type SQL struct {
 func all(conditions ...string) string    { return join(conditions, " AND ", "TRUE") }
 func either(conditions ...string) string { return join(conditions, " OR ", "FALSE") }
 
+// only is all, but FALSE if any condition is, so that callers can tell that no row meets it.
+func only(conditions ...string) string {
+	if slices.Contains(conditions, "FALSE") {
+		return "FALSE"
+	}
+	return all(conditions...)
+}
+
 // join leaves out the conditions that make no difference, so that statements stay readable.
 func join(conditions []string, operator, neutral string) string {
 	switch conditions = slices.DeleteFunc(conditions, func(c string) bool { return c == neutral }); len(conditions) {

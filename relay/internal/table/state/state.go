@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db/schedule"
 )
 
 // Conditions are those of one table. Each can be joined to others without parentheses. One that a table cannot express
@@ -43,6 +44,10 @@ type Conditions struct {
 	// Scheduled rows are pending, and stand among their key's rows at their due time instead of their id. It is stricter
 	// than HadSchedule, because a mistake would reorder ordinary events. It is never NULL for a row with a status.
 	Scheduled string
+	// Short rows are pending, and of the kind schedule.Short.
+	Short string
+	// Ahead rows are pending, and neither due nor scheduled. They have a key, and block it until they are due.
+	Ahead string
 	// Delayed rows are those that a service could cancel until they were due. It is looser than Scheduled, because a
 	// mistake only costs a query.
 	Delayed string
@@ -75,6 +80,8 @@ type Table struct {
 	Values relay.States
 	// NullableRetryTime and DefaultRetryTime describe next_retry_at.
 	NullableRetryTime, DefaultRetryTime bool
+	// Rule says which rows are scheduled.
+	Rule schedule.Rule
 	// Backdated means that writers may give created_at an earlier time than next_retry_at gets by default. A schedule then
 	// looks like any other row.
 	Backdated bool
@@ -92,8 +99,7 @@ func (t Table) Conditions(sql SQL) Conditions {
 		t.addStatuses(&c, sql)
 	}
 	t.addFailures(&c, sql)
-	c.Scheduled = t.scheduled(&c, sql)
-	c.Delayed = t.delayed(&c, sql)
+	t.addSchedules(&c, sql)
 	var blocking []string
 	for _, part := range []Branch{{c.Failed, relay.StateFailed}, {c.Claimed, relay.StateSending}, {c.Dead, relay.StateDead}} {
 		if part.Condition != "FALSE" && Blocks(part.State, t.SkipDead) {

@@ -23,6 +23,8 @@ type tcpProxy struct {
 	cut    context.CancelFunc
 
 	muteAll, muteStreams atomic.Bool // drop the server's replies: all of them, or those to a request for its log
+
+	drops atomic.Pointer[func(request []byte) bool] // says which requests end their connection instead of arriving
 }
 
 // proxyDatabase routes the commands started afterwards through a proxy.
@@ -116,6 +118,9 @@ func (c *mutedConn) Read(b []byte) (int, error) {
 	n, err := c.Conn.Read(b)
 	if command := string(b[min(n, 3):min(n, 5)]); command == binlogDump || command == binlogDumpGTID || bytes.Contains(b[:n], []byte("START_REPLICATION")) {
 		c.stream.Store(true)
+	}
+	if drops := c.proxy.drops.Load(); drops != nil && n > 0 && (*drops)(b[:n]) {
+		return 0, net.ErrClosed
 	}
 	return n, err
 }

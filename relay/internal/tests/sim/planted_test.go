@@ -74,7 +74,7 @@ var plantedBugs = []planted{
 	{"a silent probe stands for itself alone", []change{{"internal/broker/txn/rejections.go", "return w.recs[i].Topic == q.to.Topic && w.places[i].partition == q.to.Number })\n}", "return slices.ContainsFunc(q.messages, func(m *message) bool { return m.Index == i }) })\n}"},
 		{"send.go", "rec.Topic, rec.EventKey = d.Topic, e.Key", "rec.Topic = d.Topic"}}},
 	{"scheduled events keep the place of their id", []change{{"internal/db/schedule/schedule.go", "(created.IsZero() || !created.Before(due))", "true"}}},
-	{"a scheduled event passes a barrier", []change{{"internal/engine/gate/barriers.go", "e.Scheduled || ", ""}}},
+	{"a scheduled event passes a barrier", []change{{"internal/engine/gate/barriers.go", "if e.Due.IsZero() {", "if true {"}}},
 	{"rows stay skipped when their key reopens", []change{{"internal/table/scan/survey.go", "if from < math.MaxUint64 {", "if from < 0 {"}}},
 	{"partition counts outlive a takeover", []change{{"internal/broker/lanes/takeover.go", "t.topic.Conn.Network.Partitions.Expire()", ""}}},
 	{"a failure holds its key in one topic only", []change{{"send.go", "rec.Topic, rec.EventKey = d.Topic, e.Key", "rec.Topic = d.Topic"}}},

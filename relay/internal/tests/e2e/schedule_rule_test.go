@@ -1,0 +1,163 @@
+package e2e
+
+import (
+	"encoding/json"
+	"fmt"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay/internal/ops"
+)
+
+// backlogRows are in table order. Their times are seconds after a start that lies in the past, and updated_at is NULL where it can be.
+var backlogRows = []struct {
+	key, id      string
+	created, due int
+}{
+	{"reminders", "r3", 0, 68}, {"reminders", "r2", 0, 65}, {"reminders", "r1", 0, 0},
+	// The second transaction began while the first was still at work.
+	{"slow", "s1", 0, 40}, {"slow", "s2", 1, 1},
+	{"at the margin", "m1", 0, 60}, {"at the margin", "m2", 1, 1},
+	// A long transaction of another key has written an event that was due even earlier.
+	{"due first", "d1", 0, 64}, {"due first", "d2", 65, 65}, {"long", "l1", 0, 62},
+	// Another key's event was created after the due time, and this key's before it.
+	{"due last", "t2", 0, 100}, {"bystander", "b1", 110, 110}, {"due last", "t1", 90, 90},
+}
+
+func TestSchedule_MarginDecidesTheOrderOfABacklog(t *testing.T) {
+	t.Parallel()
+	const byDefault = "r1 r2 r3 s1 s2 m1 m2 d1 d2 l1 b1 t1 t2"
+	for setting, order := range map[string]string{
+		"log.level=info":               byDefault,
+		"relay.batch=1":                byDefault,
+		"outbox.schedule_margin=1s":    "r1 r2 r3 s2 s1 m2 m1 d1 d2 l1 b1 t1 t2",
+		"outbox.schedule_margin=90s":   "r3 r2 r1 s1 s2 m1 m2 d1 d2 l1 b1 t1 t2",
+		"outbox.schedule_margin=never": "r3 r2 r1 s1 s2 m1 m2 d1 d2 l1 b1 t2 t1",
+	} {
+		t.Run(strings.Replace(setting, "log.level=info", "default", 1), func(t *testing.T) {
+			eachUserTable(t, eachReader[:4], func(_ *testing.T, u userTable) {
+				start, keyOf := time.Now().Add(-10*time.Minute).Truncate(time.Second), map[string]string{}
+				for _, row := range backlogRows {
+					u.write(row.id, row.key, start.Add(time.Duration(row.created)*time.Second), start.Add(time.Duration(row.due)*time.Second))
+					keyOf[row.id] = row.key
+				}
+				want := map[string][]string{}
+				for id := range strings.FieldsSeq(order) {
+					want[keyOf[id]] = append(want[keyOf[id]], id)
+				}
+				u.drain("--set", setting)
+				u.requireOrder(want)
+				u.ok("verify", "--set", setting)
+			})
+		})
+	}
+}
+
+func TestSchedule_EventDatedAheadBlocksItsKeyVisibly(t *testing.T) {
+	eachUserTable(t, eachReader, func(t *testing.T, u userTable) {
+		relay, ahead := u.startRelay(), time.Now().Add(wrongZone)
+		u.writeNow("e0", "k")
+		u.write("e1", "k", ahead, ahead)
+		u.write("mistake", "discarded", ahead, ahead)
+		u.write("reminder", "scheduled", time.Now(), ahead)
+		relay.awaitLog("dated in the future")
+		relay.awaitMetric(`outbox_blocked_keys\S* 2`)
+		require.Zero(t, relay.stop())
+
+		u.writeNow("e2", "k")
+		u.writeNow("after the mistake", "discarded")
+		u.writeNow("unhindered", "scheduled")
+		require.Contains(t, u.drainLog(), "blocked keys remain: 2")
+		want := map[string][]string{"k": {"e0"}, "scheduled": {"unhindered"}}
+		u.requireOrder(want)
+
+		var status ops.Status
+		require.NoError(t, json.Unmarshal([]byte(u.ok("status", "-o", "json", "--set=http.listen=off")), &status))
+		require.Equal(t, []int64{4, 1, 2}, []int64{status.Outbox.New.Value, status.Outbox.Scheduled.Value, status.Outbox.BlockedKeys.Value})
+		u.requireStates("reminder=NEW", "--status=SCHEDULED")
+		require.Regexp(t, `e1 .*dated ahead`, u.ok("events", "list", "--status=NEW"))
+		require.Contains(t, u.ok("trace", "e2"), "blocked by the older event e1")
+		_, findings, _ := u.diagnose()
+		require.Contains(t, findings, "events.dated-ahead")
+		require.Contains(t, u.ok("events", "retry", "--key=k", "--yes"), "0 retried")
+
+		relay = u.startRelay()
+		u.ok("events", "discard", "mistake", "--reason=test", "--yes")
+		u.ok("events", "retry", "e1")
+		u.awaitPublished("k", "e2")
+		u.awaitPublished("discarded", "after the mistake")
+		relay.awaitMetric(`outbox_blocked_keys\S* 0`)
+		require.Zero(t, relay.stop())
+		want["k"], want["discarded"] = []string{"e0", "e1", "e2"}, []string{"after the mistake"}
+		u.requireOrder(want)
+	})
+}
+
+func TestSchedule_ShortDelayHoldsBackNothing(t *testing.T) {
+	eachUserTable(t, eachReader, func(t *testing.T, u userTable) {
+		relay, now := u.startRelay(), time.Now()
+		u.write("reminder", "k", now, now.Add(59*time.Second))
+		u.writeNow("plain", "k")
+		u.awaitPublished("k", "plain")
+		time.Sleep(time.Until(now.Add(3 * time.Second))) // The row must still show a delay after it is sent early.
+		u.ok("events", "retry", "reminder")
+		u.writeNow("last", "k")
+		u.awaitPublished("k", "last")
+		require.Zero(t, relay.stop())
+		u.requireOrder(map[string][]string{"k": {"plain", "reminder", "last"}})
+		require.NotContains(t, relay.stderr.String(), "dated in the future")
+		if u.kind != "claimed rows" {
+			require.Contains(t, u.ok("verify", "-o", "json"), "after a later event of their key: 1;")
+			u.refuses("published before", "verify", "--set=outbox.schedule_margin=never")
+		}
+	})
+}
+
+func TestSchedule_ShortDelayCanBeExtended(t *testing.T) {
+	eachUserTable(t, []string{"log-only/postgres"}, func(t *testing.T, u userTable) {
+		u.drain()
+		now := time.Now().Truncate(time.Second)
+		u.write("postponed", "k", now, now.Add(4*time.Second))
+		u.write("kept", "other", now, now.Add(4*time.Second))
+		u.exec("UPDATE " + u.table + " SET next_retry_at = " + wallTime(now.Add(time.Hour)) + " WHERE event_id = 'postponed'")
+		relay := u.start("run")
+		u.awaitPublished("other", "kept")
+		require.Zero(t, relay.stop())
+		u.drain()
+		u.requireOrder(map[string][]string{"other": {"kept"}})
+	})
+}
+
+func TestSchedule_ClockSkewIsSeenAmongManyScheduledEvents(t *testing.T) {
+	eachUserTable(t, []string{"indexed by time/mysql", "companion/postgres"}, func(t *testing.T, u userTable) {
+		statements := []string{"BEGIN"}
+		for n := range 2_500 {
+			statements = append(statements, u.insertion(fmt.Sprint("s", n), fmt.Sprint(n), rowValues{"next_retry_at": wallTime(time.Now().Add(24 * time.Hour))}))
+		}
+		u.exec(strings.Join(statements, "; ") + "; COMMIT")
+		relay := u.startRelay()
+		ahead := time.Now().Add(2 * time.Second)
+		u.write("e1", "k", ahead, ahead)
+		u.writeNow("e2", "k")
+		u.awaitPublished("k", "e2")
+		require.Zero(t, relay.stop())
+		u.requireOrder(map[string][]string{"k": {"e1", "e2"}})
+	})
+}
+
+func TestVerify_FailsOnAnOvertakenEventWhoseWriterSetTheCurrentTime(t *testing.T) {
+	t.Parallel()
+	u := userTable{logOps{newRig(t, onPostgres)}, "article"}
+	u.create()
+	past := time.Now().Add(-time.Minute)
+	u.write("e1", "k", past, past.Add(500*time.Millisecond))
+	u.exec("UPDATE outbox_events SET status = 'HIDDEN'")
+	u.write("e2", "k", past, past.Add(5*time.Second))
+	u.drain()
+	u.exec("UPDATE outbox_events SET status = 'NEW' WHERE event_id = 'e1'")
+	u.drain()
+	u.refuses("published before the older event e1", "verify")
+}
