@@ -91,6 +91,8 @@ func (in *inference) run(ctx context.Context, given *config.Loaded) error {
 	if err == nil {
 		in.defaultTopic(cfg, m)
 		in.prefix(ctx, m)
+		events := in.events(m)
+		in.checkKey(m, events)
 		if !in.undecided {
 			in.checkSchedule(ctx, in.selected(m.Where))
 			in.checkBacklog(ctx, cfg, m)
@@ -231,6 +233,7 @@ func (in *inference) find(field string, r role, test func(*column) bool) (*colum
 	switch {
 	case len(found) == 0:
 		return nil, ""
+	case field == "message_key" && len(found[0].values) > 0: // checkKey compares the values.
 	case len(found) > 1 && slices.Contains(essential, field):
 		in.undecided = in.undecided || field == "status" || field == "sent_at"
 		in.ask(fmt.Sprintf("%s could be %s", field, strings.Join(names(found), " or ")), "add --set "+columnKeys+field+"=COLUMN")

@@ -104,6 +104,7 @@ const (
 	sendVerbs   = `send|publish|publication|publishing|dispatch|deliver|delivery|relay|process|processing|sync|push`
 	toBroker    = `(to(kafka|broker|bus|queue|mq))?`
 	identifier  = `(id|uuid|guid|uid|identifier|no|num|number|key|code|ref|sn)`
+	references  = `(object|resource|subject|model|eventable|reference|ref|saga)` + identifier
 	encodedName = `(json|jsonb|raw|proto|serialized|binary|bytes|text|blob|data|str|string)?`
 )
 
@@ -138,7 +139,8 @@ var (
 	channelRole      = newRole(text, `(channel|queue)(name)? subject|stream|route|target`, "")
 	keyRole          = newRole(scalar, `(partition|partitioning)key keys? (ordering|sharding|shard|hash|group)key groupid`, `(分区|消息|分片)(键|key)`)
 	routingKeyRole   = newRole(text, `rout(e|ing)key`, `路由键`)
-	aggregateIDRole  = newRole(scalar, `(aggregate|agg)(root)?`+identifier+` (entity|stream|business|biz)`+identifier+` (object|resource|subject|model|eventable|reference|ref|saga)`+identifier, `(业务|聚合根?)(唯一)?(id|主键|键|单号|编号|标识)`)
+	aggregateIDRole  = newRole(scalar, `(aggregate|agg)(root)?`+identifier+` (entity|stream|business|biz)`+identifier+` `+references, `(业务|聚合根?)(唯一)?(id|主键|键|单号|编号|标识)`)
+	referenceRole    = newRole(scalar, references, "")
 	aggregateRole    = newRole(text, `(aggregate|agg)(root)?(type|name|typename|typecode)? (entity|stream|business|biz|object|resource|subject|model|eventable)type(name|code)? entity(name)?`, `(业务|聚合根?)类型`)
 	eventTypeRole    = newRole(text, `(event|evt)(type|name|typename|typecode) type(name|code)? name|kind|event (payload|body)type class(name)?|action|operation|tags?`, `(事件|消息)类型`)
 	subjectRole      = newRole(text, `subject`, "")

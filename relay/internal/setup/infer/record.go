@@ -34,6 +34,7 @@ func (in *inference) record(id []*column) {
 	in.pick("aggregate_type", aggregateRole, nil)
 	in.pick("event_type", eventTypeRole, nil)
 	in.pick("aggregate_id", aggregateIDRole, in.inUse)
+	in.pick("message_key", keyRole, func(c *column) bool { return in.inUse(c) && namesRecordKey(c) })
 	in.pick("message_key", keyRole, func(c *column) bool { return in.inUse(c) || in.mapped("aggregate_id") != nil })
 	if in.column("source") != nil {
 		in.pick("aggregate_id", subjectRole, in.inUse)
@@ -42,6 +43,20 @@ func (in *inference) record(id []*column) {
 		in.pick("message_key", routingKeyRole, func(c *column) bool { return in.sampled == 0 || !every(c.values, eventName.MatchString) })
 		in.key(in.value(columnKeys+"payload"), in.value(columnKeys+"headers"))
 	}
+}
+
+// events returns the event that the relay would read from each sampled row.
+func (t *table) events(m *mapping.Mapping) []relay.Event {
+	events, columns := make([]relay.Event, len(t.rows)), names(t.columns)
+	for i, row := range t.rows {
+		m.Fill(&events[i], mapEach(m.Inputs, func(name string) []byte {
+			if cell := row[indexName(columns, name)]; cell != "" {
+				return []byte(cell)
+			}
+			return nil
+		}))
+	}
+	return events
 }
 
 // inUse is false for a column that is empty in every sampled row.

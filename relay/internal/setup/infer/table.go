@@ -171,7 +171,12 @@ func names(columns []*column) (out []string) {
 }
 
 func (t *table) cut(c *column) string {
-	return fmt.Sprintf("substr(%s, 1, %d)", t.asText(c), sampleChars)
+	value := t.asText(c)
+	if t.dialect == outbox.SQLite {
+		// Any column can hold bytes, and substr ends a text at its first zero byte.
+		value = fmt.Sprintf("CASE WHEN instr(%s, char(0)) THEN CAST(%s AS blob) ELSE %[1]s END", value, t.ref(c))
+	}
+	return fmt.Sprintf("substr(%s, 1, %d)", value, sampleChars)
 }
 
 // sample reads rows from both ends of the key, where history and backlog usually are.
