@@ -23,8 +23,16 @@ func columnFlag(field string, c *column) string { return setFlag(columnKeys+fiel
 
 func ignoreFlag(c *column) string { return "--ignore-column " + shellquote.Word(c.name) }
 
-func whereFlag(c *column, values any) string {
-	return setFlag("outbox.where", flow(map[string]any{c.name: values}))
+// whereFlag repeats the conditions so far, because the flag replaces an earlier one.
+func (in *inference) whereFlag(c *column, values any) string {
+	earlier, _ := in.setting("outbox.where").(map[string]any)
+	where := map[string]any{c.name: values}
+	for name, kept := range earlier {
+		if in.column(name) != c {
+			where[name] = kept
+		}
+	}
+	return setFlag("outbox.where", flow(where))
 }
 
 // ask records a decision that the evidence cannot make.

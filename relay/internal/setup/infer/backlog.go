@@ -41,7 +41,8 @@ func (in *inference) checkBacklog(ctx context.Context, cfg *config.Loaded, m *ma
 		return
 	}
 	b := in.backlog(ctx, m)
-	if b.states == nil {
+	in.checkOtherMarkers(ctx, cfg, b)
+	if b.states == nil || in.undecided {
 		return
 	}
 	if !cfg.Table().Own && !in.given["relay.retry.on_dead"] && !in.given[stateKeys+"dead"] {
@@ -171,7 +172,7 @@ func (in *inference) givenUp(ctx context.Context, b backlog, old bool) (reasons,
 		}
 		if n := in.countRows(ctx, and(b.pending, in.raised(c))); n > 0 {
 			reasons = append(reasons, c.name+" is set in "+rowCount(n))
-			remedies = append(remedies, "to never publish rows that have "+c.name+" set, add "+whereFlag(c, in.unset(c)))
+			remedies = append(remedies, "to never publish rows that have "+c.name+" set, add "+in.whereFlag(c, in.unset(c)))
 		}
 	}
 	return reasons, remedies
@@ -198,15 +199,21 @@ func (in *inference) skipStates(ctx context.Context, b backlog, old string) stri
 	return fmt.Sprintf("to never publish rows with these values of %s (%s), add %s", b.status.name, skipped, strings.Join(flags, " "))
 }
 
+// mark returns the assignment that marks a row as sent, or "" if no value means sent.
+func (in *inference) mark(b backlog) string {
+	if b.status == nil {
+		return in.ident(b.sentAt) + " = " + in.timeLiteral(b.sentAt, in.now)
+	}
+	if values := mapping.Values(b.m.Table.States.Sent); values != nil {
+		return in.ident(b.status) + " = " + in.literal(b.status, in.stored(b.status, values)[0])
+	}
+	return ""
+}
+
 // markHistory returns the remedy that marks old rows as sent. It names the last of them only if a gap follows it.
 // The placeholder is a syntax error, so the statement cannot run as it stands.
 func (in *inference) markHistory(ctx context.Context, b backlog, old string) string {
-	var mark string
-	if values := mapping.Values(b.m.Table.States.Sent); b.status != nil && values != nil {
-		mark = in.ident(b.status) + " = " + in.literal(b.status, in.stored(b.status, values)[0])
-	} else if b.status == nil {
-		mark = in.ident(b.sentAt) + " = " + in.timeLiteral(b.sentAt, in.now)
-	}
+	mark := in.mark(b)
 	if mark == "" || cmp.Or(b.clock, b.order) == nil {
 		return ""
 	}

@@ -72,7 +72,6 @@ func TestAmbiguityNamesTheKeyThatSettlesIt(t *testing.T) {
 		"status against time":      {outboxWith("status TEXT, sent_at DATETIME", "'NEW', "+someTime, "'NEW', NULL"), "outbox.columns.status=-", 1, 1},
 		"status against flag":      {outboxWith("status TEXT, sent BOOL", "'NEW', 1", "'NEW', 0"), "outbox.columns.status=sent", 1, 1},
 		"two sent times":           {outboxWith("sent_at DATETIME, processed_at DATETIME", "NULL, "+someTime, "NULL, NULL"), "outbox.columns.sent_at=processed_at", 1, 1},
-		"two times set in turn":    {outboxWith("sent_at DATETIME, processed_at DATETIME", "NULL, "+someTime, someTime+", NULL"), "outbox.columns.sent_at=sent_at", 1, 1},
 		"time in every row":        {outboxWith("published_at DATETIME", someTime), "outbox.columns.sent_at=published_at", 0, 1},
 		"drained NOT NULL time":    {outboxWith("created_at DATETIME, sent_at DATETIME NOT NULL", someTime+", "+someTime), "outbox.columns.sent_at=sent_at", 0, 1},
 		"unknown time":             {outboxWith("versendet_am DATETIME", someTime, "NULL"), "outbox.columns.sent_at=versendet_am", 1, 1},

@@ -16,6 +16,10 @@ var zeroTime = regexp.MustCompile(`^(0$|0000-|0001-|1000-|1969-|1970-|-inf)`)
 // deliveryWord matches the states that a business entity is unlikely to have.
 var deliveryWord = regexp.MustCompile(`(?i)^(sent|published|processed|relayed)$`)
 
+func namesDeliveryStates(c *column) bool {
+	return hasStatusWords(c) && !eventTypeRole.fits(c) && slices.ContainsFunc(slices.Concat(c.values, c.labels), deliveryWord.MatchString)
+}
+
 func setOnInsert(c *column) bool {
 	return (!c.nullable || c.initial != "") && !zeroTime.MatchString(c.initial) && !slices.ContainsFunc(c.values, zeroTime.MatchString)
 }
@@ -62,9 +66,7 @@ func (in *inference) markers(ctx context.Context) markers {
 	in.pick("status", sentFlagRole, func(c *column) bool { return !isTime(c) })
 	in.pick("status", statusRole, func(c *column) bool { return !holdsJSON(c) })
 	in.pick("status", pendingFlagRole, in.isFlag)
-	worded := in.free(func(c *column) bool {
-		return hasStatusWords(c) && !eventTypeRole.fits(c) && slices.ContainsFunc(slices.Concat(c.values, c.labels), deliveryWord.MatchString)
-	})
+	worded := in.free(namesDeliveryStates)
 	if len(worded) == 1 && !in.has(columnKeys+"status") {
 		in.assign("status", worded[0], "its values name delivery states")
 	}

@@ -97,7 +97,7 @@ func (in *inference) exclusion(ctx context.Context, c *column) any {
 	}
 	if n := in.countRows(ctx, in.raised(c)); n > 0 || marked {
 		in.askFirst(fmt.Sprintf("%s (set in %s) may withdraw an event, or be part of what the event reports", c.name, rowCount(n)),
-			"to never publish such rows, add "+whereFlag(c, kept), "to publish them, add "+ignoreFlag(c))
+			"to never publish such rows, add "+in.whereFlag(c, kept), "to publish them, add "+ignoreFlag(c))
 	}
 	return nil
 }
@@ -149,7 +149,7 @@ func (in *inference) askTargets(c *column, values, kafka []string, topic bool) {
 	if topic {
 		all = "to publish every row to the topic that it names, add " + setFlag(columnKeys+"topic", in.value(columnKeys+"topic"))
 	}
-	some := "to publish only some, add " + whereFlag(c, chosen) + ", listing the values that belong in Kafka"
+	some := "to publish only some, add " + in.whereFlag(c, chosen) + ", listing the values that belong in Kafka"
 	if slices.Contains(values, mapping.Null) {
 		some += " (null for NULL)"
 	}

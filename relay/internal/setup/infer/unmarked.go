@@ -15,6 +15,10 @@ var (
 	// positionColumn matches a folded name such as last_id or last_published_seq.
 	positionColumn = regexp.MustCompile(`^(last|max|current)(outbox|event|message|msg|read|seen|` + sentVerbs + `|processed)*(id|seq|sequence|position|offset|lsn)$|^(high)?watermark$`)
 	stateShape     = regexp.MustCompile(`^([\pL_ ]{1,20}|\d)$`)
+	// notMarkerRole matches instructions to the publisher and traces of its attempts. Unsent rows have them too, so
+	// to skip rows by one would lose events.
+	notMarkerRole = newRole(temporal|boolean, `(`+sendVerbs+`)(immediately|now|later|async) re(send|publish) scheduled?after timessent `+
+		timeNames(`(`+sendVerbs+`)?start(ed)?`), "")
 	// benignRole matches columns that are known not to record delivery.
 	benignRole = newRole(integer|boolean|text, `.*(id|key|type|version|partition|bucket|shard|priority|size|length|seq|sequence|attempts|retries|count|lock|locked|compressed|encrypted|source|tenant|by|address|context|traceparent|tracestate)(no|number)?`, "")
 )
@@ -32,10 +36,7 @@ func (in *inference) unmarked(ctx context.Context, order []*column) {
 	if in.has("relay.after_send") {
 		return
 	}
-	suspects := in.free(func(c *column) bool {
-		return in.mayMark(c) && !transportRole.fits(c) && (!in.has(columnKeys+"status") || !statusRole.fits(c))
-	})
-	if suspects != nil {
+	if suspects := in.free(in.suspect); suspects != nil {
 		in.askFirst("no column is known to mark rows as sent, but "+strings.Join(names(suspects), " or ")+" might",
 			append([]string{"if one does, add --set outbox.columns.status=COLUMN or --set outbox.columns.sent_at=COLUMN"}, in.unmarkedChoices()...)...)
 		return
@@ -50,6 +51,12 @@ func (in *inference) unmarked(ctx context.Context, order []*column) {
 	default:
 		in.ask("has no sent marker, and nothing shows whether it is a queue or a permanent log", in.unmarkedChoices()...)
 	}
+}
+
+// suspect reports whether c is to be named as a possible marker.
+func (in *inference) suspect(c *column) bool {
+	return in.mayMark(c) && !transportRole.fits(c) && !notMarkerRole.fits(c) &&
+		(!in.has(columnKeys+"status") || !statusRole.fits(c))
 }
 
 // mayMark reports whether an unrecognized column has the shape of a sent marker.
