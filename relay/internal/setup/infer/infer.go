@@ -93,6 +93,7 @@ func (in *inference) run(ctx context.Context, given *config.Loaded) error {
 		in.prefix(ctx, m)
 		events := in.events(m)
 		in.checkKey(m, events)
+		in.contentType(cfg, m, events)
 		if !in.undecided {
 			in.checkSchedule(ctx, in.selected(m.Where))
 			in.checkBacklog(ctx, cfg, m)
