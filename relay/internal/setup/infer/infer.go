@@ -52,6 +52,7 @@ type inference struct {
 	undecided bool // a question is open on which rows are pending
 
 	presetColumns relay.Columns
+	offerMargin   bool // see marginOffer
 }
 
 // FromTable inspects the named table. Keys that the user set in given are kept, not inferred. If the table is
@@ -108,6 +109,7 @@ func (in *inference) run(ctx context.Context, given *config.Loaded) error {
 	}
 	in.count(ctx, cfg, m)
 	in.Unmapped = append([]string{}, names(in.unmapped(m))...)
+	in.offerMargin = m.Columns.NextRetryAt != "" && !m.Table.Own && !in.has("outbox.schedule_margin")
 	in.YAML = in.header() + in.body() + in.footer(cfg)
 	return nil
 }

@@ -45,6 +45,10 @@ func (in *inference) header() string {
 	return header
 }
 
+// marginOffer stays a comment, because no sample can show that an application never schedules events.
+const marginOffer = "  # schedule_margin: never                 " +
+	"# Uncomment if no event is ever scheduled, so that rows keep their order whatever the writers' clocks say.\n"
+
 // body sorts the settings and writes them as YAML.
 func (in *inference) body() string {
 	slices.SortStableFunc(in.Settings, func(a, b Setting) int {
@@ -68,6 +72,9 @@ func (in *inference) body() string {
 		}
 		open = sections
 		fmt.Fprintf(&b, "%-42s %s", strings.Repeat("  ", len(sections))+flow(name)+": "+flow(s.Value), comment(s.Evidence))
+		if s.Key == "outbox.name" && in.offerMargin {
+			b.WriteString(marginOffer)
+		}
 	}
 	return b.String()
 }
