@@ -20,7 +20,7 @@ func namesRecordKey(c *column) bool {
 // checkKey asks if another column would give the sampled rows other keys. The wrong one makes compaction merge
 // entities, and tombstones miss them.
 func (in *inference) checkKey(m *mapping.Mapping, events []relay.Event) {
-	if m.Table.Own || !m.Has(mapping.MessageKey) && !m.Has(mapping.AggregateID) {
+	if !m.Has(mapping.MessageKey) && !m.Has(mapping.AggregateID) {
 		return
 	}
 	chosen := in.column(m.Columns.MessageKey)

@@ -40,7 +40,7 @@ func (in *inference) checkOtherMarkers(ctx context.Context, cfg *config.Loaded, 
 		case in.confirmed || r.doubtful:
 			in.warn("%s will be published, for the second time if %s records publishing", rowCount(n), c.name)
 		default:
-			in.askFirst(fmt.Sprintf("rows that look pending may have been published: %s says so in %s", c.name, rowCount(n)),
+			in.askFirst(fmt.Sprintf("rows that look pending may have been published: %s suggests it for %s", c.name, rowCount(n)),
 				in.skipSent(b, c, r.unsent, rows), "if it does not, or to publish them again, add "+ignoreFlag(c))
 		}
 	}
@@ -64,12 +64,12 @@ func (in *inference) skipSent(b backlog, c *column, unsent any, rows string) str
 }
 
 // rivalMarker reads c as a second marker. A column that the relay writes gets no filter, which would hide each
-// row from the commands once it is sent.
+// row from the commands once it is sent. Nor does Postrider's own table, which a filter would turn into a mapped one.
 func (in *inference) rivalMarker(ctx context.Context, b backlog, c *column) rivalMarker {
 	written := slices.IndexFunc(b.m.OnSent, func(a mapping.Assignment) bool { return a.Column == c.name })
 	var r rivalMarker
 	switch {
-	case in.ignored[c], b.m.Table.Own:
+	case in.ignored[c], b.m.Table.Own && in.used[c]:
 	case c == b.sentAt && b.status != nil && !setOnInsert(c):
 		// Without a preset, fromSentTimes has asked already.
 		r = rivalMarker{sent: in.isSet(c) + " = 1", doubtful: in.presetColumns.Status == "" || in.given[stateKeys+"new"]}
@@ -85,7 +85,7 @@ func (in *inference) rivalMarker(ctx context.Context, b backlog, c *column) riva
 		r = in.rivalValue(c)
 		r.doubtful = in.businessName(c) != ""
 	}
-	if written >= 0 {
+	if written >= 0 || b.m.Table.Own {
 		r.unsent = nil
 	}
 	return r
@@ -113,7 +113,10 @@ func (in *inference) rivalValue(c *column) rivalMarker {
 		return rivalMarker{sent: in.oneOf(c, flag[0]), unsent: []any{flag[1], nil}}
 	case isTime(c) || in.unset(c) != nil:
 		return rivalMarker{sent: in.raised(c), unsent: in.unset(c)}
-	case c.nullable && c.initial == "" && !in.filled(c):
+	case c.initial != "" || c.labels != nil || in.filled(c):
+	case c.kind == text:
+		return rivalMarker{sent: in.asText(c) + " <> ''", unsent: []any{"", nil}}
+	case c.nullable:
 		return rivalMarker{sent: in.ident(c) + " IS NOT NULL", unsent: []any{nil}}
 	}
 	return rivalMarker{}

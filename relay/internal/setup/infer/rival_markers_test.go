@@ -26,7 +26,7 @@ func TestRowsThatAnotherColumnShowsAsSentAreAskedAbout(t *testing.T) {
 		"sent_at DATETIME, processed_at DATETIME":            {"sent_at=sent_at", times},
 		"sent_at DATETIME, sent_on_retry DATETIME":           {"", times},
 		"versendet DATETIME, sofort DATETIME":                {"sent_at=versendet", times},
-		"versendet DATETIME, beleg TEXT":                     {"sent_at=versendet", []string{"@0, NULL", "NULL, 'r1'", "NULL, NULL"}},
+		"versendet DATETIME, beleg TEXT":                     {"sent_at=versendet", []string{"@0, NULL", "NULL, 'r1'", "NULL, ''"}},
 		"sent BOOL, processed BOOL":                          {"status=sent", flags},
 		"published BOOL, sent_inline BOOL":                   {"", flags},
 		"enviado BOOL, directo BOOL":                         {"status=enviado", flags},
@@ -100,13 +100,31 @@ func TestSentRowsThatNoFilterCanSkipGetAnUpdate(t *testing.T) {
 
 func TestInstructionsAndClaimsAreNotOfferedAsMarkers(t *testing.T) {
 	t.Parallel()
-	table := dated(outboxWith("send_immediately BOOL, resend BOOL, schedule_after DATETIME, push_started_at DATETIME, "+
-		"push_completed_at DATETIME", "1, 1, @0, @0, @0", "1, 1, @0, @0, NULL", "0, 0, NULL, NULL, NULL"))
+	table := dated(outboxWith("sampled BOOL, send_immediately BOOL, resend BOOL, schedule_after DATETIME, push_started_at DATETIME, "+
+		"push_completed_at DATETIME", "1, 1, 1, @0, @0, @0", "1, 1, 1, @0, @0, NULL", "0, 0, 0, NULL, NULL, NULL"))
 	_, err := fromSQL(t, "outbox", table, "topic=orders")
 	require.ErrorContains(t, err, "but push_completed_at might")
 	result, err := fromSQL(t, "outbox", table, "topic=orders", "outbox.columns.sent_at=push_completed_at")
 	require.NoError(t, err)
 	require.EqualValues(t, 2, result.Pending)
+}
+
+func TestAttemptColumnIsNamedIfNothingElseMayMark(t *testing.T) {
+	t.Parallel()
+	_, err := fromSQL(t, "outbox", outboxWith("times_sent INT", "1", "0"), "topic=orders")
+	require.ErrorContains(t, err, "but times_sent might")
+}
+
+func TestOwnTableAsksOnlyAboutAddedColumns(t *testing.T) {
+	t.Parallel()
+	table := dated(outboxWith(ownColumns+", partition_key TEXT, published_at DATETIME") + `CREATE TABLE postrider_schema (n);
+		INSERT INTO outbox (payload, aggregate_id, message_key, sent_at) VALUES ('{}', 'o1', 'c7', @0), ('{}', 'o1', NULL, NULL);`)
+	result, err := fromSQL(t, "outbox", table, "topic=orders")
+	require.NoError(t, err)
+	require.Equal(t, "postrider", load(t, result.YAML).Outbox.Preset)
+	_, err = fromSQL(t, "outbox", table+"UPDATE outbox SET partition_key = 'p', published_at = sent_at", "topic=orders")
+	require.ErrorContains(t, err, "message_key=partition_key")
+	require.ErrorContains(t, err, "UPDATE ")
 }
 
 func TestSecondMarkerOfAnEmptyTableIsReported(t *testing.T) {

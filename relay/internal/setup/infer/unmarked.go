@@ -17,7 +17,7 @@ var (
 	stateShape     = regexp.MustCompile(`^([\pL_ ]{1,20}|\d)$`)
 	// notMarkerRole matches instructions to the publisher and traces of its attempts. Unsent rows have them too, so
 	// to skip rows by one would lose events.
-	notMarkerRole = newRole(temporal|boolean, `(`+sendVerbs+`)(immediately|now|later|async) re(send|publish) scheduled?after timessent `+
+	notMarkerRole = newRole(temporal|boolean, `(`+sendVerbs+`)(immediately|now|later|async) re(send|publish) scheduled?after sampled timessent `+
 		timeNames(`(`+sendVerbs+`)?start(ed)?`), "")
 	// benignRole matches columns that are known not to record delivery.
 	benignRole = newRole(integer|boolean|text, `.*(id|key|type|version|partition|bucket|shard|priority|size|length|seq|sequence|attempts|retries|count|lock|locked|compressed|encrypted|source|tenant|by|address|context|traceparent|tracestate)(no|number)?`, "")
@@ -37,6 +37,9 @@ func (in *inference) unmarked(ctx context.Context, order []*column) {
 		return
 	}
 	if suspects := in.free(in.suspect); suspects != nil {
+		if likely := filter(suspects, func(c *column) bool { return !notMarkerRole.fits(c) }); likely != nil {
+			suspects = likely
+		}
 		in.askFirst("no column is known to mark rows as sent, but "+strings.Join(names(suspects), " or ")+" might",
 			append([]string{"if one does, add --set outbox.columns.status=COLUMN or --set outbox.columns.sent_at=COLUMN"}, in.unmarkedChoices()...)...)
 		return
@@ -55,8 +58,7 @@ func (in *inference) unmarked(ctx context.Context, order []*column) {
 
 // suspect reports whether c is to be named as a possible marker.
 func (in *inference) suspect(c *column) bool {
-	return in.mayMark(c) && !transportRole.fits(c) && !notMarkerRole.fits(c) &&
-		(!in.has(columnKeys+"status") || !statusRole.fits(c))
+	return in.mayMark(c) && !transportRole.fits(c) && (!in.has(columnKeys+"status") || !statusRole.fits(c))
 }
 
 // mayMark reports whether an unrecognized column has the shape of a sent marker.

@@ -7,10 +7,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+const (
+	articleColumns = "event_id, aggregate_type, aggregate_id, event_type, status TEXT DEFAULT 'NEW', retry_count INT, next_retry_at DATETIME"
+	ownColumns     = articleColumns + ", topic, message_key, headers, last_error, created_at, updated_at, sent_at, kafka_topic, kafka_partition, kafka_offset"
+)
+
 func TestScheduleMarginIsOnlyOffered(t *testing.T) {
 	t.Parallel()
-	const article = "event_id, aggregate_type, aggregate_id, event_type, status TEXT DEFAULT 'NEW', retry_count INT, next_retry_at DATETIME"
-	const own = article + ", topic, message_key, headers, last_error, created_at, updated_at, sent_at, kafka_topic, kafka_partition, kafka_offset"
 	offer := regexp.MustCompile(`\noutbox:\n(  \w.*\n)+  # schedule_margin: never +# `)
 	for _, c := range []struct {
 		sql, preset string
@@ -18,8 +21,8 @@ func TestScheduleMarginIsOnlyOffered(t *testing.T) {
 	}{
 		{outboxWith("sent BOOL, available_at DATETIME"), "none", true},
 		{outboxWith("sent BOOL"), "none", false},
-		{outboxWith(article), "article-postgres", true},
-		{outboxWith(own) + "CREATE TABLE postrider_schema (n)", "postrider", false},
+		{outboxWith(articleColumns), "article-postgres", true},
+		{outboxWith(ownColumns) + "CREATE TABLE postrider_schema (n)", "postrider", false},
 	} {
 		result, err := fromSQL(t, "outbox", c.sql, "topic=orders")
 		require.NoError(t, err)
