@@ -64,20 +64,27 @@ func (c *Converter) IsDocument(value []byte) bool {
 	return c.EncodesDocuments() && value != nil && !registry.Framed(value)
 }
 
+// ValueSubject returns the subject of an event's value.
+func (c *Converter) ValueSubject(e *relay.Event, topic string) string {
+	return c.valueSubject.expand(e, topic)
+}
+
 // Compare decodes a published value under the schema that it carries, and says how it differs from its document.
 // The error is a *relay.Failure only if the registry is unavailable.
-func (c *Converter) Compare(published, document []byte, eventType string) error {
-	return c.registry.Compare(schemaKind(c.record.Value.Format), published, document, eventType)
+func (c *Converter) Compare(published, document []byte, subject, eventType string) error {
+	to := registry.Target{Subject: subject, Kind: schemaKind(c.record.Value.Format), EventType: eventType}
+	return c.registry.Compare(to, published, document)
 }
 
 // Content returns a record's key and value in forms that do not depend on the versions of their schemas. It leaves
 // alone a value that Compare is for.
-func (c *Converter) Content(key, value []byte) (_, _ []byte, failure *relay.Failure) {
-	if format := c.record.Key.Format; usesRegistry(format) {
-		key, failure = c.registry.Content(schemaKind(format), key)
+func (c *Converter) Content(topic string, key, value []byte) (_, _ []byte, failure *relay.Failure) {
+	var e relay.Event // A record's event is not known yet, and only the context of its subject matters.
+	if usesRegistry(c.record.Key.Format) {
+		key, failure = c.registry.Content(c.keyTarget(&e, topic), key)
 	}
-	if format := c.record.Value.Format; format == formatConnectAvro && failure == nil {
-		value, failure = c.registry.Content(schemaKind(format), value)
+	if c.record.Value.Format == formatConnectAvro && failure == nil {
+		value, failure = c.registry.Content(c.valueTarget(&e, topic), value)
 	}
 	return key, value, failure
 }

@@ -17,18 +17,18 @@ import (
 
 // Compare reads a value under the schema whose id it carries, and says how it differs from a JSON document. The
 // error is a *relay.Failure only if the registry is unavailable.
-func (r *Registry) Compare(kind sr.SchemaType, value, document []byte, eventType string) error {
-	s, err := r.schemaOf(kind, value)
+func (r *Registry) Compare(to Target, value, document []byte) error {
+	s, err := r.schemaOf(to, value)
 	if err != nil {
 		return err
 	}
-	if kind == sr.TypeJSON {
+	if to.Kind == sr.TypeJSON {
 		if body := value[headerSize:]; !bytes.Equal(body, document) && !bytes.Equal(body, jsontext.QuoteEncrypted(document)) {
 			return errors.New("the document has other contents")
 		}
 		return nil
 	}
-	d, err := avrojson.NewDocument(document, eventType)
+	d, err := avrojson.NewDocument(document, to.EventType)
 	if err != nil {
 		return err
 	}
@@ -41,13 +41,13 @@ func (r *Registry) Compare(kind sr.SchemaType, value, document []byte, eventType
 
 // Content returns the same bytes for keys or values that decode to the same data, whichever schemas they carry. It
 // returns anything that it cannot decode as it is.
-func (r *Registry) Content(kind sr.SchemaType, value []byte) ([]byte, *relay.Failure) {
-	s, err := r.schemaOf(kind, value)
+func (r *Registry) Content(to Target, value []byte) ([]byte, *relay.Failure) {
+	s, err := r.schemaOf(to, value)
 	if err != nil {
 		failure, _ := errors.AsType[*relay.Failure](err)
 		return value, failure
 	}
-	if kind == sr.TypeJSON {
+	if to.Kind == sr.TypeJSON {
 		return append(frame(0, len(value)), value[headerSize:]...), nil
 	}
 	compiled, _ := s.avro()
@@ -58,16 +58,22 @@ func (r *Registry) Content(kind sr.SchemaType, value []byte) ([]byte, *relay.Fai
 	return fmt.Appendf(frame(0, len(value)), "%#v", decoded), nil // This sorts maps and quotes strings.
 }
 
+// idKey identifies a schema. Each registry context assigns its own ids.
+type idKey struct {
+	context string
+	id      int
+}
+
 // schemaOf returns the schema that a value carries, which compiles.
-func (r *Registry) schemaOf(kind sr.SchemaType, value []byte) (*schema, error) {
+func (r *Registry) schemaOf(to Target, value []byte) (*schema, error) {
 	if !Framed(value) {
 		return nil, errors.New("it has no schema id")
 	}
-	id := schemaID(value)
-	l := cached(r, &r.byID, id, forever, func(ctx context.Context) *lookup {
-		s, err := r.fetch(ctx, "/schemas/ids/"+strconv.Itoa(id))
+	id, within := schemaID(value), contextOf(to.Subject)
+	l := cached(r, &r.byID, idKey{within, id}, forever, func(ctx context.Context) *lookup {
+		s, err := r.fetch(sr.WithParams(ctx, sr.Subject(within)), "/schemas/ids/"+strconv.Itoa(id))
 		if s.ID = id; err == nil {
-			err = r.resolve(ctx, s, s.References, new(0))
+			err = r.resolve(ctx, s, inContextOf(within, s.Subject), s.References, new(0))
 		}
 		// An id that no registry could have assigned gets a plain 404.
 		if answer, ok := errors.AsType[*sr.ResponseError](err); ok && answer.StatusCode == http.StatusNotFound {
@@ -80,8 +86,8 @@ func (r *Registry) schemaOf(kind sr.SchemaType, value []byte) (*schema, error) {
 	switch {
 	case l.failure != nil:
 		return nil, l.failure
-	case l.versions == nil || l.versions[0].compile(kind) != nil:
-		return nil, fmt.Errorf("the registry has no usable %s schema with its id, %d", kind, id)
+	case l.versions == nil || l.versions[0].compile(to.Kind) != nil:
+		return nil, fmt.Errorf("the registry has no usable %s schema with its id, %d", to.Kind, id)
 	}
 	return l.versions[0], nil
 }

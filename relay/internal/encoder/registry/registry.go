@@ -46,7 +46,7 @@ type Registry struct {
 
 	subjects   cache[string, *lookup]
 	derived    cache[derivedKey, *lookup]
-	byID       cache[int, *lookup]
+	byID       cache[idKey, *lookup]
 	versions   cache[versionKey, *schema]
 	keys       cache[keyTopic, keyChoice]
 	eventTypes cache[subjectType, bool] // for which the subject has been fetched
@@ -109,6 +109,12 @@ func (r *Registry) failed(subject string, err error) *relay.Failure {
 	}
 	if !answered {
 		return f
+	}
+	if ref, ok := errors.AsType[*referenceError](err); ok {
+		if notFound(err) {
+			return r.missing(subject, fmt.Sprintf("refers to version %d of subject %.200q, which is not registered", ref.number, ref.subject))
+		}
+		subject = ref.subject
 	}
 	f.Text = fmt.Sprintf("schema registry: subject %.200q: HTTP %d: %.300q", subject, e.StatusCode, e.Message)
 	switch {

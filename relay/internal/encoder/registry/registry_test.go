@@ -20,6 +20,7 @@ import (
 type rig struct {
 	*Registry
 	t        *testing.T
+	fake     *srfake.Registry
 	status   atomic.Int64 // replaces every answer unless 0
 	requests atomic.Int64
 
@@ -31,7 +32,8 @@ type rig struct {
 }
 
 func newRig(t *testing.T) *rig {
-	fake, r := srfake.New(), &rig{t: t, cfg: config.Default()}
+	fake := srfake.New()
+	r := &rig{t: t, fake: fake, cfg: config.Default()}
 	t.Cleanup(fake.Close)
 	fake.Intercept(func(w http.ResponseWriter, req *http.Request) bool {
 		r.requests.Add(1)

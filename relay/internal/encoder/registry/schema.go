@@ -15,6 +15,7 @@ import (
 // schema is a registered schema, compiled on first use. The client's own type would drop the encoding rules.
 type schema struct {
 	ID         int                  `json:"id"`
+	Subject    string               `json:"subject"` // A registry may answer from another context, as for an alias.
 	Version    int                  `json:"version"`
 	Text       string               `json:"schema"`
 	Type       sr.SchemaType        `json:"schemaType"`

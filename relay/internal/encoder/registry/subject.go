@@ -10,18 +10,11 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/sr"
-
 	"github.com/postrider/postrider/relay"
 )
 
-const (
-	// maxVersions bounds the versions of a subject that are used, newest first.
-	maxVersions   = 200
-	maxReferences = 100
-)
-
-var errReferences = fmt.Errorf("has more than %d references", maxReferences)
+// maxVersions bounds the versions of a subject that are used, newest first.
+const maxVersions = 200
 
 type versionKey struct {
 	subject string
@@ -108,11 +101,11 @@ func (r *Registry) version(ctx context.Context, subject string, number int) (*sc
 }
 
 func (r *Registry) remember(ctx context.Context, subject string, s *schema) error {
-	if err := r.resolve(ctx, s, s.References, new(0)); err != nil {
+	if err := r.resolve(ctx, s, inContextOf(subject, s.Subject), s.References, new(0)); err != nil {
 		return err
 	}
 	r.versions.put(versionKey{subject, s.Version}, s)
-	r.byID.put(s.ID, &lookup{at: time.Now(), versions: []*schema{s}})
+	r.byID.put(idKey{contextOf(subject), s.ID}, &lookup{at: time.Now(), versions: []*schema{s}})
 	return nil
 }
 
@@ -123,25 +116,4 @@ func versionPath(subject, version string) string {
 func (r *Registry) fetch(ctx context.Context, path string) (*schema, error) {
 	s := newSchema()
 	return s, r.client.Do(ctx, http.MethodGet, path, nil, s)
-}
-
-// resolve adds each referenced schema to s, after those that it refers to.
-func (r *Registry) resolve(ctx context.Context, s *schema, wanted []sr.SchemaReference, asked *int) error {
-	for _, ref := range wanted {
-		if slices.ContainsFunc(s.referenced, func(found reference) bool { return found.name == ref.Name }) {
-			continue
-		}
-		if *asked++; *asked > maxReferences {
-			return errReferences
-		}
-		target, err := r.client.SchemaByVersion(ctx, ref.Subject, ref.Version)
-		if err == nil {
-			err = r.resolve(ctx, s, target.References, asked)
-		}
-		if err != nil {
-			return err
-		}
-		s.referenced = append(s.referenced, reference{ref.Name, target.Schema.Schema})
-	}
-	return nil
 }

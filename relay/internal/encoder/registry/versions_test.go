@@ -48,11 +48,11 @@ func TestAValueTakesTheNewestVersionThatFits(t *testing.T) {
 	require.Contains(t, r.event("A", `{"id":1,"new":2}`), `field "new"`)
 
 	r.restart()
-	require.NoError(t, r.Compare(sr.TypeAvro, []byte(second+"\x00\x02\x04"), []byte(`{"id":1,"old":2}`), "A"))
+	require.NoError(t, r.Compare(Target{Subject: "s", EventType: "A"}, []byte(second+"\x00\x02\x04"), []byte(`{"id":1,"old":2}`)))
 	for value, want := range map[string]string{
 		second + "\x00\x02\x06": "another value", third + "\x00\x02": "is missing", "\x00\x00\x00\x01\x00": "no usable", `{"id":1,"old":2}`: "no schema id",
 	} {
-		require.ErrorContains(t, r.Compare(sr.TypeAvro, []byte(value), []byte(`{"id":1,"old":2}`), "A"), want)
+		require.ErrorContains(t, r.Compare(Target{Subject: "s", EventType: "A"}, []byte(value), []byte(`{"id":1,"old":2}`)), want)
 	}
 }
 

@@ -53,6 +53,7 @@ type entry struct {
 	Value      []byte
 	IsDocument bool
 	Type       string // of the row's event
+	Subject    string // of the row's value
 
 	Replay bool   // an operator had it sent again
 	Seq    int64  // the row's rank in id order, from 1
@@ -101,7 +102,7 @@ func (c *Checker) expected(row *relay.EventRow) (*entry, []byte, error) {
 	}
 	e := &entry{IsRow: true, ID: row.ID, At: Position{to.Topic, -1, -1}, Time: max(0, row.CreatedAt.UnixMilli())}
 	if c.summarize(e, record.Key, record.Value); e.IsDocument {
-		e.Type = row.Type
+		e.Type, e.Subject = row.Type, c.converter.ValueSubject(&row.Event, to.Topic)
 	}
 	for _, h := range record.Headers {
 		c.addHeader(e, h.Name, h.Value)

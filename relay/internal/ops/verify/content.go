@@ -26,14 +26,14 @@ func digestDifferences(row, record *entry) (parts []string, _ string) {
 	return parts, ""
 }
 
-// summarize fills in the key and value of a row or record whose ID is set.
+// summarize fills in the key and value of a row or record whose ID and topic are set.
 func (c *Checker) summarize(e *entry, key, value []byte) {
 	if c.converter != nil && c.converter.EncodesDocuments() {
 		e.Value, e.IsDocument = slices.Clone(value), c.converter.IsDocument(value)
 	}
 	if value = c.ignoreKeys(e.ID, value); c.converter != nil {
 		var failure *relay.Failure
-		if key, value, failure = c.converter.Content(key, value); failure != nil {
+		if key, value, failure = c.converter.Content(e.At.Topic, key, value); failure != nil {
 			c.registryErr = unavailable(failure)
 		}
 	}
@@ -45,9 +45,9 @@ func (c *Checker) differences(row, record *entry) (parts []string, detail string
 	if !row.IsDocument {
 		return digestDifferences(row, record)
 	}
-	err := c.converter.Compare(record.Value, row.Value, row.Type)
+	err := c.converter.Compare(record.Value, row.Value, row.Subject, row.Type)
 	if err != nil && c.keys != nil {
-		err = c.converter.Compare(c.ignoreKeys(row.ID, record.Value), c.ignoreKeys(row.ID, row.Value), row.Type)
+		err = c.converter.Compare(c.ignoreKeys(row.ID, record.Value), c.ignoreKeys(row.ID, row.Value), row.Subject, row.Type)
 	}
 	decoded := entry{Sum: digest{Key: record.Sum.Key, Headers: record.Sum.Headers}}
 	if failure, ok := errors.AsType[*relay.Failure](err); ok {
