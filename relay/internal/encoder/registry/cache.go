@@ -12,7 +12,7 @@ import (
 const (
 	// refreshAfter is how soon a subject's new version is used.
 	refreshAfter = time.Minute
-	// recheckAfter is how old a subject may be when a document is rejected under it.
+	// recheckAfter is how long documents that do not fit share one lookup of their subject.
 	recheckAfter = 250 * time.Millisecond
 	// retryAfter is how long a failure is remembered, so that a batch does not make a request for every event.
 	retryAfter = 2 * time.Second

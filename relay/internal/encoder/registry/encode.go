@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"slices"
-	"time"
 
 	"github.com/twmb/franz-go/pkg/sr"
 
@@ -32,19 +31,21 @@ type subjectType struct{ subject, eventType string }
 // Encode frames a JSON document. A value takes the newest version of its subject that it fits, and a key the version
 // that its topic's keys have.
 func (r *Registry) Encode(to Target, document []byte) ([]byte, *relay.Failure) {
-	maxAges := [...]time.Duration{refreshAfter, recheckAfter} // A document may be ahead of the cached versions.
+	maxAge := refreshAfter
 	// A new event type may have come with a new version, and yet fit a cached one as another type.
 	if seen := (subjectType{to.Subject, to.EventType}); !r.eventTypes.get(seen) {
-		maxAges[0] = 0
+		maxAge = 0
 		defer r.eventTypes.put(seen, true)
 	}
-	var subject *lookup
+	subject := r.subject(to.Subject, maxAge)
 	var tried []*schema
 	var rejection error
-	for _, maxAge := range maxAges {
-		subject = r.subject(to.Subject, maxAge)
+	for _, again := range [...]bool{false, true} { // A document may be ahead of the cached versions.
+		if again {
+			subject = r.recheck(to.Subject)
+		}
 		versions, failure := r.candidates(to, subject)
-		if failure != nil && maxAge == recheckAfter {
+		if failure != nil && again {
 			return nil, failure
 		}
 		if failure != nil || slices.Equal(versions, tried) && !errors.Is(rejection, errUnconfirmed) {

@@ -50,6 +50,7 @@ type Registry struct {
 	versions   cache[versionKey, *schema]
 	keys       cache[keyTopic, keyChoice]
 	eventTypes cache[subjectType, bool] // for which the subject has been fetched
+	rechecked  cache[string, time.Time] // by subject
 	warned     cache[string, bool]
 
 	asking sync.Mutex // held during a request, and guards outage

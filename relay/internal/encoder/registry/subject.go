@@ -26,6 +26,17 @@ func (r *Registry) subject(name string, maxAge time.Duration) *lookup {
 	return cached(r, &r.subjects, name, maxAge, func(ctx context.Context) *lookup { return r.askSubject(ctx, name) })
 }
 
+// recheck returns a subject's versions for a document that may need a new one. However recent the lookup for an
+// earlier event is, the version may be newer. Only rechecks share a lookup, so that invalid events stay cheap.
+func (r *Registry) recheck(name string) *lookup {
+	if time.Since(r.rechecked.get(name)) < recheckAfter {
+		return r.subject(name, recheckAfter)
+	}
+	l := r.subject(name, 0)
+	r.rechecked.put(name, l.at)
+	return l
+}
+
 func (r *Registry) askSubject(ctx context.Context, name string) *lookup {
 	latest, err := r.latest(ctx, name)
 	if errors.Is(err, errReferences) {
