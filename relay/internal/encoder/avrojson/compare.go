@@ -65,6 +65,8 @@ func (c *comparer) value(n *node, got any, want jsonpath.Value, path []string) *
 		return c.record(n, members, want, path)
 	case n.kind == "map" && want[0] == '{', n.kind == "array" && want[0] == '[':
 		return c.collection(n, got, want, path)
+	case n.isUUIDString() && want[0] == '"' && got == string(withHyphens(want.Text())):
+		return nil // Releases up to 0.4.0 added no hyphens, which the next case accepts.
 	case c.inDefault && sameDefault(got, want), !c.inDefault && sameScalar(n, got, want):
 		return nil
 	}

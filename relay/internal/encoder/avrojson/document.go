@@ -20,6 +20,9 @@ const (
 // Document is a JSON document that can be tried under several schemas, within one limit on work. It is not safe for
 // concurrent use.
 type Document struct {
+	// IsKey keeps UUIDs as they are written, because other bytes would move a key to another partition.
+	IsKey bool
+
 	value     jsonpath.Value
 	eventType string
 	steps     int

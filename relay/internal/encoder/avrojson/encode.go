@@ -25,6 +25,9 @@ type Encoded struct {
 	// AsUTF8 names the first field whose text was written to bytes as UTF-8, although its writer may have meant one
 	// byte for each character, as in Avro's JSON encoding.
 	AsUTF8 string
+	// InvalidUUID names the first uuid field that was written in a form that Java cannot parse: a key without hyphens,
+	// or a default that is no UUID.
+	InvalidUUID string
 	// Unnamed is the record that was chosen by its fields alone, if the schema is a union of several records and the
 	// event type names none.
 	Unnamed string

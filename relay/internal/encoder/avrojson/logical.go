@@ -2,10 +2,8 @@ package avrojson
 
 import (
 	"encoding/binary"
-	"encoding/hex"
 	"fmt"
 	"math/big"
-	"regexp"
 	"strconv"
 	"strings"
 	"time"
@@ -117,18 +115,4 @@ func twosComplement(n *big.Int, size int) []byte {
 		b[i] = ^b[i]
 	}
 	return b
-}
-
-// uuidText allows the hyphens to be left out, as Python's and Go's parsers do.
-var uuidText = regexp.MustCompile(`^(?:[[:xdigit:]]{8}(?:-[[:xdigit:]]{4}){3}-[[:xdigit:]]{12}|[[:xdigit:]]{32})$`)
-
-func appendUUID(b []byte, n *node, text []byte) ([]byte, fit) {
-	switch {
-	case !uuidText.Match(text):
-		return b, unfit
-	case n.kind == "string":
-		return appendBytes(b, text), exact
-	}
-	raw, _ := hex.DecodeString(strings.ReplaceAll(string(text), "-", "")) // The pattern has checked it.
-	return append(b, raw...), respelled
 }

@@ -27,7 +27,7 @@ func fitIf(ok bool, f fit) fit {
 
 // appendScalar appends a value of a type that contains no other. What it appends for an unfit value is meaningless.
 func (e *encoder) appendScalar(b []byte, n *node, v jsonpath.Value) ([]byte, fit) {
-	if e.inDefault && n.logical != "" { // The specification spells a default as the underlying type.
+	if e.inDefault && n.logical != "" && !n.isUUIDString() { // The specification spells a default as the underlying type.
 		n = &node{kind: n.kind, size: n.size}
 	}
 	switch {
@@ -63,7 +63,7 @@ func (e *encoder) appendScalar(b []byte, n *node, v jsonpath.Value) ([]byte, fit
 func (e *encoder) appendText(b []byte, n *node, text []byte) ([]byte, fit) {
 	switch {
 	case n.logical == "uuid":
-		return appendUUID(b, n, text)
+		return e.appendUUID(b, n, text)
 	case n.logical != "":
 		return appendTime(b, n, string(text))
 	case n.kind == "string":

@@ -137,6 +137,7 @@ func (r *Registry) encodeAvro(to Target, versions []*schema, text []byte, stale 
 	if err != nil {
 		return nil, err
 	}
+	document.IsKey = to.KeyOf != ""
 	for _, s := range versions {
 		compiled, err := s.avro()
 		if err != nil || s.writeRule() != "" {
@@ -163,6 +164,13 @@ func (r *Registry) warnOf(to Target, encoded avrojson.Encoded, stale bool) error
 	if encoded.AsUTF8 != "" && to.KeyOf == "" {
 		r.warn(fmt.Sprintf("subject %.200q: the text of %s is written to its bytes as UTF-8", to.Subject, encoded.AsUTF8),
 			"if each character stands for one byte, write an array of numbers from 0 to 255 instead")
+	}
+	if encoded.InvalidUUID != "" && to.KeyOf != "" {
+		r.warn(fmt.Sprintf("subject %.200q: keys are UUIDs without hyphens, which Java's UUID conversion rejects", to.Subject),
+			"read the keys as strings; adding hyphens would move them to other partitions")
+	} else if encoded.InvalidUUID != "" {
+		r.warn(fmt.Sprintf("subject %.200q: the default of %s is not a UUID, so Java's UUID conversion rejects it", to.Subject, encoded.InvalidUUID),
+			"write the field, or register a valid default")
 	}
 	if encoded.Unnamed != "" {
 		problem := fmt.Sprintf("subject %.200q has no record named like event type %.200q, which is published as %s", to.Subject, to.EventType, encoded.Unnamed)
