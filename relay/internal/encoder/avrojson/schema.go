@@ -178,6 +178,9 @@ func (p *parser) parseField(f *field, object map[string]any, namespace string) {
 	annotated.annotate(object)
 }
 
+// IsBytes reports whether the whole schema is of type bytes, with or without a logical type.
+func (s *Schema) IsBytes() bool { return s.root.kind == "bytes" }
+
 // Names reports whether the event type is the name or an alias of one of the schema's records.
 func (s *Schema) Names(eventType string) bool { return s.namedBy(eventType) != nil }
 

@@ -40,7 +40,11 @@ func (r *Registry) EncodeDerived(to Target, d connect.Datum, sizeHint int) ([]by
 	if l.failure != nil {
 		return nil, l.failure
 	}
-	return d.AppendAvro(append(frame(l.id, sizeHint), l.prefix...)), nil
+	framed := d.AppendAvro(append(frame(l.id, sizeHint), l.prefix...))
+	if l.prefix == nil && d.Schema != nil && d.Schema.Type == connect.Bytes {
+		framed = r.reframeBytes(to, framed)
+	}
+	return framed, nil
 }
 
 func (r *Registry) askDerived(ctx context.Context, key derivedKey, text string) *lookup {

@@ -145,6 +145,9 @@ func (r *Registry) encodeAvro(to Target, versions []*schema, text []byte, stale 
 		}
 		encoded, err := compiled.Append(frame(s.ID, min(len(text), 64<<10)), document)
 		if err == nil {
+			if compiled.IsBytes() {
+				encoded.Data = r.reframeBytes(to, encoded.Data)
+			}
 			return encoded.Data, r.warnOf(to, encoded, stale)
 		}
 		first = cmp.Or(first, err)

@@ -33,7 +33,14 @@ func (r *Registry) Compare(to Target, value, document []byte) error {
 		return err
 	}
 	compiled, _ := s.avro()
-	if err := compiled.Compare(value[headerSize:], d); err != nil {
+	data := value[headerSize:]
+	if compiled.IsBytes() {
+		if compiled.Compare(data, d) == nil { // An earlier release wrote it with its length.
+			return nil
+		}
+		data = withLength(data)
+	}
+	if err := compiled.Compare(data, d); err != nil {
 		return fmt.Errorf("under schema %d, %w", s.ID, err)
 	}
 	return nil
@@ -51,9 +58,16 @@ func (r *Registry) Content(to Target, value []byte) ([]byte, *relay.Failure) {
 		return append(frame(0, len(value)), value[headerSize:]...), nil
 	}
 	compiled, _ := s.avro()
-	decoded, err := compiled.Decode(value[headerSize:])
+	data, isValue := value[headerSize:], to.KeyOf == ""
+	if isValue && compiled.IsBytes() {
+		data = withLength(data)
+	}
+	decoded, err := compiled.Decode(data)
 	if err != nil {
 		return value, nil
+	}
+	if raw, ok := decoded.([]byte); ok && isValue {
+		decoded = withoutLengths(raw)
 	}
 	return fmt.Appendf(frame(0, len(value)), "%#v", decoded), nil // This sorts maps and quotes strings.
 }

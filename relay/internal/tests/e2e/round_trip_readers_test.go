@@ -173,7 +173,7 @@ func (r *trip) deserialize(format string, data []byte, eventType string) []byte 
 	require.NoError(r.t, err)
 	schema, err := r.registry.SchemaByID(r.t.Context(), id)
 	require.NoError(r.t, err)
-	if format == "json-schema" {
+	if format == "json-schema" || schema.Schema == `"bytes"` { // Confluent's wire format has no length for bytes.
 		return body
 	}
 	codec, err := goavro.NewCodec(schema.Schema)
@@ -254,7 +254,8 @@ func (r *trip) readWithTypedHandlers() {
 	for _, letter := range r.recordsIn(r.name + ".dead") {
 		causes[header(letter, consumer.HeaderEventID)] = header(letter, consumer.HeaderReason)
 	}
-	if !strings.Contains(r.choice[tripValue], "avro") {
+	// With connect-avro, a binary column's JSON follows the schema id as it is.
+	if !strings.Contains(r.choice[tripValue], "avro") || json.Valid(r.recordsIn(r.topic)[0].Value[5:]) {
 		require.Empty(r.t, causes)
 		require.Equal(r.t, r.want, got)
 		return

@@ -67,6 +67,9 @@ func TestUpgrade_PublishesTheSameValuesWithARegistry(t *testing.T) {
 						require.NoError(t, err)
 					}
 					r.set("record.value.format", format)
+					if format == "connect-avro" { // A value of type bytes has lost its length since 0.4.0, which has its own test.
+						r.set("record.types.binary", "base64")
+					}
 					r.ownTable()
 					payload := []byte(`{"n": 9007199254740993, "note": "订单"}`)
 					r.insertPayload("e1", payload)
