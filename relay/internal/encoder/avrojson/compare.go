@@ -30,7 +30,8 @@ func (s *Schema) decode(data []byte, options ...avro.Opt) (decoded any, _ error)
 	return decoded, nil
 }
 
-// Compare decodes Avro data, and says where it differs from a document. It never encodes.
+// Compare decodes Avro data, and says where it differs from a document. It asks the encoder only whether a union
+// has a better branch for a number that lost digits of its whole part.
 func (s *Schema) Compare(data []byte, d *Document) error {
 	decoded, err := s.decode(data, avro.TaggedUnions())
 	if err != nil {
@@ -52,6 +53,7 @@ type comparer struct {
 	inDefault bool
 	types     typeCheck
 	otherType *Mismatch
+	coarse    int // how many numbers had that fit, or a worse one
 }
 
 func (c *comparer) value(n *node, got any, want jsonpath.Value, path []string) *Mismatch {
@@ -65,6 +67,10 @@ func (c *comparer) value(n *node, got any, want jsonpath.Value, path []string) *
 		return c.record(n, members, want, path)
 	case n.kind == "map" && want[0] == '{', n.kind == "array" && want[0] == '[':
 		return c.collection(n, got, want, path)
+	case (n.kind == "float" || n.kind == "double") && !c.inDefault:
+		if c.sameFloat(n, got, want) {
+			return nil
+		}
 	case n.isUUIDString() && want[0] == '"' && got == string(withHyphens(want.Text())):
 		return nil // Releases up to 0.4.0 added no hyphens, which the next case accepts.
 	case c.inDefault && sameDefault(got, want), !c.inDefault && sameScalar(n, got, want):
@@ -91,7 +97,23 @@ func (c *comparer) union(n *node, got any, want jsonpath.Value, path []string) *
 			c.otherType = mismatch(path, "was published as %s instead of %s", tag, named)
 		}
 	}
-	return c.value(n.branches[i], got, want, path)
+	before := c.coarse
+	m := c.value(n.branches[i], got, want, path)
+	if _, obvious := obviousChoice(n, want); m == nil && c.coarse > before && !obvious {
+		e := encoder{document: c.document, types: c.types, sizeLimit: maxSize}
+		if best := e.choosePlain(n, want); best.branch != i && best.fit < coarse {
+			return mismatch(path, "has another value")
+		}
+	}
+	return m
+}
+
+func (c *comparer) sameFloat(n *node, got any, want jsonpath.Value) bool {
+	f, result := floatFit(string(want), n.bits())
+	if result >= coarse {
+		c.coarse++
+	}
+	return result != unfit && (got == f || got == float32(f))
 }
 
 func (c *comparer) record(n *node, got map[string]any, want jsonpath.Value, path []string) *Mismatch {
@@ -164,11 +186,6 @@ func sameScalar(n *node, got any, want jsonpath.Value) bool {
 		return sameInteger(n, int64(got), want)
 	case int64:
 		return sameInteger(n, got, want)
-	case float32:
-		return sameScalar(n, float64(got), want)
-	case float64:
-		f, result := floatFit(string(want), n.bits())
-		return result != unfit && f == got
 	case string:
 		return want[0] == '"' && got == string(want.Text()) || got != "" && got == string(jsontext.Encrypted(want))
 	case []byte:

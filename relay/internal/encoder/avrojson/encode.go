@@ -20,8 +20,10 @@ const (
 // Encoded is a document in Avro's binary encoding.
 type Encoded struct {
 	Data []byte
-	// Rounded names the first field whose type has less precision than its fraction or time, if any.
+	// Rounded names the first field whose type has less precision than its number or time, if any.
 	Rounded string
+	// Coarse is true if a number lost digits of its whole part, or became zero. Rounded then names the first such field.
+	Coarse bool
 	// AsUTF8 names the first field whose text was written to bytes as UTF-8, although its writer may have meant one
 	// byte for each character, as in Avro's JSON encoding.
 	AsUTF8 string
@@ -85,8 +87,8 @@ func (e *encoder) value(n *node, v jsonpath.Value) (fit, *Mismatch) {
 	if e.Data, result = e.appendScalar(e.Data, n, v); result == unfit {
 		return unfit, e.wrongType(n, v)
 	}
-	if result == rounded && !e.inTrial && e.Rounded == "" {
-		e.Rounded = fmt.Sprintf("%s (%s)", place(e.path), n)
+	if !e.inTrial && (result == rounded && e.Rounded == "" || result >= coarse && !e.Coarse) {
+		e.Rounded, e.Coarse = fmt.Sprintf("%s (%s)", place(e.path), n), result >= coarse
 	}
 	return result, nil
 }

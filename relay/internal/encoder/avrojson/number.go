@@ -83,8 +83,7 @@ func appendFloat(b []byte, f float64, bits int) []byte {
 	return binary.LittleEndian.AppendUint64(b, math.Float64bits(f))
 }
 
-// floatFit says how well a float of this size holds a number. Digits of the fraction may be rounded away, as the
-// type's name promises. Digits of the whole part may not, and a number must not become zero or infinite.
+// floatFit says how well a float of this size holds a number. A number must not become infinite.
 func floatFit(text string, bits int) (float64, fit) {
 	written, ok := parseNumber(text)
 	if !ok {
@@ -99,6 +98,10 @@ func floatFit(text string, bits int) (float64, fit) {
 		return f, exact
 	case written.printedBy(f, 'e', -1, bits), written.printedBy(f, 'e', len(written.digits)-1, 64):
 		return f, respelled
+	case everyInteger && f != 0:
+		return f, rounded
+	case bits == 64:
+		return f, coarse
 	}
-	return f, fitIf(everyInteger && f != 0, rounded)
+	return f, coarser
 }

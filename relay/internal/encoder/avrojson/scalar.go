@@ -15,6 +15,8 @@ const (
 	exact     fit = iota
 	respelled     // The value is kept in another form, such as a timestamp for text or a float for 0.1.
 	rounded       // The type has less precision than a fraction or a time.
+	coarse        // A double loses digits of the whole part, or becomes zero. This is a last resort.
+	coarser       // A float does so.
 	unfit
 )
 

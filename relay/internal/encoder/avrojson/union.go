@@ -90,11 +90,11 @@ func (e *encoder) choose(n *node, v jsonpath.Value) choice {
 
 // choosePlain takes the record that the event type names, or else the branch that fits best.
 func (e *encoder) choosePlain(n *node, v jsonpath.Value) choice {
-	named := e.bestBranch(n, v, true)
+	named := e.bestBranch(n, v, true, rounded)
 	if named.fit != unfit {
 		return named
 	}
-	c := e.bestBranch(n, v, false)
+	c := e.bestBranch(n, v, false, rounded)
 	switch {
 	case c.fit != unfit && c.rival == nil:
 	case named.mismatch != nil:
@@ -106,10 +106,11 @@ func (e *encoder) choosePlain(n *node, v jsonpath.Value) choice {
 }
 
 // bestBranch tries the branches that the event type names, or the others. If none fits, it returns the mismatch that
-// lies deepest inside the value, if any.
-func (e *encoder) bestBranch(n *node, v jsonpath.Value, named bool) choice {
+// lies deepest inside the value, if any. A branch that fits worse than worst counts only if no other fits.
+func (e *encoder) bestBranch(n *node, v jsonpath.Value, named bool, worst fit) choice {
 	best, deepest := choice{fit: unfit}, len(e.path)
 	record := -1 // the first that fits
+	passedOver := false
 	for i, branch := range n.branches {
 		if named != (!e.inDefault && e.types.names(branch)) || branch.kind == "null" {
 			continue
@@ -121,6 +122,11 @@ func (e *encoder) bestBranch(n *node, v jsonpath.Value, named bool) choice {
 		case m != nil:
 		case e.inDefault: // A default belongs to the first branch that takes it.
 			return choice{branch: i}
+		case result > worst:
+			passedOver = true
+			continue
+		case branch.kind == "record" && record >= 0 && result >= coarse:
+			return choice{branch: record, rival: branch, fit: result}
 		case branch.kind == "record" && record >= 0:
 			return choice{branch: record, rival: branch}
 		case record < 0 && result < best.fit: // A map never displaces a record, which says more about an object.
@@ -129,6 +135,9 @@ func (e *encoder) bestBranch(n *node, v jsonpath.Value, named bool) choice {
 		if m == nil && branch.kind == "record" {
 			record = i
 		}
+	}
+	if passedOver && best.fit == unfit {
+		return e.bestBranch(n, v, named, coarser)
 	}
 	return best
 }

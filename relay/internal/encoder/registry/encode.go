@@ -55,7 +55,7 @@ func (r *Registry) Encode(to Target, document []byte) ([]byte, *relay.Failure) {
 		if tried = versions; to.Kind == sr.TypeJSON {
 			value, rejection = r.encodeJSON(to, versions, document)
 		} else {
-			value, rejection = r.encodeAvro(to, versions, document, subject.stale != nil)
+			value, rejection = r.encodeAvro(to, versions, document, subject.stale != nil, again)
 		}
 		if rejection == nil {
 			return value, nil
@@ -129,21 +129,27 @@ func versionsFor(eventType string, all []*schema) []*schema {
 	return naming
 }
 
-var errUnconfirmed = errors.New("the registry may have a record for the event type")
+var errUnconfirmed = errors.New("the registry may have a version that fits better")
 
-// encodeAvro reports why the first version does not fit, if none does.
-func (r *Registry) encodeAvro(to Target, versions []*schema, text []byte, stale bool) (_ []byte, first error) {
+// encodeAvro reports why the first version does not fit, if none does. It rounds the whole part of a number only if no
+// version holds it, and confirms that with the registry before it does so for the first time.
+func (r *Registry) encodeAvro(to Target, versions []*schema, text []byte, stale, rechecked bool) (_ []byte, first error) {
 	document, err := avrojson.NewDocument(text, to.EventType)
 	if err != nil {
 		return nil, err
 	}
 	document.IsKey = to.KeyOf != ""
+	var coarse *avrojson.Encoded
 	for _, s := range versions {
 		compiled, err := s.avro()
 		if err != nil || s.writeRule() != "" {
 			continue
 		}
 		encoded, err := compiled.Append(frame(s.ID, min(len(text), 64<<10)), document)
+		if err == nil && encoded.Coarse {
+			coarse = cmp.Or(coarse, new(encoded))
+			continue
+		}
 		if err == nil {
 			if compiled.IsBytes() {
 				encoded.Data = r.reframeBytes(to, encoded.Data)
@@ -155,14 +161,23 @@ func (r *Registry) encodeAvro(to Target, versions []*schema, text []byte, stale 
 			break
 		}
 	}
-	return nil, first
+	switch {
+	case coarse == nil:
+		return nil, first
+	case (stale || !rechecked) && !r.warned.get(rounding(to, coarse.Rounded)):
+		return nil, errUnconfirmed
+	}
+	return coarse.Data, r.warnOf(to, *coarse, stale)
+}
+
+func rounding(to Target, field string) string {
+	return fmt.Sprintf("subject %.200q: %s is rounded to the precision of its type", to.Subject, field)
 }
 
 // warnOf logs what was rounded or guessed. It refuses a new guess while the subject cannot be refreshed.
 func (r *Registry) warnOf(to Target, encoded avrojson.Encoded, stale bool) error {
 	if encoded.Rounded != "" {
-		r.warn(fmt.Sprintf("subject %.200q: %s is rounded to the precision of its type", to.Subject, encoded.Rounded),
-			"write no more digits than the type holds, or register a more precise type")
+		r.warn(rounding(to, encoded.Rounded), "write no more digits than the type holds, or register a more precise type")
 	}
 	if encoded.AsUTF8 != "" && to.KeyOf == "" {
 		r.warn(fmt.Sprintf("subject %.200q: the text of %s is written to its bytes as UTF-8", to.Subject, encoded.AsUTF8),
