@@ -71,7 +71,7 @@ func (t *Topic) Read(ctx context.Context, ranges ...Range) error {
 	defer cancel()
 	all, ctx := errgroup.WithContext(ctx)
 	for leader, ranges := range byLeader {
-		all.Go(func() error { return t.fetch(ctx, leader, ranges) })
+		all.Go(func() error { return t.fetch(ctx, leader, ranges, LastStable) })
 	}
 	if err := all.Wait(); err != nil {
 		return fmt.Errorf("read progress: %w", err)
@@ -81,11 +81,21 @@ func (t *Topic) Read(ctx context.Context, ranges ...Range) error {
 
 // LastHeader returns the newest value of a header in the first lane, or nil. It searches backwards in growing ranges, because
 // the uncompacted part of the partition can be long. With LastStable, it never waits for a transaction or ends one.
-func (t *Topic) LastHeader(ctx context.Context, name string, end Isolation) (value []byte, err error) {
+func (t *Topic) LastHeader(ctx context.Context, name string, end Isolation) ([]byte, error) {
+	return t.lastHeader(ctx, name, end, func(_ int32, r Range) error { return t.Read(ctx, r) })
+}
+
+// LastPlainHeader is LastHeader for a record that is written outside transactions. It finds one behind a killed relay's open
+// transaction too, without waiting for that or ending it.
+func (t *Topic) LastPlainHeader(ctx context.Context, name string) ([]byte, error) {
+	return t.lastHeader(ctx, name, HighWatermark, func(leader int32, r Range) error { return t.fetch(ctx, leader, []Range{r}, HighWatermark) })
+}
+
+func (t *Topic) lastHeader(ctx context.Context, name string, end Isolation, read func(leader int32, r Range) error) (value []byte, err error) {
 	const lane = progress.FirstLane
 	ends, err := t.Ends(ctx, []int32{lane}, end)
 	for to, n := ends[lane].Offset, int64(64); err == nil && value == nil && to > 0; to, n = to-n, 8*n {
-		err = t.Read(ctx, Range{lane, max(to-n, 0), to, func(r *kgo.Record) {
+		err = read(ends[lane].Broker, Range{lane, max(to-n, 0), to, func(r *kgo.Record) {
 			if found := progress.Header(r, name); found != nil {
 				value = bytes.Clone(found)
 			}
@@ -170,7 +180,7 @@ func (t *Topic) edges(ctx context.Context, lanes []int32, timestamp int64, isola
 }
 
 // fetch reads ranges that one broker leads.
-func (t *Topic) fetch(ctx context.Context, broker int32, ranges []Range) error {
+func (t *Topic) fetch(ctx context.Context, broker int32, ranges []Range, isolation Isolation) error {
 	unread := make(map[int32]*Range, len(ranges))
 	for i := range ranges {
 		unread[ranges[i].Lane] = &ranges[i]
@@ -184,7 +194,7 @@ func (t *Topic) fetch(ctx context.Context, broker int32, ranges []Range) error {
 			topic.Partitions = append(topic.Partitions, p)
 		}
 		req := kmsg.NewPtrFetchRequest()
-		req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.IsolationLevel = 100, 1, fetchBytes, int8(LastStable)
+		req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.IsolationLevel = 100, 1, fetchBytes, int8(isolation)
 		req.Topics = append(req.Topics, topic)
 		response, err := t.Conn.Client().Broker(int(broker)).RetriableRequest(ctx, req)
 		if err != nil {
