@@ -131,7 +131,9 @@ func (s *Store) sameEvent() string {
 }
 
 // anyRetries is evaluated once per statement, and usually saves a lookup per row.
-func (s *Store) anyRetries() string { return "EXISTS (SELECT 1 FROM " + s.companion + ")" }
+func (s *Store) anyRetries() string {
+	return "EXISTS (SELECT 1 FROM " + s.companion + " WHERE " + notMarker + ")"
+}
 
 // joined is the FROM item for the table with its companion. hint is "" or s.idIndex.
 func (s *Store) joined(hint string) string {
@@ -185,8 +187,8 @@ func (s *mapped) sweep(ctx context.Context) error {
 	s.nextSweep = time.Now().Add(sweepEvery)
 	var page, stale, sent []relay.RowID
 	var began int64
-	err := s.db.Read(ctx, fmt.Sprintf("SELECT row_id, %s FROM %s WHERE row_id > %s ORDER BY row_id LIMIT %d",
-		s.sql.Now(), s.companion, s.rowLiteral(s.sweptTo), idsPerStatement), func(values [][]byte) error {
+	err := s.db.Read(ctx, fmt.Sprintf("SELECT row_id, %s FROM %s WHERE row_id > %s AND %s ORDER BY row_id LIMIT %d",
+		s.sql.Now(), s.companion, s.rowLiteral(s.sweptTo), notMarker, idsPerStatement), func(values [][]byte) error {
 		page, began = append(page, relay.RowID(values[0])), integer(values[1])
 		return nil
 	})

@@ -69,7 +69,7 @@ func (s *Store) takeOverCompanion(ctx context.Context) error {
 	}
 	if s.options.ReadOnly || preflight.Reporting(ctx) {
 		if s.hasCompanion {
-			if used, err := s.exists(ctx, s.companion); used || err != nil {
+			if used, err := s.exists(ctx, s.companion+" WHERE "+notMarker); used || err != nil {
 				return err
 			}
 		}

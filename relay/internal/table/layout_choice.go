@@ -104,7 +104,7 @@ func (s *Store) usesCompanion(ctx context.Context) (bool, error) {
 	if !s.hasCompanion {
 		return false, nil
 	}
-	used, err := s.exists(ctx, s.companion)
+	used, err := s.exists(ctx, s.companion+" WHERE "+notMarker)
 	if s.db.Denied(err) {
 		_, unused, err := s.scalar(ctx, s.sql.Unused(s.companion))
 		return !unused, err

@@ -124,7 +124,9 @@ func (t *Table) Create(ctx context.Context) ([]string, error) {
 	if lock := t.dialect.Parking().LockCreation; lock != "" {
 		ddl = append([]string{lock}, ddl...)
 	}
-	err = t.exec(ctx, ddl...)
+	if err = t.Unmark(ctx); err == nil {
+		err = t.exec(ctx, ddl...)
+	}
 	if db.Denied(err) {
 		return nil, &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + missing[0], Err: err,
 			Reason: "is missing or not accessible, and this user may not create it",

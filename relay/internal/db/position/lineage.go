@@ -58,9 +58,12 @@ func SameTable(a, b string) bool {
 	return a == b || (partial(a) || partial(b)) && SameNames(a, b)
 }
 
+// Names returns the part of an identity that SameNames compares.
+func Names(identity string) string { return incarnation.ReplaceAllString(identity, "") }
+
 // SameNames reports whether two identities have the same database and table name.
 func SameNames(a, b string) bool {
-	return incarnation.ReplaceAllString(a, "") == incarnation.ReplaceAllString(b, "")
+	return Names(a) == Names(b)
 }
 
 // SameDatabase reports whether two identities differ at most in the table's name.
