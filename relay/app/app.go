@@ -277,6 +277,14 @@ func (a *app) once(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
+	drops, err := a.guardAgainstDrops(ctx, outbox, reader, &o)
+	if err != nil {
+		closeFlows(ctx, flows)
+		if group, ok := o.Lanes.(*kafka.Group); ok {
+			_ = group.Close(ctx)
+		}
+		return err
+	}
 	stopGuard, err := a.guardAgainstCopies(ctx, queue, &o)
 	if err != nil {
 		closeFlows(ctx, flows)
@@ -311,6 +319,7 @@ func (a *app) once(ctx context.Context) error {
 	running, halt := context.WithCancelCause(ctx)
 	defer halt(nil)
 	defer a.watchCascades(ctx, queue, halt)()
+	defer watchDrops(ctx, drops, halt)()
 	a.o.Notify("READY=1")
 	if err = r.Run(running); ctx.Err() == nil && running.Err() != nil {
 		return context.Cause(running)

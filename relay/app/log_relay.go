@@ -65,7 +65,7 @@ func (l *logReader) newRelay(o relay.Options) *relay.Relay {
 		o.Hooks = h.Hooks
 	}
 	options := logrelay.Options{
-		Name: l.a.cfg.Outbox.Name, Log: l.Log, Parked: l.LogReader, Router: o.Router, Encode: o.Encode, Batch: o.Batch, BatchBytes: o.BatchBytes,
+		Name: l.a.cfg.Outbox.Name, Log: l.Log, Parked: l.Guarded(), Router: o.Router, Encode: o.Encode, Batch: o.Batch, BatchBytes: o.BatchBytes,
 		BatchInterval: o.BatchInterval, Hooks: o.Hooks, Logger: o.Logger, OnParked: r.Wake, OnPhase: l.showPhase,
 	}
 	switch l.snapshot {

@@ -18,6 +18,7 @@ func lanesCommand(c *cli) *cobra.Command {
 		Short: "Bind outbox.name to this database, change the lane count, or repair the control topic",
 		Long: "Make the control topic and the consumer group of outbox.name match this configuration: its database, its\n" +
 			"table and relay.lanes. Events that are in Kafka but not yet marked are marked first, so they are not sent again.\n" +
+			"It also accepts the loss of a parked or companion table that was dropped.\n" +
 			"All relays must be stopped. If the command is interrupted, run it again.",
 		Example: "  postrider lanes reset -c postrider.yaml --dry-run\n  postrider lanes reset -c postrider.yaml --set relay.lanes=32",
 		Args:    args(cobra.NoArgs),

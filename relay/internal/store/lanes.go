@@ -60,7 +60,14 @@ func resetLanes(ctx context.Context, cfg *config.Config, o lanesOptions) (LanesR
 		return LanesReset{}, err
 	}
 	defer func() { _ = outbox.Close() }()
-	return bindLanes(ctx, cfg, outbox.Queue(), o)
+	res, err := bindLanes(ctx, cfg, outbox.Queue(), o)
+	if err != nil || !o.confirmed {
+		return res, err
+	}
+	if lost, err := acceptLoss(checkCompanion(ctx, cfg, outbox.Queue()), o.logger); !lost || o.dryRun {
+		return res, err
+	}
+	return res, forgetCompanion(ctx, cfg, outbox.Queue())
 }
 
 // bindLanes binds outbox.name to a table that the caller has locked.

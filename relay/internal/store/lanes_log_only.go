@@ -20,6 +20,11 @@ func resetLogOnlyLanes(ctx context.Context, cfg *config.Config, o lanesOptions) 
 		return res, err
 	}
 	defer func() { _ = table.Close() }()
+	if o.confirmed {
+		if lost, _ := acceptLoss(checkParked(ctx, cfg, table), o.logger); lost { // The reset explains other errors.
+			return resetDroppedParked(ctx, cfg, table, o)
+		}
+	}
 	seq, _, err := table.State(ctx)
 	if err != nil {
 		return res, err

@@ -36,6 +36,11 @@ func openLogOnly(ctx context.Context, cfg *config.Config, role Role) (_ Outbox, 
 	}
 	defer func() { _ = table.Close() }()
 	defer func() { err = explainHidden(ctx, cfg, err) }()
+	if role == Relay {
+		if err := checkParkedEarly(ctx, cfg, table); err != nil {
+			return nil, err
+		}
+	}
 	var missing []string
 	if role >= Repair {
 		_, err = table.Create(ctx)

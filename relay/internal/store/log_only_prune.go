@@ -73,8 +73,12 @@ func (l *logOnly) prunePublished(ctx context.Context, o PruneOptions, unrecorded
 		return s.notPassed(ctx, o.Background, catchUpTimeout)
 	})
 	published.unrecorded = unrecorded
+	guard := l.dropGuard(o.Logger)
 	began, timeUp := time.Now(), errors.New("time is up")
 	err = published.each(ctx, table, expired, func(ids []string) error {
+		if err := guard.Check(ctx); err != nil { // Without its parked row, an unsent event looks published.
+			return err
+		}
 		if dryRun {
 			total += int64(len(ids))
 			return nil

@@ -10,6 +10,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
 	"github.com/postrider/postrider/relay/internal/drivers"
+	"github.com/postrider/postrider/relay/internal/store/dropped"
 	"github.com/postrider/postrider/relay/internal/table"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
@@ -20,9 +21,10 @@ type LogReader struct {
 	Log cdc.Log
 
 	cfg      *config.Config
-	logger   *slog.Logger // nil until the log is opened, and for commands that do not log
-	polled   Queue        // the outbox table, locked by excludeMarking; nil if it cannot be polled
-	polledAs string       // the relay.after_send with which it can
+	logger   *slog.Logger   // nil until the log is opened, and for commands that do not log
+	polled   Queue          // the outbox table, locked by excludeMarking; nil if it cannot be polled
+	polledAs string         // the relay.after_send with which it can
+	guard    *dropped.Guard // set for a relay
 }
 
 // Close releases the connections and locks.

@@ -26,6 +26,11 @@ type queue = Queue
 func Marked(cfg *config.Config, q Queue) Outbox { return &marked{q, cfg} }
 
 func openMarked(ctx context.Context, cfg *config.Config, role Role) (Outbox, error) {
+	if role == Relay {
+		if err := checkMissingCompanion(ctx, cfg); err != nil {
+			return nil, err
+		}
+	}
 	q, err := openQueue(ctx, options(cfg, role))
 	if err == nil && role >= Repair {
 		if err = parked.CheckReleased(ctx, q.SQL()); err == nil && cfg.Relay.AfterSend == "delete" {

@@ -69,6 +69,11 @@ func (c *modeChange) run(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = table.Close() }()
+	if c.cfg.LogOnly() {
+		if err := onlyDropped(checkParked(ctx, c.cfg, table)); err != nil {
+			return err
+		}
+	}
 	started, err := table.Started(ctx)
 	switch {
 	case err != nil:
@@ -231,6 +236,9 @@ func (c *modeChange) planEntry(ctx context.Context, table *parked.Table) (snapsh
 		}
 		if p := lanes.PreviousTable; p != "" && p != lanes.Table && !position.SameTable(p, parkedTable) {
 			return false, s.conflict("belongs to "+p, "if that is this outbox, first run: postrider lanes reset\notherwise give this outbox a unique outbox.name")
+		}
+		if err := checkCompanion(ctx, c.cfg, s.polled); err != nil { // The snapshot would park discarded events as new.
+			return false, err
 		}
 	}
 	if snapshot, err = c.wantsSnapshot(ctx, s, lanes); err == nil {

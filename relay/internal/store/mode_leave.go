@@ -113,7 +113,7 @@ func leaveLogOnly(ctx context.Context, cfg, next *config.Config, o DropOptions) 
 		return res, err
 	}
 	if res.Previous.checkpoint != nil {
-		if err := kafka.WriteCheckpoint(ctx, s.kafka, kafka.Options{Logger: s.logger}, cfg.Outbox.Name, []byte(emptyCheckpoint)); err != nil {
+		if err := d.forget(ctx); err != nil {
 			return res, err
 		}
 	}
@@ -133,8 +133,19 @@ func leaveLogOnly(ctx context.Context, cfg, next *config.Config, o DropOptions) 
 	return res, s.Release(ctx, moved)
 }
 
+// forget clears what Kafka has of log-only mode. The companion's record goes too, since that table was not needed meanwhile.
+func (d *departure) forget(ctx context.Context) error {
+	if err := kafka.WriteCheckpoint(ctx, d.kafka, kafka.Options{Logger: d.logger}, d.cfg.Outbox.Name, []byte(emptyCheckpoint)); err != nil {
+		return err
+	}
+	return cmp.Or(parkedLedger(d.cfg).Save(ctx, nil), forgetCompanion(ctx, d.cfg, d.polled))
+}
+
 // plan refuses a change that would strand or republish events.
 func (d *departure) plan(ctx context.Context, res *SourceDrop, movesUnsent bool) (err error) {
+	if err := checkParked(ctx, d.cfg, d.Table); err != nil {
+		return err
+	}
 	switch st := res.Previous; {
 	case st.State == PositionLost:
 		return d.conflict("the log position is lost, so published rows cannot be told from the others", st.Recovery()+d.orForce)

@@ -45,6 +45,9 @@ func ResetSource(ctx context.Context, cfg *config.Config, o ResetOptions) (Sourc
 		return res, err
 	}
 	defer s.Close()
+	if err := onlyDropped(checkParked(ctx, cfg, s.Table)); err != nil {
+		return res, err
+	}
 	if s.confirmed = true; !o.DryRun { // The new position stays in this database until a relay is admitted.
 		if _, err := s.Create(ctx); err != nil {
 			return res, err

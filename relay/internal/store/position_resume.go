@@ -37,6 +37,10 @@ func ResumeSource(ctx context.Context, cfg *config.Config, o ResumeOptions) (Sou
 	if err != nil {
 		return SourceResume{}, err
 	}
+	if err := onlyDropped(checkParked(ctx, cfg, s.Table)); err != nil {
+		s.Close()
+		return SourceResume{}, err
+	}
 	s.confirmed, s.dryRun = true, o.DryRun
 	res, bind, err := s.resume(ctx, o)
 	s.Close() // ResetLanes may need its lock on the outbox table.

@@ -80,6 +80,9 @@ func Run(ctx context.Context, o Options) (*preflight.Report, error) {
 			d.outbox(ctx)
 		}
 		d.check(ctx, "kafka.connection", d.kafka)
+		if connected {
+			d.check(ctx, "table.dropped", d.droppedTable)
+		}
 		d.capacity()
 		d.check(ctx, "kafka.open-transaction", d.kafkaTransactions)
 		d.check(ctx, "registry.connection", d.registry)

@@ -19,6 +19,7 @@ var causes = map[string]string{
 	"table.privileges":          "the relay lacks access to a table",
 	"table.states":              "the status column does not fit outbox.states",
 	"table.row-security":        "row security hides events or prevents marks",
+	"table.dropped":             "a table with the state of events was dropped",
 	"table.mode":                "the table does not support the configured mode",
 	"table.cascade":             "deleting outbox rows would delete other rows",
 	"table.ids":                 "rows cannot be read in insertion order",

@@ -15,6 +15,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/store/dropped"
 	"github.com/postrider/postrider/relay/kafka"
 )
 
@@ -46,6 +47,17 @@ func (d *doctor) withTableGrant(ctx context.Context, refused error) error {
 }
 
 func (d *doctor) released(ctx context.Context) error { return store.CheckMode(ctx, d.box) }
+
+func (d *doctor) droppedTable(ctx context.Context) error {
+	if d.found("kafka.connection") || len(d.Config.Kafka) == 0 {
+		return nil
+	}
+	err := store.CheckDropped(ctx, d.Config)
+	if d.store == nil && !errors.Is(err, dropped.ErrDropped) { // table.open has reported the cause.
+		return nil
+	}
+	return err
+}
 
 // recommendation splits a store's warning or notice from the statement that it recommends.
 var recommendation = regexp.MustCompile(`^(.*?)[:;] (?:consider: )?((?:` + db.BlocksWriters + `)?(CREATE|GRANT|ALTER) .*)$`)

@@ -1,0 +1,88 @@
+package store
+
+import (
+	"context"
+	"errors"
+	"log/slog"
+	"maps"
+	"slices"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/db/position"
+	"github.com/postrider/postrider/relay/internal/store/dropped"
+)
+
+const (
+	// recordedRows is how many outbox rows a dropped.Record describes.
+	recordedRows = 4
+	// earlyCheckTimeout bounds the check before a relay creates missing tables, which spares an operator from restoring
+	// over empty ones. A relay must open its outbox while Kafka is down, so it checks again before it publishes.
+	earlyCheckTimeout = 5 * time.Second
+)
+
+// DropGuard returns the guard of an open outbox's parked or companion table, or nil if it has neither.
+func DropGuard(ctx context.Context, cfg *config.Config, o Outbox, log *slog.Logger) (*dropped.Guard, error) {
+	if l, ok := o.(*logOnly); ok {
+		return l.dropGuard(log), nil
+	}
+	return companionGuard(ctx, cfg, o.Queue(), log)
+}
+
+// CheckDropped returns the error with which a relay refuses a dropped table. It changes nothing.
+func CheckDropped(ctx context.Context, cfg *config.Config) error {
+	if cfg.LogOnly() {
+		table, err := OpenParked(ctx, cfg)
+		if err != nil {
+			return err
+		}
+		defer func() { _ = table.Close() }()
+		return checkParked(ctx, cfg, table)
+	}
+	q, err := openQueue(ctx, options(cfg, Read))
+	if err != nil {
+		return err
+	}
+	defer func() { _ = q.Close() }()
+	return checkCompanion(ctx, cfg, q)
+}
+
+// acceptLoss takes the result of a check. If the table was dropped, it warns, and reports that there is a record to clear.
+func acceptLoss(checked error, log *slog.Logger) (lost bool, err error) {
+	if !errors.Is(checked, dropped.ErrDropped) {
+		return false, checked
+	}
+	refusal := relay.AsSetup(checked)
+	orDiscard(log).Warn("a reset accepts the loss of a dropped table", "loss", refusal.Thing+" "+refusal.Reason)
+	return true, nil
+}
+
+// onlyDropped leaves other errors to the steps that follow a check, which explain them better.
+func onlyDropped(err error) error {
+	if errors.Is(err, dropped.ErrDropped) {
+		return err
+	}
+	return nil
+}
+
+func dropRefusal(table, consequence, fix string) error {
+	return &relay.SetupError{Kind: relay.SetupConflict, Thing: "table " + table, Err: dropped.ErrDropped,
+		Reason: "has held rows, and is now missing or new, so " + consequence,
+		Fix:    fix + "\nif a migration tool dropped it, exclude Postrider's tables there: see docs/reference/tables.md#migration-tools"}
+}
+
+func dropLedger(cfg *config.Config, table ...any) dropped.Ledger {
+	return dropped.Ledger{Outbox: cfg.Outbox.Name, Table: position.Digest(table...), Properties: func() map[string]string { return KafkaProperties(cfg) }}
+}
+
+type digester interface {
+	Digests(ctx context.Context, rows []relay.RowID) (map[relay.RowID]string, error)
+}
+
+// hasRecordedRow reports whether the outbox table still has one of the events that a record describes.
+func hasRecordedRow(ctx context.Context, outbox digester, r *dropped.Record) (bool, error) {
+	found, err := outbox.Digests(ctx, slices.Collect(maps.Keys(r.Rows)))
+	maps.DeleteFunc(found, func(row relay.RowID, digest string) bool { return r.Rows[row] != digest })
+	return len(found) > 0, err
+}
