@@ -8,7 +8,8 @@ import (
 )
 
 // FixIDBlocks is the remedy for what IDBlocks reports.
-const FixIDBlocks = "set outbox.order_by to the creation time or a sequence number, or to the id column if it does give the order"
+const FixIDBlocks = "if the database assigns the ids, slow transactions or clocks explain this, so set outbox.order_by to the id column; " +
+	"if the application does, set it to the creation time or a sequence number"
 
 // OrdersByIDAlone reports whether a table of the user's is polled in id order without the configuration saying so.
 func OrdersByIDAlone(cfg *config.Config, a *sqlstore.Admin) bool {

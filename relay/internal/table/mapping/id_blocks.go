@@ -36,6 +36,7 @@ func IDBlocks(rows []IDSample) string {
 	rows = slices.SortedFunc(slices.Values(rows), func(a, b IDSample) int { return cmp.Compare(a.ID, b.ID) })
 	latest := map[string]int{} // by key, the row with the latest time so far
 	var example string
+	step := idStep(rows)
 	for i, row := range rows {
 		j, seen := latest[row.Key]
 		if row.Created.IsZero() {
@@ -44,7 +45,7 @@ func IDBlocks(rows []IDSample) string {
 			latest[row.Key] = i
 			continue
 		}
-		distance := row.ID - rows[j].ID
+		distance := (row.ID - rows[j].ID) / step
 		if distance >= smallestBlock && (int64(i-j) < distance/2 || rows[j].Created.Sub(row.Created) > longestWait) {
 			if example != "" { // One could be a row that someone inserted by hand.
 				return "the ids seem to be allocated in blocks, so they do not give the order of events: " + example
@@ -53,4 +54,14 @@ func IDBlocks(rows []IDSample) string {
 		}
 	}
 	return ""
+}
+
+// idStep returns the increment of the counter that sorted ids come from. Within a block, it is 1.
+func idStep(rows []IDSample) (step int64) {
+	for i := 1; i < len(rows); i++ {
+		for rest := rows[i].ID - rows[i-1].ID; rest != 0; {
+			step, rest = rest, step%rest
+		}
+	}
+	return max(step, 1)
 }

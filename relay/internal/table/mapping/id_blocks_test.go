@@ -25,6 +25,7 @@ func TestIDBlocks_TellsBlocksFromLockWaits(t *testing.T) {
 	require.Contains(t, IDBlocks(written(time.Millisecond, 1, 51, 2, 52, 3, 53)), "row 51 was created before row 3")
 	require.NotEmpty(t, IDBlocks(amongOthers(written(time.Minute, 1, 51, 2, 52, 3, 53))), "blocks that are used up")
 	require.Empty(t, IDBlocks(amongOthers(written(time.Millisecond, 1, 51, 2, 52, 3, 53))), "a busy table, with transactions that wait")
+	require.Empty(t, IDBlocks(written(time.Millisecond, 13, 16, 1, 4, 7, 10)), "a counter with a step of 3")
 	require.Empty(t, IDBlocks(written(time.Minute, 3, 2, 1)), "backdated events")
 	require.Empty(t, IDBlocks(written(time.Minute, 1, 51, 101)), "one instance that restarts")
 }
