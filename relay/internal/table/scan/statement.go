@@ -100,7 +100,7 @@ func (r *read) parts() (parts []part) {
 		if r.Layout.Lookahead.Crowded || r.NewHasAhead { // A sparse range has many scheduled rows too.
 			ahead.Where += and(r.DueSoon)
 		}
-		parts = append(parts, part{Source: ahead, filter: free + and(isOpen)})
+		parts = append(parts, part{Source: ahead, filter: r.inLanes() + and(isOpen)}) // No busy row is ahead.
 	}
 	return append(parts, part{Source: r.New, filter: r.skips.where + free + and(isOpen)})
 }
