@@ -167,8 +167,6 @@ type statements interface {
 // Parking is the SQL for the tables of log-only mode.
 type Parking struct {
 	MaxRowBytes string // the query for the size of the largest row that can be inserted, if that is a setting
-	// Storage returns the query for a text that changes when a table is recreated, and may change when it is rebuilt.
-	Storage func(table []string) string
 
 	Session                  string // starts a durable transaction that the server ends if the client freezes
 	LockCreation             string // keeps two sessions from creating the tables at once; may be ""

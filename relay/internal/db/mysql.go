@@ -242,12 +242,8 @@ func (m mysql) Grantee(user string) string {
 	return m.Quote(user)
 }
 
-func (m mysql) Parking() *Parking {
+func (mysql) Parking() *Parking {
 	return &Parking{
-		Storage: func(table []string) string {
-			_, from, _ := strings.Cut(m.TableExists(table), " FROM ")
-			return "SELECT concat(coalesce(UNIX_TIMESTAMP(create_time), 0)) FROM " + from
-		},
 		MaxRowBytes: "SELECT @@max_allowed_packet",
 		Session:     "SET NAMES utf8mb4, wait_timeout = 15, sql_mode = 'STRICT_ALL_TABLES,NO_ENGINE_SUBSTITUTION', sql_safe_updates = 0",
 		Serial:      "NOT NULL AUTO_INCREMENT", Bytes: "LONGBLOB", Time: "DATETIME(6)", Now: "UTC_TIMESTAMP(6)", StatementTime: "UTC_TIMESTAMP(6)", Headers: "LONGBLOB",

@@ -164,11 +164,8 @@ func (p postgres) Unused(table string) string {
 	return "SELECT 1 WHERE pg_relation_size(" + p.Literal(table) + ") = 0"
 }
 
-func (p postgres) Parking() *Parking {
+func (postgres) Parking() *Parking {
 	return &Parking{
-		Storage: func(table []string) string {
-			return "SELECT concat(oid, '/', relfilenode) FROM pg_class WHERE oid = " + p.regclass(table)
-		},
 		Session: "SELECT set_config('idle_in_transaction_session_timeout', '15s', true), set_config('bytea_output', 'hex', true), " +
 			"set_config('synchronous_commit', replace(current_setting('synchronous_commit'), 'off', 'on'), true)",
 		// IF NOT EXISTS does not see a table that is being created.

@@ -125,7 +125,7 @@ func (r *LogReader) Snapshot(ctx context.Context, seq int64, fill func(add func(
 			}
 			// The snapshot has begun, and has the due times that were then in the future. It cannot tell the others from
 			// those of ordinary rows, and it does not read updated_at.
-			err := table.WalkTimed(ctx, func(row *relay.EventRow) error {
+			err := table.WalkOverdue(ctx, func(row *relay.EventRow) error {
 				stored.add(row)
 				return nil
 			})

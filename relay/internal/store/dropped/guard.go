@@ -115,7 +115,7 @@ func (g *Guard) Keep(ctx context.Context, adding ...relay.RowID) {
 // keep writes the marker before the record, so that a crash between the two stops nothing.
 func (g *Guard) keep(ctx context.Context, adding []relay.RowID) error {
 	record, err := g.Table.Describe(ctx, adding)
-	if err != nil || record == nil && !(g.MarkEmpty && g.excused.Load()) {
+	if err != nil || record == nil && (!g.MarkEmpty || !g.excused.Load()) {
 		return err
 	}
 	exists, marked, err := g.check(ctx, false) // A marker in a new table would hide the loss for good.

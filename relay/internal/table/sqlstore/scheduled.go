@@ -69,8 +69,8 @@ func (a *Admin) later() string {
 	return "(NOT (" + a.Due + ") AND " + a.untried() + " AND NOT " + a.ahead() + ")"
 }
 
-// WalkTimed visits the scheduled events that are due and the events that are dated ahead, without their payloads.
-func (a *Admin) WalkTimed(ctx context.Context, visit func(*relay.EventRow) error) error {
+// WalkOverdue visits the scheduled events that are due, and also the events that are dated ahead, without their payloads.
+func (a *Admin) WalkOverdue(ctx context.Context, visit func(*relay.EventRow) error) error {
 	scheduled := cmp.Or(a.Is.Scheduled, "FALSE")
 	if scheduled == "FALSE" && a.ahead() == "FALSE" {
 		return nil
