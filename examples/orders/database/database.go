@@ -140,13 +140,21 @@ func (s *Set) Close() {
 // In runs work in a transaction, which commits when work returns nil and rolls back otherwise. An error of the commit
 // itself says that the outcome is not known: repeat the whole under the same idempotency key.
 func (db *DB) In(ctx context.Context, work func(tx *sql.Tx) error) error {
-	tx, err := db.BeginTx(ctx, nil)
+	// A canceled COMMIT stops waiting for a synchronous standby, so ctx ends the transaction only until then.
+	txCtx, cancel := context.WithCancel(context.WithoutCancel(ctx))
+	defer cancel()
+	detach := context.AfterFunc(ctx, cancel)
+	defer detach()
+	tx, err := db.BeginTx(txCtx, nil)
 	if err != nil {
 		return fmt.Errorf("begin: %w", err)
 	}
 	defer tx.Rollback()
 	if err := work(tx); err != nil {
 		return err
+	}
+	if !detach() {
+		return ctx.Err()
 	}
 	if err := tx.Commit(); err != nil {
 		return fmt.Errorf("commit: %w", err)
