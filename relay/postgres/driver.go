@@ -114,7 +114,7 @@ func (s *tableDriver) Plan(ctx context.Context, t *table.Layout) (table.Plan, er
 func (s *tableDriver) newScanner(source pgscan.Source) *pgscan.Scanner {
 	l := s.layout
 	o := pgscan.Options{Claims: l.claim == relay.ClaimRows, Unordered: l.gapless, TrackDelays: !l.own, Schedules: l.is.Scheduled != "FALSE"}
-	o.Holds = &l.Lookahead.Holds
+	o.Rule, o.Holds = l.Rule, &l.Lookahead.Holds
 	o.Holds.EncodeKey, o.Holds.DecodeID = l.binary.key.encode, l.binary.eventID.decode
 	o.FindEarly = o.Schedules && !l.own && (l.statusIndex || l.hasTimeIndex())
 	if l.claim == relay.ClaimLanes {

@@ -71,7 +71,7 @@ type Plan struct {
 // Scanner finds the events that are due. Its methods are those of relay.LaneStore. Fetch is called only while the relay
 // has a lane, and with a limit of at least 1. Rescan makes the next Fetch start at the oldest pending row.
 //
-// Fetch sets NotBefore for every event that meets state.Conditions.Delayed. The store clears it unless the event is scheduled.
+// Fetch sets NotBefore for every unclaimed event that meets state.Conditions.Delayed. The store clears it unless the event is scheduled.
 type Scanner interface {
 	Fetch(context.Context, relay.Fetch) (relay.Fetched, error)
 	Own(context.Context, []relay.OwnLane) error

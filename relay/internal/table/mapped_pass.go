@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db/schedule"
 	"github.com/postrider/postrider/relay/internal/table/state"
 )
 
@@ -186,17 +187,19 @@ func (s *mapped) readListing(ctx context.Context, limit int, each func([][]byte)
 	return read(ctx, query, each)
 }
 
-// listing leaves out the scheduled rows that are not due. If there can be any, it also selects what listedTimes needs. It reports
+// listing leaves out the delayed rows that are not due. If any can be scheduled, it also selects what listedTimes needs. It reports
 // whether the query asks for several ranges of an index.
 func (s *mapped) listing(limit int) (query string, ranges bool) {
 	columns, where := s.rowID()+", "+s.tag(), s.listed()
-	if scheduled, c := s.schedules().Scheduled, &s.m.Columns; scheduled != "FALSE" {
+	if is, c := s.schedules(), &s.m.Columns; is.Scheduled != "FALSE" {
 		due := s.micros(c.NextRetryAt)
-		columns += fmt.Sprintf(", CASE WHEN %s THEN %s END, %s", scheduled, due, s.micros(c.CreatedAt))
+		columns += fmt.Sprintf(", CASE WHEN %s THEN %s END, %s", is.Scheduled, due, s.micros(c.CreatedAt))
 		if s.lookahead.Crowded || s.rule.Own && s.skipsDistantRows() { // Otherwise a distant row may be dated ahead, and must hold its key.
 			where, ranges = where+" AND "+s.withoutDistantRows(), true
 		}
-		where += fmt.Sprintf(" AND CASE WHEN %s > %s THEN NOT %s ELSE TRUE END", due, s.sql.Now(), scheduled)
+		// A short delay that is about to end is listed, because a later row of its key may be due at the same time.
+		where += fmt.Sprintf(" AND CASE WHEN %[1]s > %[2]s THEN NOT %[3]s AND NOT (%[1]s > %[2]s + %[4]d AND %[5]s) ELSE TRUE END",
+			due, s.sql.Now(), is.Scheduled, schedule.MinDelay.Microseconds(), is.Short)
 	}
 	return fmt.Sprintf("SELECT %s FROM %s t WHERE %s ORDER BY %s LIMIT %d", columns, s.Table, where, s.orderBy(), limit), ranges
 }

@@ -9,7 +9,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/table/state"
 )
 
-// schedules returns the conditions Due, Ahead and Scheduled, which are never NULL. Ahead includes rows without a key, since a key
+// schedules returns the conditions Due, Ahead, Short and Scheduled, which are never NULL. Ahead includes rows without a key, since a key
 // may be computed. A relay writes the retry time only together with a companion row.
 func (s *Store) schedules() state.Conditions {
 	c := &s.m.Columns
@@ -27,8 +27,8 @@ func (s *Store) schedules() state.Conditions {
 		}
 		return "((" + condition + ") IS TRUE)"
 	}
-	ahead, _, scheduled := state.Table{Columns: *c, Rule: s.rule, Backdated: s.backdated}.Schedules(sql, s.markedAs(), 0)
-	return state.Conditions{Due: sql.Due, Ahead: untracked(ahead), Scheduled: untracked(scheduled)}
+	ahead, short, scheduled := state.Table{Columns: *c, Rule: s.rule, Backdated: s.backdated}.Schedules(sql, s.markedAs(), 0)
+	return state.Conditions{Due: sql.Due, Ahead: untracked(ahead), Short: untracked(short), Scheduled: untracked(scheduled)}
 }
 
 // distantAfter is how far ahead a row's time must be to compare the bare column, which may be in a zone with daylight saving time.

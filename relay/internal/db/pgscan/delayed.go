@@ -50,11 +50,11 @@ func (c *selection) findFirstDue(planned time.Time, results ...[]Row) {
 }
 
 // mayOvertake reports whether a row's own times show that a waiting row has come due during this Fetch. That one keeps its place,
-// so this one is left to the next Fetch. A time well after the read comes from a wrong clock, and shows nothing.
+// so this one is left to the next Fetch. A time after the read comes from a wrong clock, and shows nothing.
 func (c *selection) mayOvertake(r *Row) bool {
 	if c.firstDue.IsZero() || r.Event == nil || r.Wait > 0 {
 		return false
 	}
 	at := schedule.Latest(r.Event.CreatedAt, r.Event.NotBefore)
-	return !at.Before(c.firstDue) && at.Before(c.now.Add(schedule.MinDelay))
+	return !at.Before(c.firstDue) && !at.After(c.ended)
 }

@@ -40,6 +40,7 @@ type Options struct {
 	TrackDelays bool           // The retry index does not find new rows with a time, so the Scanner remembers their times.
 	Schedules   bool           // The table can have rows of KindByDueTime.
 	FindEarly   bool           // An index serves the EarlyQuery, and the retry index does not find those rows.
+	Rule        schedule.Rule  // It says which rows are scheduled.
 	Holds       *keyhold.Holds // It has the keys that wait behind a row that is dated ahead. It may be nil if no row can be.
 	Lanes       *LaneSet       // It is the initial set, or nil in the claim modes without lanes.
 }
@@ -103,7 +104,7 @@ func (g *blockedKeys) update(list []relay.Blocked) {
 // Fetch returns the next events, as relay.Store.Fetch specifies. now is the caller's estimate of the database's clock.
 func (s *Scanner) Fetch(ctx context.Context, f relay.Fetch, now time.Time) (relay.Fetched, error) {
 	busy := ParseIDs(f.Busy)
-	given := f
+	given, began := f, time.Now()
 	f = s.opts.Holds.Begin(f)
 	t, first := s.plan(f, busy, now)
 	got, err := s.source.Read(ctx, first)
@@ -120,6 +121,7 @@ func (s *Scanner) Fetch(ctx context.Context, f relay.Fetch, now time.Time) (rela
 			return relay.Fetched{}, err
 		}
 	}
+	first.took = time.Since(began)
 	c := s.selectRows(t, f, busy, first, got, second, more)
 	c.holdAhead(s.opts.Holds)
 	if s.opts.Claims && len(c.picks) > 0 {
@@ -184,7 +186,7 @@ func (s *Scanner) plan(f relay.Fetch, busy []int64, now time.Time) (*tracker, Re
 		req.Below = &BelowQuery{UpTo: t.cursor, Limit: min(f.Limit, s.limits.lookup), Busy: busy, Blocked: allKeys(f.Blocked)}
 		req.Below.Last = s.startup != nil && len(s.startup.holders) == 0
 	} else {
-		req.Early = s.earlyQuery(f, busy, now)
+		req.Early = s.earlyQuery(f, busy)
 	}
 	return t, req
 }

@@ -34,9 +34,11 @@ func (s *Scanner) scheduledQuery(req *Request, busy []int64, now time.Time) *Sch
 // earlyMargin is how long after the new due time the change that sets it may commit. The sweep finds later ones.
 const earlyMargin = 5 * time.Second
 
-// earlyQuery looks for scheduled rows whose time an operator or a service has brought forward. It is nil while none wait.
-func (s *Scanner) earlyQuery(f relay.Fetch, busy []int64, now time.Time) *EarlyQuery {
-	if !s.opts.FindEarly || s.nextScheduled.Equal(never) && now.After(s.lastShort) {
+// earlyQuery looks for rows whose time an operator or a service has brought forward, and for those that the tracker had no room
+// for. It is nil while none can be waiting.
+func (s *Scanner) earlyQuery(f relay.Fetch, busy []int64) *EarlyQuery {
+	if !s.opts.FindEarly || s.nextScheduled.Equal(never) && !s.earlyRead.Before(s.lastShort) {
+		s.lastShort = time.Time{}
 		return nil
 	}
 	since := time.Unix(0, 0)
@@ -54,6 +56,9 @@ func (s *Scanner) pageMayHide(crowded bool) bool { return crowded && !s.opts.Tra
 func (s *Scanner) noteScheduled(req Request, got Response) (repeat bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
+	if !s.nextScheduled.IsZero() && !s.nextScheduled.Equal(never) { // An update can turn a scheduled row into one with a short delay.
+		s.lastShort = schedule.Latest(s.lastShort, got.Now.Add(s.opts.Rule.LongestShort()))
+	}
 	if req.Scheduled != nil {
 		if s.nextScheduled = got.NextScheduled; s.nextScheduled.IsZero() {
 			s.nextScheduled = never
@@ -131,6 +136,13 @@ func (c *selection) admitInOrder(r Row) bool {
 	return c.admit(r)
 }
 
+// admitBeforeReplay is admitInOrder for a row that precedes its key's replay. It says nothing about the other keys, whose replay
+// may be far behind it.
+func (c *selection) admitBeforeReplay(r Row) bool {
+	q := c.replayQueue // The copy has its own place.
+	return (r.Event == nil || q.OfKey(unscheduled(&r), c.before(&q, r.ID))) && c.admit(r)
+}
+
 // takeLongDue picks the scheduled rows that were due well before the rows of the forward read were created.
 func (c *selection) takeLongDue(forward []Row) {
 	if !c.queue.Unfinished() {
@@ -142,7 +154,7 @@ func (c *selection) takeLongDue(forward []Row) {
 			upcoming = append(upcoming, unscheduled(r))
 		}
 	}
-	c.queue.LongDue(upcoming, c.before(&c.queue, successor(c.cursor)))
+	c.queue.LongDue(c.rule, upcoming, c.before(&c.queue, successor(c.cursor)))
 }
 
 // takeLastScheduled picks the scheduled rows that follow every other row, once all of those are picked.

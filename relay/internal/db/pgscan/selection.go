@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db/schedule"
 )
 
 // selection is the rows that one Fetch returns, and the changes to the tracker that follow. These are applied only
@@ -17,7 +18,9 @@ type selection struct {
 	busy    []int64
 	heads   map[string]int64 // It maps each blocked key to its head.
 	tracker *tracker         // A selection only reads it.
+	rule    schedule.Rule
 	now     time.Time
+	ended   time.Time // No statement of this Fetch ran later.
 
 	picks []Row
 	used  int64          // It is the size of picks.
@@ -53,6 +56,7 @@ func (s *Scanner) selectRows(t *tracker, f relay.Fetch, busy []int64, first Requ
 	defer s.mu.Unlock()
 	c := &selection{
 		limit: f.Limit, bytes: f.MaxBytes, partial: first.Lanes != nil, busy: busy, heads: s.blocked.heads, tracker: t, now: got.Now,
+		rule: s.opts.Rule, ended: got.Now.Add(first.took),
 		taken: map[int64]bool{}, bound: math.MaxInt64, replayed: math.MinInt64, cursor: t.cursor, window: s.window, replayDone: first.Replay == nil,
 		more: first.Forward == nil && !f.HeadsOnly, queue: newScheduledQueue(got.Scheduled), replayQueue: newScheduledQueue(got.ScheduledReplay),
 	}
@@ -138,6 +142,10 @@ func (c *selection) contiguous(ready []Row, first Request, got Response) []Row {
 		if len(got.Below) == b.Limit {
 			unseen = unseen.union(Spans{{got.Below[b.Limit-1] + 1, math.MaxInt64 - 1}})
 		}
+	}
+	// A full page of early rows may be waiting for the replay, so it must not stop that.
+	if e := first.Early; e != nil && len(got.Early) == e.Limit && first.Replay == nil {
+		unseen = unseen.union(Spans{{got.Early[e.Limit-1] + 1, math.MaxInt64 - 1}})
 	}
 	if c.readyDone = first.headsOnly || len(unseen) == 0; c.readyDone {
 		return ready
@@ -249,7 +257,7 @@ func (c *selection) takeReady(ready []Row) (held []Row) {
 			held = append(held, r)
 			continue
 		}
-		if replaying && !c.admit(r) || !replaying && !c.admitInOrder(r) {
+		if replaying && !c.admitBeforeReplay(r) || !replaying && !c.admitInOrder(r) {
 			c.keepReady(ready[i:])
 			break
 		}

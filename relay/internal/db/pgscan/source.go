@@ -75,7 +75,8 @@ type Request struct {
 	LocksAfter  bool
 
 	unordered, headsOnly bool
-	planned              time.Time // Lookup has the delayed rows that were due by then.
+	planned              time.Time     // Lookup has the delayed rows that were due by then.
+	took                 time.Duration // It covers both requests of the Fetch.
 }
 
 // DueQuery asks for a page of rows whose next_retry_at has passed, oldest first.

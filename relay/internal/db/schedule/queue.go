@@ -51,14 +51,23 @@ func NewQueue[ID cmp.Ordered](rows []Row[ID], full bool) *Queue[ID] {
 // Unfinished reports whether rows are left in the page or beyond it.
 func (q *Queue[ID]) Unfinished() bool { return q.left > 0 || q.full }
 
-// Before offers the rows that precede the next unscheduled row, and reports whether that row may follow in this batch.
-func (q *Queue[ID]) Before(next Row[ID], take func(int) bool) bool {
-	if next.Key != nil {
-		for _, i := range q.byKey[*next.Key] {
-			if r := &q.rows[i]; Precedes(r.At, r.ID < next.ID, next.At) && !q.offer(i, take) {
-				return false
-			}
+// OfKey offers the page's rows that precede the next unscheduled row of their key.
+func (q *Queue[ID]) OfKey(next Row[ID], take func(int) bool) bool {
+	if next.Key == nil {
+		return true
+	}
+	for _, i := range q.byKey[*next.Key] {
+		if r := &q.rows[i]; Precedes(r.At, r.ID < next.ID, next.At) && !q.offer(i, take) {
+			return false
 		}
+	}
+	return true
+}
+
+// Before offers the rows that precede the next unscheduled row of the table, and reports whether that row may follow in this batch.
+func (q *Queue[ID]) Before(next Row[ID], take func(int) bool) bool {
+	if !q.OfKey(next, take) {
+		return false
 	}
 	if !q.full || len(q.rows) > 0 && !Precedes(q.rows[len(q.rows)-1].At, true, next.At) {
 		return true
@@ -70,13 +79,13 @@ func (q *Queue[ID]) Before(next Row[ID], take func(int) bool) bool {
 
 // LongDue offers the rows that the scan has left far behind, so that they do not wait for the end of a backlog. upcoming are the
 // unscheduled rows that it has just read. All of them must agree, because any one may have a wrong time.
-func (q *Queue[ID]) LongDue(upcoming []Row[ID], take func(int) bool) bool {
+func (q *Queue[ID]) LongDue(rule Rule, upcoming []Row[ID], take func(int) bool) bool {
 	if len(upcoming) == 0 {
 		return true
 	}
 	var oldest time.Time
 	for _, r := range upcoming {
-		if at := r.At.Add(-DefaultMargin); !r.At.IsZero() && (oldest.IsZero() || at.Before(oldest)) {
+		if at := r.At.Add(-rule.LongestShort()); !r.At.IsZero() && (oldest.IsZero() || at.Before(oldest)) {
 			oldest = at
 		}
 	}

@@ -38,16 +38,24 @@ type Rule struct {
 	Margin time.Duration
 }
 
+// LongestShort returns the margin that applies, on a table that has schedules.
+func (r Rule) LongestShort() time.Duration {
+	if r.Own {
+		return MinDelay
+	}
+	return max(cmp.Or(r.Margin, DefaultMargin), MinDelay)
+}
+
 // decide is the rule, for Go and SQL alike. within and beyond compare the delay with a bound, and neither holds if the delay
 // is unknown.
 func decide[T any](r Rule, yes, no T, within, beyond func(time.Duration) T) (ordinary, scheduled T) {
 	switch {
 	case r.Own:
-		return no, beyond(MinDelay)
+		return no, beyond(r.LongestShort())
 	case r.Margin < 0:
 		return yes, no
 	}
-	return within(MinDelay), beyond(max(cmp.Or(r.Margin, DefaultMargin), MinDelay))
+	return within(MinDelay), beyond(r.LongestShort())
 }
 
 // Kind classifies a row that has been read. A zero time stands for NULL.

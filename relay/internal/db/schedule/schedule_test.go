@@ -43,7 +43,7 @@ func drain(t *testing.T, timed, others []Row[int], timedPage, page int) map[stri
 		}
 		take := func(i int) bool { return send(timed[i]) }
 		q := NewQueue(timed[:min(timedPage, len(timed))], len(timed) >= timedPage)
-		for q.LongDue(upcoming, take); len(upcoming) > 0 && q.Before(upcoming[0], take); upcoming, others = upcoming[1:], others[1:] {
+		for q.LongDue(Rule{}, upcoming, take); len(upcoming) > 0 && q.Before(upcoming[0], take); upcoming, others = upcoming[1:], others[1:] {
 			send(upcoming[0])
 		}
 		if len(others) == 0 {
@@ -103,8 +103,8 @@ func TestQueue_DoesNotLeaveARowToTheEndOfABacklog(t *testing.T) {
 	t.Parallel()
 	due := time.Unix(1_000, 0)
 	q, take := NewQueue([]Row[int]{{Key: new("k"), ID: 1, At: due}}, false), func(int) bool { return true }
-	q.LongDue([]Row[int]{{ID: 2, At: due.Add(time.Hour)}, {ID: 3, At: due}}, take)
+	q.LongDue(Rule{}, []Row[int]{{ID: 2, At: due.Add(time.Hour)}, {ID: 3, At: due}}, take)
 	require.True(t, q.Unfinished(), "one row's time may be wrong")
-	q.LongDue([]Row[int]{{ID: 4, At: due.Add(time.Hour)}}, take)
+	q.LongDue(Rule{}, []Row[int]{{ID: 4, At: due.Add(time.Hour)}}, take)
 	require.False(t, q.Unfinished())
 }

@@ -78,7 +78,7 @@ func (c *rowReader) readTimes(r *row) (err error) {
 		r.wait = due.Sub(now)
 	case c.timing == timingAhead: // The time is out of the database's range, or in the hour that repeats when clocks go back.
 		r.wait = time.Hour
-	case c.timing != 0:
+	case r.scheduled, c.timing == timingDelayed && !c.table.Layout.ClaimsRows:
 		e.NotBefore = cmp.Or(due, time.Unix(0, 0)) // The zero time would mean that it has none.
 	}
 	return err

@@ -54,6 +54,7 @@ type Scanner struct {
 type read struct {
 	*Table
 	fetch      relay.Fetch
+	rule       schedule.Rule
 	began      time.Time
 	page       int      // the LIMIT of each part
 	timedPage  int      // the LIMIT of the part for scheduled rows
@@ -125,7 +126,7 @@ func (s *Scanner) limits() Limits { return cmp.Or(s.Limits, DefaultLimits) }
 
 func (s *Scanner) begin(t *Table, f relay.Fetch) (*read, error) {
 	f = t.Layout.Lookahead.Begin(f)
-	r := &read{Table: t, fetch: f, began: s.now(), page: s.sizer.page(f), remembered: t.Layout.Retries.Snapshot(), horizon: math.MaxUint64}
+	r := &read{Table: t, fetch: f, rule: t.Layout.Rule, began: s.now(), page: s.sizer.page(f), remembered: t.Layout.Retries.Snapshot(), horizon: math.MaxUint64}
 	r.timedPage = s.sizer.page(relay.Fetch{Limit: max(f.Limit, schedule.MinPage), MaxBytes: f.MaxBytes})
 	r.busy = make([]uint64, 0, len(f.Busy)+len(r.remembered))
 	for _, id := range f.Busy {

@@ -46,7 +46,7 @@ func (r *read) merge(timed, others []row) {
 		r.rows = append(r.rows, timed[i])
 		return true
 	}
-	queue.LongDue(upcoming, take)
+	queue.LongDue(r.rule, upcoming, take)
 	for i, next := range upcoming {
 		if !queue.Before(next, take) {
 			return

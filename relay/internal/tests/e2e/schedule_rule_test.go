@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
 // backlogRows are in table order. Their times are seconds after a start that lies in the past, and updated_at is NULL where it can be.
@@ -129,6 +130,54 @@ func TestSchedule_ShortDelayCanBeExtended(t *testing.T) {
 		u.drain()
 		u.requireOrder(map[string][]string{"other": {"kept"}})
 	})
+}
+
+func TestSchedule_OlderScheduledEventPrecedesOneDatedAhead(t *testing.T) {
+	eachUserTable(t, eachReader[:1], func(t *testing.T, u userTable) {
+		if u.logOnly() {
+			t.Skip("the log shows that the first event has only a short delay")
+		}
+		relay, now := u.startRelay(), time.Now()
+		u.write("reminder", "k", now.Add(-time.Hour), now.Add(2*time.Second))
+		u.write("e1", "k", now.Add(4*time.Second), now.Add(4*time.Second))
+		u.writeNow("e2", "k")
+		u.awaitPublished("k", "e2")
+		require.Zero(t, relay.stop())
+		u.requireOrder(map[string][]string{"k": {"reminder", "e1", "e2"}})
+	})
+}
+
+// PostgreSQL's scan remembers the rows with a short delay that it has passed. These are the two ways in which it can lack one.
+func TestSchedule_ShortDelayKeepsItsPlaceBelowTheCursor(t *testing.T) {
+	t.Parallel()
+	const insert = "INSERT INTO outbox_events (event_id, aggregate_id, payload, next_retry_at) "
+	for name, delay := range map[string]func(u userTable){
+		"brought forward": func(u userTable) {
+			u.exec(insert + "VALUES ('delayed', 'k', '{}', now() + interval '1 hour')")
+			u.write("last scheduled", "other", time.Now().Add(-time.Hour), time.Now().Add(3*time.Second))
+			u.writeNow("passed", "probe")
+			u.awaitPublished("probe", "passed")
+			u.exec("UPDATE outbox_events SET updated_at = now(), next_retry_at = now() + interval '5 s' WHERE event_id = 'delayed'")
+		},
+		"too many": func(u userTable) {
+			tier.Full(u.t)
+			u.exec(insert + "SELECT n, n, '{}', now() + interval '20 s' FROM generate_series(1, 110000) n; " +
+				insert + "VALUES ('delayed', 'k', '{}', now() + interval '20 s')")
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			u := userTable{logOps{newRig(t, onPostgres)}, "indexed by time"}
+			u.create()
+			relay := u.startRelay()
+			delay(u)
+			u.exec("SELECT pg_sleep_until(next_retry_at) FROM outbox_events WHERE event_id = 'delayed'")
+			u.writeNow("later", "k")
+			u.awaitCount("status <> 'SENT'", 0)
+			require.Zero(t, relay.stop())
+			require.Equal(t, []string{"delayed", "later"}, u.published()["k"])
+		})
+	}
 }
 
 func TestSchedule_ClockSkewIsSeenAmongManyScheduledEvents(t *testing.T) {
