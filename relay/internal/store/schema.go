@@ -59,15 +59,24 @@ func basicPreset(preset string) bool {
 }
 
 // inspect completes the plan with what only the live table shows.
-func (p SchemaPlan) inspect(ctx context.Context) (SchemaPlan, error) {
+func (p SchemaPlan) inspect(ctx context.Context, db *sql.DB, d outbox.Dialect) (SchemaPlan, error) {
 	if !p.mayBeBasic {
 		return p, nil
 	}
 	basic, err := table.IsBasic(ctx, drivers.Connect, *p.companion)
 	if err == nil {
-		p.companionOnly = !basic
+		p.companionOnly = !basic || p.takesStandardName(ctx, db, d)
 	}
 	return p, ignoreSetup(err)
+}
+
+// takesStandardName reports whether the mapped table has the name of the standard one without being it, as the PostgreSQL article's
+// table does. The standard tables cannot be created then.
+func (p SchemaPlan) takesStandardName(ctx context.Context, db *sql.DB, d outbox.Dialect) bool {
+	parts, _ := outbox.SplitTable(p.companion.Table.Name) // The configuration check reports an error.
+	state, err := p.Layout.Status(ctx, db, d, schema.Outbox)
+	isItsColumn := func(missing string) bool { return strings.Contains("."+missing, "."+parts[len(parts)-1]+".") }
+	return err == nil && state.Installed == 0 && slices.ContainsFunc(state.Missing, isItsColumn)
 }
 
 // ignoreSetup drops the error of a table that is missing, unreadable or unlike its mapping, since the standard tables
@@ -102,7 +111,7 @@ func (p SchemaPlan) printCompanion(d outbox.Dialect) string {
 
 // Apply creates what is missing, and returns its names.
 func (p SchemaPlan) Apply(ctx context.Context, db *sql.DB, d outbox.Dialect, only ...schema.Part) (applied []string, err error) {
-	if p, err = p.inspect(ctx); err != nil {
+	if p, err = p.inspect(ctx, db, d); err != nil {
 		return nil, err
 	}
 	if p.companionOnly {
@@ -126,7 +135,7 @@ func (p SchemaPlan) Apply(ctx context.Context, db *sql.DB, d outbox.Dialect, onl
 
 // Status reports what is missing.
 func (p SchemaPlan) Status(ctx context.Context, db *sql.DB, d outbox.Dialect, only ...schema.Part) (state schema.State, err error) {
-	if p, err = p.inspect(ctx); err != nil {
+	if p, err = p.inspect(ctx, db, d); err != nil {
 		return state, err
 	}
 	if p.companionOnly {

@@ -219,3 +219,13 @@ func TestTakeover_EventThatComesDueAsTheSnapshotBeginsKeepsItsTime(t *testing.T)
 		require.Equal(t, []string{"plain" + key, "scheduled" + key}, ids)
 	}
 }
+
+func TestTakeover_SchemaCommandsAcceptTheArticlesTable(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, onPostgres)
+	r.articleTable()
+	logOps{r}.refuses("is not Postrider's", "schema", "apply", "--set=outbox.preset=postrider")
+	r.ok("schema", "apply")
+	r.ok("schema", "status")
+	require.Equal(t, []string{"outbox_audit", "outbox_events"}, r.column("SELECT tablename FROM pg_tables WHERE schemaname = 'public' ORDER BY 1"))
+}
