@@ -125,7 +125,8 @@ func (p *poller) logAhead(now time.Time) {
 		p.aheadLogged = now
 		p.log.Warn("an event is dated in the future without being scheduled; later events of its key wait until it is due",
 			"event_id", ahead.EventID, "row", ahead.Row, "due_in", ahead.Wait.Round(time.Second).String(), "blocked_keys", ahead.Keys,
-			"hint", "check the writer's clock and time zone, and outbox.time_zone; to send the event now, run postrider events retry EVENT_ID")
+			"hint", "check the writer's clock and time zone, outbox.time_zone and outbox.schedule_margin; "+
+				"to list such events: postrider events list --status AHEAD")
 	}
 }
 

@@ -29,7 +29,7 @@ func (a *app) watchIDOrder(ctx context.Context, queue store.Queue) (stop func())
 			return
 		}
 		rows, _ := queue.SQL().Newest(ctx, relay.Filter{Limit: idOrderSample}) // The poller reports database errors.
-		if problem := ops.IDBlocks(rows); problem != "" {
+		if problem := ops.IDBlocks(queue.SQL(), rows); problem != "" {
 			a.log.Warn("outbox table warning", "warning", problem+"; "+ops.FixIDBlocks)
 		}
 	})

@@ -23,7 +23,7 @@ func eventsRetryCommand(c *cli) *cobra.Command {
 		Short: "Retry FAILED and DEAD events now",
 		Long: "Retry FAILED and DEAD events now and reset their retry count. This includes SENDING events\n" +
 			"whose claim is older than relay.claim_timeout. A scheduled event is sent now if you select it by id\n" +
-			"or with --status SCHEDULED. Events in other states are skipped.\n" +
+			"or with --status SCHEDULED, and one that is dated ahead with --status AHEAD. Events in other states are skipped.\n" +
 			"A running relay then sends them; postrider events show tells how that went.",
 		Example: "  postrider events retry 0198c0de-0000-7000-8000-000000000001\n  postrider events retry --status FAILED,DEAD --error 'topic ordres:' --to-topic orders",
 	})

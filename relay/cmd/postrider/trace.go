@@ -114,6 +114,8 @@ func (c *cli) drawTrace(t *table, trace *verify.Trace) {
 		switch {
 		case row.Discarded:
 			t.row("status", row.Status+" (discarded)")
+		case row.Ahead:
+			t.row("status", row.Status+" (dated ahead)")
 		case row.Scheduled:
 			t.row("status", row.Status+" (scheduled)")
 		default:

@@ -155,7 +155,9 @@ func (s *Server) describeRow(ctx context.Context, b *Backend, t *eventTrace, row
 	self, state := relay.Filter{EventIDs: []string{row.ID}}, row.State
 	if row.Discarded {
 		state = relay.StateDiscarded
-	} else if t.Row.Scheduled || row.BlocksKey { // The same repairs apply to both.
+	} else if row.BlocksKey {
+		state = sqlstore.StateAhead
+	} else if t.Row.Scheduled {
 		state = relay.StateScheduled
 	} else if state == relay.StateSending {
 		expired, err := b.Store.List(ctx, relay.Filter{EventIDs: self.EventIDs, States: []relay.State{relay.StateAbandoned}})

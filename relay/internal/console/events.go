@@ -10,6 +10,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 const (
@@ -122,6 +123,8 @@ func (s *Server) describeEventList(r *http.Request, list eventList) eventsView {
 	for _, e := range v.Events {
 		if shown = append(shown, relay.State(e.State)); e.Scheduled {
 			shown = append(shown, relay.StateScheduled)
+		} else if e.Ahead {
+			shown = append(shown, sqlstore.StateAhead)
 		}
 	}
 	v.Bulk, v.Tabs = s.repairLinks(relay.Filter{}, shown...), s.stateTabs()
@@ -150,12 +153,12 @@ func (s *Server) repairLinks(f relay.Filter, states ...relay.State) (links []rep
 			links = append(links, repairLink{verb, s.url("/actions/"+verb) + "?" + ops.FilterValues(f).Encode()})
 		}
 	}
-	retriable := []relay.State{relay.StateFailed, relay.StateDead, relay.StateAbandoned, relay.StateScheduled}
+	retriable := []relay.State{relay.StateFailed, relay.StateDead, relay.StateAbandoned, relay.StateScheduled, sqlstore.StateAhead}
 	if len(f.EventIDs) > 0 {
 		retriable = append(retriable, relay.StateDiscarded)
 	}
 	offer("retry", retriable...)
-	offer("discard", relay.StateDead, relay.StateAbandoned, relay.StateScheduled)
+	offer("discard", relay.StateDead, relay.StateAbandoned, relay.StateScheduled, sqlstore.StateAhead)
 	if store.History.RuledOut(s.Config) == nil {
 		offer("replay", relay.StateSent)
 	}

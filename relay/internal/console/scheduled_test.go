@@ -16,3 +16,14 @@ func TestScheduledEventsAreShownAndRepaired(t *testing.T) {
 		t.Errorf("rows are %s", got)
 	}
 }
+
+func TestKeyBehindAnEventDatedAheadIsShownAsBlocked(t *testing.T) {
+	f := newFixture(t, func(o *Options) { o.Config.Outbox.Preset = "none" })
+	const future = "2999-01-01T00:00:00.000Z"
+	f.insert("reminder", columns{"aggregate_id": "other", "next_retry_at": future})
+	f.insert("from-the-future", columns{"aggregate_id": "k", "created_at": future, "next_retry_at": future})
+	f.insert("follower", columns{"aggregate_id": "k"})
+	f.get("/failures").want(200, `data-status="ahead"`, "/actions/retry?id=from-the-future").without("reminder")
+	f.get("/event?id=from-the-future").want(200, "clock and time zone", "follower", "/actions/retry?id=from-the-future")
+	f.get("/events?status=AHEAD").want(200, "/actions/retry?status=AHEAD").without("reminder")
+}

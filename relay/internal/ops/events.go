@@ -35,6 +35,7 @@ type Event struct {
 	State          string  `json:"state"`
 	Discarded      bool    `json:"discarded"`
 	Scheduled      bool    `json:"scheduled"`
+	Ahead          bool    `json:"ahead,omitempty"`
 	// In log-only mode, ID is one of these two.
 	OutboxID string `json:"outbox_id,omitempty"`
 	ParkedID string `json:"parked_id,omitempty"`
@@ -46,7 +47,7 @@ func EventOf(r *relay.EventRow) Event {
 		ID: string(r.Row), EventID: r.ID, AggregateType: r.AggregateType, AggregateID: r.AggregateID, EventType: r.Type,
 		Topic: NullString(r.Topic), MessageKey: r.Key, Status: r.Status, RetryCount: r.RetryCount, LastError: NullString(r.LastError),
 		NextRetryAt: NullTime(r.NextRetryAt), CreatedAt: NullTime(r.CreatedAt), UpdatedAt: NullTime(r.UpdatedAt), SentAt: NullTime(r.SentAt),
-		State: string(r.State), Discarded: r.Discarded, Scheduled: Scheduled(r),
+		State: string(r.State), Discarded: r.Discarded, Scheduled: Scheduled(r), Ahead: r.BlocksKey,
 		OutboxID: string(r.OutboxRow), ParkedID: string(r.ParkedRow),
 	}
 	if r.Receipt != nil {

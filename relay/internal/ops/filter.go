@@ -9,15 +9,16 @@ import (
 	"unicode/utf8"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 )
 
 // FilterStates are the states that a filter can select.
 var FilterStates = []relay.State{relay.StateNew, relay.StateScheduled, relay.StateSending, relay.StateSent, relay.StateFailed, relay.StateDead,
-	relay.StateDiscarded, relay.StateAbandoned, relay.StateUnknown}
+	relay.StateDiscarded, sqlstore.StateAhead, relay.StateAbandoned, relay.StateUnknown}
 
 // FilterStateNames lists FilterStates for help and error messages.
-const FilterStateNames = "NEW, SENDING, SENT, FAILED, DEAD, DISCARDED, SCHEDULED (new, due later), ABANDONED (expired claim) or UNKNOWN"
+const FilterStateNames = "NEW, SENDING, SENT, FAILED, DEAD, DISCARDED, SCHEDULED (new, due later), AHEAD (new, dated in the future), ABANDONED (expired claim) or UNKNOWN"
 
 var filterParameters = []string{"id", "status", "type", "aggregate_type", "key", "topic", "since", "error", "limit"}
 

@@ -1,15 +1,18 @@
 package ops
 
 import (
+	"time"
+
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/db/schedule"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 // FixIDBlocks is the remedy for what IDBlocks reports.
 const FixIDBlocks = "if the database assigns the ids, slow transactions or clocks explain this, so set outbox.order_by to the id column; " +
-	"if the application does, set it to the creation time or a sequence number"
+	"if the application does, set it to the creation time or a sequence number; either needs a companion table"
 
 // OrdersByIDAlone reports whether a table of the user's is polled in id order without the configuration saying so.
 func OrdersByIDAlone(cfg *config.Config, a *sqlstore.Admin) bool {
@@ -17,10 +20,13 @@ func OrdersByIDAlone(cfg *config.Config, a *sqlstore.Admin) bool {
 }
 
 // IDBlocks is mapping.IDBlocks for rows with integer ids.
-func IDBlocks(rows []relay.EventRow) string {
+func IDBlocks(table *sqlstore.Admin, rows []relay.EventRow) string {
 	var sample []mapping.IDSample
 	for i := range rows {
 		sample = mapping.AppendIDSample(sample, &rows[i].Event)
 	}
-	return mapping.IDBlocks(sample)
+	if table.Mapped == nil && !table.ReusesIDs { // The database can assign the ids, so a slow transaction is the likelier cause.
+		return mapping.IDBlocks(sample, schedule.DefaultMargin)
+	}
+	return mapping.IDBlocks(sample, time.Second)
 }

@@ -50,7 +50,8 @@ func WhyWaiting(ctx context.Context, cfg *config.Config, store store.Outbox, row
 		return &Waiting{Reason: "blocked", BlockedBy: new(EventOf(older)),
 			Message: fmt.Sprintf("blocked by the older event %s of its key, which is %s", older.ID, older.State)}, nil
 	case row.BlocksKey:
-		const why = ", and blocks its key because it is not scheduled; check its writer's clock and time zone, or send it now: postrider events retry EVENT_ID"
+		const why = ", and blocks its key because it is not scheduled; check its writer's clock and time zone and outbox.schedule_margin, " +
+			"or send it now: postrider events retry EVENT_ID"
 		return &Waiting{Reason: "not_due", Message: "not due until " + row.NextRetryAt.Format(time.RFC3339) + advice.Invocation{EventID: row.ID}.Complete(why)}, nil
 	}
 	if sqlstore.NotDue(row) {

@@ -119,7 +119,8 @@ func (l *logOnly) overlaid(ctx context.Context, size int, sent *sentCopies,
 func selects(f relay.Filter, row *relay.EventRow) bool {
 	scheduled := row.State == relay.StateNew && sqlstore.NotDue(row) && !row.BlocksKey
 	return (f.Topic == "" || f.Topic == row.Topic) &&
-		(len(f.States) == 0 || slices.Contains(f.States, stateOf(row)) || scheduled && slices.Contains(f.States, relay.StateScheduled))
+		(len(f.States) == 0 || slices.Contains(f.States, stateOf(row)) || scheduled && slices.Contains(f.States, relay.StateScheduled) ||
+			row.BlocksKey && slices.Contains(f.States, sqlstore.StateAhead))
 }
 
 // withoutRows returns those of the parked rows whose events are not in the outbox table, or not under the topic,

@@ -9,8 +9,10 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
+	"github.com/postrider/postrider/relay/internal/db/schedule"
 	"github.com/postrider/postrider/relay/internal/drivers"
 	"github.com/postrider/postrider/relay/internal/table"
+	"github.com/postrider/postrider/relay/internal/table/mapping"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
@@ -54,9 +56,11 @@ func WalkSnapshot(ctx context.Context, cfg *config.Config, visit func(*relay.Eve
 	defer func() { _ = log.Close() }()
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	enough := errors.New("scan limit reached")
+	enough, rule := errors.New("scan limit reached"), mapping.ScheduleRule(cfg.Table())
 	err = log.(cdc.Previewer).PreviewSnapshot(ctx, func(e *relay.Event) error {
-		if visit(new(parked.RowOf(e))) {
+		row := parked.RowOf(e)
+		row.BlocksKey = !e.NotBefore.IsZero() && rule.Kind(e.NotBefore, e.CreatedAt) == schedule.Ordinary
+		if visit(&row) {
 			return nil
 		}
 		cancel() // or the driver would read the rest of the result

@@ -1,6 +1,8 @@
 package store
 
 import (
+	"time"
+
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
 )
@@ -21,7 +23,7 @@ func (r *LogReader) snapshotOrderCheck() func([]*relay.Event) {
 		for _, e := range events {
 			sample = mapping.AppendIDSample(sample, e)
 		}
-		if problem := mapping.IDBlocks(sample); problem != "" {
+		if problem := mapping.IDBlocks(sample, time.Second); problem != "" {
 			done = true
 			r.logger.Warn("the snapshot may be out of order", "warning", problem, "fix", "set outbox.order_by to the creation time or a sequence number before a snapshot")
 		}

@@ -73,7 +73,7 @@ func (d *doctor) backlog(ctx context.Context) error {
 	if index := d.store.SQL().ScheduleIndex; index != "" && n.Scheduled.Value >= sampleRows {
 		d.Note("table.index", fmt.Sprintf("%s scheduled events can slow down polling; if they do, run this and restart the relays: %s", count(n.Scheduled), index))
 	}
-	if n.BlockedKeys.Value > 0 {
+	if n.BlockedKeys.Value > 0 || !n.New.Exact {
 		if err := d.datedAhead(ctx); err != nil {
 			return err
 		}
@@ -127,8 +127,8 @@ func (d *doctor) datedAhead(ctx context.Context) error {
 	}
 	e := &rows[0]
 	d.Add("events.dated-ahead", fmt.Sprintf("%d of the sampled events, such as %.100q, due at %s", len(rows), e.ID, e.NextRetryAt.Format(time.RFC3339)),
-		"correct the writer's clock or time zone, or outbox.time_zone; each key goes on by itself when its event is due\n"+
-			advice.Invocation{EventID: e.ID}.Complete("to send an event now: postrider events retry EVENT_ID"))
+		"correct the writer's clock or time zone, or outbox.time_zone; if the events are meant to be scheduled, check outbox.schedule_margin\n"+
+			"each key goes on by itself when its event is due; to send them now: postrider events retry --status AHEAD")
 	return nil
 }
 

@@ -163,6 +163,9 @@ func (p *previewer) outcome(row *relay.EventRow, failure *relay.Failure) (_ Outc
 	case row.NextRetryAt.After(p.now):
 		if row.State == relay.StateFailed { // a scheduled event does not block its key
 			p.block(row, Wait, "failed")
+		} else if row.BlocksKey {
+			p.block(row, Wait, "future")
+			return Wait, "dated ahead; blocks its key until " + row.NextRetryAt.UTC().Format(time.RFC3339)
 		}
 		return Wait, "due at " + row.NextRetryAt.UTC().Format(time.RFC3339)
 	}

@@ -45,6 +45,6 @@ func (m *matcher) checkOrder(k *keyHistory, e *entry) {
 func (m *matcher) noteOvertaken() {
 	if m.overtaken > 0 {
 		m.Notes = append(m.Notes, fmt.Sprintf("events with a short delay that were published after a later event of their key: %d; "+
-			"that is expected if services schedule events; if they never do, set outbox.schedule_margin: never, and verify again to list them", m.overtaken))
+			"that is expected if services schedule events; if they never do, set outbox.schedule_margin: never, and verify again to see where", m.overtaken))
 	}
 }

@@ -174,7 +174,7 @@ func (in *inference) checkIDOrder(ctx context.Context, cfg *config.Loaded, m *ma
 		}
 		sample = append(sample, mapping.IDSample{ID: number(row[0]), Key: row[1], Created: at})
 	}
-	if problem := mapping.IDBlocks(sample); problem != "" {
+	if problem := mapping.IDBlocks(sample, time.Second); problem != "" {
 		in.ask(problem, "to publish in the order of the creation time, add "+setFlag("outbox.order_by", created.name),
 			"if the ids do give the order, add "+setFlag("outbox.order_by", id.name))
 	}

@@ -47,7 +47,7 @@ func (in *inference) header() string {
 
 // marginOffer stays a comment, because no sample can show that an application never schedules events.
 const marginOffer = "  # schedule_margin: never                 " +
-	"# Uncomment if no event is ever scheduled, so that rows keep their order whatever the writers' clocks say.\n"
+	"# Uncomment if no event is ever scheduled, so that no due time changes a row's place.\n"
 
 // body sorts the settings and writes them as YAML.
 func (in *inference) body() string {

@@ -29,10 +29,10 @@ func AppendIDSample(sample []IDSample, e *relay.Event) []IDSample {
 // IDBlocks says why ids seem to be allocated in blocks, as Hibernate does with several instances, or returns "". Such ids do
 // not give the order of a key's events.
 //
-// Ids from one counter can disagree with the times too, when a transaction has waited for a lock. But they do so only by a
-// moment, and the ids in between are taken.
-func IDBlocks(rows []IDSample) string {
-	const smallestBlock, longestWait = 10, time.Second
+// Ids from one counter can disagree with the times too, when a transaction has waited for a lock. But they do so by no more
+// than longestWait, and the ids in between are taken.
+func IDBlocks(rows []IDSample, longestWait time.Duration) string {
+	const smallestBlock = 10
 	rows = slices.SortedFunc(slices.Values(rows), func(a, b IDSample) int { return cmp.Compare(a.ID, b.ID) })
 	latest := map[string]int{} // by key, the row with the latest time so far
 	var example string

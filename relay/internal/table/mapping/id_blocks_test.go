@@ -22,10 +22,11 @@ func TestIDBlocks_TellsBlocksFromLockWaits(t *testing.T) {
 		}
 		return rows
 	}
-	require.Contains(t, IDBlocks(written(time.Millisecond, 1, 51, 2, 52, 3, 53)), "row 51 was created before row 3")
-	require.NotEmpty(t, IDBlocks(amongOthers(written(time.Minute, 1, 51, 2, 52, 3, 53))), "blocks that are used up")
-	require.Empty(t, IDBlocks(amongOthers(written(time.Millisecond, 1, 51, 2, 52, 3, 53))), "a busy table, with transactions that wait")
-	require.Empty(t, IDBlocks(written(time.Millisecond, 13, 16, 1, 4, 7, 10)), "a counter with a step of 3")
-	require.Empty(t, IDBlocks(written(time.Minute, 3, 2, 1)), "backdated events")
-	require.Empty(t, IDBlocks(written(time.Minute, 1, 51, 101)), "one instance that restarts")
+	require.Contains(t, IDBlocks(written(time.Millisecond, 1, 51, 2, 52, 3, 53), time.Second), "row 51 was created before row 3")
+	require.NotEmpty(t, IDBlocks(amongOthers(written(time.Minute, 1, 51, 2, 52, 3, 53)), time.Second), "blocks that are used up")
+	require.Empty(t, IDBlocks(amongOthers(written(time.Millisecond, 1, 51, 2, 52, 3, 53)), time.Second), "a busy table, with transactions that wait")
+	require.Empty(t, IDBlocks(written(time.Millisecond, 13, 16, 1, 4, 7, 10), time.Second), "a counter with a step of 3")
+	require.Empty(t, IDBlocks(amongOthers(written(2*time.Second, 1, 51, 2, 52, 3, 53)), time.Minute), "slow transactions")
+	require.Empty(t, IDBlocks(written(time.Minute, 3, 2, 1), time.Second), "backdated events")
+	require.Empty(t, IDBlocks(written(time.Minute, 1, 51, 101), time.Second), "one instance that restarts")
 }

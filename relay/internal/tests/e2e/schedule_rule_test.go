@@ -79,7 +79,8 @@ func TestSchedule_EventDatedAheadBlocksItsKeyVisibly(t *testing.T) {
 		require.NoError(t, json.Unmarshal([]byte(u.ok("status", "-o", "json", "--set=http.listen=off")), &status))
 		require.Equal(t, []int64{4, 1, 2}, []int64{status.Outbox.New.Value, status.Outbox.Scheduled.Value, status.Outbox.BlockedKeys.Value})
 		u.requireStates("reminder=NEW", "--status=SCHEDULED")
-		require.Regexp(t, `e1 .*dated ahead`, u.ok("events", "list", "--status=NEW"))
+		u.requireStates("e1=NEW mistake=NEW", "--status=AHEAD")
+		require.Contains(t, u.ok("run", "--dry-run"), "behind future event e1")
 		require.Contains(t, u.ok("trace", "e2"), "blocked by the older event e1")
 		_, findings, _ := u.diagnose()
 		require.Contains(t, findings, "events.dated-ahead")
@@ -87,7 +88,7 @@ func TestSchedule_EventDatedAheadBlocksItsKeyVisibly(t *testing.T) {
 
 		relay = u.startRelay()
 		u.ok("events", "discard", "mistake", "--reason=test", "--yes")
-		u.ok("events", "retry", "e1")
+		require.Contains(t, u.ok("events", "retry", "--status=AHEAD", "--yes"), "1 retried")
 		u.awaitPublished("k", "e2")
 		u.awaitPublished("discarded", "after the mistake")
 		relay.awaitMetric(`outbox_blocked_keys\S* 0`)
