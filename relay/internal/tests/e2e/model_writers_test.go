@@ -76,9 +76,11 @@ func (a *applications) play(random *rand.Rand) {
 
 	a.writeNow("last", "probe")
 	a.awaitPublished("probe", "last")
-	for _, id := range a.distant {
+	for _, id := range a.distant { // The MySQL article's table shows a delay of one second as a failure.
 		a.due[id] = time.Now()
-		a.await(id+" to be listed", func() bool { return strings.Contains(a.ok("events", "list", "--status=NEW", "--limit=1000"), id+" ") })
+		a.await(id+" to be listed", func() bool {
+			return strings.Contains(a.ok("events", "list", "--status=NEW,FAILED", "--limit=1000"), id+" ")
+		})
 	}
 	if len(a.distant) > 0 {
 		a.ok(append([]string{"events", "retry", "--yes"}, a.distant...)...)
