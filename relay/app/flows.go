@@ -4,12 +4,9 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"time"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/db/position"
-	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/kafka"
 )
@@ -31,7 +28,7 @@ func (a *app) openFlows(ctx context.Context, queue store.Queue, readsLog bool, o
 		n = 1 // see kafka.Group.Lead
 	}
 	if o.Claim == relay.ClaimLanes {
-		if group, _, err = a.newGroup(ctx, queue, o); err != nil {
+		if group, err = a.newGroup(ctx, queue, o); err != nil {
 			return nil, err
 		}
 		n = min(n, a.withLanes.Relay.Lanes)
@@ -103,39 +100,4 @@ func (a *app) newFlow(group *kafka.Group, number int) (flow, error) {
 		return kafka.NewTransactions(a.kafka, a.sinkOptions(), group, number)
 	}
 	return kafka.NewSink(a.kafka, a.sinkOptions())
-}
-
-// searchLimit bounds how long a starting relay looks for its unsent events in their topics.
-const searchLimit = 30 * time.Second
-
-// newGroup adds a hook to the engine's options, by which the group learns what was published last.
-func (a *app) newGroup(ctx context.Context, queue store.Queue, engine *relay.Options) (*kafka.Group, *position.Site, error) {
-	o, site, err := store.GroupOptions(ctx, a.withLanes, queue)
-	if err != nil {
-		return nil, nil, err
-	}
-	site.Inherit = store.Inheritor(a.cfg, queue, verify.Locator(a.cfg), searchLimit, a.log)
-	engine.Hooks = witnessHooks{engine.Hooks, site}
-	c := a.withLanes.Relay
-	o.GiveTimeout, o.Hooks = c.ShutdownTimeout, a.metrics
-	o.Standbys.MinActive, o.Standbys.Woken = max(c.MinActive, 1), a.woken
-	if c.Delivery == config.ExactlyOnce {
-		o.Flows = min(c.Flows, c.Lanes)
-		o.TransactionsV1 = c.TransactionProtocol == config.TransactionsV1
-	}
-	group, err := kafka.NewGroup(a.kafka, kafka.Options{Logger: a.log}, o)
-	if err != nil {
-		return nil, nil, fmt.Errorf("set up the lane consumer group: %w", err)
-	}
-	return group, site, nil
-}
-
-type witnessHooks struct {
-	relay.Hooks
-	site *position.Site
-}
-
-func (h witnessHooks) Sent(e *relay.Event, r relay.Receipt, commitToAck, sendToAck time.Duration) {
-	h.site.Published(e)
-	h.Hooks.Sent(e, r, commitToAck, sendToAck)
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/api"
+	"github.com/postrider/postrider/relay/internal/broker/lanes"
 )
 
 // ownedLanes follows how many lanes a relay has, so that a standby can leave the database alone.
@@ -63,4 +64,9 @@ func (a *app) awaitLanes(ctx context.Context, l *ownedLanes) bool {
 		}
 	}
 	return ctx.Err() == nil
+}
+
+// standbys returns what the lane group needs to choose the relays that hold lanes.
+func (a *app) standbys() lanes.Standbys {
+	return lanes.Standbys{MinActive: max(a.cfg.Relay.MinActive, 1), Woken: a.woken}
 }
