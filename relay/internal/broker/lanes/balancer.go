@@ -59,7 +59,8 @@ type offer struct {
 	databaseDown bool // It could do nothing with a lane.
 	woken        bool // Its process calls Wake, which only helps a relay that has lanes.
 	manyOutboxes bool // Its process is in the groups of other outboxes too.
-	newAddress   bool // It must hold a lane once; see binding.Guard.AddressUnlisted.
+	// Only 0.4.0 sets needsLane. It can record its database address in no other way, and asks for rebalances until it has.
+	needsLane bool
 }
 
 // An offer follows the member's metadata, where brokers and other releases ignore it. It consists of this marker, two bytes
@@ -67,7 +68,7 @@ type offer struct {
 const offerMarker = "postrider1"
 
 func (o *offer) flags() []*bool {
-	return []*bool{&o.databaseDown, &o.woken, &o.manyOutboxes, &o.newAddress}
+	return []*bool{&o.databaseDown, &o.woken, &o.manyOutboxes, &o.needsLane}
 }
 
 func (o offer) appendTo(metadata []byte) []byte {
@@ -113,7 +114,7 @@ func chooseStandbys(members []candidate) (standbys []string) {
 		return cmp.Or(
 			trueFirst(!a.databaseDown, !b.databaseDown),
 			cmp.Compare(b.active, a.active), // A relay that has asked for help must stay to judge it.
-			trueFirst(a.newAddress, b.newAddress),
+			trueFirst(a.needsLane, b.needsLane),
 			// Among many outboxes only the hash counts. The relay that starts first would otherwise keep them all.
 			trueFirst(a.woken && !a.manyOutboxes, b.woken && !b.manyOutboxes),
 			trueFirst(a.owner && !a.manyOutboxes, b.owner && !b.manyOutboxes),

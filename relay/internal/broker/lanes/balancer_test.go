@@ -24,7 +24,7 @@ func TestChooseStandbys(t *testing.T) {
 		"the owner has lost its database":    {candidate{offer: offer{active: 1, databaseDown: true, woken: true}, owner: true}, candidate{offer: one}, []string{"a"}},
 		"all have lost the database":         {candidate{offer: offer{active: 1, databaseDown: true}, owner: true}, candidate{offer: offer{active: 1, databaseDown: true}}, []string{"b"}},
 		"only the other one is woken":        {candidate{offer: one, owner: true}, candidate{offer: offer{active: 1, woken: true}}, []string{"a"}},
-		"the other one has a new address":    {candidate{offer: offer{active: 1, woken: true}, owner: true}, candidate{offer: offer{active: 1, newAddress: true}}, []string{"a"}},
+		"0.4.0 has an address to record":     {candidate{offer: offer{active: 1, woken: true}, owner: true}, candidate{offer: offer{active: 1, needsLane: true}}, []string{"a"}},
 		"both are woken":                     {candidate{offer: offer{active: 1, woken: true}, owner: true}, candidate{offer: offer{active: 1, woken: true}}, []string{"b"}},
 	} {
 		t.Run(name, func(t *testing.T) {

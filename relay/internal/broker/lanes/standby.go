@@ -27,7 +27,6 @@ type standby struct {
 	group        *Group
 	source       loadSource // It is nil if the engine has no counters.
 	manyOutboxes bool
-	hadLanes     atomic.Bool
 	wanted       atomic.Int64          // It is scaler.wanted.
 	offered      atomic.Pointer[offer] // The latest that the leader was sent.
 }
@@ -47,7 +46,6 @@ func (s *standby) current() offer {
 	return offer{
 		active: max(s.MinActive, int(s.wanted.Load())), databaseDown: origin != nil && origin.Down,
 		woken: s.Woken != nil && s.Woken.Load(), manyOutboxes: s.manyOutboxes,
-		newAddress: s.group.guard.AddressUnlisted() && !s.hadLanes.Load(), // Only once, since the list of addresses is bounded.
 	}
 }
 
@@ -66,16 +64,13 @@ func (s *standby) run(ctx context.Context, rebalance func()) {
 	for patientUntil := time.Now().Add(topic.SessionTimeout); conn.Sleep(ctx, share.Interval(ctx, time.Second)) == nil; {
 		now := load{at: time.Now(), lanes: len(s.group.Ownership.inPhase(owned))}
 		now.marked, now.caughtUp = s.source.Load()
-		if now.lanes > 0 {
-			s.hadLanes.Store(true)
-		}
 		scale.observe(now, census)
 		s.wanted.Store(int64(scale.wanted()))
 
 		current, offered := s.current(), s.offered.Load()
 		assigned, _, isMember := s.group.Ownership.assignment()
-		// The lanes should move if their owner has lost the database, or a standby has an address to record.
-		if misplaced := current.databaseDown && len(assigned) > 0 || current.newAddress && len(assigned) == 0; !misplaced {
+		// The lanes should move if their owner has lost the database.
+		if !current.databaseDown || len(assigned) == 0 {
 			patientUntil = now.at.Add(topic.SessionTimeout)
 		}
 		switch {
@@ -83,7 +78,7 @@ func (s *standby) run(ctx context.Context, rebalance func()) {
 		case current.active != offered.active:
 			s.group.log.Info("changing the number of relays that hold lanes", "from", offered.active, "to", current.active)
 			rebalance()
-		case len(assigned) == 0 && (current.woken && !offered.woken && !s.manyOutboxes || current.newAddress && !offered.newAddress):
+		case len(assigned) == 0 && current.woken && !offered.woken && !s.manyOutboxes:
 			rebalance()
 		case now.at.After(patientUntil):
 			// Whether they do depends on the offers of the others. Those may change, so the question is repeated.
