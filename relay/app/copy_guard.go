@@ -3,12 +3,11 @@ package app
 import (
 	"context"
 	"fmt"
-	"sync"
 	"time"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/db/position"
+	"github.com/postrider/postrider/relay/internal/lineage"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/kafka"
@@ -20,42 +19,44 @@ func (a *app) guardAgainstCopies(ctx context.Context, queue store.Queue, engine 
 	if engine.Claim == relay.ClaimLanes {
 		return func() {}, nil
 	}
-	group, site, err := a.newGroupAndSite(ctx, queue, engine)
+	site, err := a.newSite(ctx, queue, engine)
 	if err != nil {
 		return nil, err
 	}
-	guard := &store.Guard{Site: site, Config: a.cfg, Queue: queue, Log: a.log}
+	opened, closeGuard, err := store.OpenGuard(a.withLanes, site, a.log)
+	if err != nil {
+		return nil, err
+	}
+	guard := opened.WithoutLanes()
 	if err := guard.Admit(ctx); err != nil {
-		_ = group.Close(ctx)
+		closeGuard()
 		return nil, err
 	}
 	// The guard outlasts ctx, so that it sees what the relay publishes while it drains.
-	keeping, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	var kept sync.WaitGroup
-	kept.Go(func() { guard.Keep(keeping) })
-	return func() {
-		cancel()
-		kept.Wait()
-		_ = group.Close(keeping)
-	}, nil
+	return background(context.WithoutCancel(ctx), func(ctx context.Context) {
+		defer closeGuard()
+		guard.Keep(ctx)
+	}), nil
 }
 
 // searchLimit bounds how long a starting relay looks for its unsent events in their topics.
 const searchLimit = 30 * time.Second
 
-// newGroup adds a hook to the engine's options, by which the group learns what was published last.
-func (a *app) newGroup(ctx context.Context, queue store.Queue, engine *relay.Options) (*kafka.Group, error) {
-	group, _, err := a.newGroupAndSite(ctx, queue, engine)
-	return group, err
+// newSite adds a hook to the engine's options, by which the site learns what was published last.
+func (a *app) newSite(ctx context.Context, queue store.Queue, engine *relay.Options) (*lineage.Site, error) {
+	site, err := store.NewSite(ctx, a.withLanes, queue, store.Searcher(a.cfg, queue, verify.Locator(a.cfg), searchLimit, a.log))
+	if err == nil {
+		engine.Hooks = witnessHooks{engine.Hooks, site}
+	}
+	return site, err
 }
 
-func (a *app) newGroupAndSite(ctx context.Context, queue store.Queue, engine *relay.Options) (*kafka.Group, *position.Site, error) {
-	o, site, err := store.GroupOptions(ctx, a.withLanes, queue)
+func (a *app) newGroup(ctx context.Context, queue store.Queue, engine *relay.Options) (*kafka.Group, error) {
+	site, err := a.newSite(ctx, queue, engine)
 	if err != nil {
-		return nil, nil, err
+		return nil, err
 	}
-	site.Inherit = store.Inheritor(a.cfg, queue, verify.Locator(a.cfg), searchLimit, a.log)
-	engine.Hooks = witnessHooks{engine.Hooks, site}
+	o := store.GroupOptions(a.withLanes, site)
 	c := a.withLanes.Relay
 	o.GiveTimeout, o.Hooks = c.ShutdownTimeout, a.metrics
 	o.Standbys = a.standbys()
@@ -65,17 +66,17 @@ func (a *app) newGroupAndSite(ctx context.Context, queue store.Queue, engine *re
 	}
 	group, err := kafka.NewGroup(a.kafka, kafka.Options{Logger: a.log}, o)
 	if err != nil {
-		return nil, nil, fmt.Errorf("set up the lane consumer group: %w", err)
+		return nil, fmt.Errorf("set up the lane consumer group: %w", err)
 	}
-	return group, site, nil
+	return group, nil
 }
 
 type witnessHooks struct {
 	relay.Hooks
-	site *position.Site
+	site *lineage.Site
 }
 
 func (h witnessHooks) Sent(e *relay.Event, r relay.Receipt, commitToAck, sendToAck time.Duration) {
-	h.site.Published(e)
+	h.site.Published(e, commitToAck-sendToAck)
 	h.Hooks.Sent(e, r, commitToAck, sendToAck)
 }

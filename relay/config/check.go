@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/dburl"
+	"github.com/postrider/postrider/relay/internal/text/hostpattern"
 	"github.com/postrider/postrider/relay/internal/text/javaprops"
 )
 
@@ -110,6 +111,9 @@ func (c *checker) masks() {
 }
 
 func (c *checker) database() {
+	if _, err := hostpattern.Parse(c.Database.KnownAddresses); err != nil {
+		c.bad("database.known_addresses", err.Error(), `list production's hosts, such as [db2:5432, "*.prod.internal"]`)
+	}
 	url := c.Database.URL.Reveal()
 	if url == "" {
 		return

@@ -51,6 +51,8 @@ type Database struct {
 	// User and Password replace those of URL; they need no percent-encoding.
 	User     string
 	Password Secret
+	// KnownAddresses lists hosts and patterns, separated by commas, that never lead to a copy of the database.
+	KnownAddresses string
 }
 
 // Outbox says how the table looks. Table, Columns and States start from Preset's; empty columns

@@ -12,7 +12,7 @@ import (
 func commaSeparated(path string) bool {
 	switch path {
 	case "outbox.columns.id", "outbox.columns.event_id", "outbox.columns.message_key", "outbox.order_by", "outbox.states.new", "discover.except",
-		"http.allowed_hosts", "http.auth.proxy.addresses", "http.auth.proxy.viewers", "http.auth.proxy.operators":
+		"database.known_addresses", "http.allowed_hosts", "http.auth.proxy.addresses", "http.auth.proxy.viewers", "http.auth.proxy.operators":
 		return true
 	}
 	return false

@@ -38,7 +38,7 @@ func TestLoad_FileProblems(t *testing.T) {
 		"unknown key":                {"relay:\n  bacth: 5\n", "f.yaml:2:3: relay.bacth: unknown key; did you mean relay.batch?"},
 		"key of another section":     {"batch: 5\n", "f.yaml:1:1: batch: unknown key; did you mean relay.batch?"},
 		"key like nothing":           {"log:\n  zzzzzzzzz: 5\n", "f.yaml:2:3: log.zzzzzzzzz: unknown key; valid keys: level, format"},
-		"key that may be a secret":   {"database:\n  \"s3cret/+\": 5\n", "f.yaml:2:3: database.?: unknown key; valid keys: url, user, password"},
+		"key that may be a secret":   {"database:\n  \"s3cret/+\": 5\n", "f.yaml:2:3: database.?: unknown key; valid keys: url, user, password, known_addresses"},
 		"key twice":                  {"log:\n  level: info\n  level: warn\n", "f.yaml:3:3: log.level: duplicate key; keep one"},
 		"section twice":              {"log: {level: info}\nhttp: {}\nlog: {}\n", "f.yaml:3:1: log: duplicate key; keep one"},
 		"not a number":               {"relay:\n  batch: many\n", `f.yaml:2:10: relay.batch: "many" is not a whole number; use a value such as 3000`},

@@ -54,7 +54,7 @@ func askServer(ctx context.Context, c *driver.Config) (server primary.Server, er
 		return server, err
 	}
 	defer db.Close()
-	if server.ID, _, err = serverName(ctx, db); err == nil {
+	if server.ID, _, _, err = serverName(ctx, db); err == nil {
 		err = db.QueryRowContext(ctx, "SELECT NOT "+demoted).Scan(&server.Writable)
 	}
 	return server, err

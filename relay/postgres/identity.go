@@ -41,7 +41,7 @@ func functionWarnings(ctx context.Context, conn *pgx.Conn) (warnings []string, e
 	}
 	if values[0] == "" {
 		warnings = append(warnings, "pg_control_system() is unavailable, so another database at the same address can pass for this one, "+
-			"a failover to a new address must be confirmed, and a restart counts as a failover; if possible, let this user execute it")
+			"and a restart counts as a failover; if possible, let this user execute it")
 	}
 	if values[1] == "" {
 		warnings = append(warnings, "pg_control_checkpoint() or pg_control_recovery() is unavailable, so a restart counts as a failover, "+
@@ -64,7 +64,7 @@ func (o originServer) Origin(ctx context.Context) (origin position.Origin, err e
 	return origin, err
 }
 
-// Contradicts is never true, because the system identifier tells unrelated servers apart. Site.Relate covers its absence.
+// Contradicts is never true, because the system identifier tells unrelated servers apart. Package lineage covers its absence.
 func (originServer) Contradicts(context.Context, position.Origin) (bool, error) { return false, nil }
 
 func (o originServer) Shared(ctx context.Context) (bool, error) {

@@ -23,11 +23,15 @@ func (s *tableDriver) Server() position.Server { return originServer{s} }
 
 type originServer struct{ s *tableDriver }
 
-// Origin identifies the machine, because Identity already holds the path.
+// Origin identifies the machine and the file, because Identity already holds the path.
 func (o originServer) Origin(ctx context.Context) (position.Origin, error) {
 	host, _ := os.Hostname()
 	table, err := o.s.Identity(ctx)
-	return position.Origin{Server: position.Digest(host, table)}, err
+	origin := position.Origin{Server: position.Digest(host, table)}
+	if file := fileID(o.s.file); file != "" {
+		origin.Instance = position.Digest(file, table)
+	}
+	return origin, err
 }
 
 func (originServer) Contradicts(context.Context, position.Origin) (bool, error) { return false, nil }

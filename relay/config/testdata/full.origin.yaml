@@ -2,6 +2,7 @@ database:
   url: "postgres://app@db.internal:5432/shop?sslmode=verify-full"  # f.yaml:3:8
   user: ""                                        # default
   password: "********"                            # POSTRIDER_DATABASE_PASSWORD
+  known_addresses: ""                             # default
 kafka:
   bootstrap.servers: "a:9092,b:9092"              # --bootstrap-servers
   sasl.jaas.config: "********"                    # POSTRIDER_KAFKA_SASL_JAAS_CONFIG

@@ -2,6 +2,7 @@ database:
   url: "postgres://app@db.internal:5432/shop?sslmode=verify-full"
   user: ""
   password: "********"
+  known_addresses: ""
 kafka:
   bootstrap.servers: "a:9092,b:9092"
   sasl.jaas.config: "********"

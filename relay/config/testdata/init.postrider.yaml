@@ -12,6 +12,9 @@ database:
   # Overrides the password in the same way, and needs no percent-encoding.
   # Prefer POSTRIDER_DATABASE_PASSWORD or POSTRIDER_DATABASE_PASSWORD_FILE.
   #password: ""
+  # Hosts that the database may move to without a confirming command, such as [db2:5432, "*.prod.internal"].
+  # None of them may ever lead to a copy, such as staging.
+  #known_addresses: ""
 
 # Kafka client properties, named as in the Java client. For secrets such as sasl.jaas.config, use
 # POSTRIDER_KAFKA_SASL_JAAS_CONFIG or POSTRIDER_KAFKA_SASL_JAAS_CONFIG_FILE.

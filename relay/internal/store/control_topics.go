@@ -2,7 +2,6 @@ package store
 
 import (
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"strings"
@@ -14,7 +13,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/db/position"
+	"github.com/postrider/postrider/relay/internal/broker/progress"
 	"github.com/postrider/postrider/relay/kafka"
 )
 
@@ -56,19 +55,12 @@ func relayedOutboxes(ctx context.Context, cfg *config.Config) (names []string, e
 	return names, nil
 }
 
-// laneBinding is the part of a lane's offset metadata that says whose it is.
-type laneBinding struct {
-	position.Binding
-	At int64 `json:"at"` // of the last transaction, in Unix milliseconds
-}
-
 // readLaneBindings returns none if the offsets have expired, or this client may not see them.
-func readLaneBindings(ctx context.Context, cfg *config.Config) (lanes []laneBinding, err error) {
+func readLaneBindings(ctx context.Context, cfg *config.Config) (lanes []progress.Metadata, err error) {
 	err = askKafka(ctx, cfg, time.Minute, func(ctx context.Context, admin *kadm.Client) error {
 		offsets, err := admin.FetchOffsets(ctx, relay.ControlTopic(cfg.Outbox.Name))
 		offsets.Each(func(o kadm.OffsetResponse) {
-			var l laneBinding
-			if json.Unmarshal([]byte(o.Metadata), &l) == nil {
+			if l := progress.ParseMetadata(o.Metadata); l.Format > 0 {
 				lanes = append(lanes, l)
 			}
 		})

@@ -10,7 +10,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
-	"github.com/postrider/postrider/relay/internal/db/position"
+	"github.com/postrider/postrider/relay/internal/lineage"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/text/redirect"
 )
@@ -24,6 +24,8 @@ type Location struct {
 	Receipt *relay.Receipt
 	// MayBeGone means that retention or compaction can have removed such a record.
 	MayBeGone bool
+	// Differs means that a record has the event's id but another key or value, as after a change of the field rules.
+	Differs bool
 }
 
 // waitingStates are those of a row that a relay may still publish.
@@ -39,40 +41,26 @@ type topicSearch struct {
 	found  func(context.Context, []relay.SentRow) error
 }
 
-// markInto returns a topicSearch.found that marks the rows and counts them.
-func markInto(q Queue, count *int) func(context.Context, []relay.SentRow) error {
-	return func(ctx context.Context, sent []relay.SentRow) error {
-		n, err := markSent(ctx, q, sent)
-		*count += n
-		return err
+// Searcher returns a starting relay's lineage.Options.Search, which gives up after limit.
+func Searcher(cfg *config.Config, q Queue, locate Locator, limit time.Duration, log *slog.Logger) func(context.Context, lineage.Search) error {
+	return func(ctx context.Context, kind lineage.Search) error {
+		return topicSearch{cfg: cfg, q: q, locate: locate, limit: limit, log: log, found: markInto(q, new(0))}.run(ctx, kind)
 	}
-}
-
-// inherit searches only if the table may have been rewound.
-func (s topicSearch) inherit(ctx context.Context, in position.Inheritance) error {
-	if s.cfg.LogOnly() && in.Last != (position.Witness{}) {
-		state, err := readParkedState(ctx, s.cfg)
-		if err != nil {
-			return err
-		}
-		if state.restarted { // An operator's snapshot repeats events on purpose, and source resume has searched already.
-			in.Last = position.Witness{}
-		}
-	}
-	if needed, err := mayBeRewound(ctx, s.q, in); !needed || err != nil {
-		return err
-	}
-	return s.run(ctx)
 }
 
 // run only warns if the search fails, because that risks nothing but duplicates.
-func (s topicSearch) run(ctx context.Context) error {
+func (s topicSearch) run(ctx context.Context, kind lineage.Search) error {
+	if kind == lineage.NoSearch {
+		return nil
+	}
+	var report searchReport
+	defer report.log(s.log)
 	search, cancel := context.WithCancel(ctx)
 	defer cancel()
 	if s.limit > 0 {
 		defer time.AfterFunc(s.limit, cancel).Stop()
 	}
-	if err := s.readPages(search); err != nil && ctx.Err() == nil {
+	if err := s.readPages(search, kind, &report); err != nil && ctx.Err() == nil {
 		s.log.Warn("cannot check whether unsent events are already in their topics; if the database was restored or moved, some may be published again",
 			"error", err.Error())
 	}
@@ -80,7 +68,7 @@ func (s topicSearch) run(ctx context.Context) error {
 }
 
 // readPages stops at the first page without a published event, because due events are published roughly in order.
-func (s topicSearch) readPages(ctx context.Context) error {
+func (s topicSearch) readPages(ctx context.Context, kind lineage.Search, report *searchReport) error {
 	const pageRows = 20_000
 	table := s.q.SQL()
 	f := relay.Filter{States: waitingStates, Limit: pageRows}
@@ -89,7 +77,7 @@ func (s topicSearch) readPages(ctx context.Context) error {
 		if err != nil || len(page) == 0 {
 			return err
 		}
-		var visited []relay.SentRow
+		var visited []relay.Event
 		var due int
 		locations, err := s.locate(ctx, func(visit func(*relay.EventRow) error) error {
 			return table.ReadRows(ctx, RowIDs(page), func(row *relay.EventRow) error {
@@ -101,17 +89,25 @@ func (s topicSearch) readPages(ctx context.Context) error {
 				} else if s.limit > 0 { // Only an operator can have sent it early, which is too rare to delay a start for.
 					return nil
 				}
-				visited = append(visited, relay.SentRow{Row: row.Row, Event: relay.HashEvent(row.ID)})
+				visited = append(visited, relay.Event{Row: row.Row, ID: row.ID, CreatedAt: row.CreatedAt})
 				return visit(row)
 			})
 		})
 		var sent []relay.SentRow
 		for i, at := range locations {
-			if at.Receipt != nil {
-				sent = append(sent, relay.SentRow{Row: visited[i].Row, Event: visited[i].Event, Receipt: *at.Receipt})
+			switch e := &visited[i]; {
+			case at.Receipt == nil:
+				if at.Differs || at.MayBeGone && kind == lineage.MarkConfirmed && s.limit == 0 {
+					report.uncertain.add(e.ID)
+				}
+			case kind == lineage.NameRepeats, kind == lineage.MarkProven && e.CreatedAt.IsZero():
+				report.repeated.add(e.ID)
+			default:
+				report.skipped.add(e.ID)
+				sent = append(sent, relay.SentRow{Row: e.Row, Event: relay.HashEvent(e.ID), Receipt: *at.Receipt})
 			}
 		}
-		if err != nil || len(sent) == 0 && due > pageRows/2 {
+		if published := slices.ContainsFunc(locations, func(at Location) bool { return at.Receipt != nil || at.Differs }); err != nil || !published && due > pageRows/2 {
 			return err
 		}
 		if err := s.found(ctx, sent); err != nil || len(page) < pageRows {
@@ -129,6 +125,13 @@ func mayBeReplay(row *relay.EventRow) bool {
 	}
 	noError := row.LastError == "" || row.LastError == redirect.With("", redirect.Topic(row.LastError))
 	return row.State == relay.StateFailed && (row.RetryCount == 0 || noError)
+}
+
+// replayFinder returns lineage.Options.FindReplays.
+func replayFinder(q Queue) func(context.Context, map[relay.RowID]bool) (map[relay.RowID]bool, error) {
+	return func(ctx context.Context, listed map[relay.RowID]bool) (map[relay.RowID]bool, error) {
+		return findReplays(ctx, q, listed)
+	}
 }
 
 // findReplays tells which of the listed rows are FAILED and may be replays.

@@ -231,7 +231,7 @@ func (c *modeChange) planEntry(ctx context.Context, table *parked.Table) (snapsh
 	}
 	var lanes LanesReset
 	if s.polled != nil {
-		if lanes, err = bindLanes(ctx, c.cfg, s.polled, lanesOptions{logger: c.Logger, dryRun: true}); err != nil {
+		if lanes, err = bindLanes(ctx, withMode(c.cfg, "mark"), s.polled, lanesOptions{logger: c.Logger, dryRun: true}); err != nil {
 			return false, err
 		}
 		if p := lanes.PreviousTable; p != "" && p != lanes.Table && !position.SameTable(p, parkedTable) {

@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/cdc/logrelay"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
+	"github.com/postrider/postrider/relay/internal/lineage"
 	"github.com/postrider/postrider/relay/kafka"
 )
 
@@ -32,6 +33,7 @@ type recovery struct {
 	recreated   bool            // The log shows that the table was dropped and filled again.
 	// unrestored has the ids of the events that precede the first such drop and were not inserted again, by their hashes.
 	unrestored map[uint64]string
+	report     searchReport
 }
 
 // commitLag is how much later than its created_at an event is taken to have been committed, at most.
@@ -122,7 +124,7 @@ func (r *recovery) markParked(ctx context.Context) error {
 		return err
 	}
 	defer func() { _ = q.Close() }()
-	return topicSearch{cfg: r.cfg, q: q, locate: r.locate, log: r.logger, found: markInto(q, new(0))}.run(ctx)
+	return topicSearch{cfg: r.cfg, q: q, locate: r.locate, log: r.logger, found: markInto(q, new(0))}.run(ctx, lineage.MarkConfirmed)
 }
 
 // warnOfUnrestored names the events whose transactions a restore may have undone. They are kept, because the log
@@ -283,7 +285,9 @@ func (r *recovery) sortOut(ctx context.Context, events []*relay.Event, copies *s
 		case datable && (r.bookmark.Passed(e.CreatedAt) || old && (locations[i].MayBeGone || r.cfg.Relay.Snapshot == config.SnapshotNever)):
 			r.assumed++
 		default:
-			r.unpublished[eventHash(e)] = true
+			if r.unpublished[eventHash(e)] = true; locations[i].Differs {
+				r.report.uncertain.add(e.ID)
+			}
 			continue
 		}
 		r.known[eventHash(e)] = true

@@ -11,8 +11,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/cdc/logrelay"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
-	"github.com/postrider/postrider/relay/internal/db/position"
-	"github.com/postrider/postrider/relay/kafka"
+	"github.com/postrider/postrider/relay/internal/lineage"
 )
 
 // SourceReset is the plan or the result of ResetSource.
@@ -132,7 +131,7 @@ func (s *logSource) lock(ctx context.Context, role Role) (Queue, error) {
 
 // fence waits for the group to be empty and ends its open transactions, after which the checkpoint is final.
 func (s *logSource) fence(ctx context.Context, q Queue, settle bool) error {
-	options, site, err := GroupOptions(ctx, s.cfg, q)
+	site, err := NewSite(ctx, s.cfg, q, nil)
 	if err != nil {
 		return err
 	}
@@ -140,20 +139,23 @@ func (s *logSource) fence(ctx context.Context, q Queue, settle bool) error {
 	if err != nil {
 		return err
 	}
-	site.Confirmed = s.confirmed
-	site.Inherit = func(_ context.Context, in position.Inheritance) error {
-		s.moved, s.bound = in.Relation > position.Successor, in.Expired
-		return nil
-	}
-	return inspectGroup(ctx, s.kafka, options, s.logger, s.dryRun, func(state kafka.GroupState) (err error) {
-		s.bound = s.bound || state.Table != ""
-		if seq == 0 && state.Table != "" && state.Table != options.Table { // a marking relay may have left published rows unmarked
-			return s.conflict("is not in log-only mode; it belongs to "+state.Table,
-				"if that is this outbox, run: postrider mode apply\notherwise give this outbox a unique outbox.name")
-		}
-		if settle {
-			_, err = markSent(ctx, q, state.Sent)
-		}
+	guard, closeGuard, err := OpenGuard(s.cfg, site, s.logger)
+	if err != nil {
 		return err
-	})
+	}
+	defer closeGuard()
+	state, err := guard.Survey(ctx, intentOf(s.confirmed), s.dryRun)
+	if err != nil {
+		return err
+	}
+	s.bound = state.Decision.Bound.Table != ""
+	s.moved = !s.bound || state.Decision.Relation > lineage.Successor
+	if seq == 0 && state.Table != "" && state.Table != site.Name() { // a marking relay may have left published rows unmarked
+		return s.conflict("is not in log-only mode; it belongs to "+state.Table,
+			"if that is this outbox, run: postrider mode apply\notherwise give this outbox a unique outbox.name")
+	}
+	if settle {
+		_, err = markSent(ctx, q, state.Sent)
+	}
+	return err
 }

@@ -95,6 +95,7 @@ func (s *logSource) resume(ctx context.Context, o ResumeOptions) (res SourceResu
 		}
 		bind = true
 		r.warnOfUnrestored()
+		r.report.log(s.logger)
 		res.Missing, res.Duplicated = r.risks()
 		res.Parked, res.Assumed = len(r.unpublished), r.assumed
 		act = func() (err error) {

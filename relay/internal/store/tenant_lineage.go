@@ -11,8 +11,9 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/broker/progress"
 	"github.com/postrider/postrider/relay/internal/db/position"
-	"github.com/postrider/postrider/relay/kafka"
+	"github.com/postrider/postrider/relay/internal/lineage"
 )
 
 // newcomer is a tenant that has never been relayed under its present name.
@@ -125,14 +126,17 @@ func (n *newcomer) bindAsCopy(ctx context.Context, original string, log *slog.Lo
 	if len(controlTopic(ctx, n.cfg).Partitions) > 0 { // Another process has been faster.
 		return nil
 	}
-	o := groupOptions(n.cfg, original, &position.Site{Cloned: true})
-	client, _, _ := kafka.Parse(KafkaProperties(n.cfg)) // It was checked when the configuration was loaded.
-	group, err := kafka.NewGroup(client, kafka.Options{Logger: log}, o)
+	guard, closeGuard, err := OpenGuard(n.cfg, lineage.NewSite(original, lineage.Options{Outbox: n.cfg.Outbox.Name}), log)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = group.Close(ctx) }()
-	return group.Reset(ctx, false, func(kafka.GroupState) error { return nil })
+	defer closeGuard()
+	state, err := guard.Survey(ctx, lineage.Confirm, false)
+	if err != nil {
+		return err
+	}
+	state.Next.Cloned = true
+	return guard.Rebind(ctx, state)
 }
 
 // followRenames marks the events that a newcomer's table had published under the name of a tenant that is gone.
@@ -145,8 +149,8 @@ func followRenames(ctx context.Context, gone []*config.Config, newcomers []*newc
 		if err != nil {
 			return err
 		}
-		lanes = slices.DeleteFunc(lanes, func(l laneBinding) bool {
-			return l.Origin == nil || l.At == 0 || !slices.Contains(strings.Fields(l.Origin.Addresses), addressOf(former))
+		lanes = slices.DeleteFunc(lanes, func(l progress.Metadata) bool {
+			return l.Origin == nil || l.At == 0 || !addressesOf(former).In(l.Origin.Addresses)
 		})
 		for _, n := range newcomers {
 			if err := n.succeed(ctx, former, lanes, log); err != nil {
@@ -159,8 +163,8 @@ func followRenames(ctx context.Context, gone []*config.Config, newcomers []*newc
 
 // succeed takes the former tenant's progress unless something shows that its table was another one. Event ids may
 // repeat between tenants, and a wrong mark would lose an event.
-func (n *newcomer) succeed(ctx context.Context, former *config.Config, lanes []laneBinding, log *slog.Logger) error {
-	existed := func(l laneBinding) bool { return n.oldest.Before(time.UnixMilli(l.At)) }
+func (n *newcomer) succeed(ctx context.Context, former *config.Config, lanes []progress.Metadata, log *slog.Logger) error {
+	existed := func(l progress.Metadata) bool { return n.oldest.Before(time.UnixMilli(l.At)) }
 	if !slices.ContainsFunc(lanes, existed) {
 		return nil
 	}
@@ -178,14 +182,13 @@ func (n *newcomer) succeed(ctx context.Context, former *config.Config, lanes []l
 	var witnessed, found bool
 	for _, l := range lanes {
 		if l.Origin.Last != (position.Witness{}) && !found {
-			h, err := history(ctx, q, l.Origin.Last)
-			if err != nil {
+			if found, err = (markedTable{q: q}).Continues(ctx, l.Origin.Last); err != nil {
 				return err
 			}
-			witnessed, found = true, h != position.Lacks
+			witnessed = true
 		}
 	}
-	olderThanProgress := !n.oldest.IsZero() && slices.ContainsFunc(lanes, func(l laneBinding) bool { return roundedUp(n.oldest).Before(time.UnixMilli(l.At)) })
+	olderThanProgress := !n.oldest.IsZero() && slices.ContainsFunc(lanes, func(l progress.Metadata) bool { return roundedUp(n.oldest).Before(time.UnixMilli(l.At)) })
 	if !found && (witnessed && q.SQL().KeepsSent() || !olderThanProgress) {
 		return nil
 	}

@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/broker/control"
 	"github.com/postrider/postrider/relay/internal/broker/progress"
 	"github.com/postrider/postrider/relay/internal/db/position"
+	"github.com/postrider/postrider/relay/internal/lineage"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
@@ -19,17 +20,15 @@ import (
 func TestAdmit_AtLeastOnceRelayRefusesProgressOfANewerRelease(t *testing.T) {
 	t.Parallel()
 	seed := kafkatest.Cluster(t).ListenAddrs()[0]
-	g := newGuard(t, seed, "t")
+	g := guardAt(t, seed, "mine", false)
 	require.Zero(t, g.topic.Flows)
 	require.NoError(t, g.topic.Prepare(t.Context()))
-	require.NoError(t, g.write(t.Context(), position.Binding{Table: "t"}))
-	listed := false
-	g.site.Inherit = func(ctx context.Context, in position.Inheritance) (err error) {
-		listed, err = in.Listed(ctx, "1")
-		return err
-	}
-	require.NoError(t, g.Admit(t.Context()))
-	require.True(t, listed, "the row is sent again, so it needs no search")
+	metadata := progress.Metadata{Format: progress.Format,
+		Binding: lineage.Binding{Table: "t", Origin: &position.Origin{Server: "db", Last: position.Witness{Row: "1"}}}}
+	require.NoError(t, g.topic.CommitOffsets(t.Context(), control.NoMember, map[int32]control.Commit{0: {Metadata: metadata.Encode()}}))
+	d, err := g.decideStart(t.Context())
+	require.NoError(t, err)
+	require.Equal(t, lineage.NoSearch, d.Search, "the row is sent again, so it needs no search")
 
 	newer := &kgo.Record{Topic: g.topic.Name, Key: []byte("0/0"), Value: []byte{7, 0, 0}}
 	client := kafkatest.Client(t, seed, kgo.TransactionalID("newer"))
@@ -48,16 +47,27 @@ func (restartedServer) Origin(context.Context) (position.Origin, error) {
 func (restartedServer) Contradicts(context.Context, position.Origin) (bool, error) { return false, nil }
 func (restartedServer) Shared(context.Context) (bool, error)                       { return false, nil }
 
+// unmarkedTable shows its last published event as unsent.
+type unmarkedTable struct{ lineage.Table }
+
+func (unmarkedTable) Find(context.Context, position.Witness) (lineage.Finding, error) {
+	return lineage.Unmarked, nil
+}
+
+func guardAt(t *testing.T, seed, address string, noLanes bool) *Guard {
+	return New(newGuard(t, seed, "t").topic, lineage.NewSite("t", lineage.Options{NoLanes: noLanes,
+		Table: unmarkedTable{lineage.SiteOf("shop", "t", restartedServer{}).Table}, Addresses: lineage.NewAddresses(address, []string{address}, nil)}))
+}
+
 // Relays may each reach the database under an address of their own, as through sidecar proxies.
 func TestAdmit_WaitsForRunningRelaysToFollowARestartOfTheServer(t *testing.T) {
 	t.Parallel()
 	k := kafkatest.Cluster(t)
 	seed := k.ListenAddrs()[0]
-	g := New(newGuard(t, seed, "t").topic, &position.Site{Server: restartedServer{}, Address: "mine",
-		History: func(context.Context, position.Witness) (position.History, error) { return position.Lacks, nil }})
+	g := guardAt(t, seed, "mine", false)
 	require.NoError(t, g.topic.Prepare(t.Context()))
 	commit := func(m control.Member, origin position.Origin) error {
-		metadata := progress.Metadata{Format: progress.Format, Run: "other", Binding: position.Binding{Table: "t", Origin: &origin}}
+		metadata := progress.Metadata{Format: progress.Format, Run: "other", Binding: lineage.Binding{Table: "t", Origin: &origin}}
 		return g.topic.CommitOffsets(t.Context(), m, map[int32]control.Commit{0: {Metadata: metadata.Encode()}})
 	}
 	require.NoError(t, commit(control.NoMember, position.Origin{Server: "db", Started: 1, Addresses: "theirs", Down: true}))
@@ -81,12 +91,12 @@ func TestAdmit_WaitsForRunningRelaysToFollowARestartOfTheServer(t *testing.T) {
 
 func TestCheckLane_KeepsTheAddressesThatOnlyTheFormerOwnerKnew(t *testing.T) {
 	t.Parallel()
-	g := New(newGuard(t, kafkatest.Cluster(t).ListenAddrs()[0], "t").topic, &position.Site{Server: restartedServer{}, Address: "mine"})
+	g := guardAt(t, kafkatest.Cluster(t).ListenAddrs()[0], "mine", false)
 	_, err := g.site.Refresh(t.Context())
 	require.NoError(t, err)
 	for _, origin := range []position.Origin{{Server: "db", Started: 2, Addresses: "theirs"}, {Server: "db", Started: 1, Addresses: "left"}} {
-		metadata := progress.Metadata{Format: progress.Format, Binding: position.Binding{Table: "t", Origin: &origin}}
+		metadata := progress.Metadata{Format: progress.Format, Binding: lineage.Binding{Table: "t", Origin: &origin}}
 		require.NoError(t, g.CheckLane(control.Offset{Metadata: metadata}))
 	}
-	require.Equal(t, "mine theirs", g.Current().Origin.Addresses)
+	require.Equal(t, position.Digest("mine")[:8]+" theirs", g.Current().Origin.Addresses)
 }

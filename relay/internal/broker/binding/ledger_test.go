@@ -2,6 +2,7 @@ package binding
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -11,7 +12,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/control"
 	"github.com/postrider/postrider/relay/internal/broker/settings"
-	"github.com/postrider/postrider/relay/internal/db/position"
+	"github.com/postrider/postrider/relay/internal/lineage"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
@@ -22,20 +23,24 @@ func newGuard(t *testing.T, seed, table string) *Guard {
 	return New(control.New(connect(t, seed, conn.Options{}), control.Options{Outbox: "shop", Relay: "a", Table: table, Lanes: 1}), nil)
 }
 
-func TestLedger_StoresTheBindingWithoutTheGroup(t *testing.T) {
+func TestWithoutLanes_KeepsEveryRelaysAddressWithoutTheGroup(t *testing.T) {
 	t.Parallel()
 	k := kafkatest.Cluster(t)
 	k.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.FindCoordinator}, Err: kerr.GroupAuthorizationFailed, Count: -1})
-	l := newGuard(t, k.ListenAddrs()[0], "t").site.Ledger
-	b, err := l.Load(t.Context())
-	require.NoError(t, err)
-	require.Zero(t, b, "the name is free")
+	first, second := guardAt(t, k.ListenAddrs()[0], "first", true), guardAt(t, k.ListenAddrs()[0], "second", true)
+	require.NoError(t, first.WithoutLanes().Admit(t.Context()))
+	require.NoError(t, second.WithoutLanes().Admit(t.Context()))
+	requireBoth := func() {
+		b, err := first.loadRecord(t.Context())
+		require.NoError(t, err)
+		require.True(t, first.site.Addresses.In(b.Origin.Addresses))
+		require.True(t, second.site.Addresses.In(b.Origin.Addresses))
+	}
+	requireBoth()
 
-	require.NoError(t, l.Save(t.Context(), position.Binding{Table: "t", NoLanes: true}))
-	b, err = l.Load(t.Context())
-	require.NoError(t, err)
-	require.Equal(t, position.Binding{Relay: "a", Table: "t", NoLanes: true}, b)
-	require.ErrorContains(t, l.Refuse(b), "belongs to t (relay a) on a server at another address")
+	require.NoError(t, first.write(t.Context(), first.Current()), "it has read the record before the second relay wrote")
+	second.save(t.Context(), time.Minute)
+	requireBoth()
 }
 
 func TestGuard_BindingWithoutLanesDoesNotReserveTheName(t *testing.T) {
@@ -43,9 +48,9 @@ func TestGuard_BindingWithoutLanesDoesNotReserveTheName(t *testing.T) {
 	seed := kafkatest.Cluster(t).ListenAddrs()[0]
 	g := newGuard(t, seed, "mine")
 	require.NoError(t, g.topic.Prepare(t.Context()))
-	require.NoError(t, g.write(t.Context(), position.Binding{Table: "other", NoLanes: true}))
+	require.NoError(t, g.write(t.Context(), lineage.Binding{Table: "other", NoLanes: true}))
 	require.NoError(t, g.Check(t.Context()))
-	require.NoError(t, g.write(t.Context(), position.Binding{Table: "other"}))
+	require.NoError(t, g.write(t.Context(), lineage.Binding{Table: "other"}))
 	require.ErrorContains(t, g.Check(t.Context()), "belongs to other")
 }
 

@@ -1,6 +1,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -22,11 +23,12 @@ type Members []MemberInfo
 
 // MemberInfo describes one member.
 type MemberInfo struct {
-	ID     string
-	Client string // its Run
-	Host   string
-	Static bool // It has a group.instance.id.
-	Lanes  []int32
+	ID       string
+	Client   string // its Run
+	Host     string
+	Static   bool   // It has a group.instance.id.
+	Instance string // It is that id.
+	Lanes    []int32
 }
 
 // Has reports whether the relay that wrote some metadata is still a member. A restarted static member is listed under the
@@ -57,7 +59,8 @@ func describeMembers(ctx context.Context, c *kgo.Client, group string) (Members,
 	g := groups[group]
 	var found Members
 	for _, m := range g.Members {
-		p := MemberInfo{ID: m.MemberID, Client: m.ClientID, Host: strings.TrimPrefix(m.ClientHost, "/"), Static: m.InstanceID != nil}
+		p := MemberInfo{ID: m.MemberID, Client: m.ClientID, Host: strings.TrimPrefix(m.ClientHost, "/"), Static: m.InstanceID != nil,
+			Instance: *cmp.Or(m.InstanceID, new(""))}
 		if assigned, ok := m.Assigned.AsConsumer(); ok {
 			for _, t := range assigned.Topics {
 				if t.Topic == group {
@@ -110,7 +113,8 @@ func describeConsumers(ctx context.Context, c *kgo.Client, group string) (Member
 			return nil, fmt.Errorf("list the group's members: %w", err)
 		}
 		for _, m := range rg.Members {
-			p := MemberInfo{ID: m.MemberID, Client: m.ClientID, Host: strings.TrimPrefix(m.ClientHost, "/"), Static: m.InstanceID != nil}
+			p := MemberInfo{ID: m.MemberID, Client: m.ClientID, Host: strings.TrimPrefix(m.ClientHost, "/"), Static: m.InstanceID != nil,
+				Instance: *cmp.Or(m.InstanceID, new(""))}
 			for _, t := range m.Assignment.TopicPartitions {
 				if t.Topic == group {
 					p.Lanes = append(p.Lanes, t.Partitions...)

@@ -56,7 +56,7 @@ type Topic struct {
 	Cache *topics.Cache
 	// Recognized is set once a reset has found that Table is the bound table, or its successor.
 	Recognized atomic.Bool
-	// FindReplays is that of the table's position.Site, and may be nil.
+	// FindReplays is that of the table's lineage.Site, and may be nil.
 	FindReplays func(context.Context, map[relay.RowID]bool) (map[relay.RowID]bool, error)
 
 	suspected chan struct{} // wakes AwaitDeletion

@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/position"
+	"github.com/postrider/postrider/relay/internal/lineage"
 )
 
 // The values in this file were recorded from a released relay. Other releases read them, so they must never change.
@@ -41,7 +42,7 @@ func TestMetadata_KeepsItsStoredFormat(t *testing.T) {
 	origin := &position.Origin{Server: "s", Since: 5, Addresses: "x y"}
 	origin.Last.Row, origin.Last.Event = "1000", 9
 	full := Metadata{
-		Format: Format, Binding: position.Binding{Relay: "a", Table: "PostgreSQL 1, database shop, table outbox", Origin: origin},
+		Format: Format, Binding: lineage.Binding{Relay: "a", Table: "PostgreSQL 1, database shop, table outbox", Origin: origin},
 		Run: "a-01020304", Member: "m", Flows: 2, Low: "990", At: 1700000000000,
 		Unmarked: Unmarked{Events: 1, Oldest: "7"}, Inline: []Inline{{Number: 4, Rows: EncodeInline(goldenRows[:1])}},
 	}

@@ -6,7 +6,7 @@ import (
 	"fmt"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/db/position"
+	"github.com/postrider/postrider/relay/internal/lineage"
 )
 
 // Format is the newest format of Metadata that this release reads. A field that older relays can ignore needs no new one.
@@ -24,7 +24,7 @@ const (
 // rows may be unmarked.
 type Metadata struct {
 	Format int `json:"format"` // 0 if there is no metadata
-	position.Binding
+	lineage.Binding
 	Run    string `json:"run"`              // the owner's process
 	Member string `json:"member,omitempty"` // its member id, if it has a group.instance.id
 	Flows  int    `json:"flows,omitempty"`  // 0 if it uses no transactions

@@ -23,7 +23,7 @@ const (
 	FirstLane int32 = 0
 	// CheckpointKey is the key and the header name of the log reader's position.
 	CheckpointKey = "checkpoint"
-	// BindingKey is the key and the header name of the position.Binding.
+	// BindingKey is the key and the header name of the lineage.Binding.
 	BindingKey = "binding"
 	// TransactionHeader holds the transactional id under which a record was written.
 	TransactionHeader = "transaction"
@@ -59,7 +59,7 @@ func CheckpointRecord(topic, transactionalID string, checkpoint []byte) kgo.Reco
 	return r
 }
 
-// BindingRecord returns the record of a position.Binding in JSON.
+// BindingRecord returns the record of a lineage.Binding in JSON.
 func BindingRecord(topic string, binding []byte) *kgo.Record {
 	return &kgo.Record{Topic: topic, Partition: FirstLane, Key: []byte(BindingKey), Value: Encode(nil),
 		Headers: []kgo.RecordHeader{{Key: BindingKey, Value: binding}}}

@@ -1,7 +1,10 @@
 package dburl
 
 import (
+	"cmp"
+	"net"
 	"net/url"
+	"path"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -65,4 +68,37 @@ func Locate(normalized string) (server, database string) {
 		database = u.User.Username()
 	}
 	return strings.ToLower(strings.Join(hosts, ",")) + q.Get("host") + q.Get("port") + q.Get("socket"), database
+}
+
+// Addresses returns each host and port of a normalized URL, or the path of its socket. A SQLite file has none.
+func Addresses(normalized string) (addresses []string) {
+	u, err := Parse(normalized)
+	if err != nil || SQLiteFile(normalized) != "" {
+		return nil
+	}
+	port, q := "3306", u.Query()
+	if strings.HasPrefix(u.Scheme, "postgres") {
+		port = "5432"
+	} else if socket := q.Get("socket"); socket != "" {
+		return []string{socket}
+	}
+	var hosts, ports []string
+	for _, address := range Hosts(u, port) {
+		host, port, _ := net.SplitHostPort(address)
+		hosts, ports = append(hosts, host), append(ports, port)
+	}
+	if q.Get("host") != "" { // As in libpq, the parameters win.
+		hosts = strings.Split(q.Get("host"), ",")
+	}
+	if q.Get("port") != "" {
+		ports = strings.Split(q.Get("port"), ",")
+	}
+	for i, host := range hosts {
+		if port := ports[min(i, len(ports)-1)]; strings.HasPrefix(host, "/") {
+			addresses = append(addresses, path.Join(host, ".s.PGSQL."+port))
+		} else {
+			addresses = append(addresses, net.JoinHostPort(cmp.Or(strings.ToLower(host), "localhost"), port))
+		}
+	}
+	return addresses
 }

@@ -1,5 +1,5 @@
-// Package position ties what a relay remembers about an outbox to one particular table. Site.Relate decides whether a
-// table is that one, its successor, a copy or another table.
+// Package position ties what a relay remembers about an outbox to one particular table. It describes tables and their
+// servers, and package lineage compares them.
 package position
 
 import (

@@ -4,6 +4,8 @@ import (
 	"context"
 	"crypto/sha256"
 	"fmt"
+
+	"github.com/postrider/postrider/relay"
 )
 
 // Origin says which database server a relay reads from. It is stored with each lane's offset, so its JSON form is
@@ -21,10 +23,28 @@ type Origin struct {
 	Addresses string `json:"addresses,omitempty"`
 	// Last is the event that was published last. A server that lacks it does not continue the outbox's history.
 	Last Witness `json:"last,omitzero"`
+	// LastAt orders the Last of different relays, which row ids cannot. It is about the time in Unix milliseconds.
+	LastAt int64 `json:"last_at,omitempty"`
+	// Instance replaces Server where that says too little or too much: for a Galera cluster, and for a SQLite file.
+	// Server keeps its value, because relays of 0.4.0 compare it.
+	Instance string   `json:"instance,omitempty"`
+	Handover Handover `json:"handover,omitzero"`
 }
+
+// Handover is recorded by a command that binds an outbox name, and lasts until a relay has started.
+type Handover struct {
+	From string `json:"from,omitempty"` // It is the Process that the outbox was taken from, if it was moved.
+	To   string `json:"to,omitempty"`   // It has the digests of the command's addresses.
+}
+
+// Process is a digest of what SameServer compares.
+func (o Origin) Process() string { return Digest(o.Server, o.Started, o.Instance) }
 
 // SameServer reports whether two origins are of one table in one server process. Earlier releases do not record Started.
 func (o Origin) SameServer(other Origin) bool {
+	if o.Instance != "" && other.Instance != "" {
+		return o.Instance == other.Instance
+	}
 	return o.Server == other.Server && (o.Started == other.Started || o.Started == 0 || other.Started == 0)
 }
 
@@ -32,6 +52,11 @@ func (o Origin) SameServer(other Origin) bool {
 type Witness struct {
 	Row   string `json:"row"`
 	Event uint64 `json:"event"`
+}
+
+// WitnessOf returns the Witness of a row. An event id can be as weak as a row id, so the aggregate counts too.
+func WitnessOf(row, eventID, aggregateID string) Witness {
+	return Witness{row, relay.HashEvent(eventID + "\x00" + aggregateID)}
 }
 
 // Server is the database server of this relay.

@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/db"
+	"github.com/postrider/postrider/relay/internal/lineage"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/store/dropped"
@@ -144,8 +145,8 @@ func (d *doctor) kafka(ctx context.Context) error {
 			o.TransactionsV1 = c.TransactionProtocol == config.TransactionsV1
 		}
 		if d.store != nil {
-			if bound, _, err := store.GroupOptions(ctx, d.Config, d.store); d.Record("table.open", err) {
-				o.Table, o.Server = bound.Table, bound.Server
+			if site, err := store.NewSite(ctx, d.Config, d.store, nil); d.Record("table.open", err) {
+				o.Table, o.Server = site.Name(), site
 			}
 		}
 	}
@@ -159,6 +160,31 @@ func (d *doctor) kafka(ctx context.Context) error {
 	d.nameFailedEvents()
 	if o.Lanes > 0 && !d.found("kafka.connection", "kafka.acl", "kafka.control-topic") {
 		d.Record("kafka.control-topic", d.lanes(ctx, properties))
+	}
+	if o.Lanes == 0 && d.store != nil && !d.found("kafka.connection") {
+		d.Record("kafka.control-topic", d.bindingWithoutLanes(ctx))
+	}
+	return nil
+}
+
+// bindingWithoutLanes returns the error with which a relay that joins no group would refuse a copy.
+func (d *doctor) bindingWithoutLanes(ctx context.Context) error {
+	site, err := store.NewSite(ctx, d.Config, d.store, nil)
+	if err != nil {
+		return err
+	}
+	guard, closeGuard, err := store.OpenGuard(d.Config, site, nil)
+	if err != nil {
+		return err
+	}
+	defer closeGuard()
+	switch decision, err := guard.WithoutLanes().Predict(ctx); {
+	case err != nil: // Such a relay starts without the control topic.
+		d.Skip("cannot check whether this table is a copy: "+err.Error(), "kafka.control-topic")
+	case decision.Relation == lineage.Another:
+		d.Note("kafka.control-topic", "outbox.name belongs to "+decision.Bound.Table+", which seems to be another table; the relay starts with a warning")
+	default:
+		return decision.Refusal
 	}
 	return nil
 }

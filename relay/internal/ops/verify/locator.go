@@ -84,6 +84,9 @@ func (c *Checker) locateIn(ctx context.Context, t *topic, wanted map[string][]so
 				return record.Time >= row.notBefore && !slices.Contains(parts, "key") && !slices.Contains(parts, "value")
 			})
 			if i < 0 {
+				for _, row := range rows {
+					found[row.index].Differs = found[row.index].Differs || record.Time >= row.notBefore
+				}
 				return nil
 			}
 			found[rows[i].index].Receipt = &relay.Receipt{Topic: t.Topic, Partition: record.At.Partition, Offset: record.At.Offset}

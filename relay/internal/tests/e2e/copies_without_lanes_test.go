@@ -91,7 +91,7 @@ func TestCopyWithoutLanes_UnrelatedTablesMayShareTheName(t *testing.T) {
 	})
 }
 
-func TestCopyWithoutLanes_PromotedBackupIsRefusedAndASuccessorIsNot(t *testing.T) {
+func TestCopyWithoutLanes_PromotedBackupIsRefusedUntilItIsConfirmed(t *testing.T) {
 	t.Parallel()
 	for _, server := range replicatedServers {
 		t.Run(server, func(t *testing.T) {
@@ -115,7 +115,7 @@ func TestCopyWithoutLanes_PromotedBackupIsRefusedAndASuccessorIsNot(t *testing.T
 
 			r.servers("down", "a")
 			require.Zero(t, production.stop())
-			replica.drainLog()
+			require.Equal(t, "lanes reset", replica.drainAfterMove(), "an outage does not make a copy the successor")
 			require.Subset(t, r.published()["k1"], want["k1"])
 		})
 	}

@@ -50,7 +50,12 @@ func TestTwoServers_ACopyIsRefusedWhileTheOriginalRuns(t *testing.T) {
 			first.awaitCount("status = 'SENT'", 20)
 			reset := second.start("lanes", "reset", "--yes")
 			require.Equal(t, 5, reset.wait())
-			require.Equal(t, 5, second.start("run").wait())
+			if staging := second.start("run"); name == "current" {
+				require.Equal(t, 5, staging.wait())
+			} else { // The first release records no server.
+				staging.awaitLog("standing by until it stops")
+				require.Zero(t, staging.stop())
+			}
 			peer := first.start("run", "--set", "relay.min_active=2")
 			peer.awaitMetric("outbox_lanes_owned 2")
 			require.Zero(t, peer.stop())
@@ -106,7 +111,7 @@ func severableDatabase(r *rig) (sever func()) {
 	return sever
 }
 
-func TestTwoServers_FailoverIsAccepted(t *testing.T) {
+func TestTwoServers_FailoverIsAcceptedOnlyAtAListedAddress(t *testing.T) {
 	tier.Full(t)
 	primary, replica := twoServers(t)
 	sever := severableDatabase(primary)
@@ -117,6 +122,8 @@ func TestTwoServers_FailoverIsAccepted(t *testing.T) {
 	primary.awaitCount("status = 'SENT'", 20)
 	sever()
 	want = followedBy(want, replica.insert(20, 7))
+	require.Contains(t, replica.refusal(5, "run"), "database.known_addresses")
+	replica.set("database.known_addresses", "localhost")
 	// A rolling deploy starts the new relay while the one that has lost its database is still a member.
 	replica.start("run", "--set", "relay.min_active=2").awaitMetric("outbox_lanes_owned 2")
 	stranded.stop()

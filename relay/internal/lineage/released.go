@@ -1,0 +1,34 @@
+package lineage
+
+import (
+	"context"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db/position"
+)
+
+// SiteOf returns the Site for the Table and Server of kafka.GroupOptions. Package app passes its Site as the server. A
+// program that assembles a relay itself passes a store's server, or nil.
+func SiteOf(outbox, identity string, server position.Server) *Site {
+	o := Options{Outbox: outbox}
+	switch server := server.(type) {
+	case *Site:
+		return server
+	case nil:
+	default:
+		o.Table = serverOnly{server, identity}
+	}
+	return NewSite(identity, o)
+}
+
+// serverOnly is a table whose rows cannot be read, so they are evidence neither of a restore nor of an upgrade.
+type serverOnly struct {
+	position.Server
+	identity string
+}
+
+func (s serverOnly) Identity(context.Context) (string, error)                { return s.identity, nil }
+func (serverOnly) Find(context.Context, position.Witness) (Finding, error)   { return Sent, nil }
+func (serverOnly) Continues(context.Context, position.Witness) (bool, error) { return false, nil }
+func (serverOnly) Row(context.Context, string) (*relay.EventRow, error)      { return nil, nil }
+func (serverOnly) Waiting(context.Context) ([]relay.EventRow, error)         { return nil, nil }
