@@ -20,6 +20,8 @@ type Binding struct {
 	// its own table to tell them from copies.
 	NoLanes bool   `json:"no_lanes,omitempty"`
 	Sample  Sample `json:"sample,omitzero"`
+	// Stopped is set by a relay with a group.instance.id, which the group still lists after it has stopped.
+	Stopped bool `json:"stopped,omitempty"`
 }
 
 // origin returns the zero value for the releases that recorded none.
@@ -57,8 +59,7 @@ func (b Binding) Covers(own Binding) bool {
 // Lane is the binding in one lane's offset metadata.
 type Lane struct {
 	Binding
-	Live   bool // The relay that wrote it is another member of the group.
-	Static bool // That relay has a group.instance.id.
+	Live bool // The relay that wrote it is another member of the group.
 }
 
 // Stored is what Kafka knows of an outbox name.

@@ -163,7 +163,7 @@ func (s *Site) judgeMembers(ctx context.Context, lanes []Lane, d *Decision) erro
 			return nil
 		case s.mayShareFile(l.Binding):
 			d.StandbyFor = l.Relay
-		case l.Origin == nil && !l.Static:
+		case l.Origin == nil:
 			// An earlier release records no server, but holds a lock on it unless it goes through a pooler.
 			if here, err := shared(); err != nil {
 				return err

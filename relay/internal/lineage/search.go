@@ -30,7 +30,7 @@ func (s *Site) chooseSearch(ctx context.Context, st Stored, d Decision, intent I
 	switch {
 	case err != nil:
 		return NoSearch, err
-	case rewound && (intent == Confirm || s.LogOnly): // Only Postrider writes to a parked table.
+	case rewound && intent == Confirm:
 		return MarkConfirmed, nil
 	case !rewound && (intent == Start || s.LogOnly): // A snapshot parks published events on purpose.
 		return NoSearch, nil

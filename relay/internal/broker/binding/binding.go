@@ -8,6 +8,7 @@ package binding
 import (
 	"cmp"
 	"context"
+	"sync/atomic"
 	"time"
 
 	"github.com/postrider/postrider/relay"
@@ -22,8 +23,9 @@ const standbyEvery = time.Second
 
 // Guard checks one table against the binding of an outbox name.
 type Guard struct {
-	topic *control.Topic
-	site  *lineage.Site
+	topic   *control.Topic
+	site    *lineage.Site
+	stopped atomic.Bool // It is lineage.Binding.Stopped.
 	// Admit uses these, and then Watch or Keep.
 	unsaved    bool // The record may lack this relay's binding.
 	unverified bool // The binding is written, but a relay that saved at the same moment may have replaced it.
@@ -39,7 +41,7 @@ func New(topic *control.Topic, server position.Server) *Guard {
 // Current returns the binding to store for this table. It makes no request.
 func (g *Guard) Current() lineage.Binding {
 	b := g.site.Binding()
-	b.Relay = g.topic.Relay
+	b.Relay, b.Stopped = g.topic.Relay, g.stopped.Load()
 	return b
 }
 

@@ -23,7 +23,7 @@ func (g *Guard) loadLanes(ctx context.Context, lanes int32) (stored lineage.Stor
 	stored.Expired = !slices.ContainsFunc(offsets, func(o control.Offset) bool { return o.Offset >= 0 })
 	var members control.Members
 	if g.site.Table != nil {
-		if members, err = g.otherMembers(ctx); err != nil {
+		if members, err = g.otherMembers(ctx, offsets); err != nil {
 			return stored, err
 		}
 	}
@@ -32,16 +32,18 @@ func (g *Guard) loadLanes(ctx context.Context, lanes int32) (stored lineage.Stor
 		if err := o.CheckFormat(); err != nil {
 			return stored, err
 		}
-		stored.Lanes = append(stored.Lanes, lineage.Lane{Binding: bindingOf(o), Live: members.Has(o.Metadata), Static: o.Metadata.Member != ""})
+		stored.Lanes = append(stored.Lanes, lineage.Lane{Binding: bindingOf(o), Live: members.Has(o.Metadata)})
 	}
 	return stored, nil
 }
 
-// otherMembers leaves out this relay. A static member stays listed after it has stopped, so that includes its former run.
-func (g *Guard) otherMembers(ctx context.Context) (control.Members, error) {
+// otherMembers leaves out this relay. A static member stays listed after it has stopped, so it also leaves out this relay's former
+// run, and those that have recorded their stop.
+func (g *Guard) otherMembers(ctx context.Context, offsets []control.Offset) (control.Members, error) {
 	members, err := g.topic.Members(ctx)
 	return slices.DeleteFunc(members, func(m control.MemberInfo) bool {
-		return m.Client == g.topic.Run || m.Instance != "" && m.Instance == g.topic.Conn.Config.InstanceID
+		stopped := slices.ContainsFunc(offsets, func(o control.Offset) bool { return o.Metadata.Stopped && o.Metadata.Member == m.ID })
+		return stopped || m.Client == g.topic.Run || m.Instance != "" && m.Instance == g.topic.Conn.Config.InstanceID
 	}), err
 }
 

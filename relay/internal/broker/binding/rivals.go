@@ -32,9 +32,14 @@ type Member interface {
 // Watch keeps the binding current, and catches rivals that started at the same time as this relay. It returns why this
 // relay must stop, or nil when there is nothing left to watch.
 func (g *Guard) Watch(ctx context.Context, member Member) error {
+	if g.site.Table == nil {
+		return nil
+	}
+	g.stopped.Store(false)
+	defer g.stopped.Store(g.topic.Conn.Config.InstanceID != "") // The lanes are committed once more as the relay leaves.
 	var changedAt, checkedAt time.Time
 	generation := int32(-1)
-	for g.site.Table != nil && conn.Sleep(ctx, share.Interval(ctx, originEvery)) == nil {
+	for conn.Sleep(ctx, share.Interval(ctx, originEvery)) == nil {
 		previous := generation
 		if generation = member.Generation(); g.refreshSite(ctx, member) || generation != previous {
 			changedAt = time.Now()
@@ -97,7 +102,7 @@ func (g *Guard) findRival(ctx context.Context) (rival lineage.Binding, found boo
 	defer cancel()
 	offsets, _ := g.topic.FetchOffsets(ctx, control.AllLanes(g.topic.Lanes), false)
 	visible := slices.ContainsFunc(offsets, func(o control.Offset) bool { return o.Metadata.Run == g.topic.Run })
-	members := sync.OnceValues(func() (control.Members, error) { return g.otherMembers(ctx) })
+	members := sync.OnceValues(func() (control.Members, error) { return g.otherMembers(ctx, offsets) })
 	for _, o := range offsets {
 		switch m := o.Metadata; {
 		case g.site.HasUsed(m.Origin):

@@ -135,3 +135,24 @@ func TestRestore_RepeatsAndSkipsNothing(t *testing.T) {
 		r.verifyReport(0)
 	})
 }
+
+func TestRestart_StaticMembersDoNotWaitForEachOthersFormerRuns(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	r := newPair(t, onPostgres)
+	r.useHosts(r.a.Host)
+	r.set("relay.lanes", "4")
+	r.set("relay.min_active", "2")
+	r.set("relay.session_timeout", "10m")
+	r.ownTable()
+	for range 2 {
+		first, second := r.start("run", "--set", "kafka.group.instance.id=first"), r.start("run", "--set", "kafka.group.instance.id=second")
+		first.awaitMetric("outbox_lanes_owned 2")
+		second.awaitMetric("outbox_lanes_owned 2")
+		r.insert(20, 10)
+		r.awaitPublished()
+		require.Zero(t, first.stop())
+		require.Zero(t, second.stop())
+		r.restartPrimary(func() {})
+	}
+}

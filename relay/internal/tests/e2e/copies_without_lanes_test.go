@@ -161,3 +161,27 @@ func TestCopyWithoutLanes_NameIsBoundAfterATransientKafkaError(t *testing.T) {
 	require.NotContains(t, r.drainLog(), "will not be recognized")
 	require.Contains(t, r.copyDatabase("staging").refusal(5, "run", "--until-drained"), "unique outbox.name")
 }
+
+// The relay describes the row as it has published it, and the copy's relay as it reads it. The two must agree.
+func TestCopyWithoutLanes_IsRecognizedByARowThatTheOriginalHasPublishedSince(t *testing.T) {
+	t.Parallel()
+	for name, create := range map[string]func(*rig){
+		"article":   (*rig).articleTable,
+		"companion": func(r *rig) { r.createMapped(redirectTables["companion"]) },
+		"deleting":  func(r *rig) { r.set("relay.after_send", "delete"); r.ownTable() },
+	} {
+		t.Run(name, func(t *testing.T) {
+			eachDatabase(t, []string{onMySQL}, func(t *testing.T, r *rig) {
+				if name == "article" && r.server == onSQLite {
+					t.Skip("the article has no SQLite table")
+				}
+				r.set("relay.claim", "single")
+				create(r)
+				r.insert(2, 1)
+				staging := r.copyDatabase(r.name + "_staging")
+				r.drainLog()
+				require.Contains(t, staging.refusal(5, "run", "--until-drained"), "unique outbox.name")
+			})
+		})
+	}
+}
