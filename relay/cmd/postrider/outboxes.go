@@ -20,7 +20,7 @@ import (
 type selection struct {
 	name     string          // --outbox
 	topLevel bool            // without a name, the command uses the top-level settings
-	changes  bool            // the command changes data
+	effect   effect          // of the command
 	ctx      context.Context // the command's, for discovery
 	current  *config.Loaded  // while a command visits one outbox after another
 	visiting string          // the name of that outbox, if it is one of a list
@@ -45,8 +45,11 @@ func (c *cli) loadOutboxes(options config.Options) (*config.Loaded, error) {
 		options.Flags = append(options.Flags, config.Flag{Name: "--set outboxes", Key: "outboxes", Value: "[]"})
 	}
 	loaded, err := c.loadFile(options)
-	if err != nil || name == "" {
-		return loaded, err
+	if err != nil {
+		return nil, err
+	}
+	if name == "" {
+		return loaded, c.checkListOverrides(loaded)
 	}
 	if len(loaded.Outboxes()) == 0 {
 		if name != loaded.Outbox.Name {
@@ -68,10 +71,7 @@ func (c *cli) loadOutboxes(options config.Options) (*config.Loaded, error) {
 			for _, refused := range outboxes[i].Rivals {
 				c.talk("warning: %s", printable(refused.Error()))
 			}
-			if c.outbox.changes {
-				err = c.checkOverrides(loaded, outboxes[i].Loaded)
-			}
-			return outboxes[i].Loaded, err
+			return outboxes[i].Loaded, c.checkOverrides(loaded, outboxes[i].Loaded)
 		}
 	}
 	return nil, because(c.outbox.ctx, errors.Join(append(problems, c.unknownOutbox(names))...))

@@ -10,27 +10,80 @@ import (
 	"github.com/postrider/postrider/relay/config"
 )
 
-// changesData reports whether a command is one of those that offer a preview or ask first. A relay does not count,
-// because deployments pass it flags as defaults for all their outboxes.
-func changesData(cmd *cobra.Command) bool {
-	return cmd.Name() != "run" && (cmd.Flags().Lookup("yes") != nil || cmd.Flags().Lookup("dry-run") != nil)
+// effect is what a command does to an outbox. It decides which of its flags an entry of the list may override.
+type effect int
+
+const (
+	// readsOnly also covers a lasting relay, because deployments pass it flags as defaults for all their outboxes.
+	readsOnly effect = iota
+	// deploys is for the steps that a deployment runs with those same flags.
+	deploys
+	// changesData is for the commands that offer a preview or ask first.
+	changesData
+)
+
+func effectOf(cmd *cobra.Command) effect {
+	set := func(flag string) bool { on, _ := cmd.Flags().GetBool(flag); return on }
+	switch name := commandName(cmd); {
+	case name == "schema apply", set("until-drained"):
+		return deploys
+	case name == "run", name == "verify" && !set("repair"):
+	case cmd.Flags().Lookup("yes") != nil, cmd.Flags().Lookup("dry-run") != nil:
+		return changesData
+	}
+	return readsOnly
+}
+
+// checkListOverrides is checkOverrides for a command without --outbox. Among several entries a flag is only a default, but
+// one that names a database must not lead to a change in another.
+func (c *cli) checkListOverrides(shared *config.Loaded) error {
+	entries := shared.Outboxes()
+	if len(entries) == 1 {
+		return c.checkOverrides(shared, entries[0].Loaded)
+	}
+	given := shared.Origin(needDatabase)
+	others := slices.DeleteFunc(slices.Clone(entries), func(e config.OutboxEntry) bool { return !overrides(shared, e.Loaded, needDatabase) })
+	if isFlag(given) && len(others) > 0 && (c.outbox.effect == changesData || c.outbox.effect == deploys && len(others) == len(entries)) {
+		return overriddenFlag(given, "an outbox", needDatabase, others[0].Origin(needDatabase))
+	}
+	return nil
 }
 
 // checkOverrides refuses to change an outbox with another value than a flag asks for, and warns of a variable that is
-// ignored in the same way. Connections are exempt, because the other outboxes of a list may need them.
+// ignored in the same way.
 func (c *cli) checkOverrides(shared, outbox *config.Loaded) error {
-	keys := slices.Sorted(maps.Keys(shared.Origins))
+	var keys []string
+	switch c.outbox.effect {
+	case readsOnly:
+	case changesData:
+		keys = slices.Sorted(maps.Keys(shared.Origins))
+	case deploys:
+		keys = []string{needDatabase}
+	}
 	for _, key := range keys {
-		given, used := shared.Origins[key], outbox.Origin(key)
+		given := shared.Origin(key)
 		section := slices.ContainsFunc(keys, func(other string) bool { return strings.HasPrefix(other, key+".") })
 		switch {
-		case given == used, section, key == "outboxes", strings.Contains(key, "["), strings.HasPrefix(key, "database."), strings.HasPrefix(key, "kafka"):
-		case strings.HasPrefix(given.Source, "--"):
-			return &usageError{thing: given.Source, reason: "has no effect, because this outbox sets " + key + " itself (" + used.String() + ")",
-				next: "change the outbox's entry, or remove the flag"}
+		case !overrides(shared, outbox, key), section, key == "outboxes", strings.Contains(key, "["):
+		case isFlag(given):
+			return overriddenFlag(given, "this outbox", key, outbox.Origin(key))
 		case strings.HasPrefix(given.Source, "POSTRIDER_") && given.Line == 0:
 			c.talk("postrider: warning: %s has no effect, because this outbox sets %s itself", given.Source, key)
 		}
 	}
 	return nil
+}
+
+func overrides(shared, outbox *config.Loaded, key string) bool {
+	if key == needDatabase && shared.Database.URL.Reveal() == outbox.Database.URL.Reveal() { // The entry may take it from a variable.
+		return false
+	}
+	return shared.Origin(key) != outbox.Origin(key)
+}
+
+func isFlag(o config.Origin) bool { return strings.HasPrefix(o.Source, "--") }
+
+func overriddenFlag(given config.Origin, outbox, key string, used config.Origin) error {
+	return &usageError{thing: given.Source, reason: "has no effect, because " + outbox + " sets " + key + " itself (" + used.String() + ")",
+		next: "change the outbox's entry, or remove the flag\nif the value is for the other outboxes, set " + key + " at the top level of the file instead"}
 }

@@ -51,7 +51,7 @@ func newRoot(c *cli) *cobra.Command {
 		PersistentPreRunE: func(cmd *cobra.Command, args []string) error {
 			c.noteSubject(cmd, args)
 			err := cmp.Or(c.checkUsage(cmd), c.startTimer(cmd))
-			c.outbox.ctx, c.outbox.changes = cmd.Context(), changesData(cmd)
+			c.outbox.ctx, c.outbox.effect = cmd.Context(), effectOf(cmd)
 			return err
 		},
 	}
