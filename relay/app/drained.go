@@ -3,27 +3,28 @@ package app
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/broker/conn"
+	"github.com/postrider/postrider/relay/internal/broker/control"
+	"github.com/postrider/postrider/relay/internal/broker/settings"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // drainedReason says what a drained run leaves unsent.
 func (a *app) drainedReason(ctx context.Context) string {
-	counts, err := a.finalCounts(ctx)
+	counts, anyDue, err := a.finalCounts(ctx)
 	if err != nil {
 		a.log.Warn("cannot count the remaining events", "error", err.Error())
-		return "nothing is due"
+		return "nothing is due for this relay"
 	}
 	var left []string
 	add := func(what string, n relay.Count) {
-		switch {
-		case n.Value == 0:
-		case n.Exact:
-			left = append(left, fmt.Sprintf("%s remain: %d", what, n.Value))
-		default:
-			left = append(left, fmt.Sprintf("%s remain: at least %d", what, n.Value))
+		if n.Value > 0 {
+			left = append(left, what+" remain: "+countText(n))
 		}
 	}
 	add("rows with an unknown status", relay.Count{Value: a.unknownStatus.Load(), Exact: true})
@@ -31,20 +32,93 @@ func (a *app) drainedReason(ctx context.Context) string {
 	add("failed events", counts.Failed)
 	add("scheduled events", counts.Scheduled)
 	add("blocked keys", counts.BlockedKeys)
+	if due := a.leftToOthers(ctx, counts, anyDue); due != "" {
+		a.log.Warn("this relay is drained, but the outbox may not be", "reason", due)
+		return strings.Join(append([]string{due}, left...), "; ")
+	}
 	if len(left) == 0 {
 		return "nothing is left to send"
 	}
 	return "nothing is due, but " + strings.Join(left, "; ")
 }
 
+func countText(n relay.Count) string {
+	if n.Exact {
+		return fmt.Sprint(n.Value)
+	}
+	return fmt.Sprint("at least ", n.Value)
+}
+
 // finalCounts opens the store again, because the relay closes it when it stops.
-func (a *app) finalCounts(ctx context.Context) (relay.Counts, error) {
+func (a *app) finalCounts(ctx context.Context) (counts relay.Counts, anyDue bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, time.Minute)
 	defer cancel()
-	store, err := OpenStore(ctx, a.cfg)
+	outbox, err := store.Open(ctx, a.cfg, store.Repair)
 	if err != nil {
-		return relay.Counts{}, err
+		return counts, false, err
 	}
-	defer func() { _ = store.Close() }()
-	return store.Counts(ctx, 1000)
+	defer func() { _ = outbox.Close() }()
+	if counts, err = outbox.Queue().Counts(ctx, 1000); err != nil || counts.New.Value+counts.Failed.Value == 0 {
+		return counts, false, err
+	}
+	due, err := store.QueuedWork(ctx, outbox.Queue()) // The counts include events behind a blocked key.
+	return counts, len(due) > 0 || err != nil, nil
+}
+
+// leftToOthers describes the work in the lanes of other relays, or returns "".
+func (a *app) leftToOthers(ctx context.Context, counts relay.Counts, anyDue bool) string {
+	if a.cfg.Relay.Claim != relay.ClaimLanes || !anyDue && !a.cfg.LogOnly() {
+		return ""
+	}
+	owners, err := a.laneOwners(ctx)
+	if err != nil {
+		a.log.Warn("cannot list the other relays", "error", err.Error())
+		owners = []string{"unknown"}
+	}
+	if len(owners) == 0 {
+		return ""
+	}
+	names := strings.Join(owners, ", ")
+	var left []string
+	if anyDue {
+		unsent := relay.Count{Value: counts.New.Value + counts.Failed.Value, Exact: counts.New.Exact && counts.Failed.Exact}
+		left = append(left, fmt.Sprintf("events remain with other relays (%s): %s", names, countText(unsent)))
+	}
+	if a.cfg.LogOnly() {
+		left = append(left, fmt.Sprintf("any unread log remains with other relays (%s)", names))
+	}
+	return strings.Join(left, "; ")
+}
+
+// laneOwners names the other relays that hold lanes. It waits for the rebalance that this one has caused by leaving, and
+// names all members if that takes long.
+func (a *app) laneOwners(ctx context.Context) ([]string, error) {
+	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
+	defer cancel()
+	cfg, _, _ := settings.Parse(a.cfg.Kafka.Reveal()) // The start has reported any problems.
+	c, err := conn.New(cfg, nil, conn.Options{})
+	if err != nil {
+		return nil, err
+	}
+	defer c.Close()
+	topic := control.New(c, control.Options{Outbox: a.cfg.Outbox.Name})
+	for began := time.Now(); ; {
+		members, err := topic.Members(ctx)
+		var all, owners []string
+		for _, m := range members {
+			name := control.RelayOf(m.Client)
+			if m.Static && cfg.InstanceID != "" && name == a.cfg.Relay.Name { // A static member does not leave.
+				continue
+			}
+			if all = append(all, name); len(m.Lanes) > 0 {
+				owners = append(owners, name)
+			}
+		}
+		if len(owners) > 0 {
+			return slices.Sorted(slices.Values(owners)), nil
+		}
+		if len(all) == 0 || time.Since(began) > 5*time.Second || !sleep(ctx, 200*time.Millisecond) {
+			return all, err
+		}
+	}
 }
