@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/relay/internal/engine/attempts"
 	"github.com/postrider/postrider/relay/internal/engine/gate"
 )
 
@@ -150,6 +151,12 @@ func (w *owner) Low(lane int32) (low string, ok bool) {
 func (w *owner) Load() (marked, caughtUp uint64) {
 	return w.status.settled.Load(), w.status.caughtUp.Load()
 }
+
+// Attempts tells the group whether this relay's work keeps failing.
+func (w *owner) Attempts() *attempts.Counter { return &w.status.attempts }
+
+// HasUnsettled reports whether events may be in Kafka that neither the table nor Unmarked shows as published.
+func (w *owner) HasUnsettled() bool { return w.status.unsettled.Load() > 0 }
 
 // generationOf returns the generation of the assignment, and whether it includes the lane.
 func (w *owner) generationOf(lane int32) (generation int, owned bool) {

@@ -8,6 +8,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/relay/internal/engine/attempts"
 	"github.com/postrider/postrider/relay/internal/engine/budget"
 	"github.com/postrider/postrider/relay/internal/engine/gate"
 )
@@ -173,6 +174,10 @@ func (s *settler) gather(until time.Time) {
 
 // settle writes one batch, then releases its events from the gate and the budget.
 func (s *settler) settle(ctx context.Context, batch []pendingMark) {
+	if slices.ContainsFunc(batch, func(b pendingMark) bool { return b.out.State == StateSent }) {
+		s.status.unsettled.Add(1)
+		defer s.status.unsettled.Add(-1)
+	}
 	w := markWrite{batch: batch}
 	result, err := s.write(ctx, &w)
 	if batch = w.batch; len(batch) == 0 {
@@ -331,6 +336,9 @@ func (s *settler) write(ctx context.Context, w *markWrite) (markResult, error) {
 		if err == nil {
 			s.errorDelay.reset()
 			s.status.marked()
+			if len(result.rejected) < len(w.outs) {
+				s.status.attempts.Succeeded(attempts.Mark)
+			}
 			s.status.settled.Add(uint64(len(w.outs)))
 			return result, nil
 		}
@@ -340,6 +348,7 @@ func (s *settler) write(ctx context.Context, w *markWrite) (markResult, error) {
 			break
 		}
 		s.status.databaseError(err)
+		s.status.attempts.Failed(attempts.Mark)
 		s.log.Warn("cannot mark rows; retrying", "events", len(w.outs), "error", err.Error())
 		select {
 		case <-time.After(s.errorDelay.next()):

@@ -27,6 +27,7 @@ type markResult struct {
 	lost     []RowID             // as reported by the store
 	rejected map[RowID]rejection // to be retried, even if also lost
 	counted  []RowID             // their attempt is in the table: repeating the batch must not count it again
+	denied   bool                // See markerr.RejectedError.Denied.
 }
 
 // isolation writes one batch of outcomes around the rows that the table rejects.
@@ -61,6 +62,7 @@ func (x *isolation) write(ctx context.Context, outs []Outcome) error {
 		return err
 	}
 	x.failures++
+	x.denied = x.denied || rejected.Denied
 	for _, row := range rejected.Rows {
 		x.rejected[RowID(row)] = rejection{err: rejected.Err}
 	}

@@ -9,6 +9,7 @@ import (
 	"sync"
 	"time"
 
+	"github.com/postrider/postrider/relay/internal/engine/attempts"
 	"github.com/postrider/postrider/relay/internal/engine/gate"
 )
 
@@ -267,7 +268,11 @@ func (u *unmarked) retry(ctx context.Context) (done int) {
 			u.gate.Settle(&r.event.order, gate.State(r.out.State))
 		}
 	}
+	if result.denied { // Any relay would meet the other rejections.
+		u.owner.status.attempts.Failed(attempts.Mark)
+	}
 	if done > 0 {
+		u.owner.status.attempts.Succeeded(attempts.Mark)
 		u.log.Info("rejected marks resolved", "events", done, "remaining", len(u.rows))
 	}
 	return done

@@ -3,6 +3,8 @@ package relay
 import (
 	"context"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/engine/attempts"
 )
 
 // read is the reader's loop. It queues events for the senders until ctx ends or, with UntilDrained, nothing is left.
@@ -19,6 +21,7 @@ func (r *Relay) read(ctx, fetchCtx context.Context) error {
 		}
 		r.spread.drainMisplaced(ctx)
 		drainedBefore := r.drained()
+		reads := !r.owner.ownsNothing() // A turn without lanes proves nothing.
 		evs, err := r.poller.read(fetchCtx, min(free.Events, r.o.Batch), min(free.Bytes, r.o.BatchBytes))
 		r.budget.Acquire(amountOf(evs))
 		backlog = len(evs) > 0 && r.poller.more
@@ -30,6 +33,7 @@ func (r *Relay) read(ctx, fetchCtx context.Context) error {
 				return nil
 			}
 			r.status.databaseError(err)
+			r.status.attempts.Failed(attempts.Read)
 			r.o.Logger.Warn("cannot read events; retrying", "error", err.Error())
 			failing = true
 			r.poller.backOff(ctx)
@@ -39,6 +43,9 @@ func (r *Relay) read(ctx, fetchCtx context.Context) error {
 			r.status.pollSkipped()
 		} else {
 			r.status.polled()
+		}
+		if reads && !r.owner.ownsNothing() {
+			r.status.attempts.Succeeded(attempts.Read)
 			if failing {
 				r.o.Logger.Info("reading events again")
 				failing = false

@@ -72,6 +72,7 @@ func (s *sender) addLate(e *Event) *Event {
 	s.mu.Lock()
 	s.late.events[detached.Row] = &detached
 	s.late.bytes += detached.Size()
+	s.status.unsettled.Add(1)
 	n := len(s.late.events)
 	s.mu.Unlock()
 	s.status.late(n)
@@ -85,6 +86,7 @@ func (s *sender) removeLate(e *Event) bool {
 	if known {
 		delete(s.late.events, e.Row)
 		s.late.bytes -= e.Size()
+		s.status.unsettled.Add(-1)
 	}
 	n := len(s.late.events)
 	s.mu.Unlock()

@@ -6,6 +6,8 @@ import (
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/engine/attempts"
 )
 
 // Status is what a relay knows of itself at one moment, for health checks and operators.
@@ -55,6 +57,9 @@ type status struct {
 	loggedAt map[string]time.Time // When each failure code was last logged.
 
 	settled, caughtUp atomic.Uint64 // See owner.Load.
+
+	attempts  attempts.Counter
+	unsettled atomic.Int64 // It counts the late events, and the batches of SENT marks that are being written.
 }
 
 func (s *status) snapshot() Status {
@@ -91,6 +96,7 @@ func (s *status) marked() {
 }
 
 func (s *status) acked(now time.Time) {
+	s.attempts.Succeeded(attempts.Send)
 	s.update(func(t *Status) { t.LastAck, t.KafkaTrouble = now, "" })
 }
 
@@ -103,6 +109,9 @@ func (s *status) databaseError(err error) {
 // failed records a failure, and reports whether to log it. Each code is logged once in 30 s.
 func (s *status) failed(f *Failure) (first bool) {
 	const every = 30 * time.Second
+	if f.Class == ClassUnavailable || f.Class == ClassRelay {
+		s.attempts.Failed(attempts.Send)
+	}
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if f.Class != ClassPermanent {

@@ -8,6 +8,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/internal/broker/lanes"
+	"github.com/postrider/postrider/relay/internal/ops/stall"
 )
 
 // ownedLanes follows how many lanes a relay has, so that a standby can leave the database alone.
@@ -68,5 +69,5 @@ func (a *app) awaitLanes(ctx context.Context, l *ownedLanes) bool {
 
 // standbys returns what the lane group needs to choose the relays that hold lanes.
 func (a *app) standbys() lanes.Standbys {
-	return lanes.Standbys{MinActive: max(a.cfg.Relay.MinActive, 1), Woken: a.woken}
+	return lanes.Standbys{MinActive: max(a.cfg.Relay.MinActive, 1), Woken: a.woken, FailingAfter: stall.Limit(a.cfg)}
 }

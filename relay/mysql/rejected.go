@@ -39,7 +39,7 @@ func (s *tableDriver) markTx(ctx context.Context, outs []relay.Outcome, f func(*
 		case !slices.Contains(rejections, code) && !signaled(err):
 			return err
 		}
-		return &markerr.RejectedError{Err: err}
+		return &markerr.RejectedError{Err: err, Denied: number(err) == errNoTableRight || number(err) == errNoColumnRight}
 	})
 }
 

@@ -58,7 +58,7 @@ func (s *tableDriver) rejection(ctx context.Context, outs []relay.Outcome, err e
 			return &markerr.RejectedError{Err: markerr.ErrLocked, Rows: rowNames(locked)}
 		}
 	}
-	return &markerr.RejectedError{Err: err}
+	return &markerr.RejectedError{Err: err, Denied: pg.Code == "42501"}
 }
 
 func (s *tableDriver) lockedRows(ctx context.Context, outs []relay.Outcome) ([]int64, error) {

@@ -56,7 +56,7 @@ func (b balancer) MemberBalancer(members []kmsg.JoinGroupResponseMember) (kgo.Gr
 // offer is what a member tells the group's leader when it joins. The zero value is that of an older release.
 type offer struct {
 	active       int  // It wants this many relays to hold lanes. 0 means all of them.
-	databaseDown bool // It could do nothing with a lane.
+	unable       bool // It has lost its database, or its work keeps failing.
 	woken        bool // Its process calls Wake, which only helps a relay that has lanes.
 	manyOutboxes bool // Its process is in the groups of other outboxes too.
 	// Only 0.4.0 sets needsLane. It can record its database address in no other way, and asks for rebalances until it has.
@@ -68,7 +68,7 @@ type offer struct {
 const offerMarker = "postrider1"
 
 func (o *offer) flags() []*bool {
-	return []*bool{&o.databaseDown, &o.woken, &o.manyOutboxes, &o.needsLane}
+	return []*bool{&o.unable, &o.woken, &o.manyOutboxes, &o.needsLane}
 }
 
 func (o offer) appendTo(metadata []byte) []byte {
@@ -103,17 +103,24 @@ type candidate struct {
 // chooseStandbys returns the members that get no lanes. There are none while an older release is a member, because it would
 // spread the lanes whenever it is the leader, and would never ask for help.
 func chooseStandbys(members []candidate) (standbys []string) {
-	active := 0
+	active, able := 0, 0
 	for _, m := range members {
 		if m.active == 0 {
 			return nil
 		}
 		active = max(active, m.active)
+		if !m.unable {
+			able++
+		}
+	}
+	if able > 0 {
+		active = min(active, able)
 	}
 	slices.SortFunc(members, func(a, b candidate) int {
 		return cmp.Or(
-			trueFirst(!a.databaseDown, !b.databaseDown),
-			cmp.Compare(b.active, a.active), // A relay that has asked for help must stay to judge it.
+			trueFirst(!a.unable, !b.unable),
+			trueFirst(a.unable && a.owner, b.unable && b.owner), // If all are unable, a move gains nothing.
+			cmp.Compare(b.active, a.active),                     // A relay that has asked for help must stay to judge it.
 			trueFirst(a.needsLane, b.needsLane),
 			// Among many outboxes only the hash counts. The relay that starts first would otherwise keep them all.
 			trueFirst(a.woken && !a.manyOutboxes, b.woken && !b.manyOutboxes),

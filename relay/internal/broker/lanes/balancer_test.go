@@ -21,8 +21,12 @@ func TestChooseStandbys(t *testing.T) {
 		"a relay that joins changes nothing": {candidate{offer: one, owner: true}, candidate{offer: one}, []string{"b"}},
 		"one wants help":                     {candidate{offer: offer{active: 2}, owner: true}, candidate{offer: one}, nil},
 		"an older release shares":            {candidate{offer: one, owner: true}, candidate{}, nil},
-		"the owner has lost its database":    {candidate{offer: offer{active: 1, databaseDown: true, woken: true}, owner: true}, candidate{offer: one}, []string{"a"}},
-		"all have lost the database":         {candidate{offer: offer{active: 1, databaseDown: true}, owner: true}, candidate{offer: offer{active: 1, databaseDown: true}}, []string{"b"}},
+		"the owner has lost its database":    {candidate{offer: offer{active: 1, unable: true, woken: true}, owner: true}, candidate{offer: one}, []string{"a"}},
+		"all have lost the database":         {candidate{offer: offer{active: 1, unable: true}, owner: true}, candidate{offer: offer{active: 1, unable: true}}, []string{"b"}},
+		"all fail, and the other is woken":   {candidate{offer: offer{active: 1, unable: true}, owner: true}, candidate{offer: offer{active: 1, unable: true, woken: true}}, []string{"b"}},
+		"all fail among many outboxes":       {candidate{offer: offer{active: 1, unable: true, manyOutboxes: true}, owner: true}, candidate{offer: offer{active: 1, unable: true, manyOutboxes: true}}, []string{"b"}},
+		"a failing relay is no help":         {candidate{offer: offer{active: 2}, owner: true}, candidate{offer: offer{active: 1, unable: true}}, []string{"b"}},
+		"both owners fail":                   {candidate{offer: offer{active: 2, unable: true}, owner: true}, candidate{offer: offer{active: 2, unable: true}, owner: true}, nil},
 		"only the other one is woken":        {candidate{offer: one, owner: true}, candidate{offer: offer{active: 1, woken: true}}, []string{"a"}},
 		"0.4.0 has an address to record":     {candidate{offer: offer{active: 1, woken: true}, owner: true}, candidate{offer: offer{active: 1, needsLane: true}}, []string{"a"}},
 		"both are woken":                     {candidate{offer: offer{active: 1, woken: true}, owner: true}, candidate{offer: offer{active: 1, woken: true}}, []string{"b"}},
@@ -65,7 +69,7 @@ func TestBalancer_WithholdsLanesUntilTheNewStandbyHasReleasedThem(t *testing.T) 
 	sticky := kgo.CooperativeStickyBalancer()
 	assign := func(held []int32) map[string][]int32 {
 		members := []kmsg.JoinGroupResponseMember{
-			{MemberID: "a", ProtocolMetadata: offer{active: 1, databaseDown: true}.appendTo(sticky.JoinGroupMetadata([]string{topic}, map[string][]int32{topic: held}, 3))},
+			{MemberID: "a", ProtocolMetadata: offer{active: 1, unable: true}.appendTo(sticky.JoinGroupMetadata([]string{topic}, map[string][]int32{topic: held}, 3))},
 			{MemberID: "b", ProtocolMetadata: offer{active: 1}.appendTo(sticky.JoinGroupMetadata([]string{topic}, nil, 3))},
 		}
 		b, _, err := balancer{GroupBalancer: sticky}.MemberBalancer(members)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
+	"github.com/postrider/postrider/relay/internal/engine/attempts"
 )
 
 // Parked is the table of events that could not be published straight from the log.
@@ -43,7 +44,7 @@ const (
 	SnapshotNever
 )
 
-// Options configures a Relay. All fields but BatchInterval, Snapshot and OnDrained are required.
+// Options configures a Relay. All fields but Attempts, BatchInterval, Snapshot and OnDrained are required.
 type Options struct {
 	Name       string // outbox.name
 	Log        cdc.Log
@@ -55,6 +56,7 @@ type Options struct {
 	Snapshot   Snapshot
 	Hooks      relay.Hooks
 	Logger     *slog.Logger
+	Attempts   *attempts.Counter
 	// BatchInterval is relay.Options.BatchInterval.
 	BatchInterval time.Duration
 	// OnPhase is called when the leader starts a snapshot, and with false when it starts streaming.
@@ -135,6 +137,7 @@ func (r *Relay) Lead(ctx context.Context, term cdc.Term) error {
 			return nil
 		}
 		r.report(err)
+		r.o.Attempts.Failed(attempts.FollowLog)
 		if time.Since(began) > 2*maxPause {
 			pause = firstPause
 		}

@@ -7,6 +7,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
+	"github.com/postrider/postrider/relay/internal/engine/attempts"
 )
 
 // publish commits a batch, then parks the events that it left out. It returns the size of its last commit.
@@ -37,6 +38,7 @@ func (s *session) publish(ctx context.Context, batch cdc.Batch) (size int64, err
 			continue
 		case errors.As(err, &outage):
 			s.report(outage)
+			s.o.Attempts.Failed(attempts.Send)
 			s.o.Hooks.Failed(part.Changes[0].Event, outage, relay.StateNew)
 			if err := sleep(ctx, pause); err != nil {
 				return 0, err
@@ -102,6 +104,9 @@ func (s *session) commit(ctx context.Context, batch cdc.Batch, rejected []bool) 
 		s.o.Hooks.Sent(e, results[n].Receipt, age, now.Sub(began))
 	}
 	s.update(func(t *Status) { t.LastAck, t.KafkaTrouble = now, "" })
+	if len(send) > 0 {
+		s.o.Attempts.Succeeded(attempts.Send)
+	}
 	if len(park) == 0 {
 		return nil
 	}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
+	"github.com/postrider/postrider/relay/internal/engine/attempts"
 )
 
 // idleCheckpoint is how often a position that moved without events is committed, so that the log can be discarded.
@@ -85,6 +86,9 @@ func (s *session) run(ctx context.Context) error {
 			}
 		}
 		stream.Confirm(*s.stored.Position)
+		if batch.CaughtUp || len(batch.Changes) > 0 {
+			s.o.Attempts.Succeeded(attempts.FollowLog)
+		}
 		if drained {
 			s.o.OnDrained()
 			<-ctx.Done()

@@ -16,6 +16,8 @@ type RejectedError struct {
 	Rows []string
 	// RestWritten means that the other outcomes were committed, apart from those that Settle returns as lost.
 	RestWritten bool
+	// Denied means that this account lacks a privilege.
+	Denied bool
 }
 
 func (e *RejectedError) Error() string { return e.Err.Error() }

@@ -67,18 +67,18 @@ func TestReplicas_AStandbyTakesOverFromARelayThatHasLostItsDatabase(t *testing.T
 		r.ownTable()
 		r.set("relay.session_timeout", "6s")
 		r.set("relay.lanes", "1") // There are then more relays than lanes.
-		standby := r.start("run")
-		standby.awaitMetric("outbox_lanes_owned 1")
 		proxy := r.proxyDatabase()
-		r.set("relay.name", "second")
-		r.start("run").awaitMetric("outbox_lanes_owned 1") // It takes the lanes to record its address.
-		standby.awaitSourceState("standby")
+		active := r.start("run")
+		active.awaitMetric("outbox_lanes_owned 1")
+		r.set("database.url", r.url)
+		standby := r.startStandby("second")
 		require.Eventually(t, func() bool {
 			_, page := standby.get("/")
 			return strings.Contains(page, "<dt>Standby</dt><dd>1</dd>")
 		}, time.Minute, 100*time.Millisecond)
 		want := map[string][]string{}
 		r.publishMore(want, 200)
+		require.NotContains(t, active.stderr.String(), "lanes released", "a new address moves no lanes")
 
 		proxy.cut()
 		r.publishMore(want, 200)
