@@ -25,7 +25,7 @@ func (l *eventList) add(id string) {
 func (r *searchReport) log(log *slog.Logger) {
 	if l := r.skipped; l.count > 0 {
 		log.Info("unsent events that are already in their topics count as sent", "events", l.count, "event_ids", l.ids,
-			"hint", "to resend one of them, use postrider events replay")
+			"hint", "to resend one of them, run: postrider events replay EVENT_ID")
 	}
 	if l := r.repeated; l.count > 0 {
 		log.Warn("unsent events match records in their topics, and may be repeats; they will be published again, because this table cannot tell a resend from a restore",
