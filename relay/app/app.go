@@ -17,6 +17,7 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/encoder"
 	"github.com/postrider/postrider/relay/internal/endpoints"
+	"github.com/postrider/postrider/relay/internal/engine/attempts"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
 	"github.com/postrider/postrider/relay/internal/ops/stall"
 	"github.com/postrider/postrider/relay/internal/share"
@@ -67,6 +68,7 @@ type app struct {
 	idle          atomic.Bool            // the probe has found nothing unsent, and no insert since
 	holdup        atomic.Pointer[holdup] // only with UntilDrained
 	stalls        stall.Detector         // outlives each relay
+	logAttempts   attempts.Counter       // of the log reader
 	unknownStatus atomic.Int64           // rows at the latest check of watchUnknownStatus
 }
 

@@ -66,7 +66,7 @@ func (l *logReader) newRelay(o relay.Options) *relay.Relay {
 	}
 	options := logrelay.Options{
 		Name: l.a.cfg.Outbox.Name, Log: l.Log, Parked: l.Guarded(), Router: o.Router, Encode: o.Encode, Batch: o.Batch, BatchBytes: o.BatchBytes,
-		BatchInterval: o.BatchInterval, Hooks: o.Hooks, Logger: o.Logger, OnParked: r.Wake, OnPhase: l.showPhase,
+		BatchInterval: o.BatchInterval, Hooks: o.Hooks, Logger: o.Logger, OnParked: r.Wake, OnPhase: l.showPhase, Attempts: &l.a.logAttempts,
 	}
 	switch l.snapshot {
 	case config.SnapshotInitial:

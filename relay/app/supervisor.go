@@ -71,7 +71,7 @@ func (s *supervisor) run(ctx context.Context) error {
 	p := process{log: s.log, server: server, endpoints: set, console: s.startConsole, host: s.host}
 	return p.serve(ctx, s.o, func(ctx context.Context) (string, error) {
 		s.log.Info("postrider starting", "version", s.o.Version, "http", server.Addr(), "entries", len(s.o.Config.Outboxes()))
-		return "nothing is due", s.supervise(share.With(ctx, &share.Set{Connections: sharedConnections}), server)
+		return "nothing is due for this relay", s.supervise(share.With(ctx, &share.Set{Connections: sharedConnections}), server)
 	})
 }
 

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/control"
 	"github.com/postrider/postrider/relay/internal/broker/progress"
+	"github.com/postrider/postrider/relay/internal/engine/attempts"
 	"github.com/postrider/postrider/relay/internal/share"
 )
 
@@ -95,6 +96,7 @@ func (t *takeover) attempt(ctx context.Context) (done bool) {
 	}
 	t.log.Warn("cannot take over lanes; retrying", "lanes", slices.DeleteFunc(lanes, t.Ownership.Owns), "error", err.Error())
 	t.topic.NoticeError(err)
+	t.standby.takeovers.Failed(attempts.Takeover)
 	if time.Since(began) >= t.stepTimeout { // The cluster may only be slow.
 		t.stepTimeout = min(2*t.stepTimeout, max(t.topic.Conn.Config.RequestTimeout, firstStepTimeout))
 	}

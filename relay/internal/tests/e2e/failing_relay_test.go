@@ -136,12 +136,29 @@ func TestFailingRelay_HandsItsLanesToAStandby(t *testing.T) {
 		{"Write", onSQLite, "polling", losesWrite},
 		{"Write", onSQLite, "at-least-once", losesWrite},
 		{"Write", onPostgres, "log-only", losesWrite},
+		{"registry", onMySQL, "log-only", losesRegistry},
 	} {
 		t.Run(c.lost+" "+c.mode, func(t *testing.T) {
 			t.Parallel()
 			requireHandover(t, c.server, c.mode, c.fault)
 		})
 	}
+}
+
+func TestFailingRelay_GivesUpATakeover(t *testing.T) {
+	tier.Full(t)
+	t.Parallel()
+	r := newRig(t, onPostgres)
+	r.ownTable()
+	first := r.startOwner()
+	spare, begin := losesPrivilege("ALL")(r)
+	second := r.startStandby("second")
+	begin()
+	require.Zero(t, first.stop())
+	second.awaitLog("cannot take over lanes")
+	spare()
+	r.start("run")
+	r.publishMore(map[string][]string{}, 100)
 }
 
 func TestFailingRelay_HandsItsShareOfAListedOutboxToAnotherOwner(t *testing.T) {
