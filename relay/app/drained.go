@@ -95,7 +95,7 @@ func (a *app) leftToOthers(ctx context.Context, counts relay.Counts, anyDue bool
 func (a *app) laneOwners(ctx context.Context) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	cfg, _, _ := settings.Parse(a.cfg.Kafka.Reveal()) // The start has reported any problems.
+	cfg, _, _ := settings.Parse(store.KafkaProperties(a.cfg)) // The start has reported any problems.
 	c, err := conn.New(cfg, nil, conn.Options{})
 	if err != nil {
 		return nil, err
@@ -107,7 +107,7 @@ func (a *app) laneOwners(ctx context.Context) ([]string, error) {
 		var all, owners []string
 		for _, m := range members {
 			name := control.RelayOf(m.Client)
-			if m.Static && cfg.InstanceID != "" && name == a.cfg.Relay.Name { // A static member does not leave.
+			if m.Static && m.Instance == cfg.InstanceID { // A static member does not leave.
 				continue
 			}
 			if all = append(all, name); len(m.Lanes) > 0 {
