@@ -48,7 +48,8 @@ type Server struct {
 	state  string // what the process is doing while there is no relay: "waiting for the database", …
 	kafka  bool   // only Kafka is waited for: the database answered
 
-	started atomic.Bool // A relay has run, so Kafka has answered once.
+	started atomic.Bool  // A relay has run, so Kafka has answered once.
+	checked func() error // It returns the result of the startup checks of package app, and may be nil.
 }
 
 // Off is the address of a server that serves nobody.
@@ -67,7 +68,8 @@ func listen(ctx context.Context, addr string, s *Server, metrics prometheus.Gath
 	s.addr, s.since, s.state = Off, time.Now(), "starting"
 	if embedded := endpoints.From(ctx); embedded != nil || addr != Off {
 		if paths := s.route(metrics); embedded != nil {
-			*embedded = endpoints.Set{Handler: secured(s.mux), Paths: paths, Ready: func() error { return failure(s.ready()) }}
+			embedded.Handler, embedded.Paths, embedded.Ready = secured(s.mux), paths, func() error { return failure(s.ready()) }
+			s.checked = embedded.Started
 		}
 	}
 	if addr == Off {
@@ -225,12 +227,16 @@ func (s *Server) ready() []check {
 	return []check{{name: "database"}}
 }
 
-// serveReady answers /readyz. With ?started it also fails until Kafka has answered once, so that a rolling update does not
-// replace a working relay with one that has the wrong brokers.
+// serveReady answers /readyz. With ?started it also fails until a relay has run and passed its startup checks, so that a
+// rolling update does not replace a working relay with one that cannot take over.
 func (s *Server) serveReady(w http.ResponseWriter, r *http.Request) {
 	checks := s.ready()
 	if r.URL.Query().Has("started") {
-		checks = append(checks, check{name: "started", err: s.whyNotStarted()})
+		err := s.whyNotStarted()
+		if err == nil && s.checked != nil {
+			err = s.checked()
+		}
+		checks = append(checks, check{name: "started", err: err})
 	}
 	s.probe(func() []check { return checks })(w, r)
 }

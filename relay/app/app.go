@@ -65,6 +65,10 @@ type app struct {
 	metricsExposed *latch       // by the listener, a service's registry or its mux
 	loggedIn       bool         // to the database, at least once
 
+	started startResult
+	access  accessState
+	member  atomic.Pointer[string] // the client id of its latest member of the group
+
 	idle          atomic.Bool            // the probe has found nothing unsent, and no insert since
 	holdup        atomic.Pointer[holdup] // only with UntilDrained
 	stalls        stall.Detector         // outlives each relay
@@ -126,7 +130,7 @@ func (a *app) run(ctx context.Context) (err error) {
 	if err := a.prepare(ctx); err != nil {
 		return err
 	}
-	listening, set := endpoints.Capture(share.WithOutbox(ctx, a.cfg.Outbox.Name))
+	listening, set := endpoints.Capture(share.WithOutbox(ctx, a.cfg.Outbox.Name), a.started.get)
 	if a.server, err = api.Listen(listening, a.cfg.HTTP.Listen, a.metrics, a.log); err != nil {
 		return err
 	}
@@ -194,8 +198,13 @@ func kafkaErrors(problems []kafka.Problem) error {
 // flight is no longer its own, and so is one whose database went away before it was at work. Opening
 // the store anew tells what waiting can cure from what it cannot.
 func (a *app) loop(ctx context.Context) error {
-	for {
+	var said string
+	for wait := firstWait; ; {
+		began := time.Now()
 		err := a.once(ctx)
+		if time.Since(began) > longestWait {
+			wait, said = firstWait, ""
+		}
 		setup := relay.AsSetup(err)
 		switch {
 		case ctx.Err() != nil && a.o.UntilDrained:
@@ -204,17 +213,21 @@ func (a *app) loop(ctx context.Context) error {
 			return nil
 		case errors.Is(err, errLanesAdopted):
 			continue
-		case a.awaitsRotation(err):
-			a.waits(theDatabase, err.Error())
-			sleep(ctx, longestWait)
+		case a.waitsOut(err):
+			if a.showWait(refuser(err), err.Error()); err.Error() != said {
+				said = err.Error()
+				a.waits(refuser(err), said)
+			}
 		case setup != nil && setup.Kind != relay.SetupUnreachable:
 			return err
 		case errors.Is(err, relay.ErrOwnershipLost):
 			a.log.Warn("outbox table lock lost (the database session ended or the table was replaced); restarting the relay")
+			wait = firstWait
 		default:
 			a.log.Warn("relay failed; restarting", "error", err.Error())
 		}
-		sleep(ctx, firstWait)
+		sleep(ctx, wait)
+		wait = min(2*wait, longestWait)
 	}
 }
 
@@ -268,6 +281,7 @@ func (a *app) once(ctx context.Context) error {
 	lanes := newOwnedLanes()
 	defer a.watchStall(ctx, queue, reader, lanes)()
 	o := a.relayOptions(queue)
+	o.Hooks = &accessHooks{Hooks: o.Hooks, log: a.log}
 	if o.UntilDrained {
 		o.Hooks = holdupHooks{o.Hooks, &a.holdup}
 	}
@@ -297,6 +311,7 @@ func (a *app) once(ctx context.Context) error {
 		lanes.group.Store(&group)
 	}
 	r := newRelay(o)
+	start := a.newStart(r, o.Lanes, reader)
 	defer a.wake.forward(ctx, r.Wake, r.Status)()
 	if reader == nil {
 		defer a.startTailing(ctx, queue, r, lanes)()
@@ -307,6 +322,9 @@ func (a *app) once(ctx context.Context) error {
 		s := r.Status()
 		if reader != nil {
 			reader.addStatus(&s)
+		}
+		if start.group != nil {
+			s.KafkaTrouble = cmp.Or(start.group.Trouble(), s.KafkaTrouble)
 		}
 		for _, f := range flows {
 			if trouble := f.Health().Trouble; s.KafkaTrouble == "" && trouble != nil {
@@ -322,7 +340,7 @@ func (a *app) once(ctx context.Context) error {
 	defer halt(nil)
 	defer a.watchCascades(ctx, queue, halt)()
 	defer watchDrops(ctx, drops, halt)()
-	a.o.Notify("READY=1")
+	defer start.watch(running)()
 	if err = r.Run(running); ctx.Err() == nil && running.Err() != nil {
 		return context.Cause(running)
 	}
@@ -355,7 +373,7 @@ func (a *app) createTopics() kafka.CreateTopics {
 func (a *app) knownTopics() []string {
 	var names []string
 	router := a.cfg.Router()
-	for _, t := range append([]relay.Template{router.Default}, topics(router.Routes)...) {
+	for _, t := range append([]relay.Template{router.Default}, routeTopics(router.Routes)...) {
 		if name, static := t.Static(); static {
 			if router.Rename != nil {
 				name = router.Rename(name)
@@ -369,7 +387,7 @@ func (a *app) knownTopics() []string {
 	return names
 }
 
-func topics(routes []relay.Route) []relay.Template {
+func routeTopics(routes []relay.Route) []relay.Template {
 	ts := make([]relay.Template, len(routes))
 	for i := range routes {
 		ts[i] = routes[i].Topic

@@ -347,6 +347,7 @@ func TestRun_WaitsForKafka(t *testing.T) {
 	r.kafka(addr)
 	r.until("the events", func() bool { return r.count("SENT") == 3 })
 	require.Len(t, r.lines("connected to Kafka"), 1)
+	r.until("the start", func() bool { return slices.Contains(r.notified(), "READY=1") })
 	require.NoError(t, end())
 	require.Equal(t, []string{"STATUS=waiting for Kafka", "STATUS=", "READY=1", "STOPPING=1"}, slices.Compact(r.notified()))
 }

@@ -25,8 +25,8 @@ const (
 	theKafka    = "Kafka"
 )
 
-// await calls open until it succeeds, as long as it fails for a server that does not answer. Each
-// new reason is one line, and so is a first attempt that takes long.
+// await calls open until it succeeds, as long as it fails for a server that does not answer or has withdrawn access.
+// Each new reason is one line, and so is a first attempt that takes long.
 func await[T any](ctx context.Context, a *app, what string, open func() (T, error)) (T, error) {
 	var none T
 	wait, said := firstWait, ""
@@ -54,7 +54,7 @@ func await[T any](ctx context.Context, a *app, what string, open func() (T, erro
 		if ctx.Err() != nil {
 			return none, ctx.Err()
 		}
-		if setup == nil || setup.Kind != relay.SetupUnreachable {
+		if setup == nil || !a.waitsOut(err) && setup.Kind != relay.SetupUnreachable {
 			return none, err
 		}
 		if line := setup.Error(); line != said {

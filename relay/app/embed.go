@@ -113,7 +113,8 @@ func requireServers(c *config.Config) error {
 }
 
 // Run relays until ctx is canceled, then drains in-flight events and returns nil. It waits out database and
-// Kafka outages, so an error means that an operator must act. Run may be called again after it has returned.
+// Kafka outages and, once it has worked, lost credentials and privileges. An error means that an operator must act.
+// Run may be called again after it has returned.
 func (e *Embedded) Run(ctx context.Context) error {
 	if !e.running.CompareAndSwap(false, true) {
 		return errors.New("the relay is already running; wait for Run to return before calling it again")

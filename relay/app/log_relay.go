@@ -39,6 +39,8 @@ type logReader struct {
 	drained atomic.Bool
 	unread  atomic.Pointer[[]store.Work] // at the latest check of watchRetainedLog
 	standby atomic.Bool                  // another relay is known to read the log
+
+	streamed atomic.Bool // This relay has read the log.
 }
 
 // openLogReader returns nil in the marking modes.
@@ -46,6 +48,12 @@ func (a *app) openLogReader(ctx context.Context, outbox store.Outbox) (*logReade
 	log, err := await(ctx, a, theDatabase, func() (*store.LogReader, error) { return outbox.OpenLog(ctx, a.log) })
 	if log == nil {
 		return nil, err
+	}
+	if a.access.lost.Load() { // Joining the group at each attempt would interrupt a relay that can read the log.
+		if _, err := await(ctx, a, theDatabase, func() (struct{}, error) { return struct{}{}, logPrivileges(ctx, log) }); err != nil {
+			log.Close()
+			return nil, err
+		}
 	}
 	l := &logReader{LogReader: log, a: a, stop: ctx.Done(), snapshot: a.cfg.Relay.Snapshot}
 	if l.snapshot == config.SnapshotNever && a.arrivals != nil {
@@ -101,6 +109,8 @@ func (l *logReader) showPhase(snapshot bool) {
 	state := api.SourceTailing
 	if snapshot {
 		state = api.SourceSnapshot
+	} else {
+		l.streamed.Store(true)
 	}
 	l.a.metrics.SetSource(state, "")
 }

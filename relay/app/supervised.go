@@ -29,6 +29,7 @@ type supervised struct {
 	*app
 	failures prometheus.Counter
 	retire   func()
+	entry    any // It is equal for the tenants of one entry.
 
 	mu           sync.Mutex
 	err          error // that ended its latest run
@@ -57,6 +58,9 @@ func (s *supervisor) start(ctx context.Context, outbox roster.Outbox, arrivals *
 	ctx, cancel := context.WithCancelCause(ctx)
 	o := &supervised{app: a, retire: func() { cancel(errRetired) }, failures: prometheus.NewCounter(prometheus.CounterOpts{Name: "outbox_failures_total",
 		Help: "Times the outbox stopped for an error that an operator must fix. The process restarts it."})}
+	if o.entry = name; outbox.Entry != nil {
+		o.entry = outbox.Entry
+	}
 	s.running.Go(func() {
 		defer cancel(nil)
 		unregister, err := s.register(prometheus.Labels{"outbox": name}, a.metrics.Collector(), o.failures)

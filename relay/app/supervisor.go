@@ -39,6 +39,7 @@ type supervisor struct {
 	refused     prometheus.Gauge
 	slots       abandonedSlots
 	tables      tableOwners
+	started     startResult
 	running     sync.WaitGroup
 	host        *host // set for an embedded relay
 
@@ -63,7 +64,7 @@ func (s *supervisor) run(ctx context.Context) error {
 		return registrationError("outboxes", err)
 	}
 	defer unregister()
-	listening, set := endpoints.Capture(ctx)
+	listening, set := endpoints.Capture(ctx, s.started.get)
 	server, err := api.ListenAll(listening, s.o.Config.HTTP.Listen, s.registry, s.servers, s.log)
 	if err != nil {
 		return err
@@ -90,11 +91,18 @@ func (s *supervisor) supervise(ctx context.Context, server *api.Server) error {
 	}
 	s.reconcile(ctx, list) // a listed outbox does not wait for any discovery
 	s.o.Notify("READY=1")
+	discovered := newLatch()
+	defer background(ctx, func(ctx context.Context) {
+		if discovered.wait(ctx) {
+			s.watchStart(ctx)
+		}
+	})()
 	var problems []error
 	for ctx.Err() == nil {
 		if list.Discover(ctx); ctx.Err() == nil {
 			problems = s.reconcile(ctx, list)
 			server.Follow(nil, notReady(problems))
+			discovered.open()
 			s.checkSlots(ctx, list)
 		}
 		if s.o.UntilDrained {

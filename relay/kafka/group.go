@@ -63,6 +63,15 @@ type Group struct {
 	lanes *lanes.Group
 }
 
+func init() {
+	lanes.Of = func(l relay.Lanes) *lanes.Group {
+		if g, ok := l.(*Group); ok {
+			return g.lanes
+		}
+		return nil
+	}
+}
+
 // NewGroup makes a relay's part in the group. Nothing connects before Run.
 func NewGroup(cfg Config, opts Options, o GroupOptions) (*Group, error) {
 	topic, err := openControl(cfg, opts, o)

@@ -12,13 +12,15 @@ type Set struct {
 	Handler http.Handler // everything that the listener serves
 	Paths   []string     // of health, metrics and status, which ignore the console's prefix
 	Ready   func() error // nil when /readyz answers 200
+
+	Started func() error // The server asks it for /readyz?started.
 }
 
 type key struct{}
 
 // Capture returns a context with which api.Listen and api.ListenAll fill in the returned Set.
-func Capture(ctx context.Context) (context.Context, *Set) {
-	set := new(Set)
+func Capture(ctx context.Context, started func() error) (context.Context, *Set) {
+	set := &Set{Started: started}
 	return context.WithValue(ctx, key{}, set), set
 }
 

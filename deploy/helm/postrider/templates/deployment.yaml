@@ -7,7 +7,7 @@ metadata:
   labels: {{ include "postrider.labels" (list .) }}
 spec:
   replicas: {{ .Values.replicas }}
-  # A working pod goes only once its replacement has reached the database and Kafka, and has kept running.
+  # A working pod goes only once its replacement has passed its startup checks, and has kept running.
   strategy: {type: RollingUpdate, rollingUpdate: {maxUnavailable: 0, maxSurge: 1}}
   minReadySeconds: 10
   selector:

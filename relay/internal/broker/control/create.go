@@ -56,10 +56,16 @@ func (t *Topic) create(ctx context.Context, replication int16) error {
 	if err != nil {
 		return fmt.Errorf("create the control topic: %w", err)
 	}
-	switch err := topics.CreationError(result); {
-	case err == nil:
+	if result.Err == nil {
 		t.Conn.Log.Info("control topic created", "topic", t.Name, "lanes", t.Lanes)
-	case errors.Is(err, kerr.TopicAlreadyExists), kerr.IsRetriable(err):
+	}
+	return t.creationError(result)
+}
+
+// creationError returns nil unless an operator must act.
+func (t *Topic) creationError(result kadm.CreateTopicResponse) error {
+	switch err := topics.CreationError(result); {
+	case err == nil, errors.Is(err, kerr.TopicAlreadyExists), kerr.IsRetriable(err):
 	case violatesPolicy(err):
 		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "topic " + t.Name, Reason: "cannot be created: " + err.Error(), Err: err,
 			Fix: fmt.Sprintf("create it with %d partitions and cleanup.policy=compact\n"+

@@ -24,18 +24,16 @@ package lanes
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"sync"
+	"sync/atomic"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/broker/binding"
-	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/control"
 	"github.com/postrider/postrider/relay/internal/broker/progress"
 	"github.com/postrider/postrider/relay/internal/share"
@@ -60,7 +58,16 @@ type Group struct {
 	standby   *standby
 	assigned  chan struct{} // wakes the takeover
 	fatal     chan error
+	access    access
+
+	checking sync.Mutex // It keeps CheckAhead apart from Run, and guards running.
+	running  bool
+	checked  atomic.Bool
 }
+
+// Of returns the Group inside a kafka.Group, or nil for any other value. Package kafka sets it, because whatever that
+// package exported for package app would be permanent.
+var Of func(relay.Lanes) *Group
 
 // New makes no request. drainTimeout bounds the wait for a revoked lane's events in flight. hooks may be nil.
 func New(topic *control.Topic, guard *binding.Guard, drainTimeout time.Duration, hooks Hooks, standbys Standbys) *Group {
@@ -77,6 +84,9 @@ func New(topic *control.Topic, guard *binding.Guard, drainTimeout time.Duration,
 	g.standby = &standby{Standbys: standbys, group: g}
 	return g
 }
+
+// Topic returns the control topic.
+func (g *Group) Topic() *control.Topic { return g.topic }
 
 // Close releases the clients that the Group has created. It leaves the topic's Conn open.
 func (g *Group) Close() { g.committer.close() }
@@ -98,45 +108,6 @@ func (g *Group) Run(ctx context.Context, k relay.LaneKeeper) error {
 		g.topic.Conn.Replace(g.topic.Conn.Client(), "the control topic "+g.topic.Name+" needs a metadata refresh")
 	}
 	return nil
-}
-
-// prepare runs the checks that precede joining. It waits for a cluster that does not answer.
-func (g *Group) prepare(ctx context.Context) error {
-	for pause := control.MinBackoff; ; pause = min(2*pause, control.MaxBackoff) {
-		limited, cancel := context.WithTimeout(ctx, g.topic.Conn.Config.RequestTimeout)
-		err := g.checkTransactions(limited)
-		if err == nil {
-			err = g.topic.Prepare(limited)
-		}
-		if cancel(); err == nil {
-			err = g.guard.Admit(ctx)
-		}
-		if err = g.topic.ExplainForbidden(err); err == nil || relay.AsSetup(err) != nil {
-			return err
-		}
-		g.log.Warn("cannot check the control topic yet", "topic", g.topic.Name, "error", err.Error())
-		if conn.Sleep(ctx, pause) != nil {
-			return nil
-		}
-	}
-}
-
-// checkTransactions finds out before the first event whether the cluster and the ACLs allow transactions. Delivery is
-// never silently downgraded.
-func (g *Group) checkTransactions(ctx context.Context) error {
-	if g.topic.Flows == 0 { // At-least-once delivery uses no transactions.
-		return nil
-	}
-	if err := g.topic.ChooseProtocol(ctx); err != nil {
-		return err
-	}
-	err := g.committer.reinitialize(ctx)
-	if errors.Is(err, kerr.InvalidTransactionTimeout) {
-		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "relay.delivery", Err: err,
-			Reason: fmt.Sprintf("the transaction timeout of %s exceeds the brokers' transaction.max.timeout.ms", g.topic.Conn.Config.TransactionTimeout),
-			Fix:    "lower kafka.transaction.timeout.ms\nor raise transaction.max.timeout.ms on the brokers\nor set delivery: at-least-once"}
-	}
-	return err
 }
 
 // participate is a member of the group until ctx ends, an error is fatal, or the control topic is deleted.

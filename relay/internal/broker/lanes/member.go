@@ -10,7 +10,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/broker/settings"
 	"github.com/postrider/postrider/relay/internal/share"
 )
 
@@ -47,6 +46,7 @@ func (g *Group) memberOptions(ctx context.Context) []kgo.Opt {
 }
 
 func (g *Group) onAssigned(s session, lanes []int32) {
+	g.onAccepted()
 	if len(lanes) > 0 {
 		g.topic.ForgetFenced()
 	}
@@ -90,11 +90,10 @@ func (s *sessionErrors) OnGroupManageError(err error) {
 		g.log.Debug("restarting the group session", "error", err.Error())
 		return
 	}
-	limit := time.Minute
-	if errors.Is(err, kerr.SaslAuthenticationFailed) && cfg.Reloads() {
-		limit = settings.RotationGrace
+	if g.waitsOut(broker) { // The client rejoins with backoff.
+		return
 	}
-	if refusal := g.topic.Explain(broker); refusal.Fix == "" && s.tolerate(time.Now(), limit) {
+	if refusal := g.topic.Explain(broker); refusal.Fix == "" && s.tolerate(time.Now()) {
 		g.log.Warn("the group coordinator rejected this relay; rejoining", "error", refusal.Error())
 	} else {
 		g.fail(refusal)
@@ -105,13 +104,13 @@ var rejoinErrors = []*kerr.Error{kerr.UnknownMemberID, kerr.IllegalGeneration, k
 
 // tolerate reports whether an error without a known remedy may still be temporary. The coordinator and the client can
 // disagree about a member's state until it rejoins, and a broker whose authentication backend is down refuses everyone.
-// Every relay of the group may meet the same error, so they exit only if it recurs for as long as limit.
-func (s *sessionErrors) tolerate(now time.Time, limit time.Duration) bool {
+// Every relay of the group may meet the same error, so they exit only if it recurs for a minute.
+func (s *sessionErrors) tolerate(now time.Time) bool {
 	if now.Sub(s.last) > 10*time.Second {
 		s.first = now
 	}
 	s.last = now
-	return now.Sub(s.first) < limit
+	return now.Sub(s.first) < time.Minute
 }
 
 // leave ends the membership. A rebalance can keep the client waiting indefinitely. Its connections are then closed, and the

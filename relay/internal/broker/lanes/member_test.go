@@ -249,19 +249,25 @@ func TestSessionErrors_AreFatalAfterAMinute(t *testing.T) {
 	require.ErrorIs(t, <-g.fatal, kerr.GroupAuthorizationFailed)
 }
 
-func TestSessionErrors_WaitForARotatedPassword(t *testing.T) {
+func TestSessionErrors_AMemberWaitsOutLostAccess(t *testing.T) {
 	t.Parallel()
-	synctest.Test(t, func(t *testing.T) {
-		cfg := new(settings.Config).WithReload(func() (map[string]string, error) { return nil, nil }, nil)
-		g := offlineGroup(cfg, discard)
-		hook := &sessionErrors{group: g}
-		for range settings.RotationGrace/time.Second + 1 {
+	for _, err := range []error{kerr.SaslAuthenticationFailed, kerr.GroupAuthorizationFailed, kerr.TopicAuthorizationFailed} {
+		synctest.Test(t, func(t *testing.T) {
+			g := offlineGroup(settings.Config{}, discard)
+			g.onAccepted()
+			hook := &sessionErrors{group: g}
+			for range time.Hour / time.Second {
+				hook.OnGroupManageError(err)
+				time.Sleep(time.Second)
+			}
 			require.Empty(t, g.fatal)
-			hook.OnGroupManageError(kerr.SaslAuthenticationFailed)
-			time.Sleep(time.Second)
-		}
-		require.Len(t, g.fatal, 1)
-	})
+			require.NotEmpty(t, g.Trouble())
+			g.onAccepted()
+			require.Empty(t, g.Trouble())
+			hook.OnGroupManageError(kerr.FencedInstanceID)
+			require.Len(t, g.fatal, 1, "other refusals still end the run")
+		})
+	}
 }
 
 func TestMember_RejoinsAfterACoordinatorError(t *testing.T) {

@@ -3,13 +3,9 @@ package settings
 import (
 	"log/slog"
 	"maps"
-	"time"
 
 	"github.com/postrider/postrider/relay/internal/reload"
 )
-
-// RotationGrace is how long a new password may take to reach the relay's files after the brokers have switched to it.
-const RotationGrace = 15 * time.Minute
 
 // WithReload returns a Config that calls properties before each connection and authentication, and uses the ssl.* and
 // sasl.* values it returns. Invalid values are logged, and the last valid ones stay in use. Other properties,
@@ -27,9 +23,6 @@ func (c *Config) WithReload(properties func() (map[string]string, error), log *s
 	}
 	return reloading
 }
-
-// Reloads reports whether the Config comes from WithReload.
-func (c *Config) Reloads() bool { return c.reloaded != nil }
 
 // credentials returns the Config whose TLS and SASL settings are current.
 func (c *Config) credentials() *Config {

@@ -90,6 +90,7 @@ func Run(ctx context.Context, o Options) (*preflight.Report, error) {
 			d.check(ctx, "log.position", d.logPosition)
 			d.check(ctx, "log.retention", d.logRetention)
 			d.check(ctx, "log.upgrade", d.upgrade)
+			d.check(ctx, "kafka.acl", d.resumeACL)
 		}
 		d.check(ctx, "events.stalled", d.stalled)
 	}

@@ -31,8 +31,8 @@ var kafkaTools = map[string]string{
 	"kafka-transactions.sh": "org.apache.kafka.tools.TransactionsCommand",
 }
 
-// installKafkaTools writes the scripts to the working directory, or skips the test.
-func (r *rig) installKafkaTools() {
+// kafkaJars returns the directory of Kafka's libraries, or skips the test.
+func (r *rig) kafkaJars() string {
 	versions, err := os.ReadFile(filepath.Join(checkout, "dev", "versions.sh"))
 	require.NoError(r.t, err)
 	version := regexp.MustCompile(`(?m)^KAFKA_VERSION=(.*)`).FindSubmatch(versions)[1]
@@ -41,6 +41,12 @@ func (r *rig) installKafkaTools() {
 	needRuntime(r.t, "the Kafka of dev/servers", err)
 	_, err = exec.LookPath("java")
 	needRuntime(r.t, "Java", err)
+	return jars
+}
+
+// installKafkaTools writes the scripts to the working directory, or skips the test.
+func (r *rig) installKafkaTools() {
+	jars := r.kafkaJars()
 	for name, class := range kafkaTools {
 		text := "#!/bin/sh\nexec java -Xmx128m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp '" + jars + "/*' " + class + ` "$@"`
 		require.NoError(r.t, os.WriteFile(filepath.Join(r.dir, name), []byte(text), 0o600))

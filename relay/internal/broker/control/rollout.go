@@ -1,0 +1,66 @@
+package control
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"fmt"
+	"slices"
+
+	"github.com/twmb/franz-go/pkg/kerr"
+
+	"github.com/postrider/postrider/relay/internal/broker/conn"
+	"github.com/postrider/postrider/relay/internal/broker/progress"
+)
+
+// These requests tell whether a new relay can replace a running one. They change nothing.
+
+// ErrNotCreated means that the control topic does not exist, and that nothing is known to prevent its creation.
+var ErrNotCreated = errors.New("the control topic does not exist yet")
+
+// Inspect is Prepare without creating the topic.
+func (t *Topic) Inspect(ctx context.Context) error {
+	if err := t.checkGroupProtocol(ctx); err != nil {
+		return err
+	}
+	detail, err := t.Cache.Detail(ctx, t.Name)
+	if errors.Is(err, kerr.UnknownTopicOrPartition) {
+		return cmp.Or(t.checkCreation(ctx), ErrNotCreated)
+	} else if err != nil {
+		return fmt.Errorf("look up the control topic: %w", err)
+	}
+	if err := t.checkACLs(detail); err != nil {
+		return err
+	}
+	return t.checkLayout(ctx, detail)
+}
+
+func (t *Topic) checkCreation(ctx context.Context) error {
+	settings := map[string]*string{"cleanup.policy": new("compact")}
+	results, err := t.Conn.Admin().ValidateCreateTopics(ctx, t.Lanes, cmp.Or(t.Replication, -1), settings, t.Name)
+	if err != nil {
+		return fmt.Errorf("check that the control topic can be created: %w", err)
+	}
+	return t.creationError(results[t.Name])
+}
+
+// CheckGroup fails if this client may not join the group.
+func (t *Topic) CheckGroup(ctx context.Context) error {
+	ctx, cancel := context.WithTimeout(ctx, t.Conn.Config.RequestTimeout)
+	defer cancel()
+	if err := t.checkGroupACL(ctx, t.Conn.Admin()); conn.IsForbidden(err) {
+		return t.Explain(err)
+	}
+	return ctx.Err() // A relay also works on brokers that do not describe groups.
+}
+
+// HasOtherRelay reports whether the group is known to have a member other than run, and has not lost its database.
+func (t *Topic) HasOtherRelay(ctx context.Context, run string) bool {
+	members, _ := t.Members(ctx)
+	if !slices.ContainsFunc(members, func(m MemberInfo) bool { return m.Client != run }) {
+		return false
+	}
+	_, _ = t.Lookup(ctx) // The next request needs the topic's id. Without offsets, the member counts.
+	offsets, _ := t.FetchOffsets(ctx, []int32{progress.FirstLane}, false)
+	return !slices.ContainsFunc(offsets, func(o Offset) bool { return o.Metadata.Origin != nil && o.Metadata.Origin.Down })
+}

@@ -1,0 +1,161 @@
+package e2e
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/postrider/postrider/relay/internal/tests/tier"
+)
+
+// aclBroker is a private Kafka with an authorizer. Clients of its open listener are superusers.
+type aclBroker struct{ open, sasl string }
+
+const aclBrokerProperties = `node.id=1
+process.roles=broker,controller
+listeners=PLAINTEXT://%[1]s,SASL_PLAINTEXT://%[2]s,CONTROLLER://%[3]s
+controller.quorum.voters=1@%[3]s
+controller.listener.names=CONTROLLER
+listener.security.protocol.map=PLAINTEXT:PLAINTEXT,SASL_PLAINTEXT:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT
+log.dirs=data
+log.cleaner.dedupe.buffer.size=16777216
+auto.create.topics.enable=false
+group.initial.rebalance.delay.ms=0
+offsets.topic.num.partitions=1
+offsets.topic.replication.factor=1
+transaction.state.log.num.partitions=1
+transaction.state.log.replication.factor=1
+transaction.state.log.min.isr=1
+authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+super.users=User:ANONYMOUS
+sasl.enabled.mechanisms=SCRAM-SHA-256
+listener.name.sasl_plaintext.scram-sha-256.sasl.jaas.config=org.apache.kafka.common.security.scram.ScramLoginModule required;
+connections.max.reauth.ms=%[4]d
+`
+
+const aclSession = 8 * time.Second
+
+func startACLBroker(t *testing.T) aclBroker {
+	tier.Full(t)
+	r := &rig{t: t, dir: t.TempDir()}
+	jars := r.kafkaJars()
+	var listeners [3]net.Listener
+	for i := range listeners {
+		var err error
+		listeners[i], err = net.Listen("tcp", "127.0.0.1:0")
+		require.NoError(t, err)
+	}
+	b := aclBroker{listeners[0].Addr().String(), listeners[1].Addr().String()}
+	require.NoError(t, os.WriteFile(filepath.Join(r.dir, "server.properties"), fmt.Appendf(nil, aclBrokerProperties, b.open, b.sasl, listeners[2].Addr(), aclSession.Milliseconds()), 0o600))
+	var log output
+	java := func(args string) *exec.Cmd {
+		cmd := exec.Command("java", append([]string{"-Xmx384m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", jars + "/*"}, strings.Fields(args)...)...)
+		cmd.Dir, cmd.Stdout, cmd.Stderr = r.dir, &log, &log
+		dieWithParent(cmd)
+		return cmd
+	}
+	require.NoError(t, java("kafka.tools.StorageTool format -t cG9zdHJpZGVyLWFjbHMtMQ -c server.properties").Run(), &log)
+	for _, l := range listeners {
+		l.Close()
+	}
+	broker := java("kafka.Kafka server.properties")
+	require.NoError(t, broker.Start())
+	t.Cleanup(func() {
+		broker.Process.Kill()
+		broker.Wait()
+	})
+	r.brokers = b.open
+	admin := kadm.NewClient(r.kafkaClient())
+	defer admin.Close()
+	r.await("the broker", func() bool {
+		brokers, _ := admin.ListBrokers(t.Context())
+		return len(brokers) > 0
+	})
+	return b
+}
+
+// run runs f in parallel with a rig on this broker, whose commands log in as a user with the required ACLs.
+func (b aclBroker) run(t *testing.T, name string, f func(t *testing.T, r *rig, user kafkaUser)) {
+	t.Run(name, func(t *testing.T) {
+		t.Parallel()
+		r := new(*newRig(t, onPostgres)) // The original cleans up on the shared broker.
+		r.ownTable()
+		r.brokers = b.open
+		r.connectKafka()
+		r.set("kafka.bootstrap.servers", b.sasl)
+		r.set("kafka.security.protocol", "SASL_PLAINTEXT")
+		r.set("kafka.sasl.mechanism", "SCRAM-SHA-256")
+		f(t, r, r.newKafkaUser("first"))
+	})
+}
+
+type kafkaUser struct {
+	r    *rig
+	name string
+}
+
+// newKafkaUser is used by the commands started afterwards.
+func (r *rig) newKafkaUser(suffix string) kafkaUser {
+	u := kafkaUser{r, r.name + "_" + suffix}
+	for _, what := range []string{"password", "every ACL"} { // Brokers apply the changes in order, and the ACLs are awaited.
+		u.allow(what, true)
+	}
+	r.set("kafka.sasl.jaas.config", fmt.Sprintf(`org.apache.kafka.common.security.scram.ScramLoginModule required username=%q password="true";`, u.name))
+	return u
+}
+
+// allow grants or withdraws one kind of access.
+func (u kafkaUser) allow(what string, allowed bool) {
+	r, ctx, control := u.r, context.Background(), u.r.name+".postrider"
+	acl := kadm.NewACLs().Allow("User:" + u.name).AllowHosts("*").ResourcePatternType(kadm.ACLPatternLiteral)
+	switch what {
+	case "password":
+		altered, err := r.admin.AlterUserSCRAMs(ctx, nil, []kadm.UpsertSCRAM{{User: u.name, Mechanism: kadm.ScramSha256, Iterations: 4096, Password: fmt.Sprint(allowed)}})
+		require.NoError(r.t, err)
+		require.NoError(r.t, altered.Error())
+		return
+	case "every ACL":
+		for _, what := range []string{"group", "control topic", "transactional ids", "event topic"} {
+			u.allow(what, allowed)
+		}
+		return
+	case "group":
+		acl.Groups(control).Operations(kadm.OpRead)
+	case "control topic":
+		acl.Topics(control).Operations(kadm.OpRead, kadm.OpWrite, kadm.OpCreate, kadm.OpDescribeConfigs)
+	case "transactional ids":
+		acl.TransactionalIDs(control).ResourcePatternType(kadm.ACLPatternPrefixed).Operations(kadm.OpWrite, kadm.OpDescribe)
+	case "event topic":
+		acl.Topics(r.name).Operations(kadm.OpWrite, kadm.OpDescribe, kadm.OpDescribeConfigs)
+	case "writing events":
+		acl.Topics(r.name).Operations(kadm.OpWrite)
+	case "reading events":
+		acl.Topics(r.name).Operations(kadm.OpRead)
+	}
+	var err error
+	if allowed {
+		_, err = r.admin.CreateACLs(ctx, acl)
+	} else {
+		_, err = r.admin.DeleteACLs(ctx, acl)
+	}
+	require.NoError(r.t, err)
+	r.await("the broker to apply the ACLs", func() bool {
+		results, err := r.admin.DescribeACLs(ctx, acl)
+		require.NoError(r.t, err)
+		for _, result := range results {
+			if len(result.Described) > 0 != allowed {
+				return false
+			}
+		}
+		return true
+	})
+}
