@@ -20,6 +20,8 @@ const (
 	heartbeat    = 500 * time.Millisecond
 	watchTimeout = 5 * time.Second
 	readTimeout  = time.Minute // a server may be silent while it searches a file for a GTID
+	// Once a heartbeat or a transaction has arrived, the server is no longer silent for that reason.
+	streamTimeout = 30 * time.Second
 )
 
 // request asks the server for its binlog on behalf of the replica with the given server_id.

@@ -138,6 +138,9 @@ func (d *dump) next(ctx context.Context) (*replication.BinlogEvent, error) {
 	if err != nil {
 		return nil, d.explain(err)
 	}
+	if kind := e.Header.EventType; kind == replication.HEARTBEAT_EVENT || kind == replication.HEARTBEAT_LOG_EVENT_V2 || kind == replication.XID_EVENT {
+		d.socket.timeout = min(d.socket.timeout, streamTimeout)
+	}
 	switch body := e.Event.(type) {
 	case *replication.RotateEvent:
 		d.at = coordinate{string(body.NextLogName), int64(body.Position)}

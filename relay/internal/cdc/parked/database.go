@@ -3,13 +3,18 @@ package parked
 import (
 	"context"
 	"database/sql"
+	"fmt"
 	"strings"
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/db"
 )
 
-const statementTimeout = 2 * time.Minute
+const (
+	statementTimeout = 2 * time.Minute
+	// Beginning a transaction waits for no lock, so a dead connection shows long before statementTimeout.
+	beginTimeout = 25 * time.Second
+)
 
 // begin starts a transaction. The log position moves past parked events, so it must be durable.
 func (t *Table) begin(ctx context.Context) (*sql.Tx, error) {
@@ -28,8 +33,11 @@ func (t *Table) begin(ctx context.Context) (*sql.Tx, error) {
 func (t *Table) within(ctx context.Context, f func(context.Context, *sql.Tx) error) error {
 	ctx, cancel := context.WithTimeout(ctx, statementTimeout)
 	defer cancel()
+	silent := time.AfterFunc(beginTimeout, cancel)
 	tx, err := t.begin(ctx)
-	if err != nil {
+	if !silent.Stop() { // Canceling has rolled back any transaction.
+		return fmt.Errorf("begin a transaction: %w", context.DeadlineExceeded)
+	} else if err != nil {
 		return err
 	}
 	defer func() { _ = tx.Rollback() }()

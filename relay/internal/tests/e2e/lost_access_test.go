@@ -57,10 +57,8 @@ func (w *watchedRelay) requireWaitsOut(refusal string, restore func()) {
 	require.Never(t, w.isOver, 6*time.Second, 100*time.Millisecond, "the relay has exited")
 	require.Less(t, strings.Count(w.stderr.String()[before:], "\n"), 40, "log lines while waiting")
 	before = len(w.stderr.String())
-	began := time.Now()
 	restore()
 	w.requirePublishes()
-	t.Log("resumed after", time.Since(began))
 	recovered := regexp.MustCompile("access restored|publishing again|reading events again|relaying")
 	w.r.await("the recovery to show", func() bool {
 		ready, _ := w.get("/readyz?started")
