@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/progress"
@@ -50,6 +51,8 @@ func (t *Topic) CheckGroup(ctx context.Context) error {
 	defer cancel()
 	if err := t.checkGroupACL(ctx, t.Conn.Admin()); conn.IsForbidden(err) {
 		return t.Explain(err)
+	} else if errors.Is(err, kgo.ErrClientClosed) {
+		return err
 	}
 	return ctx.Err() // A relay also works on brokers that do not describe groups.
 }
