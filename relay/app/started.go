@@ -62,6 +62,12 @@ func (s *start) watch(ctx context.Context) (stop func()) {
 		s.o.Notify("READY=1")
 		return func() {}
 	}
+	if s.group != nil && s.started.get() != nil {
+		// The result must be known when the relay joins the group. It is reported later.
+		early, cancel := context.WithTimeout(ctx, slowAnswer)
+		_ = s.checkTopics(early)
+		cancel()
+	}
 	stopWatching := background(ctx, s.run)
 	return func() {
 		stopWatching()
@@ -137,7 +143,9 @@ func (s *start) checkTakeover(ctx context.Context) (err error) {
 func (s *start) checkTopics(ctx context.Context) error {
 	check := func(t *control.Topic) error { return topics.CheckWrite(ctx, t.Conn, s.knownTopics()) }
 	if s.group != nil {
-		return check(s.group.Topic())
+		err := check(s.group.Topic())
+		s.group.DeclineLanes(relay.AsSetup(err) != nil)
+		return err
 	}
 	return s.withControlTopic(ctx, s.kafka, check)
 }

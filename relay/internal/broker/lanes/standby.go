@@ -39,9 +39,13 @@ type standby struct {
 	manyOutboxes bool
 	takeovers    attempts.Counter
 	failing      atomic.Bool
+	declines     atomic.Bool           // See Group.DeclineLanes.
 	wanted       atomic.Int64          // It is scaler.wanted.
 	offered      atomic.Pointer[offer] // The latest that the leader was sent.
 }
+
+// DeclineLanes keeps this relay from taking lanes away from one that works. It still gets those that nobody else can serve.
+func (g *Group) DeclineLanes(decline bool) { g.standby.declines.Store(decline) }
 
 // offer is called for each join.
 func (s *standby) offer() offer {
@@ -54,8 +58,9 @@ func (s *standby) current() offer {
 	if s.MinActive == 0 {
 		return offer{}
 	}
+	assigned, _, _ := s.group.Ownership.assignment()
 	return offer{
-		active: max(s.MinActive, int(s.wanted.Load())), unable: s.databaseDown() || s.failing.Load(),
+		active: max(s.MinActive, int(s.wanted.Load())), unable: s.databaseDown() || s.failing.Load() || s.declines.Load() && len(assigned) == 0,
 		woken: s.Woken != nil && s.Woken.Load(), manyOutboxes: s.manyOutboxes,
 	}
 }

@@ -241,6 +241,18 @@ func TestRollout_WaitsForAnACL(t *testing.T) {
 			old.replaceWith(next)
 		})
 	}
+	broker.run(t, "a denied relay takes no lanes", func(t *testing.T, r *rig, _ kafkaUser) {
+		r.useSettings("relay.min_active=2 relay.lanes=4")
+		old := r.startPublishing()
+		user := r.newKafkaUser("second")
+		user.allow("writing events", false)
+		next := r.start("run")
+		next.awaitLog("standing by|lanes assigned")
+		old.requirePublishes()
+		require.NotContains(t, next.stderr.String(), "lanes assigned")
+		user.allow("writing events", true)
+		next.awaitMetric("outbox_lanes_owned 2")
+	})
 	broker.run(t, "single needs only its event topic", func(_ *testing.T, r *rig, user kafkaUser) {
 		user.allow("every ACL", false)
 		user.allow("writing events", true)

@@ -62,3 +62,23 @@ func TestSilentConnections_AreReplacedInTime(t *testing.T) {
 		})
 	}
 }
+
+func TestSilentConnections_AnIdleLogAndAWaitForALockAreLeftAlone(t *testing.T) {
+	tier.Full(t)
+	onlyOn(t, []string{onMySQL, onMariaDB, onPostgres}, func(t *testing.T, r *rig) {
+		const longerThanTheTimeouts = 33 * time.Second
+		r.ownTable()
+		r.useLogOnly()
+		w := r.startPublishing()
+		time.Sleep(longerThanTheTimeouts)
+		tx, err := r.db.Begin()
+		require.NoError(t, err)
+		_, err = tx.Exec("SELECT * FROM outbox_events_parked_state FOR UPDATE")
+		require.NoError(t, err)
+		w.want.add(r.insert(2, 1))
+		time.Sleep(longerThanTheTimeouts)
+		require.NoError(t, tx.Rollback())
+		w.requirePublishes()
+		require.NotRegexp(t, "deadline exceeded|i/o timeout", w.stderr.String())
+	})
+}
