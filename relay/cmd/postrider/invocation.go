@@ -15,6 +15,13 @@ import (
 func (c *cli) invocation() advice.Invocation {
 	in := c.subject
 	add := func(name, value string) { in.Config = append(in.Config, advice.Flag{Name: name, Value: value}) }
+	in.Ignored = map[string][]advice.Flag{}
+	addSetting := func(name, key, value string) {
+		add(name, value)
+		for _, outbox := range c.outbox.overriding(key) {
+			in.Ignored[outbox] = append(in.Ignored[outbox], advice.Flag{Name: name, Value: value})
+		}
+	}
 	switch file := c.config.file; {
 	case file == "-" || strings.HasPrefix(file, "/dev/"): // a pipe cannot be read again
 		add("-c", "FILE")
@@ -23,14 +30,14 @@ func (c *cli) invocation() advice.Invocation {
 	}
 	for _, entry := range c.config.set {
 		if key, value, ok := strings.Cut(entry, "="); ok && settingName.MatchString(key) {
-			add("--set", key+"="+c.shown(&in, key, value))
+			addSetting("--set", key, key+"="+c.shown(&in, key, value))
 		}
 	}
 	if url := c.config.databaseURL; url != "" {
-		add("--database-url", c.shown(&in, needDatabase, url))
+		addSetting("--database-url", needDatabase, c.shown(&in, needDatabase, url))
 	}
 	if servers := c.config.bootstrapServers; servers != "" {
-		add("--bootstrap-servers", c.shown(&in, needKafka, servers))
+		addSetting("--bootstrap-servers", needKafka, c.shown(&in, needKafka, servers))
 	}
 	if c.outbox.name != "" {
 		add("--outbox", shellquote.Word(c.outbox.name))

@@ -1,11 +1,13 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 
 	"github.com/spf13/cobra"
 
@@ -18,13 +20,14 @@ import (
 
 // selection is which outboxes of an outboxes list a command works on.
 type selection struct {
-	name     string          // --outbox
-	topLevel bool            // without a name, the command uses the top-level settings
-	effect   effect          // of the command
-	ctx      context.Context // the command's, for discovery
-	current  *config.Loaded  // while a command visits one outbox after another
-	visiting string          // the name of that outbox, if it is one of a list
-	heading  string          // begins the messages about that outbox, if the output does not name it
+	name     string                        // --outbox
+	topLevel bool                          // without a name, the command uses the top-level settings
+	effect   effect                        // of the command
+	ctx      context.Context               // the command's, for discovery
+	shared   atomic.Pointer[config.Loaded] // The whole configuration, which the handler of signals reads too.
+	current  *config.Loaded                // while a command visits one outbox after another
+	visiting string                        // the name of that outbox, if it is one of a list
+	heading  string                        // begins the messages about that outbox, if the output does not name it
 
 	abandoned []db.Problem // the slots of dropped tenants, found by listOutboxes
 }
@@ -44,10 +47,15 @@ func (c *cli) loadOutboxes(options config.Options) (*config.Loaded, error) {
 	if c.outbox.topLevel && name == "" {
 		options.Flags = append(options.Flags, config.Flag{Name: "--set outboxes", Key: "outboxes", Value: "[]"})
 	}
+	required := options.Require
+	if name != "" && options.File != "" { // Other entries may rely on a flag that the chosen one would refuse.
+		options.Require = nil
+	}
 	loaded, err := c.loadFile(options)
 	if err != nil {
 		return nil, err
 	}
+	c.outbox.shared.Store(loaded)
 	if name == "" {
 		return loaded, c.checkListOverrides(loaded)
 	}
@@ -55,7 +63,7 @@ func (c *cli) loadOutboxes(options config.Options) (*config.Loaded, error) {
 		if name != loaded.Outbox.Name {
 			return nil, c.unknownOutbox([]string{loaded.Outbox.Name})
 		}
-		return loaded, nil
+		return loaded, checkRequired(loaded, required)
 	}
 	list := roster.New(&loaded.Config)
 	var names []string
@@ -71,7 +79,12 @@ func (c *cli) loadOutboxes(options config.Options) (*config.Loaded, error) {
 			for _, refused := range outboxes[i].Rivals {
 				c.talk("warning: %s", printable(refused.Error()))
 			}
-			return outboxes[i].Loaded, c.checkOverrides(loaded, outboxes[i].Loaded)
+			return outboxes[i].Loaded, cmp.Or(checkRequired(outboxes[i].Loaded, required), c.checkOverrides(loaded, outboxes[i].Loaded))
+		}
+	}
+	for _, entry := range loaded.Outboxes() {
+		if err := checkRequired(entry.Loaded, required); err != nil { // It may have kept the outbox from being discovered.
+			return nil, err
 		}
 	}
 	return nil, because(c.outbox.ctx, errors.Join(append(problems, c.unknownOutbox(names))...))

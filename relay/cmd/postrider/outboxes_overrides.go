@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay/config"
 )
 
@@ -85,5 +86,34 @@ func isFlag(o config.Origin) bool { return strings.HasPrefix(o.Source, "--") }
 
 func overriddenFlag(given config.Origin, outbox, key string, used config.Origin) error {
 	return &usageError{thing: given.Source, reason: "has no effect, because " + outbox + " sets " + key + " itself (" + used.String() + ")",
-		next: "change the outbox's entry, or remove the flag\nif the value is for the other outboxes, set " + key + " at the top level of the file instead"}
+		next: "change the outbox's entry, or remove the flag\nif a command over several outboxes needs the value, set " + key + " at the top level of the file"}
+}
+
+// overriding returns the quoted names of the listed outboxes that set a key themselves. The empty name stands for a command
+// that chooses none, which works on a list's only entry.
+func (s *selection) overriding(key string) (names []string) {
+	shared := s.shared.Load()
+	if shared == nil {
+		return nil
+	}
+	entries := shared.Outboxes()
+	for _, e := range entries {
+		if overrides(shared, e.Loaded, key) {
+			names = append(names, shellquote.Word(e.Outbox.Name))
+		}
+	}
+	if len(entries) == 1 && len(names) == 1 {
+		names = append(names, "")
+	}
+	return names
+}
+
+// checkRequired is config.Options.Require for one outbox.
+func checkRequired(outbox *config.Loaded, keys []string) error {
+	for _, key := range keys {
+		if key == needDatabase && outbox.Database.URL.Empty() || key == needKafka && outbox.Kafka["bootstrap.servers"].Empty() {
+			return config.Problems{{Key: key, Reason: "is not set", Next: "set it in the file, or with --set " + key + "=…"}}
+		}
+	}
+	return nil
 }

@@ -43,10 +43,20 @@ func TestACommandChangesNoOtherDatabaseThanItsFlagNames(t *testing.T) {
 		require.Contains(t, errOut, "has no effect, because", command)
 		require.Equal(t, exitUsage, code, command)
 	}
+	_, _, missing := postrider(t, strings.Fields("prune --yes --outbox b"+mixed)...)
+	require.Contains(t, missing, "database.url: is not set")
 	require.NoFileExists(t, filepath.Join(dir, "live.db"))
 
+	// Advice keeps a flag only for the outboxes that use it.
+	for _, file := range []string{"live.db", "copy.db"} {
+		require.NoError(t, os.WriteFile(filepath.Join(dir, file), nil, 0o600))
+	}
+	_, _, advice := postrider(t, strings.Fields("run --until-drained"+mixed+other)...)
+	require.Contains(t, advice, "postrider"+mixed+" --outbox a schema apply")
+	require.Contains(t, advice, "postrider"+mixed+other+" --outbox b schema apply")
+
 	for _, command := range []string{
-		"schema apply" + mixed + other, "prune --yes --outbox b" + mixed + other, "events list --outbox a" + mixed + other,
+		"schema apply --outbox a" + mixed, "schema apply" + mixed + other, "prune --yes --outbox b" + mixed + other, "events list --outbox a" + mixed + other,
 		"prune --yes --database-url " + live + one, "prune --yes" + one, "schema apply --only inbox" + one + other,
 	} {
 		code, _, errOut := postrider(t, strings.Fields(command)...)

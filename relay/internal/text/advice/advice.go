@@ -23,6 +23,9 @@ type Invocation struct {
 	Group   []Flag // replaces --group GROUP
 	EventID string // replaces EVENT_ID
 
+	// Ignored has the flags of Config that each outbox of a list overrides, by its quoted name. Its commands would refuse them.
+	Ignored map[string][]Flag
+
 	Hidden        []string // the placeholders in Config that stand for secrets
 	CommandConfig string   // for Kafka's tools, quoted for a shell; empty if the connection needs none
 }
@@ -62,8 +65,9 @@ func (in Invocation) Complete(text string) string {
 		}
 		chosen := part("outbox") != "" || slices.Contains(words, "--outbox") || slices.Contains(words, "--all-outboxes")
 		line := part("before") + "postrider"
+		ignored := in.Ignored[in.outboxOf(argument.FindAllString(found, -1), part("one") != "")]
 		for _, f := range in.Config {
-			if f.Name == "--outbox" && chosen || f.Name == "--set" && overridden(f, words) {
+			if slices.Contains(ignored, f) || f.Name == "--outbox" && chosen || f.Name == "--set" && overridden(f, words) {
 				continue
 			}
 			line, chosen = line+" "+f.Name+" "+f.Value, chosen || f.Name == "--outbox"
@@ -73,6 +77,21 @@ func (in Invocation) Complete(text string) string {
 		}
 		return line + part("outbox") + " " + strings.Join(in.fill(words), " ")
 	})
+}
+
+// outboxOf returns the quoted name of the outbox that a completed command chooses, or "".
+func (in Invocation) outboxOf(words []string, needsOne bool) string {
+	for _, f := range in.Config {
+		words = append(words, f.Name, f.Value)
+	}
+	switch i := slices.Index(words, "--outbox"); {
+	case slices.Contains(words, "--all-outboxes"):
+	case i >= 0 && i+1 < len(words):
+		return words[i+1]
+	case needsOne && in.Outbox != "":
+		return shellquote.Word(in.Outbox)
+	}
+	return ""
 }
 
 // Explain says what to put in place of the hidden values in a completed text. It returns "" if the text has none.
