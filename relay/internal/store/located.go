@@ -26,6 +26,8 @@ type Location struct {
 	MayBeGone bool
 	// Differs means that a record has the event's id but another key or value, as after a change of the field rules.
 	Differs bool
+	// Earlier means that the record is slightly older than the event. Either the clocks differ, or it is another event's.
+	Earlier bool
 }
 
 // waitingStates are those of a row that a relay may still publish.
@@ -100,7 +102,7 @@ func (s topicSearch) readPages(ctx context.Context, kind lineage.Search, report 
 				if at.Differs || at.MayBeGone && kind == lineage.MarkConfirmed && s.limit == 0 {
 					report.uncertain.add(e.ID)
 				}
-			case kind == lineage.NameRepeats, kind == lineage.MarkProven && e.CreatedAt.IsZero():
+			case kind == lineage.NameRepeats, kind == lineage.MarkProven && (e.CreatedAt.IsZero() || at.Earlier):
 				report.repeated.add(e.ID)
 			default:
 				report.skipped.add(e.ID)

@@ -28,7 +28,7 @@ func (r *searchReport) log(log *slog.Logger) {
 			"hint", "to resend one of them, run: postrider events replay EVENT_ID")
 	}
 	if l := r.repeated; l.count > 0 {
-		log.Warn("unsent events match records in their topics, and may be repeats; they will be published again, because this table cannot tell a resend from a restore",
+		log.Warn("unsent events match records in their topics, and may be repeats; they will be published again, because they may also be resends or new events",
 			"events", l.count, "event_ids", l.ids, "advice", "if this is a restore, see docs/operate/moves.md#restoring-a-backup")
 	}
 	if l := r.uncertain; l.count > 0 {

@@ -90,6 +90,7 @@ func (c *Checker) locateIn(ctx context.Context, t *topic, wanted map[string][]so
 				return nil
 			}
 			found[rows[i].index].Receipt = &relay.Receipt{Topic: t.Topic, Partition: record.At.Partition, Offset: record.At.Offset}
+			found[rows[i].index].Earlier = record.Time < rows[i].Time
 			if wanted[record.ID] = slices.Delete(rows, i, i+1); len(rows) == 1 {
 				delete(wanted, record.ID)
 			}

@@ -361,5 +361,17 @@ func recreateDatabase(d *drill) outcome {
 	}
 	time.Sleep(200 * time.Millisecond) // 0.4.0 allows 100 ms for clock skew when it matches rows with records.
 	d.write(2)
+	if d.is("at-once") {
+		d.exec("UPDATE outbox_events SET created_at = $1", d.records()[1].Timestamp.Add(20*time.Millisecond))
+	}
 	return d.drain()
+}
+
+// MySQL has no system identifier, so after a restart only its rows tell it from an unrelated server.
+func refillAfterRestart(d *drill) outcome {
+	d.onPair()
+	d.relayAndStop()
+	d.restart()
+	d.exec("TRUNCATE TABLE " + d.table)
+	return d.resume()
 }

@@ -30,6 +30,7 @@ const (
 	noteFailover = "A failover to a new address"
 	noteNewName  = "A restart and a new name or port"
 	noteUpgrade  = "An upgrade or a logical replica"
+	noteRefill   = "A restart of MySQL"
 	noteCopy     = "A copy"
 )
 
@@ -97,6 +98,8 @@ var routines = []struct {
 	{"resend by SQL without receipts", resendBySQL, outcomes{delivers, skips, delivers}, "", "*postgres article, mysql article, *mariadb sent_at, sqlite sent_at, postgres article single restarted, mysql article from-0.4.0"},
 	{"recreated table without times", recreateTable, outcomes{delivers, skips, delivers}, "", "*postgres timeless, mysql timeless row-ids, *sqlite timeless row-ids"},
 	{"recreated test database", recreateDatabase, outcomes{delivers, delivers, delivers}, "", "postgres, *mysql, *sqlite, sqlite delete, postgres single, mariadb timeless single, postgres new-events, mariadb new-events"},
+	{"table refilled after a restart", refillAfterRestart, outcomes{delivers, stops, stops}, noteRefill, "mariadb"},
+	{"test database recreated at once", recreateDatabase, outcomes{delivers, skips, delivers}, "", "*postgres at-once"},
 }
 
 func TestUpgrade_RoutineOperations(t *testing.T) {

@@ -27,8 +27,8 @@ func Parse(text string) (list List, err error) {
 	for i, entry := range strings.FieldsFunc(text, func(r rune) bool { return r == ',' || unicode.IsSpace(r) }) {
 		p := split(entry)
 		switch {
-		case strings.Contains(entry, "://") || !hostSyntax.MatchString(p.host) || !portSyntax.MatchString(p.port):
-			return nil, fmt.Errorf("entry %d is not a host, or a host and port", i+1)
+		case strings.Index(entry, "/") > 0 || !hostSyntax.MatchString(p.host) || !portSyntax.MatchString(p.port):
+			return nil, fmt.Errorf("entry %d is not a host, a host and port, or a pattern such as 10.0.1.*", i+1)
 		case strings.Trim(p.host, "*.:/-") == "":
 			return nil, fmt.Errorf("entry %d matches any host, so a copy of the database would pass too", i+1)
 		}

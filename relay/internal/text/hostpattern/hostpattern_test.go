@@ -19,7 +19,7 @@ func TestMatches_NamesPortsAndPatterns(t *testing.T) {
 }
 
 func TestParse_RefusesURLsAndPatternsForAnyHost(t *testing.T) {
-	for _, text := range []string{"*", "*:5432", "*.*", ":5432", "db:port", "db[1]x", "postgres://app:secret@db/shop", "postgres://db:5432/shop"} {
+	for _, text := range []string{"*", "*:5432", "*.*", ":5432", "db:port", "10.0.0.0/8", "db/shop", "db[1]x", "postgres://app:secret@db/shop", "postgres://db:5432/shop"} {
 		_, err := Parse("db1," + text)
 		require.ErrorContains(t, err, "entry 2", text)
 		require.NotContains(t, err.Error(), "secret")
