@@ -38,7 +38,7 @@ func TestDecide_AnotherServerProcessNeedsAKnownAddress(t *testing.T) {
 				require.Equal(t, Successor, d.Relation, c)
 				require.NoError(t, d.Refusal, c)
 			} else {
-				require.Contains(t, relay.AsSetup(d.Refusal).Fix, "postrider lanes reset\n", c)
+				require.Contains(t, relay.AsSetup(d.Refusal).Fix, "postrider lanes reset", c)
 				require.Contains(t, relay.AsSetup(d.Refusal).Fix, `database.known_addresses: "`+c.after, c)
 			}
 		})

@@ -28,7 +28,7 @@ func (s *Site) refuse(d Decision) error {
 	case d.Relation == Copy && sameNames && !s.Addresses.listed && len(s.Addresses.names) > 0:
 		names := strings.Join(s.Addresses.names, ",")
 		return s.refuseMove(belongs+" on a server at another address, and nothing shows whether "+names+" is that server, its successor or a copy",
-			fmt.Sprintf("or, if this address never leads to a copy, set database.known_addresses: %q", names))
+			fmt.Sprintf("if this address never leads to a copy, set database.known_addresses: %q", names))
 	case sameNames && position.SameTable(b.Table, table):
 		return s.refuseMove(belongs + " on another server, which holds different events")
 	case sameNames && b.origin().Last != position.Witness{} && !s.LogOnly:
@@ -51,9 +51,9 @@ func (s *Site) refuseMove(reason string, more ...string) error {
 	if s.LogOnly {
 		command = "postrider source resume"
 	}
-	return s.conflict(reason, append([]string{
-		"if this database is a copy, such as staging, give it a unique outbox.name and its own topics",
-		"if it is the original or replaces it (a switchover, an upgrade, a restore), stop all relays and run: " + command}, more...)...)
+	fixes := append([]string{"if this database is a copy, such as staging, give it a unique outbox.name and its own topics"}, more...)
+	// The command comes last, because a log joins the lines.
+	return s.conflict(reason, append(fixes, "if it is the original or replaces it (a switchover, an upgrade, a restore), stop all relays and run: "+command)...)
 }
 
 func (s *Site) conflict(reason string, fixes ...string) error {
