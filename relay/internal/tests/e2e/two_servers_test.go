@@ -125,7 +125,7 @@ func TestTwoServers_FailoverIsAcceptedOnlyAtAListedAddress(t *testing.T) {
 	require.Contains(t, replica.refusal(5, "run"), "database.known_addresses")
 	replica.set("database.known_addresses", "localhost")
 	// A rolling deploy starts the new relay while the one that has lost its database is still a member.
-	replica.start("run", "--set", "relay.min_active=2").awaitMetric("outbox_lanes_owned 2")
+	replica.start("run", "--set", "relay.min_active=2").awaitMetric("outbox_lanes_owned 4")
 	stranded.stop()
 	replica.awaitCount("status = 'SENT'", 40)
 	require.Equal(t, want, primary.published())
