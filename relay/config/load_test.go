@@ -117,7 +117,7 @@ func TestLoad_FileProblems(t *testing.T) {
 		"a list":               {"- a\n", "f.yaml:1:1: must contain a mapping of keys, not a list; see postrider config init"},
 		"a tag":                {"log: {level: !!str info}\n", "f.yaml:1:14: log.level: has a YAML tag; use the plain value"},
 		"a complex key":        {"? a\n: b\n", "f.yaml:1:1: has a key that is not a plain name"},
-		"unknown anchor":       {"log: *nothing\n", "f.yaml:1:6: log: refers to an anchor that is not defined above"},
+		"unknown anchor":       {"log: *nothing\n", "f.yaml:1:6: log: refers to an anchor that is not defined above; if it is a pattern that begins with *, put it in quotes"},
 		"merge of a value":     {"log:\n  <<: text\n", "f.yaml:2:7: log: merges something that is not a mapping"},
 		"deep flow":            {"log: " + strings.Repeat("[", 50_000), "f.yaml:1:26: is nested too deeply"},
 		"deep block":           {strings.Repeat("- ", 50_000), "f.yaml:1:41: is nested too deeply"},

@@ -260,7 +260,7 @@ func (r *reader) alias(name string, at *node, path string) *node {
 	known := r.anchors[name]
 	switch {
 	case known == nil:
-		r.add(at.origin, path, "refers to an anchor that is not defined above", "")
+		r.add(at.origin, path, "refers to an anchor that is not defined above", "if it is a pattern that begins with *, put it in quotes")
 	case r.expanded <= maxExpanded:
 		if r.expanded += known.size(); r.expanded <= maxExpanded {
 			return known
