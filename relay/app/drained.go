@@ -8,9 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/control"
-	"github.com/postrider/postrider/relay/internal/broker/settings"
 	"github.com/postrider/postrider/relay/internal/store"
 )
 
@@ -70,7 +68,11 @@ func (a *app) leftToOthers(ctx context.Context, counts relay.Counts, anyDue bool
 	if a.cfg.Relay.Claim != relay.ClaimLanes || !anyDue && !a.cfg.LogOnly() {
 		return ""
 	}
-	owners, err := a.laneOwners(ctx)
+	var owners []string
+	err := a.withControlTopic(ctx, a.kafka, func(topic *control.Topic) (err error) {
+		owners, err = laneOwners(ctx, topic)
+		return err
+	})
 	if err != nil {
 		a.log.Warn("cannot list the other relays", "error", err.Error())
 		owners = []string{"unknown"}
@@ -92,22 +94,15 @@ func (a *app) leftToOthers(ctx context.Context, counts relay.Counts, anyDue bool
 
 // laneOwners names the other relays that hold lanes. It waits for the rebalance that this one has caused by leaving, and
 // names all members if that takes long.
-func (a *app) laneOwners(ctx context.Context) ([]string, error) {
+func laneOwners(ctx context.Context, topic *control.Topic) ([]string, error) {
 	ctx, cancel := context.WithTimeout(ctx, 30*time.Second)
 	defer cancel()
-	cfg, _, _ := settings.Parse(store.KafkaProperties(a.cfg)) // The start has reported any problems.
-	c, err := conn.New(cfg, nil, conn.Options{})
-	if err != nil {
-		return nil, err
-	}
-	defer c.Close()
-	topic := control.New(c, control.Options{Outbox: a.cfg.Outbox.Name})
 	for began := time.Now(); ; {
 		members, err := topic.Members(ctx)
 		var all, owners []string
 		for _, m := range members {
 			name := control.RelayOf(m.Client)
-			if m.Static && m.Instance == cfg.InstanceID { // A static member does not leave.
+			if m.Static && m.Instance == topic.Conn.Config.InstanceID { // A static member does not leave.
 				continue
 			}
 			if all = append(all, name); len(m.Lanes) > 0 {
