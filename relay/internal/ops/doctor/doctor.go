@@ -84,13 +84,13 @@ func Run(ctx context.Context, o Options) (*preflight.Report, error) {
 			d.check(ctx, "table.dropped", d.droppedTable)
 		}
 		d.capacity()
-		d.check(ctx, "kafka.open-transaction", d.kafkaTransactions)
+		d.check(ctx, "kafka.open-transaction", d.withKafka(d.kafkaTransactions))
 		d.check(ctx, "registry.connection", d.registry)
 		if connected && d.hasPosition {
 			d.check(ctx, "log.position", d.logPosition)
 			d.check(ctx, "log.retention", d.logRetention)
 			d.check(ctx, "log.upgrade", d.upgrade)
-			d.check(ctx, "kafka.acl", d.resumeACL)
+			d.check(ctx, "kafka.acl", d.withKafka(d.resumeACL))
 		}
 		d.check(ctx, "events.stalled", d.stalled)
 	}

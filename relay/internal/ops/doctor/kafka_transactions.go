@@ -15,6 +15,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/broker/topicread"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/kafka"
 )
 
 const (
@@ -26,21 +27,8 @@ const (
 )
 
 // kafkaTransactions looks for Kafka transactions that hide published events from consumers.
-func (d *doctor) kafkaTransactions(ctx context.Context) error {
+func (d *doctor) kafkaTransactions(ctx context.Context, cluster *kafka.Cluster, client *kgo.Client) error {
 	const id = "kafka.open-transaction"
-	if len(d.Config.Kafka) == 0 || d.found("kafka.connection") {
-		return nil
-	}
-	cluster, err := ops.OpenCluster(d.Config)
-	if err != nil {
-		return err
-	}
-	defer cluster.Close()
-	client, err := cluster.Client(kgo.WithContext(ctx))
-	if err != nil {
-		return err
-	}
-	defer client.Close()
 	admin := kadm.NewClient(client)
 	own := d.eventTopics(ctx)
 	topics, err := unsettledTopics(ctx, admin, func(name string) bool { return slices.Contains(own, name) }, d.fitsTemplate())

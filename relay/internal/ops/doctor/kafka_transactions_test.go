@@ -66,7 +66,7 @@ func (o openTransaction) allowDescribingTransactions() {
 
 func (o openTransaction) findings(maxAge time.Duration) []preflight.Finding {
 	o.doctor.MaxAge, o.doctor.Report = maxAge, preflight.NewReport()
-	require.NoError(o, o.doctor.kafkaTransactions(o.Context()))
+	require.NoError(o, o.doctor.withKafka(o.doctor.kafkaTransactions)(o.Context()))
 	require.Empty(o, o.doctor.Skipped)
 	return o.doctor.Findings
 }

@@ -8,24 +8,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay/internal/broker/topics"
-	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/kafka"
 )
 
 // resumeACL notes an ACL that a log-only relay does without, so that an operator does not first learn of it in an outage.
-func (d *doctor) resumeACL(ctx context.Context) error {
-	if len(d.Config.Kafka) == 0 || d.found("kafka.connection") {
-		return nil
-	}
-	cluster, err := ops.OpenCluster(d.Config)
-	if err != nil {
-		return err
-	}
-	defer cluster.Close()
-	client, err := cluster.Client(kgo.WithContext(ctx))
-	if err != nil {
-		return err
-	}
-	defer client.Close()
+func (d *doctor) resumeACL(ctx context.Context, _ *kafka.Cluster, client *kgo.Client) error {
 	denied, err := topics.Denied(ctx, client, kadm.OpRead, d.eventTopics(ctx))
 	if err != nil {
 		d.Skip(err.Error(), topics.IDACL)
