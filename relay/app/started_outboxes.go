@@ -36,7 +36,7 @@ func (s *supervisor) watchStart(ctx context.Context) {
 }
 
 // whyNotStarted wants one started outbox in the process, and one in each entry that another relay is running. So a mistake
-// in an entry stops a rollout, but a broken tenant does not, nor an entry that the old relay cannot run either.
+// in an entry stops a rollout, but a broken tenant does not, nor an entry whose group is empty or whose database is down.
 func (s *supervisor) whyNotStarted(ctx context.Context) error {
 	all, started := s.all(), map[any]bool{}
 	for _, o := range all {

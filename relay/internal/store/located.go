@@ -99,7 +99,7 @@ func (s topicSearch) readPages(ctx context.Context, kind lineage.Search, report 
 		for i, at := range locations {
 			switch e := &visited[i]; {
 			case at.Receipt == nil:
-				if at.Differs || at.MayBeGone && kind == lineage.MarkConfirmed && s.limit == 0 {
+				if at.Differs || at.MayBeGone && kind == lineage.MarkConfirmed {
 					report.uncertain.add(e.ID)
 				}
 			case kind == lineage.NameRepeats, kind == lineage.MarkProven && (e.CreatedAt.IsZero() || at.Earlier):

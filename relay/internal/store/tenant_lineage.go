@@ -149,8 +149,9 @@ func followRenames(ctx context.Context, gone []*config.Config, newcomers []*newc
 		if err != nil {
 			return err
 		}
+		addresses := addressesOf(former)
 		lanes = slices.DeleteFunc(lanes, func(l progress.Metadata) bool {
-			return l.Origin == nil || l.At == 0 || !addressesOf(former).In(l.Origin.Addresses)
+			return l.Origin == nil || l.At == 0 || !addresses.In(l.Origin.Addresses)
 		})
 		for _, n := range newcomers {
 			if err := n.succeed(ctx, former, lanes, log); err != nil {

@@ -25,8 +25,8 @@ const (
 type Member interface {
 	// Generation changes with each rebalance.
 	Generation() int32
-	// CommitOwned commits the metadata of the relay's lanes if it has changed, and returns those lanes.
-	CommitOwned(ctx context.Context) []int32
+	// CommitOwned commits the metadata of the relay's lanes if it has changed.
+	CommitOwned(ctx context.Context)
 }
 
 // Watch keeps the binding current, and catches rivals that started at the same time as this relay. It returns why this

@@ -170,10 +170,8 @@ func (g *Group) fail(err error) {
 func (g *Group) Generation() int32 { return g.Ownership.lastMember().Generation }
 
 // CommitOwned implements binding.Member.
-func (g *Group) CommitOwned(ctx context.Context) []int32 {
-	lanes := g.Ownership.inPhase(owned)
-	g.committer.commitChanged(ctx, lanes)
-	return lanes
+func (g *Group) CommitOwned(ctx context.Context) {
+	g.committer.commitChanged(ctx, g.Ownership.inPhase(owned))
 }
 
 // refreshLows asks the engine for the lanes' low watermarks.
