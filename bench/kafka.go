@@ -11,6 +11,9 @@ import (
 
 const partitions = 12
 
+// defaultReplicas asks for the cluster's default.replication.factor.
+const defaultReplicas = -1
+
 // newTopic makes a topic of its own for one measure and returns how to delete it.
 func newTopic(ctx context.Context, addr, prefix string) (name string, remove func(), err error) {
 	cl, err := kgo.NewClient(kgo.SeedBrokers(addr))
@@ -19,7 +22,7 @@ func newTopic(ctx context.Context, addr, prefix string) (name string, remove fun
 	}
 	adm := kadm.NewClient(cl)
 	name = fmt.Sprintf("bench-%s-%d", prefix, time.Now().UnixNano())
-	if _, err := adm.CreateTopic(ctx, partitions, 1, nil, name); err != nil {
+	if _, err := adm.CreateTopic(ctx, partitions, defaultReplicas, nil, name); err != nil {
 		cl.Close()
 		return "", nil, fmt.Errorf("create topic: %w", err)
 	}
@@ -54,9 +57,13 @@ func records(ctx context.Context, addr, topic string) (n int64, err error) {
 	if err != nil {
 		return 0, err
 	}
+	starts, err := kadm.NewClient(cl).ListStartOffsets(ctx, topic)
+	if err != nil {
+		return 0, err
+	}
 	left := map[int32]int64{}
 	ends.Each(func(o kadm.ListedOffset) {
-		if o.Offset > 0 {
+		if o.Offset > starts[topic][o.Partition].Offset {
 			left[o.Partition] = o.Offset
 		}
 	})

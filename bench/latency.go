@@ -92,7 +92,10 @@ type spread struct {
 	p50, p95, p99, most time.Duration
 }
 
-// spread leaves the first two seconds out: clients connect and metadata is fetched then.
+// leadIn is the start of a run, in which clients connect and fetch metadata.
+const leadIn = 2 * time.Second
+
+// spread leaves the leadIn out.
 func (p *probe) spread() spread {
 	first := time.Now()
 	for _, e := range p.events {
@@ -102,7 +105,7 @@ func (p *probe) spread() spread {
 	}
 	var ds []time.Duration
 	for _, e := range p.events {
-		if e.committed.Sub(first) > 2*time.Second {
+		if e.committed.Sub(first) > leadIn {
 			ds = append(ds, max(e.read.Sub(e.committed), 0))
 		}
 	}

@@ -56,12 +56,17 @@ type settings struct {
 	network  network       // adds that trip
 	bulk     bool          // tail-drain: large transactions of identical payloads
 	plans    bool          // show how the article's claim is planned
+
+	cluster            bool     // See useCluster.
+	brokers            []string // The addresses whose processes count as the brokers.
+	connectExactlyOnce string   // The URL of a worker that sends in transactions, or "".
 }
 
 func main() {
 	var s settings
 	flag.StringVar(&s.database, "database", os.Getenv("POSTRIDER_TEST_POSTGRES"), "database URL: postgres://, mysql://, mariadb://; for latency and scheduled also sqlite:")
 	flag.StringVar(&s.kafka, "kafka", os.Getenv("POSTRIDER_TEST_KAFKA"), "Kafka host:port")
+	flag.BoolVar(&s.cluster, "cluster", false, "use the three brokers and two workers of dev/servers up connect-cluster, instead of -kafka and -connect")
 	flag.StringVar(&s.kafka3, "kafka3", "", "kafka3: host:port of a Kafka 3.x broker")
 	flag.StringVar(&s.connect, "connect", os.Getenv("POSTRIDER_TEST_CONNECT"), "URL of a Kafka Connect worker with Debezium's connector; empty: none")
 	flag.StringVar(&s.registry, "registry", os.Getenv("POSTRIDER_TEST_REGISTRY"), "convert: URL of a schema registry; empty: none")
@@ -74,14 +79,14 @@ func main() {
 	flag.BoolVar(&s.plans, "plans", false, "drain: show the query plan of the row-at-a-time poller's claim")
 	flag.IntVar(&s.rounds, "rounds", 3, "rounds; the median is shown")
 	flag.IntVar(&s.rate, "rate", 500, "latency: transactions a second")
-	flag.StringVar(&s.rates, "rates", "500,20,1", "tail-latency: transactions a second, comma-separated")
+	flag.StringVar(&s.rates, "rates", "10,50,500", "tail-latency: transactions a second, comma-separated")
 	flag.StringVar(&s.tenants, "tenants", "10,100", "tenants: numbers of schemas, comma-separated")
 	flag.IntVar(&s.backlog, "backlog", 3_000_000, "flat: events of the largest backlog")
 	flag.IntVar(&s.kept, "kept", 10_000_000, "flat, ops, console-pages: sent rows that are kept below")
 	flag.IntVar(&s.batch, "batch", 100, "inbox: events a transaction, where it is more than one")
 	flag.IntVar(&s.handlers, "handlers", 32, "inbox: handlers side by side")
 	flag.StringVar(&s.topic, "topic", "", "inbox-alone: a topic that inbox-memory has filled")
-	flag.StringVar(&s.only, "only", "", "tail-*, idle: a comma-separated list of raw, debezium, pg_recvlogical, leave, mark, mark-at-least-once, poll, poll-article, poll-at-least-once, each relay also with @before; scheduled: companion or log-only; lanes: just this ending; inbox: just this contender, as it is shown; drain: just this contender: row-at-a-time, ceiling, single, at-least-once, exactly-once, debezium, debezium tuned")
+	flag.StringVar(&s.only, "only", "", "tail-*, idle: a comma-separated list of raw, debezium, debezium-exactly-once (with -cluster), pg_recvlogical, leave, mark, mark-at-least-once, poll, poll-article, poll-at-least-once, each relay also with @before or a relay.batch_interval such as @50ms; scheduled: companion or log-only; lanes: just this ending; inbox: just this contender, as it is shown; drain: just this contender: row-at-a-time, ceiling, single, at-least-once, exactly-once, debezium, debezium tuned")
 	flag.StringVar(&s.delivery, "delivery", "", "latency, wake, lanes, flat, uuid, protect, idle, memory: at-least-once or exactly-once, with claim: lanes, or single; empty: the product's defaults")
 	flag.DurationVar(&s.away, "away", 0, "put a network with this round trip before the database, as between two machines: 500us")
 	flag.DurationVar(&s.trip, "round-trip", 0, "tail-*: put a network with this round trip between the contender and both the database and the broker: 2ms")
@@ -98,6 +103,7 @@ func main() {
 			"  debezium   the same backlog and the same traffic for Debezium, the ceiling and both deliveries\n"+
 			"  tail-drain    speed and CPU on a backlog of -events: log-only mode, polling and tuned Debezium, with one event per transaction\n"+
 			"  tail-latency  latency and CPU of every mode and tuned Debezium at each of -rates\n"+
+			"  warm-up       five minutes of traffic, without which new brokers and workers cost several times as much\n"+
 			"  tail-memory   peak memory of both tailing modes for one transaction of -events\n"+
 			"  replicas   database CPU and latency with 8 relays against 1, on a backlog of -events and at -rate\n"+
 			"  replicas-limited  drain of -events by 1, 2 and 4 relays that each get a tenth of a core\n"+
@@ -137,6 +143,12 @@ func main() {
 }
 
 func run(ctx context.Context, s settings, what []string) error {
+	s.brokers = []string{s.kafka}
+	if s.cluster {
+		if err := s.useCluster(); err != nil {
+			return err
+		}
+	}
 	if s.database == "" || s.kafka == "" {
 		return fmt.Errorf("no servers: set POSTRIDER_TEST_POSTGRES and POSTRIDER_TEST_KAFKA (dev/servers env prints them), or -database and -kafka")
 	}
@@ -173,7 +185,7 @@ func run(ctx context.Context, s settings, what []string) error {
 		"debezium": debeziumBeside, "lanes": lanesBeside, "flat": flat, "quota": quota, "wake": wake, "ops": ops,
 		"tenants": tenants, "soak": soak, "uuid": uuidDrain, "kafka3": kafka3, "protect": protectCost, "convert": convertCost,
 		"console-pages": consolePages, "console-drain": consoleDrain,
-		"tail-drain": tailDrain, "tail-latency": tailLatency, "tail-memory": tailMemory,
+		"tail-drain": tailDrain, "tail-latency": tailLatency, "tail-memory": tailMemory, "warm-up": warmServers,
 		"replicas": replicas, "replicas-limited": limitedReplicas,
 		"prune": pruneSpeed, "prune-load": pruneLoad, "prune-memory": pruneMemory,
 		"inbox": inboxBeside, "inbox-memory": inboxMemory, "inbox-alone": inboxAlone,

@@ -141,10 +141,18 @@ func familyCPU(pid int) time.Duration {
 	total := ticks(pid, 4)
 	for child := range strings.FieldsSeq(procFile(pid, fmt.Sprintf("task/%d/children", pid))) {
 		if id, err := strconv.Atoi(child); err == nil {
-			total += cpuOf(id)
+			total += threadCPU(id)
 		}
 	}
 	return total
+}
+
+// threadCPU is cpuOf for a process with one thread. It counts nanoseconds, since a quiet session uses only a few ticks.
+func threadCPU(pid int) (d time.Duration) {
+	if _, err := fmt.Sscan(procFile(pid, "schedstat"), &d); err != nil {
+		return cpuOf(pid)
+	}
+	return d
 }
 
 // ticks sums the first n of utime, stime, cutime and cstime.

@@ -42,12 +42,10 @@ func measureReplicas(ctx context.Context, s settings, relays int) ([]float64, er
 		return nil, err
 	}
 	defer b.close()
-	from := b.sample(0, 0)
-	l, err := steadyTraffic(ctx, b.bed, s)
+	l, steady, err := b.steadyTraffic(ctx, s, 0)
 	if err != nil {
 		return nil, err
 	}
-	steady := b.sample(0, 0).since(from)
 	backlog, err := b.drainPending(ctx, children[0], func() {})
 	return []float64{backlog.rate(), backlog.perEvent(backlog.database), steady.cores(steady.database), l.p50.Seconds() * 1000, l.p99.Seconds() * 1000}, err
 }

@@ -42,7 +42,27 @@ func sharesBacklog(name string) bool {
 	return name == "raw" || name == "debezium" || name == "leave" || name == streamOnly
 }
 
-var debeziumIsWarm bool
+// debeziumExactlyOnce is tuned Debezium on a worker that sends in transactions.
+const debeziumExactlyOnce = "debezium-exactly-once"
+
+// relaySettings returns the settings for a name such as poll, poll@before or poll@50ms, where the duration is a
+// relay.batch_interval. It returns nil if the name is not a relay's.
+func relaySettings(name string) []string {
+	mode, interval, spaced := strings.Cut(strings.TrimSuffix(name, before), "@")
+	if !spaced || relayModes[mode] == nil {
+		return relayModes[mode]
+	}
+	return append(slices.Clone(relayModes[mode]), "POSTRIDER_RELAY_BATCH_INTERVAL="+interval)
+}
+
+// workerFor returns the URL of a contender's Kafka Connect worker, and whether it needs one.
+func (s settings) workerFor(name string) (url string, needed bool) {
+	url, needed = map[string]string{"debezium": s.connect, debeziumExactlyOnce: s.connectExactlyOnce}[name]
+	return url, needed
+}
+
+// warmWorkers has the names of the contenders whose workers have drained a backlog.
+var warmWorkers = map[string]bool{}
 
 // selectTailers applies -only to the default contenders, and warms Debezium up if it is among them.
 func selectTailers(ctx context.Context, s settings, names ...string) ([]string, error) {
@@ -50,21 +70,25 @@ func selectTailers(ctx context.Context, s settings, names ...string) ([]string, 
 		names = strings.Fields(strings.ReplaceAll(s.only, ",", " "))
 	}
 	for _, name := range names {
-		if strings.HasSuffix(name, before) && s.before == "" {
+		switch worker, needed := s.workerFor(name); {
+		case strings.HasSuffix(name, before) && s.before == "":
 			return nil, fmt.Errorf("-only: %s needs the path of a binary in -before", name)
-		}
-		if relayModes[strings.TrimSuffix(name, before)] == nil && !sharesBacklog(name) {
+		case needed && worker == "":
+			return nil, fmt.Errorf("no Kafka Connect worker for %s: start one as docs/internals/benchmarks.md shows, or leave it out with -only", name)
+		case !needed && relaySettings(name) == nil && !sharesBacklog(name):
 			return nil, fmt.Errorf("-only: unknown contender %q, see -help", name)
 		}
 	}
-	if debeziumIsWarm || !slices.Contains(names, "debezium") {
-		return names, nil
+	s.events = min(s.events, 300_000)
+	for _, name := range names {
+		if _, needed := s.workerFor(name); needed && !warmWorkers[name] {
+			warmWorkers[name] = true
+			if err := drainBacklog(ctx, s, []string{name}, func(string, usage) {}); err != nil {
+				return nil, err
+			}
+		}
 	}
-	if s.connect == "" {
-		return nil, errors.New("no Kafka Connect worker: run dev/servers up connect and set -connect, or leave debezium out with -only")
-	}
-	debeziumIsWarm, s.events = true, min(s.events, 300_000)
-	return names, drainBacklog(ctx, s, []string{"debezium"}, func(string, usage) {})
+	return names, nil
 }
 
 // launch starts a contender and waits until it has published an event.
@@ -72,19 +96,19 @@ func (b *tailBed) launch(ctx context.Context, name string) (t tailer, pid int, e
 	switch name {
 	case "raw":
 		t = &rawTailer{b: b}
-	case "debezium":
-		t = &connectTailer{b: b}
+	case "debezium", debeziumExactlyOnce:
+		url, _ := b.s.workerFor(name)
+		t = &connectTailer{b: b, worker: worker{url}}
 	case streamOnly:
 		return nil, 0, errors.New(streamOnly + " publishes nothing, so only tail-drain measures it")
 	default:
-		mode, earlier := strings.CutSuffix(name, before)
-		if mode == pollArticle {
+		if strings.HasPrefix(name, pollArticle) {
 			if err := b.useArticleTable(ctx); err != nil {
 				return nil, 0, err
 			}
 		}
-		r := &relayTailer{b: b, env: slices.Concat(relayModes[mode], b.s.env), binary: b.s.before}
-		if !earlier {
+		r := &relayTailer{b: b, env: slices.Concat(relaySettings(name), b.s.env), binary: b.s.before}
+		if !strings.HasSuffix(name, before) {
 			if r.binary, err = buildProgram(ctx); err != nil {
 				return nil, 0, err
 			}
@@ -169,11 +193,12 @@ func (t *relayTailer) stop() {
 // connectTailer is tuned Debezium.
 type connectTailer struct {
 	b       *tailBed
+	worker  worker
 	created bool
 }
 
 func (t *connectTailer) start(ctx context.Context) (int, error) {
-	b, w, d := t.b, worker{t.b.s.connect}, debezium{tunedDebezium, tuned}
+	b, w, d := t.b, t.worker, debezium{tunedDebezium, tuned}
 	u, err := url.Parse(w.url)
 	if err != nil {
 		return 0, err
@@ -218,7 +243,7 @@ func (t *connectTailer) start(ctx context.Context) (int, error) {
 func (t *connectTailer) stop() {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	w := worker{t.b.s.connect}
+	w := t.worker
 	_ = w.ask(ctx, http.MethodPut, "/connectors/"+t.b.name+"/stop", nil, nil)
 	for running := true; running; time.Sleep(100 * time.Millisecond) {
 		running, _ = w.running(ctx, t.b.name)

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -24,12 +23,13 @@ const stallLimit = 90 * time.Second
 // tailBed is a database and a topic on which all contenders are measured the same way, from outside.
 type tailBed struct {
 	*bed
-	s                      settings
-	admin                  *kadm.Client
-	topic, primer          string // primer takes the events that show that a contender has started
-	brokerPID, databasePID int
-	created                time.Time
-	article                bool // The table is that of pollArticle.
+	s             settings
+	admin         *kadm.Client
+	topic, primer string // primer takes the events that show that a contender has started
+	brokerPIDs    []int
+	databasePID   int
+	created       time.Time
+	article       bool // The table is that of pollArticle.
 }
 
 func newTailBed(ctx context.Context, s settings) (*tailBed, error) {
@@ -37,17 +37,21 @@ func newTailBed(ctx context.Context, s settings) (*tailBed, error) {
 	if err != nil {
 		return nil, err
 	}
-	b := &tailBed{s: s, admin: kadm.NewClient(client), brokerPID: listenerPID(ctx, s.kafka), databasePID: databasePID(ctx, s), created: time.Now()}
+	b := &tailBed{s: s, admin: kadm.NewClient(client), databasePID: databasePID(ctx, s), created: time.Now()}
+	for _, broker := range s.brokers {
+		b.brokerPIDs = append(b.brokerPIDs, listenerPID(ctx, broker))
+	}
 	if b.bed, err = newBed(ctx, s); err != nil {
 		client.Close()
 		return nil, err
 	}
 	b.topic, b.primer = b.name+"-events", b.name+"-primer"
 	b.atClose(b.cleanUp)
-	created, err := b.admin.CreateTopics(ctx, partitions, 1, nil, b.topic, b.primer)
-	if err := cmp.Or(err, created.Error()); err != nil {
-		b.close()
-		return nil, err
+	for topic, count := range map[string]int32{b.topic: partitions, b.primer: 1} {
+		if _, err := b.admin.CreateTopic(ctx, count, defaultReplicas, nil, topic); err != nil {
+			b.close()
+			return nil, err
+		}
 	}
 	return b, nil
 }
@@ -96,7 +100,11 @@ type usage struct {
 }
 
 func (b *tailBed) sample(pid int, events int64) usage {
-	return usage{events, time.Since(b.created), cpuOf(pid), cpuOf(b.brokerPID), familyCPU(b.databasePID), peakIn(procFile(pid, "status"))}
+	var brokers time.Duration
+	for _, broker := range b.brokerPIDs {
+		brokers += cpuOf(broker)
+	}
+	return usage{events, time.Since(b.created), cpuOf(pid), brokers, familyCPU(b.databasePID), peakIn(procFile(pid, "status"))}
 }
 
 func (u usage) since(o usage) usage {
@@ -151,16 +159,16 @@ func (b *tailBed) measure(ctx context.Context, start func() (pid int, err error)
 	}
 	u := last.since(first)
 	u.events = u.events * n / last.events // without the markers
-	return u, b.verifyAndTruncate(ctx)
+	return u, b.verifyAndTruncate(ctx, b.s.events)
 }
 
-func (b *tailBed) verifyAndTruncate(ctx context.Context) error {
+func (b *tailBed) verifyAndTruncate(ctx context.Context, events int) error {
 	got, err := records(ctx, b.s.kafka, b.topic)
 	if err != nil {
 		return err
 	}
-	if got != int64(b.s.events) {
-		return fmt.Errorf("%d records for %d events", got, b.s.events)
+	if got != int64(events) {
+		return fmt.Errorf("%d records for %d events", got, events)
 	}
 	ends, err := b.admin.ListEndOffsets(ctx, b.topic)
 	if err != nil {

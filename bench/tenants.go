@@ -112,7 +112,7 @@ func (t *tenancy) create(ctx context.Context, n int) error {
 		name := t.name + "-" + tenant.name
 		t.tenants, t.topics, groups = append(t.tenants, tenant), append(t.topics, name), append(groups, name+".postrider")
 	}
-	_, err = admin.CreateTopics(ctx, tenantPartitions, 1, nil, t.topics...)
+	_, err = admin.CreateTopics(ctx, tenantPartitions, defaultReplicas, nil, t.topics...)
 	return err
 }
 

@@ -92,12 +92,12 @@ $(broker_habits)
 PROPERTIES
 }
 
-# broker_listeners BROKER CONTROLLER are the addresses of a node that is both.
+# broker_listeners BROKER CONTROLLER [ADVERTISED] are the addresses of a node that is both.
 broker_listeners() {
     cat <<PROPERTIES
 process.roles=broker,controller
 listeners=PLAINTEXT://$1,CONTROLLER://$2
-advertised.listeners=PLAINTEXT://$1
+advertised.listeners=PLAINTEXT://${3:-$1}
 controller.listener.names=CONTROLLER
 inter.broker.listener.name=PLAINTEXT
 listener.security.protocol.map=CONTROLLER:PLAINTEXT,PLAINTEXT:PLAINTEXT

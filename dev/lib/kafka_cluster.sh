@@ -2,7 +2,7 @@
 #
 # kafka-1, kafka-2, kafka-3: three brokers that are one cluster, for what one broker does not show:
 # leaders and coordinators that move, replicas that are missing, transactions over several brokers.
-# They are small, and start with the quick compiler alone.
+# Unless KAFKA_HEAP_OPTS and KAFKA_JVM_PERFORMANCE_OPTS say otherwise, they are small and use the quick compiler alone.
 
 for broker in 1 2 3; do
     for part in install port env version signal prepare exec answers; do
@@ -53,7 +53,10 @@ cluster_prepare() {
     fi
 }
 
-cluster_exec() { broker_exec -Xms160m -Xmx256m -XX:+UseSerialGC -XX:TieredStopAtLevel=1; }
+# shellcheck disable=SC2086 # several options, as Kafka's own scripts take them
+cluster_exec() {
+    broker_exec ${KAFKA_HEAP_OPTS:--Xms160m -Xmx256m} ${KAFKA_JVM_PERFORMANCE_OPTS:--XX:+UseSerialGC -XX:TieredStopAtLevel=1}
+}
 
 cluster_answers() { broker_answers "kafka-$1" "$(cluster_port "$1")"; }
 
@@ -61,7 +64,7 @@ cluster_properties() {
     cat <<PROPERTIES
 node.id=$1
 controller.quorum.voters=1@$(cluster_controller 1),2@$(cluster_controller 2),3@$(cluster_controller 3)
-$(broker_listeners "127.0.0.1:$(cluster_port "$1")" "$(cluster_controller "$1")")
+$(broker_listeners "127.0.0.1:$(cluster_port "$1")" "$(cluster_controller "$1")" "${KAFKA_ROUND_TRIP:+$(kafka_network_address "$1")}")
 default.replication.factor=3
 min.insync.replicas=2
 offsets.topic.replication.factor=3
