@@ -19,8 +19,9 @@ registry_version() { echo "Apicurio Registry $APICURIO_VERSION"; }
 registry_signal() { echo TERM; }
 registry_prepare() { mkdir -p "$INSTANCE_DIR/registry/data"; }
 
+# Its in-memory database fails most registrations that overlap, so it serves one request at a time.
 registry_exec() {
-    exec setsid "$(kafka_java_command)" -Xmx512m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 \
+    exec setsid "$(kafka_java_command)" -Xmx512m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Dquarkus.thread-pool.max-threads=1 \
         -Dquarkus.http.host=127.0.0.1 -Dquarkus.http.port="$(registry_port)" \
         -jar "$REGISTRY_DIR/apicurio-registry-app-$APICURIO_VERSION-runner.jar"
 }
