@@ -110,9 +110,13 @@ func (x *transaction) findInline(ctx context.Context) (bool, error) {
 func (x *transaction) end(ctx context.Context, how kgo.TransactionEndTry) error {
 	s := x.slot
 	err := x.client.EndTransaction(ctx, how)
-	s.endedAt = time.Now()
-	if err != nil || s.guard.Reusable(ctx, x.client, how) {
+	s.endedAt, s.complete = time.Now(), nil
+	if err != nil {
 		return err
+	}
+	if s.guard.Reusable(ctx, x.client, how) {
+		x.watchCompletion()
+		return nil
 	}
 	s.close()
 	// Brokers remember an id for days, so it is retired only if a request could still arrive for it. Either way it is

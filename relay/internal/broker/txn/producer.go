@@ -9,7 +9,8 @@
 // has found out (commit.go).
 //
 // A write runs in a goroutine of its own, so that it can finish after its context has ended, and writes never overlap. The
-// only other goroutines abort abandoned transactions. Transactional ids belong to this process alone.
+// only other goroutines abort abandoned transactions, or ask whether one has completed. Transactional ids belong to this
+// process alone.
 package txn
 
 import (

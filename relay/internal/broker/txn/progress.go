@@ -96,6 +96,13 @@ func controlMessage(r kgo.Record) message {
 }
 
 func (x *transaction) writeProgress(ctx context.Context) error {
+	if x.small && len(x.rowLanes) > 1 { // begin expected inline progress, and left out the lanes. Their leaders would collide.
+		limited, cancel := x.step(ctx)
+		defer cancel()
+		if err := x.addPartitions(limited, map[string][]int32{x.control.Name: x.rowLanes}); err != nil {
+			return fmt.Errorf("add the lanes of %s to a transaction: %w", x.control.Name, err)
+		}
+	}
 	x.records, x.controlTopicID = x.progressRecords(), x.control.ID()
 	var queues []*queue
 	for n := range x.records {

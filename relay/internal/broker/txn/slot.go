@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -32,6 +33,7 @@ type slot struct {
 
 	// Only the write that has the turn uses these.
 	endedAt  time.Time       // of its last transaction
+	complete *atomic.Bool    // The coordinator has said that it is complete. It is nil if nobody asks.
 	warm     bool            // The client has had responses to records.
 	timeout  time.Duration   // of the client's transactions
 	guard    *txnguard.Guard // observes the client

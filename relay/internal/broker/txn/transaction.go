@@ -136,13 +136,9 @@ func (x *transaction) awaitOwnership(ctx context.Context) (outcome, error) {
 	}
 }
 
-// markerDelay is how long brokers usually take to write a transaction's markers. A record of the id's next transaction that
-// arrives earlier is retried by the broker in long steps, whereas AddPartitionsToTxn is retried here in short ones.
-const markerDelay = 10 * time.Millisecond
-
 // begin opens the transaction, and adds all its partitions in one request. If each leader added its own, they would collide
-// at the coordinator. A single leader can do so, which saves the request. Under v1 the library would add them, but it fails
-// every record if one topic is denied.
+// at the coordinator. A single leader can do so once the id's last transaction has completed, which saves the request.
+// Under v1 the library would add them, but it fails every record if one topic is denied.
 func (x *transaction) begin(ctx context.Context) (err error) {
 	ctx, cancel := x.step(ctx)
 	defer cancel()
@@ -153,10 +149,17 @@ func (x *transaction) begin(ctx context.Context) (err error) {
 	if err := x.slot.guard.Begin(ctx, x.client); err != nil {
 		return fmt.Errorf("begin a transaction: %w", err)
 	}
-	if x.control.Protocol() != control.V1 && x.small && x.hasOneLeader() && time.Since(x.slot.endedAt) > markerDelay {
+	if x.control.Protocol() != control.V1 && x.small && x.hasOneLeader() && x.slot.completed() {
 		return nil
 	}
-	if err := x.addPartitions(ctx); err != nil {
+	partitions := map[string][]int32{}
+	for _, q := range x.queues {
+		partitions[q.to.Topic] = append(partitions[q.to.Topic], q.to.Number)
+	}
+	if !x.small {
+		partitions[x.control.Name] = append(partitions[x.control.Name], x.progressLanes()...)
+	}
+	if err := x.addPartitions(ctx, partitions); err != nil {
 		return fmt.Errorf("add partitions to a transaction: %w", err)
 	}
 	return nil
@@ -182,14 +185,7 @@ func (x *transaction) hasOneLeader() bool {
 }
 
 // addPartitions ignores an error that concerns one partition, because its leader reports that for the records.
-func (x *transaction) addPartitions(ctx context.Context) error {
-	partitions := map[string][]int32{}
-	for _, q := range x.queues {
-		partitions[q.to.Topic] = append(partitions[q.to.Topic], q.to.Number)
-	}
-	if !x.small {
-		partitions[x.control.Name] = append(partitions[x.control.Name], x.progressLanes()...)
-	}
+func (x *transaction) addPartitions(ctx context.Context, partitions map[string][]int32) error {
 	req := kmsg.NewPtrAddPartitionsToTxnRequest()
 	req.TransactionalID = x.id
 	req.ProducerID, req.ProducerEpoch = x.slot.guard.Producer()
