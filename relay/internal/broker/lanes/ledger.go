@@ -174,15 +174,23 @@ func (o *Ownership) idleFor(d time.Duration) []int32 {
 	return o.where(func(l *lane) bool { return l.phase == owned && time.Since(l.ledger.writtenAt) >= d })
 }
 
-// takeOutdated returns the idle lanes whose ledgers are outdated, and schedules another call for the busy ones.
-func (o *Ownership) takeOutdated(idleFor time.Duration) []int32 {
+// takeOutdated returns the idle lanes whose ledgers are outdated, and schedules another call for the busy ones. Beside a
+// busy lane, the idle ones wait until one of them is overdue, and then share a commit.
+func (o *Ownership) takeOutdated() []int32 {
 	o.mu.Lock()
 	defer o.mu.Unlock()
+	var busy, overdue bool
+	for _, l := range o.lanes {
+		if l.phase == owned {
+			idle := time.Since(l.ledger.writtenAt)
+			busy, overdue = busy || idle < retireAfter, overdue || l.ledger.outdated && idle >= retireBesideTraffic
+		}
+	}
 	return o.where(func(l *lane) bool {
 		if l.ledger == nil || !l.ledger.outdated {
 			return false
 		}
-		if l.phase != owned || time.Since(l.ledger.writtenAt) < idleFor {
+		if l.phase != owned || time.Since(l.ledger.writtenAt) < retireAfter || busy && !overdue {
 			o.outdate(l.ledger)
 			return false
 		}

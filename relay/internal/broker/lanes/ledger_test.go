@@ -4,6 +4,8 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -79,4 +81,29 @@ func TestLedger_InlineProgressIsBounded(t *testing.T) {
 	require.True(t, log.Has("offset.metadata.max.bytes"))
 	o.evict()
 	require.False(t, o.HasInline(0, last), "another relay may have committed to the lane")
+}
+
+func TestLedger_IdleLanesShareACommitBesideTraffic(t *testing.T) {
+	t.Parallel()
+	const idle, overdue = 300 * time.Millisecond, 2 * time.Second
+	for name, c := range map[string]struct {
+		since []time.Duration // each lane's last transaction
+		want  []int32
+	}{
+		"the outbox is quiet":     {[]time.Duration{idle, idle}, []int32{0, 1}},
+		"all lanes are busy":      {[]time.Duration{0, 0}, nil},
+		"another lane is busy":    {[]time.Duration{0, idle}, nil},
+		"an idle lane is overdue": {[]time.Duration{0, idle, overdue}, []int32{1, 2}},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			o := offlineGroup(settings.Config{}, discard).Ownership
+			for n, since := range c.since {
+				*o.lane(int32(n)) = lane{phase: owned, ledger: &ledger{outdated: true, writtenAt: time.Now().Add(-since)}}
+			}
+			require.ElementsMatch(t, c.want, o.takeOutdated(), name)
+			require.Equal(t, len(c.want) < len(c.since), len(o.outdated) > 0, "%s: another call is scheduled for the rest", name)
+			time.Sleep(idle)
+			require.Len(t, o.takeOutdated(), len(c.since)-len(c.want), "%s: the rest follows once the traffic ends", name)
+		})
+	}
 }

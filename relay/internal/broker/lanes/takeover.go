@@ -28,6 +28,9 @@ const (
 	// retireAfter is how long a lane must be idle before its marked rows are removed from the committed progress. Until
 	// then a takeover would mark such a row again, even if an operator has reset it.
 	retireAfter = 250 * time.Millisecond
+	// retireBesideTraffic replaces retireAfter while other lanes are busy. The lane's next event is then likely to come soon,
+	// and its transaction removes those rows at no cost.
+	retireBesideTraffic = 2 * time.Second
 )
 
 // maintain takes lanes over as they are assigned, and commits the offsets of idle lanes, until ctx ends.
@@ -56,7 +59,7 @@ func (g *Group) maintain(ctx context.Context) {
 			outdated, retire = nil, time.After(retireAfter)
 		case <-retire:
 			outdated, retire = g.Ownership.outdated, nil
-			if idle := g.Ownership.takeOutdated(retireAfter); len(idle) > 0 {
+			if idle := g.Ownership.takeOutdated(); len(idle) > 0 {
 				g.committer.commitChanged(ctx, idle) // The periodic commit covers a failure.
 			}
 		case <-tick.C:
