@@ -68,17 +68,19 @@ func (all settlers) awaitsRetry(now time.Time) bool {
 // settler writes outcomes to the table. Everything that gathers during one statement goes into the next. The budget and
 // the limit on late events bound its queue.
 type settler struct {
-	store    *resolvedStore
-	owner    *owner
-	gate     *gate.Gate
-	budget   *budget.Budget
-	status   *status
-	hooks    Hooks
-	log      *slog.Logger
-	maxBatch int // The most outcomes in one statement.
+	store       *resolvedStore
+	owner       *owner
+	gate        *gate.Gate
+	budget      *budget.Budget
+	status      *status
+	hooks       Hooks
+	log         *slog.Logger
+	maxBatch    int   // The most outcomes in one statement.
+	lingerBytes int64 // Events of up to this total size may linger; see gather.
 
 	mu           sync.Mutex
 	queue        []pendingMark
+	writes       int // How many calls of push have filled the queue.
 	ended        bool
 	abandoned    bool      // Some marks were given up at shutdown. Only run uses it.
 	freeRetryDue time.Time // When the last event that failed without using an attempt is due.
@@ -101,9 +103,9 @@ func (s *settler) push(ss []pendingMark) {
 	}
 	s.mu.Lock()
 	if len(s.queue) == 0 {
-		s.queue = ss
+		s.queue, s.writes = ss, 1
 	} else {
-		s.queue = append(s.queue, ss...)
+		s.queue, s.writes = append(s.queue, ss...), s.writes+1
 	}
 	s.mu.Unlock()
 	notify(s.ready)
@@ -141,33 +143,8 @@ func (s *settler) run(ctx context.Context) {
 		default:
 			began := time.Now()
 			if s.settle(ctx, batch); len(batch) < smallMarks {
-				s.gather(began.Add(markSpacing))
+				s.gather(began)
 			}
-		}
-	}
-}
-
-// Small batches of marks start markSpacing apart. Each is a commit in the database, and no consumer waits for it.
-const (
-	markSpacing = 20 * time.Millisecond
-	smallMarks  = 100
-)
-
-// gather waits for marks to accumulate. It returns early if enough have, or the relay stops.
-func (s *settler) gather(until time.Time) {
-	timer := time.NewTimer(time.Until(until))
-	defer timer.Stop()
-	for {
-		s.mu.Lock()
-		enough := s.ended || len(s.queue) >= min(smallMarks, s.maxBatch/2)
-		s.mu.Unlock()
-		if enough {
-			return
-		}
-		select {
-		case <-s.ready:
-		case <-timer.C:
-			return
 		}
 	}
 }

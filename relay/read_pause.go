@@ -2,15 +2,15 @@ package relay
 
 import (
 	"context"
+	"slices"
 	"time"
 )
 
-// minPause is the shortest time between reads that do not fill their batches, so under load the table is polled every few
-// milliseconds. The pause doubles up to the poll interval, but only after shortPauses: at a few hundred events a second
-// a single empty read is chance, and the next events would wait for the longer pause.
+// minPause is the shortest time between reads that do not fill their batches. A series of pauses doubles up to the poll
+// interval, but only after equalPauses: a single empty read is chance, and the next events would wait for the longer pause.
 const (
 	minPause    = 2 * time.Millisecond
-	shortPauses = 4
+	equalPauses = 4
 )
 
 // With Options.AdaptivePolling an event is likely to follow another, so the idle pause is a fraction of the time since
@@ -20,6 +20,12 @@ const (
 	idleShare   = 25
 	readShare   = 20
 )
+
+// A commit that is found within promptPauses of its announcement did not wait long for a standby.
+const promptPauses = 2
+
+// wakeBuffer lets the reader tell one call of Wake from several.
+const wakeBuffer = 2
 
 // sendWait bounds the wait for a batch to be sent, since other flows and lanes must not wait for a slow one.
 const sendWait = 20 * time.Millisecond
@@ -31,9 +37,9 @@ func (p *poller) waitForNextRead(ctx context.Context) {
 	}
 }
 
-// waitForSend follows a read with events, and returns at once if that left a backlog. Otherwise the next read begins when a
+// waitForSend follows a read with events, and returns at once if that left a backlog. Otherwise the next read waits until a
 // flow is free: what an earlier one found would only wait in a queue, and miss the events that commit meanwhile. Wake does
-// not end this wait, since it comes with every commit.
+// not end that wait, since it comes with every commit, but it ends the rest of the first pause.
 func (p *poller) waitForSend(ctx context.Context) {
 	if p.more {
 		return
@@ -49,13 +55,16 @@ func (p *poller) waitForSend(ctx context.Context) {
 		case <-time.After(rest):
 		}
 	}
+	if rest := p.nextPause() - time.Since(p.foundAt); rest > 0 {
+		p.sleep(ctx, rest)
+	}
 }
 
 // nextPause counts a pause and returns its length.
 func (p *poller) nextPause() time.Duration {
 	p.pauses = min(p.pauses+1, 1000)
-	doubled := min(max(p.pauses-shortPauses, 0), 20)
-	return min(minPause<<doubled, p.idlePause())
+	doubled := min(max(p.pauses-equalPauses, 0), 20)
+	return min(max(p.firstPause, minPause)<<doubled, p.idlePause())
 }
 
 func (p *poller) idlePause() time.Duration {
@@ -65,12 +74,40 @@ func (p *poller) idlePause() time.Duration {
 	return min(max(minAdaptive, time.Since(p.foundAt)/idleShare, readShare*p.emptyRead), p.interval)
 }
 
-// measure records a successful read that began at the given time.
-func (p *poller) measure(began time.Time, events int) {
-	if events > 0 {
-		p.pauses, p.foundAt = 0, began
-	} else {
+// measure records a successful read that began at the given time. If it has events, a new series of pauses begins.
+func (p *poller) measure(began time.Time, evs []*Event) {
+	if len(evs) == 0 {
 		p.emptyRead += (time.Since(began) - p.emptyRead) / 8
+		return
+	}
+	gap := min(began.Sub(p.foundAt), time.Minute)
+	asAnnounced := p.wakes == 1 && p.pauses <= promptPauses
+	p.pauses, p.wakes, p.foundAt = 0, 0, began
+	switch {
+	case slices.ContainsFunc(evs, cameDue): // No commit explains these, and others may come due just after them.
+		p.firstPause = minPause
+	case p.override.Load() <= 0: // Nothing announces commits, so the table is read about twice as often as events arrive.
+		p.firstPause = min(gap/time.Duration(2*len(evs)), minAdaptive)
+	case asAnnounced:
+		// The one commit that was announced has been found. If commits become visible more slowly than they arrive, it was
+		// really the one before, so the table is read again once the next announcement is overdue.
+		p.firstPause, p.pauses = 2*gap, equalPauses-1
+	default: // There were several commits, or they are slow to become visible, so the last may still be missing.
+		p.firstPause = minPause
+	}
+}
+
+// cameDue reports whether an event is a retry or was scheduled.
+func cameDue(e *Event) bool { return e.RetryCount > 0 || !e.NotBefore.IsZero() }
+
+// woken counts a call of Wake. A commit is in the log before it is visible, so short pauses follow until events are found.
+func (p *poller) woken() { p.wakes, p.pauses, p.firstPause = p.wakes+1, 0, minPause }
+
+// takeWakes precedes a read, which serves all calls of Wake so far.
+func (p *poller) takeWakes() {
+	for range len(p.wake) {
+		<-p.wake
+		p.woken()
 	}
 }
 
@@ -93,6 +130,6 @@ func (p *poller) sleep(ctx context.Context, d time.Duration) {
 	case <-ctx.Done():
 	case <-t.C:
 	case <-p.wake:
-		p.pauses = 0
+		p.woken()
 	}
 }

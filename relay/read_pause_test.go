@@ -50,7 +50,7 @@ func TestPoller_ReadsAgainWhenAFlowIsFree(t *testing.T) {
 				notify(p.wake) // Commits do not cut the wait short.
 				defer time.AfterFunc(c.send, func() { notify(p.sent) }).Stop()
 				began := time.Now()
-				p.measure(began, 1)
+				p.measure(began, []*Event{{}})
 				p.waitForSend(t.Context())
 				require.Equal(t, c.want, time.Since(began))
 			})

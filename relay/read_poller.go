@@ -28,8 +28,10 @@ type poller struct {
 	wake       chan struct{}
 	sent       chan struct{} // A sender signals that it has emptied its queue.
 	more       bool          // The last read left due events behind.
-	pauses     int           // Pauses since the last read with events.
-	foundAt    time.Time     // The start of that read.
+	foundAt    time.Time     // The start of the last read with events.
+	wakes      int           // Calls of Wake since then.
+	firstPause time.Duration // It began the current series of pauses.
+	pauses     int           // The position in that series.
 	emptyRead  time.Duration // The moving average of the time that an empty read takes.
 	errorDelay retryDelay
 
@@ -61,6 +63,7 @@ func newPoller(o Options, store *resolvedStore, w *owner, g *gate.Gate, s *sprea
 // read polls once. It returns no events when nothing is due.
 func (p *poller) read(ctx context.Context, limit int, maxBytes int64) ([]*Event, error) {
 	now := time.Now()
+	p.takeWakes()
 	p.gate.ExpireWaits(now)
 	if p.owner.ownsNothing() {
 		p.more = false
@@ -84,7 +87,7 @@ func (p *poller) read(ctx context.Context, limit int, maxBytes int64) ([]*Event,
 	p.logAhead(now)
 	p.reportReclaimed(got.Reclaimed)
 	p.more = got.More
-	p.measure(now, len(evs))
+	p.measure(now, evs)
 	return evs, nil
 }
 

@@ -123,7 +123,7 @@ type Relay struct {
 // New creates a relay. Nothing runs or connects before Run.
 func New(o Options) *Relay {
 	o = o.withDefaults()
-	r := &Relay{o: o, wake: make(chan struct{}, 1)}
+	r := &Relay{o: o, wake: make(chan struct{}, wakeBuffer)}
 	store := resolveStore(o.Store)
 	sinks := make([]resolvedSink, len(o.Flows))
 	for i, sink := range o.Flows {
@@ -167,6 +167,8 @@ func (r *Relay) Run(ctx context.Context) error {
 		account := set.Memory.Open()
 		defer account.Close()
 		r.budget.Share(account)
+	} else if !r.o.UntilDrained { // Among many outboxes, the slots of unmarked transactions would take more connections.
+		r.settle.allowLinger(r.o.BatchBytes)
 	}
 	err := r.run(ctx)
 	if cerr := r.o.Store.Close(); cerr != nil && err == nil {
@@ -306,7 +308,7 @@ func (r *Relay) closeAll(ctx context.Context) {
 	}
 }
 
-// notify signals on a channel with a buffer of one, without blocking.
+// notify signals on a buffered channel, without blocking.
 func notify(c chan struct{}) {
 	select {
 	case c <- struct{}{}:

@@ -310,6 +310,7 @@ func (a *app) once(ctx context.Context) error {
 	if group := o.Lanes; group != nil {
 		lanes.group.Store(&group)
 	}
+	o.AdaptivePolling = o.AdaptivePolling && !a.probes(ctx, queue) // The probe notices the next event more cheaply.
 	r := newRelay(o)
 	start := a.newStart(r, o.Lanes, reader)
 	defer a.wake.forward(ctx, r.Wake, r.Status)()

@@ -51,12 +51,21 @@ func (a *app) followLog(ctx context.Context, queue store.Queue, r *relay.Relay) 
 	}
 }
 
+// probes reports whether startProbing applies to the table.
+func (a *app) probes(ctx context.Context, queue store.Queue) bool {
+	if share.From(ctx) == nil || a.cfg.Relay.Source == config.SourceTail || a.o.UntilDrained {
+		return false
+	}
+	table := queue.SQL()
+	return table.Mapped == nil && !table.ReusesIDs && !store.Dialect(a.cfg).Traits().Embedded
+}
+
 // startProbing lets one query for all outboxes of the database wake r, so that an idle table is rarely polled.
 func (a *app) startProbing(ctx context.Context, queue store.Queue, r *relay.Relay) (stop func()) {
-	table := queue.SQL()
-	if share.From(ctx) == nil || a.cfg.Relay.Source == config.SourceTail || a.o.UntilDrained || table.Mapped != nil || table.ReusesIDs || store.Dialect(a.cfg).Traits().Embedded {
+	if !a.probes(ctx, queue) {
 		return func() {}
 	}
+	table := queue.SQL()
 	probed := tail.Table{Database: dburl.Scope(a.cfg.StoreURL()), Query: table.Query,
 		HighestID: fmt.Sprintf("SELECT %[1]s FROM %[2]s ORDER BY %[1]s DESC LIMIT 1", cmp.Or(table.ID, table.Row), table.Table)}
 	f := &tail.Follower{Watch: probed.Watch, Counts: queue.Counts, Poller: probedPoller{r, a}, Wake: a.wake.signal, IdleAfter: tail.ProbeIdleAfter,
@@ -73,10 +82,13 @@ type probedPoller struct {
 	a *app
 }
 
-// SetPollInterval implements tail.Poller.
+// SetPollInterval implements tail.Poller. The probe does not announce each commit, so a busy relay keeps its own pace.
 func (p probedPoller) SetPollInterval(d time.Duration) {
+	idle := d > p.a.cfg.Relay.PollInterval
+	if p.a.idle.Store(idle); !idle {
+		d = 0
+	}
 	p.Relay.SetPollInterval(d)
-	p.a.idle.Store(d > p.a.cfg.Relay.PollInterval)
 }
 
 // watchCommits opens the log for each stream, because the server or its settings may have changed.
