@@ -92,6 +92,7 @@ func requireFewPages(t *testing.T, s *space, table relay.Table) {
 		"forward blocked":    {q.forwardBlocked, []any{200_000, 2000, 1 << 20, 2000, []string{"k1", "k2"}}},
 		"lookup":             {q.lookup, []any{[]int64{7, 100, 200_001}, []int64{7, 120, 200_001}, 2000, 1 << 20}},
 		"due":                {q.due, []any{1000, 2000, 1 << 20}},
+		"any due":            {"SELECT " + q.anyDue, nil},
 		"due exact":          {q.dueExact, []any{1000, 2000, 1 << 20, none, []int64{}, []int64{}}},
 		"replay":             {q.replay, []any{199_990, 200_100, 2000, 1 << 20, 2000, []string{"k1"}}},
 		"settle":             {st.marks.fresh, st.receipts(sentTo("t", 200_001, 100))},

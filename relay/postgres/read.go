@@ -32,6 +32,7 @@ type reader struct {
 	// weighing counts the reads that still sum up what rows weigh, because a large one was met.
 	weighing int
 	came     int // rows of the last read forward
+	retrying int // So many more reads ask for the due retries themselves; see askClock.
 }
 
 // weighReads is how many reads sum up what rows weigh after a large row was met.
@@ -71,16 +72,11 @@ func (r *reader) Read(ctx context.Context, q pgscan.Request) (pgscan.Response, e
 	if q.LocksBefore {
 		stmts = append(stmts, r.askLocks(&a.LocksBefore))
 	}
-	began := time.Now()
+	var unreadRetries bool
+	reclaim := r.reclaim
 	if q.Due != nil {
-		stmts = append(stmts, stmt{sql: "SELECT clock_timestamp()", read: func(rows pgx.Rows) error {
-			var err error
-			a.Now, err = pgx.CollectExactlyOneRow(rows, pgx.RowTo[time.Time])
-			a.Now = a.Now.UTC()
-			r.clock.set(a.Now)
-			return err
-		}})
-		stmts = append(stmts, r.askDue(q, &a, began)...)
+		due := r.askDue(q, &a, time.Now())
+		stmts = append(append(stmts, r.askClock(&a, &unreadRetries, len(due) == 0 && onlyForward(q))), due...)
 	}
 	weighed := int64(float64(q.MaxBytes) / r.swell)
 	if p := q.Replay; p != nil {
@@ -139,6 +135,15 @@ func (r *reader) Read(ctx context.Context, q pgscan.Request) (pgscan.Response, e
 	}
 	if watched && r.sentinel.tripped && !r.sentinel.muted {
 		return pgscan.Response{}, errTableChanged
+	}
+	if unreadRetries || len(a.Due) > 0 {
+		r.retrying = retryingReads
+	} else if q.Due != nil {
+		r.retrying = max(0, r.retrying-1)
+	}
+	if unreadRetries {
+		r.reclaim = reclaim // The expired claims are dropped with the rest of this response.
+		return r.Read(ctx, q)
 	}
 	if f := q.Forward; f != nil && r.plain(q) && holdsOver(a.Forward) {
 		r.weighing = weighReads
@@ -235,39 +240,6 @@ func (r *reader) askLookup(q pgscan.Request, weighed int64, a *pgscan.Response) 
 		a.LookupCut = len(a.Lookup) > q.LookupLimit
 		return err
 	}}
-}
-
-// askDue asks for retries and, where no index of their own finds them, for abandoned claims now and then.
-func (r *reader) askDue(q pgscan.Request, a *pgscan.Response, now time.Time) []stmt {
-	var out []stmt
-	ask := q.Due
-	add := func(p *pace, text, exact string) {
-		if text == "" || p != nil && !p.due(now) {
-			return
-		}
-		args := []any{ask.Page, q.Limit, q.MaxBytes}
-		if ask.Exact {
-			text, args = exact, append(args, ask.Blocked, ask.Heads, ask.Busy)
-		}
-		out = append(out, stmt{sql: text, args: inLanes(q, args), read: func(rows pgx.Rows) error {
-			recs, _, err := r.decoder(q).records(rows)
-			a.Due = append(a.Due, recs...)
-			a.DueFull = a.DueFull || len(recs) >= ask.Page
-			// While rows keep coming there is no pause, or a small batch size would set the rate.
-			if p != nil && (len(recs) == 0 || !ask.Flowing) {
-				p.ran(now, time.Since(now))
-			}
-			return err
-		}})
-	}
-	var seldom *pace
-	if !r.layout.own && !r.layout.statusIndex {
-		seldom = &r.seldom
-	}
-	sql := r.texts(q)
-	add(seldom, sql.due, sql.dueExact)
-	add(&r.reclaim, sql.reclaim, sql.reclaimExact)
-	return out
 }
 
 func (r *reader) askDoubts(q pgscan.Request, a *pgscan.Response) stmt {

@@ -18,7 +18,8 @@ type statements struct {
 	lookup         string // lows, highs, limit, bytes
 	replay         string // from, to, limit, bytes, window, keys
 	due            string // page, limit, bytes; "" when there is nothing to look for
-	reclaim        string // likewise
+	anyDue         string // a condition that holds if due may have rows; "" unless an index serves it
+	reclaim        string // like due
 	dueExact       string // and closed keys, heads, busy
 	reclaimExact   string // likewise
 	scheduled      string // limit, bytes, closed keys, busy, keys in replay, whether to return those or the others
@@ -247,8 +248,14 @@ func (l *layout) dueQueries(s *statements, id string, mine func(param int) strin
 		}
 		return query(where + mine(4)), query(where + exactly + mine(7))
 	}
+	retries := func(where string) {
+		if s.due, s.dueExact = queries(where, at); l.own || l.statusIndex {
+			// EXISTS would drop the order, which makes the planner use the same index as for the rows.
+			s.anyDue = fmt.Sprintf("(SELECT 1 FROM %s t WHERE %s ORDER BY %s LIMIT 1) IS NOT NULL", l.table, where, at)
+		}
+	}
 	if l.own {
-		s.due, s.dueExact = queries(fmt.Sprintf("%s <= %s AND (%s OR %s)", at, l.now(l.cols.NextRetryAt), l.is.Open, l.is.Abandoned), at)
+		retries(fmt.Sprintf("%s <= %s AND (%s OR %s)", at, l.now(l.cols.NextRetryAt), l.is.Open, l.is.Abandoned))
 		return
 	}
 	// Failed rows without a time are asked for with the expired claims, which keeps the retries a plain index range.
@@ -267,7 +274,7 @@ func (l *layout) dueQueries(s *statements, id string, mine func(param int) strin
 			return // new rows have a time too: these are tracked, and swept
 		}
 	}
-	s.due, s.dueExact = queries(fmt.Sprintf("%s AND %s <= %s", l.is.Failed, at, l.now(l.cols.NextRetryAt)), at)
+	retries(fmt.Sprintf("%s AND %s <= %s", l.is.Failed, at, l.now(l.cols.NextRetryAt)))
 }
 
 // lockQuery lists the transactions that may have drawn ids: those that hold the ROW EXCLUSIVE lock of the table or a

@@ -17,6 +17,7 @@ func leftoverCases() []storeCase {
 		{name: "a claim that appears while reading is reported", run: lateClaim, skip: noStatus, except: relay.ClaimRows},
 		{name: "a takeover marks a claimed row that was sent", run: claimedAndSent, skip: noStatus, only: relay.ClaimLanes},
 		{name: "a failed row without a retry time is due", run: failedWithoutTime, skip: noStatus},
+		{name: "a retry comes due after many empty reads", run: retryAfterQuiet, skip: noStatus},
 	}
 }
 
@@ -112,4 +113,20 @@ func withoutTimes(ds []relay.Doubt) []relay.Doubt {
 		ds[i].CreatedAt = time.Time{}
 	}
 	return ds
+}
+
+// A store may stop reading retries in full while it finds none, but it must notice each one that comes due.
+func retryAfterQuiet(b *bed) {
+	b.commit(event("e1", "a"))
+	c := b.open()
+	c.await("e1")
+	for range 2 {
+		c.settle(c.outcome("e1", relay.StateFailed, func(o *relay.Outcome) { o.RetryAfter = time.Hour }))
+		c.block("a", "e1")
+		for range 110 {
+			require.Empty(b, c.fetch())
+		}
+		b.due("e1")
+		c.await("e1")
+	}
 }

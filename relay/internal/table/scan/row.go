@@ -40,6 +40,9 @@ func (c *rowReader) read(rows *sql.Rows) (r row, err error) {
 	if err := rows.Scan(c.dest...); err != nil {
 		return r, err
 	}
+	if c.part == probePart {
+		return r, errProbeHit
+	}
 	if check := c.table.CheckServer; check != nil {
 		if err := check(c.server); err != nil {
 			return r, err

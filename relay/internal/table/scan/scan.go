@@ -48,6 +48,7 @@ type Scanner struct {
 	sizer     sizer
 	blockers  blockerCheck
 	scheduled bool // the last read met a scheduled row that is due
+	fullReads int  // So many more reads go without probes; see readUnion.
 }
 
 // read is the state of one call.
@@ -158,13 +159,7 @@ func (s *Scanner) begin(t *Table, f relay.Fetch) (*read, error) {
 // search reads the due rows in one statement. They are not valid if its time went into the survey instead, or if the table
 // was replaced where rows are skipped.
 func (s *Scanner) search(ctx context.Context, db DB, r *read) (valid bool, err error) {
-	return s.readParts(ctx, db, r, func(parts []part) error {
-		selects := make([]string, len(parts))
-		for n, p := range parts {
-			selects[n] = r.selectEvents(n, p)
-		}
-		return s.collect(ctx, db, r, r.union(selects), parts)
-	})
+	return s.readParts(ctx, db, r, func(parts []part) error { return s.readUnion(ctx, db, r, parts) })
 }
 
 // readParts has readAll fill r.rows. Most tables have no scheduled rows, so these get their own part only once a read in id
