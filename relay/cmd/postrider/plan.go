@@ -22,8 +22,9 @@ func planCommand(c *cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "plan",
 		Short: "Estimate table and Kafka size and recommend settings",
-		Long: "Estimate rows and bytes a day and the size of the table and of Kafka, and recommend a retention\n" +
-			"mode, a source and partitions. With --rate and --size, no configuration or server is needed.\n" +
+		Long: "Estimate rows and bytes a day, the size of the table and of Kafka, and Kafka transactions a second.\n" +
+			"Recommend a retention mode, a source and partitions.\n" +
+			"With --rate and --size, no configuration or server is needed.\n" +
 			"If either is omitted, it is measured from the newest rows of the configured table.",
 		Example: "  postrider plan --rate 2000/s --size 1KB --retention 7d\n  postrider plan -c postrider.yaml -o json",
 		Args:    args(cobra.NoArgs),
@@ -69,6 +70,8 @@ func planCommand(c *cli) *cobra.Command {
 		scheme, _, _ := strings.Cut(cfg.DatabaseURL(), ":")
 		in.Database = cmp.Or(in.Database, planDatabases[scheme], "postgres")
 		in.Mapped, in.LogOnly = !cfg.Table().Own, cfg.LogOnly()
+		in.Batching = capacity.Batching{ExactlyOnce: cfg.Relay.Delivery == config.ExactlyOnce, Interval: cfg.Relay.BatchInterval,
+			Events: cfg.Relay.Batch, Bytes: float64(cfg.Relay.BatchBytes), Relays: min(cfg.Relay.MinActive, cfg.Relay.Lanes)}
 		in.Retention = cmp.Or(in.Retention, cfg.Retention.Sent.Seconds(), 7*86400)
 		if in.Rate > 0 && flags.Changed("size") {
 			return c.printPlan(in, nil)

@@ -2,6 +2,7 @@ package capacity
 
 import (
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 )
@@ -46,4 +47,27 @@ func TestPlan(t *testing.T) {
 	require.Subset(t, plan("mysql", 10, 1000), map[string]any{"retention_mode": "delete", "source": "poll", "kafka_partitions": 3.0})
 	require.Subset(t, plan("mysql", 50, 1e6), map[string]any{"retention_mode": "partition", "source": "poll", "kafka_partitions": 11.0})
 	require.Subset(t, plan("sqlite", 2000, 1000), map[string]any{"retention_mode": "delete", "source": "poll"})
+}
+
+func TestPlan_CountsKafkaTransactions(t *testing.T) {
+	for name, c := range map[string]struct {
+		rate   float64
+		change func(*Input)
+		want   float64
+	}{
+		"one for each event":   {50, func(*Input) {}, 50},
+		"one after another":    {500, func(*Input) {}, 100},
+		"without replicas":     {500, func(in *Input) { in.Replicas = 1 }, 250},
+		"two active relays":    {500, func(in *Input) { in.Batching.Relays = 2 }, 200},
+		"one reader of a log":  {500, func(in *Input) { in.Batching.Relays, in.LogOnly = 2, true }, 100},
+		"spaced":               {50, func(in *Input) { in.Batching.Interval = 100 * time.Millisecond }, 10},
+		"full batches":         {30_000, func(in *Input) { in.Batching.Interval = time.Second }, 10},
+		"quiet":                {0.1, func(*Input) {}, 0.2},
+		"quiet, without marks": {1, func(in *Input) { in.LogOnly = true }, 1},
+		"at least once":        {50, func(in *Input) { in.Batching.ExactlyOnce = false }, 0},
+	} {
+		in := Input{Rate: c.rate, Size: 300, Replicas: 3, Batching: Batching{ExactlyOnce: true, Events: 3000, Bytes: 8 << 20, Relays: 1}}
+		c.change(&in)
+		require.InDelta(t, c.want, transactions(in).Value, 1e-9, name)
+	}
 }

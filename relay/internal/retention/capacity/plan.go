@@ -24,16 +24,17 @@ const (
 
 // Input describes a workload.
 type Input struct {
-	Database       string  `json:"database"` // postgres, mysql, mariadb or sqlite
-	Rate           float64 `json:"events_per_second"`
-	Size           float64 `json:"event_bytes"`
-	Retention      float64 `json:"retention_seconds"`
-	KafkaRetention float64 `json:"kafka_retention_seconds"`
-	Replicas       int     `json:"replication_factor"`
-	ConsumerRate   float64 `json:"consumer_events_per_second"`
-	RowBytes       float64 `json:"-"` // measured; 0 to estimate it from Size
-	Mapped         bool    `json:"-"` // the table is the application's
-	LogOnly        bool    `json:"-"`
+	Database       string   `json:"database"` // postgres, mysql, mariadb or sqlite
+	Rate           float64  `json:"events_per_second"`
+	Size           float64  `json:"event_bytes"`
+	Retention      float64  `json:"retention_seconds"`
+	KafkaRetention float64  `json:"kafka_retention_seconds"`
+	Replicas       int      `json:"replication_factor"`
+	ConsumerRate   float64  `json:"consumer_events_per_second"`
+	RowBytes       float64  `json:"-"` // measured; 0 to estimate it from Size
+	Mapped         bool     `json:"-"` // the table is the application's
+	LogOnly        bool     `json:"-"`
+	Batching       Batching `json:"-"`
 }
 
 // Figure is one result and its derivation.
@@ -63,6 +64,7 @@ func Plan(in Input) (figures []Figure) {
 	kafka := add("kafka_bytes_per_day", "Kafka a day", rows*(in.Size+recordOverhead), Bytes, "rows a day × (%s + %d B), uncompressed", Bytes(in.Size), recordOverhead)
 	add("kafka_bytes", "Kafka size", kafka*in.KafkaRetention/day*float64(in.Replicas), Bytes,
 		"Kafka a day × %s d × replication factor %d", Count(in.KafkaRetention/day), in.Replicas)
+	figures = append(figures, transactions(in))
 
 	mode, modeRule := "delete", fmt.Sprintf("partition from %s rows a day or %s, else delete", Count(partitionRowsPerDay), Bytes(partitionTableBytes))
 	source, sourceRule := "poll", fmt.Sprintf("tail from %s/s, else poll", Count(tailRate))
