@@ -21,8 +21,12 @@ const (
 	readShare   = 20
 )
 
-// A commit that is found within promptPauses of its announcement did not wait long for a standby.
-const promptPauses = 2
+// A commit that is found more than promptPauses after its announcement has probably waited for a standby. For lagMemory after
+// that, every announcement is followed up, whatever it finds.
+const (
+	promptPauses = 2
+	lagMemory    = time.Second
+)
 
 // wakeBuffer lets the reader tell one call of Wake from several.
 const wakeBuffer = 2
@@ -81,7 +85,10 @@ func (p *poller) measure(began time.Time, evs []*Event) {
 		return
 	}
 	gap := min(began.Sub(p.foundAt), time.Minute)
-	asAnnounced := p.wakes == 1 && p.pauses <= promptPauses
+	if p.wakes > 0 && p.pauses > promptPauses {
+		p.laggedAt = began
+	}
+	asAnnounced := p.wakes == 1 && began.Sub(p.laggedAt) > lagMemory
 	p.pauses, p.wakes, p.foundAt = 0, 0, began
 	switch {
 	case slices.ContainsFunc(evs, cameDue): // No commit explains these, and others may come due just after them.

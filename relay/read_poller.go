@@ -30,6 +30,7 @@ type poller struct {
 	more       bool          // The last read left due events behind.
 	foundAt    time.Time     // The start of the last read with events.
 	wakes      int           // Calls of Wake since then.
+	laggedAt   time.Time     // See lagMemory.
 	firstPause time.Duration // It began the current series of pauses.
 	pauses     int           // The position in that series.
 	emptyRead  time.Duration // The moving average of the time that an empty read takes.
