@@ -1,6 +1,11 @@
 package relay
 
-import "time"
+import (
+	"context"
+	"time"
+
+	"github.com/postrider/postrider/relay/internal/share"
+)
 
 // Small batches of marks start markSpacing apart. Each is a commit in the database, and no consumer waits for it.
 const (
@@ -15,10 +20,13 @@ const (
 	lingerWrites = 4
 )
 
-// allowLinger must precede run. The limit leaves nearly all of the budget to the reader.
-func (all settlers) allowLinger(batchBytes int64) {
-	for _, s := range all {
-		s.lingerBytes = batchBytes / 8
+// allowLinger precedes the settlers' start. Among many outboxes, the slots of unmarked transactions would take more connections.
+func (r *Relay) allowLinger(ctx context.Context) {
+	if share.From(ctx) != nil || r.o.UntilDrained || r.send[0].sink.awaitsMarks {
+		return
+	}
+	for _, s := range r.settle {
+		s.lingerBytes = r.o.BatchBytes / 8 // That leaves nearly all of the budget to the reader.
 	}
 }
 

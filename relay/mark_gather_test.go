@@ -1,11 +1,14 @@
 package relay
 
 import (
+	"context"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay/internal/share"
 )
 
 func TestSettler_GathersOnlyAFewMarks(t *testing.T) {
@@ -27,7 +30,7 @@ func TestSettler_GathersOnlyAFewMarks(t *testing.T) {
 	}{
 		"a few transactions":   {writes(lingerWrites-1, asItIs), true, markLinger},
 		"more transactions":    {writes(lingerWrites, asItIs), true, markSpacing},
-		"among many outboxes":  {writes(1, asItIs), false, markSpacing},
+		"lingering is off":     {writes(1, asItIs), false, markSpacing},
 		"without transactions": {writes(1, func(m *pendingMark) { m.marked = nil }), true, markSpacing},
 		"a retry":              {writes(1, func(m *pendingMark) { m.out.From = StateFailed }), true, markSpacing},
 		"a large event":        {writes(1, func(m *pendingMark) { m.event.Payload = make([]byte, batchBytes/2) }), true, markSpacing},
@@ -38,7 +41,7 @@ func TestSettler_GathersOnlyAFewMarks(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				s, began := &settler{maxBatch: 6000, ready: make(chan struct{}, 1)}, time.Now()
 				if c.linger {
-					settlers{s}.allowLinger(batchBytes)
+					s.lingerBytes = batchBytes / 8
 				}
 				time.AfterFunc(soon, func() { c.happens(s) })
 				s.gather(began)
@@ -46,4 +49,20 @@ func TestSettler_GathersOnlyAFewMarks(t *testing.T) {
 			})
 		})
 	}
+}
+
+type parkedEventsSink struct{ Sink }
+
+func (parkedEventsSink) AwaitsMarks() bool { return true }
+
+func TestMarks_LingerOnlyIfNothingWaitsForThem(t *testing.T) {
+	lingers := func(ctx context.Context, o Options) bool {
+		r := New(o)
+		r.allowLinger(ctx)
+		return r.settle[0].spacing() == markLinger
+	}
+	require.True(t, lingers(t.Context(), Options{}))
+	require.False(t, lingers(t.Context(), Options{UntilDrained: true}))
+	require.False(t, lingers(t.Context(), Options{Sink: parkedEventsSink{}}))
+	require.False(t, lingers(share.With(t.Context(), &share.Set{}), Options{}))
 }

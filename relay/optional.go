@@ -98,6 +98,7 @@ type resolvedSink struct {
 	Sink
 	sizer         writeSizer
 	transactional bool // Each Write is a Kafka transaction.
+	awaitsMarks   bool // Someone else holds a key back until its rows are marked.
 }
 
 // writeSizer is a Sink that asks for smaller writes, as Kafka's do under a quota or on a slow link.
@@ -111,6 +112,9 @@ func resolveSink(sink Sink) resolvedSink {
 	s.sizer, _ = sink.(writeSizer)
 	if with, ok := sink.(interface{ Transactional() bool }); ok {
 		s.transactional = with.Transactional()
+	}
+	if with, ok := sink.(interface{ AwaitsMarks() bool }); ok {
+		s.awaitsMarks = with.AwaitsMarks()
 	}
 	return s
 }

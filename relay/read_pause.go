@@ -28,6 +28,9 @@ const (
 	lagMemory    = time.Second
 )
 
+// maxFirstPause keeps a long poll interval from delaying the retry of an event that has just been read.
+const maxFirstPause = 500 * time.Millisecond
+
 // wakeBuffer lets the reader tell one call of Wake from several.
 const wakeBuffer = 2
 
@@ -84,7 +87,7 @@ func (p *poller) measure(began time.Time, evs []*Event) {
 		p.emptyRead += (time.Since(began) - p.emptyRead) / 8
 		return
 	}
-	gap := min(began.Sub(p.foundAt), time.Minute)
+	gap := began.Sub(p.foundAt)
 	if p.wakes > 0 && p.pauses > promptPauses {
 		p.laggedAt = began
 	}
@@ -98,7 +101,7 @@ func (p *poller) measure(began time.Time, evs []*Event) {
 	case asAnnounced:
 		// The one commit that was announced has been found. If commits become visible more slowly than they arrive, it was
 		// really the one before, so the table is read again once the next announcement is overdue.
-		p.firstPause, p.pauses = 2*gap, equalPauses-1
+		p.firstPause, p.pauses = 2*min(gap, maxFirstPause/2), equalPauses-1
 	default: // There were several commits, or they are slow to become visible, so the last may still be missing.
 		p.firstPause = minPause
 	}

@@ -57,3 +57,13 @@ func TestPoller_ReadsAgainWhenAFlowIsFree(t *testing.T) {
 		})
 	}
 }
+
+func TestPoller_ALongIntervalIsReachedInStepsAfterAnAnnouncedEvent(t *testing.T) {
+	p := &poller{}
+	p.override.Store(int64(5 * time.Second))
+	p.woken()
+	p.measure(time.Now(), []*Event{{}})
+	for _, ms := range []int64{500, 1000, 2000, 4000, 5000} {
+		require.Equal(t, ms, p.nextPause().Milliseconds())
+	}
+}

@@ -167,9 +167,8 @@ func (r *Relay) Run(ctx context.Context) error {
 		account := set.Memory.Open()
 		defer account.Close()
 		r.budget.Share(account)
-	} else if !r.o.UntilDrained { // Among many outboxes, the slots of unmarked transactions would take more connections.
-		r.settle.allowLinger(r.o.BatchBytes)
 	}
+	r.allowLinger(ctx)
 	err := r.run(ctx)
 	if cerr := r.o.Store.Close(); cerr != nil && err == nil {
 		err = fmt.Errorf("close store: %w", cerr)
