@@ -92,7 +92,7 @@ var docs = map[string]string{
 	"relay.claim":                            "lanes: relays share the keys through a consumer group; ordered per key.\nsingle: one active relay, others on standby; ordered per key; needs no consumer group.\nrows: relays claim individual rows; unordered across relays and after a crash.",
 	"relay.lanes":                            "Number of lanes in lanes mode. Fixed once the control topic <outbox.name>.postrider exists. Under outboxes: the count of that topic, or 6.",
 	"relay.min_active":                       "Relays that always hold lanes. The others stand by without polling, and help with a lasting backlog if that is faster.",
-	"relay.batch_interval":                   "Least time between batches that are not full. 20ms spares the brokers under steady traffic, and adds about half of it to the latency.",
+	"relay.batch_interval":                   "Least time between batches that are not full. 70ms spares the brokers under steady traffic, and adds about half of it to the latency.",
 	"relay.flows":                            "Concurrent publishing pipelines, each with a share of the keys. Light traffic uses one. Under outboxes: 1.",
 	"relay.session_timeout":                  "How long an unresponsive relay keeps its lanes. Brokers require at least 6s by default.\nWith kafka.group.protocol: consumer, the brokers set it instead.",
 	"relay.delivery":                         "exactly-once: read_committed consumers see each event once. Requires lanes mode and Kafka 3.7 or later.\nat-least-once: a crash can cause duplicates with the same ID. The default in single and rows modes.",

@@ -213,7 +213,7 @@ relay:
   #batch: 3000
   # Maximum bytes per read.
   #batch_bytes: 8MiB
-  # Least time between batches that are not full. 20ms spares the brokers under steady traffic, and adds about half of it to the latency.
+  # Least time between batches that are not full. 70ms spares the brokers under steady traffic, and adds about half of it to the latency.
   #batch_interval: 0s
   # Delay between polls while idle. Unless it is set, the relay polls more often when that is cheap.
   #poll_interval: 500ms
