@@ -31,6 +31,9 @@ const (
 // maxFirstPause keeps a long poll interval from delaying the retry of an event that has just been read.
 const maxFirstPause = 500 * time.Millisecond
 
+// The log does not announce that an event has come due. For dueMemory after one has, others are expected between the commits.
+const dueMemory = time.Minute
+
 // wakeBuffer lets the reader tell one call of Wake from several.
 const wakeBuffer = 2
 
@@ -95,13 +98,16 @@ func (p *poller) measure(began time.Time, evs []*Event) {
 	p.pauses, p.wakes, p.foundAt = 0, 0, began
 	switch {
 	case slices.ContainsFunc(evs, cameDue): // No commit explains these, and others may come due just after them.
-		p.firstPause = minPause
+		p.firstPause, p.cameDueAt = minPause, began
 	case p.override.Load() <= 0: // Nothing announces commits, so the table is read about twice as often as events arrive.
 		p.firstPause = min(gap/time.Duration(2*len(evs)), minAdaptive)
 	case asAnnounced:
 		// The one commit that was announced has been found. If commits become visible more slowly than they arrive, it was
 		// really the one before, so the table is read again once the next announcement is overdue.
 		p.firstPause, p.pauses = 2*min(gap, maxFirstPause/2), equalPauses-1
+		if began.Sub(p.cameDueAt) < dueMemory {
+			p.firstPause = min(p.firstPause, minAdaptive)
+		}
 	default: // There were several commits, or they are slow to become visible, so the last may still be missing.
 		p.firstPause = minPause
 	}

@@ -67,3 +67,16 @@ func TestPoller_ALongIntervalIsReachedInStepsAfterAnAnnouncedEvent(t *testing.T)
 		require.Equal(t, ms, p.nextPause().Milliseconds())
 	}
 }
+
+func TestPoller_ReadsBetweenCommitsOnlyWhileEventsComeDue(t *testing.T) {
+	p, start := &poller{}, time.Now()
+	p.override.Store(int64(500 * time.Millisecond))
+	p.measure(start, []*Event{{NotBefore: start}})
+	pauseAfterCommit := func(at time.Duration) time.Duration {
+		p.woken()
+		p.measure(start.Add(at), []*Event{{}})
+		return p.nextPause()
+	}
+	require.Equal(t, 30*time.Millisecond, pauseAfterCommit(59*time.Second))
+	require.Equal(t, 500*time.Millisecond, pauseAfterCommit(61*time.Second))
+}

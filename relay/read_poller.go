@@ -31,6 +31,7 @@ type poller struct {
 	foundAt    time.Time     // The start of the last read with events.
 	wakes      int           // Calls of Wake since then.
 	laggedAt   time.Time     // See lagMemory.
+	cameDueAt  time.Time     // See dueMemory.
 	firstPause time.Duration // It began the current series of pauses.
 	pauses     int           // The position in that series.
 	emptyRead  time.Duration // The moving average of the time that an empty read takes.
