@@ -120,9 +120,9 @@ func retryAfterQuiet(b *bed) {
 	b.commit(event("e1", "a"))
 	c := b.open()
 	c.await("e1")
+	c.block("a", "e1")
 	for range 2 {
-		c.settle(c.outcome("e1", relay.StateFailed, func(o *relay.Outcome) { o.RetryAfter = time.Hour }))
-		c.block("a", "e1")
+		c.settle(c.outcome("e1", relay.StateFailed))
 		for range 110 {
 			require.Empty(b, c.fetch())
 		}
