@@ -14,7 +14,7 @@ const retryingReads = 100
 func (r *reader) probesRetries() bool { return r.retrying == 0 && r.sql.anyDue != "" }
 
 // keepPlans makes the rest of a transaction use its statements' generic plans. Once the table is large, the server would
-// otherwise plan each forward read anew, which costs far more than running it. A generic plan expects many rows, so it must
+// otherwise plan each forward read again, which costs far more than running it. A generic plan expects many rows, so it must
 // not start workers.
 const keepPlans = "set_config('plan_cache_mode', 'force_generic_plan', true) || set_config('max_parallel_workers_per_gather', '0', true)"
 
