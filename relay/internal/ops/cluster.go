@@ -39,6 +39,14 @@ func FindTopic(ctx context.Context, cfg *config.Config, topic string) error {
 	}
 	ctx, cancel := context.WithTimeout(ctx, TimeLimit(2*time.Second))
 	defer cancel()
+	return WithClient(ctx, cfg, func(ctx context.Context, _ *kafka.Cluster, client *kgo.Client) error {
+		_, err := topicread.New(ctx, client, topic)
+		return err
+	})
+}
+
+// WithClient calls use with a client of the configured cluster, and then closes both.
+func WithClient(ctx context.Context, cfg *config.Config, use func(context.Context, *kafka.Cluster, *kgo.Client) error) error {
 	cluster, err := OpenCluster(cfg)
 	if err != nil {
 		return err
@@ -49,6 +57,5 @@ func FindTopic(ctx context.Context, cfg *config.Config, topic string) error {
 		return err
 	}
 	defer client.Close()
-	_, err = topicread.New(ctx, client, topic)
-	return err
+	return use(ctx, cluster, client)
 }

@@ -15,16 +15,6 @@ func (d *doctor) withKafka(check func(context.Context, *kafka.Cluster, *kgo.Clie
 		if len(d.Config.Kafka) == 0 || d.found("kafka.connection") {
 			return nil
 		}
-		cluster, err := ops.OpenCluster(d.Config)
-		if err != nil {
-			return err
-		}
-		defer cluster.Close()
-		client, err := cluster.Client(kgo.WithContext(ctx))
-		if err != nil {
-			return err
-		}
-		defer client.Close()
-		return check(ctx, cluster, client)
+		return ops.WithClient(ctx, d.Config, check)
 	}
 }
