@@ -20,7 +20,7 @@ const (
 	longestCompletion = time.Second
 	// completionChecks bounds the requests for one transaction.
 	completionChecks = 3
-	// fewPartitions are those of one event and a checkpoint. Larger transactions tend to need AddPartitionsToTxn anyway.
+	// fewPartitions bounds the events' partitions. With more, the next transaction tends to need AddPartitionsToTxn anyway.
 	fewPartitions = 2
 )
 
