@@ -28,14 +28,14 @@ func output(t *testing.T, program string, args ...string) string {
 }
 
 // The list includes the relay's module, which is a dependency of a real service.
-func TestSlim_LinksAtMost40Modules(t *testing.T) {
+func TestSlim_LinksAtMost41Modules(t *testing.T) {
 	t.Parallel()
 	listed := output(t, "go", "list", "-deps", "-tags", "postrider_slim", "-f", "{{with .Module}}{{.Path}}{{end}}", slimService)
 	modules := slices.Compact(slices.Sorted(strings.FieldsSeq(listed)))
 	for _, module := range modules {
 		require.NotRegexp(t, "/aws/|sqlite|mysql|tidb", module)
 	}
-	require.LessOrEqual(t, len(modules), 40, strings.Join(modules, "\n"))
+	require.LessOrEqual(t, len(modules), 41, strings.Join(modules, "\n"))
 }
 
 func TestSlim_Service(t *testing.T) {
