@@ -45,7 +45,9 @@ func (a *applier) Acquire(stop <-chan struct{}) (release func()) { return a.pool
 
 // Admit keeps copies out of batches, and delays those of a retry topic.
 func (a *applier) Admit(it *keyqueue.Item) {
-	it.Solo = a.isOwnTopic(it.Record.Topic)
+	if a.isOwnTopic(it.Record.Topic) {
+		it.Solo, it.Origin = true, originOf(it.Record)
+	}
 	if stage := a.retryStage(it.Record.Topic); stage >= 0 {
 		// The record's timestamp may be from a clock that is ahead, so the wait is never longer than the delay.
 		due := time.Now().Add(a.RetryTopics[stage].Delay - max(0, time.Since(it.Record.Timestamp)))

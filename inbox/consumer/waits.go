@@ -6,6 +6,8 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/postrider/postrider/internal/failure"
 	"github.com/postrider/postrider/internal/offsetmeta"
 	"github.com/postrider/postrider/internal/pgerror"
@@ -32,12 +34,19 @@ func (j *job) explainWait(kind string, err error) {
 	if j.item.Failure = nil; kind == string(ClassBehind) { // Its key waits for a parked event, and is listed for that.
 		return
 	}
-	f := &offsetmeta.Failure{Kind: kind, SQLState: pgerror.Of(err).Code, Attempts: j.past + j.tried, Next: offsetmeta.Stamp(j.item.Due),
+	j.item.Failure = &offsetmeta.Failure{Kind: kind, SQLState: pgerror.Of(err).Code, Attempts: j.past + j.tried, Next: offsetmeta.Stamp(j.item.Due),
 		ID: reportable(j.event.ID), Type: reportable(j.event.Type), First: j.pastFailure}
-	if j.event.Topic != j.item.Record.Topic {
-		f.Origin = reportable(j.event.Topic)
+}
+
+// originOf returns the topic under which operators see a copy's wait, or nil if the record names none.
+func originOf(r *kgo.Record) (topic *string) {
+	for _, h := range r.Headers {
+		if h.Key == HeaderTopic {
+			name := reportable(string(h.Value))
+			topic = &name
+		}
 	}
-	j.item.Failure = f
+	return topic
 }
 
 // reportable leaves out a name that would not fit or survive a report. Readers then look for it in the record.

@@ -53,7 +53,7 @@ type Event struct {
 	Failure
 }
 
-// Failure describes an event's last try. During its first, only Kind is set.
+// Failure describes an event's last try. During its first, only Kind and Origin are set.
 type Failure struct {
 	Kind     string    `json:"kind"` // One of the kinds below, or a consumer.Class.
 	SQLState string    `json:"sqlstate,omitempty"`

@@ -20,6 +20,7 @@ type Item struct {
 	State  any       // What the worker must remember between tries.
 
 	Failure *offsetmeta.Failure // Why its last try failed. A worker replaces it, and never changes it.
+	Origin  *string             // The topic of a copy's original. It does not change once the item is queued.
 
 	offset   int64
 	cost     int

@@ -37,6 +37,9 @@ func (q *Queue) Waits(now time.Time, atLeast time.Duration) (events []offsetmeta
 			if e.Kind = offsetmeta.Running; w.failure != nil {
 				e.Failure, e.Since = *w.failure, cmp.Or(w.failure.First, w.since)
 			}
+			if origin := k.items[0].Origin; origin != nil {
+				e.Origin = *origin
+			}
 			events = append(events, e)
 		}
 	}

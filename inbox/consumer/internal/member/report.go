@@ -46,7 +46,7 @@ func (m *Member) reportWaits(ctx context.Context) {
 func (p *Partition) survey(now time.Time) (state offsetmeta.Partition, standing bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if offset := p.queue.Offset(); offset != p.surveyed || p.queue.Unfinished == 0 || !p.prepared {
+	if offset := p.queue.Offset(); p.moved.IsZero() || offset != p.surveyed || p.queue.Unfinished == 0 || !p.prepared {
 		p.surveyed, p.moved = offset, now
 	}
 	state.Number, p.overdue = p.At.Partition, 0
@@ -71,7 +71,7 @@ func (p *Partition) survey(now time.Time) (state offsetmeta.Partition, standing 
 		return running > 1
 	})
 	state.Keys, state.Events = len(events), slices.Clone(events[:min(len(events), maxReported)])
-	return state, len(events) > 0 || !p.moved.IsZero() && now.Sub(p.moved) >= standTicks*tick()
+	return state, len(events) > 0 || now.Sub(p.moved) >= standTicks*tick()
 }
 
 // namesDeadLetterTopic reports whether the partition's offset must never carry a report. Released tools find a dead-letter

@@ -105,6 +105,22 @@ func TestWait_ForASlowBatchNamesOneEvent(t *testing.T) {
 	require.Contains(t, w.awaitMetadata(0, `"kind":"running"`), `"keys":1,`)
 }
 
+func TestWait_ForAReplayThatHangsNamesItsOriginalTopic(t *testing.T) {
+	t.Parallel()
+	w := small(t, 1, kfake.SeedTopics(1, "g.replay"))
+	replay := w.deadLetter(w.event(0, "e", "customer-7", "0"))
+	w.failKey(func(ctx context.Context, _ *sql.Tx, _ consumer.Event) error { <-ctx.Done(); return ctx.Err() },
+		func(o *consumer.Options) { o.ShutdownTimeout = time.Millisecond })
+	replay()
+	var report string
+	w.await("the report", func() bool {
+		offsets, _ := w.admin.FetchOffsets(t.Context(), w.group)
+		report = offsets["g.replay"][0].Metadata
+		return strings.Contains(report, `"kind":"running"`)
+	})
+	require.Contains(t, report, `"origin":"`+w.topic+`"`)
+}
+
 func TestWait_ForAMissingDeadLetterTopicSaysSo(t *testing.T) {
 	t.Parallel()
 	w := small(t, 2)
