@@ -45,6 +45,16 @@ func TestEventPageSaysWhyItWaits(t *testing.T) {
 	f.get("/api/v1/event?id=other").want(404, "pruned")
 }
 
+func TestEventPageOffersRepairsOnceAClaimHasExpired(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.insert("held", columns{"status": "SENDING"})
+	f.insert("expired", columns{"status": "SENDING", "updated_at": "2001-01-01T00:00:00.000Z"})
+	shown := []string{english.translate("event.claim_expired"), "/actions/retry?id="}
+	f.get("/event?id=expired").want(200, shown...)
+	f.get("/event?id=held").want(200).without(shown...)
+}
+
 func TestEventPageShowsTheRowWhileKafkaIsDown(t *testing.T) {
 	t.Parallel()
 	silent, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")

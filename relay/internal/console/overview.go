@@ -50,6 +50,22 @@ func (p overviewPage) Tone() string {
 	return map[string]string{overview.Healthy: "ok", overview.Checking: "info", overview.Warning: "warn", overview.Critical: "bad"}[p.Health.Status]
 }
 
+// Summary names the sentence beside a status that has no reasons. A missing privilege is no fault, so it leaves the
+// status healthy, but the sentence must not claim more than was checked.
+func (p overviewPage) Summary() string {
+	switch w := p.Waiting; {
+	case p.Health.Status != overview.Healthy:
+		return p.Health.Status
+	case w == nil:
+		return "totals"
+	case p.WaitsFirst():
+		return "waits"
+	case w.Value == nil || w.Value.Partial:
+		return "unchecked"
+	}
+	return overview.Healthy
+}
+
 // Has reports whether code is one of the reasons for the health status.
 func (p overviewPage) Has(code string) bool {
 	return slices.ContainsFunc(p.Health.Reasons, func(r overview.Reason) bool { return r.Code == code })

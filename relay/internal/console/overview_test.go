@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
@@ -50,6 +52,29 @@ func TestOverview_ShowsNoCountsWhileTheTableCannotBeRead(t *testing.T) {
 	f.get("/").want(http.StatusOK, "The database is unavailable", "Throughput").without(`class="value">0`, "Nothing is pending")
 	f.header.Set("Accept-Language", "zh")
 	f.get("/").want(http.StatusOK, "数据库不可用")
+}
+
+func TestOverview_SaysWhatAHealthyVerdictHasNotChecked(t *testing.T) {
+	f := newDeadLetterFixture(t)
+	f.relay, f.server.Config.Relay.Claim = api.RelayStatus{State: "polling"}, "rows" // No relay owns lanes here.
+	const consumers, deadLetters = "consumers could not all be checked", "Dead letters are checked only"
+	healthy := func(state string) {
+		f.awaitOverview(func(v *overview.Overview) bool {
+			return v.Health.Status == overview.Healthy && v.Waiting.State == state
+		})
+	}
+	healthy(overview.OK)
+	f.get("/").want(http.StatusOK).without(consumers, deadLetters, `id="waits"`)
+	f.role = Totals
+	f.get("/").want(http.StatusOK, deadLetters)
+
+	f.role = Viewer
+	f.kafka.ControlKey(kmsg.ListGroups.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
+		f.kafka.KeepControl()
+		return &kmsg.ListGroupsResponse{Version: r.GetVersion(), ErrorCode: kerr.ClusterAuthorizationFailed.Code}, nil, true
+	})
+	healthy(overview.Failed)
+	f.get("/").want(http.StatusOK, consumers, `id="waits"`, "CLUSTER_AUTHORIZATION_FAILED")
 }
 
 func TestOverview_ChartsScaleToThePeakAndLeaveGaps(t *testing.T) {
