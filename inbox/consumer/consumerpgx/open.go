@@ -14,12 +14,13 @@ import (
 	"github.com/jackc/pgx/v5/stdlib"
 
 	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/internal/pgurl"
 )
 
 // Open opens a database for consumer.Options.DB, without connecting yet. Unlike sql.Open("pgx", url), it sends BEGIN together
 // with the inbox row, which saves a round trip for each event, and its TCP keepalives detect a dead host in 30 seconds.
 func Open(url string) (*sql.DB, error) {
-	config, err := pgx.ParseConfig(url)
+	config, err := pgx.ParseConfig(pgurl.Escape(url))
 	if err != nil {
 		return nil, err
 	}

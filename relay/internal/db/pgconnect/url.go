@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/postrider/postrider/internal/pgurl"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/dburl"
 )
@@ -31,7 +32,7 @@ func parseURL(raw string) (*pgx.ConnConfig, error) {
 			Fix:    "write % as %25, @ as %40, / as %2F, # as %23, ? as %3F, : as %3A, > as %3E and so on",
 		}
 	}
-	return parseFiles(raw, text)
+	return parseFiles(raw, pgurl.Escape(text))
 }
 
 // plainPath matches neither PEM that was pasted in a path's place nor the rest of a mistyped URL, which may be secrets.
