@@ -13,12 +13,14 @@ var escaped = map[string]string{
 	"postgres://me@server:p@ss@h/d":                      "postgres://me%40server:p%40ss@h/d",
 	"postgresql://h/d?options=-c a=1 -c b=2&password=x=": "postgresql://h/d?options=-c%20a%3D1%20-c%20b%3D2&password=x%3D",
 	"postgres://h?options=-c+search_path%3Ds":            "postgres://h?options=-c%20search_path%3Ds",
+	"postgres://h?options=-ca%3D1+--b%3D2+-c+d%3D3":      "postgres://h?options=-ca%3D1%20--b%3D2%20-c%20d%3D3",
 	"postgres://h/d?application_name=my app ":            "postgres://h/d?application_name=my%20app",
 }
 
 var unchanged = []string{
 	"", "host=h password=a@b@c", "postgres://", "postgres://@h", "postgres://u:a?b=c=d@h/d@e", "postgres://u@h?password=a@b",
 	"postgres://u:p%40@a:1,[::1]:2/d?password=a+b&options=-c%20TimeZone%3DEtc/GMT+5&",
+	"postgres://h?options=-cTimeZone%3DEtc/GMT+5", "postgres://h?options=-c%20a.b%3Dx+-cy%3D1", "postgres://h?password=a+-cb%3D",
 	"postgres://h/d?application_name=a sslmode=require", "postgres://h/d?options=-c a=1?sslmode=require",
 }
 
@@ -61,7 +63,8 @@ func FuzzEscape(f *testing.F) {
 		decoded, _ := url.PathUnescape(raw)
 		// A parameter can override the host or port that has the stray @.
 		overridden := strings.Count(raw, "@") > 1 && (strings.Contains(decoded, "host") || strings.Contains(decoded, "port"))
-		if hosts == "" || strings.Contains(hosts, "@") || overridden || strings.Contains(raw, "options=-c+") {
+		formEncoded := strings.Contains(raw, "options=-c+") || strings.Contains(raw, "options=-") && strings.Contains(raw, "+-")
+		if hosts == "" || strings.Contains(hosts, "@") || overridden || formEncoded {
 			return
 		}
 		if newHosts, newRest := read(got); newHosts != hosts || newRest != rest {
