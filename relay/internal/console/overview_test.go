@@ -57,7 +57,7 @@ func TestOverview_ShowsNoCountsWhileTheTableCannotBeRead(t *testing.T) {
 func TestOverview_SaysWhatAHealthyVerdictHasNotChecked(t *testing.T) {
 	f := newDeadLetterFixture(t)
 	f.relay, f.server.Config.Relay.Claim = api.RelayStatus{State: "polling"}, "rows" // No relay owns lanes here.
-	const consumers, deadLetters = "consumers could not all be checked", "Dead letters are checked only"
+	const consumers, deadLetters = "their consumers is incomplete", "Dead letters are checked only"
 	healthy := func(state string) {
 		f.awaitOverview(func(v *overview.Overview) bool {
 			return v.Health.Status == overview.Healthy && v.Waiting.State == state
