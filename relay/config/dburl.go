@@ -34,8 +34,7 @@ func parseDatabaseURL(raw string) (u *url.URL, reason string) {
 		// What net/url says quotes the value. With an @ it is nearly always the password that broke it.
 		return nil, dburl.ErrEncoding.Error()
 	}
-	// A # ? or / in the password ends the authority early, and what follows still holds the @.
-	if u.Fragment != "" || (u.User == nil && strings.Contains(u.Path+u.RawQuery, "@")) {
+	if dburl.SplitsPassword(u) {
 		return nil, dburl.ErrEncoding.Error()
 	}
 	return u, ""

@@ -123,7 +123,7 @@ func TestCase_F01_BrokenURL(t *testing.T) {
 		"postgres://app:S3cr3t#G>P@/%7x:@db/shop", "postgres://app:S3cr3t/x@db/shop", "postgres://app:S3cr3t?x@db/shop",
 		"postgres://app:1234#S3cr3t@db/shop", "mysql://app:S3cr3t%zz@db/shop", "mariadb://app:S3cr3t[@db/shop",
 		"postgres://app:S3cr3t@db:54x32/shop", "postgres://app:S3cr3t ^@db/shop", "postgres://app:1?S3cr3t@db/shop",
-		"mysql://app:S3cr3t\x7f@db/shop",
+		"mysql://app:S3cr3t\x7f@db/shop", "postgres://app:x@S3cr3t/y@db/shop", "mysql://app:x@S3cr3t?y@db/shop",
 	} {
 		for name, o := range map[string]config.Options{
 			"variable":    {Environ: []string{"POSTRIDER_DATABASE_URL=" + raw}},

@@ -24,6 +24,22 @@ func Parse(normalized string) (*url.URL, error) {
 	return u, err
 }
 
+var (
+	hostInPath  = regexp.MustCompile(`@.*/`)
+	hostInQuery = regexp.MustCompile(`(?:^|&)[^=]*@`)
+)
+
+// SplitsPassword reports whether a bare #, ? or / in the password seems to have ended the credentials early. Parts of
+// the password are then in the host and what follows it, which messages print.
+func SplitsPassword(u *url.URL) bool {
+	if u.Fragment != "" || u.User == nil && strings.Contains(u.Path+u.RawQuery, "@") {
+		return true
+	}
+	// An earlier @ in the password leaves a URL that has credentials. A database's name or a value may contain an @ too.
+	_, hasPassword := u.User.Password()
+	return hasPassword && (hostInPath.MatchString(cmp.Or(u.RawPath, u.Path)) || hostInQuery.MatchString(u.RawQuery))
+}
+
 // Hosts returns each host of a parsed URL with its port.
 func Hosts(u *url.URL, defaultPort string) (hosts []string) {
 	for host := range strings.SplitSeq(u.Host, ",") {

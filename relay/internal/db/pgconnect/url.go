@@ -63,10 +63,7 @@ func parseError(err error) error {
 // unambiguous reports whether the URL parses, and no part of it looks like the rest of a password with a bare #, ? or /.
 func unambiguous(text string) bool {
 	u, err := dburl.Parse(text)
-	if err != nil || u.Fragment != "" || u.RawFragment != "" || strings.HasSuffix(text, "#") {
-		return false
-	}
-	if u.User == nil && (strings.Contains(u.Path, "@") || strings.Contains(u.RawQuery, "@")) {
+	if err != nil || dburl.SplitsPassword(u) || strings.HasSuffix(text, "#") {
 		return false
 	}
 	_, err = url.ParseQuery(u.RawQuery)
