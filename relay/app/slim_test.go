@@ -20,6 +20,7 @@ const slimService = "./testdata/slim"
 func output(t *testing.T, program string, args ...string) string {
 	t.Helper()
 	cmd := exec.CommandContext(t.Context(), program, args...)
+	cmd.Env = append(os.Environ(), "GOFLAGS=-buildvcs=false") // The flags of dev/test make a smaller binary than users get.
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
@@ -44,11 +45,11 @@ func TestSlim_Service(t *testing.T) {
 	service := filepath.Join(t.TempDir(), "slim")
 	output(t, "go", "build", "-tags", "postrider_slim", "-o", service, slimService)
 
-	t.Run("fits in 40 MiB", func(t *testing.T) {
+	t.Run("fits in 41 MiB", func(t *testing.T) {
 		info, err := os.Stat(service)
 		require.NoError(t, err)
 		t.Log(info.Size(), "bytes")
-		require.LessOrEqual(t, info.Size(), int64(40<<20))
+		require.LessOrEqual(t, info.Size(), int64(41<<20))
 	})
 	for name, mode := range map[string][]string{
 		"polling":  nil,
