@@ -71,10 +71,16 @@ func (g *Guard) Admit(ctx context.Context) error {
 	}
 	if g.site.Adopt(d.Bound); g.site.Table != nil && !d.Bound.Covers(g.site.Binding()) {
 		g.unsaved = true
-		g.save(ctx, originTimeout) // It must not hold up a start, and Watch tries again.
+		if !g.throttled() {
+			g.save(ctx, originTimeout) // It must not hold up a start, and Watch tries again.
+		}
 	}
 	return nil
 }
+
+// throttled reports whether the record must wait until this relay has taken its lanes. The takeover would have to read it,
+// and a broker returns no records to a client that is over its quota.
+func (g *Guard) throttled() bool { return g.topic.Conn.LongestThrottle() > 0 }
 
 func (g *Guard) search(ctx context.Context, d lineage.Decision) error {
 	if d.Search == lineage.NoSearch || g.site.Search == nil {

@@ -27,6 +27,8 @@ type Member interface {
 	Generation() int32
 	// CommitOwned commits the metadata of the relay's lanes if it has changed.
 	CommitOwned(ctx context.Context)
+	// Settled reports whether the relay is a member with no lanes left to take over.
+	Settled() bool
 }
 
 // Watch keeps the binding current, and catches rivals that started at the same time as this relay. It returns why this
@@ -51,7 +53,7 @@ func (g *Guard) Watch(ctx context.Context, member Member) error {
 		if err := g.awaitRivals(ctx, member); err != nil {
 			return err
 		}
-		if !g.Current().Origin.Down {
+		if !g.Current().Origin.Down && (!g.throttled() || member.Settled()) {
 			g.save(ctx, guardTimeout)
 		}
 	}

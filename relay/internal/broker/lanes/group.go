@@ -170,6 +170,9 @@ func (g *Group) fail(err error) {
 // Generation implements binding.Member.
 func (g *Group) Generation() int32 { return g.Ownership.lastMember().Generation }
 
+// Settled implements binding.Member.
+func (g *Group) Settled() bool { return g.Ownership.Settled() }
+
 // CommitOwned implements binding.Member.
 func (g *Group) CommitOwned(ctx context.Context) {
 	g.committer.commitChanged(ctx, g.Ownership.inPhase(owned))
