@@ -20,6 +20,7 @@ type Network struct {
 	seeded    seeded
 
 	limitLogged sync.Once // Each Conn lowers its own request limit.
+	throttled   Peak      // The clients share a quota, so an idle one learns of it from the others.
 
 	mu      sync.Mutex
 	brokers []string             // advertised addresses

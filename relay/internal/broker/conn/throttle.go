@@ -24,6 +24,7 @@ var _ kgo.HookBrokerThrottle = (*throttle)(nil)
 func (t *throttle) OnBrokerThrottle(meta kgo.BrokerMetadata, pause time.Duration, afterResponse bool) {
 	now := time.Now()
 	t.longest.Record(pause)
+	t.conn.Network.throttled.Record(pause)
 	t.mu.Lock()
 	if end := now.Add(pause); afterResponse && end.After(t.until) {
 		t.until = end

@@ -43,7 +43,7 @@ func (p *Peak) Get() time.Duration {
 // Stretch adapts a timeout that suits a nearby cluster to the measured one. It allows for a new client, which connects
 // to a seed, another broker and a coordinator in turn, and for a request quota, which delays each request by up to a second.
 func (c *Conn) Stretch(base time.Duration) time.Duration {
-	extra := c.Network.Delay(3, 8) + 4*min(c.throttle.longest.Get(), time.Second)
+	extra := c.Network.Delay(3, 8) + 4*min(c.Network.throttled.Get(), time.Second)
 	return base + min(extra.Truncate(250*time.Millisecond), c.Config.RequestTimeout)
 }
 
