@@ -208,7 +208,7 @@ func (l *layout) sentSets() []string {
 	a.set(l.cols.KafkaTopic, "d.topic")
 	a.set(l.cols.KafkaPartition, "d.part")
 	a.set(l.cols.KafkaOffset, "d.place")
-	if c, ok := l.catalog.column("padding"); ok && l.own { // so that the row does not grow: see the schema
+	if c, ok := l.catalog.column("padding"); ok && l.own && !l.KeepsPadding { // so that the row does not grow: see the schema
 		a.set(c.Name, "''")
 	}
 	return a

@@ -298,8 +298,10 @@ func TestOpen_SuggestedGrantLetsTheRelayMarkRows(t *testing.T) {
 		for _, c := range []struct {
 			afterSend, alter string
 			needsPadding     bool
+			withheld         bool // The user has the grant that 0.4.0 suggested.
 		}{
 			{afterSend: "mark", needsPadding: true},
+			{afterSend: "mark", needsPadding: true, withheld: true},
 			{afterSend: "mark", alter: "DROP COLUMN padding"},
 			{afterSend: "delete"},
 		} {
@@ -317,6 +319,10 @@ func TestOpen_SuggestedGrantLetsTheRelayMarkRows(t *testing.T) {
 			table.AfterSend = c.afterSend
 
 			grant := refused(t, u.String(), table, relay.SetupPermission, "UPDATE").Fix
+			require.Equal(t, c.needsPadding, strings.Contains(grant, "padding"), grant)
+			if c.withheld {
+				grant = strings.Replace(grant, ", `padding`", "", 1)
+			}
 			_, err = db.ExecContext(t.Context(), grant)
 			require.NoError(t, err)
 			write(t, db, "a-1")
@@ -325,7 +331,12 @@ func TestOpen_SuggestedGrantLetsTheRelayMarkRows(t *testing.T) {
 			lost, err := s.Settle(t.Context(), []relay.Outcome{{Row: event.Row, EventID: event.ID, From: relay.StateNew, State: relay.StateSent}})
 			require.NoError(t, err, "%+v", c)
 			require.Empty(t, lost)
-			require.Equal(t, c.needsPadding, strings.Contains(grant, "padding"), grant)
+			require.Equal(t, c.withheld, strings.Contains(strings.Join(s.Notices(), "\n"), "GRANT UPDATE (`padding`)"))
+			if c.needsPadding {
+				var padded bool
+				require.NoError(t, db.QueryRowContext(t.Context(), "SELECT padding <> '' FROM outbox_events WHERE status = 'SENT'").Scan(&padded))
+				require.Equal(t, c.withheld, padded)
+			}
 		}
 	})
 }

@@ -49,6 +49,8 @@ type Layout struct {
 	Claims sqlstore.Claims
 	// Lookahead has the keys that wait behind a row that is dated ahead.
 	Lookahead *Lookahead
+	// KeepsPadding is set if the user may not update the padding column, which marks would otherwise empty.
+	KeepsPadding bool
 }
 
 // Plan is how a driver works on a plain table.

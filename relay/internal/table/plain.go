@@ -23,10 +23,11 @@ type plain struct {
 }
 
 // planPlain hands a checked table to its driver.
-func (s *Store) planPlain(ctx context.Context) error {
+func (s *Store) planPlain(ctx context.Context, keepsPadding bool) error {
 	retryTime := s.column(s.m.Columns.NextRetryAt)
 	l := &Layout{Options: s.options, Lanes: s.lanes, Lookahead: &s.lookahead, Table: state.Table{Rule: s.rule, Columns: s.m.Columns, Values: s.states, SkipDead: s.skipsDead(),
 		ClaimsRows: s.options.Claim == relay.ClaimRows, NullableRetryTime: retryTime.Nullable, DefaultRetryTime: retryTime.Default != "", Backdated: s.backdated}}
+	l.KeepsPadding = keepsPadding
 	plan, err := s.db.Plan(ctx, l)
 	if err != nil {
 		return err

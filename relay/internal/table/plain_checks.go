@@ -24,9 +24,13 @@ func (s *Store) checkPlain(ctx context.Context, c *checks) {
 	})
 	valid = c.run("table.types", false, s.checkTypes) && valid
 	valid = readable && c.run("table.mode", false, s.checkPlainMode) && valid
-	c.run("table.privileges", true, func(ctx context.Context) error { return s.checkWritable(ctx, s.written()) })
+	var keepsPadding bool
+	c.run("table.privileges", true, func(ctx context.Context) (err error) {
+		keepsPadding, err = s.checkMarkable(ctx)
+		return err
+	})
 	if valid && c.run("table.types", false, s.checkBackdating) {
-		c.add(s.planPlain(ctx))
+		c.add(s.planPlain(ctx, keepsPadding))
 	}
 }
 
@@ -35,11 +39,22 @@ func (s *Store) written() []string {
 	if s.m.Columns.Status == "" && s.sql.Traits().MarksNeedStatus {
 		return nil
 	}
-	columns := sqlstore.Written(&s.m.Columns)
-	if padding := s.column("padding").Name; padding != "" && s.sql.Traits().PadsRows && s.options.Table.Own && !s.deletes() {
-		columns = append(columns, padding)
+	return sqlstore.Written(&s.m.Columns)
+}
+
+// checkMarkable includes the padding column in the GRANT that it suggests, but accepts a user who lacks only that column.
+// Emptying it only makes marks faster, and earlier releases did not ask for it.
+func (s *Store) checkMarkable(ctx context.Context) (keepsPadding bool, err error) {
+	padding := s.column("padding").Name
+	if padding == "" || !s.sql.Traits().PadsRows || !s.options.Table.Own || s.deletes() {
+		return false, s.checkWritable(ctx, s.written())
 	}
-	return columns
+	err = s.checkWritable(ctx, append(s.written(), padding))
+	if denied := relay.AsSetup(err); denied == nil || denied.Kind != relay.SetupPermission || s.checkWritable(ctx, s.written()) != nil {
+		return false, err
+	}
+	s.notices = append(s.notices, fmt.Sprintf("to mark rows faster, run: GRANT UPDATE (%s) ON %s TO %s", s.sql.Quote(padding), s.Table, s.User))
+	return true, nil
 }
 
 // checkPlainStates requires the status column to accept each value that the relay writes, and forgets the others that
