@@ -102,7 +102,7 @@ func TestRedirect_LastsThroughVerifyReplayAndArchive(t *testing.T) {
 				case logOnly:
 					r.exec("DELETE FROM outbox_events_parked")
 				case name == "companion":
-					r.exec("DELETE FROM outbox_events_postrider")
+					r.exec("DELETE FROM outbox_events_postrider WHERE row_id NOT LIKE 'marker%'") // Without its marker, the table counts as dropped.
 				}
 				r.ok("archive", "restore", "archive")
 				r.requireReplayRedirected(3)
