@@ -50,11 +50,21 @@ func (s *Store) checkMarkable(ctx context.Context) (keepsPadding bool, err error
 		return false, s.checkWritable(ctx, s.written())
 	}
 	err = s.checkWritable(ctx, append(s.written(), padding))
-	if denied := relay.AsSetup(err); denied == nil || denied.Kind != relay.SetupPermission || s.checkWritable(ctx, s.written()) != nil {
+	if !isDenied(err) {
 		return false, err
+	}
+	if unpadded := s.checkWritable(ctx, s.written()); isDenied(unpadded) {
+		return false, err // The first denial's GRANT includes the padding.
+	} else if unpadded != nil {
+		return false, unpadded
 	}
 	s.notices = append(s.notices, fmt.Sprintf("to mark rows faster, run: GRANT UPDATE (%s) ON %s TO %s", s.sql.Quote(padding), s.Table, s.User))
 	return true, nil
+}
+
+func isDenied(err error) bool {
+	setup := relay.AsSetup(err)
+	return setup != nil && setup.Kind == relay.SetupPermission
 }
 
 // checkPlainStates requires the status column to accept each value that the relay writes, and forgets the others that
