@@ -105,7 +105,7 @@ func (g *Group) Run(ctx context.Context, k relay.LaneKeeper) error {
 }
 
 // Settled implements relay.Lanes.
-func (g *Group) Settled() bool { return g.lanes.Ownership.Settled() }
+func (g *Group) Settled() bool { return g.lanes.Settled() }
 
 // Lead waits until this relay owns the first lane, then calls lead with a context that ends when it no longer does.
 // It calls standby whenever the group has settled with another owner. flow must be the relay's only flow: concurrent
