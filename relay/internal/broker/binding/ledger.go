@@ -103,5 +103,8 @@ func (g *Guard) write(ctx context.Context, b lineage.Binding) error {
 	b.Relay = g.topic.Relay
 	value, _ := json.Marshal(b) // Every field encodes.
 	results, err := g.topic.Produce(ctx, progress.BindingRecord(g.topic.Name, value))
-	return cmp.Or(err, results.FirstErr())
+	if err = cmp.Or(err, results.FirstErr()); err == nil {
+		g.writtenAt = results[0].Record.Offset
+	}
+	return err
 }

@@ -15,10 +15,12 @@ import (
 type joiner struct {
 	rounds  atomic.Int32
 	settled atomic.Bool
+	next    atomic.Int64
 }
 
 func (j *joiner) Generation() int32         { return j.rounds.Add(1) }
 func (j *joiner) Settled() bool             { return j.settled.Load() }
+func (j *joiner) SkipBinding(offset int64)  { j.next.Store(offset + 1) }
 func (*joiner) CommitOwned(context.Context) {}
 
 func TestGuard_RecordWaitsForTheTakeoverOnlyWhileThrottled(t *testing.T) {
@@ -47,7 +49,9 @@ func TestGuard_RecordWaitsForTheTakeoverOnlyWhileThrottled(t *testing.T) {
 	t.Cleanup(func() { require.NoError(t, <-done) })
 	kafkatest.Until(t, "Watch has finished a round", func() bool { return member.rounds.Load() > 1 })
 	require.False(t, recorded(g))
+	require.Zero(t, member.next.Load())
 	member.settled.Store(true)
 	kafkatest.Until(t, "the record is written", func() bool { return recorded(g) })
 	require.True(t, g.throttled(), "the record must not wait for the throttling to end")
+	kafkatest.Until(t, "the lane skips the record", func() bool { return member.next.Load() == 1 })
 }

@@ -29,6 +29,8 @@ type Member interface {
 	CommitOwned(ctx context.Context)
 	// Settled reports whether the relay is a member with no lanes left to take over.
 	Settled() bool
+	// SkipBinding spares the first lane's next owner from reading the binding record at an offset.
+	SkipBinding(offset int64)
 }
 
 // Watch keeps the binding current, and catches rivals that started at the same time as this relay. It returns why this
@@ -55,6 +57,7 @@ func (g *Guard) Watch(ctx context.Context, member Member) error {
 		}
 		if !g.Current().Origin.Down && (!g.throttled() || member.Settled()) {
 			g.save(ctx, guardTimeout)
+			member.SkipBinding(g.writtenAt)
 		}
 	}
 	return nil

@@ -173,6 +173,9 @@ func (g *Group) Generation() int32 { return g.Ownership.lastMember().Generation 
 // Settled implements binding.Member.
 func (g *Group) Settled() bool { return g.Ownership.Settled() }
 
+// SkipBinding implements binding.Member.
+func (g *Group) SkipBinding(offset int64) { g.Ownership.skipBinding(offset) }
+
 // CommitOwned implements binding.Member.
 func (g *Group) CommitOwned(ctx context.Context) {
 	g.committer.commitChanged(ctx, g.Ownership.inPhase(owned))

@@ -112,6 +112,16 @@ func (o *Ownership) RemoveRecord(lane int32, offset int64) {
 	}, lane)
 }
 
+// skipBinding moves the first lane's offset past a binding record, which lists no rows. It does nothing if unknown records
+// come before it, because they may be progress that is not acknowledged yet.
+func (o *Ownership) skipBinding(offset int64) {
+	o.update(func(l *ledger) {
+		if l.next == offset {
+			l.next++
+		}
+	}, progress.FirstLane)
+}
+
 // AddInline adds a transaction's rows to the metadata of all its lanes or of none, and returns a number for them. It returns
 // 0 if the transaction must write records instead: if the metadata is full, or a commit of the committer could hide it.
 func (o *Ownership) AddInline(rows map[int32]string) (number uint64) {

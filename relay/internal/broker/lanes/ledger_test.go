@@ -34,6 +34,23 @@ func TestLedger_OffsetIsTheOldestUnmarkedRecord(t *testing.T) {
 	}
 }
 
+func TestLedger_SkipsABindingRecordButNoProgress(t *testing.T) {
+	t.Parallel()
+	g := offlineGroup(settings.Config{}, discard)
+	skip := func(offset int64) int64 {
+		g.SkipBinding(offset)
+		return g.Ownership.Offset(0).Offset
+	}
+	require.EqualValues(t, -1, skip(0), "the lane is not owned")
+	g.Ownership.beginClaim([]relay.TakenLane{{Lane: 0}}, map[int32]control.Edge{0: {Offset: 0}})
+	require.EqualValues(t, 0, skip(-1), "no record was written")
+	require.EqualValues(t, 1, skip(0))
+	require.EqualValues(t, 1, skip(0), "it is skipped already")
+	require.EqualValues(t, 1, skip(2), "offset 1 may hold progress")
+	g.Ownership.AddRecord(0, 1)
+	require.EqualValues(t, 1, skip(2), "the rows at offset 1 are unmarked")
+}
+
 // The metadata takes a transaction's rows only while it has room, and while no commit of the committer could hide them.
 func TestLedger_InlineProgressIsBounded(t *testing.T) {
 	t.Parallel()
