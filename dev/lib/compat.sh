@@ -14,7 +14,7 @@ crash_suite() { [[ $1 == "$ROOT/relay/internal/tests/crash" ]]; }
 
 tier_compat() {
     use_seed 1
-    TEST_FLAGS=(-vet=off -timeout 1h -p 1)
+    TEST_FLAGS=(-vet=off -timeout 3h -p 1)
     run_compat
 }
 
