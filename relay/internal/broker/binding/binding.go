@@ -27,16 +27,15 @@ type Guard struct {
 	site    *lineage.Site
 	stopped atomic.Bool // It is lineage.Binding.Stopped.
 	// Admit uses these, and then Watch or Keep.
-	unsaved    bool  // The record may lack this relay's binding.
-	unverified bool  // The binding is written, but a relay that saved at the same moment may have replaced it.
-	writtenAt  int64 // It is the offset of the last record that this relay wrote, or -1.
+	unsaved    bool // The record may lack this relay's binding.
+	unverified bool // The binding is written, but a relay that saved at the same moment may have replaced it.
 }
 
 // New makes no request. server may be nil.
 func New(topic *control.Topic, server position.Server) *Guard {
 	site := lineage.SiteOf(topic.Outbox, topic.Table, server)
 	topic.FindReplays = site.FindReplays
-	return &Guard{topic: topic, site: site, writtenAt: -1}
+	return &Guard{topic: topic, site: site}
 }
 
 // Current returns the binding to store for this table. It makes no request.

@@ -8,6 +8,8 @@ import (
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/broker/control"
 	"github.com/postrider/postrider/relay/internal/broker/progress"
@@ -76,9 +78,10 @@ func (g *Guard) loadRecord(ctx context.Context) (b lineage.Binding, err error) {
 }
 
 // save merges this relay's binding into the record if it is unsaved. The next call checks that its address is still there.
-func (g *Guard) save(ctx context.Context, limit time.Duration) {
+// It returns the record if it has written one.
+func (g *Guard) save(ctx context.Context, limit time.Duration) (written *kgo.Record) {
 	if !g.unsaved && !g.unverified {
-		return
+		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
@@ -90,21 +93,22 @@ func (g *Guard) save(ctx context.Context, limit time.Duration) {
 		}
 		own := g.site.Binding()
 		if g.unverified = (g.unsaved || sameServer && !listed) && !stored.Covers(own); g.unverified {
-			err = g.write(ctx, own)
+			written, err = g.write(ctx, own)
 		}
 		g.unsaved = err != nil
 	}
 	if err != nil {
 		g.topic.Conn.Log.Debug("cannot record the outbox's table in the control topic", "error", err.Error())
 	}
+	return written
 }
 
-func (g *Guard) write(ctx context.Context, b lineage.Binding) error {
+func (g *Guard) write(ctx context.Context, b lineage.Binding) (*kgo.Record, error) {
 	b.Relay = g.topic.Relay
 	value, _ := json.Marshal(b) // Every field encodes.
 	results, err := g.topic.Produce(ctx, progress.BindingRecord(g.topic.Name, value))
-	if err = cmp.Or(err, results.FirstErr()); err == nil {
-		g.writtenAt = results[0].Record.Offset
+	if err = cmp.Or(err, results.FirstErr()); err != nil {
+		return nil, err
 	}
-	return err
+	return results[0].Record, nil
 }

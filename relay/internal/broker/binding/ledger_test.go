@@ -38,7 +38,8 @@ func TestWithoutLanes_KeepsEveryRelaysAddressWithoutTheGroup(t *testing.T) {
 	}
 	requireBoth()
 
-	require.NoError(t, first.write(t.Context(), first.Current()), "it has read the record before the second relay wrote")
+	_, err := first.write(t.Context(), first.Current())
+	require.NoError(t, err, "it has read the record before the second relay wrote")
 	second.save(t.Context(), time.Minute)
 	requireBoth()
 }
@@ -48,9 +49,11 @@ func TestGuard_BindingWithoutLanesDoesNotReserveTheName(t *testing.T) {
 	seed := kafkatest.Cluster(t).ListenAddrs()[0]
 	g := newGuard(t, seed, "mine")
 	require.NoError(t, g.topic.Prepare(t.Context()))
-	require.NoError(t, g.write(t.Context(), lineage.Binding{Table: "other", NoLanes: true}))
+	_, err := g.write(t.Context(), lineage.Binding{Table: "other", NoLanes: true})
+	require.NoError(t, err)
 	require.NoError(t, g.Check(t.Context()))
-	require.NoError(t, g.write(t.Context(), lineage.Binding{Table: "other"}))
+	_, err = g.write(t.Context(), lineage.Binding{Table: "other"})
+	require.NoError(t, err)
 	require.ErrorContains(t, g.Check(t.Context()), "belongs to other")
 }
 

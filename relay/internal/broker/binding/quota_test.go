@@ -53,5 +53,8 @@ func TestGuard_RecordWaitsForTheTakeoverOnlyWhileThrottled(t *testing.T) {
 	member.settled.Store(true)
 	kafkatest.Until(t, "the record is written", func() bool { return recorded(g) })
 	require.True(t, g.throttled(), "the record must not wait for the throttling to end")
-	kafkatest.Until(t, "the lane skips the record", func() bool { return member.next.Load() == 1 })
+	kafkatest.Until(t, "the lane skips the record", func() bool { return member.next.CompareAndSwap(1, 0) })
+	round := member.rounds.Load()
+	kafkatest.Until(t, "Watch has finished another round", func() bool { return member.rounds.Load() > round+1 })
+	require.Zero(t, member.next.Load(), "after a truncation, the same offset may hold progress")
 }

@@ -98,7 +98,7 @@ func (g *Guard) Rebind(ctx context.Context, s Survey) (err error) {
 	}
 	ctx, cancel := context.WithTimeout(ctx, guardTimeout)
 	defer cancel()
-	if err := g.write(ctx, s.Next); err != nil && s.Next.NoLanes { // With lanes, the offsets suffice until a relay writes it.
+	if _, err := g.write(ctx, s.Next); err != nil && s.Next.NoLanes { // With lanes, the offsets suffice until a relay writes it.
 		return fmt.Errorf("record the binding of the outbox name: %w", err)
 	}
 	return nil

@@ -56,8 +56,9 @@ func (g *Guard) Watch(ctx context.Context, member Member) error {
 			return err
 		}
 		if !g.Current().Origin.Down && (!g.throttled() || member.Settled()) {
-			g.save(ctx, guardTimeout)
-			member.SkipBinding(g.writtenAt)
+			if written := g.save(ctx, guardTimeout); written != nil {
+				member.SkipBinding(written.Offset)
+			}
 		}
 	}
 	return nil

@@ -43,7 +43,6 @@ func TestLedger_SkipsABindingRecordButNoProgress(t *testing.T) {
 	}
 	require.EqualValues(t, -1, skip(0), "the lane is not owned")
 	g.Ownership.beginClaim([]relay.TakenLane{{Lane: 0}}, map[int32]control.Edge{0: {Offset: 0}})
-	require.EqualValues(t, 0, skip(-1), "no record was written")
 	require.EqualValues(t, 1, skip(0))
 	require.EqualValues(t, 1, skip(0), "it is skipped already")
 	require.EqualValues(t, 1, skip(2), "offset 1 may hold progress")
