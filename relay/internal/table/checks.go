@@ -44,10 +44,7 @@ func (c *checks) add(err error) {
 
 // lacksOnlyPrivileges is also true if there is no problem.
 func (c *checks) lacksOnlyPrivileges() bool {
-	return !slices.ContainsFunc(c.problems, func(err error) bool {
-		setup := relay.AsSetup(err)
-		return setup == nil || setup.Kind != relay.SetupPermission
-	})
+	return !slices.ContainsFunc(c.problems, func(err error) bool { return !isDenied(err) })
 }
 
 // check reports all problems that it can find in one run. unresolved is the error of resolve.

@@ -98,7 +98,7 @@ func (s *Store) usesCompanion(ctx context.Context) (bool, error) {
 		return true, nil
 	}
 	err := s.ensureCompanion(ctx)
-	if setup := relay.AsSetup(err); setup == nil || setup.Kind != relay.SetupPermission {
+	if !isDenied(err) {
 		return true, err
 	}
 	if !s.hasCompanion {
