@@ -86,10 +86,7 @@ func startExampleService(t *testing.T, example, server string) *exampleService {
 	s.database = r.newTCPProxy(proxied.Host, func(client, server net.Conn) { io.Copy(client, server) })
 	proxied.Host = s.database.Addr().String()
 
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	s.address = free.Addr().String()
-	free.Close()
+	s.address = reserveAddress(t).String()
 
 	user := *r // pip and Maven need the user's own environment
 	user.env = append(os.Environ(), "POSTRIDER="+postrider, "EXAMPLE_NAME="+r.name, "DATABASE_URL="+proxied.String(),

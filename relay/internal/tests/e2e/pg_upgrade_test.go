@@ -3,7 +3,6 @@ package e2e
 import (
 	"cmp"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -43,10 +42,7 @@ func newUpgradable(t *testing.T) *upgradable {
 	u.dir, err = os.MkdirTemp("", "pg-upgrade") // The parents of t.TempDir are closed to the user postgres.
 	require.NoError(t, err)
 	require.NoError(t, os.Chmod(u.dir, 0o777))
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	u.port = listener.Addr().(*net.TCPAddr).Port
-	require.NoError(t, listener.Close())
+	u.port = reserveAddress(t).Port
 	t.Cleanup(func() {
 		u.command(u.old, "pg_ctl", "stop", "-D", "old", "-m", "immediate").Run()
 		u.command(u.new, "pg_ctl", "stop", "-D", "new", "-m", "immediate").Run()

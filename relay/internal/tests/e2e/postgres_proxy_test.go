@@ -41,9 +41,7 @@ func (r *rig) startPgBouncer(settings string) *url.URL {
 	address(r.t, "pgbouncer") // It is installed then.
 	u, err := url.Parse(r.url)
 	require.NoError(r.t, err)
-	free, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(r.t, err)
-	require.NoError(r.t, free.Close())
+	free := reserveAddress(r.t)
 	dir, err := os.MkdirTemp("", "pgbouncer") // Unlike t.TempDir, it can be opened to another user.
 	require.NoError(r.t, err)
 	r.t.Cleanup(func() { os.RemoveAll(dir) })
@@ -51,7 +49,7 @@ func (r *rig) startPgBouncer(settings string) *url.URL {
 	for name, text := range map[string]string{
 		"users.txt": fmt.Sprintf("%q \"secret\"\n", u.User.Username()),
 		"pgbouncer.ini": fmt.Sprintf("[databases]\n%s = host=%s port=%s\n[pgbouncer]\nlisten_addr = 127.0.0.1\nlisten_port = %d\nunix_socket_dir =\n"+
-			"auth_type = scram-sha-256\nauth_file = users.txt\n%s\n", r.name, u.Hostname(), u.Port(), free.Addr().(*net.TCPAddr).Port, settings),
+			"auth_type = scram-sha-256\nauth_file = users.txt\n%s\n", r.name, u.Hostname(), u.Port(), free.Port, settings),
 	} {
 		require.NoError(r.t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o644))
 	}
@@ -64,7 +62,7 @@ func (r *rig) startPgBouncer(settings string) *url.URL {
 		_ = cmd.Process.Kill()
 		_ = cmd.Wait()
 	})
-	u.Host, u.User = free.Addr().String(), url.UserPassword(u.User.Username(), "secret")
+	u.Host, u.User = free.String(), url.UserPassword(u.User.Username(), "secret")
 	pooled := openDB(r.t, u.String())
 	r.await("PgBouncer", func() bool { return pooled.Ping() == nil })
 	return u

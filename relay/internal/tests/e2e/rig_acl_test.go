@@ -3,7 +3,6 @@ package e2e
 import (
 	"context"
 	"fmt"
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -48,14 +47,8 @@ func startACLBroker(t *testing.T) aclBroker {
 	tier.Full(t)
 	r := &rig{t: t, dir: t.TempDir()}
 	jars := r.kafkaJars()
-	var listeners [3]net.Listener
-	for i := range listeners {
-		var err error
-		listeners[i], err = net.Listen("tcp", "127.0.0.1:0")
-		require.NoError(t, err)
-	}
-	b := aclBroker{listeners[0].Addr().String(), listeners[1].Addr().String()}
-	require.NoError(t, os.WriteFile(filepath.Join(r.dir, "server.properties"), fmt.Appendf(nil, aclBrokerProperties, b.open, b.sasl, listeners[2].Addr(), aclSession.Milliseconds()), 0o600))
+	b := aclBroker{reserveAddress(t).String(), reserveAddress(t).String()}
+	require.NoError(t, os.WriteFile(filepath.Join(r.dir, "server.properties"), fmt.Appendf(nil, aclBrokerProperties, b.open, b.sasl, reserveAddress(t), aclSession.Milliseconds()), 0o600))
 	var log output
 	java := func(args string) *exec.Cmd {
 		cmd := exec.Command("java", append([]string{"-Xmx384m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-cp", jars + "/*"}, strings.Fields(args)...)...)
@@ -64,14 +57,14 @@ func startACLBroker(t *testing.T) aclBroker {
 		return cmd
 	}
 	require.NoError(t, java("kafka.tools.StorageTool format -t cG9zdHJpZGVyLWFjbHMtMQ -c server.properties").Run(), &log)
-	for _, l := range listeners {
-		l.Close()
-	}
 	broker := java("kafka.Kafka server.properties")
 	require.NoError(t, broker.Start())
 	t.Cleanup(func() {
 		broker.Process.Kill()
 		broker.Wait()
+		if text := log.String(); t.Failed() {
+			t.Logf("the broker's log ends with:\n%s", text[max(0, len(text)-4000):])
+		}
 	})
 	r.brokers = b.open
 	admin := kadm.NewClient(r.kafkaClient())

@@ -33,10 +33,7 @@ func newTLSPostgres(t *testing.T) *tlsPostgres {
 	dir, err := os.MkdirTemp("", "pg-tls") // The parents of t.TempDir are closed to the user postgres.
 	require.NoError(t, err)
 	require.NoError(t, os.Chmod(dir, 0o777))
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	s := &tlsPostgres{server: &upgradable{t: t, dir: dir, new: installed[len(installed)-1]}, port: listener.Addr().(*net.TCPAddr).Port}
-	require.NoError(t, listener.Close())
+	s := &tlsPostgres{server: &upgradable{t: t, dir: dir, new: installed[len(installed)-1]}, port: reserveAddress(t).Port}
 	t.Cleanup(func() {
 		s.server.command(s.server.new, "pg_ctl", "stop", "-D", "data", "-m", "immediate").Run()
 		os.RemoveAll(dir)

@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"net"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -19,11 +18,11 @@ const galeraProvider = "/usr/lib/galera/libgalera_smm.so"
 
 // startGalera bootstraps a cluster of one node from a data directory, on new ports.
 func startGalera(t *testing.T, data, cluster string) (database string, stop func()) {
-	port := unusedPort(t)
+	port := strconv.Itoa(reserveAddress(t).Port)
 	cmd := exec.Command("mariadbd", "--no-defaults", "--user=root", "--datadir="+data, "--tmpdir="+data, "--socket=mariadbd.sock",
 		"--bind-address=127.0.0.1", "--port="+port, "--skip-name-resolve", "--binlog-format=ROW", "--innodb-autoinc-lock-mode=2",
 		"--wsrep-on", "--wsrep-provider="+galeraProvider, "--wsrep-cluster-name="+cluster, "--wsrep-cluster-address=gcomm://",
-		"--wsrep-node-address=127.0.0.1", "--wsrep-provider-options=gcache.size=8M;gmcast.listen_addr=tcp://127.0.0.1:"+unusedPort(t))
+		"--wsrep-node-address=127.0.0.1", "--wsrep-provider-options=gcache.size=8M;gmcast.listen_addr=tcp://"+reserveAddress(t).String())
 	var log output
 	cmd.Stderr = &log
 	dieWithParent(cmd)
@@ -45,13 +44,6 @@ func startGalera(t *testing.T, data, cluster string) (database string, stop func
 		require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
 		require.NoError(t, cmd.Wait())
 	}
-}
-
-func unusedPort(t *testing.T) string {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	defer listener.Close()
-	return strconv.Itoa(listener.Addr().(*net.TCPAddr).Port)
 }
 
 // A copy of a node's disk keeps the cluster's id, so only the name tells the two clusters apart.
