@@ -63,7 +63,7 @@ func startIn(t testing.TB, p kafkatest.GroupEnv, o control.Options, k *kafkatest
 
 // offlineGroup is for tests that make no request.
 func offlineGroup(cfg settings.Config, log *slog.Logger) *Group {
-	topic := &control.Topic{Name: "x.postrider", Run: "a-01020304", Conn: &conn.Conn{Config: cfg, Log: log}}
+	topic := &control.Topic{Name: "x.postrider", Run: "a-01020304", Conn: &conn.Conn{Network: &conn.Network{}, Config: cfg, Log: log}}
 	return New(topic, binding.New(topic, nil), drainTimeout, nil, Standbys{})
 }
 

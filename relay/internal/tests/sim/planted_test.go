@@ -88,6 +88,7 @@ var plantedBugs = []planted{
 var directedTests = map[string]struct{ dir, name string }{
 	"progress superseded before its marks": {"internal/broker/txn", "TestProgress_UnmarkedTransactionsAreBounded$"},
 	"a scheduled event passes a barrier":   {"internal/engine/gate", "TestGate_ScheduledEventWaitsForAFailedRowWithAHigherID$"},
+	"generation read when it is sent":      {"internal/broker/lanes", "TestOwnership_CommitsOnlyWithAMembershipThatOwnedTheLane$"},
 }
 
 // TestPlantedBugs plants each bug and counts the seeds that the simulation needs to see it. It is slow:
