@@ -89,6 +89,7 @@ var directedTests = map[string]struct{ dir, name string }{
 	"progress superseded before its marks": {"internal/broker/txn", "TestProgress_UnmarkedTransactionsAreBounded$"},
 	"a scheduled event passes a barrier":   {"internal/engine/gate", "TestGate_ScheduledEventWaitsForAFailedRowWithAHigherID$"},
 	"generation read when it is sent":      {"internal/broker/lanes", "TestOwnership_CommitsOnlyWithAMembershipThatOwnedTheLane$"},
+	"lanes kept after a new member id":     {"internal/broker/lanes", "TestOwnership_CommitsOnlyWithAMembershipThatOwnedTheLane$"},
 }
 
 // TestPlantedBugs plants each bug and counts the seeds that the simulation needs to see it. It is slow:
