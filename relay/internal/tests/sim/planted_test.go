@@ -88,6 +88,7 @@ var plantedBugs = []planted{
 var directedTests = map[string]struct{ dir, name string }{
 	"progress superseded before its marks": {"internal/broker/txn", "TestProgress_UnmarkedTransactionsAreBounded$"},
 	"a scheduled event passes a barrier":   {"internal/engine/gate", "TestGate_ScheduledEventWaitsForAFailedRowWithAHigherID$"},
+	"gates stay open when a lane is taken": {".", "TestCase_O01_Dead$"},
 	"generation read when it is sent":      {"internal/broker/lanes", "TestOwnership_CommitsOnlyWithAMembershipThatOwnedTheLane$"},
 	"lanes kept after a new member id":     {"internal/broker/lanes", "TestOwnership_CommitsOnlyWithAMembershipThatOwnedTheLane$"},
 }
