@@ -115,7 +115,7 @@ func (x *transaction) end(ctx context.Context, how kgo.TransactionEndTry) error 
 		return err
 	}
 	if s.guard.Reusable(ctx, x.client, how) {
-		x.watchCompletion()
+		x.hastenCompletion()
 		return nil
 	}
 	s.close()

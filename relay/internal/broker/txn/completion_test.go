@@ -1,6 +1,7 @@
 package txn
 
 import (
+	"io"
 	"slices"
 	"strconv"
 	"sync/atomic"
@@ -8,7 +9,6 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
@@ -28,17 +28,9 @@ func countRequests(k *kfake.Cluster, key kmsg.Key) *atomic.Int32 {
 }
 
 // A leader would retry in steps of 20 ms, so the producer adds the partition itself unless the last transaction is complete.
-func TestCompletion_ALeaderNeverMeetsAnIncompleteTransaction(t *testing.T) {
+func TestCompletion_PartitionsAreAddedUntilTheCoordinatorHasAnswered(t *testing.T) {
 	t.Parallel()
-	for name, c := range map[string]struct {
-		states   []string // the coordinator's answers, of which "" is a refusal
-		complete bool
-	}{
-		"complete at once":          {[]string{"CompleteCommit"}, true},
-		"complete once it is asked": {[]string{"PrepareCommit", "CompleteCommit"}, true},
-		"still completing":          {slices.Repeat([]string{"PrepareCommit"}, completionChecks), false},
-		"the question is refused":   {[]string{""}, false},
-	} {
+	for name, answers := range map[string]bool{"the coordinator answers": true, "it closes the connection": false} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			k := kafkatest.Cluster(t, kfake.NumBrokers(3), kfake.SeedTopics(1, "t"))
@@ -47,17 +39,21 @@ func TestCompletion_ALeaderNeverMeetsAnIncompleteTransaction(t *testing.T) {
 			lanes.useInline = true
 			p := openTx(t, seed, lanes, conn.Options{ResponseTimeout: time.Minute})
 			adds, ids := countRequests(k, kmsg.AddPartitionsToTxn), countRequests(k, kmsg.InitProducerID)
-			var asked atomic.Int32
+			var asked, astray atomic.Int32
+			var id atomic.Value
+			k.ControlKey(int16(kmsg.EndTxn), func(r kmsg.Request) (kmsg.Response, error, bool) {
+				id.Store(r.(*kmsg.EndTxnRequest).TransactionalID)
+				return nil, nil, false
+			})
 			k.ControlKey(int16(kmsg.DescribeTransactions), func(r kmsg.Request) (kmsg.Response, error, bool) {
 				k.KeepControl()
-				state := kmsg.NewDescribeTransactionsResponseTransactionState()
-				state.TransactionalID = r.(*kmsg.DescribeTransactionsRequest).TransactionalIDs[0]
-				if state.State = c.states[min(int(asked.Add(1)), len(c.states))-1]; state.State == "" {
-					state.ErrorCode = kerr.TransactionalIDAuthorizationFailed.Code
+				if len(r.(*kmsg.DescribeTransactionsRequest).TransactionalIDs) > 0 || k.CurrentNode() != k.CoordinatorFor(id.Load().(string)) {
+					astray.Add(1)
 				}
-				resp := r.ResponseKind().(*kmsg.DescribeTransactionsResponse)
-				resp.TransactionStates = append(resp.TransactionStates, state)
-				return resp, nil, true
+				if asked.Add(1); !answers {
+					return nil, io.EOF, true
+				}
+				return r.ResponseKind(), nil, true
 			})
 			send := func(value string) { // Among many outboxes, a producer has only one id.
 				w := kafkatest.Begin(share.With(t.Context(), &share.Set{}), p, kafkatest.Row("t", "k", value, 0))
@@ -66,10 +62,11 @@ func TestCompletion_ALeaderNeverMeetsAnIncompleteTransaction(t *testing.T) {
 			}
 			send("0")
 			s := p.slots[slices.IndexFunc(p.slots, (*slot).connected)]
-			kafkatest.Until(t, "the coordinator has answered", func() bool { return int(asked.Load()) == len(c.states) && s.complete.Load() == c.complete })
+			kafkatest.Until(t, "the coordinator has been asked", func() bool { return asked.Load() > 0 && s.complete.Load() == answers })
 			s.endedAt = time.Now().Add(time.Hour) // Time alone must not decide, however slowly the test runs.
 			send("1")
-			require.Equal(t, c.complete, adds.Load() == 0)
+			require.Equal(t, answers, adds.Load() == 0)
+			require.Zero(t, astray.Load(), "the requests go to the coordinator, and name nothing that needs an ACL")
 			require.EqualValues(t, 1, ids.Load())
 			kafkatest.RequireCommittedInOrder(t, seed, "t", 1, 2)
 		})

@@ -31,9 +31,11 @@ type slot struct {
 	producer *Producer
 	number   int
 
+	coordinator lastCoordinator
+
 	// Only the write that has the turn uses these.
 	endedAt  time.Time       // of its last transaction
-	complete *atomic.Bool    // The coordinator has said that it is complete. It is nil if nobody asks.
+	complete *atomic.Bool    // hastenCompletion has finished. It is nil if that sends nothing.
 	warm     bool            // The client has had responses to records.
 	timeout  time.Duration   // of the client's transactions
 	guard    *txnguard.Guard // observes the client
@@ -153,7 +155,7 @@ func (s *slot) clientOptions(id string) []kgo.Opt {
 		p.control.Protocol().Versions(),
 		kgo.RecordPartitioner(kgo.ManualPartitioner()),
 		kgo.ConcurrentTransactionsBackoff(5 * time.Millisecond),
-		kgo.WithHooks(s.guard),
+		kgo.WithHooks(s.guard, &s.coordinator),
 	}
 	if s.timeout <= settings.DefaultTransactionTimeout {
 		opts = append(opts, p.requestOverhead())
