@@ -11,6 +11,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/broker/control"
 	"github.com/postrider/postrider/relay/internal/broker/lanes"
 	"github.com/postrider/postrider/relay/internal/broker/topics"
+	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/kafka"
 )
 
@@ -19,6 +21,12 @@ import (
 
 // lookAgain is the first pause before asking again how far the engine has come.
 const lookAgain = 10 * time.Millisecond
+
+// A large table without a suitable index is slow to sample. The first attempt is short, because it delays the first event.
+const (
+	firstSampleTimeout = 500 * time.Millisecond
+	sampleTimeout      = 5 * time.Second
+)
 
 var errStarting = errors.New("the startup checks have not finished")
 
@@ -41,7 +49,8 @@ type start struct {
 	group  *lanes.Group // It is nil without lanes.
 	reader *logReader   // It is nil in the marking modes.
 
-	canTakeOver bool
+	canTakeOver  bool
+	recentTopics []string // They are from the last sample that could be read.
 }
 
 func (a *app) newStart(engine *relay.Relay, group relay.Lanes, reader *logReader) *start {
@@ -65,7 +74,8 @@ func (s *start) watch(ctx context.Context) (stop func()) {
 	if s.group != nil && s.started.get() != nil {
 		// The result must be known when the relay joins the group. It is reported later.
 		early, cancel := context.WithTimeout(ctx, slowAnswer)
-		_ = s.checkTopics(early)
+		_ = s.sampleTopics(early, firstSampleTimeout)
+		_ = s.checkWrite(early)
 		cancel()
 	}
 	stopWatching := background(ctx, s.run)
@@ -140,8 +150,30 @@ func (s *start) checkTakeover(ctx context.Context) (err error) {
 	return s.reader.checkTakeover(ctx)
 }
 
+// checkTopics takes a new sample each time, so that one sent event ends the wait for a topic that was retired.
 func (s *start) checkTopics(ctx context.Context) error {
-	check := func(t *control.Topic) error { return topics.CheckWrite(ctx, t.Conn, s.knownTopics()) }
+	unread := s.sampleTopics(ctx, sampleTimeout)
+	err := s.checkWrite(ctx)
+	if err == nil && unread != nil && s.recentTopics == nil && ctx.Err() == nil {
+		s.log.Warn("cannot read the recently sent events, so the startup check leaves out their topics", "error", unread.Error())
+	}
+	return err
+}
+
+// sampleTopics uses this relay's routes and not the rows' receipts, because a rollout may rename the topics. Unsent events do not
+// count, or one bad row would hold up every rollout.
+func (s *start) sampleTopics(ctx context.Context, timeout time.Duration) error {
+	ctx, cancel := context.WithTimeout(ctx, timeout)
+	defer cancel()
+	rows, err := store.RecentlySent(ctx, *s.outbox.Load())
+	if err == nil {
+		s.recentTopics = ops.RoutedTopics(s.cfg, rows)
+	}
+	return err
+}
+
+func (s *start) checkWrite(ctx context.Context) error {
+	check := func(t *control.Topic) error { return topics.CheckWrite(ctx, t.Conn, s.knownTopics(), s.recentTopics) }
 	if s.group != nil {
 		err := check(s.group.Topic())
 		s.group.DeclineLanes(relay.AsSetup(err) != nil)

@@ -40,6 +40,11 @@ func (l *logOnly) historyRows(ctx context.Context, f relay.Filter) (*table.Unmar
 
 // overlay gives outbox rows the state of their events. They must have been read before the call.
 func (l *logOnly) overlay(ctx context.Context, rows []relay.EventRow, sent *sentCopies) error {
+	return l.overlayWith(ctx, rows, sent, l.passed)
+}
+
+// overlayWith is overlay with the caller's way to tell which events the log position has passed.
+func (l *logOnly) overlayWith(ctx context.Context, rows []relay.EventRow, sent *sentCopies, ask func(context.Context, []*relay.Event) func(string) bool) error {
 	events := eventsOf(rows)
 	found, err := parkedTwins(ctx, l.SQL(), events)
 	if err != nil {
@@ -50,7 +55,7 @@ func (l *logOnly) overlay(ctx context.Context, rows []relay.EventRow, sent *sent
 		return found.of(e) != nil || e.State == relay.StateSent || heldBack(e.State)
 	})
 	if len(undecided) > 0 {
-		passed = l.passed(ctx, undecided)
+		passed = ask(ctx, undecided)
 		if found, err = parkedTwins(ctx, l.SQL(), events); err != nil { // again, because passing a row may park it
 			return err
 		}

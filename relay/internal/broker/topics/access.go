@@ -16,8 +16,14 @@ import (
 
 // Denied returns the topics on which the brokers refuse an operation, by name. It leaves out those that are known not to exist.
 func Denied(ctx context.Context, client kmsg.Requestor, op kadm.ACLOperation, names []string) (denied []string, err error) {
+	_, denied, err = access(ctx, client, op, names)
+	return denied, err
+}
+
+// access divides topics by whether the brokers allow an operation. They deny a topic without any ACL whether or not it exists.
+func access(ctx context.Context, client kmsg.Requestor, op kadm.ACLOperation, names []string) (allowed, denied []string, err error) {
 	if len(names) == 0 {
-		return nil, nil
+		return nil, nil, nil
 	}
 	req := kmsg.NewPtrMetadataRequest()
 	req.IncludeTopicAuthorizedOperations = true
@@ -26,26 +32,38 @@ func Denied(ctx context.Context, client kmsg.Requestor, op kadm.ACLOperation, na
 	}
 	resp, err := req.RequestWith(ctx, client)
 	if err != nil {
-		return nil, fmt.Errorf("look up the topics' ACLs: %w", err)
+		return nil, nil, fmt.Errorf("look up the topics' ACLs: %w", err)
 	}
 	for _, t := range resp.Topics {
-		err := kerr.ErrorForCode(t.ErrorCode)
-		if t.Topic != nil && (errors.Is(err, kerr.TopicAuthorizationFailed) || err == nil && Denies(kadm.DecodeACLOperations(t.AuthorizedOperations), op)) {
+		switch err := kerr.ErrorForCode(t.ErrorCode); {
+		case t.Topic == nil:
+		case errors.Is(err, kerr.TopicAuthorizationFailed), err == nil && Denies(kadm.DecodeACLOperations(t.AuthorizedOperations), op):
 			denied = append(denied, *t.Topic)
+		case err == nil:
+			allowed = append(allowed, *t.Topic)
 		}
 	}
 	slices.Sort(denied)
-	return denied, nil
+	return allowed, denied, nil
 }
 
-// CheckWrite fails if one of the topics is Denied for writing.
-func CheckWrite(ctx context.Context, c *conn.Conn, names []string) error {
+// CheckWrite fails if a configured topic is Denied for writing, or if a recently used one is and none of the others is
+// allowed. One is enough there, because the rest may have been retired.
+func CheckWrite(ctx context.Context, c *conn.Conn, configured, recent []string) error {
 	ctx, cancel := context.WithTimeout(ctx, c.Config.RequestTimeout)
 	defer cancel()
-	denied, err := Denied(ctx, c.Client(), kadm.OpWrite, names)
-	if len(denied) == 0 {
-		return err
+	allowed, denied, err := access(ctx, c.Client(), kadm.OpWrite, slices.Concat(configured, recent))
+	refuse := func(topic, detail string) error {
+		return &relay.SetupError{Kind: relay.SetupPermission, Thing: "topic " + topic,
+			Reason: c.Config.Principal() + " is not authorized to write" + detail, Fix: c.Hint(conn.HintTopicACL, topic)}
 	}
-	return &relay.SetupError{Kind: relay.SetupPermission, Thing: "topic " + denied[0],
-		Reason: c.Config.Principal() + " is not authorized to write", Fix: c.Hint(conn.HintTopicACL, denied[0])}
+	for _, topic := range denied {
+		if slices.Contains(configured, topic) {
+			return refuse(topic, "")
+		}
+	}
+	if len(denied) > 0 && !slices.ContainsFunc(allowed, func(topic string) bool { return slices.Contains(recent, topic) }) {
+		return refuse(denied[0], " to it, or to any other topic of the recently sent events")
+	}
+	return err
 }

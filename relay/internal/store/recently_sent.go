@@ -1,0 +1,36 @@
+package store
+
+import (
+	"context"
+	"slices"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+)
+
+const (
+	sentSample = 200
+	// sentWindow is how many of the newest rows are searched for the sample.
+	sentWindow = 10_000
+)
+
+// RecentlySent returns a sample of the newest sent events, without payloads. It takes no lock and does not read the change
+// log, so it can run beside a starting relay. In log-only mode, a row therefore counts as sent unless it is parked.
+func RecentlySent(ctx context.Context, o Outbox) ([]relay.EventRow, error) {
+	l, ok := o.(*logOnly)
+	if !ok {
+		page, err := o.Browse(ctx, relay.Filter{States: []relay.State{relay.StateSent}, Limit: sentSample}, sqlstore.Window{Rows: sentWindow})
+		return page.Rows, err
+	}
+	table, err := l.historyRows(ctx, relay.Filter{})
+	if table == nil { // This mode does not require SELECT on the outbox table.
+		return nil, err
+	}
+	page, err := table.SQL().Browse(ctx, relay.Filter{Limit: sentSample}, sqlstore.Window{Rows: sentSample})
+	if err != nil {
+		return nil, err
+	}
+	allPassed := func(context.Context, []*relay.Event) func(string) bool { return func(string) bool { return true } }
+	err = l.overlayWith(ctx, page.Rows, l.listedCopies(), allPassed)
+	return slices.DeleteFunc(page.Rows, func(row relay.EventRow) bool { return row.State != relay.StateSent }), err
+}
