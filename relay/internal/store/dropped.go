@@ -66,10 +66,15 @@ func onlyDropped(err error) error {
 	return nil
 }
 
-func dropRefusal(table, consequence, fix string) error {
+// dropRefusal leaves it to the operator whether anything was lost. Only the dropped table knew, and a relay that cleared the
+// record whenever the table looked empty would race with another that was adding a row.
+func dropRefusal(table, states, consequence, fix string) error {
 	return &relay.SetupError{Kind: relay.SetupConflict, Thing: "table " + table, Err: dropped.ErrDropped,
 		Reason: "has held rows, and is now missing or new, so " + consequence,
-		Fix:    fix + "\nif a migration tool dropped it, exclude Postrider's tables there: see docs/reference/tables.md#migration-tools"}
+		Fix: "if no event was " + states + " when it was dropped, nothing is lost; stop all relays and run: postrider lanes reset\n" +
+			"otherwise " + fix + "\n" +
+			"tests that empty or recreate their tables but keep their Kafka need a new outbox.name for each run\n" +
+			"if a migration tool dropped it, exclude Postrider's tables there: see docs/reference/tables.md#migration-tools"}
 }
 
 func dropLedger(cfg *config.Config, table ...any) dropped.Ledger {

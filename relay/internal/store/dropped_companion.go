@@ -92,7 +92,7 @@ func (c companionTable) Refusal(ctx context.Context, r *dropped.Record, exists b
 	if same, err := hasRecordedRow(ctx, c, r); !same || err != nil {
 		return err
 	}
-	return dropRefusal(c.Name(), "dead and discarded events may be published, and redirects are forgotten",
+	return dropRefusal(c.Name(), "failed, dead, discarded or redirected", "dead and discarded events may be published, and redirects are forgotten",
 		"restore it from a backup; the discards that were made after it stay lost\n"+
 			"or accept the loss: stop all relays and run: postrider lanes reset\n"+
 			"before you start the relays, mark as sent or move away the rows that must not be published; list them with: postrider events list --status new,failed")

@@ -89,7 +89,7 @@ func (p parkedTables) Refusal(ctx context.Context, r *dropped.Record, _ bool) er
 		return err
 	}
 	events, state := p.Names()
-	return dropRefusal(events, "the failed, dead, blocked and scheduled events in it count as sent and are never published",
+	return dropRefusal(events, "failed, dead, blocked, scheduled or queued by a replay or snapshot", "the failed, dead, blocked and scheduled events in it count as sent and are never published",
 		"restore it and "+state+" from a backup; the events that were parked after it stay lost\n"+
 			"or accept the loss: stop all relays and run: postrider lanes reset\n"+
 			"before you start the relays, list the lost events that still have an outbox row, including discarded ones: postrider verify\n"+

@@ -214,3 +214,33 @@ func TestDroppedTable_IsNoticedWithTheDocumentedPrivileges(t *testing.T) {
 		d.drainLog()
 	})
 }
+
+func TestDroppedTable_SaysWhatToRunIfItHeldNothing(t *testing.T) {
+	eachDropRig(t, "parked companion", "parked_postgres companion_sqlite", func(t *testing.T, d dropRig) {
+		d.hold()
+		d.empty()
+		d.drop()
+		d.write(3, d.name)
+		log := d.refuses()
+		require.Regexp(t, "nothing is lost.*postrider.* lanes reset", log)
+		require.Equal(t, "lanes reset", d.runPrinted(log))
+		d.drainLog()
+		d.requirePublished("e1", "e2", "e3")
+	})
+}
+
+func TestDroppedTable_TellsTestsToUseANewName(t *testing.T) {
+	eachDropRig(t, "parked companion", "parked_postgres companion_sqlite", func(t *testing.T, d dropRig) {
+		d.hold()
+		d.exec("CREATE TABLE fixture AS SELECT * FROM box")
+		for _, table := range append(d.tables, "box") {
+			d.exec("DELETE FROM " + table)
+		}
+		d.exec("INSERT INTO box SELECT * FROM fixture")
+		require.Contains(t, d.refuses(), "a new outbox.name for each run")
+		d.set("outbox.name", d.name+".console") // The rig deletes that control topic too.
+		d.set("relay.snapshot", map[bool]string{true: "initial"}[d.logOnly])
+		d.drainLog()
+		d.requirePublished("e1", "e2")
+	})
+}
