@@ -110,8 +110,10 @@ func (l *walLog) checkLayout(ctx context.Context, s *state, stored string) (stri
 		reasons, gap.Fix = append(reasons, incomplete.Reason), "unless that has been corrected: "+incomplete.Fix
 	}
 	before, _ := url.ParseQuery(stored) // whatever is missing counts as changed
-	if before.Get("table") == now.name && before.Get("owner") == now.owner && before.Get("version") != now.version {
-		reasons = append(reasons, fmt.Sprintf("table %s was renamed and renamed back, so events inserted into another table under its name are not in its log", s.table))
+	changedBack := before.Get("table") == now.name && before.Get("owner") == now.owner && before.Get("version") != now.version
+	if changedBack {
+		reasons = append(reasons, fmt.Sprintf("the name, schema or owner of table %s changed and changed back; "+
+			"if another table had its name meanwhile, the events inserted there are not in its log", s.table))
 	}
 	files := map[string]string{}
 	for rest := before.Get("partitions"); len(rest) >= 2*digestChars; rest = rest[2*digestChars:] {
@@ -133,6 +135,9 @@ func (l *walLog) checkLayout(ctx context.Context, s *state, stored string) (stri
 		} else if reason != "" {
 			reasons = append(reasons, reason)
 		}
+	}
+	if changedBack && len(reasons) == 1 {
+		gap.Fix = "if only the owner changed, no event was missed, and it is enough to stop all relays and run: postrider source resume"
 	}
 	if gap.Reason = strings.Join(reasons, "; "); gap.Reason != "" {
 		return "", gap

@@ -40,7 +40,7 @@ func TestRowsThatBypassTheWALStopTheReader(t *testing.T) {
 		"detached in between": {"attached", []string{"ALTER TABLE outbox DETACH PARTITION a", "INSERT INTO a (k, payload) VALUES ('k', 'b')",
 			"ALTER TABLE outbox ATTACH PARTITION a FOR VALUES IN ('k')"}},
 		"unlogged in between": {"unlogged", []string{"ALTER TABLE a SET UNLOGGED; INSERT INTO a (k, payload) VALUES ('k', 'b'); ALTER TABLE a SET LOGGED"}},
-		"swapped and back":    {"renamed", []string{createB, swap}},
+		"swapped and back":    {"changed back", []string{createB, swap}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			eachServer(t, strings.Replace(partitionedTable, "payload text", "payload text, status text DEFAULT 'NEW'", 1), func(r *rig) {

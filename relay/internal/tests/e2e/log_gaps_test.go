@@ -47,6 +47,21 @@ func TestLogOnly_StopsAtAGapUntilResumed(t *testing.T) {
 	})
 }
 
+func TestLogOnly_SaysThatResumingIsEnoughAfterAnOwnerChangedBack(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, onPostgres)
+	r.ownTable()
+	r.useLogOnly()
+	r.drainLog()
+	r.exec("ALTER TABLE outbox_events OWNER TO pg_monitor")
+	want := r.insert(2, 1)
+	r.exec("ALTER TABLE outbox_events OWNER TO CURRENT_USER")
+	require.Regexp(t, `(?s)or owner of table \S+ changed and changed back.*if only the owner changed[^\n]*source resume`, r.refusal(5, "run", "--until-drained"))
+	r.ok("source", "resume", "--yes")
+	r.drainLog()
+	require.Equal(t, want, r.published())
+}
+
 func TestLogOnly_RemembersAnUnloggedPartition(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, onPostgres)
