@@ -123,3 +123,11 @@ func TestGuide_ChangedEventsDecodeAsItsTableSays(t *testing.T) {
 	_, err := consumer.Decode[OrderShipped](consumer.Event{Payload: []byte(`{"carrier":7}`)})
 	require.True(t, consumer.IsPermanent(err))
 }
+
+func _() {
+	options := outbox.ArticleMySQL()
+	options.TimeZone = time.UTC
+	options.Set["created_at"] = "UTC_TIMESTAMP()"
+	options.Set["updated_at"] = "UTC_TIMESTAMP()"
+	use(options)
+}

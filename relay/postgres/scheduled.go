@@ -25,10 +25,14 @@ func (l *layout) scheduledQueries(s *statements, id string, mine func(param int)
 	s.scheduled = l.limitedWith("(extract(epoch FROM r.next) * 1000000)::int8", scan, "next, id", 1, 2)
 	s.nextScheduled = fmt.Sprintf("SELECT (least(extract(epoch FROM %s), 1e11) * 1000000)::int8 FROM %s t WHERE %s%s ORDER BY %s LIMIT 1",
 		l.instant(l.cols.NextRetryAt), l.table, l.is.Scheduled, mine(1), at)
+	delayed := l.instant(l.cols.NextRetryAt) + " > " + l.instant(l.cols.CreatedAt) + " + interval '1 second'"
+	if l.is.Ahead != "FALSE" { // In such a table, the cursor also passes rows that are due long before their created_at.
+		delayed = "(" + delayed + " OR " + l.is.Short + ")"
+	}
 	s.early = fmt.Sprintf(`SELECT %[1]s::int8 FROM %[2]s t WHERE %[3]s AND %[4]s > %[5]s AND %[4]s <= %[6]s AND %[1]s <= $1::int8
-		AND %[7]s > %[8]s + interval '1 second' AND NOT %[9]s AND NOT %[10]s AND ($6::bool OR NOT %[12]s)%[11]s ORDER BY %[1]s + 0 LIMIT $4::int8`,
+		AND %[7]s AND NOT %[8]s AND NOT %[9]s AND ($6::bool OR NOT %[11]s)%[10]s ORDER BY %[1]s + 0 LIMIT $4::int8`,
 		id, l.table, l.is.Pending, at, l.local(l.cols.NextRetryAt, "$5::timestamptz"), l.now(l.cols.NextRetryAt),
-		l.instant(l.cols.NextRetryAt), l.instant(l.cols.CreatedAt), among(id, "$2::int8[]"), among(l.key(), "$3::text[]"), mine(7), l.is.Scheduled)
+		delayed, among(id, "$2::int8[]"), among(l.key(), "$3::text[]"), mine(7), l.is.Scheduled)
 }
 
 // hasTimeIndex reports whether an index keeps the rows that are due apart from those that wait.

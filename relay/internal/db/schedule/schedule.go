@@ -22,8 +22,8 @@ type Kind uint8
 const (
 	// Ordinary rows keep their place. One that is not due comes from a clock that is ahead, and blocks its key.
 	Ordinary Kind = iota
-	// Short rows have a delay that a slow transaction could explain. They hold back nothing while they wait, and keep their
-	// place once they are due.
+	// Short rows have a delay that a slow transaction could explain, or one that their times do not show. They hold back
+	// nothing while they wait, and keep their place once they are due.
 	Short
 	// Scheduled rows hold back nothing, and join their key's order at their due time.
 	Scheduled
@@ -48,19 +48,22 @@ func (r Rule) LongestShort() time.Duration {
 
 // decide is the rule, for Go and SQL alike. within and beyond compare the delay with a bound, and neither holds if the delay
 // is unknown.
-func decide[T any](r Rule, yes, no T, within, beyond func(time.Duration) T) (ordinary, scheduled T) {
+//
+// A wrong clock moves both of a row's times alike. So a row that is due more than the margin before it was written is not
+// ordinary: its times are in different zones, and it may be a reminder.
+func decide[T any](r Rule, yes, no T, butNot func(T, T) T, within, beyond func(time.Duration) T) (ordinary, scheduled T) {
 	switch {
 	case r.Own:
 		return no, beyond(r.LongestShort())
 	case r.Margin < 0:
 		return yes, no
 	}
-	return within(MinDelay), beyond(r.LongestShort())
+	return butNot(within(MinDelay), within(-r.LongestShort()-time.Nanosecond)), beyond(r.LongestShort())
 }
 
 // Kind classifies a row that has been read. A zero time stands for NULL.
 func (r Rule) Kind(due, written time.Time) Kind {
-	ordinary, scheduled := decide(r, true, false,
+	ordinary, scheduled := decide(r, true, false, func(a, b bool) bool { return a && !b },
 		func(bound time.Duration) bool { return !written.IsZero() && due.Sub(written) <= bound },
 		func(bound time.Duration) bool { return !written.IsZero() && due.Sub(written) > bound })
 	switch {
@@ -73,8 +76,15 @@ func (r Rule) Kind(due, written time.Time) Kind {
 }
 
 // Conditions is Kind in SQL, for rows that have a due time. A condition that no row can meet is FALSE.
+// A negative bound lies a nanosecond below minus the margin.
 func (r Rule) Conditions(within, beyond func(time.Duration) string) (ordinary, scheduled string) {
-	return decide(r, "TRUE", "FALSE", within, beyond)
+	butNot := func(a, b string) string {
+		if b == "FALSE" {
+			return a
+		}
+		return "(" + a + " AND NOT " + b + ")"
+	}
+	return decide(r, "TRUE", "FALSE", butNot, within, beyond)
 }
 
 // Latest returns the latest of the times at which a row was created, updated or committed.

@@ -14,13 +14,13 @@ import (
 func TestRule_ClassifiesByDelay(t *testing.T) {
 	t.Parallel()
 	written := time.Unix(1_000_000, 0)
-	delays := []time.Duration{-time.Hour, 0, time.Second, time.Second + 1, time.Minute, time.Minute + 1}
+	delays := []time.Duration{-time.Minute - 1, -time.Minute, -time.Second, 0, time.Second, time.Second + 1, time.Minute, time.Minute + 1}
 	for rule, want := range map[Rule][]Kind{
-		{}:                         {Ordinary, Ordinary, Ordinary, Short, Short, Scheduled},
-		{Margin: time.Second}:      {Ordinary, Ordinary, Ordinary, Scheduled, Scheduled, Scheduled},
-		{Margin: time.Hour}:        {Ordinary, Ordinary, Ordinary, Short, Short, Short},
-		{Margin: Never}:            {Ordinary, Ordinary, Ordinary, Ordinary, Ordinary, Ordinary},
-		{Own: true, Margin: Never}: {Short, Short, Short, Scheduled, Scheduled, Scheduled},
+		{}:                         {Short, Ordinary, Ordinary, Ordinary, Ordinary, Short, Short, Scheduled},
+		{Margin: time.Second}:      {Short, Short, Ordinary, Ordinary, Ordinary, Scheduled, Scheduled, Scheduled},
+		{Margin: time.Hour}:        {Ordinary, Ordinary, Ordinary, Ordinary, Ordinary, Short, Short, Short},
+		{Margin: Never}:            {Ordinary, Ordinary, Ordinary, Ordinary, Ordinary, Ordinary, Ordinary, Ordinary},
+		{Own: true, Margin: Never}: {Short, Short, Short, Short, Short, Scheduled, Scheduled, Scheduled},
 	} {
 		for i, delay := range delays {
 			require.Equal(t, want[i], rule.Kind(written.Add(delay), written), "%+v, %s", rule, delay)

@@ -76,7 +76,9 @@ func ScheduleRule(t relay.Table) schedule.Rule {
 // As with polling, the "never" of a dead row delays nothing.
 func (l *Log) NotBefore(due, written, now time.Time) time.Time {
 	rule := ScheduleRule(l.Table)
-	if kind := rule.Kind(due, written); !due.After(now) && (kind == schedule.Ordinary || kind == schedule.Short && rule.Own) {
+	kind := rule.Kind(due, written)
+	undelayed := kind == schedule.Ordinary || kind == schedule.Short && (rule.Own || due.Before(written))
+	if undelayed && !due.After(now) {
 		return time.Time{}
 	}
 	return CreatedAt(due)

@@ -29,18 +29,26 @@ func KeepNote(scheduled, lastError, value string) string {
 		scheduled, HasNote(lastError), HasNote("("+value+")"), value, ScheduledNote)
 }
 
-// KindOfSent returns the kind that a sent row shows. It leaves out updated_at, which may have changed since. retriesMoveTime is
+// maxZoneDifference is that between UTC-12 and UTC+14. A due time that lies further before its row's creation is a placeholder,
+// such as 1970, for which the row cannot have waited.
+const maxZoneDifference = 26 * time.Hour
+
+// KindOfSent returns the kind that a sent row shows. Its delay leaves out updated_at, which may have changed since. retriesMoveTime is
 // false if relays never write next_retry_at.
 func KindOfSent(rule schedule.Rule, row *relay.EventRow, retriesMoveTime bool) schedule.Kind {
-	switch {
+	due := row.NextRetryAt
+	if sent := cmp.Or(row.SentAt, row.UpdatedAt); due.IsZero() && retriesMoveTime && sent.Before(row.CreatedAt) {
+		due = sent // A mark clears a due time that lies before created_at. It was no later than this.
+	}
+	switch delay := due.Sub(row.CreatedAt); {
 	case strings.HasSuffix(row.LastError, ScheduledNote) && (rule.Own || rule.Margin >= 0):
 		return schedule.Scheduled
-	case retriesMoveTime && row.RetryCount > 0, row.NextRetryAt.Sub(row.CreatedAt) <= state.ClockJitter:
+	case retriesMoveTime && row.RetryCount > 0, delay < -maxZoneDifference, rule.Own && delay <= state.ClockJitter:
 		return schedule.Ordinary
 	case rule.Own:
 		return schedule.Scheduled
 	}
-	return rule.Kind(row.NextRetryAt, row.CreatedAt)
+	return rule.Kind(due, row.CreatedAt)
 }
 
 // NotDueStates returns the states of those new events that are not due to which a repair with this filter applies. A broad

@@ -59,8 +59,12 @@ func (t Table) HasSchedule(sql SQL, pending string, relayDelay time.Duration) st
 func (t Table) delayExceeds(sql SQL, afterCreation, afterUpdate time.Duration, result string) string {
 	var later []string
 	add := func(column string, bound time.Duration) {
-		if column != "" {
-			later = append(later, sql.Time(t.Columns.NextRetryAt)+" > "+sql.Plus(sql.Time(column), bound))
+		switch due := sql.Time(t.Columns.NextRetryAt); {
+		case column == "":
+		case bound < 0: // Subtracting would fail on an unsigned column that holds 0.
+			later = append(later, sql.Plus(due, -bound-time.Nanosecond)+" >= "+sql.Time(column))
+		default:
+			later = append(later, due+" > "+sql.Plus(sql.Time(column), bound))
 		}
 	}
 	add(t.Columns.CreatedAt, afterCreation)
