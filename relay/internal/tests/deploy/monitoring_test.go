@@ -14,7 +14,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const root = "../../../.."
+const (
+	root  = "../../../.."
+	guide = "docs/relay/deployment.md"
+)
 
 func read(t *testing.T, path string) string {
 	t.Helper()
