@@ -6,11 +6,14 @@ replicas: 2
 
 # The relay's configuration file. It is stored in a ConfigMap, so keep passwords out of it. The chart sets http.listen.
 # Quote off, on, yes and no, which Helm would turn into booleans.
+# Nest the keys, so that --set can override them. A Kafka property is one key: --set 'config.kafka.bootstrap\.servers=kafka:9092'.
 config: {}
 # To run several outboxes in each pod (see docs/relay/outboxes.md), with BILLING_PASSWORD in existingSecret:
 # config:
-#   database.url: postgres://relay@db/shop
-#   kafka.bootstrap.servers: kafka:9092
+#   database:
+#     url: postgres://relay@db/shop
+#   kafka:
+#     bootstrap.servers: kafka:9092
 #   outboxes:
 #     - outbox: {name: shop-eu, table: eu.outbox_events}
 #     - outbox: {name: billing}

@@ -1,3 +1,4 @@
+{{- include "postrider.checkConfig" . -}}
 apiVersion: v1
 kind: ConfigMap
 metadata:

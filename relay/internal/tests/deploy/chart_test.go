@@ -40,12 +40,17 @@ func helm(t *testing.T, args ...string) (stdout, stderr string, err error) {
 // manifests are the rendered YAML documents, by kind.
 type manifests map[string]string
 
-// render lints and renders the chart with these values and an image.
-func render(t *testing.T, values string) manifests {
+func tempValues(t *testing.T, values string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "values.yaml")
 	require.NoError(t, os.WriteFile(file, []byte(values), 0o600))
-	args := []string{chart, "-f", file, "--set", "image=postrider:1"}
+	return file
+}
+
+// render lints and renders the chart with these values and an image.
+func render(t *testing.T, values string, flags ...string) manifests {
+	t.Helper()
+	args := append([]string{chart, "-f", tempValues(t, values), "--set", "image=postrider:1"}, flags...)
 	out, errs, err := helm(t, append([]string{"lint", "--strict"}, args...)...)
 	require.NoError(t, err, "%s%s", out, errs)
 	out, errs, err = helm(t, append([]string{"template", "shop"}, args...)...)
