@@ -3,6 +3,9 @@ image: ""
 imagePullSecrets: []
 # One replica works on an outbox, and the others stand by or help with a backlog. The entries of config.outboxes are spread over them.
 replicas: 2
+# Replaces "postrider" in the objects' names (RELEASE-postrider) and selectors. Copies of this chart in one parent chart need different names.
+# Changing it replaces the objects, without a rolling update.
+nameOverride: ""
 
 # The relay's configuration file. It is stored in a ConfigMap, so keep passwords out of it. The chart sets http.listen.
 # Quote off, on, yes and no, which Helm would turn into booleans.

@@ -1,9 +1,29 @@
+{{- /* The default is not .Chart.Name, which is the alias, because an installed Deployment cannot change its selector. */}}
+{{- define "postrider.app" -}}
+{{ .Values.nameOverride | default "postrider" }}
+{{- end }}
+
 {{- define "postrider.name" -}}
-{{ printf "%s-postrider" .Release.Name }}
+{{ printf "%s-%s" .Release.Name (include "postrider.app" .) }}
+{{- end }}
+
+{{- /*
+Helm lets two copies of a chart overwrite each other's objects. A subchart cannot see its siblings, but all of them share
+the .Release map, so each records its name there. Copies with equal values lose nothing, and pass.
+*/}}
+{{- define "postrider.claimName" -}}
+{{- $name := include "postrider.name" . }}
+{{- $key := print "postrider/" $name }}
+{{- $own := dict "chart" .Chart.Name "values" (toJson .Values | sha256sum) }}
+{{- $other := get .Release $key | default $own }}
+{{- if ne $other.values $own.values }}
+{{- fail (printf "the charts %s and %s both create the Deployment %s, so only one would run\nset a different nameOverride in the values of one of them" $other.chart $own.chart $name) }}
+{{- end }}
+{{- $_ := set .Release $key $own }}
 {{- end }}
 
 {{- define "postrider.selector" -}}
-{app.kubernetes.io/name: postrider, app.kubernetes.io/instance: {{ quote .Release.Name }}}
+{app.kubernetes.io/name: {{ include "postrider.app" . | quote }}, app.kubernetes.io/instance: {{ quote .Release.Name }}}
 {{- end }}
 
 {{- /* Takes the root context and further labels. The selector's labels win, because a Deployment cannot change them. */}}

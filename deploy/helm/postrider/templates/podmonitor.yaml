@@ -10,4 +10,8 @@ spec:
     matchLabels: {{ include "postrider.selector" . }}
   podMetricsEndpoints:
     - port: http
+      {{- if ne (include "postrider.app" .) "postrider" }}
+      # The alerts tell outboxes apart by their job, so the copies in one release must not share it.
+      relabelings: [{action: replace, targetLabel: job, replacement: {{ include "postrider.name" . }}}]
+      {{- end }}
 {{- end }}

@@ -3,13 +3,23 @@ package deploy
 import (
 	"encoding/json"
 	"net/http"
-	"os"
 	"os/exec"
 	"path/filepath"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 )
+
+var releasedCharts = []string{"66410a9", "79f214bc", "88c3a8a2", "68e441ea"}
+
+// releasedChart returns a directory with the chart of a commit.
+func releasedChart(t *testing.T, commit string) string {
+	t.Helper()
+	dir := t.TempDir()
+	out, err := exec.CommandContext(t.Context(), "sh", "-c", `git -C "$0" archive "$1" deploy/helm | tar -xC "$2"`, root, commit, dir).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	return dir + "/deploy/helm/postrider"
+}
 
 type container struct {
 	Name            string
@@ -84,17 +94,15 @@ func TestDeploy_ChartInstalls(t *testing.T) {
 	// Users of the released charts had to mount /tmp themselves.
 	const released = `{image: "postrider:1", replicas: "3", resources: null, global: {a: b}, console: {service: true},
   volumes: [{name: tmp, emptyDir: {}}], volumeMounts: [{name: tmp, mountPath: /tmp}]}`
-	for _, commit := range []string{"66410a9", "79f214bc", "88c3a8a2"} {
+	for _, commit := range releasedCharts {
 		t.Run("over "+commit, func(t *testing.T) {
-			dir := t.TempDir()
-			out, err := exec.CommandContext(t.Context(), "sh", "-c", `git -C "$0" archive "$1" deploy/helm | tar -xC "$2"`, root, commit, dir).CombinedOutput()
-			require.NoError(t, err, "%s", out)
-			values := filepath.Join(dir, "values.yaml")
-			require.NoError(t, os.WriteFile(values, []byte(released), 0o600))
-			for _, how := range [][]string{{"--reuse-values"}, {"-f", values}, {"-f", dir + "/deploy/helm/postrider/values.yaml", "-f", values}} {
+			old, values := releasedChart(t, commit), tempValues(t, released)
+			for _, how := range [][]string{{"--reuse-values"}, {"-f", values}, {"-f", old + "/values.yaml", "-f", values}} {
 				namespace := c.namespace(t)
-				before := c.install(t, namespace, dir+"/deploy/helm/postrider", "-f", values)
+				before := c.install(t, namespace, old, "-f", values)
+				objects := c.identities(t, namespace, "shop-postrider")
 				after := c.install(t, namespace, chart, how...)
+				require.Equal(t, objects, c.identities(t, namespace, "shop-postrider"))
 				require.Equal(t, []string{"tmp"}, after.volumesAt("/tmp"))
 				after.Spec.Containers[0].ReadinessProbe = before.Spec.Containers[0].ReadinessProbe
 				require.Equal(t, before, after)

@@ -2,6 +2,7 @@
 image: registry.example.com/postrider:1
 imagePullSecrets: [{name: registry}]
 replicas: 3
+nameOverride: postrider
 config:
   database.url: postgres://relay@db/shop
   kafka: {bootstrap.servers: "kafka:9092", max.request.size: 10000000}
