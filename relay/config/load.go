@@ -51,6 +51,8 @@ type Loaded struct {
 	Origins map[string]Origin
 	// Notices are lines for people about what was passed over.
 	Notices []string
+
+	stated stated
 }
 
 // Load reads the sources, the file below the environment below the flags. Its error is Problems with
@@ -127,6 +129,7 @@ func (s sources) decode(root *node, v variant) (*Loaded, *decoder) {
 	d := &decoder{variant: v, origins: l.Origins, environ: s.Environ, hints: map[string]string{}}
 	applyPreset(l, root, d)
 	d.decode("", root, reflect.ValueOf(&l.Config).Elem())
+	l.stated = stated{kafka: maps.Clone(l.Kafka), hasName: l.Relay.Name != "", hasRegistry: l.SchemaRegistry.URL != ""}
 	l.mergeKafkaFile(d)
 	l.presetDefaults()
 	l.inheritRegistry()

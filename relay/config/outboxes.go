@@ -181,8 +181,8 @@ func placeInEntry(problems Problems, path string, where Origin) Problems {
 }
 
 // shown returns the keys that the entry sets.
-func (e OutboxEntry) shown() pairs {
-	out := e.sources.written(e.merged, func(o Origin) bool { return o.entry })
+func (e OutboxEntry) shown(view func(*Loaded) pairs) pairs {
+	out := e.sources.written(e.merged, view, func(o Origin) bool { return o.entry })
 	if key, pattern := e.Discover.setting(); pattern != "" {
 		discover := pairs{{key, pattern}}
 		if e.Discover.Except != "" {
@@ -194,7 +194,7 @@ func (e OutboxEntry) shown() pairs {
 }
 
 // written returns the values whose origin is wanted, with ${tenant} left in. Defaults can differ between entries.
-func (s sources) written(root *node, wanted func(Origin) bool) pairs {
+func (s sources) written(root *node, view func(*Loaded) pairs, wanted func(Origin) bool) pairs {
 	l, _ := s.decode(root, variant{tenant: tenantVariable, listed: true}) // Load has reported the problems
 	var filter func(p pairs, path string) pairs
 	filter = func(p pairs, path string) (out pairs) {
@@ -210,5 +210,5 @@ func (s sources) written(root *node, wanted func(Origin) bool) pairs {
 		}
 		return out
 	}
-	return filter(tree(reflect.ValueOf(l.Config), ""), "")
+	return filter(view(l), "")
 }

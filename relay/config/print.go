@@ -30,13 +30,13 @@ func (l *Loaded) Entries() []Entry {
 }
 
 // YAML returns the configuration as a file, secrets masked; with origins each value's origin stands
-// behind it.
+// behind it. A key that must stay unset to keep its meaning, such as relay.poll_interval, is a comment.
 func (l *Loaded) YAML(origins bool) string {
 	w := yamlWriter{}
 	if origins {
 		w.comment = func(path string) string { return l.Origin(path).String() }
 	}
-	w.mapping(l.tree(), "", 0)
+	w.mapping(l.file(), "", 0)
 	return w.text()
 }
 
@@ -46,14 +46,21 @@ func (l *Loaded) JSON() map[string]any {
 }
 
 func (l *Loaded) tree() pairs {
+	return l.assemble((*Loaded).valueTree, func(e OutboxEntry) pairs { return e.shown((*Loaded).valueTree) })
+}
+
+func (l *Loaded) valueTree() pairs { return tree(reflect.ValueOf(l.Config), "") }
+
+// assemble returns the view of a single outbox, or that of the shared settings followed by the entries.
+func (l *Loaded) assemble(view func(*Loaded) pairs, entry func(OutboxEntry) pairs) pairs {
 	if len(l.entries) == 0 {
-		return tree(reflect.ValueOf(l.Config), "")
+		return view(l)
 	}
 	first, list := l.entries[0], make([]any, len(l.entries))
 	for i, e := range l.entries {
-		list[i] = e.shown()
+		list[i] = entry(e)
 	}
-	return append(first.sources.written(first.shared, Origin.given), pair{outboxesKey, list})
+	return append(first.sources.written(first.shared, view, Origin.given), pair{outboxesKey, list})
 }
 
 // pairs is a mapping in order. Its values are pairs, []any, or raw and text scalars.
@@ -208,9 +215,11 @@ func flow(value any) string {
 	case inline:
 		return flow(pairs(v))
 	case pairs:
-		parts := make([]string, len(v))
-		for i, f := range v {
-			parts[i] = quote(f.key) + ": " + flow(f.value)
+		var parts []string
+		for _, f := range v {
+			if _, unset := f.value.(commented); !unset {
+				parts = append(parts, quote(f.key)+": "+flow(f.value))
+			}
 		}
 		return "{" + strings.Join(parts, ", ") + "}"
 	case []any:

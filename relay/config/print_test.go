@@ -79,8 +79,7 @@ func TestLoaded_YAMLLoads(t *testing.T) {
 			record: {headers: {deny: ["a,b", "null"]}}, relay: {retry: {schedule: [1m, 90s]}, batch_bytes: 1000000}}`,
 		"control characters": `{outbox: {states: {new: "a\tb\u00a0\u2028'\"\\"}}}`,
 	} {
-		// A file that names poll_interval, as every printed one does, turns adaptive polling off.
-		l, problems := load(t, yaml, config.Options{Hostname: "h", Environ: []string{"POSTRIDER_RELAY_POLL_INTERVAL=500ms", "POSTRIDER_RELAY_LANES=16"}})
+		l, problems := load(t, yaml, config.Options{})
 		require.Empty(t, problems, name)
 		printed := l.YAML(false)
 		again, problems := load(t, printed, config.Options{})
@@ -132,7 +131,7 @@ func TestTemplate(t *testing.T) {
 		every := regexp.MustCompile(`(?m)^( *)#(\w)`).ReplaceAllString(text, "$1$2")
 		all, problems := load(t, every, config.Options{Require: need})
 		require.Empty(t, problems, "it loads with every key in force\n%s", every)
-		require.Equal(t, l.YAML(false), all.YAML(false), "what stands in comments are the defaults")
+		require.Equal(t, l.JSON(), all.JSON(), "what stands in comments are the defaults")
 		for _, e := range all.Entries() {
 			require.Contains(t, e.Origin.String(), "f.yaml:", "%s has a line of its own", e.Key)
 		}

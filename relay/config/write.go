@@ -40,6 +40,8 @@ func (w *yamlWriter) mapping(p pairs, path string, depth int) {
 			for _, item := range v {
 				w.add(depth+1, "", "- "+flow(item))
 			}
+		case commented:
+			w.add(depth, at, "#"+name+": "+flow(v.value))
 		default:
 			w.add(depth, at, name+": "+flow(v))
 		}

@@ -18,6 +18,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/setup/infer"
 	"github.com/postrider/postrider/relay/internal/setup/starter"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 func configCommand(c *cli) *cobra.Command {
@@ -36,12 +37,15 @@ func configCommand(c *cli) *cobra.Command {
 func configPrint(c *cli) *cobra.Command {
 	var origin bool
 	cmd := &cobra.Command{
-		Use:     "print",
-		Short:   "Print the effective configuration with secrets redacted",
-		Long:    "Prints every key with its effective value, including presets and defaults.\nOutput formats (-o): yaml (default), json and table.",
+		Use:   "print",
+		Short: "Print the effective configuration with secrets redacted",
+		Long: "Prints every key with its effective value, including presets and defaults. In YAML, a key that\n" +
+			"must stay unset to keep its meaning is a comment. For an outbox of a list (--outbox), YAML has\n" +
+			"the lane count of its control topic, if Kafka answers within 5 seconds.\n" +
+			"Output formats (-o): yaml (default), json and table.",
 		Example: "  postrider config print -c postrider.yaml\n  POSTRIDER_RELAY_BATCH=500 postrider config print --origin -o table",
 		Args:    args(cobra.NoArgs),
-		RunE: func(*cobra.Command, []string) error {
+		RunE: func(cmd *cobra.Command, _ []string) error {
 			format, err := c.outputFormat("yaml", "json", "table")
 			if err != nil {
 				return err
@@ -49,6 +53,12 @@ func configPrint(c *cli) *cobra.Command {
 			loaded, err := c.loadAll()
 			if err != nil {
 				return err
+			}
+			if format == "yaml" && c.outbox.name != "" && len(c.outbox.shared.Load().Outboxes()) > 0 {
+				// A list adopts any lane count, but the printed file runs alone and may have to state it.
+				if adopted := store.WithLanes(cmd.Context(), &loaded.Config); adopted.Relay.Lanes != loaded.Relay.Lanes {
+					loaded.Config, loaded.Origins["relay.lanes"] = *adopted, config.Origin{Source: "control topic"}
+				}
 			}
 			return printConfig(c.out, loaded, format, origin)
 		},

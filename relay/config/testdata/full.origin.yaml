@@ -101,18 +101,18 @@ protect:
   rules: []                                       # default
   shared: ""                                      # default
 relay:
-  name: host-1                                    # default
+  #name: host-1                                   # default
   source: poll                                    # default
   claim: rows                                     # f.yaml:27:10
-  lanes: 16                                       # default
+  #lanes: 16                                      # default
   min_active: 1                                   # default
   flows: 2                                        # default
-  session_timeout: 10s                            # default
-  delivery: at-least-once                         # default
+  #session_timeout: 10s                           # default
+  #delivery: at-least-once                        # default
   batch: 500                                      # POSTRIDER_RELAY_BATCH
   batch_bytes: 1MB                                # f.yaml:29:16
   batch_interval: 0s                              # default
-  poll_interval: 500ms                            # default
+  #poll_interval: 500ms                           # default
   retry:
     schedule: [1m, 5m, 30m, 2h]                   # f.yaml:31:15
     max_attempts: 5                               # f.yaml:31:15
@@ -134,7 +134,7 @@ retention:
   batch: 1000                                     # default
   archive_dir: ""                                 # default
 http:
-  listen: "127.0.0.1:8080"                        # default
+  #listen: "127.0.0.1:8080"                       # default
   path_prefix: ""                                 # default
   allowed_hosts: ""                               # default
   auth:

@@ -101,18 +101,18 @@ protect:
   rules: []
   shared: ""
 relay:
-  name: host-1
+  #name: host-1
   source: poll
   claim: rows
-  lanes: 16
+  #lanes: 16
   min_active: 1
   flows: 2
-  session_timeout: 10s
-  delivery: at-least-once
+  #session_timeout: 10s
+  #delivery: at-least-once
   batch: 500
   batch_bytes: 1MB
   batch_interval: 0s
-  poll_interval: 500ms
+  #poll_interval: 500ms
   retry:
     schedule: [1m, 5m, 30m, 2h]
     max_attempts: 5
@@ -134,7 +134,7 @@ retention:
   batch: 1000
   archive_dir: ""
 http:
-  listen: "127.0.0.1:8080"
+  #listen: "127.0.0.1:8080"
   path_prefix: ""
   allowed_hosts: ""
   auth:
