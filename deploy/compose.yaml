@@ -33,7 +33,6 @@ services:
 
   postgres:
     image: postgres:18
-    restart: unless-stopped
     environment: {POSTGRES_DB: shop, POSTGRES_PASSWORD: *password}
     ports: ["127.0.0.1:5432:5432"]
     volumes: ["postgres:/var/lib/postgresql"]
@@ -44,7 +43,6 @@ services:
 
   kafka:
     image: apache/kafka:4.3.1
-    restart: unless-stopped
     environment:
       KAFKA_NODE_ID: "1"
       KAFKA_PROCESS_ROLES: broker,controller
@@ -67,13 +65,11 @@ services:
 
   prometheus:
     image: prom/prometheus:v3.5.0
-    restart: unless-stopped
     ports: ["127.0.0.1:9090:9090"]
     volumes: ["./prometheus:/etc/prometheus:ro"]
 
   grafana:
     image: grafana/grafana:12.1.0
-    restart: unless-stopped
     environment: {GF_AUTH_ANONYMOUS_ENABLED: "true"}
     ports: ["127.0.0.1:3000:3000"]
     volumes: ["./grafana:/etc/grafana/dashboards:ro"]

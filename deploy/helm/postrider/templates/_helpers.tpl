@@ -7,21 +7,6 @@
 {{ printf "%s-%s" .Release.Name (include "postrider.app" .) }}
 {{- end }}
 
-{{- /*
-Helm lets two copies of a chart overwrite each other's objects. A subchart cannot see its siblings, but all of them share
-the .Release map, so each records its name there. Copies with equal values lose nothing, and pass.
-*/}}
-{{- define "postrider.claimName" -}}
-{{- $name := include "postrider.name" . }}
-{{- $key := print "postrider/" $name }}
-{{- $own := dict "chart" .Chart.Name "values" (toJson .Values | sha256sum) }}
-{{- $other := get .Release $key | default $own }}
-{{- if ne $other.values $own.values }}
-{{- fail (printf "the charts %s and %s both create the Deployment %s, so only one would run\nset a different nameOverride in the values of one of them" $other.chart $own.chart $name) }}
-{{- end }}
-{{- $_ := set .Release $key $own }}
-{{- end }}
-
 {{- define "postrider.selector" -}}
 {app.kubernetes.io/name: {{ include "postrider.app" . | quote }}, app.kubernetes.io/instance: {{ quote .Release.Name }}}
 {{- end }}

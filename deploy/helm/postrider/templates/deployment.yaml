@@ -1,4 +1,3 @@
-{{- include "postrider.claimName" . }}
 {{- $ownTmp := true }}
 {{- range .Values.volumeMounts }}{{ if eq (clean .mountPath) "/tmp" }}{{ $ownTmp = false }}{{ end }}{{ end -}}
 apiVersion: apps/v1

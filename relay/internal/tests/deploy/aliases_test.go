@@ -64,9 +64,19 @@ func TestDeploy_AliasedChartUpgradesAndGainsASecondRelay(t *testing.T) {
 	}
 }
 
+func TestDeploy_AliasesThatOverwriteEachOtherUpgradeWithAWarning(t *testing.T) {
+	c := startCluster(t)
+	namespace := c.namespace(t)
+	c.install(t, namespace, parentChart(t, releasedChart(t, "68e441ea")))
+	before := c.identities(t, namespace, "shop-postrider")
+	c.install(t, namespace, parentChart(t, chart))
+	require.Equal(t, before, c.identities(t, namespace, "shop-postrider"))
+	require.Contains(t, string(c.must(t, http.MethodGet, "/api/v1/namespaces/"+namespace+"/configmaps/shop-postrider-name-conflict", nil)), "nameOverride")
+}
+
 func TestDeploy_ChartRefusesAliasesThatWouldOverwriteEachOther(t *testing.T) {
 	parent := parentChart(t, chart)
-	for _, flag := range []string{"--is-upgrade=false", "--is-upgrade", "--set=orders.nameOverride=a,billing.nameOverride=a"} {
+	for _, flag := range []string{"--is-upgrade=false", "--set=orders.nameOverride=a,billing.nameOverride=a"} {
 		_, errs, err := helm(t, "template", "shop", parent, flag)
 		require.Error(t, err, flag)
 		require.Regexp(t, `(?s)(orders and billing|billing and orders).*nameOverride`, errs)

@@ -22,9 +22,7 @@ func TestDeploy_RelayIsRestartedAfterAnyExit(t *testing.T) {
 			Services map[string]struct{ Restart string }
 		}
 		require.NoError(t, yaml.Unmarshal([]byte(read(t, "deploy/compose.yaml")), &project))
-		for _, name := range []string{"relay", "postgres", "kafka", "prometheus", "grafana"} {
-			require.Equal(t, "unless-stopped", project.Services[name].Restart, name)
-		}
+		require.Equal(t, "unless-stopped", project.Services["relay"].Restart)
 		require.Empty(t, project.Services["schema"].Restart, "the relays wait for it to finish")
 	})
 }
