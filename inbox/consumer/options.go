@@ -139,7 +139,8 @@ type Options struct {
 	KeylessUnordered bool
 	// MaxConcurrency is how many handlers may run at once in all partitions. Each holds a connection, so pass the same number
 	// to DB.SetMaxIdleConns. It defaults to 32, but the consumers of a limited pool then together use at most three quarters
-	// of it (at least one connection), within which one is reserved for each. An explicit value is always obeyed.
+	// of it. One of several may use that share less one connection, and always at least one. An explicit value is always
+	// obeyed, and takes the consumer out of the share.
 	MaxConcurrency int
 	// Batch is how many events, of any partitions, may share a transaction. If an event fails or takes over 5s (a sixth of a
 	// higher SlowHandler), the batch is rolled back and split, so the handlers of its other events run again.

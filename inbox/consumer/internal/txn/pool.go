@@ -6,6 +6,8 @@ import (
 	"database/sql"
 	"database/sql/driver"
 	"log/slog"
+	"math"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,29 +33,32 @@ type Pool struct {
 	Config
 	borrowed consumerlink.Pool // It is set if DB only borrows the connections of a pgx pool.
 	share    *share
+	held     int             // The connections of the share that its workers have.
+	waiting  []chan struct{} // Its workers that wait for one, oldest first.
 
-	slots, reserved, probing semaphore
-	active, queued           atomic.Int64              // Running attempts, and workers that wait in Acquire.
-	dropped                  atomic.Pointer[time.Time] // When the idle connections were last closed.
+	slots, probing semaphore
+	active, queued atomic.Int64              // Running attempts, and workers that wait in Acquire.
+	dropped        atomic.Pointer[time.Time] // When the idle connections were last closed.
 }
 
 // share is the part of a limited pool that its consumers use by default. The rest is left for the service, for handlers
 // that need a second connection, and for probes.
 type share struct {
-	consumers     int
-	total, common semaphore    // All of it, and what remains once each consumer has reserved one connection.
-	begun         atomic.Int64 // The number of transactions that have got a connection.
+	consumers int
+	members   []*Pool      // The consumers without a MaxConcurrency. The one that was served last is at the end.
+	held      int          // It includes handlers that have outlived their consumer.
+	begun     atomic.Int64 // The number of transactions that have got a connection.
 }
 
 var (
-	sharesMu sync.Mutex // It also guards the fields of each share, except begun.
+	sharesMu sync.Mutex // It also guards the fields of each share, except begun, and held and waiting of each Pool.
 	shares   = map[any]*share{}
 )
 
 // NewPool returns a pool that shares nothing until it is opened.
 func NewPool(c Config) *Pool {
 	return &Pool{Config: c, share: &share{},
-		slots: make(semaphore, cmp.Or(c.MaxConcurrency, 32)), reserved: make(semaphore, 1), probing: make(semaphore, 1)}
+		slots: make(semaphore, cmp.Or(c.MaxConcurrency, 32)), probing: make(semaphore, 1)}
 }
 
 // Open joins the other consumers of the same connections, and monitors the pool until leave is called.
@@ -66,6 +71,9 @@ func (p *Pool) Open() (leave func()) {
 	defer sharesMu.Unlock()
 	p.share = cmp.Or(shares[id], p.share)
 	p.share.consumers++
+	if p.MaxConcurrency == 0 {
+		p.share.members = slices.Insert(p.share.members, 0, p)
+	}
 	shares[id] = p.share
 	var monitor sync.WaitGroup
 	stop := make(chan struct{})
@@ -75,11 +83,12 @@ func (p *Pool) Open() (leave func()) {
 		if monitor.Wait(); p.borrowed != nil {
 			_ = p.DB.Close()
 		}
-		sharesMu.Lock()
-		defer sharesMu.Unlock()
-		if p.share.consumers--; p.share.consumers == 0 {
-			delete(shares, id)
-		}
+		p.updateShare(func(s *share) {
+			s.members = without(s.members, p)
+			if s.consumers--; s.consumers == 0 {
+				delete(shares, id)
+			}
+		})
 	}
 }
 
@@ -87,46 +96,76 @@ func (p *Pool) Open() (leave func()) {
 func (p *Pool) Acquire(stop <-chan struct{}) (release func()) {
 	p.queued.Add(1)
 	defer p.queued.Add(-1)
-	var held []semaphore
+	select {
+	case p.slots <- struct{}{}:
+	case <-stop:
+		return nil
+	}
+	if p.MaxConcurrency > 0 {
+		return func() { <-p.slots }
+	}
+	granted := make(chan struct{})
+	p.updateShare(func(*share) { p.waiting = append(p.waiting, granted) })
 	release = func() {
-		for _, s := range held {
-			<-s
-		}
+		p.updateShare(func(s *share) {
+			select {
+			case <-granted: // This can also happen just after stop is closed.
+				p.held--
+				s.held--
+			default:
+				p.waiting = without(p.waiting, granted)
+			}
+		})
+		<-p.slots
 	}
-	for _, either := range p.limits() {
-		select {
-		case either[0] <- struct{}{}:
-			held = append(held, either[0])
-		case either[1] <- struct{}{}:
-			held = append(held, either[1])
-		case <-stop:
-			release()
-			return nil
-		}
+	select {
+	case <-granted:
+		return release
+	case <-stop:
+		release()
+		return nil
 	}
-	return release
 }
 
-// limits returns pairs of semaphores, and a handler needs one of each pair. They follow the pool's current size.
-func (p *Pool) limits() [][2]semaphore {
-	_, size := p.usage()
-	if size == 0 || p.MaxConcurrency > 0 {
-		return [][2]semaphore{{p.slots}}
+// updateShare makes a change under the lock, and then hands out what is free at the pool's current size.
+func (p *Pool) updateShare(change func(*share)) {
+	s, total := p.share, math.MaxInt
+	if _, size := p.usage(); size > 0 {
+		total = max(1, int(0.75*float64(size)))
 	}
 	sharesMu.Lock()
 	defer sharesMu.Unlock()
-	s, total := p.share, max(1, int(0.75*float64(size)))
-	return [][2]semaphore{{p.slots}, {p.reserved, s.common.resize(max(0, total-s.consumers))}, {s.total.resize(total)}}
+	change(s)
+	for s.held < total {
+		next := s.neediest()
+		// One of several consumers leaves a connection, so that it cannot stop the others by itself.
+		if next == nil || len(s.members) > 1 && next.held >= max(1, total-1) {
+			return
+		}
+		close(next.waiting[0])
+		next.waiting = next.waiting[1:]
+		next.held++
+		s.held++
+		s.members = append(without(s.members, next), next)
+	}
+}
+
+// neediest returns the waiting consumer that has the fewest connections, or nil. In order of arrival, a consumer would wait
+// for the backlogs of the others.
+func (s *share) neediest() (next *Pool) {
+	for _, p := range s.members {
+		if len(p.waiting) > 0 && (next == nil || p.held < next.held) {
+			next = p
+		}
+	}
+	return next
+}
+
+func without[T comparable](list []T, item T) []T {
+	return slices.DeleteFunc(list, func(other T) bool { return other == item })
 }
 
 type semaphore chan struct{}
-
-func (s *semaphore) resize(n int) semaphore {
-	if cap(*s) != n {
-		*s = make(semaphore, n)
-	}
-	return *s
-}
 
 // usage returns a size of zero for an unlimited pool.
 func (p *Pool) usage() (inUse, size int) {

@@ -54,6 +54,10 @@ func withService(t *testing.T, name string, poolSize, events int, f func(s *serv
 }
 
 func (s *service) consume(o consumer.Options, handle func(context.Context) error) *consumer.Consumer {
+	return s.consumeUntil(s.ctx, o, handle)
+}
+
+func (s *service) consumeUntil(ctx context.Context, o consumer.Options, handle func(context.Context) error) *consumer.Consumer {
 	o.Topics, o.DB, o.Dialect, o.Concurrency, o.DeadLetterTopic = []string{topic}, s.pool, outbox.SQLite, 64, group+".dead"
 	o.ID = inbox.IDSource{Headers: []string{"none"}, Path: "-", Missing: inbox.PassMissingID}
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
@@ -62,7 +66,9 @@ func (s *service) consume(o consumer.Options, handle func(context.Context) error
 	}
 	o.Kafka = []kgo.Opt{kgo.SeedBrokers(seedAddress), kgo.Dialer(dial), kgo.DisableClientMetrics(), kgo.FetchMaxWait(5 * time.Second)}
 	o.Logger = slog.New(slog.NewTextHandler(s.world, nil))
-	o.Handler = func(ctx context.Context, _ *sql.Tx, _ consumer.Event) error { return handle(ctx) }
+	if handle != nil {
+		o.Handler = func(ctx context.Context, _ *sql.Tx, _ consumer.Event) error { return handle(ctx) }
+	}
 	o.Hooks.DeadLettered = func(string, string, consumer.Class) { s.dead.Add(1) }
 	o.Hooks.Handled = func(_, _ string, result consumer.Result, _ time.Duration) {
 		if result == consumer.ResultOK {
@@ -70,7 +76,7 @@ func (s *service) consume(o consumer.Options, handle func(context.Context) error
 		}
 	}
 	c := consumer.New(o)
-	s.running.Go(func() { assert.NoError(s.t, c.Run(s.ctx)) })
+	s.running.Go(func() { assert.NoError(s.t, c.Run(ctx)) })
 	return c
 }
 
@@ -104,16 +110,6 @@ func TestPool_HandlersLeaveAQuarterFreeByDefault(t *testing.T) {
 			s.awaitRecovery(last, int32(50*c.consumers))
 		})
 	}
-}
-
-func TestPool_KeepsAConnectionForEachConsumer(t *testing.T) {
-	withService(t, "two of three are stuck", 8, 50, func(s *service) {
-		for _, name := range []string{"a", "b"} {
-			s.consume(consumer.Options{Group: name}, func(ctx context.Context) error { <-ctx.Done(); return ctx.Err() })
-		}
-		c := s.consume(consumer.Options{Group: group}, func(context.Context) error { time.Sleep(100 * time.Millisecond); return nil })
-		s.awaitRecovery(c, 50)
-	})
 }
 
 func TestPool_IsReportedOnlyWhenNothingMoves(t *testing.T) {

@@ -128,6 +128,27 @@ func TestPgxPool_IsSharedByItsConsumers(t *testing.T) {
 	w.awaitEffects(40)
 }
 
+func TestPgxPool_OneSlowEventBesideIdleConsumersHoldsOnlyItsKey(t *testing.T) {
+	t.Parallel()
+	w := mixed(t, servers[0], 1)
+	pool, proceed := w.pool("&pool_max_conns=4"), make(chan struct{})
+	defer close(proceed)
+	for _, group := range []string{"idle-1", "idle-2"} {
+		idle := w.startOnPool(pool, applyWithPgx, func(o *consumer.Options) {
+			o.Group, o.Topics, o.OnFailure = group, []string{"g.dead"}, consumer.Hold
+		})
+		w.awaitReady(idle)
+	}
+	w.produce(w.events(0, 0, 21, numbers(21)...)...)
+	w.startOnPool(pool, func(ctx context.Context, tx pgx.Tx, e consumer.Event) error {
+		if e.Offset == 0 {
+			<-proceed
+		}
+		return applyWithPgx(ctx, tx, e)
+	}, func(*consumer.Options) {})
+	w.awaitEffects(20)
+}
+
 // The whole pipeline takes longer than the stall limit, and holds no lock between its transactions.
 func TestWatchdog_LeavesAPipelineAloneThatMakesProgress(t *testing.T) {
 	t.Parallel()
