@@ -30,12 +30,13 @@ type applier struct {
 	parked  parkedTable
 	skipped skippedTypes
 
+	unknownRetry Retry // It replaces Retry for an event whose type has no handler.
+
 	duplicates atomic.Bool // The last transaction met a duplicate, so a pipeline would probably fail.
 }
 
 func newApplier(o *Options) *applier {
-	a := &applier{Options: o, parked: newParkedTable(o.Dialect, o.ParkedTable),
-		backoff: keyqueue.Backoff{Initial: o.Retry.Initial, Max: o.Retry.Max, Factor: o.Retry.Factor, Jitter: o.Retry.Jitter}}
+	a := &applier{Options: o, parked: newParkedTable(o.Dialect, o.ParkedTable), backoff: o.Retry.backoff(), unknownRetry: o.Retry}
 	a.pool = txn.NewPool(txn.Config{DB: o.DB, Dialect: o.Dialect, TxOptions: o.TxOptions, MaxConcurrency: o.MaxConcurrency,
 		StallAfter: max(o.SlowHandler, consumerlink.MinStall), Health: &a.health, Log: o.Logger})
 	return a

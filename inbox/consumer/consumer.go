@@ -32,6 +32,9 @@ func New(options Options) *Consumer {
 	}
 	if c.err == nil {
 		c.applier = newApplier(&c.o)
+		if options.Retry == (Retry{}) && !c.o.holds() { // The default would dead-letter a new type before any deploy ends.
+			c.applier.unknownRetry = PatientRetry().withDefaults()
+		}
 		c.applier.member = newMember(c.applier)
 	}
 	return c

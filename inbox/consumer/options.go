@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox"
+	"github.com/postrider/postrider/inbox/consumer/internal/keyqueue"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -74,6 +75,19 @@ type Retry struct {
 // PatientRetry outlasts a rolling deploy or an outage of another service: an event gets 40 attempts in about 14 minutes,
 // while only its key waits. The default Retry gives up after three attempts, in less than a second.
 func PatientRetry() Retry { return Retry{Attempts: 40, Max: 30 * time.Second} }
+
+func (r Retry) withDefaults() Retry {
+	setDefault(&r.Attempts, 3)
+	setDefault(&r.Initial, 100*time.Millisecond)
+	setDefault(&r.Max, 10*time.Second)
+	setDefault(&r.Factor, 2)
+	setDefault(&r.Jitter, 0.2)
+	return r
+}
+
+func (r Retry) backoff() keyqueue.Backoff {
+	return keyqueue.Backoff{Initial: r.Initial, Max: r.Max, Factor: r.Factor, Jitter: r.Jitter}
+}
 
 // RetryTopic is a topic where events wait for a later attempt without holding up the partition.
 type RetryTopic struct {
@@ -147,7 +161,7 @@ type Options struct {
 	// Defaults to 1, or to 100 with a BatchHandler. The limit is 1000.
 	Batch int
 
-	Retry       Retry
+	Retry       Retry        // if no field is set, RetryUnknown uses PatientRetry
 	RetryTopics []RetryTopic // defaults to none
 	// CreateTopics, if set, creates missing dead-letter and retry topics. Otherwise Ready reports them.
 	CreateTopics    *CreateTopics
@@ -205,11 +219,7 @@ func (o Options) withDefaults() Options {
 	setDefault(&o.SlowHandler, 30*time.Second)
 	setDefault(&o.CommitInterval, time.Second)
 	setDefault(&o.ShutdownTimeout, 30*time.Second)
-	setDefault(&o.Retry.Attempts, 3)
-	setDefault(&o.Retry.Initial, 100*time.Millisecond)
-	setDefault(&o.Retry.Max, 10*time.Second)
-	setDefault(&o.Retry.Factor, 2)
-	setDefault(&o.Retry.Jitter, 0.2)
+	o.Retry = o.Retry.withDefaults()
 	o.RetryTopics = slices.Clone(o.RetryTopics)
 	for i := range o.RetryTopics {
 		setDefault(&o.RetryTopics[i].Topic, fmt.Sprintf("%s.retry.%d", o.Group, i+1))

@@ -105,9 +105,13 @@ func (a *applier) fail(j *job, err error, took time.Duration) {
 		return a.health.ReportWait(j.from.Ctx, &j.held, problemHeld(j.from.At.Topic),
 			fmt.Errorf("%s is held after %d attempts (%s): %w; later events of its key are blocked", j, j.event.Attempt, class, err))
 	}
+	retry := a.Retry
+	if errors.Is(err, errNoHandler) {
+		retry = a.unknownRetry
+	}
 	switch {
-	case !IsPermanent(err) && j.failures < a.Retry.Attempts:
-		a.retryIn(j, a.backoff.Delay(j.failures), took)
+	case !IsPermanent(err) && j.failures < retry.Attempts:
+		a.retryIn(j, retry.backoff().Delay(j.failures), took)
 		log.Warn("event failed; retrying", "error", err)
 		if j.item.Due.Sub(j.firstFailure) > a.pool.StallAfter {
 			hold()
