@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/postrider/postrider/internal/pgerror"
@@ -60,8 +61,7 @@ func statedCause(d outbox.Dialect, err error) (stated cause) {
 	case err == nil:
 		return unstated
 	case d == outbox.Postgres:
-		pg := pgerror.Of(err)
-		return postgresCause(pg.Code, pg.Message)
+		return postgresCause(pgerror.Of(err))
 	case d != outbox.SQLite:
 		stated = mysqlCause(err)
 	case sqliteFault.MatchString(err.Error()):
@@ -77,18 +77,28 @@ func statedCause(d outbox.Dialect, err error) (stated cause) {
 	return cmp.Or(stated, statedCause(d, errors.Unwrap(err)))
 }
 
-func postgresCause(state, message string) cause {
+// grantChecks are the routines in which PostgreSQL finds that a grant is missing. Sequences have their own.
+var grantChecks = []string{"aclcheck_error", "aclcheck_error_col", "nextval_internal", "currval_oid", "lastval", "do_setval"}
+
+// postgresCause tells errors with the same code apart by their routine, because lc_messages translates the text. The English
+// text counts too, for an error that comes from an extension or a foreign server, or has lost its routine on the way.
+func postgresCause(pg pgerror.Fields) cause {
+	is := func(code, text string, routines ...string) bool {
+		return pg.Code == code && (slices.Contains(routines, pg.Routine) || strings.Contains(pg.Message, text))
+	}
 	switch {
-	case len(state) != 5:
+	case len(pg.Code) != 5:
 		return unstated
-	case state == "42501" && strings.Contains(message, "permission denied for "): // Row security has the same code.
+	case is("42501", "must be owner of "): // Only the text tells this from a missing grant.
+		return event
+	case is("42501", "permission denied for ", grantChecks...): // Row security has the same code.
 		return privilege
-	case state == "0A000" && strings.Contains(message, "cached plan"):
+	case is("0A000", "cached plan", "RevalidateCachedQuery"):
 		return either
-	case state == "57014" && strings.Contains(message, "COPY from stdin failed"): // The client could not encode a row.
+	case is("57014", "COPY from stdin failed", "CopyGetData"): // The client could not encode a row.
 		return event
 	}
-	return cmp.Or(postgresCodes[state], postgresCodes[state[:2]], event)
+	return cmp.Or(postgresCodes[pg.Code], postgresCodes[pg.Code[:2]], event)
 }
 
 func mysqlCause(err error) cause {

@@ -11,16 +11,20 @@ import (
 // Fields are those of the server's response. One that the server or the driver leaves out is empty.
 type Fields struct {
 	Code, Message, Detail, Table, Constraint string
+
+	Routine string // The server's function that raised the error. Unlike Message, it is never translated.
 }
 
 // Of returns the fields of the PostgreSQL error in err's tree, or the zero value if there is none.
 func Of(err error) Fields {
 	if pg := (interface{ SQLState() string })(nil); errors.As(err, &pg) { // pgx and lib/pq
 		return Fields{Code: pg.SQLState(), Message: fmt.Sprint(pg), Detail: stringField(pg, "Detail"),
-			Table: stringField(pg, "TableName", "Table"), Constraint: stringField(pg, "ConstraintName", "Constraint")}
+			Table: stringField(pg, "TableName", "Table"), Constraint: stringField(pg, "ConstraintName", "Constraint"),
+			Routine: stringField(pg, "Routine")}
 	}
 	if bun := (interface{ Field(byte) string })(nil); errors.As(err, &bun) {
-		return Fields{Code: bun.Field('C'), Message: bun.Field('M'), Detail: bun.Field('D'), Table: bun.Field('t'), Constraint: bun.Field('n')}
+		return Fields{Code: bun.Field('C'), Message: bun.Field('M'), Detail: bun.Field('D'), Table: bun.Field('t'), Constraint: bun.Field('n'),
+			Routine: bun.Field('R')}
 	}
 	return Fields{}
 }

@@ -187,6 +187,7 @@ func TestFailurePolicy_PostgreSQL(t *testing.T) {
 				"timeout at commit": {getsTheGrace, atCommit("57014")},
 				"deferred trigger":  {usesAnAttempt, atCommit("LG001")},
 				"row security":      {usesAnAttempt, executes("SET LOCAL ROLE pg_monitor", "INSERT INTO private VALUES (1)")},
+				"not the owner":     {usesAnAttempt, executes("SET LOCAL lc_messages = 'C'", "SET LOCAL ROLE pg_monitor", "DROP TABLE private")},
 				"MySQL's deadlock":  {usesAnAttempt, returns(errors.New("Error 1213 (40001): Deadlock found"))},
 				"SQLite's lock":     {usesAnAttempt, returns(errors.New("database is locked"))},
 			})
