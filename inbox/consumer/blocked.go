@@ -14,10 +14,22 @@ import (
 // monitor runs beside each Kafka client. It checks the topics' retention, and calls Hooks.Paused and Hooks.Blocked every
 // five seconds.
 func (a *applier) monitor(ctx context.Context, client *kgo.Client) {
-	a.compareRetention(ctx, client)
+	var topics []string
 	parked := map[string]int{} // The last count stands while the database is unavailable.
 	for ; ctx.Err() == nil; wait.For(ctx.Done(), 5*time.Second) {
-		for _, topic := range a.Topics {
+		before := topics
+		topics = a.member.Sources()
+		a.compareRetention(ctx, client, except(topics, before))
+		for _, gone := range except(before, topics) { // The last values of a deleted topic would keep an alert firing.
+			delete(parked, gone)
+			if a.Hooks.Paused != nil {
+				a.Hooks.Paused(a.Group, gone, false)
+			}
+			if a.Hooks.Blocked != nil {
+				a.Hooks.Blocked(a.Group, gone, 0)
+			}
+		}
+		for _, topic := range topics {
 			if a.Hooks.Paused != nil {
 				a.Hooks.Paused(a.Group, topic, a.member.PausedAt() != nil)
 			}
@@ -30,6 +42,10 @@ func (a *applier) monitor(ctx context.Context, client *kgo.Client) {
 			a.Hooks.Blocked(a.Group, topic, min(parked[topic]+a.countWaiting(topic), keyqueue.MaxParkedKeys))
 		}
 	}
+}
+
+func except(topics, others []string) []string {
+	return slices.DeleteFunc(slices.Clone(topics), func(topic string) bool { return slices.Contains(others, topic) })
 }
 
 // countWaiting returns the number of this member's keys that wait in place. A held event counts at once.

@@ -19,6 +19,7 @@ func init() {
 		if c.err != nil {
 			return direct, c.err
 		}
+		direct.Reads = c.applier.member.IsSource
 		return direct, c.applier.checkTables(ctx)
 	}
 }

@@ -104,7 +104,7 @@ type CreateTopics struct {
 // Options describe a consumer. Group, Topics, Kafka, DB, Dialect and one of the three handlers are required.
 type Options struct {
 	Group  string   // the consumer group; all of its members must have the same Topics
-	Topics []string // the topics to read
+	Topics []string // the topics to read; regular expressions if Kafka has kgo.ConsumeRegex
 
 	// Kafka holds the client's options: kgo.SeedBrokers, and TLS or SASL if needed. The consumer sets the group, topics,
 	// isolation, offsets and callbacks itself, and refuses kgo.BlockRebalanceOnPoll. Its defaults are the cooperative-sticky

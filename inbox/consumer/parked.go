@@ -6,7 +6,6 @@ import (
 	"database/sql"
 	"errors"
 	"fmt"
-	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -86,7 +85,7 @@ func (t *attempt) checkParking(ctx context.Context, j *job) (parked bool, err er
 	switch parked, behind, err := t.lookUpParked(ctx, j); {
 	case err == nil && behind:
 		reason = classify(ClassBehind, errors.New("an earlier event of its key is parked"))
-	case err == nil && j.wasParked && !slices.Contains(t.Topics, j.event.Topic) && !t.isOwnTopic(j.event.Topic):
+	case err == nil && j.wasParked && !t.member.IsSource(j.event.Topic) && !t.isOwnTopic(j.event.Topic):
 		reason = Permanent(fmt.Errorf("the event is from topic %q, which this member of the group does not read; "+
 			"replay it while only members that read that topic are running, and give consumers with different topics different groups", j.event.Topic))
 	case parked:

@@ -79,11 +79,11 @@ func retentionOf(topic *kmsg.DescribeConfigsResponseResource) (time.Duration, er
 const forEver = 100 * 365 * 24 * time.Hour
 
 // compareRetention warns if inbox rows are pruned while their records can still be redelivered.
-func (o *Options) compareRetention(ctx context.Context, client *kgo.Client) {
-	if o.InboxRetention == 0 {
+func (o *Options) compareRetention(ctx context.Context, client *kgo.Client, topics []string) {
+	if o.InboxRetention == 0 || len(topics) == 0 {
 		return
 	}
-	kept, err := TopicRetention(ctx, client, o.Topics...)
+	kept, err := TopicRetention(ctx, client, topics...)
 	log := o.Logger.With("inbox_retention", o.InboxRetention)
 	switch {
 	case ctx.Err() != nil:

@@ -43,6 +43,8 @@ type Direct struct {
 	DB      *sql.DB
 	Dialect outbox.Dialect
 	Topics  []string
+	// Reads reports whether Topics, which may be patterns, cover a topic.
+	Reads func(topic string) bool
 	// Deliver applies a record as if it had been delivered three times.
 	Deliver func(context.Context, *kgo.Record) error
 }

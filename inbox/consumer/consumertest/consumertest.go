@@ -69,7 +69,7 @@ func deliver(t testing.TB, direct consumerlink.Direct, e outbox.Event) error {
 	if r.Key == nil {
 		r.Key = []byte(e.AggregateID)
 	}
-	if !slices.Contains(direct.Topics, r.Topic) {
+	if !direct.Reads(r.Topic) {
 		r.Topic = direct.Topics[0]
 	}
 	headers := map[string]string{"event_id": e.ID, "event_type": e.Type, "aggregate_type": e.AggregateType, "aggregate_id": e.AggregateID}

@@ -101,7 +101,7 @@ func (d *drain) undelivered() (events []outbox.Event) {
 		switch {
 		case e.ID == "":
 			d.t.Fatal("drain the outbox: an event has no id; pass such events to Deliver")
-		case !slices.Contains(d.direct.Topics, topicOf(e)):
+		case !d.direct.Reads(topicOf(e)):
 			d.otherTopics[topicOf(e)] = true
 		case !d.delivered[e.ID]:
 			events = append(events, e)

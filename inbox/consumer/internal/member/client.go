@@ -36,10 +36,11 @@ func (m *Member) newClient() (*kgo.Client, error) {
 		kgo.WithHooks(clientHooks{m}),
 	}
 	options = append(options, m.Kafka...)
+	options = append(options, m.subscription()...)
 	life, abort := context.WithCancel(context.Background())
 	m.abort = abort
 	options = append(options, kgo.WithContext(life),
-		kgo.ConsumerGroup(m.Group), kgo.ConsumeTopics(m.topicsWith(m.ReplayTopic)...),
+		kgo.ConsumerGroup(m.Group),
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(),
 		kgo.DisableAutoCommit(),
 		kgo.RebalanceTimeout(m.RevokeTimeout+beyondRevoke),

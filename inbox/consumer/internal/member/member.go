@@ -82,6 +82,7 @@ func problemStalled(at TopicPartition) string { return "partition " + at.String(
 // Member is one member of a consumer group.
 type Member struct {
 	Config
+	patterns *patterns // It is nil if Topics holds names.
 	replays  replayWatch
 	topicIDs *topicIDs
 
@@ -107,7 +108,7 @@ type Member struct {
 // New returns a member that has not connected yet.
 func New(c Config) *Member {
 	return &Member{
-		Config: c, parts: map[TopicPartition]*Partition{}, fatal: make(chan error, 1),
+		Config: c, patterns: patternsOf(c.Topics, c.Kafka), parts: map[TopicPartition]*Partition{}, fatal: make(chan error, 1),
 		topicIDs: &topicIDs{known: map[string][][16]byte{}, owned: map[string][]*Partition{}},
 		commits:  make(chan struct{}, 1), oversized: make(chan struct{}, 1), replays: replayWatch{turn: make(chan struct{}, 1)},
 	}

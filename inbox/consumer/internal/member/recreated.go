@@ -116,7 +116,7 @@ func (m *Member) restart(created kmsg.MetadataResponseTopic) (unread int64) {
 
 // reportRecreated applies Options.OffsetLost if events are known to be lost, or could be taken for duplicates.
 func (m *Member) reportRecreated(topic string, unread int64) {
-	byOffset := m.IDsByOffset && slices.Contains(m.Topics, topic)
+	byOffset := m.IDsByOffset && m.IsSource(topic)
 	if !m.ContinueOnLoss && (unread > 0 || byOffset) {
 		m.Fail(fmt.Errorf("read as group %s: topic %s was recreated; at least %d of its records were not read\n"+
 			"if events are identified by offset, first see docs/consume/inbox.md#event-ids, or new ones are dropped as duplicates\n"+

@@ -78,7 +78,7 @@ func (p *Partition) survey(now time.Time) (state offsetmeta.Partition, standing 
 // topic with a name of its own only in plain metadata, and a console looks for that only in its outbox's topics.
 func (p *Partition) namesDeadLetterTopic() bool {
 	m := p.m
-	return p.At.Partition == 0 && m.DeadLetterTopic != "" && m.DeadLetterTopic != m.Group+".dead" && slices.Contains(m.Topics, p.At.Topic)
+	return p.At.Partition == 0 && m.DeadLetterTopic != "" && m.DeadLetterTopic != m.Group+".dead" && m.IsSource(p.At.Topic)
 }
 
 // carrier returns the partition whose offset can carry this one's report, or nil if the member has none.

@@ -23,19 +23,19 @@ const metadataTimeout = 10 * time.Second
 func (m *Member) checkTopics(ctx context.Context) (topics []kmsg.MetadataResponseTopic, missing int, err error) {
 	ctx, cancel := context.WithTimeout(ctx, metadataTimeout)
 	defer cancel()
-	names := m.topicsWith(m.ReplayTopic, m.DeadLetterTopic)
+	names := append(m.retryTopicsWith(m.ReplayTopic, m.DeadLetterTopic), m.Sources()...)
 	if topics, err = m.describeTopics(ctx, slices.Compact(slices.Sorted(slices.Values(names)))); err != nil {
 		return nil, 0, err
 	}
 	for _, t := range topics {
-		name := *t.Topic
-		// The first replay creates the replay topic. Other errors show in reading and writing.
-		if name == m.ReplayTopic || !errors.Is(kerr.ErrorForCode(t.ErrorCode), kerr.UnknownTopicOrPartition) {
+		name, mine := *t.Topic, !m.IsSource(*t.Topic)
+		// The first replay creates the replay topic, and a pattern's topics may go. Other errors show in reading and writing.
+		optional := name == m.ReplayTopic || !mine && m.patterns != nil
+		if optional || !errors.Is(kerr.ErrorForCode(t.ErrorCode), kerr.UnknownTopicOrPartition) {
 			m.Health.Clear(problemTopic(name))
 			continue
 		}
 		missing++
-		mine := !slices.Contains(m.Topics, name)
 		if !mine || m.CreateTopics == nil {
 			m.reportMissing(name, mine)
 		} else if err := m.create(ctx, name); err != nil && m.Health.Report(problemTopic(name), err) {
@@ -45,14 +45,15 @@ func (m *Member) checkTopics(ctx context.Context) (topics []kmsg.MetadataRespons
 	return topics, missing, nil
 }
 
-// topicsWith returns the user's topics, the retry topics, and those of the others that are not empty.
-func (m *Member) topicsWith(others ...string) []string {
-	return slices.Concat(m.Topics, m.RetryTopics, slices.DeleteFunc(others, func(name string) bool { return name == "" }))
+// retryTopicsWith returns the retry topics, and those of the others that are not empty.
+func (m *Member) retryTopicsWith(others ...string) []string {
+	return slices.Concat(m.RetryTopics, slices.DeleteFunc(others, func(name string) bool { return name == "" }))
 }
 
 // describeTopics returns the metadata of topics. One that does not exist has an error code.
 func (m *Member) describeTopics(ctx context.Context, names []string) ([]kmsg.MetadataResponseTopic, error) {
 	request := kmsg.NewPtrMetadataRequest()
+	request.Topics = []kmsg.MetadataRequestTopic{} // Nil would ask for every topic.
 	for _, name := range names {
 		t := kmsg.NewMetadataRequestTopic()
 		t.Topic = kmsg.StringPtr(name)

@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/postrider/postrider/inbox/consumer/internal/wait"
@@ -95,7 +94,7 @@ func (w *kafkaWatch) checkPartitions(ctx context.Context) {
 		case visible < end:
 			now.kind, now.at = "transaction", visible
 			reason = fmt.Errorf("an open transaction at offset %d hides the later records; postrider doctor names its producer", visible)
-		case full && w.PausedAt() == nil && slices.Contains(w.Topics, p.At.Topic):
+		case full && w.PausedAt() == nil && w.IsSource(p.At.Topic):
 			now.kind, now.at = "full", finished
 			reason = errors.New("waiting events fill its share of Options.MaxBufferedBytes, so no others are read")
 		}
