@@ -13,6 +13,7 @@ import (
 
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/internal/pgerror"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
@@ -159,7 +160,7 @@ func unusable(err error) error {
 	e := &relay.SetupError{Kind: relay.SetupNotFound, Thing: "inbox", Reason: err.Error(), Err: err}
 	e.Reason, _, _ = strings.Cut(e.Reason, "; qualify its name") // the library's advice is for Go callers
 	switch {
-	case strings.Contains(e.Reason, "denied"): // on every server
+	case strings.Contains(e.Reason, "denied"), pgerror.Of(err).Code == "42501": // PostgreSQL may translate the text.
 		e.Kind, e.Fix = relay.SetupPermission, "grant this user SELECT, INSERT, UPDATE and DELETE on the inbox's tables"
 	case !strings.Contains(e.Reason, "schema apply"):
 		e.Fix = "run postrider schema apply --only inbox"

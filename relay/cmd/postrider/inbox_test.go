@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kfake"
@@ -67,4 +68,10 @@ func TestUnusable_Rights(t *testing.T) {
 		require.Equal(t, exitPermission, exitCode(err))
 		require.ErrorContains(t, err, "grant this user SELECT, INSERT, UPDATE and DELETE")
 	}
+}
+
+func TestInbox_RecognizesAMissingGrantInAnyLanguage(t *testing.T) {
+	t.Parallel()
+	require.ErrorContains(t, unusable(&pgconn.PgError{Code: "42501", Message: "keine Berechtigung"}), "grant this user")
+	require.ErrorContains(t, unusable(&pgconn.PgError{Code: "42P01", Message: "existiert nicht"}), "schema apply")
 }
