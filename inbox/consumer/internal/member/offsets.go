@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"sync"
 	"time"
@@ -55,7 +54,7 @@ func (m *Member) begin(ctx context.Context, from map[string]map[int32]kgo.Offset
 		committed := from[at.Topic][at.Partition].EpochOffset().Offset
 		return !listed || committed < 0 || b.contain(committed)
 	})
-	read := sync.OnceValues(func() (map[string]int64, error) { return m.committedSums(ctx, m.Sources()) })
+	read := sync.OnceValues(func() (map[string]int64, error) { return m.committedSums(ctx, m.Topics) })
 	var skipping []string
 	var begun []func() // These run last, because one committed offset makes the whole topic count as read.
 	for _, at := range assigned {
@@ -70,12 +69,12 @@ func (m *Member) begin(ctx context.Context, from map[string]map[int32]kgo.Offset
 			if start, err = m.lostAt(at, committed, b, lost...); err != nil {
 				return nil, errStopping
 			}
-		case m.FromLatest && m.IsSource(topic):
+		case m.FromLatest && slices.Contains(m.Topics, topic):
 			topics, err := read()
 			if err != nil {
 				return nil, err
 			}
-			if m.hasBegun(topic, topics) || m.topicIDs.recreated(topic, ids[topic]) { // The partition is new.
+			if _, hasOffsets := topics[topic]; hasOffsets || m.topicIDs.recreated(topic, ids[topic]) { // The partition is new.
 				break
 			}
 			if !listed { // Later it would count as new, and be read from its start.
@@ -103,13 +102,6 @@ func (m *Member) begin(ctx context.Context, from map[string]map[int32]kgo.Offset
 			"will never read the existing records", "partitions", skipping)
 	}
 	return from, nil
-}
-
-// hasBegun reports whether the group has offsets in a topic. The topics of patterns count as one, because the client finds a
-// new one only after a while, and Latest would skip its first records.
-func (m *Member) hasBegun(topic string, committed map[string]int64) bool {
-	_, found := committed[topic]
-	return found || m.patterns != nil && slices.ContainsFunc(slices.Collect(maps.Keys(committed)), m.IsSource)
 }
 
 // begin records where the partition is read from.

@@ -91,24 +91,6 @@ func TestPattern_ReadsNeitherItsDeadLettersNorTheReplaysOfASimilarGroup(t *testi
 	require.Equal(t, []string{"g.replay", "orders"}, topics)
 }
 
-func TestPattern_LatestSkipsOldRecordsButNotThoseOfANewTopic(t *testing.T) {
-	t.Parallel()
-	w := small(t, 1)
-	latest := func(o *consumer.Options) { byPattern("^orders")(o); o.Start = consumer.Latest }
-	w.produce(w.event(0, "old", "a", "old"))
-	r := w.start(latest)
-	w.await("the start", func() bool { return w.committed(w.topic, 0) == 1 })
-	require.NoError(t, r.end())
-
-	w.topic = "orders2"
-	_, err := w.admin.CreateTopic(t.Context(), 1, 1, nil, w.topic)
-	require.NoError(t, err)
-	w.produceAnew(w.event(0, "new", "a", "new"))
-	w.start(latest)
-	w.await("the new topic", func() bool { return w.committed(w.topic, 0) == 1 })
-	require.Equal(t, []string{"new"}, w.effects("a"))
-}
-
 func TestPattern_ReportsOnMatchingTopicsWhileTheyExist(t *testing.T) {
 	t.Parallel()
 	w := small(t, 1, kfake.SeedTopics(1, "orders2"))
