@@ -31,7 +31,7 @@ SELECT 0, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST(
   WHEN ((("next_retry_time" IS NOT NULL AND "status" = 'PENDING' AND NOT (coalesce(CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END,
-  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND ((coalesce((CASE
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND (((coalesce((CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
@@ -47,7 +47,24 @@ SELECT 0, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST(
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000)) IS FALSE) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND ("message_key" IS NOT NULL OR "aggregate_id" IS NOT NULL)) AND (("status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CAST("retry_count" AS INTEGER), 0) > 0 OR ((((CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000)) IS FALSE) AND NOT ((coalesce((CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END + 60000 >= CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END AND CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END + 60000 >= CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END), CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END + 60000 >= CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END,
+  CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END + 60000 >= CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END)) IS FALSE)) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND ("message_key" IS NOT NULL OR "aggregate_id" IS NOT NULL)) AND (("status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CAST("retry_count" AS INTEGER), 0) > 0 OR ((((CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
@@ -161,7 +178,7 @@ SELECT 1, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST(
   WHEN ((("next_retry_time" IS NOT NULL AND "status" = 'PENDING' AND NOT (coalesce(CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END,
-  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND ((coalesce((CASE
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND (((coalesce((CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
@@ -177,7 +194,24 @@ SELECT 1, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST(
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000)) IS FALSE) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND ("message_key" IS NOT NULL OR "aggregate_id" IS NOT NULL)) AND (("status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CAST("retry_count" AS INTEGER), 0) > 0 OR ((((CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000)) IS FALSE) AND NOT ((coalesce((CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END + 60000 >= CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END AND CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END + 60000 >= CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END), CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END + 60000 >= CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END,
+  CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END + 60000 >= CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END)) IS FALSE)) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND ("message_key" IS NOT NULL OR "aggregate_id" IS NOT NULL)) AND (("status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CAST("retry_count" AS INTEGER), 0) > 0 OR ((((CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
@@ -253,7 +287,7 @@ WHERE "status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CASE
   0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER) OR ((("next_retry_time" IS NOT NULL AND "status" = 'PENDING' AND NOT (coalesce(CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END,
-  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND ((coalesce((CASE
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND (((coalesce((CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
@@ -269,7 +303,24 @@ WHERE "status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000)) IS FALSE) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND ("message_key" IS NOT NULL OR "aggregate_id" IS NOT NULL)) AND (("status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CAST("retry_count" AS INTEGER), 0) > 0 OR ((((CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000)) IS FALSE) AND NOT ((coalesce((CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END + 60000 >= CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END AND CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END + 60000 >= CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END), CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END + 60000 >= CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END,
+  CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END + 60000 >= CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END)) IS FALSE)) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND ("message_key" IS NOT NULL OR "aggregate_id" IS NOT NULL)) AND (("status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CAST("retry_count" AS INTEGER), 0) > 0 OR ((((CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
@@ -291,7 +342,7 @@ WHERE "status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CASE
   0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER) OR ((("next_retry_time" IS NOT NULL AND "status" = 'PENDING' AND NOT (coalesce(CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END,
-  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND ((coalesce((CASE
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND (((coalesce((CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
@@ -307,7 +358,24 @@ WHERE "status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000)) IS FALSE) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND ("message_key" IS NOT NULL OR "aggregate_id" IS NOT NULL)) AND (("status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CAST("retry_count" AS INTEGER), 0) > 0 OR ((((CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000)) IS FALSE) AND NOT ((coalesce((CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END + 60000 >= CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END AND CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END + 60000 >= CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END), CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END + 60000 >= CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END,
+  CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END + 60000 >= CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END)) IS FALSE)) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND ("message_key" IS NOT NULL OR "aggregate_id" IS NOT NULL)) AND (("status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CAST("retry_count" AS INTEGER), 0) > 0 OR ((((CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
@@ -357,7 +425,7 @@ SELECT 2, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST(
   WHEN ((("next_retry_time" IS NOT NULL AND "status" = 'PENDING' AND NOT (coalesce(CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END,
-  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND ((coalesce((CASE
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND (((coalesce((CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
@@ -373,7 +441,24 @@ SELECT 2, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST(
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000)) IS FALSE) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND ("message_key" IS NOT NULL OR "aggregate_id" IS NOT NULL)) AND (("status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CAST("retry_count" AS INTEGER), 0) > 0 OR ((((CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000)) IS FALSE) AND NOT ((coalesce((CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END + 60000 >= CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END AND CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END + 60000 >= CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END), CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END + 60000 >= CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END,
+  CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END + 60000 >= CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END)) IS FALSE)) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND ("message_key" IS NOT NULL OR "aggregate_id" IS NOT NULL)) AND (("status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CAST("retry_count" AS INTEGER), 0) > 0 OR ((((CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
