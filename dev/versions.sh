@@ -81,4 +81,4 @@ LIBRARY_KADM_VERSION=v1.18.0
 LIBRARY_KMSG_VERSION=v1.14.0
 
 # The releases whose users must be able to upgrade, oldest first. The API check and the upgrade tests cover each.
-RELEASED_COMMITS=6cf61d8,66410a9,79f214bc,88c3a8a2
+RELEASED_COMMITS=6cf61d8,66410a9,79f214bc,88c3a8a2,68e441ea

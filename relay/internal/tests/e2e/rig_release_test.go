@@ -94,6 +94,11 @@ func (rel *release) has(t *testing.T, command string) bool {
 	return rel.commands(t)[command] != nil
 }
 
+// since reports whether this is the release of a commit or a later one. So is the checkout, for which rel is nil.
+func (rel *release) since(commit string) bool {
+	return rel == nil || slices.Index(releases, rel) >= slices.Index(releases, releaseAt(commit))
+}
+
 // offline returns a rig without servers for the release, or for the checkout if rel is nil.
 func (rel *release) offline(t *testing.T) *rig { return &rig{t: t, dir: t.TempDir(), release: rel} }
 

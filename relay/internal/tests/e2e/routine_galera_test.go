@@ -52,7 +52,7 @@ func TestCopy_OfAGaleraNodeIsRefused(t *testing.T) {
 	if _, err := os.Stat(galeraProvider); err != nil {
 		t.Skip(err)
 	}
-	eachDrill(t, []string{"mariadb", "mariadb from-0.4.0"}, func(t *testing.T, d *drill) {
+	eachDrill(t, []string{"mariadb", "mariadb from-0.4.0", "mariadb from-0.5.0"}, func(t *testing.T, d *drill) {
 		data, snapshot := t.TempDir(), filepath.Join(t.TempDir(), "data")
 		require.NoError(t, script(`TMPDIR="$1" mariadb-install-db --no-defaults --datadir="$1" --auth-root-authentication-method=normal --skip-test-db`, data))
 		database, stop := startGalera(t, data, "production")

@@ -27,7 +27,7 @@ func newPort(d *drill) string     { return d.proxyDatabase().Addr().String() }
 
 // listedPort uses the setting as a refused relay prints it.
 func listedPort(d *drill) string {
-	if d.pointAt(newPort(d)); d.subject == nil {
+	if d.pointAt(newPort(d)); d.subject.since(formatVersion5) {
 		_, refusal := d.attempt()
 		printed := regexp.MustCompile(`database\.known_addresses: (.*)`).FindStringSubmatch(refusal)
 		require.NotNil(d.t, printed, refusal)
@@ -56,7 +56,7 @@ func (d *drill) pooler(mode string) string {
 }
 
 func (d *drill) declareKnown(pattern string) {
-	if d.subject == nil { // The releases do not know the key.
+	if d.subject.since(formatVersion5) { // Earlier releases do not know the key.
 		d.set("database.known_addresses", pattern)
 	}
 }

@@ -9,6 +9,9 @@ import (
 // formatVersion4 is the release that began to store bindings and bookmarks.
 const formatVersion4 = "88c3a8a2"
 
+// formatVersion5 is the release that added markers, held records, wait reports and more fields of the binding.
+const formatVersion5 = "68e441ea"
+
 // The copy starts first, so only what the release has stored can tell it from the original.
 func TestUpgrade_ReadsTheBinding(t *testing.T) {
 	eachReleaseSince(t, formatVersion4, func(t *testing.T, rel *release) {

@@ -67,7 +67,7 @@ func TestUpgrade_PublishesTheSameValuesWithARegistry(t *testing.T) {
 						require.NoError(t, err)
 					}
 					r.set("record.value.format", format)
-					if format == "connect-avro" { // A value of type bytes has lost its length since 0.4.0, which has its own test.
+					if format == "connect-avro" && !rel.since(formatVersion5) { // A value of type bytes has lost its length since 0.4.0, which has its own test.
 						r.set("record.types.binary", "base64")
 					}
 					r.ownTable()

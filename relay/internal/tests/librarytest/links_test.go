@@ -105,7 +105,7 @@ func TestDocs_PagesThatTheProductNamesExist(t *testing.T) {
 	require.Positive(t, named)
 }
 
-// Each line of the fixture is a page of the last release, followed by its anchors.
+// Each line of the fixture is a released page, followed by the anchors that must stay.
 func TestDocs_ReleasedLinksResolve(t *testing.T) {
 	t.Parallel()
 	released, err := os.ReadFile("testdata/released-links.txt")
