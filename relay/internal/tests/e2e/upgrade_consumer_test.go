@@ -5,9 +5,13 @@ import (
 	"path/filepath"
 	"strings"
 	"sync"
+	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/internal/offsetmeta"
 )
 
 var serviceBinaries sync.Map // by the source that they are built against
@@ -104,4 +108,52 @@ func TestUpgrade_ConsumerResumesInboxAndDeadLetters(t *testing.T) {
 			r.awaitEffects(want)
 		})
 	})
+}
+
+// Services are rebuilt long after the relay is replaced, so the checkout's tools must explain a released consumer.
+func TestUpgrade_ReadsAConsumersWaitReports(t *testing.T) {
+	eachReleaseSince(t, formatVersion5, func(t *testing.T, rel *release) {
+		rel.on(t, []string{onPostgres}, onPostgres, func(t *testing.T, r *rig) {
+			r.ownTable()
+			r.createEffects()
+			want := r.insert(4, 2)
+			r.drainLog()
+			old := r.startService("retry", r.brokers, r.name, "e1")
+
+			r.upgrade()
+			r.awaitWait("retriable")
+			wait := r.blockedKeys()[0].Wait
+			require.Equal(t, []any{"e1", "OrderCreated", "k1", 1}, []any{wait.EventID, wait.EventType, wait.Key, wait.Behind})
+			require.Positive(t, wait.Attempts)
+			require.WithinDuration(t, time.Now(), wait.Since, time.Hour)
+			require.Regexp(t, `waiting +behind event "e1"`, r.ok("trace", "e3"))
+			r.finds("inbox.waiting", "--inbox")
+			r.requireReportsFullyRead()
+
+			require.NoError(t, old.cmd.Process.Signal(syscall.SIGHUP))
+			r.awaitWait("paused")
+			r.requireReportsFullyRead()
+			require.Zero(t, old.stop())
+
+			r.startService("consume", r.brokers, r.name)
+			r.awaitEffects(want)
+			r.await("the wait to end", func() bool { return len(r.blockedKeys()) == 0 })
+		})
+	})
+}
+
+// requireReportsFullyRead checks that the checkout knows every field of the group's wait reports.
+func (r *rig) requireReportsFullyRead() {
+	const prefix = "postrider waiting="
+	offsets, err := r.admin.FetchOffsets(r.t.Context(), r.name)
+	require.NoError(r.t, err)
+	reports := 0
+	for _, o := range offsets.Sorted() {
+		if stored, ok := strings.CutPrefix(o.Metadata, prefix); ok {
+			report, _ := offsetmeta.Decode(o.Metadata)
+			require.JSONEq(r.t, stored, strings.TrimPrefix(report.Encode(), prefix))
+			reports++
+		}
+	}
+	require.Positive(r.t, reports)
 }

@@ -82,6 +82,23 @@ var tours = map[string]tour{
 		"inbox release --group $NAME --key a --reason test --dry-run", "inbox release --group $NAME --key a --reason test --yes",
 		"inbox prune --group $NAME --older-than 720h --dry-run",
 	}},
+	"waits": {"inbox blocked", []string{onPostgres}, "", []any{
+		func(v *visit) {
+			if !v.from.since(formatVersion5) {
+				v.t.Skip("the release reports no waits")
+			}
+			v.ownTable()
+			v.createEffects()
+			v.addOperator()
+			eventTable{rig: v.rig}.write("a a")
+			v.drainLog()
+			v.service = v.startService("retry", v.brokers, v.name, "e1")
+			v.awaitWait("retriable")
+			v.startRelay()
+		},
+		"inbox blocked --group $NAME", "trace e1", "trace e2", "doctor --inbox",
+		"GET /api/v1/overview", "GET /api/v1/consumers", "GET /api/v1/blocked?group=$NAME", "GET /api/v1/event?id=e2",
+	}},
 	"outboxes": {"mode apply", everyDatabase, "", []any{
 		func(v *visit) {
 			other := newRig(v.t, onSQLite)

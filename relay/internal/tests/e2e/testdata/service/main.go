@@ -2,6 +2,9 @@
 //
 //	service DIALECT DRIVER DSN write EVENT_ID:KEY...
 //	service DIALECT DRIVER DSN consume BROKERS TOPIC [EVENT_ID_TO_REJECT...]
+//	service DIALECT DRIVER DSN retry BROKERS TOPIC [EVENT_ID_TO_KEEP_FAILING...]
+//
+// SIGHUP pauses the consumer, in the releases that can.
 package main
 
 import (
@@ -38,7 +41,7 @@ func main() {
 	if err == nil && os.Args[4] == "write" {
 		err = write(ctx, db, dialect, args)
 	} else if err == nil {
-		err = consume(ctx, db, dialect, args[0], args[1], args[2:])
+		err = consume(ctx, db, dialect, args[0], args[1], args[2:], os.Args[4] == "retry")
 	}
 	if err != nil {
 		log.Fatal(err)
@@ -62,7 +65,7 @@ func write(ctx context.Context, db *sql.DB, dialect outbox.Dialect, events []str
 
 // consume records each event in the table effects. The group is named like the topic.
 // When it stops, it prints its metrics.
-func consume(ctx context.Context, db *sql.DB, dialect outbox.Dialect, brokers, topic string, reject []string) error {
+func consume(ctx context.Context, db *sql.DB, dialect outbox.Dialect, brokers, topic string, reject []string, retry bool) error {
 	metrics, err := observe.Register(prometheus.DefaultRegisterer)
 	if err != nil {
 		return err
@@ -72,16 +75,27 @@ func consume(ctx context.Context, db *sql.DB, dialect outbox.Dialect, brokers, t
 		promhttp.Handler().ServeHTTP(page, httptest.NewRequest("GET", "/", nil))
 		fmt.Print(page.Body)
 	}()
-	return consumer.New(consumer.Options{
+	failure := consumer.Permanent(errors.New("rejected"))
+	options := consumer.Options{
 		Group: topic, Topics: []string{topic}, DB: db, Dialect: dialect, Hooks: metrics.Hooks(),
 		Kafka:        []kgo.Opt{kgo.SeedBrokers(strings.Split(brokers, ",")...), kgo.MetadataMinAge(100 * time.Millisecond)},
 		CreateTopics: &consumer.CreateTopics{Partitions: 1, ReplicationFactor: -1},
 		Handler: func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {
 			if slices.Contains(reject, e.ID) {
-				return consumer.Permanent(errors.New("rejected"))
+				return failure
 			}
 			_, err := tx.ExecContext(ctx, fmt.Sprintf("INSERT INTO effects (event_id, message_key) VALUES ('%s', '%s')", e.ID, e.Key))
 			return err
 		},
-	}).Run(ctx)
+	}
+	if retry {
+		failure, options.Retry = errors.New("not yet"), consumer.Retry{Attempts: 1000, Max: 2 * time.Second}
+	}
+	c := consumer.New(options)
+	if pausable, ok := any(c).(interface{ Pause() }); ok {
+		hangup := make(chan os.Signal, 1)
+		signal.Notify(hangup, syscall.SIGHUP)
+		go func() { <-hangup; pausable.Pause() }()
+	}
+	return c.Run(ctx)
 }
