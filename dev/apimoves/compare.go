@@ -13,13 +13,13 @@ import (
 var typeChange = regexp.MustCompile(`^- \S+: changed from (.+) to (.+)$`)
 
 // review returns the incompatible changes, given apidiff's findings.
-func review(before, after api, findings string) (changes []string) {
+func review(before, after api, findings string, stopAtAccessors bool) (changes []string) {
 	for line := range strings.Lines(findings) {
 		if line = strings.TrimSpace(line); line != "" && !mayBeMove(line) {
 			changes = append(changes, line)
 		}
 	}
-	c := comparison{after: after, moved: map[string]string{}, seen: map[visit]bool{}}
+	c := comparison{after: after, moved: map[string]string{}, seen: map[visit]bool{}, stopAtAccessors: stopAtAccessors}
 	for _, path := range slices.Sorted(maps.Keys(before)) {
 		for _, name := range before[path].Scope().Names() {
 			// apidiff reports what was removed.
@@ -52,6 +52,9 @@ type comparison struct {
 	moved   map[string]string // the new name of each type that programs cannot name
 	seen    map[visit]bool
 	changes []string
+
+	stopAtAccessors bool
+	signatureOnly   bool // The walk is in the signature of an accessor at which it stops.
 }
 
 // visit is a type, and whether programs supply its values instead of only receiving them.
@@ -72,11 +75,26 @@ func (c *comparison) declaration(where string, old, current types.Object) {
 			c.report(where, "value changed from %s to %s", o.Val(), n.Val())
 		}
 	}
-	c.check(where, old.Type(), current.Type(), isType || isVar)
+	c.object(where, old, current, isType || isVar)
 	o, wasNamed := old.Type().(*types.Named)
 	if n, ok := types.Unalias(current.Type()).(*types.Named); isType && wasNamed && ok {
 		c.members(where, o, n, true)
 	}
+}
+
+// accessors names the functions and methods that the relay module exports only for its own use.
+var accessors = []string{"TableAccess", "LogAccess", "OpenLogTable", "SQL", "Dialect", "Preflight"}
+
+func isAccessor(o types.Object) bool {
+	_, isFunc := o.(*types.Func)
+	return isFunc && slices.Contains(accessors, o.Name()) && strings.Contains(o.Pkg().Path(), "/relay/")
+}
+
+// object compares the types of a declaration or a method.
+func (c *comparison) object(where string, old, current types.Object, supplied bool) {
+	c.signatureOnly = c.stopAtAccessors && isAccessor(old)
+	c.check(where, old.Type(), current.Type(), supplied)
+	c.signatureOnly = false
 }
 
 func (c *comparison) check(where string, old, current types.Type, supplied bool) {
@@ -143,7 +161,9 @@ func (c *comparison) sameNamed(where string, old, current *types.Named, supplied
 		if c.moved[name] != nameOf(current) { // a result could no longer be passed on as an argument
 			return false
 		}
-		c.members(where+" -> "+old.Obj().Name(), old, current, supplied)
+		if !c.signatureOnly {
+			c.members(where+" -> "+old.Obj().Name(), old, current, supplied)
+		}
 		return true
 	}
 	if pkg != nil {
@@ -243,7 +263,7 @@ func (c *comparison) method(where string, old types.Object, current types.Type) 
 		return
 	}
 	if m := types.NewMethodSet(current).Lookup(nil, old.Name()); m != nil {
-		c.check(where+"."+old.Name(), old.Type(), m.Obj().Type(), false)
+		c.object(where+"."+old.Name(), old, m.Obj(), false)
 	} else {
 		c.report(where+"."+old.Name(), "removed")
 	}

@@ -39,11 +39,12 @@ build_release() {
 # export_api MODULE FILE describes the module in the current directory.
 export_api() { standalone tool apidiff -m -w "$2" "$1"; }
 
-# review_moves OLD NEW reads apidiff's findings and replaces those about types that have moved; see dev/apimoves.
+# review_moves COMMIT OLD NEW reads apidiff's findings and replaces those about types that have moved; see dev/apimoves.
 review_moves() {
-    local program=$WORK/apimoves
+    local program=$WORK/apimoves later=false
     [[ -x $program ]] || GOWORK=off go -C "$ROOT/dev/apimoves" build -o "$program" . || return 1
-    "$program" "$@"
+    [[ ${RELEASED_COMMITS#*"$FROZEN_INTERNALS_COMMIT"}, != *",$1,"* ]] || later=true
+    "$program" -stop-at-accessors="$later" "${@:2}"
 }
 
 # check_api DIR fails if a module's API is incompatible with any release. apidiff itself exits with 0 either way.
@@ -56,7 +57,7 @@ check_api() (
         old=$(release_dir "$commit")/$1/api-$APIDIFF_VERSION-$GO_VERSION
         in_release "$commit" "$1" cached "$old" export_api "$module" || return 1
         changes=$(tool apidiff -m -incompatible "$old" "$new" 2>&1) || changes+=$'\napidiff failed'
-        changes=$(sed '/^Ignoring internal package/d' <<<"$changes" | review_moves "$old" "$new") || return 1
+        changes=$(sed '/^Ignoring internal package/d' <<<"$changes" | review_moves "$commit" "$old" "$new") || return 1
         [[ -z $changes ]] || { printf '%s, compared with %s:\n%s\n' "$module" "$commit" "$changes" && failed=1; }
     done
     return "$failed"

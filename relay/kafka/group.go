@@ -121,6 +121,7 @@ func (g *Group) Lead(ctx context.Context, flow *Transactions, standby func(), le
 
 // Preflight runs the startup checks that change nothing. The group's own are left out if it has no lanes.
 // It is not for use by applications.
+// Fields and methods that were added after 0.5.0 to the internal types behind it are not API, and may change.
 func (g *Group) Preflight(ctx context.Context, r *preflight.Report, names []string) {
 	if !r.Record("kafka.connection", g.topic.Conn.Reach(ctx)) {
 		r.Skip("cannot connect to Kafka", "kafka.*")

@@ -52,6 +52,7 @@ type tableDriver struct {
 }
 
 // TableAccess connects on behalf of the relay's store. It is not for use by applications.
+// Fields and methods that were added after 0.5.0 to the internal types behind it are not API, and may change.
 func TableAccess(ctx context.Context, o relay.StoreOptions) (table.Driver, error) {
 	o = table.WithDefaults(o)
 	p, err := pgconnect.Open(ctx, o, minVersion)

@@ -56,6 +56,7 @@ func (s *Store) LockRetention(ctx context.Context) (*db.Lock, error) {
 func (s *Store) TableBytes(ctx context.Context) (int64, error) { return s.db.TableBytes(ctx) }
 
 // SQL describes the table to operators' commands and to retention. It is not for use by applications.
+// Fields and methods that were added after 0.5.0 to the internal types behind it are not API, and may change.
 func (s *Store) SQL() *sqlstore.Admin {
 	a := s.db.SQL()
 	a.Columns, a.SkipDead, a.AllowCascade = s.m.Columns, s.skipsDead(), s.options.Table.AllowCascade
