@@ -1,4 +1,4 @@
 apiVersion: v2
 name: postrider
 description: Relays transactional outboxes to Kafka
-version: 0.4.0
+version: 0.6.0
