@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"regexp"
-	"strings"
 	"testing"
 	"time"
 
@@ -18,20 +17,18 @@ func TestACLs_PublishingCausesNoDenials(t *testing.T) {
 			denials := func() []string { return denial.FindAllString(cluster.log.String(), -1) }
 			r.useSettings(settings)
 			relay := r.startPublishing()
-			atStart := denials() // A starting relay tries out its optional ACLs.
-			t.Log(strings.Join(atStart, "\n"))
 			pace := time.Tick(200 * time.Millisecond)
 			for range 50 {
 				<-pace
 				relay.want.add(r.insert(1, 1))
 			}
 			relay.requirePublishes()
-			require.Equal(t, atStart, denials())
+			require.Empty(t, denials())
 
 			user.allow("writing events", false)
 			r.await("a real denial in the brokers' log", func() bool {
 				r.insert(1, 1)
-				return len(denials()) > len(atStart)
+				return len(denials()) > 0
 			})
 		})
 	}
