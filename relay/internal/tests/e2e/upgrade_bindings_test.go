@@ -117,9 +117,11 @@ func TestUpgrade_ReadsThatAStaticMemberHasStopped(t *testing.T) {
 		require.Zero(t, d.relay().stop())
 		d.restart()
 		d.set("kafka.group.instance.id", "relay-1")
-		require.NotRegexp(t, moveCommand, d.doctorsAdvice())
-		d.set("kafka.group.instance.id", "relay-0")
-		require.Equal(t, delivers, d.resume())
+		d.start("run")
+		d.await("the new relay to be admitted beside the stopped member", func() bool {
+			groups, err := d.admin.DescribeGroups(t.Context(), d.name+".postrider")
+			return err == nil && len(groups[d.name+".postrider"].Members) == 2
+		})
 	})
 }
 
