@@ -13,7 +13,7 @@ import (
 // may be computed. A relay writes the retry time only together with a companion row.
 func (s *Store) schedules() state.Conditions {
 	c := &s.m.Columns
-	sql := state.SQL{Column: s.col, Time: s.micros, Attempts: "0", Due: fmt.Sprintf("coalesce(%s, 0) <= %s", s.micros(c.NextRetryAt), s.sql.Now()),
+	sql := state.SQL{Column: s.col, Time: s.micros, Now: s.sql.Now(), Attempts: "0", Due: fmt.Sprintf("coalesce(%s, 0) <= %s", s.micros(c.NextRetryAt), s.sql.Now()),
 		Plus: func(micros string, d time.Duration) string { return fmt.Sprint(micros, " + ", d.Microseconds()) }}
 	if c.RetryCount != "" {
 		sql.Attempts = "coalesce(" + s.col(c.RetryCount) + ", 0)"

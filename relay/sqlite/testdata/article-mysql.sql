@@ -31,7 +31,7 @@ SELECT 0, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST(
   WHEN ((("next_retry_time" IS NOT NULL AND "status" = 'PENDING' AND NOT (coalesce(CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END,
-  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND (((coalesce((CASE
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND ((((coalesce((CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
@@ -64,7 +64,25 @@ SELECT 0, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST(
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END + 60000 >= CASE
   WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END)) IS FALSE)) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND ("message_key" IS NOT NULL OR "aggregate_id" IS NOT NULL)) AND (("status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CAST("retry_count" AS INTEGER), 0) > 0 OR ((((CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END)) IS FALSE)) OR (CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER) + 1000 AND ((coalesce((CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000 AND CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000), CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000, CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000)) IS FALSE))) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND ("message_key" IS NOT NULL OR "aggregate_id" IS NOT NULL)) AND (("status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CAST("retry_count" AS INTEGER), 0) > 0 OR ((((CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
@@ -178,7 +196,7 @@ SELECT 1, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST(
   WHEN ((("next_retry_time" IS NOT NULL AND "status" = 'PENDING' AND NOT (coalesce(CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END,
-  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND (((coalesce((CASE
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND ((((coalesce((CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
@@ -211,7 +229,25 @@ SELECT 1, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST(
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END + 60000 >= CASE
   WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END)) IS FALSE)) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND ("message_key" IS NOT NULL OR "aggregate_id" IS NOT NULL)) AND (("status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CAST("retry_count" AS INTEGER), 0) > 0 OR ((((CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END)) IS FALSE)) OR (CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER) + 1000 AND ((coalesce((CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000 AND CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000), CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000, CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000)) IS FALSE))) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND ("message_key" IS NOT NULL OR "aggregate_id" IS NOT NULL)) AND (("status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CAST("retry_count" AS INTEGER), 0) > 0 OR ((((CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
@@ -287,7 +323,7 @@ WHERE "status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CASE
   0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER) OR ((("next_retry_time" IS NOT NULL AND "status" = 'PENDING' AND NOT (coalesce(CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END,
-  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND (((coalesce((CASE
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND ((((coalesce((CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
@@ -320,7 +356,25 @@ WHERE "status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END + 60000 >= CASE
   WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END)) IS FALSE)) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND ("message_key" IS NOT NULL OR "aggregate_id" IS NOT NULL)) AND (("status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CAST("retry_count" AS INTEGER), 0) > 0 OR ((((CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END)) IS FALSE)) OR (CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER) + 1000 AND ((coalesce((CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000 AND CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000), CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000, CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000)) IS FALSE))) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND ("message_key" IS NOT NULL OR "aggregate_id" IS NOT NULL)) AND (("status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CAST("retry_count" AS INTEGER), 0) > 0 OR ((((CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
@@ -342,7 +396,7 @@ WHERE "status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CASE
   0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER) OR ((("next_retry_time" IS NOT NULL AND "status" = 'PENDING' AND NOT (coalesce(CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END,
-  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND (((coalesce((CASE
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND ((((coalesce((CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
@@ -375,7 +429,25 @@ WHERE "status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END + 60000 >= CASE
   WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END)) IS FALSE)) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND ("message_key" IS NOT NULL OR "aggregate_id" IS NOT NULL)) AND (("status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CAST("retry_count" AS INTEGER), 0) > 0 OR ((((CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END)) IS FALSE)) OR (CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER) + 1000 AND ((coalesce((CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000 AND CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000), CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000, CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000)) IS FALSE))) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND ("message_key" IS NOT NULL OR "aggregate_id" IS NOT NULL)) AND (("status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CAST("retry_count" AS INTEGER), 0) > 0 OR ((((CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
@@ -425,7 +497,7 @@ SELECT 2, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST(
   WHEN ((("next_retry_time" IS NOT NULL AND "status" = 'PENDING' AND NOT (coalesce(CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END,
-  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND (((coalesce((CASE
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND ((((coalesce((CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
@@ -458,7 +530,25 @@ SELECT 2, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST(
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END + 60000 >= CASE
   WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END)) IS FALSE)) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND ("message_key" IS NOT NULL OR "aggregate_id" IS NOT NULL)) AND (("status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CAST("retry_count" AS INTEGER), 0) > 0 OR ((((CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END)) IS FALSE)) OR (CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER) + 1000 AND ((coalesce((CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000 AND CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000), CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000, CASE
+  WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("updated_at") > 100000000000 THEN "updated_at" ELSE "updated_at" * 1000 END AS INTEGER) END + 1000)) IS FALSE))) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND ("message_key" IS NOT NULL OR "aggregate_id" IS NOT NULL)) AND (("status" = 'PENDING' AND "next_retry_time" IS NOT NULL AND (coalesce(CAST("retry_count" AS INTEGER), 0) > 0 OR ((((CASE
   WHEN typeof("next_retry_time") = 'text' AND CAST("next_retry_time" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_time", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_time") > 100000000000 THEN "next_retry_time" ELSE "next_retry_time" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("updated_at") = 'text' AND CAST("updated_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("updated_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE

@@ -17,7 +17,7 @@ SELECT 0, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST(
   WHEN (("next_retry_at" IS NOT NULL AND "status" = 'NEW' AND NOT (coalesce(CASE
   WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END,
-  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND (((CASE
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND ((((CASE
   WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
@@ -25,7 +25,13 @@ SELECT 0, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST(
   WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END + 60000 >= CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END) IS FALSE)) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND "aggregate_id" IS NOT NULL) THEN 1
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END) IS FALSE)) OR (CASE
+  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER) + 1000 AND ((CASE
+  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000) IS FALSE))) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND "aggregate_id" IS NOT NULL) THEN 1
   WHEN ("next_retry_at" IS NOT NULL AND "status" = 'NEW' AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0 AND (CASE
   WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END <= CASE
@@ -77,7 +83,7 @@ SELECT 1, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST(
   WHEN (("next_retry_at" IS NOT NULL AND "status" = 'NEW' AND NOT (coalesce(CASE
   WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END,
-  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND (((CASE
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND ((((CASE
   WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
@@ -85,7 +91,13 @@ SELECT 1, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST(
   WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END + 60000 >= CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END) IS FALSE)) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND "aggregate_id" IS NOT NULL) THEN 1
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END) IS FALSE)) OR (CASE
+  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER) + 1000 AND ((CASE
+  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000) IS FALSE))) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND "aggregate_id" IS NOT NULL) THEN 1
   WHEN ("next_retry_at" IS NOT NULL AND "status" = 'NEW' AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0 AND (CASE
   WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END <= CASE
@@ -137,7 +149,7 @@ SELECT 2, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST(
   WHEN (("next_retry_at" IS NOT NULL AND "status" = 'NEW' AND NOT (coalesce(CASE
   WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END,
-  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND (((CASE
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND ((((CASE
   WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
@@ -145,7 +157,13 @@ SELECT 2, rowid, CAST("event_id" AS TEXT), CAST("aggregate_type" AS TEXT), CAST(
   WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END + 60000 >= CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END) IS FALSE)) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND "aggregate_id" IS NOT NULL) THEN 1
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END) IS FALSE)) OR (CASE
+  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER) + 1000 AND ((CASE
+  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000) IS FALSE))) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND "aggregate_id" IS NOT NULL) THEN 1
   WHEN ("next_retry_at" IS NOT NULL AND "status" = 'NEW' AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0 AND (CASE
   WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END <= CASE
@@ -173,7 +191,7 @@ WHERE "status" = 'NEW' AND ("next_retry_at" IS NULL OR (coalesce(CASE
   0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER) OR (("next_retry_at" IS NOT NULL AND "status" = 'NEW' AND NOT (coalesce(CASE
   WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END,
-  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND (((CASE
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND ((((CASE
   WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
@@ -181,7 +199,13 @@ WHERE "status" = 'NEW' AND ("next_retry_at" IS NULL OR (coalesce(CASE
   WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END + 60000 >= CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END) IS FALSE)) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND "aggregate_id" IS NOT NULL)))
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END) IS FALSE)) OR (CASE
+  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER) + 1000 AND ((CASE
+  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000) IS FALSE))) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND "aggregate_id" IS NOT NULL)))
 ORDER BY rowid LIMIT 500) d CROSS JOIN "outbox_events" t ON t.rowid = d.postrider_n
 WHERE "status" = 'NEW' AND ("next_retry_at" IS NULL OR (coalesce(CASE
   WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
@@ -189,7 +213,7 @@ WHERE "status" = 'NEW' AND ("next_retry_at" IS NULL OR (coalesce(CASE
   0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER) OR (("next_retry_at" IS NOT NULL AND "status" = 'NEW' AND NOT (coalesce(CASE
   WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END,
-  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND (((CASE
+  0) <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER)) AND ((((CASE
   WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END > CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
@@ -197,7 +221,13 @@ WHERE "status" = 'NEW' AND ("next_retry_at" IS NULL OR (coalesce(CASE
   WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
   WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END + 60000 >= CASE
   WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
-  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END) IS FALSE)) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND "aggregate_id" IS NOT NULL)))
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END) IS FALSE)) OR (CASE
+  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END <= CAST(round(unixepoch('now', 'subsec') * 1000) AS INTEGER) + 1000 AND ((CASE
+  WHEN typeof("next_retry_at") = 'text' AND CAST("next_retry_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("next_retry_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("next_retry_at") > 100000000000 THEN "next_retry_at" ELSE "next_retry_at" * 1000 END AS INTEGER) END > CASE
+  WHEN typeof("created_at") = 'text' AND CAST("created_at" AS INTEGER) NOT BETWEEN 1e8 AND 1e13 THEN CAST(round(unixepoch("created_at", 'subsec') * 1000) AS INTEGER) ELSE CAST(CASE
+  WHEN abs("created_at") > 100000000000 THEN "created_at" ELSE "created_at" * 1000 END AS INTEGER) END + 1000) IS FALSE))) AND coalesce(CAST("retry_count" AS INTEGER), 0) = 0) AND "aggregate_id" IS NOT NULL)))
 ORDER BY d.postrider_n LIMIT 500;
 
 -- mark

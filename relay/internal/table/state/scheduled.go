@@ -1,6 +1,10 @@
 package state
 
-import "time"
+import (
+	"time"
+
+	"github.com/postrider/postrider/relay/internal/db/schedule"
+)
 
 // addSchedules sets Scheduled, Short, Ahead and Delayed.
 func (t Table) addSchedules(c *Conditions, sql SQL) {
@@ -39,11 +43,18 @@ func (t Table) Schedules(sql SQL, pending string, relayDelay time.Duration) (ahe
 	if cols.CreatedAt == "" || t.Backdated { // The other rows do not show which of them a due time precedes.
 		scheduled = "FALSE"
 	}
+	// A row whose times are in different zones is Short, but its due time may only be the current time, rounded up. So it blocks its
+	// key for its last second, like any other row without a delay.
+	blocks := ordinary
+	if ordinary != "TRUE" && ordinary != "FALSE" && sql.Now != "" {
+		imminent := sql.Time(cols.NextRetryAt) + " <= " + sql.Plus(sql.Now, schedule.MinDelay)
+		blocks = either(ordinary, all(imminent, t.delayExceeds(sql, schedule.MinDelay, schedule.MinDelay, "FALSE")))
+	}
 	timed, untried := sql.Column(cols.NextRetryAt)+" IS NOT NULL", sql.Attempts+" = 0"
 	if cols.LastError != "" {
 		untried = all(untried, "NOT "+t.hasError(sql))
 	}
-	return only(timed, pending, "NOT ("+sql.Due+")", ordinary, untried),
+	return only(timed, pending, "NOT ("+sql.Due+")", blocks, untried),
 		only(timed, pending, "NOT "+ordinary, "NOT "+scheduled, untried),
 		only(timed, pending, scheduled, untried)
 }

@@ -1,6 +1,7 @@
 package e2e
 
 import (
+	"fmt"
 	"strings"
 	"testing"
 	"time"
@@ -56,6 +57,21 @@ func TestSchedule_DueTimeBeforeTheCreationTimeBlocksWithinTheMargin(t *testing.T
 			})
 		})
 	}
+}
+
+func TestSchedule_RoundedCurrentTimeKeepsItsPlaceBesideALocalCreationTime(t *testing.T) {
+	eachUserTable(t, eachReader, func(t *testing.T, u userTable) {
+		relay, want := u.startRelay(), map[string][]string{}
+		for n := range 4 {
+			key, created := fmt.Sprint("k", n), shanghai()
+			u.write(key+" rounded up", key, created, time.Now().Truncate(time.Second).Add(time.Second))
+			u.write(key+" rounded down", key, created, time.Now().Truncate(time.Second))
+			u.await(key, func() bool { return len(u.published()[key]) == 2 })
+			want[key] = []string{key + " rounded up", key + " rounded down"}
+		}
+		require.Zero(t, relay.stop())
+		u.requireOrder(want)
+	})
 }
 
 func TestSchedule_PastDueTimesKeepTheirOrderAndAreNotParked(t *testing.T) {
