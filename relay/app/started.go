@@ -22,7 +22,7 @@ import (
 // lookAgain is the first pause before asking again how far the engine has come.
 const lookAgain = 10 * time.Millisecond
 
-// A large table without a suitable index is slow to sample. The first attempt is short, because it delays the first event.
+// A locked or overloaded table is slow to sample. The first attempt is short, because it delays the first event.
 const (
 	firstSampleTimeout = 500 * time.Millisecond
 	sampleTimeout      = 5 * time.Second
@@ -155,7 +155,7 @@ func (s *start) checkTopics(ctx context.Context) error {
 	unread := s.sampleTopics(ctx, sampleTimeout)
 	err := s.checkWrite(ctx)
 	if err == nil && unread != nil && s.recentTopics == nil && ctx.Err() == nil {
-		s.log.Warn("cannot read the recently sent events, so the startup check leaves out their topics", "error", unread.Error())
+		s.log.Info("the startup check leaves out the topics of recently sent events", "reason", unread.Error())
 	}
 	return err
 }

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/table/state"
@@ -36,6 +37,8 @@ func (a adminTable) Shape() sqlstore.Shape {
 		KeepsSent: a.m.Marker == mapping.ByNullTime || len(a.ownValues(a.states.Sent)) > 0,
 		Size:      "0", PageRows: maxListed,
 	}
+	shape.NeedsSort = a.order[0] != a.m.ID[0] &&
+		!slices.ContainsFunc(a.Indexes, func(x db.Index) bool { return !x.Partial && slices.Index(x.Columns, a.order[0]) == 0 })
 	for _, i := range a.m.InputsOf(mapping.Payload, mapping.Headers) {
 		shape.Size += " + coalesce(octet_length(" + a.raw(a.m.Inputs[i]) + "), 0)"
 	}

@@ -59,6 +59,7 @@ type Shape struct {
 	Order       []SortColumn // unique: it includes the id
 	Integer     bool         // the id is one integer column
 	Unordered   bool         // no column tells in which order rows were written
+	NeedsSort   bool         // no index over all rows begins as Order does
 	Payload     []string     // the columns that it is read from
 	KeepsSent   bool
 	SharedTopic bool   // a computed field reads the topic column
@@ -76,6 +77,9 @@ type SortColumn struct {
 
 // IntegerIDs reports whether the id is one integer column.
 func (a *Admin) IntegerIDs() bool { return a.layout().Shape().Integer }
+
+// NeedsSort reports whether finding the newest rows reads the whole table.
+func (a *Admin) NeedsSort() bool { return a.layout().Shape().NeedsSort }
 
 // IDColumns returns the names of the columns that identify a row.
 func (a *Admin) IDColumns() (names []string) {

@@ -39,7 +39,7 @@ func (w *watchedRelay) requirePublishes() {
 // replaceWith ends a rolling update.
 func (w *watchedRelay) replaceWith(next *process) {
 	w.r.t.Helper()
-	w.r.await("the new relay to start", func() bool { status, _ := next.get("/readyz?started"); return status == http.StatusOK })
+	awaitStarted(next)
 	require.Zero(w.r.t, w.stop())
 	w.process = next
 	w.requirePublishes()

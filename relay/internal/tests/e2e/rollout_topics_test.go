@@ -8,6 +8,29 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
+func awaitStarted(p *process) {
+	p.r.await("the relay to start", func() bool { status, _ := p.get("/readyz?started"); return status == http.StatusOK })
+}
+
+func TestRollout_SortsNoLargeTableForItsSample(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, onPostgres)
+	r.exec("CREATE TABLE box (id uuid PRIMARY KEY DEFAULT gen_random_uuid(), payload text, created_at timestamptz DEFAULT now(), sent_at timestamptz); " +
+		"CREATE INDEX ON box (created_at, id) WHERE sent_at IS NULL")
+	r.useSettings("outbox.preset=none outbox.table=box outbox.columns.id=id outbox.columns.payload=payload outbox.columns.created_at=created_at outbox.columns.sent_at=sent_at")
+	logAfter := func(statement string) string {
+		r.exec(statement)
+		relay := r.start("run")
+		awaitStarted(relay)
+		require.Zero(t, relay.stop())
+		return relay.stderr.String()
+	}
+	const leftOut = "no index has all of its rows"
+	require.NotContains(t, logAfter("INSERT INTO box (sent_at) SELECT now() FROM generate_series(1, 10000)"), leftOut)
+	require.Contains(t, logAfter("INSERT INTO box (sent_at) VALUES (now())"), leftOut)
+	require.NotContains(t, logAfter("CREATE INDEX ON box (created_at)"), leftOut)
+}
+
 // The configuration names no topic in these tests, as by default.
 func TestRollout_ChecksTheTopicsOfSentEvents(t *testing.T) {
 	t.Parallel()
@@ -17,9 +40,6 @@ func TestRollout_ChecksTheTopicsOfSentEvents(t *testing.T) {
 	}
 	drainAsSuperuser := func(r *rig, topic string) {
 		r.ok("run", "--until-drained", "--set=kafka.bootstrap.servers="+broker.open, "--set=kafka.security.protocol=PLAINTEXT", "--set=topic="+topic)
-	}
-	awaitStarted := func(p *process) {
-		p.r.await("the relay to start", func() bool { status, _ := p.get("/readyz?started"); return status == http.StatusOK })
 	}
 	for _, mode := range []string{"relay.claim=lanes", "relay.claim=single", "outbox.order_by=id", "log-only"} {
 		run := func(name string, f func(*testing.T, *rig)) {
