@@ -5,6 +5,7 @@ import (
 	"database/sql"
 	"os"
 	"regexp"
+	"strings"
 	"testing"
 	"time"
 
@@ -46,7 +47,8 @@ func TestSchedulingGuide_ShowsThisCode(t *testing.T) {
 	require.NoError(t, err)
 	code, err := os.ReadFile("reminder_test.go")
 	require.NoError(t, err)
-	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(string(guide), -1)
+	example, _, _ := strings.Cut(string(guide), "## With a table of your own")
+	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(example, -1)
 	require.Len(t, blocks, 2)
 	for _, block := range blocks {
 		require.Contains(t, string(code), block[1])
