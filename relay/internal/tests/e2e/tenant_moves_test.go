@@ -53,7 +53,7 @@ func TestTenants_RenameDuringADrainRepeatsNothing(t *testing.T) {
 		r.exec("ALTER TABLE " + after.table + " DROP CONSTRAINT no_mark")
 		after.awaitCount("status <> 'SENT'", 0)
 		require.Equal(t, want, followedBy(before.published(), after.published()))
-		require.Contains(t, relay.stderr.String(), "the tenant was renamed")
+		relay.awaitLog("the tenant was renamed") // The line follows the marks.
 	})
 }
 
