@@ -220,7 +220,9 @@ func upgradeServer(d *drill) outcome {
 
 // Like a logical replica, the new server has the same rows under another system identifier and table OID.
 func replaceServer(d *drill) outcome {
-	d.onShared()
+	if d.onShared(); d.is("rows") { // The reconnect can lose the answer to a claim, whose rows then wait until it expires.
+		d.set("relay.claim_timeout", "15s")
+	}
 	d.relayAndStop()
 	relay := d.relay()
 	if d.is("stopped") {
