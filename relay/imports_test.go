@@ -71,7 +71,7 @@ var mayImport = map[string][]string{
 var layers = [][]string{
 	{"internal/engine", "internal/text", "internal/share", "internal/reload", "internal/endpoints", "internal/db/markerr", "internal/db/rowtag", "internal/db/schedule", "protect", "catalog"},
 	{""}, // the engine
-	{"internal/db", "internal/lineage", "internal/broker", "internal/table/mapping", "internal/table/state", "internal/ops/preflight", "internal/console/httpaddr", "internal/cdc", "relaytest"},
+	{"internal/db", "internal/devlink", "internal/lineage", "internal/broker", "internal/table/mapping", "internal/table/state", "internal/ops/preflight", "internal/console/httpaddr", "internal/cdc", "relaytest"},
 	{"internal/broker/settings", "internal/broker/progress"},
 	{"internal/broker/conn"},
 	{"internal/broker/topics"},
@@ -88,7 +88,7 @@ var layers = [][]string{
 	{"internal/ops"},
 	{"internal/console"},
 	{"app"},
-	{"demo", "cmd"},
+	{"demo", "internal/dev", "cmd"},
 }
 
 // backends are reached through package store by every layer above it, except the demo, which is tied to SQLite.
