@@ -79,14 +79,15 @@ func (h clientHooks) OnGroupManageError(err error) {
 		err = fmt.Errorf("%w\nthe group's other members use another assignor; for the defaults of librdkafka, sarama or kafka-python, "+
 			"add kgo.Balancers(kgo.RangeBalancer()) to Options.Kafka", err)
 	}
-	if !errors.Is(err, errStopping) && h.m.Health.Report(problemGroup, fmt.Errorf("not a member: %w", err)) {
+	if err = h.m.advertised.explain(err); !errors.Is(err, errStopping) && h.m.Health.Report(problemGroup, fmt.Errorf("not a member: %w", err)) {
 		h.m.Log.Warn("not a member of the group; rejoining", "error", err)
 	}
 }
 
 // OnBrokerConnect delays whatever follows a refused connection. Under KIP-848, the client restarts its session without a
 // pause when it cannot read its offsets, which would keep a core busy until the broker is back.
-func (clientHooks) OnBrokerConnect(_ kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
+func (h clientHooks) OnBrokerConnect(broker kgo.BrokerMetadata, _ time.Duration, _ net.Conn, err error) {
+	h.m.advertised.onConnect(broker, err)
 	if err != nil {
 		time.Sleep(firstPause)
 	}

@@ -86,6 +86,8 @@ type Member struct {
 	replays  replayWatch
 	topicIDs *topicIDs
 
+	advertised advertised
+
 	client     atomic.Pointer[kgo.Client]
 	abort      context.CancelFunc // It ends the client's requests, even those that wait for other members.
 	work       context.Context    // It is the parent of the partitions' contexts.

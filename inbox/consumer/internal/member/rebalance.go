@@ -17,7 +17,9 @@ import (
 const quietJoin = 5 * time.Second
 
 func (m *Member) logJoinWait() {
-	if m.Joining() && m.Health.Count(problemKafka) == 0 {
+	if err := m.advertised.explain(nil); err != nil {
+		m.Log.Warn("cannot join the group", "error", err)
+	} else if m.Joining() && m.Health.Count(problemKafka) == 0 && m.advertised.reached.Load() {
 		m.Log.Info("waiting for partitions", "meaning", "the group is waiting for its other members; "+
 			"one that crashed or exited without leaving counts until its session times out (45s, "+
 			"unless Options.Kafka sets kgo.SessionTimeout)")

@@ -51,6 +51,7 @@ func (m *Member) watchKafka(ctx context.Context) {
 func (w *kafkaWatch) check(ctx context.Context) bool {
 	topics, missing, err := w.checkTopics(ctx)
 	if err != nil {
+		err = w.advertised.explain(err)
 		// One silent broker can fail a request, so an established consumer needs two failures.
 		if ctx.Err() == nil && !w.connected && w.Health.Report(problemKafka, fmt.Errorf("fetch topic metadata from Kafka: %w", err)) {
 			w.Log.Error("Kafka unavailable, retrying; check the seed brokers, TLS and SASL in Options.Kafka", "error", err)
