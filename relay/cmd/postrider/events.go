@@ -16,6 +16,7 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 	"github.com/postrider/postrider/relay/internal/text/credential"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 )
@@ -157,7 +158,7 @@ func receipt(r *relay.Receipt) string {
 	return fmt.Sprintf("%s[%d]@%d", r.Topic, r.Partition, r.Offset)
 }
 
-// whereOrError keeps a line short at a terminal; elsewhere nothing is cut.
+// whereOrError leaves out the remedies, and at a terminal also cuts a long cause.
 func (c *cli) whereOrError(r *relay.EventRow) string {
 	if (ops.Scheduled(r) || r.BlocksKey) && r.LastError == "" {
 		return "due " + short(r.NextRetryAt)
@@ -165,7 +166,20 @@ func (c *cli) whereOrError(r *relay.EventRow) string {
 	if r.Receipt != nil && (r.State == relay.StateSent || r.LastError == "") { // a replay can fail
 		return receipt(r.Receipt)
 	}
-	return c.fit(c.invocation().LastError(r.LastError, r.ID))
+	cause, _ := advice.SplitStored(r.LastError)
+	return c.fit(c.invocation().LastError(cause, r.ID))
+}
+
+// lastErrorRows shows a stored error with each remedy on its own line. It splits first, since the flags that complete a remedy are
+// the user's text.
+func (c *cli) lastErrorRows(t *table, stored, eventID string) {
+	cause, remedies := advice.SplitStored(stored)
+	t.row("last error", c.invocation().LastError(cause, eventID))
+	label := "remedy"
+	for _, remedy := range remedies {
+		t.row(label, c.invocation().LastError(remedy, eventID))
+		label = ""
+	}
 }
 
 func (c *cli) fit(text string) string {
@@ -270,7 +284,7 @@ func (c *cli) showEvent(ctx context.Context, cfg *config.Config, store store.Out
 		if row.Receipt != nil {
 			t.row("receipt", receipt(row.Receipt))
 		}
-		t.row("last error", c.invocation().LastError(cmp.Or(row.LastError, "-"), row.ID))
+		c.lastErrorRows(t, cmp.Or(row.LastError, "-"), row.ID)
 		if waiting, _ := ops.WhyWaiting(ctx, cfg, store, &row); waiting != nil { // The row is worth showing even if this search fails.
 			t.row("waiting", c.suggest(waiting.Message))
 		}

@@ -128,7 +128,7 @@ func (c *cli) drawTrace(t *table, trace *verify.Trace) {
 		t.row("created", deref(row.CreatedAt))
 		t.row("sent", deref(row.SentAt))
 		t.row("failed attempts", row.RetryCount)
-		t.row("last error", c.invocation().LastError(deref(row.LastError), trace.EventID))
+		c.lastErrorRows(t, deref(row.LastError), trace.EventID)
 	}
 	if trace.Waiting != "" {
 		t.row("waiting", trace.Waiting)
