@@ -137,7 +137,10 @@ func serverRefusal(e *relay.SetupError, url string, config *pgx.ConnConfig, pg *
 	case "28000": // invalid_authorization_specification
 		e.Kind, e.Reason = relay.SetupPermission, pg.Message
 		e.Fix = "add the user to the server's pg_hba.conf\nor correct the user in database.url"
-		if strings.HasSuffix(pg.Message, "client certificate") || strings.HasPrefix(pg.Message, "certificate authentication") {
+		if pg.Routine == "InitializeSessionUserId" { // pg_hba.conf has let the user in, but the role is missing or has NOLOGIN.
+			e.Fix = fmt.Sprintf("correct the user in database.url\nor create the role: CREATE ROLE %[1]s LOGIN\nor, if it exists, let it log in: ALTER ROLE %[1]s LOGIN",
+				outbox.Postgres.QuoteIdent(config.User))
+		} else if strings.HasSuffix(pg.Message, "client certificate") || strings.HasPrefix(pg.Message, "certificate authentication") {
 			e.Fix = "set sslcert and sslkey in database.url to a certificate for this user from a CA that the server trusts"
 		}
 	case "42501": // insufficient_privilege
