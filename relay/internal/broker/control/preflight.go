@@ -31,6 +31,11 @@ func (t *Topic) Preflight(ctx context.Context, r *preflight.Report, checkBinding
 		}
 		r.Record(id, t.ExplainForbidden(err))
 	}
+	if missing := t.CheckCoordinators(ctx); missing != nil {
+		r.Add(idFeatures, missing.Reason, missing.Fix)
+		r.Skip("needs the coordinators", idControl)
+		return
+	}
 	admin := t.Conn.Admin()
 	if t.Flows > 0 {
 		record(idFeatures, t.ChooseProtocol(ctx))

@@ -1,6 +1,7 @@
 package lanes
 
 import (
+	"cmp"
 	"errors"
 	"sync/atomic"
 
@@ -14,6 +15,8 @@ type access struct {
 	joined  atomic.Bool
 	had     atomic.Bool
 	refusal atomic.Pointer[string] // It is nil unless the relay waits.
+
+	noCoordinator atomic.Pointer[string] // It explains why the checks before joining fail.
 }
 
 // HadAccess says that this process has already worked with the same settings.
@@ -22,9 +25,9 @@ func (g *Group) HadAccess() { g.access.had.Store(true) }
 // Joined reports whether the group has ever accepted this relay.
 func (g *Group) Joined() bool { return g.access.joined.Load() }
 
-// Trouble describes the refusal that the relay is waiting out, or returns "".
+// Trouble describes the refusal or the missing coordinator that the relay is waiting out, or returns "".
 func (g *Group) Trouble() string {
-	if refusal := g.access.refusal.Load(); refusal != nil {
+	if refusal := cmp.Or(g.access.refusal.Load(), g.access.noCoordinator.Load()); refusal != nil {
 		return *refusal
 	}
 	return ""

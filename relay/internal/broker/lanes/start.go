@@ -49,6 +49,7 @@ func (g *Group) prepare(ctx context.Context) error {
 		err := g.check(ctx, g.topic.Prepare)
 		if err == nil {
 			g.checked.Store(true)
+			g.access.noCoordinator.Store(nil)
 			err = g.guard.Admit(ctx)
 		}
 		switch err = g.topic.ExplainForbidden(err); {
@@ -56,12 +57,24 @@ func (g *Group) prepare(ctx context.Context) error {
 		case err == nil || relay.AsSetup(err) != nil:
 			return err
 		default:
-			g.log.Warn("cannot check the control topic yet", "topic", g.topic.Name, "error", err.Error())
+			g.log.Warn("cannot check the control topic yet", "topic", g.topic.Name, "error", g.explainWait(ctx, err))
 		}
 		if conn.Sleep(ctx, pause) != nil {
 			return nil
 		}
 	}
+}
+
+// explainWait returns the cause of a failed check. It also keeps a missing coordinator for Trouble.
+func (g *Group) explainWait(ctx context.Context, err error) string {
+	if errors.Is(err, kerr.CoordinatorNotAvailable) {
+		if missing := g.topic.CheckCoordinators(ctx); missing != nil {
+			g.access.noCoordinator.Store(new(missing.Error()))
+			return missing.Error()
+		}
+	}
+	g.access.noCoordinator.Store(nil)
+	return err.Error()
 }
 
 func (g *Group) check(ctx context.Context, checkTopic func(context.Context) error) error {
