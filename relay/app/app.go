@@ -56,6 +56,8 @@ type app struct {
 	// claimTable is set if the process has other outboxes, and fails if one of them has the table.
 	claimTable func(ctx context.Context, identity string) (release func(), err error)
 	arrivals   *store.Arrivals // set for a discovered tenant
+	// extend is set by postrider dev, which observes each engine and may refuse its table.
+	extend func(context.Context, *relay.Options) error
 
 	traffic *overview.Traffic
 	outbox  atomic.Pointer[store.Outbox] // of the running relay
@@ -100,7 +102,7 @@ func Run(ctx context.Context, o Options) error {
 	}
 	a := newApp(o)
 	a.metrics.CollectRuntime()
-	return a.run(ctx)
+	return a.run(ctx, a.startConsole)
 }
 
 func (o Options) withDefaults() Options {
@@ -128,7 +130,7 @@ func newApp(o Options) *app {
 }
 
 // run is a process with this one outbox, which ends if the outbox fails.
-func (a *app) run(ctx context.Context) (err error) {
+func (a *app) run(ctx context.Context, console mountConsole) (err error) {
 	if err := a.prepare(ctx); err != nil {
 		return err
 	}
@@ -136,7 +138,7 @@ func (a *app) run(ctx context.Context) (err error) {
 	if a.server, err = api.Listen(listening, a.cfg.HTTP.Listen, a.metrics, a.log); err != nil {
 		return err
 	}
-	p := process{log: a.log, server: a.server, endpoints: set, console: a.startConsole, host: a.host}
+	p := process{log: a.log, server: a.server, endpoints: set, console: console, host: a.host}
 	return p.serve(ctx, a.o, func(ctx context.Context) (why string, err error) {
 		a.log.Info("postrider starting", "version", a.o.Version, "http", a.server.Addr(), "outbox", a.cfg.Outbox.Name,
 			"table", a.cfg.Outbox.Table, "claim", string(a.cfg.Relay.Claim), "delivery", a.cfg.Relay.Delivery)
@@ -283,6 +285,11 @@ func (a *app) once(ctx context.Context) error {
 	lanes := newOwnedLanes()
 	defer a.watchStall(ctx, queue, reader, lanes)()
 	o := a.relayOptions(queue)
+	if a.extend != nil {
+		if err := a.extend(ctx, &o); err != nil {
+			return err
+		}
+	}
 	a.noErrors.Store(!queue.SQL().StoresErrors())
 	if a.noErrors.Load() {
 		o.Logger = advice.Invocation{NoErrors: true}.Logger(o.Logger)

@@ -151,7 +151,7 @@ func (e *Embedded) run(ctx context.Context) error {
 	if !a.metricsExposed.isOpen() {
 		a.metricsExposed = e.host.asked
 	}
-	return a.run(ctx)
+	return a.run(ctx, a.startConsole)
 }
 
 // Wake makes an idle relay poll now. Call it after committing a transaction that wrote events. It never blocks

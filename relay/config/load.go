@@ -70,7 +70,7 @@ func Load(o Options) (*Loaded, error) {
 			o.Require = nil // what the file sets is not known
 		}
 	}
-	env := readEnviron(o.Environ)
+	env := environFor(text, root, o.Environ)
 	flags, flagProblems := readFlags(o.Flags)
 	problems = append(append(problems, env.problems...), flagProblems...)
 	for _, a := range append(env.assignments, flags...) {

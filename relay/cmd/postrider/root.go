@@ -70,7 +70,7 @@ func newRoot(c *cli) *cobra.Command {
 		title    string
 		commands []*cobra.Command
 	}{
-		{"Set up:", []*cobra.Command{demoCommand(c), configCommand(c), schemaCommand(c), planCommand(c), catalogCommand(c), keysCommand(c), compareCommand(c), connectConfigCommand(c)}},
+		{"Set up:", []*cobra.Command{devCommand(c), demoCommand(c), configCommand(c), schemaCommand(c), planCommand(c), catalogCommand(c), keysCommand(c), compareCommand(c), connectConfigCommand(c)}},
 		{"Run and inspect:", []*cobra.Command{runCommand(c), statusCommand(c), doctorCommand(c), c.spanning(traceCommand(c)), c.spanning(verifyCommand(c))}},
 		{"Repair:", []*cobra.Command{eventsCommand(c), c.forConsumers(deadLettersCommand(c)), c.forConsumers(inboxCommand(c))}},
 		{"Maintain:", []*cobra.Command{c.spanning(pruneCommand(c)), archiveCommand(c), partitionsCommand(c), modeCommand(c), lanesCommand(c), sourceCommand(c)}},
@@ -89,6 +89,7 @@ func newRoot(c *cli) *cobra.Command {
 	}
 	root.AddCommand(versionCommand(c), completionCommand(c))
 	group(root)
+	addVersionFlag(c, root)
 	root.InitDefaultHelpCmd()
 	for _, cmd := range root.Commands() {
 		if cmd.Name() == "help" {

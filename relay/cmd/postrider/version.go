@@ -65,3 +65,14 @@ func versionCommand(c *cli) *cobra.Command {
 		},
 	}
 }
+
+// addVersionFlag makes --version the same as the command, whose -o cobra's own flag would ignore.
+func addVersionFlag(c *cli, root *cobra.Command) {
+	asked, run := root.Flags().Bool("version", false, "without a command: print the version"), root.RunE
+	root.RunE = func(cmd *cobra.Command, args []string) error {
+		if *asked && len(args) == 0 {
+			return versionCommand(c).RunE(cmd, args)
+		}
+		return run(cmd, args)
+	}
+}

@@ -41,6 +41,7 @@ type Store struct {
 	// held has the delayed rows that a service may be canceling, and shareLock is the clause that finds them.
 	held      sqlstore.Claims
 	shareLock string
+	afterScan func(context.Context) error // see CheckFetches
 
 	// The fields of this group and the next two are for the mapped layout.
 	order      []string // the order columns, then the tie-breakers
@@ -88,7 +89,7 @@ func FetchWithShortDelays(ctx context.Context, s *Store, f relay.Fetch) (got rel
 		return got, nil, err
 	}
 	began := time.Now()
-	if got, err = s.plan.Scanner.Fetch(ctx, f); err != nil {
+	if got, err = s.checkedScan(ctx, f); err != nil {
 		s.lookahead.EndAll() // Older rows of a waiting key may have been lost with the batch.
 		return got, nil, err
 	}

@@ -1,0 +1,132 @@
+package dev
+
+import (
+	"crypto/rand"
+	"encoding/json"
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+
+	"github.com/gofrs/flock"
+
+	"github.com/postrider/postrider/relay"
+)
+
+// The directory is stored data. Later versions must open the one in tests/e2e/testdata/dev-format-1.
+const (
+	ConfigFile   = "postrider.yaml"
+	databaseFile = "dev.db"
+	identityFile = "dev.json"
+	lockFile     = "dev.lock"
+	brokerDir    = "kafka"
+
+	format = 1
+)
+
+type identity struct {
+	Format int    `json:"format"`
+	Name   string `json:"name"` // It is the outbox.name.
+}
+
+// directory is a data directory that this process has locked.
+type directory struct {
+	identity
+	path string // It is absolute.
+	lock *flock.Flock
+}
+
+func openDirectory(path string) (d *directory, err error) {
+	d = &directory{}
+	if d.path, err = filepath.Abs(path); err == nil {
+		err = os.MkdirAll(d.path, 0o700)
+	}
+	var entries []fs.DirEntry
+	if err == nil {
+		entries, err = os.ReadDir(d.path)
+	}
+	if err != nil {
+		return nil, d.unusable(err)
+	}
+	// With --dir . a project's own .gitignore and postrider.yaml would be overwritten.
+	if len(entries) > 0 && !slices.ContainsFunc(entries, func(e fs.DirEntry) bool { return e.Name() == identityFile || e.Name() == lockFile && isEmpty(e) }) {
+		return nil, d.refusal(relay.SetupConflict, "has files that postrider dev did not create", "pass a new or empty directory with --dir")
+	}
+	d.lock = flock.New(d.file(lockFile))
+	if locked, err := d.lock.TryLock(); err != nil {
+		return nil, d.unusable(err)
+	} else if !locked {
+		return nil, d.refusal(relay.SetupConflict, "is in use by another postrider dev", "stop that one, or give this one its own --dir and --kafka-listen")
+	}
+	if err := d.initialize(); err != nil {
+		d.close()
+		return nil, err
+	}
+	return d, nil
+}
+
+func isEmpty(e fs.DirEntry) bool {
+	info, err := e.Info()
+	return err == nil && info.Size() == 0
+}
+
+func (d *directory) initialize() error {
+	stored, err := os.ReadFile(d.file(identityFile))
+	if _, noBroker := os.Stat(d.file(brokerDir)); errors.Is(err, fs.ErrNotExist) && noBroker != nil {
+		stored, _ = json.Marshal(identity{format, "dev-" + strings.ToLower(rand.Text()[:8])}) // This type cannot fail.
+		if err = d.write(identityFile, string(stored)+"\n"); err != nil {
+			return err
+		}
+	}
+	switch {
+	case err != nil:
+		return d.damaged(err)
+	case json.Unmarshal(stored, &d.identity) != nil, d.Format < 1, d.Name == "":
+		return d.refusal(relay.SetupConflict, "is damaged or is not that of postrider dev: "+identityFile+" is invalid", "pass a new directory with --dir")
+	case d.Format > format:
+		return d.refusal(relay.SetupConflict, fmt.Sprintf("has format %d, but this version reads format %d", d.Format, format), "upgrade Postrider, or pass a new directory with --dir")
+	}
+	if err := os.Chmod(d.path, 0o700); err != nil {
+		return d.unusable(err)
+	}
+	return d.write(".gitignore", "*\n")
+}
+
+func (d *directory) close() { _ = d.lock.Close() }
+
+func (d *directory) file(name string) string { return filepath.Join(d.path, name) }
+
+// write replaces a file in one step, because another command may be reading it.
+func (d *directory) write(name, text string) error {
+	err := os.WriteFile(d.file(name+".new"), []byte(text), 0o600)
+	if err == nil {
+		err = os.Rename(d.file(name+".new"), d.file(name))
+	}
+	if err != nil {
+		return d.unusable(err)
+	}
+	return nil
+}
+
+func (d *directory) refusal(kind relay.SetupKind, reason, fix string) error {
+	return &relay.SetupError{Kind: kind, Thing: "directory " + d.path, Reason: reason, Fix: fix}
+}
+
+func (d *directory) unusable(cause error) error {
+	kind := relay.SetupUsage
+	if errors.Is(cause, fs.ErrPermission) {
+		kind = relay.SetupPermission
+	}
+	return d.refusal(kind, cause.Error(), "pass a directory that this user can write to with --dir")
+}
+
+func (d *directory) damaged(cause error) error {
+	if errors.Is(cause, fs.ErrPermission) {
+		return d.unusable(cause)
+	}
+	return d.refusal(relay.SetupConflict, "is damaged: "+cause.Error(),
+		"delete it to start afresh, which loses its topics, its group offsets and "+databaseFile+"\nor pass a new directory with --dir")
+}

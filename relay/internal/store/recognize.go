@@ -1,0 +1,55 @@
+package store
+
+import (
+	"context"
+	"errors"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/db/position"
+	"github.com/postrider/postrider/relay/internal/lineage"
+)
+
+// HasRelay reports whether a relay of any name and mode holds the table. One behind a transaction pooler cannot be seen.
+func HasRelay(ctx context.Context, cfg *config.Config) (bool, error) {
+	q, err := openExclusive(ctx, cfg, cfg.Table(), Read)
+	if err != nil {
+		return false, err
+	}
+	switch err := acquire(ctx, q, errRelayRunning); {
+	case errors.Is(err, errRelayRunning):
+		return true, nil
+	case err != nil:
+		return false, err
+	}
+	return false, q.Close()
+}
+
+// Recognizes reports whether outbox.name is bound to the table, and the table still has the row that was published last. That
+// is stricter than a relay, which also starts under a free name or on an emptied table. It changes nothing.
+func Recognizes(ctx context.Context, cfg *config.Config, q Queue) (bool, error) {
+	site, err := NewSite(ctx, cfg, q, nil)
+	if err != nil {
+		return false, err
+	}
+	guard, closeGuard, err := OpenGuard(cfg, site, nil)
+	if err != nil {
+		return false, err
+	}
+	defer closeGuard()
+	survey, err := guard.Survey(ctx, lineage.Start, true)
+	d := survey.Decision
+	switch {
+	case d.Refusal != nil:
+		return false, nil
+	case err != nil, d.Bound.Origin == nil:
+		return false, err
+	case d.Bound.Origin.Last != position.Witness{}:
+		return site.Continues(ctx, d.Bound.Origin.Last)
+	case d.Relation == lineage.Same:
+		return true, nil
+	}
+	// This server was restarted, or is another at the same address, such as a port-forward. No row tells which.
+	rows, err := q.List(ctx, relay.Filter{Limit: 1})
+	return len(rows) == 0, err
+}
