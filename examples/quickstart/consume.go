@@ -7,7 +7,6 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox/consumer"
-	"github.com/postrider/postrider/outbox"
 )
 
 func reserve(ctx context.Context, tx *sql.Tx, _ consumer.Event, o OrderPlaced) error {
@@ -21,7 +20,7 @@ func consume(ctx context.Context, db *sql.DB, brokers []string) error {
 		Topics:  []string{"Order-events"},
 		Kafka:   []kgo.Opt{kgo.SeedBrokers(brokers...)},
 		DB:      db,
-		Dialect: outbox.Postgres,
+		Dialect: dialect,
 	}
 	options.Handler = consumer.TypesOr(consumer.RetryUnknown, consumer.Handle(reserve), consumer.Ignore("OrderInvoiced"))
 	options.Retry = consumer.PatientRetry()

@@ -3,15 +3,12 @@ package main
 
 import (
 	"context"
-	"database/sql"
 	"errors"
 	"fmt"
 	"log"
 	"os"
 	"strings"
 	"time"
-
-	_ "github.com/jackc/pgx/v5/stdlib"
 )
 
 const tables = `
@@ -26,12 +23,11 @@ func main() {
 }
 
 func run(ctx context.Context, args []string) error {
-	url, brokers := os.Getenv("POSTRIDER_DATABASE_URL"), os.Getenv("POSTRIDER_KAFKA_BOOTSTRAP_SERVERS")
 	write, read := len(args) == 2 && args[0] == "write", len(args) == 1 && args[0] == "consume"
-	if url == "" || read && brokers == "" || !write && !read {
-		return errors.New("usage: quickstart write ORDER_NO | consume, with POSTRIDER_DATABASE_URL and POSTRIDER_KAFKA_BOOTSTRAP_SERVERS set")
+	if !write && !read {
+		return errors.New("usage: quickstart write ORDER_NO | consume")
 	}
-	db, err := sql.Open("pgx", url)
+	db, err := openDatabase(ctx)
 	if err != nil {
 		return err
 	}
@@ -45,7 +41,7 @@ func run(ctx context.Context, args []string) error {
 
 	running, stop := context.WithTimeout(ctx, 15*time.Second) // A service would run until it is shut down.
 	defer stop()
-	if err := consume(running, db, strings.Fields(strings.ReplaceAll(brokers, ",", " "))); err != nil {
+	if err := consume(running, db, strings.Fields(strings.ReplaceAll(bootstrapServers, ",", " "))); err != nil {
 		return err
 	}
 	var reserved int

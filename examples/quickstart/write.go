@@ -14,7 +14,7 @@ func (o OrderPlaced) OutboxEvent() outbox.Event {
 	return outbox.Event{AggregateType: "Order", AggregateID: o.No, Type: "OrderPlaced"}
 }
 
-var writer = outbox.New(outbox.Postgres, outbox.Options{})
+var writer = outbox.New(dialect, outbox.Options{})
 
 func placeOrder(ctx context.Context, tx *sql.Tx, o OrderPlaced) error {
 	if _, err := tx.ExecContext(ctx, `INSERT INTO orders VALUES ($1, $2)`, o.No, o.SKU); err != nil {
