@@ -15,6 +15,8 @@ check_python() (
     "$venv/bin/ruff" format --quiet --no-cache --diff . || status=1
     # An empty --config-file ignores the user's own settings.
     "$venv/bin/mypy" --strict --config-file= --cache-dir "$venv/mypy-cache" --no-error-summary . || status=1
+    # The tests' own Python clients need no annotations.
+    "$venv/bin/ruff" check --quiet --no-cache "$ROOT/relay/internal/tests/e2e/testdata/dev-clients" || status=1
     return $status
 )
 

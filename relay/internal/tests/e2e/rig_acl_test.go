@@ -57,7 +57,8 @@ logger.acl.level=info
 
 func startACLBroker(t *testing.T) aclBroker { return startACLCluster(t, 1) }
 
-func startACLCluster(t *testing.T, size int) aclBroker {
+// startACLCluster takes properties that override the usual ones.
+func startACLCluster(t *testing.T, size int, properties ...string) aclBroker {
 	tier.Full(t)
 	r, b := &rig{t: t}, aclBroker{log: &output{}}
 	jars := r.kafkaJars()
@@ -73,7 +74,8 @@ func startACLCluster(t *testing.T, size int) aclBroker {
 	}
 	for i := range size {
 		b.open, b.sasl = reserveAddress(t).String(), reserveAddress(t).String()
-		b.startNode(t, jars, fmt.Sprintf(aclBrokerProperties, b.open, b.sasl, controllers[i], aclSession.Milliseconds(), i+1, strings.Join(voters, ","), size))
+		b.startNode(t, jars, fmt.Sprintf(aclBrokerProperties, b.open, b.sasl, controllers[i], aclSession.Milliseconds(), i+1, strings.Join(voters, ","), size)+
+			strings.Join(properties, "\n"))
 	}
 	r.brokers = b.open
 	admin := kadm.NewClient(r.kafkaClient())

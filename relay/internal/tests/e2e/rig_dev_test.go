@@ -1,0 +1,102 @@
+package e2e
+
+import (
+	"encoding/json"
+	"net/url"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+)
+
+// devRun is a running postrider dev. Its rig has dev's database and broker, and still the variables of the rig that started it,
+// which stand for production's.
+type devRun struct {
+	*rig
+	process *process
+	at      struct {
+		Database string `json:"database_url"`
+		Kafka    string `json:"bootstrap_servers"`
+		Console  string `json:"console_url"`
+		Config   string `json:"config"`
+	}
+}
+
+// devArgs keeps tests off the default ports.
+func (r *rig) devArgs(more ...string) []string {
+	args := []string{"dev", "--kafka-listen=0"}
+	if !slices.Contains(more, "--no-relay") {
+		args = append(args, "--listen="+reserveAddress(r.t).String())
+	}
+	return append(args, more...)
+}
+
+func (r *rig) startDev(args ...string) *devRun {
+	r.t.Helper()
+	d := &devRun{rig: new(*r), process: r.start(append(r.devArgs(args...), "-o", "json")...)}
+	require.NoError(r.t, json.Unmarshal([]byte(d.process.awaitOutput(`^.*\n`)[0]), &d.at))
+	if d.brokers = d.at.Kafka; strings.HasPrefix(d.at.Database, "sqlite:") {
+		d.server, d.db = onSQLite, openDB(r.t, d.at.Database)
+	}
+	d.admin = kadm.NewClient(d.kafkaClient())
+	r.t.Cleanup(d.admin.Close)
+	return d
+}
+
+// awaitOutput is awaitLog for the standard output.
+func (p *process) awaitOutput(pattern string) (match []string) {
+	p.r.t.Helper()
+	re := regexp.MustCompile(pattern)
+	p.r.await("output matching "+pattern, func() bool {
+		over := p.isOver()
+		match = re.FindStringSubmatch(p.stdout.String())
+		require.False(p.r.t, over && match == nil, "the process has exited")
+		return match != nil
+	})
+	return match
+}
+
+// refusedDev returns the error of a dev that must not start.
+func (r *rig) refusedDev(code int, args ...string) string {
+	r.t.Helper()
+	stdout, stderr, got := r.run(r.devArgs(args...)...)
+	require.Equal(r.t, code, got)
+	require.Empty(r.t, stdout)
+	return stderr
+}
+
+func (d *devRun) command(line string) string {
+	d.t.Helper()
+	return d.ok(append(strings.Fields(line), "-c", d.at.Config)...)
+}
+
+// orders waits until every row is sent, and returns what the default topic of insert's events holds.
+func (d *devRun) orders() idHistory {
+	d.t.Helper()
+	d.awaitCount("status <> 'SENT'", 0)
+	return idsByKey(d.recordsIn("Order-events"))
+}
+
+func (d *devRun) interrupt() {
+	d.t.Helper()
+	require.NoError(d.t, d.process.cmd.Process.Signal(os.Interrupt))
+	require.Zero(d.t, d.process.wait())
+}
+
+func (r *rig) saveFile(name, text string) string {
+	path := filepath.Join(r.dir, name)
+	require.NoError(r.t, os.MkdirAll(filepath.Dir(path), 0o700))
+	require.NoError(r.t, os.WriteFile(path, []byte(text), 0o600))
+	return path
+}
+
+func (r *rig) urlWith(change func(*url.URL)) string {
+	u, err := url.Parse(r.url)
+	require.NoError(r.t, err)
+	change(u)
+	return u.String()
+}
