@@ -8,6 +8,7 @@ package broker
 import (
 	"context"
 	"net"
+	"runtime/debug"
 	"slices"
 
 	"github.com/twmb/franz-go/pkg/kfake"
@@ -40,6 +41,7 @@ func Start(ctx context.Context, dir string, listener net.Listener) (b *Broker, e
 	if b.cluster, err = newCluster(dir, kfake.ListenFn(func(string, string) (net.Listener, error) { return gated, nil })); err != nil {
 		return nil, err
 	}
+	debug.FreeOSMemory() // Every segment has just been read, and an idle process would keep that memory for minutes.
 	b.hook()
 	return b, nil
 }
