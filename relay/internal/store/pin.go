@@ -6,6 +6,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/position"
+	"github.com/postrider/postrider/relay/internal/lineage"
 	"github.com/postrider/postrider/relay/internal/table"
 )
 
@@ -16,7 +17,7 @@ type Pin struct {
 	Broken func() error
 
 	mu      sync.Mutex
-	server  *position.Origin
+	server  lineage.Binding
 	witness position.Witness // A restarted server is recognized by this row.
 }
 
@@ -36,22 +37,29 @@ func (p *Pin) Saw(e *relay.Event) {
 }
 
 func (p *Pin) check(ctx context.Context, t markedTable) error {
-	now, err := t.Origin(ctx)
+	origin, err := t.Origin(ctx)
 	if err != nil {
 		return err
 	}
 	p.mu.Lock()
 	server, witness := p.server, p.witness
 	p.mu.Unlock()
-	if server != nil && !server.SameServer(now) {
+	if server.Origin != nil && server.Origin.SameServer(origin) {
+		return nil
+	}
+	now := lineage.Binding{Origin: &origin}
+	if now.Table, err = t.Identity(ctx); err != nil {
+		return err
+	}
+	if server.Origin != nil {
 		if continues, err := t.Continues(ctx, witness); err != nil {
 			return err
-		} else if !continues || witness == (position.Witness{}) {
+		} else if !continues || witness == (position.Witness{}) || !mayBeRestart(server, now) {
 			return p.Broken()
 		}
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	p.server = &now
+	p.server = now
 	return nil
 }

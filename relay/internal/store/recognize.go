@@ -3,6 +3,7 @@ package store
 import (
 	"context"
 	"errors"
+	"strings"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
@@ -44,6 +45,8 @@ func Recognizes(ctx context.Context, cfg *config.Config, q Queue) (bool, error) 
 		return false, nil
 	case err != nil, d.Bound.Origin == nil:
 		return false, err
+	case d.Relation != lineage.Same && !mayBeRestart(d.Bound, site.Binding()):
+		return false, nil
 	case d.Bound.Origin.Last != position.Witness{}:
 		return site.Continues(ctx, d.Bound.Origin.Last)
 	case d.Relation == lineage.Same:
@@ -52,4 +55,10 @@ func Recognizes(ctx context.Context, cfg *config.Config, q Queue) (bool, error) 
 	// This server was restarted, or is another at the same address, such as a port-forward. No row tells which.
 	rows, err := q.List(ctx, relay.Filter{Limit: 1})
 	return len(rows) == 0, err
+}
+
+// mayBeRestart is false for another installation, even if it has the same rows, as the source of a developer's dump does.
+// PostgreSQL's is in the table's identity, and the other databases' in the origin.
+func mayBeRestart(was, now lineage.Binding) bool {
+	return position.SameTable(was.Table, now.Table) && (strings.HasPrefix(now.Table, "PostgreSQL ") || was.Origin.Server == now.Origin.Server)
 }

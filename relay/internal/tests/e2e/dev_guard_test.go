@@ -125,10 +125,10 @@ func TestDev_StopsIfItsAddressLeadsToAnotherServer(t *testing.T) {
 				t.Cleanup(func() { server.Exec("DROP DATABASE " + r.name) })
 				var target string
 				production.url = production.urlWith(func(u *url.URL) { u.Path, target = r.name, u.Host })
-				production.db, production.written = openDB(t, production.url), 100
+				production.db = openDB(t, production.url)
 				production.set("database.url", production.url)
 				production.ownTable()
-				production.insert(3, 1)
+				production.insert(3, 1) // Its first event is also dev's, as if that worked on a dump.
 
 				var forward *tcpProxy
 				address := r.urlWith(func(u *url.URL) {
