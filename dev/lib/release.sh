@@ -57,7 +57,8 @@ check_api() (
         old=$(release_dir "$commit")/$1/api-$APIDIFF_VERSION-$GO_VERSION
         in_release "$commit" "$1" cached "$old" export_api "$module" || return 1
         changes=$(tool apidiff -m -incompatible "$old" "$new" 2>&1) || changes+=$'\napidiff failed'
-        changes=$(sed '/^Ignoring internal package/d' <<<"$changes" | review_moves "$commit" "$old" "$new") || return 1
+        # The quickstart is a program, which nothing can import, and has become a module of its own.
+        changes=$(sed '/^Ignoring internal package/d; /\/examples\/quickstart: removed$/d' <<<"$changes" | review_moves "$commit" "$old" "$new") || return 1
         [[ -z $changes ]] || { printf '%s, compared with %s:\n%s\n' "$module" "$commit" "$changes" && failed=1; }
     done
     return "$failed"
