@@ -82,7 +82,7 @@ func recordSettings(o Options, databaseURL string) (yaml string, ignored []strin
 	}
 	ignored = append(ignored, root.keepRecordSettings()...)
 	// The checks of a mapping depend on the database and the mode.
-	apply(Flag{"--database-url", "database.url", databaseURL}, Flag{"postrider dev", "relay.source", "poll"}, Flag{"postrider dev", "relay.after_send", "mark"})
+	apply(Flag{"--database-url", "database.url", databaseURL}, Flag{"dev", "relay.source", "poll"}, Flag{"dev", "relay.after_send", "mark"})
 	s := sources{Options: o, env: &environment{}}
 	l, found := s.build(root, variant{}, problems)
 	if problems = append(problems, found...); len(problems) > 0 {

@@ -70,6 +70,9 @@ func Run(ctx context.Context, o Options) error {
 	}
 	defer kafka.Close()
 	if o.NoRelay {
+		if err := dir.remove(ConfigFile); err != nil { // It would join this broker to a database that nothing has checked.
+			return err
+		}
 		o.Ready(Addresses{Kafka: listener.Addr().String()})
 		<-ctx.Done()
 		return nil
@@ -140,6 +143,12 @@ func (s *session) relay(ctx context.Context) error {
 	})
 	if ctx.Err() == nil && running.Err() != nil {
 		return context.Cause(running)
+	}
+	if setup := relay.AsSetup(err); setup != nil && setup.Kind == relay.SetupNotFound {
+		return &relay.SetupError{Kind: setup.Kind, Thing: setup.Thing, Reason: setup.Reason, Fix: errOtherServer.Fix}
+	}
+	if err == nil {
+		s.recordNewestSent(ctx)
 	}
 	return err
 }

@@ -22,6 +22,7 @@ const (
 	databaseFile = "dev.db"
 	identityFile = "dev.json"
 	lockFile     = "dev.lock"
+	lastSentFile = "last-sent"
 	brokerDir    = "kafka"
 
 	format = 1
@@ -106,6 +107,13 @@ func (d *directory) write(name, text string) error {
 		err = os.Rename(d.file(name+".new"), d.file(name))
 	}
 	if err != nil {
+		return d.unusable(err)
+	}
+	return nil
+}
+
+func (d *directory) remove(name string) error {
+	if err := os.Remove(d.file(name)); err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return d.unusable(err)
 	}
 	return nil

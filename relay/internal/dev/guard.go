@@ -45,6 +45,9 @@ func (s *session) takeDatabase(ctx context.Context) error {
 			return err
 		}
 	}
+	if err := s.dir.remove(lastSentFile); err != nil { // This run outdates it.
+		return err
+	}
 	if err := s.CreateTables(ctx, s.loaded); err != nil || recognized {
 		return err
 	}
@@ -85,7 +88,7 @@ func (s *session) inspect(ctx context.Context, found *Findings) (recognized bool
 	if store.WrongMode(ctx, box) != "" {
 		return false, &relay.SetupError{Kind: relay.SetupConflict, Thing: "outbox table", Reason: "belongs to a relay in log-only mode", Fix: useAnother}
 	}
-	if recognized, err = store.Recognizes(ctx, cfg, box.Queue()); recognized || err != nil {
+	if recognized, err = store.Recognizes(ctx, cfg, box.Queue()); recognized && !s.sentByAnother(ctx, box) || err != nil {
 		return recognized, err
 	}
 	table := box.Queue().SQL()

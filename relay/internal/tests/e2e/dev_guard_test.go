@@ -92,6 +92,22 @@ func TestDev_AsksBeforeItTakesATableThatItDoesNotKnow(t *testing.T) {
 	})
 }
 
+func TestDev_AsksAgainOnceARealRelayHasUsedItsDatabase(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, onPostgres)
+	d := r.startDev("--database-url", r.url)
+	require.Equal(t, idHistory(r.insert(1, 1)), d.orders())
+	d.interrupt()
+	require.Zero(t, r.startPublishing().stop())
+	r.insert(1, 1)
+	for range 2 {
+		r.refusedDev(2, "--database-url", r.url)
+	}
+	require.Equal(t, 1, r.count("status = 'NEW'"))
+	r.startDev("--no-relay")
+	require.NoFileExists(t, d.at.Config)
+}
+
 func TestDev_ExitsBesideAnotherRelay(t *testing.T) {
 	t.Parallel()
 	for _, mode := range []string{"relay.claim=lanes", "relay.claim=single", "relay.claim=rows", "log-only"} {
