@@ -134,11 +134,12 @@ func TestEvents_DeadEventIsExplainedAndRepaired(t *testing.T) {
 
 	code, out, _ := d.do(t, "events", "list", "--status", "DEAD")
 	require.Zero(t, code)
-	require.Contains(t, out, "events retry bad --to-topic NAME)", "a pipe gets the whole hint, and no route would override the row's topic")
+	require.Contains(t, out, "'_' and '-'\n", "a pipe gets the whole cause")
 	require.Greater(t, len(*dead[0].LastError), 100)
 	code, out, _ = d.do(t, "events", "show", "bad")
 	require.Zero(t, code)
 	require.Contains(t, out, "last error")
+	require.Contains(t, out, "events retry bad --to-topic NAME\n", "no route would override the row's topic")
 	require.NotContains(t, out, "{}", "a payload is shown only on demand")
 	code, _, errOut = d.do(t, "events", "show", "nobody")
 	require.Equal(t, exitNotFound, code)

@@ -147,7 +147,7 @@ func TestEveryCommandThatReadsTheConfigurationIsCompleted(t *testing.T) {
 	c.config.file = "my relay.yaml"
 	for _, cmd := range leafCommands(root) {
 		want := "postrider -c 'my relay.yaml' " + commandName(cmd)
-		if regexp.MustCompile(`^(config init|keys|demo|version|completion|help)`).MatchString(commandName(cmd)) {
+		if regexp.MustCompile(`^(config init|keys|demo|dev|version|completion|help)`).MatchString(commandName(cmd)) {
 			want = cmd.CommandPath()
 		}
 		assert.Equal(t, want, c.suggest(cmd.CommandPath()))

@@ -72,7 +72,7 @@ func TestPastedAdvice_CreatesTheTablesAndRetriesAnEvent(t *testing.T) {
 	r.set("kafka.max.request.size", "2000")
 	r.exec(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload) VALUES ('-e $(1)', 'Order', 'k', 'T', ?)`,
 		`"`+strings.Repeat("x", 4000)+`"`)
-	for _, source := range [][]string{nil, {"events", "show", "--", "-e $(1)"}, {"events", "list", "--status", "DEAD"}} {
+	for _, source := range [][]string{nil, {"events", "show", "--", "-e $(1)"}, {"trace", "--", "-e $(1)"}} {
 		_, printed, _ := r.run("run", "-c", adviceFile, "--until-drained")
 		require.Equal(t, 1, r.count("status = 'DEAD' AND last_error NOT LIKE '%yaml%'"))
 		if source != nil {

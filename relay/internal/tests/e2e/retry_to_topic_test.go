@@ -105,7 +105,7 @@ func TestOversizeEvent_ErrorGivesTheCommand(t *testing.T) {
 	r.limitRecords("20000")
 	r.insertOversized("k")
 	r.drainLog()
-	require.Regexp(t, `kafka-configs.sh .*'`+r.name+`' --add-config max.message.bytes=\d+.*--to-topic`, r.ok("events", "show", "e1"))
+	require.Regexp(t, `kafka-configs.sh .*'`+r.name+`' --add-config max.message.bytes=\d+(?s:.*)--to-topic`, r.ok("events", "show", "e1"))
 	_, said, _ := r.run("events", "list", "--topic", r.name)
 	require.Contains(t, said, "--error")
 	require.Contains(t, r.ok("events", "list", "--error", "topic "+r.name+":"), "e1")
