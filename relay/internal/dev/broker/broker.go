@@ -7,6 +7,7 @@ package broker
 
 import (
 	"context"
+	"math"
 	"net"
 	"runtime/debug"
 	"slices"
@@ -82,6 +83,8 @@ func (b *Broker) hook() {
 			b.createTopics(req)
 		case *kmsg.CreateTopicsRequest:
 			stateRetention(req)
+		case *kmsg.FetchRequest:
+			limitByPartition(req)
 		}
 		return nil, nil, false
 	})
@@ -106,6 +109,17 @@ func stateRetention(req *kmsg.CreateTopicsRequest) {
 			req.Topics[i].Configs = append(req.Topics[i].Configs, kmsg.CreateTopicsRequestTopicConfig{Name: retention, Value: new(forever)})
 		}
 	}
+}
+
+// limitByPartition keeps a response from reaching its total limit. kfake would then leave out the list of aborted transactions, and
+// the consumer would take their records for committed ones.
+func limitByPartition(req *kmsg.FetchRequest) {
+	for _, t := range req.Topics {
+		for i, p := range t.Partitions {
+			t.Partitions[i].PartitionMaxBytes = min(p.PartitionMaxBytes, req.MaxBytes)
+		}
+	}
+	req.MaxBytes = math.MaxInt32
 }
 
 // gatedListener keeps clients waiting until the hook is in place.

@@ -76,11 +76,11 @@ func (r *running) begin(n int64) (commit func()) {
 }
 
 // requireCommitted takes the numbers of the transactions that a consumer must see.
-func (r *running) requireCommitted(want string) {
+func (r *running) requireCommitted(want string, options ...kgo.Opt) {
 	r.t.Helper()
 	ctx, cancel := context.WithTimeout(r.t.Context(), time.Minute)
 	defer cancel()
-	c := r.client(kgo.ConsumeTopics("t"), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())
+	c := r.client(append(options, kgo.ConsumeTopics("t"), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords())...)
 	ends, err := kadm.NewClient(c).ListEndOffsets(ctx, "t")
 	require.NoError(r.t, err)
 	var got [2]string
@@ -157,6 +157,15 @@ func TestKill_AbortsAnOpenTransactionForGood(t *testing.T) {
 			start(t, r.killed()).requireCommitted("13")
 		})
 	}
+}
+
+func TestFetch_HidesAbortedRecordsAlsoInAFullResponse(t *testing.T) {
+	t.Parallel()
+	r := start(t, t.TempDir())
+	r.begin(1)
+	r = start(t, r.killed())
+	r.begin(2)()
+	r.requireCommitted("2", kgo.FetchMaxBytes(200))
 }
 
 func TestKill_KeepsWhatFollowsARefusedCommit(t *testing.T) {
