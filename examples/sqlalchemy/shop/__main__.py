@@ -1,50 +1,43 @@
-"""Runs the HTTP server and the consumer, and exits when either stops. The run script sets the variables."""
+"""Runs the HTTP server, with the consumer beside it. The run script sets the variables."""
 
 import logging
 import os
-import signal
-from concurrent.futures import ThreadPoolExecutor
-from functools import partial
-from threading import Event
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from typing import cast
 
 import uvicorn
-from sqlalchemy import create_engine, make_url
+from fastapi import FastAPI
 from sqlalchemy.orm import sessionmaker
 
+from postrider import Consumer, OnFailure
+
 from .api import create_app
-from .consumer import consume, create_topic
+from .database import connect
 from .tables import Base
-from .totals import apply_once
+from .totals import handlers
 
 
 def main() -> None:
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s")
-    servers = os.environ["KAFKA_BOOTSTRAP_SERVERS"]
-    topic = os.environ["ORDERS_TOPIC"]
-    group = os.environ["CONSUMER_GROUP"]
-
-    url = make_url(os.environ["DATABASE_URL"]).set(drivername="postgresql+psycopg")
-    engine = create_engine(url, pool_pre_ping=True, hide_parameters=True, connect_args={"connect_timeout": 10})
-    sessions = sessionmaker(engine)
+    engine = connect(os.environ["DATABASE_URL"])
     Base.metadata.create_all(engine)
-    create_topic(servers, topic)
+    consumer = Consumer(
+        engine,
+        handlers,
+        kafka={"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]},
+        group=os.environ["CONSUMER_GROUP"],
+        topics=[os.environ["ORDERS_TOPIC"]],
+        on_failure=cast(OnFailure, os.environ.get("ON_FAILURE", "dead-letter")),
+        create_topics=True,
+    )
 
-    server = uvicorn.Server(uvicorn.Config(create_app(sessions), port=int(os.environ["PORT"]), log_config=None))
-    stop = Event()
+    @asynccontextmanager
+    async def lifespan(_: FastAPI) -> AsyncIterator[None]:
+        with consumer:
+            yield
 
-    def shut_down(*_: object) -> None:
-        server.should_exit = True
-
-    # uvicorn raises the signal again once it has stopped, which would kill the consumer before it leaves its group.
-    signal.signal(signal.SIGTERM, shut_down)
-    with ThreadPoolExecutor() as pool:
-        consumer = pool.submit(consume, servers, topic, group, partial(apply_once, sessions, group), stop)
-        consumer.add_done_callback(shut_down)
-        try:
-            server.run()
-        finally:
-            stop.set()
-        consumer.result()
+    uvicorn.run(create_app(sessionmaker(engine), lifespan), port=int(os.environ["PORT"]), log_config=None)
 
 
 if __name__ == "__main__":

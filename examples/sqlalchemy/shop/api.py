@@ -3,17 +3,17 @@
 from fastapi import FastAPI, HTTPException, Request
 from fastapi.exceptions import RequestValidationError
 from fastapi.responses import JSONResponse
-from psycopg.errors import UniqueViolation
 from sqlalchemy.exc import IntegrityError
 from sqlalchemy.orm import Session, sessionmaker
+from starlette.types import Lifespan
 
 from .orders import OverLimitError, place_order
 from .schemas import Name, NewOrder, Placed, Total
-from .tables import CustomerTotal
+from .tables import CustomerTotal, Order
 
 
-def create_app(sessions: sessionmaker[Session]) -> FastAPI:
-    app = FastAPI(title="shop")
+def create_app(sessions: sessionmaker[Session], lifespan: Lifespan[FastAPI]) -> FastAPI:
+    app = FastAPI(title="shop", lifespan=lifespan)
 
     @app.post("/orders", status_code=201)
     def post_order(order: NewOrder) -> Placed:
@@ -22,8 +22,9 @@ def create_app(sessions: sessionmaker[Session]) -> FastAPI:
         except OverLimitError as error:
             raise HTTPException(422, str(error)) from error
         except IntegrityError as error:
-            if isinstance(error.orig, UniqueViolation):
-                raise HTTPException(409, "an order with this order_no already exists") from error
+            with sessions() as session:
+                if session.get(Order, order.order_no):
+                    raise HTTPException(409, "an order with this order_no already exists") from error
             raise
 
     @app.get("/customers/{customer}")

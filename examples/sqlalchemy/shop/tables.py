@@ -1,9 +1,12 @@
-"""The service's tables, and the columns that it uses in Postrider's."""
+"""The service's tables. `postrider schema apply` creates the outbox and the inbox."""
 
 from decimal import Decimal
 
-from sqlalchemy import BigInteger, Numeric
+from sqlalchemy import BigInteger, Numeric, String
 from sqlalchemy.orm import DeclarativeBase, Mapped, mapped_column
+
+# By default, MySQL would take "ada" and "Ada" for the same name.
+NAME = String(64).with_variant(String(64, collation="utf8mb4_bin"), "mysql")
 
 
 class Base(DeclarativeBase):
@@ -13,8 +16,8 @@ class Base(DeclarativeBase):
 class Order(Base):
     __tablename__ = "orders"
 
-    order_no: Mapped[str] = mapped_column(primary_key=True)
-    customer: Mapped[str]
+    order_no: Mapped[str] = mapped_column(NAME, primary_key=True)
+    customer: Mapped[str] = mapped_column(NAME)
     amount: Mapped[Decimal] = mapped_column(Numeric(12, 2))
 
 
@@ -23,28 +26,6 @@ class CustomerTotal(Base):
 
     __tablename__ = "customer_totals"
 
-    customer: Mapped[str] = mapped_column(primary_key=True)
+    customer: Mapped[str] = mapped_column(NAME, primary_key=True)
     orders: Mapped[int] = mapped_column(BigInteger)
     spent: Mapped[Decimal] = mapped_column(Numeric(18, 2))
-
-
-class PostriderBase(DeclarativeBase):
-    """Tables that `postrider schema apply` creates. Their own metadata keeps them out of create_all."""
-
-
-class OutboxEvent(PostriderBase):
-    __tablename__ = "outbox_events"
-
-    id: Mapped[int] = mapped_column(BigInteger, primary_key=True)
-    event_id: Mapped[str]
-    aggregate_type: Mapped[str]
-    aggregate_id: Mapped[str]
-    event_type: Mapped[str]
-    payload: Mapped[bytes]  # not str: PostgreSQL would parse its backslashes as bytea escapes
-
-
-class InboxEvent(PostriderBase):
-    __tablename__ = "inbox_events"
-
-    consumer_group: Mapped[str] = mapped_column(primary_key=True)
-    event_id: Mapped[str] = mapped_column(primary_key=True)

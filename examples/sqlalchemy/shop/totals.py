@@ -1,49 +1,24 @@
-"""Applies each event once: its inbox row and its effect commit together."""
+"""Adds up each customer's orders from their events."""
 
-import logging
+from sqlalchemy import text
+from sqlalchemy.orm import Session
 
-from confluent_kafka import Message
-from sqlalchemy.dialects.postgresql import insert
-from sqlalchemy.orm import Session, sessionmaker
+from postrider import Event, Handlers
 
 from .schemas import NewOrder
-from .tables import CustomerTotal, InboxEvent
 
-log = logging.getLogger(__name__)
+# Two replicas can get a customer's first orders at once, so this must be an upsert. MySQL has its own syntax for it.
+ADD = """INSERT INTO customer_totals (customer, orders, spent) VALUES (:customer, 1, :amount) {}
+    orders = customer_totals.orders + 1, spent = customer_totals.spent + CAST(:amount AS DECIMAL(12, 2))"""
+ADD_ON_CONFLICT = text(ADD.format("ON CONFLICT (customer) DO UPDATE SET"))
+ADD_ON_MYSQL = text(ADD.format("ON DUPLICATE KEY UPDATE"))
 
-
-def apply_once(sessions: sessionmaker[Session], group: str, message: Message) -> None:
-    event_id = header(message, "event_id")
-    if not event_id:
-        raise ValueError("the record has no event_id header")
-    with sessions.begin() as session:
-        if not add_to_inbox(session, group, event_id):
-            log.info("skipping duplicate event %s", event_id)
-        elif header(message, "event_type") == "OrderCreated":
-            log.info("applying event %s", event_id)
-            add_to_total(session, NewOrder.model_validate_json(message.value() or b""))
-        else:
-            log.info("ignoring event %s: not an OrderCreated", event_id)
+handlers = Handlers()
+handlers.ignore("OrderViewed")
 
 
-def add_to_inbox(session: Session, group: str, event_id: str) -> bool:
-    """Returns False for a duplicate. A SELECT would not do: two consumers could both find nothing."""
-    statement = insert(InboxEvent).values(consumer_group=group, event_id=event_id).on_conflict_do_nothing()
-    return session.scalar(statement.returning(InboxEvent.event_id)) is not None
-
-
-def add_to_total(session: Session, order: NewOrder) -> None:
-    """Not idempotent: without the inbox, a redelivery would count twice."""
-    session.execute(
-        insert(CustomerTotal)
-        .values(customer=order.customer, orders=1, spent=order.amount)
-        .on_conflict_do_update(
-            index_elements=[CustomerTotal.customer],
-            set_={"orders": CustomerTotal.orders + 1, "spent": CustomerTotal.spent + order.amount},
-        )
-    )
-
-
-def header(message: Message, name: str) -> str | None:
-    value = dict(message.headers() or []).get(name)
-    return value.decode() if isinstance(value, bytes) else value
+@handlers.on("OrderCreated", NewOrder)
+def add_to_total(session: Session, event: Event[NewOrder]) -> None:
+    """This is not idempotent: without the inbox, a redelivery would count twice."""
+    add = ADD_ON_MYSQL if session.get_bind().dialect.name == "mysql" else ADD_ON_CONFLICT
+    session.execute(add, {"customer": event.payload.customer, "amount": str(event.payload.amount)})
