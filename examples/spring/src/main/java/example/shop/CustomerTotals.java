@@ -2,6 +2,7 @@ package example.shop;
 
 import com.fasterxml.jackson.annotation.JsonFormat;
 import java.math.BigDecimal;
+import org.springframework.core.env.Environment;
 import org.springframework.jdbc.core.simple.JdbcClient;
 import org.springframework.stereotype.Repository;
 
@@ -11,15 +12,20 @@ class CustomerTotals {
     record Total(String customer, long orders, @JsonFormat(shape = JsonFormat.Shape.STRING) BigDecimal spent) {}
 
     private final JdbcClient jdbc;
+    private final String upsert;
 
-    CustomerTotals(JdbcClient jdbc) {
+    CustomerTotals(JdbcClient jdbc, Environment environment) {
         this.jdbc = jdbc;
+        String onConflict = environment.matchesProfiles("postgresql")
+                ? "ON CONFLICT (customer) DO UPDATE SET"
+                : "ON DUPLICATE KEY UPDATE";
+        upsert = """
+                INSERT INTO customer_totals (customer, orders, spent) VALUES (:customer, 1, :amount) %s
+                orders = customer_totals.orders + 1, spent = customer_totals.spent + :amount""".formatted(onConflict);
     }
 
     public void add(Order order) {
-        jdbc.sql("""
-                INSERT INTO customer_totals (customer, orders, spent) VALUES (:customer, 1, :amount)
-                ON DUPLICATE KEY UPDATE orders = orders + 1, spent = spent + :amount""")
+        jdbc.sql(upsert)
                 .param("customer", order.customer())
                 .param("amount", order.amount())
                 .update();

@@ -1,13 +1,12 @@
 package example.shop;
 
+import example.postrider.Outbox;
 import java.math.BigDecimal;
-import java.util.UUID;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;
 import org.springframework.jdbc.core.simple.JdbcClient;
 import org.springframework.stereotype.Service;
 import org.springframework.transaction.annotation.Transactional;
-import tools.jackson.databind.json.JsonMapper;
 
 /** Writes an order and its event in one transaction. The relay publishes the event. */
 @Service
@@ -23,11 +22,11 @@ class OrderService {
     }
 
     private final JdbcClient jdbc;
-    private final JsonMapper json;
+    private final Outbox outbox;
 
-    OrderService(JdbcClient jdbc, JsonMapper json) {
+    OrderService(JdbcClient jdbc, Outbox outbox) {
         this.jdbc = jdbc;
-        this.json = json;
+        this.outbox = outbox;
     }
 
     /** Returns the event id. */
@@ -38,12 +37,7 @@ class OrderService {
                 .params(order.orderNo(), order.customer(), order.amount())
                 .update();
 
-        String eventId = UUID.randomUUID().toString();
-        jdbc.sql("""
-                INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload)
-                VALUES (?, 'Order', ?, 'OrderCreated', ?)""")
-                .params(eventId, order.orderNo(), json.writeValueAsBytes(order))
-                .update();
+        String eventId = outbox.write("Order", order.orderNo(), "OrderCreated", order);
         log.info("writing event {} for order {}", eventId, order.orderNo());
 
         // Checked last on purpose, to show that a rollback removes the event too.

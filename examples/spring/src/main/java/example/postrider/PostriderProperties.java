@@ -1,0 +1,48 @@
+package example.postrider;
+
+import static java.time.temporal.ChronoUnit.SECONDS;
+
+import java.time.Duration;
+import java.util.Set;
+import org.springframework.boot.context.properties.ConfigurationProperties;
+import org.springframework.boot.context.properties.bind.DefaultValue;
+import org.springframework.boot.convert.DurationUnit;
+import org.springframework.util.Assert;
+
+/**
+ * The consumer's settings. A service that only writes events needs none.
+ *
+ * @param group the consumer group, in Kafka and in the inbox. Under a new name, every event is applied again.
+ * @param topics the event topics
+ * @param createTopics whether to create missing event topics, with the broker's defaults
+ * @param ignoredTypes the event types to pass over. Any other type needs a handler.
+ * @param onFailure whether a record that cannot be applied becomes a dead letter or holds its partition
+ * @param retryFor how long to retry a failing handler, not counting database outages
+ * @param unknownTypeFor how long a type without a handler waits for a deploy, once for each type and process
+ */
+@ConfigurationProperties(prefix = "postrider", ignoreUnknownFields = false)
+record PostriderProperties(
+        String group,
+        @DefaultValue Set<String> topics,
+        boolean createTopics,
+        @DefaultValue Set<String> ignoredTypes,
+        @DefaultValue("dead-letter") OnFailure onFailure,
+        @DefaultValue("20s") @DurationUnit(SECONDS) Duration retryFor,
+        @DefaultValue("15m") @DurationUnit(SECONDS) Duration unknownTypeFor) {
+
+    enum OnFailure { DEAD_LETTER, HOLD }
+
+    PostriderProperties {
+        Assert.isTrue((group == null) == topics.isEmpty(), "set both postrider.group and postrider.topics, or neither");
+        Assert.isTrue(group == null || group.matches("[\\w.-]{1,242}"),
+                "postrider.group is part of two topic names; use up to 242 letters, digits, '.', '_' and '-'");
+    }
+
+    String deadTopic() {
+        return group + ".dead";
+    }
+
+    String replayTopic() {
+        return group + ".replay";
+    }
+}

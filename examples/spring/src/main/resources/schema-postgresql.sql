@@ -1,0 +1,19 @@
+-- The service's own tables. `postrider schema apply` creates outbox_events and inbox_events.
+
+-- IF NOT EXISTS can fail when replicas start together, so they take turns.
+BEGIN;
+SELECT pg_advisory_xact_lock(hashtext('shop schema'));
+
+CREATE TABLE IF NOT EXISTS orders (
+    order_no VARCHAR(64) PRIMARY KEY,
+    customer VARCHAR(64) NOT NULL,
+    amount   DECIMAL(12, 2) NOT NULL
+);
+
+CREATE TABLE IF NOT EXISTS customer_totals (
+    customer VARCHAR(64) PRIMARY KEY,
+    orders   BIGINT NOT NULL,
+    spent    DECIMAL(18, 2) NOT NULL
+);
+
+COMMIT;
