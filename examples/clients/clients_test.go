@@ -60,7 +60,7 @@ func TestClients_EachEventOnce(t *testing.T) {
 func TestClients_DeadReplayedAndDiscarded(t *testing.T) {
 	t.Parallel()
 	for _, c := range programs {
-		if !c.buries {
+		if !c.deadLetters {
 			continue
 		}
 		t.Run(c.name, func(t *testing.T) {

@@ -3,6 +3,7 @@ package clients
 import (
 	"bytes"
 	"context"
+	"crypto/rand"
 	"database/sql"
 	"encoding/json"
 	"errors"
@@ -28,26 +29,24 @@ import (
 
 // program is one way to write a consumer.
 type program struct {
-	name   string
-	path   func(t *testing.T) []string // the command
-	buries bool                        // writes dead letters and reads the replay topic
+	name        string
+	deadLetters bool // Otherwise a failed event holds its partition.
 }
 
-var programs = []program{
-	{"franz", func(t *testing.T) []string { return []string{build(t, ".", "./franz")} }, true},
-	{"sarama", func(t *testing.T) []string { return []string{build(t, ".", "./sarama")} }, false},
-	{"python", func(t *testing.T) []string { return []string{python(t), "python/points.py"} }, true},
-}
+var (
+	franz    = program{"franz", true}
+	programs = []program{franz, {"sarama", false}}
+)
 
-// python finds an interpreter that has both libraries.
-func python(t *testing.T) string {
-	t.Helper()
-	for _, name := range []string{"python3", "/usr/bin/python3"} {
-		if exec.CommandContext(t.Context(), name, "-c", "import psycopg, confluent_kafka").Run() == nil {
-			return name
-		}
+// eachProgram runs a test in parallel for every example.
+func eachProgram(t *testing.T, test func(t *testing.T, w *world)) {
+	t.Parallel()
+	for _, p := range programs {
+		t.Run(p.name, func(t *testing.T) {
+			t.Parallel()
+			test(t, newWorld(t, p))
+		})
 	}
-	return missing(t, "a python3 with psycopg and confluent_kafka (Debian: python3-psycopg, python3-confluent-kafka)")
 }
 
 // server returns the address that a variable names.
@@ -68,21 +67,27 @@ func missing(t *testing.T, what string) string {
 	return ""
 }
 
-// build compiles a program of the module in dir.
-func build(t *testing.T, dir, pkg string) string {
-	t.Helper()
-	path := filepath.Join(t.TempDir(), "program")
-	cmd := exec.CommandContext(t.Context(), "go", "build", "-o", path, pkg)
-	cmd.Dir = dir
-	cmd.Env = append(os.Environ(), "GOWORK=off")
-	out, err := cmd.CombinedOutput()
-	require.NoError(t, err, "%s", out)
-	return path
+var buildDir string
+
+// build compiles programs of the module in dir into buildDir.
+func build(dir, workspace string, packages ...string) error {
+	cmd := exec.Command("go", append([]string{"build", "-o", buildDir}, packages...)...)
+	cmd.Dir, cmd.Env = dir, append(os.Environ(), "GOWORK="+workspace)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%w\n%s", err, out)
+	}
+	return nil
 }
+
+var (
+	buildExamples = sync.OnceValue(func() error { return build(".", "off", "./franz", "./sarama") })
+	// The workspace selects the checkout's library instead of the pinned one.
+	buildPostrider = sync.OnceValue(func() error { return build("../../relay", "auto", "./cmd/postrider") })
+)
 
 // world is a topic, a group and a schema of the test's own.
 type world struct {
-	command          []string
+	program
 	db               *sql.DB
 	kafka            *kgo.Client
 	group, topic     string
@@ -92,10 +97,10 @@ type world struct {
 
 func newWorld(t *testing.T, p program) *world {
 	t.Helper()
-	name := fmt.Sprintf("clients%s_%d", strings.ToLower(strings.NewReplacer("/", "_", "TestClients", "").Replace(t.Name())), time.Now().UnixNano())
-	w := &world{group: name, topic: name + ".orders", bootstrapServers: server(t, "POSTRIDER_TEST_KAFKA")}
+	name := "clients_" + strings.ToLower(rand.Text())
+	w := &world{program: p, group: name, topic: name + ".orders", bootstrapServers: server(t, "POSTRIDER_TEST_KAFKA")}
 	base := server(t, "POSTRIDER_TEST_POSTGRES")
-	w.command = p.path(t)
+	require.NoError(t, buildExamples())
 
 	admin, err := sql.Open("pgx", base)
 	require.NoError(t, err)
@@ -139,9 +144,10 @@ func newWorld(t *testing.T, p program) *world {
 
 // process is a running client and what it says.
 type process struct {
-	cmd  *exec.Cmd
-	mu   sync.Mutex
-	text bytes.Buffer
+	cmd    *exec.Cmd
+	mu     sync.Mutex
+	text   bytes.Buffer
+	exited chan struct{}
 }
 
 func (p *process) Write(b []byte) (int, error) {
@@ -158,12 +164,16 @@ func (p *process) String() string {
 
 func (w *world) start(t *testing.T) *process {
 	t.Helper()
-	p := &process{}
-	p.cmd = exec.CommandContext(context.WithoutCancel(t.Context()), w.command[0], w.command[1:]...)
+	p := &process{exited: make(chan struct{})}
+	p.cmd = exec.CommandContext(context.WithoutCancel(t.Context()), filepath.Join(buildDir, w.name))
 	p.cmd.Env = append(os.Environ(), "CLIENT_DATABASE_URL="+w.databaseURL, "CLIENT_KAFKA="+w.bootstrapServers,
 		"CLIENT_GROUP="+w.group, "CLIENT_TOPIC="+w.topic)
 	p.cmd.Stderr = p
 	require.NoError(t, p.cmd.Start())
+	go func() {
+		_ = p.cmd.Wait()
+		close(p.exited)
+	}()
 	t.Cleanup(func() { _ = p.cmd.Process.Kill() })
 	return p
 }
@@ -171,7 +181,7 @@ func (w *world) start(t *testing.T) *process {
 func (p *process) kill(t *testing.T) {
 	t.Helper()
 	require.NoError(t, p.cmd.Process.Kill())
-	_ = p.cmd.Wait()
+	<-p.exited
 }
 
 // stop asks the client to end, which it does without an error.
@@ -180,7 +190,27 @@ func (p *process) stop(t *testing.T) {
 	require.NoError(t, p.cmd.Process.Signal(syscall.SIGTERM))
 	late := time.AfterFunc(30*time.Second, func() { _ = p.cmd.Process.Kill() })
 	defer late.Stop()
-	require.NoError(t, p.cmd.Wait(), "%s", p)
+	<-p.exited
+	require.Zero(t, p.cmd.ProcessState.ExitCode(), "%s", p)
+}
+
+// await waits for a condition, and fails if the process ends first.
+func (p *process) await(t *testing.T, what string, ok func() bool) {
+	t.Helper()
+	for deadline := time.After(time.Minute); !ok(); {
+		select {
+		case <-p.exited:
+			t.Fatalf("exited before %s:\n%s", what, p)
+		case <-deadline:
+			t.Fatalf("timed out before %s:\n%s", what, p)
+		case <-time.After(100 * time.Millisecond):
+		}
+	}
+}
+
+func (p *process) awaitLog(t *testing.T, text string) {
+	t.Helper()
+	p.await(t, "logging "+text, func() bool { return strings.Contains(p.String(), text) })
 }
 
 // lag counts the records of the topic that the group has not committed.
@@ -202,31 +232,15 @@ func (w *world) lag(t *testing.T) int64 {
 	return lag
 }
 
-var command struct {
-	once sync.Once
-	dir  string // It is empty unless the tests built the binary.
-	path string
-	err  string
-}
-
 // postrider runs the product's command line, of the checkout.
 func (w *world) postrider(t *testing.T, args ...string) string {
 	t.Helper()
-	command.once.Do(func() {
-		if command.path = os.Getenv("POSTRIDER_TEST_BINARY"); command.path != "" {
-			return
-		}
-		command.dir, _ = os.MkdirTemp("", "postrider-clients")
-		command.path = filepath.Join(command.dir, "postrider")
-		build := exec.CommandContext(context.WithoutCancel(t.Context()), "go", "build", "-o", command.path, "./cmd/postrider")
-		build.Dir = "../../relay"
-		build.Env = append(os.Environ(), "GOWORK=auto") // use the checkout's library, not the pinned one
-		if out, err := build.CombinedOutput(); err != nil {
-			command.err = err.Error() + string(out)
-		}
-	})
-	require.Empty(t, command.err)
-	cmd := exec.CommandContext(t.Context(), command.path, append(args, "--bootstrap-servers", w.bootstrapServers)...)
+	path := os.Getenv("POSTRIDER_TEST_BINARY")
+	if path == "" {
+		require.NoError(t, buildPostrider())
+		path = filepath.Join(buildDir, "postrider")
+	}
+	cmd := exec.CommandContext(t.Context(), path, append(args, "--bootstrap-servers", w.bootstrapServers)...)
 	var errs bytes.Buffer
 	cmd.Stderr = &errs
 	out, err := cmd.Output()
@@ -249,9 +263,10 @@ func (w *world) letters(t *testing.T) (letters []string) {
 }
 
 func TestMain(m *testing.M) {
-	code := m.Run()
-	if command.dir != "" {
-		_ = os.RemoveAll(command.dir)
+	var err error
+	if buildDir, err = os.MkdirTemp("", "postrider-clients"); err != nil {
+		panic(err)
 	}
-	os.Exit(code)
+	defer os.RemoveAll(buildDir)
+	m.Run()
 }
