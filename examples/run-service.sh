@@ -1,10 +1,12 @@
 # shellcheck shell=bash
 #
-# What sqlalchemy/run and spring/run share: find the servers, then run the relay beside the service.
-# The caller sets EXAMPLE_NAME and PORT, and defines create_dev_database.
+# What sqlalchemy/run and spring/run share: find the servers, then run the relay beside the service. Without a Kafka,
+# postrider dev is both the relay and the broker, and gets the script's arguments, such as --yes.
+# The caller sets HERE, EXAMPLE_NAME and PORT, and defines create_dev_database.
 
 CHECKOUT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
-CHILDREN=()
+DEV_FLAGS=(--dir "$HERE/.postrider/$EXAMPLE_NAME" --kafka-listen 0 -o json "$@")
+SERVICE='' RELAY='' CONSOLE=''
 
 # die CAUSE REMEDY…
 die() {
@@ -17,33 +19,26 @@ dev_address() {
     { "$CHECKOUT/dev/servers" env 2>/dev/null || true; } | sed -n "s/^export POSTRIDER_TEST_$1='\(.*\)'$/\1/p"
 }
 
-# configure POSTGRES|MYSQL exports the settings of the service and the relay.
-configure() {
-    local server url database=${EXAMPLE_NAME//[^a-z0-9]/_}
+# default_database POSTGRES|MYSQL creates a database on a server of dev/servers, unless DATABASE_URL is set.
+default_database() {
+    [[ -z ${DATABASE_URL:-} ]] || return 0
+    local server database=${EXAMPLE_NAME//[^a-z0-9]/_}
     server=$(tr '[:upper:]' '[:lower:]' <<<"$1")
+    [[ $(dev_address "$1") =~ ^([a-z]+://([^@]+)@([^:]+):([0-9]+))/[^?]*(.*)$ ]] ||
+        die "DATABASE_URL is not set, and the development $server server is not up" \
+            "set it to an existing database, such as DATABASE_URL=$server://app:password@localhost/shop" \
+            "or, as root on Debian, run: $CHECKOUT/dev/servers up $server"
+    DATABASE_URL=${BASH_REMATCH[1]}/$database${BASH_REMATCH[5]}
+    create_dev_database "${BASH_REMATCH[@]:2:3}" "$database"
+}
+
+# configure exports the settings of the service. The caller may then rewrite DATABASE_URL for its driver.
+configure() {
     [[ $PORT =~ ^[1-9][0-9]{0,4}$ ]] && ((PORT < 65536)) || die "PORT is not a port number: $PORT"
     ! listening || die "port $PORT is in use" 'set PORT to a free port'
-
-    KAFKA_BOOTSTRAP_SERVERS=${KAFKA_BOOTSTRAP_SERVERS:-$(dev_address KAFKA)}
-    [[ -n $KAFKA_BOOTSTRAP_SERVERS ]] || die 'KAFKA_BOOTSTRAP_SERVERS is not set, and the development Kafka is not up' \
-        'set it, such as KAFKA_BOOTSTRAP_SERVERS=localhost:9092' \
-        "or, as root on Debian, run: $CHECKOUT/dev/servers up kafka $server"
-
-    if [[ -z ${DATABASE_URL:-} ]]; then
-        url=$(dev_address "$1")
-        [[ $url =~ ^([a-z]+://([^@]+)@([^:]+):([0-9]+))/[^?]*(.*)$ ]] ||
-            die "DATABASE_URL is not set, and the development $server server is not up" \
-                "set it to an existing database, such as DATABASE_URL=$server://app:password@localhost/shop" \
-                "or, as root on Debian, run: $CHECKOUT/dev/servers up kafka $server"
-        DATABASE_URL=${BASH_REMATCH[1]}/$database${BASH_REMATCH[5]}
-        create_dev_database "${BASH_REMATCH[@]:2:3}" "$database"
-    fi
-
-    export PORT DATABASE_URL KAFKA_BOOTSTRAP_SERVERS
+    export PORT DATABASE_URL=${DATABASE_URL:-} KAFKA_BOOTSTRAP_SERVERS=${KAFKA_BOOTSTRAP_SERVERS:-}
     export ORDERS_TOPIC=$EXAMPLE_NAME-orders CONSUMER_GROUP=$EXAMPLE_NAME-totals
-    export POSTRIDER_DATABASE_URL=$DATABASE_URL POSTRIDER_KAFKA_BOOTSTRAP_SERVERS=$KAFKA_BOOTSTRAP_SERVERS
-    export POSTRIDER_OUTBOX_NAME=$EXAMPLE_NAME POSTRIDER_TOPIC=$ORDERS_TOPIC
-    export POSTRIDER_HTTP_LISTEN=${POSTRIDER_HTTP_LISTEN:-127.0.0.1:0} # any free port; the relay logs it
+    RELAY_DATABASE=$DATABASE_URL
 }
 
 listening() { (: <>"/dev/tcp/127.0.0.1/$PORT") 2>/dev/null; }
@@ -61,23 +56,59 @@ find_postrider() {
 # serve COMMAND… runs the service and the relay until a signal arrives or one of them exits.
 serve() {
     find_postrider
-    "$POSTRIDER" schema apply
     trap stop_children EXIT
     trap 'exit 0' INT TERM HUP
-
-    # The service comes first, because it creates the topic.
-    start_child "$@"
-    until listening; do watch_children; done
-    start_child "$POSTRIDER" run
+    if [[ -z $KAFKA_BOOTSTRAP_SERVERS ]]; then serve_on_dev "$@"; else serve_on_kafka "$@"; fi
     print_commands
     while :; do watch_children; done
 }
 
-# In a process group of its own, a child gets one signal from this script and no second one from Ctrl-C.
+serve_on_kafka() {
+    export POSTRIDER_DATABASE_URL=$RELAY_DATABASE POSTRIDER_KAFKA_BOOTSTRAP_SERVERS=$KAFKA_BOOTSTRAP_SERVERS
+    export POSTRIDER_OUTBOX_NAME=$EXAMPLE_NAME POSTRIDER_TOPIC=$ORDERS_TOPIC
+    export POSTRIDER_HTTP_LISTEN=${POSTRIDER_HTTP_LISTEN:-127.0.0.1:0} # any free port; the relay logs it
+    "$POSTRIDER" schema apply
+    # The service comes first, because it creates the topic.
+    start_service "$@"
+    start_child RELAY "$POSTRIDER" run >&2
+    DATABASE_VARIABLE=POSTRIDER_DATABASE_URL
+    COMMAND_FLAGS="--bootstrap-servers $KAFKA_BOOTSTRAP_SERVERS --set outbox.name=$EXAMPLE_NAME --set topic=$ORDERS_TOPIC"
+}
+
+serve_on_dev() {
+    local output ready
+    [[ -z $RELAY_DATABASE ]] || DEV_FLAGS+=(--database-url "$RELAY_DATABASE")
+    [[ -z ${POSTRIDER_HTTP_LISTEN:-} ]] || DEV_FLAGS+=(--listen "$POSTRIDER_HTTP_LISTEN")
+    unset POSTRIDER_HTTP_LISTEN
+    output=$(mktemp)
+    start_child RELAY "$POSTRIDER" dev --set "topic=$ORDERS_TOPIC" "${DEV_FLAGS[@]}" >"$output"
+    until read -r ready <"$output"; do watch_children; done
+    rm "$output"
+    KAFKA_BOOTSTRAP_SERVERS=$(json_field bootstrap_servers "$ready")
+    CONSOLE=$(json_field console_url "$ready")
+    if [[ -z $RELAY_DATABASE ]]; then
+        RELAY_DATABASE=$(json_field database_url "$ready")
+        DATABASE_URL=$RELAY_DATABASE
+    fi
+    start_service "$@"
+    DATABASE_VARIABLE=INBOX_URL
+    printf -v COMMAND_FLAGS -- '-c %q' "$(json_field config "$ready")"
+}
+
+# json_field NAME JSON prints a string of a flat object.
+json_field() { sed -n "s/.*\"$1\": *\"\([^\"]*\)\".*/\1/p" <<<"$2"; }
+
+start_service() {
+    start_child SERVICE "$@" >&2
+    until listening; do watch_children; done
+}
+
+# start_child VARIABLE COMMAND… saves the process id. In a process group of its own, a child gets one signal from
+# this script and no second one from Ctrl-C.
 start_child() {
     set -m
-    "$@" </dev/null >&2 &
-    CHILDREN+=($!)
+    "${@:2}" </dev/null &
+    printf -v "$1" %s $!
     set +m
 }
 
@@ -85,22 +116,27 @@ start_child() {
 watch_children() {
     local pid
     sleep 0.3
-    for pid in "${CHILDREN[@]}"; do
+    for pid in $SERVICE $RELAY; do
         kill -0 "$pid" 2>/dev/null || die 'the service or the relay exited; see its log above'
     done
 }
 
+# The service stops first, because it needs the broker to commit its offsets and leave its group.
 stop_children() {
+    local pid
     trap '' INT TERM HUP
-    kill "${CHILDREN[@]}" 2>/dev/null || true
-    wait
+    for pid in $SERVICE $RELAY; do
+        kill "$pid" 2>/dev/null || true
+        wait "$pid" || true
+    done
 }
 
 print_commands() {
-    local order=ORD-$RANDOM$RANDOM database
-    printf -v database "'%s'" "$DATABASE_URL"
+    local order=ORD-$RANDOM$RANDOM database command
+    printf -v database "'%s'" "$RELAY_DATABASE"
     # shellcheck disable=SC2016  # for the reader's shell to expand, so that the password is not printed
-    [[ ! $DATABASE_URL =~ ://[^/]*:[^/]*@|password|\' ]] || database='"$DATABASE_URL"'
+    [[ ! $RELAY_DATABASE =~ ://[^/]*:[^/]*@|password|\' ]] || database='"$DATABASE_URL"'
+    printf -v command %q "$POSTRIDER"
     cat <<TEXT
 
 Ready. In another terminal, place an order:
@@ -108,8 +144,12 @@ Ready. In another terminal, place an order:
 See what the consumer applied:
   curl -sS http://127.0.0.1:$PORT/customers/ada
 Follow the event from its outbox row to its inbox row:
-  POSTRIDER_DATABASE_URL=$database $(printf %q "$POSTRIDER") trace --key $order --inbox $CONSUMER_GROUP=env:POSTRIDER_DATABASE_URL --bootstrap-servers $KAFKA_BOOTSTRAP_SERVERS --set outbox.name=$EXAMPLE_NAME --set topic=$ORDERS_TOPIC
-Press Ctrl-C to stop.
+  $DATABASE_VARIABLE=$database $command trace --key $order --inbox $CONSUMER_GROUP=env:$DATABASE_VARIABLE $COMMAND_FLAGS
+List the events that the consumer has given up on:
+  $command deadletters list --group $CONSUMER_GROUP $COMMAND_FLAGS
+${CONSOLE:+"Kafka is the throwaway broker of postrider dev, at $KAFKA_BOOTSTRAP_SERVERS. Open the console:
+  $CONSOLE
+"}Press Ctrl-C to stop.
 
 TEXT
 }

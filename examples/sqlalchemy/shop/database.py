@@ -1,12 +1,14 @@
 """Opens the database from a URL in the form that Postrider takes."""
 
+from urllib.parse import unquote
+
 from sqlalchemy import URL, Engine, create_engine, make_url
 
 
 def connect(database_url: str) -> Engine:
     """Sets timeouts, because a server that has vanished would otherwise stop the consumer for a long time."""
     if database_url.startswith("sqlite:"):
-        url = URL.create("sqlite", database=database_url.removeprefix("sqlite:").removeprefix("//"))
+        url = URL.create("sqlite", database=unquote(database_url.removeprefix("sqlite:").removeprefix("//")))
         timeouts = {"timeout": 10}
     elif database_url.startswith(("mysql", "mariadb")):
         url = make_url(database_url).set(drivername="mysql+pymysql")

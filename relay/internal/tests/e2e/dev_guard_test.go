@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/relay/internal/tests/testport"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -106,6 +107,38 @@ func TestDev_AsksAgainOnceARealRelayHasUsedItsDatabase(t *testing.T) {
 	require.Equal(t, 1, r.count("status = 'NEW'"))
 	r.startDev("--no-relay")
 	require.NoFileExists(t, d.at.Config)
+}
+
+func TestDev_NoticesARealRelayAfterAKillOrBehindABacklog(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		end     func(*devRun)
+		backlog int
+	}{"kill": {func(d *devRun) { d.process.kill() }, 1}, "backlog": {(*devRun).interrupt, 10_500}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			r := newRig(t, onPostgres)
+			r.articleTable() // It has no receipts, so the record must be searched for.
+			r.insert(1, 1)
+			r.exec("UPDATE outbox_events SET status = 'SENT'")
+			args := []string{"--database-url", r.url, "--set", "outbox.preset=article-postgres"}
+			c.end(r.startDev(append(args, "--yes")...))
+
+			// It asks neither about the rows that it was given, nor about those that it has sent itself.
+			for _, n := range []int{1, c.backlog} {
+				r.insert(n, 7)
+				d := r.startDev(args...)
+				d.orders()
+				c.end(d)
+			}
+			require.Zero(t, r.startPublishing().stop())
+			r.insert(c.backlog, 7)
+			p := r.start(r.devArgs(args...)...)
+			r.await("its decision", func() bool { return p.isOver() || p.stdout.String() != "" })
+			require.Contains(t, p.stderr.String(), "does not recognize this database")
+			require.Equal(t, c.backlog, r.count("status = 'NEW'"))
+		})
+	}
 }
 
 func TestDev_ExitsBesideAnotherRelay(t *testing.T) {
@@ -249,7 +282,7 @@ func TestDev_ExplainsWhatKeepsItFromStarting(t *testing.T) {
 		{"--kafka-listen=0.0.0.0:0", "loopback", 2},
 		{"--listen=:0", "loopback", 2},
 		{"--dir=project", "did not create", 5},
-		{"--database-url=postgres://app:hunter2@" + reserveAddress(t).String() + "/shop", "refused", 6},
+		{"--database-url=postgres://app:hunter2@" + testport.Reserve(t).String() + "/shop", "refused", 6},
 		{"--bootstrap-servers=" + r.brokers, "only to its own broker", 2},
 		{"--no-relay --database-url=sqlite:x.db", "only the broker", 2},
 		{"-c list.yaml", "only one outbox", 2},

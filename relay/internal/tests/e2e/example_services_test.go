@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"net/url"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -16,100 +15,132 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/relay/internal/tests/testport"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
-func TestExampleService_SQLAlchemy(t *testing.T) {
+// These tests cover the run scripts and the shops' HTTP side. Package services tests the consumers under faults.
+func TestExampleService_RunScriptServesOrders(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	needRuntime(t, "python3, 3.11 or later, with its venv module",
-		exec.Command("python3", "-c", "import ensurepip, sys; sys.exit(sys.version_info < (3, 11))").Run())
-	s := startExampleService(t, "sqlalchemy", onPostgres)
-	s.appliesAnOrderOnce()
-	s.refusesBadRequests()
-	s.rollsBackBothInserts()
-	s.waitsOutAnOutage(`(?s)(failed, retrying.*){3}`)
+	// An example's cases run in turn, because they share its build.
+	for example, cases := range map[string][]struct{ server, broker string }{
+		"sqlalchemy": {{onPostgres, "kafka"}, {onSQLite, "dev"}, {onMySQL, "dev"}},
+		"spring":     {{onMySQL, "kafka"}, {onPostgres, "dev"}},
+	} {
+		t.Run(example, func(t *testing.T) {
+			t.Parallel()
+			for _, c := range cases {
+				t.Run(c.server+"/"+c.broker, func(t *testing.T) {
+					s := newExampleService(t, example, c.server, c.broker)
+					if c.server == onMySQL && c.broker == "dev" {
+						s.refusesADatabaseInUse()
+						s.startScript("--yes")
+					} else {
+						s.startScript()
+					}
+					s.awaitReady()
+					s.appliesAnOrderOnce()
+					s.refusesBadRequests()
+					s.rollsBackBothInserts()
+					s.stopsEverything()
 
-	// An event that cannot be applied stops the service, and with it the relay.
-	poison := s.produce("poison", "not JSON")
-	require.Equal(t, 1, s.script.wait())
-	require.Contains(t, s.script.stderr.String(), "cannot be applied")
-	require.Contains(t, s.script.stderr.String(), "postrider stopped")
-	require.False(t, s.consumed(poison))
-	require.Zero(t, s.rows("inbox_events WHERE event_id = 'poison'"))
-}
-
-func TestExampleService_Spring(t *testing.T) {
-	tier.Full(t)
-	t.Parallel()
-	for _, tool := range []string{"javac", "mvn"} {
-		_, err := exec.LookPath(tool)
-		needRuntime(t, tool, err)
+					s.startScript()
+					s.awaitReady()
+					s.requireTotal("ada", 1, "19.99")
+				})
+			}
+		})
 	}
-	s := startExampleService(t, "spring", onMySQL)
-	s.appliesAnOrderOnce()
-	s.refusesBadRequests()
-	s.rollsBackBothInserts()
-	s.waitsOutAnOutage(`failed, attempt 7`) // other errors are dead-lettered after six
-	require.Empty(t, s.recordsIn(s.group+".dead"))
-	s.replaysADeadLetter()
-	s.discardsDeadLetters()
-
-	s.script.cmd.Process.Signal(os.Interrupt)
-	require.Zero(t, s.script.wait())
-	require.Contains(t, s.script.stderr.String(), "postrider stopped")
-	_, err := net.Dial("tcp", s.address)
-	require.Error(t, err, "the service still listens")
 }
 
 // exampleService is the run script of an example, with the relay and the service that it started.
 type exampleService struct {
 	*rig
-	script                *process
-	database              *tcpProxy
-	address, topic, group string
+	user                           rig
+	script                         *process
+	example, address, topic, group string
 }
 
-func startExampleService(t *testing.T, example, server string) *exampleService {
-	_, err := exec.LookPath("curl")
-	needRuntime(t, "curl", err)
+func needExampleRuntime(t *testing.T, example string) {
+	check := "command -v curl && python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))'"
+	if example == "spring" {
+		check = "command -v curl && command -v javac && command -v mvn"
+	}
+	needRuntime(t, "this to succeed: "+check, script(check))
+}
+
+func newExampleService(t *testing.T, example, server, broker string) *exampleService {
+	needExampleRuntime(t, example)
 	r := newRig(t, server)
-	s := &exampleService{rig: r, topic: r.name + "-orders", group: r.name + "-totals"}
-	r.set("topic", s.topic)
+	s := &exampleService{rig: r, user: *r, address: testport.Reserve(t).String(), topic: r.name + "-orders", group: r.name + "-totals"}
 	postrider, err := current()
 	require.NoError(t, err)
-
-	proxied, err := url.Parse(r.url)
+	s.example, err = filepath.Abs(filepath.Join(checkout, "examples", example))
 	require.NoError(t, err)
-	s.database = r.newTCPProxy(proxied.Host, func(client, server net.Conn) { io.Copy(client, server) })
-	proxied.Host = s.database.Addr().String()
 
-	s.address = reserveAddress(t).String()
-
-	user := *r // pip and Maven need the user's own environment
-	user.env = append(os.Environ(), "POSTRIDER="+postrider, "EXAMPLE_NAME="+r.name, "DATABASE_URL="+proxied.String(),
-		"KAFKA_BOOTSTRAP_SERVERS="+r.brokers, "PORT="+strings.TrimPrefix(s.address, "127.0.0.1:"))
-	s.script = user.startBinary(func() (string, error) {
-		return filepath.Abs(filepath.Join(checkout, "examples", example, "run"))
-	})
+	// pip and Maven need the user's own environment.
+	s.user.env = append(os.Environ(), "POSTRIDER="+postrider, "EXAMPLE_NAME="+r.name, "PORT="+strings.TrimPrefix(s.address, "127.0.0.1:"),
+		"POSTRIDER_HTTP_LISTEN="+testport.Reserve(t).String(), "DATABASE_URL=", "KAFKA_BOOTSTRAP_SERVERS=")
+	if server != onSQLite {
+		s.user.env = append(s.user.env, "DATABASE_URL="+r.url)
+	}
+	if broker == "kafka" {
+		s.user.env = append(s.user.env, "KAFKA_BOOTSTRAP_SERVERS="+r.brokers)
+	}
+	s.rig = new(*r) // It may move to the broker of postrider dev, while r cleans up the real one.
+	s.set("topic", s.topic)
 	t.Cleanup(func() {
-		s.script.stop() // the rig's SIGKILL would orphan the script's children
 		r.admin.DeleteTopics(context.Background(), s.topic, s.group+".dead", s.group+".replay")
 		r.admin.DeleteGroup(context.Background(), s.group)
+		require.NoError(t, os.RemoveAll(s.devDir()))
 	})
-	r.awaitWithin(5*waitLimit, "the dependencies, which a first run downloads and compiles", func() bool {
-		select {
-		case <-s.script.done:
-			return true
-		default:
-			return strings.Contains(s.script.stderr.String(), "postrider starting")
-		}
-	})
-	s.script.awaitLog("lanes assigned")
-	r.await("the printed commands", func() bool { return strings.Contains(s.script.stdout.String(), "Ctrl-C") })
 	return s
+}
+
+func (s *exampleService) devDir() string { return filepath.Join(s.example, ".postrider", s.name) }
+
+func (s *exampleService) startScript(args ...string) {
+	script := s.user.startBinary(func() (string, error) { return filepath.Join(s.example, "run"), nil }, args...)
+	s.t.Cleanup(func() { script.stop() }) // The rig's SIGKILL would orphan the script's children.
+	s.script = script
+	s.awaitWithin(5*waitLimit, "the dependencies, which a first run downloads and compiles", func() bool {
+		return script.isOver() || script.stdout.String() != ""
+	})
+}
+
+// awaitReady also points the rig to postrider dev, if the script has started that.
+func (s *exampleService) awaitReady() {
+	s.script.awaitOutput("Ctrl-C")
+	dev := regexp.MustCompile(`postrider dev, at (\S+)\. Open the console:\n  http://`).FindStringSubmatch(s.script.stdout.String())
+	if dev == nil {
+		return
+	}
+	s.brokers = dev[1]
+	s.admin = kadm.NewClient(s.kafkaClient())
+	s.t.Cleanup(s.admin.Close)
+	s.set("config", filepath.Join(s.devDir(), "postrider.yaml"))
+	if s.server == onSQLite {
+		s.url = "sqlite:" + filepath.Join(s.devDir(), "dev.db")
+		s.db = openDB(s.t, s.url)
+	}
+}
+
+func (s *exampleService) refusesADatabaseInUse() {
+	s.exec("CREATE TABLE invoices (no INTEGER)")
+	s.startScript()
+	require.Equal(s.t, 1, s.script.wait())
+	require.Contains(s.t, s.script.stderr.String(), "add --yes")
+}
+
+func (s *exampleService) stopsEverything() {
+	require.NoError(s.t, s.script.cmd.Process.Signal(os.Interrupt))
+	require.Zero(s.t, s.script.wait()) // This also waits for the children, which share its output.
+	_, err := net.Dial("tcp", s.address)
+	require.Error(s.t, err, "the service still listens")
 }
 
 func (s *exampleService) appliesAnOrderOnce() {
@@ -120,9 +151,10 @@ func (s *exampleService) appliesAnOrderOnce() {
 	id := placed.EventID
 	s.awaitCount("status = 'SENT'", 1)
 	s.awaitConsumed(1)
-	s.script.awaitLog("(?s)writing event " + id + ".*applying event " + id)
+	s.script.awaitLog("(?s)writing event " + id + ".*applied event " + id)
 	require.JSONEq(s.t, `{"customer":"ada","orders":1,"spent":"19.99"}`, s.runPrinted(`curl .*/customers/.*`))
 	require.Regexp(s.t, `(?s)`+id+`.*identical.*passed.*inbox: processed`, s.runPrinted(`.* trace .*`))
+	require.NotContains(s.t, s.runPrinted(`.* deadletters list .*`), id)
 
 	trace := s.traceOf(id, "--inbox", s.group+"="+s.url)
 	require.EqualValues(s.t, "identical", trace.Record.State)
@@ -169,59 +201,6 @@ func (s *exampleService) rollsBackBothInserts() {
 		require.NotEqual(s.t, id, header(record, "event_id"))
 	}
 	s.requireTotal("bob", 1, "10000.00")
-}
-
-func (s *exampleService) waitsOutAnOutage(retriesLogged string) {
-	s.database.cut()
-	record := s.produce("during-outage", exampleOrder("outage", "bob", "0.10"))
-	s.script.awaitLog(retriesLogged)
-	require.False(s.t, s.consumed(record))
-	s.database.restore()
-	s.awaitConsumed(4)
-	s.requireTotal("bob", 2, "10000.10")
-}
-
-func (s *exampleService) replaysADeadLetter() {
-	s.exec("ALTER TABLE customer_totals ADD CONSTRAINT not_eve CHECK (customer <> 'eve')")
-	id := s.place("rejected", "eve", "5.00")
-	s.awaitRecords(s.group+".dead", 1)
-
-	// Replayed too early, it fails again and keeps its original position.
-	s.ok("deadletters", "replay", "--group", s.group, id)
-	dead := s.awaitRecords(s.group+".dead", 3) // two copies and the audit record
-	original := s.traceOf(id).Record
-	copies := 0
-	for _, record := range dead {
-		if header(record, "postrider_dead_action") != "" {
-			continue
-		}
-		copies++
-		require.Equal(s.t, "permanent", header(record, "postrider_dead_class"))
-		require.Contains(s.t, header(record, "postrider_dead_reason"), "not_eve")
-		require.Equal(s.t, s.topic, header(record, "postrider_dead_topic"))
-		require.Equal(s.t, fmt.Sprint(original.Offset), header(record, "postrider_dead_offset"))
-	}
-	require.Equal(s.t, 2, copies)
-	require.Zero(s.t, s.rows("inbox_events WHERE event_id = '"+id+"'"))
-
-	s.exec("ALTER TABLE customer_totals DROP CONSTRAINT not_eve")
-	s.ok("deadletters", "replay", "--group", s.group, id)
-	s.await("the inbox row", func() bool { return s.rows("inbox_events WHERE event_id = '"+id+"'") == 1 })
-	s.requireTotal("eve", 1, "5.00")
-}
-
-func (s *exampleService) discardsDeadLetters() {
-	s.produce("garbled", "not JSON")
-	s.produce("", exampleOrder("anonymous", "eve", "1.00"))
-	s.awaitConsumed(7)
-	require.Regexp(s.t, `(?s)undecodable.*no-id|no-id.*undecodable`, s.ok("deadletters", "list", "--group", s.group))
-
-	s.ok("deadletters", "discard", "--group", s.group, "--all", "--yes")
-	s.await("the discards", func() bool { return s.consumed(s.recordsIn(s.group + ".replay")...) })
-	s.produce("garbled", exampleOrder("garbled", "eve", "1.00"))
-	s.awaitConsumed(8)
-	s.requireTotal("eve", 1, "5.00")
-	require.NotContains(s.t, s.ok("deadletters", "list", "--group", s.group), s.topic)
 }
 
 func exampleOrder(number, customer, amount string) string {
@@ -273,24 +252,6 @@ func (s *exampleService) rows(from string) (n int) {
 	s.t.Helper()
 	require.NoError(s.t, s.db.QueryRow("SELECT COUNT(*) FROM "+from).Scan(&n))
 	return n
-}
-
-// produce writes an OrderCreated to the topic without the outbox.
-func (s *exampleService) produce(id, payload string) *kgo.Record {
-	s.t.Helper()
-	client := s.kafkaClient()
-	defer client.Close()
-	record := &kgo.Record{Topic: s.topic, Key: []byte("key-" + id), Value: []byte(payload), Headers: []kgo.RecordHeader{
-		{Key: "event_id", Value: []byte(id)}, {Key: "event_type", Value: []byte("OrderCreated")},
-	}}
-	require.NoError(s.t, client.ProduceSync(s.t.Context(), record).FirstErr())
-	return record
-}
-
-func (s *exampleService) recordsIn(topic string) []*kgo.Record {
-	reader := *s.rig
-	reader.name = topic
-	return reader.records()
 }
 
 func (s *exampleService) awaitRecords(topic string, n int) (records []*kgo.Record) {

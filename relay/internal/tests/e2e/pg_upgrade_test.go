@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/relay/internal/tests/testport"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -42,7 +43,7 @@ func newUpgradable(t *testing.T) *upgradable {
 	u.dir, err = os.MkdirTemp("", "pg-upgrade") // The parents of t.TempDir are closed to the user postgres.
 	require.NoError(t, err)
 	require.NoError(t, os.Chmod(u.dir, 0o777))
-	u.port = reserveAddress(t).Port
+	u.port = testport.Reserve(t).Port
 	t.Cleanup(func() {
 		u.command(u.old, "pg_ctl", "stop", "-D", "old", "-m", "immediate").Run()
 		u.command(u.new, "pg_ctl", "stop", "-D", "new", "-m", "immediate").Run()

@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/relay/internal/tests/testport"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -41,7 +42,7 @@ func (r *rig) startPgBouncer(settings string) *url.URL {
 	address(r.t, "pgbouncer") // It is installed then.
 	u, err := url.Parse(r.url)
 	require.NoError(r.t, err)
-	free := reserveAddress(r.t)
+	free := testport.Reserve(r.t)
 	dir, err := os.MkdirTemp("", "pgbouncer") // Unlike t.TempDir, it can be opened to another user.
 	require.NoError(r.t, err)
 	r.t.Cleanup(func() { os.RemoveAll(dir) })

@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/postrider/postrider/relay/internal/tests/testport"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -69,11 +70,11 @@ func startACLCluster(t *testing.T, size int, properties ...string) aclBroker {
 	})
 	controllers, voters := make([]string, size), make([]string, size)
 	for i := range size {
-		controllers[i] = reserveAddress(t).String()
+		controllers[i] = testport.Reserve(t).String()
 		voters[i] = fmt.Sprint(i+1, "@", controllers[i])
 	}
 	for i := range size {
-		b.open, b.sasl = reserveAddress(t).String(), reserveAddress(t).String()
+		b.open, b.sasl = testport.Reserve(t).String(), testport.Reserve(t).String()
 		b.startNode(t, jars, fmt.Sprintf(aclBrokerProperties, b.open, b.sasl, controllers[i], aclSession.Milliseconds(), i+1, strings.Join(voters, ","), size)+
 			strings.Join(properties, "\n"))
 	}

@@ -11,6 +11,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/postrider/postrider/relay/internal/tests/testport"
 )
 
 // devRun is a running postrider dev. Its rig has dev's database and broker, and still the variables of the rig that started it,
@@ -30,7 +32,7 @@ type devRun struct {
 func (r *rig) devArgs(more ...string) []string {
 	args := []string{"dev", "--kafka-listen=0"}
 	if !slices.Contains(more, "--no-relay") {
-		args = append(args, "--listen="+reserveAddress(r.t).String())
+		args = append(args, "--listen="+testport.Reserve(r.t).String())
 	}
 	return append(args, more...)
 }

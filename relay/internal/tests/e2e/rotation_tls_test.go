@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
+	"github.com/postrider/postrider/relay/internal/tests/testport"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -33,7 +34,7 @@ func newTLSPostgres(t *testing.T) *tlsPostgres {
 	dir, err := os.MkdirTemp("", "pg-tls") // The parents of t.TempDir are closed to the user postgres.
 	require.NoError(t, err)
 	require.NoError(t, os.Chmod(dir, 0o777))
-	s := &tlsPostgres{server: &upgradable{t: t, dir: dir, new: installed[len(installed)-1]}, port: reserveAddress(t).Port}
+	s := &tlsPostgres{server: &upgradable{t: t, dir: dir, new: installed[len(installed)-1]}, port: testport.Reserve(t).Port}
 	t.Cleanup(func() {
 		s.server.command(s.server.new, "pg_ctl", "stop", "-D", "data", "-m", "immediate").Run()
 		os.RemoveAll(dir)

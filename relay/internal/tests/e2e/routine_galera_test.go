@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/relay/internal/tests/testport"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -18,11 +19,11 @@ const galeraProvider = "/usr/lib/galera/libgalera_smm.so"
 
 // startGalera bootstraps a cluster of one node from a data directory, on new ports.
 func startGalera(t *testing.T, data, cluster string) (database string, stop func()) {
-	port := strconv.Itoa(reserveAddress(t).Port)
+	port := strconv.Itoa(testport.Reserve(t).Port)
 	cmd := exec.Command("mariadbd", "--no-defaults", "--user=root", "--datadir="+data, "--tmpdir="+data, "--socket=mariadbd.sock",
 		"--bind-address=127.0.0.1", "--port="+port, "--skip-name-resolve", "--binlog-format=ROW", "--innodb-autoinc-lock-mode=2",
 		"--wsrep-on", "--wsrep-provider="+galeraProvider, "--wsrep-cluster-name="+cluster, "--wsrep-cluster-address=gcomm://",
-		"--wsrep-node-address=127.0.0.1", "--wsrep-provider-options=gcache.size=8M;gmcast.listen_addr=tcp://"+reserveAddress(t).String())
+		"--wsrep-node-address=127.0.0.1", "--wsrep-provider-options=gcache.size=8M;gmcast.listen_addr=tcp://"+testport.Reserve(t).String())
 	var log output
 	cmd.Stderr = &log
 	dieWithParent(cmd)

@@ -1,4 +1,5 @@
-package e2e
+// Package testport finds ports for the servers that tests start.
+package testport
 
 import (
 	"net"
@@ -7,9 +8,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// reserveAddress returns a local address for a server that the test starts later. An idle connection keeps the kernel
+// Reserve returns a local address for a server that the test starts later. An idle connection keeps the kernel
 // from giving the port to another test meanwhile. The server can still listen there, because servers set SO_REUSEADDR.
-func reserveAddress(t *testing.T) *net.TCPAddr {
+func Reserve(t testing.TB) *net.TCPAddr {
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	defer listener.Close()
