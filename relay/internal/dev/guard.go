@@ -45,12 +45,10 @@ func (s *session) takeDatabase(ctx context.Context) error {
 			return err
 		}
 	}
-	if err := s.dir.remove(lastSentFile); err != nil { // This run outdates it.
-		return err
-	}
 	if err := s.CreateTables(ctx, s.loaded); err != nil || recognized {
 		return err
 	}
+	s.recordNewestSent(ctx)
 	_, err = store.ResetLanes(ctx, s.at.Config, nil, nil, false)
 	return err
 }

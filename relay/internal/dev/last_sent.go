@@ -2,26 +2,30 @@ package dev
 
 import (
 	"context"
-	"errors"
-	"io/fs"
+	"math"
 	"os"
 	"time"
 
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
-// A database that began under dev may move on to a real relay, and still has the row that dev published last. So a clean stop
-// records the newest sent row, and the next start asks if that has changed.
+// A database that began under dev may move on to a real relay, and still has the row that dev published last. So dev must account
+// for the newest sent row: it has recorded that row when it took the table or last stopped, or its own broker has the event.
 
-func newestSent(ctx context.Context, box store.Outbox) (string, error) {
-	rows, err := store.RecentlySent(ctx, box)
-	if len(rows) == 0 {
-		return "", err
+// newestSent returns the zero value if no row is sent. Only the context bounds it, since a backlog may hide the sent rows.
+func newestSent(ctx context.Context, box store.Outbox) (relay.EventRow, error) {
+	page, err := box.Queue().SQL().Browse(ctx, relay.Filter{States: []relay.State{relay.StateSent}, Limit: 1}, sqlstore.Window{Rows: math.MaxInt32})
+	if len(page.Rows) == 0 {
+		return relay.EventRow{}, err
 	}
-	return string(rows[0].Row), err
+	return page.Rows[0], err
 }
 
-// recordNewestSent ignores errors, which leave the next start no worse off than a kill does.
+// recordNewestSent ignores errors, which at worst make the next start ask.
 func (s *session) recordNewestSent(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), 3*time.Second)
 	defer cancel()
@@ -31,16 +35,33 @@ func (s *session) recordNewestSent(ctx context.Context) {
 	}
 	defer func() { _ = box.Close() }()
 	if row, err := newestSent(ctx, box); err == nil {
-		_ = s.dir.write(lastSentFile, row)
+		_ = s.dir.write(lastSentFile, string(row.Row))
 	}
 }
 
-// sentByAnother reports whether a row may have been sent since the last clean stop.
+// sentByAnother reports whether another relay may have sent the newest sent row. That includes every failure to find out.
 func (s *session) sentByAnother(ctx context.Context, box store.Outbox) bool {
-	recorded, err := os.ReadFile(s.dir.file(lastSentFile))
-	if err != nil {
-		return !errors.Is(err, fs.ErrNotExist)
-	}
+	ctx, cancel := context.WithTimeout(ctx, 15*time.Second)
+	defer cancel()
 	row, err := newestSent(ctx, box)
-	return err != nil || row != "" && row != string(recorded) // A large backlog hides the sent rows.
+	if err != nil {
+		return true
+	}
+	recorded, _ := os.ReadFile(s.dir.file(lastSentFile))
+	return row.Row != "" && string(row.Row) != string(recorded) && !s.brokerHas(ctx, box, row.ID)
+}
+
+func (s *session) brokerHas(ctx context.Context, box store.Outbox, eventID string) bool {
+	cluster, err := ops.OpenCluster(s.at.Config)
+	if err != nil {
+		return false
+	}
+	defer cluster.Close()
+	checker, err := verify.New(ctx, s.at.Config, cluster)
+	if err != nil {
+		return false
+	}
+	defer checker.Close()
+	row, found, err := box.Get(ctx, eventID)
+	return err == nil && found && checker.HasRecord(ctx, &row)
 }
