@@ -71,7 +71,7 @@ var mayImport = map[string][]string{
 var layers = [][]string{
 	{"internal/engine", "internal/text", "internal/share", "internal/reload", "internal/endpoints", "internal/db/markerr", "internal/db/rowtag", "internal/db/schedule", "protect", "catalog"},
 	{""}, // the engine
-	{"internal/db", "internal/devlink", "internal/lineage", "internal/broker", "internal/table/mapping", "internal/table/state", "internal/ops/preflight", "internal/console/httpaddr", "internal/cdc", "relaytest"},
+	{"internal/db", "internal/deadfacts", "internal/devlink", "internal/lineage", "internal/broker", "internal/table/mapping", "internal/table/state", "internal/ops/preflight", "internal/console/httpaddr", "internal/cdc", "relaytest"},
 	{"internal/broker/settings", "internal/broker/progress"},
 	{"internal/broker/conn"},
 	{"internal/broker/topics"},

@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/relay/internal/deadfacts"
 )
 
 // headerCode is of the relay's own letters, which have no group; the other headers are the consumer's.
@@ -96,6 +97,8 @@ type Letter struct {
 	State State
 	By    string // who replayed or discarded it
 	At    time.Time
+
+	facts deadfacts.Letter
 }
 
 // read decodes a record. Of a header that is there twice the last counts. Strings are copies, so that the record's
@@ -116,7 +119,9 @@ func read(r *kgo.Record) Letter {
 	if err == nil && err2 == nil && partition >= 0 && offset >= 0 {
 		l.OriginPartition, l.OriginOffset = int32(partition), offset
 	}
-	l.Attempts, _ = strconv.Atoi(h[consumer.HeaderAttempts])
+	l.Attempts, err = strconv.Atoi(h[consumer.HeaderAttempts])
+	other := l.Group != "" && !deadfacts.FromGoConsumer(r)
+	l.facts = deadfacts.Letter{OtherClient: other, TooOld: other && deadfacts.IsTooOld(l.Reason), NoAttempts: err != nil}
 	l.First, l.Last = moment(h[consumer.HeaderFirst]), moment(h[consumer.HeaderLast])
 	return l
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/deadfacts"
 )
 
 // maxOpen bounds the open letters that one command looks at, at some 70 bytes each.
@@ -27,6 +28,7 @@ type stub struct {
 	picked    bool
 	late      bool // written after the act was decided on
 	behind    bool // parked behind another event of its key
+	facts     deadfacts.Letter
 	check     *copyCheck
 }
 
@@ -69,7 +71,7 @@ func (t *Topic) choose(ctx context.Context, r *reader, parts map[int32]extent, a
 	var no refusals
 	named, others := map[string]*Letter{}, map[string]*Letter{} // others have the name, and not what else is asked for
 	picked := 0
-	err := r.letters(ctx, parts, func(l *Letter, rec *kgo.Record) error {
+	err := t.scan(ctx, r, parts, func(l *Letter, rec *kgo.Record) error {
 		selected := f.selects(l)
 		if selected {
 			note(named, f.IDs, l)
@@ -90,7 +92,8 @@ func (t *Topic) choose(ctx context.Context, r *reader, parts map[int32]extent, a
 		if len(all) == maxOpen {
 			return tooMany(t.name)
 		}
-		s := stub{Position: l.Position, series: series(l), origin: l.OriginOffset, partition: l.OriginPartition, size: size(rec), behind: follows, late: !act.saw(l.Position), check: act.checkCopy(l, rec)}
+		s := stub{Position: l.Position, series: series(l), origin: l.OriginOffset, partition: l.OriginPartition, size: size(rec), behind: follows, late: !act.saw(l.Position),
+			facts: l.facts, check: act.checkCopy(l, rec)}
 		switch {
 		case selected && picked == act.most():
 			p.beyond++
@@ -133,6 +136,7 @@ func (t *Topic) choose(ctx context.Context, r *reader, parts map[int32]extent, a
 		}
 	}
 	p.stubs = keepOrder(slices.DeleteFunc(all, func(s stub) bool { return !s.picked }))
+	t.rememberSelection(r, p.stubs)
 	return p, nil
 }
 

@@ -9,7 +9,10 @@ import (
 )
 
 // reader reads a dead-letter topic.
-type reader struct{ *topicread.Reader }
+type reader struct {
+	*topicread.Reader
+	ignored int // The number of records that were neither dead letters nor audit records.
+}
 
 type extent = topicread.Extent
 
@@ -17,5 +20,5 @@ var rest = topicread.Sleep
 
 func newReader(ctx context.Context, c *kgo.Client, topic string) (*reader, error) {
 	r, err := topicread.New(ctx, c, topic)
-	return &reader{r}, err
+	return &reader{Reader: r}, err
 }

@@ -10,10 +10,13 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/postrider/postrider/relay/internal/deadfacts"
 )
 
 // Clients makes Kafka clients for one cluster.
@@ -35,6 +38,8 @@ type Topic struct {
 	name    string
 	clients Clients
 	c       *kgo.Client
+
+	lastScan atomic.Pointer[deadfacts.Scan]
 }
 
 // New makes a client and asks nothing yet. The caller closes the topic.
@@ -103,7 +108,7 @@ func (t *Topic) List(ctx context.Context, f Filter, limit int) (letters []Letter
 		slices.SortFunc(letters, byAge)
 		letters = letters[:min(len(letters), limit)]
 	}
-	err = r.letters(ctx, parts, func(l *Letter, _ *kgo.Record) error {
+	err = t.scan(ctx, r, parts, func(l *Letter, _ *kgo.Record) error {
 		if !f.selects(l) || !f.wants(l.State) || after != nil && byAge(*l, *after) <= 0 {
 			return nil
 		}
@@ -180,7 +185,7 @@ func (t *Topic) Get(ctx context.Context, id string) ([]Full, error) {
 		return nil, t.explain(err)
 	}
 	var found []Full
-	err = r.letters(ctx, parts, func(l *Letter, rec *kgo.Record) error {
+	err = t.scan(ctx, r, parts, func(l *Letter, rec *kgo.Record) error {
 		if !names(id, l) {
 			return nil
 		}
@@ -230,7 +235,11 @@ func (r *reader) letters(ctx context.Context, parts map[int32]extent, each func(
 			return err
 		}
 		err = r.Read(ctx, partition, parts[partition], func(rec *kgo.Record) error {
-			if _, ok := readAudit(rec); ok || !dead(rec) {
+			if _, ok := readAudit(rec); ok {
+				return nil
+			}
+			if !dead(rec) {
+				r.ignored++
 				return nil
 			}
 			l := read(rec)

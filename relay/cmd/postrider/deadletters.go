@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/deadletters"
+	"github.com/postrider/postrider/relay/internal/deadfacts"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/text/credential"
 	"github.com/postrider/postrider/relay/internal/text/duration"
@@ -118,7 +119,11 @@ func (c *cli) withLetters(ctx context.Context, f *letterFlags, do func(*config.C
 			return err
 		}
 		defer topic.Close()
-		return because(ctx, do(cfg, topic))
+		err = do(cfg, topic)
+		if scan := deadfacts.LastScan(topic); scan.Ignored > 0 {
+			c.talk("warning: %s", scan.IgnoredNote(f.topicName()))
+		}
+		return because(ctx, err)
 	})
 }
 
@@ -161,7 +166,7 @@ func (c *cli) printLetters(topic string, letters []deadletters.Letter, all int) 
 	switch {
 	case err != nil:
 	case all == 0:
-		c.talk("no matching records in %s (records without dead-letter headers are ignored)\n  --all includes replayed and discarded records", topic)
+		c.talk("no matching records in %s\n  --all includes replayed and discarded records", topic)
 	case all > len(letters):
 		c.talk("showing the oldest %d of %d; raise --limit or continue with --after %s", len(letters), all, letters[len(letters)-1].Position)
 	}
@@ -173,17 +178,24 @@ func (c *cli) drawLetters(t *table, letters []deadletters.Letter) {
 	for i := range letters {
 		l := &letters[i]
 		d := ops.DeadLetterOf(l)
-		t.row(d.Letter, deref(d.EventID), deref(d.EventType), deref(d.Key), d.Class, d.Attempts, lastTry(l), d.State,
+		t.row(d.Letter, deref(d.EventID), deref(d.EventType), deref(d.Key), d.Class, attemptCount(&d), lastTry(l), d.State,
 			origin(l), c.fit(deref(d.Reason)))
 	}
 }
 
-// lastTry is when a handler had the event last, or when its letter was written if that is not told; "-" when none had it.
+func attemptCount(d *ops.DeadLetter) string {
+	if d.AttemptsUnknown {
+		return "-"
+	}
+	return fmt.Sprint(d.Attempts)
+}
+
+// lastTry is the time of the last attempt, or "-" if there was none or it is unknown.
 func lastTry(l *deadletters.Letter) string {
 	switch {
 	case l.Attempts == 0 && l.Class == string(consumer.ClassBehind):
 		return "-"
-	case l.Last.IsZero():
+	case l.Last.IsZero() && l.Group == "": // The relay writes its copy right after the last attempt.
 		return short(l.Time)
 	}
 	return short(l.Last)
@@ -252,7 +264,16 @@ func (c *cli) showLetter(cfg *config.Config, found []deadletters.Full, chain ops
 		}
 	}
 	err := c.print(doc, func(t *table) { drawLetter(t, cfg, l, chain, payload, doc.text) })
-	if l.State == deadletters.Open && l.Group != "" && len(l.Key) > 0 {
+	switch {
+	case l.State != deadletters.Open || l.Group == "":
+	case doc.TooOld:
+		c.talk("the inbox was pruned and cannot tell whether this event was applied, so the consumer rejects a replay too")
+		c.advise("check the consumer's data and correct it if needed, then run: postrider deadletters discard --group %s %s",
+			shellquote.Word(l.Group), l.Position)
+	case len(l.Key) > 0:
+		if doc.OtherClient {
+			c.talk("warning: %s", deadfacts.OrderWarning)
+		}
 		c.advise("fix the cause, then run: postrider deadletters replay --group %s --key %s", shellquote.Word(l.Group), shellquote.Word(string(l.Key)))
 	}
 	for i := range found[:len(found)-1] {
@@ -271,7 +292,7 @@ func drawLetter(t *table, cfg *config.Config, l *deadletters.Full, chain ops.Cha
 	t.row("origin", origin(&l.Letter))
 	t.row("class", d.Class)
 	t.row("reason", deref(d.Reason))
-	t.row("attempts", d.Attempts)
+	t.row("attempts", attemptCount(&d))
 	t.row("first attempt", short(l.First))
 	t.row("last attempt", short(l.Last))
 	t.row("written", short(l.Time))

@@ -16,6 +16,7 @@ import (
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/deadletters"
+	"github.com/postrider/postrider/relay/internal/deadfacts"
 	"github.com/postrider/postrider/relay/internal/ops"
 )
 
@@ -25,16 +26,19 @@ type letterAct struct {
 	act          deadletters.Act
 	yes          bool
 	verb, reason string
+	warned       bool
 }
 
 func lettersReplayCommand(c *cli) *cobra.Command {
 	a := &letterAct{verb: "replay", act: deadletters.Act{Do: deadletters.Replayed}}
 	cmd := a.command(c, &cobra.Command{
 		Use:   "replay [EVENT_ID | PARTITION:OFFSET]…",
-		Short: "Redeliver dead-letter records to their consumer group, in order",
+		Short: "Redeliver dead-letter records to their consumer group",
 		Long: "Copy open dead-letter records to <group>.replay, which the group's consumers also read. The same\n" +
-			"transaction records who replayed them and when. To preserve order, a record is refused unless all\n" +
-			"earlier open records with its key are selected too (see --with-earlier).",
+			"transaction records who replayed them and when. A record is refused unless all\n" +
+			"earlier open records with its key are selected too (see --with-earlier).\n" +
+			"Only Postrider's Go consumer under Park holds back a key's later events. Under Skip, and with other\n" +
+			"clients, newer events of the key may already have been applied.",
 		Example: "  postrider deadletters replay --group points 0198c0de-0000-7000-8000-000000000001\n" +
 			"  postrider deadletters replay --group points --class permanent --since 24h",
 	})
@@ -47,8 +51,8 @@ func lettersDiscardCommand(c *cli) *cobra.Command {
 	a := &letterAct{verb: "discard", act: deadletters.Act{Do: deadletters.Discarded}}
 	return a.command(c, &cobra.Command{
 		Use:   "discard [EVENT_ID | PARTITION:OFFSET]…",
-		Short: "Discard dead-letter records and unblock their keys",
-		Long: "Close dead-letter records permanently without applying their events, which unblocks their keys.\n" +
+		Short: "Discard dead-letter records without applying their events",
+		Long: "Close dead-letter records permanently without applying their events. A key that waits for them is unblocked.\n" +
 			"The records stay in the topic, with an audit record of who discarded them and when.",
 		Example: "  postrider deadletters discard --group points 0198c0de-0000-7000-8000-000000000001\n" +
 			"  postrider deadletters discard --group points --type OrderTested --dry-run",
@@ -96,6 +100,7 @@ func (a *letterAct) run(ctx context.Context, c *cli, cfg *config.Config, topic *
 		if err != nil {
 			return err
 		}
+		a.warn(c, topic)
 		if found.Done > len(a.act.Filter.IDs) {
 			if err := c.confirm(ctx, a.verb+" "+letters(found.Done)); err != nil {
 				return err
@@ -119,6 +124,7 @@ func (a *letterAct) run(ctx context.Context, c *cli, cfg *config.Config, topic *
 		return errors.Join(append(res.Absent, err)...)
 	}
 	printed := a.print(c, res)
+	a.warn(c, topic)
 	if res.Beyond > 0 {
 		c.talk("%s left open because of --limit; raise it or repeat the command", letters(res.Beyond))
 	}
@@ -129,6 +135,17 @@ func (a *letterAct) run(ctx context.Context, c *cli, cfg *config.Config, topic *
 		c.advise("keys are still blocked by %s for later events; replay or discard with --class behind, or see postrider inbox blocked --group GROUP", letters(res.Behind))
 	}
 	return errors.Join(append([]error{err, printed}, res.Absent...)...)
+}
+
+// warn prints the warnings about the records that a replay has selected, once.
+func (a *letterAct) warn(c *cli, topic *deadletters.Topic) {
+	if a.warned || a.act.Do != deadletters.Replayed {
+		return
+	}
+	a.warned = true
+	for _, text := range deadfacts.LastScan(topic).Selected.ReplayWarnings() {
+		c.talk("warning: %s", text)
+	}
 }
 
 // actDocument is the JSON of a replay or a discard.

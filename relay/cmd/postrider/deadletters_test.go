@@ -111,7 +111,7 @@ func TestDeadLetters_Walk(t *testing.T) {
 	code, out, errOut = d.do(t, "deadletters", "list", "--topic", "points.replay", "-o", "json")
 	require.Zero(t, code, errOut)
 	require.JSONEq(t, "[]", out)
-	require.Contains(t, errOut, "records without dead-letter headers are ignored")
+	require.Contains(t, errOut, "ignored 3 records in points.replay")
 	code, out, errOut = d.do(t, "deadletters", "discard", "--topic", "points.replay", "--all", "--yes")
 	require.Zero(t, code, errOut)
 	require.Equal(t, "0 records discarded\n", out)

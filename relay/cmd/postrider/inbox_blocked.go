@@ -85,7 +85,8 @@ func inboxBlockedCommand(c *cli) *cobra.Command {
 		Short: "List a consumer group's blocked keys, and what it is waiting for",
 		Long: "List the keys whose later events wait for a failed one. That event is dead (it has an open dead-letter\n" +
 			"record), retrying (it is in a retry or replay topic), lost (its record is gone), waiting (the consumer\n" +
-			"has not given it up) or paused.",
+			"has not given it up) or paused. A dead letter blocks its key only in Postrider's Go consumer under Park.\n" +
+			"Those under Skip are listed although they block nothing; those of other clients are not listed.",
 		Example: "  postrider inbox blocked --group points\n  postrider inbox blocked --group points --key ORD-10001 -o json",
 		Args:    args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -94,6 +95,7 @@ func inboxBlockedCommand(c *cli) *cobra.Command {
 				c.explainWaits(keys)
 				if len(keys) == 0 {
 					c.talk("no blocked keys of group %s in this database", printable(f.group))
+					c.advise("%s", blocked.OtherClients)
 				} else if len(keys[0].Events) > 0 {
 					key := "KEY"
 					if f.key != "" {
@@ -150,7 +152,8 @@ func inboxReleaseCommand(c *cli) *cobra.Command {
 		Use:   "release",
 		Short: "Free a blocked key, even if its dead-letter records are gone",
 		Long: "Replay a key's open dead-letter records in order. Events whose records are gone are given up;\n" +
-			"to apply one after all, publish it again with postrider events replay.",
+			"to apply one after all, publish it again with postrider events replay.\n" +
+			"This is for Postrider's Go consumer. For another client, use postrider deadletters replay.",
 		Example: "  postrider inbox release --group points --key ORD-10001 --reason 'handler fixed' --dry-run",
 		Args:    args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -176,7 +179,7 @@ func inboxReleaseCommand(c *cli) *cobra.Command {
 func (r *inboxRelease) run(ctx context.Context, c *cli, cfg *config.Config, g *blocked.Group, keys []blocked.Key) (err error) {
 	if len(keys) == 0 {
 		return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "key " + r.key, Reason: "is not blocked by a dead or lost event of group " + r.group,
-			Fix: "see postrider inbox blocked --group GROUP"}
+			Fix: "see postrider inbox blocked --group GROUP\n" + blocked.OtherClients}
 	}
 	selection := blocked.Selection(r.group, keys)
 	doc := struct {

@@ -149,6 +149,9 @@ func (c *cli) drawTrace(t *table, trace *verify.Trace) {
 			offset = fmt.Sprintf("not passed (offset %d)", *g.Committed)
 		}
 		t.row("group "+g.Group, fmt.Sprintf("%s; dead letter: %s; inbox: %s %s", offset, g.DeadLetter, g.Inbox, g.ProcessedAt))
+		if note := g.InboxNote(); note != "" {
+			t.row("  note", note)
+		}
 		if g.Wait != nil {
 			t.row("  waiting", waitRelations[g.Waiting]+g.Wait.String())
 		}

@@ -50,6 +50,8 @@ type plan struct {
 	Warnings   []string   `json:"warnings,omitempty"`
 	Sample     []planItem `json:"sample,omitempty"`
 
+	OtherClient bool `json:"-"` // Some of its dead letters are not from Postrider's consumer.
+
 	Args []string `json:"-"` // the CLI's subcommand and flags
 	IDs  []string `json:"-"` // its positional arguments
 	// What to change, which is only what was counted. One of them is set.

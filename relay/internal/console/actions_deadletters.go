@@ -7,6 +7,7 @@ import (
 	"strconv"
 
 	"github.com/postrider/postrider/relay/deadletters"
+	"github.com/postrider/postrider/relay/internal/deadfacts"
 	"github.com/postrider/postrider/relay/internal/ops"
 )
 
@@ -64,6 +65,13 @@ func describeDeadLetterPlan(verb string, act deadletters.Act, found deadletters.
 	}
 	if p.Args = append(p.Args, "--limit", strconv.Itoa(min(found.Done, act.Limit))); act.WithEarlier {
 		p.Args = append(p.Args, "--with-earlier")
+	}
+	var selected deadfacts.Selection
+	for i := range found.Letters {
+		selected.Add(deadfacts.Of(&found.Letters[i]))
+	}
+	if p.OtherClient = selected.OtherClient > 0; act.Do == deadletters.Replayed {
+		p.Warnings = selected.ReplayWarnings()
 	}
 	if len(found.Absent) > 0 { // their errors could describe records from other services' topics
 		p.Warnings = append(p.Warnings, fmt.Sprintf("no open record matches %d of the %d ids", len(found.Absent), len(f.IDs)))

@@ -39,6 +39,7 @@ type consumerSummary struct {
 	Oldest  *ops.DeadLetter `json:"oldest"`
 	Waiting []waits.Wait    `json:"waiting,omitempty"`
 	NoTopic bool            `json:"topic_missing"`
+	Ignored int             `json:"ignored_records,omitempty"`
 	Error   *errorView      `json:"kafka_error,omitempty"`
 }
 
@@ -73,6 +74,7 @@ func (s *Server) summarizeConsumer(r *http.Request, g ops.GroupDeadLetters) cons
 		c.Error = s.describeError(r, deadLetterError(err))
 		return c
 	}
+	c.Ignored = page.Ignored
 	if c.NoTopic = page.NoTopic; !c.NoTopic { // otherwise the count is unknown: the topic may have another name
 		c.Open = &page.Total
 	}

@@ -29,6 +29,9 @@ func (d *deadLetterDetail) RemedyKey() string {
 	if d.State != string(deadletters.Open) || !slices.Contains(ops.DeadLetterClasses, d.Class) {
 		return ""
 	}
+	if d.TooOld {
+		return "deadletters.remedy.horizon"
+	}
 	return "deadletters.remedy." + d.Class
 }
 

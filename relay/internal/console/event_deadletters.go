@@ -27,7 +27,7 @@ func (s *Server) letterRepairs(groups []verify.Group) (links []letterRepair) {
 	return links
 }
 
-// uselessReplays warns of the groups that would drop a new copy of the sampled events. It gives up soon if Kafka is slow.
+// uselessReplays warns of the groups that have dead-lettered one of the sampled events. It gives up soon if Kafka is slow.
 func (s *Server) uselessReplays(ctx context.Context, sample []planItem) (warnings []string) {
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)
 	defer cancel()
@@ -38,8 +38,12 @@ func (s *Server) uselessReplays(ctx context.Context, sample []planItem) (warning
 	groups, _ := s.consumerGroups(ctx)
 	for _, g := range groups {
 		if page, _ := g.List(ctx, deadletters.Filter{IDs: ids}, "", 1); len(page.Letters) > 0 {
-			warnings = append(warnings, fmt.Sprintf("this replay will not help group %q, which has dead-lettered event %s and drops a new copy; "+
-				"replay its dead letter from the event's page instead", g.Name, plainText(page.Letters[0].EventID)))
+			format := "this replay will not help group %q, which has dead-lettered event %s and drops a new copy"
+			if page.Letters[0].OtherClient {
+				format = "group %q has dead-lettered event %s, and that record stays open even if it applies the new copy"
+			}
+			warnings = append(warnings, fmt.Sprintf(format, g.Name, plainText(page.Letters[0].EventID))+
+				"; replay its dead letter from the event's page instead")
 		}
 	}
 	return warnings

@@ -60,7 +60,7 @@ func (p overviewPage) Summary() string {
 		return "totals"
 	case p.WaitsFirst():
 		return "waits"
-	case w.Value == nil || w.Value.Partial:
+	case w.Value == nil || w.Value.Partial, p.Consumers != nil && p.Consumers.Value != nil && p.Consumers.Value.Ignored > 0:
 		return "unchecked"
 	}
 	return overview.Healthy

@@ -10,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/relay/deadletters"
+	"github.com/postrider/postrider/relay/internal/deadfacts"
 )
 
 // DeadLetterClasses are the failure classes of consumers' records; the relay's own have others.
@@ -40,6 +41,10 @@ type DeadLetter struct {
 	State     string  `json:"state"`
 	By        *string `json:"closed_by,omitempty"`
 	At        *string `json:"closed_at,omitempty"`
+
+	AttemptsUnknown bool `json:"attempts_unknown,omitempty"`
+	OtherClient     bool `json:"other_client,omitempty"` // A consumer other than Postrider's wrote it.
+	TooOld          bool `json:"-"`                      // That client found it older than its inbox's horizon.
 }
 
 // DeadLetterOf converts a record to its JSON form.
@@ -49,6 +54,8 @@ func DeadLetterOf(l *deadletters.Letter) DeadLetter {
 		Class: l.Class, Code: NullString(l.Code), Reason: NullString(l.Reason), Attempts: l.Attempts, First: NullTime(l.First), Last: NullTime(l.Last),
 		Written: NullTime(l.Time), Expires: NullTime(l.Expires), Bytes: l.Size, Tombstone: l.Tombstone, Withheld: l.Withheld, State: string(l.State), By: NullString(l.By), At: NullTime(l.At),
 	}
+	facts := deadfacts.Of(l)
+	d.AttemptsUnknown, d.OtherClient, d.TooOld = facts.NoAttempts, facts.OtherClient, facts.TooOld
 	if l.Key != nil {
 		key := string(l.Key)
 		d.Key = &key
@@ -98,9 +105,17 @@ type Chain struct {
 	Blocks    int         `json:"blocks,omitempty"`     // later open records
 }
 
+// overtaken reports whether the key's events after first reached the handler, as they do under Skip.
+func overtaken(first *deadletters.Letter, open []deadletters.Letter) bool {
+	handled := []consumer.Class{consumer.ClassPermanent, consumer.ClassRetriable, consumer.ClassPanic}
+	return !slices.ContainsFunc(open, func(l deadletters.Letter) bool {
+		return l.OriginOffset > first.OriginOffset && !slices.Contains(handled, consumer.Class(l.Class))
+	})
+}
+
 // ChainOf reads the topic again.
 func ChainOf(ctx context.Context, topic *deadletters.Topic, l *deadletters.Letter) (c Chain, err error) {
-	if l.State != deadletters.Open || l.Group == "" || len(l.Key) == 0 {
+	if l.State != deadletters.Open || l.Group == "" || len(l.Key) == 0 || deadfacts.Of(l).OtherClient {
 		return c, nil
 	}
 	open, _, err := topic.List(ctx, deadletters.Filter{Group: l.Group, Topic: l.Topic, Key: string(l.Key)}, deadLetterWindow)
@@ -111,6 +126,9 @@ func ChainOf(ctx context.Context, topic *deadletters.Topic, l *deadletters.Lette
 		} else if open[i].OriginOffset < first.OriginOffset {
 			first = &open[i]
 		}
+	}
+	if overtaken(first, open) {
+		return Chain{}, err
 	}
 	if first != l {
 		c.BlockedBy = new(DeadLetterOf(first))

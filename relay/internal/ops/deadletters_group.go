@@ -16,6 +16,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/deadletters"
+	"github.com/postrider/postrider/relay/internal/deadfacts"
 )
 
 // deadLetterWindow bounds the records that one listing holds.
@@ -54,6 +55,7 @@ type DeadLetterPage struct {
 	Origins []string     `json:"-"`              // the topics that the open ones came from
 	Next    string       `json:"next,omitempty"` // the cursor of the next page
 	NoTopic bool         `json:"topic_missing"`
+	Ignored int          `json:"ignored_records,omitempty"` // in the whole topic, whatever the filter
 }
 
 // deadLetterReaders bounds the fetch buffers in the process: every operation reads the whole topic.
@@ -111,6 +113,7 @@ func (g GroupDeadLetters) List(ctx context.Context, f deadletters.Filter, after 
 	var all int
 	err := g.withTopic(ctx, func(topic *deadletters.Topic) (err error) {
 		letters, all, err = topic.List(ctx, g.narrow(f), deadLetterWindow)
+		page.Ignored = deadfacts.LastScan(topic).Ignored
 		return err
 	})
 	page.NoTopic = noTopic(err)
@@ -220,15 +223,26 @@ func noTopic(err error) bool {
 	return errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.InvalidTopicException)
 }
 
+// OpenCounts describes a group's open records by the topic that they came from.
+type OpenCounts struct {
+	Records     map[string]int64
+	OtherClient map[string]bool // Some are not from Postrider's consumer.
+	Ignored     int             // These records are in another format, so their origin is unknown.
+}
+
 // CountOpen counts a group's open records by the topic that they came from, in one pass. It stops at deadLetterWindow.
-func CountOpen(ctx context.Context, cfg *config.Config, g ConsumerGroup) (open map[string]int64, exact bool, err error) {
-	open, exact = map[string]int64{}, true
+func CountOpen(ctx context.Context, cfg *config.Config, g ConsumerGroup) (open OpenCounts, exact bool, err error) {
+	open, exact = OpenCounts{Records: map[string]int64{}, OtherClient: map[string]bool{}}, true
 	err = GroupDeadLetters{g, cfg}.withTopic(ctx, func(topic *deadletters.Topic) error {
 		letters, all, err := topic.List(ctx, deadletters.Filter{Group: g.Name}, deadLetterWindow)
 		for i := range letters {
-			open[letters[i].Topic]++
+			l := &letters[i]
+			open.Records[l.Topic]++
+			if deadfacts.Of(l).OtherClient {
+				open.OtherClient[l.Topic] = true
+			}
 		}
-		exact = all == len(letters)
+		exact, open.Ignored = all == len(letters), deadfacts.LastScan(topic).Ignored
 		return err
 	})
 	if noTopic(err) {

@@ -18,6 +18,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/deadletters"
 	"github.com/postrider/postrider/relay/internal/broker/topicread"
+	"github.com/postrider/postrider/relay/internal/deadfacts"
 	"github.com/postrider/postrider/relay/internal/ops"
 )
 
@@ -47,10 +48,11 @@ func (g *Group) records(ctx context.Context, key string) (map[place][]Event, err
 	if err != nil {
 		return nil, fmt.Errorf("list topics: %w", err)
 	}
+	isParked := g.newParkedTest(ctx, key, len(ops.AnnouncedTopics(committed)) > 0)
 	for name := range topics {
 		// A retry topic can have any name, so the group's other topics are read until their first foreign record.
 		if name == g.Name+".replay" || strings.HasPrefix(name, g.Name+".retry.") || committed[name] != nil {
-			if err := g.unread(ctx, client, name, committed, key, events); err != nil {
+			if err := g.unread(ctx, client, name, committed, key, isParked, events); err != nil {
 				return nil, fmt.Errorf("read topic %s: %w", name, err)
 			}
 		}
@@ -77,16 +79,7 @@ func missing(err error) bool {
 }
 
 func (g *Group) deadLetters(ctx context.Context, key string, events map[place][]Event) error {
-	topic, err := deadletters.New(g.Cluster, g.DeadTopic)
-	if err != nil {
-		return err
-	}
-	defer topic.Close()
-	f := deadletters.Filter{Group: g.Name}
-	if !strings.HasPrefix(key, "sha256:") {
-		f.Key = key
-	}
-	open, all, err := topic.List(ctx, f, maxEvents)
+	open, all, err := g.letters(ctx, key, deadletters.Open)
 	switch {
 	case missing(err):
 		g.Caveat = "topic " + g.DeadTopic + " does not exist; if the group has another dead-letter topic, pass it with --topic"
@@ -97,7 +90,7 @@ func (g *Group) deadLetters(ctx context.Context, key string, events map[place][]
 		return tooMany()
 	}
 	for _, l := range open {
-		if !selects(key, l.Key) {
+		if !selects(key, l.Key) || g.Table == nil && deadfacts.Of(&l).OtherClient {
 			continue
 		}
 		e := Event{ID: l.EventID, State: Dead, Error: l.Reason, Key: l.Key, Partition: l.OriginPartition, Offset: l.OriginOffset, At: l.Time}
@@ -113,7 +106,8 @@ func (g *Group) deadLetters(ctx context.Context, key string, events map[place][]
 var errForeign = errors.New("not one of the group's own topics")
 
 // unread adds the records that the group has yet to read in a retry or replay topic.
-func (g *Group) unread(ctx context.Context, client *kgo.Client, topic string, committed kadm.OffsetResponses, key string, events map[place][]Event) error {
+func (g *Group) unread(ctx context.Context, client *kgo.Client, topic string, committed kadm.OffsetResponses, key string,
+	isParked parkedTest, events map[place][]Event) error {
 	r, err := topicread.New(ctx, client, topic)
 	var parts map[int32]topicread.Extent
 	if err == nil {
@@ -133,6 +127,9 @@ func (g *Group) unread(ctx context.Context, client *kgo.Client, topic string, co
 				return errForeign
 			case h[consumer.HeaderGroup] != g.Name || !selects(key, rec.Key) || h[consumer.HeaderReplayRelease] != "":
 				return nil
+			}
+			if parked, err := isParked(rec, h[consumer.HeaderReplayOf]); err != nil || !parked {
+				return err
 			}
 			if found++; found > maxEvents {
 				return tooMany()

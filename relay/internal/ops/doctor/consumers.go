@@ -24,7 +24,8 @@ func (d *doctor) blockedKeys(ctx context.Context) error {
 	for _, r := range rows {
 		if d.groups = append(d.groups, r[0].String); r.Int(1) > 0 {
 			d.Add("inbox.blocked", fmt.Sprintf("group %q has blocked keys: %d", r[0].String, r.Int(1)),
-				"see the keys and their causes with postrider inbox blocked --group "+shellquote.Word(r[0].String))
+				"see the keys and their causes with postrider inbox blocked --group "+shellquote.Word(r[0].String)+
+					"\nif the consumer uses Skip, their later events do not wait")
 		}
 	}
 	return err

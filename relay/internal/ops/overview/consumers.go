@@ -25,6 +25,9 @@ type Consumers struct {
 	Groups      []GroupLag `json:"groups"`
 	DeadLetters int64      `json:"dead_letters"` // open records of all groups
 	Partial     bool       `json:"partial"`      // a limit was reached, or some offsets could not be read
+
+	Ignored     int  `json:"ignored_records,omitempty"` // records in another format in the dead-letter topics
+	OtherClient bool `json:"-"`                         // Some open records are not from Postrider's consumer.
 }
 
 // GroupLag is how far one group is behind on one topic.
@@ -34,6 +37,9 @@ type GroupLag struct {
 	Topic       string `json:"topic"`
 	Lag         int64  `json:"lag"`          // in offsets
 	DeadLetters int64  `json:"dead_letters"` // open records from this topic
+
+	Ignored     int  `json:"ignored_records,omitempty"` // in the group's dead-letter topic
+	OtherClient bool `json:"-"`
 }
 
 func (m *Monitor) readConsumers(ctx context.Context) (out Consumers, err error) {
@@ -48,12 +54,14 @@ func (m *Monitor) readConsumers(ctx context.Context) (out Consumers, err error) 
 	for _, group := range groups {
 		open, exact, err := ops.CountOpen(ctx, m.o.Config, group)
 		out.Partial = out.Partial || err != nil || !exact
+		out.Ignored += open.Ignored
 		for _, topic := range group.Topics {
-			out.DeadLetters += open[topic]
+			out.DeadLetters += open.Records[topic]
+			out.OtherClient = out.OtherClient || open.OtherClient[topic]
 		}
 		for i := range out.Groups {
 			if g := &out.Groups[i]; g.Group == group.Name {
-				g.DeadLetters = open[g.Topic]
+				g.DeadLetters, g.OtherClient, g.Ignored = open.Records[g.Topic], open.OtherClient[g.Topic], open.Ignored
 			}
 		}
 	}

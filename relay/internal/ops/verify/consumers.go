@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"database/sql"
+	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/deadletters"
 	"github.com/postrider/postrider/relay/internal/db"
+	"github.com/postrider/postrider/relay/internal/deadfacts"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
 )
@@ -29,6 +31,21 @@ type Group struct {
 	Waiting string              `json:"waiting,omitempty"` // how Wait concerns the event
 	Wait    *waits.Wait         `json:"waiting_for,omitempty"`
 	Letter  *deadletters.Letter `json:"-"` // the newest
+
+	Ignored int `json:"ignored_records,omitempty"` // These records of its dead-letter topic are in another format.
+}
+
+// InboxNote explains a value of Inbox that does not show whether the event was applied. Otherwise it returns "".
+func (g *Group) InboxNote() string {
+	switch {
+	case g.Inbox == "absent" && g.Letter != nil && deadfacts.IsTooOld(g.Letter.Reason):
+		return "the event is older than the inbox's horizon, so it may have been applied and its row pruned"
+	case g.Inbox == "absent" && g.DeadLetter != string(deadletters.Open) && g.Passed != nil && *g.Passed:
+		return "an event also has no inbox row if the consumer ignores its type, or if the row was pruned"
+	case g.Inbox == "processed" && g.DeadLetter == string(deadletters.Discarded):
+		return "a discard writes the inbox row without applying the event"
+	}
+	return ""
 }
 
 // Inbox is a consumer group's database, or why it could not be opened.
@@ -75,6 +92,7 @@ func (c *Checker) traceConsumers(ctx context.Context, traces []Trace, o TraceOpt
 			unseen("offsets of group "+name, fetched.Err)
 		}
 		var dead map[string]*deadletters.Letter
+		var ignored int
 		for _, t := range sent {
 			at := cmp.Or(t.Record.Position, &Position{})
 			if len(fetched.Fetched[at.Topic]) == 0 && !slices.Contains(named, name) {
@@ -82,11 +100,11 @@ func (c *Checker) traceConsumers(ctx context.Context, traces []Trace, o TraceOpt
 			}
 			var err error
 			if dead == nil {
-				if dead, err = c.deadLetters(ctx, name, ids); err != nil {
+				if dead, ignored, err = c.deadLetters(ctx, name, ids); err != nil {
 					unseen("dead letters of group "+name, err)
 				}
 			}
-			g := Group{Group: name, DeadLetter: "unknown", Inbox: "unknown"}
+			g := Group{Group: name, DeadLetter: "unknown", Inbox: "unknown", Ignored: ignored}
 			if letter, searched := dead[t.EventID]; letter != nil {
 				g.DeadLetter, g.Letter = string(letter.State), letter
 			} else if searched {
@@ -116,28 +134,35 @@ func (c *Checker) traceConsumers(ctx context.Context, traces []Trace, o TraceOpt
 }
 
 // deadLetters returns each event's newest dead-letter record, or nil if it has none. The map is never nil.
-func (c *Checker) deadLetters(ctx context.Context, group string, ids []string) (map[string]*deadletters.Letter, error) {
-	newest := map[string]*deadletters.Letter{}
+// If records were ignored, any event may be among them: the map then has only those found, and the error says why.
+func (c *Checker) deadLetters(ctx context.Context, group string, ids []string) (newest map[string]*deadletters.Letter, ignored int, err error) {
+	newest = map[string]*deadletters.Letter{}
 	ctx, cancel := context.WithTimeout(ctx, searchLimit)
 	defer cancel()
-	topic, err := deadletters.New(c.cluster, ops.FindDeadLetterTopic(ctx, c.cluster, group))
+	name := ops.FindDeadLetterTopic(ctx, c.cluster, group)
+	topic, err := deadletters.New(c.cluster, name)
 	if err != nil {
-		return newest, err
+		return newest, 0, err
 	}
 	defer topic.Close()
 	found, _, err := topic.List(ctx, deadletters.Filter{IDs: ids, States: []deadletters.State{deadletters.Open, deadletters.Replayed, deadletters.Discarded}}, 100*len(ids))
 	if setup := relay.AsSetup(err); setup != nil {
-		return newest, fmt.Errorf("%s: %s", setup.Thing, setup.Reason) // its remedies are for another command
+		return newest, 0, fmt.Errorf("%s: %s", setup.Thing, setup.Reason) // its remedies are for another command
 	} else if err != nil {
-		return newest, err
+		return newest, 0, err
 	}
-	for _, id := range ids {
-		newest[id] = nil
+	scan := deadfacts.LastScan(topic)
+	if scan.Ignored > 0 {
+		err = errors.New(scan.IgnoredNote(name))
+	} else {
+		for _, id := range ids {
+			newest[id] = nil
+		}
 	}
 	for i := range found {
 		newest[found[i].EventID] = &found[i]
 	}
-	return newest, nil
+	return newest, scan.Ignored, err
 }
 
 // look reads the event's row from the inbox layouts that the library has presets for.

@@ -10,6 +10,7 @@ import (
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/relay/deadletters"
+	"github.com/postrider/postrider/relay/internal/deadfacts"
 )
 
 // clients are those of the world's cluster.
@@ -46,6 +47,7 @@ func TestDeadLetters_OfTheConsumer(t *testing.T) {
 			require.False(t, l.First.IsZero())
 		}
 		require.Equal(t, string(want), l.Class, l.EventID)
+		require.False(t, deadfacts.Of(l).OtherClient, "the tools recognize the consumer by the order of its headers")
 		require.Equal(t, []any{w.group, w.topic, int32(0)}, []any{l.Group, l.Topic, l.OriginPartition})
 	}
 

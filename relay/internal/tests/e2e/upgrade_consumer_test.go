@@ -74,6 +74,7 @@ func (r *rig) awaitEffects(want map[string][]string) {
 func (r *rig) awaitOpenDeadLetters(n int) {
 	r.await("the dead letters", func() bool {
 		out, _, _ := r.run("deadletters", "list", "-o", "json", "--group", r.name)
+		require.NotContains(r.t, out, "other_client", "the Go consumer of every release is recognized")
 		return strings.Count(out, `"event_id"`) == n
 	})
 }

@@ -1,0 +1,96 @@
+// Package deadfacts holds what the commands and the console know about dead letters beyond the API of package
+// deadletters: which client wrote one, and what a read of the topic left out.
+package deadfacts
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/postrider/postrider/inbox/consumer"
+)
+
+// Package deadletters sets these when it is initialized.
+var (
+	// Of takes a *deadletters.Letter.
+	Of func(letter any) Letter
+	// LastScan takes a *deadletters.Topic, and describes its latest List, Get or Run.
+	LastScan func(topic any) Scan
+)
+
+// Letter describes one record.
+type Letter struct {
+	OtherClient bool // A consumer other than Postrider's wrote it, so its key is not known to be blocked.
+	TooOld      bool // That client found the event older than its inbox's horizon.
+	NoAttempts  bool // It has no attempt count.
+}
+
+// IsTooOld reports whether a dead letter's reason names the inbox's horizon.
+func IsTooOld(reason string) bool { return strings.Contains(reason, "older than the inbox's horizon") }
+
+// goHeaders is what every release of the Go consumer writes, in this order. The documented format has always listed
+// the event id after the reason, so a client that follows it does not match.
+var goHeaders = []string{consumer.HeaderGroup, consumer.HeaderTopic, consumer.HeaderPartition, consumer.HeaderOffset,
+	consumer.HeaderEventID, consumer.HeaderClass, consumer.HeaderReason, consumer.HeaderAttempts,
+	consumer.HeaderFirst, consumer.HeaderLast}
+
+// FromGoConsumer reports whether Postrider's consumer wrote a record of a dead-letter or retry topic. The group's
+// offset metadata cannot tell: early releases wrote none, it expires, and a group can change its client.
+func FromGoConsumer(r *kgo.Record) bool {
+	var names []string
+	for _, h := range r.Headers {
+		if h.Key == consumer.HeaderClass && consumer.Class(h.Value) == consumer.ClassBehind {
+			return true
+		}
+		if slices.Contains(goHeaders, h.Key) {
+			names = append(names, h.Key)
+		}
+	}
+	return slices.Equal(names, goHeaders)
+}
+
+// Scan describes one read of a whole topic.
+type Scan struct {
+	Ignored  int // These records are neither dead letters nor audit records.
+	Selected Selection
+}
+
+// IgnoredNote explains Ignored to an operator.
+func (s Scan) IgnoredNote(topic string) string {
+	noun := "records"
+	if s.Ignored == 1 {
+		noun = "record"
+	}
+	return fmt.Sprintf("ignored %d %s in %s without the header %s", s.Ignored, noun, topic, consumer.HeaderClass)
+}
+
+// Selection counts the records of a replay or discard that have each fact.
+type Selection struct{ OtherClient, TooOld int }
+
+// Add counts a record.
+func (s *Selection) Add(l Letter) {
+	if l.OtherClient {
+		s.OtherClient++
+	}
+	if l.TooOld {
+		s.TooOld++
+	}
+}
+
+// OrderWarning applies to the replay of another client's record.
+const OrderWarning = "newer events of the same key may already have been applied, because only Postrider's Go consumer " +
+	"holds them back; a replayed event arrives after them"
+
+// ReplayWarnings returns what an operator should know before replaying the records.
+func (s Selection) ReplayWarnings() (warnings []string) {
+	if s.OtherClient > 0 {
+		warnings = append(warnings, OrderWarning)
+	}
+	if s.TooOld > 0 {
+		warnings = append(warnings, fmt.Sprintf("events from before the inbox's horizon (%d) may have been applied, so the consumer "+
+			"rejects them again; check its data, correct it if needed, and discard their records", s.TooOld))
+	}
+	return warnings
+}
