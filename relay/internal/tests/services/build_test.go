@@ -1,0 +1,104 @@
+package services
+
+import (
+	"cmp"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+const checkout = "../../../.."
+
+var (
+	buildDir      string
+	otherExamples = os.Getenv("POSTRIDER_TEST_EXAMPLES")
+	examples      = cmp.Or(otherExamples, checkout+"/examples")
+)
+
+func TestMain(m *testing.M) {
+	var err error
+	if buildDir, err = os.MkdirTemp("", "postrider-services"); err != nil {
+		panic(err)
+	}
+	defer os.RemoveAll(buildDir)
+	m.Run()
+}
+
+// built returns the path of a file in the build directory. On first use it runs the script that makes the file.
+func built(file, runtime, script string) func(testing.TB) string {
+	run := func(script string) error {
+		cmd := exec.Command("sh", "-ec", script)
+		cmd.Env = append(os.Environ(), "OUT="+buildDir, "EXAMPLES="+examples)
+		if out, err := cmd.CombinedOutput(); err != nil {
+			return fmt.Errorf("%s: %w\n%s", script, err, out)
+		}
+		return nil
+	}
+	missing := sync.OnceValue(func() error { return run(runtime) })
+	build := sync.OnceValue(func() error { return run(script) })
+	return func(t testing.TB) string {
+		t.Helper()
+		if missing() != nil && os.Getenv("CI") != "true" {
+			t.Skipf("needs a runtime: %v", missing())
+		}
+		require.NoError(t, build())
+		return filepath.Join(buildDir, file)
+	}
+}
+
+var postrider = built("postrider", "command -v go", `
+	if [ -n "$POSTRIDER_TEST_BINARY" ]; then exec ln -s "$POSTRIDER_TEST_BINARY" "$OUT/postrider"; fi
+	go build -ldflags=-w -o "$OUT/postrider" ../../../cmd/postrider`)
+
+var python = built("venv/bin/python", `python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))'`, `
+	python3 -m venv "$OUT/venv"
+	"$OUT/venv/bin/pip" install --quiet --no-compile -r "$EXAMPLES/sqlalchemy/requirements.txt" -r testdata/python/requirements.txt`)
+
+var springJar = built("target/shop.jar", "command -v mvn && command -v javac", `
+	cp -R "$EXAMPLES/spring/pom.xml" "$EXAMPLES/spring/src" "$OUT"
+	[ -n "$POSTRIDER_TEST_EXAMPLES" ] || cp testdata/spring/*.java "$OUT/src/main/java/example/shop"
+	mvn --quiet --batch-mode --file "$OUT/pom.xml" package`)
+
+// variant is what a replica runs.
+type variant int
+
+const (
+	current   variant = iota // This is the shop as it ships.
+	next                     // It also has the handlers in testdata.
+	impatient                // It is next, with both retry limits at shortLimit.
+	article                  // The article's loop replaces the example's consumer.
+)
+
+const shortLimit = 4 * time.Second
+
+// command returns the command line of a replica.
+func command(t testing.TB, language string, v variant) []string {
+	t.Helper()
+	if otherExamples != "" {
+		v = current
+	}
+	seconds := fmt.Sprint(shortLimit.Seconds())
+	if language == "python" {
+		return append([]string{python(t)}, map[variant][]string{
+			current:   {"-m", "shop"},
+			next:      {"testdata/python/next_shop.py"},
+			impatient: {"testdata/python/next_shop.py", seconds},
+			article:   {"testdata/python/article_loop.py"},
+		}[v]...)
+	}
+	java := []string{"java", "-Xmx256m", "-XX:+UseSerialGC"}
+	if _, timed := t.(*testing.B); !timed { // The optimizing compiler doubles the cost of a start.
+		java = append(java, "-XX:TieredStopAtLevel=1")
+	}
+	return append(append(java, "-jar", springJar(t)), map[variant][]string{
+		next:      {"--spring.profiles.active=next"},
+		impatient: {"--spring.profiles.active=next", "--postrider.retry-for=" + seconds + "s", "--postrider.unknown-type-for=" + seconds + "s"},
+		article:   {"--spring.profiles.active=article"},
+	}[v]...)
+}

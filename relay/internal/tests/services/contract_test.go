@@ -1,0 +1,67 @@
+package services
+
+import (
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/postrider/postrider/relay/internal/tests/tier"
+)
+
+const (
+	hold = "ON_FAILURE=hold"
+	// retryLimit is how long the examples retry a failing handler.
+	retryLimit = 20 * time.Second
+	// beyondRetries is long enough for a consumer to have given up, if it were going to.
+	beyondRetries = retryLimit + 10*time.Second
+)
+
+// The first database of each language is its article's.
+var databases = map[string][]string{"python": {"postgres", "mysql", "sqlite"}, "spring": {"mysql", "postgres"}}
+
+var contract = []struct {
+	name  string
+	run   func(*world)
+	short bool // The wide tier runs it, on the article's database.
+	not   []string
+}{
+	{name: "KillUnderLoadAppliesEachEventOnce", run: killUnderLoad, short: true},
+	{name: "NewTypeWaitsForARollingDeploy", run: rollingDeploy, short: true},
+	{name: "RebalanceDuringARetryLeavesNothingPaused", run: rebalanceDuringRetry},
+	{name: "DatabaseRestartMakesNoDeadLetter", run: databaseRestart, not: []string{"sqlite"}},
+	{name: "LockConflictsAreRetriedWithoutLimit", run: lockConflicts, not: []string{"sqlite"}},
+	{name: "MissingInboxMakesNoDeadLetter", run: missingInbox},
+	{name: "ShutdownCommitsAndLeavesTheGroup", run: shutdown},
+	{name: "OrdersAreTakenWhileKafkaIsDown", run: kafkaDown},
+	{name: "AbortedRecordsAreNotApplied", run: abortedRecords},
+	{name: "WriterFillsAJSONColumn", run: jsonPayload, not: []string{"sqlite"}},
+	{name: "PoisonBecomesADeadLetterAtOnce", run: poison, short: true},
+	{name: "PoisonHoldsOnlyItsPartition", run: poisonHeld, short: true},
+	{name: "FailingHandlerIsRetriedForTwentySeconds", run: failingHandler},
+	{name: "UnfinishedHandlerNeverCountsAsApplied", run: unfinishedHandler},
+	{name: "UnknownTypeWaitsOnlyOnce", run: unknownType},
+	{name: "RefusedDeadLetterHoldsItsPartition", run: refusedDeadLetter},
+	{name: "ReplayAppliesOnceAndDiscardNever", run: replayAndDiscard, short: true},
+	{name: "ReplayAfterAPruneIsRejectedTwice", run: replayAfterPrune, short: true},
+}
+
+func TestContract(t *testing.T) {
+	tier.Wide(t)
+	t.Parallel()
+	for language, dialects := range databases {
+		for i, dialect := range dialects {
+			for _, c := range contract {
+				if slices.Contains(c.not, dialect) {
+					continue
+				}
+				t.Run(language+"/"+dialect+"/"+c.name, func(t *testing.T) {
+					if i > 0 || !c.short {
+						tier.Full(t)
+					}
+					t.Parallel()
+					c.run(newWorld(t, language, dialect))
+				})
+			}
+		}
+	}
+}

@@ -1,0 +1,114 @@
+package services
+
+import (
+	"cmp"
+	"database/sql"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+
+	"github.com/go-sql-driver/mysql"
+	_ "github.com/jackc/pgx/v5/stdlib"
+	"github.com/stretchr/testify/require"
+	_ "modernc.org/sqlite"
+)
+
+// createDatabase creates an empty database on the world's server, or else on the shared one.
+func (w *world) createDatabase() {
+	if w.dialect == "sqlite" {
+		w.url = &url.URL{Scheme: "sqlite", Opaque: filepath.Join(w.t.TempDir(), "shop.db")}
+		w.db = w.open()
+		return
+	}
+	variable := "POSTRIDER_TEST_" + strings.ToUpper(w.dialect)
+	if os.Getenv(variable) == "" {
+		w.t.Skip(variable + " is not set")
+	}
+	var err error
+	w.url, err = url.Parse(cmp.Or(w.server, os.Getenv(variable)))
+	require.NoError(w.t, err)
+	server := w.open()
+	_, err = server.Exec("CREATE DATABASE " + w.name)
+	require.NoError(w.t, err)
+	w.t.Cleanup(func() {
+		if _, err := server.Exec("DROP DATABASE " + w.name); err != nil {
+			w.t.Logf("drop the database: %v", err)
+		}
+	})
+	w.url.Path = "/" + w.name
+	w.db = w.open()
+}
+
+func (w *world) open() *sql.DB {
+	driver, source := "pgx", w.url.String()
+	switch w.dialect {
+	case "sqlite":
+		driver, source = "sqlite", "file:"+w.url.Opaque+"?_pragma=busy_timeout(60000)&_txlock=immediate"
+	case "mysql":
+		c := mysql.NewConfig()
+		c.User, c.Net, c.Addr, c.DBName, c.MultiStatements = w.url.User.Username(), "tcp", w.url.Host, w.url.Path[1:], true
+		c.Passwd, _ = w.url.User.Password()
+		driver, source = "mysql", c.FormatDSN()
+	}
+	db, err := sql.Open(driver, source)
+	require.NoError(w.t, err)
+	w.t.Cleanup(func() { db.Close() })
+	return db
+}
+
+// serviceURL is the shop's DATABASE_URL. PostgreSQL's JDBC driver takes the account only as parameters.
+func (w *world) serviceURL() string {
+	u := *w.url
+	if w.language == "spring" && w.dialect == "postgres" {
+		password, _ := u.User.Password()
+		u.RawQuery = url.Values{"user": {u.User.Username()}, "password": {password}}.Encode()
+		u.Scheme, u.User = "postgresql", nil
+	}
+	return u.String()
+}
+
+// useOwnServer starts a database server that no other test uses. It returns a function that runs dev/servers on it.
+func (w *world) useOwnServer() (servers func(command string) string) {
+	if os.Geteuid() != 0 {
+		w.t.Skip("dev/servers needs root")
+	}
+	instance := strings.ReplaceAll(w.name, "_", "-")
+	servers = func(command string) string {
+		cmd := exec.Command(checkout+"/dev/servers", command, w.dialect)
+		cmd.Env = append(os.Environ(), "POSTRIDER_DEV_INSTANCE="+instance, "POSTRIDER_DEV_PORT_OFFSET=")
+		out, err := cmd.CombinedOutput()
+		require.NoError(w.t, err, "%s", out)
+		return string(out)
+	}
+	w.t.Cleanup(func() {
+		servers("wipe")
+		dir := cmp.Or(os.Getenv("POSTRIDER_DEV_DIR"), "/var/lib/postrider-dev")
+		require.NoError(w.t, os.RemoveAll(filepath.Join(dir, "instances", instance)))
+	})
+	servers("up")
+	w.server = regexp.MustCompile(w.dialect + `://[^']+`).FindString(servers("env"))
+	require.NotEmpty(w.t, w.server)
+	return servers
+}
+
+func (w *world) exec(statement string) {
+	w.t.Helper()
+	_, err := w.db.Exec(statement)
+	require.NoError(w.t, err, "%.300s", statement)
+}
+
+func (w *world) execFile(path string) {
+	w.t.Helper()
+	text, err := os.ReadFile(path)
+	require.NoError(w.t, err)
+	w.exec(string(text))
+}
+
+func (w *world) count(from string) (n int) {
+	w.t.Helper()
+	require.NoError(w.t, w.db.QueryRow("SELECT count(*) FROM "+from).Scan(&n))
+	return n
+}

@@ -1,0 +1,173 @@
+package services
+
+import (
+	"syscall"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
+	"github.com/postrider/postrider/relay/internal/tests/testport"
+	"github.com/postrider/postrider/relay/internal/tests/tier"
+)
+
+// underLoad does something once the consumers are at work on a backlog.
+func (w *world) underLoad(do func()) {
+	w.t.Helper()
+	start := w.count("ledger")
+	w.await("a backlog in progress", func() bool {
+		booked := w.count("ledger")
+		if len(w.expected)-booked < 400 {
+			w.load(800)
+			return false
+		}
+		return booked > start+50
+	})
+	do()
+}
+
+func killUnderLoad(w *world) {
+	w.setUp()
+	var victims []*process
+	for range tier.Pick(1, 2) {
+		victims = append(victims, w.start(current))
+	}
+	survivor := w.start(current)
+	for _, victim := range victims {
+		w.underLoad(func() { victim.end(syscall.SIGKILL) })
+		w.expect(survivor.order(w.expected[len(w.expected)-1].id))
+		w.settle()
+	}
+	// A kill may happen to cause no redelivery, so the test makes one.
+	w.postrider("events", "replay", w.expected[0].id, "--yes")
+	w.settle()
+	survivor.awaitLog("skipping duplicate event " + w.expected[0].id)
+}
+
+func rollingDeploy(w *world) {
+	w.setUp()
+	var old []*process
+	for range tier.Pick(1, 3) {
+		old = append(old, w.start(current))
+	}
+	waiting := w.write(w.event("OrderAmended", keyOn(0)), w.event("OrderCreated", keyOn(0)))
+	w.write(w.event("OrderViewed", keyOn(1))) // The shop ignores this type.
+	w.expect(w.write(w.event("OrderCreated", keyOn(1)))...)
+	w.requireWaiting(waiting[0], tier.Pick(3*time.Second, beyondRetries))
+
+	w.expect(waiting...)
+	for _, replica := range old {
+		w.expect(w.write(w.spread("OrderAmended", 8)...)...)
+		w.load(40)
+		w.start(next)
+		replica.end(syscall.SIGTERM)
+	}
+	w.settle()
+	require.Equal(w.t, len(w.expected), w.count("inbox_events"), "an ignored event has no inbox row")
+}
+
+// Every partition waits while one member joins, and again while it leaves. So the first member keeps some paused
+// partitions, and loses others that it later gets back.
+func rebalanceDuringRetry(w *world) {
+	w.setUp()
+	first := w.start(current, hold)
+	failAll := func() []event {
+		w.load(20)
+		events := w.write(w.failing("error", w.spread("OrderCreated", partitions)...)...)
+		w.expect(events...)
+		w.load(20)
+		return events
+	}
+	for _, e := range failAll() {
+		first.awaitLog("event " + e.id + " failed, attempt 3")
+	}
+	second := w.start(current, hold)
+	second.awaitLog("failed, attempt 2")
+	w.heal()
+	w.settle()
+
+	events := failAll()
+	second.awaitLog("event (" + events[0].id + "|" + events[1].id + "|" + events[2].id + "|" + events[3].id + ") failed")
+	second.end(syscall.SIGTERM)
+	w.heal()
+	w.settle()
+}
+
+func databaseRestart(w *world) {
+	servers := w.useOwnServer()
+	w.setUp()
+	w.db.SetMaxIdleConns(0) // The test's own connections must not outlive the server.
+	replica := w.start(current)
+	w.underLoad(func() { servers("restart") })
+	w.settle()
+
+	w.underLoad(func() { servers("kill") })
+	during := w.event("OrderCreated", "outage")
+	w.produce(during, 0)
+	w.throughout(beyondRetries, func() {
+		n, _ := w.members()
+		require.Positive(w.t, n, "the member has left its group")
+	})
+	servers("up")
+	w.expect(during)
+	w.settle()
+	w.expect(replica.order("afterwards"))
+	w.settle()
+}
+
+func lockConflicts(w *world) {
+	w.setUp()
+	w.start(impatient)
+	e := w.write(w.failing("deadlock", w.event("OrderCreated", keyOn(0)))...)[0]
+	w.expect(w.write(w.event("OrderCreated", keyOn(1)))...)
+	w.requireWaiting(e, 3*shortLimit)
+	w.heal()
+	w.expect(e)
+	w.settle()
+}
+
+func missingInbox(w *world) {
+	w.setUp()
+	replica := w.start(impatient)
+	w.exec("ALTER TABLE inbox_events RENAME TO elsewhere")
+	w.load(1)
+	replica.awaitLog("failed, attempt 1")
+	w.throughout(3*shortLimit, func() { require.Zero(w.t, w.count("ledger")) })
+	w.exec("ALTER TABLE elsewhere RENAME TO inbox_events")
+	w.settle()
+}
+
+func shutdown(w *world) {
+	w.setUp()
+	first := w.start(current)
+	w.underLoad(func() { first.end(syscall.SIGTERM) })
+	n, _ := w.members()
+	require.Zero(w.t, n)
+	second := w.start(current)
+	w.settle()
+	require.NotContains(w.t, second.log(), "skipping duplicate")
+}
+
+func kafkaDown(w *world) {
+	w.setUp()
+	replica := w.launch(current, "KAFKA_BOOTSTRAP_SERVERS="+testport.Reserve(w.t).String())
+	replica.awaitServing()
+	w.expect(replica.order("first"))
+	w.throughout(15*time.Second, func() { require.False(w.t, replica.exited()) })
+	w.expect(replica.order("second"))
+	replica.end(syscall.SIGTERM)
+	w.start(current)
+	w.settle()
+}
+
+func abortedRecords(w *world) {
+	w.setUp()
+	w.start(current)
+	client := kafkatest.Client(w.t, w.brokers, kgo.TransactionalID(w.name+"-aborted"))
+	require.NoError(w.t, client.BeginTransaction())
+	require.NoError(w.t, client.ProduceSync(w.t.Context(), w.record(w.event("OrderCreated", keyOn(0)))).FirstErr())
+	require.NoError(w.t, client.EndTransaction(w.t.Context(), kgo.TryAbort))
+	w.load(partitions)
+	w.settle()
+}

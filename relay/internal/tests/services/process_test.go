@@ -1,0 +1,130 @@
+package services
+
+import (
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"syscall"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay/internal/tests/testport"
+)
+
+// process is a relay or a replica of the shop. It is killed when the test ends.
+type process struct {
+	w        *world
+	cmd      *exec.Cmd
+	logFile  string
+	address  string
+	done     chan struct{}
+	signaled bool
+}
+
+func (w *world) run(cmd *exec.Cmd) *process {
+	p := &process{w: w, cmd: cmd, logFile: filepath.Join(w.t.TempDir(), "log"), done: make(chan struct{})}
+	out, err := os.Create(p.logFile)
+	require.NoError(w.t, err)
+	defer out.Close()
+	cmd.Stdout, cmd.Stderr = out, out
+	require.NoError(w.t, cmd.Start())
+	go func() {
+		_ = cmd.Wait()
+		close(p.done)
+	}()
+	w.processes = append(w.processes, p)
+	w.t.Cleanup(func() {
+		_ = cmd.Process.Kill()
+		<-p.done
+		log := p.log()
+		if strings.Contains(log, secret) {
+			assert.Fail(w.t, "a payload is in the log", regexp.MustCompile(".*"+secret+".*").FindString(log))
+		}
+		if w.t.Failed() {
+			w.t.Logf("%s:\n%s", cmd, log[max(0, len(log)-3000):])
+		}
+	})
+	return p
+}
+
+// launch starts a replica. Its zone is far from UTC, to expose any comparison of local times.
+func (w *world) launch(v variant, env ...string) *process {
+	line, address := command(w.t, w.language, v), testport.Reserve(w.t)
+	cmd := exec.Command(line[0], line[1:]...)
+	cmd.Env = append([]string{"PYTHONPATH=" + examples + "/sqlalchemy", "TZ=Asia/Shanghai", "PGTZ=Asia/Shanghai",
+		fmt.Sprint("PORT=", address.Port), "DATABASE_URL=" + w.serviceURL(), "KAFKA_BOOTSTRAP_SERVERS=" + w.brokers,
+		"ORDERS_TOPIC=" + w.name, "CONSUMER_GROUP=" + w.name}, env...)
+	p := w.run(cmd)
+	p.address = address.String()
+	return p
+}
+
+// start launches a replica, and waits until it serves requests and has joined the group.
+func (w *world) start(v variant, env ...string) *process {
+	w.t.Helper()
+	before, _ := w.members()
+	p := w.launch(v, env...)
+	p.awaitServing()
+	w.await("the replica to join", func() bool {
+		n, stable := w.members()
+		return stable && n > before
+	})
+	return p
+}
+
+func (p *process) awaitServing() {
+	p.w.t.Helper()
+	p.w.await("the replica to listen", func() bool {
+		conn, err := net.Dial("tcp", p.address)
+		return err == nil && conn.Close() == nil
+	})
+}
+
+func (p *process) log() string {
+	text, err := os.ReadFile(p.logFile)
+	require.NoError(p.w.t, err)
+	return string(text)
+}
+
+func (p *process) awaitLog(pattern string) {
+	p.w.t.Helper()
+	re := regexp.MustCompile(pattern)
+	p.w.await("a log line with "+pattern, func() bool { return re.MatchString(p.log()) })
+}
+
+func (p *process) exited() bool {
+	select {
+	case <-p.done:
+		return true
+	default:
+		return false
+	}
+}
+
+func (p *process) crashed() bool { return p.exited() && !p.signaled }
+
+// end sends a signal and waits for the exit.
+func (p *process) end(signal syscall.Signal) {
+	p.w.t.Helper()
+	p.signaled = true
+	require.NoError(p.w.t, p.cmd.Process.Signal(signal))
+	p.w.await("the exit", p.exited)
+}
+
+// order places an order over HTTP. The key is its number, and so can be used once.
+func (p *process) order(key string) event {
+	p.w.t.Helper()
+	e := p.w.event("OrderCreated", key)
+	client := &http.Client{Timeout: waitLimit, Transport: &http.Transport{DisableKeepAlives: true}}
+	resp, err := client.Post("http://"+p.address+"/orders", "application/json", strings.NewReader(e.payload))
+	require.NoError(p.w.t, err)
+	defer resp.Body.Close()
+	require.Equal(p.w.t, http.StatusCreated, resp.StatusCode)
+	return e
+}

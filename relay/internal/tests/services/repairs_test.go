@@ -1,0 +1,80 @@
+package services
+
+import (
+	"fmt"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func replayAndDiscard(w *world) {
+	w.setUp()
+	w.start(current)
+	w.load(8)
+	e := w.write(w.failing("constraint", w.spread("OrderCreated", 2)...)...)
+	replayed, discarded, anonymous := e[0], e[1], w.event("OrderCreated", keyOn(2))
+	anonymous.id = ""
+	w.produce(anonymous, 0)
+	w.load(8)
+	dead := []string{replayed.id + " permanent", discarded.id + " permanent", " no-id"}
+	w.settle(dead...)
+
+	// A replay that comes too early fails again, and keeps its original position.
+	w.postrider("deadletters", "replay", "--group", w.name, replayed.id, "--yes")
+	dead = append(dead, replayed.id+" permanent")
+	w.settle(dead...)
+	original := w.published(replayed)
+	for _, r := range w.deadLetters() {
+		if header(r, "event_id") != replayed.id {
+			continue
+		}
+		require.Equal(w.t, original.Value, r.Value)
+		require.Contains(w.t, header(r, "postrider_dead_reason"), "no_fault")
+		for name, want := range map[string]any{"group": w.name, "topic": w.name, "partition": original.Partition, "offset": original.Offset} {
+			require.Equal(w.t, fmt.Sprint(want), header(r, "postrider_dead_"+name), name)
+		}
+	}
+
+	w.heal()
+	w.postrider("deadletters", "replay", "--group", w.name, replayed.id, "--yes")
+	w.postrider("deadletters", "discard", "--group", w.name, "--all", "--yes")
+	w.expect(replayed)
+	w.settle(dead...)
+	w.postrider("events", "replay", replayed.id, discarded.id, "--yes")
+	w.settle(dead...)
+	require.NotRegexp(w.t, "permanent|no-id", w.postrider("deadletters", "list", "--group", w.name))
+}
+
+func replayAfterPrune(w *world) {
+	const day = 24 * time.Hour
+	w.setUp()
+	w.start(current)
+	w.load(1)
+	applied := w.expected[0]
+	// Age alone is no reason to reject an event.
+	beforePrune := w.event("OrderCreated", keyOn(1))
+	w.produce(beforePrune, 40*day)
+	w.expect(beforePrune)
+	w.settle()
+
+	layout := map[string]string{"postgres": time.RFC3339, "mysql": time.DateTime, "sqlite": "2006-01-02T15:04:05.000Z"}[w.dialect]
+	then := time.Now().UTC().Add(-40 * day).Format(layout)
+	w.exec(fmt.Sprintf("UPDATE outbox_events SET created_at = '%[1]s', sent_at = '%[1]s'; UPDATE inbox_events SET processed_at = '%[1]s'", then))
+	w.postrider("inbox", "prune", "--group", w.name, "--older-than", "30d", "--yes")
+	require.Zero(w.t, w.count("inbox_events"))
+
+	w.postrider("events", "replay", applied.id, "--yes")
+	rejected := applied.id + " permanent"
+	w.settle(rejected)
+	w.postrider("deadletters", "replay", "--group", w.name, applied.id, "--yes")
+	w.settle(rejected, rejected)
+
+	older, newer := w.event("OrderCreated", keyOn(1)), w.event("OrderCreated", keyOn(1))
+	w.produce(older, 30*day+time.Hour)
+	w.produce(newer, 30*day-time.Hour)
+	w.expect(newer)
+	w.settle(rejected, rejected, older.id+" permanent")
+	for _, r := range w.deadLetters() {
+		require.Contains(w.t, header(r, "postrider_dead_reason"), "horizon")
+	}
+}
