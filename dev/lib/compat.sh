@@ -3,7 +3,7 @@
 # Runs the suites that depend on a server's version on each older release, one release at a time.
 
 # End-to-end subjects that have little to do with the version of a server.
-VERSION_NEUTRAL='^Test(Browser|Debezium|Deploy|Distant|Plan|Quota|Release|SQLite|TableContract|Upgrade)'
+VERSION_NEUTRAL='^Test(Browser|Debezium|Deploy|Distant|LanguageGuide|Plan|Quota|Release|SQLite|TableContract|Upgrade)'
 
 # Package filters for run_tests.
 postgres_suites() { [[ ${1#"$ROOT"} =~ ^/relay/(postgres|internal/(cdc/pgwal|tests/librarytest))$ ]]; }

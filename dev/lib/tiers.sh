@@ -11,9 +11,10 @@ simulated() { tests_mention "$1" "^//go:build.*$VIRTUAL_TAG"; }
 real_time() { ! simulated "$1"; }
 concurrent() { [[ ${1#"$ROOT"} =~ ^/(relay|relay/kafka|relay/internal/broker/txn|inbox/consumer|.*/consumertest)$ ]]; }
 short_timeouts() { [[ ${1#"$ROOT"} =~ ^/relay/(kafka|internal/broker/(lanes|txn))$ ]]; }
-heavy() { [[ ${1#"$ROOT"} =~ ^/(examples/orders/app|relay/(postgres|mysql|internal/tests/(consumertest|crash|librarytest)))$ ]]; }
+heavy() { [[ ${1#"$ROOT"} =~ ^/(examples/orders/app|relay/(postgres|mysql|internal/tests/(clients|consumertest|crash|librarytest)))$ ]]; }
 end_to_end() { [[ $1 == "$ROOT/relay/internal/tests/e2e" ]]; }
-ordinary() { real_time "$1" && ! short_timeouts "$1" && ! heavy "$1" && ! end_to_end "$1"; }
+example_services() { [[ $1 == "$ROOT/relay/internal/tests/services" ]]; }
+ordinary() { real_time "$1" && ! short_timeouts "$1" && ! heavy "$1" && ! end_to_end "$1" && ! example_services "$1"; }
 library() { [[ ! ${1#"$ROOT"} =~ ^/(relay|examples)(/|$) ]]; } # Its tests need no server.
 runs_binary() { [[ ${1#"$ROOT"} =~ ^/relay/internal/tests/(crash|e2e)$ ]]; }
 light() { real_time "$1" && ! library "$1" && ! runs_binary "$1" && ! short_timeouts "$1"; }
@@ -94,6 +95,7 @@ tier_wide() {
     run_tests heavy heavy -p 1 -parallel 8
     run_with_library_drivers
     run_tests end-to-end end_to_end -parallel 6 # More would only add relays that poll while they wait for a core.
+    run_tests services example_services -parallel 3 # Starting Spring keeps a core busy for seconds.
     run_tests kafka short_timeouts -p 3 -parallel 12 # apart, so that other packages cannot starve their brokers
     # The race detector is several times slower, so only the full tier applies it to everything.
     run_tests race concurrent -p 2 -parallel 8 "${RACE[@]}" \

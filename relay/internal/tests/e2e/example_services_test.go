@@ -3,6 +3,7 @@ package e2e
 import (
 	"context"
 	"encoding/json"
+	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -16,6 +17,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay/internal/tests/testport"
@@ -275,6 +277,9 @@ func (s *exampleService) awaitConsumed(n int) []*kgo.Record {
 func (s *exampleService) consumed(records ...*kgo.Record) bool {
 	s.t.Helper()
 	offsets, err := s.admin.FetchOffsets(s.t.Context(), s.group)
+	if errors.Is(err, kerr.GroupIDNotFound) { // The broker of postrider dev says so until a member has joined.
+		return false
+	}
 	require.NoError(s.t, err)
 	for _, record := range records {
 		if committed, _ := offsets.Lookup(record.Topic, record.Partition); committed.At <= record.Offset {

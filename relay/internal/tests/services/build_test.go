@@ -99,6 +99,6 @@ func command(t testing.TB, language string, v variant) []string {
 	return append(append(java, "-jar", springJar(t)), map[variant][]string{
 		next:      {"--spring.profiles.active=next"},
 		impatient: {"--spring.profiles.active=next", "--postrider.retry-for=" + seconds + "s", "--postrider.unknown-type-for=" + seconds + "s"},
-		article:   {"--spring.profiles.active=article"},
+		article:   {"--spring.profiles.active=article", "--spring.kafka.listener.auto-startup=false"},
 	}[v]...)
 }

@@ -4,14 +4,16 @@ import json
 import os
 
 from kafka import KafkaConsumer
-from shop.totals import ADD_ON_CONFLICT
 from sqlalchemy import create_engine, make_url, text
 from sqlalchemy.orm import sessionmaker
+
+from shop.totals import ADD_ON_CONFLICT
 
 SEEN = text("SELECT 1 FROM processed_events WHERE event_id = :id AND consumer_group = :group")
 RECORD = text("INSERT INTO processed_events (event_id, consumer_group) VALUES (:id, :group)")
 CREATE = text("""CREATE TABLE processed_events (
-    event_id varchar(64) PRIMARY KEY, consumer_group varchar(128) NOT NULL, processed_at timestamp NOT NULL DEFAULT now())""")
+    event_id varchar(64) PRIMARY KEY, consumer_group varchar(128) NOT NULL,
+    processed_at timestamp NOT NULL DEFAULT now())""")
 
 group = os.environ["CONSUMER_GROUP"]
 sessions = sessionmaker(create_engine(make_url(os.environ["DATABASE_URL"]).set(drivername="postgresql+psycopg2")))

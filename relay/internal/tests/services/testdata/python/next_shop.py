@@ -5,11 +5,12 @@ from contextlib import suppress
 from datetime import timedelta
 from functools import partial
 
+from sqlalchemy import text
+
 from postrider import Consumer, PermanentError
 from shop import __main__ as shop
 from shop.schemas import NewOrder
 from shop.totals import add_to_total, handlers
-from sqlalchemy import text
 
 handlers.on("OrderAmended", NewOrder)(add_to_total)
 

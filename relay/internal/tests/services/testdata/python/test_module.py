@@ -6,12 +6,13 @@ import os
 import unittest
 from pathlib import Path
 
-from postrider import Consumer, Handlers, write_event
 from pydantic import BaseModel, Field
-from shop.database import connect
 from sqlalchemy import create_engine, event, text
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.orm import Session
+
+from postrider import Consumer, Handlers, write_event
+from shop.database import connect
 
 engine = connect(os.environ["DATABASE_URL"])
 KEY = {"aggregate_type": "Note", "aggregate_id": 1}
@@ -30,7 +31,9 @@ class Writer(unittest.TestCase):
                 other = create_engine(engine.url.set(drivername=f"postgresql+{driver}"))
                 with self.subTest(driver=driver, kind=kind), Session(other) as session:
                     session.execute(text(f'CREATE TABLE "Box" ({COLUMNS}, payload {kind})'))
-                    written = write_event(session, "T", Note(), **KEY, table="public.Box", headers={"a": "b"}, topic="t")
+                    written = write_event(
+                        session, "T", Note(), **KEY, table="public.Box", headers={"a": "b"}, topic="t"
+                    )
                     payload = "convert_from(payload, 'UTF8')" if kind == "bytea" else "CAST(payload AS text)"
                     row = session.execute(text(f'SELECT {payload}, event_id, headers, topic FROM "Box"')).one()
                     self.assertEqual({"bodyText": AWKWARD}, json.loads(row[0]))
