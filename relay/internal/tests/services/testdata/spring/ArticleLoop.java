@@ -33,7 +33,7 @@ class ArticleLoop {
     }
 
     @KafkaListener(topics = "${postrider.topics}", groupId = "${postrider.group}", autoStartup = "true",
-            ackMode = "MANUAL", properties = "auto.offset.reset=earliest")
+            ackMode = "MANUAL", concurrency = "1", properties = "auto.offset.reset=earliest")
     void on(ConsumerRecord<String, String> record, Acknowledgment acknowledgment) {
         String id = new String(record.headers().lastHeader("event_id").value(), UTF_8);
         handler.handle(id, json.readValue(record.value(), Order.class));

@@ -56,6 +56,15 @@ class Next {
         return addAndThen("OrderUndone", order -> jdbc.execute("ROLLBACK"));
     }
 
+    /** A stored procedure or DDL can commit the inbox row early. What follows must not be lost. */
+    @Bean
+    EventHandler<Order> orderRushed() {
+        return new EventHandler<>("OrderRushed", Order.class, event -> {
+            jdbc.execute("COMMIT");
+            totals.add(event.payload());
+        });
+    }
+
     private EventHandler<Order> addAndThen(String type, Consumer<Order> next) {
         return new EventHandler<>(type, Order.class, event -> {
             totals.add(event.payload());

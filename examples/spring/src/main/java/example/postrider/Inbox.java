@@ -20,6 +20,9 @@ final class Inbox {
         void apply() throws Exception;
     }
 
+    /** A new inbox row. MySQL cannot return its time, and keeps that in a session variable instead. */
+    private record Row(CurrentTransaction tx, String id, OffsetDateTime time) {}
+
     private static final int MYSQL_DUPLICATE_KEY = 1062;
     private static final Duration TOO_RECENT_TO_BE_PRUNED = Duration.ofMinutes(30);
     private static final Duration CLOCK_SKEW = Duration.ofMinutes(5);
@@ -37,19 +40,19 @@ final class Inbox {
     /** Returns false for a duplicate. TransactionTemplate is not used because it can log the handler's exception. */
     boolean once(String id, Instant origin, Effect effect) {
         TransactionStatus status = begin();
-        boolean isNew;
+        Row row;
         try {
-            isNew = claim(id, origin);
-            if (isNew) {
+            row = claim(id, origin);
+            if (row != null) {
                 effect.apply();
                 status.flush();
-                requireOwnRow(id);
+                requireIntact(row);
             }
         } catch (Exception | Error e) {
             throw rollBack(status, e);
         }
         transactions.commit(status);
-        return isNew;
+        return row != null;
     }
 
     /** Records the id, whatever the event's age, so that a redelivered original is skipped. */
@@ -77,19 +80,17 @@ final class Inbox {
         return Failure.of(cause);
     }
 
-    private boolean claim(String id, Instant origin) {
+    private Row claim(String id, Instant origin) {
         try {
             var tx = CurrentTransaction.on(dataSource);
-            if (!insert(tx, id)) {
-                return false;
-            }
+            Row row = insert(tx, id);
             // Reading the horizon after the insert also catches a prune that has just deleted the row.
-            if (origin.isBefore(Instant.now().minus(TOO_RECENT_TO_BE_PRUNED))
+            if (row != null && origin.isBefore(Instant.now().minus(TOO_RECENT_TO_BE_PRUNED))
                     && horizon(tx).isAfter(origin.minus(CLOCK_SKEW))) {
                 throw new Failure(Kind.PERMANENT,
                         "the event is older than the inbox's horizon and may have been applied; check, and discard it");
             }
-            return true;
+            return row;
         } catch (IllegalTransactionStateException e) {
             throw new Failure(Kind.UNAVAILABLE, "the transaction manager is not the DataSource's; make that @Primary");
         } catch (SQLException e) {
@@ -97,18 +98,23 @@ final class Inbox {
         }
     }
 
-    /** A SELECT would not do, because two consumers could both find nothing. */
-    private boolean insert(CurrentTransaction tx, String id) throws SQLException {
+    /** Returns null for a duplicate. A SELECT would not do, because two consumers could both find nothing. */
+    private Row insert(CurrentTransaction tx, String id) throws SQLException {
         String sql = "INSERT INTO inbox_events (consumer_group, event_id, processed_at) VALUES " + (tx.postgres()
-                ? "(?, ?, now()) ON CONFLICT (consumer_group, event_id) DO NOTHING"
-                : "(?, ?, @postrider_now := UTC_TIMESTAMP(6))");
+                ? "(?, ?, DEFAULT) ON CONFLICT (consumer_group, event_id) DO NOTHING RETURNING processed_at"
+                : "(?, ?, @postrider_time := UTC_TIMESTAMP(6))");
         try (var insert = tx.connection().prepareStatement(sql)) {
             insert.setString(1, group);
             insert.setString(2, id);
-            return insert.executeUpdate() == 1;
+            if (tx.postgres()) {
+                var result = insert.executeQuery();
+                return result.next() ? new Row(tx, id, result.getObject(1, OffsetDateTime.class)) : null;
+            }
+            insert.executeUpdate();
+            return new Row(tx, id, null);
         } catch (SQLException e) {
             if (e.getErrorCode() == MYSQL_DUPLICATE_KEY) {
-                return false;
+                return null;
             }
             throw e;
         }
@@ -132,19 +138,18 @@ final class Inbox {
      * COMMIT reports success even if the handler has rolled back, or has caught an error that aborted the transaction.
      * The time tells this transaction's row from one that another consumer has inserted since.
      */
-    private void requireOwnRow(String id) {
+    private void requireIntact(Row row) {
         String aborted = "the handler rolled back or caught a database error; let such errors propagate";
-        try {
-            var tx = CurrentTransaction.on(dataSource);
-            String sql = "SELECT processed_at = " + (tx.postgres() ? "now()" : "@postrider_now")
-                    + " FROM inbox_events WHERE consumer_group = ? AND event_id = ?";
-            try (var select = tx.connection().prepareStatement(sql)) {
-                select.setString(1, group);
-                select.setString(2, id);
-                var row = select.executeQuery();
-                if (!row.next() || !row.getBoolean(1)) {
-                    throw new Failure(Kind.RETRIABLE, aborted);
-                }
+        String sql = "SELECT 1 FROM inbox_events WHERE consumer_group = ? AND event_id = ? AND processed_at = "
+                + (row.tx().postgres() ? "?" : "@postrider_time");
+        try (var select = row.tx().connection().prepareStatement(sql)) {
+            select.setString(1, group);
+            select.setString(2, row.id());
+            if (row.tx().postgres()) {
+                select.setObject(3, row.time());
+            }
+            if (!select.executeQuery().next()) {
+                throw new Failure(Kind.RETRIABLE, aborted);
             }
         } catch (SQLException e) {
             throw "25P02".equals(e.getSQLState())
