@@ -103,6 +103,7 @@ func unfinishedHandler(w *world) {
 	} else {
 		w.expect(e[3])
 	}
+	w.expect(w.write(w.event("OrderRushed", keyOn(0)))...) // Its handler commits early, but then finishes.
 	w.load(partitions)
 	w.settle(dead...)
 	require.Equal(w.t, len(w.expected), w.count("inbox_events"))

@@ -16,11 +16,14 @@ func BenchmarkConsumers(b *testing.B) {
 			b.Run(fmt.Sprint(language, "/article/", round), func(b *testing.B) { timeDrain(b, language, article) })
 			b.Run(fmt.Sprint(language, "/example/", round), func(b *testing.B) { timeDrain(b, language, current) })
 		}
+		b.Run(fmt.Sprint("spring/one-thread/", round), func(b *testing.B) {
+			timeDrain(b, "spring", current, "SPRING_KAFKA_LISTENER_CONCURRENCY=1")
+		})
 	}
 }
 
-func timeDrain(b *testing.B, language string, v variant) {
-	// The first events are not timed, so that starting, joining and Java's compiler do not count.
+func timeDrain(b *testing.B, language string, v variant, env ...string) {
+	// The first events are not timed, so that starting and joining do not count.
 	const warmUp, total, customers = 5_000, 20_000, 1_000
 	w := newWorld(b, language, databases[language][0])
 	relay := w.setUp()
@@ -33,7 +36,7 @@ func timeDrain(b *testing.B, language string, v variant) {
 	w.awaitPublished()
 	relay.end(syscall.SIGTERM)
 
-	w.launch(v)
+	w.launch(v, env...)
 	var applied, spent int
 	awaitApplied := func(n int) {
 		w.await(fmt.Sprint(n, " orders"), func() bool {

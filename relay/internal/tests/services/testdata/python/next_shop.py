@@ -41,6 +41,12 @@ def undo(session, event):
     session.execute(text("ROLLBACK"))
 
 
+@handlers.on("OrderRushed", NewOrder)
+def rush(session, event):
+    session.execute(text("COMMIT"))
+    add_to_total(session, event)
+
+
 if len(sys.argv) > 1:
     limit = timedelta(seconds=int(sys.argv[1]))
     shop.Consumer = partial(Consumer, retry_for=limit, unknown_type_for=limit)

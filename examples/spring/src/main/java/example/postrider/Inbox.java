@@ -20,9 +20,6 @@ final class Inbox {
         void apply() throws Exception;
     }
 
-    /** A new inbox row. MySQL cannot return its time, and keeps that in a session variable instead. */
-    private record Row(CurrentTransaction tx, String id, OffsetDateTime time) {}
-
     private static final int MYSQL_DUPLICATE_KEY = 1062;
     private static final Duration TOO_RECENT_TO_BE_PRUNED = Duration.ofMinutes(30);
     private static final Duration CLOCK_SKEW = Duration.ofMinutes(5);
@@ -40,19 +37,19 @@ final class Inbox {
     /** Returns false for a duplicate. TransactionTemplate is not used because it can log the handler's exception. */
     boolean once(String id, Instant origin, Effect effect) {
         TransactionStatus status = begin();
-        Row row;
+        boolean isNew;
         try {
-            row = claim(id, origin);
-            if (row != null) {
+            isNew = claim(id, origin);
+            if (isNew) {
                 effect.apply();
                 status.flush();
-                requireIntact(row);
+                requireRow(id);
             }
         } catch (Exception | Error e) {
             throw rollBack(status, e);
         }
         transactions.commit(status);
-        return row != null;
+        return isNew;
     }
 
     /** Records the id, whatever the event's age, so that a redelivered original is skipped. */
@@ -80,17 +77,19 @@ final class Inbox {
         return Failure.of(cause);
     }
 
-    private Row claim(String id, Instant origin) {
+    private boolean claim(String id, Instant origin) {
         try {
             var tx = CurrentTransaction.on(dataSource);
-            Row row = insert(tx, id);
+            if (!insert(tx, id)) {
+                return false;
+            }
             // Reading the horizon after the insert also catches a prune that has just deleted the row.
-            if (row != null && origin.isBefore(Instant.now().minus(TOO_RECENT_TO_BE_PRUNED))
+            if (origin.isBefore(Instant.now().minus(TOO_RECENT_TO_BE_PRUNED))
                     && horizon(tx).isAfter(origin.minus(CLOCK_SKEW))) {
                 throw new Failure(Kind.PERMANENT,
                         "the event is older than the inbox's horizon and may have been applied; check, and discard it");
             }
-            return row;
+            return true;
         } catch (IllegalTransactionStateException e) {
             throw new Failure(Kind.UNAVAILABLE, "the transaction manager is not the DataSource's; make that @Primary");
         } catch (SQLException e) {
@@ -98,23 +97,17 @@ final class Inbox {
         }
     }
 
-    /** Returns null for a duplicate. A SELECT would not do, because two consumers could both find nothing. */
-    private Row insert(CurrentTransaction tx, String id) throws SQLException {
-        String sql = "INSERT INTO inbox_events (consumer_group, event_id, processed_at) VALUES " + (tx.postgres()
-                ? "(?, ?, DEFAULT) ON CONFLICT (consumer_group, event_id) DO NOTHING RETURNING processed_at"
-                : "(?, ?, @postrider_time := UTC_TIMESTAMP(6))");
+    /** A SELECT would not do, because two consumers could both find nothing. */
+    private boolean insert(CurrentTransaction tx, String id) throws SQLException {
+        String sql = "INSERT INTO inbox_events (consumer_group, event_id) VALUES (?, ?)"
+                + (tx.postgres() ? " ON CONFLICT (consumer_group, event_id) DO NOTHING" : "");
         try (var insert = tx.connection().prepareStatement(sql)) {
             insert.setString(1, group);
             insert.setString(2, id);
-            if (tx.postgres()) {
-                var result = insert.executeQuery();
-                return result.next() ? new Row(tx, id, result.getObject(1, OffsetDateTime.class)) : null;
-            }
-            insert.executeUpdate();
-            return new Row(tx, id, null);
+            return insert.executeUpdate() == 1;
         } catch (SQLException e) {
             if (e.getErrorCode() == MYSQL_DUPLICATE_KEY) {
-                return null;
+                return false;
             }
             throw e;
         }
@@ -134,20 +127,13 @@ final class Inbox {
         }
     }
 
-    /**
-     * COMMIT reports success even if the handler has rolled back, or has caught an error that aborted the transaction.
-     * The time tells this transaction's row from one that another consumer has inserted since.
-     */
-    private void requireIntact(Row row) {
+    /** COMMIT reports success even if the handler has rolled back, or caught an error that ended the transaction. */
+    private void requireRow(String id) {
         String aborted = "the handler rolled back or caught a database error; let such errors propagate";
-        String sql = "SELECT 1 FROM inbox_events WHERE consumer_group = ? AND event_id = ? AND processed_at = "
-                + (row.tx().postgres() ? "?" : "@postrider_time");
-        try (var select = row.tx().connection().prepareStatement(sql)) {
+        String sql = "SELECT 1 FROM inbox_events WHERE consumer_group = ? AND event_id = ?";
+        try (var select = CurrentTransaction.on(dataSource).connection().prepareStatement(sql)) {
             select.setString(1, group);
-            select.setString(2, row.id());
-            if (row.tx().postgres()) {
-                select.setObject(3, row.time());
-            }
+            select.setString(2, id);
             if (!select.executeQuery().next()) {
                 throw new Failure(Kind.RETRIABLE, aborted);
             }

@@ -14,7 +14,6 @@ import java.util.UUID;
 import javax.sql.DataSource;
 import org.springframework.jdbc.CannotGetJdbcConnectionException;
 import org.springframework.jdbc.core.JdbcTemplate;
-import org.springframework.jdbc.core.ResultSetExtractor;
 import org.springframework.jdbc.core.SqlParameterValue;
 import org.springframework.util.Assert;
 import tools.jackson.databind.json.JsonMapper;
@@ -78,8 +77,9 @@ public class Outbox {
     /** Every type of column takes a string, except that PostgreSQL's bytea would interpret its backslashes. */
     private Object encode(Object payload, boolean postgres) {
         if (postgres && byteaPayload == null) {
-            ResultSetExtractor<Boolean> isBinary = rows -> rows.getMetaData().getColumnType(1) == Types.BINARY;
-            byteaPayload = jdbc.query("SELECT payload FROM " + table + " WHERE false", isBinary);
+            // Asking the row type needs no SELECT privilege on the table.
+            String sql = "SELECT pg_typeof((NULL::" + table + ").payload) = 'bytea'::regtype";
+            byteaPayload = jdbc.queryForObject(sql, Boolean.class);
         }
         String text = json.writeValueAsString(payload);
         return postgres && byteaPayload ? text.getBytes(UTF_8) : text;
