@@ -64,6 +64,9 @@ func TestClients_UnknownTypeWaitsAndIgnoredTypeIsPassedOver(t *testing.T) {
 		require.EqualValues(t, 2, w.lag(t))
 		require.Equal(t, 1, w.applied(t))
 		require.Equal(t, 1, w.count(t, `SELECT count(*) FROM inbox_events`))
+		offsets, err := kadm.NewClient(w.kafka).FetchOffsets(t.Context(), w.group)
+		require.NoError(t, err)
+		require.Contains(t, offsets[w.topic], int32(0), "the console needs an offset at the waiting event")
 	})
 }
 

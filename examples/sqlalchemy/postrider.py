@@ -327,6 +327,7 @@ class _Inbox:
         self._engine, self._handlers, self._group = engine, handlers, group
         self._mysql = engine.dialect.name in ("mysql", "mariadb")
         self._insert = text(self._INSERT if self._mysql else f"{self._INSERT} ON CONFLICT DO NOTHING")
+        self._has_read_horizon = False
 
     def apply(self, record: _Record) -> str:
         """Returns what became of the record, for the log."""
@@ -386,12 +387,15 @@ class _Inbox:
 
     def _before_horizon(self, connection: Connection, written: datetime) -> bool:
         """Reports whether `postrider inbox prune` may have deleted the event's row."""
-        if datetime.now(UTC) - written < timedelta(minutes=30):  # A prune keeps at least the last hour.
+        # A prune keeps at least the last hour. The first event asks anyway, so that a missing grant shows early.
+        if self._has_read_horizon and datetime.now(UTC) - written < timedelta(minutes=30):
             return False
         # The margin allows for a producer whose clock is ahead of the database's.
         earliest = _rfc3339(written - timedelta(minutes=5))
         row = {"group": self._group, "time": earliest.removesuffix("Z") if self._mysql else earliest}
-        return connection.scalar(self._PRUNED, row) is not None
+        pruned = connection.scalar(self._PRUNED, row) is not None
+        self._has_read_horizon = True
+        return pruned
 
 
 def _rfc3339(utc: datetime) -> str:
@@ -513,7 +517,7 @@ class Consumer:
         if on_failure not in ("dead-letter", "hold"):
             raise ValueError(f'on_failure is {on_failure!r}; use "dead-letter" or "hold"')
         self._inbox = _Inbox(engine, handlers, group)
-        self._kafka: dict[str, Any] = {"logger": log, **kafka}
+        self._kafka: dict[str, Any] = {"logger": log, "reconnect.backoff.ms": 1000, **kafka}
         self._group, self._topics = group, list(topics)
         self._holds, self._creates_topics = on_failure == "hold", create_topics
         self._retry_for, self._unknown_type_for = retry_for.total_seconds(), unknown_type_for.total_seconds()
@@ -555,7 +559,7 @@ class Consumer:
                 "group.id": self._group,
                 "auto.offset.reset": "earliest",
                 "isolation.level": "read_committed",  # The relay publishes in Kafka transactions.
-                # Only the offsets that _attempt stores are committed, in the background and at a rebalance.
+                # Only the offsets that this class stores are committed, in the background and at a rebalance.
                 "enable.auto.offset.store": False,
                 "enable.auto.commit": True,
                 "auto.commit.interval.ms": 1000,
@@ -607,6 +611,10 @@ class Consumer:
             # Pausing drops the partition's prefetched records. They are fetched again when it resumes.
             self._consumer.pause([TopicPartition(record.topic, record.partition)])
             self._waiting[record.topic, record.partition] = record
+            # The console finds a waiting event by the group's offset, and this partition may have none yet.
+            with suppress(KafkaException):
+                here = TopicPartition(record.topic, record.partition, message.offset() or 0)
+                self._consumer.store_offsets(offsets=[here])
 
     def _on_revoke(self, _: object, partitions: list[TopicPartition]) -> None:
         """The next owner reads a waiting record again. That may be this member, and a pause outlives a rebalance."""
@@ -657,8 +665,7 @@ class Consumer:
         log.error("%s is a dead letter; see: postrider deadletters list --group %s", record, self._group)
         return True
 
-    @staticmethod
-    def _log_failure(record: _Record, error: BaseException) -> None:
+    def _log_failure(self, record: _Record, error: BaseException) -> None:
         summary, stack = _summary(error), ""
         if summary != record.last_failure and not isinstance(error, _ConsumerError):
             # The libraries' frames would bury the one that matters, which is in the handler.
@@ -667,3 +674,8 @@ class Consumer:
             stack = "".join(f"\n  at {f.name} ({f.filename}:{f.lineno})" for f in own)
         record.last_failure = summary
         log.warning("%s failed, attempt %d, at %s: %s%s", record, record.attempts, record.position, summary, stack)
+        # A held event has no dead letter to carry the message. It can quote the payload, so the user must ask for it.
+        if self._holds:
+            if record.attempts == 1:
+                log.warning("%s holds its partition; for the error's message, set this logger to DEBUG", record)
+            log.debug("%s: %r", record, _reason(error))

@@ -101,6 +101,9 @@ func (c *consumer) poll(ctx context.Context, client *kgo.Client) {
 		if len(p.Records) == 0 {
 			return
 		}
+		// The console finds a waiting event by the group's offset, and this partition may have none yet.
+		first := kgo.EpochOffset{Epoch: p.Records[0].LeaderEpoch, Offset: p.Records[0].Offset}
+		client.MarkCommitOffsets(map[string]map[int32]kgo.EpochOffset{p.Topic: {p.Partition: first}})
 		paused := map[string][]int32{p.Topic: {p.Partition}}
 		client.PauseFetchPartitions(paused)
 		ctx, cancel := context.WithCancel(ctx)

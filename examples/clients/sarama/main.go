@@ -74,6 +74,8 @@ func (handler) Cleanup(sarama.ConsumerGroupSession) error { return nil }
 // ConsumeClaim runs in a goroutine for each partition, so a retry delays no other partition.
 func (h handler) ConsumeClaim(session sarama.ConsumerGroupSession, claim sarama.ConsumerGroupClaim) error {
 	for m := range claim.Messages() {
+		// The console finds a waiting event by the group's offset, and this partition may have none yet.
+		session.MarkOffset(m.Topic, m.Partition, m.Offset, "")
 		if h.processor.Process(session.Context(), record(m)) != nil {
 			break // The session has ended, and the partition's next owner starts at this record.
 		}

@@ -60,7 +60,7 @@ func poisonHeld(w *world) {
 	garbled.payload = "not JSON"
 	w.write(garbled)
 	behind := w.write(w.spread("OrderCreated", 2)...)
-	replica.awaitLog("event " + refused.id + " failed")
+	replica.awaitLog("event " + refused.id + " holds its partition")
 	w.expect(replica.order(keyOn(2)))
 	w.requireWaiting(refused, tier.Pick(3*time.Second, beyondRetries))
 

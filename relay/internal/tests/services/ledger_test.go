@@ -136,6 +136,13 @@ func (w *world) requireWaiting(e event, d time.Duration) {
 	w.t.Helper()
 	w.awaitBooked(len(w.expected))
 	record := w.published(e)
+	// The console and doctor find a waiting event by the group's offset, also if it is its partition's first.
+	w.await("an offset at "+e.id, func() bool {
+		offsets, err := w.admin.FetchOffsets(w.t.Context(), w.name)
+		require.NoError(w.t, err)
+		offset, found := offsets.Lookup(record.Topic, record.Partition)
+		return found && offset.At >= 0
+	})
 	w.throughout(d, func() { require.False(w.t, w.committed(record), "the offset has passed %s", e.id) })
 	w.requireLedger()
 	require.Zero(w.t, w.count("inbox_events WHERE event_id = '"+e.id+"'"))

@@ -130,12 +130,15 @@ func lockConflicts(w *world) {
 func missingInbox(w *world) {
 	w.setUp()
 	replica := w.start(impatient)
-	w.exec("ALTER TABLE inbox_events RENAME TO elsewhere")
-	w.load(1)
-	replica.awaitLog("failed, attempt 1")
-	w.throughout(3*shortLimit, func() { require.Zero(w.t, w.count("ledger")) })
-	w.exec("ALTER TABLE elsewhere RENAME TO inbox_events")
-	w.settle()
+	// A new event does not need the horizon, but the fault must show before the first long backlog.
+	for i, table := range []string{"inbox_horizon", "inbox_events"} {
+		w.exec("ALTER TABLE " + table + " RENAME TO elsewhere")
+		w.load(1)
+		w.throughout(3*shortLimit, func() { require.Equal(w.t, i, w.count("ledger")) })
+		replica.awaitLog("event " + w.expected[i].id + " failed")
+		w.exec("ALTER TABLE elsewhere RENAME TO " + table)
+		w.settle()
+	}
 }
 
 func shutdown(w *world) {

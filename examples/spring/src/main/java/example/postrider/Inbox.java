@@ -27,6 +27,7 @@ final class Inbox {
     private final String group;
     private final DataSource dataSource;
     private final PlatformTransactionManager transactions;
+    private volatile boolean hasReadHorizon;
 
     Inbox(String group, DataSource dataSource, PlatformTransactionManager transactions) {
         this.group = group;
@@ -83,9 +84,10 @@ final class Inbox {
             if (!insert(tx, id)) {
                 return false;
             }
+            // The first event reads the horizon whatever its age, so that a missing grant shows early.
+            boolean check = !hasReadHorizon || origin.isBefore(Instant.now().minus(TOO_RECENT_TO_BE_PRUNED));
             // Reading the horizon after the insert also catches a prune that has just deleted the row.
-            if (origin.isBefore(Instant.now().minus(TOO_RECENT_TO_BE_PRUNED))
-                    && horizon(tx).isAfter(origin.minus(CLOCK_SKEW))) {
+            if (check && horizon(tx).isAfter(origin.minus(CLOCK_SKEW))) {
                 throw new Failure(Kind.PERMANENT,
                         "the event is older than the inbox's horizon and may have been applied; check, and discard it");
             }
@@ -118,6 +120,7 @@ final class Inbox {
         try (var select = tx.connection().prepareStatement(sql)) {
             select.setString(1, group);
             var row = select.executeQuery();
+            hasReadHorizon = true;
             if (!row.next()) {
                 return Instant.MIN;
             }

@@ -46,6 +46,9 @@ final class InboxListener implements MessageListener<byte[], byte[]> {
             Retry retry = retries.failed(record, failure);
             log.warn("{} failed, attempt {}, at {}: {}",
                     delivery, retry.attempts, delivery.position(), failure.redacted(retry.attempts == 1));
+            if (properties.onFailure() == OnFailure.HOLD) {
+                logHeld(delivery, failure, retry);
+            }
             if (shouldRetry(delivery, failure, retry) || !writeDeadLetter(delivery, failure, retry)) {
                 // The cause is left out so that nothing else can log it.
                 throw new IllegalStateException(delivery + " will be retried");
@@ -68,6 +71,14 @@ final class InboxListener implements MessageListener<byte[], byte[]> {
         } else {
             log.info("skipping duplicate {}", delivery);
         }
+    }
+
+    /** A held event has no dead letter to carry the message. It can quote the payload, so the user must ask for it. */
+    private static void logHeld(Delivery delivery, Failure failure, Retry retry) {
+        if (retry.attempts == 1) {
+            log.warn("{} holds its partition; for the error's message, set this logger to DEBUG", delivery);
+        }
+        log.debug("{}: {}", delivery, failure.reason());
     }
 
     private boolean shouldRetry(Delivery delivery, Failure failure, Retry retry) {

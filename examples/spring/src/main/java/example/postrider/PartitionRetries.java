@@ -8,6 +8,7 @@ import java.util.Map;
 import java.util.concurrent.CompletableFuture;
 import org.apache.kafka.clients.consumer.Consumer;
 import org.apache.kafka.clients.consumer.ConsumerRecord;
+import org.apache.kafka.clients.consumer.OffsetAndMetadata;
 import org.apache.kafka.common.TopicPartition;
 import org.springframework.kafka.listener.CommonErrorHandler;
 import org.springframework.kafka.listener.MessageListenerContainer;
@@ -75,7 +76,10 @@ final class PartitionRetries implements CommonErrorHandler, RecordInterceptor<by
         var firstOffsets = new HashMap<TopicPartition, Long>();
         records.forEach(record -> firstOffsets.putIfAbsent(partition(record), record.offset()));
         firstOffsets.forEach(consumer::seek);
-        consumer.pause(List.of(partition(records.get(0))));
+        TopicPartition failed = partition(records.get(0));
+        consumer.pause(List.of(failed));
+        // The console finds a waiting event by the group's offset, and this partition may have none yet.
+        consumer.commitAsync(Map.of(failed, new OffsetAndMetadata(records.get(0).offset())), (offsets, ignored) -> {});
     }
 
     /** The container calls this before each poll. */
