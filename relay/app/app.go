@@ -367,7 +367,8 @@ func (a *app) newRelay(o relay.Options) *relay.Relay {
 }
 
 func (a *app) sinkOptions() kafka.Options {
-	return kafka.Options{Logger: a.log, UnknownTopicGrace: a.unknownTopicGrace(), CreateTopics: a.createTopics(), OnThrottle: a.metrics.Throttled}
+	return kafka.Options{Logger: a.log, UnknownTopicGrace: a.unknownTopicGrace(), CreateTopics: a.createTopics(),
+		Partitioner: a.cfg.Record.Partitioner, OnThrottle: a.metrics.Throttled}
 }
 
 // unknownTopicGrace turns 0 into what the sink takes for none.

@@ -154,7 +154,11 @@ func (c *checker) kafka(judge func(map[string]string) error) {
 			name, fix := strings.TrimPrefix(setup.Thing, "kafka."), setup.Fix
 			if origin := c.Origin(join("kafka", showKey(name))); origin.rank == rankProperties {
 				if fix == javaprops.UnrelatedKeyFix {
-					c.Notices = append(c.Notices, origin.String()+": "+name+": not a Kafka client property, ignored")
+					text := "not a Kafka client property, ignored"
+					if name == "partitioner" {
+						text = c.ignoredPartitioner(c.Kafka[name].Reveal())
+					}
+					c.Notices = append(c.Notices, origin.String()+": "+name+": "+text)
 					delete(c.Kafka, name)
 					continue
 				}
@@ -225,6 +229,7 @@ func (c *checker) record() {
 	c.choice("record.profile", c.Record.Profile, []string{relay.ProfilePostrider, relay.ProfileDebezium, relay.ProfileCloudEventsBinary, relay.ProfileCloudEventsStructured})
 	c.cloudEvents()
 	c.choice("record.envelope", string(c.Record.Envelope), []string{string(relay.EnvelopeNone), string(relay.EnvelopeJSON), string(relay.EnvelopeEventuate)})
+	c.partitioner()
 	c.choice("record.empty_payload", c.Record.EmptyPayload, []string{"keep", "tombstone"})
 	c.choice("record.json", c.Record.JSON, []string{"auto", "keep", "compact"})
 	c.addedHeaders()

@@ -102,6 +102,7 @@ type Record struct {
 	Key          KeyFormat
 	Value        ValueFormat
 	Types        Types
+	Partitioner  string // "murmur2", "crc32" or "fnv1a"
 	Partition    string // column
 	Timestamp    string // column
 	TraceContext string // column
@@ -196,7 +197,7 @@ func Default() Config {
 		Topic:  relay.DefaultTopic,
 		Outbox: Outbox{Name: "outbox", Preset: DefaultPreset},
 		Record: Record{
-			Profile: "postrider", Envelope: relay.EnvelopeNone, ContentType: relay.DefaultContentType, EmptyPayload: "keep", JSON: "auto",
+			Profile: "postrider", Envelope: relay.EnvelopeNone, ContentType: relay.DefaultContentType, EmptyPayload: "keep", JSON: "auto", Partitioner: "murmur2",
 			Headers: Headers{Format: formatRaw},
 			Key:     KeyFormat{Format: formatRaw, Subject: "${topic}-key"},
 			Value:   ValueFormat{Format: formatRaw, Subject: "${topic}-value", Payload: "text", Bytes: "convert"},

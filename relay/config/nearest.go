@@ -57,6 +57,7 @@ var (
 		"broker_list": "bootstrap.servers", "metadata_broker_list": "bootstrap.servers",
 		"user": "sasl.username", "username": "sasl.username", "password": "sasl.password",
 		"ssl": "security.protocol", "tls": "security.protocol", "compression": "compression.type",
+		"partitioner": "record.partitioner, outside the kafka section",
 	}
 	keySynonyms = map[string]string{
 		"brokers": "kafka.bootstrap.servers", "bootstrap_servers": "kafka.bootstrap.servers",

@@ -62,6 +62,7 @@ var docs = map[string]string{
 	"record.types.binary":                    "bytes, base64, base64-url-safe or hex.",
 	"record.types.decimal":                   "precise, double or string.",
 	"record.types.time":                      "adaptive: the column's precision. connect: milliseconds.",
+	"record.partitioner":                     "How a key chooses its partition: murmur2 (Java), crc32 (librdkafka) or fnv1a (sarama). Changing it moves keys.",
 	"record.partition":                       "Column that holds the partition. NULL: by key.",
 	"record.timestamp":                       "Column that holds the record's timestamp, in UTC unless it has a zone. NULL: the time of publishing.",
 	"record.trace_context":                   "Column that holds a trace context as Java properties, such as Debezium's tracingspancontext.",

@@ -5,11 +5,14 @@ package kafka
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"net"
+	"slices"
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/broker/conn"
+	"github.com/postrider/postrider/relay/internal/broker/partitioner"
 	"github.com/postrider/postrider/relay/internal/broker/settings"
 )
 
@@ -110,6 +113,9 @@ type Options struct {
 	TopicTTL time.Duration
 	// CreateTopics lets the sink create topics that are missing. The zero value creates none.
 	CreateTopics CreateTopics
+	// Partitioner maps keys to partitions: "murmur2" as in the Java client, which is the default, "crc32" as in
+	// librdkafka, or "fnv1a" as in sarama.
+	Partitioner string
 	// Logger receives what the sink does on its own. Nil discards it.
 	Logger *slog.Logger
 	// Dial replaces the network, for brokers in the same process and for tests. It is called with a
@@ -128,6 +134,10 @@ type CreateTopics struct {
 }
 
 func (c *Config) connect(o Options) (*conn.Conn, error) {
+	keys := partitioner.Name(o.Partitioner)
+	if keys != "" && !slices.Contains(partitioner.All, keys) {
+		return nil, fmt.Errorf("unknown partitioner %q; use one of %v", keys, partitioner.All)
+	}
 	return conn.New(*c.settings(), c.network, conn.Options{ResponseTimeout: o.Patience, UnknownTopicGrace: o.UnknownTopicGrace, TopicTTL: o.TopicTTL,
-		CreateTopics: conn.CreateTopics(o.CreateTopics), Logger: o.Logger, Dial: o.Dial, OnThrottle: o.OnThrottle})
+		CreateTopics: conn.CreateTopics(o.CreateTopics), Partitioner: keys, Logger: o.Logger, Dial: o.Dial, OnThrottle: o.OnThrottle})
 }

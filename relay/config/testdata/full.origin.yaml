@@ -80,6 +80,7 @@ record:
     binary: bytes                                 # default
     decimal: precise                              # default
     time: adaptive                                # default
+  partitioner: murmur2                            # default
   partition: ""                                   # default
   timestamp: ""                                   # default
   trace_context: ""                               # default

@@ -80,6 +80,7 @@ record:
     binary: bytes
     decimal: precise
     time: adaptive
+  partitioner: murmur2
   partition: ""
   timestamp: ""
   trace_context: ""

@@ -143,6 +143,8 @@ record:
     #decimal: precise
     # adaptive: the column's precision. connect: milliseconds.
     #time: adaptive
+  # How a key chooses its partition: murmur2 (Java), crc32 (librdkafka) or fnv1a (sarama). Changing it moves keys.
+  #partitioner: murmur2
   # Column that holds the partition. NULL: by key.
   #partition: ""
   # Column that holds the record's timestamp, in UTC unless it has a zone. NULL: the time of publishing.

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/deadletters"
+	"github.com/postrider/postrider/relay/internal/broker/partitioner"
 	"github.com/postrider/postrider/relay/internal/encoder"
 	"github.com/postrider/postrider/relay/internal/text/credential"
 )
@@ -26,6 +27,8 @@ type origin struct {
 	router   relay.Router
 	encoder  relay.Encoder
 	compacts func() bool // whether record.json: auto does, which the payload column's type decides
+
+	partitioner partitioner.Name
 }
 
 // OriginsOf takes one outbox or a list.
@@ -56,7 +59,7 @@ func newOrigin(ctx context.Context, cfg *config.Config, name string) *origin {
 	return &origin{name: name, router: cfg.Router(), encoder: cfg.Encoder(), compacts: sync.OnceValue(func() bool {
 		resolved, err := encoder.Resolve(ctx, cfg, cfg.Encoder(), slog.New(slog.DiscardHandler))
 		return err != nil || resolved.CompactJSON
-	})}
+	}), partitioner: cmp.Or(partitioner.Name(cfg.Record.Partitioner), partitioner.Murmur2)}
 }
 
 // Check is a deadletters.Act.CheckCopy. A copy does not name its outbox, so it must suit all that route its event to
@@ -116,6 +119,8 @@ func (o *origin) refusal(e *relay.Event, r *kgo.Record) string {
 		return "lacks the envelope or other record settings" + notApplied
 	case mayBePlaced, want.Partition != nil, !bytes.Equal(want.Key, r.Key):
 		return "lacks the key or partition of its route" + notApplied
+	case r.Key != nil && o.partitioner != partitioner.Murmur2:
+		return "needs record.partitioner" + notApplied
 	case slices.ContainsFunc(r.Headers, denied):
 		return "has a header in record.headers.deny" + notApplied
 	}

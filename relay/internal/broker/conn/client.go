@@ -24,7 +24,7 @@ func (c *Conn) ClientOptions(more ...kgo.Opt) []kgo.Opt {
 		kgo.RecordRetries(math.MaxInt),
 		kgo.RecordDeliveryTimeout(0),
 		kgo.UnknownTopicRetries(4),
-		kgo.RecordPartitioner(partitioner{}),
+		kgo.RecordPartitioner(byPlacer{}),
 		// Records wait for Flush. The linger applies only while the client is still learning a topic's partitions.
 		kgo.ProducerLinger(20 * time.Millisecond),
 		kgo.MaxBufferedRecords(math.MaxInt32),
@@ -49,10 +49,10 @@ type Placer interface {
 	Place(partitions int, newBatch bool) int
 }
 
-// partitioner leaves the choice to each record's Placer.
-type partitioner struct{}
+// byPlacer leaves the choice to each record's Placer.
+type byPlacer struct{}
 
-func (partitioner) ForTopic(string) kgo.TopicPartitioner { return &topicPartitioner{} }
+func (byPlacer) ForTopic(string) kgo.TopicPartitioner { return &topicPartitioner{} }
 
 type topicPartitioner struct{ newBatch bool }
 

@@ -16,6 +16,7 @@ import (
 	"sync/atomic"
 	"time"
 
+	"github.com/postrider/postrider/relay/internal/broker/partitioner"
 	"github.com/postrider/postrider/relay/internal/broker/settings"
 )
 
@@ -25,6 +26,7 @@ type Options struct {
 	UnknownTopicGrace time.Duration
 	TopicTTL          time.Duration
 	CreateTopics      CreateTopics
+	Partitioner       partitioner.Name
 	Logger            *slog.Logger
 	Dial              func(ctx context.Context, network, address string) (net.Conn, error)
 	OnThrottle        func(pause time.Duration)

@@ -81,7 +81,7 @@ var pluginPrefixes = []string{
 // refusedProperties would change what the relay promises, or belong to another program.
 var refusedProperties = []Property{
 	refused("transactional.id", "the relay generates its own transactional ids; producers sharing one would fence each other", "remove it"),
-	refused("partitioner.class", "Java classes cannot be loaded; keys are partitioned with murmur2, the Java client's default", "remove it; choose partitions with routes"),
+	refused("partitioner.class", "Java classes cannot be loaded", "remove it; choose partitions with record.partitioner, record.partition or routes"),
 	refused("partitioner.ignore.keys", "ignoring keys would break per-key ordering", "remove it"),
 	refused("interceptor.classes", "Java classes cannot be loaded", "remove it"),
 	refused("config.providers", "Java classes cannot be loaded", "put secrets in environment variables or files (*_FILE)"),

@@ -122,7 +122,7 @@ func (p *Planner) place(ctx context.Context, plan *Plan, r *relay.Record) (int32
 		}
 		return n, p.failIfBusy(plan, n)
 	case r.Key != nil:
-		n := PartitionOf(r.Key, plan.Info.Partitions)
+		n := p.cache.conn.Options.Partitioner.Of(r.Key, plan.Info.Partitions)
 		return n, p.failIfBusy(plan, n)
 	}
 	return p.placeKeyless(plan, recordsize.Of(r))

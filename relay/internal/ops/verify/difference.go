@@ -6,8 +6,6 @@ import (
 	"strconv"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kgo"
-
 	"github.com/postrider/postrider/relay/internal/text/credential"
 )
 
@@ -47,7 +45,7 @@ func (c *Checker) difference(x *candidate) *Difference {
 	if t := c.topics[ours.Topic]; ours.Partition != nil {
 		partition = *ours.Partition
 	} else if ours.Key != nil {
-		partition = int32(t.partitioner.Partition(&kgo.Record{Key: ours.Key}, len(t.Leaders)))
+		partition = t.partitioner.Of(ours.Key, int32(len(t.Leaders)))
 	}
 	if d.inText("partition", fmt.Sprint(theirs.Partition), fmt.Sprint(partition)) {
 		return d

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/broker/partitioner"
 	"github.com/postrider/postrider/relay/internal/broker/topicread"
 	"github.com/postrider/postrider/relay/internal/encoder"
 	"github.com/postrider/postrider/relay/internal/ops"
@@ -69,7 +70,7 @@ func (c *Checker) Close() { c.client.Close() }
 // topic is what is known about a topic. One that does not exist has no partitions.
 type topic struct {
 	*topicread.Reader
-	partitioner kgo.TopicPartitioner
+	partitioner partitioner.Name
 	compacted   bool
 	retention   int64 // milliseconds
 	configErr   error // matters only once a record is absent
@@ -90,7 +91,7 @@ func (c *Checker) topic(ctx context.Context, name string) (*topic, error) {
 		return nil, kafkaError(ctx, name, err)
 	}
 	reader.Bytes = 256 << 10 // before decompression
-	t := &topic{Reader: reader, partitioner: kgo.StickyKeyPartitioner(nil).ForTopic(name)}
+	t := &topic{Reader: reader, partitioner: partitioner.Name(c.cfg.Record.Partitioner)}
 	c.topics[name] = t
 	if !t.exists() {
 		return t, nil
@@ -115,7 +116,7 @@ func (c *Checker) topic(ctx context.Context, name string) (*topic, error) {
 // place fills in the partition of a row without a receipt.
 func (t *topic) place(e *entry, key []byte) {
 	if e.At.Partition < 0 && key != nil && t.exists() {
-		e.At.Partition = int32(t.partitioner.Partition(&kgo.Record{Key: key}, len(t.Leaders)))
+		e.At.Partition = t.partitioner.Of(key, int32(len(t.Leaders)))
 	}
 }
 

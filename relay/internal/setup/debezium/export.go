@@ -61,6 +61,7 @@ func Export(c *config.Config) (Connector, []string, error) {
 	x.noteIf(strings.HasPrefix(c.Record.Profile, "cloudevents"), "record.profile is not translated; records are not CloudEvents")
 	x.noteIf(c.Catalog.Dir != "", "catalog.dir is not translated; invalid events are published")
 	x.noteIf(c.Encoder().Convert != nil || len(c.Record.RenameTopics) > 0, "record formats, placements other than headers and record.rename_topics are not translated")
+	x.noteIf(c.Record.Partitioner != "" && c.Record.Partitioner != "murmur2", "record.partitioner is not translated; the connector uses murmur2, which moves keys to other partitions")
 	x.noteIf(c.Record.JSON == "compact", "record.json is not translated")
 	x.noteIf(c.Record.Profile != relay.ProfileDebezium, "records gain an id header and have no content-type header")
 	return Connector{Name: c.Outbox.Name, Config: x.settings}, x.notes, nil

@@ -40,12 +40,16 @@ func TestReplayToOrigin_RefusesACopyThatDiffersFromTheRecord(t *testing.T) {
 		"value format":    "record: {value: {format: json-with-schema}}",
 		"key format":      "record: {key: {format: json}}",
 		"column":          "record: {timestamp: created_at}",
+		"partitioner":     "record: {partitioner: crc32}",
 		"route key":       `routes: [{match: {event_type: Created}, topic: TOPIC, key: "x-${aggregate_id}"}]`,
 		"route partition": "routes: [{match: {event_type: Created}, topic: TOPIC, partition: 0}]",
 		"field rules":     "protect: {rules: [{event_type: Created, drop: [total]}]}",
 	} {
 		for _, knownTo := range []string{"the relay", "the command", "an entry"} {
 			if name == "field rules" && knownTo == "the relay" { // the copy is then protected
+				continue
+			}
+			if name == "partitioner" && knownTo == "the relay" { // Only the configuration tells the command about it.
 				continue
 			}
 			t.Run(name+"/known to "+knownTo, func(t *testing.T) {

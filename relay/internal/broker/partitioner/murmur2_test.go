@@ -1,4 +1,4 @@
-package topics
+package partitioner
 
 import (
 	"encoding/hex"
@@ -56,7 +56,7 @@ func TestPartitionOf_MatchesTheJavaClient(t *testing.T) {
 		key, err := hex.DecodeString(want.key)
 		require.NoError(t, err)
 		require.Equal(t, want.murmur2, int32(murmur2(key)), "%x", key)
-		require.Equal(t, want.of12, PartitionOf(key, 12), "%x", key)
-		require.Equal(t, want.ofSeven, PartitionOf(key, 7), "%x", key)
+		require.Equal(t, want.of12, Murmur2.Of(key, 12), "%x", key)
+		require.Equal(t, want.ofSeven, Murmur2.Of(key, 7), "%x", key)
 	}
 }

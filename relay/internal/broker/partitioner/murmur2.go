@@ -1,10 +1,4 @@
-package topics
-
-// PartitionOf is the Java client's choice for a key, an empty one included: murmur2 of its bytes, with
-// the sign bit cleared, modulo the number of partitions.
-func PartitionOf(key []byte, partitions int32) int32 {
-	return int32(murmur2(key)&0x7fffffff) % partitions
-}
+package partitioner
 
 // murmur2 is the 32-bit hash of org.apache.kafka.common.utils.Utils.murmur2.
 func murmur2(data []byte) uint32 {
