@@ -16,7 +16,7 @@ check_python() (
     # An empty --config-file ignores the user's own settings.
     "$venv/bin/mypy" --strict --config-file= --cache-dir "$venv/mypy-cache" --no-error-summary . || status=1
     # The tests' own Python clients need no annotations.
-    "$venv/bin/ruff" check --quiet --no-cache --ignore ANN "$ROOT"/relay/internal/tests/{e2e/testdata/dev-clients,clients,services} || status=1
+    "$venv/bin/ruff" check --quiet --no-cache --ignore ANN "$ROOT"/relay/internal/tests/{e2e/testdata/{dev-clients,takeover},clients,services} || status=1
     return $status
 )
 

@@ -174,3 +174,11 @@ func TestImportLimitsNamesAndLists(t *testing.T) {
 	_, _, err = translate(connector("outbox", 2000))
 	require.ErrorContains(t, err, "more than 1000 items")
 }
+
+func TestExportWarnsOnlyIfKeysWouldMove(t *testing.T) {
+	for name, moves := range map[string]bool{"murmur2": false, "crc32": true} {
+		_, notes, err := Export(load(t, "database: {url: 'postgres://u@h/shop'}\nrecord: {partitioner: "+name+"}"))
+		require.NoError(t, err)
+		require.Equal(t, moves, strings.Contains(strings.Join(notes, "\n"), "record.partitioner"))
+	}
+}
