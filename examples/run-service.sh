@@ -6,7 +6,7 @@
 
 CHECKOUT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 DEV_FLAGS=(--dir "$HERE/.postrider/$EXAMPLE_NAME" --kafka-listen 0 -o json "$@")
-SERVICE='' RELAY='' CONSOLE=''
+SERVICE='' RELAY='' CONSOLE='' DEV_OUTPUT=''
 
 # die CAUSE REMEDY…
 die() {
@@ -76,14 +76,13 @@ serve_on_kafka() {
 }
 
 serve_on_dev() {
-    local output ready
+    local ready
     [[ -z $RELAY_DATABASE ]] || DEV_FLAGS+=(--database-url "$RELAY_DATABASE")
     [[ -z ${POSTRIDER_HTTP_LISTEN:-} ]] || DEV_FLAGS+=(--listen "$POSTRIDER_HTTP_LISTEN")
     unset POSTRIDER_HTTP_LISTEN
-    output=$(mktemp)
-    start_child RELAY "$POSTRIDER" dev --set "topic=$ORDERS_TOPIC" "${DEV_FLAGS[@]}" >"$output"
-    until read -r ready <"$output"; do watch_children; done
-    rm "$output"
+    DEV_OUTPUT=$(mktemp)
+    start_child RELAY "$POSTRIDER" dev --set "topic=$ORDERS_TOPIC" "${DEV_FLAGS[@]}" >"$DEV_OUTPUT"
+    until read -r ready <"$DEV_OUTPUT"; do watch_children; done
     KAFKA_BOOTSTRAP_SERVERS=$(json_field bootstrap_servers "$ready")
     CONSOLE=$(json_field console_url "$ready")
     if [[ -z $RELAY_DATABASE ]]; then
@@ -125,6 +124,7 @@ watch_children() {
 stop_children() {
     local pid
     trap '' INT TERM HUP
+    [[ -z $DEV_OUTPUT ]] || rm -f "$DEV_OUTPUT"
     for pid in $SERVICE $RELAY; do
         kill "$pid" 2>/dev/null || true
         wait "$pid" || true
