@@ -31,7 +31,8 @@ func verifyCommand(c *cli) *cobra.Command {
 		Use:   "verify",
 		Short: "Compare sent events with their Kafka records",
 		Long: "Compare SENT rows with the committed records in Kafka, and list missing, duplicated, altered and\n" +
-			"out-of-order events. Expired and compacted records are not findings. Exits with 3 if there are findings.",
+			"out-of-order events. Expired and compacted records are not findings. Exits with 3 if there are findings.\n" +
+			"Rows that another producer may have published are listed as unidentified, and are not repaired.",
 		Example: "  postrider verify --since 24h\n  postrider verify --since 2026-03-01 --until 2026-03-02 --repair --dry-run",
 		Args:    args(cobra.NoArgs),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return f.run(cmd.Context(), c) },
@@ -150,6 +151,7 @@ func (f *verifyFlags) resend(ctx context.Context, c *cli, cfg *config.Config, ou
 
 func drawReport(t *table, r *verify.Report) {
 	summary := fmt.Sprintf("%d checked", r.Checked)
+	drawFindings(t, "unidentified", r.Unidentified, r.UnidentifiedEvents) // first, so that a long history does not hide the findings
 	for _, kind := range []struct {
 		name  string
 		total int64
@@ -159,21 +161,25 @@ func drawReport(t *table, r *verify.Report) {
 		{"altered", r.Totals.Altered, r.Altered}, {"out of order", r.Totals.OutOfOrder, r.OutOfOrder},
 	} {
 		summary += fmt.Sprintf(", %d %s", kind.total, kind.name)
-		for _, f := range kind.list {
-			where := f.Topic
-			if len(f.Records) > 0 {
-				where = strings.Trim(fmt.Sprint(f.Records), "[]")
-			}
-			t.row(kind.name, f.EventID, where, f.Detail)
-		}
-		if more := kind.total - int64(len(kind.list)); more > 0 {
-			t.row(kind.name, fmt.Sprintf("and %d more; raise --limit to list them", more))
-		}
+		drawFindings(t, kind.name, kind.total, kind.list)
 	}
 	t.row(summary)
 	t.row(fmt.Sprintf("not findings: %d unsent, %d expired, %d compacted, %d replayed, %d unidentified", r.Unsent, r.Expired, r.Compacted, r.Replayed, r.Unidentified))
 	for _, note := range r.Notes {
 		t.row(note)
+	}
+}
+
+func drawFindings(t *table, kind string, total int64, list []verify.Finding) {
+	for _, f := range list {
+		where := f.Topic
+		if len(f.Records) > 0 {
+			where = strings.Trim(fmt.Sprint(f.Records), "[]")
+		}
+		t.row(kind, f.EventID, where, f.Detail)
+	}
+	if more := total - int64(len(list)); more > 0 {
+		t.row(kind, fmt.Sprintf("and %d more; raise --limit to list them", more))
 	}
 }
 

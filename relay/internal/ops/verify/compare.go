@@ -62,12 +62,19 @@ type entry struct {
 
 	Kind schedule.Kind // unless it is ordinary, later rows of its key may go first
 
-	Stamp, Sent int64 // in milliseconds, with record.timestamp: that time, and the result of sentAt
-	SentKnown   bool
+	Stamp, Sent  int64 // in milliseconds: record.timestamp if that is set, and the result of sentAt
+	SentKnown    bool
+	ExpiredEarly bool
+
+	Created       int64 // a row's Time before an earlier sent_at replaces it
+	Profile       uint8 // a bit for each of profileHeaders
+	Transactional bool
+	Unprefixed    bool // of a record: outbox.event_id_prefix was added to its ID; of a row: it has such a record
 }
 
 // addHeader ignores order, which jsonb does not keep when a replay rewrites the row's headers.
 func (c *Checker) addHeader(e *entry, name string, value []byte) {
+	e.noteHeader(name)
 	if strings.HasPrefix(name, replayHeader) {
 		e.Replay = true
 		return
@@ -118,8 +125,9 @@ func (c *Checker) expected(row *relay.EventRow) (*entry, []byte, error) {
 	}
 	if !record.Timestamp.IsZero() {
 		e.Stamp = max(1, record.Timestamp.UnixMilli())
-		e.Sent, e.SentKnown = c.sentAt(row)
 	}
+	e.Sent, e.SentKnown = c.sentAt(row)
+	e.Created = e.Time
 	if row.Receipt != nil && row.Receipt.Offset >= 0 {
 		e.At.Partition, e.At.Offset = row.Receipt.Partition, row.Receipt.Offset
 	}
@@ -142,7 +150,7 @@ func (c *Checker) identifiable() error {
 
 // observed summarizes a record. It accepts either profile's id header, so a change of profile does not look like loss.
 func (c *Checker) observed(r *kgo.Record) *entry {
-	e := &entry{At: Position{r.Topic, r.Partition, r.Offset}, Time: r.Timestamp.UnixMilli()}
+	e := &entry{At: Position{r.Topic, r.Partition, r.Offset}, Time: r.Timestamp.UnixMilli(), Transactional: r.Attrs.IsTransactional()}
 	var own, debezium string
 	for _, h := range r.Headers {
 		c.addHeader(e, h.Key, h.Value)

@@ -13,18 +13,21 @@ const maxCopies = 10
 // matcher joins rows and records by event id, then walks each key to check order and explain absent records.
 type matcher struct {
 	Report
-	topics      map[string]*topic
-	limit       int
-	differ      differ
-	unordered   bool
-	overtaken   int64 // rows with a short delay that a later row of their key preceded
-	byID, byKey sorter
+	topics    map[string]*topic
+	limit     int
+	differ    differ
+	unordered bool
+	overtaken int64                 // rows with a short delay that a later row of their key preceded
+	prefix    string                // outbox.event_id_prefix
+	producers map[string]*producers // by topic
+
+	byID, byKey, byClue sorter
 }
 
 func newMatcher(topics map[string]*topic, limit, inMemory int) *matcher {
 	return &matcher{
-		Report: Report{Missing: []Finding{}, Doubled: []Finding{}, Altered: []Finding{}, OutOfOrder: []Finding{}, Notes: []string{}},
-		differ: digestDifferences,
+		Report: Report{Missing: []Finding{}, Doubled: []Finding{}, Altered: []Finding{}, OutOfOrder: []Finding{}, UnidentifiedEvents: []Finding{}, Notes: []string{}},
+		differ: digestDifferences, producers: map[string]*producers{}, byClue: sorter{compare: keyOrder, limit: inMemory},
 		topics: topics, limit: limit, byID: sorter{compare: idOrder, limit: inMemory}, byKey: sorter{compare: keyOrder, limit: inMemory},
 	}
 }
@@ -32,6 +35,7 @@ func newMatcher(topics map[string]*topic, limit, inMemory int) *matcher {
 func (m *matcher) close() {
 	m.byID.close()
 	m.byKey.close()
+	m.byClue.close()
 }
 
 func idOrder(a, b *entry) int {
@@ -55,8 +59,15 @@ func keyOrder(a, b *entry) int {
 }
 
 func (m *matcher) add(e *entry) error {
-	if e.ID == "" {
+	switch {
+	case e.ID == "" && e.IsRow:
 		return m.addByKey(e)
+	case e.ID == "":
+		return cmp.Or(m.addUnmatched(e), m.addByKey(e))
+	case !e.IsRow && !strings.HasPrefix(e.ID, m.prefix):
+		if err := m.add(&entry{ID: m.prefix + e.ID, At: e.At, Sum: e.Sum, Profile: e.Profile, Unprefixed: true}); err != nil {
+			return err
+		}
 	}
 	e.Group = groupOf(e.At.Topic, e.ID)
 	return m.byID.add(e)
@@ -71,7 +82,7 @@ func (m *matcher) report(list *[]Finding, total *int64, row *entry, detail strin
 	if *total++; len(*list) >= m.limit {
 		return
 	}
-	f := Finding{EventID: row.ID, Topic: row.At.Topic, Detail: detail}
+	f := Finding{EventID: row.ID, Topic: row.At.Topic, Detail: detail, seq: row.Seq}
 	for _, r := range records {
 		f.Records = append(f.Records, r.At)
 	}
@@ -90,9 +101,15 @@ func (m *matcher) finish(ctx context.Context) error {
 		switch {
 		case e.IsRow:
 			rows = append(rows, e)
+		case e.Unprefixed:
+			for _, row := range rows {
+				row.noteUnprefixed(e)
+			}
 		case len(rows) == 0 && m.topics[e.At.Topic].compacted: // its row is pruned or out of range, but it supersedes others
-			return m.addByKey(e)
-		case len(rows) > 0 && len(records) < len(rows)+maxCopies:
+			return cmp.Or(m.addUnmatched(e), m.addByKey(e))
+		case len(rows) == 0:
+			return m.addUnmatched(e)
+		case len(records) < len(rows)+maxCopies:
 			records = append(records, e)
 		}
 		return nil
@@ -104,12 +121,20 @@ func (m *matcher) finish(ctx context.Context) error {
 		return err
 	}
 	var k keyHistory
-	return m.byKey.drain(ctx, func(e *entry) error {
+	err = m.byKey.drain(ctx, func(e *entry) error {
 		if e.Group != k.group {
 			k = keyHistory{group: e.Group}
 		}
 		return m.walk(ctx, &k, e)
 	})
+	if err != nil {
+		return err
+	}
+	err = m.reportAbsent(ctx)
+	for _, list := range [][]Finding{m.Missing, m.UnidentifiedEvents} {
+		slices.SortFunc(list, func(a, b Finding) int { return cmp.Compare(a.seq, b.seq) })
+	}
+	return err
 }
 
 // join matches the rows and records of one event id. A table without a unique index can have several such rows:
@@ -150,6 +175,9 @@ func (m *matcher) join(rows, records []*entry) error {
 
 func (m *matcher) compare(row *entry, records []*entry) {
 	row.Found, row.At, row.Replay = true, records[0].At, records[0].Replay
+	p := m.producersOf(row)
+	p.addOwn(records[0])
+	p.checkClock(row, records[0].Time)
 	originals := 0
 	for _, r := range records {
 		if !r.Replay {
@@ -220,7 +248,8 @@ func (m *matcher) walk(ctx context.Context, k *keyHistory, e *entry) error {
 	case err != nil:
 		return err
 	case expired && t.expiredEarly(e) && !superseded:
-		m.report(&m.Missing, &m.Totals.Missing, e, t.earlyExpiry())
+		e.ExpiredEarly = true
+		return m.addAbsent(*e)
 	case expired && (e.At.Offset >= 0 || !ordered): // retention would have removed the key's older record first
 		m.Expired++
 		if e.Stamp != 0 && !e.SentKnown && !slices.Contains(m.Notes, undatedNote) {
@@ -228,14 +257,17 @@ func (m *matcher) walk(ctx context.Context, k *keyHistory, e *entry) error {
 		}
 	case superseded:
 		m.Compacted++
-	case (e.ID == "" || e.At.Offset < 0) && mayFollow(k.anonymous, e):
-		m.Unidentified++
-	case t.configErr != nil:
-		return t.configErr
-	case e.ID == "":
-		m.report(&m.Missing, &m.Totals.Missing, e, "marked as sent, but has no committed record; give its row an event id to repair it")
+	case k.sentWithoutID(e):
+		m.report(&m.UnidentifiedEvents, &m.Unidentified, e, keyWithoutID)
 	default:
-		m.report(&m.Missing, &m.Totals.Missing, e, "marked as sent, but has no committed record")
+		return m.addAbsent(*e)
 	}
 	return nil
+}
+
+const keyWithoutID = "its key has records without an event id"
+
+// sentWithoutID reports whether a relay may have published the row while it had no event id.
+func (k *keyHistory) sentWithoutID(row *entry) bool {
+	return mayFollow(k.anonymous, row) && (row.ID == "" || row.At.Offset < 0 && k.anonymous.hasProfileHeaders())
 }

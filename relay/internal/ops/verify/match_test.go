@@ -36,7 +36,7 @@ func TestMatcherClassifiesEventsInMemoryAndOnDisk(t *testing.T) {
 				var entries []*entry
 				for key := range uint64(100) {
 					for i, letter := range c.rows + c.log {
-						e := &entry{ID: fmt.Sprint(key, string(letter)), At: Position{"t", 0, int64(i)}, Sum: digest{Key: key + 1, Value: uint64(letter - '-')}}
+						e := &entry{ID: fmt.Sprint(key, string(letter)), At: Position{"t", 0, int64(i)}, Time: 1, Sum: digest{Key: key + 1, Value: uint64(letter - '-')}}
 						if i < len(c.rows) {
 							e.IsRow, e.Seq, e.RowKey, e.At.Offset = true, int64(i+1), key+1, -1
 						} else if letter == '?' {

@@ -200,41 +200,73 @@ func (c *Checker) traceRecord(ctx context.Context, trace *Trace, row *relay.Even
 	if want.At.Offset >= 0 {
 		trace.Record.Position = &want.At
 	}
+	if sent := row.SentAt.UnixMilli(); sent > 0 {
+		want.Time = min(want.Time, sent)
+	}
+	return traceAbsent(ctx, trace, t, want, &history)
+}
+
+// traceAbsent explains why the search has found no record.
+func traceAbsent(ctx context.Context, trace *Trace, t *topic, want *entry, history *searched) error {
 	expired, err := t.expired(ctx, want)
+	if err != nil {
+		return err
+	}
+	want.ExpiredEarly = expired && t.expiredEarly(want)
+	history.checkClock(want, time.Now().UnixMilli())
+	why, err := history.explain(ctx, t, want, history.like)
 	switch {
 	case err != nil:
 		return err
-	case expired && t.expiredEarly(want):
+	case want.ExpiredEarly && why == "":
 		trace.Record.State, trace.Unseen = "missing", append(trace.Unseen, "the record: "+t.earlyExpiry())
 	case expired:
 		trace.Record.State = "expired"
 	case t.compacted && (want.Sum.Value == 0 || mayFollow(history.other, want)):
 		trace.Record.State = "compacted"
+	case why != "":
+		trace.Unseen = append(trace.Unseen, "the record: it may have been published without its event id: "+why)
 	case t.compacted && history.other == nil:
 		trace.Unseen = append(trace.Unseen, "the record: the compacted topic has none of this key, which a tombstone may have deleted")
-	case want.At.Offset < 0 && mayFollow(history.anonymous, want):
-		trace.Unseen = append(trace.Unseen, "the record: its key has records without an event_id or id header")
+	case history.sentWithoutID(want):
+		trace.Unseen = append(trace.Unseen, "the record: "+keyWithoutID)
 	case t.configErr != nil:
 		return t.configErr
 	default:
-		trace.Record.State = "missing"
+		if trace.Record.State = "missing"; want.At.Offset < 0 {
+			trace.Unseen = append(trace.Unseen, "other topics: the row has no receipt, so only the topic of its current route was searched")
+		}
 	}
 	return nil
 }
 
 var errSearchLimit = fmt.Errorf("the search of the topic stopped after %s", searchLimit)
 
+// searched is what the other records that a search has read say about its event.
+type searched struct {
+	keyHistory
+	producers
+	like lookalikes
+}
+
 // find looks for an event at its receipt or around the time it was sent, and only then in the rest of the topic.
-func (c *Checker) find(ctx context.Context, t *topic, want *entry, sent time.Time) (got *entry, k keyHistory, err error) {
+func (c *Checker) find(ctx context.Context, t *topic, want *entry, sent time.Time) (got *entry, k searched, err error) {
 	if err := t.settle(ctx, c.admin, searchLimit); err != nil {
 		return nil, k, err
 	}
 	search, cancel := context.WithTimeout(ctx, searchLimit)
 	defer cancel()
+	clue := want.clue()
 	visit := func(e *entry) error {
 		if e.ID == want.ID {
 			got = e
 			return errStop
+		}
+		if position, value := e.clues(); k.addUnmatched(e) && (clue == position || clue == value) {
+			k.like.add(e)
+		}
+		if c.cfg.Outbox.EventIDPrefix+e.ID == want.ID {
+			want.noteUnprefixed(e)
 		}
 		if e.Sum.Key == want.Sum.Key {
 			if k.other = later(k.other, e); e.ID == "" {

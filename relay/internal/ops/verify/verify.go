@@ -38,6 +38,8 @@ type Finding struct {
 	Topic   string     `json:"topic"`
 	Records []Position `json:"records,omitempty"`
 	Detail  string     `json:"detail"`
+
+	seq int64 // see entry.Seq
 }
 
 // Totals counts findings, including those that are not listed.
@@ -62,6 +64,9 @@ type Report struct {
 	Replayed     int64     `json:"replayed"`
 	Unidentified int64     `json:"unidentified"`
 	Notes        []string  `json:"notes"`
+
+	// UnidentifiedEvents lists rows that another producer may have published. They are not findings.
+	UnidentifiedEvents []Finding `json:"unidentified_events"`
 }
 
 // Verify compares the sent events of a range with the committed records of their topics.
@@ -81,7 +86,7 @@ func (c *Checker) Verify(ctx context.Context, table store.Outbox, o Options) (Re
 		return Report{}, err
 	}
 	report, err := c.pass(ctx, table, since, until, clockSkew, o.Limit)
-	if err == nil && report.Totals.Missing > 0 { // rule out a wrong clock, and expiry during the first pass
+	if err == nil && report.Totals.Missing+report.Unidentified > 0 { // rule out a wrong clock, and expiry during the first pass
 		return c.pass(ctx, table, since, until, zoneSkew, o.Limit)
 	}
 	return report, err
@@ -91,7 +96,7 @@ func (c *Checker) Verify(ctx context.Context, table store.Outbox, o Options) (Re
 func (c *Checker) pass(ctx context.Context, table store.Outbox, since, until time.Time, margin int64, limit int) (Report, error) {
 	m := newMatcher(c.topics, limit, runEntries)
 	defer m.close()
-	m.differ = c.differences
+	m.differ, m.prefix = c.differences, c.cfg.Outbox.EventIDPrefix
 	rows, err := table.Table(ctx)
 	switch {
 	case err != nil:
@@ -121,6 +126,7 @@ func (c *Checker) pass(ctx context.Context, table store.Outbox, since, until tim
 			return err
 		}
 		t.place(e, key)
+		m.producersOf(e).checkClock(e, time.Now().UnixMilli())
 		if sent := row.SentAt.UnixMilli(); sent > 0 {
 			e.Time = min(e.Time, sent)
 		}
@@ -150,7 +156,7 @@ func (c *Checker) pass(ctx context.Context, table store.Outbox, since, until tim
 	err = m.finish(ctx)
 	m.noteOvertaken()
 	if m.Unidentified > 0 {
-		m.Notes = append(m.Notes, "unidentified events could not be checked: their keys have records without an event_id or id header")
+		m.Notes = append(m.Notes, unidentifiedNote)
 	}
 	return m.Report, cmp.Or(err, c.registryErr)
 }
