@@ -55,7 +55,7 @@ type Options struct {
 	// the second tells a new row from an earlier one with the same contents.
 	Receipts bool
 	// Search carries out a starting relay's Decision.Search. It may be nil.
-	Search func(context.Context, Search) error
+	Search func(context.Context, Decision) error
 	// FindReplays tells which of the given rows an operator may have queued again. It may be nil.
 	FindReplays func(context.Context, map[relay.RowID]bool) (map[relay.RowID]bool, error)
 }

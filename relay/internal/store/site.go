@@ -20,7 +20,7 @@ import (
 )
 
 // NewSite describes the table q to package lineage. search may be nil.
-func NewSite(ctx context.Context, cfg *config.Config, q Queue, search func(context.Context, lineage.Search) error) (*lineage.Site, error) {
+func NewSite(ctx context.Context, cfg *config.Config, q Queue, search func(context.Context, lineage.Decision) error) (*lineage.Site, error) {
 	identity, err := q.Identity(ctx)
 	if err != nil {
 		return nil, err

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
@@ -51,9 +52,16 @@ func (s *Store) checkOrder(ctx context.Context) error {
 	case len(columns) == 0 && !s.RowIDs:
 		return s.usage("has no column that gives the order of events: its id is not an integer and created_at is not mapped",
 			"set outbox.order_by to a sequence or time column\nor, "+remedy+"\nor accept any order with outbox.order_by: none")
-	case s.RowIDs || s.integerID() || s.uniqueIndex(columns) != nil:
+	case s.RowIDs || s.integerID() || s.uniqueIndex(columns) != nil || slices.ContainsFunc(columns, s.isCounter):
 		s.notices = append(s.notices, "events are published in the order of "+strings.Join(s.order, ", "))
 		return nil
+	}
+	if !s.sql.Traits().Embedded {
+		advice, err := s.orderAdvice(ctx)
+		if err != nil {
+			return err
+		}
+		remedy = advice.Remedy() + "; or, " + remedy
 	}
 	tied, err := s.hasTies(ctx, columns)
 	if tied {
@@ -63,6 +71,25 @@ func (s *Store) checkOrder(ctx context.Context) error {
 			"written with different clocks, may be reordered; %s", names, remedy))
 	}
 	return err
+}
+
+// isCounter reports whether the database numbers a column. On PostgreSQL, any default makes a column Generated.
+func (s *Store) isCounter(name string) bool {
+	c := s.column(name)
+	return strings.HasPrefix(c.Default, "nextval(") || c.Generated && (c.Default == "" || s.Engine != outbox.Postgres)
+}
+
+func (s *Store) orderAdvice(ctx context.Context) (advice db.OrderAdvice, err error) {
+	var names []string
+	for _, c := range s.Columns {
+		if names = append(names, c.Name); advice.Counter == "" && s.isCounter(c.Name) {
+			advice.Counter = c.Name
+		}
+	}
+	if advice.Catalog, advice.Engine = mapping.CatalogOf(s.Table, names), s.Engine; s.Engine == outbox.Postgres {
+		_, advice.Partitioned, err = s.scalar(ctx, db.PartitionedQuery(s.Table))
+	}
+	return advice, err
 }
 
 // hasTies looks for two events of one key with the same order values, in a sample of the backlog.

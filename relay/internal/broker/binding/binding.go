@@ -86,7 +86,7 @@ func (g *Guard) search(ctx context.Context, d lineage.Decision) error {
 	if d.Search == lineage.NoSearch || g.site.Search == nil {
 		return nil
 	}
-	return g.site.Search(ctx, d.Search)
+	return g.site.Search(ctx, d)
 }
 
 // awaitDecision returns a refusal as its error, once it is final.
