@@ -36,7 +36,7 @@ func TestContentTypeFollowsThePayloads(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			table := "CREATE TABLE outbox (id INTEGER PRIMARY KEY, key TEXT, sent BOOL, payload " + c.columns + ");"
+			table := "CREATE TABLE outbox (id INTEGER PRIMARY KEY AUTOINCREMENT, key TEXT, sent BOOL, payload " + c.columns + ");"
 			for row := range strings.FieldsFuncSeq(c.rows, func(r rune) bool { return r == ';' }) {
 				table += "INSERT INTO outbox VALUES (NULL, 'k', 0, " + row + ");"
 			}

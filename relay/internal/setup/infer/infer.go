@@ -89,16 +89,20 @@ func (in *inference) run(ctx context.Context, given *config.Loaded) error {
 	in.denyCredentials()
 	in.deletions()
 	cfg, m, err := in.resolve(true)
+	in.checkLargeObjects(ctx, m)
 	if err == nil {
 		in.defaultTopic(cfg, m)
 		in.prefix(ctx, m)
+		in.checkIDReuse(ctx, m)
 		events := in.events(m)
 		in.checkKey(m, events)
+		in.checkEmptyKeys(m)
 		in.contentType(cfg, m, events)
 		if !in.undecided {
 			in.checkSchedule(ctx, in.selected(m.Where))
 			in.checkBacklog(ctx, cfg, m)
 			in.checkIDOrder(ctx, cfg, m)
+			in.checkTies(ctx, cfg, m)
 		}
 	}
 	if err := cmp.Or(errors.Join(in.questions...), err); err != nil {

@@ -40,7 +40,7 @@ func fromSQL(t *testing.T, name, statements string, settings ...string) (*Result
 
 // outboxWith returns SQL for a table with an id, a payload and the columns, and one row for each list of values.
 func outboxWith(columns string, rows ...string) string {
-	statements := "CREATE TABLE outbox (id INTEGER PRIMARY KEY, payload TEXT, " + columns + ");"
+	statements := "CREATE TABLE outbox (id INTEGER PRIMARY KEY AUTOINCREMENT, payload TEXT, " + columns + ");"
 	for _, row := range rows {
 		statements += "INSERT INTO outbox VALUES (NULL, '{}', " + row + ");"
 	}

@@ -133,24 +133,24 @@ func (in *inference) orderBy(ctx context.Context, id, order []*column, evidence 
 	case order == nil:
 		in.ask("no column gives the order in which rows were written",
 			"add --set outbox.order_by=COLUMN, or --set outbox.order_by=none to publish in any order",
+			"or, "+in.orderRemedy(ctx),
 			"or read the change log, which is in commit order: --set relay.source=tail --set relay.after_send=leave")
 	case len(id) == 1 && isInteger(id[0]) && slices.Equal(in.listed(columnKeys+"id"), order): // the default
 	default:
 		in.set("outbox.order_by", listOf(order), evidence)
-		if len(order) == 1 && !every(id, isInteger) && in.tied(ctx, order[0]) {
-			in.warn("some rows have the same %s, so their order is unknown; log tailing (relay.after_send: leave) keeps commit order", order[0].name)
-		}
 	}
 }
 
-// tied reports whether rows of one key share a value of c, as far as a sample shows.
-func (in *inference) tied(ctx context.Context, c *column) bool {
-	key := cmp.Or(in.mapped("message_key"), in.mapped("aggregate_id"), c)
-	return len(in.query(ctx, fmt.Sprintf("SELECT 1 FROM (SELECT %s AS a, %s AS b FROM %s LIMIT %d) s GROUP BY a, b HAVING COUNT(*) > 1",
-		in.ref(c), in.asText(key), in.quoted(), 2*sampleRows))) > 0
-}
-
 var fraction = regexp.MustCompile(`:\d\d(\.\d+)`)
+
+// parseExactTime is parseTime with the fraction of a second.
+func parseExactTime(value string) time.Time {
+	var part time.Duration
+	if digits := fraction.FindStringSubmatch(value); digits != nil {
+		part, _ = time.ParseDuration("0" + digits[1] + "s")
+	}
+	return parseTime(value).Add(part)
+}
 
 // checkIDOrder asks if the newest rows show that ids do not give the order. A column with a default may still get its values
 // from the application. Log-only mode needs the order too, for its snapshot.
@@ -167,12 +167,7 @@ func (in *inference) checkIDOrder(ctx context.Context, cfg *config.Loaded, m *ma
 	var sample []mapping.IDSample
 	for _, row := range in.query(ctx, fmt.Sprintf("SELECT %s, %s, %s FROM %s WHERE %[2]s IS NOT NULL ORDER BY %[5]s DESC LIMIT %[6]d",
 		in.asText(id), keyText, in.asText(created), in.quoted(), in.ref(id), sampleRows)) {
-		at := parseTime(row[2])
-		if digits := fraction.FindStringSubmatch(row[2]); digits != nil {
-			part, _ := time.ParseDuration("0" + digits[1] + "s")
-			at = at.Add(part)
-		}
-		sample = append(sample, mapping.IDSample{ID: number(row[0]), Key: row[1], Created: at})
+		sample = append(sample, mapping.IDSample{ID: number(row[0]), Key: row[1], Created: parseExactTime(row[2])})
 	}
 	if problem := mapping.IDBlocks(sample, time.Second); problem != "" {
 		in.ask(problem, "to publish in the order of the creation time, add "+setFlag("outbox.order_by", created.name),

@@ -25,12 +25,16 @@ func (in *inference) preset(ctx context.Context) bool {
 	if name == "" || name == mapping.NoPreset {
 		return false
 	}
-	if _, m, err := in.resolve(true); err == nil {
+	if cfg, m, err := in.resolve(true); err == nil {
 		unused := in.unmapped(m)
 		for _, c := range in.columns {
 			in.used[c] = in.used[c] || !slices.Contains(unused, c)
 		}
 		in.presetColumns = m.Columns
+		if serial := filter(unused, func(c *column) bool { return c.serial && !in.ignored[c] }); serial != nil && len(m.OrderBy) == 0 &&
+			!cfg.LogOnly() && !every(mapEach(m.ID, in.column), isInteger) {
+			in.set("outbox.order_by", serial[0].name, "numbered by the database")
+		}
 	}
 	c := mapping.Presets[name].Columns
 	if c.MessageKey+c.AggregateID+in.value(columnKeys+"aggregate_id") == "" {

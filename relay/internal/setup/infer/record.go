@@ -3,6 +3,7 @@ package infer
 import (
 	"cmp"
 	"context"
+	"database/sql"
 	"regexp"
 	"slices"
 	"strings"
@@ -57,6 +58,22 @@ func (t *table) events(m *mapping.Mapping) []relay.Event {
 		}))
 	}
 	return events
+}
+
+// inputsOf returns the columns that the fields are read from.
+func (t *table) inputsOf(m *mapping.Mapping, fields ...mapping.Field) []*column {
+	return mapEach(m.InputsOf(fields...), func(i int) *column { return t.column(m.Inputs[i]) })
+}
+
+// keyOf returns the record key of a row that has the given columns.
+func keyOf(m *mapping.Mapping, columns []*column, row []sql.NullString) *string {
+	values := make([][]byte, len(m.Inputs))
+	for i, c := range columns {
+		if at := slices.Index(m.Inputs, c.name); at >= 0 && row[i].Valid {
+			values[at] = []byte(row[i].String)
+		}
+	}
+	return m.Key(values)
 }
 
 // inUse is false for a column that is empty in every sampled row.
@@ -142,7 +159,7 @@ func (in *inference) prefix(ctx context.Context, m *mapping.Mapping) {
 		file := cmp.Or(in.list(ctx, "SELECT file FROM pragma_database_list")...)
 		scope, _, _ = strings.Cut(file[strings.LastIndexAny(file, `/\`)+1:], ".")
 	}
-	in.set("outbox.event_id_prefix", scope+"."+in.name+":", "another table may use the same ids; never change the prefix later")
+	in.set("outbox.event_id_prefix", scope+"."+in.name+":", "another table may use the same ids; change it only if the ids start again, as after a truncation")
 }
 
 // snowflakeDigits is the length from which a number in a text column is taken for a generated global id, not a counter.

@@ -82,8 +82,9 @@ type table struct {
 	predicates   []string    // of partial indexes
 	siblings     []string    // the tables of its schema
 	sampled      int
-	rows         [][]string // the sample
-	now          time.Time  // by the database's clock, in the session's zone
+	rows         [][]string         // the sample, with NULL as ""
+	cells        [][]sql.NullString // the sample
+	now          time.Time          // by the database's clock, in the session's zone
 }
 
 // each visits the rows of a query. The slice is reused.
@@ -112,10 +113,12 @@ func (t *table) each(ctx context.Context, statement string, args []any, visit fu
 
 // query returns rows as text, with NULL as "".
 func (t *table) query(ctx context.Context, statement string, args ...any) (out [][]string) {
-	t.each(ctx, statement, args, func(row []sql.NullString) {
-		out = append(out, mapEach(row, func(cell sql.NullString) string { return cell.String }))
-	})
+	t.each(ctx, statement, args, func(row []sql.NullString) { out = append(out, texts(row)) })
 	return out
+}
+
+func texts(row []sql.NullString) []string {
+	return mapEach(row, func(cell sql.NullString) string { return cell.String })
 }
 
 // list returns the first column of a query's rows.
@@ -173,8 +176,8 @@ func names(columns []*column) (out []string) {
 func (t *table) cut(c *column) string {
 	value := t.asText(c)
 	if t.dialect == outbox.SQLite {
-		// Any column can hold bytes, and substr ends a text at its first zero byte.
-		value = fmt.Sprintf("CASE WHEN instr(%s, char(0)) THEN CAST(%s AS blob) ELSE %[1]s END", value, t.ref(c))
+		// Any column can hold bytes, and substr ends a text at its first zero byte. It also makes an empty blob NULL.
+		value = fmt.Sprintf("CASE WHEN instr(%s, char(0)) THEN CAST(%s AS blob) WHEN length(%[1]s) = 0 THEN '' ELSE %[1]s END", value, t.ref(c))
 	}
 	return fmt.Sprintf("substr(%s, 1, %d)", value, sampleChars)
 }
@@ -182,16 +185,18 @@ func (t *table) cut(c *column) string {
 // sample reads rows from both ends of the key, where history and backlog usually are.
 func (t *table) sample(ctx context.Context) {
 	cells := mapEach(t.columns, t.cut)
-	read := func(order string, limit int) [][]string {
-		return t.query(ctx, fmt.Sprintf("SELECT %s FROM %s %s LIMIT %d", strings.Join(cells, ", "), t.quoted(), order, limit))
+	read := func(order string, limit int) (rows [][]sql.NullString) {
+		query := fmt.Sprintf("SELECT %s FROM %s %s LIMIT %d", strings.Join(cells, ", "), t.quoted(), order, limit)
+		t.each(ctx, query, nil, func(row []sql.NullString) { rows = append(rows, slices.Clone(row)) })
+		return rows
 	}
 	rows := read("", 2*sampleRows)
 	if len(rows) == 2*sampleRows && len(t.keys) > 0 {
 		order := "ORDER BY " + t.ref(t.keys[0][0])
 		rows = append(read(order, sampleRows), read(order+" DESC", sampleRows)...)
 	}
-	t.sampled, t.rows = len(rows), rows
-	for _, row := range rows {
+	t.sampled, t.cells, t.rows = len(rows), rows, mapEach(rows, texts)
+	for _, row := range t.rows {
 		for i, value := range row {
 			if value != "" {
 				t.columns[i].values = append(t.columns[i].values, value)
