@@ -24,7 +24,13 @@ type ConsumerGroup struct {
 
 // ConsumerGroups returns, by name, the groups that read the outbox's topics and that this user may describe.
 // With an error, it returns those that it could read.
-func ConsumerGroups(ctx context.Context, admin *kadm.Client, isOutboxTopic func(string) bool) (groups []ConsumerGroup, err error) {
+func ConsumerGroups(ctx context.Context, admin *kadm.Client, isOutboxTopic func(string) bool) ([]ConsumerGroup, error) {
+	groups, err := VisibleGroups(ctx, admin, isOutboxTopic)
+	return slices.DeleteFunc(groups, func(g ConsumerGroup) bool { return len(g.Topics) == 0 }), err
+}
+
+// VisibleGroups is like ConsumerGroups, but includes the groups that have no offsets in the outbox's topics.
+func VisibleGroups(ctx context.Context, admin *kadm.Client, isOutboxTopic func(string) bool) (groups []ConsumerGroup, err error) {
 	listed, err := admin.ListGroups(ctx)
 	names := listed.Groups()
 	offsets := admin.FetchManyOffsets(ctx, names...)
@@ -35,7 +41,7 @@ func ConsumerGroups(ctx context.Context, admin *kadm.Client, isOutboxTopic func(
 		}
 		all := maps.Clone(o.Fetched)
 		maps.DeleteFunc(o.Fetched, func(topic string, _ map[int32]kadm.OffsetResponse) bool { return !isOutboxTopic(topic) })
-		if len(o.Fetched) > 0 {
+		if o.Err == nil || len(o.Fetched) > 0 {
 			groups = append(groups, ConsumerGroup{name, listed[name].State, slices.Sorted(maps.Keys(o.Fetched)), o.Fetched, all})
 		}
 	}

@@ -50,21 +50,26 @@ func BrowseRows(cfg *config.Config, outbox store.Outbox) Browse {
 func ConfiguredTopics(cfg *config.Config) (names []string) {
 	router := cfg.Router()
 	for _, route := range append(slices.Clip(router.Routes), relay.Route{Topic: router.Default}) {
-		name := route.Topic.String()
-		for variable, value := range map[string]string{"${aggregate_type}": route.AggregateType, "${event_type}": route.EventType} {
-			if value != "" {
-				name = strings.ReplaceAll(name, variable, value)
-			}
+		if name, static := RouteTopic(router, route); static {
+			names = append(names, name)
 		}
-		if name == "" || strings.Contains(name, "${") {
-			continue
-		}
-		if router.Rename != nil {
-			name = router.Rename(name)
-		}
-		names = append(names, name)
 	}
 	return names
+}
+
+// RouteTopic returns a route's topic if all its events have the same, and otherwise what remains of its template.
+func RouteTopic(router relay.Router, route relay.Route) (name string, static bool) {
+	name = route.Topic.String()
+	for variable, value := range map[string]string{"${aggregate_type}": route.AggregateType, "${event_type}": route.EventType} {
+		if value != "" {
+			name = strings.ReplaceAll(name, variable, value)
+		}
+	}
+	static = name != "" && !strings.Contains(name, "${")
+	if static && router.Rename != nil {
+		name = router.Rename(name)
+	}
+	return name, static
 }
 
 // RoutedTopics returns the topics of the rows, each once.

@@ -38,6 +38,7 @@ type Options struct {
 
 	Invocation    advice.Invocation // completes the suggested commands
 	OwnTopicsOnly bool              // the reader may not learn about topics that could be another outbox's
+	Periodic      bool              // leaves out the sample of keys, which is too heavy to repeat
 	Watcher       *waits.Watcher    // what is already known about the groups' offsets; may be nil
 }
 
@@ -50,6 +51,8 @@ type doctor struct {
 	store       store.Queue      // of box
 	seen        []relay.EventRow // their topics are checked
 	routed      []string         // cached by eventTopics
+	hasRecent   bool             // eventTopics has found rows
+	listing     *groupListing    // cached by consumerGroups
 	relays      string           // what http.listen says
 	relayError  bool             // that relay reports why it cannot publish
 	hasPosition bool             // the outbox stores a log position
@@ -103,6 +106,9 @@ func Run(ctx context.Context, o Options) (*preflight.Report, error) {
 	}
 	d.check(ctx, "inbox.waiting", d.withKafka(d.waiting))
 	d.check(ctx, "deadletters.expiring", d.expiring)
+	if !o.InboxOnly {
+		d.check(ctx, idPartitioner, d.withKafka(d.takeover))
+	}
 	if d.store != nil {
 		d.Invocation.NoErrors = !d.store.SQL().StoresErrors()
 		_ = d.box.Close()

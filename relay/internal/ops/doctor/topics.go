@@ -23,7 +23,7 @@ func (d *doctor) eventTopics(ctx context.Context) []string {
 	if d.store != nil {
 		browse := ops.BrowseRows(d.Config, d.box)
 		recent, _ := ops.RecentTopics(ctx, d.Config, browse, topicSearch) // other checks report the table's errors
-		d.routed = append(d.routed, recent...)
+		d.routed, d.hasRecent = append(d.routed, recent...), len(recent) > 0
 		ctx, cancel := context.WithTimeout(ctx, topicSearch)
 		defer cancel()
 		d.routed = append(d.routed, ops.DeadLetteredTopics(ctx, d.Config, browse, d.routed, "")...)

@@ -19,6 +19,7 @@ import (
 
 const (
 	maxInboxGroups = 100
+	groupSearch    = 10 * time.Second
 	// maxGroupWaits keeps the report readable when an outage holds up every key.
 	maxGroupWaits = 3
 )
@@ -39,6 +40,22 @@ func (d *doctor) inboxGroups(ctx context.Context) []string {
 	return groups
 }
 
+type groupListing struct {
+	groups []ops.ConsumerGroup
+	err    error
+}
+
+// consumerGroups lists the groups that this user may describe once, because a cluster can have thousands.
+func (d *doctor) consumerGroups(ctx context.Context, client *kgo.Client) ([]ops.ConsumerGroup, error) {
+	if d.listing == nil {
+		ctx, cancel := context.WithTimeout(ctx, groupSearch)
+		defer cancel()
+		groups, err := ops.VisibleGroups(ctx, kadm.NewClient(client), func(string) bool { return true })
+		d.listing = &groupListing{groups, err}
+	}
+	return slices.Clone(d.listing.groups), d.listing.err
+}
+
 // waiting covers the groups in this database, and those that read the outbox's topics.
 func (d *doctor) waiting(ctx context.Context, _ *kafka.Cluster, client *kgo.Client) error {
 	var local, topics []string
@@ -51,12 +68,10 @@ func (d *doctor) waiting(ctx context.Context, _ *kafka.Cluster, client *kgo.Clie
 		d.Skip("the inbox names no group yet; use postrider inbox blocked --group GROUP", "inbox.waiting")
 		return nil
 	}
-	listing, cancel := context.WithTimeout(ctx, 10*time.Second)
-	defer cancel()
-	groups, listErr := ops.ConsumerGroups(listing, kadm.NewClient(client), func(string) bool { return true })
+	groups, listErr := d.consumerGroups(ctx, client)
 	for i := range groups {
 		if g := &groups[i]; !slices.Contains(local, g.Name) {
-			g.Topics = slices.DeleteFunc(g.Topics, func(topic string) bool { return !slices.Contains(topics, topic) })
+			g.Topics = slices.DeleteFunc(slices.Clone(g.Topics), func(topic string) bool { return !slices.Contains(topics, topic) })
 		}
 	}
 	groups = slices.DeleteFunc(groups, func(g ops.ConsumerGroup) bool { return len(g.Topics) == 0 })

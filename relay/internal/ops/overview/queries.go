@@ -167,7 +167,7 @@ func (m *Monitor) readLog(ctx context.Context) (store.SourceStatus, error) {
 
 func (m *Monitor) diagnose(ctx context.Context) (preflight.Report, error) {
 	o := doctor.Options{Config: m.o.Config, Connect: m.o.Connect, MaxAge: delayedAfter, Listed: m.o.Listed, Invocation: m.o.Invocation,
-		OwnTopicsOnly: true, Watcher: &m.watcher}
+		OwnTopicsOnly: true, Periodic: true, Watcher: &m.watcher}
 	status, err := json.Marshal([]any{m.o.Relay()})
 	if err := cmp.Or(err, json.Unmarshal(status, &o.Relays)); err != nil {
 		return preflight.Report{}, err

@@ -74,6 +74,7 @@ func TestClients_ReadTransactionsAsTheTableSays(t *testing.T) {
 				assert.Contains(t, readFile(t, source), row.setting)
 			}
 
+			assert.Equal(t, row.withSetting != "correct", topics.doctorWarns(t, command, row.client), "doctor's warning")
 			if row.withSetting != "correct" {
 				assert.Equal(t, []string{"e1", "e2", "e4", "discarded", "after-abort", "e3", "end"}, deduplicate(t, withoutMarkers(ids)),
 					"the inbox applies each event once, but cannot restore the order or hide the discarded event")

@@ -24,7 +24,7 @@ var (
 )
 
 // topics hold the same committed events, published with and without transactions.
-type topics struct{ brokers, exactlyOnce, atLeastOnce string }
+type topics struct{ binary, brokers, exactlyOnce, atLeastOnce string }
 
 func newTopics(t *testing.T) topics {
 	brokers := kafkatest.RealBroker(t)
@@ -46,7 +46,7 @@ func newTopics(t *testing.T) topics {
 	atLeastOnce, publish := newRelay(t, binary, brokers, "--set", "relay.delivery=at-least-once")
 	publish(committed[:2]...)
 	publish(committed[2:]...)
-	return topics{brokers, exactlyOnce, atLeastOnce}
+	return topics{binary, brokers, exactlyOnce, atLeastOnce}
 }
 
 // newRelay returns a new topic, and a function that writes events of one key and runs the relay until they are in it.

@@ -1,0 +1,125 @@
+package doctor
+
+import (
+	"context"
+	"fmt"
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/drivers"
+	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/table"
+	"github.com/postrider/postrider/relay/kafka"
+)
+
+const nameTopic = "to check a topic, add --set topic=NAME to this command"
+
+// takeoverTopic is an existing topic whose consumers could notice a change of producer.
+type takeoverTopic struct {
+	name       string
+	partitions int32
+	assumed    bool // It fits a template, but may be another outbox's.
+}
+
+func (t takeoverTopic) caveat() string {
+	if t.assumed {
+		return "; the topic fits this outbox's template, but no row shows that it is this outbox's"
+	}
+	return ""
+}
+
+// takeover returns no error, because its checks must not change the exit code.
+func (d *doctor) takeover(ctx context.Context, cluster *kafka.Cluster, client *kgo.Client) error {
+	keys, clients := !d.Periodic && d.Config.Record.Partition == "", d.Config.Relay.Delivery == config.ExactlyOnce
+	if !keys && !clients {
+		return nil
+	}
+	topics, err := d.takeoverTopics(ctx, kadm.NewClient(client))
+	if clients {
+		d.skipOnError(idClient, err)
+		d.skipOnError(idClient, d.consumerClients(ctx, client, topics))
+	}
+	if keys {
+		d.skipOnError(idPartitioner, err)
+		d.skipOnError(idPartitioner, d.keyPlacement(ctx, cluster, client, topics))
+	}
+	return nil
+}
+
+func (d *doctor) skipOnError(id string, err error) {
+	if err != nil {
+		d.Skip(err.Error(), id)
+	}
+}
+
+// takeoverTopics returns the known topics first. With an error, it returns those that it could find.
+func (d *doctor) takeoverTopics(ctx context.Context, admin *kadm.Client) (topics []takeoverTopic, err error) {
+	existing, err := admin.ListTopics(ctx)
+	if err != nil {
+		return nil, fmt.Errorf("list topics: %w", err)
+	}
+	add := func(name string, assumed bool) {
+		if n := len(existing[name].Partitions); n > 0 {
+			topics = append(topics, takeoverTopic{name, int32(n), assumed})
+			delete(existing, name)
+		}
+	}
+	unopened := d.unopenedRows(ctx)
+	d.seen = append(d.seen, unopened...)
+	for _, name := range slices.Concat(d.eventTopics(ctx), ops.RoutedTopics(d.Config, unopened)) {
+		add(name, false)
+	}
+	hasRows := d.hasRecent || len(d.seen) > 0
+	if d.OwnTopicsOnly || hasRows && d.Config.Relay.AfterSend == "mark" { // Rows that stay show every topic in use.
+		return topics, nil
+	}
+	router, known, templates := d.Config.Router(), len(topics), false
+	for _, route := range append(router.Routes, relay.Route{}) {
+		pattern, static := topicPattern(router, route)
+		templates = templates || !static
+		if static || router.Rename != nil || strings.Trim(pattern.String(), `^$.+\-_`) == "" {
+			continue // A template of variables alone fits most of the cluster.
+		}
+		for _, name := range existing.Names() {
+			if pattern.MatchString(name) && !strings.HasSuffix(name, ".postrider") && name != d.Config.Relay.Retry.DeadLetterTopic {
+				add(name, true)
+			}
+		}
+	}
+	if templates && !hasRows && len(topics) == known {
+		err = fmt.Errorf("no row shows which topics the events go to; %s", nameTopic)
+	}
+	return topics, err
+}
+
+// unopenedRows reads a table that the relay cannot use yet, as before schema apply or the first start in log-only mode.
+func (d *doctor) unopenedRows(ctx context.Context) []relay.EventRow {
+	if d.store != nil || d.db == nil || d.Periodic {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, ops.TimeLimit(topicSearch))
+	defer cancel()
+	written, err := table.OpenUnmarked(ctx, drivers.Connect, relay.StoreOptions{URL: d.Config.StoreURL(), Table: d.Config.Table(), ReadOnly: true})
+	if err != nil { // Other checks report the table's errors.
+		return nil
+	}
+	defer func() { _ = written.Close() }()
+	rows, _ := written.SQL().Newest(ctx, relay.Filter{Limit: sampleRows})
+	return rows
+}
+
+// topicPattern matches the topics of a route. Only a static topic can be matched under its new name.
+func topicPattern(router relay.Router, route relay.Route) (pattern *regexp.Regexp, static bool) {
+	if route.Topic.Empty() {
+		route.Topic = router.Default
+	}
+	name, static := ops.RouteTopic(router, route)
+	quoted := regexp.QuoteMeta(strings.ToValidUTF8(name, "?"))
+	return regexp.MustCompile("^" + templateVariable.ReplaceAllString(quoted, ".+") + "$"), static
+}
