@@ -12,9 +12,9 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/drivers"
 	"github.com/postrider/postrider/relay/internal/ops"
-	"github.com/postrider/postrider/relay/internal/table"
+	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 	"github.com/postrider/postrider/relay/kafka"
 )
 
@@ -99,18 +99,24 @@ func (d *doctor) takeoverTopics(ctx context.Context, admin *kadm.Client) (topics
 }
 
 // unopenedRows reads a table that the relay cannot use yet, as before schema apply or the first start in log-only mode.
-func (d *doctor) unopenedRows(ctx context.Context) []relay.EventRow {
+// Other checks report its errors.
+func (d *doctor) unopenedRows(ctx context.Context) (rows []relay.EventRow) {
 	if d.store != nil || d.db == nil || d.Periodic {
 		return nil
 	}
 	ctx, cancel := context.WithTimeout(ctx, ops.TimeLimit(topicSearch))
 	defer cancel()
-	written, err := table.OpenUnmarked(ctx, drivers.Connect, relay.StoreOptions{URL: d.Config.StoreURL(), Table: d.Config.Table(), ReadOnly: true})
-	if err != nil { // Other checks report the table's errors.
-		return nil
+	read := func(table *sqlstore.Admin) (err error) {
+		rows, err = table.Newest(ctx, relay.Filter{Limit: sampleRows})
+		return err
 	}
-	defer func() { _ = written.Close() }()
-	rows, _ := written.SQL().Newest(ctx, relay.Filter{Limit: sampleRows})
+	if cfg := *d.Config; cfg.LogOnly() {
+		cfg.Relay.Snapshot = config.SnapshotInitial // Rows show the topics even if no snapshot will publish them.
+		_ = store.BeforeSnapshot(ctx, &cfg, read)
+	} else if outbox, err := store.Open(ctx, d.Config, store.Read); err == nil {
+		_ = read(outbox.Queue().SQL())
+		_ = outbox.Close()
+	}
 	return rows
 }
 

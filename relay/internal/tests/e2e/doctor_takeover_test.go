@@ -65,7 +65,7 @@ func TestDoctor_NotesMovingKeysOfATableThatTheRelayCannotUseYet(t *testing.T) {
 		r.exec("UPDATE " + r.table + " SET aggregate_type = '" + r.name + "'")
 		r.set("topic", "${aggregate_type}")
 		require.Regexp(t, "crc32 fits them all$", r.partitionerNote())
-		r.exec("ALTER TABLE " + r.table + " DROP COLUMN retry_count")
+		r.exec("GRANT SELECT ON " + r.table + " TO " + r.unprivilegedUser())
 		require.Regexp(t, "crc32 fits them all$", r.partitionerNote())
 	})
 }
