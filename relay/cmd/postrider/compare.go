@@ -67,6 +67,9 @@ func drawComparison(t *table, r *verify.Comparison) {
 	for _, name := range r.Unmatched {
 		t.row("topic " + name + " holds none of its events; check the topic settings, and that the connector is running and has caught up, or raise --records")
 	}
+	if len(r.Unmatched) > 0 {
+		t.row("for a producer that sends no event id header, see docs/migrate/existing-table.md")
+	}
 	if r.Identical+r.Different+r.NotFound == 0 {
 		t.row("there are no events to compare")
 	}

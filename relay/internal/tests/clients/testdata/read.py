@@ -1,4 +1,5 @@
 import asyncio
+import os
 import sys
 
 client, brokers, topic, group, mode = sys.argv[1:]
@@ -34,8 +35,7 @@ def with_kafka_python():
     consumer = KafkaConsumer(topic, **options)
     for message in consumer:
         if is_last(message.headers):
-            break
-    consumer.close()
+            os._exit(0)  # In version 2.1, close() sometimes hangs.
 
 
 async def with_aiokafka():
