@@ -104,6 +104,9 @@ func (d *doctor) reportPlacement(s topicSample, all []topicSample) {
 	case len(fitting) == 0 && s.keysSinceMove(ours) >= enoughKeys:
 		d.Note(idPartitioner, evidence+"; the newest records fit it, so those keys seem to have moved already; keep record.partitioner"+s.caveat())
 		return
+	case d.receiptsFit(s, ours) && !slices.ContainsFunc(fitting, func(other partitioner.Name) bool { return d.receiptsFit(s, other) }):
+		d.Note(idPartitioner, evidence+"; this outbox's newest receipts fit it, so those keys may be another producer's; keep record.partitioner")
+		return
 	case len(fitting) == 0:
 		evidence += "; no partitioner fits them all, as after adding partitions or changing the producer, or with a round-robin or custom partitioner"
 	case keys < enoughKeys || len(fitting) > 1:
@@ -122,6 +125,12 @@ func (d *doctor) reportPlacement(s topicSample, all []topicSample) {
 		fix = "check that this outbox's events go to this topic; if they do not, change nothing\n" + fix
 	}
 	d.Warn(idPartitioner, evidence+s.caveat(), fix)
+}
+
+// receiptsFit reports whether sampled rows record their partition in the topic, and a partitioner agrees with them all.
+func (d *doctor) receiptsFit(s topicSample, name partitioner.Name) bool {
+	sent := slices.DeleteFunc(d.route(d.seen), func(e routed) bool { return e.topic != s.name || e.key == "" || e.Receipt == nil })
+	return len(sent) > 0 && !slices.ContainsFunc(sent, func(e routed) bool { return name.Of([]byte(e.key), s.partitions) != e.Receipt.Partition })
 }
 
 // conflicts returns the topics that a change of partitioner would make worse. An assumed topic cannot overrule a known one.

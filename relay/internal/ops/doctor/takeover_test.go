@@ -329,3 +329,15 @@ func TestRebalancingGroupIsJudgedByItsOffsets(t *testing.T) {
 	require.Contains(t, d.Notes[0].Evidence, "billing")
 	require.Contains(t, fmt.Sprint(d.Skipped), "rebalancing")
 }
+
+func TestReceiptsOutweighAnotherProducersKeys(t *testing.T) {
+	c := newCutover(t, "admin")
+	c.write(orders, 20, crc32)
+	for sentWith, want := range map[partitioner.Name]string{partitioner.Murmur2: "keep record.partitioner", partitioner.CRC32: "set record.partitioner: crc32"} {
+		c.rows = nil
+		for _, key := range []string{"a", "b", "c"} {
+			c.rows = append(c.rows, relay.EventRow{Event: relay.Event{Key: &key}, Receipt: &relay.Receipt{Partition: sentWith.Of([]byte(key), 6)}})
+		}
+		require.Contains(t, c.note(), want)
+	}
+}

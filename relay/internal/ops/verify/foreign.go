@@ -121,11 +121,12 @@ func (p *producers) explain(ctx context.Context, t *topic, row *entry, like look
 	if row.hasProfileHeaders() { // Otherwise this outbox's own records have no more than an id.
 		last = max(last, p.lastOtherID)
 	}
+	// A value that only one record has identifies it even if the clocks disagree, unless that record has another key.
+	unique := record != nil && !like.several && (record.Sum.Key == row.Sum.Key || record.Sum.Key == hash(nil))
 	switch {
 	case row.Unprefixed:
 		return "a record has its id without outbox.event_id_prefix", nil
-	// A value that only one record has identifies it even if the clocks disagree.
-	case record != nil && (record.Time >= earliest || !like.several && record.Time <= last && record.Time >= row.Time-zoneSkew):
+	case record != nil && (record.Time >= earliest || unique && record.Time <= last && record.Time >= row.Time-zoneSkew):
 		return "the record at " + record.At.String() + " has its value, but not its id", nil
 	case last > 0 && last >= earliest:
 		why := "another producer wrote to the topic until " + time.UnixMilli(last).UTC().Format(time.RFC3339)

@@ -25,6 +25,7 @@ func TestAbsentRowIsMissingOnlyIfNoOtherProducerCanHaveSentIt(t *testing.T) {
 		"time rounded up":               {entries: []entry{old, row("p-1", second/2)}},
 		"same key, just after cutover":  {entries: []entry{old, row("p-1", 2*second)}, lost: true},
 		"same value, clocks differ":     {entries: []entry{record("", 0, 1, 0), row("p-1", 30*second)}},
+		"same value under another key":  {entries: []entry{{Time: start, Sum: digest{Key: 9, Value: 1}}, row("p-1", 30*second)}, lost: true},
 		"a value that repeats":          {entries: []entry{record("", 0, 1, 0), record("", 1, 1, 0), row("p-1", 30*second)}, lost: true},
 		"a later row shows the clock":   {entries: []entry{old, row("p-1", 30*second), row("p-2", hour+30*second), record("p-2", hour, 1, relayHeaders)}},
 		"a later row shows the zone":    {entries: []entry{old, row("p-1", 8*hour), row("p-2", 9*hour), record("p-2", 2*hour, 1, relayHeaders)}},
