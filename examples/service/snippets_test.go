@@ -131,3 +131,18 @@ func _() {
 	options.Set["updated_at"] = "UTC_TIMESTAMP()"
 	use(options)
 }
+
+func requirePayload(e consumer.Event) error {
+	if e.Payload == nil {
+		return consumer.Permanent(errors.New("the event has no payload"))
+	}
+	return nil
+}
+
+func TestGuide_NullPayloadDecodesAsAZeroValueUnlessTheHandlerChecks(t *testing.T) {
+	o, err := consumer.Decode[OrderShipped](consumer.Event{})
+	require.NoError(t, err)
+	require.Zero(t, o)
+	require.True(t, consumer.IsPermanent(requirePayload(consumer.Event{})))
+	require.NoError(t, requirePayload(consumer.Event{Payload: []byte("{}")}))
+}
