@@ -76,8 +76,9 @@ var layers = [][]string{
 	{"internal/broker/conn"},
 	{"internal/broker/topics"},
 	{"internal/broker/control"},
-	{"internal/broker/binding", "internal/broker/txn"}, // txn knows the group only through an interface
+	{"internal/broker/binding", "internal/broker/idempotent", "internal/broker/txn"}, // txn knows the group only through an interface
 	{"internal/broker/lanes"},
+	{"internal/broker/cluster"},
 	{"config", "kafka", "api", "internal/table/sqlstore"},
 	{"internal/table"},
 	{"internal/table/scan"},

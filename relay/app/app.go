@@ -15,6 +15,10 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/broker/cluster"
+	"github.com/postrider/postrider/relay/internal/broker/conn"
+	"github.com/postrider/postrider/relay/internal/broker/partitioner"
+	"github.com/postrider/postrider/relay/internal/broker/settings"
 	"github.com/postrider/postrider/relay/internal/encoder"
 	"github.com/postrider/postrider/relay/internal/endpoints"
 	"github.com/postrider/postrider/relay/internal/engine/attempts"
@@ -24,7 +28,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 	"github.com/postrider/postrider/relay/internal/tracing"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 // Options is what Run needs beside the configuration.
@@ -43,16 +46,16 @@ type Options struct {
 // app is the relay of one outbox.
 type app struct {
 	o       Options
-	cfg     *config.Config
+	cfg     *store.Target
 	log     *slog.Logger
 	metrics *api.Metrics
 	server  *api.Server
-	kafka   kafka.Config
+	kafka   *cluster.Access
 	encoder relay.Encoder   // loaded once, so that a reconnect cannot pick up half-edited files
 	tracer  *tracing.Tracer // nil when tracing is off
 
-	withLanes  *config.Config // cfg with the lane count of the control topic
-	processLog *slog.Logger   // for what several outboxes may share
+	withLanes  *store.Target // cfg with the lane count of the control topic
+	processLog *slog.Logger  // for what several outboxes may share
 	// claimTable is set if the process has other outboxes, and fails if one of them has the table.
 	claimTable func(ctx context.Context, identity string) (release func(), err error)
 	arrivals   *store.Arrivals // set for a discovered tenant
@@ -100,7 +103,7 @@ func Run(ctx context.Context, o Options) error {
 		s.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 		return s.run(ctx)
 	}
-	a := newApp(o)
+	a := newApp(o, nil)
 	a.metrics.CollectRuntime()
 	return a.run(ctx, a.startConsole)
 }
@@ -115,11 +118,12 @@ func (o Options) withDefaults() Options {
 	return o
 }
 
-func newApp(o Options) *app {
+func newApp(o Options, logins *settings.Logins) *app {
 	o = o.withDefaults()
 	log := o.Logger.With("relay", o.Config.Relay.Name)
+	cfg := &store.Target{Config: *o.Config, Cluster: cluster.New(o.Config.Kafka, logins, log)}
 	a := &app{
-		o: o, cfg: o.Config, withLanes: o.Config, log: log, processLog: log,
+		o: o, cfg: cfg, withLanes: cfg, log: log, processLog: log,
 		metrics: api.NewMetrics(o.Version, o.Revision), metricsExposed: newLatch(),
 		traffic: overview.NewTraffic(),
 	}
@@ -150,10 +154,18 @@ func (a *app) run(ctx context.Context, console mountConsole) (err error) {
 }
 
 // prepare loads what the configuration refers to.
-func (a *app) prepare(ctx context.Context) (err error) {
-	if err = a.parseKafka(ctx); err == nil {
-		a.encoder, err = encoder.Load(a.cfg)
+func (a *app) prepare(ctx context.Context) error {
+	_, notices, err := a.cfg.Cluster.Settings()
+	for _, n := range notices {
+		a.log.Info("Kafka property ignored or adjusted", "property", n.Property, "reason", n.Text)
 	}
+	if err != nil {
+		return err
+	}
+	if a.kafka = a.cfg.Cluster.Linked(nil); share.From(ctx) != nil {
+		a.kafka = a.kafka.ShortIdle()
+	}
+	a.encoder, err = encoder.Load(a.o.Config)
 	return err
 }
 
@@ -169,33 +181,6 @@ func (a *app) work(ctx context.Context) error {
 	defer a.startKafkaProbe(ctx)()
 	defer a.followPrimary(ctx)()
 	return a.loop(ctx)
-}
-
-// sharedIdleConnection closes the connections of idle producers. Their clients, and so their transactional ids, stay.
-const sharedIdleConnection = "20000"
-
-func (a *app) parseKafka(ctx context.Context) error {
-	properties := a.cfg.Kafka.Reveal()
-	if share.From(ctx) != nil && properties["connections.max.idle.ms"] == "" {
-		properties["connections.max.idle.ms"] = sharedIdleConnection
-	}
-	cfg, problems, notices := kafka.Parse(properties)
-	for _, n := range notices {
-		a.log.Info("Kafka property ignored or adjusted", "property", n.Property, "reason", n.Text)
-	}
-	if a.cfg.Kafka.Reloadable() {
-		cfg = cfg.WithReload(a.cfg.Kafka.Reload, a.log)
-	}
-	a.kafka = cfg
-	return kafkaErrors(problems)
-}
-
-func kafkaErrors(problems []kafka.Problem) error {
-	errs := make([]error, len(problems))
-	for i, p := range problems {
-		errs[i] = &relay.SetupError{Kind: relay.SetupUsage, Thing: "kafka." + p.Property, Reason: p.Reason, Fix: p.Fix}
-	}
-	return errors.Join(errs...)
 }
 
 // loop runs one relay after another: a relay that lost its table is replaced, since what it had in
@@ -299,7 +284,7 @@ func (a *app) once(ctx context.Context) error {
 		o.Hooks = holdupHooks{o.Hooks, &a.holdup}
 	}
 	lanes.Hooks, o.Hooks = o.Hooks, lanes
-	if o.Encode, err = encoder.Resolve(ctx, a.cfg, a.encoder, a.log); err != nil {
+	if o.Encode, err = encoder.Resolve(ctx, a.o.Config, a.cfg.Cluster, a.encoder, a.log); err != nil {
 		return err
 	}
 	flows, err := a.openFlows(ctx, queue, reader != nil, &o)
@@ -309,8 +294,8 @@ func (a *app) once(ctx context.Context) error {
 	drops, err := a.guardAgainstDrops(ctx, outbox, reader, &o)
 	if err != nil {
 		closeFlows(ctx, flows)
-		if group, ok := o.Lanes.(*kafka.Group); ok {
-			_ = group.Close(ctx)
+		if group, ok := o.Lanes.(*cluster.Group); ok {
+			group.Close()
 		}
 		return err
 	}
@@ -366,9 +351,9 @@ func (a *app) newRelay(o relay.Options) *relay.Relay {
 	return relay.New(o)
 }
 
-func (a *app) sinkOptions() kafka.Options {
-	return kafka.Options{Logger: a.log, UnknownTopicGrace: a.unknownTopicGrace(), CreateTopics: a.createTopics(),
-		Partitioner: a.cfg.Record.Partitioner, OnThrottle: a.metrics.Throttled}
+func (a *app) sinkOptions() conn.Options {
+	return conn.Options{Logger: a.log, UnknownTopicGrace: a.unknownTopicGrace(), CreateTopics: a.cfg.TopicCreation(),
+		Partitioner: partitioner.Name(a.cfg.Record.Partitioner), OnThrottle: a.metrics.Throttled}
 }
 
 // unknownTopicGrace turns 0 into what the sink takes for none.
@@ -377,11 +362,6 @@ func (a *app) unknownTopicGrace() time.Duration {
 		return -1
 	}
 	return a.cfg.Relay.UnknownTopicGrace
-}
-
-func (a *app) createTopics() kafka.CreateTopics {
-	c := a.cfg.Relay.CreateTopics
-	return kafka.CreateTopics{Partitions: int32(c.Partitions), ReplicationFactor: int16(c.ReplicationFactor)}
 }
 
 // knownTopics are those that the configuration names without variables.

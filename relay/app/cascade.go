@@ -12,7 +12,7 @@ const cascadeCheckInterval = 2 * time.Second
 
 // watchCascades calls halt if a foreign key or trigger appears that would make after_send: delete remove other rows.
 func (a *app) watchCascades(ctx context.Context, table retention.Table, halt func(error)) (stop func()) {
-	if !retention.Deletes(a.cfg) {
+	if !retention.Deletes(&a.cfg.Config) {
 		return func() {}
 	}
 	if warning := table.SQL().HiddenCascades(ctx); warning != "" {

@@ -6,11 +6,12 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/broker/cluster"
+	"github.com/postrider/postrider/relay/internal/broker/conn"
+	"github.com/postrider/postrider/relay/internal/broker/lanes"
 	"github.com/postrider/postrider/relay/internal/lineage"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/store"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 // guardAgainstCopies returns an error if a relay without lanes is on a copied table. Otherwise it keeps the outbox's
@@ -23,18 +24,18 @@ func (a *app) guardAgainstCopies(ctx context.Context, queue store.Queue, engine 
 	if err != nil {
 		return nil, err
 	}
-	opened, closeGuard, err := store.OpenGuard(a.withLanes, site, a.log)
+	opened, err := a.cfg.Cluster.ShortIdle().Group(conn.Options{Logger: a.log}, store.GroupOptions(a.withLanes, site))
 	if err != nil {
 		return nil, err
 	}
-	guard := opened.WithoutLanes()
+	guard := opened.Guard.WithoutLanes()
 	if err := guard.Admit(ctx); err != nil {
-		closeGuard()
+		opened.Close()
 		return nil, err
 	}
 	// The guard outlasts ctx, so that it sees what the relay publishes while it drains.
 	return background(context.WithoutCancel(ctx), func(ctx context.Context) {
-		defer closeGuard()
+		defer opened.Close()
 		guard.Keep(ctx)
 	}), nil
 }
@@ -51,20 +52,14 @@ func (a *app) newSite(ctx context.Context, queue store.Queue, engine *relay.Opti
 	return site, err
 }
 
-func (a *app) newGroup(ctx context.Context, queue store.Queue, engine *relay.Options) (*kafka.Group, error) {
+func (a *app) newGroup(ctx context.Context, queue store.Queue, engine *relay.Options) (*cluster.Group, error) {
 	site, err := a.newSite(ctx, queue, engine)
 	if err != nil {
 		return nil, err
 	}
-	o := store.GroupOptions(a.withLanes, site)
-	c := a.withLanes.Relay
-	o.GiveTimeout, o.Hooks = c.ShutdownTimeout, a.metrics
-	o.Standbys = a.standbys()
-	if c.Delivery == config.ExactlyOnce {
-		o.Flows = min(c.Flows, c.Lanes)
-		o.TransactionsV1 = c.TransactionProtocol == config.TransactionsV1
-	}
-	group, err := kafka.NewGroup(a.kafka, kafka.Options{Logger: a.log}, o)
+	o := store.MemberOptions(a.withLanes, site)
+	o.Lanes = lanes.Options{DrainTimeout: a.cfg.Relay.ShutdownTimeout, Hooks: a.metrics, Standbys: a.standbys(), Worked: &a.access.had}
+	group, err := a.kafka.Group(conn.Options{Logger: a.log}, o)
 	if err != nil {
 		return nil, fmt.Errorf("set up the lane consumer group: %w", err)
 	}

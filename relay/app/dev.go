@@ -14,7 +14,7 @@ import (
 
 func init() {
 	devlink.Run = func(ctx context.Context, options any, o devlink.Observer) error {
-		a := newApp(options.(Options))
+		a := newApp(options.(Options), nil)
 		a.metrics.CollectRuntime()
 		a.extend = func(ctx context.Context, engine *relay.Options) error {
 			engine.Hooks = o.Hooks(engine.Hooks)

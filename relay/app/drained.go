@@ -69,7 +69,7 @@ func (a *app) leftToOthers(ctx context.Context, counts relay.Counts, anyDue bool
 		return ""
 	}
 	var owners []string
-	err := a.withControlTopic(ctx, a.kafka, func(topic *control.Topic) (err error) {
+	err := a.kafka.WithControlTopic(a.cfg.Outbox.Name, nil, func(topic *control.Topic) (err error) {
 		owners, err = laneOwners(ctx, topic)
 		return err
 	})

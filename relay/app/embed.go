@@ -15,11 +15,11 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/broker/cluster"
 	"github.com/postrider/postrider/relay/internal/encoder"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/text/advice"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 // EmbedOptions configures a relay that runs inside a service. Settings or File must set database.url and
@@ -58,10 +58,7 @@ func Embed(o EmbedOptions) (*Embedded, error) {
 	host, _ := os.Hostname() // only the default of relay.name
 	loaded, err := config.Load(config.Options{
 		File: o.File, Flags: flags, Hostname: host,
-		CheckKafka: func(properties map[string]string) error {
-			_, problems, _ := kafka.Parse(properties)
-			return kafkaErrors(problems)
-		},
+		CheckKafka: cluster.Check,
 	})
 	if err != nil {
 		return nil, err
@@ -138,7 +135,7 @@ func (e *Embedded) run(ctx context.Context) error {
 		defer e.supervisor.Store(nil)
 		return s.run(ctx)
 	}
-	a := newApp(e.options)
+	a := newApp(e.options, nil)
 	a.wake, a.woken, a.host = e.wake, &e.woken, e.host
 	if e.registerer != nil {
 		registerer := prometheus.WrapRegistererWith(prometheus.Labels{"outbox": a.cfg.Outbox.Name}, e.registerer)

@@ -11,7 +11,7 @@ import (
 
 // followPrimary moves all database connections to a new primary until stop is called, which is after the drain.
 func (a *app) followPrimary(ctx context.Context) (stop func()) {
-	if store.Dialect(a.cfg).Traits().Embedded {
+	if store.Dialect(&a.cfg.Config).Traits().Embedded {
 		return func() {}
 	}
 	type follower struct{}

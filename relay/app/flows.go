@@ -6,23 +6,14 @@ import (
 	"fmt"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/broker/cluster"
 	"github.com/postrider/postrider/relay/internal/store"
-	"github.com/postrider/postrider/relay/kafka"
 )
-
-// flow is a way to Kafka.
-type flow interface {
-	relay.Sink
-	Ping(ctx context.Context) error
-	CheckTopics(ctx context.Context, names []string) []kafka.Finding
-	Health() kafka.Health
-}
 
 // openFlows gives the relay its ways to Kafka, and its part in the group of lanes if it shares them. It waits for
 // a cluster that does not answer.
-func (a *app) openFlows(ctx context.Context, queue store.Queue, readsLog bool, o *relay.Options) (flows []flow, err error) {
-	var group *kafka.Group
+func (a *app) openFlows(ctx context.Context, queue store.Queue, readsLog bool, o *relay.Options) (flows []*cluster.Flow, err error) {
+	var group *cluster.Group
 	n := a.cfg.Relay.Flows
 	if readsLog {
 		n = 1 // see kafka.Group.Lead
@@ -40,17 +31,17 @@ func (a *app) openFlows(ctx context.Context, queue store.Queue, readsLog bool, o
 		}
 		closeFlows(ctx, flows)
 		if group != nil {
-			_ = group.Close(ctx)
+			group.Close()
 		}
 	}()
 	for i := range n {
-		f, err := a.newFlow(group, i)
+		f, err := a.kafka.Flow(a.sinkOptions(), group, i)
 		if err != nil {
 			return flows, fmt.Errorf("set up the Kafka client: %w", err)
 		}
 		flows, o.Flows = append(flows, f), append(o.Flows, f)
 	}
-	_, err = await(ctx, a, theKafka, func() (struct{}, error) { return struct{}{}, flows[0].Ping(ctx) })
+	_, err = await(ctx, a, theKafka, func() (struct{}, error) { return struct{}{}, flows[0].Conn.Ping(ctx) })
 	if err != nil {
 		return flows, err
 	}
@@ -66,7 +57,7 @@ func (a *app) openFlows(ctx context.Context, queue store.Queue, readsLog bool, o
 		return flows, err
 	}
 	a.createDeadLetterTopic(ctx)
-	for _, f := range flows[0].CheckTopics(ctx, a.knownTopics()) {
+	for _, f := range flows[0].Topics.Check(ctx, a.knownTopics()) {
 		if f.Minor {
 			a.log.Info("topic notice", "topic", f.Topic, "notice", f.Problem)
 			continue
@@ -76,7 +67,7 @@ func (a *app) openFlows(ctx context.Context, queue store.Queue, readsLog bool, o
 	return flows, nil
 }
 
-func closeFlows(ctx context.Context, flows []flow) {
+func closeFlows(ctx context.Context, flows []*cluster.Flow) {
 	for _, f := range flows {
 		_ = f.Close(ctx)
 	}
@@ -93,11 +84,4 @@ func (a *app) adoptLanes(ctx context.Context) error {
 	a.withLanes = adopted
 	a.log.Info("using the lane count of the existing control topic", "lanes", adopted.Relay.Lanes)
 	return errLanesAdopted
-}
-
-func (a *app) newFlow(group *kafka.Group, number int) (flow, error) {
-	if a.cfg.Relay.Delivery == config.ExactlyOnce {
-		return kafka.NewTransactions(a.kafka, a.sinkOptions(), group, number)
-	}
-	return kafka.NewSink(a.kafka, a.sinkOptions())
 }

@@ -12,7 +12,6 @@ import (
 
 	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/internal/share"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 const (
@@ -34,7 +33,7 @@ func (a *app) startKafkaProbe(ctx context.Context) (stop func()) {
 	probe, release, _ := share.Get(ctx, fmt.Sprint(a.cfg.Kafka.Reveal()), func() (*kafkaProbe, func(), error) {
 		p := &kafkaProbe{metrics: map[*api.Metrics]bool{}}
 		return p, background(context.WithoutCancel(ctx), func(ctx context.Context) {
-			if err := a.withKafkaClient(ctx, func(client *kgo.Client) error { p.run(ctx, client); return nil }); err != nil {
+			if err := a.kafka.WithClient(ctx, func(client *kgo.Client) error { p.run(ctx, client); return nil }, kgo.DisableClientMetrics()); err != nil {
 				a.processLog.Warn("cannot probe Kafka; outbox_kafka_up stays 0", "error", err.Error())
 			}
 		}), nil
@@ -72,21 +71,6 @@ func (p *kafkaProbe) update(change func()) {
 	for m := range p.metrics {
 		m.SetKafkaUp(p.up)
 	}
-}
-
-// withKafkaClient calls f with a client that shares no connection with the producers.
-func (a *app) withKafkaClient(ctx context.Context, f func(*kgo.Client) error) error {
-	cluster, err := kafka.NewCluster(a.kafka, kafka.Options{})
-	if err != nil {
-		return err
-	}
-	defer cluster.Close()
-	client, err := cluster.Client(kgo.WithContext(ctx), kgo.DisableClientMetrics())
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	return f(client)
 }
 
 func discoverBrokers(ctx context.Context, client *kgo.Client) bool {

@@ -12,10 +12,10 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/broker/cluster"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/cdc/logrelay"
 	"github.com/postrider/postrider/relay/internal/store"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 const (
@@ -29,8 +29,8 @@ type logReader struct {
 	*store.LogReader
 	a      *app
 	engine *logrelay.Relay
-	group  *kafka.Group
-	flow   *kafka.Transactions
+	group  *cluster.Group
+	flow   *cluster.Flow
 	stop   <-chan struct{} // closed when shutdown begins
 
 	snapshot string // relay.snapshot as it applies to this tenant
@@ -66,7 +66,7 @@ func (a *app) openLogReader(ctx context.Context, outbox store.Outbox) (*logReade
 
 // newRelay returns the parked table's relay, which also runs the reader.
 func (l *logReader) newRelay(o relay.Options) *relay.Relay {
-	l.group, l.flow = o.Lanes.(*kafka.Group), o.Flows[0].(*kafka.Transactions) // the configuration allows nothing else
+	l.group, l.flow = o.Lanes.(*cluster.Group), o.Flows[0].(*cluster.Flow) // the configuration allows nothing else
 	o.Lanes, o.Flows = l, []relay.Sink{readersFlow{l.flow, l}}
 	r := l.a.newRelay(o)
 	if h, ok := o.Hooks.(witnessHooks); ok { // A witness is a row of the parked table. The log has a position instead.
@@ -94,7 +94,7 @@ func (l *logReader) newRelay(o relay.Options) *relay.Relay {
 
 // readersFlow stays open until the reader has finished, which the parked table's relay would not wait for.
 type readersFlow struct {
-	*kafka.Transactions
+	*cluster.Flow
 	reader *logReader
 }
 
@@ -106,7 +106,7 @@ func (f readersFlow) Close(ctx context.Context) error {
 	if finish := f.reader.finish.Load(); finish != nil {
 		(*finish)(ctx)
 	}
-	return f.Transactions.Close(ctx)
+	return f.Flow.Close(ctx)
 }
 
 func (l *logReader) showPhase(snapshot bool) {
@@ -127,9 +127,7 @@ func (l *logReader) Settled() bool {
 // Run implements relay.Lanes.
 func (l *logReader) Run(ctx context.Context, keeper relay.LaneKeeper) error {
 	if err := l.checkName(ctx); err != nil || ctx.Err() != nil {
-		closing, cancel := context.WithTimeout(context.WithoutCancel(ctx), time.Second)
-		defer cancel()
-		_ = l.group.Close(closing)
+		l.group.Close()
 		return err
 	}
 	member, leave := context.WithCancel(ctx)
@@ -172,7 +170,7 @@ func (l *logReader) Run(ctx context.Context, keeper relay.LaneKeeper) error {
 // checkName waits out outages, because joining the group would let parked events be published.
 func (l *logReader) checkName(ctx context.Context) error {
 	for {
-		err := l.CheckName(ctx, l.a.kafka, l.a.log)
+		err := l.CheckName(ctx, l.a.log)
 		if errors.Is(err, cdc.ErrPositionLost) {
 			l.a.metrics.SetSource(api.SourceLost, err.Error())
 		}
@@ -193,7 +191,7 @@ func (l *logReader) read(ctx context.Context) error {
 			l.a.log.Info("another relay reads the log; standing by")
 			l.standby.Store(true)
 		})
-		err := l.group.Lead(ctx, l.flow, standby, func(ctx context.Context, term cdc.Term) error {
+		err := l.group.Lead(ctx, l.flow.Transactions, standby, func(ctx context.Context, term cdc.Term) error {
 			l.drained.Store(false)
 			l.standby.Store(false)
 			return l.engine.Lead(ctx, l.a.tracer.Term(term))

@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/relaytest"
 )
 
@@ -51,7 +52,7 @@ func TestAwait_NoLineAfterTheAnswer(t *testing.T) {
 			cfg := config.Default()
 			server, err := api.Listen(t.Context(), api.Off, nil, slog.New(&log))
 			require.NoError(t, err)
-			a := &app{cfg: &cfg, log: slog.New(&log), server: server, o: Options{Notify: func(string) {}}}
+			a := &app{cfg: store.NewTarget(&cfg), log: slog.New(&log), server: server, o: Options{Notify: func(string) {}}}
 			first := c.err
 			_, err = await(t.Context(), a, theDatabase, func() (int, error) {
 				time.Sleep(c.took)

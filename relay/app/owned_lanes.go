@@ -69,5 +69,5 @@ func (a *app) awaitLanes(ctx context.Context, l *ownedLanes) bool {
 
 // standbys returns what the lane group needs to choose the relays that hold lanes.
 func (a *app) standbys() lanes.Standbys {
-	return lanes.Standbys{MinActive: max(a.cfg.Relay.MinActive, 1), Woken: a.woken, FailingAfter: stall.Limit(a.cfg), LogReader: &a.logAttempts}
+	return lanes.Standbys{MinActive: max(a.cfg.Relay.MinActive, 1), Woken: a.woken, FailingAfter: stall.Limit(&a.cfg.Config), LogReader: &a.logAttempts}
 }

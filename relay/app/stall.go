@@ -46,7 +46,7 @@ func (a *app) watchStall(ctx context.Context, queue store.Queue, reader *logRead
 			pause = max(interval, 4*time.Since(began)) // without an index, the search scans the table
 			s := a.server.Status()
 			cause := stall.Cause(s.StandbyFor, s.DatabaseTrouble, s.KafkaTrouble, s.UnmarkedDetail, waitingFor(s))
-			verdict := a.stalls.Observe(time.Now(), stall.Limit(a.cfg), append(reader.unreadLog(), queued...), cause)
+			verdict := a.stalls.Observe(time.Now(), stall.Limit(&a.cfg.Config), append(reader.unreadLog(), queued...), cause)
 			if a.metrics.SetStalled(verdict); verdict != "" && !stalled {
 				a.log.Warn("the outbox is stalled", "reason", verdict)
 			} else if verdict == "" && stalled {

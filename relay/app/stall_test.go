@@ -29,10 +29,10 @@ func TestAnOutageAfterSkippedScansIsNoStall(t *testing.T) {
 		require.NoError(t, err)
 		_, err = db.ExecContext(ctx, "INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload) VALUES ('e', 'a', '1', 't', '{}')")
 		require.NoError(t, err)
-		opened, err := store.Open(ctx, &cfg, store.Relay)
+		opened, err := store.Open(ctx, store.NewTarget(&cfg), store.Relay)
 		require.NoError(t, err)
 
-		a := newApp(Options{Config: &cfg})
+		a := newApp(Options{Config: &cfg}, nil)
 		a.server, _ = api.Listen(ctx, api.Off, a.metrics, a.log)
 		var down atomic.Bool
 		a.server.Follow(func() relay.Status {

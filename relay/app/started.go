@@ -8,12 +8,12 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/broker/cluster"
 	"github.com/postrider/postrider/relay/internal/broker/control"
 	"github.com/postrider/postrider/relay/internal/broker/lanes"
 	"github.com/postrider/postrider/relay/internal/broker/topics"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/store"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 // A rolling update stops the old relay once the new one passes /readyz?started, so that needs the checks of a takeover.
@@ -46,20 +46,17 @@ func (s *startResult) get() error {
 type start struct {
 	*app
 	engine *relay.Relay
-	group  *lanes.Group // It is nil without lanes.
-	reader *logReader   // It is nil in the marking modes.
+	group  *cluster.Group // It is nil without lanes.
+	reader *logReader     // It is nil in the marking modes.
 
 	canTakeOver  bool
 	recentTopics []string // They are from the last sample that could be read.
 }
 
 func (a *app) newStart(engine *relay.Relay, group relay.Lanes, reader *logReader) *start {
-	s := &start{app: a, engine: engine, group: lanes.Of(group), reader: reader}
-	if s.group != nil {
+	s := &start{app: a, engine: engine, reader: reader}
+	if s.group, _ = group.(*cluster.Group); s.group != nil {
 		a.member.Store(&s.group.Topic().Run)
-		if a.access.had.Load() {
-			s.group.HadAccess()
-		}
 	}
 	return s
 }
@@ -167,7 +164,7 @@ func (s *start) sampleTopics(ctx context.Context, timeout time.Duration) error {
 	defer cancel()
 	rows, err := store.RecentlySent(ctx, *s.outbox.Load())
 	if err == nil {
-		s.recentTopics = ops.RoutedTopics(s.cfg, rows)
+		s.recentTopics = ops.RoutedTopics(&s.cfg.Config, rows)
 	}
 	return err
 }
@@ -179,26 +176,13 @@ func (s *start) checkWrite(ctx context.Context) error {
 		s.group.DeclineLanes(relay.AsSetup(err) != nil)
 		return err
 	}
-	return s.withControlTopic(ctx, s.kafka, check)
-}
-
-// withControlTopic calls f with a connection of its own.
-func (a *app) withControlTopic(ctx context.Context, client kafka.Config, f func(*control.Topic) error) error {
-	group, err := kafka.NewGroup(client, kafka.Options{}, kafka.GroupOptions{Name: a.cfg.Outbox.Name})
-	if err != nil {
-		return err
-	}
-	defer func() { _ = group.Close(ctx) }()
-	return f(lanes.Of(group).Topic())
+	return s.kafka.WithControlTopic(s.cfg.Outbox.Name, nil, check)
 }
 
 // noteWorking reports whether the relay works, and if so records that.
 func (s *start) noteWorking() bool {
 	if !s.works() {
 		return false
-	}
-	if s.group != nil {
-		s.group.HadAccess()
 	}
 	s.hasAccess()
 	return true

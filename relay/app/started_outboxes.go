@@ -11,8 +11,6 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/postrider/postrider/relay/internal/broker/control"
-	"github.com/postrider/postrider/relay/internal/store"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 const (
@@ -78,11 +76,9 @@ func (o *supervised) whyNotStarted() error {
 func (o *supervised) runsElsewhere(ctx context.Context) (found bool) {
 	ctx, cancel := context.WithTimeout(ctx, membersTimeout)
 	defer cancel()
-	if client, problems, _ := kafka.Parse(store.KafkaProperties(o.cfg)); len(problems) == 0 {
-		_ = o.withControlTopic(ctx, client, func(t *control.Topic) error {
-			found = t.HasOtherRelay(ctx, *cmp.Or(o.member.Load(), new("")))
-			return nil
-		})
-	}
+	_ = o.cfg.Cluster.WithControlTopic(o.cfg.Outbox.Name, nil, func(t *control.Topic) error {
+		found = t.HasOtherRelay(ctx, *cmp.Or(o.member.Load(), new("")))
+		return nil
+	})
 	return found || o.server.Status().StandbyFor != ""
 }

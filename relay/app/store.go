@@ -27,12 +27,12 @@ type Store interface {
 // *relay.SetupError of kind SetupUnreachable; OpenStore does not wait for it.
 // With relay.after_send: leave it opens the table of parked events instead, and creates it if necessary.
 func OpenStore(ctx context.Context, cfg *config.Config) (Store, error) {
-	return queueOf(store.Open(ctx, cfg, store.Repair))
+	return queueOf(store.Open(ctx, store.NewTarget(cfg), store.Repair))
 }
 
 // LookStore is OpenStore for those who only look: SELECT is all the right that it asks for.
 func LookStore(ctx context.Context, cfg *config.Config) (Store, error) {
-	return queueOf(store.Open(ctx, cfg, store.Read))
+	return queueOf(store.Open(ctx, store.NewTarget(cfg), store.Read))
 }
 
 // openOutbox waits for the database. Outboxes take turns, since each attempt opens a connection outside the pool.

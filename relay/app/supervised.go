@@ -43,7 +43,7 @@ func (s *supervisor) start(ctx context.Context, outbox roster.Outbox, arrivals *
 	name := outbox.Outbox.Name
 	options := s.o
 	options.Config, options.Logger, options.Notify = &outbox.Config, advice.Invocation{Outbox: name}.Logger(s.o.Logger.With("outbox", name)), nil
-	a := newApp(options)
+	a := newApp(options, &s.logins)
 	a.arrivals = arrivals
 	a.processLog, a.wake, a.metricsExposed = s.log, make(wakeups, 1), newLatch()
 	if s.o.Config.HTTP.Listen != api.Off || len(s.registerers) > 1 {

@@ -16,6 +16,8 @@ import (
 
 	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/broker/cluster"
+	"github.com/postrider/postrider/relay/internal/broker/settings"
 	"github.com/postrider/postrider/relay/internal/endpoints"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
@@ -38,6 +40,7 @@ type supervisor struct {
 	registerers []prometheus.Registerer // the registry, and a service's
 	refused     prometheus.Gauge
 	slots       abandonedSlots
+	logins      settings.Logins
 	tables      tableOwners
 	started     startResult
 	running     sync.WaitGroup
@@ -155,9 +158,10 @@ func (s *supervisor) reconcile(ctx context.Context, list *roster.Roster) []error
 		case current == nil:
 			if starting = append(starting, o); o.Entry != nil {
 				arrivals[o.Entry] = cmp.Or(arrivals[o.Entry], &store.Arrivals{Entry: *o.Entry, Locator: verify.Locator})
-				arrivals[o.Entry].Tenants = append(arrivals[o.Entry].Tenants, &o.Config)
+				tenant := &store.Target{Config: o.Config, Cluster: cluster.New(o.Kafka, &s.logins, nil)}
+				arrivals[o.Entry].Tenants = append(arrivals[o.Entry].Tenants, tenant)
 			}
-		case current.cfg == &o.Config: // otherwise its successor starts once it has stopped
+		case current.o.Config == &o.Config: // otherwise its successor starts once it has stopped
 			delete(unwanted, o.Outbox.Name)
 		}
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/console/access"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/share"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 const (
@@ -35,7 +36,7 @@ func (s *supervisor) startConsole(ctx context.Context, server *api.Server, contr
 	var summaries []ops.Summary
 	var at time.Time
 	list := console.New(console.Options{
-		Config: s.o.Config, Prefix: control.Prefix(), Access: control, Version: s.o.Version, Log: s.log, Invocation: consoleInvocation(ctx),
+		Config: store.NewTarget(s.o.Config), Prefix: control.Prefix(), Access: control, Version: s.o.Version, Log: s.log, Invocation: consoleInvocation(ctx),
 		Outboxes: &console.Outboxes{
 			List: func() ([]ops.Summary, []string) {
 				mu.Lock()

@@ -57,7 +57,7 @@ func (a *app) probes(ctx context.Context, queue store.Queue) bool {
 		return false
 	}
 	table := queue.SQL()
-	return table.Mapped == nil && !table.ReusesIDs && !store.Dialect(a.cfg).Traits().Embedded
+	return table.Mapped == nil && !table.ReusesIDs && !store.Dialect(&a.cfg.Config).Traits().Embedded
 }
 
 // startProbing lets one query for all outboxes of the database wake r, so that an idle table is rarely polled.

@@ -25,7 +25,7 @@ func (a *app) checkLeftStates(ctx context.Context, queue store.Queue) error {
 // watchIDOrder warns once if the ids of a table that is not Postrider's own seem to be allocated in blocks.
 func (a *app) watchIDOrder(ctx context.Context, queue store.Queue) (stop func()) {
 	return background(ctx, func(ctx context.Context) {
-		if !ops.OrdersByIDAlone(a.cfg, queue.SQL()) {
+		if !ops.OrdersByIDAlone(&a.cfg.Config, queue.SQL()) {
 			return
 		}
 		rows, _ := queue.SQL().Newest(ctx, relay.Filter{Limit: idOrderSample}) // The poller reports database errors.

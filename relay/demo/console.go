@@ -28,8 +28,8 @@ func (d *Demo) openConsole(ctx context.Context) error {
 	if _, err := (schema.Layout{}).ApplyAudit(ctx, d.orders, outbox.SQLite); err != nil {
 		return err
 	}
-	cfg := d.config()
-	control, err := access.New(cfg, d.o.Logger)
+	cfg := store.NewTarget(d.config())
+	control, err := access.New(&cfg.Config, d.o.Logger)
 	if err != nil {
 		return err
 	}

@@ -63,7 +63,7 @@ func (c *Config) Principal() string { return c.settings().Principal() }
 // security.protocol and sasl.mechanism do not change.
 func (c *Config) WithReload(properties func() (map[string]string, error), log *slog.Logger) Config {
 	reloading := *c
-	reloading.parsed = c.settings().WithReload(properties, log)
+	reloading.parsed = c.settings().WithReload(properties, nil, log)
 	return reloading
 }
 

@@ -1,18 +1,16 @@
 package kafka
 
 import (
-	"cmp"
 	"context"
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/broker/binding"
+	"github.com/postrider/postrider/relay/internal/broker/cluster"
 	"github.com/postrider/postrider/relay/internal/broker/control"
 	"github.com/postrider/postrider/relay/internal/broker/lanes"
-	"github.com/postrider/postrider/relay/internal/broker/progress"
-	"github.com/postrider/postrider/relay/internal/broker/topics"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/db/position"
+	"github.com/postrider/postrider/relay/internal/lineage"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
 )
 
@@ -43,7 +41,7 @@ type GroupOptions struct {
 	TransactionsV1 bool
 	// EventIDPrefix is outbox.event_id_prefix. It is needed to recognize event ids that are only row ids.
 	EventIDPrefix string
-	// Standbys is set by package app. With the zero value, every relay gets a share of the lanes.
+	// Standbys is not for use by applications. With the zero value, every relay gets a share of the lanes.
 	Standbys lanes.Standbys
 }
 
@@ -57,83 +55,54 @@ type GroupHooks interface {
 
 // Group shares lanes through a Kafka consumer group on the control topic, whose partitions are the lanes. It hands a lane
 // over only once the previous owner can no longer publish in it, and tells the new owner what that one has published.
-type Group struct {
-	topic *control.Topic
-	guard *binding.Guard
-	lanes *lanes.Group
-}
-
-func init() {
-	lanes.Of = func(l relay.Lanes) *lanes.Group {
-		if g, ok := l.(*Group); ok {
-			return g.lanes
-		}
-		return nil
-	}
-}
+type Group struct{ group *cluster.Group }
 
 // NewGroup makes a relay's part in the group. Nothing connects before Run.
 func NewGroup(cfg Config, opts Options, o GroupOptions) (*Group, error) {
-	topic, err := openControl(cfg, opts, o)
-	if err != nil {
-		return nil, err
-	}
-	guard := binding.New(topic, o.Server)
-	return &Group{topic, guard, lanes.New(topic, guard, cmp.Or(max(o.GiveTimeout, 0), 30*time.Second), o.Hooks, o.Standbys)}, nil
-}
-
-func openControl(cfg Config, opts Options, o GroupOptions) (*control.Topic, error) {
 	c, err := cfg.connect(opts)
 	if err != nil {
 		return nil, err
 	}
-	return control.New(c, control.Options{Outbox: o.Name, Relay: o.Relay, Table: o.Table, Lanes: o.Lanes, Flows: o.Flows, Replication: o.Replication,
-		SessionTimeout: cmp.Or(max(o.SessionTimeout, 0), 10*time.Second), TransactionsV1: o.TransactionsV1, EventIDPrefix: o.EventIDPrefix}), nil
+	return &Group{cluster.NewGroup(c, cluster.GroupOptions{
+		Topic: control.Options{Outbox: o.Name, Relay: o.Relay, Table: o.Table, Lanes: o.Lanes, Flows: o.Flows, Replication: o.Replication,
+			SessionTimeout: o.SessionTimeout, TransactionsV1: o.TransactionsV1, EventIDPrefix: o.EventIDPrefix},
+		Site:  lineage.SiteOf(o.Name, o.Table, o.Server),
+		Lanes: lanes.Options{DrainTimeout: o.GiveTimeout, Hooks: o.Hooks, Standbys: o.Standbys},
+	})}, nil
+}
+
+func openControl(cfg Config, opts Options, outbox string) (*control.Topic, error) {
+	c, err := cfg.connect(opts)
+	if err != nil {
+		return nil, err
+	}
+	return control.New(c, control.Options{Outbox: outbox}), nil
 }
 
 // Close ends a Group whose Run was never called; Run closes it itself.
 func (g *Group) Close(context.Context) error {
-	g.lanes.Close()
-	g.topic.Conn.Close()
+	g.group.Close()
 	return nil
 }
 
 // Run implements relay.Lanes.
-func (g *Group) Run(ctx context.Context, k relay.LaneKeeper) error {
-	defer func() { _ = g.Close(ctx) }()
-	return g.lanes.Run(ctx, k)
-}
+func (g *Group) Run(ctx context.Context, k relay.LaneKeeper) error { return g.group.Run(ctx, k) }
 
 // Settled implements relay.Lanes.
-func (g *Group) Settled() bool { return g.lanes.Settled() }
+func (g *Group) Settled() bool { return g.group.Settled() }
 
 // Lead waits until this relay owns the first lane, then calls lead with a context that ends when it no longer does.
 // It calls standby whenever the group has settled with another owner. flow must be the relay's only flow: concurrent
-// transactions would overwrite each other's offset for the lane. Package app uses Lead for after_send: leave.
+// transactions would overwrite each other's offset for the lane. Lead serves after_send: leave.
 func (g *Group) Lead(ctx context.Context, flow *Transactions, standby func(), lead func(context.Context, cdc.Term) error) error {
-	flow.producer.ShareKeys()
-	tenure, err := g.lanes.Ownership.AwaitTenure(ctx, progress.FirstLane, standby)
-	if err != nil {
-		return err
-	}
-	return tenure.Run(ctx, func(ctx context.Context) error { return lead(ctx, flow.producer.Term(tenure)) })
+	return g.group.Lead(ctx, flow.producer, standby, lead)
 }
 
 // Preflight runs the startup checks that change nothing. The group's own are left out if it has no lanes.
 // It is not for use by applications.
 // Fields and methods that were added after 0.5.0 to the internal types behind it are not API, and may change.
 func (g *Group) Preflight(ctx context.Context, r *preflight.Report, names []string) {
-	if !r.Record("kafka.connection", g.topic.Conn.Reach(ctx)) {
-		r.Skip("cannot connect to Kafka", "kafka.*")
-		return
-	}
-	r.Record(topics.IDTopic, g.topic.Cache.Preflight(ctx, r, names))
-	if g.topic.Lanes > 0 {
-		g.topic.Preflight(ctx, r, g.guard.Check)
-	}
-	if g.topic.Conn.Brokers() == 1 {
-		r.Note(topics.IDReplication, "the cluster has one broker; losing it loses even acknowledged records")
-	}
+	g.group.Topic().Preflight(ctx, r, names, g.group.Guard.Check)
 }
 
 // LaneStatus is what the cluster knows of one lane: its owner, its low watermark, and how much of its progress is unmarked.
@@ -148,7 +117,7 @@ type NoControlTopicError = control.NoControlTopicError
 // *NoControlTopicError, and without a response a *relay.SetupError. Unless request.timeout.ms is set, it gives up
 // after 3 s without a response.
 func DescribeLanes(ctx context.Context, cfg Config, outbox string) ([]LaneStatus, error) {
-	topic, err := openControl(cfg, Options{}, GroupOptions{Name: outbox})
+	topic, err := openControl(cfg, Options{}, outbox)
 	if err != nil {
 		return nil, err
 	}

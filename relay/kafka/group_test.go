@@ -45,7 +45,7 @@ func TestGroup_SharesLanesAsRelaysJoinAndLeave(t *testing.T) {
 		require.Greater(t, hooks.rebalances.Load(), before)
 		require.EqualValues(t, 6, hooks.lanes.Load(), "kept lanes are not taken over again")
 		require.NoError(t, first.Stop(t))
-		members, err := second.topic.Members(t.Context())
+		members, err := second.group.Topic().Members(t.Context())
 		require.NoError(t, err)
 		require.Len(t, members, 1, "a relay that stops leaves the group, so nobody waits for its session")
 		kafkatest.Until(t, "the second has all", func() bool { return all.Count("b") == 6 })
@@ -221,7 +221,7 @@ func TestGroup_StartsAfterTheControlTopicWasDeleted(t *testing.T) {
 		o := GroupOptions{Name: kafkatest.GroupName(), Table: "t", Lanes: 3, Flows: 1}
 		first := startGroup(t, seed, o, kafkatest.NewKeeper(t, all, "a"), Options{})
 		kafkatest.Until(t, "owned", func() bool { return all.Count("a") == 3 })
-		answers, err := kafkatest.Admin(t, seed).DeleteTopics(t.Context(), first.topic.Name)
+		answers, err := kafkatest.Admin(t, seed).DeleteTopics(t.Context(), first.group.Topic().Name)
 		require.NoError(t, err)
 		require.NoError(t, answers.Error())
 		_ = first.Stop(t)
@@ -252,13 +252,13 @@ func TestLead_RejectedRecordCommitsNothing(t *testing.T) {
 
 			var parked []*kgo.Record // These bury the checkpoint.
 			for range 1000 {
-				parked = append(parked, &kgo.Record{Topic: g.topic.Name, Key: []byte("0/0"), Value: progress.Encode(nil)})
+				parked = append(parked, &kgo.Record{Topic: g.group.Topic().Name, Key: []byte("0/0"), Value: progress.Encode(nil)})
 			}
-			written, err := g.topic.Produce(t.Context(), parked...)
+			written, err := g.group.Topic().Produce(t.Context(), parked...)
 			require.NoError(t, err)
 			require.NoError(t, written.FirstErr())
 			kafkatest.RequireCheckpoint(t, term, "0")
-			observed, err := ReadCheckpoint(t.Context(), parsed(t, kafkatest.Properties(seed)), Options{}, g.topic.Outbox)
+			observed, err := ReadCheckpoint(t.Context(), parsed(t, kafkatest.Properties(seed)), Options{}, g.group.Topic().Outbox)
 			require.NoError(t, err)
 			require.Equal(t, "0", string(observed))
 		})

@@ -54,7 +54,7 @@ func TestReset_WorksWithoutListTransactions(t *testing.T) {
 				all := kafkatest.NewOwners()
 				g := startGroup(t, seed, o, kafkatest.NewKeeper(t, all, "a"), Options{Logger: relayLog.logger()})
 				require.NoError(t, g.RefusedOr(t, func() bool { return all.Count("a") == int(o.Lanes) }))
-				require.NoError(t, g.topic.FenceDeparted(t.Context()))
+				require.NoError(t, g.group.Topic().FenceDeparted(t.Context()))
 				require.NoError(t, g.Stop(t))
 				require.Len(t, relayLog.with("ListTransactions"), 1)
 			}
@@ -100,7 +100,7 @@ func TestUncheckedCompactionIsReportedOnce(t *testing.T) {
 			for _, f := range open(t, parsed(t, kafkatest.Properties(seed)), Options{}).CheckTopics(t.Context(), []string{"orders"}) {
 				require.True(t, f.Minor, "%s", f)
 			}
-			require.NoError(t, g.topic.Prepare(t.Context()))
+			require.NoError(t, g.group.Topic().Prepare(t.Context()))
 			warnings := log.with("level=WARN")
 			require.Len(t, warnings, 1)
 

@@ -21,12 +21,12 @@ type GroupState struct {
 // Nothing is discarded before settle has returned nil, which must mean that the table shows all of Sent as sent.
 // An interrupted Reset can therefore be repeated. With dryRun, Reset only reads the state and calls settle.
 func (g *Group) Reset(ctx context.Context, dryRun bool, settle func(GroupState) error) error {
-	s, err := g.guard.Survey(ctx, lineage.Confirm, dryRun)
+	s, err := g.group.Guard.Survey(ctx, lineage.Confirm, dryRun)
 	if err == nil {
 		err = settle(GroupState{Lanes: s.Lanes, Table: s.Table, Sent: s.Sent, Unreadable: s.Unreadable})
 	}
 	if err != nil || dryRun {
 		return err
 	}
-	return g.guard.Rebind(ctx, s)
+	return g.group.Guard.Rebind(ctx, s)
 }

@@ -69,7 +69,7 @@ type running struct {
 	*kafkatest.Member
 }
 
-func (r *running) owns(lane int32) bool { return r.lanes.Ownership.Owns(lane) }
+func (r *running) owns(lane int32) bool { return r.group.Ownership.Owns(lane) }
 
 func startGroup(t testing.TB, seed string, o GroupOptions, k *kafkatest.Keeper, opts Options, more ...string) *running {
 	t.Helper()

@@ -2,12 +2,10 @@ package kafka
 
 import (
 	"context"
-	"fmt"
-	"sync"
-	"time"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/broker/conn"
+	"github.com/postrider/postrider/relay/internal/broker/idempotent"
 	"github.com/postrider/postrider/relay/internal/broker/topics"
 )
 
@@ -41,16 +39,9 @@ var _ relay.Sink = (*Sink)(nil)
 // not answer, records stay with the sink, unreported, for as long as it takes; no partition takes new
 // records until its old ones are answered. Order and holding back go by topic and key.
 type Sink struct {
-	conn  *conn.Conn
-	cache *topics.Cache
-
-	turn    chan struct{} // holds a token during a Write
-	closing chan struct{} // closed when Close begins
-
-	mu       sync.Mutex
-	inFlight map[topics.Partition]*flight
-	bytes    int64         // of the records in flight
-	drained  chan struct{} // created by Close, and closed once nothing is in flight
+	conn     *conn.Conn
+	cache    *topics.Cache
+	producer *idempotent.Producer
 }
 
 // NewSink makes a sink. It connects when it is first used. Errors are those of a Config that did not
@@ -60,7 +51,8 @@ func NewSink(cfg Config, opts Options) (*Sink, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Sink{conn: c, cache: topics.NewCache(c), turn: make(chan struct{}, 1), closing: make(chan struct{}), inFlight: map[topics.Partition]*flight{}}, nil
+	cache := topics.NewCache(c)
+	return &Sink{c, cache, idempotent.New(c, cache)}, nil
 }
 
 // Ping reports whether the cluster can be reached and lets this client write: nil, or a *relay.SetupError that names the
@@ -81,103 +73,12 @@ func (s *Sink) NextWriteBytes(last int64) int64 { return s.conn.Window.Next(last
 // Write implements relay.Sink. Writes take turns: a second one waits for the first to return. On a
 // closed sink it returns without reporting anything.
 func (s *Sink) Write(ctx context.Context, recs []relay.Record, report func(i int, r relay.Result)) {
-	select {
-	case <-s.closing:
-		return
-	default:
-	}
-	select {
-	case s.turn <- struct{}{}:
-		defer func() { <-s.turn }()
-		s.conn.AwaitThrottle(ctx, s.closing)
-	case <-s.closing:
-		return
-	case <-ctx.Done():
-	}
-	w := &write{Sink: s, callback: report, done: make(chan struct{})}
-	if ctx.Err() != nil {
-		w.failAll(recs, conn.Cancelled())
-		return
-	}
-	w.plan(ctx, recs)
-	w.launch()
-	w.wait(ctx)
+	s.producer.Write(ctx, recs, report)
 }
 
 // Close implements relay.Sink. It must not be called from a report. The error counts the records that were dropped. Their
 // outcome is unknown, because what the operating system had already accepted may still reach a broker.
-func (s *Sink) Close(ctx context.Context) error {
-	s.mu.Lock()
-	if s.drained != nil {
-		s.mu.Unlock()
-		return nil
-	}
-	s.drained = make(chan struct{})
-	close(s.closing)
-	s.mu.Unlock()
-	s.conn.Stop()
-
-	select {
-	case s.turn <- struct{}{}: // It is never given back.
-	case <-ctx.Done():
-	}
-	s.mu.Lock()
-	s.signalIfDrained()
-	s.mu.Unlock()
-	select {
-	case <-s.drained:
-	case <-ctx.Done():
-	}
-	dropped := 0
-	s.mu.Lock()
-	for _, f := range s.inFlight {
-		dropped += f.count
-	}
-	s.mu.Unlock()
-	if s.conn.Close(); dropped > 0 {
-		return fmt.Errorf("close the Kafka client: up to %d records are unacknowledged: %w", dropped, context.Cause(ctx))
-	}
-	return nil
-}
-
-// signalIfDrained is called with mu held.
-func (s *Sink) signalIfDrained() {
-	if s.drained == nil || len(s.inFlight) > 0 {
-		return
-	}
-	select {
-	case <-s.drained:
-	default:
-		close(s.drained)
-	}
-}
+func (s *Sink) Close(ctx context.Context) error { return s.producer.Close(ctx) }
 
 // Health never blocks on the network.
-func (s *Sink) Health() Health {
-	h := Health{Trouble: s.conn.Trouble()}
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	h.Unanswered, h.Bytes = len(s.inFlight), s.bytes
-	for to, f := range s.inFlight {
-		if nanos := f.sentAt.Load(); nanos > 0 {
-			sentAt := time.Unix(0, nanos)
-			waited := time.Since(sentAt)
-			if h.Oldest = max(h.Oldest, waited); waited > s.conn.RoundTimeout(sentAt, s.conn.Options.ResponseTimeout, 0) {
-				h.Topics = conn.WithTopic(h.Topics, to.Topic)
-			}
-		}
-	}
-	return h
-}
-
-func (s *Sink) busy(p topics.Partition) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.inFlight[p] != nil
-}
-
-func (s *Sink) bytesInFlight() int64 {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.bytes
-}
+func (s *Sink) Health() Health { return s.producer.Health() }

@@ -31,7 +31,7 @@ func NewTransactions(cfg Config, o Options, g *Group, flow int) (*Transactions, 
 		return nil, err
 	}
 	cache := topics.NewCache(c)
-	return &Transactions{c, cache, txn.New(c, cache, g.topic, g.lanes.Ownership, flow)}, nil
+	return &Transactions{c, cache, txn.New(c, cache, g.group.Topic(), g.group.Ownership, flow)}, nil
 }
 
 // Ping is Sink.Ping.

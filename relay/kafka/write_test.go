@@ -132,24 +132,6 @@ func TestSink_CompressesWithEachCodec(t *testing.T) {
 	}
 }
 
-// That write reports nothing, and no record counts as dropped.
-func TestSink_CloseWhileAWriteLooksTopicsUp(t *testing.T) {
-	t.Parallel()
-	wire := kafkatest.NewLink()
-	wire.Set(kafkatest.LinkHole, "")
-	s, err := NewSink(parsed(t, kafkatest.Properties("127.0.0.1:1")), Options{Dial: wire.Dial, Patience: 300 * time.Millisecond})
-	require.NoError(t, err)
-	done := make(chan *kafkatest.Write)
-	go func() {
-		done <- kafkatest.Begin(context.Background(), s, kafkatest.Record("t", "k", "v"), kafkatest.Record("not legal", "k", "v"))
-	}()
-	require.Eventually(t, func() bool { return len(s.turn) == 1 }, kafkatest.HangLimit, time.Millisecond)
-	ctx, cancel := context.WithTimeout(t.Context(), 10*time.Millisecond)
-	defer cancel()
-	require.NoError(t, s.Close(ctx), "nothing was handed over, so nothing is dropped")
-	require.Zero(t, (<-done).Reported())
-}
-
 func TestSink_KeylessRecordsAvoidBusyPartitions(t *testing.T) {
 	t.Parallel()
 	k := kafkatest.Cluster(t, kfake.SeedTopics(3, "t"))

@@ -9,7 +9,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/retention/archive"
 	"github.com/postrider/postrider/relay/internal/store"
 )
@@ -49,7 +48,7 @@ func archiveRestoreCommand(c *cli) *cobra.Command {
 		if options.DryRun {
 			open = c.lookStore
 		}
-		return open(cmd.Context(), func(cfg *config.Config, outbox store.Outbox) error {
+		return open(cmd.Context(), func(cfg *store.Target, outbox store.Outbox) error {
 			if err := outbox.Can(cmd.Context(), store.Restore); err != nil {
 				return err
 			}

@@ -56,8 +56,8 @@ func configPrint(c *cli) *cobra.Command {
 			}
 			if format == "yaml" && c.outbox.name != "" && len(c.outbox.shared.Load().Outboxes()) > 0 {
 				// A list adopts any lane count, but the printed file runs alone and may have to state it.
-				if adopted := store.WithLanes(cmd.Context(), &loaded.Config); adopted.Relay.Lanes != loaded.Relay.Lanes {
-					loaded.Config, loaded.Origins["relay.lanes"] = *adopted, config.Origin{Source: "control topic"}
+				if adopted := store.WithLanes(cmd.Context(), c.target(&loaded.Config)); adopted.Relay.Lanes != loaded.Relay.Lanes {
+					loaded.Config, loaded.Origins["relay.lanes"] = adopted.Config, config.Origin{Source: "control topic"}
 				}
 			}
 			return printConfig(c.out, loaded, format, origin)

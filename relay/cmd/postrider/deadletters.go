@@ -16,9 +16,9 @@ import (
 	"github.com/postrider/postrider/relay/deadletters"
 	"github.com/postrider/postrider/relay/internal/deadfacts"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/text/credential"
 	"github.com/postrider/postrider/relay/internal/text/duration"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 func deadLettersCommand(c *cli) *cobra.Command {
@@ -109,12 +109,12 @@ func (f *letterFlags) explainTopic(c *cli) {
 }
 
 // withLetters opens the topic on the configured cluster once that answers.
-func (c *cli) withLetters(ctx context.Context, f *letterFlags, do func(*config.Config, *deadletters.Topic) error) error {
-	return c.withCluster(ctx, func(cfg *config.Config, cluster *kafka.Cluster) error {
+func (c *cli) withLetters(ctx context.Context, f *letterFlags, do func(*store.Target, *deadletters.Topic) error) error {
+	return c.withCluster(ctx, func(cfg *store.Target) error {
 		if f.group != "" {
-			f.groupTopic = ops.FindDeadLetterTopic(ctx, cluster, f.group)
+			f.groupTopic = ops.FindDeadLetterTopic(ctx, cfg.Cluster, f.group)
 		}
-		topic, err := deadletters.New(cluster, f.topicName())
+		topic, err := deadletters.New(cfg.Cluster, f.topicName())
 		if err != nil {
 			return err
 		}
@@ -143,7 +143,7 @@ func lettersListCommand(c *cli) *cobra.Command {
 			if all {
 				filter.States = letterStates
 			}
-			return c.withLetters(cmd.Context(), &f, func(_ *config.Config, topic *deadletters.Topic) error {
+			return c.withLetters(cmd.Context(), &f, func(_ *store.Target, topic *deadletters.Topic) error {
 				letters, n, err := topic.List(cmd.Context(), filter, f.limit)
 				if err != nil {
 					return err
@@ -225,7 +225,7 @@ func lettersShowCommand(c *cli) *cobra.Command {
 				return err
 			}
 			stdin := c.keepConfigInput()
-			return c.withLetters(cmd.Context(), &f, func(cfg *config.Config, topic *deadletters.Topic) error {
+			return c.withLetters(cmd.Context(), &f, func(cfg *store.Target, topic *deadletters.Topic) error {
 				found, err := topic.Get(cmd.Context(), ids[0])
 				if err != nil {
 					return err
@@ -234,13 +234,14 @@ func lettersShowCommand(c *cli) *cobra.Command {
 				if err != nil {
 					return err
 				}
+				rules := &cfg.Config
 				if payload {
 					// A consumer's record was published, so an entry that this host cannot load is no reason to hide it.
-					if cfg, err = c.withOutboxes(cfg, stdin); err != nil && found[len(found)-1].Group == "" {
+					if rules, err = c.withOutboxes(rules, stdin); err != nil && found[len(found)-1].Group == "" {
 						return fmt.Errorf("read the field rules of the outboxes list: %w", err)
 					}
 				}
-				return c.showLetter(cfg, found, chain, payload)
+				return c.showLetter(rules, found, chain, payload)
 			})
 		},
 	}

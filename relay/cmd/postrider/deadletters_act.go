@@ -14,10 +14,10 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/relay/app"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/deadletters"
 	"github.com/postrider/postrider/relay/internal/deadfacts"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // letterAct is a verb that closes letters.
@@ -82,16 +82,16 @@ func (a *letterAct) command(c *cli, cmd *cobra.Command) *cobra.Command {
 		}
 		a.act.Filter, a.act.Limit, a.act.Follow = filter, a.flags.limit, true
 		stdin := c.keepConfigInput()
-		return c.withLetters(cmd.Context(), &a.flags, func(cfg *config.Config, topic *deadletters.Topic) error {
+		return c.withLetters(cmd.Context(), &a.flags, func(cfg *store.Target, topic *deadletters.Topic) error {
 			c.stopper.allow(changeGrace)
-			a.act.CheckCopy = c.copyCheck(cmd.Context(), cfg, stdin, a.flags.topicName())
+			a.act.CheckCopy = c.copyCheck(cmd.Context(), &cfg.Config, stdin, a.flags.topicName())
 			return a.run(cmd.Context(), c, cfg, topic)
 		})
 	}
 	return cmd
 }
 
-func (a *letterAct) run(ctx context.Context, c *cli, cfg *config.Config, topic *deadletters.Topic) error {
+func (a *letterAct) run(ctx context.Context, c *cli, cfg *store.Target, topic *deadletters.Topic) error {
 	// More than the named letters may be meant: without any, and with the earlier ones of their keys.
 	if !a.act.DryRun && !a.yes && (len(a.act.Filter.IDs) == 0 || a.act.WithEarlier) {
 		look := a.act
@@ -182,7 +182,7 @@ func (a *letterAct) print(c *cli, res deadletters.Result) error {
 
 // audited records a consumer's repair in the audit table, if the configured database has one. Such a repair does not need
 // that database, so no failure to record it stops it.
-func (c *cli) audited(ctx context.Context, cfg *config.Config, a ops.Audit, action string, s ops.AuditSelection, act func() (int64, error)) error {
+func (c *cli) audited(ctx context.Context, cfg *store.Target, a ops.Audit, action string, s ops.AuditSelection, act func() (int64, error)) error {
 	warn := func(text string) {
 		if a.Reason != "" {
 			c.talk("warning: %s", printable(text))
@@ -196,7 +196,7 @@ func (c *cli) audited(ctx context.Context, cfg *config.Config, a ops.Audit, acti
 		if db, cause = app.OpenDatabase(within, cfg.StoreURL(), app.ExistingFile); cause == nil {
 			defer db.Close()
 			a.Table, a.BestEffort = cfg.Table().Name, true
-			_, err := ops.Audited(ctx, ops.PoolTable(cfg, db), a, action, s, warn, act)
+			_, err := ops.Audited(ctx, ops.PoolTable(&cfg.Config, db), a, action, s, warn, act)
 			return err
 		}
 	}

@@ -24,7 +24,7 @@ func connectConfigCommand(c *cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			connector, notes, err := debezium.Export(cfg)
+			connector, notes, err := debezium.Export(&cfg.Config)
 			if err != nil {
 				return &usageError{thing: "connect-config", reason: err.Error()}
 			}

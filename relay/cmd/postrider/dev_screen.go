@@ -35,7 +35,7 @@ func (c *cli) printDevScreen(at dev.Addresses) {
 	if at.Config != nil {
 		executable, _ := os.Executable()
 		row("Commands", startedAs(executable, os.Args[0])+" -c "+shellquote.Word(c.config.file)+" status")
-		fmt.Fprintf(c.out, "\n%s\n", firstEvent(at.Config))
+		fmt.Fprintf(c.out, "\n%s\n", firstEvent(&at.Config.Config))
 	}
 	fmt.Fprint(c.out, "\nPress Ctrl-C to stop.\n")
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/ops/doctor"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 )
@@ -66,7 +67,7 @@ func (c *cli) doctor(ctx context.Context, o doctor.Options) (err error) {
 		return c.doctorAll(ctx, loaded, o)
 	}
 	o.Listed = c.outbox.name != ""
-	r, interrupted := diagnose(ctx, &loaded.Config, o)
+	r, interrupted := diagnose(ctx, c.target(&loaded.Config), o)
 	switch err := c.print(r, func(t *table) { drawDiagnosis(t, r) }); {
 	case err != nil:
 		return err
@@ -78,7 +79,7 @@ func (c *cli) doctor(ctx context.Context, o doctor.Options) (err error) {
 	return nil
 }
 
-func diagnose(ctx context.Context, cfg *config.Config, o doctor.Options) (*preflight.Report, error) {
+func diagnose(ctx context.Context, cfg *store.Target, o doctor.Options) (*preflight.Report, error) {
 	o.Config, o.Connect = cfg, func(ctx context.Context) (*sql.DB, error) {
 		return app.OpenDatabase(ctx, cfg.StoreURL(), app.ExistingFile)
 	}

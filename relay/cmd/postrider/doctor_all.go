@@ -36,7 +36,7 @@ func (c *cli) doctorAll(ctx context.Context, loaded *config.Loaded, o doctor.Opt
 		o := o
 		server, _ := dburl.Locate(outbox.DatabaseURL())
 		o.Listed, o.Tailing = true, tailing[server]
-		r, _ := diagnose(ctx, &outbox.Config, o) // fails only if ctx has ended
+		r, _ := diagnose(ctx, c.target(&outbox.Config), o) // fails only if ctx has ended
 		return outboxDiagnosis{outbox.Outbox.Name, r}
 	})
 	// A dropped tenant's slot belongs to no outbox. It is reported with the first, or else among the problems.

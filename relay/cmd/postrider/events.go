@@ -13,7 +13,6 @@ import (
 
 	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/text/advice"
@@ -106,7 +105,7 @@ func eventsListCommand(c *cli) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return c.lookStore(cmd.Context(), func(cfg *config.Config, store store.Outbox) error {
+			return c.lookStore(cmd.Context(), func(cfg *store.Target, store store.Outbox) error {
 				c.warnStatusCollisions(cfg.Table().States, filter.States)
 				rows, err := store.List(cmd.Context(), filter)
 				if err != nil {
@@ -211,7 +210,7 @@ func eventsShowCommand(c *cli) *cobra.Command {
 		Example: "  postrider events show 0198c0de-0000-7000-8000-000000000001\n  postrider events show 0198c0de-0000-7000-8000-000000000001 --payload",
 		Args:    args(cobra.ExactArgs(1)),
 		RunE: func(cmd *cobra.Command, ids []string) error {
-			return c.lookStore(cmd.Context(), func(cfg *config.Config, store store.Outbox) error {
+			return c.lookStore(cmd.Context(), func(cfg *store.Target, store store.Outbox) error {
 				return c.showEvent(cmd.Context(), cfg, store, ids[0], payload)
 			})
 		},
@@ -244,7 +243,7 @@ func contentsOf(payload []byte, hidden error) contents {
 	return c
 }
 
-func (c *cli) showEvent(ctx context.Context, cfg *config.Config, store store.Outbox, id string, payload bool) error {
+func (c *cli) showEvent(ctx context.Context, cfg *store.Target, store store.Outbox, id string, payload bool) error {
 	row, err := ops.GetEvent(ctx, store, id)
 	if err != nil {
 		return err
@@ -257,7 +256,7 @@ func (c *cli) showEvent(ctx context.Context, cfg *config.Config, store store.Out
 		contents
 	}{Event: ops.EventOf(&rows[0]), PayloadBytes: len(row.Payload)}
 	if payload {
-		doc.contents = contentsOf(ops.MaskPayload(cfg, &row.Event))
+		doc.contents = contentsOf(ops.MaskPayload(&cfg.Config, &row.Event))
 		for _, h := range row.Headers {
 			doc.Headers[h.Name] = credential.Display(cfg.Record.Headers.Deny, h.Name, h.Value)
 		}
@@ -285,7 +284,7 @@ func (c *cli) showEvent(ctx context.Context, cfg *config.Config, store store.Out
 			t.row("receipt", receipt(row.Receipt))
 		}
 		c.lastErrorRows(t, cmp.Or(row.LastError, "-"), row.ID)
-		if waiting, _ := ops.WhyWaiting(ctx, cfg, store, &row); waiting != nil { // The row is worth showing even if this search fails.
+		if waiting, _ := ops.WhyWaiting(ctx, &cfg.Config, store, &row); waiting != nil { // The row is worth showing even if this search fails.
 			t.row("waiting", c.suggest(waiting.Message))
 		}
 		t.row("payload", fmt.Sprintf("%d bytes", len(row.Payload)))

@@ -8,7 +8,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/store"
 )
@@ -24,7 +23,7 @@ func eventsAuditCommand(c *cli) *cobra.Command {
 			if limit < 1 {
 				return &usageError{thing: "--limit", reason: "must be at least 1"}
 			}
-			return c.lookStore(cmd.Context(), func(cfg *config.Config, store store.Outbox) error {
+			return c.lookStore(cmd.Context(), func(cfg *store.Target, store store.Outbox) error {
 				entries, err := ops.AuditEntries(cmd.Context(), store, cfg.Table().Name, "", limit)
 				if err != nil {
 					return err

@@ -10,7 +10,6 @@ import (
 
 	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/store"
 )
@@ -100,9 +99,9 @@ func (c *cli) repairCommand(verb repairVerb, cmd *cobra.Command) *cobra.Command 
 		if options.DryRun {
 			role = store.Read
 		}
-		return c.onStore(cmd.Context(), role, func(cfg *config.Config, store store.Outbox) error {
+		return c.onStore(cmd.Context(), role, func(cfg *store.Target, store store.Outbox) error {
 			c.warnStatusCollisions(cfg.Table().States, filter.States)
-			options.Logger, options.Audit.Table = c.logger(cfg), cfg.Table().Name
+			options.Logger, options.Audit.Table = c.logger(&cfg.Config), cfg.Table().Name
 			if options.ToTopic == "NAME" && ops.FindTopic(cmd.Context(), cfg, options.ToTopic) != nil { // A remedy was pasted as it is.
 				return &usageError{thing: "--to-topic", reason: "NAME is a placeholder, and no such topic was found", next: "replace NAME with the topic's name"}
 			}

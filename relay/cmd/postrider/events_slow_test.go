@@ -8,7 +8,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/store"
 )
 
@@ -18,7 +17,7 @@ func TestSlowFilterNamesItsIndex(t *testing.T) {
 	code, _, errOut := postrider(t, "schema", "apply", "--database-url", url)
 	require.Equal(t, exitDone, code, errOut)
 	c := &cli{config: configFlags{databaseURL: url}}
-	err := c.lookStore(t.Context(), func(_ *config.Config, store store.Outbox) error {
+	err := c.lookStore(t.Context(), func(_ *store.Target, store store.Outbox) error {
 		return slowFilter(t.Context(), context.DeadlineExceeded, store, relay.Filter{Type: "OrderCreated"})
 	})
 	require.Regexp(t, `(?s)query timed out.*CREATE INDEX .*event_type`, err.Error())

@@ -16,9 +16,8 @@ import (
 	"github.com/postrider/postrider/internal/pgerror"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/app"
-	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/text/duration"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 func inboxCommand(c *cli) *cobra.Command {
@@ -170,8 +169,8 @@ func unusable(err error) error {
 
 // compare asks the configured cluster how long the topics keep their records.
 func (p *inboxPrune) compare(ctx context.Context, c *cli) error {
-	return c.withCluster(ctx, func(_ *config.Config, cluster *kafka.Cluster) error {
-		client, err := cluster.Client()
+	return c.withCluster(ctx, func(cfg *store.Target) error {
+		client, err := cfg.Cluster.Client()
 		if err != nil {
 			return err
 		}

@@ -13,10 +13,10 @@ import (
 	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/app"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/blocked"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // blockedFlags say which keys of which group are meant.
@@ -32,7 +32,7 @@ func (f *blockedFlags) register(cmd *cobra.Command, keyUsage string) {
 	cmd.Flags().StringVar(&f.key, "key", "", keyUsage)
 }
 
-func (c *cli) withBlocked(ctx context.Context, f *blockedFlags, do func(*config.Config, *blocked.Group, []blocked.Key) error) error {
+func (c *cli) withBlocked(ctx context.Context, f *blockedFlags, do func(*store.Target, *blocked.Group, []blocked.Key) error) error {
 	if f.group == "" {
 		return &usageError{thing: "--group", reason: "is required", next: "pass the consumer group"}
 	}
@@ -45,16 +45,11 @@ func (c *cli) withBlocked(ctx context.Context, f *blockedFlags, do func(*config.
 		return err
 	}
 	defer db.Close()
-	cfg := &loaded.Config
-	cluster, err := ops.OpenCluster(cfg)
-	if err != nil {
-		return err
-	}
-	defer cluster.Close()
-	if err := cluster.Reach(ctx); err != nil {
+	cfg := c.linkedTarget(&loaded.Config)
+	if err := cfg.Cluster.Reach(ctx); err != nil {
 		return because(ctx, err)
 	}
-	g := &blocked.Group{Name: f.group, DeadTopic: f.topic, Cluster: cluster, Table: ops.PoolTable(cfg, db)}
+	g := &blocked.Group{Name: f.group, DeadTopic: f.topic, Cluster: cfg.Cluster, Table: ops.PoolTable(&cfg.Config, db)}
 	keys, err := g.List(ctx, f.key)
 	if noTable := errors.Is(err, blocked.ErrNoTable); f.waits && (err == nil || noTable) {
 		found, waitErr := g.Waits(ctx, &waits.Watcher{})
@@ -90,7 +85,7 @@ func inboxBlockedCommand(c *cli) *cobra.Command {
 		Example: "  postrider inbox blocked --group points\n  postrider inbox blocked --group points --key ORD-10001 -o json",
 		Args:    args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
-			return c.withBlocked(cmd.Context(), &f, func(_ *config.Config, _ *blocked.Group, keys []blocked.Key) error {
+			return c.withBlocked(cmd.Context(), &f, func(_ *store.Target, _ *blocked.Group, keys []blocked.Key) error {
 				err := c.print(keys, func(t *table) { c.drawBlocked(t, keys) })
 				c.explainWaits(keys)
 				if len(keys) == 0 {
@@ -163,7 +158,7 @@ func inboxReleaseCommand(c *cli) *cobra.Command {
 			case r.audit.Reason == "":
 				return &usageError{thing: "--reason", reason: "is required", next: "say why the key is released"}
 			}
-			return c.withBlocked(cmd.Context(), &r.blockedFlags, func(cfg *config.Config, g *blocked.Group, keys []blocked.Key) error {
+			return c.withBlocked(cmd.Context(), &r.blockedFlags, func(cfg *store.Target, g *blocked.Group, keys []blocked.Key) error {
 				return r.run(cmd.Context(), c, cfg, g, keys)
 			})
 		},
@@ -176,7 +171,7 @@ func inboxReleaseCommand(c *cli) *cobra.Command {
 	return cmd
 }
 
-func (r *inboxRelease) run(ctx context.Context, c *cli, cfg *config.Config, g *blocked.Group, keys []blocked.Key) (err error) {
+func (r *inboxRelease) run(ctx context.Context, c *cli, cfg *store.Target, g *blocked.Group, keys []blocked.Key) (err error) {
 	if len(keys) == 0 {
 		return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "key " + r.key, Reason: "is not blocked by a dead or lost event of group " + r.group,
 			Fix: "see postrider inbox blocked --group GROUP\n" + blocked.OtherClients}

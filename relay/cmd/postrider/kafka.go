@@ -2,33 +2,23 @@ package main
 
 import (
 	"context"
-	"errors"
 	"regexp"
 	"strings"
 
 	"github.com/postrider/postrider/internal/shellquote"
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/broker/cluster"
+	"github.com/postrider/postrider/relay/internal/broker/settings"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/text/advice"
-	"github.com/postrider/postrider/relay/kafka"
 )
-
-// checkKafka lets the Kafka client judge the properties of the kafka section.
-func checkKafka(properties map[string]string) error {
-	_, problems, _ := kafka.Parse(properties)
-	errs := make([]error, len(problems))
-	for i, p := range problems {
-		errs[i] = &relay.SetupError{Kind: relay.SetupUsage, Thing: "kafka." + p.Property, Reason: p.Reason, Fix: p.Fix}
-	}
-	return errors.Join(errs...)
-}
 
 // kafkaNotices are lines about properties that were accepted and change nothing.
 func kafkaNotices(cfg *config.Loaded) []string {
 	if len(cfg.Kafka) == 0 {
 		return nil
 	}
-	_, _, notices := kafka.Parse(cfg.Kafka.Reveal())
+	_, _, notices := settings.Parse(cfg.Kafka.Reveal())
 	lines := make([]string, len(notices))
 	for i, n := range notices {
 		lines[i] = "kafka." + n.String()
@@ -68,20 +58,26 @@ func commandConfig(loaded *config.Loaded) string {
 	return shellquote.Word(file)
 }
 
+func (c *cli) target(cfg *config.Config) *store.Target {
+	return &store.Target{Config: *cfg, Cluster: cluster.New(cfg.Kafka, &c.logins, nil)}
+}
+
+// linkedTarget is for a command that first checks which brokers answer, and then opens clients.
+func (c *cli) linkedTarget(cfg *config.Config) *store.Target {
+	t := c.target(cfg)
+	t.Cluster = t.Cluster.Linked(c.logger(cfg))
+	return t
+}
+
 // withCluster works on the configured cluster, once that answers.
-func (c *cli) withCluster(ctx context.Context, do func(*config.Config, *kafka.Cluster) error) error {
+func (c *cli) withCluster(ctx context.Context, do func(*store.Target) error) error {
 	loaded, err := c.load(needKafka)
 	if err != nil {
 		return err
 	}
-	props, _, _ := kafka.Parse(loaded.Kafka.Reveal()) // its problems are load's
-	cluster, err := kafka.NewCluster(props, kafka.Options{Logger: c.logger(&loaded.Config)})
-	if err != nil {
-		return err
-	}
-	defer cluster.Close()
-	if err := cluster.Reach(ctx); err != nil {
+	cfg := c.linkedTarget(&loaded.Config)
+	if err := cfg.Cluster.Reach(ctx); err != nil {
 		return because(ctx, err)
 	}
-	return do(&loaded.Config, cluster)
+	return do(cfg)
 }

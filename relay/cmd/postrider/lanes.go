@@ -38,7 +38,7 @@ func (c *cli) resetLanes(ctx context.Context, yes, dryRun bool) error {
 	}
 	cfg = store.WithLanes(ctx, cfg)
 	reset := func(locate store.Locator, dryRun bool) (store.LanesReset, error) {
-		res, err := store.ResetLanes(ctx, cfg, c.logger(cfg), locate, dryRun)
+		res, err := store.ResetLanes(ctx, cfg, c.logger(&cfg.Config), locate, dryRun)
 		if err != nil {
 			return res, because(ctx, err)
 		}

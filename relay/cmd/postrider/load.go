@@ -9,6 +9,8 @@ import (
 	"github.com/spf13/pflag"
 
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/broker/cluster"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // configFlags are the flags that say what the configuration is.
@@ -101,17 +103,17 @@ func suggestFile(problems config.Problems, required []string) {
 
 // loadConfig reads the configuration of a verb that works on the outbox table; need adds keys to
 // needDatabase.
-func (c *cli) loadConfig(need ...string) (*config.Config, error) {
+func (c *cli) loadConfig(need ...string) (*store.Target, error) {
 	loaded, err := c.load(append(need, needDatabase)...)
 	if err != nil {
 		return nil, err
 	}
-	return &loaded.Config, nil
+	return c.target(&loaded.Config), nil
 }
 
 func (c *cli) configOptions() (config.Options, error) {
 	f := &c.config
-	o := config.Options{File: f.file, Stdin: c.in, Environ: c.environ, CheckKafka: checkKafka}
+	o := config.Options{File: f.file, Stdin: c.in, Environ: c.environ, CheckKafka: cluster.Check}
 	if o.File == "" {
 		o.File = c.getenv("POSTRIDER_CONFIG")
 	}

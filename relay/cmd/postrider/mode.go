@@ -6,7 +6,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/store"
 )
@@ -25,8 +24,8 @@ func modeCommand(c *cli) *cobra.Command {
 	apply.Flags().BoolVar(&o.Delete, "delete-published", false, "when leaving log-only mode, delete published rows instead of marking them")
 	apply.Flags().BoolVar(&o.DryRun, "dry-run", false, dryRunUsage)
 	yes := apply.Flags().Bool("yes", false, yesUsage)
-	apply.RunE = c.onSource(func(ctx context.Context, cfg *config.Config) error {
-		if o.Logger, o.Find = c.logger(cfg), verify.Finder(cfg); !*yes {
+	apply.RunE = c.onSource(func(ctx context.Context, cfg *store.Target) error {
+		if o.Logger, o.Find = c.logger(&cfg.Config), verify.Finder(cfg); !*yes {
 			o.Confirm = func(plan store.ModeChange) error {
 				for _, step := range plan.Steps {
 					c.talk("- %s", step)

@@ -8,7 +8,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/internal/retention/partition"
 	"github.com/postrider/postrider/relay/internal/store"
@@ -24,9 +23,9 @@ func partitionsCommand(c *cli) *cobra.Command {
 	return cmd
 }
 
-func (c *cli) partitionsRunE(f func(context.Context, *config.Config, retention.Table) error) func(*cobra.Command, []string) error {
+func (c *cli) partitionsRunE(f func(context.Context, *store.Target, retention.Table) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, _ []string) error {
-		return c.lookStore(cmd.Context(), func(cfg *config.Config, outbox store.Outbox) error {
+		return c.lookStore(cmd.Context(), func(cfg *store.Target, outbox store.Outbox) error {
 			if err := outbox.Can(cmd.Context(), store.Partition); err != nil {
 				return err
 			}
@@ -41,8 +40,8 @@ func partitionsList(c *cli) *cobra.Command {
 		Short:   "Show the period and size of each partition",
 		Example: "  postrider partitions list -o json",
 		Args:    args(cobra.NoArgs),
-		RunE: c.partitionsRunE(func(ctx context.Context, cfg *config.Config, _ retention.Table) error {
-			outbox, err := store.OpenPartitions(ctx, cfg)
+		RunE: c.partitionsRunE(func(ctx context.Context, cfg *store.Target, _ retention.Table) error {
+			outbox, err := store.OpenPartitions(ctx, &cfg.Config)
 			if err != nil {
 				return err
 			}
@@ -71,7 +70,7 @@ func partitionsCreate(c *cli) *cobra.Command {
 	dryRun := cmd.Flags().Bool("dry-run", false, dryRunUsage)
 	rotate := cmd.Flags().Bool("rotate", false, "start the next partition now, unless the active one is empty")
 	cmd.Flags().Bool("yes", false, "accepted for scripts; create never asks for confirmation")
-	cmd.RunE = c.partitionsRunE(func(ctx context.Context, cfg *config.Config, store retention.Table) error {
+	cmd.RunE = c.partitionsRunE(func(ctx context.Context, cfg *store.Target, store retention.Table) error {
 		o := partition.Options{Period: partition.Period(cfg.Retention.Sent), DryRun: *dryRun}
 		if *rotate {
 			o.Period = 0
@@ -92,7 +91,7 @@ func partitionsDrop(c *cli) *cobra.Command {
 	}
 	dryRun := cmd.Flags().Bool("dry-run", false, dryRunUsage)
 	yes := cmd.Flags().Bool("yes", false, yesUsage)
-	cmd.RunE = c.partitionsRunE(func(ctx context.Context, cfg *config.Config, store retention.Table) error {
+	cmd.RunE = c.partitionsRunE(func(ctx context.Context, cfg *store.Target, store retention.Table) error {
 		policy := retention.Policy{Sent: cfg.Retention.Sent, Dead: cfg.Retention.Dead}
 		if policy.Sent == 0 {
 			return &usageError{thing: "retention.sent", reason: "is not set", next: "set it; to list what a week's retention would drop, add --dry-run --set retention.sent=7d"}
@@ -124,8 +123,8 @@ func partitionsDrop(c *cli) *cobra.Command {
 	return cmd
 }
 
-func maintainPartitions(ctx context.Context, cfg *config.Config, o partition.Options) (partition.Result, error) {
-	outbox, err := store.OpenPartitions(ctx, cfg)
+func maintainPartitions(ctx context.Context, cfg *store.Target, o partition.Options) (partition.Result, error) {
+	outbox, err := store.OpenPartitions(ctx, &cfg.Config)
 	if err != nil {
 		return partition.Result{}, err
 	}

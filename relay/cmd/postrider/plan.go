@@ -79,7 +79,7 @@ func planCommand(c *cli) *cobra.Command {
 		if scheme == "" {
 			return &usageError{thing: "plan", reason: "needs a rate and a size", next: "pass both, as in --rate 2000/s --size 1KB, or set database.url to measure them"}
 		}
-		sample, err := sampleTable(cmd.Context(), cfg)
+		sample, err := sampleTable(cmd.Context(), c.target(cfg))
 		switch {
 		case err != nil:
 			return because(cmd.Context(), err)
@@ -104,7 +104,7 @@ func planCommand(c *cli) *cobra.Command {
 	return cmd
 }
 
-func sampleTable(ctx context.Context, cfg *config.Config) (*capacity.Sample, error) {
+func sampleTable(ctx context.Context, cfg *store.Target) (*capacity.Sample, error) {
 	outbox, err := store.Open(ctx, cfg, store.Read)
 	if err != nil {
 		return nil, err

@@ -7,7 +7,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/internal/store"
@@ -26,18 +25,18 @@ func pruneCommand(c *cli) *cobra.Command {
 	yes := cmd.Flags().Bool("yes", false, yesUsage)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
 		// Pruning does not need the UPDATE privilege that withStore checks.
-		return c.lookStore(cmd.Context(), func(cfg *config.Config, store store.Outbox) error {
+		return c.lookStore(cmd.Context(), func(cfg *store.Target, store store.Outbox) error {
 			return c.pruneOutbox(cmd.Context(), cfg, store, *dryRun, *yes)
 		})
 	}
 	return cmd
 }
 
-func (c *cli) pruneOutbox(ctx context.Context, cfg *config.Config, outbox store.Outbox, dryRun, confirmed bool) error {
+func (c *cli) pruneOutbox(ctx context.Context, cfg *store.Target, outbox store.Outbox, dryRun, confirmed bool) error {
 	if cfg.Retention.Sent == 0 && cfg.Retention.Dead == 0 {
 		return &usageError{thing: "retention", reason: "is not configured", next: "set retention.sent or retention.dead; to count what a week's retention would delete, add --dry-run --set retention.sent=7d"}
 	}
-	pruner, err := outbox.Pruner(ctx, store.PruneOptions{Logger: c.logger(cfg), Find: verify.Finder(cfg)})
+	pruner, err := outbox.Pruner(ctx, store.PruneOptions{Logger: c.logger(&cfg.Config), Find: verify.Finder(cfg)})
 	if err != nil {
 		return err
 	}

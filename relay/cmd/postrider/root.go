@@ -12,6 +12,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
+	"github.com/postrider/postrider/relay/internal/broker/settings"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 )
@@ -28,7 +29,8 @@ type cli struct {
 	outbox  selection
 	subject advice.Invocation // the event or group of the command
 
-	commandConfig string // for Kafka's tools, once the configuration is loaded
+	logins        settings.Logins // shared by the outboxes of a list
+	commandConfig string          // for Kafka's tools, once the configuration is loaded
 
 	stop    context.CancelFunc   // releases the timer of --timeout
 	limited chan context.Context // passes the context with that limit to execute

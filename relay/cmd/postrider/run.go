@@ -86,15 +86,15 @@ func (c *cli) logHandler(cfg *config.Config) slog.Handler {
 }
 
 // withStore runs f on the configured table, for verbs that repair it; lookStore for those that look at it.
-func (c *cli) withStore(ctx context.Context, f func(*config.Config, store.Outbox) error) error {
+func (c *cli) withStore(ctx context.Context, f func(*store.Target, store.Outbox) error) error {
 	return c.onStore(ctx, store.Repair, f)
 }
 
-func (c *cli) lookStore(ctx context.Context, f func(*config.Config, store.Outbox) error) error {
+func (c *cli) lookStore(ctx context.Context, f func(*store.Target, store.Outbox) error) error {
 	return c.onStore(ctx, store.Read, f)
 }
 
-func (c *cli) onStore(ctx context.Context, role store.Role, f func(*config.Config, store.Outbox) error) error {
+func (c *cli) onStore(ctx context.Context, role store.Role, f func(*store.Target, store.Outbox) error) error {
 	cfg, err := c.loadConfig()
 	if err != nil {
 		return err

@@ -22,7 +22,7 @@ func sourceCommand(c *cli) *cobra.Command {
 	return cmd
 }
 
-func (c *cli) onSource(f func(context.Context, *config.Config) error) func(*cobra.Command, []string) error {
+func (c *cli) onSource(f func(context.Context, *store.Target) error) func(*cobra.Command, []string) error {
 	return func(cmd *cobra.Command, _ []string) error {
 		cfg, err := c.loadConfig(needKafka)
 		if err != nil {
@@ -39,7 +39,7 @@ func sourceShowCommand(c *cli) *cobra.Command {
 		Long:    "Show the log position, its lag and how much log the database retains. Exits with code 3 if the position is lost.",
 		Example: "  postrider source show -c postrider.yaml\n  postrider source show -c postrider.yaml -o json",
 		Args:    args(cobra.NoArgs),
-		RunE: c.onSource(func(ctx context.Context, cfg *config.Config) error {
+		RunE: c.onSource(func(ctx context.Context, cfg *store.Target) error {
 			st, err := store.ShowSource(ctx, cfg)
 			if err != nil {
 				return err
@@ -100,7 +100,7 @@ func sourceResetCommand(c *cli) *cobra.Command {
 	none := cmd.Flags().Bool("no-snapshot", false, "publish only new events; some may be missing")
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, dryRunUsage)
 	yes := cmd.Flags().Bool("yes", false, yesUsage)
-	cmd.RunE = c.onSource(func(ctx context.Context, cfg *config.Config) error {
+	cmd.RunE = c.onSource(func(ctx context.Context, cfg *store.Target) error {
 		switch {
 		case o.Snapshot && *none:
 			return &usageError{thing: "--snapshot", reason: "contradicts --no-snapshot", next: "pass only one of them"}
@@ -111,7 +111,7 @@ func sourceResetCommand(c *cli) *cobra.Command {
 		default:
 			o.Snapshot = cfg.Relay.Snapshot != config.SnapshotNever
 		}
-		if o.Logger = c.logger(cfg); !*yes {
+		if o.Logger = c.logger(&cfg.Config); !*yes {
 			o.Confirm = func(plan store.SourceReset) error {
 				c.talk("position: %s", plan.Previous.State)
 				c.talk("may be missing: %s", plan.Missing)
@@ -161,11 +161,11 @@ func sourceDropCommand(c *cli) *cobra.Command {
 	cmd.Flags().BoolVar(&o.Force, "force", false, "skip the checks and change no rows; events may be lost or republished")
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, dryRunUsage)
 	yes := cmd.Flags().Bool("yes", false, yesUsage)
-	cmd.RunE = c.onSource(func(ctx context.Context, cfg *config.Config) error {
+	cmd.RunE = c.onSource(func(ctx context.Context, cfg *store.Target) error {
 		if o.Force && o.Delete {
 			return &usageError{thing: "--force", reason: "changes no rows, which contradicts --delete-published", next: "pass only one of them"}
 		}
-		if o.Logger, o.Find = c.logger(cfg), verify.Finder(cfg); !*yes {
+		if o.Logger, o.Find = c.logger(&cfg.Config), verify.Finder(cfg); !*yes {
 			o.Confirm = func(plan store.SourceDrop) error {
 				return c.confirm(ctx, fmt.Sprintf("%s and drop the log position of outbox %s", dropAction(plan), cfg.Outbox.Name))
 			}

@@ -5,7 +5,6 @@ import (
 
 	"github.com/spf13/cobra"
 
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/store"
 )
@@ -23,8 +22,8 @@ func sourceResumeCommand(c *cli) *cobra.Command {
 	var o store.ResumeOptions
 	cmd.Flags().BoolVar(&o.DryRun, "dry-run", false, dryRunUsage)
 	yes := cmd.Flags().Bool("yes", false, yesUsage)
-	cmd.RunE = c.onSource(func(ctx context.Context, cfg *config.Config) error {
-		if o.Logger, o.Locate = c.logger(cfg), verify.Locator(cfg); !*yes {
+	cmd.RunE = c.onSource(func(ctx context.Context, cfg *store.Target) error {
+		if o.Logger, o.Locate = c.logger(&cfg.Config), verify.Locator(cfg); !*yes {
 			o.Confirm = func(plan store.SourceResume) error {
 				c.talk("cause: %s\nmay be missing: %s\nmay be duplicated: %s\nto be published: %s",
 					printable(resumeCause(plan)), plan.Missing, plan.Duplicated, number(plan.Parked, "event"))

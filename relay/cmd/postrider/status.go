@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/text/advice"
@@ -32,7 +31,7 @@ func statusCommand(c *cli) *cobra.Command {
 				return c.statusAll(cmd.Context(), loaded)
 			}
 			c.outbox.current = loaded
-			return c.lookStore(cmd.Context(), func(cfg *config.Config, store store.Outbox) error {
+			return c.lookStore(cmd.Context(), func(cfg *store.Target, store store.Outbox) error {
 				return c.status(cmd.Context(), cfg, store)
 			})
 		},
@@ -40,10 +39,10 @@ func statusCommand(c *cli) *cobra.Command {
 }
 
 // readStatus also returns why no relay answers, if none does.
-func readStatus(ctx context.Context, cfg *config.Config, outbox store.Outbox) (doc ops.Status, reason string, err error) {
+func readStatus(ctx context.Context, cfg *store.Target, outbox store.Outbox) (doc ops.Status, reason string, err error) {
 	if doc, err = ops.ReadStatus(ctx, cfg, outbox); err == nil {
-		doc.Relays, reason = ops.FetchRelays(ctx, cfg)
-		doc.AddStall(ctx, cfg, outbox)
+		doc.Relays, reason = ops.FetchRelays(ctx, &cfg.Config)
+		doc.AddStall(ctx, &cfg.Config, outbox)
 	}
 	return doc, reason, err
 }
@@ -68,7 +67,7 @@ func completeStatus(in advice.Invocation, doc *ops.Status) {
 	}
 }
 
-func (c *cli) status(ctx context.Context, cfg *config.Config, store store.Outbox) error {
+func (c *cli) status(ctx context.Context, cfg *store.Target, store store.Outbox) error {
 	doc, reason, err := readStatus(ctx, cfg, store)
 	if err != nil {
 		return err

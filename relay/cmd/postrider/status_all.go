@@ -28,7 +28,7 @@ type outboxStatus struct {
 
 func (c *cli) statusAll(ctx context.Context, loaded *config.Loaded) error {
 	outboxes, errs := c.listOutboxes(ctx, loaded, false)
-	statuses := inspectAll(ctx, outboxes, statusesAtOnce, readOutboxStatus)
+	statuses := inspectAll(ctx, outboxes, statusesAtOnce, c.readOutboxStatus)
 	if ctx.Err() != nil {
 		return because(ctx, ctx.Err())
 	}
@@ -95,8 +95,8 @@ func relayField(s *ops.Status, name string) (text string) {
 	return text
 }
 
-func readOutboxStatus(ctx context.Context, o roster.Outbox) outboxStatus {
-	cfg := &o.Config
+func (c *cli) readOutboxStatus(ctx context.Context, o roster.Outbox) outboxStatus {
+	cfg := c.target(&o.Config)
 	done := share.Turn(ctx, dburl.Scope(cfg.StoreURL()))
 	outbox, err := store.Open(ctx, cfg, store.Read)
 	done()

@@ -11,7 +11,6 @@ import (
 	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/app"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/db/dburl"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
@@ -55,7 +54,7 @@ func traceCommand(c *cli) *cobra.Command {
 				defer func() { _ = box.DB.Close() }()
 			}
 		}
-		return c.withChecker(ctx, func(_ *config.Config, store store.Outbox, checker *verify.Checker) error {
+		return c.withChecker(ctx, func(_ *store.Target, store store.Outbox, checker *verify.Checker) error {
 			traces, err := checker.Trace(ctx, store, o)
 			if len(traces) == 0 {
 				return indexAdvice(ctx, err, store, func(t *sqlstore.Admin) string {

@@ -10,13 +10,11 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/text/duration"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 type verifyFlags struct {
@@ -77,7 +75,7 @@ func (f *verifyFlags) run(ctx context.Context, c *cli) error {
 		defer debug.SetGCPercent(debug.SetGCPercent(600))
 		defer debug.SetMemoryLimit(debug.SetMemoryLimit(80 << 20))
 	}
-	return c.withChecker(ctx, func(cfg *config.Config, store store.Outbox, checker *verify.Checker) error {
+	return c.withChecker(ctx, func(cfg *store.Target, store store.Outbox, checker *verify.Checker) error {
 		report, err := checker.Verify(ctx, store, verify.Options{Since: since, Until: until, Limit: f.limit})
 		if err != nil {
 			return indexAdvice(ctx, err, store, func(t *sqlstore.Admin) string { return t.Columns.CreatedAt })
@@ -105,7 +103,7 @@ func (f *verifyFlags) run(ctx context.Context, c *cli) error {
 	})
 }
 
-func (f *verifyFlags) resend(ctx context.Context, c *cli, cfg *config.Config, outbox store.Outbox, report *verify.Report) (*ops.Repair, error) {
+func (f *verifyFlags) resend(ctx context.Context, c *cli, cfg *store.Target, outbox store.Outbox, report *verify.Report) (*ops.Repair, error) {
 	if report.Totals.Missing > int64(f.limit) {
 		return nil, &usageError{thing: "--repair", reason: fmt.Sprintf("%d events are missing, more than --limit", report.Totals.Missing),
 			next: "raise --limit, or repair shorter ranges, oldest first"}
@@ -119,7 +117,7 @@ func (f *verifyFlags) resend(ctx context.Context, c *cli, cfg *config.Config, ou
 	if len(filter.EventIDs) == 0 { // An empty filter would select every event.
 		return &ops.Repair{DryRun: f.dryRun}, nil
 	}
-	o := ops.ReplayOptions{RepairOptions: ops.RepairOptions{DryRun: true, Grace: commandGrace, Logger: c.logger(cfg), Audit: ops.Audit{Table: cfg.Table().Name, Reason: f.reason}}}
+	o := ops.ReplayOptions{RepairOptions: ops.RepairOptions{DryRun: true, Grace: commandGrace, Logger: c.logger(&cfg.Config), Audit: ops.Audit{Table: cfg.Table().Name, Reason: f.reason}}}
 	c.stopper.allow(changeGrace)
 	warned := map[string]bool{} // the real run repeats the dry run's warnings
 	o.Warn = func(text string) {
@@ -184,7 +182,7 @@ func drawFindings(t *table, kind string, total int64, list []verify.Finding) {
 }
 
 // withChecker opens the table read-only and prepares a Kafka client.
-func (c *cli) withChecker(ctx context.Context, do func(*config.Config, store.Outbox, *verify.Checker) error) error {
+func (c *cli) withChecker(ctx context.Context, do func(*store.Target, store.Outbox, *verify.Checker) error) error {
 	cfg, err := c.loadConfig(needKafka)
 	if err != nil {
 		return err
@@ -198,14 +196,8 @@ func (c *cli) withChecker(ctx context.Context, do func(*config.Config, store.Out
 }
 
 // check runs do with a Checker that is connected to Kafka.
-func (c *cli) check(ctx context.Context, cfg *config.Config, do func(*verify.Checker) error) error {
-	props, _, _ := kafka.Parse(cfg.Kafka.Reveal()) // loadConfig has reported its problems
-	cluster, err := kafka.NewCluster(props, kafka.Options{Logger: c.logger(cfg)})
-	if err != nil {
-		return err
-	}
-	defer cluster.Close()
-	checker, err := verify.New(ctx, cfg, cluster)
+func (c *cli) check(ctx context.Context, cfg *store.Target, do func(*verify.Checker) error) error {
+	checker, err := verify.New(ctx, c.linkedTarget(&cfg.Config))
 	if err != nil {
 		return because(ctx, err)
 	}

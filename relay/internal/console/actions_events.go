@@ -66,7 +66,7 @@ func (s *Server) repairFilter(verb string, query url.Values) (relay.Filter, erro
 	case filter.Limit > maxPlanEvents:
 		err = problem(http.StatusBadRequest, "action.limit_too_high", formatNumber(maxPlanEvents))
 	case verb == "replay":
-		err = store.History.RuledOut(s.Config)
+		err = store.History.RuledOut(&s.Config.Config)
 	}
 	return filter, err
 }

@@ -38,12 +38,7 @@ type blockedList struct {
 
 // withGroup gives access to a group's topics, and to the relay's database if inbox is set.
 func (s *Server) withGroup(ctx context.Context, name string, inbox bool, f func(*blocked.Group) error) error {
-	cluster, err := ops.OpenCluster(s.Config)
-	if err != nil {
-		return err
-	}
-	defer cluster.Close()
-	g := &blocked.Group{Name: name, Cluster: cluster}
+	g := &blocked.Group{Name: name, Cluster: s.Config.Cluster}
 	if inbox {
 		b, err := s.backend(ctx)
 		if err != nil {

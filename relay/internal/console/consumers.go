@@ -14,7 +14,6 @@ import (
 	"github.com/postrider/postrider/relay/deadletters"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 func init() {
@@ -90,7 +89,7 @@ func (s *Server) findWaits(ctx context.Context, of ...ops.GroupDeadLetters) (fou
 	for _, g := range of {
 		groups = append(groups, g.ConsumerGroup)
 	}
-	err := ops.WithClient(ctx, s.Config, func(ctx context.Context, _ *kafka.Cluster, client *kgo.Client) (err error) {
+	err := s.Config.Cluster.WithClient(ctx, func(client *kgo.Client) (err error) {
 		found, err = s.Overview.Watcher().Find(ctx, client, groups)
 		return err
 	})

@@ -67,7 +67,7 @@ func TestGroupsOfConfiguredTopicsNeedNoRows(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			f := newDeadLetterFixture(t)
-			configure(f.server.Config)
+			configure(&f.server.Config.Config)
 			f.get("/api/v1/consumers").want(200, `"group":"search"`).without("payroll", "salaries")
 		})
 	}

@@ -73,7 +73,7 @@ func (s *Server) revealDeadLetter(r *http.Request) (*deadLetterDetail, error) {
 		return nil, err
 	}
 	revealed, err := s.reveal(r, func(audit ops.Audit) (*ops.Revealed, error) {
-		return ops.RevealDeadLetter(r.Context(), s.Config, b.Store, audit, l)
+		return ops.RevealDeadLetter(r.Context(), &s.Config.Config, b.Store, audit, l)
 	})
 	return &deadLetterDetail{DeadLetter: ops.DeadLetterOf(&l.Letter), Revealed: revealed}, err
 }

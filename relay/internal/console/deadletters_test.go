@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -45,7 +46,7 @@ func newDeadLetterFixture(t *testing.T) deadLetterFixture {
 			"POSTRIDER_KAFKA_REQUEST_TIMEOUT_MS=120000", "POSTRIDER_KAFKA_SOCKET_CONNECTION_SETUP_TIMEOUT_MS=120000", // for a stalled machine
 			"POSTRIDER_DATABASE_URL=" + o.Config.StoreURL(), "POSTRIDER_TOPIC=orders", "POSTRIDER_KAFKA_BOOTSTRAP_SERVERS=" + cluster.ListenAddrs()[0]}})
 		require.NoError(t, err)
-		o.Config = &loaded.Config
+		o.Config = store.NewTarget(&loaded.Config)
 		o.Config.Protect.Rules = []protect.Rule{{EventType: "*", Mask: []string{"card"}}}
 	})
 	t.Cleanup(f.server.jobs.close)

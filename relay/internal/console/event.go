@@ -71,7 +71,7 @@ func (s *Server) traceEvent(r *http.Request) (*eventTrace, error) {
 		return nil, err
 	}
 	query := r.URL.Query()
-	o := verify.TraceOptions{EventID: strings.TrimSpace(query.Get("id")), Topic: cmp.Or(strings.TrimSpace(query.Get("topic")), verify.DefaultTopic(s.Config))}
+	o := verify.TraceOptions{EventID: strings.TrimSpace(query.Get("id")), Topic: cmp.Or(strings.TrimSpace(query.Get("topic")), verify.DefaultTopic(&s.Config.Config))}
 	if row != nil {
 		o.EventID = row.ID
 		// Live updates need the topic to keep following an event whose row is deleted once it is sent.
@@ -124,15 +124,10 @@ func (s *Server) traceWait(r *http.Request, hasRow bool) (time.Duration, error) 
 
 // followEvent fills in the record and its consumers.
 func (s *Server) followEvent(ctx context.Context, trace *verify.Trace, row *relay.EventRow, o verify.TraceOptions) error {
-	cluster, err := ops.OpenCluster(s.Config)
-	if err != nil {
+	if err := s.Config.Cluster.Reach(ctx); err != nil {
 		return err
 	}
-	defer cluster.Close()
-	if err := cluster.Reach(ctx); err != nil {
-		return err
-	}
-	checker, err := verify.New(ctx, s.Config, cluster)
+	checker, err := verify.New(ctx, s.Config)
 	if err != nil {
 		return err
 	}
@@ -150,7 +145,7 @@ func (s *Server) describeRow(ctx context.Context, b *Backend, t *eventTrace, row
 	ctx, cancel := context.WithTimeout(ctx, ops.TimeLimit(blockerTimeout))
 	defer cancel()
 	var err error
-	if t.Wait, err = ops.WhyWaiting(ctx, s.Config, b.Store, row); err != nil {
+	if t.Wait, err = ops.WhyWaiting(ctx, &s.Config.Config, b.Store, row); err != nil {
 		t.Unseen = append(t.Unseen, "older events of the key: "+err.Error())
 	} else if t.Wait != nil {
 		if t.Wait.BlockedBy == nil { // That message has no command, but another event's id.
@@ -160,7 +155,7 @@ func (s *Server) describeRow(ctx context.Context, b *Backend, t *eventTrace, row
 	} else { // consumers are about to read it
 		t.Live = t.Pending || time.Since(cmp.Or(row.SentAt, row.UpdatedAt)).Abs() < time.Minute
 	}
-	if t.Blocks, err = ops.WaitingBehind(ctx, s.Config, b.Store, row); err != nil {
+	if t.Blocks, err = ops.WaitingBehind(ctx, &s.Config.Config, b.Store, row); err != nil {
 		t.Unseen = append(t.Unseen, "later events of the key: "+err.Error())
 	}
 	self, state := relay.Filter{EventIDs: []string{row.ID}}, row.State

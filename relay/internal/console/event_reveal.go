@@ -31,7 +31,7 @@ func (s *Server) revealEvent(r *http.Request) (*revealedEvent, error) {
 		return nil, problem(http.StatusNotFound, "event.row.not_found", clipText(200, r.URL.Query().Get("id")))
 	}
 	revealed, err := s.reveal(r, func(audit ops.Audit) (*ops.Revealed, error) {
-		return ops.RevealEvent(r.Context(), s.Config, b.Store, audit, row)
+		return ops.RevealEvent(r.Context(), &s.Config.Config, b.Store, audit, row)
 	})
 	return &revealedEvent{row.ID, revealed}, err
 }

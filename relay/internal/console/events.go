@@ -113,7 +113,7 @@ func (s *Server) describeEventList(r *http.Request, list eventList) eventsView {
 	if v.Statuses = append(v.Statuses, "FAILED,DEAD"); v.Status != "" && !slices.Contains(v.Statuses, v.Status) {
 		v.Statuses = append(v.Statuses, v.Status)
 	}
-	if store.History.RuledOut(s.Config) != nil {
+	if store.History.RuledOut(&s.Config.Config) != nil {
 		v.AfterSend = s.Config.Relay.AfterSend
 	}
 	if v.Filtered && len(v.Events) > 0 {
@@ -159,7 +159,7 @@ func (s *Server) repairLinks(f relay.Filter, states ...relay.State) (links []rep
 	}
 	offer("retry", retriable...)
 	offer("discard", relay.StateDead, relay.StateAbandoned, relay.StateScheduled, sqlstore.StateAhead)
-	if store.History.RuledOut(s.Config) == nil {
+	if store.History.RuledOut(&s.Config.Config) == nil {
 		offer("replay", relay.StateSent)
 	}
 	return links

@@ -52,19 +52,20 @@ func newFixture(t *testing.T, configure ...func(*Options)) *fixture {
 	_, err = schema.Apply(t.Context(), f.db, outbox.SQLite, schema.Outbox)
 	f.must(err)
 
-	o := Options{Config: &loaded.Config, Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
+	o := Options{Config: store.NewTarget(&loaded.Config), Log: slog.New(slog.NewTextHandler(t.Output(), nil))}
 	o.Backend = func(context.Context) (*Backend, error) {
 		return &Backend{Store: store.Marked(o.Config, f.store)}, f.down
 	}
 	for _, change := range configure {
 		change(&o)
 	}
+	o.Config = store.NewTarget(&o.Config.Config) // A change may have named the brokers.
 	cfg := o.Config
 	f.store, err = sqlite.Open(t.Context(), relay.StoreOptions{URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Relay: cfg.Relay.Name,
 		Table: cfg.Table(), Claim: cfg.Relay.Claim, Lanes: int32(cfg.Relay.Lanes), OnDead: cfg.Relay.Retry.OnDead, ClaimTimeout: cfg.Relay.ClaimTimeout})
 	f.must(err)
 	t.Cleanup(func() { _ = f.store.Close() })
-	o.Access, err = access.New(cfg, o.Log)
+	o.Access, err = access.New(&cfg.Config, o.Log)
 	f.must(err)
 	o.Overview = overview.New(overview.Options{
 		Config: cfg, Traffic: overview.NewTraffic(),

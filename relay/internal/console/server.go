@@ -10,7 +10,6 @@ import (
 	"strings"
 	"sync"
 
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/console/access"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
 	"github.com/postrider/postrider/relay/internal/store"
@@ -24,7 +23,7 @@ type Backend struct {
 
 // Options configures a Server.
 type Options struct {
-	Config  *config.Config
+	Config  *store.Target
 	Prefix  string // path under which the console is served, such as "/outbox"
 	Access  *access.Control
 	Version string

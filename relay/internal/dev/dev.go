@@ -44,7 +44,7 @@ type Addresses struct {
 	Database   string // It has no password.
 	Console    string // It signs in.
 	ConfigFile string
-	Config     *config.Config
+	Config     *store.Target
 }
 
 // Run serves until ctx ends.
@@ -135,7 +135,7 @@ func (s *session) relay(ctx context.Context) error {
 	defer close(stopped)
 
 	cfg, pin := s.at.Config, &store.Pin{Broken: func() error { stop(errOtherServer); return context.Canceled }}
-	err := devlink.Run(running, app.Options{Config: cfg, Logger: s.Logger(cfg), Version: s.Version, Revision: s.Revision}, devlink.Observer{
+	err := devlink.Run(running, app.Options{Config: &cfg.Config, Logger: s.Logger(&cfg.Config), Version: s.Version, Revision: s.Revision}, devlink.Observer{
 		SignIn:  func(token string) { s.at.Console = "http://" + cfg.HTTP.Listen + "/sign-in?token=" + token },
 		Hooks:   func(h relay.Hooks) relay.Hooks { return observer{Hooks: h, feed: events, pin: pin, ready: isReady} },
 		Standby: func() { stop(errOtherRelay) },

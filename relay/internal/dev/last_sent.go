@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
@@ -52,12 +51,7 @@ func (s *session) sentByAnother(ctx context.Context, box store.Outbox) bool {
 }
 
 func (s *session) brokerHas(ctx context.Context, box store.Outbox, eventID string) bool {
-	cluster, err := ops.OpenCluster(s.at.Config)
-	if err != nil {
-		return false
-	}
-	defer cluster.Close()
-	checker, err := verify.New(ctx, s.at.Config, cluster)
+	checker, err := verify.New(ctx, s.at.Config)
 	if err != nil {
 		return false
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/db/dburl"
 	"github.com/postrider/postrider/relay/internal/dev/broker"
 	"github.com/postrider/postrider/relay/internal/devlink"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 	"github.com/postrider/postrider/relay/internal/text/envref"
 )
@@ -52,7 +53,7 @@ func (s *session) configure(console string) (string, error) {
 	if _, set := s.loaded.Origins["log.level"]; !set { // The relay's progress would bury the events.
 		s.loaded.Log.Level = "warn"
 	}
-	s.at.Config, s.at.Database = &s.loaded.Config, withoutSecrets(s.loaded.DatabaseURL())
+	s.at.Config, s.at.Database = store.NewTarget(&s.loaded.Config), withoutSecrets(s.loaded.DatabaseURL())
 	return text, nil
 }
 

@@ -50,7 +50,7 @@ func converterFor(cfg *config.Config, catalog db.Catalog, o registry.Options) (c
 			Fix: `correct the name, or write "name?" for a column that may be missing`}
 	}
 	if cfg.SchemaRegistry.URL != "" {
-		c.registry, err = newRegistry(cfg, o)
+		c.registry, err = registry.New(cfg, o)
 	}
 	return c, err
 }

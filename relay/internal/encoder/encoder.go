@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/broker/cluster"
 	"github.com/postrider/postrider/relay/internal/drivers"
 	"github.com/postrider/postrider/relay/internal/encoder/registry"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
@@ -20,17 +21,18 @@ import (
 
 // New is Load followed by Resolve, for commands that publish nothing: it never registers a schema. The Converter is
 // nil unless the record settings need one. warn, which may be nil, hears of problems that stop no event.
-func New(ctx context.Context, cfg *config.Config, warn func(problem, remedy string)) (relay.Encoder, *Converter, error) {
+func New(ctx context.Context, cfg *config.Config, kafka *cluster.Access, warn func(problem, remedy string)) (relay.Encoder, *Converter, error) {
 	encoder, err := Load(cfg)
 	if err != nil {
 		return encoder, nil, err
 	}
-	return resolve(ctx, cfg, encoder, registry.Options{DryRun: true, Warn: warn})
+	return resolve(ctx, cfg, encoder, registry.Options{LastKey: keyReader{kafka}.last, DryRun: true, Warn: warn})
 }
 
 // Resolve applies the settings that depend on the types of the table's columns.
-func Resolve(ctx context.Context, cfg *config.Config, encoder relay.Encoder, log *slog.Logger) (relay.Encoder, error) {
-	encoder, _, err := resolve(ctx, cfg, encoder, registry.Options{Warn: func(problem, remedy string) { log.Warn(problem, "hint", remedy) }})
+func Resolve(ctx context.Context, cfg *config.Config, kafka *cluster.Access, encoder relay.Encoder, log *slog.Logger) (relay.Encoder, error) {
+	warn := func(problem, remedy string) { log.Warn(problem, "hint", remedy) }
+	encoder, _, err := resolve(ctx, cfg, encoder, registry.Options{LastKey: keyReader{kafka}.last, Warn: warn})
 	return encoder, err
 }
 
@@ -41,7 +43,7 @@ func resolve(ctx context.Context, cfg *config.Config, encoder relay.Encoder, o r
 		}
 		encoder.Convert = c.convert
 	}
-	encoder, err = resolveJSON(ctx, cfg, encoder)
+	encoder, err = ResolveJSON(ctx, cfg, encoder)
 	return encoder, c, err
 }
 
@@ -72,9 +74,9 @@ func Load(cfg *config.Config) (encoder relay.Encoder, err error) {
 	return encoder, err
 }
 
-// resolveJSON applies record.json: auto.
+// ResolveJSON applies record.json: auto.
 // MySQL prints a JSON column with spaces, whereas Debezium decodes it from the binlog without them.
-func resolveJSON(ctx context.Context, cfg *config.Config, encoder relay.Encoder) (relay.Encoder, error) {
+func ResolveJSON(ctx context.Context, cfg *config.Config, encoder relay.Encoder) (relay.Encoder, error) {
 	url := cfg.StoreURL()
 	if cfg.Record.JSON != "auto" || encoder.Profile != relay.ProfileDebezium || !strings.HasPrefix(url, "mysql:") {
 		return encoder, nil

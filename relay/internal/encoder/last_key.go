@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"fmt"
 	"maps"
 	"slices"
 	"time"
@@ -13,10 +12,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/broker/cluster"
 	"github.com/postrider/postrider/relay/internal/broker/topicread"
 	"github.com/postrider/postrider/relay/internal/encoder/registry"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 // The search for a key covers the ends of the busiest partitions. It widens, because an end may hold only markers,
@@ -28,20 +26,11 @@ const (
 )
 
 // keyReader reads keys back from Kafka. That is rare, so it keeps no connection.
-type keyReader struct{ properties config.Properties }
+type keyReader struct{ kafka *cluster.Access }
 
 // last implements registry.Options.LastKey.
 func (k keyReader) last(ctx context.Context, topic string, accept func([]byte) bool) ([]byte, error) {
-	properties, problems, _ := kafka.Parse(k.properties.Current())
-	if len(problems) > 0 {
-		return nil, fmt.Errorf("kafka.%s: %s", problems[0].Property, problems[0].Reason)
-	}
-	cluster, err := kafka.NewCluster(properties, kafka.Options{})
-	if err != nil {
-		return nil, err
-	}
-	defer cluster.Close()
-	client, err := cluster.Client(kgo.WithContext(ctx))
+	client, err := k.kafka.Client(kgo.WithContext(ctx))
 	if err != nil {
 		return nil, err
 	}

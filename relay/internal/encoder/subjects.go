@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/broker/cluster"
 	"github.com/postrider/postrider/relay/internal/encoder/registry"
 )
 
@@ -57,18 +58,13 @@ func (c *Converter) valueTarget(e *relay.Event, topic string) registry.Target {
 	return registry.Target{Subject: c.valueSubject.expand(e, topic), Kind: schemaKind(c.record.Value.Format), EventType: e.Type}
 }
 
-func newRegistry(cfg *config.Config, o registry.Options) (*registry.Registry, error) {
-	o.LastKey = keyReader{cfg.Kafka}.last
-	return registry.New(cfg, o)
-}
-
 // CheckRegistry returns what would stop the events of the configured topics and those like the sampled ones. It needs
 // no database, and registers nothing.
-func CheckRegistry(ctx context.Context, cfg *config.Config, sample []relay.EventRow, warn func(problem, remedy string)) (failures []*relay.Failure, _ error) {
+func CheckRegistry(ctx context.Context, cfg *config.Config, kafka *cluster.Access, sample []relay.EventRow, warn func(problem, remedy string)) (failures []*relay.Failure, _ error) {
 	if !usesRegistry(cfg.Record.Key.Format) && !usesRegistry(cfg.Record.Value.Format) {
 		return nil, nil
 	}
-	schemas, err := newRegistry(cfg, registry.Options{DryRun: true, Warn: warn})
+	schemas, err := registry.New(cfg, registry.Options{LastKey: keyReader{kafka}.last, DryRun: true, Warn: warn})
 	if err != nil {
 		return nil, err
 	}

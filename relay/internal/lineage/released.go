@@ -7,15 +7,10 @@ import (
 	"github.com/postrider/postrider/relay/internal/db/position"
 )
 
-// SiteOf returns the Site for the Table and Server of kafka.GroupOptions. Package app passes its Site as the server. A
-// program that assembles a relay itself passes a store's server, or nil.
+// SiteOf returns the Site for the Table and Server of kafka.GroupOptions. server may be nil.
 func SiteOf(outbox, identity string, server position.Server) *Site {
 	o := Options{Outbox: outbox}
-	switch server := server.(type) {
-	case *Site:
-		return server
-	case nil:
-	default:
+	if server != nil {
 		o.Table = serverOnly{server, identity}
 	}
 	return NewSite(identity, o)

@@ -14,9 +14,9 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/deadletters"
 	"github.com/postrider/postrider/relay/internal/deadfacts"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // deadLetterWindow bounds the records that one listing holds.
@@ -26,17 +26,12 @@ const deadLetterWindow = 10_000
 // The group may also read other services' topics, whose records stay out of reach.
 type GroupDeadLetters struct {
 	ConsumerGroup
-	cfg *config.Config
+	cfg *store.Target
 }
 
 // DeadLetterGroups finds the groups that read the outbox's topics. With an error, it returns those that it could read.
-func DeadLetterGroups(ctx context.Context, cfg *config.Config, topics []string) (groups []GroupDeadLetters, err error) {
-	cluster, err := OpenCluster(cfg)
-	if err != nil {
-		return nil, err
-	}
-	defer cluster.Close()
-	client, err := cluster.Client(kgo.WithContext(ctx), kgo.RetryTimeout(2*time.Second))
+func DeadLetterGroups(ctx context.Context, cfg *store.Target, topics []string) (groups []GroupDeadLetters, err error) {
+	client, err := cfg.Cluster.Client(kgo.WithContext(ctx), kgo.RetryTimeout(2*time.Second))
 	if err != nil {
 		return nil, err
 	}
@@ -66,12 +61,7 @@ func (g GroupDeadLetters) withTopic(ctx context.Context, f func(*deadletters.Top
 		return err
 	}
 	defer deadLetterReaders.Release(1)
-	cluster, err := OpenCluster(g.cfg)
-	if err != nil {
-		return err
-	}
-	defer cluster.Close()
-	topic, err := deadletters.New(cluster, g.DeadLetterTopic())
+	topic, err := deadletters.New(g.cfg.Cluster, g.DeadLetterTopic())
 	if err != nil {
 		return err
 	}
@@ -198,14 +188,9 @@ func (g GroupDeadLetters) Chain(ctx context.Context, l *deadletters.Letter) (c C
 }
 
 // OpenDeadLetters returns a group's dead-letter topic, the oldest of its open records from any topic, and their number.
-func OpenDeadLetters(ctx context.Context, cfg *config.Config, group string) (name string, oldest deadletters.Letter, open int, err error) {
-	cluster, err := OpenCluster(cfg)
-	if err != nil {
-		return "", oldest, 0, err
-	}
-	defer cluster.Close()
-	name = FindDeadLetterTopic(ctx, cluster, group)
-	topic, err := deadletters.New(cluster, name)
+func OpenDeadLetters(ctx context.Context, cfg *store.Target, group string) (name string, oldest deadletters.Letter, open int, err error) {
+	name = FindDeadLetterTopic(ctx, cfg.Cluster, group)
+	topic, err := deadletters.New(cfg.Cluster, name)
 	if err != nil {
 		return name, oldest, 0, err
 	}
@@ -231,7 +216,7 @@ type OpenCounts struct {
 }
 
 // CountOpen counts a group's open records by the topic that they came from, in one pass. It stops at deadLetterWindow.
-func CountOpen(ctx context.Context, cfg *config.Config, g ConsumerGroup) (open OpenCounts, exact bool, err error) {
+func CountOpen(ctx context.Context, cfg *store.Target, g ConsumerGroup) (open OpenCounts, exact bool, err error) {
 	open, exact = OpenCounts{Records: map[string]int64{}, OtherClient: map[string]bool{}}, true
 	err = GroupDeadLetters{g, cfg}.withTopic(ctx, func(topic *deadletters.Topic) error {
 		letters, all, err := topic.List(ctx, deadletters.Filter{Group: g.Name}, deadLetterWindow)

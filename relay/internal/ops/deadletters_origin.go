@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"cmp"
 	"context"
-	"log/slog"
 	"slices"
 	"strings"
 	"sync"
@@ -57,7 +56,7 @@ const anyOutbox = "NAME"
 
 func newOrigin(ctx context.Context, cfg *config.Config, name string) *origin {
 	return &origin{name: name, router: cfg.Router(), encoder: cfg.Encoder(), compacts: sync.OnceValue(func() bool {
-		resolved, err := encoder.Resolve(ctx, cfg, cfg.Encoder(), slog.New(slog.DiscardHandler))
+		resolved, err := encoder.ResolveJSON(ctx, cfg, cfg.Encoder())
 		return err != nil || resolved.CompactJSON
 	}), partitioner: cmp.Or(partitioner.Name(cfg.Record.Partitioner), partitioner.Murmur2)}
 }

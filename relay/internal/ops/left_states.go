@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/setup/infer"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
@@ -21,7 +20,7 @@ const (
 
 // LeftState returns a refusal if a first start would publish past a row that the old relay left failed or claimed, under a
 // status that the configuration does not know. In log-only mode it looks at the rows of the snapshot, and needs no queue.
-func LeftState(ctx context.Context, cfg *config.Config, queue store.Queue) (refusal *relay.SetupError, err error) {
+func LeftState(ctx context.Context, cfg *store.Target, queue store.Queue) (refusal *relay.SetupError, err error) {
 	if cfg.Outbox.Preset != "none" || cfg.Relay.Claim != relay.ClaimLanes {
 		return nil, nil
 	}

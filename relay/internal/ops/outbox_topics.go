@@ -92,7 +92,7 @@ func RecentTopics(ctx context.Context, cfg *config.Config, browse Browse, within
 // DeadLetteredTopics finds topics beyond the known ones by looking up the rows of consumers' dead-letter records,
 // which works however many newer rows there are. It tries one group, or all if group is empty, and returns what it
 // has found when ctx ends. The records only choose which rows are read, so they cannot add another outbox's topic.
-func DeadLetteredTopics(ctx context.Context, cfg *config.Config, browse Browse, known []string, group string) []string {
+func DeadLetteredTopics(ctx context.Context, cfg *store.Target, browse Browse, known []string, group string) []string {
 	groups := groupsOfOtherTopics(ctx, cfg, known, group)
 	found := make([][]string, len(groups))
 	var readers errgroup.Group
@@ -102,7 +102,7 @@ func DeadLetteredTopics(ctx context.Context, cfg *config.Config, browse Browse, 
 			for _, ids := range g.newestEventIDs(ctx) {
 				// The id column may reject another service's ids, which must not fail the other lookups.
 				page, _ := browse(ctx, relay.Filter{EventIDs: ids, Limit: topicLookups}, sqlstore.Window{Rows: topicLookups})
-				found[i] = append(found[i], RoutedTopics(cfg, page.Rows)...)
+				found[i] = append(found[i], RoutedTopics(&cfg.Config, page.Rows)...)
 			}
 			return nil
 		})
@@ -113,13 +113,8 @@ func DeadLetteredTopics(ctx context.Context, cfg *config.Config, browse Browse, 
 
 // groupsOfOtherTopics returns the groups that have a dead-letter topic and offsets outside the known topics.
 // It ignores errors, which the caller's own listing of groups reports.
-func groupsOfOtherTopics(ctx context.Context, cfg *config.Config, known []string, only string) (groups []GroupDeadLetters) {
-	cluster, err := OpenCluster(cfg)
-	if err != nil {
-		return nil
-	}
-	defer cluster.Close()
-	client, err := cluster.Client(kgo.WithContext(ctx), kgo.RetryTimeout(2*time.Second))
+func groupsOfOtherTopics(ctx context.Context, cfg *store.Target, known []string, only string) (groups []GroupDeadLetters) {
+	client, err := cfg.Cluster.Client(kgo.WithContext(ctx), kgo.RetryTimeout(2*time.Second))
 	if err != nil {
 		return nil
 	}

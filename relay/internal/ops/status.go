@@ -44,7 +44,7 @@ type Status struct {
 
 // ReadStatus reads the backlog from the table and the lanes from Kafka. Only the table must be available.
 // Relays is left empty: a relay adds its own state, other processes use FetchRelays.
-func ReadStatus(ctx context.Context, cfg *config.Config, outbox store.Outbox) (Status, error) {
+func ReadStatus(ctx context.Context, cfg *store.Target, outbox store.Outbox) (Status, error) {
 	n, err := outbox.Counts(ctx, statusBound)
 	if err != nil {
 		return Status{}, err
@@ -53,7 +53,7 @@ func ReadStatus(ctx context.Context, cfg *config.Config, outbox store.Outbox) (S
 	s.Outbox.New, s.Outbox.Sending, s.Outbox.Failed, s.Outbox.Dead = n.New, n.Sending, n.Failed, n.Dead
 	s.Outbox.Scheduled, s.Outbox.BlockedKeys, s.Outbox.OldestPendingAge = n.Scheduled, n.BlockedKeys, n.OldestPendingAge.Seconds()
 	s.Outbox.UnknownStatus, s.Warning = outbox.CountUnknown(ctx)
-	s.addPosition(ctx, cfg, outbox)
+	s.addPosition(ctx, &cfg.Config, outbox)
 	if cfg.Relay.Claim != relay.ClaimLanes {
 		return s, nil
 	}

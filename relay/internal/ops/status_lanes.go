@@ -9,16 +9,14 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/broker/control"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 // Lane is the owner, progress and backlog of one lane.
 type Lane struct {
-	kafka.LaneStatus
+	control.LaneStatus
 	// Waiting counts the lane's share of the oldest unsent events. It is nil if the query fails or times out.
 	Waiting          *relay.Count `json:"waiting,omitempty"`
 	OldestWaitingAge float64      `json:"oldest_waiting_age_seconds"`
@@ -33,13 +31,16 @@ func Standbys(lanes []Lane) []control.Standby {
 }
 
 // DescribeLanes reads the owner and progress of each lane from Kafka.
-func DescribeLanes(ctx context.Context, cfg *config.Config) ([]Lane, error) {
-	props, problems, _ := kafka.Parse(store.KafkaProperties(cfg))
-	if len(problems) > 0 {
+func DescribeLanes(ctx context.Context, cfg *store.Target) ([]Lane, error) {
+	if _, _, err := cfg.Cluster.Settings(); err != nil {
 		return nil, errors.New("no Kafka brokers configured: pass --bootstrap-servers or set kafka.bootstrap.servers")
 	}
-	known, err := kafka.DescribeLanes(ctx, props, cfg.Outbox.Name)
-	var missing *kafka.NoControlTopicError
+	var known []control.LaneStatus
+	err := cfg.Cluster.WithControlTopic(cfg.Outbox.Name, nil, func(topic *control.Topic) (err error) {
+		known, err = topic.Status(ctx)
+		return err
+	})
+	var missing *control.NoControlTopicError
 	switch {
 	case errors.As(err, &missing):
 		return nil, missing

@@ -12,35 +12,19 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/broker/progress"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
-// askKafka gives use a client of the configured cluster, for a limited time.
-func askKafka(ctx context.Context, cfg *config.Config, limit time.Duration, use func(context.Context, *kadm.Client) error) error {
-	properties, problems, _ := kafka.Parse(KafkaProperties(cfg))
-	if len(problems) > 0 {
-		return fmt.Errorf("kafka.%s: %s", problems[0].Property, problems[0].Reason)
-	}
-	cluster, err := kafka.NewCluster(properties, kafka.Options{})
-	if err != nil {
-		return err
-	}
-	defer cluster.Close()
+// askAdmin limits the time and the retries of admin requests.
+func askAdmin(ctx context.Context, cfg *Target, limit time.Duration, use func(context.Context, *kadm.Client) error) error {
 	ctx, cancel := context.WithTimeout(ctx, limit)
 	defer cancel()
-	client, err := cluster.Client(kgo.WithContext(ctx), kgo.RequestRetries(1))
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	return use(ctx, kadm.NewClient(client))
+	return cfg.Cluster.WithClient(ctx, func(client *kgo.Client) error { return use(ctx, kadm.NewClient(client)) }, kgo.RequestRetries(1))
 }
 
 // relayedOutboxes returns the outbox names that have a control topic which this client may see.
-func relayedOutboxes(ctx context.Context, cfg *config.Config) (names []string, err error) {
-	err = askKafka(ctx, cfg, time.Minute, func(ctx context.Context, admin *kadm.Client) error {
+func relayedOutboxes(ctx context.Context, cfg *Target) (names []string, err error) {
+	err = askAdmin(ctx, cfg, time.Minute, func(ctx context.Context, admin *kadm.Client) error {
 		topics, err := admin.ListTopics(ctx)
 		for _, topic := range topics.Names() {
 			if name, ok := strings.CutSuffix(topic, relay.ControlTopic("")); ok {
@@ -56,8 +40,8 @@ func relayedOutboxes(ctx context.Context, cfg *config.Config) (names []string, e
 }
 
 // readLaneBindings returns none if the offsets have expired, or this client may not see them.
-func readLaneBindings(ctx context.Context, cfg *config.Config) (lanes []progress.Metadata, err error) {
-	err = askKafka(ctx, cfg, time.Minute, func(ctx context.Context, admin *kadm.Client) error {
+func readLaneBindings(ctx context.Context, cfg *Target) (lanes []progress.Metadata, err error) {
+	err = askAdmin(ctx, cfg, time.Minute, func(ctx context.Context, admin *kadm.Client) error {
 		offsets, err := admin.FetchOffsets(ctx, relay.ControlTopic(cfg.Outbox.Name))
 		offsets.Each(func(o kadm.OffsetResponse) {
 			if l := progress.ParseMetadata(o.Metadata); l.Format > 0 {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/db/position"
 	"github.com/postrider/postrider/relay/internal/store/dropped"
 )
@@ -23,7 +22,7 @@ const (
 )
 
 // DropGuard returns the guard of an open outbox's parked or companion table, or nil if it has neither.
-func DropGuard(ctx context.Context, cfg *config.Config, o Outbox, log *slog.Logger) (*dropped.Guard, error) {
+func DropGuard(ctx context.Context, cfg *Target, o Outbox, log *slog.Logger) (*dropped.Guard, error) {
 	if l, ok := o.(*logOnly); ok {
 		return l.dropGuard(log), nil
 	}
@@ -31,7 +30,7 @@ func DropGuard(ctx context.Context, cfg *config.Config, o Outbox, log *slog.Logg
 }
 
 // CheckDropped returns the error with which a relay refuses a dropped table. It changes nothing.
-func CheckDropped(ctx context.Context, cfg *config.Config) error {
+func CheckDropped(ctx context.Context, cfg *Target) error {
 	if cfg.LogOnly() {
 		table, err := OpenParked(ctx, cfg)
 		if err != nil {
@@ -77,8 +76,8 @@ func dropRefusal(table, states, consequence, fix string) error {
 			"if a migration tool dropped it, exclude Postrider's tables there: see docs/reference/tables.md#migration-tools"}
 }
 
-func dropLedger(cfg *config.Config, table ...any) dropped.Ledger {
-	return dropped.Ledger{Outbox: cfg.Outbox.Name, Table: position.Digest(table...), Properties: func() map[string]string { return KafkaProperties(cfg) }}
+func dropLedger(cfg *Target, table ...any) dropped.Ledger {
+	return dropped.Ledger{Outbox: cfg.Outbox.Name, Table: position.Digest(table...), Cluster: cfg.Cluster}
 }
 
 type digester interface {

@@ -9,7 +9,6 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/db/position"
 	"github.com/postrider/postrider/relay/internal/drivers"
 	"github.com/postrider/postrider/relay/internal/store/dropped"
@@ -24,7 +23,7 @@ type companionTable struct {
 }
 
 // companionGuard returns nil if q has no use for a companion.
-func companionGuard(ctx context.Context, cfg *config.Config, q Queue, log *slog.Logger) (*dropped.Guard, error) {
+func companionGuard(ctx context.Context, cfg *Target, q Queue, log *slog.Logger) (*dropped.Guard, error) {
 	s, ok := q.(*table.Store)
 	if !ok || table.CompanionOf(s) == nil {
 		return nil, nil
@@ -37,7 +36,7 @@ func companionGuard(ctx context.Context, cfg *config.Config, q Queue, log *slog.
 		Log: orDiscard(log), Optional: cfg.Relay.Claim != relay.ClaimLanes, Refresh: time.Second}, nil
 }
 
-func checkCompanion(ctx context.Context, cfg *config.Config, q Queue) error {
+func checkCompanion(ctx context.Context, cfg *Target, q Queue) error {
 	guard, err := companionGuard(ctx, cfg, q, nil)
 	if guard == nil {
 		return err
@@ -46,7 +45,7 @@ func checkCompanion(ctx context.Context, cfg *config.Config, q Queue) error {
 }
 
 // checkMissingCompanion precedes the opening that would create the companion.
-func checkMissingCompanion(ctx context.Context, cfg *config.Config) error {
+func checkMissingCompanion(ctx context.Context, cfg *Target) error {
 	if t := cfg.Table(); t.Own && !mapping.Extended(t) {
 		return nil
 	}
@@ -59,7 +58,7 @@ func checkMissingCompanion(ctx context.Context, cfg *config.Config) error {
 }
 
 // forgetCompanion clears the record of q's companion. q may be nil.
-func forgetCompanion(ctx context.Context, cfg *config.Config, q Queue) error {
+func forgetCompanion(ctx context.Context, cfg *Target, q Queue) error {
 	guard, err := companionGuard(ctx, cfg, q, nil)
 	if guard == nil {
 		return err

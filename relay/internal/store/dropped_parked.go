@@ -9,26 +9,24 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/cdc/logrelay"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
 	"github.com/postrider/postrider/relay/internal/drivers"
 	"github.com/postrider/postrider/relay/internal/store/dropped"
 	"github.com/postrider/postrider/relay/internal/table"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 // parkedTables implements dropped.Table. Services may delete their outbox rows at once, and a relay may be unable to read
 // them, so its record has the outbox table's storage as well as some rows. Either shows that the table is the same.
 type parkedTables struct {
 	parked.Probe
-	cfg  *config.Config
+	cfg  *Target
 	open *logOnly // It is nil if the tables are only checked.
 }
 
 // parkedLedger leaves out the schema, which relays of one table may or may not spell out. With lanes, outbox.name is exclusive.
-func parkedLedger(cfg *config.Config) dropped.Ledger {
+func parkedLedger(cfg *Target) dropped.Ledger {
 	parts, _ := outbox.SplitTable(cfg.Outbox.Table) // The configuration check reports an error.
 	return dropLedger(cfg, "parked", parts[max(len(parts)-1, 0):])
 }
@@ -39,13 +37,13 @@ func (l *logOnly) dropGuard(log *slog.Logger) *dropped.Guard {
 	return &dropped.Guard{Table: parkedTables{probe, l.cfg, l}, Ledger: parkedLedger(l.cfg), Log: orDiscard(log), MarkEmpty: true, Refresh: time.Minute}
 }
 
-func checkParked(ctx context.Context, cfg *config.Config, t *parked.Table) error {
+func checkParked(ctx context.Context, cfg *Target, t *parked.Table) error {
 	guard := dropped.Guard{Table: parkedTables{Probe: t.Probe(), cfg: cfg}, Ledger: parkedLedger(cfg)}
 	return guard.Check(ctx)
 }
 
 // checkParkedEarly precedes the opening that would create the parked tables.
-func checkParkedEarly(ctx context.Context, cfg *config.Config, t *parked.Table) error {
+func checkParkedEarly(ctx context.Context, cfg *Target, t *parked.Table) error {
 	ctx, cancel := context.WithTimeout(ctx, earlyCheckTimeout)
 	defer cancel()
 	err := onlyDropped(checkParked(ctx, cfg, t))
@@ -115,13 +113,12 @@ func (p parkedTables) sameOutbox(ctx context.Context, r *dropped.Record) (bool, 
 	return hasRecordedRow(ctx, rows, r)
 }
 
-func readCheckpoint(ctx context.Context, cfg *config.Config) (*logrelay.Checkpoint, error) {
-	client, _, _ := kafka.Parse(KafkaProperties(cfg)) // checked when the configuration was loaded
-	return (&logSource{LogReader: LogReader{cfg: cfg}, kafka: client}).checkpoint(ctx)
+func readCheckpoint(ctx context.Context, cfg *Target) (*logrelay.Checkpoint, error) {
+	return (&logSource{LogReader: LogReader{cfg: cfg}}).checkpoint(ctx)
 }
 
 // resetDroppedParked is the lane reset that accepts the loss of the parked table. The log position stays.
-func resetDroppedParked(ctx context.Context, cfg *config.Config, t *parked.Table, o lanesOptions) (LanesReset, error) {
+func resetDroppedParked(ctx context.Context, cfg *Target, t *parked.Table, o lanesOptions) (LanesReset, error) {
 	o.keepTopic = true
 	res, err := resetLanes(ctx, cfg, o)
 	if err != nil || o.dryRun {
@@ -134,7 +131,7 @@ func resetDroppedParked(ctx context.Context, cfg *config.Config, t *parked.Table
 }
 
 // restoreState brings a new state table up to the checkpoint. Otherwise the next start would be taken for a first one.
-func restoreState(ctx context.Context, cfg *config.Config, t *parked.Table) error {
+func restoreState(ctx context.Context, cfg *Target, t *parked.Table) error {
 	if seq, _, err := t.State(ctx); err != nil || seq > 0 {
 		return err
 	}

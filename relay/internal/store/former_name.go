@@ -6,10 +6,8 @@ import (
 	"log/slog"
 	"time"
 
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc/logrelay"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 // parkedState is what the database alone says about a log-only outbox.
@@ -18,7 +16,7 @@ type parkedState struct {
 	formerName string // It is set if the log was last read under another outbox.name.
 }
 
-func readParkedState(ctx context.Context, cfg *config.Config) (s parkedState, err error) {
+func readParkedState(ctx context.Context, cfg *Target) (s parkedState, err error) {
 	table, err := OpenParked(ctx, cfg)
 	if err != nil {
 		return s, err
@@ -37,12 +35,12 @@ func readParkedState(ctx context.Context, cfg *config.Config) (s parkedState, er
 
 // CheckName fails if outbox.name has changed and no command has confirmed it. The log reader would find that too, but
 // by then parked events that only the former name's progress lists could have been published again.
-func (r *LogReader) CheckName(ctx context.Context, client kafka.Config, log *slog.Logger) error {
+func (r *LogReader) CheckName(ctx context.Context, log *slog.Logger) error {
 	state, err := readParkedState(ctx, r.cfg)
 	if err != nil || state.formerName == "" || state.restarted {
 		return err
 	}
-	checkpoint, err := kafka.ReadCheckpoint(ctx, client, kafka.Options{Logger: log}, r.cfg.Outbox.Name)
+	checkpoint, err := storedCheckpoint(ctx, r.cfg, r.cfg.Outbox.Name, log)
 	if err != nil || checkpoint != nil {
 		return err
 	}
@@ -51,7 +49,7 @@ func (r *LogReader) CheckName(ctx context.Context, client kafka.Config, log *slo
 
 // awaitFormerName waits until a renamed log-only tenant's former outbox has retired. Its relay would wait too, but as
 // for one with wrong settings. Any other error is left for that relay to report.
-func awaitFormerName(ctx context.Context, cfg *config.Config, log *slog.Logger) error {
+func awaitFormerName(ctx context.Context, cfg *Target, log *slog.Logger) error {
 	for logged := false; ; logged = true {
 		state, err := readParkedState(ctx, cfg)
 		if err != nil || state.formerName == "" {

@@ -9,12 +9,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
 )
 
 // WithLanes returns the configuration with the lane count of its control topic, where config.AdoptLanes allows that.
 // It returns cfg itself if nothing changes or Kafka does not say; joining the group then reports any mismatch.
-func WithLanes(ctx context.Context, cfg *config.Config) *config.Config {
+func WithLanes(ctx context.Context, cfg *Target) *Target {
 	adopted := *cfg
 	if cfg.Relay.Claim == relay.ClaimLanes && adopted.AdoptLanes(func() int { return len(controlTopic(ctx, cfg).Partitions) }) {
 		return &adopted
@@ -23,8 +22,8 @@ func WithLanes(ctx context.Context, cfg *config.Config) *config.Config {
 }
 
 // controlTopic returns the zero value if Kafka does not answer.
-func controlTopic(ctx context.Context, cfg *config.Config) (topic kadm.TopicDetail) {
-	_ = askKafka(ctx, cfg, 5*time.Second, func(ctx context.Context, admin *kadm.Client) error {
+func controlTopic(ctx context.Context, cfg *Target) (topic kadm.TopicDetail) {
+	_ = askAdmin(ctx, cfg, 5*time.Second, func(ctx context.Context, admin *kadm.Client) error {
 		name := relay.ControlTopic(cfg.Outbox.Name)
 		topics, err := admin.ListTopics(ctx, name)
 		topic = topics[name]
@@ -34,6 +33,6 @@ func controlTopic(ctx context.Context, cfg *config.Config) (topic kadm.TopicDeta
 }
 
 // NeverRelayed reports whether Kafka says that the outbox has no control topic.
-func NeverRelayed(ctx context.Context, cfg *config.Config) bool {
+func NeverRelayed(ctx context.Context, cfg *Target) bool {
 	return errors.Is(controlTopic(ctx, cfg).Err, kerr.UnknownTopicOrPartition)
 }

@@ -6,7 +6,7 @@ import (
 	"log/slog"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/lineage"
 )
 
@@ -24,11 +24,11 @@ type LanesReset struct {
 
 // ResetLanes binds outbox.name to the configured table and lane count. It first marks the events that Kafka has
 // committed, so it can be interrupted and repeated.
-func ResetLanes(ctx context.Context, cfg *config.Config, log *slog.Logger, locate Locator, dryRun bool) (LanesReset, error) {
+func ResetLanes(ctx context.Context, cfg *Target, log *slog.Logger, locate Locator, dryRun bool) (LanesReset, error) {
 	return resetAnyLanes(ctx, cfg, lanesOptions{logger: log, dryRun: dryRun, confirmed: true, locate: locate})
 }
 
-func resetAnyLanes(ctx context.Context, cfg *config.Config, o lanesOptions) (LanesReset, error) {
+func resetAnyLanes(ctx context.Context, cfg *Target, o lanesOptions) (LanesReset, error) {
 	if cfg.LogOnly() {
 		return resetLogOnlyLanes(ctx, cfg, o)
 	}
@@ -43,7 +43,7 @@ type lanesOptions struct {
 	locate    Locator // optional
 }
 
-func resetLanes(ctx context.Context, cfg *config.Config, o lanesOptions) (LanesReset, error) {
+func resetLanes(ctx context.Context, cfg *Target, o lanesOptions) (LanesReset, error) {
 	// Under a name that no relay can have, the table's lock excludes them all.
 	exclusive := *cfg
 	exclusive.Outbox.Name, exclusive.Relay.Claim = "lanes reset", relay.ClaimLanes
@@ -66,19 +66,19 @@ func resetLanes(ctx context.Context, cfg *config.Config, o lanesOptions) (LanesR
 }
 
 // bindLanes binds outbox.name to a table that the caller has locked.
-func bindLanes(ctx context.Context, cfg *config.Config, store Queue, o lanesOptions) (res LanesReset, err error) {
+func bindLanes(ctx context.Context, cfg *Target, store Queue, o lanesOptions) (res LanesReset, err error) {
 	res = LanesReset{Outbox: cfg.Outbox.Name, Lanes: int32(cfg.Relay.Lanes), DryRun: o.dryRun}
 	site, err := NewSite(ctx, cfg, store, nil)
 	if err != nil {
 		return res, err
 	}
 	res.Table = site.Name()
-	guard, closeGuard, err := OpenGuard(cfg, site, o.logger)
+	group, err := cfg.Cluster.Group(conn.Options{Logger: o.logger}, GroupOptions(cfg, site))
 	if err != nil {
 		return res, err
 	}
-	defer closeGuard()
-	state, err := guard.Survey(ctx, intentOf(o.confirmed), o.dryRun)
+	defer group.Close()
+	state, err := group.Guard.Survey(ctx, intentOf(o.confirmed), o.dryRun)
 	if err != nil {
 		return res, err
 	}
@@ -96,7 +96,7 @@ func bindLanes(ctx context.Context, cfg *config.Config, store Queue, o lanesOpti
 	if err != nil || o.dryRun {
 		return res, err
 	}
-	return res, guard.Rebind(ctx, state)
+	return res, group.Guard.Rebind(ctx, state)
 }
 
 func intentOf(confirmed bool) lineage.Intent {
@@ -108,18 +108,18 @@ func intentOf(confirmed bool) lineage.Intent {
 
 // takeProgress marks the rows that the table's relays had published under a former outbox.name, and counts them.
 // formerTable is what the table was called then, or "" if that is not certain.
-func takeProgress(ctx context.Context, cfg *config.Config, former, formerTable string, q Queue, log *slog.Logger) (marked int, err error) {
+func takeProgress(ctx context.Context, cfg *Target, former, formerTable string, q Queue, log *slog.Logger) (marked int, err error) {
 	table, err := q.Identity(ctx)
 	if err != nil {
 		return 0, err
 	}
 	site := lineage.NewSite(cmp.Or(formerTable, table), lineage.Options{Outbox: former, FindReplays: replayFinder(q)})
-	guard, closeGuard, err := OpenGuard(cfg, site, log)
+	group, err := cfg.Cluster.Group(conn.Options{Logger: log}, GroupOptions(cfg, site))
 	if err != nil {
 		return 0, err
 	}
-	defer closeGuard()
-	state, err := guard.Survey(ctx, lineage.Confirm, false)
+	defer group.Close()
+	state, err := group.Guard.Survey(ctx, lineage.Confirm, false)
 	if err != nil {
 		return 0, err
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
 )
 
@@ -14,7 +13,7 @@ var errFewerLanes = &relay.SetupError{Kind: relay.SetupConflict, Thing: "relay.l
 
 // resetLogOnlyLanes binds the lanes to the parked table. Before the first start it also marks what a polling relay
 // published but did not mark, which the snapshot would publish again.
-func resetLogOnlyLanes(ctx context.Context, cfg *config.Config, o lanesOptions) (res LanesReset, err error) {
+func resetLogOnlyLanes(ctx context.Context, cfg *Target, o lanesOptions) (res LanesReset, err error) {
 	table, err := OpenParked(ctx, cfg)
 	if err != nil {
 		return res, err
@@ -53,7 +52,7 @@ func resetLogOnlyLanes(ctx context.Context, cfg *config.Config, o lanesOptions) 
 }
 
 // followRename takes the parked events along if the lanes belong to the parked table of another outbox.table.
-func followRename(ctx context.Context, cfg *config.Config, table *parked.Table, o lanesOptions) (res LanesReset, renamed bool, err error) {
+func followRename(ctx context.Context, cfg *Target, table *parked.Table, o lanesOptions) (res LanesReset, renamed bool, err error) {
 	if res, err = resetLanes(ctx, cfg, lanesOptions{logger: o.logger, dryRun: true, confirmed: o.confirmed}); err != nil {
 		return res, false, err
 	}

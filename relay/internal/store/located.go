@@ -8,7 +8,6 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
 	"github.com/postrider/postrider/relay/internal/lineage"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
@@ -35,7 +34,7 @@ var waitingStates = []relay.State{relay.StateNew, relay.StateSending, relay.Stat
 
 // topicSearch finds the unsent rows whose events are in Kafka.
 type topicSearch struct {
-	cfg    *config.Config
+	cfg    *Target
 	q      Queue
 	locate Locator
 	limit  time.Duration // It is 0 for an operator's command, which can wait.
@@ -44,7 +43,7 @@ type topicSearch struct {
 }
 
 // Searcher returns a starting relay's lineage.Options.Search, which gives up after limit.
-func Searcher(cfg *config.Config, q Queue, locate Locator, limit time.Duration, log *slog.Logger) func(context.Context, lineage.Decision) error {
+func Searcher(cfg *Target, q Queue, locate Locator, limit time.Duration, log *slog.Logger) func(context.Context, lineage.Decision) error {
 	return func(ctx context.Context, d lineage.Decision) error {
 		if d.Bound.Origin != nil {
 			warnOfReusedIDs(ctx, cfg, q, d.Bound.Origin.Last, log)

@@ -4,18 +4,17 @@ import (
 	"context"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
 )
 
 var errRelayRunning = &relay.SetupError{Kind: relay.SetupConflict, Thing: "outbox", Reason: "a relay is running on it",
 	Fix: "stop all relays (postrider status lists them), then repeat the command"}
 
 // openExclusive opens a table under a name that no relay can have, so that its lock excludes them all.
-func openExclusive(ctx context.Context, cfg *config.Config, table relay.Table, role Role) (Queue, error) {
+func openExclusive(ctx context.Context, cfg *Target, table relay.Table, role Role) (Queue, error) {
 	return openAs(ctx, cfg, "operator command", table, role)
 }
 
-func openAs(ctx context.Context, cfg *config.Config, name string, table relay.Table, role Role) (Queue, error) {
+func openAs(ctx context.Context, cfg *Target, name string, table relay.Table, role Role) (Queue, error) {
 	o := options(cfg, role)
 	o.Name, o.Table, o.Claim, o.Lanes = name, table, relay.ClaimLanes, 1
 	return openQueue(ctx, o)
@@ -23,7 +22,7 @@ func openAs(ctx context.Context, cfg *config.Config, name string, table relay.Ta
 
 // openPolled opens the outbox table of a log-only configuration as a marking relay would, and returns that relay's
 // relay.after_send. The queue is nil if there can be no such relay. Log-only relays share its lock.
-func openPolled(ctx context.Context, cfg *config.Config) (q Queue, mode string, err error) {
+func openPolled(ctx context.Context, cfg *Target) (q Queue, mode string, err error) {
 	table := cfg.Table()
 	for _, table.AfterSend = range []string{"mark", "delete"} {
 		if q, err = openAs(ctx, cfg, "log-only mode", table, Read); err == nil {

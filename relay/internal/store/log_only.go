@@ -30,7 +30,7 @@ type logOnly struct {
 	passage passage
 }
 
-func openLogOnly(ctx context.Context, cfg *config.Config, role Role) (_ Outbox, err error) {
+func openLogOnly(ctx context.Context, cfg *Target, role Role) (_ Outbox, err error) {
 	table, err := OpenParked(ctx, cfg)
 	if err != nil {
 		return nil, err
@@ -65,8 +65,8 @@ func openLogOnly(ctx context.Context, cfg *config.Config, role Role) (_ Outbox, 
 }
 
 // OpenParked connects to the parked table of the configured outbox table, which need not exist.
-func OpenParked(ctx context.Context, cfg *config.Config) (*parked.Table, error) {
-	if err := Tail.RuledOut(cfg); err != nil {
+func OpenParked(ctx context.Context, cfg *Target) (*parked.Table, error) {
+	if err := Tail.RuledOut(&cfg.Config); err != nil {
 		return nil, err
 	}
 	pool, err := OpenDatabase(ctx, cfg.StoreURL(), false)
@@ -138,7 +138,7 @@ func (l *logOnly) Can(ctx context.Context, op Operation) error {
 	if op == RetryOrDiscard { // these change the parked table
 		return l.marked.Can(ctx, op)
 	}
-	return op.check(ctx, l.cfg, l)
+	return op.check(ctx, &l.cfg.Config, l)
 }
 
 func (l *logOnly) Position(ctx context.Context) (*SourceStatus, error) {

@@ -16,7 +16,7 @@ import (
 )
 
 // withOtherPrivileges adds to a permission error what else the first start needs, so that one round of GRANTs is enough.
-func withOtherPrivileges(ctx context.Context, cfg *config.Config, table *parked.Table, role Role, err error) error {
+func withOtherPrivileges(ctx context.Context, cfg *Target, table *parked.Table, role Role, err error) error {
 	if setup := relay.AsSetup(err); setup == nil || setup.Kind != relay.SetupPermission || role != Check && role != Relay {
 		return err
 	}
@@ -40,7 +40,7 @@ func withOtherPrivileges(ctx context.Context, cfg *config.Config, table *parked.
 
 // parkedTablesMissing is the error of a command that does not create the tables. For doctor, which checks on the
 // relay's behalf, it includes the GRANTs.
-func parkedTablesMissing(ctx context.Context, cfg *config.Config, table *parked.Table, role Role, names []string) error {
+func parkedTablesMissing(ctx context.Context, cfg *Target, table *parked.Table, role Role, names []string) error {
 	missing := &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + strings.Join(names, ", "), Reason: "does not exist or is not accessible",
 		Fix: "start a relay, or run with this configuration: postrider schema apply"}
 	if role != Check {
@@ -54,7 +54,7 @@ func parkedTablesMissing(ctx context.Context, cfg *config.Config, table *parked.
 }
 
 // checkSnapshotAccess fails if the first start is still to come, and may not read the rows for its snapshot.
-func checkSnapshotAccess(ctx context.Context, cfg *config.Config, table *parked.Table) error {
+func checkSnapshotAccess(ctx context.Context, cfg *Target, table *parked.Table) error {
 	if seq, _, _ := table.State(ctx); seq > 0 || cfg.Relay.Snapshot == config.SnapshotNever {
 		return nil
 	}
@@ -66,7 +66,7 @@ func checkSnapshotAccess(ctx context.Context, cfg *config.Config, table *parked.
 
 // explainHidden replaces an error about the parked tables if the user cannot even see the outbox table. The checks
 // cannot run then, so the remedies list all that the mode needs.
-func explainHidden(ctx context.Context, cfg *config.Config, err error) error {
+func explainHidden(ctx context.Context, cfg *Target, err error) error {
 	if !unreadable(err) && !db.Denied(err) {
 		return err
 	}

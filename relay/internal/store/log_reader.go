@@ -6,7 +6,6 @@ import (
 	"sync"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
 	"github.com/postrider/postrider/relay/internal/drivers"
@@ -20,7 +19,7 @@ type LogReader struct {
 	*parked.Table
 	Log cdc.Log
 
-	cfg      *config.Config
+	cfg      *Target
 	logger   *slog.Logger   // nil until the log is opened, and for commands that do not log
 	polled   Queue          // the outbox table, locked by excludeMarking; nil if it cannot be polled
 	polledAs string         // the relay.after_send with which it can

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
 	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/internal/retention/partition"
@@ -16,16 +15,16 @@ import (
 // marked is an outbox whose relays mark or delete the rows that they send.
 type marked struct {
 	queue
-	cfg *config.Config
+	cfg *Target
 }
 
 // queue lets an Outbox embed a Queue beside its method of that name.
 type queue = Queue
 
 // Marked returns the outbox of a table that is already open.
-func Marked(cfg *config.Config, q Queue) Outbox { return &marked{q, cfg} }
+func Marked(cfg *Target, q Queue) Outbox { return &marked{q, cfg} }
 
-func openMarked(ctx context.Context, cfg *config.Config, role Role) (Outbox, error) {
+func openMarked(ctx context.Context, cfg *Target, role Role) (Outbox, error) {
 	if role == Relay {
 		if err := checkMissingCompanion(ctx, cfg); err != nil {
 			return nil, err
@@ -54,7 +53,7 @@ func (m *marked) Position(context.Context) (*SourceStatus, error) { return nil, 
 
 func (m *marked) OpenLog(context.Context, *slog.Logger) (*LogReader, error) { return nil, nil }
 
-func (m *marked) Can(ctx context.Context, op Operation) error { return op.check(ctx, m.cfg, m) }
+func (m *marked) Can(ctx context.Context, op Operation) error { return op.check(ctx, &m.cfg.Config, m) }
 
 func (m *marked) Browse(ctx context.Context, f relay.Filter, w sqlstore.Window) (sqlstore.Listing, error) {
 	return m.SQL().Browse(ctx, f, w)
@@ -82,7 +81,7 @@ func (m *marked) Requeue(ctx context.Context, ids []string, addHeader bool) (int
 }
 
 func (m *marked) Pruner(_ context.Context, o PruneOptions) (*retention.Pruner, error) {
-	return retention.New(m.cfg, m.queue, func(ctx context.Context) (*partition.Table, error) { return OpenPartitions(ctx, m.cfg) }, o.Logger), nil
+	return retention.New(&m.cfg.Config, m.queue, func(ctx context.Context) (*partition.Table, error) { return OpenPartitions(ctx, &m.cfg.Config) }, o.Logger), nil
 }
 
 // RowIDs returns the row ids of events.

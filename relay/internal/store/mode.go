@@ -42,7 +42,7 @@ type ModeOptions struct {
 }
 
 // ApplyMode moves an outbox to the configured mode. It can be interrupted and repeated.
-func ApplyMode(ctx context.Context, cfg *config.Config, o ModeOptions) (ModeChange, error) {
+func ApplyMode(ctx context.Context, cfg *Target, o ModeOptions) (ModeChange, error) {
 	c := &modeChange{cfg: cfg, ModeOptions: o, result: ModeChange{From: ModeMarked, To: ModeMarked, Steps: []string{}, DryRun: o.DryRun}}
 	if cfg.LogOnly() {
 		c.result.To = ModeLogOnly
@@ -56,12 +56,12 @@ func ApplyMode(ctx context.Context, cfg *config.Config, o ModeOptions) (ModeChan
 
 type modeChange struct {
 	ModeOptions
-	cfg    *config.Config
+	cfg    *Target
 	result ModeChange
 }
 
 func (c *modeChange) run(ctx context.Context) error {
-	if Tail.RuledOut(c.cfg) != nil {
+	if Tail.RuledOut(&c.cfg.Config) != nil {
 		return c.check(ctx)
 	}
 	table, err := OpenParked(ctx, c.cfg)
@@ -281,7 +281,7 @@ func (c *modeChange) wantsSnapshot(ctx context.Context, s *logSource, lanes Lane
 }
 
 // withMode returns the configuration of the same outbox with another relay.after_send.
-func withMode(cfg *config.Config, afterSend string) *config.Config {
+func withMode(cfg *Target, afterSend string) *Target {
 	other := *cfg
 	other.Relay.AfterSend, other.Relay.Claim = afterSend, relay.ClaimLanes
 	return &other

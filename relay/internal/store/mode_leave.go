@@ -8,11 +8,9 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/drivers"
 	"github.com/postrider/postrider/relay/internal/table"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 // asLogOnly is for suggested commands, which get the configuration that the user is changing to.
@@ -41,7 +39,7 @@ type DropOptions struct {
 const emptyCheckpoint = `{"format":1,"seq":0}`
 
 // DropSource ends log-only mode, given its configuration. It leaves the lanes to ResetLanes.
-func DropSource(ctx context.Context, cfg *config.Config, o DropOptions) (SourceDrop, error) {
+func DropSource(ctx context.Context, cfg *Target, o DropOptions) (SourceDrop, error) {
 	return leaveLogOnly(ctx, cfg, nil, o)
 }
 
@@ -49,7 +47,7 @@ func DropSource(ctx context.Context, cfg *config.Config, o DropOptions) (SourceD
 type departure struct {
 	*logSource
 	DropOptions
-	next    *config.Config // how the table will be polled; nil if it cannot be
+	next    *Target // how the table will be polled; nil if it cannot be
 	orForce string
 	queue   Queue // the parked table, locked
 	rows    *table.Unmarked
@@ -59,7 +57,7 @@ type departure struct {
 
 // leaveLogOnly gives each row the state of its event, so that a polling relay sends only the unsent ones, and then
 // drops the slot and the position. With the next configuration it also binds the lanes to the outbox table.
-func leaveLogOnly(ctx context.Context, cfg, next *config.Config, o DropOptions) (SourceDrop, error) {
+func leaveLogOnly(ctx context.Context, cfg, next *Target, o DropOptions) (SourceDrop, error) {
 	res := SourceDrop{Published: "keep", DryRun: o.DryRun}
 	s, err := openSource(ctx, cfg, o.Logger)
 	if err != nil {
@@ -135,7 +133,7 @@ func leaveLogOnly(ctx context.Context, cfg, next *config.Config, o DropOptions) 
 
 // forget clears what Kafka has of log-only mode. The companion's record goes too, since that table was not needed meanwhile.
 func (d *departure) forget(ctx context.Context) error {
-	if err := kafka.WriteCheckpoint(ctx, d.kafka, kafka.Options{Logger: d.logger}, d.cfg.Outbox.Name, []byte(emptyCheckpoint)); err != nil {
+	if err := d.writeCheckpoint(ctx, []byte(emptyCheckpoint)); err != nil {
 		return err
 	}
 	return cmp.Or(parkedLedger(d.cfg).Save(ctx, nil), forgetCompanion(ctx, d.cfg, d.polled))

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/drivers"
 	"github.com/postrider/postrider/relay/internal/table"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
@@ -46,7 +45,7 @@ func planMoves(ctx context.Context, parked *sqlstore.Admin, rows *table.Unmarked
 
 // applyMoves uses the commands of the next mode's store, which knows where that mode keeps a state. It returns the
 // parked rows that are no longer needed.
-func applyMoves(ctx context.Context, next *config.Config, moves []move, topics map[relay.RowID]string) (moved []relay.RowID, err error) {
+func applyMoves(ctx context.Context, next *Target, moves []move, topics map[relay.RowID]string) (moved []relay.RowID, err error) {
 	if len(moves)+len(topics) == 0 {
 		return nil, nil
 	}

@@ -8,10 +8,9 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/broker/control"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/cdc/logrelay"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 // The states of a log position.
@@ -42,7 +41,6 @@ type SourceStatus struct {
 type logSource struct {
 	LogReader
 	logger *slog.Logger
-	kafka  kafka.Config
 	// confirmed lets a command go on although this database may be a copy of the one that the outbox belongs to.
 	confirmed bool
 	dryRun    bool // fence only looks
@@ -50,17 +48,16 @@ type logSource struct {
 	bound     bool // fence has found that outbox.name belongs to some table
 }
 
-func openSource(ctx context.Context, cfg *config.Config, logger *slog.Logger) (s *logSource, err error) {
-	if err := LogPosition.RuledOut(cfg); err != nil {
+func openSource(ctx context.Context, cfg *Target, logger *slog.Logger) (s *logSource, err error) {
+	if err := LogPosition.RuledOut(&cfg.Config); err != nil {
 		return nil, err
 	}
-	properties, problems, _ := kafka.Parse(KafkaProperties(cfg))
-	if len(problems) > 0 {
+	if _, _, err := cfg.Cluster.Settings(); err != nil {
 		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "kafka.bootstrap.servers", Reason: "is needed to read the log position",
 			Fix: "set it, or pass --bootstrap-servers"}
 	}
 	logger = orDiscard(logger)
-	s = &logSource{LogReader: LogReader{cfg: cfg}, logger: logger, kafka: properties.WithReload(cfg.Kafka.Reload, logger)}
+	s = &logSource{LogReader: LogReader{cfg: cfg}, logger: logger}
 	if s.Table, err = OpenParked(ctx, cfg); err != nil {
 		return nil, err
 	}
@@ -74,7 +71,7 @@ func openSource(ctx context.Context, cfg *config.Config, logger *slog.Logger) (s
 }
 
 // ShowSource reads the log position and its lag. It changes nothing.
-func ShowSource(ctx context.Context, cfg *config.Config) (SourceStatus, error) {
+func ShowSource(ctx context.Context, cfg *Target) (SourceStatus, error) {
 	s, err := openSource(ctx, cfg, nil)
 	if err != nil {
 		return SourceStatus{}, err
@@ -93,7 +90,7 @@ func (s *logSource) status(ctx context.Context) (SourceStatus, error) {
 }
 
 func (s *logSource) checkpoint(ctx context.Context) (*logrelay.Checkpoint, error) {
-	raw, err := kafka.ReadCheckpoint(ctx, s.kafka, kafka.Options{Logger: s.logger}, s.cfg.Outbox.Name)
+	raw, err := storedCheckpoint(ctx, s.cfg, s.cfg.Outbox.Name, s.logger)
 	if err != nil {
 		return nil, err
 	}
@@ -165,4 +162,16 @@ func (st SourceStatus) Recovery() string {
 
 func (s *logSource) conflict(reason, fix string) error {
 	return &relay.SetupError{Kind: relay.SetupConflict, Thing: "outbox " + s.cfg.Outbox.Name, Reason: reason, Fix: fix}
+}
+
+func storedCheckpoint(ctx context.Context, cfg *Target, outbox string, log *slog.Logger) (raw []byte, err error) {
+	err = cfg.Cluster.WithControlTopic(outbox, log, func(topic *control.Topic) error {
+		raw, err = topic.ReadCheckpoint(ctx)
+		return err
+	})
+	return raw, err
+}
+
+func (s *logSource) writeCheckpoint(ctx context.Context, raw []byte) error {
+	return s.cfg.Cluster.WithControlTopic(s.cfg.Outbox.Name, s.logger, func(topic *control.Topic) error { return topic.WriteCheckpoint(ctx, raw) })
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/cdc/logrelay"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
 	"github.com/postrider/postrider/relay/internal/lineage"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 // recovery replaces a lost position. It takes the events that may be unpublished from the log if that still holds
@@ -50,7 +49,7 @@ func (s *logSource) planRecovery(ctx context.Context, lost SourceStatus, locate 
 		starts = append(starts, &lost.resumeAt)
 	}
 	if former := r.formerName(); former != "" && lost.checkpoint == nil {
-		raw, err := kafka.ReadCheckpoint(ctx, s.kafka, kafka.Options{Logger: s.logger}, former)
+		raw, err := storedCheckpoint(ctx, s.cfg, former, s.logger)
 		if err != nil && relay.AsSetup(err) == nil { // A refusal means that the name is someone else's now.
 			return nil, err
 		}

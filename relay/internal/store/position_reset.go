@@ -7,7 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/cdc/logrelay"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
@@ -37,7 +37,7 @@ var ErrSnapshotChoice = &relay.SetupError{Kind: relay.SetupUsage, Thing: "source
 	Fix: "add --snapshot to publish the rows in the table; published events are duplicated\nadd --no-snapshot to skip them; unpublished events will be missing"}
 
 // ResetSource moves the log position to the end of the log. Parked events are kept.
-func ResetSource(ctx context.Context, cfg *config.Config, o ResetOptions) (SourceReset, error) {
+func ResetSource(ctx context.Context, cfg *Target, o ResetOptions) (SourceReset, error) {
 	res := SourceReset{Snapshot: o.Snapshot, DryRun: o.DryRun}
 	s, err := openSource(ctx, cfg, o.Logger)
 	if err != nil {
@@ -139,12 +139,12 @@ func (s *logSource) fence(ctx context.Context, q Queue, settle bool) error {
 	if err != nil {
 		return err
 	}
-	guard, closeGuard, err := OpenGuard(s.cfg, site, s.logger)
+	group, err := s.cfg.Cluster.Group(conn.Options{Logger: s.logger}, GroupOptions(s.cfg, site))
 	if err != nil {
 		return err
 	}
-	defer closeGuard()
-	state, err := guard.Survey(ctx, intentOf(s.confirmed), s.dryRun)
+	defer group.Close()
+	state, err := group.Guard.Survey(ctx, intentOf(s.confirmed), s.dryRun)
 	if err != nil {
 		return err
 	}

@@ -5,10 +5,8 @@ import (
 	"errors"
 	"log/slog"
 
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 // SourceResume is the plan or the result of ResumeSource.
@@ -31,7 +29,7 @@ type ResumeOptions struct {
 
 // ResumeSource lets the relays go on after a gap, a lost position or a move, and skips or repeats as little as the log
 // and the table allow. It can be interrupted and repeated.
-func ResumeSource(ctx context.Context, cfg *config.Config, o ResumeOptions) (SourceResume, error) {
+func ResumeSource(ctx context.Context, cfg *Target, o ResumeOptions) (SourceResume, error) {
 	cfg = WithLanes(ctx, cfg)
 	s, err := openSource(ctx, cfg, o.Logger)
 	if err != nil {
@@ -83,7 +81,7 @@ func (s *logSource) resume(ctx context.Context, o ResumeOptions) (res SourceResu
 		}
 		next.Position, next.Gap = &position, nil
 		act = func() error {
-			return kafka.WriteCheckpoint(ctx, s.kafka, kafka.Options{Logger: s.logger}, s.cfg.Outbox.Name, next.Encode())
+			return s.writeCheckpoint(ctx, next.Encode())
 		}
 	case st.State == PositionLost || st.Position != nil:
 		r, err := s.prepareRecovery(ctx, queue, st, o.Locate)

@@ -17,7 +17,7 @@ import (
 )
 
 // HasQueue is false only in log-only mode before its first start.
-func HasQueue(ctx context.Context, cfg *config.Config) (bool, error) {
+func HasQueue(ctx context.Context, cfg *Target) (bool, error) {
 	if !cfg.LogOnly() {
 		return true, nil
 	}
@@ -30,7 +30,7 @@ func HasQueue(ctx context.Context, cfg *config.Config) (bool, error) {
 }
 
 // BeforeSnapshot calls f with the outbox table if log-only mode has yet to start, and will publish the existing rows then.
-func BeforeSnapshot(ctx context.Context, cfg *config.Config, f func(*sqlstore.Admin) error) error {
+func BeforeSnapshot(ctx context.Context, cfg *Target, f func(*sqlstore.Admin) error) error {
 	if cfg.Relay.Snapshot != config.SnapshotInitial {
 		return nil
 	}
@@ -48,7 +48,7 @@ func BeforeSnapshot(ctx context.Context, cfg *config.Config, f func(*sqlstore.Ad
 }
 
 // WalkSnapshot visits the rows that a snapshot would publish, until visit returns false.
-func WalkSnapshot(ctx context.Context, cfg *config.Config, visit func(*relay.EventRow) bool) error {
+func WalkSnapshot(ctx context.Context, cfg *Target, visit func(*relay.EventRow) bool) error {
 	log, err := ChangeLog(ctx, cfg, nil)
 	if err != nil {
 		return err
@@ -74,7 +74,7 @@ func WalkSnapshot(ctx context.Context, cfg *config.Config, visit func(*relay.Eve
 
 // WalkUnread visits the events between the stored log position and the end of the log, and leaves the position alone.
 // It returns false if there is no position, or if a relay is reading the log.
-func WalkUnread(ctx context.Context, cfg *config.Config, visit func(*relay.Event) error) (bool, error) {
+func WalkUnread(ctx context.Context, cfg *Target, visit func(*relay.Event) error) (bool, error) {
 	if started, err := HasQueue(ctx, cfg); !started {
 		return false, err
 	}

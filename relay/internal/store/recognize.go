@@ -6,13 +6,13 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/db/position"
 	"github.com/postrider/postrider/relay/internal/lineage"
 )
 
 // HasRelay reports whether a relay of any name and mode holds the table. One behind a transaction pooler cannot be seen.
-func HasRelay(ctx context.Context, cfg *config.Config) (bool, error) {
+func HasRelay(ctx context.Context, cfg *Target) (bool, error) {
 	q, err := openExclusive(ctx, cfg, cfg.Table(), Read)
 	if err != nil {
 		return false, err
@@ -28,17 +28,17 @@ func HasRelay(ctx context.Context, cfg *config.Config) (bool, error) {
 
 // Recognizes reports whether outbox.name is bound to the table, and the table still has the row that was published last. That
 // is stricter than a relay, which also starts under a free name or on an emptied table. It changes nothing.
-func Recognizes(ctx context.Context, cfg *config.Config, q Queue) (bool, error) {
+func Recognizes(ctx context.Context, cfg *Target, q Queue) (bool, error) {
 	site, err := NewSite(ctx, cfg, q, nil)
 	if err != nil {
 		return false, err
 	}
-	guard, closeGuard, err := OpenGuard(cfg, site, nil)
+	group, err := cfg.Cluster.Group(conn.Options{}, GroupOptions(cfg, site))
 	if err != nil {
 		return false, err
 	}
-	defer closeGuard()
-	survey, err := guard.Survey(ctx, lineage.Start, true)
+	defer group.Close()
+	survey, err := group.Guard.Survey(ctx, lineage.Start, true)
 	d := survey.Decision
 	switch {
 	case d.Refusal != nil:

@@ -6,14 +6,13 @@ import (
 	"strconv"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/db/position"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
 // warnOfReusedIDs is for a table that no longer shows the last published event as sent. Retention can explain that,
 // but not a new row at or below that event's id. A failed read only costs the warning.
-func warnOfReusedIDs(ctx context.Context, cfg *config.Config, q Queue, last position.Witness, log *slog.Logger) {
+func warnOfReusedIDs(ctx context.Context, cfg *Target, q Queue, last position.Witness, log *slog.Logger) {
 	reached, err := strconv.ParseInt(last.Row, 10, 64)
 	if err != nil || cfg.LogOnly() {
 		return

@@ -161,7 +161,7 @@ func (p SchemaPlan) onParked(ctx context.Context, f func(*parked.Table, context.
 	if p.logOnly == nil {
 		return nil, nil
 	}
-	table, err := OpenParked(ctx, p.logOnly)
+	table, err := OpenParked(ctx, NewTarget(p.logOnly))
 	if err != nil {
 		return nil, err
 	}

@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/db/position"
 	"github.com/postrider/postrider/relay/internal/lineage"
@@ -63,7 +62,7 @@ func (t markedTable) isRowID(row string) bool {
 // logOnlyTable implements lineage.Table for a parked table.
 type logOnlyTable struct {
 	markedTable
-	cfg *config.Config
+	cfg *Target
 }
 
 func (t logOnlyTable) Find(ctx context.Context, w position.Witness) (lineage.Finding, error) {

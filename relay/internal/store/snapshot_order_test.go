@@ -17,7 +17,7 @@ func TestSnapshotOrderCheck_NoticesBlocksThatSpanBatches(t *testing.T) {
 	var log strings.Builder
 	cfg := config.Default()
 	cfg.Outbox.Preset = "none"
-	check := (&LogReader{cfg: &cfg, logger: slog.New(slog.NewTextHandler(&log, nil))}).snapshotOrderCheck()
+	check := (&LogReader{cfg: NewTarget(&cfg), logger: slog.New(slog.NewTextHandler(&log, nil))}).snapshotOrderCheck()
 	for _, block := range []int{0, 50} {
 		var batch []*relay.Event
 		for n := range 3 {

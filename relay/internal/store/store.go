@@ -9,7 +9,6 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/cdc/pgwal"
 	"github.com/postrider/postrider/relay/internal/db"
@@ -80,14 +79,14 @@ type Queue interface {
 
 // Open connects to the configured outbox once. A server that does not answer is a *relay.SetupError of kind
 // SetupUnreachable.
-func Open(ctx context.Context, cfg *config.Config, role Role) (Outbox, error) {
+func Open(ctx context.Context, cfg *Target, role Role) (Outbox, error) {
 	if cfg.LogOnly() {
 		return openLogOnly(ctx, cfg, role)
 	}
 	return openMarked(ctx, cfg, role)
 }
 
-func options(cfg *config.Config, role Role) relay.StoreOptions {
+func options(cfg *Target, role Role) relay.StoreOptions {
 	o := relay.StoreOptions{
 		URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Relay: cfg.Relay.Name, Table: cfg.Table(), Claim: cfg.Relay.Claim,
 		Lanes: int32(cfg.Relay.Lanes), ReadOnly: role == Read, OnDead: cfg.Relay.Retry.OnDead, ClaimTimeout: cfg.Relay.ClaimTimeout,
@@ -115,11 +114,11 @@ func opened[Q Queue](q Q, err error) (Queue, error) {
 }
 
 // ChangeLog opens the change log of the configured table. logger may be nil.
-func ChangeLog(ctx context.Context, cfg *config.Config, logger *slog.Logger) (cdc.Log, error) {
+func ChangeLog(ctx context.Context, cfg *Target, logger *slog.Logger) (cdc.Log, error) {
 	return changeLog(ctx, cfg, logger, false)
 }
 
-func changeLog(ctx context.Context, cfg *config.Config, logger *slog.Logger, started bool) (cdc.Log, error) {
+func changeLog(ctx context.Context, cfg *Target, logger *slog.Logger, started bool) (cdc.Log, error) {
 	o := cdc.Options{URL: cfg.StoreURL(), Name: cfg.Outbox.Name, Table: cfg.Table(), Logger: orDiscard(logger), Started: started}
 	switch db.EngineOf(o.URL) {
 	case outbox.Postgres:
@@ -135,9 +134,4 @@ func orDiscard(logger *slog.Logger) *slog.Logger {
 		return slog.New(slog.DiscardHandler)
 	}
 	return logger
-}
-
-// KafkaProperties rereads the client properties, because credentials may have been rotated since startup.
-func KafkaProperties(cfg *config.Config) map[string]string {
-	return cfg.Kafka.Current()
 }

@@ -17,8 +17,8 @@ import (
 // name is, so the binding in Kafka cannot tell a new tenant from a renamed or a copied one. Their tables can.
 type Arrivals struct {
 	Entry   config.OutboxEntry
-	Tenants []*config.Config
-	Locator func(*config.Config) Locator
+	Tenants []*Target
+	Locator func(*Target) Locator
 
 	mu      sync.Mutex
 	pending map[string]error // why a newcomer is not admitted yet, by outbox name; nil before the first attempt
@@ -33,7 +33,7 @@ const firstAttempt = 15 * time.Second
 
 // Admit must succeed before a tenant joins its group. It gives a renamed tenant the progress of its former name, and
 // binds a copy so that it is refused. The first call does so for all, because a relay may delete an original's rows.
-func (a *Arrivals) Admit(ctx context.Context, tenant *config.Config, log *slog.Logger) error {
+func (a *Arrivals) Admit(ctx context.Context, tenant *Target, log *slog.Logger) error {
 	if a.Entry.LogOnly() { // Its table knows its former name, and its relay stops.
 		return awaitFormerName(ctx, tenant, log)
 	}
@@ -41,7 +41,7 @@ func (a *Arrivals) Admit(ctx context.Context, tenant *config.Config, log *slog.L
 	if !pending || err != nil {
 		return err
 	}
-	if err = a.compare(ctx, []*config.Config{tenant}, log)[tenant.Outbox.Name]; err == nil {
+	if err = a.compare(ctx, []*Target{tenant}, log)[tenant.Outbox.Name]; err == nil {
 		a.mu.Lock()
 		defer a.mu.Unlock()
 		delete(a.pending, tenant.Outbox.Name)
@@ -61,7 +61,7 @@ func (a *Arrivals) admitAll(ctx context.Context, outbox string, log *slog.Logger
 		a.others = a.tenantsAmong(relayed)
 		ctx, cancel := context.WithTimeout(ctx, firstAttempt)
 		defer cancel()
-		a.pending = a.compare(ctx, slices.DeleteFunc(slices.Clone(a.Tenants), func(cfg *config.Config) bool {
+		a.pending = a.compare(ctx, slices.DeleteFunc(slices.Clone(a.Tenants), func(cfg *Target) bool {
 			return len(a.others) == 0 || slices.Contains(relayed, cfg.Outbox.Name)
 		}), log)
 	}
@@ -69,7 +69,7 @@ func (a *Arrivals) admitAll(ctx context.Context, outbox string, log *slog.Logger
 }
 
 // compare returns an error for each of the tenants that it could not decide on.
-func (a *Arrivals) compare(ctx context.Context, tenants []*config.Config, log *slog.Logger) map[string]error {
+func (a *Arrivals) compare(ctx context.Context, tenants []*Target, log *slog.Logger) map[string]error {
 	failed := map[string]error{}
 	var newcomers []*newcomer
 	for _, cfg := range tenants {
@@ -97,7 +97,7 @@ func (a *Arrivals) relate(ctx context.Context, newcomers []*newcomer, log *slog.
 	if err != nil {
 		return err
 	}
-	var gone, present []*config.Config
+	var gone, present []*Target
 	for _, name := range a.others {
 		other, err := a.Entry.Tenant(name)
 		if err != nil {
@@ -106,10 +106,10 @@ func (a *Arrivals) relate(ctx context.Context, newcomers []*newcomer, log *slog.
 		// The outbox name has a tenant's name with some characters replaced, so the names are compared in that form.
 		i := slices.IndexFunc(existing, func(t Tenant) bool { return t.HasTable && sameInTopic(t.Name, name) })
 		if i < 0 {
-			gone = append(gone, &other.Config)
+			gone = append(gone, a.Tenants[0].Sibling(&other.Config))
 		} else if other, err = a.Entry.Tenant(existing[i].Name); err == nil {
-			present = append(present, &other.Config)
-			if newcomers, err = refuseCopies(ctx, &other.Config, newcomers, log); transient(err) {
+			present = append(present, a.Tenants[0].Sibling(&other.Config))
+			if newcomers, err = refuseCopies(ctx, a.Tenants[0].Sibling(&other.Config), newcomers, log); transient(err) {
 				return err
 			}
 		}

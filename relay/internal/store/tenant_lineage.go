@@ -10,7 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/progress"
 	"github.com/postrider/postrider/relay/internal/db/position"
 	"github.com/postrider/postrider/relay/internal/lineage"
@@ -18,14 +18,14 @@ import (
 
 // newcomer is a tenant that has never been relayed under its present name.
 type newcomer struct {
-	cfg    *config.Config
+	cfg    *Target
 	unsent []relay.EventRow // the oldest ones, with their payloads
 	oldest time.Time        // when the oldest row was created; zero if the table does not say
 	// renamed is set once it has taken over the progress of a tenant that is gone.
 	renamed bool
 }
 
-func inspectNewcomer(ctx context.Context, cfg *config.Config) (n *newcomer, err error) {
+func inspectNewcomer(ctx context.Context, cfg *Target) (n *newcomer, err error) {
 	const sampleRows, sampleBytes = 100, 1 << 20
 	n = &newcomer{cfg: cfg}
 	q, err := openQueue(ctx, options(cfg, Read))
@@ -50,7 +50,7 @@ func inspectNewcomer(ctx context.Context, cfg *config.Config) (n *newcomer, err 
 }
 
 // refuseCopies binds each newcomer that shares an unsent event with the original, and returns the others.
-func refuseCopies(ctx context.Context, original *config.Config, newcomers []*newcomer, log *slog.Logger) (rest []*newcomer, err error) {
+func refuseCopies(ctx context.Context, original *Target, newcomers []*newcomer, log *slog.Logger) (rest []*newcomer, err error) {
 	q, err := openQueue(ctx, options(original, Read))
 	if err != nil {
 		return newcomers, err
@@ -88,7 +88,7 @@ const searchTopicsFor = 10 * time.Second
 // refuseIfPublished binds a newcomer as a copy if another tenant has published one of its unsent events. That finds
 // the copies whose original has since deleted the rows. The search needs ACLs that a relay may lack, and a failure
 // risks only duplicates, so it does not hold the tenant back.
-func (n *newcomer) refuseIfPublished(ctx context.Context, others []*config.Config, locator func(*config.Config) Locator, log *slog.Logger) error {
+func (n *newcomer) refuseIfPublished(ctx context.Context, others []*Target, locator func(*Target) Locator, log *slog.Logger) error {
 	deletes := n.cfg.Table().AfterSend == "delete"
 	pruned := n.cfg.Retention.Sent > 0 && time.Since(n.unsent[0].CreatedAt) > n.cfg.Retention.Sent
 	if n.renamed || !deletes && !pruned {
@@ -126,21 +126,22 @@ func (n *newcomer) bindAsCopy(ctx context.Context, original string, log *slog.Lo
 	if len(controlTopic(ctx, n.cfg).Partitions) > 0 { // Another process has been faster.
 		return nil
 	}
-	guard, closeGuard, err := OpenGuard(n.cfg, lineage.NewSite(original, lineage.Options{Outbox: n.cfg.Outbox.Name}), log)
+	site := lineage.NewSite(original, lineage.Options{Outbox: n.cfg.Outbox.Name})
+	group, err := n.cfg.Cluster.Group(conn.Options{Logger: log}, GroupOptions(n.cfg, site))
 	if err != nil {
 		return err
 	}
-	defer closeGuard()
-	state, err := guard.Survey(ctx, lineage.Confirm, false)
+	defer group.Close()
+	state, err := group.Guard.Survey(ctx, lineage.Confirm, false)
 	if err != nil {
 		return err
 	}
 	state.Next.Cloned = true
-	return guard.Rebind(ctx, state)
+	return group.Guard.Rebind(ctx, state)
 }
 
 // followRenames marks the events that a newcomer's table had published under the name of a tenant that is gone.
-func followRenames(ctx context.Context, gone []*config.Config, newcomers []*newcomer, log *slog.Logger) error {
+func followRenames(ctx context.Context, gone []*Target, newcomers []*newcomer, log *slog.Logger) error {
 	if len(newcomers) == 0 {
 		return nil
 	}
@@ -164,7 +165,7 @@ func followRenames(ctx context.Context, gone []*config.Config, newcomers []*newc
 
 // succeed takes the former tenant's progress unless something shows that its table was another one. Event ids may
 // repeat between tenants, and a wrong mark would lose an event.
-func (n *newcomer) succeed(ctx context.Context, former *config.Config, lanes []progress.Metadata, log *slog.Logger) error {
+func (n *newcomer) succeed(ctx context.Context, former *Target, lanes []progress.Metadata, log *slog.Logger) error {
 	existed := func(l progress.Metadata) bool { return n.oldest.Before(time.UnixMilli(l.At)) }
 	if !slices.ContainsFunc(lanes, existed) {
 		return nil

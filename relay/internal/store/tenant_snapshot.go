@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc/logrelay"
 	"github.com/postrider/postrider/relay/internal/drivers"
 	"github.com/postrider/postrider/relay/internal/table"
@@ -14,7 +13,7 @@ import (
 
 // CreatedSinceStart reports whether every row of a log-only tenant is newer than the first start of another tenant of
 // the entry. The tenant was then created while no relay was running, and nobody has published its rows.
-func (a *Arrivals) CreatedSinceStart(ctx context.Context, tenant *config.Config) bool {
+func (a *Arrivals) CreatedSinceStart(ctx context.Context, tenant *Target) bool {
 	a.since.Do(func() {
 		for _, other := range a.Tenants {
 			table, err := OpenParked(ctx, other)

@@ -14,7 +14,6 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/control"
-	"github.com/postrider/postrider/relay/internal/db/position"
 	"github.com/postrider/postrider/relay/internal/lineage"
 )
 
@@ -31,9 +30,8 @@ type Guard struct {
 	unverified bool // The binding is written, but a relay that saved at the same moment may have replaced it.
 }
 
-// New makes no request. server may be nil.
-func New(topic *control.Topic, server position.Server) *Guard {
-	site := lineage.SiteOf(topic.Outbox, topic.Table, server)
+// New makes no request.
+func New(topic *control.Topic, site *lineage.Site) *Guard {
 	topic.FindReplays = site.FindReplays
 	return &Guard{topic: topic, site: site}
 }

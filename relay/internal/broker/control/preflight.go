@@ -24,7 +24,21 @@ const (
 )
 
 // Preflight runs the checks of a starting relay that change nothing. checkBinding is called once the topic has passed.
-func (t *Topic) Preflight(ctx context.Context, r *preflight.Report, checkBinding func(context.Context) error) {
+func (t *Topic) Preflight(ctx context.Context, r *preflight.Report, names []string, checkBinding func(context.Context) error) {
+	if !r.Record("kafka.connection", t.Conn.Reach(ctx)) {
+		r.Skip("cannot connect to Kafka", "kafka.*")
+		return
+	}
+	r.Record(topics.IDTopic, t.Cache.Preflight(ctx, r, names))
+	if t.Lanes > 0 {
+		t.preflightGroup(ctx, r, checkBinding)
+	}
+	if t.Conn.Brokers() == 1 {
+		r.Note(topics.IDReplication, "the cluster has one broker; losing it loses even acknowledged records")
+	}
+}
+
+func (t *Topic) preflightGroup(ctx context.Context, r *preflight.Report, checkBinding func(context.Context) error) {
 	record := func(id string, err error) {
 		if conn.IsForbidden(err) {
 			id = topics.IDACL

@@ -7,6 +7,7 @@
 package control
 
 import (
+	"cmp"
 	"context"
 	"crypto/rand"
 	"encoding/hex"
@@ -70,6 +71,7 @@ type Topic struct {
 
 // New makes no request.
 func New(c *conn.Conn, o Options) *Topic {
+	o.SessionTimeout = cmp.Or(max(o.SessionTimeout, 0), 10*time.Second)
 	var random [4]byte
 	_, _ = rand.Read(random[:])
 	return &Topic{

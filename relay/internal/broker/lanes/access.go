@@ -13,14 +13,11 @@ import (
 // access tells a lost ACL or password, which a relay waits out, from one that it never had, which ends Run.
 type access struct {
 	joined  atomic.Bool
-	had     atomic.Bool
+	worked  *atomic.Bool
 	refusal atomic.Pointer[string] // It is nil unless the relay waits.
 
 	noCoordinator atomic.Pointer[string] // It explains why the checks before joining fail.
 }
-
-// HadAccess says that this process has already worked with the same settings.
-func (g *Group) HadAccess() { g.access.had.Store(true) }
 
 // Joined reports whether the group has ever accepted this relay.
 func (g *Group) Joined() bool { return g.access.joined.Load() }
@@ -35,7 +32,7 @@ func (g *Group) Trouble() string {
 
 // waitsOut reports whether err is a loss of access. It logs each new reason once.
 func (g *Group) waitsOut(err error) bool {
-	if !g.access.had.Load() || !conn.IsForbidden(err) && !errors.Is(err, kerr.SaslAuthenticationFailed) {
+	if !g.Joined() && !g.access.worked.Load() || !conn.IsForbidden(err) && !errors.Is(err, kerr.SaslAuthenticationFailed) {
 		return false
 	}
 	reason := g.topic.Explain(err).Error()
@@ -47,7 +44,6 @@ func (g *Group) waitsOut(err error) bool {
 
 // onAccepted is called after each successful join.
 func (g *Group) onAccepted() {
-	g.HadAccess()
 	g.access.joined.Store(true)
 	if g.access.refusal.Swap(nil) != nil {
 		g.log.Info("access restored; rejoined the group")

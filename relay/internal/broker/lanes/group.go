@@ -23,6 +23,7 @@
 package lanes
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"log/slog"
@@ -66,34 +67,44 @@ type Group struct {
 	checked  atomic.Bool
 }
 
-// Of returns the Group inside a kafka.Group, or nil for any other value. Package kafka sets it, because whatever that
-// package exported for package app would be permanent.
-var Of func(relay.Lanes) *Group
+// Options configures a Group. The zero value works.
+type Options struct {
+	DrainTimeout time.Duration // It bounds the wait for a revoked lane's events in flight.
+	Hooks        Hooks
+	Standbys     Standbys
+	// Worked is true once this process has worked with the same settings. A refusal is then waited out.
+	Worked *atomic.Bool
+}
 
-// New makes no request. drainTimeout bounds the wait for a revoked lane's events in flight. hooks may be nil.
-func New(topic *control.Topic, guard *binding.Guard, drainTimeout time.Duration, hooks Hooks, standbys Standbys) *Group {
-	own := newOwnership(topic, hooks, func() progress.Metadata {
+// New makes no request.
+func New(topic *control.Topic, guard *binding.Guard, o Options) *Group {
+	own := newOwnership(topic, o.Hooks, func() progress.Metadata {
 		return progress.Metadata{Format: progress.Format, Binding: guard.Current(), Run: topic.Run, Flows: topic.Flows}
 	})
 	g := &Group{
 		Ownership: own, topic: topic, guard: guard, log: topic.Conn.Log,
-		keeper:    &keeper{drainTimeout: drainTimeout, busy: make(chan struct{}, 1)},
+		keeper:    &keeper{drainTimeout: cmp.Or(max(o.DrainTimeout, 0), 30*time.Second), busy: make(chan struct{}, 1)},
 		committer: newCommitter(topic, own),
 		unmarked:  newUnmarkedWriter(topic, own),
+		access:    access{worked: cmp.Or(o.Worked, new(atomic.Bool))},
 		assigned:  make(chan struct{}, 1), fatal: make(chan error, 1),
 	}
-	g.standby = &standby{Standbys: standbys, group: g}
+	g.standby = &standby{Standbys: o.Standbys, group: g}
 	return g
 }
 
 // Topic returns the control topic.
 func (g *Group) Topic() *control.Topic { return g.topic }
 
-// Close releases the clients that the Group has created. It leaves the topic's Conn open.
-func (g *Group) Close() { g.committer.close() }
+// Close closes the Group's clients and the topic's Conn.
+func (g *Group) Close() {
+	g.committer.close()
+	g.topic.Conn.Close()
+}
 
-// Run is relay.Lanes.Run, and may be called once.
+// Run is relay.Lanes.Run, and may be called once. It closes the Group.
 func (g *Group) Run(ctx context.Context, k relay.LaneKeeper) error {
+	defer g.Close()
 	g.keeper.LaneKeeper = k
 	g.unmarked.source, _ = k.(unmarkedSource)
 	g.standby.source, _ = k.(loadSource)

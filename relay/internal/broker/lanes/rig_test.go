@@ -16,6 +16,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/broker/settings"
 	"github.com/postrider/postrider/relay/internal/broker/topics"
 	"github.com/postrider/postrider/relay/internal/broker/txn"
+	"github.com/postrider/postrider/relay/internal/lineage"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
@@ -43,7 +44,7 @@ func newGroup(t testing.TB, seed string, o control.Options, opts conn.Options, m
 	t.Helper()
 	o.SessionTimeout = cmp.Or(o.SessionTimeout, 10*time.Second)
 	topic := control.New(connect(t, seed, opts, more...), o)
-	g := New(topic, binding.New(topic, nil), drainTimeout, nil, Standbys{})
+	g := New(topic, binding.New(topic, lineage.SiteOf(topic.Outbox, topic.Table, nil)), Options{DrainTimeout: drainTimeout})
 	t.Cleanup(g.Close)
 	return g
 }
@@ -64,7 +65,7 @@ func startIn(t testing.TB, p kafkatest.GroupEnv, o control.Options, k *kafkatest
 // offlineGroup is for tests that make no request.
 func offlineGroup(cfg settings.Config, log *slog.Logger) *Group {
 	topic := &control.Topic{Name: "x.postrider", Run: "a-01020304", Conn: &conn.Conn{Network: &conn.Network{}, Config: cfg, Log: log}}
-	return New(topic, binding.New(topic, nil), drainTimeout, nil, Standbys{})
+	return New(topic, binding.New(topic, lineage.SiteOf(topic.Outbox, topic.Table, nil)), Options{DrainTimeout: drainTimeout})
 }
 
 var discard = slog.New(slog.DiscardHandler)

@@ -1,6 +1,7 @@
 package settings
 
 import (
+	"cmp"
 	"math/rand/v2"
 	"time"
 
@@ -22,7 +23,7 @@ func (c *Config) ClientOptions() []kgo.Opt {
 		kgo.RequestTimeoutOverhead(c.RequestTimeout / 2),
 		kgo.RetryBackoffFn(c.Backoff),
 		kgo.MetadataMaxAge(c.metadataMaxAge),
-		kgo.ConnIdleTimeout(c.connIdle),
+		kgo.ConnIdleTimeout(cmp.Or(c.IdleTimeout, 9*time.Minute)),
 	}
 	opts = append(opts, limitOptions(c.MaxRequestSize, RequestRoom)...)
 	if !c.telemetry {

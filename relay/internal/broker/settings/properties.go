@@ -28,7 +28,8 @@ type Config struct {
 	RequestTimeout        time.Duration
 	RequestTimeoutSet     bool
 	DialTimeout           time.Duration
-	SendBuffer            int // 0 leaves the size to the operating system
+	IdleTimeout           time.Duration // 0 if it is not set
+	SendBuffer            int           // 0 leaves the size to the operating system
 	ReceiveBuffer         int
 	TransactionTimeout    time.Duration
 	TransactionTimeoutSet bool
@@ -38,7 +39,6 @@ type Config struct {
 	retryBackoff    time.Duration
 	retryBackoffMax time.Duration
 	metadataMaxAge  time.Duration
-	connIdle        time.Duration
 	telemetry       bool
 
 	tls      tlsSettings
@@ -95,7 +95,6 @@ func defaultConfig() Config {
 		retryBackoff:    100 * time.Millisecond,
 		retryBackoffMax: time.Second,
 		metadataMaxAge:  5 * time.Minute,
-		connIdle:        9 * time.Minute,
 		tls:             tlsSettings{verifyHost: true},
 
 		TransactionTimeout: DefaultTransactionTimeout,

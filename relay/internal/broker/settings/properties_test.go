@@ -217,7 +217,7 @@ func TestRotation_KeepsTheLastValidCredentials(t *testing.T) {
 	props := kafkatest.Properties("a:1", "security.protocol", "SASL_SSL", "sasl.mechanism", "PLAIN", "sasl.username", "old", "sasl.password", "p")
 	var log kafkatest.Log
 	cfg := parsed(t, props)
-	cfg = cfg.WithReload(func() (map[string]string, error) { return props, nil }, log.Logger())
+	cfg = cfg.WithReload(func() (map[string]string, error) { return props, nil }, nil, log.Logger())
 	props["sasl.username"] = "new"
 	require.Equal(t, "User:new", cfg.Principal())
 	props["security.protocol"] = "PLAINTEXT"

@@ -55,7 +55,7 @@ var appliedProperties = []Property{
 	applied("metadata.max.age.ms", "300000", "interval between periodic refreshes of cluster metadata",
 		clampedMillis(1000, 3_600_000, func(c *Config, d durationMS) { c.metadataMaxAge = d })),
 	applied("connections.max.idle.ms", "540000", "an idle connection is closed after this long, at most 900000; -1 selects that maximum",
-		clampedMillis(1000, 900_000, func(c *Config, d durationMS) { c.connIdle = d })),
+		clampedMillis(1000, 900_000, func(c *Config, d durationMS) { c.IdleTimeout = d })),
 	applied("send.buffer.bytes", "-1", "socket send buffer size; -1 uses the operating system's default",
 		integer(-1, 1<<30, func(c *Config, v int64) { c.SendBuffer = max(0, int(v)) })),
 	applied("receive.buffer.bytes", "-1", "socket receive buffer size; -1 uses the operating system's default",

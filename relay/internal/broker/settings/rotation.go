@@ -9,8 +9,8 @@ import (
 
 // WithReload returns a Config that calls properties before each connection and authentication, and uses the ssl.* and
 // sasl.* values it returns. Invalid values are logged, and the last valid ones stay in use. Other properties,
-// security.protocol and sasl.mechanism do not change.
-func (c *Config) WithReload(properties func() (map[string]string, error), log *slog.Logger) Config {
+// security.protocol and sasl.mechanism do not change. logins and log may be nil.
+func (c *Config) WithReload(properties func() (map[string]string, error), logins *Logins, log *slog.Logger) Config {
 	if log == nil {
 		log = slog.New(slog.DiscardHandler)
 	}
@@ -18,7 +18,7 @@ func (c *Config) WithReload(properties func() (map[string]string, error), log *s
 	last := &reload.Value[rotated]{Name: "Kafka credentials", Log: log}
 	_, _ = last.Get(func(rotated) (rotated, error) { return rotated{config: &initial}, nil })
 	reloading.reloaded = func() *Config {
-		r, _ := last.Get(func(r rotated) (rotated, error) { return r.next(properties, log) })
+		r, _ := last.Get(func(r rotated) (rotated, error) { return r.next(properties, logins, log) })
 		return r.config
 	}
 	return reloading
@@ -38,7 +38,7 @@ type rotated struct {
 	properties map[string]string
 }
 
-func (r rotated) next(read func() (map[string]string, error), log *slog.Logger) (rotated, error) {
+func (r rotated) next(read func() (map[string]string, error), logins *Logins, log *slog.Logger) (rotated, error) {
 	properties, err := read()
 	if err != nil || maps.Equal(properties, r.properties) {
 		return r, err
@@ -52,5 +52,5 @@ func (r rotated) next(read func() (map[string]string, error), log *slog.Logger) 
 	case r.properties != nil:
 		log.Info("Kafka credentials reloaded")
 	}
-	return rotated{&next, maps.Clone(properties)}, nil
+	return rotated{logins.share(properties, &next), maps.Clone(properties)}, nil
 }

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/broker/lanes"
 	"github.com/postrider/postrider/relay/internal/broker/progress"
 	"github.com/postrider/postrider/relay/internal/cdc"
+	"github.com/postrider/postrider/relay/internal/lineage"
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
@@ -57,7 +58,7 @@ func initializeEveryID(t *testing.T, leader cdc.Term) {
 func asLeader(t *testing.T, seed string, o conn.Options, f func(cdc.Term)) {
 	topic := control.New(connect(t, seed, conn.Options{}),
 		control.Options{Outbox: kafkatest.GroupName(), Relay: "a", Table: "t", Lanes: 2, Flows: 1, SessionTimeout: 30 * time.Second})
-	g := lanes.New(topic, binding.New(topic, nil), time.Second, nil, lanes.Standbys{})
+	g := lanes.New(topic, binding.New(topic, lineage.SiteOf(topic.Outbox, topic.Table, nil)), lanes.Options{DrainTimeout: time.Second})
 	t.Cleanup(g.Close)
 	kafkatest.Join(t, g.Run, kafkatest.NewKeeper(t, kafkatest.NewOwners(), "a"))
 	tenure, err := g.Ownership.AwaitTenure(kafkatest.Context(t), progress.FirstLane, func() {})

@@ -11,10 +11,9 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/internal/copytopic"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/broker/topicread"
 	"github.com/postrider/postrider/relay/internal/ops"
-	"github.com/postrider/postrider/relay/kafka"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 const (
@@ -64,13 +63,12 @@ func hint(err error) string {
 
 // Topic is safe for concurrent use. It connects, and creates the topic, on first use.
 type Topic struct {
-	cfg  *config.Config
+	cfg  *store.Target
 	log  *slog.Logger
 	open context.Context // until Close
 	stop context.CancelFunc
 
 	busy    chan struct{} // a lock on the fields below, for which a caller can stop waiting
-	cluster *kafka.Cluster
 	client  *kgo.Client
 	reader  *topicread.Reader
 	next    int64
@@ -79,7 +77,7 @@ type Topic struct {
 }
 
 // New returns the journal of an outbox.
-func New(cfg *config.Config, log *slog.Logger) *Topic {
+func New(cfg *store.Target, log *slog.Logger) *Topic {
 	open, stop := context.WithCancel(context.Background())
 	return &Topic{cfg: cfg, log: log, open: open, stop: stop, busy: make(chan struct{}, 1)}
 }
@@ -168,10 +166,7 @@ func (t *Topic) connect(ctx context.Context) (err error) {
 	if t.client != nil {
 		return nil
 	}
-	if t.cluster, err = ops.OpenCluster(t.cfg); err != nil {
-		return err
-	}
-	t.client, err = t.cluster.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
+	t.client, err = t.cfg.Cluster.Client(kgo.RecordPartitioner(kgo.ManualPartitioner()), kgo.ProducerLinger(0),
 		kgo.MetadataMinAge(50*time.Millisecond), kgo.DisableClientMetrics())
 	if err == nil {
 		t.reader, err = topicread.New(ctx, t.client, t.name())
@@ -198,10 +193,7 @@ func (t *Topic) disconnect() {
 	if t.client != nil {
 		t.client.Close()
 	}
-	if t.cluster != nil {
-		t.cluster.Close()
-	}
-	t.client, t.cluster = nil, nil
+	t.client = nil
 }
 
 // Close makes current and later calls fail.

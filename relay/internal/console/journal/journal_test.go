@@ -12,6 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 func TestAppend_WaitsForATopicThatIsSlowToCreate(t *testing.T) {
@@ -30,7 +31,7 @@ func TestAppend_WorksUnderARequestLimit(t *testing.T) {
 	loaded, err := config.Load(config.Options{Environ: []string{
 		"POSTRIDER_KAFKA_BOOTSTRAP_SERVERS=" + cluster.ListenAddrs()[0], "POSTRIDER_KAFKA_MAX_REQUEST_SIZE=1000000"}})
 	require.NoError(t, err)
-	topic := New(&loaded.Config, slog.New(slog.DiscardHandler))
+	topic := New(store.NewTarget(&loaded.Config), slog.New(slog.DiscardHandler))
 	defer topic.Close()
 	require.NoError(t, topic.Append(Once, []byte("first")))
 }
@@ -47,7 +48,7 @@ func appendDespiteSlow(t *testing.T, request kmsg.Key, effort Effort) {
 	})
 	loaded, err := config.Load(config.Options{Environ: []string{"POSTRIDER_KAFKA_BOOTSTRAP_SERVERS=" + cluster.ListenAddrs()[0]}})
 	require.NoError(t, err)
-	topic := New(&loaded.Config, slog.New(slog.DiscardHandler))
+	topic := New(store.NewTarget(&loaded.Config), slog.New(slog.DiscardHandler))
 	defer topic.Close()
 
 	require.NoError(t, topic.Append(effort, []byte("first")))
@@ -70,7 +71,7 @@ func TestAppend_AdvisesOnAccessOnlyIfItIsDenied(t *testing.T) {
 	require.NoError(t, err)
 	warning := func() string {
 		var log strings.Builder
-		topic := New(&loaded.Config, slog.New(slog.NewTextHandler(&log, nil)))
+		topic := New(store.NewTarget(&loaded.Config), slog.New(slog.NewTextHandler(&log, nil)))
 		defer topic.Close()
 		require.Error(t, topic.Append(Once, []byte("first")))
 		return log.String()

@@ -11,11 +11,11 @@ import (
 
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/broker/cluster"
 	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 // The states of a key's first event.
@@ -57,7 +57,7 @@ type Event struct {
 type Group struct {
 	Name      string
 	DeadTopic string // List finds it if it is empty
-	Cluster   *kafka.Cluster
+	Cluster   *cluster.Access
 	Table     *sqlstore.Admin // on the consumer's database; nil if that is out of reach
 
 	// Caveat is set by List if events that look lost may be in another dead-letter topic.

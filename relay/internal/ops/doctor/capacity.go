@@ -106,10 +106,10 @@ func (c *Capacity) describe(r *preflight.Report) {
 // capacity runs after the Kafka checks, which adopt the lane count of an existing control topic.
 func (d *doctor) capacity() {
 	if d.Capacity != nil {
-		d.Capacity.add(d.Config, d.Listed)
+		d.Capacity.add(&d.Config.Config, d.Listed)
 		return
 	}
 	var own Capacity
-	own.add(d.Config, d.Listed)
+	own.add(&d.Config.Config, d.Listed)
 	own.describe(d.Report)
 }

@@ -26,7 +26,7 @@ const (
 
 // Options configures Run.
 type Options struct {
-	Config    *config.Config
+	Config    *store.Target
 	Connect   func(context.Context) (*sql.DB, error) // must not create the database
 	MaxAge    time.Duration                          // of an unsent event or an open transaction
 	InboxOnly bool
@@ -63,7 +63,7 @@ type doctor struct {
 
 // Run runs every check that it can. It fails only if ctx ends.
 func Run(ctx context.Context, o Options) (*preflight.Report, error) {
-	d := &doctor{Options: o, Report: preflight.NewReport(), dialect: store.Dialect(o.Config), hasPosition: store.LogPosition.RuledOut(o.Config) == nil}
+	d := &doctor{Options: o, Report: preflight.NewReport(), dialect: store.Dialect(&o.Config.Config), hasPosition: store.LogPosition.RuledOut(&o.Config.Config) == nil}
 	connected := d.check(ctx, "database.connection", func(ctx context.Context) (err error) {
 		d.db, err = o.Connect(ctx)
 		return d.withTableGrant(ctx, err)
@@ -77,9 +77,9 @@ func Run(ctx context.Context, o Options) (*preflight.Report, error) {
 		d.Skip("cannot connect to the database", "database.*", "table.*", "log.*", "events.*", "duplicates.*", "order.*", "outbox.*", "inbox.*")
 	}
 	if !o.InboxOnly {
-		_, err := encoder.Protection(o.Config)
+		_, err := encoder.Protection(&o.Config.Config)
 		d.Record("protect.keys", err)
-		_, err = encoder.Catalog(o.Config)
+		_, err = encoder.Catalog(&o.Config.Config)
 		d.Record("catalog.schemas", err)
 		d.runningRelay(ctx)
 		if connected {

@@ -39,7 +39,7 @@ func (d *doctor) runningRelay(ctx context.Context) {
 	}
 	var reason string
 	if d.Relays == nil {
-		d.Relays, reason = ops.FetchRelays(ctx, d.Config)
+		d.Relays, reason = ops.FetchRelays(ctx, &d.Config.Config)
 	}
 	relays := d.Relays
 	if d.relays = "relay: " + reason; len(relays) == 0 {
@@ -146,7 +146,7 @@ func (d *doctor) stalled(ctx context.Context) error {
 	if d.store == nil || d.found("events.stalled", "log.position") || d.hasPosition && d.found("kafka.connection", "kafka.acl") {
 		return nil
 	}
-	verdict, _ := stall.Check(ctx, d.Config, d.box, max(stall.Limit(d.Config), d.MaxAge), stall.Observed{Relays: d.Relays, NoRelay: d.noRelay}) // other checks report errors
+	verdict, _ := stall.Check(ctx, &d.Config.Config, d.box, max(stall.Limit(&d.Config.Config), d.MaxAge), stall.Observed{Relays: d.Relays, NoRelay: d.noRelay}) // other checks report errors
 	if verdict != "" {
 		d.Add("events.stalled", verdict, d.stallFix(ctx))
 	}
@@ -175,7 +175,7 @@ func (d *doctor) abandoned(ctx context.Context) error {
 		return err
 	}
 	fix := "start a relay, which reclaims them: postrider run"
-	if w, err := ops.WhyWaiting(ctx, d.Config, d.box, &rows[0]); err == nil && w.BlockedBy != nil {
+	if w, err := ops.WhyWaiting(ctx, &d.Config.Config, d.box, &rows[0]); err == nil && w.BlockedBy != nil {
 		fix = fmt.Sprintf("a relay reclaims it once the older event %.100q of its key is sent or discarded", w.BlockedBy.EventID)
 	}
 	d.Add("events.abandoned", fmt.Sprintf("claims older than relay.claim_timeout (%s): %s, such as event %.100q", d.Config.Relay.ClaimTimeout,

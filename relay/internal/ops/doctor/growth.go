@@ -83,7 +83,7 @@ func (d *doctor) logOnlyGrowth(ctx context.Context) error {
 
 // cascade finds what would keep the configured deletions from running.
 func (d *doctor) cascade(ctx context.Context) error {
-	if !retention.Deletes(d.Config) {
+	if !retention.Deletes(&d.Config.Config) {
 		return nil
 	}
 	table, err := d.box.Table(ctx)

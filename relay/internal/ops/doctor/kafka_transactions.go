@@ -15,7 +15,6 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/broker/topicread"
 	"github.com/postrider/postrider/relay/internal/ops"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 const (
@@ -27,7 +26,7 @@ const (
 )
 
 // kafkaTransactions looks for Kafka transactions that hide published events from consumers.
-func (d *doctor) kafkaTransactions(ctx context.Context, cluster *kafka.Cluster, client *kgo.Client) error {
+func (d *doctor) kafkaTransactions(ctx context.Context, client *kgo.Client) error {
 	const id = "kafka.open-transaction"
 	admin := kadm.NewClient(client)
 	own := d.eventTopics(ctx)

@@ -17,6 +17,7 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 func init() { ops.MinTimeLimit = 2 * time.Minute }
@@ -46,7 +47,7 @@ func newOpenTransaction(t *testing.T, recordTime time.Time, opts ...kfake.Opt) o
 		"POSTRIDER_KAFKA_BOOTSTRAP_SERVERS=" + cluster.ListenAddrs()[0], "POSTRIDER_KAFKA_SECURITY_PROTOCOL=SASL_PLAINTEXT",
 		"POSTRIDER_KAFKA_SASL_MECHANISM=PLAIN", "POSTRIDER_KAFKA_SASL_USERNAME=relay", "POSTRIDER_KAFKA_SASL_PASSWORD=relay"}})
 	require.NoError(t, err)
-	o := openTransaction{t, cluster, producer, &doctor{Options: Options{Config: &loaded.Config}}}
+	o := openTransaction{t, cluster, producer, &doctor{Options: Options{Config: store.NewTarget(&loaded.Config)}}}
 	o.allow(kadm.NewACLs().Topics("orders").Operations(kadm.OpDescribe))
 	return o
 }

@@ -15,7 +15,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/broker/partitioner"
 	"github.com/postrider/postrider/relay/internal/broker/topics"
 	"github.com/postrider/postrider/relay/internal/ops"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 const (
@@ -35,7 +34,7 @@ type topicSample struct {
 }
 
 // keyPlacement warns if the relay would send keys to other partitions than those that hold their records.
-func (d *doctor) keyPlacement(ctx context.Context, cluster *kafka.Cluster, client *kgo.Client, all []takeoverTopic) error {
+func (d *doctor) keyPlacement(ctx context.Context, client *kgo.Client, all []takeoverTopic) error {
 	ctx, cancel := context.WithTimeout(ctx, ops.TimeLimit(sampleTime))
 	defer cancel()
 	all = slices.DeleteFunc(slices.Clone(all), func(t takeoverTopic) bool { return t.partitions < 2 || d.hasExplicitPartitions(t.name) })
@@ -58,7 +57,7 @@ func (d *doctor) keyPlacement(ctx context.Context, cluster *kafka.Cluster, clien
 		case len(samples) == sampleTopics || ctx.Err() != nil:
 			left = append(left, t.name)
 		default:
-			records, err := sampleKeys(ctx, cluster, t)
+			records, err := sampleKeys(ctx, d.Config.Cluster, t)
 			if samples = append(samples, topicSample{t, records}); err != nil {
 				d.Skip(fmt.Sprintf("the keys of topic %s were not fully checked: %v", t.name, err), idPartitioner)
 			}

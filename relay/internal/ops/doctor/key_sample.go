@@ -9,9 +9,9 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/relay/internal/broker/cluster"
 	"github.com/postrider/postrider/relay/internal/broker/partitioner"
 	"github.com/postrider/postrider/relay/internal/broker/topicread"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 // These bound the sample of one topic.
@@ -32,10 +32,10 @@ type keyedRecord struct {
 }
 
 // sampleKeys returns the newest committed records that have a key. With an error, it returns those that it has read.
-func sampleKeys(ctx context.Context, cluster *kafka.Cluster, topic takeoverTopic) (sample []keyedRecord, err error) {
+func sampleKeys(ctx context.Context, kafka *cluster.Access, topic takeoverTopic) (sample []keyedRecord, err error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	client, err := cluster.Client(kgo.WithContext(ctx), kgo.WithHooks(&byteLimit{cancel: cancel}))
+	client, err := kafka.Client(kgo.WithContext(ctx), kgo.WithHooks(&byteLimit{cancel: cancel}))
 	if err != nil {
 		return nil, err
 	}

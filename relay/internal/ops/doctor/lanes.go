@@ -6,8 +6,9 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/postrider/postrider/relay/internal/broker/control"
+	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 func (d *doctor) found(ids ...string) bool {
@@ -15,9 +16,9 @@ func (d *doctor) found(ids ...string) bool {
 }
 
 // lanes adds what Kafka knows of the relays, wherever they run.
-func (d *doctor) lanes(ctx context.Context, properties kafka.Config) error {
-	lanes, err := kafka.DescribeLanes(ctx, properties, d.Config.Outbox.Name)
-	if err != nil && !errors.As(err, new(*kafka.NoControlTopicError)) {
+func (d *doctor) lanes(ctx context.Context) error {
+	lanes, err := ops.DescribeLanes(ctx, d.Config)
+	if err != nil && !errors.As(err, new(*control.NoControlTopicError)) {
 		return err
 	}
 	owned := 0

@@ -25,7 +25,7 @@ func (d *doctor) newestEvents(ctx context.Context) error {
 		d.Skip("the table does not record where events were published", "order.partition-changed")
 	}
 	d.duplicateIDs(rows)
-	if problem := ops.IDBlocks(a, rows); problem != "" && ops.OrdersByIDAlone(d.Config, a) {
+	if problem := ops.IDBlocks(a, rows); problem != "" && ops.OrdersByIDAlone(&d.Config.Config, a) {
 		d.Add("order.id-blocks", problem, ops.FixIDBlocks)
 	}
 	events := d.route(rows)

@@ -9,7 +9,7 @@ import (
 
 // registry checks the subjects of the configured topics and of the sampled events.
 func (d *doctor) registry(ctx context.Context) error {
-	failures, err := encoder.CheckRegistry(ctx, d.Config, d.seen, func(problem, remedy string) { d.Add("registry.subject", problem, remedy) })
+	failures, err := encoder.CheckRegistry(ctx, &d.Config.Config, d.Config.Cluster, d.seen, func(problem, remedy string) { d.Add("registry.subject", problem, remedy) })
 	for _, f := range failures {
 		id := "registry.subject"
 		if f.Class == relay.ClassUnavailable {

@@ -8,11 +8,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay/internal/broker/topics"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 // resumeACL notes an ACL that a log-only relay does without, so that an operator does not first learn of it in an outage.
-func (d *doctor) resumeACL(ctx context.Context, _ *kafka.Cluster, client *kgo.Client) error {
+func (d *doctor) resumeACL(ctx context.Context, client *kgo.Client) error {
 	denied, err := topics.Denied(ctx, client, kadm.OpRead, d.eventTopics(ctx))
 	if err != nil {
 		d.Skip(err.Error(), topics.IDACL)

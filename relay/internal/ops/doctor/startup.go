@@ -10,14 +10,14 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/broker/binding"
+	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/lineage"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/store/dropped"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 // openStore opens the table with the relay's options, so that the same checks run.
@@ -130,54 +130,39 @@ func (d *doctor) overdue(timestamp *string) bool {
 }
 
 func (d *doctor) kafka(ctx context.Context) error {
-	properties, problems, _ := kafka.Parse(store.KafkaProperties(d.Config))
-	if len(problems) > 0 { // loading the configuration rejects all others
+	if _, _, err := d.Config.Cluster.Settings(); err != nil { // loading the configuration rejects all others
 		d.Skip("kafka.bootstrap.servers is not set", "kafka.*")
 		return nil
 	}
 	d.Config = store.WithLanes(ctx, d.Config)
-	c := d.Config.Relay
-	o := kafka.GroupOptions{Name: d.Config.Outbox.Name, Relay: c.Name, SessionTimeout: c.SessionTimeout}
-	if c.Claim == relay.ClaimLanes {
-		o.Lanes = int32(c.Lanes)
-		if c.Delivery == config.ExactlyOnce {
-			o.Flows = c.Flows
-			o.TransactionsV1 = c.TransactionProtocol == config.TransactionsV1
-		}
-		if d.store != nil {
-			if site, err := store.NewSite(ctx, d.Config, d.store, nil); d.Record("table.open", err) {
-				o.Table, o.Server = site.Name(), site
-			}
+	site := lineage.SiteOf(d.Config.Outbox.Name, "", nil)
+	if d.store != nil {
+		if opened, err := store.NewSite(ctx, d.Config, d.store, nil); d.Record("table.open", err) {
+			site = opened
 		}
 	}
-	create := kafka.CreateTopics{Partitions: int32(c.CreateTopics.Partitions), ReplicationFactor: int16(c.CreateTopics.ReplicationFactor)}
-	group, err := kafka.NewGroup(properties, kafka.Options{CreateTopics: create}, o)
+	o, joins := store.MemberOptions(d.Config, site), d.Config.Relay.Claim == relay.ClaimLanes
+	if !joins {
+		o.Topic.Lanes = 0
+	}
+	group, err := d.Config.Cluster.Group(conn.Options{CreateTopics: d.Config.TopicCreation()}, o)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = group.Close(ctx) }()
-	group.Preflight(ctx, d.Report, d.topics())
+	defer group.Close()
+	group.Topic().Preflight(ctx, d.Report, d.topics(), group.Guard.Check)
 	d.nameFailedEvents()
-	if o.Lanes > 0 && !d.found("kafka.connection", "kafka.acl", "kafka.control-topic") {
-		d.Record("kafka.control-topic", d.lanes(ctx, properties))
+	if joins && !d.found("kafka.connection", "kafka.acl", "kafka.control-topic") {
+		d.Record("kafka.control-topic", d.lanes(ctx))
 	}
-	if o.Lanes == 0 && d.store != nil && !d.found("kafka.connection") {
-		d.Record("kafka.control-topic", d.bindingWithoutLanes(ctx))
+	if !joins && site.Table != nil && !d.found("kafka.connection") {
+		d.Record("kafka.control-topic", d.bindingWithoutLanes(ctx, group.Guard))
 	}
 	return nil
 }
 
 // bindingWithoutLanes returns the error with which a relay that joins no group would refuse a copy.
-func (d *doctor) bindingWithoutLanes(ctx context.Context) error {
-	site, err := store.NewSite(ctx, d.Config, d.store, nil)
-	if err != nil {
-		return err
-	}
-	guard, closeGuard, err := store.OpenGuard(d.Config, site, nil)
-	if err != nil {
-		return err
-	}
-	defer closeGuard()
+func (d *doctor) bindingWithoutLanes(ctx context.Context, guard *binding.Guard) error {
 	switch decision, err := guard.WithoutLanes().Predict(ctx); {
 	case err != nil: // Such a relay starts without the control topic.
 		d.Skip("cannot check whether this table is a copy: "+err.Error(), "kafka.control-topic")

@@ -15,7 +15,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 const nameTopic = "to check a topic, add --set topic=NAME to this command"
@@ -35,7 +34,7 @@ func (t takeoverTopic) caveat() string {
 }
 
 // takeover returns no error, because its checks must not change the exit code.
-func (d *doctor) takeover(ctx context.Context, cluster *kafka.Cluster, client *kgo.Client) error {
+func (d *doctor) takeover(ctx context.Context, client *kgo.Client) error {
 	keys, clients := !d.Periodic && d.Config.Record.Partition == "", d.Config.Relay.Delivery == config.ExactlyOnce
 	if !keys && !clients {
 		return nil
@@ -47,7 +46,7 @@ func (d *doctor) takeover(ctx context.Context, cluster *kafka.Cluster, client *k
 	}
 	if keys {
 		d.skipOnError(idPartitioner, err)
-		d.skipOnError(idPartitioner, d.keyPlacement(ctx, cluster, client, topics))
+		d.skipOnError(idPartitioner, d.keyPlacement(ctx, client, topics))
 	}
 	return nil
 }
@@ -72,7 +71,7 @@ func (d *doctor) takeoverTopics(ctx context.Context, admin *kadm.Client) (topics
 	}
 	unopened := d.unopenedRows(ctx)
 	d.seen = append(d.seen, unopened...)
-	for _, name := range slices.Concat(d.eventTopics(ctx), ops.RoutedTopics(d.Config, unopened)) {
+	for _, name := range slices.Concat(d.eventTopics(ctx), ops.RoutedTopics(&d.Config.Config, unopened)) {
 		add(name, false)
 	}
 	hasRows := d.hasRecent || len(d.seen) > 0

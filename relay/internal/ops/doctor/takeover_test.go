@@ -21,6 +21,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/broker/partitioner"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 const (
@@ -49,7 +50,7 @@ func newCutover(t *testing.T, user string) *cutover {
 		"POSTRIDER_KAFKA_BOOTSTRAP_SERVERS=" + cluster.ListenAddrs()[0], "POSTRIDER_KAFKA_SECURITY_PROTOCOL=SASL_PLAINTEXT",
 		"POSTRIDER_KAFKA_SASL_MECHANISM=PLAIN", "POSTRIDER_KAFKA_SASL_USERNAME=" + user, "POSTRIDER_KAFKA_SASL_PASSWORD=" + user}})
 	require.NoError(t, err)
-	c := &cutover{T: t, Options: Options{Config: &loaded.Config}, cluster: cluster, clock: time.Now()}
+	c := &cutover{T: t, Options: Options{Config: store.NewTarget(&loaded.Config)}, cluster: cluster, clock: time.Now()}
 	c.producer = c.client()
 	return c
 }

@@ -14,7 +14,6 @@ import (
 	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
-	"github.com/postrider/postrider/relay/kafka"
 )
 
 const (
@@ -57,7 +56,7 @@ func (d *doctor) consumerGroups(ctx context.Context, client *kgo.Client) ([]ops.
 }
 
 // waiting covers the groups in this database, and those that read the outbox's topics.
-func (d *doctor) waiting(ctx context.Context, _ *kafka.Cluster, client *kgo.Client) error {
+func (d *doctor) waiting(ctx context.Context, client *kgo.Client) error {
 	var local, topics []string
 	if !d.OwnTopicsOnly {
 		local = d.inboxGroups(ctx)

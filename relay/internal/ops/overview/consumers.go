@@ -45,7 +45,7 @@ type GroupLag struct {
 func (m *Monitor) readConsumers(ctx context.Context) (out Consumers, err error) {
 	topics := m.Topics(ctx)
 	var groups []ops.ConsumerGroup
-	err = m.withKafka(ctx, func(client *kgo.Client) (err error) {
+	err = m.queryKafka(ctx, func(client *kgo.Client) (err error) {
 		out, groups, err = consumerLag(ctx, client, topics)
 		return err
 	})

@@ -11,7 +11,6 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/api"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
 	"github.com/postrider/postrider/relay/internal/store"
@@ -20,7 +19,7 @@ import (
 
 // Options configures a Monitor. All fields but Listed and Invocation are required.
 type Options struct {
-	Config  *config.Config
+	Config  *store.Target
 	Traffic *Traffic
 	Relay   func() api.RelayStatus
 	// Store returns the running relay's store, which knows where the unsent rows begin.
@@ -111,7 +110,7 @@ func (m *Monitor) Close() {
 
 // read returns the parts that health depends on.
 func (m *Monitor) read() Overview {
-	lanes, log := m.o.Config.Relay.Claim == relay.ClaimLanes, store.LogPosition.RuledOut(m.o.Config) == nil
+	lanes, log := m.o.Config.Relay.Claim == relay.ClaimLanes, store.LogPosition.RuledOut(&m.o.Config.Config) == nil
 	m.mu.Lock()
 	m.backlog.refresh(m.ctx, &m.queries)
 	m.unknown.refresh(m.ctx, &m.queries)

@@ -67,19 +67,10 @@ func (m *Monitor) withStore(ctx context.Context, f func(store.Queue) error) erro
 	return f(queue)
 }
 
-// withKafka connects for each query, so that no connection outlives the last viewer.
-func (m *Monitor) withKafka(ctx context.Context, f func(*kgo.Client) error) error {
-	cluster, err := ops.OpenCluster(m.o.Config)
-	if err != nil {
-		return err
-	}
-	defer cluster.Close()
-	client, err := cluster.Client(kgo.WithContext(ctx), kgo.DisableClientMetrics(), kgo.RetryTimeout(3*time.Second))
-	if err != nil {
-		return err
-	}
-	defer client.Close()
-	if err = f(client); err != nil && ctx.Err() != nil { // the client would only say that it was closed
+// queryKafka connects for each query, so that no connection outlives the last viewer.
+func (m *Monitor) queryKafka(ctx context.Context, f func(*kgo.Client) error) error {
+	err := m.o.Config.Cluster.WithClient(ctx, f, kgo.DisableClientMetrics(), kgo.RetryTimeout(3*time.Second))
+	if err != nil && ctx.Err() != nil { // the client would only say that it was closed
 		return fmt.Errorf("check that Kafka is running at %s", m.o.Config.Kafka.Reveal()["bootstrap.servers"])
 	}
 	return err
@@ -87,7 +78,7 @@ func (m *Monitor) withKafka(ctx context.Context, f func(*kgo.Client) error) erro
 
 // pingKafka asks all bootstrap servers at once, so that a silent one does not use up the timeout.
 func (m *Monitor) pingKafka(ctx context.Context) (struct{}, error) {
-	return struct{}{}, m.withKafka(ctx, func(client *kgo.Client) (err error) {
+	return struct{}{}, m.queryKafka(ctx, func(client *kgo.Client) (err error) {
 		seeds := client.SeedBrokers()
 		results := make(chan error, len(seeds))
 		for _, seed := range seeds {

@@ -14,7 +14,7 @@ const topicsRefresh = 5 * time.Minute
 
 // Topics returns those that the configuration names, a relay has published to, or the outbox's rows are routed to.
 func (m *Monitor) Topics(ctx context.Context) []string {
-	m.o.Traffic.mergeTopics(ops.ConfiguredTopics(m.o.Config))
+	m.o.Traffic.mergeTopics(ops.ConfiguredTopics(&m.o.Config.Config))
 	select {
 	case m.topicsTurn <- struct{}{}:
 		defer func() { <-m.topicsTurn }()
@@ -32,7 +32,7 @@ func (m *Monitor) readTopics(ctx context.Context) (done bool) {
 	ctx, cancel := context.WithTimeout(ctx, ops.TimeLimit(lookupTimeout))
 	defer cancel()
 	m.withEvents(ctx, func(browse ops.Browse) {
-		recent, err := ops.RecentTopics(ctx, m.o.Config, browse, lookupTimeout/3)
+		recent, err := ops.RecentTopics(ctx, &m.o.Config.Config, browse, lookupTimeout/3)
 		known := m.o.Traffic.mergeTopics(recent)
 		if done = err == nil; done {
 			m.o.Traffic.mergeTopics(ops.DeadLetteredTopics(ctx, m.o.Config, browse, known, ""))
@@ -64,6 +64,6 @@ func (m *Monitor) withEvents(ctx context.Context, f func(ops.Browse)) {
 		})
 	} else if outbox, err := store.Open(ctx, m.o.Config, store.Read); err == nil { // the relay's store has only parked events
 		defer func() { _ = outbox.Close() }()
-		f(ops.BrowseRows(m.o.Config, outbox))
+		f(ops.BrowseRows(&m.o.Config.Config, outbox))
 	}
 }

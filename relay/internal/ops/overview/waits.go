@@ -24,7 +24,7 @@ func (m *Monitor) Watcher() *waits.Watcher { return &m.watcher }
 func (m *Monitor) readWaits(ctx context.Context) (list waits.List, err error) {
 	m.backlog.await() // The backlog gets the connection first.
 	topics := m.Topics(ctx)
-	err = m.withKafka(ctx, func(client *kgo.Client) error {
+	err = m.queryKafka(ctx, func(client *kgo.Client) error {
 		groups, err := ops.ConsumerGroups(ctx, kadm.NewClient(client), func(topic string) bool { return slices.Contains(topics, topic) })
 		if err != nil && len(groups) == 0 {
 			return err

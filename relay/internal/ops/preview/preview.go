@@ -12,10 +12,9 @@ import (
 	"unicode/utf8"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/broker/recordsize"
 	"github.com/postrider/postrider/relay/internal/encoder"
-	"github.com/postrider/postrider/relay/kafka"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // defaultTopicLimit is Kafka's default max.message.bytes.
@@ -30,7 +29,7 @@ type Options struct {
 type previewer struct {
 	Options
 	report   Report
-	cfg      *config.Config
+	cfg      *store.Target
 	router   relay.Router
 	encoder  relay.Encoder
 	maxBytes int
@@ -50,8 +49,8 @@ type blocker struct {
 }
 
 // Run previews the pending events of the configured outbox.
-func Run(ctx context.Context, cfg *config.Config, o Options) (_ *Report, err error) {
-	props, _, _ := kafka.Parse(cfg.Kafka.Reveal()) // loading the configuration has reported its problems
+func Run(ctx context.Context, cfg *store.Target, o Options) (_ *Report, err error) {
+	props, _, _ := cfg.Cluster.Settings() // loading the configuration has reported its problems
 	p := &previewer{
 		Options: o, cfg: cfg, router: cfg.Router(), maxBytes: cmp.Or(props.MaxRequestSize, recordsize.Max),
 		report: Report{Topics: []*Topic{}, Events: []Event{}, Rejected: []Event{}, Notes: []string{}},
@@ -60,7 +59,7 @@ func Run(ctx context.Context, cfg *config.Config, o Options) (_ *Report, err err
 	for _, rule := range cfg.Protect.Rules {
 		p.rules = append(p.rules, newRuleUse(rule))
 	}
-	if p.encoder, _, err = encoder.New(ctx, cfg, func(problem, remedy string) { p.note(problem + "; " + remedy) }); err != nil {
+	if p.encoder, _, err = encoder.New(ctx, &cfg.Config, cfg.Cluster, func(problem, remedy string) { p.note(problem + "; " + remedy) }); err != nil {
 		return nil, err
 	}
 	if err := p.read(ctx); err != nil {

@@ -19,7 +19,7 @@ func (p *previewer) read(ctx context.Context) error {
 	if !stored {
 		return p.readSnapshot(ctx)
 	}
-	if store.LogPosition.RuledOut(p.cfg) == nil {
+	if store.LogPosition.RuledOut(&p.cfg.Config) == nil {
 		p.note("log-only mode has started, so only parked events are shown; postrider source show reports how much of the log is unread")
 	}
 	return p.readStore(ctx)

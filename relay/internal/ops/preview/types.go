@@ -4,7 +4,6 @@ import (
 	"context"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/store"
 )
 
@@ -17,7 +16,7 @@ type Types struct {
 
 // CountTypes reads up to scan of the newest rows, in any state. In log-only mode it reads the parked events and
 // then the rows that a snapshot would.
-func CountTypes(ctx context.Context, cfg *config.Config, scan int) (*Types, error) {
+func CountTypes(ctx context.Context, cfg *store.Target, scan int) (*Types, error) {
 	t, router := &Types{Events: map[string]map[string]int{}, Complete: true}, cfg.Router()
 	add := func(e *relay.Event, receipt *relay.Receipt) (more bool) {
 		if t.Complete = t.Scanned < scan; !t.Complete {
@@ -39,13 +38,13 @@ func CountTypes(ctx context.Context, cfg *config.Config, scan int) (*Types, erro
 	for i := range rows {
 		counted[rows[i].ID] = add(&rows[i].Event, rows[i].Receipt)
 	}
-	if err == nil && store.LogPosition.RuledOut(cfg) == nil && t.Complete {
+	if err == nil && store.LogPosition.RuledOut(&cfg.Config) == nil && t.Complete {
 		err = store.WalkSnapshot(ctx, cfg, func(e *relay.EventRow) bool { return counted[e.ID] || add(&e.Event, nil) })
 	}
 	return t, err
 }
 
-func newest(ctx context.Context, cfg *config.Config, limit int) ([]relay.EventRow, error) {
+func newest(ctx context.Context, cfg *store.Target, limit int) ([]relay.EventRow, error) {
 	if ok, err := store.HasQueue(ctx, cfg); err != nil || !ok {
 		return nil, err
 	}

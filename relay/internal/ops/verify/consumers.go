@@ -139,8 +139,8 @@ func (c *Checker) deadLetters(ctx context.Context, group string, ids []string) (
 	newest = map[string]*deadletters.Letter{}
 	ctx, cancel := context.WithTimeout(ctx, searchLimit)
 	defer cancel()
-	name := ops.FindDeadLetterTopic(ctx, c.cluster, group)
-	topic, err := deadletters.New(c.cluster, name)
+	name := ops.FindDeadLetterTopic(ctx, c.cfg.Cluster, group)
+	topic, err := deadletters.New(c.cfg.Cluster, name)
 	if err != nil {
 		return newest, 0, err
 	}

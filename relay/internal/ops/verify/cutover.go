@@ -57,7 +57,7 @@ type candidate struct {
 // Compare sets what a relay would publish beside what another producer has published for the same events. It writes nothing.
 func (c *Checker) Compare(ctx context.Context, o CompareOptions) (*Comparison, error) {
 	result := &Comparison{Unmatched: []string{}, Notes: []string{}}
-	if err := c.cluster.Reach(ctx); err != nil {
+	if err := c.cfg.Cluster.Reach(ctx); err != nil {
 		return nil, err
 	}
 	events, err := c.sample(ctx, o.Events, result)

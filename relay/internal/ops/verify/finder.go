@@ -6,13 +6,11 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // Finder looks for events in the topics that the configuration routes them to.
-func Finder(cfg *config.Config) store.Finder {
+func Finder(cfg *store.Target) store.Finder {
 	return func(ctx context.Context, events func(func(*relay.EventRow) error) error) (found map[string]bool, err error) {
 		err = withChecker(ctx, cfg, func(c *Checker) error {
 			found, err = c.recorded(ctx, events)
@@ -22,13 +20,8 @@ func Finder(cfg *config.Config) store.Finder {
 	}
 }
 
-func withChecker(ctx context.Context, cfg *config.Config, use func(*Checker) error) error {
-	cluster, err := ops.OpenCluster(cfg)
-	if err != nil {
-		return err
-	}
-	defer cluster.Close()
-	c, err := New(ctx, cfg, cluster)
+func withChecker(ctx context.Context, cfg *store.Target, use func(*Checker) error) error {
+	c, err := New(ctx, cfg)
 	if err != nil {
 		return err
 	}

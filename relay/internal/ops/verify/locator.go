@@ -7,12 +7,11 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // Locator is Finder for a table that may have reused its event ids: a record must also have its event's contents.
-func Locator(cfg *config.Config) store.Locator {
+func Locator(cfg *store.Target) store.Locator {
 	return func(ctx context.Context, events func(func(*relay.EventRow) error) error) (found []store.Location, err error) {
 		err = withChecker(ctx, cfg, func(c *Checker) error {
 			found, err = c.locate(ctx, events)

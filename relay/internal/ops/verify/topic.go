@@ -13,12 +13,11 @@ import (
 
 	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/broker/partitioner"
 	"github.com/postrider/postrider/relay/internal/broker/topicread"
 	"github.com/postrider/postrider/relay/internal/encoder"
 	"github.com/postrider/postrider/relay/internal/ops"
-	"github.com/postrider/postrider/relay/kafka"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // Rows carry the database's time and records the relay's.
@@ -31,12 +30,11 @@ var errStop = errors.New("stop reading")
 
 // Checker reads events back from Kafka. It is not safe for concurrent use.
 type Checker struct {
-	cfg       *config.Config
+	cfg       *store.Target
 	router    relay.Router
 	encoder   relay.Encoder
 	converter *encoder.Converter      // nil unless the record settings need one
 	keys      *protect.EncryptionKeys // nil if none are configured
-	cluster   *kafka.Cluster
 	client    *kgo.Client
 	admin     *kadm.Client
 	topics    map[string]*topic
@@ -45,22 +43,22 @@ type Checker struct {
 }
 
 // New does not contact Kafka yet. The caller closes the Checker.
-func New(ctx context.Context, cfg *config.Config, cluster *kafka.Cluster) (*Checker, error) {
-	unvalidated := *cfg
+func New(ctx context.Context, cfg *store.Target) (*Checker, error) {
+	unvalidated := cfg.Config
 	unvalidated.Catalog.Dir = "" // a schema may have changed since a row was sent
-	enc, converter, err := encoder.New(ctx, &unvalidated, nil)
+	enc, converter, err := encoder.New(ctx, &unvalidated, cfg.Cluster, nil)
 	if err != nil {
 		return nil, err
 	}
-	protection, err := encoder.Protection(cfg)
+	protection, err := encoder.Protection(&cfg.Config)
 	if err != nil {
 		return nil, err
 	}
-	client, err := cluster.Client()
+	client, err := cfg.Cluster.Client()
 	if err != nil {
 		return nil, err
 	}
-	return &Checker{cfg: cfg, router: cfg.Router(), encoder: enc, converter: converter, keys: protection.EncryptionKeys, cluster: cluster, client: client,
+	return &Checker{cfg: cfg, router: cfg.Router(), encoder: enc, converter: converter, keys: protection.EncryptionKeys, client: client,
 		admin: kadm.NewClient(client), topics: map[string]*topic{}}, nil
 }
 

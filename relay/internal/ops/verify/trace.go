@@ -87,7 +87,7 @@ func (c *Checker) Trace(ctx context.Context, store store.Outbox, o TraceOptions)
 		}
 	}
 	var traces []Trace
-	kafkaErr := c.cluster.Reach(ctx)
+	kafkaErr := c.cfg.Cluster.Reach(ctx)
 	for _, id := range ids {
 		row, found, err := store.Get(ctx, id)
 		if err != nil {
@@ -96,7 +96,7 @@ func (c *Checker) Trace(ctx context.Context, store store.Outbox, o TraceOptions)
 		t := NewTrace(id)
 		if found {
 			t.Row = new(ops.EventOf(&row))
-			if waiting, err := ops.WhyWaiting(ctx, c.cfg, store, &row); err != nil {
+			if waiting, err := ops.WhyWaiting(ctx, &c.cfg.Config, store, &row); err != nil {
 				t.Unseen = append(t.Unseen, "older events of the key: "+err.Error())
 			} else if waiting != nil {
 				t.Waiting = waiting.Message
@@ -123,7 +123,7 @@ func (c *Checker) Trace(ctx context.Context, store store.Outbox, o TraceOptions)
 
 func (c *Checker) notFound(thing string) error {
 	why := "sent events may have been pruned"
-	if store.History.RuledOut(c.cfg) != nil {
+	if store.History.RuledOut(&c.cfg.Config) != nil {
 		why = "sent events are not visible with relay.after_send: delete"
 	}
 	return &relay.SetupError{Kind: relay.SetupNotFound, Thing: thing, Reason: "not found in the table", Err: ops.ErrNoSuchEvent,
@@ -142,7 +142,7 @@ func DefaultTopic(cfg *config.Config) (name string) {
 }
 
 func (c *Checker) traceWithoutRow(ctx context.Context, trace *Trace, name string, kafkaErr error) error {
-	if name = cmp.Or(name, DefaultTopic(c.cfg)); name == "" {
+	if name = cmp.Or(name, DefaultTopic(&c.cfg.Config)); name == "" {
 		return c.notFound("event " + trace.EventID)
 	}
 	if kafkaErr != nil {

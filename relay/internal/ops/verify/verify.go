@@ -82,7 +82,7 @@ func (c *Checker) Verify(ctx context.Context, table store.Outbox, o Options) (Re
 	if !until.IsZero() && !since.Before(until) {
 		return Report{}, &relay.SetupError{Kind: relay.SetupUsage, Thing: "--since", Reason: "must be earlier than --until", Fix: "for example: --since 2h --until 1h"}
 	}
-	if err := c.cluster.Reach(ctx); err != nil {
+	if err := c.cfg.Cluster.Reach(ctx); err != nil {
 		return Report{}, err
 	}
 	report, err := c.pass(ctx, table, since, until, clockSkew, o.Limit)

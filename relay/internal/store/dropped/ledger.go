@@ -8,10 +8,10 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/postrider/postrider/relay/internal/broker/cluster"
 	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/control"
 	"github.com/postrider/postrider/relay/internal/broker/progress"
-	"github.com/postrider/postrider/relay/internal/broker/settings"
 )
 
 // Record says that a table has held rows.
@@ -27,9 +27,9 @@ var (
 
 // Ledger keeps one table's Record in the control topic. It is rarely used, so each call has its own connection.
 type Ledger struct {
-	Properties func() map[string]string // of the Kafka client
-	Outbox     string
-	Table      string // tells apart the tables that have used this outbox.name
+	Cluster *cluster.Access
+	Outbox  string
+	Table   string // tells apart the tables that have used this outbox.name
 }
 
 // Load returns nil if there is no record.
@@ -63,11 +63,7 @@ func (l Ledger) Save(ctx context.Context, r *Record) error {
 
 // use never returns a *relay.SetupError, because the relay's own clients decide which of Kafka's errors are fatal.
 func (l Ledger) use(ctx context.Context, f func(ctx context.Context, topic *control.Topic, exists bool) error) error {
-	cfg, problems, _ := settings.Parse(l.Properties())
-	if len(problems) > 0 {
-		return fmt.Errorf("%w: kafka.%s: %s", ErrKafka, problems[0].Property, problems[0].Reason)
-	}
-	c, err := conn.New(cfg, nil, conn.Options{})
+	c, err := l.Cluster.Connect(conn.Options{})
 	if err == nil {
 		defer c.Close()
 		err = c.Reach(ctx)

@@ -82,7 +82,7 @@ func (r *rig) adminStore() (store.Outbox, *config.Config) {
 	}
 	loaded, err := config.Load(o)
 	require.NoError(r.t, err)
-	store, err := store.Open(r.t.Context(), &loaded.Config, store.Repair)
+	store, err := store.Open(r.t.Context(), store.NewTarget(&loaded.Config), store.Repair)
 	require.NoError(r.t, err)
 	r.t.Cleanup(func() { _ = store.Close() })
 	return store, &loaded.Config

@@ -20,7 +20,7 @@ func (r *rig) queueOfAllLanes() store.Queue {
 	r.set("relay.lanes", "1")
 	loaded, err := config.Load(config.Options{File: filepath.Join(r.dir, "c.yaml"), Environ: r.env})
 	require.NoError(r.t, err)
-	outbox, err := store.Open(r.t.Context(), &loaded.Config, store.Relay)
+	outbox, err := store.Open(r.t.Context(), store.NewTarget(&loaded.Config), store.Relay)
 	require.NoError(r.t, err)
 	r.t.Cleanup(func() { _ = outbox.Close() })
 	require.NoError(r.t, outbox.Queue().Own(r.t.Context(), []relay.OwnLane{{}}))

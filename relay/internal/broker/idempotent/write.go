@@ -1,4 +1,4 @@
-package kafka
+package idempotent
 
 import (
 	"context"
@@ -11,9 +11,9 @@ import (
 	"github.com/postrider/postrider/relay/internal/broker/topics"
 )
 
-// write is one call of Sink.Write. It lives on until its last flight has ended.
+// write is one call of Producer.Write. It lives on until its last flight has ended.
 type write struct {
-	*Sink
+	*Producer
 	callback func(int, relay.Result)
 
 	flights    []*flight
@@ -40,7 +40,7 @@ func (w *write) plan(ctx context.Context, recs []relay.Record) {
 	ctx, cancel := w.conn.Step(ctx, w.conn.Options.ResponseTimeout)
 	defer cancel()
 	if used, limit := w.bytesInFlight(), w.conn.Config.BufferMemory; used > limit {
-		w.failAll(recs, &relay.Failure{Class: relay.ClassUnavailable, Code: CodeBufferFull, Hint: w.conn.WaitHint(),
+		w.failAll(recs, &relay.Failure{Class: relay.ClassUnavailable, Code: conn.CodeBufferFull, Hint: w.conn.WaitHint(),
 			Text: fmt.Sprintf("unacknowledged records use %d bytes; the limit is %d (buffer.memory)", used, limit)})
 		return
 	}

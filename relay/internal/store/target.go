@@ -1,0 +1,26 @@
+package store
+
+import (
+	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/broker/cluster"
+	"github.com/postrider/postrider/relay/internal/broker/conn"
+)
+
+// Target is what it takes to reach an outbox: its configuration, and the access to its Kafka cluster. A relay or a command
+// makes one for each outbox and passes it on. A copy with other settings shares the access.
+type Target struct {
+	config.Config
+	Cluster *cluster.Access
+}
+
+// NewTarget returns a Target that shares its Kafka credentials with no other.
+func NewTarget(cfg *config.Config) *Target { return &Target{*cfg, cluster.New(cfg.Kafka, nil, nil)} }
+
+// Sibling returns the Target of another outbox in the same process.
+func (t *Target) Sibling(cfg *config.Config) *Target { return &Target{*cfg, t.Cluster.For(cfg.Kafka)} }
+
+// TopicCreation returns relay.create_topics as connections take it.
+func (t *Target) TopicCreation() conn.CreateTopics {
+	c := t.Relay.CreateTopics
+	return conn.CreateTopics{Partitions: int32(c.Partitions), ReplicationFactor: int16(c.ReplicationFactor)}
+}
