@@ -69,9 +69,9 @@ var mayImport = map[string][]string{
 // layers orders the packages of the relay module, as ARCHITECTURE.md does. A package may import those of its own
 // layer and of earlier ones. A name covers its subpackages, unless they are listed themselves.
 var layers = [][]string{
-	{"internal/engine", "internal/text", "internal/share", "internal/reload", "internal/endpoints", "internal/db/markerr", "internal/db/rowtag", "internal/db/schedule", "protect", "catalog"},
+	{"internal/engine", "internal/text", "internal/share", "internal/reload", "internal/task", "internal/db/markerr", "internal/db/rowtag", "internal/db/schedule", "protect", "catalog"},
 	{""}, // the engine
-	{"internal/db", "internal/deadfacts", "internal/devlink", "internal/lineage", "internal/broker", "internal/table/mapping", "internal/table/state", "internal/ops/preflight", "internal/console/httpaddr", "internal/cdc", "relaytest"},
+	{"internal/db", "internal/condition", "internal/endpoints", "internal/deadfacts", "internal/devlink", "internal/lineage", "internal/broker", "internal/table/mapping", "internal/table/state", "internal/ops/preflight", "internal/console/httpaddr", "internal/cdc", "relaytest"},
 	{"internal/broker/settings", "internal/broker/progress"},
 	{"internal/broker/conn"},
 	{"internal/broker/topics"},
@@ -83,9 +83,10 @@ var layers = [][]string{
 	{"internal/table"},
 	{"internal/table/scan"},
 	{"postgres", "mysql", "sqlite", "deadletters"},
-	{"internal/drivers", "internal/encoder", "internal/tracing", "internal/retention", "internal/setup",
+	{"internal/drivers", "internal/hooks", "internal/encoder", "internal/tracing", "internal/retention", "internal/setup",
 		"internal/cdc/binlog", "internal/cdc/pgwal", "internal/cdc/parked", "internal/cdc/logrelay", "internal/cdc/tail"},
 	{"internal/store"},
+	{"internal/logonly"},
 	{"internal/ops"},
 	{"internal/console"},
 	{"app"},

@@ -6,8 +6,8 @@ import (
 	"github.com/postrider/postrider/relay/internal/db/markerr"
 )
 
-// This file lists every optional method of a Store or a Sink. New looks them up once. A wrapper around a store or a
-// sink must forward the ones that it wants to keep.
+// This file lists every optional method of a Store or a Sink. New looks them up once. A wrapper around a store must
+// forward the ones that it wants to keep. One around a sink needs only the method Unwrap() Sink.
 
 // resolvedStore is a Store with its optional methods. A field is nil or false if the store lacks the method.
 type resolvedStore struct {
@@ -109,12 +109,21 @@ type writeSizer interface {
 
 func resolveSink(sink Sink) resolvedSink {
 	s := resolvedSink{Sink: sink}
-	s.sizer, _ = sink.(writeSizer)
-	if with, ok := sink.(interface{ Transactional() bool }); ok {
+	s.sizer, _ = findIn[writeSizer](sink)
+	if with, ok := findIn[interface{ Transactional() bool }](sink); ok {
 		s.transactional = with.Transactional()
 	}
-	if with, ok := sink.(interface{ AwaitsMarks() bool }); ok {
+	if with, ok := findIn[interface{ AwaitsMarks() bool }](sink); ok {
 		s.awaitsMarks = with.AwaitsMarks()
 	}
 	return s
+}
+
+// findIn returns the outermost T in a chain of wrapped sinks.
+func findIn[T any](sink Sink) (T, bool) {
+	found, ok := sink.(T)
+	if wrapper, wraps := sink.(interface{ Unwrap() Sink }); !ok && wraps {
+		return findIn[T](wrapper.Unwrap())
+	}
+	return found, ok
 }

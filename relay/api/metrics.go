@@ -3,6 +3,7 @@
 package api
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -15,6 +16,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/condition"
 )
 
 // Counter counts rows of the table; relay.Admin has it.
@@ -197,7 +199,7 @@ type cachedCounts struct {
 	at      time.Time
 	swept   int64 // by counters of before
 
-	source atomic.Pointer[sourceState] // not under mu, which is held while counting
+	source atomic.Pointer[condition.Source] // not under mu, which is held while counting
 }
 
 // sweeper is a Counter that also knows what reading had missed.
@@ -285,7 +287,7 @@ func (c *cachedCounts) Collect(ch chan<- prometheus.Metric) {
 			state = "standby"
 		}
 	}
-	state, _ = c.source.Load().refine(state)
+	state = cmp.Or(c.source.Load(), new(condition.Source)).Refine(state)
 	for _, name := range []string{"starting", SourceStandby, "polling", SourceTailing, SourceFallback, SourceSnapshot, SourceLost} {
 		gauge(descSource, oneIf(name == state), name)
 	}

@@ -1,6 +1,10 @@
 package api
 
-import "github.com/prometheus/client_golang/prometheus"
+import (
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/postrider/postrider/relay/internal/condition"
+)
 
 // States of a relay that follows the database's change log.
 const (
@@ -11,24 +15,10 @@ const (
 	SourceStandby  = "standby"
 )
 
-type sourceState struct{ state, detail string }
-
-// refine combines the state of the polling loop with that of the log stream. A standby keeps its stream open, but
-// is still a standby.
-func (s *sourceState) refine(loop string) (state, detail string) {
-	switch {
-	case s == nil:
-		return loop, ""
-	case s.state == "", loop == SourceStandby && (s.state == SourceTailing || s.state == SourceFallback):
-		return loop, s.detail
-	}
-	return s.state, s.detail
-}
-
 // SetSource sets the state shown in outbox_source_state and the status document. detail explains a failure.
 // An empty state reverts to that of the polling loop.
 func (m *Metrics) SetSource(state, detail string) {
-	m.counts.source.Store(&sourceState{state, detail})
+	m.counts.source.Store(&condition.Source{State: state, Trouble: detail})
 }
 
 func newRetainedLog(registry *prometheus.Registry) *prometheus.GaugeVec {

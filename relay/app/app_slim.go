@@ -8,9 +8,9 @@ import (
 	"log/slog"
 	"net/http"
 
-	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/console/access"
+	"github.com/postrider/postrider/relay/internal/endpoints"
 )
 
 // The console is left out because executing a template makes the linker keep the exported methods of nearly every
@@ -37,15 +37,15 @@ func consoleProblems(l *config.Loaded) (problems config.Problems) {
 	return problems
 }
 
-func (a *app) startConsole(_ context.Context, server *api.Server, _ *access.Control) (stop func()) {
+func (a *app) startConsole(_ context.Context, server *endpoints.Server, _ *access.Control) (stop func()) {
 	return explainNoConsole(server, a.log)
 }
 
-func (s *supervisor) startConsole(_ context.Context, server *api.Server, _ *access.Control) (stop func()) {
+func (s *supervisor) startConsole(_ context.Context, server *endpoints.Server, _ *access.Control) (stop func()) {
 	return explainNoConsole(server, s.log)
 }
 
-func explainNoConsole(server *api.Server, log *slog.Logger) (stop func()) {
+func explainNoConsole(server *endpoints.Server, log *slog.Logger) (stop func()) {
 	log.Info("serving only health, metrics and status", "because", noConsole)
 	server.Mount(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		http.Error(w, noConsole+"\n"+noConsoleRemedy, http.StatusNotFound)

@@ -72,7 +72,7 @@ var conditions = map[string]struct {
 		want: answers{
 			"livez": "200", "readyz": "503.*failed: .*must match", "started": "503.*started failed: .*must match",
 			"Ready": ".*must match", "status": "failed: .*must match", "metric": "starting",
-			"overview": `starting warning \[{relay_not_running }`, "list": "down failed: .*must match",
+			"overview": `stopped critical \[{relay_not_running failed: .*must match`, "list": "down failed: .*must match",
 		},
 		alone: notRunning(": .*must match"),
 	},

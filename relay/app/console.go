@@ -10,11 +10,11 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/console"
 	"github.com/postrider/postrider/relay/internal/console/access"
 	"github.com/postrider/postrider/relay/internal/db/dburl"
+	"github.com/postrider/postrider/relay/internal/endpoints"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/text/advice"
@@ -25,7 +25,7 @@ type consoleServer = console.Server
 
 func consoleProblems(l *config.Loaded) config.Problems { return access.Problems(l) }
 
-func (a *app) startConsole(ctx context.Context, listener *api.Server, control *access.Control) (stop func()) {
+func (a *app) startConsole(ctx context.Context, listener *endpoints.Server, control *access.Control) (stop func()) {
 	server, stop := a.newConsole(ctx, control, control.Prefix())
 	listener.Mount(server)
 	return stop
@@ -35,7 +35,7 @@ func (a *app) newConsole(ctx context.Context, control *access.Control, prefix st
 	ctx, cancel := context.WithCancel(ctx)
 	own := &consoleStore{
 		open:           func() (store.Outbox, error) { return store.Open(ctx, a.cfg, store.Repair) },
-		relayConnected: func() bool { return a.outbox.Load() != nil },
+		relayConnected: func() bool { return a.table.Load() != nil },
 		file:           dburl.SQLiteFile(a.cfg.StoreURL()),
 	}
 	monitor := a.newMonitor(advice.From(ctx), own, prefix != control.Prefix())
@@ -54,11 +54,11 @@ func (a *app) newConsole(ctx context.Context, control *access.Control, prefix st
 // newMonitor samples through the running relay's store, or through fallback while there is none.
 func (a *app) newMonitor(in advice.Invocation, fallback *consoleStore, listed bool) *overview.Monitor {
 	return overview.New(overview.Options{
-		Config: a.cfg, Traffic: a.traffic, Relay: a.server.Status, Listed: listed, Invocation: in,
+		Config: a.cfg, Traffic: a.traffic, Relay: a.condition.Get, Listed: listed, Invocation: in,
 		Connect: func(ctx context.Context) (*sql.DB, error) { return OpenDatabase(ctx, a.cfg.StoreURL(), ExistingFile) },
 		Store: func(ctx context.Context) (store.Queue, error) {
-			if outbox := a.outbox.Load(); outbox != nil {
-				return (*outbox).Queue(), nil
+			if table := a.table.Load(); table != nil {
+				return table.Queue(), nil
 			}
 			b, err := fallback.backend(ctx)
 			if err != nil {

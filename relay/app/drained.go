@@ -10,6 +10,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/broker/control"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // drainedReason says what a drained run leaves unsent.
@@ -112,7 +113,7 @@ func laneOwners(ctx context.Context, topic *control.Topic) ([]string, error) {
 		if len(owners) > 0 {
 			return slices.Sorted(slices.Values(owners)), nil
 		}
-		if len(all) == 0 || time.Since(began) > 5*time.Second || !sleep(ctx, 200*time.Millisecond) {
+		if len(all) == 0 || time.Since(began) > 5*time.Second || !task.Sleep(ctx, 200*time.Millisecond) {
 			return all, err
 		}
 	}

@@ -83,7 +83,7 @@ func (h *host) unresolved(run *hostedRun) *runFailure {
 	if run == nil {
 		return cmp.Or(f, &runFailure{errNotRunning, errNotRunning.Error()})
 	}
-	starting := run.Started()
+	starting := run.Condition().Checks
 	if f == nil || starting == nil {
 		return nil
 	}
@@ -93,7 +93,7 @@ func (h *host) unresolved(run *hostedRun) *runFailure {
 }
 
 type hostedRun struct {
-	*endpoints.Set
+	*endpoints.Server
 	console    *lazyConsole
 	failureLog sync.Once
 }

@@ -3,6 +3,8 @@ package app
 import (
 	"context"
 	"sync"
+
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // latch opens once and stays open. Work that only HTTP clients need waits for one, because a service may ask for
@@ -26,12 +28,13 @@ func (l *latch) isOpen() bool {
 	}
 }
 
-// wait reports whether the latch opened before ctx ended.
-func (l *latch) wait(ctx context.Context) bool {
-	select {
-	case <-l.opened:
-		return true
-	case <-ctx.Done():
-		return false
+// then returns a task that runs next once the latch is open.
+func (l *latch) then(next task.Task) task.Task {
+	return func(ctx context.Context) {
+		select {
+		case <-l.opened:
+			next(ctx)
+		case <-ctx.Done():
+		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/condition"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/relaytest"
 )
@@ -50,17 +51,15 @@ func TestAwait_NoLineAfterTheAnswer(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			var log relaytest.SlowLog
 			cfg := config.Default()
-			server, err := api.Listen(t.Context(), api.Off, nil, slog.New(&log))
-			require.NoError(t, err)
-			a := &app{cfg: store.NewTarget(&cfg), log: slog.New(&log), server: server, o: Options{Notify: func(string) {}}}
+			a := &app{cfg: store.NewTarget(&cfg), log: slog.New(&log), condition: condition.NewTracker(nil), o: Options{Notify: func(string) {}}}
 			first := c.err
-			_, err = await(t.Context(), a, theDatabase, func() (int, error) {
+			err := a.await(t.Context(), condition.Database, func(context.Context) error {
 				time.Sleep(c.took)
 				err := first
 				if relay.AsSetup(err) != nil {
 					first = nil
 				}
-				return 0, err
+				return err
 			})
 			require.Equal(t, first, err)
 			require.Equal(t, c.want, log.Lines())

@@ -1,21 +1,27 @@
 package app
 
 import (
+	"crypto/tls"
 	"errors"
-	"log/slog"
-	"strings"
+	"net"
+	"os"
 	"sync/atomic"
-	"time"
+
+	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/condition"
+	"github.com/postrider/postrider/relay/internal/db"
+	"github.com/postrider/postrider/relay/internal/db/dburl"
 )
 
 // accessState tells a credential or privilege that was lost, as when a tool recreates it, from one that a first start lacks.
 type accessState struct {
-	had  atomic.Bool // A relay of this process has worked.
-	lost atomic.Bool // None has since the latest refusal.
+	loggedIn bool        // The database has accepted this process at least once.
+	had      atomic.Bool // A relay of this process has worked.
+	lost     atomic.Bool // None has since the latest refusal.
 }
 
 // waitsOut reports whether err is a loss of access, and if so records that.
@@ -38,31 +44,27 @@ func (a *app) hasAccess() {
 }
 
 // refuser names the server that a refusal came from.
-func refuser(err error) string {
+func refuser(err error) condition.Server {
 	if _, fromBroker := errors.AsType[*kerr.Error](err); fromBroker {
-		return theKafka
+		return condition.Kafka
 	}
-	return theDatabase
+	return condition.Database
 }
 
-// accessHooks log when the event that Kafka refused last is published. Other events prove nothing, since ACLs differ by topic.
-type accessHooks struct {
-	relay.Hooks
-	log     *slog.Logger
-	refused atomic.Pointer[string] // an event id
-}
-
-func (h *accessHooks) Failed(e *relay.Event, f *relay.Failure, next relay.State) {
-	if strings.HasSuffix(f.Code, "_AUTHORIZATION_FAILED") || f.Code == kerr.SaslAuthenticationFailed.Message {
-		h.refused.Store(new(strings.Clone(e.ID)))
+// awaitsRotation reports whether credentials from a file, or a certificate, have stopped working since the first login.
+// The file usually changes some time before or after the server does, so this is no reason to exit.
+func (a *app) awaitsRotation(err error) bool {
+	const pgInvalidPassword, pgInvalidAuthorization, mysqlAccessDenied = "28P01", "28000", 1045
+	var pg *pgconn.PgError
+	refused := errors.As(err, &pg) && (pg.Code == pgInvalidPassword || pg.Code == pgInvalidAuthorization) ||
+		db.IsMySQLError(err, mysqlAccessDenied)
+	fromFile := a.cfg.StoreURL() != a.cfg.DatabaseURL()
+	if u, err := dburl.Parse(a.cfg.DatabaseURL()); err == nil {
+		_, inURL := u.User.Password()
+		passfile := pg != nil && pg.Code == pgInvalidPassword && !inURL && !u.Query().Has("password") && os.Getenv("PGPASSWORD") == ""
+		fromFile = fromFile || passfile || u.Query().Has("sslcert") || u.Query().Has("tls_cert")
 	}
-	h.Hooks.Failed(e, f, next)
-}
-
-func (h *accessHooks) Sent(e *relay.Event, r relay.Receipt, commitToAck, sendToAck time.Duration) {
-	if id := h.refused.Load(); id != nil && *id == e.ID && h.refused.CompareAndSwap(id, nil) {
-		// A password may still be wrong, since open connections outlast it.
-		h.log.Info("Kafka has accepted an event that it refused; publishing again", "topic", r.Topic)
-	}
-	h.Hooks.Sent(e, r, commitToAck, sendToAck)
+	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
+	alert, _ := errors.AsType[*net.OpError](err) // The server rejects a client certificate with a TLS alert.
+	return a.access.loggedIn && (refused && fromFile || untrusted || alert != nil && alert.Op == "remote error")
 }

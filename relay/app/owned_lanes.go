@@ -5,25 +5,20 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/api"
-	"github.com/postrider/postrider/relay/internal/broker/lanes"
-	"github.com/postrider/postrider/relay/internal/ops/stall"
+	"github.com/postrider/postrider/relay/internal/broker/cluster"
+	"github.com/postrider/postrider/relay/internal/condition"
 )
 
 // ownedLanes follows how many lanes a relay has, so that a standby can leave the database alone.
 type ownedLanes struct {
-	relay.Hooks
 	count   atomic.Int64
 	changed wakeups
-	group   atomic.Pointer[relay.Lanes] // It is nil without lanes, and until Kafka has answered.
+	group   atomic.Pointer[cluster.Group] // It is nil without lanes, and until Kafka has answered.
 }
 
 func newOwnedLanes() *ownedLanes { return &ownedLanes{changed: make(wakeups, 1)} }
 
-// LanesOwned implements relay.Hooks.
-func (l *ownedLanes) LanesOwned(n int) {
-	l.Hooks.LanesOwned(n)
+func (l *ownedLanes) set(n int) {
 	l.count.Store(int64(n))
 	l.changed.signal()
 }
@@ -31,7 +26,7 @@ func (l *ownedLanes) LanesOwned(n int) {
 // standsBy reports whether the group has given all lanes to other relays.
 func (l *ownedLanes) standsBy() bool {
 	group := l.group.Load()
-	return group != nil && l.count.Load() == 0 && (*group).Settled()
+	return group != nil && l.count.Load() == 0 && group.Settled()
 }
 
 // awaitRelease waits until the relay has no lanes, or ctx ends. It must not run beside awaitLanes.
@@ -46,13 +41,13 @@ func (l *ownedLanes) awaitRelease(ctx context.Context) {
 
 // awaitLanes waits until the relay has lanes, and meanwhile reports whether it is a standby. It returns false if ctx ends first.
 func (a *app) awaitLanes(ctx context.Context, l *ownedLanes) bool {
-	defer a.metrics.SetSource("", "")
+	defer a.condition.SetSource("", "")
 	for reported := false; ctx.Err() == nil && l.count.Load() == 0; {
 		var recheck <-chan time.Time // No hook tells that the group has settled.
 		switch {
 		case reported, a.o.UntilDrained: // Such a run leaves the group before ctx ends.
 		case l.standsBy():
-			a.metrics.SetSource(api.SourceStandby, "")
+			a.condition.SetSource(condition.SourceStandby, "")
 			a.log.Info("other relays hold the lanes; standing by")
 			reported = true
 		default:
@@ -65,9 +60,4 @@ func (a *app) awaitLanes(ctx context.Context, l *ownedLanes) bool {
 		}
 	}
 	return ctx.Err() == nil
-}
-
-// standbys returns what the lane group needs to choose the relays that hold lanes.
-func (a *app) standbys() lanes.Standbys {
-	return lanes.Standbys{MinActive: max(a.cfg.Relay.MinActive, 1), Woken: a.woken, FailingAfter: stall.Limit(&a.cfg.Config), LogReader: &a.logAttempts}
 }

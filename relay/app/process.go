@@ -2,11 +2,9 @@ package app
 
 import (
 	"context"
-	"log/slog"
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/console/access"
 	"github.com/postrider/postrider/relay/internal/endpoints"
@@ -14,20 +12,23 @@ import (
 )
 
 // mountConsole puts a console on the listener. It needs neither the database nor Kafka.
-type mountConsole func(context.Context, *api.Server, *access.Control) (stop func())
+type mountConsole func(context.Context, *endpoints.Server, *access.Control) (stop func())
 
 // process is what runs around the work of one outbox or many.
 type process struct {
-	log       *slog.Logger
-	server    *api.Server
-	endpoints *endpoints.Set // of server
-	console   mountConsole
-	host      *host
+	shown   endpoints.Options
+	console mountConsole
+	host    *host
 }
 
-// serve is the life of a process around its work. It closes the server. work says why it has ended if ctx has not.
-func (p process) serve(ctx context.Context, o Options, work func(context.Context) (string, error)) error {
-	log, server := p.log, p.server
+// serve starts the HTTP server, then the console and then the work, and stops them in reverse order. The work is app.work in
+// run.go, for one outbox or for each of a supervisor's. It gets the server's address, and says why it has ended if ctx has not.
+func (p process) serve(ctx context.Context, o Options, work func(context.Context, string) (string, error)) error {
+	server, err := endpoints.Listen(ctx, o.Config.HTTP.Listen, p.shown)
+	if err != nil {
+		return err
+	}
+	log := p.shown.Log
 	reload.SetLogger(log)
 	// A service manager learns of the end when it begins, not when all is drained.
 	stopping := sync.OnceFunc(func() { o.Notify("STOPPING=1") })
@@ -55,7 +56,7 @@ func (p process) serve(ctx context.Context, o Options, work func(context.Context
 		}
 	}
 	if p.host != nil {
-		p.host.run.Store(&hostedRun{Set: p.endpoints, console: console})
+		p.host.run.Store(&hostedRun{Server: server, console: console})
 		defer p.host.run.Store(nil)
 	}
 	told := make(chan struct{})
@@ -64,7 +65,7 @@ func (p process) serve(ctx context.Context, o Options, work func(context.Context
 		log.Info("shutting down; draining in-flight events", "at_most", o.Config.ShutdownTimeout().String())
 		stopping()
 	})
-	why, err := work(ctx)
+	why, err := work(ctx, server.Addr)
 	if !unhook() {
 		<-told // a line that has begun is over before the last one, and before the caller goes on
 	}

@@ -11,6 +11,8 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/postrider/postrider/relay/internal/broker/control"
+	"github.com/postrider/postrider/relay/internal/condition"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 const (
@@ -26,10 +28,10 @@ func (s *supervisor) watchStart(ctx context.Context) {
 			return
 		}
 		// Discovery may have failed so far, so a process without outboxes is asked again.
-		if s.started.set(err); err == nil && slices.ContainsFunc(s.all(), (*supervised).hasStarted) {
+		if s.discovery.SetChecks(err); err == nil && slices.ContainsFunc(s.all(), (*supervised).hasStarted) {
 			return
 		}
-		sleep(ctx, min(max(time.Since(began)/4, firstWait), longestWait))
+		task.Sleep(ctx, min(max(time.Since(began)/4, task.FirstWait), task.LongestWait))
 	}
 }
 
@@ -60,13 +62,13 @@ func (s *supervisor) whyNotStarted(ctx context.Context) error {
 	return asking.Wait()
 }
 
-func (o *supervised) hasStarted() bool { return o.started.get() == nil }
+func (o *supervised) hasStarted() bool { return o.condition.Get().Checks == nil }
 
 func (o *supervised) whyNotStarted() error {
-	err := cmp.Or(o.started.get(), errStarting)
-	if waiting := waitingFor(o.server.Status()); waiting != "" {
+	err := cmp.Or(o.condition.Get().Checks, condition.ErrUnchecked)
+	if waiting := o.condition.Get().In(condition.Waiting); waiting != "" {
 		err = errors.New(waiting)
-	} else if o.outbox.Load() == nil {
+	} else if o.table.Load() == nil {
 		err = cmp.Or(o.failure(), err)
 	}
 	return fmt.Errorf("outbox %s: %w", o.cfg.Outbox.Name, err)
@@ -80,5 +82,5 @@ func (o *supervised) runsElsewhere(ctx context.Context) (found bool) {
 		found = t.HasOtherRelay(ctx, *cmp.Or(o.member.Load(), new("")))
 		return nil
 	})
-	return found || o.server.Status().StandbyFor != ""
+	return found || o.condition.Get().Engine.StandbyFor != ""
 }

@@ -6,8 +6,6 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/internal/db/dburl"
-	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/store"
 )
 
@@ -33,19 +31,6 @@ func OpenStore(ctx context.Context, cfg *config.Config) (Store, error) {
 // LookStore is OpenStore for those who only look: SELECT is all the right that it asks for.
 func LookStore(ctx context.Context, cfg *config.Config) (Store, error) {
 	return queueOf(store.Open(ctx, store.NewTarget(cfg), store.Read))
-}
-
-// openOutbox waits for the database. Outboxes take turns, since each attempt opens a connection outside the pool.
-func (a *app) openOutbox(ctx context.Context) (store.Outbox, error) {
-	turn := func() func() { return share.Turn(ctx, "open "+dburl.Scope(a.cfg.StoreURL())) }
-	done := turn() // before await, which would take the queue for a silent server
-	return await(ctx, a, theDatabase, func() (store.Outbox, error) {
-		if done == nil {
-			done = turn()
-		}
-		defer func() { done(); done = nil }()
-		return store.Open(ctx, a.withLanes, store.Relay)
-	})
 }
 
 func queueOf(outbox store.Outbox, err error) (Store, error) {

@@ -10,9 +10,10 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/api"
-	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/condition"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/task"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
@@ -51,9 +52,8 @@ func (s *supervisor) start(ctx context.Context, outbox roster.Outbox, arrivals *
 	} else if s.host != nil {
 		a.metricsExposed = s.host.asked
 	}
-	a.server, _ = api.Listen(ctx, api.Off, a.metrics, a.log) // cannot fail
-	a.claimTable = func(ctx context.Context, identity string) (func(), error) {
-		return s.tables.claim(ctx, outbox, identity)
+	a.claimTable = func(ctx context.Context, table store.Queue) (func(), error) {
+		return s.tables.Claim(ctx, outbox, table)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
 	o := &supervised{app: a, retire: func() { cancel(errRetired) }, failures: prometheus.NewCounter(prometheus.CounterOpts{Name: "outbox_failures_total",
@@ -104,7 +104,7 @@ func (o *supervised) keepRunning(ctx context.Context) {
 		if time.Since(began) > longestRestart {
 			wait = firstRestart
 		}
-		if o.fail(err, wait == firstRestart); o.o.UntilDrained || !sleep(ctx, wait) {
+		if o.fail(err, wait == firstRestart); o.o.UntilDrained || !task.Sleep(ctx, wait) {
 			return
 		}
 	}
@@ -116,7 +116,7 @@ func (o *supervised) fail(err error, first bool) {
 		o.log.Error("outbox failed; the others continue", "error", err.Error())
 	}
 	o.failures.Inc()
-	o.server.Follow(nil, ops.FailedState+err.Error())
+	o.condition.Enter(condition.Failed, "", err)
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	o.err = err
@@ -130,8 +130,8 @@ func (o *supervised) failure() error {
 
 // tableIsGone reports whether the outbox cannot work, as is the case soon after its table was dropped.
 func (o *supervised) tableIsGone() bool {
-	if o.outbox.Load() != nil {
-		return o.server.Status().DatabaseTrouble != ""
+	if o.table.Load() != nil {
+		return o.condition.Get().Engine.DatabaseTrouble != ""
 	}
 	setup := relay.AsSetup(o.failure())
 	return setup != nil && setup.Kind == relay.SetupNotFound

@@ -14,15 +14,16 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/broker/cluster"
 	"github.com/postrider/postrider/relay/internal/broker/settings"
+	"github.com/postrider/postrider/relay/internal/condition"
 	"github.com/postrider/postrider/relay/internal/endpoints"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 const (
@@ -41,8 +42,8 @@ type supervisor struct {
 	refused     prometheus.Gauge
 	slots       abandonedSlots
 	logins      settings.Logins
-	tables      tableOwners
-	started     startResult
+	tables      roster.TableOwners
+	discovery   *condition.Tracker
 	running     sync.WaitGroup
 	host        *host // set for an embedded relay
 
@@ -54,7 +55,7 @@ type supervisor struct {
 func newSupervisor(o Options) *supervisor {
 	o = o.withDefaults()
 	s := &supervisor{o: o, log: o.Logger.With("relay", o.Config.Relay.Name), registry: prometheus.NewRegistry(), outboxes: map[string]*supervised{},
-		slots: newAbandonedSlots(),
+		slots: newAbandonedSlots(), discovery: condition.NewTracker(nil),
 		refused: prometheus.NewGauge(prometheus.GaugeOpts{Name: "outbox_discovery_problems",
 			Help: "Entries of outboxes whose latest discovery failed, plus the tenants that were refused."})}
 	s.registerers = []prometheus.Registerer{s.registry}
@@ -67,20 +68,16 @@ func (s *supervisor) run(ctx context.Context) error {
 		return registrationError("outboxes", err)
 	}
 	defer unregister()
-	listening, set := endpoints.Capture(ctx, s.started.get)
-	server, err := api.ListenAll(listening, s.o.Config.HTTP.Listen, s.registry, s.servers, s.log)
-	if err != nil {
-		return err
-	}
-	p := process{log: s.log, server: server, endpoints: set, console: s.startConsole, host: s.host}
-	return p.serve(ctx, s.o, func(ctx context.Context) (string, error) {
-		s.log.Info("postrider starting", "version", s.o.Version, "http", server.Addr(), "entries", len(s.o.Config.Outboxes()))
-		return "nothing is due for this relay", s.supervise(share.With(ctx, &share.Set{Connections: sharedConnections}), server)
+	shown := endpoints.Options{Metrics: s.registry, Log: s.log, Condition: s.discovery.Get, Outboxes: s.conditions}
+	p := process{shown: shown, console: s.startConsole, host: s.host}
+	return p.serve(ctx, s.o, func(ctx context.Context, address string) (string, error) {
+		s.log.Info("postrider starting", "version", s.o.Version, "http", address, "entries", len(s.o.Config.Outboxes()))
+		return "nothing is due for this relay", s.supervise(share.With(ctx, &share.Set{Connections: sharedConnections}))
 	})
 }
 
 // supervise returns once ctx has ended, or with UntilDrained every outbox has, and all have stopped.
-func (s *supervisor) supervise(ctx context.Context, server *api.Server) error {
+func (s *supervisor) supervise(ctx context.Context) error {
 	list := roster.New(s.o.Config)
 	list.Works = func(name string) bool {
 		o := s.find(name)
@@ -95,23 +92,19 @@ func (s *supervisor) supervise(ctx context.Context, server *api.Server) error {
 	s.reconcile(ctx, list) // a listed outbox does not wait for any discovery
 	s.o.Notify("READY=1")
 	discovered := newLatch()
-	defer background(ctx, func(ctx context.Context) {
-		if discovered.wait(ctx) {
-			s.watchStart(ctx)
-		}
-	})()
+	defer task.Background(ctx, discovered.then(s.watchStart))()
 	var problems []error
 	for ctx.Err() == nil {
 		if list.Discover(ctx); ctx.Err() == nil {
 			problems = s.reconcile(ctx, list)
-			server.Follow(nil, notReady(problems))
+			s.showDiscovery(problems)
 			discovered.open()
 			s.checkSlots(ctx, list)
 		}
 		if s.o.UntilDrained {
 			break
 		}
-		sleep(ctx, discoverEvery)
+		task.Sleep(ctx, discoverEvery)
 	}
 	s.running.Wait()
 	if !s.o.UntilDrained {
@@ -120,7 +113,7 @@ func (s *supervisor) supervise(ctx context.Context, server *api.Server) error {
 	if ctx.Err() != nil {
 		var held []error
 		for _, o := range s.all() {
-			if err := o.heldUp(ctx, o.cfg.Outbox.Name); err != nil {
+			if err := o.holdup.Explain(ctx, o.cfg.Outbox.Name); err != nil {
 				held = append(held, fmt.Errorf("outbox %s: %w", o.cfg.Outbox.Name, err))
 			}
 		}
@@ -134,12 +127,13 @@ func (s *supervisor) supervise(ctx context.Context, server *api.Server) error {
 	return errors.Join(problems...)
 }
 
-// notReady says why a process without outboxes is not ready, or "". It may simply have no tenants yet.
-func notReady(problems []error) string {
+// showDiscovery decides whether a process without outboxes is ready. It may simply have no tenants yet.
+func (s *supervisor) showDiscovery(problems []error) {
 	if i := slices.IndexFunc(problems, func(err error) bool { return !errors.Is(err, roster.ErrNoMatch) }); i >= 0 {
-		return problems[i].Error()
+		s.discovery.Enter(condition.Starting, "", problems[i])
+	} else {
+		s.discovery.Run(nil)
 	}
-	return ""
 }
 
 // reconcile makes the running outboxes those of the roster, and returns its problems.
@@ -208,12 +202,12 @@ func (s *supervisor) find(name string) *supervised {
 	return s.outboxes[name]
 }
 
-func (s *supervisor) servers() map[string]*api.Server {
-	servers := map[string]*api.Server{}
+func (s *supervisor) conditions() map[string]condition.Condition {
+	conditions := map[string]condition.Condition{}
 	for _, o := range s.all() {
-		servers[o.cfg.Outbox.Name] = o.server
+		conditions[o.cfg.Outbox.Name] = o.condition.Get()
 	}
-	return servers
+	return conditions
 }
 
 // register adds collectors to every registry, or to none.

@@ -6,16 +6,16 @@ import (
 	"cmp"
 	"context"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/api"
+	"github.com/postrider/postrider/relay/internal/condition"
 	"github.com/postrider/postrider/relay/internal/console"
 	"github.com/postrider/postrider/relay/internal/console/access"
+	"github.com/postrider/postrider/relay/internal/endpoints"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/store"
@@ -30,7 +30,7 @@ const (
 )
 
 // startConsole serves the list of outboxes, and below it a console for each.
-func (s *supervisor) startConsole(ctx context.Context, server *api.Server, control *access.Control) (stop func()) {
+func (s *supervisor) startConsole(ctx context.Context, server *endpoints.Server, control *access.Control) (stop func()) {
 	ctx = share.With(ctx, &share.Set{Connections: consoleConnections})
 	var mu sync.Mutex
 	var summaries []ops.Summary
@@ -83,15 +83,16 @@ func (s *supervisor) summarize(ctx context.Context) []ops.Summary {
 }
 
 func (o *supervised) summarize(ctx context.Context) ops.Summary {
-	st := o.server.Status()
-	symptoms := ops.Symptoms{Down: st.DatabaseTrouble, Stalled: st.Stalled, Trouble: cmp.Or(st.KafkaTrouble, st.SourceTrouble, st.UnmarkedDetail, waitingFor(st)),
+	now := o.condition.Get()
+	st := now.Status()
+	symptoms := ops.Symptoms{Down: st.DatabaseTrouble, Stalled: st.Stalled, Trouble: cmp.Or(st.KafkaTrouble, st.SourceTrouble, st.UnmarkedDetail, now.In(condition.Waiting)),
 		UnknownRows: o.unknownStatus.Load()}
 	var counts relay.Counts
-	if outbox := o.outbox.Load(); outbox == nil || strings.HasPrefix(st.State, ops.FailedState) {
-		symptoms.Down = st.State
+	if table := o.table.Load(); table == nil || now.Phase == condition.Failed {
+		symptoms.Down = now.String()
 	} else if symptoms.Down == "" {
 		var err error
-		if counts, err = (*outbox).Queue().Counts(ctx, summaryBound); err != nil {
+		if counts, err = table.Queue().Counts(ctx, summaryBound); err != nil {
 			symptoms.Down = err.Error()
 		}
 	}

@@ -8,72 +8,60 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc/tail"
+	"github.com/postrider/postrider/relay/internal/condition"
 	"github.com/postrider/postrider/relay/internal/db/dburl"
 	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
-// startTailing follows the change log until stop is called, and with lanes only while the relay has some: each stream
-// makes the database decode the log again. A run that ends when it is drained never idles, so it needs no stream.
-func (a *app) startTailing(ctx context.Context, queue store.Queue, r *relay.Relay, lanes *ownedLanes) (stop func()) {
-	tailing := a.cfg.Relay.Source == config.SourceTail && !a.o.UntilDrained
-	follow := func(ctx context.Context) (stop func()) {
-		if !tailing {
-			return func() {}
+// tail returns a task that wakes r from the change log, and with lanes only while the relay has some: each stream makes the
+// database decode the log again. A run that ends when it is drained never idles, so it needs no stream.
+func (a *app) tail(table *openTable, r *relay.Relay) task.Task {
+	follow := func(ctx context.Context) {
+		if a.cfg.Relay.Source != config.SourceTail || a.o.UntilDrained {
+			return
 		}
-		return a.followLog(ctx, queue, r)
+		defer a.condition.SetSource("", "")
+		commits := make(wakeups, 1)
+		defer task.Background(ctx, commits.forward(r.Wake, r.Status))()
+		f := &tail.Follower{Watch: a.watchCommits, Counts: table.Queue().Counts, Poller: r, Wake: commits.signal, Report: a.reportTailing, Logger: a.log}
+		f.Run(ctx)
 	}
 	if a.cfg.Relay.Claim != relay.ClaimLanes {
-		return follow(ctx)
+		return follow
 	}
-	return background(ctx, func(ctx context.Context) {
-		for a.awaitLanes(ctx, lanes) {
-			stop := follow(ctx)
-			lanes.awaitRelease(ctx)
+	return func(ctx context.Context) {
+		for a.awaitLanes(ctx, table.lanes) {
+			stop := task.Background(ctx, follow)
+			table.lanes.awaitRelease(ctx)
 			stop()
 		}
-	})
-}
-
-// followLog wakes r from the change log until stop is called.
-func (a *app) followLog(ctx context.Context, queue store.Queue, r *relay.Relay) (stop func()) {
-	commits := make(wakeups, 1)
-	stopWaking := commits.forward(ctx, r.Wake, r.Status)
-	f := &tail.Follower{Watch: a.watchCommits, Counts: queue.Counts, Poller: r, Wake: commits.signal, Report: a.reportTailing, Logger: a.log}
-	stopFollowing := background(ctx, f.Run)
-	return func() {
-		stopFollowing()
-		stopWaking()
-		a.metrics.SetSource("", "")
 	}
 }
 
-// probes reports whether startProbing applies to the table.
+// probes reports whether probeTable applies to the table.
 func (a *app) probes(ctx context.Context, queue store.Queue) bool {
 	if share.From(ctx) == nil || a.cfg.Relay.Source == config.SourceTail || a.o.UntilDrained {
 		return false
 	}
 	table := queue.SQL()
-	return table.Mapped == nil && !table.ReusesIDs && !store.Dialect(&a.cfg.Config).Traits().Embedded
+	return table.Mapped == nil && !table.ReusesIDs && !store.Dialect(a.o.Config).Traits().Embedded
 }
 
-// startProbing lets one query for all outboxes of the database wake r, so that an idle table is rarely polled.
-func (a *app) startProbing(ctx context.Context, queue store.Queue, r *relay.Relay) (stop func()) {
-	if !a.probes(ctx, queue) {
-		return func() {}
-	}
+// probeTable lets one query for all outboxes of the database wake r, so that an idle table is rarely polled.
+func (a *app) probeTable(queue store.Queue, r *relay.Relay) task.Task {
 	table := queue.SQL()
 	probed := tail.Table{Database: dburl.Scope(a.cfg.StoreURL()), Query: table.Query,
 		HighestID: fmt.Sprintf("SELECT %[1]s FROM %[2]s ORDER BY %[1]s DESC LIMIT 1", cmp.Or(table.ID, table.Row), table.Table)}
 	f := &tail.Follower{Watch: probed.Watch, Counts: queue.Counts, Poller: probedPoller{r, a}, Wake: a.wake.signal, IdleAfter: tail.ProbeIdleAfter,
 		Report: func(error) {}, Logger: slog.New(slog.DiscardHandler)} // the poller reports the database's errors
-	return background(ctx, func(ctx context.Context) {
+	return func(ctx context.Context) {
 		f.Run(ctx)
 		a.idle.Store(false)
-	})
+	}
 }
 
 // probedPoller tells the outbox's other checks when it is idle.
@@ -103,8 +91,8 @@ func (a *app) watchCommits(ctx context.Context, ready, committed func()) error {
 
 func (a *app) reportTailing(fallback error) {
 	if fallback != nil {
-		a.metrics.SetSource(api.SourceFallback, fallback.Error())
+		a.condition.SetSource(condition.SourceFallback, fallback.Error())
 		return
 	}
-	a.metrics.SetSource(api.SourceTailing, "")
+	a.condition.SetSource(condition.SourceTailing, "")
 }

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // Minimum intervals between wakeups. Without them a busy service would cause a query per commit and, while reads
@@ -24,9 +25,9 @@ func (w wakeups) signal() {
 	}
 }
 
-// forward calls wake after each signal until stop is called.
-func (w wakeups) forward(ctx context.Context, wake func(), status func() relay.Status) (stop func()) {
-	return background(ctx, func(ctx context.Context) {
+// forward returns a task that calls wake after each signal.
+func (w wakeups) forward(wake func(), status func() relay.Status) task.Task {
+	return func(ctx context.Context) {
 		for ctx.Err() == nil {
 			select {
 			case <-ctx.Done():
@@ -35,10 +36,10 @@ func (w wakeups) forward(ctx context.Context, wake func(), status func() relay.S
 			}
 			wake()
 			if status().DatabaseTrouble != "" {
-				sleep(ctx, failingWakeInterval)
+				task.Sleep(ctx, failingWakeInterval)
 			} else {
-				sleep(ctx, wakeInterval)
+				task.Sleep(ctx, wakeInterval)
 			}
 		}
-	})
+	}
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/condition"
 	"github.com/postrider/postrider/relay/internal/console"
 	"github.com/postrider/postrider/relay/internal/console/access"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
@@ -44,7 +45,10 @@ func (d *Demo) openConsole(ctx context.Context) error {
 	d.metrics.Watch(d.admin, d.relay.Status, d.o.Logger)
 	listener.Follow(d.relay.Status, "")
 	monitor := overview.New(overview.Options{
-		Config: cfg, Traffic: d.traffic, Relay: listener.Status,
+		Config: cfg, Traffic: d.traffic,
+		Relay: func() condition.Condition {
+			return condition.Condition{Phase: condition.Running, Engine: d.relay.Status()}
+		},
 		Store:   func(context.Context) (store.Queue, error) { return d.admin, nil },
 		Connect: func(context.Context) (*sql.DB, error) { return openReader(d.ordersPath()) },
 	})

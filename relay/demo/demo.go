@@ -16,6 +16,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/demo/broker"
+	"github.com/postrider/postrider/relay/internal/hooks"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
 	"github.com/postrider/postrider/relay/sqlite"
 	"github.com/postrider/postrider/schema"
@@ -209,7 +210,7 @@ func (d *Demo) openRelay(ctx context.Context) error {
 	ro := relay.Options{
 		Name: outboxName, Store: store, Claim: relay.ClaimLanes,
 		Router:       d.config().Router(),
-		Hooks:        d.traffic.Hooks(d.metrics),
+		Hooks:        hooks.Set{Hooks: d.metrics, Observers: []hooks.Observer{d.traffic}},
 		DrainTimeout: 3 * time.Second,
 		Logger:       d.o.Logger,
 	}

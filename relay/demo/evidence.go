@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // Summary is the account of a run. The first nine fields and the latencies are what scripts rely on.
@@ -98,7 +99,7 @@ func (d *Demo) catchUp(ctx context.Context) {
 	ctx, stop := context.WithTimeout(ctx, 2*time.Second)
 	defer stop()
 	for {
-		if done, _ := d.consumed(ctx); done || !pause(ctx, drainEvery) {
+		if done, _ := d.consumed(ctx); done || !task.Sleep(ctx, drainEvery) {
 			return
 		}
 	}

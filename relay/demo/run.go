@@ -5,6 +5,8 @@ import (
 	"errors"
 	"fmt"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // Run is the demo from start to verdict: it places orders, lets the watcher show it (nil: nobody does),
@@ -124,27 +126,17 @@ func (d *Demo) work(ctx context.Context, p plan) error {
 
 func (d *Demo) playFaults(ctx context.Context, p plan) error {
 	start := time.Now()
-	if p.breakFor > 0 && pause(ctx, p.breakAt) {
+	if p.breakFor > 0 && task.Sleep(ctx, p.breakAt) {
 		d.StopBroker()
-		pause(ctx, p.breakFor)
+		task.Sleep(ctx, p.breakFor)
 		if err := d.StartBroker(context.WithoutCancel(ctx)); err != nil {
 			return err
 		}
 	}
-	if p.crashAt > 0 && pause(ctx, p.crashAt-time.Since(start)) {
+	if p.crashAt > 0 && task.Sleep(ctx, p.crashAt-time.Since(start)) {
 		d.CrashConsumers()
 	}
 	return nil
-}
-
-// pause says whether it lasted its time.
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }
 
 // drainEvery is how often it is asked whether everything has arrived.
@@ -158,7 +150,7 @@ func (d *Demo) drain(ctx context.Context) error {
 		if done {
 			return nil
 		}
-		if !pause(ctx, drainEvery) {
+		if !task.Sleep(ctx, drainEvery) {
 			return errors.Join(fmt.Errorf("not everything was delivered in time: %w", context.Cause(ctx)), err)
 		}
 	}

@@ -10,6 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"go.uber.org/goleak"
+
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -91,11 +93,11 @@ func TestPromiseP4_LostAnswers(t *testing.T) {
 			case <-ctx.Done():
 				return nil
 			}
-			pause(ctx, 20*time.Millisecond)
+			task.Sleep(ctx, 20*time.Millisecond)
 			if err := d.StartBroker(ctx); err != nil {
 				return err
 			}
-			pause(ctx, 300*time.Millisecond)
+			task.Sleep(ctx, 300*time.Millisecond)
 		}
 		return nil
 	})
@@ -145,7 +147,7 @@ func await(ctx context.Context, t *testing.T, d *Demo, wanted func(*Snapshot) bo
 		if err == nil && wanted(&s) {
 			return s
 		}
-		if time.Now().After(limit) || !pause(ctx, 10*time.Millisecond) {
+		if time.Now().After(limit) || !task.Sleep(ctx, 10*time.Millisecond) {
 			t.Errorf("waited in vain: %+v, %v", s, err)
 			return s
 		}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/condition"
 	"github.com/postrider/postrider/relay/internal/db/dburl"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
@@ -82,7 +83,7 @@ func relayCount(s *ops.Status) int {
 
 // relayFailure returns why the relay at http.listen has stopped the outbox, or "".
 func relayFailure(s *ops.Status) string {
-	if state := relayField(s, "state"); strings.HasPrefix(state, ops.FailedState) {
+	if state := relayField(s, "state"); condition.IsFailure(state) {
 		return state
 	}
 	return ""

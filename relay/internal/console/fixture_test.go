@@ -16,8 +16,8 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/condition"
 	"github.com/postrider/postrider/relay/internal/console/access"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
@@ -34,7 +34,7 @@ type fixture struct {
 	db     *sql.DB
 	store  *sqlite.Store
 	server *Server
-	relay  api.RelayStatus
+	relay  condition.Condition
 	role   Role        // of the user "alice", who sends the requests
 	header http.Header // added to each request
 	down   error       // if set, the backend cannot be opened
@@ -69,7 +69,7 @@ func newFixture(t *testing.T, configure ...func(*Options)) *fixture {
 	f.must(err)
 	o.Overview = overview.New(overview.Options{
 		Config: cfg, Traffic: overview.NewTraffic(),
-		Relay:   func() api.RelayStatus { return f.relay },
+		Relay:   func() condition.Condition { return f.relay },
 		Store:   func(context.Context) (store.Queue, error) { return f.store, nil },
 		Connect: func(context.Context) (*sql.DB, error) { return sql.Open("sqlite", "file:"+path) },
 	})

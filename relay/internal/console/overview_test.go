@@ -1,6 +1,7 @@
 package console
 
 import (
+	"errors"
 	"net/http"
 	"strings"
 	"testing"
@@ -10,7 +11,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/api"
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/condition"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
 )
 
@@ -31,7 +33,8 @@ func TestOverview_TextsAreEscapedForViewersAndHiddenFromOthers(t *testing.T) {
 	t.Parallel()
 	const text = `private<img src=x>`
 	f := newFixture(t, func(o *Options) { o.Config.Relay.Name = "private-relay" })
-	f.relay = api.RelayStatus{State: "waiting for Kafka: " + text, StandbyFor: text, DatabaseTrouble: text, SourceTrouble: text, UnmarkedEvents: 1, UnmarkedDetail: text}
+	f.relay = condition.Condition{Phase: condition.Waiting, Server: condition.Kafka, Cause: errors.New(text), Source: condition.Source{Trouble: text},
+		Engine: relay.Status{StandbyFor: text, DatabaseTrouble: text, Unmarked: 1, UnmarkedDetail: text}}
 	f.insert("private-id", columns{"status": "DEAD", "last_error": text})
 	f.awaitOverview(func(v *overview.Overview) bool {
 		return v.Backlog.Value != nil && v.Doctor.Value != nil && v.Kafka.State == overview.Failed
@@ -56,7 +59,7 @@ func TestOverview_ShowsNoCountsWhileTheTableCannotBeRead(t *testing.T) {
 
 func TestOverview_SaysWhatAHealthyVerdictHasNotChecked(t *testing.T) {
 	f := newDeadLetterFixture(t)
-	f.relay, f.server.Config.Relay.Claim = api.RelayStatus{State: "polling"}, "rows" // No relay owns lanes here.
+	f.relay, f.server.Config.Relay.Claim = condition.Condition{Phase: condition.Running, Engine: relay.Status{Active: true}}, "rows" // No relay owns lanes here.
 	const consumers, deadLetters = "their consumers is incomplete", "Dead letters are checked only"
 	healthy := func(state string) {
 		f.awaitOverview(func(v *overview.Overview) bool {

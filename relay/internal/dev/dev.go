@@ -135,9 +135,11 @@ func (s *session) relay(ctx context.Context) error {
 	defer close(stopped)
 
 	cfg, pin := s.at.Config, &store.Pin{Broken: func() error { stop(errOtherServer); return context.Canceled }}
+	watching := observer{feed: events, pin: pin, ready: isReady}
 	err := devlink.Run(running, app.Options{Config: &cfg.Config, Logger: s.Logger(&cfg.Config), Version: s.Version, Revision: s.Revision}, devlink.Observer{
 		SignIn:  func(token string) { s.at.Console = "http://" + cfg.HTTP.Listen + "/sign-in?token=" + token },
-		Hooks:   func(h relay.Hooks) relay.Hooks { return observer{Hooks: h, feed: events, pin: pin, ready: isReady} },
+		Events:  watching,
+		Lanes:   watching.LanesOwned,
 		Standby: func() { stop(errOtherRelay) },
 		Admit:   pin.Hold,
 	})

@@ -10,14 +10,12 @@ import (
 
 // observer passes on what the engine reports.
 type observer struct {
-	relay.Hooks
 	feed  *feed
 	pin   *store.Pin
 	ready func()
 }
 
-func (h observer) Sent(e *relay.Event, r relay.Receipt, commitToAck, sendToAck time.Duration) {
-	h.Hooks.Sent(e, r, commitToAck, sendToAck)
+func (h observer) Sent(e *relay.Event, r relay.Receipt, _, _ time.Duration) {
 	h.pin.Saw(e)
 	h.feed.add(&h.feed.published, func() string {
 		return fmt.Sprintf("published %s to %s, partition %d, offset %d", describe(e), r.Topic, r.Partition, r.Offset)
@@ -25,13 +23,13 @@ func (h observer) Sent(e *relay.Event, r relay.Receipt, commitToAck, sendToAck t
 }
 
 func (h observer) Failed(e *relay.Event, f *relay.Failure, next relay.State) {
-	if h.Hooks.Failed(e, f, next); next != relay.StateNew { // Otherwise it only waits, as behind a failed event.
+	if next != relay.StateNew { // Otherwise it only waits, as behind a failed event.
 		h.feed.add(&h.feed.failed, func() string { return fmt.Sprintf("failed    %s is %s: %s", describe(e), next, f.Text) })
 	}
 }
 
 func (h observer) LanesOwned(n int) {
-	if h.Hooks.LanesOwned(n); n > 0 {
+	if n > 0 {
 		h.ready()
 	}
 }

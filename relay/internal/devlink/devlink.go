@@ -4,6 +4,7 @@ package devlink
 
 import (
 	"context"
+	"time"
 
 	"github.com/postrider/postrider/relay"
 )
@@ -24,8 +25,13 @@ type Observer struct {
 	SignIn func(token string)
 	// Admit is called each time that the relay has opened the table, before it reads any event.
 	Admit func(context.Context, relay.Store) error
-	// Hooks wraps the engine's hooks.
-	Hooks func(relay.Hooks) relay.Hooks
+	// Events hears what becomes of each event.
+	Events interface {
+		Sent(e *relay.Event, r relay.Receipt, commitToAck, sendToAck time.Duration)
+		Failed(*relay.Event, *relay.Failure, relay.State)
+	}
+	// Lanes hears how many lanes the relay has.
+	Lanes func(owned int)
 	// Standby is called if the relay waits for another to release the table.
 	Standby func()
 }

@@ -8,19 +8,19 @@ import (
 )
 
 // Serve answers a request from a service's mux. That mux may pass on only the paths below the console's prefix, so
-// Paths are served there too.
-func (s *Set) Serve(w http.ResponseWriter, r *http.Request, prefix string) {
-	if rest, below := strings.CutPrefix(r.URL.Path, prefix); below && slices.Contains(s.Paths, rest) {
-		http.StripPrefix(prefix, s.Handler).ServeHTTP(w, r)
+// health, metrics and status are served there too.
+func (s *Server) Serve(w http.ResponseWriter, r *http.Request, prefix string) {
+	if rest, below := strings.CutPrefix(r.URL.Path, prefix); below && slices.Contains(s.paths, rest) {
+		http.StripPrefix(prefix, secured(s.mux)).ServeHTTP(w, r)
 		return
 	}
-	s.Handler.ServeHTTP(w, r)
+	secured(s.mux).ServeHTTP(w, r)
 }
 
 // Misplaced reports whether a request shows that the console is mounted somewhere other than at its prefix, where its
 // links and cookies point.
-func (s *Set) Misplaced(r *http.Request, prefix string) bool {
-	if slices.Contains(s.Paths, r.URL.Path) {
+func (s *Server) Misplaced(r *http.Request, prefix string) bool {
+	if slices.Contains(s.paths, r.URL.Path) {
 		return false
 	}
 	// http.StripPrefix shortens the URL and leaves RequestURI as it was sent.

@@ -184,3 +184,11 @@ func (s *Site) Rebound(d Decision) Binding {
 	}
 	return Merge(d.Bound, own)
 }
+
+// Sent and Failed make a Site an observer of the engine.
+func (s *Site) Sent(e *relay.Event, _ relay.Receipt, commitToAck, sendToAck time.Duration) {
+	s.Published(e, commitToAck-sendToAck)
+}
+
+// Failed does nothing.
+func (*Site) Failed(*relay.Event, *relay.Failure, relay.State) {}

@@ -16,9 +16,6 @@ const (
 	HealthOK      = "ok"
 )
 
-// FailedState begins the state of an outbox that its process has stopped for an error. The error follows.
-const FailedState = "failed: "
-
 // Summary is one line of a list of outboxes. Its JSON form is public.
 type Summary struct {
 	Name             string      `json:"name"`

@@ -87,16 +87,3 @@ func Interval(ctx context.Context, alone time.Duration) time.Duration {
 	}
 	return alone
 }
-
-type nameKey struct{}
-
-// WithOutbox returns a context for a process whose only outbox has this name.
-func WithOutbox(ctx context.Context, name string) context.Context {
-	return context.WithValue(ctx, nameKey{}, name)
-}
-
-// Outbox returns what WithOutbox has set, or "".
-func Outbox(ctx context.Context) string {
-	name, _ := ctx.Value(nameKey{}).(string)
-	return name
-}

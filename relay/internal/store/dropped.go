@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/position"
 	"github.com/postrider/postrider/relay/internal/store/dropped"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 const (
@@ -21,12 +22,22 @@ const (
 	earlyCheckTimeout = 5 * time.Second
 )
 
-// DropGuard returns the guard of an open outbox's parked or companion table, or nil if it has neither.
-func DropGuard(ctx context.Context, cfg *Target, o Outbox, log *slog.Logger) (*dropped.Guard, error) {
+// GuardAgainstDrops fails if the parked or companion table was dropped. Otherwise it returns the store for the engine, and a
+// guard to run beside it, which is nil if neither table is in use. reader is nil in the marking modes.
+func GuardAgainstDrops(ctx context.Context, cfg *Target, o Outbox, reader *LogReader, log *slog.Logger) (relay.Store, task.Guard, error) {
 	if l, ok := o.(*logOnly); ok {
-		return l.dropGuard(log), nil
+		reader.guard = l.dropGuard(log)
+		return o.Queue(), reader.guard.Watch, reader.guard.Check(ctx)
 	}
-	return companionGuard(ctx, cfg, o.Queue(), log)
+	guard, err := companionGuard(ctx, cfg, o.Queue(), log)
+	if guard == nil {
+		return o.Queue(), nil, err
+	}
+	companion := guard.Table.(companionTable)
+	if err := guard.Check(ctx); err != nil || !companion.InUse() {
+		return o.Queue(), nil, err
+	}
+	return &guardedQueue{Store: companion.outbox, guard: guard}, guard.Watch, nil
 }
 
 // CheckDropped returns the error with which a relay refuses a dropped table. It changes nothing.

@@ -97,21 +97,6 @@ func (c companionTable) Refusal(ctx context.Context, r *dropped.Record, exists b
 			"before you start the relays, mark as sent or move away the rows that must not be published; list them with: postrider events list --status new,failed")
 }
 
-// GuardEngine makes the engine and the log reader, which may be nil, consult the guard. It reports false if they do not
-// use the guarded table, which then needs no watching.
-func GuardEngine(guard *dropped.Guard, engine *relay.Options, reader *LogReader) bool {
-	c, ok := guard.Table.(companionTable)
-	switch {
-	case !ok:
-		reader.guard = guard
-	case c.InUse():
-		engine.Store = &guardedQueue{Store: c.outbox, guard: guard}
-	default:
-		return false
-	}
-	return true
-}
-
 // guardedQueue keeps a running relay from publishing what it has read beside a recreated companion.
 type guardedQueue struct {
 	*table.Store

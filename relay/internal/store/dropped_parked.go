@@ -153,7 +153,7 @@ func restoreState(ctx context.Context, cfg *Target, t *parked.Table) error {
 // guardedParked keeps the log reader from going on with a recreated table.
 type guardedParked struct{ *LogReader }
 
-// Guarded returns the parked table for a relay's log reader. It must follow GuardEngine.
+// Guarded returns the parked table for a relay's log reader. It must follow GuardAgainstDrops.
 func (r *LogReader) Guarded() logrelay.Parked { return guardedParked{r} }
 
 // State begins every session, so it follows each takeover, error and snapshot.

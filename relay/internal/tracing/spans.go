@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"errors"
-	"math"
 	"slices"
 	"strconv"
 	"sync/atomic"
@@ -18,16 +17,12 @@ import (
 	"github.com/postrider/postrider/relay/internal/cdc"
 )
 
-// Sinks returns sinks that trace each Write.
-func (t *Tracer) Sinks(sinks []relay.Sink) []relay.Sink {
+// Sink returns a sink that traces each Write.
+func (t *Tracer) Sink(inner relay.Sink) relay.Sink {
 	if t == nil {
-		return sinks
+		return inner
 	}
-	traced := make([]relay.Sink, len(sinks))
-	for i, s := range sinks {
-		traced[i] = sink{s, t}
-	}
-	return traced
+	return sink{inner, t}
 }
 
 type sink struct {
@@ -52,19 +47,8 @@ func (s sink) Write(ctx context.Context, records []relay.Record, report func(int
 	})
 }
 
-// NextWriteBytes forwards the optional method through which a throttled sink shrinks batches.
-func (s sink) NextWriteBytes(last int64) int64 {
-	if sized, ok := s.Sink.(interface{ NextWriteBytes(int64) int64 }); ok {
-		return sized.NextWriteBytes(last)
-	}
-	return math.MaxInt64
-}
-
-// Transactional forwards the optional method by which the engine sizes its in-flight budget.
-func (s sink) Transactional() bool {
-	inner, ok := s.Sink.(interface{ Transactional() bool })
-	return ok && inner.Transactional()
-}
+// Unwrap lets the engine find the optional methods of the sink inside.
+func (s sink) Unwrap() relay.Sink { return s.Sink }
 
 // Term returns a term that traces each Commit of records.
 func (t *Tracer) Term(inner cdc.Term) cdc.Term {

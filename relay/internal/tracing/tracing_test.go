@@ -57,7 +57,6 @@ type lateSink struct {
 func (s *lateSink) Write(_ context.Context, _ []relay.Record, report func(int, relay.Result)) {
 	s.report = report
 }
-func (*lateSink) NextWriteBytes(last int64) int64 { return last / 2 }
 
 type fakeTerm struct {
 	cdc.Term
@@ -123,8 +122,8 @@ func TestBatchLinksToItsSampledWriters(t *testing.T) {
 	}
 	spans := exported(t, func(tracer *Tracer) {
 		inner := &lateSink{}
-		traced := tracer.Sinks([]relay.Sink{inner})[0]
-		require.EqualValues(t, 5, traced.(sink).NextWriteBytes(10))
+		traced := tracer.Sink(inner)
+		require.Same(t, inner, traced.(sink).Unwrap())
 		traced.Write(t.Context(), records, func(i int, _ relay.Result) { records[i] = relay.Record{} })
 		inner.report(0, relay.Result{Receipt: relay.Receipt{Partition: 3, Offset: 42}})
 		inner.report(1, relay.Result{Failure: &relay.Failure{Code: "MESSAGE_TOO_LARGE"}})
@@ -145,19 +144,6 @@ func TestBatchLinksToItsSampledWriters(t *testing.T) {
 	require.Equal(t, map[string]any{
 		"messaging.destination.name": "orders", "messaging.message.id": "e\uFFFD", "messaging.destination.partition.id": "3", "messaging.kafka.offset": 42,
 	}, attributes(span.Links[0].Attributes))
-}
-
-type transactionalSink struct{ relay.Sink }
-
-func (transactionalSink) Transactional() bool { return true }
-
-// The engine allows twice as many events in flight if its sinks are transactional.
-func TestTracedSinkReportsWhetherItIsTransactional(t *testing.T) {
-	traced := new(Tracer).Sinks([]relay.Sink{transactionalSink{}, &lateSink{}})
-	for i, want := range []bool{true, false} {
-		s, ok := traced[i].(interface{ Transactional() bool })
-		require.Equal(t, want, ok && s.Transactional())
-	}
 }
 
 func TestAbortedCommitReportsNoOffsets(t *testing.T) {
@@ -229,7 +215,7 @@ func TestEnvironmentSelectsTheCollector(t *testing.T) {
 				return
 			}
 			inner := &lateSink{}
-			require.Same(t, inner, tracer.Sinks([]relay.Sink{inner})[0])
+			require.Same(t, inner, tracer.Sink(inner))
 		})
 	}
 }

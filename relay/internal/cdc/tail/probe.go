@@ -10,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/share"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 const (
@@ -77,7 +78,7 @@ func (t Table) Watch(ctx context.Context, ready, committed func()) error {
 
 func (p *probe) run(ctx context.Context) {
 	var last time.Duration
-	for pause := probeEvery; sleep(ctx, pause); {
+	for pause := probeEvery; task.Sleep(ctx, pause); {
 		p.mu.Lock()
 		all := slices.Clone(p.watched)
 		p.mu.Unlock()

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 const (
@@ -77,7 +78,7 @@ func (f *Follower) Run(ctx context.Context) {
 		if opened && time.Since(began) > longestRetry {
 			retry = firstRetry
 		}
-		if !sleep(ctx, retry) {
+		if !task.Sleep(ctx, retry) {
 			return
 		}
 	}
@@ -121,7 +122,7 @@ func (f *Follower) changed(streaming bool) {
 func (f *Follower) pace(ctx context.Context) error {
 	var seen uint64
 	var lastAck, countedAt time.Time
-	for sleep(ctx, cmp.Or(f.IdleAfter, idleAfter)) {
+	for task.Sleep(ctx, cmp.Or(f.IdleAfter, idleAfter)) {
 		status := f.Poller.Status()
 		published := !status.LastAck.Equal(lastAck)
 		f.mu.Lock()
@@ -157,14 +158,5 @@ func (f *Follower) slowDown(seen uint64) {
 		f.idle = true
 		f.Poller.SetPollInterval(max(f.interval, idlePoll))
 		f.Logger.Debug("the outbox is idle; polling less often")
-	}
-}
-
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
 	}
 }

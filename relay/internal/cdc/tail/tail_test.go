@@ -13,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 const configured = 500 * time.Millisecond
@@ -60,7 +61,7 @@ func follow(t *testing.T) *fixture {
 		Report: func(err error) { x.with(func() { x.reports = append(x.reports, err) }) },
 		Counts: func(ctx context.Context, _ int) (n relay.Counts, _ error) {
 			x.with(func() { n = x.counts })
-			sleep(ctx, time.Second)
+			task.Sleep(ctx, time.Second)
 			return n, nil
 		},
 		Watch: func(ctx context.Context, ready, committed func()) error {

@@ -2,8 +2,13 @@ package primary
 
 import (
 	"context"
+	"log/slog"
 	"maps"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/db/dburl"
+	"github.com/postrider/postrider/relay/internal/share"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 const (
@@ -19,14 +24,14 @@ const (
 func Follow(ctx context.Context, url string, moved func(host string)) {
 	c := Of(url)
 	for ; c == nil; c = Of(url) { // the first connection registers it
-		if !pause(ctx, searchEvery/5) {
+		if !task.Sleep(ctx, searchEvery/5) {
 			return
 		}
 	}
 	c.follow(1)
 	defer c.follow(-1)
 	seen := map[string]time.Time{}
-	for next := time.Duration(0); pause(ctx, next); {
+	for next := time.Duration(0); task.Sleep(ctx, next); {
 		a, err := c.check(ctx)
 		if next = searchEvery; err != nil {
 			if refused(err) { // frequent failed logins can lock an account
@@ -65,10 +70,14 @@ func (c *Cluster) check(ctx context.Context) (answer, error) {
 	return c.find(ctx, c.hosts, checkTimeout)
 }
 
-func pause(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err() == nil
+// FollowShared is Follow with one watcher for all outboxes of a database.
+func FollowShared(ctx context.Context, url string, log *slog.Logger) {
+	type follower struct{}
+	_, release, _ := share.Get(ctx, dburl.Scope(url), func() (follower, func(), error) {
+		return follower{}, task.Background(context.WithoutCancel(ctx), func(ctx context.Context) {
+			Follow(ctx, url, func(host string) { log.Warn("the database has a new primary; reconnecting", "host", host) })
+		}), nil
+	})
+	defer release()
+	<-ctx.Done()
 }

@@ -72,6 +72,7 @@ func assess(v *Overview) Health {
 	// The relay's own progress outweighs a failed sample: a count can time out, or a bootstrap server can be down.
 	polling, publishing := recent(r.LastPoll) && r.DatabaseTrouble == "", recent(r.LastAck)
 
+	check(v.failure != "", Critical, "relay_not_running", v.failure)
 	check(v.Backlog.failed() && !polling, Critical, "database_down", cmp.Or(r.DatabaseTrouble, v.Backlog.Error))
 	check(v.Kafka.failed() && !publishing, Critical, "kafka_down", v.Kafka.Error)
 	check(r.State == api.SourceLost || log.State == store.PositionLost, Critical, "log_lost", *cmp.Or(log.Error, &r.SourceTrouble))
@@ -79,7 +80,7 @@ func assess(v *Overview) Health {
 	check(stuck, Critical, "events_stuck", "")
 	check(v.Backlog.failed() && polling, Warning, "backlog_unknown", v.Backlog.Error)
 	check(v.Kafka.failed() && publishing, Warning, "kafka_connect_errors", v.Kafka.Error)
-	check(reachable && !running, Warning, "relay_not_running", cmp.Or(r.DatabaseTrouble, r.KafkaTrouble))
+	check(reachable && !running && v.failure == "", Warning, "relay_not_running", cmp.Or(r.DatabaseTrouble, r.KafkaTrouble))
 	check(running && !v.Backlog.failed() && r.DatabaseTrouble != "", Warning, "database_errors", r.DatabaseTrouble)
 	check(running && !v.Kafka.failed() && busy && r.KafkaTrouble != "", Warning, "kafka_errors", r.KafkaTrouble)
 	check(backlog.Dead.Value > 0, Warning, "dead_events", "")

@@ -5,12 +5,12 @@ import (
 	"context"
 	"database/sql"
 	"slices"
-	"strings"
 	"sync"
 	"time"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/api"
+	"github.com/postrider/postrider/relay/internal/condition"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
 	"github.com/postrider/postrider/relay/internal/store"
@@ -21,7 +21,7 @@ import (
 type Options struct {
 	Config  *store.Target
 	Traffic *Traffic
-	Relay   func() api.RelayStatus
+	Relay   func() condition.Condition
 	// Store returns the running relay's store, which knows where the unsent rows begin.
 	Store   func(context.Context) (store.Queue, error)
 	Connect func(context.Context) (*sql.DB, error) // see doctor.Options
@@ -43,6 +43,8 @@ type Overview struct {
 	Consumers     *Sample[Consumers]          `json:"consumers,omitempty"`
 	Waiting       *Sample[waits.List]         `json:"waiting,omitempty"`
 	Doctor        *Sample[preflight.Report]   `json:"doctor,omitempty"`
+
+	failure string // It says why the outbox has stopped, if that needs an operator.
 }
 
 // Monitor holds the samples. It queries only on demand.
@@ -125,7 +127,8 @@ func (m *Monitor) read() Overview {
 	m.mu.Unlock()
 
 	v := Overview{Backlog: m.backlog.await(), UnknownStatus: m.unknown.await(), Kafka: m.kafka.await(), Waiting: m.waiting.latest(),
-		Relay: relayStatus(m.o.Relay()), History: m.o.Traffic.history()}
+		History: m.o.Traffic.history()}
+	v.setRelay(m.o.Relay())
 	if lanes {
 		v.Lanes = m.lanes.await()
 	}
@@ -201,17 +204,16 @@ func redact[T any](s *Sample[T], keep func(T) T) *Sample[T] {
 	return out
 }
 
-// relayStatus reduces the state to one word. While a relay waits for a server, the state includes the error.
-func relayStatus(s api.RelayStatus) api.RelayStatus {
-	switch s.State {
-	case "polling", "stopped", api.SourceStandby, api.SourceTailing, api.SourceFallback, api.SourceSnapshot, api.SourceLost:
-		return s
+// setRelay reduces the state to one word, because the sentence includes the cause, which only viewers may see.
+func (v *Overview) setRelay(c condition.Condition) {
+	v.Relay, v.failure = c.Status(), c.In(condition.Failed)
+	switch {
+	case c.Phase == condition.Failed && c.Source.State != condition.SourceLost:
+		v.Relay.State = "stopped"
+	case c.Phase != condition.Waiting, c.Source.State != "":
+	case c.Server == condition.Kafka:
+		v.Relay.State, v.Relay.KafkaTrouble = "starting", c.Cause.Error()
+	default:
+		v.Relay.State, v.Relay.DatabaseTrouble = "starting", c.Cause.Error()
 	}
-	if cause, ok := strings.CutPrefix(s.State, "waiting for Kafka: "); ok {
-		s.KafkaTrouble = cause
-	} else if cause, ok := strings.CutPrefix(s.State, "waiting for the database: "); ok {
-		s.DatabaseTrouble = cause
-	}
-	s.State = "starting"
-	return s
 }

@@ -48,32 +48,22 @@ func NewTraffic() *Traffic {
 	return &Traffic{start: time.Now(), topics: map[string]bool{}, others: map[int64]Point{}}
 }
 
-// Hooks returns hooks that record into t and then call next.
-func (t *Traffic) Hooks(next relay.Hooks) relay.Hooks { return trafficHooks{next, t} }
-
-type trafficHooks struct {
-	relay.Hooks
-	traffic *Traffic
-}
-
-func (h trafficHooks) Sent(e *relay.Event, r relay.Receipt, commitToAck, sendToAck time.Duration) {
-	t := h.traffic
+// Sent implements hooks.Observer.
+func (t *Traffic) Sent(_ *relay.Event, r relay.Receipt, commitToAck, sendToAck time.Duration) {
 	t.mu.Lock()
 	t.advance()
 	t.sent++
 	t.latency.add(max(commitToAck, sendToAck)) // commitToAck is 0 without a created_at column
 	t.addTopic(r.Topic)
 	t.mu.Unlock()
-	h.Hooks.Sent(e, r, commitToAck, sendToAck)
 }
 
-func (h trafficHooks) Failed(e *relay.Event, f *relay.Failure, next relay.State) {
-	t := h.traffic
+// Failed implements hooks.Observer.
+func (t *Traffic) Failed(*relay.Event, *relay.Failure, relay.State) {
 	t.mu.Lock()
 	t.advance()
 	t.failed++
 	t.mu.Unlock()
-	h.Hooks.Failed(e, f, next)
 }
 
 func (t *Traffic) advance() {

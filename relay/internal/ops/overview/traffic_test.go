@@ -8,21 +8,19 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/api"
 )
 
 func TestTraffic_KeepsRatesAndQuantilesForOneWindow(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		traffic := NewTraffic()
-		hooks := traffic.Hooks(api.NewMetrics("", ""))
 		for ms := range time.Duration(1000) {
-			hooks.Sent(nil, relay.Receipt{}, ms*time.Millisecond, 0)
+			traffic.Sent(nil, relay.Receipt{}, ms*time.Millisecond, 0)
 		}
 		time.Sleep(Step)
-		hooks.Failed(nil, &relay.Failure{}, relay.StateFailed)
+		traffic.Failed(nil, &relay.Failure{}, relay.StateFailed)
 		time.Sleep(Step)
-		hooks.Sent(nil, relay.Receipt{}, 0, time.Second)
+		traffic.Sent(nil, relay.Receipt{}, 0, time.Second)
 		time.Sleep(Step)
 
 		points := traffic.history()
@@ -33,7 +31,7 @@ func TestTraffic_KeepsRatesAndQuantilesForOneWindow(t *testing.T) {
 		require.Equal(t, Point{Time: points[0].Time.Add(Step), Failed: .5}, points[1])
 		require.InEpsilon(t, 1, *points[2].P50, .07, "a table without created_at")
 
-		hooks.Sent(nil, relay.Receipt{}, 0, 0)
+		traffic.Sent(nil, relay.Receipt{}, 0, 0)
 		time.Sleep(1000 * time.Hour)
 		points = traffic.history()
 		require.Len(t, points, maxPoints)

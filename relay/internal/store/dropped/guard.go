@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/share"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // ErrDropped is the cause of a Guard's refusal.
@@ -148,4 +150,18 @@ func (g *Guard) warn(err error) {
 	if g.Optional && !g.warned.Swap(true) {
 		g.Log.Warn("the control topic is unavailable, so a dropped companion table will not be noticed", "error", err.Error())
 	}
+}
+
+// Watch keeps the record current, and fails if the table is dropped. Its error only restarts the relay, which then decides
+// afresh, because the outbox table may be about to go too.
+func (g *Guard) Watch(ctx context.Context) error {
+	for task.Sleep(ctx, share.Interval(ctx, 5*time.Second)) {
+		switch err := g.Check(ctx); {
+		case err == nil:
+			g.Keep(ctx)
+		case errors.Is(err, ErrDropped):
+			return errors.New(relay.AsSetup(err).Thing + " was dropped")
+		}
+	}
+	return nil
 }

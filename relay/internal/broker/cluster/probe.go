@@ -1,8 +1,8 @@
-package app
+package cluster
 
 import (
 	"context"
-	"fmt"
+	"log/slog"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -10,8 +10,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/internal/share"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 const (
@@ -19,56 +19,50 @@ const (
 	probeTimeout  = 10 * time.Second
 )
 
-// startKafkaProbe keeps outbox_kafka_up current until stop is called. The producers cannot tell: an idle or
-// standby relay sends nothing.
-func (a *app) startKafkaProbe(ctx context.Context) (stop func()) {
-	if !a.metricsExposed.isOpen() {
-		return background(context.WithoutCancel(ctx), func(ctx context.Context) {
-			if a.metricsExposed.wait(ctx) {
-				defer a.startKafkaProbe(ctx)()
-				<-ctx.Done()
-			}
-		})
-	}
-	probe, release, _ := share.Get(ctx, fmt.Sprint(a.cfg.Kafka.Reveal()), func() (*kafkaProbe, func(), error) {
-		p := &kafkaProbe{metrics: map[*api.Metrics]bool{}}
-		return p, background(context.WithoutCancel(ctx), func(ctx context.Context) {
-			if err := a.kafka.WithClient(ctx, func(client *kgo.Client) error { p.run(ctx, client); return nil }, kgo.DisableClientMetrics()); err != nil {
-				a.processLog.Warn("cannot probe Kafka; outbox_kafka_up stays 0", "error", err.Error())
+// Gauge is *api.Metrics.
+type Gauge interface{ SetKafkaUp(bool) }
+
+// Probe keeps a gauge current until ctx ends. The producers cannot tell, because an idle or standby relay sends nothing.
+// Outboxes that pass the same key share one client.
+func (a *Access) Probe(ctx context.Context, key string, gauge Gauge, log *slog.Logger) {
+	p, release, _ := share.Get(ctx, key, func() (*probe, func(), error) {
+		p := &probe{gauges: map[Gauge]bool{}}
+		return p, task.Background(context.WithoutCancel(ctx), func(ctx context.Context) {
+			if err := a.WithClient(ctx, func(client *kgo.Client) error { p.run(ctx, client); return nil }, kgo.DisableClientMetrics()); err != nil {
+				log.Warn("cannot probe Kafka; outbox_kafka_up stays 0", "error", err.Error())
 			}
 		}), nil
 	})
-	probe.update(func() { probe.metrics[a.metrics] = true })
-	return func() {
-		probe.update(func() { delete(probe.metrics, a.metrics) })
-		release()
-	}
+	defer release()
+	p.update(func() { p.gauges[gauge] = true })
+	<-ctx.Done()
+	p.update(func() { delete(p.gauges, gauge) })
 }
 
-// kafkaProbe serves all outboxes with the same Kafka settings.
-type kafkaProbe struct {
-	mu      sync.Mutex
-	up      bool
-	metrics map[*api.Metrics]bool
+// probe serves all outboxes with the same Kafka settings.
+type probe struct {
+	mu     sync.Mutex
+	up     bool
+	gauges map[Gauge]bool
 }
 
-func (p *kafkaProbe) run(ctx context.Context, client *kgo.Client) {
+func (p *probe) run(ctx context.Context, client *kgo.Client) {
 	for {
 		up := anyBrokerAnswers(ctx, client) || discoverBrokers(ctx, client) && anyBrokerAnswers(ctx, client)
 		if ctx.Err() != nil {
 			return
 		}
 		p.update(func() { p.up = up })
-		sleep(ctx, probeInterval)
+		task.Sleep(ctx, probeInterval)
 	}
 }
 
 // update makes a change and publishes the result.
-func (p *kafkaProbe) update(change func()) {
+func (p *probe) update(change func()) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	change()
-	for m := range p.metrics {
+	for m := range p.gauges {
 		m.SetKafkaUp(p.up)
 	}
 }

@@ -1,6 +1,7 @@
-package app
+package stall
 
 import (
+	"log/slog"
 	"path/filepath"
 	"sync/atomic"
 	"testing"
@@ -13,8 +14,10 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/condition"
 	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/task"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -22,7 +25,7 @@ func TestAnOutageAfterSkippedScansIsNoStall(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		ctx, cfg := share.With(t.Context(), new(share.Set)), config.Default()
 		cfg.Database.URL = config.NewSecret("sqlite:" + filepath.Join(t.TempDir(), "shop.db"))
-		db, err := OpenDatabase(ctx, cfg.StoreURL(), CreateFile)
+		db, err := store.OpenDatabase(ctx, cfg.StoreURL(), true)
 		require.NoError(t, err)
 		defer db.Close()
 		_, err = schema.Apply(ctx, db, outbox.SQLite)
@@ -32,17 +35,18 @@ func TestAnOutageAfterSkippedScansIsNoStall(t *testing.T) {
 		opened, err := store.Open(ctx, store.NewTarget(&cfg), store.Relay)
 		require.NoError(t, err)
 
-		a := newApp(Options{Config: &cfg}, nil)
-		a.server, _ = api.Listen(ctx, api.Off, a.metrics, a.log)
+		tracker, never := condition.NewTracker(api.NewMetrics("", "")), func() bool { return false }
 		var down atomic.Bool
-		a.server.Follow(func() relay.Status {
+		tracker.Run(func() relay.Status {
 			return relay.Status{Active: true, LastAck: time.Now(), DatabaseTrouble: map[bool]string{true: "unreachable"}[down.Load()]}
-		}, "")
-		defer a.watchStall(ctx, opened.Queue(), nil, newOwnedLanes())()
+		})
+		w := &Watcher{Detector: new(Detector), Limit: Limit(&cfg), Queue: opened.Queue(), Condition: tracker, Log: slog.New(slog.DiscardHandler),
+			UnreadLog: func() []store.Work { return nil }, Idle: never, StandsBy: never}
+		defer task.Background(ctx, w.Run)()
 		<-time.After(calmStallInterval + 40*time.Second) // one scan has seen the event, which may have been sent since
 		require.NoError(t, opened.Close())
 		down.Store(true)
 		<-time.After(sharedStallInterval)
-		require.Empty(t, a.server.Status().Stalled)
+		require.Empty(t, tracker.Get().Stalled)
 	})
 }

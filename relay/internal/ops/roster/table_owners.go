@@ -1,4 +1,4 @@
-package app
+package roster
 
 import (
 	"context"
@@ -9,18 +9,22 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/dburl"
-	"github.com/postrider/postrider/relay/internal/ops/roster"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
-// tableOwners refuses a second outbox on a table where the settings do not show it: two names for one host,
+// TableOwners refuses a second outbox on a table where the settings do not show it: two names for one host,
 // or a search path.
-type tableOwners struct {
+type TableOwners struct {
 	mu     sync.Mutex
-	owners map[[2]string]roster.Outbox
+	owners map[[2]string]Outbox
 }
 
-// claim reserves a table. Shards that were cloned from one database have the same identity, so the address counts too.
-func (t *tableOwners) claim(ctx context.Context, o roster.Outbox, identity string) (release func(), err error) {
+// Claim reserves a table. Shards that were cloned from one database have the same identity, so the address counts too.
+func (t *TableOwners) Claim(ctx context.Context, o Outbox, table store.Queue) (release func(), err error) {
+	identity, err := table.Identity(ctx)
+	if err != nil {
+		return nil, err
+	}
 	addresses := serverAddresses(ctx, o.DatabaseURL())
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -32,7 +36,7 @@ func (t *tableOwners) claim(ctx context.Context, o roster.Outbox, identity strin
 		}
 	}
 	if t.owners == nil {
-		t.owners = map[[2]string]roster.Outbox{}
+		t.owners = map[[2]string]Outbox{}
 	}
 	for _, address := range addresses {
 		t.owners[[2]string{address, identity}] = o

@@ -1,4 +1,4 @@
-package app
+package hooks
 
 import (
 	"fmt"
@@ -12,12 +12,13 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/api"
+	"github.com/postrider/postrider/relay/config"
 )
 
 func TestCredentialWarningsAreRateLimited(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log strings.Builder
-		hooks := &credentialHooks{Metrics: api.NewMetrics("", ""), log: slog.New(slog.NewTextHandler(&log, nil))}
+		hooks := &Headers{Metrics: api.NewMetrics("", ""), Log: slog.New(slog.NewTextHandler(&log, nil))}
 		for interval := 1; interval <= 2; interval++ {
 			for i := range 100 {
 				hooks.Failed(&relay.Event{Headers: []relay.Header{{Name: fmt.Sprint(i, "-token")}}}, &relay.Failure{}, relay.StateDead)
@@ -30,7 +31,7 @@ func TestCredentialWarningsAreRateLimited(t *testing.T) {
 
 func TestDroppedCloudEventsHeadersAreLogged(t *testing.T) {
 	var log strings.Builder
-	hooks := &credentialHooks{Metrics: api.NewMetrics("", ""), log: slog.New(slog.NewTextHandler(&log, nil)), cloudEvents: true}
+	hooks := &Headers{Metrics: api.NewMetrics("", ""), Log: slog.New(slog.NewTextHandler(&log, nil)), Record: config.Record{Profile: relay.ProfileCloudEventsBinary}}
 	headers, err := relay.DecodeHeaders([]byte(`{"ce_id":"from-the-row","ce_type":"Paid","ce_datacontenttype":"text/plain","ce_tenant":"eu"}`))
 	require.NoError(t, err)
 	hooks.Sent(&relay.Event{ID: "7", Headers: headers}, relay.Receipt{}, 0, 0)

@@ -1,4 +1,4 @@
-package api
+package endpoints
 
 import (
 	"testing"
@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/condition"
 )
 
 // TestServer_Silence: a loop that does not turn fails liveness, a database that does not answer readiness; a loop that
@@ -24,10 +25,9 @@ func TestServer_Silence(t *testing.T) {
 		{2 * time.Hour, time.Hour, false, false},
 	} {
 		heard := time.Now().Add(-c.silence)
-		s := &Server{since: heard.Add(-time.Hour), status: func() relay.Status {
-			return relay.Status{Active: true, LastTick: heard, LastPoll: heard, PollInterval: c.interval}
-		}}
-		require.Equal(t, c.ready, s.ready()[0].err == nil, "ready after %s with an interval of %s", c.silence, c.interval)
-		require.Equal(t, c.live, s.live()[0].err == nil, "alive after %s with an interval of %s", c.silence, c.interval)
+		now := condition.Condition{Phase: condition.Running, Since: heard.Add(-time.Hour),
+			Engine: relay.Status{Active: true, LastTick: heard, LastPoll: heard, PollInterval: c.interval}}
+		require.Equal(t, c.ready, whyNotReady(now) == nil, "ready after %s with an interval of %s", c.silence, c.interval)
+		require.Equal(t, c.live, whyNotLive(now) == nil, "alive after %s with an interval of %s", c.silence, c.interval)
 	}
 }

@@ -1,0 +1,190 @@
+package app
+
+import (
+	"cmp"
+	"context"
+	"time"
+
+	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/cdc/logrelay"
+	"github.com/postrider/postrider/relay/internal/encoder"
+	"github.com/postrider/postrider/relay/internal/hooks"
+	"github.com/postrider/postrider/relay/internal/logonly"
+	"github.com/postrider/postrider/relay/internal/ops/stall"
+	"github.com/postrider/postrider/relay/internal/ops/tablewatch"
+	"github.com/postrider/postrider/relay/internal/ops/verify"
+	"github.com/postrider/postrider/relay/internal/retention"
+	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/task"
+	"github.com/postrider/postrider/relay/internal/text/advice"
+)
+
+// This file says what a relay consists of, and run.go when each part starts and stops. A new background task goes into
+// tableTasks if it must work while Kafka is down, and otherwise into one of the assembly's lists.
+
+// tableTasks run from when the table is open until shutdown begins or the engine ends.
+func (a *app) tableTasks(ctx context.Context, table *openTable) []task.Task {
+	rows := &tablewatch.Watcher{Config: a.o.Config, Outbox: table.Outbox, Metrics: a.metrics, Log: a.log, Unknown: &a.unknownStatus}
+	pruning := &retention.Job{Config: a.o.Config, Metrics: a.metrics, Log: a.log, Open: func(ctx context.Context) (*retention.Pruner, error) {
+		return table.Pruner(ctx, store.PruneOptions{Logger: a.log, Background: !a.o.UntilDrained, Find: verify.Finder(a.cfg)})
+	}}
+	stalls := &stall.Watcher{
+		Detector: &a.stalls, Limit: stall.Limit(a.o.Config), Queue: table.Queue(), Condition: a.condition, Log: a.log,
+		UnreadLog: table.reader.Unread, Idle: a.idle.Load, StandsBy: table.lanes.standsBy,
+	}
+	var countIn, pruneIn time.Duration
+	if a.o.UntilDrained { // A short run could end before a step in the background does.
+		countIn, pruneIn = rows.CountUnknown(ctx), pruning.Step(ctx)
+	}
+	return []task.Task{
+		rows.WatchTimeZone,
+		rows.CheckIDOrder,
+		rows.AdviseScheduleIndex,
+		task.Repeat(countIn, rows.CountUnknown),
+		task.Repeat(pruneIn, pruning.Step),
+		a.metricsExposed.then(task.Repeat(0, rows.MeasureSize)),
+		stalls.Run,
+	}
+}
+
+// assembly is an engine that is ready to run, with what runs beside it.
+type assembly struct {
+	*publisher
+	options relay.Options
+	engine  *relay.Relay
+	reader  *logonly.Reader // It is nil in the marking modes.
+
+	tasks      []task.Task  // They are canceled when shutdown begins.
+	drainTasks []task.Task  // They are canceled only once the engine has drained.
+	guards     []task.Guard // They are like tasks, but their error stops the engine.
+}
+
+// assembleMarking builds a relay that polls the outbox table, and marks or deletes its rows.
+func (a *app) assembleMarking(ctx context.Context, table *openTable) (*assembly, error) {
+	parts, err := a.assembleShared(ctx, table, nil, a.cfg.Relay.Flows)
+	if err != nil {
+		return nil, err
+	}
+	if parts.group == nil { // Otherwise the group keeps the binding.
+		keepBinding, err := a.admitWithoutLanes(ctx, parts.site)
+		if err != nil {
+			parts.discard(ctx)
+			return nil, err
+		}
+		parts.drainTasks = append(parts.drainTasks, keepBinding)
+	}
+	o, probed := parts.options, a.probes(ctx, table.Queue())
+	o.Hooks = a.observers(table, parts.site)
+	o.AdaptivePolling = o.AdaptivePolling && !probed // The probe notices the next event more cheaply.
+	for _, flow := range parts.flows {
+		o.Flows = append(o.Flows, a.tracer.Sink(flow))
+	}
+	parts.engine = relay.New(o)
+	parts.tasks = []task.Task{a.wake.forward(parts.engine.Wake, parts.engine.Status), a.tail(table, parts.engine)}
+	if probed {
+		parts.tasks = append(parts.tasks, a.probeTable(table.Queue(), parts.engine))
+	}
+	return parts, nil
+}
+
+// assembleLogOnly builds a relay whose reader publishes from the change log, and whose engine polls the parked table.
+// The engine runs the reader together with the group, and stops it before the flow closes, so that it can save its position.
+func (a *app) assembleLogOnly(ctx context.Context, table *openTable) (*assembly, error) {
+	parts, err := a.assembleShared(ctx, table, table.reader.LogReader, 1) // Concurrent transactions would overwrite the first lane's offset.
+	if err != nil {
+		return nil, err
+	}
+	o := parts.options
+	// The site observes only the engine. It keeps the last row that was published, and the log has a position instead.
+	o.Hooks = a.observers(table, parts.site)
+	flow := table.reader.Attach(ctx, parts.group, parts.flows[0], o.UntilDrained, logrelay.Options{
+		Router: o.Router, Encode: o.Encode, Batch: o.Batch, BatchBytes: o.BatchBytes, BatchInterval: o.BatchInterval,
+		Hooks: a.observers(table), Logger: o.Logger, Attempts: &a.logAttempts, OnParked: func() { parts.engine.Wake() },
+	})
+	o.Lanes, o.Flows = table.reader, []relay.Sink{a.tracer.Sink(flow)}
+	parts.engine, parts.reader = relay.New(o), table.reader
+	parts.tasks = []task.Task{a.wake.forward(parts.engine.Wake, parts.engine.Status)}
+	return parts, nil
+}
+
+// assembleShared connects to Kafka, and sets up the options and guards that both modes have.
+func (a *app) assembleShared(ctx context.Context, table *openTable, changeLog *store.LogReader, flows int) (_ *assembly, err error) {
+	queue, o := table.Queue(), a.engineOptions()
+	if a.dev != nil {
+		if err := a.dev.Admit(ctx, queue); err != nil {
+			return nil, err
+		}
+	}
+	if a.holdup.NoErrors = !queue.SQL().StoresErrors(); a.holdup.NoErrors {
+		o.Logger = advice.Invocation{NoErrors: true}.Logger(o.Logger)
+	}
+	if o.Encode, err = encoder.Resolve(ctx, a.o.Config, a.cfg.Cluster, a.encoder, a.log); err != nil {
+		return nil, err
+	}
+	p, err := a.connect(ctx, queue, flows, o.Logger)
+	if err != nil {
+		return nil, err
+	}
+	polled, watchDrops, err := store.GuardAgainstDrops(ctx, a.cfg, table.Outbox, changeLog, a.log)
+	if err != nil {
+		p.discard(ctx)
+		return nil, err
+	}
+	if o.Store = polled; p.group != nil {
+		o.Lanes, o.LaneCount = p.group, p.group.Topic().Lanes
+		table.lanes.group.Store(p.group)
+		a.member.Store(&p.group.Topic().Run)
+	}
+	guards := []task.Guard{watchDrops, retention.CascadeGuard(ctx, a.o.Config, queue, a.log)}
+	return &assembly{publisher: p, options: o, guards: guards}, nil
+}
+
+// observers returns all that hears what becomes of events.
+func (a *app) observers(table *openTable, more ...hooks.Observer) relay.Hooks {
+	set := hooks.Set{Hooks: a.metrics, Observers: append(more, a.refusals, a.traffic, a.headers), OnLanes: []func(int){table.lanes.set}}
+	if a.o.UntilDrained {
+		set.Observers = append(set.Observers, &a.holdup)
+	}
+	if a.dev != nil {
+		set.Observers, set.OnLanes = append(set.Observers, a.dev.Events), append(set.OnLanes, a.dev.Lanes)
+	}
+	return set
+}
+
+func (a *app) engineOptions() relay.Options {
+	c := a.cfg
+	return relay.Options{
+		Name: c.Relay.Name, Claim: c.Relay.Claim,
+		Router:          c.Router(),
+		Retry:           c.Backoff(),
+		OnDead:          c.Relay.Retry.OnDead,
+		DeadLetterTopic: c.Relay.Retry.DeadLetterTopic,
+		Batch:           c.Relay.Batch,
+		BatchBytes:      int64(c.Relay.BatchBytes),
+		BatchInterval:   c.Relay.BatchInterval,
+		PollInterval:    c.Relay.PollInterval,
+		AdaptivePolling: c.AdaptivePolling(),
+		ClaimTimeout:    c.Relay.ClaimTimeout,
+		DrainTimeout:    c.Relay.ShutdownTimeout,
+		UntilDrained:    a.o.UntilDrained,
+		SpreadFrom:      relay.SpreadFrom,
+		Logger:          a.log,
+	}
+}
+
+// status adds to the engine's own what only the other parts know, such as a connection that fails before any record does.
+func (parts *assembly) status() relay.Status {
+	s := parts.engine.Status()
+	if parts.reader != nil {
+		parts.reader.AddStatus(&s)
+	}
+	if parts.group != nil {
+		s.KafkaTrouble = cmp.Or(parts.group.Trouble(), s.KafkaTrouble)
+	}
+	for _, f := range parts.flows {
+		if trouble := f.Health().Trouble; s.KafkaTrouble == "" && trouble != nil {
+			s.KafkaTrouble = trouble.Error()
+		}
+	}
+	return s
+}
