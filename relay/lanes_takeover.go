@@ -110,28 +110,11 @@ func (w *owner) startReading(ctx context.Context, lanes []TakenLane) error {
 func (w *owner) markSent(ctx context.Context, lane int32, sent []SentRow) (marked int, err error) {
 	const rowsPerStatement = 2000
 	for part := range slices.Chunk(sent, rowsPerStatement) {
-		by := make(map[RowID]*SentRow, len(part))
-		rows := make([]RowID, len(part))
-		for i := range part {
-			rows[i], by[part[i].Row] = part[i].Row, &part[i]
-		}
-		left, err := w.store.lanes.Unsettled(ctx, rows)
-		if err == nil && len(left) < len(rows) {
+		outs, anyMarked, err := missingMarks(ctx, w.store, part)
+		if err == nil && anyMarked {
 			err = w.store.awaitStandby(ctx)
 		}
 		if err != nil {
-			return marked, err
-		}
-		var outs []Outcome
-		for _, u := range left {
-			// Progress from release 66410a9 has no tags.
-			if s := by[u.Row]; s != nil && (s.Event == HashEvent(u.identity()) || s.Event == HashEvent(u.EventID)) {
-				outs = append(outs, Outcome{
-					Row: u.Row, EventID: u.EventID, Tag: u.Tag, From: u.State, State: StateSent, Receipt: s.Receipt,
-				})
-			}
-		}
-		if outs, err = withoutReplayed(ctx, w.store, outs); err != nil {
 			return marked, err
 		}
 		if len(outs) == 0 {
@@ -147,6 +130,37 @@ func (w *owner) markSent(ctx context.Context, lane int32, sent []SentRow) (marke
 		marked += len(outs) - len(result.rejected)
 	}
 	return marked, nil
+}
+
+// MissingMarks returns the outcomes for Settle that make the table show these events as sent, as kafka.Group.Reset requires.
+// It leaves out a row that now holds another event, or that an operator has queued again.
+func MissingMarks(ctx context.Context, store LaneStore, sent []SentRow) ([]Outcome, error) {
+	marks, _, err := missingMarks(ctx, resolveStore(store), sent)
+	return marks, err
+}
+
+func missingMarks(ctx context.Context, store *resolvedStore, sent []SentRow) (marks []Outcome, anyMarked bool, err error) {
+	receipts, rows := make(map[SentRow]Receipt, len(sent)), make([]RowID, len(sent))
+	for i, s := range sent {
+		rows[i], receipts[SentRow{Row: s.Row, Event: s.Event}] = s.Row, s.Receipt
+	}
+	slices.Sort(rows)
+	rows = slices.Compact(rows)
+	unsettled, err := store.lanes.Unsettled(ctx, rows)
+	if err != nil {
+		return nil, false, err
+	}
+	for _, u := range unsettled {
+		receipt, ok := receipts[SentRow{Row: u.Row, Event: HashEvent(u.identity())}]
+		if !ok { // Progress from release 66410a9 has no tags.
+			receipt, ok = receipts[SentRow{Row: u.Row, Event: HashEvent(u.EventID)}]
+		}
+		if ok {
+			marks = append(marks, Outcome{Row: u.Row, EventID: u.EventID, Tag: u.Tag, From: u.State, State: StateSent, Receipt: receipt})
+		}
+	}
+	marks, err = withoutReplayed(ctx, store, marks)
+	return marks, len(unsettled) < len(rows), err
 }
 
 // withoutReplayed drops the recovered marks whose receipt is already in a FAILED row. Such a row was marked and

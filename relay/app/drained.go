@@ -103,7 +103,7 @@ func laneOwners(ctx context.Context, topic *control.Topic) ([]string, error) {
 		var all, owners []string
 		for _, m := range members {
 			name := control.RelayOf(m.Client)
-			if m.Static && m.Instance == topic.Conn.Config.InstanceID { // A static member does not leave.
+			if m.Instance != "" && m.Instance == topic.Conn.Config.InstanceID { // A static member does not leave.
 				continue
 			}
 			if all = append(all, name); len(m.Lanes) > 0 {

@@ -49,10 +49,14 @@ func (g *Guard) Check(ctx context.Context) error {
 	return err
 }
 
-// Admit must succeed before a relay joins the group. It lets the table take over what is known of the outbox.
-func (g *Guard) Admit(ctx context.Context) error {
+// Admit must succeed before a relay joins the group. It lets the table take over what is known of the outbox. It calls
+// accepted as soon as Check would pass, since it may then have to wait for another relay.
+func (g *Guard) Admit(ctx context.Context, accepted func()) error {
 	d, err := g.awaitDecision(ctx)
-	if err == nil && d.StandbyFor != "" {
+	if err != nil {
+		return err
+	}
+	if accepted(); d.StandbyFor != "" {
 		g.topic.Conn.Log.Warn("a relay of an earlier release is running, and nothing shows that it uses this database server; standing by until it stops",
 			"member", d.StandbyFor, "advice", "if this database is a copy, stop this relay and give it a unique outbox.name")
 	}

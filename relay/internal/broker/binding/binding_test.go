@@ -35,7 +35,7 @@ func TestAdmit_AtLeastOnceRelayRefusesProgressOfANewerRelease(t *testing.T) {
 	require.NoError(t, client.BeginTransaction())
 	require.NoError(t, client.ProduceSync(t.Context(), newer).FirstErr())
 	require.NoError(t, client.EndTransaction(t.Context(), kgo.TryCommit))
-	require.ErrorContains(t, g.Admit(t.Context()), "written by a newer version of the relay")
+	require.ErrorContains(t, g.Admit(t.Context(), func() {}), "written by a newer version of the relay")
 }
 
 // restartedServer has been restarted since the binding was written.

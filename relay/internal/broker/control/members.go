@@ -26,7 +26,6 @@ type MemberInfo struct {
 	ID       string
 	Client   string // its Run
 	Host     string
-	Static   bool   // It has a group.instance.id.
 	Instance string // It is that id.
 	Lanes    []int32
 }
@@ -34,7 +33,7 @@ type MemberInfo struct {
 // Has reports whether the relay that wrote some metadata is still a member. A restarted static member is listed under the
 // client id of its previous run, so it is recognized by its member id instead.
 func (members Members) Has(owner progress.Metadata) bool {
-	return slices.ContainsFunc(members, func(m MemberInfo) bool { return m.ID == owner.Member || !m.Static && m.Client == owner.Run })
+	return slices.ContainsFunc(members, func(m MemberInfo) bool { return m.ID == owner.Member || m.Instance == "" && m.Client == owner.Run })
 }
 
 // MemberExpiry is how long a relay that died can still be listed as a member, with a margin.
@@ -59,7 +58,7 @@ func describeMembers(ctx context.Context, c *kgo.Client, group string) (Members,
 	g := groups[group]
 	var found Members
 	for _, m := range g.Members {
-		p := MemberInfo{ID: m.MemberID, Client: m.ClientID, Host: strings.TrimPrefix(m.ClientHost, "/"), Static: m.InstanceID != nil,
+		p := MemberInfo{ID: m.MemberID, Client: m.ClientID, Host: strings.TrimPrefix(m.ClientHost, "/"),
 			Instance: *cmp.Or(m.InstanceID, new(""))}
 		if assigned, ok := m.Assigned.AsConsumer(); ok {
 			for _, t := range assigned.Topics {
@@ -113,7 +112,7 @@ func describeConsumers(ctx context.Context, c *kgo.Client, group string) (Member
 			return nil, fmt.Errorf("list the group's members: %w", err)
 		}
 		for _, m := range rg.Members {
-			p := MemberInfo{ID: m.MemberID, Client: m.ClientID, Host: strings.TrimPrefix(m.ClientHost, "/"), Static: m.InstanceID != nil,
+			p := MemberInfo{ID: m.MemberID, Client: m.ClientID, Host: strings.TrimPrefix(m.ClientHost, "/"),
 				Instance: *cmp.Or(m.InstanceID, new(""))}
 			for _, t := range m.Assignment.TopicPartitions {
 				if t.Topic == group {

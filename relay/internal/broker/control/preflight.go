@@ -64,7 +64,20 @@ func (t *Topic) preflightGroup(ctx context.Context, r *preflight.Report, checkBi
 	}
 	record(idFeatures, t.checkGroupProtocol(ctx))
 	record(topics.IDACL, t.checkGroupACL(ctx, admin))
-	record(idControl, t.preflightTopic(ctx, r, checkBinding))
+	detail, err := t.inspect(ctx)
+	if r.Record(topics.IDACL, t.checkACLs(detail)); err == nil {
+		err = t.reportSettings(ctx, r, detail)
+	}
+	switch {
+	case errors.Is(err, ErrNotCreated):
+		r.Skip("topic "+t.Name+" does not exist yet; the first relay creates it", idControl)
+	case err != nil:
+		record(idControl, err)
+	case t.Table == "":
+		r.Skip("cannot verify that it belongs to this table, which could not be opened", idControl)
+	default:
+		record(idControl, checkBinding(ctx))
+	}
 }
 
 func (t *Topic) checkGroupACL(ctx context.Context, admin *kadm.Client) error {
@@ -78,18 +91,8 @@ func (t *Topic) checkGroupACL(ctx context.Context, admin *kadm.Client) error {
 	return err
 }
 
-func (t *Topic) preflightTopic(ctx context.Context, r *preflight.Report, checkBinding func(context.Context) error) error {
-	detail, err := t.Cache.Detail(ctx, t.Name)
-	if errors.Is(err, kerr.UnknownTopicOrPartition) {
-		r.Skip("topic "+t.Name+" does not exist yet; the first relay creates it", idControl)
-		return nil
-	} else if err != nil {
-		return err
-	}
-	r.Record(topics.IDACL, t.checkACLs(detail))
-	if err := t.checkLayout(ctx, detail); err != nil {
-		return err
-	}
+// reportSettings adds the findings that any topic can have.
+func (t *Topic) reportSettings(ctx context.Context, r *preflight.Report, detail kadm.TopicDetail) error {
 	info, err := t.describe(ctx)
 	if err != nil {
 		return err
@@ -98,11 +101,7 @@ func (t *Topic) preflightTopic(ctx context.Context, r *preflight.Report, checkBi
 		r.Skip(t.unchecked(info).String(), idControl)
 	}
 	t.Cache.Report(r, asOrdinary(info), detail)
-	if t.Table == "" {
-		r.Skip("cannot verify that it belongs to this table, which could not be opened", idControl)
-		return nil
-	}
-	return checkBinding(ctx)
+	return nil
 }
 
 // preflightV1 reports brokers that would accept a request after its transaction has ended.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -24,16 +25,22 @@ func (t *Topic) Inspect(ctx context.Context) error {
 	if err := t.checkGroupProtocol(ctx); err != nil {
 		return err
 	}
+	detail, err := t.inspect(ctx)
+	if errors.Is(err, ErrNotCreated) {
+		return cmp.Or(t.checkCreation(ctx), err)
+	}
+	return cmp.Or(t.checkACLs(detail), err)
+}
+
+// inspect looks the topic up and checks its layout. The caller checks the ACLs, which doctor reports separately.
+func (t *Topic) inspect(ctx context.Context) (kadm.TopicDetail, error) {
 	detail, err := t.Cache.Detail(ctx, t.Name)
 	if errors.Is(err, kerr.UnknownTopicOrPartition) {
-		return cmp.Or(t.checkCreation(ctx), ErrNotCreated)
+		return kadm.TopicDetail{}, ErrNotCreated
 	} else if err != nil {
-		return fmt.Errorf("look up the control topic: %w", err)
+		return kadm.TopicDetail{}, fmt.Errorf("look up the control topic: %w", err)
 	}
-	if err := t.checkACLs(detail); err != nil {
-		return err
-	}
-	return t.checkLayout(ctx, detail)
+	return detail, t.checkLayout(ctx, detail)
 }
 
 func (t *Topic) checkCreation(ctx context.Context) error {

@@ -34,7 +34,11 @@ func (g *Group) CheckAhead(ctx context.Context) error {
 	if g.running {
 		return ErrUnchecked
 	}
-	if err := g.check(ctx, g.topic.Inspect); err != nil && !errors.Is(err, control.ErrNotCreated) {
+	err := g.check(ctx, g.topic.Inspect)
+	if err == nil {
+		err = g.guard.Check(ctx)
+	}
+	if err != nil && !errors.Is(err, control.ErrNotCreated) {
 		return g.topic.ExplainForbidden(err)
 	}
 	return g.topic.CheckGroup(ctx)
@@ -48,9 +52,10 @@ func (g *Group) prepare(ctx context.Context) error {
 	for pause := control.MinBackoff; ; pause = min(2*pause, control.MaxBackoff) {
 		err := g.check(ctx, g.topic.Prepare)
 		if err == nil {
-			g.checked.Store(true)
-			g.access.noCoordinator.Store(nil)
-			err = g.guard.Admit(ctx)
+			err = g.guard.Admit(ctx, func() {
+				g.checked.Store(true)
+				g.access.noCoordinator.Store(nil)
+			})
 		}
 		switch err = g.topic.ExplainForbidden(err); {
 		case g.waitsOut(err):
@@ -83,10 +88,7 @@ func (g *Group) check(ctx context.Context, checkTopic func(context.Context) erro
 	if err := g.checkTransactions(limited); err != nil {
 		return err
 	}
-	if err := checkTopic(limited); err != nil {
-		return err
-	}
-	return g.guard.Check(ctx)
+	return checkTopic(limited)
 }
 
 // checkTransactions finds out before the first event whether the cluster and the ACLs allow transactions. Delivery is
