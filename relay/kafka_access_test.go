@@ -28,7 +28,6 @@ func TestKafkaProperties_AreParsedOnlyByTheirOwners(t *testing.T) {
 	require.ElementsMatch(t, []string{
 		"internal/broker/cluster/access.go",
 		"kafka/config.go",        // It is the public wrapper.
-		"demo/flows.go",          // It assembles a relay as an outside program would.
 		"cmd/postrider/kafka.go", // It prints the notices, and connects to nothing.
 	}, callers)
 }

@@ -3,7 +3,6 @@ package app
 import (
 	"context"
 	"log/slog"
-	"sync"
 	"sync/atomic"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -24,6 +23,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops/stall"
 	"github.com/postrider/postrider/relay/internal/share"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/task"
 	"github.com/postrider/postrider/relay/internal/tracing"
 )
 
@@ -64,8 +64,7 @@ type app struct {
 	metrics  *api.Metrics
 	traffic  *overview.Traffic
 	headers  *hooks.Headers
-	refusals *hooks.Refusals
-	holdup   hooks.Holdup
+	failures *hooks.Failures
 
 	condition     *condition.Tracker
 	access        accessState
@@ -83,15 +82,11 @@ type app struct {
 //
 // Run is for a process that only relays: it tunes the garbage collector. Inside a service, use [Embed].
 func Run(ctx context.Context, o Options) error {
-	tuning, done := context.WithCancel(context.WithoutCancel(ctx))
-	var tuned sync.WaitGroup
 	listed, percent := len(o.Config.Outboxes()) > 0, percentFor
 	if listed {
 		percent = sharedPercentFor
 	}
-	tuned.Go(func() { tuneMemory(tuning, o.containerLimit, percent) })
-	defer tuned.Wait()
-	defer done()
+	defer task.Background(context.WithoutCancel(ctx), func(ctx context.Context) { tuneMemory(ctx, o.containerLimit, percent) })()
 	if listed {
 		s := newSupervisor(o)
 		s.registry.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
@@ -117,15 +112,11 @@ func newApp(o Options, logins *settings.Logins) *app {
 	log := o.Logger.With("relay", o.Config.Relay.Name)
 	cfg := &store.Target{Config: *o.Config, Cluster: cluster.New(o.Config.Kafka, logins, log)}
 	metrics := api.NewMetrics(o.Version, o.Revision)
-	a := &app{
+	return &app{
 		o: o, cfg: cfg, withLanes: cfg, log: log, processLog: log,
-		metrics: metrics, metricsExposed: newLatch(), condition: condition.NewTracker(metrics), traffic: overview.NewTraffic(),
-		headers: &hooks.Headers{Record: cfg.Record, Metrics: metrics, Log: log}, refusals: &hooks.Refusals{Log: log},
+		metrics: metrics, condition: condition.NewTracker(metrics), traffic: overview.NewTraffic(),
+		headers: &hooks.Headers{Record: cfg.Record, Metrics: metrics, Log: log}, failures: &hooks.Failures{Log: log},
 	}
-	if o.Config.HTTP.Listen != config.Off {
-		a.metricsExposed.open()
-	}
-	return a
 }
 
 // run is a process with this one outbox, which ends if the outbox fails.
@@ -133,6 +124,7 @@ func (a *app) run(ctx context.Context, console mountConsole) error {
 	if err := a.prepare(ctx); err != nil {
 		return err
 	}
+	a.metricsExposed = a.host.metricsExposed(a.o.Config)
 	registry := prometheus.NewRegistry()
 	registry.MustRegister(a.metrics.Collector())
 	shown := endpoints.Options{Metrics: registry, Log: a.log, Condition: a.condition.Get, Outbox: a.cfg.Outbox.Name}

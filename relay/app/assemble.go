@@ -6,9 +6,11 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/broker/cluster"
 	"github.com/postrider/postrider/relay/internal/cdc/logrelay"
 	"github.com/postrider/postrider/relay/internal/encoder"
 	"github.com/postrider/postrider/relay/internal/hooks"
+	"github.com/postrider/postrider/relay/internal/lineage"
 	"github.com/postrider/postrider/relay/internal/logonly"
 	"github.com/postrider/postrider/relay/internal/ops/stall"
 	"github.com/postrider/postrider/relay/internal/ops/tablewatch"
@@ -49,7 +51,8 @@ func (a *app) tableTasks(ctx context.Context, table *openTable) []task.Task {
 
 // assembly is an engine that is ready to run, with what runs beside it.
 type assembly struct {
-	*publisher
+	*cluster.Publisher
+	site    *lineage.Site
 	options relay.Options
 	engine  *relay.Relay
 	reader  *logonly.Reader // It is nil in the marking modes.
@@ -65,10 +68,10 @@ func (a *app) assembleMarking(ctx context.Context, table *openTable) (*assembly,
 	if err != nil {
 		return nil, err
 	}
-	if parts.group == nil { // Otherwise the group keeps the binding.
+	if parts.Group == nil { // Otherwise the group keeps the binding.
 		keepBinding, err := a.admitWithoutLanes(ctx, parts.site)
 		if err != nil {
-			parts.discard(ctx)
+			parts.Discard(ctx)
 			return nil, err
 		}
 		parts.drainTasks = append(parts.drainTasks, keepBinding)
@@ -76,7 +79,7 @@ func (a *app) assembleMarking(ctx context.Context, table *openTable) (*assembly,
 	o, probed := parts.options, a.probes(ctx, table.Queue())
 	o.Hooks = a.observers(table, parts.site)
 	o.AdaptivePolling = o.AdaptivePolling && !probed // The probe notices the next event more cheaply.
-	for _, flow := range parts.flows {
+	for _, flow := range parts.Flows {
 		o.Flows = append(o.Flows, a.tracer.Sink(flow))
 	}
 	parts.engine = relay.New(o)
@@ -97,7 +100,7 @@ func (a *app) assembleLogOnly(ctx context.Context, table *openTable) (*assembly,
 	o := parts.options
 	// The site observes only the engine. It keeps the last row that was published, and the log has a position instead.
 	o.Hooks = a.observers(table, parts.site)
-	flow := table.reader.Attach(ctx, parts.group, parts.flows[0], o.UntilDrained, logrelay.Options{
+	flow := table.reader.Attach(ctx, parts.Group, parts.Flows[0], o.UntilDrained, logrelay.Options{
 		Router: o.Router, Encode: o.Encode, Batch: o.Batch, BatchBytes: o.BatchBytes, BatchInterval: o.BatchInterval,
 		Hooks: a.observers(table), Logger: o.Logger, Attempts: &a.logAttempts, OnParked: func() { parts.engine.Wake() },
 	})
@@ -107,6 +110,9 @@ func (a *app) assembleLogOnly(ctx context.Context, table *openTable) (*assembly,
 	return parts, nil
 }
 
+// searchLimit bounds how long a starting relay looks for its unsent events in their topics.
+const searchLimit = 30 * time.Second
+
 // assembleShared connects to Kafka, and sets up the options and guards that both modes have.
 func (a *app) assembleShared(ctx context.Context, table *openTable, changeLog *store.LogReader, flows int) (_ *assembly, err error) {
 	queue, o := table.Queue(), a.engineOptions()
@@ -115,36 +121,41 @@ func (a *app) assembleShared(ctx context.Context, table *openTable, changeLog *s
 			return nil, err
 		}
 	}
-	if a.holdup.NoErrors = !queue.SQL().StoresErrors(); a.holdup.NoErrors {
+	if a.failures.NoErrors = !queue.SQL().StoresErrors(); a.failures.NoErrors {
 		o.Logger = advice.Invocation{NoErrors: true}.Logger(o.Logger)
 	}
 	if o.Encode, err = encoder.Resolve(ctx, a.o.Config, a.cfg.Cluster, a.encoder, a.log); err != nil {
 		return nil, err
 	}
-	p, err := a.connect(ctx, queue, flows, o.Logger)
+	site, err := store.NewSite(ctx, a.withLanes, queue, store.Searcher(a.cfg, queue, verify.Locator(a.cfg), searchLimit, a.log))
 	if err != nil {
+		return nil, err
+	}
+	p, err := a.newPublisher(ctx, site, flows)
+	if err != nil {
+		return nil, err
+	}
+	if err := a.connect(ctx, queue, p.Flows[0], o.Logger); err != nil {
+		p.Discard(ctx)
 		return nil, err
 	}
 	polled, watchDrops, err := store.GuardAgainstDrops(ctx, a.cfg, table.Outbox, changeLog, a.log)
 	if err != nil {
-		p.discard(ctx)
+		p.Discard(ctx)
 		return nil, err
 	}
-	if o.Store = polled; p.group != nil {
-		o.Lanes, o.LaneCount = p.group, p.group.Topic().Lanes
-		table.lanes.group.Store(p.group)
-		a.member.Store(&p.group.Topic().Run)
+	if o.Store = polled; p.Group != nil {
+		o.Lanes, o.LaneCount = p.Group, p.Group.Topic().Lanes
+		table.lanes.group.Store(p.Group)
+		a.member.Store(&p.Group.Topic().Run)
 	}
 	guards := []task.Guard{watchDrops, retention.CascadeGuard(ctx, a.o.Config, queue, a.log)}
-	return &assembly{publisher: p, options: o, guards: guards}, nil
+	return &assembly{Publisher: p, site: site, options: o, guards: guards}, nil
 }
 
 // observers returns all that hears what becomes of events.
 func (a *app) observers(table *openTable, more ...hooks.Observer) relay.Hooks {
-	set := hooks.Set{Hooks: a.metrics, Observers: append(more, a.refusals, a.traffic, a.headers), OnLanes: []func(int){table.lanes.set}}
-	if a.o.UntilDrained {
-		set.Observers = append(set.Observers, &a.holdup)
-	}
+	set := hooks.Set{Hooks: a.metrics, Observers: append(more, a.failures, a.traffic, a.headers), OnLanes: []func(int){table.lanes.set}}
 	if a.dev != nil {
 		set.Observers, set.OnLanes = append(set.Observers, a.dev.Events), append(set.OnLanes, a.dev.Lanes)
 	}
@@ -178,10 +189,10 @@ func (parts *assembly) status() relay.Status {
 	if parts.reader != nil {
 		parts.reader.AddStatus(&s)
 	}
-	if parts.group != nil {
-		s.KafkaTrouble = cmp.Or(parts.group.Trouble(), s.KafkaTrouble)
+	if parts.Group != nil {
+		s.KafkaTrouble = cmp.Or(parts.Group.Trouble(), s.KafkaTrouble)
 	}
-	for _, f := range parts.flows {
+	for _, f := range parts.Flows {
 		if trouble := f.Health().Trouble; s.KafkaTrouble == "" && trouble != nil {
 			s.KafkaTrouble = trouble.Error()
 		}

@@ -40,7 +40,6 @@ type EmbedOptions struct {
 // listener unless http.listen is set. Create one with [Embed].
 type Embedded struct {
 	options    Options
-	registerer prometheus.Registerer
 	wake       wakeups
 	woken      atomic.Bool
 	host       *host
@@ -68,7 +67,8 @@ func Embed(o EmbedOptions) (*Embedded, error) {
 	}
 	outboxes := roster.Settings(loaded)
 	for _, l := range outboxes {
-		if err := requireServers(&l.Config); err != nil {
+		// The remedy of config.Options.Require is an environment variable, which Embed does not read.
+		if err := roster.Require(l, "in EmbedOptions.Settings", "database.url", "kafka.bootstrap.servers"); err != nil {
 			return nil, err
 		}
 		if problems := store.DriverProblems(l); len(problems) > 0 {
@@ -87,27 +87,10 @@ func Embed(o EmbedOptions) (*Embedded, error) {
 	in := embeddedInvocation(o.File, flags, loaded)
 	options := Options{Config: &loaded.Config, Logger: in.Logger(o.Logger), Version: moduleVersion()}
 	return &Embedded{
-		options:    options,
-		host:       newHost(options, in),
-		registerer: o.Registerer,
-		wake:       make(wakeups, 1),
+		options: options,
+		host:    newHost(options, in, o.Registerer),
+		wake:    make(wakeups, 1),
 	}, nil
-}
-
-// requireServers replaces config.Options.Require, whose remedy is an environment variable that Embed does not read.
-func requireServers(c *config.Config) error {
-	var problems config.Problems
-	require := func(key string, value config.Secret) {
-		if value.Empty() {
-			problems = append(problems, config.Problem{Key: key, Reason: "is not set", Next: "set it in EmbedOptions.Settings or in the configuration file"})
-		}
-	}
-	require("database.url", c.Database.URL)
-	require("kafka.bootstrap.servers", c.Kafka["bootstrap.servers"])
-	if len(problems) > 0 {
-		return problems
-	}
-	return nil
 }
 
 // Run relays until ctx is canceled, then drains in-flight events and returns nil. It waits out database and
@@ -128,8 +111,8 @@ func (e *Embedded) run(ctx context.Context) error {
 	if len(e.options.Config.Outboxes()) > 0 {
 		s := newSupervisor(e.options)
 		s.host = e.host
-		if e.registerer != nil {
-			s.registerers = append(s.registerers, e.registerer)
+		if e.host.registerer != nil {
+			s.registerers = append(s.registerers, e.host.registerer)
 		}
 		e.supervisor.Store(s)
 		defer e.supervisor.Store(nil)
@@ -137,16 +120,12 @@ func (e *Embedded) run(ctx context.Context) error {
 	}
 	a := newApp(e.options, nil)
 	a.wake, a.woken, a.host = e.wake, &e.woken, e.host
-	if e.registerer != nil {
-		registerer := prometheus.WrapRegistererWith(prometheus.Labels{"outbox": a.cfg.Outbox.Name}, e.registerer)
+	if e.host.registerer != nil {
+		registerer := prometheus.WrapRegistererWith(prometheus.Labels{"outbox": a.cfg.Outbox.Name}, e.host.registerer)
 		if err := registerer.Register(a.metrics.Collector()); err != nil {
 			return registrationError(a.cfg.Outbox.Name, err)
 		}
 		defer registerer.Unregister(a.metrics.Collector())
-		a.metricsExposed.open()
-	}
-	if !a.metricsExposed.isOpen() {
-		a.metricsExposed = e.host.asked
 	}
 	return a.run(ctx, a.startConsole)
 }

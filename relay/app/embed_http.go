@@ -9,6 +9,9 @@ import (
 	"sync"
 	"sync/atomic"
 
+	"github.com/prometheus/client_golang/prometheus"
+
+	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/console/httpaddr"
 	"github.com/postrider/postrider/relay/internal/endpoints"
 	"github.com/postrider/postrider/relay/internal/text/advice"
@@ -45,7 +48,8 @@ func (e *Embedded) Handler() http.Handler {
 
 // host connects each Run to the service around it. It is nil in a process that only relays.
 type host struct {
-	asked        *latch // by Handler
+	asked        *latch                // by Handler
+	registerer   prometheus.Registerer // It may be nil.
 	prefix       string
 	log          *slog.Logger
 	run          atomic.Pointer[hostedRun]
@@ -98,9 +102,20 @@ type hostedRun struct {
 	failureLog sync.Once
 }
 
-func newHost(o Options, in advice.Invocation) *host {
+func newHost(o Options, in advice.Invocation, registerer prometheus.Registerer) *host {
 	prefix, _ := httpaddr.PathPrefix(o.Config.HTTP.PathPrefix) // config.Load has checked it
-	return &host{asked: newLatch(), prefix: prefix, invocation: in, log: o.Logger.With("relay", o.Config.Relay.Name)}
+	return &host{asked: newLatch(), registerer: registerer, prefix: prefix, invocation: in, log: o.Logger.With("relay", o.Config.Relay.Name)}
+}
+
+// metricsExposed returns a latch that opens once anyone can read the metrics. h may be nil.
+func (h *host) metricsExposed(cfg *config.Config) *latch {
+	exposed := newLatch()
+	if cfg.HTTP.Listen != config.Off || h != nil && h.registerer != nil {
+		exposed.open()
+	} else if h != nil {
+		return h.asked
+	}
+	return exposed
 }
 
 const mountRemedy = "set http.path_prefix to the path where the handler is mounted, such as /postrider, and do not use http.StripPrefix"

@@ -63,7 +63,7 @@ func (a *app) loop(ctx context.Context) error {
 		setup := relay.AsSetup(err)
 		switch {
 		case ctx.Err() != nil && a.o.UntilDrained:
-			return cmp.Or(a.holdup.Explain(ctx, ""), fmt.Errorf("stopped before the outbox was drained: %w", context.Cause(ctx)))
+			return cmp.Or(a.failures.Explain(ctx, ""), fmt.Errorf("stopped before the outbox was drained: %w", context.Cause(ctx)))
 		case err == nil, ctx.Err() != nil && (errors.Is(err, ctx.Err()) || errors.Is(err, relay.ErrOwnershipLost)):
 			return nil
 		case errors.Is(err, errLanesAdopted):
@@ -132,7 +132,7 @@ func (a *app) checkStartup(ctx context.Context, table *openTable, parts *assembl
 		return func() {}
 	}
 	checks := &startup.Checks{
-		Config: a.o.Config, Kafka: a.kafka, Outbox: table.Outbox, Group: parts.group, Reader: table.reader,
+		Config: a.o.Config, Kafka: a.kafka, Outbox: table.Outbox, Group: parts.Group, Reader: table.reader,
 		Condition: a.condition, Log: a.log, OnReady: ready, OnWorking: a.hasAccess,
 	}
 	return checks.Start(ctx)

@@ -9,7 +9,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/internal/condition"
 	"github.com/postrider/postrider/relay/internal/ops/roster"
 	"github.com/postrider/postrider/relay/internal/store"
@@ -28,7 +27,7 @@ var errRetired = errors.New("the outbox is no longer discovered")
 // supervised is one outbox of a supervisor.
 type supervised struct {
 	*app
-	failures prometheus.Counter
+	restarts prometheus.Counter
 	retire   func()
 	entry    any // It is equal for the tenants of one entry.
 
@@ -46,24 +45,19 @@ func (s *supervisor) start(ctx context.Context, outbox roster.Outbox, arrivals *
 	options.Config, options.Logger, options.Notify = &outbox.Config, advice.Invocation{Outbox: name}.Logger(s.o.Logger.With("outbox", name)), nil
 	a := newApp(options, &s.logins)
 	a.arrivals = arrivals
-	a.processLog, a.wake, a.metricsExposed = s.log, make(wakeups, 1), newLatch()
-	if s.o.Config.HTTP.Listen != api.Off || len(s.registerers) > 1 {
-		a.metricsExposed.open()
-	} else if s.host != nil {
-		a.metricsExposed = s.host.asked
-	}
+	a.processLog, a.wake, a.metricsExposed = s.log, make(wakeups, 1), s.host.metricsExposed(s.o.Config)
 	a.claimTable = func(ctx context.Context, table store.Queue) (func(), error) {
 		return s.tables.Claim(ctx, outbox, table)
 	}
 	ctx, cancel := context.WithCancelCause(ctx)
-	o := &supervised{app: a, retire: func() { cancel(errRetired) }, failures: prometheus.NewCounter(prometheus.CounterOpts{Name: "outbox_failures_total",
+	o := &supervised{app: a, retire: func() { cancel(errRetired) }, restarts: prometheus.NewCounter(prometheus.CounterOpts{Name: "outbox_failures_total",
 		Help: "Times the outbox stopped for an error that an operator must fix. The process restarts it."})}
 	if o.entry = name; outbox.Entry != nil {
 		o.entry = outbox.Entry
 	}
 	s.running.Go(func() {
 		defer cancel(nil)
-		unregister, err := s.register(prometheus.Labels{"outbox": name}, a.metrics.Collector(), o.failures)
+		unregister, err := s.register(prometheus.Labels{"outbox": name}, a.metrics.Collector(), o.restarts)
 		if err != nil {
 			a.log.Error("the outbox has no metrics", "error", registrationError(name, err).Error())
 			unregister = func() {}
@@ -115,7 +109,7 @@ func (o *supervised) fail(err error, first bool) {
 	if last := o.failure(); first || last.Error() != err.Error() {
 		o.log.Error("outbox failed; the others continue", "error", err.Error())
 	}
-	o.failures.Inc()
+	o.restarts.Inc()
 	o.condition.Enter(condition.Failed, "", err)
 	o.mu.Lock()
 	defer o.mu.Unlock()

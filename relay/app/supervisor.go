@@ -113,7 +113,7 @@ func (s *supervisor) supervise(ctx context.Context) error {
 	if ctx.Err() != nil {
 		var held []error
 		for _, o := range s.all() {
-			if err := o.holdup.Explain(ctx, o.cfg.Outbox.Name); err != nil {
+			if err := o.failures.Explain(ctx, o.cfg.Outbox.Name); err != nil {
 				held = append(held, fmt.Errorf("outbox %s: %w", o.cfg.Outbox.Name, err))
 			}
 		}

@@ -18,12 +18,7 @@ const (
 // wakeups coalesces commit notifications in a buffer of one. It outlives the relay.Relay, which is replaced on reconnect.
 type wakeups chan struct{}
 
-func (w wakeups) signal() {
-	select {
-	case w <- struct{}{}:
-	default:
-	}
-}
+func (w wakeups) signal() { task.Signal(w) }
 
 // forward returns a task that calls wake after each signal.
 func (w wakeups) forward(wake func(), status func() relay.Status) task.Task {

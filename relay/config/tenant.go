@@ -6,6 +6,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/db/dburl"
+	"github.com/postrider/postrider/relay/internal/text/secret"
 )
 
 // Discover makes an outbox of every schema, or every database, whose name matches a pattern with * and ?.
@@ -40,7 +41,7 @@ func (e OutboxEntry) Tenant(name string) (*Loaded, error) {
 	}
 	// The same settings as in a process of its own, which its identity and its other tables depend on.
 	normalized, _, _ := dburl.Normalize(l.Database.URL.Reveal()) // checked by build
-	l.Database.URL.value = new(dburl.WithDatabase(normalized, name))
+	l.Database.URL.hidden = secret.New(dburl.WithDatabase(normalized, name))
 	return l, nil
 }
 

@@ -16,6 +16,7 @@ import (
 
 	"github.com/postrider/postrider/internal/copytopic"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/task"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
@@ -305,8 +306,8 @@ func (t *Topic) await(ctx context.Context, topic string) error {
 		if time.Since(began) > createWait {
 			return fmt.Errorf("topic %s was created, but is still missing from the brokers' metadata after %s; try again", topic, createWait)
 		}
-		if err := rest(ctx, 100*time.Millisecond); err != nil {
-			return err
+		if !task.Sleep(ctx, 100*time.Millisecond) {
+			return context.Cause(ctx)
 		}
 	}
 	return nil

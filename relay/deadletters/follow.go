@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 const (
@@ -45,8 +46,8 @@ func (w *writer) follow(ctx context.Context, r *reader, p *plan, scanned map[int
 		}
 	}
 	for round := 0; len(p.freed) > 0; round++ {
-		if err := rest(ctx, followPause); err != nil {
-			return err
+		if !task.Sleep(ctx, followPause) {
+			return context.Cause(ctx)
 		}
 		parts, err := r.Settled(ctx)
 		if err != nil {

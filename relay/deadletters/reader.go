@@ -16,8 +16,6 @@ type reader struct {
 
 type extent = topicread.Extent
 
-var rest = topicread.Sleep
-
 func newReader(ctx context.Context, c *kgo.Client, topic string) (*reader, error) {
 	r, err := topicread.New(ctx, c, topic)
 	return &reader{Reader: r}, err

@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/relay/internal/broker/txnguard"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // transactionTimeout is how long a transaction may stay open when nobody ends it: readers of committed records wait for
@@ -121,8 +122,8 @@ func (w *writer) commit(ctx context.Context, recs []*kgo.Record) error {
 // what the broker took.
 func (w *writer) produce(ctx context.Context, recs []*kgo.Record) error {
 	// A quota's pause is spent between transactions, where it counts against no timeout.
-	if err := rest(ctx, time.Until(time.Unix(0, w.throttledUntil.Load()))); err != nil {
-		return err
+	if !task.Sleep(ctx, time.Until(time.Unix(0, w.throttledUntil.Load()))) {
+		return context.Cause(ctx)
 	}
 	if w.stale {
 		if err := w.renew(ctx); err != nil {

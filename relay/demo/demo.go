@@ -16,8 +16,11 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/api"
 	"github.com/postrider/postrider/relay/demo/broker"
+	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/hooks"
+	"github.com/postrider/postrider/relay/internal/lineage"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/sqlite"
 	"github.com/postrider/postrider/schema"
 )
@@ -190,33 +193,41 @@ func (d *Demo) openDatabases(ctx context.Context) (err error) {
 
 func (d *Demo) ordersPath() string { return filepath.Join(d.dir, "orders.db") }
 
+const lanes = 16
+
 // openRelay starts the real relay over the real store and sink, as `postrider run` composes them.
 func (d *Demo) openRelay(ctx context.Context) error {
 	o := relay.StoreOptions{URL: databaseURL(d.ordersPath()), Name: outboxName, Relay: outboxName, Table: ownTable(), Claim: relay.ClaimLanes, Lanes: lanes}
-	store, err := sqlite.Open(ctx, o)
+	queue, err := sqlite.Open(ctx, o)
 	if err != nil {
 		return fmt.Errorf("open the outbox: %w", err)
 	}
 	if d.admin, err = sqlite.Open(ctx, o); err != nil {
-		_ = store.Close()
+		_ = queue.Close()
 		return fmt.Errorf("open the outbox: %w", err)
 	}
 	d.later(func() { _ = d.admin.Close() })
-	table, err := store.Identity(ctx)
+	table, err := queue.Identity(ctx)
 	if err != nil {
-		_ = store.Close()
+		_ = queue.Close()
+		return err
+	}
+	cfg := store.NewTarget(d.config())
+	group := store.MemberOptions(cfg, lineage.SiteOf(outboxName, table, nil))
+	p, err := cfg.Cluster.Linked(d.o.Logger).Publisher(ctx, conn.Options{}, &group, group.Topic.Flows)
+	if err != nil {
+		_ = queue.Close()
 		return err
 	}
 	ro := relay.Options{
-		Name: outboxName, Store: store, Claim: relay.ClaimLanes,
-		Router:       d.config().Router(),
+		Name: outboxName, Store: queue, Claim: relay.ClaimLanes, Lanes: p.Group, LaneCount: lanes, SpreadFrom: relay.SpreadFrom,
+		Router:       cfg.Router(),
 		Hooks:        hooks.Set{Hooks: d.metrics, Observers: []hooks.Observer{d.traffic}},
 		DrainTimeout: 3 * time.Second,
 		Logger:       d.o.Logger,
 	}
-	if err := openFlows(ctx, d.broker.Addr(), table, d.o.Logger, &ro); err != nil {
-		_ = store.Close()
-		return err
+	for _, flow := range p.Flows {
+		ro.Flows = append(ro.Flows, flow)
 	}
 	d.relay = relay.New(ro)
 	running, stop := context.WithCancel(context.WithoutCancel(ctx))

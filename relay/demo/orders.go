@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // The events of an order, in the order in which they can happen.
@@ -287,10 +288,8 @@ func (s *shop) work(ctx context.Context, rate float64, limit int, played <-chan 
 			continue
 		}
 		next := start.Add(time.Duration(float64(i+1) / rate * float64(time.Second)))
-		select {
-		case <-ctx.Done():
+		if !task.Sleep(ctx, time.Until(next)) {
 			return nil
-		case <-time.After(time.Until(next)):
 		}
 	}
 	return nil

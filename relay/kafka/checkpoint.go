@@ -1,8 +1,6 @@
 package kafka
 
-import (
-	"context"
-)
+import "context"
 
 // ReadCheckpoint returns the last checkpoint committed with after_send: leave, or nil if there is none.
 func ReadCheckpoint(ctx context.Context, cfg Config, o Options, outbox string) ([]byte, error) {

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/partitioner"
 	"github.com/postrider/postrider/relay/internal/broker/settings"
+	"github.com/postrider/postrider/relay/internal/text/secret"
 )
 
 // Config is a checked set of Kafka client properties. Get one from Parse: the zero value names no
@@ -98,7 +99,7 @@ func IsSecret(name string) bool { return settings.IsSecret(name) }
 type Secret = settings.Secret
 
 // NewSecret wraps value.
-func NewSecret(value string) Secret { return settings.NewSecret(value) }
+func NewSecret(value string) Secret { return secret.New(value) }
 
 // Options are the settings that are not client properties. The zero value works.
 type Options struct {

@@ -17,6 +17,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	backend "github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/db/dburl"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // Numbers of the servers' errors; both share them.
@@ -67,10 +68,8 @@ func again(ctx context.Context, f func() error) error {
 		if code := number(err); n == attempts || code != errDeadlock && code != errLockWait {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !task.Sleep(ctx, time.Duration(n)*(5*time.Millisecond+rand.N(15*time.Millisecond))) {
 			return err
-		case <-time.After(time.Duration(n) * (5*time.Millisecond + rand.N(15*time.Millisecond))):
 		}
 	}
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/pgscan"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // Rates of what goes on beside the reading.
@@ -47,8 +48,7 @@ type keeper struct {
 	ahead      bool         // the cursor was beyond it
 
 	stopOnce sync.Once
-	cancel   context.CancelFunc
-	done     chan struct{}
+	cancel   func()
 }
 
 func newKeeper(s *tableDriver) *keeper {
@@ -193,10 +193,7 @@ func (k *keeper) lowestNew(ctx context.Context, lanes []bool) (cursor int64, ear
 
 // run starts the keeper; stop ends it and waits.
 func (k *keeper) run() {
-	ctx, cancel := context.WithCancel(context.Background())
-	k.cancel, k.done = cancel, make(chan struct{})
-	go func() {
-		defer close(k.done)
+	k.cancel = task.Background(context.Background(), func(ctx context.Context) {
 		tick := time.NewTicker(k.every)
 		defer tick.Stop()
 		for {
@@ -207,7 +204,7 @@ func (k *keeper) run() {
 				k.step(ctx)
 			}
 		}
-	}()
+	})
 }
 
 func (k *keeper) stop() {
@@ -216,7 +213,6 @@ func (k *keeper) stop() {
 			return
 		}
 		k.cancel()
-		<-k.done
 		ctx, cancel := context.WithTimeout(context.Background(), 3*time.Second)
 		defer cancel()
 		k.mu.Lock()

@@ -14,6 +14,7 @@ import (
 	lib "modernc.org/sqlite/lib"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // standbyEvery is how often a waiting relay tries again.
@@ -44,9 +45,9 @@ func (s *tableDriver) Acquire(ctx context.Context, standby func(holder string)) 
 			told = true
 			standby(other)
 		}
-		if err := sleep(ctx, standbyEvery); err != nil {
+		if !task.Sleep(ctx, standbyEvery) {
 			_ = db.Close()
-			return nil, err
+			return nil, ctx.Err()
 		}
 	}
 	s.mu.Lock()
@@ -155,15 +156,4 @@ func (s *tableDriver) lockPath() string {
 func isBusyErr(err error) bool {
 	var se *driver.Error
 	return errors.As(err, &se) && (se.Code()&0xff == lib.SQLITE_BUSY || se.Code()&0xff == lib.SQLITE_LOCKED)
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	t := time.NewTimer(d)
-	defer t.Stop()
-	select {
-	case <-ctx.Done():
-		return ctx.Err()
-	case <-t.C:
-		return nil
-	}
 }

@@ -18,6 +18,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
 	"github.com/postrider/postrider/relay/internal/table"
 	"github.com/postrider/postrider/relay/internal/table/scan"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // tableDriver implements table.Driver. Its methods may be called from several goroutines.
@@ -129,7 +130,7 @@ func (s *tableDriver) switchToWAL(ctx context.Context) (mode string, err error) 
 		if !isBusyErr(err) || time.Since(began) > s.loc.busyTimeout {
 			return mode, err
 		}
-		if sleep(ctx, 5*time.Millisecond) != nil {
+		if !task.Sleep(ctx, 5*time.Millisecond) {
 			return mode, err
 		}
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	backend "github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 var autoincrementKey = regexp.MustCompile(`(?i)\bPRIMARY\s+KEY\s+AUTOINCREMENT\b`)
@@ -24,7 +25,7 @@ func (s *tableDriver) SQL() *sqlstore.Admin {
 		ctx, cancel := s.bound(ctx)
 		defer cancel()
 		for {
-			if n, err := s.tryExec(ctx, query, args); !isBusyErr(err) || sleep(ctx, time.Millisecond) != nil {
+			if n, err := s.tryExec(ctx, query, args); !isBusyErr(err) || !task.Sleep(ctx, time.Millisecond) {
 				return n, err
 			}
 		}

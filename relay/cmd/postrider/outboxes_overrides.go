@@ -107,13 +107,3 @@ func (s *selection) overriding(key string) (names []string) {
 	}
 	return names
 }
-
-// checkRequired is config.Options.Require for one outbox.
-func checkRequired(outbox *config.Loaded, keys []string) error {
-	for _, key := range keys {
-		if key == needDatabase && outbox.Database.URL.Empty() || key == needKafka && outbox.Kafka["bootstrap.servers"].Empty() {
-			return config.Problems{{Key: key, Reason: "is not set", Next: "set it in the file, or with --set " + key + "=…"}}
-		}
-	}
-	return nil
-}

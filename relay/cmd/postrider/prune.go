@@ -10,6 +10,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/retention"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 func pruneCommand(c *cli) *cobra.Command {
@@ -86,10 +87,8 @@ func (c *cli) prunePass(ctx context.Context, pruner *retention.Pruner, dryRun bo
 		if first {
 			c.talk("%v; waiting", err)
 		}
-		select {
-		case <-ctx.Done():
+		if !task.Sleep(ctx, 300*time.Millisecond) {
 			return 0, context.Cause(ctx)
-		case <-time.After(300 * time.Millisecond):
 		}
 	}
 }

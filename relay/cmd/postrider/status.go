@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/condition"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/text/advice"
@@ -53,16 +54,13 @@ func completeStatus(in advice.Invocation, doc *ops.Status) {
 	if doc.Log != nil {
 		texts = append(texts, doc.Log.Error) // shared with doc.Source
 	}
+	for i := range doc.Relays {
+		r := &doc.Relays[i]
+		texts = append(texts, &r.State, &r.StandbyFor, &r.DatabaseTrouble, &r.KafkaTrouble, &r.SourceTrouble, &r.Stalled)
+	}
 	for _, text := range texts {
 		if text != nil {
 			*text = advice.EndSQL(in.Complete(*text))
-		}
-	}
-	for _, r := range doc.Relays {
-		for _, key := range []string{"state", "standby_for", "database_trouble", "kafka_trouble", "source_trouble", "stalled"} {
-			if text, ok := r[key].(string); ok {
-				r[key] = advice.EndSQL(in.Complete(text))
-			}
 		}
 	}
 }
@@ -109,9 +107,9 @@ func (c *cli) status(ctx context.Context, cfg *store.Target, store store.Outbox)
 			t.row("relay", "unknown", "embedded and remote relays are not shown here ("+reason+")")
 		}
 		for _, r := range relays {
-			t.row("relay", r["state"], "at "+cfg.HTTP.Listen+": "+relayLine(r))
-			if detail, there := r["unmarked_detail"]; there {
-				t.row("unmarked", r["unmarked_events"], fmt.Sprint("cannot mark ", detail))
+			t.row("relay", r.State, "at "+cfg.HTTP.Listen+": "+relayLine(r))
+			if r.UnmarkedDetail != "" {
+				t.row("unmarked", r.UnmarkedEvents, "cannot mark "+r.UnmarkedDetail)
 			}
 		}
 		if len(doc.Lanes) > 0 {
@@ -141,13 +139,13 @@ func claimed(mode relay.ClaimMode, relayAnswers bool) string {
 	return text
 }
 
-func relayLine(r map[string]any) string {
-	line := fmt.Sprintf("%v in flight, %v acknowledgments overdue", r["in_flight_events"], r["late_records"])
-	for _, k := range []struct{ key, says string }{
-		{"standby_for", "on standby, table in use"}, {"database_trouble", "database"}, {"kafka_trouble", "Kafka"}, {"source_trouble", "log"},
+func relayLine(r condition.Status) string {
+	line := fmt.Sprintf("%v in flight, %v acknowledgments overdue", r.InFlightEvents, r.LateRecords)
+	for _, k := range []struct{ text, says string }{
+		{r.StandbyFor, "on standby, table in use"}, {r.DatabaseTrouble, "database"}, {r.KafkaTrouble, "Kafka"}, {r.SourceTrouble, "log"},
 	} {
-		if v, there := r[k.key]; there {
-			line += "; " + k.says + ": " + strings.ReplaceAll(fmt.Sprint(v), "\n", "; ")
+		if k.text != "" {
+			line += "; " + k.says + ": " + strings.ReplaceAll(k.text, "\n", "; ")
 		}
 	}
 	return line

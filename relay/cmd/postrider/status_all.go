@@ -74,26 +74,11 @@ func seconds64(s float64) time.Duration { return time.Duration(s * float64(time.
 
 // relayCount is how many relays own lanes or stand by, or else answer at http.listen.
 func relayCount(s *ops.Status) int {
-	if len(s.Lanes) == 0 && len(s.Relays) > 0 && relayFailure(s) == "" {
+	if len(s.Lanes) == 0 && len(s.Relays) > 0 && condition.FailureIn(s.Relays[0]) == "" {
 		return 1
 	}
 	relays, _ := shares(s.Lanes)
 	return relays
-}
-
-// relayFailure returns why the relay at http.listen has stopped the outbox, or "".
-func relayFailure(s *ops.Status) string {
-	if state := relayField(s, "state"); condition.IsFailure(state) {
-		return state
-	}
-	return ""
-}
-
-func relayField(s *ops.Status, name string) (text string) {
-	if len(s.Relays) > 0 {
-		text, _ = s.Relays[0][name].(string)
-	}
-	return text
 }
 
 func (c *cli) readOutboxStatus(ctx context.Context, o roster.Outbox) outboxStatus {
@@ -109,9 +94,12 @@ func (c *cli) readOutboxStatus(ctx context.Context, o roster.Outbox) outboxStatu
 	if err = tooSlow(err); err != nil {
 		return outboxStatus{Summary: ops.Summarize(cfg.Outbox.Name, relay.Counts{}, ops.Symptoms{Down: err.Error()}), err: err}
 	}
-	symptoms := ops.Symptoms{Down: relayFailure(&s), Stalled: *cmp.Or(s.Stalled, new("")),
-		Trouble: cmp.Or(relayField(&s, "database_trouble"), relayField(&s, "kafka_trouble"), relayField(&s, "source_trouble"),
-			relayField(&s, "unmarked_detail"), store.WrongMode(ctx, outbox))}
+	var r condition.Status
+	if len(s.Relays) > 0 {
+		r = s.Relays[0]
+	}
+	symptoms := ops.Symptoms{Down: condition.FailureIn(r), Stalled: *cmp.Or(s.Stalled, new("")),
+		Trouble: cmp.Or(r.DatabaseTrouble, r.KafkaTrouble, r.SourceTrouble, r.UnmarkedDetail, store.WrongMode(ctx, outbox))}
 	if s.Log != nil && s.Log.Error != nil {
 		symptoms.Trouble = *s.Log.Error
 	}

@@ -197,12 +197,7 @@ func (c *cli) withChecker(ctx context.Context, do func(*store.Target, store.Outb
 
 // check runs do with a Checker that is connected to Kafka.
 func (c *cli) check(ctx context.Context, cfg *store.Target, do func(*verify.Checker) error) error {
-	checker, err := verify.New(ctx, c.linkedTarget(&cfg.Config))
-	if err != nil {
-		return because(ctx, err)
-	}
-	defer checker.Close()
-	return because(ctx, do(checker))
+	return because(ctx, verify.With(ctx, c.linkedTarget(&cfg.Config), do))
 }
 
 // indexAdvice names the index that would have avoided a statement timeout.

@@ -37,9 +37,9 @@ var ErrUnchecked = errors.New("the startup checks have not finished")
 // Condition is the state of a relay at one moment.
 type Condition struct {
 	Phase  Phase
-	Server Server // It is the one that the relay waits for.
-	Cause  error  // It is set when Waiting or Failed, and may be set when Starting.
-	Since  time.Time
+	Server Server       // It is the one that the relay waits for.
+	Cause  error        // It is set when Waiting or Failed, and may be set when Starting.
+	Since  time.Time    // It is when the latest engine began.
 	Engine relay.Status // It is zero unless Running.
 
 	HasRun  bool  // An engine has run, so Kafka has answered once.
@@ -69,8 +69,13 @@ func (c Condition) String() string {
 	return "starting"
 }
 
-// IsFailure reports whether the state in another process's status document means Failed.
-func IsFailure(state string) bool { return strings.HasPrefix(state, failedPrefix) }
+// FailureIn reads another process's status. It returns the state if that means Failed, and otherwise "".
+func FailureIn(s Status) string {
+	if strings.HasPrefix(s.State, failedPrefix) {
+		return s.State
+	}
+	return ""
+}
 
 // In returns String if the relay is in that phase, and otherwise "".
 func (c Condition) In(phase Phase) string {

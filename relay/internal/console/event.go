@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
+	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 )
@@ -124,17 +125,15 @@ func (s *Server) traceWait(r *http.Request, hasRow bool) (time.Duration, error) 
 
 // followEvent fills in the record and its consumers.
 func (s *Server) followEvent(ctx context.Context, trace *verify.Trace, row *relay.EventRow, o verify.TraceOptions) error {
-	if err := s.Config.Cluster.Reach(ctx); err != nil {
+	cfg := &store.Target{Config: s.Config.Config, Cluster: s.Config.Cluster.Linked(nil)}
+	if err := cfg.Cluster.Reach(ctx); err != nil {
 		return err
 	}
-	checker, err := verify.New(ctx, s.Config)
-	if err != nil {
-		return err
-	}
-	defer checker.Close()
 	o.Watcher = s.Overview.Watcher()
-	*trace, err = checker.Follow(ctx, row, o)
-	return err
+	return verify.With(ctx, cfg, func(checker *verify.Checker) (err error) {
+		*trace, err = checker.Follow(ctx, row, o)
+		return err
+	})
 }
 
 func (s *Server) describeRow(ctx context.Context, b *Backend, t *eventTrace, row *relay.EventRow) {

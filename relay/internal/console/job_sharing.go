@@ -7,8 +7,8 @@ import (
 	"net/url"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/broker/topicread"
 	"github.com/postrider/postrider/relay/internal/console/journal"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 const unsharedWarning = "Kafka is unavailable, so only this relay can confirm this preview"
@@ -97,7 +97,7 @@ func (js *jobs) report(effort journal.Effort, j *job) {
 
 // keepReporting also picks up a cancellation, until ctx ends.
 func (js *jobs) keepReporting(ctx context.Context, j *job) {
-	for js.peers != nil && topicread.Sleep(ctx, jobHeartbeat) == nil {
+	for js.peers != nil && task.Sleep(ctx, jobHeartbeat) {
 		js.report(journal.Once, j)
 		_ = js.peers.sync(journal.Once)
 	}

@@ -105,3 +105,12 @@ func TestOverview_StartsWithTheDocumentedSetupCommands(t *testing.T) {
 	const manual = "../../../docs/operate/console.md"
 	require.Contains(t, sourceFiles(t, manual)[manual], strings.ReplaceAll(commands, "\n", "\n    "))
 }
+
+func TestOverview_ShowsWhyAnOutboxHasFailedOnlyToViewers(t *testing.T) {
+	f := newFixture(t)
+	f.relay = condition.Condition{Phase: condition.Failed, Cause: errors.New("the two must match"), Source: condition.Source{State: condition.SourceStandby}}
+	f.get("/").want(200, "an operator must fix", "failed: the two must match").without("starting or restarting")
+	totals := f.server.Overview.Totals()
+	require.Equal(t, overview.Reason{Code: "relay_not_running", Severity: overview.Critical}, totals.Health.Reasons[0])
+	require.Equal(t, "stopped", totals.Relay.State)
+}

@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/console/journal"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 const (
@@ -158,10 +159,8 @@ func (p *peers) shareTraffic(ctx context.Context) {
 	var sentTo, announced time.Time
 	var known int
 	for stopping := false; !stopping; {
-		select {
-		case <-ctx.Done():
+		if !task.Sleep(ctx, overview.Step) {
 			stopping = true
-		case <-time.After(overview.Step):
 		}
 		points, topics := p.s.Overview.Traffic().Since(sentTo)
 		if len(topics) == known && time.Since(announced) < topicsEvery {

@@ -50,12 +50,11 @@ func (s *session) sentByAnother(ctx context.Context, box store.Outbox) bool {
 	return row.Row != "" && string(row.Row) != string(recorded) && !s.brokerHas(ctx, box, row.ID)
 }
 
-func (s *session) brokerHas(ctx context.Context, box store.Outbox, eventID string) bool {
-	checker, err := verify.New(ctx, s.at.Config)
-	if err != nil {
-		return false
-	}
-	defer checker.Close()
-	row, found, err := box.Get(ctx, eventID)
-	return err == nil && found && checker.HasRecord(ctx, &row)
+func (s *session) brokerHas(ctx context.Context, box store.Outbox, eventID string) (has bool) {
+	_ = verify.With(ctx, s.at.Config, func(checker *verify.Checker) error {
+		row, found, err := box.Get(ctx, eventID)
+		has = err == nil && found && checker.HasRecord(ctx, &row)
+		return err
+	})
+	return has
 }

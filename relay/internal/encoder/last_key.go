@@ -29,13 +29,12 @@ const (
 type keyReader struct{ kafka *cluster.Access }
 
 // last implements registry.Options.LastKey.
-func (k keyReader) last(ctx context.Context, topic string, accept func([]byte) bool) ([]byte, error) {
-	client, err := k.kafka.Client(kgo.WithContext(ctx))
-	if err != nil {
-		return nil, err
-	}
-	defer client.Close()
-	switch key, err := lastKey(ctx, client, topic, accept); {
+func (k keyReader) last(ctx context.Context, topic string, accept func([]byte) bool) (key []byte, err error) {
+	err = k.kafka.WithClient(ctx, func(client *kgo.Client) error {
+		key, err = lastKey(ctx, client, topic, accept)
+		return err
+	})
+	switch {
 	case errors.Is(err, kerr.UnknownTopicOrPartition), errors.Is(err, kerr.InvalidTopicException):
 		return nil, nil
 	case errors.Is(err, kerr.TopicAuthorizationFailed):

@@ -136,8 +136,8 @@ func (s *Site) Adopt(bound Binding) {
 	s.own = Merge(bound, s.current())
 }
 
-// Published records the event that Kafka has acknowledged last. waited is its age when it was sent.
-func (s *Site) Published(e *relay.Event, waited time.Duration) {
+// Sent records an event that the relay has published. With Failed, it makes a Site an observer of the engine.
+func (s *Site) Sent(e *relay.Event, _ relay.Receipt, commitToAck, sendToAck time.Duration) {
 	if len(e.Row) > maxWitnessID {
 		return
 	}
@@ -145,9 +145,12 @@ func (s *Site) Published(e *relay.Event, waited time.Duration) {
 	defer s.mu.Unlock()
 	s.published.row, s.published.id, s.published.aggregate = string(e.Row), e.ID, e.AggregateID
 	if s.needsSample {
-		s.own.Sample, s.needsSample = s.sampleOf(e, waited), false
+		s.own.Sample, s.needsSample = s.sampleOf(e, commitToAck-sendToAck), false
 	}
 }
+
+// Failed does nothing.
+func (*Site) Failed(*relay.Event, *relay.Failure, relay.State) {}
 
 // Binding returns what a relay stores about its table. It makes no request.
 func (s *Site) Binding() Binding {
@@ -184,11 +187,3 @@ func (s *Site) Rebound(d Decision) Binding {
 	}
 	return Merge(d.Bound, own)
 }
-
-// Sent and Failed make a Site an observer of the engine.
-func (s *Site) Sent(e *relay.Event, _ relay.Receipt, commitToAck, sendToAck time.Duration) {
-	s.Published(e, commitToAck-sendToAck)
-}
-
-// Failed does nothing.
-func (*Site) Failed(*relay.Event, *relay.Failure, relay.State) {}

@@ -49,7 +49,7 @@ func (d *database) publish(site *Site, id string, age time.Duration) {
 	d.write(id)
 	row := d.rows[id]
 	if site != nil {
-		site.Published(&row.Event, age)
+		site.Sent(&row.Event, relay.Receipt{}, age, 0)
 	}
 	row.State, row.SentAt = relay.StateSent, written.Add(age)
 	d.rows[id] = row

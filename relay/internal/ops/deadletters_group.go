@@ -31,15 +31,13 @@ type GroupDeadLetters struct {
 
 // DeadLetterGroups finds the groups that read the outbox's topics. With an error, it returns those that it could read.
 func DeadLetterGroups(ctx context.Context, cfg *store.Target, topics []string) (groups []GroupDeadLetters, err error) {
-	client, err := cfg.Cluster.Client(kgo.WithContext(ctx), kgo.RetryTimeout(2*time.Second))
-	if err != nil {
-		return nil, err
-	}
-	defer client.Close()
-	found, err := ConsumerGroups(ctx, kadm.NewClient(client), func(topic string) bool { return slices.Contains(topics, topic) })
-	for _, g := range found {
-		groups = append(groups, GroupDeadLetters{g, cfg})
-	}
+	err = cfg.Cluster.WithClient(ctx, func(client *kgo.Client) error {
+		found, err := ConsumerGroups(ctx, kadm.NewClient(client), func(topic string) bool { return slices.Contains(topics, topic) })
+		for _, g := range found {
+			groups = append(groups, GroupDeadLetters{g, cfg})
+		}
+		return err
+	}, kgo.RetryTimeout(2*time.Second))
 	return groups, err
 }
 

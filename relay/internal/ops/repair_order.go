@@ -8,6 +8,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc/logrelay"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // orderCheckTimeout keeps a warning from delaying a repair on a large table.
@@ -46,8 +47,5 @@ func (r *repair) awaitTurn(ctx context.Context, p *Plan, done int64) {
 	if r.verb != "retry" || !p.scheduled || done == 0 {
 		return
 	}
-	select {
-	case <-ctx.Done():
-	case <-time.After(logrelay.NoticedWithin):
-	}
+	task.Sleep(ctx, logrelay.NoticedWithin)
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // replayBacklog is the number of blocking rows at which a replay pauses: a fifth of what a relay tolerates.
@@ -133,8 +134,8 @@ func (o *ReplayOptions) requeue(ctx context.Context, outbox store.Outbox, ids []
 	defer cancel()
 	var next time.Time
 	for batch := range slices.Chunk(ids, size) {
-		if err := pauseReplay(ctx, time.Until(next)); err != nil {
-			return err
+		if !task.Sleep(ctx, time.Until(next)) {
+			return context.Cause(ctx)
 		}
 		next = time.Now().Add(interval)
 		if err := o.awaitRoom(ctx, outbox.Queue().SQL(), len(batch), report); err != nil {
@@ -167,16 +168,8 @@ func (o *ReplayOptions) awaitRoom(ctx context.Context, table *sqlstore.Admin, ro
 				Fix:    "check that a relay is running and can reach Kafka: postrider status\nretry or discard dead events"}
 		}
 		report(true)
-		if err := pauseReplay(ctx, 100*time.Millisecond); err != nil {
-			return err
+		if !task.Sleep(ctx, 100*time.Millisecond) {
+			return context.Cause(ctx)
 		}
 	}
-}
-
-func pauseReplay(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return context.Cause(ctx)
 }

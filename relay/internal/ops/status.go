@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/broker/control"
+	"github.com/postrider/postrider/relay/internal/condition"
 	"github.com/postrider/postrider/relay/internal/ops/stall"
 	"github.com/postrider/postrider/relay/internal/store"
 )
@@ -31,12 +32,12 @@ type Status struct {
 		BlockedKeys      relay.Count `json:"blocked_keys"`
 		OldestPendingAge float64     `json:"oldest_pending_age_seconds"`
 	} `json:"outbox"`
-	Stalled      *string           `json:"stalled"` // what waits and why, or null
-	Relays       []map[string]any  `json:"relays"`
-	Lanes        []Lane            `json:"lanes"`
-	Standbys     []control.Standby `json:"standbys,omitempty"`
-	LanesUnknown *string           `json:"lanes_unknown"` // why the lanes could not be read, or null
-	Source       map[string]any    `json:"source"`
+	Stalled      *string            `json:"stalled"` // what waits and why, or null
+	Relays       []condition.Status `json:"relays"`
+	Lanes        []Lane             `json:"lanes"`
+	Standbys     []control.Standby  `json:"standbys,omitempty"`
+	LanesUnknown *string            `json:"lanes_unknown"` // why the lanes could not be read, or null
+	Source       map[string]any     `json:"source"`
 
 	Log     *store.SourceStatus `json:"-"` // in log-only mode; also part of Source
 	Warning error               `json:"-"` // why UnknownStatus could not be counted
@@ -49,7 +50,7 @@ func ReadStatus(ctx context.Context, cfg *store.Target, outbox store.Outbox) (St
 	if err != nil {
 		return Status{}, err
 	}
-	s := Status{Relays: []map[string]any{}, Lanes: []Lane{}, Source: map[string]any{"kind": cfg.Relay.Source, "claim": string(cfg.Relay.Claim)}}
+	s := Status{Relays: []condition.Status{}, Lanes: []Lane{}, Source: map[string]any{"kind": cfg.Relay.Source, "claim": string(cfg.Relay.Claim)}}
 	s.Outbox.New, s.Outbox.Sending, s.Outbox.Failed, s.Outbox.Dead = n.New, n.Sending, n.Failed, n.Dead
 	s.Outbox.Scheduled, s.Outbox.BlockedKeys, s.Outbox.OldestPendingAge = n.Scheduled, n.BlockedKeys, n.OldestPendingAge.Seconds()
 	s.Outbox.UnknownStatus, s.Warning = outbox.CountUnknown(ctx)
@@ -95,8 +96,8 @@ func (s *Status) addPosition(ctx context.Context, cfg *config.Config, outbox sto
 }
 
 // FetchRelays queries the outbox's relay at http.listen. If there is none, it returns the reason.
-func FetchRelays(ctx context.Context, cfg *config.Config) (relays []map[string]any, reason string) {
-	relays, listen := []map[string]any{}, cfg.HTTP.Listen
+func FetchRelays(ctx context.Context, cfg *config.Config) (relays []condition.Status, reason string) {
+	relays, listen := []condition.Status{}, cfg.HTTP.Listen
 	if listen == config.Off {
 		return relays, "not queried because http.listen is off"
 	}
@@ -112,7 +113,7 @@ func FetchRelays(ctx context.Context, cfg *config.Config) (relays []map[string]a
 	}
 	defer func() { _ = resp.Body.Close() }()
 	var body struct {
-		Relays []map[string]any `json:"relays"`
+		Relays []condition.Status `json:"relays"`
 	}
 	if err := json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&body); err != nil || resp.StatusCode != http.StatusOK {
 		return relays, "unexpected response from http.listen " + listen

@@ -35,23 +35,18 @@ func DescribeLanes(ctx context.Context, cfg *store.Target) ([]Lane, error) {
 	if _, _, err := cfg.Cluster.Settings(); err != nil {
 		return nil, errors.New("no Kafka brokers configured: pass --bootstrap-servers or set kafka.bootstrap.servers")
 	}
-	var known []control.LaneStatus
-	err := cfg.Cluster.WithControlTopic(cfg.Outbox.Name, nil, func(topic *control.Topic) (err error) {
-		known, err = topic.Status(ctx)
-		return err
+	var lanes []Lane
+	err := cfg.Cluster.WithControlTopic(cfg.Outbox.Name, nil, func(topic *control.Topic) error {
+		known, err := topic.Status(ctx)
+		if err != nil {
+			return err
+		}
+		for _, status := range known {
+			lanes = append(lanes, Lane{LaneStatus: status})
+		}
+		return nil
 	})
-	var missing *control.NoControlTopicError
-	switch {
-	case errors.As(err, &missing):
-		return nil, missing
-	case err != nil:
-		return nil, err
-	}
-	lanes := make([]Lane, len(known))
-	for i := range known {
-		lanes[i].LaneStatus = known[i]
-	}
-	return lanes, nil
+	return lanes, err
 }
 
 // lagBound is how many waiting events are looked at for the lanes' lag, and lagTimeout how long that may take.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // ErrBusy means that another relay or command holds the table's retention lock.
@@ -35,7 +36,7 @@ func WithLock(ctx context.Context, table Table, f func(context.Context) error) e
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
 	pinging.Go(func() {
-		for pause(ctx, pingInterval) == nil {
+		for task.Sleep(ctx, pingInterval) {
 			bounded, done := context.WithTimeout(ctx, pingTimeout)
 			if err := lock.Ping(bounded); err != nil {
 				cancel(fmt.Errorf("lost the retention lock: %w", err))
@@ -47,12 +48,4 @@ func WithLock(ctx context.Context, table Table, f func(context.Context) error) e
 		return context.Cause(ctx)
 	}
 	return err
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err()
 }

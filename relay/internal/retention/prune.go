@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 const (
@@ -177,8 +178,8 @@ func (r *pass) walk(ctx context.Context, scan scanFunc, after string, stop func(
 		}
 		// SQLite's writers poll for its one write lock, and would starve without a gap.
 		if r.Background || r.admin.DB().Traits().Embedded && !r.DryRun {
-			if err := pause(ctx, time.Since(began)); err != nil {
-				return after, err
+			if !task.Sleep(ctx, time.Since(began)) {
+				return after, ctx.Err()
 			}
 		}
 	}

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/store/dropped"
 	"github.com/postrider/postrider/relay/internal/table"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // companionTable implements dropped.Table. Its record describes outbox rows that had a companion row.
@@ -129,7 +130,8 @@ func (q *guardedQueue) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched,
 	q.trusted.Store(false)
 	if errors.Is(err, dropped.ErrKafka) { // An error would be reported as the database's.
 		q.guard.Log.Warn("waiting for Kafka", "error", err.Error())
-		err = pause(ctx, 2*time.Second)
+		task.Sleep(ctx, 2*time.Second)
+		err = ctx.Err()
 	}
 	return relay.Fetched{More: true}, errors.Join(err, q.Rescan(ctx)) // The scan has moved past the events.
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/cdc/logrelay"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // parkedState is what the database alone says about a log-only outbox.
@@ -67,8 +68,8 @@ func awaitFormerName(ctx context.Context, cfg *Target, log *slog.Logger) error {
 		if !logged {
 			log.Info("the tenant was renamed; waiting for its table to be released", "tenant_outbox", cfg.Outbox.Name, "former_outbox", state.formerName)
 		}
-		if err := pause(ctx, time.Second); err != nil {
-			return err
+		if !task.Sleep(ctx, time.Second) {
+			return ctx.Err()
 		}
 	}
 }

@@ -114,12 +114,7 @@ func takeProgress(ctx context.Context, cfg *Target, former, formerTable string, 
 		return 0, err
 	}
 	site := lineage.NewSite(cmp.Or(formerTable, table), lineage.Options{Outbox: former, FindReplays: replayFinder(q)})
-	group, err := cfg.Cluster.Group(conn.Options{Logger: log}, GroupOptions(cfg, site))
-	if err != nil {
-		return 0, err
-	}
-	defer group.Close()
-	state, err := group.Guard.Survey(ctx, lineage.Confirm, false)
+	state, err := surveyGroup(ctx, cfg, site, lineage.Confirm, false, log)
 	if err != nil {
 		return 0, err
 	}

@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/cdc/logrelay"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 const (
@@ -110,10 +111,10 @@ func (s *logSource) notPassed(ctx context.Context, relayRuns bool, timeout time.
 		if time.Since(began) > timeout {
 			return nil, s.conflict("rows are not pruned while the relay is more than a minute behind the log", "find the cause with: postrider status")
 		}
-		if err = pause(ctx, min(100*time.Millisecond+time.Since(began)/4, time.Second)); err == nil {
-			at, err = s.position(ctx)
+		if !task.Sleep(ctx, min(100*time.Millisecond+time.Since(began)/4, time.Second)) {
+			return nil, ctx.Err()
 		}
-		if err != nil {
+		if at, err = s.position(ctx); err != nil {
 			return nil, err
 		}
 	}
@@ -164,12 +165,4 @@ func (s *logSource) peek(ctx context.Context, after cdc.Position, visit func(*re
 			return err
 		}
 	}
-}
-
-func pause(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err()
 }

@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/broker/control"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/cdc/logrelay"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // The states of a log position.
@@ -83,7 +84,7 @@ func ShowSource(ctx context.Context, cfg *Target) (SourceStatus, error) {
 // status finds the position at which the next leader would resume.
 func (s *logSource) status(ctx context.Context) (SourceStatus, error) {
 	st, err := s.readStatus(ctx)
-	if st.State == PositionLost && pause(ctx, time.Second) == nil { // a running relay may have moved on between the reads
+	if st.State == PositionLost && task.Sleep(ctx, time.Second) { // a running relay may have moved on between the reads
 		return s.readStatus(ctx)
 	}
 	return st, err

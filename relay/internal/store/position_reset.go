@@ -7,11 +7,11 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/cdc/logrelay"
 	"github.com/postrider/postrider/relay/internal/cdc/parked"
 	"github.com/postrider/postrider/relay/internal/lineage"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // SourceReset is the plan or the result of ResetSource.
@@ -123,8 +123,8 @@ func (s *logSource) lock(ctx context.Context, role Role) (Queue, error) {
 			return q, err
 		}
 		// A failed outbox of a list holds the lock for a moment each time that it is restarted.
-		if err := pause(ctx, 700*time.Millisecond); err != nil {
-			return nil, err
+		if !task.Sleep(ctx, 700*time.Millisecond) {
+			return nil, ctx.Err()
 		}
 	}
 }
@@ -139,12 +139,7 @@ func (s *logSource) fence(ctx context.Context, q Queue, settle bool) error {
 	if err != nil {
 		return err
 	}
-	group, err := s.cfg.Cluster.Group(conn.Options{Logger: s.logger}, GroupOptions(s.cfg, site))
-	if err != nil {
-		return err
-	}
-	defer group.Close()
-	state, err := group.Guard.Survey(ctx, intentOf(s.confirmed), s.dryRun)
+	state, err := surveyGroup(ctx, s.cfg, site, intentOf(s.confirmed), s.dryRun, s.logger)
 	if err != nil {
 		return err
 	}

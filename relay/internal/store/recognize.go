@@ -6,7 +6,6 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/db/position"
 	"github.com/postrider/postrider/relay/internal/lineage"
 )
@@ -33,12 +32,7 @@ func Recognizes(ctx context.Context, cfg *Target, q Queue) (bool, error) {
 	if err != nil {
 		return false, err
 	}
-	group, err := cfg.Cluster.Group(conn.Options{}, GroupOptions(cfg, site))
-	if err != nil {
-		return false, err
-	}
-	defer group.Close()
-	survey, err := group.Guard.Survey(ctx, lineage.Start, true)
+	survey, err := surveyGroup(ctx, cfg, site, lineage.Start, true, nil)
 	d := survey.Decision
 	switch {
 	case d.Refusal != nil:

@@ -2,10 +2,13 @@ package store
 
 import (
 	"context"
+	"log/slog"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/broker/binding"
 	"github.com/postrider/postrider/relay/internal/broker/cluster"
+	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/control"
 	"github.com/postrider/postrider/relay/internal/db/dburl"
 	"github.com/postrider/postrider/relay/internal/db/position"
@@ -54,4 +57,13 @@ func addressesOf(cfg *Target) lineage.Addresses {
 	server, _ := dburl.Locate(cfg.DatabaseURL())
 	known, _ := hostpattern.Parse(cfg.Database.KnownAddresses) // It was checked when the configuration was loaded.
 	return lineage.NewAddresses(server, dburl.Addresses(cfg.DatabaseURL()), known)
+}
+
+func surveyGroup(ctx context.Context, cfg *Target, site *lineage.Site, intent lineage.Intent, dryRun bool, log *slog.Logger) (binding.Survey, error) {
+	group, err := cfg.Cluster.Group(conn.Options{Logger: log}, GroupOptions(cfg, site))
+	if err != nil {
+		return binding.Survey{}, err
+	}
+	defer group.Close()
+	return group.Guard.Survey(ctx, intent, dryRun)
 }

@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/table/state"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // minLoad is the number of rows loaded at once while their size is unknown or a batch is nearly full.
@@ -67,9 +68,7 @@ func (b *batch) fill(ctx context.Context) error {
 		if b.More = len(b.Events)+len(b.Doubts) > 0; b.More {
 			return nil
 		}
-		select {
-		case <-time.After(pause):
-		case <-ctx.Done():
+		if !task.Sleep(ctx, pause) {
 			return ctx.Err()
 		}
 	}

@@ -67,3 +67,11 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	}
 	return ctx.Err() == nil
 }
+
+// Signal wakes the receiver of a channel with a buffer of one. It never blocks, and signals that are not yet received merge.
+func Signal(wake chan<- struct{}) {
+	select {
+	case wake <- struct{}{}:
+	default:
+	}
+}

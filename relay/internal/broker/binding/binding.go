@@ -12,9 +12,9 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/control"
 	"github.com/postrider/postrider/relay/internal/lineage"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // standbyEvery is how often a relay looks whether the member that it stands by for has left.
@@ -60,15 +60,15 @@ func (g *Guard) Admit(ctx context.Context, accepted func()) error {
 		g.topic.Conn.Log.Warn("a relay of an earlier release is running, and nothing shows that it uses this database server; standing by until it stops",
 			"member", d.StandbyFor, "advice", "if this database is a copy, stop this relay and give it a unique outbox.name")
 	}
-	for err == nil && d.StandbyFor != "" {
-		if err = conn.Sleep(ctx, standbyEvery); err == nil {
-			d, err = g.awaitDecision(ctx)
+	for d.StandbyFor != "" {
+		if !task.Sleep(ctx, standbyEvery) {
+			return ctx.Err()
+		}
+		if d, err = g.awaitDecision(ctx); err != nil {
+			return err
 		}
 	}
-	if err == nil {
-		err = g.search(ctx, d)
-	}
-	if err != nil {
+	if err := g.search(ctx, d); err != nil {
 		return err
 	}
 	if g.site.Adopt(d.Bound); g.site.Table != nil && !d.Bound.Covers(g.site.Binding()) {
@@ -102,8 +102,8 @@ func (g *Guard) awaitDecision(ctx context.Context) (lineage.Decision, error) {
 		if !logged {
 			g.logRival(d.Bound)
 		}
-		if err := conn.Sleep(ctx, control.RecheckAfter); err != nil {
-			return d, err
+		if !task.Sleep(ctx, control.RecheckAfter) {
+			return d, ctx.Err()
 		}
 	}
 }

@@ -6,10 +6,10 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/control"
 	"github.com/postrider/postrider/relay/internal/lineage"
 	"github.com/postrider/postrider/relay/internal/share"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 const (
@@ -91,7 +91,7 @@ func (n *NoLanes) awaitRecord(ctx context.Context) (record lineage.Binding, err 
 			record, err = n.guard.loadRecord(loading)
 		}
 		cancel()
-		if err = topic.ExplainForbidden(err); err == nil || relay.AsSetup(err) != nil || time.Since(began) > recordWait || conn.Sleep(ctx, control.RecheckAfter) != nil {
+		if err = topic.ExplainForbidden(err); err == nil || relay.AsSetup(err) != nil || time.Since(began) > recordWait || !task.Sleep(ctx, control.RecheckAfter) {
 			return record, err
 		}
 	}
@@ -99,7 +99,7 @@ func (n *NoLanes) awaitRecord(ctx context.Context) (record lineage.Binding, err 
 
 // Keep updates the record until ctx ends, and once more then, because a short run finds its sample late.
 func (n *NoLanes) Keep(ctx context.Context) {
-	for n.unchecked && conn.Sleep(ctx, saveEvery) == nil {
+	for n.unchecked && task.Sleep(ctx, saveEvery) {
 		if err := n.Admit(ctx); relay.AsSetup(err) != nil {
 			n.guard.topic.Conn.Log.Error("this relay will be refused at its next start", "error", err.Error())
 		}
@@ -107,7 +107,7 @@ func (n *NoLanes) Keep(ctx context.Context) {
 	if n.saved.Table == "" {
 		return
 	}
-	for sampledAt := time.Now(); conn.Sleep(ctx, saveEvery) == nil; n.save(ctx, guardTimeout) {
+	for sampledAt := time.Now(); task.Sleep(ctx, saveEvery); n.save(ctx, guardTimeout) {
 		if time.Since(sampledAt) > share.Interval(ctx, resampleEvery) {
 			sampledAt = time.Now()
 			n.resample(ctx)

@@ -11,10 +11,10 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/control"
 	"github.com/postrider/postrider/relay/internal/broker/progress"
 	"github.com/postrider/postrider/relay/internal/lineage"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // Survey is the final state of a group without members, as a command sees it.
@@ -123,8 +123,8 @@ func (g *Guard) awaitEmpty(ctx context.Context, limit time.Duration) error {
 		if !logged {
 			g.topic.Conn.Log.Info("waiting for the group's members to leave or expire", "members", list, "at_most", limit.String())
 		}
-		if err := conn.Sleep(ctx, control.RecheckAfter); err != nil {
-			return err
+		if !task.Sleep(ctx, control.RecheckAfter) {
+			return ctx.Err()
 		}
 	}
 }

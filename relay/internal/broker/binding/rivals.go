@@ -7,10 +7,10 @@ import (
 	"sync"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/control"
 	"github.com/postrider/postrider/relay/internal/lineage"
 	"github.com/postrider/postrider/relay/internal/share"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 const (
@@ -43,7 +43,7 @@ func (g *Guard) Watch(ctx context.Context, member Member) error {
 	defer g.stopped.Store(g.topic.Conn.Config.InstanceID != "") // The lanes are committed once more as the relay leaves.
 	var changedAt, checkedAt time.Time
 	generation := int32(-1)
-	for conn.Sleep(ctx, share.Interval(ctx, originEvery)) == nil {
+	for task.Sleep(ctx, share.Interval(ctx, originEvery)) {
 		previous := generation
 		if generation = member.Generation(); g.refreshSite(ctx, member) || generation != previous {
 			changedAt = time.Now()
@@ -90,7 +90,7 @@ func (g *Guard) awaitRivals(ctx context.Context, member Member) error {
 		case !logged:
 			g.logRival(rival)
 		}
-		if conn.Sleep(ctx, control.RecheckAfter) != nil {
+		if !task.Sleep(ctx, control.RecheckAfter) {
 			return nil
 		}
 		g.refreshSite(ctx, member)

@@ -2,9 +2,9 @@ package cluster
 
 import (
 	"context"
+	"errors"
 	"log/slog"
 	"sync"
-	"sync/atomic"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -47,9 +47,11 @@ type probe struct {
 }
 
 func (p *probe) run(ctx context.Context, client *kgo.Client) {
+	var pings sync.WaitGroup
+	answers := func() bool { return PingAny(ctx, client.DiscoveredBrokers(), &pings) == nil }
 	for {
-		up := anyBrokerAnswers(ctx, client) || discoverBrokers(ctx, client) && anyBrokerAnswers(ctx, client)
-		if ctx.Err() != nil {
+		up := answers() || discoverBrokers(ctx, client) && answers()
+		if pings.Wait(); ctx.Err() != nil {
 			return
 		}
 		p.update(func() { p.up = up })
@@ -76,19 +78,21 @@ func discoverBrokers(ctx context.Context, client *kgo.Client) bool {
 	return err == nil
 }
 
-// anyBrokerAnswers asks the advertised addresses in parallel, so that one silent broker does not use up the timeout.
-func anyBrokerAnswers(ctx context.Context, client *kgo.Client) bool {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
-	defer cancel()
-	var answered atomic.Bool
-	var wg sync.WaitGroup
-	for _, broker := range client.DiscoveredBrokers() {
-		wg.Go(func() {
-			if _, err := broker.Request(ctx, kmsg.NewPtrApiVersionsRequest()); err == nil {
-				answered.Store(true)
-			}
+// PingAny asks the brokers in parallel, so that a silent one does not use up the timeout. It returns at the first answer.
+// The other requests go on in pings, because canceling one would close its connection.
+func PingAny(ctx context.Context, brokers []*kgo.Broker, pings *sync.WaitGroup) error {
+	results := make(chan error, len(brokers))
+	for _, broker := range brokers {
+		pings.Go(func() {
+			ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+			defer cancel()
+			_, err := broker.Request(ctx, kmsg.NewPtrApiVersionsRequest())
+			results <- err
 		})
 	}
-	wg.Wait()
-	return answered.Load()
+	err := errors.New("no broker is known")
+	for n := 0; n < len(brokers) && err != nil; n++ {
+		err = <-results
+	}
+	return err
 }

@@ -150,15 +150,3 @@ func (c *Conn) Close() {
 	c.clients.closeAll()
 	c.tasks.Wait()
 }
-
-// Sleep waits for d. It returns the context's error if that ends first.
-func Sleep(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return ctx.Err()
-	}
-}

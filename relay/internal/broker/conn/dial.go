@@ -5,6 +5,8 @@ import (
 	"net"
 	"sync"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 const (
@@ -53,7 +55,7 @@ func (c *Conn) dial(ctx context.Context, network, address string) (net.Conn, err
 		if timeout == usual && time.Since(began) >= shortDial {
 			c.slowDials.add(address)
 		}
-		_ = Sleep(ctx, c.Config.Backoff(1))
+		task.Sleep(ctx, c.Config.Backoff(1))
 		return nil, err
 	}
 	conn = c.produces.extend(conn)

@@ -12,6 +12,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/broker/kafkaauth"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // Ping is kafka.Sink.Ping: it checks Reach, and that the client may have a producer id.
@@ -47,7 +48,7 @@ func (c *Conn) repeatIfClosed(ctx context.Context, check func(ctx, limited conte
 		if setup == nil {
 			return nil
 		}
-		if setup.Kind == relay.SetupUnreachable || !isClosed(setup.Err) || try == pingTries || Sleep(limited, try*pingPause) != nil {
+		if setup.Kind == relay.SetupUnreachable || !isClosed(setup.Err) || try == pingTries || !task.Sleep(limited, try*pingPause) {
 			return setup
 		}
 	}

@@ -12,7 +12,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/broker/conn"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 const (
@@ -62,7 +62,7 @@ func (t *Topic) lacksCoordinator(ctx context.Context, id int32, kind int8, key s
 		if len(resp.Coordinators) > 0 {
 			code = resp.Coordinators[0].ErrorCode
 		}
-		if code != kerr.CoordinatorNotAvailable.Code || conn.Sleep(ctx, 4*MinBackoff) != nil {
+		if code != kerr.CoordinatorNotAvailable.Code || !task.Sleep(ctx, 4*MinBackoff) {
 			return false
 		}
 		if time.Since(began) > coordinatorWait {

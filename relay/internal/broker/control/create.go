@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/topics"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // findOrCreate returns once the topic has partitions.
@@ -34,8 +35,8 @@ func (t *Topic) findOrCreate(ctx context.Context) (kadm.TopicDetail, error) {
 		case found.Err != nil && !kerr.IsRetriable(found.Err):
 			return kadm.TopicDetail{}, t.Explain(found.Err)
 		}
-		if err := conn.Sleep(ctx, MinBackoff); err != nil {
-			return kadm.TopicDetail{}, fmt.Errorf("look up the control topic: %w", err)
+		if !task.Sleep(ctx, MinBackoff) {
+			return kadm.TopicDetail{}, fmt.Errorf("look up the control topic: %w", ctx.Err())
 		}
 	}
 }

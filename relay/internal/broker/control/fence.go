@@ -16,8 +16,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/progress"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // A transaction that a dead relay has left open holds up readers of committed records, and the takeover of its lanes, until
@@ -50,13 +50,13 @@ func (t *Topic) FenceInBackground(ctx context.Context) {
 				break
 			}
 			t.Conn.Log.Debug("cannot list the transactions of relays that left the group; retrying", "error", err.Error())
-			_ = conn.Sleep(ctx, pause)
+			task.Sleep(ctx, pause)
 		}
 	}
 }
 
 // ScheduleFencing is called when the group's members may have changed.
-func (t *Topic) ScheduleFencing() { signal(t.fences.wake) }
+func (t *Topic) ScheduleFencing() { task.Signal(t.fences.wake) }
 
 // RememberOwners schedules a check of the relays that these offsets name, which a takeover is about to overwrite.
 func (t *Topic) RememberOwners(offsets []Offset) {

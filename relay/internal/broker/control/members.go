@@ -16,6 +16,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/progress"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // Members are those of the group.
@@ -87,7 +88,7 @@ func describeGroup(ctx context.Context, c *kgo.Client, group string) (kadm.Descr
 		if shards, ok := errors.AsType[*kadm.ShardErrors](err); ok && len(shards.Errs) > 0 {
 			cause = shards.Errs[0].Err
 		}
-		if !conn.IsCoordinatorError(cause) || time.Since(began) > timeout || conn.Sleep(ctx, pause) != nil {
+		if !conn.IsCoordinatorError(cause) || time.Since(began) > timeout || !task.Sleep(ctx, pause) {
 			return groups, err
 		}
 	}

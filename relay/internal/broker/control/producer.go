@@ -9,7 +9,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/broker/conn"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // OffsetsID is the suffix of the transactional id for offset commits that accompany no events.
@@ -38,8 +38,8 @@ func (t *Topic) InitProducer(ctx context.Context, client *kgo.Client, id string)
 		if err = kerr.ErrorForCode(resp.ErrorCode); !errors.Is(err, kerr.ConcurrentTransactions) {
 			return Producer{id, resp.ProducerID, resp.ProducerEpoch}, err
 		}
-		if err := conn.Sleep(ctx, 5*time.Millisecond); err != nil {
-			return Producer{}, err
+		if !task.Sleep(ctx, 5*time.Millisecond) {
+			return Producer{}, ctx.Err()
 		}
 	}
 }
@@ -47,7 +47,7 @@ func (t *Topic) InitProducer(ctx context.Context, client *kgo.Client, id string)
 // RetryConcurrent repeats a request while the coordinator is still completing the id's previous transaction.
 func RetryConcurrent(ctx context.Context, request func() error) error {
 	for {
-		if err := request(); !errors.Is(err, kerr.ConcurrentTransactions) || conn.Sleep(ctx, 2*time.Millisecond) != nil {
+		if err := request(); !errors.Is(err, kerr.ConcurrentTransactions) || !task.Sleep(ctx, 2*time.Millisecond) {
 			return err
 		}
 	}

@@ -13,8 +13,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/progress"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // Range is the offsets [From, To) of a lane. Visit is called for its committed records, in order.
@@ -133,8 +133,8 @@ func (t *Topic) awaitStable(ctx context.Context, ranges []Range) (map[int32]Edge
 			}
 			began = time.Now()
 		}
-		if err := conn.Sleep(ctx, 5*time.Millisecond); err != nil {
-			return nil, fmt.Errorf("wait for the lanes' open transactions: %w", err)
+		if !task.Sleep(ctx, 5*time.Millisecond) {
+			return nil, fmt.Errorf("wait for the lanes' open transactions: %w", ctx.Err())
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/progress"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // LaneStatus is what the cluster knows of one lane.
@@ -111,10 +112,8 @@ var errSilent = fmt.Errorf("no response within %s", maxSilence)
 
 func (t *Topic) cancelIfSilent(ctx context.Context, cancel context.CancelCauseFunc) {
 	for wait := maxSilence; wait > 0; wait = maxSilence - time.Since(t.Conn.Network.LastResponse()) {
-		select {
-		case <-ctx.Done():
+		if !task.Sleep(ctx, wait) {
 			return
-		case <-time.After(wait):
 		}
 	}
 	cancel(errSilent)

@@ -26,6 +26,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/progress"
 	"github.com/postrider/postrider/relay/internal/broker/topics"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // Options are those of kafka.GroupOptions, which documents them.
@@ -179,16 +180,8 @@ func (t *Topic) Retry(ctx context.Context, step func() error) error {
 	for began := time.Now(); ; {
 		err := step()
 		transient := kerr.IsRetriable(err) || errors.Is(err, ErrUnstable) || errors.Is(err, errNoResult)
-		if !transient || time.Since(began) > t.Conn.Config.RequestTimeout || conn.Sleep(ctx, 4*MinBackoff) != nil {
+		if !transient || time.Since(began) > t.Conn.Config.RequestTimeout || !task.Sleep(ctx, 4*MinBackoff) {
 			return err
 		}
-	}
-}
-
-// signal wakes the receiver of a channel with a buffer of one.
-func signal(wake chan<- struct{}) {
-	select {
-	case wake <- struct{}{}:
-	default:
 	}
 }

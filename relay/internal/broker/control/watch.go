@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/share"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // RecheckAfter is the pause before a finding about the topic or its group is checked again.
@@ -17,7 +18,7 @@ const RecheckAfter = 500 * time.Millisecond
 // NoticeError makes AwaitDeletion check at once if an error suggests that the topic is gone.
 func (t *Topic) NoticeError(err error) {
 	if conn.IsTopicGone(err) {
-		signal(t.suspected)
+		task.Signal(t.suspected)
 	}
 }
 
@@ -33,10 +34,10 @@ func (t *Topic) AwaitDeletion(ctx context.Context) bool {
 		case <-tick.C:
 		case <-t.suspected:
 		}
-		if t.deleted(ctx) && conn.Sleep(ctx, RecheckAfter) == nil && t.deleted(ctx) { // One broker's metadata may lag.
+		if t.deleted(ctx) && task.Sleep(ctx, RecheckAfter) && t.deleted(ctx) { // One broker's metadata may lag.
 			return true
 		}
-		if conn.Sleep(ctx, RecheckAfter) != nil {
+		if !task.Sleep(ctx, RecheckAfter) {
 			return false
 		}
 	}

@@ -235,11 +235,3 @@ func (k *keeper) lose(lanes []int32) {
 	defer func() { <-k.busy }()
 	k.Lose(lanes)
 }
-
-// signal wakes the receiver of a channel with a buffer of one.
-func signal(wake chan<- struct{}) {
-	select {
-	case wake <- struct{}{}:
-	default:
-	}
-}

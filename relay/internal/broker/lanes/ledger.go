@@ -6,6 +6,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/broker/control"
 	"github.com/postrider/postrider/relay/internal/broker/progress"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // ledger lists a lane's progress whose rows may be unmarked. Everything that is committed for the lane is derived from it,
@@ -65,7 +66,7 @@ func (o *Ownership) update(change func(*ledger), lanes ...int32) {
 // outdate schedules a commit that drops marked rows from the lane's progress. It is called with mu held.
 func (o *Ownership) outdate(l *ledger) {
 	l.outdated = true
-	signal(o.outdated)
+	task.Signal(o.outdated)
 }
 
 func (o *Ownership) setLow(number int32, low string) {

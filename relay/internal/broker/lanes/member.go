@@ -11,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay/internal/share"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // Heartbeat is how soon a relay learns of a rebalance. Among many outboxes it is four times as long.
@@ -51,7 +52,7 @@ func (g *Group) onAssigned(s session, lanes []int32) {
 		g.topic.ForgetFenced()
 	}
 	g.keeper.lose(g.Ownership.assign(s, lanes))
-	signal(g.assigned)
+	task.Signal(g.assigned)
 }
 
 // onRevoked hands lanes over in good order. The group assigns them to another relay only once it has returned, and

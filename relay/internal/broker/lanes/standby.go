@@ -6,9 +6,9 @@ import (
 	"sync/atomic"
 	"time"
 
-	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/engine/attempts"
 	"github.com/postrider/postrider/relay/internal/share"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // Standbys lets only as many relays hold lanes as are useful. With the zero value, all of them do. So they do under KIP-848,
@@ -78,7 +78,7 @@ func (s *standby) run(ctx context.Context, rebalance func()) {
 		return min(members, int(topic.Lanes)), active // More relays than lanes cannot help.
 	}
 	work := attempts.Watch{Limit: cmp.Or(s.FailingAfter, 30*time.Second)}
-	for askAt := time.Now().Add(topic.SessionTimeout); conn.Sleep(ctx, share.Interval(ctx, time.Second)) == nil; {
+	for askAt := time.Now().Add(topic.SessionTimeout); task.Sleep(ctx, share.Interval(ctx, time.Second)); {
 		now := load{at: time.Now(), lanes: len(s.group.Ownership.inPhase(owned))}
 		now.marked, now.caughtUp = s.source.Load()
 		scale.observe(now, census)

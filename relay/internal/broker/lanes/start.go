@@ -8,8 +8,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/control"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // ErrUnchecked means that Run has yet to finish the checks that precede joining.
@@ -64,7 +64,7 @@ func (g *Group) prepare(ctx context.Context) error {
 		default:
 			g.log.Warn("cannot check the control topic yet", "topic", g.topic.Name, "error", g.explainWait(ctx, err))
 		}
-		if conn.Sleep(ctx, pause) != nil {
+		if !task.Sleep(ctx, pause) {
 			return nil
 		}
 	}

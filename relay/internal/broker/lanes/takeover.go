@@ -11,11 +11,11 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/control"
 	"github.com/postrider/postrider/relay/internal/broker/progress"
 	"github.com/postrider/postrider/relay/internal/engine/attempts"
 	"github.com/postrider/postrider/relay/internal/share"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 const (
@@ -204,8 +204,8 @@ func (t *takeover) awaitFinalOffsets(ctx context.Context, lanes []int32) (map[in
 			}
 			err, began = errors.Join(err, t.topic.FenceDeparted(ctx)), time.Now()
 		}
-		if err == nil {
-			err = conn.Sleep(ctx, 10*time.Millisecond)
+		if err == nil && !task.Sleep(ctx, 10*time.Millisecond) {
+			err = ctx.Err()
 		}
 		if err != nil {
 			return nil, err

@@ -23,7 +23,7 @@ func (c *Config) ClientOptions() []kgo.Opt {
 		kgo.RequestTimeoutOverhead(c.RequestTimeout / 2),
 		kgo.RetryBackoffFn(c.Backoff),
 		kgo.MetadataMaxAge(c.metadataMaxAge),
-		kgo.ConnIdleTimeout(cmp.Or(c.IdleTimeout, 9*time.Minute)),
+		kgo.ConnIdleTimeout(cmp.Or(c.IdleTimeout, defaultIdleTimeout)),
 	}
 	opts = append(opts, limitOptions(c.MaxRequestSize, RequestRoom)...)
 	if !c.telemetry {

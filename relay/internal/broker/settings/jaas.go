@@ -3,6 +3,8 @@ package settings
 import (
 	"errors"
 	"strings"
+
+	"github.com/postrider/postrider/relay/internal/text/secret"
 )
 
 // readJAAS takes a line such as
@@ -42,13 +44,13 @@ func (s *saslSettings) jaasOption(name, value string) {
 	case "username":
 		s.username = value
 	case "password":
-		s.password = NewSecret(value)
+		s.password = secret.New(value)
 	case "tokenauth":
 		s.tokenAuth = strings.EqualFold(value, "true")
 	case "clientId":
 		s.clientID = value
 	case "clientSecret":
-		s.clientSecret = NewSecret(value)
+		s.clientSecret = secret.New(value)
 	case "scope":
 		s.scope = value
 	default:
@@ -59,7 +61,7 @@ func (s *saslSettings) jaasOption(name, value string) {
 		if s.options == nil {
 			s.options = make(map[string]Secret)
 		}
-		s.options[name] = NewSecret(value)
+		s.options[name] = secret.New(value)
 	}
 }
 

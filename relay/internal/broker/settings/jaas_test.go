@@ -5,14 +5,16 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay/internal/text/secret"
 )
 
 func TestReadJAAS_AsJavaDoes(t *testing.T) {
 	t.Parallel()
 	for line, want := range map[string]saslSettings{
-		`org.apache.kafka.common.security.scram.ScramLoginModule required username="a" password='b c' tokenauth=true;`:                {username: "a", password: NewSecret("b c"), tokenAuth: true},
-		"org.apache.kafka.common.security.plain.PlainLoginModule  required\n  username=plain\n  password = \"a\\\"b\\\\c\\101\\n\" ;": {username: "plain", password: NewSecret("a\"b\\cA\n")},
-		`x.OAuthBearerLoginModule REQUIRED clientId="id" clientSecret="s" scope="all" extension_pool="p";`:                            {clientID: "id", clientSecret: NewSecret("s"), scope: "all", extensions: map[string]string{"pool": "p"}},
+		`org.apache.kafka.common.security.scram.ScramLoginModule required username="a" password='b c' tokenauth=true;`:                {username: "a", password: secret.New("b c"), tokenAuth: true},
+		"org.apache.kafka.common.security.plain.PlainLoginModule  required\n  username=plain\n  password = \"a\\\"b\\\\c\\101\\n\" ;": {username: "plain", password: secret.New("a\"b\\cA\n")},
+		`x.OAuthBearerLoginModule REQUIRED clientId="id" clientSecret="s" scope="all" extension_pool="p";`:                            {clientID: "id", clientSecret: secret.New("s"), scope: "all", extensions: map[string]string{"pool": "p"}},
 		`x.OAuthBearerLoginModule required;`:       {},
 		`x.PlainLoginModule required username="";`: {},
 	} {

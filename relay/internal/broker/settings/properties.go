@@ -12,7 +12,10 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/text/javaprops"
+	"github.com/postrider/postrider/relay/internal/text/secret"
 )
+
+const defaultIdleTimeout = 9 * time.Minute
 
 // Config is a checked set of client properties. The zero value names no broker.
 type Config struct {
@@ -45,6 +48,9 @@ type Config struct {
 	sasl     saslSettings
 	reloaded func() *Config // set by WithReload
 }
+
+// Secret is a password, key or token.
+type Secret = secret.Secret
 
 // Problem is a property that cannot be used as it stands.
 type Problem struct {

@@ -83,6 +83,8 @@ func TestParse_DefaultsAreTheDocumentedOnes(t *testing.T) {
 	spelled.levels = nil
 	spelled.TransactionTimeoutSet = false // Only the deadletters commands depend on this.
 	spelled.RequestTimeoutSet = false     // Only postrider status depends on this.
+	require.Equal(t, defaultIdleTimeout, spelled.IdleTimeout)
+	spelled.IdleTimeout = 0
 	spelled.tls.least, spelled.tls.most = 0, 0
 	require.Equal(t, bare, spelled)
 }

@@ -4,6 +4,7 @@ import (
 	"math"
 
 	"github.com/postrider/postrider/relay/internal/broker/recordsize"
+	"github.com/postrider/postrider/relay/internal/text/secret"
 )
 
 // propertiesByName holds every name that the Java producer knows (client version 4.3), those of the
@@ -73,19 +74,19 @@ var securityProperties = []Property{
 		choice(func(c *Config, v string) { c.Protocol = v }, "PLAINTEXT", "SSL", "SASL_PLAINTEXT", "SASL_SSL")),
 	applied("sasl.mechanism", "", mechanisms,
 		mechanism),
-	secret("sasl.jaas.config", "the Java client's JAAS configuration; supplies username and password, OAuth client settings, or MSK IAM options",
+	secretProperty("sasl.jaas.config", "the Java client's JAAS configuration; supplies username and password, OAuth client settings, or MSK IAM options",
 		func(c *Config, v string) error { return c.sasl.readJAAS(v) }),
 	applied("sasl.username", "", "SASL user name, as an alternative to sasl.jaas.config; any character is allowed",
 		text(func(c *Config, v string) { c.sasl.username = v })),
-	secret("sasl.password", "SASL password, as an alternative to sasl.jaas.config; any character is allowed",
+	secretProperty("sasl.password", "SASL password, as an alternative to sasl.jaas.config; any character is allowed",
 		keep(func(c *Config, v Secret) { c.sasl.password = v })),
-	secret("sasl.oauthbearer.token", "a static bearer token (OAUTHBEARER)",
+	secretProperty("sasl.oauthbearer.token", "a static bearer token (OAUTHBEARER)",
 		keep(func(c *Config, v Secret) { c.sasl.token = v })),
 	applied("sasl.oauthbearer.token.endpoint.url", "", "source of bearer tokens: file:///path, read for each connection, or the https URL of an OAuth server (client credentials grant)",
 		setEndpoint),
 	applied("sasl.oauthbearer.client.credentials.client.id", "", "OAuth client id",
 		text(func(c *Config, v string) { c.sasl.clientID = v })),
-	secret("sasl.oauthbearer.client.credentials.client.secret", "OAuth client secret",
+	secretProperty("sasl.oauthbearer.client.credentials.client.secret", "OAuth client secret",
 		keep(func(c *Config, v Secret) { c.sasl.clientSecret = v })),
 	applied("sasl.oauthbearer.scope", "", "OAuth scope to request",
 		text(func(c *Config, v string) { c.sasl.scope = v })),
@@ -97,16 +98,16 @@ var securityProperties = []Property{
 
 	applied("ssl.truststore.type", "", "JKS, PKCS12 or PEM; the file's content decides", storeType),
 	tlsFile("ssl.truststore.location", "JKS, PKCS12 or PEM file of trusted CA certificates; if unset, the system's CAs are used", trustSource),
-	secret("ssl.truststore.password", "the truststore's password; optional for JKS",
-		func(c *Config, v string) error { c.tls.trustPassword = NewSecret(v); return nil }),
+	secretProperty("ssl.truststore.password", "the truststore's password; optional for JKS",
+		func(c *Config, v string) error { c.tls.trustPassword = secret.New(v); return nil }),
 	tlsInline("ssl.truststore.certificates", "trusted CA certificates as inline PEM", trustSource),
 	applied("ssl.keystore.type", "", "JKS, PKCS12 or PEM; the file's content decides", storeType),
 	tlsFile("ssl.keystore.location", "JKS, PKCS12 or PEM file with the client's private key and certificate chain", storeSource),
-	secret("ssl.keystore.password", "the keystore's password",
-		func(c *Config, v string) error { c.tls.storePassword = NewSecret(v); return nil }),
+	secretProperty("ssl.keystore.password", "the keystore's password",
+		func(c *Config, v string) error { c.tls.storePassword = secret.New(v); return nil }),
 	tlsInline("ssl.keystore.certificate.chain", "the client's certificate chain as inline PEM", chainSource),
 	hidden(tlsInline("ssl.keystore.key", "the client's private key as inline PEM", keySource)),
-	secret("ssl.key.password", "the password of an encrypted PKCS #8 key, or of a JKS key if it differs from the store's",
+	secretProperty("ssl.key.password", "the password of an encrypted PKCS #8 key, or of a JKS key if it differs from the store's",
 		keep(func(c *Config, v Secret) { c.tls.keyPassword = v })),
 	applied("ssl.endpoint.identification.algorithm", "https", "https verifies the broker's host name against its certificate; none or an empty value disables the check",
 		func(c *Config, v string) error { return c.tls.setIdentification(v) }),
@@ -123,7 +124,7 @@ var librdkafkaProperties = []Property{
 	applied("compression.codec", "", "librdkafka's name for compression.type", setCompression),
 	applied("sasl.oauthbearer.client.id", "", "librdkafka's name for the OAuth client id",
 		text(func(c *Config, v string) { c.sasl.clientID = v })),
-	secret("sasl.oauthbearer.client.secret", "librdkafka's name for the OAuth client secret",
+	secretProperty("sasl.oauthbearer.client.secret", "librdkafka's name for the OAuth client secret",
 		keep(func(c *Config, v Secret) { c.sasl.clientSecret = v })),
 	applied("sasl.oauthbearer.extensions", "", "comma-separated name=value SASL extensions (librdkafka)", setExtensions),
 	tlsFile("ssl.ca.location", "file or directory of trusted CA certificates, or probe for the system's (librdkafka)", trustSource),
@@ -145,6 +146,6 @@ func applied(name, def, doc string, set func(*Config, string) error) Property {
 	return Property{Name: name, Kind: Applied, Default: def, Doc: doc, set: set}
 }
 
-func secret(name, doc string, set func(*Config, string) error) Property {
+func secretProperty(name, doc string, set func(*Config, string) error) Property {
 	return Property{Name: name, Kind: Applied, Doc: doc, Secret: true, set: set}
 }

@@ -8,6 +8,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/text/secret"
 )
 
 // durationMS is a time.Duration that was written as milliseconds.
@@ -30,7 +32,7 @@ func keep(set func(*Config, Secret)) func(*Config, string) error {
 		if v == "" {
 			return errEmpty
 		}
-		set(c, NewSecret(v))
+		set(c, secret.New(v))
 		return nil
 	}
 }

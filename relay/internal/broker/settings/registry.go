@@ -7,6 +7,8 @@ import (
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/postrider/postrider/relay/internal/text/secret"
 )
 
 const registryPrefix = "schema.registry."
@@ -61,11 +63,11 @@ func ParseRegistryLogin(props map[string]string) (l RegistryLogin) {
 	}
 	l.Cluster, l.IdentityPool = get("bearer.auth.logical.cluster"), get("bearer.auth.identity.pool.id")
 	if bearer == "" || bearer == "STATIC_TOKEN" {
-		l.Token = NewSecret(get("bearer.auth.token"))
+		l.Token = secret.New(get("bearer.auth.token"))
 	}
 	if bearer == "OAUTHBEARER" || bearer == "" && l.Token.Empty() {
 		l.TokenURL, l.Scope = get("bearer.auth.issuer.endpoint.url"), get("bearer.auth.scope")
-		l.ClientID, l.ClientSecret = get("bearer.auth.client.id"), NewSecret(get("bearer.auth.client.secret"))
+		l.ClientID, l.ClientSecret = get("bearer.auth.client.id"), secret.New(get("bearer.auth.client.secret"))
 	}
 	if l.TokenURL != "" {
 		l.Source = "bearer.auth.client.id and bearer.auth.scope"
@@ -78,17 +80,17 @@ func ParseRegistryLogin(props map[string]string) (l RegistryLogin) {
 func basicLogin(source string, get func(name string) string) RegistryLogin {
 	switch info := get("basic.auth.user.info"); {
 	case source == "SASL_INHERIT":
-		s := saslSettings{username: get("sasl.username"), password: NewSecret(get("sasl.password"))}
+		s := saslSettings{username: get("sasl.username"), password: secret.New(get("sasl.password"))}
 		_ = s.readJAAS(get("sasl.jaas.config")) // Parse reports an invalid one.
 		return RegistryLogin{User: s.username, Password: s.password, Source: "the SASL credentials"}
 	case source == "USER_INFO", source == "" && info != "":
-		user, secret, _ := strings.Cut(info, ":")
-		return RegistryLogin{User: user, Password: NewSecret(secret), Source: "basic.auth.user.info"}
+		user, password, _ := strings.Cut(info, ":")
+		return RegistryLogin{User: user, Password: secret.New(password), Source: "basic.auth.user.info"}
 	case source == "URL", source == "":
 		first, _, _ := strings.Cut(get(registryPrefix+"url"), ",")
 		if u, err := url.Parse(strings.TrimSpace(first)); err == nil {
-			secret, _ := u.User.Password()
-			return RegistryLogin{User: u.User.Username(), Password: NewSecret(secret), Source: "the credentials of schema.registry.url"}
+			password, _ := u.User.Password()
+			return RegistryLogin{User: u.User.Username(), Password: secret.New(password), Source: "the credentials of schema.registry.url"}
 		}
 	}
 	return RegistryLogin{}
@@ -99,7 +101,7 @@ func RegistryTLS(props map[string]string) (*tls.Config, error) {
 	options := map[string]Secret{}
 	for name, value := range props {
 		if name, ok := strings.CutPrefix(name, registryPrefix); ok {
-			options[name] = NewSecret(value)
+			options[name] = secret.New(value)
 		}
 	}
 	t, problems := nestedTLS(options)

@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
+	"github.com/postrider/postrider/relay/internal/text/secret"
 )
 
 func TestProperties_SecretsAreKnown(t *testing.T) {
@@ -71,7 +72,7 @@ func TestSecret_EmptyShowsNothing(t *testing.T) {
 	require.Equal(t, "", fmt.Sprint(Secret{}))
 	require.True(t, Secret{}.Empty())
 	require.Equal(t, "", Secret{}.Reveal())
-	s := NewSecret("x")
+	s := secret.New("x")
 	text, err := s.MarshalText()
 	require.NoError(t, err)
 	require.Equal(t, redacted+redacted+redacted, fmt.Sprintf("%s%#v%s", s, s, text))

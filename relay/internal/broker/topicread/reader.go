@@ -12,6 +12,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
+
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // Reader reads the topic's committed records, partition after partition, by single requests: so it ends where it was
@@ -77,7 +79,7 @@ func (r *Reader) Settled(ctx context.Context) (map[int32]Extent, error) {
 		if !open {
 			return all, nil
 		}
-		if Sleep(ctx, 20*time.Millisecond) != nil {
+		if !task.Sleep(ctx, 20*time.Millisecond) {
 			err = fmt.Errorf("wait for open transactions in topic %s: %w", r.Topic, context.Cause(ctx))
 		}
 	}
@@ -127,8 +129,8 @@ func (r *Reader) Read(ctx context.Context, partition int32, e Extent, each func(
 			if errors.Is(err, os.ErrDeadlineExceeded) { // the link may be too slow for so much
 				r.Bytes = max(r.Bytes/8, 16<<10)
 			}
-			if err := Sleep(ctx, fetchPause); err != nil {
-				return err
+			if !task.Sleep(ctx, fetchPause) {
+				return context.Cause(ctx)
 			}
 			_ = r.layout(ctx) // the next fetch tells what is wrong
 			continue
@@ -181,16 +183,4 @@ func (r *Reader) fetch(ctx context.Context, partition int32, from int64) (got []
 		Offset: from, IsolationLevel: kgo.ReadCommitted(), Topic: r.Topic, Partition: partition,
 	}, part, kgo.DefaultDecompressor(), nil)
 	return fetched.Records, next, fetched.Err
-}
-
-// Sleep waits so long, or until ctx ends: then it returns why.
-func Sleep(ctx context.Context, d time.Duration) error {
-	timer := time.NewTimer(d)
-	defer timer.Stop()
-	select {
-	case <-timer.C:
-		return nil
-	case <-ctx.Done():
-		return context.Cause(ctx)
-	}
 }

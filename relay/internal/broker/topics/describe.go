@@ -18,6 +18,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/settings"
 	"github.com/postrider/postrider/relay/internal/broker/topicread"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // createWait bounds the wait for the leaders of a topic that was just created.
@@ -188,7 +189,7 @@ func (c *Cache) awaitCreated(ctx context.Context, found map[string]*Info, waitin
 		if len(waiting) == 0 {
 			return nil
 		}
-		if conn.Sleep(ctx, pause) != nil {
+		if !task.Sleep(ctx, pause) {
 			return nil // They keep their failures, and are looked up again later.
 		}
 	}

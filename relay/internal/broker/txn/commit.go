@@ -8,10 +8,10 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/control"
 	"github.com/postrider/postrider/relay/internal/broker/progress"
 	"github.com/postrider/postrider/relay/internal/broker/settings"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // commit ends the transaction. It needs every record to be acknowledged and the offsets to be added. Otherwise the library
@@ -58,7 +58,7 @@ func (x *transaction) resolve(ctx context.Context, cause error) (succeeded, know
 				"error", err.Error(), "hint", x.failure(err).Hint)
 			warnAt = time.Now().Add(time.Minute)
 		}
-		_ = conn.Sleep(ctx, x.conn.Config.Backoff(try))
+		task.Sleep(ctx, x.conn.Config.Backoff(try))
 	}
 	return false, false
 }
@@ -179,7 +179,7 @@ func (p *Producer) abortInBackground(id string) {
 			if p.fence(ctx, id) == nil {
 				return
 			}
-			_ = conn.Sleep(ctx, max(p.conn.Config.Backoff(try), 50*time.Millisecond))
+			task.Sleep(ctx, max(p.conn.Config.Backoff(try), 50*time.Millisecond))
 		}
 		p.fenceOnceMore(ctx, id) // The brokers may have come back just before Close.
 	})

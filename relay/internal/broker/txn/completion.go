@@ -7,7 +7,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 	"github.com/twmb/franz-go/pkg/kmsg"
 
-	"github.com/postrider/postrider/relay/internal/broker/conn"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // A transaction is still completing when its commit returns: the brokers write its markers, and the coordinator then
@@ -45,7 +45,7 @@ func (x *transaction) hastenCompletion() {
 	x.slot.complete = complete
 	x.conn.Go(func() {
 		for range completionRequests {
-			if conn.Sleep(life, markerDelay*3/2) != nil {
+			if !task.Sleep(life, markerDelay*3/2) {
 				return
 			}
 			// A deadline would close the connection that the id's next transaction uses. The client has its own timeouts.

@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/recordsize"
 	"github.com/postrider/postrider/relay/internal/broker/topics"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // write is one call of Write. If the broker refuses a record, the transaction is aborted and the next one leaves that
@@ -159,7 +160,7 @@ func (w *write) backOff(ctx context.Context, tries int) {
 	either, cancel := context.WithCancel(w.life)
 	defer cancel()
 	defer context.AfterFunc(ctx, cancel)()
-	_ = conn.Sleep(either, w.conn.Config.Backoff(tries))
+	task.Sleep(either, w.conn.Config.Backoff(tries))
 }
 
 // dropUnowned reports the records of lanes that have gone to another relay, and updates pending.

@@ -15,6 +15,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 const debeziumTable = `CREATE TABLE outbox (id VARCHAR(36) PRIMARY KEY, aggregatetype VARCHAR(255) DEFAULT 'order',
@@ -168,7 +169,7 @@ func (r *rig) expect(l *log, p cdc.Position, want string) cdc.Batch {
 func (r *rig) watch(l *log) (commits chan struct{}, ended chan error) {
 	r.Helper()
 	ready, commits, ended := make(chan struct{}), make(chan struct{}, 100), make(chan error, 1)
-	go func() { ended <- l.Watch(r.ctx, func() { close(ready) }, func() { signal(commits) }) }()
+	go func() { ended <- l.Watch(r.ctx, func() { close(ready) }, func() { task.Signal(commits) }) }()
 	select {
 	case <-ready:
 	case err := <-ended:

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	gomysql "github.com/go-mysql-org/go-mysql/mysql"
+
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // readSemiSync reads the setting under its old and its new name.
@@ -23,10 +25,8 @@ func (l *log) readSemiSync(ctx context.Context) error {
 // failover would undo it. Those of other tables wait too, because the position must not include them either.
 func (r *reader) awaitCommit(ctx context.Context, t *transaction) error {
 	for pause := time.Duration(0); r.log.semiSync.Load() && !r.committed(t); pause = min(2*pause+200*time.Microsecond, 100*time.Millisecond) {
-		select {
-		case <-ctx.Done():
+		if !task.Sleep(ctx, pause) {
 			return ctx.Err()
-		case <-time.After(pause):
 		}
 		var err error
 		if r.log.table.MariaDB {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/cdc"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 const (
@@ -47,25 +48,15 @@ func (l *log) Open(ctx context.Context, after cdc.Position) (cdc.Stream, error) 
 		return nil, err
 	}
 	s.queue = []cdc.Batch{{After: after, CaughtUp: r.caughtUp()}}
-	ctx, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	var running sync.WaitGroup
-	s.stop = func() { cancel(); running.Wait() }
-	running.Go(func() {
+	s.stop = task.Background(context.WithoutCancel(ctx), func(ctx context.Context) {
 		defer r.dump.close()
 		err := l.supervise(ctx, r.step)
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		s.err = err
-		signal(s.filled)
+		task.Signal(s.filled)
 	})
 	return s, nil
-}
-
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }
 
 func (s *stream) push(ctx context.Context, b cdc.Batch) error {
@@ -89,7 +80,7 @@ func (s *stream) push(ctx context.Context, b cdc.Batch) error {
 		s.bytes += c.Event.Size()
 	}
 	if s.bytes > 0 || b.CaughtUp && !s.caughtUp {
-		signal(s.filled)
+		task.Signal(s.filled)
 	}
 	return nil
 }
@@ -138,7 +129,7 @@ func (s *stream) take(maxEvents int, maxBytes int64) (b cdc.Batch, news bool, er
 	}
 	news = len(b.Changes) > 0 || b.CaughtUp != s.caughtUp
 	s.after, s.caughtUp, s.bytes = b.After, b.CaughtUp, s.bytes-size
-	signal(s.drained)
+	task.Signal(s.drained)
 	if !news {
 		err = s.err
 	}

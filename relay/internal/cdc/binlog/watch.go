@@ -8,6 +8,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // Watch needs neither GTIDs nor row metadata. A commit reaches the log shortly before it becomes visible.
@@ -54,10 +55,8 @@ func (l *log) supervise(ctx context.Context, step func(context.Context) error) e
 func (l *log) monitor(ctx context.Context) error {
 	var checked [][]string
 	for {
-		select {
-		case <-ctx.Done():
+		if !task.Sleep(ctx, 2*time.Second) {
 			return ctx.Err()
-		case <-time.After(2 * time.Second):
 		}
 		if demoted, _ := l.table.Demoted(ctx); demoted {
 			return errDemoted

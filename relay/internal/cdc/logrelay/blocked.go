@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/cdc"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // maxBlockedKeys bounds memory. Beyond it, new events wait in the log.
@@ -81,8 +82,8 @@ func (s *session) refreshBlocked(ctx context.Context, changes []cdc.Change) erro
 		if first {
 			s.o.Logger.Warn("too many keys have parked events; new events wait in the log until those are sent or discarded", "limit", maxBlockedKeys)
 		}
-		if err := sleep(ctx, max(found.rest, time.Second)); err != nil {
-			return err
+		if !task.Sleep(ctx, max(found.rest, time.Second)) {
+			return ctx.Err()
 		}
 	}
 }

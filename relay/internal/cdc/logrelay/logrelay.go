@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/engine/attempts"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // Parked is the table of events that could not be published straight from the log.
@@ -141,7 +142,7 @@ func (r *Relay) Lead(ctx context.Context, term cdc.Term) error {
 		if time.Since(began) > 2*maxPause {
 			pause = firstPause
 		}
-		if sleep(ctx, pause) != nil {
+		if !task.Sleep(ctx, pause) {
 			return nil
 		}
 	}
@@ -187,12 +188,4 @@ func (r *Relay) report(err error) {
 	if !repeated {
 		r.o.Logger.Warn("cannot relay from the log; retrying", "error", err.Error())
 	}
-}
-
-func sleep(ctx context.Context, d time.Duration) error {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err()
 }

@@ -8,6 +8,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/engine/attempts"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // publish commits a batch, then parks the events that it left out. It returns the size of its last commit.
@@ -40,8 +41,8 @@ func (s *session) publish(ctx context.Context, batch cdc.Batch) (size int64, err
 			s.report(outage)
 			s.o.Attempts.Failed(attempts.Send)
 			s.o.Hooks.Failed(part.Changes[0].Event, outage, relay.StateNew)
-			if err := sleep(ctx, pause); err != nil {
-				return 0, err
+			if !task.Sleep(ctx, pause) {
+				return 0, ctx.Err()
 			}
 			pause = min(2*pause, maxPause)
 		default:

@@ -9,6 +9,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/engine/attempts"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // idleCheckpoint is how often a position that moved without events is committed, so that the log can be discarded.
@@ -94,7 +95,7 @@ func (s *session) run(ctx context.Context) error {
 			<-ctx.Done()
 		}
 		if wait := s.spacingAfter(batch) - time.Since(began); wait > 0 {
-			_ = sleep(ctx, wait) // The loop's condition sees a cancellation.
+			task.Sleep(ctx, wait) // The loop's condition sees a cancellation.
 		}
 	}
 	return ctx.Err()

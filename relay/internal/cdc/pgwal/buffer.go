@@ -9,6 +9,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/postrider/postrider/relay/internal/cdc"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 const (
@@ -38,13 +39,6 @@ func newBuffer(from position, end pglogrepl.LSN) *buffer {
 	return &buffer{head: from, end: end, behind: new(atomic.Bool), filled: make(chan struct{}, 1), freed: make(chan struct{}, 1)}
 }
 
-func signal(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
-}
-
 // add queues a change, then waits until there is room for another.
 func (b *buffer) add(ctx context.Context, c cdc.Change, commit pglogrepl.LSN) error {
 	b.mu.Lock()
@@ -54,11 +48,11 @@ func (b *buffer) add(ctx context.Context, c cdc.Change, commit pglogrepl.LSN) er
 		b.backlog++
 	}
 	if len(b.changes) == wakeEvents {
-		signal(b.filled)
+		task.Signal(b.filled)
 	}
 	for b.bytes >= bufferBytes {
 		b.mu.Unlock()
-		signal(b.filled)
+		task.Signal(b.filled)
 		select {
 		case <-b.freed:
 		case <-ctx.Done():
@@ -78,7 +72,7 @@ func (b *buffer) advance(lsn pglogrepl.LSN) {
 		b.head.lsn, b.head.ordinal = lsn, 0
 	}
 	if b.hasNews() {
-		signal(b.filled)
+		task.Signal(b.filled)
 	}
 }
 
@@ -89,7 +83,7 @@ func (b *buffer) fail(err error) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	b.err = err
-	signal(b.filled)
+	task.Signal(b.filled)
 }
 
 func (b *buffer) Next(ctx context.Context, maxEvents int, maxBytes int64) (cdc.Batch, error) {
@@ -138,6 +132,6 @@ func (b *buffer) take(maxEvents int, maxBytes int64) cdc.Batch {
 	b.bytes, b.backlog = b.bytes-bytes, max(0, b.backlog-n)
 	b.caughtUp = b.backlog == 0 && b.head.lsn >= b.end
 	batch.CaughtUp, batch.Behind, batch.After.Table = b.caughtUp, b.behind.Load(), b.layout
-	signal(b.freed)
+	task.Signal(b.freed)
 	return batch
 }

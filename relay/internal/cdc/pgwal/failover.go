@@ -11,6 +11,8 @@ import (
 
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // onTimeline returns a position from before a promotion as one of the server's current timeline. It is lost if the
@@ -125,10 +127,8 @@ func (g *commitGate) ended(xid uint32) bool {
 
 func (g *commitGate) await(ctx context.Context, l *walLog, xid uint32) error {
 	for pause := time.Duration(0); g.enabled.Load() && !g.ended(xid); pause = min(2*pause+200*time.Microsecond, 100*time.Millisecond) {
-		select {
-		case <-ctx.Done():
+		if !task.Sleep(ctx, pause) {
 			return ctx.Err()
-		case <-time.After(pause):
 		}
 		err := l.query(ctx, `SELECT pg_snapshot_xmax(s)::text::int8 % 4294967296, ARRAY(SELECT x::text::int8 % 4294967296 FROM pg_snapshot_xip(s) x)
 			FROM pg_current_snapshot() s`, nil, &g.next, &g.running)

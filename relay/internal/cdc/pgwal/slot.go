@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 func (l *walLog) Init(ctx context.Context, snapshot func([]*relay.Event) error) (cdc.Position, error) {
@@ -119,10 +120,8 @@ func (l *walLog) displacing(ctx context.Context, use func() error) error {
 			return err
 		}
 		// The holder takes a moment to exit, and PostgreSQL 13 cannot wait for that.
-		select {
-		case <-ctx.Done():
+		if !task.Sleep(ctx, 25*time.Millisecond<<attempt) {
 			return ctx.Err()
-		case <-time.After(25 * time.Millisecond << attempt):
 		}
 	}
 }

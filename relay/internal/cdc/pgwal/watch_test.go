@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/relay/internal/task"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -18,7 +19,7 @@ func (r *rig) watch(l *walLog) (ended chan error) {
 	ctx, cancel := context.WithCancel(r.ctx)
 	r.Cleanup(cancel)
 	ended, called := make(chan error, 1), make(chan struct{}, 1)
-	go func() { ended <- l.Watch(ctx, func() { signal(called) }, func() { signal(called) }) }()
+	go func() { ended <- l.Watch(ctx, func() { task.Signal(called) }, func() { task.Signal(called) }) }()
 	wait := func() {
 		select {
 		case <-called:

@@ -56,10 +56,7 @@ func (t Table) Watch(ctx context.Context, ready, committed func()) error {
 	}
 	p, release, _ := share.Get(ctx, t.Database, func() (*probe, func(), error) {
 		p := new(probe)
-		life, stop := context.WithCancel(share.ForAll(context.WithoutCancel(ctx)))
-		var running sync.WaitGroup
-		running.Go(func() { p.run(life) })
-		return p, func() { stop(); running.Wait() }, nil
+		return p, task.Background(share.ForAll(context.WithoutCancel(ctx)), p.run), nil
 	})
 	defer release()
 	watching, fail := context.WithCancelCause(ctx)

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/broker/topicread"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 const (
@@ -134,7 +135,7 @@ func (t *Topic) use(effort Effort, f func(context.Context) error) error {
 	ctx, cancel := context.WithTimeout(t.open, effort.limit())
 	defer cancel()
 	err := t.attempt(ctx, f)
-	for err != nil && effort == Persist && !Refused(err) && topicread.Sleep(ctx, pause) == nil {
+	for err != nil && effort == Persist && !Refused(err) && task.Sleep(ctx, pause) {
 		err = t.attempt(ctx, f)
 	}
 	if err != nil && (t.failure == nil || denied(err) && !denied(t.failure)) && t.open.Err() == nil {
@@ -180,8 +181,8 @@ func (t *Topic) create(ctx context.Context) error {
 		return err
 	}
 	for {
-		if err := topicread.Sleep(ctx, pause); err != nil {
-			return err
+		if !task.Sleep(ctx, pause) {
+			return context.Cause(ctx)
 		}
 		if t.reader, err = topicread.New(ctx, t.client, t.name()); !errors.Is(err, kerr.UnknownTopicOrPartition) {
 			return err

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/share"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // Driver is a database's part. C is its connection, which is never used by two goroutines at once.
@@ -72,12 +73,7 @@ func Open[C any](ctx context.Context, key string, d Driver[C]) *Session[C] {
 func (s *Session[C]) Close() { s.release() }
 
 // Check has the locks checked now.
-func (s *Session[C]) Check() {
-	select {
-	case s.check <- struct{}{}:
-	default:
-	}
-}
+func (s *Session[C]) Check() { task.Signal(s.check) }
 
 // Try calls take, which returns nil if the lock is not free. After an error, take must hold nothing unless the
 // session is Broken.

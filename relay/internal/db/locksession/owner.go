@@ -5,6 +5,8 @@ import (
 	"fmt"
 	"sync"
 	"sync/atomic"
+
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // Owner holds a table's lock for a store. The zero value holds nothing.
@@ -20,11 +22,9 @@ type Owner[C any] struct {
 // lock once more, or nil to give the table up; the returned channel is closed then.
 func (o *Owner[C]) Hold(session *Session[C], lock *Lock[C], again func(ctx context.Context, lost *Lock[C]) *Lock[C]) <-chan struct{} {
 	o.Release()
-	ctx, cancel := context.WithCancel(context.Background())
 	lost := make(chan struct{})
-	var holding sync.WaitGroup
 	o.away.Store(false)
-	holding.Go(func() {
+	stop := task.Background(context.Background(), func(ctx context.Context) {
 		defer session.Close()
 		for lock != nil {
 			select {
@@ -43,7 +43,7 @@ func (o *Owner[C]) Hold(session *Session[C], lock *Lock[C], again func(ctx conte
 	})
 	o.mu.Lock()
 	defer o.mu.Unlock()
-	o.session, o.stop = session, func() { cancel(); holding.Wait() }
+	o.session, o.stop = session, stop
 	return lost
 }
 

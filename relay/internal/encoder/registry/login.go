@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/broker/kafkaauth"
 	"github.com/postrider/postrider/relay/internal/broker/settings"
 	"github.com/postrider/postrider/relay/internal/reload"
+	"github.com/postrider/postrider/relay/internal/text/secret"
 )
 
 // login authenticates each request with the credentials that are current then. They come from the schema_registry
@@ -40,7 +41,7 @@ func (l *login) current() settings.RegistryLogin {
 	}
 	const password, token = "basic.auth.password", "bearer.auth.token" //nolint:gosec // These are names, under which Current rereads files.
 	now := config.Properties{password: l.own.Password, token: l.own.Token}.Current()
-	return settings.RegistryLogin{User: l.own.User, Password: settings.NewSecret(now[password]), Token: settings.NewSecret(strings.TrimSpace(now[token]))}
+	return settings.RegistryLogin{User: l.own.User, Password: secret.New(now[password]), Token: secret.New(strings.TrimSpace(now[token]))}
 }
 
 // deniedHint names the settings that the login in use comes from.

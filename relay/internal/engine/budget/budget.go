@@ -21,6 +21,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/share"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // Amount is a number of events and their total size.
@@ -133,20 +134,12 @@ func (b *Budget) Release(a Amount) {
 	b.used.Bytes -= a.Bytes
 	b.trimClaim()
 	b.mu.Unlock()
-	notify(b.released)
+	task.Signal(b.released)
 }
 
 // trimClaim returns the shared memory that no event uses. The caller holds the lock.
 func (b *Budget) trimClaim() {
 	if b.account != nil && !b.reading {
 		b.account.Claim(b.used.Events, b.used.Bytes)
-	}
-}
-
-// notify signals on a channel with a buffer of one, without blocking.
-func notify(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }

@@ -1,6 +1,10 @@
 package budget
 
-import "sync"
+import (
+	"sync"
+
+	"github.com/postrider/postrider/relay/internal/task"
+)
 
 // Sized is an item whose size in bytes is known.
 type Sized interface{ Size() int64 }
@@ -29,7 +33,7 @@ func (q *Queue[T]) Push(items []T) {
 	q.mu.Lock()
 	q.items = append(q.items, items...)
 	q.mu.Unlock()
-	notify(q.ready)
+	task.Signal(q.ready)
 }
 
 // Len returns the number of items that wait.
@@ -44,7 +48,7 @@ func (q *Queue[T]) Close() {
 	q.mu.Lock()
 	q.closed = true
 	q.mu.Unlock()
-	notify(q.ready)
+	task.Signal(q.ready)
 }
 
 // Take removes the first items up to the limit, and at least one if there is any. It never blocks. open is false once

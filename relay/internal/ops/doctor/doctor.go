@@ -10,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/condition"
 	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/encoder"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
@@ -30,11 +31,11 @@ type Options struct {
 	Connect   func(context.Context) (*sql.DB, error) // must not create the database
 	MaxAge    time.Duration                          // of an unsent event or an open transaction
 	InboxOnly bool
-	Listed    bool             // under outboxes, so commands need --outbox
-	Tailing   int              // outboxes of the configuration that read the log of this one's server
-	Capacity  *Capacity        // collects the needs of a list, in place of a note for each outbox
-	Ignore    []string         // findings to report as notes
-	Relays    []map[string]any // as in /api/v1/status; fetched from http.listen if nil
+	Listed    bool               // under outboxes, so commands need --outbox
+	Tailing   int                // outboxes of the configuration that read the log of this one's server
+	Capacity  *Capacity          // collects the needs of a list, in place of a note for each outbox
+	Ignore    []string           // findings to report as notes
+	Relays    []condition.Status // as in /api/v1/status; fetched from http.listen if nil
 
 	Invocation    advice.Invocation // completes the suggested commands
 	OwnTopicsOnly bool              // the reader may not learn about topics that could be another outbox's

@@ -46,15 +46,11 @@ func (d *doctor) runningRelay(ctx context.Context) {
 		d.Skip(d.relays, "duplicates.unmarked")
 	}
 	for _, r := range relays {
-		d.relays += fmt.Sprint(r["state"])
-		for _, key := range []string{"standby_for", "database_trouble", "kafka_trouble", "source_trouble"} {
-			if detail, ok := r[key]; ok {
-				d.relays += fmt.Sprint(", ", detail)
-				d.relayError = d.relayError || key == "database_trouble" || key == "kafka_trouble"
-			}
-		}
-		if detail, ok := r["unmarked_detail"]; ok {
-			d.Add("duplicates.unmarked", fmt.Sprint("the relay cannot mark ", detail), fixMarks)
+		parts := []string{r.State, r.StandbyFor, r.DatabaseTrouble, r.KafkaTrouble, r.SourceTrouble}
+		d.relays += strings.Join(slices.DeleteFunc(parts, func(s string) bool { return s == "" }), ", ")
+		d.relayError = d.relayError || r.DatabaseTrouble != "" || r.KafkaTrouble != ""
+		if r.UnmarkedDetail != "" {
+			d.Add("duplicates.unmarked", "the relay cannot mark "+r.UnmarkedDetail, fixMarks)
 		}
 	}
 }

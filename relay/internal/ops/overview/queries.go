@@ -3,16 +3,16 @@ package overview
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
 	"slices"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
-	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/broker/cluster"
 	"github.com/postrider/postrider/relay/internal/broker/control"
+	"github.com/postrider/postrider/relay/internal/condition"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/doctor"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
@@ -76,24 +76,8 @@ func (m *Monitor) queryKafka(ctx context.Context, f func(*kgo.Client) error) err
 	return err
 }
 
-// pingKafka asks all bootstrap servers at once, so that a silent one does not use up the timeout.
 func (m *Monitor) pingKafka(ctx context.Context) (struct{}, error) {
-	return struct{}{}, m.queryKafka(ctx, func(client *kgo.Client) (err error) {
-		seeds := client.SeedBrokers()
-		results := make(chan error, len(seeds))
-		for _, seed := range seeds {
-			m.queries.Go(func() {
-				_, err := seed.Request(ctx, kmsg.NewPtrApiVersionsRequest())
-				results <- err
-			})
-		}
-		for range seeds {
-			if err = <-results; err == nil {
-				break
-			}
-		}
-		return err
-	})
+	return struct{}{}, m.queryKafka(ctx, func(client *kgo.Client) error { return cluster.PingAny(ctx, client.SeedBrokers(), &m.queries) })
 }
 
 func (m *Monitor) readBacklog(ctx context.Context) (Backlog, error) {
@@ -158,11 +142,7 @@ func (m *Monitor) readLog(ctx context.Context) (store.SourceStatus, error) {
 
 func (m *Monitor) diagnose(ctx context.Context) (preflight.Report, error) {
 	o := doctor.Options{Config: m.o.Config, Connect: m.o.Connect, MaxAge: delayedAfter, Listed: m.o.Listed, Invocation: m.o.Invocation,
-		OwnTopicsOnly: true, Periodic: true, Watcher: &m.watcher}
-	status, err := json.Marshal([]any{m.o.Relay()})
-	if err := cmp.Or(err, json.Unmarshal(status, &o.Relays)); err != nil {
-		return preflight.Report{}, err
-	}
+		OwnTopicsOnly: true, Periodic: true, Watcher: &m.watcher, Relays: []condition.Status{m.o.Relay().Status()}}
 	report, err := doctor.Run(ctx, o)
 	return *report, err
 }

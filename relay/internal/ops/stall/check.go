@@ -7,7 +7,9 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/condition"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // watchFor is how long a command looks for progress, besides the poll interval.
@@ -15,8 +17,8 @@ const watchFor = 3 * time.Second
 
 // Observed is what a command knows of the relays.
 type Observed struct {
-	Relays  []map[string]any // as in /api/v1/status
-	NoRelay bool             // no lane has an owner
+	Relays  []condition.Status // as in /api/v1/status
+	NoRelay bool               // no lane has an owner
 }
 
 // Check is Detector for a command, which has no history. It takes a relay's word if there is one. Otherwise work counts
@@ -27,11 +29,10 @@ func Check(ctx context.Context, cfg *config.Config, outbox store.Outbox, limit t
 		cause = "no relay is running; start one with: postrider run"
 	}
 	for _, r := range o.Relays {
-		text := func(key string) string { s, _ := r[key].(string); return s }
-		if text("stalled") != "" {
-			return text("stalled"), nil
+		if r.Stalled != "" {
+			return r.Stalled, nil
 		}
-		cause = cmp.Or(Cause(text("standby_for"), text("database_trouble"), text("kafka_trouble"), text("unmarked_detail")), cause)
+		cause = cmp.Or(causeOf(r), cause)
 	}
 	if len(o.Relays) == 0 {
 		cause = cmp.Or(cause, "see the relays' logs, because http.listen has no status for this outbox; "+
@@ -40,10 +41,8 @@ func Check(ctx context.Context, cfg *config.Config, outbox store.Outbox, limit t
 	suspects, err := outbox.Work(ctx)
 	suspects = slices.DeleteFunc(suspects, func(w store.Work) bool { return w.Age > 0 && w.Age <= limit })
 	for until := time.Now().Add(watchFor + min(cfg.Relay.PollInterval, 10*time.Second)); len(suspects) > 0 && !o.NoRelay && time.Now().Before(until); {
-		select {
-		case <-ctx.Done():
+		if !task.Sleep(ctx, watchFor/6) {
 			return "", ctx.Err()
-		case <-time.After(watchFor / 6):
 		}
 		var work []store.Work
 		work, err = outbox.Work(ctx)

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/condition"
 	"github.com/postrider/postrider/relay/internal/store"
 )
 
@@ -39,10 +40,10 @@ func describe(w store.Work, duration, cause string) string {
 	return "no progress on " + w.What + duration + ": " + strings.ReplaceAll(cmp.Or(w.Obstacle, cause, unknown), "\n", "; ")
 }
 
-// Cause explains a stall by a relay's status.
-func Cause(standbyFor string, troubles ...string) string {
-	if trouble := cmp.Or(troubles...); trouble != "" || standbyFor == "" {
+// causeOf explains a stall by a relay's status.
+func causeOf(r condition.Status) string {
+	if trouble := cmp.Or(r.DatabaseTrouble, r.KafkaTrouble, r.UnmarkedDetail); trouble != "" || r.StandbyFor == "" {
 		return trouble
 	}
-	return "this relay stands by, and the active one may be frozen: " + standbyFor
+	return "this relay stands by, and the active one may be frozen: " + r.StandbyFor
 }

@@ -1,6 +1,7 @@
 package stall
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"time"
@@ -55,8 +56,7 @@ func (w *Watcher) Run(ctx context.Context) {
 		}
 		pause = max(interval, 4*time.Since(began)) // without an index, the search scans the table
 		now := w.Condition.Get()
-		e := now.Engine
-		cause := Cause(e.StandbyFor, e.DatabaseTrouble, e.KafkaTrouble, e.UnmarkedDetail, now.In(condition.Waiting))
+		cause := cmp.Or(causeOf(now.Status()), now.In(condition.Waiting))
 		verdict := w.Observe(time.Now(), w.Limit, append(w.UnreadLog(), queued...), cause)
 		if w.Condition.SetStalled(verdict); verdict != "" && !stalled {
 			w.Log.Warn("the outbox is stalled", "reason", verdict)

@@ -21,15 +21,12 @@ func Finder(cfg *store.Target) store.Finder {
 }
 
 func withChecker(ctx context.Context, cfg *store.Target, use func(*Checker) error) error {
-	c, err := New(ctx, cfg)
-	if err != nil {
-		return err
-	}
-	defer c.Close()
-	if err := c.identifiable(); err != nil {
-		return err
-	}
-	return use(c)
+	return With(ctx, cfg, func(c *Checker) error {
+		if err := c.identifiable(); err != nil {
+			return err
+		}
+		return use(c)
+	})
 }
 
 func (c *Checker) recorded(ctx context.Context, events func(func(*relay.EventRow) error) error) (map[string]bool, error) {

@@ -42,28 +42,26 @@ type Checker struct {
 	registryErr error // once set, comparisons may have been wrong
 }
 
-// New does not contact Kafka yet. The caller closes the Checker.
-func New(ctx context.Context, cfg *store.Target) (*Checker, error) {
+// With calls use with a Checker, which has not contacted Kafka yet.
+func With(ctx context.Context, cfg *store.Target, use func(*Checker) error) error {
 	unvalidated := cfg.Config
 	unvalidated.Catalog.Dir = "" // a schema may have changed since a row was sent
 	enc, converter, err := encoder.New(ctx, &unvalidated, cfg.Cluster, nil)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	protection, err := encoder.Protection(&cfg.Config)
 	if err != nil {
-		return nil, err
+		return err
 	}
 	client, err := cfg.Cluster.Client()
 	if err != nil {
-		return nil, err
+		return err
 	}
-	return &Checker{cfg: cfg, router: cfg.Router(), encoder: enc, converter: converter, keys: protection.EncryptionKeys, client: client,
-		admin: kadm.NewClient(client), topics: map[string]*topic{}}, nil
+	defer client.Close()
+	return use(&Checker{cfg: cfg, router: cfg.Router(), encoder: enc, converter: converter, keys: protection.EncryptionKeys, client: client,
+		admin: kadm.NewClient(client), topics: map[string]*topic{}})
 }
-
-// Close closes the Kafka client.
-func (c *Checker) Close() { c.client.Close() }
 
 // topic is what is known about a topic. One that does not exist has no partitions.
 type topic struct {

@@ -9,8 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/broker/topicread"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 const (
@@ -45,7 +45,7 @@ type sighting struct {
 func (w *Watcher) Find(ctx context.Context, client *kgo.Client, groups []ops.ConsumerGroup) (List, error) {
 	w.forget(time.Now())
 	s := w.survey(ctx, client, groups)
-	if deadline, limited := ctx.Deadline(); s.undecided && (!limited || time.Until(deadline) > watchFor+time.Second) && topicread.Sleep(ctx, watchFor) == nil {
+	if deadline, limited := ctx.Deadline(); s.undecided && (!limited || time.Until(deadline) > watchFor+time.Second) && task.Sleep(ctx, watchFor) {
 		names := make([]string, len(groups))
 		for i, g := range groups {
 			names[i] = g.Name

@@ -7,6 +7,8 @@ import (
 	"maps"
 	"slices"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 const (
@@ -35,10 +37,8 @@ func (t *Table) poll(ctx context.Context, done func() (bool, error)) error {
 		if time.Now().After(deadline) {
 			return ErrBusy
 		}
-		select {
-		case <-ctx.Done():
+		if !task.Sleep(ctx, 150*time.Millisecond) { // INNODB_TRX is refreshed only after 100 ms without a read
 			return ctx.Err()
-		case <-time.After(150 * time.Millisecond): // INNODB_TRX is refreshed only after 100 ms without a read
 		}
 	}
 }
@@ -79,10 +79,8 @@ func retryLock(ctx context.Context, attempt func() error) error {
 		if err := attempt(); n == lockAttempts || !errors.Is(err, errLockTimeout) {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !task.Sleep(ctx, 2*lockTimeout) {
 			return ctx.Err()
-		case <-time.After(2 * lockTimeout):
 		}
 	}
 }

@@ -1,4 +1,5 @@
-package settings
+// Package secret keeps passwords out of printed and logged values.
+package secret
 
 import (
 	"encoding/json"
@@ -18,8 +19,8 @@ type Secret struct {
 	value *string
 }
 
-// NewSecret wraps value.
-func NewSecret(value string) Secret {
+// New wraps value.
+func New(value string) Secret {
 	if value == "" {
 		return Secret{}
 	}

@@ -22,87 +22,45 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/stall"
 	"github.com/postrider/postrider/relay/internal/ops/startup"
-	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
-// searchLimit bounds how long a starting relay looks for its unsent events in their topics.
-const searchLimit = 30 * time.Second
-
 var errLanesAdopted = errors.New("the lane count has changed")
 
-// publisher is Kafka's side of a relay.
-type publisher struct {
-	site  *lineage.Site
-	group *cluster.Group // It is nil without lanes.
-	flows []*cluster.Flow
-}
-
-// discard closes a publisher that no engine has run.
-func (p *publisher) discard(ctx context.Context) {
-	for _, f := range p.flows {
-		_ = f.Close(ctx)
+// newPublisher makes no request.
+func (a *app) newPublisher(ctx context.Context, site *lineage.Site, flows int) (*cluster.Publisher, error) {
+	o := conn.Options{
+		Logger: a.log, CreateTopics: a.cfg.TopicCreation(), Partitioner: partitioner.Name(a.cfg.Record.Partitioner), OnThrottle: a.metrics.Throttled,
+		UnknownTopicGrace: cmp.Or(a.cfg.Relay.UnknownTopicGrace, -1), // The connection would take 0 for its default.
 	}
-	if p.group != nil {
-		p.group.Close()
+	if a.cfg.Relay.Claim != relay.ClaimLanes {
+		return a.kafka.Publisher(ctx, o, nil, flows)
 	}
+	group := store.MemberOptions(a.withLanes, site)
+	group.Lanes = lanes.Options{DrainTimeout: a.cfg.Relay.ShutdownTimeout, Hooks: a.metrics, Worked: &a.access.had, Standbys: lanes.Standbys{
+		MinActive: max(a.cfg.Relay.MinActive, 1), Woken: a.woken, FailingAfter: stall.Limit(a.o.Config), LogReader: &a.logAttempts,
+	}}
+	return a.kafka.Publisher(ctx, o, &group, min(flows, a.withLanes.Relay.Lanes))
 }
 
 // connect waits for Kafka, and checks the topics. It logs their problems to adviceLog.
-func (a *app) connect(ctx context.Context, queue store.Queue, flows int, adviceLog *slog.Logger) (_ *publisher, err error) {
-	p := new(publisher)
-	defer func() {
-		if err != nil {
-			p.discard(ctx)
-		}
-	}()
-	if p.site, err = store.NewSite(ctx, a.withLanes, queue, store.Searcher(a.cfg, queue, verify.Locator(a.cfg), searchLimit, a.log)); err != nil {
-		return nil, err
-	}
-	if a.cfg.Relay.Claim == relay.ClaimLanes {
-		if p.group, err = a.kafka.Group(conn.Options{Logger: a.log}, a.groupOptions(p.site)); err != nil {
-			return nil, fmt.Errorf("set up the lane consumer group: %w", err)
-		}
-		flows = min(flows, a.withLanes.Relay.Lanes)
-	}
-	for number := range flows {
-		flow, err := a.kafka.Flow(a.flowOptions(), p.group, number)
-		if err != nil {
-			return nil, fmt.Errorf("set up the Kafka client: %w", err)
-		}
-		p.flows = append(p.flows, flow)
-	}
-	if err := a.await(ctx, condition.Kafka, p.flows[0].Conn.Ping); err != nil {
-		return nil, err
+func (a *app) connect(ctx context.Context, queue store.Queue, flow *cluster.Flow, adviceLog *slog.Logger) error {
+	if err := a.await(ctx, condition.Kafka, flow.Conn.Ping); err != nil {
+		return err
 	}
 	if err := a.checkHistory(ctx, queue); err != nil {
-		return nil, err
+		return err
 	}
 	a.createDeadLetterTopic(ctx)
-	for _, f := range p.flows[0].Topics.Check(ctx, startup.StaticTopics(a.o.Config)) {
+	for _, f := range flow.Topics.Check(ctx, startup.StaticTopics(a.o.Config)) {
 		if f.Minor {
 			a.log.Info("topic notice", "topic", f.Topic, "notice", f.Problem)
 		} else {
 			adviceLog.Warn("topic warning", "topic", f.Topic, "problem", f.Problem, "advice", f.Advice)
 		}
 	}
-	return p, nil
-}
-
-func (a *app) groupOptions(site *lineage.Site) cluster.GroupOptions {
-	o := store.MemberOptions(a.withLanes, site)
-	o.Lanes = lanes.Options{DrainTimeout: a.cfg.Relay.ShutdownTimeout, Hooks: a.metrics, Worked: &a.access.had, Standbys: lanes.Standbys{
-		MinActive: max(a.cfg.Relay.MinActive, 1), Woken: a.woken, FailingAfter: stall.Limit(a.o.Config), LogReader: &a.logAttempts,
-	}}
-	return o
-}
-
-func (a *app) flowOptions() conn.Options {
-	return conn.Options{
-		Logger: a.log, CreateTopics: a.cfg.TopicCreation(), Partitioner: partitioner.Name(a.cfg.Record.Partitioner), OnThrottle: a.metrics.Throttled,
-		UnknownTopicGrace: cmp.Or(a.cfg.Relay.UnknownTopicGrace, -1), // The connection would take 0 for its default.
-	}
+	return nil
 }
 
 // checkHistory compares the table with what Kafka knows of earlier relays.
