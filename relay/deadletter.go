@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/engine/gate"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // pendingDeadLetter is a dead event whose dead-letter record has yet to be written. Its row is marked DEAD only
@@ -39,7 +40,7 @@ func (s *sender) queueDeadLetter(dead pendingMark, f *Failure, topic string) {
 	s.mu.Lock()
 	s.deadLetters = append(s.deadLetters, pendingDeadLetter{pendingMark: dead, rec: rec})
 	s.mu.Unlock()
-	notify(s.wake)
+	task.Signal(s.wake)
 }
 
 // publishable reports whether a dead-letter record has the key, value and partition that its event is published with,

@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/engine/attempts"
 	"github.com/postrider/postrider/relay/internal/engine/budget"
 	"github.com/postrider/postrider/relay/internal/engine/gate"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // pendingMark is an outcome that has yet to be written to its row.
@@ -108,7 +109,7 @@ func (s *settler) push(ss []pendingMark) {
 		s.queue, s.writes = append(s.queue, ss...), s.writes+1
 	}
 	s.mu.Unlock()
-	notify(s.ready)
+	task.Signal(s.ready)
 }
 
 // end makes run return once the queue is empty.
@@ -116,7 +117,7 @@ func (s *settler) end() {
 	s.mu.Lock()
 	s.ended = true
 	s.mu.Unlock()
-	notify(s.ready)
+	task.Signal(s.ready)
 }
 
 func (s *settler) take() (batch []pendingMark, ended bool) {
@@ -327,10 +328,7 @@ func (s *settler) write(ctx context.Context, w *markWrite) (markResult, error) {
 		s.status.databaseError(err)
 		s.status.attempts.Failed(attempts.Mark)
 		s.log.Warn("cannot mark rows; retrying", "events", len(w.outs), "error", err.Error())
-		select {
-		case <-time.After(s.errorDelay.next()):
-		case <-ctx.Done():
-		}
+		task.Sleep(ctx, s.errorDelay.next())
 	}
 	return s.writeLast(ctx, w)
 }

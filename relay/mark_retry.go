@@ -11,6 +11,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/engine/attempts"
 	"github.com/postrider/postrider/relay/internal/engine/gate"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 const (
@@ -113,7 +114,7 @@ func (u *unmarked) add(rows []*unmarkedRow, rejected map[RowID]rejection) {
 		u.gate.Exclude(gate.RowID(r.out.Row))
 		u.rows[r.out.Row] = r
 		u.recordChange(r)
-		notify(u.added)
+		task.Signal(u.added)
 	}
 	u.logRejected(rows)
 }
@@ -136,7 +137,7 @@ func (u *unmarked) recordChange(r *unmarkedRow) {
 	u.changedAt = time.Now()
 	if r.event == nil {
 		u.versions[r.lane]++
-		notify(u.changed)
+		task.Signal(u.changed)
 	}
 }
 
@@ -184,9 +185,7 @@ func (u *unmarked) retryAll(ctx context.Context) {
 	backoff := retryDelay{first: firstMarkRetry, longest: longestMarkRetry}
 	due, logged := time.Now(), time.Now()
 	for u.count() > 0 {
-		select {
-		case <-time.After(firstMarkRetry): // A revoked lane must not wait for the backoff.
-		case <-ctx.Done():
+		if !task.Sleep(ctx, firstMarkRetry) { // A revoked lane must not wait for the backoff.
 			return
 		}
 		u.returnUnsent(func(e *Event) bool { return !u.owner.owns(e) })

@@ -41,6 +41,11 @@ type rescanner interface {
 	Rescan(ctx context.Context) error
 }
 
+// rowReader is a Store that finds rows by their ids.
+type rowReader interface {
+	ReadRows(ctx context.Context, ids []string, visit func(*EventRow) error) error
+}
+
 // sweeper is a Store that slowly scans the table for events that polling has missed, and counts them.
 type sweeper interface{ SweepFound() int64 }
 
@@ -74,6 +79,23 @@ func (s *resolvedStore) awaitStandby(ctx context.Context) error {
 		return nil
 	}
 	return s.standby.AwaitStandby(ctx)
+}
+
+// visitFailed visits at least the FAILED rows with these ids.
+func (s *resolvedStore) visitFailed(ctx context.Context, ids []string, visit func(*EventRow) error) error {
+	if reader, ok := s.Store.(rowReader); ok {
+		return reader.ReadRows(ctx, ids, visit)
+	}
+	page := Filter{States: []State{StateFailed}, Limit: 5000} // A mapped table may have no index on event ids.
+	for {
+		rows, err := s.admin.List(ctx, page)
+		for i := 0; err == nil && i < len(rows); i++ {
+			err, page.After = visit(&rows[i]), rows[i].Row
+		}
+		if err != nil || len(rows) < page.Limit {
+			return err
+		}
+	}
 }
 
 // unclaimed lists the due rows that the store has set aside because it cannot claim them.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/engine/attempts"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // read is the reader's loop. It queues events for the senders until ctx ends or, with UntilDrained, nothing is left.
@@ -103,10 +104,8 @@ func (r *Relay) fetchContext(readCtx, drainCtx context.Context) (context.Context
 	}
 	fetchCtx, cancel := context.WithCancel(drainCtx)
 	stop := context.AfterFunc(readCtx, func() {
-		select {
-		case <-time.After(claimGrace):
+		if task.Sleep(fetchCtx, claimGrace) {
 			cancel()
-		case <-fetchCtx.Done():
 		}
 	})
 	return fetchCtx, func() { stop(); cancel() }

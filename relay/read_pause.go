@@ -4,6 +4,8 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // minPause is the shortest time between reads that do not fill their batches. A series of pauses doubles up to the poll
@@ -60,10 +62,7 @@ func (p *poller) waitForSend(ctx context.Context) {
 	case <-time.After(sendWait):
 	}
 	if rest := max(p.spacing, minPause) - time.Since(p.foundAt); rest > 0 {
-		select {
-		case <-ctx.Done():
-		case <-time.After(rest):
-		}
+		task.Sleep(ctx, rest)
 	}
 	if rest := p.nextPause() - time.Since(p.foundAt); rest > 0 {
 		p.sleep(ctx, rest)

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 func TestPoller_IdlePauseFollowsTrafficAndCost(t *testing.T) {
@@ -47,8 +49,8 @@ func TestPoller_ReadsAgainWhenAFlowIsFree(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				p := &poller{more: c.more, spacing: c.spacing, wake: make(chan struct{}, 1), sent: make(chan struct{}, 1)}
-				notify(p.wake) // Commits do not cut the wait short.
-				defer time.AfterFunc(c.send, func() { notify(p.sent) }).Stop()
+				task.Signal(p.wake) // Commits do not cut the wait short.
+				defer time.AfterFunc(c.send, func() { task.Signal(p.sent) }).Stop()
 				began := time.Now()
 				p.measure(began, []*Event{{}})
 				p.waitForSend(t.Context())

@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/engine/budget"
 	"github.com/postrider/postrider/relay/internal/engine/gate"
 	"github.com/postrider/postrider/relay/internal/share"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // Options configures a Relay. Store, Sink and Router.Default are required.
@@ -153,7 +154,7 @@ func New(o Options) *Relay {
 }
 
 // Wake ends an idle pause: call it after a local commit. It never blocks.
-func (r *Relay) Wake() { notify(r.wake) }
+func (r *Relay) Wake() { task.Signal(r.wake) }
 
 // SetPollInterval replaces Options.PollInterval from the next pause on; zero restores it. It is for callers that
 // call Wake after every commit, and may be called during Run.
@@ -219,10 +220,8 @@ func (r *Relay) runStages(ctx context.Context, lost <-chan struct{}) error {
 	readCtx, stopReading := context.WithCancel(ctx)
 	defer stopReading()
 	defer context.AfterFunc(readCtx, func() {
-		select {
-		case <-time.After(r.o.DrainTimeout):
+		if task.Sleep(drainCtx, r.o.DrainTimeout) {
 			abort(context.DeadlineExceeded)
-		case <-drainCtx.Done():
 		}
 	})()
 
@@ -304,13 +303,5 @@ func (r *Relay) closeAll(ctx context.Context) {
 		ended, cancel := context.WithCancel(ctx)
 		cancel()
 		_ = r.o.Lanes.Run(ended, r.owner)
-	}
-}
-
-// notify signals on a buffered channel, without blocking.
-func notify(c chan struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
 	}
 }

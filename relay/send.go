@@ -8,6 +8,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/db/rowtag"
 	"github.com/postrider/postrider/relay/internal/engine/budget"
 	"github.com/postrider/postrider/relay/internal/engine/gate"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // unavailableWait is the longest that events wait for an unavailable destination before they are tried again. A
@@ -60,7 +61,7 @@ func (s *sender) run(readCtx, drainCtx context.Context) {
 			s.shutDown(drainCtx)
 			return
 		case len(evs) == 0:
-			notify(s.idle)
+			task.Signal(s.idle)
 			select {
 			case <-s.queue.Ready():
 			case <-s.wake:
@@ -108,9 +109,7 @@ func (s *sender) sendBatch(readCtx, drainCtx context.Context, todo []*Event) {
 			s.pauseIfStalled(readCtx, progressed)
 			return
 		}
-		select {
-		case <-time.After(s.setupDelay.next()):
-		case <-readCtx.Done():
+		if !task.Sleep(readCtx, s.setupDelay.next()) {
 			s.returnAllUnsent(todo)
 			return
 		}
@@ -127,7 +126,7 @@ func (s *sender) pauseIfStalled(ctx context.Context, progressed bool) {
 	select {
 	case <-time.After(s.stallDelay.next()):
 	case <-s.wake:
-		notify(s.wake) // Leave the signal for the loop in run.
+		task.Signal(s.wake) // Leave the signal for the loop in run.
 	case <-ctx.Done():
 	}
 }

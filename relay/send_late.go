@@ -3,6 +3,8 @@ package relay
 import (
 	"context"
 	"sync"
+
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 // A result is late if it arrives after Write has returned. The sender stops writing while more than maxLateBatches of
@@ -97,7 +99,7 @@ func (s *sender) removeLate(e *Event) bool {
 // lateResultHandled wakes whatever waits for the topic, or for fewer late events.
 func (s *sender) lateResultHandled(topic string) {
 	s.gate.TopicResponded(topic)
-	notify(s.wake)
+	task.Signal(s.wake)
 }
 
 // awaitLateLimit waits until the late events are within their limits.

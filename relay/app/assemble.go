@@ -22,7 +22,8 @@ import (
 )
 
 // This file says what a relay consists of, and run.go when each part starts and stops. A new background task goes into
-// tableTasks if it must work while Kafka is down, and otherwise into one of the assembly's lists.
+// tableTasks if it must work while Kafka is down, and otherwise into one of the assembly's lists. One that must also outlive
+// restarts and a database outage goes beside the Kafka probe, in work.
 
 // tableTasks run from when the table is open until shutdown begins or the engine ends.
 func (a *app) tableTasks(ctx context.Context, table *openTable) []task.Task {
@@ -58,8 +59,8 @@ type assembly struct {
 	reader  *logonly.Reader // It is nil in the marking modes.
 
 	tasks      []task.Task  // They are canceled when shutdown begins.
-	drainTasks []task.Task  // They are canceled only once the engine has drained.
-	guards     []task.Guard // They are like tasks, but their error stops the engine.
+	drainTasks []task.Task  // They are canceled only once the engine has drained and closed the table.
+	guards     []task.Guard // They are like tasks, but an error ends the engine. It restarts, unless the error needs an operator.
 }
 
 // assembleMarking builds a relay that polls the outbox table, and marks or deletes its rows.
@@ -83,7 +84,7 @@ func (a *app) assembleMarking(ctx context.Context, table *openTable) (*assembly,
 		o.Flows = append(o.Flows, a.tracer.Sink(flow))
 	}
 	parts.engine = relay.New(o)
-	parts.tasks = []task.Task{a.wake.forward(parts.engine.Wake, parts.engine.Status), a.tail(table, parts.engine)}
+	parts.tasks = append(parts.tasks, a.wake.forward(parts.engine.Wake, parts.engine.Status), a.tail(table, parts.engine))
 	if probed {
 		parts.tasks = append(parts.tasks, a.probeTable(table.Queue(), parts.engine))
 	}
@@ -106,7 +107,7 @@ func (a *app) assembleLogOnly(ctx context.Context, table *openTable) (*assembly,
 	})
 	o.Lanes, o.Flows = table.reader, []relay.Sink{a.tracer.Sink(flow)}
 	parts.engine, parts.reader = relay.New(o), table.reader
-	parts.tasks = []task.Task{a.wake.forward(parts.engine.Wake, parts.engine.Status)}
+	parts.tasks = append(parts.tasks, a.wake.forward(parts.engine.Wake, parts.engine.Status))
 	return parts, nil
 }
 

@@ -1,5 +1,5 @@
-// Package app composes the relay from a configuration: it opens the store, the Kafka client and the
-// HTTP server, waits for servers that do not answer yet, and closes everything in reverse order. It
+// Package app composes the relay from a configuration: it opens the HTTP server, the store and the
+// Kafka clients, waits for servers that do not answer yet, and drains before it closes them. It
 // holds no rule of its own about events, and never touches signals or flags.
 //
 // Use [Embed] to run the relay inside a Go service, and [Run] for a process that only relays.

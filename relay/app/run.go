@@ -16,12 +16,12 @@ import (
 	"github.com/postrider/postrider/relay/internal/tracing"
 )
 
-// This file is the life of one outbox. Its functions nest, and each stops what it has started, in reverse order:
+// This file is the life of one outbox. Its functions nest, and each waits for what it has started, in reverse order:
 //
 //	work       the tracer, the Kafka probe and the follower of the primary, which outlive each engine
 //	  loop     calls once again after an error that waiting can cure
 //	    once   the table, then tableTasks, which need no Kafka, and then the assembly
-//	      runEngine   the assembly's tasks, and then the engine
+//	      runEngine   the assembly's tasks, and then the engine, which locks the table and joins the group
 //
 // Shutdown ends ctx. That cancels the tasks at once, except for those started with context.WithoutCancel, while the engine
 // drains: it stops reading, sends what is in flight, closes its flows, marks the rows, leaves the group and closes the table.
@@ -92,7 +92,7 @@ func (a *app) once(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	defer a.close(table)
+	defer a.close(table) // The table is still open here if no engine has run.
 	defer task.Background(ctx, a.tableTasks(ctx, table)...)()
 
 	assemble := a.assembleMarking

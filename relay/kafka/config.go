@@ -5,10 +5,8 @@ package kafka
 
 import (
 	"context"
-	"fmt"
 	"log/slog"
 	"net"
-	"slices"
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/broker/conn"
@@ -135,10 +133,6 @@ type CreateTopics struct {
 }
 
 func (c *Config) connect(o Options) (*conn.Conn, error) {
-	keys := partitioner.Name(o.Partitioner)
-	if keys != "" && !slices.Contains(partitioner.All, keys) {
-		return nil, fmt.Errorf("unknown partitioner %q; use one of %v", keys, partitioner.All)
-	}
 	return conn.New(*c.settings(), c.network, conn.Options{ResponseTimeout: o.Patience, UnknownTopicGrace: o.UnknownTopicGrace, TopicTTL: o.TopicTTL,
-		CreateTopics: conn.CreateTopics(o.CreateTopics), Partitioner: keys, Logger: o.Logger, Dial: o.Dial, OnThrottle: o.OnThrottle})
+		CreateTopics: conn.CreateTopics(o.CreateTopics), Partitioner: partitioner.Name(o.Partitioner), Logger: o.Logger, Dial: o.Dial, OnThrottle: o.OnThrottle})
 }

@@ -59,7 +59,7 @@ func commandConfig(loaded *config.Loaded) string {
 }
 
 func (c *cli) target(cfg *config.Config) *store.Target {
-	return &store.Target{Config: *cfg, Cluster: cluster.New(cfg.Kafka, &c.logins, nil)}
+	return &store.Target{Config: *cfg, Cluster: cluster.New(cfg.Kafka, &c.logins, c.logger(cfg))}
 }
 
 // linkedTarget is for a command that first checks which brokers answer, and then opens clients.

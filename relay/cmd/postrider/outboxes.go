@@ -63,7 +63,7 @@ func (c *cli) loadOutboxes(options config.Options) (*config.Loaded, error) {
 		if name != loaded.Outbox.Name {
 			return nil, c.unknownOutbox([]string{loaded.Outbox.Name})
 		}
-		return loaded, roster.Require(loaded, "with --set KEY=VALUE", required...)
+		return loaded, roster.Require(loaded, "with --set KEY=…", required...)
 	}
 	list := roster.New(&loaded.Config)
 	var names []string
@@ -79,11 +79,11 @@ func (c *cli) loadOutboxes(options config.Options) (*config.Loaded, error) {
 			for _, refused := range outboxes[i].Rivals {
 				c.talk("warning: %s", printable(refused.Error()))
 			}
-			return outboxes[i].Loaded, cmp.Or(roster.Require(outboxes[i].Loaded, "with --set KEY=VALUE", required...), c.checkOverrides(loaded, outboxes[i].Loaded))
+			return outboxes[i].Loaded, cmp.Or(roster.Require(outboxes[i].Loaded, "with --set KEY=…", required...), c.checkOverrides(loaded, outboxes[i].Loaded))
 		}
 	}
 	for _, entry := range loaded.Outboxes() {
-		if err := roster.Require(entry.Loaded, "with --set KEY=VALUE", required...); err != nil { // It may have kept the outbox from being discovered.
+		if err := roster.Require(entry.Loaded, "with --set KEY=…", required...); err != nil { // It may have kept the outbox from being discovered.
 			return nil, err
 		}
 	}

@@ -59,7 +59,9 @@ func openSQLite(ctx context.Context, raw string, create bool) (*sql.DB, error) {
 	file.RawQuery = url.Values{"mode": {mode}, "_pragma": {"busy_timeout(10000)"}}.Encode()
 	db, err := sql.Open("sqlite", file.String())
 	if err == nil {
-		err = db.PingContext(ctx)
+		if err = db.PingContext(ctx); err != nil {
+			_ = db.Close()
+		}
 	}
 	if err != nil {
 		return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "database file " + path, Reason: err.Error(),

@@ -8,9 +8,16 @@ import (
 	"github.com/postrider/postrider/relay"
 )
 
+// byRowID spares each batch of a topic search the scan of all FAILED rows.
+type byRowID struct{ Queue }
+
+func (q byRowID) ReadRows(ctx context.Context, ids []string, visit func(*relay.EventRow) error) error {
+	return q.SQL().ReadRows(ctx, ids, visit)
+}
+
 // markSent marks those of the sent events that the table does not show as sent, and counts them.
 func markSent(ctx context.Context, store Queue, sent []relay.SentRow) (int, error) {
-	marks, err := relay.MissingMarks(ctx, store, sent)
+	marks, err := relay.MissingMarks(ctx, byRowID{store}, sent)
 	if err != nil {
 		return 0, err
 	}
@@ -28,7 +35,7 @@ func mark(ctx context.Context, store Queue, marks []relay.Outcome, sent []relay.
 			return refused
 		}
 	}
-	left, err := relay.MissingMarks(ctx, store, sent)
+	left, err := relay.MissingMarks(ctx, byRowID{store}, sent)
 	if err != nil || len(left) == 0 {
 		return err
 	}
@@ -49,7 +56,7 @@ func markInto(q Queue, count *int) func(context.Context, []relay.SentRow) error 
 func countInto(q Queue, count *int) func(context.Context, []relay.SentRow) error {
 	rows := map[relay.RowID]bool{}
 	return func(ctx context.Context, sent []relay.SentRow) error {
-		marks, err := relay.MissingMarks(ctx, q, sent)
+		marks, err := relay.MissingMarks(ctx, byRowID{q}, sent)
 		for i := range marks {
 			rows[marks[i].Row] = true
 		}

@@ -84,6 +84,9 @@ func New(cfg settings.Config, network *Network, o Options) (*Conn, error) {
 	if len(cfg.Seeds) == 0 {
 		return nil, errors.New("create a Kafka client: bootstrap.servers is missing")
 	}
+	if o.Partitioner != "" && !slices.Contains(partitioner.All, o.Partitioner) {
+		return nil, fmt.Errorf("unknown partitioner %q; use one of %v", o.Partitioner, partitioner.All)
+	}
 	if network == nil || !slices.Equal(network.bootstrap, cfg.Seeds) {
 		network = NewNetwork(cfg.Seeds)
 	}

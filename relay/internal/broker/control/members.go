@@ -27,7 +27,7 @@ type MemberInfo struct {
 	ID       string
 	Client   string // its Run
 	Host     string
-	Instance string // It is that id.
+	Instance string // It is the group.instance.id of a static member, and otherwise empty.
 	Lanes    []int32
 }
 

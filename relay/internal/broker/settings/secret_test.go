@@ -75,5 +75,5 @@ func TestSecret_EmptyShowsNothing(t *testing.T) {
 	s := secret.New("x")
 	text, err := s.MarshalText()
 	require.NoError(t, err)
-	require.Equal(t, redacted+redacted+redacted, fmt.Sprintf("%s%#v%s", s, s, text))
+	require.Equal(t, "********"+"********"+"********", fmt.Sprintf("%s%#v%s", s, s, text))
 }

@@ -135,13 +135,13 @@ func (d *doctor) kafka(ctx context.Context) error {
 		return nil
 	}
 	d.Config = store.WithLanes(ctx, d.Config)
-	site := lineage.SiteOf(d.Config.Outbox.Name, "", nil)
+	site, joins := lineage.SiteOf(d.Config.Outbox.Name, "", nil), d.Config.Relay.Claim == relay.ClaimLanes
 	if d.store != nil {
 		if opened, err := store.NewSite(ctx, d.Config, d.store, nil); d.Record("table.open", err) {
 			site = opened
 		}
 	}
-	o, joins := store.MemberOptions(d.Config, site), d.Config.Relay.Claim == relay.ClaimLanes
+	o := store.MemberOptions(d.Config, site)
 	if !joins {
 		o.Topic.Lanes = 0
 	}

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"maps"
 	"slices"
+	"strings"
 	"time"
 
 	"golang.org/x/sync/errgroup"
@@ -200,12 +201,12 @@ func Settings(l *config.Loaded) (all []*config.Loaded) {
 	return all
 }
 
-// Require is config.Options.Require for one outbox. how says where else than in the file a key can be set.
+// Require is config.Options.Require for one outbox. how says where else than in the file a KEY can be set.
 func Require(l *config.Loaded, how string, keys ...string) error {
 	var problems config.Problems
 	for _, key := range keys {
 		if key == "database.url" && l.Database.URL.Empty() || key == "kafka.bootstrap.servers" && l.Kafka["bootstrap.servers"].Empty() {
-			problems = append(problems, config.Problem{Key: key, Reason: "is not set", Next: "set it " + how + " or in the configuration file"})
+			problems = append(problems, config.Problem{Key: key, Reason: "is not set", Next: "set it " + strings.ReplaceAll(how, "KEY", key) + " or in the configuration file"})
 		}
 	}
 	if len(problems) > 0 {

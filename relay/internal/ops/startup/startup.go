@@ -46,7 +46,7 @@ type Checks struct {
 	OnWorking func() // It has got past all that can fail a first start.
 
 	canTakeOver  bool
-	mayWrite     bool
+	couldWriteAt time.Time
 	recentTopics []string // They are from the last sample that could be read.
 }
 
@@ -55,9 +55,11 @@ func (c *Checks) passed() bool { return c.Condition.Get().Checks == nil }
 // Start must precede the engine's Run. The checks go on until stop is called.
 func (c *Checks) Start(ctx context.Context) (stop func()) {
 	if c.Group != nil && !c.passed() {
-		// The result must be known when the relay joins the group. A failure is checked again, and reported then.
+		// The result must be known when the relay joins the group. It is checked again later, unless it is a recent success.
 		early, cancel := context.WithTimeout(ctx, earlyTimeout)
-		c.mayWrite = errors.Join(c.sampleTopics(early, firstSampleTimeout), c.checkWrite(early), early.Err()) == nil
+		if errors.Join(c.sampleTopics(early, firstSampleTimeout), c.checkWrite(early), early.Err()) == nil {
+			c.couldWriteAt = time.Now()
+		}
 		cancel()
 	}
 	stopWatching := task.Background(ctx, c.run)
@@ -76,7 +78,7 @@ func (c *Checks) run(ctx context.Context) {
 	var checking sync.WaitGroup
 	defer checking.Wait()
 	checking.Go(func() {
-		if c.passed() || c.mayWrite || c.pass(ctx, c.checkTopics) {
+		if c.passed() || time.Since(c.couldWriteAt) < earlyTimeout || c.pass(ctx, c.checkTopics) {
 			c.Condition.SetChecks(nil)
 		}
 	})
