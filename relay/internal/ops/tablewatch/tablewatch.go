@@ -23,7 +23,7 @@ const (
 	manyScheduled     = 10_000 // So many may delay the other events noticeably.
 )
 
-// Watcher's methods may run beside each other.
+// Watcher checks one table. Its methods may run beside each other.
 type Watcher struct {
 	Config  *config.Config
 	Outbox  store.Outbox

@@ -137,7 +137,7 @@ func (d *database) compare(t *testing.T, table table, defaults []string) {
 	cfg, err := config.Load(config.Options{Flags: flags})
 	require.NoError(t, err)
 
-	log, err := store.ChangeLog(ctx, &cfg.Config, nil)
+	log, err := store.ChangeLog(ctx, store.NewTarget(&cfg.Config), nil)
 	require.NoError(t, err)
 	defer log.Close()
 	start, err := log.Init(ctx, nil)
