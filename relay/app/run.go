@@ -49,9 +49,9 @@ func (a *app) followPrimary(ctx context.Context) {
 	}
 }
 
-// loop runs one relay after another: a relay that lost its table is replaced, since what it had in
-// flight is no longer its own, and so is one whose database went away before it was at work. Opening
-// the store anew tells what waiting can cure from what it cannot.
+// loop runs one engine after another. An engine that has lost its table is replaced, since its events in flight are no longer
+// its own, and so is one whose database failed before it began to work. Opening the table again shows whether the error is
+// an outage or needs an operator.
 func (a *app) loop(ctx context.Context) error {
 	var said string
 	for wait := task.FirstWait; ; {
