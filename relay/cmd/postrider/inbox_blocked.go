@@ -45,7 +45,7 @@ func (c *cli) withBlocked(ctx context.Context, f *blockedFlags, do func(*store.T
 		return err
 	}
 	defer db.Close()
-	cfg := c.linkedTarget(&loaded.Config)
+	cfg := c.target(&loaded.Config).Linked(c.logger(&loaded.Config))
 	if err := cfg.Cluster.Reach(ctx); err != nil {
 		return because(ctx, err)
 	}

@@ -62,20 +62,13 @@ func (c *cli) target(cfg *config.Config) *store.Target {
 	return &store.Target{Config: *cfg, Cluster: cluster.New(cfg.Kafka, &c.logins, c.logger(cfg))}
 }
 
-// linkedTarget is for a command that first checks which brokers answer, and then opens clients.
-func (c *cli) linkedTarget(cfg *config.Config) *store.Target {
-	t := c.target(cfg)
-	t.Cluster = t.Cluster.Linked(c.logger(cfg))
-	return t
-}
-
 // withCluster works on the configured cluster, once that answers.
 func (c *cli) withCluster(ctx context.Context, do func(*store.Target) error) error {
 	loaded, err := c.load(needKafka)
 	if err != nil {
 		return err
 	}
-	cfg := c.linkedTarget(&loaded.Config)
+	cfg := c.target(&loaded.Config).Linked(c.logger(&loaded.Config))
 	if err := cfg.Cluster.Reach(ctx); err != nil {
 		return because(ctx, err)
 	}

@@ -197,7 +197,7 @@ func (c *cli) withChecker(ctx context.Context, do func(*store.Target, store.Outb
 
 // check runs do with a Checker that is connected to Kafka.
 func (c *cli) check(ctx context.Context, cfg *store.Target, do func(*verify.Checker) error) error {
-	return because(ctx, verify.With(ctx, c.linkedTarget(&cfg.Config), do))
+	return because(ctx, verify.With(ctx, cfg.Linked(c.logger(&cfg.Config)), do))
 }
 
 // indexAdvice names the index that would have avoided a statement timeout.

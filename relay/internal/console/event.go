@@ -12,7 +12,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
-	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/text/duration"
 )
@@ -125,7 +124,7 @@ func (s *Server) traceWait(r *http.Request, hasRow bool) (time.Duration, error) 
 
 // followEvent fills in the record and its consumers.
 func (s *Server) followEvent(ctx context.Context, trace *verify.Trace, row *relay.EventRow, o verify.TraceOptions) error {
-	cfg := &store.Target{Config: s.Config.Config, Cluster: s.Config.Cluster.Linked(nil)}
+	cfg := s.Config.Linked(nil)
 	if err := cfg.Cluster.Reach(ctx); err != nil {
 		return err
 	}

@@ -1,6 +1,8 @@
 package store
 
 import (
+	"log/slog"
+
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/broker/cluster"
 	"github.com/postrider/postrider/relay/internal/broker/conn"
@@ -18,6 +20,9 @@ func NewTarget(cfg *config.Config) *Target { return &Target{*cfg, cluster.New(cf
 
 // Sibling returns the Target of another outbox in the same process.
 func (t *Target) Sibling(cfg *config.Config) *Target { return &Target{*cfg, t.Cluster.For(cfg.Kafka)} }
+
+// Linked is for a caller that first checks which brokers answer, and then opens clients. See cluster.Access.Linked.
+func (t *Target) Linked(log *slog.Logger) *Target { return &Target{t.Config, t.Cluster.Linked(log)} }
 
 // TopicCreation returns relay.create_topics as connections take it.
 func (t *Target) TopicCreation() conn.CreateTopics {
