@@ -59,6 +59,7 @@ func TestGuide_TakesOrdersUntilAnExpiredOffsetIsReset(t *testing.T) {
 	start, admin := groupAt(t, 1)
 	s := start()
 	s.await(consumerReadyz, http.StatusServiceUnavailable, "--reset-offsets")
+	s.await("/postrider/consumer/metrics", http.StatusOK, `inbox_up{group="shop"} 0`)
 	s.order("o-1")
 	require.NotContains(t, s.logged(), "not a member of the group")
 	require.NoError(t, admin.CommitAllOffsets(t.Context(), "shop", offset(3)), "the group must have no members")
@@ -67,6 +68,7 @@ func TestGuide_TakesOrdersUntilAnExpiredOffsetIsReset(t *testing.T) {
 	s.awaitInvoice("o-1")
 	s.await(consumerReadyz, http.StatusOK, "")
 	s.await("/postrider/consumer/metrics", http.StatusOK, "inbox_blocked_keys")
+	s.await("/postrider/consumer/metrics", http.StatusOK, `inbox_up{group="shop"} 1`)
 }
 
 // terminal runs commands with no setting but the service's connections.

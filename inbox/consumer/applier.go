@@ -33,6 +33,9 @@ type applier struct {
 	unknownRetry Retry // It replaces Retry for an event whose type has no handler.
 
 	duplicates atomic.Bool // The last transaction met a duplicate, so a pipeline would probably fail.
+
+	applied      atomic.Bool // An event has committed since the monitor last checked the database.
+	databaseDown atomic.Bool // That check has failed.
 }
 
 func newApplier(o *Options) *applier {

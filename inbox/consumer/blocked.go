@@ -11,8 +11,8 @@ import (
 	"github.com/postrider/postrider/inbox/consumer/internal/wait"
 )
 
-// monitor runs beside each Kafka client. It checks the topics' retention, and calls Hooks.Paused and Hooks.Blocked every
-// five seconds.
+// monitor runs beside each Kafka client. It checks the topics' retention. Every five seconds, it calls Hooks.Paused and
+// Hooks.Blocked, and checks the database for Hooks.Running.
 func (a *applier) monitor(ctx context.Context, client *kgo.Client) {
 	var topics []string
 	parked := map[string]int{} // The last count stands while the database is unavailable.
@@ -40,6 +40,9 @@ func (a *applier) monitor(ctx context.Context, client *kgo.Client) {
 				parked[topic] = keys
 			}
 			a.Hooks.Blocked(a.Group, topic, min(parked[topic]+a.countWaiting(topic), keyqueue.MaxParkedKeys))
+		}
+		if a.Hooks.Running != nil {
+			a.databaseDown.Store(!a.databaseWorks(ctx))
 		}
 	}
 }

@@ -71,6 +71,11 @@ func (c *Consumer) Run(ctx context.Context) (err error) {
 	if c.started.Swap(true) {
 		return cmp.Or(c.err, errors.New("run consumer: Run can be called only once"))
 	}
+	if c.o.Hooks.Running != nil {
+		if end := c.o.Hooks.Running(c.o.Group, c.up); end != nil {
+			defer func() { end(err) }()
+		}
+	}
 	defer c.stopped.Store(&err)
 	if c.err != nil {
 		return c.err

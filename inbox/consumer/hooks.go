@@ -40,6 +40,11 @@ type Hooks struct {
 	Skipped func(group, topic, eventType string)
 	// Paused is called every 5 seconds for each topic, with whether this consumer is paused.
 	Paused func(group, topic string, paused bool)
+
+	// Running is called when Run begins, and end, unless it is nil, with Run's result. At any time, up reports without
+	// blocking whether the consumer is in its group and can use Kafka and the database. Unlike Ready, it stays true during
+	// a pause and while single events fail. With this hook, an idle consumer pings its database every 5 seconds.
+	Running func(group string, up func() bool) (end func(error))
 }
 
 // observe runs f between the Start hook and its end, for each of the events.

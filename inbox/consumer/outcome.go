@@ -46,8 +46,10 @@ func (a *applier) conclude(j *job, result failure.Attempt, took time.Duration) {
 		j.waits++
 		a.retryIn(j, a.backoff.Pause(j.waits), took)
 		name, plan := problemDatabase, "retrying without using an attempt"
-		if action == failure.Grace && a.TimeoutGrace > 0 {
+		if result.Phase == failure.Handler || result.Phase == failure.Commit { // A lock or a privilege may affect only this event.
 			name = "database or event"
+		}
+		if action == failure.Grace && a.TimeoutGrace > 0 {
 			plan += " until " + j.history.GraceSince.Add(a.TimeoutGrace).UTC().Format(time.RFC3339) + " (Options.TimeoutGrace)"
 		}
 		if a.health.ReportWait(j.from.Ctx, &j.waiting, name, fmt.Errorf("cannot apply %s, %s: %w", j, plan, result.Err)) {
@@ -62,6 +64,7 @@ func (a *applier) conclude(j *job, result failure.Attempt, took time.Duration) {
 }
 
 func (a *applier) succeed(j *job, took time.Duration) {
+	a.applied.Store(true)
 	result := ResultDuplicate
 	if j.finish(); j.fresh {
 		result = ResultOK

@@ -5,6 +5,7 @@ package observe
 
 import (
 	"context"
+	"slices"
 	"time"
 
 	"github.com/postrider/postrider/inbox/consumer"
@@ -14,6 +15,7 @@ import (
 // last one's Start, and spans end in reverse.
 func Join(all ...consumer.Hooks) consumer.Hooks {
 	return consumer.Hooks{
+		Running: joinRunning(all),
 		Start: func(ctx context.Context, e consumer.Event) (context.Context, func(error)) {
 			var ends []func(error)
 			for _, h := range all {
@@ -71,5 +73,26 @@ func Join(all ...consumer.Hooks) consumer.Hooks {
 				}
 			}
 		},
+	}
+}
+
+// joinRunning returns nil if no set has the hook, because it makes an idle consumer ping its database.
+func joinRunning(all []consumer.Hooks) func(string, func() bool) func(error) {
+	all = slices.DeleteFunc(slices.Clone(all), func(h consumer.Hooks) bool { return h.Running == nil })
+	if len(all) == 0 {
+		return nil
+	}
+	return func(group string, up func() bool) func(error) {
+		var ends []func(error)
+		for _, h := range all {
+			if end := h.Running(group, up); end != nil {
+				ends = append(ends, end)
+			}
+		}
+		return func(err error) {
+			for _, end := range slices.Backward(ends) {
+				end(err)
+			}
+		}
 	}
 }

@@ -21,6 +21,7 @@ import (
 //	inbox_skipped_total{group,topic,event_type}            events without a handler that SkipUnknown recorded as applied
 //	inbox_blocked_keys{group,topic}                        keys whose later events wait for a failed or slow one
 //	inbox_paused{group,topic}                              1 while the consumer is paused
+//	inbox_up{group}                                        1 while the consumer runs and can work, or is paused
 type Metrics struct {
 	processed *prometheus.CounterVec
 	duration  *prometheus.HistogramVec
@@ -29,9 +30,11 @@ type Metrics struct {
 	blocked   *prometheus.GaugeVec
 	paused    *prometheus.GaugeVec
 	lag       *prometheus.Desc
+	up        *prometheus.Desc
 
 	mu    sync.Mutex
 	lags  map[lagKey]lagValue
+	runs  map[string]*groupRuns
 	clock func() time.Time
 }
 
@@ -75,7 +78,9 @@ func NewMetrics() *Metrics {
 		}, []string{"group", "topic"}),
 		lag: prometheus.NewDesc("inbox_consumer_lag",
 			"Records between the committable offset and the end of the partition.", []string{"group", "topic", "partition"}, nil),
-		lags: map[lagKey]lagValue{}, clock: time.Now,
+		up: prometheus.NewDesc("inbox_up",
+			"1 while the consumer works or is paused; 0 before it joins, after it stops, and while it cannot use Kafka or its database.", []string{"group"}, nil),
+		lags: map[lagKey]lagValue{}, runs: map[string]*groupRuns{}, clock: time.Now,
 	}
 }
 
@@ -84,6 +89,7 @@ var _ prometheus.Collector = (*Metrics)(nil)
 // Hooks are what consumer.Options takes.
 func (m *Metrics) Hooks() consumer.Hooks {
 	return consumer.Hooks{
+		Running: m.trackRun,
 		Handled: func(group, topic string, result consumer.Result, took time.Duration) {
 			m.processed.WithLabelValues(group, topic, string(result)).Inc()
 			m.duration.WithLabelValues(group, topic).Observe(took.Seconds())
@@ -117,6 +123,7 @@ func (m *Metrics) Describe(ch chan<- *prometheus.Desc) {
 	m.blocked.Describe(ch)
 	m.paused.Describe(ch)
 	ch <- m.lag
+	ch <- m.up
 }
 
 // Collect implements prometheus.Collector.
@@ -129,6 +136,9 @@ func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 	m.paused.Collect(ch)
 	m.mu.Lock()
 	defer m.mu.Unlock()
+	for group, runs := range m.runs {
+		ch <- prometheus.MustNewConstMetric(m.up, prometheus.GaugeValue, runs.value(), group)
+	}
 	now := m.clock()
 	for k, v := range m.lags {
 		if now.Sub(v.at) > lagLasts {

@@ -24,6 +24,7 @@ func TestMetricsReference(t *testing.T) {
 	m.Hooks().Paused("points", "orders", false)
 	observe.Join(m.Hooks()).Skipped("points", "orders", "OrderViewed")
 	m.Hooks().Lag("points", "orders", 0, 0)
+	m.Hooks().Running("points", func() bool { return true })
 	registry := prometheus.NewPedanticRegistry()
 	registry.MustRegister(m)
 	families, err := registry.Gather()

@@ -14,6 +14,9 @@ import (
 // logEvery is how often one problem is worth a line in the log.
 const logEvery = time.Minute
 
+// Pool names the problem of a connection pool in which no transaction can begin.
+const Pool = "pool"
+
 // Board holds problems by name. It is safe for concurrent use, and the zero value is empty.
 type Board struct {
 	mu       sync.Mutex
@@ -98,6 +101,16 @@ func (b *Board) Count(name string) int {
 	}
 	return 0
 }
+
+// Outage marks a problem that stops events whatever they hold, as opposed to one that single events can cause.
+func Outage(err error) error { return outageError{err} }
+
+type outageError struct{ error }
+
+func (e outageError) Unwrap() error { return e.error }
+
+// HasOutage reports whether a current problem is an Outage.
+func (b *Board) HasOutage() bool { return errors.As(b.Err(), new(outageError)) }
 
 // Err returns all current problems, or nil.
 func (b *Board) Err() error {

@@ -10,6 +10,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/postrider/postrider/inbox/consumer/internal/health"
 )
 
 const (
@@ -79,7 +81,7 @@ func (h clientHooks) OnGroupManageError(err error) {
 		err = fmt.Errorf("%w\nthe group's other members use another assignor; for the defaults of librdkafka, sarama or kafka-python, "+
 			"add kgo.Balancers(kgo.RangeBalancer()) to Options.Kafka", err)
 	}
-	if err = h.m.advertised.explain(err); !errors.Is(err, errStopping) && h.m.Health.Report(problemGroup, fmt.Errorf("not a member: %w", err)) {
+	if err = h.m.advertised.explain(err); !errors.Is(err, errStopping) && h.m.Health.Report(problemGroup, health.Outage(fmt.Errorf("not a member: %w", err))) {
 		h.m.Log.Warn("not a member of the group; rejoining", "error", err)
 	}
 }

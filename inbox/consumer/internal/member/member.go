@@ -95,6 +95,7 @@ type Member struct {
 	running    sync.WaitGroup
 	round      atomic.Pointer[round]
 	joined     atomic.Bool
+	hasSource  atomic.Bool  // The last check has found at least one of the user's topics.
 	partitions atomic.Int64 // The length of parts, which a partition reads without mu.
 
 	pausedAt       atomic.Pointer[time.Time]
@@ -168,6 +169,9 @@ func (m *Member) Fail(err error) {
 func (m *Member) Joining() bool {
 	return !m.joined.Load() && slices.ContainsFunc(m.Topics, func(name string) bool { return m.Health.Count(problemTopic(name)) == 0 })
 }
+
+// Subscribed reports whether the member has joined its group and has a topic to read, even if it owns none of it.
+func (m *Member) Subscribed() bool { return m.joined.Load() && m.hasSource.Load() }
 
 // Owned returns the member's partitions, in no order.
 func (m *Member) Owned() []*Partition {

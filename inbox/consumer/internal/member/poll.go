@@ -8,6 +8,8 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/postrider/postrider/inbox/consumer/internal/health"
 )
 
 // maxPoll bounds the records that one poll hands over.
@@ -89,9 +91,17 @@ func (m *Member) fetchFailed(at TopicPartition, p *Partition, err error) {
 		resumeLater()
 	}
 	// The client repeats an error while it lasts, but an idle partition never shows that it has ended.
-	if m.Health.ReportFor(2*metadataAge, problemFetch(at), fmt.Errorf("read %s: %w", at, err)) {
+	if m.Health.ReportFor(2*metadataAge, problemFetch(at), m.unreadable(at, fmt.Errorf("read %s: %w", at, err))) {
 		m.Log.Error("fetch failed", "topic", at.Topic, "partition", at.Partition, "error", err)
 	}
+}
+
+// unreadable marks a failure to read as an outage, except in the group's own topics, which hold only failed events.
+func (m *Member) unreadable(at TopicPartition, err error) error {
+	if at.Topic == "" || m.IsSource(at.Topic) {
+		return health.Outage(err)
+	}
+	return err
 }
 
 // backOff pauses an unreadable partition, which the client would fetch in a tight loop. It returns the function that

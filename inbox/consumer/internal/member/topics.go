@@ -27,6 +27,7 @@ func (m *Member) checkTopics(ctx context.Context) (topics []kmsg.MetadataRespons
 	if topics, err = m.describeTopics(ctx, slices.Compact(slices.Sorted(slices.Values(names)))); err != nil {
 		return nil, 0, err
 	}
+	m.hasSource.Store(slices.ContainsFunc(topics, func(t kmsg.MetadataResponseTopic) bool { return t.ErrorCode == 0 && m.IsSource(*t.Topic) }))
 	for _, t := range topics {
 		name, mine := *t.Topic, !m.IsSource(*t.Topic)
 		// The first replay creates the replay topic, and a pattern's topics may go. Other errors show in reading and writing.

@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/postrider/postrider/inbox/consumer/internal/health"
 	"github.com/postrider/postrider/inbox/consumer/internal/wait"
 )
 
@@ -53,7 +54,7 @@ func (w *kafkaWatch) check(ctx context.Context) bool {
 	if err != nil {
 		err = w.advertised.explain(err)
 		// One silent broker can fail a request, so an established consumer needs two failures.
-		if ctx.Err() == nil && !w.connected && w.Health.Report(problemKafka, fmt.Errorf("fetch topic metadata from Kafka: %w", err)) {
+		if ctx.Err() == nil && !w.connected && w.Health.Report(problemKafka, health.Outage(fmt.Errorf("fetch topic metadata from Kafka: %w", err))) {
 			w.Log.Error("Kafka unavailable, retrying; check the seed brokers, TLS and SASL in Options.Kafka", "error", err)
 		}
 		w.connected = false
@@ -92,6 +93,7 @@ func (w *kafkaWatch) checkPartitions(ctx context.Context) {
 		switch finished, full := p.updateEnd(end, visible, hasEnd && hasStable); {
 		case !hasEnd || !hasStable:
 			now.kind, reason = "unlisted", errors.Join(errors.New("its leader does not report its offsets"), cmp.Or(endsErr, stableErr))
+			reason = w.unreadable(p.At, reason)
 		case visible < end:
 			now.kind, now.at = "transaction", visible
 			reason = fmt.Errorf("an open transaction at offset %d hides the later records; postrider doctor names its producer", visible)

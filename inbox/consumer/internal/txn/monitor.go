@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/postrider/postrider/inbox/consumer/internal/health"
 	"github.com/postrider/postrider/inbox/consumer/internal/wait"
 	"github.com/postrider/postrider/internal/failure"
 )
@@ -26,8 +27,8 @@ func (p *Pool) monitor(stop <-chan struct{}) {
 		}
 		if n := p.share.begun.Load(); n != begun || reason == nil {
 			begun, moved = n, time.Now()
-			p.Health.Clear("pool")
-		} else if time.Since(moved) >= p.StallAfter && p.Health.Report("pool", reason) {
+			p.Health.Clear(health.Pool)
+		} else if time.Since(moved) >= p.StallAfter && p.Health.Report(health.Pool, health.Outage(reason)) {
 			p.Log.Warn("no free connection in the pool", "for", time.Since(moved).Round(time.Second), "error", reason)
 		}
 	}
