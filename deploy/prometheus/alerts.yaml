@@ -134,6 +134,18 @@ groups:
           description: Start with `postrider events list --status DEAD{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
           runbook: docs/runbook.md#outboxdeadevents
 
+      - alert: OutboxKeysBlocked
+        # Failed and dead events block keys too, but have their own alerts.
+        expr: |-
+          max by (namespace, job, outbox) (outbox_blocked_keys) > 0
+          and max by (namespace, job, outbox) (outbox_failed_count + outbox_dead_count) == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: Keys are blocked although no event has failed
+          description: Start with `postrider doctor{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
+          runbook: docs/runbook.md#outboxkeysblocked
+
       - alert: OutboxFailureRateHigh
         expr: |-
           sum by (namespace, job, outbox) (rate(outbox_publish_failure_total[5m])) / (
@@ -148,9 +160,11 @@ groups:
           runbook: docs/runbook.md#outboxfailureratehigh
 
       - alert: OutboxKafkaSlow
+        # A Prometheus that scrapes native histograms has no _bucket series.
         expr: |-
-          histogram_quantile(0.99,
-            sum by (namespace, job, outbox, le) (rate(outbox_produce_latency_seconds_bucket[5m]))
+          (
+            histogram_quantile(0.99, sum by (namespace, job, outbox) (rate(outbox_produce_latency_seconds[5m])))
+            or histogram_quantile(0.99, sum by (namespace, job, outbox, le) (rate(outbox_produce_latency_seconds_bucket[5m])))
           ) > 1
         for: 10m
         labels: {severity: warning}
@@ -213,13 +227,60 @@ groups:
 
   - name: postrider-consumer
     rules:
+      # Relays report the groups in consumers.groups, whatever their language.
+      - alert: OutboxConsumerDelayed
+        expr: |-
+          max by (namespace, job, outbox, group) (
+            outbox_consumer_delay_seconds > ignoring (group, topic) group_left outbox_consumer_max_delay_seconds
+          )
+          unless on (namespace, group) ALERTS{alertname=~"InboxDown|InboxKeysBlocked", alertstate="firing"}
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: A consumer group's oldest unread record is older than consumers.max_delay
+          description: Start with `postrider doctor{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
+          runbook: docs/runbook.md#outboxconsumerdelayed
+
+      - alert: OutboxConsumerDeadLetters
+        expr: max by (namespace, job, outbox, group) (outbox_consumer_dead_letters) > 0
+        labels: {severity: critical}
+        annotations:
+          summary: A consumer group has open dead letters
+          description: Start with `postrider deadletters list --group {{ $labels.group }}{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
+          runbook: docs/runbook.md#outboxconsumerdeadletters
+
+      - alert: OutboxConsumerUnchecked
+        expr: |-
+          max by (namespace, job, outbox, group) (outbox_consumer_checked) == 0
+          unless on (namespace, job, outbox) max by (namespace, job, outbox) (outbox_kafka_up) == 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: No relay can check a declared consumer group
+          description: Start with `postrider doctor{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
+          runbook: docs/runbook.md#outboxconsumerunchecked
+
+      # The remaining alerts use the metrics of Go consumers.
+      - alert: InboxDown
+        # In a long rolling deploy some replica is always starting or stopping, so the same one must be down twice.
+        expr: count by (namespace, job, group) (inbox_up == 0 and inbox_up offset 30s == 0)
+        for: 2m
+        labels: {severity: critical}
+        annotations:
+          summary: A consumer has stopped or cannot work
+          description: Start with `postrider doctor --inbox`
+          runbook: docs/runbook.md#inboxdown
+
       - alert: InboxDeadLetters
         # The series begins at 1, so increase() alone would miss the first dead letter.
+        # The wait lets a relay count it, in which case OutboxConsumerDeadLetters reports it.
         expr: |-
           sum by (namespace, job, group, topic) (
             increase(inbox_dead_letter_total[10m]) > 0
             or (inbox_dead_letter_total > 0 unless last_over_time(inbox_dead_letter_total[5m] offset 10m))
           )
+          unless on (namespace, group) max_over_time(outbox_consumer_dead_letters[10m]) > 0
+        for: 1m
         labels: {severity: critical}
         annotations:
           summary: A consumer dead-lettered events in the last 10 minutes
@@ -263,6 +324,7 @@ groups:
           max by (namespace, job, group, topic) (inbox_consumer_lag{topic!~".+[.](retry[.][0-9]+|replay)"}) > 10
           unless sum by (namespace, job, group, topic) (rate(inbox_processed_total{result!="retry"}[5m])) > 0
           unless min by (namespace, job, group, topic) (inbox_paused) > 0
+          unless on (namespace, group) ALERTS{alertname=~"InboxDown|OutboxConsumerDelayed", alertstate="firing"}
         for: 10m
         labels: {severity: critical}
         annotations:

@@ -450,3 +450,219 @@ tests:
         eval_time: 55m
         exp_samples:
           - {labels: '{alertname="InboxStalled", job="shop", group="points", topic="orders"}', value: 1}
+
+  - name: a delayed group alerts once for all relays and topics, until it catches up
+    interval: 1m
+    input_series:
+      - *relay
+      - {series: 'outbox_consumer_max_delay_seconds{job="shop", instance="a"}', values: 300+0x30}
+      - {series: 'outbox_consumer_max_delay_seconds{job="shop", instance="b"}', values: 300+0x30}
+      - {series: 'outbox_consumer_delay_seconds{job="shop", instance="a", group="points", topic="orders"}', values: 0+60x20 0}
+      - {series: 'outbox_consumer_delay_seconds{job="shop", instance="b", group="points", topic="orders"}', values: 0+60x20 0}
+      - {series: 'outbox_consumer_delay_seconds{job="shop", instance="a", group="points", topic="payments"}', values: 0+60x20 0}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 7m, exp_samples: []}
+      - expr: *firing
+        eval_time: 8m
+        exp_samples:
+          - {labels: '{alertname="OutboxConsumerDelayed", job="shop", group="points"}', value: 1}
+      - {expr: *firing, eval_time: 21m, exp_samples: []}
+
+  - name: each outbox has its own limit, and a burst may pass it briefly
+    interval: 1m
+    input_series:
+      - *relay
+      - {series: 'outbox_consumer_max_delay_seconds{job="shop", instance="a", outbox="strict"}', values: 60+0x30}
+      - {series: 'outbox_consumer_max_delay_seconds{job="shop", instance="a", outbox="batch"}', values: 3600+0x30}
+      - {series: 'outbox_consumer_delay_seconds{job="shop", instance="a", outbox="strict", group="points", topic="orders"}', values: 600+0x30}
+      - {series: 'outbox_consumer_delay_seconds{job="shop", instance="a", outbox="batch", group="points", topic="orders"}', values: 600+0x30}
+      - {series: 'outbox_consumer_delay_seconds{job="shop", instance="a", outbox="strict", group="busy", topic="orders"}', values: 0 50 90 70 0}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 3m
+        exp_samples:
+          - {labels: '{alertname="OutboxConsumerDelayed", job="shop", outbox="strict", group="points"}', value: 1}
+
+  - name: a Go consumer's own alert replaces the delay, only for its group and namespace
+    interval: 1m
+    input_series:
+      - *relay
+      - {series: 'outbox_consumer_max_delay_seconds{job="shop", instance="a"}', values: 300+0x30}
+      - {series: 'outbox_consumer_max_delay_seconds{job="shop", instance="a", namespace="eu"}', values: 300+0x30}
+      - {series: 'outbox_consumer_delay_seconds{job="shop", instance="a", group="points", topic="orders"}', values: 0+60x30}
+      - {series: 'outbox_consumer_delay_seconds{job="shop", instance="a", group="risk", topic="orders"}', values: 0+60x30}
+      - {series: 'outbox_consumer_delay_seconds{job="shop", instance="a", group="search", topic="orders"}', values: 0+60x30}
+      - {series: 'outbox_consumer_delay_seconds{job="shop", instance="a", namespace="eu", group="points", topic="orders"}', values: 0+60x30}
+      - {series: 'inbox_up{job="points", instance="a", group="points"}', values: 0+0x30}
+      - {series: 'inbox_consumer_lag{job="points", instance="a", group="points", topic="orders"}', values: 50+0x30}
+      - {series: 'inbox_blocked_keys{job="risk", instance="a", group="risk", topic="orders"}', values: 1+0x30}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="InboxDown", job="points", group="points"}', value: 1}
+          - {labels: '{alertname="InboxKeysBlocked", job="risk", group="risk", topic="orders"}', value: 1}
+          - {labels: '{alertname="OutboxConsumerDelayed", job="shop", group="search"}', value: 1}
+          - {labels: '{alertname="OutboxConsumerDelayed", job="shop", namespace="eu", group="points"}', value: 1}
+
+  - name: briefly blocked keys do not hide a delay, and a stall does not repeat it
+    interval: 1m
+    input_series:
+      - *relay
+      - {series: 'outbox_consumer_max_delay_seconds{job="shop", instance="a"}', values: 300+0x30}
+      - {series: 'outbox_consumer_delay_seconds{job="shop", instance="a", group="points", topic="orders"}', values: 600+0x30}
+      - {series: 'inbox_blocked_keys{job="points", instance="a", group="points", topic="orders"}', values: 1 0 1 0 1 0+0x25}
+      - {series: 'inbox_consumer_lag{job="points", instance="a", group="points", topic="orders"}', values: 50+0x30}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 4m
+        exp_samples:
+          - {labels: '{alertname="OutboxConsumerDelayed", job="shop", group="points"}', value: 1}
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="OutboxConsumerDelayed", job="shop", group="points"}', value: 1}
+
+  - name: open dead letters alert once until they are repaired
+    interval: 1m
+    input_series:
+      - *relay
+      - {series: 'outbox_consumer_dead_letters{job="shop", instance="a", group="points"}', values: 0 0 1+0x40 0}
+      - {series: 'outbox_consumer_dead_letters{job="shop", instance="b", group="points"}', values: 0 0 1+0x40 0}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 1m, exp_samples: []}
+      - expr: *firing
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="OutboxConsumerDeadLetters", job="shop", group="points"}', value: 1}
+      - expr: *firing
+        eval_time: 40m
+        exp_samples:
+          - {labels: '{alertname="OutboxConsumerDeadLetters", job="shop", group="points"}', value: 1}
+      - {expr: *firing, eval_time: 43m, exp_samples: []}
+
+  - name: a Go consumer's dead letter alerts by itself only if no relay has counted it
+    interval: 1m
+    input_series:
+      - *relay
+      - {series: 'outbox_consumer_dead_letters{job="shop", instance="a", group="points"}', values: 0 0 0 1 1 0+0x20}
+      - {series: 'outbox_consumer_dead_letters{job="shop", instance="a", group="risk"}', values: 0+0x20}
+      - {series: 'inbox_dead_letter_total{job="points", instance="a", group="points", topic="orders"}', values: _ _ 1+0x20}
+      - {series: 'inbox_dead_letter_total{job="risk", instance="a", group="risk", topic="orders"}', values: _ _ 1+0x20}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 2m, exp_samples: []}
+      - expr: *firing
+        eval_time: 4m
+        exp_samples:
+          - {labels: '{alertname="OutboxConsumerDeadLetters", job="shop", group="points"}', value: 1}
+          - {labels: '{alertname="InboxDeadLetters", job="risk", group="risk", topic="orders"}', value: 1}
+      - expr: *firing
+        eval_time: 9m
+        exp_samples:
+          - {labels: '{alertname="InboxDeadLetters", job="risk", group="risk", topic="orders"}', value: 1}
+
+  - name: a group is unchecked if no relay can check it
+    interval: 1m
+    input_series:
+      - *relay
+      - {series: 'outbox_kafka_up{job="shop", instance="a"}', values: 1+0x30}
+      - {series: 'outbox_consumer_checked{job="shop", instance="a", group="typo"}', values: 0+0x20 1}
+      - {series: 'outbox_consumer_checked{job="shop", instance="b", group="typo"}', values: 0+0x20 1}
+      - {series: 'outbox_consumer_checked{job="shop", instance="a", group="points"}', values: 0+0x30}
+      - {series: 'outbox_consumer_checked{job="shop", instance="b", group="points"}', values: 1+0x30}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 4m, exp_samples: []}
+      - expr: *firing
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="OutboxConsumerUnchecked", job="shop", group="typo"}', value: 1}
+      - {expr: *firing, eval_time: 21m, exp_samples: []}
+
+  - name: a Kafka outage does not also report unchecked groups
+    interval: 1m
+    input_series:
+      - *relay
+      - {series: 'outbox_kafka_up{job="shop", instance="a"}', values: 0+0x20 1+0x9}
+      - {series: 'outbox_consumer_checked{job="shop", instance="a", group="points"}', values: 0+0x22 1+0x7}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="OutboxKafkaDown", job="shop", instance="a"}', value: 1}
+      - {expr: *firing, eval_time: 22m, exp_samples: []}
+
+  - name: keys behind events that are dated ahead alert once
+    interval: 1m
+    input_series:
+      - *relay
+      - {series: 'outbox_blocked_keys{job="shop", instance="a"}', values: 3+0x20 0}
+      - {series: 'outbox_blocked_keys{job="shop", instance="b"}', values: 2+0x20 0}
+      - {series: 'outbox_failed_count{job="shop", instance="a"}', values: 0+0x30}
+      - {series: 'outbox_dead_count{job="shop", instance="a"}', values: 0+0x30}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 4m, exp_samples: []}
+      - expr: *firing
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="OutboxKeysBlocked", job="shop"}', value: 1}
+      - {expr: *firing, eval_time: 21m, exp_samples: []}
+
+  - name: blocked keys are silent beside failed, dead or uncounted events
+    interval: 1m
+    input_series:
+      - *relay
+      - {series: 'outbox_blocked_keys{job="shop", instance="a"}', values: 1+0x40}
+      - {series: 'outbox_failed_count{job="shop", instance="a"}', values: 1+0x10 0+0x10 stale}
+      - {series: 'outbox_dead_count{job="shop", instance="a"}', values: 0+0x10 1+0x10 stale}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="OutboxFailedEvents", job="shop"}', value: 1}
+      - expr: *firing
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="OutboxDeadEvents", job="shop"}', value: 1}
+      - {expr: *firing, eval_time: 40m, exp_samples: []}
+
+  - name: reminders are silent
+    interval: 1m
+    input_series:
+      - *relay
+      - {series: 'outbox_scheduled_count{job="shop", instance="a"}', values: 9000+0x30}
+      - {series: 'outbox_blocked_keys{job="shop", instance="a"}', values: 0+0x9 1 0+0x20}
+      - {series: 'outbox_failed_count{job="shop", instance="a"}', values: 0+0x30}
+      - {series: 'outbox_dead_count{job="shop", instance="a"}', values: 0+0x30}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 10m, exp_samples: []}
+      - {expr: *firing, eval_time: 30m, exp_samples: []}
+
+  - name: stopped consumers alert once, even beside one that works
+    interval: 1m
+    input_series:
+      - *relay
+      - {series: 'inbox_up{job="points", instance="a", group="points"}', values: 1 0+0x19 1}
+      - {series: 'inbox_up{job="points", instance="b", group="points"}', values: 1 0+0x19 1}
+      - {series: 'inbox_up{job="points", instance="c", group="points"}', values: 1+0x30}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 3m, exp_samples: []}
+      - expr: *firing
+        eval_time: 4m
+        exp_samples:
+          - {labels: '{alertname="InboxDown", job="points", group="points"}', value: 1}
+      - {expr: *firing, eval_time: 21m, exp_samples: []}
+
+  - name: a rolling deploy is silent, although some replica is always starting or stopping
+    interval: 1m
+    input_series:
+      - *relay
+      - {series: 'inbox_up{job="points", instance="old-1", group="points"}', values: 1 0 stale}
+      - {series: 'inbox_up{job="points", instance="old-2", group="points"}', values: 1 1 1 0 stale}
+      - {series: 'inbox_up{job="points", instance="old-3", group="points"}', values: 1 1 1 1 1 0 stale}
+      - {series: 'inbox_up{job="points", instance="new-1", group="points"}', values: 0 1+0x9}
+      - {series: 'inbox_up{job="points", instance="new-2", group="points"}', values: _ _ 0 1+0x9}
+      - {series: 'inbox_up{job="points", instance="new-3", group="points"}', values: _ _ _ _ 0 1+0x9}
+    promql_expr_test:
+      - {expr: *firing, eval_time: 3m, exp_samples: []}
+      - {expr: *firing, eval_time: 5m, exp_samples: []}
+      - {expr: *firing, eval_time: 8m, exp_samples: []}

@@ -114,28 +114,31 @@ func TestDeploy_DashboardQueriesParse(t *testing.T) {
 
 // The reference is generated from the collectors of both modules, and their tests keep it current.
 func TestDeploy_QueriesUseRealMetricsAndLabels(t *testing.T) {
-	labels := map[string][]string{}
+	labels := map[string][]string{"ALERTS": {"alertname", "alertstate", "namespace", "group"}}
 	row := regexp.MustCompile("(?m)^\\| `(\\w+)` \\| (\\w+) \\|(.*?)\\|")
 	for _, m := range row.FindAllStringSubmatch(read(t, "docs/reference/metrics.md"), -1) {
-		name, own := m[1], m[3]
+		labels[m[1]] = append(captures(`(\w+)`, m[3]), "namespace", "job", "instance", "outbox")
 		if m[2] == "histogram" {
-			name, own = name+"_bucket", own+" le"
+			labels[m[1]+"_bucket"] = append([]string{"le"}, labels[m[1]]...)
 		}
-		labels[name] = append(captures(`(\w+)`, own), "namespace", "job", "instance", "outbox")
 	}
 	queries := dashboardQueries(t)
 	for _, r := range rules(t) {
 		if r.Record != "" {
 			labels[r.Record] = []string{"namespace", "job", "outbox"}
 		}
-		queries = append(queries, strings.Split(r.Expr, "\nunless ")...) // each side has its own labels
+		queries = append(queries, r.Expr)
 	}
+	var operands []string // Each side of these operators has its own labels.
 	for _, query := range queries {
+		operands = append(operands, regexp.MustCompile(`\nunless | group_left | or histogram_quantile`).Split(query, -1)...)
+	}
+	for _, query := range operands {
 		used := captures(`(\w+)(?:=|!=|=~|!~)"`, query)
-		for _, list := range captures(`\b(?:by|on) \((.+?)\)`, query) {
+		for _, list := range captures(`\b(?:by|on|ignoring) \((.+?)\)`, query) {
 			used = append(used, strings.Split(list, ", ")...)
 		}
-		metrics := captures(`\b((?:out|in)box[_:]\w+)`, query)
+		metrics := captures(`\b((?:out|in)box[_:]\w+|ALERTS)`, query)
 		require.NotEmpty(t, metrics, query)
 		for _, metric := range metrics {
 			require.Contains(t, labels, metric, query)
