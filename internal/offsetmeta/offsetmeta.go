@@ -16,8 +16,8 @@ const (
 	topicPrefix  = signature + " dead-letter-topic="
 	reportPrefix = signature + " waiting="
 
-	// maxBytes is the brokers' default for offset.metadata.max.bytes.
-	maxBytes = 4096
+	// maxBytes is the limit of Azure Event Hubs. Kafka's default for offset.metadata.max.bytes is four times as much.
+	maxBytes = 1024
 )
 
 // A consumer repeats an unchanged report every Refresh. After Lifetime, readers take it for that of a dead consumer.
@@ -88,22 +88,42 @@ func Plain(deadLetterTopic string) string {
 	return topicPrefix + deadLetterTopic
 }
 
-// Encode returns the metadata for a report. It leaves out the newest events until the rest fits.
+// Encode returns the metadata for a report. It shortens the longest list of events until the rest fits.
 func (r Report) Encode() string {
 	r.Partitions = slices.Clone(r.Partitions)
 	for {
 		text, _ := json.Marshal(r) // Only a year beyond 9999 can fail, and readers ignore an empty report.
-		longest := &Partition{}
-		for i := range r.Partitions {
-			if p := &r.Partitions[i]; len(p.Events) > len(longest.Events) {
-				longest = p
-			}
-		}
-		if len(reportPrefix)+len(text) <= maxBytes || len(longest.Events) == 0 {
+		if len(reportPrefix)+len(text) <= maxBytes {
 			return reportPrefix + string(text)
 		}
-		longest.Events = longest.Events[:len(longest.Events)-1]
+		longest, size := &Partition{}, 0
+		for i, p := range r.Partitions {
+			if events, _ := json.Marshal(p.Events); len(events) > size {
+				longest, size = &r.Partitions[i], len(events)
+			}
+		}
+		if len(longest.Events) == 0 {
+			return reportPrefix + string(text)
+		}
+		longest.Events = shorten(slices.Clone(longest.Events))
 	}
+}
+
+// shorten removes what readers need least, newest first: an event that waits as an older one does, then the names that they
+// can also find in the record, and only then a reason. So harmless waits do not crowd out a failure.
+func shorten(events []Event) []Event {
+	for i, e := range slices.Backward(events) {
+		if slices.ContainsFunc(events[:i], func(o Event) bool { return o.Kind == e.Kind && o.Origin == e.Origin && (o.Overdue || !e.Overdue) }) {
+			return slices.Delete(events, i, i+1)
+		}
+	}
+	for i, e := range slices.Backward(events) {
+		if e.ID != "" || e.Type != "" {
+			events[i].ID, events[i].Type = "", ""
+			return events
+		}
+	}
+	return events[:len(events)-1]
 }
 
 // Decode reads either form of metadata, and returns false for that of another client.

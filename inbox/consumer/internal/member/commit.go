@@ -87,7 +87,8 @@ func (m *Member) committed(ctx context.Context, pending map[TopicPartition]progr
 		m.Health.Clear(problemOffsets)
 	case errors.Is(err, kerr.OffsetMetadataTooLarge) && !m.reportsRefused.Swap(true):
 		m.Log.Warn("the brokers refuse long offset metadata, so operators will not see why events wait",
-			"next", "raise offset.metadata.max.bytes to its default of 4096, then restart the consumer")
+			"next", "if you can set offset.metadata.max.bytes, raise it to at least 1024 and restart the consumer; "+
+				"otherwise find the reasons in this log")
 	case ctx.Err() != nil && errors.Is(err, context.Canceled): // The member is stopping, and commits once more.
 	case m.Health.Report(problemOffsets, fmt.Errorf("commit offsets: %w", err)):
 		m.Log.Warn("offset commit failed; retrying with the next commit, applied events are unaffected", "error", err)
