@@ -107,6 +107,8 @@ func (a *applier) concludeBatch(b batch, result failure.Attempt, took time.Durat
 		case action != failure.Requeue:
 			j.rollbacks++
 			j.item.Solo = !oneFailed || j.handlerFailed || j.rollbacks >= 3
+		case a.health.Count(health.Pool) > 0: // A pool that is merely busy is not worth a report.
+			j.explainWait(waitKind(action, result.Err), result.Err)
 		}
 	}
 }

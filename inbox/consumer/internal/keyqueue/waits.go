@@ -33,15 +33,29 @@ func (q *Queue) Waits(now time.Time, atLeast time.Duration) (events []offsetmeta
 		if w.since.IsZero() {
 			q.waits[k] = wait{now, w.failure}
 		} else if now.Sub(w.since) >= atLeast {
-			e := offsetmeta.Event{Offset: k.items[0].offset, Since: w.since, Behind: len(k.items) - 1}
-			if e.Kind = offsetmeta.Running; w.failure != nil {
-				e.Failure, e.Since = *w.failure, cmp.Or(w.failure.First, w.since)
-			}
-			if origin := k.items[0].Origin; origin != nil {
-				e.Origin = *origin
-			}
-			events = append(events, e)
+			events = append(events, k.describe(w))
 		}
 	}
 	return events
+}
+
+// Starved describes the oldest ready item that Waits does not cover, as one that has waited for the pool since this time.
+func (q *Queue) Starved(since time.Time) (e offsetmeta.Event, found bool) {
+	for _, k := range q.ready {
+		if _, covered := q.waits[k]; !covered && (!found || k.items[0].offset < e.Offset) {
+			e, found = k.describe(wait{since, &offsetmeta.Failure{Kind: offsetmeta.Pool}}), true
+		}
+	}
+	return e, found
+}
+
+func (k *key) describe(w wait) offsetmeta.Event {
+	e := offsetmeta.Event{Offset: k.items[0].offset, Since: w.since, Behind: len(k.items) - 1}
+	if e.Kind = offsetmeta.Running; w.failure != nil {
+		e.Failure, e.Since = *w.failure, cmp.Or(w.failure.First, w.since)
+	}
+	if origin := k.items[0].Origin; origin != nil {
+		e.Origin = *origin
+	}
+	return e
 }

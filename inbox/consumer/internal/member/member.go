@@ -98,6 +98,7 @@ type Member struct {
 	hasSource  atomic.Bool  // The last check has found at least one of the user's topics.
 	partitions atomic.Int64 // The length of parts, which a partition reads without mu.
 
+	advanced       atomic.Bool // An event of any partition has finished since the last survey.
 	pausedAt       atomic.Pointer[time.Time]
 	reportsRefused atomic.Bool // The brokers allow less metadata than a report needs.
 

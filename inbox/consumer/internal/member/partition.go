@@ -53,7 +53,8 @@ type Partition struct {
 	sent     string            // The metadata that Kafka has, or "" if it must be committed.
 	surveyed int64             // The offset at the last survey, which has been the same since moved.
 	moved    time.Time
-	overdue  int // The number of overdue keys at the last survey.
+	overdue  int       // The number of overdue keys at the last survey.
+	starved  time.Time // Since when it has had work and no handler, or zero.
 }
 
 func newPartition(m *Member, at TopicPartition) *Partition {

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/inbox/consumer/internal/health"
 	"github.com/postrider/postrider/inbox/consumer/internal/wait"
 	"github.com/postrider/postrider/internal/consumerlink"
 	"github.com/postrider/postrider/internal/offsetmeta"
@@ -26,10 +27,11 @@ func tick() time.Duration { return consumerlink.MinStall / 30 }
 // reportWaits puts what the partitions are waiting for into their offsets' metadata. It sends nothing while they advance.
 func (m *Member) reportWaits(ctx context.Context) {
 	for !wait.For(ctx.Done(), tick()) {
-		now, owned := time.Now(), m.Owned()
+		now, owned, advanced := time.Now(), m.Owned(), m.advanced.Swap(false)
 		slices.SortFunc(owned, func(a, b *Partition) int { return cmp.Compare(a.At.Partition, b.At.Partition) })
 		carried := map[*Partition][]offsetmeta.Partition{}
 		for _, p := range owned {
+			p.trackStarvation(now, advanced)
 			if state, standing := p.survey(now); standing && !m.reportsRefused.Load() {
 				carrier := p.carrier(owned)
 				carried[carrier] = append(carried[carrier], state)
@@ -39,6 +41,19 @@ func (m *Member) reportWaits(ctx context.Context) {
 		if len(changed) > 0 {
 			m.commit(ctx, changed)
 		}
+	}
+}
+
+// trackStarvation times the partition's wait for a handler. Handlers take turns, so while the member finishes other
+// events, the partition is only behind a backlog.
+func (p *Partition) trackStarvation(now time.Time, advanced bool) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	needsPool := p.prepared || p.m.Health.Count(health.Pool) > 0 // Otherwise it waits for the database itself.
+	if advanced || !needsPool || p.busy > 0 || p.queue.Ready() == 0 || p.m.PausedAt() != nil {
+		p.starved = time.Time{}
+	} else if p.starved.IsZero() {
+		p.starved = now
 	}
 }
 
@@ -55,6 +70,11 @@ func (p *Partition) survey(now time.Time) (state offsetmeta.Partition, standing 
 		return state, true
 	}
 	events := p.queue.Waits(now, waitTicks*tick())
+	if !p.starved.IsZero() && now.Sub(p.starved) >= p.m.StallAfter {
+		if first, found := p.queue.Starved(p.starved); found {
+			events = append(events, first)
+		}
+	}
 	for i := range events {
 		e := &events[i]
 		if e.Overdue, e.Since = now.Sub(e.Since) >= p.m.StallAfter, offsetmeta.Stamp(e.Since); e.Overdue {

@@ -99,8 +99,12 @@ func (p *Partition) takeBack(batch []Run) []Run {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	for ; len(batch) > 0 && batch[0].From == p; batch = batch[1:] {
+		if batch[0].Items[0].Done {
+			p.m.advanced.Store(true)
+		}
 		p.queue.Return(batch[0].Run)
 	}
+	p.starved = time.Time{}
 	if p.busy--; p.closing && p.busy == 0 {
 		close(p.idle)
 	}

@@ -58,13 +58,16 @@ func (s *service) consume(o consumer.Options, handle func(context.Context) error
 }
 
 func (s *service) consumeUntil(ctx context.Context, o consumer.Options, handle func(context.Context) error) *consumer.Consumer {
-	o.Topics, o.DB, o.Dialect, o.Concurrency, o.DeadLetterTopic = []string{topic}, s.pool, outbox.SQLite, 64, group+".dead"
+	if o.Topics == nil {
+		o.Topics = []string{topic}
+	}
+	o.DB, o.Dialect, o.Concurrency, o.DeadLetterTopic = s.pool, outbox.SQLite, 64, group+".dead"
 	o.ID = inbox.IDSource{Headers: []string{"none"}, Path: "-", Missing: inbox.PassMissingID}
 	dial := func(ctx context.Context, network, address string) (net.Conn, error) {
 		time.Sleep(time.Millisecond) // All consumers start before the first has an event.
 		return s.net.DialContext(ctx, network, address)
 	}
-	o.Kafka = []kgo.Opt{kgo.SeedBrokers(seedAddress), kgo.Dialer(dial), kgo.DisableClientMetrics(), kgo.FetchMaxWait(5 * time.Second)}
+	o.Kafka = append([]kgo.Opt{kgo.SeedBrokers(seedAddress), kgo.Dialer(dial), kgo.DisableClientMetrics(), kgo.FetchMaxWait(5 * time.Second)}, o.Kafka...)
 	o.Logger = slog.New(slog.NewTextHandler(s.world, nil))
 	if handle != nil {
 		o.Handler = func(ctx context.Context, _ *sql.Tx, _ consumer.Event) error { return handle(ctx) }
