@@ -49,6 +49,7 @@ func check(l *Loaded, o Options, before Problems) Problems {
 	c.retry()
 	c.claims()
 	c.retention()
+	c.consumers()
 	c.output()
 	c.console()
 	c.tracing()

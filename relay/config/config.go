@@ -26,6 +26,7 @@ type Config struct {
 	Protect        Protect
 	Relay          Relay
 	Retention      Retention
+	Consumers      Consumers
 	HTTP           HTTP
 	Log            Log
 	Tracing        Tracing
@@ -228,6 +229,7 @@ func Default() Config {
 			TransactionProtocol: "auto",
 		},
 		Retention: Retention{Mode: "delete", Batch: 1000},
+		Consumers: Consumers{Groups: []string{}, MaxDelay: 5 * time.Minute},
 		HTTP:      HTTP{Listen: "127.0.0.1:8080", Auth: Auth{Proxy: AuthProxy{UserHeader: "X-Forwarded-User", Viewers: "viewer", Operators: "operator"}}},
 		Log:       Log{Level: "info", Format: "auto"},
 	}

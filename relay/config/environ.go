@@ -72,7 +72,7 @@ func (e *environment) sort(name string, known map[string]key) {
 	prop, isProp := strings.CutPrefix(name, environPrefix+"KAFKA_")
 	base, isFile := strings.CutSuffix(name, "_FILE")
 	switch {
-	case isKey && !k.single() && !reservesVariables(k) && !yamlCollection.MatchString(e.values[name]):
+	case isKey && len(k.path) == 1 && !k.single() && !reservesVariables(k) && !yamlCollection.MatchString(e.values[name]):
 		e.unknown(name, known)
 	case isKey:
 		e.assign(name, k)

@@ -121,7 +121,7 @@ func TestLoad_FileProblems(t *testing.T) {
 		"merge of a value":     {"log:\n  <<: text\n", "f.yaml:2:7: log: merges something that is not a mapping"},
 		"deep flow":            {"log: " + strings.Repeat("[", 50_000), "f.yaml:1:26: is nested too deeply"},
 		"deep block":           {strings.Repeat("- ", 50_000), "f.yaml:1:41: is nested too deeply"},
-		"deep indentation":     {deep(30), "f.yaml:1:1: a: unknown key; valid keys: database, kafka, kafka_properties_file, outbox, routes, topic, record, schema_registry, catalog, protect, relay, retention, http, log, tracing, outboxes\nf.yaml:22:23: " + strings.Repeat("a.", 20) + "a: is nested too deeply"},
+		"deep indentation":     {deep(30), "f.yaml:1:1: a: unknown key; valid keys: database, kafka, kafka_properties_file, outbox, routes, topic, record, schema_registry, catalog, protect, relay, retention, consumers, http, log, tracing, outboxes\nf.yaml:22:23: " + strings.Repeat("a.", 20) + "a: is nested too deeply"},
 		"too large":            {"#" + strings.Repeat("x", 1<<20), "f.yaml:1:1: is larger than 256 KiB; is it the right file?"},
 		"value far too long":   {"log: {level: " + strings.Repeat("x", 100) + "}\n", "f.yaml:1:14: log.level: the value is not recognized; use debug, info, warn or error"},
 		"value with a URL":     {"log: {level: 'postgres://u:pw@h'}\n", "f.yaml:1:14: log.level: the value is not recognized; use debug, info, warn or error"},

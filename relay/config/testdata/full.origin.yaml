@@ -134,6 +134,9 @@ retention:
   mode: delete                                    # default
   batch: 1000                                     # default
   archive_dir: ""                                 # default
+consumers:
+  groups: []                                      # default
+  max_delay: 5m                                   # default
 http:
   #listen: "127.0.0.1:8080"                       # default
   path_prefix: ""                                 # default

@@ -134,6 +134,9 @@ retention:
   mode: delete
   batch: 1000
   archive_dir: ""
+consumers:
+  groups: []
+  max_delay: 5m
 http:
   #listen: "127.0.0.1:8080"
   path_prefix: ""

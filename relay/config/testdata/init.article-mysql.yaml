@@ -273,6 +273,13 @@ retention:
   # Directory for the files of archive mode.
   #archive_dir: ""
 
+# The consumer groups that must keep up with this outbox, in any language.
+consumers:
+  # Exact group names, such as [inventory, points]. The relay exports their delay and open dead letters.
+  #groups: []
+  # How long a record may wait for one of these groups before that is a problem.
+  #max_delay: 5m
+
 http:
   # Address for health checks, metrics, the console and the API, or off. Health, metrics and status need no token.
   #listen: "127.0.0.1:8080"
