@@ -19,6 +19,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/endpoints"
 	"github.com/postrider/postrider/relay/internal/engine/attempts"
 	"github.com/postrider/postrider/relay/internal/hooks"
+	"github.com/postrider/postrider/relay/internal/ops/consumerwatch"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
 	"github.com/postrider/postrider/relay/internal/ops/stall"
 	"github.com/postrider/postrider/relay/internal/share"
@@ -66,6 +67,7 @@ type app struct {
 	headers  *hooks.Headers
 	failures *hooks.Failures
 
+	consumers     *consumerwatch.Sampler
 	condition     *condition.Tracker
 	access        accessState
 	table         atomic.Pointer[openTable]
@@ -112,11 +114,13 @@ func newApp(o Options, logins *settings.Logins) *app {
 	log := o.Logger.With("relay", o.Config.Relay.Name)
 	cfg := &store.Target{Config: *o.Config, Cluster: cluster.New(o.Config.Kafka, logins, log)}
 	metrics := api.NewMetrics(o.Version, o.Revision)
-	return &app{
+	a := &app{
 		o: o, cfg: cfg, withLanes: cfg, log: log, processLog: log,
 		metrics: metrics, condition: condition.NewTracker(metrics), traffic: overview.NewTraffic(),
 		headers: &hooks.Headers{Record: cfg.Record, Metrics: metrics, Log: log}, failures: &hooks.Failures{Log: log},
 	}
+	a.consumers = a.newConsumerSampler()
+	return a
 }
 
 // run is a process with this one outbox, which ends if the outbox fails.
@@ -126,7 +130,7 @@ func (a *app) run(ctx context.Context, console mountConsole) error {
 	}
 	a.metricsExposed = a.host.metricsExposed(a.o.Config)
 	registry := prometheus.NewRegistry()
-	registry.MustRegister(a.metrics.Collector())
+	registry.MustRegister(a.collector())
 	shown := endpoints.Options{Metrics: registry, Log: a.log, Condition: a.condition.Get, Outbox: a.cfg.Outbox.Name}
 	p := process{shown: shown, console: console, host: a.host}
 	return p.serve(ctx, a.o, func(ctx context.Context, address string) (why string, err error) {

@@ -54,7 +54,7 @@ func (a *app) newConsole(ctx context.Context, control *access.Control, prefix st
 // newMonitor samples through the running relay's store, or through fallback while there is none.
 func (a *app) newMonitor(in advice.Invocation, fallback *consoleStore, listed bool) *overview.Monitor {
 	return overview.New(overview.Options{
-		Config: a.cfg, Traffic: a.traffic, Relay: a.condition.Get, Listed: listed, Invocation: in,
+		Config: a.cfg, Traffic: a.traffic, Watcher: a.consumers.Watcher, Relay: a.condition.Get, Listed: listed, Invocation: in,
 		Connect: func(ctx context.Context) (*sql.DB, error) { return OpenDatabase(ctx, a.cfg.StoreURL(), ExistingFile) },
 		Store: func(ctx context.Context) (store.Queue, error) {
 			if table := a.table.Load(); table != nil {

@@ -122,10 +122,10 @@ func (e *Embedded) run(ctx context.Context) error {
 	a.wake, a.woken, a.host = e.wake, &e.woken, e.host
 	if e.host.registerer != nil {
 		registerer := prometheus.WrapRegistererWith(prometheus.Labels{"outbox": a.cfg.Outbox.Name}, e.host.registerer)
-		if err := registerer.Register(a.metrics.Collector()); err != nil {
+		if err := registerer.Register(a.collector()); err != nil {
 			return registrationError(a.cfg.Outbox.Name, err)
 		}
-		defer registerer.Unregister(a.metrics.Collector())
+		defer registerer.Unregister(a.collector())
 	}
 	return a.run(ctx, a.startConsole)
 }

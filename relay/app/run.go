@@ -18,7 +18,7 @@ import (
 
 // This file is the life of one outbox. Its functions nest, and each waits for what it has started, in reverse order:
 //
-//	work       the tracer, the Kafka probe and the follower of the primary, which outlive each engine
+//	work       the tracer, the Kafka probe, the sampler of consumers and the follower of the primary, which outlive each engine
 //	  loop     calls once again after an error that waiting can cure
 //	    once   the table, then tableTasks, which need no Kafka, and then the assembly
 //	      runEngine   the assembly's tasks, and then the engine, which locks the table and joins the group
@@ -35,7 +35,7 @@ func (a *app) work(ctx context.Context) error {
 		Endpoint: a.cfg.Tracing.Endpoint, Relay: a.cfg.Relay.Name, Outbox: a.cfg.Outbox.Name, Version: a.o.Version, Logger: a.log,
 	})
 	defer a.tracer.Close()
-	defer task.Background(context.WithoutCancel(ctx), a.metricsExposed.then(a.probeKafka), a.followPrimary)()
+	defer task.Background(context.WithoutCancel(ctx), a.metricsExposed.then(a.probeKafka), a.metricsExposed.then(a.consumers.Run), a.followPrimary)()
 	return a.loop(ctx)
 }
 

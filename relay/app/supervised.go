@@ -57,7 +57,7 @@ func (s *supervisor) start(ctx context.Context, outbox roster.Outbox, arrivals *
 	}
 	s.running.Go(func() {
 		defer cancel(nil)
-		unregister, err := s.register(prometheus.Labels{"outbox": name}, a.metrics.Collector(), o.restarts)
+		unregister, err := s.register(prometheus.Labels{"outbox": name}, a.collector(), o.restarts)
 		if err != nil {
 			a.log.Error("the outbox has no metrics", "error", registrationError(name, err).Error())
 			unregister = func() {}

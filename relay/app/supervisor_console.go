@@ -86,13 +86,16 @@ func (o *supervised) summarize(ctx context.Context) ops.Summary {
 	now := o.condition.Get()
 	st := now.Status()
 	symptoms := ops.Symptoms{Down: st.DatabaseTrouble, Stalled: st.Stalled, Trouble: cmp.Or(st.KafkaTrouble, st.SourceTrouble, st.UnmarkedDetail, now.In(condition.Waiting)),
-		UnknownRows: o.unknownStatus.Load()}
+		UnknownRows: o.unknownStatus.Load(), Consumers: o.consumers.Problem()}
 	var counts relay.Counts
 	if table := o.table.Load(); table == nil || now.Phase == condition.Failed {
 		symptoms.Down = now.String()
 	} else if symptoms.Down == "" {
 		var err error
-		if counts, err = table.Queue().Counts(ctx, summaryBound); err != nil {
+		if counts, err = table.Queue().Counts(ctx, summaryBound); err == nil {
+			symptoms.DatedAhead, err = ops.DatedAhead(ctx, table.Queue(), counts.BlockedKeys)
+		}
+		if err != nil {
 			symptoms.Down = err.Error()
 		}
 	}

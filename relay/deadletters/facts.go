@@ -25,6 +25,18 @@ func (t *Topic) scan(ctx context.Context, r *reader, parts map[int32]extent, eac
 	return err
 }
 
+func tally(origins map[string]deadfacts.Origin, l *Letter) {
+	o := origins[l.Topic]
+	if l.State == Open {
+		o.Open++
+		o.OtherClient = o.OtherClient || l.facts.OtherClient
+	}
+	if l.EventID != "" {
+		o.EventIDs = append(o.EventIDs[max(0, len(o.EventIDs)+1-deadfacts.MaxEventIDs):], l.EventID)
+	}
+	origins[l.Topic] = o
+}
+
 func (t *Topic) rememberSelection(r *reader, selected []stub) {
 	scan := &deadfacts.Scan{Ignored: r.ignored}
 	for i := range selected {

@@ -108,8 +108,12 @@ func (t *Topic) List(ctx context.Context, f Filter, limit int) (letters []Letter
 		slices.SortFunc(letters, byAge)
 		letters = letters[:min(len(letters), limit)]
 	}
-	err = t.scan(ctx, r, parts, func(l *Letter, _ *kgo.Record) error {
-		if !f.selects(l) || !f.wants(l.State) || after != nil && byAge(*l, *after) <= 0 {
+	origins := map[string]deadfacts.Origin{}
+	err = r.letters(ctx, parts, func(l *Letter, _ *kgo.Record) error {
+		if !f.selects(l) {
+			return nil
+		}
+		if tally(origins, l); !f.wants(l.State) || after != nil && byAge(*l, *after) <= 0 {
 			return nil
 		}
 		all++
@@ -121,7 +125,10 @@ func (t *Topic) List(ctx context.Context, f Filter, limit int) (letters []Letter
 	if err != nil {
 		return nil, 0, t.explain(err)
 	}
-	oldest()
+	t.lastScan.Store(&deadfacts.Scan{Ignored: r.ignored, Origins: origins})
+	if oldest(); len(letters) == 0 { // The expiry needs another ACL, which a mere count should not.
+		return letters, all, nil
+	}
 	expires := t.expiry(ctx)
 	for i := range letters {
 		expires(&letters[i])

@@ -52,7 +52,7 @@ func (c *cli) withBlocked(ctx context.Context, f *blockedFlags, do func(*store.T
 	g := &blocked.Group{Name: f.group, DeadTopic: f.topic, Cluster: cfg.Cluster, Table: ops.PoolTable(&cfg.Config, db)}
 	keys, err := g.List(ctx, f.key)
 	if noTable := errors.Is(err, blocked.ErrNoTable); f.waits && (err == nil || noTable) {
-		found, waitErr := g.Waits(ctx, &waits.Watcher{})
+		found, waitErr := g.Waits(ctx, waits.NewWatcher(cfg))
 		if waitErr != nil {
 			c.talk("warning: waiting events may be missing: %s", printable(waitErr.Error()))
 		}

@@ -87,9 +87,13 @@ func (c *cli) readOutboxStatus(ctx context.Context, o roster.Outbox) outboxStatu
 	outbox, err := store.Open(ctx, cfg, store.Read)
 	done()
 	var s ops.Status
+	var ahead bool
 	if err == nil {
 		defer func() { _ = outbox.Close() }()
 		s, _, err = readStatus(ctx, cfg, outbox)
+	}
+	if err == nil {
+		ahead, err = ops.DatedAhead(ctx, outbox.Queue(), s.Outbox.BlockedKeys)
 	}
 	if err = tooSlow(err); err != nil {
 		return outboxStatus{Summary: ops.Summarize(cfg.Outbox.Name, relay.Counts{}, ops.Symptoms{Down: err.Error()}), err: err}
@@ -107,7 +111,7 @@ func (c *cli) readOutboxStatus(ctx context.Context, o roster.Outbox) outboxStatu
 		symptoms.Trouble = cmp.Or(symptoms.Trouble, "no relay owns its lanes")
 	}
 	n := s.Outbox
-	symptoms.UnknownRows = n.UnknownStatus.Value
+	symptoms.UnknownRows, symptoms.DatedAhead = n.UnknownStatus.Value, ahead
 	counts := relay.Counts{New: n.New, Failed: n.Failed, Dead: n.Dead, OldestPendingAge: seconds64(n.OldestPendingAge)}
 	if symptoms.Down != "" {
 		err = errors.New(symptoms.Down)

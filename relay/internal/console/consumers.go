@@ -1,6 +1,7 @@
 package console
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net/http"
@@ -18,7 +19,7 @@ import (
 
 func init() {
 	register(
-		route{"GET", "/consumers", Viewer, asPage("consumers", (*Server).listConsumers)},
+		route{"GET", "/consumers", Viewer, asPage("consumers", (*Server).showConsumers)},
 		route{"GET", "/api/v1/consumers", Viewer, asJSON((*Server).listConsumers)},
 	)
 }
@@ -42,8 +43,29 @@ type consumerSummary struct {
 	Error   *errorView      `json:"kafka_error,omitempty"`
 }
 
+type consumersPage struct {
+	*consumerList
+	Tabs failureTabs
+}
+
+func (s *Server) showConsumers(r *http.Request) (consumersPage, error) {
+	list, err := s.listConsumers(r)
+	if err != nil {
+		return consumersPage{}, err
+	}
+	open := relay.Count{Exact: list.Error == nil}
+	for _, g := range list.Groups {
+		open = addCounts(open, *cmp.Or(g.Open, &relay.Count{Exact: g.NoTopic}))
+	}
+	page := consumersPage{list, failureTabs{DeadLetters: &open}}
+	if n := s.Overview.Counts(); n != nil {
+		page.Tabs.Events = new(addCounts(n.Failed, n.Dead))
+	}
+	return page, nil
+}
+
 func (s *Server) listConsumers(r *http.Request) (*consumerList, error) {
-	groups, err := s.consumerGroups(r.Context())
+	groups, err := s.consumerGroups(r.Context(), time.Now())
 	list := &consumerList{Groups: make([]consumerSummary, len(groups))}
 	if err != nil {
 		if len(groups) == 0 {
@@ -90,7 +112,7 @@ func (s *Server) findWaits(ctx context.Context, of ...ops.GroupDeadLetters) (fou
 		groups = append(groups, g.ConsumerGroup)
 	}
 	err := s.Config.Cluster.WithClient(ctx, func(client *kgo.Client) (err error) {
-		found, err = s.Overview.Watcher().Find(ctx, client, groups)
+		found, err = s.Overview.Watcher().Find(ctx, client, groups, s.Overview.Topics(ctx, time.Time{}))
 		return err
 	})
 	found.Partial = err != nil
@@ -99,22 +121,31 @@ func (s *Server) findWaits(ctx context.Context, of ...ops.GroupDeadLetters) (fou
 
 // consumerGroups is the console's only way to a dead-letter topic, so a request cannot name an arbitrary one.
 // With an error, it returns the groups that it could read.
-func (s *Server) consumerGroups(ctx context.Context) ([]ops.GroupDeadLetters, error) {
+// It reuses a listing that is newer than since.
+func (s *Server) consumerGroups(ctx context.Context, since time.Time) (groups []ops.GroupDeadLetters, err error) {
 	s.syncPeers()
-	topics := s.Overview.Topics(ctx)
+	topics, known := s.Overview.Topics(ctx, since).Known, s.Overview.Watcher().Groups
 	ctx, cancel := context.WithTimeout(ctx, ops.TimeLimit(discoveryTimeout))
 	defer cancel()
-	return ops.DeadLetterGroups(ctx, s.Config, topics)
+	err = s.Config.Cluster.WithClient(ctx, func(client *kgo.Client) error {
+		listed, err := known.List(ctx, client, since)
+		for _, g := range ops.Reading(listed, topics) {
+			groups = append(groups, known.DeadLetters(g))
+		}
+		return err
+	}, kgo.RetryTimeout(2*time.Second))
+	return groups, err
 }
 
 func (s *Server) consumerGroup(ctx context.Context, name string) (*ops.GroupDeadLetters, error) {
 	if name == "" {
 		return nil, problem(http.StatusBadRequest, "deadletters.missing_parameter", "group")
 	}
+	began := time.Now()
 	named := func(g ops.GroupDeadLetters) bool { return g.Name == name }
-	groups, err := s.consumerGroups(ctx)
-	if err == nil && !slices.ContainsFunc(groups, named) && s.Overview.FindTopicsOf(ctx, name) {
-		groups, err = s.consumerGroups(ctx)
+	groups, err := s.consumerGroups(ctx, began)
+	if err == nil && !slices.ContainsFunc(groups, named) && s.Overview.FindTopicsOf(ctx, began, name) {
+		groups, err = s.consumerGroups(ctx, began)
 	}
 	if i := slices.IndexFunc(groups, named); i >= 0 {
 		return &groups[i], nil

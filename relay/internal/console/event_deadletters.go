@@ -35,7 +35,7 @@ func (s *Server) uselessReplays(ctx context.Context, sample []planItem) (warning
 	for _, e := range sample {
 		ids = append(ids, e.EventID)
 	}
-	groups, _ := s.consumerGroups(ctx)
+	groups, _ := s.consumerGroups(ctx, time.Now())
 	for _, g := range groups {
 		if page, _ := g.List(ctx, deadletters.Filter{IDs: ids}, "", 1); len(page.Letters) > 0 {
 			format := "this replay will not help group %q, which has dead-lettered event %s and drops a new copy"

@@ -3,14 +3,39 @@ package console
 import (
 	"net/http"
 
+	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/ops"
 )
 
 func init() {
 	register(
-		route{"GET", "/failures", Viewer, asPage("failures", (*Server).listFailures)},
+		route{"GET", "/failures", Viewer, asPage("failures", (*Server).showFailures)},
 		route{"GET", "/api/v1/failures", Viewer, asJSON((*Server).listFailures)},
 	)
+}
+
+// failureTabs holds the count of each tab, or nil if it is unknown. A page counts its own from what it lists.
+type failureTabs struct{ Events, DeadLetters *relay.Count }
+
+func addCounts(a, b relay.Count) relay.Count {
+	return relay.Count{Value: a.Value + b.Value, Exact: a.Exact && b.Exact}
+}
+
+type failuresPage struct {
+	ops.Failures
+	Tabs failureTabs
+}
+
+func (s *Server) showFailures(r *http.Request) (failuresPage, error) {
+	failures, err := s.listFailures(r)
+	if err != nil {
+		return failuresPage{}, err
+	}
+	events := relay.Count{Exact: failures.CausesComplete}
+	for _, c := range failures.Causes {
+		events = addCounts(events, addCounts(c.Failed, c.Dead))
+	}
+	return failuresPage{failures, failureTabs{&events, s.Overview.DeadLetters()}}, nil
 }
 
 func (s *Server) listFailures(r *http.Request) (ops.Failures, error) {

@@ -34,7 +34,7 @@ func (s *Server) readOverview(r *http.Request) (overview.Overview, error) {
 }
 
 type overviewPage struct {
-	overview.Overview
+	*overview.Overview
 	Charts    []chart
 	RelayName string
 	Shared    bool
@@ -42,7 +42,7 @@ type overviewPage struct {
 
 func (s *Server) showOverview(r *http.Request) (overviewPage, error) {
 	v, err := s.readOverview(r)
-	return overviewPage{Overview: v, Charts: trafficCharts(v.History, s.locale(r)), RelayName: s.Config.Relay.Name, Shared: s.Shared}, err
+	return overviewPage{Overview: &v, Charts: trafficCharts(v.History, s.locale(r)), RelayName: s.Config.Relay.Name, Shared: s.Shared}, err
 }
 
 // Tone returns the CSS class of the health status.
@@ -56,6 +56,10 @@ func (p overviewPage) Summary() string {
 	switch w := p.Waiting; {
 	case p.Health.Status != overview.Healthy:
 		return p.Health.Status
+	case p.Stopped:
+		return "stopped"
+	case p.Behind && !p.WaitsFirst():
+		return "behind"
 	case w == nil:
 		return "totals"
 	case p.WaitsFirst():
@@ -64,6 +68,12 @@ func (p overviewPage) Summary() string {
 		return "unchecked"
 	}
 	return overview.Healthy
+}
+
+// OnlyGoDeadLetters reports whether all open dead letters are known to be from Postrider's consumer, which blocks their keys.
+func (p overviewPage) OnlyGoDeadLetters() bool {
+	c := p.Consumers
+	return c != nil && c.Value != nil && c.Value.DeadLetters > 0 && !c.Value.OtherClient
 }
 
 // Has reports whether code is one of the reasons for the health status.

@@ -55,7 +55,18 @@ func FromGoConsumer(r *kgo.Record) bool {
 type Scan struct {
 	Ignored  int // These records are neither dead letters nor audit records.
 	Selected Selection
+	Origins  map[string]Origin // List sets it, by topic, for all that its filter selects in any state.
 }
+
+// Origin summarizes the dead letters that came from one topic.
+type Origin struct {
+	Open        int64
+	OtherClient bool     // Some open ones are not from Postrider's consumer.
+	EventIDs    []string // These were read last, so their outbox rows are the least likely to be pruned.
+}
+
+// MaxEventIDs bounds Origin.EventIDs.
+const MaxEventIDs = 20
 
 // IgnoredNote explains Ignored to an operator.
 func (s Scan) IgnoredNote(topic string) string {

@@ -8,9 +8,7 @@ import (
 	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
-	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/semaphore"
 
 	"github.com/postrider/postrider/relay"
@@ -29,17 +27,8 @@ type GroupDeadLetters struct {
 	cfg *store.Target
 }
 
-// DeadLetterGroups finds the groups that read the outbox's topics. With an error, it returns those that it could read.
-func DeadLetterGroups(ctx context.Context, cfg *store.Target, topics []string) (groups []GroupDeadLetters, err error) {
-	err = cfg.Cluster.WithClient(ctx, func(client *kgo.Client) error {
-		found, err := ConsumerGroups(ctx, kadm.NewClient(client), func(topic string) bool { return slices.Contains(topics, topic) })
-		for _, g := range found {
-			groups = append(groups, GroupDeadLetters{g, cfg})
-		}
-		return err
-	}, kgo.RetryTimeout(2*time.Second))
-	return groups, err
-}
+// DeadLetters returns those of a group's dead letters that came from its Topics.
+func (gs *Groups) DeadLetters(g ConsumerGroup) GroupDeadLetters { return GroupDeadLetters{g, gs.cfg} }
 
 // DeadLetterPage is part of a listing, oldest first.
 type DeadLetterPage struct {
@@ -104,7 +93,7 @@ func (g GroupDeadLetters) List(ctx context.Context, f deadletters.Filter, after 
 		page.Ignored = deadfacts.LastScan(topic).Ignored
 		return err
 	})
-	page.NoTopic = noTopic(err)
+	page.NoTopic = NoTopic(err)
 	if err != nil && !page.NoTopic {
 		return page, err
 	}
@@ -185,51 +174,19 @@ func (g GroupDeadLetters) Chain(ctx context.Context, l *deadletters.Letter) (c C
 	return c, err
 }
 
-// OpenDeadLetters returns a group's dead-letter topic, the oldest of its open records from any topic, and their number.
-func OpenDeadLetters(ctx context.Context, cfg *store.Target, group string) (name string, oldest deadletters.Letter, open int, err error) {
-	name = FindDeadLetterTopic(ctx, cfg.Cluster, group)
-	topic, err := deadletters.New(cfg.Cluster, name)
-	if err != nil {
-		return name, oldest, 0, err
-	}
-	defer topic.Close()
-	letters, open, err := topic.List(ctx, deadletters.Filter{Group: group}, 1)
-	if open > 0 {
-		oldest = letters[0]
-	} else if noTopic(err) {
-		err = nil
-	}
-	return name, oldest, open, err
-}
-
-func noTopic(err error) bool {
-	return errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.InvalidTopicException)
-}
-
-// OpenCounts describes a group's open records by the topic that they came from.
-type OpenCounts struct {
-	Records     map[string]int64
-	OtherClient map[string]bool // Some are not from Postrider's consumer.
-	Ignored     int             // These records are in another format, so their origin is unknown.
-}
-
-// CountOpen counts a group's open records by the topic that they came from, in one pass. It stops at deadLetterWindow.
-func CountOpen(ctx context.Context, cfg *store.Target, g ConsumerGroup) (open OpenCounts, exact bool, err error) {
-	open, exact = OpenCounts{Records: map[string]int64{}, OtherClient: map[string]bool{}}, true
-	err = GroupDeadLetters{g, cfg}.withTopic(ctx, func(topic *deadletters.Topic) error {
-		letters, all, err := topic.List(ctx, deadletters.Filter{Group: g.Name}, deadLetterWindow)
-		for i := range letters {
-			l := &letters[i]
-			open.Records[l.Topic]++
-			if deadfacts.Of(l).OtherClient {
-				open.OtherClient[l.Topic] = true
-			}
+// Oldest returns the oldest of the group's open records from any topic.
+func (g GroupDeadLetters) Oldest(ctx context.Context) (oldest deadletters.Letter, err error) {
+	err = g.withTopic(ctx, func(topic *deadletters.Topic) error {
+		letters, all, err := topic.List(ctx, deadletters.Filter{Group: g.Name}, 1)
+		if all > 0 {
+			oldest = letters[0]
 		}
-		exact, open.Ignored = all == len(letters), deadfacts.LastScan(topic).Ignored
 		return err
 	})
-	if noTopic(err) {
-		err = nil
-	}
-	return open, exact, err
+	return oldest, err
+}
+
+// NoTopic reports whether a topic does not exist.
+func NoTopic(err error) bool {
+	return errors.Is(err, kerr.UnknownTopicOrPartition) || errors.Is(err, kerr.InvalidTopicException)
 }

@@ -27,7 +27,11 @@ func AnnouncedTopics(offsets kadm.OffsetResponses) []string {
 
 // DeadLetterTopic returns the topic that the group announces, or else the default.
 func (g ConsumerGroup) DeadLetterTopic() string {
-	return append(AnnouncedTopics(g.Offsets), deadletters.TopicOf(g.Name))[0]
+	offsets := maps.Clone(g.Offsets)
+	if len(g.Topics) > 0 { // Another consumer in the group may read its other topics, with settings of its own.
+		maps.DeleteFunc(offsets, func(topic string, _ map[int32]kadm.OffsetResponse) bool { return !slices.Contains(g.Topics, topic) })
+	}
+	return append(AnnouncedTopics(offsets), deadletters.TopicOf(g.Name))[0]
 }
 
 // FindDeadLetterTopic is DeadLetterTopic for a group's name. A user who may not describe the group gets the default.

@@ -12,7 +12,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
-	"github.com/postrider/postrider/relay/deadletters"
+	"github.com/postrider/postrider/relay/internal/deadfacts"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
@@ -25,9 +25,14 @@ const (
 	MaxTopics = 500
 
 	topicRows    = 10_000
-	topicLookups = 20 // event ids for each topic of a group
-	topicReaders = 4  // of deadLetterReaders, so that requests keep the others
+	topicReaders = 4 // of deadLetterReaders, so that requests keep the others
 )
+
+// Topics is what is known about an outbox's topics.
+type Topics struct {
+	Known   []string
+	Partial bool // The rows cannot show them all, because there are none or too many, or they need not stay.
+}
 
 // Browse reads rows as sqlstore.Admin.Browse does.
 type Browse func(context.Context, relay.Filter, sqlstore.Window) (sqlstore.Listing, error)
@@ -84,25 +89,27 @@ func RoutedTopics(cfg *config.Config, rows []relay.EventRow) (names []string) {
 }
 
 // RecentTopics returns the topics of as many of the newest rows as it can read in about the given time.
-func RecentTopics(ctx context.Context, cfg *config.Config, browse Browse, within time.Duration) ([]string, error) {
+func RecentTopics(ctx context.Context, cfg *config.Config, browse Browse, within time.Duration) (Topics, error) {
 	page, err := browse(ctx, relay.Filter{Limit: topicRows}, sqlstore.Window{Rows: topicRows, Until: time.Now().Add(TimeLimit(within))})
-	return RoutedTopics(cfg, page.Rows), err
+	return Topics{RoutedTopics(cfg, page.Rows), len(page.Rows) == 0 || page.Next != "" || cfg.Relay.AfterSend != "mark"}, err
 }
 
-// DeadLetteredTopics finds topics beyond the known ones by looking up the rows of consumers' dead-letter records,
-// which works however many newer rows there are. It tries one group, or all if group is empty, and returns what it
-// has found when ctx ends. The records only choose which rows are read, so they cannot add another outbox's topic.
-func DeadLetteredTopics(ctx context.Context, cfg *store.Target, browse Browse, known []string, group string) []string {
-	groups := groupsOfOtherTopics(ctx, cfg, known, group)
+// DeadLetteredTopics finds topics beyond the known ones by looking up the rows of the groups' dead-letter records,
+// which works however many newer rows there are. It returns what it has found when ctx ends. The records only choose
+// which rows are read, so they cannot add another outbox's topic.
+func (gs *Groups) DeadLetteredTopics(ctx context.Context, client *kgo.Client, browse Browse, known []string, groups []ConsumerGroup) []string {
 	found := make([][]string, len(groups))
 	var readers errgroup.Group
 	readers.SetLimit(topicReaders)
 	for i, g := range groups {
 		readers.Go(func() error {
-			for _, ids := range g.newestEventIDs(ctx) {
-				// The id column may reject another service's ids, which must not fail the other lookups.
-				page, _ := browse(ctx, relay.Filter{EventIDs: ids, Limit: topicLookups}, sqlstore.Window{Rows: topicLookups})
-				found[i] = append(found[i], RoutedTopics(&cfg.Config, page.Rows)...)
+			counted, _ := gs.CountDeadLetters(ctx, client, g) // Another service's topic may be unreadable.
+			for topic, origin := range counted.Origins {
+				if ids := origin.EventIDs; len(ids) > 0 && !slices.Contains(known, topic) {
+					// The id column may reject another service's ids, which must not fail the other lookups.
+					page, _ := browse(ctx, relay.Filter{EventIDs: ids, Limit: deadfacts.MaxEventIDs}, sqlstore.Window{Rows: deadfacts.MaxEventIDs})
+					found[i] = append(found[i], RoutedTopics(&gs.cfg.Config, page.Rows)...)
+				}
 			}
 			return nil
 		})
@@ -111,41 +118,14 @@ func DeadLetteredTopics(ctx context.Context, cfg *store.Target, browse Browse, k
 	return slices.Concat(found...)
 }
 
-// groupsOfOtherTopics returns the groups that have a dead-letter topic and offsets outside the known topics.
-// It ignores errors, which the caller's own listing of groups reports.
-func groupsOfOtherTopics(ctx context.Context, cfg *store.Target, known []string, only string) (groups []GroupDeadLetters) {
-	client, err := cfg.Cluster.Client(kgo.WithContext(ctx), kgo.RetryTimeout(2*time.Second))
-	if err != nil {
+// OfOtherTopics returns the listed groups that have a dead-letter topic and offsets outside the known topics.
+// It ignores errors, which the caller's own listing reports.
+func (gs *Groups) OfOtherTopics(ctx context.Context, client *kgo.Client, since time.Time, known []string) []ConsumerGroup {
+	groups, _ := gs.List(ctx, client, since)
+	groups = slices.DeleteFunc(groups, func(g ConsumerGroup) bool { return len(g.Within(known).Topics) == len(g.Topics) })
+	if len(groups) == 0 {
 		return nil
 	}
-	defer client.Close()
-	admin := kadm.NewClient(client)
-	found, _ := ConsumerGroups(ctx, admin, func(topic string) bool { return !slices.Contains(known, topic) })
-	found = slices.DeleteFunc(found, func(g ConsumerGroup) bool { return only != "" && g.Name != only })
-	if len(found) == 0 {
-		return nil
-	}
-	existing, _ := admin.ListTopics(ctx)
-	for _, g := range found {
-		if existing.Has(g.DeadLetterTopic()) {
-			groups = append(groups, GroupDeadLetters{g, cfg})
-		}
-	}
-	return groups
-}
-
-// newestEventIDs returns ids by the topic that their records came from. The newest are the least likely to be pruned.
-func (g GroupDeadLetters) newestEventIDs(ctx context.Context) map[string][]string {
-	ids := map[string][]string{}
-	_ = g.withTopic(ctx, func(topic *deadletters.Topic) error { // another service's topic may be unreadable
-		states := []deadletters.State{deadletters.Open, deadletters.Replayed, deadletters.Discarded}
-		letters, _, err := topic.List(ctx, g.narrow(deadletters.Filter{States: states}), deadLetterWindow)
-		for i := range slices.Backward(letters) {
-			if l := &letters[i]; g.covers(l) && l.EventID != "" && len(ids[l.Topic]) < topicLookups {
-				ids[l.Topic] = append(ids[l.Topic], l.EventID)
-			}
-		}
-		return err
-	})
-	return ids
+	existing, _ := kadm.NewClient(client).ListTopics(ctx)
+	return slices.DeleteFunc(groups, func(g ConsumerGroup) bool { return !existing.Has(g.DeadLetterTopic()) })
 }

@@ -2,17 +2,20 @@ package ops
 
 import (
 	"cmp"
+	"context"
 	"slices"
 	"strings"
+	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
 // The health of one outbox among several.
 const (
 	HealthDown    = "down"    // its table cannot be read, or its relay has failed
 	HealthStalled = "stalled" // events wait and nothing moves
-	HealthFailing = "failing" // it has dead, failed or unknown rows, or its relay reports an error
+	HealthFailing = "failing" // it has dead, failed, unknown or postdated rows, or its relay or a declared consumer has a problem
 	HealthOK      = "ok"
 )
 
@@ -32,6 +35,17 @@ type Summary struct {
 type Symptoms struct {
 	Down, Stalled, Trouble string // each empty or a description
 	UnknownRows            int64
+	DatedAhead             bool
+	Consumers              string // It is empty, or says what is wrong with the declared groups.
+}
+
+// DatedAhead reports whether an event will block its key for over a minute because of its date. Such events have no age
+// yet, so nothing else shows that they are held up.
+func DatedAhead(ctx context.Context, queue store.Queue, blockedKeys relay.Count) (bool, error) {
+	if blockedKeys.Value == 0 {
+		return false, nil
+	}
+	return queue.SQL().AnyAhead(ctx, time.Minute)
 }
 
 // Summarize rates an outbox.
@@ -50,7 +64,10 @@ func Summarize(name string, n relay.Counts, s Symptoms) Summary {
 			states, reasons = append(states, string(kind.state)), append(reasons, kind.reason)
 		}
 	}
-	s.Trouble = cmp.Or(s.Trouble, strings.Join(reasons, "; "))
+	if s.DatedAhead {
+		states, reasons = append(states, "AHEAD"), append(reasons, "events that are dated ahead block their keys")
+	}
+	s.Trouble = cmp.Or(s.Trouble, strings.Join(reasons, "; "), s.Consumers)
 	out := Summary{Name: name, Health: HealthOK, Reason: NullString(cmp.Or(s.Down, s.Stalled, s.Trouble)), StatesToRepair: states,
 		Waiting: n.New, Failed: n.Failed, Dead: n.Dead, OldestPendingAge: n.OldestPendingAge.Seconds()}
 	switch {

@@ -39,6 +39,17 @@ func New(ctx context.Context, c *kgo.Client, topic string) (*Reader, error) {
 	return r, r.layout(ctx)
 }
 
+// ID tells a topic from an earlier one of its name. It is zero on brokers without topic ids.
+func (r *Reader) ID() kadm.TopicID { return r.id }
+
+// Probe returns an error if this user may not read the topic, even if it is empty. It leaves other errors to Read.
+func (r *Reader) Probe(ctx context.Context, extents map[int32]Extent) error {
+	if _, _, err := r.fetch(ctx, 0, extents[0].To, 0); errors.Is(err, kerr.TopicAuthorizationFailed) {
+		return fmt.Errorf("read topic %s: %w", r.Topic, err)
+	}
+	return nil
+}
+
 // layout asks which broker leads which partition.
 func (r *Reader) layout(ctx context.Context) error {
 	m, err := kadm.NewClient(r.c).Metadata(ctx, r.Topic)
@@ -116,7 +127,7 @@ func (r *Reader) extents(ctx context.Context,
 // while each runs, if it does not keep parts of it.
 func (r *Reader) Read(ctx context.Context, partition int32, e Extent, each func(*kgo.Record) error) error {
 	for tries := 0; e.From < e.To; {
-		got, next, err := r.fetch(ctx, partition, e.From)
+		got, next, err := r.fetch(ctx, partition, e.From, 500)
 		switch {
 		case err == nil:
 			tries = 0
@@ -155,9 +166,9 @@ func passing(err error) bool {
 var errShort = errors.New("the broker returned no result for the partition")
 
 // fetch asks the partition's broker once. next is where to go on, over what is not returned.
-func (r *Reader) fetch(ctx context.Context, partition int32, from int64) (got []*kgo.Record, next int64, err error) {
+func (r *Reader) fetch(ctx context.Context, partition int32, from int64, waitMillis int32) (got []*kgo.Record, next int64, err error) {
 	req := kmsg.NewPtrFetchRequest()
-	req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.IsolationLevel = 500, 1, r.Bytes, 1
+	req.MaxWaitMillis, req.MinBytes, req.MaxBytes, req.IsolationLevel = waitMillis, 1, r.Bytes, 1
 	rt := kmsg.NewFetchRequestTopic()
 	rt.Topic, rt.TopicID = r.Topic, r.id
 	rp := kmsg.NewFetchRequestTopicPartition()

@@ -3,13 +3,9 @@ package blocked
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"maps"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay/internal/ops"
@@ -23,11 +19,11 @@ func (g *Group) Waits(ctx context.Context, watcher *waits.Watcher) ([]waits.Wait
 		return nil, err
 	}
 	defer client.Close()
-	offsets, err := kadm.NewClient(client).FetchOffsets(ctx, g.Name)
-	if err != nil && !errors.Is(err, kerr.GroupIDNotFound) {
+	groups := watcher.Groups.Named(ctx, client, g.Name)
+	if err := groups[0].Err; err != nil {
 		return nil, fmt.Errorf("read the offsets of group %s: %w", g.Name, err)
 	}
-	list, err := watcher.Find(ctx, client, []ops.ConsumerGroup{{Name: g.Name, Topics: slices.Collect(maps.Keys(offsets)), AllOffsets: offsets}})
+	list, err := watcher.Find(ctx, client, groups, ops.Topics{Partial: true})
 	return list.Waits, err
 }
 

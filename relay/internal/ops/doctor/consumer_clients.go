@@ -39,7 +39,9 @@ func (d *doctor) consumerClients(ctx context.Context, client *kgo.Client, topics
 	if len(topics) == 0 {
 		return nil
 	}
-	groups, listErr := d.consumerGroups(ctx, client)
+	listing, stop := context.WithTimeout(ctx, ops.TimeLimit(groupSearch))
+	defer stop()
+	groups, listErr := d.Watcher.Groups.List(listing, client, d.ListedSince)
 	var names []string
 	for _, g := range groups {
 		if g.State != "Empty" && !strings.HasSuffix(g.Name, ".postrider") {

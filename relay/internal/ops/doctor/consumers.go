@@ -1,14 +1,19 @@
 package doctor
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/postrider/postrider/internal/shellquote"
+	"github.com/postrider/postrider/relay/deadletters"
 	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/ops/waits"
 )
 
 func (d *doctor) blockedKeys(ctx context.Context) error {
@@ -31,32 +36,38 @@ func (d *doctor) blockedKeys(ctx context.Context) error {
 	return err
 }
 
-// expiring covers the groups in this database, and those that read a topic that the outbox can route to.
-func (d *doctor) expiring(ctx context.Context) error {
-	if len(d.Config.Kafka) == 0 || d.found("kafka.connection", "kafka.acl") || d.InboxOnly && len(d.groups) == 0 {
-		return nil
-	}
-	var topics []string
-	if !d.InboxOnly {
-		topics = d.eventTopics(ctx)
-	}
-	ctx, cancel := context.WithTimeout(ctx, 10*time.Second)
+// deadLetters fails only for records that will soon expire, because the deployment that fixes their cause must go ahead.
+func (d *doctor) deadLetters(ctx context.Context, client *kgo.Client, groups []ops.ConsumerGroup, list waits.List) {
+	ctx, cancel := context.WithTimeout(ctx, ops.TimeLimit(groupSearch))
 	defer cancel()
-	var groups []ops.GroupDeadLetters
-	if !d.InboxOnly {
-		groups, _ = ops.DeadLetterGroups(ctx, d.Config, topics) // other users' groups may be unreadable
-	}
 	for _, g := range groups {
-		d.groups = append(d.groups, g.Name)
-	}
-	for _, group := range slices.Compact(slices.Sorted(slices.Values(d.groups))) {
-		topic, oldest, open, err := ops.OpenDeadLetters(ctx, d.Config, group)
-		if err != nil {
-			d.Skip("group "+group+": "+err.Error(), "deadletters.expiring")
-		} else if open > 0 && !oldest.Expires.IsZero() && time.Until(oldest.Expires) < day {
-			d.Add("deadletters.expiring", fmt.Sprintf("group %q has open records (%d), and the oldest can expire at %s", group, open, oldest.Expires.Format(time.RFC3339)),
-				"replay or discard them; see postrider deadletters list --group "+shellquote.Word(group)+"\nor raise retention.ms of topic "+topic)
+		counted, err := d.Watcher.Groups.CountDeadLetters(ctx, client, g)
+		var own, all int64
+		for topic, origin := range counted.Origins {
+			if all += origin.Open; slices.Contains(g.Topics, topic) || d.InboxOnly {
+				own += origin.Open
+			}
+		}
+		i := slices.IndexFunc(list.Declared, func(declared *waits.Declared) bool { return declared.Group == g.Name })
+		if i >= 0 {
+			own = max(own, *cmp.Or(list.Declared[i].DeadLetters, new(int64)))
+		}
+		var oldest deadletters.Letter
+		if all > 0 && (len(g.Topics) > 0 || own > 0 || slices.Contains(d.groups, g.Name)) {
+			oldest, err = d.Watcher.Groups.DeadLetters(g).Oldest(ctx)
+		}
+		evidence := fmt.Sprintf("group %q has open dead letters: %d", g.Name, own)
+		fix := "replay or discard them; see postrider deadletters list --group " + shellquote.Word(g.Name)
+		switch {
+		case err != nil:
+			d.Skip("group "+g.Name+": "+err.Error(), "deadletters.expiring")
+		case !oldest.Expires.IsZero() && time.Until(oldest.Expires) < day:
+			d.Add("deadletters.expiring", fmt.Sprintf("group %q has open records (%d), and the oldest can expire at %s", g.Name, all, oldest.Expires.Format(time.RFC3339)),
+				fix+"\nor raise retention.ms of topic "+g.DeadLetterTopic())
+		case own > 0 && i >= 0:
+			d.Warn("deadletters.open", evidence, fix)
+		case own > 0:
+			d.Note("deadletters.open", evidence+"; "+fix)
 		}
 	}
-	return nil
 }

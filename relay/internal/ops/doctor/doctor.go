@@ -41,6 +41,7 @@ type Options struct {
 	OwnTopicsOnly bool              // the reader may not learn about topics that could be another outbox's
 	Periodic      bool              // leaves out the sample of keys, which is too heavy to repeat
 	Watcher       *waits.Watcher    // what is already known about the groups' offsets; may be nil
+	ListedSince   time.Time         // the Watcher's listing of groups is reused if it is newer
 }
 
 type doctor struct {
@@ -53,7 +54,7 @@ type doctor struct {
 	seen        []relay.EventRow // their topics are checked
 	routed      []string         // cached by eventTopics
 	hasRecent   bool             // eventTopics has found rows
-	listing     *groupListing    // cached by consumerGroups
+	allTopics   bool             // those rows show every topic
 	relays      string           // what http.listen says
 	relayError  bool             // that relay reports why it cannot publish
 	hasPosition bool             // the outbox stores a log position
@@ -65,6 +66,7 @@ type doctor struct {
 // Run runs every check that it can. It fails only if ctx ends.
 func Run(ctx context.Context, o Options) (*preflight.Report, error) {
 	d := &doctor{Options: o, Report: preflight.NewReport(), dialect: store.Dialect(&o.Config.Config), hasPosition: store.LogPosition.RuledOut(&o.Config.Config) == nil}
+	d.Watcher = cmp.Or(o.Watcher, waits.NewWatcher(o.Config))
 	connected := d.check(ctx, "database.connection", func(ctx context.Context) (err error) {
 		d.db, err = o.Connect(ctx)
 		return d.withTableGrant(ctx, err)
@@ -105,8 +107,7 @@ func Run(ctx context.Context, o Options) (*preflight.Report, error) {
 	if o.InboxOnly && len(o.Config.Kafka) == 0 {
 		d.Skip("kafka.bootstrap.servers is not set", "inbox.waiting")
 	}
-	d.check(ctx, "inbox.waiting", d.withKafka(d.waiting))
-	d.check(ctx, "deadletters.expiring", d.expiring)
+	d.check(ctx, "inbox.waiting", d.withKafka(d.consumers))
 	if !o.InboxOnly {
 		d.check(ctx, idPartitioner, d.withKafka(d.takeover))
 	}

@@ -3,16 +3,13 @@ package doctor
 import (
 	"cmp"
 	"context"
-	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/broker/topicread"
 	"github.com/postrider/postrider/relay/internal/ops"
 )
@@ -92,18 +89,11 @@ func unsettledTopics(ctx context.Context, admin *kadm.Client, matchers ...func(s
 	return slices.Compact(slices.Sorted(slices.Values(unsettled))), cmp.Or(endsErr, err)
 }
 
-var templateVariable = regexp.MustCompile(`\\\$\\\{\w+\\\}`) // after regexp.QuoteMeta
-
 // fitsTemplate matches the topics that events may have gone to although no row shows it, as when sent rows are deleted.
 func (d *doctor) fitsTemplate() func(string) bool {
 	router := d.Config.Router()
 	if d.OwnTopicsOnly || router.Rename != nil {
 		return func(string) bool { return false }
 	}
-	var patterns []string
-	for _, route := range append(router.Routes, relay.Route{Topic: router.Default}) {
-		patterns = append(patterns, templateVariable.ReplaceAllString(regexp.QuoteMeta(route.Topic.String()), ".+"))
-	}
-	pattern, err := regexp.Compile("^(" + strings.Join(patterns, "|") + ")$")
-	return func(name string) bool { return err == nil && pattern.MatchString(name) }
+	return ops.FitsTemplate(router)
 }

@@ -77,7 +77,7 @@ func (d *doctor) hasExplicitPartitions(topic string) bool {
 	explicit := false
 	for _, route := range router.Routes {
 		if route.Partition != nil {
-			if pattern, _ := topicPattern(router, route); pattern.MatchString(topic) {
+			if pattern, _ := ops.TopicPattern(router, route); pattern.MatchString(topic) {
 				return true
 			}
 			explicit = true

@@ -3,7 +3,6 @@ package doctor
 import (
 	"context"
 	"fmt"
-	"regexp"
 	"slices"
 	"strings"
 
@@ -80,7 +79,7 @@ func (d *doctor) takeoverTopics(ctx context.Context, admin *kadm.Client) (topics
 	}
 	router, known, templates := d.Config.Router(), len(topics), false
 	for _, route := range append(router.Routes, relay.Route{}) {
-		pattern, static := topicPattern(router, route)
+		pattern, static := ops.TopicPattern(router, route)
 		templates = templates || !static
 		if static || router.Rename != nil || strings.Trim(pattern.String(), `^$.+\-_`) == "" {
 			continue // A template of variables alone fits most of the cluster.
@@ -117,14 +116,4 @@ func (d *doctor) unopenedRows(ctx context.Context) (rows []relay.EventRow) {
 		_ = outbox.Close()
 	}
 	return rows
-}
-
-// topicPattern matches the topics of a route. Only a static topic can be matched under its new name.
-func topicPattern(router relay.Router, route relay.Route) (pattern *regexp.Regexp, static bool) {
-	if route.Topic.Empty() {
-		route.Topic = router.Default
-	}
-	name, static := ops.RouteTopic(router, route)
-	quoted := regexp.QuoteMeta(strings.ToValidUTF8(name, "?"))
-	return regexp.MustCompile("^" + templateVariable.ReplaceAllString(quoted, ".+") + "$"), static
 }

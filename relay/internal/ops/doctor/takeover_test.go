@@ -19,8 +19,8 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/broker/partitioner"
-	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
+	"github.com/postrider/postrider/relay/internal/ops/waits"
 	"github.com/postrider/postrider/relay/internal/store"
 )
 
@@ -100,7 +100,8 @@ func (c *cutover) count(key kmsg.Key) *atomic.Int32 {
 
 func (c *cutover) report() *preflight.Report {
 	d := &doctor{Options: c.Options, Report: preflight.NewReport(), seen: c.rows}
-	require.NoError(c, d.withKafka(d.waiting)(c.Context()))
+	d.Watcher = waits.NewWatcher(c.Config)
+	require.NoError(c, d.withKafka(d.consumers)(c.Context()))
 	require.NoError(c, d.withKafka(d.takeover)(c.Context()))
 	require.Empty(c, d.Findings)
 	require.NotContains(c, fmt.Sprint(d.Report), "secret")
@@ -315,6 +316,11 @@ func TestFaultyClientsRemedyFitsTheMode(t *testing.T) {
 
 func TestRebalancingGroupIsJudgedByItsOffsets(t *testing.T) {
 	c := newCutover(t, "admin")
+	for group, topic := range map[string]string{"billing": orders, "elsewhere": users} {
+		require.NoError(t, kadm.NewClient(c.producer).CommitAllOffsets(t.Context(), group, kadm.OffsetsFromRecords(kgo.Record{Topic: topic})))
+		c.join(group, kafkaGo, topic)
+	}
+	c.join("new", kafkaGo, orders)
 	c.cluster.ControlKey(kmsg.DescribeGroups.Int16(), func(r kmsg.Request) (kmsg.Response, error, bool) {
 		response := r.ResponseKind().(*kmsg.DescribeGroupsResponse)
 		for _, name := range r.(*kmsg.DescribeGroupsRequest).Groups {
@@ -323,9 +329,7 @@ func TestRebalancingGroupIsJudgedByItsOffsets(t *testing.T) {
 		}
 		return response, nil, true
 	})
-	groups := []ops.ConsumerGroup{{Name: "billing", Topics: []string{orders}}, {Name: "elsewhere", Topics: []string{users}}, {Name: "new"}}
-	d := &doctor{Options: c.Options, Report: preflight.NewReport(), listing: &groupListing{groups: groups}}
-	require.NoError(t, d.withKafka(d.takeover)(t.Context()))
+	d := c.report()
 	require.Len(t, d.Notes, 1)
 	require.Contains(t, d.Notes[0].Evidence, "billing")
 	require.Contains(t, fmt.Sprint(d.Skipped), "rebalancing")

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/twmb/franz-go/pkg/kgo"
+
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/text/advice"
@@ -23,10 +25,15 @@ func (d *doctor) eventTopics(ctx context.Context) []string {
 	if d.store != nil {
 		browse := ops.BrowseRows(&d.Config.Config, d.box)
 		recent, _ := ops.RecentTopics(ctx, &d.Config.Config, browse, topicSearch) // other checks report the table's errors
-		d.routed, d.hasRecent = append(d.routed, recent...), len(recent) > 0
+		d.routed, d.hasRecent, d.allTopics = append(d.routed, recent.Known...), len(recent.Known) > 0, !recent.Partial
 		ctx, cancel := context.WithTimeout(ctx, topicSearch)
 		defer cancel()
-		d.routed = append(d.routed, ops.DeadLetteredTopics(ctx, d.Config, browse, d.routed, "")...)
+		_ = d.Config.Cluster.WithClient(ctx, func(client *kgo.Client) error {
+			groups := d.Watcher.Groups
+			others := groups.OfOtherTopics(ctx, client, d.ListedSince, d.routed)
+			d.routed = append(d.routed, groups.DeadLetteredTopics(ctx, client, browse, d.routed, others)...)
+			return nil
+		}, kgo.RetryTimeout(2*time.Second))
 	}
 	return d.routed
 }

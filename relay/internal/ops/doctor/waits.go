@@ -1,13 +1,13 @@
 package doctor
 
 import (
-	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/internal/kafkatool"
@@ -39,44 +39,51 @@ func (d *doctor) inboxGroups(ctx context.Context) []string {
 	return groups
 }
 
-type groupListing struct {
-	groups []ops.ConsumerGroup
-	err    error
-}
-
-// consumerGroups lists the groups that this user may describe once, because a cluster can have thousands.
-func (d *doctor) consumerGroups(ctx context.Context, client *kgo.Client) ([]ops.ConsumerGroup, error) {
-	if d.listing == nil {
-		ctx, cancel := context.WithTimeout(ctx, groupSearch)
-		defer cancel()
-		groups, err := ops.VisibleGroups(ctx, kadm.NewClient(client), func(string) bool { return true })
-		d.listing = &groupListing{groups, err}
-	}
-	return slices.Clone(d.listing.groups), d.listing.err
-}
-
-// waiting covers the groups in this database, and those that read the outbox's topics.
-func (d *doctor) waiting(ctx context.Context, client *kgo.Client) error {
-	var local, topics []string
+// consumers covers the declared groups, those in this database, and those that read the outbox's topics.
+func (d *doctor) consumers(ctx context.Context, client *kgo.Client) error {
+	var local []string
 	if !d.OwnTopicsOnly {
 		local = d.inboxGroups(ctx)
 	}
-	if !d.InboxOnly {
-		topics = d.eventTopics(ctx)
-	} else if len(local) == 0 {
+	var groups []ops.ConsumerGroup
+	own := ops.Topics{Partial: true}
+	switch {
+	case !d.InboxOnly:
+		own.Known = d.eventTopics(ctx)
+		own.Partial = !d.allTopics
+		var err error
+		groups, err = d.Watcher.Groups.Current(ctx, client, d.ListedSince, own.Known, slices.Concat(local, d.groups, d.Config.Consumers.Groups))
+		d.skipOnError("inbox.waiting", err)
+	case len(local) == 0:
 		d.Skip("the inbox names no group yet; use postrider inbox blocked --group GROUP", "inbox.waiting")
-		return nil
+	default:
+		naming, cancel := context.WithTimeout(ctx, ops.TimeLimit(groupSearch))
+		defer cancel()
+		groups = d.Watcher.Groups.Named(naming, client, local...)
 	}
-	groups, listErr := d.consumerGroups(ctx, client)
-	for i := range groups {
-		if g := &groups[i]; !slices.Contains(local, g.Name) {
-			g.Topics = slices.DeleteFunc(slices.Clone(g.Topics), func(topic string) bool { return !slices.Contains(topics, topic) })
+	for i, g := range groups {
+		if !slices.Contains(local, g.Name) {
+			continue
+		}
+		if groups[i].Topics = slices.Sorted(maps.Keys(g.Offsets)); ops.Refused(g.Err) {
+			d.Skip(fmt.Sprintf("this Kafka user may not describe group %q; grant it Describe on the group", g.Name), "inbox.waiting")
 		}
 	}
-	groups = slices.DeleteFunc(groups, func(g ops.ConsumerGroup) bool { return len(g.Topics) == 0 })
-	list, err := cmp.Or(d.Watcher, &waits.Watcher{}).Find(ctx, client, groups)
-	if err = cmp.Or(listErr, err); err != nil {
-		d.Skip(err.Error(), "inbox.waiting")
+	list, err := d.Watcher.Find(ctx, client, groups, own)
+	d.skipOnError("inbox.waiting", err)
+	d.addWaits(client, list)
+	d.deadLetters(ctx, client, groups, list)
+	return nil
+}
+
+func (d *doctor) addWaits(client *kgo.Client, list waits.List) {
+	for _, g := range list.Declared {
+		if cause, fix, _ := strings.Cut(g.Unchecked, "\n"); cause != "" { // A first deployment has no offsets yet, so this is no finding.
+			d.Warn("inbox.unchecked", fmt.Sprintf("group %q: %s", g.Group, cause), fix)
+		}
+		if d.Config.Record.Timestamp != "" && !d.Periodic {
+			d.Skip("with record.timestamp, only a running relay can tell the delay of consumers.groups; see its console or metrics", "inbox.stalled")
+		}
 	}
 	shown := map[[2]string]int{}
 	for _, w := range waits.Condense(list.Waits) {
@@ -85,7 +92,6 @@ func (d *doctor) waiting(ctx context.Context, client *kgo.Client) error {
 			d.addWait(client, w)
 		}
 	}
-	return nil
 }
 
 func (d *doctor) addWait(client *kgo.Client, w waits.Wait) {
@@ -105,17 +111,20 @@ func (d *doctor) addWait(client *kgo.Client, w waits.Wait) {
 			evidence = fmt.Sprintf("group %q is paused in topic %s since %s", w.Group, w.Topic, w.Since.Format(time.RFC3339))
 		}
 	case waits.NoMembers:
-		id, fix = "inbox.stalled", "start the consumer, or delete the group if it is no longer used"
+		id, fix = "inbox.stalled", "start the consumer, or if it is no longer used, delete the group and leave it out of consumers.groups"
 	case waits.Stalled:
-		id, fix = "inbox.stalled", "look for that offset in the consumer's log"
+		id, fix = "inbox.stalled", "look for that offset in the consumer's log; if the consumer is only slow, add capacity or raise consumers.max_delay"
 	}
-	// A deployment may run doctor before it starts the consumer, so a stopped one alone is no finding.
-	if !w.Problem || w.Kind == waits.NoMembers && !w.Expiring {
+	if !w.Problem {
 		d.Note(id, evidence)
 		return
 	}
 	if w.Expiring && !w.Gone {
 		fix += "\nto gain time, raise retention.ms of topic " + w.Topic
 	}
-	d.Add(id, evidence, fix+"\nsee all that the group waits for with postrider inbox blocked --group "+shellquote.Word(w.Group))
+	add := d.Warn
+	if w.Finding {
+		add = d.Add
+	}
+	add(id, evidence, fix+"\nsee all that the group waits for with postrider inbox blocked --group "+shellquote.Word(w.Group))
 }

@@ -7,10 +7,10 @@ import (
 	"slices"
 	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay/internal/broker/topicread"
+	"github.com/postrider/postrider/relay/internal/deadfacts"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
 )
@@ -43,37 +43,42 @@ type GroupLag struct {
 }
 
 func (m *Monitor) readConsumers(ctx context.Context) (out Consumers, err error) {
-	topics := m.Topics(ctx)
-	var groups []ops.ConsumerGroup
-	err = m.queryKafka(ctx, func(client *kgo.Client) (err error) {
-		out, groups, err = consumerLag(ctx, client, topics)
-		return err
+	m.backlog.await() // The backlog gets the connection first.
+	topics := m.Topics(ctx, listedSince()).Known
+	err = m.queryKafka(ctx, func(client *kgo.Client) error {
+		groups, err := m.o.Watcher.Groups.Current(ctx, client, listedSince(), topics, nil)
+		if err != nil && len(groups) == 0 {
+			return err
+		}
+		out = consumerLag(ctx, client, &m.o.Watcher.Groups.Refusals, groups)
+		out.Partial = out.Partial || err != nil || len(topics) >= maxTopics
+		ctx, cancel := context.WithTimeout(ctx, ops.TimeLimit(2*lookupTimeout))
+		defer cancel()
+		for _, group := range groups {
+			counted, err := m.o.Watcher.Groups.CountDeadLetters(ctx, client, group)
+			out.Partial = out.Partial || err != nil || group.Err != nil
+			out.addDeadLetters(group, counted)
+		}
+		return nil
 	})
-	ctx, cancel := context.WithTimeout(ctx, ops.TimeLimit(2*lookupTimeout))
-	defer cancel()
-	for _, group := range groups {
-		open, exact, err := ops.CountOpen(ctx, m.o.Config, group)
-		out.Partial = out.Partial || err != nil || !exact
-		out.Ignored += open.Ignored
-		for _, topic := range group.Topics {
-			out.DeadLetters += open.Records[topic]
-			out.OtherClient = out.OtherClient || open.OtherClient[topic]
-		}
-		for i := range out.Groups {
-			if g := &out.Groups[i]; g.Group == group.Name {
-				g.DeadLetters, g.OtherClient, g.Ignored = open.Records[g.Topic], open.OtherClient[g.Topic], open.Ignored
-			}
-		}
-	}
 	return out, err
 }
 
-func consumerLag(ctx context.Context, client *kgo.Client, topics []string) (Consumers, []ops.ConsumerGroup, error) {
-	found, err := ops.ConsumerGroups(ctx, kadm.NewClient(client), func(topic string) bool { return slices.Contains(topics, topic) })
-	if err != nil && len(found) == 0 {
-		return Consumers{}, nil, err
+func (c *Consumers) addDeadLetters(group ops.ConsumerGroup, counted deadfacts.Scan) {
+	c.Ignored += counted.Ignored
+	for _, topic := range group.Topics {
+		c.DeadLetters += counted.Origins[topic].Open
+		c.OtherClient = c.OtherClient || counted.Origins[topic].OtherClient
 	}
-	out := Consumers{Groups: []GroupLag{}, Partial: err != nil || len(topics) >= maxTopics}
+	for i := range c.Groups {
+		if g := &c.Groups[i]; g.Group == group.Name {
+			g.DeadLetters, g.OtherClient, g.Ignored = counted.Origins[g.Topic].Open, counted.Origins[g.Topic].OtherClient, counted.Ignored
+		}
+	}
+}
+
+func consumerLag(ctx context.Context, client *kgo.Client, refusals *ops.Refusals, found []ops.ConsumerGroup) Consumers {
+	out := Consumers{Groups: []GroupLag{}}
 	byTopic := map[string][]ops.ConsumerGroup{}
 	for _, group := range found {
 		for _, topic := range group.Topics {
@@ -100,7 +105,7 @@ func consumerLag(ctx context.Context, client *kgo.Client, topics []string) (Cons
 					out.Partial = true
 				} else {
 					unread.From = max(unread.From, offset.At)
-					lag.Lag += partitionLag(probing, reader, partition, unread)
+					lag.Lag += partitionLag(probing, refusals, reader, partition, unread)
 				}
 			}
 			out.Groups = append(out.Groups, lag)
@@ -112,16 +117,17 @@ func consumerLag(ctx context.Context, client *kgo.Client, topics []string) (Cons
 	if len(out.Groups) > maxLagRows {
 		out.Groups, out.Partial = out.Groups[:maxLagRows], true
 	}
-	return out, found, nil
+	return out
 }
 
 var errUnread = errors.New("unread record")
 
 // partitionLag returns 0 if only transaction markers are left. Many clients never commit past them, and would
 // otherwise always seem to be behind.
-func partitionLag(ctx context.Context, reader *topicread.Reader, partition int32, unread topicread.Extent) int64 {
+func partitionLag(ctx context.Context, refusals *ops.Refusals, reader *topicread.Reader, partition int32, unread topicread.Extent) int64 {
 	lag := unread.To - unread.From
-	if lag <= waits.MaxMarkers && reader.Read(ctx, partition, unread, func(*kgo.Record) error { return errUnread }) == nil {
+	read := func() error { return reader.Read(ctx, partition, unread, func(*kgo.Record) error { return errUnread }) }
+	if lag <= 0 || lag <= waits.MaxMarkers && refusals.Try(ops.ReadTopic, reader.Topic, read) == nil {
 		return 0
 	}
 	return lag

@@ -9,6 +9,8 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kfake"
 	"github.com/twmb/franz-go/pkg/kgo"
+
+	"github.com/postrider/postrider/relay/internal/ops"
 )
 
 func TestConsumerLag_IgnoresTrailingMarkersAndOtherTopics(t *testing.T) {
@@ -30,11 +32,11 @@ func TestConsumerLag_IgnoresTrailingMarkersAndOtherTopics(t *testing.T) {
 	}
 
 	require.EventuallyWithT(t, func(t *assert.CollectT) {
-		got, _, err := consumerLag(ctx, client, []string{"orders"})
+		groups, err := ops.NewGroups(nil).Current(ctx, client, time.Time{}, []string{"orders"}, nil)
 		require.NoError(t, err)
 		require.Equal(t, Consumers{Groups: []GroupLag{
 			{Group: "slow", State: "Empty", Topic: "orders", Lag: 2},
 			{Group: "current", State: "Empty", Topic: "orders"},
-		}}, got)
+		}}, consumerLag(ctx, client, &ops.Refusals{}, groups))
 	}, time.Minute, 50*time.Millisecond)
 }

@@ -39,18 +39,16 @@ type Reason struct {
 	Detail   string `json:"detail,omitempty"`
 }
 
-// withConsumers adds what only viewers may know.
-func (h Health) withConsumers(c *Consumers) Health {
-	if c != nil && c.DeadLetters > 0 {
-		h.Reasons = append(slices.Clip(h.Reasons), Reason{Code: "dead_letters", Severity: Warning})
-		h.Status = h.Reasons[0].Severity
-	}
-	return h
+func (v *Overview) waits() *waits.List { return cmp.Or(v.Waiting.value(), &waits.List{}) }
+
+// DeadLetters returns the number of open ones. The declared groups may have been counted before the others.
+func (v *Overview) DeadLetters() int64 {
+	return max(cmp.Or(v.Consumers.value(), &Consumers{}).DeadLetters, v.waits().OpenDeadLetters())
 }
 
 func recent(t *time.Time) bool { return t != nil && time.Since(*t) < 10*time.Second }
 
-// assess ignores dead letters and doctor, which only viewers may see. A stale sample still reports its
+// assess ignores doctor, which only viewers may see. A stale sample still reports its
 // problems, but is no proof of health.
 func assess(v *Overview) Health {
 	h := Health{Status: Healthy, Reasons: []Reason{}}
@@ -86,6 +84,7 @@ func assess(v *Overview) Health {
 	check(backlog.Dead.Value > 0, Warning, "dead_events", "")
 	check(backlog.Failed.Value > 0, Warning, "failed_events", "")
 	check(!stuck && backlog.OldestPendingAge > delayedAfter.Seconds(), Warning, "events_delayed", "")
+	check(backlog.datedAhead, Warning, "events_dated_ahead", "")
 	check(unmarked, Warning, "unmarked_events", r.UnmarkedDetail)
 	check(v.UnknownStatus.Value != nil && v.UnknownStatus.Value.Value > 0, Warning, "unknown_status", "")
 	check(lanes.Owned < lanes.Total, Warning, "lanes_unowned", "")
@@ -93,12 +92,14 @@ func assess(v *Overview) Health {
 	check(r.State == api.SourceFallback, Warning, "log_fallback", r.SourceTrouble)
 	check(max(log.BehindBytes, log.RetainedBytes) > maxLogBytes, Warning, "log_behind", "")
 	check(reachable && running && v.Log.failed(), Warning, "log_unknown", "")
-	check(slices.ContainsFunc(cmp.Or(v.Waiting.value(), &waits.List{}).Waits, func(w waits.Wait) bool { return w.Problem }), Warning, consumersWaiting, "")
+	check(v.waits().HasProblem(), Warning, consumersWaiting, "")
+	check(v.DeadLetters() > 0, Warning, "dead_letters", "")
+	check(!v.Kafka.failed() && v.waits().Unchecked() != "", Warning, "consumers_unchecked", v.waits().Unchecked())
 
 	switch {
 	case len(h.Reasons) > 0:
 		h.Status = h.Reasons[0].Severity
-	case v.Backlog.pending() || v.Kafka.pending() || v.Log.pending() || v.Waiting.pending():
+	case v.Backlog.pending() || v.Kafka.pending() || v.Log.pending() || v.Waiting.pending() || v.Consumers.pending():
 		h.Status = Checking
 	}
 	return h

@@ -21,6 +21,7 @@ import (
 type Options struct {
 	Config  *store.Target
 	Traffic *Traffic
+	Watcher *waits.Watcher
 	Relay   func() condition.Condition
 	// Store returns the running relay's store, which knows where the unsent rows begin.
 	Store   func(context.Context) (store.Queue, error)
@@ -44,6 +45,9 @@ type Overview struct {
 	Waiting       *Sample[waits.List]         `json:"waiting,omitempty"`
 	Doctor        *Sample[preflight.Report]   `json:"doctor,omitempty"`
 
+	// These are for the banner, which even a visitor without a role sees.
+	Stopped, Behind bool `json:"-"` // Events wait for a group without members, or for one with members.
+
 	failure string // It says why the outbox has stopped, if that needs an operator.
 }
 
@@ -59,11 +63,9 @@ type Monitor struct {
 	consumers sampler[Consumers]
 	doctor    sampler[preflight.Report]
 	waiting   sampler[waits.List]
-	watcher   waits.Watcher
+	topics    *TopicFinder
 
-	storeTurn  chan struct{} // the samplers use one of the relay's connections at a time
-	topicsTurn chan struct{} // guards topicsRead, and makes callers wait for a lookup in progress
-	topicsRead time.Time
+	storeTurn chan struct{} // the samplers use one of the relay's connections at a time
 
 	mu      sync.Mutex // orders the start of queries with Close
 	ctx     context.Context
@@ -75,14 +77,15 @@ type Monitor struct {
 // New returns an idle Monitor.
 func New(o Options) *Monitor {
 	const s = time.Second
-	m := &Monitor{o: o, storeTurn: make(chan struct{}, 1), topicsTurn: make(chan struct{}, 1)}
+	m := &Monitor{o: o, storeTurn: make(chan struct{}, 1)}
+	m.topics = NewTopicFinder(o.Config, o.Traffic, o.Watcher.Groups, m.withStore)
 	m.ctx, m.cancel = context.WithCancel(context.Background())
 	m.backlog = sampler[Backlog]{interval: 3 * s, retry: 3 * s, timeout: 10 * s, query: m.readBacklog}
 	m.unknown = sampler[relay.Count]{interval: 60 * s, retry: 30 * s, timeout: 3 * s, query: m.countUnknown}
 	m.kafka = sampler[struct{}]{interval: 10 * s, retry: 3 * s, timeout: 10 * s, query: m.pingKafka}
 	m.lanes = sampler[Lanes]{interval: 15 * s, retry: 3 * s, timeout: 15 * s, query: m.readLanes}
 	m.log = sampler[store.SourceStatus]{interval: 15 * s, retry: 10 * s, timeout: 15 * s, query: m.readLog}
-	m.consumers = sampler[Consumers]{interval: 15 * s, retry: 10 * s, timeout: 15 * s, query: m.readConsumers}
+	m.consumers = sampler[Consumers]{interval: 15 * s, retry: 10 * s, timeout: 25 * s, query: m.readConsumers}
 	m.waiting = sampler[waits.List]{interval: 3 * s, retry: 5 * s, timeout: 25 * s, query: m.readWaits}
 	m.doctor = sampler[preflight.Report]{interval: 300 * s, retry: 30 * s, timeout: 120 * s, query: m.diagnose}
 	return m
@@ -102,6 +105,17 @@ func (m *Monitor) Counts() *relay.Counts {
 	return nil
 }
 
+// DeadLetters returns the latest count of the consumers' open dead letters, or nil.
+func (m *Monitor) DeadLetters() *relay.Count {
+	m.mu.Lock()
+	m.consumers.refresh(m.ctx, &m.queries)
+	m.mu.Unlock()
+	if c := m.consumers.awaitFor(2 * time.Second); c.Value != nil && !c.Stale {
+		return &relay.Count{Value: c.Value.DeadLetters, Exact: !c.Value.Partial}
+	}
+	return nil
+}
+
 // Close cancels the running queries and waits for them.
 func (m *Monitor) Close() {
 	m.mu.Lock()
@@ -110,14 +124,17 @@ func (m *Monitor) Close() {
 	m.queries.Wait()
 }
 
-// read returns the parts that health depends on.
-func (m *Monitor) read() Overview {
+// read returns the parts that health depends on. Only viewers learn of the dead letters of groups that are not declared.
+func (m *Monitor) read(details bool) Overview {
 	lanes, log := m.o.Config.Relay.Claim == relay.ClaimLanes, store.LogPosition.RuledOut(&m.o.Config.Config) == nil
 	m.mu.Lock()
 	m.backlog.refresh(m.ctx, &m.queries)
 	m.unknown.refresh(m.ctx, &m.queries)
 	m.kafka.refresh(m.ctx, &m.queries)
 	m.waiting.refresh(m.ctx, &m.queries)
+	if details {
+		m.consumers.refresh(m.ctx, &m.queries)
+	}
 	if lanes {
 		m.lanes.refresh(m.ctx, &m.queries)
 	}
@@ -138,6 +155,13 @@ func (m *Monitor) read() Overview {
 	// A monitor that asks rarely must not get the previous verdict. If a server is slow or down, the wait would be in vain.
 	if !v.Backlog.pending() && !v.Backlog.failed() && !v.Kafka.pending() && !v.Kafka.failed() {
 		v.Waiting = m.waiting.awaitFor(2 * time.Second)
+		m.consumers.awaitFor(2 * time.Second)
+	}
+	if details {
+		v.Consumers = m.consumers.latest()
+	}
+	for _, w := range v.waits().Waits {
+		v.Stopped, v.Behind = v.Stopped || w.Kind == waits.NoMembers, v.Behind || w.Kind != waits.NoMembers && !w.Idle()
 	}
 	v.Health = assess(&v)
 	return v
@@ -145,17 +169,15 @@ func (m *Monitor) read() Overview {
 
 // Details returns everything, including names and error texts.
 func (m *Monitor) Details() Overview {
-	v := m.read()
+	v := m.read(true)
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if !slices.EqualFunc(m.reasons, v.Health.Reasons, func(a, b Reason) bool { return a.Code == b.Code }) {
 		m.doctor.invalidate(!slices.Equal(outages(m.reasons), outages(v.Health.Reasons)))
 	}
 	m.reasons = v.Health.Reasons
-	m.consumers.refresh(m.ctx, &m.queries)
 	m.doctor.refresh(m.ctx, &m.queries)
-	v.Consumers, v.Doctor = m.consumers.latest(), m.doctor.latest()
-	v.Health = v.Health.withConsumers(v.Consumers.value())
+	v.Doctor = m.doctor.latest()
 	return v
 }
 
@@ -171,14 +193,14 @@ func outages(reasons []Reason) (codes []string) {
 
 // Totals returns only numbers and fixed words. It copies what may be shown, so a new field is private by default.
 func (m *Monitor) Totals() Overview {
-	v := m.read()
+	v := m.read(false)
 	health := Health{Status: v.Health.Status, Reasons: []Reason{}}
 	for _, r := range v.Health.Reasons {
 		health.Reasons = append(health.Reasons, Reason{Code: r.Code, Severity: r.Severity})
 	}
 	r := v.Relay
 	return Overview{
-		Health: health, History: v.History,
+		Health: health, History: v.History, Stopped: v.Stopped, Behind: v.Behind,
 		Relay: api.RelayStatus{State: r.State, InFlightEvents: r.InFlightEvents, InFlightBytes: r.InFlightBytes,
 			LateRecords: r.LateRecords, BlockedKeys: r.BlockedKeys, UnmarkedEvents: r.UnmarkedEvents},
 		Backlog: redact(v.Backlog, whole), UnknownStatus: redact(v.UnknownStatus, whole), Kafka: redact(v.Kafka, whole),

@@ -30,7 +30,8 @@ type Backlog struct {
 	BlockedKeys      relay.Count `json:"blocked_keys"`
 	OldestPendingAge float64     `json:"oldest_pending_age_seconds"`
 
-	counts relay.Counts
+	counts     relay.Counts
+	datedAhead bool
 }
 
 // Lanes says which relays share the outbox.
@@ -82,13 +83,16 @@ func (m *Monitor) pingKafka(ctx context.Context) (struct{}, error) {
 
 func (m *Monitor) readBacklog(ctx context.Context) (Backlog, error) {
 	var n relay.Counts
+	var ahead bool
 	err := m.withStore(ctx, func(queue store.Queue) (err error) {
-		n, err = queue.Counts(ctx, countBound)
+		if n, err = queue.Counts(ctx, countBound); err == nil {
+			ahead, err = ops.DatedAhead(ctx, queue, n.BlockedKeys)
+		}
 		return err
 	})
 	pending := relay.Count{Value: n.New.Value + n.Sending.Value + n.Failed.Value, Exact: n.New.Exact && n.Sending.Exact && n.Failed.Exact}
 	return Backlog{Pending: pending, Scheduled: n.Scheduled, Failed: n.Failed, Dead: n.Dead, BlockedKeys: n.BlockedKeys,
-		OldestPendingAge: n.OldestPendingAge.Seconds(), counts: n}, err
+		OldestPendingAge: n.OldestPendingAge.Seconds(), counts: n, datedAhead: ahead}, err
 }
 
 func (m *Monitor) countUnknown(ctx context.Context) (n relay.Count, err error) {
@@ -142,7 +146,7 @@ func (m *Monitor) readLog(ctx context.Context) (store.SourceStatus, error) {
 
 func (m *Monitor) diagnose(ctx context.Context) (preflight.Report, error) {
 	o := doctor.Options{Config: m.o.Config, Connect: m.o.Connect, MaxAge: delayedAfter, Listed: m.o.Listed, Invocation: m.o.Invocation,
-		OwnTopicsOnly: true, Periodic: true, Watcher: &m.watcher, Relays: []condition.Status{m.o.Relay().Status()}}
+		OwnTopicsOnly: true, Periodic: true, Watcher: m.o.Watcher, ListedSince: listedSince(), Relays: []condition.Status{m.o.Relay().Status()}}
 	report, err := doctor.Run(ctx, o)
 	return *report, err
 }

@@ -3,11 +3,10 @@ package overview
 import (
 	"context"
 	"slices"
+	"time"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
-	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
 )
 
@@ -18,18 +17,21 @@ const (
 )
 
 // Watcher returns what has watched the groups' offsets for the overview, so that other pages need not start again.
-func (m *Monitor) Watcher() *waits.Watcher { return &m.watcher }
+func (m *Monitor) Watcher() *waits.Watcher { return m.o.Watcher }
 
-// readWaits is apart from readConsumers, which reads whole dead-letter topics and so cannot be repeated as often.
+// listedSince is how old a listing of all groups may be. Meanwhile the samples ask only for those that it has found.
+func listedSince() time.Time { return time.Now().Add(-15 * time.Second) }
+
+// readWaits is apart from readConsumers, which only viewers need.
 func (m *Monitor) readWaits(ctx context.Context) (list waits.List, err error) {
 	m.backlog.await() // The backlog gets the connection first.
-	topics := m.Topics(ctx)
+	own := m.Topics(ctx, listedSince())
 	err = m.queryKafka(ctx, func(client *kgo.Client) error {
-		groups, err := ops.ConsumerGroups(ctx, kadm.NewClient(client), func(topic string) bool { return slices.Contains(topics, topic) })
+		groups, err := m.o.Watcher.Groups.Current(ctx, client, listedSince(), own.Known, m.o.Config.Consumers.Groups)
 		if err != nil && len(groups) == 0 {
 			return err
 		}
-		list, _ = m.watcher.Find(ctx, client, groups)
+		list, _ = m.o.Watcher.Find(ctx, client, groups, own)
 		list.Partial = list.Partial || err != nil
 		return nil
 	})

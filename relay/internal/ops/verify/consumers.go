@@ -81,21 +81,22 @@ func (c *Checker) traceConsumers(ctx context.Context, traces []Trace, o TraceOpt
 		if err != nil {
 			unseen("consumer groups", err)
 		}
-		names = append(names, listed.Groups()...)
+		names = slices.Concat(names, listed.Groups(), c.cfg.Consumers.Groups)
 	}
-	slices.Sort(names)
-	names = slices.Compact(names)
-	offsets := c.admin.FetchManyOffsets(limited, names...)
-	for _, name := range names {
-		fetched := offsets[name]
-		if fetched.Err != nil {
-			unseen("offsets of group "+name, fetched.Err)
+	watcher := cmp.Or(o.Watcher, waits.NewWatcher(c.cfg))
+	groups, unreadable := watcher.Groups.Named(limited, c.client, names...), map[string]int{}
+	for _, group := range groups {
+		name := group.Name
+		if group.Err != nil && (slices.Contains(named, name) || slices.Contains(c.cfg.Consumers.Groups, name)) {
+			unseen("offsets of group "+name, group.Err)
+		} else if group.Err != nil { // A shared cluster can have thousands.
+			unreadable[group.Err.Error()]++
 		}
 		var dead map[string]*deadletters.Letter
 		var ignored int
 		for _, t := range sent {
 			at := cmp.Or(t.Record.Position, &Position{})
-			if len(fetched.Fetched[at.Topic]) == 0 && !slices.Contains(named, name) {
+			if len(group.Offsets[at.Topic]) == 0 && !slices.Contains(named, name) {
 				continue
 			}
 			var err error
@@ -110,7 +111,7 @@ func (c *Checker) traceConsumers(ctx context.Context, traces []Trace, o TraceOpt
 			} else if searched {
 				g.DeadLetter = "none"
 			}
-			if offset, ok := fetched.Fetched.Lookup(at.Topic, at.Partition); ok && offset.Err == nil && offset.At >= 0 {
+			if offset, ok := group.Offsets.Lookup(at.Topic, at.Partition); ok && offset.Err == nil && offset.At >= 0 {
 				g.Committed, g.Passed = &offset.At, new(offset.At > at.Offset)
 			}
 			if box, ok := o.Inboxes[name]; ok {
@@ -123,7 +124,10 @@ func (c *Checker) traceConsumers(ctx context.Context, traces []Trace, o TraceOpt
 			t.Groups = append(t.Groups, g)
 		}
 	}
-	if err := c.traceWaits(ctx, sent, offsets, o.Watcher); err != nil {
+	for _, cause := range slices.Sorted(maps.Keys(unreadable)) {
+		unseen(fmt.Sprintf("offsets of other groups (%d)", unreadable[cause]), errors.New(cause))
+	}
+	if err := c.traceWaits(ctx, sent, groups, watcher); err != nil {
 		unseen("what the groups are waiting for", err)
 	}
 	for _, t := range sent {

@@ -5,7 +5,6 @@ import (
 	"context"
 	"slices"
 
-	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox"
@@ -22,20 +21,14 @@ const (
 )
 
 // traceWaits adds what the groups of the traces are waiting for.
-func (c *Checker) traceWaits(ctx context.Context, sent []*Trace, offsets kadm.FetchOffsetsResponses, watcher *waits.Watcher) error {
-	topics := map[string][]string{}
+func (c *Checker) traceWaits(ctx context.Context, sent []*Trace, groups []ops.ConsumerGroup, watcher *waits.Watcher) error {
+	var topics []string
 	for _, t := range sent {
-		for _, g := range t.Groups {
-			if g.Passed != nil {
-				topics[g.Group] = append(topics[g.Group], t.Record.Topic)
-			}
+		if t.Record.Position != nil {
+			topics = append(topics, t.Record.Topic)
 		}
 	}
-	var groups []ops.ConsumerGroup
-	for name := range topics {
-		groups = append(groups, ops.ConsumerGroup{Name: name, Topics: topics[name], AllOffsets: offsets[name].Fetched})
-	}
-	list, err := cmp.Or(watcher, &waits.Watcher{}).Find(ctx, c.client, groups)
+	list, err := watcher.Find(ctx, c.client, ops.Reading(groups, topics), ops.Topics{Known: topics})
 	slices.SortStableFunc(list.Waits, func(a, b waits.Wait) int { return cmp.Compare(a.Offset, b.Offset) })
 	for _, t := range sent {
 		if len(list.Waits) > 0 && t.Record.Position != nil {

@@ -9,29 +9,30 @@ import (
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
-	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/relay/internal/broker/topicread"
+	"github.com/postrider/postrider/relay/internal/ops"
 )
 
 // lookups asks Kafka only when a survey needs an answer, and only once.
 type lookups struct {
 	client *kgo.Client
 	admin  *kadm.Client
+	known  *ops.Groups
 	topics map[string]*topic
 	groups map[string]membership
 	err    error // It is the first error, apart from missing ACLs and deleted topics.
 }
 
-func newLookups(client *kgo.Client) *lookups {
-	return &lookups{client: client, admin: kadm.NewClient(client), topics: map[string]*topic{}, groups: map[string]membership{}}
+func newLookups(client *kgo.Client, known *ops.Groups) *lookups {
+	return &lookups{client: client, known: known, admin: kadm.NewClient(client), topics: map[string]*topic{}, groups: map[string]membership{}}
 }
 
 func (l *lookups) failed(err error) {
-	if !errors.Is(err, kerr.TopicAuthorizationFailed) && !errors.Is(err, kerr.UnknownTopicOrPartition) {
+	if !ops.Refused(err) && !ops.NoTopic(err) {
 		l.err = cmp.Or(l.err, err)
 	}
 }
@@ -40,29 +41,43 @@ type topic struct {
 	reader    *topicread.Reader
 	extents   map[int32]topicread.Extent // It is nil if the topic could not be described.
 	records   map[[2]int64]*record       // The key is a partition and an offset.
-	denied    error
+	err       error                      // It says why no record can be read.
+	probed    bool
 	retention *time.Duration
 }
 
 func (l *lookups) topic(ctx context.Context, name string) *topic {
 	if l.topics[name] == nil {
-		reader, err := topicread.New(ctx, l.client, name)
-		t := &topic{reader: reader, records: map[[2]int64]*record{}}
-		if reader.Bytes = 16 << 10; err == nil {
-			t.extents, err = reader.Committed(ctx)
+		t := &topic{records: map[[2]int64]*record{}}
+		if t.reader, t.err = l.known.Topic(ctx, l.client, name); t.err == nil {
+			t.reader.Bytes = 16 << 10
+			t.extents, t.err = t.reader.Committed(ctx)
 		}
-		l.failed(err)
+		l.failed(t.err)
 		l.topics[name] = t
 	}
 	return l.topics[name]
+}
+
+// probe reports a missing ACL before the first delay needs it.
+func (l *lookups) probe(ctx context.Context, name string) error {
+	t := l.topic(ctx, name)
+	if t.err == nil && !t.probed {
+		t.probed, t.err = true, l.known.Try(ops.ReadTopic, name, func() error { return t.reader.Probe(ctx, t.extents) })
+	}
+	return t.err
 }
 
 // retention returns zero if it is unlimited or unknown.
 func (l *lookups) retention(ctx context.Context, name string) time.Duration {
 	t := l.topic(ctx, name)
 	if t.retention == nil {
-		described, _ := l.admin.DescribeTopicConfigs(ctx, name)
-		own, _ := described.On(name, nil)
+		var own kadm.ResourceConfig
+		_ = l.known.Try(ops.DescribeTopicConfigs, name, func() error {
+			described, err := l.admin.DescribeTopicConfigs(ctx, name)
+			own, _ = described.On(name, nil)
+			return cmp.Or(err, own.Err)
+		})
 		t.retention = new(topicread.Retention(own.Configs))
 	}
 	return *t.retention
@@ -82,22 +97,24 @@ var errFound = errors.New("record found")
 // first returns the first readable record from a wait's offset on, or nil.
 func (l *lookups) first(ctx context.Context, w Wait) (*record, error) {
 	t, at := l.topic(ctx, w.Topic), [2]int64{int64(w.Partition), w.Offset}
-	if r, known := t.records[at]; known || t.denied != nil {
-		return r, t.denied
+	if r, known := t.records[at]; known || t.err != nil {
+		return r, t.err
 	}
 	unread := t.extents[w.Partition]
-	unread.From, t.records[at] = max(unread.From, w.Offset), nil
-	err := t.reader.Read(ctx, w.Partition, unread, func(r *kgo.Record) error {
-		t.records[at] = identify(r)
-		return errFound
+	unread.From = max(unread.From, w.Offset)
+	var found *record
+	err := l.known.Try(ops.ReadTopic, w.Topic, func() error {
+		return t.reader.Read(ctx, w.Partition, unread, func(r *kgo.Record) error {
+			found = identify(r)
+			return errFound
+		})
 	})
-	if errors.Is(err, errFound) {
-		return t.records[at], nil
-	} else if errors.Is(err, kerr.TopicAuthorizationFailed) {
-		t.denied = err
+	if found == nil && err != nil {
+		l.failed(err)
+		return nil, err
 	}
-	l.failed(err)
-	return nil, err
+	t.records[at] = found
+	return found, nil
 }
 
 func identify(r *kgo.Record) *record {
@@ -124,7 +141,9 @@ type membership struct {
 }
 
 // mayRead is false for an offset that is left from a topic to which the group no longer subscribes.
-func (m membership) mayRead(w Wait) bool { return len(m.assigned) == 0 || len(m.assigned[w.Topic]) > 0 }
+func (m membership) mayRead(topic string) bool {
+	return len(m.assigned) == 0 || len(m.assigned[topic]) > 0
+}
 
 func (l *lookups) members(ctx context.Context, group string) membership {
 	m, known := l.groups[group]

@@ -1,5 +1,5 @@
 // Package waits finds what consumer groups are waiting for. Postrider's consumer reports that in its offsets' metadata.
-// For any other client, the evidence is an offset that stands still before a record.
+// For any other client, the evidence is the age of the first unread record.
 package waits
 
 import (
@@ -24,7 +24,7 @@ const (
 // Causes explains each kind. A newer consumer may report others.
 var Causes = map[string]string{
 	Paused:                            "the service has paused its consumer",
-	Stalled:                           "the offset stands still, and the client reports no reason",
+	Stalled:                           "the group has not committed past it, and its client reports no reason",
 	NoMembers:                         "the offset stands still, and the group has no members",
 	OffsetLost:                        "Kafka has deleted the records at the group's offset",
 	offsetmeta.Running:                "the handler or its transaction is still running",
@@ -49,7 +49,7 @@ type Wait struct {
 	Offset    int64  `json:"offset"`
 	Origin    string `json:"origin,omitempty"` // It is set if Topic is a retry or replay topic.
 	Kind      string `json:"kind"`
-	Problem   bool   `json:"problem"` // It is false for a wait that may be intended, such as a pause.
+	Verdict
 
 	EventID   string `json:"event_id,omitempty"`
 	EventType string `json:"event_type,omitempty"`
@@ -71,20 +71,29 @@ type Wait struct {
 
 	OriginOffset int64 `json:"-"` // It is known only if the record was read.
 
-	ours    bool      // The group uses Postrider's consumer.
-	written time.Time // It is zero if no record was read.
+	ours     bool          // The group uses Postrider's consumer.
+	written  time.Time     // It is zero if no record was read.
+	ordinary bool          // It is lag that is not worth listing, unless it is a problem.
+	overdue  bool          // The consumer says that it has outlasted SlowHandler.
+	age      time.Duration // The record has been unread for this long.
+	watched  *Declared     // It is set for a declared group on a topic of this outbox.
 }
 
 // List holds waits, the problems first and otherwise the oldest first. Its JSON form is public.
 type List struct {
 	Waits   []Wait `json:"waits"`
 	Partial bool   `json:"partial"` // A limit was reached, or something could not be read.
+
+	Declared []*Declared `json:"declared,omitempty"`
 }
 
 // WholePartition reports whether all later records of the partition wait too.
 func (w Wait) WholePartition() bool {
 	return w.Kind == Paused || w.Kind == Stalled || w.Kind == NoMembers || w.Kind == OffsetLost
 }
+
+// intended reports whether the consumer has chosen to wait.
+func (w Wait) intended() bool { return w.Kind == Paused || w.Kind == offsetmeta.RetryAfter }
 
 // Idle reports whether this is a paused partition in which no event is known to wait.
 func (w Wait) Idle() bool { return w.Kind == Paused && w.written.IsZero() }
@@ -106,6 +115,9 @@ func (w Wait) Reason() string {
 	}
 	if !w.NextTry.IsZero() {
 		text += "; next try: " + stamp(w.NextTry)
+	}
+	if w.Problem && w.Delay > 0 {
+		text += "; delay: " + w.Delay.Round(time.Second).String()
 	}
 	if w.Gone {
 		text += "; Kafka has deleted the record, so a restart loses the event"

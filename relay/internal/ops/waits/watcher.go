@@ -1,90 +1,56 @@
 package waits
 
 import (
+	"cmp"
 	"context"
-	"maps"
+	"slices"
 	"sync"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/ops"
-	"github.com/postrider/postrider/relay/internal/task"
+	"github.com/postrider/postrider/relay/internal/store"
 )
 
-const (
-	// stalledAfter is above the 30 seconds between the commits of Kafka Streams.
-	stalledAfter = 40 * time.Second
-	// watchFor is above the 5 seconds between automatic commits. It tells a stalled group from one that is catching up.
-	watchFor = 6 * time.Second
-	// forgetAfter bounds the memory for groups that are gone.
-	forgetAfter = 10 * time.Minute
-)
-
-// Watcher remembers since when offsets have stood still. It is safe for concurrent use, and the zero value has seen none.
+// Watcher looks at the consumers of one outbox, and remembers what one look cannot show. It is safe for concurrent use.
 type Watcher struct {
-	mu   sync.Mutex
-	seen map[groupPartition]sighting
+	Groups *ops.Groups
+	cfg    *store.Target
+	unread unreadTimes
+
+	mu       sync.Mutex
+	assigned map[string]kadm.TopicsSet // It holds the last stable assignment of each declared group.
 }
 
-type groupPartition struct {
-	group, topic string
-	partition    int32
+// NewWatcher makes no request.
+func NewWatcher(cfg *store.Target) *Watcher {
+	return &Watcher{Groups: ops.NewGroups(cfg), cfg: cfg, assigned: map[string]kadm.TopicsSet{}}
 }
 
-// sighting is an offset that has records after it.
-type sighting struct {
-	offset      int64
-	first, last time.Time
-	arrived     bool // The group was at another offset shortly before.
+// Find returns the waits of groups in their Topics, and the delay of the declared ones in the outbox's own topics.
+// The error says why the list is partial.
+func (w *Watcher) Find(ctx context.Context, client *kgo.Client, groups []ops.ConsumerGroup, own ops.Topics) (List, error) {
+	s := w.survey(ctx, client, groups, own, time.Now())
+	return List{Waits: s.waits, Partial: s.err != nil, Declared: s.declared}, s.err
 }
 
-// Find returns the waits of groups in their Topics. If it meets an old record for the first time, it looks again after
-// six seconds, unless ctx would end before that. The error says why the list is partial.
-func (w *Watcher) Find(ctx context.Context, client *kgo.Client, groups []ops.ConsumerGroup) (List, error) {
-	w.forget(time.Now())
-	s := w.survey(ctx, client, groups)
-	if deadline, limited := ctx.Deadline(); s.undecided && (!limited || time.Until(deadline) > watchFor+time.Second) && task.Sleep(ctx, watchFor) {
-		names := make([]string, len(groups))
-		for i, g := range groups {
-			names[i] = g.Name
-		}
-		if fetched := kadm.NewClient(client).FetchManyOffsets(ctx, names...); fetched.Error() == nil {
-			again := make([]ops.ConsumerGroup, len(groups))
-			for i, g := range groups {
-				again[i] = ops.ConsumerGroup{Name: g.Name, Topics: g.Topics, AllOffsets: fetched[g.Name].Fetched}
-			}
-			s = w.survey(ctx, client, again)
-		}
-	}
-	return List{Waits: s.waits, Partial: s.err != nil}, s.err
+// MaxDelay returns consumers.max_delay, or its default in a Config that a program has built without it.
+func (w *Watcher) MaxDelay() time.Duration {
+	return cmp.Or(w.cfg.Consumers.MaxDelay, config.Default().Consumers.MaxDelay)
 }
 
-func (w *Watcher) see(at groupPartition, offset int64, now time.Time) sighting {
+func (w *Watcher) declares(group string) bool { return slices.Contains(w.cfg.Consumers.Groups, group) }
+
+// steady bridges a rebalance, in which a topic that the group has left would otherwise count again.
+func (w *Watcher) steady(group string, m membership) membership {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	s, known := w.seen[at]
-	if !known || s.offset != offset {
-		s = sighting{offset: offset, first: now, arrived: known && now.Sub(s.last) < stalledAfter}
+	if !m.none && m.assigned == nil {
+		m.assigned = w.assigned[group]
 	}
-	if w.seen == nil {
-		w.seen = map[groupPartition]sighting{}
-	}
-	s.last = now
-	w.seen[at] = s
-	return s
-}
-
-// reset forgets an offset that is idle or explained, so that this time does not count towards a later stall.
-func (w *Watcher) reset(at groupPartition) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	delete(w.seen, at)
-}
-
-func (w *Watcher) forget(now time.Time) {
-	w.mu.Lock()
-	defer w.mu.Unlock()
-	maps.DeleteFunc(w.seen, func(_ groupPartition, s sighting) bool { return now.Sub(s.last) > forgetAfter })
+	w.assigned[group] = m.assigned
+	return m
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/schedule"
@@ -15,29 +16,37 @@ const StateAhead relay.State = "AHEAD"
 func (a *Admin) ahead() string { return cmp.Or(a.Is.Ahead, "FALSE") }
 
 // farAhead leaves out the rows that wait for a second or less. A column that rounds to whole seconds has those all the time.
-func (a *Admin) farAhead() string {
+func (a *Admin) farAhead() string { return a.aheadBy(schedule.MinDelay) }
+
+func (a *Admin) aheadBy(d time.Duration) string {
 	if a.ahead() == "FALSE" {
 		return "FALSE"
 	}
-	return fmt.Sprintf("%s AND %s > %s + %d", a.ahead(), a.Micros(a.Columns.NextRetryAt), a.Now, schedule.MinDelay.Microseconds())
+	return fmt.Sprintf("%s AND %s > %s + %d", a.ahead(), a.Micros(a.Columns.NextRetryAt), a.Now, d.Microseconds())
 }
 
-// aheadIDs returns up to limit rows that are far ahead. No index finds them, so it reads only the part of the backlog that Counts does.
-func (a *Admin) aheadIDs(ctx context.Context, limit int) (ids []string, err error) {
+// aheadIDs returns up to limit rows that are further ahead than by. No index finds them, so it reads only the part of the backlog that Counts does.
+func (a *Admin) aheadIDs(ctx context.Context, by time.Duration, limit int) (ids []string, err error) {
 	if a.ahead() == "FALSE" {
 		return nil, nil
 	}
 	rows, err := a.Query(ctx, fmt.Sprintf("SELECT n FROM (SELECT %s AS n, CASE WHEN %s THEN 1 END AS ahead FROM %s WHERE %s LIMIT %d) x WHERE ahead = 1 LIMIT %d",
-		a.Row, a.farAhead(), a.newSource(ctx, limit), a.is(relay.StateNew), limit*WindowFactor, limit))
+		a.Row, a.aheadBy(by), a.newSource(ctx, limit), a.is(relay.StateNew), limit*WindowFactor, limit))
 	for _, r := range rows {
 		ids = append(ids, r[0].String)
 	}
 	return ids, err
 }
 
+// AnyAhead reports whether a row that is not scheduled will block its key for longer than d, because it is not due.
+func (a *Admin) AnyAhead(ctx context.Context, d time.Duration) (bool, error) {
+	ids, err := a.aheadIDs(ctx, d, batchRows)
+	return len(ids) > 0, err
+}
+
 // ListAhead returns some rows that block their keys for over a second because they are not due, in sending order.
 func (a *Admin) ListAhead(ctx context.Context) (rows []relay.EventRow, err error) {
-	ids, err := a.aheadIDs(ctx, batchRows)
+	ids, err := a.aheadIDs(ctx, schedule.MinDelay, batchRows)
 	if len(ids) == 0 {
 		return nil, err
 	}
@@ -55,7 +64,7 @@ func (a *Admin) ListAhead(ctx context.Context) (rows []relay.EventRow, err error
 
 // addAheadKeys adds the keys of up to limit such rows to a count by key, and returns the number of rows.
 func (a *Admin) addAheadKeys(ctx context.Context, keys map[string]int64, limit int) (int, error) {
-	ids, err := a.aheadIDs(ctx, limit)
+	ids, err := a.aheadIDs(ctx, schedule.MinDelay, limit)
 	if len(ids) == 0 {
 		return 0, err
 	}

@@ -130,13 +130,17 @@ func TestConsumerWait_OfAnotherClientNamesTheEventAtItsOffset(t *testing.T) {
 	}
 	require.NoError(t, client.CommitRecords(t.Context(), client.PollRecords(t.Context(), 1).Records()...))
 	report, ids, _ := r.diagnose()
+	require.NotContains(t, ids, "inbox.stalled", "it may be working through a burst")
+	require.Contains(t, fmt.Sprint(report.Notes), `event "e2"`)
+	declared := []string{"--set", "consumers.groups=" + r.name, "--set", "consumers.max_delay=30s"}
+	report, ids, _ = r.diagnose(declared...)
 	require.Contains(t, ids, "inbox.stalled")
 	require.Contains(t, fmt.Sprint(report.Findings), `event "e2"`)
 	r.exec("DROP TABLE inbox_parked")
-	require.Regexp(t, `e2 +waiting .* offset stands still`, r.ok("inbox", "blocked", "--group", r.name))
+	require.Regexp(t, `e2 +waiting .* has not committed past it`, r.ok("inbox", "blocked", "--group", r.name))
 
 	require.NoError(t, client.CommitRecords(t.Context(), client.PollRecords(t.Context(), 1).Records()...))
-	_, ids, _ = r.diagnose()
+	_, ids, _ = r.diagnose(declared...)
 	require.NotContains(t, ids, "inbox.stalled")
 }
 

@@ -1,0 +1,34 @@
+package ops
+
+import (
+	"regexp"
+	"slices"
+	"strings"
+
+	"github.com/postrider/postrider/relay"
+)
+
+var templateVariable = regexp.MustCompile(`\\\$\\\{\w+\\\}`) // after regexp.QuoteMeta
+
+// TopicPattern matches the topics of a route. Only a static topic can be matched under its new name.
+func TopicPattern(router relay.Router, route relay.Route) (pattern *regexp.Regexp, static bool) {
+	if route.Topic.Empty() {
+		route.Topic = router.Default
+	}
+	name, static := RouteTopic(router, route)
+	quoted := regexp.QuoteMeta(strings.ToValidUTF8(name, "?"))
+	return regexp.MustCompile("^" + templateVariable.ReplaceAllString(quoted, ".+") + "$"), static
+}
+
+// FitsTemplate returns a test of whether a route could send events to a topic, which may be another outbox's all the same.
+func FitsTemplate(router relay.Router) func(topic string) bool {
+	var patterns []*regexp.Regexp
+	for _, route := range append(slices.Clip(router.Routes), relay.Route{}) {
+		if pattern, static := TopicPattern(router, route); static || router.Rename == nil {
+			patterns = append(patterns, pattern)
+		}
+	}
+	return func(topic string) bool {
+		return slices.ContainsFunc(patterns, func(p *regexp.Regexp) bool { return p.MatchString(topic) })
+	}
+}
