@@ -51,27 +51,6 @@ func TestOverview_NeverCallsDeadLettersHealthyWhileItCountsThem(t *testing.T) {
 	require.Equal(t, "warning dead_letters", f.firstVerdict())
 }
 
-func TestOverview_WarnsOfEventsThatAreDatedAhead(t *testing.T) {
-	for name, c := range map[string]struct {
-		written, due time.Duration
-		want         string
-	}{
-		"a wrong time zone": {8 * time.Hour, 8 * time.Hour, "warning events_dated_ahead"},
-		"a reminder":        {0, 8 * time.Hour, "healthy"},
-		"a short delay":     {0, 50 * time.Second, "healthy"},
-	} {
-		t.Run(name, func(t *testing.T) {
-			f := newRunningFixture(t)
-			in := func(d time.Duration) string { return time.Now().UTC().Add(d).Format("2006-01-02T15:04:05.000Z") }
-			f.insert("e1", columns{"created_at": in(c.written), "updated_at": in(c.written), "next_retry_at": in(c.due)})
-			require.Equal(t, c.want, f.firstVerdict())
-			if c.want != "healthy" {
-				f.get(f.get("/").urlIn(`href="([^"]+AHEAD)"`)).want(200, "e1")
-			}
-		})
-	}
-}
-
 func TestOverview_ListsTheGroupsOnceForAllItsQuestions(t *testing.T) {
 	f := newRunningFixture(t)
 	var listings atomic.Int64

@@ -70,7 +70,7 @@ func (s *survey) watch(ctx context.Context, g *ops.ConsumerGroup) *Declared {
 	d := &Declared{Group: g.Name, Delays: map[string]float64{}, unknown: map[string]bool{}}
 	s.declared = append(s.declared, d)
 	if g.Err != nil {
-		d.fail(fmt.Errorf("read its offsets: %w", g.Err), "Describe on the group")
+		d.fail(fmt.Errorf("read its offsets: %w", g.Err), "Describe on the group, after checking its name in consumers.groups")
 		return d
 	}
 	topics := s.ownTopics(*g)
