@@ -36,7 +36,7 @@ func (s *Server) listOutboxes(r *http.Request) (outboxList, error) {
 	list := outboxList{append([]ops.Summary{}, outboxes...), append([]string{}, problems...)}
 	if identityFrom(r.Context()).Role < Viewer { // as on the overview, errors are for viewers
 		for i := range list.Outboxes {
-			list.Outboxes[i].Reason = nil
+			list.Outboxes[i].Reason = list.Outboxes[i].PublicReason
 		}
 		list.Problems = list.Problems[:0]
 	}

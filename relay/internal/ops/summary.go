@@ -29,6 +29,7 @@ type Summary struct {
 	Dead             relay.Count `json:"dead"`
 	OldestPendingAge float64     `json:"oldest_pending_age_seconds"`
 	StatesToRepair   []string    `json:"-"` // of the rows that make it unhealthy
+	PublicReason     *string     `json:"-"` // It explains, to anyone, a problem that the counts do not show.
 }
 
 // Symptoms is what is known to be wrong with an outbox.
@@ -36,7 +37,7 @@ type Symptoms struct {
 	Down, Stalled, Trouble string // each empty or a description
 	UnknownRows            int64
 	DatedAhead             bool
-	Consumers              string // It is empty, or says what is wrong with the declared groups.
+	Consumers              string // It is empty, or says what is wrong with the declared groups, without their names.
 }
 
 // DatedAhead reports whether an event will block its key for over a minute because of its date. Such events have no age
@@ -64,8 +65,10 @@ func Summarize(name string, n relay.Counts, s Symptoms) Summary {
 			states, reasons = append(states, string(kind.state)), append(reasons, kind.reason)
 		}
 	}
+	public := s.Consumers
 	if s.DatedAhead {
-		states, reasons = append(states, "AHEAD"), append(reasons, "events that are dated ahead block their keys")
+		public = "events that are dated ahead block their keys"
+		states, reasons = append(states, "AHEAD"), append(reasons, public)
 	}
 	s.Trouble = cmp.Or(s.Trouble, strings.Join(reasons, "; "), s.Consumers)
 	out := Summary{Name: name, Health: HealthOK, Reason: NullString(cmp.Or(s.Down, s.Stalled, s.Trouble)), StatesToRepair: states,
@@ -76,7 +79,7 @@ func Summarize(name string, n relay.Counts, s Symptoms) Summary {
 	case s.Stalled != "":
 		out.Health = HealthStalled
 	case s.Trouble != "":
-		out.Health = HealthFailing
+		out.Health, out.PublicReason = HealthFailing, NullString(public)
 	}
 	return out
 }

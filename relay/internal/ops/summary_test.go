@@ -18,3 +18,12 @@ func TestSummaryNamesEveryKindOfUnsentRow(t *testing.T) {
 	require.Equal(t, HealthOK, s.Health)
 	require.Nil(t, s.Reason)
 }
+
+func TestSummaryTellsAnyoneWhatTheCountsDoNotShow(t *testing.T) {
+	for want, symptoms := range map[string]Symptoms{"dated ahead": {DatedAhead: true}, "a declared group": {Consumers: "a declared group is behind"}} {
+		s := Summarize("shop", relay.Counts{}, symptoms)
+		require.Equal(t, HealthFailing, s.Health)
+		require.Contains(t, *s.PublicReason, want)
+	}
+	require.Nil(t, Summarize("shop", relay.Counts{}, Symptoms{Trouble: "a private error"}).PublicReason)
+}

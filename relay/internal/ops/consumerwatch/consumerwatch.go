@@ -49,11 +49,11 @@ func (s *Sampler) Run(ctx context.Context) {
 }
 
 func (s *Sampler) sample(ctx context.Context) (list waits.List) {
-	own := s.Topics.Topics(ctx, s.Watcher.Groups.Declared)
+	own := s.Topics.Topics(ctx, s.Watcher.Declared)
 	err := s.Config.Cluster.WithClient(ctx, func(client *kgo.Client) error {
 		fetching, cancel := context.WithTimeout(ctx, ops.TimeLimit(offsetsTimeout))
 		defer cancel()
-		list, _ = s.Watcher.Find(ctx, client, s.Watcher.Groups.Declared(fetching, client, own), own) // Each group has its own error.
+		list, _ = s.Watcher.Find(ctx, client, s.Watcher.Declared(fetching, client, own), own) // Each group has its own error.
 		return nil
 	}, kgo.DisableClientMetrics(), kgo.RetryTimeout(3*time.Second))
 	if err != nil {

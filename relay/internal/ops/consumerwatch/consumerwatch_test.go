@@ -28,6 +28,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops/overview"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/task"
 )
 
 var update = flag.Bool("update", false, "regenerate this package's table in docs/reference/metrics.md")
@@ -67,7 +68,7 @@ func newWorld(t *testing.T, withheld string) *world {
 	for name, acl := range map[string]*kadm.ACLBuilder{
 		"group":        kadm.NewACLs().Groups("points", "pionts").Operations(kadm.OpDescribe),
 		"write":        kadm.NewACLs().Topics(orders, foreign).Operations(kadm.OpWrite, kadm.OpDescribeConfigs),
-		"events":       kadm.NewACLs().Topics(orders).Operations(kadm.OpRead),
+		"events":       kadm.NewACLs().Topics(orders, foreign).Operations(kadm.OpRead),
 		"dead letters": kadm.NewACLs().Topics(dead).Operations(kadm.OpRead),
 	} {
 		if name != withheld {
@@ -170,6 +171,57 @@ func TestATemplateStandsInWhileNoRowShowsTheTopic(t *testing.T) {
 	w.write(kgo.TryCommit, &kgo.Record{Topic: orders})
 	w.deadLetter(orders)
 	w.expect("checked=1 dead_letters=1 order-events=1")
+}
+
+func TestAnEventOnAnotherTopicDoesNotHideAStuckOneWhoseRowsAreDeleted(t *testing.T) {
+	for afterSend, want := range map[string]string{"delete": delayed + " salaries=1", "mark": "checked=1 dead_letters=0 salaries=1"} {
+		t.Run(afterSend, func(t *testing.T) {
+			w := newWorld(t, "")
+			w.sampler.Config.Topic, w.sampler.Config.Relay.AfterSend = "${aggregate_type}-events", afterSend
+			w.write(kgo.TryCommit, &kgo.Record{Topic: orders})
+			w.expect(delayed)
+			w.sampler.Config.Routes = []config.Route{{Topic: foreign}} // The relay knows this topic from now on.
+			w.expect(want)
+		})
+	}
+}
+
+// join adds a member that commits nothing.
+func (w *world) join(topics ...string) *kgo.Client {
+	joined := make(chan struct{}, 1)
+	member, err := kgo.NewClient(kgo.SeedBrokers(w.cluster.ListenAddrs()...), kgo.SASL(plain.Auth{User: "admin", Pass: "admin"}.AsMechanism()),
+		kgo.ConsumerGroup("points"), kgo.ConsumeTopics(topics...), kgo.DisableAutoCommit(), kgo.FetchMaxWait(50*time.Millisecond),
+		kgo.OnPartitionsAssigned(func(context.Context, *kgo.Client, map[string][]int32) { task.Signal(joined) }))
+	require.NoError(w, err)
+	w.Cleanup(member.Close)
+	<-joined
+	return member
+}
+
+func TestAStoppedGroupIsJudgedOnTheTopicsThatItLastRead(t *testing.T) {
+	const both = healthy + " salaries=1"
+	for name, c := range map[string]struct {
+		reads            []string
+		neverCommitted   bool
+		running, stopped string
+	}{
+		"it has left a topic":                {[]string{orders}, false, healthy, healthy},
+		"it fails at a topic's first record": {[]string{orders, foreign}, true, both, both},
+		"its event listeners stopped first":  {[]string{dead}, false, "checked=0 dead_letters=0", both},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t, "")
+			w.sampler.Config.Routes = []config.Route{{Topic: foreign}}
+			if c.neverCommitted {
+				_, err := w.admin.DeleteOffsets(t.Context(), "points", kadm.TopicsSet{foreign: {0: {}}})
+				require.NoError(t, err)
+			}
+			member := w.join(c.reads...)
+			w.expect(c.running)
+			member.Close()
+			w.expect(c.stopped)
+		})
+	}
 }
 
 func TestDeadLettersAreReadAgainOnlyWhenTheirOffsetsMove(t *testing.T) {

@@ -78,14 +78,14 @@ func (s *survey) watch(ctx context.Context, g *ops.ConsumerGroup) *Declared {
 		d.fail(errNoOffsets, "")
 		return d
 	}
-	m := s.steady(g.Name, s.members(ctx, g.Name))
+	m := s.steady(g.Name, s.members(ctx, g.Name), union(topics, s.own.Known))
 	s.groups[g.Name], g.Offsets = m, maps.Clone(g.Offsets)
 	for _, topic := range s.own.Known {
 		if len(m.assigned[topic]) > 0 && !slices.Contains(topics, topic) { // The group may be stuck at its very first record.
 			topics = append(topics, topic)
 		}
 	}
-	g.Topics = slices.Compact(slices.Sorted(slices.Values(slices.Concat(g.Topics, topics))))
+	g.Topics = union(g.Topics, topics)
 	for _, name := range topics {
 		if !m.mayRead(name) {
 			continue
@@ -112,13 +112,14 @@ func (s *survey) watch(ctx context.Context, g *ops.ConsumerGroup) *Declared {
 // the rows cannot show it, as after a restart with an empty table, those that fit a template count.
 func (s *survey) ownTopics(g ops.ConsumerGroup) []string {
 	g.Topics = slices.Sorted(maps.Keys(g.Offsets))
-	if known := g.Within(s.own.Known).Topics; len(known) > 0 || !s.own.Partial {
-		return known
+	var fitting []string
+	if s.own.Partial && len(g.Within(s.own.Known).Topics) == 0 {
+		fits := ops.FitsTemplate(s.cfg.Router())
+		fitting = slices.DeleteFunc(slices.Clone(g.Topics), func(topic string) bool {
+			return topic == g.Name+".replay" || strings.HasPrefix(topic, g.Name+".retry.") || !fits(topic)
+		})
 	}
-	fits := ops.FitsTemplate(s.cfg.Router())
-	return slices.DeleteFunc(g.Topics, func(topic string) bool {
-		return topic == g.Name+".replay" || strings.HasPrefix(topic, g.Name+".retry.") || !fits(topic)
-	})
+	return g.Within(union(s.own.Known, s.assume(g.Name, fitting))).Topics
 }
 
 func (s *survey) countDeadLetters(ctx context.Context, d *Declared, g ops.ConsumerGroup) {

@@ -23,11 +23,12 @@ type Watcher struct {
 
 	mu       sync.Mutex
 	assigned map[string]kadm.TopicsSet // It holds the last stable assignment of each declared group.
+	assumed  map[string][]string       // It holds the topics that have counted for a declared group because they fit a template.
 }
 
 // NewWatcher makes no request.
 func NewWatcher(cfg *store.Target) *Watcher {
-	return &Watcher{Groups: ops.NewGroups(cfg), cfg: cfg, assigned: map[string]kadm.TopicsSet{}}
+	return &Watcher{Groups: ops.NewGroups(cfg), cfg: cfg, assigned: map[string]kadm.TopicsSet{}, assumed: map[string][]string{}}
 }
 
 // Find returns the waits of groups in their Topics, and the delay of the declared ones in the outbox's own topics.
@@ -44,13 +45,39 @@ func (w *Watcher) MaxDelay() time.Duration {
 
 func (w *Watcher) declares(group string) bool { return slices.Contains(w.cfg.Consumers.Groups, group) }
 
-// steady bridges a rebalance, in which a topic that the group has left would otherwise count again.
-func (w *Watcher) steady(group string, m membership) membership {
+// Declared returns the declared groups, with their offsets in the topics on which they are watched.
+func (w *Watcher) Declared(ctx context.Context, client *kgo.Client, own ops.Topics) []ops.ConsumerGroup {
+	w.mu.Lock()
+	for _, topics := range w.assumed {
+		own.Known = union(own.Known, topics)
+	}
+	w.mu.Unlock()
+	return w.Groups.Declared(ctx, client, own)
+}
+
+// steady judges a group that is rebalancing or has stopped by its last assignment, unless that had none of the topics.
+func (w *Watcher) steady(group string, m membership, topics []string) membership {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	if !m.none && m.assigned == nil {
+	if m.assigned == nil {
 		m.assigned = w.assigned[group]
+	} else if len(m.assigned) > 0 && slices.ContainsFunc(topics, m.mayRead) {
+		w.assigned[group] = m.assigned
 	}
-	w.assigned[group] = m.assigned
 	return m
+}
+
+// assume adds the topics that it was given before. Where rows need not stay, an event on one topic says nothing about the others.
+func (w *Watcher) assume(group string, topics []string) []string {
+	if w.cfg.Relay.AfterSend == "mark" {
+		return topics
+	}
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	w.assumed[group] = union(w.assumed[group], topics)
+	return w.assumed[group]
+}
+
+func union(a, b []string) []string {
+	return slices.Compact(slices.Sorted(slices.Values(slices.Concat(a, b))))
 }

@@ -160,14 +160,6 @@ func (c scene) look(t *testing.T, client *kgo.Client, declared ...string) (got s
 	return got
 }
 
-func TestARebalanceDoesNotBringBackATopicThatTheGroupHasLeft(t *testing.T) {
-	w := NewWatcher(nil)
-	require.True(t, w.steady("g", membership{}).mayRead("old"))
-	w.steady("g", membership{assigned: kadm.TopicsSet{"new": {0: {}}}})
-	require.False(t, w.steady("g", membership{}).mayRead("old"))
-	require.True(t, w.steady("g", membership{none: true}).mayRead("old"))
-}
-
 func TestUnreadTimesStayFewThroughALongOutage(t *testing.T) {
 	var u unreadTimes
 	var b backlog
