@@ -52,7 +52,7 @@ provide_servers() {
     else
         say 'servers: none to start; that takes root on Debian, or Docker Compose and its engine'
     fi
-    [[ $TIER != full ]] || provide_connect
+    ! needs_full_setup || provide_connect
     [[ ${CI:-} != true || -z $(missing_servers)$SERVERS_FAILED ]] ||
         die "CI=true asks for every server; not up: $(missing_servers | xargs)"
 }

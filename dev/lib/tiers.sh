@@ -112,7 +112,7 @@ share_binary() {
 }
 
 # The full tier takes hours, so its parts can be run one at a time.
-FULL_PARTS=(race simulations fixed-seeds big-tables memory mixed-fleets broker-kill library-drivers older-servers mutations fuzzing)
+FULL_PARTS=(race simulations fixed-seeds big-tables memory mixed-fleets broker-kill alerts library-drivers older-servers mutations fuzzing)
 
 tier_full() {
     local part
@@ -129,7 +129,16 @@ tier_full() {
     for part in "${PARTS[@]}"; do "full_${part//-/_}"; done
 }
 
-full_race() { run_tests race real_time -parallel 4 "${RACE[@]}"; }
+# The alerts' waits are shortened to seconds, so their test must not share the cores with other packages.
+ALERTS_TEST=^TestPrometheus_
+
+full_race() {
+    local skip=(-skip "$ALERTS_TEST")
+    if has_run_flag; then skip=(); fi
+    run_tests race real_time -parallel 4 "${RACE[@]}" "${skip[@]}"
+}
+
+full_alerts() { run_tests alerts example_services -run "$ALERTS_TEST"; }
 
 full_simulations() {
     POSTRIDER_SIM_SEEDS=20 POSTRIDER_SIM_FRESH=0 run_tests simulations-race simulated -tags "$VIRTUAL_TAG" "${RACE[@]}"

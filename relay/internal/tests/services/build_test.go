@@ -65,6 +65,8 @@ var springJar = built("target/shop.jar", "command -v mvn && command -v javac", `
 	[ -n "$POSTRIDER_TEST_EXAMPLES" ] || cp testdata/spring/*.java "$OUT/src/main/java/example/shop"
 	mvn --quiet --batch-mode --file "$OUT/pom.xml" package`)
 
+var goService = built("service", "command -v go", `go build -ldflags=-w -o "$OUT/service" testdata/go/main.go`)
+
 // variant is what a replica runs.
 type variant int
 
@@ -80,6 +82,9 @@ const shortLimit = 4 * time.Second
 // command returns the command line of a replica.
 func command(t testing.TB, language string, v variant) []string {
 	t.Helper()
+	if language == "go" {
+		return []string{goService(t)}
+	}
 	if otherExamples != "" {
 		v = current
 	}

@@ -49,6 +49,12 @@ func newWorld(t testing.TB, language, dialect string) *world {
 
 // setUp creates the tables and the topic, and returns the running relay. The flags are those of schema apply.
 func (w *world) setUp(flags ...string) *process {
+	w.create(flags...)
+	return w.run(w.postriderCommand("run"))
+}
+
+// create is setUp without the relay.
+func (w *world) create(flags ...string) {
 	w.createDatabase()
 	w.postrider(append([]string{"schema", "apply"}, flags...)...)
 	w.execFile("testdata/ledger-" + w.dialect + ".sql")
@@ -57,7 +63,6 @@ func (w *world) setUp(flags ...string) *process {
 		_, _ = w.admin.DeleteTopics(context.Background(), w.name+".dead", w.name+".replay", w.name+".postrider")
 		_, _ = w.admin.DeleteGroup(context.Background(), w.name)
 	})
-	return w.run(w.postriderCommand("run"))
 }
 
 func (w *world) postriderCommand(args ...string) *exec.Cmd {
