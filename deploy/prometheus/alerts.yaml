@@ -288,7 +288,9 @@ groups:
           runbook: docs/runbook.md#inboxdeadletters
 
       - alert: InboxKeysBlocked
-        expr: max by (namespace, job, group, topic) (inbox_blocked_keys) > 0
+        expr: |-
+          max by (namespace, job, group, topic) (inbox_blocked_keys) > 0
+          unless on (namespace, group) ALERTS{alertname="InboxDown", alertstate="firing"}
         for: 5m
         labels: {severity: critical}
         annotations:

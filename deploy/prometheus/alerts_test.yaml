@@ -495,6 +495,7 @@ tests:
       - {series: 'outbox_consumer_delay_seconds{job="shop", instance="a", namespace="eu", group="points", topic="orders"}', values: 0+60x30}
       - {series: 'inbox_up{job="points", instance="a", group="points"}', values: 0+0x30}
       - {series: 'inbox_consumer_lag{job="points", instance="a", group="points", topic="orders"}', values: 50+0x30}
+      - {series: 'inbox_blocked_keys{job="points", instance="a", group="points", topic="orders"}', values: 1+0x30}
       - {series: 'inbox_blocked_keys{job="risk", instance="a", group="risk", topic="orders"}', values: 1+0x30}
     promql_expr_test:
       - expr: *firing
