@@ -21,7 +21,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/console/access"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/overview"
-	"github.com/postrider/postrider/relay/internal/ops/waits"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/sqlite"
 	"github.com/postrider/postrider/schema"
@@ -69,7 +68,7 @@ func newFixture(t *testing.T, configure ...func(*Options)) *fixture {
 	o.Access, err = access.New(&cfg.Config, o.Log)
 	f.must(err)
 	o.Overview = overview.New(overview.Options{
-		Config: cfg, Traffic: overview.NewTraffic(), Watcher: waits.NewWatcher(cfg),
+		Config: cfg, Traffic: overview.NewTraffic(),
 		Relay:   func() condition.Condition { return f.relay },
 		Store:   func(context.Context) (store.Queue, error) { return f.store, nil },
 		Connect: func(context.Context) (*sql.DB, error) { return sql.Open("sqlite", "file:"+path) },

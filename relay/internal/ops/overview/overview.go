@@ -2,6 +2,7 @@
 package overview
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"slices"
@@ -17,7 +18,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
-// Options configures a Monitor. All fields but Listed and Invocation are required.
+// Options configures a Monitor. All fields but Watcher, Listed and Invocation are required.
 type Options struct {
 	Config  *store.Target
 	Traffic *Traffic
@@ -77,6 +78,7 @@ type Monitor struct {
 // New returns an idle Monitor.
 func New(o Options) *Monitor {
 	const s = time.Second
+	o.Watcher = cmp.Or(o.Watcher, waits.NewWatcher(o.Config))
 	m := &Monitor{o: o, storeTurn: make(chan struct{}, 1)}
 	m.topics = NewTopicFinder(o.Config, o.Traffic, o.Watcher.Groups, m.withStore)
 	m.ctx, m.cancel = context.WithCancel(context.Background())
