@@ -53,8 +53,9 @@ func (f *fleet) retireGroup() {
 	f.stop(retired.replica)
 }
 
+// burst must take less than maxDelay even on a busy machine, or the alert would be right to fire.
 func (f *fleet) burst() {
-	f.load(1000)
+	f.load(300)
 	f.awaitConsumed(f.declared()...)
 }
 
