@@ -45,26 +45,30 @@ func removeGroup(ctx context.Context, addr, name string) {
 	_, _ = adm.DeleteGroups(ctx, name)
 }
 
-// records counts what a reader of committed records finds in a topic. The ends of transactions take offsets too.
-func records(ctx context.Context, addr, topic string) (n int64, err error) {
+// records counts what a reader of committed records finds in the topics. The ends of transactions take offsets too.
+func records(ctx context.Context, addr string, topics ...string) (n int64, err error) {
 	cl, err := kgo.NewClient(kgo.SeedBrokers(addr), kgo.FetchIsolationLevel(kgo.ReadCommitted()), kgo.KeepControlRecords(),
-		kgo.ConsumeTopics(topic), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchMaxBytes(64<<20), kgo.FetchMaxPartitionBytes(8<<20))
+		kgo.ConsumeTopics(topics...), kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), kgo.FetchMaxBytes(64<<20), kgo.FetchMaxPartitionBytes(8<<20))
 	if err != nil {
 		return 0, err
 	}
 	defer cl.Close()
-	ends, err := kadm.NewClient(cl).ListCommittedOffsets(ctx, topic)
+	ends, err := kadm.NewClient(cl).ListCommittedOffsets(ctx, topics...)
 	if err != nil {
 		return 0, err
 	}
-	starts, err := kadm.NewClient(cl).ListStartOffsets(ctx, topic)
+	starts, err := kadm.NewClient(cl).ListStartOffsets(ctx, topics...)
 	if err != nil {
 		return 0, err
 	}
-	left := map[int32]int64{}
+	type place struct {
+		topic     string
+		partition int32
+	}
+	left := map[place]int64{}
 	ends.Each(func(o kadm.ListedOffset) {
-		if o.Offset > starts[topic][o.Partition].Offset {
-			left[o.Partition] = o.Offset
+		if o.Offset > starts[o.Topic][o.Partition].Offset {
+			left[place{o.Topic, o.Partition}] = o.Offset
 		}
 	})
 	for len(left) > 0 {
@@ -76,8 +80,8 @@ func records(ctx context.Context, addr, topic string) (n int64, err error) {
 			if !r.Attrs.IsControl() {
 				n++
 			}
-			if r.Offset+1 >= left[r.Partition] {
-				delete(left, r.Partition)
+			if at := (place{r.Topic, r.Partition}); r.Offset+1 >= left[at] {
+				delete(left, at)
 			}
 		})
 	}

@@ -57,6 +57,9 @@ type settings struct {
 	bulk     bool          // tail-drain: large transactions of identical payloads
 	plans    bool          // show how the article's claim is planned
 
+	shapes string // tail-drain: comma-separated
+	shape  shape  // It is the current one.
+
 	cluster            bool     // See useCluster.
 	brokers            []string // The addresses whose processes count as the brokers.
 	connectExactlyOnce string   // The URL of a worker that sends in transactions, or "".
@@ -90,6 +93,7 @@ func main() {
 	flag.StringVar(&s.delivery, "delivery", "", "latency, wake, lanes, flat, uuid, protect, idle, memory: at-least-once or exactly-once, with claim: lanes, or single; empty: the product's defaults")
 	flag.DurationVar(&s.away, "away", 0, "put a network with this round trip before the database, as between two machines: 500us")
 	flag.DurationVar(&s.trip, "round-trip", 0, "tail-*: put a network with this round trip between the contender and both the database and the broker: 2ms")
+	flag.StringVar(&s.shapes, "shapes", "", "tail-drain: backlogs to compare with the first, comma-separated: 8 (partitions), 240 (20 topics of 12), one-key, reminders (for tomorrow, with every tenth event), 8kB; empty: one topic of 12 partitions")
 	flag.BoolVar(&s.bulk, "bulk", false, "tail-drain: write the backlog in large transactions of identical payloads, instead of one varied event per transaction")
 	flag.StringVar(&s.profile, "cpuprofile", "", "write a CPU profile of the run to this file")
 	flag.IntVar(&s.seconds, "seconds", 20, "latency, tail-latency, wake, inbox-memory: how long")
@@ -103,6 +107,8 @@ func main() {
 			"  debezium   the same backlog and the same traffic for Debezium, the ceiling and both deliveries\n"+
 			"  tail-drain    speed and CPU on a backlog of -events: log-only mode, polling and tuned Debezium, with one event per transaction\n"+
 			"  tail-latency  latency and CPU of every mode and tuned Debezium at each of -rates\n"+
+			"  tail-reminder  latency of one key at -rate in log-only mode, before and after a reminder of that key is published\n"+
+			"  sizing        -rate orders a second for -seconds, through the relay and a consumer into its database, with both tables pruned\n"+
 			"  warm-up       five minutes of traffic, without which new brokers and workers cost several times as much\n"+
 			"  tail-memory   peak memory of both tailing modes for one transaction of -events\n"+
 			"  replicas   database CPU and latency with 8 relays against 1, on a backlog of -events and at -rate\n"+
@@ -186,6 +192,7 @@ func run(ctx context.Context, s settings, what []string) error {
 		"tenants": tenants, "soak": soak, "uuid": uuidDrain, "kafka3": kafka3, "protect": protectCost, "convert": convertCost,
 		"console-pages": consolePages, "console-drain": consoleDrain,
 		"tail-drain": tailDrain, "tail-latency": tailLatency, "tail-memory": tailMemory, "warm-up": warmServers,
+		"tail-reminder": tailReminder, "sizing": sizing,
 		"replicas": replicas, "replicas-limited": limitedReplicas,
 		"prune": pruneSpeed, "prune-load": pruneLoad, "prune-memory": pruneMemory,
 		"inbox": inboxBeside, "inbox-memory": inboxMemory, "inbox-alone": inboxAlone,

@@ -4,49 +4,80 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"strings"
 )
 
-// tailDrain measures -rounds drains per contender, in alternating order. Those that only read the log share a backlog.
+// drainRow is a contender on a shape of backlog.
+type drainRow struct{ shape, name string }
+
+func (r drainRow) String() string { return strings.TrimSpace(r.shape + " " + r.name) }
+
+// tailDrain measures -rounds drains per contender and shape, in alternating order.
 func tailDrain(ctx context.Context, s settings) error {
+	shaped, err := s.eachShape()
+	if err != nil {
+		return err
+	}
 	names, err := selectTailers(ctx, s, "debezium", "leave", "poll")
 	if err != nil {
 		return err
 	}
 	fmt.Printf("%-22s %10s %28s %9s\n", "", "events/s", "µs/event: relay broker database", "peak MiB")
-	rates := map[string][]float64{}
-	order := slices.Clone(names)
+	rates := map[drainRow][]float64{}
+	var rows []drainRow
 	for range max(s.rounds, 1) {
-		groups := [][]string{nil}
-		for _, name := range order {
-			if sharesBacklog(name) {
-				groups[0] = append(groups[0], name)
-			} else {
-				groups = append(groups, []string{name})
+		for _, s := range shaped {
+			for _, group := range byBacklog(s, names) {
+				err := drainBacklog(ctx, s, group, func(name string, u usage) {
+					row := drainRow{s.shape.name, name}
+					if rates[row] = append(rates[row], u.rate()); len(rates[row]) == 1 {
+						rows = append(rows, row)
+					}
+					fmt.Printf("%-22s %10.0f %15.1f %6.1f %8.1f %9.0f\n", row, u.rate(), u.perEvent(u.relay), u.perEvent(u.broker), u.perEvent(u.database), u.peak)
+				})
+				if err != nil {
+					return err
+				}
 			}
 		}
-		for _, group := range groups {
-			err := drainBacklog(ctx, s, group, func(name string, u usage) {
-				rates[name] = append(rates[name], u.rate())
-				fmt.Printf("%-22s %10.0f %15.1f %6.1f %8.1f %9.0f\n", name, u.rate(), u.perEvent(u.relay), u.perEvent(u.broker), u.perEvent(u.database), u.peak)
-			})
-			if err != nil {
-				return err
-			}
-		}
-		slices.Reverse(order)
+		slices.Reverse(names)
+		slices.Reverse(shaped)
 	}
-	fmt.Println()
+	printDrains(rows, rates)
+	return nil
+}
+
+// byBacklog groups the contenders. Those that only read the log share a backlog.
+func byBacklog(s settings, names []string) [][]string {
+	groups := [][]string{nil}
 	for _, name := range names {
-		fmt.Printf("%-22s median %.0f events/s", name, median(rates[name]))
-		for _, other := range []string{name + before, "debezium", debeziumExactlyOnce, "raw", streamOnly} {
-			if relaySettings(name) != nil && rates[other] != nil {
-				ratios := pairs(rates[name], rates[other], quotient)
+		switch {
+		case s.shape.reminderEvery > 0 && relaySettings(name) == nil: // The others cannot schedule events.
+		case sharesBacklog(name):
+			groups[0] = append(groups[0], name)
+		default:
+			groups = append(groups, []string{name})
+		}
+	}
+	return groups
+}
+
+func printDrains(rows []drainRow, rates map[drainRow][]float64) {
+	fmt.Println()
+	for _, row := range rows {
+		fmt.Printf("%-22s median %.0f events/s", row, median(rates[row]))
+		others := []drainRow{{rows[0].shape, row.name}}
+		for _, name := range []string{row.name + before, "debezium", debeziumExactlyOnce, "raw", streamOnly} {
+			others = append(others, drainRow{row.shape, name})
+		}
+		for _, other := range others {
+			if other != row && relaySettings(row.name) != nil && rates[other] != nil {
+				ratios := pairs(rates[row], rates[other], quotient)
 				fmt.Printf(", %.2f x %s (%.2f to %.2f)", median(ratios), other, slices.Min(ratios), slices.Max(ratios))
 			}
 		}
 		fmt.Println()
 	}
-	return nil
 }
 
 // drainBacklog lets each contender store a log position, writes the backlog, and has them publish it in turn.
@@ -59,6 +90,7 @@ func drainBacklog(ctx context.Context, s settings, names []string, report func(s
 		return err
 	}
 	defer b.close()
+	b.backlog = true
 	stream := slices.Contains(names, streamOnly)
 	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == streamOnly })
 	tailers := make([]tailer, len(names))

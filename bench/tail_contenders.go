@@ -211,6 +211,9 @@ func (t *connectTailer) start(ctx context.Context) (int, error) {
 	if err != nil {
 		return 0, err
 	}
+	if b.backlog { // A longer wait fills the batches of many partitions. Latency is measured without it.
+		config["producer.override.linger.ms"] = "500"
+	}
 	if far := b.s.network; far.kafka != "" {
 		_, config["database.port"], _ = net.SplitHostPort(far.database)
 		config["producer.override.bootstrap.servers"] = far.kafka

@@ -1,6 +1,7 @@
 package main
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -25,10 +26,12 @@ type tailBed struct {
 	*bed
 	s             settings
 	admin         *kadm.Client
-	topic, primer string // primer takes the events that show that a contender has started
+	topic, primer string   // primer takes the events that show that a contender has started
+	topics        []string // They are those of the shape, beginning with topic.
 	brokerPIDs    []int
 	databasePID   int
 	created       time.Time
+	backlog       bool // The contenders are tuned for a drain.
 	article       bool // The table is that of pollArticle.
 }
 
@@ -47,13 +50,35 @@ func newTailBed(ctx context.Context, s settings) (*tailBed, error) {
 	}
 	b.topic, b.primer = b.name+"-events", b.name+"-primer"
 	b.atClose(b.cleanUp)
-	for topic, count := range map[string]int32{b.topic: partitions, b.primer: 1} {
+	b.topics = []string{b.topic}
+	for i := 1; i < s.shape.topics; i++ {
+		b.topics = append(b.topics, fmt.Sprint(b.topic, "-", i))
+	}
+	counts := map[string]int32{b.primer: 1}
+	for _, topic := range b.topics {
+		counts[topic] = int32(cmp.Or(s.shape.partitions, partitions))
+	}
+	for topic, count := range counts {
 		if _, err := b.admin.CreateTopic(ctx, count, defaultReplicas, nil, topic); err != nil {
 			b.close()
 			return nil, err
 		}
 	}
+	if err := b.awaitLeaders(ctx); err != nil {
+		b.close()
+		return nil, err
+	}
 	return b, nil
+}
+
+// awaitLeaders returns once every new partition answers, which takes seconds if there are hundreds.
+func (b *tailBed) awaitLeaders(ctx context.Context) error {
+	for began := time.Now(); ; time.Sleep(200 * time.Millisecond) {
+		ends, err := b.admin.ListEndOffsets(ctx, append([]string{b.primer}, b.topics...)...)
+		if err = cmp.Or(err, ends.Error()); err == nil || ctx.Err() != nil || time.Since(began) > stallLimit {
+			return err
+		}
+	}
 }
 
 // cleanUp removes the topics, groups and slots that the contenders created for this database.
@@ -119,16 +144,16 @@ func (u usage) perEvent(d time.Duration) float64 {
 	return float64(d.Microseconds()) / float64(u.events)
 }
 
-// offsets sums a topic's last stable offsets, which also count transaction markers.
-func (b *tailBed) offsets(ctx context.Context, topic string) (sum int64, err error) {
-	ends, err := b.admin.ListCommittedOffsets(ctx, topic)
+// offsets sums the topics' last stable offsets, which also count transaction markers.
+func (b *tailBed) offsets(ctx context.Context, topics ...string) (sum int64, err error) {
+	ends, err := b.admin.ListCommittedOffsets(ctx, topics...)
 	ends.Each(func(o kadm.ListedOffset) { sum += max(o.Offset, 0) })
 	return sum, err
 }
 
 // measure calls start and returns the cost of the last four fifths of the events, which leaves out start-up.
 func (b *tailBed) measure(ctx context.Context, start func() (pid int, err error)) (usage, error) {
-	base, err := b.offsets(ctx, b.topic)
+	base, err := b.offsets(ctx, b.topics...)
 	if err != nil {
 		return usage{}, err
 	}
@@ -140,8 +165,8 @@ func (b *tailBed) measure(ctx context.Context, start func() (pid int, err error)
 	var first usage
 	last := b.sample(pid, 0)
 	for still := time.Duration(0); last.events < n || still < time.Second; still = time.Since(b.created) - last.wall {
-		time.Sleep(25 * time.Millisecond)
-		sum, err := b.offsets(ctx, b.topic)
+		time.Sleep(min(time.Duration(len(b.topics)), 4) * 25 * time.Millisecond) // Asking for many partitions loads the brokers.
+		sum, err := b.offsets(ctx, b.topics...)
 		switch {
 		case err != nil:
 			return usage{}, err
@@ -163,14 +188,14 @@ func (b *tailBed) measure(ctx context.Context, start func() (pid int, err error)
 }
 
 func (b *tailBed) verifyAndTruncate(ctx context.Context, events int) error {
-	got, err := records(ctx, b.s.kafka, b.topic)
+	got, err := records(ctx, b.s.kafka, b.topics...)
 	if err != nil {
 		return err
 	}
 	if got != int64(events) {
 		return fmt.Errorf("%d records for %d events", got, events)
 	}
-	ends, err := b.admin.ListEndOffsets(ctx, b.topic)
+	ends, err := b.admin.ListEndOffsets(ctx, b.topics...)
 	if err != nil {
 		return err
 	}

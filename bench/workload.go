@@ -46,13 +46,16 @@ func (b *tailBed) commitEach(ctx context.Context) error {
 
 // commitEachPostgres commits in a procedure and does not wait for the disk. That leaves the same log, much sooner.
 func (b *tailBed) commitEachPostgres(ctx context.Context) error {
-	columns, values := ", topic)", `convert_to(payloads[i], 'UTF8'), '{"source":"bench"}', destination`
+	columns, values := ", topic", `convert_to(payloads[i], 'UTF8'), '{"source":"bench"}', topics[i]`
 	if b.article {
-		columns, values = ")", `payloads[i]::jsonb, '{"source":"bench"}'`
+		columns, values = "", `payloads[i]::jsonb, '{"source":"bench"}'`
 	}
-	_, err := b.db.ExecContext(ctx, `CREATE PROCEDURE commit_each(destination text, keys text[], payloads text[]) LANGUAGE plpgsql AS $$
+	_, err := b.db.ExecContext(ctx, `CREATE PROCEDURE commit_each(topics text[], keys text[], payloads text[], reminder_every int) LANGUAGE plpgsql AS $$
 		BEGIN FOR i IN 1 .. cardinality(keys) LOOP
-			`+insertHead+columns+` VALUES (gen_random_uuid(), destination, keys[i], 'OrderCreated', `+values+`);
+			`+insertHead+columns+`) VALUES (gen_random_uuid(), topics[i], keys[i], 'OrderCreated', `+values+`);
+			IF i % nullif(reminder_every, 0) = 0 THEN
+				`+insertHead+columns+`, next_retry_at) VALUES (gen_random_uuid(), topics[i], keys[i], 'Reminder', `+values+`, now() + interval '1 day');
+			END IF;
 			SET LOCAL synchronous_commit = off;
 			COMMIT;
 		END LOOP; END $$`)
@@ -61,11 +64,12 @@ func (b *tailBed) commitEachPostgres(ctx context.Context) error {
 	}
 	const chunk = 100 // PostgreSQL finds an element of a text array by walking it.
 	for from := 0; from < b.s.events && err == nil; from += chunk {
-		var keys, payloads []string
+		var topics, keys, payloads []string
 		for n := from; n < min(from+chunk, b.s.events); n++ {
 			keys, payloads = append(keys, orderKey(n, b.s.keys)), append(payloads, string(orderPayload(n, b.s.size)))
+			topics = append(topics, b.topicOf(keys[len(keys)-1]))
 		}
-		_, err = b.db.ExecContext(ctx, "CALL commit_each($1, $2, $3)", b.topic, keys, payloads)
+		_, err = b.db.ExecContext(ctx, "CALL commit_each($1, $2, $3, $4)", topics, keys, payloads, b.s.shape.reminderEvery)
 	}
 	return err
 }
