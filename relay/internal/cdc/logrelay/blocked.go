@@ -2,6 +2,7 @@ package logrelay
 
 import (
 	"context"
+	"maps"
 	"slices"
 	"time"
 
@@ -35,12 +36,10 @@ const reloadAfter = time.Second
 // keys takes over 100 ms.
 const NoticedWithin = 2 * reloadAfter
 
-func (b *blockedKeys) add(changes []cdc.Change) {
+func (b *blockedKeys) add(keys map[string]bool) {
 	b.next = nil // Its query may have run before these were stored.
-	for _, c := range changes {
-		if b.keys != nil && c.Event.Key != nil {
-			b.keys[*c.Event.Key] = true
-		}
+	if b.keys != nil {
+		maps.Copy(b.keys, keys)
 	}
 }
 

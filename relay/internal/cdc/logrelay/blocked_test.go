@@ -8,7 +8,6 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
 )
 
@@ -49,7 +48,7 @@ func TestBlockedKeys_AnEarlierQueryDoesNotUnblockAKeyThatWasJustParked(t *testin
 		time.Sleep(900 * time.Millisecond)
 		require.NoError(t, s.refreshBlocked(t.Context(), nil))
 		require.NotNil(t, s.blocked.next)
-		s.blocked.add([]cdc.Change{{Event: &relay.Event{Key: new("k")}}})
+		s.blocked.add(map[string]bool{"k": true})
 		s.lookups.Wait()
 		require.NoError(t, s.refreshBlocked(t.Context(), nil))
 		require.True(t, s.blocked.keys["k"])

@@ -26,6 +26,10 @@ type Parked interface {
 	Snapshot(ctx context.Context, seq int64, fill func(add func([]*relay.Event) error) (start string, err error)) error
 	// BlockedKeys lists up to limit keys whose next event must wait behind a parked one, now or in the next two minutes.
 	BlockedKeys(ctx context.Context, limit int) ([]string, error)
+	// WaitingKeys is BlockedKeys without the keys whose parked events are all new and due, and so are about to be sent.
+	WaitingKeys(ctx context.Context, limit int) ([]string, error)
+	// Distant returns a test for events that are scheduled so far ahead that BlockedKeys would not list their keys now.
+	Distant(ctx context.Context) (func(cdc.Change) bool, error)
 	// ScheduledSoon reports whether a scheduled event is due, now or in the next two minutes.
 	ScheduledSoon(ctx context.Context) (bool, error)
 	// Bookmark returns what SetBookmark has stored, or "". SetBookmark replaces it atomically.

@@ -3,6 +3,7 @@ package logrelay
 import (
 	"context"
 	"errors"
+	"slices"
 	"time"
 
 	"github.com/postrider/postrider/relay"
@@ -18,6 +19,9 @@ func (s *session) publish(ctx context.Context, batch cdc.Batch) (size int64, err
 	}
 	defer s.update(func(t *Status) { t.InFlight = 0 })
 	if err := s.refreshBlocked(ctx, batch.Changes); err != nil {
+		return 0, err
+	}
+	if err := s.awaitUnparking(ctx, batch.Changes); err != nil {
 		return 0, err
 	}
 	for _, c := range batch.Changes {
@@ -68,7 +72,8 @@ var errRejected = errors.New("the batch has newly rejected events")
 
 // commit makes one attempt. It flags the events that Kafka rejects, for the next attempt to leave out.
 func (s *session) commit(ctx context.Context, batch cdc.Batch, rejected []bool) error {
-	send, park, err := s.split(ctx, batch.Changes, rejected)
+	held := map[string]bool{}
+	send, park, err := s.split(ctx, batch.Changes, rejected, held)
 	defer clear(s.records)
 	if err != nil {
 		return err
@@ -111,6 +116,7 @@ func (s *session) commit(ctx context.Context, batch cdc.Batch, rejected []bool) 
 	if len(park) == 0 {
 		return nil
 	}
+	s.blocked.add(held)
 	return s.apply(ctx, batch.Changes)
 }
 
@@ -119,10 +125,16 @@ func isRejection(f *relay.Failure) bool {
 	return f.Class == relay.ClassPermanent || f.Class == relay.ClassRetriable || f.Code == "TOPIC_AUTHORIZATION_FAILED"
 }
 
-// split encodes what can be sent into s.records, and returns the indexes of the events to send and to park.
-func (s *session) split(ctx context.Context, changes []cdc.Change, rejected []bool) (send, park []int, err error) {
+// split encodes what can be sent into s.records, and returns the indexes of the events to send and to park. It adds to
+// held the keys whose later events must be parked too.
+func (s *session) split(ctx context.Context, changes []cdc.Change, rejected []bool, held map[string]bool) (send, park []int, err error) {
 	s.records, send = s.records[:0], make([]int, 0, len(changes))
-	held := map[string]bool{}
+	distant := func(cdc.Change) bool { return false }
+	if slices.ContainsFunc(changes, func(c cdc.Change) bool { return !c.Event.NotBefore.IsZero() }) {
+		if distant, err = s.o.Parked.Distant(ctx); err != nil {
+			return nil, nil, err
+		}
+	}
 	for i, c := range changes {
 		if sent, err := s.isSent(ctx, c); err != nil {
 			return nil, nil, err
@@ -142,7 +154,7 @@ func (s *session) split(ctx context.Context, changes []cdc.Change, rejected []bo
 			}
 		}
 		park = append(park, i)
-		if e.Key != nil {
+		if e.Key != nil && !distant(c) {
 			held[*e.Key] = true
 		}
 	}

@@ -22,6 +22,7 @@ type session struct {
 	stored    *Checkpoint  // the last one committed
 	done      cdc.Position // everything up to here is published or parked
 	blocked   blockedKeys
+	unparking unparking
 	lookups   sync.WaitGroup // of blocked keys, in the background
 	sentRows  sentRows
 	records   []relay.Record // reused between batches
@@ -105,13 +106,16 @@ func (s *session) run(ctx context.Context) error {
 // large one, and these events are late already.
 const catchUpSpacing = 50 * time.Millisecond
 
+// That spacing grows with the batch while it has room, so that a real backlog gets large transactions and a brief delay does not.
+const spacingPerEvent, maxCatchUpSpacing = 100 * time.Microsecond, 200 * time.Millisecond
+
 // spacingAfter returns how long after the start of a batch the next may start.
 func (s *session) spacingAfter(batch cdc.Batch) time.Duration {
 	switch n := len(batch.Changes); {
 	case n == 0 || n >= s.o.Batch || batch.More:
 		return 0
 	case batch.Behind || !batch.CaughtUp:
-		return max(catchUpSpacing, s.o.BatchInterval)
+		return max(catchUpSpacing, min(time.Duration(min(n, s.o.Batch-n))*spacingPerEvent, maxCatchUpSpacing), s.o.BatchInterval)
 	}
 	return s.o.BatchInterval
 }
@@ -142,7 +146,6 @@ func (s *session) apply(ctx context.Context, changes []cdc.Change) error {
 	if err := s.o.Parked.Park(ctx, s.stored.Seq, parked); err != nil {
 		return err
 	}
-	s.blocked.add(parked)
 	s.o.OnParked()
 	return nil
 }

@@ -255,6 +255,16 @@ func (n *node) BlockedKeys(ctx context.Context, _ int) (keys []string, _ error) 
 	return keys, n.step(ctx)
 }
 
+// WaitingKeys names none, so that every parked key causes a pause, which must not release it.
+func (n *node) WaitingKeys(ctx context.Context, _ int) ([]string, error) {
+	defer n.turn()()
+	return nil, n.step(ctx)
+}
+
+func (*node) Distant(context.Context) (func(cdc.Change) bool, error) {
+	return func(cdc.Change) bool { return false }, nil
+}
+
 func (n *node) Checkpoint(ctx context.Context) ([]byte, error) {
 	defer n.turn()()
 	checkpoint := n.checkpoint

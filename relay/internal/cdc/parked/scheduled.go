@@ -9,10 +9,34 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/cdc"
+	"github.com/postrider/postrider/relay/internal/db/schedule"
+	"github.com/postrider/postrider/relay/internal/table/mapping"
 )
 
 // soon is when a scheduled event begins to matter to the log reader. That is longer than the reader keeps an answer.
-func (t *Table) soon() string { return t.dialect.Parking().StatementTime + " + INTERVAL '2' MINUTE" }
+func (t *Table) soon() string {
+	return fmt.Sprintf("%s + INTERVAL '%d' MINUTE", t.dialect.Parking().StatementTime, soonMinutes)
+}
+
+const soonMinutes = 2
+
+// Distant returns a test for events that are scheduled so far ahead that BlockedKeys would not list their keys now.
+func (t *Table) Distant(ctx context.Context) (func(cdc.Change) bool, error) {
+	var now int64
+	err := t.within(ctx, func(ctx context.Context, tx *sql.Tx) error {
+		return tx.QueryRowContext(ctx, "SELECT "+t.dialect.Now()).Scan(&now)
+	})
+	if err != nil {
+		return nil, fmt.Errorf("read the database's clock: %w", err)
+	}
+	soon, rule := time.UnixMicro(now).Add(soonMinutes*time.Minute), mapping.ScheduleRule(t.options.Table)
+	return func(c cdc.Change) bool {
+		e := c.Event
+		return e.NotBefore.After(soon) && RowOf(e).State == relay.StateNew && e.RetryCount == 0 &&
+			rule.Kind(e.NotBefore, schedule.Latest(e.CreatedAt, c.Written)) == schedule.Scheduled
+	}, nil
+}
 
 // ScheduledSoon reports whether a scheduled event is due, or will be within two minutes.
 func (t *Table) ScheduledSoon(ctx context.Context) (found bool, err error) {
