@@ -119,6 +119,7 @@ func (s *resolvedStore) ahead() markerr.Ahead {
 type resolvedSink struct {
 	Sink
 	sizer         writeSizer
+	backlogBatch  int  // A Write may join several reads, up to this many events.
 	transactional bool // Each Write is a Kafka transaction.
 	awaitsMarks   bool // Someone else holds a key back until its rows are marked.
 }
@@ -134,6 +135,9 @@ func resolveSink(sink Sink) resolvedSink {
 	s.sizer, _ = findIn[writeSizer](sink)
 	if with, ok := findIn[interface{ Transactional() bool }](sink); ok {
 		s.transactional = with.Transactional()
+	}
+	if with, ok := findIn[interface{ BacklogBatch() int }](sink); ok {
+		s.backlogBatch = with.BacklogBatch()
 	}
 	if with, ok := findIn[interface{ AwaitsMarks() bool }](sink); ok {
 		s.awaitsMarks = with.AwaitsMarks()

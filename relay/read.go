@@ -26,6 +26,9 @@ func (r *Relay) read(ctx, fetchCtx context.Context) error {
 		evs, err := r.poller.read(fetchCtx, min(free.Events, r.o.Batch), min(free.Bytes, r.o.BatchBytes))
 		r.budget.Acquire(amountOf(evs))
 		backlog = len(evs) > 0 && r.poller.more
+		for _, s := range r.send {
+			s.backlog.Store(backlog)
+		}
 		if err != nil || !r.poller.more {
 			r.status.caughtUp.Add(1)
 		}

@@ -137,6 +137,7 @@ func New(o Options) *Relay {
 	if sinks[0].transactional {
 		events *= min(len(o.Flows), 2)
 	}
+	events = max(events, 3*sinks[0].backlogBatch)
 	r.budget = budget.New(budget.Amount{Events: events, Bytes: 3 * o.BatchBytes})
 	r.gate = gate.NewGate(gate.Options{
 		SkipDead: o.OnDead == OnDeadSkip, OpaqueRows: store.opaqueRows, HeldByStore: store.holdsBack,

@@ -3,6 +3,7 @@ package relay
 import (
 	"context"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/db/rowtag"
@@ -29,6 +30,8 @@ type sender struct {
 	idle   chan struct{} // It tells the reader that the queue is empty.
 	wake   chan struct{} // It signals a late result or a pending dead-letter write.
 
+	backlog atomic.Bool // The latest read has left more events to read.
+
 	setupDelay retryDelay // It follows errors in the relay's own setup.
 	stallDelay retryDelay // It follows writes that made no progress.
 	latencies  latencies
@@ -53,8 +56,11 @@ func newSender(o Options, sink resolvedSink, w *owner, g *gate.Gate, b *budget.B
 // run sends until the queue is closed, then shuts down. Events that arrive after reading has stopped are returned.
 func (s *sender) run(readCtx, drainCtx context.Context) {
 	var last int64
+	var took time.Duration
 	for {
-		evs, open := s.queue.Take(budget.Amount{Events: s.o.Batch, Bytes: s.writeBytes(last)})
+		limit := budget.Amount{Events: max(s.o.Batch, s.sink.backlogBatch), Bytes: s.writeBytes(last)}
+		s.gather(readCtx, limit, took)
+		evs, open := s.queue.Take(limit)
 		last = amountOf(evs).Bytes
 		switch {
 		case !open:
@@ -69,7 +75,9 @@ func (s *sender) run(readCtx, drainCtx context.Context) {
 		case readCtx.Err() != nil || drainCtx.Err() != nil:
 			s.returnAllUnsent(evs)
 		default:
+			began := time.Now()
 			s.sendBatch(readCtx, drainCtx, evs)
+			took = time.Since(began)
 			s.writeDeadLetters(drainCtx)
 			s.awaitLateLimit(drainCtx)
 		}

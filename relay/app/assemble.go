@@ -81,7 +81,7 @@ func (a *app) assembleMarking(ctx context.Context, table *openTable) (*assembly,
 	o.Hooks = a.observers(table, parts.site)
 	o.AdaptivePolling = o.AdaptivePolling && !probed // The probe notices the next event more cheaply.
 	for _, flow := range parts.Flows {
-		o.Flows = append(o.Flows, a.tracer.Sink(flow))
+		o.Flows = append(o.Flows, backlogSink{a.tracer.Sink(flow), a.backlogBatch(ctx)})
 	}
 	parts.engine = relay.New(o)
 	parts.tasks = append(parts.tasks, a.wake.forward(parts.engine.Wake, parts.engine.Status), a.tail(table, parts.engine))
@@ -102,7 +102,7 @@ func (a *app) assembleLogOnly(ctx context.Context, table *openTable) (*assembly,
 	// The site observes only the engine. It keeps the last row that was published, and the log has a position instead.
 	o.Hooks = a.observers(table, parts.site)
 	flow := table.reader.Attach(ctx, parts.Group, parts.Flows[0], o.UntilDrained, logrelay.Options{
-		Router: o.Router, Encode: o.Encode, Batch: o.Batch, BatchBytes: o.BatchBytes, BatchInterval: o.BatchInterval,
+		Router: o.Router, Encode: o.Encode, Batch: a.backlogBatch(ctx), BatchBytes: o.BatchBytes, BatchInterval: o.BatchInterval,
 		Hooks: a.observers(table), Logger: o.Logger, Attempts: &a.logAttempts, OnParked: func() { parts.engine.Wake() },
 	})
 	o.Lanes, o.Flows = table.reader, []relay.Sink{a.tracer.Sink(flow)}

@@ -31,16 +31,21 @@ type Config struct {
 	Log            Log
 	Tracing        Tracing
 
-	pollIntervalSet, lanesSet bool // even if to their defaults
-	listed                    bool // under outboxes
-	discovered                bool // so it may use ${tenant}
-	entries                   []OutboxEntry
+	pollIntervalSet, lanesSet, batchSet bool // even if to their defaults
+	listed                              bool // under outboxes
+	discovered                          bool // so it may use ${tenant}
+	entries                             []OutboxEntry
 }
 
 // AdaptivePolling reports whether relay.poll_interval is left unset, so that the relay may poll more often.
 func (c *Config) AdaptivePolling() bool {
 	return !c.pollIntervalSet && c.Relay.PollInterval == defaultPollInterval
 }
+
+// AdaptiveBatch reports whether relay.batch is left unset, so that an exactly-once relay may send a backlog in larger transactions.
+func (c *Config) AdaptiveBatch() bool { return !c.batchSet && c.Relay.Batch == defaultBatch }
+
+const defaultBatch = 3000
 
 const defaultPollInterval = 500 * time.Millisecond
 
@@ -212,7 +217,7 @@ func Default() Config {
 			MinActive:    1,
 			Flows:        2,
 			Delivery:     ExactlyOnce,
-			Batch:        3000,
+			Batch:        defaultBatch,
 			BatchBytes:   8 * MiB,
 			PollInterval: defaultPollInterval,
 			Retry: Retry{

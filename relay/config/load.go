@@ -140,6 +140,7 @@ func (s sources) decode(root *node, v variant) (*Loaded, *decoder) {
 		l.Relay.Delivery = AtLeastOnce // Kafka has nothing to fence these relays by
 	}
 	l.pollIntervalSet, l.lanesSet = l.Origin("relay.poll_interval").given(), l.Origin("relay.lanes").given()
+	l.batchSet = l.Origin("relay.batch").given()
 	l.Notices = append(l.Notices, d.notices...)
 	l.preferURL()
 	l.recordCredentialFiles(s.env)

@@ -49,7 +49,7 @@ func (l *Loaded) fileTree() pairs {
 
 // automaticKeys lists the keys that mean more while they are unset than the value that they show.
 func (l *Loaded) automaticKeys() []string {
-	keys := []string{"relay.name", "relay.poll_interval", "relay.session_timeout", "relay.delivery", "http.listen"}
+	keys := []string{"relay.name", "relay.batch", "relay.poll_interval", "relay.session_timeout", "relay.delivery", "http.listen"}
 	if n := l.Relay.Lanes; n == listedLanes || n == Default().Relay.Lanes { // Only a list adopts any other count.
 		keys = append(keys, "relay.lanes")
 	}

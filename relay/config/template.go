@@ -97,7 +97,7 @@ var docs = map[string]string{
 	"relay.flows":                            "Concurrent publishing pipelines, each with a share of the keys. Light traffic uses one. Under outboxes: 1.",
 	"relay.session_timeout":                  "How long an unresponsive relay keeps its lanes. Brokers require at least 6s by default.\nWith kafka.group.protocol: consumer, the brokers set it instead.",
 	"relay.delivery":                         "exactly-once: read_committed consumers see each event once. Requires lanes mode and Kafka 3.7 or later.\nat-least-once: a crash can cause duplicates with the same ID. The default in single and rows modes.",
-	"relay.batch":                            "Maximum events per read.",
+	"relay.batch":                            "Maximum events per read and per batch. While it is unset, exactly-once batches of a backlog may be four times as large.",
 	"relay.batch_bytes":                      "Maximum bytes per read.",
 	"relay.poll_interval":                    "Delay between polls while idle. Unless it is set, the relay polls more often when that is cheap.",
 	"relay.retry":                            "Retries of events that Kafka rejects. A Kafka outage does not count as an attempt.",

@@ -211,7 +211,7 @@ relay:
   # exactly-once: read_committed consumers see each event once. Requires lanes mode and Kafka 3.7 or later.
   # at-least-once: a crash can cause duplicates with the same ID. The default in single and rows modes.
   #delivery: exactly-once
-  # Maximum events per read.
+  # Maximum events per read and per batch. While it is unset, exactly-once batches of a backlog may be four times as large.
   #batch: 3000
   # Maximum bytes per read.
   #batch_bytes: 8MiB

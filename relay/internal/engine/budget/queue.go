@@ -43,6 +43,16 @@ func (q *Queue[T]) Len() int {
 	return len(q.items)
 }
 
+// Reaches reports whether the waiting items have at least the number or the size of an amount.
+func (q *Queue[T]) Reaches(a Amount) bool {
+	q.mu.Lock()
+	defer q.mu.Unlock()
+	for i := 0; i < len(q.items) && len(q.items) < a.Events && a.Bytes > 0; i++ {
+		a.Bytes -= q.items[i].Size()
+	}
+	return len(q.items) >= a.Events || a.Bytes <= 0
+}
+
 // Close says that nothing more will be pushed. The items that wait can still be taken.
 func (q *Queue[T]) Close() {
 	q.mu.Lock()
