@@ -73,7 +73,7 @@ func (s *session) run(ctx context.Context) error {
 		s.done = batch.After
 		drained := batch.CaughtUp && s.o.OnDrained != nil
 		var keptUpAt time.Time
-		if drained || batch.CaughtUp && len(batch.Changes) < s.o.Batch {
+		if drained || s.keptUp(batch) {
 			keptUpAt = began
 		}
 		if s.bookmarks.note(batch, keptUpAt); (s.bookmarks.due() || drained && s.bookmarks.awaited) && ctx.Err() == nil {
@@ -100,6 +100,14 @@ func (s *session) run(ctx context.Context) error {
 		}
 	}
 	return ctx.Err()
+}
+
+// backlogEvents is a batch that suggests a backlog even if it has room. The binlog's reader cannot tell that it is behind.
+const backlogEvents = 3000
+
+// keptUp reports whether the log had nothing older left after a batch, which lets scheduled events that are due go ahead.
+func (s *session) keptUp(batch cdc.Batch) bool {
+	return batch.CaughtUp && !batch.More && !batch.Behind && len(batch.Changes) < min(s.o.Batch, backlogEvents)
 }
 
 // catchUpSpacing lets batches fill while the reader is behind. A small transaction costs a broker nearly as much as a
