@@ -112,7 +112,7 @@ func (b *Inbox) Prune(ctx context.Context, db *sql.DB, options PruneOptions) (Pr
 }
 
 // pruner is one call of Prune. It walks through time in windows, from where the last call ended, and makes
-// them as wide as a batch is. So each statement finds its notes by the index of processed_at in one narrow
+// them as wide as one search may be. So each statement finds its notes by the index of processed_at in one narrow
 // range, without a sort, and never comes again by what it deleted.
 type pruner struct {
 	*Inbox
@@ -228,9 +228,12 @@ const (
 
 // walk deletes from begin to end and returns up to where nothing is left.
 func (p *pruner) walk(ctx context.Context, begin, end time.Time) (reached time.Time, err error) {
-	width := firstWindow
+	width, step, remove := firstWindow, int64(p.options.Batch), p.deleteBatch
+	if p.sql.list != "" {
+		step, remove = max(step, maxListed), p.deleteListed
+	}
 	for begin.Before(end) {
-		most := int64(p.options.Batch)
+		most := step
 		if p.options.Limit > 0 {
 			most = min(most, p.options.Limit-p.done.Notes)
 		}
@@ -241,7 +244,7 @@ func (p *pruner) walk(ctx context.Context, begin, end time.Time) (reached time.T
 		if until.After(end) {
 			until = end
 		}
-		n, err := p.delete(ctx, begin, until, most)
+		n, err := remove(ctx, begin, until, most)
 		if err != nil {
 			return begin, err
 		}
@@ -253,15 +256,17 @@ func (p *pruner) walk(ctx context.Context, begin, end time.Time) (reached time.T
 		default:
 			begin = until
 		}
-		if err := p.rest(ctx, n); err != nil {
-			return begin, err
-		}
 	}
 	return begin, nil
 }
 
-func (p *pruner) delete(ctx context.Context, from, until time.Time, most int64) (int64, error) {
-	result, err := p.db.ExecContext(ctx, p.sql.remove, p.group, p.horizon.stamp(from), p.horizon.stamp(until), most)
+func (p *pruner) deleteBatch(ctx context.Context, from, until time.Time, most int64) (int64, error) {
+	return p.delete(ctx, p.sql.remove, p.group, p.horizon.stamp(from), p.horizon.stamp(until), most)
+}
+
+// delete runs one statement, and pauses after it.
+func (p *pruner) delete(ctx context.Context, statement string, args ...any) (int64, error) {
+	result, err := p.db.ExecContext(ctx, statement, args...)
 	if err != nil {
 		return 0, fmt.Errorf("delete inbox rows: %w", err)
 	}
@@ -270,7 +275,7 @@ func (p *pruner) delete(ctx context.Context, from, until time.Time, most int64) 
 		return 0, fmt.Errorf("delete inbox rows: read rows affected: %w", err)
 	}
 	p.done.Notes += n
-	return n, nil
+	return n, p.rest(ctx, n)
 }
 
 func (p *pruner) rest(ctx context.Context, deleted int64) error {

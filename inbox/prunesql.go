@@ -15,6 +15,10 @@ type pruneSQL struct {
 	oldest  string // group
 	count   string // group, until
 	remove  string // group, from, until, limit
+
+	// These two replace remove where a search by time may read the whole table.
+	list         string // It takes the arguments of remove and a batch size, and returns the count and the ids of each batch.
+	removeListed string // It takes the group, those ids and until.
 }
 
 func (b *Inbox) pruneSQL() (pruneSQL, error) {
@@ -51,8 +55,10 @@ func (b *Inbox) postgresPrune(clock string) pruneSQL {
 		reached: "SELECT " + text("pruned_to") + " FROM " + b.horizon.quoted + " WHERE consumer_group = $1",
 		oldest:  "SELECT " + text("min("+at+")") + " FROM " + table + " WHERE " + group + " = $1",
 		count:   "SELECT count(*) FROM " + table + " WHERE " + group + " = $1 AND " + at + " < $2::timestamptz",
-		remove: "DELETE FROM " + table + " WHERE " + group + " = $1 AND " + id + " = ANY (ARRAY(SELECT " + id + " FROM " + table +
-			" WHERE " + group + " = $1 AND " + at + " >= $2::timestamptz AND " + at + " < $3::timestamptz LIMIT $4))",
+		list: "SELECT count(*), array_agg(id)::text FROM (SELECT " + id + " AS id, row_number() OVER () - 1 AS n FROM " + table +
+			" WHERE " + group + " = $1 AND " + at + " >= $2::timestamptz AND " + at + " < $3::timestamptz LIMIT $4) AS old GROUP BY n / $5 ORDER BY min(n)",
+		// A row may have been replaced since it was listed. IS TRUE keeps the planner from using the index of the time for that.
+		removeListed: "DELETE FROM " + table + " WHERE " + group + " = $1 AND " + id + " = ANY ($2) AND (" + at + " < $3::timestamptz) IS TRUE",
 	}
 }
 
