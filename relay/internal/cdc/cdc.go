@@ -86,6 +86,8 @@ type Log interface {
 
 	// Lag reports how far a position is behind. It changes nothing.
 	Lag(ctx context.Context, at Position) (Lag, error)
+	// Barrier returns a test for positions that are past everything committed so far.
+	Barrier(ctx context.Context) (passed func(Position) bool, err error)
 	// Drop stops retaining the log.
 	Drop(ctx context.Context) error
 	Close() error

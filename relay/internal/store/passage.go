@@ -82,17 +82,11 @@ func (l *logOnly) askPassage(ctx context.Context) (asked time.Time, unpublished 
 // notPassed returns the ids of events that the position has not passed. Every other row that was visible before the
 // call is behind it. The result is nil before the first start.
 func (s *logSource) notPassed(ctx context.Context, relayRuns bool, timeout time.Duration) (map[string]bool, error) {
-	log, ok := s.Log.(interface {
-		Barrier(context.Context) (func(cdc.Position) bool, error)
-	})
-	if !ok {
-		return nil, errors.New("this change log cannot tell where it ends")
-	}
 	at, err := s.position(ctx)
 	if at == nil {
 		return nil, err
 	}
-	reached, err := log.Barrier(ctx)
+	reached, err := s.Log.Barrier(ctx)
 	if err != nil {
 		return nil, err
 	}

@@ -5,10 +5,10 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/postrider/postrider/relay/internal/cdc"
+	"github.com/postrider/postrider/relay/internal/db/schedule"
 )
 
 // Bookmark is the database's own record of the log position, which the leader writes from time to time. It goes
@@ -26,13 +26,13 @@ type Bookmark struct {
 	Restarted time.Time `json:"restarted,omitzero"`
 	// Through is the creation time of the newest event that has been read, or the time when nothing was left to read.
 	Through time.Time `json:"through,omitzero"`
-	// Read is Through, or a later time at which the reader was keeping up. Scheduled events wait until it has passed their time.
+	// Read is a time before which the log has no unread commit. Scheduled events wait until it has passed their time.
 	Read time.Time `json:"read,omitzero"`
 }
 
 const (
 	bookmarkAfterEvents = 10 * time.Second
-	bookmarkWhileDue    = time.Second
+	bookmarkWhileDue    = 2 * time.Second // A reader that keeps up writes one for each end of the log that it passes.
 	bookmarkWhileIdle   = time.Minute
 	bookmarkTimeout     = 2 * time.Second
 )
@@ -103,18 +103,18 @@ type bookmarks struct {
 	awaited   bool // a scheduled event needs Read now or soon
 }
 
-// note records a batch that is published or parked. Unless keptUpAt is zero, the log had nothing older left then.
-func (b *bookmarks) note(batch cdc.Batch, keptUpAt time.Time) {
+// note records a batch that is published or parked. Unless readUpTo is zero, the log had nothing older left then.
+func (b *bookmarks) note(batch cdc.Batch, readUpTo time.Time) {
 	now := time.Now()
 	b.outdated = b.outdated || !b.Through.After(b.Restarted) // Passed needs a bookmark from after the restart.
 	if n := len(batch.Changes); n > 0 {
-		if at := batch.Changes[n-1].Event.CreatedAt; at.After(b.Through) && at.Before(now) {
-			b.Through = at
+		if at := batch.Changes[n-1].Event.CreatedAt; at.Before(now) {
+			b.Through, b.Read = schedule.Latest(b.Through, at), schedule.Latest(b.Read, at)
 		}
 	} else if batch.CaughtUp {
 		b.Through = now
 	}
-	b.Read = slices.MaxFunc([]time.Time{b.Read, b.Through, keptUpAt}, time.Time.Compare)
+	b.Read = schedule.Latest(b.Read, readUpTo)
 }
 
 func (b *bookmarks) due() bool {

@@ -27,6 +27,7 @@ type session struct {
 	sentRows  sentRows
 	records   []relay.Record // reused between batches
 	bookmarks bookmarks
+	ends      logEnds
 
 	parkedBehind bool // The parked table is older than the checkpoint, or does not exist.
 }
@@ -72,11 +73,14 @@ func (s *session) run(ctx context.Context) error {
 		}
 		s.done = batch.After
 		drained := batch.CaughtUp && s.o.OnDrained != nil
-		var keptUpAt time.Time
-		if drained || s.keptUp(batch) {
-			keptUpAt = began
+		readUpTo := began
+		if !drained {
+			if s.bookmarks.awaited {
+				s.ends.ask(ctx, &s.o)
+			}
+			readUpTo = s.ends.reached(s.done)
 		}
-		if s.bookmarks.note(batch, keptUpAt); (s.bookmarks.due() || drained && s.bookmarks.awaited) && ctx.Err() == nil {
+		if s.bookmarks.note(batch, readUpTo); (s.bookmarks.due() || s.bookmarks.awaited && !readUpTo.IsZero()) && ctx.Err() == nil {
 			if err := s.writeBookmark(ctx); err != nil {
 				return err
 			}
@@ -100,14 +104,6 @@ func (s *session) run(ctx context.Context) error {
 		}
 	}
 	return ctx.Err()
-}
-
-// backlogEvents is a batch that suggests a backlog even if it has room. The binlog's reader cannot tell that it is behind.
-const backlogEvents = 3000
-
-// keptUp reports whether the log had nothing older left after a batch, which lets scheduled events that are due go ahead.
-func (s *session) keptUp(batch cdc.Batch) bool {
-	return batch.CaughtUp && !batch.More && !batch.Behind && len(batch.Changes) < min(s.o.Batch, backlogEvents)
 }
 
 // catchUpSpacing lets batches fill while the reader is behind. A small transaction costs a broker nearly as much as a

@@ -178,6 +178,12 @@ func (n *node) Next(ctx context.Context, limit int, _ int64) (b cdc.Batch, _ err
 	return b, n.step(ctx)
 }
 
+func (n *node) Barrier(context.Context) (func(cdc.Position) bool, error) {
+	defer n.turn()()
+	end := len(n.log)
+	return func(p cdc.Position) bool { return index(p) >= end }, nil
+}
+
 func (n *node) Confirm(p cdc.Position) {
 	defer n.turn()()
 	n.confirmed = max(n.confirmed, index(p))
