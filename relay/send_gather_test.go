@@ -19,8 +19,8 @@ func TestSender_WaitsForMoreReadsOnlyInABacklog(t *testing.T) {
 		lastWrite, nextRead, want time.Duration
 	}{
 		"a backlog":          {true, 12, 1 << 20, time.Second, 30 * ms, 30 * ms},
-		"cheap transactions": {true, 12, 1 << 20, 5 * ms, 30 * ms, 5 * ms},
-		"a stuck reader":     {true, 12, 1 << 20, time.Second, time.Hour, 250 * ms},
+		"cheap transactions": {true, 12, 1 << 20, 5 * ms, 30 * ms, 10 * ms},
+		"a stuck reader":     {true, 12, 1 << 20, time.Second, time.Hour, 500 * ms},
 		"steady traffic":     {false, 12, 1 << 20, time.Second, 30 * ms, 0},
 		"an explicit batch":  {true, 4, 1 << 20, time.Second, 30 * ms, 0},
 		"a quota":            {true, 12, 1000, time.Second, 30 * ms, 0},

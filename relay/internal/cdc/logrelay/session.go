@@ -111,7 +111,7 @@ func (s *session) run(ctx context.Context) error {
 const catchUpSpacing = 50 * time.Millisecond
 
 // That spacing grows with the batch while it has room, so that a real backlog gets large transactions and a brief delay does not.
-const spacingPerEvent, maxCatchUpSpacing = 100 * time.Microsecond, 200 * time.Millisecond
+const spacingPerEvent, maxCatchUpSpacing = 100 * time.Microsecond, 350 * time.Millisecond
 
 // spacingAfter returns how long after the start of a batch the next may start.
 func (s *session) spacingAfter(batch cdc.Batch) time.Duration {

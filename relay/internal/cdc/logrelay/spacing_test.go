@@ -31,7 +31,7 @@ func TestSession_GathersEventsOnlyWhileItIsBehindOrIsToldTo(t *testing.T) {
 
 func TestSession_WaitsLongerOnlyWhileALargeBacklogLeavesRoomInItsBatches(t *testing.T) {
 	s := &session{Relay: New(Options{Batch: 12_000})}
-	for events, want := range map[int]time.Duration{300: 50, 1000: 100, 5000: 200, 11_900: 50} {
+	for events, want := range map[int]time.Duration{300: 50, 1000: 100, 5000: 350, 11_900: 50} {
 		batch := cdc.Batch{Changes: make([]cdc.Change, events)}
 		require.Equal(t, want*time.Millisecond, s.spacingAfter(batch), events)
 		batch.CaughtUp = true

@@ -179,7 +179,7 @@ func ParseIDs(rs []relay.RowID) []int64 {
 	for i, r := range rs {
 		ids[i] = ParseID(r)
 	}
-	slices.Sort(ids)
+	sortIDs(ids)
 	return ids
 }
 
