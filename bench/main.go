@@ -73,7 +73,7 @@ func main() {
 	flag.StringVar(&s.kafka3, "kafka3", "", "kafka3: host:port of a Kafka 3.x broker")
 	flag.StringVar(&s.connect, "connect", os.Getenv("POSTRIDER_TEST_CONNECT"), "URL of a Kafka Connect worker with Debezium's connector; empty: none")
 	flag.StringVar(&s.registry, "registry", os.Getenv("POSTRIDER_TEST_REGISTRY"), "convert: URL of a schema registry; empty: none")
-	flag.StringVar(&s.before, "before", "", "protect, and contenders such as poll@before: path of an earlier postrider binary to compare with")
+	flag.StringVar(&s.before, "before", "", "protect, tenants, and contenders such as poll@before: path of an earlier postrider binary to compare with")
 	flag.IntVar(&s.events, "events", 200_000, "events to drain")
 	flag.IntVar(&s.size, "size", 300, "payload bytes an event")
 	flag.IntVar(&s.keys, "keys", 10_000, "distinct keys")

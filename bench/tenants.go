@@ -7,6 +7,7 @@ import (
 	"net/url"
 	"os"
 	"path/filepath"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -60,20 +61,33 @@ func measureTenants(ctx context.Context, s settings, n int) error {
 		return err
 	}
 	fmt.Printf("%d tenants\n", n)
-	var one, all []float64
+	bin, err := buildProgram(ctx)
+	if err != nil {
+		return err
+	}
+	builds := slices.DeleteFunc([]string{bin, s.before}, func(path string) bool { return path == "" })
+	var one []float64
+	all := map[string][]float64{}
 	for round := range s.rounds {
 		rate, err := t.drainOne(ctx)
 		if err != nil {
 			return err
 		}
 		one = append(one, rate)
-		if rate, err = t.runAll(ctx, rate, round == s.rounds-1); err != nil {
-			return err
+		for _, build := range builds {
+			if rate, err = t.runAll(ctx, build, one[round], build == bin && round == s.rounds-1); err != nil {
+				return err
+			}
+			all[build] = append(all[build], rate)
 		}
-		all = append(all, rate)
-		fmt.Printf("  round %d: one outbox %.0f events/s, all tenants %.0f\n", round+1, one[round], rate)
+		slices.Reverse(builds)
+		fmt.Printf("  round %d: one outbox %.0f events/s, all tenants %.0f\n", round+1, one[round], all[bin][round])
 	}
-	fmt.Printf("  total drain: %.0f events/s, %.2f of one outbox\n", median(all), median(pairs(all, one, quotient)))
+	fmt.Printf("  total drain: %.0f events/s, %.2f of one outbox\n", median(all[bin]), median(pairs(all[bin], one, quotient)))
+	if s.before != "" {
+		ratios := pairs(all[bin], all[s.before], quotient)
+		fmt.Printf("  %.2f of the binary at -before (%.2f to %.2f)\n", median(ratios), slices.Min(ratios), slices.Max(ratios))
+	}
 	return nil
 }
 
@@ -126,11 +140,7 @@ func (t *tenancy) drainOne(ctx context.Context) (float64, error) {
 }
 
 // runAll returns the drain rate of one process for all tenants. In the last round it goes on to the other measures.
-func (t *tenancy) runAll(ctx context.Context, rateOfOne float64, last bool) (float64, error) {
-	bin, err := buildProgram(ctx)
-	if err != nil {
-		return 0, err
-	}
+func (t *tenancy) runAll(ctx context.Context, bin string, rateOfOne float64, last bool) (float64, error) {
 	list := fmt.Sprintf(`POSTRIDER_OUTBOXES=[{discover: {schemas: "tenant_*"}, outbox: {name: "%s-${tenant}"}}]`, t.name)
 	c, err := startBinary(ctx, bin, t.bed, t.s, "bench", []string{list}, []string{"run"})
 	if err != nil {
