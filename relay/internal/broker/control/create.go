@@ -5,6 +5,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -20,13 +21,16 @@ import (
 func (t *Topic) findOrCreate(ctx context.Context) (kadm.TopicDetail, error) {
 	admin := t.Conn.Admin()
 	ctx = kadm.WithAuthorizedOps(ctx)
-	for {
+	for isNew := false; ; isNew = true {
 		details, err := admin.ListTopics(ctx, t.Name)
 		if err != nil {
 			return kadm.TopicDetail{}, fmt.Errorf("look up the control topic: %w", err)
 		}
 		switch found := details[t.Name]; {
 		case found.Err == nil && len(found.Partitions) > 0:
+			if isNew {
+				t.awaitBrokers(ctx)
+			}
 			return found, nil
 		case errors.Is(found.Err, kerr.UnknownTopicOrPartition):
 			if err := t.create(ctx, t.Replication); err != nil {
@@ -37,6 +41,21 @@ func (t *Topic) findOrCreate(ctx context.Context) (kadm.TopicDetail, error) {
 		}
 		if !task.Sleep(ctx, MinBackoff) {
 			return kadm.TopicDetail{}, fmt.Errorf("look up the control topic: %w", ctx.Err())
+		}
+	}
+}
+
+// awaitBrokers gives every broker a moment to learn of a new topic. Until then, a request that reaches another broker
+// would report the topic as missing. A broker that is down or stays behind must not prevent the start.
+func (t *Topic) awaitBrokers(ctx context.Context) {
+	ctx, cancel := context.WithTimeout(ctx, min(2*time.Second, t.Conn.Config.RequestTimeout/4))
+	defer cancel()
+	for _, broker := range t.Conn.Client().DiscoveredBrokers() {
+		for {
+			_, err := t.metadataFrom(ctx, broker)
+			if !errors.Is(err, kerr.UnknownTopicOrPartition) || !task.Sleep(ctx, MinBackoff) {
+				break
+			}
 		}
 	}
 }

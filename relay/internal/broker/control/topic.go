@@ -129,10 +129,14 @@ func (t *Topic) Lookup(ctx context.Context) ([]kmsg.MetadataResponseTopicPartiti
 }
 
 // metadata bypasses the client's cache.
-func (t *Topic) metadata(ctx context.Context) (found kmsg.MetadataResponseTopic, err error) {
+func (t *Topic) metadata(ctx context.Context) (kmsg.MetadataResponseTopic, error) {
+	return t.metadataFrom(ctx, t.Conn.Client())
+}
+
+func (t *Topic) metadataFrom(ctx context.Context, from kmsg.Requestor) (found kmsg.MetadataResponseTopic, err error) {
 	req := kmsg.NewPtrMetadataRequest()
 	req.Topics = []kmsg.MetadataRequestTopic{{Topic: &t.Name}}
-	resp, err := req.RequestWith(ctx, t.Conn.Client())
+	resp, err := req.RequestWith(ctx, from)
 	switch {
 	case err != nil:
 		return found, err
