@@ -17,7 +17,7 @@ const (
 // A quiet stream proves nothing, since it may be stalled. So the server is asked where its log ends.
 type logEnds struct {
 	pending []logEnd // The oldest comes first.
-	askedAt time.Time
+	nextAsk time.Time
 	failing bool
 }
 
@@ -27,21 +27,26 @@ type logEnd struct {
 	passed func(cdc.Position) bool
 }
 
-// ask adds the current end, at most once a second. A failure delays only scheduled events.
+// ask adds the current end, at most once a second. It runs in the publishing loop, so after a failure it pauses
+// for ten times as long as the query took.
 func (e *logEnds) ask(ctx context.Context, o *Options) {
 	now := time.Now()
-	if now.Sub(e.askedAt) < askForEndEvery {
+	if now.Before(e.nextAsk) {
 		return
 	}
 	asking, cancel := context.WithTimeout(ctx, bookmarkTimeout)
 	defer cancel()
 	passed, err := o.Log.Barrier(asking)
+	pause := askForEndEvery
 	if err == nil {
 		e.pending = append(e.pending[max(0, len(e.pending)+1-maxLogEnds):], logEnd{now, passed})
-	} else if !e.failing && ctx.Err() == nil {
-		o.Logger.Warn("cannot find the end of the log; scheduled events may be delayed", "error", err.Error())
+	} else {
+		pause = max(pause, 10*time.Since(now))
+		if !e.failing && ctx.Err() == nil {
+			o.Logger.Warn("cannot find the end of the log; scheduled events may be delayed", "error", err.Error())
+		}
 	}
-	e.askedAt, e.failing = time.Now(), err != nil
+	e.nextAsk, e.failing = time.Now().Add(pause), err != nil
 }
 
 // reached returns the time of the latest end that a position has newly passed, or the zero time. An older one may never be

@@ -59,6 +59,25 @@ func TestLogEnds_AFailureIsLoggedOnceAndRetriedEverySecond(t *testing.T) {
 	})
 }
 
+type hangingLog struct{ cdc.Log }
+
+func (hangingLog) Barrier(ctx context.Context) (func(cdc.Position) bool, error) {
+	<-ctx.Done()
+	return nil, ctx.Err()
+}
+
+func TestLogEnds_AHangingQueryLeavesMostOfTheTimeForPublishing(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var ends logEnds
+		began := time.Now()
+		for range 60 {
+			ends.ask(t.Context(), &Options{Log: hangingLog{}, Logger: slog.New(slog.DiscardHandler)})
+			time.Sleep(time.Second)
+		}
+		require.Equal(t, time.Minute+3*bookmarkTimeout, time.Since(began))
+	})
+}
+
 func TestBookmarks_AQuietStreamReleasesNoScheduledEvent(t *testing.T) {
 	var b bookmarks
 	b.note(cdc.Batch{CaughtUp: true}, time.Time{})
