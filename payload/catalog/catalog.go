@@ -1,7 +1,7 @@
 // Package catalog validates event payloads against one JSON Schema per event type.
 //
 // The relay uses it when catalog.dir is set. To reject invalid events before the INSERT, add [Catalog.Transform]
-// to outbox.Options.Transforms. The module's README describes the files and the limits.
+// to outbox.Options.Transforms. docs/reference/payloads.md describes the files and the limits.
 package catalog
 
 import (

@@ -1,6 +1,6 @@
 // Package protect removes, masks, hashes and encrypts fields of JSON payloads. The same rules run in
 // the writer (outbox.Options.Transforms) or in the relay, and consumers decrypt with
-// EncryptionKeys.Decrypt. The format and key rotation are described in the module's README.
+// EncryptionKeys.Decrypt. docs/write/payloads.md describes key rotation, and docs/reference/payloads.md the format.
 package protect
 
 import (
