@@ -8,7 +8,7 @@
 //	exactly-once    postrider with claim: lanes, in Kafka's transactions
 //	debezium        Kafka Connect with Debezium's outbox event router, as it comes and tuned
 //
-// It owns the measuring and nothing that ships. docs/internals/benchmarks.md and README.md tell what each measure is.
+// It owns the measuring and nothing that ships. docs/internals/benchmarks.md tells what each measure is.
 package main
 
 import (

@@ -29,7 +29,7 @@ func (a *accounts) chain(l chainLine) {
 }
 
 const chainsHead = `
-## Producer to consumer
+### Producer to consumer
 
 Two producers, three exactly-once relays and six consumers run as separate processes. About once a second, one is killed,
 stopped, frozen or given a network fault. Handlers fail and panic, and some events fail until they are replayed.

@@ -8,7 +8,7 @@
 //
 // TestMatrix takes a relay to each point of its work, kills it there or makes it stand still, and counts what
 // was lost, doubled and out of order; dev/crash runs all of its cases and those that belong to it (three
-// brokers, networks, mixed fleets), and writes README.md. The chaos test draws its faults from a seed and prints, when it fails,
+// brokers, networks, mixed fleets), and writes its section of docs/internals/benchmarks.md. The chaos test draws its faults from a seed and prints, when it fails,
 // the line that runs them again.
 //
 // TestChain puts producers before the relays and a consumer group (inbox/consumer) behind them, each part a process of
