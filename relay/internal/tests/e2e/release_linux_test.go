@@ -18,7 +18,9 @@ func TestRelease_UnpackedBinaryRelaysEvents(t *testing.T) {
 	require.NoError(t, script(`dev/release -o "$1" v1.2.3-rc.1 "linux/$2"
 		cd "$1"; sha256sum -c postrider_1.2.3-rc.1_checksums.txt; tar -xzf ./*.tar.gz`, dir, runtime.GOARCH))
 	unpacked := filepath.Join(dir, "postrider_1.2.3-rc.1_linux_"+runtime.GOARCH)
-	require.FileExists(t, filepath.Join(unpacked, "LICENSE"))
+	for _, file := range []string{"LICENSE", "README.md", "CHANGELOG.md", "docs/operate/console.png", "deploy/prometheus/alerts.yaml", "examples/sqlalchemy/postrider.py"} {
+		require.FileExists(t, filepath.Join(unpacked, file))
+	}
 	run := func(args ...string) string {
 		p := r.startBinary(func() (string, error) { return filepath.Join(unpacked, "postrider"), nil }, args...)
 		require.Zero(t, p.wait(), "exit code of %v", args)

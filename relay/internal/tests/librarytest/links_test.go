@@ -47,7 +47,15 @@ func resolves(root fs.FS, page, link string) bool {
 			return true
 		}
 	}
-	return strings.Contains(string(text), `<a id="`+anchor+`">`) // A section that has moved leaves this behind.
+	return strings.Contains(string(text), `<a id="`+anchor+`">`) // It marks the sentence that replaces a section which a release prints.
+}
+
+func linksIn(page string) (links []string) {
+	prose := codeSpan.ReplaceAllString(codeBlock.ReplaceAllString(page, ""), "")
+	for _, m := range linkTarget.FindAllStringSubmatch(prose, -1) {
+		links = append(links, m[1])
+	}
+	return links
 }
 
 func brokenLinks(t *testing.T, root fs.FS) (broken []string) {
@@ -62,10 +70,9 @@ func brokenLinks(t *testing.T, root fs.FS) (broken []string) {
 	for _, page := range pages {
 		text, err := fs.ReadFile(root, page)
 		require.NoError(t, err)
-		prose := codeSpan.ReplaceAllString(codeBlock.ReplaceAllString(string(text), ""), "")
-		for _, m := range linkTarget.FindAllStringSubmatch(prose, -1) {
-			if !resolves(root, page, m[1]) {
-				broken = append(broken, page+": "+m[1])
+		for _, link := range linksIn(string(text)) {
+			if !resolves(root, page, link) {
+				broken = append(broken, page+": "+link)
 			}
 		}
 	}
@@ -105,7 +112,7 @@ func TestDocs_PagesThatTheProductNamesExist(t *testing.T) {
 	require.Positive(t, named)
 }
 
-// Each line of the fixture is a released page, followed by the anchors that must stay.
+// Each line of the fixture is a page that a released binary or alert prints, followed by the anchors that it prints.
 func TestDocs_ReleasedLinksResolve(t *testing.T) {
 	t.Parallel()
 	released, err := os.ReadFile("testdata/released-links.txt")
@@ -117,20 +124,6 @@ func TestDocs_ReleasedLinksResolve(t *testing.T) {
 		}
 	}
 }
-
-func TestDocs_RunbookLinksOfReleasedAlertsResolve(t *testing.T) {
-	t.Parallel()
-	for _, alert := range strings.Fields(releasedAlerts) {
-		link := "docs/runbook.md#" + strings.ToLower(alert)
-		assert.True(t, resolves(os.DirFS(repository()), "README.md", link), link)
-	}
-}
-
-// releasedAlerts are in rule files that users have deployed.
-const releasedAlerts = `OutboxRelayDown OutboxInstanceDown OutboxDatabaseDown OutboxKafkaDown OutboxBacklogHigh OutboxEventsDelayed
-	OutboxEventsStuck OutboxFailedEvents OutboxDeadEvents OutboxFailureRateHigh OutboxKafkaSlow
-	OutboxUnmarkedEvents OutboxUnknownStatus OutboxSweepFoundEvents OutboxTailFallback OutboxRetainedLogHigh
-	OutboxRetentionStalled InboxDeadLetters InboxLagHigh InboxStalled InboxRetryRateHigh InboxDuplicateRateHigh`
 
 func TestDocs_BrokenLinksAreFound(t *testing.T) {
 	t.Parallel()
