@@ -19,6 +19,7 @@ import (
 
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/inbox/consumer/consumerpgx"
 	"github.com/postrider/postrider/inbox/observe"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/payload/catalog"
@@ -44,7 +45,7 @@ func _() {
 	keys, err := protect.LoadEncryptionKeys("keys.json")
 	use(err)
 	rules, err := protect.New(protect.Options{EncryptionKeys: keys, Rules: []protect.Rule{
-		{EventType: "OrderCreated", Drop: []string{"$.card.cvv"}, Encrypt: []string{"$.phone"}},
+		{EventType: "OrderPlaced", Drop: []string{"$.card.cvv"}, Encrypt: []string{"$.phone"}},
 	}})
 	use(err)
 	writer := outbox.New(outbox.Postgres, outbox.Options{Transforms: []outbox.Transform{rules.Apply}})
@@ -105,6 +106,25 @@ func _(ctx context.Context, tx *sql.Tx, eventID string, payload []byte, reserve 
 func _(ctx context.Context, db *sql.DB) {
 	_, err := inbox.New(outbox.Postgres, "inventory", inbox.Options{}).Prune(ctx, db, inbox.PruneOptions{OlderThan: 720 * time.Hour})
 	use(err)
+}
+
+func _(ctx context.Context, db *sql.DB) {
+	box := inbox.New(outbox.Postgres, "inventory", inbox.DayOptions())
+	_, err := box.KeepDays(ctx, db, inbox.KeepOptions{OlderThan: 30 * 24 * time.Hour, TopicRetention: 7 * 24 * time.Hour})
+	use(err)
+}
+
+func _(options *consumer.Options) {
+	type OrderPlaced struct{ SKU string }
+	options.StatementHandler = func(_ context.Context, e consumer.Event) ([]consumer.Statement, error) {
+		o, err := consumer.Decode[OrderPlaced](e)
+		if err != nil {
+			return nil, err
+		}
+		return []consumer.Statement{{Query: `UPDATE stock SET reserved = reserved + 1 WHERE sku = $1`, Args: []any{o.SKU}}}, nil
+	}
+	options.Pipeline = consumerpgx.Pipeline // DB must come from consumerpgx.Open, or use the driver "pgx".
+	options.RetryTopics = []consumer.RetryTopic{{Delay: time.Minute}, {Delay: time.Hour}}
 }
 
 type OrderShipped struct {

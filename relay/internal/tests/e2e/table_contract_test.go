@@ -55,7 +55,7 @@ func TestTableContract_Python(t *testing.T) {
 	}
 	needRuntime(t, "Python with psycopg", exec.Command(python, "-c", "import psycopg").Run())
 	escaped := `{"path": "C:\\new", "note": "it's \"\u4e2d\u6587\""}`
-	runDocumentedWriter(t, "A first event from Python", t.TempDir(), "writer.py", escaped, python)
+	runDocumentedWriter(t, "Python", t.TempDir(), "writer.py", escaped, python)
 }
 
 func TestTableContract_Java(t *testing.T) {
