@@ -1,5 +1,5 @@
 // Package archive saves outbox rows to compressed JSON Lines files and restores them.
-// ../README.md specifies the format.
+// docs/reference/retention.md#archive-format specifies the format.
 package archive
 
 import (

@@ -14,7 +14,7 @@ const (
 	// recordOverhead covers a Kafka record's key, framing and default headers.
 	recordOverhead = 200
 
-	// Rules of thumb; ../README.md gives the reasons.
+	// Rules of thumb; docs/reference/retention.md#the-capacity-model gives the reasons.
 	partitionRowsPerDay = 10e6
 	partitionTableBytes = 100e9
 	tailRate            = 2000
