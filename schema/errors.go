@@ -93,7 +93,7 @@ func (c catalogue) explain(ctx context.Context, err error) error {
 	case strings.Contains(text, "Error 1064"): // syntax
 		var version string
 		if c.conn.QueryRowContext(ctx, "SELECT VERSION()").Scan(&version) == nil {
-			return fmt.Errorf("server version %s rejects the %s schema (MySQL 8.0.16 or MariaDB 10.6 is the minimum): %w", version, c.dialect, err)
+			return fmt.Errorf("server version %s rejects the %s schema (MySQL 8.0.17 or MariaDB 10.6 is the minimum): %w", version, c.dialect, err)
 		}
 	case strings.Contains(text, "readonly database"), strings.Contains(text, "unable to open database file"):
 		return &PermissionError{Right: "write access", On: "the database file", Err: err,
