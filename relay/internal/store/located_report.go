@@ -33,6 +33,6 @@ func (r *searchReport) log(log *slog.Logger) {
 	}
 	if l := r.uncertain; l.count > 0 {
 		log.Warn("unsent events will be published, and may be repeats: their ids are in the topic with another key or value, or their records may have expired",
-			"events", l.count, "event_ids", l.ids, "advice", "while the relays are stopped, you can discard any that must not be published again")
+			"events", l.count, "event_ids", l.ids, "advice", "to keep any from being published again, see docs/operate/moves.md#restoring-a-backup while the relays are stopped")
 	}
 }

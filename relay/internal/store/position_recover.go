@@ -138,7 +138,7 @@ func (r *recovery) warnOfUnrestored() {
 	}
 	if slices.Sort(ids); len(ids) > 0 {
 		r.logger.Warn("unpublished events are in the log but not in the restored table; they will be published although their transactions may be gone",
-			"events", len(ids), "event_ids", ids[:min(len(ids), listed)], "advice", "discard any that must not be published before you start the relays")
+			"events", len(ids), "event_ids", ids[:min(len(ids), listed)], "advice", "to keep any from being published, see docs/operate/moves.md#restoring-a-backup before you start the relays")
 	}
 }
 

@@ -128,6 +128,46 @@ func TestRestore_UnpublishedEventThatTheDumpLacksIsKeptAndReported(t *testing.T)
 	require.Equal(t, map[string][]string{"k0": {"e1", "e2"}}, r.published())
 }
 
+func TestRestore_AdviceKeepsAnEventThatTheDumpLacksFromBeingPublished(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, onMySQL)
+	r.useMode("log-only")
+	r.set("relay.lanes", "2")
+	r.ownTable()
+	r.drainLog()
+	r.insert(1, 1)
+	restore := r.backUp()
+	r.insert(1, 1)
+	restore()
+	_, warnings, code := r.run("source", "resume", "--yes")
+	require.Zero(t, code, warnings)
+	r.exec(strings.Replace(fromManual(t, "operate/moves.md", `(DELETE FROM outbox_events_parked WHERE .*);`), "EVENT_ID", "e2", 1))
+	r.insert(1, 1)
+	r.drainLog()
+	require.Equal(t, map[string][]string{"k0": {"e1", "e3"}}, r.published())
+	require.Contains(t, warnings, "docs/operate/moves.md#restoring-a-backup")
+}
+
+func TestRestore_AdviceKeepsAnUnmatchedEventFromBeingRepeated(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, onSQLite)
+	r.set("relay.lanes", "2")
+	r.ownTable()
+	r.insert(1, 1)
+	r.exec("CREATE TABLE backup AS SELECT * FROM outbox_events")
+	r.drainLog()
+	r.exec("DELETE FROM outbox_events")
+	r.exec("INSERT INTO outbox_events SELECT * FROM backup")
+	r.set("record.envelope", "json")
+	_, warnings, code := r.run("lanes", "reset", "--yes")
+	require.Zero(t, code, warnings)
+	r.exec(strings.Replace(fromManual(t, "operate/moves.md", `(UPDATE outbox_events SET .*);`), "EVENT_ID", "e1", 1))
+	r.insert(1, 1)
+	r.drainLog()
+	require.Equal(t, map[string][]string{"k0": {"e1", "e2"}}, r.published())
+	require.Regexp(t, `may be repeats.*e1.*docs/operate/moves.md#restoring-a-backup`, warnings)
+}
+
 func TestRestore_DryRunCountsWhatTheResetMarks(t *testing.T) {
 	t.Parallel()
 	r := newRig(t, onSQLite)
