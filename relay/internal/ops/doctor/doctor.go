@@ -136,6 +136,7 @@ func (d *doctor) outbox(ctx context.Context) {
 	d.check(ctx, "events.abandoned", d.abandoned)
 	d.check(ctx, "events.unknown-status", d.unknownStatus)
 	d.check(ctx, "table.cascade", d.cascade)
+	d.check(ctx, "table.privileges", d.deletePrivilege)
 	if d.box.Can(ctx, store.CountBacklog) != nil {
 		d.check(ctx, "outbox.growing", d.logOnlyGrowth)
 		for _, warning := range d.store.Warnings() {

@@ -7,6 +7,7 @@ import (
 	"slices"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/retention"
 )
 
@@ -94,4 +95,22 @@ func (d *doctor) cascade(ctx context.Context) error {
 		d.Skip(warning, "table.cascade")
 	}
 	return table.SQL().CheckCascade(ctx)
+}
+
+// deletePrivilege only warns, because a relay that cannot prune still publishes.
+func (d *doctor) deletePrivilege(ctx context.Context) error {
+	if r := d.Config.Retention; r.Sent == 0 && r.Dead == 0 || r.Mode == "partition" {
+		return nil
+	}
+	table, err := d.box.Table(ctx)
+	if err != nil {
+		return err
+	}
+	a := table.SQL()
+	// Other errors, such as that of a read-only session, say nothing about the privilege.
+	if _, err := a.Query(ctx, "EXPLAIN DELETE FROM "+a.Name+" WHERE FALSE"); err != nil && a.SQLState(err) == "42501" {
+		d.Warn("table.privileges", "retention is set, but this user may not delete from "+a.Name+", so the table will keep growing",
+			db.Grant(ctx, a.DB(), a.Query, "DELETE", a.Name))
+	}
+	return nil
 }
