@@ -16,7 +16,7 @@ type abandonedSlots struct {
 
 func newAbandonedSlots() abandonedSlots {
 	return abandonedSlots{logged: map[string]bool{}, retained: prometheus.NewGauge(prometheus.GaugeOpts{Name: "outbox_abandoned_log_bytes",
-		Help: "Most WAL that is retained by a PostgreSQL replication slot whose outbox table was dropped."})}
+		Help: "Largest amount of WAL retained by any PostgreSQL replication slot whose outbox table was dropped."})}
 }
 
 func (s *supervisor) checkSlots(ctx context.Context, list *roster.Roster) {

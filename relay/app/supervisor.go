@@ -57,7 +57,7 @@ func newSupervisor(o Options) *supervisor {
 	s := &supervisor{o: o, log: o.Logger.With("relay", o.Config.Relay.Name), registry: prometheus.NewRegistry(), outboxes: map[string]*supervised{},
 		slots: newAbandonedSlots(), discovery: condition.NewTracker(nil),
 		refused: prometheus.NewGauge(prometheus.GaugeOpts{Name: "outbox_discovery_problems",
-			Help: "Entries of outboxes whose latest discovery failed, plus the tenants that were refused."})}
+			Help: "Number of discover entries whose latest search failed, plus the number of refused tenants."})}
 	s.registerers = []prometheus.Registerer{s.registry}
 	return s
 }

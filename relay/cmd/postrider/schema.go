@@ -298,6 +298,9 @@ func schemaStatus(c *cli) *cobra.Command {
 				next += " --only " + string(part)
 			}
 			c.advise("the schema is incomplete; next: %s", next)
+			if d == outbox.MySQL || d == outbox.MariaDB {
+				c.advise("tables on which this user has no privilege also show as missing; if so, check as their owner")
+			}
 			return withCode(exitFindings, nil)
 		},
 	}

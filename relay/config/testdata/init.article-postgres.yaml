@@ -7,7 +7,7 @@ database:
   # postgres://user@host:5432/name, mysql://user@host:3306/name, mariadb://… or sqlite:file.db.
   # JDBC, SQLAlchemy, libpq and Go MySQL connection strings also work.
   url: postgres://app@localhost:5432/app
-  # Overrides the user in the URL, unless the URL's source has higher precedence.
+  # Overrides the user in the URL, unless the URL is set at a higher level: flags over variables over the file.
   #user: ""
   # Overrides the password in the same way, and needs no percent-encoding.
   # Prefer POSTRIDER_DATABASE_PASSWORD or POSTRIDER_DATABASE_PASSWORD_FILE.
@@ -118,7 +118,7 @@ record:
     #format: raw
     # Subject of the key's schema. Takes ${topic} and the variables of topic.
     #subject: "${topic}-key"
-    # Version of the key's subject. 0: the one that the topic's keys have, or the latest for a new topic.
+    # Version of the key's subject. 0: the version that the topic's newest keys use, or the latest if the topic is empty.
     # Another version changes each key's bytes, and so its partition.
     #version: 0
   value:
@@ -133,15 +133,15 @@ record:
     #bytes: convert
     # Columns to put beside the payload in the value, such as [{name: eventType, column: type}].
     #fields: []
-    # Name of the schema of a value with fields. Takes the variables of topic.
+    # Schema name of the struct that holds the payload and record.value.fields. Takes the variables of topic.
     #name: ""
   # How Kafka Connect's formats type a column.
   types:
-    # bytes, base64, base64-url-safe or hex.
+    # Binary columns in Kafka Connect's formats: bytes, base64, base64-url-safe or hex.
     #binary: bytes
-    # precise, double or string.
+    # Decimal columns in Kafka Connect's formats: precise, double or string.
     #decimal: precise
-    # adaptive: the column's precision. connect: milliseconds.
+    # Time columns in Kafka Connect's formats. adaptive: the column's precision. connect: milliseconds.
     #time: adaptive
   # How a key chooses its partition: murmur2 (Java), crc32 (librdkafka) or fnv1a (sarama). Changing it moves keys.
   #partitioner: murmur2
@@ -151,7 +151,7 @@ record:
   #timestamp: ""
   # Column that holds a trace context as Java properties, such as Debezium's tracingspancontext.
   #trace_context: ""
-  # Regular expressions applied in order to the topics of routes and topic, such as [{match: "(.*)Event", to: "events.${1}"}].
+  # Regular expressions that rename the topic chosen by routes or topic, applied in order, such as [{match: "(.*)Event", to: "events.${1}"}].
   #rename_topics: []
 
 # A registry with Confluent's API, for the formats avro, json-schema and connect-avro.
@@ -199,7 +199,8 @@ relay:
   # single: one active relay, others on standby; ordered per key; needs no consumer group.
   # rows: relays claim individual rows; unordered across relays and after a crash.
   #claim: lanes
-  # Number of lanes in lanes mode. Fixed once the control topic <outbox.name>.postrider exists. Under outboxes: the count of that topic, or 6.
+  # Number of lanes in lanes mode. Fixed once the control topic <outbox.name>.postrider exists.
+  # In an outboxes list, the default is that topic's partition count, or 6 for a new outbox.
   #lanes: 16
   # Relays that always hold lanes. The others stand by without polling, and help with a lasting backlog if that is faster.
   #min_active: 1

@@ -90,7 +90,7 @@ func Audited(ctx context.Context, table *sqlstore.Admin, a Audit, action string,
 			return "", err
 		}
 		if !a.implicit || setup == nil || setup.Kind != relay.SetupNotFound {
-			warn(fmt.Sprintf("this %s is not audited: %v", action, err))
+			warn(fmt.Sprintf("this action (%s) is not audited: %v", action, err))
 		}
 		_, err = act()
 		return "", err
