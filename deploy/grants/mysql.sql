@@ -12,6 +12,7 @@ GRANT UPDATE (status, retry_count, next_retry_at, last_error, updated_at, sent_a
 -- To redirect events with this role (events retry --to-topic, or the console), add:
 -- GRANT UPDATE (topic) ON shop.outbox_events TO postrider_relay;
 
--- For the console with http.auth, add these. A replay adds a header; audit entries can be completed but not deleted.
+-- To repair events with this role, by command or in the console, add these.
+-- A replay adds a header; audit entries can be completed but not deleted.
 -- GRANT UPDATE (headers) ON shop.outbox_events TO postrider_relay;
 -- GRANT SELECT, INSERT, UPDATE (events, outcome) ON shop.outbox_audit TO postrider_relay;

@@ -13,6 +13,7 @@ GRANT SELECT, INSERT, UPDATE ON outbox_cursor TO postrider_relay;
 -- To redirect events with this role (events retry --to-topic, or the console), add:
 -- GRANT UPDATE (topic) ON outbox_events TO postrider_relay;
 
--- For the console with http.auth, add these. A replay adds a header; audit entries can be completed but not deleted.
+-- To repair events with this role, by command or in the console, add these.
+-- A replay adds a header; audit entries can be completed but not deleted.
 -- GRANT UPDATE (headers) ON outbox_events TO postrider_relay;
 -- GRANT SELECT, INSERT, UPDATE (events, outcome) ON outbox_audit TO postrider_relay;

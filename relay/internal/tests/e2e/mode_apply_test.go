@@ -387,3 +387,27 @@ func TestModeApply_IsNotSuggestedDuringAFirstStart(t *testing.T) {
 	require.NotContains(t, stdout+warning, "mode apply")
 	require.Contains(t, warning, "a relay has begun the first start")
 }
+
+// The guide creates the parked tables before it stops the relays.
+func TestModeApply_PollingContinuesBesidePreparedParkedTables(t *testing.T) {
+	onlyOn(t, []string{onPostgres, onMySQL}, func(t *testing.T, r *rig) {
+		r.ownTable()
+		relay := r.start("run")
+		want := idHistory(r.insert(2, 1))
+		r.awaitCount("status = 'SENT'", 2)
+		r.ok("schema", "apply", "--set=relay.source=tail", "--set=relay.after_send=leave")
+		require.Empty(t, r.column("SELECT event_id FROM outbox_events_parked"))
+		want.add(r.insert(2, 1))
+		r.awaitCount("status = 'SENT'", 4)
+		require.Zero(t, relay.stop())
+		want.add(r.insert(2, 1))
+		r.drainLog()
+
+		want.add(r.insert(2, 1))
+		r.dropSlotsAtEnd()
+		r.useSettings("relay.source=tail relay.after_send=leave")
+		r.ok("mode", "apply", "--yes")
+		r.drainLog()
+		require.EqualValues(t, want, r.published())
+	})
+}

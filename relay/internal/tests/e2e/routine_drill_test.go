@@ -183,7 +183,7 @@ func (d *drill) allowAsIn(text string) {
 	if d.server == onSQLite {
 		return
 	}
-	names := strings.NewReplacer("postrider_relay", d.account(), "'relay'@'%'", d.account(), " relay", " "+d.account(), "shop", d.ownerURL().Path[1:])
+	names := strings.NewReplacer("postrider_relay", d.account(), "shop", d.ownerURL().Path[1:])
 	for _, statement := range regexp.MustCompile(`(?m)^(GRANT|ALTER ROLE) [^;]+;`).FindAllString(text, -1) {
 		d.exec(names.Replace(statement))
 	}
