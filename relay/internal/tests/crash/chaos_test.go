@@ -126,10 +126,11 @@ func torment(t *testing.T, s *servers, c chaosRun, seed uint64, long time.Durati
 		r.kafka.usual.Store(int64(chaosDistance))
 	}
 	// Each relay reaches the database at an address of its own. One that Kafka does not know yet would look like a copy's
-	// once the server has restarted.
+	// once the server has restarted. A relay is ready before it has recorded its address, so wait until it is relaying.
 	for i, r := range w.relays {
 		if r.start(t); i == 0 || c.claim != relay.ClaimSingle {
-			r.ready(t)
+			eventually(t, time.Minute, func() bool { return r.said("relaying") > 0 },
+				func() string { return r.name + " is not relaying:\n" + r.tail(10) })
 		}
 	}
 	if c.claim == relay.ClaimLanes && !c.standbys {
