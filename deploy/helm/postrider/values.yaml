@@ -39,7 +39,7 @@ console:
   # Creates a Service for an ingress or proxy.
   service: false
 
-# 100 outboxes need about 180 MiB when idle and up to 400 MiB when all have a backlog: request 512Mi for them.
+# Request 512Mi for 100 outboxes. docs/internals/benchmarks.md has the measurements.
 resources:
   requests: {cpu: 100m, memory: 256Mi}
 # Keep this above the longest relay.shutdown_timeout.
