@@ -73,6 +73,10 @@ def write_event(
         raise TypeError("write_event got an AsyncSession; call it as: await session.run_sync(write_event, ...)")
     if aggregate_id is None:
         raise ValueError("aggregate_id is None; call session.flush() first, so that the new row has its id")
+    if not isinstance(payload, BaseModel):
+        raise TypeError("the payload must be a pydantic model; wrap a dict as pydantic.RootModel(payload)")
+    if isinstance(headers, str):
+        raise TypeError('headers is a string; pass a dict, such as {"tenant": "eu"}')
     connection = session.connection()
     _require_transaction(connection)
     # Pending changes go first, because their row locks keep the events of one key in commit order.

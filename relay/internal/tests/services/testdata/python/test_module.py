@@ -5,8 +5,9 @@ import json
 import os
 import unittest
 from pathlib import Path
+from types import MappingProxyType
 
-from pydantic import BaseModel, Field
+from pydantic import BaseModel, Field, RootModel
 from sqlalchemy import create_engine, event, text
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
 from sqlalchemy.orm import Session
@@ -65,6 +66,21 @@ class Writer(unittest.TestCase):
     def test_refuses_an_id_that_is_not_assigned_yet(self):
         with Session(engine) as session, self.assertRaisesRegex(ValueError, "flush"):
             write_event(session, "T", Note(), aggregate_type="Note", aggregate_id=None)
+
+    def test_names_the_remedy_for_a_payload_that_is_no_model(self):
+        for payload in ({"a": 1}, '{"a": 1}', None):
+            with Session(engine) as session, self.assertRaisesRegex(TypeError, "pydantic model"):
+                write_event(session, "T", payload, **KEY)
+
+    def test_names_the_remedy_for_headers_as_json_text(self):
+        with Session(engine) as session, self.assertRaisesRegex(TypeError, "pass a dict"):
+            write_event(session, "T", Note(), **KEY, headers='{"a": "b"}')
+
+    def test_writes_a_dict_in_a_root_model(self):
+        with Session(engine) as session:
+            write_event(session, "T", RootModel({"a": 1}), **KEY, headers=MappingProxyType({"a": "b"}))
+            row = session.execute(text("SELECT convert_from(payload, 'UTF8'), headers FROM outbox_events")).one()
+            self.assertEqual(('{"a":1}', {"a": "b"}), row)
 
     def test_takes_an_async_session_only_through_run_sync(self):
         async def write(driver):
