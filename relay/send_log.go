@@ -12,7 +12,7 @@ func (s *sender) reportSent(e *Event, r Receipt, now, started time.Time) {
 	s.o.Hooks.Sent(e, r, s.latencies.acked(e, now), now.Sub(started))
 	level, message := slog.LevelDebug, "event sent"
 	if e.RetryCount > 0 || e.State == StateFailed {
-		level, message = slog.LevelInfo, "event sent after failures"
+		level, message = slog.LevelInfo, "event sent after a failure or replay"
 	}
 	if s.o.Logger.Enabled(context.Background(), level) {
 		s.o.Logger.Log(context.Background(), level, message, append(eventAttrs(e, e.RetryCount),

@@ -60,7 +60,7 @@ func (t *Topic) preflightGroup(ctx context.Context, r *preflight.Report, checkBi
 		if err := admin.FindTxnCoordinators(ctx, t.TransactionalID(OffsetsID)).Error(); !kerr.IsRetriable(err) {
 			record(topics.IDACL, err)
 		}
-		r.Skip("testing the Write ACL on transactional ids and the brokers' transaction timeout would register a producer", "kafka.transactions")
+		r.Skip("only a running relay can test the Write ACL on transactional ids and the brokers' transaction timeout", "kafka.transactions")
 	}
 	record(idFeatures, t.checkGroupProtocol(ctx))
 	record(topics.IDACL, t.checkGroupACL(ctx, admin))
