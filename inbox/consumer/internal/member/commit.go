@@ -41,20 +41,36 @@ func (m *Member) commit(ctx context.Context, owned []*Partition) {
 	case <-ctx.Done():
 		return
 	}
-	offsets, pending := map[string]map[int32]kgo.EpochOffset{}, map[TopicPartition]progress{}
+	pending, restarted := map[TopicPartition]progress{}, map[TopicPartition]progress{}
 	for _, p := range owned {
 		if next, changed := p.progress(); changed && m.partition(p.At) == p { // A rebalance may have taken it meanwhile.
-			if offsets[p.At.Topic] == nil {
-				offsets[p.At.Topic] = map[int32]kgo.EpochOffset{}
+			if next.newTopicID == [16]byte{} {
+				pending[p.At] = next
+			} else {
+				restarted[p.At] = next
 			}
-			offsets[p.At.Topic][p.At.Partition], pending[p.At] = next.EpochOffset, next
 		}
 	}
-	if len(offsets) == 0 {
+	if len(pending)+len(restarted) == 0 {
 		if int64(len(owned)) == m.partitions.Load() { // A partition whose commit has failed is now another member's.
 			m.Health.Clear(problemOffsets)
 		}
 		return
+	}
+	m.reportCommit(ctx, errors.Join(m.commitRestarted(ctx, restarted), m.commitPending(ctx, pending)))
+}
+
+// commitPending commits through the client, which keeps commits in step with rebalances.
+func (m *Member) commitPending(ctx context.Context, pending map[TopicPartition]progress) (err error) {
+	if len(pending) == 0 {
+		return nil
+	}
+	offsets := map[string]map[int32]kgo.EpochOffset{}
+	for at, next := range pending {
+		if offsets[at.Topic] == nil {
+			offsets[at.Topic] = map[int32]kgo.EpochOffset{}
+		}
+		offsets[at.Topic][at.Partition] = next.EpochOffset
 	}
 	addMetadata := func(request *kmsg.OffsetCommitRequest) error {
 		for _, t := range request.Topics {
@@ -65,13 +81,45 @@ func (m *Member) commit(ctx context.Context, owned []*Partition) {
 		return nil
 	}
 	m.client.Load().CommitOffsetsSync(kgo.PreCommitFnContext(ctx, addMetadata), offsets,
-		func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, response *kmsg.OffsetCommitResponse, err error) {
-			m.committed(ctx, pending, response, err)
+		func(_ *kgo.Client, _ *kmsg.OffsetCommitRequest, response *kmsg.OffsetCommitResponse, failure error) {
+			err = committed(pending, response, failure)
 		})
+	return err
 }
 
-// committed reads the answer, partition by partition.
-func (m *Member) committed(ctx context.Context, pending map[TopicPartition]progress, response *kmsg.OffsetCommitResponse, err error) {
+// commitRestarted commits to the topics that have replaced old ones. It builds the request itself, because since
+// franz-go 1.22 the client refuses every commit for a topic that it has found recreated.
+func (m *Member) commitRestarted(ctx context.Context, restarted map[TopicPartition]progress) error {
+	if len(restarted) == 0 {
+		return nil
+	}
+	client, request := m.client.Load(), kmsg.NewPtrOffsetCommitRequest()
+	request.Group = m.Group
+	request.MemberID, request.Generation = client.GroupMetadata()
+	if instance, _ := client.OptValue(kgo.InstanceID).(string); instance != "" {
+		request.InstanceID = &instance
+	}
+	names, byID := map[[16]byte]string{}, map[[16]byte][]kmsg.OffsetCommitRequestTopicPartition{}
+	for at, next := range restarted {
+		p := kmsg.NewOffsetCommitRequestTopicPartition()
+		p.Partition, p.Offset, p.Metadata = at.Partition, next.Offset, &next.metadata
+		names[next.newTopicID], byID[next.newTopicID] = at.Topic, append(byID[next.newTopicID], p)
+	}
+	for id, partitions := range byID {
+		request.Topics = append(request.Topics, kmsg.OffsetCommitRequestTopic{Topic: names[id], TopicID: id, Partitions: partitions})
+	}
+	response, err := request.RequestWith(ctx, client)
+	if err != nil {
+		return err
+	}
+	for i, t := range response.Topics { // Newer brokers answer by id.
+		response.Topics[i].Topic = cmp.Or(t.Topic, names[t.TopicID])
+	}
+	return committed(restarted, response, nil)
+}
+
+// committed reads the answer, partition by partition, and adds the refusals to err.
+func committed(pending map[TopicPartition]progress, response *kmsg.OffsetCommitResponse, err error) error {
 	for _, t := range cmp.Or(response, &kmsg.OffsetCommitResponse{}).Topics {
 		for _, answer := range t.Partitions {
 			at := TopicPartition{t.Topic, answer.Partition}
@@ -82,6 +130,11 @@ func (m *Member) committed(ctx context.Context, pending map[TopicPartition]progr
 			}
 		}
 	}
+	return err
+}
+
+// reportCommit shows the outcome of a commit on the health board and in the log.
+func (m *Member) reportCommit(ctx context.Context, err error) {
 	switch {
 	case err == nil:
 		m.Health.Clear(problemOffsets)

@@ -46,6 +46,7 @@ type Partition struct {
 	full, backingOff  bool     // Fetching has stopped for a full buffer, or after an error.
 	fetchErrors       int      // The number of them in a row.
 	topicID           [16]byte // As of the assignment, or zero if it is unknown.
+	newTopicID        [16]byte // The id of the topic that has replaced it, or zero.
 	end, committed    int64
 	epoch             int32
 
@@ -121,8 +122,9 @@ func (p *Partition) close() <-chan struct{} {
 // progress is an offset to commit.
 type progress struct {
 	kgo.EpochOffset
-	metadata string
-	of       *Partition
+	metadata   string
+	newTopicID [16]byte
+	of         *Partition
 }
 
 // progress returns what to commit, and whether Kafka lacks it.
@@ -133,7 +135,7 @@ func (p *Partition) progress() (progress, bool) {
 	if metadata != p.sent {
 		p.sent = "" // A commit can take effect without an answer.
 	}
-	return progress{kgo.EpochOffset{Epoch: p.epoch, Offset: offset}, metadata, p}, offset >= 0 && (offset != p.committed || p.sent == "")
+	return progress{kgo.EpochOffset{Epoch: p.epoch, Offset: offset}, metadata, p.newTopicID, p}, offset >= 0 && (offset != p.committed || p.sent == "")
 }
 
 // Status is consumer.PartitionStatus.

@@ -105,7 +105,7 @@ func (m *Member) restart(created kmsg.MetadataResponseTopic) (unread int64) {
 		if p.topicID != created.TopicID { // A partition that was assigned after the recreation has lost nothing.
 			unread += max(0, p.end-max(next, 0))
 		}
-		p.end, p.committed = 0, -1
+		p.end, p.committed, p.newTopicID = 0, -1, created.TopicID
 		if int(p.At.Partition) >= len(created.Partitions) { // It is gone, so a commit would fail.
 			p.committed = 0
 		}

@@ -311,6 +311,13 @@ func TestConsumer_ReadsARecreatedTopicFromItsStart(t *testing.T) {
 			w.produce(append(w.events(0, 0, 3, "a"), w.events(1, 0, 1, "bad")...)...)
 			w.await("the old topic", func() bool { return w.committed(w.topic, 0) == 3 && w.committed(w.topic, 1) == 1 })
 			w.recreate(w.group+".dead", 1)
+			// A member that is joining may fetch the old topic's offset, and then stops as it would after a truncation.
+			w.await("the consumer to rejoin", func() bool {
+				_, since, _ := strings.Cut(w.log.String(), "topic was recreated")
+				return strings.Contains(since, "partitions assigned")
+			})
+			w.produce(w.events(1, 1, 1, "b")...)
+			w.await("its next event", func() bool { return w.committed(w.topic, 1) == 2 })
 			w.recreate(w.topic, 1)
 			w.produce(append(w.events(0, 3, 5, "a"), w.events(0, 8, 1, "bad")...)...)
 			w.await("the new topic", func() bool { return w.committed(w.topic, 0) == 6 })
