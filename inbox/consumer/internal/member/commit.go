@@ -57,7 +57,7 @@ func (m *Member) commit(ctx context.Context, owned []*Partition) {
 		}
 		return
 	}
-	m.reportCommit(ctx, errors.Join(m.commitRestarted(ctx, restarted), m.commitPending(ctx, pending)))
+	m.reportCommit(ctx, errors.Join(m.resetOffsets(ctx, restarted), m.commitPending(ctx, pending)))
 }
 
 // commitPending commits through the client, which keeps commits in step with rebalances.
@@ -85,37 +85,6 @@ func (m *Member) commitPending(ctx context.Context, pending map[TopicPartition]p
 			err = committed(pending, response, failure)
 		})
 	return err
-}
-
-// commitRestarted commits to the topics that have replaced old ones. It builds the request itself, because since
-// franz-go 1.22 the client refuses every commit for a topic that it has found recreated.
-func (m *Member) commitRestarted(ctx context.Context, restarted map[TopicPartition]progress) error {
-	if len(restarted) == 0 {
-		return nil
-	}
-	client, request := m.client.Load(), kmsg.NewPtrOffsetCommitRequest()
-	request.Group = m.Group
-	request.MemberID, request.Generation = client.GroupMetadata()
-	if instance, _ := client.OptValue(kgo.InstanceID).(string); instance != "" {
-		request.InstanceID = &instance
-	}
-	names, byID := map[[16]byte]string{}, map[[16]byte][]kmsg.OffsetCommitRequestTopicPartition{}
-	for at, next := range restarted {
-		p := kmsg.NewOffsetCommitRequestTopicPartition()
-		p.Partition, p.Offset, p.Metadata = at.Partition, next.Offset, &next.metadata
-		names[next.newTopicID], byID[next.newTopicID] = at.Topic, append(byID[next.newTopicID], p)
-	}
-	for id, partitions := range byID {
-		request.Topics = append(request.Topics, kmsg.OffsetCommitRequestTopic{Topic: names[id], TopicID: id, Partitions: partitions})
-	}
-	response, err := request.RequestWith(ctx, client)
-	if err != nil {
-		return err
-	}
-	for i, t := range response.Topics { // Newer brokers answer by id.
-		response.Topics[i].Topic = cmp.Or(t.Topic, names[t.TopicID])
-	}
-	return committed(restarted, response, nil)
 }
 
 // committed reads the answer, partition by partition, and adds the refusals to err.

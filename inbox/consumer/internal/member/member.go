@@ -4,6 +4,7 @@
 // # Invariants
 //
 //  1. The only offset that is committed is the queue's, so it never passes a record that the Applier has not marked done.
+//     The exception is 0, for a recreated topic (reset.go).
 //  2. A Partition is one assignment. No record that was fetched for it reaches a later one (poll.go).
 //  3. A revoked partition starts no new work, and commits before the group moves on. A lost one commits nothing.
 //  4. Polling never waits for a handler. A partition that has filled its share of the buffer is paused instead.

@@ -132,6 +132,9 @@ func (p *Partition) progress() (progress, bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	offset, metadata := p.queue.Offset(), p.metadata()
+	if p.newTopicID != [16]byte{} { // A fetch or an assignment that was under way may still bring an offset of the old topic.
+		offset = 0
+	}
 	if metadata != p.sent {
 		p.sent = "" // A commit can take effect without an answer.
 	}
