@@ -77,10 +77,7 @@ func (q *parkedQueue) readBookmark(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if bookmark.Stamp != q.stamp {
-		q.stamp, q.since = bookmark.Stamp, time.Now()
-	}
-	if q.read = bookmark.Read; q.read.IsZero() || time.Since(q.since) > readerSilence {
+	if q.read = bookmark.Read; q.readerIsSilent(bookmark.Stamp) {
 		q.read = time.Unix(1<<40, 0)
 		return nil
 	}
@@ -91,6 +88,15 @@ func (q *parkedQueue) readBookmark(ctx context.Context) error {
 		q.read = newest[0].CreatedAt
 	}
 	return err
+}
+
+// readerIsSilent notes a bookmark's stamp, and reports whether it has stayed the same for too long. A missing bookmark, whose
+// stamp is 0, gets as much time as any other, because the reader may be about to write its first.
+func (q *parkedQueue) readerIsSilent(stamp int64) bool {
+	if stamp != q.stamp || q.since.IsZero() {
+		q.stamp, q.since = stamp, time.Now()
+	}
+	return time.Since(q.since) > readerSilence
 }
 
 // postpone gives parked events the later times that their outbox rows have, and returns those. A missing row changes nothing,

@@ -131,7 +131,7 @@ func (s *session) writeBookmark(ctx context.Context) error {
 	if next.Outbox, next.Position = s.o.Name, new(s.done); next.Since.IsZero() {
 		next.Since = time.Now()
 	}
-	if next.Read.IsZero() { // That would let every scheduled event pass.
+	if next.Read.IsZero() { // A relay of an earlier release would then let every scheduled event pass.
 		next.Read = time.Unix(0, 0).UTC()
 	}
 	err := s.o.Parked.SetBookmark(ctx, func(stored string) (string, error) {
