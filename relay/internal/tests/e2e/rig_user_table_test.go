@@ -57,6 +57,12 @@ func eachUserTable(t *testing.T, always []string, f func(*testing.T, userTable))
 func (u userTable) logOnly() bool   { return strings.HasPrefix(u.kind, "log-only") }
 func (u userTable) isArticle() bool { return strings.HasSuffix(u.kind, "article") }
 
+func (u userTable) skipUnlessLogOnly() {
+	if !u.logOnly() {
+		u.t.Skip("does not apply to this layout")
+	}
+}
+
 // hasUpdatedAt is false for the PostgreSQL article's table.
 func (u userTable) hasUpdatedAt() bool { return !u.isArticle() || !u.isPostgres() }
 

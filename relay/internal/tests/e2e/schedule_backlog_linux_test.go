@@ -35,12 +35,6 @@ func TestSchedule_ReminderWaitsForTheFirstBookmark(t *testing.T) {
 	})
 }
 
-func (u userTable) skipUnlessLogOnly() {
-	if !u.logOnly() {
-		u.t.Skip("does not apply to this layout")
-	}
-}
-
 // stallUntilAReminderIsDue leaves a relay with a log that holds a due reminder, a backlog, and then an earlier event of its key.
 func (u userTable) stallUntilAReminderIsDue() {
 	t := u.t

@@ -9,9 +9,7 @@ import (
 
 func TestSchedule_OnlyAReminderThatIsDueSoonParksItsKeysOtherEvents(t *testing.T) {
 	eachUserTable(t, eachReader[3:], func(t *testing.T, u userTable) {
-		if !u.logOnly() {
-			t.Skip("does not apply to this layout")
-		}
+		u.skipUnlessLogOnly()
 		u.drain()
 		for key, delay := range map[string]time.Duration{"tomorrow": 24 * time.Hour, "soon": 110 * time.Second} {
 			u.write(key, key, time.Now(), time.Now().Add(delay))
