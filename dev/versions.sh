@@ -81,6 +81,6 @@ LIBRARY_KADM_VERSION=v1.18.0
 LIBRARY_KMSG_VERSION=v1.14.0
 
 # The releases whose users must be able to upgrade, oldest first. The API check and the upgrade tests cover each.
-RELEASED_COMMITS=6cf61d8,66410a9,79f214bc,88c3a8a2,68e441ea
+RELEASED_COMMITS=6cf61d8,66410a9,79f214bc,88c3a8a2,68e441ea,76000fd7
 # The last release whose internal types are API even where only the relay's own accessors lead to them (dev/apimoves).
 FROZEN_INTERNALS_COMMIT=68e441ea

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-var releasedCharts = []string{"66410a9", "79f214bc", "88c3a8a2", "68e441ea"}
+var releasedCharts = []string{"66410a9", "79f214bc", "88c3a8a2", "68e441ea", "76000fd7"}
 
 // releasedChart returns a directory with the chart of a commit.
 func releasedChart(t *testing.T, commit string) string {
