@@ -44,10 +44,10 @@ type Pool struct {
 // share is the part of a limited pool that its consumers use by default. The rest is left for the service, for handlers
 // that need a second connection, and for probes.
 type share struct {
-	consumers int
-	members   []*Pool      // The consumers without a MaxConcurrency. The one that was served last is at the end.
-	held      int          // It includes handlers that have outlived their consumer.
-	begun     atomic.Int64 // The number of transactions that have got a connection.
+	members []*Pool      // The consumers without a MaxConcurrency. The one that was served last is at the end.
+	limited []*Pool      // The consumers with one, which take their connections beside the share.
+	held    int          // It includes handlers that have outlived their consumer.
+	begun   atomic.Int64 // The number of transactions that have got a connection.
 }
 
 var (
@@ -70,9 +70,10 @@ func (p *Pool) Open() (leave func()) {
 	sharesMu.Lock()
 	defer sharesMu.Unlock()
 	p.share = cmp.Or(shares[id], p.share)
-	p.share.consumers++
 	if p.MaxConcurrency == 0 {
 		p.share.members = slices.Insert(p.share.members, 0, p)
+	} else {
+		p.share.limited = append(p.share.limited, p)
 	}
 	shares[id] = p.share
 	var monitor sync.WaitGroup
@@ -84,8 +85,8 @@ func (p *Pool) Open() (leave func()) {
 			_ = p.DB.Close()
 		}
 		p.updateShare(func(s *share) {
-			s.members = without(s.members, p)
-			if s.consumers--; s.consumers == 0 {
+			s.members, s.limited = without(s.members, p), without(s.limited, p)
+			if len(s.members)+len(s.limited) == 0 {
 				delete(shares, id)
 			}
 		})
@@ -129,14 +130,12 @@ func (p *Pool) Acquire(stop <-chan struct{}) (release func()) {
 
 // updateShare makes a change under the lock, and then hands out what is free at the pool's current size.
 func (p *Pool) updateShare(change func(*share)) {
-	s, total := p.share, math.MaxInt
-	if _, size := p.usage(); size > 0 {
-		total = max(1, int(0.75*float64(size)))
-	}
+	s := p.share
+	_, size := p.usage()
 	sharesMu.Lock()
 	defer sharesMu.Unlock()
 	change(s)
-	for s.held < total {
+	for total := s.total(size); s.held < total; {
 		next := s.neediest()
 		// One of several consumers leaves a connection, so that it cannot stop the others by itself.
 		if next == nil || len(s.members) > 1 && next.held >= max(1, total-1) {
@@ -148,6 +147,20 @@ func (p *Pool) updateShare(change func(*share)) {
 		s.held++
 		s.members = append(without(s.members, next), next)
 	}
+}
+
+// total returns how many connections the members may hold together. If handlers held the whole pool, those that need a second
+// connection would deadlock, so the share makes room for the limited consumers. Each of them costs it at most one
+// connection, because a high limit may never be reached.
+func (s *share) total(poolSize int) int {
+	if poolSize == 0 {
+		return math.MaxInt
+	}
+	usual, room := int(0.75*float64(poolSize)), poolSize-1
+	for _, p := range s.limited {
+		room = max(0, room-p.MaxConcurrency)
+	}
+	return max(1, usual-len(s.limited), min(usual, room))
 }
 
 // neediest returns the waiting consumer that has the fewest connections, or nil. In order of arrival, a consumer would wait

@@ -6,6 +6,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"math"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -62,19 +63,65 @@ func TestPool_IdleConsumersCostABusyOneAtMostOneConnection(t *testing.T) {
 	}
 }
 
-func TestPool_LimitFollowsConsumersThatStartAndStop(t *testing.T) {
-	withService(t, "during a backlog", 8, 50, func(s *service) {
-		var running atomic.Int32
-		s.consume(consumer.Options{Group: group, SlowHandler: time.Hour}, lasting(time.Minute, &running))
-		time.Sleep(20 * time.Second)
-		require.EqualValues(s.t, 6, running.Load())
-		stop := s.idle("idle", 0)
-		time.Sleep(time.Minute)
-		require.EqualValues(s.t, 5, running.Load())
-		stop()
-		time.Sleep(20 * time.Second)
-		require.EqualValues(s.t, 6, running.Load(), "the connection is used before any handler ends")
+func TestPool_ShareShrinksBesideExplicitLimitsToLeaveAConnectionFree(t *testing.T) {
+	for _, c := range []struct {
+		size, sharing int
+		limits        []int
+		want          int // handlers of the consumers that share
+	}{
+		{size: 4, sharing: 1, limits: []int{1}, want: 2},
+		{size: 4, sharing: 2, limits: []int{1}, want: 2},
+		{size: 4, sharing: 1, limits: []int{1, 1}, want: 1},
+		{size: 4, sharing: 1, limits: []int{1, 1, 1}, want: 1},
+		{size: 4, sharing: 1, limits: []int{3}, want: 2},
+		{size: 10, sharing: 1, limits: []int{2}, want: 7},
+		{size: 10, sharing: 1, limits: []int{3}, want: 6},
+		{size: 10, sharing: 1, limits: []int{2, 2}, want: 5},
+		{size: 10, sharing: 1, limits: []int{1, 2}, want: 6},
+		{size: 10, sharing: 1, limits: []int{8}, want: 6},
+		{size: 10, sharing: 1, limits: []int{math.MaxInt, math.MaxInt}, want: 5},
+		{size: 0, sharing: 1, limits: []int{8}, want: 32},
+	} {
+		withService(t, fmt.Sprintf("%+v", c), c.size, 50, func(s *service) {
+			for n, limit := range c.limits {
+				s.idle(fmt.Sprint("limited", n), limit)
+			}
+			var running atomic.Int32
+			for n := range c.sharing {
+				s.consume(consumer.Options{Group: fmt.Sprint(group, n)}, lasting(time.Hour, &running))
+			}
+			time.Sleep(20 * time.Second)
+			require.EqualValues(s.t, c.want, running.Load())
+		})
+	}
+}
+
+func TestPool_HandlersThatQueryThePoolFinishBesideAnExplicitLimit(t *testing.T) {
+	withService(t, "pool of four", 4, 20, func(s *service) {
+		query := func(ctx context.Context) error {
+			time.Sleep(time.Second)
+			return s.pool.PingContext(ctx)
+		}
+		s.consume(consumer.Options{Group: "limited", MaxConcurrency: 1}, query)
+		s.awaitRecovery(s.consume(consumer.Options{Group: group}, query), 40)
 	})
+}
+
+func TestPool_LimitFollowsConsumersThatStartAndStop(t *testing.T) {
+	for _, limit := range []int{0, 2} {
+		withService(t, fmt.Sprint("MaxConcurrency ", limit), 8, 50, func(s *service) {
+			var running atomic.Int32
+			s.consume(consumer.Options{Group: group, SlowHandler: time.Hour}, lasting(time.Minute, &running))
+			time.Sleep(20 * time.Second)
+			require.EqualValues(s.t, 6, running.Load())
+			stop := s.idle("idle", limit)
+			time.Sleep(time.Minute)
+			require.EqualValues(s.t, 5, running.Load())
+			stop()
+			time.Sleep(20 * time.Second)
+			require.EqualValues(s.t, 6, running.Load(), "the connection is used before any handler ends")
+		})
+	}
 }
 
 func TestPool_AConsumerThatStopsWhileItWaitsKeepsNoConnection(t *testing.T) {
