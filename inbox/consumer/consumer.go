@@ -32,7 +32,8 @@ func New(options Options) *Consumer {
 	}
 	if c.err == nil {
 		c.applier = newApplier(&c.o)
-		if options.Retry == (Retry{}) && !c.o.holds() { // The default would dead-letter a new type before any deploy ends.
+		// The default would dead-letter a new type before any deploy ends, unless retry topics provide the wait.
+		if options.Retry == (Retry{}) && len(options.RetryTopics) == 0 && !c.o.holds() {
 			c.applier.unknownRetry = PatientRetry().withDefaults()
 		}
 		c.applier.member = newMember(c.applier)

@@ -154,14 +154,14 @@ type Options struct {
 	// MaxConcurrency is how many handlers may run at once in all partitions. Each holds a connection, so pass the same number
 	// to DB.SetMaxIdleConns. It defaults to 32, but the consumers of a limited pool then together use at most three quarters
 	// of it. One of several may use that share less one connection, and always at least one. An explicit value is always
-	// obeyed, and takes the consumer out of the share.
+	// obeyed. If it would leave the pool no free connection, the others' share shrinks by one.
 	MaxConcurrency int
 	// Batch is how many events, of any partitions, may share a transaction. If an event fails or takes over 5s (a sixth of a
 	// higher SlowHandler), the batch is rolled back and split, so the handlers of its other events run again.
 	// Defaults to 1, or to 100 with a BatchHandler. The limit is 1000.
 	Batch int
 
-	Retry       Retry        // if no field is set, RetryUnknown uses PatientRetry
+	Retry       Retry        // if no field is set and there are no RetryTopics, RetryUnknown uses PatientRetry
 	RetryTopics []RetryTopic // defaults to none
 	// CreateTopics, if set, creates missing dead-letter and retry topics. Otherwise Ready reports them.
 	CreateTopics    *CreateTopics

@@ -108,7 +108,8 @@ const (
 	// as a warning, and Hooks.Skipped counts the events. It suits another team's topic, whose types you cannot list.
 	SkipUnknown
 	// RetryUnknown makes it an ordinary failure. In a rolling deploy, the event then waits for a replica that has the
-	// handler, for as long as Options.Retry lasts, or PatientRetry if that is unset. List the types to leave out with Ignore.
+	// handler, for as long as Options.Retry and RetryTopics last, or PatientRetry if both are unset. List the types to leave
+	// out with Ignore.
 	RetryUnknown
 )
 

@@ -41,6 +41,19 @@ func TestRetryUnknown_OutlastsADeployIfRetryIsUnset(t *testing.T) {
 	}
 }
 
+func TestRetryUnknown_MovesOnAtOnceIfThereAreRetryTopics(t *testing.T) {
+	withService(t, "two topics", 0, 1, func(s *service) {
+		var runs atomic.Int32
+		o := consumer.Options{Group: group, RetryTopics: []consumer.RetryTopic{{Delay: time.Minute}, {Delay: 2 * time.Minute}}}
+		s.consume(o, func(ctx context.Context) error { runs.Add(1); return meetsANewType(consumer.RetryUnknown)(ctx) })
+		time.Sleep(50 * time.Second)
+		require.EqualValues(s.t, 3, runs.Load(), "the event waits in the first retry topic")
+		require.Zero(s.t, s.dead.Load())
+		time.Sleep(3 * time.Minute)
+		require.EqualValues(s.t, 1, s.dead.Load())
+	})
+}
+
 func TestRetryUnknown_LeavesAnExplicitRetryAndOtherFailuresAlone(t *testing.T) {
 	for name, c := range map[string]struct {
 		retry  consumer.Retry
