@@ -225,15 +225,17 @@ groups:
           description: Start with `postrider prune --dry-run{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
           runbook: docs/runbook.md#outboxretentionstalled
 
+  # If a scrape target has its own label `group`, Prometheus moves the consumer group to `exported_group`.
   - name: postrider-consumer
     rules:
       # Relays report the groups in consumers.groups, whatever their language.
       - alert: OutboxConsumerDelayed
         expr: |-
-          max by (namespace, job, outbox, group) (
-            outbox_consumer_delay_seconds > ignoring (group, topic) group_left outbox_consumer_max_delay_seconds
+          max by (namespace, job, outbox, group, exported_group) (
+            outbox_consumer_delay_seconds
+            > ignoring (group, exported_group, topic, exported_topic) group_left outbox_consumer_max_delay_seconds
           )
-          unless on (namespace, group) ALERTS{alertname=~"InboxDown|InboxKeysBlocked", alertstate="firing"}
+          unless on (namespace, group, exported_group) ALERTS{alertname=~"InboxDown|InboxKeysBlocked", alertstate="firing"}
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -242,16 +244,16 @@ groups:
           runbook: docs/runbook.md#outboxconsumerdelayed
 
       - alert: OutboxConsumerDeadLetters
-        expr: max by (namespace, job, outbox, group) (outbox_consumer_dead_letters) > 0
+        expr: max by (namespace, job, outbox, group, exported_group) (outbox_consumer_dead_letters) > 0
         labels: {severity: critical}
         annotations:
           summary: A consumer group has open dead letters
-          description: Start with `postrider deadletters list --group {{ $labels.group }}{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
+          description: Start with `postrider deadletters list --group {{ or $labels.exported_group $labels.group }}{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
           runbook: docs/runbook.md#outboxconsumerdeadletters
 
       - alert: OutboxConsumerUnchecked
         expr: |-
-          max by (namespace, job, outbox, group) (outbox_consumer_checked) == 0
+          max by (namespace, job, outbox, group, exported_group) (outbox_consumer_checked) == 0
           unless on (namespace, job, outbox) max by (namespace, job, outbox) (outbox_kafka_up) == 0
         for: 5m
         labels: {severity: warning}
@@ -263,7 +265,7 @@ groups:
       # The remaining alerts use the metrics of Go consumers.
       - alert: InboxDown
         # In a long rolling deploy some replica is always starting or stopping, so the same one must be down twice.
-        expr: count by (namespace, job, group) (inbox_up == 0 and inbox_up offset 30s == 0)
+        expr: count by (namespace, job, group, exported_group) (inbox_up == 0 and inbox_up offset 30s == 0)
         for: 2m
         labels: {severity: critical}
         annotations:
@@ -272,46 +274,46 @@ groups:
           runbook: docs/runbook.md#inboxdown
 
       - alert: InboxDeadLetters
-        # The series begins at 1, so increase() alone would miss the first dead letter.
+        # The series begins at 1, so increase() alone would miss the first dead letter. It ends if the consumer exits.
         # The wait lets a relay count it, in which case OutboxConsumerDeadLetters reports it.
         expr: |-
-          sum by (namespace, job, group, topic) (
+          sum by (namespace, job, group, exported_group, topic) (
             increase(inbox_dead_letter_total[10m]) > 0
-            or (inbox_dead_letter_total > 0 unless last_over_time(inbox_dead_letter_total[5m] offset 10m))
+            or (last_over_time(inbox_dead_letter_total[10m]) > 0 unless last_over_time(inbox_dead_letter_total[5m] offset 10m))
           )
-          unless on (namespace, group) max_over_time(outbox_consumer_dead_letters[10m]) > 0
+          unless on (namespace, group, exported_group) max_over_time(outbox_consumer_dead_letters[10m]) > 0
         for: 1m
         labels: {severity: critical}
         annotations:
           summary: A consumer dead-lettered events in the last 10 minutes
-          description: Start with `postrider deadletters list --group {{ $labels.group }}`
+          description: Start with `postrider deadletters list --group {{ or $labels.exported_group $labels.group }}`
           runbook: docs/runbook.md#inboxdeadletters
 
       - alert: InboxKeysBlocked
         expr: |-
-          max by (namespace, job, group, topic) (inbox_blocked_keys) > 0
-          unless on (namespace, group) ALERTS{alertname="InboxDown", alertstate="firing"}
+          max by (namespace, job, group, exported_group, topic) (inbox_blocked_keys) > 0
+          unless on (namespace, group, exported_group) ALERTS{alertname="InboxDown", alertstate="firing"}
         for: 5m
         labels: {severity: critical}
         annotations:
           summary: Later events of a consumer's keys wait for a failed or slow one
-          description: Start with `postrider inbox blocked --group {{ $labels.group }}`
+          description: Start with `postrider inbox blocked --group {{ or $labels.exported_group $labels.group }}`
           runbook: docs/runbook.md#inboxkeysblocked
 
       - alert: InboxPaused
-        expr: max by (namespace, job, group, topic) (inbox_paused) > 0
+        expr: max by (namespace, job, group, exported_group, topic) (inbox_paused) > 0
         for: 30m
         labels: {severity: warning}
         annotations:
           summary: A consumer has been paused for 30 minutes
-          description: Start with `postrider inbox blocked --group {{ $labels.group }}`
+          description: Start with `postrider inbox blocked --group {{ or $labels.exported_group $labels.group }}`
           runbook: docs/runbook.md#inboxpaused
 
       - alert: InboxLagHigh
         # Two members report the same partition just after a rebalance.
         expr: |-
-          sum by (namespace, job, group, topic) (
-            max by (namespace, job, group, topic, partition) (inbox_consumer_lag)
+          sum by (namespace, job, group, exported_group, topic) (
+            max by (namespace, job, group, exported_group, topic, partition) (inbox_consumer_lag)
           ) > 10000
         for: 10m
         labels: {severity: warning}
@@ -323,10 +325,10 @@ groups:
       - alert: InboxStalled
         # Events from retry and replay topics are counted under their original topic.
         expr: |-
-          max by (namespace, job, group, topic) (inbox_consumer_lag{topic!~".+[.](retry[.][0-9]+|replay)"}) > 10
-          unless sum by (namespace, job, group, topic) (rate(inbox_processed_total{result!="retry"}[5m])) > 0
-          unless min by (namespace, job, group, topic) (inbox_paused) > 0
-          unless on (namespace, group) ALERTS{alertname=~"InboxDown|OutboxConsumerDelayed", alertstate="firing"}
+          max by (namespace, job, group, exported_group, topic) (inbox_consumer_lag{topic!~".+[.](retry[.][0-9]+|replay)"}) > 10
+          unless sum by (namespace, job, group, exported_group, topic) (rate(inbox_processed_total{result!="retry"}[5m])) > 0
+          unless min by (namespace, job, group, exported_group, topic) (inbox_paused) > 0
+          unless on (namespace, group, exported_group) ALERTS{alertname=~"InboxDown|OutboxConsumerDelayed", alertstate="firing"}
         for: 10m
         labels: {severity: critical}
         annotations:
@@ -336,19 +338,19 @@ groups:
 
       - alert: InboxRetryRateHigh
         expr: |-
-          sum by (namespace, job, group, topic) (rate(inbox_processed_total{result="retry"}[10m]))
-          / sum by (namespace, job, group, topic) (rate(inbox_processed_total[10m])) > 0.5
+          sum by (namespace, job, group, exported_group, topic) (rate(inbox_processed_total{result="retry"}[10m]))
+          / sum by (namespace, job, group, exported_group, topic) (rate(inbox_processed_total[10m])) > 0.5
         for: 10m
         labels: {severity: warning}
         annotations:
           summary: Over half of a consumer group's attempts are retried
-          description: Start with `postrider inbox blocked --group {{ $labels.group }}`
+          description: Start with `postrider inbox blocked --group {{ or $labels.exported_group $labels.group }}`
           runbook: docs/runbook.md#inboxretryratehigh
 
       - alert: InboxDuplicateRateHigh
         expr: |-
-          sum by (namespace, job, group, topic) (rate(inbox_processed_total{result="duplicate"}[10m]))
-          / sum by (namespace, job, group, topic) (rate(inbox_processed_total[10m])) > 0.05
+          sum by (namespace, job, group, exported_group, topic) (rate(inbox_processed_total{result="duplicate"}[10m]))
+          / sum by (namespace, job, group, exported_group, topic) (rate(inbox_processed_total[10m])) > 0.05
         for: 30m
         labels: {severity: warning}
         annotations:

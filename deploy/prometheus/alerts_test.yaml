@@ -381,6 +381,20 @@ tests:
         exp_samples:
           - {labels: '{alertname="InboxDeadLetters", job="shop", group="points", topic="orders"}', value: 1}
 
+  - name: a dead letter alerts although its consumer exits at once, and an old one does not
+    interval: 30s
+    input_series:
+      - *relay
+      - {series: 'inbox_dead_letter_total{job="shop", instance="a", group="points", topic="orders"}', values: _x40 1 stale}
+      - {series: 'inbox_dead_letter_total{job="shop", instance="b", group="risk", topic="orders"}', values: 1+0x40 stale}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 22m
+        exp_samples:
+          - {labels: '{alertname="InboxDeadLetters", job="shop", group="points", topic="orders"}', value: 1}
+      - {expr: *firing, eval_time: 31m, exp_samples: []}
+      - {expr: *firing, eval_time: 36m, exp_samples: []}
+
   - name: a consumer has never succeeded
     interval: 1m
     input_series:
@@ -467,6 +481,59 @@ tests:
         exp_samples:
           - {labels: '{alertname="OutboxConsumerDelayed", job="shop", group="points"}', value: 1}
       - {expr: *firing, eval_time: 21m, exp_samples: []}
+
+  # Prometheus renames a metric's label to exported_NAME if the target has a label of that name.
+  - name: a target label named group or topic silences no relay's alert, and the advice names the consumer group
+    interval: 1m
+    input_series:
+      - *relay
+      - {series: 'outbox_consumer_max_delay_seconds{job="shop", instance="a", group="production"}', values: 300+0x30}
+      - {series: 'outbox_consumer_delay_seconds{job="shop", instance="a", group="production", exported_group="points", topic="orders"}', values: 900+0x30}
+      - {series: 'outbox_consumer_delay_seconds{job="shop", instance="a", group="production", exported_group="risk", topic="orders"}', values: 5+0x30}
+      - {series: 'outbox_consumer_checked{job="shop", instance="a", group="production", exported_group="points"}', values: 1+0x30}
+      - {series: 'outbox_consumer_checked{job="shop", instance="a", group="production", exported_group="search"}', values: 0+0x30}
+      - {series: 'outbox_consumer_dead_letters{job="shop", instance="a", group="production", exported_group="risk"}', values: 1+0x30}
+      - {series: 'outbox_consumer_max_delay_seconds{job="billing", instance="a", topic="money"}', values: 300+0x30}
+      - {series: 'outbox_consumer_delay_seconds{job="billing", instance="a", topic="money", group="ledger", exported_topic="invoices"}', values: 900+0x30}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 6m
+        exp_samples:
+          - {labels: '{alertname="OutboxConsumerDelayed", job="shop", group="production", exported_group="points"}', value: 1}
+          - {labels: '{alertname="OutboxConsumerUnchecked", job="shop", group="production", exported_group="search"}', value: 1}
+          - {labels: '{alertname="OutboxConsumerDeadLetters", job="shop", group="production", exported_group="risk"}', value: 1}
+          - {labels: '{alertname="OutboxConsumerDelayed", job="billing", group="ledger"}', value: 1}
+    alert_rule_test:
+      - alertname: OutboxConsumerDeadLetters
+        eval_time: 6m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: shop, group: production, exported_group: risk}
+            exp_annotations:
+              summary: A consumer group has open dead letters
+              description: Start with `postrider deadletters list --group risk`
+              runbook: docs/runbook.md#outboxconsumerdeadletters
+
+  - name: under a target label named group, one consumer group does not hide another's fault
+    interval: 1m
+    input_series:
+      - *relay
+      - {series: 'inbox_up{job="shop", instance="a", group="production", exported_group="points"}', values: 0+0x30}
+      - {series: 'inbox_blocked_keys{job="shop", instance="a", group="production", exported_group="points", topic="orders"}', values: 1+0x30}
+      - {series: 'inbox_blocked_keys{job="shop", instance="a", group="production", exported_group="risk", topic="orders"}', values: 1+0x30}
+      - {series: 'inbox_processed_total{job="shop", instance="a", group="production", exported_group="risk", topic="orders", result="ok"}', values: 0+5x30}
+      - {series: 'inbox_consumer_lag{job="shop", instance="a", group="production", exported_group="search", topic="orders"}', values: 50+0x30}
+      - {series: 'outbox_consumer_dead_letters{job="shop", instance="a", group="production", exported_group="risk"}', values: 1+0x30}
+      - {series: 'inbox_dead_letter_total{job="shop", instance="a", group="production", exported_group="risk", topic="orders"}', values: _x12 1+0x18}
+      - {series: 'inbox_dead_letter_total{job="shop", instance="a", group="production", exported_group="stock", topic="orders"}', values: _x12 1+0x18}
+    promql_expr_test:
+      - expr: *firing
+        eval_time: 15m
+        exp_samples:
+          - {labels: '{alertname="InboxDown", job="shop", group="production", exported_group="points"}', value: 1}
+          - {labels: '{alertname="InboxKeysBlocked", job="shop", group="production", exported_group="risk", topic="orders"}', value: 1}
+          - {labels: '{alertname="InboxStalled", job="shop", group="production", exported_group="search", topic="orders"}', value: 1}
+          - {labels: '{alertname="OutboxConsumerDeadLetters", job="shop", group="production", exported_group="risk"}', value: 1}
+          - {labels: '{alertname="InboxDeadLetters", job="shop", group="production", exported_group="stock", topic="orders"}', value: 1}
 
   - name: each outbox has its own limit, and a burst may pass it briefly
     interval: 1m

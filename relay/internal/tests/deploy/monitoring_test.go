@@ -140,6 +140,9 @@ func TestDeploy_QueriesUseRealMetricsAndLabels(t *testing.T) {
 		}
 		metrics := captures(`\b((?:out|in)box[_:]\w+|ALERTS)`, query)
 		require.NotEmpty(t, metrics, query)
+		for i, label := range used { // Prometheus adds this prefix if the target has a label of the same name.
+			used[i] = strings.TrimPrefix(label, "exported_")
+		}
 		for _, metric := range metrics {
 			require.Contains(t, labels, metric, query)
 			require.Subset(t, labels[metric], used, query)
