@@ -6,7 +6,7 @@
 
 CHECKOUT=$(cd "$(dirname "${BASH_SOURCE[0]}")/.." && pwd)
 DEV_FLAGS=(--dir "$HERE/.postrider/$EXAMPLE_NAME" --kafka-listen 0 -o json "$@")
-SERVICE='' RELAY='' CONSOLE='' DEV_OUTPUT=''
+SERVICE='' RELAY='' CONSOLE='' DEV_OUTPUT='' PASSWORD_FILE=''
 
 # die CAUSE REMEDY…
 die() {
@@ -77,7 +77,7 @@ serve_on_kafka() {
 
 serve_on_dev() {
     local ready
-    [[ -z $RELAY_DATABASE ]] || DEV_FLAGS+=(--database-url "$RELAY_DATABASE")
+    [[ -z $RELAY_DATABASE ]] || give_database_to_dev
     [[ -z ${POSTRIDER_HTTP_LISTEN:-} ]] || DEV_FLAGS+=(--listen "$POSTRIDER_HTTP_LISTEN")
     unset POSTRIDER_HTTP_LISTEN
     DEV_OUTPUT=$(mktemp)
@@ -92,6 +92,25 @@ serve_on_dev() {
     start_service "$@"
     DATABASE_VARIABLE=INBOX_URL
     printf -v COMMAND_FLAGS -- '-c %q' "$(json_field config "$ready")"
+}
+
+# dev takes its database only from the command line, which ps shows to every user. So the password goes into a private file.
+give_database_to_dev() {
+    local url=$RELAY_DATABASE password=''
+    if [[ $url =~ ^([^/]*//[^:/?]*):([^/?]*)(@.*)$ ]]; then
+        password=${BASH_REMATCH[2]} url=${BASH_REMATCH[1]}${BASH_REMATCH[3]}
+    fi
+    if [[ $url =~ ^(.*[?\&])password=([^\&]*)\&?(.*)$ ]]; then
+        password=${BASH_REMATCH[2]} url=${BASH_REMATCH[1]}${BASH_REMATCH[3]}
+        [[ $url != jdbc:* ]] || password=${password//+/ }
+    fi
+    DEV_FLAGS+=(--database-url "${url%[?&]}")
+    [[ -n $password ]] || return 0
+    PASSWORD_FILE=$(mktemp)
+    password=${password//\\/%5C}
+    printf '%b' "${password//%/\\x}" >"$PASSWORD_FILE" # This undoes the percent-encoding.
+    unset POSTRIDER_DATABASE_PASSWORD
+    export POSTRIDER_DATABASE_PASSWORD_FILE=$PASSWORD_FILE
 }
 
 # json_field NAME JSON prints a string of a flat object.
@@ -124,11 +143,11 @@ watch_children() {
 stop_children() {
     local pid
     trap '' INT TERM HUP
-    [[ -z $DEV_OUTPUT ]] || rm -f "$DEV_OUTPUT"
     for pid in $SERVICE $RELAY; do
         kill "$pid" 2>/dev/null || true
         wait "$pid" || true
     done
+    rm -f "$DEV_OUTPUT" "$PASSWORD_FILE"
 }
 
 print_commands() {
@@ -137,6 +156,7 @@ print_commands() {
     # shellcheck disable=SC2016  # for the reader's shell to expand, so that the password is not printed
     [[ ! $RELAY_DATABASE =~ ://[^/]*:[^/]*@|password|\' ]] || database='"$DATABASE_URL"'
     printf -v command %q "$POSTRIDER"
+    [[ -z $PASSWORD_FILE ]] || printf -v command 'POSTRIDER_DATABASE_PASSWORD_FILE=%q %s' "$PASSWORD_FILE" "$command"
     cat <<TEXT
 
 Ready. In another terminal, place an order:
