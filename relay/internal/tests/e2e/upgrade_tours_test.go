@@ -173,5 +173,30 @@ var tours = map[string]tour{
 		func(v *visit) { v.ownTable(); v.restrictTo("SELECT") },
 		"status", "run --until-drained", "inbox prune --group $NAME --older-than 720h",
 	}},
+	"dev": {"dev", []string{onSQLite}, onSQLite, []any{
+		func(v *visit) {
+			d := v.startDev()
+			v.compare("dev", func() []string { return v.jsonShapes(d.process.stdout.String()) })
+		},
+		"dev --kafka-listen 0 --listen off", // The directory is in use.
+		"dev --no-relay --listen off",
+	}},
+	"declared groups": {"dev", []string{onPostgres}, "", []any{
+		func(v *visit) {
+			v.ownTable()
+			v.createEffects()
+			v.addOperator()
+			eventTable{rig: v.rig}.write("a b")
+			v.drainLog()
+			v.service = v.startService("consume", v.brokers, v.name, "e2")
+			v.awaitEffects(map[string][]string{"a": {"e1"}})
+			v.awaitOpenDeadLetters(1)
+			require.Zero(v.t, v.service.stop())
+			v.set("consumers.groups", v.name)
+			v.startRelay()
+			v.relay.awaitMetric("outbox_consumer_dead_letters.+ 1")
+		},
+		"GET /metrics", "GET /api/v1/overview", "GET /api/v1/consumers", "doctor",
+	}},
 	"demo": {"demo", []string{onSQLite}, "", []any{"demo --orders 20"}},
 }

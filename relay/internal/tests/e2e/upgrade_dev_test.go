@@ -1,0 +1,37 @@
+package e2e
+
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+)
+
+// formatVersion6 is the first release with postrider dev.
+const formatVersion6 = "76000fd7"
+
+func TestUpgrade_DevOpensTheDirectoryOfAKilledOrStoppedRelease(t *testing.T) {
+	eachReleaseSince(t, formatVersion6, func(t *testing.T, rel *release) {
+		rel.on(t, everyDatabase, onSQLite+" "+onPostgres, func(t *testing.T, r *rig) {
+			want := idHistory{}
+			for _, stop := range []func(*devRun){func(d *devRun) { d.process.kill() }, (*devRun).interrupt} {
+				r.release = rel
+				d := r.startDev("--database-url", r.url)
+				want.add(r.insert(5, 2))
+				require.Equal(t, want, d.orders())
+				require.NoError(t, d.admin.CommitAllOffsets(t.Context(), "g", kadm.Offsets{"Order-events": {0: {Topic: "Order-events", At: 1}}}))
+				stop(d)
+				want.add(r.insert(5, 2))
+
+				r.release = nil
+				d = r.startDev("--database-url", r.url)
+				require.Equal(t, want, d.orders())
+				offsets, err := d.admin.FetchOffsets(t.Context(), "g")
+				require.NoError(t, err)
+				require.EqualValues(t, 1, offsets["Order-events"][0].At)
+				d.command("verify")
+				d.interrupt()
+			}
+		})
+	})
+}
