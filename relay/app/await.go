@@ -18,13 +18,17 @@ const slowAnswer = 3 * time.Second
 // await calls open until it succeeds, as long as it fails for a server that does not answer or has withdrawn access.
 // Each new reason is one line, and so is a first attempt that takes long.
 func (a *app) await(ctx context.Context, what condition.Server, open func(context.Context) error) error {
+	return a.awaitStep(ctx, what, a.address(what)+" has not answered yet; check the host and port", open)
+}
+
+// awaitStep is await for a server that has already answered. Until the first attempt ends, pending is the reason for the wait.
+func (a *app) awaitStep(ctx context.Context, what condition.Server, pending string, open func(context.Context) error) error {
 	wait, said := task.FirstWait, ""
-	silent := a.address(what) + " has not answered yet; check the host and port"
-	a.condition.Enter(condition.Waiting, what, errors.New(silent))
+	a.condition.Enter(condition.Waiting, what, errors.New(pending))
 	warned := make(chan struct{})
 	slow := time.AfterFunc(slowAnswer, func() {
 		defer close(warned)
-		a.log.Warn("waiting for "+string(what), "error", silent)
+		a.log.Warn("waiting for "+string(what), "error", pending)
 	})
 	for {
 		err := open(ctx)
@@ -33,6 +37,7 @@ func (a *app) await(ctx context.Context, what condition.Server, open func(contex
 			<-warned // a line that has begun is over before anything else is said
 		}
 		if err == nil {
+			a.condition.Enter(condition.Starting, what, nil)
 			if told {
 				a.log.Info("connected to " + string(what))
 				a.o.Notify("STATUS=") // the service manager shows the last word until there is another

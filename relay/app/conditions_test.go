@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay/app"
 )
@@ -38,6 +39,22 @@ var conditions = map[string]struct {
 			"livez": "200", "readyz": "200", "started": "503.*started failed: waiting for Kafka: ",
 			"Ready": "<nil>", "status": "waiting for Kafka: ", "metric": "starting",
 			"overview": `starting critical \[{kafka_down `, "list": "failing waiting for Kafka: ",
+		},
+	},
+	"checking the topics of a slow Kafka": {
+		arrange: func(r *rig) {
+			cluster, over := r.kafka(""), make(chan struct{})
+			r.cfg["topic"] = "orders"
+			r.Cleanup(func() { close(over) })
+			cluster.ControlKey(kmsg.DescribeConfigs.Int16(), func(kmsg.Request) (kmsg.Response, error, bool) {
+				cluster.KeepControl()
+				cluster.SleepControl(func() { <-over })
+				return nil, nil, false
+			})
+		},
+		want: answers{
+			"livez": "200", "readyz": "200", "started": "503", "Ready": "<nil>", "status": "starting$", "metric": "starting",
+			"overview": `starting warning \[{relay_not_running }]`, "list": "ok $",
 		},
 	},
 	"running": {

@@ -82,7 +82,7 @@ func (a *app) openOutbox(ctx context.Context) (outbox store.Outbox, err error) {
 // openLogReader returns nil in the marking modes.
 func (a *app) openLogReader(ctx context.Context, outbox store.Outbox) (*logonly.Reader, error) {
 	r := &logonly.Reader{Config: a.cfg, Snapshot: a.cfg.Relay.Snapshot, Condition: a.condition, Metrics: a.metrics, Tracer: a.tracer, Logger: a.log}
-	err := a.await(ctx, condition.Database, func(ctx context.Context) (err error) {
+	err := a.awaitStep(ctx, condition.Database, "opening the change log", func(ctx context.Context) (err error) {
 		r.LogReader, err = outbox.OpenLog(ctx, a.log)
 		return err
 	})
@@ -90,7 +90,7 @@ func (a *app) openLogReader(ctx context.Context, outbox store.Outbox) (*logonly.
 		return nil, err
 	}
 	if a.access.lost.Load() { // Joining the group at each attempt would interrupt a relay that can read the log.
-		if err := a.await(ctx, condition.Database, r.CheckPrivileges); err != nil {
+		if err := a.awaitStep(ctx, condition.Database, "checking the privileges", r.CheckPrivileges); err != nil {
 			r.Close()
 			return nil, err
 		}

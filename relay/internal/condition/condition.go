@@ -37,7 +37,7 @@ var ErrUnchecked = errors.New("the startup checks have not finished")
 // Condition is the state of a relay at one moment.
 type Condition struct {
 	Phase  Phase
-	Server Server       // It is the one that the relay waits for.
+	Server Server       // It is the one that the relay waits for or, when Starting, the last that has answered.
 	Cause  error        // It is set when Waiting or Failed, and may be set when Starting.
 	Since  time.Time    // It is when the latest engine began.
 	Engine relay.Status // It is zero unless Running.
