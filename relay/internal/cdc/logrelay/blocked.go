@@ -18,7 +18,7 @@ const maxBlockedKeys = 50_000
 type blockedKeys struct {
 	keys    map[string]bool // nil until loaded
 	expires time.Time
-	next    chan keyLookup // It is nil unless a reload is under way, and nothing was parked since that began.
+	next    chan keyLookup // It is nil unless a reload is under way, and no key was blocked since that began.
 }
 
 // keyLookup is the result of a query for the blocked keys.
@@ -37,6 +37,9 @@ const reloadAfter = time.Second
 const NoticedWithin = 2 * reloadAfter
 
 func (b *blockedKeys) add(keys map[string]bool) {
+	if len(keys) == 0 { // Distant reminders block nothing, and must not make the next batches wait for a reload.
+		return
+	}
 	b.next = nil // Its query may have run before these were stored.
 	if b.keys != nil {
 		maps.Copy(b.keys, keys)

@@ -42,6 +42,19 @@ func TestBlockedKeys_SteadyTrafficDoesNotWaitForTheQuery(t *testing.T) {
 	})
 }
 
+func TestBlockedKeys_DistantRemindersDoNotMakeTrafficWaitForTheQuery(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		s := distantSession(t)
+		for range 1000 {
+			time.Sleep(5 * time.Millisecond)
+			began := time.Now()
+			require.NoError(t, s.refreshBlocked(t.Context(), nil))
+			require.Zero(t, time.Since(began))
+			s.blocked.add(map[string]bool{})
+		}
+	})
+}
+
 func TestBlockedKeys_AnEarlierQueryDoesNotUnblockAKeyThatWasJustParked(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		s := distantSession(t)

@@ -28,8 +28,9 @@ type Parked interface {
 	BlockedKeys(ctx context.Context, limit int) ([]string, error)
 	// WaitingKeys is BlockedKeys without the keys whose parked events are all new and due, and so are about to be sent.
 	WaitingKeys(ctx context.Context, limit int) ([]string, error)
-	// Distant returns a test for events that are scheduled so far ahead that BlockedKeys would not list their keys now.
-	Distant(ctx context.Context) (func(cdc.Change) bool, error)
+	// Distant reports whether an event is scheduled so far ahead that BlockedKeys would not list its key now. It runs no query,
+	// and is false without a recent reading of the clock by BlockedKeys.
+	Distant(c cdc.Change) bool
 	// ScheduledSoon reports whether a scheduled event is due, now or in the next two minutes.
 	ScheduledSoon(ctx context.Context) (bool, error)
 	// Bookmark returns what SetBookmark has stored, or "". SetBookmark replaces it atomically.

@@ -3,7 +3,6 @@ package logrelay
 import (
 	"context"
 	"errors"
-	"slices"
 	"time"
 
 	"github.com/postrider/postrider/relay"
@@ -129,12 +128,6 @@ func isRejection(f *relay.Failure) bool {
 // held the keys whose later events must be parked too.
 func (s *session) split(ctx context.Context, changes []cdc.Change, rejected []bool, held map[string]bool) (send, park []int, err error) {
 	s.records, send = s.records[:0], make([]int, 0, len(changes))
-	distant := func(cdc.Change) bool { return false }
-	if slices.ContainsFunc(changes, func(c cdc.Change) bool { return !c.Event.NotBefore.IsZero() }) {
-		if distant, err = s.o.Parked.Distant(ctx); err != nil {
-			return nil, nil, err
-		}
-	}
 	for i, c := range changes {
 		if sent, err := s.isSent(ctx, c); err != nil {
 			return nil, nil, err
@@ -154,7 +147,7 @@ func (s *session) split(ctx context.Context, changes []cdc.Change, rejected []bo
 			}
 		}
 		park = append(park, i)
-		if e.Key != nil && !distant(c) {
+		if e.Key != nil && !s.o.Parked.Distant(c) {
 			held[*e.Key] = true
 		}
 	}

@@ -267,9 +267,7 @@ func (n *node) WaitingKeys(ctx context.Context, _ int) ([]string, error) {
 	return nil, n.step(ctx)
 }
 
-func (*node) Distant(context.Context) (func(cdc.Change) bool, error) {
-	return func(cdc.Change) bool { return false }, nil
-}
+func (*node) Distant(cdc.Change) bool { return false }
 
 func (n *node) Checkpoint(ctx context.Context) ([]byte, error) {
 	defer n.turn()()

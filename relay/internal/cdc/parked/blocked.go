@@ -5,8 +5,10 @@ import (
 	"database/sql"
 	"fmt"
 	"slices"
+	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/table/state"
 )
 
@@ -27,12 +29,12 @@ func (t *Table) keys(ctx context.Context, limit int, orElse string) (keys []stri
 	if t.options.OnDead != relay.OnDeadSkip {
 		blocks += " OR status = 'DEAD' AND " + state.DiscardNote("last_error") + " IS NOT TRUE"
 	}
-	query := fmt.Sprintf("SELECT DISTINCT message_key FROM %s WHERE (%s) AND message_key IS NOT NULL LIMIT %d", t.events, blocks, limit)
+	query := fmt.Sprintf("SELECT DISTINCT message_key, 0 FROM %s WHERE (%s) AND message_key IS NOT NULL LIMIT %d", t.events, blocks, limit)
 	err = t.within(ctx, func(ctx context.Context, tx *sql.Tx) error {
 		// A row only moves from the first result to the second, so this order cannot miss it.
 		ahead, err := t.keysDatedAhead(ctx, tx, limit)
 		if err == nil {
-			keys, err = column[string](ctx, tx, query)
+			keys, err = t.keysAndClock(ctx, tx, query)
 		}
 		keys = slices.Compact(slices.Sorted(slices.Values(append(keys, ahead...))))
 		return err
@@ -41,4 +43,22 @@ func (t *Table) keys(ctx context.Context, limit int, orElse string) (keys []stri
 		return nil, fmt.Errorf("read the blocked keys of %s: %w", t.events, err)
 	}
 	return keys[:min(len(keys), limit)], nil
+}
+
+// keysAndClock adds a row with the time to a query for pairs of a key and zero, so that Distant costs no round trip.
+func (t *Table) keysAndClock(ctx context.Context, tx *sql.Tx, query string) (keys []string, _ error) {
+	type found struct {
+		key sql.NullString
+		now int64
+	}
+	asked := time.Now()
+	rows, err := db.Select(ctx, tx, func(f *found) []any { return []any{&f.key, &f.now} }, "("+query+") UNION ALL SELECT NULL, "+t.dialect.Now())
+	for _, f := range rows {
+		if f.key.Valid {
+			keys = append(keys, f.key.String)
+		} else {
+			t.clock.Store(&clockReading{database: time.UnixMicro(f.now), asked: asked})
+		}
+	}
+	return keys, err
 }

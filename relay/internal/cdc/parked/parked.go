@@ -9,6 +9,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"sync/atomic"
 	"time"
 
 	"github.com/postrider/postrider/relay"
@@ -23,6 +24,7 @@ type Table struct {
 	options       relay.StoreOptions // of the outbox table
 	events, state string             // quoted
 	ahead         aheadSearch
+	clock         atomic.Pointer[clockReading] // from the latest query for keys
 }
 
 // New takes ownership of connections to the database of the outbox table that o describes, which must have a change

@@ -21,21 +21,21 @@ func (t *Table) soon() string {
 
 const soonMinutes = 2
 
-// Distant returns a test for events that are scheduled so far ahead that BlockedKeys would not list their keys now.
-func (t *Table) Distant(ctx context.Context) (func(cdc.Change) bool, error) {
-	var now int64
-	err := t.within(ctx, func(ctx context.Context, tx *sql.Tx) error {
-		return tx.QueryRowContext(ctx, "SELECT "+t.dialect.Now()).Scan(&now)
-	})
-	if err != nil {
-		return nil, fmt.Errorf("read the database's clock: %w", err)
+// clockReading is the database's time, with the relay's monotonic time from just before the query. An estimate from it
+// can only be late, which makes an event count as near.
+type clockReading struct{ database, asked time.Time }
+
+// Distant reports whether an event is scheduled so far ahead that BlockedKeys would not list its key now. It runs no
+// query, and is false unless BlockedKeys or WaitingKeys has read the clock in the last two minutes.
+func (t *Table) Distant(c cdc.Change) bool {
+	const soon = soonMinutes * time.Minute
+	e, clock := c.Event, t.clock.Load()
+	if clock == nil {
+		return false
 	}
-	soon, rule := time.UnixMicro(now).Add(soonMinutes*time.Minute), mapping.ScheduleRule(t.options.Table)
-	return func(c cdc.Change) bool {
-		e := c.Event
-		return e.NotBefore.After(soon) && RowOf(e).State == relay.StateNew && e.RetryCount == 0 &&
-			rule.Kind(e.NotBefore, schedule.Latest(e.CreatedAt, c.Written)) == schedule.Scheduled
-	}, nil
+	age := time.Since(clock.asked)
+	return age < soon && e.NotBefore.After(clock.database.Add(age+soon)) && RowOf(e).State == relay.StateNew && e.RetryCount == 0 &&
+		mapping.ScheduleRule(t.options.Table).Kind(e.NotBefore, schedule.Latest(e.CreatedAt, c.Written)) == schedule.Scheduled
 }
 
 // ScheduledSoon reports whether a scheduled event is due, or will be within two minutes.

@@ -3,6 +3,7 @@ package parked
 import (
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -35,14 +36,44 @@ func TestDistantAgreesWithTheKeysThatTheTableBlocks(t *testing.T) {
 			blocked, err := table.BlockedKeys(t.Context(), 100)
 			require.NoError(t, err)
 			require.Len(t, blocked, want)
-			distant, err := table.Distant(t.Context())
-			require.NoError(t, err)
 			for _, c := range changes {
-				require.NotEqual(t, slices.Contains(blocked, *c.Event.Key), distant(c), *c.Event.Key)
+				require.NotEqual(t, slices.Contains(blocked, *c.Event.Key), table.Distant(c), *c.Event.Key)
 			}
 			waiting, err := table.WaitingKeys(t.Context(), 100)
 			require.NoError(t, err)
 			require.ElementsMatch(t, blocked, append(waiting, "plain"))
 		}
+	})
+}
+
+func reminder(now time.Time, delay time.Duration) cdc.Change {
+	return cdc.Change{Event: &relay.Event{CreatedAt: now, NotBefore: now.Add(delay)}, Written: now}
+}
+
+func TestDistantNeedsNoQueryAfterTheOneForBlockedKeys(t *testing.T) {
+	eachTable(t, func(t *testing.T, table *Table) {
+		keys, err := table.BlockedKeys(t.Context(), 100)
+		require.NoError(t, err)
+		require.Empty(t, keys)
+		pool := table.db
+		table.db = nil // Any statement would panic.
+		defer func() { table.db = pool }()
+		require.True(t, table.Distant(reminder(time.Now(), time.Hour)))
+		require.False(t, table.Distant(reminder(time.Now(), 100*time.Second)))
+	})
+}
+
+func TestDistantAddsTheTimeSinceItsReadingUntilThatIsTooOld(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var table Table
+		now := time.Now().Add(-5 * time.Hour) // The relay's clock is wrong.
+		require.False(t, table.Distant(reminder(now, 24*time.Hour)), "there is no reading")
+		table.clock.Store(&clockReading{database: now, asked: time.Now()})
+		require.True(t, table.Distant(reminder(now, 3*time.Minute)))
+		time.Sleep(time.Minute)
+		require.False(t, table.Distant(reminder(now, 3*time.Minute)))
+		require.True(t, table.Distant(reminder(now, 3*time.Minute+time.Second)))
+		time.Sleep(time.Minute)
+		require.False(t, table.Distant(reminder(now, 24*time.Hour)), "the reading is too old")
 	})
 }
