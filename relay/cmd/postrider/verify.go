@@ -30,7 +30,8 @@ func verifyCommand(c *cli) *cobra.Command {
 		Short: "Compare sent events with their Kafka records",
 		Long: "Compare SENT rows with the committed records in Kafka, and list missing, duplicated, altered and\n" +
 			"out-of-order events. Expired and compacted records are not findings. Exits with 3 if there are findings.\n" +
-			"Rows that another producer may have published are listed as unidentified, and are not repaired.",
+			"Rows that another producer may have published are listed as unidentified, and are not repaired.\n" +
+			"One that is newer than the first record of the table's rows may be lost, and also makes the exit code 3.",
 		Example: "  postrider verify --since 24h\n  postrider verify --since 2026-03-01 --until 2026-03-02 --repair --dry-run",
 		Args:    args(cobra.NoArgs),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return f.run(cmd.Context(), c) },
@@ -96,7 +97,7 @@ func (f *verifyFlags) run(ctx context.Context, c *cli) error {
 		if c.format == "json" {
 			err = errors.Join(err, printJSON(c.out, doc))
 		}
-		if err == nil && report.Totals != (verify.Totals{}) {
+		if err == nil && report.Failed() {
 			return withCode(exitFindings, nil)
 		}
 		return err

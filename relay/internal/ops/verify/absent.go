@@ -1,6 +1,7 @@
 package verify
 
 import (
+	"cmp"
 	"context"
 	"slices"
 )
@@ -8,6 +9,8 @@ import (
 const (
 	unidentifiedNote = "unidentified events may have been published by another producer, so --repair leaves them; " +
 		"to send one that consumers lack, run postrider events replay EVENT_ID"
+	suspectNote = "some unidentified events are newer than the first record of this table's rows, so they may be lost, and the check fails; " +
+		"if you went back to the previous producer for a while, pass the time of the last cutover as --since"
 	noReceiptNote = "some missing events have no receipt; if they were sent to another topic or cluster before a cutover, pass its time as --since"
 )
 
@@ -25,11 +28,57 @@ func (m *matcher) addUnmatched(record *entry) error {
 	}
 	position, value := record.clues()
 	for _, clue := range []uint64{position, value} {
-		if err := m.byClue.add(&entry{Group: clue, ID: record.ID, At: record.At, Time: record.Time, Sum: record.Sum}); err != nil {
+		if err := m.byClue.add(&entry{Group: clue, ID: record.ID, At: record.At, Time: record.Time, Sum: record.Sum, Transactional: record.Transactional}); err != nil {
 			return err
 		}
 	}
 	return nil
+}
+
+// firstRecord is where the history of this table's records begins, in any topic. Zero values mean that it has none.
+type firstRecord struct {
+	time int64 // in milliseconds
+	seq  int64 // of the first checked row that has a record
+}
+
+// add takes a record that has the id of a row, whose seq is zero unless it is checked. A replay does not count, because it
+// can carry the timestamp of a row from before the cutover.
+func (f *firstRecord) add(record *entry, seq int64) {
+	if record.Replay {
+		return
+	}
+	if record.Time > 0 && (f.time == 0 || record.Time < f.time) {
+		f.time = record.Time
+	}
+	if seq > 0 && (f.seq == 0 || seq < f.seq) {
+		f.seq = seq
+	}
+}
+
+// afterFirstRecord reports whether a row was created after the first record. If it has no time, only its place can tell.
+func (m *matcher) afterFirstRecord(row *entry) bool {
+	if row.Written == 0 {
+		return !m.unordered && m.first.seq != 0 && row.Seq > m.first.seq
+	}
+	return m.first.time != 0 && row.Written > m.first.time
+}
+
+// reportUnidentified lists the rows that fail the check apart, so that a long history cannot crowd them out.
+func (m *matcher) reportUnidentified(row *entry, why string) {
+	if m.afterFirstRecord(row) {
+		m.report(&m.suspects, &m.Unidentified, row, why+"; it is newer than the table's first record")
+	} else {
+		m.report(&m.UnidentifiedEvents, &m.Unidentified, row, why)
+	}
+}
+
+func (m *matcher) noteUnidentified() {
+	if m.suspect {
+		m.Notes = append(m.Notes, suspectNote)
+	}
+	if m.Unidentified > 0 {
+		m.Notes = append(m.Notes, unidentifiedNote)
+	}
 }
 
 // addAbsent takes a row for whose absence neither retention nor compaction accounts.
@@ -38,12 +87,35 @@ func (m *matcher) addAbsent(row entry) error {
 	return m.byClue.add(&row)
 }
 
+// clueOrder puts the foreign records of a clue first, as they concern all its rows. The other records precede the rows of their keys.
+func clueOrder(a, b *entry) int {
+	if a.Group != b.Group {
+		return cmp.Compare(a.Group, b.Group)
+	}
+	switch first := a.concernsEveryKey(); {
+	case first == b.concernsEveryKey():
+		return cmp.Or(cmp.Compare(a.Sum.Key, b.Sum.Key), keyOrder(a, b))
+	case first:
+		return -1
+	}
+	return 1
+}
+
+func (e *entry) concernsEveryKey() bool { return !e.IsRow && e.foreign() }
+
 // reportAbsent reports each of those rows as missing or unidentified.
 func (m *matcher) reportAbsent(ctx context.Context) error {
-	var like lookalikes
+	var group, key uint64
+	var foreign, like lookalikes // The second adds the records of one key to the first.
 	return m.byClue.drain(ctx, func(e *entry) error {
-		if like.last != nil && like.last.Group != e.Group {
-			like = lookalikes{}
+		if e.Group != group {
+			foreign = lookalikes{}
+		}
+		if e.Group != group || e.Sum.Key != key {
+			group, key, like = e.Group, e.Sum.Key, foreign
+		}
+		if e.concernsEveryKey() {
+			foreign.add(e)
 		}
 		if !e.IsRow {
 			like.add(e)
@@ -55,7 +127,7 @@ func (m *matcher) reportAbsent(ctx context.Context) error {
 		case err != nil:
 			return err
 		case why != "":
-			m.report(&m.UnidentifiedEvents, &m.Unidentified, e, why)
+			m.reportUnidentified(e, why)
 			return nil
 		case e.ExpiredEarly:
 			why = t.earlyExpiry()

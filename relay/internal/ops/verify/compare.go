@@ -67,9 +67,12 @@ type entry struct {
 	ExpiredEarly bool
 
 	Created       int64 // a row's Time before an earlier sent_at replaces it
+	Written       int64 // a row's created_at, or else the time of its sending, or else zero
 	Profile       uint8 // a bit for each of profileHeaders
 	Transactional bool
 	Unprefixed    bool // of a record: outbox.event_id_prefix was added to its ID; of a row: it has such a record
+	NearKey       bool // of a row: its key has a record without an id that is at most clockSkew older
+	Neighbor      bool // It only says that the table has a row with this ID, which need not be among the checked ones.
 }
 
 // addHeader ignores order, which jsonb does not keep when a replay rewrites the row's headers.
@@ -85,15 +88,21 @@ func (c *Checker) addHeader(e *entry, name string, value []byte) {
 	e.Sum.Headers += maphash.Comparable(seed, [2]uint64{maphash.String(seed, name), maphash.Bytes(seed, value)})
 }
 
+// destination is a row's route, but with the topic of its receipt, because routes may have changed since.
+func (c *Checker) destination(row *relay.EventRow) (relay.Destination, *relay.Failure) {
+	to, failure := c.router.Route(&row.Event)
+	if row.Receipt != nil && row.Receipt.Topic != "" {
+		to.Topic, failure = row.Receipt.Topic, nil
+	}
+	return to, failure
+}
+
 // expected summarizes the record that a relay with this configuration builds from the row. It also returns its key.
 func (c *Checker) expected(row *relay.EventRow) (*entry, []byte, error) {
 	if row.Malformed != nil {
 		return nil, nil, row.Malformed
 	}
-	to, failure := c.router.Route(&row.Event)
-	if row.Receipt != nil && row.Receipt.Topic != "" { // routes may have changed since
-		to.Topic, failure = row.Receipt.Topic, nil
-	}
+	to, failure := c.destination(row)
 	if failure != nil {
 		return nil, nil, errors.New(failure.Text)
 	}
@@ -127,7 +136,10 @@ func (c *Checker) expected(row *relay.EventRow) (*entry, []byte, error) {
 		e.Stamp = max(1, record.Timestamp.UnixMilli())
 	}
 	e.Sent, e.SentKnown = c.sentAt(row)
-	e.Created = e.Time
+	e.Created, e.Written = e.Time, max(0, row.CreatedAt.UnixMilli())
+	if e.Written == 0 && e.SentKnown {
+		e.Written = max(0, e.Sent)
+	}
 	if row.Receipt != nil && row.Receipt.Offset >= 0 {
 		e.At.Partition, e.At.Offset = row.Receipt.Partition, row.Receipt.Offset
 	}

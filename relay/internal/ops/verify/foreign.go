@@ -26,6 +26,13 @@ func (e *entry) noteHeader(name string) {
 
 func (e *entry) hasProfileHeaders() bool { return e.Profile == 1<<len(profileHeaders)-1 }
 
+// foreign reports whether a record without a row lacks every sign that a relay wrote it.
+func (e *entry) foreign() bool { return !e.hasProfileHeaders() && (e.ID == "" || !e.Transactional) }
+
+// mayBeOf reports whether a record without a row can be a lookalike of this one. Payloads repeat, so a record that a relay
+// may have written needs the row's key too.
+func (e *entry) mayBeOf(row *entry) bool { return e.foreign() || e.Sum.Key == row.Sum.Key }
+
 // producers is what one topic's records show about who wrote them. Times are in milliseconds, and zero if there is none.
 type producers struct {
 	lastWithoutID int64
@@ -48,7 +55,7 @@ func (p *producers) addUnmatched(record *entry) bool {
 		return false
 	case record.ID == "":
 		p.lastWithoutID = max(p.lastWithoutID, record.Time)
-	case !record.Transactional:
+	case record.foreign():
 		p.lastOtherID = max(p.lastOtherID, record.Time)
 	}
 	return true
@@ -105,7 +112,7 @@ func (e *entry) clue() uint64 {
 
 // noteUnprefixed takes a record that has the row's id without outbox.event_id_prefix. Another outbox may use that id too.
 func (e *entry) noteUnprefixed(record *entry) {
-	e.Unprefixed = e.Unprefixed || !record.hasProfileHeaders() || record.Sum.Key == e.Sum.Key && record.Sum.Value == e.Sum.Value
+	e.Unprefixed = e.Unprefixed || record.mayBeOf(e) && (!record.hasProfileHeaders() || record.Sum.Value == e.Sum.Value)
 }
 
 // explain says why a row whose id is not in its topic may have been published all the same. It returns "" for a loss.
@@ -134,6 +141,8 @@ func (p *producers) explain(ctx context.Context, t *topic, row *entry, like look
 			why += ", and rows are dated ahead; check outbox.time_zone"
 		}
 		return why, nil
+	case row.NearKey:
+		return keyWithoutID, nil
 	case p.firstOwn != 0 && p.firstOwn <= row.Time, row.ExpiredEarly:
 		return "", nil
 	}

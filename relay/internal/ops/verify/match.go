@@ -3,6 +3,7 @@ package verify
 import (
 	"cmp"
 	"context"
+	"math"
 	"slices"
 	"strings"
 )
@@ -20,6 +21,8 @@ type matcher struct {
 	overtaken int64                 // rows with a short delay that a later row of their key preceded
 	prefix    string                // outbox.event_id_prefix
 	producers map[string]*producers // by topic
+	first     firstRecord
+	suspects  []Finding // unidentified rows that were created after the first record
 
 	byID, byKey, byClue sorter
 }
@@ -27,7 +30,7 @@ type matcher struct {
 func newMatcher(topics map[string]*topic, limit, inMemory int) *matcher {
 	return &matcher{
 		Report: Report{Missing: []Finding{}, Doubled: []Finding{}, Altered: []Finding{}, OutOfOrder: []Finding{}, UnidentifiedEvents: []Finding{}, Notes: []string{}},
-		differ: digestDifferences, producers: map[string]*producers{}, byClue: sorter{compare: keyOrder, limit: inMemory},
+		differ: digestDifferences, producers: map[string]*producers{}, byClue: sorter{compare: clueOrder, limit: inMemory},
 		topics: topics, limit: limit, byID: sorter{compare: idOrder, limit: inMemory}, byKey: sorter{compare: keyOrder, limit: inMemory},
 	}
 }
@@ -65,12 +68,31 @@ func (m *matcher) add(e *entry) error {
 	case e.ID == "":
 		return cmp.Or(m.addUnmatched(e), m.addByKey(e))
 	case !e.IsRow && !strings.HasPrefix(e.ID, m.prefix):
-		if err := m.add(&entry{ID: m.prefix + e.ID, At: e.At, Sum: e.Sum, Profile: e.Profile, Unprefixed: true}); err != nil {
+		if err := m.add(&entry{ID: m.prefix + e.ID, At: e.At, Sum: e.Sum, Profile: e.Profile, Transactional: e.Transactional, Unprefixed: true}); err != nil {
 			return err
 		}
 	}
 	e.Group = groupOf(e.At.Topic, e.ID)
 	return m.byID.add(e)
+}
+
+// addNeighbor takes the id of any row of the table. Its Seq sorts it before the records.
+func (m *matcher) addNeighbor(topic, id string) error {
+	return m.byID.add(&entry{Group: groupOf(topic, id), ID: id, Seq: math.MaxInt64, Neighbor: true})
+}
+
+// addUnchecked takes a record whose row is not among the checked ones. It can still supersede others.
+func (m *matcher) addUnchecked(record *entry, hasRow bool) error {
+	if hasRow {
+		m.producersOf(record).addOwn(record)
+		m.first.add(record, 0)
+	} else if err := m.addUnmatched(record); err != nil {
+		return err
+	}
+	if m.topics[record.At.Topic].compacted {
+		return m.addByKey(record)
+	}
+	return nil
 }
 
 func (m *matcher) addByKey(e *entry) error {
@@ -91,6 +113,7 @@ func (m *matcher) report(list *[]Finding, total *int64, row *entry, detail strin
 
 func (m *matcher) finish(ctx context.Context) error {
 	var rows, records []*entry
+	neighbor := &entry{}
 	err := m.byID.drain(ctx, func(e *entry) error {
 		if len(rows) > 0 && (e.Group != rows[0].Group || e.ID != rows[0].ID) {
 			if err := m.join(rows, records); err != nil {
@@ -99,16 +122,16 @@ func (m *matcher) finish(ctx context.Context) error {
 			rows, records = rows[:0], records[:0]
 		}
 		switch {
+		case e.Neighbor:
+			neighbor = e
 		case e.IsRow:
 			rows = append(rows, e)
 		case e.Unprefixed:
 			for _, row := range rows {
 				row.noteUnprefixed(e)
 			}
-		case len(rows) == 0 && m.topics[e.At.Topic].compacted: // its row is pruned or out of range, but it supersedes others
-			return cmp.Or(m.addUnmatched(e), m.addByKey(e))
 		case len(rows) == 0:
-			return m.addUnmatched(e)
+			return m.addUnchecked(e, e.Group == neighbor.Group && e.ID == neighbor.ID)
 		case len(records) < len(rows)+maxCopies:
 			records = append(records, e)
 		}
@@ -131,6 +154,8 @@ func (m *matcher) finish(ctx context.Context) error {
 		return err
 	}
 	err = m.reportAbsent(ctx)
+	m.suspect, m.UnidentifiedEvents = len(m.suspects) > 0, slices.Insert(m.UnidentifiedEvents, 0, m.suspects...)
+	m.UnidentifiedEvents = m.UnidentifiedEvents[:min(len(m.UnidentifiedEvents), m.limit)]
 	for _, list := range [][]Finding{m.Missing, m.UnidentifiedEvents} {
 		slices.SortFunc(list, func(a, b Finding) int { return cmp.Compare(a.seq, b.seq) })
 	}
@@ -180,7 +205,7 @@ func (m *matcher) compare(row *entry, records []*entry) {
 	p.checkClock(row, records[0].Time)
 	originals := 0
 	for _, r := range records {
-		if !r.Replay {
+		if m.first.add(r, row.Seq); !r.Replay {
 			originals++
 		}
 	}
@@ -240,6 +265,7 @@ func (m *matcher) walk(ctx context.Context, k *keyHistory, e *entry) error {
 		m.checkOrder(k, e)
 		return nil
 	}
+	k.noteNearKey(e)
 	ordered := m.inOneOrder(k.previous, e)
 	t := m.topics[e.At.Topic]
 	superseded := t.compacted && (k.lastSeq >= e.Seq || mayFollow(k.other, e))
@@ -257,8 +283,10 @@ func (m *matcher) walk(ctx context.Context, k *keyHistory, e *entry) error {
 		}
 	case superseded:
 		m.Compacted++
-	case k.sentWithoutID(e):
+	case k.sentWithoutID(e) && e.ID == "": // The relay publishes such rows itself, so they would fail every check.
 		m.report(&m.UnidentifiedEvents, &m.Unidentified, e, keyWithoutID)
+	case k.sentWithoutID(e):
+		m.reportUnidentified(e, keyWithoutID)
 	default:
 		return m.addAbsent(*e)
 	}
@@ -266,6 +294,11 @@ func (m *matcher) walk(ctx context.Context, k *keyHistory, e *entry) error {
 }
 
 const keyWithoutID = "its key has records without an event id"
+
+// noteNearKey allows for the clocks of the row's writer and another producer. A row without a time gets that from earliest.
+func (k *keyHistory) noteNearKey(row *entry) {
+	row.NearKey = row.At.Offset < 0 && row.Time != 0 && mayFollow(k.anonymous, row)
+}
 
 // sentWithoutID reports whether a relay may have published the row while it had no event id.
 func (k *keyHistory) sentWithoutID(row *entry) bool {

@@ -213,6 +213,7 @@ func traceAbsent(ctx context.Context, trace *Trace, t *topic, want *entry, histo
 		return err
 	}
 	want.ExpiredEarly = expired && t.expiredEarly(want)
+	history.noteNearKey(want)
 	history.checkClock(want, time.Now().UnixMilli())
 	why, err := history.explain(ctx, t, want, history.like)
 	switch {
@@ -262,7 +263,7 @@ func (c *Checker) find(ctx context.Context, t *topic, want *entry, sent time.Tim
 			got = e
 			return errStop
 		}
-		if position, value := e.clues(); k.addUnmatched(e) && (clue == position || clue == value) {
+		if position, value := e.clues(); k.addUnmatched(e) && e.mayBeOf(want) && (clue == position || clue == value) {
 			k.like.add(e)
 		}
 		if c.cfg.Outbox.EventIDPrefix+e.ID == want.ID {

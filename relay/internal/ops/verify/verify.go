@@ -65,8 +65,20 @@ type Report struct {
 	Unidentified int64     `json:"unidentified"`
 	Notes        []string  `json:"notes"`
 
-	// UnidentifiedEvents lists rows that another producer may have published. They are not findings.
+	// UnidentifiedEvents lists rows that another producer may have published. They are never repaired.
 	UnidentifiedEvents []Finding `json:"unidentified_events"`
+
+	suspect bool
+}
+
+// Failed reports whether there is a finding, or an unidentified row that was created after the table's first record.
+func (r *Report) Failed() bool { return r.Totals != (Totals{}) || r.suspect }
+
+// scope says what one pass reads.
+type scope struct {
+	since, until time.Time // of the rows to check
+	margin       int64     // how many milliseconds before the first row the records start
+	neighbors    bool      // The ids of the table's other rows are read too.
 }
 
 // Verify compares the sent events of a range with the committed records of their topics.
@@ -85,15 +97,23 @@ func (c *Checker) Verify(ctx context.Context, table store.Outbox, o Options) (Re
 	if err := c.cfg.Cluster.Reach(ctx); err != nil {
 		return Report{}, err
 	}
-	report, err := c.pass(ctx, table, since, until, clockSkew, o.Limit)
+	x := scope{since: since, until: until, margin: clockSkew}
+	report, err := c.pass(ctx, table, x, o.Limit)
 	if err == nil && report.Totals.Missing+report.Unidentified > 0 { // rule out a wrong clock, and expiry during the first pass
-		return c.pass(ctx, table, since, until, zoneSkew, o.Limit)
+		x.margin = zoneSkew
+		report, err = c.pass(ctx, table, x, o.Limit)
+	}
+	// The records of unchecked rows can pass for another producer's, and the first record may be among them. Reading those rows
+	// loads the database, so it waits until it can change the result.
+	if err == nil && report.Unidentified > 0 && (!since.IsZero() || !until.IsZero() || report.Unsent > 0) {
+		x.neighbors = true
+		return c.pass(ctx, table, x, o.Limit)
 	}
 	return report, err
 }
 
 // pass reads rows before records, so that every row it sees as SENT has its record below the end offsets.
-func (c *Checker) pass(ctx context.Context, table store.Outbox, since, until time.Time, margin int64, limit int) (Report, error) {
+func (c *Checker) pass(ctx context.Context, table store.Outbox, x scope, limit int) (Report, error) {
 	m := newMatcher(c.topics, limit, runEntries)
 	defer m.close()
 	m.differ, m.prefix = c.differences, c.cfg.Outbox.EventIDPrefix
@@ -107,7 +127,7 @@ func (c *Checker) pass(ctx context.Context, table store.Outbox, since, until tim
 		m.unordered, m.Notes = true, append(m.Notes, "order was not checked: no column gives the order of the rows; see outbox.order_by")
 	}
 	earliest, unconfirmed, rule := map[*topic]int64{}, false, mapping.ScheduleRule(c.cfg.Table())
-	err = table.Scan(ctx, since, until, func(row *relay.EventRow) error {
+	err = table.Scan(ctx, x.since, x.until, func(row *relay.EventRow) error {
 		if row.State != relay.StateSent {
 			m.Unsent++
 			unconfirmed = unconfirmed || row.Status == store.Unconfirmed
@@ -146,19 +166,37 @@ func (c *Checker) pass(ctx context.Context, table store.Outbox, since, until tim
 		if err := t.settle(ctx, c.admin, 90*time.Second); err != nil {
 			return Report{}, err
 		}
-		if err := c.read(ctx, t, -1, first-margin, m.add); err != nil {
+		if err := c.read(ctx, t, -1, first-x.margin, m.add); err != nil {
 			return Report{}, err
 		}
+	}
+	if err := c.readNeighbors(ctx, table, x, m); err != nil {
+		return Report{}, err
 	}
 	if unconfirmed {
 		m.Notes = append(m.Notes, "some rows count as unsent because it is not known whether the log position has passed them; see postrider source show")
 	}
 	err = m.finish(ctx)
 	m.noteOvertaken()
-	if m.Unidentified > 0 {
-		m.Notes = append(m.Notes, unidentifiedNote)
-	}
+	m.noteUnidentified()
 	return m.Report, cmp.Or(err, c.registryErr)
+}
+
+// readNeighbors covers the same time as the records. It follows them, so that it sees the row of each.
+func (c *Checker) readNeighbors(ctx context.Context, table store.Outbox, x scope, m *matcher) error {
+	if !x.neighbors {
+		return nil
+	}
+	since := x.since
+	if !since.IsZero() {
+		since = since.Add(-time.Duration(x.margin) * time.Millisecond)
+	}
+	return table.Scan(ctx, since, time.Time{}, func(row *relay.EventRow) error {
+		if to, failure := c.destination(row); failure == nil && row.ID != "" && c.topics[to.Topic] != nil {
+			return m.addNeighbor(to.Topic, row.ID)
+		}
+		return nil
+	})
 }
 
 func groupOf[T comparable](topic string, v T) uint64 {
