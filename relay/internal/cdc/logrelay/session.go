@@ -145,7 +145,8 @@ func (s *session) apply(ctx context.Context, changes []cdc.Change) error {
 	parked := make([]cdc.Change, len(s.stored.Park))
 	for n, i := range s.stored.Park {
 		parked[n] = changes[i]
-		s.bookmarks.awaited = s.bookmarks.awaited || !changes[i].Event.NotBefore.IsZero()
+		// A distant reminder can wait for the regular bookmarks, each of which looks two minutes ahead.
+		s.bookmarks.awaited = s.bookmarks.awaited || !changes[i].Event.NotBefore.IsZero() && !s.o.Parked.Distant(changes[i])
 	}
 	if err := s.o.Parked.Park(ctx, s.stored.Seq, parked); err != nil {
 		return err
