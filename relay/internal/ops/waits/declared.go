@@ -27,6 +27,9 @@ type Declared struct {
 var errNoOffsets = errors.New("it has no offsets on this outbox's topics\n" +
 	"check its name in consumers.groups, and that it has consumed an event; if its topic has had no recent events, name that topic in routes")
 
+var errShareGroup = errors.New("it is a share group, whose progress the relay cannot read\n" +
+	"remove it from consumers.groups, and watch its lag with kafka-share-groups.sh --describe")
+
 // fail keeps the first cause. acl is the remedy if Kafka has refused.
 func (d *Declared) fail(err error, acl string) {
 	if ops.Refused(err) {
@@ -75,7 +78,11 @@ func (s *survey) watch(ctx context.Context, g *ops.ConsumerGroup) *Declared {
 	}
 	topics := s.ownTopics(*g)
 	if len(topics) == 0 {
-		d.fail(errNoOffsets, "")
+		cause := errNoOffsets
+		if s.isShareGroup(ctx, g.Name) {
+			cause = errShareGroup
+		}
+		d.fail(cause, "")
 		return d
 	}
 	m := s.steady(g.Name, s.members(ctx, g.Name), union(topics, s.own.Known))

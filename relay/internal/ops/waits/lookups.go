@@ -5,11 +5,14 @@ import (
 	"context"
 	"encoding/json"
 	"errors"
+	"slices"
 	"strconv"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/inbox/consumer"
@@ -24,11 +27,13 @@ type lookups struct {
 	known  *ops.Groups
 	topics map[string]*topic
 	groups map[string]membership
-	err    error // It is the first error, apart from missing ACLs and deleted topics.
+	listed map[int32][]kmsg.ListGroupsResponseGroup // It holds each coordinator's streams and share groups.
+	err    error                                    // It is the first error, apart from missing ACLs and deleted topics.
 }
 
 func newLookups(client *kgo.Client, known *ops.Groups) *lookups {
-	return &lookups{client: client, known: known, admin: kadm.NewClient(client), topics: map[string]*topic{}, groups: map[string]membership{}}
+	return &lookups{client: client, known: known, admin: kadm.NewClient(client), topics: map[string]*topic{}, groups: map[string]membership{},
+		listed: map[int32][]kmsg.ListGroupsResponseGroup{}}
 }
 
 func (l *lookups) failed(err error) {
@@ -155,12 +160,44 @@ func (l *lookups) members(ctx context.Context, group string) membership {
 	state, assigned := g.State, g.AssignedPartitions()
 	if g.Err != nil || state == "Dead" { // A group that uses KIP-848 needs another request.
 		newer, _ := l.admin.DescribeConsumerGroups(ctx, group)
-		g := newer[group]
-		state, assigned = g.State, g.AssignedPartitions()
+		described := newer[group]
+		if state, assigned = described.State, described.AssignedPartitions(); described.Err != nil || state == "" {
+			state, assigned = l.streamsOrShare(ctx, g).GroupState, nil
+		}
 	}
 	if m.none = state == "Empty"; state == "Stable" {
 		m.assigned = assigned
 	}
 	l.groups[group] = m
 	return m
+}
+
+func (l *lookups) isShareGroup(ctx context.Context, group string) bool {
+	classic, _ := l.admin.DescribeGroups(ctx, group)
+	return l.streamsOrShare(ctx, classic[group]).GroupType == "share"
+}
+
+// streamsOrShare finds a group in its coordinator's listing, or returns the zero value. Describing a streams or share
+// group would need ACLs on all of its topics.
+//
+// Only Kafka 4 answers that a classic group is not found. Older brokers have no such groups, and are not asked, because
+// some log a denial for each group that a listing hides.
+func (l *lookups) streamsOrShare(ctx context.Context, g kadm.DescribedGroup) (none kmsg.ListGroupsResponseGroup) {
+	if !errors.Is(g.Err, kerr.GroupIDNotFound) {
+		return none
+	}
+	coordinator := g.Coordinator.NodeID
+	listed, asked := l.listed[coordinator]
+	if !asked {
+		request := kmsg.NewPtrListGroupsRequest()
+		request.TypesFilter = []string{"streams", "share"}
+		if response, err := request.RequestWith(ctx, l.client.Broker(int(coordinator))); err == nil {
+			listed = response.Groups
+		}
+		l.listed[coordinator] = listed
+	}
+	if i := slices.IndexFunc(listed, func(found kmsg.ListGroupsResponseGroup) bool { return found.Group == g.Group }); i >= 0 {
+		return listed[i]
+	}
+	return none
 }
