@@ -1,10 +1,28 @@
 package console
 
 import (
+	"errors"
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
+	"github.com/twmb/franz-go/pkg/kgo"
 )
+
+func TestOverview_WarnsOfRecordsDeletedBeforeADeclaredGroupReadThem(t *testing.T) {
+	f := newRunningFixture(t)
+	f.server.Config.Consumers.Groups, f.role = []string{"points"}, Totals
+	f.publishOldEvent()
+	f.publishOldEvent()
+	deleted, err := kadm.NewClient(f.client).DeleteRecords(t.Context(), kadm.OffsetsFromRecords(kgo.Record{Topic: "orders", Offset: 1}))
+	f.must(errors.Join(err, deleted.Error()))
+	require.Equal(t, "warning consumers_records_deleted", f.firstVerdict())
+	f.get("/").want(200, "may have lost events").without("points")
+	f.get("/api/v1/overview").want(200).without("points")
+	f.role = Viewer
+	f.get("/").want(200, "Uncommitted offsets deleted from orders: 2", "only transaction markers and aborted records")
+	f.get("/api/v1/overview").want(200, `"deleted":{"offsets":{"orders":2},"warning":true}`)
+}
 
 func TestOverview_JudgesDeclaredGroupsWithoutNamingThemToVisitors(t *testing.T) {
 	for want, c := range map[string]struct {

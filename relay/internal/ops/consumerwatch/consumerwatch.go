@@ -73,6 +73,17 @@ func (s *Sampler) logChanges(before *waits.List, now waits.List) {
 		} else if !wasChecked && cause == "" {
 			s.Log.Info("a group in consumers.groups is now checked", "group", g.Group)
 		}
+		var known *waits.Deleted
+		if before != nil {
+			known = before.Declared[i].Deleted
+		}
+		if g.Deleted != nil && (known == nil || g.Deleted.Warning && !known.Warning) {
+			log := s.Log.Info
+			if g.Deleted.Warning {
+				log = s.Log.Warn
+			}
+			log("a group in consumers.groups may have lost events", "group", g.Group, "reason", g.Deleted.String(), "hint", waits.DeletedRemedy)
+		}
 	}
 }
 
@@ -82,6 +93,8 @@ func (s *Sampler) Problem() string {
 	case list == nil:
 	case list.HasProblem():
 		return "a declared consumer group is not applying some events"
+	case list.DeletedWarning() != "":
+		return "a declared consumer group may have lost events"
 	case list.OpenDeadLetters() > 0:
 		return "a declared consumer group has open dead letters"
 	case list.Unchecked() != "":

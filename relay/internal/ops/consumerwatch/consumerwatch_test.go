@@ -240,6 +240,31 @@ func TestDeadLettersAreReadAgainOnlyWhenTheirOffsetsMove(t *testing.T) {
 	w.expect(healthy)
 }
 
+func TestDeletedRecordsAreLoggedOnceAndAreAProblemWithoutMembers(t *testing.T) {
+	w := newWorld(t, "")
+	var log bytes.Buffer
+	w.sampler.Log = slog.New(slog.NewTextHandler(&log, nil))
+	look := func() string {
+		log.Reset()
+		list := w.sampler.sample(t.Context())
+		w.sampler.logChanges(w.sampler.latest.Swap(&list), list)
+		return log.String()
+	}
+	member := w.join(orders)
+	w.write(kgo.TryCommit, &kgo.Record{Topic: orders})
+	deleted, err := w.admin.DeleteRecords(t.Context(), kadm.OffsetsFromRecords(kgo.Record{Topic: orders, Offset: 1}))
+	require.NoError(t, errors.Join(err, deleted.Error()))
+	require.Regexp(t, "level=INFO .*may have lost events.* group=points", look())
+	w.expect(healthy)
+
+	member.Close()
+	require.Regexp(t, "level=WARN .*may have lost events.* group=points", look())
+	require.Empty(t, look())
+	require.Contains(t, w.sampler.Problem(), "may have lost events")
+	w.commit(orders, 0, 2)
+	w.expect(healthy)
+}
+
 func TestAMistypedGroupIsUnchecked(t *testing.T) {
 	w := newWorld(t, "")
 	w.sampler.Config.Consumers.Groups = []string{"pionts"}

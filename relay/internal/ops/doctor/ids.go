@@ -53,6 +53,7 @@ var causes = map[string]string{
 	"deadletters.open":          "a consumer has given up on events",
 	"inbox.paused":              "a consumer is paused",
 	"inbox.offset-lost":         "Kafka has deleted records that a consumer still needs",
+	"inbox.records-deleted":     "Kafka has deleted records that a consumer may not have read",
 	"deadletters.expiring":      "open dead-letter records will expire soon",
 	"events.stalled":            "events are not being published",
 	"events.abandoned":          "events are stuck in SENDING",

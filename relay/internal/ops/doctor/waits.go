@@ -81,6 +81,13 @@ func (d *doctor) addWaits(client *kgo.Client, list waits.List) {
 		if cause, fix, _ := strings.Cut(g.Unchecked, "\n"); cause != "" { // A first deployment has no offsets yet, so this is no finding.
 			d.Warn("inbox.unchecked", fmt.Sprintf("group %q: %s", g.Group, cause), fix)
 		}
+		if g.Deleted != nil {
+			if evidence := fmt.Sprintf("group %q: %s", g.Group, g.Deleted); g.Deleted.Warning {
+				d.Warn("inbox.records-deleted", evidence, "start the consumer, and replay any lost events from the outbox; "+waits.DeletedRemedy)
+			} else {
+				d.Note("inbox.records-deleted", evidence+"; "+waits.DeletedRemedy)
+			}
+		}
 		if d.Config.Record.Timestamp != "" && !d.Periodic {
 			d.Skip("with record.timestamp, only a running relay can tell the delay of consumers.groups; see its console or metrics", "inbox.stalled")
 		}

@@ -20,6 +20,7 @@ type Declared struct {
 	Delays      map[string]float64 `json:"delay_seconds"`       // The key is a topic. Those that are unknown are left out.
 	DeadLetters *int64             `json:"dead_letters"`        // It counts the open ones, and is nil if that is unknown.
 	Unchecked   string             `json:"unchecked,omitempty"` // It gives the cause and the remedy if anything is unknown.
+	Deleted     *Deleted           `json:"deleted,omitempty"`
 
 	unknown map[string]bool // Some partition of these topics could not be read.
 }
@@ -98,6 +99,7 @@ func (s *survey) watch(ctx context.Context, g *ops.ConsumerGroup) *Declared {
 			continue
 		}
 		d.Delays[name] = 0
+		d.findDeleted(g.Offsets[name], s.topic(ctx, name).extents, m)
 		if err := s.probe(ctx, name); err != nil {
 			d.failTopic(name, err)
 		}
