@@ -52,6 +52,9 @@ func (a *applier) newCopy(j *job, cause error, took time.Duration) *pendingCopy 
 	if j.unapplied && !errors.Is(cause, inbox.ErrBeforeHorizon) {
 		headers = append(headers, kgo.RecordHeader{Key: copytopic.HeaderUnapplied, Value: []byte("1")})
 	}
+	if a.OnFailure == Skip {
+		headers = append(headers, kgo.RecordHeader{Key: copytopic.HeaderSkipped, Value: []byte("1")})
+	}
 	record := &kgo.Record{Topic: topic, Key: r.Key, Value: r.Value, Headers: headers}
 	return &pendingCopy{Write: member.Write{Record: record}, cause: cause, took: took}
 }

@@ -9,3 +9,6 @@ const (
 	// HeaderUnapplied is "1" if the inbox took the event for new when it was copied.
 	HeaderUnapplied = OriginPrefix + "unapplied"
 )
+
+// HeaderSkipped is "1" if the consumer went on with the key's later events. Its prefix lets a replay keep it.
+const HeaderSkipped = OriginPrefix + "skipped"

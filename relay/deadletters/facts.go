@@ -29,7 +29,7 @@ func tally(origins map[string]deadfacts.Origin, l *Letter) {
 	o := origins[l.Topic]
 	if l.State == Open {
 		o.Open++
-		o.OtherClient = o.OtherClient || l.facts.OtherClient
+		o.NonBlocking = o.NonBlocking || l.facts.NonBlocking()
 	}
 	if l.EventID != "" {
 		o.EventIDs = append(o.EventIDs[max(0, len(o.EventIDs)+1-deadfacts.MaxEventIDs):], l.EventID)

@@ -59,7 +59,7 @@ func (w *writer) follow(ctx context.Context, r *reader, p *plan, scanned map[int
 		var next []stub
 		err = r.letters(ctx, parts, func(l *Letter, rec *kgo.Record) error {
 			last, followed := p.freed[series(l)]
-			if l.State != Open || !followed || l.facts.OtherClient {
+			if l.State != Open || !followed || l.facts.NonBlocking() {
 				return nil
 			}
 			if l.Class != string(consumer.ClassBehind) || l.OriginOffset <= last { // an event has failed, or is blocked, again

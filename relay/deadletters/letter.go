@@ -121,7 +121,8 @@ func read(r *kgo.Record) Letter {
 	}
 	l.Attempts, err = strconv.Atoi(h[consumer.HeaderAttempts])
 	other := l.Group != "" && !deadfacts.FromGoConsumer(r)
-	l.facts = deadfacts.Letter{OtherClient: other, TooOld: other && deadfacts.IsTooOld(l.Reason), NoAttempts: err != nil}
+	l.facts = deadfacts.Letter{OtherClient: other, TooOld: other && deadfacts.IsTooOld(l.Reason), NoAttempts: err != nil,
+		Skipped: !other && deadfacts.IsSkipped(r)}
 	l.First, l.Last = moment(h[consumer.HeaderFirst]), moment(h[consumer.HeaderLast])
 	return l
 }

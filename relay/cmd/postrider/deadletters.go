@@ -274,6 +274,8 @@ func (c *cli) showLetter(cfg *config.Config, found []deadletters.Full, chain ops
 	case len(l.Key) > 0:
 		if doc.OtherClient {
 			c.talk("warning: %s", deadfacts.OrderWarning)
+		} else if doc.Skipped {
+			c.talk("warning: %s", deadfacts.SkipWarning)
 		}
 		c.advise("fix the cause, then run: postrider deadletters replay --group %s --key %s", shellquote.Word(l.Group), shellquote.Word(string(l.Key)))
 	}

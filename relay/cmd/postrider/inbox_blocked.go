@@ -52,6 +52,7 @@ func (c *cli) withBlocked(ctx context.Context, f *blockedFlags, do func(*store.T
 	g := &blocked.Group{Name: f.group, DeadTopic: f.topic, Cluster: cfg.Cluster, Table: ops.PoolTable(&cfg.Config, db)}
 	keys, err := g.List(ctx, f.key)
 	if noTable := errors.Is(err, blocked.ErrNoTable); f.waits && (err == nil || noTable) {
+		c.explainSkipped(keys)
 		found, waitErr := g.Waits(ctx, waits.NewWatcher(cfg))
 		if waitErr != nil {
 			c.talk("warning: waiting events may be missing: %s", printable(waitErr.Error()))
@@ -81,7 +82,7 @@ func inboxBlockedCommand(c *cli) *cobra.Command {
 		Long: "List the keys whose later events wait for a failed one. That event is dead (it has an open dead-letter\n" +
 			"record), retrying (it is in a retry or replay topic), lost (its record is gone), waiting (the consumer\n" +
 			"has not given it up) or paused. A dead letter blocks its key only in Postrider's Go consumer under Park.\n" +
-			"Those under Skip are listed although they block nothing; those of other clients are not listed.",
+			"For those under Skip, and those of other clients, use postrider deadletters list.",
 		Example: "  postrider inbox blocked --group points\n  postrider inbox blocked --group points --key ORD-10001 -o json",
 		Args:    args(cobra.NoArgs),
 		RunE: func(cmd *cobra.Command, _ []string) error {
@@ -117,6 +118,18 @@ func (c *cli) drawBlocked(t *table, keys []blocked.Key) {
 			reason += "; " + k.Wait.Reason()
 		}
 		t.row(k.Key, k.Topic, deref(k.EventID), k.State, k.Waiting, short(since), reason)
+	}
+}
+
+func (c *cli) explainSkipped(keys []blocked.Key) {
+	skipped := 0
+	for _, k := range keys {
+		if k.Skipped() {
+			skipped += len(k.Events)
+		}
+	}
+	if skipped > 0 {
+		c.talk("not listed, because the policy Skip blocks no key: %s", number(skipped, "failed event"))
 	}
 }
 

@@ -50,7 +50,7 @@ type plan struct {
 	Warnings   []string   `json:"warnings,omitempty"`
 	Sample     []planItem `json:"sample,omitempty"`
 
-	OtherClient bool `json:"-"` // Some of its dead letters are not from Postrider's consumer.
+	NonBlocking bool `json:"-"` // Some of its dead letters do not block their keys.
 
 	Args []string `json:"-"` // the CLI's subcommand and flags
 	IDs  []string `json:"-"` // its positional arguments

@@ -70,7 +70,7 @@ func describeDeadLetterPlan(verb string, act deadletters.Act, found deadletters.
 	for i := range found.Letters {
 		selected.Add(deadfacts.Of(&found.Letters[i]))
 	}
-	if p.OtherClient = selected.OtherClient > 0; act.Do == deadletters.Replayed {
+	if p.NonBlocking = selected.OtherClient+selected.Skipped > 0; act.Do == deadletters.Replayed {
 		p.Warnings = selected.ReplayWarnings()
 	}
 	if len(found.Absent) > 0 { // their errors could describe records from other services' topics

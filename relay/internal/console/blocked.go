@@ -76,7 +76,8 @@ func (s *Server) listBlocked(r *http.Request) (*blockedList, error) {
 	list, err := s.blockedKeys(r.Context(), r.URL.Query().Get("group"), r.URL.Query().Get("key"))
 	if err != nil {
 		return nil, err
-	} else if len(list.Keys) > maxBlockedKeys {
+	}
+	if list.Keys = slices.DeleteFunc(list.Keys, blocked.Key.Skipped); len(list.Keys) > maxBlockedKeys {
 		list.Keys, list.More = list.Keys[:maxBlockedKeys], true
 	}
 	found := s.findWaits(r.Context(), list.group)

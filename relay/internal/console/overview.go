@@ -70,10 +70,10 @@ func (p overviewPage) Summary() string {
 	return overview.Healthy
 }
 
-// OnlyGoDeadLetters reports whether all open dead letters are known to be from Postrider's consumer, which blocks their keys.
-func (p overviewPage) OnlyGoDeadLetters() bool {
+// DeadLettersBlock reports whether all open dead letters are known to block their keys.
+func (p overviewPage) DeadLettersBlock() bool {
 	c := p.Consumers
-	return c != nil && c.Value != nil && c.Value.DeadLetters > 0 && !c.Value.OtherClient
+	return c != nil && c.Value != nil && c.Value.DeadLetters > 0 && !c.Value.NonBlocking
 }
 
 // Has reports whether code is one of the reasons for the health status.

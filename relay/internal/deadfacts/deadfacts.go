@@ -10,6 +10,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/internal/copytopic"
 )
 
 // Package deadletters sets these when it is initialized.
@@ -25,6 +26,15 @@ type Letter struct {
 	OtherClient bool // A consumer other than Postrider's wrote it, so its key is not known to be blocked.
 	TooOld      bool // That client found the event older than its inbox's horizon.
 	NoAttempts  bool // It has no attempt count.
+	Skipped     bool // Postrider's consumer wrote it under the policy Skip.
+}
+
+// NonBlocking reports whether the consumer went on with the key's later events.
+func (l Letter) NonBlocking() bool { return l.OtherClient || l.Skipped }
+
+// IsSkipped reports whether Postrider's consumer wrote a copy, or the dead letter of a replay, under the policy Skip.
+func IsSkipped(r *kgo.Record) bool {
+	return slices.ContainsFunc(r.Headers, func(h kgo.RecordHeader) bool { return h.Key == copytopic.HeaderSkipped })
 }
 
 // IsTooOld reports whether a dead letter's reason names the inbox's horizon.
@@ -61,7 +71,7 @@ type Scan struct {
 // Origin summarizes the dead letters that came from one topic.
 type Origin struct {
 	Open        int64
-	OtherClient bool     // Some open ones are not from Postrider's consumer.
+	NonBlocking bool     // Some open ones do not block their keys.
 	EventIDs    []string // These were read last, so their outbox rows are the least likely to be pruned.
 }
 
@@ -78,12 +88,15 @@ func (s Scan) IgnoredNote(topic string) string {
 }
 
 // Selection counts the records of a replay or discard that have each fact.
-type Selection struct{ OtherClient, TooOld int }
+type Selection struct{ OtherClient, Skipped, TooOld int }
 
 // Add counts a record.
 func (s *Selection) Add(l Letter) {
 	if l.OtherClient {
 		s.OtherClient++
+	}
+	if l.Skipped {
+		s.Skipped++
 	}
 	if l.TooOld {
 		s.TooOld++
@@ -94,10 +107,17 @@ func (s *Selection) Add(l Letter) {
 const OrderWarning = "newer events of the same key may already have been applied, because only Postrider's Go consumer " +
 	"holds them back; a replayed event arrives after them"
 
+// SkipWarning applies to the replay of a record that was written under Skip.
+const SkipWarning = "newer events of the same key may already have been applied, because the event failed under the " +
+	"policy Skip; a replayed event arrives after them"
+
 // ReplayWarnings returns what an operator should know before replaying the records.
 func (s Selection) ReplayWarnings() (warnings []string) {
 	if s.OtherClient > 0 {
 		warnings = append(warnings, OrderWarning)
+	}
+	if s.Skipped > 0 {
+		warnings = append(warnings, SkipWarning)
 	}
 	if s.TooOld > 0 {
 		warnings = append(warnings, fmt.Sprintf("events from before the inbox's horizon (%d) may have been applied, so the consumer "+

@@ -45,6 +45,7 @@ type DeadLetter struct {
 	AttemptsUnknown bool `json:"attempts_unknown,omitempty"`
 	OtherClient     bool `json:"other_client,omitempty"` // A consumer other than Postrider's wrote it.
 	TooOld          bool `json:"-"`                      // That client found it older than its inbox's horizon.
+	Skipped         bool `json:"-"`                      // It was written under the policy Skip.
 }
 
 // DeadLetterOf converts a record to its JSON form.
@@ -55,7 +56,7 @@ func DeadLetterOf(l *deadletters.Letter) DeadLetter {
 		Written: NullTime(l.Time), Expires: NullTime(l.Expires), Bytes: l.Size, Tombstone: l.Tombstone, Withheld: l.Withheld, State: string(l.State), By: NullString(l.By), At: NullTime(l.At),
 	}
 	facts := deadfacts.Of(l)
-	d.AttemptsUnknown, d.OtherClient, d.TooOld = facts.NoAttempts, facts.OtherClient, facts.TooOld
+	d.AttemptsUnknown, d.OtherClient, d.TooOld, d.Skipped = facts.NoAttempts, facts.OtherClient, facts.TooOld, facts.Skipped
 	if l.Key != nil {
 		key := string(l.Key)
 		d.Key = &key
@@ -105,11 +106,12 @@ type Chain struct {
 	Blocks    int         `json:"blocks,omitempty"`     // later open records
 }
 
-// overtaken reports whether the key's events after first reached the handler, as they do under Skip.
+// overtaken reports whether the key's events after first reached the handler, as they do under Skip. Records of older
+// consumers do not name that policy, so their classes must show it.
 func overtaken(first *deadletters.Letter, open []deadletters.Letter) bool {
 	handled := []consumer.Class{consumer.ClassPermanent, consumer.ClassRetriable, consumer.ClassPanic}
 	return !slices.ContainsFunc(open, func(l deadletters.Letter) bool {
-		return l.OriginOffset > first.OriginOffset && !slices.Contains(handled, consumer.Class(l.Class))
+		return l.OriginOffset > first.OriginOffset && !deadfacts.Of(&l).Skipped && !slices.Contains(handled, consumer.Class(l.Class))
 	})
 }
 

@@ -51,6 +51,14 @@ type Event struct {
 	Partition        int32
 	Offset           int64
 	At               time.Time
+
+	skipped bool // Its record says that it failed under Skip. A lost event has no record to say so.
+}
+
+// Skipped reports whether all of the key's events failed under Skip. It is not blocked then, but a release still
+// replays its records.
+func (k Key) Skipped() bool {
+	return len(k.Events) > 0 && !slices.ContainsFunc(k.Events, func(e Event) bool { return !e.skipped })
 }
 
 // Group is where a consumer group keeps such events.
@@ -73,7 +81,7 @@ const OtherClients = "only Postrider's Go consumer parks keys; for another clien
 
 type place struct{ topic, key string }
 
-// List returns the blocked keys, oldest first; or only one, unless key is empty.
+// List returns the keys that are blocked or Skipped, oldest first; or only one, unless key is empty.
 func (g *Group) List(ctx context.Context, key string) ([]Key, error) {
 	// The rows come first: one that is written later may have a record that is read too late, and look lost.
 	rows, err := g.rows(ctx, key)

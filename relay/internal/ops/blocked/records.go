@@ -93,7 +93,8 @@ func (g *Group) deadLetters(ctx context.Context, key string, events map[place][]
 		if !selects(key, l.Key) || g.Table == nil && deadfacts.Of(&l).OtherClient {
 			continue
 		}
-		e := Event{ID: l.EventID, State: Dead, Error: l.Reason, Key: l.Key, Partition: l.OriginPartition, Offset: l.OriginOffset, At: l.Time}
+		e := Event{ID: l.EventID, State: Dead, Error: l.Reason, Key: l.Key, Partition: l.OriginPartition, Offset: l.OriginOffset, At: l.Time,
+			skipped: deadfacts.Of(&l).Skipped}
 		if l.Class == string(consumer.ClassBehind) {
 			e.State = orphan
 		}
@@ -137,7 +138,7 @@ func (g *Group) unread(ctx context.Context, client *kgo.Client, topic string, co
 			origin, _ := strconv.ParseInt(h[consumer.HeaderOffset], 10, 64)
 			at := place{h[consumer.HeaderTopic], inbox.KeyText(rec.Key)}
 			events[at] = append(events[at], Event{ID: h[consumer.HeaderEventID], State: Retrying, Error: h[consumer.HeaderReason],
-				Key: slices.Clone(rec.Key), Offset: origin, At: rec.Timestamp})
+				Key: slices.Clone(rec.Key), Offset: origin, At: rec.Timestamp, skipped: deadfacts.IsSkipped(rec)})
 			return nil
 		})
 		if err != nil {

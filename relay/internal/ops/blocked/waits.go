@@ -28,6 +28,7 @@ func (g *Group) Waits(ctx context.Context, watcher *waits.Watcher) ([]waits.Wait
 }
 
 // WithWaits adds waits to the keys that List has returned for the same selection. They have no Events to release.
+// It leaves out the Skipped keys, unless another of their events waits in its place.
 func WithWaits(keys []Key, found []waits.Wait, key string) []Key {
 	parked := len(keys)
 	for _, w := range waits.Condense(waits.OfKey(found, key)) {
@@ -39,11 +40,12 @@ func WithWaits(keys []Key, found []waits.Wait, key string) []Key {
 		if w.Kind == waits.Paused {
 			k.State = waits.Paused
 		}
-		if i := slices.IndexFunc(keys[:parked], func(p Key) bool { return p.Topic == k.Topic && p.Key == k.Key }); i >= 0 {
+		same := func(p Key) bool { return p.Topic == k.Topic && p.Key == k.Key && (w.Origin != "" || !p.Skipped()) }
+		if i := slices.IndexFunc(keys[:parked], same); i >= 0 {
 			keys[i].Wait = &w
-		} else {
+		} else if !w.Skipped {
 			keys = append(keys, k)
 		}
 	}
-	return keys
+	return slices.DeleteFunc(keys, Key.Skipped)
 }

@@ -13,6 +13,7 @@ import (
 	"github.com/postrider/postrider/relay/deadletters"
 	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/ops/blocked"
 	"github.com/postrider/postrider/relay/internal/ops/waits"
 )
 
@@ -26,14 +27,34 @@ func (d *doctor) blockedKeys(ctx context.Context) error {
 		d.Skip("inbox_parked is unreadable; grant this user SELECT on it", "inbox.blocked")
 		return nil
 	}
+	ctx, cancel := context.WithTimeout(ctx, ops.TimeLimit(groupSearch))
+	defer cancel()
 	for _, r := range rows {
-		if d.groups = append(d.groups, r[0].String); r.Int(1) > 0 {
-			d.Add("inbox.blocked", fmt.Sprintf("group %q has blocked keys: %d", r[0].String, r.Int(1)),
-				"see the keys and their causes with postrider inbox blocked --group "+shellquote.Word(r[0].String)+
+		group, count := r[0].String, r.Int(1)
+		if d.groups = append(d.groups, group); count > 0 {
+			count = d.withoutSkipped(ctx, group, count)
+		}
+		if count > 0 {
+			d.Add("inbox.blocked", fmt.Sprintf("group %q has blocked keys: %d", group, count),
+				"see the keys and their causes with postrider inbox blocked --group "+shellquote.Word(group)+
 					"\nif the consumer uses Skip, their later events do not wait")
 		}
 	}
 	return err
+}
+
+// withoutSkipped corrects a count of the keys in inbox_parked. Only their records say which failed under Skip, so the
+// count stands if Kafka cannot be read.
+func (d *doctor) withoutSkipped(ctx context.Context, group string, count int64) int64 {
+	if len(d.Config.Kafka) == 0 {
+		return count
+	}
+	g := blocked.Group{Name: group, Cluster: d.Config.Cluster, Table: ops.PoolTable(&d.Config.Config, d.db)}
+	keys, err := g.List(ctx, "")
+	if err != nil || !slices.ContainsFunc(keys, blocked.Key.Skipped) {
+		return count
+	}
+	return int64(len(slices.DeleteFunc(keys, blocked.Key.Skipped)))
 }
 
 // deadLetters fails only for records that will soon expire, because the deployment that fixes their cause must go ahead.

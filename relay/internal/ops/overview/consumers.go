@@ -27,7 +27,7 @@ type Consumers struct {
 	Partial     bool       `json:"partial"`      // a limit was reached, or some offsets could not be read
 
 	Ignored     int  `json:"ignored_records,omitempty"` // records in another format in the dead-letter topics
-	OtherClient bool `json:"-"`                         // Some open records are not from Postrider's consumer.
+	NonBlocking bool `json:"-"`                         // Some open records do not block their keys.
 }
 
 // GroupLag is how far one group is behind on one topic.
@@ -39,7 +39,7 @@ type GroupLag struct {
 	DeadLetters int64  `json:"dead_letters"` // open records from this topic
 
 	Ignored     int  `json:"ignored_records,omitempty"` // in the group's dead-letter topic
-	OtherClient bool `json:"-"`
+	NonBlocking bool `json:"-"`
 }
 
 func (m *Monitor) readConsumers(ctx context.Context) (out Consumers, err error) {
@@ -68,11 +68,11 @@ func (c *Consumers) addDeadLetters(group ops.ConsumerGroup, counted deadfacts.Sc
 	c.Ignored += counted.Ignored
 	for _, topic := range group.Topics {
 		c.DeadLetters += counted.Origins[topic].Open
-		c.OtherClient = c.OtherClient || counted.Origins[topic].OtherClient
+		c.NonBlocking = c.NonBlocking || counted.Origins[topic].NonBlocking
 	}
 	for i := range c.Groups {
 		if g := &c.Groups[i]; g.Group == group.Name {
-			g.DeadLetters, g.OtherClient, g.Ignored = counted.Origins[g.Topic].Open, counted.Origins[g.Topic].OtherClient, counted.Ignored
+			g.DeadLetters, g.NonBlocking, g.Ignored = counted.Origins[g.Topic].Open, counted.Origins[g.Topic].NonBlocking, counted.Ignored
 		}
 	}
 }

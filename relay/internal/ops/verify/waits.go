@@ -46,7 +46,7 @@ func (g *Group) relate(all []waits.Wait, t *Trace, key string) {
 	at := t.Record.Position
 	for _, w := range all {
 		before := w.Topic == at.Topic && w.Partition == at.Partition && w.Offset <= at.Offset
-		copiedBefore := w.Origin == at.Topic && w.Key != "" && w.OriginOffset < at.Offset
+		copiedBefore := w.Origin == at.Topic && w.Key != "" && w.OriginOffset < at.Offset && !w.Skipped
 		switch {
 		case w.Group != g.Group:
 		case before && w.Offset == at.Offset, w.EventID == t.EventID:

@@ -223,6 +223,7 @@ func (s *survey) addRecord(ctx context.Context, w *Wait) {
 		return
 	}
 	w.Offset, w.OriginOffset, w.Key, w.written = r.offset, r.originOffset, r.key, r.written
+	w.Skipped = r.skipped && !w.WholePartition()
 	w.EventID, w.EventType = cmp.Or(w.EventID, r.id), cmp.Or(w.EventType, r.eventType)
 	if kept := s.retention(ctx, w.Topic); kept > 0 {
 		w.Expires, w.Expiring = r.written.Add(kept), w.ours && s.now.Sub(r.written) > kept/2

@@ -70,6 +70,7 @@ type Wait struct {
 	Partitions []int32 `json:"partitions,omitempty"` // Condense sets it.
 
 	OriginOffset int64 `json:"-"` // It is known only if the record was read.
+	Skipped      bool  `json:"-"` // It is a copy that was written under Skip, so its key has gone on.
 
 	ours     bool          // The group uses Postrider's consumer.
 	written  time.Time     // It is zero if no record was read.

@@ -98,6 +98,7 @@ func TestUpgrade_ConsumerResumesInboxAndDeadLetters(t *testing.T) {
 			require.Zero(t, old.stop())
 
 			r.upgrade("deadletters list --all"+group, "deadletters show e2 --payload"+group)
+			require.Regexp(t, `dead +\S+ +e2 +dead +1 `, r.ok("inbox", "blocked", "--group", r.name))
 			r.exec("DELETE FROM outbox_events WHERE event_id = 'e1'")
 			publish("e1:ok", "e5:ok", "e6:dead", "e7:discarded")
 			r.startService("consume", r.brokers, r.name)
