@@ -66,12 +66,15 @@ type errorView struct {
 	Code    string `json:"code"`
 	Message string `json:"message"`
 	Detail  string `json:"detail,omitempty"`
+
+	TableUnreadable bool `json:"-"` // The code is database_unavailable, although the database answers.
 }
 
 // describeError omits the cause below the viewer role, since it can name hosts, users and events.
 func (s *Server) describeError(r *http.Request, err error) *errorView {
 	e := classifyError(err)
 	v := &errorView{Status: e.status, Code: e.key[strings.LastIndex(e.key, ".")+1:], Message: s.locale(r).translate(e.key, e.args...)}
+	v.TableUnreadable = v.Code == "database_unavailable" && ops.IsUnreadableTable(e.cause)
 	if e.cause != nil && identityFrom(r.Context()).Role >= Viewer {
 		v.Detail = e.cause.Error()
 	}

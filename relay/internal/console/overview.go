@@ -76,6 +76,14 @@ func (p overviewPage) DeadLettersBlock() bool {
 	return c != nil && c.Value != nil && c.Value.DeadLetters > 0 && !c.Value.NonBlocking
 }
 
+// Heading names the words for a reason. The released code database_down also covers a database that answers.
+func (p overviewPage) Heading(code string) string {
+	if code == "database_down" && p.TableUnreadable {
+		return "table_unreadable"
+	}
+	return code
+}
+
 // Has reports whether code is one of the reasons for the health status.
 func (p overviewPage) Has(code string) bool {
 	return slices.ContainsFunc(p.Health.Reasons, func(r overview.Reason) bool { return r.Code == code })

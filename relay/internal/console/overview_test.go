@@ -52,9 +52,14 @@ func TestOverview_ShowsNoCountsWhileTheTableCannotBeRead(t *testing.T) {
 	f := newFixture(t)
 	f.exec("DROP TABLE outbox_events")
 	f.awaitOverview(func(v *overview.Overview) bool { return v.Backlog.State == overview.Failed })
-	f.get("/").want(http.StatusOK, "The database is unavailable", "Throughput").without(`class="value">0`, "Nothing is pending")
+	f.get("/").want(http.StatusOK, "<span>The outbox table cannot be read", "Throughput").without(`class="value">0`, "Nothing is pending", "database is unavailable")
+	f.get("/api/v1/overview").want(http.StatusOK, `"database_down"`)
+	f.get("/events").want(http.StatusServiceUnavailable, "A table cannot be read").without("Database unavailable")
+	f.get("/api/v1/events").want(http.StatusServiceUnavailable, `"database_unavailable"`)
+	f.role = Totals
+	f.get("/").want(http.StatusOK, "<span>The outbox table cannot be read")
 	f.header.Set("Accept-Language", "zh")
-	f.get("/").want(http.StatusOK, "数据库不可用")
+	f.get("/").want(http.StatusOK, "<span>无法读取发件箱表").without("数据库不可用")
 }
 
 func TestOverview_SaysWhatAHealthyVerdictHasNotChecked(t *testing.T) {

@@ -23,6 +23,8 @@ type Sample[T any] struct {
 	Stale bool    `json:"stale"` // left from an earlier visit, or from before a change
 	Error string  `json:"error,omitempty"`
 	Value *T      `json:"value"` // nil unless State is OK
+
+	cause error // of Error
 }
 
 func (s *Sample[T]) pending() bool { return s != nil && (s.State == Loading || s.Stale) }
@@ -136,7 +138,7 @@ func (s *sampler[T]) latest() *Sample[T] {
 	out := &Sample[T]{State: OK, Value: s.value, Age: time.Since(s.ended).Round(time.Millisecond).Seconds(),
 		Stale: s.seen != s.changes || time.Since(s.due()) > 2*s.timeout}
 	if s.err != nil {
-		out.State, out.Error = Failed, s.err.Error()
+		out.State, out.Error, out.cause = Failed, s.err.Error(), s.err
 	}
 	return out
 }
