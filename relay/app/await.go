@@ -18,7 +18,11 @@ const slowAnswer = 3 * time.Second
 // await calls open until it succeeds, as long as it fails for a server that does not answer or has withdrawn access.
 // Each new reason is one line, and so is a first attempt that takes long.
 func (a *app) await(ctx context.Context, what condition.Server, open func(context.Context) error) error {
-	return a.awaitStep(ctx, what, a.address(what)+" has not answered yet; check the host and port", open)
+	silent := a.address(what) + " has not answered yet; check the host and port"
+	if what == condition.Database { // The first attempt also reads the table, and a migration's lock looks the same as silence.
+		silent += ", and look for a lock on the outbox table"
+	}
+	return a.awaitStep(ctx, what, silent, open)
 }
 
 // awaitStep is await for a server that has already answered. Until the first attempt ends, pending is the reason for the wait.
