@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"time"
 
 	"github.com/postrider/postrider/relay/internal/db/markerr"
 )
@@ -122,6 +123,8 @@ type resolvedSink struct {
 	backlogBatch  int  // A Write may join several reads, up to this many events.
 	transactional bool // Each Write is a Kafka transaction.
 	awaitsMarks   bool // Someone else holds a key back until its rows are marked.
+
+	throttledSince func(time.Time) bool // See budget.Ramp.
 }
 
 // writeSizer is a Sink that asks for smaller writes, as Kafka's do under a quota or on a slow link.
@@ -138,6 +141,9 @@ func resolveSink(sink Sink) resolvedSink {
 	}
 	if with, ok := findIn[interface{ BacklogBatch() int }](sink); ok {
 		s.backlogBatch = with.BacklogBatch()
+	}
+	if with, ok := findIn[interface{ ThrottledSince(at time.Time) bool }](sink); ok {
+		s.throttledSince = with.ThrottledSince
 	}
 	if with, ok := findIn[interface{ AwaitsMarks() bool }](sink); ok {
 		s.awaitsMarks = with.AwaitsMarks()

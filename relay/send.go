@@ -31,6 +31,7 @@ type sender struct {
 	wake   chan struct{} // It signals a late result or a pending dead-letter write.
 
 	backlog atomic.Bool // The latest read has left more events to read.
+	ramp    budget.Ramp
 
 	setupDelay retryDelay // It follows errors in the relay's own setup.
 	stallDelay retryDelay // It follows writes that made no progress.
@@ -47,6 +48,7 @@ func newSender(o Options, sink resolvedSink, w *owner, g *gate.Gate, b *budget.B
 	st *status) *sender {
 	return &sender{
 		o: o, sink: sink, queue: budget.NewQueue[*Event](), owner: w, gate: g, budget: b, settle: s, status: st,
+		ramp:       budget.Ramp{First: o.Batch, Largest: sink.backlogBatch, ThrottledSince: sink.throttledSince},
 		setupDelay: retryDelay{first: 500 * time.Millisecond, longest: 15 * time.Second},
 		stallDelay: retryDelay{first: 50 * time.Millisecond, longest: time.Second},
 		late:       newLateEvents(o), firstRefused: map[string]time.Time{}, wake: make(chan struct{}, 1),
@@ -58,8 +60,9 @@ func (s *sender) run(readCtx, drainCtx context.Context) {
 	var last int64
 	var took time.Duration
 	for {
-		limit := budget.Amount{Events: max(s.o.Batch, s.sink.backlogBatch), Bytes: s.writeBytes(last)}
+		limit := budget.Amount{Events: s.batchLimit(), Bytes: s.writeBytes(last)}
 		s.gather(readCtx, limit, took)
+		limit.Events = s.ramp.Limit() // Another flow may have been throttled meanwhile.
 		evs, open := s.queue.Take(limit)
 		last = amountOf(evs).Bytes
 		switch {
@@ -67,22 +70,42 @@ func (s *sender) run(readCtx, drainCtx context.Context) {
 			s.shutDown(drainCtx)
 			return
 		case len(evs) == 0:
-			task.Signal(s.idle)
-			select {
-			case <-s.queue.Ready():
-			case <-s.wake:
-			}
+			s.awaitWork()
 		case readCtx.Err() != nil || drainCtx.Err() != nil:
 			s.returnAllUnsent(evs)
 		default:
 			began := time.Now()
-			s.sendBatch(readCtx, drainCtx, evs)
+			if s.sendBatch(readCtx, drainCtx, evs) {
+				s.ramp.Committed(len(evs), began)
+			}
 			took = time.Since(began)
 			s.writeDeadLetters(drainCtx)
 			s.awaitLateLimit(drainCtx)
 		}
 		s.writeDeadLetters(drainCtx)
 	}
+}
+
+// awaitWork waits while the queue is empty. A flow can also be idle within a backlog, when the reader is the slower one.
+func (s *sender) awaitWork() {
+	caughtUp := s.status.caughtUp.Load()
+	ended := !s.backlog.Load()
+	task.Signal(s.idle)
+	select {
+	case <-s.queue.Ready():
+	case <-s.wake:
+	}
+	if ended || s.status.caughtUp.Load() != caughtUp { // The next backlog may have set the flag again.
+		s.ramp.Restart()
+	}
+}
+
+// batchLimit returns how many events the next Write may have. A backlog lasts while any of it is unread or queued.
+func (s *sender) batchLimit() int {
+	if !s.backlog.Load() && s.queue.Len() < s.o.Batch {
+		s.ramp.Restart()
+	}
+	return s.ramp.Limit()
 }
 
 // writeBytes limits the next Write, given the size of the last.
@@ -107,19 +130,18 @@ func (s *sender) shutDown(drainCtx context.Context) {
 }
 
 // sendBatch writes events. Those that failed because of the relay's own setup are written again, in order and without
-// using an attempt, until they succeed or reading stops.
-func (s *sender) sendBatch(readCtx, drainCtx context.Context, todo []*Event) {
+// using an attempt, until they succeed or reading stops. It reports whether the last Write made progress.
+func (s *sender) sendBatch(readCtx, drainCtx context.Context, todo []*Event) (progressed bool) {
 	for {
-		var progressed bool
 		todo, progressed = s.writeBatch(drainCtx, todo)
 		if len(todo) == 0 {
 			s.setupDelay.reset()
 			s.pauseIfStalled(readCtx, progressed)
-			return
+			return progressed
 		}
 		if !task.Sleep(readCtx, s.setupDelay.next()) {
 			s.returnAllUnsent(todo)
-			return
+			return false
 		}
 	}
 }

@@ -56,6 +56,7 @@ type Reader struct {
 func (l *Reader) Attach(ctx context.Context, group *cluster.Group, flow *cluster.Flow, untilDrained bool, o logrelay.Options) relay.Sink {
 	l.group, l.flow, l.stop, l.untilDrained = group, flow, ctx.Done(), untilDrained
 	o.Name, o.Log, o.Parked, o.OnPhase = l.Config.Outbox.Name, l.Log, l.Guarded(), l.showPhase
+	o.FirstBatch, o.ThrottledSince = l.Config.Relay.Batch, flow.ThrottledSince
 	switch l.Snapshot {
 	case config.SnapshotInitial:
 		o.Snapshot = logrelay.SnapshotInitial

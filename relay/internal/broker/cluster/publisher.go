@@ -3,6 +3,7 @@ package cluster
 import (
 	"context"
 	"fmt"
+	"time"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/broker/conn"
@@ -70,6 +71,9 @@ type Flow struct {
 
 // NextWriteBytes is kafka.Sink.NextWriteBytes.
 func (f *Flow) NextWriteBytes(last int64) int64 { return f.Conn.Window.Next(last) }
+
+// ThrottledSince reports whether a quota has paused any of the relay's clients after a time.
+func (f *Flow) ThrottledSince(at time.Time) bool { return f.Conn.Network.ThrottledSince(at) }
 
 // Transactional is kafka.Transactions.Transactional.
 func (f *Flow) Transactional() bool { return f.Transactions != nil }

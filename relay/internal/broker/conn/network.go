@@ -26,6 +26,8 @@ type Network struct {
 	brokers []string             // advertised addresses
 	peers   map[string]*endpoint // by address
 	heard   time.Time            // of the latest sample
+
+	throttledUntil time.Time // It is the end of the last pause of any client.
 }
 
 type endpoint struct {

@@ -24,7 +24,7 @@ var _ kgo.HookBrokerThrottle = (*throttle)(nil)
 func (t *throttle) OnBrokerThrottle(meta kgo.BrokerMetadata, pause time.Duration, afterResponse bool) {
 	now := time.Now()
 	t.longest.Record(pause)
-	t.conn.Network.throttled.Record(pause)
+	t.conn.Network.recordThrottle(now, pause)
 	t.mu.Lock()
 	if end := now.Add(pause); afterResponse && end.After(t.until) {
 		t.until = end
@@ -48,6 +48,22 @@ func (t *throttle) OnBrokerThrottle(meta kgo.BrokerMetadata, pause time.Duration
 			"broker", hostPort(meta.Host, meta.Port), "pause", pause.String(), "client_id", c.Config.ClientID,
 			"hint", "to go faster, raise producer_byte_rate or request_percentage for this client, or set compression.type")
 	}
+}
+
+func (n *Network) recordThrottle(now time.Time, pause time.Duration) {
+	n.throttled.Record(pause)
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	if end := now.Add(pause); end.After(n.throttledUntil) {
+		n.throttledUntil = end
+	}
+}
+
+// ThrottledSince reports whether any client's pause extends past a time.
+func (n *Network) ThrottledSince(at time.Time) bool {
+	n.mu.Lock()
+	defer n.mu.Unlock()
+	return n.throttledUntil.After(at)
 }
 
 // after returns how far the latest pause extends past a time.

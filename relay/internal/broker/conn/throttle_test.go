@@ -29,4 +29,7 @@ func TestStretch_AllowsForAQuotaThatAnotherConnHasMet(t *testing.T) {
 	require.Equal(t, 5*time.Second, sink.Stretch(time.Second))
 	require.Zero(t, sink.ThrottledAfter(time.Now()), "a broker pauses only the connection that it has answered")
 	require.Equal(t, time.Second, unrelated.Stretch(time.Second))
+	require.True(t, sink.Network.ThrottledSince(time.Now()))
+	require.False(t, sink.Network.ThrottledSince(time.Now().Add(time.Minute)))
+	require.False(t, unrelated.Network.ThrottledSince(time.Now()))
 }

@@ -3,6 +3,7 @@
 package logrelay
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"log/slog"
@@ -50,7 +51,8 @@ const (
 	SnapshotNever
 )
 
-// Options configures a Relay. All fields but Attempts, BatchInterval, Snapshot and OnDrained are required.
+// Options configures a Relay. All fields but Attempts, BatchInterval, FirstBatch, ThrottledSince, Snapshot and OnDrained
+// are required.
 type Options struct {
 	Name       string // outbox.name
 	Log        cdc.Log
@@ -65,6 +67,9 @@ type Options struct {
 	Attempts   *attempts.Counter
 	// BatchInterval is relay.Options.BatchInterval.
 	BatchInterval time.Duration
+	// FirstBatch is the size from which a backlog's batches grow to Batch, and ThrottledSince takes them back to it.
+	FirstBatch     int
+	ThrottledSince func(time.Time) bool
 	// OnPhase is called when the leader starts a snapshot, and with false when it starts streaming.
 	OnPhase func(snapshot bool)
 	// OnParked is called after events were parked.
@@ -99,6 +104,7 @@ const (
 // New returns a relay that has not connected yet.
 func New(o Options) *Relay {
 	o.Batch = min(o.Batch, maxBatch)
+	o.FirstBatch = min(cmp.Or(o.FirstBatch, o.Batch), o.Batch)
 	return &Relay{o: o}
 }
 

@@ -9,6 +9,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/engine/attempts"
+	"github.com/postrider/postrider/relay/internal/engine/budget"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
@@ -57,8 +58,9 @@ func (s *session) run(ctx context.Context) error {
 	}
 	s.o.Logger.Info("relaying from the log", "position", s.done.Log)
 	s.o.OnPhase(false)
+	ramp := budget.Ramp{First: s.o.FirstBatch, Largest: s.o.Batch, ThrottledSince: s.o.ThrottledSince}
 	for size := int64(0); ctx.Err() == nil; {
-		batch, err := stream.Next(ctx, s.o.Batch, min(s.o.BatchBytes, s.term.NextWriteBytes(size)))
+		batch, err := stream.Next(ctx, ramp.Limit(), min(s.o.BatchBytes, s.term.NextWriteBytes(size)))
 		if err != nil {
 			return err
 		}
@@ -70,6 +72,9 @@ func (s *session) run(ctx context.Context) error {
 		s.bookmarks.outdated = s.bookmarks.outdated || len(batch.Changes) > 0
 		if size, err = s.publish(ctx, batch); err != nil {
 			return err
+		}
+		if ramp.Committed(len(batch.Changes), began); endsBacklog(batch) {
+			ramp.Restart()
 		}
 		s.done = batch.After
 		drained := batch.CaughtUp && s.o.OnDrained != nil
@@ -104,6 +109,11 @@ func (s *session) run(ctx context.Context) error {
 		}
 	}
 	return ctx.Err()
+}
+
+// endsBacklog also takes an empty batch for the end, because Behind stays set until the next transaction is read.
+func endsBacklog(batch cdc.Batch) bool {
+	return len(batch.Changes) == 0 || batch.CaughtUp && !batch.Behind && !batch.More
 }
 
 // catchUpSpacing lets batches fill while the reader is behind. A small transaction costs a broker nearly as much as a

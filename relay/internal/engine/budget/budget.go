@@ -1,5 +1,5 @@
-// Package budget bounds how much the relay holds in memory. A Budget limits the events between read and mark, and a Queue
-// holds those that wait for a sender.
+// Package budget bounds how much the relay holds in memory. A Budget limits the events between read and mark, a Queue
+// holds those that wait for a sender, and a Ramp limits those in one transaction.
 //
 // # Invariants
 //
@@ -12,7 +12,7 @@
 // # Goroutines
 //
 // The package starts none. One reader waits for a Budget and one sender takes from a Queue. Any goroutine may release,
-// push or observe. Each type has its own lock.
+// push or observe. A Budget and a Queue each have their own lock.
 package budget
 
 import (
