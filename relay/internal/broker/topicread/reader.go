@@ -124,10 +124,14 @@ func (r *Reader) extents(ctx context.Context,
 }
 
 // Read hands each committed record of a partition in [e.From, e.To) to each. The record's memory is the caller's only
-// while each runs, if it does not keep parts of it.
+// while each runs, if it does not keep parts of it. Records that Kafka deletes before they are reached are skipped, so a
+// caller that draws conclusions from an absent record must ask for the extents again afterwards.
 func (r *Reader) Read(ctx context.Context, partition int32, e Extent, each func(*kgo.Record) error) error {
 	for tries := 0; e.From < e.To; {
 		got, next, err := r.fetch(ctx, partition, e.From, 500)
+		if errors.Is(err, kerr.OffsetOutOfRange) {
+			next, err = r.skipDeleted(ctx, partition, e.From)
+		}
 		switch {
 		case err == nil:
 			tries = 0
@@ -159,6 +163,28 @@ func (r *Reader) Read(ctx context.Context, partition int32, e Extent, each func(
 	return nil
 }
 
+// skipDeleted returns where to go on after a fetch that was out of range. Kafka's response to that fetch does not have the
+// log's start. An offset that is not below the start is beyond the end, as after a truncation, and stays an error.
+func (r *Reader) skipDeleted(ctx context.Context, partition int32, from int64) (next int64, err error) {
+	const earliest = -2
+	rp := kmsg.NewListOffsetsRequestTopicPartition()
+	rp.Partition, rp.Timestamp = partition, earliest
+	req := kmsg.NewPtrListOffsetsRequest()
+	req.Topics = []kmsg.ListOffsetsRequestTopic{{Topic: r.Topic, Partitions: []kmsg.ListOffsetsRequestTopicPartition{rp}}}
+	resp, err := req.RequestWith(ctx, r.c)
+	if err != nil {
+		return from, err
+	}
+	if len(resp.Topics) != 1 || len(resp.Topics[0].Partitions) != 1 {
+		return from, errShort
+	}
+	start := resp.Topics[0].Partitions[0]
+	if start.ErrorCode == 0 && start.Offset <= from {
+		return from, kerr.OffsetOutOfRange
+	}
+	return start.Offset, kerr.ErrorForCode(start.ErrorCode)
+}
+
 func passing(err error) bool {
 	return errors.Is(err, os.ErrDeadlineExceeded) || kerr.IsRetriable(err) || kgo.IsRetryableBrokerErr(err) || errors.Is(err, context.DeadlineExceeded) || errors.Is(err, errShort)
 }
@@ -187,9 +213,6 @@ func (r *Reader) fetch(ctx context.Context, partition int32, from int64, waitMil
 		return nil, from, errShort
 	}
 	part := &resp.Topics[0].Partitions[0]
-	if errors.Is(kerr.ErrorForCode(part.ErrorCode), kerr.OffsetOutOfRange) && part.LogStartOffset > from {
-		return nil, part.LogStartOffset, nil // retention was here
-	}
 	fetched, next := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{
 		Offset: from, IsolationLevel: kgo.ReadCommitted(), Topic: r.Topic, Partition: partition,
 	}, part, kgo.DefaultDecompressor(), nil)

@@ -111,6 +111,16 @@ func SetTopicConfig(t testing.TB, seed, topic, key, value string) {
 	require.NoError(t, resp[0].Err)
 }
 
+// DeleteRecords makes a partition start at an offset, as retention does.
+func DeleteRecords(t testing.TB, seed, topic string, partition int32, start int64) {
+	t.Helper()
+	offsets := kadm.Offsets{}
+	offsets.AddOffset(topic, partition, start, -1)
+	deleted, err := Admin(t, seed).DeleteRecords(Context(t), offsets)
+	require.NoError(t, err)
+	require.NoError(t, deleted.Error())
+}
+
 // Stall answers Produce requests for a topic with NOT_ENOUGH_REPLICAS, which clients retry forever.
 func Stall(c *kfake.Cluster, topic string) (resume func()) {
 	return c.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Topic: topic, Err: kerr.NotEnoughReplicas, Count: -1}).Remove
