@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -81,4 +82,35 @@ func TestRead_FailsBeyondTheEndOfTheLog(t *testing.T) {
 		err := r.Read(kafkatest.Context(t), 1, topicread.Extent{From: 20, To: 30}, func(*kgo.Record) error { return nil })
 		require.ErrorIs(t, err, kerr.OffsetOutOfRange)
 	})
+}
+
+// Once a client has read its quota's worth for ten seconds, Kafka answers it without records until those have passed.
+func TestRead_WaitsOutAQuota(t *testing.T) {
+	t.Parallel()
+	const records, size, rate = 50, 25_000, 100_000
+	seed := kafkatest.RealBroker(t)
+	topic := kafkatest.NewTopic(t, seed, 1, nil)
+	limit := func(remove bool) {
+		results, err := kafkatest.Admin(t, seed).AlterClientQuotas(kafkatest.Context(t), []kadm.AlterClientQuotaEntry{{
+			Entity: kadm.ClientQuotaEntity{{Type: "client-id", Name: &topic}},
+			Ops:    []kadm.AlterClientQuotaOp{{Key: "consumer_byte_rate", Value: rate, Remove: remove}},
+		}})
+		require.NoError(t, err)
+		require.NoError(t, results[0].Err)
+	}
+	limit(false)
+	defer limit(true)
+	producer := kafkatest.Client(t, seed, kgo.ProducerBatchCompression(kgo.NoCompression()), kgo.ProducerLinger(0))
+	for range records {
+		require.NoError(t, producer.ProduceSync(t.Context(), &kgo.Record{Topic: topic, Value: make([]byte, size)}).FirstErr())
+	}
+	r, err := topicread.New(t.Context(), kafkatest.Client(t, seed, kgo.ClientID(topic)), topic)
+	require.NoError(t, err)
+	r.Bytes = size
+	read := 0
+	require.NoError(t, r.Read(kafkatest.Context(t), 0, topicread.Extent{To: records}, func(*kgo.Record) error {
+		read++
+		return nil
+	}))
+	require.Equal(t, records, read)
 }

@@ -191,3 +191,31 @@ func (w *world) deleteBefore(topic string, partition int32, offset int64) {
 	require.NoError(w.t, err)
 	require.NoError(w.t, answers.Error())
 }
+
+// The consumer learns of these records' deletion from a failed fetch, which Kafka and the in-process broker answer differently.
+func TestConsumer_FindsRecordsDeletedUnderItOnARealBroker(t *testing.T) {
+	t.Parallel()
+	for _, policy := range []consumer.OffsetLost{consumer.StopOnLoss, consumer.ContinueOnLoss} {
+		w := whole(t, servers[0], 1)
+		w.produce(w.events(0, 0, 2, "a")...)
+		r := w.start(func(o *consumer.Options) { o.OffsetLost = policy })
+		w.await("the first events", func() bool { return w.committed(w.topic, 0) == 2 })
+		// An open transaction keeps the consumer from fetching the records before they are deleted.
+		producer := w.newClient(kgo.TransactionalID(w.group))
+		require.NoError(t, producer.BeginTransaction())
+		require.NoError(t, producer.ProduceSync(t.Context(), w.events(0, 2, 4, "a")...).FirstErr())
+		w.produce(w.events(0, 6, 4, "a")...)
+		w.deleteBefore(w.topic, 0, 6)
+		require.NoError(t, producer.EndTransaction(t.Context(), kgo.TryCommit))
+		if policy == consumer.StopOnLoss {
+			<-r.done
+			require.ErrorContains(t, r.err, "offset 2 no longer exists, oldest is 6: 4 messages are gone")
+			require.Len(t, w.effects(""), 2)
+			continue
+		}
+		w.await("the remaining events", func() bool { return len(w.effects("")) == 6 })
+		require.Equal(t, []string{"0", "1", "6", "7", "8", "9"}, w.effects(""))
+		require.Len(t, w.lines("the group's offset is lost"), 1)
+		require.NoError(t, r.end())
+	}
+}
