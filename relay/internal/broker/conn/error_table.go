@@ -46,7 +46,9 @@ var (
 	tooLarge        = meaning{class: relay.ClassPermanent, batch: true, hint: hintLimit}
 	badRecord       = meaning{class: relay.ClassPermanent, batch: true, hint: "check the broker's log for why the record was rejected"}
 	maybeTransient  = meaning{class: relay.ClassRetriable, batch: true, hint: "check the broker's log for the cause"}
-	badEventTime    = meaning{class: relay.ClassPermanent, batch: true,
+	aboveSegment    = meaning{class: relay.ClassPermanent, batch: true,
+		hint: "raise the topic's segment.bytes, then run postrider events retry EVENT_ID; or retry with --to-topic NAME"}
+	badEventTime = meaning{class: relay.ClassPermanent, batch: true,
 		hint: "fix the row, or raise the topic's message.timestamp.after.max.ms or message.timestamp.before.max.ms, then run postrider events retry EVENT_ID"}
 	// Azure Event Hubs reports a codec that it lacks as an unsupported message format.
 	badFormat = meaning{class: relay.ClassRelay, perTopic: true,
@@ -59,7 +61,7 @@ var (
 var meanings = map[*kerr.Error]meaning{
 	// The broker rejects a record, or the batch that holds it.
 	kerr.MessageTooLarge:    tooLarge,
-	kerr.RecordListTooLarge: tooLarge,
+	kerr.RecordListTooLarge: aboveSegment,
 	kerr.InvalidRecord:      badRecord,
 	kerr.CorruptMessage:     maybeTransient, // It was damaged in transit, or the broker cannot parse it.
 	kerr.UnknownServerError: maybeTransient,
