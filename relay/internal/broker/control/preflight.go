@@ -11,6 +11,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/topics"
@@ -85,10 +86,21 @@ func (t *Topic) checkGroupACL(ctx context.Context, admin *kadm.Client) error {
 		return err
 	}
 	groups, err := admin.DescribeGroups(kadm.WithAuthorizedOps(ctx), t.Name)
-	if group := groups[t.Name]; conn.IsForbidden(group.Err) || topics.Denies(group.AuthorizedOperations, kadm.OpRead) {
+	group := groups[t.Name]
+	if conn.IsForbidden(group.Err) || topics.Denies(group.AuthorizedOperations, kadm.OpRead) ||
+		errors.Is(group.Err, kerr.GroupIDNotFound) && t.heartbeatDenied(ctx) {
 		return kerr.GroupAuthorizationFailed
 	}
 	return err
+}
+
+// heartbeatDenied tests the Read ACL on a group that does not exist yet, for which Kafka 4 lists no authorized operations.
+// The heartbeat of an unknown member changes nothing.
+func (t *Topic) heartbeatDenied(ctx context.Context) bool {
+	req := kmsg.NewPtrHeartbeatRequest()
+	req.Group, req.MemberID = t.Name, "check"
+	resp, err := req.RequestWith(ctx, t.Conn.Client())
+	return err == nil && resp.ErrorCode == kerr.GroupAuthorizationFailed.Code
 }
 
 // reportSettings adds the findings that any topic can have.

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kadm"
 )
 
 func TestACLs_PublishingCausesNoDenials(t *testing.T) {
@@ -32,4 +33,26 @@ func TestACLs_PublishingCausesNoDenials(t *testing.T) {
 			})
 		})
 	}
+}
+
+// Kafka lists no authorized operations for a group that does not exist yet.
+func TestACLs_DoctorFindsAMissingReadOnANewGroup(t *testing.T) {
+	t.Parallel()
+	startACLBroker(t).run(t, "before the first start", func(t *testing.T, r *rig, user kafkaUser) {
+		const finding = "is not authorized to join it"
+		group := r.name + ".postrider"
+		_, err := r.admin.CreateACLs(t.Context(), kadm.NewACLs().Allow("User:"+user.name).AllowHosts("*").
+			ResourcePatternType(kadm.ACLPatternLiteral).Groups(group).Operations(kadm.OpDescribe))
+		require.NoError(t, err)
+		user.allow("group", false)
+		stdout, _, _ := r.run("doctor")
+		require.Contains(t, stdout, finding)
+
+		user.allow("group", true)
+		stdout, _, _ = r.run("doctor")
+		require.NotContains(t, stdout, finding)
+		groups, err := r.admin.ListGroups(t.Context())
+		require.NoError(t, err)
+		require.NotContains(t, groups, group, "the check creates no group")
+	})
 }
