@@ -61,8 +61,10 @@ func (s *sender) run(readCtx, drainCtx context.Context) {
 	var took time.Duration
 	for {
 		limit := budget.Amount{Events: s.batchLimit(), Bytes: s.writeBytes(last)}
-		s.gather(readCtx, limit, took)
-		limit.Events = s.ramp.Limit() // Another flow may have been throttled meanwhile.
+		if s.ramp.Started() { // Otherwise each flow would meet a new quota with a full batch instead of its share of a read.
+			s.gather(readCtx, limit, took)
+			limit.Events = s.ramp.Limit() // Another flow may have been throttled meanwhile.
+		}
 		evs, open := s.queue.Take(limit)
 		last = amountOf(evs).Bytes
 		switch {

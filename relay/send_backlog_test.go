@@ -20,6 +20,7 @@ type growingSink struct {
 	took      time.Duration
 	throttled int // The brokers throttle the Write with this number, counted from 1.
 	failing   int // So many Writes fail at the start.
+	twoFlows  bool
 
 	mu          sync.Mutex
 	sizes       []int
@@ -51,11 +52,22 @@ func (s *growingSink) Write(ctx context.Context, recs []relay.Record, report fun
 	}
 }
 
+// slowReads keeps the reader from filling the queues while a transaction lasts.
+type slowReads struct{ relay.Store }
+
+func (s slowReads) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
+	time.Sleep(60 * time.Millisecond)
+	return s.Store.Fetch(ctx, f)
+}
+
 // drain returns a function that commits events, lets the relay send them, and returns the sizes of their Writes.
 func (s *growingSink) drain(t *testing.T) func(prefix string, events int) []int {
 	r := newRig(t, 1)
 	s.Sink = r.kafka.Sink(r.sink)
 	r.opts.Store, r.opts.Sink, r.opts.Batch = r.db.Open(r.store), s, 10
+	if s.twoFlows {
+		r.opts.Store, r.opts.Sink, r.opts.Flows = slowReads{r.opts.Store}, nil, []relay.Sink{s, s}
+	}
 	ctx, stop := context.WithCancel(t.Context())
 	done := make(chan error)
 	go func() { done <- relay.New(r.opts).Run(ctx) }()
@@ -91,6 +103,16 @@ func TestBacklog_EachStartsAtTheBatchSizeAndDoubles(t *testing.T) {
 func TestBacklog_GrowsAfterTheReaderHasReachedItsEnd(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		require.Equal(t, []int{10, 20, 40, 25}, (&growingSink{took: time.Second}).drain(t)("a", 95))
+	})
+}
+
+func TestBacklog_TwoFlowsStartWithOneReadAndThenWaitForMore(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		drain := (&growingSink{took: 200 * time.Millisecond, twoFlows: true}).drain(t)
+		drain("a", 400)
+		sizes := drain("b", 400)
+		require.Equal(t, 10, sizes[0]+sizes[1], "%v", sizes)
+		require.GreaterOrEqual(t, slices.Max(sizes), 26, "%v", sizes)
 	})
 }
 

@@ -19,11 +19,14 @@ type Ramp struct {
 
 // Limit returns how many events the next transaction may have.
 func (r *Ramp) Limit() int {
-	if r.grown > r.First && r.ThrottledSince != nil && r.ThrottledSince(r.began) {
+	if r.Started() && r.ThrottledSince != nil && r.ThrottledSince(r.began) {
 		r.Restart()
 	}
 	return max(r.First, r.grown)
 }
+
+// Started reports whether a quick transaction has committed since the backlog began or was last throttled.
+func (r *Ramp) Started() bool { return r.grown > 0 }
 
 // Committed records a transaction that has just ended. It is the transaction's size that doubles and not the limit, since
 // a small transaction does not show that the brokers would take a large one.
