@@ -276,7 +276,7 @@ func (m *matcher) walk(ctx context.Context, k *keyHistory, e *entry) error {
 	case expired && t.expiredEarly(e) && !superseded:
 		e.ExpiredEarly = true
 		return m.addAbsent(*e)
-	case expired && (e.At.Offset >= 0 || !ordered): // retention would have removed the key's older record first
+	case expired && (e.At.Offset >= 0 || !ordered || t.trimmed): // Otherwise the key's older record would be gone too.
 		m.Expired++
 		if e.Stamp != 0 && !e.SentKnown && !slices.Contains(m.Notes, undatedNote) {
 			m.Notes = append(m.Notes, undatedNote)

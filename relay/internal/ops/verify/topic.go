@@ -72,6 +72,7 @@ type topic struct {
 	configErr   error // matters only once a record is absent
 	extents     map[int32]topicread.Extent
 	oldest      map[int32]int64 // the time of a partition's first record, once looked up
+	trimmed     bool            // Kafka has deleted records since settle.
 
 	stampRetention time.Duration // see topicread.TimestampRetention
 }
@@ -122,7 +123,7 @@ func (t *topic) settle(ctx context.Context, admin *kadm.Client, limit time.Durat
 		return nil
 	}
 	var open []ops.OpenTransaction
-	t.oldest = map[int32]int64{}
+	t.oldest, t.trimmed = map[int32]int64{}, false
 	if t.extents, open, err = ops.AwaitTransactions(ctx, admin, t.Reader, limit); len(open) > 0 {
 		return &relay.SetupError{Kind: relay.SetupConflict, Thing: open[0].Place(), Reason: open[0].String(), Fix: open[0].Fix()}
 	}
@@ -147,7 +148,19 @@ func (c *Checker) read(ctx context.Context, t *topic, partition int32, since int
 			return kafkaError(ctx, t.Topic, err)
 		}
 	}
-	return nil
+	return t.noteDeletions(ctx)
+}
+
+// noteDeletions moves the extents' starts past what Kafka has deleted during a read. The read has skipped those records,
+// so their rows would otherwise be missing, and a repair would publish them again.
+func (t *topic) noteDeletions(ctx context.Context) error {
+	now, err := t.Committed(ctx)
+	for p, extent := range t.extents {
+		if now[p].From > extent.From {
+			t.extents[p], t.trimmed = topicread.Extent{From: now[p].From, To: extent.To}, true
+		}
+	}
+	return kafkaError(ctx, t.Topic, err)
 }
 
 // expired reports whether retention can explain that a row has no record.
