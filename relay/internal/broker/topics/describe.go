@@ -95,28 +95,38 @@ func (c *Cache) topicFailure(name string, err error) *relay.Failure {
 }
 
 // configure fetches the settings of the topics that exist. Without the DescribeConfigs ACL, Kafka's defaults are assumed.
+// The admin client is of no use here, because it drops the whole response if one topic is denied.
 func (c *Cache) configure(ctx context.Context, found map[string]*Info) {
-	var names []string
+	req := kmsg.NewPtrDescribeConfigsRequest()
 	for name, t := range found {
 		if t.Failure == nil {
-			names = append(names, name)
+			req.Resources = append(req.Resources, kmsg.DescribeConfigsRequestResource{ResourceType: kmsg.ConfigResourceTypeTopic, ResourceName: name})
 		}
 	}
-	configs, err := c.conn.Admin().DescribeTopicConfigs(ctx, names...)
-	for _, name := range names {
-		t := found[name]
-		t.ConfigErr = err
-		if err != nil {
-			continue
-		}
-		rc, err := configs.On(name, nil)
-		if t.ConfigErr = cmp.Or(err, rc.Err); t.ConfigErr == nil {
-			t.read(rc.Configs)
+	if len(req.Resources) == 0 {
+		return
+	}
+	resp, err := req.RequestWith(ctx, c.conn.Client())
+	for _, asked := range req.Resources {
+		found[asked.ResourceName].ConfigErr = cmp.Or[error](err, kerr.UnknownTopicOrPartition) // It stays if the response lacks the topic.
+	}
+	if err != nil {
+		return
+	}
+	for _, answer := range resp.Resources {
+		if t := found[answer.ResourceName]; t != nil {
+			if t.ConfigErr = kerr.ErrorForCode(answer.ErrorCode); t.ConfigErr == nil {
+				t.read(answer.Configs)
+			}
 		}
 	}
 }
 
-func (t *Info) read(configs []kadm.Config) {
+func (t *Info) read(described []kmsg.DescribeConfigsResponseResourceConfig) {
+	configs := make([]kadm.Config, len(described))
+	for i, setting := range described {
+		configs[i] = kadm.Config{Key: setting.Name, Value: setting.Value}
+	}
 	t.retention = topicread.TimestampRetention(configs)
 	for i := range configs {
 		value := configs[i].MaybeValue()

@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kerr"
+	"github.com/twmb/franz-go/pkg/kfake"
+	"github.com/twmb/franz-go/pkg/kmsg"
 
 	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/settings"
@@ -30,6 +32,25 @@ func TestCache_CreatedTopicIsNotReportedMissing(t *testing.T) {
 	require.Contains(t, found["orders"].Failure.Text, "not ready yet")
 	require.Zero(t, found["orders"].Failure.Grace)
 	require.NotContains(t, c.Failure("orders", kerr.UnknownTopicOrPartition).Hint, "set relay.create_topics")
+}
+
+func TestCache_OneTopicWithoutDescribeConfigsHidesNoOthersSettings(t *testing.T) {
+	t.Parallel()
+	cluster := kafkatest.Cluster(t, kfake.SeedTopics(1, "orders", "secret"))
+	seed := cluster.ListenAddrs()[0]
+	kafkatest.SetTopicConfig(t, seed, "orders", "max.message.bytes", "5000000")
+	cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.DescribeConfigs}, Resource: "secret", Err: kerr.TopicAuthorizationFailed, Count: -1})
+	found, err := NewCache(connect(t, seed, conn.Options{})).Describe(t.Context(), []string{"orders", "secret"})
+	require.NoError(t, err)
+	require.Len(t, found, 2)
+	for _, info := range found {
+		if info.Name == "secret" {
+			require.ErrorIs(t, info.ConfigErr, kerr.TopicAuthorizationFailed)
+		} else {
+			require.NoError(t, info.ConfigErr)
+			require.Equal(t, 5_000_000, info.MaxBytes)
+		}
+	}
 }
 
 // connect returns a Conn that is closed with the test. more holds pairs of property and value.
