@@ -24,7 +24,7 @@ require (
 	github.com/pavlo-v-chernykh/keystore-go/v4 v4.6.0
 	github.com/pierrec/lz4/v4 v4.1.34
 	github.com/postrider/postrider v0.0.0-20270103163302-f722f57a6daf
-	github.com/postrider/postrider/payload v0.0.0-20270103060934-5ed10c6d69e7
+	github.com/postrider/postrider/payload v0.0.0-20270103164202-6dbe0bcacd26
 	github.com/prometheus/client_golang v1.25.0
 	github.com/rogpeppe/go-internal v1.16.0
 	github.com/spf13/cobra v1.10.2

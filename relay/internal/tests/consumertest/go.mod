@@ -7,8 +7,8 @@ require (
 	github.com/go-sql-driver/mysql v1.10.2
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/lib/pq v1.12.3
-	github.com/postrider/postrider v0.0.0-20270103060929-ea674ac3d5cc
-	github.com/postrider/postrider/payload v0.0.0-20270103060934-5ed10c6d69e7
+	github.com/postrider/postrider v0.0.0-20270103163302-f722f57a6daf
+	github.com/postrider/postrider/payload v0.0.0-20270103164202-6dbe0bcacd26
 	github.com/postrider/postrider/relay v0.0.0
 	github.com/stretchr/testify v1.12.1
 	github.com/twmb/franz-go v1.22.5
