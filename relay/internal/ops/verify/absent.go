@@ -41,17 +41,21 @@ type firstRecord struct {
 	seq  int64 // of the first checked row that has a record
 }
 
-// add takes a record that has the id of a row, whose seq is zero unless it is checked. A replay does not count, because it
-// can carry the timestamp of a row from before the cutover.
-func (f *firstRecord) add(record *entry, seq int64) {
+// add takes a record that has the id of a row. A replay does not count, because it can carry the timestamp of a row from
+// before the cutover. So can any record under record.timestamp, which therefore counts from when its row was marked.
+func (f *firstRecord) add(record, row *entry, stamped bool) {
 	if record.Replay {
 		return
 	}
-	if record.Time > 0 && (f.time == 0 || record.Time < f.time) {
-		f.time = record.Time
+	at := record.Time
+	if stamped && row.SentKnown {
+		at = row.Sent
 	}
-	if seq > 0 && (f.seq == 0 || seq < f.seq) {
-		f.seq = seq
+	if at > 0 && (f.time == 0 || at < f.time) {
+		f.time = at
+	}
+	if !row.Neighbor && (f.seq == 0 || row.Seq < f.seq) {
+		f.seq = row.Seq
 	}
 }
 

@@ -22,6 +22,7 @@ type matcher struct {
 	prefix    string                // outbox.event_id_prefix
 	producers map[string]*producers // by topic
 	first     firstRecord
+	stamped   bool      // record.timestamp is set
 	suspects  []Finding // unidentified rows that were created after the first record
 
 	byID, byKey, byClue sorter
@@ -77,15 +78,15 @@ func (m *matcher) add(e *entry) error {
 }
 
 // addNeighbor takes the id of any row of the table. Its Seq sorts it before the records.
-func (m *matcher) addNeighbor(topic, id string) error {
-	return m.byID.add(&entry{Group: groupOf(topic, id), ID: id, Seq: math.MaxInt64, Neighbor: true})
+func (m *matcher) addNeighbor(topic, id string, sent int64, sentKnown bool) error {
+	return m.byID.add(&entry{Group: groupOf(topic, id), ID: id, Seq: math.MaxInt64, Neighbor: true, Sent: sent, SentKnown: sentKnown})
 }
 
 // addUnchecked takes a record whose row is not among the checked ones. It can still supersede others.
-func (m *matcher) addUnchecked(record *entry, hasRow bool) error {
-	if hasRow {
+func (m *matcher) addUnchecked(record, neighbor *entry) error {
+	if record.Group == neighbor.Group && record.ID == neighbor.ID {
 		m.producersOf(record).addOwn(record)
-		m.first.add(record, 0)
+		m.first.add(record, neighbor, m.stamped)
 	} else if err := m.addUnmatched(record); err != nil {
 		return err
 	}
@@ -131,7 +132,7 @@ func (m *matcher) finish(ctx context.Context) error {
 				row.noteUnprefixed(e)
 			}
 		case len(rows) == 0:
-			return m.addUnchecked(e, e.Group == neighbor.Group && e.ID == neighbor.ID)
+			return m.addUnchecked(e, neighbor)
 		case len(records) < len(rows)+maxCopies:
 			records = append(records, e)
 		}
@@ -205,7 +206,7 @@ func (m *matcher) compare(row *entry, records []*entry) {
 	p.checkClock(row, records[0].Time)
 	originals := 0
 	for _, r := range records {
-		if m.first.add(r, row.Seq); !r.Replay {
+		if m.first.add(r, row, m.stamped); !r.Replay {
 			originals++
 		}
 	}

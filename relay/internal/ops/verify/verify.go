@@ -116,7 +116,7 @@ func (c *Checker) Verify(ctx context.Context, table store.Outbox, o Options) (Re
 func (c *Checker) pass(ctx context.Context, table store.Outbox, x scope, limit int) (Report, error) {
 	m := newMatcher(c.topics, limit, runEntries)
 	defer m.close()
-	m.differ, m.prefix = c.differences, c.cfg.Outbox.EventIDPrefix
+	m.differ, m.prefix, m.stamped = c.differences, c.cfg.Outbox.EventIDPrefix, c.cfg.Record.Timestamp != ""
 	rows, err := table.Table(ctx)
 	switch {
 	case err != nil:
@@ -193,7 +193,8 @@ func (c *Checker) readNeighbors(ctx context.Context, table store.Outbox, x scope
 	}
 	return table.Scan(ctx, since, time.Time{}, func(row *relay.EventRow) error {
 		if to, failure := c.destination(row); failure == nil && row.ID != "" && c.topics[to.Topic] != nil {
-			return m.addNeighbor(to.Topic, row.ID)
+			sent, known := c.sentAt(row)
+			return m.addNeighbor(to.Topic, row.ID, sent, known && row.State == relay.StateSent)
 		}
 		return nil
 	})

@@ -100,6 +100,22 @@ func TestRepair_AllowsAMinuteBetweenTheClocksForARecordOfTheRowsKey(t *testing.T
 	})
 }
 
+func TestVerify_ABackdatedRecordDoesNotMakeThePreviousProducersRowsSuspect(t *testing.T) {
+	t.Parallel()
+	eachDatabase(t, []string{onSQLite}, func(t *testing.T, r *rig) {
+		a := newAdopted(r)
+		a.write("stuck", 3*time.Hour, false)
+		a.send(a.write("2", time.Hour, true))
+		a.set("record.timestamp", "created_at")
+		a.ok("run", "--until-drained")
+		require.EqualValues(t, 1, a.verifyReport(0).Unidentified)
+		require.EqualValues(t, 1, a.verifyReport(0, "--since=2h").Unidentified)
+
+		a.send(a.write("later", -2*time.Second, true))
+		require.EqualValues(t, 2, a.verifyReport(3).Unidentified)
+	})
+}
+
 func TestVerify_NeedsTheLastCutoverAfterGoingBack(t *testing.T) {
 	t.Parallel()
 	eachDatabase(t, []string{onSQLite}, func(t *testing.T, r *rig) {
