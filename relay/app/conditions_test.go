@@ -43,13 +43,11 @@ var conditions = map[string]struct {
 	},
 	"checking the topics of a slow Kafka": {
 		arrange: func(r *rig) {
-			cluster, over := r.kafka(""), make(chan struct{})
+			cluster := r.kafka("")
 			r.cfg["topic"] = "orders"
-			r.Cleanup(func() { close(over) })
 			cluster.ControlKey(kmsg.DescribeConfigs.Int16(), func(kmsg.Request) (kmsg.Response, error, bool) {
 				cluster.KeepControl()
-				cluster.SleepControl(func() { <-over })
-				return nil, nil, false
+				return nil, nil, true // The request gets no response.
 			})
 		},
 		want: answers{
