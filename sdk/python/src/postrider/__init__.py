@@ -1,0 +1,43 @@
+"""Postrider's outbox and inbox for SQLAlchemy, on PostgreSQL, MySQL, MariaDB and SQLite.
+
+Add the tables to your metadata, for create_all and Alembic:
+
+    add_tables(Base.metadata)
+
+Write an event in the transaction that changes your data:
+
+    async with sessions.begin() as session:
+        session.add(order)
+        await write_event_async(session, "OrderCreated", payload, aggregate_type="Order", aggregate_id=order.no)
+
+Apply each event once:
+
+    handlers = Handlers()
+
+    @handlers.on("OrderCreated", OrderCreated)
+    async def add_points(session: AsyncSession, event: Event[OrderCreated]) -> None: ...
+
+    async with AsyncConsumer(sessions, handlers, kafka={...}, group="points", topics=["Order-events"]):
+        await serve_requests()
+
+write_event and Consumer are the synchronous forms, and postrider.testing delivers events without Kafka.
+"""
+
+from ._consumer import AsyncConsumer, Consumer
+from ._errors import PermanentError
+from ._handlers import Event, Handlers
+from ._policy import OnFailure
+from ._tables import add_tables
+from ._writer import write_event, write_event_async
+
+__all__ = [
+    "AsyncConsumer",
+    "Consumer",
+    "Event",
+    "Handlers",
+    "OnFailure",
+    "PermanentError",
+    "add_tables",
+    "write_event",
+    "write_event_async",
+]

@@ -1,0 +1,73 @@
+"""Describes an outbox table from the catalog, because a value's form depends on its column."""
+
+import re
+from collections.abc import Mapping
+from dataclasses import dataclass
+
+import sqlalchemy
+from sqlalchemy import Connection, text
+
+from ._database import Database, database_of
+
+_OWN_COLUMNS = frozenset(
+    {"id", "event_id", "aggregate_type", "aggregate_id", "event_type", "topic", "message_key", "payload", "headers"}
+    | {"status", "retry_count", "next_retry_at", "last_error", "created_at", "updated_at", "sent_at"}
+    | {"kafka_topic", "kafka_partition", "kafka_offset"}
+)
+# These hold on every database, so that an event which passes the tests on one fits in production on another.
+_OWN_LENGTHS = {
+    "event_id": 64,
+    "aggregate_type": 255,
+    "aggregate_id": 255,
+    "event_type": 255,
+    "topic": 249,
+    "message_key": 512,
+}
+
+# Each query returns a column's name, its type, its collation, and whether the user may insert into it.
+_POSTGRES = text("""SELECT attname, format_type(atttypid, atttypmod), '',
+        has_column_privilege(attrelid, attnum, 'INSERT')
+    FROM pg_attribute WHERE attrelid = to_regclass(:table) AND attnum > 0 AND NOT attisdropped""")
+_MYSQL = text("""SELECT column_name, CAST(column_type AS CHAR), collation_name, INSTR(privileges, 'insert')
+    FROM information_schema.columns WHERE table_schema = COALESCE(:schema, DATABASE()) AND table_name = :name""")
+_SQLITE = text("SELECT name, type, '', 1 FROM pragma_table_info(:name, :schema)")
+
+
+@dataclass(frozen=True)
+class OutboxTable:
+    """A table that is missing or hidden has no columns. The INSERT then reports the cause."""
+
+    database: Database
+    types: Mapping[str, str]
+    is_own: bool  # It is Postrider's table, under any name.
+    takes_headers: bool
+
+    def length(self, column: str) -> int | None:
+        """Returns the most characters that a column takes, if it has a limit."""
+        if self.is_own:
+            return _OWN_LENGTHS.get(column)
+        declared = re.fullmatch(r"(?:var)?char(?:acter)?(?: varying)?\((\d+)\)", self.types.get(column, ""))
+        return int(declared[1]) if declared and self.database != "sqlite" else None
+
+
+def describe(connection: Connection, table: sqlalchemy.TableClause) -> OutboxTable:
+    """Asks once for each table and connection."""
+    known: dict[str, OutboxTable] = connection.info.setdefault("postrider_tables", {})
+    quoted = connection.dialect.identifier_preparer.format_table(table)
+    if quoted in known:
+        return known[quoted]
+    database = database_of(connection.dialect)
+    query = {"postgres": _POSTGRES, "sqlite": _SQLITE}.get(database, _MYSQL)
+    found = connection.execute(query, {"table": quoted, "schema": table.schema, "name": table.name})
+    rows = {name.lower(): (kind.lower(), collation, writable) for name, kind, collation, writable in found}
+    if query is _MYSQL:
+        # MySQL hides the columns for which the user has no privilege, so the others must tell.
+        own_id = rows.get("event_id", ())[:2] in [("varchar(64)", f"utf8mb4_{c}_bin") for c in ("0900", "nopad")]
+        is_own = own_id and rows.keys() <= _OWN_COLUMNS | {"padding"}
+    else:
+        is_own = rows.keys() >= _OWN_COLUMNS
+    types = {name: kind for name, (kind, _, _) in rows.items()}
+    described = OutboxTable(database, types, is_own, takes_headers="headers" in rows and bool(rows["headers"][2]))
+    if rows:
+        known[quoted] = described
+    return described

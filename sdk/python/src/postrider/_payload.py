@@ -1,0 +1,93 @@
+"""Turns a payload into a column's value. It keeps every value or fails, and its errors quote none."""
+
+import json
+import math
+import re
+from collections.abc import Iterator
+from typing import Any, NoReturn
+
+from pydantic import BaseModel, Secret, SecretBytes, SecretStr, TypeAdapter
+from pydantic_core import to_json
+
+from ._outbox_table import OutboxTable
+
+MAX_BYTES = 8 << 20
+
+_ANY: TypeAdapter[Any] = TypeAdapter(Any)
+# In JSON, an odd number of backslashes begins an escape.
+_ESCAPED_NUL = re.compile(rb"(?<!\\)(?:\\\\)*\\u0000")
+
+
+def payload_value(payload: object, table: OutboxTable) -> bytes | str:
+    """PostgreSQL misreads the backslashes of a string in a bytea column, and a JSON column refuses bytes."""
+    kind = table.types.get("payload", "")
+    is_binary = bool(re.search("bytea|blob|binary", kind))
+    if isinstance(payload, bytes | bytearray | memoryview):
+        body = _limited(bytes(payload))
+        return body if is_binary or not kind else _as_text(body, kind, table, is_json=False)
+    body = _limited(_as_json(payload))
+    # SQLite stores text as text in any column, which its JSON functions need.
+    return body if is_binary and table.database != "sqlite" else _as_text(body, kind, table, is_json=True)
+
+
+def _limited(body: bytes) -> bytes:
+    if len(body) > MAX_BYTES:
+        raise ValueError(f"the payload has {len(body)} bytes and the limit is {MAX_BYTES}; send a reference instead")
+    return body
+
+
+def _as_json(payload: object) -> bytes:
+    if payload is None:
+        raise TypeError("the payload is None; pass a pydantic model or a dict, which may be empty")
+    if isinstance(payload, str):
+        raise TypeError(
+            "a string payload is ambiguous; pass a pydantic model or a dict, or ready JSON as text.encode()"
+        )
+    if isinstance(payload, BaseModel):
+        body, values = payload.model_dump_json(by_alias=True).encode(), payload.model_dump(warnings=False)
+    else:
+        body, values = to_json(payload, by_alias=True), _ANY.dump_python(payload, warnings=False)
+    for path, value in _leaves(values, "payload"):
+        # A field's own serializer may reveal the secret, so only the result shows whether it was masked.
+        if isinstance(value, Secret | SecretStr | SecretBytes) and value.get_secret_value():
+            mask = str(SecretStr("x") if isinstance(value, SecretBytes) else value)  # Bytes would show as b'...'.
+            if any(leaf == mask for _, leaf in _leaves(json.loads(body), "")):
+                raise TypeError(
+                    f"{path} is a secret, which would be written as a mask; "
+                    "use a plain value, and see docs/write/payloads.md for sensitive data"
+                )
+        # A model has a setting for these numbers.
+        elif isinstance(value, float) and not math.isfinite(value) and not isinstance(payload, BaseModel):
+            raise ValueError(f"{path} is not a finite number, which JSON cannot hold; use None or a string")
+    return body
+
+
+def _leaves(value: object, path: str) -> Iterator[tuple[str, object]]:
+    if isinstance(value, dict):
+        for name, member in value.items():
+            yield from _leaves(member, f"{path}.{name}")
+    elif isinstance(value, list | tuple | set | frozenset):
+        for item in value:
+            yield from _leaves(item, f"{path}[]")
+    else:
+        yield path, value
+
+
+def _as_text(body: bytes, kind: str, table: OutboxTable, *, is_json: bool) -> str:
+    """Checks what the database would refuse, because on PostgreSQL that aborts the caller's transaction."""
+
+    def refuse(what: str) -> NoReturn:
+        raise ValueError(f"the payload {what}, which a {kind} column refuses; use a binary column") from None
+
+    try:
+        decoded = body.decode()
+    except UnicodeDecodeError:
+        refuse("is not UTF-8")
+    if table.database == "postgres" and (b"\0" in body or (kind == "jsonb" and _ESCAPED_NUL.search(body))):
+        refuse("contains U+0000")
+    if kind.startswith("json") and not is_json:
+        try:
+            json.loads(decoded, parse_int=str, parse_constant=lambda _: refuse("is not JSON"))
+        except (ValueError, RecursionError):
+            refuse("is not JSON")
+    return decoded

@@ -1,0 +1,67 @@
+"""Creates the topics that a consumer needs."""
+
+import logging
+import threading
+from collections.abc import Sequence
+from concurrent.futures import Future
+from typing import Any
+
+from confluent_kafka import KafkaError, KafkaException, TopicCollection
+from confluent_kafka.admin import AdminClient
+from confluent_kafka.cimpl import NewTopic
+
+from ._errors import ConsumerError
+from ._settings import DEAD_LETTER_BYTES, KAFKA_TIMEOUT
+
+log = logging.getLogger("postrider")
+
+
+class Topics:
+    def __init__(self, admin: AdminClient, stopping: threading.Event) -> None:
+        self._admin, self._stopping = admin, stopping
+
+    def create(self, group: str, event_topics: Sequence[str]) -> None:
+        """Creates only what is missing, so that existing topics need no Create ACL."""
+        copies = [f"{group}.dead", f"{group}.replay"]
+        partitions = -1  # This stands for the broker's default.
+        missing = []
+        wanted = TopicCollection([*event_topics, *copies])
+        for topic, future in self._admin.describe_topics(wanted, request_timeout=KAFKA_TIMEOUT).items():
+            try:
+                description = self._await(future)
+                if topic in copies:  # These two must have the same number of partitions.
+                    partitions = len(description.partitions)
+            except KafkaException as error:
+                if error.args[0].code() != KafkaError.UNKNOWN_TOPIC_OR_PART:
+                    raise ConsumerError(f"cannot describe the topic {topic}: {error.args[0].str()}") from error
+                missing.append(topic)
+
+        # Compaction would keep only a key's last dead letter. A managed cluster may refuse a large size.
+        kept = {"cleanup.policy": "delete"}
+        configs = [*({**kept, "max.message.bytes": str(size)} for size in (DEAD_LETTER_BYTES, 2 << 20)), kept]
+        for topic in missing:
+            choices = [NewTopic(topic, partitions, config=c) for c in configs] if topic in copies else [NewTopic(topic)]
+            self._create_first_allowed(choices)
+
+    def _create_first_allowed(self, choices: Sequence[NewTopic]) -> None:
+        refused_config = (KafkaError.POLICY_VIOLATION, KafkaError.INVALID_CONFIG, KafkaError.INVALID_REQUEST)
+        for choice in choices:
+            try:
+                self._await(self._admin.create_topics([choice], request_timeout=KAFKA_TIMEOUT)[choice.topic])
+                log.info("created topic %s", choice.topic)
+                return
+            except KafkaException as error:
+                refusal = error.args[0]
+            if refusal.code() == KafkaError.TOPIC_ALREADY_EXISTS:  # Another replica was quicker.
+                return
+            if refusal.code() not in refused_config:
+                break
+        raise ConsumerError(f"cannot create the topic {choice.topic}, so create it yourself: {refusal.str()}")
+
+    def _await(self, future: Future[Any]) -> Any:  # noqa: ANN401 - The client's results have no types.
+        """Before confluent-kafka 2.13, a client calls oauth_cb only while it is polled."""
+        while not future.done():
+            if self._stopping.is_set():
+                raise ConsumerError("the consumer is stopping")
+            self._admin.poll(0.02)
+        return future.result()

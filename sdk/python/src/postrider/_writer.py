@@ -1,0 +1,151 @@
+"""Writes an event in the caller's transaction."""
+
+from __future__ import annotations
+
+import inspect
+import uuid
+from collections.abc import Mapping
+from datetime import datetime, tzinfo
+from typing import TYPE_CHECKING, Any
+
+import sqlalchemy
+from sqlalchemy.orm import Session, SessionTransactionOrigin, scoped_session
+
+from ._database import require_transaction, stored_time
+from ._fields import check_names, headers_value
+from ._outbox_table import describe
+from ._payload import payload_value
+from ._schedule import due_value
+
+if TYPE_CHECKING:  # It needs greenlet, which a synchronous service may lack.
+    from sqlalchemy.ext.asyncio import AsyncSession, async_scoped_session
+
+
+def write_event(
+    session: Session | scoped_session[Any],
+    event_type: str,
+    payload: object,
+    *,
+    aggregate_type: str,
+    aggregate_id: str | int | uuid.UUID,
+    event_id: str | None = None,
+    headers: Mapping[str, str] | None = None,
+    not_before: datetime | None = None,
+    table: str = "outbox_events",
+    time_zone: tzinfo | None = None,
+    **columns: object,
+) -> str:
+    """Adds an event to the session's transaction, and returns its id. The relay publishes it after the commit.
+
+    It flushes the session first, because the row locks of your changes keep one key's events in commit order.
+    After a TypeError or ValueError from the arguments, the transaction is still usable.
+
+    Args:
+        payload: A pydantic model, a dataclass, a dict or a list is written as JSON, and bytes as they are.
+        aggregate_id: The record's key, unless you pass message_key.
+        event_id: Defaults to a random UUID.
+        not_before: A time with a zone, before which the event is not published.
+        time_zone: For not_before in a table of your own whose times have no zone. Defaults to the database session's.
+        columns: Other columns, such as topic or message_key.
+    """
+    session = session() if isinstance(session, scoped_session) else session
+    if inspect.iscoroutinefunction(session.flush):
+        raise TypeError("write_event got an AsyncSession; use await write_event_async(session, ...), or run_sync")
+    if aggregate_id is None:
+        raise ValueError("aggregate_id is None; call session.flush() first, so that the new row has its id")
+    if not isinstance(time_zone, tzinfo | None):  # A table of the caller's own can have a column of this name.
+        columns["time_zone"], time_zone = time_zone, None
+    in_flush = _is_after_flush(session)
+
+    schema, _, name = table.rpartition(".")
+    outbox = sqlalchemy.table(name, schema=schema or None)
+    # A session that sends reads to a replica chooses by the statement.
+    connection = session.connection(bind_arguments={"clause": outbox.insert()})
+    require_transaction(connection)
+    if not in_flush:
+        session.flush()
+
+    target = describe(connection, outbox)
+    event_id = event_id or str(uuid.uuid4())
+    row: dict[str, object] = {
+        "event_id": event_id,
+        "aggregate_type": aggregate_type,
+        "aggregate_id": str(aggregate_id),
+        "event_type": event_type,
+        "payload": payload_value(payload, target),
+    }
+    if encoded := headers_value(headers, target):
+        row["headers"] = encoded
+    for column, value in columns.items():
+        # The times of another table may be local ones, so they pass as they are.
+        if target.is_own and isinstance(value, datetime) and value.utcoffset() is not None:
+            value = stored_time(target.database, value)
+        row[column] = value
+    if not_before is not None:
+        if "next_retry_at" in columns:
+            raise ValueError("not_before and next_retry_at fill the same column; pass only not_before")
+        if (due := due_value(not_before, time_zone, target)) is not None:
+            row["next_retry_at"] = due
+    check_names(row, target)
+    # aiomysql cannot send bytes beside PyMySQL 1.2, which it is installed with.
+    if connection.dialect.driver == "aiomysql" and isinstance(body := row["payload"], bytes):
+        row["payload"] = sqlalchemy.func.unhex(body.hex())
+
+    for column in row:
+        outbox.append_column(sqlalchemy.column(column))
+    computed = {column: value for column, value in row.items() if isinstance(value, sqlalchemy.ColumnElement)}
+    bound = {column: value for column, value in row.items() if column not in computed}
+    connection.execute(outbox.insert().values(computed), bound)
+    return event_id
+
+
+async def write_event_async(
+    session: AsyncSession | async_scoped_session[Any],
+    event_type: str,
+    payload: object,
+    *,
+    aggregate_type: str,
+    aggregate_id: str | int | uuid.UUID,
+    event_id: str | None = None,
+    headers: Mapping[str, str] | None = None,
+    not_before: datetime | None = None,
+    table: str = "outbox_events",
+    time_zone: tzinfo | None = None,
+    **columns: object,
+) -> str:
+    """This is write_event for an AsyncSession."""
+    current = session() if callable(session) else session
+    if not hasattr(current, "run_sync"):
+        raise TypeError("write_event_async needs an AsyncSession; with a Session, use write_event")
+    return await current.run_sync(
+        lambda inner: write_event(
+            inner,
+            event_type,
+            payload,
+            aggregate_type=aggregate_type,
+            aggregate_id=aggregate_id,
+            event_id=event_id,
+            headers=headers,
+            not_before=not_before,
+            table=table,
+            time_zone=time_zone,
+            **columns,
+        )
+    )
+
+
+def _is_after_flush(session: Session) -> bool:
+    """Reports whether a flush is under way, and fails unless it has already sent its statements.
+
+    SQLAlchemy has no public way to ask. A flush calls before_flush, begins a subtransaction, sends its statements with
+    _warn_on_events set, and then calls after_flush.
+    """
+    if not session._flushing:
+        return False
+    origin = session._transaction and session._transaction.origin
+    if origin is not SessionTransactionOrigin.SUBTRANSACTION or session._warn_on_events:
+        raise RuntimeError(
+            "write_event was called before the flush has locked its rows, which could reorder the key's events; "
+            "call it from an after_flush hook, where session.new and session.dirty still list the changes"
+        )
+    return True

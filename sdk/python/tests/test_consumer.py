@@ -1,0 +1,264 @@
+"""Both consumers on a real broker. The contract suite in relay/internal/tests/services adds a relay and kills."""
+
+import asyncio
+import json
+import logging
+import threading
+import time
+import uuid
+from contextlib import contextmanager, suppress
+from datetime import timedelta
+
+import confluent_kafka
+import pytest
+from confluent_kafka import ConsumerGroupTopicPartitions, TopicPartition
+from confluent_kafka.admin import AdminClient, NewTopic
+from conftest import ASYNC, needed, on, once_on, until, wide
+from shop import Base, Effect, Note, effects
+from sqlalchemy import create_engine
+from sqlalchemy.ext.asyncio import create_async_engine
+
+from postrider import AsyncConsumer, Consumer, Handlers, PermanentError, _member, _workers
+
+both = on("postgres", every=False)
+
+
+class Shop:
+    """An event named hang... waits for release, and one named bad... fails for good."""
+
+    def __init__(self, db):
+        self.db, self.name = db.create(Base.metadata), f"py-{uuid.uuid4().hex[:12]}"
+        self.kafka = {"bootstrap.servers": needed("POSTRIDER_TEST_KAFKA")}
+        self.admin = AdminClient(self.kafka)
+        self.producer = confluent_kafka.Producer(self.kafka | {"enable.idempotence": True})
+        self.admin.create_topics([NewTopic(self.name, 3)])[self.name].result()
+        self.release, self.entered, self.handlers = threading.Event(), [], Handlers()
+        self.handlers.on("Noted", Note)(self.handle_async if db.is_async else self.handle)
+
+    def handle(self, session, given):
+        self.entered.append(given.id)
+        if given.id.startswith("bad"):
+            raise PermanentError("hush")
+        session.add(Effect(name=given.id))
+        if given.id.startswith("hang"):
+            self.release.wait()
+
+    async def handle_async(self, session, given):
+        self.entered.append(given.id)
+        if given.id.startswith("bad"):
+            raise PermanentError("hush")
+        session.add(Effect(name=given.id))
+        with suppress(asyncio.CancelledError):  # A careless handler must not count as finished.
+            while given.id.startswith("hang") and not self.release.is_set():
+                await asyncio.sleep(0.01)
+
+    def send(self, partition, *ids, size=0):
+        for event_id in ids:
+            value = json.dumps({"name": "x" * size})
+            headers = {"event_id": event_id, "event_type": "Noted"}
+            self.producer.produce(self.name, value, f"k{partition}", partition=partition, headers=headers)
+        assert self.producer.flush(60) == 0
+
+    @contextmanager
+    def consuming(self, kafka=None, **options):
+        options = {"concurrency": 2, **options, "group": self.name, "topics": [self.name]}
+        options["kafka"] = self.kafka | (kafka or {})
+        if not self.db.is_async:
+            engine = create_engine(self.db.url)
+            with Consumer(engine, self.handlers, **options) as consumer:
+                yield consumer
+            engine.dispose()
+            return
+        loop, engine = asyncio.new_event_loop(), create_async_engine(self.db.url)
+        thread = threading.Thread(target=loop.run_forever, daemon=True)
+        thread.start()
+        consumer = AsyncConsumer(engine, self.handlers, **options)
+        try:
+            yield asyncio.run_coroutine_threadsafe(consumer.__aenter__(), loop).result()
+        finally:
+            for step in (consumer.__aexit__(), engine.dispose()):
+                asyncio.run_coroutine_threadsafe(step, loop).result()
+            loop.call_soon_threadsafe(loop.stop)
+            thread.join()
+            loop.close()
+
+    def await_effects(self, *ids):
+        until(lambda: set(ids) <= set(effects(self.db)), f"the effects of {ids[:5]}")
+
+    def offsets(self):
+        listed = self.admin.list_consumer_group_offsets([ConsumerGroupTopicPartitions(self.name)])[self.name].result()
+        return {p.partition: p.offset for p in listed.topic_partitions if p.topic == self.name}
+
+    def members(self):
+        return len(self.admin.describe_consumer_groups([self.name])[self.name].result().members)
+
+    def dead_letter(self):
+        reader = confluent_kafka.Consumer(self.kafka | {"group.id": "unused", "enable.auto.commit": False})
+        partitions = reader.list_topics(f"{self.name}.dead").topics[f"{self.name}.dead"].partitions
+        reader.assign([TopicPartition(f"{self.name}.dead", n, 0) for n in partitions])
+        message = until(lambda: reader.poll(0.1), "a dead letter")
+        reader.close()
+        return message.value(), {name: value.decode() for name, value in message.headers()}
+
+    def delete_before(self, partition, offset):
+        for future in self.admin.delete_records([TopicPartition(self.name, partition, offset)]).values():
+            future.result()
+
+
+@pytest.fixture
+def shop(db, caplog):
+    caplog.set_level(logging.INFO, "postrider")
+    made = Shop(db)
+    yield made
+    made.release.set()
+    for future in made.admin.delete_topics([made.name, f"{made.name}.dead", f"{made.name}.replay"]).values():
+        future.exception()
+    assert "hush" not in "".join(line.getMessage() for line in caplog.get_records("call"))
+
+
+@on(every=False)
+def test_events_are_applied_in_order_past_a_dead_letter_and_a_duplicate(shop):
+    ids = [f"a{n}" for n in range(30)]
+    shop.send(0, *ids[:15], "bad", ids[0], *ids[15:])
+    shop.send(1, "b")
+    with shop.consuming() as consumer:
+        shop.await_effects(*ids, "b")
+        status = consumer.status()
+    assert (status.running, status.error, status.waiting) == (True, None, ())
+    assert [name for name in effects(shop.db) if name != "b"] == ids
+    assert (shop.offsets(), shop.members()) == ({0: 32, 1: 1}, 0)
+    _, headers = shop.dead_letter()
+    assert (headers["event_id"], headers["postrider_dead_reason"]) == ("bad", "PermanentError: hush")
+
+
+@both
+def test_a_hung_handler_stops_only_its_partition_and_keeps_its_offset_at_shutdown(shop, monkeypatch):
+    monkeypatch.setattr(_workers, "SHUTDOWN_GRACE", 1)
+    shop.send(0, "before", "hang", "behind")
+    with shop.consuming():
+        until(lambda: "hang" in shop.entered)
+        shop.send(1, "b")
+        shop.send(2, "c")
+        shop.await_effects("b", "c")
+    assert (effects(shop.db)[0], len(effects(shop.db)), shop.offsets()) == ("before", 3, {0: 1, 1: 1, 2: 1})
+    shop.release.set()
+    with shop.consuming():
+        shop.await_effects("behind")
+    assert effects(shop.db)[3:] == ["hang", "behind"]
+
+
+@both
+def test_a_shutdown_waits_for_a_running_handler_and_begins_no_other(shop):
+    shop.send(0, "hang", "behind")
+    with shop.consuming() as consumer:
+        until(lambda: shop.entered)
+        threading.Thread(
+            target=lambda: until(lambda: consumer._workers.backlog._stopped) and shop.release.set()
+        ).start()
+    assert (effects(shop.db), shop.offsets()) == (["hang"], {0: 1})
+
+
+@both
+def test_the_status_says_what_a_held_partition_waits_for(shop):
+    shop.send(2, "bad", "behind")
+    with shop.consuming(on_failure="hold") as consumer:
+        [wait] = until(lambda: consumer.status().waiting)
+        until(lambda: shop.offsets() == {2: 0}, "the waiting record's offset")
+    assert (wait.topic, wait.partition, wait.offset, wait.event_id) == (shop.name, 2, 0, "bad")
+    assert wait.reason == "PermanentError"
+
+
+@once_on("postgres")
+def test_prefetching_is_bounded_and_pausing_loses_and_repeats_nothing(shop, monkeypatch, caplog):
+    monkeypatch.setattr(_member, "_PARTITION_BYTES", 100_000)
+    ids = ["hang", *(f"a{n}" for n in range(200))]
+    shop.send(0, *ids, size=10_000)
+    with shop.consuming() as consumer:
+        until(lambda: shop.entered)
+        shop.send(1, "b")
+        shop.await_effects("b")
+        assert 0 < consumer._workers.backlog.size((shop.name, 0)) < 120_000
+        shop.release.set()
+        shop.await_effects(*ids)
+    assert effects(shop.db) == ["b", *ids]
+    assert "duplicate" not in caplog.text
+
+
+@wide
+@both
+def test_a_member_whose_every_worker_is_stuck_leaves_the_group_until_one_is_free(shop):
+    shop.send(0, "hang", "behind")
+    with shop.consuming({"session.timeout.ms": 6000, "max.poll.interval.ms": 6000}, concurrency=1) as consumer:
+        until(lambda: shop.entered)
+        until(lambda: shop.members() == 0, "the member to leave")
+        assert "every handler is stuck" in consumer.status().error
+        shop.release.set()
+        shop.await_effects("behind")
+    assert effects(shop.db) == ["hang", "behind"]
+
+
+@wide
+@both
+@pytest.mark.parametrize(
+    "kafka", [{}, {"partition.assignment.strategy": "cooperative-sticky"}, {"group.protocol": "consumer"}], ids=str
+)
+def test_members_that_come_and_go_keep_each_partitions_order(shop, kafka):
+    if "group.protocol" in kafka and confluent_kafka.libversion()[1] < 0x020C0000:
+        pytest.skip("KIP-848 needs confluent-kafka 2.12")
+    sent = {partition: [] for partition in range(3)}
+
+    def load():
+        for partition, ids in sent.items():
+            ids += (more := [f"{partition}-{len(ids) + n}" for n in range(20)])
+            shop.send(partition, *more)
+
+    with shop.consuming(kafka):
+        load()
+        until(lambda: shop.entered)
+        with shop.consuming(kafka) as second:
+            until(lambda: second._poller._member._next or load() or time.sleep(1), "the second member's partitions")
+            load()
+        load()
+        shop.await_effects(*(ids[-1] for ids in sent.values()))
+    applied = effects(shop.db)
+    assert {partition: [name for name in applied if name[0] == str(partition)] for partition in sent} == sent
+
+
+@once_on("postgres")
+@pytest.mark.parametrize(("start", "lost"), [(4, [(1, 3)]), (5, [(1, 4)]), (1, []), (2, [])])
+def test_records_that_kafka_deleted_unread_are_reported(shop, caplog, start, lost):
+    shop.send(0, "a0", "a1", "a2", "a3", "a4")
+    offsets = [ConsumerGroupTopicPartitions(shop.name, [TopicPartition(shop.name, 0, 1)])]
+    shop.admin.alter_consumer_group_offsets(offsets)[shop.name].result()
+    shop.delete_before(0, start)
+    shop.send(1, "b0", "b1", "b2", "b3")
+    shop.delete_before(1, 3)  # The group has no offset here, so it has lost nothing.
+    with shop.consuming() as consumer:
+        shop.await_effects("b3", *["a4"][: start < 5])
+        until(lambda: len(consumer.status().deleted) >= len(lost))
+    assert [(gap.first_offset, gap.last_offset) for gap in consumer.status().deleted] == lost
+    errors = [line.getMessage() for line in caplog.records if line.levelno == logging.ERROR]
+    assert [f"offsets 1 to {start - 1} of {shop.name}[0]" in message for message in errors] == [True] * len(lost)
+
+
+@on("postgres", drivers=[ASYNC], every=False)
+def test_a_handlers_own_cancellations_and_exits_are_ordinary_failures(shop):
+    async def fail():
+        raise TimeoutError
+
+    failures = [SystemExit, asyncio.CancelledError, None]
+    shop.handlers = Handlers()
+
+    @shop.handlers.on("Noted", Note)
+    async def handle(session, given):
+        await shop.handle_async(session, given)
+        if failures and (failure := failures.pop()):
+            raise failure
+        if len(failures) == 2:
+            async with asyncio.TaskGroup() as group:  # Before Python 3.13, this leaves the task marked as canceling.
+                group.create_task(fail())
+
+    shop.send(0, "a")
+    with shop.consuming(retry_for=timedelta(minutes=5)):
+        shop.await_effects("a")
+    assert (shop.entered, effects(shop.db)) == (["a"] * 4, ["a"])
