@@ -7,6 +7,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -24,7 +25,7 @@ func TestDev_ServesOtherClients(t *testing.T) {
 	needRuntime(t, "python3 with its venv module", exec.Command("python3", "-m", "venv", filepath.Join(r.dir, "venv")).Run())
 	run(python, "-m", "pip", "install", "--quiet", "-r", programs+"requirements.txt")
 	clients := map[string][]string{
-		"java":         {"java", "-cp", r.kafkaJars() + "/*", programs + "Copy.java"},
+		"java":         {"java", "-cp", kafkatest.Jars(r.t) + "/*", programs + "Copy.java"},
 		"librdkafka":   {python, programs + "with_librdkafka.py"},
 		"kafka-python": {python, programs + "with_kafka_python.py"},
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -135,7 +136,7 @@ func TestLostAccess_ToKafka(t *testing.T) {
 					first.requireHeldBack(refusal)
 					require.Equal(t, 7, first.wait(), "a first start")
 				} else if what == "password" {
-					time.Sleep(aclSession) // Open connections work until they must log in again.
+					time.Sleep(kafkatest.SASLSession) // Open connections work until they must log in again.
 				}
 				w.requireWaitsOut(refusal, func() { user.allow(what, true) })
 			})

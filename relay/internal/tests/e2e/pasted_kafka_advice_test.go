@@ -1,7 +1,6 @@
 package e2e
 
 import (
-	"cmp"
 	"context"
 	"database/sql"
 	"log/slog"
@@ -31,22 +30,9 @@ var kafkaTools = map[string]string{
 	"kafka-transactions.sh": "org.apache.kafka.tools.TransactionsCommand",
 }
 
-// kafkaJars returns the directory of Kafka's libraries, or skips the test.
-func (r *rig) kafkaJars() string {
-	versions, err := os.ReadFile(filepath.Join(checkout, "dev", "versions.sh"))
-	require.NoError(r.t, err)
-	version := regexp.MustCompile(`(?m)^KAFKA_VERSION=(.*)`).FindSubmatch(versions)[1]
-	jars := filepath.Join(cmp.Or(os.Getenv("POSTRIDER_DEV_DIR"), "/var/lib/postrider-dev"), "cache", "kafka-"+string(version), "lib")
-	_, err = os.Stat(jars)
-	needRuntime(r.t, "the Kafka of dev/servers", err)
-	_, err = exec.LookPath("java")
-	needRuntime(r.t, "Java", err)
-	return jars
-}
-
 // installKafkaTools writes the scripts to the working directory, or skips the test.
 func (r *rig) installKafkaTools() {
-	jars := r.kafkaJars()
+	jars := kafkatest.Jars(r.t)
 	for name, class := range kafkaTools {
 		text := "#!/bin/sh\nexec java -Xmx128m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -cp '" + jars + "/*' " + class + ` "$@"`
 		require.NoError(r.t, os.WriteFile(filepath.Join(r.dir, name), []byte(text), 0o600))

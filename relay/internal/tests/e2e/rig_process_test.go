@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay/internal/tests/testprocess"
 )
 
 const checkout = "../../../.."
@@ -92,7 +94,7 @@ func (r *rig) startBinary(b binary, args ...string) *process {
 	r.skipUnsupportedRelease(path)
 	p := &process{r: r, cmd: exec.Command(path, args...), done: make(chan struct{})}
 	p.cmd.Env, p.cmd.Dir, p.cmd.Stdout, p.cmd.Stderr = r.env, r.dir, &p.stdout, &p.stderr
-	dieWithParent(p.cmd)
+	testprocess.DieWithParent(p.cmd)
 	require.NoError(r.t, p.cmd.Start())
 	go func() {
 		p.cmd.Wait()

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/tests/testport"
+	"github.com/postrider/postrider/relay/internal/tests/testprocess"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -26,7 +27,7 @@ func startGalera(t *testing.T, data, cluster string) (database string, stop func
 		"--wsrep-node-address=127.0.0.1", "--wsrep-provider-options=gcache.size=8M;gmcast.listen_addr=tcp://"+testport.Reserve(t).String())
 	var log output
 	cmd.Stderr = &log
-	dieWithParent(cmd)
+	testprocess.DieWithParent(cmd)
 	require.NoError(t, cmd.Start())
 	t.Cleanup(func() {
 		cmd.Process.Kill()

@@ -65,12 +65,14 @@ func (l *Log) Write(b []byte) (int, error) {
 	return l.text.Write(b)
 }
 
-// Has reports whether the output contains text.
-func (l *Log) Has(text string) bool {
+func (l *Log) String() string {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return strings.Contains(l.text.String(), text)
+	return l.text.String()
 }
+
+// Has reports whether the output contains text.
+func (l *Log) Has(text string) bool { return strings.Contains(l.String(), text) }
 
 // File writes a temporary file and returns its path.
 func File(t testing.TB, name, content string) string {

@@ -1,0 +1,2 @@
+// Package testprocess helps tests that start other programs.
+package testprocess
