@@ -70,6 +70,7 @@ tier_default() {
     run_tests kafka short_timeouts -p 3 -parallel 12
     run_with_library_drivers -run "$LIBRARY_SAMPLE"
     run_tests binary runs_binary -p 2 -parallel 12
+    test_python
     if ((${#PATTERNS[@]} + ${#USER_FLAGS[@]} == 0)); then stage guarantees check_guarantees; fi
 }
 
@@ -96,6 +97,7 @@ tier_wide() {
     run_with_library_drivers
     run_tests end-to-end end_to_end -parallel 6 # More would only add relays that poll while they wait for a core.
     run_tests services example_services -parallel 3 # Starting Spring keeps a core busy for seconds.
+    test_python
     run_tests kafka short_timeouts -p 3 -parallel 12 # apart, so that other packages cannot starve their brokers
     # The race detector is several times slower, so only the full tier applies it to everything.
     run_tests race concurrent -p 2 -parallel 8 "${RACE[@]}" \
@@ -112,7 +114,7 @@ share_binary() {
 }
 
 # The full tier takes hours, so its parts can be run one at a time.
-FULL_PARTS=(race simulations fixed-seeds big-tables memory mixed-fleets broker-kill alerts library-drivers older-servers mutations fuzzing)
+FULL_PARTS=(race simulations fixed-seeds big-tables memory mixed-fleets broker-kill alerts python library-drivers older-servers mutations fuzzing)
 
 tier_full() {
     local part
@@ -136,6 +138,13 @@ full_race() {
     local skip=(-skip "$ALERTS_TEST")
     if has_run_flag; then skip=(); fi
     run_tests race real_time -parallel 4 "${RACE[@]}" "${skip[@]}"
+}
+
+full_python() {
+    [[ ${PATTERNS[*]:-$ROOT/...} == "$ROOT/..." ]] || return 0
+    local PATTERNS=() POSTRIDER_TEST_BINARY # The other parts build their own binaries.
+    share_binary
+    test_python
 }
 
 full_alerts() { run_tests alerts example_services -run "$ALERTS_TEST"; }

@@ -22,14 +22,16 @@ def main() -> None:
     logging.basicConfig(level=logging.INFO, format="%(asctime)s %(levelname)s %(name)s: %(message)s")
     engine = connect(os.environ["DATABASE_URL"])
     Base.metadata.create_all(engine)
+    sessions = sessionmaker(engine)
     consumer = Consumer(
-        engine,
+        sessions,
         handlers,
         kafka={"bootstrap.servers": os.environ["KAFKA_BOOTSTRAP_SERVERS"]},
         group=os.environ["CONSUMER_GROUP"],
         topics=[os.environ["ORDERS_TOPIC"]],
         on_failure=cast(OnFailure, os.environ.get("ON_FAILURE", "dead-letter")),
         create_topics=True,
+        concurrency=4,
     )
 
     @asynccontextmanager
@@ -37,7 +39,7 @@ def main() -> None:
         with consumer:
             yield
 
-    uvicorn.run(create_app(sessionmaker(engine), lifespan), port=int(os.environ["PORT"]), log_config=None)
+    uvicorn.run(create_app(sessions, lifespan), port=int(os.environ["PORT"]), log_config=None)
 
 
 if __name__ == "__main__":

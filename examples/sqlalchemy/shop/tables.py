@@ -1,9 +1,11 @@
-"""The service's tables. `postrider schema apply` creates the outbox and the inbox."""
+"""The service's tables, with the outbox and the inbox."""
 
 from decimal import Decimal
 
 from sqlalchemy import BigInteger, Numeric, String
 from sqlalchemy.orm import DeclarativeBase, Mapped, mapped_column
+
+from postrider import add_tables
 
 # By default, MySQL would take "ada" and "Ada" for the same name.
 NAME = String(64).with_variant(String(64, collation="utf8mb4_bin"), "mysql")
@@ -29,3 +31,6 @@ class CustomerTotal(Base):
     customer: Mapped[str] = mapped_column(NAME, primary_key=True)
     orders: Mapped[int] = mapped_column(BigInteger)
     spent: Mapped[Decimal] = mapped_column(Numeric(18, 2))
+
+
+add_tables(Base.metadata)

@@ -14,7 +14,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
-// alembicEnv is the rest of an env.py whose models have only the outbox table.
+// alembicEnv is the rest of an env.py whose models have no table of Postrider's.
 const alembicEnv = `
 import os
 
@@ -23,7 +23,6 @@ from sqlalchemy import MetaData, create_engine
 
 with create_engine(os.environ["DATABASE_URL"]).begin() as connection:
     models: MetaData = MetaData()
-    models.reflect(connection, only=["outbox_events"])
     context.configure(connection=connection, target_metadata=models, include_name=include_name)
     context.run_migrations()
 `
@@ -62,7 +61,7 @@ func TestAlembic_TheManualsRecipeKeepsEveryTable(t *testing.T) {
 	require.Equal(t, tables, r.column(list))
 	r.drainLog()
 
-	migrate(strings.Replace(alembicEnv, ", include_name=include_name", "", 1))
+	migrate(strings.Replace(alembicEnv, "=include_name", `=lambda name, *_: name != "outbox_events"`, 1))
 	require.Equal(t, []string{"outbox_events"}, r.column(list))
 	r.runPrinted(dropRig{rig: r}.refuses())
 	missing, _, _ := r.run("verify")

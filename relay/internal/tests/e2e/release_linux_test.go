@@ -18,9 +18,11 @@ func TestRelease_UnpackedBinaryRelaysEvents(t *testing.T) {
 	require.NoError(t, script(`dev/release -o "$1" v1.2.3-rc.1 "linux/$2"
 		cd "$1"; sha256sum -c postrider_1.2.3-rc.1_checksums.txt; tar -xzf ./*.tar.gz`, dir, runtime.GOARCH))
 	unpacked := filepath.Join(dir, "postrider_1.2.3-rc.1_linux_"+runtime.GOARCH)
-	for _, file := range []string{"LICENSE", "README.md", "CHANGELOG.md", "docs/operate/console.png", "deploy/prometheus/alerts.yaml", "examples/sqlalchemy/postrider.py"} {
+	for _, file := range []string{"LICENSE", "README.md", "CHANGELOG.md", "docs/operate/console.png", "deploy/prometheus/alerts.yaml", "sdk/python/pyproject.toml"} {
 		require.FileExists(t, filepath.Join(unpacked, file))
 	}
+	require.NoError(t, script(`cd "$1"; python3 -m venv venv; venv/bin/pip install -q postrider-1.2.3+rc.1-py3-none-any.whl
+		venv/bin/python -c 'import postrider, sqlalchemy as s; m = s.MetaData(); postrider.add_tables(m); m.create_all(s.create_engine("sqlite://"))'`, dir))
 	run := func(args ...string) string {
 		p := r.startBinary(func() (string, error) { return filepath.Join(unpacked, "postrider"), nil }, args...)
 		require.Zero(t, p.wait(), "exit code of %v", args)

@@ -6,6 +6,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"strings"
 	"sync"
 	"testing"
 	"time"
@@ -58,7 +59,15 @@ var postrider = built("postrider", "command -v go", `
 
 var python = built("venv/bin/python", `python3 -c 'import ensurepip, sys; sys.exit(sys.version_info < (3, 11))'`, `
 	python3 -m venv "$OUT/venv"
-	"$OUT/venv/bin/pip" install --quiet --no-compile -r "$EXAMPLES/sqlalchemy/requirements.txt" -r testdata/python/requirements.txt`)
+	"$OUT/venv/bin/pip" install --quiet --no-compile -r "$EXAMPLES/sqlalchemy/requirements.txt" -r testdata/python/requirements.txt
+	[ -f "$EXAMPLES/sqlalchemy/postrider.py" ] || "$OUT/venv/bin/pip" install --quiet --no-compile "$EXAMPLES/../sdk/python"`)
+
+// releasedFile returns the variable that makes a Python replica use the shop and the postrider.py of 0.6.0.
+func releasedFile(t testing.TB) string {
+	dir, err := exec.Command(checkout+"/dev/released", "76000fd7").Output()
+	require.NoError(t, err)
+	return "PYTHONPATH=" + strings.TrimSpace(string(dir)) + "/examples/sqlalchemy"
+}
 
 var springJar = built("target/shop.jar", "command -v mvn && command -v javac", `
 	cp -R "$EXAMPLES/spring/pom.xml" "$EXAMPLES/spring/src" "$OUT"
@@ -89,6 +98,9 @@ func command(t testing.TB, language string, v variant) []string {
 		v = current
 	}
 	seconds := fmt.Sprint(shortLimit.Seconds())
+	if language == "async" {
+		return append([]string{python(t), "testdata/python/async_shop.py"}, map[variant][]string{next: {"next"}, impatient: {"next", seconds}}[v]...)
+	}
 	if language == "python" {
 		return append([]string{python(t)}, map[variant][]string{
 			current:   {"-m", "shop"},

@@ -16,14 +16,14 @@ const (
 	beyondRetries = retryLimit + 10*time.Second
 )
 
-// The first database of each language is its article's.
-var databases = map[string][]string{"python": {"postgres", "mysql", "sqlite"}, "spring": {"mysql", "postgres"}}
+// The first database of each language is its article's. The language "async" is Python's AsyncConsumer.
+var databases = map[string][]string{"python": {"postgres", "mysql", "sqlite"}, "async": {"postgres", "mysql", "sqlite"}, "spring": {"mysql", "postgres"}}
 
 var contract = []struct {
 	name  string
 	run   func(*world)
-	short bool // The wide tier runs it, on the article's database.
-	not   []string
+	short bool     // The wide tier runs it, on the article's database.
+	not   []string // These are databases or languages.
 }{
 	{name: "KillUnderLoadAppliesEachEventOnce", run: killUnderLoad, short: true},
 	{name: "NewTypeWaitsForARollingDeploy", run: rollingDeploy, short: true},
@@ -32,10 +32,14 @@ var contract = []struct {
 	{name: "LockConflictsAreRetriedWithoutLimit", run: lockConflicts, not: []string{"sqlite"}},
 	{name: "MissingInboxMakesNoDeadLetter", run: missingInbox},
 	{name: "ShutdownCommitsAndLeavesTheGroup", run: shutdown},
+	{name: "HungHandlerStopsOnlyItsPartitionAndNoShutdown", run: hungHandler, short: true, not: []string{"sqlite", "spring"}},
+	{name: "PackageReplacesTheReleasedFileInARollingDeploy", run: replacingTheReleasedFile, short: true, not: []string{"async", "spring"}},
+	{name: "ThreeBrokersWithSASLLoseTheirCoordinator", run: securedCluster, not: []string{"mysql", "sqlite", "spring"}},
 	{name: "OrdersAreTakenWhileKafkaIsDown", run: kafkaDown},
 	{name: "AbortedRecordsAreNotApplied", run: abortedRecords},
 	{name: "WriterFillsAJSONColumn", run: jsonPayload, not: []string{"sqlite"}},
 	{name: "PoisonBecomesADeadLetterAtOnce", run: poison, short: true},
+	{name: "HeaderNameThatIsNotUTF8StopsNothing", run: garbledHeaderName, short: true, not: []string{"mysql", "sqlite", "spring"}},
 	{name: "PoisonHoldsOnlyItsPartition", run: poisonHeld, short: true},
 	{name: "FailingHandlerIsRetriedForTwentySeconds", run: failingHandler},
 	{name: "UnfinishedHandlerNeverCountsAsApplied", run: unfinishedHandler},
@@ -51,7 +55,7 @@ func TestContract(t *testing.T) {
 	for language, dialects := range databases {
 		for i, dialect := range dialects {
 			for _, c := range contract {
-				if slices.Contains(c.not, dialect) {
+				if slices.Contains(c.not, dialect) || slices.Contains(c.not, language) {
 					continue
 				}
 				t.Run(language+"/"+dialect+"/"+c.name, func(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
@@ -50,6 +51,27 @@ func poison(w *world) {
 	require.Equal(w.t, original.Key, copied.Key)
 	require.Len(w.t, copied.Value, len(original.Value))
 	require.Subset(w.t, copied.Headers, original.Headers)
+}
+
+// Python's client can read none of this record's headers, so the dead letter has only its position to name it by.
+func garbledHeaderName(w *world) {
+	w.setUp()
+	replica := w.start(current)
+	client := kafkatest.Client(w.t, w.brokers)
+	send := func(headerName string) event {
+		e := w.event("OrderCreated", keyOn(0))
+		r := w.record(e)
+		r.Headers = append(r.Headers, kgo.RecordHeader{Key: headerName, Value: []byte("x")})
+		require.NoError(w.t, client.ProduceSync(w.t.Context(), r).FirstErr())
+		return e
+	}
+	garbled := send("caf\xe9")
+	w.expect(send("café"))
+	w.settle(" undecodable")
+	copied := w.deadLetters()[0]
+	require.Equal(w.t, garbled.payload, string(copied.Value))
+	require.Equal(w.t, "0", header(copied, "postrider_dead_offset"))
+	require.NotContains(w.t, replica.log(), "restarts")
 }
 
 func poisonHeld(w *world) {

@@ -1,6 +1,8 @@
 package services
 
 import (
+	"os"
+	"path/filepath"
 	"syscall"
 	"time"
 
@@ -150,6 +152,45 @@ func shutdown(w *world) {
 	second := w.start(current)
 	w.settle()
 	require.NotContains(w.t, second.log(), "skipping duplicate")
+}
+
+// The handler has made its change when it hangs, so the shutdown must not commit that.
+func hungHandler(w *world) {
+	w.setUp()
+	stuck := filepath.Join(w.t.TempDir(), "stuck")
+	require.NoError(w.t, os.WriteFile(stuck, nil, 0o600))
+	replica := w.start(next, "STUCK_FILE="+stuck)
+	waiting := w.write(w.event("OrderStuck", keyOn(0)), w.event("OrderCreated", keyOn(0)))
+	w.requireWaiting(waiting[0], 0)
+	w.expect(w.write(w.event("OrderCreated", keyOn(1)), w.event("OrderCreated", keyOn(2)), w.event("OrderCreated", keyOn(3)))...)
+	w.requireWaiting(waiting[0], time.Second)
+
+	replica.end(syscall.SIGTERM)
+	require.Contains(w.t, replica.log(), "outlasted the shutdown")
+	n, _ := w.members()
+	require.Zero(w.t, n)
+	w.requireWaiting(waiting[0], 0)
+
+	require.NoError(w.t, os.Remove(stuck))
+	w.start(next, "STUCK_FILE="+stuck)
+	w.expect(waiting...)
+	w.settle()
+}
+
+// Services keep their copy of the released file, and then replace it under the same group.
+func replacingTheReleasedFile(w *world) {
+	w.setUp()
+	old := w.start(current, releasedFile(w.t))
+	refused := w.write(w.failing("constraint", w.event("OrderCreated", keyOn(0)))...)[0]
+	w.expect(old.order("first"))
+	w.settle(refused.id + " permanent")
+	w.underLoad(func() { w.start(current) })
+	w.underLoad(func() { old.end(syscall.SIGTERM) })
+	w.settle(refused.id + " permanent")
+	w.heal()
+	w.postrider("deadletters", "replay", "--group", w.name, refused.id, "--yes")
+	w.expect(refused)
+	w.settle(refused.id + " permanent")
 }
 
 func kafkaDown(w *world) {

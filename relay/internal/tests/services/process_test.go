@@ -53,9 +53,14 @@ func (w *world) run(cmd *exec.Cmd) *process {
 	return p
 }
 
-// launch starts a replica. Its zone is far from UTC, to expose any comparison of local times.
+// launch starts a replica.
 func (w *world) launch(v variant, env ...string) *process {
-	line, address := command(w.t, w.language, v), testport.Reserve(w.t)
+	return w.launchLine(command(w.t, w.language, v), env...)
+}
+
+// launchLine gives the replica a zone that is far from UTC, to expose any comparison of local times.
+func (w *world) launchLine(line []string, env ...string) *process {
+	address := testport.Reserve(w.t)
 	cmd := exec.Command(line[0], line[1:]...)
 	cmd.Env = append([]string{"PYTHONPATH=" + examples + "/sqlalchemy", "TZ=Asia/Shanghai", "PGTZ=Asia/Shanghai",
 		fmt.Sprint("PORT=", address.Port), "DATABASE_URL=" + w.serviceURL(), "KAFKA_BOOTSTRAP_SERVERS=" + w.brokers,

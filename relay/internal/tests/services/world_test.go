@@ -42,9 +42,13 @@ type world struct {
 
 func newWorld(t testing.TB, language, dialect string) *world {
 	w := &world{t: t, language: language, dialect: dialect, name: "shop_" + strings.ToLower(rand.Text()[:10])}
-	w.brokers = kafkatest.RealBroker(t)
-	w.admin = kafkatest.Admin(t, w.brokers)
+	w.useBroker(kafkatest.RealBroker(t))
 	return w
+}
+
+// useBroker sets the broker that the test and later processes ask first.
+func (w *world) useBroker(address string) {
+	w.brokers, w.admin = address, kafkatest.Admin(w.t, address)
 }
 
 // setUp creates the tables and the topic, and returns the running relay. The flags are those of schema apply.

@@ -1,9 +1,11 @@
 """The shop's next release, which knows more types. An argument shortens its retries to that many seconds."""
 
+import json
+import os
 import sys
+import time
 from contextlib import suppress
 from datetime import timedelta
-from functools import partial
 
 from sqlalchemy import text
 
@@ -47,7 +49,18 @@ def rush(session, event):
     add_to_total(session, event)
 
 
-if len(sys.argv) > 1:
-    limit = timedelta(seconds=int(sys.argv[1]))
-    shop.Consumer = partial(Consumer, retry_for=limit, unknown_type_for=limit)
-shop.main()
+@handlers.on("OrderStuck", NewOrder)
+def stick(session, event):
+    add_to_total(session, event)
+    while os.path.exists(os.environ["STUCK_FILE"]):
+        time.sleep(0.05)
+
+
+def consumer(*args, kafka, **options):
+    limits = {name: timedelta(seconds=int(arg)) for name in ("retry_for", "unknown_type_for") for arg in sys.argv[1:]}
+    return Consumer(*args, kafka=kafka | json.loads(os.environ.get("KAFKA_SETTINGS", "{}")), **options, **limits)
+
+
+if __name__ == "__main__":
+    shop.Consumer = consumer
+    shop.main()
