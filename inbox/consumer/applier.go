@@ -34,6 +34,8 @@ type applier struct {
 
 	duplicates atomic.Bool // The last transaction met a duplicate, so a pipeline would probably fail.
 
+	leavesRowsOpen atomic.Bool // A handler does, which rules out the check in ended.go.
+
 	applied      atomic.Bool // An event has committed since the monitor last checked the database.
 	databaseDown atomic.Bool // That check has failed.
 }

@@ -22,6 +22,8 @@ type attempt struct {
 	jobs  batch
 	limit time.Duration // How long one event may hold up other keys, or zero if there are none.
 	slow  *time.Timer   // It enforces the limit.
+
+	witness *job // On MySQL, the fence's record of this event shows whether the transaction has committed.
 }
 
 // attempt applies events, and marks the jobs that it has committed.
@@ -47,6 +49,9 @@ func (a *applier) attempt(b batch, severalKeys bool) failure.Attempt {
 
 func (t *attempt) run(ctx context.Context) error {
 	if len(t.jobs) == 1 {
+		if err := t.jobs[0].partlyApplied; err != nil {
+			return err
+		}
 		if parked, err := t.checkParking(ctx, t.jobs[0]); parked || err != nil {
 			return err
 		}
@@ -56,7 +61,7 @@ func (t *attempt) run(ctx context.Context) error {
 	if err == nil || errors.As(err, new(*failure.RetryAfter)) || len(t.jobs) > t.Batch {
 		return err
 	}
-	if err := t.apply(ctx); err != nil {
+	if err := t.checkForEnd(ctx, t.apply(ctx)); err != nil {
 		return err
 	}
 	if err := t.confirm(ctx); err != nil {
@@ -141,6 +146,9 @@ func (t *attempt) applyOne(ctx context.Context, one batch) (err error) {
 // handle calls whichever kind of handler the consumer has. Only a BatchHandler is given more than one event.
 func (t *attempt) handle(ctx context.Context, b batch) error {
 	if err := t.tx.Begin(ctx); err != nil {
+		return err
+	}
+	if err := t.watchForEnd(ctx, b); err != nil {
 		return err
 	}
 	t.tx.Enter(failure.Handler)

@@ -52,6 +52,9 @@ type tries struct {
 	unapplied    bool          // The fence has taken it for new.
 	copy         *pendingCopy
 
+	partlyApplied error // Every further attempt fails with it, because the event would be skipped or repeated.
+	droppedCheck  bool  // The driver has dropped the connection instead of running checkForEnd's statement.
+
 	waiting, held health.Waiter
 }
 

@@ -113,6 +113,20 @@ func mysqlCause(err error) cause {
 	return cmp.Or(mysqlCodes[match[1]], event)
 }
 
+// RolledBack reports whether err holds an error with which MySQL rolls back the whole transaction.
+func RolledBack(err error) bool { return hasMySQLCode(err, "1020", "1213", "3101") }
+
+// NoSavepoint reports whether MySQL has said that a savepoint does not exist.
+func NoSavepoint(err error) bool { return hasMySQLCode(err, "1305") }
+
+func hasMySQLCode(err error, codes ...string) bool {
+	if err == nil {
+		return false
+	}
+	match := mysqlMessage.FindStringSubmatch(err.Error())
+	return match != nil && slices.Contains(codes, match[1]) || hasMySQLCode(errors.Unwrap(err), codes...)
+}
+
 // HasSQLState reports whether err holds a PostgreSQL error with this code.
 func HasSQLState(err error, code string) bool { return err != nil && pgerror.Of(err).Code == code }
 
