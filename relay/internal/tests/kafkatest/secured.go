@@ -2,6 +2,7 @@ package kafkatest
 
 import (
 	"cmp"
+	"context"
 	"fmt"
 	"os"
 	"os/exec"
@@ -96,7 +97,8 @@ func startNode(t testing.TB, jars, properties string, log *Log) (kill func()) {
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "log4j2.properties"), []byte(securedLogging), 0o600))
 	java := func(args string) *exec.Cmd {
 		options := []string{"-Xmx384m", "-XX:+UseSerialGC", "-XX:TieredStopAtLevel=1", "-Dlog4j2.configurationFile=log4j2.properties", "-cp", jars + "/*"}
-		cmd := exec.Command("java", append(options, strings.Fields(args)...)...)
+		// The broker must outlive the test's context, for the cleanups that delete topics.
+		cmd := exec.CommandContext(context.Background(), "java", append(options, strings.Fields(args)...)...)
 		cmd.Dir, cmd.Stdout, cmd.Stderr = dir, log, log
 		testprocess.DieWithParent(cmd)
 		return cmd
