@@ -1,7 +1,9 @@
 """Runs real Alembic with the env.py that it generates, changed only to name the models."""
 
 import io
+import logging
 
+import alembic.util
 import pytest
 from alembic import command
 from alembic.config import Config
@@ -97,6 +99,19 @@ def test_partitions_and_a_relays_tables_stay_but_a_removed_model_goes(db, projec
     project.models()
     project.migrate()
     assert tables(db) == before - {"cars_parked"} | {"alembic_version"}
+
+
+@pytest.mark.skipif(not hasattr(alembic.util, "DispatchPriority"), reason="needs Alembic 1.18")
+@once_on("postgres")
+def test_autogenerate_logs_only_the_services_own_removals(db, project, caplog):
+    project.models("orders", "invoices")
+    project.migrate()
+    db.execute("CREATE TABLE outbox_events_postrider (id int UNIQUE)")
+    project.models("orders")
+    with caplog.at_level(logging.INFO, "alembic"):
+        project.migrate()
+    removed = [message for message in caplog.messages if "removed" in message]
+    assert removed == ["Detected removed table 'invoices'"]
 
 
 @once_on("sqlite")

@@ -61,7 +61,7 @@ class Shop:
 
     @contextmanager
     def consuming(self, kafka=None, **options):
-        options = {"concurrency": 2, **options, "group": self.name, "topics": [self.name]}
+        options = {"concurrency": 2, "topics": [self.name], **options, "group": self.name}
         options["kafka"] = self.kafka | (kafka or {})
         if not self.db.is_async:
             engine = create_engine(self.db.url)
@@ -262,3 +262,16 @@ def test_a_handlers_own_cancellations_and_exits_are_ordinary_failures(shop):
     with shop.consuming(retry_for=timedelta(minutes=5)):
         shop.await_effects("a")
     assert (shop.entered, effects(shop.db)) == (["a"] * 4, ["a"])
+
+
+@wide
+@once_on("postgres")
+def test_the_status_names_a_missing_topic_until_it_exists(shop):
+    late = f"{shop.name}-late"
+    with shop.consuming(topics=[shop.name, late]) as consumer:
+        shop.send(0, "a")
+        shop.await_effects("a")
+        assert late in (consumer.status().error or "")
+        shop.admin.create_topics([NewTopic(late, 1)])[late].result()
+        until(lambda: consumer.status().error is None, "the error to end")
+    shop.admin.delete_topics([late])[late].result()

@@ -1,3 +1,4 @@
+from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -6,10 +7,11 @@ from opentelemetry import trace
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import SimpleSpanProcessor
 from opentelemetry.sdk.trace.export.in_memory_span_exporter import InMemorySpanExporter
+from pydantic import AliasChoices, BaseModel, Field
 from shop import KEY, Base, Effect, Note, effects
 from sqlalchemy import StaticPool, create_engine, event, select
-from sqlalchemy.ext.asyncio import async_sessionmaker
-from sqlalchemy.orm import Session, sessionmaker
+from sqlalchemy.ext.asyncio import async_scoped_session, async_sessionmaker
+from sqlalchemy.orm import Session, scoped_session, sessionmaker
 
 from postrider import Handlers, write_event, write_event_async
 from postrider.testing import deliver, deliver_async, written_events, written_events_async
@@ -111,8 +113,79 @@ def session():
 
 def test_a_payload_that_does_not_fit_the_model_fails_the_test(session):
     write_event(session, "Noted", {"name": 1}, **KEY)
-    with pytest.raises(Exception, match="not a valid Note"):
+    with pytest.raises(Exception, match="not a valid Note\nname: Input should be a valid string"):
         deliver(session, handlers)
+
+
+class Renamed(BaseModel):
+    order_id: int = Field(0, serialization_alias="orderId")
+
+
+class Misread(BaseModel):
+    order_id: int = Field(0, validation_alias="id")
+
+
+class Nested(BaseModel):
+    lines: dict[str, list[Renamed | None]]
+
+
+class Lenient(BaseModel):
+    order_id: int = Field(0, serialization_alias="orderId", validation_alias=AliasChoices("order_id", "orderId"))
+
+
+@dataclass
+class Plain:
+    order_id: int
+
+
+def received(session, payload, model):
+    typed, given = Handlers(), []
+    typed.on("Noted", model)(lambda _, delivered: given.append(delivered.payload))
+    write_event(session, "Noted", payload, **KEY)
+    deliver(session, typed)
+    return given
+
+
+@pytest.mark.parametrize("payload", [Renamed(order_id=7), Misread(id=7), Nested(lines={"a": [Renamed(order_id=7)]})])
+def test_a_field_that_its_model_cannot_read_back_fails_instead_of_getting_its_default(session, payload):
+    with pytest.raises(Exception, match=r"\.order_id is written under a name that it does not read"):
+        received(session, payload, type(payload))
+
+
+@pytest.mark.parametrize(
+    ("payload", "expected"),
+    [
+        (Lenient(order_id=7), Lenient(order_id=7)),
+        ({"order_id": 7}, Renamed(order_id=7)),
+        ({"id": 7}, Misread(id=7)),
+        ({}, Renamed()),
+        (Plain(7), Plain(7)),
+        ({"a": [1]}, {"a": [1]}),
+        ([1], [1]),
+    ],
+)
+def test_a_handler_gets_any_type_that_reads_its_payload(session, payload, expected):
+    assert received(session, payload, type(expected)) == [expected]
+
+
+@on("sqlite")
+def test_the_helpers_take_a_scoped_session(db):
+    async def run_async(engine):
+        scoped = async_scoped_session(async_sessionmaker(engine), lambda: 1)
+        await write_event_async(scoped, "Unknown", {}, **KEY)
+        counts = len(await written_events_async(scoped)), await deliver_async(scoped, Handlers())
+        await scoped.remove()
+        return counts
+
+    def run(engine):
+        scoped = scoped_session(sessionmaker(engine))
+        write_event(scoped, "Unknown", {}, **KEY)
+        counts = len(written_events(scoped)), deliver(scoped, Handlers())
+        scoped.remove()
+        return counts
+
+    db.create()
+    assert (db.run_async(run_async) if db.is_async else db.run(run)) == (1, 0)
 
 
 def test_handlers_that_feed_each_other_for_ever_fail_the_test(session):

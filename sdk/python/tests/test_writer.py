@@ -83,6 +83,32 @@ def test_a_scoped_session_writes_too(db):
     assert stored(db)[0].headers == {"a": "b"}
 
 
+@on("sqlite", drivers=[ASYNC])
+def test_a_connection_or_a_sessionmaker_is_refused_by_name(db):
+    async def write(engine):
+        async with engine.connect() as connection:
+            for given in (connection, async_sessionmaker(engine)):
+                with pytest.raises(TypeError, match=f"needs an AsyncSession, and got a {type(given).__name__}"):
+                    await write_event_async(given, "T", {}, **KEY)
+            with pytest.raises(TypeError, match=r"got a Connection.*after_flush"):
+                await connection.run_sync(write_event, "T", {}, **KEY)
+
+    db.create().run_async(write)
+
+
+@on(every=False)
+def test_an_id_and_a_key_need_not_be_strings(db):
+    given = uuid.uuid4()
+
+    def write(session):
+        assert write_event(session, "T", {}, **KEY, event_id=given, message_key=7) == str(given)
+        write_event(session, "T", {}, **KEY, message_key=given)
+
+    committed(db.create(), write)
+    first, second = stored(db)
+    assert (first.id, first.key, second.key) == (str(given), "7", str(given))
+
+
 @dataclass
 class Line:
     price: Decimal

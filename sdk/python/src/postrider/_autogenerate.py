@@ -1,7 +1,7 @@
 """Corrects what Alembic's autogenerate would do to Postrider's tables, which is to drop them."""
 
 import ast
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -9,9 +9,9 @@ from typing import Any
 import alembic.util
 from alembic.autogenerate import comparators, renderers
 from alembic.autogenerate.api import AutogenContext
-from alembic.operations.ops import DropTableOp, MigrateOperation, UpgradeOps
+from alembic.operations.ops import MigrateOperation, UpgradeOps
 from alembic.script import ScriptDirectory
-from sqlalchemy import Connection, text
+from sqlalchemy import Connection, inspect, text
 
 from . import _schema
 from ._tables import STAND_IN
@@ -19,9 +19,9 @@ from .migrations import create_postrider_tables
 
 _FUNCTION = create_postrider_tables.__name__
 # Before Alembic 1.18 there are no priorities, and comparators run in the order of their registration.
-_LAST: dict[str, Any] = {}
-if hasattr(alembic.util, "DispatchPriority"):
-    _LAST["priority"] = alembic.util.DispatchPriority.LAST
+_PRIORITY = getattr(alembic.util, "DispatchPriority", None)
+_FIRST: dict[str, Any] = {"priority": _PRIORITY.FIRST} if _PRIORITY else {}
+_LAST: dict[str, Any] = {"priority": _PRIORITY.LAST} if _PRIORITY else {}
 
 
 @dataclass(eq=False)
@@ -55,24 +55,37 @@ def _render_downgrade(_: AutogenContext, __: _KeepTables) -> str:
     return "pass  # Postrider's tables stay, because they may hold unsent events."
 
 
+@comparators.dispatch_for("schema", **_FIRST)
+def _silence(context: AutogenContext, *_: object) -> None:
+    """Keeps Alembic from logging our tables and columns as removed. The list is private, so _compare is the guard."""
+    filters = getattr(context, "_object_filters", None)
+    if _parts(context) and context.connection is not None and isinstance(filters, list):
+        is_ours = _recognizer(context, context.connection, set(inspect(context.connection).get_table_names()))
+        filters.append(lambda item, name, kind, *_: kind != "table" or not is_ours(item.schema, name))
+
+
 @comparators.dispatch_for("schema", **_LAST)
 def _compare(context: AutogenContext, upgrade: UpgradeOps, _: object) -> None:
-    models = context.table_key_to_table
-    parts: set[_schema.Part] = {table.info[STAND_IN] for table in models.values() if STAND_IN in table.info}
-    if not parts or context.connection is None:
+    if not (parts := _parts(context)) or context.connection is None:
         return
-    dropped = {operation.table_name for operation in upgrade.ops if isinstance(operation, DropTableOp)}
-    ours = {*_own_tables(context.connection), *_added_by_relays(dropped)}
-    theirs = {(table.schema, table.name) for table in models.values() if STAND_IN not in table.info}
-
-    def concerns_ours(operation: MigrateOperation) -> bool:
-        name = getattr(operation, "table_name", None)
-        return name in ours and (getattr(operation, "schema", None), name) not in theirs
-
-    upgrade.ops[:] = [operation for operation in upgrade.ops if not concerns_ours(operation)]
+    is_ours = _recognizer(context, context.connection, {getattr(op, "table_name", "") for op in upgrade.ops})
+    upgrade.ops[:] = [
+        op for op in upgrade.ops if not is_ours(getattr(op, "schema", None), getattr(op, "table_name", ""))
+    ]
     # The revisions decide and not this database, where `postrider dev` may have made tables that production lacks.
     if (scripts := context.migration_context.script) and (missing := parts - set(_parts_in_revisions(scripts))):
         upgrade.ops.insert(0, _CreateTables(None if len(missing) > 1 else missing.pop()))
+
+
+def _parts(context: AutogenContext) -> set[_schema.Part]:
+    return {table.info[STAND_IN] for table in context.table_key_to_table.values() if STAND_IN in table.info}
+
+
+def _recognizer(context: AutogenContext, connection: Connection, names: set[str]) -> Callable[[str | None, str], bool]:
+    """Returns whether a schema and a name are those of our table, and not of one of the service's models."""
+    ours = {*_own_tables(connection), *_added_by_relays(names)}
+    theirs = {(table.schema, table.name) for table in context.table_key_to_table.values() if STAND_IN not in table.info}
+    return lambda schema, name: name in ours and (schema, name) not in theirs
 
 
 def _own_tables(connection: Connection) -> Iterator[str]:

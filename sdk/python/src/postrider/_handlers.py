@@ -1,4 +1,4 @@
-"""The event types that a consumer knows, and the decoding of their payloads."""
+"""The event types that a consumer knows, with their handlers."""
 
 from __future__ import annotations
 
@@ -8,16 +8,16 @@ from dataclasses import dataclass
 from functools import partial
 from typing import TYPE_CHECKING, Any, Generic, Protocol, TypeVar, overload
 
-from pydantic import BaseModel, ValidationError
 from sqlalchemy.orm import Session
 
+from ._decoding import Decoder
 from ._errors import RejectedError, UnknownTypeError
 from ._record import Record
 
 if TYPE_CHECKING:
     from sqlalchemy.ext.asyncio import AsyncSession
 
-Payload = TypeVar("Payload", bound=BaseModel)
+Payload = TypeVar("Payload")
 _Sync = TypeVar("_Sync", bound=Session)
 _Async = TypeVar("_Async", bound="AsyncSession")
 Handler = Callable[[Any, Any], object]
@@ -47,16 +47,19 @@ class Handlers:
     """The event types that a consumer knows. Any other type waits for the deploy that brings its handler."""
 
     def __init__(self) -> None:
-        self._types: dict[str, tuple[type[BaseModel], Handler] | None] = {}
+        self._types: dict[str, tuple[Decoder, Handler] | None] = {}
 
     def on(self, event_type: str, model: type[Payload]) -> _Decorator[Payload]:
         """Registers a handler. What it changes through its session commits together with the inbox row.
 
+        The model is a pydantic model, or another type that pydantic can validate, such as a dataclass or dict.
         Consumer needs plain functions that take a Session, and AsyncConsumer async ones that take an AsyncSession.
         """
 
+        decoder = Decoder(model)
+
         def register(handler: Any) -> Any:  # noqa: ANN401 - _Decorator has the types.
-            self._add(event_type, (model, handler))
+            self._add(event_type, (decoder, handler))
             return handler
 
         return register
@@ -66,7 +69,7 @@ class Handlers:
         for event_type in event_types:
             self._add(event_type, None)
 
-    def _add(self, event_type: str, entry: tuple[type[BaseModel], Handler] | None) -> None:
+    def _add(self, event_type: str, entry: tuple[Decoder, Handler] | None) -> None:
         if event_type in self._types:
             raise ValueError(f"{event_type} is already handled or ignored; register each type once")
         self._types[event_type] = entry
@@ -92,13 +95,8 @@ class Handlers:
             raise RejectedError("undecodable", "the record has no event_type header")
         if not (entry := self._types.get(record.type)):
             raise UnknownTypeError(f"no handler for the type {record.type[:255]!r}; deploy one, or ignore the type")
-        model, handler = entry
-        try:
-            payload = model.model_validate_json(record.value or b"")
-        except ValidationError as error:
-            faults = "; ".join(f"{'.'.join(map(str, e['loc'])) or 'payload'}: {e['msg']}" for e in error.errors())
-            raise RejectedError("undecodable", f"the payload is not a valid {model.__name__}", faults) from None
-        return handler, Event(record.id, record.key, record.headers, payload)
+        decode, handler = entry
+        return handler, Event(record.id, record.key, record.headers, decode(record.value or b""))
 
 
 def _layers(handler: Handler) -> Iterator[object]:

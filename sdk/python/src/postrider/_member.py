@@ -28,6 +28,7 @@ _PREFETCH_BYTES = 32 << 20
 _PARTITION_BYTES = 4 << 20
 # A revocation waits this many seconds for running handlers, so that the next owner does not repeat their events.
 _REVOKE_GRACE = 3.0
+_TOPIC_ERRORS = (KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError.TOPIC_AUTHORIZATION_FAILED)
 
 
 class Member:
@@ -47,14 +48,17 @@ class Member:
         self._has_left = False
         self._next: dict[Place, int] = {}  # This is the offset that each partition should have next, or negative.
         self._paused: set[Place] = set()
-        self._last_copy = self._last_idle_check = -math.inf
+        self._unreadable: dict[str, str] = {}  # These topics are missing or forbidden, and the values say which.
+        self._last_copy = self._last_idle_check = self._last_topic_check = -math.inf
 
     @property
     def error(self) -> str | None:
         """Says why the member has no partitions, or cannot fetch."""
         if self._has_left:
             return "it has left the group, because every handler is stuck"
-        return self._error if time.monotonic() < self._error_expires else None
+        if self._error and time.monotonic() < self._error_expires:
+            return self._error
+        return "; ".join(self._unreadable.values()) or None
 
     def subscribe(self, topics: Sequence[str]) -> None:
         self._topics = list(topics)
@@ -64,6 +68,7 @@ class Member:
         """Does a round of work, and waits for at most a tenth of a second."""
         self._leave_while_stuck()
         self._serve_backlog()
+        self._check_unreadable_topics()
         if resumed := [place for place in self._paused if self._backlog.size(place) <= self._share() // 2]:
             self._resume(resumed)
         # Dead letters come in runs, and each would otherwise wait for two idle polls.
@@ -90,8 +95,12 @@ class Member:
             # A record that the client could not decode would otherwise be skipped.
             if error.fatal() or error.code() in (KafkaError._BAD_COMPRESSION, KafkaError._NOT_IMPLEMENTED):
                 raise KafkaException(error)
-            self._error, self._error_expires = f"cannot fetch: {error.str()}", math.inf
-            log.warning("%s", self._error)
+            problem = f"cannot fetch: {error.str()}"
+            log.warning("%s", problem)
+            if error.code() in _TOPIC_ERRORS and (topic := message.topic()):
+                self._unreadable = self._unreadable | {topic: problem}
+            else:
+                self._error, self._error_expires = problem, math.inf
             return
         self._error = None
         record = _record_of(message, self._group)
@@ -179,6 +188,14 @@ class Member:
         elif self._has_left and not stuck:
             self.subscribe(self._topics)
         self._has_left = stuck
+
+    def _check_unreadable_topics(self) -> None:
+        """The client reports such a topic once, and says nothing when it appears. Its partitions may go to others."""
+        if self._unreadable and time.monotonic() - self._last_topic_check >= 5:
+            with suppress(KafkaException):
+                found = {name: self._consumer.list_topics(name, timeout=1).topics[name] for name in self._unreadable}
+                self._unreadable = {name: problem for name, problem in self._unreadable.items() if found[name].error}
+            self._last_topic_check = time.monotonic()
 
     def _check_idle_partitions(self) -> None:
         """If Kafka has deleted a partition's last records, no later one shows the gap."""

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import inspect
 import uuid
 from collections.abc import Mapping
 from datetime import datetime, tzinfo
@@ -11,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 import sqlalchemy
 from sqlalchemy.orm import Session, SessionTransactionOrigin, scoped_session
 
+from ._arguments import async_session, sync_session
 from ._database import require_transaction, stored_time
 from ._fields import check_names, headers_value
 from ._outbox_table import describe
@@ -28,7 +28,7 @@ def write_event(
     *,
     aggregate_type: str,
     aggregate_id: str | int | uuid.UUID,
-    event_id: str | None = None,
+    event_id: str | uuid.UUID | None = None,
     headers: Mapping[str, str] | None = None,
     not_before: datetime | None = None,
     table: str = "outbox_events",
@@ -48,9 +48,7 @@ def write_event(
         time_zone: For not_before in a table of your own whose times have no zone. Defaults to the database session's.
         columns: Other columns, such as topic or message_key.
     """
-    session = session() if isinstance(session, scoped_session) else session
-    if inspect.iscoroutinefunction(session.flush):
-        raise TypeError("write_event got an AsyncSession; use await write_event_async(session, ...), or run_sync")
+    session = sync_session(session, "write_event")
     if aggregate_id is None:
         raise ValueError("aggregate_id is None; call session.flush() first, so that the new row has its id")
     if not isinstance(time_zone, tzinfo | None):  # A table of the caller's own can have a column of this name.
@@ -66,7 +64,7 @@ def write_event(
         session.flush()
 
     target = describe(connection, outbox)
-    event_id = event_id or str(uuid.uuid4())
+    event_id = str(event_id or uuid.uuid4())
     row: dict[str, object] = {
         "event_id": event_id,
         "aggregate_type": aggregate_type,
@@ -80,6 +78,8 @@ def write_event(
         # The times of another table may be local ones, so they pass as they are.
         if target.is_own and isinstance(value, datetime) and value.utcoffset() is not None:
             value = stored_time(target.database, value)
+        elif target.is_own and column == "message_key" and isinstance(value, int | uuid.UUID):
+            value = str(value)
         row[column] = value
     if not_before is not None:
         if "next_retry_at" in columns:
@@ -106,7 +106,7 @@ async def write_event_async(
     *,
     aggregate_type: str,
     aggregate_id: str | int | uuid.UUID,
-    event_id: str | None = None,
+    event_id: str | uuid.UUID | None = None,
     headers: Mapping[str, str] | None = None,
     not_before: datetime | None = None,
     table: str = "outbox_events",
@@ -114,10 +114,7 @@ async def write_event_async(
     **columns: object,
 ) -> str:
     """This is write_event for an AsyncSession."""
-    current = session() if callable(session) else session
-    if not hasattr(current, "run_sync"):
-        raise TypeError("write_event_async needs an AsyncSession; with a Session, use write_event")
-    return await current.run_sync(
+    return await async_session(session, "write_event").run_sync(
         lambda inner: write_event(
             inner,
             event_type,

@@ -9,16 +9,18 @@ from typing import TYPE_CHECKING, Any
 
 from sqlalchemy import text
 from sqlalchemy.exc import InvalidRequestError
-from sqlalchemy.orm import Session
+from sqlalchemy.orm import Session, scoped_session
 
+from ._arguments import async_session, sync_session
 from ._database import database_of
+from ._errors import RejectedError
 from ._handlers import Handlers
 from ._inbox import APPLIED, Inbox
 from ._record import Record
 from ._sessions import Sessions
 
 if TYPE_CHECKING:
-    from sqlalchemy.ext.asyncio import AsyncSession
+    from sqlalchemy.ext.asyncio import AsyncSession, async_scoped_session
 
 __all__ = ["WrittenEvent", "deliver", "deliver_async", "written_events", "written_events_async"]
 
@@ -41,30 +43,35 @@ class WrittenEvent:
     payload: bytes | None
 
 
-def written_events(session: Session) -> list[WrittenEvent]:
+def written_events(session: Session | scoped_session[Any]) -> list[WrittenEvent]:
     """Returns the events that the session can see, oldest first, whether or not they are due or sent."""
+    session = sync_session(session, "written_events")
     session.flush()  # A hook may write more.
     return [_written(row) for row in session.execute(text(_EVENTS.format("1 = 1")))]
 
 
-async def written_events_async(session: AsyncSession) -> list[WrittenEvent]:
+async def written_events_async(session: AsyncSession | async_scoped_session[Any]) -> list[WrittenEvent]:
     """This is written_events for an AsyncSession."""
-    return await session.run_sync(written_events)
+    return await async_session(session, "written_events").run_sync(written_events)
 
 
-def deliver(session: Session, handlers: Handlers, *, group: str = "test") -> int:
+def deliver(session: Session | scoped_session[Any], handlers: Handlers, *, group: str = "test") -> int:
     """Passes the written events through the inbox to their handlers, and returns how many it has applied.
 
     It also delivers the events that those handlers write, and skips any that have no handler, are not due, or have been
     applied for the group. Each event gets a savepoint in the session's transaction, which is never committed.
     A handler's exception undoes its event, and is raised.
     """
+    session = sync_session(session, "deliver")
     handlers._require_kind(is_async=False)
     return _deliver(session, handlers, group, Sessions(session.connection().engine, type(session), _options(session)))
 
 
-async def deliver_async(session: AsyncSession, handlers: Handlers, *, group: str = "test") -> int:
+async def deliver_async(
+    session: AsyncSession | async_scoped_session[Any], handlers: Handlers, *, group: str = "test"
+) -> int:
     """This is deliver for an AsyncSession and async handlers."""
+    session = async_session(session, "deliver")
     handlers._require_kind(is_async=True)
     engine, inner = (await session.connection()).engine, session.sync_session
     sessions = Sessions(engine.sync_engine, type(inner), _options(inner), engine, type(session))
@@ -85,8 +92,12 @@ def _deliver(session: Session, handlers: Handlers, group: str, sessions: Session
         before = applied
         for row in connection.execute(due, {"group": group}).all():
             if handlers._handles(row.event_type):
-                with connection.begin_nested() as savepoint:
-                    applied += inbox.apply_in(savepoint, _record(row, group), lambda: None) == APPLIED
+                try:
+                    with connection.begin_nested() as savepoint:
+                        applied += inbox.apply_in(savepoint, _record(row, group), lambda: None) == APPLIED
+                except RejectedError as error:  # Unlike a log, a test's output may quote the payload.
+                    error.add_note(error.detail)
+                    raise
         if applied == before:
             _refresh(session)
             return applied

@@ -1,0 +1,36 @@
+"""Finds the session behind what a caller has passed, or names the call that fits it."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any
+
+from sqlalchemy.orm import Session, scoped_session
+
+if TYPE_CHECKING:  # It needs greenlet, which a synchronous service may lack.
+    from sqlalchemy.ext.asyncio import AsyncSession, async_scoped_session
+
+
+def sync_session(given: Session | scoped_session[Any], function: str) -> Session:
+    session = _current(given)
+    if isinstance(session, Session):
+        return session
+    if hasattr(session, "sync_session"):
+        raise TypeError(f"{function} got an AsyncSession; use await {function}_async(session, ...), or run_sync")
+    raise TypeError(
+        f"{function} needs a Session, and got a {type(given).__name__}; "
+        "instead of a mapper's hook, use the session's after_flush"
+    )
+
+
+def async_session(given: AsyncSession | async_scoped_session[Any], function: str) -> AsyncSession:
+    session: AsyncSession = _current(given)
+    if not hasattr(session, "sync_session"):
+        raise TypeError(
+            f"{function}_async needs an AsyncSession, and got a {type(given).__name__}; with a Session, use {function}"
+        )
+    return session
+
+
+def _current(given: Any) -> Any:  # noqa: ANN401 - The callers check it.
+    """Calling a scoped session returns the current one. Calling a sessionmaker would make one that nobody commits."""
+    return given() if hasattr(given, "registry") else given
