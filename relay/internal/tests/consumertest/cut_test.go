@@ -1,6 +1,7 @@
 package consumertest
 
 import (
+	"bytes"
 	"context"
 	"database/sql"
 	"errors"
@@ -92,7 +93,7 @@ type wire struct {
 	mu    sync.Mutex
 	links map[net.Conn]struct{}
 
-	upstream, muted sync.Map // sets of connections to the server
+	upstream, muted, untilCommit sync.Map // sets of connections to the server
 }
 
 func (w *world) overAWire(s server) *wire {
@@ -123,7 +124,7 @@ func (w *world) overAWire(s server) *wire {
 			l.add(client, server)
 			l.upstream.Store(server, true)
 			carry := func(to, from net.Conn) {
-				_, _ = io.Copy(to, from)
+				_, _ = io.Copy(commitTrap{to, l}, from)
 				if _, muted := l.muted.Load(server); !muted {
 					_, _ = to.Close(), from.Close()
 				} else if from == client {
@@ -160,7 +161,30 @@ func (l *wire) cut() {
 // mute ends the open connections for the server, but leaves their clients without an answer, as a failover can.
 func (l *wire) mute() {
 	for server := range l.upstream.Range {
-		l.muted.Store(server, true)
-		server.(net.Conn).Close()
+		l.muteOne(server.(net.Conn))
 	}
+}
+
+func (l *wire) muteOne(server net.Conn) {
+	l.muted.Store(server, true)
+	_ = server.Close()
+}
+
+// muteAtCommit mutes each open connection when its client sends COMMIT, which then does not reach the server.
+func (l *wire) muteAtCommit() {
+	for server := range l.upstream.Range {
+		l.untilCommit.Store(server, true)
+	}
+}
+
+type commitTrap struct {
+	to   net.Conn
+	wire *wire
+}
+
+func (c commitTrap) Write(p []byte) (int, error) {
+	if _, armed := c.wire.untilCommit.Load(c.to); armed && bytes.Contains(bytes.ToUpper(p), []byte("COMMIT")) {
+		c.wire.muteOne(c.to)
+	}
+	return c.to.Write(p)
 }

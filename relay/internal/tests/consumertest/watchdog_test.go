@@ -22,7 +22,8 @@ import (
 
 func TestWatchdog_GivesUpSilentConnectionsOfALimitedPool(t *testing.T) {
 	t.Parallel()
-	for _, silentIn := range []string{"handler", "commit"} {
+	// On MySQL, the consumer sends a statement of its own between the handler and COMMIT.
+	for silentIn, logged := range map[string]string{"handler": "silent or lost", "next statement": "no answer from the database", "commit": "silent or lost"} {
 		t.Run(silentIn, func(t *testing.T) {
 			t.Parallel()
 			onEach(t, func(t *testing.T, s server) {
@@ -44,11 +45,15 @@ func TestWatchdog_GivesUpSilentConnectionsOfALimitedPool(t *testing.T) {
 					}
 				})
 				w.await("all handlers", func() bool { return entered.Load() >= 3 })
-				wire.mute()
+				if silentIn == "commit" {
+					wire.muteAtCommit()
+				} else {
+					wire.mute()
+				}
 				close(muted)
 				w.await("the end", func() bool { return w.committed(w.topic, 0) == 8 })
 				require.ElementsMatch(t, numbers(8), w.effects(""))
-				require.NotEmpty(t, w.lines("silent or lost"))
+				require.NotEmpty(t, w.lines(logged))
 				w.awaitReady(r)
 			})
 		})
