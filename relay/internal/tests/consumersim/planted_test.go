@@ -42,7 +42,7 @@ var plantedBugs = []planted{
 	{"in one go without the notes", []change{{"statement.go", "range claims {", "range claims[:0] {"}}},
 	{"a lost answer of one go taken for success", []change{{"statement.go", "\t\tt.record(committed*t.Batch, err)\n", "\t\tcommitted, err = len(transactions), nil\n\t\tt.record(committed*t.Batch, err)\n"}}},
 	{"one more than committed in one go", []change{{"statement.go", "committed*t.Batch", "committed*t.Batch+1"}}},
-	{"a failed batch is not rolled back", []change{{"attempt.go", "\tif err := t.apply(ctx); err != nil {\n", "\tif err := t.apply(ctx); err != nil {\n\t\tif len(t.jobs) > 1 {\n\t\t\t_ = t.tx.Commit()\n\t\t}\n"}}},
+	{"a failed batch is not rolled back", []change{{"attempt.go", "\tif err := t.checkForEnd(ctx, t.apply(ctx)); err != nil {\n", "\tif err := t.checkForEnd(ctx, t.apply(ctx)); err != nil {\n\t\tif len(t.jobs) > 1 {\n\t\t\t_ = t.tx.Commit()\n\t\t}\n"}}},
 	{"a failed event's key goes on in the batch", []change{{"attempt.go", "return step(ctx, b) }); err != nil {", "return step(ctx, b) }); err != nil && !b[0].handlerFailed {"}}},
 	{"parked without a look whether it was applied", []change{{"forward.go", "err != nil || applied {", "err != nil || applied && false {"}}},
 	{"parked events are handled when they come again", []change{{"parked.go", "\tif !a.mayBeParked(j) {", "\tif !a.mayBeParked(j) || !j.wasParked {"}}},
