@@ -39,10 +39,13 @@ def needed(variable):
 
 
 def on(*servers, drivers=(SYNC, ASYNC), every=True):
-    """Runs a test on these servers or on all. The default tier, and every=False, take only the first of each kind."""
+    """Runs a test on these servers or on all. The default tier, and every=False, take only the first of each kind.
+
+    To stay short, the default tier uses MySQL only for the tests that name it.
+    """
     cases = [
         (server, driver)
-        for server in servers or SYNC
+        for server in servers or (SYNC if IS_WIDE else ("postgres", "sqlite"))
         if IS_WIDE or server != "mariadb"
         for kind in drivers
         for driver in kind[server][: None if IS_WIDE and every else 1]

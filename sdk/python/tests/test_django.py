@@ -6,7 +6,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-from conftest import once_on
+from conftest import once_on, wide
 from test_writer import AWKWARD, stored
 
 PROGRAM = """
@@ -33,6 +33,7 @@ write(3)
 """
 
 
+@wide
 @once_on("postgres", "mysql", "sqlite")
 def test_the_guides_insert_commits_only_with_an_atomic_block(db):
     guide = (Path(__file__).parents[3] / "docs/start/python.md").read_text()
