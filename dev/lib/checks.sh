@@ -97,6 +97,7 @@ run_checks() {
     [[ $TIER != quick ]] || return 0
     local -x GOGC=400 GOMEMLIMIT=4GiB # The linter and apidiff otherwise spend much of their time collecting garbage.
     stage 'ruff, mypy' check_python
+    stage 'javac, checkstyle' check_spring
     stage pin check_pin
     stage 'go install, go get' check_install
     stage 'payload without the relay' check_payload_alone

@@ -23,13 +23,9 @@ check_python() (
 # test_python runs the package's tests, unless Go packages or flags were named. They compare its tables with the binary's.
 test_python() {
     ((${#PATTERNS[@]} + ${#USER_FLAGS[@]} == 0)) || return 0
-    if [[ $TIER == default ]]; then
-        stage 'python' run_pytest
-        return
-    fi
     if ((EUID == 0)) && debian; then apt_install gcc libc6-dev libmariadb-dev pkg-config python3-dev; fi
     if pkg-config --exists libmariadb 2>/dev/null; then stage 'python' run_pytest compiled; else stage 'python' run_pytest; fi
-    POSTRIDER_TEST_TIER=default stage 'python, oldest libraries' run_pytest oldest
+    POSTRIDER_TEST_TIER=oldest stage 'python, oldest libraries' run_pytest oldest
 }
 
 # run_pytest [VARIANT]

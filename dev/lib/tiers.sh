@@ -70,8 +70,9 @@ tier_default() {
     run_tests kafka short_timeouts -p 3 -parallel 12
     run_with_library_drivers -run "$LIBRARY_SAMPLE"
     run_tests binary runs_binary -p 2 -parallel 12
-    test_python
-    if ((${#PATTERNS[@]} + ${#USER_FLAGS[@]} == 0)); then stage guarantees check_guarantees; fi
+    ((${#PATTERNS[@]} + ${#USER_FLAGS[@]} == 0)) || return 0
+    stage 'python, spring' test_libraries_briefly
+    stage guarantees check_guarantees
 }
 
 # check_guarantees holds that a test of each guarantee has run, as the logs show.
@@ -98,6 +99,7 @@ tier_wide() {
     run_tests end-to-end end_to_end -parallel 6 # More would only add relays that poll while they wait for a core.
     run_tests services example_services -parallel 3 # Starting Spring keeps a core busy for seconds.
     test_python
+    test_spring
     run_tests kafka short_timeouts -p 3 -parallel 12 # apart, so that other packages cannot starve their brokers
     # The race detector is several times slower, so only the full tier applies it to everything.
     run_tests race concurrent -p 2 -parallel 8 "${RACE[@]}" \
@@ -114,7 +116,7 @@ share_binary() {
 }
 
 # The full tier takes hours, so its parts can be run one at a time.
-FULL_PARTS=(race simulations fixed-seeds big-tables memory mixed-fleets broker-kill alerts python library-drivers older-servers mutations fuzzing)
+FULL_PARTS=(race simulations fixed-seeds big-tables memory mixed-fleets broker-kill alerts python spring library-drivers older-servers mutations fuzzing)
 
 tier_full() {
     local part
@@ -140,11 +142,14 @@ full_race() {
     run_tests race real_time -parallel 4 "${RACE[@]}" "${skip[@]}"
 }
 
-full_python() {
+full_python() { full_library test_python; }
+full_spring() { full_library test_spring; }
+
+full_library() {
     [[ ${PATTERNS[*]:-$ROOT/...} == "$ROOT/..." ]] || return 0
     local PATTERNS=() POSTRIDER_TEST_BINARY # The other parts build their own binaries.
     share_binary
-    test_python
+    "$1"
 }
 
 full_alerts() { run_tests alerts example_services -run "$ALERTS_TEST"; }

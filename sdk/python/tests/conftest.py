@@ -29,7 +29,10 @@ ASYNC = {
 }
 # These need a C compiler and MariaDB's headers.
 COMPILED = {"mysql+mysqldb": "MySQLdb", "mariadb+mariadbconnector": "mariadb"}
-IS_WIDE = os.environ.get("POSTRIDER_TEST_TIER") != "default"
+TIER = os.environ.get("POSTRIDER_TEST_TIER")
+IS_WIDE = TIER not in ("default", "oldest")
+# The run with the oldest libraries has the default tier's tests, on one server more.
+SHORT = ("postgres", "mysql", "sqlite") if TIER == "oldest" else ("postgres", "sqlite")
 
 
 def needed(variable):
@@ -45,7 +48,7 @@ def on(*servers, drivers=(SYNC, ASYNC), every=True):
     """
     cases = [
         (server, driver)
-        for server in servers or (SYNC if IS_WIDE else ("postgres", "sqlite"))
+        for server in servers or (SYNC if IS_WIDE else SHORT)
         if IS_WIDE or server != "mariadb"
         for kind in drivers
         for driver in kind[server][: None if IS_WIDE and every else 1]

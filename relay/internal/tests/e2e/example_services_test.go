@@ -13,6 +13,7 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
+	"sync"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -73,7 +74,14 @@ func needExampleRuntime(t *testing.T, example string) {
 		check = "command -v curl && command -v javac && command -v mvn"
 	}
 	needRuntime(t, "this to succeed: "+check, script(check))
+	if example == "spring" {
+		starterBuild.Lock()
+		t.Cleanup(starterBuild.Unlock)
+	}
 }
+
+// starterBuild makes the Spring tests take turns, because each installs the starter from the same directory.
+var starterBuild sync.Mutex
 
 func newExampleService(t *testing.T, example, server, broker string) *exampleService {
 	needExampleRuntime(t, example)

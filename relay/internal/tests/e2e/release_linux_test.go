@@ -23,6 +23,13 @@ func TestRelease_UnpackedBinaryRelaysEvents(t *testing.T) {
 	}
 	require.NoError(t, script(`cd "$1"; python3 -m venv venv; venv/bin/pip install -q postrider-1.2.3+rc.1-py3-none-any.whl
 		venv/bin/python -c 'import postrider, sqlalchemy as s; m = s.MetaData(); postrider.add_tables(m); m.create_all(s.create_engine("sqlite://"))'`, dir))
+	// The manual installs the starter from its two files, or builds it in the unpacked archive.
+	require.NoError(t, script(`cd "$1"; name=postrider-spring-boot-starter-1.2.3-rc.1
+		grep -q '<version>1.2.3-rc.1</version>' $name.pom
+		mvn -q -B -f "$2/sdk/spring" -Dmaven.test.skip package
+		for jar in $name.jar "$2"/sdk/spring/target/*.jar; do
+			jar -tf "$jar" | grep -Ec 'mysql/0002_inbox.sql|spring-configuration-metadata.json' | grep -qx 2
+		done`, dir, unpacked))
 	run := func(args ...string) string {
 		p := r.startBinary(func() (string, error) { return filepath.Join(unpacked, "postrider"), nil }, args...)
 		require.Zero(t, p.wait(), "exit code of %v", args)

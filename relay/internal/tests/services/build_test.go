@@ -69,10 +69,17 @@ func releasedFile(t testing.TB) string {
 	return "PYTHONPATH=" + strings.TrimSpace(string(dir)) + "/examples/sqlalchemy"
 }
 
-var springJar = built("target/shop.jar", "command -v mvn && command -v javac", `
-	cp -R "$EXAMPLES/spring/pom.xml" "$EXAMPLES/spring/src" "$OUT"
-	[ -n "$POSTRIDER_TEST_EXAMPLES" ] || cp testdata/spring/*.java "$OUT/src/main/java/example/shop"
-	mvn --quiet --batch-mode --file "$OUT/pom.xml" package`)
+// springShop builds the shop on a generation of Boot, or as it was released.
+func springShop(kind string) func(testing.TB) string {
+	return built(kind+"/shop/target/shop.jar", "command -v mvn && command -v javac", "sh testdata/spring/build.sh "+kind)
+}
+
+var (
+	springJars        = map[string]func(testing.TB) string{"spring": springShop("boot4"), "spring3": springShop("boot3")}
+	releasedSpringJar = springShop("released")
+)
+
+func isSpring(language string) bool { return springJars[language] != nil }
 
 var goService = built("service", "command -v go", `go build -ldflags=-w -o "$OUT/service" testdata/go/main.go`)
 
@@ -84,6 +91,7 @@ const (
 	next                     // It also has the handlers in testdata.
 	impatient                // It is next, with both retry limits at shortLimit.
 	article                  // The article's loop replaces the example's consumer.
+	released                 // This is the shop of 0.6.0, with its copy of the library.
 )
 
 const shortLimit = 4 * time.Second
@@ -104,6 +112,7 @@ func command(t testing.TB, language string, v variant) []string {
 	if language == "python" {
 		return append([]string{python(t)}, map[variant][]string{
 			current:   {"-m", "shop"},
+			released:  {"-m", "shop"},
 			next:      {"testdata/python/next_shop.py"},
 			impatient: {"testdata/python/next_shop.py", seconds},
 			article:   {"testdata/python/article_loop.py"},
@@ -113,7 +122,10 @@ func command(t testing.TB, language string, v variant) []string {
 	if _, timed := t.(*testing.B); !timed { // The optimizing compiler doubles the cost of a start.
 		java = append(java, "-XX:TieredStopAtLevel=1")
 	}
-	return append(append(java, "-jar", springJar(t)), map[variant][]string{
+	if v == released {
+		return append(java, "-jar", releasedSpringJar(t))
+	}
+	return append(append(java, "-jar", springJars[language](t)), map[variant][]string{
 		next:      {"--spring.profiles.active=next"},
 		impatient: {"--spring.profiles.active=next", "--postrider.retry-for=" + seconds + "s", "--postrider.unknown-type-for=" + seconds + "s"},
 		article:   {"--spring.profiles.active=article", "--spring.kafka.listener.auto-startup=false"},

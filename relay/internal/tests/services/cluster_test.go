@@ -2,6 +2,7 @@ package services
 
 import (
 	"encoding/json"
+	"fmt"
 	"slices"
 	"strings"
 	"syscall"
@@ -10,6 +11,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kadm"
 
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
+	"github.com/postrider/postrider/relay/internal/tests/testport"
 )
 
 // The replicas log in with only the documented ACLs. Their group's coordinator dies, and then one of them.
@@ -67,8 +69,16 @@ func (w *world) admitConsumer(cluster kafkatest.SecuredCluster) string {
 	for _, broker := range cluster.Brokers {
 		servers = append(servers, broker.SASL)
 	}
-	settings, err := json.Marshal(map[string]string{"bootstrap.servers": strings.Join(servers, ","),
+	variable, settings := "KAFKA_SETTINGS=", any(map[string]string{"bootstrap.servers": strings.Join(servers, ","),
 		"security.protocol": "SASL_PLAINTEXT", "sasl.mechanism": "SCRAM-SHA-256", "sasl.username": w.name, "sasl.password": password})
+	if isSpring(w.language) { // Only the consumer is configured, and the other clients must follow it.
+		variable, settings = "SPRING_APPLICATION_JSON=", map[string]any{"spring.kafka.bootstrap-servers": testport.Reserve(w.t).String(),
+			"spring.kafka.consumer": map[string]string{"bootstrap-servers": strings.Join(servers, ","),
+				"security.protocol": "SASL_PLAINTEXT", "properties.sasl.mechanism": "SCRAM-SHA-256",
+				"properties.sasl.jaas.config": fmt.Sprintf(
+					"org.apache.kafka.common.security.scram.ScramLoginModule required username=%q password=%q;", w.name, password)}}
+	}
+	encoded, err := json.Marshal(settings)
 	require.NoError(w.t, err)
-	return "KAFKA_SETTINGS=" + string(settings)
+	return variable + string(encoded)
 }

@@ -16,8 +16,12 @@ const (
 	beyondRetries = retryLimit + 10*time.Second
 )
 
-// The first database of each language is its article's. The language "async" is Python's AsyncConsumer.
-var databases = map[string][]string{"python": {"postgres", "mysql", "sqlite"}, "async": {"postgres", "mysql", "sqlite"}, "spring": {"mysql", "postgres"}}
+// The first database of each language is its article's. The language "async" is Python's AsyncConsumer, and
+// "spring3" is the starter on Boot 3.5, which only the full tier runs.
+var databases = map[string][]string{
+	"python": {"postgres", "mysql", "sqlite"}, "async": {"postgres", "mysql", "sqlite"},
+	"spring": {"mysql", "postgres"}, "spring3": {"mysql", "postgres"},
+}
 
 var contract = []struct {
 	name  string
@@ -32,14 +36,14 @@ var contract = []struct {
 	{name: "LockConflictsAreRetriedWithoutLimit", run: lockConflicts, not: []string{"sqlite"}},
 	{name: "MissingInboxMakesNoDeadLetter", run: missingInbox},
 	{name: "ShutdownCommitsAndLeavesTheGroup", run: shutdown},
-	{name: "HungHandlerStopsOnlyItsPartitionAndNoShutdown", run: hungHandler, short: true, not: []string{"sqlite", "spring"}},
-	{name: "PackageReplacesTheReleasedFileInARollingDeploy", run: replacingTheReleasedFile, short: true, not: []string{"async", "spring"}},
-	{name: "ThreeBrokersWithSASLLoseTheirCoordinator", run: securedCluster, not: []string{"mysql", "sqlite", "spring"}},
+	{name: "HungHandlerStopsOnlyItsPartitionAndNoShutdown", run: hungHandler, short: true, not: []string{"sqlite"}},
+	{name: "PackageReplacesTheReleasedFileInARollingDeploy", run: replacingTheReleasedCopy, short: true, not: []string{"async"}},
+	{name: "ThreeBrokersWithSASLLoseTheirCoordinator", run: securedCluster, not: []string{"mysql", "sqlite"}},
 	{name: "OrdersAreTakenWhileKafkaIsDown", run: kafkaDown},
 	{name: "AbortedRecordsAreNotApplied", run: abortedRecords},
 	{name: "WriterFillsAJSONColumn", run: jsonPayload, not: []string{"sqlite"}},
 	{name: "PoisonBecomesADeadLetterAtOnce", run: poison, short: true},
-	{name: "HeaderNameThatIsNotUTF8StopsNothing", run: garbledHeaderName, short: true, not: []string{"mysql", "sqlite", "spring"}},
+	{name: "HeaderNameThatIsNotUTF8StopsNothing", run: garbledHeaderName, short: true, not: []string{"sqlite"}},
 	{name: "PoisonHoldsOnlyItsPartition", run: poisonHeld, short: true},
 	{name: "FailingHandlerIsRetriedForTwentySeconds", run: failingHandler},
 	{name: "UnfinishedHandlerNeverCountsAsApplied", run: unfinishedHandler},
@@ -59,7 +63,7 @@ func TestContract(t *testing.T) {
 					continue
 				}
 				t.Run(language+"/"+dialect+"/"+c.name, func(t *testing.T) {
-					if i > 0 || !c.short {
+					if i > 0 || !c.short || language == "spring3" {
 						tier.Full(t)
 					}
 					t.Parallel()

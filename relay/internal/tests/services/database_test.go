@@ -62,7 +62,7 @@ func (w *world) open() *sql.DB {
 // serviceURL is the shop's DATABASE_URL. PostgreSQL's JDBC driver takes the account only as parameters.
 func (w *world) serviceURL() string {
 	u := *w.url
-	if w.language == "spring" && w.dialect == "postgres" {
+	if isSpring(w.language) && w.dialect == "postgres" {
 		password, _ := u.User.Password()
 		u.RawQuery = url.Values{"user": {u.User.Username()}, "password": {password}}.Encode()
 		u.Scheme, u.User = "postgresql", nil

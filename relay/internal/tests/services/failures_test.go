@@ -54,6 +54,7 @@ func poison(w *world) {
 }
 
 // Python's client can read none of this record's headers, so the dead letter has only its position to name it by.
+// Java's client replaces the bad bytes, and the event is applied.
 func garbledHeaderName(w *world) {
 	w.setUp()
 	replica := w.start(current)
@@ -66,6 +67,11 @@ func garbledHeaderName(w *world) {
 		return e
 	}
 	garbled := send("caf\xe9")
+	if isSpring(w.language) {
+		w.expect(garbled, send("café"))
+		w.settle()
+		return
+	}
 	w.expect(send("café"))
 	w.settle(" undecodable")
 	copied := w.deadLetters()[0]

@@ -177,10 +177,10 @@ func hungHandler(w *world) {
 	w.settle()
 }
 
-// Services keep their copy of the released file, and then replace it under the same group.
-func replacingTheReleasedFile(w *world) {
+// Services keep their copy of the released library, and then replace it under the same group.
+func replacingTheReleasedCopy(w *world) {
 	w.setUp()
-	old := w.start(current, releasedFile(w.t))
+	old := w.start(released)
 	refused := w.write(w.failing("constraint", w.event("OrderCreated", keyOn(0)))...)[0]
 	w.expect(old.order("first"))
 	w.settle(refused.id + " permanent")

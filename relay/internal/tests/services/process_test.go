@@ -55,6 +55,9 @@ func (w *world) run(cmd *exec.Cmd) *process {
 
 // launch starts a replica.
 func (w *world) launch(v variant, env ...string) *process {
+	if v == released && w.language == "python" {
+		env = append(env, releasedFile(w.t))
+	}
 	return w.launchLine(command(w.t, w.language, v), env...)
 }
 

@@ -14,16 +14,18 @@ import (
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
 )
 
-// BenchmarkConsumers times one replica on a backlog, beside its article's loop, in alternating rounds. Run it with -benchtime 1x.
+// BenchmarkConsumers times one replica on a backlog, beside its article's loop and Spring's copied package of 0.6.0, in
+// alternating rounds. Run it with -benchtime 1x.
 func BenchmarkConsumers(b *testing.B) {
 	for round := range 3 {
 		for _, language := range []string{"python", "spring"} {
 			b.Run(fmt.Sprint(language, "/article/", round), func(b *testing.B) { timeDrain(b, language, article) })
 			b.Run(fmt.Sprint(language, "/example/", round), func(b *testing.B) { timeDrain(b, language, current) })
 		}
-		b.Run(fmt.Sprint("spring/one-thread/", round), func(b *testing.B) {
-			timeDrain(b, "spring", current, "SPRING_KAFKA_LISTENER_CONCURRENCY=1")
-		})
+		const oneThread = "SPRING_KAFKA_LISTENER_CONCURRENCY=1"
+		b.Run(fmt.Sprint("spring/copy/", round), func(b *testing.B) { timeDrain(b, "spring", released) })
+		b.Run(fmt.Sprint("spring/one-thread/", round), func(b *testing.B) { timeDrain(b, "spring", current, oneThread) })
+		b.Run(fmt.Sprint("spring/copy-one-thread/", round), func(b *testing.B) { timeDrain(b, "spring", released, oneThread) })
 	}
 }
 

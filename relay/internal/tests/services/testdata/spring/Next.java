@@ -1,7 +1,9 @@
 package example.shop;
 
-import example.postrider.EventHandler;
-import example.postrider.PermanentException;
+import io.github.postrider.spring.EventHandler;
+import io.github.postrider.spring.PermanentException;
+import java.nio.file.Files;
+import java.nio.file.Path;
 import java.util.function.Consumer;
 import org.springframework.context.annotation.Bean;
 import org.springframework.context.annotation.Configuration;
@@ -62,6 +64,17 @@ class Next {
         return new EventHandler<>("OrderRushed", Order.class, event -> {
             jdbc.execute("COMMIT");
             totals.add(event.payload());
+        });
+    }
+
+    /** It hangs after its change, for as long as a file exists. */
+    @Bean
+    EventHandler<Order> orderStuck() {
+        return new EventHandler<>("OrderStuck", Order.class, event -> {
+            totals.add(event.payload());
+            while (Files.exists(Path.of(System.getenv("STUCK_FILE")))) {
+                Thread.sleep(100);
+            }
         });
     }
 

@@ -1,13 +1,18 @@
 package example.shop;
 
-import example.postrider.EventHandler;
-import org.springframework.context.annotation.Bean;
-import org.springframework.context.annotation.Configuration;
+import io.github.postrider.spring.PostriderHandler;
+import org.springframework.stereotype.Component;
 
-@Configuration
+@Component
 class OrderHandlers {
-    @Bean
-    EventHandler<Order> orderCreated(CustomerTotals totals) {
-        return new EventHandler<>("OrderCreated", Order.class, event -> totals.add(event.payload()));
+    private final CustomerTotals totals;
+
+    OrderHandlers(CustomerTotals totals) {
+        this.totals = totals;
+    }
+
+    @PostriderHandler("OrderCreated")
+    void on(Order order) {
+        totals.add(order);
     }
 }

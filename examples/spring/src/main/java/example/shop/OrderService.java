@@ -1,6 +1,6 @@
 package example.shop;
 
-import example.postrider.Outbox;
+import io.github.postrider.spring.Outbox;
 import java.math.BigDecimal;
 import org.slf4j.Logger;
 import org.slf4j.LoggerFactory;

@@ -1,12 +1,9 @@
 package example.shop;
 
-import example.postrider.PostriderConfiguration;
 import org.springframework.boot.autoconfigure.SpringBootApplication;
 import org.springframework.boot.builder.SpringApplicationBuilder;
-import org.springframework.context.annotation.Import;
 
 @SpringBootApplication
-@Import(PostriderConfiguration.class)
 public class ShopApplication {
     public static void main(String[] args) {
         // The shop runs on either database, and a profile selects its own SQL and driver settings.

@@ -61,7 +61,7 @@ class ShopController {
 
     @ExceptionHandler
     ProblemDetail overLimit(OrderService.OverLimitException e) {
-        return ProblemDetail.forStatusAndDetail(HttpStatus.UNPROCESSABLE_CONTENT, e.getMessage());
+        return ProblemDetail.forStatusAndDetail(HttpStatus.valueOf(422), e.getMessage());
     }
 
     private static String jsonName(String field) {

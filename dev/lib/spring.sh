@@ -1,0 +1,51 @@
+# shellcheck shell=bash
+#
+# The checks and tests of sdk/spring and examples/spring. Their pom.xml files pin the tools and libraries.
+
+SPRING_SDK=$ROOT/sdk/spring
+
+# java_runtime installs, where it may, a JDK and Maven.
+java_runtime() {
+    ((EUID == 0)) && debian || return 0
+    command -v javac >/dev/null || apt_install "openjdk-$JAVA_VERSION-jdk-headless"
+    command -v mvn >/dev/null || apt_install maven
+}
+
+# maven ARGUMENT… prints the output only on a failure. A build is too short for Java's optimizing compiler to pay off.
+maven() {
+    java_runtime >&2
+    hash javac mvn 2>/dev/null || die "the Java checks need Maven and a JDK on PATH, version $JAVA_VERSION or later"
+    MAVEN_OPTS="-XX:+UseSerialGC -XX:TieredStopAtLevel=1 ${MAVEN_OPTS:-}" quietly mvn --quiet --batch-mode "$@"
+}
+
+# check_spring builds the example in one run with the starter, which therefore need not be installed.
+check_spring() {
+    local both=$SPRING_SDK/target/with-example.xml
+    mkdir -p "${both%/*}"
+    cat >"$both" <<'POM'
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>dev</groupId><artifactId>both</artifactId><version>1</version><packaging>pom</packaging>
+  <modules><module>..</module><module>../../../examples/spring</module></modules>
+</project>
+POM
+    maven --file "$both" -Dmaven.compiler.failOnWarning test-compile && maven --file "$SPRING_SDK" checkstyle:check
+}
+
+# test_spring runs the starter's tests, unless Go packages or flags were named. They compare its tables with the binary's.
+test_spring() {
+    ((${#PATTERNS[@]} + ${#USER_FLAGS[@]} == 0)) || return 0
+    stage 'spring, Boot 3' maven --file "$SPRING_SDK" test
+    stage 'spring, Boot 4' maven --file "$SPRING_SDK" -Dboot4 test
+}
+
+# test_libraries_briefly is for the default tier. Each suite keeps one core busy, so they run side by side.
+test_libraries_briefly() {
+    local spring status=0
+    maven --file "$SPRING_SDK" -DexcludedGroups=wide test >"$WORK/spring.log" 2>&1 &
+    spring=$!
+    run_pytest || status=1
+    wait "$spring" || status=1
+    cat "$WORK/spring.log"
+    return $status
+}

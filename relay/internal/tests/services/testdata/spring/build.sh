@@ -1,0 +1,36 @@
+#!/bin/sh
+#
+# Usage: build.sh boot3|boot4|released
+#
+# Builds $OUT/KIND/shop/target/shop.jar from a copy of $EXAMPLES/spring, and installs nothing.
+
+set -eu
+dir=$OUT/$1 testdata=$PWD/testdata/spring modules='<module>shop</module>'
+[ "$1" != released ] || EXAMPLES=$(../../../../dev/released 76000fd7)/examples
+mkdir -p "$dir/shop"
+cp -R "$EXAMPLES/spring/pom.xml" "$EXAMPLES/spring/src" "$dir/shop"
+
+if [ -d "$EXAMPLES/../sdk/spring" ]; then
+    modules="<module>sdk/spring</module>$modules"
+    tar -cC "$EXAMPLES/.." LICENSE schema sdk/spring/pom.xml sdk/spring/src/main | tar -xC "$dir"
+fi
+if [ "$1" != released ] && [ -z "${POSTRIDER_TEST_EXAMPLES:-}" ]; then
+    cp "$testdata"/*.java "$dir/shop/src/main/java/example/shop"
+fi
+cd "$dir"
+if [ "$1" = boot3 ]; then
+    rm -f shop/src/main/java/example/shop/ArticleLoop.java # This baseline for speed uses Jackson 3.
+    version=$(sed -n 's|.*<spring-boot.version>\(3[^<]*\)<.*|\1|p' sdk/spring/pom.xml)
+    tr -d '\n' <shop/pom.xml | sed "s|<version>4[^<]*<|<version>$version<|; s|starter-webmvc|starter-web|
+        s|boot</groupId> *<artifactId>spring-boot-starter-kafka|kafka</groupId><artifactId>spring-kafka|" >pom.xml
+    mv pom.xml shop/
+fi
+
+cat >pom.xml <<POM
+<project>
+  <modelVersion>4.0.0</modelVersion>
+  <groupId>test</groupId><artifactId>all</artifactId><version>1</version><packaging>pom</packaging>
+  <modules>$modules</modules>
+</project>
+POM
+MAVEN_OPTS='-XX:+UseSerialGC -XX:TieredStopAtLevel=1' mvn --quiet --batch-mode -Dmaven.test.skip package

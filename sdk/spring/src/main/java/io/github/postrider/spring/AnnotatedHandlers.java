@@ -1,0 +1,104 @@
+package io.github.postrider.spring;
+
+import io.github.postrider.spring.EventHandler.Event;
+import io.github.postrider.spring.Handlers.Handler;
+import java.lang.reflect.InvocationTargetException;
+import java.lang.reflect.Method;
+import java.lang.reflect.Modifier;
+import java.lang.reflect.ParameterizedType;
+import java.lang.reflect.Type;
+import java.lang.reflect.UndeclaredThrowableException;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Set;
+import org.springframework.aop.framework.autoproxy.AutoProxyUtils;
+import org.springframework.aop.scope.ScopedProxyUtils;
+import org.springframework.aop.support.AopUtils;
+import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
+import org.springframework.core.GenericTypeResolver;
+import org.springframework.core.MethodIntrospector;
+import org.springframework.core.MethodIntrospector.MetadataLookup;
+import org.springframework.core.annotation.AnnotatedElementUtils;
+import org.springframework.scheduling.annotation.Async;
+import org.springframework.transaction.TransactionDefinition;
+import org.springframework.transaction.annotation.AnnotationTransactionAttributeSource;
+import org.springframework.util.Assert;
+import org.springframework.util.ClassUtils;
+import org.springframework.util.ReflectionUtils;
+
+/** Finds the methods with {@link PostriderHandler}, and refuses those that could never work. */
+final class AnnotatedHandlers {
+    private static final Set<Integer> JOINING = Set.of(TransactionDefinition.PROPAGATION_REQUIRED,
+            TransactionDefinition.PROPAGATION_MANDATORY, TransactionDefinition.PROPAGATION_SUPPORTS,
+            TransactionDefinition.PROPAGATION_NESTED);
+
+    private AnnotatedHandlers() {}
+
+    /** It looks at types, so that it finds lazy beans too, and creates only those that have a handler. */
+    static List<Handler> find(ConfigurableListableBeanFactory beans) {
+        var found = new ArrayList<Handler>();
+        for (String name : beans.getBeanNamesForType(Object.class)) {
+            Class<?> type = ScopedProxyUtils.isScopedTarget(name) ? null : targetClass(beans, name);
+            if (type == null || type.getName().startsWith("org.springframework.")) {
+                continue;
+            }
+            MetadataLookup<PostriderHandler> lookup =
+                    method -> AnnotatedElementUtils.findMergedAnnotation(method, PostriderHandler.class);
+            try {
+                MethodIntrospector.selectMethods(type, lookup).forEach((method, annotation) ->
+                        found.add(handler(annotation.value(), beans.getBean(name), type, method)));
+            } catch (IllegalStateException e) {
+                // A library's bean may have methods whose optional dependencies are missing.
+                if (!(e.getCause() instanceof NoClassDefFoundError)) {
+                    throw e;
+                }
+            }
+        }
+        return found;
+    }
+
+    private static Class<?> targetClass(ConfigurableListableBeanFactory beans, String name) {
+        String scoped = ScopedProxyUtils.getTargetBeanName(name);
+        Class<?> type = AutoProxyUtils.determineTargetClass(beans, beans.containsBean(scoped) ? scoped : name);
+        return type == null ? null : ClassUtils.getUserClass(type);
+    }
+
+    private static Handler handler(String eventType, Object bean, Class<?> type, Method method) {
+        String name = type.getName() + "." + method.getName();
+        check(name, bean, type, method);
+        Type parameter = GenericTypeResolver.resolveType(method.getGenericParameterTypes()[0], type);
+        boolean wantsEvent = parameter instanceof ParameterizedType generic && generic.getRawType() == Event.class;
+        Type payload = wantsEvent ? ((ParameterizedType) parameter).getActualTypeArguments()[0] : parameter;
+        Assert.state(payload != Event.class, () -> name + " must name the payload's type, as in Event<OrderCreated>");
+        Assert.state(payload != String.class && payload != byte[].class, () -> name + " takes a String or bytes, but "
+                + "payloads are decoded from JSON; take a record, or an Event<JsonNode>, which also has the raw value");
+
+        // The call goes through the bean's proxy, so that its aspects apply.
+        Method invocable = AopUtils.selectInvocableMethod(method, bean.getClass());
+        ReflectionUtils.makeAccessible(invocable);
+        return new Handler(eventType, payload, event -> {
+            try {
+                invocable.invoke(bean, wantsEvent ? event : event.payload());
+            } catch (InvocationTargetException e) {
+                if (e.getCause() instanceof Error error) {
+                    throw error;
+                }
+                throw e.getCause() instanceof Exception cause ? cause : new UndeclaredThrowableException(e.getCause());
+            }
+        });
+    }
+
+    private static void check(String name, Object bean, Class<?> type, Method method) {
+        Assert.state(method.getParameterCount() == 1 && method.getReturnType() == void.class,
+                () -> name + " must return void, and take only the payload or an Event of it");
+        Assert.state(!AopUtils.isCglibProxy(bean) || (method.getModifiers() & (Modifier.FINAL | Modifier.PRIVATE)) == 0,
+                () -> name + " cannot be called through its bean's proxy; make it neither private nor final");
+        Assert.state(!AnnotatedElementUtils.hasAnnotation(method, Async.class)
+                        && !AnnotatedElementUtils.hasAnnotation(type, Async.class),
+                () -> name + " is @Async, so its event would count as applied before it runs; remove that");
+        var transactional = new AnnotationTransactionAttributeSource(false).getTransactionAttribute(method, type);
+        Assert.state(transactional == null || JOINING.contains(transactional.getPropagationBehavior()),
+                () -> name + " would leave the inbox's transaction, and could be applied twice; "
+                        + "use the default propagation");
+    }
+}

@@ -1,0 +1,23 @@
+package io.github.postrider.spring;
+
+import jakarta.validation.ConstraintViolationException;
+import jakarta.validation.Validator;
+import java.util.function.Consumer;
+import org.springframework.beans.factory.BeanFactory;
+
+/** Checks a payload's constraints with the service's validator, if it has one. */
+final class BeanValidation {
+    private BeanValidation() {}
+
+    static Consumer<Object> of(BeanFactory beans) {
+        var validators = beans.getBeanProvider(Validator.class);
+        Validator validator = validators.getIfUnique(() -> validators.orderedStream().findFirst().orElse(null));
+        return payload -> {
+            var violations = validator == null ? null : validator.validate(payload);
+            if (violations != null && !violations.isEmpty()) {
+                throw new Failure(Failure.Kind.UNDECODABLE, "the payload is invalid",
+                        new ConstraintViolationException(violations));
+            }
+        };
+    }
+}

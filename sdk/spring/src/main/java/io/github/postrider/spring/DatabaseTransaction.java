@@ -1,0 +1,195 @@
+package io.github.postrider.spring;
+
+import java.sql.Connection;
+import java.sql.SQLException;
+import java.util.List;
+import java.util.Optional;
+import javax.sql.DataSource;
+import org.slf4j.LoggerFactory;
+import org.springframework.core.PriorityOrdered;
+import org.springframework.jdbc.CannotGetJdbcConnectionException;
+import org.springframework.jdbc.datasource.ConnectionHolder;
+import org.springframework.jdbc.datasource.DataSourceTransactionManager;
+import org.springframework.transaction.IllegalTransactionStateException;
+import org.springframework.transaction.TransactionExecution;
+import org.springframework.transaction.TransactionManager;
+import org.springframework.transaction.TransactionStatus;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+
+/**
+ * A transaction on one DataSource, which is followed from its beginning to its end.
+ *
+ * <p>Spring cannot say whether a statement would still be committed. It reports an active transaction during the
+ * callbacks after COMMIT, and also for a transaction of Kafka or of another database.
+ */
+final class DatabaseTransaction implements TransactionSynchronization, PriorityOrdered {
+    private final ConnectionHolder holder;
+    private final TransactionStatus status;
+    private final boolean hasOrm;
+    private final HibernateSession session;
+    private Database database;
+    private Runnable lastCheck;
+    private boolean involved;
+    private boolean committed;
+
+    private DatabaseTransaction(TransactionManager manager, ConnectionHolder holder, TransactionStatus status) {
+        this.holder = holder;
+        this.status = status;
+        hasOrm = !(manager instanceof DataSourceTransactionManager);
+        session = hasOrm && Libraries.HIBERNATE ? HibernateSession.of(manager, !onThisThread().isEmpty()) : null;
+    }
+
+    static void begun(TransactionManager manager, DataSource dataSource, TransactionStatus status) {
+        ConnectionHolder holder = holderOf(dataSource);
+        if (holder != null && !TransactionSynchronizationManager.hasResource(holder)
+                && TransactionSynchronizationManager.isSynchronizationActive()) {
+            var transaction = new DatabaseTransaction(manager, holder, status);
+            // Spring suspends and resumes the holder, so as a key it always leads to the right transaction.
+            TransactionSynchronizationManager.bindResource(holder, transaction);
+            TransactionSynchronizationManager.registerSynchronization(transaction);
+        }
+    }
+
+    static Optional<DatabaseTransaction> find(DataSource dataSource) {
+        return Optional.ofNullable(holderOf(dataSource))
+                .map(holder -> (DatabaseTransaction) TransactionSynchronizationManager.getResource(holder));
+    }
+
+    /** Returns the transaction with which a statement on this DataSource would commit, and throws if there is none. */
+    static DatabaseTransaction require(DataSource dataSource) {
+        DatabaseTransaction found = find(dataSource).orElse(null);
+        String refusal = found != null ? found.refusal() : refusalWithout(dataSource);
+        if (refusal != null) {
+            onThisThread().forEach(transaction -> transaction.involved = true);
+            throw new IllegalTransactionStateException(refusal);
+        }
+        found.involved = true;
+        return found;
+    }
+
+    private String refusal() {
+        if (committed || (session != null && session.hasEnded())) {
+            return ended();
+        }
+        if (status.isReadOnly()) {
+            return "the transaction is read-only; remove readOnly = true from the @Transactional that began it";
+        }
+        try {
+            database = database != null ? database : Database.of(connection());
+            return connection().getAutoCommit()
+                    ? "the transaction's connection is in auto-commit mode; "
+                            + "with hibernate.connection.provider_disables_autocommit, turn that off in the pool"
+                    : null;
+        } catch (SQLException e) {
+            throw new CannotGetJdbcConnectionException("the transaction's connection is unusable", e);
+        }
+    }
+
+    private static String refusalWithout(DataSource dataSource) {
+        if (holderOf(dataSource) != null && TransactionSynchronizationManager.isActualTransactionActive()) {
+            return ended() + ". If it has not, its manager is not a bean or not the DataSource's; declare one that is";
+        }
+        return "no transaction is active on the outbox's DataSource; use @Transactional, with that DataSource's "
+                + "transaction manager. An event listener must be synchronous, and run no later than BEFORE_COMMIT";
+    }
+
+    private static String ended() {
+        return "the transaction has already ended, so the event could be lost; write it before the commit, "
+                + "for example in a @TransactionalEventListener(phase = BEFORE_COMMIT)";
+    }
+
+    Connection connection() {
+        return holder.getConnection();
+    }
+
+    Database database() {
+        return database;
+    }
+
+    boolean isCommitted() {
+        return committed;
+    }
+
+    boolean isRollbackOnly() {
+        return status.isRollbackOnly();
+    }
+
+    /** Returns Hibernate's session, or null if the transaction has none. */
+    HibernateSession session() {
+        return session;
+    }
+
+    /** Sends the changes that an ORM has held back, and with them the events that waited for those. */
+    void flushChanges() {
+        if (Libraries.MYBATIS) {
+            MyBatisBatches.flush();
+        }
+        if (hasOrm) {
+            // Unlike the EntityManager, this throws the same Spring exceptions as a commit would.
+            status.flush();
+        }
+        if (session != null) {
+            session.flushed();
+        }
+    }
+
+    /** Sets what runs after all of the service's callbacks. If it throws, the transaction rolls back. */
+    void checkBeforeCommit(Runnable check) {
+        lastCheck = check;
+    }
+
+    void aboutToCommit(TransactionExecution execution) {
+        if (lastCheck != null && execution == status) {
+            lastCheck.run();
+        }
+    }
+
+    @Override
+    public void afterCommit() {
+        committed = true;
+    }
+
+    @Override
+    public void afterCompletion(int outcome) {
+        TransactionSynchronizationManager.unbindResourceIfPossible(holder);
+        if (session != null) {
+            session.forget();
+        }
+        if (outcome == STATUS_UNKNOWN && involved) {
+            rollBack();
+        }
+    }
+
+    /**
+     * If a callback throws a TransactionException before COMMIT, Spring does not roll back. The JDBC manager would then
+     * commit the changes without their event by restoring auto-commit, and JPA's would leave their locks held.
+     */
+    private void rollBack() {
+        try {
+            if (session != null) {
+                session.rollBack();
+            } else {
+                connection().rollback();
+            }
+        } catch (SQLException | RuntimeException e) {
+            LoggerFactory.getLogger(getClass()).debug("cannot roll back: {}", e.getClass().getName());
+        }
+    }
+
+    /** This must learn of the commit before any callback that might write. */
+    @Override
+    public int getOrder() {
+        return HIGHEST_PRECEDENCE;
+    }
+
+    private static ConnectionHolder holderOf(DataSource dataSource) {
+        Object bound = TransactionSynchronizationManager.getResource(TransactionManagers.keyOf(dataSource));
+        return bound instanceof ConnectionHolder holder ? holder : null;
+    }
+
+    private static List<DatabaseTransaction> onThisThread() {
+        return TransactionSynchronizationManager.getResourceMap().values().stream()
+                .filter(DatabaseTransaction.class::isInstance).map(DatabaseTransaction.class::cast).toList();
+    }
+}

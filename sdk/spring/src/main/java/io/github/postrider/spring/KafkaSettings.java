@@ -1,0 +1,136 @@
+package io.github.postrider.spring;
+
+import java.time.Duration;
+import java.util.Collection;
+import java.util.Collections;
+import java.util.HashMap;
+import java.util.List;
+import java.util.Map;
+import java.util.stream.Stream;
+import org.apache.kafka.clients.consumer.ConsumerConfig;
+import org.apache.kafka.clients.producer.ProducerConfig;
+import org.apache.kafka.common.config.ConfigException;
+import org.apache.kafka.common.serialization.ByteArrayDeserializer;
+import org.apache.kafka.common.serialization.ByteArraySerializer;
+import org.springframework.boot.context.properties.source.ConfigurationPropertyName;
+import org.springframework.boot.context.properties.source.ConfigurationPropertySources;
+import org.springframework.boot.context.properties.source.ConfigurationPropertyState;
+import org.springframework.context.ApplicationContext;
+import org.springframework.kafka.core.ConsumerFactory;
+import org.springframework.kafka.core.KafkaAdmin;
+import org.springframework.kafka.core.ProducerFactory;
+import org.springframework.util.Assert;
+
+/**
+ * Copies the settings of the service's Kafka factories, and overrides those on which safety depends.
+ *
+ * <p>All three clients use the consumer's brokers, because that is where the dead letters belong. Boot gives a producer
+ * or an admin client that nobody has configured the address localhost:9092.
+ */
+record KafkaSettings(Map<String, Object> consumer, Map<String, Object> producer, Map<String, Object> admin,
+        Duration maxPollInterval) {
+    private static final String BROKERS = "bootstrap.servers";
+
+    static KafkaSettings of(ApplicationContext context, String group) {
+        ConsumerFactory<?, ?> consumers = only(context, ConsumerFactory.class);
+        Assert.state(consumers != null, "postrider.group is set, but " + PostriderConsumer.NO_KAFKA);
+        ProducerFactory<?, ?> producers = only(context, ProducerFactory.class);
+        KafkaAdmin admins = context.getBeanProvider(KafkaAdmin.class).getIfUnique();
+
+        Map<String, Object> base = consumers.getConfigurationProperties();
+        Map<String, Object> producing = producers == null ? Map.of() : producers.getConfigurationProperties();
+        Map<String, Object> administering = admins == null ? Map.of() : admins.getConfigurationProperties();
+        var consumer = consumer(copy(base, Map.of()), group);
+        var producer = producer(copy(base, sharesBroker(base, producing) ? producing : Map.of()));
+        boolean adminIsSet = isSet(context, "properties") || isSet(context, "ssl") || isSet(context, "security");
+        var admin = copy(base, adminIsSet || sharesBroker(base, administering) ? administering : Map.of());
+        if (isSet(context, "bootstrap-servers") || isSet(context, "properties.bootstrap.servers")) {
+            admin = copy(base, administering);
+            admin.put(BROKERS, administering.getOrDefault(BROKERS, base.get(BROKERS)));
+        }
+        try {
+            // Making the clients would also resolve names and log in, which an outage can prevent.
+            new ProducerConfig(producer);
+            int interval = new ConsumerConfig(consumer).getInt(ConsumerConfig.MAX_POLL_INTERVAL_MS_CONFIG);
+            return new KafkaSettings(consumer, producer, admin, Duration.ofMillis(interval));
+        } catch (ConfigException e) {
+            throw new IllegalStateException("Kafka's client refuses a setting; correct it in spring.kafka.*", e);
+        }
+    }
+
+    private static Map<String, Object> consumer(Map<String, Object> config, String group) {
+        config.put("group.id", group);
+        // The relay publishes in Kafka transactions, and the aborted ones must stay hidden.
+        config.put("isolation.level", "read_committed");
+        config.put("auto.offset.reset", "none");
+        config.put("enable.auto.commit", false);
+        config.put("allow.auto.create.topics", false);
+        config.put("key.deserializer", ByteArrayDeserializer.class);
+        config.put("value.deserializer", ByteArrayDeserializer.class);
+        // A resumed partition is fetched only after the broker has answered for the idle ones.
+        config.putIfAbsent("fetch.max.wait.ms", 100);
+        // Under the newer group protocol, the broker sets the timeout and the client refuses one.
+        if (!"consumer".equalsIgnoreCase(String.valueOf(config.get("group.protocol")))
+                && !config.containsKey("heartbeat.interval.ms")) {
+            config.putIfAbsent("session.timeout.ms", 10_000);
+        }
+        return config;
+    }
+
+    private static Map<String, Object> producer(Map<String, Object> config) {
+        // A dead letter is an exact copy, in the partition that its key hashes to.
+        List.of("transactional.id", "transaction.two.phase.commit.enable", "interceptor.classes", "partitioner.class",
+                "partitioner.ignore.keys").forEach(config::remove);
+        config.put("key.serializer", ByteArraySerializer.class);
+        config.put("value.serializer", ByteArraySerializer.class);
+        config.put("acks", "all");
+        config.put("max.request.size", 32 << 20);
+        config.put("buffer.memory", 32 << 20);
+        config.put("max.block.ms", DeadLetters.WAIT_MILLIS);
+        config.put("linger.ms", 0);
+        return config;
+    }
+
+    /** Returns the client's own settings, or else the consumer's, in both cases with the consumer's brokers. */
+    private static Map<String, Object> copy(Map<String, Object> consumer, Map<String, Object> own) {
+        var config = new HashMap<>(consumer);
+        if (!own.isEmpty()) {
+            // What secures the consumer's connection also serves a client that has nothing of its own.
+            config.keySet().removeIf(name -> !name.matches("(security|sasl|ssl)\\..*|.*SslBundle"));
+            config.putAll(own);
+            config.put(BROKERS, consumer.get(BROKERS));
+        }
+        // Two clients with the same id would compete for the names of their metrics.
+        config.computeIfPresent("client.id", (key, id) -> id + "-postrider");
+        return config;
+    }
+
+    private static boolean sharesBroker(Map<String, Object> one, Map<String, Object> other) {
+        return !Collections.disjoint(brokers(one), brokers(other));
+    }
+
+    private static List<String> brokers(Map<String, Object> config) {
+        Object value = config.getOrDefault(BROKERS, List.of());
+        Stream<?> items = value instanceof Collection<?> list ? list.stream() : Stream.of(value);
+        return items.flatMap(item -> Stream.of(item.toString().split(","))).map(String::strip).toList();
+    }
+
+    private static boolean isSet(ApplicationContext context, String adminProperty) {
+        var name = ConfigurationPropertyName.of("spring.kafka.admin." + adminProperty);
+        for (var source : ConfigurationPropertySources.get(context.getEnvironment())) {
+            if (source.getConfigurationProperty(name) != null
+                    || source.containsDescendantOf(name) == ConfigurationPropertyState.PRESENT) {
+                return true;
+            }
+        }
+        return false;
+    }
+
+    private static <T> T only(ApplicationContext context, Class<T> type) {
+        T found = context.getBeanProvider(type).getIfUnique();
+        List<String> names = List.of(context.getBeanNamesForType(type));
+        Assert.state(found != null || names.isEmpty(), () -> "the service has several beans of type "
+                + type.getSimpleName() + ", " + names + "; mark the one for the events' cluster as @Primary");
+        return found;
+    }
+}

@@ -1,0 +1,22 @@
+package io.github.postrider.spring;
+
+import org.springframework.util.ClassUtils;
+
+/** Says which optional libraries the service has. A class that uses one must not be loaded without it. */
+final class Libraries {
+    static final boolean H2 = has("org.h2.Driver");
+    static final boolean HIBERNATE = has("org.hibernate.Session") && has("org.springframework.orm.jpa.JpaDialect");
+    static final boolean JACKSON_2 = has("com.fasterxml.jackson.databind.ObjectMapper");
+    static final boolean JACKSON_3 = has("tools.jackson.databind.json.JsonMapper");
+    static final boolean KAFKA = has("org.springframework.kafka.core.ConsumerFactory");
+    static final boolean MICROMETER_TRACING = has("io.micrometer.tracing.Tracer");
+    static final boolean MYBATIS = has("org.mybatis.spring.SqlSessionHolder");
+    static final boolean OPEN_TELEMETRY = has("io.opentelemetry.api.OpenTelemetry");
+    static final boolean VALIDATION = has("jakarta.validation.Validator");
+
+    private Libraries() {}
+
+    private static boolean has(String className) {
+        return ClassUtils.isPresent(className, Libraries.class.getClassLoader());
+    }
+}

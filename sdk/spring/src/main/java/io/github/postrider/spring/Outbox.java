@@ -1,0 +1,92 @@
+package io.github.postrider.spring;
+
+import java.time.ZoneId;
+import java.util.Map;
+import javax.sql.DataSource;
+import org.springframework.jdbc.core.JdbcTemplate;
+
+/**
+ * Writes events in the caller's transaction. The relay publishes them after the commit.
+ *
+ * <p>Change or lock the aggregate's row first, because that lock keeps its events in commit order. A write flushes
+ * what JPA or MyBatis has held back, so it can throw what the commit would have thrown.
+ */
+public class Outbox {
+    private final DataSource dataSource;
+    private final JdbcTemplate jdbc;
+    private final Json json;
+    private final Tracing tracing;
+    private final String tableName;
+    private final ZoneId zone;
+    private volatile OutboxTable described;
+
+    Outbox(DataSource dataSource, Json json, Tracing tracing, String tableName, ZoneId zone) {
+        this.dataSource = dataSource;
+        this.jdbc = new JdbcTemplate(dataSource);
+        this.json = json;
+        this.tracing = tracing;
+        this.tableName = OutboxTable.identifier(tableName);
+        this.zone = zone;
+    }
+
+    /** Returns a writer for another table. Keep it in a field, because it caches the table's columns. */
+    public Outbox withTable(String table) {
+        return withTable(table, null);
+    }
+
+    /** Also names the zone of a {@code next_retry_at} that has none. The default is the database session's. */
+    public Outbox withTable(String table, ZoneId timeZone) {
+        return new Outbox(dataSource, json, tracing, table, timeZone);
+    }
+
+    /** Returns a writer for the same table in another database, whose transaction manager must be a bean. */
+    public Outbox withDataSource(DataSource other) {
+        return new Outbox(other, json, tracing, tableName, zone);
+    }
+
+    /** Writes an event with the arguments of {@link OutboxEvent#of}, and returns its id. */
+    public String write(String aggregateType, String aggregateId, String eventType, Object payload) {
+        return write(OutboxEvent.of(aggregateType, aggregateId, eventType, payload));
+    }
+
+    /** Also sets further columns, as {@link OutboxEvent#column} does. */
+    public String write(
+            String aggregateType, String aggregateId, String eventType, Object payload, Map<String, ?> columns) {
+        var event = OutboxEvent.of(aggregateType, aggregateId, eventType, payload);
+        columns.forEach(event::column);
+        return write(event);
+    }
+
+    /**
+     * Writes an event, and returns its id.
+     *
+     * @throws org.springframework.transaction.IllegalTransactionStateException if the event would not commit or roll
+     *     back with the caller's transaction
+     * @throws IllegalArgumentException if the event is invalid. Nothing is inserted then.
+     */
+    public String write(OutboxEvent event) {
+        var transaction = DatabaseTransaction.require(dataSource);
+        HibernateSession session = transaction.session();
+        boolean inCallback = session != null && session.isCalling();
+        if (!inCallback) {
+            transaction.flushChanges();
+        }
+        var row = new OutboxRow(event, table(transaction.database()), zone, json, tracing);
+        if (inCallback) {
+            session.insertAfterFlush(() -> row.insert(jdbc));
+        } else {
+            row.insert(jdbc);
+        }
+        return row.id();
+    }
+
+    private OutboxTable table(Database database) {
+        OutboxTable table = described;
+        // A missing table is looked for again, because a migration may create it.
+        if (table == null || table.types().isEmpty()) {
+            table = OutboxTable.describe(jdbc, database, tableName);
+            described = table;
+        }
+        return table;
+    }
+}

@@ -1,0 +1,68 @@
+package io.github.postrider.spring;
+
+import java.time.Instant;
+import java.util.LinkedHashMap;
+import java.util.Locale;
+import java.util.Map;
+import org.springframework.util.Assert;
+
+/**
+ * Builds an event for {@link Outbox#write(OutboxEvent)}:
+ *
+ * <pre>{@code
+ * outbox.write(OutboxEvent.of("Order", id, "PaymentDue", payload).key("Order-" + id).notBefore(tomorrow));
+ * }</pre>
+ */
+public final class OutboxEvent {
+    final Object payload;
+    final Map<String, Object> columns = new LinkedHashMap<>();
+    final Map<String, String> headers = new LinkedHashMap<>();
+    Instant notBefore;
+
+    private OutboxEvent(Object payload) {
+        this.payload = payload;
+    }
+
+    /**
+     * Begins an event.
+     *
+     * @param aggregateType selects the topic, by default {@code <aggregateType>-events}
+     * @param aggregateId the record's key, unless you set {@link #key}
+     * @param payload an object to write as JSON, a {@code byte[]} to write as it is, or null for a tombstone
+     */
+    public static OutboxEvent of(String aggregateType, String aggregateId, String eventType, Object payload) {
+        return new OutboxEvent(payload)
+                .column("aggregate_type", aggregateType)
+                .column("aggregate_id", aggregateId)
+                .column("event_type", eventType);
+    }
+
+    /** Sets the record's key. Events of one key keep their order. */
+    public OutboxEvent key(String key) {
+        return column("message_key", key);
+    }
+
+    /** Sets the topic, in place of the relay's choice. */
+    public OutboxEvent topic(String topic) {
+        return column("topic", topic);
+    }
+
+    /** Adds a header to the record. */
+    public OutboxEvent header(String name, String value) {
+        Assert.notNull(value, () -> "the header " + name + " is null; leave it out");
+        headers.put(name, value);
+        return this;
+    }
+
+    /** Keeps the event from being published before this time. */
+    public OutboxEvent notBefore(Instant time) {
+        notBefore = time;
+        return this;
+    }
+
+    /** Sets any other column, such as an {@code event_id} of your own. A Map is written as JSON. */
+    public OutboxEvent column(String name, Object value) {
+        columns.put(OutboxTable.identifier(name).toLowerCase(Locale.ROOT), value);
+        return this;
+    }
+}

@@ -1,0 +1,92 @@
+package io.github.postrider.spring;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static java.util.stream.Collectors.joining;
+
+import java.sql.Types;
+import java.time.Instant;
+import java.time.OffsetDateTime;
+import java.time.ZoneId;
+import java.time.ZonedDateTime;
+import java.util.Calendar;
+import java.util.Date;
+import java.util.LinkedHashMap;
+import java.util.Map;
+import java.util.UUID;
+import org.springframework.jdbc.core.JdbcTemplate;
+import org.springframework.jdbc.core.SqlParameterValue;
+import org.springframework.util.Assert;
+
+/** An event's INSERT. All values are checked first, because on PostgreSQL a failed statement ends the transaction. */
+final class OutboxRow {
+    /** A column's value that the database computes from one parameter. */
+    record Computed(String sql, Object parameter) {}
+
+    private final OutboxTable table;
+    private final Map<String, Object> values = new LinkedHashMap<>();
+
+    OutboxRow(OutboxEvent event, OutboxTable table, ZoneId zone, Json json, Tracing tracing) {
+        this.table = table;
+        var columns = new LinkedHashMap<String, Object>();
+        columns.put("event_id", UUID.randomUUID());
+        columns.put("payload", Payloads.valueOf(event.payload, table, json));
+        columns.putAll(event.columns);
+        columns.compute("headers", (name, given) -> Fields.headers(given, event.headers, table, json, tracing));
+        columns.forEach((name, value) -> values.put(name, value instanceof Map ? json.text(value) : convert(value)));
+        if (event.notBefore != null) {
+            Assert.isTrue(!columns.containsKey("next_retry_at"),
+                    "notBefore and next_retry_at fill the same column; set only notBefore");
+            Schedule.dueValue(event.notBefore, zone, table).ifPresent(due -> values.put("next_retry_at", due));
+        }
+        Fields.checkNames(values, table);
+    }
+
+    String id() {
+        return values.get("event_id").toString();
+    }
+
+    void insert(JdbcTemplate jdbc) {
+        String marks = values.values().stream()
+                .map(value -> value instanceof Computed computed ? computed.sql() : "?").collect(joining(", "));
+        String sql = "INSERT INTO %s (%s) VALUES (%s)"
+                .formatted(table.name(), String.join(", ", values.keySet()), marks);
+        jdbc.update(sql, values.entrySet().stream().map(it -> parameter(it.getKey(), it.getValue())).toArray());
+    }
+
+    private Object convert(Object value) {
+        if (value instanceof UUID) {
+            return value.toString();
+        }
+        // The times of another table may be local ones, so only an Instant is converted there.
+        Object time = table.own() ? asInstant(value) : value;
+        return time instanceof Instant instant ? table.database().inUtc(instant) : value;
+    }
+
+    private static Object asInstant(Object value) {
+        if (value instanceof OffsetDateTime time) {
+            return time.toInstant();
+        } else if (value instanceof ZonedDateTime time) {
+            return time.toInstant();
+        } else if (value instanceof Calendar time) {
+            return time.toInstant();
+        } else if (value instanceof Date time && !(value instanceof java.sql.Date)) {
+            return time.toInstant();
+        }
+        return value;
+    }
+
+    private Object parameter(String column, Object value) {
+        Object plain = value instanceof Computed computed ? computed.parameter() : value;
+        if (plain instanceof String text) {
+            if (table.database() == Database.POSTGRES) {
+                // PostgreSQL converts an untyped string to the column's type, such as jsonb or uuid.
+                return new SqlParameterValue(Types.OTHER, text);
+            }
+            if (table.database() == Database.H2 && table.type(column).equals("json")) {
+                // H2 would store a string as a JSON string.
+                return text.getBytes(UTF_8);
+            }
+        }
+        return plain;
+    }
+}

@@ -1,0 +1,73 @@
+package io.github.postrider.spring;
+
+import io.github.postrider.spring.test.TestEvents;
+import javax.sql.DataSource;
+import org.springframework.beans.factory.BeanFactory;
+import org.springframework.beans.factory.SmartInitializingSingleton;
+import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
+import org.springframework.boot.autoconfigure.AutoConfiguration;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnClass;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnProperty;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnSingleCandidate;
+import org.springframework.boot.context.properties.EnableConfigurationProperties;
+import org.springframework.boot.sql.init.dependency.DependsOnDatabaseInitialization;
+import org.springframework.context.ApplicationContext;
+import org.springframework.context.annotation.Bean;
+
+/** Provides the {@link Outbox}, and {@link TestEvents} in tests. The test slices for databases load it too. */
+@AutoConfiguration(afterName = {
+    "org.springframework.boot.autoconfigure.jdbc.DataSourceAutoConfiguration",
+    "org.springframework.boot.jdbc.autoconfigure.DataSourceAutoConfiguration"})
+@EnableConfigurationProperties(PostriderProperties.class)
+public final class PostriderAutoConfiguration {
+    PostriderAutoConfiguration() {}
+
+    @Bean
+    static TransactionManagers postriderTransactionManagers() {
+        return new TransactionManagers();
+    }
+
+    @Bean
+    Json postriderJson(ApplicationContext context) {
+        return new Json(context);
+    }
+
+    @Bean
+    Tracing postriderTracing(BeanFactory beans) {
+        return new Tracing(beans);
+    }
+
+    @Bean
+    Handlers postriderHandlers(PostriderProperties properties, Json json, ConfigurableListableBeanFactory beans) {
+        return new Handlers(properties, json, beans);
+    }
+
+    @Bean
+    @ConditionalOnSingleCandidate(DataSource.class)
+    Outbox postriderOutbox(DataSource dataSource, Json json, Tracing tracing) {
+        return new Outbox(dataSource, json, tracing, "outbox_events", null);
+    }
+
+    @Bean
+    @ConditionalOnSingleCandidate(DataSource.class)
+    @DependsOnDatabaseInitialization
+    Schema postriderSchema(DataSource dataSource, PostriderProperties properties) {
+        return new Schema(dataSource, properties.initializeSchema());
+    }
+
+    /** With this property, Boot may declare only Kafka's transaction manager, under which every write would fail. */
+    @Bean
+    @ConditionalOnSingleCandidate(DataSource.class)
+    @ConditionalOnProperty("spring.kafka.producer.transaction-id-prefix")
+    SmartInitializingSingleton postriderTransactionManagerCheck(DataSource dataSource, BeanFactory beans) {
+        return () -> TransactionManagers.of(dataSource, beans);
+    }
+
+    @Bean
+    @ConditionalOnSingleCandidate(DataSource.class)
+    @ConditionalOnClass(name = "org.springframework.test.context.TestContext")
+    TestEvents postriderTestEvents(
+            DataSource dataSource, PostriderProperties properties, Handlers handlers, ApplicationContext context) {
+        return new TableEvents(dataSource, properties, handlers, context);
+    }
+}

@@ -1,0 +1,22 @@
+package io.github.postrider.spring;
+
+import org.springframework.boot.autoconfigure.AutoConfiguration;
+import org.springframework.boot.autoconfigure.condition.ConditionalOnBean;
+import org.springframework.context.ApplicationContext;
+import org.springframework.context.annotation.Bean;
+
+/**
+ * Provides the {@link PostriderConsumer}. It declares no bean of a Spring Kafka type, because Boot would apply that to
+ * the service's other listeners, or leave out its own.
+ */
+@AutoConfiguration(after = PostriderAutoConfiguration.class)
+@ConditionalOnBean(Handlers.class)
+public final class PostriderConsumerAutoConfiguration {
+    PostriderConsumerAutoConfiguration() {}
+
+    @Bean
+    PostriderConsumer postriderConsumer(
+            PostriderProperties properties, Handlers handlers, Tracing tracing, ApplicationContext context) {
+        return new PostriderConsumer(properties, handlers, tracing, context);
+    }
+}

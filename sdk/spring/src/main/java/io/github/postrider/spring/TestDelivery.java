@@ -1,0 +1,74 @@
+package io.github.postrider.spring;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+
+import io.github.postrider.spring.TableEvents.Row;
+import java.sql.SQLException;
+import java.sql.Savepoint;
+import java.util.LinkedHashMap;
+import java.util.Map;
+import java.util.Objects;
+import javax.sql.DataSource;
+import org.apache.kafka.clients.consumer.ConsumerRecord;
+import org.springframework.context.ApplicationContext;
+import org.springframework.jdbc.UncategorizedSQLException;
+import org.springframework.util.ReflectionUtils;
+
+/** Passes one row of a test's outbox through the real inbox, and lets a handler's own exception reach the test. */
+record TestDelivery(DataSource dataSource, Handlers handlers, ApplicationContext context, String group) {
+    boolean apply(Row row) {
+        var inbox = new Inbox(group, dataSource, TransactionManagers.of(dataSource, context), handlers);
+        var delivery = new Delivery(recordOf(row), null);
+        try {
+            return context.getBean(Tracing.class).continuing(delivery, group, () ->
+                    DatabaseTransaction.find(dataSource).isPresent()
+                            ? inSavepoint(inbox, delivery) : inbox.apply(delivery));
+        } catch (Failure failure) {
+            if (failure.getMessage().equals(Failure.HANDLER_FAILED)) {
+                ReflectionUtils.rethrowRuntimeException(failure.getCause());
+            }
+            throw new IllegalStateException(failure.reason(), failure.getCause());
+        }
+    }
+
+    private boolean inSavepoint(Inbox inbox, Delivery delivery) {
+        var transaction = DatabaseTransaction.require(dataSource);
+        // An earlier exception that the test expected may have marked its transaction, and JPA cannot undo that.
+        boolean wasMarked = transaction.isRollbackOnly();
+        try {
+            Savepoint savepoint = transaction.connection().setSavepoint();
+            try {
+                if (!inbox.claim(transaction, delivery)) {
+                    return false;
+                }
+                handlers.handle(delivery);
+                if (!wasMarked) {
+                    Inbox.requireUnmarked(transaction);
+                }
+                inbox.prove(transaction, delivery);
+                return true;
+            } catch (Exception | Error e) {
+                transaction.connection().rollback(savepoint);
+                if (transaction.session() != null) {
+                    transaction.session().clear();
+                }
+                throw Failure.of(e);
+            }
+        } catch (SQLException e) {
+            throw new UncategorizedSQLException("the event's savepoint", null, e);
+        }
+    }
+
+    /** Returns what a relay with the default settings would publish. */
+    private static ConsumerRecord<byte[], byte[]> recordOf(Row row) {
+        var event = row.event();
+        String topic = Objects.requireNonNullElse(row.topic(), row.aggregateType() + "-events");
+        var record = new ConsumerRecord<>(topic, 0, 0, event.key().getBytes(UTF_8), event.payload());
+        var headers = new LinkedHashMap<>(Map.of("content-type", "application/json"));
+        headers.putAll(event.headers());
+        headers.putAll(Map.of("event_id", event.id(), "event_type", event.type(),
+                "aggregate_type", row.aggregateType(), "aggregate_id", row.aggregateId()));
+        headers.forEach((name, value) -> record.headers().add(name, value.getBytes(UTF_8)));
+        return record;
+    }
+}

@@ -1,0 +1,61 @@
+package io.github.postrider.spring;
+
+import java.util.Map;
+import java.util.Optional;
+import java.util.function.Supplier;
+import org.springframework.beans.factory.BeanFactory;
+import org.springframework.util.function.SingletonSupplier;
+
+/** Carries a trace from the writer to the handler, if the service has Micrometer Tracing or OpenTelemetry. */
+final class Tracing {
+    interface Library {
+        /** Returns traceparent and perhaps tracestate, or nothing outside a span. Baggage often holds personal data. */
+        Map<String, String> current();
+
+        /** Makes a child of the writer's span the current one. The headers may be null. */
+        Span begin(String name, Map<String, String> attributes, String traceparent, String tracestate);
+    }
+
+    interface Span {
+        /** An exception's message can quote the payload, so a span gets only its type, which is null on success. */
+        void end(String errorType);
+    }
+
+    private final SingletonSupplier<Optional<Library>> micrometer;
+    private final Library openTelemetry;
+
+    Tracing(BeanFactory beans) {
+        micrometer = SingletonSupplier.of(
+                () -> Libraries.MICROMETER_TRACING ? MicrometerTracing.find(beans) : Optional.empty());
+        openTelemetry = Libraries.OPEN_TELEMETRY ? new OpenTelemetryTracing(beans) : null;
+    }
+
+    /** OpenTelemetry is asked first, because only it has the tracestate. It also sees the spans of its bridge. */
+    Map<String, String> current() {
+        Map<String, String> trace = openTelemetry == null ? Map.of() : openTelemetry.current();
+        return trace.isEmpty() ? micrometer.obtain().map(Library::current).orElse(trace) : trace;
+    }
+
+    /** Micrometer is preferred here, because it also puts the ids into the log. */
+    <T> T continuing(Delivery delivery, String group, Supplier<T> attempt) {
+        Library library = micrometer.obtain().orElse(openTelemetry);
+        if (library == null) {
+            return attempt.get();
+        }
+        String topic = delivery.record.topic();
+        Span span = library.begin("process " + topic,
+                Map.of("messaging.system", "kafka", "messaging.operation.name", "process",
+                        "messaging.operation.type", "process", "messaging.destination.name", topic,
+                        "messaging.consumer.group.name", group, "messaging.message.id", delivery.id),
+                delivery.header("traceparent"), delivery.header("tracestate"));
+        String errorType = null;
+        try {
+            return attempt.get();
+        } catch (RuntimeException | Error e) {
+            errorType = (e instanceof Failure && e.getCause() != null ? e.getCause() : e).getClass().getName();
+            throw e;
+        } finally {
+            span.end(errorType);
+        }
+    }
+}

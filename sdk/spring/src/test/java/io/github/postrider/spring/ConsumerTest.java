@@ -1,0 +1,210 @@
+package io.github.postrider.spring;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static org.assertj.core.api.Assertions.assertThat;
+
+import io.github.postrider.spring.PostriderConsumer.Deleted;
+import io.github.postrider.spring.Service.Script;
+import io.github.postrider.spring.Service.Stack;
+import java.io.IOException;
+import java.net.ServerSocket;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.Callable;
+import java.util.concurrent.CopyOnWriteArrayList;
+import java.util.concurrent.CountDownLatch;
+import org.apache.kafka.clients.admin.Admin;
+import org.apache.kafka.clients.admin.NewTopic;
+import org.apache.kafka.clients.admin.RecordsToDelete;
+import org.apache.kafka.clients.producer.KafkaProducer;
+import org.apache.kafka.clients.producer.ProducerRecord;
+import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.serialization.StringSerializer;
+import org.awaitility.Awaitility;
+import org.junit.jupiter.api.AfterEach;
+import org.junit.jupiter.api.BeforeEach;
+import org.junit.jupiter.api.Tag;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.api.extension.ExtendWith;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.ValueSource;
+import org.springframework.boot.test.system.CapturedOutput;
+import org.springframework.boot.test.system.OutputCaptureExtension;
+import org.springframework.kafka.annotation.KafkaListener;
+
+/** The consumer on a real broker. The contract suite in relay/internal/tests/services has the cases with replicas. */
+@ExtendWith(OutputCaptureExtension.class)
+class ConsumerTest {
+    static class OwnListener {
+        final List<String> received = new CopyOnWriteArrayList<>();
+
+        @KafkaListener(topics = "${postrider.topics}", autoStartup = "true")
+        void on(String value) {
+            received.add(value);
+        }
+    }
+
+    private final String topic = Servers.uniqueName();
+    private final List<String> applied = new CopyOnWriteArrayList<>();
+    private final CountDownLatch released = new CountDownLatch(1);
+    private String brokers;
+    private Admin admin;
+    private Service service;
+    private PostriderConsumer consumer;
+
+    @BeforeEach
+    void createTopic() throws Exception {
+        brokers = Servers.variable("POSTRIDER_TEST_KAFKA");
+        admin = Admin.create(Map.of("bootstrap.servers", brokers));
+        admin.createTopics(List.of(new NewTopic(topic, 2, (short) 1))).all().get();
+    }
+
+    @AfterEach
+    void cleanUp() {
+        released.countDown();
+        if (service != null) {
+            service.close();
+        }
+        if (admin != null) {
+            admin.deleteTopics(List.of(topic, topic + ".dead", topic + ".replay"));
+            admin.deleteConsumerGroups(List.of(topic, topic + "-own"));
+            admin.close();
+        }
+    }
+
+    @Test
+    void consumersBrokersServeTheTopicsAndDeadLettersBesideTheServicesListener(CapturedOutput log) throws Exception {
+        send(0, "hush", "good");
+        start(List.of(OwnListener.class), "spring.kafka.bootstrap-servers=" + closedPort(),
+                "spring.kafka.consumer.bootstrap-servers=" + brokers, "spring.kafka.client-id=shop",
+                "spring.kafka.consumer.group-id=" + topic + "-own", "spring.kafka.consumer.auto-offset-reset=earliest");
+
+        await(() -> applied.equals(List.of("good")) && service.bean(OwnListener.class).received.size() == 2);
+        assertThat(log).contains("is a dead letter").doesNotContain("hush");
+        assertThat(consumer.status()).isEqualTo(new PostriderConsumer.Status(true, null, List.of(), List.of()));
+    }
+
+    @ParameterizedTest
+    @ValueSource(strings = {"classic", "consumer"})
+    void deletedRecordsAreReportedButNotADeletedMarker(String protocol, CapturedOutput log) throws Exception {
+        send(0, "first");
+        send(1, "other");
+        start(List.of(), "spring.kafka.consumer.properties.group.protocol=" + protocol);
+        // Each transaction ends with a marker.
+        await(() -> applied.size() == 2 && committed(0) == 2 && committed(1) == 2);
+        consumer.stop();
+        send(0, "a", "b", "c");
+        admin.deleteRecords(Map.of(partition(0), RecordsToDelete.beforeOffset(4),
+                partition(1), RecordsToDelete.beforeOffset(2))).all().get();
+
+        consumer.start();
+        await(() -> applied.contains("c") && committed(0) == 6);
+        assertThat(applied).containsExactlyInAnyOrder("first", "other", "c");
+        assertThat(consumer.status().deleted()).containsExactly(new Deleted(topic, 0, 2, 3));
+        assertThat(log).containsOnlyOnce("Kafka deleted the offsets");
+    }
+
+    @Test
+    @Tag("wide")
+    void memberLeavesItsGroupOnlyWhileEveryHandlerIsStuck() throws Exception {
+        send(0, "stuck");
+        start(List.of(), "spring.kafka.listener.concurrency=2",
+                "spring.kafka.consumer.properties.max.poll.interval.ms=2000");
+        await(() -> !consumer.status().waiting().isEmpty());
+        send(1, "passes");
+        await(() -> applied.contains("passes"));
+        assertThat(consumer.status().error()).isNull();
+
+        send(1, "stuck too");
+        await(() -> String.valueOf(consumer.status().error()).contains("every handler is stuck"));
+        await(() -> admin.describeConsumerGroups(List.of(topic)).all().get().get(topic).members().isEmpty());
+        released.countDown();
+        send(0, "afterwards");
+        await(() -> applied.contains("afterwards"));
+        assertThat(applied).containsExactlyInAnyOrder("stuck", "passes", "stuck too", "afterwards");
+    }
+
+    @Test
+    @Tag("wide")
+    void partitionThatWasPausedForItsSizeIsReadToItsEnd() throws Exception {
+        var large = new ArrayList<>(List.of("stuck"));
+        for (int i = 0; i < 30; i++) {
+            large.add(i + " ".repeat(500_000 + i));
+        }
+        send(0, large.toArray(String[]::new));
+        start(List.of());
+        await(() -> !consumer.status().waiting().isEmpty());
+        released.countDown();
+        await(() -> applied.size() == large.size());
+        assertThat(applied.equals(large)).isTrue();
+    }
+
+    @Test
+    void serviceStartsAndStopsWhileKafkaIsDown() throws Exception {
+        start(List.of(), "spring.kafka.bootstrap-servers=" + closedPort());
+        service.inTransaction(() -> service.outbox().write("Order", "1", "Created", null));
+        assertThat(consumer.status().running()).isFalse();
+        assertThat(consumer.status().error()).contains("Kafka");
+        consumer.stop();
+        assertThat(Thread.getAllStackTraces().keySet()).noneMatch(it -> it.getName().equals("postrider-poller"));
+    }
+
+    private void start(List<Class<?>> beans, String... properties) {
+        var all = new ArrayList<>(List.of("spring.kafka.bootstrap-servers=" + brokers, "postrider.group=" + topic,
+                "postrider.topics=" + topic, "spring.kafka.listener.auto-startup=false"));
+        all.addAll(List.of(properties));
+        var sources = new ArrayList<>(beans);
+        sources.add(Script.class);
+        service = Service.start(new Stack(Database.POSTGRES, false, true), sources, all.toArray(String[]::new));
+        service.bean(Script.class).action = event -> {
+            String text = (String) event.payload();
+            if (text.equals("hush")) {
+                throw new PermanentException(text);
+            } else if (text.startsWith("stuck")) {
+                released.await();
+            }
+            applied.add(text);
+        };
+        consumer = service.bean(PostriderConsumer.class);
+        assertThat(consumer.isRunning()).isFalse();
+        consumer.start();
+    }
+
+    /** Publishes in a transaction, as the relay does. */
+    private void send(int partition, String... texts) {
+        var settings = Map.<String, Object>of("bootstrap.servers", brokers, "transactional.id", Servers.uniqueName());
+        try (var producer = new KafkaProducer<>(settings, new StringSerializer(), new StringSerializer())) {
+            producer.initTransactions();
+            producer.beginTransaction();
+            for (String text : texts) {
+                var record = new ProducerRecord<>(topic, partition, "key", '"' + text + '"');
+                record.headers().add("event_id", ("id" + text.hashCode()).getBytes(UTF_8))
+                        .add("event_type", "Scripted".getBytes(UTF_8));
+                producer.send(record);
+            }
+            producer.commitTransaction();
+        }
+    }
+
+    private long committed(int partition) throws Exception {
+        var offset = admin.listConsumerGroupOffsets(topic).partitionsToOffsetAndMetadata().get()
+                .get(partition(partition));
+        return offset == null ? -1 : offset.offset();
+    }
+
+    private TopicPartition partition(int number) {
+        return new TopicPartition(topic, number);
+    }
+
+    private static String closedPort() throws IOException {
+        try (var socket = new ServerSocket(0)) {
+            return "127.0.0.1:" + socket.getLocalPort();
+        }
+    }
+
+    private static void await(Callable<Boolean> condition) {
+        Awaitility.await().atMost(Duration.ofSeconds(60)).until(condition);
+    }
+}

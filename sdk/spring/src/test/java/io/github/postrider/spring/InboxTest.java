@@ -1,0 +1,261 @@
+package io.github.postrider.spring;
+
+import static org.assertj.core.api.Assertions.assertThat;
+import static org.assertj.core.api.Assertions.catchThrowable;
+import static org.assertj.core.api.Assertions.catchThrowableOfType;
+import static org.awaitility.Awaitility.await;
+
+import io.github.postrider.spring.Failure.Kind;
+import io.github.postrider.spring.Service.Stack;
+import java.time.Duration;
+import java.util.ArrayList;
+import java.util.List;
+import java.util.Map;
+import java.util.concurrent.CompletableFuture;
+import java.util.stream.Stream;
+import javax.sql.DataSource;
+import org.junit.jupiter.api.Test;
+import org.junit.jupiter.params.ParameterizedTest;
+import org.junit.jupiter.params.provider.MethodSource;
+import org.springframework.dao.DataAccessException;
+import org.springframework.transaction.TransactionTimedOutException;
+import org.springframework.transaction.support.TransactionSynchronization;
+import org.springframework.transaction.support.TransactionSynchronizationManager;
+import shop.Account;
+import shop.Accounts;
+import shop.Listeners.BeforeCommit;
+
+class InboxTest {
+    private static final String STACKS = "io.github.postrider.spring.Service#stacks";
+
+    private final Delivery event = Service.delivery("e1", "Scripted", "{}");
+    private Service service;
+    private Inbox inbox;
+
+    static Stream<Stack> mySqlStacks() {
+        return Service.stacks().filter(stack -> stack.database().isMySqlOrMariaDb());
+    }
+
+    static Stream<Stack> postgresStacks() {
+        return Service.stacks().filter(stack -> stack.database() == Database.POSTGRES);
+    }
+
+    @ParameterizedTest
+    @MethodSource(STACKS)
+    void failedAttemptLeavesNothingAndTheNextAppliesOnce(Stack stack) {
+        use(stack);
+        assertThat(failure(() -> {
+            effect("lost");
+            throw new AssertionError("hush");
+        }).kind).isEqualTo(Kind.RETRIABLE);
+        assertNothingSaved();
+
+        assertThat(apply(() -> {
+            effect("kept");
+            service.context().publishEvent(new BeforeCommit(() -> service.outbox().write("A", "1", "Next", Map.of())));
+        })).isTrue();
+        assertThat(inbox.apply(Service.delivery("e1", "Scripted", "{}"))).isFalse();
+        assertThat(effects()).containsExactly("kept");
+        assertThat(service.eventTypes()).containsExactly("Next");
+    }
+
+    @ParameterizedTest
+    @MethodSource(STACKS)
+    void uniqueAndForeignKeysAreRetriedButNotBadValues(Stack stack) {
+        use(stack);
+        Map.of("INSERT INTO effects (name) VALUES ('a'), ('a')", Kind.RETRIABLE,
+                "INSERT INTO effects VALUES ('a', 'late parent')", Kind.RETRIABLE,
+                "INSERT INTO accounts VALUES ('a', 'active', -1)", Kind.PERMANENT,
+                "INSERT INTO accounts VALUES ('a', NULL, 0)", Kind.PERMANENT,
+                "INSERT INTO accounts VALUES ('a', 'a state that is too long', 0)", Kind.PERMANENT)
+                .forEach((sql, kind) ->
+                        assertThat(failure(() -> service.jdbc().update(sql)).kind).as(sql).isEqualTo(kind));
+        String raise = stack.database() == Database.POSTGRES
+                ? "DO 'BEGIN RAISE ''no''; END'" : "SIGNAL SQLSTATE '45000'";
+        assertThat(failure(() -> service.jdbc().execute(raise)).kind).isEqualTo(Kind.RETRIABLE);
+    }
+
+    @ParameterizedTest
+    @MethodSource("io.github.postrider.spring.Service#jpaStacks")
+    void changeThatFailsOnlyInTheLastFlushIsClassified(Stack stack) {
+        use(stack);
+        Failure failure = failure(() -> service.bean(Accounts.class).save(new Account("hush")).points = -1);
+        assertThat(failure.kind).isEqualTo(Kind.PERMANENT);
+        assertThat(failure.redacted(true)).doesNotContain("hush");
+        assertNothingSaved();
+
+        assertThat(apply(() -> service.bean(Accounts.class).save(new Account("PostPersist")))).isTrue();
+        assertThat(service.eventTypes()).containsExactly("active");
+    }
+
+    @ParameterizedTest
+    @MethodSource("postgresStacks")
+    void errorThatACallbackSwallowsBeforeTheCommitIsRetried(Stack stack) {
+        use(stack);
+        Runnable swallow = () -> assertThat(catchThrowable(() -> effect("a"))).isInstanceOf(DataAccessException.class);
+        List<Runnable> places = List.of(swallow, () -> service.context().publishEvent(new BeforeCommit(swallow)),
+                () -> TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                    @Override
+                    public void beforeCompletion() {
+                        effect("a"); // Spring itself swallows this exception.
+                    }
+                }));
+        for (Runnable place : places) {
+            assertThat(failure(() -> {
+                effect("a");
+                place.run();
+            }).kind).isEqualTo(Kind.RETRIABLE);
+            assertNothingSaved();
+        }
+    }
+
+    @ParameterizedTest
+    @MethodSource(STACKS)
+    void hiddenRollbackOrTransactionExceptionIsRetried(Stack stack) {
+        use(stack);
+        Runnable timeOut = () -> {
+            throw new TransactionTimedOutException("late");
+        };
+        List<Runnable> faults = List.of(() -> service.jdbc().execute("ROLLBACK"),
+                () -> catchThrowable(() -> service.inTransaction(timeOut)),
+                () -> service.context().publishEvent(new BeforeCommit(timeOut)),
+                () -> service.context().publishEvent(
+                        new BeforeCommit(() -> catchThrowable(() -> service.inTransaction(timeOut)))));
+        for (Runnable fault : faults) {
+            assertThat(failure(() -> {
+                fault.run();
+                effect("lost");
+            }).kind).as("fault %d", faults.indexOf(fault)).isEqualTo(Kind.RETRIABLE);
+            assertNothingSaved();
+        }
+    }
+
+    /** The ROLLBACK stands for a deadlock that the handler catches before it repeats its statement. */
+    @ParameterizedTest
+    @MethodSource(STACKS)
+    void rowOfAnotherMemberDoesNotPassForOurs(Stack stack) {
+        use(stack);
+        var other = new ArrayList<CompletableFuture<Boolean>>();
+        Thread first = Thread.currentThread();
+        Failure failure = failure(() -> {
+            if (Thread.currentThread() != first) {
+                effect("second");
+                return;
+            }
+            other.add(CompletableFuture.supplyAsync(() -> inbox.apply(Service.delivery("e1", "Scripted", "{}"))));
+            service.jdbc().execute("ROLLBACK");
+            await().pollInterval(Duration.ofMillis(10)).until(other.get(0)::isDone);
+            effect("first");
+        });
+        assertThat(failure.kind).isEqualTo(Kind.RETRIABLE);
+        assertThat(other.get(0).join()).isTrue();
+        assertThat(inbox.apply(event)).isFalse();
+        assertThat(effects()).containsExactly("second");
+    }
+
+    @ParameterizedTest
+    @MethodSource("mySqlStacks")
+    void failureAfterAnImplicitCommitIsNeverADuplicate(Stack stack) {
+        use(stack);
+        Failure failure = failure(() -> {
+            service.jdbc().execute("TRUNCATE TABLE staging");
+            throw new IllegalStateException("timeout");
+        });
+        assertThat(failure.kind).isEqualTo(Kind.PERMANENT);
+        assertThat(failure.reason()).contains("partly applied", "delete its row", "timeout");
+        // A held event stays held, until the operator has deleted the row.
+        assertThat(failure(() -> {}).getMessage()).contains("partly applied");
+
+        service.database().jdbc().update("DELETE FROM inbox_events");
+        assertThat(apply(() -> {
+            service.jdbc().execute("TRUNCATE TABLE staging");
+            effect("kept");
+        })).isTrue();
+        assertThat(effects()).containsExactly("kept");
+    }
+
+    @ParameterizedTest
+    @MethodSource(STACKS)
+    void failedCallbackAfterTheCommitLeavesTheEventApplied(Stack stack) {
+        use(stack);
+        assertThat(apply(() -> {
+            effect("kept");
+            TransactionSynchronizationManager.registerSynchronization(new TransactionSynchronization() {
+                @Override
+                public void afterCommit() {
+                    throw new IllegalStateException();
+                }
+            });
+        })).isTrue();
+        assertThat(effects()).containsExactly("kept");
+    }
+
+    @ParameterizedTest
+    @MethodSource("postgresStacks")
+    void lostConnectionIsNotTheEventsFault(Stack stack) {
+        use(stack);
+        Runnable kill = () -> service.jdbc().execute("SELECT pg_terminate_backend(pg_backend_pid())");
+        assertThat(failure(kill).kind).isEqualTo(Kind.UNAVAILABLE);
+        assertThat(failure(() -> catchThrowable(kill::run)).kind).isEqualTo(Kind.UNAVAILABLE);
+        assertThat(apply(() -> effect("kept"))).isTrue();
+    }
+
+    @Test
+    void handlerThatOutlastsTheShutdownCannotCommitOrBecomeADeadLetter() {
+        use(new Stack(Database.POSTGRES, false, true));
+        assertThat(failure(() -> {
+            effect("lost");
+            inbox.close();
+        }).kind).isEqualTo(Kind.UNAVAILABLE);
+        assertThat(failure(() -> {
+            throw new PermanentException("a bean has closed");
+        }).kind).isEqualTo(Kind.UNAVAILABLE);
+        assertNothingSaved();
+    }
+
+    @Test
+    void payloadThatDoesNotFitFailsAtOnce() {
+        use(new Stack(Database.POSTGRES, true, true));
+        service.inTransaction(() -> service.openAccount("ada"));
+        String good = "{\"account_id\":\"ada\",\"points\":1,\"added_later\":true}";
+        for (String payload : List.of("", "null", "[]", "hush", good + good, good.replace("1", "1.5"),
+                good.replace("1", "0"))) {
+            Failure failure =
+                    catchThrowableOfType(Failure.class, () -> inbox.apply(Service.delivery("e1", "Earned", payload)));
+            assertThat(failure.kind).as(payload).isEqualTo(Kind.UNDECODABLE);
+            assertThat(failure.redacted(true)).doesNotContain("hush");
+        }
+        assertThat(inbox.apply(Service.delivery("e1", "Earned", good))).isTrue();
+        assertThat(service.committed("SELECT points FROM accounts")).containsExactly("1");
+    }
+
+    private void use(Stack stack) {
+        service = Service.shared(stack);
+        DataSource dataSource = service.bean(DataSource.class);
+        var manager = TransactionManagers.of(dataSource, service.context());
+        inbox = new Inbox("group", dataSource, manager, service.bean(Handlers.class));
+    }
+
+    private boolean apply(Runnable handler) {
+        service.bean(Service.Script.class).action = ignored -> handler.run();
+        return inbox.apply(event);
+    }
+
+    private Failure failure(Runnable handler) {
+        Failure failure = catchThrowableOfType(Failure.class, () -> apply(handler));
+        assertThat(failure).as("the attempt's failure").isNotNull();
+        return failure;
+    }
+
+    private void effect(String name) {
+        service.jdbc().update("INSERT INTO effects (name) VALUES (?)", name);
+    }
+
+    private List<String> effects() {
+        return service.committed("SELECT name FROM effects");
+    }
+
+    private void assertNothingSaved() {
+        assertThat(service.committed("SELECT name FROM effects UNION ALL SELECT 'inbox' FROM inbox_events")).isEmpty();
+    }
+}

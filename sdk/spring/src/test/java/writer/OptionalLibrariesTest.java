@@ -1,0 +1,28 @@
+package writer;
+
+import static java.nio.charset.StandardCharsets.UTF_8;
+import static java.util.stream.Collectors.joining;
+import static org.assertj.core.api.Assertions.assertThat;
+
+import java.io.File;
+import java.nio.file.Path;
+import java.util.stream.Stream;
+import org.junit.jupiter.api.Test;
+
+class OptionalLibrariesTest {
+    private static final String OPTIONAL = ".*(kafka|jackson|json|hibernate|jpa|spring-orm|spring-data|boot-data|batis"
+            + "|validat|tracing|opentelemetry|flyway|persistence-api|transaction-api|aspect)[^/]*\\.jar";
+
+    @Test
+    void writerNeedsNoKafkaJacksonOrOrm() throws Exception {
+        String classPath = Stream.of(System.getProperty("java.class.path").split(File.pathSeparator))
+                .filter(entry -> !entry.matches(OPTIONAL)).collect(joining(File.pathSeparator));
+        Process process = new ProcessBuilder(Path.of(System.getProperty("java.home"), "bin", "java").toString(),
+                "-XX:TieredStopAtLevel=1", "-cp", classPath, Writer.class.getName()).redirectErrorStream(true).start();
+
+        String output = new String(process.getInputStream().readAllBytes(), UTF_8);
+        assertThat(output)
+                .contains("has no JSON mapper", "headers {tenant=eu}, applied 0", "postrider.group is not set");
+        assertThat(process.waitFor()).as(output).isZero();
+    }
+}
