@@ -22,10 +22,7 @@ func BenchmarkConsumers(b *testing.B) {
 			b.Run(fmt.Sprint(language, "/article/", round), func(b *testing.B) { timeDrain(b, language, article) })
 			b.Run(fmt.Sprint(language, "/example/", round), func(b *testing.B) { timeDrain(b, language, current) })
 		}
-		const oneThread = "SPRING_KAFKA_LISTENER_CONCURRENCY=1"
 		b.Run(fmt.Sprint("spring/copy/", round), func(b *testing.B) { timeDrain(b, "spring", released) })
-		b.Run(fmt.Sprint("spring/one-thread/", round), func(b *testing.B) { timeDrain(b, "spring", current, oneThread) })
-		b.Run(fmt.Sprint("spring/copy-one-thread/", round), func(b *testing.B) { timeDrain(b, "spring", released, oneThread) })
 	}
 }
 
@@ -83,9 +80,9 @@ func timedShop(b *testing.B, wait, concurrency string) []string {
 
 const customers = 1_000
 
-func timeDrain(b *testing.B, language string, v variant, env ...string) {
+func timeDrain(b *testing.B, language string, v variant) {
 	w := newWorld(b, language, databases[language][0])
-	w.timeDrain(b, partitions, 20_000, func() { w.launch(v, env...) })
+	w.timeDrain(b, partitions, 20_000, func() { w.launch(v) })
 }
 
 // timeDrain leaves out the first quarter of the events, so that starting and joining do not count.

@@ -14,6 +14,7 @@ import java.util.Set;
 import org.springframework.aop.framework.autoproxy.AutoProxyUtils;
 import org.springframework.aop.scope.ScopedProxyUtils;
 import org.springframework.aop.support.AopUtils;
+import org.springframework.beans.factory.CannotLoadBeanClassException;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.core.GenericTypeResolver;
 import org.springframework.core.MethodIntrospector;
@@ -59,8 +60,12 @@ final class AnnotatedHandlers {
 
     private static Class<?> targetClass(ConfigurableListableBeanFactory beans, String name) {
         String scoped = ScopedProxyUtils.getTargetBeanName(name);
-        Class<?> type = AutoProxyUtils.determineTargetClass(beans, beans.containsBean(scoped) ? scoped : name);
-        return type == null ? null : ClassUtils.getUserClass(type);
+        try {
+            Class<?> type = AutoProxyUtils.determineTargetClass(beans, beans.containsBean(scoped) ? scoped : name);
+            return type == null ? null : ClassUtils.getUserClass(type);
+        } catch (CannotLoadBeanClassException e) {
+            return null; // Spring tolerates a lazy bean whose class is missing.
+        }
     }
 
     private static Handler handler(String eventType, Object bean, Class<?> type, Method method) {

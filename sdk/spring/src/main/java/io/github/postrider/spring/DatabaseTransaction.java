@@ -148,6 +148,9 @@ final class DatabaseTransaction implements TransactionSynchronization, PriorityO
     @Override
     public void afterCommit() {
         committed = true;
+        if (session != null) {
+            session.requireAllInserted();
+        }
     }
 
     @Override

@@ -11,6 +11,7 @@ import org.springframework.orm.jpa.EntityManagerHolder;
 import org.springframework.transaction.TransactionManager;
 import org.springframework.transaction.support.ResourceTransactionManager;
 import org.springframework.transaction.support.TransactionSynchronizationManager;
+import org.springframework.util.Assert;
 
 /**
  * Holds back the events that entity listeners write, until the end of the next flush. Hibernate forbids a flush in
@@ -65,6 +66,12 @@ final class HibernateSession {
         if (failure != null) {
             throw failure;
         }
+    }
+
+    /** Another Synchronization of Hibernate's can write after the last check. */
+    void requireAllInserted() {
+        Assert.state(inserts.isEmpty(), "the transaction has committed without an event that was written after "
+                + "Hibernate's last flush; write it from a @TransactionalEventListener(phase = BEFORE_COMMIT)");
     }
 
     void rollBack() {

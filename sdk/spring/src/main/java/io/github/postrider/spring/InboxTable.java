@@ -2,11 +2,19 @@ package io.github.postrider.spring;
 
 import java.sql.Connection;
 import java.sql.SQLException;
+import java.sql.Statement;
 import java.time.Instant;
+import java.time.temporal.ChronoUnit;
 
 /** The statements on the inbox's tables. An attempt knows its own row by processed_at. */
 record InboxTable(Connection connection, Database database, String group) {
     private static final String INSERT = "INSERT INTO inbox_events (consumer_group, event_id) VALUES (?, ?)";
+    // MySQL has no RETURNING, but its answer carries the argument of LAST_INSERT_ID. That saves a query for each event.
+    private static final String MYSQL_INSERT = """
+            INSERT INTO inbox_events (consumer_group, event_id, processed_at) VALUES (?, ?, TIMESTAMPADD(MICROSECOND,
+                LAST_INSERT_ID(TIMESTAMPDIFF(MICROSECOND, '1970-01-01', UTC_TIMESTAMP(6))), '1970-01-01'))""";
+    // An id below this is no time, but comes from an AUTO_INCREMENT column that someone has added.
+    private static final long EARLIEST_MICROS = 1_000_000_000_000_000L;
     private static final String FIND =
             "SELECT processed_at FROM inbox_events WHERE consumer_group = ? AND event_id = ?";
     private static final int MYSQL_DUPLICATE_KEY = 1062;
@@ -18,12 +26,17 @@ record InboxTable(Connection connection, Database database, String group) {
             String sql = INSERT + " ON CONFLICT (consumer_group, event_id) DO NOTHING RETURNING processed_at";
             return time(sql, group, id);
         }
-        try (var insert = connection.prepareStatement(INSERT)) {
+        boolean mysql = database.isMySqlOrMariaDb();
+        try (var insert = connection.prepareStatement(mysql ? MYSQL_INSERT : INSERT, Statement.RETURN_GENERATED_KEYS)) {
             insert.setString(1, group);
             insert.setString(2, id);
             insert.executeUpdate();
+            var answer = insert.getGeneratedKeys();
+            if (mysql && answer.next() && answer.getLong(1) > EARLIEST_MICROS) {
+                return Instant.EPOCH.plus(answer.getLong(1), ChronoUnit.MICROS);
+            }
         } catch (SQLException e) {
-            if (e.getErrorCode() == (database == Database.H2 ? H2_DUPLICATE_KEY : MYSQL_DUPLICATE_KEY)) {
+            if (e.getErrorCode() == (mysql ? MYSQL_DUPLICATE_KEY : H2_DUPLICATE_KEY)) {
                 return null;
             }
             throw e;

@@ -175,6 +175,22 @@ class InboxTest {
     }
 
     @ParameterizedTest
+    @MethodSource("io.github.postrider.spring.Servers#databases")
+    void rowHasTheDatabasesTimeEvenWithAnAddedIdColumn(Database database) {
+        use(new Stack(database, false, true));
+        assertThat(apply(() -> {})).isTrue();
+        service.jdbc().execute("ALTER TABLE inbox_events ADD COLUMN added SERIAL");
+        try {
+            assertThat(inbox.apply(Service.delivery("e2", "Scripted", "{}"))).isTrue();
+        } finally {
+            service.jdbc().execute("ALTER TABLE inbox_events DROP COLUMN added");
+        }
+        String now = database == Database.POSTGRES ? "now()" : "UTC_TIMESTAMP(6)";
+        assertThat(service.committed("SELECT event_id FROM inbox_events WHERE processed_at BETWEEN "
+                + now + " - INTERVAL '1' MINUTE AND " + now)).containsExactlyInAnyOrder("e1", "e2");
+    }
+
+    @ParameterizedTest
     @MethodSource(STACKS)
     void failedCallbackAfterTheCommitLeavesTheEventApplied(Stack stack) {
         use(stack);

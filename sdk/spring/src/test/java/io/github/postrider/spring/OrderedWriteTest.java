@@ -8,6 +8,7 @@ import static org.springframework.transaction.TransactionDefinition.PROPAGATION_
 
 import io.github.postrider.spring.Service.Stack;
 import jakarta.persistence.EntityManager;
+import jakarta.transaction.Synchronization;
 import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
@@ -150,6 +151,23 @@ class OrderedWriteTest {
                 })));
         assertThat(refusals).singleElement().isInstanceOf(IllegalTransactionStateException.class);
         assertThat(service.eventTypes()).containsExactly("kept");
+    }
+
+    @ParameterizedTest
+    @MethodSource(JPA)
+    void writeAfterHibernatesLastFlushIsNotDroppedSilently(Stack stack) {
+        useJpa(stack);
+        assertThatThrownBy(() -> service.inTransaction(() -> service.bean(EntityManager.class).unwrap(Session.class)
+                .getTransaction().registerSynchronization(new Synchronization() {
+                    @Override
+                    public void beforeCompletion() {
+                        write("ada", "too late");
+                    }
+
+                    @Override
+                    public void afterCompletion(int status) {}
+                }))).isInstanceOf(RuntimeException.class);
+        assertThat(service.eventTypes()).isEmpty();
     }
 
     /** A rival holds the row's lock, and writes its event only when the change under test waits for that. */
