@@ -3,6 +3,7 @@
 import ast
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from functools import cache
 from pathlib import Path
 from typing import Any
 
@@ -59,9 +60,10 @@ def _render_downgrade(_: AutogenContext, __: _KeepTables) -> str:
 def _silence(context: AutogenContext, *_: object) -> None:
     """Keeps Alembic from logging our tables and columns as removed. The list is private, so _compare is the guard."""
     filters = getattr(context, "_object_filters", None)
-    if _parts(context) and context.connection is not None and isinstance(filters, list):
-        is_ours = _recognizer(context, context.connection, set(inspect(context.connection).get_table_names()))
-        filters.append(lambda item, name, kind, *_: kind != "table" or not is_ours(item.schema, name))
+    if _parts(context) and (connection := context.connection) is not None and isinstance(filters, list):
+        # Before Alembic 1.18 the filter comes too late to be called, so the catalog is read only on demand.
+        is_ours = cache(lambda: _recognizer(context, connection, set(inspect(connection).get_table_names())))
+        filters.append(lambda item, name, kind, *_: kind != "table" or not is_ours()(item.schema, name))
 
 
 @comparators.dispatch_for("schema", **_LAST)
