@@ -12,11 +12,11 @@ java_runtime() {
 }
 
 # maven ARGUMENT… prints the output only on a failure. A build is too short for Java's optimizing compiler to pay off.
-maven() {
+maven() (
     java_runtime >&2
     hash javac mvn 2>/dev/null || die "the Java checks need Maven and a JDK on PATH, version $JAVA_VERSION or later"
     MAVEN_OPTS="-XX:+UseSerialGC -XX:TieredStopAtLevel=1 ${MAVEN_OPTS:-}" quietly mvn --quiet --batch-mode "$@"
-}
+)
 
 # check_spring builds the example in one run with the starter, which therefore need not be installed.
 check_spring() {
