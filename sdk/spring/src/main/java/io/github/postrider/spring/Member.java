@@ -174,6 +174,7 @@ final class Member implements ConsumerRebalanceListener, AutoCloseable {
     @Override
     public void onPartitionsAssigned(Collection<TopicPartition> partitions) {
         membership = null;
+        log.info("this member of the group {} reads {}", properties.group(), consumer.assignment());
     }
 
     @Override

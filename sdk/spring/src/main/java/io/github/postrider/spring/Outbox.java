@@ -16,15 +16,17 @@ public class Outbox {
     private final JdbcTemplate jdbc;
     private final Json json;
     private final Tracing tracing;
+    private final Runnable createTables;
     private final String tableName;
     private final ZoneId zone;
     private volatile OutboxTable described;
 
-    Outbox(DataSource dataSource, Json json, Tracing tracing, String tableName, ZoneId zone) {
+    Outbox(DataSource dataSource, Json json, Tracing tracing, Runnable createTables, String tableName, ZoneId zone) {
         this.dataSource = dataSource;
         this.jdbc = new JdbcTemplate(dataSource);
         this.json = json;
         this.tracing = tracing;
+        this.createTables = createTables;
         this.tableName = OutboxTable.identifier(tableName);
         this.zone = zone;
     }
@@ -36,12 +38,12 @@ public class Outbox {
 
     /** Also names the zone of a {@code next_retry_at} that has none. The default is the database session's. */
     public Outbox withTable(String table, ZoneId timeZone) {
-        return new Outbox(dataSource, json, tracing, table, timeZone);
+        return new Outbox(dataSource, json, tracing, () -> {}, table, timeZone);
     }
 
     /** Returns a writer for the same table in another database, whose transaction manager must be a bean. */
     public Outbox withDataSource(DataSource other) {
-        return new Outbox(other, json, tracing, tableName, zone);
+        return new Outbox(other, json, tracing, () -> {}, tableName, zone);
     }
 
     /** Writes an event with the arguments of {@link OutboxEvent#of}, and returns its id. */
@@ -85,6 +87,11 @@ public class Outbox {
         // A missing table is looked for again, because a migration may create it.
         if (table == null || table.types().isEmpty()) {
             table = OutboxTable.describe(jdbc, database, tableName);
+            if (table.types().isEmpty()) {
+                // A bean that writes while it is created comes before the starter's own initialization.
+                createTables.run();
+                table = OutboxTable.describe(jdbc, database, tableName);
+            }
             described = table;
         }
         return table;

@@ -13,6 +13,8 @@ import java.util.Date;
 import java.util.LinkedHashMap;
 import java.util.Map;
 import java.util.UUID;
+import org.springframework.dao.InvalidDataAccessResourceUsageException;
+import org.springframework.jdbc.BadSqlGrammarException;
 import org.springframework.jdbc.core.JdbcTemplate;
 import org.springframework.jdbc.core.SqlParameterValue;
 import org.springframework.util.Assert;
@@ -50,7 +52,13 @@ final class OutboxRow {
                 .map(value -> value instanceof Computed computed ? computed.sql() : "?").collect(joining(", "));
         String sql = "INSERT INTO %s (%s) VALUES (%s)"
                 .formatted(table.name(), String.join(", ", values.keySet()), marks);
-        jdbc.update(sql, values.entrySet().stream().map(it -> parameter(it.getKey(), it.getValue())).toArray());
+        try {
+            jdbc.update(sql, values.entrySet().stream().map(it -> parameter(it.getKey(), it.getValue())).toArray());
+        } catch (BadSqlGrammarException e) {
+            throw !table.types().isEmpty() ? e : new InvalidDataAccessResourceUsageException("the table " + table.name()
+                    + " is missing, or this user may not use it; `postrider schema print` has the migration, "
+                    + "whose directory must be in spring.flyway.locations", e);
+        }
     }
 
     private Object convert(Object value) {

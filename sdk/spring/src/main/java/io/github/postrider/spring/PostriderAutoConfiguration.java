@@ -3,6 +3,7 @@ package io.github.postrider.spring;
 import io.github.postrider.spring.test.TestEvents;
 import javax.sql.DataSource;
 import org.springframework.beans.factory.BeanFactory;
+import org.springframework.beans.factory.ObjectProvider;
 import org.springframework.beans.factory.SmartInitializingSingleton;
 import org.springframework.beans.factory.config.ConfigurableListableBeanFactory;
 import org.springframework.boot.autoconfigure.AutoConfiguration;
@@ -44,8 +45,10 @@ public final class PostriderAutoConfiguration {
 
     @Bean
     @ConditionalOnSingleCandidate(DataSource.class)
-    Outbox postriderOutbox(DataSource dataSource, Json json, Tracing tracing) {
-        return new Outbox(dataSource, json, tracing, "outbox_events", null);
+    Outbox postriderOutbox(DataSource dataSource, Json json, Tracing tracing, ObjectProvider<Schema> schema) {
+        // Depending on the schema would make a cycle of an entity listener, the outbox and JPA's own initialization.
+        Runnable createTables = () -> schema.getObject().afterSingletonsInstantiated();
+        return new Outbox(dataSource, json, tracing, createTables, "outbox_events", null);
     }
 
     @Bean

@@ -78,6 +78,7 @@ public final class PostriderConsumer implements SmartLifecycle {
         Assert.state(properties.group() != null,
                 () -> handlers.types() + " have handlers but no consumer; set postrider.group and postrider.topics");
         Assert.state(Libraries.KAFKA, "postrider.group is set, but " + NO_KAFKA);
+        OtherListeners.requireApart(context, properties);
         int concurrency = listenerProperty("concurrency", Integer.class, 1);
         Assert.state(concurrency > 0, "spring.kafka.listener.concurrency must be at least 1");
         var inbox = new Inbox(properties.group(), dataSource, TransactionManagers.of(dataSource, context), handlers);

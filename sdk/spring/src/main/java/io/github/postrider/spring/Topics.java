@@ -16,9 +16,12 @@ import org.apache.kafka.common.errors.InvalidRequestException;
 import org.apache.kafka.common.errors.PolicyViolationException;
 import org.apache.kafka.common.errors.TopicExistsException;
 import org.apache.kafka.common.errors.UnknownTopicOrPartitionException;
+import org.slf4j.Logger;
+import org.slf4j.LoggerFactory;
 
 /** Creates missing topics. It looks first, so topics that exist need no Create ACL. */
 record Topics(Admin admin, CountDownLatch stopping) implements AutoCloseable {
+    private static final Logger log = LoggerFactory.getLogger(Topics.class);
     /** A dead letter is larger than its original, but hosted clusters cap the size, so these are tried in turn. */
     private static final List<Map<String, String>> DEAD_LETTER_CONFIGS = List.of(
             Map.of("cleanup.policy", "delete", "max.message.bytes", "16777216"),
@@ -29,9 +32,11 @@ record Topics(Admin admin, CountDownLatch stopping) implements AutoCloseable {
         // Replaying requires both topics to have the same number of partitions.
         int count = ensure(properties.deadTopic(), partitions(properties.replayTopic()), DEAD_LETTER_CONFIGS);
         ensure(properties.replayTopic(), Optional.of(count), DEAD_LETTER_CONFIGS);
-        if (properties.createTopics()) {
-            for (String topic : properties.topics()) {
+        for (String topic : properties.topics()) {
+            if (properties.createTopics()) {
                 ensure(topic, Optional.empty(), List.of(Map.of()));
+            } else if (partitions(topic).isEmpty()) {
+                log.warn("the topic {} does not exist, so the consumer waits for it; check postrider.topics", topic);
             }
         }
     }

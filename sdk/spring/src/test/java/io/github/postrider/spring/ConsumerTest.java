@@ -142,6 +142,14 @@ class ConsumerTest {
     }
 
     @Test
+    void missingTopicIsNamedAndTheOthersAreRead(CapturedOutput log) {
+        send(0, "good");
+        start(List.of(), "postrider.topics=" + topic + ", " + topic + "-mistyped");
+        await(() -> applied.contains("good"));
+        assertThat(log).containsOnlyOnce("does not exist, so").contains(topic + "-mistyped does not exist");
+    }
+
+    @Test
     void serviceStartsAndStopsWhileKafkaIsDown() throws Exception {
         start(List.of(), "spring.kafka.bootstrap-servers=" + closedPort());
         service.inTransaction(() -> service.outbox().write("Order", "1", "Created", null));

@@ -22,6 +22,7 @@ import org.springframework.context.annotation.Primary;
 import org.springframework.context.annotation.Scope;
 import org.springframework.context.annotation.ScopedProxyMode;
 import org.springframework.jdbc.support.JdbcTransactionManager;
+import org.springframework.kafka.annotation.KafkaListener;
 import org.springframework.kafka.core.ConsumerFactory;
 import org.springframework.kafka.core.DefaultKafkaConsumerFactory;
 import org.springframework.kafka.core.ProducerFactory;
@@ -102,6 +103,17 @@ class StartTest {
         }
     }
 
+    static class SameGroup {
+        @KafkaListener(topics = "${listener.topic}", groupId = "points")
+        void on(String value) {}
+    }
+
+    static class Seeder {
+        Seeder(Outbox outbox, TransactionTemplate transaction) {
+            transaction.executeWithoutResult(status -> outbox.write("Order", "1", "Seeded", null));
+        }
+    }
+
     abstract static class Generic<T> {
         static final List<Object> RECEIVED = new ArrayList<>();
 
@@ -123,6 +135,7 @@ class StartTest {
                 Arguments.of(BehindItsProxy.class, "", "neither private nor final"),
                 Arguments.of(SecondHandler.class, "", "Scripted has two handlers"),
                 Arguments.of(TwoFactories.class, "", "[one, two]; mark the one"),
+                Arguments.of(SameGroup.class, "listener.topic=events", "would take some of its events"),
                 Arguments.of(Script.class, KAFKA_TRANSACTIONS, "spring.kafka.producer.transaction-id-prefix is set"),
                 Arguments.of(Script.class, "postrider.ignored-types=Viewed, Scripted", "both handled and ignored"),
                 Arguments.of(Script.class, "postrider.topics=orders-*", "not a topic's name"),
@@ -152,6 +165,22 @@ class StartTest {
             assertThat(TransactionManagers.of(context.getBean(DataSource.class), context))
                     .isSameAs(context.getBean("jdbc"));
         }
+    }
+
+    @Test
+    void listenerOfAnotherTopicMayShareTheGroup() {
+        try (var context = start(SameGroup.class, OUTAGE, "listener.topic=payments")) {
+            assertThat(context.getBean(PostriderConsumer.class).isRunning()).isTrue();
+        }
+    }
+
+    @Test
+    void beanCanWriteWhileItIsCreatedAndAMissingTableIsExplained() {
+        try (var context = start(Seeder.class, List.of("spring.flyway.enabled=true"))) {
+            assertThat(context.getBean(TestEvents.class).written()).hasSize(1);
+        }
+        assertThatThrownBy(() -> start(Seeder.class, List.of("postrider.initialize-schema=never")).close())
+                .hasStackTraceContaining("postrider schema print");
     }
 
     @Test

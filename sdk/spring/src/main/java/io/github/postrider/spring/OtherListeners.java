@@ -1,0 +1,28 @@
+package io.github.postrider.spring;
+
+import java.util.List;
+import org.springframework.context.ApplicationContext;
+import org.springframework.kafka.config.KafkaListenerEndpointRegistry;
+import org.springframework.kafka.listener.ContainerProperties;
+import org.springframework.util.Assert;
+
+/** Kafka divides a topic's partitions among a group's members, whatever each does with the records. */
+final class OtherListeners {
+    private OtherListeners() {}
+
+    static void requireApart(ApplicationContext context, PostriderProperties properties) {
+        context.getBeanProvider(KafkaListenerEndpointRegistry.class).stream()
+                .flatMap(registry -> registry.getListenerContainers().stream())
+                .filter(listener -> listener.isAutoStartup() && properties.group().equals(listener.getGroupId()))
+                .forEach(listener -> properties.topics().forEach(topic ->
+                        Assert.state(!reads(listener.getContainerProperties(), topic), "a @KafkaListener reads "
+                                + topic + " in the consumer's group, and would take some of its events; "
+                                + "remove it, or give it another group")));
+    }
+
+    private static boolean reads(ContainerProperties listener, String topic) {
+        return listener.getTopicPattern() != null
+                ? listener.getTopicPattern().matcher(topic).matches()
+                : listener.getTopics() != null && List.of(listener.getTopics()).contains(topic);
+    }
+}
