@@ -90,7 +90,8 @@ public final class PostriderConsumer implements SmartLifecycle {
         try (var connection = dataSource.getConnection()) {
             return Database.of(connection) == Database.H2;
         } catch (SQLException e) {
-            log.warn("cannot reach the database, so events will wait for it: {}", e.toString());
+            // A driver's message can quote the URL with its password.
+            log.warn("cannot reach the database (SQLSTATE {}), so events will wait for it", e.getSQLState());
             return false;
         }
     }

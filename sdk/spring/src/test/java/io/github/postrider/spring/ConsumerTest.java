@@ -12,15 +12,18 @@ import java.time.Duration;
 import java.util.ArrayList;
 import java.util.List;
 import java.util.Map;
+import java.util.Set;
 import java.util.concurrent.Callable;
 import java.util.concurrent.CopyOnWriteArrayList;
 import java.util.concurrent.CountDownLatch;
 import org.apache.kafka.clients.admin.Admin;
 import org.apache.kafka.clients.admin.NewTopic;
 import org.apache.kafka.clients.admin.RecordsToDelete;
+import org.apache.kafka.clients.consumer.KafkaConsumer;
 import org.apache.kafka.clients.producer.KafkaProducer;
 import org.apache.kafka.clients.producer.ProducerRecord;
 import org.apache.kafka.common.TopicPartition;
+import org.apache.kafka.common.serialization.ByteArrayDeserializer;
 import org.apache.kafka.common.serialization.StringSerializer;
 import org.awaitility.Awaitility;
 import org.junit.jupiter.api.AfterEach;
@@ -157,6 +160,20 @@ class ConsumerTest {
         assertThat(consumer.status().error()).contains("Kafka");
         consumer.stop();
         assertThat(Thread.getAllStackTraces().keySet()).noneMatch(it -> it.getName().equals("postrider-poller"));
+    }
+
+    @Test
+    void memberWithoutAConnectionSaysSo() throws Exception {
+        var client = new KafkaConsumer<>(Map.<String, Object>of("bootstrap.servers", closedPort(), "group.id", topic),
+                new ByteArrayDeserializer(), new ByteArrayDeserializer());
+        var properties = new PostriderProperties(
+                topic, Set.of(topic), false, Set.of(), null, Duration.ZERO, Duration.ZERO, null);
+        try (var member = new Member(client, properties, new Backlog(1, System::nanoTime), Duration.ZERO, gap -> {})) {
+            await(() -> {
+                member.step();
+                return "it cannot reach Kafka".equals(member.error());
+            });
+        }
     }
 
     private void start(List<Class<?>> beans, String... properties) {
