@@ -63,7 +63,9 @@ func TestContract(t *testing.T) {
 					continue
 				}
 				t.Run(language+"/"+dialect+"/"+c.name, func(t *testing.T) {
-					if i > 0 || !c.short || language == "spring3" {
+					// The Spring shop has a profile for each database, so one case also runs on its second.
+					secondProfile := language == "spring" && c.name == "PoisonBecomesADeadLetterAtOnce"
+					if (i > 0 && !secondProfile) || !c.short || language == "spring3" {
 						tier.Full(t)
 					}
 					t.Parallel()
