@@ -11,6 +11,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db/dburl"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -40,8 +41,7 @@ func openReader(path string) (*sql.DB, error) {
 
 func openFile(path string, settings url.Values) (*sql.DB, error) {
 	settings.Set("_busy_timeout", "10000")
-	u := url.URL{Scheme: "file", Path: filepath.ToSlash(path), RawQuery: settings.Encode()}
-	db, err := sql.Open("sqlite", u.String())
+	db, err := sql.Open("sqlite", dburl.SQLiteURI(path, settings))
 	if err != nil {
 		return nil, fmt.Errorf("open %s: %w", path, err)
 	}

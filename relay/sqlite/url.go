@@ -85,12 +85,10 @@ func (l *location) setOptions(values url.Values) error {
 
 // dsn is the driver's form. mode=rw never makes a file that is not there.
 func (l *location) dsn(path, mode string, busy time.Duration) string {
-	u := url.URL{Scheme: "file", Path: filepath.ToSlash(path)}
 	q := url.Values{"mode": {mode}, "_txlock": {"immediate"}, "_error_rc": {"true"}, "_dqs": {"false"}}
 	q.Add("_busy_timeout", strconv.FormatInt(busy.Milliseconds(), 10))
 	q.Add("_synchronous", l.synchronous)
-	u.RawQuery = q.Encode()
-	return u.String()
+	return dburl.SQLiteURI(path, q)
 }
 
 // usage is a set-up error about what the configuration says.

@@ -51,7 +51,8 @@ func connection(d outbox.Dialect, raw string) (driver, source string, err error)
 		return "pgx", raw, nil
 	case outbox.SQLite:
 		settings := url.Values{"_journal_mode": {"WAL"}, "_synchronous": {"NORMAL"}, "_txlock": {"immediate"}, "_busy_timeout": {"10000"}}
-		u := url.URL{Scheme: "file", Path: filepath.ToSlash(strings.TrimPrefix(raw, "sqlite:")), RawQuery: settings.Encode()}
+		path := url.URL{Path: filepath.ToSlash(strings.TrimPrefix(raw, "sqlite:"))}
+		u := url.URL{Scheme: "file", Opaque: path.EscapedPath(), RawQuery: settings.Encode()} // After file://, a Windows drive would be a host.
 		return "sqlite", u.String(), nil
 	}
 	u, err := url.Parse(raw)

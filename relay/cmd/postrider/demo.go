@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"os"
 	"os/signal"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
@@ -87,7 +88,7 @@ func startedAs(executable, arg0 string) string {
 	if strings.Contains(executable, "go-build") {
 		return "go run ./relay/cmd/postrider"
 	}
-	return shellquote.Word(arg0)
+	return shellquote.Word(filepath.ToSlash(arg0)) // A backslash would need quotes, which Windows' shells read differently.
 }
 
 // demoVerdict turns what became of the events into the command's end.

@@ -21,6 +21,12 @@ func SQLiteFile(normalized string) string {
 	return path
 }
 
+// SQLiteURI returns an absolute path in the driver's form. A Windows drive needs a slash before it, or it would be read as a host.
+func SQLiteURI(path string, options url.Values) string {
+	u := url.URL{Scheme: "file", Path: "/" + strings.TrimPrefix(filepath.ToSlash(path), "/"), RawQuery: options.Encode()}
+	return u.String()
+}
+
 // WithDatabase returns a normalized URL for another database on the same server. For SQLite, that is another file in
 // the same directory.
 func WithDatabase(normalized, name string) string {
