@@ -106,15 +106,28 @@ func drawDiagnosis(t *table, r *preflight.Report) {
 	for _, f := range slices.Concat(r.Findings, r.Warnings()) {
 		drawFinding(t, f)
 	}
-	for _, n := range r.Notes {
-		if !n.Warning {
-			t.row("note", n.ID+": "+n.Evidence)
-		}
+	for _, n := range r.Remarks() {
+		t.row("note", n.ID+": "+n.Evidence)
 	}
 	for _, s := range r.Skipped {
 		t.row("skipped", s.ID+": "+s.Reason)
 	}
-	t.row(fmt.Sprintf("findings: %d, notes: %d, skipped: %d", len(r.Findings), len(r.Notes), len(r.Skipped)))
+	warnings := ""
+	if n := len(r.Warnings()); n > 0 {
+		warnings = fmt.Sprintf(", warnings: %d", n)
+	}
+	t.row(fmt.Sprintf("findings: %d%s, notes: %d, skipped: %d", len(r.Findings), warnings, len(r.Remarks()), len(r.Skipped)) + notRunning(r.Stopped))
+}
+
+// notRunning ends a summary with the consumer groups that have stopped.
+func notRunning(groups []string) string {
+	switch groups = slices.Compact(slices.Sorted(slices.Values(groups))); len(groups) {
+	case 0:
+		return ""
+	case 1:
+		return "; the consumer " + groups[0] + " is not running"
+	}
+	return "; the consumers " + strings.Join(groups, ", ") + " are not running"
 }
 
 func drawFinding(t *table, f preflight.Finding) {

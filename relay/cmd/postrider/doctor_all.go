@@ -53,8 +53,9 @@ func (c *cli) doctorAll(ctx context.Context, loaded *config.Loaded, o doctor.Opt
 	shared := o.Capacity.Report(o.Ignore)
 	shared.Complete(o.Invocation)
 	printed := c.print(map[string]any{"outboxes": diagnoses, "shared": shared, "problems": c.messages(errs)}, func(t *table) {
-		healthy := 0
+		healthy, stopped := 0, []string{}
 		for _, d := range diagnoses {
+			stopped = append(stopped, d.Stopped...)
 			if diagnosisCode(d.Report) == exitDone {
 				healthy++
 				continue
@@ -69,7 +70,7 @@ func (c *cli) doctorAll(ctx context.Context, loaded *config.Loaded, o doctor.Opt
 			drawDiagnosis(t, shared)
 			t.row("")
 		}
-		t.row(fmt.Sprintf("outboxes: %d, without findings: %d; --outbox NAME also shows their notes", len(diagnoses), healthy))
+		t.row(fmt.Sprintf("outboxes: %d, without findings: %d; --outbox NAME also shows their notes", len(diagnoses), healthy) + notRunning(stopped))
 	})
 	if ctx.Err() != nil {
 		return because(ctx, ctx.Err())

@@ -8,9 +8,11 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/shellquote"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/condition"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/ops/consumerwatch"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
@@ -110,6 +112,11 @@ func (c *cli) status(ctx context.Context, cfg *store.Target, store store.Outbox)
 			t.row("relay", r.State, "at "+cfg.HTTP.Listen+": "+relayLine(r))
 			if r.UnmarkedDetail != "" {
 				t.row("unmarked", r.UnmarkedEvents, "cannot mark "+r.UnmarkedDetail)
+			}
+		}
+		if doc.LanesUnknown == nil { // Otherwise Kafka would time out again.
+			for _, group := range consumerwatch.Stopped(ctx, cfg, store.Queue()) {
+				t.row("consumer", "stopped", group+" is not running, and events wait for it: "+c.suggest("postrider inbox blocked")+" --group "+shellquote.Word(group))
 			}
 		}
 		if len(doc.Lanes) > 0 {

@@ -31,7 +31,8 @@ type Sampler struct {
 	Topics  *overview.TopicFinder
 	Log     *slog.Logger
 
-	latest atomic.Pointer[waits.List]
+	latest  atomic.Pointer[waits.List]
+	stopped []string // These groups have been logged as not running.
 }
 
 // Run samples until ctx ends. Without declared groups, it returns at once.
@@ -46,6 +47,18 @@ func (s *Sampler) Run(ctx context.Context) {
 		}
 		return max(time.Second, min(interval, s.Watcher.MaxDelay()/2))
 	})(ctx)
+}
+
+// Stopped looks once, and returns the declared groups that are not running. It is for a command, so it gives up soon.
+func Stopped(ctx context.Context, cfg *store.Target, table store.Queue) []string {
+	if len(cfg.Consumers.Groups) == 0 {
+		return nil
+	}
+	ctx, cancel := context.WithTimeout(ctx, ops.TimeLimit(5*time.Second))
+	defer cancel()
+	s := &Sampler{Config: cfg, Watcher: waits.NewWatcher(cfg)}
+	s.Topics = overview.NewTopicFinder(cfg, overview.NewTraffic(), s.Watcher.Groups, func(_ context.Context, use func(store.Queue) error) error { return use(table) })
+	return s.sample(ctx).Stopped()
 }
 
 func (s *Sampler) sample(ctx context.Context) (list waits.List) {
@@ -73,6 +86,7 @@ func (s *Sampler) logChanges(before *waits.List, now waits.List) {
 		} else if !wasChecked && cause == "" {
 			s.Log.Info("a group in consumers.groups is now checked", "group", g.Group)
 		}
+		s.logStop(g, now)
 		var known *waits.Deleted
 		if before != nil {
 			known = before.Declared[i].Deleted
@@ -87,10 +101,25 @@ func (s *Sampler) logChanges(before *waits.List, now waits.List) {
 	}
 }
 
+// logStop warns once for each stop. A sample that fails, or a consumer that keeps crashing, does not begin a new one.
+func (s *Sampler) logStop(g *waits.Declared, now waits.List) {
+	late := slices.ContainsFunc(now.Waits, func(w waits.Wait) bool { return w.Group == g.Group && w.Problem })
+	switch at := slices.Index(s.stopped, g.Group); {
+	case at < 0 && slices.Contains(now.Stopped(), g.Group):
+		s.stopped = append(s.stopped, g.Group)
+		s.Log.Warn("a group in consumers.groups is not running, and events wait for it", "group", g.Group, "hint", waits.StoppedRemedy)
+	case at >= 0 && !late && g.Unchecked == "":
+		s.stopped = slices.Delete(s.stopped, at, at+1)
+		s.Log.Info("a group in consumers.groups that had stopped has caught up", "group", g.Group)
+	}
+}
+
 // Problem says in a few words what the latest sample has found, or returns "".
 func (s *Sampler) Problem() string {
 	switch list := s.latest.Load(); {
 	case list == nil:
+	case len(list.Stopped()) > 0:
+		return "a declared consumer group is not running"
 	case list.HasProblem():
 		return "a declared consumer group is not applying some events"
 	case list.DeletedWarning() != "":

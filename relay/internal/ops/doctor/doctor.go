@@ -167,7 +167,7 @@ func (d *doctor) finish() {
 	d.Complete(d.Invocation)
 	for _, list := range [][]preflight.Finding{d.Findings, d.Notes} {
 		for i := range list {
-			list[i].Cause = cmp.Or(causes[list[i].ID], "the check failed")
+			list[i].Cause = cmp.Or(list[i].Cause, causes[list[i].ID], "the check failed")
 			list[i].Warning = list[i].Warning && !slices.Contains(d.Ignore, list[i].ID)
 		}
 	}

@@ -92,6 +92,9 @@ func (d *doctor) addWaits(client *kgo.Client, list waits.List) {
 			d.Skip("with record.timestamp, only a running relay can tell the delay of consumers.groups; see its console or metrics", "inbox.stalled")
 		}
 	}
+	if !slices.Contains(d.Ignore, "inbox.stalled") {
+		d.Stopped = list.Stopped()
+	}
 	shown := map[[2]string]int{}
 	for _, w := range waits.Condense(list.Waits) {
 		like := [2]string{w.Group, w.Kind}
@@ -118,7 +121,7 @@ func (d *doctor) addWait(client *kgo.Client, w waits.Wait) {
 			evidence = fmt.Sprintf("group %q is paused in topic %s since %s", w.Group, w.Topic, w.Since.Format(time.RFC3339))
 		}
 	case waits.NoMembers:
-		id, fix = "inbox.stalled", "start the consumer, or if it is no longer used, delete the group and leave it out of consumers.groups"
+		id, fix = "inbox.stalled", waits.StoppedRemedy
 	case waits.Stalled:
 		id, fix = "inbox.stalled", "look for that offset in the consumer's log; if the consumer is only slow, add capacity or raise consumers.max_delay"
 	}
@@ -129,9 +132,12 @@ func (d *doctor) addWait(client *kgo.Client, w waits.Wait) {
 	if w.Expiring && !w.Gone {
 		fix += "\nto gain time, raise retention.ms of topic " + w.Topic
 	}
-	add := d.Warn
+	add, added := d.Warn, &d.Notes
 	if w.Finding {
-		add = d.Add
+		add, added = d.Add, &d.Findings
 	}
 	add(id, evidence, fix+"\nsee all that the group waits for with postrider inbox blocked --group "+shellquote.Word(w.Group))
+	if w.IsStopped() {
+		(*added)[len(*added)-1].Cause = "a consumer group is not running"
+	}
 }

@@ -49,6 +49,7 @@ type Overview struct {
 
 	// These are for the banner, which even a visitor without a role sees.
 	Stopped, Behind bool `json:"-"` // Events wait for a group without members, or for one with members.
+	OnlyStopped     bool `json:"-"` // Every wait that is a problem is that of a consumer which is not running.
 	TableUnreadable bool `json:"-"` // The backlog is unknown although the database answers.
 
 	failure string // It says why the outbox has stopped, if that needs an operator.
@@ -167,6 +168,7 @@ func (m *Monitor) read(details bool) Overview {
 	for _, w := range v.waits().Waits {
 		v.Stopped, v.Behind = v.Stopped || w.Kind == waits.NoMembers, v.Behind || w.Kind != waits.NoMembers && !w.Idle()
 	}
+	v.OnlyStopped = !slices.ContainsFunc(v.waits().Waits, func(w waits.Wait) bool { return w.Problem && !w.IsStopped() })
 	v.Health, v.TableUnreadable = assess(&v), ops.IsUnreadableTable(v.Backlog.cause)
 	return v
 }
@@ -204,7 +206,7 @@ func (m *Monitor) Totals() Overview {
 	}
 	r := v.Relay
 	return Overview{
-		Health: health, History: v.History, Stopped: v.Stopped, Behind: v.Behind, TableUnreadable: v.TableUnreadable,
+		Health: health, History: v.History, Stopped: v.Stopped, Behind: v.Behind, OnlyStopped: v.OnlyStopped, TableUnreadable: v.TableUnreadable,
 		Relay: api.RelayStatus{State: r.State, InFlightEvents: r.InFlightEvents, InFlightBytes: r.InFlightBytes,
 			LateRecords: r.LateRecords, BlockedKeys: r.BlockedKeys, UnmarkedEvents: r.UnmarkedEvents},
 		Backlog: redact(v.Backlog, whole), UnknownStatus: redact(v.UnknownStatus, whole), Kafka: redact(v.Kafka, whole),

@@ -31,6 +31,8 @@ type Report struct {
 
 	Unreachable bool `json:"-"` // a server did not respond
 	Failed      bool `json:"-"` // a check ended with an unexpected error
+
+	Stopped []string `json:"-"` // These consumer groups are not running, and events wait for them.
 }
 
 // NewReport returns a report whose lists encode as empty arrays.
@@ -58,6 +60,11 @@ func (r *Report) Warn(id, evidence, fix string) {
 // Warnings returns the notes that are shown as fully as findings.
 func (r *Report) Warnings() []Finding {
 	return slices.DeleteFunc(slices.Clone(r.Notes), func(n Finding) bool { return !n.Warning })
+}
+
+// Remarks returns the notes that are not warnings.
+func (r *Report) Remarks() []Finding {
+	return slices.DeleteFunc(slices.Clone(r.Notes), func(n Finding) bool { return n.Warning })
 }
 
 func newFinding(id, evidence, fix string) Finding {

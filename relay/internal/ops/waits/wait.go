@@ -21,6 +21,9 @@ const (
 	OffsetLost = "offset-lost"
 )
 
+// StoppedRemedy is for a group that is not running.
+const StoppedRemedy = "start the consumer, or if it is no longer used, delete the group and leave it out of consumers.groups"
+
 // Causes explains each kind. A newer consumer may report others.
 var Causes = map[string]string{
 	Paused:                            "the service has paused its consumer",
@@ -99,6 +102,9 @@ func (w Wait) intended() bool { return w.Kind == Paused || w.Kind == offsetmeta.
 // Idle reports whether this is a paused partition in which no event is known to wait.
 func (w Wait) Idle() bool { return w.Kind == Paused && w.written.IsZero() }
 
+// IsStopped reports whether the wait is a problem because the group's consumer is not running.
+func (w Wait) IsStopped() bool { return w.Problem && w.Kind == NoMembers }
+
 // Due reports whether the time of the next try has come.
 func (w Wait) Due() bool { return !w.NextTry.IsZero() && time.Until(w.NextTry) < time.Second }
 
@@ -151,6 +157,16 @@ func (w Wait) rank() int {
 func compare(a, b Wait) int {
 	return cmp.Or(a.rank()-b.rank(), a.Since.Compare(b.Since), a.written.Compare(b.written), cmp.Compare(a.Group, b.Group),
 		cmp.Compare(a.Topic, b.Topic), cmp.Compare(a.Partition, b.Partition), cmp.Compare(a.Offset, b.Offset))
+}
+
+// Stopped returns the names of the groups for which events have waited too long, and which have no members.
+func (l List) Stopped() (groups []string) {
+	for _, w := range l.Waits {
+		if w.IsStopped() {
+			groups = append(groups, w.Group)
+		}
+	}
+	return union(groups, nil)
 }
 
 // Condense keeps only the first of a topic's partitions that stand still for a reason that the whole consumer shares.
