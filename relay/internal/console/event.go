@@ -39,6 +39,8 @@ type eventTrace struct {
 	Replayed     bool         `json:"replayed"`
 	KafkaError   *errorView   `json:"kafka_error,omitempty"`
 
+	Type          string         `json:"-"`
+	Contents      *ops.Revealed  `json:"-"` // It is set only under postrider dev.
 	Pending       bool           `json:"-"` // a longer wait for Kafka may show more
 	Live          bool           `json:"-"` // the trace is likely to change soon
 	FullURL       string         `json:"-"` // this page with the longest wait
@@ -100,6 +102,9 @@ func (s *Server) traceEvent(r *http.Request) (*eventTrace, error) {
 	}
 	if row != nil {
 		s.describeRow(r.Context(), b, t, row)
+		if t.Type = row.Type; s.Development && identityFrom(r.Context()).Role >= Operator {
+			t.Contents = ops.MaskedContents(&s.Config.Config, row)
+		}
 	}
 	t.LetterRepairs = s.letterRepairs(t.Groups)
 	t.Live = t.Live || slices.ContainsFunc(t.Groups, func(g verify.Group) bool {

@@ -19,6 +19,7 @@ func init() {
 
 type revealedEvent struct {
 	EventID string `json:"event_id"`
+	Type    string `json:"-"`
 	*ops.Revealed
 }
 
@@ -33,7 +34,7 @@ func (s *Server) revealEvent(r *http.Request) (*revealedEvent, error) {
 	revealed, err := s.reveal(r, func(audit ops.Audit) (*ops.Revealed, error) {
 		return ops.RevealEvent(r.Context(), &s.Config.Config, b.Store, audit, row)
 	})
-	return &revealedEvent{row.ID, revealed}, err
+	return &revealedEvent{row.ID, row.Type, revealed}, err
 }
 
 // reveal calls show with the request's user and reason.

@@ -41,7 +41,7 @@ func TestEventPageSaysWhyItWaits(t *testing.T) {
 	}
 	f.get("/event?id=blocked").want(200, `href="/event?id=dead"`, "too large").without("/actions/")
 	f.get("/event?id=discarded").want(200, "/actions/retry?id=discarded").without("/actions/discard")
-	f.get("/event?id=+%22due%22%0A").want(200, "<h1>due</h1>", `data-src="/event?id=due&amp;topic=orders`)
+	f.get("/event?id=+%22due%22%0A").want(200, `<span class="event-id mono">due</span></h1>`, `data-src="/event?id=due&amp;topic=orders`)
 	f.get("/api/v1/event?id=other").want(404, "pruned")
 }
 

@@ -118,6 +118,10 @@ func (s *Server) describeEventList(r *http.Request, list eventList) eventsView {
 	}
 	if v.Filtered && len(v.Events) > 0 {
 		v.Repairs = s.repairLinks(list.filter, list.filter.States...)
+		// A repair selects by the topic column alone, so it would leave out the events that their receipts have matched.
+		if topic := list.filter.Topic; topic != "" && slices.ContainsFunc(v.Events, func(e ops.Event) bool { return plainText(e.Topic) != topic }) {
+			v.Repairs = nil
+		}
 	}
 	var shown []relay.State
 	for _, e := range v.Events {

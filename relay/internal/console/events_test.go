@@ -68,15 +68,55 @@ func TestEventListExplainsErrors(t *testing.T) {
 func TestTopicFilterSaysWhatItMisses(t *testing.T) {
 	t.Parallel()
 	f := newFixture(t)
-	const hint = "from a route or the default"
+	const hint = "records where it was sent"
 	f.get("/events").want(200, `name="topic"`).without(hint)
 	f.get("/events?topic=orders").want(200, hint)
-	f.get("/actions/retry?topic=orders").want(200, hint)
+	f.get("/actions/retry?topic=orders").want(200, "from a route or the default")
+}
+
+func TestTopicFilterAlsoMatchesTheReceiptButNoRepairDoes(t *testing.T) {
+	f := newActionFixture(t)
+	receipt := func(status, topic string) columns {
+		return columns{"status": status, "kafka_topic": topic, "kafka_partition": 0, "kafka_offset": 1}
+	}
+	f.insert("named", columns{"topic": "orders", "status": "SENT"})
+	f.insert("elsewhere", receipt("SENT", "orders-2"))
+	f.insert("replayed", receipt("DEAD", "orders"))
+	f.get("/events?topic=orders").want(200, "named", "/actions/replay?topic=orders").without("elsewhere", "replayed")
+	f.insert("routed", receipt("SENT", "orders"))
+	f.get("/events?topic=orders").want(200, "named", "routed").without("elsewhere", "replayed", "/actions/replay?topic=")
+	f.get("/events?topic=o%27%3F%5C").want(200, "No events match")
+	f.get("/api/v1/actions/replay?topic=orders").want(200, `"count":1,`)
+}
+
+func TestListsAndTitlesLeadWithTheEventsType(t *testing.T) {
+	f := newActionFixture(t)
+	f.insert("e1", columns{"status": "DEAD", "event_type": "Paid<b>"})
+	f.insert("e2", columns{"aggregate_id": "e1"})
+	for _, path := range []string{"/events", "/failures", "/actions/retry?id=e1", "/event?id=e1", "/event?id=e2"} {
+		f.get(path).want(200, `>Paid&lt;b&gt; <span class="event-id mono">e1</span>`)
+	}
+	f.get("/event?id=e1").want(200, "<title>Paid&lt;b&gt; · e1 ")
+}
+
+func TestEventPageShowsThePayloadAtOnceOnlyToOperatorsUnderDev(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.insert("e1", columns{"payload": `{"note": "private"}`})
+	f.get("/event?id=e1").want(200, `id="reveal"`).without("private")
+	f.server.Development = true
+	f.get("/event?id=e1").want(200, "private").without(`id="reveal"`)
+	f.get("/api/v1/event?id=e1").want(200).without("private")
+	f.role = Viewer
+	f.get("/event?id=e1").want(200).without("private")
 }
 
 func TestEventListOffersOnlyMappedFilters(t *testing.T) {
 	t.Parallel()
-	f := newFixture(t, func(o *Options) { o.Config.Outbox.Columns.Topic, o.Config.Outbox.Columns.CreatedAt = "", "" })
+	f := newFixture(t, func(o *Options) {
+		c := &o.Config.Outbox.Columns
+		c.Topic, c.CreatedAt, c.KafkaTopic, c.KafkaPartition, c.KafkaOffset = "", "", "", "", ""
+	})
 	cfg := f.server.Config
 	table := cfg.Table()
 	table.Where = `{"aggregate_type": ["order"]}` // needs the store for mapped tables

@@ -28,7 +28,7 @@ func TestFailureLinksSelectTheirGroup(t *testing.T) {
 	f.insert("given-up", columns{"status": "DEAD", "last_error": "discarded: " + fmt.Sprintf(tooLarge, "orders", 9)})
 	f.insert(hostileText, columns{"status": "DEAD", "last_error": hostileText})
 
-	page := f.get("/failures").want(200, "<dd>raise the limit</dd>", "&lt;img").without("<img src=x", "given-up")
+	page := f.get("/failures").want(200, "<dd>Raise the limit</dd>", "&lt;img").without("<img src=x", "given-up")
 	f.get("/api/v1"+page.urlIn(`href="(/actions/retry\?error[^"]+)`)).want(200, `"count":2,`)
 	f.get("/api/v1"+page.urlIn(`href="(/actions/discard\?error[^"]+)`)).want(200, `"count":1,`)
 	f.get(page.urlIn(`href="(/events\?error[^"]+)`)).want(200, "id=head", "id=second").without("other-topic", "given-up")

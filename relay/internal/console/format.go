@@ -26,6 +26,9 @@ func (s *Server) templateFuncs(l locale, canOperate bool) template.FuncMap {
 		"embedded": func() bool { return s.Invocation.Embedded },
 		"cause":    func(v any) string { return withoutRemedy(plainText(v)) },
 		"name":     formatName,
+		"event":    formatEvent,
+		"sentence": func(v any) string { return asSentences(plainText(v)) },
+		"isProse":  isProse,
 		"number":   formatNumber,
 		"bytes":    formatBytes,
 		"duration": l.formatDuration,
@@ -73,6 +76,15 @@ func formatName(limit int, v any) string {
 		return `"` + nameEscapes.Replace(text) + `"`
 	}
 	return text
+}
+
+// formatEvent names an event by its type, which is what people look for, and then by its id.
+func formatEvent(eventType, id any) template.HTML {
+	escaped := func(limit int, v any) string { return template.HTMLEscapeString(formatName(limit, plainText(v))) }
+	if plainText(eventType) == "" {
+		return template.HTML(`<span class="mono">` + escaped(40, id) + "</span>")
+	}
+	return template.HTML(escaped(60, eventType) + ` <span class="event-id mono">` + escaped(40, id) + "</span>")
 }
 
 // formatNumber groups digits in thousands. A count that stopped at its bound gets a "+".

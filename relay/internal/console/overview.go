@@ -76,12 +76,23 @@ func (p overviewPage) DeadLettersBlock() bool {
 	return c != nil && c.Value != nil && c.Value.DeadLetters > 0 && !c.Value.NonBlocking
 }
 
-// Heading names the words for a reason. The released code database_down also covers a database that answers.
+// Heading names the words for a reason. Some released codes cover more than one: database_down is also a database that answers.
 func (p overviewPage) Heading(code string) string {
-	if code == "database_down" && p.TableUnreadable {
+	switch {
+	case code == "database_down" && p.TableUnreadable:
 		return "table_unreadable"
+	case code == "consumers_waiting" && p.OnlyStopped:
+		return "consumers_stopped"
 	}
 	return code
+}
+
+// StoppedGroups returns the consumers that are not running. Only viewers get their names.
+func (p overviewPage) StoppedGroups() []string {
+	if p.Waiting == nil || p.Waiting.Value == nil {
+		return nil
+	}
+	return p.Waiting.Value.Stopped()
 }
 
 // Has reports whether code is one of the reasons for the health status.

@@ -114,7 +114,7 @@ func TestOverview_StartsWithTheDocumentedSetupCommands(t *testing.T) {
 func TestOverview_ShowsWhyAnOutboxHasFailedOnlyToViewers(t *testing.T) {
 	f := newFixture(t)
 	f.relay = condition.Condition{Phase: condition.Failed, Cause: errors.New("the two must match"), Source: condition.Source{State: condition.SourceStandby}}
-	f.get("/").want(200, "an operator must fix", "failed: the two must match").without("starting or restarting")
+	f.get("/").want(200, "an operator must fix", "Failed: the two must match").without("starting or restarting")
 	totals := f.server.Overview.Totals()
 	require.Equal(t, overview.Reason{Code: "relay_not_running", Severity: overview.Critical}, totals.Health.Reasons[0])
 	require.Equal(t, "stopped", totals.Relay.State)

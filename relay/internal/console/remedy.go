@@ -16,7 +16,7 @@ import (
 const shellWord = `(?:'[^']*'|\\'|[.,]*[^\s'";.,()\\])+`
 
 var (
-	suggestion = regexp.MustCompile(`(\brun:? )?\bpostrider(?: --?[a-z-]+[ =]` + shellWord + `)* ` +
+	suggestion = regexp.MustCompile(`(\b[Rr]un:? )?\bpostrider(?: --?[a-z-]+[ =]` + shellWord + `)* ` +
 		`(events (?:list|show|retry|discard|replay)|deadletters (?:list|show|replay|discard)|inbox (?:blocked|release))\b|\bretry with --to-topic [A-Z]+`)
 	nextWord    = regexp.MustCompile(`^ (` + shellWord + `)`)
 	quotedPart  = regexp.MustCompile(`'([^']*)'|\\(')`)
@@ -120,6 +120,8 @@ func (s *Server) linkRemedy(l locale, canOperate bool, text string, events ...st
 			c = suggested{name: text[at[4]:at[5]]}
 			if rest = c.readArguments(rest); at[2] < 0 {
 				lead = ""
+			} else if text[at[2]] == 'R' {
+				lead = "Use "
 			}
 		}
 		if len(events) > 0 && !slices.Contains(events, "") && strings.HasPrefix(c.name, "events ") && c.name != "events list" {

@@ -54,7 +54,7 @@ func TestPagesLinkRemediesToTheEventsThatTheyShow(t *testing.T) {
 	f.header.Set("Accept-Language", "zh")
 	f.get("/failures").want(200, "重试并改发到其他主题")
 	f.role = Viewer
-	f.get("/failures").want(200, "run postrider events retry e1").without("/actions/")
+	f.get("/failures").want(200, "Run postrider events retry e1").without("/actions/")
 }
 
 func TestRetryFormKeepsItsReasonAndTopic(t *testing.T) {

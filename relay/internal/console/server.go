@@ -34,7 +34,8 @@ type Options struct {
 	Overview *overview.Monitor
 	Shared   bool // with the outbox's other relays, through Kafka
 
-	Invocation advice.Invocation // It completes the commands in remedies.
+	Invocation  advice.Invocation // It completes the commands in remedies.
+	Development bool              // Under postrider dev, an event's page shows operators its payload, without an audit entry.
 
 	// Outboxes replaces Backend and Overview in a process with several outboxes.
 	Outboxes *Outboxes

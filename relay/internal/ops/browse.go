@@ -42,6 +42,7 @@ func UnmappedFilters(ctx context.Context, store store.Outbox) map[string]bool {
 		unmapped[name] = table.Rejects(ctx, probe)
 		*field = ""
 	}
+	unmapped["topic"] = unmapped["topic"] && table.Columns.KafkaTopic == ""
 	return unmapped
 }
 

@@ -94,15 +94,21 @@ func RevealEvent(ctx context.Context, cfg *config.Config, store store.Outbox, au
 	if err != nil {
 		return nil, err
 	}
-	r := NewRevealed(MaskPayload(cfg, &row.Event))
+	r := MaskedContents(cfg, row)
 	r.AuditID = id
+	return r, nil
+}
+
+// MaskedContents is RevealEvent without the audit entry, which only postrider dev may omit.
+func MaskedContents(cfg *config.Config, row *relay.EventRow) *Revealed {
+	r := NewRevealed(MaskPayload(cfg, &row.Event))
 	if row.Malformed != nil {
 		r.Malformed = row.Malformed.Error()
 	}
 	for _, h := range row.Headers {
 		r.AddHeader(cfg, h.Name, h.Value)
 	}
-	return r, nil
+	return r
 }
 
 // AuditReveal records that a payload is about to be shown, and returns the entry's id. After an error nothing may

@@ -199,7 +199,9 @@ func (l *logOnly) Browse(ctx context.Context, f relay.Filter, w sqlstore.Window)
 		if page, err = table.SQL().Browse(ctx, inAnyState, w); err == nil {
 			err = l.overlay(ctx, page.Rows, l.listedCopies())
 		}
-		page.Rows = slices.DeleteFunc(page.Rows, func(row relay.EventRow) bool { return !selects(f, &row) })
+		page.Rows = slices.DeleteFunc(page.Rows, func(row relay.EventRow) bool {
+			return !selects(f, &row) && (!sqlstore.SentTo(&row, f.Topic) || !selects(relay.Filter{States: f.States}, &row))
+		})
 		if err != nil || page.Next != "" {
 			return page, err
 		}

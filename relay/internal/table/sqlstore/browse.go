@@ -30,7 +30,7 @@ type Listing struct {
 }
 
 // Browse returns up to f.Limit events, newest first. Conditions that have no index are computed in the select list,
-// so that LIMIT bounds the rows read, not only the rows found.
+// so that LIMIT bounds the rows read, not only the rows found. Unlike in a repair, f.Topic also selects by SentTo.
 func (a *Admin) Browse(ctx context.Context, f relay.Filter, w Window) (Listing, error) {
 	reversed := *a
 	reversed.descending = true
@@ -110,8 +110,14 @@ func (a *Admin) planBrowse(ctx context.Context, f relay.Filter) (q browsePlan, e
 		fields.States = nil
 	}
 	q = browsePlan{from: a.Table, indexed: "TRUE", order: a.NewestFirst(), columns: a.layout().Shape().Order}
+	if a.Columns.KafkaTopic != "" {
+		fields.Topic = ""
+	}
 	if q.test, q.args, err = a.layout().Candidates(ctx, fields); err != nil {
 		return q, err
+	}
+	if fields.Topic != f.Topic {
+		q.test += " AND " + a.mayHaveTopic(ctx, f.Topic)
 	}
 	switch q.test += " AND " + a.inStates(f); {
 	case len(f.EventIDs) > 0, listed:
@@ -124,6 +130,27 @@ func (a *Admin) planBrowse(ctx context.Context, f relay.Filter) (q browsePlan, e
 		return q, err
 	}
 	return q, nil
+}
+
+// SentTo reports whether a row is sent, and its receipt names the topic. A routed event has its topic nowhere else.
+func SentTo(row *relay.EventRow, topic string) bool {
+	return row.State == relay.StateSent && row.Receipt != nil && row.Receipt.Topic == topic
+}
+
+// mayHaveTopic is the condition for rows that may name a topic, or have been sent to it. It has no parameters.
+func (a *Admin) mayHaveTopic(ctx context.Context, topic string) string {
+	named, f := "FALSE", relay.Filter{Topic: topic}
+	if !a.isPlain() {
+		if condition, _, err := a.Mapped.Candidates(ctx, f); err == nil { // It fails if rows name no topic.
+			named = condition
+		}
+	} else if a.Columns.Topic != "" {
+		if a.Encode != nil {
+			f = a.Encode(f)
+		}
+		named = a.Text(a.Columns.Topic) + " = " + a.DB().Literal(f.Topic)
+	}
+	return fmt.Sprintf("(%s OR %s = %s)", named, a.Text(a.Columns.KafkaTopic), a.DB().Literal(topic))
 }
 
 type examinedRow struct {
@@ -154,9 +181,14 @@ func (a *Admin) examine(ctx context.Context, q browsePlan, after []string, limit
 
 // summaries returns, by row id, the candidates that still exist and match the filter.
 func (a *Admin) summaries(ctx context.Context, f relay.Filter, ids []string) (map[string]relay.EventRow, error) {
+	topic := f.Topic
+	if a.Columns.KafkaTopic == "" && a.isPlain() { // The SQL has decided.
+		topic = ""
+	}
+	f.Topic = ""
 	found, matches := map[string]relay.EventRow{}, a.matcher(f)
 	return found, a.read(ctx, ids, a.inStates(f), false, func(row *relay.EventRow) error {
-		if row.Headers = nil; matches == nil || matches(row) {
+		if row.Headers = nil; (matches == nil || matches(row)) && (topic == "" || row.Topic == topic || SentTo(row, topic)) {
 			found[string(row.Row)] = *row
 		}
 		return nil
