@@ -41,7 +41,7 @@ func (a *app) newConsole(ctx context.Context, control *access.Control, prefix st
 	monitor := a.newMonitor(advice.From(ctx), own, prefix != control.Prefix())
 	server := console.New(console.Options{
 		Config: a.cfg, Prefix: prefix, Access: control, Version: a.o.Version, Log: a.log, Backend: own.backend,
-		Overview: monitor, Shared: control.Authenticates(), Invocation: consoleInvocation(ctx),
+		Overview: monitor, Shared: control.Authenticates(), Invocation: consoleInvocation(ctx), Development: a.dev != nil,
 	})
 	return server, func() {
 		server.Close()

@@ -36,6 +36,9 @@ func (a *app) work(ctx context.Context) error {
 	})
 	defer a.tracer.Close()
 	defer task.Background(context.WithoutCancel(ctx), a.metricsExposed.then(a.probeKafka), a.metricsExposed.then(a.consumers.Run), a.followPrimary)()
+	if a.dev != nil {
+		return a.dev.Supervise(ctx, a.once)
+	}
 	return a.loop(ctx)
 }
 

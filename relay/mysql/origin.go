@@ -16,31 +16,8 @@ func (s *tableDriver) Server() position.Server { return originServer{s} }
 
 type originServer struct{ s *tableDriver }
 
-// serverName identifies the server, or the cluster if several of its nodes can take writes. A copy of a Galera node's disk keeps
-// the cluster's id, so galera also gives its name.
-func serverName(ctx context.Context, db *sql.DB) (name, galera string, cluster bool, err error) {
-	rows, err := backend.Select(ctx, db, func(r *[2]sql.NullString) []any { return []any{&r[0], &r[1]} }, `SHOW GLOBAL VARIABLES
-		WHERE Variable_name IN ('server_uuid', 'server_id', 'hostname', 'port', 'datadir', 'group_replication_group_name', 'wsrep_on', 'wsrep_cluster_name')`)
-	if err != nil {
-		return "", "", false, err
-	}
-	v := map[string]string{}
-	for _, r := range rows {
-		v[r[0].String] = r[1].String
-	}
-	if v["wsrep_on"] == "ON" {
-		err := db.QueryRowContext(ctx, "SHOW GLOBAL STATUS LIKE 'wsrep_cluster_state_uuid'").Scan(new(string), &name)
-		return name, v["wsrep_cluster_name"], true, err
-	}
-	if group := v["group_replication_group_name"]; group != "" {
-		return group, "", true, nil
-	}
-	// MariaDB has no UUID, and a copied data directory keeps MySQL's.
-	return fmt.Sprintln(v["server_uuid"], v["server_id"], v["hostname"], v["port"], v["datadir"]), "", false, nil
-}
-
 func (o originServer) Origin(ctx context.Context) (origin position.Origin, err error) {
-	name, galera, cluster, err := serverName(ctx, o.s.db)
+	name, galera, cluster, err := backend.MySQLServer(ctx, o.s.db)
 	if err != nil {
 		return origin, err
 	}
@@ -83,7 +60,7 @@ func (o originServer) Contradicts(ctx context.Context, other position.Origin) (b
 }
 
 func (o originServer) Shared(ctx context.Context) (bool, error) {
-	if _, _, cluster, err := serverName(ctx, o.s.db); err != nil || cluster {
+	if _, _, cluster, err := backend.MySQLServer(ctx, o.s.db); err != nil || cluster {
 		return cluster, err // named locks are local to a node
 	}
 	conn, err := o.s.db.Conn(ctx)

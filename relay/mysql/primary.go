@@ -7,6 +7,7 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
+	backend "github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/db/primary"
 )
 
@@ -57,7 +58,7 @@ func askServer(ctx context.Context, c *driver.Config) (server primary.Server, er
 		return server, err
 	}
 	defer db.Close()
-	if server.ID, _, _, err = serverName(ctx, db); err == nil {
+	if server.ID, _, _, err = backend.MySQLServer(ctx, db); err == nil {
 		err = db.QueryRowContext(ctx, "SELECT NOT "+demoted).Scan(&server.Writable)
 	}
 	return server, err

@@ -23,7 +23,7 @@ func devCommand(c *cli) *cobra.Command {
 		Short: "Publish your own events, with no servers to install",
 		Long: "Run the relay, the web console and an embedded Kafka broker, for development only. The tables are created in\n" +
 			"a SQLite file, or in the database of --database-url. Topics are created on first use.\n\n" +
-			"Events that it publishes are marked as sent, so it asks before it uses a database that has tables.\n" +
+			"Events that it publishes are marked as sent, so it asks before it uses a table that may be a real outbox.\n" +
 			"From -c and --set it takes only what shapes the records. Of the POSTRIDER_ variables, it reads only the\n" +
 			"database's password and the log settings.\n\n" +
 			"The data stays in --dir; delete that to start afresh. Give its postrider.yaml to other commands with -c.",
@@ -83,7 +83,7 @@ func (c *cli) dev(ctx context.Context, o dev.Options, yes bool) error {
 	}
 	o.Source.File = c.config.file
 	// The commands that errors suggest must not carry the user's file, which may be production's.
-	c.config = configFlags{file: filepath.Join(o.Dir, dev.ConfigFile)}
+	c.config = configFlags{file: filepath.ToSlash(filepath.Join(o.Dir, dev.ConfigFile))}
 
 	b, lines := buildInfo(), c.out
 	o.Version, o.Revision, o.Logger, o.CreateTables, o.Ready = b.Version, b.Revision, c.logger, c.createDevTables, c.printDevScreen
@@ -92,6 +92,7 @@ func (c *cli) dev(ctx context.Context, o dev.Options, yes bool) error {
 	}
 	o.Notice = func(text string) { c.talk("postrider: %s", printable(text)) }
 	o.Print = func(line string) { fmt.Fprintln(lines, printable(line)) }
+	o.Warn = func(line string) { c.talk("%s", printable(line)) }
 	o.Confirm = func(ctx context.Context, found dev.Findings) error { return c.confirmDev(ctx, found, yes) }
 	c.stopper.allow(changeGrace)
 	return because(ctx, dev.Run(advice.With(ctx, c.invocation()), o))

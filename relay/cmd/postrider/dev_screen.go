@@ -15,7 +15,10 @@ import (
 )
 
 func devWarning(at dev.Addresses) string {
-	const warning = "postrider dev is not for production: its broker is a throwaway, and has no authentication."
+	warning := "postrider dev is not for production: its broker is a throwaway, and has no authentication."
+	if dev.InMemory {
+		warning += "\nOn Windows the broker keeps its records and offsets in memory, so they are lost when it stops. The database's rows stay."
+	}
 	if at.Config == nil {
 		return warning + "\nA relay on this address marks its events as sent, although no real Kafka gets them. Give it only a development database."
 	}
@@ -72,19 +75,19 @@ func (c *cli) printDevJSON(at dev.Addresses) {
 }
 
 func (c *cli) confirmDev(ctx context.Context, f dev.Findings, yes bool) error {
-	contents := "does not exist yet"
+	contents := "will be created"
 	if f.Exists {
 		contents = fmt.Sprintf("rows: %s (new: %s, scheduled: %s, failed: %s, dead: %s)", count(f.Rows), count(f.New), count(f.Scheduled), count(f.Failed), count(f.Dead))
 	}
-	c.talk("postrider dev does not recognize this database:\n\n  Database  %s, with %s\n  Outbox    %s, %s\n\n"+
-		"It will create its tables there, and mark every event as sent to a throwaway broker, so no real Kafka will get them.\n"+
-		"It cannot see other publishers, or relays behind a pooler.\n",
-		printable(f.Database), number(f.Tables, "table"), printable(f.Table), contents)
+	c.talk("%s\n\n  Database  %s\n  Outbox    %s, %s\n\n"+
+		"postrider dev marks this table's events as sent to a throwaway broker, so no real Kafka will get them.\n"+
+		"It cannot see other publishers at work, or relays behind a pooler.\n",
+		printable(f.Reason), printable(f.Database), printable(f.Table), contents)
 	switch {
 	case yes:
 		return nil
 	case !isTerminal(c.in):
-		return &usageError{thing: "dev", reason: "confirmation required, but stdin is not a terminal", next: "if this database is only for development, add --yes"}
+		return &usageError{thing: "dev", reason: "confirmation required, but stdin is not a terminal", next: "if this database is only for development, answer once with --yes; this directory remembers it"}
 	}
 	return c.confirm(ctx, "use this database for development")
 }

@@ -1,23 +1,30 @@
 // Package dev is postrider dev: the real relay and console, on an embedded broker whose data is in a directory.
 //
 // Its one danger is that it marks real events as sent to a throwaway broker. settings.go keeps the environment and the user's
-// file from choosing the database, and guard.go decides whether a database may be used without asking.
+// file from choosing the database, and guard.go decides whether a database may be used without asking. supervise.go asks it again
+// whenever the database has been away.
 package dev
 
 import (
 	"context"
+	"fmt"
 	"log/slog"
 	"net"
-	"sync"
+	"runtime"
+	"time"
 
-	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/dev/broker"
-	"github.com/postrider/postrider/relay/internal/devlink"
 	"github.com/postrider/postrider/relay/internal/encoder"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/task"
 )
+
+// InMemory is true where the broker keeps no files. kfake renames files that it has open, which Windows refuses.
+const InMemory = runtime.GOOS == "windows"
+
+// watchInterval is the time between two looks at the directory or the database.
+const watchInterval = 400 * time.Millisecond
 
 // Options are the command's flags, and the parts of the command line that it calls.
 type Options struct {
@@ -30,12 +37,13 @@ type Options struct {
 
 	Version, Revision string
 
-	Logger       func(*config.Config) *slog.Logger
+	Logger       func(*config.Config) *slog.Logger // It is used only if the user has chosen a log.format.
 	Notice       func(text string)
 	Confirm      func(context.Context, Findings) error
 	CreateTables func(context.Context, *config.Loaded) error
 	Ready        func(Addresses)
 	Print        func(line string) // It gets the lines about events, which contain the user's text.
+	Warn         func(line string) // It gets the relay's log, likewise.
 }
 
 // Addresses say where everything is. With NoRelay, there is only the broker.
@@ -64,32 +72,73 @@ func Run(ctx context.Context, o Options) error {
 		return err
 	}
 	defer func() { _ = listener.Close() }()
-	kafka, err := broker.Start(ctx, dir.file(brokerDir), listener)
+	s := &session{Options: o, dir: dir, at: Addresses{Kafka: listener.Addr().String()}, feed: &feed{}, ready: make(chan struct{})}
+	files := dir.file(brokerDir)
+	if InMemory {
+		files = ""
+	}
+	kafka, err := broker.Start(ctx, files, listener, s.topicRefused)
 	if err != nil {
 		return dir.damaged(err)
 	}
-	defer kafka.Close()
-	if o.NoRelay {
-		if err := dir.remove(ConfigFile); err != nil { // It would join this broker to a database that nothing has checked.
-			return err
-		}
-		o.Ready(Addresses{Kafka: listener.Addr().String()})
-		<-ctx.Done()
-		return nil
+	if err = s.serve(ctx); dir.isGone() { // A clean stop would write the broker's files again.
+		dir.removeRemains()
+		return dir.goneError()
 	}
-	s := &session{Options: o, dir: dir, at: Addresses{Kafka: listener.Addr().String(), ConfigFile: dir.file(ConfigFile)}}
-	if err := s.prepare(ctx); err != nil {
-		return err
-	}
-	return s.relay(ctx)
+	kafka.Close()
+	return err
 }
 
-// session is one run of the relay and the console.
+// session is one run of the broker, the relay and the console.
 type session struct {
 	Options
-	dir    *directory
-	at     Addresses
-	loaded *config.Loaded
+	dir     *directory
+	at      Addresses
+	loaded  *config.Loaded
+	history history
+	place   place      // It is the database that the guard has accepted.
+	pin     *store.Pin // It belongs to the current engine.
+
+	feed  *feed
+	ready chan struct{} // It is closed when the first screen is due.
+}
+
+func (s *session) serve(ctx context.Context) error {
+	ctx, stop := context.WithCancel(ctx)
+	defer stop()
+	defer task.Background(ctx, task.Repeat(watchInterval, func(context.Context) time.Duration {
+		if s.dir.isGone() {
+			stop()
+		}
+		return watchInterval
+	}))()
+	defer task.Background(context.WithoutCancel(ctx), s.print)()
+	if !s.NoRelay {
+		if err := s.prepare(ctx); err != nil {
+			return err
+		}
+		return s.relay(ctx)
+	}
+	if err := s.dir.remove(ConfigFile); err != nil { // It would join this broker to a database that nothing has checked.
+		return err
+	}
+	close(s.ready)
+	<-ctx.Done()
+	return nil
+}
+
+// print shows the first screen, and then the lines about events.
+func (s *session) print(ctx context.Context) {
+	select {
+	case <-s.ready:
+		s.Ready(s.at)
+		s.feed.run(ctx.Done(), s.Print)
+	case <-ctx.Done():
+	}
+}
+
+func (s *session) topicRefused(topic, existing string) {
+	s.feed.say(fmt.Sprintf("refused   the topic %.249s, because %s exists and some file systems ignore case; use one spelling, or rename one", topic, existing))
 }
 
 // prepare checks all that it can before it changes the database.
@@ -114,43 +163,6 @@ func (s *session) prepare(ctx context.Context) (err error) {
 		return err
 	}
 	// This comes last, so that the file never leads to a database that was refused.
+	s.at.ConfigFile = s.dir.file(ConfigFile)
 	return s.dir.write(ConfigFile, text)
-}
-
-func (s *session) relay(ctx context.Context) error {
-	running, stop := context.WithCancelCause(ctx)
-	defer stop(nil)
-	events, ready, stopped := &feed{}, make(chan struct{}), make(chan struct{})
-	isReady := sync.OnceFunc(func() { close(ready) })
-	var printing sync.WaitGroup
-	printing.Go(func() {
-		select {
-		case <-ready:
-			s.Ready(s.at)
-			events.run(stopped, s.Print)
-		case <-stopped:
-		}
-	})
-	defer printing.Wait()
-	defer close(stopped)
-
-	cfg, pin := s.at.Config, &store.Pin{Broken: func() error { stop(errOtherServer); return context.Canceled }}
-	watching := observer{feed: events, pin: pin, ready: isReady}
-	err := devlink.Run(running, app.Options{Config: &cfg.Config, Logger: s.Logger(&cfg.Config), Version: s.Version, Revision: s.Revision}, devlink.Observer{
-		SignIn:  func(token string) { s.at.Console = "http://" + cfg.HTTP.Listen + "/sign-in?token=" + token },
-		Events:  watching,
-		Lanes:   watching.LanesOwned,
-		Standby: func() { stop(errOtherRelay) },
-		Admit:   pin.Hold,
-	})
-	if ctx.Err() == nil && running.Err() != nil {
-		return context.Cause(running)
-	}
-	if setup := relay.AsSetup(err); setup != nil && setup.Kind == relay.SetupNotFound {
-		return &relay.SetupError{Kind: setup.Kind, Thing: setup.Thing, Reason: setup.Reason, Fix: errOtherServer.Fix}
-	}
-	if err == nil {
-		s.recordNewestSent(ctx)
-	}
-	return err
 }

@@ -22,7 +22,8 @@ const (
 	databaseFile = "dev.db"
 	identityFile = "dev.json"
 	lockFile     = "dev.lock"
-	lastSentFile = "last-sent"
+	historyFile  = "databases.json"
+	lastSentFile = "last-sent" // Only 0.6.0 writes it.
 	brokerDir    = "kafka"
 
 	format = 1
@@ -94,6 +95,24 @@ func (d *directory) initialize() error {
 		return d.unusable(err)
 	}
 	return d.write(".gitignore", "*\n")
+}
+
+// isGone reports whether the directory has been deleted or moved since it was opened. Another dev may have made a new one.
+func (d *directory) isGone() bool {
+	var now identity
+	stored, err := os.ReadFile(d.file(identityFile))
+	return errors.Is(err, fs.ErrNotExist) || json.Unmarshal(stored, &now) == nil && now != d.identity
+}
+
+// removeRemains deletes what the broker has written after the directory's deletion, which the next start would refuse.
+func (d *directory) removeRemains() {
+	if entries, _ := os.ReadDir(d.path); len(entries) == 1 && entries[0].Name() == brokerDir {
+		_ = os.RemoveAll(d.path)
+	}
+}
+
+func (d *directory) goneError() error {
+	return d.refusal(relay.SetupNotFound, "was deleted while postrider dev was running, and with it the broker's records", "start postrider dev again")
 }
 
 func (d *directory) close() { _ = d.lock.Close() }

@@ -35,6 +35,13 @@ func (f *feed) add(t *tally, line func() string) {
 	f.lines = append(f.lines, line())
 }
 
+// say adds a line that is about no single event.
+func (f *feed) say(line string) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.lines = append(f.lines, line)
+}
+
 // take returns the waiting lines. At the end of a second, those include its summary.
 func (f *feed) take(endOfSecond bool) (lines []string) {
 	f.mu.Lock()

@@ -1,8 +1,11 @@
 package dev
 
 import (
+	"cmp"
 	"context"
+	"database/sql"
 	"fmt"
+	"strings"
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -11,22 +14,30 @@ import (
 	"github.com/postrider/postrider/relay/internal/store"
 )
 
+// People answer a frequent question by adding --yes for good, so dev asks only if a database may hold a real outbox.
+// It goes ahead in two cases:
+//
+//   - There is no outbox, or one of ours that has never had an event.
+//   - This directory has used the same table and server before, and nothing shows that another publisher has since.
+
 const (
 	countBound = 10_000
 
 	useAnother = "use a development database, or omit --database-url"
+	startAgain = "start postrider dev again, so that it can ask about this database"
 )
 
 var errOtherRelay = &relay.SetupError{Kind: relay.SetupConflict, Thing: "outbox table", Reason: "another relay is running on it",
 	Fix: useAnother + "\nif that relay is your own and needs only a broker, run: postrider dev --no-relay"}
 
-var errOtherServer = &relay.SetupError{Kind: relay.SetupConflict, Thing: "database", Reason: "was replaced or restarted, and may not be the one that postrider dev began with",
-	Fix: "start postrider dev again, so that it checks this database"}
+var errLogOnly = &relay.SetupError{Kind: relay.SetupConflict, Thing: "outbox table", Reason: "belongs to a relay in log-only mode", Fix: useAnother}
 
-// Findings describe a database that dev does not recognize.
+var errOtherServer = &relay.SetupError{Kind: relay.SetupConflict, Thing: "database", Reason: "another server now answers at its address", Fix: startAgain}
+
+// Findings describe a database about which dev must ask.
 type Findings struct {
+	Reason   string // It is one or two sentences, and is empty if there is nothing to ask.
 	Database string // It has no password.
-	Tables   int
 	Table    string
 	Exists   bool // The outbox table does, and so the counts apply.
 	Rows     relay.Count
@@ -35,86 +46,145 @@ type Findings struct {
 
 // takeDatabase changes nothing until it knows, or has been told, that the database is for development.
 func (s *session) takeDatabase(ctx context.Context) error {
-	found := Findings{Database: s.at.Database, Table: s.loaded.Outbox.Table}
-	recognized, err := s.inspect(ctx, &found)
+	s.history = s.dir.readHistory()
+	if last := s.history.Last; last != "" && last != s.at.Database {
+		s.Notice(fmt.Sprintf("the last start in this directory used %s, but this one uses %s; only --database-url chooses the database", last, s.at.Database))
+	}
+	found, err := s.inspect(ctx, true)
+	if err == nil && found.Reason != "" {
+		err = s.Confirm(ctx, found)
+	}
 	if err != nil {
 		return err
 	}
-	if !recognized && !s.ownsDatabase() && (found.Tables > 0 || found.Exists) {
-		if err := s.Confirm(ctx, found); err != nil {
-			return err
-		}
-	}
-	if err := s.CreateTables(ctx, s.loaded); err != nil || recognized {
+	if err := s.CreateTables(ctx, s.loaded); err != nil {
 		return err
 	}
-	s.recordNewestSent(ctx)
+	return s.bind(ctx)
+}
+
+// bind prepares the next engine for a table that has been accepted. The table may be a new one with the old one's name.
+func (s *session) bind(ctx context.Context) error {
+	box, err := store.Open(ctx, s.at.Config, store.Read)
+	if err != nil {
+		return err
+	}
+	defer func() { _ = box.Close() }()
+	if s.pin, err = store.NewPin(ctx, s.at.Config, box.Queue()); err != nil {
+		return err
+	}
+	// This also checks the server, which may have changed while the user thought about the question.
+	if err := s.remember(ctx, box, true); err != nil {
+		return err
+	}
 	_, err = store.ResetLanes(ctx, s.at.Config, nil, nil, false)
 	return err
 }
 
+func (s *session) engine() outbox.Dialect { return db.EngineOf(s.loaded.DatabaseURL()) }
+
 func (s *session) ownsDatabase() bool {
 	_, file := dburl.Locate(s.loaded.DatabaseURL())
-	return db.EngineOf(s.loaded.DatabaseURL()) == outbox.SQLite && file == s.dir.file(databaseFile)
+	return s.engine() == outbox.SQLite && file == s.dir.file(databaseFile)
 }
 
-func (s *session) inspect(ctx context.Context, found *Findings) (recognized bool, err error) {
-	cfg := s.at.Config
-	if found.Tables, err = s.countTables(ctx); err != nil {
-		if s.ownsDatabase() && ctx.Err() == nil {
+// inspect applies the rule. After the start, a missing table is an error, and so is another server.
+func (s *session) inspect(ctx context.Context, starting bool) (found Findings, err error) {
+	found = Findings{Database: s.at.Database, Table: s.loaded.Outbox.Table}
+	pool, here, err := s.locate(ctx, starting)
+	if err != nil {
+		if starting && s.ownsDatabase() && ctx.Err() == nil {
 			err = s.dir.damaged(fmt.Errorf("%s cannot be read as a SQLite database", databaseFile))
 		}
-		return false, err
+		return found, err
 	}
-	box, err := store.Open(ctx, cfg, store.Read)
-	if setup := relay.AsSetup(err); setup != nil && setup.Kind == relay.SetupNotFound {
-		if cfg.Table().Own {
-			return false, nil
+	defer func() { _ = pool.Close() }()
+	if !starting && here.server != s.place.server {
+		return found, errOtherServer
+	}
+	s.place = here
+	box, err := store.Open(ctx, s.at.Config, store.Read)
+	if setup := relay.AsSetup(err); starting && setup != nil && setup.Kind == relay.SetupNotFound {
+		if !s.at.Config.Table().Own {
+			return found, &relay.SetupError{Kind: setup.Kind, Thing: setup.Thing, Reason: setup.Reason, Err: err,
+				Fix: "postrider dev does not create a mapped table; run your migrations on a development database, and pass that with --database-url"}
 		}
-		return false, &relay.SetupError{Kind: setup.Kind, Thing: setup.Thing, Reason: setup.Reason, Err: err,
-			Fix: "postrider dev does not create a mapped table; run your migrations on a development database, and pass that with --database-url"}
+		found.Reason, err = s.judgeWithoutTable(ctx, pool)
+		return found, err
 	} else if err != nil {
-		return false, err
+		return found, err
 	}
 	defer func() { _ = box.Close() }()
-	found.Exists = true
-	if held, err := store.HasRelay(ctx, cfg); err != nil {
-		return false, err
-	} else if held {
-		return false, errOtherRelay
+	if held, err := store.HasRelay(ctx, s.at.Config); err != nil || held {
+		return found, cmp.Or[error](err, errOtherRelay)
 	}
 	if store.WrongMode(ctx, box) != "" {
-		return false, &relay.SetupError{Kind: relay.SetupConflict, Thing: "outbox table", Reason: "belongs to a relay in log-only mode", Fix: useAnother}
+		return found, errLogOnly
 	}
-	if recognized, err = store.Recognizes(ctx, cfg, box.Queue()); recognized && !s.sentByAnother(ctx, box) || err != nil {
-		return recognized, err
+	if s.ownsDatabase() {
+		return found, nil
 	}
+	if found.Reason = s.judgeTable(ctx, pool, box); found.Reason == "" {
+		return found, nil
+	}
+	return found, found.count(ctx, box)
+}
+
+// judgeWithoutTable returns the reason to ask about a database that lacks the configured table, or "".
+func (s *session) judgeWithoutTable(ctx context.Context, pool *sql.DB) (string, error) {
+	if s.ownsDatabase() || s.history.Used[s.place.key].Server == s.place.server {
+		return "", nil
+	}
+	names, err := s.tablesLikeOutboxes(ctx, pool)
+	if len(names) == 0 {
+		return "", err
+	}
+	return "This database may have an outbox under another name: " + strings.Join(names, ", ") + ".", nil
+}
+
+// judgeTable returns the reason to ask about the outbox table, or "". Signs of another publisher come first.
+func (s *session) judgeTable(ctx context.Context, pool *sql.DB, box store.Outbox) string {
+	unused := s.at.Config.Table().Own && s.neverHadAnEvent(ctx, pool, box)
+	relays, earlierDev, err := s.otherRelays(ctx, box)
+	verb := "published from"
+	if unused {
+		verb = "run on"
+	}
+	switch {
+	case err != nil:
+		return "The table outbox_cursor cannot be read, so a real relay may have used this outbox."
+	case len(relays) == 1:
+		return fmt.Sprintf("The relay %q has %s this table.", relays[0], verb)
+	case len(relays) > 1:
+		return fmt.Sprintf(`The relays "%s" have %s this table.`, strings.Join(relays, `", "`), verb)
+	case unused:
+		return ""
+	}
+	past, known := s.recall(ctx, box)
+	switch foreign, err := s.sentByAnother(ctx, box, past, known); {
+	case err != nil:
+		return "The newest sent row could not be found, so another publisher may have sent rows of this table."
+	case foreign && earlierDev && past.Server == "":
+		return "Rows of this table were sent before this directory used it. Another postrider dev has run on it, and may have sent them."
+	case foreign && past.Server == "":
+		return "Another publisher has sent rows of this table. That may be a real relay, or an earlier postrider dev whose directory is gone."
+	case foreign:
+		return "Another publisher has sent rows of this table since this directory last used it."
+	case known:
+		return ""
+	case past.Server != "":
+		return "Another server answers at this address than when this directory last used it. It may be a port-forward."
+	}
+	return "This directory has not used the table before, and the table may have held events. Debezium, for one, leaves no marks."
+}
+
+func (f *Findings) count(ctx context.Context, box store.Outbox) error {
 	table := box.Queue().SQL()
 	rows, err := table.Query(ctx, fmt.Sprintf("SELECT count(*) FROM (SELECT 1 FROM %s LIMIT %d) counted", table.Table, countBound+1))
 	if err != nil {
-		return false, fmt.Errorf("count the outbox table's rows: %w", err)
+		return fmt.Errorf("count the outbox table's rows: %w", err)
 	}
-	found.Rows = relay.Count{Value: min(rows[0].Int(0), countBound), Exact: rows[0].Int(0) <= countBound}
-	found.Counts, err = box.Counts(ctx, countBound)
-	return false, err
-}
-
-// countTables counts in every schema, since any table shows that the database has another use.
-func (s *session) countTables(ctx context.Context) (n int, err error) {
-	pool, err := store.OpenDatabase(ctx, s.loaded.StoreURL(), true)
-	if err != nil {
-		return 0, err
-	}
-	defer func() { _ = pool.Close() }()
-	query, args := "SELECT count(*) FROM sqlite_master WHERE type = 'table' AND name <> 'sqlite_sequence'", []any{}
-	if engine := db.EngineOf(s.loaded.StoreURL()); engine == outbox.Postgres {
-		query = "SELECT count(*) FROM pg_catalog.pg_tables WHERE schemaname NOT IN ('pg_catalog', 'information_schema')"
-	} else if engine == outbox.MySQL { // There, outbox.table can name another database.
-		parts, _ := outbox.SplitTable(s.loaded.Outbox.Table)
-		query, args = "SELECT count(*) FROM information_schema.tables WHERE table_schema = DATABASE() OR ? AND table_schema = ?", []any{len(parts) > 1, parts[0]}
-	}
-	if err := pool.QueryRowContext(ctx, query, args...).Scan(&n); err != nil {
-		return 0, fmt.Errorf("count the database's tables: %w", err)
-	}
-	return n, nil
+	f.Exists, f.Rows = true, relay.Count{Value: min(rows[0].Int(0), countBound), Exact: rows[0].Int(0) <= countBound}
+	f.Counts, err = box.Counts(ctx, countBound)
+	return err
 }

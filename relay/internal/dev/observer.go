@@ -2,21 +2,23 @@ package dev
 
 import (
 	"fmt"
+	"sync/atomic"
 	"time"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 // observer passes on what the engine reports.
 type observer struct {
-	feed  *feed
-	pin   *store.Pin
-	ready func()
+	feed     *feed
+	commands advice.Invocation
+	sent     *atomic.Bool
+	ready    func()
 }
 
 func (h observer) Sent(e *relay.Event, r relay.Receipt, _, _ time.Duration) {
-	h.pin.Saw(e)
+	h.sent.Store(true)
 	h.feed.add(&h.feed.published, func() string {
 		return fmt.Sprintf("published %s to %s, partition %d, offset %d", describe(e), r.Topic, r.Partition, r.Offset)
 	})
@@ -24,8 +26,18 @@ func (h observer) Sent(e *relay.Event, r relay.Receipt, _, _ time.Duration) {
 
 func (h observer) Failed(e *relay.Event, f *relay.Failure, next relay.State) {
 	if next != relay.StateNew { // Otherwise it only waits, as behind a failed event.
-		h.feed.add(&h.feed.failed, func() string { return fmt.Sprintf("failed    %s is %s: %s", describe(e), next, f.Text) })
+		h.feed.add(&h.feed.failed, func() string {
+			return fmt.Sprintf("failed    %s is %s: %s", describe(e), next, f.Text) + h.remedy(e, f)
+		})
 	}
+}
+
+func (h observer) remedy(e *relay.Event, f *relay.Failure) string {
+	if f.Hint == "" {
+		return ""
+	}
+	h.commands.EventID = e.ID
+	return "; " + h.commands.Complete(f.Hint)
 }
 
 func (h observer) LanesOwned(n int) {

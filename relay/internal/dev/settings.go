@@ -6,6 +6,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"time"
 
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/db/dburl"
@@ -53,6 +54,8 @@ func (s *session) configure(console string) (string, error) {
 	if _, set := s.loaded.Origins["log.level"]; !set { // The relay's progress would bury the events.
 		s.loaded.Log.Level = "warn"
 	}
+	// An engine whose database is gone cannot mark its last rows, and would wait for that long.
+	s.loaded.Relay.ShutdownTimeout = 5 * time.Second
 	s.at.Config, s.at.Database = store.NewTarget(&s.loaded.Config), withoutSecrets(s.loaded.DatabaseURL())
 	return text, nil
 }

@@ -23,6 +23,8 @@ var Run func(ctx context.Context, options any, o Observer) error
 type Observer struct {
 	// SignIn receives a token that signs in to the console by a link.
 	SignIn func(token string)
+	// Supervise replaces the loop that restarts a failed engine. The console keeps running between the calls of engine.
+	Supervise func(ctx context.Context, engine func(context.Context) error) error
 	// Admit is called each time that the relay has opened the table, before it reads any event.
 	Admit func(context.Context, relay.Store) error
 	// Events hears what becomes of each event.

@@ -2,64 +2,74 @@ package store
 
 import (
 	"context"
-	"sync"
+	"errors"
+	"os"
+	"sync/atomic"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db/dburl"
 	"github.com/postrider/postrider/relay/internal/db/position"
-	"github.com/postrider/postrider/relay/internal/lineage"
 	"github.com/postrider/postrider/relay/internal/table"
 )
 
-// Pin keeps a relay on the server where it began. Relays otherwise take any server at their address for a failover, which is
-// wrong on a developer's machine, where a port-forward can replace a stopped container.
-type Pin struct {
-	// Broken is called if another server has answered, and returns the error for the read.
-	Broken func() error
+// ErrPinBroken means that the address no longer leads to the pinned table and server process.
+var ErrPinBroken = errors.New("the database was restarted or replaced")
 
-	mu      sync.Mutex
-	server  lineage.Binding
-	witness position.Witness // A restarted server is recognized by this row.
+// Pin keeps a relay on one table of one server process. Relays otherwise take any server at their address for a failover, which
+// is wrong on a developer's machine, where a port-forward can replace a stopped container.
+type Pin struct {
+	origin   position.Origin
+	identity string
+	path     string // It is empty unless the database is a file.
+	file     os.FileInfo
+	held     atomic.Pointer[table.Store]
 }
 
-// Hold checks a table that a marking relay has opened, now and after each read. The first call chooses the server.
+// NewPin chooses the table and the server that q has now.
+func NewPin(ctx context.Context, cfg *Target, q Queue) (p *Pin, err error) {
+	p = &Pin{path: dburl.SQLiteFile(cfg.StoreURL())}
+	p.file, _ = os.Stat(p.path)
+	if p.origin, err = position.ServerOf(q).Origin(ctx); err == nil {
+		p.identity, err = q.Identity(ctx)
+	}
+	return p, err
+}
+
+// Hold checks the server of a table that a marking relay has opened, now and after each read.
 func (p *Pin) Hold(ctx context.Context, opened relay.Store) error {
 	s := opened.(*table.Store)
-	t := markedTable{position.ServerOf(s), s}
-	table.CheckFetches(s, func(ctx context.Context) error { return p.check(ctx, t) })
-	return p.check(ctx, t)
+	table.CheckFetches(s, func(ctx context.Context) error { return p.checkServer(ctx, s) })
+	p.held.Store(s)
+	return p.Check(ctx)
 }
 
-// Saw records an event of the pinned table.
-func (p *Pin) Saw(e *relay.Event) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.witness = position.WitnessOf(string(e.Row), e.ID, e.AggregateID)
-}
-
-func (p *Pin) check(ctx context.Context, t markedTable) error {
-	origin, err := t.Origin(ctx)
-	if err != nil {
-		return err
-	}
-	p.mu.Lock()
-	server, witness := p.server, p.witness
-	p.mu.Unlock()
-	if server.Origin != nil && server.Origin.SameServer(origin) {
+// Check fails if the held table or its server is gone, or has been replaced.
+func (p *Pin) Check(ctx context.Context) error {
+	s := p.held.Load()
+	if s == nil {
 		return nil
 	}
-	now := lineage.Binding{Origin: &origin}
-	if now.Table, err = t.Identity(ctx); err != nil {
-		return err
-	}
-	if server.Origin != nil {
-		if continues, err := t.Continues(ctx, witness); err != nil {
-			return err
-		} else if !continues || witness == (position.Witness{}) || !mayBeRestart(server, now) {
-			return p.Broken()
+	if p.path != "" {
+		if now, err := os.Stat(p.path); err != nil || !os.SameFile(p.file, now) {
+			return ErrPinBroken
 		}
 	}
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.server = now
-	return nil
+	sql := s.SQL()
+	if _, err := sql.Query(ctx, "SELECT 1 FROM "+sql.Table+" WHERE 1 = 0"); err != nil {
+		return err
+	}
+	if identity, err := s.Identity(ctx); err != nil {
+		return err
+	} else if !position.SameTable(identity, p.identity) {
+		return ErrPinBroken
+	}
+	return p.checkServer(ctx, s)
+}
+
+func (p *Pin) checkServer(ctx context.Context, s *table.Store) error {
+	origin, err := s.Server().Origin(ctx)
+	if err == nil && !p.origin.SameServer(origin) {
+		return ErrPinBroken
+	}
+	return err
 }

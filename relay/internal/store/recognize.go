@@ -5,7 +5,6 @@ import (
 	"errors"
 	"strings"
 
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/position"
 	"github.com/postrider/postrider/relay/internal/lineage"
 )
@@ -25,30 +24,15 @@ func HasRelay(ctx context.Context, cfg *Target) (bool, error) {
 	return false, q.Close()
 }
 
-// Recognizes reports whether outbox.name is bound to the table, and the table still has the row that was published last. That
-// is stricter than a relay, which also starts under a free name or on an emptied table. It changes nothing.
-func Recognizes(ctx context.Context, cfg *Target, q Queue) (bool, error) {
+// WasBoundHere reports whether outbox.name is bound to the table, at this address and on this server. It changes nothing.
+func WasBoundHere(ctx context.Context, cfg *Target, q Queue) bool {
 	site, err := NewSite(ctx, cfg, q, nil)
 	if err != nil {
-		return false, err
+		return false
 	}
 	survey, err := surveyGroup(ctx, cfg, site, lineage.Start, true, nil)
 	d := survey.Decision
-	switch {
-	case d.Refusal != nil:
-		return false, nil
-	case err != nil, d.Bound.Origin == nil:
-		return false, err
-	case d.Relation != lineage.Same && !mayBeRestart(d.Bound, site.Binding()):
-		return false, nil
-	case d.Bound.Origin.Last != position.Witness{}:
-		return site.Continues(ctx, d.Bound.Origin.Last)
-	case d.Relation == lineage.Same:
-		return true, nil
-	}
-	// This server was restarted, or is another at the same address, such as a port-forward. No row tells which.
-	rows, err := q.List(ctx, relay.Filter{Limit: 1})
-	return len(rows) == 0, err
+	return err == nil && d.Refusal == nil && d.Bound.Origin != nil && (d.Relation == lineage.Same || mayBeRestart(d.Bound, site.Binding()))
 }
 
 // mayBeRestart is false for another installation, even if it has the same rows, as the source of a developer's dump does.

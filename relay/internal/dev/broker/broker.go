@@ -6,6 +6,7 @@
 package broker
 
 import (
+	"cmp"
 	"context"
 	"math"
 	"net"
@@ -29,14 +30,18 @@ const retention, forever = "retention.ms", "-1"
 type Broker struct {
 	cluster *kfake.Cluster
 	undo    *undoLog
+	names   topicNames
 }
 
-// Start recovers the directory, or creates it, and serves on the listener.
-func Start(ctx context.Context, dir string, listener net.Listener) (b *Broker, err error) {
-	if err := recoverFiles(ctx, dir); err != nil {
-		return nil, err
+// Start recovers the directory, or creates it, and serves on the listener. Without a directory, everything is in memory.
+// refused hears once of each topic that differs from an existing one only by case, and must not block.
+func Start(ctx context.Context, dir string, listener net.Listener, refused func(topic, existing string)) (b *Broker, err error) {
+	b = &Broker{undo: &undoLog{dir: dir}, names: newTopicNames(refused)}
+	if dir != "" {
+		if err := cmp.Or(recoverFiles(ctx, dir), b.names.load(dir)); err != nil {
+			return nil, err
+		}
 	}
-	b = &Broker{undo: &undoLog{dir: dir}}
 	gated := gatedListener{listener, make(chan struct{})}
 	defer close(gated.open)
 	if b.cluster, err = newCluster(dir, kfake.ListenFn(func(string, string) (net.Listener, error) { return gated, nil })); err != nil {
@@ -82,6 +87,7 @@ func (b *Broker) hook() {
 		case *kmsg.MetadataRequest:
 			b.createTopics(req)
 		case *kmsg.CreateTopicsRequest:
+			b.checkNames(req)
 			stateRetention(req)
 		case *kmsg.FetchRequest:
 			limitByPartition(req)
@@ -96,7 +102,7 @@ func (b *Broker) createTopics(req *kmsg.MetadataRequest) {
 		return
 	}
 	for _, t := range req.Topics {
-		if t.Topic != nil {
+		if t.Topic != nil && b.admitName(kmsg.Metadata, *t.Topic, nil) {
 			_ = b.cluster.CreateTopic(*t.Topic, Partitions, map[string]string{retention: forever}) // If it exists or cannot, the response shows that.
 		}
 	}

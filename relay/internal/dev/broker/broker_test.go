@@ -28,7 +28,7 @@ func try(t *testing.T, dir string) (*running, error) {
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = listener.Close() })
-	b, err := Start(t.Context(), dir, listener)
+	b, err := Start(t.Context(), dir, listener, func(string, string) {})
 	if err == nil {
 		t.Cleanup(b.Close)
 	}

@@ -16,6 +16,7 @@ import (
 
 const (
 	snapshotFile = "snapshot.json"
+	topicsFile   = "topics.json"
 
 	logHeader  = 8  // An entry of kfake's logs begins with its length and its checksum.
 	indexEntry = 15 // A segment's index has this many bytes for each batch.

@@ -26,7 +26,7 @@ func recoverFiles(ctx context.Context, dir string) error {
 	} else if err != nil {
 		return err
 	}
-	for _, name := range []string{"meta.json", "topics.json"} {
+	for _, name := range []string{"meta.json", topicsFile} {
 		if _, err := os.Stat(filepath.Join(dir, name)); err != nil {
 			return err
 		}

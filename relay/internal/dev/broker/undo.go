@@ -35,7 +35,7 @@ func (u *undoLog) before(req kmsg.Request) error {
 	if err := u.discard(); err != nil {
 		return err
 	}
-	if end, ok := req.(*kmsg.EndTxnRequest); !ok || !end.Commit {
+	if end, ok := req.(*kmsg.EndTxnRequest); !ok || !end.Commit || u.dir == "" {
 		return nil
 	}
 	if u.closed {

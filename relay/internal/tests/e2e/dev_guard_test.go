@@ -58,10 +58,18 @@ func TestDev_AsksBeforeItTakesATableThatItDoesNotKnow(t *testing.T) {
 	t.Parallel()
 	eachDatabase(t, []string{onPostgres, onMySQL, onSQLite}, func(t *testing.T, r *rig) {
 		database := "--database-url=" + r.url
-		r.exec("CREATE TABLE orders (no INTEGER)")
-		require.Contains(t, r.refusedDev(2, database), "with 1 table")
+		r.exec("CREATE TABLE order_outbox (no INTEGER)")
+		require.Regexp(t, "an outbox under another name: .*order_outbox", r.refusedDev(2, database))
 		r.refusal(3, "schema", "status")
 		r.ownTable()
+		r.insert(1, 1)
+		if !r.isPostgres() && r.server != onSQLite { // MySQL now caches the counter, which the question must not rely on.
+			r.truncate()
+			r.exec("SELECT auto_increment FROM information_schema.tables WHERE table_schema = DATABASE()")
+			r.insert(1, 1)
+		}
+		r.exec("DELETE FROM outbox_events")
+		require.Contains(t, r.refusedDev(2, database), "may have held events", "its relay may delete what it sends")
 		want := idHistory(r.insert(3, 1))
 		require.Regexp(t, `(?s)rows: 3 \(new: 3.*other publishers.*pooler.*--yes`, r.refusedDev(2, database))
 		require.Equal(t, 3, r.count("status = 'NEW'"))
@@ -75,38 +83,49 @@ func TestDev_AsksBeforeItTakesATableThatItDoesNotKnow(t *testing.T) {
 		takes("--yes")
 		want.add(r.insert(1, 1))
 		takes()
-		r.refusedDev(2, database, "--dir=another")
+		require.Regexp(t, "(earlier|Another) postrider dev", r.refusedDev(2, database, "--dir=another"))
 
-		r.exec("DELETE FROM outbox_events")
-		r.refusedDev(2, database)
-		want.add(r.insert(1, 1))
-		takes("--yes")
-		takes()
-
-		for table := range strings.FieldsSeq("orders outbox_events outbox_cursor outbox_audit postrider_schema inbox_events inbox_horizon inbox_parked inbox_watermarks") {
-			r.exec("DROP TABLE IF EXISTS " + table)
-		}
-		d := r.startDev(database)
-		r.written = 0
-		want.add(r.insert(2, 1))
-		require.Equal(t, want, d.orders())
+		r.recreateDatabase()
+		r.exec("CREATE TABLE orders (no INTEGER)")
+		r.startDev(database, "--dir=another").publishes(r, idHistory{})
 	})
+}
+
+// Only PostgreSQL records the names of relays.
+func TestDev_NamesARelayThatHasLeftNoSentRow(t *testing.T) {
+	t.Parallel()
+	r := newRig(t, onPostgres)
+	r.startDev("--database-url", r.url).interrupt()
+	r.useSettings("relay.after_send=delete")
+	for range 2 { // An answer holds until that relay runs again.
+		r.insert(1, 1)
+		r.drainLog()
+		r.insert(1, 1)
+		require.Regexp(t, `(?m)^The relay "`+r.name+`" has published from this table`, r.refusedDev(2, "--database-url", r.url))
+		require.Equal(t, 1, r.count("status = 'NEW'"))
+		for _, args := range [][]string{{"--yes"}, nil} {
+			d := r.startDev(append(args, "--database-url", r.url)...)
+			d.orders()
+			d.interrupt()
+		}
+	}
 }
 
 func TestDev_AsksAgainOnceARealRelayHasUsedItsDatabase(t *testing.T) {
 	t.Parallel()
-	r := newRig(t, onPostgres)
-	d := r.startDev("--database-url", r.url)
-	require.Equal(t, idHistory(r.insert(1, 1)), d.orders())
-	d.interrupt()
-	require.Zero(t, r.startPublishing().stop())
-	r.insert(1, 1)
-	for range 2 {
-		r.refusedDev(2, "--database-url", r.url)
-	}
-	require.Equal(t, 1, r.count("status = 'NEW'"))
-	r.startDev("--no-relay")
-	require.NoFileExists(t, d.at.Config)
+	eachDatabase(t, []string{onPostgres, onMySQL}, func(t *testing.T, r *rig) {
+		d := r.startDev("--database-url", r.url)
+		require.Equal(t, idHistory(r.insert(1, 1)), d.orders())
+		d.interrupt()
+		require.Zero(t, r.startPublishing().stop())
+		r.insert(1, 1)
+		for range 2 {
+			require.Regexp(t, `The relay "`+r.name+`" has published|Another publisher has sent`, r.refusedDev(2, "--database-url", r.url))
+		}
+		require.Equal(t, 1, r.count("status = 'NEW'"))
+		r.startDev("--no-relay")
+		require.NoFileExists(t, d.at.Config)
+	})
 }
 
 func TestDev_NoticesARealRelayAfterAKillOrBehindABacklog(t *testing.T) {
@@ -135,7 +154,7 @@ func TestDev_NoticesARealRelayAfterAKillOrBehindABacklog(t *testing.T) {
 			r.insert(c.backlog, 7)
 			p := r.start(r.devArgs(args...)...)
 			r.await("its decision", func() bool { return p.isOver() || p.stdout.String() != "" })
-			require.Contains(t, p.stderr.String(), "does not recognize this database")
+			require.Contains(t, p.stderr.String(), "Another publisher has sent rows of this table since")
 			require.Equal(t, c.backlog, r.count("status = 'NEW'"))
 		})
 	}
@@ -195,7 +214,7 @@ func TestDev_StopsIfItsAddressLeadsToAnotherServer(t *testing.T) {
 				forward.restore()
 				r.await("dev to stop", func() bool { require.Equal(t, 3, production.count("status = 'NEW'")); return d.process.isOver() })
 				require.Equal(t, 5, d.process.wait())
-				r.refusedDev(2, "--database-url", address)
+				require.Contains(t, r.refusedDev(2, "--database-url", address), "Another server answers at this address")
 			})
 		}
 	}
@@ -204,7 +223,7 @@ func TestDev_StopsIfItsAddressLeadsToAnotherServer(t *testing.T) {
 func TestDev_GoesOnAfterItsDatabaseRestartsOrIsEmptied(t *testing.T) {
 	t.Parallel()
 	s := newTLSPostgres(t)
-	d, want := s.startDev("--database-url", s.url, "--yes"), idHistory{}
+	d, want := s.startDev("--database-url", s.url), idHistory{}
 	for _, disturb := range []func(){
 		func() {},
 		func() { s.server.run(s.server.new, "pg_ctl", "restart", "-D", "data", "-l", "log", "-m", "fast", "-w") },

@@ -5,6 +5,7 @@ import (
 	"math/rand/v2"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -26,7 +27,7 @@ func TestDev_PublishesItsOwnInsert(t *testing.T) {
 		for command, want := range map[string]string{"status": "lanes", "trace " + id: "identical", "doctor": "findings: 0", "verify": "2 ", "events list": "SENT"} {
 			require.Contains(t, r.ok(append(strings.Fields(command), "-c", ".postrider/postrider.yaml")...), want)
 		}
-		require.NotContains(t, dev.stderr.String(), "WARN")
+		require.NotContains(t, dev.stderr.String(), "warning")
 
 		r.exec("INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload) VALUES ('bad\x1b[2J', 'no topic', 'k', 'T', 'private')")
 		dev.awaitOutput(`failed +T bad\\x1b\[2J is DEAD: topic`)
@@ -37,6 +38,8 @@ func TestDev_PublishesItsOwnInsert(t *testing.T) {
 		require.Regexp(t, `published \d+ more`, all)
 		require.Less(t, strings.Count(all, "\n"), 100)
 		require.NotContains(t, all, "private")
+		require.Equal(t, 1, strings.Count(all, "is DEAD"))
+		require.NotContains(t, dev.stderr.String(), "{")
 		require.Equal(t, 1, strings.Count(all, "not for production"))
 	})
 }
@@ -79,6 +82,26 @@ func TestDev_OpensADirectoryOfFormat1(t *testing.T) {
 	require.NoError(t, err)
 	require.EqualValues(t, 3, offsets["Order-events"][d.recordsIn("Order-events")[0].Partition].At)
 	require.Contains(t, d.command("trace e1"), "identical")
+}
+
+func TestDev_ConsoleFindsRoutedEventsByTheirTopic(t *testing.T) {
+	t.Parallel()
+	eachDatabase(t, []string{onPostgres, onMySQL}, func(t *testing.T, r *rig) {
+		r.ownTable()
+		r.insert(1, 1)
+		r.exec("INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, topic, payload) VALUES ('named', 'Order', 'k', 'T', 'other', '{}')")
+		// A row filter makes it a mapped table.
+		for _, mapping := range []string{"log.level=warn", "outbox.where={aggregate_type: Order}"} {
+			d := r.startDev("--database-url", r.url, "--yes", "--set", mapping)
+			r.awaitCount("status <> 'SENT'", 0)
+			for topic, want := range map[string][]string{"Order-events": {"id=e1"}, "other": {"id=named"}, "order-events": nil, "o%27%3F%5C": nil} {
+				page := d.page("/events?status=SENT&type=&since=1h&topic=" + topic)
+				require.Equal(t, want, regexp.MustCompile(`id=(e1|named)`).FindAllString(page, -1), topic)
+				require.Equal(t, want == nil, strings.Contains(page, "No events match"), topic)
+			}
+			d.interrupt()
+		}
+	})
 }
 
 func TestDev_WithoutARelayServesAnother(t *testing.T) {
@@ -130,4 +153,9 @@ func TestBrowser_FindsTheReadmesEventInDev(t *testing.T) {
 	b.open("/sign-in" + link)
 	b.open("/events")
 	b.reloadUntil("OrderPlaced")
+	b.follow("#events a")
+	b.awaitElement("#payload")
+	require.Contains(t, evaluate[string](b, "document.title"), "OrderPlaced · ")
+	d.table = "outbox_audit"
+	require.Zero(t, d.count("action = 'reveal'"))
 }

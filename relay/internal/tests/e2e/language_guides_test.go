@@ -13,7 +13,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
-// The test follows a guide's numbered steps in an empty directory. It changes only the addresses, answers dev's question, and pins pip's versions.
+// The test follows a guide's numbered steps in an empty directory. It changes only the addresses, and pins pip's versions.
 func TestLanguageGuide_EndsWithADeadLetterReplayedInTheConsole(t *testing.T) {
 	tier.Wide(t)
 	t.Parallel()
@@ -56,7 +56,7 @@ func newGuideReader(r *rig) *guideReader {
 
 	kafka, service := testport.Reserve(r.t).String(), testport.Reserve(r.t).String()
 	return &guideReader{rig: r, addresses: strings.NewReplacer(
-		"postrider dev", "postrider dev --yes --kafka-listen "+kafka+" --listen "+testport.Reserve(r.t).String(),
+		"postrider dev", "postrider dev --kafka-listen "+kafka+" --listen "+testport.Reserve(r.t).String(),
 		"127.0.0.1:9092", kafka,
 		"8000", strings.TrimPrefix(service, "127.0.0.1:"),
 		"mysql://app:password@127.0.0.1:3306/shop", r.url,

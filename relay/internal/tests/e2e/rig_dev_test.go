@@ -2,6 +2,10 @@ package e2e
 
 import (
 	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"net/http/cookiejar"
 	"net/url"
 	"os"
 	"path/filepath"
@@ -81,6 +85,23 @@ func (d *devRun) orders() idHistory {
 	d.t.Helper()
 	d.awaitCount("status <> 'SENT'", 0)
 	return idsByKey(d.recordsIn("Order-events"))
+}
+
+// page signs in with the link of the first screen, and returns a page of the console.
+func (d *devRun) page(path string) string {
+	d.t.Helper()
+	jar, _ := cookiejar.New(nil)
+	base, _, _ := strings.Cut(d.at.Console, "/sign-in")
+	var body []byte
+	for _, address := range []string{d.at.Console, base + path} {
+		req, err := http.NewRequestWithContext(d.t.Context(), http.MethodGet, address, nil)
+		require.NoError(d.t, err)
+		resp, err := (&http.Client{Jar: jar}).Do(req)
+		require.NoError(d.t, err)
+		body, err = io.ReadAll(resp.Body)
+		require.NoError(d.t, errors.Join(err, resp.Body.Close()))
+	}
+	return string(body)
 }
 
 func (d *devRun) interrupt() {
