@@ -64,16 +64,16 @@ func (v *supervisor) supervise(ctx context.Context, engine func(context.Context)
 	var trouble lastingError
 	for {
 		err := v.runEngine(ctx, engine)
-		switch setup := relay.AsSetup(err); {
+		switch {
 		case v.dir.isGone():
 			v.log.mute(true)
 			return nil
 		case ctx.Err() != nil:
-			if !v.paused.Load() && err == nil {
+			if err == nil && !v.paused.Load() && !errors.Is(context.Cause(ctx), errOtherRelay) {
 				v.rememberProgress(ctx)
 			}
 			return nil
-		case !v.worked.Load() && setup != nil && setup.Kind != relay.SetupUnreachable:
+		case !v.worked.Load(): // The first screen has not been shown, so this is a failed start.
 			return err
 		case !v.paused.Swap(true):
 			v.log.mute(true)

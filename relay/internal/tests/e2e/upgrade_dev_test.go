@@ -35,3 +35,26 @@ func TestUpgrade_DevOpensTheDirectoryOfAKilledOrStoppedRelease(t *testing.T) {
 		})
 	})
 }
+
+func TestUpgrade_DevKeepsTheAnswerThatAReleaseWasGiven(t *testing.T) {
+	eachReleaseSince(t, formatVersion6, func(t *testing.T, rel *release) {
+		rel.on(t, everyDatabase, onMySQL+" "+onPostgres, func(t *testing.T, r *rig) {
+			r.ownTable()
+			r.insert(1, 1)
+			r.drainLog()
+			r.release = rel
+			d := r.startDev("--database-url", r.url, "--yes")
+			if r.isPostgres() { // Its cursor shows that it came after the real relay.
+				r.await("dev's cursor", func() bool { return len(r.column("SELECT name FROM outbox_cursor WHERE name LIKE 'dev-%'")) > 0 })
+			}
+			d.interrupt()
+			r.release = nil
+			for range 2 {
+				r.startDev("--database-url", r.url).interrupt()
+			}
+			r.insert(1, 1)
+			r.drainLog()
+			r.refusedDev(2, "--database-url", r.url)
+		})
+	})
+}
