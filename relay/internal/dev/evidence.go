@@ -27,6 +27,9 @@ type place struct {
 	server string // It covers the installation that answers there, and outlasts a restart.
 }
 
+// asLocalhost gives this machine one name, because people type either. The server's identity tells apart what listens under each.
+var asLocalhost = strings.NewReplacer("127.0.0.1:", "localhost:", "[::1]:", "localhost:")
+
 // locate connects to the database. The caller closes the pool.
 func (s *session) locate(ctx context.Context, createFile bool) (pool *sql.DB, here place, err error) {
 	if pool, err = store.OpenDatabase(ctx, s.loaded.StoreURL(), createFile); err != nil {
@@ -46,7 +49,7 @@ func (s *session) locate(ctx context.Context, createFile bool) (pool *sql.DB, he
 		return nil, here, fmt.Errorf("identify the database server: %w", err)
 	}
 	address, database := dburl.Locate(s.loaded.DatabaseURL())
-	return pool, place{key: position.Digest(address, database, schema, s.loaded.Outbox.Table), server: position.Digest(server)}, nil
+	return pool, place{key: position.Digest(asLocalhost.Replace(address), database, schema, s.loaded.Outbox.Table), server: position.Digest(server)}, nil
 }
 
 // identifyPostgres falls back on the server's start time, so that without the system identifier a restart counts as another server.

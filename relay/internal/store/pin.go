@@ -35,10 +35,10 @@ func NewPin(ctx context.Context, cfg *Target, q Queue) (p *Pin, err error) {
 	return p, err
 }
 
-// Hold checks the server of a table that a marking relay has opened, now and after each read.
+// Hold checks a table that a marking relay has opened, now and after each read.
 func (p *Pin) Hold(ctx context.Context, opened relay.Store) error {
 	s := opened.(*table.Store)
-	table.CheckFetches(s, func(ctx context.Context) error { return p.checkServer(ctx, s) })
+	table.CheckFetches(s, p.Check)
 	p.held.Store(s)
 	return p.Check(ctx)
 }
@@ -63,10 +63,6 @@ func (p *Pin) Check(ctx context.Context) error {
 	} else if !position.SameTable(identity, p.identity) {
 		return ErrPinBroken
 	}
-	return p.checkServer(ctx, s)
-}
-
-func (p *Pin) checkServer(ctx context.Context, s *table.Store) error {
 	origin, err := s.Server().Origin(ctx)
 	if err == nil && !p.origin.SameServer(origin) {
 		return ErrPinBroken

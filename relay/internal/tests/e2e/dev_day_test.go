@@ -133,6 +133,33 @@ func TestDev_StopsIfItsDatabaseComesBackWithAnotherPublishersRows(t *testing.T) 
 	})
 }
 
+func TestDev_PublishesNothingFromATableThatReplacesItsOwnAtOnce(t *testing.T) {
+	onlyOn(t, []string{onPostgres}, func(t *testing.T, r *rig) {
+		r.exec("CREATE SCHEMA dump")
+		r.ok("schema", "apply", "--set", "database.url="+r.url+"&search_path=dump")
+		r.table = "dump.outbox_events"
+		r.insert(20, 1)
+		r.exec("UPDATE dump.outbox_events SET status = 'SENT' WHERE id < 18")
+		r.table = "outbox_events"
+		d := r.startDev("--database-url", r.url, "--yes")
+		d.publishes(r, idHistory{}) // The relay now polls more often than dev looks at the table.
+		r.exec("DROP SCHEMA public CASCADE; ALTER SCHEMA dump RENAME TO public")
+		require.Equal(t, 5, d.process.wait())
+		require.Equal(t, 3, r.count("status = 'NEW'"))
+	})
+}
+
+func TestDev_KnowsItsDatabaseUnderEachLoopbackName(t *testing.T) {
+	onlyOn(t, []string{onPostgres, onMySQL}, func(t *testing.T, r *rig) {
+		want := idHistory{}
+		for _, url := range []string{r.url, strings.Replace(r.url, "127.0.0.1", "localhost", 1)} {
+			d := r.startDev("--database-url", url)
+			d.publishes(r, want)
+			d.interrupt()
+		}
+	})
+}
+
 func TestDev_CreatesItsOwnFileAgain(t *testing.T) {
 	t.Parallel()
 	d, want := newRig(t, onSQLite).startDev(), idHistory{}
