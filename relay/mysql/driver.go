@@ -72,6 +72,9 @@ func (s *tableDriver) open(ctx context.Context) (err error) {
 	if err := s.server.zone(ctx, s.config, o.Table); err != nil {
 		return err
 	}
+	if err := s.useMinimalRowImage(ctx); err != nil {
+		return err
+	}
 	if s.db, err = open(s.config); err != nil {
 		return err
 	}

@@ -35,6 +35,7 @@ const (
 	errNoIndex            = 1176
 	errLockWait           = 1205
 	errDeadlock           = 1213
+	errNoGlobalRight      = 1227
 	errReadOnlyServer     = 1290
 	errUnknownZone        = 1298
 	errPluginNotLoaded    = 1524

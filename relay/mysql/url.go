@@ -26,7 +26,8 @@ const urlForm = "use mysql://user:password@host:3306/database or mariadb://…, 
 //
 // Options: tls (preferred, the default; true, verify-ca, skip-verify, false), tls_ca, tls_cert, tls_key (files),
 // tls_server_name, socket (a Unix socket's path instead of a host), connect_timeout (defaults to 5s),
-// allowCleartextPasswords=true (without verified TLS, only on loopback and Unix sockets).
+// allowCleartextPasswords=true (without verified TLS, only on loopback and Unix sockets). binlog_row_image is only
+// checked here; see useMinimalRowImage.
 func parseURL(raw string) (*driver.Config, error) {
 	c, hosts, err := parseHost(raw, "")
 	if err != nil {
@@ -93,7 +94,7 @@ func isRemote(address string) bool {
 
 const allowCleartext = "allowCleartextPasswords"
 
-var urlOptions = []string{"tls", "tls_ca", "tls_cert", "tls_key", "tls_server_name", "socket", "connect_timeout"}
+var urlOptions = []string{"tls", "tls_ca", "tls_cert", "tls_key", "tls_server_name", "socket", "connect_timeout", dburl.RowImage}
 
 func setOptions(c *driver.Config, values url.Values) error {
 	for name := range values {

@@ -44,11 +44,15 @@ func archiveRestoreCommand(c *cli) *cobra.Command {
 				return withCode(exitNotFound, fmt.Errorf("%q: no such file or directory", path))
 			}
 		}
-		open := c.withStore
-		if options.DryRun {
-			open = c.lookStore
+		cfg, err := c.loadConfig()
+		if err != nil {
+			return err
 		}
-		return open(cmd.Context(), func(cfg *store.Target, outbox store.Outbox) error {
+		role := store.Repair
+		if options.DryRun {
+			role = store.Read
+		}
+		return c.onTarget(cmd.Context(), cfg.AsWriter(), role, func(cfg *store.Target, outbox store.Outbox) error {
 			if err := outbox.Can(cmd.Context(), store.Restore); err != nil {
 				return err
 			}

@@ -8,6 +8,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/retention/capacity"
 	"github.com/postrider/postrider/relay/internal/store"
@@ -22,7 +23,7 @@ func planCommand(c *cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "plan",
 		Short: "Estimate table and Kafka size and recommend settings",
-		Long: "Estimate rows and bytes a day, the size of the table and of Kafka, and Kafka transactions a second.\n" +
+		Long: "Estimate rows and bytes a day, the size of the table, of MySQL's binlog and of Kafka, and Kafka transactions a second.\n" +
 			"Recommend a retention mode, a source and partitions.\n" +
 			"With --rate and --size, no configuration or server is needed.\n" +
 			"If either is omitted, it is measured from the newest rows of the configured table.",
@@ -72,6 +73,8 @@ func planCommand(c *cli) *cobra.Command {
 		in.Mapped, in.LogOnly = !cfg.Table().Own, cfg.LogOnly()
 		in.Batching = capacity.Batching{ExactlyOnce: cfg.Relay.Delivery == config.ExactlyOnce, Interval: cfg.Relay.BatchInterval,
 			Events: cfg.Relay.Batch, Bytes: float64(cfg.Relay.BatchBytes), Relays: min(cfg.Relay.MinActive, cfg.Relay.Lanes)}
+		in.Changes = capacity.Changes{Claimed: cfg.Relay.Claim == relay.ClaimRows, Marked: cfg.Relay.AfterSend == "mark",
+			Deleted: cfg.Relay.AfterSend == "delete" || cfg.Retention.Mode != "partition"}
 		in.Retention = cmp.Or(in.Retention, cfg.Retention.Sent.Seconds(), 7*86400)
 		if in.Rate > 0 && flags.Changed("size") {
 			return c.printPlan(in, nil)

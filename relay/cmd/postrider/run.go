@@ -99,6 +99,10 @@ func (c *cli) onStore(ctx context.Context, role store.Role, f func(*store.Target
 	if err != nil {
 		return err
 	}
+	return c.onTarget(ctx, cfg, role, f)
+}
+
+func (c *cli) onTarget(ctx context.Context, cfg *store.Target, role store.Role, f func(*store.Target, store.Outbox) error) error {
 	outbox, err := store.Open(ctx, cfg, role)
 	if err != nil {
 		return because(ctx, err)

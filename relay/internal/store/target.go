@@ -6,6 +6,7 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/broker/cluster"
 	"github.com/postrider/postrider/relay/internal/broker/conn"
+	"github.com/postrider/postrider/relay/internal/db/dburl"
 )
 
 // Target is what it takes to reach an outbox: its configuration, and the access to its Kafka cluster. A relay or a command
@@ -23,6 +24,15 @@ func (t *Target) Sibling(cfg *config.Config) *Target { return &Target{*cfg, t.Cl
 
 // Linked is for a caller that first checks which brokers answer, and then opens clients. See cluster.Access.Linked.
 func (t *Target) Linked(log *slog.Logger) *Target { return &Target{t.Config, t.Cluster.Linked(log)} }
+
+// AsWriter is for a caller that inserts events. Readers of the binlog need every column of a new row, whatever database.url asks for marks.
+func (t *Target) AsWriter() *Target {
+	writer := *t
+	if url := t.DatabaseURL(); dburl.HasMinimalRowImage(url) {
+		writer.Database.URL = config.NewSecret(dburl.WithoutRowImage(url))
+	}
+	return &writer
+}
 
 // TopicCreation returns relay.create_topics as connections take it.
 func (t *Target) TopicCreation() conn.CreateTopics {

@@ -32,6 +32,9 @@ var translations = map[string]string{
 	"mysql://u@h/d?tls=true&useSSL=false":                              "mysql://u@h/d?tls=true",
 	"mysql://u@h/d?tls=skip-verify&tls_ca=ca":                          "mysql://u@h/d?tls=skip-verify&tls_ca=ca",
 	"mysql+pymysql://u@h/d?ssl_cipher=x":                               "mysql://u@h/d?ssl_cipher=x",
+	"mysql://u@h/d?binlog_row_image=minimal&tls=true":                  "mysql://u@h/d?binlog_row_image=minimal&tls=true",
+	"jdbc:mariadb://h/d?binlogRowImage=MINIMAL":                        "mariadb://h/d?binlog_row_image=minimal",
+	"u@tcp(h)/d?binlog_row_image=%27MINIMAL%27":                        "mysql://u@h/d?binlog_row_image=minimal",
 	"jdbc:sqlite:/a.db":                                                "sqlite:/a.db",
 	"sqlite:///a.db":                                                   "sqlite:///a.db",
 	"sqlite+aiosqlite:///a.db":                                         "sqlite:a.db",
@@ -57,7 +60,7 @@ func TestNormalize_RejectsWithoutQuotingValues(t *testing.T) {
 		"jdbc:mysql://h/d;password=hunter2", "jdbc:mysql://h/d?password=a&hunter2",
 		"jdbc:mysql://(host=h,password=hunter2)/d", "mysql://u@h/d?sslMode=hunter2", "mysql+ssl://u@h/d",
 		"jdbc:mysql://h/d?trustCertificateKeyStoreUrl=hunter2", "jdbc:postgresql://h/d?sslfactory=hunter2",
-		"host=h gssencmode=require",
+		"host=h gssencmode=require", "mysql://u@h/d?binlog_row_image=hunter2", "mysql://u@h/d?binlog_row_image=", "mysql://u@h/d?binlog_row_image",
 	} {
 		_, _, err := Normalize(raw)
 		require.Error(t, err, raw)

@@ -57,6 +57,9 @@ func (c *conn) mysql() error {
 	if allow := c.get("allowCleartextPasswords"); allow == "true" || allow == "1" {
 		c.set("allowCleartextPasswords", "true")
 	}
+	if err := c.normalizeRowImage(); err != nil {
+		return err
+	}
 	c.ignoreTimeZone("serverTimezone connectionTimeZone loc time_zone")
 	c.ignore(poolParams + `parseTime collation connectionCollation characterSetResults interpolateParams
 		multiStatements multipleStatements allowMultiQueries clientFoundRows useAffectedRows columnsWithAlias

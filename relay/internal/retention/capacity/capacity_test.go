@@ -49,6 +49,31 @@ func TestPlan(t *testing.T) {
 	require.Subset(t, plan("sqlite", 2000, 1000), map[string]any{"retention_mode": "delete", "source": "poll"})
 }
 
+func TestPlan_CountsEachCopyOfARowInTheBinlog(t *testing.T) {
+	const rows = 864_000
+	for name, c := range map[string]struct {
+		changes        Changes
+		whole, minimal float64
+	}{
+		"marked and pruned":      {Changes{Marked: true, Deleted: true}, 4000, 1070},
+		"claimed first":          {Changes{Claimed: true, Marked: true, Deleted: true}, 6000, 1130},
+		"dropped in a partition": {Changes{Marked: true}, 3000, 1060},
+		"deleted without a mark": {Changes{Deleted: true}, 2000, 1010},
+	} {
+		for database, logs := range map[string]bool{"mysql": true, "mariadb": true, "postgres": false, "sqlite": false} {
+			values := map[string]any{}
+			for _, f := range Plan(Input{Database: database, Rate: 10, Size: 850, Retention: day, ConsumerRate: 500, Changes: c.changes}) {
+				values[f.Key] = f.Value
+			}
+			if logs {
+				require.Subset(t, values, map[string]any{"binlog_bytes_per_day": rows * c.whole, "minimal_binlog_bytes_per_day": rows * c.minimal}, name)
+			} else {
+				require.NotContains(t, values, "binlog_bytes_per_day", database)
+			}
+		}
+	}
+}
+
 func TestPlan_CountsKafkaTransactions(t *testing.T) {
 	for name, c := range map[string]struct {
 		rate   float64

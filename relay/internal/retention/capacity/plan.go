@@ -35,6 +35,7 @@ type Input struct {
 	Mapped         bool     `json:"-"` // the table is the application's
 	LogOnly        bool     `json:"-"`
 	Batching       Batching `json:"-"`
+	Changes        Changes  `json:"-"`
 }
 
 // Figure is one result and its derivation.
@@ -61,6 +62,9 @@ func Plan(in Input) (figures []Figure) {
 	add("table_bytes_per_day", "table growth a day", rows*row, Bytes, "rows a day × row on disk")
 	kept := add("table_rows", "rows retained", in.Rate*in.Retention, Count, "rows a day × %s d", Count(in.Retention/day))
 	table := add("table_bytes", "table size", kept*row, Bytes, "rows retained × row on disk")
+	if in.Database == "mysql" || in.Database == "mariadb" {
+		figures = append(figures, binlog(in)...)
+	}
 	kafka := add("kafka_bytes_per_day", "Kafka a day", rows*(in.Size+recordOverhead), Bytes, "rows a day × (%s + %d B), uncompressed", Bytes(in.Size), recordOverhead)
 	add("kafka_bytes", "Kafka size", kafka*in.KafkaRetention/day*float64(in.Replicas), Bytes,
 		"Kafka a day × %s d × replication factor %d", Count(in.KafkaRetention/day), in.Replicas)
