@@ -23,6 +23,7 @@ import (
 type bed struct {
 	db      *sql.DB
 	name    string // of the database
+	outbox  string // the table
 	url     string // as in database.url
 	dialect outbox.Dialect
 	undo    []func(context.Context) // what close does, the last first
@@ -49,7 +50,7 @@ func newEmptyBed(ctx context.Context, s settings) (_ *bed, err error) {
 	if err != nil {
 		return nil, fmt.Errorf("database URL cannot be read")
 	}
-	b := &bed{name: fmt.Sprintf("bench_%d", time.Now().UnixNano())}
+	b := &bed{name: fmt.Sprintf("bench_%d", time.Now().UnixNano()), outbox: "outbox_events"}
 	switch {
 	case u.Scheme == "sqlite":
 		return b, b.createFile(s)
@@ -194,12 +195,13 @@ func (b *bed) vacuum(ctx context.Context) error {
 	return err
 }
 
-// drained returns when the table's n events are marked. The newest are looked at until they are, then all are counted.
+// drained returns when at least n events are marked. The newest are looked at until they are, then all are counted.
+// Reminders are not due, and stay unmarked.
 func (b *bed) drained(ctx context.Context, n int) (at time.Time, err error) {
-	const newest = "SELECT count(*) FROM (SELECT status FROM outbox_events ORDER BY id DESC LIMIT %d) t WHERE status <> 'SENT'"
+	const newest = "SELECT count(*) FROM (SELECT status FROM %s WHERE event_type <> 'Reminder' ORDER BY id DESC LIMIT %d) t WHERE status <> 'SENT'"
 	for _, look := range []int{1, 20_000} {
 		for left := 1; left > 0; {
-			if err := b.db.QueryRowContext(ctx, fmt.Sprintf(newest, look)).Scan(&left); err != nil {
+			if err := b.db.QueryRowContext(ctx, fmt.Sprintf(newest, b.outbox, look)).Scan(&left); err != nil {
 				return at, err
 			}
 			at = time.Now()
@@ -208,7 +210,7 @@ func (b *bed) drained(ctx context.Context, n int) (at time.Time, err error) {
 	}
 	for {
 		marked, err := b.sent(ctx)
-		if err != nil || marked == n {
+		if err != nil || marked >= n {
 			return at, err
 		}
 		at = time.Now()
@@ -219,7 +221,7 @@ func (b *bed) drained(ctx context.Context, n int) (at time.Time, err error) {
 // sent counts marked rows.
 func (b *bed) sent(ctx context.Context) (int, error) {
 	var n int
-	err := b.db.QueryRowContext(ctx, "SELECT count(*) FROM outbox_events WHERE status = 'SENT'").Scan(&n)
+	err := b.db.QueryRowContext(ctx, "SELECT count(*) FROM "+b.outbox+" WHERE status = 'SENT'").Scan(&n)
 	return n, err
 }
 

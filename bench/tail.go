@@ -67,7 +67,7 @@ func printDrains(rows []drainRow, rates map[drainRow][]float64) {
 	for _, row := range rows {
 		fmt.Printf("%-22s median %.0f events/s", row, median(rates[row]))
 		others := []drainRow{{rows[0].shape, row.name}}
-		for _, name := range []string{row.name + before, "debezium", debeziumExactlyOnce, "raw", streamOnly} {
+		for _, name := range []string{strings.TrimSuffix(row.name, minimal) + before, "debezium", debeziumExactlyOnce, "raw", streamOnly} {
 			others = append(others, drainRow{row.shape, name})
 		}
 		for _, other := range others {
@@ -121,6 +121,7 @@ func drainBacklog(ctx context.Context, s settings, names []string, report func(s
 		report(streamOnly, u)
 	}
 	for i, t := range tailers {
+		b.untilMarked = relaySettings(names[i]) != nil && !strings.HasPrefix(names[i], "leave")
 		u, err := b.measure(ctx, func() (int, error) { return t.start(ctx) })
 		t.stop()
 		if err != nil {

@@ -28,14 +28,17 @@ var relayModes = map[string][]string{
 	"mark-at-least-once": {"POSTRIDER_RELAY_SOURCE=tail", "POSTRIDER_RELAY_DELIVERY=at-least-once"},
 	"poll-at-least-once": {"POSTRIDER_RELAY_DELIVERY=at-least-once"},
 	"poll":               {"POSTRIDER_RELAY_SOURCE=poll"},
-	pollArticle:          {"POSTRIDER_OUTBOX_PRESET=article-postgres", "POSTRIDER_TOPIC=${aggregate_type}"},
+	pollArticle:          {"POSTRIDER_TOPIC=${aggregate_type}"},
 }
 
-// pollArticle polls the table of the article about PostgreSQL, which has a status index and JSONB payloads.
+// pollArticle polls the table of the preset article-postgres or article-mysql, which has a status index and JSON payloads.
 const pollArticle = "poll-article"
 
 // before is the suffix that runs a relay mode with the binary at -before.
 const before = "@before"
+
+// minimal is the suffix that runs a relay mode with binlog_row_image=minimal.
+const minimal = "+minimal"
 
 // sharesBacklog is true of contenders that only read the log, but of one relay at most: a table has one log position.
 func sharesBacklog(name string) bool {
@@ -45,10 +48,10 @@ func sharesBacklog(name string) bool {
 // debeziumExactlyOnce is tuned Debezium on a worker that sends in transactions.
 const debeziumExactlyOnce = "debezium-exactly-once"
 
-// relaySettings returns the settings for a name such as poll, poll@before or poll@50ms, where the duration is a
+// relaySettings returns the settings for a name such as poll, poll@before, poll+minimal or poll@50ms, where the duration is a
 // relay.batch_interval. It returns nil if the name is not a relay's.
 func relaySettings(name string) []string {
-	mode, interval, spaced := strings.Cut(strings.TrimSuffix(name, before), "@")
+	mode, interval, spaced := strings.Cut(strings.TrimSuffix(strings.TrimSuffix(name, minimal), before), "@")
 	if !spaced || relayModes[mode] == nil {
 		return relayModes[mode]
 	}
@@ -102,12 +105,17 @@ func (b *tailBed) launch(ctx context.Context, name string) (t tailer, pid int, e
 	case streamOnly:
 		return nil, 0, errors.New(streamOnly + " publishes nothing, so only tail-drain measures it")
 	default:
+		r := &relayTailer{b: b, env: slices.Concat(relaySettings(name), b.s.env), binary: b.s.before}
 		if strings.HasPrefix(name, pollArticle) {
-			if err := b.useArticleTable(ctx); err != nil {
+			preset, err := b.useArticleTable(ctx)
+			if err != nil {
 				return nil, 0, err
 			}
+			r.env = append(r.env, "POSTRIDER_OUTBOX_PRESET="+preset)
 		}
-		r := &relayTailer{b: b, env: slices.Concat(relaySettings(name), b.s.env), binary: b.s.before}
+		if strings.HasSuffix(name, minimal) {
+			r.env = append(r.env, "POSTRIDER_DATABASE_URL="+withMinimalRowImage(b.s.network.databaseURL(b.url)))
+		}
 		if !strings.HasSuffix(name, before) {
 			if r.binary, err = buildProgram(ctx); err != nil {
 				return nil, 0, err
@@ -135,23 +143,39 @@ func (b *tailBed) launch(ctx context.Context, name string) (t tailer, pid int, e
 	return nil, 0, fmt.Errorf("%s published nothing in %s", name, stallLimit)
 }
 
+func withMinimalRowImage(url string) string {
+	if strings.Contains(url, "?") {
+		return url + "&binlog_row_image=minimal"
+	}
+	return url + "?binlog_row_image=minimal"
+}
+
 // prime writes an event that shows whether a contender has started.
 func (b *tailBed) prime(ctx context.Context) error {
 	if !b.article {
 		return b.insert(ctx, b.db, 1, b.s.size, 1, b.primer)
+	}
+	if b.dialect != outbox.Postgres {
+		return b.insertArticleOrder(ctx, 0, b.primer)
 	}
 	_, err := b.db.ExecContext(ctx, insertHead+") VALUES (gen_random_uuid(), $1, 'primer', 'OrderCreated', '{}', NULL)", b.primer)
 	return err
 }
 
 // useArticleTable replaces Postrider's table.
-func (b *tailBed) useArticleTable(ctx context.Context) error {
-	if b.dialect != outbox.Postgres || b.s.bulk {
-		return errors.New(pollArticle + " needs PostgreSQL, and has no -bulk backlog")
+func (b *tailBed) useArticleTable(ctx context.Context) (preset string, err error) {
+	if b.s.bulk {
+		return "", errors.New(pollArticle + " has no -bulk backlog")
 	}
-	b.article = true
-	_, err := b.db.ExecContext(ctx, "DROP SCHEMA public CASCADE; CREATE SCHEMA public; "+articlePostgres.create)
-	return err
+	t, preset, drop := articleTableOf(b.dialect), "article-mysql", "DROP TABLE outbox_events"
+	if b.dialect == outbox.Postgres {
+		preset, drop = "article-postgres", "DROP SCHEMA public CASCADE; CREATE SCHEMA public"
+	}
+	b.article, b.outbox = true, t.table
+	if _, err = b.db.ExecContext(ctx, drop); err == nil {
+		_, err = b.db.ExecContext(ctx, t.create)
+	}
+	return preset, err
 }
 
 type relayTailer struct {

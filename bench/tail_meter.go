@@ -33,6 +33,7 @@ type tailBed struct {
 	created       time.Time
 	backlog       bool // The contenders are tuned for a drain.
 	article       bool // The table is that of pollArticle.
+	untilMarked   bool // A drain ends with its last mark, and not with its last record.
 }
 
 func newTailBed(ctx context.Context, s settings) (*tailBed, error) {
@@ -164,7 +165,7 @@ func (b *tailBed) measure(ctx context.Context, start func() (pid int, err error)
 	n := int64(b.s.events)
 	var first usage
 	last := b.sample(pid, 0)
-	for still := time.Duration(0); last.events < n || still < time.Second; still = time.Since(b.created) - last.wall {
+	for still := time.Duration(0); last.events < n || still < time.Second && !b.untilMarked; still = time.Since(b.created) - last.wall {
 		time.Sleep(min(time.Duration(len(b.topics)), 4) * 25 * time.Millisecond) // Asking for many partitions loads the brokers.
 		sum, err := b.offsets(ctx, b.topics...)
 		switch {
@@ -182,9 +183,28 @@ func (b *tailBed) measure(ctx context.Context, start func() (pid int, err error)
 	if first == last {
 		return usage{}, fmt.Errorf("%d events are too few to time; raise -events", n)
 	}
+	if b.untilMarked {
+		if last, err = b.sampleAtLastMark(ctx, pid, base); err != nil {
+			return usage{}, err
+		}
+	}
 	u := last.since(first)
 	u.events = u.events * n / last.events // without the markers
 	return u, b.verifyAndTruncate(ctx, b.s.events)
+}
+
+// sampleAtLastMark waits until every event is marked. base is the sum of the offsets before the first was published.
+func (b *tailBed) sampleAtLastMark(ctx context.Context, pid int, base int64) (usage, error) {
+	ctx, cancel := context.WithTimeout(ctx, stallLimit)
+	defer cancel()
+	at, err := b.drained(ctx, b.s.events)
+	if err != nil {
+		return usage{}, fmt.Errorf("wait for the last mark: %w", err)
+	}
+	sum, err := b.offsets(ctx, b.topics...)
+	u := b.sample(pid, sum-base)
+	u.wall = at.Sub(b.created)
+	return u, err
 }
 
 func (b *tailBed) verifyAndTruncate(ctx context.Context, events int) error {

@@ -83,12 +83,23 @@ func (b *tailBed) commitEachMySQL(ctx context.Context) error {
 	for first := range writers {
 		g.Go(func() (err error) {
 			for n := first; n < b.s.events && err == nil; n += writers {
-				err = b.insertOrders(ctx, b.db, n, n+1)
+				if b.article {
+					err = b.insertArticleOrder(ctx, n, b.topic)
+				} else {
+					err = b.insertOrders(ctx, b.db, n, n+1)
+				}
 			}
 			return err
 		})
 	}
 	return g.Wait()
+}
+
+// insertArticleOrder inserts the nth event into the table of the preset article-mysql.
+func (b *tailBed) insertArticleOrder(ctx context.Context, n int, topic string) error {
+	_, err := b.db.ExecContext(ctx, `INSERT INTO outbox_event (event_id, aggregate_type, aggregate_id, event_type, topic, payload, created_at, updated_at)
+		VALUES (?, ?, ?, 'OrderCreated', ?, ?, NOW(), NOW())`, outbox.NewID(), topic, orderKey(n, b.s.keys), topic, string(orderPayload(n, b.s.size)))
+	return err
 }
 
 // pendOrders writes the same events in one transaction. Relays that are running then get the whole backlog at its commit.
