@@ -25,6 +25,8 @@ type tableDriver struct {
 	db      *sql.DB
 	shared  *serverPool // behind db, if other outboxes use it too
 
+	rowImageDenied error // This is set if the user may not apply binlog_row_image=minimal.
+
 	scan.Scanner
 	untimed untimed
 	moves   primary.Moves

@@ -27,9 +27,9 @@ const idleSessions = 3
 
 // open makes a private pool.
 func open(config *driver.Config) (*sql.DB, error) {
-	connector, err := driver.NewConnector(config)
+	connector, err := newConnector(config)
 	if err != nil {
-		return nil, fmt.Errorf("configure the driver: %w", err)
+		return nil, err
 	}
 	db := sql.OpenDB(connector)
 	db.SetMaxOpenConns(4)
@@ -37,6 +37,17 @@ func open(config *driver.Config) (*sql.DB, error) {
 	db.SetConnMaxLifetime(sessionLifetime)
 	db.SetConnMaxIdleTime(sessionIdleTime)
 	return db, nil
+}
+
+func newConnector(config *driver.Config) (sqldriver.Connector, error) {
+	connector, err := driver.NewConnector(config)
+	if err != nil {
+		return nil, fmt.Errorf("configure the driver: %w", err)
+	}
+	if config.Params[dburl.RowImage] != "" {
+		return rowImageConnector{connector, rowImagePrivilege(config)}, nil
+	}
+	return connector, nil
 }
 
 // openPool sets the store's pool. With other outboxes in the process, that borrows its sessions from one pool for the server.
@@ -48,9 +59,9 @@ func (s *tableDriver) openPool(ctx context.Context) (err error) {
 	}
 	config := s.config.Clone()
 	config.DBName, config.Params["lock_wait_timeout"] = "", strconv.Itoa(int(share.LockWait.Seconds()))
-	connector, err := driver.NewConnector(config)
+	connector, err := newConnector(config)
 	if err != nil {
-		return fmt.Errorf("configure the driver: %w", err)
+		return err
 	}
 	key := fmt.Sprintf("%q %q %q", dburl.Scope(s.options.URL), s.options.Relay, config.Params)
 	pool, release, err := share.Get(ctx, key, func() (*serverPool, func(), error) { return newServerPool(connector, set.Connections) })

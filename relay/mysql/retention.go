@@ -48,6 +48,9 @@ func (s *tableDriver) TableBytes(ctx context.Context) (n int64, err error) {
 
 // LockRetention takes the table's retention lock, or returns nil if it is held. It is not for use by applications.
 func (s *tableDriver) LockRetention(ctx context.Context) (*backend.Lock, error) {
+	if s.rowImageDenied != nil { // The deletions would be logged with their payloads.
+		return nil, s.rowImageDenied
+	}
 	session, err := s.lockSession(ctx)
 	if err != nil {
 		return nil, err

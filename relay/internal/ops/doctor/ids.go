@@ -16,7 +16,7 @@ var causes = map[string]string{
 	"table.open":                "the outbox table cannot be opened",
 	"table.columns":             "a mapped column is missing or unreadable",
 	"table.types":               "a column has an unsupported type",
-	"table.privileges":          "the relay lacks access to a table",
+	"table.privileges":          "the relay lacks a database privilege",
 	"table.states":              "the status column does not fit outbox.states",
 	"table.row-security":        "row security hides events or prevents marks",
 	"table.dropped":             "a table with the state of events was dropped",

@@ -100,6 +100,43 @@ func TestRowImage_NamesTheMissingGrant(t *testing.T) {
 	})
 }
 
+func TestRowImage_PruneNamesTheMissingGrantAndDeletesNothing(t *testing.T) {
+	onlyOn(t, binlogServers, func(t *testing.T, r *rig) {
+		r.ownTable()
+		r.archivable(2)
+		r.restrictTo("SELECT, DELETE")
+		r.set("database.url", r.urlWith(func(u *url.URL) { u.User = url.UserPassword(r.name, "pw") })+minimalRowImage)
+		require.Equal(t, 2, r.pruned("--dry-run"))
+		refusal := r.refusal(int(relay.SetupPermission), "prune", "--yes")
+		require.Equal(t, 3, r.count("TRUE"))
+		r.exec(r.advised(refusal, `(GRANT [A-Z_ ]+ADMIN ON .*);`))
+		require.Equal(t, 2, r.pruned("--yes"))
+	})
+}
+
+func TestRowImage_NamesARevokedGrantAndOutlastsIt(t *testing.T) {
+	onlyOn(t, binlogServers, func(t *testing.T, r *rig) {
+		r.ownTable()
+		account, privilege := r.unprivilegedUser(), "SESSION_VARIABLES_ADMIN"
+		if r.server == onMariaDB {
+			privilege = "BINLOG ADMIN"
+		}
+		r.grant("SELECT, UPDATE", r.table, account)
+		r.grant(privilege, "*.*", account)
+		r.set("database.url", r.urlWith(func(u *url.URL) { u.User = url.UserPassword(r.name, "pw") })+minimalRowImage)
+		running := r.startRelaying("poll")
+		r.awaitCount("status = 'SENT'", 1)
+
+		r.exec("REVOKE " + privilege + " ON *.* FROM " + account)
+		r.endRelaySessions()
+		r.insert(1, 1)
+		running.awaitLog("binlog_row_image=minimal needs the " + privilege + " privilege")
+		r.grant(privilege, "*.*", account)
+		r.awaitCount("status = 'SENT'", 2)
+		require.Zero(t, running.stop())
+	})
+}
+
 // binlogBytes is the size of all of the server's binary logs.
 func (r *rig) binlogBytes() (total float64) {
 	for _, row := range r.textRows(r.db, "SHOW BINARY LOGS") {
