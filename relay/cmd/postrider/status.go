@@ -116,7 +116,7 @@ func (c *cli) status(ctx context.Context, cfg *store.Target, store store.Outbox)
 		}
 		if doc.LanesUnknown == nil { // Otherwise Kafka would time out again.
 			for _, group := range consumerwatch.Stopped(ctx, cfg, store.Queue()) {
-				t.row("consumer", "stopped", group+" is not running, and events wait for it: "+c.suggest("postrider inbox blocked")+" --group "+shellquote.Word(group))
+				t.row("consumer", "stopped", group+" is not running, and events wait for it: "+c.suggest("postrider inbox blocked --group "+shellquote.Word(group)))
 			}
 		}
 		if len(doc.Lanes) > 0 {
