@@ -1,5 +1,16 @@
-// Package relay publishes committed outbox rows to Kafka. It owns the rules of order and failure. It knows no database,
-// Kafka client, configuration or HTTP: a [Store], a [Sink] and [Lanes] supply those.
+// Package relay is the engine that publishes committed outbox rows to Kafka. To run a relay inside a Go service, call
+// [github.com/postrider/postrider/relay/app.Embed] instead of using this package.
+//
+// # Which package you need
+//
+//   - To write events: [github.com/postrider/postrider/outbox].
+//   - To consume them: [github.com/postrider/postrider/inbox/consumer].
+//   - To run the relay as its own process: the postrider command, and no package.
+//   - To add a database or a destination: the [Store] and [Sink] interfaces here, and the tests in
+//     [github.com/postrider/postrider/relay/relaytest].
+//
+// The engine owns the rules of order and failure. It knows no database, Kafka client, configuration or HTTP: a [Store],
+// a [Sink] and [Lanes] supply those.
 //
 // # The pipeline
 //

@@ -1,5 +1,6 @@
 // Package catalog forwards to [github.com/postrider/postrider/payload/catalog], and its types are aliases.
-// Import that package in new code: it does not require the relay module.
+//
+// Deprecated: Import that package instead. It does not require the relay module.
 package catalog
 
 import (

@@ -1,5 +1,6 @@
 // Package protect forwards to [github.com/postrider/postrider/payload/protect], and its types are aliases.
-// Import that package in new code: it does not require the relay module.
+//
+// Deprecated: Import that package instead. It does not require the relay module.
 package protect
 
 import "github.com/postrider/postrider/payload/protect"
