@@ -21,7 +21,6 @@ import (
 	"github.com/postrider/postrider/relay/internal/lineage"
 	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/stall"
-	"github.com/postrider/postrider/relay/internal/ops/startup"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/task"
 )
@@ -53,7 +52,7 @@ func (a *app) connect(ctx context.Context, queue store.Queue, flow *cluster.Flow
 		return err
 	}
 	a.createDeadLetterTopic(ctx)
-	for _, f := range flow.Topics.Check(ctx, startup.StaticTopics(a.o.Config)) {
+	for _, f := range flow.Topics.Check(ctx, ops.ConfiguredTopics(a.o.Config).Checked) {
 		if f.Minor {
 			a.log.Info("topic notice", "topic", f.Topic, "notice", f.Problem)
 		} else {

@@ -51,15 +51,35 @@ func BrowseRows(cfg *config.Config, outbox store.Outbox) Browse {
 	}
 }
 
-// ConfiguredTopics returns the topics that follow from the configuration alone.
-func ConfiguredTopics(cfg *config.Config) (names []string) {
+// Configured has the topics that follow from the configuration alone.
+type Configured struct {
+	// Checked are written without variables, and include the dead-letter topic. A start checks no others, because a
+	// route may be waiting for a topic that is yet to be created.
+	Checked []string
+	// Routed are those of the routes whose events all go to one topic.
+	Routed []string
+	// Templates are the routes' topics that have variables.
+	Templates []string
+}
+
+// ConfiguredTopics walks the routes.
+func ConfiguredTopics(cfg *config.Config) (c Configured) {
 	router := cfg.Router()
 	for _, route := range append(slices.Clip(router.Routes), relay.Route{Topic: router.Default}) {
-		if name, static := RouteTopic(router, route); static {
-			names = append(names, name)
+		name, static := RouteTopic(router, route)
+		if static {
+			c.Routed = append(c.Routed, name)
+		}
+		if _, literal := route.Topic.Static(); literal {
+			c.Checked = append(c.Checked, name)
+		} else {
+			c.Templates = append(c.Templates, route.Topic.String())
 		}
 	}
-	return names
+	if name := cfg.Relay.Retry.DeadLetterTopic; name != "" {
+		c.Checked = append(c.Checked, name)
+	}
+	return c
 }
 
 // RouteTopic returns a route's topic if all its events have the same, and otherwise what remains of its template.

@@ -15,6 +15,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/lineage"
+	"github.com/postrider/postrider/relay/internal/ops"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/store/dropped"
@@ -175,24 +176,13 @@ func (d *doctor) bindingWithoutLanes(ctx context.Context, guard *binding.Guard) 
 }
 
 // topics returns those that the configuration names and those that the sampled events are routed to.
-func (d *doctor) topics() (names []string) {
-	router := d.Config.Router()
-	for _, route := range append(router.Routes, relay.Route{Topic: router.Default}) {
-		if name, static := route.Topic.Static(); static {
-			if router.Rename != nil {
-				name = router.Rename(name)
-			}
-			names = append(names, name)
-		} else if len(d.seen) == 0 {
-			d.Skip("no events from which to resolve "+route.Topic.String(), "kafka.topic")
+func (d *doctor) topics() []string {
+	configured := ops.ConfiguredTopics(&d.Config.Config)
+	if len(d.seen) == 0 {
+		for _, template := range configured.Templates {
+			d.Skip("no events from which to resolve "+template, "kafka.topic")
 		}
 	}
-	for i := range d.seen {
-		if to, failure := router.Route(&d.seen[i].Event); failure == nil && !d.seen[i].Discarded {
-			names = append(names, to.Topic)
-		}
-	}
-	names = append(names, d.Config.Relay.Retry.DeadLetterTopic)
-	slices.Sort(names)
-	return slices.DeleteFunc(slices.Compact(names), func(name string) bool { return name == "" })
+	kept := slices.DeleteFunc(slices.Clone(d.seen), func(e relay.EventRow) bool { return e.Discarded })
+	return slices.Compact(slices.Sorted(slices.Values(append(configured.Checked, ops.RoutedTopics(&d.Config.Config, kept)...))))
 }

@@ -21,7 +21,7 @@ func (d *doctor) eventTopics(ctx context.Context) []string {
 	if d.routed != nil {
 		return d.routed
 	}
-	d.routed = append(ops.ConfiguredTopics(&d.Config.Config), ops.RoutedTopics(&d.Config.Config, d.seen)...)
+	d.routed = append(ops.ConfiguredTopics(&d.Config.Config).Routed, ops.RoutedTopics(&d.Config.Config, d.seen)...)
 	if d.store != nil {
 		browse := ops.BrowseRows(&d.Config.Config, d.box)
 		recent, _ := ops.RecentTopics(ctx, &d.Config.Config, browse, topicSearch) // other checks report the table's errors

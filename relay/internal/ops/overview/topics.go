@@ -38,7 +38,7 @@ func NewTopicFinder(cfg *store.Target, traffic *Traffic, groups *ops.Groups, wit
 
 // Topics returns those that the configuration names, a relay has published to, or the outbox's rows are routed to.
 func (f *TopicFinder) Topics(ctx context.Context, candidates Candidates) ops.Topics {
-	f.traffic.mergeTopics(ops.ConfiguredTopics(&f.cfg.Config))
+	f.traffic.mergeTopics(ops.ConfiguredTopics(&f.cfg.Config).Routed)
 	select {
 	case f.turn <- struct{}{}:
 		defer func() { <-f.turn }()

@@ -158,7 +158,7 @@ func (c *Checks) sampleTopics(ctx context.Context, timeout time.Duration) error 
 
 func (c *Checks) checkWrite(ctx context.Context) error {
 	check := func(t *control.Topic) error {
-		return topics.CheckWrite(ctx, t.Conn, StaticTopics(c.Config), c.recentTopics)
+		return topics.CheckWrite(ctx, t.Conn, ops.ConfiguredTopics(c.Config).Checked, c.recentTopics)
 	}
 	if c.Group != nil {
 		err := check(c.Group.Topic())
@@ -189,22 +189,4 @@ func (c *Checks) works() bool {
 	default:
 		return status.Active
 	}
-}
-
-// StaticTopics returns the topics that the configuration names without variables.
-func StaticTopics(cfg *config.Config) []string {
-	var names []string
-	router := cfg.Router()
-	for _, route := range append([]relay.Route{{Topic: router.Default}}, router.Routes...) {
-		if name, static := route.Topic.Static(); static {
-			if router.Rename != nil {
-				name = router.Rename(name)
-			}
-			names = append(names, name)
-		}
-	}
-	if t := cfg.Relay.Retry.DeadLetterTopic; t != "" {
-		names = append(names, t)
-	}
-	return names
 }
