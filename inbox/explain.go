@@ -5,6 +5,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/diagnosis"
 	"github.com/postrider/postrider/internal/pgerror"
 	"github.com/postrider/postrider/internal/sqlitebusy"
 	"github.com/postrider/postrider/outbox"
@@ -25,7 +26,8 @@ func explain(d outbox.Dialect, err error, tables ...string) error {
 			continue
 		}
 		if slices.Contains([]string{ownTable, ownHorizon, ownMarks}, parts[len(parts)-1]) {
-			return fmt.Errorf("%w; qualify its name if it is in another schema, or, for a new consumer, create it with postrider schema apply --only inbox", err)
+			return &diagnosis.Diagnosis{Cause: err.Error(), Err: err,
+				Steps: []string{"qualify its name if it is in another schema, or, for a new consumer, create it with postrider schema apply --only inbox"}}
 		}
 		return fmt.Errorf("%w; configure the name of the existing table, or, for a new consumer, create it", err)
 	}

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/internal/cascade"
+	"github.com/postrider/postrider/internal/diagnosis"
 )
 
 // PruneOptions say how old a note is when it goes, and at what pace.
@@ -146,8 +147,8 @@ func (p *pruner) checkCascade(ctx context.Context) error {
 	if found == "" {
 		return err
 	}
-	return fmt.Errorf("that would also delete rows of %s; declare the foreign key ON DELETE SET NULL to keep them, "+
-		"or set PruneOptions.AllowCascade to delete them too", found)
+	return &diagnosis.Diagnosis{ID: diagnosis.TableCascade, Cause: "that would also delete rows of " + found,
+		Steps: []string{"declare the foreign key ON DELETE SET NULL to keep them, or set PruneOptions.AllowCascade to delete them too"}}
 }
 
 // count is the dry run of a walk up to end.

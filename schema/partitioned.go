@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/postrider/postrider/internal/diagnosis"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -29,9 +30,9 @@ var (
 func (l Layout) validatePartitioned(d outbox.Dialect, at location) error {
 	switch {
 	case l.Partitioned && d == outbox.SQLite:
-		return errors.New("SQLite has no partitioned tables; use a plain table with retention.mode: delete")
+		return diagnosis.New("SQLite has no partitioned tables", "use a plain table with retention.mode: delete")
 	case l.Partitioned && d == outbox.Postgres && len(at.outbox) > maxPartitionedName:
-		return fmt.Errorf("table name %q leaves no room for a partition number; use at most %d bytes", at.outbox, maxPartitionedName)
+		return diagnosis.New(fmt.Sprintf("table name %q leaves no room for a partition number", at.outbox), fmt.Sprintf("use at most %d bytes", maxPartitionedName))
 	}
 	return nil
 }

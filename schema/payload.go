@@ -6,6 +6,7 @@ import (
 	"regexp"
 	"strings"
 
+	"github.com/postrider/postrider/internal/diagnosis"
 	"github.com/postrider/postrider/outbox"
 )
 
@@ -48,9 +49,9 @@ func (l Layout) validatePayload(d outbox.Dialect) error {
 		if d == outbox.Postgres {
 			return nil
 		}
-		return fmt.Errorf("payload type jsonb requires PostgreSQL; use json on %s", d)
+		return diagnosis.New("payload type jsonb requires PostgreSQL", fmt.Sprintf("use json on %s", d))
 	}
-	return fmt.Errorf("unknown payload type %q; use bytes, json, jsonb or text", l.Payload)
+	return diagnosis.New(fmt.Sprintf("unknown payload type %q", l.Payload), "use bytes, json, jsonb or text")
 }
 
 // retypePayload gives the payload column of a migration file the requested type.

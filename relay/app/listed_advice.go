@@ -1,9 +1,10 @@
 package app
 
 import (
-	"strings"
+	"errors"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
@@ -20,7 +21,7 @@ func (o *supervised) withListedAdvice(err error) error {
 	adapted := *setup // Some errors are shared between outboxes.
 	adapted.Fix = advice.Invocation{Outbox: o.cfg.Outbox.Name}.Complete(setup.Fix)
 	// A tenant's outbox.table is not its own to change, and a new table would hide the renamed one.
-	if o.arrivals != nil && setup.Kind == relay.SetupNotFound && strings.Contains(setup.Fix, "outbox.table") {
+	if missing, ok := errors.AsType[*db.MissingError](err); ok && !missing.File && o.arrivals != nil {
 		adapted.Fix = fixTenantGone
 	}
 	if adapted.Fix == setup.Fix {

@@ -10,6 +10,7 @@ import (
 	"strings"
 	"time"
 
+	"github.com/postrider/postrider/internal/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/dburl"
@@ -119,9 +120,9 @@ func (c *checker) database() {
 	if url == "" {
 		return
 	}
-	u, reason := parseDatabaseURL(url)
-	if reason != "" {
-		cause, remedy, _ := strings.Cut(reason, "; ")
+	u, err := parseDatabaseURL(url)
+	if err != nil {
+		cause, remedy := diagnosis.Split(err)
 		c.bad("database.url", cause, remedy)
 		return
 	}

@@ -18,7 +18,7 @@ func (c *checker) source() {
 	r := &c.Relay
 	c.choice("relay.source", r.Source, []string{"poll", SourceTail})
 	c.choice("relay.after_send", r.AfterSend, []string{"mark", "delete", AfterSendLeave})
-	if u, reason := parseDatabaseURL(c.Database.URL.Reveal()); reason == "" && u.Scheme == "sqlite" && r.Source == SourceTail {
+	if u, err := parseDatabaseURL(c.Database.URL.Reveal()); err == nil && u.Scheme == "sqlite" && r.Source == SourceTail {
 		c.bad("relay.source", "SQLite has no change log to tail", "use source: poll")
 	}
 	if c.LogOnly() && r.Source == "poll" {

@@ -247,11 +247,11 @@ func Default() Config {
 // the secret: never log it.
 func (c *Config) DatabaseURL() string {
 	raw := c.Database.URL.Reveal()
-	u, reason := parseDatabaseURL(raw)
+	u, invalid := parseDatabaseURL(raw)
 	if normalized, _, err := dburl.Normalize(raw); err == nil {
 		raw = normalized
 	}
-	if reason != "" || u.Scheme == "sqlite" || (c.Database.User == "" && c.Database.Password.Empty()) {
+	if invalid != nil || u.Scheme == "sqlite" || (c.Database.User == "" && c.Database.Password.Empty()) {
 		return raw
 	}
 	return withUser(u, c.Database.User, c.Database.Password.Reveal())

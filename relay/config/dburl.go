@@ -5,39 +5,40 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/diagnosis"
 	"github.com/postrider/postrider/relay/internal/db/dburl"
 )
 
 // parseDatabaseURL checks a database URL. The reason never holds any part of the value, since a URL
 // that cannot be read may have its password anywhere.
-func parseDatabaseURL(raw string) (u *url.URL, reason string) {
+func parseDatabaseURL(raw string) (*url.URL, error) {
 	raw, _, err := dburl.Normalize(raw)
 	if err != nil {
-		return nil, err.Error()
+		return nil, err
 	}
 	scheme, rest, _ := strings.Cut(raw, ":")
 	if scheme == "sqlite" {
 		if strings.TrimPrefix(rest, "//") == "" {
-			return nil, "has no file name; use sqlite:file.db"
+			return nil, diagnosis.New("has no file name", "use sqlite:file.db")
 		}
 		if strings.Contains(rest, ":memory:") {
-			return nil, "an in-memory database cannot be shared with the application; use sqlite:file.db"
+			return nil, diagnosis.New("an in-memory database cannot be shared with the application", "use sqlite:file.db")
 		}
 		file, query, _ := strings.Cut(rest, "?")
-		return &url.URL{Scheme: scheme, Opaque: file, RawQuery: query}, ""
+		return &url.URL{Scheme: scheme, Opaque: file, RawQuery: query}, nil
 	}
-	u, err = dburl.Parse(raw)
+	u, err := dburl.Parse(raw)
 	if err != nil && !strings.Contains(rest, "@") {
-		return nil, "has an invalid host or port; use " + scheme + "://user@host:port/name"
+		return nil, diagnosis.New("has an invalid host or port", "use "+scheme+"://user@host:port/name")
 	}
 	if err != nil {
 		// What net/url says quotes the value. With an @ it is nearly always the password that broke it.
-		return nil, dburl.ErrEncoding.Error()
+		return nil, dburl.ErrEncoding
 	}
 	if dburl.SplitsPassword(u) {
-		return nil, dburl.ErrEncoding.Error()
+		return nil, dburl.ErrEncoding
 	}
-	return u, ""
+	return u, nil
 }
 
 // withUser returns the URL with user and password replaced where they are given.
@@ -59,8 +60,8 @@ func withUser(u *url.URL, user, password string) string {
 // showDatabaseURL returns the URL for people: without password, and without the values of query
 // parameters that may hold one.
 func showDatabaseURL(raw string) string {
-	u, reason := parseDatabaseURL(raw)
-	if reason != "" {
+	u, err := parseDatabaseURL(raw)
+	if err != nil {
 		return masked
 	}
 	c := *u

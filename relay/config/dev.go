@@ -49,8 +49,8 @@ func (n *node) namesDatabaseUser() bool {
 			return false
 		}
 	}
-	u, reason := parseDatabaseURL(n.text)
-	return reason == "" && u.User.Username() != ""
+	u, err := parseDatabaseURL(n.text)
+	return err == nil && u.User.Username() != ""
 }
 
 // recordSettings implements devlink.RecordSettings. The other keys are removed before they are decoded, because a production

@@ -155,8 +155,8 @@ func isConnection(path string) bool {
 // preferURL drops a user and a password of a weaker source than that of a URL with its own: a flag wins over
 // a variable here too.
 func (l *Loaded) preferURL() {
-	u, reason := parseDatabaseURL(l.Database.URL.Reveal())
-	if reason != "" || u.User == nil {
+	u, err := parseDatabaseURL(l.Database.URL.Reveal())
+	if err != nil || u.User == nil {
 		return
 	}
 	from := l.Origin("database.url")

@@ -79,8 +79,7 @@ func (c *catalog) right(s server, reason, rights string, err error) error {
 }
 
 func (c *catalog) missing(ctx context.Context, db *sql.DB) error {
-	e := &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + c.table(), Reason: "does not exist",
-		Fix: "if it was renamed or has another name, set outbox.table\nfor a new outbox, run postrider schema apply"}
+	e := new(backend.MissingError).Setup("table "+c.table(), "does not exist")
 	near, _ := backend.Values[string](ctx, db, `SELECT table_name FROM information_schema.tables WHERE table_schema = ?
 ORDER BY table_name LIKE '%outbox%' DESC, table_name LIMIT 8`, c.schema)
 	if len(near) > 0 {

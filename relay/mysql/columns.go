@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/diagnosis"
 	backend "github.com/postrider/postrider/relay/internal/db"
 )
 
@@ -23,8 +24,9 @@ func (l *layout) checkAutoUpdates(ctx context.Context, db *sql.DB, s server) err
 		case err == nil:
 			l.catalog.preserved = append(l.catalog.preserved, name)
 		case number(err) == errNoColumnRight, number(err) == errNoTableRight:
-			l.Warnings = append(l.Warnings, fmt.Sprintf("column %q is ON UPDATE CURRENT_TIMESTAMP, and keeping its value needs a privilege: GRANT UPDATE (%s) ON %s TO %s",
-				name, col(name), l.table, s.user))
+			l.Diagnoses.Add(&diagnosis.Diagnosis{ID: diagnosis.TablePrivileges, Severity: diagnosis.Fault,
+				Cause: fmt.Sprintf("column %q is ON UPDATE CURRENT_TIMESTAMP, and keeping its value needs a privilege", name),
+				Lead:  ": ", Steps: []string{fmt.Sprintf("GRANT UPDATE (%s) ON %s TO %s", col(name), l.table, s.user)}})
 		default:
 			return fmt.Errorf("check write access to %s: %w", l.table, err)
 		}
@@ -54,8 +56,13 @@ func (l *layout) checkCharsets(ctx context.Context, db *sql.DB) {
 		// ASCII is a deliberate choice for identifiers.
 		atRisk := slices.Contains(bodies, c.Name) || slices.Contains(names, c.Name) && c.Charset != "ascii"
 		if atRisk && slices.Contains(textTypes, c.Type) && !slices.Contains(losslessCharsets, c.Charset) {
-			l.Warnings = append(l.Warnings, fmt.Sprintf(`column %q has character set %s: a writer without strict sql_mode stores "?" for characters `+
-				"outside it, such as emoji; convert it to utf8mb4%s", c.Name, c.Charset, l.convertColumn(ctx, db, c)))
+			cause := fmt.Sprintf(`column %q has character set %s: a writer without strict sql_mode stores "?" for characters `+
+				"outside it, such as emoji; convert it to utf8mb4", c.Name, c.Charset)
+			if convert := l.convertColumn(ctx, db, c); convert != "" {
+				l.Diagnoses.Add(&diagnosis.Diagnosis{ID: diagnosis.TableWarning, Severity: diagnosis.Fault, Cause: cause, Steps: []string{convert}})
+			} else {
+				l.Diagnoses.Warn(cause)
+			}
 		}
 	}
 }
@@ -63,7 +70,7 @@ func (l *layout) checkCharsets(ctx context.Context, db *sql.DB) {
 // widerText has room for the converted values. These types are limited in bytes, and a non-strict ALTER truncates.
 var widerText = map[string]string{"tinytext": "text", "text": "mediumtext", "mediumtext": "longtext"}
 
-// convertColumn completes the warning with the statement to run, unless the user may not see its
+// convertColumn returns the statement to run, unless the user may not see the column's
 // definition. MODIFY drops every attribute that it does not repeat.
 func (l *layout) convertColumn(ctx context.Context, db *sql.DB, c column) string {
 	var name, create string
@@ -79,5 +86,5 @@ func (l *layout) convertColumn(ctx context.Context, db *sql.DB, c column) string
 	if head += " CHARACTER SET utf8mb4"; !c.anyCase {
 		head += " COLLATE utf8mb4_bin"
 	}
-	return "; " + backend.BlocksWriters + "ALTER TABLE " + l.table + " MODIFY " + head + attributes[1]
+	return backend.BlocksWriters + "ALTER TABLE " + l.table + " MODIFY " + head + attributes[1]
 }

@@ -4,6 +4,7 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
+	"slices"
 	"sync/atomic"
 
 	driver "github.com/go-sql-driver/mysql"
@@ -61,12 +62,17 @@ func (s *tableDriver) explainOpen(err error) error {
 			Reason: fmt.Sprintf("query timed out after %s, although the server is reachable", s.options.StatementTimeout),
 			Fix:    "wait for the blocking ALTER TABLE or LOCK TABLES to finish; find it with SHOW PROCESSLIST"}
 	}
-	return nameTable(nameLogin(setup(err, s.config), s.options.URL), s.options.Table.Name, s.config)
+	privileges := markPrivileges
+	if s.options.Table.AfterSend == "delete" && !s.options.ReadOnly {
+		privileges = append(slices.Clip(privileges), "DELETE")
+	}
+	err = nameLogin(setup(err, s.config), s.options.URL)
+	adviseGrant(err, privileges, s.options.Table.Name)
+	return err
 }
 
 func (s *tableDriver) open(ctx context.Context) (err error) {
 	o := s.options
-	defer func() { addDeletePrivilege(err, o) }()
 	if s.server, err = probe(ctx, s.config); err != nil {
 		return err
 	}

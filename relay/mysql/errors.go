@@ -100,8 +100,8 @@ func setup(err error, c *driver.Config) error {
 			host, _, _ := strings.Cut(rest, "'")
 			account += "@" + quote(host)
 		}
-		e.Fix = fmt.Sprintf("check the database name in database.url\nor, for the outbox table: GRANT SELECT, UPDATE ON %s.%s TO %s", ident(c.DBName), unnamedTable, account)
-		e.Err = &backend.HiddenError{Engine: outbox.MySQL, Schema: c.DBName, User: account, Err: err}
+		hidden := &backend.HiddenError{Engine: outbox.MySQL, Schema: c.DBName, User: account, AtLogin: true, Err: err}
+		e.Fix, e.Err = hiddenFix(hidden, markPrivileges, unnamedTable), hidden
 	case errUnknownDatabase:
 		e.Kind, e.Reason, e.Fix = relay.SetupNotFound, fmt.Sprintf("has no database %q", c.DBName), "correct the database name in database.url"
 	case errHostBlocked, errHostNotAllowed:
@@ -139,29 +139,29 @@ func setup(err error, c *driver.Config) error {
 // unnamedTable is a syntax error, for advice given before the table is known.
 const unnamedTable = "<table>"
 
-// addDeletePrivilege completes the advice for a table that cannot be read, and so cannot be checked any further.
-func addDeletePrivilege(err error, o relay.StoreOptions) {
-	if e := relay.AsSetup(err); e != nil && o.Table.AfterSend == "delete" && !o.ReadOnly {
-		e.Fix = strings.Replace(e.Fix, "GRANT SELECT, UPDATE ON", "GRANT SELECT, UPDATE, DELETE ON", 1)
+var markPrivileges = []string{"SELECT", "UPDATE"}
+
+// adviseGrant completes the advice for a user from whom the table is hidden, once the table and its use are known.
+// It returns nil for any other error.
+func adviseGrant(err error, privileges []string, table string) *backend.HiddenError {
+	hidden, ok := errors.AsType[*backend.HiddenError](err)
+	if !ok {
+		return nil
 	}
+	name := unnamedTable
+	if parts, invalid := outbox.SplitTable(table); invalid == nil && (len(parts) == 1 || parts[0] == hidden.Schema) {
+		name = ident(parts[len(parts)-1])
+	}
+	relay.AsSetup(err).Fix = hiddenFix(hidden, privileges, name)
+	return hidden
 }
 
-// adviseLogReader adapts such advice to a reader of the binlog, which does not update the table.
-func adviseLogReader(err error) {
-	if hidden, ok := errors.AsType[*backend.HiddenError](err); ok {
-		e := relay.AsSetup(err)
-		e.Fix = strings.Replace(e.Fix, "GRANT SELECT, UPDATE ON", "GRANT SELECT ON", 1) +
-			"\nto read the binlog, which holds the changes of every database: GRANT REPLICATION CLIENT, REPLICATION SLAVE ON *.* TO " + hidden.User
+func hiddenFix(hidden *backend.HiddenError, privileges []string, table string) string {
+	grant := fmt.Sprintf("GRANT %s ON %s.%s TO %s", strings.Join(privileges, ", "), ident(hidden.Schema), table, hidden.User)
+	if hidden.AtLogin {
+		return "check the database name in database.url\nor, for the outbox table: " + grant
 	}
-}
-
-// nameTable completes such advice if the table is in the URL's database.
-func nameTable(err error, table string, c *driver.Config) error {
-	parts, invalid := outbox.SplitTable(table)
-	if e := relay.AsSetup(err); e != nil && strings.Contains(e.Fix, unnamedTable) && invalid == nil && (len(parts) == 1 || parts[0] == c.DBName) {
-		e.Fix = strings.Replace(e.Fix, unnamedTable, ident(parts[len(parts)-1]), 1)
-	}
-	return err
+	return grant
 }
 
 // lockRefused explains the refusal of Percona XtraDB Cluster, whose locks hold on one node: enough for relays that all

@@ -53,7 +53,7 @@ func newLayout(ctx context.Context, db *sql.DB, s server, c catalog, t *table.La
 	l.key = sqlstore.KeyExpr(&l.cols, l.bytesOf)
 	l.checkCharsets(ctx, db)
 	l.noteJSON()
-	l.Notices = append(l.Notices, l.choosePlan()...)
+	l.Diagnoses.Add(l.choosePlan()...)
 	l.describeScan()
 	return l, nil
 }

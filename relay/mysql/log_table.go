@@ -31,8 +31,10 @@ func OpenLogTable(ctx context.Context, url string, table relay.Table) (_ *sqlsto
 	}
 	defer func() {
 		if ctx.Err() == nil {
-			err = nameTable(nameLogin(setup(err, c), url), table.Name, c)
-			adviseLogReader(err)
+			err = nameLogin(setup(err, c), url)
+			if hidden := adviseGrant(err, []string{"SELECT"}, table.Name); hidden != nil {
+				relay.AsSetup(err).Fix += "\nto read the binlog, which holds the changes of every database: GRANT REPLICATION CLIENT, REPLICATION SLAVE ON *.* TO " + hidden.User
+			}
 		}
 	}()
 	s, err := probe(ctx, c)

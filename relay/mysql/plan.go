@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"fmt"
 	"slices"
+
+	"github.com/postrider/postrider/internal/diagnosis"
 )
 
 // plan is how rows are found: conditions and the indexes that serve them.
@@ -26,7 +28,7 @@ type plan struct {
 const scheduleIndex = "postrider_scheduled"
 
 // choosePlan looks for indexes. An InnoDB index ends with the primary key even where it does not say so.
-func (l *layout) choosePlan() (notices []string) {
+func (l *layout) choosePlan() (found diagnosis.List) {
 	l.plan = plan{}
 	p := &l.plan
 	if l.cols.Status == "" {
@@ -63,11 +65,12 @@ func (l *layout) choosePlan() (notices []string) {
 			p.fresh = isNew + " AND " + l.is.Due
 		}
 		p.sorted, p.freshIndex = true, l.force(cmp.Or(byTime, l.find(l.cols.Status)))
-		return []string{fmt.Sprintf("no index returns new rows in order, so each read sorts the backlog: CREATE INDEX outbox_new ON %s (%s, %s)",
-			l.table, col(l.cols.Status), col(l.cols.ID))}
+		return diagnosis.List{{ID: diagnosis.TableIndex, Severity: diagnosis.Slow, Cause: "no index returns new rows in order, so each read sorts the backlog",
+			Lead: ": ", Steps: []string{fmt.Sprintf("CREATE INDEX outbox_new ON %s (%s, %s)", l.table, col(l.cols.Status), col(l.cols.ID))}}}
 	}
 	p.freshIndex = l.force(inOrder)
-	return []string{fmt.Sprintf("new rows are read in order by index %q", inOrder)}
+	found.Note(fmt.Sprintf("new rows are read in order by index %q", inOrder))
+	return found
 }
 
 // index returns the name of the first index that meets a condition, or "".

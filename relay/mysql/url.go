@@ -13,6 +13,7 @@ import (
 
 	driver "github.com/go-sql-driver/mysql"
 
+	"github.com/postrider/postrider/internal/diagnosis"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/dburl"
 	"github.com/postrider/postrider/relay/internal/reload"
@@ -40,7 +41,7 @@ func parseURL(raw string) (*driver.Config, error) {
 func parseHost(raw, host string) (c *driver.Config, hosts []string, err error) {
 	normalized, _, err := dburl.Normalize(dburl.Refresh(raw))
 	if err != nil {
-		cause, remedy, _ := strings.Cut(err.Error(), "; ")
+		cause, remedy := diagnosis.Split(err)
 		return nil, nil, usage("database.url", cause, remedy)
 	}
 	u, err := dburl.Parse(normalized)

@@ -221,8 +221,7 @@ func (c *catalog) readChecks(ctx context.Context, conn *pgx.Conn) (err error) {
 func missingTable(ctx context.Context, conn *pgx.Conn, name, quoted string) error {
 	parts, _ := outbox.SplitTable(name)
 	last := parts[len(parts)-1]
-	e := &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + quoted, Reason: "does not exist",
-		Fix: "if it was renamed or has another name, set outbox.table\nfor a new outbox, run postrider schema apply"}
+	e := new(backend.MissingError).Setup("table "+quoted, "does not exist")
 	near, _ := selectAll(ctx, conn, func(name *string) []any { return []any{name} }, `SELECT n.nspname || '.' || t.relname FROM pg_class t JOIN pg_namespace n ON n.oid = t.relnamespace
 		WHERE t.relkind IN ('r', 'p') AND n.nspname NOT IN ('pg_catalog', 'information_schema')
 			AND (lower(t.relname) = lower($1::text) OR t.relname ILIKE '%outbox%') AND t.relname <> 'outbox_cursor'

@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/postrider/postrider/internal/diagnosis"
 	"github.com/postrider/postrider/relay"
 	backend "github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
@@ -146,8 +147,9 @@ func (l *layout) chooseScan(id column) error {
 	case l.own:
 		l.notice("%s: finding new rows with a cursor over %q that tracks uncommitted ids", l.thing(), id.name)
 	case !l.statusIndex && l.cols.Status != "":
-		l.notice("%s has no index that begins with %q, so retries are polled less often; %s", l.thing(), l.cols.Status,
-			l.createIndex("INDEX", l.cols.Status, l.cols.NextRetryAt, id.name))
+		l.Diagnoses.Add(&diagnosis.Diagnosis{ID: diagnosis.TableIndex, Severity: diagnosis.Slow,
+			Cause: fmt.Sprintf("%s has no index that begins with %q, so retries are polled less often", l.thing(), l.cols.Status),
+			Steps: []string{l.createIndex("INDEX", l.cols.Status, l.cols.NextRetryAt, id.name)}})
 	case l.cols.Status == "":
 		l.notice("%s: finding new rows with a cursor over %q and a scan below the cursor every second", l.thing(), id.name)
 	default:

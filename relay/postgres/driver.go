@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -108,7 +107,7 @@ func (s *tableDriver) Plan(ctx context.Context, t *table.Layout) (table.Plan, er
 	if s.db.pooled {
 		l.notice("the connection goes through a pooler: prepared statements are disabled and settings are applied per transaction")
 	}
-	t.Warnings = slices.Concat(t.Warnings, l.warnings, s.keeper.warnings)
+	t.Warnings = append(t.Warnings, l.warnings...)
 	return table.Plan{Scanner: s, Marker: s, Describe: s.describe, Blockers: s.blockers, Counts: s.counts, SweepFound: s.scanner.Recovered}, nil
 }
 

@@ -11,6 +11,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/postrider/postrider/internal/diagnosis"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/pgscan"
 	"github.com/postrider/postrider/relay/internal/task"
@@ -30,10 +31,9 @@ const (
 // keeper does what must not be in the way of reading: it writes down where a later relay begins, and it
 // sweeps for rows that the cursor missed.
 type keeper struct {
-	store    *tableDriver
-	saves    atomic.Bool // the cursor table is there and may be written
-	warnings []string
-	every    time.Duration // between steps
+	store *tableDriver
+	saves atomic.Bool   // the cursor table is there and may be written
+	every time.Duration // between steps
 
 	mu         sync.Mutex // guards this group
 	saved      int64
@@ -126,9 +126,10 @@ func (k *keeper) noteRights(ctx context.Context) error {
 	if err != nil || readable && writable {
 		return err
 	}
-	k.warnings = append(k.warnings, fmt.Sprintf("user %q lacks read or write access to %s, so every start rescans sent rows; "+
-		"GRANT SELECT, INSERT, UPDATE ON %s TO %s; -- if it does not exist, run postrider schema apply",
-		k.store.layout.catalog.user, cursorTable, k.cursorTableName(), quote(k.store.layout.catalog.user)))
+	l := k.store.layout
+	l.Diagnoses.Add(&diagnosis.Diagnosis{ID: diagnosis.TablePrivileges, Severity: diagnosis.Fault,
+		Cause: fmt.Sprintf("user %q lacks read or write access to %s, so every start rescans sent rows", l.catalog.user, cursorTable),
+		Steps: []string{fmt.Sprintf("GRANT SELECT, INSERT, UPDATE ON %s TO %s", k.cursorTableName(), quote(l.catalog.user)), "if it does not exist, run postrider schema apply"}})
 	return nil
 }
 

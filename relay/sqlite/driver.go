@@ -15,6 +15,7 @@ import (
 	lib "modernc.org/sqlite/lib"
 
 	"github.com/postrider/postrider/relay"
+	backend "github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
 	"github.com/postrider/postrider/relay/internal/table"
 	"github.com/postrider/postrider/relay/internal/table/scan"
@@ -182,10 +183,10 @@ func (s *tableDriver) setup(err error) error {
 	}
 	switch {
 	case errors.Is(err, os.ErrNotExist):
-		e.Kind, e.Reason, e.Fix = relay.SetupNotFound, "does not exist", "check the path in database.url\nfor a new database, start the service first, or run postrider schema apply"
-		if _, dirErr := os.Stat(filepath.Dir(s.loc.path)); errors.Is(dirErr, os.ErrNotExist) {
-			e.Reason, e.Fix = "its directory does not exist", "correct database.url"
+		if _, dirErr := os.Stat(filepath.Dir(s.loc.path)); !errors.Is(dirErr, os.ErrNotExist) {
+			return (&backend.MissingError{File: true, Err: err}).Setup(e.Thing, "does not exist")
 		}
+		e.Kind, e.Reason, e.Fix = relay.SetupNotFound, "its directory does not exist", "correct database.url"
 	case errors.Is(err, os.ErrPermission), code == lib.SQLITE_PERM, code == lib.SQLITE_AUTH:
 		e.Kind, e.Reason, e.Fix = relay.SetupPermission, "cannot be opened", "give the relay's user read and write permission on the file and its directory"
 	case code == lib.SQLITE_READONLY, code == lib.SQLITE_CANTOPEN:

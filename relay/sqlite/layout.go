@@ -108,8 +108,8 @@ func newLayout(ctx context.Context, db *sql.DB, c catalog, t *table.Layout) (*la
 		Plus:        func(at string, d time.Duration) string { return fmt.Sprintf("%s + %d", at, d.Milliseconds()) },
 		HasFraction: func(at string) string { return at + " % 1000 <> 0" },
 	})
-	notice, err := l.chooseScans(ctx, db)
-	l.Notices = append(l.Notices, notice...)
+	found, err := l.chooseScans(ctx, db)
+	l.Diagnoses.Add(found...)
 	l.describeScan()
 	return l, err
 }
@@ -121,8 +121,7 @@ func missingTable(name string, near []string) error {
 	} else {
 		reason += " (the file has no tables)"
 	}
-	return &relay.SetupError{Kind: relay.SetupNotFound, Thing: fmt.Sprintf("table %q", name), Reason: reason,
-		Fix: "if it was renamed or has another name, set outbox.table\nfor a new outbox, run postrider schema apply"}
+	return new(backend.MissingError).Setup(fmt.Sprintf("table %q", name), reason)
 }
 
 // tag is relay.Event.Tag as text, or NULL. prefix qualifies the columns.

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"strings"
 
+	"github.com/postrider/postrider/internal/diagnosis"
 	backend "github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/table"
 )
@@ -99,7 +100,7 @@ func (s *tableDriver) blockers(ctx context.Context) (table.Search, error) {
 // chooseScans looks for an index that gives new rows in order without a sort and without walking over
 // sent ones, and for one that finds failed and dead rows, and ties the scans to them: without
 // statistics SQLite might prefer others.
-func (l *layout) chooseScans(ctx context.Context, db *sql.DB) (notices []string, err error) {
+func (l *layout) chooseScans(ctx context.Context, db *sql.DB) (found diagnosis.List, err error) {
 	l.fresh, l.rest = l.table, l.table
 	for _, ix := range l.catalog.indexes {
 		from := l.table + " INDEXED BY " + col(ix.Name)
@@ -109,7 +110,8 @@ func (l *layout) chooseScans(ctx context.Context, db *sql.DB) (notices []string,
 				return nil, err
 			}
 			if (p.search || p.serves && ix.Partial) && !p.sorts {
-				l.fresh, notices = from, []string{fmt.Sprintf("new rows are read in order by index %q", ix.Name)}
+				l.fresh = from
+				found.Note(fmt.Sprintf("new rows are read in order by index %q", ix.Name))
 			}
 		}
 		if l.rest == l.table && l.cols.Status != "" {
@@ -123,10 +125,10 @@ func (l *layout) chooseScans(ctx context.Context, db *sql.DB) (notices []string,
 		}
 	}
 	if l.fresh == l.table && l.cols.Status != "" {
-		notices = []string{fmt.Sprintf("no index returns new rows in order, so each read scans extra rows; "+backend.BlocksWriters+"CREATE INDEX %s ON %s (%s) WHERE %s",
-			col(l.catalog.name+"_postrider_new"), l.table, col(l.cols.Status), l.is.Pending)}
+		found.Add(&diagnosis.Diagnosis{ID: diagnosis.TableIndex, Severity: diagnosis.Slow, Cause: "no index returns new rows in order, so each read scans extra rows",
+			Steps: []string{fmt.Sprintf(backend.BlocksWriters+"CREATE INDEX %s ON %s (%s) WHERE %s", col(l.catalog.name+"_postrider_new"), l.table, col(l.cols.Status), l.is.Pending)}})
 	}
-	return notices, l.findScheduleIndex(ctx, db)
+	return found, l.findScheduleIndex(ctx, db)
 }
 
 // planned is what the planner says about a query.

@@ -13,6 +13,7 @@ import (
 
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/internal/diagnosis"
 	"github.com/postrider/postrider/internal/pgerror"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/app"
@@ -147,22 +148,20 @@ func (p *inboxPrune) confirm(ctx context.Context, c *cli, box *inbox.Inbox, db *
 
 // pruneFailure replaces the library's advice for Go callers.
 func pruneFailure(ctx context.Context, err error) error {
-	if text, _, cascades := strings.Cut(err.Error(), "; declare the foreign key"); cascades {
+	if found, ok := errors.AsType[*diagnosis.Diagnosis](err); ok && found.ID == diagnosis.TableCascade {
+		text, _ := diagnosis.Split(err)
 		return &relay.SetupError{Kind: relay.SetupConflict, Thing: "inbox", Reason: text, Err: err,
 			Fix: "to keep those rows, declare the foreign key ON DELETE SET NULL\nto delete them too, add --allow-cascade"}
 	}
 	return because(ctx, err)
 }
 
-// unusable says what a person does about the inbox's tables, if err does not yet.
+// unusable says what to do about the inbox's tables.
 func unusable(err error) error {
-	e := &relay.SetupError{Kind: relay.SetupNotFound, Thing: "inbox", Reason: err.Error(), Err: err}
-	e.Reason, _, _ = strings.Cut(e.Reason, "; qualify its name") // the library's advice is for Go callers
-	switch {
-	case strings.Contains(e.Reason, "denied"), pgerror.Of(err).Code == "42501": // PostgreSQL may translate the text.
+	cause, _ := diagnosis.Split(err) // The library's advice is for Go callers.
+	e := &relay.SetupError{Kind: relay.SetupNotFound, Thing: "inbox", Reason: cause, Fix: "run postrider schema apply --only inbox", Err: err}
+	if strings.Contains(cause, "denied") || pgerror.Of(err).Code == "42501" { // These are the server's words, which PostgreSQL may translate.
 		e.Kind, e.Fix = relay.SetupPermission, "grant this user SELECT, INSERT, UPDATE and DELETE on the inbox's tables"
-	case !strings.Contains(e.Reason, "schema apply"):
-		e.Fix = "run postrider schema apply --only inbox"
 	}
 	return e
 }

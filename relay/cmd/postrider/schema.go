@@ -11,6 +11,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"github.com/postrider/postrider/internal/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/app"
@@ -92,7 +93,7 @@ func parsePayload(name string, d outbox.Dialect, only []schema.Part) (outbox.Col
 		payload = outbox.Text
 	}
 	if err := (schema.Layout{Payload: payload}).Validate(d); err != nil {
-		reason, next, _ := strings.Cut(err.Error(), "; ")
+		reason, next := diagnosis.Split(err)
 		return "", &usageError{thing: "--payload", reason: reason, next: next}
 	}
 	return payload, nil
@@ -170,7 +171,7 @@ func (c *cli) schemaLayout(loaded *config.Loaded, d outbox.Dialect, flags layout
 		return schema.Layout{}, &usageError{thing: "--partitioned", reason: "a partitioned inbox could not detect duplicates", next: "omit --partitioned or --only"}
 	}
 	if err := (schema.Layout{Partitioned: flags.partitioned}).Validate(d); err != nil {
-		reason, next, _ := strings.Cut(err.Error(), "; ")
+		reason, next := diagnosis.Split(err)
 		return schema.Layout{}, &usageError{thing: "--partitioned", reason: reason, next: next}
 	}
 	payloadType, err := parsePayload(flags.payload, d, only)

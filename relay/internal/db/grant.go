@@ -29,10 +29,11 @@ func Grant(ctx context.Context, d Dialect, query Query, privileges, table string
 // HiddenError is the cause of an error that keeps a user from the whole outbox table, so that no further check can run.
 // Callers add the privileges that those checks would ask for.
 type HiddenError struct {
-	Engine outbox.Dialect
-	Schema string // of tables whose names have none
-	User   string // quoted for GRANT
-	Err    error
+	Engine  outbox.Dialect
+	Schema  string // of tables whose names have none
+	User    string // quoted for GRANT
+	AtLogin bool   // The server refused to connect to the database.
+	Err     error
 }
 
 func (h *HiddenError) Error() string { return h.Err.Error() }

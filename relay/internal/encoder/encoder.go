@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/broker/cluster"
+	backend "github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/drivers"
 	"github.com/postrider/postrider/relay/internal/encoder/registry"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
@@ -107,6 +108,6 @@ func ResolveJSON(ctx context.Context, cfg *config.Config, encoder relay.Encoder)
 			return encoder, fmt.Errorf("read the payload column's type: %w", err)
 		}
 	}
-	return encoder, &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + cfg.Outbox.Table,
+	return encoder, &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + cfg.Outbox.Table, Err: &backend.MissingError{},
 		Reason: "does not exist or has no readable payload column", Fix: "check outbox.table, outbox.columns.payload and the SELECT privilege"}
 }

@@ -64,5 +64,5 @@ func (h *Failures) Explain(ctx context.Context, outbox string) error {
 	cause := context.Cause(ctx)
 	return &relay.SetupError{Thing: "stopped before the outbox was drained", Err: cause,
 		Reason: fmt.Sprintf("%v; cannot publish: %s", cause, held.failure.Text),
-		Fix:    advice.Invocation{Outbox: outbox, EventID: held.eventID, NoErrors: h.NoErrors}.Complete(strings.ReplaceAll(held.failure.Hint, "; ", "\n"))}
+		Fix:    advice.Invocation{Outbox: outbox, EventID: held.eventID, NoErrors: h.NoErrors}.Complete(advice.HintFix(held.failure.Hint))}
 }

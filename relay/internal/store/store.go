@@ -7,6 +7,7 @@ import (
 	"log/slog"
 	"time"
 
+	"github.com/postrider/postrider/internal/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
@@ -73,8 +74,9 @@ type Queue interface {
 	retention.Table
 	Notices() []string
 	Warnings() []string
+	Diagnoses() diagnosis.List
 	Identity(ctx context.Context) (string, error)
-	CheckTimeZone(ctx context.Context, previous string) (warning, marker string, err error)
+	DiagnoseTimeZone(ctx context.Context, previous string) (found *diagnosis.Diagnosis, marker string, err error)
 }
 
 // Open connects to the configured outbox once. A server that does not answer is a *relay.SetupError of kind

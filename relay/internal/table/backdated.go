@@ -34,7 +34,7 @@ func (s *Store) checkBackdating(ctx context.Context) error {
 		s.backdated = found == fmt.Sprint(backdatedSample)
 	}
 	if s.backdated {
-		s.notices = append(s.notices, fmt.Sprintf("column %q does not show when a row was written, so a scheduled event keeps its row's place in a backlog", c.CreatedAt))
+		s.diagnoses.Note(fmt.Sprintf("column %q does not show when a row was written, so a scheduled event keeps its row's place in a backlog", c.CreatedAt))
 	}
 	return nil
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/internal/diagnosis"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/markerr"
 	"github.com/postrider/postrider/relay/internal/db/schedule"
@@ -63,8 +64,10 @@ func (s *Store) chooseShareLock(ctx context.Context) {
 		s.shareLock = lock
 		return
 	}
-	s.warn("user %[1]s may not lock its rows, so a scheduled event is published if its cancellation commits after the due time; "+
-		"if services cancel events, run: GRANT UPDATE ON %[2]s TO %[1]s", s.User, s.Table)
+	s.diagnoses.Add(&diagnosis.Diagnosis{ID: diagnosis.TablePrivileges, Severity: diagnosis.Fault,
+		Cause: fmt.Sprintf("table %s: user %s may not lock its rows, so a scheduled event is published if its cancellation commits after the due time; "+
+			"if services cancel events, run", s.Table, s.User),
+		Lead: ": ", Steps: []string{fmt.Sprintf("GRANT UPDATE ON %s TO %s", s.Table, s.User)}})
 }
 
 // stillDue compares event ids and times, because a service may have written another event in place of the one it canceled.

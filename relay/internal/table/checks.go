@@ -62,7 +62,7 @@ func (s *Store) check(ctx context.Context, unresolved error, mapped bool) error 
 	}
 	// SQLite's driver orders a plain table by rowid, whatever its id column is.
 	generated := func(column string) bool { return s.column(column).Generated || !mapped && s.RowIDs }
-	s.warnings = append(s.warnings, s.m.IDWarnings(func(column string) bool { return s.kind(column) == db.KindInteger }, generated)...)
+	s.diagnoses.Warn(s.m.IDWarnings(func(column string) bool { return s.kind(column) == db.KindInteger }, generated)...)
 	if mapped {
 		s.checkMapped(c)
 	} else {
@@ -102,7 +102,7 @@ func (s *Store) usage(reason, fix string) error {
 }
 
 func (s *Store) warn(format string, args ...any) {
-	s.warnings = append(s.warnings, "table "+s.Table+": "+fmt.Sprintf(format, args...))
+	s.diagnoses.Warn("table " + s.Table + ": " + fmt.Sprintf(format, args...))
 }
 
 func (s *Store) checkClaim(context.Context) error {
@@ -144,7 +144,7 @@ func (s *Store) findZeroTimes(ctx context.Context) (err error) {
 		s.zeroUnsent, err = s.exists(ctx, s.Table+" t WHERE "+s.isZeroTime(column))
 	}
 	if s.zeroUnsent {
-		s.notices = append(s.notices, fmt.Sprintf("rows with a zero time in column %q are taken as unsent", column))
+		s.diagnoses.Note(fmt.Sprintf("rows with a zero time in column %q are taken as unsent", column))
 	}
 	return err
 }
@@ -181,7 +181,7 @@ func (s *Store) checkTypes(context.Context) error {
 		problems = append(problems, s.usage(fmt.Sprintf("column %q refers to a large object, which the relay does not read", c.Payload), "store payloads as text, JSON or bytea"))
 	}
 	if s.Zone != "" && slices.ContainsFunc(s.timeColumns(), func(column string) bool { return s.kind(column) == db.KindLocalTime }) {
-		s.notices = append(s.notices, fmt.Sprintf("table %s has timestamps without a time zone; interpreting them as %s (outbox.time_zone)", s.Table, s.Zone))
+		s.diagnoses.Note(fmt.Sprintf("table %s has timestamps without a time zone; interpreting them as %s (outbox.time_zone)", s.Table, s.Zone))
 	}
 	return preflight.Join(problems...)
 }
@@ -326,6 +326,6 @@ func (s *Store) checkPolicies(ctx context.Context) error {
 		unsent.Values = []string{"NULL"}
 	}
 	warnings, err := secured.CheckUnsent(ctx, s.m.ID[0], unsent)
-	s.warnings = append(s.warnings, warnings...)
+	s.diagnoses.Warn(warnings...)
 	return err
 }

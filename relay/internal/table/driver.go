@@ -3,6 +3,7 @@ package table
 import (
 	"context"
 
+	"github.com/postrider/postrider/internal/diagnosis"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
@@ -36,11 +37,12 @@ type Driver interface {
 }
 
 // Layout describes a plain table to its driver. An integer gives the order of its rows, each field has a column, and a
-// row's state is in the row. The driver appends to Notices and Warnings.
+// row's state is in the row. The driver appends to Notices and Warnings, or to Diagnoses if doctor is to fail.
 type Layout struct {
 	state.Table
 	Options           relay.StoreOptions
 	Notices, Warnings []string
+	Diagnoses         diagnosis.List
 	// Lanes are set before Scanner.Own returns to the relay.
 	Lanes *Lanes
 	// Retries has the failures of a table without a status column. The store records them after each mark.

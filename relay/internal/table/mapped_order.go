@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/internal/diagnosis"
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db"
@@ -53,7 +54,7 @@ func (s *Store) checkOrder(ctx context.Context) error {
 		return s.usage("has no column that gives the order of events: its id is not an integer and created_at is not mapped",
 			"set outbox.order_by to a sequence or time column\nor, "+remedy+"\nor accept any order with outbox.order_by: none")
 	case s.RowIDs || s.integerID() || s.uniqueIndex(columns) != nil || slices.ContainsFunc(columns, s.isCounter):
-		s.notices = append(s.notices, "events are published in the order of "+strings.Join(s.order, ", "))
+		s.diagnoses.Note("events are published in the order of " + strings.Join(s.order, ", "))
 		return nil
 	}
 	if !s.sql.Traits().Embedded {
@@ -67,7 +68,7 @@ func (s *Store) checkOrder(ctx context.Context) error {
 	if tied {
 		s.warn("events of one key are tied on %s, so their order is unknown and they are published by id; %s", names, remedy)
 	} else {
-		s.notices = append(s.notices, fmt.Sprintf("events are published in the order of %s; events of one key that are tied on it, or that were "+
+		s.diagnoses.Note(fmt.Sprintf("events are published in the order of %s; events of one key that are tied on it, or that were "+
 			"written with different clocks, may be reordered; %s", names, remedy))
 	}
 	return err
@@ -137,6 +138,7 @@ func (s *Store) adviseIndex() {
 	for _, column := range append([]string{marker}, s.orderColumns()...) {
 		terms = append(terms, s.sql.IndexTerm(s.column(column)))
 	}
-	s.warn("no index finds its unsent rows, so polling scans the table and slows down as it grows; consider: %s",
-		s.sql.CreateIndex("postrider_unsent", parts[len(parts)-1]+"_unsent", s.Table, terms))
+	s.diagnoses.Add(&diagnosis.Diagnosis{ID: diagnosis.TableIndex, Severity: diagnosis.Fault,
+		Cause: "table " + s.Table + ": no index finds its unsent rows, so polling scans the table and slows down as it grows",
+		Lead:  "; consider: ", Steps: []string{s.sql.CreateIndex("postrider_unsent", parts[len(parts)-1]+"_unsent", s.Table, terms)}})
 }

@@ -136,8 +136,10 @@ func newStore(ctx context.Context, connect Connect, o relay.StoreOptions) (*Stor
 	s := &Store{
 		dialect: dialect{Catalog: catalog, sql: catalog.Dialect(), formats: map[string]*db.TimeFormat{}},
 		db:      driver, options: o, rule: mapping.ScheduleRule(o.Table), states: o.Table.States, companion: CompanionName(catalog.Engine, catalog.Table),
-		notices: slices.Clone(catalog.Notices), warnings: catalog.Warnings, lanes: newLanes(o), claims: &sqlstore.Claims{},
+		lanes: newLanes(o), claims: &sqlstore.Claims{},
 	}
+	s.diagnoses.Note(catalog.Notices...)
+	s.diagnoses.Warn(catalog.Warnings...)
 	m := &mapped{Store: s, passRows: defaultPassRows, maxPause: defaultMaxPause}
 	s.layout, s.plan = m, Plan{Scanner: m, Marker: m}
 	return s, nil
@@ -159,7 +161,7 @@ func (s *Store) resolve(ctx context.Context) (err error) {
 	if s.m, err = mapping.Resolve(s.options.Table, catalog); err != nil {
 		return err
 	}
-	s.notices = append(s.notices, s.m.Notices...)
+	s.diagnoses.Note(s.m.Notices...)
 	s.chooseOrder()
 	s.tagColumn = s.chooseTag()
 	return nil

@@ -35,7 +35,9 @@ func (s *Store) planPlain(ctx context.Context, keepsPadding bool) error {
 	p := &plain{store: s, layout: l, marker: plan.Marker}
 	plan.Marker = p
 	s.plan, s.layout, s.claims = plan, p, &l.Claims
-	s.notices, s.warnings = append(s.notices, l.Notices...), append(s.warnings, l.Warnings...)
+	s.diagnoses.Note(l.Notices...)
+	s.diagnoses.Warn(l.Warnings...)
+	s.diagnoses.Add(l.Diagnoses...)
 	return nil
 }
 

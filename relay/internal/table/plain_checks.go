@@ -58,7 +58,7 @@ func (s *Store) checkMarkable(ctx context.Context) (keepsPadding bool, err error
 	} else if unpadded != nil {
 		return false, unpadded
 	}
-	s.notices = append(s.notices, fmt.Sprintf("to mark rows faster, run: GRANT UPDATE (%s) ON %s TO %s", s.sql.Quote(padding), s.Table, s.User))
+	s.diagnoses.Note(fmt.Sprintf("to mark rows faster, run: GRANT UPDATE (%s) ON %s TO %s", s.sql.Quote(padding), s.Table, s.User))
 	return true, nil
 }
 
@@ -99,10 +99,10 @@ func (s *Store) checkPlainMode(ctx context.Context) error {
 	case s.m.Columns.Status == "" && s.options.Claim == relay.ClaimRows:
 		return s.usage("has no status column to write a claim to", "set relay.claim: lanes")
 	case s.m.Columns.Status == "":
-		s.notices = append(s.notices, "table "+s.Table+" has no status column: failed and dead events are remembered only while the relay runs, "+
+		s.diagnoses.Note("table " + s.Table + " has no status column: failed and dead events are remembered only while the relay runs, " +
 			"until you run postrider schema apply and grant the relay access to the companion table")
 	case mapping.Listed(s.options.Table):
-		s.notices = append(s.notices, fmt.Sprintf("outbox.states.new is read as the text %q; to read it as a list or as SQL NULL, "+
+		s.diagnoses.Note(fmt.Sprintf("outbox.states.new is read as the text %q; to read it as a list or as SQL NULL, "+
 			"run postrider schema apply and grant the relay access to the companion table", s.states.New))
 	}
 	return nil

@@ -2,10 +2,12 @@ package table
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"strings"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
 )
 
@@ -52,8 +54,8 @@ func CreateCompanion(ctx context.Context, connect Connect, o relay.StoreOptions)
 // missing, it returns the name when report says so.
 func missingCompanion(ctx context.Context, connect Connect, o relay.StoreOptions, report func(*Store) (bool, error)) ([]string, error) {
 	s, err := newStore(ctx, connect, o)
-	if setup := relay.AsSetup(err); setup != nil { // the usual remedy for a missing table is this very command
-		setup.Fix = strings.Replace(setup.Fix, "run postrider schema apply", "create it with the application's migrations", 1)
+	if missing, ok := errors.AsType[*db.MissingError](err); ok { // The usual remedy is this very command.
+		relay.AsSetup(err).Fix = missing.Fix("create it with the application's migrations")
 	}
 	if err != nil {
 		return nil, err

@@ -12,6 +12,7 @@ import (
 	"strconv"
 	"time"
 
+	"github.com/postrider/postrider/internal/diagnosis"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/db/markerr"
@@ -57,7 +58,7 @@ type Store struct {
 	former     string // the companion from before the table was renamed, if it holds formerRows
 	formerRows []relay.RowID
 
-	notices, warnings []string
+	diagnoses diagnosis.List
 }
 
 // layout is what differs between plain and mapped tables, apart from the Plan.
@@ -119,10 +120,13 @@ func (s *Store) SweepFound() int64 {
 }
 
 // Notices are facts about the table, logged at start.
-func (s *Store) Notices() []string { return s.notices }
+func (s *Store) Notices() []string { return s.diagnoses.Notices() }
 
 // Warnings are problems that an operator should fix, logged at start.
-func (s *Store) Warnings() []string { return s.warnings }
+func (s *Store) Warnings() []string { return s.diagnoses.Warnings() }
+
+// Diagnoses has the notices and the warnings as values, for postrider doctor. It is not for use by applications.
+func (s *Store) Diagnoses() diagnosis.List { return s.diagnoses }
 
 // Acquire implements relay.Store.
 func (s *Store) Acquire(ctx context.Context, standby func(holder string)) (<-chan struct{}, error) {

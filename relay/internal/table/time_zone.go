@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"time"
 
+	"github.com/postrider/postrider/internal/diagnosis"
 	"github.com/postrider/postrider/relay/internal/db"
 )
 
@@ -19,12 +20,21 @@ const (
 // CheckTimeZone returns a warning if the newest rows seem to be written in another time zone than the one in which the
 // relay reads zoneless columns. previous is the marker that the last call returned, or "".
 func (s *Store) CheckTimeZone(ctx context.Context, previous string) (warning, marker string, err error) {
+	found, marker, err := s.DiagnoseTimeZone(ctx, previous)
+	if found != nil {
+		warning = found.Error()
+	}
+	return warning, marker, err
+}
+
+// DiagnoseTimeZone is CheckTimeZone for postrider doctor. It is not for use by applications.
+func (s *Store) DiagnoseTimeZone(ctx context.Context, previous string) (found *diagnosis.Diagnosis, marker string, err error) {
 	a, c := s.SQL(), &s.m.Columns
 	zoneless := func(column string) bool {
 		return s.kind(column) == db.KindLocalTime || a.Mapped == nil && column != "" && s.column(column).Type != "timestamptz"
 	}
 	if !zoneless(c.CreatedAt) && !zoneless(c.NextRetryAt) {
-		return "", "", nil
+		return nil, "", nil
 	}
 	newest := a.Row
 	switch {
@@ -32,7 +42,7 @@ func (s *Store) CheckTimeZone(ctx context.Context, previous string) (warning, ma
 	case s.integerID():
 		newest = s.col(s.m.ID[0])
 	case previous != "": // Finding the newest rows scans the table, so it is done once.
-		return "", previous, nil
+		return nil, previous, nil
 	default:
 		newest = "coalesce(" + s.micros(c.CreatedAt) + ", 0)"
 	}
@@ -56,7 +66,7 @@ func (s *Store) CheckTimeZone(ctx context.Context, previous string) (warning, ma
 		_, err = fmt.Sscan(rows[0][1].String+" "+rows[0][2].String, &createdSeconds, &dueSeconds)
 	}
 	if err != nil {
-		return "", previous, fmt.Errorf("check the times of the newest rows: %w", err)
+		return nil, previous, fmt.Errorf("check the times of the newest rows: %w", err)
 	}
 	var symptom string
 	switch ahead, delay := zoneDuration(createdSeconds), zoneDuration(dueSeconds); {
@@ -67,13 +77,14 @@ func (s *Store) CheckTimeZone(ctx context.Context, previous string) (warning, ma
 	case isZoneOffset(delay):
 		symptom = fmt.Sprintf("%q delays every new row by %s", c.NextRetryAt, delay)
 	default:
-		return "", marker, nil
+		return nil, marker, nil
 	}
 	fix := "set outbox.time_zone to that zone"
 	if utcOnly {
 		fix = "make it write UTC, since outbox.time_zone does not apply to this table"
 	}
-	return fmt.Sprintf("table %s: %s; if the service writes times in another zone, %s", s.Table, symptom, fix), marker, nil
+	return &diagnosis.Diagnosis{ID: diagnosis.TableTimeZone, Severity: diagnosis.Fault, Cause: "table " + s.Table + ": " + symptom,
+		Steps: []string{"if the service writes times in another zone, " + fix}}, marker, nil
 }
 
 func zoneDuration(seconds float64) time.Duration {

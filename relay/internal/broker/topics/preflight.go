@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"github.com/twmb/franz-go/pkg/kadm"
 	"github.com/twmb/franz-go/pkg/kerr"
@@ -13,6 +12,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/broker/conn"
 	"github.com/postrider/postrider/relay/internal/broker/settings"
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
+	"github.com/postrider/postrider/relay/internal/text/advice"
 )
 
 // Finding ids of postrider doctor.
@@ -45,7 +45,7 @@ func (c *Cache) Preflight(ctx context.Context, r *preflight.Report, topics []str
 	create := c.conn.Options.CreateTopics
 	for _, name := range names {
 		denied := func(what string) {
-			r.Add(IDACL, "topic "+name+": "+c.conn.Config.Principal()+" is not authorized to "+what, c.conn.Hint(conn.HintTopicACL, name))
+			r.AddTopic(IDACL, name, c.conn.Config.Principal()+" is not authorized to "+what, c.conn.Hint(conn.HintTopicACL, name))
 		}
 		switch t := found[name]; {
 		case t.Failure == nil:
@@ -92,8 +92,10 @@ func (c *Cache) Report(r *preflight.Report, t *Info, detail kadm.TopicDetail) {
 		case id == IDACL: // The relay works without DescribeConfigs.
 			r.Skip(f.String(), idSize)
 		case id == idSize && t.ConfigErr != nil: // The limit is only assumed.
+		case t.Failure != nil:
+			r.AddTopic(id, f.Topic, f.Problem, advice.HintFix(t.Failure.Hint))
 		default:
-			r.Add(id, "topic "+f.Topic+": "+f.Problem, strings.ReplaceAll(f.Advice, "; ", "\n"))
+			r.AddTopic(id, f.Topic, f.Problem, f.Advice)
 		}
 	})
 	for _, p := range detail.Partitions.Sorted() {

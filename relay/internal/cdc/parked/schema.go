@@ -149,7 +149,7 @@ func (t *Table) CheckOutbox(ctx context.Context) error {
 		return &relay.SetupError{Kind: relay.SetupPermission, Thing: "table " + name, Err: err,
 			Reason: "this user lacks the SELECT privilege", Fix: t.grant(ctx, "SELECT", name)}
 	case db.NoTable(err):
-		return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + name, Reason: "does not exist", Err: err,
+		return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + name, Reason: "does not exist", Err: &db.MissingError{Err: err},
 			Fix: "check outbox.table and database.url\nfor a new outbox, create Postrider's own table: postrider schema apply"}
 	}
 	return err

@@ -119,7 +119,7 @@ func (s *state) checkOrigin(p position) error {
 		return lost(p, "the server's WAL ends at %s, as after a restore", s.flushed)
 	case s.tableOID == 0:
 		return &relay.SetupError{Kind: relay.SetupNotFound, Thing: "table " + s.table, Reason: "was renamed or dropped",
-			Fix: sqlstore.FixRenamed}
+			Fix: sqlstore.FixRenamed, Err: &db.MissingError{}}
 	case s.publication != p.publication && s.otherTable != "":
 		return lost(p, "the slot follows table %[1]s, and %[2]s is now another table or a view. A reset would skip the unpublished events of %[1]s: "+
 			"to publish them, set outbox.table to it, then run postrider lanes reset and postrider run --until-drained", s.otherTable, s.table)

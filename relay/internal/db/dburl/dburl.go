@@ -5,20 +5,21 @@
 package dburl
 
 import (
-	"errors"
 	"net/url"
 	"regexp"
 	"strings"
 	"unicode"
+
+	"github.com/postrider/postrider/internal/diagnosis"
 )
 
 // ErrEncoding reports credentials that break the URL's syntax.
-var ErrEncoding = errors.New("special characters in the user or password must be percent-encoded; " +
+var ErrEncoding = diagnosis.New("special characters in the user or password must be percent-encoded",
 	"encode them, or remove both from the URL and set database.user and database.password")
 
 var (
-	errForm   = errors.New("unrecognized connection string; use postgres://user@host:5432/name, mysql://, mariadb:// or sqlite:file.db")
-	errScheme = errors.New("unsupported scheme; use postgres, mysql, mariadb or sqlite")
+	errForm   = diagnosis.New("unrecognized connection string", "use postgres://user@host:5432/name, mysql://, mariadb:// or sqlite:file.db")
+	errScheme = diagnosis.New("unsupported scheme", "use postgres, mysql, mariadb or sqlite")
 )
 
 var schemePrefix = regexp.MustCompile(`^(?i)(jdbc:|r2dbc:)?([a-z][a-z0-9]*)(\+\w+)?:`)
@@ -112,7 +113,7 @@ func parse(s string) (*conn, error) {
 	c.address, query, _ = strings.Cut(rest, "?")
 	if c.foreign {
 		if strings.Contains(c.address[strings.LastIndex(c.address, "@")+1:], ";") {
-			return nil, errors.New("parameters are separated by semicolons; use ?name=value&name=value")
+			return nil, diagnosis.New("parameters are separated by semicolons", "use ?name=value&name=value")
 		}
 		query = strings.ReplaceAll(query, "&amp;", "&") // copied from XML
 	}

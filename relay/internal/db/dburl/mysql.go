@@ -2,11 +2,11 @@ package dburl
 
 import (
 	"cmp"
-	"errors"
-	"fmt"
 	"regexp"
 	"slices"
 	"strings"
+
+	"github.com/postrider/postrider/internal/diagnosis"
 )
 
 var goDSN = regexp.MustCompile(`^(?s)(?:(.*)@)?(?:(tcp[46]?|unix)(?:\(([^()@?]*)\))?)?/([^/?@]*)(?:\?([^@]*))?$`)
@@ -38,7 +38,7 @@ func (c *conn) mysql() error {
 	}
 	host, _, _ := strings.Cut(c.address[strings.LastIndex(c.address, "@")+1:], "/")
 	if strings.Contains(host, "(") {
-		return errors.New("hosts in parentheses are not supported for MySQL; write host:port, or a list such as db1:3306,db2:3306")
+		return diagnosis.New("hosts in parentheses are not supported for MySQL", "write host:port, or a list such as db1:3306,db2:3306")
 	}
 	c.rename("unix_socket socketPath localSocket", "socket")
 	if isNumber(c.get("timeout")) {
@@ -106,7 +106,7 @@ func (c *conn) mysqlTLS() error {
 	read := func(names string, modes map[string]string) {
 		c.remove(names, func(name, value string) {
 			if mode, ok := modes[fold(value)]; !ok {
-				err = fmt.Errorf("parameter %s has an unsupported value; %s", name, remedy)
+				err = diagnosis.New("parameter "+name+" has an unsupported value", remedy)
 			} else if mode != "" {
 				demands = append(demands, slices.Index(tlsModes, mode))
 			}

@@ -1,10 +1,11 @@
 package dburl
 
 import (
-	"fmt"
 	"net/url"
 	"slices"
 	"strings"
+
+	"github.com/postrider/postrider/internal/diagnosis"
 )
 
 // Drivers spell one parameter as sslMode, ssl-mode or ssl_mode. The names arguments below are
@@ -73,7 +74,7 @@ func (c *conn) set(name, value string) {
 
 // reject fails if one of the named parameters is present.
 func (c *conn) reject(names, remedy string) (err error) {
-	c.remove(names, func(name, _ string) { err = fmt.Errorf("parameter %s is not supported; %s", name, remedy) })
+	c.remove(names, func(name, _ string) { err = diagnosis.New("parameter "+name+" is not supported", remedy) })
 	return err
 }
 

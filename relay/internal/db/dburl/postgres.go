@@ -1,9 +1,10 @@
 package dburl
 
 import (
-	"errors"
 	"regexp"
 	"strings"
+
+	"github.com/postrider/postrider/internal/diagnosis"
 )
 
 var (
@@ -23,7 +24,7 @@ func parseKeywords(s string) (*conn, error) {
 		m := keywordPair.FindStringSubmatch(s)
 		// "user= password=x" and ADO.NET's "host=a;password=x" would put the password in a printable field.
 		if m == nil || (m[2] != "" && IsKeywords(m[4])) || (!strings.HasSuffix(m[1], "password") && strings.Contains(m[4], ";")) {
-			return nil, errors.New("invalid keyword/value string; separate pairs with spaces and single-quote values that are empty or contain spaces, or use a URL")
+			return nil, diagnosis.New("invalid keyword/value string", "separate pairs with spaces and single-quote values that are empty or contain spaces, or use a URL")
 		}
 		c.params = append(c.params, m[1]+"="+escape(backslash.ReplaceAllString(m[3]+m[4], "$1")))
 		s = s[len(m[0]):]
@@ -82,7 +83,7 @@ func (c *conn) postgresTLS() error {
 	factory, _ := c.take("sslfactory")
 	unverified := factory == "org.postgresql.ssl.NonValidatingFactory"
 	if factory != "" && !unverified && factory != "org.postgresql.ssl.LibPQFactory" {
-		return errors.New("parameter sslfactory is not supported; " + remedy)
+		return diagnosis.New("parameter sslfactory is not supported", remedy)
 	}
 	// In a native URL, pgx itself reads ssl=true as sslmode=require.
 	if ssl := c.get("ssl"); ssl != "" && (c.foreign || ssl != "true") {

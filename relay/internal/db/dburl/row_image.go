@@ -1,8 +1,9 @@
 package dburl
 
 import (
-	"fmt"
 	"strings"
+
+	"github.com/postrider/postrider/internal/diagnosis"
 )
 
 // RowImage is the parameter of a MySQL or MariaDB URL that keeps payloads out of the binlog when rows are marked or pruned.
@@ -18,7 +19,7 @@ func (c *conn) normalizeRowImage() error {
 	case strings.EqualFold(strings.Trim(value, `'"`), "minimal"):
 		c.set(RowImage, "minimal")
 	case found:
-		return fmt.Errorf("parameter %s can only be minimal; write %[1]s=minimal, or remove it to keep the server's setting", RowImage)
+		return diagnosis.New("parameter "+RowImage+" can only be minimal", "write "+RowImage+"=minimal, or remove it to keep the server's setting")
 	}
 	return nil
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/postrider/postrider/internal/diagnosis"
 	"github.com/postrider/postrider/internal/pgurl"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/dburl"
@@ -20,7 +21,7 @@ func parseURL(raw string) (*pgx.ConnConfig, error) {
 	if text != "" && !dburl.IsKeywords(text) { // pgx parses keyword/value strings itself.
 		var err error
 		if text, _, err = dburl.Normalize(text); err != nil {
-			cause, remedy, _ := strings.Cut(err.Error(), "; ")
+			cause, remedy := diagnosis.Split(err)
 			return nil, &relay.SetupError{Kind: relay.SetupUsage, Thing: "database.url", Reason: cause, Fix: remedy}
 		}
 	}

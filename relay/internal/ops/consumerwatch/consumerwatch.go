@@ -5,7 +5,6 @@ import (
 	"context"
 	"log/slog"
 	"slices"
-	"strings"
 	"sync/atomic"
 	"time"
 
@@ -71,7 +70,7 @@ func (s *Sampler) sample(ctx context.Context) (list waits.List) {
 	}, kgo.DisableClientMetrics(), kgo.RetryTimeout(3*time.Second))
 	if err != nil {
 		for _, group := range slices.Compact(slices.Sorted(slices.Values(s.Config.Consumers.Groups))) {
-			list.Declared = append(list.Declared, &waits.Declared{Group: group, Unchecked: err.Error()})
+			list.Declared = append(list.Declared, &waits.Declared{Group: group, Unchecked: err.Error(), Cause: err.Error()})
 		}
 	}
 	return list
@@ -81,9 +80,9 @@ func (s *Sampler) sample(ctx context.Context) (list waits.List) {
 func (s *Sampler) logChanges(before *waits.List, now waits.List) {
 	for i, g := range now.Declared {
 		wasChecked := before == nil || before.Declared[i].Unchecked == ""
-		if cause, fix, _ := strings.Cut(g.Unchecked, "\n"); wasChecked && cause != "" {
-			s.Log.Warn("cannot check a group in consumers.groups", "group", g.Group, "error", cause, "hint", fix)
-		} else if !wasChecked && cause == "" {
+		if wasChecked && g.Unchecked != "" {
+			s.Log.Warn("cannot check a group in consumers.groups", "group", g.Group, "error", g.Cause, "hint", g.Fix)
+		} else if !wasChecked && g.Unchecked == "" {
 			s.Log.Info("a group in consumers.groups is now checked", "group", g.Group)
 		}
 		s.logStop(g, now)

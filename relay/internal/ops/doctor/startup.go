@@ -4,9 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"regexp"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/postrider/postrider/relay"
@@ -61,34 +59,16 @@ func (d *doctor) droppedTable(ctx context.Context) error {
 	return err
 }
 
-// recommendation splits a store's warning or notice from the statement that it recommends.
-var recommendation = regexp.MustCompile(`^(.*?)[:;] (?:consider: )?((?:` + db.BlocksWriters + `)?(CREATE|GRANT|ALTER) .*)$`)
-
 func (d *doctor) tableWarnings() {
-	for _, notice := range d.store.Notices() {
-		if m := recommendation.FindStringSubmatch(notice); m != nil && m[3] == "CREATE" {
-			d.Add("table.index", m[1], m[2])
-		}
-	}
-	for _, warning := range d.store.Warnings() {
-		switch m := recommendation.FindStringSubmatch(warning); {
-		case m == nil:
-			d.Note("table.warning", warning)
-		case strings.HasPrefix(strings.TrimPrefix(m[2], db.BlocksWriters), "CREATE INDEX"):
-			d.Add("table.index", m[1], m[2])
-		case m[3] == "GRANT":
-			d.Add("table.privileges", m[1], strings.Replace(m[2], "; -- ", "\n", 1))
-		default:
-			d.Add("table.warning", m[1], m[2])
-		}
+	for _, found := range d.store.Diagnoses() {
+		d.Diagnose(found)
 	}
 }
 
 func (d *doctor) timeZone(ctx context.Context) error {
-	warning, _, err := d.store.CheckTimeZone(ctx, "")
-	if warning != "" {
-		evidence, fix, _ := strings.Cut(warning, "; ")
-		d.Add("table.time-zone", evidence, fix)
+	found, _, err := d.store.DiagnoseTimeZone(ctx, "")
+	if found != nil {
+		d.Diagnose(found)
 	}
 	return err
 }

@@ -3,7 +3,6 @@ package doctor
 import (
 	"context"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -45,7 +44,7 @@ func (d *doctor) nameFailedEvents() {
 		i := slices.IndexFunc(d.seen, func(e relay.EventRow) bool {
 			to, _ := router.Route(&e.Event)
 			failed := e.State == relay.StateFailed || e.State == relay.StateDead && !e.Discarded
-			return failed && strings.HasPrefix(f.Evidence, "topic "+to.Topic+":")
+			return failed && f.Topic != "" && f.Topic == to.Topic
 		})
 		if i < 0 {
 			continue

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -78,8 +77,8 @@ func (d *doctor) consumers(ctx context.Context, client *kgo.Client) error {
 
 func (d *doctor) addWaits(client *kgo.Client, list waits.List) {
 	for _, g := range list.Declared {
-		if cause, fix, _ := strings.Cut(g.Unchecked, "\n"); cause != "" { // A first deployment has no offsets yet, so this is no finding.
-			d.Warn("inbox.unchecked", fmt.Sprintf("group %q: %s", g.Group, cause), fix)
+		if g.Unchecked != "" { // A first deployment has no offsets yet, so this is no finding.
+			d.Warn("inbox.unchecked", fmt.Sprintf("group %q: %s", g.Group, g.Cause), g.Fix)
 		}
 		if g.Deleted != nil {
 			if evidence := fmt.Sprintf("group %q: %s", g.Group, g.Deleted); g.Deleted.Warning {

@@ -4,6 +4,7 @@ package preflight
 import (
 	"slices"
 
+	"github.com/postrider/postrider/internal/diagnosis"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 )
@@ -15,6 +16,7 @@ type Finding struct {
 	Evidence string   `json:"evidence"`
 	Fix      []string `json:"fix"`
 	Warning  bool     `json:"warning,omitempty"` // The note is a risk that deserves action.
+	Topic    string   `json:"-"`                 // The finding is about this topic.
 }
 
 // Skipped is a check, or a family such as "events.*", that could not run in full.
@@ -47,6 +49,14 @@ func (r *Report) Add(id, evidence, fix string) {
 	}
 }
 
+// AddTopic records a problem of a topic.
+func (r *Report) AddTopic(id, topic, problem, fix string) {
+	next := len(r.Findings)
+	if r.Add(id, "topic "+topic+": "+problem, fix); len(r.Findings) > next {
+		r.Findings[next].Topic = topic
+	}
+}
+
 // Note records a fact that needs no action.
 func (r *Report) Note(id, evidence string) { r.Notes = append(r.Notes, newFinding(id, evidence, "")) }
 
@@ -55,6 +65,17 @@ func (r *Report) Warn(id, evidence, fix string) {
 	f := newFinding(id, evidence, fix)
 	f.Warning = true
 	r.Notes = append(r.Notes, f)
+}
+
+// Diagnose files a diagnosis by its severity.
+func (r *Report) Diagnose(d *diagnosis.Diagnosis) {
+	switch d.Severity {
+	case diagnosis.Fact:
+	case diagnosis.Risk:
+		r.Note(d.ID, d.Error())
+	case diagnosis.Slow, diagnosis.Fault:
+		r.Add(d.ID, d.Cause, d.Fix())
+	}
 }
 
 // Warnings returns the notes that are shown as fully as findings.

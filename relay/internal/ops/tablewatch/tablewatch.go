@@ -42,11 +42,11 @@ func (w *Watcher) WatchTimeZone(ctx context.Context) {
 		interval = time.Minute
 	}
 	for previous := ""; ctx.Err() == nil; task.Sleep(ctx, interval) {
-		warning, marker, err := w.Outbox.Queue().CheckTimeZone(ctx, previous)
+		found, marker, err := w.Outbox.Queue().DiagnoseTimeZone(ctx, previous)
 		if err != nil { // the poller reports database errors
 			w.Log.Debug("time zone check failed", "error", err)
-		} else if warning != "" {
-			w.Log.Warn("outbox table warning", "warning", warning)
+		} else if found != nil {
+			w.Log.Warn("outbox table warning", "warning", found.Error())
 			return
 		}
 		previous = marker

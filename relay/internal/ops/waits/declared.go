@@ -3,7 +3,6 @@ package waits
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
 	"maps"
 	"slices"
@@ -11,6 +10,7 @@ import (
 
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/postrider/postrider/internal/diagnosis"
 	"github.com/postrider/postrider/relay/internal/ops"
 )
 
@@ -21,22 +21,31 @@ type Declared struct {
 	DeadLetters *int64             `json:"dead_letters"`        // It counts the open ones, and is nil if that is unknown.
 	Unchecked   string             `json:"unchecked,omitempty"` // It gives the cause and the remedy if anything is unknown.
 	Deleted     *Deleted           `json:"deleted,omitempty"`
+	Cause       string             `json:"-"` // This and Fix are the two parts of Unchecked.
+	Fix         string             `json:"-"`
 
 	unknown map[string]bool // Some partition of these topics could not be read.
 }
 
-var errNoOffsets = errors.New("it has no offsets on this outbox's topics\n" +
+var errNoOffsets = unchecked("it has no offsets on this outbox's topics",
 	"check its name in consumers.groups, and that it has consumed an event; if its topic has had no recent events, name that topic in routes")
 
-var errShareGroup = errors.New("it is a share group, whose progress the relay cannot read\n" +
+var errShareGroup = unchecked("it is a share group, whose progress the relay cannot read",
 	"remove it from consumers.groups, and watch its lag with kafka-share-groups.sh --describe")
+
+func unchecked(cause, step string) error {
+	return &diagnosis.Diagnosis{Cause: cause, Lead: "\n", Steps: []string{step}}
+}
 
 // fail keeps the first cause. acl is the remedy if Kafka has refused.
 func (d *Declared) fail(err error, acl string) {
 	if ops.Refused(err) {
-		err = fmt.Errorf("%w\ngrant this Kafka user %s", err, acl)
+		err = unchecked(err.Error(), "grant this Kafka user "+acl)
 	}
-	d.Unchecked = cmp.Or(d.Unchecked, err.Error())
+	if d.Unchecked == "" {
+		d.Unchecked = err.Error()
+		d.Cause, d.Fix = diagnosis.Split(err)
+	}
 }
 
 func (d *Declared) failTopic(topic string, err error) {
@@ -111,7 +120,7 @@ func (s *survey) watch(ctx context.Context, g *ops.ConsumerGroup) *Declared {
 		g.Offsets[name] = all
 	}
 	if len(d.Delays) == 0 {
-		d.fail(errors.New("its members no longer read this outbox's topics\nstart the consumer that does, or remove the group from consumers.groups"), "")
+		d.fail(unchecked("its members no longer read this outbox's topics", "start the consumer that does, or remove the group from consumers.groups"), "")
 	}
 	s.counts = append(s.counts, func(ctx context.Context) { s.countDeadLetters(ctx, d, g.Within(topics)) })
 	return d

@@ -7,7 +7,6 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
-	"github.com/postrider/postrider/relay/internal/db"
 )
 
 // FilterAdvice says how to keep a filter from scanning the table, or returns "" if it needs no further index.
@@ -49,9 +48,8 @@ func (a *Admin) FilterAdvice(f relay.Filter) string {
 		terms = a.IndexTerms(expr)
 	}
 	name = "postrider_" + name + "_idx"
-	advice := a.DB().CreateIndex(name, name, a.Name, terms)
-	if strings.HasPrefix(advice, db.BlocksWriters) {
+	if a.DB().Traits().Embedded { // Its statement comes after db.BlocksWriters.
 		prefix = strings.TrimSuffix(prefix, ": ") + "; "
 	}
-	return prefix + advice
+	return prefix + a.DB().CreateIndex(name, name, a.Name, terms)
 }

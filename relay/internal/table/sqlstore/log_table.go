@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/table/mapping"
 )
 
@@ -50,7 +51,7 @@ const FixRenamed = "if it was renamed, set outbox.table to its new name, then ru
 // Renamed gives that advice if err says that the table does not exist.
 func Renamed(err error) error {
 	if setup := relay.AsSetup(err); setup != nil && setup.Kind == relay.SetupNotFound {
-		setup.Fix = FixRenamed
+		setup.Fix, setup.Err = FixRenamed, &db.MissingError{Err: setup.Err}
 	}
 	return err
 }

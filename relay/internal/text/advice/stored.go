@@ -38,3 +38,6 @@ func SplitStored(stored string) (cause string, remedies []string) {
 	}
 	return text[:open-1] + stored[len(text):], strings.Split(hint, "; ")
 }
+
+// HintFix puts each remedy of a failure's hint on its own line. A hint has the format in which last_error stores it.
+func HintFix(hint string) string { return strings.ReplaceAll(hint, "; ", "\n") }
