@@ -4,19 +4,17 @@ import (
 	"context"
 	"database/sql"
 	"fmt"
-	"net/url"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/go-sql-driver/mysql"
 	_ "github.com/jackc/pgx/v5/stdlib"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -61,50 +59,11 @@ var wordsOf = map[outbox.Dialect]*strings.Replacer{
 // database makes a database of the test's own and returns a connection and its URL.
 func (s server) database(t *testing.T) (*sql.DB, string) {
 	t.Helper()
-	if s.dialect == outbox.SQLite {
-		path := filepath.Join(t.TempDir(), "outbox.db")
-		return openDB(t, "sqlite", "file:"+path+"?_pragma=busy_timeout(10000)"), "sqlite:" + path
+	address := "sqlite:" + filepath.Join(t.TempDir(), "outbox.db")
+	if s.dialect != outbox.SQLite {
+		address = testdb.Create(t, testdb.Required(t, s.variable), "app_"+strings.ReplaceAll(outbox.NewID(), "-", "")).String()
 	}
-	raw := os.Getenv(s.variable)
-	if raw == "" {
-		if os.Getenv("CI") == "true" {
-			t.Fatalf("%s is not set", s.variable)
-		}
-		t.Skipf("set %s (dev/servers up; eval \"$(dev/servers env)\")", s.variable)
-	}
-	u, err := url.Parse(raw)
-	require.NoError(t, err)
-	name := "app_" + strings.ReplaceAll(outbox.NewID(), "-", "")
-	open := func() *sql.DB {
-		if s.dialect == outbox.Postgres {
-			return openDB(t, "pgx", u.String())
-		}
-		c := mysql.NewConfig()
-		c.Net, c.Addr, c.User, c.DBName, c.MultiStatements = "tcp", u.Host, u.User.Username(), strings.TrimPrefix(u.Path, "/"), true
-		c.Passwd, _ = u.User.Password()
-		return openDB(t, "mysql", c.FormatDSN())
-	}
-	admin := open()
-	_, err = admin.ExecContext(t.Context(), "CREATE DATABASE "+name)
-	require.NoError(t, err)
-	t.Cleanup(func() {
-		drop := "DROP DATABASE " + name
-		if s.dialect == outbox.Postgres {
-			drop += " WITH (FORCE)"
-		}
-		_, err := admin.ExecContext(context.WithoutCancel(t.Context()), drop)
-		require.NoError(t, err)
-	})
-	u.Path = "/" + name
-	return open(), u.String()
-}
-
-func openDB(t *testing.T, driver, dsn string) *sql.DB {
-	t.Helper()
-	db, err := sql.Open(driver, dsn)
-	require.NoError(t, err)
-	t.Cleanup(func() { _ = db.Close() })
-	return db
+	return testdb.Open(t, address), address
 }
 
 // preset is a table that the configuration knows by name, and the words of its states.

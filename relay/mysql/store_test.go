@@ -1,11 +1,9 @@
 package mysql
 
 import (
-	"context"
 	"crypto/rand"
 	"database/sql"
 	"net/url"
-	"os"
 	"strings"
 	"testing"
 	"time"
@@ -15,6 +13,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -42,14 +41,7 @@ func onBoth(t *testing.T, f func(t *testing.T, v flavour)) {
 
 func (v flavour) url(t testing.TB) *url.URL {
 	t.Helper()
-	text := os.Getenv(v.env)
-	if text == "" {
-		if os.Getenv("CI") == "true" {
-			t.Fatalf("set %s: CI runs against real servers", v.env)
-		}
-		t.Skipf("set %s, for example with dev/servers up", v.env)
-	}
-	u, err := url.Parse(text)
+	u, err := url.Parse(testdb.Required(t, v.env))
 	require.NoError(t, err)
 	return u
 }
@@ -58,21 +50,13 @@ func (v flavour) url(t testing.TB) *url.URL {
 // tables, and returns its URL and a plain pool on it.
 func (v flavour) newDatabase(t testing.TB, ddl string) (string, *sql.DB) {
 	t.Helper()
-	u := v.url(t)
-	name := "pr_" + strings.ToLower(rand.Text())
-	admin := v.pool(t, *u)
-	_, err := admin.ExecContext(t.Context(), "CREATE DATABASE "+name)
-	require.NoError(t, err)
-	t.Cleanup(func() {
-		_, err := admin.ExecContext(context.Background(), "DROP DATABASE "+name)
-		require.NoError(t, err)
-	})
-	u.Path, u.RawQuery = "/"+name, "tls=false" // a handshake a session is most of the time of a short test
+	u := testdb.Create(t, testdb.Required(t, v.env), "pr_"+strings.ToLower(rand.Text()))
+	u.RawQuery = "tls=false" // a handshake a session is most of the time of a short test
 	db := v.pool(t, *u)
 	if ddl == "" {
 		ddl = schema.Print(v.dialect)
 	}
-	_, err = db.ExecContext(t.Context(), ddl)
+	_, err := db.ExecContext(t.Context(), ddl)
 	require.NoError(t, err)
 	return u.String(), db
 }
@@ -80,9 +64,7 @@ func (v flavour) newDatabase(t testing.TB, ddl string) (string, *sql.DB) {
 // pool is a service's: the server's own settings, several statements at once.
 func (v flavour) pool(t testing.TB, u url.URL) *sql.DB {
 	t.Helper()
-	c := driver.NewConfig()
-	c.Net, c.Addr, c.User, c.DBName = "tcp", u.Host, u.User.Username(), strings.TrimPrefix(u.Path, "/")
-	c.Passwd, _ = u.User.Password()
+	c := testdb.MySQL(&u)
 	c.MultiStatements, c.InterpolateParams = true, true
 	connector, err := driver.NewConnector(c)
 	require.NoError(t, err)

@@ -8,11 +8,12 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	backend "github.com/postrider/postrider/relay/internal/db"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
 
 func TestAdmin_UsesTheStatusIndex(t *testing.T) {
 	t.Parallel()
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	exec(t, s.conn(), `INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, status)
 		SELECT 'e' || g, 'order', 'k', 'T', 'SENT' FROM generate_series(1, 10000) g;
 		CREATE INDEX ON outbox_events (status, next_retry_at, id); ANALYZE outbox_events`)
@@ -38,7 +39,7 @@ func TestAdmin_UsesTheStatusIndex(t *testing.T) {
 
 func TestAdmin_ListsTheBacklogWithoutReadingTheHistory(t *testing.T) {
 	t.Parallel()
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	exec(t, s.conn(), `INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, status)
 		SELECT 'e' || g, 'order', 'k', 'T', 'SENT' FROM generate_series(1, 20000) g;
 		ANALYZE outbox_events`)
@@ -64,7 +65,7 @@ func TestAdmin_ListsTheBacklogWithoutReadingTheHistory(t *testing.T) {
 
 func TestAdmin_FindsTheNextEventWithoutReadingScheduledOnes(t *testing.T) {
 	t.Parallel()
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), articleDDL)
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), articleDDL)
 	const insert = "INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, next_retry_at) "
 	exec(t, s.conn(), "ALTER TABLE outbox_events ALTER next_retry_at DROP NOT NULL; "+
 		insert+`SELECT 's' || n, 'Order', 'k' || n, 'T', '{}', now() + interval '2 days' FROM generate_series(1, 20000) n; ANALYZE outbox_events`)

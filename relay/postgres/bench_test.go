@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
 
 // fill writes n events of about 300 bytes, in few large statements.
@@ -87,7 +88,7 @@ func BenchmarkDrain(b *testing.B) {
 				continue
 			}
 			b.Run(sh.name+"/"+string(claim), func(b *testing.B) {
-				url := server(b, "POSTRIDER_TEST_POSTGRES")
+				url := testdb.Required(b, "POSTRIDER_TEST_POSTGRES")
 				for range b.N {
 					b.StopTimer()
 					s := newSpace(b, url, sh.ddl)
@@ -112,7 +113,7 @@ func BenchmarkCeiling(b *testing.B) {
 	const n, batch = 200_000, 2000
 	for range b.N {
 		b.StopTimer()
-		s := newSpace(b, server(b, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+		s := newSpace(b, testdb.Required(b, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 		fill(b, s, n)
 		reader, marker := s.conn(), s.conn()
 		b.StartTimer()

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/relaytest"
 )
 
@@ -17,7 +18,7 @@ func TestCase_C17_Lanes(t *testing.T) {
 	if os.Getenv("POSTRIDER_TEST_BIG") == "" {
 		t.Skip("set POSTRIDER_TEST_BIG=1 to read beside a million sent rows (takes minutes)")
 	}
-	url := server(t, "POSTRIDER_TEST_POSTGRES")
+	url := testdb.Required(t, "POSTRIDER_TEST_POSTGRES")
 	relaytest.CompareBesideSent(t, func() relaytest.BesideSent {
 		s := newSpace(t, url, ownDDL())
 		return relaytest.BesideSent{

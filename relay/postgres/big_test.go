@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
 
 // TestCase_C17_TenMillionSent: what a poll costs does not depend on how many rows were sent. It fills
@@ -19,7 +20,7 @@ func TestCase_C17_TenMillionSent(t *testing.T) {
 	if os.Getenv("POSTRIDER_TEST_BIG") == "" {
 		t.Skip("set POSTRIDER_TEST_BIG=1 to poll beside ten million sent rows (takes minutes and 10 GB)")
 	}
-	url := server(t, "POSTRIDER_TEST_POSTGRES")
+	url := testdb.Required(t, "POSTRIDER_TEST_POSTGRES")
 	for _, c := range []struct {
 		name, ddl string
 		table     relay.Table

@@ -8,6 +8,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/tests/golden"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
 
 func TestStatements_MatchTheGoldenFiles(t *testing.T) {
@@ -16,7 +17,7 @@ func TestStatements_MatchTheGoldenFiles(t *testing.T) {
 		if sh.name != "own" && sh.name != "article" && sh.name != "pending" {
 			continue
 		}
-		space := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), sh.ddl)
+		space := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), sh.ddl)
 		s, err := openWithDriver(t.Context(), relay.StoreOptions{URL: space.url, Table: sh.table, Claim: relay.ClaimLanes, Lanes: 6})
 		require.NoError(t, err)
 		require.NoError(t, s.Close())

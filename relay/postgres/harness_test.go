@@ -5,7 +5,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net/url"
 	"os"
 	"strings"
 	"sync"
@@ -18,6 +17,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/relaytest"
 	"github.com/postrider/postrider/schema"
 )
@@ -25,26 +25,12 @@ import (
 // servers are the environment variables that name the servers under test.
 var servers = []string{"POSTRIDER_TEST_POSTGRES", "POSTRIDER_TEST_POSTGRES_NEWEST"}
 
-// server returns the URL that a variable names. Without it the test is skipped, in CI it fails.
-func server(t testing.TB, variable string) string {
-	t.Helper()
-	if u := os.Getenv(variable); u != "" {
-		return u
-	}
-	text := "set " + variable + " to the URL of a PostgreSQL server (dev/servers up)"
-	if os.Getenv("CI") == "true" {
-		t.Fatal(text)
-	}
-	t.Skip(text)
-	return ""
-}
-
 // eachServer runs a test on every server.
 func eachServer(t *testing.T, test func(t *testing.T, url string)) {
 	for _, variable := range servers {
 		t.Run(strings.TrimPrefix(variable, "POSTRIDER_TEST_"), func(t *testing.T) {
 			t.Parallel()
-			test(t, server(t, variable))
+			test(t, testdb.Required(t, variable))
 		})
 	}
 }
@@ -64,11 +50,7 @@ type space struct {
 func newSpace(t testing.TB, server, ddl string, zone ...string) *space {
 	t.Helper()
 	s := &space{TB: t, ddl: ddl, schema: fmt.Sprintf("t%d_%d", os.Getpid(), schemas.Add(1))}
-	admin := connect(t, server)
-	exec(t, admin, "CREATE SCHEMA "+s.schema)
-	atEnd(t, server, "DROP SCHEMA "+s.schema+" CASCADE")
-	u, err := url.Parse(server)
-	require.NoError(t, err)
+	u := testdb.CreateSchema(t, server, s.schema)
 	q := u.Query()
 	q.Set("search_path", s.schema+",pg_catalog")
 	q.Set("synchronous_commit", "off") // no test looks at the table after the server has crashed

@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/pgscan"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
 
 const testLanes = 16
@@ -39,7 +40,7 @@ func ownedLanes(from, n int32) []relay.OwnLane {
 
 func TestLanes_Refused(t *testing.T) {
 	t.Parallel()
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	e := refused(t, s.options(func(o *relay.StoreOptions) { o.Claim = relay.ClaimLanes }))
 	require.Equal(t, relay.SetupUsage, e.Kind)
 	require.Equal(t, "relay.lanes", e.Thing)
@@ -51,7 +52,7 @@ func TestLanes_Refused(t *testing.T) {
 // TestLanes_NoKey: rows without any key have the lane of their id.
 func TestLanes_NoKey(t *testing.T) {
 	t.Parallel()
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL()+"; ALTER TABLE outbox_events ALTER aggregate_id DROP NOT NULL")
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL()+"; ALTER TABLE outbox_events ALTER aggregate_id DROP NOT NULL")
 	exec(t, s.conn(), "INSERT INTO outbox_events (event_id, aggregate_type, event_type) SELECT 'e' || g, 'order', 'T' FROM generate_series(1, 60) g")
 	st := s.open(func(o *relay.StoreOptions) { o.Claim, o.Lanes = relay.ClaimLanes, testLanes })
 	all := 0
@@ -79,7 +80,7 @@ func TestLanes_Encodings(t *testing.T) {
 	} {
 		t.Run(encoding, func(t *testing.T) {
 			t.Parallel()
-			base := server(t, "POSTRIDER_TEST_POSTGRES")
+			base := testdb.Required(t, "POSTRIDER_TEST_POSTGRES")
 			name := fmt.Sprintf("postrider_t%d_%d", os.Getpid(), schemas.Add(1))
 			exec(t, connect(t, base), fmt.Sprintf("CREATE DATABASE %s ENCODING '%s' LOCALE 'C' TEMPLATE template0", name, encoding))
 			atEnd(t, base, "DROP DATABASE "+name+" WITH (FORCE)")
@@ -112,7 +113,7 @@ func TestLanes_Encodings(t *testing.T) {
 // TestLanes_LowEnd: a lane that nobody had begins where a relay of the whole table had come.
 func TestLanes_LowEnd(t *testing.T) {
 	t.Parallel()
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	saved := func() (low int64) {
 		require.NoError(t, s.conn().QueryRow(t.Context(), "SELECT coalesce(max(low_id), 0) FROM outbox_cursor WHERE name NOT LIKE '%#%'").Scan(&low))
 		return low
@@ -150,7 +151,7 @@ func TestLanes_LowEnd(t *testing.T) {
 func TestCase_C17_FirstRelay(t *testing.T) {
 	t.Parallel()
 	const sent = 3_000
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	fill(t, s, sent)
 	one := s.openLanes(ownTable(), ownedLanes(0, testLanes/2)...)
 	two := s.openLanes(ownTable(), ownedLanes(testLanes/2, testLanes/2)...)
@@ -217,7 +218,7 @@ func (c *countedRows) Read(ctx context.Context, r pgscan.Request) (pgscan.Respon
 // beginning any more.
 func TestLanes_TableEmptied(t *testing.T) {
 	t.Parallel()
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	s.write("a", "b", "c")
 	exec(t, s.conn(), "UPDATE outbox_events SET status = 'SENT' WHERE id < 3")
 	exec(t, s.conn(), "INSERT INTO outbox_cursor (name, low_id) VALUES ('"+s.open().keeper.name()+"', 3)")
@@ -247,13 +248,13 @@ func TestLanes_Restored(t *testing.T) {
 	}
 	t.Run("ids are behind", func(t *testing.T) {
 		t.Parallel()
-		s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+		s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 		s.write("a", "b", "c")
 		require.Equal(t, []string{"a", "b", "c"}, names(s.fetch(s.openLanes(ownTable(), ahead...))))
 	})
 	t.Run("ids have caught up", func(t *testing.T) {
 		t.Parallel()
-		s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+		s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 		s.write("a", "b", "c", "d", "e", "f", "g", "h", "i")
 		require.Equal(t, []string{"a", "b", "c", "d", "e", "f", "g", "h", "i"}, names(s.fetch(s.openLanes(ownTable(), ahead...))))
 	})
@@ -269,7 +270,7 @@ func TestLanes_Sweep(t *testing.T) {
 	}{{"own", ownDDL(), ownTable()}, {"article", articleDDL, articleTable()}} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), c.ddl)
+			s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), c.ddl)
 			mine, other := relay.LaneOf("k", testLanes), relay.LaneOf("l", testLanes)
 			st := s.openLanes(c.table, relay.OwnLane{Lane: mine}, relay.OwnLane{Lane: other})
 			st.keeper.pause = 0
@@ -300,7 +301,7 @@ func TestSweep_ForgottenGap(t *testing.T) {
 	for _, claim := range []relay.ClaimMode{relay.ClaimSingle, relay.ClaimLanes} {
 		t.Run(string(claim), func(t *testing.T) {
 			t.Parallel()
-			s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+			s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 			st := s.open(func(o *relay.StoreOptions) { o.Claim, o.Lanes = claim, testLanes })
 			if claim == relay.ClaimLanes {
 				require.NoError(t, st.Own(t.Context(), ownedLanes(0, testLanes)))
@@ -336,7 +337,7 @@ func TestSweep_ForgottenGap(t *testing.T) {
 // other transactions are open, sent or not.
 func TestLanes_OthersFillGaps(t *testing.T) {
 	t.Parallel()
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	st := s.openLanes(ownTable(), relay.OwnLane{Lane: relay.LaneOf("k", testLanes)})
 	begin := func(id, key string) pgx.Tx {
 		tx, err := s.conn().Begin(t.Context())
@@ -363,7 +364,7 @@ func TestLanes_OthersFillGaps(t *testing.T) {
 // know no lanes.
 func TestLanes_AllAreFree(t *testing.T) {
 	t.Parallel()
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	st := s.open(func(o *relay.StoreOptions) { o.Claim, o.Lanes = relay.ClaimLanes, testLanes })
 	reads := watchReads(st)
 	require.NoError(t, st.Own(t.Context(), ownedLanes(0, testLanes)))
@@ -384,7 +385,7 @@ func TestLanes_AllAreFree(t *testing.T) {
 // is written twice counts once.
 func TestLanes_Attempts(t *testing.T) {
 	t.Parallel()
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	s.write("a:1")
 	lane := relay.LaneOf("1", testLanes)
 	st := s.openLanes(ownTable(), relay.OwnLane{Lane: lane})
@@ -406,7 +407,7 @@ func TestLanes_Attempts(t *testing.T) {
 // TestLanes_Windows: a relay with few of the rows reads in windows that suit it, and none is missed.
 func TestLanes_Windows(t *testing.T) {
 	t.Parallel()
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	fill(t, s, 30_000)
 	lane := relay.LaneOf("key-7", testLanes)
 	st := s.openLanes(ownTable(), relay.OwnLane{Lane: lane})

@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -16,7 +17,7 @@ import (
 func TestCase_C17_LongTransaction(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	conn := s.conn()
 	exec(t, conn, "ALTER TABLE outbox_events SET (autovacuum_enabled = off)")
 	snapshot := s.conn()

@@ -9,11 +9,12 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/primary"
 	"github.com/postrider/postrider/relay/internal/table"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
 
 func TestMappedFetch_FailsOnceIfAnotherServerAnswersWhileRowsAreInFlight(t *testing.T) {
 	t.Parallel()
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	var driver *tableDriver
 	st, err := table.Open(t.Context(), func(ctx context.Context, o relay.StoreOptions) (table.Driver, error) {
 		d, err := TableAccess(ctx, o)

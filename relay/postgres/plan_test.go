@@ -10,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/pgscan"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -175,7 +176,7 @@ func TestSettle_HeapOnly(t *testing.T) {
 }
 
 func heapOnly(t *testing.T, claim relay.ClaimMode) {
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	fill(t, s, 10_000)
 	st := s.open(func(o *relay.StoreOptions) { o.Claim, o.Lanes = claim, testLanes })
 	if claim == relay.ClaimLanes {

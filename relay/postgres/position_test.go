@@ -7,6 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -53,7 +54,7 @@ func TestPosition_ReplacedRowsComeInOrder(t *testing.T) {
 					if when == "running on a mapped table" {
 						ddl, table = articleDDL, articleTable()
 					}
-					s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ddl)
+					s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ddl)
 					exec(t, s.conn(), insertSeries("e", 3, "NEW"))
 					st := s.resume(table, claim, "")
 					s.settle(st, relay.StateSent, s.fetch(st)...)
@@ -78,7 +79,7 @@ func TestPosition_ReplacedRowsComeInOrder(t *testing.T) {
 
 func TestPosition_RowFarBelowIsCountedAndRescanned(t *testing.T) {
 	t.Parallel()
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	exec(t, s.conn(), insertSeries("e", tier.Pick(checkRows, chunkRows)+10, "SENT"))
 	st := s.open()
 	require.Empty(t, s.fetch(st))
@@ -103,7 +104,7 @@ func TestPosition_RowFarBelowIsCountedAndRescanned(t *testing.T) {
 func TestPosition_CountOfALongHistoryIsALowerBound(t *testing.T) {
 	tier.Full(t)
 	t.Parallel()
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	exec(t, s.conn(), insertSeries("e", searchRows+3*chunkRows, "SENT"))
 	st := s.open()
 	require.Empty(t, s.fetch(st))
@@ -117,7 +118,7 @@ func TestPosition_CountOfALongHistoryIsALowerBound(t *testing.T) {
 
 func TestPosition_ExplicitIDAheadOfTheSequence(t *testing.T) {
 	t.Parallel()
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	exec(t, s.conn(), `INSERT INTO outbox_events (id, event_id, aggregate_type, aggregate_id, event_type)
 		OVERRIDING SYSTEM VALUE VALUES (9000000, 'far', 'order', 'l', 'T')`)
 	st := s.open()

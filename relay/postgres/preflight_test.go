@@ -10,6 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
 
 // options are those of a store on the space's own table.
@@ -115,7 +116,7 @@ func TestOpen_Rights(t *testing.T) {
 
 func TestOpen_Table(t *testing.T) {
 	t.Parallel()
-	server := server(t, "POSTRIDER_TEST_POSTGRES")
+	server := testdb.Required(t, "POSTRIDER_TEST_POSTGRES")
 	for name, c := range map[string]struct {
 		ddl    string
 		change func(*relay.StoreOptions)
@@ -219,7 +220,7 @@ func TestOpen_Server(t *testing.T) {
 func TestCase_F01_Password(t *testing.T) {
 	t.Parallel()
 	const secret = `p#G>P@/%7x:`
-	server := server(t, "POSTRIDER_TEST_POSTGRES")
+	server := testdb.Required(t, "POSTRIDER_TEST_POSTGRES")
 	s := newSpace(t, server, ownDDL())
 	role, as := s.role(secret, "GRANT SELECT, UPDATE ON outbox_events TO ROLE")
 	st := s.open(func(o *relay.StoreOptions) { o.URL = as })
@@ -259,8 +260,8 @@ func TestCase_F01_Password(t *testing.T) {
 // through the pooler, and that nothing keeps relays of another mode away is said.
 func TestCase_C12_Pooler(t *testing.T) {
 	t.Parallel()
-	pooler := server(t, "POSTRIDER_TEST_PGBOUNCER")
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+	pooler := testdb.Required(t, "POSTRIDER_TEST_PGBOUNCER")
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	through := func(o *relay.StoreOptions) { o.URL, o.Table.Name = pooler, s.schema+".outbox_events" }
 	e := refused(t, s.options(through))
 	require.Equal(t, relay.SetupUsage, e.Kind)
@@ -318,7 +319,7 @@ func TestOpen_Surroundings(t *testing.T) {
 // TestOpen_Notices: what a person should know is said.
 func TestOpen_Notices(t *testing.T) {
 	t.Parallel()
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), articleDDL)
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), articleDDL)
 	exec(t, s.conn(), `INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, created_at) VALUES ('e', 'o', 'k', 'T', '{}', now() + interval '8 hours')`)
 	all := strings.Join(s.open(func(o *relay.StoreOptions) { o.Table = articleTable() }).Notices(), "\n")
 	for _, want := range []string{"jsonb", "updated_at", "kafka_offset", "cursor", "time_zone", "without a time zone"} {

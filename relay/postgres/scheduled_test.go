@@ -7,11 +7,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
 
 func TestFetch_ManyRowsThatAreBroughtForwardPrecedeALaterOne(t *testing.T) {
 	t.Parallel()
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), articleDDL)
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), articleDDL)
 	const insert = "INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload, created_at, next_retry_at) "
 	exec(t, s.conn(), insert+`SELECT 'e' || n, 'Order', 'k', 'T', '{}', now() - interval '1 hour', now() + interval '1 hour' FROM generate_series(1, 7) n`)
 	st := s.open(func(o *relay.StoreOptions) { o.Table = articleTable() })

@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/pgscan"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
 
 // write inserts plain events of the given ids, key "k" unless "id:key" says another.
@@ -85,7 +86,7 @@ func TestStore_NoKey(t *testing.T) {
 	for _, claim := range []relay.ClaimMode{relay.ClaimSingle, relay.ClaimRows} {
 		t.Run(string(claim), func(t *testing.T) {
 			t.Parallel()
-			s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL()+"; ALTER TABLE outbox_events ALTER aggregate_id DROP NOT NULL")
+			s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL()+"; ALTER TABLE outbox_events ALTER aggregate_id DROP NOT NULL")
 			exec(t, s.conn(), "INSERT INTO outbox_events (event_id, aggregate_type, event_type) SELECT 'e' || g, 'order', 'T' FROM generate_series(1, 5) g")
 			st := s.open(func(o *relay.StoreOptions) { o.Claim = claim })
 			evs := s.fetch(st)
@@ -145,7 +146,7 @@ func TestStore_Cursor(t *testing.T) {
 // TestStore_TableEmptied: ids that count from the beginning again are noticed.
 func TestStore_TableEmptied(t *testing.T) {
 	t.Parallel()
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	s.write("a", "b", "c")
 	st := s.open()
 	s.settle(st, relay.StateSent, s.fetch(st)...)
@@ -170,7 +171,7 @@ func TestStore_TableEmptied(t *testing.T) {
 // the history below, and a key that waits there goes on waiting.
 func TestStore_SequenceStepsBack(t *testing.T) {
 	t.Parallel()
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	sent := func(name string, n int) {
 		exec(t, s.conn(), fmt.Sprintf(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, status)
 			SELECT '%s' || g, 'order', 'l', 'T', 'SENT' FROM generate_series(1, %d) g`, name, n))
@@ -240,7 +241,7 @@ func TestStore_Sweep(t *testing.T) {
 // TestStore_LockLost: the owner is told when its session ends, and another relay gets the table.
 func TestStore_LockLost(t *testing.T) {
 	t.Parallel()
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	one, two := s.open(), s.open(func(o *relay.StoreOptions) { o.Relay = "relay-2" })
 	lost, err := one.Acquire(t.Context(), func(string) { t.Error("nobody holds it") })
 	require.NoError(t, err)
@@ -280,7 +281,7 @@ func TestStore_LockRetaken(t *testing.T) {
 	for _, claim := range []relay.ClaimMode{relay.ClaimRows, relay.ClaimLanes} {
 		t.Run(string(claim), func(t *testing.T) {
 			t.Parallel()
-			s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+			s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 			gate := newProxy(t, s.url)
 			shared := func(o *relay.StoreOptions) { o.URL, o.Claim, o.Lanes = gate.url, claim, testLanes }
 			one, other := s.open(shared), s.open()
@@ -331,9 +332,9 @@ func TestStore_TableReplaced(t *testing.T) {
 	}{"single": {relay.ClaimSingle, servers[0]}, "lanes": {relay.ClaimLanes, servers[0]}, "pooled": {relay.ClaimLanes, "POSTRIDER_TEST_PGBOUNCER"}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := newSpace(t, server(t, servers[0]), ownDDL())
+			s := newSpace(t, testdb.Required(t, servers[0]), ownDDL())
 			through := func(o *relay.StoreOptions) {
-				o.URL, o.Claim, o.Lanes = server(t, c.through), c.claim, testLanes
+				o.URL, o.Claim, o.Lanes = testdb.Required(t, c.through), c.claim, testLanes
 				o.Table.Name = s.schema + "." + o.Table.Name
 			}
 			one, two := s.open(through), s.open()
@@ -363,7 +364,7 @@ func TestStore_TableReplaced(t *testing.T) {
 // dropped as it comes, and weighed better the next time.
 func TestCase_C16_Memory(t *testing.T) {
 	// Not parallel: it measures the heap of the whole process.
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), articleDDL)
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), articleDDL)
 	const n, size, budget = 60, 2 << 20, 8 << 20
 	exec(t, s.conn(), fmt.Sprintf(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, payload)
 		SELECT 'e' || g, 'order', 'k' || g, 'T', jsonb_build_object('pad', repeat('x', %d)) FROM generate_series(1, %d) g`, size, n))
@@ -393,7 +394,7 @@ func TestSettle_LostReply(t *testing.T) {
 	for _, claim := range []relay.ClaimMode{relay.ClaimSingle, relay.ClaimRows, relay.ClaimLanes} {
 		t.Run(string(claim), func(t *testing.T) {
 			t.Parallel()
-			s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+			s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 			gate := newProxy(t, s.url)
 			st := s.open(func(o *relay.StoreOptions) { o.URL, o.Claim, o.Lanes = gate.url, claim, testLanes })
 			if claim == relay.ClaimLanes {
@@ -429,7 +430,7 @@ func TestSettle_LostReply(t *testing.T) {
 // TestSettle_GivenUp: marks that failed and are not written again do not make later ones dear for good.
 func TestSettle_GivenUp(t *testing.T) {
 	t.Parallel()
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	st := s.open()
 	s.write("a")
 	evs := s.fetch(st)
@@ -464,7 +465,7 @@ func TestCase_C13_IDsBeginAnew(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
-			s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), c.ddl)
+			s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), c.ddl)
 			opened := func() *testStore {
 				st := s.open(func(o *relay.StoreOptions) { o.Table, o.Claim, o.Lanes = c.table, c.claim, testLanes })
 				if c.claim == relay.ClaimLanes {
@@ -500,7 +501,7 @@ func TestCase_C13_IDsBeginAnew(t *testing.T) {
 // TestStore_CountsBehindAGap: what waits is seen however long a transaction has been open and however much was sent since.
 func TestStore_CountsBehindAGap(t *testing.T) {
 	t.Parallel()
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	const bound = 10
 	exec(t, s.conn(), "BEGIN; INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type) VALUES ('open', 'order', 'k', 'T')")
 	exec(t, s.conn(), fmt.Sprintf(`INSERT INTO outbox_events (event_id, aggregate_type, aggregate_id, event_type, status)
@@ -521,7 +522,7 @@ func TestStore_CountsBehindAGap(t *testing.T) {
 // goes on when it is gone.
 func TestStore_LockedTable(t *testing.T) {
 	t.Parallel()
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	s.write("a")
 	// On a busy machine any statement may exceed this timeout, so the steps that must succeed are retried.
 	var st *testStore
@@ -549,7 +550,7 @@ func TestStore_LockedTable(t *testing.T) {
 // like any other, and later events of its key come after it.
 func TestStore_IDDrawnBeforeInsert(t *testing.T) {
 	t.Parallel()
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), articleDDL)
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), articleDDL)
 	st := s.open(func(o *relay.StoreOptions) { o.Table = articleTable() })
 	conn := s.conn()
 	exec(t, conn, "BEGIN; SELECT nextval('outbox_events_id_seq')")
@@ -564,7 +565,7 @@ func TestStore_IDDrawnBeforeInsert(t *testing.T) {
 // one may have died, and a service's may have its number now.
 func TestStore_BusySessions(t *testing.T) {
 	t.Parallel()
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	st := s.open()
 	s.write("a")
 	evs := s.fetch(st)
@@ -616,7 +617,7 @@ func TestStore_TwoPhaseCommit(t *testing.T) {
 // and reading goes on where one answers.
 func TestStore_SilentServer(t *testing.T) {
 	t.Parallel()
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL())
 	gate := newProxy(t, s.url)
 	st := s.open(func(o *relay.StoreOptions) { o.URL = gate.url })
 	st.keeper.every = time.Hour // It would read the timeout while the test changes it.
@@ -656,7 +657,7 @@ func TestStore_SilentServer(t *testing.T) {
 func TestStore_ModeChanged(t *testing.T) {
 	t.Parallel()
 	for _, ddl := range []string{ownDDL(), articleDDL} {
-		s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ddl)
+		s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ddl)
 		table := func(o *relay.StoreOptions) {
 			o.ClaimTimeout = time.Second
 			if ddl == articleDDL {

@@ -5,6 +5,7 @@ import (
 	"testing"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 	"github.com/postrider/postrider/relay/relaytest"
 )
@@ -103,7 +104,7 @@ func TestStore_Conformance(t *testing.T) {
 					t.Parallel()
 					newest := i > 0
 					if sh.through != "" {
-						server(t, sh.through)
+						testdb.Required(t, sh.through)
 						if newest {
 							t.Skip("PgBouncer is connected to the oldest server only")
 						}
@@ -111,7 +112,7 @@ func TestStore_Conformance(t *testing.T) {
 					if newest != sh.newest {
 						tier.Full(t)
 					}
-					h := sh.harness(server(t, variable))
+					h := sh.harness(testdb.Required(t, variable))
 					if sh.name != "own" {
 						h.Claims = tier.Subset(t, h.Claims, relay.ClaimLanes)
 						h.Variant = tier.Pick(true, h.Variant)

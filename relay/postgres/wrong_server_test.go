@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
 
 // TestOpen_AnotherServer: a port of MySQL or MariaDB is told from a PostgreSQL that lacks TLS or is down, and
@@ -16,7 +17,7 @@ import (
 func TestOpen_AnotherServer(t *testing.T) {
 	t.Parallel()
 	for _, variable := range []string{"POSTRIDER_TEST_MYSQL", "POSTRIDER_TEST_MARIADB"} {
-		u, err := url.Parse(server(t, variable))
+		u, err := url.Parse(testdb.Required(t, variable))
 		require.NoError(t, err)
 		for _, mode := range []string{"", "?sslmode=disable", "?sslmode=prefer"} {
 			e := refused(t, relay.StoreOptions{URL: fmt.Sprintf("postgres://app:hunter2@%s/shop%s", u.Host, mode), Name: "n", Relay: "r", Table: ownTable()})
@@ -30,7 +31,7 @@ func TestOpen_AnotherServer(t *testing.T) {
 // TestStore_ReplicaAnswers: while a replica has the primary's address it is waited for, and nothing is read from it.
 func TestStore_ReplicaAnswers(t *testing.T) {
 	t.Parallel()
-	s := newSpace(t, server(t, "POSTRIDER_TEST_POSTGRES"), ownDDL()+`; CREATE TABLE role AS SELECT false AS replica;
+	s := newSpace(t, testdb.Required(t, "POSTRIDER_TEST_POSTGRES"), ownDDL()+`; CREATE TABLE role AS SELECT false AS replica;
 		CREATE FUNCTION pg_is_in_recovery() RETURNS bool LANGUAGE sql AS 'SELECT replica FROM role'`) // before the server's own, by search_path
 	gate := newProxy(t, s.url)
 	st := s.open(func(o *relay.StoreOptions) { o.URL = gate.url })

@@ -7,7 +7,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
@@ -18,6 +17,7 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/deadletters"
 	"github.com/postrider/postrider/relay/internal/ops"
+	"github.com/postrider/postrider/relay/internal/tests/testprocess"
 )
 
 func TestCommandsEndEvenIfTheirWorkIgnoresTheContext(t *testing.T) {
@@ -26,7 +26,7 @@ func TestCommandsEndEvenIfTheirWorkIgnoresTheContext(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			stdin, never := io.Pipe()
 			defer never.Close()
-			var stderr lockedBuffer
+			var stderr testprocess.Output
 			began := time.Now()
 			require.Equal(t, exitFailed, run(t.Context(), append(args, "--timeout", "3s"), stdin, io.Discard, &stderr))
 			require.Contains(t, stderr.String(), "--timeout: timed out after 3s")
@@ -130,24 +130,6 @@ func TestSchemaPrintNeedsNoCredentials(t *testing.T) {
 	require.Contains(t, sql, "billing_outbox")
 	_, err = printSQL("POSTRIDER_OUTBOX_TABLE=a.b.c.d")
 	require.ErrorContains(t, err, "outbox.table")
-}
-
-// lockedBuffer can be read while an abandoned command still writes.
-type lockedBuffer struct {
-	mu   sync.Mutex
-	text bytes.Buffer
-}
-
-func (b *lockedBuffer) Write(p []byte) (int, error) {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.text.Write(p)
-}
-
-func (b *lockedBuffer) String() string {
-	b.mu.Lock()
-	defer b.mu.Unlock()
-	return b.text.String()
 }
 
 func TestConfigInitNamesTheFlagsThatItDoesNotCopy(t *testing.T) {

@@ -9,7 +9,6 @@ import (
 	"fmt"
 	"net"
 	"net/url"
-	"os"
 	"strings"
 	"testing"
 
@@ -17,6 +16,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/app"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/text/advice"
 	"github.com/postrider/postrider/schema"
 )
@@ -29,43 +29,10 @@ var servers = map[string]outbox.Dialect{
 	"POSTRIDER_TEST_MARIADB":         outbox.MariaDB,
 }
 
-// testServer returns the URL in variable, or ends the test.
-func testServer(t *testing.T, variable string) string {
-	t.Helper()
-	raw := os.Getenv(variable)
-	switch {
-	case raw != "":
-	case os.Getenv("CI") == "true":
-		t.Fatalf("set %s (dev/servers up)", variable)
-	default:
-		t.Skipf("set %s (dev/servers up)", variable)
-	}
-	return raw
-}
-
 // ownPlace makes a schema (PostgreSQL) or database (MySQL) for the test and returns its URL.
-func ownPlace(t *testing.T, raw string, d outbox.Dialect) string {
+func ownPlace(t *testing.T, raw string) string {
 	t.Helper()
-	db, err := app.OpenDatabase(t.Context(), raw, app.ExistingFile)
-	require.NoError(t, err)
-	name := "cmd_" + strings.ToLower(rand.Text()[:12])
-	create, drop := "CREATE DATABASE "+name, "DROP DATABASE "+name
-	u, err := url.Parse(raw)
-	require.NoError(t, err)
-	if d == outbox.Postgres {
-		create, drop = "CREATE SCHEMA "+name, "DROP SCHEMA "+name+" CASCADE"
-		q := u.Query()
-		q.Set("search_path", name)
-		u.RawQuery = q.Encode()
-	} else {
-		u.Path = "/" + name
-	}
-	execute(t, db, create)
-	t.Cleanup(func() {
-		execute(t, db, drop)
-		require.NoError(t, db.Close())
-	})
-	return u.String()
+	return testdb.CreateSchema(t, raw, "cmd_"+strings.ToLower(rand.Text()[:12])).String()
 }
 
 func execute(t *testing.T, db *sql.DB, statement string) {
@@ -84,10 +51,10 @@ func postrider(t *testing.T, args ...string) (code int, out, errOut string) {
 
 func TestSchema_OnServers(t *testing.T) {
 	t.Parallel()
-	for variable, d := range servers {
+	for variable := range servers {
 		t.Run(variable, func(t *testing.T) {
 			t.Parallel()
-			place := ownPlace(t, testServer(t, variable), d)
+			place := ownPlace(t, testdb.Required(t, variable))
 
 			code, out, errOut := postrider(t, "schema", "status", "--database-url", place, "-o", "json")
 			require.Equal(t, exitFindings, code, errOut)
@@ -128,7 +95,7 @@ func TestSchema_EitherScheme(t *testing.T) {
 	for variable, scheme := range map[string]string{"POSTRIDER_TEST_MYSQL": "mariadb", "POSTRIDER_TEST_MARIADB": "mysql"} {
 		t.Run(variable, func(t *testing.T) {
 			t.Parallel()
-			_, rest, _ := strings.Cut(ownPlace(t, testServer(t, variable), servers[variable]), ":")
+			_, rest, _ := strings.Cut(ownPlace(t, testdb.Required(t, variable)), ":")
 			code, out, errOut := postrider(t, "schema", "apply", "--database-url", scheme+":"+rest, "-o", "json")
 			require.Equal(t, exitDone, code, errOut)
 			require.Contains(t, out, fmt.Sprintf(`"dialect": %q`, servers[variable]))
@@ -143,7 +110,7 @@ func TestCase_F01_WrongPassword(t *testing.T) {
 	for variable := range servers {
 		t.Run(variable, func(t *testing.T) {
 			t.Parallel()
-			u, err := url.Parse(testServer(t, variable))
+			u, err := url.Parse(testdb.Required(t, variable))
 			require.NoError(t, err)
 			const password = `wr0ng#G>P@/%7x:`
 			u.User = url.UserPassword("nobody_"+strings.ToLower(rand.Text()[:8]), password)
@@ -156,7 +123,7 @@ func TestCase_F01_WrongPassword(t *testing.T) {
 			}
 
 			u.Path = "/no_such_database"
-			u.User = mustParse(t, testServer(t, variable)).User
+			u.User = mustParse(t, testdb.Required(t, variable)).User
 			code, _, errOut = postrider(t, "schema", "status", "--database-url", u.String())
 			require.Equal(t, exitNotFound, code, errOut)
 			require.Contains(t, errOut, `"no_such_database"`)
@@ -169,9 +136,9 @@ func TestCase_F01_WrongPassword(t *testing.T) {
 // what run and status say, within the time that they take.
 func TestSchema_WrongPort(t *testing.T) {
 	t.Parallel()
-	host := func(variable string) string { return mustParse(t, testServer(t, variable)).Host }
+	host := func(variable string) string { return mustParse(t, testdb.Required(t, variable)).Host }
 	pg, my := host("POSTRIDER_TEST_POSTGRES"), host("POSTRIDER_TEST_MYSQL")
-	kafka := testServer(t, "POSTRIDER_TEST_KAFKA")
+	kafka := testdb.Required(t, "POSTRIDER_TEST_KAFKA")
 	const password = "hunter2"
 	for place, want := range map[string]string{
 		"mysql://app:hunter2@" + pg + "/x?connect_timeout=1s":      "server " + pg + ": the server is PostgreSQL, not MySQL\n  correct the host and port in database.url\n  or use a postgres://… URL",
@@ -253,7 +220,7 @@ func TestStatus_NeedsToReadOnly(t *testing.T) {
 	for variable, d := range servers {
 		t.Run(variable, func(t *testing.T) {
 			t.Parallel()
-			place := ownPlace(t, testServer(t, variable), d)
+			place := ownPlace(t, testdb.Required(t, variable))
 			code, _, errOut := postrider(t, "schema", "apply", "--database-url", place)
 			require.Zero(t, code, errOut)
 			db, err := app.OpenDatabase(t.Context(), place, app.ExistingFile)
@@ -278,7 +245,7 @@ func TestStatus_NeedsToReadOnly(t *testing.T) {
 				require.Zero(t, code, errOut)
 			}
 			run := []string{"run", "--until-drained", "--timeout", "30s", "--database-url", u.String(), "--set", "http.listen=127.0.0.1:0",
-				"--bootstrap-servers", testServer(t, "POSTRIDER_TEST_KAFKA"), "--set", "relay.claim=single"}
+				"--bootstrap-servers", testdb.Required(t, "POSTRIDER_TEST_KAFKA"), "--set", "relay.claim=single"}
 			code, _, errOut = postrider(t, run...)
 			require.Equal(t, exitPermission, code, "a relay writes: %s", errOut)
 			if d != outbox.Postgres {

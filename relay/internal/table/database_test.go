@@ -4,8 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"database/sql"
-	"net/url"
-	"os"
 	"path/filepath"
 	"slices"
 	"strings"
@@ -15,6 +13,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -61,24 +60,11 @@ func newDatabase(t *testing.T, server string) *database {
 		d.db = keep(sql.Open("sqlite", "file:"+path+"?_pragma=busy_timeout(60000)&_pragma=synchronous(off)&_pragma=journal_mode(wal)&_txlock=immediate"))
 		return d
 	}
-	variable := "POSTRIDER_TEST_" + strings.ToUpper(server)
-	if os.Getenv(variable) == "" {
-		t.Skip(variable + " is not set")
-	}
-	u, err := url.Parse(os.Getenv(variable))
-	require.NoError(t, err)
+	d.url = testdb.CreateSchema(t, testdb.Address(t, "POSTRIDER_TEST_"+strings.ToUpper(server)), d.name).String()
 	connect := Drivers.MySQL
 	if d.Engine = outbox.MySQL; server == "postgres" {
 		d.Engine, connect = outbox.Postgres, Drivers.Postgres
-		u.RawQuery += "&search_path=" + d.name
-	} else {
-		u.Path = "/" + d.name
 	}
-	root := keep(connect(t.Context(), os.Getenv(variable)))
-	_, err = root.Exec("CREATE SCHEMA " + d.name)
-	require.NoError(t, err)
-	t.Cleanup(func() { _, _ = root.Exec("DROP SCHEMA " + d.name + d.pick(" CASCADE", "", "")) })
-	d.url = u.String()
 	d.db = keep(connect(t.Context(), d.url))
 	return d
 }

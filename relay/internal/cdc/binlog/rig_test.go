@@ -5,17 +5,16 @@ import (
 	"crypto/rand"
 	"database/sql"
 	"net/url"
-	"os"
 	"strings"
 	"testing"
 	"time"
 
-	driver "github.com/go-sql-driver/mysql"
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/task"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
 
 const debeziumTable = `CREATE TABLE outbox (id VARCHAR(36) PRIMARY KEY, aggregatetype VARCHAR(255) DEFAULT 'order',
@@ -44,11 +43,7 @@ func onBoth(t *testing.T, test func(*rig)) {
 }
 
 func serverAddress(t *testing.T, flavor string) string {
-	variable := "POSTRIDER_TEST_" + strings.ToUpper(flavor)
-	if os.Getenv(variable) == "" {
-		t.Skip(variable + " is not set")
-	}
-	return os.Getenv(variable)
+	return testdb.Address(t, "POSTRIDER_TEST_"+strings.ToUpper(flavor))
 }
 
 func connectRig(t *testing.T, address string) *rig {
@@ -56,14 +51,9 @@ func connectRig(t *testing.T, address string) *rig {
 	require.NoError(t, err)
 	ctx, cancel := context.WithTimeout(t.Context(), 3*time.Minute)
 	t.Cleanup(cancel)
-	c := driver.NewConfig()
-	c.User, c.Net, c.Addr, c.DBName, c.MultiStatements = u.User.Username(), "tcp", u.Host, u.Path[1:], true
-	c.Passwd, _ = u.User.Password()
-	db, err := sql.Open("mysql", c.FormatDSN())
-	require.NoError(t, err)
+	db := testdb.Open(t, address)
 	db.SetMaxOpenConns(1)
-	t.Cleanup(func() { _ = db.Close() })
-	return &rig{T: t, ctx: ctx, url: *u, name: c.DBName, mariadb: u.Scheme == "mariadb", db: db, table: relay.Table{
+	return &rig{T: t, ctx: ctx, url: *u, name: u.Path[1:], mariadb: u.Scheme == "mariadb", db: db, table: relay.Table{
 		Name: "outbox", States: relay.States{New: "NEW", Sending: "SENDING", Sent: "SENT", Failed: "FAILED", Dead: "DEAD"},
 		Columns: relay.Columns{ID: "id", AggregateType: "aggregatetype", AggregateID: "aggregateid", EventType: "type?", Payload: "payload",
 			Status: "status?", LastError: "last_error?", CreatedAt: "created_at?", Headers: "headers?", MessageKey: "message_key?"},
@@ -71,12 +61,7 @@ func connectRig(t *testing.T, address string) *rig {
 }
 
 func newRig(t *testing.T, address string) *rig {
-	admin := connectRig(t, address)
-	name := "binlog_" + strings.ToLower(rand.Text())[:16]
-	admin.exec("CREATE DATABASE " + name + " CHARACTER SET utf8mb4")
-	admin.atEnd("SET lock_wait_timeout = 10; DROP DATABASE " + name)
-	admin.url.Path = "/" + name
-	r := connectRig(t, admin.url.String())
+	r := connectRig(t, testdb.Create(t, address, "binlog_"+strings.ToLower(rand.Text())[:16], "CHARACTER SET utf8mb4").String())
 	r.exec(debeziumTable)
 	return r
 }

@@ -1,14 +1,12 @@
 package binlog
 
 import (
-	"io"
-	"net"
 	"net/url"
-	"sync/atomic"
 	"testing"
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/relay/internal/tests/testproxy"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -40,42 +38,13 @@ func TestWatch_names_missing_and_revoked_privileges(t *testing.T) {
 	})
 }
 
-type lossyWriter struct {
-	io.Writer
-	drop *atomic.Bool
-}
-
-func (w lossyWriter) Write(b []byte) (int, error) {
-	if w.drop.Load() {
-		return len(b), nil
-	}
-	return w.Writer.Write(b)
-}
-
 func TestWatch_notices_a_silent_connection(t *testing.T) {
 	tier.Full(t)
 	onBoth(t, func(r *rig) {
-		proxy, err := new(net.ListenConfig).Listen(r.ctx, "tcp", "127.0.0.1:0")
-		require.NoError(r, err)
-		defer func() { _ = proxy.Close() }()
-		var drop atomic.Bool
-		go func(address string) {
-			for {
-				client, err := proxy.Accept()
-				if err != nil {
-					return
-				}
-				server, err := new(net.Dialer).DialContext(r.ctx, "tcp", address)
-				if err != nil {
-					return
-				}
-				go func() { _, _ = io.Copy(server, client); _ = server.Close() }()
-				go func() { _, _ = io.Copy(lossyWriter{client, &drop}, server); _ = client.Close() }()
-			}
-		}(r.url.Host)
-		r.url.Host = proxy.Addr().String()
+		proxy := testproxy.New(r, r.url.Host, testproxy.Filter(nil))
+		r.url.Host = proxy.Addr
 		_, ended := r.watch(r.open())
-		drop.Store(true)
+		proxy.Each((*testproxy.Conn).Mute)
 		require.ErrorContains(r, <-ended, "i/o timeout")
 	})
 }

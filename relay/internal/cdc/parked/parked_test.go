@@ -4,7 +4,6 @@ import (
 	"context"
 	"crypto/rand"
 	"errors"
-	"os"
 	"strings"
 	"sync"
 	"testing"
@@ -14,6 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/mysql"
 	"github.com/postrider/postrider/relay/postgres"
 )
@@ -21,10 +21,7 @@ import (
 func eachTable(t *testing.T, f func(*testing.T, *Table)) {
 	for _, server := range []string{"POSTGRES", "POSTGRES_NEWEST", "MYSQL", "MARIADB"} {
 		t.Run(server, func(t *testing.T) {
-			url := os.Getenv("POSTRIDER_TEST_" + server)
-			if url == "" {
-				t.Skip("POSTRIDER_TEST_" + server + " is not set")
-			}
+			url := testdb.Address(t, "POSTRIDER_TEST_"+server)
 			t.Parallel()
 			name := "Out box " + rand.Text() + rand.Text()
 			open := mysql.OpenDB

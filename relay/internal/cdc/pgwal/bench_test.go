@@ -8,11 +8,12 @@ import (
 
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
 
 // BenchmarkDrain reads a backlog of 300-byte events from a table with the standard columns.
 func BenchmarkDrain(b *testing.B) {
-	r := newRig(b, serverURL(b, oldest), `CREATE TABLE outbox (id bigserial, event_id text DEFAULT gen_random_uuid(), aggregate_type text DEFAULT 'order',
+	r := newRig(b, testdb.Required(b, oldest), `CREATE TABLE outbox (id bigserial, event_id text DEFAULT gen_random_uuid(), aggregate_type text DEFAULT 'order',
 		aggregate_id text, event_type text DEFAULT 'OrderCreated', topic text, message_key text, payload bytea DEFAULT repeat('x', 300)::bytea,
 		headers json, status text DEFAULT 'NEW', retry_count int DEFAULT 0, next_retry_at timestamptz, last_error text,
 		created_at timestamptz DEFAULT clock_timestamp(), updated_at timestamptz DEFAULT clock_timestamp(), sent_at timestamptz,

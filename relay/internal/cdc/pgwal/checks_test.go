@@ -6,6 +6,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
 
 func (r *rig) tryInit() error {
@@ -57,7 +58,7 @@ func TestWhatTheWALOmitsIsRefused(t *testing.T) {
 			require.ErrorContains(r, r.tryInit(), "has type "+kind)
 		}
 		require.Equal(r, "0", r.value("SELECT count(*)"+ourSlot))
-		r.options.URL = serverURL(r, "POSTRIDER_TEST_PGBOUNCER")
+		r.options.URL = testdb.Required(r, "POSTRIDER_TEST_PGBOUNCER")
 		require.ErrorContains(r, r.tryInit(), "pooler")
 	})
 }

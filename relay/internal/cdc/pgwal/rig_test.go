@@ -16,6 +16,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -27,18 +28,10 @@ const (
 	plainTable = "CREATE TABLE outbox (id uuid DEFAULT gen_random_uuid(), k text, payload text)"
 )
 
-func serverURL(t testing.TB, variable string) string {
-	if os.Getenv(variable) == "" {
-		require.NotEqual(t, "true", os.Getenv("CI"), "set "+variable)
-		t.Skip("set " + variable + " (dev/servers up)")
-	}
-	return os.Getenv(variable)
-}
-
 func eachServer(t *testing.T, ddl string, test func(*rig)) {
 	t.Parallel()
 	for _, variable := range tier.Pick([]string{oldest}, []string{oldest, newest}) {
-		t.Run(strings.TrimPrefix(variable, "POSTRIDER_TEST_"), func(t *testing.T) { test(newRig(t, serverURL(t, variable), ddl)) })
+		t.Run(strings.TrimPrefix(variable, "POSTRIDER_TEST_"), func(t *testing.T) { test(newRig(t, testdb.Required(t, variable), ddl)) })
 	}
 }
 

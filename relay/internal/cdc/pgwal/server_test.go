@@ -13,13 +13,14 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/cdc"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
 // TestServerSettingsCrashAndFailover reconfigures and restarts a private server.
 func TestServerSettingsCrashAndFailover(t *testing.T) {
 	tier.Full(t)
-	serverURL(t, oldest)
+	testdb.Required(t, oldest)
 	if os.Geteuid() != 0 {
 		t.Skip("dev/servers needs root")
 	}

@@ -10,6 +10,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -117,7 +118,7 @@ func TestStalledReaderStaysConnectedAndConfirmsNothing(t *testing.T) {
 
 func TestMillionEventTransactionNeedsLittleMemory(t *testing.T) {
 	tier.Full(t)
-	r := newRig(t, serverURL(t, oldest), plainTable)
+	r := newRig(t, testdb.Required(t, oldest), plainTable)
 	at := r.init()
 	r.exec(insert(1, 1_000_000))
 	s, n := r.open(at), 0

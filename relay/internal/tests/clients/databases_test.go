@@ -10,12 +10,11 @@ import (
 	"strings"
 	"testing"
 
-	_ "github.com/go-sql-driver/mysql"
-	_ "github.com/jackc/pgx/v5/stdlib"
 	"github.com/stretchr/testify/require"
 	_ "modernc.org/sqlite"
 
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -26,26 +25,11 @@ func newDatabase(t *testing.T, dialect outbox.Dialect) *sql.DB {
 	}
 	variable := "POSTRIDER_TEST_" + strings.ToUpper(fmt.Sprint(dialect))
 	need(t, variable, os.Getenv(variable) != "")
-	u, err := url.Parse(os.Getenv(variable))
-	require.NoError(t, err)
-	name := "clients_" + strings.ToLower(rand.Text())
-	driver, server, drop := "mysql", u.User.String()+"@tcp("+u.Host+")/", "DROP SCHEMA "+name
-	own := server + name + "?time_zone=" + url.QueryEscape("'+08:00'")
+	u := testdb.CreateSchema(t, os.Getenv(variable), "clients_"+strings.ToLower(rand.Text()))
 	if dialect == outbox.Postgres {
-		driver, server, drop = "pgx", u.String(), drop+" CASCADE"
-		query := u.Query()
-		query.Set("search_path", name)
-		query.Set("timezone", "Asia/Shanghai")
-		u.RawQuery = query.Encode()
-		own = u.String()
+		return openWithSchema(t, dialect, "pgx", u.String()+"&timezone=Asia/Shanghai")
 	}
-	admin, err := sql.Open(driver, server)
-	require.NoError(t, err)
-	t.Cleanup(func() { admin.Close() })
-	_, err = admin.Exec("CREATE SCHEMA " + name)
-	require.NoError(t, err)
-	t.Cleanup(func() { admin.Exec(drop) })
-	return openWithSchema(t, dialect, driver, own)
+	return openWithSchema(t, dialect, "mysql", testdb.MySQL(u).FormatDSN()+"?time_zone="+url.QueryEscape("'+08:00'"))
 }
 
 func openWithSchema(t *testing.T, dialect outbox.Dialect, driver, source string) *sql.DB {

@@ -4,8 +4,6 @@ import (
 	"bytes"
 	"context"
 	"database/sql"
-	"errors"
-	"io"
 	"net"
 	"strings"
 	"sync"
@@ -16,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/inbox/consumer"
+	"github.com/postrider/postrider/relay/internal/tests/testproxy"
 )
 
 // TestConsumer_ACutConnectionCostsNoAttempt holds that an event is not blamed for a transaction whose connection was
@@ -32,7 +31,7 @@ func TestConsumer_ACutConnectionCostsNoAttempt(t *testing.T) {
 			o.Handler = func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {
 				attempts.Store(max(attempts.Load(), int32(e.Attempt)))
 				if calls.Add(1) <= 3 {
-					wire.cut()
+					wire.Cut()
 				}
 				return w.apply(ctx, tx, e)
 			}
@@ -75,7 +74,7 @@ func TestConsumer_AnEventThatCutsConnectionsDies(t *testing.T) {
 			o.DB, o.Retry.Attempts, o.Concurrency = wire.db, 1, 1
 			o.Handler = func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {
 				if e.ID == "e-0-0" {
-					wire.cut()
+					wire.Cut()
 				}
 				return w.apply(ctx, tx, e)
 			}
@@ -88,103 +87,34 @@ func TestConsumer_AnEventThatCutsConnectionsDies(t *testing.T) {
 
 // wire is a database behind connections that can be cut.
 type wire struct {
-	db    *sql.DB
-	dsn   string
-	mu    sync.Mutex
-	links map[net.Conn]struct{}
-
-	upstream, muted, untilCommit sync.Map // sets of connections to the server
+	*testproxy.Proxy
+	db          *sql.DB
+	dsn         string
+	untilCommit sync.Map // This is a set of connections.
 }
 
 func (w *world) overAWire(s server) *wire {
 	w.t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(w.t, err)
-	l := &wire{links: map[net.Conn]struct{}{}}
-	host := s.host(w.t)
-	l.dsn = strings.Replace(w.dsn, host, listener.Addr().String(), 1)
-	l.db = s.connect(w.t, l.dsn)
-	var all sync.WaitGroup
-	w.t.Cleanup(func() {
-		_, _ = l.db.Close(), listener.Close()
-		l.cut()
-		all.Wait()
-	})
-	all.Go(func() {
-		for {
-			client, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			server, err := net.Dial("tcp", host)
-			if err != nil {
-				_ = client.Close()
-				continue
-			}
-			l.add(client, server)
-			l.upstream.Store(server, true)
-			carry := func(to, from net.Conn) {
-				_, _ = io.Copy(commitTrap{to, l}, from)
-				if _, muted := l.muted.Load(server); !muted {
-					_, _ = to.Close(), from.Close()
-				} else if from == client {
-					_, _ = io.Copy(io.Discard, client)
-				}
-			}
-			all.Go(func() { carry(server, client) })
-			all.Go(func() { carry(client, server) })
+	l, host := &wire{}, s.host(w.t)
+	l.Proxy = testproxy.New(w.t, host, testproxy.Filter(func(c *testproxy.Conn, chunk []byte, isReply bool) {
+		if _, armed := l.untilCommit.Load(c); armed && !isReply && bytes.Contains(bytes.ToUpper(chunk), []byte("COMMIT")) {
+			abandon(c)
 		}
-	})
+	}))
+	l.dsn = strings.Replace(w.dsn, host, l.Addr, 1)
+	l.db = s.connect(w.t, l.dsn)
+	w.t.Cleanup(func() { _ = l.db.Close() })
 	return l
 }
 
-func (l *wire) add(conns ...net.Conn) {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for _, c := range conns {
-		l.links[c] = struct{}{}
-	}
+// abandon ends a connection for the server, but leaves its client without an answer, as a failover can.
+func abandon(c *testproxy.Conn) {
+	c.Mute()
+	_ = c.Server.Close()
 }
 
-// cut ends every connection.
-func (l *wire) cut() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	for c := range l.links {
-		if err := c.Close(); err != nil && !errors.Is(err, net.ErrClosed) {
-			continue
-		}
-		delete(l.links, c)
-	}
-}
+// mute abandons the open connections.
+func (l *wire) mute() { l.Each(abandon) }
 
-// mute ends the open connections for the server, but leaves their clients without an answer, as a failover can.
-func (l *wire) mute() {
-	for server := range l.upstream.Range {
-		l.muteOne(server.(net.Conn))
-	}
-}
-
-func (l *wire) muteOne(server net.Conn) {
-	l.muted.Store(server, true)
-	_ = server.Close()
-}
-
-// muteAtCommit mutes each open connection when its client sends COMMIT, which then does not reach the server.
-func (l *wire) muteAtCommit() {
-	for server := range l.upstream.Range {
-		l.untilCommit.Store(server, true)
-	}
-}
-
-type commitTrap struct {
-	to   net.Conn
-	wire *wire
-}
-
-func (c commitTrap) Write(p []byte) (int, error) {
-	if _, armed := c.wire.untilCommit.Load(c.to); armed && bytes.Contains(bytes.ToUpper(p), []byte("COMMIT")) {
-		c.wire.muteOne(c.to)
-	}
-	return c.to.Write(p)
-}
+// muteAtCommit abandons each open connection when its client sends COMMIT, which then does not reach the server.
+func (l *wire) muteAtCommit() { l.Each(func(c *testproxy.Conn) { l.untilCommit.Store(c, true) }) }

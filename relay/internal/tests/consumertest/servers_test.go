@@ -1,20 +1,18 @@
 package consumertest
 
 import (
-	"context"
 	"database/sql"
-	"fmt"
 	"net/url"
 	"os"
 	"strings"
 	"testing"
 
 	"github.com/go-sql-driver/mysql"
-	_ "github.com/jackc/pgx/v5/stdlib"
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/inbox/consumer/consumerpgx"
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
 
 // init keeps the driver's own log of broken connections out of the tests'.
@@ -54,37 +52,12 @@ func (s server) host(t testing.TB) string {
 // open makes a schema (PostgreSQL) or database of the test's own and drops it afterwards.
 func (s server) open(t testing.TB) (*sql.DB, string) {
 	t.Helper()
-	value := os.Getenv(s.variable)
-	if value == "" {
-		require.NotEqual(t, "true", os.Getenv("CI"), "%s is not set, and CI must not skip", s.variable)
-		t.Skipf("set %s (dev/servers up; eval \"$(dev/servers env)\")", s.variable)
+	u := testdb.CreateSchema(t, testdb.Required(t, s.variable), "consumer_"+strings.ReplaceAll(outbox.NewID(), "-", "")[12:])
+	dsn := u.String()
+	if s.dialect != outbox.Postgres {
+		dsn = testdb.MySQL(u).FormatDSN()
 	}
-	u, err := url.Parse(value)
-	require.NoError(t, err)
-	name := "consumer_" + strings.ReplaceAll(outbox.NewID(), "-", "")[12:]
-	kind, admin, own := "SCHEMA", u.String(), ""
-	if s.dialect == outbox.Postgres {
-		query := u.Query()
-		query.Set("search_path", name)
-		u.RawQuery = query.Encode()
-		own = u.String()
-	} else {
-		password, _ := u.User.Password()
-		dsn := func(database string) string {
-			return fmt.Sprintf("%s:%s@tcp(%s)/%s", u.User.Username(), password, u.Host, database)
-		}
-		kind, admin, own = "DATABASE", dsn(strings.TrimPrefix(u.Path, "/")), dsn(name)
-	}
-	do := func(statement string) {
-		db := s.connect(t, admin)
-		defer db.Close()
-		_, err := db.ExecContext(context.Background(), statement)
-		require.NoError(t, err)
-	}
-	do("CREATE " + kind + " " + name)
-	cascade := map[string]string{"SCHEMA": " CASCADE"}[kind]
-	t.Cleanup(func() { do("DROP " + kind + " " + name + cascade) })
-	return s.connect(t, own), own
+	return s.connect(t, dsn), dsn
 }
 
 // connect opens a database as the documentation has it.

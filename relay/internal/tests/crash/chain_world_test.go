@@ -85,7 +85,7 @@ func newChain(t testing.TB, s server) *chain {
 func (c *chain) newPart(t testing.TB, name, part string, d *database) *process {
 	t.Helper()
 	toDB := newProxy(t, databaseAddr(t, d.server), nil)
-	p := newProcess(t, name, toDB, c.topics.way(t), "POSTRIDER_DATABASE_URL="+d.url(t, toDB.addr),
+	p := newProcess(t, name, toDB, c.topics.way(t), "POSTRIDER_DATABASE_URL="+d.url(t, toDB.Addr),
 		partVariable+"="+part, dialectVariable+"="+string(d.dialect), groupVariable+"="+c.group,
 		typesVariable+"="+strings.Join(c.types, ","))
 	var err error
@@ -137,7 +137,7 @@ func (c *chain) revive(t testing.TB) {
 	t.Helper()
 	for _, p := range slices.Concat(c.relays, c.consumers) {
 		if !p.alive() {
-			t.Errorf("%s ended by itself with %s:\n%s", p.name, p.run.Load().cmd.ProcessState, p.tail(10))
+			t.Errorf("%s ended by itself with %s:\n%s", p.name, p.run.Load().Cmd.ProcessState, p.tail(10))
 			p.start(t)
 		}
 	}

@@ -82,7 +82,7 @@ func TestCase_C08_ShutdownAfterReclaim(t *testing.T) {
 
 		code, _ := slow.term(t, 15*time.Second)
 		require.Equal(t, 0, code)
-		slow.kafka.down() // what it had handed over never arrives
+		slow.kafka.Down() // what it had handed over never arrives
 		_, after := w.db.read(t)
 		require.Equal(t, before, after)
 		w.terminated(t)

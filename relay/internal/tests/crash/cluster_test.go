@@ -13,6 +13,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/crashtest"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
 
 const clusterVariable = "POSTRIDER_TEST_KAFKA_CLUSTER"
@@ -59,7 +60,7 @@ var clusterSection = section{
 // TestCluster lets two relays with lanes work on three brokers, with three replicas of everything, while brokers
 // die and leaders move. Two replicas that are in sync are enough to go on.
 func TestCluster(t *testing.T) {
-	db := shared(t, postgres.variable)
+	db := testdb.Required(t, postgres.variable)
 	s := private(t, "kafka-cluster")
 	for _, c := range clusterCases() {
 		t.Run(c.delivery+"/"+c.name(), func(t *testing.T) {

@@ -17,6 +17,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/crashtest"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -45,19 +46,7 @@ func uniqueName() string { return "crash_" + strings.ReplaceAll(outbox.NewID(), 
 func createDatabase(t testing.TB, dialect outbox.Dialect, server, name string) *database {
 	t.Helper()
 	d := &database{dialect: dialect, server: server, name: name}
-	admin := open(t, dialect, server, "")
-	_, err := admin.Exec("CREATE DATABASE " + d.name)
-	require.NoError(t, err)
-	t.Cleanup(func() {
-		drop := "DROP DATABASE " + d.name
-		if dialect == outbox.Postgres {
-			drop += " WITH (FORCE)"
-		}
-		if _, err := admin.Exec(drop); err != nil {
-			t.Logf("drop the test's database: %v", err)
-		}
-		_ = admin.Close()
-	})
+	testdb.CreateDisposable(t, server, name)
 	d.DB = open(t, dialect, d.url(t, ""), "")
 	t.Cleanup(func() { _ = d.Close() })
 	return d
@@ -124,9 +113,7 @@ func connect(dialect outbox.Dialect, raw, addr string) (*sql.DB, error) {
 	if dialect == outbox.Postgres {
 		return sql.Open("pgx", u.String())
 	}
-	c := mysql.NewConfig()
-	c.User, c.Net, c.Addr, c.DBName = u.User.Username(), "tcp", u.Host, strings.TrimPrefix(u.Path, "/")
-	c.Passwd, _ = u.User.Password()
+	c := testdb.MySQL(u)
 	c.Logger = &mysql.NopLogger{} // cut connections are the test's own doing
 	connector, err := mysql.NewConnector(c)
 	if err != nil {

@@ -153,11 +153,11 @@ func TestFleet_AnotherTable(t *testing.T) {
 func (p *process) refused(t *testing.T, names ...string) {
 	t.Helper()
 	select {
-	case <-p.run.Load().done:
+	case <-p.run.Load().Done:
 	case <-time.After(30 * time.Second):
 		t.Fatalf("%s works on:\n%s", p.name, p.tail(10))
 	}
-	require.Equal(t, conflict, p.run.Load().cmd.ProcessState.ExitCode(), p.tail(10))
+	require.Equal(t, conflict, p.run.Load().Cmd.ProcessState.ExitCode(), p.tail(10))
 	_, refusal, _ := strings.Cut("\n"+p.tail(10), "\npostrider: ") // It follows the log, and precedes its remedies.
 	for _, name := range names {
 		require.Contains(t, refusal, name)

@@ -179,7 +179,7 @@ func (k *kafkaLink) change(r kafkaRequest, buf []byte) ([]byte, error) {
 	if err := resp.ReadFrom(buf[head:]); err != nil {
 		return nil, fmt.Errorf("read %s: %w", kmsg.NameForKey(r.key), err)
 	}
-	host, digits, _ := net.SplitHostPort(k.proxy.addr)
+	host, digits, _ := net.SplitHostPort(k.proxy.Addr)
 	n, _ := strconv.Atoi(digits)
 	port := int32(n)
 	switch m := resp.(type) {

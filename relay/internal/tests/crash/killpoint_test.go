@@ -87,7 +87,7 @@ func TestKill_AfterReading(t *testing.T) {
 		} else {
 			eventually(t, 10*time.Second, r.kafka.requests.holds, func() string { return "nothing is on its way to Kafka" })
 		}
-		r.kafka.down()
+		r.kafka.Down()
 		w.killed(t, r)
 		w.db.has(t, inFlight, inFlightState(mode))
 		w.topics.holds(t, len(keys))
@@ -118,7 +118,7 @@ func TestKill_AfterAckBeforeMark(t *testing.T) {
 		r.db.requests.hold()
 		r.kafka.heal()
 		r.counts(t, "outbox_publish_success_total", float64(total))
-		r.db.down()
+		r.db.Down()
 		w.killed(t, r)
 		w.db.has(t, inFlight, inFlightState(mode))
 		w.settles(t, inFlight)

@@ -94,8 +94,8 @@ func (w *world) falls(t *testing.T, c matrixCase) {
 		fallen.signal(syscall.SIGSTOP)
 	} else {
 		fallen.kill()
-		fallen.kafka.cut() // what it had not sent yet goes with it
-		fallen.db.cut()
+		fallen.kafka.Cut() // what it had not sent yet goes with it
+		fallen.db.Cut()
 		w.heal()
 	}
 	w.struck()

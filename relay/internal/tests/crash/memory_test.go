@@ -64,7 +64,7 @@ func TestCase_C16_BigEvents(t *testing.T) {
 // peak is the largest resident memory of the relay's process so far, in KiB.
 func (p *process) peak(t testing.TB) (kib int) {
 	t.Helper()
-	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.run.Load().cmd.Process.Pid))
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.run.Load().Cmd.Process.Pid))
 	require.NoError(t, err)
 	at := bytes.Index(status, []byte("VmHWM:"))
 	require.GreaterOrEqual(t, at, 0)

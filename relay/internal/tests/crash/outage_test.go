@@ -78,7 +78,7 @@ func TestCase_P08_OutageCostsNothing(t *testing.T) {
 			for _, outage := range []struct {
 				name  string
 				begin func()
-			}{{"black hole", kafka.hole}, {"no replies", kafka.replies.hold}, {"refused", kafka.down}} {
+			}{{"black hole", kafka.hole}, {"no replies", kafka.replies.hold}, {"refused", kafka.Down}} {
 				outage.begin()
 				time.Sleep(4 * time.Second)
 				began := time.Now()
@@ -98,7 +98,7 @@ func TestCase_P09_NothingIsMarkedWithoutKafka(t *testing.T) {
 	onEvery(t, func(t *testing.T, s server, mode relay.ClaimMode) {
 		w := sharedWorld(t, s, settings{claim: mode})
 		r := w.relays[0]
-		r.kafka.down()
+		r.kafka.Down()
 		w.commit(t, inFlight, keys...)
 		r.start(t)
 		eventually(t, 20*time.Second, func() bool { return r.said("waiting for Kafka") > 0 }, func() string { return "it does not say that it waits" })
@@ -109,7 +109,7 @@ func TestCase_P09_NothingIsMarkedWithoutKafka(t *testing.T) {
 		r.kafka.heal()
 		r.start(t)
 		w.db.has(t, inFlight, "SENT")
-		r.kafka.down()
+		r.kafka.Down()
 		w.commit(t, inFlight, keys...)
 		time.Sleep(2 * time.Second)
 		status, body, err := r.get(t, "/readyz")
@@ -129,7 +129,7 @@ func TestCase_P08_OutageIsQuiet(t *testing.T) {
 	w.start(t)
 	w.commit(t, len(keys), keys...)
 	w.drained(t, 60*time.Second)
-	w.relays[0].kafka.down()
+	w.relays[0].kafka.Down()
 	for i := range 200 {
 		w.commit(t, 2, fmt.Sprint("key", i))
 	}

@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/tests/mutation"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/relaytest"
 )
 
@@ -98,7 +99,7 @@ func TestPlantedBugs(t *testing.T) {
 func mustFail(t *testing.T, bin, tests string, env ...string) {
 	t.Helper()
 	for _, variable := range []string{kafkaVariable, postgres.variable, mysqlServer.variable, mariadb.variable} {
-		shared(t, variable) // a failure for lack of a server must not count
+		testdb.Required(t, variable) // a failure for lack of a server must not count
 	}
 	env = append(env, "POSTRIDER_PLANTED=", "POSTRIDER_TEST_TIER=full")
 	out, caught, err := mutation.Run(t.Context(), 15*time.Minute, env, bin, "-test.run", tests, "-test.v")

@@ -162,7 +162,7 @@ func inARevocation(t *testing.T, w *world) *process {
 func inATakeOver(at func(w *world, heir *process) *point) func(*testing.T, *world) *process {
 	return func(t *testing.T, w *world) *process {
 		beforeTheMark(inFlight)(t, w)
-		w.relays[0].db.down() // the mark never arrives
+		w.relays[0].db.Down() // the mark never arrives
 		w.relays[0].kill()
 		heir := w.relays[1]
 		p := at(w, heir)

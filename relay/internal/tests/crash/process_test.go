@@ -21,6 +21,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay/internal/tests/testprocess"
 )
 
 // process is one relay, or another part of a chain: a name, its ways to the servers, and a process that comes and goes.
@@ -37,9 +39,8 @@ type process struct {
 
 // life is one run of a relay's process.
 type life struct {
-	cmd     *exec.Cmd
-	done    chan struct{} // closed when cmd has ended
-	started int64         // where the log of this run begins
+	*testprocess.Process
+	started int64 // where the log of this run begins
 }
 
 // lifetime ends a relay whose test is gone.
@@ -58,12 +59,11 @@ func newProcess(t testing.TB, name string, db, kafka *proxy, env ...string) *pro
 	p.env = append([]string{
 		"PATH=" + os.Getenv("PATH"), "HOME=" + t.TempDir(), "GORACE=exitcode=66",
 		"POSTRIDER_RELAY_NAME=" + name, "POSTRIDER_HTTP_LISTEN=127.0.0.1:0",
-		"POSTRIDER_KAFKA_BOOTSTRAP_SERVERS=" + kafka.addr,
+		"POSTRIDER_KAFKA_BOOTSTRAP_SERVERS=" + kafka.Addr,
 	}, env...)
 	t.Cleanup(func() {
 		if run := p.run.Load(); run != nil {
-			_ = run.cmd.Process.Kill()
-			<-run.done
+			run.Kill()
 		}
 		if t.Failed() {
 			t.Logf("the end of %s's log:\n%s", p.name, p.tail(25))
@@ -84,19 +84,14 @@ func (p *process) start(t testing.TB) {
 	log, err := os.OpenFile(p.log, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	require.NoError(t, err)
 	defer log.Close()
-	run := &life{cmd: exec.Command(file, p.args...), done: make(chan struct{})}
-	run.started, _ = log.Seek(0, io.SeekEnd)
-	run.cmd.Env, run.cmd.Dir = p.env, filepath.Dir(p.log)
+	cmd := exec.Command(file, p.args...)
+	started, _ := log.Seek(0, io.SeekEnd)
+	cmd.Env, cmd.Dir = p.env, filepath.Dir(p.log)
 	if p.binary == "" { // Most faults are about handovers, so all relays get lanes unless p.env says otherwise. Older builds lack the setting.
-		run.cmd.Env = append([]string{"POSTRIDER_RELAY_MIN_ACTIVE=1000"}, p.env...)
+		cmd.Env = append([]string{"POSTRIDER_RELAY_MIN_ACTIVE=1000"}, p.env...)
 	}
-	run.cmd.Stdout, run.cmd.Stderr = log, log
-	require.NoError(t, run.cmd.Start())
-	p.run.Store(run)
-	go func() {
-		_ = run.cmd.Wait()
-		close(run.done)
-	}()
+	cmd.Stdout, cmd.Stderr = log, log
+	p.run.Store(&life{testprocess.Start(t, cmd), started})
 }
 
 // command is another verb of the binary with the relay's configuration.
@@ -110,24 +105,13 @@ func (p *process) command(args ...string) *exec.Cmd {
 // alive says whether the process runs.
 func (p *process) alive() bool {
 	run := p.run.Load()
-	if run == nil {
-		return false
-	}
-	select {
-	case <-run.done:
-		return false
-	default:
-		return true
-	}
+	return run != nil && !run.Exited()
 }
 
-func (p *process) signal(s syscall.Signal) { _ = p.run.Load().cmd.Process.Signal(s) }
+func (p *process) signal(s syscall.Signal) { _ = p.run.Load().Cmd.Process.Signal(s) }
 
 // kill is kill -9.
-func (p *process) kill() {
-	p.signal(syscall.SIGKILL)
-	<-p.run.Load().done
-}
+func (p *process) kill() { p.run.Load().Kill() }
 
 // term asks for an orderly end and returns the exit code and how long it took.
 func (p *process) term(t testing.TB, limit time.Duration) (code int, took time.Duration) {
@@ -140,14 +124,13 @@ func (p *process) term(t testing.TB, limit time.Duration) (code int, took time.D
 func (p *process) ended(t testing.TB, limit time.Duration) (code int, took time.Duration) {
 	t.Helper()
 	began := time.Now()
-	select {
-	case <-p.run.Load().done:
-	case <-time.After(limit):
+	code, ended := p.run.Load().Wait(limit)
+	if !ended {
 		p.signal(syscall.SIGQUIT) // prints where it hangs
-		<-p.run.Load().done
+		<-p.run.Load().Done
 		t.Fatalf("%s did not end within %s of SIGTERM; it says:\n%s", p.name, limit, p.tail(200))
 	}
-	return p.run.Load().cmd.ProcessState.ExitCode(), time.Since(began)
+	return code, time.Since(began)
 }
 
 // lines are the log's lines of the present run, or of all.

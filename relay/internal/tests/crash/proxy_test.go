@@ -11,18 +11,16 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
+	"github.com/postrider/postrider/relay/internal/tests/testproxy"
 )
 
 // proxy stands between a client and its server. It forwards bytes as TCP would: what a client that is
 // gone had already sent still arrives, when the way is open again.
 type proxy struct {
-	addr   string
-	server string
+	*testproxy.Proxy
 	frames func(p *proxy) framing // nil: bytes as they come
 
 	requests, replies valve        // the two directions
-	refuses           atomic.Bool  // new connections are closed at once
 	usual             atomic.Int64 // added to each chunk, in both directions, nanoseconds
 	delay             atomic.Int64 // more of it, in nanoseconds
 
@@ -37,9 +35,7 @@ type proxy struct {
 	// that away.
 	cutReply, cutRequest atomic.Bool
 
-	mu    sync.Mutex
-	links map[*link]struct{}
-	wait  sync.WaitGroup
+	links sync.Map // This is the set of open links.
 }
 
 // point is a request of a kind: from the first one on they are held on their way to the server, or nothing is
@@ -76,7 +72,7 @@ func (p *point) passes(l *link, request []byte) bool {
 		return true
 	}
 	p.met.Store(true)
-	return p.pass(l.gone)
+	return p.pass(l.Gone)
 }
 
 // having is the kind of requests in which a text stands.
@@ -150,20 +146,11 @@ func (v *valve) holds() bool {
 
 // link is one connection through the proxy.
 type link struct {
-	client, server net.Conn
-	gone           chan struct{} // closed when it was cut
-	once           sync.Once
-	mute           valve       // no replies from here on (stopAfter)
-	awaited        atomic.Bool // the next reply meets the proxy's point
-	texts          *[]string
-	sent           int // of texts, by the direction of requests
-}
-
-func (l *link) cut() {
-	l.once.Do(func() {
-		close(l.gone)
-		_, _ = l.client.Close(), l.server.Close()
-	})
+	*testproxy.Conn
+	mute    valve       // no replies from here on (stopAfter)
+	awaited atomic.Bool // the next reply meets the proxy's point
+	texts   *[]string
+	sent    int // of texts, by the direction of requests
 }
 
 // framing reads one chunk of each direction, and may change it.
@@ -174,64 +161,23 @@ type framing struct {
 // newProxy listens on a port of its own until the test ends.
 func newProxy(t testing.TB, server string, frames func(*proxy) framing) *proxy {
 	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	p := &proxy{addr: listener.Addr().String(), server: server, frames: frames, links: map[*link]struct{}{}}
-	t.Cleanup(func() {
-		_ = listener.Close()
-		p.refuses.Store(true)
-		p.heal()
-		p.cut()
-		p.wait.Wait()
-	})
-	p.wait.Go(func() {
-		for {
-			client, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			p.connect(client)
-		}
-	})
+	p := &proxy{frames: frames}
+	p.Proxy = testproxy.New(t, server, p.serve)
 	return p
 }
 
-func (p *proxy) connect(client net.Conn) {
-	if p.refuses.Load() {
-		reset(client)
-		return
-	}
-	server, err := net.DialTimeout("tcp", p.server, 5*time.Second)
-	if err != nil {
-		reset(client)
-		return
-	}
-	l := &link{client: client, server: server, gone: make(chan struct{})}
-	p.mu.Lock()
-	p.links[l] = struct{}{}
-	p.mu.Unlock()
+func (p *proxy) serve(c *testproxy.Conn) {
+	l := &link{Conn: c}
+	p.links.Store(l, true)
+	defer p.links.Delete(l)
 	f := framing{request: chunks(), reply: chunks()}
 	if p.frames != nil {
 		f = p.frames(p)
 	}
 	var both sync.WaitGroup
-	both.Go(func() { p.carry(l, client, server, f.request, &p.requests, &p.cutRequest) })
-	both.Go(func() { p.carry(l, server, client, f.reply, &p.replies, &p.cutReply) })
-	p.wait.Go(func() {
-		both.Wait()
-		l.cut()
-		p.mu.Lock()
-		delete(p.links, l)
-		p.mu.Unlock()
-	})
-}
-
-// reset closes a connection so that the other side sees an error at once.
-func reset(c net.Conn) {
-	if tcp, ok := c.(*net.TCPConn); ok {
-		_ = tcp.SetLinger(0)
-	}
-	_ = c.Close()
+	both.Go(func() { p.carry(l, c.Client, c.Server, f.request, &p.requests, &p.cutRequest) })
+	both.Go(func() { p.carry(l, c.Server, c.Client, f.reply, &p.replies, &p.cutReply) })
+	both.Wait()
 }
 
 func chunks() func(io.Reader) ([]byte, error) {
@@ -248,10 +194,10 @@ func (p *proxy) carry(l *link, from, to net.Conn, next func(io.Reader) ([]byte, 
 		chunk, err := next(from)
 		if len(chunk) > 0 {
 			if cut.CompareAndSwap(true, false) {
-				l.cut()
+				l.Cut()
 				return
 			}
-			if to == l.server {
+			if to == l.Server {
 				p.muteAfter(l, chunk)
 				if !p.point.passes(l, chunk) {
 					return
@@ -260,26 +206,26 @@ func (p *proxy) carry(l *link, from, to net.Conn, next func(io.Reader) ([]byte, 
 			if d := time.Duration(p.usual.Load() + p.delay.Load()); d > 0 {
 				time.Sleep(d)
 			}
-			if to == l.client && l.awaited.Swap(false) {
+			if to == l.Client && l.awaited.Swap(false) {
 				p.point.met.Store(true)
 			}
-			if to == l.client && !l.mute.pass(l.gone) {
+			if to == l.Client && !l.mute.pass(l.Gone) {
 				return
 			}
-			if !v.pass(l.gone) {
+			if !v.pass(l.Gone) {
 				return
 			}
 			if _, err := to.Write(chunk); err != nil {
-				l.cut()
+				l.Cut()
 				return
 			}
 		}
 		if err != nil {
 			// The end waits its turn too: a server behind a broken network does not see a client die.
-			if v.pass(l.gone) && to == l.server {
+			if v.pass(l.Gone) && to == l.Server {
 				_ = to.(*net.TCPConn).CloseWrite()
 			} else {
-				l.cut()
+				l.Cut()
 			}
 			return
 		}
@@ -301,15 +247,10 @@ func (p *proxy) muteAfter(l *link, request []byte) {
 
 // each calls f for every connection.
 func (p *proxy) each(f func(*link)) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	for l := range p.links {
-		f(l)
+	for l := range p.links.Range {
+		f(l.(*link))
 	}
 }
-
-// cut ends every connection; what was held is lost.
-func (p *proxy) cut() { p.each((*link).cut) }
 
 // muteBehind gives no more replies on a connection whose requests held the texts, in this order.
 func (p *proxy) muteBehind(texts ...string) { p.stopAfter.Store(&texts) }
@@ -326,16 +267,10 @@ func (p *proxy) hole() {
 	p.replies.hold()
 }
 
-// down is a server that is not there: connections end, what was held is lost, new ones are refused.
-func (p *proxy) down() {
-	p.refuses.Store(true)
-	p.cut()
-}
-
 // heal lets everything pass, what was held first.
 func (p *proxy) heal() {
 	p.point.lift()
-	p.refuses.Store(false)
+	p.Up()
 	p.delay.Store(0)
 	p.stopAfter.Store(nil)
 	p.each(func(l *link) { l.mute.release() })
@@ -354,13 +289,13 @@ func (p *proxy) harm(kind string, lasts, between time.Duration, wait func(time.D
 	case "mute": // what is asked is done, and nobody hears of it; then the connections end
 		p.replies.hold()
 		wait(lasts)
-		p.cut()
+		p.Cut()
 	case "slow":
 		p.delay.Store(int64(lasts / 40))
 		wait(lasts)
 	default: // cut
 		for range 3 {
-			p.cut()
+			p.Cut()
 			wait(between)
 		}
 	}

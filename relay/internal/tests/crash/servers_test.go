@@ -42,16 +42,6 @@ var (
 
 const kafkaVariable = "POSTRIDER_TEST_KAFKA"
 
-// shared gives a server that other tests use too, and that must not be harmed.
-func shared(t testing.TB, variable string) string {
-	t.Helper()
-	value := os.Getenv(variable)
-	if value == "" {
-		lacks(t, fmt.Sprintf("set %s (dev/servers up; eval \"$(dev/servers env)\")", variable))
-	}
-	return value
-}
-
 // lacks skips the test, or fails it where everything must be there.
 func lacks(t testing.TB, why string) {
 	t.Helper()

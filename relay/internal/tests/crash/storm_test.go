@@ -110,7 +110,7 @@ func (s *storm) strike(t *testing.T, h hit) {
 	}
 	p := s.parts()[h.who]
 	if !p.alive() {
-		t.Errorf("%s ended by itself with %s:\n%s", p.name, p.run.Load().cmd.ProcessState, p.tail(10))
+		t.Errorf("%s ended by itself with %s:\n%s", p.name, p.run.Load().Cmd.ProcessState, p.tail(10))
 		p.start(t)
 	}
 	switch h.kind {

@@ -35,7 +35,7 @@ func TestTail_ExactlyOnceThroughKillsAndOutages(t *testing.T) {
 			victim.start(t)
 			recovers()
 
-			for _, outage := range []func(){victim.db.down, victim.db.hole} {
+			for _, outage := range []func(){victim.db.Down, victim.db.hole} {
 				const warning = "cannot tail the log; falling back to polling"
 				before := victim.said(warning)
 				outage()

@@ -99,7 +99,7 @@ func (c *tenancy) deploy(t *testing.T) {
 func (c *tenancy) outage(t *testing.T, down, up server) {
 	t.Helper()
 	for _, p := range c.proxies[down] {
-		p.down()
+		p.Down()
 		defer p.heal()
 	}
 	progress(t, c.on(up))

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/crashtest"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
 
 const (
@@ -41,7 +42,7 @@ type tenancy struct {
 // newTenancy starts the relays and the writers, and waits until every relay has lanes of every outbox.
 func newTenancy(t *testing.T, seed uint64, writerPause time.Duration) *tenancy {
 	t.Helper()
-	postgresURL, mysqlURL, kafka := shared(t, postgres.variable), shared(t, mysqlServer.variable), shared(t, kafkaVariable)
+	postgresURL, mysqlURL, kafka := testdb.Required(t, postgres.variable), testdb.Required(t, mysqlServer.variable), testdb.Required(t, kafkaVariable)
 	c := &tenancy{proxies: map[server][]*proxy{}, killed: map[string]bool{}}
 	run := uniqueName()
 	schemas := createDatabase(t, postgres.dialect, postgresURL, run)
@@ -59,8 +60,8 @@ func newTenancy(t *testing.T, seed uint64, writerPause time.Duration) *tenancy {
 		toKafka := c.tenants[0].topics.way(t)
 		toKafka.usual.Store(int64(chaosDistance))
 		r := newProcess(t, fmt.Sprintf("relay-%d", i+1), nil, toKafka, fmt.Sprintf("POSTRIDER_OUTBOXES=[%s, %s]",
-			fmt.Sprintf(entry, "schemas", run, schemas.url(t, toPostgres.addr)),
-			fmt.Sprintf(entry, "databases", run, c.on(mysqlServer)[0].db.url(t, toMySQL.addr))))
+			fmt.Sprintf(entry, "schemas", run, schemas.url(t, toPostgres.Addr)),
+			fmt.Sprintf(entry, "databases", run, c.on(mysqlServer)[0].db.url(t, toMySQL.Addr))))
 		c.relays = append(c.relays, r)
 		r.start(t)
 	}

@@ -18,6 +18,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay/crashtest"
+	"github.com/postrider/postrider/relay/internal/tests/testproxy"
 	"github.com/postrider/postrider/relay/internal/tests/testtopic"
 )
 
@@ -77,7 +78,7 @@ func (k *topics) forget(t testing.TB, control string) {
 func (k *topics) way(t testing.TB) *proxy {
 	t.Helper()
 	if strings.Contains(k.addr, ",") {
-		return &proxy{addr: k.addr}
+		return &proxy{Proxy: &testproxy.Proxy{Addr: k.addr}}
 	}
 	return newProxy(t, k.addr, kafkaFrames)
 }

@@ -69,7 +69,7 @@ func (tr *traffic) start(t testing.TB, seed uint64) {
 	server := databaseAddr(t, tr.db.server)
 	for i := range tr.writers {
 		w := &serviceWriter{traffic: tr, proxy: newProxy(t, server, nil), rand: rand.New(rand.NewPCG(seed, uint64(i)))}
-		w.conn = open(t, tr.db.dialect, tr.db.url(t, ""), w.proxy.addr)
+		w.conn = open(t, tr.db.dialect, tr.db.url(t, ""), w.proxy.Addr)
 		w.conn.SetMaxOpenConns(1)
 		tr.done.Go(func() {
 			defer w.conn.Close()

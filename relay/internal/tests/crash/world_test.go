@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/crashtest"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
 
 // world is everything one test has for itself: a database, topics, and relays with ways of their own
@@ -107,7 +108,7 @@ func (w *world) newRelay(t testing.TB, name string, set settings) *process {
 	t.Helper()
 	toDB := newProxy(t, databaseAddr(t, w.db.server), nil)
 	return newProcess(t, name, toDB, w.topics.way(t), append([]string{
-		"POSTRIDER_DATABASE_URL=" + w.db.url(t, toDB.addr),
+		"POSTRIDER_DATABASE_URL=" + w.db.url(t, toDB.Addr),
 		"POSTRIDER_OUTBOX_NAME=" + w.outbox,
 		"POSTRIDER_RELAY_CLAIM=" + string(set.claim),
 		"POSTRIDER_RELAY_DELIVERY=" + set.delivery,
@@ -254,7 +255,7 @@ func onEvery(t *testing.T, test func(t *testing.T, s server, mode relay.ClaimMod
 // sharedWorld is a world on the servers that other tests use too.
 func sharedWorld(t testing.TB, s server, set settings) *world {
 	t.Helper()
-	db, kafka := shared(t, s.variable), shared(t, kafkaVariable)
+	db, kafka := testdb.Required(t, s.variable), testdb.Required(t, kafkaVariable)
 	return newWorld(t, s, db, kafka, set)
 }
 

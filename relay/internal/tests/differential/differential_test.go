@@ -9,13 +9,11 @@ import (
 	"maps"
 	mathrand "math/rand/v2"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"github.com/go-sql-driver/mysql"
 	_ "github.com/jackc/pgx/v5/stdlib"
 	"github.com/stretchr/testify/require"
 
@@ -24,6 +22,7 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/cdc"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -73,10 +72,7 @@ type database struct {
 func connect(t *testing.T, u *url.URL) *sql.DB {
 	driver, dsn := "pgx", u.String()+"&client_encoding=UTF8&standard_conforming_strings=on"
 	if u.Scheme != "postgres" {
-		c := mysql.NewConfig()
-		c.User, c.Net, c.Addr, c.DBName = u.User.Username(), "tcp", u.Host, u.Path[1:]
-		c.Passwd, _ = u.User.Password()
-		driver, dsn = "mysql", c.FormatDSN()
+		driver, dsn = "mysql", testdb.MySQL(u).FormatDSN()
 	}
 	db, err := sql.Open(driver, dsn)
 	require.NoError(t, err)
@@ -94,25 +90,17 @@ func exec(t *testing.T, db *sql.DB, statements ...string) {
 }
 
 func newDatabase(t *testing.T, server, encoding string) *database {
-	variable := "POSTRIDER_TEST_" + strings.ToUpper(server)
-	if os.Getenv(variable) == "" {
-		t.Skip(variable + " is not set")
-	}
-	u, err := url.Parse(os.Getenv(variable))
-	require.NoError(t, err)
-	admin, d := connect(t, u), &database{name: "differential_" + strings.ToLower(rand.Text()[:12]), url: u}
-	u.Path = "/" + d.name
-	if u.Scheme == "postgres" {
-		exec(t, admin, "CREATE DATABASE "+d.name+" TEMPLATE template0 LOCALE 'C' ENCODING '"+encoding+"'")
-		t.Cleanup(func() { exec(t, admin, "DROP DATABASE "+d.name+" WITH (FORCE)") })
-		exec(t, connect(t, u), postgresTypes)
+	address := testdb.Address(t, "POSTRIDER_TEST_"+strings.ToUpper(server))
+	d := &database{name: "differential_" + strings.ToLower(rand.Text()[:12])}
+	if strings.HasPrefix(address, "postgres:") {
+		d.url = testdb.Create(t, address, d.name, "TEMPLATE template0 LOCALE 'C' ENCODING '"+encoding+"'")
+		exec(t, connect(t, d.url), postgresTypes)
 		d.pools, d.defaults = postgresPools(encodings[encoding]), postgresDefaults
 		return d
 	}
-	exec(t, admin, "CREATE DATABASE "+d.name+" CHARACTER SET utf8mb4")
-	t.Cleanup(func() { exec(t, admin, "DROP DATABASE "+d.name) })
-	_, err = admin.Exec("DO STRING_TO_VECTOR('[1]')")
-	d.pools = mysqlPools(u.Scheme == "mariadb", err == nil)
+	d.url = testdb.Create(t, address, d.name, "CHARACTER SET utf8mb4")
+	_, err := connect(t, d.url).Exec("DO STRING_TO_VECTOR('[1]')")
+	d.pools = mysqlPools(d.url.Scheme == "mariadb", err == nil)
 	return d
 }
 

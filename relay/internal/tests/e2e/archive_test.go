@@ -217,11 +217,11 @@ func TestArchiveSurvivesWriteErrorsAndKills(t *testing.T) {
 			p := r.start("prune", "--yes", "--timeout", waitLimit.String())
 			for running := true; running; {
 				select {
-				case <-p.done:
+				case <-p.Done:
 					running = false
 				default:
 					if now, _ := filepath.Glob(pattern); len(now) > len(before) {
-						p.kill()
+						p.Kill()
 					}
 				}
 			}

@@ -21,6 +21,7 @@ import (
 
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/relay/internal/ops/blocked"
+	"github.com/postrider/postrider/relay/internal/tests/testprocess"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -29,7 +30,7 @@ type fussyConsumer struct {
 	*rig
 	fixed   atomic.Bool
 	blocked atomic.Int64
-	log     output
+	log     testprocess.Output
 	stop    func()
 }
 

@@ -191,20 +191,20 @@ func TestBrowser_ShowsOutagesAndRecovery(t *testing.T) {
 			"consumers": "Cannot read from Kafka", "deadletters?group=" + r.name: "Cannot read from Kafka",
 		}},
 	} {
-		outage.proxy.cut()
+		outage.proxy.Down()
 		b.awaitText(outage.overview)
 		for path, text := range outage.pages {
 			b.open(path)
 			b.reloadUntil(text)
 		}
 		b.open("")
-		outage.proxy.restore()
+		outage.proxy.Up()
 		b.awaitElement(healthy)
 		b.open("event?id=e1")
 		b.reloadUntil("The Kafka record matches the row")
 		b.open("")
 	}
 
-	relay.kill()
+	relay.Kill()
 	b.awaitElement("#stale:not([hidden])")
 }

@@ -82,7 +82,7 @@ func TestChangedTable_ResendAfterARecoveryRun(t *testing.T) {
 		r.sabotageMarks("SENT")
 		p := r.start("run")
 		p.awaitMetric("outbox_unmarked_events 1")
-		p.kill()
+		p.Kill()
 		r.exec("DELETE FROM broken")
 		p = r.start("run", "--until-drained")
 		p.awaitLog(`marked SENT from saved progress.*e2`)

@@ -104,7 +104,7 @@ func TestConsoles_JobThroughARollingRestart(t *testing.T) {
 
 	killed := a.preview("replay?status=SENT")
 	a.confirm(killed)
-	a.kill()
+	a.Kill()
 	b.awaitJob(killed, "stopped")
 }
 

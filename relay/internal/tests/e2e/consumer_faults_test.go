@@ -20,6 +20,7 @@ import (
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/inbox/consumer/consumerpgx"
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 	"github.com/postrider/postrider/schema"
 )
@@ -81,7 +82,7 @@ func (r *rig) startCounting(onPool bool, changes ...func(*consumer.Options)) *fa
 		})
 		build = func(o consumer.Options) *consumer.Consumer { return consumerpgx.New(pool, o) }
 	} else {
-		o.DB = openDB(r.t, address)
+		o.DB = testdb.Open(r.t, address)
 		o.DB.SetMaxIdleConns(32)
 		o.Handler = func(ctx context.Context, tx *sql.Tx, e consumer.Event) error {
 			_, err := tx.ExecContext(ctx, countingUpdate(e))
@@ -190,8 +191,8 @@ var consumerStalls = map[string]func(r *rig) (c *faultedConsumer, reason string,
 	"kafka down": func(r *rig) (*faultedConsumer, string, func()) {
 		kafka := r.proxyKafka()
 		c := r.startCounting(r.isPostgres())
-		kafka.cut()
-		return c, "kafka", kafka.restore
+		kafka.Down()
+		return c, "kafka", kafka.Up
 	},
 	"silent kafka": func(r *rig) (*faultedConsumer, string, func()) {
 		kafka := r.proxyKafka()

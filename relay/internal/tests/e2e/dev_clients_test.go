@@ -49,6 +49,6 @@ func TestDev_ServesOtherClients(t *testing.T) {
 			require.NoError(t, err)
 			require.Len(t, created[name+"-"+round].Partitions, 5)
 		}
-		d.process.kill()
+		d.process.Kill()
 	}
 }

@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
 
 // recreateDatabase leaves it without tables.
@@ -20,13 +22,13 @@ func (r *rig) recreateDatabase() {
 			require.NoError(r.t, os.RemoveAll(strings.TrimPrefix(r.url, "sqlite:")+suffix))
 		}
 	} else {
-		server, force := openDB(r.t, address(r.t, r.server)), map[bool]string{true: " WITH (FORCE)"}[r.isPostgres()]
+		server, force := testdb.Open(r.t, address(r.t, r.server)), map[bool]string{true: " WITH (FORCE)"}[r.isPostgres()]
 		for _, statement := range []string{"DROP DATABASE " + r.name + force, "CREATE DATABASE " + r.name} {
 			_, err := server.Exec(statement)
 			require.NoError(r.t, err)
 		}
 	}
-	r.db = openDB(r.t, r.url)
+	r.db = testdb.Open(r.t, r.url)
 }
 
 // truncate empties the outbox as a test suite does, so that the next row has the id 1 again.
@@ -167,7 +169,7 @@ func TestDev_CreatesItsOwnFileAgain(t *testing.T) {
 	require.NoError(t, d.db.Close())
 	require.NoError(t, os.Remove(filepath.Join(d.dir, ".postrider/dev.db")))
 	d.process.awaitLog("resumed")
-	d.db = openDB(t, d.at.Database)
+	d.db = testdb.Open(t, d.at.Database)
 	d.publishes(d.rig, want)
 }
 

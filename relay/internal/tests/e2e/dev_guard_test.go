@@ -11,6 +11,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/testport"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
@@ -133,7 +134,7 @@ func TestDev_NoticesARealRelayAfterAKillOrBehindABacklog(t *testing.T) {
 	for name, c := range map[string]struct {
 		end     func(*devRun)
 		backlog int
-	}{"kill": {func(d *devRun) { d.process.kill() }, 1}, "backlog": {(*devRun).interrupt, 10_500}} {
+	}{"kill": {func(d *devRun) { d.process.Kill() }, 1}, "backlog": {(*devRun).interrupt, 10_500}} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			r := newRig(t, onPostgres)
@@ -193,7 +194,7 @@ func TestDev_StopsIfItsAddressLeadsToAnotherServer(t *testing.T) {
 				t.Cleanup(func() { server.Exec("DROP DATABASE " + r.name) })
 				var target string
 				production.url = production.urlWith(func(u *url.URL) { u.Path, target = r.name, u.Host })
-				production.db = openDB(t, production.url)
+				production.db = testdb.Open(t, production.url)
 				production.set("database.url", production.url)
 				production.ownTable()
 				production.insert(3, 1) // Its first event is also dev's, as if that worked on a dump.
@@ -201,17 +202,17 @@ func TestDev_StopsIfItsAddressLeadsToAnotherServer(t *testing.T) {
 				var forward *tcpProxy
 				address := r.urlWith(func(u *url.URL) {
 					forward = r.newTCPProxy(u.Host, func(client, server net.Conn) { io.Copy(client, server) })
-					u.Host = forward.Addr().String()
+					u.Host = forward.Addr
 				})
 				d := r.startDev("--database-url", address)
 				if events > 0 { // A lost connection to the same server changes nothing.
-					forward.cut()
-					forward.restore()
+					forward.Down()
+					forward.Up()
 					require.Equal(t, idHistory(r.insert(events, 1)), d.orders())
 				}
-				forward.cut()
-				forward.redirect(target)
-				forward.restore()
+				forward.Down()
+				forward.Redirect(target)
+				forward.Up()
 				r.await("dev to stop", func() bool { require.Equal(t, 3, production.count("status = 'NEW'")); return d.process.isOver() })
 				require.Equal(t, 5, d.process.wait())
 				require.Contains(t, r.refusedDev(2, "--database-url", address), "Another server answers at this address")

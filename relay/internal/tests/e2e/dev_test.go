@@ -57,7 +57,7 @@ func TestDev_KeepsEverythingThroughStopsAndKillsUnderWrites(t *testing.T) {
 			if round%3 == 2 {
 				end = os.Interrupt
 			}
-			time.AfterFunc(time.Duration(50+random.IntN(400))*time.Millisecond, func() { process.cmd.Process.Signal(end) })
+			time.AfterFunc(time.Duration(50+random.IntN(400))*time.Millisecond, func() { process.Cmd.Process.Signal(end) })
 			for pace := time.Tick(10 * time.Millisecond); !process.isOver(); <-pace {
 				want.add(r.insert(1+random.IntN(20), 7))
 			}

@@ -44,7 +44,7 @@ func TestDev_RunsOnWindowsAndAsksNothingAfterAKill(t *testing.T) {
 	r := newRig(t, onPostgres)
 	own := r.startBinary(windows, r.devArgs()...)
 	own.awaitOutput(`(?s)in memory.*Commands +\S+ -c \.postrider/postrider\.yaml status.*Ctrl-C`)
-	own.kill()
+	own.Kill()
 	for range 2 {
 		p := r.startBinary(windows, r.devArgs("--database-url", r.url)...)
 		p.awaitOutput("Ctrl-C")
@@ -57,6 +57,6 @@ func TestDev_RunsOnWindowsAndAsksNothingAfterAKill(t *testing.T) {
 		r.insert(1, 1)
 		p.awaitOutput("published OrderCreated")
 		r.await("the sent row to be recorded", func() bool { return remembered() != before })
-		p.kill()
+		p.Kill()
 	}
 }

@@ -74,7 +74,7 @@ func TestDroppedTable_StopsARunningRelayAndItsStandby(t *testing.T) {
 				d.write(1, "not a topic")
 				d.await("e1 to be dead", func() bool { return len(d.listedIDs("DEAD")) == 1 })
 				if how == "taken over" {
-					relays[0].kill()
+					relays[0].Kill()
 					relays = relays[1:]
 				}
 				d.correctTopic()
@@ -102,7 +102,7 @@ func TestDroppedTable_IsNoticedAfterAKillAtItsFirstRow(t *testing.T) {
 		for began := time.Now(); len(d.column(query)) == 0; {
 			require.Less(t, time.Since(began), waitLimit)
 		}
-		p.kill()
+		p.Kill()
 		d.drop()
 		d.refuses()
 	})

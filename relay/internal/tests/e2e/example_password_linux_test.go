@@ -51,7 +51,7 @@ func TestExampleService_RunScriptPutsNoPasswordOnACommandLine(t *testing.T) {
 
 			s.startScript()
 			s.awaitReady()
-			running := commandLinesOfChildren(t, s.script.cmd.Process.Pid)
+			running := commandLinesOfChildren(t, s.script.Cmd.Process.Pid)
 			require.Contains(t, running, "--database-url")
 			require.NotContains(t, running+s.script.stdout.String()+s.script.stderr.String(), "hunter2")
 

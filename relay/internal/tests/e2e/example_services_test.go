@@ -21,6 +21,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kerr"
 	"github.com/twmb/franz-go/pkg/kgo"
 
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/testport"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
@@ -135,7 +136,7 @@ func (s *exampleService) awaitReady() {
 	s.set("config", filepath.Join(s.devDir(), "postrider.yaml"))
 	if s.server == onSQLite {
 		s.url = "sqlite:" + filepath.Join(s.devDir(), "dev.db")
-		s.db = openDB(s.t, s.url)
+		s.db = testdb.Open(s.t, s.url)
 	}
 }
 
@@ -147,7 +148,7 @@ func (s *exampleService) refusesADatabaseInUse() {
 }
 
 func (s *exampleService) stopsEverything() {
-	require.NoError(s.t, s.script.cmd.Process.Signal(os.Interrupt))
+	require.NoError(s.t, s.script.Cmd.Process.Signal(os.Interrupt))
 	require.Zero(s.t, s.script.wait()) // This also waits for the children, which share its output.
 	_, err := net.Dial("tcp", s.address)
 	require.Error(s.t, err, "the service still listens")
@@ -223,7 +224,7 @@ func (s *exampleService) runPrinted(pattern string) string {
 	match := regexp.MustCompile(`(?m)^  (` + pattern + `)$`).FindStringSubmatch(s.script.stdout.String())
 	require.NotNil(s.t, match, "no printed command matches %s", pattern)
 	cmd := exec.CommandContext(s.t.Context(), "bash", "-c", match[1])
-	cmd.Env = s.script.cmd.Env
+	cmd.Env = s.script.Cmd.Env
 	out, err := cmd.Output()
 	require.NoError(s.t, err, match[1])
 	return string(out)

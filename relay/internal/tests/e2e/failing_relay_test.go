@@ -35,7 +35,7 @@ type ownFault func(r *rig) (spare, begin func())
 
 func losesRegistry(r *rig) (spare, begin func()) {
 	proxy := r.proxyRegistry()
-	return func() { r.proxyRegistry() }, proxy.cut
+	return func() { r.proxyRegistry() }, proxy.Down
 }
 
 func (r *rig) proxyRegistry() *tcpProxy {
@@ -45,7 +45,7 @@ func (r *rig) proxyRegistry() *tcpProxy {
 	u, err := url.Parse(registry.URL())
 	require.NoError(r.t, err)
 	proxy := r.newTCPProxy(u.Host, func(client, server net.Conn) { io.Copy(client, server) })
-	r.set("schema_registry.url", "http://"+proxy.Addr().String())
+	r.set("schema_registry.url", "http://"+proxy.Addr)
 	r.set("record.value.format", "avro")
 	return proxy
 }
@@ -184,11 +184,11 @@ func TestFailingRelay_LanesMoveOnceIfAllFail(t *testing.T) {
 	r.ownTable()
 	registry := r.proxyRegistry()
 	first, second := r.startOwner(), r.startStandby("second")
-	registry.cut()
+	registry.Down()
 	want := r.insert(100, 40)
 	second.awaitLog(offeringLanes)
 	time.Sleep(15 * time.Second) // It asks twice in this time.
-	registry.restore()
+	registry.Up()
 	r.publishMore(want, 10)
 	second.awaitLog("no longer offering")
 	require.Equal(t, 1, strings.Count(first.stderr.String(), "lanes assigned"))
@@ -210,10 +210,10 @@ func TestFailingRelay_KeepsItsLanesIfAMoveCannotHelp(t *testing.T) {
 					VALUES ('a', 'Order', 'a', 'Created', '{}', $1)`, r.name+".missing")
 			}
 		},
-		"the database is down": func(r *rig) func() { return r.proxyDatabase().cut },
+		"the database is down": func(r *rig) func() { return r.proxyDatabase().Down },
 		"Kafka is down": func(r *rig) func() {
 			proxy := r.proxyKafka()
-			return func() { proxy.cut(); r.insert(10, 10) }
+			return func() { proxy.Down(); r.insert(10, 10) }
 		},
 		"a new owner would repeat events": func(r *rig) func() {
 			cluster := kafkatest.Cluster(r.t, kfake.SeedTopics(1, r.name))

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
 
 // awaitWaitingCommit waits until a commit waits for the standby.
@@ -37,7 +39,7 @@ func TestStandby_EventWaitsUntilItsCommitIsReplicated(t *testing.T) {
 				r.awaitWaitingCommit()
 				require.Never(t, func() bool { return len(r.records()) > 1 }, 3*time.Second, 500*time.Millisecond)
 				if mode == "log-only" {
-					p.kill()
+					p.Kill()
 					p = r.start("run")
 					_, ids, _ := r.diagnose()
 					require.NotContains(t, ids, "log.position")
@@ -148,7 +150,7 @@ func TestFailoverSlot_SurvivesOnAServerThatIsPromotedAgain(t *testing.T) {
 		r.servers("down", "pair")
 		require.NoError(t, script(`touch "$1/instances/$2/postgres-a/data/standby.signal"`, devDir(), r.instance))
 		r.servers("up", "a")
-		r.db = openDB(t, r.url)
+		r.db = testdb.Open(t, r.url)
 		r.exec("SELECT pg_promote()")
 		r.insert(2, 1)
 		r.awaitPublished()
@@ -166,7 +168,7 @@ func TestFailover_LostPositionIsReportedAndRecovered(t *testing.T) {
 		r.insert(1, 1)
 		r.awaitPublished()
 		r.servers("kill", "a")
-		require.NoError(t, p.cmd.Process.Kill())
+		require.NoError(t, p.Cmd.Process.Kill())
 		r.servers("up", "b")
 		r.promote()
 		for range 10 { // MariaDB's sequence number passes the position

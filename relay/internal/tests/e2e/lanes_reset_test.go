@@ -104,7 +104,7 @@ func TestLanesReset_MarksWhatAKilledRelayCommitted(t *testing.T) {
 			want := r.insert(200, 7)
 			relay := r.startBinary(b, "run")
 			r.await("the records", func() bool { return len(r.records()) == 200 })
-			relay.kill()
+			relay.Kill()
 
 			r.set("relay.lanes", "2")
 			_, stderr, code := r.run("lanes", "reset", "--yes")

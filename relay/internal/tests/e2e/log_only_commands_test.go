@@ -274,7 +274,7 @@ func TestModeChangesAfterAKillAndDuringWrites(t *testing.T) {
 		want := r.insert(20, 3)
 		killed := r.start("run", mark)
 		r.await("the records", func() bool { return len(r.records()) == 20 })
-		killed.kill()
+		killed.Kill()
 		r.exec("ALTER TABLE outbox_events DROP CONSTRAINT no_marks")
 		r.refuses("mode apply", "run", "--until-drained", snapshot)
 		require.EqualValues(t, 20, r.result("lanes", "reset", "--yes")["unmarked"])

@@ -26,7 +26,7 @@ func TestLogRelay_ExactlyOnceThroughKillsAndFreezes(t *testing.T) {
 		want := idHistory(r.insert(3000, keys))
 		first := r.start("run")
 		first.awaitLog("no stored log position")
-		first.kill()
+		first.Kill()
 
 		leads := func(p *process) bool {
 			want.add(r.insert(1+random.IntN(20), keys))
@@ -44,11 +44,11 @@ func TestLogRelay_ExactlyOnceThroughKillsAndFreezes(t *testing.T) {
 			for range 1 + random.IntN(30) { // the signal lands somewhere in that backlog
 				want.add(r.insert(5, keys))
 			}
-			require.NoError(t, leader.cmd.Process.Signal(signal))
+			require.NoError(t, leader.Cmd.Process.Signal(signal))
 			r.await("the takeover", func() bool { return leads(standby) })
 			want.add(r.insert(500, keys))
 			if signal == syscall.SIGSTOP {
-				require.NoError(t, leader.cmd.Process.Signal(syscall.SIGCONT))
+				require.NoError(t, leader.Cmd.Process.Signal(syscall.SIGCONT))
 			} else {
 				leader.wait()
 				leader = r.start("run")
@@ -89,7 +89,7 @@ func transactionFitsIn256MiB(t *testing.T, always []string, n, payloadBytes int)
 		r.exec(fmt.Sprintf(`INSERT INTO outboxevent WITH RECURSIVE s(n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM s WHERE n < %d)
 			SELECT 1000 * a.n + b.n, 'Order', CONCAT('k', b.n), 'Created', REPEAT('1', %d) FROM s a, s b ORDER BY 1`, n-1, payloadBytes))
 		p.awaitMetric(regexp.QuoteMeta(fmt.Sprint("outbox_publish_success_total ", float64(n*n))))
-		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.cmd.Process.Pid))
+		status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.Cmd.Process.Pid))
 		require.NoError(t, err)
 		_, peak, _ := strings.Cut(string(status), "VmHWM:")
 		var kib int

@@ -75,7 +75,7 @@ func TestMappedRecovery_KilledRelaysDeliverExactlyOnce(t *testing.T) {
 			before := r.written
 			m.write(2000, 40)
 			r.await("the drain to begin", func() bool { return r.count("processed_on IS NOT NULL") > before })
-			relays[round%2].kill()
+			relays[round%2].Kill()
 			relays[round%2] = start(round + 2)
 		}
 		m.requireExactlyOnce()
@@ -99,7 +99,7 @@ func TestMappedRecovery_DefeatedMarksAreNotResentAfterAKill(t *testing.T) {
 		m.write(1500, 1)
 		p := r.start("run")
 		p.awaitLog("row cannot be marked")
-		p.kill()
+		p.Kill()
 		r.exec(drop)
 		r.start("run")
 		m.requireExactlyOnce()
@@ -116,7 +116,7 @@ func TestMappedRecovery_DeadEventBlocksItsKeyAcrossRestarts(t *testing.T) {
 		p := r.start("run")
 		m.awaitUnsent(2)
 		r.awaitCount("id IN (SELECT row_id FROM messages_postrider WHERE state = 'DEAD')", 1)
-		p.kill()
+		p.Kill()
 
 		r.exec("UPDATE messages SET topic = NULL")
 		m.write(4, 2)

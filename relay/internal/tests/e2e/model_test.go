@@ -397,7 +397,7 @@ func (m *modelRun) killRelay() {
 	}
 	require.False(m.t, exited(relay), "the relay has exited:\n%s", relay.stderr.String())
 	m.step("kill the relay")
-	relay.kill()
+	relay.Kill()
 	if m.server != onSQLite && m.oneIn(2) {
 		m.changeModeAfterKill(limited)
 	}
@@ -434,7 +434,7 @@ func (m *modelRun) applyModeAfterKill(refusals ...string) (applied bool) {
 
 func exited(p *process) bool {
 	select {
-	case <-p.done:
+	case <-p.Done:
 		return true
 	default:
 		return false
@@ -483,12 +483,12 @@ func (m *modelRun) interruptMode() {
 	delay := time.Duration(float64(time.Since(began)) * (0.8 + spread*m.random.Float64()))
 	p := m.start("mode", "apply", "--yes")
 	select {
-	case <-p.done:
+	case <-p.Done:
 		m.step("mode apply --yes")
 		require.Zero(m.t, p.wait(), p.stderr.String())
 	case <-time.After(delay):
 		m.step("mode apply --yes, killed after %s", delay.Round(time.Millisecond))
-		p.kill()
+		p.Kill()
 	}
 	m.applyModeAfterKill()
 }

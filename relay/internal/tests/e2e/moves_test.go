@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/ops/preflight"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -169,7 +170,7 @@ func TestSQLite_RecreatedFileIsRelayed(t *testing.T) {
 	for _, suffix := range []string{"", "-wal", "-shm"} {
 		require.NoError(t, os.RemoveAll(file+suffix))
 	}
-	tenant.db = openDB(t, "sqlite:"+file)
+	tenant.db = testdb.Open(t, "sqlite:"+file)
 	r.ok("schema", "apply", "--set=outboxes=[]", "--database-url=sqlite:"+file)
 	tenant.awaitTopic(followedBy(want, tenant.insert(2, 1)))
 }

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -42,7 +43,7 @@ func (r *rig) addTenant(suffix string) (tenant *rig, drop func()) {
 	case r.server == onSQLite:
 		file := filepath.Join(r.dir, tenant.name)
 		require.NoError(r.t, os.WriteFile(file, nil, 0o600))
-		tenant.db = openDB(r.t, "sqlite:"+file)
+		tenant.db = testdb.Open(r.t, "sqlite:"+file)
 		return tenant, func() { require.NoError(r.t, os.Rename(file, filepath.Join(r.dir, "gone"+suffix))) }
 	case r.isPostgres():
 		tenant.table = tenant.name + ".outbox_events"
@@ -218,7 +219,7 @@ func TestOutboxes_LockedTablesDoNotStarveTheOthers(t *testing.T) {
 		for _, tenant := range locked {
 			tenant.awaitTopic(tenant.insert(1, 1))
 		}
-		session, err := openDB(t, r.url).Conn(t.Context())
+		session, err := testdb.Open(t, r.url).Conn(t.Context())
 		require.NoError(t, err)
 		defer session.Close()
 		lock, unlock := "LOCK TABLES "+strings.Join(tables, " WRITE, ")+" WRITE", "UNLOCK TABLES"

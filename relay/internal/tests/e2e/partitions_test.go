@@ -16,6 +16,7 @@ import (
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/internal/retention/partition"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -164,7 +165,7 @@ func TestPartitions_LongQueryDoesNotBlockWriters(t *testing.T) {
 		r.expiredPartition()
 		long := r.holdTransaction("SELECT COUNT(*) FROM outbox_events")
 		// From here on a writer fails if it waits for a lock. MySQL's minimum is a second.
-		r.db = openDB(t, r.url)
+		r.db = testdb.Open(t, r.url)
 		r.db.SetMaxOpenConns(1)
 		if r.isPostgres() {
 			r.exec("SET lock_timeout = 50")
@@ -206,7 +207,7 @@ func TestPartitions_RetryDuringTheCheckIsNotLost(t *testing.T) {
 			waiting = "SELECT count(*) > 0 FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'advisory'"
 		}
 		gate := r.holdTransaction("SELECT " + pause)
-		table, err := partition.Open(t.Context(), openDB(t, r.url), dialectOfRig(r), r.table)
+		table, err := partition.Open(t.Context(), testdb.Open(t, r.url), dialectOfRig(r), r.table)
 		require.NoError(t, err)
 		t.Cleanup(table.Close)
 		done := make(chan error, 1)
@@ -262,7 +263,7 @@ func TestPartitions_InterruptedDropIsCompleted(t *testing.T) {
 					t.Skip("PostgreSQL 13 cannot detach concurrently")
 				}
 				long := r.holdTransaction("SELECT count(*) FROM outbox_events")
-				_, err := openDB(t, r.url+"&lock_timeout=50").Exec(detach + " CONCURRENTLY")
+				_, err := testdb.Open(t, r.url+"&lock_timeout=50").Exec(detach + " CONCURRENTLY")
 				require.ErrorContains(t, err, "lock timeout")
 				require.NoError(t, long.Commit())
 				require.Equal(t, "dropping", r.partitionStates()[0])
@@ -338,7 +339,7 @@ func TestPartitions_DocumentedConversion(t *testing.T) {
 		if r.isPostgres() {
 			language = "postgresql"
 		}
-		operator := openDB(t, r.url)
+		operator := testdb.Open(t, r.url)
 		written := r.writeDuring(func() {
 			r.await("a write", func() bool { return r.count("aggregate_id = 'w'") > 0 })
 			for _, block := range regexp.MustCompile("(?s)```"+language+"\n(.*?)```").FindAllStringSubmatch(string(page), -1) {

@@ -22,6 +22,7 @@ import (
 	"github.com/goccy/go-yaml"
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -205,5 +206,5 @@ func (r *patroni) host(node string) string {
 }
 
 func (r *patroni) database(node string) *sql.DB {
-	return openDB(r.t, "postgres://postgres@"+r.host(node)+"/postgres?sslmode=disable")
+	return testdb.Open(r.t, "postgres://postgres@"+r.host(node)+"/postgres?sslmode=disable")
 }

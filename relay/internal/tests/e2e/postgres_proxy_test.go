@@ -14,6 +14,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/testport"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
@@ -64,7 +65,7 @@ func (r *rig) startPgBouncer(settings string) *url.URL {
 		_ = cmd.Wait()
 	})
 	u.Host, u.User = free.String(), url.UserPassword(u.User.Username(), "secret")
-	pooled := openDB(r.t, u.String())
+	pooled := testdb.Open(r.t, u.String())
 	r.await("PgBouncer", func() bool { return pooled.Ping() == nil })
 	return u
 }
@@ -106,7 +107,7 @@ func TestPooler_SessionModeHoldsTheLock(t *testing.T) {
 	require.NotContains(t, first.stderr.String(), "no advisory lock")
 	second := r.start("run")
 	second.awaitLog("standby|standing by")
-	first.kill()
+	first.Kill()
 	r.insert(2, 1)
 	r.awaitPublished()
 }

@@ -21,7 +21,7 @@ func TestReadiness_StartedFailsUntilKafkaHasAnsweredOnce(t *testing.T) {
 			prepare(r)
 			r.ownTable()
 			kafka := r.proxyKafka()
-			kafka.cut()
+			kafka.Down()
 			p := r.start("run")
 			passes := func(path string) bool { status, _ := p.get(path); return status == http.StatusOK }
 			r.await("the released meaning, without Kafka", func() bool {
@@ -30,12 +30,12 @@ func TestReadiness_StartedFailsUntilKafkaHasAnsweredOnce(t *testing.T) {
 			})
 			require.False(t, passes("/readyz?started"))
 
-			kafka.restore()
+			kafka.Up()
 			r.await("the start", func() bool { return passes("/readyz?started") })
-			kafka.cut()
+			kafka.Down()
 			p.awaitMetric(`outbox_kafka_up(\{.*\})? 0`)
 			require.True(t, passes("/readyz?started"))
-			p.kill()
+			p.Kill()
 		})
 	}
 }

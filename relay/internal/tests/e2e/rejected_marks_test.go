@@ -100,7 +100,7 @@ func TestRejectedMarks_AreRetriedWithoutResending(t *testing.T) {
 					p = r.start("run")
 					carryOn()
 					if mode.delivery == "exactly-once" {
-						p.kill()
+						p.Kill()
 						p = r.start("run")
 					}
 				case "rows":

@@ -216,7 +216,7 @@ func TestReplaySurvivesATakeover(t *testing.T) {
 		want := r.insert(3, 1)
 		p := r.start("run")
 		r.awaitCount("status = 'SENT'", 3)
-		p.kill()
+		p.Kill()
 		r.eventsExits(0, "replay e1 e2 e3")
 		r.ok("run", "--until-drained")
 		appendEvents(want, want)

@@ -51,7 +51,7 @@ func TestReplicas_AStandbyNeitherPollsNorTailsUntilItTakesOver(t *testing.T) {
 		for key, ids := range r.insert(2000, 50) {
 			want[key] = append(want[key], ids...)
 		}
-		active.kill()
+		active.Kill()
 		standby.awaitSourceState("tailing")
 		r.publishMore(want, 100)
 		require.Equal(t, want, r.published())
@@ -80,11 +80,11 @@ func TestReplicas_AStandbyTakesOverFromARelayThatHasLostItsDatabase(t *testing.T
 		r.publishMore(want, 200)
 		require.NotContains(t, active.stderr.String(), "lanes released", "a new address moves no lanes")
 
-		proxy.cut()
+		proxy.Down()
 		r.publishMore(want, 200)
 		standby.awaitMetric("outbox_lanes_owned 1")
 		standby.awaitSourceState("polling")
-		proxy.restore()
+		proxy.Up()
 		require.Zero(t, standby.stop())
 		r.publishMore(want, 200)
 		require.Equal(t, want, r.published())

@@ -84,7 +84,7 @@ func reuseIDAfterFailover(t *testing.T, pause func(*process) (resume func())) {
 				r.servers("promote", "b")
 				r.db = r.standby
 				r.exec(`INSERT INTO jobs (id, k, body) VALUES (1, 'k', '{"n": 2}'), (2, 'k', '{"n": 3}')`)
-				r.proxy.redirect(r.b.Host)
+				r.proxy.Redirect(r.b.Host)
 				resume()
 				r.awaitCount("state = 'NEW' AND done IS NULL", 0)
 				var values []string

@@ -16,6 +16,8 @@ import (
 	"github.com/chromedp/chromedp/kb"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay/internal/tests/testprocess"
 )
 
 // chromium returns the browser's path, or skips the test.
@@ -39,7 +41,7 @@ type browser struct {
 	r        *rig
 	ctx      context.Context
 	base     string // ends with a slash
-	problems output
+	problems testprocess.Output
 }
 
 func (r *rig) newBrowser(base string, opts ...chromedp.ExecAllocatorOption) *browser {

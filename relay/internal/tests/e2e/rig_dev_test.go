@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/testport"
 )
 
@@ -46,7 +47,7 @@ func (r *rig) startDev(args ...string) *devRun {
 	d := &devRun{rig: new(*r), process: r.start(append(r.devArgs(args...), "-o", "json")...)}
 	require.NoError(r.t, json.Unmarshal([]byte(d.process.awaitOutput(`^.*\n`)[0]), &d.at))
 	if d.brokers = d.at.Kafka; strings.HasPrefix(d.at.Database, "sqlite:") {
-		d.server, d.db = onSQLite, openDB(r.t, d.at.Database)
+		d.server, d.db = onSQLite, testdb.Open(r.t, d.at.Database)
 	}
 	d.admin = kadm.NewClient(d.kafkaClient())
 	r.t.Cleanup(d.admin.Close)
@@ -106,7 +107,7 @@ func (d *devRun) page(path string) string {
 
 func (d *devRun) interrupt() {
 	d.t.Helper()
-	require.NoError(d.t, d.process.cmd.Process.Signal(os.Interrupt))
+	require.NoError(d.t, d.process.Cmd.Process.Signal(os.Interrupt))
 	require.Zero(d.t, d.process.wait())
 }
 

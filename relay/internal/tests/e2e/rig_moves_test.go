@@ -13,6 +13,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
+
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
 
 var printedCommand = regexp.MustCompile(`: postrider (?:--set \S+ )*([a-z]+ [a-z]+(?: --[a-z-]+)*)`)
@@ -43,14 +45,14 @@ func (r *rig) runPrinted(log string) string {
 // at returns a rig with the same settings on another database.
 func (r *rig) at(database string) *rig {
 	other := *r
-	other.env, other.url, other.db = slices.Clone(r.env), database, openDB(r.t, database)
+	other.env, other.url, other.db = slices.Clone(r.env), database, testdb.Open(r.t, database)
 	other.set("database.url", database)
 	return &other
 }
 
 // database returns the URL of another database on the server, which is dropped with the test, and a connection outside it.
 func (r *rig) database(name string) (database string, server *sql.DB) {
-	server = openDB(r.t, address(r.t, r.server))
+	server = testdb.Open(r.t, address(r.t, r.server))
 	server.SetMaxIdleConns(0)
 	r.t.Cleanup(func() {
 		drop := "DROP DATABASE IF EXISTS " + name
@@ -187,7 +189,7 @@ func (r *pair) restartPrimary(whileDown func()) {
 	r.servers("down", "a")
 	whileDown()
 	r.servers("up", "a")
-	r.db = openDB(r.t, r.a.String())
+	r.db = testdb.Open(r.t, r.a.String())
 	if !r.isPostgres() {
 		r.exec("SET GLOBAL rpl_semi_sync_" + map[string]string{onMySQL: "source", onMariaDB: "master"}[r.server] + "_enabled = 0")
 	}

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -52,7 +53,7 @@ func newPair(t *testing.T, server string) *pair {
 	p.servers("up", "pair")
 	urls := regexp.MustCompile(`[a-z]+://[^\s']+`).FindAllString(p.servers("env", "pair"), -1)
 	require.Len(t, urls, 2)
-	p.rig, p.standby = newRigAt(t, server, urls[0]), openDB(t, urls[1])
+	p.rig, p.standby = newRigAt(t, server, urls[0]), testdb.Open(t, urls[1])
 	p.a, _ = url.Parse(urls[0])
 	p.b, _ = url.Parse(urls[1])
 	p.useHosts(p.b.Host + "," + p.a.Host)
@@ -88,7 +89,7 @@ func (r *pair) promote() {
 	r.t.Helper()
 	r.servers("promote", "b")
 	if r.db = r.standby; r.proxy != nil {
-		r.proxy.redirect(r.b.Host)
+		r.proxy.Redirect(r.b.Host)
 	}
 }
 

@@ -12,7 +12,6 @@ import (
 	"sync"
 	"syscall"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -53,30 +52,11 @@ func script(text string, args ...string) error {
 	return nil
 }
 
-// output collects a stream that is read while the process writes it.
-type output struct {
-	mu   sync.Mutex
-	text strings.Builder
-}
-
-func (o *output) Write(p []byte) (int, error) {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.text.Write(p)
-}
-
-func (o *output) String() string {
-	o.mu.Lock()
-	defer o.mu.Unlock()
-	return o.text.String()
-}
-
 // process is a running or finished postrider command. It is killed when the test ends.
 type process struct {
+	*testprocess.Process
 	r              *rig
-	cmd            *exec.Cmd
-	done           chan struct{}
-	stdout, stderr output
+	stdout, stderr testprocess.Output
 }
 
 // start runs a command in the background.
@@ -92,16 +72,11 @@ func (r *rig) startBinary(b binary, args ...string) *process {
 	path, err := b()
 	require.NoError(r.t, err)
 	r.skipUnsupportedRelease(path)
-	p := &process{r: r, cmd: exec.Command(path, args...), done: make(chan struct{})}
-	p.cmd.Env, p.cmd.Dir, p.cmd.Stdout, p.cmd.Stderr = r.env, r.dir, &p.stdout, &p.stderr
-	testprocess.DieWithParent(p.cmd)
-	require.NoError(r.t, p.cmd.Start())
-	go func() {
-		p.cmd.Wait()
-		close(p.done)
-	}()
+	p, cmd := &process{r: r}, exec.Command(path, args...)
+	cmd.Env, cmd.Dir, cmd.Stdout, cmd.Stderr = r.env, r.dir, &p.stdout, &p.stderr
+	p.Process = testprocess.Start(r.t, cmd)
 	r.t.Cleanup(func() {
-		p.kill()
+		p.Kill()
 		if log := p.stderr.String(); r.t.Failed() && log != "" {
 			r.t.Logf("%s %s:\n%s", filepath.Base(path), strings.Join(args, " "), log[max(0, len(log)-4000):])
 		}
@@ -128,22 +103,14 @@ func (r *rig) ok(args ...string) string {
 // wait returns the exit code.
 func (p *process) wait() int {
 	p.r.t.Helper()
-	select {
-	case <-p.done:
-	case <-time.After(waitLimit):
-		p.r.t.Fatalf("%s did not exit", p.cmd)
-	}
-	return p.cmd.ProcessState.ExitCode()
-}
-
-func (p *process) kill() {
-	p.cmd.Process.Kill()
-	<-p.done
+	code, ended := p.Wait(waitLimit)
+	require.True(p.r.t, ended, "%s did not exit", p.Cmd)
+	return code
 }
 
 // stop sends SIGTERM and returns the exit code.
 func (p *process) stop() int {
-	p.cmd.Process.Signal(syscall.SIGTERM)
+	p.Cmd.Process.Signal(syscall.SIGTERM)
 	return p.wait()
 }
 
@@ -152,10 +119,8 @@ func (p *process) awaitLog(pattern string) (match []string) {
 	p.r.t.Helper()
 	re := regexp.MustCompile(pattern)
 	p.r.await("a log line matching "+pattern, func() bool {
-		select {
-		case <-p.done:
+		if p.Exited() {
 			require.Regexp(p.r.t, re, p.stderr.String(), "the process has exited")
-		default:
 		}
 		match = re.FindStringSubmatch(p.stderr.String())
 		return match != nil

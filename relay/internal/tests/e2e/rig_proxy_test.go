@@ -2,25 +2,21 @@ package e2e
 
 import (
 	"bytes"
-	"context"
 	wire "encoding/binary"
 	"io"
 	"net"
 	"net/url"
 	"strconv"
-	"sync"
 	"sync/atomic"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay/internal/tests/testproxy"
 )
 
 // tcpProxy gives one test an outage of a server that other tests are using.
 type tcpProxy struct {
-	net.Listener
-	mu     sync.Mutex
-	target string
-	uptime context.Context // connections close when it ends
-	cut    context.CancelFunc
+	*testproxy.Proxy
 
 	muteAll, muteStreams atomic.Bool // drop the server's replies: all of them, or those to a request for its log
 
@@ -36,7 +32,7 @@ func (r *rig) proxyDatabaseWith(copyReplies func(client, server net.Conn)) *tcpP
 	u, err := url.Parse(r.url)
 	require.NoError(r.t, err)
 	p := r.newTCPProxy(u.Host, copyReplies)
-	u.Host = p.Addr().String()
+	u.Host = p.Addr
 	r.set("database.url", u.String())
 	return p
 }
@@ -62,47 +58,21 @@ func (r *rig) proxyKafka() *tcpProxy {
 			client.Write(bytes.ReplaceAll(frame.Bytes(), endpoint(port), endpoint(client.LocalAddr().(*net.TCPAddr).Port)))
 		}
 	})
-	r.set("kafka.bootstrap.servers", p.Addr().String())
+	r.set("kafka.bootstrap.servers", p.Addr)
 	return p
 }
 
 func (r *rig) newTCPProxy(target string, copyReplies func(client, server net.Conn)) *tcpProxy {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(r.t, err)
-	p := &tcpProxy{Listener: listener, target: target}
-	p.restore()
-	r.t.Cleanup(func() {
-		p.Close()
-		p.cut()
+	p := &tcpProxy{}
+	p.Proxy = testproxy.New(r.t, target, func(c *testproxy.Conn) {
+		client := &mutedConn{Conn: c.Client, proxy: p}
+		go func() {
+			_, _ = io.Copy(c.Server, client)
+			c.Server.Close()
+		}()
+		copyReplies(client, c.Server)
 	})
-	go func() {
-		for {
-			client, err := p.Accept()
-			if err != nil {
-				return
-			}
-			go p.forward(client, copyReplies)
-		}
-	}()
 	return p
-}
-
-func (p *tcpProxy) forward(client net.Conn, copyReplies func(client, server net.Conn)) {
-	defer client.Close()
-	p.mu.Lock()
-	uptime, target := p.uptime, p.target
-	p.mu.Unlock()
-	server, err := new(net.Dialer).DialContext(uptime, "tcp", target)
-	if err != nil {
-		return
-	}
-	defer context.AfterFunc(uptime, func() { server.Close() })()
-	muted := &mutedConn{Conn: client, proxy: p}
-	go func() {
-		_, _ = io.Copy(server, muted)
-		server.Close()
-	}()
-	copyReplies(muted, server)
 }
 
 // mutedConn is the client's side of a proxied connection.
@@ -130,18 +100,4 @@ func (c *mutedConn) Write(b []byte) (int, error) {
 		return len(b), nil
 	}
 	return c.Conn.Write(b)
-}
-
-// redirect sends new connections to another server, and leaves open ones alone.
-func (p *tcpProxy) redirect(target string) {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.target = target
-}
-
-// restore ends the outage that cut began.
-func (p *tcpProxy) restore() {
-	p.mu.Lock()
-	defer p.mu.Unlock()
-	p.uptime, p.cut = context.WithCancel(context.Background())
 }

@@ -1,11 +1,9 @@
 package e2e
 
 import (
-	"context"
 	"crypto/rand"
 	"database/sql"
 	"fmt"
-	"net/url"
 	"os"
 	"path/filepath"
 	"slices"
@@ -13,12 +11,12 @@ import (
 	"testing"
 	"time"
 
-	"github.com/go-sql-driver/mysql"
 	_ "github.com/jackc/pgx/v5/stdlib"
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kadm"
 	_ "modernc.org/sqlite"
 
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -83,7 +81,7 @@ func newRigAt(t *testing.T, server, database string) *rig {
 	if database == "" {
 		r.createDatabase()
 	} else {
-		r.url, r.db = database, openDB(t, database)
+		r.url, r.db = database, testdb.Open(t, database)
 	}
 	r.connectKafka()
 	r.env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + r.dir}
@@ -98,11 +96,7 @@ func newRigAt(t *testing.T, server, database string) *rig {
 // address returns where a test server is, or skips the test.
 func address(t *testing.T, server string) string {
 	t.Helper()
-	variable := "POSTRIDER_TEST_" + strings.ToUpper(server)
-	if os.Getenv(variable) == "" {
-		t.Skip(variable + " is not set")
-	}
-	return os.Getenv(variable)
+	return testdb.Address(t, "POSTRIDER_TEST_"+strings.ToUpper(server))
 }
 
 // set changes a configuration key for the commands started afterwards.
@@ -115,59 +109,14 @@ func (r *rig) isPostgres() bool { return strings.HasPrefix(r.server, onPostgres)
 func (r *rig) createDatabase() {
 	if r.server == onSQLite {
 		r.url = "sqlite:" + filepath.Join(r.dir, "outbox.db")
-		r.db = openDB(r.t, r.url)
+		r.db = testdb.Open(r.t, r.url)
 		return
 	}
-	u, err := url.Parse(address(r.t, r.server))
-	require.NoError(r.t, err)
-	server := openDB(r.t, u.String())
-	server.SetMaxIdleConns(0)
-	_, err = server.Exec("CREATE DATABASE " + r.name)
-	require.NoError(r.t, err)
-	r.t.Cleanup(func() {
-		drop := "DROP DATABASE " + r.name
-		if r.isPostgres() {
-			drop += " WITH (FORCE)"
-		}
-		ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
-		defer cancel()
-		if _, err := server.ExecContext(ctx, drop); err != nil {
-			r.t.Logf("%s: %v", drop, err)
-		}
-	})
-	u.Path = "/" + r.name
-	r.url = u.String()
-	r.db = openDB(r.t, r.url)
+	r.url = testdb.CreateDisposable(r.t, address(r.t, r.server), r.name).String()
+	r.db = testdb.Open(r.t, r.url)
 	if r.isPostgres() { // the default since PostgreSQL 15, which the tests of privileges count on
 		r.exec("REVOKE CREATE ON SCHEMA public FROM PUBLIC")
 	}
-}
-
-// openDB connects to a database.url as an application would, without the relay's session settings.
-func openDB(t *testing.T, raw string) *sql.DB {
-	t.Helper()
-	db, err := sql.Open(dataSource(t, raw))
-	require.NoError(t, err)
-	t.Cleanup(func() { db.Close() })
-	return db
-}
-
-func dataSource(t *testing.T, raw string) (driver, dsn string) {
-	t.Helper()
-	u, err := url.Parse(raw)
-	require.NoError(t, err)
-	driver, dsn = "pgx", raw
-	switch u.Scheme {
-	case "sqlite":
-		driver, dsn = "sqlite", "file:"+u.Path+"?_pragma=busy_timeout(60000)&_txlock=immediate"
-	case "mysql", "mariadb":
-		c := mysql.NewConfig()
-		c.User, c.Net, c.Addr, c.DBName = u.User.Username(), "tcp", u.Host, strings.TrimPrefix(u.Path, "/")
-		c.Passwd, _ = u.User.Password()
-		c.MultiStatements = true
-		driver, dsn = "mysql", c.FormatDSN()
-	}
-	return driver, dsn
 }
 
 // ownTable creates Postrider's own tables.

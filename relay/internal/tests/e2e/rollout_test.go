@@ -47,7 +47,7 @@ func (w *watchedRelay) replaceWith(next *process) {
 
 func (p *process) isOver() bool {
 	select {
-	case <-p.done:
+	case <-p.Done:
 		return true
 	default:
 		return false

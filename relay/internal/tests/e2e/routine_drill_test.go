@@ -79,7 +79,7 @@ func (d *drill) on(r *rig) {
 		d.hosts = bothHosts(d)
 	} else if d.is("proxy") {
 		d.proxy = d.proxyDatabase()
-		d.hosts = d.proxy.Addr().String()
+		d.hosts = d.proxy.Addr
 	}
 	d.createRole()
 	d.createOutbox()

@@ -10,6 +10,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/testport"
 	"github.com/postrider/postrider/relay/internal/tests/testprocess"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
@@ -25,19 +26,17 @@ func startGalera(t *testing.T, data, cluster string) (database string, stop func
 		"--bind-address=127.0.0.1", "--port="+port, "--skip-name-resolve", "--binlog-format=ROW", "--innodb-autoinc-lock-mode=2",
 		"--wsrep-on", "--wsrep-provider="+galeraProvider, "--wsrep-cluster-name="+cluster, "--wsrep-cluster-address=gcomm://",
 		"--wsrep-node-address=127.0.0.1", "--wsrep-provider-options=gcache.size=8M;gmcast.listen_addr=tcp://"+testport.Reserve(t).String())
-	var log output
+	var log testprocess.Output
 	cmd.Stderr = &log
-	testprocess.DieWithParent(cmd)
-	require.NoError(t, cmd.Start())
+	server := testprocess.Start(t, cmd)
 	t.Cleanup(func() {
-		cmd.Process.Kill()
-		cmd.Wait()
+		server.Kill()
 		if text := log.String(); t.Failed() {
 			t.Log(text[max(0, len(text)-1000):])
 		}
 	})
 	database = "mariadb://root@127.0.0.1:" + port + "/"
-	db := openDB(t, database)
+	db := testdb.Open(t, database)
 	(&rig{t: t}).await("the Galera node", func() bool {
 		_, err := db.Exec("CREATE DATABASE IF NOT EXISTS shop")
 		return err == nil

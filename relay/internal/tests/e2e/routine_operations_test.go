@@ -23,7 +23,7 @@ func ownHost(d *drill) string     { return d.ownerURL().Host }
 func localhost(d *drill) string   { return "localhost:" + d.ownerURL().Port() }
 func standbyHost(d *drill) string { return d.pair.b.Host }
 func bothHosts(d *drill) string   { return d.pair.a.Host + "," + d.pair.b.Host }
-func newPort(d *drill) string     { return d.proxyDatabase().Addr().String() }
+func newPort(d *drill) string     { return d.proxyDatabase().Addr }
 
 // listedPort uses the setting as a refused relay prints it.
 func listedPort(d *drill) string {
@@ -229,9 +229,9 @@ func replaceServer(d *drill) outcome {
 		require.Zero(d.t, relay.stop())
 	}
 	successor := d.dumpToNewServer()
-	d.proxy.redirect(successor.hosts)
-	d.proxy.cut()
-	d.proxy.restore()
+	d.proxy.Redirect(successor.hosts)
+	d.proxy.Down()
+	d.proxy.Up()
 	successor.pointAt(d.hosts)
 	if d.is("stopped") {
 		return successor.resume()

@@ -164,7 +164,7 @@ func (d *drill) replace(old, next *process, overlap time.Duration) outcome {
 	require.NotRegexp(d.t, moveCommand, d.doctorsAdvice())
 	d.await("the new relay to start", func() bool { return next.hasExited() || next.reportsStarted() })
 	select {
-	case <-next.done:
+	case <-next.Done:
 	case <-time.After(overlap):
 	}
 	d.write(1)
@@ -203,7 +203,7 @@ func (d *drill) useOwnTopic() {
 
 func (p *process) hasExited() bool {
 	select {
-	case <-p.done:
+	case <-p.Done:
 		return true
 	default:
 		return false

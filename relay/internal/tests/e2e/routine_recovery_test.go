@@ -38,10 +38,10 @@ func TestRestore_RepeatsNothingInAnyOrderOfStopping(t *testing.T) {
 	}
 	for order, stop := range map[string]func(active, standby *process){
 		"active first":  func(active, standby *process) { active.stop(); takeOverAndStop(standby) },
-		"active killed": func(active, standby *process) { active.kill(); takeOverAndStop(standby) },
+		"active killed": func(active, standby *process) { active.Kill(); takeOverAndStop(standby) },
 		"standby first": func(active, standby *process) { standby.stop(); active.stop() },
 		"both at once": func(active, standby *process) {
-			active.cmd.Process.Signal(syscall.SIGTERM)
+			active.Cmd.Process.Signal(syscall.SIGTERM)
 			standby.stop()
 			active.wait()
 		},
@@ -109,7 +109,7 @@ func TestLanesReset_KeepsAReplayQueuedAfterAKill(t *testing.T) {
 		for began := time.Now(); d.count("status <> 'SENT'") > 0; time.Sleep(time.Millisecond) {
 			require.Less(t, time.Since(began), waitLimit)
 		}
-		relay.kill()
+		relay.Kill()
 		d.at(d.url).ok("events", "replay", "e3", "--yes")
 		d.want = append(d.want, 3)
 		d.await("the relay's session to end", func() bool {

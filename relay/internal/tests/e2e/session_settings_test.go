@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -80,7 +81,7 @@ func TestBytesThatAreNoCharacterHoldUpNothing(t *testing.T) {
 				u, err := url.Parse(r.url)
 				require.NoError(t, err)
 				u.Path = "/" + database
-				r.db = openDB(t, u.String()+"&client_encoding=UTF8")
+				r.db = testdb.Open(t, u.String()+"&client_encoding=UTF8")
 				r.set("database.url", u.String())
 				r.ok("schema", "apply", "--payload", "text")
 				switch mode {

@@ -116,11 +116,11 @@ var stallFaults = map[string]func(r *rig, mode string){
 	"kafka down": func(r *rig, mode string) {
 		kafka := r.proxyKafka()
 		s := scraper{process: r.startRelaying(mode)}
-		kafka.cut()
+		kafka.Down()
 		r.insert(1, 1)
 		s.requireAlert("OutboxStalled", "outbox_stalled", "1")
 		s.requireAlert("OutboxKafkaDown", "outbox_kafka_up", "0")
-		kafka.restore()
+		kafka.Up()
 		s.requireRecovery()
 	},
 	"silent database": func(r *rig, mode string) {
@@ -177,8 +177,8 @@ var stallFaults = map[string]func(r *rig, mode string){
 		database := r.proxyDatabase()
 		s := scraper{process: r.startRelaying(mode)}
 		r.exec("REVOKE " + privilege + " ON " + table + " FROM " + account)
-		database.cut()
-		database.restore()
+		database.Down()
+		database.Up()
 		r.insert(1, 1)
 		s.requireStalled("(denied|GRANT)")
 		r.grant(privilege, table, account)
@@ -191,14 +191,14 @@ var stallFaults = map[string]func(r *rig, mode string){
 		frozen := r.startRelaying(mode)
 		s := scraper{process: r.start("run")}
 		s.awaitMetric("outbox_database_up 1")
-		require.NoError(r.t, frozen.cmd.Process.Signal(syscall.SIGSTOP))
+		require.NoError(r.t, frozen.Cmd.Process.Signal(syscall.SIGSTOP))
 		r.insert(1, 1)
 		if mode == "log-only" || !r.isPostgres() { // its session expires, and the standby takes over
 			s.requireRecovery()
 			return
 		}
 		s.requireStalled("frozen")
-		frozen.kill()
+		frozen.Kill()
 		s.requireRecovery()
 	},
 	"no relay": func(r *rig, mode string) {

@@ -117,7 +117,7 @@ func TestTail_RunsBesideAPollingRelay(t *testing.T) {
 		for key, ids := range r.insert(500, 50) {
 			want[key] = append(want[key], ids...)
 		}
-		tailing.kill()
+		tailing.Kill()
 		r.awaitCount("status = 'SENT'", 1000)
 		require.Equal(t, want, r.published())
 		if r.isPostgres() {

@@ -9,13 +9,14 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/relay/internal/tests/testprocess"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
 func TestLogOnlyDaemonExportsSpansAndRuntimeMetrics(t *testing.T) {
 	tier.Full(t)
 	eachLogRelay(t, nil, func(t *testing.T, r *rig) {
-		var received output
+		var received testprocess.Output
 		collector := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, request *http.Request) {
 			_, _ = io.Copy(&received, request.Body)
 		}))

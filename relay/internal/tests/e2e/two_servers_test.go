@@ -1,10 +1,6 @@
 package e2e
 
 import (
-	"context"
-	"io"
-	"net"
-	"net/url"
 	"slices"
 	"testing"
 
@@ -71,9 +67,9 @@ func TestTwoServers_OneOfTwoSimultaneousRelaysIsRefused(t *testing.T) {
 	loser, winner := first.start("run"), second.start("run")
 	first.await("a relay to exit", func() bool {
 		select {
-		case <-winner.done:
+		case <-winner.Done:
 			loser, winner = winner, loser
-		case <-loser.done:
+		case <-loser.Done:
 		default:
 			return false
 		}
@@ -83,38 +79,10 @@ func TestTwoServers_OneOfTwoSimultaneousRelaysIsRefused(t *testing.T) {
 	winner.awaitMetric("outbox_lanes_owned 4")
 }
 
-// severableDatabase routes a rig's relays through a proxy, and returns a function that shuts it down.
-func severableDatabase(r *rig) (sever func()) {
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(r.t, err)
-	up, sever := context.WithCancel(r.t.Context())
-	context.AfterFunc(up, func() { listener.Close() })
-	u, err := url.Parse(r.url)
-	require.NoError(r.t, err)
-	target := u.Host
-	u.Host = listener.Addr().String()
-	r.set("database.url", u.String())
-	pipe := func(to, from net.Conn) { io.Copy(to, from); to.Close() }
-	go func() {
-		for {
-			client, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			context.AfterFunc(up, func() { client.Close() })
-			if server, err := net.Dial("tcp", target); err == nil {
-				go pipe(client, server)
-				go pipe(server, client)
-			}
-		}
-	}()
-	return sever
-}
-
 func TestTwoServers_FailoverIsAcceptedOnlyAtAListedAddress(t *testing.T) {
 	tier.Full(t)
 	primary, replica := twoServers(t)
-	sever := severableDatabase(primary)
+	sever := primary.proxyDatabase().Close
 	want := primary.insert(20, 7)
 	replica.insert(20, 7)
 	replica.exec("UPDATE outbox_event SET status = 'SENT'")

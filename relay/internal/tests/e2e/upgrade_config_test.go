@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -200,7 +201,7 @@ func TestUpgrade_LoadsGeneratedAndShippedFiles(t *testing.T) {
 		if _, ok := rel.commands(t)["config init"]["--from-table"]; ok {
 			generated("--from-debezium", deployTempFile(t, "connector.json", connectorJSON))
 			url := "sqlite:" + filepath.Join(r.dir, "shop.db")
-			_, err := openDB(t, url).Exec("CREATE TABLE outbox (id TEXT PRIMARY KEY, topic TEXT, message_key TEXT, payload TEXT, created_at DATETIME, sent_at DATETIME)")
+			_, err := testdb.Open(t, url).Exec("CREATE TABLE outbox (id TEXT PRIMARY KEY, topic TEXT, message_key TEXT, payload TEXT, created_at DATETIME, sent_at DATETIME)")
 			require.NoError(t, err)
 			generated("--from-table", "outbox", "--database-url", url)
 		}

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/internal/offsetmeta"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
 
 var serviceBinaries sync.Map // by the source that they are built against
@@ -30,7 +31,7 @@ func (r *rig) startService(args ...string) *process {
 		}
 		return path, script(`go -C "$1/relay" build -buildvcs=false -ldflags=-w -o "$2" "$3"`, source, path, program)
 	})))
-	driver, dsn := dataSource(r.t, r.url)
+	driver, dsn := testdb.DataSource(r.t, r.url)
 	return r.startBinary(build.(binary), append([]string{string(dialectOfRig(r)), driver, dsn}, args...)...)
 }
 
@@ -132,7 +133,7 @@ func TestUpgrade_ReadsAConsumersWaitReports(t *testing.T) {
 			r.finds("inbox.waiting", "--inbox")
 			r.requireReportsFullyRead()
 
-			require.NoError(t, old.cmd.Process.Signal(syscall.SIGHUP))
+			require.NoError(t, old.Cmd.Process.Signal(syscall.SIGHUP))
 			r.awaitWait("paused")
 			r.requireReportsFullyRead()
 			require.Zero(t, old.stop())

@@ -226,7 +226,7 @@ func TestUpgrade_ResumesSnapshotOfKilledLogRelay(t *testing.T) {
 			want := r.insert(3000, 7)
 			old := r.start("run", "--set", "relay.batch=50")
 			old.awaitMetric(`outbox_publish_success_total [1-9]\d*`)
-			old.kill()
+			old.Kill()
 			appendEvents(want, r.insert(100, 7))
 			r.upgrade()
 			r.drainLog()

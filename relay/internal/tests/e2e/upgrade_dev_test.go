@@ -14,7 +14,7 @@ func TestUpgrade_DevOpensTheDirectoryOfAKilledOrStoppedRelease(t *testing.T) {
 	eachReleaseSince(t, formatVersion6, func(t *testing.T, rel *release) {
 		rel.on(t, everyDatabase, onSQLite+" "+onPostgres, func(t *testing.T, r *rig) {
 			want := idHistory{}
-			for _, stop := range []func(*devRun){func(d *devRun) { d.process.kill() }, (*devRun).interrupt} {
+			for _, stop := range []func(*devRun){func(d *devRun) { d.process.Kill() }, (*devRun).interrupt} {
 				r.release = rel
 				d := r.startDev("--database-url", r.url)
 				want.add(r.insert(5, 2))

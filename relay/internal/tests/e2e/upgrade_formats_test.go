@@ -24,7 +24,7 @@ func TestUpgrade_ReadsRowTags(t *testing.T) {
 					allowMarks := rejectMarks(r)
 					old := r.start("run")
 					old.awaitLog(marksRejected)
-					old.kill()
+					old.Kill()
 					allowMarks()
 					r.exec("DELETE FROM jobs WHERE id = 2")
 					r.exec("INSERT INTO jobs (id, k, body) VALUES (2, 'k', 'new')")

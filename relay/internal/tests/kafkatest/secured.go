@@ -100,16 +100,10 @@ func startNode(t testing.TB, jars, properties string, log *Log) (kill func()) {
 		// The broker must outlive the test's context, for the cleanups that delete topics.
 		cmd := exec.CommandContext(context.Background(), "java", append(options, strings.Fields(args)...)...)
 		cmd.Dir, cmd.Stdout, cmd.Stderr = dir, log, log
-		testprocess.DieWithParent(cmd)
 		return cmd
 	}
 	require.NoError(t, java("kafka.tools.StorageTool format -t cG9zdHJpZGVyLWFjbHMtMQ -c server.properties").Run())
-	broker := java("kafka.Kafka server.properties")
-	require.NoError(t, broker.Start())
-	kill = func() {
-		_ = broker.Process.Kill()
-		_ = broker.Wait()
-	}
+	kill = testprocess.Start(t, java("kafka.Kafka server.properties")).Kill
 	t.Cleanup(kill)
 	return kill
 }

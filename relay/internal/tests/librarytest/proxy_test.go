@@ -1,12 +1,10 @@
 package librarytest
 
 import (
-	"net"
-	"sync"
 	"sync/atomic"
 	"testing"
 
-	"github.com/stretchr/testify/require"
+	"github.com/postrider/postrider/relay/internal/tests/testproxy"
 )
 
 // proxy stands between a client and its server and can cut the next reply: the server has done what
@@ -21,55 +19,16 @@ type proxy struct {
 
 func newProxy(t *testing.T, server string) *proxy {
 	t.Helper()
-	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	p := &proxy{addr: listener.Addr().String()}
-	var wait sync.WaitGroup
-	t.Cleanup(func() {
-		_ = listener.Close()
-		wait.Wait()
-	})
-	wait.Go(func() {
-		for {
-			client, err := listener.Accept()
-			if err != nil {
-				return
-			}
-			upstream, err := net.Dial("tcp", server)
-			if err != nil {
-				_ = client.Close()
-				continue
-			}
-			wait.Go(func() { p.carry(client, upstream, false) })
-			wait.Go(func() { p.carry(upstream, client, true) })
-		}
-	})
-	return p
-}
-
-// carry copies one direction and closes both ends at its end. With cut set, the next bytes of an answer
-// are read and thrown away with the connection.
-func (p *proxy) carry(from, to net.Conn, answers bool) {
-	defer func() { _, _ = from.Close(), to.Close() }()
-	buf := make([]byte, 64<<10)
-	for {
-		n, err := from.Read(buf)
+	p := &proxy{}
+	p.addr = testproxy.New(t, server, testproxy.Filter(func(c *testproxy.Conn, _ []byte, isReply bool) {
 		switch {
-		case n == 0:
-		case answers && p.cut.CompareAndSwap(true, false):
-			return
-		case answers:
+		case isReply && p.cut.CompareAndSwap(true, false):
+			c.Cut()
+		case isReply:
 			p.asked.Store(false)
 		case p.asked.CompareAndSwap(false, true):
 			p.trips.Add(1)
 		}
-		if n > 0 {
-			if _, err := to.Write(buf[:n]); err != nil {
-				return
-			}
-		}
-		if err != nil {
-			return
-		}
-	}
+	})).Addr
+	return p
 }

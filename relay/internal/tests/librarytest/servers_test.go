@@ -5,17 +5,16 @@ import (
 	"database/sql"
 	"fmt"
 	"net/url"
-	"os"
 	"path/filepath"
 	"strings"
 	"testing"
 
 	"github.com/go-sql-driver/mysql"
-	_ "github.com/jackc/pgx/v5/stdlib"
 	"github.com/stretchr/testify/require"
 	_ "modernc.org/sqlite"
 
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -75,14 +74,7 @@ type base struct {
 
 func serverURL(t testing.TB, variable string) *url.URL {
 	t.Helper()
-	value := os.Getenv(variable)
-	if value == "" {
-		if os.Getenv("CI") == "true" {
-			t.Fatalf("%s is not set", variable)
-		}
-		t.Skipf("set %s (dev/servers up; eval \"$(dev/servers env)\")", variable)
-	}
-	u, err := url.Parse(value)
+	u, err := url.Parse(testdb.Required(t, variable))
 	require.NoError(t, err)
 	return u
 }
@@ -93,7 +85,7 @@ func pooled(t testing.TB) *base {
 	t.Helper()
 	pooler := serverURL(t, "POSTRIDER_TEST_PGBOUNCER")
 	direct := server{"postgres-oldest", outbox.Postgres, "POSTRIDER_TEST_POSTGRES"}.fresh(t)
-	direct.create(t, "CREATE DATABASE "+direct.name, "DROP DATABASE "+direct.name+" WITH (FORCE)")
+	testdb.Create(t, direct.url.String(), direct.name)
 	b := *direct
 	pooler.Path = "/" + b.name
 	b.url = pooler
@@ -111,30 +103,14 @@ func (s server) fresh(t testing.TB) *base {
 		b.DB = b.open(t, nil)
 	case outbox.Postgres:
 		b.url = serverURL(t, s.variable)
-		b.create(t, "CREATE SCHEMA "+b.name, "DROP SCHEMA "+b.name+" CASCADE")
+		testdb.CreateSchema(t, b.url.String(), b.name)
 		b.DB = b.open(t, url.Values{"search_path": {b.name}})
 	default:
 		b.url = serverURL(t, s.variable)
-		b.create(t, "CREATE DATABASE "+b.name, "DROP DATABASE "+b.name)
+		testdb.Create(t, b.url.String(), b.name)
 		b.DB = b.open(t, nil)
 	}
 	return b
-}
-
-// create makes the test's schema or database and drops it at the end.
-func (b *base) create(t testing.TB, create, drop string) {
-	t.Helper()
-	admin := *b
-	admin.name = strings.TrimPrefix(b.url.Path, "/")
-	db := admin.open(t, nil)
-	_, err := db.Exec(create)
-	require.NoError(t, err)
-	t.Cleanup(func() {
-		again := admin.connect(t, nil)
-		defer again.Close()
-		_, err := again.Exec(drop)
-		require.NoError(t, err)
-	})
 }
 
 // open connects with further parameters and closes the connection before the schema is dropped.
@@ -178,10 +154,8 @@ func (b *base) postgresURL(params url.Values) string {
 }
 
 func (b *base) mysqlDSN(params url.Values) string {
-	c := mysql.NewConfig()
-	c.User, c.Net, c.Addr, c.DBName = b.url.User.Username(), "tcp", b.url.Host, b.name
-	c.Passwd, _ = b.url.User.Password()
-	c.Params = map[string]string{}
+	c := testdb.MySQL(b.url)
+	c.DBName, c.Params = b.name, map[string]string{}
 	for name := range params {
 		c.Params[name] = params.Get(name)
 	}

@@ -2,7 +2,6 @@ package services
 
 import (
 	"cmp"
-	"database/sql"
 	"net/url"
 	"os"
 	"os/exec"
@@ -10,53 +9,20 @@ import (
 	"regexp"
 	"strings"
 
-	"github.com/go-sql-driver/mysql"
-	_ "github.com/jackc/pgx/v5/stdlib"
 	"github.com/stretchr/testify/require"
 	_ "modernc.org/sqlite"
+
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 )
 
 // createDatabase creates an empty database on the world's server, or else on the shared one.
 func (w *world) createDatabase() {
 	if w.dialect == "sqlite" {
 		w.url = &url.URL{Scheme: "sqlite", Opaque: filepath.Join(w.t.TempDir(), "shop.db")}
-		w.db = w.open()
-		return
+	} else {
+		w.url = testdb.CreateDisposable(w.t, cmp.Or(w.server, testdb.Address(w.t, "POSTRIDER_TEST_"+strings.ToUpper(w.dialect))), w.name)
 	}
-	variable := "POSTRIDER_TEST_" + strings.ToUpper(w.dialect)
-	if os.Getenv(variable) == "" {
-		w.t.Skip(variable + " is not set")
-	}
-	var err error
-	w.url, err = url.Parse(cmp.Or(w.server, os.Getenv(variable)))
-	require.NoError(w.t, err)
-	server := w.open()
-	_, err = server.Exec("CREATE DATABASE " + w.name)
-	require.NoError(w.t, err)
-	w.t.Cleanup(func() {
-		if _, err := server.Exec("DROP DATABASE " + w.name); err != nil {
-			w.t.Logf("drop the database: %v", err)
-		}
-	})
-	w.url.Path = "/" + w.name
-	w.db = w.open()
-}
-
-func (w *world) open() *sql.DB {
-	driver, source := "pgx", w.url.String()
-	switch w.dialect {
-	case "sqlite":
-		driver, source = "sqlite", "file:"+w.url.Opaque+"?_pragma=busy_timeout(60000)&_txlock=immediate"
-	case "mysql":
-		c := mysql.NewConfig()
-		c.User, c.Net, c.Addr, c.DBName, c.MultiStatements = w.url.User.Username(), "tcp", w.url.Host, w.url.Path[1:], true
-		c.Passwd, _ = w.url.User.Password()
-		driver, source = "mysql", c.FormatDSN()
-	}
-	db, err := sql.Open(driver, source)
-	require.NoError(w.t, err)
-	w.t.Cleanup(func() { db.Close() })
-	return db
+	w.db = testdb.Open(w.t, w.url.String())
 }
 
 // serviceURL is the shop's DATABASE_URL. PostgreSQL's JDBC driver takes the account only as parameters.

@@ -198,7 +198,7 @@ func kafkaDown(w *world) {
 	replica := w.launch(current, "KAFKA_BOOTSTRAP_SERVERS="+testport.Reserve(w.t).String())
 	replica.awaitServing()
 	w.expect(replica.order("first"))
-	w.throughout(15*time.Second, func() { require.False(w.t, replica.exited()) })
+	w.throughout(15*time.Second, func() { require.False(w.t, replica.Exited()) })
 	w.expect(replica.order("second"))
 	replica.end(syscall.SIGTERM)
 	w.start(current)

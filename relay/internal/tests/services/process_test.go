@@ -15,33 +15,28 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/tests/testport"
+	"github.com/postrider/postrider/relay/internal/tests/testprocess"
 )
 
 // process is a relay or a replica of the shop. It is killed when the test ends.
 type process struct {
+	*testprocess.Process
 	w        *world
-	cmd      *exec.Cmd
 	logFile  string
 	address  string
-	done     chan struct{}
 	signaled bool
 }
 
 func (w *world) run(cmd *exec.Cmd) *process {
-	p := &process{w: w, cmd: cmd, logFile: filepath.Join(w.t.TempDir(), "log"), done: make(chan struct{})}
+	p := &process{w: w, logFile: filepath.Join(w.t.TempDir(), "log")}
 	out, err := os.Create(p.logFile)
 	require.NoError(w.t, err)
 	defer out.Close()
 	cmd.Stdout, cmd.Stderr = out, out
-	require.NoError(w.t, cmd.Start())
-	go func() {
-		_ = cmd.Wait()
-		close(p.done)
-	}()
+	p.Process = testprocess.Start(w.t, cmd)
 	w.processes = append(w.processes, p)
 	w.t.Cleanup(func() {
-		_ = cmd.Process.Kill()
-		<-p.done
+		p.Kill()
 		log := p.log()
 		if strings.Contains(log, secret) {
 			assert.Fail(w.t, "a payload is in the log", regexp.MustCompile(".*"+secret+".*").FindString(log))
@@ -106,23 +101,14 @@ func (p *process) awaitLog(pattern string) {
 	p.w.await("a log line with "+pattern, func() bool { return re.MatchString(p.log()) })
 }
 
-func (p *process) exited() bool {
-	select {
-	case <-p.done:
-		return true
-	default:
-		return false
-	}
-}
-
-func (p *process) crashed() bool { return p.exited() && !p.signaled }
+func (p *process) crashed() bool { return p.Exited() && !p.signaled }
 
 // end sends a signal and waits for the exit.
 func (p *process) end(signal syscall.Signal) {
 	p.w.t.Helper()
 	p.signaled = true
-	require.NoError(p.w.t, p.cmd.Process.Signal(signal))
-	p.w.await("the exit", p.exited)
+	require.NoError(p.w.t, p.Cmd.Process.Signal(signal))
+	p.w.await("the exit", p.Exited)
 }
 
 // order places an order over HTTP. The key is its number, and so can be used once.

@@ -59,7 +59,7 @@ func (p *prometheus) discover(jobs map[string][]*process) {
 	var targets []string
 	for job, replicas := range jobs {
 		for _, replica := range replicas {
-			if !replica.exited() {
+			if !replica.Exited() {
 				targets = append(targets, fmt.Sprintf(`{"targets": [%q], "labels": {"job": %q}}`, replica.address, job))
 			}
 		}

@@ -64,7 +64,7 @@ func BenchmarkPythonMemory(b *testing.B) {
 			require.NoError(b, client.Flush(b.Context()))
 			replica := w.launchLine(timedShop(b, "0", "4"))
 			w.awaitBooked(5_000)
-			status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", replica.cmd.Process.Pid))
+			status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", replica.Cmd.Process.Pid))
 			require.NoError(b, err)
 			peak, err := strconv.ParseFloat(string(regexp.MustCompile(`VmHWM:\s*(\d+)`).FindSubmatch(status)[1]), 64)
 			require.NoError(b, err)

@@ -90,7 +90,7 @@ func (w *world) await(what string, done func() bool) {
 	limit := time.After(waitLimit)
 	for !done() {
 		for _, p := range w.processes {
-			require.False(w.t, p.crashed(), "%s exited while the test waited for %s", p.cmd, what)
+			require.False(w.t, p.crashed(), "%s exited while the test waited for %s", p.Cmd, what)
 		}
 		select {
 		case <-time.After(100 * time.Millisecond):

@@ -5,5 +5,5 @@ import (
 	"syscall"
 )
 
-// DieWithParent keeps a test binary that panics or times out from leaving the process behind.
-func DieWithParent(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }
+// dieWithParent keeps a test binary that panics or times out from leaving the process behind.
+func dieWithParent(cmd *exec.Cmd) { cmd.SysProcAttr = &syscall.SysProcAttr{Pdeathsig: syscall.SIGKILL} }

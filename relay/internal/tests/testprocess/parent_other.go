@@ -4,5 +4,5 @@ package testprocess
 
 import "os/exec"
 
-// DieWithParent does nothing, because only Linux can end a process with its parent.
-func DieWithParent(*exec.Cmd) {}
+// dieWithParent does nothing, because only Linux can end a process with its parent.
+func dieWithParent(*exec.Cmd) {}

@@ -1,2 +1,0 @@
-// Package testprocess helps tests that start other programs.
-package testprocess
