@@ -23,7 +23,7 @@ require (
 	github.com/magiconair/properties v1.8.10
 	github.com/pavlo-v-chernykh/keystore-go/v4 v4.6.0
 	github.com/pierrec/lz4/v4 v4.1.34
-	github.com/postrider/postrider v0.0.0-20270104005804-d5ff17b5033c
+	github.com/postrider/postrider v0.0.0-20270104105342-b5f47ab1655e
 	github.com/postrider/postrider/payload v0.0.0-20270104005846-727607e5f5f1
 	github.com/prometheus/client_golang v1.25.0
 	github.com/rogpeppe/go-internal v1.16.0
