@@ -7,8 +7,8 @@ require (
 	github.com/go-sql-driver/mysql v1.10.2
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/lib/pq v1.12.3
-	github.com/postrider/postrider v0.0.0-20270104005804-d5ff17b5033c
-	github.com/postrider/postrider/payload v0.0.0-20270104005846-727607e5f5f1
+	github.com/postrider/postrider v0.0.0-20270104105342-b5f47ab1655e
+	github.com/postrider/postrider/payload v0.0.0-20270104105554-e27c1e4cfb02
 	github.com/postrider/postrider/relay v0.0.0
 	github.com/stretchr/testify v1.12.1
 	github.com/twmb/franz-go v1.22.5
