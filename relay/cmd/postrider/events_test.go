@@ -240,7 +240,7 @@ func TestDiscard_ChangesOnlyConfirmedEvents(t *testing.T) {
 	d.write(t, order(1, "orders"))
 	d.kill(t)
 	c := &cli{config: configFlags{databaseURL: d.url}, errOut: io.Discard}
-	require.NoError(t, c.withStore(t.Context(), func(_ *store.Target, store store.Outbox) error {
+	require.NoError(t, c.onStore(t.Context(), store.Repair, func(_ *store.Target, store store.Outbox) error {
 		res, err := ops.Discard(t.Context(), store, relay.Filter{}, "a test", ops.RepairOptions{Confirm: func(n int, _ bool) error {
 			require.Equal(t, 1, n)
 			d.write(t, order(2, "orders"))

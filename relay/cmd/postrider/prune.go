@@ -25,7 +25,6 @@ func pruneCommand(c *cli) *cobra.Command {
 	dryRun := cmd.Flags().Bool("dry-run", false, dryRunUsage)
 	yes := cmd.Flags().Bool("yes", false, yesUsage)
 	cmd.RunE = func(cmd *cobra.Command, _ []string) error {
-		// Pruning does not need the UPDATE privilege that withStore checks.
 		return c.lookStore(cmd.Context(), func(cfg *store.Target, store store.Outbox) error {
 			return c.pruneOutbox(cmd.Context(), cfg, store, *dryRun, *yes)
 		})

@@ -85,11 +85,7 @@ func (c *cli) logHandler(cfg *config.Config) slog.Handler {
 	return slog.NewJSONHandler(c.errOut, o)
 }
 
-// withStore runs f on the configured table, for verbs that repair it; lookStore for those that look at it.
-func (c *cli) withStore(ctx context.Context, f func(*store.Target, store.Outbox) error) error {
-	return c.onStore(ctx, store.Repair, f)
-}
-
+// lookStore runs f on the configured table, for a command that needs no UPDATE privilege.
 func (c *cli) lookStore(ctx context.Context, f func(*store.Target, store.Outbox) error) error {
 	return c.onStore(ctx, store.Read, f)
 }
