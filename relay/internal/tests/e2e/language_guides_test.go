@@ -125,16 +125,17 @@ func (g *guideReader) replayInConsole(prose string) {
 	base, token, _ := strings.Cut(g.console, "/sign-in")
 	b := g.newBrowser(base)
 	b.open("/sign-in" + token)
-	click := func(label string) {
-		b.reloadUntil(label)
-		evaluate[string](b, `[...document.querySelectorAll("a, button")].find(e => e.innerText.trim().startsWith(%q)).id = "next"`, label)
+	const labeled, beside = "e.innerText.trim().startsWith(%q)", `e.closest("td")?.innerText.includes(%q)`
+	click := func(match, text string) {
+		b.reloadUntil(text)
+		evaluate[string](b, `[...document.querySelectorAll("a, button")].find(e => `+match+`).id = "next"`, text)
 		b.follow("#next")
 	}
 	for _, bold := range regexp.MustCompile(`\*\*(.+?)\*\*`).FindAllStringSubmatch(prose, -1) {
 		if strings.HasPrefix(bold[1], "Replay") {
-			click(g.service.awaitLog(`event (\S+) is a dead letter`)[1])
+			click(beside, g.service.awaitLog(`event (\S+) is a dead letter`)[1])
 		}
-		click(bold[1])
+		click(labeled, bold[1])
 	}
 	require.Contains(g.t, b.text(), "may already have been applied")
 	b.submit("[name=reason]", "the account exists now")
