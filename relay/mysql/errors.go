@@ -142,18 +142,18 @@ const unnamedTable = "<table>"
 var markPrivileges = []string{"SELECT", "UPDATE"}
 
 // adviseGrant completes the advice for a user from whom the table is hidden, once the table and its use are known.
-// It returns nil for any other error.
-func adviseGrant(err error, privileges []string, table string) *backend.HiddenError {
+// It returns that user, or "" for any other error.
+func adviseGrant(err error, privileges []string, table string) (user string) {
 	hidden, ok := errors.AsType[*backend.HiddenError](err)
 	if !ok {
-		return nil
+		return ""
 	}
 	name := unnamedTable
 	if parts, invalid := outbox.SplitTable(table); invalid == nil && (len(parts) == 1 || parts[0] == hidden.Schema) {
 		name = ident(parts[len(parts)-1])
 	}
 	relay.AsSetup(err).Fix = hiddenFix(hidden, privileges, name)
-	return hidden
+	return hidden.User
 }
 
 func hiddenFix(hidden *backend.HiddenError, privileges []string, table string) string {

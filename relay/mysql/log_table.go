@@ -32,8 +32,8 @@ func OpenLogTable(ctx context.Context, url string, table relay.Table) (_ *sqlsto
 	defer func() {
 		if ctx.Err() == nil {
 			err = nameLogin(setup(err, c), url)
-			if hidden := adviseGrant(err, []string{"SELECT"}, table.Name); hidden != nil {
-				relay.AsSetup(err).Fix += "\nto read the binlog, which holds the changes of every database: GRANT REPLICATION CLIENT, REPLICATION SLAVE ON *.* TO " + hidden.User
+			if user := adviseGrant(err, []string{"SELECT"}, table.Name); user != "" {
+				relay.AsSetup(err).Fix += "\nto read the binlog, which holds the changes of every database: GRANT REPLICATION CLIENT, REPLICATION SLAVE ON *.* TO " + user
 			}
 		}
 	}()
