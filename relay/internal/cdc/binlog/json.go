@@ -2,8 +2,6 @@ package binlog
 
 import (
 	"bytes"
-	"encoding/binary"
-	"math"
 	"slices"
 	"strconv"
 	"strings"
@@ -11,7 +9,7 @@ import (
 )
 
 // appendJSON respells the library's compact JSON as MySQL prints it. The text does not show whether a value was
-// a string or a typed scalar, nor a double or a decimal. Where that matters, the row images settle it.
+// a string or a typed scalar. Where that matters, the row images settle it.
 func appendJSON(out []byte, text string, images []byte) []byte {
 	out = slices.Grow(out, len(text)+len(text)/8)
 	for len(text) > 0 {
@@ -28,11 +26,6 @@ func appendJSON(out []byte, text string, images []byte) []byte {
 			}
 			out = append(appendString(append(out, '"'), text[1:n], images), '"')
 			n++
-		case c == '-' || '0' <= c && c <= '9':
-			if n = strings.IndexAny(text, ",]}"); n < 0 {
-				n = len(text)
-			}
-			out = appendNumber(out, text[:n], images)
 		case c == ',' || c == ':':
 			out = append(out, c, ' ')
 		default:
@@ -69,20 +62,4 @@ func appendString(out []byte, s string, images []byte) []byte {
 		}
 		out, s = append(out, s[:i+2]...), s[i+2:]
 	}
-}
-
-// appendNumber uses an exponent where MySQL does: for doubles below 1e-15, and whole ones from 1e15.
-func appendNumber(out []byte, s string, images []byte) []byte {
-	large := len(strings.TrimPrefix(s, "-")) >= len("1000000000000000.0") && strings.HasSuffix(s, ".0")
-	if !large && !strings.Contains(s, "e") {
-		return append(out, s...)
-	}
-	f, err := strconv.ParseFloat(s, 64)
-	if err != nil || large && !bytes.Contains(images, binary.LittleEndian.AppendUint64(nil, math.Float64bits(f))) {
-		return append(out, s...)
-	}
-	if !large && math.Abs(f) >= 1e-15 {
-		return strconv.AppendFloat(out, f, 'f', -1, 64)
-	}
-	return append(out, strings.Replace(strconv.FormatFloat(f, 'e', -1, 64), "+", "", 1)...)
 }
