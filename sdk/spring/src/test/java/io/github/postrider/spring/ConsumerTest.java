@@ -207,7 +207,8 @@ class ConsumerTest {
                 var record = new ProducerRecord<>(topic, partition, "key", '"' + text + '"');
                 record.headers().add("event_id", ("id" + text.hashCode()).getBytes(UTF_8))
                         .add("event_type", "Scripted".getBytes(UTF_8));
-                producer.send(record);
+                // With several batches in flight to a new topic, one can expire unnoticed after two minutes.
+                assertThat(producer.send(record)).succeedsWithin(Duration.ofSeconds(60));
             }
             producer.commitTransaction();
         }
