@@ -8,7 +8,7 @@ import (
 )
 
 // Diagnoses and errors are written for a terminal: in lower case, with a line for each remedy, and with names quoted as Go quotes
-// them. These functions make them read like the rest of a page. An event's stored error is left alone, because the filters match it exactly.
+// them. These functions make them read like the rest of a page. An event's stored error is not changed, because the filters match it exactly.
 
 var (
 	// firstWord matches an ordinary word. A setting, a path or a flag has other characters, and must keep its case.
