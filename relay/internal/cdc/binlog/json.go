@@ -14,8 +14,8 @@ func appendJSON(out []byte, text string, images []byte) []byte {
 	out = slices.Grow(out, len(text)+len(text)/8)
 	for len(text) > 0 {
 		n := 1
-		switch c := text[0]; {
-		case c == '"':
+		switch c := text[0]; c {
+		case '"':
 			for ; n < len(text) && text[n] != '"'; n++ {
 				if text[n] == '\\' {
 					n++
@@ -26,7 +26,7 @@ func appendJSON(out []byte, text string, images []byte) []byte {
 			}
 			out = append(appendString(append(out, '"'), text[1:n], images), '"')
 			n++
-		case c == ',' || c == ':':
+		case ',', ':':
 			out = append(out, c, ' ')
 		default:
 			out = append(out, c)
