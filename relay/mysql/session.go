@@ -35,9 +35,9 @@ const strictMode = "STRICT_ALL_TABLES,NO_ZERO_IN_DATE,ERROR_FOR_DIVISION_BY_ZERO
 // probe looks at the server with a plain session.
 func probe(ctx context.Context, c *driver.Config) (server, error) {
 	var s server
-	connector, err := driver.NewConnector(c)
+	connector, err := newConnector(c)
 	if err != nil {
-		return s, fmt.Errorf("configure the driver: %w", err)
+		return s, err
 	}
 	db := sql.OpenDB(connector)
 	defer db.Close()
@@ -205,9 +205,9 @@ func (s *server) zone(ctx context.Context, c *driver.Config, t relay.Table) erro
 		return usage("outbox.time_zone", fmt.Sprintf("unknown time zone %q", name),
 			"use a name such as Asia/Shanghai\nor leave it empty to use the server's time zone")
 	}
-	connector, err := driver.NewConnector(c)
+	connector, err := newConnector(c)
 	if err != nil {
-		return fmt.Errorf("configure the driver: %w", err)
+		return err
 	}
 	db := sql.OpenDB(connector)
 	defer db.Close()
