@@ -53,8 +53,8 @@ func BrowseRows(cfg *config.Config, outbox store.Outbox) Browse {
 
 // Configured has the topics that follow from the configuration alone.
 type Configured struct {
-	// Checked are written without variables, and include the dead-letter topic. A start checks no others, because a
-	// route may be waiting for a topic that is yet to be created.
+	// Checked are written without variables, and include the dead-letter topic. A start checks no others, because
+	// checking more topics than a previous release did could hold up a rollout.
 	Checked []string
 	// Routed are those of the routes whose events all go to one topic.
 	Routed []string
