@@ -63,7 +63,7 @@ var mayImport = map[string][]string{
 	payload + "/protect":             {library + "/internal/jsonpath", library + "/internal/smallfile", payload + "/internal/keyfile", library + "/internal/wrapper", library + "/internal/typename"},
 	payload + "/catalog":             {library + "/internal/jsonpath", payload + "/internal/schemadir", payload + "/internal/schemadiff", library + "/internal/typename"},
 	payload + "/internal/keyfile":    {library + "/internal/smallfile"},
-	payload + "/internal/schemadir":  {},
+	payload + "/internal/schemadir":  {library + "/internal/diagnosis"},
 	payload + "/internal/schemadiff": {library + "/internal/jsonpath", payload + "/internal/schemadir"},
 }
 

@@ -7,7 +7,6 @@ import (
 	"os"
 	"sync/atomic"
 
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/twmb/franz-go/pkg/kerr"
 
 	"github.com/postrider/postrider/relay"
@@ -54,13 +53,12 @@ func refuser(err error) condition.Server {
 // The file usually changes some time before or after the server does, so this is no reason to exit.
 func (a *app) awaitsRotation(err error) bool {
 	const pgInvalidPassword, pgInvalidAuthorization, mysqlAccessDenied = "28P01", "28000", 1045
-	var pg *pgconn.PgError
-	refused := errors.As(err, &pg) && (pg.Code == pgInvalidPassword || pg.Code == pgInvalidAuthorization) ||
-		db.IsMySQLError(err, mysqlAccessDenied)
+	code := db.SQLState(err)
+	refused := code == pgInvalidPassword || code == pgInvalidAuthorization || db.IsMySQLError(err, mysqlAccessDenied)
 	fromFile := a.cfg.StoreURL() != a.cfg.DatabaseURL()
 	if u, err := dburl.Parse(a.cfg.DatabaseURL()); err == nil {
 		_, inURL := u.User.Password()
-		passfile := pg != nil && pg.Code == pgInvalidPassword && !inURL && !u.Query().Has("password") && os.Getenv("PGPASSWORD") == ""
+		passfile := code == pgInvalidPassword && !inURL && !u.Query().Has("password") && os.Getenv("PGPASSWORD") == ""
 		fromFile = fromFile || passfile || u.Query().Has("sslcert") || u.Query().Has("tls_cert")
 	}
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)

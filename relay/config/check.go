@@ -16,6 +16,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/db/dburl"
 	"github.com/postrider/postrider/relay/internal/text/hostpattern"
 	"github.com/postrider/postrider/relay/internal/text/javaprops"
+	"github.com/postrider/postrider/relay/internal/text/spelling"
 )
 
 // checker judges values that could be read: alone, then against each other.
@@ -169,7 +170,7 @@ func (c *checker) kafka(judge func(map[string]string) error) {
 				}
 				fix = cmp.Or(fix, "a value in the kafka section overrides the file")
 			}
-			if meant := kafkaSynonyms[plainName(name)]; meant != "" {
+			if meant := kafkaSynonyms[spelling.Plain(name)]; meant != "" {
 				fix = "did you mean " + meant + "?"
 			}
 			c.bad(join("kafka", showKey(name)), setup.Reason, fix)

@@ -11,6 +11,7 @@ import (
 	"github.com/postrider/postrider/payload/protect"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/text/duration"
+	"github.com/postrider/postrider/relay/internal/text/spelling"
 )
 
 // maxColumns limits the text that maps a field, because its columns are compared with each other.
@@ -211,7 +212,7 @@ func (d *decoder) unknown(path string, f field, known []string) {
 
 // nearestKey looks for a key like this one beside it, then for one of the same name elsewhere.
 func nearestKey(path, key string, known []string) string {
-	if meant := keySynonyms[plainName(key)]; meant != "" {
+	if meant := keySynonyms[spelling.Plain(key)]; meant != "" {
 		return meant
 	}
 	if near := Nearest(key, known); near != "" {

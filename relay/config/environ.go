@@ -11,6 +11,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay/internal/reload"
+	"github.com/postrider/postrider/relay/internal/text/spelling"
 )
 
 const environPrefix = "POSTRIDER_"
@@ -215,7 +216,7 @@ func resembles(name string, k key) bool {
 	first, rest, _ := strings.Cut(strings.TrimPrefix(name, environPrefix), "_")
 	section, setting, _ := strings.Cut(strings.TrimPrefix(k.variable(), environPrefix), "_")
 	near := func(a, b string) bool { return Nearest(a, []string{b}) != "" }
-	edits := distance(name, k.variable())
+	edits := spelling.Distance(name, k.variable())
 	if setting != "" && edits <= 1 {
 		return true
 	}

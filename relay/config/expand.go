@@ -41,7 +41,7 @@ func (d *decoder) expandEnv(path string, n *node) (text string, ok bool) {
 			return ref[1:]
 		}
 		m := envReference.FindStringSubmatch(ref)
-		if value := withoutLineEnd(d.getenv(m[1])); value != "" {
+		if value := withoutLineEnd(envref.Lookup(d.environ, m[1])); value != "" {
 			if d.expanded += len(value); d.expanded > maxExpanded {
 				return ""
 			}
@@ -61,15 +61,6 @@ func (d *decoder) expandEnv(path string, n *node) (text string, ok bool) {
 	return text, ok
 }
 
-func (d *decoder) getenv(name string) string {
-	for _, entry := range slices.Backward(d.environ) {
-		if value, ok := strings.CutPrefix(entry, name+"="); ok {
-			return value
-		}
-	}
-	return ""
-}
-
 // warnLiteral warns about a placeholder that is not expanded. It could be a real password, so it is
 // neither an error nor quoted unless it is clearly a variable's name.
 func (d *decoder) warnLiteral(path string, n *node, text string) {
@@ -82,7 +73,7 @@ func (d *decoder) warnLiteral(path string, n *node, text string) {
 		return
 	}
 	name := m[1] + m[2]
-	if d.getenv(name) == "" && (m[0] != text || m[1] != strings.ToUpper(name)) {
+	if envref.Lookup(d.environ, name) == "" && (m[0] != text || m[1] != strings.ToUpper(name)) {
 		name = "NAME"
 	}
 	hint := "to read an environment variable, use ${env:" + name + "} in the configuration file"

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+
+	"github.com/postrider/postrider/relay/internal/text/spelling"
 )
 
 // TestKeys holds that every key is documented and has a variable of its own.
@@ -74,10 +76,10 @@ func TestNearest(t *testing.T) {
 	} {
 		require.Equal(t, want, Nearest(name, names), name)
 	}
-	require.Zero(t, distance("same", "same"))
-	require.Equal(t, 1, distance("ab", "ba"))
-	require.Equal(t, 3, distance("", "abc"))
-	require.Equal(t, 3, distance("kitten", "sitting"))
+	require.Zero(t, spelling.Distance("same", "same"))
+	require.Equal(t, 1, spelling.Distance("ab", "ba"))
+	require.Equal(t, 3, spelling.Distance("", "abc"))
+	require.Equal(t, 3, spelling.Distance("kitten", "sitting"))
 }
 
 func TestSnake(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/text/spelling"
 )
 
 // key is one path of the configuration: a value, or a mapping or list of values.
@@ -19,7 +20,7 @@ func (k key) String() string { return strings.Join(k.path, ".") }
 
 // variable is the environment variable of the key.
 func (k key) variable() string {
-	return environPrefix + strings.ToUpper(separators.Replace(strings.Join(k.path, "_")))
+	return environPrefix + strings.ToUpper(spelling.Plain(strings.Join(k.path, "_")))
 }
 
 func (k key) secret() bool { return k.typ == reflect.TypeFor[Secret]() }

@@ -267,7 +267,7 @@ func nearestPath(path string) string {
 // assign puts a variable's or flag's value into the tree: single values as they are, mappings and
 // lists read as YAML.
 func assign(root *node, a assignment) (problems Problems) {
-	value := &node{kind: kindScalar, origin: a.origin, text: withoutLineEnd(a.value), quoted: true}
+	value := &node{kind: kindScalar, origin: a.origin, text: withoutLineEnd(a.value)}
 	if !a.key.single() || commaSeparated(a.key.String()) && strings.HasPrefix(a.value, "[") {
 		r := &reader{source: a.origin.Source, rank: a.origin.rank}
 		if value = r.nestDotted(r.read([]byte(a.value)), a.key.typ, a.key.String()); len(r.problems) > 0 {

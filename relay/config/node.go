@@ -10,7 +10,6 @@ type node struct {
 	kind     nodeKind
 	origin   Origin
 	text     string  // scalar
-	quoted   bool    // scalar: written in quotes, so that "null" and "~" are text
 	expanded bool    // scalar: ${env:NAME} has been replaced already
 	items    []*node // list
 	fields   []field // mapping

@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"maps"
 	"reflect"
 	"regexp"
 	"slices"
@@ -132,7 +133,7 @@ func shown(v reflect.Value, path string) any {
 		return x.String()
 	case Properties:
 		out := pairs{}
-		for _, name := range sortedKeys(x) {
+		for _, name := range slices.Sorted(maps.Keys(x)) {
 			out = append(out, pair{name, showProperty(name, x[name])})
 		}
 		return out
@@ -162,15 +163,6 @@ func shown(v reflect.Value, path string) any {
 	default:
 		return raw(fmt.Sprint(v.Interface()))
 	}
-}
-
-func sortedKeys(p Properties) []string {
-	names := make([]string, 0, len(p))
-	for name := range p {
-		names = append(names, name)
-	}
-	slices.Sort(names)
-	return names
 }
 
 // showProperty masks what may be a secret by its name, or by content that looks like a login.

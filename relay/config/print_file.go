@@ -1,6 +1,7 @@
 package config
 
 import (
+	"maps"
 	"slices"
 	"strings"
 
@@ -39,7 +40,7 @@ func (l *Loaded) fileTree() pairs {
 		}
 	}
 	// A dropped property may still override the properties file, or apply to an entry of the list.
-	for _, name := range sortedKeys(l.stated.kafka) {
+	for _, name := range slices.Sorted(maps.Keys(l.stated.kafka)) {
 		if _, kept := l.Kafka[name]; !kept {
 			out = out.edit([]string{"kafka", name}, func(any) any { return showProperty(name, l.stated.kafka[name]) })
 		}

@@ -9,6 +9,7 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/postrider/postrider/relay/internal/text/envref"
 	"github.com/postrider/postrider/relay/internal/text/javaprops"
 )
 
@@ -40,8 +41,8 @@ func (p Properties) overrides(name string) bool {
 
 // propertiesFile is a client.properties and the environment that its placeholders refer to.
 type propertiesFile struct {
-	path   string
-	getenv func(string) string
+	path    string
+	environ []string
 }
 
 // mergeKafkaFile adds the properties of kafka_properties_file that no other source has set.
@@ -55,7 +56,7 @@ func (l *Loaded) mergeKafkaFile(d *decoder) {
 		d.problems = append(d.problems, Problem{Where: l.Origin(key), Key: key, Reason: "the file " + err.Error()})
 		return
 	}
-	file := &propertiesFile{getenv: d.getenv}
+	file := &propertiesFile{environ: d.environ}
 	file.path, _ = filepath.Abs(l.KafkaPropertiesFile)
 	section, lines := l.Kafka, keyLines(text)
 	l.Kafka = Properties{}
@@ -150,7 +151,7 @@ func (f *propertiesFile) lookUp(class, path, key string) (string, error) {
 		if path != "" {
 			return "", errors.New("${env:NAME} takes no default in a properties file")
 		}
-		if value := withoutLineEnd(f.getenv(key)); value != "" {
+		if value := withoutLineEnd(envref.Lookup(f.environ, key)); value != "" {
 			return value, nil
 		}
 		return "", fmt.Errorf("environment variable %q is unset or empty", key)

@@ -2,6 +2,7 @@ package config
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -17,7 +18,7 @@ func (p Properties) Reload() (map[string]string, error) { return p.reread(isCred
 func (p Properties) Current() map[string]string {
 	current := p.Reveal()
 	for name, wanted := range map[string]func(string) bool{"Kafka credentials": isCredential, "schema registry credentials": isRegistryProperty} {
-		names := slices.DeleteFunc(sortedKeys(p), func(name string) bool { return !wanted(name) })
+		names := slices.DeleteFunc(slices.Sorted(maps.Keys(p)), func(name string) bool { return !wanted(name) })
 		var key []string
 		for _, name := range names {
 			key = append(key, name, p[name].Reveal(), p[name].file)
@@ -39,7 +40,7 @@ func (p Properties) Current() map[string]string {
 func (p Properties) reread(wanted func(name string) bool) (map[string]string, error) {
 	current := p.Reveal()
 	var values map[string]string // read once, so that a user and its password match
-	for _, name := range sortedKeys(p) {
+	for _, name := range slices.Sorted(maps.Keys(p)) {
 		var err error
 		switch source := p[name]; {
 		case !wanted(name):

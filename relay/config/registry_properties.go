@@ -1,6 +1,7 @@
 package config
 
 import (
+	"maps"
 	"net/url"
 	"slices"
 	"strings"
@@ -24,7 +25,7 @@ func (l *Loaded) inheritRegistry() {
 		s.URL, l.Origins["schema_registry.url"] = address, l.Origin(join("kafka", registryURL))
 	}
 	used := slices.Contains(registryFormats, l.Record.Key.Format) || slices.Contains(registryFormats, l.Record.Value.Format)
-	for _, name := range sortedKeys(l.Kafka) {
+	for _, name := range slices.Sorted(maps.Keys(l.Kafka)) {
 		var why string
 		switch tls := strings.HasPrefix(name, "schema.registry.ssl."); {
 		case !isRegistryProperty(name):

@@ -221,10 +221,8 @@ func (r *reader) convert(n ast.Node, path string, depth int) *node {
 	case *ast.NullNode:
 	case *ast.StringNode:
 		out.kind, out.text = kindScalar, n.Value
-		t := n.GetToken().Type
-		out.quoted = t == token.SingleQuoteType || t == token.DoubleQuoteType
 	case *ast.LiteralNode:
-		out.kind, out.text, out.quoted = kindScalar, withoutLineEnd(n.Value.Value), true
+		out.kind, out.text = kindScalar, withoutLineEnd(n.Value.Value)
 	case *ast.SequenceNode:
 		out.kind = kindList
 		for i, item := range n.Values {

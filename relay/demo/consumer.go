@@ -17,6 +17,8 @@ import (
 
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay/internal/broker/progress"
+	"github.com/postrider/postrider/relay/internal/db"
 )
 
 const (
@@ -175,7 +177,7 @@ func (c *consumer) apply(ctx context.Context, records []*kgo.Record) error {
 				continue
 			}
 			n := 0
-			fresh, err := c.box.Once(ctx, tx, header(rec, "event_id"), func(ctx context.Context) (err error) {
+			fresh, err := c.box.Once(ctx, tx, string(progress.Header(rec, "event_id")), func(ctx context.Context) (err error) {
 				n, err = c.handle(ctx, tx, rec, &applied)
 				return err
 			})
@@ -283,20 +285,12 @@ func (c *consumer) reached(ends map[topicPartition]int64) bool {
 // effects reads from the consumer's own tables how often each event took effect.
 func (c *consumer) effects(ctx context.Context) (Effects, error) {
 	e := Effects{Handles: c.handles(), Applied: map[string]int{}}
-	rows, err := c.db.QueryContext(ctx, `SELECT event_id FROM effects`)
+	ids, err := db.Values[string](ctx, c.db, `SELECT event_id FROM effects`)
 	if err != nil {
 		return e, fmt.Errorf("read effects of %s: %w", c.name, err)
 	}
-	defer func() { _ = rows.Close() }()
-	for rows.Next() {
-		var id string
-		if err := rows.Scan(&id); err != nil {
-			return e, fmt.Errorf("read effects of %s: %w", c.name, err)
-		}
+	for _, id := range ids {
 		e.Applied[id]++
-	}
-	if err := rows.Err(); err != nil {
-		return e, fmt.Errorf("read effects of %s: %w", c.name, err)
 	}
 	return e, nil
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db/dburl"
+	"github.com/postrider/postrider/relay/internal/table/mapping"
 	"github.com/postrider/postrider/schema"
 )
 
@@ -55,20 +56,8 @@ func databaseURL(path string) string {
 
 // ownTable is the layout that schema.Apply makes.
 func ownTable() relay.Table {
-	return relay.Table{
-		Name: "outbox_events", Own: true,
-		Columns: relay.Columns{
-			ID: "id", EventID: "event_id", AggregateType: "aggregate_type", AggregateID: "aggregate_id",
-			EventType: "event_type", Topic: "topic", MessageKey: "message_key", Payload: "payload",
-			Headers: "headers", Status: "status", RetryCount: "retry_count", NextRetryAt: "next_retry_at",
-			LastError: "last_error", CreatedAt: "created_at", UpdatedAt: "updated_at", SentAt: "sent_at",
-			KafkaTopic: "kafka_topic", KafkaPartition: "kafka_partition", KafkaOffset: "kafka_offset",
-		},
-		States: relay.States{
-			New: string(relay.StateNew), Sending: string(relay.StateSending), Sent: string(relay.StateSent),
-			Failed: string(relay.StateFailed), Dead: string(relay.StateDead),
-		},
-	}
+	own := mapping.Presets["postrider"]
+	return relay.Table{Name: own.Name, Own: true, Columns: own.Columns, States: own.States}
 }
 
 // inTx runs work in a transaction that commits when work returns nil and rolls back otherwise.

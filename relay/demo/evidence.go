@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
@@ -105,34 +106,15 @@ func (d *Demo) catchUp(ctx context.Context) {
 	}
 }
 
-func (d *Demo) readLedger(ctx context.Context, e *Evidence) error {
-	rows, err := d.reader.QueryContext(ctx, `SELECT event_id, order_no, event_type, version, digest FROM ledger`)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = rows.Close() }()
-	for rows.Next() {
-		var entry Entry
-		if err := rows.Scan(&entry.EventID, &entry.Key, &entry.Type, &entry.Version, &entry.Digest); err != nil {
-			return err
-		}
-		e.Ledger = append(e.Ledger, entry)
-	}
-	return rows.Err()
+func (d *Demo) readLedger(ctx context.Context, e *Evidence) (err error) {
+	fields := func(n *Entry) []any { return []any{&n.EventID, &n.Key, &n.Type, &n.Version, &n.Digest} }
+	e.Ledger, err = db.Select(ctx, d.reader, fields, `SELECT event_id, order_no, event_type, version, digest FROM ledger`)
+	return err
 }
 
 func (d *Demo) readRows(ctx context.Context, e *Evidence) error {
-	rows, err := d.reader.QueryContext(ctx, `SELECT event_id, status, coalesce(last_error, '') FROM outbox_events WHERE status <> 'SENT'`)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = rows.Close() }()
-	for rows.Next() {
-		var id, state, lastError string
-		if err := rows.Scan(&id, &state, &lastError); err != nil {
-			return err
-		}
-		e.Rows[id] = Row{State: relay.State(state), LastError: lastError}
-	}
-	return rows.Err()
+	return db.ReadRows(ctx, d.reader, `SELECT event_id, status, last_error FROM outbox_events WHERE status <> 'SENT'`, func(row [][]byte) error {
+		e.Rows[string(row[0])] = Row{State: relay.State(row[1]), LastError: string(row[2])}
+		return nil
+	})
 }

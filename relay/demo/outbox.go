@@ -4,6 +4,8 @@ import (
 	"context"
 	"fmt"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/db"
 )
 
 // outboxState is the table's unsent rows at one moment.
@@ -54,23 +56,12 @@ const mostDead = 500
 
 // dead lists the dead events that nobody has discarded, the oldest first.
 func (d *Demo) dead(ctx context.Context) ([]DeadEvent, error) {
-	rows, err := d.reader.QueryContext(ctx, `
+	fields := func(e *DeadEvent) []any { return []any{&e.ID, &e.Key, &e.Type, &e.Error} }
+	dead, err := db.Select(ctx, d.reader, fields, `
 		SELECT event_id, aggregate_id, event_type, last_error FROM outbox_events
 		WHERE next_retry_at IS NOT NULL AND status = 'DEAD' AND last_error NOT LIKE 'discarded:%'
 		ORDER BY id LIMIT ?`, mostDead)
 	if err != nil {
-		return nil, fmt.Errorf("list dead events: %w", err)
-	}
-	defer func() { _ = rows.Close() }()
-	var dead []DeadEvent
-	for rows.Next() {
-		var e DeadEvent
-		if err := rows.Scan(&e.ID, &e.Key, &e.Type, &e.Error); err != nil {
-			return nil, fmt.Errorf("list dead events: %w", err)
-		}
-		dead = append(dead, e)
-	}
-	if err := rows.Err(); err != nil {
 		return nil, fmt.Errorf("list dead events: %w", err)
 	}
 	return dead, nil

@@ -13,6 +13,7 @@ import (
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/broker/progress"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
@@ -100,14 +101,14 @@ func (r *recorder) note(rec *kgo.Record, now time.Time) {
 	var payload orderEvent
 	_ = json.Unmarshal(rec.Value, &payload) // what is not ours has version 0 and is judged by its id
 	out := Record{
-		EventID: header(rec, "event_id"), Key: string(rec.Key), Version: payload.Version, Digest: digest(rec.Value),
+		EventID: string(progress.Header(rec, "event_id")), Key: string(rec.Key), Version: payload.Version, Digest: digest(rec.Value),
 		Topic: rec.Topic, Partition: rec.Partition, Offset: rec.Offset,
 	}
 	latency, phantom := r.book.delivered(out.EventID, now)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.next[topicPartition{rec.Topic, rec.Partition}] = rec.Offset + 1
-	if header(rec, sqlstore.ReplayHeader) != "" && r.tally.has(out.EventID) {
+	if len(progress.Header(rec, sqlstore.ReplayHeader)) > 0 && r.tally.has(out.EventID) {
 		return // a requested duplicate; the verdict still checks that the inboxes skip it
 	}
 	r.records = append(r.records, out)
@@ -120,18 +121,9 @@ func (r *recorder) note(rec *kgo.Record, now time.Time) {
 		r.last = append(r.last[:0], r.last[1:]...)
 	}
 	r.last = append(r.last, Delivery{
-		Type: header(rec, "event_type"), Key: out.Key, Topic: out.Topic, Partition: out.Partition, Offset: out.Offset,
+		Type: string(progress.Header(rec, "event_type")), Key: out.Key, Topic: out.Topic, Partition: out.Partition, Offset: out.Offset,
 		Latency: latency,
 	})
-}
-
-func header(rec *kgo.Record, name string) string {
-	for _, h := range rec.Headers {
-		if h.Key == name {
-			return string(h.Value)
-		}
-	}
-	return ""
 }
 
 // seen is the recorder's account so far.

@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	backend "github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/db/markerr"
+	"github.com/postrider/postrider/relay/internal/table"
 )
 
 // rejections are the server errors that a row, a trigger or a privilege causes.
@@ -51,7 +52,7 @@ func signaled(err error) bool {
 
 // lockedRows turns a lock wait timeout into a rejection. It names no rows if the lock is one that a trigger needs.
 func (l *layout) lockedRows(ctx context.Context, tx *sql.Tx, outs []relay.Outcome, timeout error) error {
-	query := l.selectIDs(outcomeRows(outs))
+	query := l.selectIDs(table.RowsOf(outs))
 	free, err := backend.Values[string](ctx, tx, query+" FOR UPDATE SKIP LOCKED")
 	if err != nil {
 		return timeout
@@ -79,7 +80,7 @@ func (m *marking) verify(ctx context.Context, tx *sql.Tx) error {
 	var query string
 	var args []any
 	if sent {
-		rows := outcomeRows(m.outs)
+		rows := table.RowsOf(m.outs)
 		where := fmt.Sprintf("%s IN (%s)", id, backend.IntegerList(rows))
 		first, _ := l.ids.Number(rows[0])
 		if last, _ := l.ids.Number(rows[len(rows)-1]); last-first < 8*uint64(len(rows)) {

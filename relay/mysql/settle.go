@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	backend "github.com/postrider/postrider/relay/internal/db"
+	"github.com/postrider/postrider/relay/internal/table"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
 
@@ -155,7 +156,7 @@ func (m *marking) clearErrors(ctx context.Context, tx *sql.Tx) error {
 // hit locks the rows and names those that are as read. (MySQL does not lock through a JSON table.)
 func (m *marking) hit(ctx context.Context, tx *sql.Tx) (map[relay.RowID]struct{}, error) {
 	l := m.layout
-	lock := l.selectIDs(outcomeRows(m.outs)) + " AND " + backend.BeyondIndex(col(l.cols.Payload)) + " FOR UPDATE"
+	lock := l.selectIDs(table.RowsOf(m.outs)) + " AND " + backend.BeyondIndex(col(l.cols.Payload)) + " FOR UPDATE"
 	if _, err := backend.RowIDs(ctx, tx, lock); err != nil {
 		return nil, err
 	}
@@ -220,12 +221,4 @@ func (l *layout) lost(ctx context.Context, tx *sql.Tx, missed []relay.Outcome) (
 // selectIDs is the query for those of the rows that exist. More conditions may be appended.
 func (l *layout) selectIDs(rows []relay.RowID) string {
 	return fmt.Sprintf("SELECT %[1]s FROM %[2]s WHERE %[1]s IN (%[3]s)", col(l.cols.ID), l.table+l.force(l.uniqueIndex()), backend.IntegerList(rows))
-}
-
-func outcomeRows(outs []relay.Outcome) []relay.RowID {
-	rows := make([]relay.RowID, len(outs))
-	for i := range outs {
-		rows[i] = outs[i].Row
-	}
-	return rows
 }

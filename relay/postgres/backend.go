@@ -80,7 +80,7 @@ func (s *tableDriver) Write(ctx context.Context, statements ...string) (n int64,
 	if err = s.db.tx(ctx, stmts...); err == nil {
 		return n, nil
 	}
-	if hasCode(err, codeLockNotAvailable) {
+	if backend.SQLState(err) == codeLockNotAvailable {
 		return 0, &markerr.RejectedError{Err: markerr.ErrLocked}
 	}
 	if rejected := s.rejection(ctx, nil, err); rejected != nil {
@@ -96,12 +96,7 @@ func (s *tableDriver) TrustsCounts(ctx context.Context) (bool, error) {
 	return !h.triggers, err
 }
 
-func (*tableDriver) Denied(err error) bool { return hasCode(err, codePrivilege) }
-
-func hasCode(err error, code string) bool {
-	var pg *pgconn.PgError
-	return errors.As(err, &pg) && pg.Code == code
-}
+func (*tableDriver) Denied(err error) bool { return backend.SQLState(err) == codePrivilege }
 
 func (s *tableDriver) CheckServer(context.Context) error {
 	if s.lockless && s.options.Claim == relay.ClaimSingle {

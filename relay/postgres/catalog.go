@@ -8,7 +8,6 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
@@ -119,9 +118,8 @@ func readCatalog(ctx context.Context, conn *pgx.Conn, name string, privileges ..
 		pg_is_in_recovery(), current_setting('default_transaction_read_only') = 'on',
 		(SELECT oid FROM pg_database WHERE datname = current_database())`, quoted).
 		Scan(&oid, &c.user, &c.zone, &c.recovery, &c.readOnly, &c.database)
-	var pg *pgconn.PgError
 	parts, _ := outbox.SplitTable(name)
-	if errors.As(err, &pg) && pg.Code == codePrivilege && len(parts) == 2 {
+	if backend.SQLState(err) == codePrivilege && len(parts) == 2 {
 		return nil, lacksUsage(ctx, conn, parts[0], parts[1], privileges)
 	}
 	if err == nil && oid == nil && len(parts) == 1 {

@@ -2,7 +2,6 @@ package postgres
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"slices"
 	"strings"
@@ -10,7 +9,6 @@ import (
 	"unicode/utf8"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 
 	"github.com/postrider/postrider/internal/diagnosis"
 	"github.com/postrider/postrider/relay"
@@ -184,8 +182,7 @@ func (l *layout) checkZone(ctx context.Context, conn *pgx.Conn) error {
 	}
 	var at time.Time
 	err := conn.QueryRow(ctx, "SELECT (statement_timestamp() AT TIME ZONE $1::text)::timestamp", l.zone).Scan(&at)
-	var pg *pgconn.PgError
-	if errors.As(err, &pg) {
+	if backend.SQLState(err) != "" {
 		return &relay.SetupError{Kind: relay.SetupUsage, Thing: "outbox.time_zone", Reason: fmt.Sprintf("the server does not recognize time zone %q", l.zone),
 			Fix: "use a name from pg_timezone_names, such as Europe/Berlin"}
 	}

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
+	backend "github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/db/pgconnect"
 	"github.com/postrider/postrider/relay/internal/db/pgtable"
 	"github.com/postrider/postrider/relay/internal/share"
@@ -63,7 +64,7 @@ type db struct {
 func (d *db) tx(ctx context.Context, stmts ...stmt) error {
 	for try := 1; ; try++ {
 		err := d.once(ctx, stmts)
-		undone := hasCode(err, codeSerialization) || hasCode(err, codeDeadlock)
+		undone := backend.SQLState(err) == codeSerialization || backend.SQLState(err) == codeDeadlock
 		if err == nil || !undone || try == maxTries {
 			return err
 		}

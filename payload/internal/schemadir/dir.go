@@ -14,6 +14,8 @@ import (
 	"strings"
 
 	"github.com/santhosh-tekuri/jsonschema/v6"
+
+	"github.com/postrider/postrider/internal/diagnosis"
 )
 
 const (
@@ -204,8 +206,9 @@ func (d *documents) compile(file string) (*Schema, error) {
 	}
 	var missing *jsonschema.LoadURLError
 	if errors.As(err, &missing) {
-		return nil, fmt.Errorf("%q is not in the directory, and references are never fetched; copy it into a subdirectory",
-			strings.TrimPrefix(missing.URL, base))
+		name := strings.TrimPrefix(missing.URL, base)
+		return nil, &diagnosis.Diagnosis{Cause: fmt.Sprintf("%q is not in the directory, and references are never fetched", name),
+			Steps: []string{"copy it into a subdirectory"}, Err: &fs.PathError{Op: "resolve", Path: name, Err: missing}}
 	}
 	var invalid *jsonschema.SchemaValidationError
 	if errors.As(err, &invalid) {

@@ -49,7 +49,7 @@ func (f *connectorFlags) add(cmd *cobra.Command) {
 
 // fromDebezium translates a connector file, and reports what it cannot translate.
 func (c *cli) fromDebezium(f connectorFlags) (text string, err error) {
-	o := debezium.Options{Brokers: c.config.bootstrapServers, Table: f.table, Getenv: c.getenv}
+	o := debezium.Options{Brokers: c.config.bootstrapServers, Table: f.table, Environ: c.environ}
 	if f.worker != "" {
 		err = c.readConnectFile("worker file", f.worker, "pass the worker's .properties file or its KafkaConnect resource", func(r io.Reader) (err error) {
 			o.Worker, err = debezium.ReadWorker(r)

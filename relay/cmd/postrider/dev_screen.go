@@ -12,6 +12,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/db/dburl"
 	"github.com/postrider/postrider/relay/internal/dev"
+	"github.com/postrider/postrider/relay/internal/ops"
 )
 
 func devWarning(at dev.Addresses) string {
@@ -77,7 +78,7 @@ func (c *cli) printDevJSON(at dev.Addresses) {
 func (c *cli) confirmDev(ctx context.Context, f dev.Findings, yes bool) error {
 	contents := "will be created"
 	if f.Exists {
-		contents = fmt.Sprintf("rows: %s (new: %s, scheduled: %s, failed: %s, dead: %s)", count(f.Rows), count(f.New), count(f.Scheduled), count(f.Failed), count(f.Dead))
+		contents = fmt.Sprintf("rows: %s (new: %s, scheduled: %s, failed: %s, dead: %s)", ops.CountText(f.Rows), ops.CountText(f.New), ops.CountText(f.Scheduled), ops.CountText(f.Failed), ops.CountText(f.Dead))
 	}
 	c.talk("%s\n\n  Database  %s\n  Outbox    %s, %s\n\n"+
 		"postrider dev marks this table's events as sent to a throwaway broker, so no real Kafka will get them.\n"+

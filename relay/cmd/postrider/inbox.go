@@ -19,6 +19,7 @@ import (
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/text/duration"
+	"github.com/postrider/postrider/relay/internal/text/envref"
 )
 
 func inboxCommand(c *cli) *cobra.Command {
@@ -89,7 +90,7 @@ func (p *inboxPrune) run(ctx context.Context, c *cli) error {
 		return err
 	}
 	// Older releases reject --allow-cascade, but ignore this variable.
-	for table := range strings.SplitSeq(c.getenv("POSTRIDER_ALLOW_CASCADE"), ",") {
+	for table := range strings.SplitSeq(envref.Lookup(c.environ, "POSTRIDER_ALLOW_CASCADE"), ",") {
 		p.options.AllowCascade = p.options.AllowCascade || strings.TrimSpace(table) == "inbox"
 	}
 	if len(p.topics) > 0 {

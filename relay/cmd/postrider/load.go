@@ -2,6 +2,7 @@ package main
 
 import (
 	"errors"
+	"fmt"
 	"os"
 	"slices"
 	"strings"
@@ -11,6 +12,7 @@ import (
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/broker/cluster"
 	"github.com/postrider/postrider/relay/internal/store"
+	"github.com/postrider/postrider/relay/internal/text/envref"
 )
 
 // configFlags are the flags that say what the configuration is.
@@ -95,8 +97,9 @@ func (c *cli) loadFile(options config.Options) (*config.Loaded, error) {
 // suggestFile names the likeliest cause of a missing setting: the file has it, and was not passed.
 func suggestFile(problems config.Problems, required []string) {
 	for i, p := range problems {
-		if rest, ok := strings.CutPrefix(p.Next, "set it in the file, "); ok && slices.Contains(required, p.Key) {
-			problems[i].Next = "pass the configuration file with -c FILE or POSTRIDER_CONFIG, or set it " + rest
+		if p.Where == (config.Origin{}) && slices.Contains(required, p.Key) {
+			problems[i].Next = fmt.Sprintf("pass the configuration file with -c FILE or POSTRIDER_CONFIG, or set it as POSTRIDER_%s or with --set %s=…",
+				strings.ToUpper(strings.ReplaceAll(p.Key, ".", "_")), p.Key)
 		}
 	}
 }
@@ -115,7 +118,7 @@ func (c *cli) configOptions() (config.Options, error) {
 	f := &c.config
 	o := config.Options{File: f.file, Stdin: c.in, Environ: c.environ, CheckKafka: cluster.Check}
 	if o.File == "" {
-		o.File = c.getenv("POSTRIDER_CONFIG")
+		o.File = envref.Lookup(c.environ, "POSTRIDER_CONFIG")
 	}
 	o.Hostname, _ = os.Hostname()
 	for _, entry := range f.set {
@@ -132,15 +135,4 @@ func (c *cli) configOptions() (config.Options, error) {
 		o.Flags = append(o.Flags, config.Flag{Name: "--bootstrap-servers", Key: needKafka, Value: f.bootstrapServers})
 	}
 	return o, nil
-}
-
-// getenv returns a variable of the process, as the last of its name has it.
-func (c *cli) getenv(name string) string {
-	value := ""
-	for _, entry := range c.environ {
-		if v, ok := strings.CutPrefix(entry, name+"="); ok {
-			value = v
-		}
-	}
-	return value
 }

@@ -6,12 +6,12 @@ import (
 	"errors"
 	"log/slog"
 
-	"github.com/go-sql-driver/mysql"
 	"github.com/spf13/cobra"
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/app"
 	"github.com/postrider/postrider/relay/config"
+	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/ops/preview"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/text/advice"
@@ -116,10 +116,8 @@ func (c *cli) onTarget(ctx context.Context, cfg *store.Target, role store.Role, 
 
 // tooSlow says what a person can do when the database gave a question up for the time that it took.
 func tooSlow(err error) error {
-	var server interface{ SQLState() string }
 	const canceled, mysqlLimit, mariadbLimit = "57014", 3024, 1969 // a server's limit can end the wait before ours does
-	if !errors.Is(err, context.DeadlineExceeded) && (!errors.As(err, &server) || server.SQLState() != canceled) &&
-		!errors.Is(err, &mysql.MySQLError{Number: mysqlLimit}) && !errors.Is(err, &mysql.MySQLError{Number: mariadbLimit}) {
+	if !errors.Is(err, context.DeadlineExceeded) && db.SQLState(err) != canceled && !db.IsMySQLError(err, mysqlLimit, mariadbLimit) {
 		return err
 	}
 	return &relay.SetupError{Thing: "outbox table", Reason: "query timed out", Err: err,

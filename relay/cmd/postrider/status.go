@@ -86,21 +86,21 @@ func (c *cli) status(ctx context.Context, cfg *store.Target, store store.Outbox)
 			drawSource(t, *doc.Log)
 			waiting = "parked and not sent yet; events in the log are not counted"
 		}
-		t.row("waiting", count(n.New), waiting)
+		t.row("waiting", ops.CountText(n.New), waiting)
 		if n.Scheduled.Value > 0 {
-			t.row("scheduled", count(n.Scheduled), "due later: "+list+"SCHEDULED")
+			t.row("scheduled", ops.CountText(n.Scheduled), "due later: "+list+"SCHEDULED")
 		}
-		t.row("sending", count(n.Sending), claimed(cfg.Relay.Claim, len(relays) > 0))
-		t.row("failed", count(n.Failed), "will be retried")
-		t.row("dead", count(n.Dead), "need an operator: "+list+"DEAD")
+		t.row("sending", ops.CountText(n.Sending), claimed(cfg.Relay.Claim, len(relays) > 0))
+		t.row("failed", ops.CountText(n.Failed), "will be retried")
+		t.row("dead", ops.CountText(n.Dead), "need an operator: "+list+"DEAD")
 		switch u := doc.Outbox.UnknownStatus; {
 		case u.Value > 0:
-			t.row("unknown status", count(u), "never sent: "+list+"UNKNOWN")
+			t.row("unknown status", ops.CountText(u), "never sent: "+list+"UNKNOWN")
 		case !u.Exact:
-			t.row("unknown status", count(u), "not all rows were checked")
+			t.row("unknown status", ops.CountText(u), "not all rows were checked")
 		}
 		t.row("oldest", age(seconds64(n.OldestPendingAge)), "age of the oldest waiting, sending or failed event")
-		t.row("blocked keys", count(n.BlockedKeys), "keys blocked by an event that has failed, is dead or is dated ahead")
+		t.row("blocked keys", ops.CountText(n.BlockedKeys), "keys blocked by an event that has failed, is dead or is dated ahead")
 		switch members, _ := shares(doc.Lanes); {
 		case len(relays) > 0, members > 0:
 		case len(doc.Lanes) > 0:
@@ -156,13 +156,6 @@ func relayLine(r condition.Status) string {
 		}
 	}
 	return line
-}
-
-func count(c relay.Count) string {
-	if c.Exact {
-		return fmt.Sprint(c.Value)
-	}
-	return fmt.Sprintf("%d+", c.Value)
 }
 
 // age shows a duration to two significant units.

@@ -60,7 +60,7 @@ func (c *cli) statusAll(ctx context.Context, loaded *config.Loaded) error {
 			if len(s.Status.Lanes)+len(s.Status.Relays) == 0 { // An embedded or remote relay may run it.
 				relays = "-"
 			}
-			t.row(s.Name, s.Health, count(s.Waiting), count(s.Failed), count(s.Dead), age(seconds64(s.OldestPendingAge)), relays, reason)
+			t.row(s.Name, s.Health, ops.CountText(s.Waiting), ops.CountText(s.Failed), ops.CountText(s.Dead), age(seconds64(s.OldestPendingAge)), relays, reason)
 		}
 	})
 	var failed outboxErrors

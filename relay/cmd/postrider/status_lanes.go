@@ -108,7 +108,7 @@ func laneLine(l *ops.Lane, now time.Time) string {
 	if l.Waiting != nil && l.Waiting.Value == 0 && l.Waiting.Exact {
 		parts = append(parts, "no backlog") // so that an old progress alarms nobody
 	} else if l.Waiting != nil {
-		waiting := count(*l.Waiting) + " waiting"
+		waiting := ops.CountText(*l.Waiting) + " waiting"
 		if l.OldestWaitingAge > 0 {
 			waiting += " (oldest " + age(time.Duration(l.OldestWaitingAge*float64(time.Second))) + ")"
 		}

@@ -16,6 +16,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/ops/verify"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
+	"github.com/postrider/postrider/relay/internal/text/envref"
 )
 
 func traceCommand(c *cli) *cobra.Command {
@@ -90,7 +91,7 @@ func traceCommand(c *cli) *cobra.Command {
 func (c *cli) openInbox(ctx context.Context, text string) (group string, box verify.Inbox, err error) {
 	group, url, _ := strings.Cut(text, "=")
 	if name, ok := strings.CutPrefix(url, "env:"); ok {
-		url = c.getenv(name)
+		url = envref.Lookup(c.environ, name)
 	}
 	url, _, err = dburl.Normalize(url)
 	if err != nil || group == "" || !strings.Contains(url, ":") || strings.Contains(group, "://") {

@@ -15,6 +15,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 	"github.com/postrider/postrider/relay/internal/text/duration"
+	"github.com/postrider/postrider/relay/internal/text/envref"
 )
 
 type verifyFlags struct {
@@ -72,7 +73,7 @@ func (f *verifyFlags) run(ctx context.Context, c *cli) error {
 	if f.limit < 1 {
 		return &usageError{thing: "--limit", reason: "must be at least 1"}
 	}
-	if c.getenv("GOGC")+c.getenv("GOMEMLIMIT") == "" { // the live heap is small, so the default collects too often
+	if envref.Lookup(c.environ, "GOGC")+envref.Lookup(c.environ, "GOMEMLIMIT") == "" { // the live heap is small, so the default collects too often
 		defer debug.SetGCPercent(debug.SetGCPercent(600))
 		defer debug.SetMemoryLimit(debug.SetMemoryLimit(80 << 20))
 	}

@@ -1,25 +1,26 @@
 package db
 
 import (
-	"errors"
 	"strings"
 
-	"github.com/jackc/pgx/v5/pgconn"
+	"github.com/postrider/postrider/internal/pgerror"
 )
 
 // Denied reports whether err is a missing privilege on a table or a column.
-func Denied(err error) bool { return hasCode(err, "42501", 1142) || IsMySQLError(err, 1143) }
+func Denied(err error) bool { return SQLState(err) == "42501" || IsMySQLError(err, 1142, 1143) }
 
 // NoTable reports whether err says that a table does not exist.
-func NoTable(err error) bool { return hasCode(err, "42P01", 1146) || says(err, "no such table") }
+func NoTable(err error) bool {
+	return SQLState(err) == "42P01" || IsMySQLError(err, 1146) || says(err, "no such table")
+}
 
 // NoColumn reports whether err says that a column does not exist.
-func NoColumn(err error) bool { return hasCode(err, "42703", 1054) || says(err, "no column named") }
-
-func hasCode(err error, sqlState string, number uint16) bool {
-	var pg *pgconn.PgError
-	return errors.As(err, &pg) && pg.Code == sqlState || IsMySQLError(err, number)
+func NoColumn(err error) bool {
+	return SQLState(err) == "42703" || IsMySQLError(err, 1054) || says(err, "no column named")
 }
+
+// SQLState returns the code of a PostgreSQL error, and "" for any other error.
+func SQLState(err error) string { return pgerror.Of(err).Code }
 
 // says serves SQLite, which has one code for all errors in a statement.
 func says(err error, text string) bool { return err != nil && strings.Contains(err.Error(), text) }

@@ -17,7 +17,7 @@ const mysqlTransactions = `SELECT CONCAT('session ', p.id, ' of user ', p.user) 
 func (mysql) OpenTransactions(ctx context.Context, query Query, age time.Duration) ([]Problem, string, error) {
 	const accessDenied = 1227
 	found, err := oldestTransactions(ctx, query, mysqlTransactions, age)
-	if hasCode(err, "", accessDenied) {
+	if IsMySQLError(err, accessDenied) {
 		return nil, "needs the PROCESS privilege", nil
 	}
 	return found, "", err

@@ -110,14 +110,11 @@ func (c *Converter) Inexact() (names []string) {
 	return names
 }
 
-// RegistryProblems reports TLS files that cannot be used.
-func RegistryProblems(l *config.Loaded) config.Problems {
+// registryProblems reports TLS files that cannot be used.
+func registryProblems(l *config.Loaded) config.Problems {
 	if l.SchemaRegistry.URL == "" {
 		return nil
 	}
 	_, err := registry.New(&l.Config, registry.Options{})
-	if e := relay.AsSetup(err); e != nil {
-		return config.Problems{{Where: l.Origin(e.Thing), Key: e.Thing, Reason: e.Reason, Next: e.Fix}}
-	}
-	return nil
+	return Problems(l, err)
 }

@@ -22,15 +22,6 @@ func Protection(cfg *config.Config) (o protect.Options, err error) {
 	return o, nil
 }
 
-// KeyProblems reports an unusable key file as a problem of the configuration.
-func KeyProblems(l *config.Loaded) config.Problems {
-	_, err := Protection(&l.Config)
-	if e := relay.AsSetup(err); e != nil {
-		return config.Problems{{Where: l.Origin(e.Thing), Key: e.Thing, Reason: e.Reason, Next: e.Fix}}
-	}
-	return nil
-}
-
 func keyFileError(key, args string, err error) error {
 	return &relay.SetupError{Kind: relay.SetupUsage, Thing: key, Reason: err.Error(),
 		Fix: "correct the path or restore the file; for a first key, run postrider keys create " + args}

@@ -2,12 +2,12 @@ package ops
 
 import (
 	"context"
-	"errors"
 	"regexp"
 	"strings"
 	"time"
 
 	"github.com/postrider/postrider/relay"
+	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/store"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 )
@@ -64,9 +64,8 @@ func FindEvent(ctx context.Context, store store.Outbox, id string) (*relay.Event
 
 // IsEncodingError reports whether the server rejected a value that its character set cannot hold.
 func IsEncodingError(err error) bool {
-	var postgres interface{ SQLState() string }
-	if errors.As(err, &postgres) {
-		return postgres.SQLState() == "22021" || postgres.SQLState() == "22P05"
+	if code := db.SQLState(err); code != "" {
+		return code == "22021" || code == "22P05"
 	}
 	return mysqlEncodingError.MatchString(err.Error())
 }

@@ -3,6 +3,7 @@ package ops
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -89,4 +90,12 @@ func WorstFirst(a, b Summary) int {
 	order := []string{HealthDown, HealthStalled, HealthFailing, HealthOK}
 	return cmp.Or(slices.Index(order, a.Health)-slices.Index(order, b.Health), cmp.Compare(b.Dead.Value, a.Dead.Value),
 		cmp.Compare(b.OldestPendingAge, a.OldestPendingAge), cmp.Compare(a.Name, b.Name))
+}
+
+// CountText formats a count, with a plus sign if counting stopped at its bound.
+func CountText(c relay.Count) string {
+	if c.Exact {
+		return fmt.Sprint(c.Value)
+	}
+	return fmt.Sprintf("%d+", c.Value)
 }

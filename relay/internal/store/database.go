@@ -14,6 +14,7 @@ import (
 	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/db/dburl"
 	"github.com/postrider/postrider/relay/internal/drivers"
+	"github.com/postrider/postrider/relay/internal/encoder"
 	"github.com/postrider/postrider/relay/internal/retention/partition"
 	"github.com/postrider/postrider/relay/postgres"
 )
@@ -72,10 +73,7 @@ func openSQLite(ctx context.Context, raw string, create bool) (*sql.DB, error) {
 
 // DriverProblems reports a database that this build has no driver for.
 func DriverProblems(l *config.Loaded) config.Problems {
-	if e := relay.AsSetup(drivers.Missing(db.EngineOf(l.StoreURL()))); e != nil {
-		return config.Problems{{Where: l.Origin(e.Thing), Key: e.Thing, Reason: e.Reason, Next: e.Fix}}
-	}
-	return nil
+	return encoder.Problems(l, drivers.Missing(db.EngineOf(l.StoreURL())))
 }
 
 // OpenPartitions connects for partition maintenance.

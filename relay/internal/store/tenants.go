@@ -2,7 +2,6 @@ package store
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -106,17 +105,8 @@ func queryTenants(ctx context.Context, url, query string, args ...any) (tenants 
 		return nil, err
 	}
 	defer pool.Close()
-	rows, err := pool.QueryContext(ctx, query, args...)
+	tenants, err = db.Select(ctx, pool, func(t *Tenant) []any { return []any{&t.Name, &t.HasTable} }, query, args...)
 	if err != nil {
-		return nil, fmt.Errorf("list the tenants: %w", err)
-	}
-	defer rows.Close()
-	for rows.Next() && err == nil {
-		var t Tenant
-		err = rows.Scan(&t.Name, &t.HasTable)
-		tenants = append(tenants, t)
-	}
-	if err = errors.Join(err, rows.Err()); err != nil {
 		return nil, fmt.Errorf("list the tenants: %w", err)
 	}
 	return tenants, nil

@@ -79,7 +79,7 @@ func (s *Store) markSent(outs []relay.Outcome, condition func([]relay.RowID) str
 		size = min(size, receiptsPerStatement)
 	}
 	for part := range slices.Chunk(outs, size) {
-		if rows := rowsOf(part); s.deletes() {
+		if rows := RowsOf(part); s.deletes() {
 			statements = append(statements, s.delete(rows, condition(rows)+" AND "+s.asRead(part)))
 		} else {
 			statements = append(statements, s.update(rows, s.sentValues(part), condition(rows)+" AND "+s.asRead(part)))
@@ -140,7 +140,8 @@ func (s *Store) fitted(column, text string) string {
 	return fmt.Sprintf("substr(%s, 1, %d)", s.sql.FitText(s.ref(column), text), cmp.Or(s.column(column).MaxChars, maxErrorChars))
 }
 
-func rowsOf(outs []relay.Outcome) []relay.RowID {
+// RowsOf returns the row ids of outcomes.
+func RowsOf(outs []relay.Outcome) []relay.RowID {
 	rows := make([]relay.RowID, len(outs))
 	for i := range outs {
 		rows[i] = outs[i].Row

@@ -23,7 +23,7 @@ func (s *mapped) Settle(ctx context.Context, outs []relay.Outcome) (lost []relay
 		lost, err = s.settleAny(ctx, outs)
 	}
 	if errors.Is(err, markerr.ErrLocked) {
-		err = s.nameLocked(ctx, rowsOf(outs))
+		err = s.nameLocked(ctx, RowsOf(outs))
 	}
 	if err != nil {
 		return lost, fmt.Errorf("mark events: %w", err)
@@ -47,7 +47,7 @@ func (s *mapped) settleNew(ctx context.Context, outs []relay.Outcome) (done bool
 	if trusted, err := s.db.TrustsCounts(ctx); trusted || err != nil {
 		return trusted, err
 	}
-	left, err := s.filter(ctx, rowsOf(outs), s.unsent(), "")
+	left, err := s.filter(ctx, RowsOf(outs), s.unsent(), "")
 	return len(left) == 0, err
 }
 
@@ -66,7 +66,7 @@ type settlement struct {
 }
 
 func (s *mapped) settleAny(ctx context.Context, outs []relay.Outcome) ([]relay.RowID, error) {
-	rows, err := s.lookup(ctx, rowsOf(outs), mapping.EventID)
+	rows, err := s.lookup(ctx, RowsOf(outs), mapping.EventID)
 	if err != nil {
 		return nil, err
 	}
@@ -149,7 +149,7 @@ func retriesIn(retries []retry, state relay.State) (rows []relay.RowID) {
 // work of deferred triggers.
 func (s *Store) verify(ctx context.Context, t settlement, markable func([]relay.RowID) string) (err error) {
 	var defeated []relay.RowID
-	for part := range slices.Chunk(rowsOf(t.sent), s.rowsPerStatement()) {
+	for part := range slices.Chunk(RowsOf(t.sent), s.rowsPerStatement()) {
 		unmarked, err := s.filter(ctx, part, markable(part), "")
 		if err != nil {
 			return err

@@ -13,6 +13,7 @@ import (
 
 	"github.com/postrider/postrider/relay/internal/text/javaprops"
 	"github.com/postrider/postrider/relay/internal/text/secret"
+	"github.com/postrider/postrider/relay/internal/text/spelling"
 )
 
 const defaultIdleTimeout = 9 * time.Minute
@@ -149,7 +150,8 @@ func (p *parser) unknown(name string) {
 		}
 		return
 	}
-	if near := nearest(name); near != "" {
+	names := slices.Sorted(maps.Keys(propertiesByName))
+	if near := spelling.Nearest(name, names); near != "" {
 		p.problem(name, "is not a Kafka client property", fmt.Sprintf("did you mean %s?", near))
 		return
 	}

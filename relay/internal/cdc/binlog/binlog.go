@@ -14,6 +14,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
+	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/table/sqlstore"
 	"github.com/postrider/postrider/relay/mysql"
 )
@@ -59,31 +60,16 @@ func (l *log) sameName(a, b string) bool { return a == b || l.foldCase && string
 
 // query returns a small result as text. The columns of SHOW statements vary by version.
 func (l *log) query(ctx context.Context, query string, args ...any) ([][]string, error) {
-	rows, err := l.table.DB.QueryContext(ctx, query, args...)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	names, err := rows.Columns()
-	if err != nil {
-		return nil, err
-	}
-	values, dest := make([][]byte, len(names)), make([]any, len(names))
-	for i := range values {
-		dest[i] = &values[i]
-	}
 	var result [][]string
-	for rows.Next() {
-		if err := rows.Scan(dest...); err != nil {
-			return nil, err
-		}
+	err := db.ReadRows(ctx, l.table.DB, query, func(values [][]byte) error {
 		row := make([]string, len(values))
 		for i, v := range values {
 			row[i] = string(v)
 		}
 		result = append(result, row)
-	}
-	return result, rows.Err()
+		return nil
+	}, args...)
+	return result, err
 }
 
 // variables runs SHOW VARIABLES or SHOW STATUS.

@@ -49,30 +49,9 @@ func (t *Table) within(ctx context.Context, f func(context.Context, *sql.Tx) err
 
 func (t *Table) exec(ctx context.Context, statements ...string) error {
 	return t.within(ctx, func(ctx context.Context, tx *sql.Tx) error {
-		for _, s := range statements {
-			if _, err := tx.ExecContext(ctx, s); err != nil {
-				return err
-			}
-		}
-		return nil
+		_, err := db.ExecAll(ctx, tx, statements)
+		return err
 	})
-}
-
-// column returns the result of a query for one column.
-func column[T any](ctx context.Context, tx *sql.Tx, query string, args ...any) (values []T, err error) {
-	rows, err := tx.QueryContext(ctx, query, args...)
-	if err != nil {
-		return nil, err
-	}
-	defer rows.Close()
-	for rows.Next() {
-		var v T
-		if err := rows.Scan(&v); err != nil {
-			return nil, err
-		}
-		values = append(values, v)
-	}
-	return values, rows.Err()
 }
 
 // params collects the arguments of a statement.

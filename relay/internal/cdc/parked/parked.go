@@ -184,7 +184,7 @@ func (t *Table) AddReplays(ctx context.Context, rows []relay.EventRow) error {
 func (t *Table) DeleteSent(ctx context.Context) error {
 	for more := true; more; {
 		err := t.within(ctx, func(ctx context.Context, tx *sql.Tx) error {
-			rows, err := column[relay.RowID](ctx, tx, "SELECT concat(id) FROM "+t.events+" WHERE status = 'SENT' LIMIT 20000")
+			rows, err := db.RowIDs(ctx, tx, "SELECT concat(id) FROM "+t.events+" WHERE status = 'SENT' LIMIT 20000")
 			if more = len(rows) > 0; err == nil {
 				_, err = db.ExecAll(ctx, tx, forRows("DELETE FROM "+t.events+" WHERE", rows))
 			}

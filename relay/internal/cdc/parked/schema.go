@@ -10,6 +10,7 @@ import (
 	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/db"
+	"github.com/postrider/postrider/relay/internal/table/mapping"
 )
 
 const (
@@ -35,16 +36,10 @@ func quoted(d db.Dialect, table, suffix string) string {
 
 // Mapping describes the parked table of an outbox table to a store.
 func Mapping(table string) relay.Table {
+	own := mapping.Presets["postrider"]
 	return relay.Table{
 		Name: quoted(db.For(outbox.Postgres), table, eventsSuffix), TimeZone: "UTC", AfterSend: "mark",
-		Columns: relay.Columns{
-			ID: "id", EventID: "event_id", AggregateType: "aggregate_type", AggregateID: "aggregate_id",
-			EventType: "event_type", Topic: "topic", MessageKey: "message_key", Payload: "payload",
-			Headers: "headers", Status: "status", RetryCount: "retry_count", NextRetryAt: "next_retry_at",
-			LastError: "last_error", CreatedAt: "created_at", UpdatedAt: "updated_at", SentAt: "sent_at",
-			KafkaTopic: "kafka_topic", KafkaPartition: "kafka_partition", KafkaOffset: "kafka_offset",
-		},
-		States: relay.States{New: "NEW", Sending: "SENDING", Sent: "SENT", Failed: "FAILED", Dead: "DEAD"},
+		Columns: own.Columns, States: own.States,
 	}
 }
 

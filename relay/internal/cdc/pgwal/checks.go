@@ -190,7 +190,7 @@ func (l *walLog) preparePublication(ctx context.Context, t *pgtable.Table, s *st
 		return unready
 	}
 	err := l.exec(ctx, statement)
-	switch code := sqlState(err); {
+	switch code := db.SQLState(err); {
 	case code == codePrivilege:
 		return denied
 	case err != nil && code != codeDuplicateObject && code != codeUniqueViolation: // another relay may have been first
@@ -227,7 +227,7 @@ func (l *walLog) checkLimit(ctx context.Context, setting, view string) error {
 // explainLimits replaces an error with the exhausted limit that caused it, if there is one.
 func (l *walLog) explainLimits(ctx context.Context, err error) error {
 	var limit error
-	switch sqlState(err) {
+	switch db.SQLState(err) {
 	case codeTooManyConns:
 		limit = l.checkLimit(ctx, "max_wal_senders", "pg_stat_replication")
 	case codeLimitExceeded, codePrerequisite:

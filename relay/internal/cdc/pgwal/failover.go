@@ -12,6 +12,7 @@ import (
 	"github.com/jackc/pglogrepl"
 	"github.com/jackc/pgx/v5/pgconn"
 
+	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
@@ -61,7 +62,7 @@ func (l *walLog) history(ctx context.Context, timeline int32) (map[int32]pglogre
 	}
 	defer c.close()
 	file, err := pglogrepl.TimelineHistory(ctx, c.conn, timeline)
-	if sqlState(err) == codeUndefinedFile { // as in a restored backup
+	if db.SQLState(err) == codeUndefinedFile { // as in a restored backup
 		return nil, nil
 	} else if err != nil {
 		return nil, fmt.Errorf("read the history of timeline %d: %w", timeline, err)

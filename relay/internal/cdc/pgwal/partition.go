@@ -6,6 +6,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/db/pgtable"
 )
 
@@ -60,9 +61,9 @@ func (l *walLog) checkPartition(ctx context.Context, t *pgtable.Table, p partiti
 		})
 	})
 	switch {
-	case sqlState(err) == codePrivilege && isNew && !createdAttached:
+	case db.SQLState(err) == codePrivilege && isNew && !createdAttached:
 		return fmt.Sprintf("partition %s was attached and has rows, and user %s may not read when they were inserted", p.name, t.User), nil
-	case sqlState(err) == codePrivilege:
+	case db.SQLState(err) == codePrivilege:
 		return "", nil
 	case err != nil:
 		return "", fmt.Errorf("inspect partition %s: %w", p.name, err)

@@ -5,7 +5,6 @@ import (
 	"cmp"
 	"context"
 	"crypto/sha256"
-	"errors"
 	"fmt"
 	"log/slog"
 	"regexp"
@@ -14,10 +13,10 @@ import (
 	"time"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgconn"
 	"github.com/jackc/pgx/v5/pgxpool"
 
 	"github.com/postrider/postrider/relay/internal/cdc"
+	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/db/pgtable"
 	"github.com/postrider/postrider/relay/postgres"
 )
@@ -76,7 +75,7 @@ func Open(ctx context.Context, o cdc.Options) (cdc.Log, error) {
 	}
 	l.name = objectName(database, cmp.Or(o.Name, "outbox"))
 	if o.Started {
-		if err := l.followSlot(ctx); err != nil && sqlState(err) != codePrivilege {
+		if err := l.followSlot(ctx); err != nil && db.SQLState(err) != codePrivilege {
 			pool.Close()
 			return nil, fmt.Errorf("look up the replication slot: %w", err)
 		}
@@ -121,13 +120,6 @@ func (l *walLog) exec(ctx context.Context, sql string, args ...any) error {
 		_, err := conn.Exec(ctx, sql, args...)
 		return err
 	})
-}
-
-func sqlState(err error) string {
-	if pg, ok := errors.AsType[*pgconn.PgError](err); ok {
-		return pg.Code
-	}
-	return ""
 }
 
 func quote(name string) string { return pgx.Identifier{name}.Sanitize() }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/internal/cdc"
+	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
@@ -100,7 +101,7 @@ func (l *walLog) Drop(ctx context.Context) error {
 	err = l.displacing(ctx, func() error {
 		return l.exec(ctx, "SELECT pg_drop_replication_slot(slot_name) FROM pg_replication_slots WHERE slot_name = $1 AND database = current_database()", l.name)
 	})
-	if err != nil && sqlState(err) != codeUndefinedObject {
+	if err != nil && db.SQLState(err) != codeUndefinedObject {
 		return fmt.Errorf("drop replication slot %s: %w", l.name, err)
 	}
 	return nil
@@ -109,11 +110,11 @@ func (l *walLog) Drop(ctx context.Context) error {
 // displacing runs use, and if the durable slot is taken, ends its holder's session and tries again.
 func (l *walLog) displacing(ctx context.Context, use func() error) error {
 	for attempt := 0; ; attempt++ {
-		if err := use(); sqlState(err) != codeInUse || attempt == 8 {
+		if err := use(); db.SQLState(err) != codeInUse || attempt == 8 {
 			return err
 		}
 		terminate := fmt.Sprintf("SELECT pg_terminate_backend(active_pid) FROM pg_replication_slots WHERE slot_name = '%s'", l.name)
-		if err := l.exec(ctx, terminate); sqlState(err) == codePrivilege {
+		if err := l.exec(ctx, terminate); db.SQLState(err) == codePrivilege {
 			// Worth waiting for: the server times a dead holder out.
 			return setupError(relay.SetupUnreachable, "replication slot "+l.name+" is held by another user's session", terminate)
 		} else if err != nil {

@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pglogrepl"
 
 	"github.com/postrider/postrider/relay/internal/cdc"
+	"github.com/postrider/postrider/relay/internal/db"
 )
 
 // stream reads the durable slot.
@@ -92,7 +93,7 @@ func (l *walLog) resume(ctx context.Context, from position) (_ *session, err err
 
 // diagnose replaces a server's error with ErrPositionLost if that is its cause.
 func (l *walLog) diagnose(ctx context.Context, at position, err error) error {
-	if sqlState(err) == "" {
+	if db.SQLState(err) == "" {
 		return err
 	}
 	ctx, cancel := context.WithTimeout(ctx, 3*time.Second)

@@ -8,9 +8,9 @@ import (
 	"net/netip"
 	"strings"
 
-	"github.com/postrider/postrider/relay"
 	"github.com/postrider/postrider/relay/config"
 	"github.com/postrider/postrider/relay/internal/console/httpaddr"
+	"github.com/postrider/postrider/relay/internal/encoder"
 )
 
 // Role is a level of access. Each role includes those before it.
@@ -77,10 +77,7 @@ func Problems(l *config.Loaded) config.Problems {
 		return nil
 	}
 	_, err := openTokenFiles(l.HTTP.Auth)
-	if e := relay.AsSetup(err); e != nil {
-		return config.Problems{{Where: l.Origin(e.Thing), Key: e.Thing, Reason: e.Reason, Next: e.Fix}}
-	}
-	return nil
+	return encoder.Problems(l, err)
 }
 
 // Prefix is http.path_prefix in canonical form.

@@ -3,7 +3,9 @@ package registry
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io/fs"
 	"maps"
 	"net/url"
 	"strings"
@@ -58,8 +60,8 @@ func compileJSONSchema(text string, references []reference) (_ *jsonSchema, firs
 		}
 		first = cmp.Or(first, err)
 	}
-	if missing, _, ok := strings.Cut(first.Error(), " is not in the directory"); ok {
-		return nil, fmt.Errorf("%s is not among its registered references", strings.TrimPrefix(missing, rootName+".json: "))
+	if missing, ok := errors.AsType[*fs.PathError](first); ok {
+		return nil, fmt.Errorf("%q is not among its registered references", missing.Path)
 	}
 	return nil, first
 }

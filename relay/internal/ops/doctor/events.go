@@ -23,13 +23,6 @@ const (
 	fixRun   = "fix the other findings, then start a relay if none is running: postrider run"
 )
 
-func count(c relay.Count) string {
-	if c.Exact {
-		return fmt.Sprint(c.Value)
-	}
-	return fmt.Sprintf("%d+", c.Value)
-}
-
 func (d *doctor) runningRelay(ctx context.Context) {
 	if d.Config.Relay.Delivery != config.ExactlyOnce {
 		d.Note("duplicates.delivery", "relay.delivery is at-least-once: a crash or a lost acknowledgment resends events")
@@ -67,7 +60,7 @@ func (d *doctor) backlog(ctx context.Context) error {
 		return err
 	}
 	if index := d.store.SQL().ScheduleIndex; index != "" && n.Scheduled.Value >= sampleRows {
-		d.Note("table.index", fmt.Sprintf("%s scheduled events can slow down polling; if they do, run this and restart the relays: %s", count(n.Scheduled), index))
+		d.Note("table.index", fmt.Sprintf("%s scheduled events can slow down polling; if they do, run this and restart the relays: %s", ops.CountText(n.Scheduled), index))
 	}
 	if n.BlockedKeys.Value > 0 || !n.New.Exact {
 		if err := d.datedAhead(ctx); err != nil {
@@ -85,7 +78,7 @@ func (d *doctor) backlog(ctx context.Context) error {
 			fix = "correct the error that the relay reports; events wait in the database meanwhile"
 		}
 		d.Add("events.stalled", fmt.Sprintf("the oldest unsent event is %s old; new: %s, sending: %s, failed: %s, blocked keys: %s; %s",
-			n.OldestPendingAge.Round(time.Second), count(n.New), count(n.Sending), count(n.Failed), count(n.BlockedKeys), d.relays), fix)
+			n.OldestPendingAge.Round(time.Second), ops.CountText(n.New), ops.CountText(n.Sending), ops.CountText(n.Failed), ops.CountText(n.BlockedKeys), d.relays), fix)
 	} else if !n.New.Exact && n.New.Value < sampleRows && n.Scheduled.Value >= sampleRows {
 		d.Skip("only part of the table was searched, because many scheduled events come first", "events.stalled")
 	} else if !n.New.Exact && n.New.Value < sampleRows {
@@ -108,7 +101,7 @@ func (d *doctor) backlog(ctx context.Context) error {
 		}); i >= 0 {
 			e := &rows[i]
 			show := advice.Invocation{EventID: e.ID}.Complete("see the whole error and its remedy: postrider events show EVENT_ID")
-			d.Add(s.id, fmt.Sprintf("%s %s, such as %.100q (attempts: %d, last error: %.300q)", count(s.count), s.state, e.ID, e.RetryCount, ops.WithoutRemedy(e.LastError)),
+			d.Add(s.id, fmt.Sprintf("%s %s, such as %.100q (attempts: %d, last error: %.300q)", ops.CountText(s.count), s.state, e.ID, e.RetryCount, ops.WithoutRemedy(e.LastError)),
 				fmt.Sprintf("%s\ncorrect the cause, then run: postrider events retry --status %s", show, s.state))
 		}
 	}
@@ -175,14 +168,14 @@ func (d *doctor) abandoned(ctx context.Context) error {
 		fix = fmt.Sprintf("a relay reclaims it once the older event %.100q of its key is sent or discarded", w.BlockedBy.EventID)
 	}
 	d.Add("events.abandoned", fmt.Sprintf("claims older than relay.claim_timeout (%s): %s, such as event %.100q", d.Config.Relay.ClaimTimeout,
-		count(relay.Count{Value: int64(len(rows)), Exact: len(rows) < sampleRows}), rows[0].ID), fix)
+		ops.CountText(relay.Count{Value: int64(len(rows)), Exact: len(rows) < sampleRows}), rows[0].ID), fix)
 	return nil
 }
 
 func (d *doctor) unknownStatus(ctx context.Context) error {
 	n, err := d.store.CountUnknown(ctx)
 	if n.Value > 0 {
-		d.Add("events.unknown-status", "rows whose status is not in outbox.states: "+count(n),
+		d.Add("events.unknown-status", "rows whose status is not in outbox.states: "+ops.CountText(n),
 			"list them: postrider events list --status UNKNOWN\ncorrect the rows or outbox.states")
 	} else if err == nil && !n.Exact {
 		d.Skip("only part of the table was searched; an index on the status column would cover all of it", "events.unknown-status")

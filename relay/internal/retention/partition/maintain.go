@@ -6,6 +6,8 @@ import (
 	"fmt"
 	"slices"
 	"time"
+
+	"github.com/postrider/postrider/relay/internal/db"
 )
 
 // spares is the number of partitions kept ahead of the active one.
@@ -155,7 +157,7 @@ func failure(subject string, err error) error {
 		return nil
 	case errors.Is(err, ErrBusy):
 		return fmt.Errorf("%s is %w", subject, err)
-	case sqlState(err) == "42501":
+	case db.SQLState(err) == "42501":
 		return fmt.Errorf("maintain %s: %w; connect as the table's owner, with CREATE on its schema", subject, err)
 	case mysqlError(err, 1044, 1142):
 		return fmt.Errorf("maintain %s: %w; grant ALTER, CREATE, INSERT, DROP and LOCK TABLES", subject, err)

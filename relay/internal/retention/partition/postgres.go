@@ -10,6 +10,8 @@ import (
 	"strings"
 
 	"github.com/jackc/pgx/v5"
+
+	"github.com/postrider/postrider/relay/internal/db"
 )
 
 const (
@@ -208,17 +210,9 @@ func (e *postgres) reopen(ctx context.Context, p Partition) error {
 func (e *postgres) ddl(ctx context.Context, statements ...string) error {
 	return retryLock(ctx, func() error {
 		err := e.exec(ctx, fmt.Sprintf("SET LOCAL lock_timeout = %d; %s", lockTimeout.Milliseconds(), strings.Join(statements, "; ")))
-		if sqlState(err) == "55P03" {
+		if db.SQLState(err) == "55P03" {
 			return errLockTimeout
 		}
 		return err
 	})
-}
-
-func sqlState(err error) string {
-	var pg interface{ SQLState() string }
-	if errors.As(err, &pg) {
-		return pg.SQLState()
-	}
-	return ""
 }

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"time"
 
+	"github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/task"
 )
 
@@ -48,24 +49,18 @@ func (t *Table) poll(ctx context.Context, done func() (bool, error)) error {
 func (t *Table) awaitTransactions(ctx context.Context, query string, args ...any) error {
 	var open map[string]int64
 	err := t.poll(ctx, func() (bool, error) {
-		rows, err := t.conn.QueryContext(ctx, query, args...)
+		rows, err := db.Querier(t.conn, context.WithCancel)(ctx, query, args...)
 		if err != nil {
 			return false, err
 		}
-		defer rows.Close()
 		still := map[string]int64{}
-		for rows.Next() {
-			var key string
-			var pid int64
-			if err := rows.Scan(&key, &pid); err != nil {
-				return false, err
-			}
-			if _, known := open[key]; known || open == nil {
-				still[key] = pid
+		for _, row := range rows {
+			if _, known := open[row[0].String]; known || open == nil {
+				still[row[0].String] = row.Int(1)
 			}
 		}
 		open = still
-		return len(open) == 0, rows.Err()
+		return len(open) == 0, nil
 	})
 	if errors.Is(err, ErrBusy) {
 		return fmt.Errorf("%w (pid %d)", err, slices.Min(slices.Collect(maps.Values(open))))

@@ -22,7 +22,7 @@ func translate(text string) (string, []string, error) {
 	if err != nil {
 		return "", nil, err
 	}
-	return Import(settings, Options{Worker: worker, Getenv: func(name string) string { return map[string]string{"YES": "true"}[name] }})
+	return Import(settings, Options{Worker: worker, Environ: []string{"YES=true"}})
 }
 
 func load(t *testing.T, file string) *config.Config {

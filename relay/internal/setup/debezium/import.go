@@ -40,7 +40,7 @@ type Options struct {
 	Brokers string            // overrides the connector's and the worker's
 	Worker  map[string]string // nil if unknown
 	Table   string            // which of the connector's tables to relay; empty for all
-	Getenv  func(string) string
+	Environ []string
 }
 
 // importer removes each setting as it translates it, so that what remains can be reported.
@@ -135,17 +135,16 @@ func (m *importer) connectorClass() error {
 
 // checkLoads finds values that Postrider does not accept, such as a topic name that Kafka would refuse.
 func checkLoads(file string) error {
+	// The variables are set below. Under their own names, some would also override settings.
+	file = strings.ReplaceAll(file, "${env:POSTRIDER_", "${env:IMPORTED_")
 	var environ []string
 	for _, reference := range envref.Pattern.FindAllStringSubmatch(file, -1) {
 		environ = append(environ, reference[1]+"=1")
 	}
-	environ = slices.DeleteFunc(environ, func(entry string) bool {
-		return strings.HasPrefix(entry, "POSTRIDER_") && !strings.HasSuffix(entry, "_PASSWORD=1")
-	})
 	_, err := config.Load(config.Options{File: "-", Stdin: strings.NewReader(file), Environ: environ})
 	problems, _ := errors.AsType[config.Problems](err)
 	for _, p := range problems {
-		if !strings.HasSuffix(p.Key, ".url") && !strings.HasPrefix(p.Reason, "environment variable") || len(environ) == 0 {
+		if !strings.HasSuffix(p.Key, ".url") || len(environ) == 0 {
 			return fmt.Errorf("cannot be translated: %s: %s", p.Key, p.Reason)
 		}
 	}

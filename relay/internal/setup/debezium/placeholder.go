@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"regexp"
 	"strings"
+
+	"github.com/postrider/postrider/relay/internal/text/envref"
 )
 
 var (
@@ -59,7 +61,7 @@ func (m *importer) known(key, value string) string {
 	value = placeholder.ReplaceAllStringFunc(value, func(text string) (filled string) {
 		if name := variable(text); name == "" {
 			remedy = "write its value"
-		} else if filled = m.Getenv(name); filled == "" {
+		} else if filled = envref.Lookup(m.Environ, name); filled == "" {
 			remedy = "set " + name
 		}
 		return filled

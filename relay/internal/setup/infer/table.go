@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/postrider/postrider/outbox"
+	"github.com/postrider/postrider/relay/internal/db"
 )
 
 // Bounds of the data sample.
@@ -87,28 +88,15 @@ type table struct {
 	now          time.Time          // by the database's clock, in the session's zone
 }
 
-// each visits the rows of a query. The slice is reused.
+// each visits the rows of a query.
 func (t *table) each(ctx context.Context, statement string, args []any, visit func([]sql.NullString)) {
 	if t.err != nil {
 		return
 	}
-	rows, err := t.db.QueryContext(ctx, statement, args...)
-	if t.err = err; err != nil {
-		return
-	}
-	defer func() { _ = rows.Close() }()
-	names, _ := rows.Columns() // fails only on closed rows, which Err reports
-	row, targets := make([]sql.NullString, len(names)), make([]any, len(names))
-	for i := range targets {
-		targets[i] = &row[i]
-	}
-	for rows.Next() {
-		if t.err = rows.Scan(targets...); t.err != nil {
-			return
-		}
-		visit(row)
-	}
-	t.err = rows.Err()
+	t.err = db.ReadRows(ctx, t.db, statement, func(values [][]byte) error {
+		visit(mapEach(values, func(v []byte) sql.NullString { return sql.NullString{String: string(v), Valid: v != nil} }))
+		return nil
+	}, args...)
 }
 
 // query returns rows as text, with NULL as "".
@@ -187,7 +175,7 @@ func (t *table) sample(ctx context.Context) {
 	cells := mapEach(t.columns, t.cut)
 	read := func(order string, limit int) (rows [][]sql.NullString) {
 		query := fmt.Sprintf("SELECT %s FROM %s %s LIMIT %d", strings.Join(cells, ", "), t.quoted(), order, limit)
-		t.each(ctx, query, nil, func(row []sql.NullString) { rows = append(rows, slices.Clone(row)) })
+		t.each(ctx, query, nil, func(row []sql.NullString) { rows = append(rows, row) })
 		return rows
 	}
 	rows := read("", 2*sampleRows)
