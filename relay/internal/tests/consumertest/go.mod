@@ -8,7 +8,7 @@ require (
 	github.com/jackc/pgx/v5 v5.14.1
 	github.com/lib/pq v1.12.3
 	github.com/postrider/postrider v0.0.0-20270104105342-b5f47ab1655e
-	github.com/postrider/postrider/payload v0.0.0-20270104105554-e27c1e4cfb02
+	github.com/postrider/postrider/payload v0.0.0-20270104123532-3a7c30bc2a04
 	github.com/postrider/postrider/relay v0.0.0
 	github.com/stretchr/testify v1.12.1
 	github.com/twmb/franz-go v1.22.5
