@@ -2,9 +2,7 @@ package main
 
 import (
 	"context"
-	"database/sql"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/twmb/franz-go/pkg/kgo"
@@ -103,11 +101,6 @@ func (r *articleRelay) measure(ctx context.Context, s settings, from, n int) (ti
 	if err := r.settle(ctx); err != nil {
 		return 0, err
 	}
-	if s.plans {
-		if err := r.showPlan(ctx); err != nil {
-			return 0, err
-		}
-	}
 	began := time.Now()
 	for done := 0; done < n; {
 		rows, err := r.claim(ctx, r.db)
@@ -160,43 +153,6 @@ func (r *articleRelay) settle(ctx context.Context) error {
 	defer rows.Close()
 	for rows.Next() {
 		continue
-	}
-	return rows.Err()
-}
-
-// showPlan prints how the database finds a batch, with rows and times, and leaves the batch where it is.
-func (r *articleRelay) showPlan(ctx context.Context) error {
-	explain := map[outbox.Dialect]string{
-		outbox.Postgres: "EXPLAIN (ANALYZE, COSTS OFF, SUMMARY OFF) ", outbox.MySQL: "EXPLAIN ANALYZE ", outbox.MariaDB: "ANALYZE ",
-	}[r.dialect]
-	tx, err := r.db.BeginTx(ctx, nil)
-	if err != nil {
-		return err
-	}
-	defer func() { _ = tx.Rollback() }()
-	rows, err := tx.QueryContext(ctx, explain+r.find)
-	if err != nil {
-		return fmt.Errorf("explain the claim: %w", err)
-	}
-	defer rows.Close()
-	columns, err := rows.Columns()
-	if err != nil {
-		return err
-	}
-	for rows.Next() {
-		cells := make([]sql.NullString, len(columns))
-		into := make([]any, len(columns))
-		for i := range cells {
-			into[i] = &cells[i]
-		}
-		if err := rows.Scan(into...); err != nil {
-			return err
-		}
-		var line []string
-		for _, c := range cells {
-			line = append(line, c.String)
-		}
-		fmt.Println("           " + strings.ReplaceAll(strings.Join(line, " "), "\n", "\n           "))
 	}
 	return rows.Err()
 }

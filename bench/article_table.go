@@ -15,7 +15,6 @@ type articleTable struct {
 	create string
 	insert string // waiting events: from, to, keys, topic, payload
 	skip   string // makes the first rows sent: how many
-	find   string // the rows of a claim, locked
 	mark   string
 	claim  func(ctx context.Context, db *sql.DB) ([]articleRow, error)
 }
@@ -58,7 +57,6 @@ var articlePostgres = articleTable{
 		SELECT g, gen_random_uuid()::text, 'Order', 'ORD-' || (g % $3), 'OrderCreated', $5::jsonb, '{"source":"bench"}'
 		FROM generate_series($1::int, $2::int) g WHERE $4::text <> ''`,
 	skip:  "UPDATE outbox_events SET status = 'SENT', sent_at = NOW() WHERE status <> 'SENT' AND id <= $1",
-	find:  findPostgres,
 	mark:  "UPDATE outbox_events SET status = 'SENT', sent_at = NOW() WHERE id = $1",
 	claim: claimPostgres,
 }
@@ -89,7 +87,6 @@ var articleMySQL = articleTable{
 		WITH RECURSIVE g (n) AS (SELECT ? UNION ALL SELECT n + 1 FROM g WHERE n < ?)
 		SELECT n, UUID(), 'Order', CONCAT('ORD-', n % ?), 'OrderCreated', ?, ?, NOW(), NOW() FROM g`,
 	skip:  "UPDATE outbox_event SET status = 'SENT', sent_at = NOW(), updated_at = NOW() WHERE status <> 'SENT' AND id <= ?",
-	find:  findMySQL,
 	mark:  "UPDATE outbox_event SET status = 'SENT', sent_at = NOW(), updated_at = NOW() WHERE id = ?",
 	claim: claimMySQL,
 }

@@ -7,7 +7,6 @@ import (
 	"sync"
 
 	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgtype"
 	"github.com/twmb/franz-go/pkg/kgo"
 	"golang.org/x/sync/errgroup"
 
@@ -19,7 +18,6 @@ const ceilingBatch = 2000
 
 type rawRow struct {
 	id        int64
-	uuid      pgtype.UUID
 	rec       *kgo.Record
 	partition int32
 	offset    int64

@@ -13,9 +13,6 @@ func (s *settings) useCluster() error {
 	if brokers == "" {
 		return errors.New(`-cluster: no cluster is known; run dev/servers up connect-cluster && eval "$(dev/servers env)"`)
 	}
-	if s.trip > 0 {
-		return errors.New("-round-trip would not delay the cluster's replication; start the cluster with KAFKA_ROUND_TRIP=1ms instead")
-	}
 	s.brokers = strings.Split(brokers, ",")
 	s.kafka = s.brokers[0]
 	s.connect, s.connectExactlyOnce = os.Getenv("POSTRIDER_TEST_CONNECT_AT_LEAST_ONCE"), os.Getenv("POSTRIDER_TEST_CONNECT_EXACTLY_ONCE")

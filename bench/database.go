@@ -27,8 +27,6 @@ type bed struct {
 	url     string // as in database.url
 	dialect outbox.Dialect
 	undo    []func(context.Context) // what close does, the last first
-
-	afterCommit func() // optional
 }
 
 // newBed makes a database with the product's tables.

@@ -9,35 +9,23 @@ import (
 	"github.com/postrider/postrider/relay/config"
 )
 
-// tunedDebezium is the rival.
-const tunedDebezium = "debezium tuned"
-
 // contender is one way to bring a backlog to Kafka.
 type contender struct {
 	name   string
 	events int
 	rate   func(context.Context, settings) (float64, error) // instead of all that follows: it sets itself up
-	begin  func(context.Context, *bed, settings) error      // before the backlog is written; nil: nothing to do
 	run    func(context.Context, *bed, settings, string, int) (time.Duration, error)
-	carry  carryFunc // the same at work on live traffic
-	bare   bool      // it marks nothing
 	rates  []float64
 }
 
-// contenders are in the order of their turns. Debezium is among them when there is a worker of Kafka Connect.
+// contenders are in the order of their turns.
 func contenders(s settings) []*contender {
 	cs := []*contender{
 		{name: baseline, rate: articleRate},
 		{name: "ceiling", events: s.events, run: whole(ceiling)},
 	}
 	for _, delivery := range []string{single, config.AtLeastOnce, config.ExactlyOnce} {
-		cs = append(cs, &contender{name: delivery, events: s.events, run: whole(product(delivery)), carry: carryWith(delivery)})
-	}
-	if s.connect == "" || scheme(s.database) != "postgres" && scheme(s.database) != "postgresql" {
-		return cs
-	}
-	for _, d := range []debezium{{name: "debezium"}, {tunedDebezium, tuned}} {
-		cs = append(cs, &contender{name: d.name, events: s.events, begin: d.begin, run: d.drain, carry: d.carry, bare: true})
+		cs = append(cs, &contender{name: delivery, events: s.events, run: whole(product(delivery))})
 	}
 	return cs
 }
@@ -61,25 +49,15 @@ func drain(ctx context.Context, s settings) error {
 	if err := race(ctx, s, cs); err != nil {
 		return err
 	}
-	fmt.Printf("\n%-16s %10s %10s %16s %17s\n", "", "events/s", "of ceiling", "x row-at-a-time", "x debezium tuned")
+	fmt.Printf("\n%-16s %10s %10s %16s\n", "", "events/s", "of ceiling", "x row-at-a-time")
 	for _, c := range cs {
-		fmt.Printf("%-16s %10.0f %10s %16s %17s\n", c.name, median(c.rates),
-			c.times("%.2f", cs, "ceiling"), c.times("%.0f", cs, baseline), c.times("%.1f", cs, tunedDebezium))
-	}
-	if named(cs, tunedDebezium) != nil {
-		fmt.Println(aboutDebezium)
+		fmt.Printf("%-16s %10.0f %10s %16s\n", c.name, median(c.rates), c.times("%.2f", cs, "ceiling"), c.times("%.0f", cs, baseline))
 	}
 	return nil
 }
 
-// race lets the contenders take turns, s.rounds times. A worker of Kafka Connect first drains once for nothing, so
-// that its code is compiled.
+// race lets the contenders take turns, s.rounds times.
 func race(ctx context.Context, s settings, cs []*contender) error {
-	if i := slices.IndexFunc(cs, func(c *contender) bool { return c.bare }); i >= 0 {
-		if _, err := once(ctx, s, cs[i]); err != nil {
-			return fmt.Errorf("%s, to warm up: %w", cs[i].name, err)
-		}
-	}
 	for round := range s.rounds {
 		for _, c := range cs {
 			rate, err := once(ctx, s, c)
@@ -124,11 +102,6 @@ func once(ctx context.Context, s settings, c *contender) (float64, error) {
 		return 0, err
 	}
 	defer remove()
-	if c.begin != nil {
-		if err := c.begin(ctx, b, s); err != nil {
-			return 0, err
-		}
-	}
 	if err := b.fill(ctx, c.events, s.size, s.keys, topic); err != nil {
 		return 0, err
 	}
@@ -144,7 +117,7 @@ func once(ctx context.Context, s settings, c *contender) (float64, error) {
 	if err != nil {
 		return 0, err
 	}
-	if written != int64(c.events) || marked != c.events && !c.bare {
+	if written != int64(c.events) || marked != c.events {
 		return 0, fmt.Errorf("of %d events %d were marked and %d records written", c.events, marked, written)
 	}
 	return float64(c.events) / took.Seconds(), nil

@@ -65,9 +65,6 @@ func inboxBeside(ctx context.Context, s settings) error {
 	} {
 		cs = append(cs, readerOf(way.name, topic, way.events, way.read), readerOf(way.name+", no inbox", topic, way.events, noInbox(way.read)))
 	}
-	if strings.HasPrefix(s.database, "postgres") {
-		cs = append(cs, readerOf("one, pgx", topic, one, pgxReader(1)), readerOf("batches, pgx", topic, s.events, pgxReader(s.batch)))
-	}
 	if s.only != "" {
 		cs = slices.DeleteFunc(cs, func(c *contender) bool { return c.name != s.only })
 	}

@@ -7,15 +7,12 @@ import (
 	"strings"
 	"time"
 
-	"github.com/jackc/pgx/v5"
-	"github.com/jackc/pgx/v5/pgxpool"
 	"github.com/twmb/franz-go/pkg/kgo"
 
 	"github.com/postrider/postrider/inbox"
 	"github.com/postrider/postrider/inbox/consumer"
 	"github.com/postrider/postrider/inbox/consumer/consumerpgx"
 	"github.com/postrider/postrider/outbox"
-	"github.com/postrider/postrider/outbox/outboxpgx"
 )
 
 // noInbox lets the same consumer apply the same events without a note: it finds no event id anywhere.
@@ -29,29 +26,6 @@ func noInbox(read reader) reader {
 // productReader is the product's consumer with its defaults but for the events a transaction.
 func productReader(batch int) reader {
 	return func(ctx context.Context, p *points, m *meter) error { return consume(ctx, m, p.options(batch, m)) }
-}
-
-// pgxReader is the same with a handler that gets a pgx.Tx from a pool of the same size.
-func pgxReader(batch int) reader {
-	return func(ctx context.Context, p *points, m *meter) error {
-		config, err := pgxpool.ParseConfig(p.url)
-		if err != nil {
-			return err
-		}
-		config.MaxConns = int32(p.db.Stats().MaxOpenConnections)
-		pool, err := pgxpool.NewWithConfig(ctx, config)
-		if err != nil {
-			return err
-		}
-		defer pool.Close()
-		o := p.options(batch, m)
-		o.Handler = consumerpgx.Handler(func(ctx context.Context, tx pgx.Tx, e consumer.Event) error {
-			return p.earn(ctx, outboxpgx.Tx(ctx, tx), e.Payload)
-		})
-		ctx, stop := m.until(ctx)
-		defer stop()
-		return consumerpgx.New(pool, o).Run(ctx)
-	}
 }
 
 // wholeReader is the same with a handler that gets a batch at once and earns all its points in one statement.

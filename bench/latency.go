@@ -3,44 +3,18 @@ package main
 import (
 	"context"
 	"errors"
-	"fmt"
 	"slices"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
-
-	"github.com/postrider/postrider/relay/app"
 )
-
-// latency measures from the return of COMMIT in the service to the record in the hands of a
-// read_committed consumer, at a steady rate of transactions, one event each.
-func latency(ctx context.Context, s settings) error {
-	l, err := latencyOf(ctx, s, carryHere)
-	if err != nil {
-		return err
-	}
-	fmt.Printf("%d transactions a second, %d events: commit to readable p50 %s  p95 %s  p99 %s  max %s\n",
-		s.rate, l.events, l.p50, l.p95, l.p99, l.most)
-	return nil
-}
 
 // carryFunc brings events from the table to Kafka until ctx ends; it calls ready when it has begun.
 type carryFunc func(ctx context.Context, b *bed, s settings, ready func()) error
 
-// carryHere is the relay in this process.
-func carryHere(ctx context.Context, b *bed, s settings, ready func()) error {
-	ready()
-	return ignoreCancel(app.Run(ctx, app.Options{Config: productConfig(b, s), Logger: warnings()}))
-}
-
-func carryWith(delivery string) carryFunc {
-	return func(ctx context.Context, b *bed, s settings, ready func()) error {
-		s.delivery = delivery
-		return carryHere(ctx, b, s, ready)
-	}
-}
-
+// latencyOf measures from the return of COMMIT in the service to the record in the hands of a read_committed consumer, at a
+// steady rate of transactions, one event each.
 func latencyOf(ctx context.Context, s settings, carry carryFunc) (spread, error) {
 	b, err := newBed(ctx, s)
 	if err != nil {
@@ -88,8 +62,8 @@ func ignoreCancel(err error) error {
 
 // spread is how long events took.
 type spread struct {
-	events              int
-	p50, p95, p99, most time.Duration
+	events         int
+	p50, p99, most time.Duration
 }
 
 // leadIn is the start of a run, in which clients connect and fetch metadata.
@@ -114,5 +88,5 @@ func (p *probe) spread() spread {
 	}
 	slices.Sort(ds)
 	q := func(x float64) time.Duration { return ds[int(float64(len(ds)-1)*x)].Round(10 * time.Microsecond) }
-	return spread{len(ds), q(.5), q(.95), q(.99), q(1)}
+	return spread{len(ds), q(.5), q(.99), q(1)}
 }

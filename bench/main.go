@@ -6,7 +6,7 @@
 //	single          postrider with claim: single, at least once
 //	at-least-once   postrider with claim: lanes
 //	exactly-once    postrider with claim: lanes, in Kafka's transactions
-//	debezium        Kafka Connect with Debezium's outbox event router, as it comes and tuned
+//	debezium        Kafka Connect with Debezium's outbox event router, tuned
 //
 // It owns the measuring and nothing that ships. docs/internals/benchmarks.md tells what each measure is.
 package main
@@ -30,7 +30,6 @@ type settings struct {
 	registry string
 	database string // URL
 	kafka    string // host:port
-	kafka3   string // host:port of a Kafka 3.x broker
 	connect  string // URL of a Kafka Connect worker with Debezium; empty: none
 	before   string // protect: an earlier relay binary
 	events   int
@@ -52,10 +51,6 @@ type settings struct {
 	profile  string
 	env      []string      // further settings of a tailing contender
 	away     time.Duration // to the database and back
-	trip     time.Duration // from a contender to the database or the broker, and back
-	network  network       // adds that trip
-	bulk     bool          // tail-drain: large transactions of identical payloads
-	plans    bool          // show how the article's claim is planned
 
 	shapes string // tail-drain: comma-separated
 	shape  shape  // It is the current one.
@@ -67,10 +62,9 @@ type settings struct {
 
 func main() {
 	var s settings
-	flag.StringVar(&s.database, "database", os.Getenv("POSTRIDER_TEST_POSTGRES"), "database URL: postgres://, mysql://, mariadb://; for latency and scheduled also sqlite:")
+	flag.StringVar(&s.database, "database", os.Getenv("POSTRIDER_TEST_POSTGRES"), "database URL: postgres://, mysql://, mariadb://; for scheduled also sqlite:")
 	flag.StringVar(&s.kafka, "kafka", os.Getenv("POSTRIDER_TEST_KAFKA"), "Kafka host:port")
 	flag.BoolVar(&s.cluster, "cluster", false, "use the three brokers and two workers of dev/servers up connect-cluster, instead of -kafka and -connect")
-	flag.StringVar(&s.kafka3, "kafka3", "", "kafka3: host:port of a Kafka 3.x broker")
 	flag.StringVar(&s.connect, "connect", os.Getenv("POSTRIDER_TEST_CONNECT"), "URL of a Kafka Connect worker with Debezium's connector; empty: none")
 	flag.StringVar(&s.registry, "registry", os.Getenv("POSTRIDER_TEST_REGISTRY"), "convert: URL of a schema registry; empty: none")
 	flag.StringVar(&s.before, "before", "", "protect, tenants, and contenders such as poll@before: path of an earlier postrider binary to compare with")
@@ -79,9 +73,8 @@ func main() {
 	flag.IntVar(&s.keys, "keys", 10_000, "distinct keys")
 	flag.IntVar(&s.article, "baseline-events", 1_500, "drain: events the row-at-a-time poller sends at each of three points in the backlog; inbox: events the row-at-a-time consumer applies")
 	flag.IntVar(&s.article, "article-events", s.article, "alias of -baseline-events")
-	flag.BoolVar(&s.plans, "plans", false, "drain: show the query plan of the row-at-a-time poller's claim")
 	flag.IntVar(&s.rounds, "rounds", 3, "rounds; the median is shown")
-	flag.IntVar(&s.rate, "rate", 500, "latency: transactions a second")
+	flag.IntVar(&s.rate, "rate", 500, "scheduled, replicas, soak, sizing: transactions or events a second")
 	flag.StringVar(&s.rates, "rates", "10,50,500", "tail-latency: transactions a second, comma-separated")
 	flag.StringVar(&s.tenants, "tenants", "10,100", "tenants: numbers of schemas, comma-separated")
 	flag.IntVar(&s.backlog, "backlog", 3_000_000, "flat: events of the largest backlog")
@@ -89,51 +82,39 @@ func main() {
 	flag.IntVar(&s.batch, "batch", 100, "inbox: events a transaction, where it is more than one")
 	flag.IntVar(&s.handlers, "handlers", 32, "inbox: handlers side by side")
 	flag.StringVar(&s.topic, "topic", "", "inbox-alone: a topic that inbox-memory has filled")
-	flag.StringVar(&s.only, "only", "", "tail-*, idle: a comma-separated list of raw, debezium, debezium-exactly-once (with -cluster), pg_recvlogical, leave, mark, mark-at-least-once, poll, poll-article, poll-at-least-once, each relay also with @before, +minimal (binlog_row_image=minimal) or a relay.batch_interval such as @50ms; scheduled: companion or log-only; lanes: just this ending; inbox: just this contender, as it is shown; drain: just this contender: row-at-a-time, ceiling, single, at-least-once, exactly-once, debezium, debezium tuned")
-	flag.StringVar(&s.delivery, "delivery", "", "latency, wake, lanes, flat, uuid, protect, idle, memory: at-least-once or exactly-once, with claim: lanes, or single; empty: the product's defaults")
+	flag.StringVar(&s.only, "only", "", "tail-*, idle: a comma-separated list of debezium, debezium-exactly-once (with -cluster), leave, mark, mark-at-least-once, poll, poll-article, poll-at-least-once, each relay also with @before, +minimal (binlog_row_image=minimal) or a relay.batch_interval such as @50ms; scheduled: companion or log-only; lanes: just this ending; inbox: just this contender, as it is shown; drain: just this contender: row-at-a-time, ceiling, single, at-least-once, exactly-once")
+	flag.StringVar(&s.delivery, "delivery", "", "scheduled, lanes, flat, uuid, protect, idle, memory: at-least-once or exactly-once, with claim: lanes, or single; empty: the product's defaults")
 	flag.DurationVar(&s.away, "away", 0, "put a network with this round trip before the database, as between two machines: 500us")
-	flag.DurationVar(&s.trip, "round-trip", 0, "tail-*: put a network with this round trip between the contender and both the database and the broker: 2ms")
-	flag.StringVar(&s.shapes, "shapes", "", "tail-drain: backlogs to compare with the first, comma-separated: 8 (partitions), 240 (20 topics of 12), one-key, reminders (for tomorrow, with every tenth event), 8kB; empty: one topic of 12 partitions")
-	flag.BoolVar(&s.bulk, "bulk", false, "tail-drain: write the backlog in large transactions of identical payloads, instead of one varied event per transaction")
+	flag.StringVar(&s.shapes, "shapes", "", "tail-drain: backlogs to compare with the first, comma-separated: 8 (partitions), 240 (20 topics of 12), one-key, 8kB; empty: one topic of 12 partitions")
 	flag.StringVar(&s.profile, "cpuprofile", "", "write a CPU profile of the run to this file")
-	flag.IntVar(&s.seconds, "seconds", 20, "latency, tail-latency, wake, inbox-memory: how long")
+	flag.IntVar(&s.seconds, "seconds", 20, "scheduled, tail-latency, soak, sizing, inbox-memory: how long")
 	flag.Usage = func() {
 		fmt.Fprintf(os.Stderr, "usage: go run ./bench [flags] MEASURE…\n\n"+
-			"  drain      events a second of a backlog, compared with a row-at-a-time poller, the ceiling and, where Connect is up, Debezium\n"+
-			"  uuid       drain of a table with a UUID key and a NULL-time marker, compared with a raw loop, at -events and a tenth as many\n"+
+			"  drain      events a second of a backlog, compared with a row-at-a-time poller and the ceiling\n"+
+			"  uuid       drain of a table with a UUID key and a sent time, with and without an index, at -events and a tenth as many\n"+
 			"  protect    drain with validation and one encrypted field, with both off, and by the binary at -before\n"+
 			"  convert    drain in each record format, compared with raw payloads\n"+
-			"  kafka3     exactly-once drain on the broker at -kafka3, compared with the one at -kafka\n"+
-			"  debezium   the same backlog and the same traffic for Debezium, the ceiling and both deliveries\n"+
 			"  tail-drain    speed and CPU on a backlog of -events: log-only mode, polling and tuned Debezium, with one event per transaction\n"+
 			"  tail-latency  latency and CPU of every mode and tuned Debezium at each of -rates\n"+
-			"  tail-reminder  latency of one key at -rate in log-only mode, before and after a reminder of that key is published\n"+
 			"  sizing        -rate orders a second for -seconds, through the relay and a consumer into its database, with both tables pruned\n"+
 			"  warm-up       five minutes of traffic, without which new brokers and workers cost several times as much\n"+
 			"  tail-memory   peak memory of both tailing modes for one transaction of -events\n"+
 			"  replicas   database CPU and latency with 8 relays against 1, on a backlog of -events and at -rate\n"+
-			"  replicas-limited  drain of -events by 1, 2 and 4 relays that each get a tenth of a core\n"+
-			"  lanes      two relays beside one: drain, and how long lanes stand still when one of two is killed, frozen, stopped\n"+
+			"  lanes      two relays beside one: drain, and how long lanes pause when one of two is killed, frozen, stopped\n"+
 			"  tenants    one process over -tenants schemas: drain of -events compared with one outbox, a quiet tenant's latency, and the cost at rest\n"+
 			"  inbox      events a second that a consumer applies, compared with a row-at-a-time consumer, without the inbox, and the raw loop\n"+
 			"  inbox-memory  peak memory of a consumer that starts on a backlog of a million, in a process of its own (inbox-alone)\n"+
 			"  flat       what an event costs with a small and a large backlog, and above many sent rows; what a restart reads\n"+
-			"  quota      both deliveries under a producer_byte_rate quota of 1 MiB/s: speed, and records written per event\n"+
 			"  prune      rows deleted a second out of -events, compared with a raw DELETE loop\n"+
-			"  prune-load    table size and writer p99 at -rate for -seconds, with and without retention\n"+
-			"  prune-memory  peak memory of pruning -kept rows and a tenth as many\n"+
 			"  ops        status, trace and doctor on -kept rows and a tenth as many; verify of -events compared with their drain\n"+
 			"  console-pages  each page of the web console, uncached, on -kept rows and a tenth as many\n"+
 			"  console-drain  drain of -events with ten open overviews, compared with none\n"+
-			"  latency    from commit to readable at a steady rate\n"+
-			"  scheduled  the same while -events scheduled events wait, compared with none\n"+
+			"  scheduled  latency at -rate while -events scheduled events wait, compared with none\n"+
 			"  soak       -rate events a second for -seconds with retention on: memory, connections, table, log and latency over time\n"+
-			"  wake       latency of an embedded relay at one event a second, with and without Wake\n"+
 			"  writer     what an event adds to a transaction\n"+
-			"  marks      rows marked a second on the own table and on others\n"+
 			"  memory     peak memory of a big backlog and of big events\n"+
 			"  idle       processor time of relay and database at rest, for -seconds after an event and as long again\n\n"+
-			"Addresses default to what `dev/servers env` sets. Example:\n  eval \"$(dev/servers env)\" && go run ./bench drain latency writer marks\n\n")
+			"Addresses default to what `dev/servers env` sets. Example:\n  eval \"$(dev/servers env)\" && go run ./bench drain writer\n\n")
 		flag.PrintDefaults()
 	}
 	flag.Parse()
@@ -171,15 +152,8 @@ func run(ctx context.Context, s settings, what []string) error {
 		defer pprof.StopCPUProfile()
 	}
 	if s.away > 0 {
-		far, err := newNetwork(ctx, s, s.away)
-		if err != nil {
-			return err
-		}
-		s.database = far.databaseURL(s.database)
-	}
-	if s.trip > 0 {
 		var err error
-		if s.network, err = newNetwork(ctx, s, s.trip); err != nil {
+		if s.database, err = distantDatabase(ctx, s.database, s.away); err != nil {
 			return err
 		}
 	}
@@ -187,15 +161,15 @@ func run(ctx context.Context, s settings, what []string) error {
 		what = []string{"drain"}
 	}
 	measures := map[string]func(context.Context, settings) error{
-		"drain": drain, "latency": latency, "scheduled": scheduled, "writer": writerCost, "marks": marks, "memory": memory, "idle": idle,
-		"debezium": debeziumBeside, "lanes": lanesBeside, "flat": flat, "quota": quota, "wake": wake, "ops": ops,
-		"tenants": tenants, "soak": soak, "uuid": uuidDrain, "kafka3": kafka3, "protect": protectCost, "convert": convertCost,
+		"drain": drain, "scheduled": scheduled, "writer": writerCost, "memory": memory, "idle": idle,
+		"lanes": lanesBeside, "flat": flat, "ops": ops,
+		"tenants": tenants, "soak": soak, "uuid": uuidDrain, "protect": protectCost, "convert": convertCost,
 		"console-pages": consolePages, "console-drain": consoleDrain,
 		"tail-drain": tailDrain, "tail-latency": tailLatency, "tail-memory": tailMemory, "warm-up": warmServers,
-		"tail-reminder": tailReminder, "sizing": sizing,
-		"replicas": replicas, "replicas-limited": limitedReplicas,
-		"prune": pruneSpeed, "prune-load": pruneLoad, "prune-memory": pruneMemory,
-		"inbox": inboxBeside, "inbox-memory": inboxMemory, "inbox-alone": inboxAlone,
+		"sizing":   sizing,
+		"replicas": replicas,
+		"prune":    pruneSpeed,
+		"inbox":    inboxBeside, "inbox-memory": inboxMemory, "inbox-alone": inboxAlone,
 	}
 	for _, name := range what {
 		f, known := measures[name]

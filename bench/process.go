@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -74,7 +73,7 @@ func startCommand(ctx context.Context, b *bed, s settings, name string, env, arg
 func startBinary(ctx context.Context, bin string, b *bed, s settings, name string, env, args []string) (*child, error) {
 	c := productConfig(b, s)
 	cmd := exec.CommandContext(ctx, bin, args...)
-	cmd.Env = append(os.Environ(), "POSTRIDER_DATABASE_URL="+s.network.databaseURL(b.url), "POSTRIDER_KAFKA_BOOTSTRAP_SERVERS="+cmp.Or(s.network.kafka, s.kafka),
+	cmd.Env = append(os.Environ(), "POSTRIDER_DATABASE_URL="+b.url, "POSTRIDER_KAFKA_BOOTSTRAP_SERVERS="+s.kafka,
 		"POSTRIDER_HTTP_LISTEN=127.0.0.1:0", "POSTRIDER_LOG_LEVEL=warn", "POSTRIDER_RELAY_NAME="+name,
 		"POSTRIDER_OUTBOX_NAME="+c.Outbox.Name, "POSTRIDER_RELAY_CLAIM="+string(c.Relay.Claim), "POSTRIDER_RELAY_DELIVERY="+c.Relay.Delivery)
 	cmd.Env = append(cmd.Env, env...)

@@ -6,14 +6,9 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
-	"slices"
 	"strings"
-	"sync/atomic"
 	"time"
 
-	"golang.org/x/sync/errgroup"
-
-	"github.com/postrider/postrider/outbox"
 	"github.com/postrider/postrider/relay/config"
 )
 
@@ -34,18 +29,6 @@ func pruneSpeed(ctx context.Context, s settings) error {
 		raw, ours = append(raw, loop), append(ours, command)
 	}
 	fmt.Printf("raw DELETE loop  %9.0f rows/s\npostrider prune  %9.0f rows/s  %.2f of raw\n", median(raw), median(ours), median(ours)/median(raw))
-	return nil
-}
-
-func pruneMemory(ctx context.Context, s settings) error {
-	for _, n := range []int{s.kept / 10, s.kept} {
-		var peak float64
-		rate, err := timePrune(ctx, s, n, func(b *bed) (err error) { peak, err = runPrune(ctx, b); return err })
-		if err != nil {
-			return err
-		}
-		fmt.Printf("%10d rows  %6.1f MiB  %9.0f rows/s\n", n, peak, rate)
-	}
 	return nil
 }
 
@@ -116,71 +99,4 @@ func runPrune(ctx context.Context, b *bed) (peak float64, err error) {
 			peak = max(peak, c.peak())
 		}
 	}
-}
-
-// pruneLoad shows the table's size and the writers' latency at a steady rate, without and with retention.
-func pruneLoad(ctx context.Context, s settings) error {
-	if !strings.HasPrefix(s.database, "postgres") {
-		return errPostgresOnly
-	}
-	var p99 [2][]float64
-	for range s.rounds {
-		for i, keep := range []string{"0s", "10s"} {
-			fmt.Printf("retention.sent %-3s MiB:", keep)
-			ms, err := writeWithRetention(ctx, s, keep)
-			if err != nil {
-				return err
-			}
-			p99[i] = append(p99[i], ms)
-		}
-	}
-	fmt.Printf("writer p99 with retention: %.2f times that without\n", median(p99[1])/median(p99[0]))
-	return nil
-}
-
-func writeWithRetention(ctx context.Context, s settings, keep string) (p99 float64, err error) {
-	f, err := newFleet(ctx, s)
-	if err != nil {
-		return 0, err
-	}
-	defer f.close()
-	c, err := startChild(ctx, f.b, s, "relay1", []string{"POSTRIDER_RETENTION_SENT=" + keep})
-	if err != nil {
-		return 0, err
-	}
-	f.relays = append(f.relays, c)
-	if err := f.settle(ctx); err != nil {
-		return 0, err
-	}
-	w, body := outbox.New(f.b.dialect, outbox.Options{}), []byte(strings.Repeat("x", s.size))
-	took, began := make([]time.Duration, s.rate*s.seconds), time.Now()
-	var next atomic.Int64
-	g, writing := errgroup.WithContext(ctx)
-	for range 8 {
-		g.Go(func() error {
-			for i := int(next.Add(1)) - 1; i < len(took); i = int(next.Add(1)) - 1 {
-				time.Sleep(time.Until(began.Add(time.Duration(i) * time.Second / time.Duration(s.rate))))
-				start := time.Now()
-				err := f.b.commit(writing, w, outbox.Event{AggregateType: "Order", AggregateID: fmt.Sprint("ORD-", i%s.keys), Type: "OrderCreated", Topic: f.topic, Payload: body})
-				if took[i] = time.Since(start); err == nil && (i+1)%max(len(took)/10, 1) == 0 {
-					var size int64
-					err = f.b.db.QueryRowContext(writing, "SELECT pg_total_relation_size('outbox_events')").Scan(&size)
-					fmt.Printf(" %4d", size>>20)
-				}
-				if err != nil {
-					return err
-				}
-			}
-			return nil
-		})
-	}
-	if err := g.Wait(); err != nil {
-		return 0, err
-	}
-	rate := float64(len(took)) / time.Since(began).Seconds()
-	slices.Sort(took)
-	p99 = took[len(took)*99/100].Seconds() * 1000
-	left, err := f.b.sent(ctx)
-	fmt.Printf("; %.0f events/s, p99 %.2f ms, %d sent rows left\n", rate, p99, left)
-	return p99, err
 }

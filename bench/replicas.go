@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 )
 
@@ -108,46 +107,4 @@ func (b *tailBed) drainPending(ctx context.Context, relay *child, before func())
 	defer func() { _ = tx.Rollback() }()
 	before()
 	return b.measure(ctx, func() (int, error) { return relay.cmd.Process.Pid, tx.Commit() })
-}
-
-// limitedReplicas shows what more relays add when the relay is the bottleneck, as in pods with a small CPU limit.
-func limitedReplicas(ctx context.Context, s settings) error {
-	var one float64
-	for _, relays := range []int{1, 2, 4} {
-		b, children, err := startReplicas(ctx, s, relays)
-		if err != nil {
-			return err
-		}
-		limited, lift := context.WithCancel(ctx)
-		u, err := b.drainPending(ctx, children[0], func() {
-			for _, c := range children {
-				go c.limitCPU(limited, 0.1)
-			}
-		})
-		lift()
-		b.close()
-		if err != nil {
-			return fmt.Errorf("%d relays: %w", relays, err)
-		}
-		if relays == 1 {
-			one = u.rate()
-		}
-		fmt.Printf("%d relays %8.0f events/s, %.2f of one\n", relays, u.rate(), u.rate()/one)
-	}
-	return nil
-}
-
-// limitCPU stops the process while it has used more than its share of a core, much as a container's quota does.
-func (c *child) limitCPU(ctx context.Context, cores float64) {
-	const step, burst = 5 * time.Millisecond, 20 * time.Millisecond
-	defer func() { _ = c.cmd.Process.Signal(syscall.SIGCONT) }()
-	allowed, last, stopped := c.cpu(), time.Now(), false
-	for ; ctx.Err() == nil; time.Sleep(step) {
-		used, now := c.cpu(), time.Now()
-		allowed, last = min(allowed+time.Duration(cores*float64(now.Sub(last))), used+burst), now
-		if over := used > allowed; over != stopped {
-			stopped = over
-			_ = c.cmd.Process.Signal(map[bool]syscall.Signal{true: syscall.SIGSTOP, false: syscall.SIGCONT}[over])
-		}
-	}
 }

@@ -12,16 +12,14 @@ type shape struct {
 	name               string
 	topics, partitions int // Each topic has that many partitions.
 	keys, size         int
-	reminderEvery      int // Every so many transactions also schedule an event of their key for tomorrow.
 }
 
 var shapes = map[string]shape{
-	"":          {},
-	"8":         {partitions: 8},
-	"240":       {topics: 20, partitions: 12},
-	"one-key":   {partitions: 8, keys: 1},
-	"reminders": {partitions: 8, reminderEvery: 10},
-	"8kB":       {partitions: 8, size: 8000},
+	"":        {},
+	"8":       {partitions: 8},
+	"240":     {topics: 20, partitions: 12},
+	"one-key": {partitions: 8, keys: 1},
+	"8kB":     {partitions: 8, size: 8000},
 }
 
 // eachShape returns the settings for each of -shapes.
@@ -34,8 +32,8 @@ func (s settings) eachShape() (all []settings, err error) {
 		shaped.shape.name, shaped.keys, shaped.size = name, cmp.Or(shaped.shape.keys, s.keys), cmp.Or(shaped.shape.size, s.size)
 		all = append(all, shaped)
 	}
-	if s.shapes != "" && (s.bulk || !strings.HasPrefix(s.database, "postgres")) {
-		return nil, fmt.Errorf("-shapes needs a postgres:// database, and has no -bulk backlog")
+	if s.shapes != "" && !strings.HasPrefix(s.database, "postgres") {
+		return nil, fmt.Errorf("-shapes needs a postgres:// database")
 	}
 	return all, nil
 }

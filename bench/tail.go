@@ -27,7 +27,7 @@ func tailDrain(ctx context.Context, s settings) error {
 	var rows []drainRow
 	for range max(s.rounds, 1) {
 		for _, s := range shaped {
-			for _, group := range byBacklog(s, names) {
+			for _, group := range byBacklog(names) {
 				err := drainBacklog(ctx, s, group, func(name string, u usage) {
 					row := drainRow{s.shape.name, name}
 					if rates[row] = append(rates[row], u.rate()); len(rates[row]) == 1 {
@@ -48,14 +48,12 @@ func tailDrain(ctx context.Context, s settings) error {
 }
 
 // byBacklog groups the contenders. Those that only read the log share a backlog.
-func byBacklog(s settings, names []string) [][]string {
+func byBacklog(names []string) [][]string {
 	groups := [][]string{nil}
 	for _, name := range names {
-		switch {
-		case s.shape.reminderEvery > 0 && relaySettings(name) == nil: // The others cannot schedule events.
-		case sharesBacklog(name):
+		if sharesBacklog(name) {
 			groups[0] = append(groups[0], name)
-		default:
+		} else {
 			groups = append(groups, []string{name})
 		}
 	}
@@ -67,7 +65,7 @@ func printDrains(rows []drainRow, rates map[drainRow][]float64) {
 	for _, row := range rows {
 		fmt.Printf("%-22s median %.0f events/s", row, median(rates[row]))
 		others := []drainRow{{rows[0].shape, row.name}}
-		for _, name := range []string{strings.TrimSuffix(row.name, minimal) + before, "debezium", debeziumExactlyOnce, "raw", streamOnly} {
+		for _, name := range []string{strings.TrimSuffix(row.name, minimal) + before, "debezium", debeziumExactlyOnce} {
 			others = append(others, drainRow{row.shape, name})
 		}
 		for _, other := range others {
@@ -91,8 +89,6 @@ func drainBacklog(ctx context.Context, s settings, names []string, report func(s
 	}
 	defer b.close()
 	b.backlog = true
-	stream := slices.Contains(names, streamOnly)
-	names = slices.DeleteFunc(slices.Clone(names), func(name string) bool { return name == streamOnly })
 	tailers := make([]tailer, len(names))
 	for i, name := range names {
 		if tailers[i], _, err = b.launch(ctx, name); err != nil {
@@ -100,25 +96,8 @@ func drainBacklog(ctx context.Context, s settings, names []string, report func(s
 		}
 		tailers[i].stop()
 	}
-	if stream {
-		if err := b.createStream(ctx); err != nil {
-			return err
-		}
-	}
-	if s.bulk {
-		err = b.fill(ctx, s.events, s.size, s.keys, b.topic)
-	} else {
-		err = b.commitEach(ctx)
-	}
-	if err != nil {
+	if err := b.commitEach(ctx); err != nil {
 		return err
-	}
-	if stream {
-		u, err := b.timeStream(ctx)
-		if err != nil {
-			return err
-		}
-		report(streamOnly, u)
 	}
 	for i, t := range tailers {
 		b.untilMarked = relaySettings(names[i]) != nil && !strings.HasPrefix(names[i], "leave")

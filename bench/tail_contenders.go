@@ -2,10 +2,8 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"maps"
-	"net"
 	"net/http"
 	"net/url"
 	"slices"
@@ -40,9 +38,9 @@ const before = "@before"
 // minimal is the suffix that runs a relay mode with binlog_row_image=minimal.
 const minimal = "+minimal"
 
-// sharesBacklog is true of contenders that only read the log, but of one relay at most: a table has one log position.
+// sharesBacklog reports whether the contender leaves the rows unchanged, so that another can drain the same ones.
 func sharesBacklog(name string) bool {
-	return name == "raw" || name == "debezium" || name == "leave" || name == streamOnly
+	return name == "debezium" || name == "leave"
 }
 
 // debeziumExactlyOnce is tuned Debezium on a worker that sends in transactions.
@@ -78,7 +76,7 @@ func selectTailers(ctx context.Context, s settings, names ...string) ([]string, 
 			return nil, fmt.Errorf("-only: %s needs the path of a binary in -before", name)
 		case needed && worker == "":
 			return nil, fmt.Errorf("no Kafka Connect worker for %s: start one as docs/internals/benchmarks.md shows, or leave it out with -only", name)
-		case !needed && relaySettings(name) == nil && !sharesBacklog(name):
+		case !needed && relaySettings(name) == nil:
 			return nil, fmt.Errorf("-only: unknown contender %q, see -help", name)
 		}
 	}
@@ -97,13 +95,9 @@ func selectTailers(ctx context.Context, s settings, names ...string) ([]string, 
 // launch starts a contender and waits until it has published an event.
 func (b *tailBed) launch(ctx context.Context, name string) (t tailer, pid int, err error) {
 	switch name {
-	case "raw":
-		t = &rawTailer{b: b}
 	case "debezium", debeziumExactlyOnce:
 		url, _ := b.s.workerFor(name)
 		t = &connectTailer{b: b, worker: worker{url}}
-	case streamOnly:
-		return nil, 0, errors.New(streamOnly + " publishes nothing, so only tail-drain measures it")
 	default:
 		r := &relayTailer{b: b, env: slices.Concat(relaySettings(name), b.s.env), binary: b.s.before}
 		if strings.HasPrefix(name, pollArticle) {
@@ -114,7 +108,7 @@ func (b *tailBed) launch(ctx context.Context, name string) (t tailer, pid int, e
 			r.env = append(r.env, "POSTRIDER_OUTBOX_PRESET="+preset)
 		}
 		if strings.HasSuffix(name, minimal) {
-			r.env = append(r.env, "POSTRIDER_DATABASE_URL="+withMinimalRowImage(b.s.network.databaseURL(b.url)))
+			r.env = append(r.env, "POSTRIDER_DATABASE_URL="+withMinimalRowImage(b.url))
 		}
 		if !strings.HasSuffix(name, before) {
 			if r.binary, err = buildProgram(ctx); err != nil {
@@ -164,9 +158,6 @@ func (b *tailBed) prime(ctx context.Context) error {
 
 // useArticleTable replaces Postrider's table.
 func (b *tailBed) useArticleTable(ctx context.Context) (preset string, err error) {
-	if b.s.bulk {
-		return "", errors.New(pollArticle + " has no -bulk backlog")
-	}
 	t, preset, drop := articleTableOf(b.dialect), "article-mysql", "DROP TABLE outbox_events"
 	if b.dialect == outbox.Postgres {
 		preset, drop = "article-postgres", "DROP SCHEMA public CASCADE; CREATE SCHEMA public"
@@ -222,7 +213,7 @@ type connectTailer struct {
 }
 
 func (t *connectTailer) start(ctx context.Context) (int, error) {
-	b, w, d := t.b, t.worker, debezium{tunedDebezium, tuned}
+	b, w := t.b, t.worker
 	u, err := url.Parse(w.url)
 	if err != nil {
 		return 0, err
@@ -231,16 +222,12 @@ func (t *connectTailer) start(ctx context.Context) (int, error) {
 	if t.created {
 		return pid, w.ask(ctx, http.MethodPut, "/connectors/"+b.name+"/resume", nil, nil)
 	}
-	config, err := d.connector(b.bed)
+	config, err := debeziumConnector(b.bed)
 	if err != nil {
 		return 0, err
 	}
 	if b.backlog { // A longer wait fills the batches of many partitions. Latency is measured without it.
 		config["producer.override.linger.ms"] = "500"
-	}
-	if far := b.s.network; far.kafka != "" {
-		_, config["database.port"], _ = net.SplitHostPort(far.database)
-		config["producer.override.bootstrap.servers"] = far.kafka
 	}
 	if b.dialect != outbox.Postgres {
 		maps.Copy(config, map[string]string{
@@ -258,7 +245,7 @@ func (t *connectTailer) start(ctx context.Context) (int, error) {
 			"schema.history.internal.store.only.captured.tables.ddl":    "true",
 			"schema.history.internal.skip.unparseable.ddl":              "true",
 		})
-	} else if err := d.begin(ctx, b.bed, b.s); err != nil {
+	} else if err := createDebeziumSlot(ctx, b.bed); err != nil {
 		return 0, err
 	}
 	t.created = true

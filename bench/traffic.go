@@ -51,9 +51,6 @@ func (p *probe) write(ctx context.Context, b *bed, s settings, topic string, n i
 					return err
 				}
 				now := time.Now()
-				if b.afterCommit != nil {
-					b.afterCommit()
-				}
 				p.mu.Lock()
 				passage := p.of(e.ID)
 				passage.key, passage.committed = e.AggregateID, now

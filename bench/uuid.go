@@ -26,39 +26,27 @@ outbox:
 type uuidContender struct {
 	name    string
 	indexed bool
-	run     func(ctx context.Context, b *bed, s settings, topic string, n int) error
 }
 
-// uuidDrain compares the relay with a raw loop on a table with a UUID key and a NULL time as its pending marker.
+// uuidDrain times the relay on a table with a UUID key, whose sent time is NULL while a row is pending.
 func uuidDrain(ctx context.Context, s settings) error {
 	if !strings.HasPrefix(s.database, "postgres") || s.events < 100 || s.rounds < 1 {
 		return errors.New("needs a postgres:// database, at least 100 events and one round")
 	}
-	cs := []uuidContender{{"raw loop", true, uuidRaw}, {"relay", true, uuidRelay}, {"relay, no index", false, uuidRelay}}
-	small, large := s.events/10, s.events
-	// Draining one row measures startup and shutdown, which would otherwise make the large backlog look cheaper per event.
-	seconds := map[int][][]float64{}
-	for _, size := range []struct{ rows, rounds int }{{1, s.rounds}, {small, s.rounds}, {large, 1}} {
-		seconds[size.rows] = make([][]float64, len(cs))
-		for round := range size.rounds {
+	cs := []uuidContender{{"with an index", true}, {"without", false}}
+	for _, size := range []struct{ rows, rounds int }{{s.events / 10, s.rounds}, {s.events, 1}} {
+		seconds := make([][]float64, len(cs))
+		for range size.rounds {
 			for i, c := range cs {
 				took, err := c.measure(ctx, s, size.rows)
 				if err != nil {
 					return fmt.Errorf("%s, %d rows: %w", c.name, size.rows, err)
 				}
-				seconds[size.rows][i] = append(seconds[size.rows][i], took.Seconds())
-				fmt.Printf("round %d  %-16s %9d rows %7.2f s\n", round+1, c.name, size.rows, took.Seconds())
+				seconds[i] = append(seconds[i], took.Seconds())
 			}
 		}
-	}
-	fmt.Printf("\n%-16s %9s %10s %8s %14s %8s\n", "", "rows", "events/s", "of raw", "net µs/event", "growth")
-	for i, c := range cs {
-		net := func(rows int) float64 {
-			return (median(seconds[rows][i]) - median(seconds[1][i])) * 1e6 / float64(rows)
-		}
-		for _, rows := range []int{small, large} {
-			fmt.Printf("%-16s %9d %10.0f %8.2f %14.1f %8.2f\n", c.name, rows, float64(rows)/median(seconds[rows][i]),
-				median(pairs(seconds[rows][0], seconds[rows][i], quotient)), net(rows), net(rows)/net(small))
+		for i, c := range cs {
+			fmt.Printf("%-14s %9d rows %10.0f events/s\n", c.name, size.rows, float64(size.rows)/median(seconds[i]))
 		}
 	}
 	return nil
@@ -79,7 +67,7 @@ func (c uuidContender) measure(ctx context.Context, s settings, n int) (time.Dur
 	if err := c.fill(ctx, b, s, n); err != nil {
 		return 0, err
 	}
-	took, err := whole(c.run)(ctx, b, s, topic, n)
+	took, err := whole(uuidRelay)(ctx, b, s, topic, n)
 	if err != nil {
 		return 0, err
 	}

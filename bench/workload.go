@@ -50,12 +50,9 @@ func (b *tailBed) commitEachPostgres(ctx context.Context) error {
 	if b.article {
 		columns, values = "", `payloads[i]::jsonb, '{"source":"bench"}'`
 	}
-	_, err := b.db.ExecContext(ctx, `CREATE PROCEDURE commit_each(topics text[], keys text[], payloads text[], reminder_every int) LANGUAGE plpgsql AS $$
+	_, err := b.db.ExecContext(ctx, `CREATE PROCEDURE commit_each(topics text[], keys text[], payloads text[]) LANGUAGE plpgsql AS $$
 		BEGIN FOR i IN 1 .. cardinality(keys) LOOP
 			`+insertHead+columns+`) VALUES (gen_random_uuid(), topics[i], keys[i], 'OrderCreated', `+values+`);
-			IF i % nullif(reminder_every, 0) = 0 THEN
-				`+insertHead+columns+`, next_retry_at) VALUES (gen_random_uuid(), topics[i], keys[i], 'Reminder', `+values+`, now() + interval '1 day');
-			END IF;
 			SET LOCAL synchronous_commit = off;
 			COMMIT;
 		END LOOP; END $$`)
@@ -69,7 +66,7 @@ func (b *tailBed) commitEachPostgres(ctx context.Context) error {
 			keys, payloads = append(keys, orderKey(n, b.s.keys)), append(payloads, string(orderPayload(n, b.s.size)))
 			topics = append(topics, b.topicOf(keys[len(keys)-1]))
 		}
-		_, err = b.db.ExecContext(ctx, "CALL commit_each($1, $2, $3, $4)", topics, keys, payloads, b.s.shape.reminderEvery)
+		_, err = b.db.ExecContext(ctx, "CALL commit_each($1, $2, $3)", topics, keys, payloads)
 	}
 	return err
 }

@@ -10,9 +10,8 @@ import (
 	"time"
 )
 
-// Serve connects ln's clients to far until ln is closed, and passes everything on half a round trip later. response returns
-// a copy of what the server has sent, which it may change.
-func Serve(ctx context.Context, ln net.Listener, far string, trip time.Duration, response func([]byte) []byte) {
+// Serve connects ln's clients to far until ln is closed, and passes everything on half a round trip later.
+func Serve(ctx context.Context, ln net.Listener, far string, trip time.Duration) {
 	// A goroutine that sleeps in the system keeps its processor for a while, which would delay the others.
 	runtime.GOMAXPROCS(runtime.NumCPU() + 32)
 	for {
@@ -25,8 +24,8 @@ func Serve(ctx context.Context, ln net.Listener, far string, trip time.Duration,
 			_ = near.Close()
 			continue
 		}
-		go forward(server, near, trip/2, bytes.Clone)
-		go forward(near, server, trip/2, response)
+		go forward(server, near, trip/2)
+		go forward(near, server, trip/2)
 	}
 }
 
@@ -37,14 +36,14 @@ type parcel struct {
 }
 
 // forward copies one direction of a connection. Its queue is bounded, so a slow receiver slows the sender down.
-func forward(to, from net.Conn, after time.Duration, copyOf func([]byte) []byte) {
+func forward(to, from net.Conn, after time.Duration) {
 	way := make(chan parcel, 128)
 	defer close(way)
 	go deliver(to, way)
 	for read := make([]byte, 64<<10); ; {
 		n, err := from.Read(read)
 		if n > 0 {
-			way <- parcel{copyOf(read[:n]), time.Now().Add(after)}
+			way <- parcel{bytes.Clone(read[:n]), time.Now().Add(after)}
 		}
 		if err != nil {
 			return

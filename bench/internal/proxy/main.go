@@ -4,7 +4,6 @@
 package main
 
 import (
-	"bytes"
 	"context"
 	"flag"
 	"log"
@@ -30,7 +29,7 @@ func main() {
 		if err != nil {
 			log.Fatal(err)
 		}
-		serving.Go(func() { delay.Serve(ctx, ln, far, *trip, bytes.Clone) })
+		serving.Go(func() { delay.Serve(ctx, ln, far, *trip) })
 	}
 	serving.Wait()
 }
