@@ -52,7 +52,8 @@ func lettersDiscardCommand(c *cli) *cobra.Command {
 	return a.command(c, &cobra.Command{
 		Use:   "discard [EVENT_ID | PARTITION:OFFSET]…",
 		Short: "Discard dead-letter records without applying their events",
-		Long: "Close dead-letter records permanently without applying their events. A key that waits for them is unblocked.\n" +
+		Long: "Close dead-letter records permanently without applying their events. The group's inbox then drops any replay of them.\n" +
+			"A blocked key continues once its later records are replayed or discarded too.\n" +
 			"The records stay in the topic, with an audit record of who discarded them and when.",
 		Example: "  postrider deadletters discard --group points 0198c0de-0000-7000-8000-000000000001\n" +
 			"  postrider deadletters discard --group points --type OrderTested --dry-run",

@@ -22,7 +22,7 @@ func eventsRetryCommand(c *cli) *cobra.Command {
 		Short: "Retry FAILED and DEAD events now",
 		Long: "Retry FAILED and DEAD events now and reset their retry count. This includes SENDING events\n" +
 			"whose claim is older than relay.claim_timeout. A scheduled event is sent now if you select it by id\n" +
-			"or with --status SCHEDULED, and one that is dated ahead with --status AHEAD. Events in other states are skipped.\n" +
+			"or with --status SCHEDULED, and a future-dated one with --status AHEAD. Events in other states are skipped.\n" +
 			"A running relay then sends them; postrider events show tells how that went.",
 		Example: "  postrider events retry 0198c0de-0000-7000-8000-000000000001\n  postrider events retry --status FAILED,DEAD --error 'topic ordres:' --to-topic orders",
 	})
@@ -35,8 +35,9 @@ func eventsDiscardCommand(c *cli) *cobra.Command {
 	cmd := c.repairCommand(repairVerb{outcome: "discarded", run: discard}, &cobra.Command{
 		Use:   "discard [EVENT_ID…]",
 		Short: "Discard DEAD events and unblock their keys",
-		Long: "Discard DEAD events without sending them, which unblocks their keys. The rows are kept, with the\n" +
-			"reason. If the table has no last_error column, they are logged and deleted after confirmation.\n" +
+		Long: "Discard DEAD events without sending them, which unblocks their keys. Consumers will never get them.\n" +
+			"The rows are kept, with the reason. Only a table with neither a last_error column nor a companion table cannot\n" +
+			"record that, so its rows are logged and deleted after confirmation.\n" +
 			"A SENDING event whose claim has expired is discarded only if you select it by id or with --status.\n" +
 			"A scheduled event is canceled only if you select it by id or with --status SCHEDULED.",
 		Example: "  postrider events discard 0198c0de-0000-7000-8000-000000000001 --reason 'order was a test'",

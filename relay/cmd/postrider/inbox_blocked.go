@@ -160,7 +160,8 @@ func inboxReleaseCommand(c *cli) *cobra.Command {
 		Use:   "release",
 		Short: "Free a blocked key, even if its dead-letter records are gone",
 		Long: "Replay a key's open dead-letter records in order. Events whose records are gone are given up;\n" +
-			"to apply one after all, publish it again with postrider events replay.\n" +
+			"to apply one after all, publish it again with postrider events replay. Events from before the inbox was pruned\n" +
+			"are given up too, because they may have been applied.\n" +
 			"This is for Postrider's Go consumer. For another client, use postrider deadletters replay.",
 		Example: "  postrider inbox release --group points --key ORD-10001 --reason 'handler fixed' --dry-run",
 		Args:    args(cobra.NoArgs),

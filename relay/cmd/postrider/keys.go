@@ -39,6 +39,7 @@ func keysCommand(c *cli) *cobra.Command {
 		}
 		return err
 	})
+	promote.Long = "Encrypt with this key from now on. First deploy the file to every consumer, or they cannot decrypt new events."
 	list := c.keyFileCommand("list FILE", "List the keys of a file, without their secrets", "list keys.json", 1, func([]string) error { return nil })
 	cmd := &cobra.Command{Use: "keys", Short: "Create and rotate the key files of field rules", Example: create.Example + "\n" + add.Example}
 	cmd.AddCommand(create, add, promote, list)

@@ -11,6 +11,10 @@ import (
 	"github.com/postrider/postrider/relay/internal/store"
 )
 
+// notOnACopy belongs in the help of each command that binds outbox.name to the configured database.
+const notOnACopy = "Never run it on a copy, such as staging, that has production's outbox.name: the copy would replace production,\n" +
+	"whose relays could not start. Give the copy its own outbox.name instead.\n"
+
 func lanesCommand(c *cli) *cobra.Command {
 	var yes, dryRun bool
 	reset := &cobra.Command{
@@ -18,8 +22,8 @@ func lanesCommand(c *cli) *cobra.Command {
 		Short: "Bind outbox.name to this database, change the lane count, or repair the control topic",
 		Long: "Make the control topic and the consumer group of outbox.name match this configuration: its database, its\n" +
 			"table and relay.lanes. Events that are in Kafka but not yet marked are marked first, so they are not sent again.\n" +
-			"It also accepts the loss of a parked or companion table that was dropped.\n" +
-			"All relays must be stopped. If the command is interrupted, run it again.",
+			"If a parked or companion table was dropped, this accepts the loss of its events; restore it instead if you can.\n\n" +
+			notOnACopy + "All relays must be stopped. If the command is interrupted, run it again.",
 		Example: "  postrider lanes reset -c postrider.yaml --dry-run\n  postrider lanes reset -c postrider.yaml --set relay.lanes=32",
 		Args:    args(cobra.NoArgs),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return c.resetLanes(cmd.Context(), yes, dryRun) },

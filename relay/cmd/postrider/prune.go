@@ -18,7 +18,8 @@ func pruneCommand(c *cli) *cobra.Command {
 		Use:   "prune",
 		Short: "Remove rows that have outlived their retention",
 		Long: "Apply retention.sent and retention.dead to the whole table now. Pending events and dead events that\n" +
-			"block a key are never removed. It is safe to interrupt, and to run beside relays.",
+			"block a key are never removed. A removed event cannot be traced or replayed. Use the relays' configuration, because\n" +
+			"relay.retry.on_dead decides which dead events block a key. It is safe to interrupt, and to run beside relays.",
 		Example: "  postrider prune --set retention.sent=7d --dry-run\n  postrider prune --set retention.sent=7d",
 		Args:    args(cobra.NoArgs),
 	}

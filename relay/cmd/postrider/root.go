@@ -44,7 +44,7 @@ func newRoot(c *cli) *cobra.Command {
 		Use:   "postrider",
 		Short: "Publish committed outbox events to Kafka",
 		Long: "Postrider publishes the events that your services commit to an outbox table to Kafka,\n" +
-			"then marks them as sent.\n\n" +
+			"then marks them as sent.\nThe manual is docs/README.md, in the release archive and the repository.\n\n" +
 			exitCodeHelp(),
 		Example:           "  postrider config init postrider.yaml\n  postrider schema apply -c postrider.yaml\n  postrider run -c postrider.yaml",
 		SilenceErrors:     true,
@@ -95,10 +95,32 @@ func newRoot(c *cli) *cobra.Command {
 	root.InitDefaultHelpCmd()
 	for _, cmd := range root.Commands() {
 		if cmd.Name() == "help" {
-			cmd.Example = "  postrider help config init"
+			cmd.Example, cmd.Args = "  postrider help config init", knownTopic
 		}
 	}
 	return root
+}
+
+// knownTopic refuses a help topic that is not a command, for which cobra would print the general help.
+func knownTopic(help *cobra.Command, args []string) error {
+	cmd, rest, _ := help.Root().Find(args) // Every group accepts any argument, so Find cannot fail.
+	if len(rest) == 0 || !cmd.HasSubCommands() {
+		return nil
+	}
+	err := unknownCommand(cmd, rest[0])
+	err.next += "\nfor other topics, see the manual: docs/README.md"
+	return err
+}
+
+func unknownCommand(parent *cobra.Command, name string) *usageError {
+	err := &usageError{thing: commandName(parent), reason: "unknown command", next: "see " + parent.CommandPath() + " --help"}
+	if plainWord.MatchString(name) { // Anything else may be a URL with its password.
+		err.thing = name
+	}
+	if near := parent.SuggestionsFor(name); len(near) > 0 {
+		err.next = "did you mean " + parent.CommandPath() + " " + strings.Join(near, " or ") + "?"
+	}
+	return err
 }
 
 var plainWord = regexp.MustCompile(`^[a-zA-Z-]{1,32}$`)
@@ -115,14 +137,7 @@ func group(cmd *cobra.Command) {
 		if len(args) == 0 {
 			return cmd.Help()
 		}
-		err := &usageError{thing: commandName(cmd), reason: "unknown command", next: "see " + cmd.CommandPath() + " --help"}
-		if plainWord.MatchString(args[0]) { // anything else may be a URL with its password
-			err.thing = args[0]
-		}
-		if near := cmd.SuggestionsFor(args[0]); len(near) > 0 {
-			err.next = "did you mean " + cmd.CommandPath() + " " + strings.Join(near, " or ") + "?"
-		}
-		return err
+		return unknownCommand(cmd, args[0])
 	}
 	for _, sub := range cmd.Commands() {
 		group(sub)

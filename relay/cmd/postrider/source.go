@@ -16,7 +16,7 @@ func sourceCommand(c *cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:     "source",
 		Short:   "Show, resume, reset or drop the log position of relay.after_send: leave",
-		Example: "  postrider source show -c postrider.yaml\n  postrider source reset -c postrider.yaml --dry-run",
+		Example: "  postrider source show -c postrider.yaml\n  postrider source resume -c postrider.yaml --dry-run",
 	}
 	cmd.AddCommand(sourceShowCommand(c), sourceResumeCommand(c), sourceResetCommand(c), sourceDropCommand(c))
 	return cmd
@@ -87,9 +87,10 @@ func describePosition(st store.SourceStatus) string {
 func sourceResetCommand(c *cli) *cobra.Command {
 	cmd := &cobra.Command{
 		Use:   "reset",
-		Short: "Restart at the end of the log, after a lost slot or a purged binlog",
-		Long: "Move the position to the end of the log. With a snapshot, the rows in the table are published again.\n" +
-			"Without one, unpublished events are skipped. Parked events are kept.\n" +
+		Short: "Jump to the end of the log, which can skip or repeat events",
+		Long: "After a lost slot or a purged binlog, use postrider source resume instead: it publishes only what Kafka lacks.\n\n" +
+			"This moves the position to the end of the log, without looking at Kafka. With a snapshot, the rows in the table\n" +
+			"are published again. Without one, unpublished events are skipped for good. Parked events are kept.\n" +
 			"Without a flag, relay.snapshot: initial takes a snapshot; never applies only before the first start.\n" +
 			"All relays must be stopped. If the command is interrupted, run it again.",
 		Example: "  postrider source reset -c postrider.yaml --dry-run\n  postrider source reset -c postrider.yaml --snapshot",

@@ -15,7 +15,8 @@ func sourceResumeCommand(c *cli) *cobra.Command {
 		Short: "Continue after a gap in the log, a lost position, or a move to another server or cluster",
 		Long: "After a gap, accept that the log may lack the events that the relay's error describes, and continue from the same\n" +
 			"position. After a lost position, queue the events that the log or the table has and Kafka lacks. After a move,\n" +
-			"bind outbox.name to this database. All relays must be stopped. If the command is interrupted, run it again.",
+			"bind outbox.name to this database. An unpublished event that neither the log nor the table has is lost.\n\n" +
+			notOnACopy + "All relays must be stopped. If the command is interrupted, run it again.",
 		Example: "  postrider source resume -c postrider.yaml --dry-run\n  postrider source resume -c postrider.yaml",
 		Args:    args(cobra.NoArgs),
 	}

@@ -100,7 +100,7 @@ func (c *cli) status(ctx context.Context, cfg *store.Target, store store.Outbox)
 			t.row("unknown status", ops.CountText(u), "not all rows were checked")
 		}
 		t.row("oldest", age(seconds64(n.OldestPendingAge)), "age of the oldest waiting, sending or failed event")
-		t.row("blocked keys", ops.CountText(n.BlockedKeys), "keys blocked by an event that has failed, is dead or is dated ahead")
+		t.row("blocked keys", ops.CountText(n.BlockedKeys), "keys blocked by an event that has failed, is dead or is future-dated")
 		switch members, _ := shares(doc.Lanes); {
 		case len(relays) > 0, members > 0:
 		case len(doc.Lanes) > 0:

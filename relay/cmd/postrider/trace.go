@@ -119,7 +119,7 @@ func (c *cli) drawTrace(t *table, trace *verify.Trace) {
 		case row.Discarded:
 			t.row("status", row.Status+" (discarded)")
 		case row.Ahead:
-			t.row("status", row.Status+" (dated ahead)")
+			t.row("status", row.Status+" (future-dated)")
 		case row.Scheduled:
 			t.row("status", row.Status+" (scheduled)")
 		default:

@@ -32,7 +32,10 @@ func verifyCommand(c *cli) *cobra.Command {
 		Long: "Compare SENT rows with the committed records in Kafka, and list missing, duplicated, altered and\n" +
 			"out-of-order events. Expired and compacted records are not findings. Exits with 3 if there are findings.\n" +
 			"Rows that another producer may have published are listed as unidentified, and are not repaired.\n" +
-			"One that is newer than the first record of the table's rows may be lost, and also makes the exit code 3.",
+			"One that is newer than the first record of the table's rows may be lost, and also makes the exit code 3.\n\n" +
+			"--repair publishes the missing events again, after any newer events of their keys. After replacing another producer\n" +
+			"or changing Kafka clusters, pass the cutover as --since, or older events can look missing and be repeated.\n" +
+			"So can those from before a route changed, if the table has no kafka_offset column.",
 		Example: "  postrider verify --since 24h\n  postrider verify --since 2026-03-01 --until 2026-03-02 --repair --dry-run",
 		Args:    args(cobra.NoArgs),
 		RunE:    func(cmd *cobra.Command, _ []string) error { return f.run(cmd.Context(), c) },
