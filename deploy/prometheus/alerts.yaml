@@ -258,7 +258,7 @@ groups:
         for: 5m
         labels: {severity: warning}
         annotations:
-          summary: No relay can check a declared consumer group
+          summary: No relay can check a monitored consumer group
           description: Start with `postrider doctor{{ with $labels.outbox }} --outbox {{ . }}{{ end }}`
           runbook: docs/runbook.md#outboxconsumerunchecked
 

@@ -232,7 +232,7 @@ var (
 	descDead      = desc("outbox_dead_count", "DEAD events that an operator must retry or discard; counting stops at 10,000.")
 	descTruncated = desc("outbox_counts_truncated", "1 if the count for a state (pending, scheduled, failed or dead) reached its limit.", "state")
 	descAge       = desc("outbox_oldest_pending_age_seconds", "Age, by the database clock, of the oldest event that is neither SENT nor DEAD; a scheduled event counts from its due time.")
-	descBlocked   = desc("outbox_blocked_keys", "Keys blocked by a failed, dead or claimed event, or by one that is dated ahead.")
+	descBlocked   = desc("outbox_blocked_keys", "Keys blocked by a failed, dead or claimed event, or by a future-dated one.")
 	descFlight    = desc("outbox_in_flight_events", "Events read and not yet settled.")
 	descBytes     = desc("outbox_in_flight_bytes", "Bytes of events read and not yet settled.")
 	descUnmarked  = desc("outbox_unmarked_events", "Rows whose status update the database rejected; only the update is retried. Reading pauses at 10,000.")

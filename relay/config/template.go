@@ -32,7 +32,7 @@ var docs = map[string]string{
 	"outbox.event_id_prefix":   "Text put before every event ID. Set it if the IDs are numbers, which other outboxes also use.",
 	"outbox.where":             "Relay only the rows with these values, such as {tenant: [eu, us], deleted_at: null}.",
 	"outbox.on_sent":           "Further columns to set when a row is marked as sent, such as {expires_at: now + 24h}.",
-	"outbox.schedule_margin":   "In a table of your own, an event that is due more than this long after it was written is ordered by its due time.\nnever: the table has no schedules, so every event keeps its place.",
+	"outbox.schedule_margin":   "In a mapped table, an event that is due more than this long after it was written is ordered by its due time.\nnever: the table has no schedules, so every event keeps its place.",
 	"outbox.cascade":           "refuse: delete no outbox row if a foreign key or trigger would delete other rows with it. allow: delete those too.",
 
 	"routes": "Topics for events whose row has none. The first matching route applies. For example:\n" +
@@ -91,7 +91,7 @@ var docs = map[string]string{
 	"relay.name":                             "This instance's name in locks and logs. Empty: the host name.",
 	"relay.source":                           "poll: query the table. tail: follow PostgreSQL's WAL or MySQL's binlog, which removes the idle delay.",
 	"relay.claim":                            "lanes: relays share the keys through a consumer group; ordered per key.\nsingle: one active relay, others on standby; ordered per key; needs no consumer group.\nrows: relays claim individual rows; unordered across relays and after a crash.",
-	"relay.lanes":                            "Number of lanes in lanes mode. Fixed once the control topic <outbox.name>.postrider exists.\nIn an outboxes list, the default is that topic's partition count, or 6 for a new outbox.",
+	"relay.lanes":                            "Number of lanes in lanes mode. To change it later, run postrider lanes reset.\nIn an outboxes list, the default is that topic's partition count, or 6 for a new outbox.",
 	"relay.min_active":                       "Relays that always hold lanes. The others stand by without polling, and help with a lasting backlog if that is faster.",
 	"relay.batch_interval":                   "Least time between batches that are not full. 70ms spares the brokers under steady traffic, and adds about half of it to the latency.",
 	"relay.flows":                            "Concurrent publishing pipelines, each with a share of the keys. Light traffic uses one. Under outboxes: 1.",
@@ -111,7 +111,7 @@ var docs = map[string]string{
 	"relay.retry.on_dead":                    "hold: a dead event blocks its key until an operator resolves it. skip: later events continue.",
 	"relay.retry.dead_letter_topic":          "Topic that receives a copy of each dead event. Empty: none.",
 	"relay.claim_timeout":                    "Age at which a row left in SENDING is reclaimed.",
-	"relay.after_send":                       "mark: keep published rows as SENT. delete: delete them.\nleave: publish from the log and never write to the table. Requires source: tail.",
+	"relay.after_send":                       "mark: keep published rows as SENT. delete: delete them.\nleave: publish from the log, and mark no rows; only retention deletes them. Requires source: tail.",
 	"relay.snapshot":                         "Existing rows at the first start with after_send: leave. initial: publish them. never: skip them.\nEmpty: refuse to start if there are any.",
 	"relay.shutdown_timeout":                 "Maximum time to shut down after SIGTERM.",
 	"relay.transaction_protocol":             "auto: exactly-once uses the newest protocol the cluster enables, and requires Apache Kafka 3.7 or later.\nv1: use the protocol of Kafka 3, and accept untested brokers such as Kafka 3.0 to 3.6 or Redpanda.",

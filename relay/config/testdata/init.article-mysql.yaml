@@ -64,7 +64,7 @@ outbox:
     #dead: FAILED
   # Time zone of timestamp columns that store none, such as Asia/Shanghai. Empty: the session's.
   #time_zone: ""
-  # In a table of your own, an event that is due more than this long after it was written is ordered by its due time.
+  # In a mapped table, an event that is due more than this long after it was written is ordered by its due time.
   # never: the table has no schedules, so every event keeps its place.
   #schedule_margin: "1m"
   # Columns that order the events, or none. Empty: an integer id, otherwise created_at.
@@ -199,7 +199,7 @@ relay:
   # single: one active relay, others on standby; ordered per key; needs no consumer group.
   # rows: relays claim individual rows; unordered across relays and after a crash.
   #claim: lanes
-  # Number of lanes in lanes mode. Fixed once the control topic <outbox.name>.postrider exists.
+  # Number of lanes in lanes mode. To change it later, run postrider lanes reset.
   # In an outboxes list, the default is that topic's partition count, or 6 for a new outbox.
   #lanes: 16
   # Relays that always hold lanes. The others stand by without polling, and help with a lasting backlog if that is faster.
@@ -242,7 +242,7 @@ relay:
   # Age at which a row left in SENDING is reclaimed.
   #claim_timeout: 1m
   # mark: keep published rows as SENT. delete: delete them.
-  # leave: publish from the log and never write to the table. Requires source: tail.
+  # leave: publish from the log, and mark no rows; only retention deletes them. Requires source: tail.
   #after_send: mark
   # Existing rows at the first start with after_send: leave. initial: publish them. never: skip them.
   # Empty: refuse to start if there are any.

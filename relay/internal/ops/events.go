@@ -84,7 +84,7 @@ func StatusLabel(r *relay.EventRow) string {
 		return r.Status + " (discarded)"
 	}
 	if r.BlocksKey {
-		return r.Status + " (dated ahead)"
+		return r.Status + " (future-dated)"
 	}
 	if Scheduled(r) {
 		return r.Status + " (scheduled)"

@@ -68,7 +68,7 @@ func Summarize(name string, n relay.Counts, s Symptoms) Summary {
 	}
 	public := s.Consumers
 	if s.DatedAhead {
-		public = "events that are dated ahead block their keys"
+		public = "future-dated events block their keys"
 		states, reasons = append(states, "AHEAD"), append(reasons, public)
 	}
 	s.Trouble = cmp.Or(s.Trouble, strings.Join(reasons, "; "), s.Consumers)

@@ -20,7 +20,7 @@ func TestSummaryNamesEveryKindOfUnsentRow(t *testing.T) {
 }
 
 func TestSummaryTellsAnyoneWhatTheCountsDoNotShow(t *testing.T) {
-	for want, symptoms := range map[string]Symptoms{"dated ahead": {DatedAhead: true}, "a declared group": {Consumers: "a declared group is behind"}} {
+	for want, symptoms := range map[string]Symptoms{"future-dated": {DatedAhead: true}, "a monitored group": {Consumers: "a monitored group is behind"}} {
 		s := Summarize("shop", relay.Counts{}, symptoms)
 		require.Equal(t, HealthFailing, s.Health)
 		require.Contains(t, *s.PublicReason, want)

@@ -118,28 +118,28 @@ func (s *Sampler) Problem() string {
 	switch list := s.latest.Load(); {
 	case list == nil:
 	case len(list.Stopped()) > 0:
-		return "a declared consumer group is not running"
+		return "a monitored consumer group is not running"
 	case list.HasProblem():
-		return "a declared consumer group is not applying some events"
+		return "a monitored consumer group is not applying some events"
 	case list.DeletedWarning() != "":
-		return "a declared consumer group may have lost events"
+		return "a monitored consumer group may have lost events"
 	case list.OpenDeadLetters() > 0:
-		return "a declared consumer group has open dead letters"
+		return "a monitored consumer group has open dead letters"
 	case list.Unchecked() != "":
-		return "a declared consumer group cannot be checked"
+		return "a monitored consumer group cannot be checked"
 	}
 	return ""
 }
 
 var (
 	delay = prometheus.NewDesc("outbox_consumer_delay_seconds",
-		"Age of a declared group's oldest unread record; 0 if it has none, or if the Go consumer reports a pause or RetryAfter.", []string{"group", "topic"}, nil)
+		"Age of a monitored group's oldest unread record; 0 if it has none, or if the Go consumer reports a pause or RetryAfter.", []string{"group", "topic"}, nil)
 	maxDelay = prometheus.NewDesc("outbox_consumer_max_delay_seconds",
 		"The value of consumers.max_delay, with which the alert compares the delay.", nil, nil)
 	deadLetters = prometheus.NewDesc("outbox_consumer_dead_letters",
-		"A declared group's dead letters from this outbox's topics that are neither replayed nor discarded.", []string{"group"}, nil)
+		"A monitored group's dead letters from this outbox's topics that are neither replayed nor discarded.", []string{"group"}, nil)
 	checked = prometheus.NewDesc("outbox_consumer_checked",
-		"1 if a declared group's delay and dead letters are known; 0 if it has no offsets, an ACL is missing or Kafka does not answer.", []string{"group"}, nil)
+		"1 if a monitored group's delay and dead letters are known; 0 if it has no offsets, an ACL is missing or Kafka does not answer.", []string{"group"}, nil)
 )
 
 // Describe implements prometheus.Collector.

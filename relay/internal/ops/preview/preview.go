@@ -164,7 +164,7 @@ func (p *previewer) outcome(row *relay.EventRow, failure *relay.Failure) (_ Outc
 			p.block(row, Wait, "failed")
 		} else if row.BlocksKey {
 			p.block(row, Wait, "future")
-			return Wait, "dated ahead; blocks its key until " + row.NextRetryAt.UTC().Format(time.RFC3339)
+			return Wait, "future-dated; blocks its key until " + row.NextRetryAt.UTC().Format(time.RFC3339)
 		}
 		return Wait, "due at " + row.NextRetryAt.UTC().Format(time.RFC3339)
 	}

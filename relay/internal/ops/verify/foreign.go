@@ -138,7 +138,7 @@ func (p *producers) explain(ctx context.Context, t *topic, row *entry, like look
 	case last > 0 && last >= earliest:
 		why := "another producer wrote to the topic until " + time.UnixMilli(last).UTC().Format(time.RFC3339)
 		if p.ahead >= zoneStep {
-			why += ", and rows are dated ahead; check outbox.time_zone"
+			why += ", and rows are future-dated; check outbox.time_zone"
 		}
 		return why, nil
 	case row.NearKey:

@@ -28,7 +28,7 @@ const StoppedRemedy = "start the consumer, or if it is no longer used, delete th
 var Causes = map[string]string{
 	Paused:                            "the service has paused its consumer",
 	Stalled:                           "the group has not committed past it, and its client reports no reason",
-	NoMembers:                         "the offset stands still, and the group has no members",
+	NoMembers:                         "the offset is stuck, and the group has no members",
 	OffsetLost:                        "Kafka has deleted the records at the group's offset",
 	offsetmeta.Running:                "the handler or its transaction is still running",
 	offsetmeta.RetryAfter:             "the handler asks for a later try (RetryAfter)",

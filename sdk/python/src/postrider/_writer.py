@@ -45,7 +45,7 @@ def write_event(
         aggregate_id: The record's key, unless you pass message_key.
         event_id: Defaults to a random UUID.
         not_before: A time with a zone, before which the event is not published.
-        time_zone: For not_before in a table of your own whose times have no zone. Defaults to the database session's.
+        time_zone: For not_before in a mapped table whose times have no zone. Defaults to the database session's.
         columns: Other columns, such as topic or message_key.
     """
     session = sync_session(session, "write_event")
