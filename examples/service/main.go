@@ -72,7 +72,7 @@ func run(databaseURL string, brokers []string, address string) error {
 	g, ctx := errgroup.WithContext(ctx)
 	g.Go(func() error { keepRelaying(ctx, relay); return nil })
 	g.Go(func() error {
-		if err := invoicing.Run(ctx); err != nil { // It is not started again, because that can accept a loss.
+		if err := invoicing.Run(ctx); err != nil { // Do not restart it automatically, which could skip missing events.
 			log.Printf("ERROR the consumer has stopped; repair it, then restart the service: %v", err)
 		}
 		return nil

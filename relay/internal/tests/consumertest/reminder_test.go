@@ -47,7 +47,7 @@ func TestSchedulingGuide_ShowsThisCode(t *testing.T) {
 	require.NoError(t, err)
 	code, err := os.ReadFile("reminder_test.go")
 	require.NoError(t, err)
-	example, _, _ := strings.Cut(string(guide), "## With a table of your own")
+	example, _, _ := strings.Cut(string(guide), "## With a mapped table")
 	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(example, -1)
 	require.Len(t, blocks, 2)
 	for _, block := range blocks {

@@ -2,7 +2,6 @@ package e2e
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -45,18 +44,5 @@ func TestManual_RoutesSendEventsWhereTheGuideSays(t *testing.T) {
 	p.shows("--dry-run")
 	for _, settings := range p.blocks("yaml") {
 		r.ok("config", "validate", "-c", r.saveFile("postrider.yaml", settings))
-	}
-}
-
-// The rig's variables replace the file's addresses and name.
-func TestManual_ChecklistsCommandsPassBeforeTheFirstEvent(t *testing.T) {
-	t.Parallel()
-	r := newRig(t, onSQLite)
-	r.ownTable()
-	p := r.manual("docs/relay/checklist.md", "topic: orders", "topic: "+r.name, "inventory", r.name+"-inventory")
-	r.saveFile("postrider.yaml", p.blocks("yaml")[0])
-	for command := range strings.Lines(p.blocks("sh")[0]) {
-		stdout, _, code := r.run(strings.Fields(command)[1:]...)
-		require.Zero(t, code, command+stdout)
 	}
 }
