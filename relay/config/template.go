@@ -91,7 +91,7 @@ var docs = map[string]string{
 	"relay.name":                             "This instance's name in locks and logs. Empty: the host name.",
 	"relay.source":                           "poll: query the table. tail: follow PostgreSQL's WAL or MySQL's binlog, which removes the idle delay.",
 	"relay.claim":                            "lanes: relays share the keys through a consumer group; ordered per key.\nsingle: one active relay, others on standby; ordered per key; needs no consumer group.\nrows: relays claim individual rows; unordered across relays and after a crash.",
-	"relay.lanes":                            "Number of lanes in lanes mode. To change it later, run postrider lanes reset.\nIn an outboxes list, the default is that topic's partition count, or 6 for a new outbox.",
+	"relay.lanes":                            "Number of lanes in lanes mode. To change it later, run postrider lanes reset.\nIn an outboxes list, the default is the control topic's partition count, or 6 for a new outbox.",
 	"relay.min_active":                       "Relays that always hold lanes. The others stand by without polling, and help with a lasting backlog if that is faster.",
 	"relay.batch_interval":                   "Least time between batches that are not full. 70ms spares the brokers under steady traffic, and adds about half of it to the latency.",
 	"relay.flows":                            "Concurrent publishing pipelines, each with a share of the keys. Light traffic uses one. Under outboxes: 1.",

@@ -200,7 +200,7 @@ relay:
   # rows: relays claim individual rows; unordered across relays and after a crash.
   #claim: lanes
   # Number of lanes in lanes mode. To change it later, run postrider lanes reset.
-  # In an outboxes list, the default is that topic's partition count, or 6 for a new outbox.
+  # In an outboxes list, the default is the control topic's partition count, or 6 for a new outbox.
   #lanes: 16
   # Relays that always hold lanes. The others stand by without polling, and help with a lasting backlog if that is faster.
   #min_active: 1

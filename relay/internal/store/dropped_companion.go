@@ -83,6 +83,8 @@ func (c companionTable) Describe(ctx context.Context, adding []relay.RowID) (*dr
 	return &dropped.Record{At: now.UnixMicro(), Rows: digests}, err
 }
 
+// Refusal lets a test's reset pass if the recorded events are gone from the outbox. Writing them again with the same
+// created_at looks like a dropped companion, and stops the relay.
 func (c companionTable) Refusal(ctx context.Context, r *dropped.Record, exists bool) error {
 	if exists {
 		if restored, err := c.HasRowFrom(ctx, r.At); restored || err != nil {

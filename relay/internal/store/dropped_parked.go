@@ -94,6 +94,7 @@ func (p parkedTables) Refusal(ctx context.Context, r *dropped.Record, _ bool) er
 			"and queue those that should be published now: postrider events replay EVENT_ID")
 }
 
+// sameOutbox compares the table's storage first. DELETE keeps that, so a test that empties its outbox with DELETE stops the relay.
 func (p parkedTables) sameOutbox(ctx context.Context, r *dropped.Record) (bool, error) {
 	switch storage, err := p.OutboxStorage(ctx); {
 	case err != nil:
