@@ -159,6 +159,10 @@ func (c *Checker) pass(ctx context.Context, table store.Outbox, x scope, limit i
 	if err != nil {
 		return Report{}, err
 	}
+	// A service that writes in a zone west of ours makes new rows look old, so a check of nothing would pass.
+	if m.Checked+m.Unsent == 0 && !x.since.IsZero() && !c.cfg.Table().Own {
+		m.Notes = append(m.Notes, "no row was created in this range; if you expected some, the service may write its times in another zone than outbox.time_zone")
+	}
 	for t, first := range earliest {
 		if !t.exists() {
 			m.Notes = append(m.Notes, fmt.Sprintf("topic %q does not exist; check the routes and kafka.bootstrap.servers", t.Topic))

@@ -189,3 +189,19 @@ func TestRepair_LeavesThePreviousProducersRowsInLogOnlyMode(t *testing.T) {
 		a.requireRepairOf("3", "1", "2")
 	})
 }
+
+func TestVerify_SuggestsTheTimeZoneIfSinceSelectsNoRow(t *testing.T) {
+	t.Parallel()
+	a := newAdopted(newRig(t, onPostgres))
+	require.NotContains(t, a.ok("verify"), "time_zone")
+
+	a.zone = -5 * time.Hour
+	a.write("1", 0, false)
+	a.ok("run", "--until-drained")
+	require.Regexp(t, `(?s)^0 checked.*outbox.time_zone`, a.ok("verify", "--since", "1h"))
+
+	a.set("outbox.time_zone", "America/Panama")
+	report := a.ok("verify", "--since", "1h")
+	require.Contains(t, report, "1 checked")
+	require.NotContains(t, report, "time_zone")
+}
