@@ -62,6 +62,7 @@ func lettersDiscardCommand(c *cli) *cobra.Command {
 
 func (a *letterAct) command(c *cli, cmd *cobra.Command) *cobra.Command {
 	a.flags.register(cmd, ops.DefaultLimit)
+	cmd.Flags().Lookup("status").Usage = "accepts only open (default open)"
 	cmd.Flags().BoolVar(&a.act.DryRun, "dry-run", false, dryRunUsage)
 	cmd.Flags().BoolVar(&a.yes, "yes", false, yesUsage)
 	cmd.Flags().StringVar(&a.act.By, "by", "", "operator name for the audit record (default user@host)")

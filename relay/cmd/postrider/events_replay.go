@@ -28,6 +28,7 @@ func eventsReplayCommand(c *cli) *cobra.Command {
 		Long: "Queue SENT events for the relays to publish again, in order within each key. They keep their event ids\n" +
 			"and gain the header postrider_replay. The command pauses while 10,000 events are waiting.\n" +
 			"Every group reads them, after any newer events of their keys. One without an inbox applies them again.\n" +
+			"An inbox drops those that it has recorded, unless you delete their inbox rows first.\n" +
 			"If a group has dead-lettered an event, replay its dead letter instead: the Go consumer drops a new copy.",
 		Example: "  postrider events replay --type OrderCreated --since 2h --dry-run\n" +
 			"  postrider events replay --since 2h --rate 500/s --reason 'topic was recreated'",

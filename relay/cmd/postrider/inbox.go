@@ -48,8 +48,9 @@ func inboxPruneCommand(c *cli) *cobra.Command {
 		Short: "Delete inbox rows for events too old to be redelivered",
 		Long: "Delete a group's old inbox_events rows in batches. Age is measured by the database's clock.\n" +
 			"The inbox then rejects records older than the cutoff, because it can no longer deduplicate them.\n" +
-			"With --topics, --older-than must be at least the topics' retention plus --replay. Always pass it:\n" +
-			"with too short an age, events that are redelivered or still unread become dead letters.",
+			"With too short an age, events that are redelivered or still unread become dead letters. So always pass --topics,\n" +
+			"which refuses an --older-than below the topics' retention.ms and segment.ms plus --replay.\n" +
+			"The command asks for confirmation only at a terminal. In a script, it deletes even without --yes.",
 		Example: "  postrider inbox prune --group inventory --older-than 30d --topics Order-events --replay 7d --dry-run -c postrider.yaml\n" +
 			"  postrider inbox prune --group inventory --older-than 30d --topics Order-events --limit 100000 -c postrider.yaml",
 		Args: args(cobra.NoArgs),

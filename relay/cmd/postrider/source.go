@@ -91,7 +91,7 @@ func sourceResetCommand(c *cli) *cobra.Command {
 		Long: "After a lost slot or a purged binlog, use postrider source resume instead: it publishes only what Kafka lacks.\n\n" +
 			"This moves the position to the end of the log, without looking at Kafka. With a snapshot, the rows in the table\n" +
 			"are published again. Without one, unpublished events are skipped for good. Parked events are kept.\n" +
-			"Without a flag, relay.snapshot: initial takes a snapshot; never applies only before the first start.\n" +
+			"Choose with --snapshot or --no-snapshot. With relay.snapshot: initial, the default is a snapshot.\n" +
 			"All relays must be stopped. If the command is interrupted, run it again.",
 		Example: "  postrider source reset -c postrider.yaml --dry-run\n  postrider source reset -c postrider.yaml --snapshot",
 		Args:    args(cobra.NoArgs),
