@@ -57,7 +57,7 @@ func TestTakeoverGuide_KeepsEveryKeyOnItsPartitionAndInOrder(t *testing.T) {
 	g.awaitEveryKey()
 	stopWriting()
 	g.awaitCount("sent_at IS NULL", 0)
-	g.ok("postrider verify --repair --yes")
+	require.Equal(t, 3, g.shell("postrider verify --repair --yes").wait(), "without --since, the rows between the cutovers fail the check")
 	require.Zero(t, g.count("sent_at IS NULL"), "a repair has queued the poller's events again")
 
 	written := g.count("true")
