@@ -108,7 +108,7 @@ func (p *process) alive() bool {
 	return run != nil && !run.Exited()
 }
 
-func (p *process) signal(s syscall.Signal) { _ = p.run.Load().Cmd.Process.Signal(s) }
+func (p *process) signal(s syscall.Signal) { _ = p.run.Load().Signal(s) }
 
 // kill is kill -9.
 func (p *process) kill() { p.run.Load().Kill() }

@@ -44,11 +44,11 @@ func TestLogRelay_ExactlyOnceThroughKillsAndFreezes(t *testing.T) {
 			for range 1 + random.IntN(30) { // the signal lands somewhere in that backlog
 				want.add(r.insert(5, keys))
 			}
-			require.NoError(t, leader.Cmd.Process.Signal(signal))
+			require.NoError(t, leader.Signal(signal))
 			r.await("the takeover", func() bool { return leads(standby) })
 			want.add(r.insert(500, keys))
 			if signal == syscall.SIGSTOP {
-				require.NoError(t, leader.Cmd.Process.Signal(syscall.SIGCONT))
+				require.NoError(t, leader.Signal(syscall.SIGCONT))
 			} else {
 				leader.wait()
 				leader = r.start("run")

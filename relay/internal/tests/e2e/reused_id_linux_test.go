@@ -10,7 +10,7 @@ import (
 // The relay sees no error then, because its pool replaces the dead connections before it uses them.
 func TestReusedRowID_AfterAFailoverThatAFrozenRelayMissed(t *testing.T) {
 	reuseIDAfterFailover(t, func(p *process) (resume func()) {
-		require.NoError(t, p.Cmd.Process.Signal(syscall.SIGSTOP))
-		return func() { require.NoError(t, p.Cmd.Process.Signal(syscall.SIGCONT)) }
+		require.NoError(t, p.Signal(syscall.SIGSTOP))
+		return func() { require.NoError(t, p.Signal(syscall.SIGCONT)) }
 	})
 }

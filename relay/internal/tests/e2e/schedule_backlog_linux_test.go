@@ -50,10 +50,10 @@ func (u userTable) stallUntilAReminderIsDue() {
 	_, err = backlog.ExecContext(t.Context(), u.insertion("earlier", "k", nil))
 	require.NoError(t, err)
 
-	require.NoError(t, relay.Cmd.Process.Signal(syscall.SIGSTOP))
+	require.NoError(t, relay.Signal(syscall.SIGSTOP))
 	due := time.Now().Add(4 * time.Second)
 	u.write("reminder", "k", time.Now(), due)
 	require.NoError(t, backlog.Commit())
 	time.Sleep(time.Until(due))
-	require.NoError(t, relay.Cmd.Process.Signal(syscall.SIGCONT))
+	require.NoError(t, relay.Signal(syscall.SIGCONT))
 }

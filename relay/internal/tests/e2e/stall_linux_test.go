@@ -191,7 +191,7 @@ var stallFaults = map[string]func(r *rig, mode string){
 		frozen := r.startRelaying(mode)
 		s := scraper{process: r.start("run")}
 		s.awaitMetric("outbox_database_up 1")
-		require.NoError(r.t, frozen.Cmd.Process.Signal(syscall.SIGSTOP))
+		require.NoError(r.t, frozen.Signal(syscall.SIGSTOP))
 		r.insert(1, 1)
 		if mode == "log-only" || !r.isPostgres() { // its session expires, and the standby takes over
 			s.requireRecovery()

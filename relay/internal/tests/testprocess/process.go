@@ -2,6 +2,7 @@
 package testprocess
 
 import (
+	"os"
 	"os/exec"
 	"strings"
 	"sync"
@@ -48,6 +49,15 @@ func (p *Process) Wait(limit time.Duration) (code int, ended bool) {
 	case <-time.After(limit):
 		return 0, false
 	}
+}
+
+// Signal sends a signal. After SIGSTOP, it returns once the program is frozen.
+func (p *Process) Signal(s os.Signal) error {
+	if err := p.Cmd.Process.Signal(s); err != nil {
+		return err
+	}
+	awaitStop(p.Cmd.Process, s)
+	return nil
 }
 
 // Kill sends SIGKILL and waits for the end.
