@@ -15,10 +15,13 @@ const mysqlTransactions = `SELECT CONCAT('session ', p.id, ' of user ', p.user) 
 	FROM information_schema.innodb_trx JOIN information_schema.processlist p ON p.id = trx_mysql_thread_id WHERE p.db = DATABASE()`
 
 func (mysql) OpenTransactions(ctx context.Context, query Query, age time.Duration) ([]Problem, string, error) {
-	const accessDenied = 1227
+	const accessDenied, cannotConvertString = 1227, 3854
 	found, err := oldestTransactions(ctx, query, mysqlTransactions, age)
-	if IsMySQLError(err, accessDenied) {
+	switch {
+	case IsMySQLError(err, accessDenied):
 		return nil, "needs the PROCESS privilege", nil
+	case IsMySQLError(err, cannotConvertString): // The error quotes another session's statement, which may hold a payload.
+		return nil, "MySQL cannot list sessions while one runs a statement with an emoji or binary data; run doctor again", nil
 	}
 	return found, "", err
 }
