@@ -18,6 +18,7 @@ import (
 	"github.com/postrider/postrider/relay"
 	backend "github.com/postrider/postrider/relay/internal/db"
 	"github.com/postrider/postrider/relay/internal/db/markerr"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -390,7 +391,7 @@ func TestStore_Acquire_RetakesPastASessionThatIsEnding(t *testing.T) {
 		kill(t, db, first)
 		one.suspect()
 		require.Eventually(t, func() (waiting bool) {
-			err := db.QueryRowContext(t.Context(), "SELECT count(*) > 0 FROM information_schema.processlist WHERE state = 'User lock' AND db = database()").Scan(&waiting)
+			err := db.QueryRowContext(t.Context(), "SELECT count(*) > 0 FROM "+testdb.Processlist+" WHERE state = 'User lock' AND db = database()").Scan(&waiting)
 			return err == nil && waiting
 		}, 30*time.Second, 10*time.Millisecond)
 		run("DO RELEASE_LOCK(" + guard + ")")

@@ -228,7 +228,7 @@ func (w *world) sessionsEnd(t testing.TB) {
 	query := "SELECT count(*) FROM pg_stat_activity WHERE datname = ? AND application_name LIKE 'postrider%'"
 	if w.db.dialect != outbox.Postgres {
 		// The test's own pool is the only other one on this database, and its sessions are counted out.
-		query = "SELECT count(*) FROM information_schema.processlist WHERE db = ? AND id <> CONNECTION_ID()"
+		query = "SELECT count(*) FROM " + testdb.Processlist + " WHERE db = ? AND id <> CONNECTION_ID()"
 		w.db.SetMaxOpenConns(1)
 		defer w.db.SetMaxOpenConns(0)
 	}

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"github.com/postrider/postrider/relay/internal/tests/kafkatest"
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -39,7 +40,7 @@ func (r *rig) endRelaySessions() {
 		r.exec("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = $1", r.name)
 		return
 	}
-	for _, id := range r.column("SELECT id FROM information_schema.processlist WHERE user = '" + r.name + "'") {
+	for _, id := range r.column("SELECT id FROM " + testdb.Processlist + " WHERE user = '" + r.name + "'") {
 		_, _ = r.db.Exec("KILL " + id) // It may have ended already.
 	}
 }

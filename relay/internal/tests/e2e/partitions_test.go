@@ -201,7 +201,7 @@ func TestPartitions_RetryDuringTheCheckIsNotLost(t *testing.T) {
 		r.expiredPartition()
 		// The full scan stops at the first row, with a snapshot in which all rows have expired.
 		pause, resume := "GET_LOCK(DATABASE(), 100)", "DO RELEASE_LOCK(DATABASE())"
-		waiting := "SELECT COUNT(*) > 0 FROM information_schema.PROCESSLIST WHERE DB = DATABASE() AND STATE = 'User lock'"
+		waiting := "SELECT COUNT(*) > 0 FROM " + testdb.Processlist + " WHERE DB = DATABASE() AND STATE = 'User lock'"
 		if r.isPostgres() {
 			pause, resume = "pg_advisory_lock(1)::text", "SELECT pg_advisory_unlock(1)"
 			waiting = "SELECT count(*) > 0 FROM pg_stat_activity WHERE datname = current_database() AND wait_event = 'advisory'"

@@ -13,6 +13,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -59,7 +60,7 @@ func (a passwordAccount) change(password string) {
 		return
 	}
 	a.exec("ALTER USER " + a.user + " IDENTIFIED BY '" + password + "'")
-	rows, err := a.db.Query("SELECT id FROM information_schema.processlist WHERE user = ?", a.name)
+	rows, err := a.db.Query("SELECT id FROM "+testdb.Processlist+" WHERE user = ?", a.name)
 	require.NoError(a.t, err)
 	defer rows.Close()
 	for rows.Next() {

@@ -42,8 +42,9 @@ func startGalera(t *testing.T, data, cluster string) (database string, stop func
 		return err == nil
 	})
 	return database + "shop", func() {
-		require.NoError(t, cmd.Process.Signal(syscall.SIGTERM))
-		require.NoError(t, cmd.Wait())
+		require.NoError(t, server.Signal(syscall.SIGTERM))
+		<-server.Done
+		require.Zero(t, cmd.ProcessState.ExitCode())
 	}
 }
 

@@ -8,6 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"github.com/postrider/postrider/relay/internal/tests/testdb"
 	"github.com/postrider/postrider/relay/internal/tests/tier"
 )
 
@@ -54,7 +55,7 @@ func (r *rig) useTailAccount() (grant, revoke func()) {
 	r.t.Cleanup(func() { r.exec("DROP USER " + r.name) })
 	return func() { r.exec("GRANT" + privileges + "TO " + r.name) }, func() {
 		var id int64
-		require.NoError(r.t, r.db.QueryRow("SELECT MAX(id) FROM information_schema.processlist WHERE user = ? AND command LIKE 'Binlog Dump%'", r.name).Scan(&id))
+		require.NoError(r.t, r.db.QueryRow("SELECT MAX(id) FROM "+testdb.Processlist+" WHERE user = ? AND command LIKE 'Binlog Dump%'", r.name).Scan(&id))
 		r.exec("REVOKE" + privileges + "FROM " + r.name)
 		r.exec(fmt.Sprint("KILL ", id))
 	}

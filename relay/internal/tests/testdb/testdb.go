@@ -132,4 +132,8 @@ func parse(t testing.TB, raw string) *url.URL {
 	return u
 }
 
+// Processlist names the table of sessions on MySQL and on MariaDB, each of which reads only its own comment. On MySQL,
+// information_schema's table fails while any session runs a statement with an emoji or binary data.
+const Processlist = "/*!80022 performance_schema.processlist */ /*M! information_schema.processlist */"
+
 func isPostgres(u *url.URL) bool { return strings.HasPrefix(u.Scheme, "postgres") }
