@@ -141,10 +141,13 @@ func (s *exampleService) awaitReady() {
 }
 
 func (s *exampleService) refusesADatabaseInUse() {
-	s.exec("CREATE TABLE invoices (no INTEGER)")
+	s.ownTable()
+	s.insert(1, 1)
+	s.exec("UPDATE outbox_events SET status = 'SENT'")
 	s.startScript()
 	require.Equal(s.t, 1, s.script.wait())
-	require.Contains(s.t, s.script.stderr.String(), "add --yes")
+	require.Contains(s.t, s.script.stderr.String(), "answer once with --yes")
+	s.exec("DELETE FROM outbox_events")
 }
 
 func (s *exampleService) stopsEverything() {
