@@ -186,9 +186,12 @@ class OrderedWriteTest {
     }
 
     private boolean isWaitingForALock() {
+        // MySQL and MariaDB each read only their own comment. On MySQL, information_schema's table fails while any
+        // session runs a statement with an emoji or binary data.
+        String sessions = "/*!80022 performance_schema.processlist */ /*M! information_schema.processlist */";
         return !service.committed(service.database().kind() == Database.POSTGRES
                 ? "SELECT pid FROM pg_stat_activity WHERE datname = current_database() AND wait_event_type = 'Lock'"
-                : "SELECT id FROM information_schema.processlist WHERE db = DATABASE() AND id <> CONNECTION_ID() "
+                : "SELECT id FROM " + sessions + " WHERE db = DATABASE() AND id <> CONNECTION_ID() "
                         + "AND (info LIKE 'update accounts%' OR info LIKE 'delete from accounts%')").isEmpty();
     }
 
