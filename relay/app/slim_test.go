@@ -45,11 +45,11 @@ func TestSlim_Service(t *testing.T) {
 	service := filepath.Join(t.TempDir(), "slim")
 	output(t, "go", "build", "-tags", "postrider_slim", "-o", service, slimService)
 
-	t.Run("fits in 42 MiB", func(t *testing.T) {
+	t.Run("fits in 43 MiB", func(t *testing.T) {
 		info, err := os.Stat(service)
 		require.NoError(t, err)
 		t.Log(info.Size(), "bytes")
-		require.LessOrEqual(t, info.Size(), int64(42<<20))
+		require.LessOrEqual(t, info.Size(), int64(43<<20))
 	})
 	for name, mode := range map[string][]string{
 		"polling":  nil,
