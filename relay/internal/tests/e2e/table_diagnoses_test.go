@@ -80,7 +80,10 @@ func TestDoctor_GivesEachTableWarningItsIDAndExitCode(t *testing.T) {
 			r.set("outbox.event_id_prefix", "shop")
 			r.ok("schema", "apply")
 		}, []string{note}},
-		"assigned ids": {onMySQL, func(r *rig) { deleting(r, "id BIGINT PRIMARY KEY, "+event+"created_at DATETIME") }, []string{note}},
+		"assigned ids": {onMySQL, func(r *rig) {
+			deleting(r, "id BIGINT PRIMARY KEY, "+event+"created_at DATETIME")
+			r.exec("ALTER TABLE outbox_events CONVERT TO CHARACTER SET utf8mb4") // Some builds of MySQL 8 default to utf8mb3.
+		}, []string{note}},
 		"cached sequence": {onPostgres, own("ALTER TABLE outbox_events ALTER id SET CACHE 20; CREATE INDEX ON outbox_events (status, id)"),
 			[]string{note}},
 		"no order": {onPostgres, func(r *rig) {
