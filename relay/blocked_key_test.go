@@ -3,6 +3,7 @@ package relay_test
 import (
 	"context"
 	"errors"
+	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -75,4 +76,46 @@ func TestRelay_KeyStaysBlockedWhenTheReplyToAMarkIsLost(t *testing.T) {
 		}
 		r.requireSecondWaits(r.failFirst())
 	})
+}
+
+// overtakenStore lets other software write between a read and the search for blocking rows that follows it.
+type overtakenStore struct {
+	*relaytest.FakeStore
+	afterRead func()
+}
+
+func (s overtakenStore) Fetch(ctx context.Context, f relay.Fetch) (relay.Fetched, error) {
+	got, err := s.FakeStore.Fetch(ctx, f)
+	if len(got.Events) > 0 && got.Events[0].ID == "A-1" {
+		s.afterRead()
+	}
+	return got, err
+}
+
+func TestRelay_RowThatFailsElsewhereJustAfterAReadKeepsItsPlace(t *testing.T) {
+	for name, c := range map[string]struct {
+		edit relaytest.Edit
+		want []string
+	}{
+		"due":     {relaytest.Edit{State: new(relay.StateFailed), DueIn: new(-time.Second)}, []string{"K-1", "K-2", "K-3"}},
+		"not due": {relaytest.Edit{State: new(relay.StateFailed), DueIn: new(time.Hour)}, []string{"K-1"}},
+		"dead":    {relaytest.Edit{State: new(relay.StateDead)}, []string{"K-1"}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			virtual(t, 1, func(t *testing.T, r *rig) {
+				write := sync.OnceFunc(func() {
+					r.commit("K-1", "K-2", "K-3")
+					r.db.Edit("K-2", c.edit)
+				})
+				r.wrap = func(s *relaytest.FakeStore) relay.Store { return overtakenStore{s, write} }
+				l := r.run()
+				time.Sleep(time.Minute)
+				r.commit("A-1") // A retry that the relay did not expect makes it search for blocking rows.
+				r.db.Edit("A-1", relaytest.Edit{State: new(relay.StateFailed), DueIn: new(-time.Second)})
+				time.Sleep(time.Minute)
+				r.end(l)
+				require.Equal(t, c.want, r.ofKey("t", "K"))
+			})
+		})
+	}
 }

@@ -122,7 +122,7 @@ func (p *poller) fetch(ctx context.Context, f Fetch, now time.Time) (got Fetched
 	}
 	p.spread.assign(got.More, len(evs), now)
 	if p.gate.ApplyBarriers(views, !got.More && len(p.store.unclaimed()) == 0) {
-		got.More = true // The new heads may be due.
+		got.More = true // The new heads may be due, or new barriers may have older rows.
 	}
 	if len(evs) > 0 && p.owner.unmarked.dropReused(ctx, excluded) {
 		for _, e := range evs {

@@ -24,6 +24,8 @@ type BlockingRow struct {
 	Key     string
 	State   State
 	Created time.Time // It is zero if that is unknown.
+
+	foundIn uint64 // The value of Gate.reads when the row became a barrier.
 }
 
 // precedes reports whether an event must wait for this row. A relay fails only a key's first unsent event, so a scheduled one that
@@ -59,9 +61,10 @@ func (g *Gate) AddBarriers(rows []BlockingRow) {
 		if g.opts.OpaqueRows || !numeric(r.Row) {
 			unordered = append(unordered, r)
 		} else if i, known := g.findBarrier(r.Key, r.Row); known {
-			r.Created = cmp.Or(r.Created, g.barriers[r.Key][i].Created)
+			r.Created, r.foundIn = cmp.Or(r.Created, g.barriers[r.Key][i].Created), g.barriers[r.Key][i].foundIn
 			g.barriers[r.Key][i] = r
 		} else {
+			r.foundIn = g.reads
 			g.barriers[r.Key] = slices.Insert(g.barriers[r.Key], i, r)
 		}
 	}
@@ -84,12 +87,13 @@ func (g *Gate) HasUnknownRetry(evs []*Event) bool {
 }
 
 // ApplyBarriers flags the events that are behind a barrier, and blocks the keys that have reached theirs. Call it
-// before Admit. exhausted means that the store has no further due events. It reports whether it blocked a key.
+// before Admit. exhausted means that the store has no further due events. It reports whether another read should follow
+// at once, because it has blocked a key or needs that read to decide.
 func (g *Gate) ApplyBarriers(evs []*Event, exhausted bool) bool {
-	waitedFor, idle := g.reachedBarriers(evs, exhausted)
+	waitedFor, idle, undecided := g.reachedBarriers(evs, exhausted)
 	g.blockAndVerify(waitedFor) // Events wait behind these, so they are checked before the next read.
 	g.blockIdle(idle)
-	return len(waitedFor)+len(idle) > 0
+	return len(waitedFor)+len(idle) > 0 || undecided
 }
 
 // blockAndVerify turns rows into blockers and has them checked, since they may have been settled after they were read.
@@ -117,11 +121,11 @@ func (g *Gate) blockIdle(rows []BlockingRow) {
 }
 
 // reachedBarriers sets Event.Behind, and removes and returns the barriers that have nothing older left to wait for.
-func (g *Gate) reachedBarriers(evs []*Event, exhausted bool) (waitedFor, idle []BlockingRow) {
+func (g *Gate) reachedBarriers(evs []*Event, exhausted bool) (waitedFor, idle []BlockingRow, undecided bool) {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if len(g.barriers) == 0 {
-		return nil, nil
+		return nil, nil, false
 	}
 	var newest RowID
 	retrying := map[string]bool{}        // Keys with a failed event in flight.
@@ -154,7 +158,11 @@ func (g *Gate) reachedBarriers(evs []*Event, exhausted bool) (waitedFor, idle []
 	if exhausted || len(g.barriers) > manyBarriers && newest != "" {
 		for key, bs := range g.barriers {
 			_, seen := unread[key]
-			if !seen && g.isIdle(key) && (exhausted || CompareRows(bs[0].Row, newest) < 0) {
+			switch reached := !seen && g.isIdle(key) && (exhausted || CompareRows(bs[0].Row, newest) < 0); {
+			case reached && bs[0].foundIn == g.reads:
+				// It was found after this read began, so the read may have missed it together with older rows of its key.
+				undecided = true
+			case reached:
 				idle = append(idle, bs[0])
 			}
 		}
@@ -162,7 +170,7 @@ func (g *Gate) reachedBarriers(evs []*Event, exhausted bool) (waitedFor, idle []
 	for _, r := range slices.Concat(waitedFor, idle) {
 		g.removeBarrier(r.Key, r.Row)
 	}
-	return waitedFor, idle
+	return waitedFor, idle, undecided
 }
 
 // AwaitsClaim reports whether a key waits for another relay's claim, or has yet to reach a barrier that may be one.

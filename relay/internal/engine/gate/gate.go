@@ -86,6 +86,7 @@ type Gate struct {
 	nextExpiry  time.Time                // No wait ends before this.
 	unverified  map[RowID]struct{}       // Blockers whose state must be checked in the table.
 	barriers    map[string][]BlockingRow // By key, oldest first.
+	reads       uint64                   // The number of snapshots taken.
 	cache       snapshotCache
 	lanes       laneState
 }

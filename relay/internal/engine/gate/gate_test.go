@@ -269,9 +269,23 @@ func TestGate_FailedRowIsNotRetriedAheadOfRowsThatTheStoreHoldsBack(t *testing.T
 	t.Parallel()
 	g := NewGate(Options{HeldByStore: func(key string) bool { return key == "held" }})
 	g.AddBarriers([]BlockingRow{{Row: "2", Key: "held", State: Failed}, {Row: "3", Key: "free", State: Failed}})
+	g.Snapshot(false)
 	g.ApplyBarriers(nil, true)
 	require.Equal(t, []KeyRow{{"free", "3"}}, g.Snapshot(false).Blocked)
 	require.False(t, g.AwaitsClaim(), "a drain must not wait for the held key")
+}
+
+func TestGate_RowFoundDuringAReadBlocksItsKeyAfterOneMoreRead(t *testing.T) {
+	t.Parallel()
+	g, found := NewGate(Options{}), []BlockingRow{{Row: "2", Key: "k", State: Dead}}
+	g.Snapshot(false)
+	g.AddBarriers(found)
+	require.True(t, g.ApplyBarriers(nil, true), "the next read must follow at once")
+	require.Empty(t, g.Snapshot(false).Blocked)
+	g.AddBarriers(found) // Stores report such a row in every read, which must not postpone it again.
+	g.ApplyBarriers(nil, true)
+	require.Equal(t, []KeyRow{{"k", "2"}}, g.Snapshot(false).Blocked)
+	require.False(t, g.ApplyBarriers(nil, true))
 }
 
 func TestGate_EventsOfAFailedReadAreReadAgainAfterThoseInFlight(t *testing.T) {

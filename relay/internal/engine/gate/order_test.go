@@ -20,6 +20,8 @@ type outbox struct {
 	rows  []*outboxRow
 	queue []*Event // Read, and not sent yet.
 	seq   uint64
+
+	intrudes bool // Other software writes while the relay reads.
 }
 
 type outboxRow struct {
@@ -37,6 +39,16 @@ func (o *outbox) row(id RowID) *outboxRow {
 func (o *outbox) insert() {
 	id, key := RowID(strconv.Itoa(len(o.rows)+1)), strconv.Itoa(o.rand.IntN(3))
 	o.rows = append(o.rows, &outboxRow{BlockingRow: BlockingRow{Row: id, Key: key, State: New}})
+}
+
+// intrude adds rows that the current read has not seen. The last has failed, and the relay learns of that one at once.
+func (o *outbox) intrude() {
+	for range 3 {
+		o.insert()
+	}
+	last := o.rows[len(o.rows)-1]
+	last.State = Failed
+	o.gate.AddBarriers([]BlockingRow{last.BlockingRow})
 }
 
 // restart loses all memory, and rebuilds the gate from the table. Meanwhile other software may fail any unsent row.
@@ -65,6 +77,9 @@ func (o *outbox) read() {
 			o.seq++
 			evs = append(evs, &Event{Row: r.Row, Key: &r.Key, State: r.State, Seq: o.seq})
 		}
+	}
+	if o.intrudes && o.rand.IntN(8) == 0 {
+		o.intrude()
 	}
 	o.gate.ApplyBarriers(evs, len(evs) < limit)
 	o.gate.Admit(evs)
@@ -108,7 +123,7 @@ func TestGate_KeepsKeysInOrderAcrossFailuresAndRestarts(t *testing.T) {
 	t.Parallel()
 	random := rand.New(rand.NewPCG(tier.Seed(t), 0))
 	for range 300 {
-		o := &outbox{t: t, rand: random, gate: NewGate(Options{})}
+		o := &outbox{t: t, rand: random, gate: NewGate(Options{}), intrudes: true}
 		succeed := func() { o.send(Sent) }
 		fail := func() { o.send([]State{New, Failed, Dead}[random.IntN(3)]) }
 		steps := []func(){o.insert, o.insert, o.read, o.read, succeed, succeed, fail, fail, o.repair, o.restart}
@@ -117,6 +132,7 @@ func TestGate_KeepsKeysInOrderAcrossFailuresAndRestarts(t *testing.T) {
 		}
 
 		// Once the failures stop, every row is published and the gate keeps nothing.
+		o.intrudes = false
 		for range 4*len(o.rows) + 10 {
 			o.repair()
 			o.read()

@@ -31,6 +31,7 @@ func (c *snapshotCache) invalidate() { c.blocked = nil }
 func (g *Gate) Snapshot(headsOnly bool) Snapshot {
 	g.mu.Lock()
 	defer g.mu.Unlock()
+	g.reads++
 	if g.cache.blocked == nil {
 		g.fillCache()
 	}

@@ -239,3 +239,26 @@ func TestOrder_HoldsWhenAConnectionIsLostAtAnyStatement(t *testing.T) {
 		require.Zero(t, relay.stop())
 	})
 }
+
+// On SQLite, a read with a delayed row waits for the open write transaction. The search for blocking rows that follows it then
+// sees that transaction's rows, which the read itself did not.
+func TestOrder_HoldsWhenAFailedRowIsCommittedDuringARead(t *testing.T) {
+	t.Parallel()
+	u := userTable{logOps{newRig(t, onSQLite)}, "companion"}
+	u.create()
+	relay := u.startRelay()
+	past := wallTime(time.Now().Add(-time.Hour))
+	failed := rowValues{"status": "'FAILED'", "retry_count": "1", "next_retry_at": past}
+	u.exec(u.insertion("delayed", "other", rowValues{"created_at": "NULL", "next_retry_at": past}) + "; " + u.insertion("retried", "other", failed))
+	tx, err := u.db.BeginTx(t.Context(), nil)
+	require.NoError(t, err)
+	defer tx.Rollback()
+	_, err = tx.Exec(u.insertion("first", "key", nil) + "; " + u.insertion("second", "key", failed))
+	require.NoError(t, err)
+	time.Sleep(time.Second) // This is longer than the pause between polls.
+	require.NoError(t, tx.Commit())
+
+	u.awaitCount("status <> 'SENT'", 0)
+	u.requireOrder(map[string][]string{"other": {"delayed", "retried"}, "key": {"first", "second"}})
+	require.Zero(t, relay.stop())
+}
