@@ -50,6 +50,7 @@ var contract = []struct {
 	{name: "UnknownTypeWaitsOnlyOnce", run: unknownType},
 	{name: "RefusedDeadLetterHoldsItsPartition", run: refusedDeadLetter},
 	{name: "ReplayAppliesOnceAndDiscardNever", run: replayAndDiscard, short: true},
+	{name: "RewindRestoresLostEffectsAndRetriesOpenDeadLetters", run: rewindAfterRestore},
 	{name: "ReplayAfterAPruneIsRejectedTwice", run: replayAfterPrune, short: true},
 }
 

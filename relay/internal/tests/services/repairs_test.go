@@ -2,6 +2,7 @@ package services
 
 import (
 	"fmt"
+	"syscall"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -43,6 +44,44 @@ func replayAndDiscard(w *world) {
 	w.postrider("events", "replay", replayed.id, discarded.id, "--yes")
 	w.settle(dead...)
 	require.NotRegexp(w.t, "permanent|no-id", w.postrider("deadletters", "list", "--group", w.name))
+}
+
+// rewindAfterRestore follows "Rewinding a group" in docs/consume/inbox.md, over a period that has dead letters.
+func rewindAfterRestore(w *world) {
+	w.setUp()
+	replica := w.start(current)
+	w.load(8)
+	e := w.write(w.failing("constraint", w.spread("OrderCreated", 3)...)...)
+	fixed, broken, discarded := e[0], e[1], e[2]
+	lost := w.write(w.event("OrderCreated", keyOn(3)))[0]
+	w.expect(lost)
+	dead := []string{fixed.id + " permanent", broken.id + " permanent", discarded.id + " permanent"}
+	w.settle(dead...)
+	w.postrider("deadletters", "discard", "--group", w.name, discarded.id, "--yes")
+	w.settle(dead...)
+	replica.end(syscall.SIGTERM)
+
+	// A restore takes back an event's effect together with its inbox row.
+	w.exec(fmt.Sprint("DELETE FROM ledger WHERE amount = ", lost.amount))
+	w.exec("DELETE FROM inbox_events WHERE event_id = '" + lost.id + "'")
+	w.heal()
+	w.failing("constraint", broken)
+	starts, err := w.admin.ListStartOffsets(w.t.Context(), w.name, w.name+".replay")
+	require.NoError(w.t, err)
+	require.NoError(w.t, w.admin.CommitAllOffsets(w.t.Context(), w.name, starts.Offsets()))
+
+	w.start(current)
+	w.expect(fixed)
+	dead = append(dead, broken.id+" permanent")
+	w.settle(dead...)
+	require.Contains(w.t, w.postrider("deadletters", "list", "--group", w.name), fixed.id, "its dead letter stays open")
+
+	// Replaying everything closes the dead letters, and applies no event twice.
+	w.heal()
+	w.postrider("deadletters", "replay", "--group", w.name, "--all", "--yes")
+	w.expect(broken)
+	w.settle(dead...)
+	require.NotContains(w.t, w.postrider("deadletters", "list", "--group", w.name), "permanent")
 }
 
 func replayAfterPrune(w *world) {
