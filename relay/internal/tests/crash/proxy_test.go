@@ -162,7 +162,13 @@ type framing struct {
 func newProxy(t testing.TB, server string, frames func(*proxy) framing) *proxy {
 	t.Helper()
 	p := &proxy{frames: frames}
-	p.Proxy = testproxy.New(t, server, p.serve)
+	// Connections read p.Proxy. They come from other processes, so nothing else orders them after the assignment.
+	assigned := make(chan struct{})
+	defer close(assigned)
+	p.Proxy = testproxy.New(t, server, func(c *testproxy.Conn) {
+		<-assigned
+		p.serve(c)
+	})
 	return p
 }
 
