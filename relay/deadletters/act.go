@@ -40,11 +40,23 @@ type Act struct {
 	DryRun bool
 	// Seen keeps an act to letters that a dry run could see: its Result.Seen. Nil: all.
 	Seen map[int32]int64
+	// Only, unless it is nil, takes the place of the filter, the limit and WithEarlier: the act takes these letters, if they
+	// are still open. Confirmed sets it.
+	Only []Position
 	// Follow frees keys that are being written to. Where the act closes all of a key's records, it also replays those
-	// that were parked behind them meanwhile. That takes at least a second.
+	// that were parked behind them while it ran or, in a replay, since Seen. That takes at least a second.
 	Follow bool
 	// Progress, if set, is called after each batch with the number of records done so far.
 	Progress func(done int)
+}
+
+// Confirmed returns the act that does what its dry run has shown.
+func (a Act) Confirmed(dryRun Result) Act {
+	a.DryRun, a.Seen, a.Only = false, dryRun.Seen, make([]Position, len(dryRun.Letters))
+	for i := range dryRun.Letters {
+		a.Only[i] = dryRun.Letters[i].Position
+	}
+	return a
 }
 
 // saw says whether a letter was there when the act was decided on.
@@ -151,6 +163,8 @@ type Result struct {
 	Behind    int      // letters of the group that stay open and were parked behind others: they hold their keys
 	Reblocked int      // letters of those keys that stay open because an event failed again; they are in Behind
 	Followed  int      // letters that were replayed because of Act.Follow; they are not in Done
+	// Blocked are those keys of the act's own letters that have letters in Behind.
+	Blocked []string
 	// Letters are those that a dry run would act on, in order; of an act that is no dry run there are none.
 	Letters []Letter
 	Seen    map[int32]int64 // of a dry run: where it ended in each partition
@@ -231,7 +245,7 @@ func (t *Topic) run(ctx context.Context, act Act) (Result, error) {
 
 // result is the plan's, before anything is done.
 func (p *plan) result() Result {
-	return Result{Topics: slices.Sorted(maps.Keys(p.targets)), Absent: p.absent, Beyond: p.beyond, Behind: p.behind}
+	return Result{Topics: slices.Sorted(maps.Keys(p.targets)), Absent: p.absent, Beyond: p.beyond, Behind: p.behind, Blocked: p.blocked}
 }
 
 // dry says what would be done. It reads what an act would read, in the same portions.

@@ -57,6 +57,7 @@ func (w *writer) follow(ctx context.Context, r *reader, p *plan, scanned map[int
 			parts[partition], from[partition] = extent{From: max(e.From, from[partition]), To: e.To}, e.To
 		}
 		var next []stub
+		keys := map[uint64]string{}
 		err = r.letters(ctx, parts, func(l *Letter, rec *kgo.Record) error {
 			last, followed := p.freed[series(l)]
 			if l.State != Open || !followed || l.facts.NonBlocking() {
@@ -65,11 +66,18 @@ func (w *writer) follow(ctx context.Context, r *reader, p *plan, scanned map[int
 			if l.Class != string(consumer.ClassBehind) || l.OriginOffset <= last { // an event has failed, or is blocked, again
 				p.freed[series(l)] = math.MaxInt64
 			}
+			keys[series(l)] = string(l.Key)
 			next = append(next, stub{Position: l.Position, series: series(l), origin: l.OriginOffset, partition: l.OriginPartition, size: size(rec)})
 			return nil
 		})
 		found := len(next)
-		next = slices.DeleteFunc(next, func(s stub) bool { return round == maxFollows || p.freed[s.series] == math.MaxInt64 })
+		next = slices.DeleteFunc(next, func(s stub) bool {
+			stays := round == maxFollows || p.freed[s.series] == math.MaxInt64
+			if stays && !slices.Contains(res.Blocked, keys[s.series]) {
+				res.Blocked = append(res.Blocked, keys[s.series])
+			}
+			return stays
+		})
 		res.Reblocked += found - len(next)
 		if res.Behind += found - len(next); err != nil || len(next) == 0 {
 			return err

@@ -26,7 +26,7 @@ type stub struct {
 	partition int32  // of the origin
 	size      int32
 	picked    bool
-	late      bool // written after the act was decided on
+	late      bool // written after a replay was decided on
 	behind    bool // parked behind another event of its key
 	facts     deadfacts.Letter
 	check     *copyCheck
@@ -49,6 +49,7 @@ type plan struct {
 	beyond  int              // letters that are meant and beyond the act's limit
 	freed   map[uint64]int64 // by series, the last origin offset of the keys whose every letter is picked
 	behind  int              // letters of the group that stay open and are parked behind others
+	blocked []string         // the keys that have both such a letter and a picked one
 }
 
 var seed = maphash.MakeSeed()
@@ -71,6 +72,11 @@ func (t *Topic) choose(ctx context.Context, r *reader, parts map[int32]extent, a
 	var no refusals
 	named, others := map[string]*Letter{}, map[string]*Letter{} // others have the name, and not what else is asked for
 	picked := 0
+	only := make(map[Position]bool, len(act.Only))
+	for _, at := range act.Only {
+		only[at] = true
+	}
+	keys := map[uint64]string{} // of the picked letters, by series
 	err := t.scan(ctx, r, parts, func(l *Letter, rec *kgo.Record) error {
 		selected := f.selects(l)
 		if selected {
@@ -92,18 +98,19 @@ func (t *Topic) choose(ctx context.Context, r *reader, parts map[int32]extent, a
 		if len(all) == maxOpen {
 			return tooMany(t.name)
 		}
-		s := stub{Position: l.Position, series: series(l), origin: l.OriginOffset, partition: l.OriginPartition, size: size(rec), behind: follows, late: !act.saw(l.Position),
-			facts: l.facts, check: act.checkCopy(l, rec)}
+		// Whoever discards a key's first event has not agreed to apply those that came while they were deciding.
+		s := stub{Position: l.Position, series: series(l), origin: l.OriginOffset, partition: l.OriginPartition, size: size(rec), behind: follows,
+			late: act.Do == Replayed && !act.saw(l.Position), facts: l.facts, check: act.checkCopy(l, rec)}
 		switch {
-		case selected && picked == act.most():
-			p.beyond++
-		case selected:
+		case only[l.Position], act.Only == nil && selected && picked < act.most():
 			act.refuse(&no, l, s.check)
 			picked++
-			s.picked = true
+			s.picked, keys[s.series] = true, string(l.Key)
 			if to := act.target(l); to != "" {
 				p.targets[to] = l.Group != ""
 			}
+		case selected:
+			p.beyond++
 		}
 		all = append(all, s)
 		return nil
@@ -120,7 +127,7 @@ func (t *Topic) choose(ctx context.Context, r *reader, parts map[int32]extent, a
 		return nil, err
 	}
 	if act.ordered() {
-		if err := t.inOrder(ctx, r, all, act.WithEarlier); err != nil {
+		if err := t.inOrder(ctx, r, all, act.WithEarlier && act.Only == nil); err != nil {
 			return nil, err
 		}
 		if err := refuseUnpublishable(all); err != nil {
@@ -133,6 +140,10 @@ func (t *Topic) choose(ctx context.Context, r *reader, parts map[int32]extent, a
 	for i := range all {
 		if _, follows := p.freed[all[i].series]; all[i].behind && !all[i].picked && !follows {
 			p.behind++
+			if key, ok := keys[all[i].series]; ok && all[i].series != 0 {
+				p.blocked = append(p.blocked, key)
+				delete(keys, all[i].series)
+			}
 		}
 	}
 	p.stubs = keepOrder(slices.DeleteFunc(all, func(s stub) bool { return !s.picked }))

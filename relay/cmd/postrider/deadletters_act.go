@@ -108,7 +108,7 @@ func (a *letterAct) run(ctx context.Context, c *cli, cfg *store.Target, topic *d
 				return err
 			}
 		}
-		a.act.Seen = found.Seen // what has died since was not asked about
+		a.act = a.act.Confirmed(found)
 	}
 	var res deadletters.Result
 	run := func() (_ int64, err error) {
@@ -133,8 +133,9 @@ func (a *letterAct) run(ctx context.Context, c *cli, cfg *store.Target, topic *d
 	if res.Done == 0 {
 		a.flags.explainTopic(c)
 	}
-	if !a.act.DryRun && err == nil && res.Behind > 0 {
-		c.advise("keys are still blocked by %s for later events; replay or discard with --class behind, or see postrider inbox blocked --group GROUP", letters(res.Behind))
+	if !a.act.DryRun && err == nil && len(res.Blocked) > 0 {
+		c.talk("keys still blocked by the records of later events: %s", ops.NameKeys(res.Blocked))
+		c.advise("replay or discard those with --key, or see postrider inbox blocked --group GROUP")
 	}
 	return errors.Join(append([]error{err, printed}, res.Absent...)...)
 }

@@ -70,7 +70,7 @@ func (s *Server) bind(p *plan) *plan {
 		case p.Events != nil:
 			return s.runRepair(ctx, p.Events, p.Filter, x)
 		case p.Letters != nil:
-			return s.runDeadLetterAct(ctx, p.Action, p.Letters.Act, p.Letters.Selection, x)
+			return s.runDeadLetterAct(ctx, p.Action, p.Letters, x)
 		case p.Keys != nil:
 			return s.runRelease(ctx, p.Keys, x)
 		}

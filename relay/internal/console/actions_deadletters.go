@@ -3,6 +3,7 @@ package console
 import (
 	"context"
 	"fmt"
+	"net/http"
 	"net/url"
 	"strconv"
 
@@ -21,6 +22,7 @@ func init() {
 type letterPlan struct {
 	Act       deadletters.Act
 	Selection ops.AuditSelection
+	Topic     string // the dead-letter topic that has the act's positions
 }
 
 func deadLetterPlanner(verb string, to deadletters.State) planner {
@@ -43,14 +45,8 @@ func deadLetterPlanner(verb string, to deadletters.State) planner {
 		if err != nil {
 			return nil, deadLetterError(err)
 		}
-		p, selection := describeDeadLetterPlan(verb, act, found), ops.DeadLetterSelection(act.Filter, found.Letters...)
-		// Ending at the last counted record excludes later ones, even if others are closed meanwhile and free the limit.
-		act.DryRun, act.Seen = false, map[int32]int64{}
-		for i := range found.Letters {
-			at := found.Letters[i].Position
-			act.Seen[at.Partition] = max(act.Seen[at.Partition], at.Offset+1)
-		}
-		p.Letters = &letterPlan{act, selection}
+		p := describeDeadLetterPlan(verb, act, found)
+		p.Letters = &letterPlan{act.Confirmed(found), ops.DeadLetterSelection(act.Filter, found.Letters...), g.DeadLetterTopic()}
 		return p, nil
 	}
 }
@@ -76,8 +72,8 @@ func describeDeadLetterPlan(verb string, act deadletters.Act, found deadletters.
 	if len(found.Absent) > 0 { // their errors could describe records from other services' topics
 		p.Warnings = append(p.Warnings, fmt.Sprintf("no open record matches %d of the %d ids", len(found.Absent), len(f.IDs)))
 	}
-	if found.Done > 0 && found.Behind > 0 {
-		p.Warnings = append(p.Warnings, fmt.Sprintf("records of class behind stay open (%d) and keep their keys blocked; replay or discard them too", found.Behind))
+	if len(found.Blocked) > 0 {
+		p.Warnings = append(p.Warnings, stayBlocked(found))
 	}
 	for _, l := range found.Letters[:min(len(found.Letters), deadLetterSample)] {
 		p.Sample = append(p.Sample, planItem{EventID: l.EventID, Type: l.Type, Key: ops.DeadLetterOf(&l).Key, Error: l.Reason})
@@ -85,7 +81,12 @@ func describeDeadLetterPlan(verb string, act deadletters.Act, found deadletters.
 	return p
 }
 
-func (s *Server) runDeadLetterAct(ctx context.Context, action string, act deadletters.Act, selection ops.AuditSelection, x execution) (out outcome, err error) {
+func stayBlocked(res deadletters.Result) string {
+	return "these keys stay blocked until you also replay or discard their later records: " + ops.NameKeys(res.Blocked)
+}
+
+func (s *Server) runDeadLetterAct(ctx context.Context, action string, p *letterPlan, x execution) (out outcome, err error) {
+	act := p.Act
 	b, err := s.backend(ctx)
 	if err != nil {
 		return out, err
@@ -94,12 +95,18 @@ func (s *Server) runDeadLetterAct(ctx context.Context, action string, act deadle
 	if err != nil {
 		return out, err
 	}
+	if p.Topic != g.DeadLetterTopic() { // The plan of an older relay names neither its topic nor its records.
+		return out, problem(http.StatusConflict, "job.plan_expired")
+	}
 	act.By, act.Progress = x.Actor, func(done int) { x.Progress(int64(done), false) }
 	audit := ops.Audit{Table: s.Config.Table().Name, Actor: x.Actor, Reason: x.Reason}
-	out.AuditID, err = ops.Audited(ctx, b.Store.Queue().SQL(), audit, action, selection, x.Warn, func() (int64, error) {
+	out.AuditID, err = ops.Audited(ctx, b.Store.Queue().SQL(), audit, action, p.Selection, x.Warn, func() (int64, error) {
 		res, err := g.Run(ctx, act)
-		if out.Done = int64(res.Done); res.Behind > 0 {
-			x.Warn("keys are still blocked by records of later events; see the group's blocked keys")
+		if out.Done = int64(res.Done); len(res.Blocked) > 0 {
+			x.Warn(stayBlocked(res))
+		}
+		if res.Followed > 0 {
+			x.Warn(fmt.Sprintf("later events of these keys that arrived meanwhile were replayed too (%d)", res.Followed))
 		}
 		return out.Done, err
 	})

@@ -2,6 +2,7 @@ package ops
 
 import (
 	"context"
+	"fmt"
 	"maps"
 	"net/url"
 	"slices"
@@ -98,6 +99,20 @@ func ParseDeadLetterFilter(query url.Values, ignore ...string) (deadletters.Filt
 		return f, badFilter("class", "has the unknown value "+strconv.Quote(f.Class), "use "+strings.Join(DeadLetterClasses, ", "))
 	}
 	return f, nil
+}
+
+// NameKeys quotes the first few keys for a message.
+func NameKeys(keys []string) string { return quoteFirst(keys, 10) }
+
+func quoteFirst(names []string, most int) string {
+	var quoted []string
+	for _, name := range names[:min(len(names), most)] {
+		quoted = append(quoted, fmt.Sprintf("%.80q", name))
+	}
+	if len(names) > most {
+		quoted = append(quoted, fmt.Sprintf("… (+%d)", len(names)-most))
+	}
+	return strings.Join(quoted, ", ")
 }
 
 // Chain links an open record to the others of its key.
